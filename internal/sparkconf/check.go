@@ -11,7 +11,7 @@ import (
 // MesosPrefix is the prefix of the keys that Keys returns and Check validates.
 const MesosPrefix = "spark.mesos."
 
-// Report is the result of Check.
+// Report lists the problems that Check has found in a configuration.
 type Report struct {
 	// Wrong are properties with an invalid value.
 	Wrong []*ValueError
@@ -25,10 +25,9 @@ type Report struct {
 	Replaced []string
 }
 
-// Check checks conf against the table of `spark.mesos.*` keys and against the
-// Replacements. readers are all processes that will see conf:
-// Submission|Application for the properties of a driver, Dispatcher|WebUI for a
-// dispatcher. The lists are sorted by key.
+// Check validates conf against the table of `spark.mesos.*` keys and against the Replacements. readers are all
+// processes that will see conf: Submission|Application for the properties of a driver, Dispatcher|WebUI for a
+// dispatcher. The lists in the report are sorted by key.
 func Check(conf Conf, readers Readers) (r Report) {
 	defer r.sort()
 	for name, value := range conf.m {
@@ -62,7 +61,8 @@ func (r *Report) sort() {
 	}
 }
 
-// checkValue is like k.Check, but it checks a driver default against the property that it sets.
+// checkValue is like k.Check, except that it checks a member of DriverDefaults against the property for which it is the
+// default.
 func checkValue(k Key, name, value string) *ValueError {
 	if k.Name == DriverDefaults.Name {
 		if driverKey, known := FindKey(strings.TrimPrefix(name, k.Name)); known {
@@ -75,8 +75,9 @@ func checkValue(k Key, name, value string) *ValueError {
 // Remark explains why a key has no effect or a different one.
 type Remark struct{ Key, Text string }
 
-// suggestions is how many unknown keys are compared with all known ones.
-const suggestions = 10
+// maxSuggestions is the number of unknown keys for which Remarks looks for a similar known key. It bounds the cost for
+// a submission with many unknown keys.
+const maxSuggestions = 10
 
 // Remarks returns an explanation for each key that is unknown or replaced, in
 // this order. Unread keys are left to the caller, because the explanation
@@ -85,7 +86,7 @@ func (r Report) Remarks() []Remark {
 	var out []Remark
 	for i, name := range r.Unknown {
 		hint := "check the spelling"
-		if i < suggestions {
+		if i < maxSuggestions {
 			if near := Nearest(name, wholeKeys); near != "" {
 				hint = "did you mean " + near + "?"
 			}
@@ -108,6 +109,8 @@ func (k Key) Check(name, value string) *ValueError {
 	return &ValueError{Key: name, Value: value, Allowed: k.Allowed()}
 }
 
+// accepts reports whether value can be parsed as k.Type, and is not below k.Min. A whole number must also fit in 32
+// bits. Every value is a valid text or list.
 func (k Key) accepts(value string) bool {
 	switch k.Type {
 	case TypeBool:
@@ -115,10 +118,10 @@ func (k Key) accepts(value string) bool {
 		return ok
 	case TypeInt:
 		n, ok := ParseInt(value)
-		return ok && n == int64(int32(n)) && k.atLeast(float64(n))
+		return ok && n == int64(int32(n)) && k.satisfiesMin(float64(n))
 	case TypeDouble:
 		v, ok := ParseDouble(value)
-		return ok && k.atLeast(v)
+		return ok && k.satisfiesMin(v)
 	case TypeTime:
 		_, ok := ParseTime(value, k.TimeUnit())
 		return ok
@@ -131,9 +134,9 @@ func (k Key) accepts(value string) bool {
 	return true
 }
 
-func (k Key) atLeast(v float64) bool { return k.Min == nil || v >= *k.Min }
+func (k Key) satisfiesMin(v float64) bool { return k.Min == nil || v >= *k.Min }
 
-// TimeUnit returns the unit of plain numbers in a TypeTime property.
+// TimeUnit returns the unit of plain numbers in a TypeTime property. The default is a second.
 func (k Key) TimeUnit() time.Duration {
 	if u, ok := timeUnits[k.Unit]; ok {
 		return u

@@ -17,15 +17,14 @@ type Conf struct {
 // New returns a Conf with a copy of properties.
 func New(properties map[string]string) Conf { return View(maps.Clone(properties)) }
 
-// View is New without the copy: properties must not change while the Conf is in use.
+// View is like New, but does not copy properties, which must not change while the Conf is in use.
 func View(properties map[string]string) Conf { return Conf{m: properties} }
 
-// With returns a Conf with the properties of c and over; those of over take
-// precedence.
-func (c Conf) With(over map[string]string) Conf {
-	m := make(map[string]string, len(c.m)+len(over))
+// With returns a Conf with the properties of c and overrides. Those in overrides take precedence.
+func (c Conf) With(overrides map[string]string) Conf {
+	m := make(map[string]string, len(c.m)+len(overrides))
 	maps.Copy(m, c.m)
-	maps.Copy(m, over)
+	maps.Copy(m, overrides)
 	return Conf{m: m}
 }
 
@@ -106,9 +105,11 @@ func (c Conf) Memory(key string, def int64) (int64, error) {
 	return get(c, key, def, AllowedMemory, ParseMemory)
 }
 
-// List returns the items of a list, or nil if there are none.
+// List returns the items of a comma-separated list, or nil if there are none.
 func (c Conf) List(key string) []string { return ParseList(c.m[key]) }
 
+// get returns the parsed value of the property key, or def if it is not set. If parse fails, get returns def and a
+// *ValueError, in which allowed describes the valid values.
 func get[T any](c Conf, key string, def T, allowed string, parse func(string) (T, bool)) (T, error) {
 	text, set := c.m[key]
 	if !set {

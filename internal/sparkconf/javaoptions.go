@@ -31,12 +31,13 @@ func JavaProperties(options string) (map[string]string, error) {
 	return out, nil
 }
 
+// splitOptions splits text into words by the rules that JavaProperties describes, and removes the quotes and escapes.
 func splitOptions(text string) ([]string, error) {
 	var (
-		words []string
-		word  strings.Builder
-		open  bool // a word has begun, possibly an empty quoted one
-		quote byte
+		words  []string
+		word   strings.Builder
+		inWord bool // a word has begun, possibly an empty quoted one
+		quote  byte // the quote that is open, or 0
 	)
 	for i := 0; i < len(text); i++ {
 		c := text[i]
@@ -44,26 +45,26 @@ func splitOptions(text string) ([]string, error) {
 		case c == '\\' && quote != '\'' && i+1 < len(text):
 			i++
 			word.WriteByte(text[i])
-			open = true
+			inWord = true
 		case quote == c && quote != 0:
 			quote = 0
 		case quote == 0 && (c == '\'' || c == '"'):
-			quote, open = c, true
+			quote, inWord = c, true
 		case quote == 0 && strings.IndexByte(" \t\r\n", c) >= 0:
-			if open {
+			if inWord {
 				words = append(words, word.String())
 			}
 			word.Reset()
-			open = false
+			inWord = false
 		default:
 			word.WriteByte(c)
-			open = true
+			inWord = true
 		}
 	}
 	if quote != 0 {
 		return nil, ErrUnclosedQuote
 	}
-	if open {
+	if inWord {
 		words = append(words, word.String())
 	}
 	return words, nil

@@ -20,7 +20,7 @@ const (
 	TypeChoice Type = "choice"
 )
 
-// Readers are the processes that use a property.
+// Readers is a set of the processes that use a property, as a bit mask.
 type Readers uint8
 
 // The readers of a property.
@@ -45,7 +45,8 @@ func (r Readers) String() string {
 	return strings.Join(names, ", ")
 }
 
-// Key describes one property.
+// Key describes one property: its name, its valid values and its documentation. Property, Text, List and Family embed
+// it, and add methods that read the value from a Conf.
 type Key struct {
 	// Name is the full key or, if it ends with a dot, the prefix of a family of
 	// keys.
@@ -63,14 +64,14 @@ type Key struct {
 	Max int64
 	// Choices are the valid values of a TypeChoice.
 	Choices []string
-	Since   string // Spark release; "-" if Spark does not declare it; "ext" for ours
+	Since   string // the Spark release that added it; "-" if Spark does not declare it; "ext" for an extension
 	Readers Readers
 	// Doc describes the property in docs/configuration.md. If it contains "{default}", the default is
 	// shown there instead of in its own column.
 	Doc string
 }
 
-// Extension reports whether the key is ours rather than Spark's.
+// Extension reports whether the key was added by this project, rather than by Spark.
 func (k Key) Extension() bool { return k.Since == "ext" }
 
 // Prefix reports whether the key stands for a family of keys.
@@ -97,22 +98,23 @@ func FindKey(name string) (Key, bool) {
 	return Key{}, false
 }
 
+// The tables of keys. They are sorted by init, and never change after it.
 var (
-	declared   []Key // filled by the declarations in keytable*.go
-	keyTable   []Key // the declared keys that start with MesosPrefix
-	exactKeys  map[string]Key
-	prefixKeys []Key
+	declared   []Key          // filled by the declarations in keytable*.go
+	keyTable   []Key          // the declared keys that start with MesosPrefix
+	exactKeys  map[string]Key // the single keys of keyTable, by name
+	prefixKeys []Key          // the families of keyTable
 )
 
 // init runs after all package-level variables are initialized, so it sees every declaration.
 func init() {
 	slices.SortFunc(declared, func(a, b Key) int { return strings.Compare(a.Name, b.Name) })
 	keyTable = slices.DeleteFunc(Declared(), func(k Key) bool { return !strings.HasPrefix(k.Name, MesosPrefix) })
-	exactKeys, prefixKeys = index(keyTable, func(k Key) string { return k.Name })
+	exactKeys, prefixKeys = splitTable(keyTable, func(k Key) string { return k.Name })
 }
 
-// index splits the rows of a table into single keys and families, whose names end with a dot.
-func index[R any](table []R, name func(R) string) (exact map[string]R, prefixes []R) {
+// splitTable splits the rows of a table into single keys and families, whose names end with a dot.
+func splitTable[R any](table []R, name func(R) string) (exact map[string]R, prefixes []R) {
 	exact = make(map[string]R, len(table))
 	for _, row := range table {
 		if strings.HasSuffix(name(row), ".") {

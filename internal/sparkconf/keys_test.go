@@ -110,7 +110,7 @@ func TestRemarksNameKeysThatAreUnknownOrReplaced(t *testing.T) {
 		readers Readers
 		text    string // part of the remark; empty if there should be none
 	}{
-		"spark.mesos.drivre.labels":                     {drivers, "did you mean spark.mesos.driver.labels?"},
+		"spark.mesos.drivre.labels":                     {driverReaders, "did you mean spark.mesos.driver.labels?"},
 		"spark.mesos.maxdriver":                         {Dispatcher, "did you mean spark.mesos.maxDrivers?"},
 		"spark.mesos.whatever":                          {Dispatcher, "check the spelling"},
 		"spark.deploy.recoveryMode":                     {Dispatcher | WebUI, "replicate"},
@@ -118,11 +118,11 @@ func TestRemarksNameKeysThatAreUnknownOrReplaced(t *testing.T) {
 		"spark.mesos.dispatcher.driverProperty.spark.x": {Dispatcher | WebUI, "spark.mesos.dispatcher.driverDefault."},
 		"spark.ssl.mesos.enabled":                       {Dispatcher | WebUI, "--webui-cert"},
 		"spark.ui.filters":                              {Dispatcher | WebUI, "proxy"},
-		"spark.storage.blockManagerSlaveTimeoutMs":      {drivers, "spark.storage.blockManagerHeartbeatTimeoutMs"},
-		"spark.executor.port":                           {drivers, "spark.blockManager.port"},
-		"spark.yarn.driver.memoryOverhead":              {drivers, "spark.driver.memoryOverhead"},
-		"spark.port.maxRetries":                         {drivers, ""}, // Spark's own services use it
-		"spark.other":                                   {drivers | Dispatcher, ""},
+		"spark.storage.blockManagerSlaveTimeoutMs":      {driverReaders, "spark.storage.blockManagerHeartbeatTimeoutMs"},
+		"spark.executor.port":                           {driverReaders, "spark.blockManager.port"},
+		"spark.yarn.driver.memoryOverhead":              {driverReaders, "spark.driver.memoryOverhead"},
+		"spark.port.maxRetries":                         {driverReaders, ""}, // Spark's own services use it
+		"spark.other":                                   {driverReaders | Dispatcher, ""},
 		"spark.mesos.role":                              {Dispatcher, ""},
 	} {
 		got := Check(New(map[string]string{name: "1"}), c.readers).Remarks()
@@ -155,7 +155,7 @@ func TestEditsReturnsTheEditDistance(t *testing.T) {
 		a, b string
 		want int
 	}{{"", "", 0}, {"a", "", 1}, {"abc", "abc", 0}, {"abc", "acb", 1}, {"abc", "xbc", 1}, {"abc", "abcd", 1}, {"abc", "xyz", 3}, {"abcdef", "a", 3}} {
-		if got := edits(c.a, c.b, 3); got != c.want {
+		if got := editDistance(c.a, c.b, 3); got != c.want {
 			t.Errorf("%s to %s: %d, want %d", c.a, c.b, got, c.want)
 		}
 	}

@@ -2,7 +2,11 @@ package sparkconf
 
 import "math"
 
-// Spark's properties for the external shuffle service.
+// This file declares the properties of the external shuffle service (package shuffle). They are outside MesosPrefix,
+// so they have no Doc and Check ignores them: each is validated where it is read. Unit applies to a plain number, and a
+// size without a Unit is in bytes.
+
+// The properties that Spark defines, and documents.
 var (
 	ShuffleCleanerInterval = duration(Key{Name: "spark.shuffle.cleaner.interval", Unit: "s", Default: "30s"})
 	ShuffleIdleTimeout     = duration(Key{Name: "spark.shuffle.io.connectionTimeout", Unit: "s"}) // defaults to NetworkTimeout
@@ -14,7 +18,7 @@ var (
 	ShuffleService         = boolean(Key{Name: "spark.shuffle.service.enabled", Default: "false"})
 )
 
-// Properties that only our shuffle service has. docs/shuffle.md describes them.
+// The properties that only this project's shuffle service has. docs/shuffle.md describes them.
 var (
 	ShuffleAccessLogEvery     = integer(Key{Name: "spark.shuffle.service.accessLog.every", Default: "100", Min: atLeast(0)})
 	ShuffleAllowedDirs        = list(Key{Name: "spark.shuffle.service.allowedDirs"})

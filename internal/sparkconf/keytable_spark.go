@@ -1,7 +1,8 @@
 package sparkconf
 
 // This file declares the properties outside MesosPrefix that this project reads or sets. Spark documents
-// them, so they have no Doc, and Check ignores them.
+// them, so they have no Doc. Check ignores them: each is validated where it is read. Unit applies to a plain number,
+// and a size without a Unit is in bytes. The properties of the shuffle service are in keytable_shuffle.go.
 
 // Properties of an application as a whole.
 var (

@@ -57,7 +57,7 @@ func ParseProperties(r io.Reader) (map[string]string, error) {
 		if entry == "" || entry[0] == '#' || entry[0] == '!' {
 			continue
 		}
-		for continues(entry) {
+		for isContinued(entry) {
 			entry = entry[:len(entry)-1]
 			if i+1 == len(lines) {
 				break
@@ -76,14 +76,18 @@ func ParseProperties(r io.Reader) (map[string]string, error) {
 	return out, nil
 }
 
+// propertyBlanks are the characters that java.util.Properties treats as white space within a line.
 const propertyBlanks = " \t\f"
 
-// continues reports whether a line ends with an odd number of backslashes.
-func continues(line string) bool {
+// isContinued reports whether line continues on the next one, which it does if it ends with an odd number of
+// backslashes.
+func isContinued(line string) bool {
 	n := len(line) - len(strings.TrimRight(line, `\`))
 	return n%2 == 1
 }
 
+// parseEntry splits an entry, whose continuation lines have been joined, into its key and its value, and unescapes
+// both.
 func parseEntry(entry string) (key, value string, err error) {
 	end := keyEnd(entry)
 	rest := strings.TrimLeft(entry[end:], propertyBlanks)
@@ -97,7 +101,7 @@ func parseEntry(entry string) (key, value string, err error) {
 	return key, value, err
 }
 
-// keyEnd returns the index of the first unescaped separator.
+// keyEnd returns the index of the first unescaped separator in entry, or its length if there is none.
 func keyEnd(entry string) int {
 	for i := 0; i < len(entry); i++ {
 		switch entry[i] {
@@ -110,6 +114,7 @@ func keyEnd(entry string) int {
 	return len(entry)
 }
 
+// unescape replaces the backslash escapes in s. A backslash at the very end is kept.
 func unescape(s string) (string, error) {
 	if strings.IndexByte(s, '\\') < 0 {
 		return s, nil
@@ -136,6 +141,7 @@ func unescape(s string) (string, error) {
 	return b.String(), nil
 }
 
+// controlEscape returns the character that a backslash followed by c stands for.
 func controlEscape(c byte) byte {
 	switch c {
 	case 't':
@@ -150,15 +156,15 @@ func controlEscape(c byte) byte {
 	return c
 }
 
-// unicodeEscape decodes one \uXXXX, or a surrogate pair of two, at the start of
-// s. It returns the rune and the number of bytes read.
+// unicodeEscape decodes one \uXXXX, or a surrogate pair of two, at the start of s. It returns the rune and the number
+// of bytes read, which is 6 for each escape. An unpaired surrogate becomes utf8.RuneError.
 func unicodeEscape(s string) (rune, int, error) {
-	hi, ok := hexUnit(s)
+	hi, ok := parseCodeUnit(s)
 	if !ok {
 		return 0, 0, fmt.Errorf(`malformed \uXXXX escape in %.6q`, s)
 	}
 	if utf16.IsSurrogate(hi) {
-		if lo, ok := hexUnit(s[6:]); ok {
+		if lo, ok := parseCodeUnit(s[6:]); ok {
 			if r := utf16.DecodeRune(hi, lo); r != utf8.RuneError {
 				return r, 12, nil
 			}
@@ -168,7 +174,8 @@ func unicodeEscape(s string) (rune, int, error) {
 	return hi, 6, nil
 }
 
-func hexUnit(s string) (rune, bool) {
+// parseCodeUnit parses the UTF-16 code unit in a \uXXXX escape at the start of s.
+func parseCodeUnit(s string) (rune, bool) {
 	if len(s) < 6 || s[0] != '\\' || s[1] != 'u' {
 		return 0, false
 	}

@@ -7,12 +7,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 )
 
-// RedactionKey is the property for a custom redaction pattern.
+// RedactionKey is the property with a custom pattern for the names of secrets.
 const RedactionKey = "spark.redaction.regex"
 
-// Redaction returns the pattern of RedactionKey in conf, or redact.DefaultPattern.
-// Go's syntax has no look-around or back-references; it refuses a pattern that
-// uses them with a *ValueError.
+// Redaction compiles the pattern in the property RedactionKey, or returns redact.DefaultPattern if conf does not set
+// it. Unlike Java's regular expressions, Go's have no look-around or back-references, so a pattern that uses them is
+// rejected with a *ValueError.
 func Redaction(conf Conf) (*regexp.Regexp, error) {
 	text, ok := conf.Lookup(RedactionKey)
 	if !ok {
@@ -25,8 +25,8 @@ func Redaction(conf Conf) (*regexp.Regexp, error) {
 	return re, nil
 }
 
-// NameOfCommand derives a driver's name from its command. Names are visible everywhere, so a command
-// that may contain a secret is not used.
+// NameOfCommand returns the default name of a driver that runs a shell command. That is the command itself, unless it
+// may contain a secret or has been redacted, because names are visible to everyone. The name is then just "command".
 func NameOfCommand(command string) string {
 	if redact.Text(redact.DefaultPattern, command) != command || strings.Contains(command, redact.Mask) {
 		return "command"

@@ -2,6 +2,10 @@ package sparkconf
 
 import "strings"
 
+// Users bring configurations from older releases of Spark, from Spark's own dispatcher, and from YARN and Kubernetes.
+// Some of their properties would be silently ignored here. The tables in this file let Check warn about them, and say
+// what to use instead. docs/configuration.md lists them too.
+
 // Replacement explains what to use instead of a property, with any prefix, that
 // has no effect or a different one.
 type Replacement struct {
@@ -14,7 +18,8 @@ type Replacement struct {
 // Replacements returns a copy of the table of replaced properties.
 func Replacements() []Replacement { return append([]Replacement(nil), replacedTable...) }
 
-// FindReplacement returns the replacement for a property, if there is one.
+// FindReplacement returns the replacement for the property name, if there is one. An exact key takes precedence over a
+// family.
 func FindReplacement(name string) (Replacement, bool) {
 	if r, ok := exactReplacements[name]; ok {
 		return r, true
@@ -27,9 +32,10 @@ func FindReplacement(name string) (Replacement, bool) {
 	return Replacement{}, false
 }
 
-var exactReplacements, prefixReplacements = index(replacedTable, func(r Replacement) string { return r.Key })
+var exactReplacements, prefixReplacements = splitTable(replacedTable, func(r Replacement) string { return r.Key })
 
-const drivers = Submission | Application
+// driverReaders are the readers that see the properties of a driver.
+const driverReaders = Submission | Application
 
 // replacedTable contains keys that were renamed between Spark 2.2 and 3.5, keys
 // that are often misspelt because the documentation did so, and keys of Spark's
@@ -41,25 +47,25 @@ var replacedTable = append([]Replacement{
 		"the nodes always replicate their state themselves; remove this property"},
 	{"spark.deploy.zookeeper.", Dispatcher,
 		"the nodes replicate their state themselves; remove this property. To take over the drivers of an existing dispatcher, use 'ha-dispatcher migrate --from-zookeeper'"},
-	{"spark.executor.port", drivers,
+	{"spark.executor.port", driverReaders,
 		"Spark removed it after 2.2; use spark.blockManager.port"},
 	{"spark.mesos.dispatcher.driverProperty.", Dispatcher,
 		"Spark's documentation is wrong; the prefix is spark.mesos.dispatcher.driverDefault."},
-	{"spark.networy.crypto.keyFactoryIterations", drivers,
+	{"spark.networy.crypto.keyFactoryIterations", driverReaders,
 		"the correct key is spark.network.crypto.keyFactoryIterations"},
 	{"spark.port.maxRetries", Dispatcher,
 		"a node does not try other ports, because its peers and clients would not find it"},
-	{"spark.shuffle.service.index.cache.entries", drivers,
+	{"spark.shuffle.service.index.cache.entries", driverReaders,
 		"use spark.shuffle.service.index.cache.size, in bytes, since Spark 2.3"},
 	{"spark.ssl.mesos.", WebUI,
 		"Java key stores are not supported; use PEM files with --webui-cert and --webui-key"},
-	{"spark.storage.blockManagerSlaveTimeoutMs", drivers,
+	{"spark.storage.blockManagerSlaveTimeoutMs", driverReaders,
 		"use spark.storage.blockManagerHeartbeatTimeoutMs since Spark 3.0"},
 	{"spark.ui.filters", WebUI,
 		"servlet filters are Java classes; use a proxy, --auth-reads or --allow-from"},
-	{"spark.yarn.driver.memoryOverhead", drivers,
+	{"spark.yarn.driver.memoryOverhead", driverReaders,
 		"use spark.driver.memoryOverhead since Spark 2.3"},
-	{"spark.yarn.executor.memoryOverhead", drivers,
+	{"spark.yarn.executor.memoryOverhead", driverReaders,
 		"use spark.executor.memoryOverhead, or spark.mesos.executor.memoryOverhead on Mesos in MiB"},
 }, otherManagers...)
 
@@ -69,7 +75,8 @@ var sparkAliases = map[string]bool{
 	"spark.yarn.access.hadoopFileSystems": true, "spark.yarn.access.namenodes": true,
 }
 
-// otherManagers has the properties of YARN and Kubernetes. The first family that matches applies, so the widest come last.
+// otherManagers has the properties of YARN and Kubernetes. FindReplacement uses the first family that matches, so the
+// widest families come last.
 var otherManagers = []Replacement{
 	{"spark.yarn.appMasterEnv.", Submission, "use spark.mesos.driverEnv.NAME, or --env"},
 	{"spark.yarn.dist.files", Submission, "use --files (spark.files)"},

@@ -10,12 +10,17 @@ import (
 	"sync/atomic"
 )
 
+// This file suggests the property that a misspelt name was meant to be. Submissions are checked too, and they can have
+// any number of properties, so the work is bounded: by maxEdits for each comparison, by maxSpellChecks for each
+// configuration, and by a cache.
+
 // sparkKeys lists the properties that Spark 3.5.1 and 4.0.1 register, and some that they only read. It is
 // sorted, omits the prefix "spark.", and leaves out the properties of other cluster managers.
 //
 //go:embed sparkkeys.txt
 var sparkKeys string
 
+// knownToSpark has the full names in sparkKeys, in the same order.
 var knownToSpark = func() []string {
 	names := strings.Fields(sparkKeys)
 	for i, name := range names {
@@ -24,6 +29,8 @@ var knownToSpark = func() []string {
 	return names
 }()
 
+// isKnownToSpark is the set of the names in knownToSpark, and lowerCaseOfSpark has them in lower case, at the same
+// indexes.
 var isKnownToSpark, lowerCaseOfSpark = func() (set map[string]bool, lower []string) {
 	set = make(map[string]bool, len(knownToSpark))
 	for _, name := range knownToSpark {
@@ -32,17 +39,18 @@ var isKnownToSpark, lowerCaseOfSpark = func() (set map[string]bool, lower []stri
 	return set, lower
 }()
 
-// openFamilies contain names that users choose, or have a table of their own.
+// openFamilies are the prefixes that Misspellings skips, because users choose the names in them, or because they have a
+// table of their own.
 var openFamilies = []string{MesosPrefix, "spark.hadoop.", "spark.executorEnv.", "spark.sql.catalog.", "spark.kubernetes.", "spark.yarn."}
 
-// spellChecks is how many unknown names of one configuration are compared with all of Spark's.
-const spellChecks = 64
+// maxSpellChecks is the maximum number of unknown names in one configuration that are compared with all of Spark's.
+const maxSpellChecks = 64
 
 // Misspelling is a name and the Spark property that was most likely meant.
 type Misspelling struct{ Name, Meant string }
 
 // Misspellings returns the likely misspellings of Spark's properties in conf, sorted by name. Applications may
-// define their own properties, so an unknown name is not a mistake in itself. If there are more than spellChecks,
+// define their own properties, so an unknown name is not a mistake in itself. If there are more than maxSpellChecks,
 // it checks those that share the longest prefix with one of Spark's.
 func Misspellings(conf Conf) (found []Misspelling) {
 	unknown := make([]string, 0, 16)
@@ -51,11 +59,11 @@ func Misspellings(conf Conf) (found []Misspelling) {
 			unknown = append(unknown, name)
 		}
 	}
-	if len(unknown) > spellChecks {
+	if len(unknown) > maxSpellChecks {
 		unknown = mostSimilar(unknown)
 	}
 	for _, name := range unknown {
-		if meant := findMisspelt(name); meant != "" {
+		if meant := cachedNearestOfSpark(name); meant != "" {
 			found = append(found, Misspelling{name, meant})
 		}
 	}
@@ -63,11 +71,14 @@ func Misspellings(conf Conf) (found []Misspelling) {
 	return found
 }
 
+// mayBeMisspelt reports whether name is worth a spell check: Spark does not know it, it is not in an open family, and
+// it is not overly long.
 func mayBeMisspelt(name string) bool {
 	return len(name) <= 100 && !isKnownToSpark[name] && !slices.ContainsFunc(openFamilies, func(f string) bool { return strings.HasPrefix(name, f) })
 }
 
-// mostSimilar returns the spellChecks names that share the longest prefix with one of Spark's.
+// mostSimilar returns the maxSpellChecks names that share the longest prefix with one of Spark's. names must have at
+// least that many.
 func mostSimilar(names []string) []string {
 	type candidate struct {
 		name   string
@@ -76,21 +87,23 @@ func mostSimilar(names []string) []string {
 	all := make([]candidate, len(names))
 	for i, name := range names {
 		all[i].name = name
+		// In a sorted list, the longest common prefix is that with one of the two neighbours.
 		at, _ := slices.BinarySearch(knownToSpark, name)
 		for _, neighbour := range knownToSpark[max(at-1, 0):min(at+1, len(knownToSpark))] {
-			all[i].shared = max(all[i].shared, commonPrefix(name, neighbour))
+			all[i].shared = max(all[i].shared, commonPrefixLen(name, neighbour))
 		}
 	}
 	slices.SortFunc(all, func(a, b candidate) int { return cmp.Or(b.shared-a.shared, strings.Compare(a.name, b.name)) })
-	best := make([]string, spellChecks)
+	best := make([]string, maxSpellChecks)
 	for i := range best {
 		best[i] = all[i].name
 	}
 	return best
 }
 
-// findMisspelt caches its results, because most submissions use the same names as earlier ones.
-func findMisspelt(name string) string {
+// cachedNearestOfSpark is nearestOfSpark with a cache, because most submissions use the same names as earlier ones.
+// Clients choose the names, so the cache is cleared whenever it gets large.
+func cachedNearestOfSpark(name string) string {
 	if near, found := nearestNames.Load(name); found {
 		return near.(string)
 	}
@@ -99,20 +112,22 @@ func findMisspelt(name string) string {
 		nearestNames.Clear()
 		nearestCount.Store(0)
 	}
-	nearestNames.Store(strings.Clone(name), near) // name may be part of a large request
+	nearestNames.Store(strings.Clone(name), near) // don't keep a large request alive through its substring
 	return near
 }
 
+// The cache of cachedNearestOfSpark.
 var (
-	nearestNames sync.Map
-	nearestCount atomic.Int32
+	nearestNames sync.Map     // maps a name to its result
+	nearestCount atomic.Int32 // roughly the number of entries
 )
 
+// nearestOfSpark returns the property of Spark that name was most likely meant to be, or "". It ignores case.
 func nearestOfSpark(name string) string {
 	near, fewest := "", maxEdits+1
 	name = strings.ToLower(name)
 	for i, known := range lowerCaseOfSpark {
-		if n := edits(name, known, fewest); n < fewest {
+		if n := editDistance(name, known, fewest); n < fewest {
 			near, fewest = knownToSpark[i], n
 		}
 	}
@@ -147,19 +162,20 @@ func ShuffleMisspellings(conf Conf) (found []Misspelling) {
 // suggestion.
 const maxEdits = 2
 
-// Nearest returns the known name that was most likely meant, or "".
+// Nearest returns the first of the known names that has the smallest edit distance from name, ignoring case. It returns
+// "" if none is within maxEdits.
 func Nearest(name string, known iter.Seq[string]) string {
 	best, fewest := "", maxEdits+1
 	name = strings.ToLower(name)
 	for k := range known {
-		if n := edits(name, strings.ToLower(k), fewest); n < fewest {
+		if n := editDistance(name, strings.ToLower(k), fewest); n < fewest {
 			best, fewest = k, n
 		}
 	}
 	return best
 }
 
-// wholeKeys yields the names in the table of keys that are not mere prefixes.
+// wholeKeys yields the names of the `spark.mesos.*` keys, except those of families.
 func wholeKeys(yield func(string) bool) {
 	for _, k := range keyTable {
 		if !k.Prefix() && !yield(k.Name) {
@@ -168,29 +184,30 @@ func wholeKeys(yield func(string) bool) {
 	}
 }
 
-// edits returns how many characters must be inserted, deleted, replaced or
+// editDistance returns how many characters must be inserted, deleted, replaced or
 // swapped with their neighbour to turn a into b, but at most limit.
 // It only tries the edits that are possible at the first difference, which is fast for small limits.
-func edits(a, b string, limit int) int {
+func editDistance(a, b string, limit int) int {
 	if len(a)-len(b) >= limit || len(b)-len(a) >= limit {
 		return limit
 	}
-	same := commonPrefix(a, b)
+	same := commonPrefixLen(a, b)
 	if a, b = a[same:], b[same:]; a == "" || b == "" {
 		return len(a) + len(b)
 	}
+	// Try a replacement, a deletion, an insertion and a swap. The best result so far is the limit for the next.
 	rest := limit - 1
-	rest = edits(a[1:], b[1:], rest)
-	rest = edits(a[1:], b, rest)
-	rest = edits(a, b[1:], rest)
+	rest = editDistance(a[1:], b[1:], rest)
+	rest = editDistance(a[1:], b, rest)
+	rest = editDistance(a, b[1:], rest)
 	if len(a) > 1 && len(b) > 1 && a[0] == b[1] && a[1] == b[0] {
-		rest = edits(a[2:], b[2:], rest)
+		rest = editDistance(a[2:], b[2:], rest)
 	}
 	return 1 + rest
 }
 
-// commonPrefix returns the number of bytes at the start of a and b that are the same.
-func commonPrefix(a, b string) (n int) {
+// commonPrefixLen returns the number of bytes at the start of a and b that are the same.
+func commonPrefixLen(a, b string) (n int) {
 	for n < len(a) && n < len(b) && a[n] == b[n] {
 		n++
 	}

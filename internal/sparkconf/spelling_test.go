@@ -40,7 +40,7 @@ func TestSpellChecksHaveABudget(t *testing.T) {
 	if got := Misspellings(View(conf)); !slices.Equal(got, []Misspelling{{"spark.executor.memroy", "spark.executor.memory"}}) {
 		t.Errorf("Misspellings = %v, want only spark.executor.memroy for spark.executor.memory", got)
 	}
-	if n := nearestCount.Load(); n != spellChecks {
+	if n := nearestCount.Load(); n != maxSpellChecks {
 		t.Errorf("%d names were compared with Spark's", n)
 	}
 }
@@ -71,7 +71,7 @@ func TestEditsAgreesWithTheFullTable(t *testing.T) {
 				}
 			}
 		}
-		if got, want := edits(a, b, limit), min(table[len(a)][len(b)], limit); got != want {
+		if got, want := editDistance(a, b, limit), min(table[len(a)][len(b)], limit); got != want {
 			t.Fatalf("%q, %q, at most %d: got %d, want %d", a, b, limit, got, want)
 		}
 	}

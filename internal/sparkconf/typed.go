@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// This file has the typed keys. Each embeds a Key, and reads its property from a Conf with the right parser and
+// default, so that callers repeat neither the name nor the default. Reader reads many of them at once.
+
 // IsSet reports whether the property is set, even to an empty value.
 func (k *Key) IsSet(c Conf) bool {
 	_, set := c.m[k.Name]
@@ -19,12 +22,12 @@ func (k *Key) IsSet(c Conf) bool {
 func (k *Key) Raw(c Conf) string { return c.m[k.Name] }
 
 // Range returns the smallest and the largest valid value of a TypeInt.
-func (k *Key) Range() (least, most int64) {
-	least = math.MinInt32
+func (k *Key) Range() (low, high int64) {
+	low = math.MinInt32
 	if k.Min != nil {
-		least = int64(*k.Min)
+		low = int64(*k.Min)
 	}
-	return least, cmp.Or(k.Max, math.MaxInt32)
+	return low, cmp.Or(k.Max, math.MaxInt32)
 }
 
 // Units returns the suffixes that a TypeTime or a TypeMemory accepts, sorted.
@@ -38,8 +41,8 @@ func (k *Key) Units() []string {
 // Property is a key whose value is parsed as a T. Memory sizes are int64, in bytes.
 type Property[T any] struct {
 	Key
-	def     T
-	allowed string
+	def     T      // Default, parsed
+	allowed string // describes the valid values, for a ValueError
 	parse   func(string) (T, bool)
 }
 
@@ -77,8 +80,10 @@ type Family struct{ Key }
 // Get returns the family's properties, without the prefix.
 func (p *Family) Get(c Conf) map[string]string { return c.Prefixed(p.Name) }
 
-// The functions below declare properties. Call them only to initialize package-level variables.
+// The functions from text to declare are the constructors for keytable*.go. They add the key to the table of declared
+// keys, which init then sorts and indexes, so call them only to initialize package-level variables.
 
+// text declares a property of TypeText, or of TypeChoice if k has Choices.
 func text(k Key) *Text {
 	if len(k.Choices) > 0 {
 		return &Text{declare(k, TypeChoice)}
@@ -88,7 +93,7 @@ func text(k Key) *Text {
 
 func list(k Key) *List { return &List{declare(k, TypeList)} }
 
-// family needs k.Type, the type of its members.
+// family declares a family of properties. k.Type must be set to the type of its members.
 func family(k Key) *Family { return &Family{declare(k, k.Type)} }
 
 func boolean(k Key) *Property[bool] { return property(k, TypeBool, AllowedBool, ParseBool) }
@@ -107,6 +112,7 @@ func memory(k Key) *Property[int64] {
 	return property(k, TypeMemory, AllowedMemory, func(s string) (int64, bool) { return ParseMemoryUnit(s, unit) })
 }
 
+// property declares a property of type t, and parses its default. It panics if the default is invalid.
 func property[T any](k Key, t Type, allowed string, parse func(string) (T, bool)) *Property[T] {
 	p := &Property[T]{Key: declare(k, t), allowed: allowed, parse: parse}
 	if k.Default != "" {
@@ -118,16 +124,18 @@ func property[T any](k Key, t Type, allowed string, parse func(string) (T, bool)
 	return p
 }
 
+// declare sets the type of k, adds it to the declared keys, and returns it.
 func declare(k Key, t Type) Key {
 	k.Type = t
 	declared = append(declared, k)
 	return k
 }
 
+// atLeast returns a value for Key.Min.
 func atLeast(v float64) *float64 { return &v }
 
-// Reader reads properties and collects the errors, so that a user can fix all of them at once. Don't
-// rely on the values that it returns unless Errors is empty.
+// Reader reads properties from Conf and collects the errors, so that a user can fix all of them at once. The values
+// that it returns are only valid if Errors is empty in the end. A Reader is not safe for concurrent use.
 type Reader struct {
 	Conf   Conf
 	Errors []error
@@ -156,15 +164,16 @@ func (r *Reader) TimeOr(p *Property[time.Duration], def time.Duration) time.Dura
 
 // Int reads a whole number. If the property is set, its value must be in the key's Range.
 func (r *Reader) Int(p *Property[int64]) int64 {
-	least, most := p.Range()
-	return r.NamedInt(p.Name, p.def, least, most)
+	low, high := p.Range()
+	return r.NamedInt(p.Name, p.def, low, high)
 }
 
-// NamedInt is like Int, for a member of a Family.
-func (r *Reader) NamedInt(name string, def, least, most int64) int64 {
+// NamedInt is like Int for a property that has no key of its own, such as a member of a Family. If it is set, its value
+// must be from low to high.
+func (r *Reader) NamedInt(name string, def, low, high int64) int64 {
 	n, err := r.Conf.Int(name, def)
-	if value, set := r.Conf.Lookup(name); set && err == nil && (n < least || n > most) {
-		err = &ValueError{Key: name, Value: value, Allowed: fmt.Sprintf("%s from %d to %d", AllowedInt, least, most), OutOfRange: true}
+	if value, set := r.Conf.Lookup(name); set && err == nil && (n < low || n > high) {
+		err = &ValueError{Key: name, Value: value, Allowed: fmt.Sprintf("%s from %d to %d", AllowedInt, low, high), OutOfRange: true}
 	}
 	r.Note(err)
 	return n
@@ -180,6 +189,7 @@ func (r *Reader) Choice(p *Text) string {
 	return value
 }
 
+// read returns the value of p, or def if it is not set, and records the error in r.
 func read[T any](r *Reader, p *Property[T], def T) T {
 	v, err := p.GetOr(r.Conf, def)
 	r.Note(err)

@@ -12,6 +12,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/units"
 )
 
+// This file parses the values of properties in Spark's syntax. Normalize converts sizes and durations from the more
+// lenient syntax of package units.
+
 // Descriptions of valid values, for error messages and documentation.
 const (
 	AllowedBool   = `"true" or "false"`
@@ -36,6 +39,7 @@ func (e *ValueError) Error() string {
 	return "property " + e.Key + " has the value " + strconv.Quote(v) + "; expected " + e.Allowed
 }
 
+// memoryUnits maps the suffix of a memory size to the base-2 logarithm of its bytes.
 var memoryUnits = map[string]uint{
 	"": 0, "b": 0, "k": 10, "kb": 10, "m": 20, "mb": 20, "g": 30, "gb": 30, "t": 40, "tb": 40, "p": 50, "pb": 50,
 }
@@ -76,6 +80,7 @@ func ParseMemoryUnit(text, unit string) (bytes int64, ok bool) {
 // MiB converts bytes to whole mebibytes, rounding down.
 func MiB(bytes int64) int64 { return bytes >> 20 }
 
+// timeUnits maps the suffix of a duration to its unit.
 var timeUnits = map[string]time.Duration{
 	"us": time.Microsecond, "ms": time.Millisecond, "s": time.Second, "m": time.Minute, "min": time.Minute,
 	"h": time.Hour, "d": 24 * time.Hour,
@@ -172,9 +177,10 @@ func Normalize(name, value string) string {
 		return value
 	}
 	if bytes, err := units.ParseSize(value); err == nil && declared[i].Type == TypeMemory {
-		if bytes > 1<<20 && bytes%1024 != 0 { // the JVM's -Xmx has no unit b
+		if bytes > 1<<20 && bytes%1024 != 0 { // round down to MiB, because the JVM's -Xmx has no unit b
 			bytes = MiB(bytes) << 20
 		}
+		// Use the largest unit that is exact.
 		for _, unit := range []string{"g", "m", "k", "b"} {
 			if shift := memoryUnits[unit]; bytes%(1<<shift) == 0 {
 				return strconv.FormatInt(bytes>>shift, 10) + unit
@@ -191,7 +197,8 @@ func Normalize(name, value string) string {
 	return value
 }
 
-// NormalizeSubmission normalizes the properties that a node interprets. The others are for Spark to judge.
+// NormalizeSubmission applies Normalize, in place, to those properties of a submission that a node interprets: the
+// extensions and the driver's memory. The others are left for Spark to judge.
 func NormalizeSubmission(properties map[string]string) {
 	for name, value := range properties {
 		if k, _ := FindKey(name); k.Extension() || name == DriverMemory.Name {
@@ -200,7 +207,8 @@ func NormalizeSubmission(properties map[string]string) {
 	}
 }
 
-// NormalizeDaemon normalizes the properties of a node or a shuffle service, including the defaults for drivers.
+// NormalizeDaemon applies Normalize, in place, to the properties of a node or a shuffle service, including the defaults
+// for drivers.
 func NormalizeDaemon(properties map[string]string) {
 	for name, value := range properties {
 		properties[name] = Normalize(strings.TrimPrefix(name, DriverDefaults.Name), value)

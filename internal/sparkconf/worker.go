@@ -5,8 +5,12 @@ import (
 	"strings"
 )
 
-// workerProperties have an effect on an application with a backend.Worker, in either mode.
-// A name that ends with a dot is a prefix.
+// A Go program can use a backend to run workers of its own (backend.Worker) instead of Spark's executors. Most of
+// Spark's properties then have no effect. This file lists those that do, so that the program can be warned about the
+// others.
+
+// workerProperties have an effect on an application with a backend.Worker, in both coarse-grained and fine-grained
+// mode. In all lists of this file, a name that ends with a dot is a prefix.
 var workerProperties = []string{
 	"spark.app.name", "spark.driver.host", "spark.executor.memory",
 	"spark.mesos.constraints", "spark.mesos.containerizer", "spark.mesos.driver.failoverTimeout", "spark.mesos.driver.frameworkId",
@@ -17,7 +21,7 @@ var workerProperties = []string{
 	"spark.mesos.task.labels", "spark.mesos.uris", "spark.security.credentials.",
 }
 
-// These have an effect on it in only one mode.
+// The properties that have an effect on such an application in only one of the modes.
 var (
 	coarseWorkerProperties = []string{
 		"spark.blacklist.timeout", "spark.blockManager.port", "spark.cores.max", "spark.dynamicAllocation.enabled",
@@ -28,7 +32,7 @@ var (
 	fineWorkerProperties = []string{"spark.default.parallelism", "spark.mesos.mesosExecutor.cores", "spark.task.cpus"}
 )
 
-// programEquivalents say what a program uses instead of some properties of Spark.
+// programEquivalents tell a program what to use instead of some properties of Spark.
 var programEquivalents = []struct{ property, instead string }{
 	{"spark.executorEnv.", "set Worker.Env"},
 	{"spark.executor.cores", "set Worker.CPUs"},
@@ -41,25 +45,26 @@ var programEquivalents = []struct{ property, instead string }{
 	{"spark.blockManager.port", "set TaskDescription.Ports"},
 }
 
-// IgnoredByWorkers returns why a property has no effect on a program's workers in this mode, or "" if it has one.
+// IgnoredByWorkers explains why the property name has no effect on a program's workers in the given mode, and what to
+// do instead. It returns "" if the property has an effect.
 func IgnoredByWorkers(name string, fineGrained bool) string {
-	is := func(known string) bool {
-		return name == known || strings.HasSuffix(known, ".") && strings.HasPrefix(name, known)
+	matches := func(known string) bool {
+		return name == known || (strings.HasSuffix(known, ".") && strings.HasPrefix(name, known))
 	}
-	coarse, fine := slices.ContainsFunc(coarseWorkerProperties, is), slices.ContainsFunc(fineWorkerProperties, is)
-	why := "this has no effect on a program's workers"
+	coarse, fine := slices.ContainsFunc(coarseWorkerProperties, matches), slices.ContainsFunc(fineWorkerProperties, matches)
+	reason := "this has no effect on a program's workers"
 	switch {
-	case slices.ContainsFunc(workerProperties, is), coarse && !fineGrained, fine && fineGrained:
+	case slices.ContainsFunc(workerProperties, matches), coarse && !fineGrained, fine && fineGrained:
 		return ""
 	case coarse:
-		why = "this has no effect in fine-grained mode"
+		reason = "this has no effect in fine-grained mode"
 	case fine:
-		why = "this has no effect in coarse-grained mode"
+		reason = "this has no effect in coarse-grained mode"
 	}
 	for _, e := range programEquivalents {
-		if is(e.property) {
-			return why + "; " + e.instead
+		if matches(e.property) {
+			return reason + "; " + e.instead
 		}
 	}
-	return why + "; remove it"
+	return reason + "; remove it"
 }

@@ -1,4 +1,5 @@
-// Package address examines network addresses as people write them.
+// Package address classifies the hosts and host:port addresses that appear in flags and configuration. It only parses
+// text, and never resolves a name.
 package address
 
 import (
@@ -7,21 +8,21 @@ import (
 	"strconv"
 )
 
-// HasPort reports whether an address has the form host:port.
+// HasPort reports whether addr has the form host:port with a numeric port. The host may be empty.
 func HasPort(addr string) bool {
 	_, port, err := net.SplitHostPort(addr)
 	_, portErr := strconv.ParseUint(port, 10, 16)
 	return err == nil && portErr == nil
 }
 
-// IsUnspecified reports whether a host stands for all of a machine's addresses.
+// IsUnspecified reports whether host is a wildcard address, such as 0.0.0.0 or ::.
 func IsUnspecified(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return err == nil && ip.IsUnspecified()
 }
 
-// IsLoopback reports whether only the machine itself can reach a host.
+// IsLoopback reports whether host is "localhost" or a loopback IP address.
 func IsLoopback(host string) bool {
 	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && ip.IsLoopback()
+	return host == "localhost" || (err == nil && ip.IsLoopback())
 }

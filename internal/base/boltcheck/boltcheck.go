@@ -26,35 +26,56 @@ import (
 //	element, branch  offset of its key from here 4, size of the key 4, number of a page 8
 //	element, leaf    flags 4, offset of its key from here 4, size of the key 4, size of the value behind it 4
 //	value, bucket    number of its first page 8, or 0 and the page at the end; sequence 8
-//	pages 0 and 1    header 16, magic 4, version 4, page size 4, flags 4, a bucket 16, free pages 8, number of pages 8, transaction 8, checksum 8
+//	meta page        header 16, magic 4, version 4, page size 4, flags 4, root bucket 16, freelist page 8,
+//	                 number of pages 8, transaction 8, checksum 8
+//
+// Pages 0 and 1 are the meta pages, which transactions overwrite in turn.
 const (
-	boltHeader = 16 // size of the header of a page, an element and a bucket
-	boltBranch = 1
-	boltLeaf   = 2
-	boltBucket = 1 // flag of an element
-	boltMeta   = 56
-	boltFree   = 16 // type of the page that lists the free ones
+	headerSize   = 16 // of a page header; an element and a bucket header have the same size
+	branchPage   = 1  // page type
+	leafPage     = 2  // page type
+	bucketFlag   = 1  // set in a leaf element whose value is a bucket
+	metaSize     = 56 // of the meta fields that the checksum covers
+	freelistPage = 16 // type of the page that lists the free pages
+)
+
+// Offsets of the fields of a page header, and of the meta fields, which follow the header of a meta page.
+const (
+	pageTypeOffset     = 8
+	elementCountOffset = 10
+	overflowOffset     = 12 // the number of additional pages
+
+	metaPageSizeOffset  = 8
+	metaRootOffset      = 16
+	metaFreelistOffset  = 32
+	metaPageCountOffset = 40
+	metaTxOffset        = 48
 )
 
 var (
-	native      = binary.NativeEndian
+	native      = binary.NativeEndian // bbolt writes its structs as they are in memory
 	errChecksum = errors.New("wrong checksum")
 	errPages    = errors.New("its page structure is inconsistent")
 )
 
-type boltFile struct {
-	data  []byte
-	size  uint64 // page size
-	pages uint64 // number of pages, including free ones
-	free  uint64 // the page that lists the free ones, or math.MaxUint64
-	used  []bool // indexed by page number
-	todo  []boltPage
+// checker walks the B+trees of one file. It keeps its own stack of pages rather than recursing, and visits each page at
+// most once, so it ends on any input. Its methods report damage by panicking, with errPages, errChecksum or an index
+// out of range, and Bytes turns the panic into an error.
+type checker struct {
+	data      []byte
+	pageSize  uint64 // in bytes
+	pageCount uint64 // number of pages, including free ones
+	freelist  uint64 // number of the freelist page, or math.MaxUint64 if the file has none
+	used      []bool // by page number: whether the walk has found a reference to the page
+	pending   []pendingPage
 }
 
-// boltPage is a page whose keys must start with min, and be less than limit, unless those are nil.
-type boltPage struct{ page, min, limit []byte }
+// pendingPage is a page that has yet to be checked, with the bounds that its parent sets. Its first key must equal min,
+// and all its keys must be less than limit. A nil bound is not checked.
+type pendingPage struct{ page, min, limit []byte }
 
-// File returns an error if the pages of a file are damaged. It doesn't check the values.
+// File returns an error if the page structure of the bbolt file at path is damaged, or if the file cannot be read. It
+// doesn't check the values. A missing or empty file is not an error.
 func File(path string) error {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -77,27 +98,27 @@ func File(path string) error {
 	return err
 }
 
-// Bytes is like File for the contents of a file, so every error means damage. It also returns the size of all
-// pages, which exceeds len(data) if free ones were cut off.
+// Bytes is like File for the contents of a file, so every error means damage. It also returns the size of all pages,
+// which exceeds len(data) if free pages were truncated from the end.
 func Bytes(data []byte) (size int, err error) {
 	if len(data) == 0 {
 		return 0, nil
 	}
-	b := &boltFile{data: slices.Clip(data)}
+	b := &checker{data: slices.Clip(data)}
 	err = Recover(func() error { // an access outside the file or the page panics
-		b.add(b.root(), nil, nil)
-		for len(b.todo) > 0 {
-			next := b.todo[len(b.todo)-1]
-			b.todo = b.todo[:len(b.todo)-1]
-			b.follow(next)
+		b.enqueue(b.readMeta(), nil, nil)
+		for len(b.pending) > 0 {
+			next := b.pending[len(b.pending)-1]
+			b.pending = b.pending[:len(b.pending)-1]
+			b.checkPage(next)
 		}
-		b.checkFreePages()
+		b.checkFreelist()
 		return nil
 	})
 	if _, outside := errors.AsType[runtime.Error](err); outside {
 		err = errors.New("it is cut off, or one of its pages is unreadable")
 	}
-	return int(b.pages * b.size), err
+	return int(b.pageCount * b.pageSize), err
 }
 
 // FirstTransaction is the number of the first transaction after a file's creation.
@@ -113,17 +134,18 @@ func Transaction(path string) (uint64, error) {
 		return 0, err
 	}
 	defer f.Close()
-	var first, second [boltMeta]byte
-	if _, err = f.ReadAt(first[:], boltHeader); errors.Is(err, io.EOF) {
+	var first, second [metaSize]byte
+	if _, err = f.ReadAt(first[:], headerSize); errors.Is(err, io.EOF) {
 		return 0, nil
 	}
 	if err == nil {
-		_, err = f.ReadAt(second[:], int64(native.Uint32(first[8:]))+boltHeader)
+		_, err = f.ReadAt(second[:], int64(native.Uint32(first[metaPageSizeOffset:]))+headerSize)
 	}
-	return max(native.Uint64(first[48:]), native.Uint64(second[48:])), err
+	return max(native.Uint64(first[metaTxOffset:]), native.Uint64(second[metaTxOffset:])), err
 }
 
-// Recover turns a panic or memory fault in f into an error. Code that maps a damaged file into memory causes both.
+// Recover calls f, and turns a panic or a memory fault in it into an error. Code that maps a damaged file into memory
+// can cause both. Goroutines that f starts are not covered.
 func Recover(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -137,38 +159,39 @@ func Recover(f func() error) (err error) {
 	return f()
 }
 
-// root returns the root page of the latest transaction. It panics if a meta page is damaged, because bbolt
-// would silently fall back to the previous transaction.
-func (b *boltFile) root() (page uint64) {
-	b.size = uint64(native.Uint32(b.data[boltHeader+8:]))
+// readMeta initializes the checker from the meta page of the latest transaction, and returns the number of the root
+// page. It panics if either meta page is damaged, because bbolt would silently fall back to the previous transaction.
+func (b *checker) readMeta() (page uint64) {
+	b.pageSize = uint64(native.Uint32(b.data[headerSize+metaPageSizeOffset:]))
 	latest := uint64(0)
 	for i := range uint64(2) {
-		meta := b.data[i*b.size+boltHeader:]
+		meta := b.data[i*b.pageSize+headerSize:]
 		sum := fnv.New64a()
-		sum.Write(meta[:boltMeta])
-		if sum.Sum64() != native.Uint64(meta[boltMeta:]) {
+		sum.Write(meta[:metaSize])
+		if sum.Sum64() != native.Uint64(meta[metaSize:]) {
 			panic(errChecksum)
 		}
-		if transaction := native.Uint64(meta[48:]); transaction >= latest {
-			latest, page = transaction, native.Uint64(meta[16:])
-			b.free = native.Uint64(meta[32:])
-			b.pages = native.Uint64(meta[40:])
-			b.used = make([]bool, min(b.pages, uint64(len(b.data))/b.size))
+		if transaction := native.Uint64(meta[metaTxOffset:]); transaction >= latest {
+			latest, page = transaction, native.Uint64(meta[metaRootOffset:])
+			b.freelist = native.Uint64(meta[metaFreelistOffset:])
+			b.pageCount = native.Uint64(meta[metaPageCountOffset:])
+			b.used = make([]bool, min(b.pageCount, uint64(len(b.data))/b.pageSize))
 		}
 	}
 	b.used[0], b.used[1] = true, true
 	return page
 }
 
-// add queues a page to be checked.
-func (b *boltFile) add(number uint64, min, limit []byte) {
-	b.todo = append(b.todo, boltPage{b.claim(number), min, limit})
+// enqueue claims a page and queues it for checkPage. min and limit are as in pendingPage.
+func (b *checker) enqueue(number uint64, min, limit []byte) {
+	b.pending = append(b.pending, pendingPage{b.claim(number), min, limit})
 }
 
-// claim returns a page, to which nothing else may refer.
-func (b *boltFile) claim(number uint64) []byte {
-	page := b.data[number*b.size:]
-	end := number + 1 + uint64(native.Uint32(page[12:]))
+// claim marks a page and its additional pages as used, and returns their bytes. It panics if one of them is already
+// used, which rules out cycles, or if the page's header has another number.
+func (b *checker) claim(number uint64) []byte {
+	page := b.data[number*b.pageSize:]
+	end := number + 1 + uint64(native.Uint32(page[overflowOffset:]))
 	for i := range b.used[number:end] {
 		if b.used[number:][i] {
 			panic(errPages)
@@ -178,82 +201,86 @@ func (b *boltFile) claim(number uint64) []byte {
 	if native.Uint64(page) != number {
 		panic(errPages)
 	}
-	return b.data[number*b.size : end*b.size : end*b.size]
+	return b.data[number*b.pageSize : end*b.pageSize : end*b.pageSize]
 }
 
-// checkFreePages makes sure that bbolt will not overwrite a page that is in use. All of those must have been claimed.
-func (b *boltFile) checkFreePages() {
-	if b.free == math.MaxUint64 {
+// checkFreelist verifies that the freelist is sorted and lists no page that is in use, which bbolt would overwrite. It
+// must run after the walk has claimed all reachable pages.
+func (b *checker) checkFreelist() {
+	if b.freelist == math.MaxUint64 {
 		return
 	}
-	page := b.claim(b.free)
-	if native.Uint16(page[8:]) != boltFree {
+	page := b.claim(b.freelist)
+	if native.Uint16(page[pageTypeOffset:]) != freelistPage {
 		panic(errPages)
 	}
-	count, numbers := uint64(native.Uint16(page[10:])), page[boltHeader:]
-	if count == math.MaxUint16 { // the real count comes first
+	count, numbers := uint64(native.Uint16(page[elementCountOffset:])), page[headerSize:]
+	if count == math.MaxUint16 { // the count is too large for the header, and precedes the list
 		count, numbers = native.Uint64(numbers), numbers[8:]
 	}
-	previous := uint64(1)
+	previous := uint64(1) // the meta pages are never free
 	for i := range count {
 		number := native.Uint64(numbers[8*i:])
-		if number <= previous || number >= b.pages || (number < uint64(len(b.used)) && b.used[number]) {
+		if number <= previous || number >= b.pageCount || (number < uint64(len(b.used)) && b.used[number]) {
 			panic(errPages)
 		}
 		previous = number
 	}
 }
 
-// follow checks a page and queues the pages that it refers to.
-func (b *boltFile) follow(p boltPage) {
-	kind, count := native.Uint16(p.page[8:]), int(native.Uint16(p.page[10:]))
-	if kind != boltLeaf && (kind != boltBranch || count == 0) {
+// checkPage verifies the layout and the key order of a branch or leaf page, and queues its children and nested buckets.
+func (b *checker) checkPage(p pendingPage) {
+	kind, count := native.Uint16(p.page[pageTypeOffset:]), int(native.Uint16(p.page[elementCountOffset:]))
+	if kind != leafPage && (kind != branchPage || count == 0) {
 		panic(errPages)
 	}
-	if count == 0 && len(bytes.TrimLeft(p.page[boltHeader:], "\x00")) > 0 { // it has elements after all
+	if count == 0 && len(bytes.TrimLeft(p.page[headerSize:], "\x00")) > 0 { // an empty leaf must be all zeros
 		panic(errPages)
 	}
-	last, next := p.min, boltHeader*(1+count) // the keys and values follow each other without gaps
+	lastKey, next := p.min, headerSize*(1+count) // the keys and values follow each other without gaps
+	// take consumes the next key or value, given the field that holds its size.
 	take := func(size []byte) []byte {
 		from := next
 		next += int(native.Uint32(size))
-		return p.page[from:next:next] // a value may be a page itself
+		return p.page[from:next:next] // limit the capacity, because a value may hold an inline page
 	}
 	for i := range count {
-		start := boltHeader * (1 + i)
-		element, place := p.page[start:], p.page[start:]
-		if kind == boltLeaf {
-			place = element[4:]
+		start := headerSize * (1 + i)
+		// keyRef begins with the offset and the size of the key. In a leaf element, they follow the flags.
+		element, keyRef := p.page[start:], p.page[start:]
+		if kind == leafPage {
+			keyRef = element[4:]
 		}
-		if start+int(native.Uint32(place)) != next {
+		if start+int(native.Uint32(keyRef)) != next {
 			panic(errPages)
 		}
-		key := take(place[4:])
-		if order := bytes.Compare(last, key); (i > 0 && order >= 0) || (i == 0 && p.min != nil && order != 0) {
+		key := take(keyRef[4:])
+		// Keys must be strictly ascending, and the first must be the one under which the parent lists this page.
+		if order := bytes.Compare(lastKey, key); (i > 0 && order >= 0) || (i == 0 && p.min != nil && order != 0) {
 			panic(errPages)
 		}
-		last = key
-		if kind == boltBranch {
+		lastKey = key
+		if kind == branchPage {
 			if i > 0 {
-				b.todo[len(b.todo)-1].limit = key
+				b.pending[len(b.pending)-1].limit = key // this key is the upper bound of the previous child
 			}
-			b.add(native.Uint64(element[8:]), key, p.limit)
+			b.enqueue(native.Uint64(element[8:]), key, p.limit)
 			continue
 		}
 		value := take(element[12:])
-		if native.Uint32(element)&boltBucket == 0 {
+		if native.Uint32(element)&bucketFlag == 0 {
 			continue
 		}
 		if first := native.Uint64(value); first != 0 {
-			if len(value) != boltHeader {
+			if len(value) != headerSize {
 				panic(errPages)
 			}
-			b.add(first, nil, nil)
-		} else {
-			b.todo = append(b.todo, boltPage{value[boltHeader:], nil, nil})
+			b.enqueue(first, nil, nil)
+		} else { // an inline bucket, whose page follows its header
+			b.pending = append(b.pending, pendingPage{value[headerSize:], nil, nil})
 		}
 	}
-	if p.limit != nil && bytes.Compare(last, p.limit) >= 0 {
+	if p.limit != nil && bytes.Compare(lastKey, p.limit) >= 0 {
 		panic(errPages)
 	}
 }

@@ -43,27 +43,27 @@ func TestEachKindOfDamageIsFound(t *testing.T) {
 	intact, number := sample(t)
 	data := bytes.Clone(intact)
 	page := func(n uint64) []byte { return data[n*pageSize:][:pageSize] }
-	file := &boltFile{data: data}
-	root, branch := page(file.root()), page(number)
-	free, leaf := page(file.free), page(native.Uint64(branch[boltHeader+8:]))
+	file := &checker{data: data}
+	root, branch := page(file.readMeta()), page(number)
+	free, leaf := page(file.freelist), page(native.Uint64(branch[headerSize+8:]))
 	firstKey, lastKey := leaf[bytes.Index(leaf, []byte("key")):], leaf[bytes.LastIndex(leaf, []byte("key")):]
-	lastFree := free[boltHeader+8*(native.Uint16(free[10:])-1):]
+	lastFree := free[headerSize+8*(native.Uint16(free[10:])-1):]
 	for name, damage := range map[string]func(){
-		"a wrong first meta page":         func() { page(0)[boltHeader+boltMeta]++ },
-		"a wrong second meta page":        func() { page(1)[boltHeader+boltMeta]++ },
+		"a wrong first meta page":         func() { page(0)[headerSize+metaSize]++ },
+		"a wrong second meta page":        func() { page(1)[headerSize+metaSize]++ },
 		"a page with another's number":    func() { leaf[0]++ },
 		"a page that covers the next":     func() { native.PutUint32(leaf[12:], 1) },
 		"a page of an unknown type":       func() { clear(leaf[8:]) },
 		"an empty branch":                 func() { clear(branch[10:]) },
 		"a leaf that hides its elements":  func() { clear(leaf[10:12]) },
-		"a key at another offset":         func() { leaf[boltHeader+4]++ },
+		"a key at another offset":         func() { leaf[headerSize+4]++ },
 		"keys that are out of order":      func() { copy(lastKey, "key00") },
 		"a key before its page's range":   func() { copy(firstKey, "key00") },
 		"a key after its page's range":    func() { copy(lastKey, "key99") },
-		"a bucket of the wrong size":      func() { native.PutUint32(root[boltHeader+12:], boltHeader+1) },
-		"a free list of another type":     func() { native.PutUint16(free[8:], boltLeaf) },
-		"a page that is free twice":       func() { copy(lastFree, free[boltHeader:][:8]) },
-		"a free page beyond the end":      func() { native.PutUint64(lastFree, file.pages) },
+		"a bucket of the wrong size":      func() { native.PutUint32(root[headerSize+12:], headerSize+1) },
+		"a free list of another type":     func() { native.PutUint16(free[8:], leafPage) },
+		"a page that is free twice":       func() { copy(lastFree, free[headerSize:][:8]) },
+		"a free page beyond the end":      func() { native.PutUint64(lastFree, file.pageCount) },
 		"a free page that is also in use": func() { native.PutUint64(lastFree, number) },
 	} {
 		copy(data, intact)

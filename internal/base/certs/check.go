@@ -9,7 +9,11 @@ import (
 	"time"
 )
 
-// CheckTrust returns an error if nodes that trust roots would reject a certificate, as a server's or as a client's.
+// A node reloads its certificate when the files change. The checks in this file let it keep the old certificate rather
+// than switch to one that peers or clients would reject.
+
+// CheckTrust returns an error if nodes that trust roots would reject pair, either as a server's certificate or as a
+// client's. pair.Leaf must be set.
 func CheckTrust(pair *tls.Certificate, roots *x509.CertPool) error {
 	opts := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
 	for _, der := range pair.Certificate[1:] {
@@ -20,7 +24,7 @@ func CheckTrust(pair *tls.Certificate, roots *x509.CertPool) error {
 		opts.Intermediates.AddCert(c)
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
-		opts.KeyUsages = []x509.ExtKeyUsage{usage} // Verify is content with any one of a list
+		opts.KeyUsages = []x509.ExtKeyUsage{usage} // one at a time, because Verify accepts a certificate with any listed usage
 		_, err := pair.Leaf.Verify(opts)
 		var invalid x509.CertificateInvalidError
 		switch {
@@ -35,20 +39,22 @@ func CheckTrust(pair *tls.Certificate, roots *x509.CertPool) error {
 	return nil
 }
 
-// CheckRenewal returns an error if clients would reject a server's next certificate, whichever CAs they trust.
-// Faults that the old certificate has too are tolerated, except for expiry.
+// CheckRenewal returns an error if clients would reject next as the successor of a server's certificate old, whichever
+// CAs they trust. An expired certificate is always rejected. A missing serverAuth usage is tolerated if old lacks it
+// too.
 func CheckRenewal(old, next *x509.Certificate) error {
 	switch {
 	case time.Now().After(next.NotAfter):
 		return fmt.Errorf("the certificate expired on %s", next.NotAfter.UTC().Format("2006-01-02 15:04 UTC"))
-	case forServers(old) && !forServers(next):
+	case allowsServerAuth(old) && !allowsServerAuth(next):
 		return errors.New("the certificate needs the extended key usage serverAuth")
 	}
 	return nil
 }
 
-// CheckHost returns an error if a server's next certificate is for another machine: it drops host, and every other
-// name under which remote clients may have reached the server. An empty host passes.
+// CheckHost returns an error if next, the successor of the server certificate old, seems to be for another machine.
+// That is the case if old is valid for host, and next is valid neither for host nor for any other name or address of
+// old that remote clients may have used. An empty host skips the check.
 func CheckHost(old, next *x509.Certificate, host string) error {
 	if host == "" || old.VerifyHostname(host) != nil {
 		return nil
@@ -67,6 +73,8 @@ func CheckHost(old, next *x509.Certificate, host string) error {
 	return next.VerifyHostname(host)
 }
 
-func forServers(c *x509.Certificate) bool {
-	return len(c.ExtKeyUsage) == 0 || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
+// allowsServerAuth reports whether c may be used by a TLS server. A certificate without extended key usages allows all.
+func allowsServerAuth(c *x509.Certificate) bool {
+	return len(c.ExtKeyUsage) == 0 || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth) ||
+		slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
 }

@@ -1,5 +1,6 @@
-// Package checksummed sends a backup followed by its SHA-256. A proxy may hide that a response was cut off, and the
-// archive's own checksum may be encrypted.
+// Package checksummed frames a backup for its transfer over HTTP: the archive is followed by its SHA-256, so that the
+// client can detect truncation and corruption. Nothing else guarantees that, because a proxy may hide that a response
+// was cut off, and the archive's own checksum may be encrypted.
 package checksummed
 
 import (
@@ -10,10 +11,11 @@ import (
 	"io"
 )
 
-// MediaType names this format in the headers Accept and Content-Type.
+// MediaType identifies this framing in the Accept and Content-Type headers.
 const MediaType = "application/vnd.ha-dispatcher.archive-sha256"
 
-// WithChecksum returns a function that writes what save does, and then its SHA-256.
+// WithChecksum wraps save, which writes an archive, in a function that appends the archive's SHA-256. If save fails, no
+// checksum is written.
 func WithChecksum(save func(io.Writer) error) func(io.Writer) error {
 	return func(to io.Writer) error {
 		sum := sha256.New()
@@ -25,10 +27,13 @@ func WithChecksum(save func(io.Writer) error) func(io.Writer) error {
 	}
 }
 
-// Copy copies an archive that is followed by its SHA-256.
+// Copy copies an archive that was written through WithChecksum, without the checksum, and verifies it. The mismatch can
+// only be detected at the end, so the caller must discard the output if Copy returns an error.
 func Copy(to io.Writer, from io.Reader) error {
 	in, sum := bufio.NewReaderSize(from, 64<<10), sha256.New()
 	for {
+		// The length is not known in advance, so always hold back the last sha256.Size bytes. At EOF, they are the
+		// checksum.
 		buffered, readErr := in.Peek(in.Size())
 		if _, err := io.CopyN(io.MultiWriter(to, sum), in, int64(max(len(buffered)-sha256.Size, 0))); err != nil {
 			return err

@@ -1,8 +1,12 @@
-// Package commandset lists the command set that introduced each feature. A feature stays off until
-// every member of the cluster supports its set, because older nodes would compute a different state.
+// Package commandset lists the command set that introduced each feature. A command set is a number that identifies
+// the commands and the behavior that a release supports; see "Command sets" in docs/architecture.md.
+//
+// A feature stays off until every member of the cluster supports its set, because older nodes would compute a
+// different state. Code that proposes a command compares these constants with the cluster's set, and Apply compares
+// them with the set that is stamped on the entry.
 //
 // A new feature gets the value of fsm.CommandVersion, written as a number. Released values never
-// change. Whole commands are not listed here: each has its set in its row of fsm/command_table.go.
+// change. Whole commands are not listed here: each has its set in its row of the table in fsm/command.go.
 package commandset
 
 // Release 0.1.0.
@@ -16,25 +20,25 @@ const (
 
 	SetSince           = 4 // entries carry the command set in use
 	SecretsSince       = 4 // applications and drivers have secrets
-	ExcludedHostsSince = 4 // SetTotals.excluded
+	ExcludedHostsSince = 4 // a driver can exclude hosts for its executors (SetTotals.excluded)
 	KeysByUserSince    = 4 // each user has their own idempotency keys
 )
 
 // Release 0.3.0.
 const (
 	OriginsSince          = 6 // drivers and applications remember the request that created them
-	TimeLimitsSince       = 6 // SubmitDriver.time_limits
+	TimeLimitsSince       = 6 // drivers can have time limits (SubmitDriver.time_limits)
 	AwaySince             = 6 // an application can exclude all agents
-	HostTasksSince        = 6 // ProfileTotal.hosts
-	ProfileResourcesSince = 6 // ProfileTotal.resources
-	RegisteredBySince     = 6 // HostApp.registered_by
+	HostTasksSince        = 6 // each resource profile has its own preferred hosts (ProfileTotal.hosts)
+	ProfileResourcesSince = 6 // a resource profile can ask for custom resources (ProfileTotal.resources)
+	RegisteredBySince     = 6 // an application records the client that registered it (HostApp.registered_by)
 	HostedFineSince       = 6 // nodes host applications in fine-grained mode
-	CertificatesSince     = 6 // Node.certificates
+	CertificatesSince     = 6 // nodes announce when their certificates expire (Node.certificates)
 )
 
 // Release 0.4.0.
 const (
-	BootstrapSince      = 7 // Node.plugin_sha256; a driver that cannot download the plug-in is requeued
+	BootstrapSince      = 7 // nodes announce their plug-in's hash, and a driver that cannot download it is requeued
 	ImportedLimitsSince = 7 // imported drivers keep their time limits
 	// SharingSince: quotas have totals and can be changed in part, Apply enforces them, held drivers have
 	// their own allowance, applications have an Owner, and time limits also apply to launches.
@@ -100,7 +104,7 @@ const (
 	RestoredFromSince = 9
 	// FirmSince: a guarantee can be firm.
 	FirmSince = 9
-	// FaultsSince: package fault decides whether a task has failed or is lost, and what counts against its agent.
+	// FaultsSince: package taskfault decides whether a task has failed or is lost, and what counts against its agent.
 	FaultsSince = 9
 	// AppOptionsSince: an application can back off instead of excluding agents, can have running tasks reported, and
 	// marks its workers with the version of its program.
@@ -146,6 +150,6 @@ const (
 	RejectedLaunchSince = 11
 )
 
-// MaxTaskPorts is the most ports that the log accepts for a fine-grained task. Nodes with different limits would
-// compute different states, so a change needs a new command set.
+// MaxTaskPorts is the maximum number of ports that Apply accepts for a fine-grained task. Nodes with different limits
+// would compute different states, so a change needs a new command set.
 const MaxTaskPorts = 64

@@ -1,7 +1,10 @@
 package commandset
 
-// Dispatcher is implemented only by the state machine of a dispatcher node. It tells raftstore that Config.Version
-// is a command set, rather than a number that some other program has chosen.
+// This file has optional interfaces that raftstore looks for on a state machine. They are declared here so that the
+// dispatcher can implement them without their becoming part of raftstore's public API.
+
+// Dispatcher is implemented only by the state machine of a dispatcher node. It tells raftstore that
+// raftstore.Config.Version is a command set, rather than a number that some other program has chosen.
 type Dispatcher interface {
 	// NewestCommandSet returns the set of this release. Config.Version is lower during a hold.
 	NewestCommandSet() uint32
@@ -9,7 +12,9 @@ type Dispatcher interface {
 	CommandSetOf(command []byte) uint32
 }
 
-// Housekeeper is a state machine whose nodes write commands of their own. For other machines, raftstore takes any command for work.
+// Housekeeper is a state machine whose nodes also propose commands on their own. raftstore uses it to tell whether a
+// cluster has really been in use, which matters when there are copies of the cluster. Without it, raftstore counts any
+// of the machine's commands as use.
 type Housekeeper interface {
 	// IsHousekeeping reports whether a command neither comes from a user nor launches anything.
 	IsHousekeeping(command []byte) bool
@@ -17,7 +22,8 @@ type Housekeeper interface {
 	IsReinstatement(command []byte) bool
 }
 
-// WorkHolder is a state machine that knows whether it is empty. For other machines, raftstore takes any snapshot for work.
+// WorkHolder is a state machine that can tell whether it holds user data. Without it, raftstore assumes that there is
+// user data once it has applied a command or restored a snapshot.
 type WorkHolder interface {
 	// HasWork reports whether the state holds anything that users have put there. It is called concurrently with Apply.
 	HasWork() bool

@@ -1,4 +1,4 @@
-// Package dial lets an HTTP client use a network that is passed in.
+// Package dial adapts a custom dialer, such as that of a simulated network, for use by an http.Transport.
 package dial
 
 import (
@@ -7,12 +7,13 @@ import (
 	"net"
 )
 
-// Dialer connects to a host:port.
+// Dialer opens connections to addresses of the form host:port.
 type Dialer interface {
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// ContextFunc returns an http.Transport.DialContext that uses d, or tcp if d is nil. The timeout of tcp applies to both.
+// ContextFunc returns a function for http.Transport.DialContext that dials with d, or with tcp if d is nil. tcp.Timeout
+// applies in both cases, and a failure is always reported as a *net.OpError.
 func ContextFunc(d Dialer, tcp net.Dialer) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	if d == nil {
 		return tcp.DialContext
@@ -24,8 +25,8 @@ func ContextFunc(d Dialer, tcp net.Dialer) func(ctx context.Context, network, ad
 			defer cancel()
 		}
 		conn, err := d.Dial(ctx, addr)
-		if _, described := errors.AsType[*net.OpError](err); err != nil && !described {
-			err = &net.OpError{Op: "dial", Net: network, Err: err} // callers conclude from it that nothing was sent
+		if _, isOpError := errors.AsType[*net.OpError](err); err != nil && !isOpError {
+			err = &net.OpError{Op: "dial", Net: network, Err: err} // a "dial" error tells callers that no request was sent
 		}
 		return conn, err
 	}

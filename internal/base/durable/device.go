@@ -8,8 +8,12 @@ import (
 	"sync/atomic"
 )
 
-// Device is a simulated disk. The files are real, but it decides when writes and syncs return, whether they fail, and
-// what survives a power failure. So everything that must be durable is synced through this package.
+// Production code writes to real disks, and the functions in this file then only forward to package os. A test can
+// mount a Device on a directory in order to inject slow syncs, I/O errors and power failures.
+
+// Device is a simulated disk. The files are real, but the Device decides when writes and syncs return, whether they
+// fail, and what survives a power failure. It sees only the calls that go through this package, so everything that must
+// be durable has to be synced here. Each method backs the function of the same name.
 type Device interface {
 	WriteAt(f *os.File, p []byte, offset int64) (int, error)
 	Sync(f *os.File) error // f may be a directory
@@ -18,11 +22,11 @@ type Device interface {
 }
 
 var (
-	devices    sync.Map    // by directory
-	anyMounted atomic.Bool // false in production
+	devices    sync.Map    // maps a cleaned directory path to its Device
+	anyMounted atomic.Bool // lets production, which mounts nothing, skip the lookup
 )
 
-// Mount puts a directory and everything in it on a simulated disk.
+// Mount puts dir and everything below it on the simulated disk d, until unmount is called.
 func Mount(dir string, d Device) (unmount func()) {
 	dir = filepath.Clean(dir)
 	devices.Store(dir, d)
@@ -30,7 +34,7 @@ func Mount(dir string, d Device) (unmount func()) {
 	return func() { devices.Delete(dir) }
 }
 
-// deviceOf returns nil for a path on a real disk.
+// deviceOf returns the Device that is mounted on path or on its nearest ancestor, or nil if path is on a real disk.
 func deviceOf(path string) Device {
 	if !anyMounted.Load() {
 		return nil
@@ -43,7 +47,8 @@ func deviceOf(path string) Device {
 	return nil
 }
 
-// WriteAt is f.WriteAt. Use it to change a part of a file that may have been synced.
+// WriteAt calls f.WriteAt, through the file's Device if it has one. Use it to change a part of a file that may already
+// have been synced.
 func WriteAt(f *os.File, p []byte, offset int64) (int, error) {
 	if d := deviceOf(f.Name()); d != nil {
 		return d.WriteAt(f, p, offset)
@@ -51,7 +56,7 @@ func WriteAt(f *os.File, p []byte, offset int64) (int, error) {
 	return f.WriteAt(p, offset)
 }
 
-// Sync is f.Sync.
+// Sync calls f.Sync, or lets the file's Device simulate it.
 func Sync(f *os.File) error {
 	if d := deviceOf(f.Name()); d != nil {
 		return d.Sync(f)
@@ -59,7 +64,7 @@ func Sync(f *os.File) error {
 	return f.Sync()
 }
 
-// SyncData is like Sync, but may leave out the file's timestamps.
+// SyncData is like Sync, but need not flush the file's timestamps.
 func SyncData(f *os.File) error {
 	if d := deviceOf(f.Name()); d != nil {
 		return d.Sync(f)
@@ -67,7 +72,9 @@ func SyncData(f *os.File) error {
 	return syncData(f)
 }
 
-// Delegate calls write, in which a library changes the listed files or directories and syncs them by itself.
+// Delegate calls write, in which a third-party library changes the files or directories in synced, and syncs them by
+// itself. A Device cannot see those syncs, so Delegate reports them. synced must not be empty, and its first path
+// selects the Device.
 func Delegate(write func() error, synced ...string) error {
 	if d := deviceOf(synced[0]); d != nil {
 		return d.Delegate(write, synced...)
@@ -75,18 +82,18 @@ func Delegate(write func() error, synced ...string) error {
 	return write()
 }
 
-// testSegmentSize is a number of bytes that only `make test` sets, through the linker. Its thousands of logs would otherwise
-// spend most of their time on preallocated zeros.
+// testSegmentSize overrides the size of log segments, in bytes. Only `make test` sets it, through the linker, because
+// the tests' thousands of logs would otherwise spend most of their time on preallocated zeros.
 var testSegmentSize string
 
-// SegmentSize returns the size at which a log in dir starts its next file. A simulated disk may choose a smaller one
-// than usual, so that this happens often.
-func SegmentSize(dir string, usual int) int {
+// SegmentSize returns the size in bytes at which a log in dir starts its next segment file. In production, that is
+// defaultSize. A Device may choose a smaller size, so that tests change segments often.
+func SegmentSize(dir string, defaultSize int) int {
 	if size, err := strconv.Atoi(testSegmentSize); err == nil {
-		usual = size
+		defaultSize = size
 	}
 	if d := deviceOf(dir); d != nil {
-		return d.SegmentSize(usual)
+		return d.SegmentSize(defaultSize)
 	}
-	return usual
+	return defaultSize
 }

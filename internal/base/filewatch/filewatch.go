@@ -11,24 +11,31 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 )
 
-// Files polls a set of files on demand, at most twice per second. It compares their contents, because a file can
-// change while it is being read and keep the same modification time and size.
+// Files watches a set of files that are used together. It has no goroutine: it reads the files when Changed or Reload
+// is called, at most twice per second. It compares their contents, because a file can change while it is being read and
+// keep the same modification time and size.
+//
+// Files is not safe for concurrent use.
 type Files struct {
 	Paths []string
 
 	lastCheck time.Time
-	seen      [sha256.Size]byte
+	lastHash  [sha256.Size]byte // of the contents or read errors of all files at lastCheck
 
-	err     error    // see Err
-	refused [][]byte // the contents that caused err
+	err      error    // see Err
+	rejected [][]byte // the contents that caused err
 }
 
-// ErrTryAgain means that the same contents may become usable at any time.
+// ErrTryAgain is wrapped by a Reload callback that rejects the contents for a reason that may pass at any time, such as
+// peers that don't trust a new CA yet. Reload then keeps offering the same contents.
 var ErrTryAgain = errors.New("the files will be used as soon as that changes")
 
+// checkInterval is the minimum time between two reads of the files.
 const checkInterval = time.Second / 2
 
-// Changed returns the normalized contents of all the files if they, or the error, have changed since the last call.
+// Changed reads the files, and returns their normalized contents in the order of Paths, or the first read error. It
+// returns nil, nil if neither the contents nor the errors have changed since the previous read, or if that read was
+// less than checkInterval ago.
 func (f *Files) Changed() (contents [][]byte, err error) {
 	now := time.Now()
 	if now.Sub(f.lastCheck) < checkInterval {
@@ -37,16 +44,17 @@ func (f *Files) Changed() (contents [][]byte, err error) {
 	f.lastCheck = now
 	hash := sha256.New()
 	for _, path := range f.Paths {
-		raw, failed := textfile.Read(path)
-		if err = cmp.Or(err, failed); failed != nil {
-			raw = []byte(failed.Error())
+		raw, readErr := textfile.Read(path)
+		if err = cmp.Or(err, readErr); readErr != nil {
+			raw = []byte(readErr.Error()) // hash the error, so that it is reported only once
 		}
-		fmt.Fprintln(hash, len(raw))
+		fmt.Fprintln(hash, len(raw)) // the length delimits the files
 		hash.Write(raw)
 		contents = append(contents, raw)
 	}
-	was := f.seen
-	if f.seen = [sha256.Size]byte(hash.Sum(nil)); f.seen == was {
+	previous := f.lastHash
+	f.lastHash = [sha256.Size]byte(hash.Sum(nil))
+	if f.lastHash == previous {
 		return nil, nil
 	}
 	if err != nil {
@@ -55,30 +63,33 @@ func (f *Files) Changed() (contents [][]byte, err error) {
 	return contents, nil
 }
 
-// Reload passes the contents to use if they have changed, and returns each error once. If use
-// returns an error of CheckValid, it gets the same contents again when they become valid, and after
-// ErrTryAgain, at the next call.
+// Reload calls use with the contents of the files if they have changed, and reports whether use has accepted them. It
+// returns each error only once, so that the caller can log it; Err keeps returning it.
+//
+// Contents that use has rejected are offered again in two cases: after an error of CheckValid, once the certificate has
+// become valid, and after ErrTryAgain, at the next call.
 func (f *Files) Reload(use func(contents [][]byte) error) (loaded bool, err error) {
 	contents, err := f.Changed()
-	again := contents == nil && err == nil
-	if again {
-		var early *notYetValidError
-		if due := errors.As(f.err, &early) && !time.Now().Before(early.from); !due && !errors.Is(f.err, ErrTryAgain) {
+	unchanged := contents == nil && err == nil
+	if unchanged {
+		var notYet *notYetValidError
+		becameValid := errors.As(f.err, &notYet) && !time.Now().Before(notYet.from)
+		if !becameValid && !errors.Is(f.err, ErrTryAgain) {
 			return false, nil
 		}
-		contents = f.refused
+		contents = f.rejected
 	}
 	if err == nil {
 		err = use(contents)
 	}
-	if again && err != nil && err.Error() == f.err.Error() {
+	if unchanged && err != nil && err.Error() == f.err.Error() { // already reported
 		return false, nil
 	}
-	if f.err, f.refused = err, nil; err != nil {
-		f.refused = contents
+	if f.err, f.rejected = err, nil; err != nil {
+		f.rejected = contents
 	}
 	return err == nil, err
 }
 
-// Err returns why Reload could not use the latest contents, or nil.
+// Err returns the error that kept Reload from using the latest contents, or nil.
 func (f *Files) Err() error { return f.err }

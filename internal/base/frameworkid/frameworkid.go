@@ -12,34 +12,41 @@ import (
 	"strings"
 )
 
-// Numbered returns the framework id of an attempt's application. The first one has the number 0.
-func Numbered(ofAttempt string, number int) string {
+// Numbered returns the framework ID of an attempt's application, given the attempt's own framework ID. Applications are
+// numbered from 0.
+func Numbered(attemptID string, number int) string {
 	if number == 0 {
-		return ofAttempt
+		return attemptID
 	}
-	return fmt.Sprintf("%s-%04d", ofAttempt, number)
+	return fmt.Sprintf("%s-%04d", attemptID, number)
 }
 
-// Number is the inverse of Numbered. ok is false if id does not belong to the attempt.
-func Number(ofAttempt, id string) (number int, ok bool) {
-	rest, found := strings.CutPrefix(id, ofAttempt)
-	if !found || ofAttempt == "" {
+// Number is the inverse of Numbered. ok is false if id is not the framework ID of one of the attempt's applications.
+func Number(attemptID, id string) (number int, ok bool) {
+	rest, found := strings.CutPrefix(id, attemptID)
+	if !found || attemptID == "" {
 		return 0, false
 	}
 	if rest == "" {
 		return 0, true
 	}
+	// Skip the dash. The comparison with Numbered rejects any other separator, and any other padding.
 	n, err := strconv.ParseUint(rest[1:], 10, 30)
-	return int(n), err == nil && Numbered(ofAttempt, int(n)) == id
+	return int(n), err == nil && Numbered(attemptID, int(n)) == id
 }
 
-// TaskIDs yields each part of a framework id that could be the task id of its attempt. The id consists
-// of the dispatcher's framework id, the task id, a random text after a restore, and the number. The
-// first two contain dashes themselves.
+// TaskIDs yields each substring of the framework ID id that could be the task ID of its attempt. Such an ID has the
+// form
+//
+//	DISPATCHER-TASK[-RANDOM][-NUMBER]
+//
+// where DISPATCHER is the dispatcher's framework ID, and RANDOM is added after a restore. DISPATCHER and TASK contain
+// dashes themselves, so the split is ambiguous, and the caller has to look up each candidate.
 func TaskIDs(id string) iter.Seq[string] {
-	const partsAfterTask = 2
+	const partsAfterTask = 2 // RANDOM and NUMBER
 	return func(yield func(string) bool) {
 		head := id
+		// Yield every suffix that follows a dash, then drop the last part and repeat.
 		for range partsAfterTask + 1 {
 			for _, task, more := strings.Cut(head, "-"); more; _, task, more = strings.Cut(task, "-") {
 				if !yield(task) {
@@ -51,6 +58,6 @@ func TaskIDs(id string) iter.Seq[string] {
 	}
 }
 
-// OwnerCheckMessage is the message of the dispatcher's framework after a restore or a recovery, until the leader has subscribed,
-// yielded or failed to reach Mesos. It is stored, so it never changes.
+// OwnerCheckMessage is the status message of the dispatcher's framework after a restore or a recovery, until the leader
+// has subscribed, yielded or failed to reach Mesos. It is stored in the state, so it must never change.
 const OwnerCheckMessage = "checking that no other cluster owns the framework; this can take some seconds"

@@ -1,5 +1,5 @@
 // Package frameworklist reads what a Mesos master knows about a framework. It also lets the engine do so before a
-// scheduler client subscribes.
+// scheduler client subscribes, in order to find out whether another cluster owns the framework; see Hook.
 package frameworklist
 
 import (
@@ -9,25 +9,28 @@ import (
 	"net/url"
 )
 
-// ErrHidden means that a master has responded, but not with its frameworks. Asking again would not help.
+// ErrHidden means that a master has responded, but not with its frameworks. Retrying would not help, unless the error
+// is also ErrTemporarilyHidden.
 var ErrHidden = errors.New("the Mesos master does not list its frameworks")
 
-// ErrTemporarilyHidden is an ErrHidden that may pass: the request has failed, although the scheduler API responds.
+// ErrTemporarilyHidden is an ErrHidden that may be transient: the request has failed, although the master's scheduler
+// API responds.
 var ErrTemporarilyHidden = fmt.Errorf("%w at the moment", ErrHidden)
 
-// Framework is what a master knows about a framework. It is zero if the master does not know it, or hides it from the caller.
+// Framework is what a master knows about a framework. The zero value means that the master does not know the framework,
+// or hides it from the caller. The field names match the JSON that FromDetails decodes.
 type Framework struct {
 	ID, User, Hostname string
 	Labels             []Label
 	Connected          bool
-	Recovered          bool                     // a new master knows it only from agents
-	Tasks              []struct{ State string } // only from Master.Alone
+	Recovered          bool                     // after a master failover, the master knows it only from agents
+	Tasks              []struct{ State string } // set only by Master.FromDetails
 }
 
-// Label is a label of a framework.
+// Label is a Mesos label of a framework.
 type Label struct{ Key, Value string }
 
-// Label returns the last value of a label, or "".
+// Label returns the value of the last label with this key, or "".
 func (f Framework) Label(key string) (value string) {
 	for _, l := range f.Labels {
 		if l.Key == key {
@@ -37,25 +40,29 @@ func (f Framework) Label(key string) (value string) {
 	return value
 }
 
-// Master is a way to ask a Mesos master.
+// Master queries one Mesos master through the transport that Call provides.
 type Master struct {
 	URL string
-	// Call decodes the JSON at a path. It uses POST if there is a body.
+	// Call requests path from the master at the given URL, and decodes the JSON response into the last argument. It
+	// uses POST if there is a body.
 	Call func(ctx context.Context, master, path string, body []byte, into any) error
 }
 
-// FromList reads the list of all frameworks, which leaves out their tasks.
+// FromList finds the framework with this ID in the list of all frameworks (GET_FRAMEWORKS), which leaves out their
+// tasks. It is a Source.
 func (m Master) FromList(ctx context.Context, id string) (Framework, error) {
 	return m.first(ctx, func(f Framework) bool { return f.ID == id })
 }
 
-// ByLabel is like FromList, but finds a connected framework by the value of a label.
+// ByLabel returns a Source that is like FromList, but finds a connected framework by the value of the label key instead
+// of by its ID.
 func (m Master) ByLabel(key string) Source {
 	return func(ctx context.Context, value string) (Framework, error) {
 		return m.first(ctx, func(f Framework) bool { return f.Connected && f.Label(key) == value })
 	}
 }
 
+// first returns the first framework in the master's list for which wanted returns true, or the zero value.
 func (m Master) first(ctx context.Context, wanted func(Framework) bool) (Framework, error) {
 	var reply struct {
 		List struct {
@@ -82,7 +89,7 @@ func (m Master) first(ctx context.Context, wanted func(Framework) bool) (Framewo
 	return Framework{}, err
 }
 
-// FromDetails reads only this framework, but with its tasks.
+// FromDetails reads the framework with this ID, including its tasks, from the /frameworks endpoint. It is a Source.
 func (m Master) FromDetails(ctx context.Context, id string) (Framework, error) {
 	var reply struct{ Frameworks []Framework }
 	err := m.Call(ctx, m.URL, "/frameworks?framework_id="+url.QueryEscape(id), nil, &reply)
@@ -94,10 +101,12 @@ func (m Master) FromDetails(ctx context.Context, id string) (Framework, error) {
 	return Framework{}, err
 }
 
-// Source is Master.FromList or Master.Alone. Mesos authenticates the two separately, so either may hide what the other shows.
+// Source looks up a framework, as Master.FromList and Master.FromDetails do. Mesos authenticates their two endpoints
+// separately, so either may hide what the other shows.
 type Source = func(ctx context.Context, id string) (Framework, error)
 
-// Find asks the sources in turn, until one has the framework or fails to respond.
+// Find tries the sources in order, until one has the framework or fails with an error other than ErrHidden. It returns
+// the zero value and nil if no source shows the framework.
 func Find(ctx context.Context, id string, sources ...Source) (Framework, error) {
 	for _, source := range sources {
 		f, err := source(ctx, id)

@@ -1,8 +1,10 @@
-// Package heartbeat holds what the node that receives an application's heartbeats and the leader must agree on.
+// Package heartbeat defines the timing of an application's heartbeats, on which the node that receives them and the
+// leader that expires the application must agree.
 package heartbeat
 
 import "time"
 
-// CommitInterval returns how long after committing a heartbeat a node may accept others without committing them.
-// The leader never learns of those, so it adds this interval to the application's failover timeout.
+// CommitInterval returns for how long after committing a heartbeat a node may accept further heartbeats without
+// committing them, given the application's failover timeout. The leader never learns of the uncommitted heartbeats, so
+// it adds this interval to the timeout before it expires the application.
 func CommitInterval(timeout time.Duration) time.Duration { return timeout / 4 }

@@ -1,5 +1,8 @@
-// Package longlock provides a mutex that may be held while waiting for a disk, the network or a timer. A sync.Mutex
-// must not be: its waiters cannot give up, and they stop the clock of a test in virtual time.
+// Package longlock provides a mutex that may be held while waiting for a disk, the network or a timer.
+//
+// A sync.Mutex is unsuitable for that, because its waiters cannot be cancelled. They also don't count as durably
+// blocked in testing/synctest, so they keep a test's virtual time from advancing. Waiting for a channel has neither
+// problem.
 package longlock
 
 import (
@@ -7,34 +10,36 @@ import (
 	"sync"
 )
 
-// Mutex is unlocked in its zero value.
+// Mutex is a mutual exclusion lock whose waiters can be cancelled. The zero value is unlocked. A Mutex must not be
+// copied after its first use.
 type Mutex struct {
 	init sync.Once
-	held chan struct{}
+	held chan struct{} // holds one value while the mutex is locked
 }
 
-func (m *Mutex) slot() chan struct{} {
+// semaphore returns m.held, which it creates on first use so that the zero Mutex works.
+func (m *Mutex) semaphore() chan struct{} {
 	m.init.Do(func() { m.held = make(chan struct{}, 1) })
 	return m.held
 }
 
-// Lock waits for the mutex.
-func (m *Mutex) Lock() { m.slot() <- struct{}{} }
+// Lock locks the mutex, and blocks until it is available.
+func (m *Mutex) Lock() { m.semaphore() <- struct{}{} }
 
-// Acquire is like Lock, but gives up when ctx ends.
+// Acquire is like Lock, but returns ctx.Err() without the lock if ctx is done first.
 func (m *Mutex) Acquire(ctx context.Context) error {
 	select {
-	case m.slot() <- struct{}{}:
+	case m.semaphore() <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// TryLock locks the mutex if it is free, and reports whether it was.
+// TryLock locks the mutex if it is free, and reports whether it has succeeded.
 func (m *Mutex) TryLock() bool {
 	select {
-	case m.slot() <- struct{}{}:
+	case m.semaphore() <- struct{}{}:
 		return true
 	default:
 		return false
@@ -42,4 +47,4 @@ func (m *Mutex) TryLock() bool {
 }
 
 // Unlock releases the mutex, which must be locked.
-func (m *Mutex) Unlock() { <-m.slot() }
+func (m *Mutex) Unlock() { <-m.semaphore() }

@@ -14,44 +14,46 @@ const (
 	// nothing else while it reads a call.
 	MaxBatch = 4 << 20
 
-	// framing is an upper bound on protobuf's overhead for each list item.
-	framing = 16
-	// slowest is the lowest transfer rate at which a call does not time out, in bytes per second.
-	slowest = 1 << 20
+	// itemOverhead is an upper bound on protobuf's overhead for each item of a list, in bytes.
+	itemOverhead = 16
+	// minTransferRate is the lowest rate at which a call does not time out, in bytes per second.
+	minTransferRate = 1 << 20
 )
 
-// Task returns what a task adds to an ACCEPT, in bytes.
-func Task(task *mesos.TaskInfo) int { return task.Size() + framing }
+// Task returns the number of bytes that task adds to an ACCEPT call.
+func Task(task *mesos.TaskInfo) int { return task.Size() + itemOverhead }
 
-// Budget tracks the space left in a call. The first item always fits.
+// Budget tracks the space that is left in one call. The first item always fits, so that an item that is larger than
+// Limit can still be sent, in a call of its own.
 type Budget struct {
 	Limit int // in bytes
 	used  int
 }
 
-// Take reports whether there is room for an item of this size, and if so, takes it.
-func (r *Budget) Take(size int) bool {
-	if r.used > 0 && r.used+size > r.Limit {
+// Take reserves size bytes if they fit, and reports whether they did.
+func (b *Budget) Take(size int) bool {
+	if b.used > 0 && b.used+size > b.Limit {
 		return false
 	}
-	r.used += size
+	b.used += size
 	return true
 }
 
-// Split divides items into batches. size returns the total length of an item's strings. An empty list yields one
-// empty batch.
+// Split divides items, in order, into batches that each fit into a Budget of MaxBatch. size returns the total length of
+// an item's strings. The batches are subslices of items, and an empty list yields one empty batch.
 func Split[T any](items []T, size func(T) int) (batches [][]T) {
-	room, first := Budget{Limit: MaxBatch}, 0
+	budget, first := Budget{Limit: MaxBatch}, 0
 	for i, item := range items {
-		if n := size(item) + framing; !room.Take(n) {
+		if n := size(item) + itemOverhead; !budget.Take(n) {
 			batches = append(batches, items[first:i])
-			room, first = Budget{Limit: MaxBatch, used: n}, i
+			budget, first = Budget{Limit: MaxBatch, used: n}, i
 		}
 	}
 	return append(batches, items[first:])
 }
 
-// Timeout returns how long to wait for a call of this size, given the timeout for small ones.
-func Timeout(small time.Duration, size int) time.Duration {
-	return small + time.Duration(size/slowest)*time.Second
+// Timeout returns the timeout for a call of size bytes: base, which is the timeout for small calls, plus the time for
+// the transfer.
+func Timeout(base time.Duration, size int) time.Duration {
+	return base + time.Duration(size/minTransferRate)*time.Second
 }

@@ -9,5 +9,7 @@
 //
 // The Docker containerizer passes the command and each variable as a separate argument.
 //
-// [Start] measures these. [Room] and [Split] keep calls to the master within [Batch].
+// [LargestExecArg] measures these, so that a task that no agent could start is rejected with an explanation.
+//
+// Calls to the master have a limit too. [Budget] and [Split] keep them within [MaxBatch].
 package mesossize

@@ -7,8 +7,12 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
+// The functions in this file predict the length of the arguments and variables that the package comment lists, without
+// building them. The JSON in the string literals is the fixed part of what Mesos writes, and only its length is used.
+
 const (
-	// MaxArgument is the length of the longest argument or variable that Linux accepts, in bytes.
+	// MaxArgument is the length of the longest argument or environment variable that Linux accepts, in bytes. It is
+	// MAX_ARG_STRLEN without the terminating NUL.
 	MaxArgument = 128<<10 - 1
 	// AgentOverhead is the allowance for what an agent adds to such an argument, in bytes. The agent's own variables
 	// and paths take about 2 KiB, plus any variables for TLS, from the image and from the operator.
@@ -26,13 +30,14 @@ const (
 	URIs
 )
 
-// Part is something that contributes to a Text.
+// Part is a part of a task's command, and its contribution to an ExecArg.
 type Part struct {
 	Kind Kind
 	Name string // set for a Variable
 	Size int    // in bytes, counting every copy
 }
 
+// String names the part for an error message.
 func (p Part) String() string {
 	switch p.Kind {
 	case CommandLine:
@@ -46,7 +51,7 @@ func (p Part) String() string {
 	}
 }
 
-// Remedy says how to make the part smaller.
+// Remedy tells the user how to make the part smaller.
 func (p Part) Remedy() string {
 	if p.Kind == URIs {
 		return "Pack the files into an archive"
@@ -54,164 +59,176 @@ func (p Part) Remedy() string {
 	return "Put large values into a file, and list it in spark.mesos.uris"
 }
 
-// ExecArg is an argument or environment variable that an agent passes to a process, excluding what the agent adds.
+// ExecArg is the measurement of one argument or environment variable that an agent passes to a new process.
 type ExecArg struct {
-	Size    int // in bytes
-	Largest Part
-	share   int // bytes that the agent adds
+	Size     int  // in bytes, without overhead
+	Largest  Part // the part that contributes most to Size
+	overhead int  // the allowance for what the agent adds, in bytes
 }
 
-// Fits reports whether there is room for the agent's share.
-func (t ExecArg) Fits() bool { return t.Size+t.share <= MaxArgument }
+// Fits reports whether the argument is within MaxArgument, including the allowance for what the agent adds.
+func (a ExecArg) Fits() bool { return a.Size+a.overhead <= MaxArgument }
 
-// MayFit reports whether an agent that adds next to nothing could start the process.
-func (t ExecArg) MayFit() bool { return t.Size <= MaxArgument }
+// MayFit reports whether the argument is within MaxArgument if the agent adds nothing. If it is not, no agent can start
+// the process.
+func (a ExecArg) MayFit() bool { return a.Size <= MaxArgument }
 
-// Problem describes a text that does not fit.
-func (t ExecArg) Problem() string {
+// Problem describes an argument that does not fit, for an error message.
+func (a ExecArg) Problem() string {
 	return fmt.Sprintf("Mesos would pass %d bytes in one argument, but at most %d are allowed; %s takes %d of them",
-		t.Size, MaxArgument-t.share, t.Largest, t.Largest.Size)
+		a.Size, MaxArgument-a.overhead, a.Largest, a.Largest.Size)
 }
 
-// LargestExecArg returns the text that is closest to the limit, among those that an agent uses to start a task, or its
-// executor if it has one. For secret references, only their names are counted.
+// LargestExecArg returns the largest of the arguments and variables with which an agent starts task, or the task's
+// executor if it has one. The comparison includes the agent's overhead. For secret references, only their names are
+// counted.
 func LargestExecArg(task *mesos.TaskInfo) ExecArg {
-	command, container, passed := task.Command, task.Container, []func(*mesos.CommandInfo) ExecArg{commandExecutor, aroundCommandExecutor}
+	command, container := task.Command, task.Container
+	measures := []func(*mesos.CommandInfo) ExecArg{commandExecutorArg, commandExecutorLaunchInfo}
 	if task.Executor != nil {
-		command, container, passed = task.Executor.Command, task.Executor.Container, []func(*mesos.CommandInfo) ExecArg{customExecutor}
+		command, container = task.Executor.Command, task.Executor.Container
+		measures = []func(*mesos.CommandInfo) ExecArg{customExecutorLaunchInfo}
 	}
 	if command == nil {
 		return ExecArg{}
 	}
 	if container != nil && container.GetType() == mesos.ContainerInfo_DOCKER {
-		passed = []func(*mesos.CommandInfo) ExecArg{docker}
+		measures = []func(*mesos.CommandInfo) ExecArg{dockerArg}
 	}
-	worst := fetcher(command)
-	for _, measure := range passed {
-		if t := measure(command); t.Size+t.share > worst.Size+worst.share {
-			worst = t
+	largest := fetcherInfo(command)
+	for _, measure := range measures {
+		if arg := measure(command); arg.Size+arg.overhead > largest.Size+largest.overhead {
+			largest = arg
 		}
 	}
-	return worst
+	return largest
 }
 
-// commandExecutor measures the argument with which Mesos' command executor starts the task.
-func commandExecutor(c *mesos.CommandInfo) ExecArg {
+// commandExecutorArg measures --launch_info, the argument with which Mesos' command executor starts the task. It has
+// two copies of the environment: the task's own, and one in which the secrets are resolved.
+func commandExecutorArg(c *mesos.CommandInfo) ExecArg {
 	last := make(map[string]int) // in the second copy, a repeated name occurs once
 	for i, v := range c.GetEnvironment().GetVariables() {
 		last[v.Name] = i
 	}
 	uris := Part{Kind: URIs}
 	for i := range c.URIs {
-		uris.Size += uri(&c.URIs[i])
+		uris.Size += uriSize(&c.URIs[i])
 	}
-	return text(`--launch_info={"command":{"environment":{"variables":[]},"shell":true,"value":""},"environment":{"variables":[]}}`,
+	return measureJSON(`--launch_info={"command":{"environment":{"variables":[]},"shell":true,"value":""},"environment":{"variables":[]}}`,
 		c, func(i int, v *mesos.Environment_Variable) int {
-			n := resolved(v)
+			n := resolvedSize(v)
 			if v.Secret != nil {
-				n = unresolved(v)
+				n = unresolvedSize(v)
 			}
 			if last[v.Name] == i {
-				n += resolved(v)
+				n += resolvedSize(v)
 			}
 			return n
 		}, commandLine(c), uris)
 }
 
-// aroundCommandExecutor measures the variable with which the agent starts the command executor. It contains each
-// secret three times, once as JSON within JSON.
-func aroundCommandExecutor(c *mesos.CommandInfo) ExecArg {
-	return text(launchInfoVariable, c, func(_ int, v *mesos.Environment_Variable) int {
+// commandExecutorLaunchInfo measures MESOS_CONTAINERIZER_LAUNCH_INFO when the agent starts the command executor. It
+// contains each secret three times, once as JSON within JSON.
+func commandExecutorLaunchInfo(c *mesos.CommandInfo) ExecArg {
+	return measureJSON(launchInfoVariable, c, func(_ int, v *mesos.Environment_Variable) int {
 		if v.Secret == nil {
-			return resolved(v)
+			return resolvedSize(v)
 		}
-		const quotes = 12 // in variableFrame
-		return 2*resolved(v) + len(variableFrame) + quotes + escaped(v.Name, 2) + escaped(value(v), 2)
+		const quotes = 12 // the quotes in variableFrame, each of which gains a backslash in the nested JSON
+		return 2*resolvedSize(v) + len(variableFrame) + quotes + escapedLen(v.Name, 2) + escapedLen(plainValue(v), 2)
 	})
 }
 
-// customExecutor measures the variable with which the agent starts any other executor.
-func customExecutor(c *mesos.CommandInfo) ExecArg {
-	return text(launchInfoVariable, c, func(_ int, v *mesos.Environment_Variable) int {
+// customExecutorLaunchInfo measures MESOS_CONTAINERIZER_LAUNCH_INFO when the agent starts any other executor. It
+// contains each secret twice.
+func customExecutorLaunchInfo(c *mesos.CommandInfo) ExecArg {
+	return measureJSON(launchInfoVariable, c, func(_ int, v *mesos.Environment_Variable) int {
 		if v.Secret == nil {
-			return resolved(v)
+			return resolvedSize(v)
 		}
-		return 2 * resolved(v)
+		return 2 * resolvedSize(v)
 	}, commandLine(c))
 }
 
-// fetcher measures the variable with which the agent starts the fetcher.
-func fetcher(c *mesos.CommandInfo) ExecArg {
+// fetcherInfo measures MESOS_FETCHER_INFO, the variable with which the agent starts the fetcher.
+func fetcherInfo(c *mesos.CommandInfo) ExecArg {
 	uris := Part{Kind: URIs}
 	for i := range c.URIs {
 		u := &c.URIs[i]
-		uris.Size += len(`{"action":"BYPASS_CACHE","uri":}`) + uri(u)
+		uris.Size += len(`{"action":"BYPASS_CACHE","uri":}`) + uriSize(u)
 		if u.GetCache() {
 			const longestName = 21 // the agent shortens names in its cache
 			uris.Size += len(`"cache_filename":"c1000-",`) + len("RETRIEVE_FROM_CACHE") - len("BYPASS_CACHE") + longestName
 		}
 	}
-	return ExecArg{Size: len(`MESOS_FETCHER_INFO={"items":[]}`) + uris.Size, Largest: uris, share: AgentOverhead}
+	return ExecArg{Size: len(`MESOS_FETCHER_INFO={"items":[]}`) + uris.Size, Largest: uris, overhead: AgentOverhead}
 }
 
-// docker measures the longest argument of `docker run`, to which the agent adds nothing.
-func docker(c *mesos.CommandInfo) ExecArg {
+// dockerArg measures the longest argument of `docker run`, to which the agent adds nothing.
+func dockerArg(c *mesos.CommandInfo) ExecArg {
 	longest := Part{Kind: CommandLine, Size: len(c.GetValue())}
 	for _, a := range c.Arguments {
 		longest.Size = max(longest.Size, len(a))
 	}
 	for _, v := range c.GetEnvironment().GetVariables() {
-		if n := len(v.Name) + len("=") + len(value(&v)); n > longest.Size {
+		if n := len(v.Name) + len("=") + len(plainValue(&v)); n > longest.Size {
 			longest = Part{Variable, v.Name, n}
 		}
 	}
 	return ExecArg{Size: longest.Size, Largest: longest}
 }
 
-// text adds up a frame, the variables of c as measured by size, and other parts.
-func text(frame string, c *mesos.CommandInfo, size func(int, *mesos.Environment_Variable) int, parts ...Part) ExecArg {
-	all, one := Part{Kind: Environment}, Part{Kind: Variable}
+// measureJSON measures a JSON argument that consists of the fixed text frame, the environment variables of c, and
+// parts. size returns the contribution of the variable at an index.
+func measureJSON(frame string, c *mesos.CommandInfo, size func(int, *mesos.Environment_Variable) int, parts ...Part) ExecArg {
+	all, largestVar := Part{Kind: Environment}, Part{Kind: Variable}
 	variables := c.GetEnvironment().GetVariables()
 	for i := range variables {
 		n := size(i, &variables[i])
-		if all.Size += n; n > one.Size {
-			one.Name, one.Size = variables[i].Name, n
+		all.Size += n
+		if n > largestVar.Size {
+			largestVar.Name, largestVar.Size = variables[i].Name, n
 		}
 	}
-	t := ExecArg{Size: len(frame) + all.Size, Largest: all, share: AgentOverhead}
+	arg := ExecArg{Size: len(frame) + all.Size, Largest: all, overhead: AgentOverhead}
 	for _, p := range parts {
-		if t.Size += p.Size; p.Size > t.Largest.Size {
-			t.Largest = p
+		arg.Size += p.Size
+		if p.Size > arg.Largest.Size {
+			arg.Largest = p
 		}
 	}
-	if t.Largest.Kind == Environment && one.Size > all.Size/4 {
-		t.Largest = one
+	// Blame a single variable if it takes more than a quarter of the environment.
+	if arg.Largest.Kind == Environment && largestVar.Size > all.Size/4 {
+		arg.Largest = largestVar
 	}
-	return t
+	return arg
 }
 
+// The fixed text of the launch info, and of each entry in a list of variables.
 const (
 	launchInfoVariable = `MESOS_CONTAINERIZER_LAUNCH_INFO={"command":{"shell":true,"value":""},"environment":{"variables":[]}}`
 	variableFrame      = `{"name":"","type":"VALUE","value":""},`
 )
 
+// commandLine measures the command and the arguments of c in JSON.
 func commandLine(c *mesos.CommandInfo) Part {
-	p := Part{Kind: CommandLine, Size: escaped(c.GetValue(), 1)}
+	p := Part{Kind: CommandLine, Size: escapedLen(c.GetValue(), 1)}
 	for _, a := range c.Arguments {
-		p.Size += len(`"",`) + escaped(a, 1)
+		p.Size += len(`"",`) + escapedLen(a, 1)
 	}
 	return p
 }
 
-// uri measures a URI in a list. Mesos writes the fields that are set or have a default.
-func uri(u *mesos.CommandInfo_URI) int {
+// uriSize returns the size of u in a JSON list. Mesos writes the fields that are set or have a default.
+func uriSize(u *mesos.CommandInfo_URI) int {
 	flag := func(name string, value bool) int {
 		if value {
 			return len(name) + len(`"":true,`)
 		}
 		return len(name) + len(`"":false,`)
 	}
-	n := len(`{"value":""},`) + escaped(u.Value, 1) + flag("extract", u.GetExtract())
+	n := len(`{"value":""},`) + escapedLen(u.Value, 1) + flag("extract", u.GetExtract())
 	if u.Cache != nil {
 		n += flag("cache", *u.Cache)
 	}
@@ -219,41 +236,42 @@ func uri(u *mesos.CommandInfo_URI) int {
 		n += flag("executable", *u.Executable)
 	}
 	if u.OutputFile != nil {
-		n += len(`"output_file":"",`) + escaped(*u.OutputFile, 1)
+		n += len(`"output_file":"",`) + escapedLen(*u.OutputFile, 1)
 	}
 	return n
 }
 
-// resolved measures a variable in a list, with its secret as a plain value.
-func resolved(v *mesos.Environment_Variable) int {
-	return len(variableFrame) + escaped(v.Name, 1) + escaped(value(v), 1)
+// resolvedSize returns the size of v in a JSON list, with its secret, if any, as a plain value.
+func resolvedSize(v *mesos.Environment_Variable) int {
+	return len(variableFrame) + escapedLen(v.Name, 1) + escapedLen(plainValue(v), 1)
 }
 
-// unresolved measures a secret variable in a list, in the form that it has in the task.
-func unresolved(v *mesos.Environment_Variable) int {
-	n := len(`{"name":"","secret":{"type":"VALUE","value":{"data":""}},"type":"SECRET"},`) + escaped(v.Name, 1)
-	return n + base64.StdEncoding.EncodedLen(len(v.Secret.GetValue().GetData())) + escaped(v.Secret.GetReference().GetName(), 1)
+// unresolvedSize returns the size of the secret variable v in a JSON list, in the form that it has in the task.
+func unresolvedSize(v *mesos.Environment_Variable) int {
+	n := len(`{"name":"","secret":{"type":"VALUE","value":{"data":""}},"type":"SECRET"},`) + escapedLen(v.Name, 1)
+	return n + base64.StdEncoding.EncodedLen(len(v.Secret.GetValue().GetData())) + escapedLen(v.Secret.GetReference().GetName(), 1)
 }
 
-func value(v *mesos.Environment_Variable) string {
+// plainValue returns the value of v, or the data of its secret. It returns "" for a secret reference.
+func plainValue(v *mesos.Environment_Variable) string {
 	if v.Secret != nil {
 		return string(v.Secret.GetValue().GetData())
 	}
 	return v.GetValue()
 }
 
-// escaped returns the length of s in a JSON string that is nested depth times. Mesos writes JSON
-// with RapidJSON, which escapes neither slashes nor characters outside ASCII.
-func escaped(s string, depth int) int {
+// escapedLen returns the length of s in a JSON string that is nested depth times. Mesos writes JSON with RapidJSON,
+// which escapes neither slashes nor characters outside ASCII. Each further level of nesting doubles the backslashes.
+func escapedLen(s string, depth int) int {
 	n := len(s)
 	for i := range len(s) {
 		switch c := s[i]; {
 		case c == '"', c == '\\':
 			n += 1<<depth - 1
-		case c >= ' ':
+		case c >= ' ': // written as it is
 		case c == '\b', c == '\f', c == '\n', c == '\r', c == '\t':
 			n += 1 << (depth - 1)
-		default:
+		default: // \u00XX
 			n += 1<<(depth-1) + len("0000")
 		}
 	}

@@ -3,8 +3,9 @@ package mesostls
 
 import "crypto/tls"
 
-// Compatible returns a copy of c, which may be nil. Unless c lists its own cipher suites, the copy enables Go's
-// defaults plus the suites that Mesos is limited to by default. Go still prefers its own.
+// Compatible returns a copy of c that can connect to Mesos, or nil if c is nil. By default, Mesos is limited to cipher
+// suites that Go does not enable. So unless c lists its own suites, the copy enables two of those in addition to Go's
+// defaults. Go ignores the order of the list, and still prefers its own.
 func Compatible(c *tls.Config) *tls.Config {
 	c = c.Clone()
 	if c == nil || c.CipherSuites != nil {

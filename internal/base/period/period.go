@@ -1,4 +1,5 @@
-// Package period interprets periods whose ends are times or plain dates.
+// Package period interprets periods of time whose ends are given as RFC 3339 times or as plain dates. A date has no
+// time zone of its own, so it becomes a time only in Resolve.
 package period
 
 import (
@@ -8,10 +9,10 @@ import (
 	_ "time/tzdata" // images and minimal hosts have no time zones
 )
 
-// End is either end of a period. The zero value means that it is missing.
+// End is the beginning or the end of a period. The zero value means that it was not given.
 type End struct {
 	Time time.Time // for a date, its midnight in UTC
-	Date bool
+	Date bool      // it was given as a date, and stands for a whole day
 }
 
 // UnmarshalText reads a date, or a time in RFC 3339 format.
@@ -27,8 +28,9 @@ func (e *End) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Resolve returns the first and the last moment of a period. A date stands for that whole day in the zone.
-// A period that has begun and ends with a date is cut off at now, because the rest has not happened yet.
+// Resolve returns the first and the last millisecond of a period. A date stands for that whole day in zone. If the
+// period has begun and ends with a date that is not over yet, last is now and cut is true, because the rest has not
+// happened yet.
 func Resolve(from, to End, zone *time.Location, now time.Time) (first, last time.Time, cut bool) {
 	first, last = from.Time, to.Time
 	if from.Date {
@@ -43,9 +45,11 @@ func Resolve(from, to End, zone *time.Location, now time.Time) (first, last time
 	return first, last, cut
 }
 
-// startOfDay returns the first moment of a date in a zone. time.Date may not, where daylight saving time
-// skips or repeats midnight.
+// startOfDay returns the first instant of a date in zone. date is midnight in UTC. time.Date is not reliable for this
+// where daylight saving time skips or repeats midnight.
 func startOfDay(date time.Time, zone *time.Location) time.Time {
+	// Every zone is less than a day from UTC. So search the seconds from a day before date to a day after it for the
+	// first one whose local time has reached the date.
 	const day = 24 * 60 * 60
 	at := func(i int) time.Time { return time.Unix(date.Unix()-day+int64(i), 0).In(zone) }
 	return at(sort.Search(2*day, func(i int) bool {
@@ -54,7 +58,7 @@ func startOfDay(date time.Time, zone *time.Location) time.Time {
 	}))
 }
 
-// Day returns the first and the last moment of the day of t, in its zone.
+// Day returns the first and the last millisecond of the day that contains t, in t's time zone.
 func Day(t time.Time) (first, last time.Time) {
 	date := End{Time: time.Date(t.Year(), t.Month(), t.Day(), 0, 0, 0, 0, time.UTC), Date: true}
 	first, last, _ = Resolve(date, date, t.Location(), time.Time{})

@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// hold binds a socket to the port. SO_REUSEADDR is set only afterwards, so that
-// bind fails while anyone else holds the port.
+// hold reserves a port by binding a TCP socket to it, and returns the socket. SO_REUSEADDR is set only after the bind,
+// so that the bind fails while anyone else holds the port, but the port's owner can listen on it later.
 func hold(number int) (fd int, err error) {
 	syscall.ForkLock.RLock()
 	fd, err = bind(syscall.SOCK_STREAM, number)
@@ -25,8 +25,8 @@ func hold(number int) (fd int, err error) {
 	return fd, nil
 }
 
-// firstEphemeral returns the first port that the kernel uses for outgoing
-// connections.
+// firstEphemeral returns the first port that the kernel uses for outgoing connections, or Linux's default if the
+// setting cannot be read.
 func firstEphemeral() int {
 	const usual = 32768
 	raw, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range")

@@ -27,47 +27,47 @@ import (
 )
 
 const (
-	// lowest and highest limit the range: above the well-known ports, below
-	// those that Mesos agents offer to tasks (from 31000).
-	lowest, highest = 10_000, 30_999
-	tries           = 1000
+	// minPort and maxPort limit the range of reserved ports. It lies above the well-known ports, and below those that
+	// Mesos agents offer to tasks (from 31000).
+	minPort, maxPort = 10_000, 30_999
+	maxAttempts      = 1000 // how many random ports Reserve tries
 )
 
 // Port is a reserved port of 127.0.0.1.
 type Port struct {
 	Number int
-	fd     int
-	once   sync.Once
+	fd     int       // the socket that holds the reservation
+	once   sync.Once // closes fd
 }
 
 // Reserve finds a free port and holds it until Release, or until this process
 // ends. It is safe for concurrent use, also across processes.
 func Reserve() (*Port, error) {
-	top := min(highest, firstEphemeral()-1)
-	if top <= lowest {
+	top := min(maxPort, firstEphemeral()-1)
+	if top <= minPort {
 		return nil, fmt.Errorf("no port to reserve: outgoing connections use all ports from %d on (net.ipv4.ip_local_port_range)", top+1)
 	}
-	var last error
-	for range tries {
-		number := lowest + rand.IntN(top-lowest+1)
+	var lastErr error
+	for range maxAttempts {
+		number := minPort + rand.IntN(top-minPort+1)
 		fd, err := hold(number)
 		if err == nil {
 			return &Port{Number: number, fd: fd}, nil
 		}
-		if last = err; !errors.Is(err, syscall.EADDRINUSE) {
+		if lastErr = err; !errors.Is(err, syscall.EADDRINUSE) {
 			break
 		}
 	}
-	return nil, fmt.Errorf("reserve a port of 127.0.0.1: %w", last)
+	return nil, fmt.Errorf("reserve a port of 127.0.0.1: %w", lastErr)
 }
 
-// Addr returns 127.0.0.1 with the port.
+// Addr returns the address of the port, as 127.0.0.1:NUMBER.
 func (p *Port) Addr() string { return net.JoinHostPort("127.0.0.1", p.String()) }
 
 // String returns the port number.
 func (p *Port) String() string { return strconv.Itoa(p.Number) }
 
-// Release releases the port. It may be called repeatedly.
+// Release ends the reservation. It may be called repeatedly.
 func (p *Port) Release() { p.once.Do(func() { _ = syscall.Close(p.fd) }) }
 
 // bind returns a socket of this type that is bound to the port. The caller holds
@@ -109,7 +109,7 @@ type Network interface {
 	Listen(addr string) (net.Listener, error)
 }
 
-// AddrOn is Addr on a simulated network, or on the real one if that is nil.
+// AddrOn is like Addr, but returns an unused address on a simulated network. If network is nil, it calls Addr.
 func AddrOn(t TB, network Network) string {
 	t.Helper()
 	if network == nil {

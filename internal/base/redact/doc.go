@@ -1,5 +1,5 @@
 // Package redact hides secrets in the texts that users can read: properties, commands, messages and logs. It
-// replaces each secret with [Mark].
+// replaces each secret with [Mask].
 //
 // It finds secrets in three ways:
 //
@@ -14,8 +14,8 @@
 //
 // [Text] redacts free text, and [Value] redacts the value of a property or an environment variable. A [Redactor]
 // does the same for many texts with the same known secrets. To learn those of a submission, pass the result of
-// [Secrets] through [Repeatable]. That is slow, so callers first ask [MayContainSecret] whether a text shares any
-// [Pieces] with the submission.
+// [Secrets] through [KnownSecrets]. That is slow, so callers first build an [NGramFilter] of the text, and ask
+// [MayContainSecret] whether a part of the submission has any substring in common with it.
 //
 // The package does no I/O. docs/security.md describes redaction for users.
 package redact

@@ -5,13 +5,19 @@ import (
 	"sync"
 )
 
+// This file finds secrets by their content. A known secret is one that was recognized in a submission, and that must
+// also be hidden where another text repeats it without its name, as an error message may. NGramFilter lets callers
+// avoid collecting the known secrets for a text that cannot repeat any.
+
 // MinKnownSecretLen is the minimum length of a secret that is also redacted wherever else it appears. A shorter
 // one may be an ordinary word.
 const MinKnownSecretLen = 6
 
+// labelEscaper escapes a text as the value of a label in a property such as spark.mesos.driver.labels.
 var labelEscaper = strings.NewReplacer(",", `\,`, ":", `\:`)
 
-// KnownSecrets returns those secrets that are redacted wherever they appear, also as they are written in a label.
+// KnownSecrets returns the secrets that are long enough to be redacted wherever they appear. For each, it adds the
+// escaped form that the secret would have in a label, if that differs.
 func KnownSecrets(secrets []string) (out []string) {
 	for _, secret := range secrets {
 		if len(secret) < MinKnownSecretLen {
@@ -25,8 +31,9 @@ func KnownSecrets(secrets []string) (out []string) {
 	return out
 }
 
-// TextIfKnown redacts a text only if it has known secrets. It then hides the usual ones too: a known secret such as "password" may
-// be the name by which a later search would have found them.
+// TextIfKnown returns text unchanged unless it contains a known secret. In that case, it also hides what DefaultPattern
+// finds, because a known secret such as "password" may be the very name by which a later pass would have found another
+// secret.
 func (r Redactor) TextIfKnown(text string) string {
 	known := r.known.find(text)
 	if len(known) == 0 {
@@ -35,20 +42,21 @@ func (r Redactor) TextIfKnown(text string) string {
 	return hide(text, append(known, find(DefaultPattern, text, false)...))
 }
 
-// dictionary finds any number of known secrets in one pass over a text. It is an Aho-Corasick automaton: a trie
-// of the secrets, whose root is the first node. It is nil if there are none.
+// dictionary finds any number of known secrets in one pass over a text. It is an Aho-Corasick automaton: a trie of the
+// secrets, whose root is at index 0. It is nil if there are no secrets.
 type dictionary []trieNode
 
-// trieNode stands for a prefix of a secret. Links are indexes, and 0 means none.
+// trieNode stands for a prefix of a secret. Its links are indexes into the dictionary. The root is nobody's child, so a
+// child or sibling of 0 means that there is none.
 type trieNode struct {
-	last           byte
-	child, sibling int32
-	suffix         int32 // the longest proper suffix that is also in the trie
-	secret         int32 // the length of the longest secret that the prefix ends with
+	last           byte  // the last byte of the prefix
+	child, sibling int32 // the first child, and the next child of the same parent
+	suffix         int32 // the failure link: the longest proper suffix that is also in the trie
+	matchLen       int32 // the length of the longest secret that the prefix ends with
 }
 
-// newDictionary leaves out the secrets that are longer than any text to be searched, and those that would make
-// redacting a text again change it.
+// newDictionary builds the automaton for secrets. It leaves out those that are longer than longestText, which cannot
+// occur, and those that are a part of Mask, because redacting a text again would then change it.
 func newDictionary(secrets []string, longestText int) dictionary {
 	if len(secrets) == 0 {
 		return nil
@@ -68,15 +76,16 @@ func newDictionary(secrets []string, longestText int) dictionary {
 			}
 			at, length = next, length+1
 		}
-		d[at].secret = length
+		d[at].matchLen = length
 	}
-	order := make([]int32, 1, len(d)) // breadth first, because a suffix is shorter
+	// Set the failure links breadth first, because each depends on those of shorter prefixes.
+	order := make([]int32, 1, len(d))
 	for i := 0; i < len(order); i++ {
 		parent := order[i]
 		for at := d[parent].child; at != 0; at = d[at].sibling {
 			if n := &d[at]; parent != 0 {
 				n.suffix = d.step(d[parent].suffix, n.last)
-				n.secret = max(n.secret, d[n.suffix].secret)
+				n.matchLen = max(n.matchLen, d[n.suffix].matchLen)
 			}
 			order = append(order, at)
 		}
@@ -84,6 +93,7 @@ func newDictionary(secrets []string, longestText int) dictionary {
 	return d
 }
 
+// child returns the child of parent for the byte c, or 0.
 func (d dictionary) child(parent int32, c byte) int32 {
 	at := d[parent].child
 	for at != 0 && d[at].last != c {
@@ -92,7 +102,8 @@ func (d dictionary) child(parent int32, c byte) int32 {
 	return at
 }
 
-// step returns the longest prefix of a secret that a text ends with after one more byte.
+// step returns the state that follows the state at after the byte c. A state is the node of the longest prefix of a
+// secret that the text so far ends with.
 func (d dictionary) step(at int32, c byte) int32 {
 	for ; ; at = d[at].suffix {
 		if next := d.child(at, c); next != 0 || at == 0 {
@@ -108,55 +119,59 @@ func (d dictionary) find(text string) (secrets []span) {
 	}
 	var at int32
 	for i := range len(text) {
-		if at = d.step(at, text[i]); d[at].secret > 0 {
-			secrets = append(secrets, span{i + 1 - int(d[at].secret), i + 1})
+		if at = d.step(at, text[i]); d[at].matchLen > 0 {
+			secrets = append(secrets, span{i + 1 - int(d[at].matchLen), i + 1})
 		}
 	}
 	return secrets
 }
 
-// NGramFilter is a Bloom filter of a text's substrings of length MinKnownSecretLen.
+// NGramFilter is a Bloom filter, with one hash function and 2^16 bits, of a text's n-grams: its substrings of length
+// MinKnownSecretLen. A text that repeats a known secret shares at least one n-gram with the secret's source.
 type NGramFilter [1 << 10]uint64
 
-// idlePieces has empty filters. Clearing a new one would cost more than using it.
-var idlePieces = sync.Pool{New: func() any { return new(NGramFilter) }}
+// filterPool holds empty filters. Zeroing a whole filter would cost more than using it, so Release clears only the
+// words that were set.
+var filterPool = sync.Pool{New: func() any { return new(NGramFilter) }}
 
-// NewNGramFilter returns the filter for a text. The caller must pass that text to Release.
+// NewNGramFilter returns the filter of text. When the caller is done, it must call Release with the same text.
 func NewNGramFilter(text string) *NGramFilter {
-	p := idlePieces.Get().(*NGramFilter)
-	var piece uint64
+	f := filterPool.Get().(*NGramFilter)
+	var gram uint64
 	for i := range len(text) {
-		if word, bit := nextPiece(&piece, text[i]); i >= MinKnownSecretLen-1 {
-			p[word] |= bit
+		if word, bit := nextNGram(&gram, text[i]); i >= MinKnownSecretLen-1 {
+			f[word] |= bit
 		}
 	}
-	return p
+	return f
 }
 
-// Release ends the use of the filter for a text.
-func (p *NGramFilter) Release(text string) {
-	var piece uint64
+// Release clears the filter and returns it to the pool. text must be the one that was passed to NewNGramFilter.
+func (f *NGramFilter) Release(text string) {
+	var gram uint64
 	for i := range len(text) {
-		word, _ := nextPiece(&piece, text[i])
-		p[word] = 0
+		word, _ := nextNGram(&gram, text[i])
+		f[word] = 0
 	}
-	idlePieces.Put(p)
+	filterPool.Put(f)
 }
 
-// MayContainSecret reports whether the text that the pieces are from may repeat a secret in source.
-func MayContainSecret[T string | []byte](p *NGramFilter, source T) bool {
-	var piece uint64
+// MayContainSecret reports whether the text of f may repeat a secret that is in source. It may report false positives.
+// Any source with a percent sign is one, because a password in a URL is also known in its decoded form.
+func MayContainSecret[T string | []byte](f *NGramFilter, source T) bool {
+	var gram uint64
 	for i := range len(source) {
-		if word, bit := nextPiece(&piece, source[i]); p[word]&bit != 0 || source[i] == '%' { // a password in a URL is also decoded
+		if word, bit := nextNGram(&gram, source[i]); f[word]&bit != 0 || source[i] == '%' {
 			return true
 		}
 	}
 	return false
 }
 
-// nextPiece shifts a byte into a piece, and returns the piece's place in Pieces.
-func nextPiece(piece *uint64, c byte) (word, bit uint64) {
-	*piece = (*piece<<8 | uint64(c)) & (1<<(8*MinKnownSecretLen) - 1)
-	hash := *piece * 0x9e3779b97f4a7c15 >> 48 // Fibonacci hashing
+// nextNGram shifts c into *gram, which holds the last MinKnownSecretLen bytes, and returns the n-gram's position in an
+// NGramFilter: the index of a word, and a mask with one bit.
+func nextNGram(gram *uint64, c byte) (word, bit uint64) {
+	*gram = (*gram<<8 | uint64(c)) & (1<<(8*MinKnownSecretLen) - 1)
+	hash := *gram * 0x9e3779b97f4a7c15 >> 48 // Fibonacci hashing
 	return hash / 64, 1 << (hash % 64)
 }

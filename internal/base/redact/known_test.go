@@ -20,7 +20,7 @@ func TestADictionaryAgreesWithSearchingForEachSecret(t *testing.T) {
 				}
 			}
 		}
-		if got, want := merged(newDictionary(secrets, len(text)).find(text)), merged(want); !slices.Equal(got, want) {
+		if got, want := mergeSpans(newDictionary(secrets, len(text)).find(text)), mergeSpans(want); !slices.Equal(got, want) {
 			t.Fatalf("found %v, want %v", got, want)
 		}
 	})

@@ -6,31 +6,39 @@ import (
 	"strings"
 )
 
+// This file finds secrets by their names: it decides which names refer to secrets, and value.go finds the value that
+// follows such a name. Regular expressions are slow, so two cheap filters run first.
+
 // keyKinds are the words that make a following "key" a secret.
 var keyKinds = []string{"api", "access", "account", "private", "auth", "signing", "encryption", "shared", "master", "ssh"}
 
 var (
-	// usualName matches common names of secrets, in the form that nameWords returns.
-	usualName = regexp.MustCompile(`secret|passw(?:or)?d|pass_?phrase|passcode|token|credential|(?:pass|pwd|_pw|_creds?|_cookie)\d*_|` +
+	// commonSecretName matches common names of secrets, in the form that nameWords returns.
+	commonSecretName = regexp.MustCompile(`secret|passw(?:or)?d|pass_?phrase|passcode|token|credential|(?:pass|pwd|_pw|_creds?|_cookie)\d*_|` +
 		`(?:` + strings.Join(keyKinds, "|") + `)_?key`)
-	// otherName matches names that only look like a secret's, or that refer to its location or type.
-	otherName = regexp.MustCompile(`tokeni[sz]|secretar|_(?:max|min|num|new)_(?:\w+_)?tokens_|(?:by|com|tres)pass_|_(?:file|path|dir|ur[il]|type|provider|class|exception|error|ttl|timeout|enabled|length|limit|stdin)_$`)
+	// nonSecretName matches names that only resemble a secret's, such as "tokenizer", or that refer to a secret's
+	// location or type, such as "password_file". It also expects the form that nameWords returns.
+	nonSecretName = regexp.MustCompile(`tokeni[sz]|secretar|_(?:max|min|num|new)_(?:\w+_)?tokens_|(?:by|com|tres)pass_|` +
+		`_(?:file|path|dir|ur[il]|type|provider|class|exception|error|ttl|timeout|enabled|length|limit|stdin)_$`)
 	// className matches a Java class with its package.
 	className = regexp.MustCompile(`^(?:[\w$]+\.)+[A-Z][\w$]*$`)
 	// harmless matches values that are never secret, whatever their name, and placeholders for variables.
 	harmless = regexp.MustCompile(`(?i)^(?:true|false|null|none|nil|yes|no|\{\{\w+\}\}|` + regexp.QuoteMeta(Mask) + `)$`)
+	// variable matches a reference to a shell variable.
 	variable = regexp.MustCompile(`^\$(?:\{\w+\}|\w+)$`)
-	number   = regexp.MustCompile(`^[\d.]+(?:[,\s].*)?$`)
+	// number matches a value that begins with a number.
+	number = regexp.MustCompile(`^[\d.]+(?:[,\s].*)?$`)
 )
 
-// secretName reports whether a name in a text refers to a secret.
-func secretName(pattern *regexp.Regexp, name string) bool {
-	return secretKey(pattern, name) && (pattern != DefaultPattern || !otherName.MatchString(nameWords(name)))
+// isSecretName reports whether a name in free text refers to a secret. With DefaultPattern, it is stricter than
+// isSecretKey, because it excludes what nonSecretName matches.
+func isSecretName(pattern *regexp.Regexp, name string) bool {
+	return isSecretKey(pattern, name) && (pattern != DefaultPattern || !nonSecretName.MatchString(nameWords(name)))
 }
 
-// secretKey reports whether a property or an environment variable is a secret. As in Spark, a match anywhere
-// in the key is enough. A custom pattern replaces the built-in names.
-func secretKey(pattern *regexp.Regexp, key string) bool {
+// isSecretKey reports whether key, the name of a property or an environment variable, refers to a secret. As in Spark,
+// a match anywhere in the key is enough. A custom pattern replaces the built-in names.
+func isSecretKey(pattern *regexp.Regexp, key string) bool {
 	if pattern != DefaultPattern {
 		return pattern.MatchString(key)
 	}
@@ -38,17 +46,20 @@ func secretKey(pattern *regexp.Regexp, key string) bool {
 		return false
 	}
 	words := nameWords(key)
-	return mayBeUsual(words) && usualName.MatchString(words)
+	return mayBeCommonName(words) && commonSecretName.MatchString(words)
 }
 
-// mayBeUsual is a second filter, for what nameWords returns. The pattern takes microseconds, and many ordinary
-// properties pass the first filter, such as those with "mapreduce" or "keytab".
-func mayBeUsual(words string) bool {
+// mayBeCommonName is the second filter before commonSecretName, and takes the result of nameWords. The regular
+// expression takes microseconds, and many ordinary properties pass mayBeSecret, such as those with "mapreduce" or
+// "keytab".
+func mayBeCommonName(words string) bool {
 	has := func(word string) bool { return strings.Contains(words, word) }
-	return slices.ContainsFunc([]string{"secret", "pass", "pw", "token", "cred", "cookie"}, has) || has("key") && slices.ContainsFunc(keyKinds, has)
+	return slices.ContainsFunc([]string{"secret", "pass", "pw", "token", "cred", "cookie"}, has) ||
+		(has("key") && slices.ContainsFunc(keyKinds, has))
 }
 
-// mayBeSecret is a fast filter: every name that usualName matches contains one of these sequences.
+// mayBeSecret is the first filter before commonSecretName: every name that it matches contains one of the letter
+// sequences below, in either case. Setting the bit 0x20 turns an ASCII letter into lower case.
 func mayBeSecret(name string) bool {
 	for i := 0; i+1 < len(name); i++ {
 		next := byte('_')
@@ -56,7 +67,8 @@ func mayBeSecret(name string) bool {
 			next = name[i+2] | 0x20
 		}
 		switch [3]byte{name[i] | 0x20, name[i+1] | 0x20, next} {
-		case [3]byte{'s', 'e', 'c'}, [3]byte{'p', 'a', 's'}, [3]byte{'t', 'o', 'k'}, [3]byte{'k', 'e', 'y'}, [3]byte{'r', 'e', 'd'}, [3]byte{'c', 'o', 'o'}:
+		case [3]byte{'s', 'e', 'c'}, [3]byte{'p', 'a', 's'}, [3]byte{'t', 'o', 'k'},
+			[3]byte{'k', 'e', 'y'}, [3]byte{'r', 'e', 'd'}, [3]byte{'c', 'o', 'o'}:
 			return true
 		}
 		if name[i]|0x20 == 'p' && name[i+1]|0x20 == 'w' {
@@ -66,7 +78,8 @@ func mayBeSecret(name string) bool {
 	return false
 }
 
-// nameWords returns the words of a name in lower case, each between underscores: -DdbPass is _ddb_pass_.
+// nameWords splits name into words, at punctuation and at camelCase boundaries, and returns them in lower case, each
+// between underscores. For example, -DdbPass becomes _ddb_pass_.
 func nameWords(name string) string {
 	out := make([]byte, 1, len(name)+8)
 	out[0] = '_'
@@ -78,7 +91,7 @@ func nameWords(name string) string {
 				out = append(out, '_')
 			}
 			out = append(out, c|0x20)
-		case c >= 'a' && c <= 'z' || c >= '0' && c <= '9':
+		case c >= 'a' && c <= 'z', c >= '0' && c <= '9':
 			out = append(out, c)
 		case out[len(out)-1] != '_':
 			out = append(out, '_')
@@ -91,20 +104,22 @@ func nameWords(name string) string {
 }
 
 func isNameByte(c byte) bool {
-	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '_' || c == '-' || c == '.'
+	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '-' || c == '.'
 }
 
-// reading says how to understand the word after a secret's name. Each reading finds secrets that the other misses.
-type reading int
+// parseMode says how to interpret the word that follows a secret's name after white space. The word is ambiguous, and
+// each mode finds secrets that the other misses.
+type parseMode int
 
 const (
-	asValue reading = iota
-	asName          // it may also be the next name, as in --no-password --db.token x
+	asValue parseMode = iota // it is only the value, and the search continues after it
+	asName                   // it may also be the next name, as in --no-password --db.token x
 )
 
-// byName returns the values that follow the name of a secret.
-func byName(pattern *regexp.Regexp, text string, words bool, next reading) (secrets []span) {
-	s := scan{text: text}
+// findByName returns the spans of the values that follow the name of a secret. words says whether text consists of
+// words that are separated by wordEnd.
+func findByName(pattern *regexp.Regexp, text string, words bool, mode parseMode) (secrets []span) {
+	s := scanner{text: text}
 	covered := 0 // the end of the values so far
 	for i := 0; i < len(text); i++ {
 		if !isNameByte(text[i]) {
@@ -114,12 +129,13 @@ func byName(pattern *regexp.Regexp, text string, words bool, next reading) (secr
 		for end < len(text) && isNameByte(text[end]) {
 			end++
 		}
-		if name := text[i:end]; secretName(pattern, name) {
+		if name := text[i:end]; isSecretName(pattern, name) {
 			v := s.valueOf(i, end, words)
 			if v.from < v.to && !isHarmless(pattern, name, text[v.from:v.to]) {
 				secrets = append(secrets, v)
-				// Searching the values within a value would take quadratic time.
-				if next == asValue || v.from < covered || !strings.ContainsAny(text[end:v.from], blanks) {
+				// Skip the value, unless it may itself be a name. A value within an earlier one is always skipped,
+				// because searching nested values would take quadratic time.
+				if mode == asValue || v.from < covered || !strings.ContainsAny(text[end:v.from], blanks) {
 					end = max(end, v.to)
 				}
 				covered = max(covered, v.to)
@@ -133,9 +149,10 @@ func byName(pattern *regexp.Regexp, text string, words bool, next reading) (secr
 	return secrets
 }
 
+// isHarmless reports whether value may be shown although it follows the name of a secret.
 func isHarmless(pattern *regexp.Regexp, name, value string) bool {
 	return harmless.MatchString(value) ||
-		variable.MatchString(value) && secretName(pattern, value) || // $DB_PASSWORD
-		strings.Contains(strings.ToLower(name), "tokens") && number.MatchString(value) || // --max-tokens 512
-		strings.HasSuffix(name, "PWD") && len(name) <= len("OLDPWD") && strings.HasPrefix(value, "/") // a shell's working directory
+		(variable.MatchString(value) && isSecretName(pattern, value)) || // $DB_PASSWORD
+		(strings.Contains(strings.ToLower(name), "tokens") && number.MatchString(value)) || // --max-tokens 512
+		(strings.HasSuffix(name, "PWD") && len(name) <= len("OLDPWD") && strings.HasPrefix(value, "/")) // a shell's working directory
 }

@@ -17,8 +17,8 @@ func TestFiltersPassEveryUsualNameOfASecret(t *testing.T) {
 		for range 1 + dice.IntN(4) {
 			name += parts[dice.IntN(len(parts))]
 		}
-		want := usualName.MatchString(nameWords(name))
-		if got := secretKey(DefaultPattern, name); got != want {
+		want := commonSecretName.MatchString(nameWords(name))
+		if got := isSecretKey(DefaultPattern, name); got != want {
 			t.Errorf("%s: secret is %v, but the pattern alone says %v", name, got, want)
 		}
 		if want {
@@ -35,7 +35,7 @@ func TestOrdinaryPropertiesAreNotMatchedAgainstThePattern(t *testing.T) {
 		"spark.reducer.maxSizeInFlight", "spark.hadoop.mapreduce.fileoutputcommitter.algorithm.version", "spark.kerberos.keytab",
 		"spark.sql.streaming.stateStore.maintenanceSeconds", "spark.hadoop.fs.s3a.connection.maximum",
 	} {
-		if mayBeSecret(name) && mayBeUsual(nameWords(name)) {
+		if mayBeSecret(name) && mayBeCommonName(nameWords(name)) {
 			t.Errorf("%s passes both filters", name)
 		}
 	}

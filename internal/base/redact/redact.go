@@ -12,7 +12,7 @@ import (
 const Mask = "*********(redacted)"
 
 // DefaultPattern is Spark's default pattern for the names of secrets. This package extends it to all common
-// names, such as DB_PASS and api-key; see secretName.
+// names, such as DB_PASS and api-key; see isSecretName.
 var DefaultPattern = regexp.MustCompile(`(?i)secret|password|token|(?:access|account|private)[.]?key`)
 
 // Text hides the secrets in a text: known secrets wherever they appear, values whose name matches pattern
@@ -41,9 +41,10 @@ func New(pattern *regexp.Regexp, known []string) Redactor {
 	return Redactor{pattern, newDictionary(known, math.MaxInt32)}
 }
 
-// Text is like the function Text.
+// Text is like the function Text, with the Redactor's pattern and known secrets.
 func (r Redactor) Text(text string) string { return r.redact(text, false) }
 
+// redact hides all secrets in text. words says whether text consists of words that are separated by wordEnd.
 func (r Redactor) redact(text string, words bool) string {
 	if known := r.known.find(text); len(known) > 0 {
 		// Hiding a known secret may also hide the name that marks another one, so look for those before and after.
@@ -52,15 +53,16 @@ func (r Redactor) redact(text string, words bool) string {
 	return hide(text, find(r.pattern, text, words))
 }
 
-// Value is like the function Value.
+// Value is like the function Value, with the Redactor's pattern and known secrets.
 func (r Redactor) Value(key, value string) string {
-	if value != "" && !isOff(r.pattern) && secretKey(r.pattern, key) {
+	if value != "" && !isOff(r.pattern) && isSecretKey(r.pattern, key) {
 		return Mask
 	}
 	return r.Words([]string{value})[0]
 }
 
-// Words redacts the arguments of a command.
+// Words redacts the arguments of a command. It examines them together, because an option such as --password makes the
+// next word a secret.
 func (r Redactor) Words(words []string) []string {
 	if len(words) == 0 {
 		return []string{}
@@ -83,8 +85,8 @@ func Secrets(pattern *regexp.Regexp, words []string) []string {
 
 // secretsIn returns the secrets in words that are separated by wordEnd.
 func secretsIn(pattern *regexp.Regexp, text string) (secrets []string) {
-	first, second := findBothWays(pattern, text, true)
-	for _, s := range slices.Concat(merged(first), merged(second)) {
+	first, second := findInBothModes(pattern, text, true)
+	for _, s := range slices.Concat(mergeSpans(first), mergeSpans(second)) {
 		secret := text[s.from:s.to]
 		if strings.HasSuffix(text[:s.from], "://") {
 			_, secret, _ = strings.Cut(secret, ":")
@@ -97,19 +99,21 @@ func secretsIn(pattern *regexp.Regexp, text string) (secrets []string) {
 	return secrets
 }
 
-// wordEnd separates words, which cannot contain it.
+// wordEnd separates the words of a command while they are searched as one text. It is NUL, which no argument of a
+// process can contain. The patterns in this package write it as \x00.
 const wordEnd = "\x00"
 
-// span is a part of a text that is secret.
+// span is the byte range [from, to) of a secret in a text.
 type span struct{ from, to int }
 
+// hide replaces the secrets in text with Mask. Spans that overlap share one Mask.
 func hide(text string, secrets []span) string {
 	if len(secrets) == 0 {
 		return text
 	}
 	var out strings.Builder
 	shown := 0
-	for _, s := range merged(secrets) {
+	for _, s := range mergeSpans(secrets) {
 		out.WriteString(text[shown:s.from])
 		out.WriteString(Mask)
 		shown = s.to
@@ -117,8 +121,9 @@ func hide(text string, secrets []span) string {
 	return out.String() + text[shown:]
 }
 
-// merged returns spans in order, without overlaps.
-func merged(spans []span) (out []span) {
+// mergeSpans returns the union of spans as a sorted list without overlaps or empty spans. It sorts its argument in
+// place.
+func mergeSpans(spans []span) (out []span) {
 	slices.SortFunc(spans, func(a, b span) int { return a.from - b.from })
 	for _, s := range spans {
 		if last := len(out) - 1; last >= 0 && s.from < out[last].to {
@@ -130,42 +135,47 @@ func merged(spans []span) (out []span) {
 	return out
 }
 
+// isOff reports whether pattern disables the search by name and by shape. Credentials in URLs are still found.
 func isOff(pattern *regexp.Regexp) bool { return pattern == nil || pattern.String() == "" }
 
-// find returns the secrets in a text, or in words that are separated by wordEnd.
+// find returns the spans of the secrets in text, in any order and possibly overlapping. words says whether text
+// consists of words that are separated by wordEnd.
 func find(pattern *regexp.Regexp, text string, words bool) []span {
-	first, second := findBothWays(pattern, text, words)
+	first, second := findInBothModes(pattern, text, words)
 	return append(first, second...)
 }
 
-// findBothWays returns the secrets of each reading. The readings only differ after a secret.
-func findBothWays(pattern *regexp.Regexp, text string, words bool) (first, second []span) {
-	first = findOneWay(pattern, text, words, asValue)
+// findInBothModes returns the secrets that are found with asValue, and those that are found with asName. The modes
+// differ only after a secret's name and white space, so the second search is often skipped.
+func findInBothModes(pattern *regexp.Regexp, text string, words bool) (first, second []span) {
+	first = findInMode(pattern, text, words, asValue)
 	if len(first) == 0 || !strings.ContainsAny(text, blanks) {
 		return first, nil
 	}
-	return first, findOneWay(pattern, text, words, asName)
+	return first, findInMode(pattern, text, words, asName)
 }
 
-func findOneWay(pattern *regexp.Regexp, text string, words bool, next reading) []span {
+// findInMode runs all searches except that for known secrets, with one parseMode.
+func findInMode(pattern *regexp.Regexp, text string, words bool, mode parseMode) []span {
 	bytes := bytesOf(text)
-	secrets := inURLs(text, bytes)
+	secrets := findInURLs(text, bytes)
 	if isOff(pattern) {
 		return secrets
 	}
-	secrets = append(secrets, byShape(text, bytes)...)
+	secrets = append(secrets, findByShape(text, bytes)...)
 	if bytes.hasAny(separators) {
-		secrets = append(secrets, byName(pattern, text, words, next)...)
+		secrets = append(secrets, findByName(pattern, text, words, mode)...)
 	}
 	if words {
-		secrets = withinWords(text, secrets)
-		secrets = append(secrets, wholeWords(pattern, text, secrets)...)
+		secrets = splitAtWordEnds(text, secrets)
+		secrets = append(secrets, findWholeWords(pattern, text, secrets)...)
 	}
 	return secrets
 }
 
-// withinWords splits secrets that extend over several words, such as a private key.
-func withinWords(text string, secrets []span) (out []span) {
+// splitAtWordEnds splits the spans that extend over several words, such as a private key, so that hiding them preserves
+// the number of words.
+func splitAtWordEnds(text string, secrets []span) (out []span) {
 	for _, s := range secrets {
 		for at := strings.Index(text[s.from:s.to], wordEnd); at >= 0; at = strings.Index(text[s.from:s.to], wordEnd) {
 			out = append(out, span{s.from, s.from + at})
@@ -176,10 +186,10 @@ func withinWords(text string, secrets []span) (out []span) {
 	return out
 }
 
-// wholeWords finds words, and values after =, that themselves match pattern, such as my-token. Unless the
-// pattern is custom, it skips paths, sentences and other structured words, which name a secret rather than
-// being one.
-func wholeWords(pattern *regexp.Regexp, text string, found []span) (secrets []span) {
+// findWholeWords returns the words, and the values after =, that themselves match pattern, such as my-token. It skips
+// options, and the words that overlap a span in found. Unless the pattern is custom, it also skips paths, sentences and
+// other structured words, which name a secret rather than being one.
+func findWholeWords(pattern *regexp.Regexp, text string, found []span) (secrets []span) {
 	to, covered := -len(wordEnd), 0
 	found = slices.Clone(found)
 	slices.SortFunc(found, func(a, b span) int { return a.from - b.from })
@@ -191,14 +201,18 @@ func wholeWords(pattern *regexp.Regexp, text string, found []span) (secrets []sp
 		} else if strings.HasPrefix(word, "-") {
 			continue
 		}
+		// Advance covered to the furthest end of the spans that begin before this word ends.
 		for ; len(found) > 0 && found[0].from < to; found = found[1:] {
 			covered = max(covered, found[0].to)
 		}
-		if word == "" || covered > from || pattern == DefaultPattern && (!mayBeSecret(word) || !opaque.MatchString(word)) ||
-			!pattern.MatchString(word) {
+		if word == "" || covered > from {
 			continue
 		}
-		if pattern != DefaultPattern || !onlyName.MatchString(word) && !variable.MatchString(word) {
+		ruledOut := pattern == DefaultPattern && (!mayBeSecret(word) || !opaque.MatchString(word))
+		if ruledOut || !pattern.MatchString(word) {
+			continue
+		}
+		if pattern != DefaultPattern || (!onlyName.MatchString(word) && !variable.MatchString(word)) {
 			secrets = append(secrets, span{from, to})
 		}
 	}
@@ -206,6 +220,8 @@ func wholeWords(pattern *regexp.Regexp, text string, found []span) (secrets []sp
 }
 
 var (
-	opaque   = regexp.MustCompile(`^[\w!@#$%^&*+~-]+$`)
+	// opaque matches a word without the structure of a path, a URL or a sentence.
+	opaque = regexp.MustCompile(`^[\w!@#$%^&*+~-]+$`)
+	// onlyName matches a word that merely names a kind of secret, such as "password", or resembles such a name.
 	onlyName = regexp.MustCompile(`(?i)^(?:(?:access|refresh|id)[_-]?)?(?:secrets?|passwords?|tokens?)$|tokeni[sz]|secretar`)
 )

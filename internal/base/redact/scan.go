@@ -2,23 +2,25 @@ package redact
 
 import "strings"
 
-// scan finds values in one text. It remembers what it has learned about the text, because reading it again for each
-// value would take quadratic time.
-type scan struct {
+// scanner finds the values of secrets in one text; see valueOf and valueAt. To delimit a value, it needs context, such
+// as whether a quote is open. It caches that context as it moves forward, because reading the text again for each value
+// would take quadratic time.
+type scanner struct {
 	text     string
 	before   preceding
-	brackets map[int]int        // the ends of lists and objects, by their start; nil until needed
-	quotes   map[string]quoting // by quote
+	brackets map[int]int           // the ends of lists and objects, by their start; nil until needed
+	quotes   map[string]quoteState // by the quote, with the backslashes that escape it
 }
 
-// preceding summarizes the text before a position.
+// preceding summarizes the text before a position, so that valueOf need not search backward.
 type preceding struct {
-	length int
-	// Each of these is the index after the last occurrence, or 0.
+	length int // the position: how many bytes have been summarized
+	// Each of these is the index after the last occurrence of white space, a newline, wordEnd, "://" and "?", or 0 if
+	// there is none.
 	blank, newline, wordEnd, scheme, question int
 }
 
-// extend moves the position forward to the end of text.
+// extend moves the position forward to the end of text, which must begin with the text summarized so far.
 func (p *preceding) extend(text string) {
 	for p.length < len(text) {
 		p.length++
@@ -39,9 +41,10 @@ func (p *preceding) extend(text string) {
 	}
 }
 
-// bracket returns the end of the list or object that starts at i, or 0.
-func (s *scan) bracket(i int) int {
-	if i >= len(s.text) || s.text[i] != '[' && s.text[i] != '{' {
+// bracketEnd returns the index after the bracket that closes the list or object at i, or 0 if there is none in the same
+// word. The first call that needs it pairs up all brackets of the text, without regard to their kind.
+func (s *scanner) bracketEnd(i int) int {
+	if i >= len(s.text) || (s.text[i] != '[' && s.text[i] != '{') {
 		return 0
 	}
 	if s.brackets == nil {
@@ -63,19 +66,23 @@ func (s *scan) bracket(i int) int {
 	return s.brackets[i]
 }
 
-// quoting says whether a quote is open at a position.
-type quoting struct {
+// quoteState records how far isQuoted has read for one kind of quote, and whether that quote is open there.
+type quoteState struct {
 	at   int
 	open bool
 }
 
-// isQuoted reports whether a quote is open before end, in the same line. Apostrophes don't count.
-func (s *scan) isQuoted(end int, quote string) bool {
+// isQuoted reports whether quote has been opened, and not closed, before end in the same line and word. A quote
+// directly after a name is taken for an apostrophe, and opens nothing. Each call resumes where the previous one for
+// this quote has stopped, unless end lies before that.
+func (s *scanner) isQuoted(end int, quote string) bool {
 	text, state := strings.TrimRight(s.text[:end], `\`), s.quotes[quote]
 	if state.at > len(text) {
-		state = quoting{}
+		state = quoteState{}
 	}
 	for state.at < len(text) {
+		// text[i:last+1] is one character with the backslashes before it. text doesn't end with a backslash, so last
+		// stays in range.
 		i, last := state.at, state.at
 		for text[last] == '\\' {
 			last++
@@ -89,7 +96,7 @@ func (s *scan) isQuoted(end int, quote string) bool {
 		state.at = last + 1
 	}
 	if s.quotes == nil {
-		s.quotes = make(map[string]quoting)
+		s.quotes = make(map[string]quoteState)
 	}
 	s.quotes[quote] = state
 	return state.open

@@ -50,7 +50,7 @@ func TestAScanAgreesWithReadingAgain(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {
 		const characters = "a \n\x00[{]}\\\\\"\"'"
-		var s scan
+		var s scanner
 		for range 24 {
 			s.text += string(characters[random.IntN(len(characters))])
 		}
@@ -59,7 +59,7 @@ func TestAScanAgreesWithReadingAgain(t *testing.T) {
 			if got := s.isQuoted(i, quote); got != isQuoted(s.text[:i], quote) {
 				t.Fatalf("%q, %s at %d: got %t", s.text, quote, i, got)
 			}
-			if got := s.bracket(i); strings.Contains("[{", s.text[i:i+1]) && got != bracket(s.text, i) {
+			if got := s.bracketEnd(i); strings.Contains("[{", s.text[i:i+1]) && got != bracket(s.text, i) {
 				t.Fatalf("%q, bracket at %d: got %d", s.text, i, got)
 			}
 		}

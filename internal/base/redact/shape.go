@@ -6,6 +6,10 @@ import (
 	"strings"
 )
 
+// This file finds secrets by their shape, where no name identifies them: well-known tokens, credentials in URLs and
+// headers, and the password options of common programs. The regular expressions are slow, so each runs only on texts
+// that contain one of its markers, and a byteSet rules out most markers without a search.
+
 var (
 	// signature matches query parameters that grant access to anyone who has them, as in pre-signed
 	// links (S3, GCS, Azure).
@@ -14,33 +18,44 @@ var (
 	port = regexp.MustCompile(`^\d*(?:[/?#,\s"'\x00]|$)`)
 	// tokenAsUser matches a token that is used as the user name in a URL.
 	tokenAsUser = regexp.MustCompile(`^\w*\d[\w-]{19,}$|^[\w-]{19,}\d\w*$`)
-	// tokens and shapes recognize secrets by their form; the capture group is the secret. For speed, a
-	// pattern only runs on texts that contain one of its markers (see begin). A token can be the whole text.
+	// tokens match JSON Web Tokens, AWS access key IDs, and the tokens with a well-known prefix. The capture group is
+	// the secret. Unlike the shapes, a token can be the whole text.
 	tokens = []shape{
-		inField(begin("eyJ"), `\b(eyJ[\w-]+\.[\w-]+\.[\w-]*)`),
-		inField(begin("AKIA", "ASIA"), `\b((?:AKIA|ASIA)[A-Z0-9]{16})\b`),
-		inField(begin("ghp_", "gho_", "ghs_", "ghu_", "github_pat_", "glpat-", "xox", "AIza", "hvs.", "token_"),
+		inField(markers("eyJ"), `\b(eyJ[\w-]+\.[\w-]+\.[\w-]*)`),
+		inField(markers("AKIA", "ASIA"), `\b((?:AKIA|ASIA)[A-Z0-9]{16})\b`),
+		inField(markers("ghp_", "gho_", "ghs_", "ghu_", "github_pat_", "glpat-", "xox", "AIza", "hvs.", "token_"),
 			`\b(gh[opsu]_\w{16,}|github_pat_\w{16,}|glpat-[\w-]{16,}|xox[a-z]-[\w-]{10,}|AIza[\w-]{30,}|hvs\.\w{16,}|token_[A-Z2-7]{16,})`),
 	}
-	// shapes always contain a separator. The first is user:password@host:port, often written without a
-	// scheme.
+	// shapes match secrets by the text around them, so each match contains one of the separators. The capture groups
+	// are the secrets. The first shape is user:password@host:port, which is often written without a scheme.
 	shapes = []shape{
-		inField(begin("@"), `(?:^|[\s\x00="'])[\w.-]+:([^\s\x00:@/"']+)@[\w.-]+:\d{2,5}\b`),
-		{begins: begin("orization", "ORIZATION"), re: regexp.MustCompile(`(?i)\bauthorization\b[\])"'\\]*\s*(?:[:=,]|->)[\s\x00\\"']*(?:(?:basic|bearer|negotiate|digest|token|api-?key|ntlm)[\s\x00\\]+([^\s\x00"'\\,;]+)|([\w.~+/=-]{16,}))`)},
+		inField(markers("@"), `(?:^|[\s\x00="'])[\w.-]+:([^\s\x00:@/"']+)@[\w.-]+:\d{2,5}\b`),
+		// An Authorization header in any notation. The markers omit the first letter, so that they match either case of
+		// it.
+		{markers: markers("orization", "ORIZATION"),
+			re: regexp.MustCompile(`(?i)\bauthorization\b[\])"'\\]*\s*(?:[:=,]|->)[\s\x00\\"']*` +
+				`(?:(?:basic|bearer|negotiate|digest|token|api-?key|ntlm)[\s\x00\\]+([^\s\x00"'\\,;]+)|([\w.~+/=-]{16,}))`)},
 		// Written exactly like a header, it may have any scheme or none.
-		{begins: begin("Authorization"), unless: verdict,
+		{markers: markers("Authorization"), unless: authorizationMessage,
 			re: regexp.MustCompile(`\bAuthorization["'\\]*:[ "'\\]*(?:(?:Basic|Bearer)\x00|[A-Za-z-]+[ \\]+)?([^\s\x00"'\\,;]+)`)},
-		{begins: begin("earer", "EARER"), re: regexp.MustCompile(`(?i)\bbearer\s+([\w.~+/=-]{16,})`)},
-		inField(begin("%40"), `(?i)%3A%2F%2F[^\s\x00%&]+%3A([^\s\x00&]+?)%40`), // a URL in a URL
-		{begins: begin("sqlplus", "jdbc:oracle"), re: regexp.MustCompile(`(?:\bjdbc:oracle:\w+:|\bsqlplus[\s\x00]+(?:-\S+[\s\x00]+)*)[^\s\x00/@:]+/([^\s\x00@]+)@`)},
-		{begins: begin("dentified", "DENTIFIED"), re: regexp.MustCompile(`(?i)\bidentified[\s\x00]+by[\s\x00]+(?:password[\s\x00]+)?(?:"([^"]+)|'([^']+))`)},
-		{begins: begin("login"), also: "password", re: regexp.MustCompile(`\blogin[\s\x00]+[^\s\x00]+[\s\x00]+password[\s\x00]+([^\s\x00]+)`)}, // .netrc
-		{begins: begin("echo"), also: "|", re: regexp.MustCompile(`\becho[\s\x00]+(?:-n[\s\x00]+)?([^\s\x00|]+)[\s\x00]*\|[^|]*(?:-stdin\b|\bkinit\b|\bsudo -S)`)},
-		{begins: begin("aws_"), re: regexp.MustCompile(`\baws_s(?:ecret_access_key|ession_token)[\s\x00]+([^\s\x00=:]+)`)},
-		{begins: begin("PRIVATE KEY"), re: regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----(.*?)(?:-----END|$)`)},
+		{markers: markers("earer", "EARER"), re: regexp.MustCompile(`(?i)\bbearer\s+([\w.~+/=-]{16,})`)},
+		inField(markers("%40"), `(?i)%3A%2F%2F[^\s\x00%&]+%3A([^\s\x00&]+?)%40`), // a URL in a URL
+		// Oracle's user/password@host.
+		{markers: markers("sqlplus", "jdbc:oracle"),
+			re: regexp.MustCompile(`(?:\bjdbc:oracle:\w+:|\bsqlplus[\s\x00]+(?:-\S+[\s\x00]+)*)[^\s\x00/@:]+/([^\s\x00@]+)@`)},
+		// SQL's IDENTIFIED BY 'password'.
+		{markers: markers("dentified", "DENTIFIED"),
+			re: regexp.MustCompile(`(?i)\bidentified[\s\x00]+by[\s\x00]+(?:password[\s\x00]+)?(?:"([^"]+)|'([^']+))`)},
+		{markers: markers("login"), required: "password",
+			re: regexp.MustCompile(`\blogin[\s\x00]+[^\s\x00]+[\s\x00]+password[\s\x00]+([^\s\x00]+)`)}, // .netrc
+		// A password that is piped into a program.
+		{markers: markers("echo"), required: "|",
+			re: regexp.MustCompile(`\becho[\s\x00]+(?:-n[\s\x00]+)?([^\s\x00|]+)[\s\x00]*\|[^|]*(?:-stdin\b|\bkinit\b|\bsudo -S)`)},
+		{markers: markers("aws_"), re: regexp.MustCompile(`\baws_s(?:ecret_access_key|ession_token)[\s\x00]+([^\s\x00=:]+)`)},
+		{markers: markers("PRIVATE KEY"), re: regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----(.*?)(?:-----END|$)`)},
 	}
-	// verdict matches a sentence that begins like a header, such as "Authorization: access denied".
-	verdict = regexp.MustCompile(`^Authorization: (?i:(?:[a-z]+ )?` +
+	// authorizationMessage matches a sentence that begins like a header, such as "Authorization: access denied".
+	authorizationMessage = regexp.MustCompile(`^Authorization: (?i:(?:[a-z]+ )?` +
 		`(?:denied|failed|refused|missing|required|invalid|is|not))\.?(?:[\s\x00,]|$)`)
 	// commands match a command line up to the password, for programs in which an option such as -p takes one.
 	commands = []shape{
@@ -50,14 +65,15 @@ var (
 		inCommand("-a", `redis-cli`, `[\s\x00]*`),
 		inCommand("-w", `ldap\w+|beeline`, `[\s\x00]*`),
 		inCommand("-P", `sqlcmd|bcp|isql|unzip|zip`, `[\s\x00]*`),
-		inCommand("-u", `curl|wget|https?`, userOf),
-		inCommand("-U", `curl`, userOf),
-		inCommand("-a", `https?`, userOf),
-		inCommand("--user", `curl`, userOf),
-		inCommand("--proxy-user", `curl`, userOf),
+		inCommand("-u", `curl|wget|https?`, userPrefix),
+		inCommand("-U", `curl`, userPrefix),
+		inCommand("-a", `https?`, userPrefix),
+		inCommand("--user", `curl`, userPrefix),
+		inCommand("--proxy-user", `curl`, userPrefix),
 		inCommand("-U", `smbclient`, `[\s\x00]*[^\s\x00%]+%`),
-		{begins: begin("-auth", "-credentials", "-login"), re: regexp.MustCompile(`--(?:[\w-]+-)?(?:auth|credentials|login)` + userOf)},
-		{begins: begin(" -p", "\x00-p"), other: notAfterP,
+		{markers: markers("-auth", "-credentials", "-login"), re: regexp.MustCompile(`--(?:[\w-]+-)?(?:auth|credentials|login)` + userPrefix)},
+		// Any program's -p, if it directly follows a user name.
+		{markers: markers(" -p", "\x00-p"), notPassword: notAfterP,
 			re: regexp.MustCompile(`(?:^|[\s\x00])(?:-u|-U|--user|--username)[\s\x00=]+[^\s\x00-][^\s\x00]*[\s\x00]+-p[\s\x00]+`)},
 	}
 	// notAfterP matches what -p takes in other commands: ports and paths.
@@ -68,36 +84,39 @@ var (
 	otherProgram = regexp.MustCompile(`^sshpass.*[\s\x00/](?:ssh|scp|sftp|rsync)[\s\x00]|^--name[\s\x00][\w-]+(?:[\s\x00]-\w+)+[\s\x00]*$`)
 )
 
+// shape is a pattern for one form of secret, with the conditions that avoid running it.
 type shape struct {
-	begins []beginning
-	also   string // every match contains this too
-	re     *regexp.Regexp
-	unless *regexp.Regexp // rules out a match that begins like this
-	other  *regexp.Regexp // for a command, replaces notAPassword
-	field  bool           // no match contains white space, so only the fields with a marker are searched
+	markers     []marker // every match contains one of these
+	required    string   // every match also contains this
+	re          *regexp.Regexp
+	unless      *regexp.Regexp // rules out a match that begins like this
+	notPassword *regexp.Regexp // for a command, replaces notAPassword
+	field       bool           // no match contains white space, so only the fields with a marker are searched
 }
 
-// inField returns a shape that lies within a field. The pattern has one group.
-func inField(begins []beginning, pattern string) shape {
-	return shape{begins: begins, re: regexp.MustCompile(pattern), field: true}
+// inField returns a shape whose matches lie within one field, which is a run of text without white space. pattern must
+// have exactly one group.
+func inField(triggers []marker, pattern string) shape {
+	return shape{markers: triggers, re: regexp.MustCompile(pattern), field: true}
 }
 
-type beginning struct {
+// marker is a literal text that must be present for a shape to match, with the set of its bytes.
+type marker struct {
 	text  string
 	bytes byteSet
 }
 
-func begin(texts ...string) (out []beginning) {
+func markers(texts ...string) (out []marker) {
 	for _, text := range texts {
-		out = append(out, beginning{text, bytesOf(text)})
+		out = append(out, marker{text, bytesOf(text)})
 	}
 	return out
 }
 
-// in returns the indexes of the matches in a text and of their groups. bytes must be bytesOf(text).
-func (s *shape) in(text string, bytes byteSet) [][]int {
+// matches returns the matches of s in text, like regexp.Regexp.FindAllStringSubmatchIndex. bytes must be bytesOf(text).
+func (s *shape) matches(text string, bytes byteSet) [][]int {
 	switch {
-	case !s.marked(text, bytes) || !strings.Contains(text, s.also):
+	case !s.hasMarker(text, bytes) || !strings.Contains(text, s.required):
 		return nil
 	case !s.field:
 		return s.re.FindAllStringSubmatchIndex(text, -1)
@@ -108,7 +127,7 @@ func (s *shape) in(text string, bytes byteSet) [][]int {
 		if end := strings.IndexAny(field, blanks); end >= 0 {
 			field = field[:end]
 		}
-		if s.marked(field, bytes) {
+		if s.hasMarker(field, bytes) {
 			for _, m := range s.re.FindAllStringSubmatchIndex(field, -1) {
 				matches = append(matches, []int{from + m[0], from + m[1], from + m[2], from + m[3]})
 			}
@@ -118,41 +137,46 @@ func (s *shape) in(text string, bytes byteSet) [][]int {
 	return matches
 }
 
-// marked reports whether a text contains a marker. bytes must include those of the text.
-func (s *shape) marked(text string, bytes byteSet) bool {
-	for i := range s.begins {
-		if b := &s.begins[i]; bytes.hasAll(b.bytes) && strings.Contains(text, b.text) {
+// hasMarker reports whether text contains one of the markers of s. bytes must be a superset of bytesOf(text).
+func (s *shape) hasMarker(text string, bytes byteSet) bool {
+	for i := range s.markers {
+		if b := &s.markers[i]; bytes.hasAll(b.bytes) && strings.Contains(text, b.text) {
 			return true
 		}
 	}
 	return false
 }
 
-// userOf matches the user in user:password.
-const userOf = `[\s\x00=]*["']?[^\s\x00:"'/]+:`
+// userPrefix matches what precedes the password in an option's value of the form user:password.
+const userPrefix = `[\s\x00=]*["']?[^\s\x00:"'/]+:`
 
-// inCommand matches a program with an option, up to the option's value.
+// inCommand returns a shape that matches a command line up to a password. programs is a pattern for the program's name,
+// option is the literal option, and value is a pattern for the text between the option and the password.
 func inCommand(option, programs, value string) shape {
-	return shape{begins: begin(" "+option, "\x00"+option), re: regexp.MustCompile(`(?:^|[\s\x00;&|(/"'` + "`" + `])(?:` + programs + `)(?:[\s\x00][^|;&\n]*?)??[\s\x00]` + option + value)}
+	return shape{markers: markers(" "+option, "\x00"+option),
+		re: regexp.MustCompile(`(?:^|[\s\x00;&|(/"'` + "`" + `])(?:` + programs +
+			`)(?:[\s\x00][^|;&\n]*?)??[\s\x00]` + option + value)}
 }
 
 // separators contains at least one character of every shape, every command, and every delimiter between a
 // name and its value. Most logged values have none of them, and every request logs several values.
 var separators = bytesOf(blanks + "@:=,%>(\"'")
 
+// The bytes that a text needs in order to contain an option, a URL and a query parameter.
 var dash, scheme, parameters = bytesOf("-"), bytesOf("://"), bytesOf("?&")
 
-// byShape finds secrets that can be recognized without a name. bytes must be bytesOf(text).
-func byShape(text string, bytes byteSet) (secrets []span) {
+// findByShape returns the spans of the secrets that tokens, shapes and commands match. bytes must be bytesOf(text).
+func findByShape(text string, bytes byteSet) (secrets []span) {
 	if len(text) < len("eyJa.b.") { // the shortest possible match
 		return nil
 	}
-	groups := func(shapes []shape) {
+	collect := func(shapes []shape) {
 		for i := range shapes {
-			for _, m := range shapes[i].in(text, bytes) {
+			for _, m := range shapes[i].matches(text, bytes) {
 				if unless := shapes[i].unless; unless != nil && unless.MatchString(text[m[0]:]) {
 					continue
 				}
+				// The bounds of the groups follow those of the whole match. A group that has not matched has -1.
 				for i := 2; i < len(m); i += 2 {
 					if m[i] >= 0 {
 						secrets = append(secrets, span{m[i], m[i+1]})
@@ -161,18 +185,19 @@ func byShape(text string, bytes byteSet) (secrets []span) {
 			}
 		}
 	}
-	groups(tokens)
+	collect(tokens)
 	if !bytes.hasAny(separators) {
 		return secrets
 	}
-	groups(shapes)
-	if !bytes.hasAll(dash) || !strings.Contains(text, " -") && !strings.Contains(text, "\x00-") && !strings.Contains(text, "--") {
-		return secrets // without an option
+	collect(shapes)
+	hasOption := bytes.hasAll(dash) && (strings.Contains(text, " -") || strings.Contains(text, "\x00-") || strings.Contains(text, "--"))
+	if !hasOption {
+		return secrets
 	}
-	s := scan{text: text}
+	s := scanner{text: text}
 	for i := range commands {
-		for _, m := range commands[i].in(text, bytes) {
-			if from := m[1]; from < len(text) && text[from] != ' ' && text[from] != 0 && !commands[i].takesOther(text, m) {
+		for _, m := range commands[i].matches(text, bytes) {
+			if from := m[1]; from < len(text) && text[from] != ' ' && text[from] != 0 && !commands[i].isFalsePositive(text, m) {
 				secrets = append(secrets, s.valueAt(from, endsAtBlank))
 			}
 		}
@@ -180,16 +205,18 @@ func byShape(text string, bytes byteSet) (secrets []span) {
 	return secrets
 }
 
-// takesOther reports whether what follows a command's match is no password after all.
-func (s *shape) takesOther(text string, match []int) bool {
+// isFalsePositive reports whether the text after a match of one of the commands is not a password after all, but a port
+// or a path, for example.
+func (s *shape) isFalsePositive(text string, match []int) bool {
 	line, value := text[max(0, match[0]-len("--name")):match[1]], text[match[1]:]
-	line = line[max(0, strings.LastIndex(line, "sshpass")):] // one may run another
-	return cmp.Or(s.other, notAPassword).MatchString(value) || (notAfterP.MatchString(value) && otherProgram.MatchString(line))
+	line = line[max(0, strings.LastIndex(line, "sshpass")):] // if sshpass runs sshpass, only the last one counts
+	return cmp.Or(s.notPassword, notAPassword).MatchString(value) || (notAfterP.MatchString(value) && otherProgram.MatchString(line))
 }
 
-// inURLs finds user:password and signatures in all URLs in a text, which may be the tail of a URL, a list, a
-// command or a message. bytes must be bytesOf(text).
-func inURLs(text string, bytes byteSet) (secrets []span) {
+// findInURLs returns the spans of user:password and of signatures in all URLs in text, which may be the tail of a URL,
+// a list, a command or a message. bytes must be bytesOf(text).
+func findInURLs(text string, bytes byteSet) (secrets []span) {
+	// i is the position after the latest "://", and stop is the next character that cannot be part of a URL.
 	for i, stop := 0, 0; bytes.hasAll(scheme); {
 		at := strings.Index(text[i:], "://")
 		if at < 0 {
@@ -202,20 +229,20 @@ func inURLs(text string, bytes byteSet) (secrets []span) {
 				stop = i + at
 			}
 		}
-		if end := userEnd(text[i:stop]); end > 0 {
+		if end := userinfoLen(text[i:stop]); end > 0 {
 			secrets = append(secrets, span{i, i + end})
 			i += end
 		}
 	}
 	if bytes.hasAny(parameters) {
-		secrets = append(secrets, inParameters(text)...)
+		secrets = append(secrets, findInParameters(text)...)
 	}
 	return secrets
 }
 
-// inParameters finds the values of the query parameters that signature matches.
-func inParameters(text string) (secrets []span) {
-	s, start := scan{text: text}, -1
+// findInParameters finds the values of the query parameters that signature matches.
+func findInParameters(text string) (secrets []span) {
+	s, start := scanner{text: text}, -1
 	for i := range len(text) {
 		switch text[i] {
 		case '?', '&':
@@ -230,9 +257,10 @@ func inParameters(text string) (secrets []span) {
 	return secrets
 }
 
-// userEnd returns the length of user:password in a URL without its scheme, or 0. It also handles passwords
-// that should have been percent-encoded, such as pa/ss.
-func userEnd(rest string) int {
+// userinfoLen returns the length of the credentials before the @ in rest, which is a URL after its "://". It returns 0
+// if there are none, or only a user name that doesn't look like a token. It also handles passwords that should have
+// been percent-encoded, such as pa/ss.
+func userinfoLen(rest string) int {
 	host := rest
 	if end := strings.IndexAny(rest, "/?#"); end >= 0 {
 		host = rest[:end]
@@ -243,6 +271,8 @@ func userEnd(rest string) int {
 		}
 		return 0
 	}
+	// The authority has no @. If its colon belongs to neither an IPv6 address nor a port, a password has ended it
+	// early.
 	colon := strings.IndexByte(host, ':')
 	if colon < 0 || host[0] == '[' || port.MatchString(rest[colon+1:]) {
 		return 0
@@ -257,6 +287,7 @@ const blanks = " \t\n\f\r\x00"
 // bytes are mapped to ASCII characters, which can only cause unnecessary searches.
 type byteSet [2]uint64
 
+// bytesOf returns the set of the bytes in text. Bit 6 of a byte selects the word, and the bits below it the position.
 func bytesOf(text string) byteSet {
 	var low, high uint64 // unlike an array, these stay in registers
 	for i := range len(text) {

@@ -6,6 +6,10 @@ import (
 	"unicode"
 )
 
+// This file finds the value that follows the name of a secret. The notation of the text is unknown: it may be a shell
+// command, JSON, YAML, XML, SQL, source code or a URL. valueOf infers the notation from what surrounds the name, and
+// valueAt finds where the value ends.
+
 // These patterns match at the start of the text that follows a name. wordEnd counts as whitespace.
 // Each has a single ^, because regexp searches the whole text for a pattern such as ^a|^b.
 var (
@@ -21,7 +25,8 @@ var (
 	// nextWord matches what stands between an option and its value.
 	nextWord = regexp.MustCompile(`^(?:\\*["'])?(?:[ \t\x00]|\\\n)+`)
 	// option matches another option instead of the value.
-	option   = regexp.MustCompile(`^["']?--?[A-Za-z][\w-]*(?:[\s\x00=]|$)`)
+	option = regexp.MustCompile(`^["']?--?[A-Za-z][\w-]*(?:[\s\x00=]|$)`)
+	// operator matches a shell operator instead of the value.
 	operator = regexp.MustCompile(`^[|;&<>]+(?:[\s\x00]|$)`)
 	// nextAssignment matches the beginning of another assignment, after a delimiter.
 	nextAssignment = regexp.MustCompile(`^(?:[,;&\s]+["'\\{]*[A-Za-z][\w.-]*["'\\]*[ \t]*(?:=|:[^/])|[,;&]?\s*(?:\x00|$)|,\w+://)`)
@@ -29,15 +34,16 @@ var (
 	closers = regexp.MustCompile(`^(?:(?:\\*["'` + "`" + `])?[)\]}>,;.:'"` + "`" + `\\]*(?:[\s\x00]|$)|\\*["'][ \t]*[,;:)\]}>&|])`)
 )
 
-// valueOf returns the value that follows the name between from and to, or an empty span. Names must be passed
-// in order.
-func (s *scan) valueOf(from, to int, words bool) span {
+// valueOf returns the span of the value that follows the name s.text[from:to], or an empty span. words says whether the
+// text consists of words that are separated by wordEnd. Successive calls must pass the names from left to right.
+func (s *scanner) valueOf(from, to int, words bool) span {
 	text, before := s.text, &s.before
 	before.extend(text[:from])
 	line, rest := text[max(before.newline, before.wordEnd):from], text[to:]
-	if strings.HasSuffix(text[:from], "nexpected ") { // a parser's token
+	if strings.HasSuffix(text[:from], "nexpected ") { // as in a parser's "Unexpected token: x"
 		return span{}
 	}
+	// An assignment, as in name=value or "name": "value".
 	if m := assigns.FindStringIndex(rest); m != nil {
 		value := to + m[1]
 		switch {
@@ -46,30 +52,36 @@ func (s *scan) valueOf(from, to int, words bool) span {
 		case strings.HasPrefix(rest, ": ") && className.MatchString(text[from:to]):
 			return span{} // an exception and its message
 		}
-		limit := endsAtBlank
+		term := endsAtBlank
 		switch {
 		case strings.TrimRight(line, " \t-\"'") == "" && text[value-1] == ' ' && text[value-2] == ':': // YAML
-			if end := blockEnd(text, from, value); end > 0 {
+			if end := yamlBlockEnd(text, from, value); end > 0 {
 				return span{value, end}
 			}
-			limit = endsAtLine
-		case min(before.scheme, before.question) > max(before.blank, before.wordEnd):
-			limit = endsInURL
-		case words && before.blank <= before.wordEnd:
-			limit = endsAtNext
+			term = endsAtLine
+		case min(before.scheme, before.question) > max(before.blank, before.wordEnd): // in the query of a URL
+			term = endsInURL
+		case words && before.blank <= before.wordEnd: // the word has no white space before the name
+			term = endsAtNext
 		}
-		return s.valueAt(value, limit)
+		return s.valueAt(value, term)
 	}
+	// A quoted argument, as in ("name", "value").
 	if m := pairs.FindStringSubmatchIndex(rest); m != nil && !strings.HasPrefix(text[from:], "-") {
 		return s.valueAt(to+m[2], endsAtBlank)
 	}
+	// An XML element.
 	if m := element.FindStringSubmatchIndex(rest); m != nil && from > 0 && (text[from-1] == '<' || text[from-1] == '>') {
 		return span{to + m[2], to + m[3]}
 	}
-	if strings.TrimRightFunc(line, unicode.IsSpace) == "" && strings.Contains(text[from:to], ".") && inFile.MatchString(rest) && !className.MatchString(text[from:to]) {
+	// A line of spark-defaults.conf: a key with a dot, white space, and the value.
+	if strings.TrimRightFunc(line, unicode.IsSpace) == "" && strings.Contains(text[from:to], ".") &&
+		inFile.MatchString(rest) && !className.MatchString(text[from:to]) {
 		return s.valueAt(to+len(rest)-len(strings.TrimLeft(rest, " \t")), endsAtLine)
 	}
-	if m := nextWord.FindStringIndex(rest); m != nil && text[from] == '-' && !option.MatchString(rest[m[1]:]) && !operator.MatchString(rest[m[1]:]) {
+	// An option whose value is the next word, as in --password value.
+	if m := nextWord.FindStringIndex(rest); m != nil && text[from] == '-' &&
+		!option.MatchString(rest[m[1]:]) && !operator.MatchString(rest[m[1]:]) {
 		if strings.Contains(rest[:m[1]], wordEnd) {
 			return s.valueAt(to+m[1], endsAtNext)
 		}
@@ -78,9 +90,9 @@ func (s *scan) valueOf(from, to int, words bool) span {
 	return span{}
 }
 
-// blockEnd returns the end of a YAML block scalar that starts at i with | or >, or 0. The block's lines are
-// indented more than the name.
-func blockEnd(text string, name, i int) (end int) {
+// yamlBlockEnd returns the end of a YAML block scalar that starts at i with | or >, or 0 if there is none. name is the
+// index of the block's key. The block consists of the following lines that are blank or indented more than the key.
+func yamlBlockEnd(text string, name, i int) (end int) {
 	text = text[:i+len(strings.SplitN(text[i:], wordEnd, 2)[0])]
 	first, _, more := strings.Cut(text[i:], "\n")
 	if !more || strings.Trim(first, "|>+-0123456789 \t\r") != "" || strings.IndexAny(first, "|>") != 0 {
@@ -100,67 +112,71 @@ func blockEnd(text string, name, i int) (end int) {
 	return end
 }
 
-// limit says what ends a value that is not in quotes.
-type limit int
+// terminator says what ends a value that is not in quotes.
+type terminator int
 
 const (
-	endsAtBlank limit = iota
-	endsInURL         // also at & and #
-	endsAtNext        // at another assignment or option: it is the rest of a word
-	endsAtLine
+	endsAtBlank terminator = iota // at white space
+	endsInURL                     // also at &, # and <
+	endsAtNext                    // at another assignment or option, so the value may contain white space
+	endsAtLine                    // only at the end of the line
 )
 
-// valueAt returns the value that begins at i.
-func (s *scan) valueAt(i int, l limit) span {
+// valueAt returns the span of the value that begins at i. A value in quotes ends at the closing quote, and the span
+// excludes the quotes. A list or an object ends after its closing bracket. Any other value ends as term says, or at a
+// bracket or quote that closes the text around it.
+func (s *scanner) valueAt(i int, term terminator) span {
 	text := s.text
 	if quote := quoteAt(text, i); quote != "" {
-		end := closing(text, i+len(quote), quote)
+		end := closingQuote(text, i+len(quote), quote)
 		if after := end + len(quote); end >= 0 && (after >= len(text) || isBoundary(text[after:])) {
 			return span{i + len(quote), end}
 		}
 	}
-	if end := s.bracket(i); end > 0 && (end == len(text) || isBoundary(text[end:])) {
+	if end := s.bracketEnd(i); end > 0 && (end == len(text) || isBoundary(text[end:])) {
 		return span{i, end}
 	}
 	j := i
 	for ; j < len(text); j++ {
 		c := text[j]
-		if c == 0 || c == '\r' || c == '\n' && l != endsAtNext {
+		if c == 0 || c == '\r' || (c == '\n' && term != endsAtNext) {
 			return span{i, j}
 		}
-		if l == endsAtLine {
+		if term == endsAtLine {
 			continue
 		}
 		switch c {
 		case ' ', '\t', '\n':
-			if l != endsAtNext || nextAssignment.MatchString(text[j:]) || option.MatchString(strings.TrimLeft(text[j:], " \t\n")) {
+			if term != endsAtNext || nextAssignment.MatchString(text[j:]) || option.MatchString(strings.TrimLeft(text[j:], " \t\n")) {
 				return span{i, j}
 			}
 		case ',', ';', '&':
-			if c == '&' && l == endsInURL || nextAssignment.MatchString(text[j:]) {
+			if (c == '&' && term == endsInURL) || nextAssignment.MatchString(text[j:]) {
 				return span{i, j}
 			}
 		case '#', '<':
-			if l == endsInURL {
+			if term == endsInURL {
 				return span{i, j}
 			}
 		case ')', ']', '}', '>':
 			opener := `([{<`[strings.IndexByte(`)]}>`, c)]
-			if strings.Count(text[i:j], string(opener)) <= strings.Count(text[i:j], string(c)) && strings.IndexByte(text[:i], opener) >= 0 && closers.MatchString(text[j:]) {
+			// The bracket ends the value only if it was opened before the value.
+			balanced := strings.Count(text[i:j], string(opener)) <= strings.Count(text[i:j], string(c))
+			if balanced && strings.IndexByte(text[:i], opener) >= 0 && closers.MatchString(text[j:]) {
 				return span{i, j}
 			}
 		case '\\', '"', '\'', '`':
 			quote := quoteAt(text, j)
 			switch {
-			case quote == "": // escaped characters
+			case quote == "": // skip the backslashes, and after an odd number, the character that they escape
 				run := len(text[j:]) - len(strings.TrimLeft(text[j:], `\`))
 				j += run + run%2 - 1
-			case closers.MatchString(text[j:]) && s.isQuoted(i, quote):
+			case closers.MatchString(text[j:]) && s.isQuoted(i, quote): // it closes a quote that was opened before the value
 				return span{i, j}
 			case len(quote) > 1: // an escaped quote
 				j += len(quote) - 1
 			default: // a quoted part of a word
-				if end := closing(text, j+len(quote), quote); end >= 0 {
+				if end := closingQuote(text, j+len(quote), quote); end >= 0 {
 					j = end + len(quote) - 1
 				}
 			}
@@ -181,10 +197,11 @@ func quoteAt(text string, i int) string {
 	return ""
 }
 
-// closing returns the index of the matching closing quote, or -1. A quote with a different number of
-// backslashes is part of the value, unless the extra ones are escaped backslashes at the value's end.
-func closing(text string, i int, quote string) int {
-	depth := len(quote) - 1
+// closingQuote returns the index of the quote that closes a string whose content begins at i, or -1 if the word ends
+// first. quote includes the backslashes that escape it. A quote with a different number of backslashes is part of the
+// value, unless the extra ones are escaped backslashes at the value's end.
+func closingQuote(text string, i int, quote string) int {
+	depth := len(quote) - 1 // the number of backslashes in quote
 	for run := 0; i < len(text); i++ {
 		switch text[i] {
 		case 0:
@@ -193,6 +210,7 @@ func closing(text string, i int, quote string) int {
 			run++
 			continue
 		case quote[depth]:
+			// At this level of escaping, a literal backslash is written as 2*(depth+1) backslashes.
 			if run%(2*(depth+1)) == depth {
 				return i - depth
 			}

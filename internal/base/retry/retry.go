@@ -1,4 +1,4 @@
-// Package retry provides the delays between retries.
+// Package retry computes the delays between retries, and waits for them.
 package retry
 
 import (
@@ -18,19 +18,18 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Backoff computes the pause before each attempt: the n-th is random, from zero
-// to min(Most, Least·2ⁿ). Using the whole range ("full jitter") prevents all
-// clients from connecting to a restarted server at once.
+// Backoff is an exponential backoff with full jitter: the n-th pause is random, from zero to min(Max, Min·2ⁿ). Using
+// the whole range prevents all clients from connecting to a restarted server at once. A Backoff is not safe for
+// concurrent use.
 type Backoff struct {
-	Min, Max time.Duration
-	Attempt  int
+	Min, Max time.Duration // the first and the highest upper bound of a pause
+	Attempt  int           // the number of pauses since the last Reset
 }
 
 // Next returns the next pause.
 func (b *Backoff) Next() time.Duration {
 	ceiling := b.Max
-	// 2^attempt must not overflow; after 30 doublings, every ceiling is
-	// reached.
+	// Guard the shift against overflow. After 30 doublings, Max applies in any case.
 	if b.Attempt < 30 {
 		if grown := b.Min << b.Attempt; grown > 0 && grown < b.Max {
 			ceiling = grown
@@ -49,8 +48,9 @@ func (b *Backoff) Reset() { b.Attempt = 0 }
 // Wait sleeps for the next pause. It returns false if ctx is done first.
 func (b *Backoff) Wait(ctx context.Context) bool { return Sleep(ctx, b.Next()) }
 
-// Exponential is a backoff without jitter: the pauses double from Min up to Max. It suits a loop that few others run at the
-// same time, or whose timing others rely on. Clients of a shared server use Backoff.
+// Exponential is a backoff without jitter: the pauses double from Min up to Max. It suits a loop that few others run at
+// the same time, or whose timing others rely on. Clients of a shared server use Backoff instead. An Exponential is not
+// safe for concurrent use.
 type Exponential struct {
 	Min, Max time.Duration
 	next     time.Duration // 0 means Min

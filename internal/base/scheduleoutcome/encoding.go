@@ -2,23 +2,33 @@ package scheduleoutcome
 
 import "encoding/binary"
 
-// A record is encoded as its spans, beginning with Forgotten and Pause, and then its times. All numbers are varints.
-// A rule is an index, followed by its texts where it first appears. A time is one byte with the outcome, the flags and
-// the two bits below, so evenly spaced times take a byte each. Protocol Buffers would need several times as much.
+// An encoded Record is part of the replicated state, so this format must not change. It is written by hand so that
+// evenly spaced times take one byte each; Protocol Buffers would need several times as much. Numbers are uvarints.
+//
+//	record  len(Spans), Forgotten, Pause, each of Spans, and then each of Times up to the end of the data
+//	span    rule, FromMs as a step, ToMs-FromMs as a step, PhaseMs-FromMs as a step, outcome
+//	time    a head byte; a step if it has newStep; a rule if it has newRule
+//	head    the outcome in bits 0-2, the flags in bits 3-5, newStep and newRule
+//	rule    its index in order of first appearance; the first time, also Cron and Timezone, each after its length
+//	step    a number of units, shifted left by two bits that hold the unit's index in stepUnits
+
+// The bits of a time's head byte that announce further fields.
 const (
 	newStep = 1 << 6 // the distance from the previous time has changed, and follows
-	newRule = 1 << 7 // likewise for the rule
+	newRule = 1 << 7 // the rule differs from that of the previous time, and follows
 )
 
-// maxRule is the size above which a rule is not stored, so that a record without times always fits.
-const maxRule = 1024
+// maxRuleSize is the size in bytes above which a rule is stored as the zero Rule, so that a record without times always
+// fits into MaxBytes.
+const maxRuleSize = 1024
 
-// units are the units of a step, whose lowest two bits select one.
-var units = [4]int64{3_600_000, 60_000, 1000, 1}
+// stepUnits are the units of a step in milliseconds, largest first: an hour, a minute, a second and a millisecond.
+var stepUnits = [4]int64{3_600_000, 60_000, 1000, 1}
 
+// encoder accumulates an encoded Record.
 type encoder struct {
 	data  []byte
-	rules []Rule
+	rules []Rule // the rules written so far, by index
 }
 
 func (e *encoder) put(numbers ...int64) {
@@ -27,12 +37,14 @@ func (e *encoder) put(numbers ...int64) {
 	}
 }
 
-func (e *encoder) rule(r Rule) {
-	if len(r.Cron)+len(r.Timezone) > maxRule {
+// putRule appends the index of r, followed by its texts if r has not been written before.
+func (e *encoder) putRule(r Rule) {
+	if len(r.Cron)+len(r.Timezone) > maxRuleSize {
 		r = Rule{}
 	}
 	known := len(e.rules)
-	if e.put(int64(intern(&e.rules, r))); len(e.rules) > known {
+	e.put(int64(intern(&e.rules, r)))
+	if len(e.rules) > known {
 		for _, text := range []string{r.Cron, r.Timezone} {
 			e.put(int64(len(text)))
 			e.data = append(e.data, text...)
@@ -40,8 +52,9 @@ func (e *encoder) rule(r Rule) {
 	}
 }
 
-func (e *encoder) step(ms int64) {
-	for i, unit := range units {
+// putStep appends a number of milliseconds, in the largest unit that divides it.
+func (e *encoder) putStep(ms int64) {
+	for i, unit := range stepUnits {
 		if ms%unit == 0 {
 			e.put(ms/unit<<2 | int64(i))
 			return
@@ -49,61 +62,65 @@ func (e *encoder) step(ms int64) {
 	}
 }
 
+// encode returns the encoding of r, however large. TrimAndEncode enforces MaxBytes.
 func (r *Record) encode() []byte {
 	e := encoder{data: make([]byte, 0, len(r.Times)+64)}
 	e.put(int64(len(r.Spans)))
 	for _, s := range append([]Span{r.Forgotten, r.Pause}, r.Spans...) {
-		e.rule(s.Rule)
+		e.putRule(s.Rule)
 		for _, ms := range []int64{s.FromMs, s.ToMs - s.FromMs, s.PhaseMs - s.FromMs} {
-			e.step(ms)
+			e.putStep(ms)
 		}
 		e.put(int64(s.Outcome))
 	}
-	last, step := Time{rule: -1}, int64(0)
+	last, step := Time{rule: -1}, int64(0) // no rule has the index -1, so the first time always writes its rule
 	for _, t := range r.Times {
 		head := len(e.data)
 		e.data = append(e.data, byte(t.Outcome)|byte(t.Flags)<<3)
 		if t.Ms-last.Ms != step {
 			step = t.Ms - last.Ms
 			e.data[head] |= newStep
-			e.step(step)
+			e.putStep(step)
 		}
 		if t.rule != last.rule {
 			e.data[head] |= newRule
-			e.rule(r.rules[t.rule])
+			e.putRule(r.rules[t.rule])
 		}
 		last = t
 	}
 	return e.data
 }
 
+// decoder consumes an encoded Record. After an error, its methods return arbitrary values and malformed stays set, so
+// that Decode has to check only once, at the end.
 type decoder struct {
-	data    []byte
-	rules   []Rule
-	damaged bool
+	data      []byte
+	rules     []Rule
+	malformed bool
 }
 
 func (d *decoder) number() uint64 {
 	n, size := binary.Uvarint(d.data)
-	d.data, d.damaged = d.data[max(size, 0):], d.damaged || size <= 0
+	d.data, d.malformed = d.data[max(size, 0):], d.malformed || size <= 0
 	return n
 }
 
 func (d *decoder) step() int64 {
 	n := int64(d.number())
-	return n >> 2 * units[n&3]
+	return n >> 2 * stepUnits[n&3]
 }
 
 func (d *decoder) text() (text string) {
 	n := d.number()
 	if n > uint64(len(d.data)) {
-		d.damaged = true
+		d.malformed = true
 		return ""
 	}
 	text, d.data = string(d.data[:n]), d.data[n:]
 	return text
 }
 
+// rule reads a rule, and returns its index in d.rules. An index that is not known yet introduces a new rule.
 func (d *decoder) rule() int32 {
 	if i := d.number(); i < uint64(len(d.rules)) {
 		return int32(i)
@@ -117,12 +134,12 @@ func (d *decoder) span() Span {
 	return Span{d.rules[rule], from, from + d.step(), from + d.step(), Outcome(d.number() & 7)}
 }
 
-// Decode decodes what Fit has returned. Malformed data yields an empty record.
+// Decode decodes what TrimAndEncode has returned. Empty or malformed data yields an empty record.
 func Decode(data []byte) *Record {
 	d := decoder{data: data}
 	spans := d.number()
 	r := &Record{Forgotten: d.span(), Pause: d.span()}
-	for ; spans > 0 && !d.damaged; spans-- {
+	for ; spans > 0 && !d.malformed; spans-- {
 		r.Spans = append(r.Spans, d.span())
 	}
 	r.Times = make([]Time, 0, len(d.data)+1)
@@ -138,7 +155,7 @@ func Decode(data []byte) *Record {
 		t.Ms, t.Outcome, t.Flags = t.Ms+step, Outcome(head&7), Flags(head>>3&7)
 		r.Times = append(r.Times, t)
 	}
-	if r.rules = d.rules; d.damaged {
+	if r.rules = d.rules; d.malformed {
 		return &Record{}
 	}
 	return r

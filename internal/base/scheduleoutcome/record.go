@@ -1,8 +1,9 @@
-// Package scheduleoutcome is a schedule's record of what has become of its times. Times are Unix milliseconds.
+// Package scheduleoutcome records what has become of each of a schedule's times, in a compact form that is part of the
+// replicated state. A "time" is an instant for which the schedule has a run, in Unix milliseconds.
 //
-// The state machine cannot evaluate cron expressions, because nodes may have different time zone data. So an outage or a
-// pause is stored as a span with its expression, and readers work out the times. A time that is waiting or running keeps
-// its previous outcome here, so that cancelling a repeat loses nothing.
+// The state machine cannot evaluate cron expressions, because nodes may have different time zone data. So an outage or
+// a pause is stored as a Span with its expression, and readers work out the times in it. A time whose run is waiting or
+// running keeps its previous outcome here, so that cancelling a rerun loses nothing.
 package scheduleoutcome
 
 import (
@@ -13,7 +14,7 @@ import (
 // UncertainReason is the reason of a run that ends as Uncertain.
 const UncertainReason = "it may have run after the restored backup was made, and Mesos does not have it"
 
-// Outcome is how a time has ended. The values are stored.
+// Outcome is the result of a scheduled time. The values are stored in three bits, so there can be no further ones.
 type Outcome uint8
 
 // The outcomes. The package api describes them.
@@ -32,10 +33,12 @@ func (o Outcome) String() string {
 	return [...]string{"unknown", "succeeded", "failed", "killed", "skipped", "missed", "paused", "uncertain"}[o]
 }
 
-// Missing reports whether the work of a time is known not to be done.
+// Missing reports whether the work of a time is known not to have been done: o is Failed, Killed, Skipped, Missed or
+// Paused.
 func (o Outcome) Missing() bool { return o >= Failed && o <= Paused }
 
-// IsExtraRun reports whether a time is that of an extra run, which somebody has started by hand. Scheduled times are whole seconds.
+// IsExtraRun reports whether ms is the time of an extra run, which somebody has started by hand. Scheduled times are
+// whole seconds, and those of extra runs are not.
 func IsExtraRun(ms int64) bool { return ms%1000 != 0 }
 
 // Flags say why a time needs attention. Dismissing them leaves its outcome as it is. The values are stored.
@@ -48,11 +51,11 @@ const (
 	Undecided                        // it is uncertain, and nobody has decided whether to run it
 )
 
-// Rule is the expression that a time came from. Together, they determine the variables of its runs.
-// The zero value stands for the schedule's current expression.
+// Rule is the cron expression, with its time zone, that a time came from. The time and its rule together determine the
+// variables of the time's runs. The zero value stands for the schedule's current expression.
 type Rule struct{ Cron, Timezone string }
 
-// Time is the entry of one time.
+// Time is the entry of one time in a Record.
 type Time struct {
 	Ms      int64
 	rule    int32 // index in Record.rules
@@ -60,26 +63,29 @@ type Time struct {
 	Flags   Flags
 }
 
-// Span gives one outcome to all times of a rule from FromMs to ToMs, inclusive, that have none of their own.
+// Span gives one outcome to all times of its Rule from FromMs to ToMs, inclusive, except for those whose own entry has
+// an outcome.
 type Span struct {
 	Rule
 	FromMs, ToMs int64
-	PhaseMs      int64 // one of the times, which an interval (@every) needs
+	PhaseMs      int64 // any one of the rule's times, from which those of an interval (@every) are counted
 	Outcome      Outcome
 }
 
-// Record is the decoded record.
+// Record holds the outcomes of one schedule. The state stores it encoded: Decode it, change it, and store the result of
+// TrimAndEncode.
 type Record struct {
-	Times []Time // sorted
+	Times []Time // sorted by Ms
 	Spans []Span // oldest first
 	// Forgotten covers the times before the record began, and those that it has dropped. It takes precedence over Spans.
 	Forgotten Span
 	// Pause is the pause in progress, which has no end yet. Its FromMs is 0 if there is none.
 	Pause Span
 
-	rules []Rule
+	rules []Rule // the distinct rules that Times refer to
 }
 
+// search returns the index in r.Times at which ms is, or would be inserted, and whether it is there.
 func (r *Record) search(ms int64) (int, bool) {
 	return slices.BinarySearchFunc(r.Times, ms, func(t Time, ms int64) int { return cmp.Compare(t.Ms, ms) })
 }
@@ -100,25 +106,28 @@ func (r *Record) Rule(ms int64) Rule {
 	return Rule{}
 }
 
-// Put returns the entry of a time, which is valid until the next call. A time that has an outcome keeps its rule.
+// Put returns the entry of a time for the caller to change, and adds one with the given rule if there is none. The
+// pointer is valid until r.Times changes. An existing entry takes the rule only if it has no outcome yet, and the rule
+// is not zero.
 func (r *Record) Put(ms int64, rule Rule) *Time {
 	i, found := r.search(ms)
 	if !found {
 		r.Times = slices.Insert(r.Times, i, Time{Ms: ms})
 	}
 	t := &r.Times[i]
-	if !found || t.Outcome == Unknown && rule != (Rule{}) {
+	if !found || (t.Outcome == Unknown && rule != (Rule{})) {
 		t.rule = int32(intern(&r.rules, rule))
 	}
 	return t
 }
 
-// SetRule replaces the rule of a time, because it has been repeated with another one.
+// SetRule sets the rule of a time even if it has an outcome. It is for a time that is run again under another rule.
 func (r *Record) SetRule(ms int64, rule Rule) {
 	r.Put(ms, rule).rule = int32(intern(&r.rules, rule))
 }
 
-// Withdraw removes the entries of those of the sorted times that have no outcome, because they will not run after all.
+// Withdraw removes the entries of times that will not run after all. times must be sorted. Entries that have an outcome
+// or a flag are kept.
 func (r *Record) Withdraw(times []int64) {
 	r.Times = slices.DeleteFunc(r.Times, func(t Time) bool {
 		_, found := slices.BinarySearch(times, t.Ms)
@@ -126,6 +135,7 @@ func (r *Record) Withdraw(times []int64) {
 	})
 }
 
+// intern returns the index of rule in *rules, and appends it first if it is new.
 func intern(rules *[]Rule, rule Rule) int {
 	if i := slices.Index(*rules, rule); i >= 0 {
 		return i
@@ -159,21 +169,22 @@ func (r *Record) Lookup(ms int64) (Outcome, Rule) {
 	return Unknown, Rule{}
 }
 
-// Add adds a span, unless it is empty or has no beginning.
+// Add appends s to Spans, unless s is empty or its FromMs is 0.
 func (r *Record) Add(s Span) {
 	if s.FromMs != 0 && s.FromMs <= s.ToMs {
 		r.Spans = append(r.Spans, s)
 	}
 }
 
-// EndPause ends the pause in progress, if any.
+// EndPause ends the pause in progress, if any, at atMs, and moves it to Spans.
 func (r *Record) EndPause(atMs int64) {
 	r.Pause.ToMs = atMs
 	r.Add(r.Pause)
 	r.Pause = Span{}
 }
 
-// SplitPause gives another outcome to the times after atMs of the pause in progress, if any.
+// SplitPause changes the outcome of the pause in progress, if any, to o for the times after atMs. The earlier part
+// keeps its outcome, and moves to Spans.
 func (r *Record) SplitPause(atMs int64, o Outcome) {
 	if rest := r.Pause; rest.FromMs != 0 && rest.Outcome != o {
 		r.EndPause(atMs)
@@ -182,7 +193,7 @@ func (r *Record) SplitPause(atMs int64, o Outcome) {
 	}
 }
 
-// Flagged returns the latest times that have a flag, in order, up to limit.
+// Flagged returns the latest times that have one of the flags in f, at most limit of them, in ascending order.
 func (r *Record) Flagged(f Flags, limit int) (times []int64) {
 	for _, t := range r.Times {
 		if t.Flags&f != 0 {
@@ -192,14 +203,14 @@ func (r *Record) Flagged(f Flags, limit int) (times []int64) {
 	return times[max(len(times)-limit, 0):]
 }
 
-// Dismiss removes a flag from the times up to untilMs.
+// Dismiss clears the flags in f for the times up to and including untilMs.
 func (r *Record) Dismiss(f Flags, untilMs int64) {
 	for i := 0; i < len(r.Times) && r.Times[i].Ms <= untilMs; i++ {
 		r.Times[i].Flags &^= f
 	}
 }
 
-// DismissAfter removes a flag from the times after ms.
+// DismissAfter clears the flags in f for the times after ms.
 func (r *Record) DismissAfter(f Flags, ms int64) {
 	for i, _ := r.search(ms + 1); i < len(r.Times); i++ {
 		r.Times[i].Flags &^= f
@@ -209,31 +220,41 @@ func (r *Record) DismissAfter(f Flags, ms int64) {
 // MaxBytes limits the size of an encoded record.
 const MaxBytes = 4096
 
-// recent is how many of the latest times are as important as failures, so that old failures cannot hide the present.
-const recent = 32
+// recentTimes is the number of latest times that TrimAndEncode keeps as long as it keeps failures, so that old failures
+// cannot displace the present.
+const recentTimes = 32
 
-// TrimAndEncode forgets times until the record fits into MaxBytes, and returns it encoded. The oldest go first, but failed and flagged
-// ones only after the others. The very last are the pending times, which are sorted, because their runs still need the rule.
+// TrimAndEncode drops times and spans from r until its encoding fits into MaxBytes, and returns the encoding. pending
+// has the sorted times that are waiting for their runs, which will need the rule. Apply stores the result, so all nodes
+// must drop the same entries.
+//
+// The oldest entries go first, in three ranks. Rank 0 spares the failed, flagged, recent and pending times. Rank 1
+// spares only the pending times, and rank 2 spares none. The rank rises only when nothing else is left to drop.
 func (r *Record) TrimAndEncode(pending []int64) []byte {
 	data := r.encode()
 	for rank := 0; len(data) > MaxBytes; data = r.encode() {
-		quota, i := 1+(len(data)-MaxBytes)/8, 0
-		left, firstRecent := quota, len(r.Times)-recent
+		// Drop several times before encoding again: one for every 8 bytes of excess.
+		batch, i := 1+(len(data)-MaxBytes)/8, 0
+		left, firstRecent := batch, len(r.Times)-recentTimes
 		r.Times = slices.DeleteFunc(r.Times, func(t Time) bool {
-			if i++; left == 0 || len(r.Spans) > 0 && r.Spans[0].ToMs < t.Ms {
+			i++
+			afterOldestSpan := len(r.Spans) > 0 && r.Spans[0].ToMs < t.Ms // that span has to go first
+			if left == 0 || afterOldestSpan {
 				return false
 			}
-			_, waits := slices.BinarySearch(pending, t.Ms)
-			if rank < 2 && waits || rank < 1 && (t.Outcome == Failed || t.Flags != 0 || i > firstRecent) {
+			_, isPending := slices.BinarySearch(pending, t.Ms)
+			important := t.Outcome == Failed || t.Flags != 0 || i > firstRecent
+			if (rank < 2 && isPending) || (rank < 1 && important) {
 				return false
 			}
-			if left--; t.Outcome != Unknown {
+			left--
+			if t.Outcome != Unknown {
 				r.forget(Span{Rule: r.rules[t.rule], ToMs: t.Ms, PhaseMs: t.Ms})
 			}
 			return true
 		})
 		switch {
-		case left < quota:
+		case left < batch: // some times were dropped, which may be enough
 		case len(r.Spans) > 0:
 			r.forget(r.Spans[0])
 			r.Spans = r.Spans[1:]
@@ -244,6 +265,7 @@ func (r *Record) TrimAndEncode(pending []int64) []byte {
 	return data
 }
 
+// forget extends r.Forgotten to the end of s, which is being dropped.
 func (r *Record) forget(s Span) {
 	if f := &r.Forgotten; s.ToMs > f.ToMs {
 		if f.ToMs = s.ToMs; !IsExtraRun(s.PhaseMs) { // an extra run says nothing about the phase

@@ -1,4 +1,6 @@
-// Package specwire reads parts of a stored submission, an encoded specpb.Spec, without decoding the rest. It is pure.
+// Package specwire reads parts of a stored submission, which is an encoded specpb.Spec, directly from the protobuf wire
+// format. That is much cheaper than decoding the whole submission, which matters to callers that visit many drivers.
+// The package is pure.
 package specwire
 
 import (
@@ -20,11 +22,13 @@ const (
 // Field numbers of KeyValue.
 const keyField, valueField = 1, 2
 
-// MasterProperty is spelled out, because Apply uses it and must not depend on the table of properties.
+// MasterProperty is the name of the property with Spark's master URL. It is spelled out here, because Apply uses it and
+// must not depend on package sparkconf.
 const MasterProperty = "spark.master"
 
-// ForOutcome returns the little that a driver's outcome needs of its submission: whether its master began with spark://,
-// because such a client expects other names of states. Apply stores the result, so it must never change.
+// ForOutcome returns the minimal spec that is kept in a driver's outcome. It records only whether the master began with
+// spark://, because such a client expects other names of states; otherwise, it is nil. Apply stores the result, so it
+// must never change.
 func ForOutcome(spec []byte) []byte {
 	const standalone = "spark://"
 	if master, _ := Property(spec, MasterProperty); !bytes.HasPrefix(master, []byte(standalone)) {
@@ -35,34 +39,36 @@ func ForOutcome(spec []byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(nil, propertiesField, protowire.BytesType), pair)
 }
 
-// Property returns the value of a property, which is empty if it is not set. The value is a part of spec.
-// If spec is malformed before the property, ok is false.
+// Property returns the value of the property key in spec, which is empty if the property is not set. The value aliases
+// spec. ok is false if spec is malformed before the property.
 func Property(spec []byte, key string) (value []byte, ok bool) {
 	for len(spec) > 0 {
-		number, content, size := next(spec)
+		number, content, size := nextField(spec)
 		if size < 0 {
 			return nil, false
 		}
-		if number == propertiesField && string(first(content, keyField)) == key {
-			return first(content, valueField), true
+		if number == propertiesField && string(firstField(content, keyField)) == key {
+			return firstField(content, valueField), true
 		}
 		spec = spec[size:]
 	}
 	return nil, true
 }
 
-// MainClass returns the main class, or nil. It is a part of spec.
-func MainClass(spec []byte) []byte { return first(spec, mainClassField) }
+// MainClass returns the main class in spec, or nil. The result aliases spec.
+func MainClass(spec []byte) []byte { return firstField(spec, mainClassField) }
 
-// AppendSettings appends spec without its name, program, arguments and environment, and without the property
-// omit. It returns nil if spec is malformed.
+// AppendSettings appends the fields of spec to the buffer to, except for the name, the application resource, the main
+// class, the arguments, the environment and the property omit. Submissions that differ only in those yield the same
+// bytes. It returns nil if spec is malformed.
 func AppendSettings(to, spec []byte, omit string) []byte {
 	for len(spec) > 0 {
-		number, content, size := next(spec)
+		number, content, size := nextField(spec)
 		if size < 0 {
 			return nil
 		}
-		if number > propertiesField || number == propertiesField && string(first(content, keyField)) != omit {
+		// The fields to leave out are exactly those with lower numbers than the properties.
+		if number > propertiesField || (number == propertiesField && string(firstField(content, keyField)) != omit) {
 			to = append(to, spec[:size]...)
 		}
 		spec = spec[size:]
@@ -70,12 +76,14 @@ func AppendSettings(to, spec []byte, omit string) []byte {
 	return to
 }
 
-// Filter returns a spec with only the texts that match: the resource, environment variables and properties one by
-// one, and the arguments together. The command is always kept. It returns spec itself if that is malformed.
+// Filter returns a smaller spec with only the fields for which matches returns true. The resource, each environment
+// variable and each property are tested separately, the latter two as encoded key-value pairs. All arguments are kept
+// if any of them matches. The command is always kept, and all other fields are dropped. Filter returns spec itself if
+// it is malformed.
 func Filter(spec []byte, matches func(text []byte) bool) (kept []byte) {
 	keepArgs := false
 	for rest := spec; len(rest) > 0; {
-		number, content, size := next(rest)
+		number, content, size := nextField(rest)
 		if size < 0 {
 			return spec
 		}
@@ -91,8 +99,9 @@ func Filter(spec []byte, matches func(text []byte) bool) (kept []byte) {
 		}
 		rest = rest[size:]
 	}
+	// The first pass has shown that spec is well-formed, so size is positive.
 	for keepArgs && len(spec) > 0 {
-		number, _, size := next(spec)
+		number, _, size := nextField(spec)
 		if number == argsField {
 			kept = append(kept, spec[:size]...)
 		}
@@ -101,10 +110,10 @@ func Filter(spec []byte, matches func(text []byte) bool) (kept []byte) {
 	return kept
 }
 
-// first returns the content of the first field with this number, or nil.
-func first(message []byte, wanted protowire.Number) []byte {
+// firstField returns the content of the first field of message that has the wanted number, or nil.
+func firstField(message []byte, wanted protowire.Number) []byte {
 	for len(message) > 0 {
-		number, content, size := next(message)
+		number, content, size := nextField(message)
 		if size < 0 {
 			break
 		}
@@ -116,20 +125,20 @@ func first(message []byte, wanted protowire.Number) []byte {
 	return nil
 }
 
-// next reads the field at the start of a message. Only strings, messages and packed lists have a content. The
-// size is that of the whole field, or negative if it is malformed.
-func next(message []byte) (number protowire.Number, content []byte, size int) {
-	number, kind, tag := protowire.ConsumeTag(message)
+// nextField parses the field at the start of message. content is nil unless the field is length-delimited: a string, a
+// message or a packed list. size is the length of the whole field with its tag, or negative if the field is malformed.
+func nextField(message []byte) (number protowire.Number, content []byte, size int) {
+	number, wireType, tagSize := protowire.ConsumeTag(message)
 	switch {
-	case tag < 0:
-		return 0, nil, tag
-	case kind == protowire.BytesType:
-		content, size = protowire.ConsumeBytes(message[tag:])
+	case tagSize < 0:
+		return 0, nil, tagSize
+	case wireType == protowire.BytesType:
+		content, size = protowire.ConsumeBytes(message[tagSize:])
 	default:
-		size = protowire.ConsumeFieldValue(number, kind, message[tag:])
+		size = protowire.ConsumeFieldValue(number, wireType, message[tagSize:])
 	}
 	if size < 0 {
 		return 0, nil, size
 	}
-	return number, content, tag + size
+	return number, content, tagSize + size
 }

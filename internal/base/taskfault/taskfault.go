@@ -1,7 +1,8 @@
-// Package taskfault says whose fault the end of a task was. Retries, exclusions, Spark's count of failures, a program's
-// events and all explanations read its table.
+// Package taskfault decides from a Mesos status update who is at fault for the end of a task. It is the one place for
+// this decision, so that retries, the exclusion of agents, Spark's count of failures, a program's events and all
+// explanations agree.
 //
-// The table follows master.cpp and slave.cpp of Mesos 1.11. Apply depends on it, so a change needs a new command set.
+// The rules follow master.cpp and slave.cpp of Mesos 1.11. Apply depends on them, so a change needs a new command set.
 package taskfault
 
 import (
@@ -19,7 +20,7 @@ type Fault int
 // The faults.
 const (
 	None           Fault = iota // the task is alive, has finished, or was killed
-	Task                        // its command, its files, its limits or its worker
+	Task                        // the task itself: its command, its files, its limits or its worker
 	Infrastructure              // its agent, the master or the network
 	Refusal                     // the master or the agent does not accept the launch
 )
@@ -35,8 +36,8 @@ type Cause struct {
 	AgentSuspect bool
 }
 
-// The states in mesos.proto that need not be the infrastructure's fault. The others are LOST, UNREACHABLE, GONE,
-// GONE_BY_OPERATOR and UNKNOWN.
+// The values of TaskState in mesos.proto that are not always the infrastructure's fault. The remaining states (LOST,
+// UNREACHABLE, GONE, GONE_BY_OPERATOR and UNKNOWN) always are.
 const (
 	stateStarting = 0
 	stateRunning  = 1
@@ -49,13 +50,14 @@ const (
 	stateDropped  = 9
 )
 
+// The values of TaskStatus.Reason in mesos.proto that need a closer look at the status message.
 const (
 	reasonExecutorTerminated = 1
 	reasonLaunchFailed       = 21
 )
 
-// reasons has a row for each reason in mesos.proto. Its Fault applies to TASK_FAILED, and None means that Mesos never
-// sends that reason with this state.
+// reasons has a row for each TaskStatus.Reason in mesos.proto. A row's Fault and Explicit apply only to TASK_FAILED,
+// and the Fault None means that Mesos never sends the reason with that state. The other fields apply to all states.
 var reasons = map[int32]Cause{
 	0:  {Fault: Task},                                                    // COMMAND_EXECUTOR_FAILED
 	1:  {Fault: Task, ExecutorEnded: true},                               // EXECUTOR_TERMINATED; but see Rebooted
@@ -94,10 +96,12 @@ var reasons = map[int32]Cause{
 	34: {ExecutorEnded: true},                                            // AGENT_DRAINING
 }
 
-// Of returns the cause of the end that st reports. started reports that the task's process had been started.
+// Of returns the cause of the end that st reports, by the latest rules. started says whether the task's process had
+// been started.
 func Of(st *fsmpb.Status, started bool) Cause { return OfCommandSet(math.MaxUint32, st, started) }
 
-// OfCommandSet is like Of, by the rules of a command set. Apply must use it.
+// OfCommandSet is like Of, but follows the rules of the given command set. Apply must use it, with the set of the
+// entry, so that every release computes the same state from that entry.
 func OfCommandSet(set uint32, st *fsmpb.Status, started bool) Cause {
 	var c Cause
 	if st.GetHasReason() {
@@ -116,7 +120,7 @@ func OfCommandSet(set uint32, st *fsmpb.Status, started bool) Cause {
 		}
 	case stateError:
 		c.Fault, c.Explicit = Refusal, true
-		if executorChanged(st.Message) || authorizerFailed(st.Message) {
+		if isExecutorChanged(st.Message) || isAuthorizerFailure(st.Message) {
 			c.Fault = Infrastructure
 		}
 	default:
@@ -128,15 +132,15 @@ func OfCommandSet(set uint32, st *fsmpb.Status, started bool) Cause {
 	return c
 }
 
-// Rebooted reports whether a task has failed because its host rebooted. Mesos has no reason for that: the agent just
-// finds that the container is missing. It says the same if it cannot create this kind of container, so the task must
-// have been started.
+// Rebooted reports whether a task has failed because its host rebooted. Mesos has no reason code for that: the agent
+// just finds that the container is missing. The agent sends the same message if it cannot create this kind of
+// container, so only a task that had started counts.
 func Rebooted(st *fsmpb.Status, started bool) bool {
 	return started && st.GetState() == stateFailed && st.HasReason && st.Reason == reasonExecutorTerminated &&
 		strings.HasSuffix(st.Message, "Abnormal executor termination: unknown container")
 }
 
-// agentFailures begin the messages for those steps of a launch that don't depend on the task.
+// agentFailures are the prefixes of the agent's error messages for the steps of a launch that don't depend on the task.
 var agentFailures = []string{
 	"Failed to make the containerizer runtime directory", "Failed to checkpoint ", "Could not checkpoint ", "Failed to fork",
 	"Secret generation failed",
@@ -151,15 +155,17 @@ func AgentBroken(st *fsmpb.Status) bool {
 }
 
 // LacksUser reports whether an agent has dropped a task because it does not know the task's Unix user, or may not switch
-// to it. Mesos has no reason for that: the agent just fails to give the sandbox to that user.
+// to it. Mesos has no reason code for that: the agent just fails to give the sandbox to that user.
 func LacksUser(st *fsmpb.Status, started bool) bool {
 	return !started && st.GetState() == stateDropped && st.HasReason && st.Reason == reasonExecutorTerminated &&
 		strings.Contains(st.Message, chownFailed)
 }
 
+// chownFailed precedes the user and the error in the message of a status for which LacksUser is true.
 const chownFailed = "Failed to chown directory to "
 
-// ExplainUser rewords the message of a status for which LacksUser is true. Apply stores the result.
+// ExplainUser rewords the message of a status for which LacksUser is true. Apply stores the result, so the wording must
+// be the same on all nodes.
 func ExplainUser(st *fsmpb.Status, host string) string {
 	_, userAndError, _ := strings.Cut(st.Message, chownFailed)
 	return "the agent on " + host + " cannot run tasks as the user " + userAndError +
@@ -167,21 +173,23 @@ func ExplainUser(st *fsmpb.Status, host string) string {
 }
 
 // MayBeAFailedFetch reports whether a task that has not started may have failed because its files could not be fetched.
-// Mesos has no reason for that, but a limit that the container has exceeded rules it out.
+// Mesos has no reason code for that, so it is assumed of any failure that ends the executor, unless the container has
+// exceeded a limit.
 func MayBeAFailedFetch(st *fsmpb.Status) bool {
 	c := Of(st, false)
 	exceededLimit := c.Fault == Task && c.Explicit && st.GetReason() != reasonLaunchFailed
 	return st.GetState() == stateFailed && c.ExecutorEnded && !exceededLimit
 }
 
-// executorChanged reports whether the master has found a task invalid only because the executor on its agent ended, or
-// was replaced, while the launch was on its way.
-func executorChanged(message string) bool {
+// isExecutorChanged reports whether message means that the master has found a task invalid only because the executor on
+// its agent ended, or was replaced, while the launch was on its way.
+func isExecutorChanged(message string) bool {
 	return strings.Contains(message, "required by task and its executor is more than available") ||
 		strings.Contains(message, "ExecutorInfo is not compatible with existing ExecutorInfo")
 }
 
-// authorizerFailed reports whether Mesos could not find out if a launch is allowed.
-func authorizerFailed(message string) bool {
+// isAuthorizerFailure reports whether message means that Mesos could not determine if a launch is allowed, as opposed
+// to having denied it.
+func isAuthorizerFailure(message string) bool {
 	return strings.HasPrefix(message, "Failed to authorize") || strings.HasPrefix(message, "Authorization failure")
 }

@@ -1,4 +1,5 @@
-// Package textfile reads text files that people write, however their editor saved them.
+// Package textfile reads text files that people write by hand, such as tokens, certificates and properties. It accepts
+// the encodings and line endings that common editors produce, and limits the size of what it reads.
 package textfile
 
 import (
@@ -14,18 +15,19 @@ import (
 	"unicode/utf16"
 )
 
-// MaxSize is the size of the largest file that is read whole. It leaves 26 KiB for each of 10,000 schedules.
+// MaxSize is the size in bytes of the largest file that is read into memory. It leaves 26 KiB for each of 10,000
+// schedules.
 const MaxSize = 256 << 20
 
 var errTooLarge = fmt.Errorf("the file is larger than the limit of %d MiB", MaxSize>>20)
 
-// Read returns the normalized content of a file of at most MaxSize bytes.
+// Read returns the content of the file at path, converted by Normalize. It fails if the file is larger than MaxSize.
 func Read(path string) ([]byte, error) {
 	raw, err := ReadRaw(path)
 	return Normalize(raw), err
 }
 
-// ReadRaw is [os.ReadFile] for files of at most MaxSize bytes.
+// ReadRaw is like [os.ReadFile], but fails if the file is larger than MaxSize.
 func ReadRaw(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -35,7 +37,8 @@ func ReadRaw(path string) ([]byte, error) {
 	return ReadAll(f)
 }
 
-// ReadAll is ReadRaw for an open file, which may be a pipe or a device that never ends.
+// ReadAll is like ReadRaw for an open file. It also enforces MaxSize on a pipe or a device, whose size is not known in
+// advance.
 func ReadAll(f *os.File) ([]byte, error) {
 	tooLarge := &fs.PathError{Op: "read", Path: f.Name(), Err: errTooLarge}
 	if info, err := f.Stat(); err == nil && info.Size() > MaxSize {
@@ -48,7 +51,7 @@ func ReadAll(f *os.File) ([]byte, error) {
 	return raw, err
 }
 
-// LoadKeyPair is [tls.LoadX509KeyPair] for files that may need normalizing.
+// LoadKeyPair is like [tls.LoadX509KeyPair], but reads the files with Read.
 func LoadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	cert, err := Read(certFile)
 	if err != nil {
@@ -76,7 +79,7 @@ func Normalize(raw []byte) []byte {
 	return out
 }
 
-// fromUTF16 returns raw unchanged if it is not UTF-16.
+// fromUTF16 converts raw to UTF-8 if it is UTF-16 with a byte order mark, and otherwise returns it unchanged.
 func fromUTF16(raw []byte) []byte {
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
 		if len(raw) >= 2 && len(raw)%2 == 0 && order.Uint16(raw) == byteOrderMark {
@@ -96,7 +99,7 @@ type Line struct {
 	Text   string // without surrounding white space and byte order marks
 }
 
-// Errorf returns an error that starts with the line's number. Don't pass it the text, which may be a secret.
+// Errorf returns an error that starts with the line's number. Callers must not include l.Text, which may be a secret.
 func (l Line) Errorf(format string, args ...any) error {
 	return fmt.Errorf("line %d: %w", l.Number, fmt.Errorf(format, args...))
 }
@@ -108,7 +111,7 @@ func Lines(raw []byte) ([]Line, error) {
 	number := 0
 	for text := range strings.SplitSeq(string(Normalize(raw)), "\n") {
 		number++
-		line := Line{number, strings.TrimFunc(text, invisible)}
+		line := Line{number, strings.TrimFunc(text, isInvisible)}
 		switch {
 		case line.Text == "" || line.Text[0] == '#':
 		case strings.Contains(line.Text, "\x00"): // such as UTF-16 that was appended to UTF-8
@@ -120,4 +123,4 @@ func Lines(raw []byte) ([]Line, error) {
 	return lines, nil
 }
 
-func invisible(r rune) bool { return unicode.IsSpace(r) || r == byteOrderMark }
+func isInvisible(r rune) bool { return unicode.IsSpace(r) || r == byteOrderMark }

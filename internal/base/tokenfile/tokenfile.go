@@ -17,29 +17,31 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 )
 
-// Tokens are the tokens in a server's file, which is read again when it changes. A nil pointer has none. They are
-// safe for concurrent use.
+// Tokens is the set of tokens that a server accepts. Its methods reload the file if it has changed. It is safe for
+// concurrent use, and a nil *Tokens is an empty set.
 type Tokens struct {
 	log *slog.Logger
 
-	mu     sync.Mutex
+	mu     sync.Mutex // guards file and tokens
 	file   filewatch.Files
-	tokens []token
+	tokens []token // replaced as a whole, so it may be read after mu is released
 }
 
-// token is stored as a hash, so that comparisons take the same time for any length, and a core dump doesn't reveal it.
+// token is one entry of a server's file. Only the hash of the secret is kept, so that comparisons take the same time
+// for any length, and a core dump doesn't reveal the secret.
 type token struct {
 	name string
 	hash [sha256.Size]byte
 }
 
-// Load reads a server's file. It logs later changes.
+// Load reads the server's token file at path. Later reloads and their errors are reported to log.
 func Load(path string, log *slog.Logger) (*Tokens, error) {
 	t := &Tokens{log: log, file: filewatch.Files{Paths: []string{path}}}
 	return t, t.refresh()
 }
 
-// Find returns the name of the token with this secret. If name is not empty, it must match too.
+// Find returns the name of the token with this secret. If name is not empty, the token must also have that name. Find
+// compares all tokens, so that its duration does not reveal which one has matched.
 func (t *Tokens) Find(secret, name string) (found string, ok bool) {
 	hash := sha256.Sum256([]byte(secret))
 	tokens, _ := t.current()
@@ -61,12 +63,14 @@ func (t *Tokens) Names() (names []string) {
 	return names
 }
 
-// Err returns why the current content of the file cannot be used, or nil. Until it can, the old tokens stay valid.
+// Err returns the reason why the current content of the file cannot be used, or nil. While there is one, the old tokens
+// stay valid.
 func (t *Tokens) Err() error {
 	_, err := t.current()
 	return err
 }
 
+// current reloads the file if it has changed. It returns the valid tokens, and the error that Err describes.
 func (t *Tokens) current() ([]token, error) {
 	if t == nil {
 		return nil, nil
@@ -79,6 +83,8 @@ func (t *Tokens) current() ([]token, error) {
 	return t.tokens, t.file.Err()
 }
 
+// refresh reloads the file if it has changed, and returns each error once. The caller must hold t.mu, unless t is not
+// shared yet.
 func (t *Tokens) refresh() error {
 	_, err := t.file.Reload(t.use)
 	if errors.As(err, new(*fs.PathError)) {
@@ -87,6 +93,7 @@ func (t *Tokens) refresh() error {
 	return err
 }
 
+// use is the callback for filewatch.Files.Reload. It replaces the tokens only if the whole file is valid.
 func (t *Tokens) use(raw [][]byte) error {
 	tokens, err := parse(t.file.Paths[0], raw[0])
 	if err != nil {
@@ -99,26 +106,27 @@ func (t *Tokens) use(raw [][]byte) error {
 	return nil
 }
 
-// minToken rules out guessable tokens: 16 characters of base64 are 96 bits.
-const minToken = 16
+// minTokenLen is the minimum length of a secret. It rules out guessable ones: 16 characters of base64 are 96 bits.
+const minTokenLen = 16
 
 // endsInComment matches a whole token with a comment after it. Otherwise, a # belongs to the token.
 var endsInComment = regexp.MustCompile(`^\S{16,}\s+#`)
 
+// parse parses the content of a server's file. path is only used in errors.
 func parse(path string, raw []byte) (tokens []token, err error) {
-	wrong := func(err error) error { return fmt.Errorf("token file %s, %w", path, err) }
+	wrap := func(err error) error { return fmt.Errorf("token file %s, %w", path, err) }
 	lines, err := textfile.Lines(raw)
 	if err != nil {
-		return nil, wrong(err)
+		return nil, wrap(err)
 	}
 	for _, line := range lines {
 		name, secret, found := strings.Cut(line.Text, ":")
 		name, secret = strings.TrimSpace(name), strings.TrimSpace(secret)
 		switch {
-		case !found || name == "" || len(secret) < minToken:
-			return nil, wrong(line.Errorf("must be name:token, with a token of at least %d characters", minToken))
+		case !found || name == "" || len(secret) < minTokenLen:
+			return nil, wrap(line.Errorf("must be name:token, with a token of at least %d characters", minTokenLen))
 		case endsInComment.MatchString(secret):
-			return nil, wrong(line.Errorf("put the comment on a line of its own; here, it would belong to the token"))
+			return nil, wrap(line.Errorf("put the comment on a line of its own; here, it would belong to the token"))
 		}
 		tokens = append(tokens, token{name, sha256.Sum256([]byte(secret))})
 	}
@@ -128,12 +136,14 @@ func parse(path string, raw []byte) (tokens []token, err error) {
 	return tokens, nil
 }
 
-// ErrEmpty ends the error for a client's file that has nothing in it.
+// ErrEmpty is wrapped by the error of First if the file has nothing but white space.
 var ErrEmpty = errors.New("empty")
 
+// hasComment matches a client's token that is followed by a comment.
 var hasComment = regexp.MustCompile(`^\S+\s+#`)
 
-// First returns the first token in a client's file. That may have just the token, or be a server's file.
+// First returns the first token in the client's file at path. The file may contain just the token, or name:token lines
+// like a server's file.
 func First(path string) (string, error) {
 	raw, err := textfile.ReadRaw(path)
 	if err != nil {

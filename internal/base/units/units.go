@@ -10,10 +10,11 @@ import (
 	"time"
 )
 
-// Day ignores daylight saving time.
+// Day is 24 hours, regardless of daylight saving time.
 const Day = 24 * time.Hour
 
-// ErrRange means that a value does not fit in 64 bits.
+// ErrRange means that a value does not fit in an int64. Like the other errors of this package, its text is meant to
+// follow the name of the setting.
 var ErrRange = errors.New("is too large")
 
 var (
@@ -21,17 +22,20 @@ var (
 	errDuration = errors.New("must be a duration such as 90s, 1h30m or 7d")
 )
 
-const number = `(\d+\.?\d*|\.\d+)\s*`
+// numberPattern captures a decimal number without a sign, and skips the white space after it.
+const numberPattern = `(\d+\.?\d*|\.\d+)\s*`
 
 var (
-	size         = regexp.MustCompile(`^(?:(\d+)\s*b?|` + number + `([kmgtp])i?b?)$`)
-	durationPart = regexp.MustCompile(`^` + number + `(\pL+)\s*`)
+	// sizePattern captures either a whole number of bytes (group 1), or a number and its unit (groups 2 and 3).
+	sizePattern = regexp.MustCompile(`^(?:(\d+)\s*b?|` + numberPattern + `([kmgtp])i?b?)$`)
+	// durationPartPattern captures the first number of a duration and the name of its unit.
+	durationPartPattern = regexp.MustCompile(`^` + numberPattern + `(\pL+)\s*`)
 )
 
 // ParseSize returns the bytes in a size such as 64g, 64Gi or "1.5 GiB". As in Spark, all units are binary and may
 // be in either case. A whole number without a unit is in bytes.
 func ParseSize(text string) (int64, error) {
-	switch m := size.FindStringSubmatch(strings.ToLower(strings.TrimSpace(text))); {
+	switch m := sizePattern.FindStringSubmatch(strings.ToLower(strings.TrimSpace(text))); {
 	case m == nil:
 		return 0, errSize
 	case m[1] != "":
@@ -51,12 +55,14 @@ func ParseDuration(text string) (time.Duration, error) {
 	text = strings.TrimPrefix(text, "+")
 	var sum time.Duration
 	for {
-		m := durationPart.FindStringSubmatch(text)
-		if m == nil || timeUnit(m[2]) == 0 || m[2] == "M" && sum == 0 { // 6M could be meant as months
+		// Units are case-insensitive, but a leading M is rejected, because 6M could be meant as months.
+		m := durationPartPattern.FindStringSubmatch(text)
+		if m == nil || timeUnit(m[2]) == 0 || (m[2] == "M" && sum == 0) {
 			return 0, errDuration
 		}
 		n, err := scale(m[1], int64(timeUnit(m[2])))
-		if sum += time.Duration(n); err != nil || sum < 0 {
+		sum += time.Duration(n)
+		if err != nil || sum < 0 {
 			return 0, ErrRange
 		}
 		if text = text[len(m[0]):]; text == "" {
@@ -65,7 +71,7 @@ func ParseDuration(text string) (time.Duration, error) {
 	}
 }
 
-// timeUnit returns 0 for an unknown name.
+// timeUnit returns the duration of the unit with this name, or 0 if the name is unknown.
 func timeUnit(name string) time.Duration {
 	switch strings.ToLower(name) {
 	case "ns":
@@ -88,7 +94,8 @@ func timeUnit(name string) time.Duration {
 	return 0
 }
 
-// scale multiplies a decimal number by a unit. It rounds up, because 0 often means that there is no limit.
+// scale multiplies a decimal number by unit, in exact arithmetic. It rounds up, so that a small positive value does not
+// become 0, which often means that there is no limit.
 func scale(decimal string, unit int64) (int64, error) {
 	r, ok := new(big.Rat).SetString(decimal)
 	if !ok {

@@ -19,25 +19,28 @@ type Ref struct {
 	Alias  string // what follows "#", as written; may be empty
 }
 
-// Is reports whether s is meant as a reference, even if it is malformed.
+// Is reports whether s begins with Prefix, and so is meant as a reference, even if it is malformed.
 func Is(s string) bool { return strings.HasPrefix(s, Prefix) }
 
 // ValidSHA256 reports whether s consists of 64 lowercase hexadecimal digits.
 func ValidSHA256(s string) bool { return len(s) == 64 && strings.Trim(s, "0123456789abcdef") == "" }
 
-// Parse parses a reference.
+// Parse parses a reference. The name becomes the name of a file in a sandbox, so Parse rejects one that could refer to
+// a directory.
 func Parse(s string) (Ref, error) {
 	rest, ok := strings.CutPrefix(s, Prefix)
 	rest, alias, _ := strings.Cut(rest, "#")
 	sum, escaped, _ := strings.Cut(rest, "/")
 	name, err := url.PathUnescape(escaped)
-	if !ok || err != nil || !ValidSHA256(sum) || name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00") {
+	badName := name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00")
+	if !ok || err != nil || !ValidSHA256(sum) || badName {
 		return Ref{}, fmt.Errorf("%q does not refer to an uploaded file: write %sSHA256/NAME, with 64 lowercase hexadecimal digits and a name without directories", s, Prefix)
 	}
 	return Ref{SHA256: sum, Name: name, Alias: alias}, nil
 }
 
-// NameOrAlias returns the name of an entry of --files in the sandbox.
+// NameOrAlias returns the name that the file gets in the sandbox if it is listed in --files: the unescaped alias if
+// there is one, and otherwise Name. An alias that cannot be unescaped is used as written.
 func (r Ref) NameOrAlias() string {
 	if alias, err := url.PathUnescape(r.Alias); err == nil {
 		return cmp.Or(alias, r.Name)
@@ -54,7 +57,8 @@ func (r Ref) String() string {
 	return s
 }
 
-// In returns the references in comma-separated lists, and skips their other items.
+// In returns the references in the comma-separated lists, and skips their other items. It fails if a reference is
+// malformed.
 func In(lists ...string) ([]Ref, error) {
 	var refs []Ref
 	for _, list := range lists {

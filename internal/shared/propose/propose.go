@@ -1,6 +1,5 @@
-// Package propose writes clients' commands into the replicated log. It retries
-// until the outcome is known, which is safe because each command contains a
-// request id.
+// Package propose writes clients' commands to the replicated log. It retries until the outcome is known, which is safe
+// because each command has a request ID, by which the state machine recognizes a duplicate.
 package propose
 
 import (
@@ -20,15 +19,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// Log is the replicated log; *raftstore.Store implements it.
+// Log is the part of the replicated log that WithRetry needs. *raftstore.Store implements it.
 type Log interface {
 	Propose(ctx context.Context, data []byte) ([]byte, error)
 	WaitLeader(ctx context.Context) error
 }
 
-// WithRetry proposes a command and retries, across elections and lost responses, until the outcome is known. It gives
-// up when ctx is done, with raftstore.ErrOutcomeUnknown if the command may have been applied. The result may be a
-// rejection.
+// WithRetry proposes the command n with the stamp s and the given body, and retries across elections and lost responses
+// until the outcome is known. It gives up when ctx is done. The error wraps raftstore.ErrOutcomeUnknown if the command
+// may have been applied, or may still be. A rejection by the state machine is not an error, but is reported in the
+// result's Code.
 func WithRetry(ctx context.Context, log Log, n fsm.Number, s fsm.Stamp, body proto.Message) (*fsmpb.Result, error) {
 	trace, traced := ctx.Value(traceKey{}).(*Trace)
 	if traced && trace.Response != nil {
@@ -39,10 +39,10 @@ func WithRetry(ctx context.Context, log Log, n fsm.Number, s fsm.Stamp, body pro
 		return nil, err
 	}
 	var r *fsmpb.Result
-	maybeDone := false // an earlier attempt may have been executed, or may still be
+	maybeApplied := false // an earlier attempt may have been executed, or may still be
 	err = raftstore.Retry(ctx, log, func() error {
 		out, err := log.Propose(ctx, data)
-		maybeDone = maybeDone || errors.Is(err, raftstore.ErrOutcomeUnknown)
+		maybeApplied = maybeApplied || errors.Is(err, raftstore.ErrOutcomeUnknown)
 		if err == nil {
 			r, err = fsm.DecodeResult(out)
 		}
@@ -51,11 +51,14 @@ func WithRetry(ctx context.Context, log Log, n fsm.Number, s fsm.Stamp, body pro
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", n.Name(), err)
-	case maybeDone && isTransientRejection(r):
-		return nil, fmt.Errorf("%s: %w: an earlier attempt may still succeed, and this one was refused: %s", n.Name(), raftstore.ErrOutcomeUnknown, r.Message)
+	case maybeApplied && isTransientRejection(r):
+		// This rejection is not final for the request ID, so it says nothing about an attempt that is still in flight.
+		return nil, fmt.Errorf("%s: %w: an earlier attempt may still succeed, and this one was refused: %s",
+			n.Name(), raftstore.ErrOutcomeUnknown, r.Message)
 	}
-	if maybeDone && r.FirstTimeMs == s.TimeMs {
-		r.RepeatedRequest = false // only this function has repeated it, not the client
+	if maybeApplied && r.FirstTimeMs == s.TimeMs {
+		// The first copy of the request has this call's timestamp, so the repetition was this function's and not the client's.
+		r.RepeatedRequest = false
 	}
 	if traced {
 		trace.Result = r
@@ -69,8 +72,11 @@ func isTransientRejection(r *fsmpb.Result) bool {
 	return code == fsm.CodeNotReady || code == fsm.CodeQueueFull || code == fsm.CodeForbidden
 }
 
-// Stamp returns the stamp for a client request of the given kind. The request ID is derived from the idempotency
-// key, or is random if the key is empty. A per-user key starts with the user's name and a NUL.
+// Stamp returns the stamp for a client's request of the given kind. The request ID is derived from the idempotency key,
+// so that a retry gets the same ID on any node. If the key is empty, the ID is random.
+//
+// A per-user key starts with the user's name and a NUL. Its stamp also has the FormerID, which releases before command
+// set 4 derived from the key alone.
 func Stamp(now time.Time, kind, key string) fsm.Stamp {
 	s := fsm.Stamp{TimeMs: now.UnixMilli()}
 	if key == "" {
@@ -79,31 +85,32 @@ func Stamp(now time.Time, kind, key string) fsm.Stamp {
 		binary.BigEndian.PutUint64(s.RequestID[8:], rand.Uint64())
 		return s
 	}
-	s.RequestID = idOf(kind, key)
+	s.RequestID = requestID(kind, key)
 	s.Fingerprint = 1 // the same for all requests of this kind with this key
-	if _, shared, own := strings.Cut(key, "\x00"); own {
-		s.FormerID = idOf(kind, shared)
+	if _, bareKey, perUser := strings.Cut(key, "\x00"); perUser {
+		s.FormerID = requestID(kind, bareKey)
 	}
 	return s
 }
 
-func idOf(kind, key string) fsm.RequestID {
+// requestID hashes a kind of request and an idempotency key. It must give the same result in every release.
+func requestID(kind, key string) fsm.RequestID {
 	sum := sha256.Sum256([]byte(kind + "\x00" + key))
 	return fsm.RequestID(sum[:16])
 }
 
-// Trace connects the handler of a request to the command that is written for it. It travels in the context, because
-// the exported interfaces between them cannot change.
+// Trace passes data between the handler of a request and the call of WithRetry that proposes its command. It travels in
+// the context, because the exported interfaces between the two cannot change.
 type Trace struct {
-	// Response, if set, becomes the command's fsm.Stamp.Answer.
+	// Response, if the handler sets it, becomes the command's fsm.Stamp.Answer, which the state keeps for a retry.
 	Response *fsmpb.Answer
-	// Result is nil until a command has one.
+	// Result is set by WithRetry to the result that it returns. It is nil until then.
 	Result *fsmpb.Result
 }
 
 type traceKey struct{}
 
-// WithTrace returns a context with which Until uses t. It is for one command at a time.
+// WithTrace returns a context that makes WithRetry use t. A Trace is for one command at a time.
 func WithTrace(ctx context.Context, t *Trace) context.Context {
 	return context.WithValue(ctx, traceKey{}, t)
 }

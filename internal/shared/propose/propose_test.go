@@ -75,7 +75,8 @@ func TestAProposalIsRetriedUntilItsOutcomeIsKnown(t *testing.T) {
 	t.Run("until ctx ends", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		_, err := WithRetry(ctx, &script{answers: []any{fmt.Errorf("x: %w", raftstore.ErrNoLeader)}}, fsm.NumberStopApp, fsm.Stamp{}, &fsmpb.StopApp{})
+		_, err := WithRetry(ctx, &script{answers: []any{fmt.Errorf("x: %w", raftstore.ErrNoLeader)}},
+			fsm.NumberStopApp, fsm.Stamp{}, &fsmpb.StopApp{})
 		if !errors.Is(err, raftstore.ErrNoLeader) {
 			t.Errorf("Until with a canceled context returned %v, want ErrNoLeader", err)
 		}

@@ -12,7 +12,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// Applications returns an attempt's applications that are still in the state, in registration order.
+// Applications returns the hosted applications of a driver's attempt that are still in the state, in the order of their
+// registration. It visits all applications.
 func Applications(v *fsm.View, attempt *fsm.Attempt) (apps []*fsm.App) {
 	v.Apps(func(a *fsm.App) bool {
 		if _, ok := frameworkid.Number(attempt.FrameworkID, a.Framework.ID); ok && a.Hosted() {
@@ -24,8 +25,9 @@ func Applications(v *fsm.View, attempt *fsm.Attempt) (apps []*fsm.App) {
 	return apps
 }
 
-// CheckTaskConfirmed returns a temporary refusal if the driver of a task may run with an identity that the state has yet
-// to learn after a restore, or else nil.
+// CheckTaskConfirmed returns a temporary rejection (fsm.CodeNotReady) if taskID belongs to a driver that is unconfirmed
+// after a restore. Such a driver may be running an attempt that the restored state does not know yet, so its client
+// should retry rather than be turned away. Otherwise, it returns nil.
 func CheckTaskConfirmed(v *fsm.View, taskID string) error {
 	if d, found := v.Driver(fsm.DriverOfTask(taskID)); !found || !d.Unconfirmed || d.State.Terminal() {
 		return nil
@@ -34,7 +36,8 @@ func CheckTaskConfirmed(v *fsm.View, taskID string) error {
 		"try again, and if this lasts, see the leader's log"}
 }
 
-// CheckFrameworkConfirmed is Unconfirmed for a framework id that belongs to no known attempt.
+// CheckFrameworkConfirmed is like CheckTaskConfirmed, for a framework ID. It returns nil if id belongs to a known
+// attempt, and otherwise checks every task ID that id may contain.
 func CheckFrameworkConfirmed(v *fsm.View, id string) error {
 	if d, _ := v.DriverOfFramework(id); d != nil {
 		return nil
@@ -47,8 +50,8 @@ func CheckFrameworkConfirmed(v *fsm.View, id string) error {
 	return nil
 }
 
-// AppLinks returns the address of an application's Spark UI while it runs, and of its page in the History Server
-// once it has ended. Either is "" if it is unknown.
+// AppLinks returns the URL of an application's Spark UI while it runs, or of its page in the History Server once it has
+// ended. A URL that is unknown or does not apply is "".
 func AppLinks(a *fsm.App, historyServer string) (ui, history string) {
 	if a.Stopped || a.Over() {
 		return "", HistoryLink(historyServer, a.Framework.ID)
@@ -63,8 +66,8 @@ func AppLinks(a *fsm.App, historyServer string) (ui, history string) {
 	return cmp.Or(webLink(spec.Properties[sparkconf.DriverWebUIURL.Name]), webLink(spec.WebUIURL)), ""
 }
 
-// DriverLinks is AppLinks for the latest application of a driver's latest attempt. property looks up the
-// driver's properties.
+// DriverLinks is like AppLinks, for the latest application of a driver's latest attempt. property looks up the driver's
+// properties.
 func DriverLinks(v *fsm.View, d *fsm.Driver, property func(string) string, historyServer string) (ui, history string) {
 	if len(d.Attempts) == 0 {
 		return "", ""
@@ -81,7 +84,7 @@ func DriverLinks(v *fsm.View, d *fsm.Driver, property func(string) string, histo
 	// The application is no longer kept, or Spark's own Mesos backend registered it directly with Mesos.
 	command := property(sparkconf.DriverCommand.Name)
 	switch {
-	case a.Dropped || a.StartedMs == 0 || ended && command != "":
+	case a.Dropped || a.StartedMs == 0 || (ended && command != ""): // no Spark application is known to have run
 		return "", ""
 	case ended:
 		return "", HistoryLink(historyServer, a.FrameworkID)
@@ -89,7 +92,8 @@ func DriverLinks(v *fsm.View, d *fsm.Driver, property func(string) string, histo
 	return webLink(property(sparkconf.DriverWebUIURL.Name)), ""
 }
 
-// HistoryLink returns an application's page in the History Server, or "". Spark's application id is the framework id.
+// HistoryLink returns the URL of an application's page in the History Server, or "". Spark uses the framework ID as its
+// application ID.
 func HistoryLink(server, frameworkID string) string {
 	if server == "" || frameworkID == "" {
 		return ""
@@ -97,10 +101,11 @@ func HistoryLink(server, frameworkID string) string {
 	return webLink(strings.TrimRight(server, "/") + "/history/" + url.PathEscape(frameworkID))
 }
 
-// webLink returns an http or https address without its credentials, and "" for any other text.
+// webLink makes an address from a user safe to show as a link. It returns "" unless address is an http or https URL. It
+// removes the credentials, and also the query if that contains a secret.
 func webLink(address string) string {
 	u, err := url.Parse(address)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 		return ""
 	}
 	u.User = nil

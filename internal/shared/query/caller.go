@@ -7,18 +7,20 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// Caller is who searches. Filters match redacted text only in what the caller may change, so that nobody else can
-// confirm a secret by guessing it. The zero value may change nothing.
+// Caller identifies the client that has sent a request. A search filter matches redacted text only in the records that
+// the caller may change, so that nobody else can confirm a guessed secret by searching for it. The zero value may
+// change nothing.
 type Caller struct {
-	User string // empty without credentials
+	User string // empty if the client has sent no credentials
 	Role fsm.Role
 }
 
-// MayChange reports whether the caller may kill and resubmit a driver. Drivers that were submitted without credentials
-// belong to all clients that need none.
+// MayChange reports whether the caller may kill and resubmit d. Drivers that were submitted without credentials belong
+// to all clients that are allowed to submit without them.
 func (c Caller) MayChange(d *fsm.Driver) bool { return c.actsFor(d.User) }
 
-// MayChangeApp reports whether the caller may stop an application.
+// MayChangeApp reports whether the caller may stop a. Unlike for drivers, a caller without credentials needs the
+// operator's role.
 func (c Caller) MayChangeApp(a *fsm.App) bool {
 	if c.User == "" {
 		return c.Role.Includes(fsm.RoleOperate)
@@ -26,13 +28,15 @@ func (c Caller) MayChangeApp(a *fsm.App) bool {
 	return c.actsFor(cmp.Or(a.Owner.GetUser(), a.RegisteredBy))
 }
 
+// actsFor reports whether the caller may change what belongs to owner: as an operator, or as that user with the right
+// to submit.
 func (c Caller) actsFor(owner string) bool {
-	return c.Role.Includes(fsm.RoleOperate) || c.Role.Includes(fsm.RoleSubmit) && c.User == owner
+	return c.Role.Includes(fsm.RoleOperate) || (c.Role.Includes(fsm.RoleSubmit) && c.User == owner)
 }
 
 type callerKey struct{}
 
-// WithCaller returns the context for a request of this caller.
+// WithCaller returns a context that carries c.
 func WithCaller(ctx context.Context, c Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, c)
 }

@@ -11,7 +11,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// Certificates converts the certificates of the node at addr to their API form.
+// This file converts the records about the cluster itself, rather than about its jobs: the certificates and warnings
+// that nodes announce, and the journal of events.
+
+// Certificates converts the certificates that the node n has announced to their API form. A certificate that is due for
+// renewal at now gets a warning, which names the host in addr, or the node's ID if addr is malformed.
 func Certificates(n *fsm.Node, addr string, now time.Time) (all []api.Certificate) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -30,7 +34,8 @@ func Certificates(n *fsm.Node, addr string, now time.Time) (all []api.Certificat
 	return all
 }
 
-// NodeWarning joins the warnings that a node has announced and the one that was observed about it, if any.
+// NodeWarning joins the warnings that n has announced itself with observed, which is the caller's warning about n and
+// may be empty.
 func NodeWarning(n *fsm.Node, observed string) string {
 	all := slices.Clone(n.Warnings)
 	if observed != "" {
@@ -39,13 +44,14 @@ func NodeWarning(n *fsm.Node, observed string) string {
 	return strings.Join(all, "; also, ")
 }
 
-// Journal returns the cluster's events, newest first. Token names are shown only to operators.
+// Journal returns the cluster's events, newest first. Unless operator is set, it hides the details of the events that
+// concern tokens.
 func Journal(v *fsm.View, operator bool) []api.ClusterEvent {
 	events := []api.ClusterEvent{}
 	v.Journal(func(e *fsm.ClusterEvent) bool {
-		out := clusterEvent(e)
+		out := toAPIEvent(e)
 		if !operator && strings.HasPrefix(e.What, "token ") {
-			out.Subject, out.Change = "", "" // its user may be the name of another token
+			out.Subject, out.Change = "", "" // the change names the token's user, which may be another token's name
 		}
 		events = append(events, out)
 		return true
@@ -53,10 +59,11 @@ func Journal(v *fsm.View, operator bool) []api.ClusterEvent {
 	return events
 }
 
-func clusterEvent(e *fsm.ClusterEvent) api.ClusterEvent {
+// toAPIEvent converts a journal entry, which stands for Count occurrences of an event between FirstMs and LastMs.
+func toAPIEvent(e *fsm.ClusterEvent) api.ClusterEvent {
 	out := api.ClusterEvent{
-		At: Time(e.LastMs), Event: e.What, Node: e.Node, Subject: Redact(e.Subject), User: e.User, Message: Redact(e.Message), Count: int(e.Count),
-		Change: Redact(e.Change),
+		At: Time(e.LastMs), Event: e.What, Node: e.Node, Subject: Redact(e.Subject), User: e.User,
+		Message: Redact(e.Message), Count: int(e.Count), Change: Redact(e.Change),
 	}
 	if e.Count > 1 {
 		out.Since = OptionalTime(e.FirstMs)

@@ -12,15 +12,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// Summary returns a driver as shown in lists.
+// Summary converts d to the short form that lists show, with its texts redacted. r hides the secrets of the submission
+// in the labels, and may be nil.
 func Summary(d *fsm.Driver, r Redactor) api.Summary {
 	d = RedactedDriver(d)
 	s := api.Summary{
 		ID: d.ID, State: string(d.State), SparkState: d.State.Spark(), Name: d.Name, MainClass: d.MainClass,
-		Queue: d.Queue, Priority: d.Priority, Cores: d.Cores, MemMiB: d.MemMiB, Supervise: d.Supervise, User: d.User, Labels: JoinLabels(Labels(d, r)),
+		Queue: d.Queue, Priority: d.Priority, Cores: d.Cores, MemMiB: d.MemMiB, Supervise: d.Supervise, User: d.User,
+		Labels:      JoinLabels(Labels(d, r)),
 		SubmittedAt: Time(d.SubmittedMs), ChangedAt: Time(d.ChangedMs), FinishedAt: OptionalTime(d.FinishedMs),
 		AttemptCount: int(d.NextAttempt), Retries: int(d.Retries), NextRetryAt: OptionalTime(d.NotBeforeMs),
-		Reason: Reason(d), Cause: FailureCause(d), ScheduledFor: OptionalTime(d.Run.TimeMs), RunKind: string(d.Run.Kind), Held: d.Run.Held && !d.State.Terminal(),
+		Reason: Reason(d), Cause: FailureCause(d), ScheduledFor: OptionalTime(d.Run.TimeMs), RunKind: string(d.Run.Kind),
+		Held:           d.Run.Held && !d.State.Terminal(),
 		ResubmissionOf: d.ResubmissionOf, ResubmittedAs: d.ResubmittedAs, Replacing: d.Replacing,
 	}
 	if !d.Run.Detached {
@@ -35,8 +38,8 @@ func Summary(d *fsm.Driver, r Redactor) api.Summary {
 	return s
 }
 
-// Driver returns everything that the state knows about a driver, except the
-// submission, which is in the driver's specification.
+// Driver converts d to its full API form, with all attempts that are kept. It leaves out the submission, which the
+// caller decodes from d.Spec. r is as for Summary.
 func Driver(d *fsm.Driver, r Redactor) api.Driver {
 	out := api.Driver{
 		Summary: Summary(d, r), MaxRetries: int(d.MaxRetries), WaitSeconds: int(d.WaitSeconds),
@@ -46,19 +49,20 @@ func Driver(d *fsm.Driver, r Redactor) api.Driver {
 	}
 	for _, a := range d.Attempts {
 		reason := ""
-		if a.EndedMs != 0 && endReported(a) && fsm.TaskState(a.Last.State) != fsm.TaskFinished {
-			reason = Redact(end(a))
+		if a.EndedMs != 0 && isEndReported(a) && fsm.TaskState(a.Last.State) != fsm.TaskFinished {
+			reason = Redact(describeEnd(a))
 		}
 		out.Attempts = append(out.Attempts, api.Attempt{
 			Number: int(a.Number) + 1, TaskID: a.TaskID, AgentID: a.AgentID, AgentHost: a.AgentHost,
 			FrameworkID: a.FrameworkID, LaunchedAt: OptionalTime(a.LaunchedMs), StartedAt: OptionalTime(a.StartedMs),
-			EndedAt: OptionalTime(a.EndedMs), Dropped: a.Dropped, Reason: reason, Status: Status(a.Last), Failure: failure(a.Failure),
+			EndedAt: OptionalTime(a.EndedMs), Dropped: a.Dropped, Reason: reason, Status: Status(a.Last), Failure: toAPIFailure(a.Failure),
 		})
 	}
 	return out
 }
 
-// Outcome describes the result of fsm.View.Outcome.
+// Outcome converts the result of fsm.View.Outcome, which is what remains of a driver after its record was deleted. The
+// lists and maps are empty rather than nil, so that they are not encoded as null.
 func Outcome(d *fsm.Driver) api.Driver {
 	return api.Driver{
 		Summary: Summary(d, nil), Forgotten: true, AttemptsForgotten: int(d.NextAttempt),
@@ -66,7 +70,8 @@ func Outcome(d *fsm.Driver) api.Driver {
 	}
 }
 
-func failure(f *fsm.Failure) *api.Failure {
+// toAPIFailure converts and redacts the diagnosis of a failed attempt. It returns nil for nil.
+func toAPIFailure(f *fsm.Failure) *api.Failure {
 	if f == nil {
 		return nil
 	}
@@ -81,7 +86,7 @@ func Status(st *fsm.Status) *api.TaskStatus {
 	out := &api.TaskStatus{
 		State: mesos.TaskState(st.State).String(), Message: Redact(st.Message), AgentID: st.AgentId,
 	}
-	const year10000 = 253402300800 // JSON timestamps cannot represent it
+	const year10000 = 253402300800 // in Unix seconds; a time.Time from then on cannot be encoded as JSON
 	if st.Timestamp > 0 && st.Timestamp < year10000 {
 		out.At = OptionalTime(int64(st.Timestamp * 1000))
 	}
@@ -97,9 +102,10 @@ func Status(st *fsm.Status) *api.TaskStatus {
 	return out
 }
 
-// Cost returns what a driver and its executors have held until now.
+// Cost returns the cores and the memory that a driver and its executors have held until now, multiplied by time. The
+// values are rounded to six decimal places.
 func Cost(v *fsm.View, d *fsm.Driver, now time.Time) *api.Cost {
-	const hourMs, gibMiB = 3_600_000, 1024
+	const hourMs, gibMiB = 3_600_000, 1024 // milliseconds per hour, and MiB per GiB
 	round := func(x float64) float64 { return math.Round(x*1e6) / 1e6 }
 	own, executors := v.Cost(d, now.UnixMilli())
 	return &api.Cost{
@@ -108,8 +114,9 @@ func Cost(v *fsm.View, d *fsm.Driver, now time.Time) *api.Cost {
 	}
 }
 
-// LaunchedBy returns the ID of the framework that launched an attempt, which differs from current if the framework
-// has been reset since. A driver registers with that ID followed by its own task ID.
+// LaunchedBy returns the ID of the dispatcher's framework that launched the attempt a. That differs from current, the
+// present ID, if the framework has been reset since. The attempt's own framework ID consists of that ID and its task
+// ID; if it has another form, LaunchedBy returns current.
 func LaunchedBy(a *fsm.Attempt, current string) string {
 	if id, found := strings.CutSuffix(a.FrameworkID, "-"+a.TaskID); found {
 		return id
@@ -117,10 +124,10 @@ func LaunchedBy(a *fsm.Attempt, current string) string {
 	return current
 }
 
-// Queue returns the queue of a driver; "default" if the submission named none.
+// Queue returns the queue of d, which is "default" if the submission named none.
 func Queue(d *fsm.Driver) string { return cmp.Or(d.Queue, "default") }
 
-// Time converts a timestamp from the state, in Unix milliseconds.
+// Time converts a timestamp from the state, in Unix milliseconds, to a time in UTC.
 func Time(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
 
 // OptionalTime is like Time, but returns nil for 0.

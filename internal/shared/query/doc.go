@@ -1,4 +1,7 @@
-// Package query finds drivers in the replicated state and converts its records
-// to the messages of package api. The HTTP interface, the web UI and the hosted
-// applications all use it.
+// Package query is the read side of the replicated state. It searches an fsm.View for drivers, converts records to the
+// messages of package api, and explains them in words. The HTTP interface, the web UI and the hosted applications all
+// use it, so that they show the same thing.
+//
+// The package never changes the state. Free text from submissions, drivers and Mesos passes through Redact before it is
+// shown.
 package query

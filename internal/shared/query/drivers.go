@@ -16,6 +16,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/specwire"
 )
 
+// This file lists drivers, page by page. The state has no index for most filters, so a page normally comes from a scan
+// in order of acceptance, which scanBudget bounds. A query for unfinished drivers can use the state's indexes instead;
+// see DriverQuery.page.
+
 // DriverQuery selects the drivers to list. Zero values do not filter.
 type DriverQuery struct {
 	States        []fsm.DriverState
@@ -23,26 +27,27 @@ type DriverQuery struct {
 	User          string
 	Labels        []string       // all must match; each is key:value, or just a key
 	Redactor      Redactor       // as for Summary, so that filters match what is shown
-	Caller        Caller         // in drivers that they may change, filters also match what is redacted
-	Cause         string         // see Cause
+	Caller        Caller         // in drivers that the caller may change, filters also match redacted text
+	Cause         string         // a normalized cause; see FailureCause
 	Text          string         // substring of the ID, name, main class or user; case-insensitive
 	SinceMs       int64          // submitted at this time or later
 	UntilMs       int64          // submitted before this time
 	Before, After uint64         // positions in acceptance order (see Page); set at most one
 	Limit         int            // maximum number of drivers on a page; at least 1
 	Why           bool           // also explain what queued drivers are waiting for
-	Stuck         *StuckCriteria // if set, only drivers that are stuck at that time
+	Stuck         *StuckCriteria // if set, only drivers that are stuck by these criteria
 
-	givenCause string // before Alike, which would disguise a secret that has digits
+	rawCause string // Cause before NormalizeCause, which would disguise a secret that has digits
 }
 
 // ParseDriverQuery parses the URL parameters state, queue, user, label, cause, name, q, since, until, limit, why and
 // stuck. If the result's Stuck is not nil, the caller must fill it in.
 func ParseDriverQuery(v url.Values) (DriverQuery, error) {
 	q := DriverQuery{
-		Queue: v.Get("queue"), Name: v.Get("name"), User: v.Get("user"), Cause: NormalizeCause(v.Get("cause")), Text: strings.TrimSpace(v.Get("q")), Limit: 100,
+		Queue: v.Get("queue"), Name: v.Get("name"), User: v.Get("user"), Cause: NormalizeCause(v.Get("cause")),
+		Text: strings.TrimSpace(v.Get("q")), Limit: 100,
 	}
-	q.givenCause = v.Get("cause")
+	q.rawCause = v.Get("cause")
 	for _, list := range v["label"] {
 		q.Labels = append(q.Labels, splitLabels(list)...)
 	}
@@ -85,7 +90,8 @@ func ParseDriverQuery(v url.Values) (DriverQuery, error) {
 
 // HasFilters reports whether q has any filter set.
 func (q DriverQuery) HasFilters() bool {
-	return len(q.States)+len(q.Labels) > 0 || q.Stuck != nil || q.Queue+q.Name+q.User+q.Cause+q.Text != "" || q.SinceMs != 0 || q.UntilMs != 0
+	return len(q.States)+len(q.Labels) > 0 || q.Stuck != nil || q.Queue+q.Name+q.User+q.Cause+q.Text != "" ||
+		q.SinceMs != 0 || q.UntilMs != 0
 }
 
 // parseTime parses RFC 3339 or Unix milliseconds. It returns 0 for an empty string.
@@ -100,9 +106,9 @@ func parseTime(text string) (int64, error) {
 	return t.UnixMilli(), err
 }
 
-// scanBudget is how many drivers are examined for one page, or twice as many if
-// only active drivers are requested. If few drivers match the filter, the page
-// ends early, and the next page continues there.
+// scanBudget is the maximum number of drivers that a scan examines for one page. If few drivers match the filters, the
+// page ends early, and the next page continues from there. A page that falls back on the indexes can examine up to
+// twice as many.
 const scanBudget = 50_000
 
 // Page is one page of drivers, newest first. Its cursors are positions in acceptance order, which stay valid as
@@ -115,29 +121,32 @@ type Page struct {
 	Truncated bool   // the page ended early because the scan budget ran out
 }
 
-// Page returns one page.
+// Page returns the page of matching drivers that q.Before or q.After selects, or the newest one if both are 0.
 func (q DriverQuery) Page(v *fsm.View) Page { return q.page(v, scanBudget) }
 
+// page implements Page with the given scan budget. It uses the indexes only if they cover all requested states, and
+// have no more drivers than the budget.
 func (q DriverQuery) page(v *fsm.View, budget int) Page {
 	q.Text = strings.ToLower(q.Text)
 	if q.Stuck != nil && len(q.States) == 0 {
 		q.States = []fsm.DriverState{fsm.DriverQueued, fsm.DriverLaunching, fsm.DriverKilling}
 	}
-	parts, alive := q.alive(v)
-	if parts == nil || alive > budget {
+	indexes, indexed := q.stateIndexes(v)
+	if indexes == nil || indexed > budget {
 		return q.scan(v, budget)
 	}
 	// The newest drivers are probably the active ones, in which case a short scan is fastest.
-	if p := q.scan(v, alive); !p.Truncated {
+	if p := q.scan(v, indexed); !p.Truncated {
 		return p
 	}
-	return q.gather(v, parts)
+	return q.pageFromIndexes(v, indexes)
 }
 
-// scan examines drivers in order.
+// scan builds a page by examining drivers in order of acceptance, away from the cursor, until the page is full or
+// budget drivers have been examined.
 func (q DriverQuery) scan(v *fsm.View, budget int) Page {
 	var p Page
-	var last, next uint64
+	var last, next uint64 // the Seq of the last driver examined, and the cursor if the scan stops early
 	visit := func(d *fsm.Driver) bool {
 		if full := len(p.Drivers) == q.Limit; full || p.Scanned == budget {
 			next, p.Truncated = last, !full
@@ -155,15 +164,15 @@ func (q DriverQuery) scan(v *fsm.View, budget int) Page {
 	} else {
 		v.Before(q.Before, visit)
 	}
-	return q.link(p, next)
+	return q.withCursors(p, next)
 }
 
-// drivers visits drivers in any order until visit returns false.
-type drivers func(visit func(*fsm.Driver) bool)
+// driverSeq iterates over some drivers in any order, until visit returns false.
+type driverSeq func(visit func(*fsm.Driver) bool)
 
-// alive returns the indexes that contain all drivers in the requested states, and
-// their size; nil if a requested state has no index.
-func (q DriverQuery) alive(v *fsm.View) (parts []drivers, n int) {
+// stateIndexes returns the indexes of the state that together contain all drivers in q.States, and an upper bound on
+// their total size. It returns nil if q.States is empty or has a terminal state.
+func (q DriverQuery) stateIndexes(v *fsm.View) (indexes []driverSeq, n int) {
 	if slices.ContainsFunc(q.States, fsm.DriverState.Terminal) {
 		return nil, 0
 	}
@@ -171,54 +180,56 @@ func (q DriverQuery) alive(v *fsm.View) (parts []drivers, n int) {
 	switch {
 	case !slices.Contains(q.States, fsm.DriverQueued):
 	case q.Stuck != nil:
-		parts, n = q.Stuck.queued(v), len(q.Stuck.Impossible)+countUnpaused(v)
+		indexes, n = q.Stuck.queuedCandidates(v), len(q.Stuck.Impossible)+countUnpaused(v)
 	default:
-		parts, n = append(parts, v.Waiting), n+c.Waiting
+		indexes, n = append(indexes, v.Waiting), n+c.Waiting
 	}
 	if slices.Contains(q.States, fsm.DriverRetrying) {
-		parts, n = append(parts, v.Retrying), n+c.Retrying
+		indexes, n = append(indexes, v.Retrying), n+c.Retrying
 	}
 	if slices.ContainsFunc(q.States, fsm.DriverState.Active) {
-		parts, n = append(parts, v.Active), n+c.Active
+		indexes, n = append(indexes, v.Active), n+c.Active
 	}
-	return parts, n
+	return indexes, n
 }
 
-// gather builds the page from the indexes, because active drivers may be very old, behind 100,000 finished ones.
-func (q DriverQuery) gather(v *fsm.View, parts []drivers) Page {
+// pageFromIndexes builds a page from indexes, which finds unfinished drivers even if they are very old and lie behind
+// 100,000 finished ones. The indexes are not in order of acceptance, so it visits them completely, and keeps the
+// matches that are nearest to the cursor.
+func (q DriverQuery) pageFromIndexes(v *fsm.View, indexes []driverSeq) Page {
 	var p Page
-	most := q.Limit + 1 // one more shows that there is another page
-	cut := func() {
+	keep := q.Limit + 1 // one more shows that there is another page
+	sortAndTrim := func() {
 		slices.SortFunc(p.Drivers, func(a, b *fsm.Driver) int {
 			if q.After > 0 {
 				return cmp.Compare(a.Seq, b.Seq)
 			}
 			return cmp.Compare(b.Seq, a.Seq)
 		})
-		p.Drivers = p.Drivers[:min(len(p.Drivers), most)]
+		p.Drivers = p.Drivers[:min(len(p.Drivers), keep)]
 	}
-	for _, part := range parts {
-		part(func(d *fsm.Driver) bool {
+	for _, index := range indexes {
+		index(func(d *fsm.Driver) bool {
 			p.Scanned++
 			if (q.Before == 0 || d.Seq < q.Before) && d.Seq > q.After && q.Matches(v, d) {
-				if p.Drivers = append(p.Drivers, d); len(p.Drivers) >= 2*most {
-					cut()
+				if p.Drivers = append(p.Drivers, d); len(p.Drivers) >= 2*keep {
+					sortAndTrim()
 				}
 			}
 			return true
 		})
 	}
-	cut()
-	if len(p.Drivers) < most {
-		return q.link(p, 0)
+	sortAndTrim()
+	if len(p.Drivers) < keep {
+		return q.withCursors(p, 0)
 	}
 	p.Drivers = p.Drivers[:q.Limit]
-	return q.link(p, p.Drivers[q.Limit-1].Seq)
+	return q.withCursors(p, p.Drivers[q.Limit-1].Seq)
 }
 
-// link orders a page newest first and sets its cursors. next is where the search continues, or 0 if it is
-// complete.
-func (q DriverQuery) link(p Page, next uint64) Page {
+// withCursors orders the drivers of p newest first, and sets its cursors. next is the position at which the search
+// continues in its direction, or 0 if it is complete.
+func (q DriverQuery) withCursors(p Page, next uint64) Page {
 	if q.After > 0 {
 		slices.Reverse(p.Drivers)
 		p.Newer, p.Older = next, q.After+1
@@ -236,7 +247,7 @@ func (q DriverQuery) link(p Page, next uint64) Page {
 	return p
 }
 
-// Matches reports whether a driver passes q's filters.
+// Matches reports whether d passes q's filters. It ignores the cursors, and expects q.Text in lower case.
 func (q DriverQuery) Matches(v *fsm.View, d *fsm.Driver) bool {
 	switch {
 	case len(q.States) > 0 && !slices.Contains(q.States, d.State),
@@ -247,14 +258,15 @@ func (q DriverQuery) Matches(v *fsm.View, d *fsm.Driver) bool {
 		q.UntilMs != 0 && d.SubmittedMs >= q.UntilMs:
 		return false
 	}
-	if q.Stuck != nil && !q.Stuck.stuck(v, d) || !q.matchesLabels(d) || !q.matchesCause(d) {
+	if (q.Stuck != nil && !q.Stuck.isStuck(v, d)) || !q.matchesLabels(d) || !q.matchesCause(d) {
 		return false
 	}
-	return q.Text == "" || q.in(d.ID) || q.in(d.Name) || q.inMainClass(d) || q.in(d.User)
+	return q.Text == "" || q.containsText(d.ID) || q.containsText(d.Name) || q.matchesMainClass(d) || q.containsText(d.User)
 }
 
-// matchesCause reports whether a driver has failed for the wanted reason. Messages are redacted before they are stored,
-// so a real cause is compared by redacting it in the same way.
+// matchesCause reports whether the cause of d's last failure is q.Cause. Messages are redacted before they are stored,
+// so a wanted cause that contains a secret can only match after it has been redacted in the same way. That is done only
+// for a caller who may change d.
 func (q DriverQuery) matchesCause(d *fsm.Driver) bool {
 	if q.Cause == "" {
 		return true
@@ -266,24 +278,27 @@ func (q DriverQuery) matchesCause(d *fsm.Driver) bool {
 	if !strings.Contains(cause, redact.Mask) || !q.Caller.MayChange(d) {
 		return false
 	}
-	return cause == NormalizeCause(q.Redactor.Redact(d.Spec, cmp.Or(q.givenCause, q.Cause)))
+	return cause == NormalizeCause(q.Redactor.Redact(d.Spec, cmp.Or(q.rawCause, q.Cause)))
 }
 
-// inMainClass reports whether a driver's main class has the wanted text. Only its submission has the real one.
-func (q DriverQuery) inMainClass(d *fsm.Driver) bool {
-	if q.in(d.MainClass) {
+// matchesMainClass reports whether d's main class contains q.Text. The record has the main class with the submission's
+// secrets masked. For a caller who may change d, the original in the submission is searched too.
+func (q DriverQuery) matchesMainClass(d *fsm.Driver) bool {
+	if q.containsText(d.MainClass) {
 		return true
 	}
-	return strings.Contains(d.MainClass, redact.Mask) && q.Caller.MayChange(d) && q.in(Redact(string(specwire.MainClass(d.Spec))))
+	return strings.Contains(d.MainClass, redact.Mask) && q.Caller.MayChange(d) && q.containsText(Redact(string(specwire.MainClass(d.Spec))))
 }
 
-func (q DriverQuery) in(s string) bool { return strings.Contains(strings.ToLower(s), q.Text) }
+// containsText reports whether s contains q.Text, which must be in lower case, ignoring the case of s.
+func (q DriverQuery) containsText(s string) bool { return strings.Contains(strings.ToLower(s), q.Text) }
 
 // CacheBuster is the parameter that HTTP libraries add to get past caches. It has no meaning.
 const CacheBuster = "_"
 
-// ParseParameters parses the query of a URL. It returns an error where url.URL.Query and url.Values.Get would drop
-// a value, because a list without its filter shows more than was meant.
+// ParseParameters parses the query string of a URL strictly. It returns an error where url.URL.Query and url.Values.Get
+// would silently drop a value, because a list without its filter shows more than was meant. Only state, label and
+// CacheBuster may have several different values.
 func ParseParameters(raw string) (url.Values, error) {
 	all, err := url.ParseQuery(raw)
 	if err != nil {

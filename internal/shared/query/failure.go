@@ -12,51 +12,60 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
 )
 
-// killed matches Mesos' message for a SIGKILL that Mesos did not send.
-var killed = regexp.MustCompile(`signal Killed$|status 137$`)
+// A failure is described at three levels of detail. Reason is the full explanation, with Mesos' message and the
+// driver's own error. LastFailure and AttemptFailure are short, and prefer the driver's error. FailureCause also masks
+// the details that vary, so that drivers that failed in the same way can be grouped and searched.
+
+// sigkillMessage matches Mesos' message for a process that has received a SIGKILL (137 is 128 + 9). In a failed task,
+// that signal did not come from Mesos.
+var sigkillMessage = regexp.MustCompile(`signal Killed$|status 137$`)
 
 // Reason returns why a driver is in its state, or "". If its latest attempt failed, the reason includes the
 // driver's own error message.
 func Reason(d *fsm.Driver) string {
 	a := d.Current()
-	if !endReported(a) || d.State != fsm.DriverFailed && d.State != fsm.DriverRetrying && d.State != fsm.DriverLost {
+	failed := d.State == fsm.DriverFailed || d.State == fsm.DriverRetrying || d.State == fsm.DriverLost
+	if !isEndReported(a) || !failed {
 		return Redact(d.Reason)
 	}
+	// If the stored reason ends with Mesos' message, replace that part with the fuller explanation.
 	before, found := strings.CutSuffix(d.Reason, a.Last.Message)
 	if !found && d.Reason != "" {
 		return Redact(d.Reason)
 	}
-	return Redact(before + end(a))
+	return Redact(before + describeEnd(a))
 }
 
-// endReported reports whether Mesos has reported the end of an attempt. It never will if it has removed the framework.
-func endReported(a *fsm.Attempt) bool {
+// isEndReported reports whether Mesos has reported the end of the attempt a, which may be nil. An attempt can end
+// without such a report, if Mesos has removed the framework.
+func isEndReported(a *fsm.Attempt) bool {
 	return a != nil && a.Last != nil && !fsm.TaskState(a.Last.State).Alive()
 }
 
-// end returns the full explanation of why an attempt ended.
-func end(a *fsm.Attempt) string {
-	status, said := ended(a)
-	if said != "" {
-		status += ": " + said
+// describeEnd returns the full, unredacted explanation of why a has ended. a.Last must not be nil.
+func describeEnd(a *fsm.Attempt) string {
+	status, driverError := endMessages(a)
+	if driverError != "" {
+		status += ": " + driverError
 	}
 	return status
 }
 
 // AttemptFailure returns a short reason for an attempt's failure, preferring the driver's own error message.
 func AttemptFailure(a *fsm.Attempt) string {
-	status, said := ended(a)
-	return Redact(cmp.Or(said, status))
+	status, driverError := endMessages(a)
+	return Redact(cmp.Or(driverError, status))
 }
 
-// ended returns Mesos' and the driver's explanations of why an attempt ended. If the driver was not at fault, its
-// last output is not the reason, and said is empty.
-func ended(a *fsm.Attempt) (status, said string) {
+// endMessages returns the two explanations of why a has ended: status is based on Mesos' last update, and driverError
+// comes from the attempt's output. If the driver was not at fault, its last output is not the reason, and driverError
+// is empty.
+func endMessages(a *fsm.Attempt) (status, driverError string) {
 	st := Status(a.Last)
 	status, _, _ = strings.Cut(cmp.Or(st.Message, st.State), "\n")
 	agent := cmp.Or(a.AgentHost, a.AgentID)
 	switch {
-	case st.State == mesos.TASK_FAILED.String() && killed.MatchString(status):
+	case st.State == mesos.TASK_FAILED.String() && sigkillMessage.MatchString(status):
 		return status + "; perhaps its host ran out of memory", ""
 	case taskfault.LacksUser(a.Last, a.StartedMs != 0):
 		return Redact(taskfault.ExplainUser(a.Last, agent)), ""
@@ -66,25 +75,25 @@ func ended(a *fsm.Attempt) (status, said string) {
 		return "Mesos no longer knows the task or its agent " + agent, ""
 	case st.State == mesos.TASK_GONE.String() && st.Reason == mesos.REASON_RECONCILIATION.String():
 		return "agent " + agent + " no longer knows the task, so how it ended is unknown", ""
-	case !a.Last.HasReason:
+	case !a.Last.HasReason: // the cases below need a reason
 	case strings.HasPrefix(st.Reason, "REASON_AGENT_REMOVED"):
 		return "Mesos lost agent " + agent + ": " + status, ""
 	case strings.HasPrefix(st.Reason, "REASON_CONTAINER_LIMITATION"):
 		return status, ""
 	}
 	if a.Failure != nil && !strings.Contains(status, a.Failure.Reason) {
-		said = a.Failure.Reason
+		driverError = a.Failure.Reason
 	}
-	if said != "" && st.Reason == mesos.REASON_CONTAINER_LAUNCH_FAILED.String() {
-		return said, "" // Mesos' message only adds that the container did not start
+	if driverError != "" && st.Reason == mesos.REASON_CONTAINER_LAUNCH_FAILED.String() {
+		return driverError, "" // Mesos' message only adds that the container did not start
 	}
-	return status, said
+	return status, driverError
 }
 
 // FailureCause returns the reason for a driver's last failure, without the details that vary between similar failures:
-// IDs, hosts, numbers and times. It returns "" whenever Failed does.
+// IDs, hosts, numbers and times. It returns "" whenever LastFailure does.
 func FailureCause(d *fsm.Driver) string {
-	text, a := failed(d)
+	text, a := lastFailure(d)
 	if text == "" {
 		return ""
 	}
@@ -101,20 +110,22 @@ func FailureCause(d *fsm.Driver) string {
 // LastFailure returns a short reason for a driver's last failure, even if it has been restarted since. It returns "" if
 // the driver has not failed, or has since finished or been killed.
 func LastFailure(d *fsm.Driver) string {
-	text, _ := failed(d)
+	text, _ := lastFailure(d)
 	return text
 }
 
-func failed(d *fsm.Driver) (string, *fsm.Attempt) {
+// lastFailure implements LastFailure, and also returns the attempt that the text describes. If the text is the driver's
+// own Reason, that attempt is empty. It is nil if the driver has no failure to report.
+func lastFailure(d *fsm.Driver) (string, *fsm.Attempt) {
 	switch {
 	case d.State == fsm.DriverRetrying, d.State.Terminal() && d.State != fsm.DriverFinished && d.State != fsm.DriverKilled:
-		if a := d.Current(); endReported(a) && (d.Reason == "" || strings.HasSuffix(d.Reason, a.Last.Message)) {
+		if a := d.Current(); isEndReported(a) && (d.Reason == "" || strings.HasSuffix(d.Reason, a.Last.Message)) {
 			return AttemptFailure(a), a
 		}
 		return Redact(d.Reason), &fsm.Attempt{}
 	case d.State.Active() && d.Retries > 0:
 		for _, a := range slices.Backward(d.Attempts) {
-			if endReported(a) {
+			if isEndReported(a) {
 				return AttemptFailure(a), a
 			}
 		}
@@ -130,13 +141,13 @@ type Group[D any] struct {
 
 // GroupByCause groups drivers by cause. Groups are ordered by their first driver.
 func GroupByCause[D any](drivers []D, cause func(D) string) []Group[D] {
-	groups, at := []Group[D]{}, make(map[string]int)
+	groups, indexOf := []Group[D]{}, make(map[string]int)
 	for _, d := range drivers {
 		text := cause(d)
-		i, known := at[text]
+		i, known := indexOf[text]
 		if !known {
 			i = len(groups)
-			at[text], groups = i, append(groups, Group[D]{Cause: text})
+			indexOf[text], groups = i, append(groups, Group[D]{Cause: text})
 		}
 		groups[i].Drivers = append(groups[i].Drivers, d)
 	}
@@ -153,59 +164,64 @@ var codeLabels = map[string]bool{"status": true, "code": true, "signal": true, "
 // the error, as in "exited with status 137". It is idempotent.
 func NormalizeCause(text string) string {
 	var out strings.Builder
-	before, gap, varied := "", "", false // the previous word, what follows it, and whether it varies
+	// The previous word, the separator after it that has yet to be written, and whether that word was masked
+	// completely.
+	var previous, gap string
+	var masked bool
 	for text != "" {
-		end := prefix(text, true)
+		end := runLength(text, true)
 		word := text[:end]
 		text = text[end:]
 		shown := word
 		switch {
-		case varied && gap == "-" && hexadecimal(word): // the rest of a UUID
+		case masked && gap == "-" && isHex(word): // the rest of a UUID
 			shown = placeholder
-		case strings.ContainsAny(word, "0123456789") && !codeLabels[strings.ToLower(before)]:
-			shown = withoutNumbers(word)
+		case strings.ContainsAny(word, "0123456789") && !codeLabels[strings.ToLower(previous)]:
+			shown = maskDigits(word)
 		}
 		// Use a single placeholder for all of 10.0.0.1:8080 or 2026/11/22.
-		if one := varied && shown == placeholder && len(gap) == 1 && gap != " "; !one {
+		if continues := masked && shown == placeholder && len(gap) == 1 && gap != " "; !continues {
 			out.WriteString(gap)
 			out.WriteString(shown)
 		}
-		end = prefix(text, false)
-		before, gap, varied = word, text[:end], shown == placeholder
+		end = runLength(text, false)
+		previous, gap = word, text[:end]
+		masked = shown == placeholder
 		text = text[end:]
 	}
 	return out.String() + gap
 }
 
-// prefix returns the length of the leading run of letters and digits or, if word is false, of other bytes.
-func prefix(text string, word bool) int {
+// runLength returns the length of the leading run of ASCII letters and digits in text or, if word is false, of other
+// bytes.
+func runLength(text string, word bool) int {
 	for i := range len(text) {
-		if c := text[i] | 0x20; (c >= 'a' && c <= 'z' || digit(text[i])) != word {
+		if lower := text[i] | 0x20; ((lower >= 'a' && lower <= 'z') || isDigit(text[i])) != word {
 			return i
 		}
 	}
 	return len(text)
 }
 
-func digit(c byte) bool { return c >= '0' && c <= '9' }
+func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
-func hexadecimal(word string) bool {
+func isHex(word string) bool {
 	return word != "" && strings.Trim(word, "0123456789abcdefABCDEF") == ""
 }
 
-// withoutNumbers masks a word that contains digits. It keeps names such as s3a and Py4JJavaError, and the letters
-// of node12.
-func withoutNumbers(word string) string {
+// maskDigits masks a word that contains digits. A word that looks like a number, a hash or an ID is replaced
+// completely. Otherwise, only trailing digits are, as in node12, so that names such as s3a and Py4JJavaError survive.
+func maskDigits(word string) string {
 	groups := 0 // runs of digits
 	for i := range len(word) {
-		if digit(word[i]) && (i == 0 || !digit(word[i-1])) {
+		if isDigit(word[i]) && (i == 0 || !isDigit(word[i-1])) {
 			groups++
 		}
 	}
 	switch {
-	case digit(word[0]), groups > 2, len(word) >= 6 && hexadecimal(word):
+	case isDigit(word[0]), groups > 2, len(word) >= 6 && isHex(word):
 		return placeholder
-	case digit(word[len(word)-1]):
+	case isDigit(word[len(word)-1]):
 		return strings.TrimRight(word, "0123456789") + placeholder
 	}
 	return word

@@ -30,13 +30,13 @@ func TestEveryFieldOfADriverIsShown(t *testing.T) {
 }
 
 func TestEveryFieldOfAQuotaIsShown(t *testing.T) {
-	fill.Reads(t, fill.New[fsm.Quota], quota, "")
-	fill.Written(t, new(quota(fill.New[fsm.Quota]())), "")
+	fill.Reads(t, fill.New[fsm.Quota], toAPIQuota, "")
+	fill.Written(t, new(toAPIQuota(fill.New[fsm.Quota]())), "")
 }
 
 func TestEveryFieldOfAnEventIsShown(t *testing.T) {
-	fill.Reads(t, fill.New[fsm.ClusterEvent], clusterEvent, "ClockMs")
-	fill.Written(t, new(clusterEvent(fill.New[fsm.ClusterEvent]())), "")
+	fill.Reads(t, fill.New[fsm.ClusterEvent], toAPIEvent, "ClockMs")
+	fill.Written(t, new(toAPIEvent(fill.New[fsm.ClusterEvent]())), "")
 }
 
 func TestEveryFieldOfACertificateIsShown(t *testing.T) {

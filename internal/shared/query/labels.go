@@ -11,10 +11,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// A driver's labels are not a field of its record. They are a property of its submission, and are parsed from there
+// whenever they are shown or matched.
+
 // LabelsKey is the property with the labels of a driver's task.
 const LabelsKey = "spark.mesos.driver.labels"
 
-// Labels returns the labels of a driver's task, each as key:value.
+// Labels returns the redacted labels of a driver's task, each as key:value. r may be nil.
 func Labels(d *fsm.Driver, r Redactor) []string {
 	if value := labelsProperty(d); len(value) > 0 {
 		return LabelsIn(r.Redact(d.Spec, string(value)))
@@ -22,17 +25,17 @@ func Labels(d *fsm.Driver, r Redactor) []string {
 	return nil
 }
 
-// LabelsIn returns the labels in the value of LabelsKey.
+// LabelsIn parses a value of the property LabelsKey, and returns the redacted labels, each as key:value.
 func LabelsIn(value string) (labels []string) {
-	for _, l := range realLabelsIn(value) {
+	for _, l := range unredactedLabelsIn(value) {
 		labels = append(labels, Redact(l))
 	}
 	return labels
 }
 
-// realLabelsIn is LabelsIn without redaction.
-func realLabelsIn(value string) (labels []string) {
-	parsed, _ := mesosutil.LabelsLenient(value) // checked at submission
+// unredactedLabelsIn is like LabelsIn, but does not redact the labels.
+func unredactedLabelsIn(value string) (labels []string) {
+	parsed, _ := mesosutil.LabelsLenient(value) // the syntax was checked at submission
 	for _, l := range parsed {
 		labels = append(labels, l.Key+":"+l.GetValue())
 	}
@@ -41,7 +44,7 @@ func realLabelsIn(value string) (labels []string) {
 
 // splitLabels splits the labels of a filter, which use the same syntax as LabelsKey.
 func splitLabels(list string) (labels []string) {
-	const comma = "\x00"
+	const comma = "\x00" // stands in for an escaped comma during the split
 	for l := range strings.SplitSeq(strings.ReplaceAll(list, `\,`, comma), ",") {
 		if l = strings.TrimSpace(l); l != "" {
 			labels = append(labels, strings.NewReplacer(comma, ",", `\:`, ":").Replace(l))
@@ -69,12 +72,15 @@ func HasLabels(labels, wanted []string) bool {
 	return true
 }
 
-// matchesLabels reports whether a driver has all wanted labels. It parses them only if they could match.
+// matchesLabels reports whether d has all labels in q.Labels. They are compared with the labels as shown, and for a
+// caller who may change d, also with the unredacted ones.
 func (q DriverQuery) matchesLabels(d *fsm.Driver) bool {
 	if len(q.Labels) == 0 {
 		return true
 	}
 	value := labelsProperty(d)
+	// Reject most drivers without parsing. A wanted label must occur literally in the property, unless the property has
+	// escapes or the label is a redacted one.
 	for _, w := range q.Labels {
 		if escaped := bytes.IndexByte(value, '\\') >= 0; !escaped && !bytes.Contains(value, []byte(w)) && !strings.Contains(w, redact.Mask) {
 			return false
@@ -82,13 +88,14 @@ func (q DriverQuery) matchesLabels(d *fsm.Driver) bool {
 	}
 	var unredacted []string
 	if q.Caller.MayChange(d) {
-		unredacted = realLabelsIn(string(value))
+		unredacted = unredactedLabelsIn(string(value))
 	}
-	// Redacting costs more than the rest of a list, so the shown labels come last.
+	// Redacting costs more than the rest of a list, so do it only if the unredacted labels are not enough.
 	return HasLabels(unredacted, q.Labels) || HasLabels(append(unredacted, Labels(d, q.Redactor)...), q.Labels)
 }
 
-// labelsProperty returns a driver's value of LabelsKey, or nil.
+// labelsProperty returns a driver's value of LabelsKey, or nil. A plain search first rules out the drivers without
+// labels.
 func labelsProperty(d *fsm.Driver) []byte {
 	if !bytes.Contains(d.Spec, []byte(LabelsKey)) {
 		return nil

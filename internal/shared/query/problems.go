@@ -11,15 +11,19 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
+// This file finds the drivers that need an operator's attention: those that are failing, and those that are stuck
+// because a launch, a start or a kill is overdue. The timeouts below only decide what is reported; nothing is killed or
+// retried when they expire.
+
 const (
-	// failedLately is how long a driver that failed permanently stays in the list of failing drivers.
-	failedLately = time.Hour
-	// launchesWithin and endsWithin are the longest that a launch and a kill normally take, apart from the grace period.
-	launchesWithin, endsWithin = time.Minute, time.Minute
-	// queuedWithin is how long a driver may wait for an offer before it counts as stuck.
-	queuedWithin = 5 * time.Minute
-	// troubleBudget bounds how many drivers of each part of the state are examined.
-	troubleBudget = 2000
+	// recentFailureWindow is how long a driver that has failed permanently stays in the list of failing drivers.
+	recentFailureWindow = time.Hour
+	// launchTimeout and killTimeout are the longest that a launch and a kill normally take, apart from the grace period.
+	launchTimeout, killTimeout = time.Minute, time.Minute
+	// queueTimeout is how long a driver may wait for an offer before it counts as stuck.
+	queueTimeout = 5 * time.Minute
+	// problemScanBudget is the maximum number of drivers that are examined in each index of the state.
+	problemScanBudget = 2000
 )
 
 // ProblemDrivers lists the drivers that need attention.
@@ -31,66 +35,68 @@ type ProblemDrivers struct {
 
 // StuckCriteria holds the inputs, other than the state, that determine which drivers are stuck.
 type StuckCriteria struct {
-	Ms         int64             // Unix milliseconds
-	Impossible map[string]string // the drivers that no known agent could ever run, or that are larger than a limit
-	KillGrace  time.Duration     // of the drivers that set none
+	Ms         int64             // the current time, in Unix milliseconds
+	Impossible map[string]string // by driver ID: why no known agent could ever run it, or a limit rules it out
+	KillGrace  time.Duration     // the grace period of the drivers that set none
 }
 
-// FindProblemDrivers finds the drivers that are failing or stuck.
-func FindProblemDrivers(v *fsm.View, now StuckCriteria) ProblemDrivers {
-	var t ProblemDrivers
-	look := func(part drivers, each func(*fsm.Driver) bool) {
-		looked := 0
+// FindProblemDrivers returns the drivers that are failing or stuck at the time criteria.Ms.
+func FindProblemDrivers(v *fsm.View, criteria StuckCriteria) ProblemDrivers {
+	var problems ProblemDrivers
+	scan := func(part driverSeq, each func(*fsm.Driver) bool) {
+		scanned := 0
 		part(func(d *fsm.Driver) bool {
-			if looked++; looked > troubleBudget {
-				t.Truncated = true
+			scanned++
+			if scanned > problemScanBudget {
+				problems.Truncated = true
 				return false
 			}
 			return each(d)
 		})
 	}
-	look(v.Retrying, func(d *fsm.Driver) bool {
-		t.Failing = append(t.Failing, d)
+	scan(v.Retrying, func(d *fsm.Driver) bool {
+		problems.Failing = append(problems.Failing, d)
 		return true
 	})
-	look(v.Finished, func(d *fsm.Driver) bool {
-		if d.State != fsm.DriverFinished && d.State != fsm.DriverKilled && now.within(d.FinishedMs, failedLately) {
-			t.Failing = append(t.Failing, d)
+	scan(v.Finished, func(d *fsm.Driver) bool {
+		if d.State != fsm.DriverFinished && d.State != fsm.DriverKilled && criteria.isWithin(d.FinishedMs, recentFailureWindow) {
+			problems.Failing = append(problems.Failing, d)
 		}
-		return now.within(d.FinishedMs, failedLately)
+		return criteria.isWithin(d.FinishedMs, recentFailureWindow) // the latest come first, so stop at the first old one
 	})
-	look(v.Active, func(d *fsm.Driver) bool {
+	scan(v.Active, func(d *fsm.Driver) bool {
 		switch {
-		case now.stuck(v, d):
-			t.Stuck = append(t.Stuck, d)
-		case d.Retries > 0 && now.within(d.Current().LaunchedMs, launchesWithin): // it may fail again at once
-			t.Failing = append(t.Failing, d)
+		case criteria.isStuck(v, d):
+			problems.Stuck = append(problems.Stuck, d)
+		case d.Retries > 0 && criteria.isWithin(d.Current().LaunchedMs, launchTimeout): // it may fail again at once
+			problems.Failing = append(problems.Failing, d)
 		}
 		return true
 	})
-	for _, part := range now.queued(v) {
-		look(part, func(d *fsm.Driver) bool {
-			if now.stuck(v, d) {
-				t.Stuck = append(t.Stuck, d)
+	for _, part := range criteria.queuedCandidates(v) {
+		scan(part, func(d *fsm.Driver) bool {
+			if criteria.isStuck(v, d) {
+				problems.Stuck = append(problems.Stuck, d)
 			}
 			return true
 		})
 	}
-	slices.SortFunc(t.Failing, func(a, b *fsm.Driver) int {
+	slices.SortFunc(problems.Failing, func(a, b *fsm.Driver) int {
 		return cmp.Or(cmp.Compare(b.ChangedMs, a.ChangedMs), cmp.Compare(b.Seq, a.Seq))
 	})
-	var never, late []*fsm.Driver
-	for _, d := range t.Stuck {
-		if now.Impossible[d.ID] != "" {
-			never = append(never, d)
+	var impossible, overdue []*fsm.Driver
+	for _, d := range problems.Stuck {
+		if criteria.Impossible[d.ID] != "" {
+			impossible = append(impossible, d)
 		} else {
-			late = append(late, d)
+			overdue = append(overdue, d)
 		}
 	}
-	t.Stuck = slices.Concat(oldestFirst(never), oldestFirst(late))
-	return t
+	problems.Stuck = slices.Concat(oldestFirst(impossible), oldestFirst(overdue))
+	return problems
 }
 
+// oldestFirst sorts drivers in place by the time of their last change, and returns them.
 func oldestFirst(all []*fsm.Driver) []*fsm.Driver {
 	slices.SortFunc(all, func(a, b *fsm.Driver) int {
 		return cmp.Or(cmp.Compare(a.ChangedMs, b.ChangedMs), cmp.Compare(a.Seq, b.Seq))
@@ -98,57 +104,59 @@ func oldestFirst(all []*fsm.Driver) []*fsm.Driver {
 	return all
 }
 
-func (n StuckCriteria) within(ms int64, limit time.Duration) bool {
-	return n.Ms-ms < limit.Milliseconds()
+// isWithin reports whether less than window has passed since the Unix time ms.
+func (c StuckCriteria) isWithin(ms int64, window time.Duration) bool {
+	return c.Ms-ms < window.Milliseconds()
 }
 
-// stuck reports whether a driver should have launched, started or ended by now. A paused or held driver is not
-// expected to launch, so it is stuck only if it couldn't launch without the pause either.
-func (n StuckCriteria) stuck(v *fsm.View, d *fsm.Driver) bool {
+// isStuck reports whether d should have launched, started or ended by now. A paused or held driver is not expected to
+// launch, so it is stuck only if it is in c.Impossible.
+func (c StuckCriteria) isStuck(v *fsm.View, d *fsm.Driver) bool {
 	switch d.State {
 	case fsm.DriverQueued:
-		return n.Impossible[d.ID] != "" || !n.within(d.ChangedMs, queuedWithin) && !d.Held() && !paused(v, d)
+		return c.Impossible[d.ID] != "" || (!c.isWithin(d.ChangedMs, queueTimeout) && !d.Held() && !isPaused(v, d))
 	case fsm.DriverLaunching:
-		return !n.within(d.ChangedMs, launchesWithin)
+		return !c.isWithin(d.ChangedMs, launchTimeout)
 	case fsm.DriverKilling:
-		return !n.within(d.ChangedMs+n.killGrace(d).Milliseconds(), endsWithin)
+		return !c.isWithin(d.ChangedMs+c.killGrace(d).Milliseconds(), killTimeout)
 	}
 	return false
 }
 
 // killGrace returns how long a driver may take to end after SIGTERM.
-func (n StuckCriteria) killGrace(d *fsm.Driver) time.Duration {
+func (c StuckCriteria) killGrace(d *fsm.Driver) time.Duration {
 	value, _ := specwire.Property(d.Spec, sparkconf.KillGracePeriod.Name)
 	if grace, ok := sparkconf.KillGracePeriod.Parse(string(value)); ok {
 		return grace
 	}
-	return n.KillGrace
+	return c.KillGrace
 }
 
-// queued returns the queued drivers that may be stuck, in two parts: the impossible ones, and the others that
-// are not paused.
-func (n StuckCriteria) queued(v *fsm.View) []drivers {
+// queuedCandidates returns the queued drivers that may be stuck, as two disjoint sequences: those in c.Impossible, and
+// the others that are not paused.
+func (c StuckCriteria) queuedCandidates(v *fsm.View) []driverSeq {
 	impossible := func(visit func(*fsm.Driver) bool) {
-		for id, why := range n.Impossible {
-			if d, found := v.Driver(id); found && why != "" && d.State == fsm.DriverQueued && !visit(d) {
+		for id, reason := range c.Impossible {
+			if d, found := v.Driver(id); found && reason != "" && d.State == fsm.DriverQueued && !visit(d) {
 				return
 			}
 		}
 	}
 	others := func(visit func(*fsm.Driver) bool) {
-		unpaused(v, func(d *fsm.Driver) bool { return n.Impossible[d.ID] != "" || visit(d) })
+		visitUnpaused(v, func(d *fsm.Driver) bool { return c.Impossible[d.ID] != "" || visit(d) })
 	}
-	return []drivers{impossible, others}
+	return []driverSeq{impossible, others}
 }
 
-// paused reports whether a driver's queue or user is paused.
-func paused(v *fsm.View, d *fsm.Driver) bool {
+// isPaused reports whether a driver's queue or user is paused.
+func isPaused(v *fsm.View, d *fsm.Driver) bool {
 	return v.HasQuotas() && slices.ContainsFunc(d.Accounts(), func(a fsm.Account) bool { return v.QuotaOf(a).GetPaused() })
 }
 
-// unpaused visits the queued drivers that are not paused. If there are quotas, the groups take turns, so that
-// a long group behind a limit doesn't hide the others.
-func unpaused(v *fsm.View, visit func(*fsm.Driver) bool) {
+// visitUnpaused visits the queued drivers that are not paused, until visit returns false. If there are quotas, it goes
+// through the groups (see fsm.View.Groups) round-robin, so that a long group behind a limit doesn't use up the caller's
+// budget and hide the others.
+func visitUnpaused(v *fsm.View, visit func(*fsm.Driver) bool) {
 	if !v.HasQuotas() {
 		v.Waiting(visit)
 		return
@@ -156,7 +164,7 @@ func unpaused(v *fsm.View, visit func(*fsm.Driver) bool) {
 	var turns []*fsm.Driver // the last visited driver of each group
 	more := true
 	v.Groups(func(first *fsm.Driver, _ int) bool {
-		if !paused(v, first) {
+		if !isPaused(v, first) {
 			turns, more = append(turns, first), visit(first)
 		}
 		return more
@@ -173,7 +181,7 @@ func countUnpaused(v *fsm.View) int {
 	n := v.Counts().Waiting
 	if v.HasQuotas() {
 		v.Groups(func(first *fsm.Driver, size int) bool {
-			if paused(v, first) {
+			if isPaused(v, first) {
 				n -= size
 			}
 			return true
@@ -182,35 +190,36 @@ func countUnpaused(v *fsm.View) int {
 	return n
 }
 
-// missedUserLately is for how long MissingUser reports a launch.
-const missedUserLately = 15 * time.Minute
+// missingUserWindow is for how long MissingUser reports a failed launch.
+const missingUserWindow = 15 * time.Minute
 
-// MissingUser describes the latest launch that has recently failed because its agent lacks the Unix user, or returns "".
+// MissingUser returns a warning about the latest launch of a driver or an executor that has recently failed because its
+// agent lacks the task's Unix user, or "" if there is none. It examines a bounded number of records.
 func MissingUser(v *fsm.View, now time.Time) (warning string) {
-	latestMs := now.Add(-missedUserLately).UnixMilli()
-	note := func(st *fsm.Status, host string, startedMs, endedMs int64) {
+	latestMs := now.Add(-missingUserWindow).UnixMilli() // only a failure after this time is of interest
+	observe := func(st *fsm.Status, host string, startedMs, endedMs int64) {
 		if endedMs > latestMs && taskfault.LacksUser(st, startedMs != 0) {
 			latestMs = endedMs
 			warning = "a launch failed at " + time.UnixMilli(endedMs).UTC().Format("15:04:05 UTC") + ", because " + taskfault.ExplainUser(st, host)
 		}
 	}
-	for _, part := range []drivers{v.Finished, v.Retrying, v.Active, v.Waiting} {
-		budget := troubleBudget
+	for _, part := range []driverSeq{v.Finished, v.Retrying, v.Active, v.Waiting} {
+		budget := problemScanBudget
 		part(func(d *fsm.Driver) bool {
 			for _, a := range d.Attempts {
-				note(a.Last, a.AgentHost, a.StartedMs, a.EndedMs)
+				observe(a.Last, a.AgentHost, a.StartedMs, a.EndedMs)
 			}
 			budget--
 			return budget > 0 && (!d.State.Terminal() || d.FinishedMs > latestMs)
 		})
 	}
-	budget := troubleBudget
+	budget := problemScanBudget
 	v.Apps(func(a *fsm.App) bool {
 		if len(a.Exclusions) == 0 || (a.Stopped && a.StoppedMs < latestMs) { // it has no recent failures
 			return true
 		}
 		v.Executors(a.ID, func(e *fsm.Executor) bool {
-			note(e.Last, e.Host, e.StartedMs, e.EndedMs)
+			observe(e.Last, e.Host, e.StartedMs, e.EndedMs)
 			budget--
 			return budget > 0
 		})

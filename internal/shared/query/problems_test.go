@@ -10,7 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
 )
 
-// What fails is trouble at once and for an hour; what waits is trouble only when it takes too long.
+// A failed driver is listed at once, and for an hour. A waiting one is listed only when it has waited too long.
 func TestTroubleListsFailingAndStuckDrivers(t *testing.T) {
 	n := statefixture.New()
 	of := make(map[fsm.DriverState]string)
@@ -54,7 +54,7 @@ func TestTroubleListsFailingAndStuckDrivers(t *testing.T) {
 
 func TestHeldRunsAreNotStuckAndDetachedOnesHaveNoSchedule(t *testing.T) {
 	d := &fsm.Driver{State: fsm.DriverQueued, Run: fsm.Run{Schedule: "job", TimeMs: 1000, Held: true}}
-	assert.Equal(t, "a held run is stuck", (StuckCriteria{Ms: 1 << 40}).stuck(fsm.New().View(), d), false)
+	assert.Equal(t, "a held run is stuck", (StuckCriteria{Ms: 1 << 40}).isStuck(fsm.New().View(), d), false)
 	assert.Equal(t, "a held run is shown as held", Summary(d, nil).Held, true)
 	if d.Run.Detached = true; Summary(d, nil).Schedule != "" {
 		t.Error("a detached run belongs to a schedule")

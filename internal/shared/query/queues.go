@@ -12,47 +12,53 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-// defaultQueue is the queue of drivers that name none. It is never declared.
+// defaultQueue is the name of the queue for drivers that name none. It always exists, and is never declared.
 var defaultQueue = Queue(&fsm.Driver{})
 
+// isDeclared reports whether drivers can be submitted to the queue name. declared maps the configured queues to their
+// priorities.
 func isDeclared(name string, declared map[string]float64) bool {
 	_, found := declared[name]
 	return found || name == defaultQueue
 }
 
-// UndeclaredQueueWarning returns a warning that lists the queues if name is not one of them, or else "".
+// UndeclaredQueueWarning returns a warning, with a list of the valid queues, if name is neither in declared nor the
+// default queue. Otherwise, it returns "".
 func UndeclaredQueueWarning(name string, declared map[string]float64) string {
 	if isDeclared(name, declared) {
 		return ""
 	}
 	names := append([]string{defaultQueue}, slices.Sorted(maps.Keys(declared))...)
-	return "queue '" + wording.Truncate(name) + "' is not declared, so no driver can be submitted to it; the queues are: " + strings.Join(names, ", ")
+	return "queue '" + wording.Truncate(name) + "' is not declared, so no driver can be submitted to it; the queues are: " +
+		strings.Join(names, ", ")
 }
 
-// OutsideQueues describes what applications without a queue hold.
+// OutsideQueues describes in a sentence the resources that are held by applications without a queue.
 func OutsideQueues(o *api.OutsideQueues) string {
-	return "Outside the queues: " + wording.Count(o.TotalCores, "core") + " and " + memory(o.TotalMemoryMiB) +
+	return "Outside the queues: " + wording.Count(o.TotalCores, "core") + " and " + formatMemory(o.TotalMemoryMiB) +
 		", held by " + wording.Count(float64(o.Applications), "application") + " in client mode."
 }
 
-// Queues describes each queue. declared holds the priority of every queue except the default one, and usage is
-// the result of Usage.
+// Queues describes each queue, highest priority first. declared holds the priority of every queue except the default
+// one, and usage is the result of Usage. A queue that is not declared is included if it still has drivers or appears in
+// usage.
 func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.QueueList {
 	all := map[string]*api.Queue{}
-	of := func(name string, priority float64) *api.Queue {
+	// entry returns the description of a queue. It adds one if necessary, so the first call determines the priority.
+	entry := func(name string, priority float64) *api.Queue {
 		if all[name] == nil {
 			all[name] = &api.Queue{Name: name, Priority: priority, Undeclared: !isDeclared(name, declared), Usage: &api.Usage{Queue: name}}
 		}
 		return all[name]
 	}
-	of(defaultQueue, 0)
+	entry(defaultQueue, 0)
 	if held, apps := v.OutsideQueues(); apps > 0 {
 		all[defaultQueue].OutsideQueues = &api.OutsideQueues{Applications: apps, TotalCores: held.TotalCores, TotalMemoryMiB: held.TotalMemMiB}
 	}
 	for name, priority := range declared {
-		of(name, priority)
+		entry(name, priority)
 	}
-	first := map[string]*fsm.Driver{} // in launch order
+	first := map[string]*fsm.Driver{} // by queue: the waiting driver that is first in launch order
 	v.Groups(func(d *fsm.Driver, _ int) bool {
 		if o := first[Queue(d)]; o == nil || cmp.Or(cmp.Compare(o.Priority, d.Priority), cmp.Compare(d.Seq, o.Seq)) < 0 {
 			first[Queue(d)] = d
@@ -60,21 +66,21 @@ func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.Que
 		return true
 	})
 	for name, d := range first {
-		of(name, d.Priority).WaitingSince = OptionalTime(d.WaitingSince())
+		entry(name, d.Priority).WaitingSince = OptionalTime(d.WaitingSince())
 	}
 	v.Retrying(func(d *fsm.Driver) bool {
-		of(Queue(d), d.Priority).Retrying++
+		entry(Queue(d), d.Priority).Retrying++
 		return true
 	})
 	if slices.ContainsFunc(usage, func(u api.Usage) bool { return u.User == "" && u.Running > 0 && all[u.Queue] == nil }) {
 		v.Active(func(d *fsm.Driver) bool { // only its drivers know the priority of a queue that is no longer declared
-			of(Queue(d), d.Priority)
+			entry(Queue(d), d.Priority)
 			return true
 		})
 	}
 	for i := range usage {
 		if u := &usage[i]; u.User == "" {
-			q := of(u.Queue, 0)
+			q := entry(u.Queue, 0)
 			q.Waiting, q.Launched, q.Limits, q.Usage = u.Waiting, u.Running, Limits(v.Quota(u.Queue, "")), new(*u)
 		}
 	}
@@ -89,7 +95,8 @@ func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.Que
 	return out
 }
 
-// CountTowardMaxDrivers returns the number of drivers that count against everybody's spark.mesos.maxDrivers.
+// CountTowardMaxDrivers returns the number of drivers that count against spark.mesos.maxDrivers for all users together.
+// Those are the drivers that only wait for agents, or the launched ones if the policy counts them as Spark does.
 func CountTowardMaxDrivers(v *fsm.View) int {
 	if v.Policy().MaxDriversCountsLaunched {
 		return v.Counts().Active
@@ -97,10 +104,10 @@ func CountTowardMaxDrivers(v *fsm.View) int {
 	return v.Backlog().Shared
 }
 
-// QueueFull explains why new drivers are being rejected, or returns "" if the queue has room.
+// QueueFull explains why new drivers are being rejected, or returns "" if spark.mesos.maxDrivers has not been reached.
 func QueueFull(v *fsm.View) string {
 	p := v.Policy()
-	if v.Counts().Limited(p) < int(p.MaxDrivers) { // avoids looking at each group
+	if v.Counts().Limited(p) < int(p.MaxDrivers) { // a cheap upper bound, which avoids visiting each group
 		return ""
 	}
 	n := CountTowardMaxDrivers(v)
@@ -114,7 +121,8 @@ func QueueFull(v *fsm.View) string {
 	return wording.Count(float64(n), "driver") + " " + what + ", the most that spark.mesos.maxDrivers allows"
 }
 
-// Guarantee says what its queue's guarantee does for a waiting driver or application, or returns "".
+// Guarantee describes what a queue's guarantee is doing for the waiting driver or application with this ID. It returns
+// "" if the job has no claim under a guarantee.
 func Guarantee(v *fsm.View, id string) string {
 	i := slices.IndexFunc(v.Claims(), func(c *fsm.Claim) bool { return c.DriverId == id || c.AppId == id })
 	if i < 0 {
@@ -123,18 +131,19 @@ func Guarantee(v *fsm.View, id string) string {
 	c := v.Claims()[i]
 	guarantee := "the guarantee of " + fsm.Account{Queue: c.Queue}.String()
 	switch {
-	case c.FreeMs != 0 && len(c.Rooms) > 0, c.Problem == "" && len(c.Others) == 0:
+	case c.FreeMs != 0 && len(c.Rooms) > 0, c.Problem == "" && len(c.Others) == 0: // its room is free, or nothing is in the way
 		return "room is claimed for it under " + guarantee
-	case len(c.Others) > 0 && len(c.Rooms) > 0 && c.LostMs == 0:
+	case len(c.Others) > 0 && len(c.Rooms) > 0 && c.LostMs == 0: // and no other framework has taken the room
 		return "executors were preempted for it under " + guarantee
 	}
 	return "nothing is preempted for it under " + guarantee + ", because " + c.Problem
 }
 
-// Preempted says who has last taken an executor from an application that still lacks some, or returns "".
+// Preempted describes the latest preemption of one of an application's executors. It returns "" if there was none, if
+// the application has stopped, or if it no longer lacks executors of that resource profile.
 func Preempted(v *fsm.View, appID string) string {
 	var latest *fsm.Executor
-	staying := make(map[uint32]int64) // by profile
+	staying := make(map[uint32]int64) // the number of executors that stay, by resource profile
 	v.Executors(appID, func(e *fsm.Executor) bool {
 		switch {
 		case e.PreemptedBy != "" && (latest == nil || e.KillClockMs >= latest.KillClockMs):
@@ -153,7 +162,7 @@ func Preempted(v *fsm.View, appID string) string {
 	return "executor " + latest.TaskID() + " was " + latest.LeaveReason
 }
 
-// GuaranteeProblem says why a queue's guarantee does not help one of its jobs, or returns "".
+// GuaranteeProblem explains why a queue's guarantee does not help one of its jobs, or returns "".
 func GuaranteeProblem(v *fsm.View, queue string) string {
 	for _, c := range v.Claims() {
 		if c.Queue == queue && c.Problem != "" {
@@ -166,19 +175,21 @@ func GuaranteeProblem(v *fsm.View, queue string) string {
 // GuaranteeOverLimit returns a warning if a queue's limit keeps it from using all of its guarantee, or else "".
 func GuaranteeOverLimit(v *fsm.View, queue string) string {
 	q := v.Quota(queue, "")
-	if q.GetTotalCores() > 0 && q.GuaranteedCores > q.TotalCores || q.GetTotalMemMib() > 0 && q.GuaranteedMemMib > q.TotalMemMib {
+	tooManyCores := q.GetTotalCores() > 0 && q.GuaranteedCores > q.TotalCores
+	tooMuchMemory := q.GetTotalMemMib() > 0 && q.GuaranteedMemMib > q.TotalMemMib
+	if tooManyCores || tooMuchMemory {
 		return fsm.Account{Queue: queue}.String() + " is guaranteed more than its total limit lets it use; raise the limit or lower the guarantee"
 	}
 	return ""
 }
 
-// ExcessGuarantees returns a warning if the guarantees add up to more than the agents have, or else "". It only
-// calls resources if there is a guarantee.
+// ExcessGuarantees returns a warning if the guarantees of all queues add up to more than the agents have, or else "".
+// resources returns the totals of the active agents, and is only called if there is a guarantee.
 func ExcessGuarantees(v *fsm.View, resources func() []api.AgentResource) string {
 	var sum fsm.Usage
 	v.Quotas(func(q *fsm.Quota) bool {
 		sum = sum.Plus(fsm.UsageOf(q.GuaranteedCores, q.GuaranteedMemMib))
-		return q.User == "" // queues come first
+		return q.User == "" // only queues have guarantees, and they come before the users
 	})
 	if sum == (fsm.Usage{}) {
 		return ""
@@ -189,7 +200,7 @@ func ExcessGuarantees(v *fsm.View, resources func() []api.AgentResource) string 
 		case r.Name == "cpus" && sum.TotalCores > r.Total:
 			guaranteed, have = append(guaranteed, wording.Count(sum.TotalCores, "core")), append(have, wording.Count(r.Total, "core"))
 		case r.Name == "mem" && float64(sum.TotalMemMiB) > r.Total:
-			guaranteed, have = append(guaranteed, memory(sum.TotalMemMiB)), append(have, memory(int64(r.Total)))
+			guaranteed, have = append(guaranteed, formatMemory(sum.TotalMemMiB)), append(have, formatMemory(int64(r.Total)))
 		}
 	}
 	if len(have) == 0 {

@@ -12,17 +12,21 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
+// A quota limits an account, which is either a queue or a user. This file reports the quotas and their usage, and puts
+// into words why a quota holds a job back.
+
 // Quotas returns all quotas, with queue quotas first.
 func Quotas(v *fsm.View) api.QuotaList {
 	out := api.QuotaList{Quotas: []api.Quota{}}
 	v.Quotas(func(q *fsm.Quota) bool {
-		out.Quotas = append(out.Quotas, quota(q))
+		out.Quotas = append(out.Quotas, toAPIQuota(q))
 		return true
 	})
 	return out
 }
 
-func quota(q *fsm.Quota) api.Quota {
+// toAPIQuota converts q, and redacts its note.
+func toAPIQuota(q *fsm.Quota) api.Quota {
 	out := api.Quota{
 		Queue: q.Queue, User: q.User, Running: q.Running, Cores: q.Cores, TotalCores: q.TotalCores, TotalMemoryMiB: q.TotalMemMib,
 		Paused: q.Paused, Note: Redact(q.Note), ChangedBy: q.ChangedBy, ChangedAt: Time(q.ChangedMs),
@@ -34,31 +38,31 @@ func quota(q *fsm.Quota) api.Quota {
 	return out
 }
 
-// Usage describes the default queue, and each queue and user that holds something, has queued drivers or has a
-// quota: queues and then users, each sorted by name. Its cost doesn't depend on the size of a group of queued
-// drivers; see fsm.View.Groups.
+// Usage describes the default queue, and each queue and user that holds resources, has queued drivers or has a quota.
+// The queues come before the users, and each are sorted by name. The cost depends on the number of groups of queued
+// drivers, but not on their size; see fsm.View.Groups.
 func Usage(v *fsm.View) []api.Usage {
 	queues, users := tallies{}, tallies{}
-	of := func(a fsm.Account) *tally {
+	tallyOf := func(a fsm.Account) *tally {
 		if a.User != "" {
-			return users.of(a.User)
+			return users.get(a.User)
 		}
-		return queues.of(a.Queue)
+		return queues.get(a.Queue)
 	}
-	queues.of(defaultQueue)
+	queues.get(defaultQueue)
 	v.Quotas(func(q *fsm.Quota) bool {
-		of(fsm.Account{Queue: q.Queue, User: q.User})
+		tallyOf(fsm.Account{Queue: q.Queue, User: q.User})
 		return true
 	})
 	v.Usages(func(a fsm.Account, used fsm.Usage) bool {
-		of(a).used = used
+		tallyOf(a).used = used
 		return true
 	})
 	v.Groups(func(first *fsm.Driver, size int) bool {
 		sinceMs := first.WaitingSince()
-		queues.of(Queue(first)).addWaiting(size, sinceMs)
+		queues.get(Queue(first)).addWaiting(size, sinceMs)
 		if first.User != "" {
-			users.of(first.User).addWaiting(size, sinceMs)
+			users.get(first.User).addWaiting(size, sinceMs)
 		}
 		return true
 	})
@@ -72,17 +76,18 @@ func Usage(v *fsm.View) []api.Usage {
 	return all
 }
 
-// tally is what a queue or a user holds and has queued.
+// tally accumulates what one queue or user holds, and what it has queued.
 type tally struct {
 	used    fsm.Usage
-	waiting int
-	sinceMs int64
+	waiting int   // the number of queued drivers
+	sinceMs int64 // when the earliest group began to wait, if waiting is not 0
 }
 
-// tallies has those of queues, or those of users, by name.
+// tallies maps the names of queues, or those of users, to their tallies.
 type tallies map[string]*tally
 
-func (all tallies) of(name string) *tally {
+// get returns the tally for name, and adds an empty one if there is none.
+func (all tallies) get(name string) *tally {
 	t := all[name]
 	if t == nil {
 		t = new(tally)
@@ -91,6 +96,7 @@ func (all tallies) of(name string) *tally {
 	return t
 }
 
+// addWaiting counts a group of n queued drivers whose first has waited since sinceMs.
 func (t *tally) addWaiting(n int, sinceMs int64) {
 	if t.waiting == 0 || sinceMs < t.sinceMs {
 		t.sinceMs = sinceMs
@@ -98,6 +104,7 @@ func (t *tally) addWaiting(n int, sinceMs int64) {
 	t.waiting += n
 }
 
+// usage converts t, the tally of the account a, to its API form, and adds the account's quota.
 func (t *tally) usage(v *fsm.View, a fsm.Account) api.Usage {
 	u := api.Usage{
 		Queue: a.Queue, User: a.User, Waiting: t.waiting,
@@ -107,13 +114,14 @@ func (t *tally) usage(v *fsm.View, a fsm.Account) api.Usage {
 		u.WaitingSince = new(Time(t.sinceMs))
 	}
 	if q := v.QuotaOf(a); q != nil {
-		u.Held, u.Quota = v.Backlog().Held[a], new(quota(q))
+		u.Held, u.Quota = v.Backlog().Held[a], new(toAPIQuota(q))
 	}
 	return u
 }
 
-// CompareBusiest orders queues and users for lists that cannot show them all: by held drivers, pauses, cores and
-// queued drivers, and then by name.
+// CompareBusiest orders queues and users for lists that cannot show them all. Those with the most drivers held back by
+// a limit come first, then the paused ones, then those with the most cores and the most queued drivers. Ties are broken
+// by name.
 func CompareBusiest(a, b api.Usage) int {
 	paused := func(u *api.Usage) int {
 		if u.Quota != nil && u.Quota.Paused {
@@ -125,7 +133,7 @@ func CompareBusiest(a, b api.Usage) int {
 		cmp.Compare(a.User, b.User), cmp.Compare(a.Queue, b.Queue))
 }
 
-// Limits describes a quota in words.
+// Limits describes a quota in words, as a comma-separated list that includes its QueueSettings. q may be nil.
 func Limits(q *fsm.Quota) string {
 	var all []string
 	if q.GetPaused() {
@@ -141,12 +149,12 @@ func Limits(q *fsm.Quota) string {
 		all = append(all, wording.Count(n, "core")+" in total")
 	}
 	if n := q.GetTotalMemMib(); n > 0 {
-		all = append(all, memory(n)+" in total")
+		all = append(all, formatMemory(n)+" in total")
 	}
 	return strings.Join(append(all, QueueSettings(q)...), ", ")
 }
 
-// QueueSettings describes a queue's guarantee and who may use it. q may be nil.
+// QueueSettings returns phrases that describe a queue's guarantee, and who may use the queue. q may be nil.
 func QueueSettings(q *fsm.Quota) (all []string) {
 	guaranteed := " guaranteed"
 	if q.GetFirm() {
@@ -156,9 +164,9 @@ func QueueSettings(q *fsm.Quota) (all []string) {
 		all = append(all, wording.Count(n, "core")+guaranteed)
 	}
 	if n := q.GetGuaranteedMemMib(); n > 0 {
-		all = append(all, memory(n)+guaranteed)
+		all = append(all, formatMemory(n)+guaranteed)
 	}
-	const maxNamed = 5
+	const maxNamed = 5 // more users are only counted
 	if users := q.GetAllowedUsers(); len(users) > maxNamed {
 		all = append(all, "only for "+wording.Count(float64(len(users)), "user"))
 	} else if len(users) > 0 {
@@ -167,8 +175,8 @@ func QueueSettings(q *fsm.Quota) (all []string) {
 	return all
 }
 
-// OverLimit explains why an account that holds used cannot add more, or returns "" if it can. what names
-// the thing to be launched, such as "the driver".
+// OverLimit explains why the quota q keeps the account a, which holds used, from adding more. It returns "" if q allows
+// that. what names the thing to be launched, such as "the driver".
 func OverLimit(a fsm.Account, q *fsm.Quota, used, more fsm.Usage, what string) string {
 	switch used.Exceeds(q, more) {
 	case fsm.LimitPause:
@@ -180,13 +188,14 @@ func OverLimit(a fsm.Account, q *fsm.Quota, used, more fsm.Usage, what string) s
 	case fsm.LimitTotalCores:
 		return fmt.Sprintf("%s uses %g of %s in total, and %s needs %g", a, used.TotalCores, wording.Count(q.TotalCores, "core"), what, more.TotalCores)
 	case fsm.LimitTotalMemory:
-		return fmt.Sprintf("%s uses %s of %s in total, and %s needs %s", a, memory(used.TotalMemMiB), memory(q.TotalMemMib), what, memory(more.TotalMemMiB))
+		return fmt.Sprintf("%s uses %s of %s in total, and %s needs %s",
+			a, formatMemory(used.TotalMemMiB), formatMemory(q.TotalMemMib), what, formatMemory(more.TotalMemMiB))
 	}
 	return ""
 }
 
-// TooLarge explains why something of this size exceeds a limit of one of its accounts even if nothing else
-// runs, or returns "". A pause doesn't count. what is as for OverLimit.
+// TooLarge explains why a launch of this size exceeds a limit of one of its accounts even if nothing else runs, or
+// returns "". Pauses and limits on the number of drivers don't count. what is as for OverLimit.
 func TooLarge(v *fsm.View, accounts []fsm.Account, size fsm.Usage, what string) string {
 	size.Running = 0
 	for _, a := range accounts {
@@ -199,7 +208,7 @@ func TooLarge(v *fsm.View, accounts []fsm.Account, size fsm.Usage, what string) 
 		case fsm.LimitTotalCores:
 			needs, allowed = wording.Count(size.TotalCores, "core"), wording.Count(q.TotalCores, "core")
 		case fsm.LimitTotalMemory:
-			needs, allowed = memory(size.TotalMemMiB), memory(q.TotalMemMib)
+			needs, allowed = formatMemory(size.TotalMemMiB), formatMemory(q.TotalMemMib)
 		default:
 			continue
 		}
@@ -208,4 +217,4 @@ func TooLarge(v *fsm.View, accounts []fsm.Account, size fsm.Usage, what string) 
 	return ""
 }
 
-func memory(mib int64) string { return wording.Memory(float64(mib)) }
+func formatMemory(mib int64) string { return wording.Memory(float64(mib)) }

@@ -58,7 +58,7 @@ func TestPausedDriversAreNotStuckAndHideNoOthers(t *testing.T) {
 	n.Limit(&fsm.Quota{Queue: "etl", Paused: true})
 	n.Limit(&fsm.Quota{User: "ann", Paused: true})
 	want := n.Queue(1, "", "bob")
-	nowhere := n.Queue(troubleBudget+1, "etl", "")[troubleBudget]
+	nowhere := n.Queue(problemScanBudget+1, "etl", "")[problemScanBudget]
 	want = append([]string{nowhere}, append(want, n.Queue(1, "", "bob")...)...)
 	n.Queue(50, "", "ann")
 	v := n.State.View()
@@ -90,7 +90,7 @@ func naiveUsage(v *fsm.View, a fsm.Account) api.Usage {
 		return true
 	})
 	if q := v.QuotaOf(a); q != nil {
-		u.Held, u.Quota = v.Backlog().Held[a], new(quota(q))
+		u.Held, u.Quota = v.Backlog().Held[a], new(toAPIQuota(q))
 	}
 	return u
 }

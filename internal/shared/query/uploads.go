@@ -14,8 +14,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// MayFetchFiles reports whether a task of the driver may fetch its uploaded files: from its launch until it starts
-// or ends. Its token must not last longer, because Mesos writes the URLs to the task's stderr.
+// The state identifies an uploaded file by its hash alone. The file's name appears only in the submissions that refer
+// to it, so the functions that describe a file to a user look the name up there.
+
+// MayFetchFiles reports whether the task with this ID may fetch d's uploaded files. It must be d's current attempt,
+// which may fetch them from its launch until it starts or ends. The fetch token must not be valid any longer, because
+// Mesos writes the URLs, which contain it, to the task's stderr.
 func MayFetchFiles(d *fsm.Driver, task string) bool {
 	a := d.Current()
 	return d.State.Active() && a != nil && a.TaskID == task && len(a.FetchHash) > 0 && a.StartedMs == 0
@@ -29,7 +33,8 @@ func ExecutorFiles(v *fsm.View, d *fsm.Driver, conf sparkconf.Conf) fetch.Files 
 	})
 }
 
-// LostFile describes the first of a driver's or schedule's uploaded files that no node has, or returns "".
+// LostFile describes the first of a driver's or schedule's uploaded files that no node has, or returns "". user, spec
+// and hashes are the owner, the submission and the files of that driver or schedule.
 func LostFile(v *fsm.View, user string, spec []byte, hashes []string) string {
 	for _, hash := range hashes {
 		if f, _ := v.File(hash, user); f.Lost {
@@ -40,7 +45,7 @@ func LostFile(v *fsm.View, user string, spec []byte, hashes []string) string {
 	return ""
 }
 
-// OfflineFile is like LostFile, for a file that a node which is down may have. Launches wait for it.
+// OfflineFile is like LostFile, for a file that only a node that is down may have. Launches wait for such a file.
 func OfflineFile(v *fsm.View, user string, spec []byte, hashes []string) string {
 	for _, hash := range hashes {
 		if f, _ := v.File(hash, user); f.Offline {
@@ -51,12 +56,13 @@ func OfflineFile(v *fsm.View, user string, spec []byte, hashes []string) string 
 	return ""
 }
 
-// MissingFile describes a file that is lost or offline, or returns "".
+// MissingFile returns the result of LostFile or, if that is empty, of OfflineFile.
 func MissingFile(v *fsm.View, user string, spec []byte, hashes []string) string {
 	return cmp.Or(LostFile(v, user, spec, hashes), OfflineFile(v, user, spec, hashes))
 }
 
-// WithFileName adds the name to a refusal that mentions an uploaded file of a specification by its hash.
+// WithFileName appends the name of an uploaded file of spec to a rejection message that mentions the file by its hash.
+// It returns other messages unchanged.
 func WithFileName(refusal string, spec []byte) string {
 	if !strings.Contains(refusal, uploadref.Prefix) {
 		return refusal
@@ -69,12 +75,13 @@ func WithFileName(refusal string, spec []byte) string {
 	return refusal
 }
 
-// FileNames returns the names of a user's uploaded files, by hash. Those in schedules come first, then those of the latest drivers.
+// FileNames returns the names of a user's uploaded files, by hash. If a file has several names, one in a schedule takes
+// precedence, and then that in the latest driver. It visits all schedules and drivers.
 func FileNames(v *fsm.View, user string) map[string]string {
 	names := make(map[string]string)
-	note := func(spec []byte, hashes []string) {
+	addNames := func(spec []byte, hashes []string) {
 		if !slices.ContainsFunc(hashes, func(hash string) bool { return names[hash] == "" }) {
-			return
+			return // all have names, so don't decode the submission
 		}
 		for _, r := range references(spec) {
 			names[r.SHA256] = cmp.Or(names[r.SHA256], r.Name)
@@ -82,20 +89,21 @@ func FileNames(v *fsm.View, user string) map[string]string {
 	}
 	v.Schedules(func(s *fsm.Schedule) bool {
 		if s.Driver.GetUser() == user {
-			note(s.Driver.GetSpec(), s.Driver.GetFiles())
+			addNames(s.Driver.GetSpec(), s.Driver.GetFiles())
 		}
 		return true
 	})
 	v.Before(0, func(d *fsm.Driver) bool {
 		if d.User == user {
-			note(d.Spec, d.Files)
+			addNames(d.Spec, d.Files)
 		}
 		return true
 	})
 	return names
 }
 
-// reference returns how a specification refers to an uploaded file, with its name.
+// reference returns the upload:// reference with which spec refers to the file with this hash, or one without a name if
+// it has none.
 func reference(spec []byte, hash string) string {
 	for _, r := range references(spec) {
 		if r.SHA256 == hash {
@@ -105,7 +113,7 @@ func reference(spec []byte, hash string) string {
 	return uploadref.Prefix + hash
 }
 
-// references returns the uploaded files in a specification.
+// references returns the references to uploaded files in the encoded submission spec, or nil if spec is malformed.
 func references(spec []byte) []uploadref.Ref {
 	var d specpb.Spec
 	if proto.Unmarshal(spec, &d) != nil {

@@ -1,5 +1,6 @@
-// Package taskuser has the rules of spark.mesos.dispatcher.taskUser that drivers and executors share. They keep jobs from
-// reading a node's files.
+// Package taskuser has the checks for spark.mesos.dispatcher.taskUser that drivers and executors share. That property
+// makes jobs run as another Unix user than the nodes, so that they cannot read a node's files. The checks reject the
+// jobs that would get around it.
 package taskuser
 
 import (
@@ -11,17 +12,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// Privileged reports whether a Unix user could read this node's files: it is the node's user or root, under any name.
+// Privileged reports whether the Unix user name could read this node's files, because it is nodeUser or root, or
+// another name for the user ID of root or of this process.
 func Privileged(name, nodeUser string) bool {
 	if name == nodeUser || name == "root" {
 		return true
 	}
-	u, err := user.Lookup(name) // only the agents need to know the user
+	u, err := user.Lookup(name) // an error is expected, because the user has to exist only on the agents
 	return err == nil && (u.Uid == "0" || u.Uid == strconv.Itoa(os.Geteuid()))
 }
 
-// CheckContainer rejects a container that would not run as the user of its task. Mesos does not pass that user to Docker, so
-// the job's image and parameters would choose one. The error is a *mesosutil.ParseError.
+// CheckContainer rejects a job that uses the Docker containerizer. Mesos does not pass the task's user to Docker, so
+// the job's image and parameters would choose the user. The error is a *mesosutil.ParseError.
 func CheckContainer(conf mesosutil.Lookup) error {
 	c, err := mesosutil.ParseContainer(conf)
 	if err != nil || c.Info().Docker == nil {

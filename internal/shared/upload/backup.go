@@ -14,19 +14,21 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// The files of a backup are its trailer: trailerMagic, and a tar file whose entries are named by their hashes. The
-// last one is named endEntry, because tar doesn't notice if it is cut between two.
+// A backup carries the uploaded files in its trailer, which follows the state. The trailer consists of trailerMagic and
+// a tar archive whose entries are named by their hashes. An empty entry named endEntry comes last, because a tar reader
+// doesn't notice if an archive is truncated between two entries.
 const (
 	trailerMagic = "HAFILES1"
 	endEntry     = "end"
 )
 
-// BackupContents describes a backup of a state that includes some of its files.
+// BackupContents counts the distinct files in v that a backup includes, and those that it omits. included says which
+// are which.
 func BackupContents(v *fsm.View, included func(fsm.File) bool) raftstore.ArchiveContents {
 	c, previous := raftstore.ArchiveContents{Counted: true}, ""
 	for f := range v.Files {
 		switch {
-		case f.SHA256 == previous: // another user's record
+		case f.SHA256 == previous: // another user's record of the same file
 		case included(f):
 			c.Files++
 		default:
@@ -38,10 +40,13 @@ func BackupContents(v *fsm.View, included func(fsm.File) bool) raftstore.Archive
 	return c
 }
 
-// BackupDescriber describes a backup. withFiles adds all files to it, except those that are lost.
+// BackupDescriber returns the callback that describes a backup and provides its trailer. If withFiles is set, the
+// trailer has all files except those that are lost; otherwise, there is none. hasWork reports whether a state has
+// anything worth backing up.
 func (s *Store) BackupDescriber(ctx context.Context, withFiles bool, hasWork func(*fsm.View) bool) raftstore.ArchiveDescriber {
 	return func(fetched []byte) (c raftstore.ArchiveContents, trailer raftstore.TrailerWriter, _ error) {
 		state := s.cfg.State
+		// If this node is behind, the backup has another member's state, and must have the files of that state.
 		if fetched != nil {
 			state = fsm.New()
 			if err := state.Restore(bytes.NewReader(fetched)); err != nil {
@@ -53,20 +58,21 @@ func (s *Store) BackupDescriber(ctx context.Context, withFiles bool, hasWork fun
 		c = BackupContents(v, func(f fsm.File) bool { return withFiles && !f.Lost })
 		c.Empty = !hasWork(v)
 		if withFiles {
-			trailer = s.trailerOf(ctx, state, contents(v))
+			trailer = s.trailerWriter(ctx, state, distinctFiles(v))
 		}
 		return c, trailer, nil
 	}
 }
 
-func (s *Store) trailerOf(ctx context.Context, state *fsm.State, files []fsm.File) raftstore.TrailerWriter {
+// trailerWriter returns a function that writes a trailer with files, which are records from state.
+func (s *Store) trailerWriter(ctx context.Context, state *fsm.State, files []fsm.File) raftstore.TrailerWriter {
 	return func(w io.Writer, _ []byte) error {
 		if _, err := io.WriteString(w, trailerMagic); err != nil {
 			return err
 		}
 		out := tar.NewWriter(w)
 		for _, f := range files {
-			if err := s.save(ctx, out, state, f); err != nil {
+			if err := s.saveFile(ctx, out, state, f); err != nil {
 				return fmt.Errorf("back up the uploaded file %s: %w", f.SHA256, err)
 			}
 		}
@@ -74,7 +80,9 @@ func (s *Store) trailerOf(ctx context.Context, state *fsm.State, files []fsm.Fil
 	}
 }
 
-func (s *Store) save(ctx context.Context, out *tar.Writer, state *fsm.State, f fsm.File) error {
+// saveFile adds f to out, from any member that has a copy. It skips a file that cannot be opened and no longer has a
+// record in state.
+func (s *Store) saveFile(ctx context.Context, out *tar.Writer, state *fsm.State, f fsm.File) error {
 	r, err := s.open(ctx, f)
 	if err != nil {
 		if _, found := state.View().AnyFile(f.SHA256); !found { // it has expired meanwhile
@@ -89,28 +97,33 @@ func (s *Store) save(ctx context.Context, out *tar.Writer, state *fsm.State, f f
 	return err
 }
 
-// RestoreTrailer returns a trailer that gives a majority the backup's files before the state changes.
-// It calls accepted with the size of each entry before it reads it.
+// RestoreTrailer returns a trailer reader that stores each of a backup's files on a majority. It runs before the state
+// is replaced, so the restored records never refer to files that have yet to arrive. It calls accepted with the size of
+// each file before it reads the file.
 func (s *Store) RestoreTrailer(ctx context.Context, accepted func(size int64)) raftstore.TrailerReader {
 	return readTrailer(func(h *tar.Header, r io.Reader) error {
 		accepted(h.Size)
-		return s.replicate(ctx, request{opRestore, h.Name, h.Size, restoreHold}, r)
+		return s.replicate(ctx, request{opRestore, h.Name, h.Size, restoreRetention}, r)
 	})
 }
 
-// VerifyTrailer returns a trailer that verifies the backup's files and reports each.
+// VerifyTrailer returns a trailer reader that verifies a backup's files against their hashes, without storing them. It
+// calls found with the hash of each file before it reads the file.
 func VerifyTrailer(found func(hash string)) raftstore.TrailerReader {
 	return readTrailer(func(h *tar.Header, r io.Reader) error {
 		found(h.Name)
-		_, err := io.Copy(io.Discard, verify(r, h.Name, h.Size))
+		_, err := io.Copy(io.Discard, newVerifier(r, h.Name, h.Size))
 		return err
 	})
 }
 
+// readTrailer returns a trailer reader that calls each for every file. Data that is empty or does not begin like
+// trailerMagic is not an error, but means that the backup has no files. A part of the magic alone counts as a truncated
+// trailer.
 func readTrailer(each func(*tar.Header, io.Reader) error) raftstore.TrailerReader {
 	return func(r io.Reader) error {
 		magic, err := io.ReadAll(io.LimitReader(r, int64(len(trailerMagic))))
-		if err != nil || len(magic) == 0 || !bytes.HasPrefix([]byte(trailerMagic), magic) { // padding is allowed
+		if err != nil || len(magic) == 0 || !bytes.HasPrefix([]byte(trailerMagic), magic) {
 			return err
 		}
 		for in := tar.NewReader(r); ; {

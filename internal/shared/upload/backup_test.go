@@ -46,9 +46,10 @@ func TestABackupHasTheFilesOfTheStateThatItSaves(t *testing.T) {
 		c.Nodes[2].Disk.Fail(syscall.ENOSPC)
 		assert.NoError(t, c.put("ann", "hello"))
 		lagging := c.store(2)
-		c.Until("the node to notice its disk", lagging.host.CannotWrite)
+		c.Until("the node to notice its disk", lagging.sidecar.CannotWrite)
 		var archive bytes.Buffer
-		assert.NoError(t, lagging.host.SaveDescribed(c.Ctx(), &archive, lagging.BackupDescriber(c.Ctx(), true, func(*fsm.View) bool { return true })))
+		assert.NoError(t, lagging.sidecar.SaveDescribed(c.Ctx(), &archive,
+			lagging.BackupDescriber(c.Ctx(), true, func(*fsm.View) bool { return true })))
 		files := 0
 		_, err := raftstore.ReadArchiveWithTrailer(&archive, io.Discard, "", "", VerifyTrailer(func(string) { files++ }))
 		if err != nil || files != 1 {
@@ -67,7 +68,7 @@ func TestARestoreWithoutRoomVerifiesAndHoldsTheCopiesThatItKeeps(t *testing.T) {
 			n.Inside().disk.minFree = 1 << 56
 		}
 		restore := func(contents string) error {
-			return s.replicate(c.Ctx(), request{opRestore, hash, int64(len(contents)), restoreHold}, strings.NewReader(contents))
+			return s.replicate(c.Ctx(), request{opRestore, hash, int64(len(contents)), restoreRetention}, strings.NewReader(contents))
 		}
 		assert.ErrorIs(t, "a backup with the wrong size", restore("hell"), ErrMismatch)
 		assert.ErrorIs(t, "an intact backup", restore("hello"), nil)
@@ -89,5 +90,5 @@ func TestATrailerMayNameOnlyHashes(t *testing.T) {
 
 func (c *cluster) saveFiles(w io.Writer) error {
 	s := c.store(0)
-	return s.trailerOf(c.Ctx(), s.cfg.State, contents(s.cfg.State.View()))(w, nil)
+	return s.trailerWriter(c.Ctx(), s.cfg.State, distinctFiles(s.cfg.State.View()))(w, nil)
 }

@@ -37,7 +37,7 @@ func TestHealthCountsOnlyCopiesThatCanBeReadNow(t *testing.T) {
 		wantLacking("at first", "map[]")
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
-		s.count(ended)
+		s.countCopies(ended)
 		synctest.Wait()
 		wantLacking("after a count that was canceled", "map[]")
 		assert.ErrorIs(t, "removing a node", s.CheckRemoval(c.Ctx(), "n1"), nil)
@@ -74,7 +74,7 @@ func TestAMemberThatCannotListItsFilesIsNotTakenToHaveThem(t *testing.T) {
 	silent := &inventory{Member: raftstore.Member{ID: "n2", Healthy: true}}
 	s := &Store{cfg: Config{NodeID: "n1"}}
 	s.health.Store(assess([]fsm.File{{SHA256: "hash", References: 1}}, inventories{silent}))
-	if h := s.health.Load(); h.lacking["n2"] != 1 || !strings.Contains(fmt.Sprint(s.Warnings("n1")), "no copy") {
+	if h := s.health.Load(); h.missing["n2"] != 1 || !strings.Contains(fmt.Sprint(s.Warnings("n1")), "no copy") {
 		t.Errorf("got %+v and the warnings %q, want a lacking member and a missing file", h, s.Warnings("n1"))
 	}
 }

@@ -26,8 +26,10 @@ import (
 )
 
 const (
-	// fileMagic precedes the contents, so that a file which a user has encrypted never looks like one that we have.
-	fileMagic     = "HAFILE1\n"
+	// fileMagic precedes the contents of every stored file. On a node without keys, a file that a user has encrypted
+	// could otherwise be mistaken for one that the node has encrypted.
+	fileMagic = "HAFILE1\n"
+	// partialSuffix ends the name of a file that is still being written.
 	partialSuffix = ".partial"
 )
 
@@ -37,27 +39,33 @@ type keyring interface {
 	Decrypt(path string) (r io.ReadCloser, current bool, err error)
 }
 
-// disk is one node's directory of files, which are named by their hashes.
+// disk is one node's directory of files, each of which is named by its hash. A file is written under a temporary name,
+// and renamed only once it is verified and synced, so every file that is named by a hash was complete. Damage after
+// that is detected when the file is read. A disk is safe for concurrent use.
 type disk struct {
 	dir     string
 	keys    keyring
-	minFree int64
+	minFree int64 // bytes to leave free on the file system
 	now     func() time.Time
 	logger  *slog.Logger
 
-	mu       sync.Mutex
-	incoming map[*incoming]int64  // the bytes that each has yet to write
-	held     map[string]time.Time // until when a file stays even without a record
-	outdated map[string]bool      // files that are not encrypted with the current key
-	// unreadable files don't count as copies. They are replaced but not deleted, because the error may pass.
+	// mu guards the maps below. It is also held while a file is renamed into place or deleted, so that the maps agree
+	// with the directory.
+	mu            sync.Mutex
+	incoming      map[*incoming]int64  // the files being written, with the bytes that each still needs
+	retainedUntil map[string]time.Time // by hash: until when a file stays even without a record
+	outdated      map[string]bool      // the files that are not encrypted with the current key
+	// unreadable has the files that have caused an I/O error. They don't count as copies. They are replaced but not
+	// deleted, because the error may be transient.
 	unreadable map[string]bool
 }
 
-// openDisk deletes the partial files that a crash has left, and finds those that need the current key.
+// openDisk opens the directory cfg.Dir, which need not exist yet. It deletes the partial files that a crash has left,
+// and marks the files that are not encrypted with the current key as outdated.
 func openDisk(cfg Config, keys keyring) (*disk, error) {
 	d := &disk{
 		dir: cfg.Dir, keys: keys, minFree: cfg.Limits.MinFree, now: cfg.Clock, logger: cfg.Logger,
-		incoming: map[*incoming]int64{}, held: map[string]time.Time{}, outdated: map[string]bool{}, unreadable: map[string]bool{},
+		incoming: map[*incoming]int64{}, retainedUntil: map[string]time.Time{}, outdated: map[string]bool{}, unreadable: map[string]bool{},
 	}
 	entries, err := d.entries()
 	for _, e := range entries {
@@ -79,6 +87,7 @@ func openDisk(cfg Config, keys keyring) (*disk, error) {
 
 func (d *disk) path(name string) string { return filepath.Join(d.dir, name) }
 
+// entries lists the directory. A directory that does not exist is empty.
 func (d *disk) entries() ([]os.DirEntry, error) {
 	entries, err := os.ReadDir(d.dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -109,14 +118,14 @@ func (d *disk) isUnreadable(hash string) bool {
 	return d.unreadable[hash]
 }
 
-// forget drops what is known about a copy that is deleted or replaced. The caller holds mu.
+// forget clears the marks of a copy that is being deleted or replaced. The caller must hold d.mu.
 func (d *disk) forget(hash string) {
 	delete(d.outdated, hash)
 	delete(d.unreadable, hash)
 }
 
-// needs reports whether a file is absent, outdated or unreadable, and not on its way.
-func (d *disk) needs(hash string) bool {
+// needsRepair reports whether a file is absent, outdated or unreadable, and is not being written already.
+func (d *disk) needsRepair(hash string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for in := range d.incoming {
@@ -133,41 +142,43 @@ func (d *disk) countOutdated() int {
 	return len(d.outdated)
 }
 
-// room returns how many bytes further files may take. It is negative if those on their way don't fit.
-func (d *disk) room() (int64, error) {
+// freeSpace returns how many bytes further files may take: the free space of the file system, less minFree and the
+// reservations. It is negative if the files being written don't fit.
+func (d *disk) freeSpace() (int64, error) {
 	var st syscall.Statfs_t
 	err := syscall.Statfs(d.dir, &st)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = syscall.Statfs(filepath.Dir(d.dir), &st)
 	}
-	room := int64(st.Bavail*uint64(st.Bsize)) - d.minFree
+	free := int64(st.Bavail*uint64(st.Bsize)) - d.minFree
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, left := range d.incoming {
-		room -= left
+		free -= left
 	}
-	return room, err
+	return free, err
 }
 
-// hold keeps files for at least this long, even without a record.
-func (d *disk) hold(period time.Duration, hashes ...string) {
+// retain protects files from remove for at least period from now. It never shortens an earlier retention.
+func (d *disk) retain(period time.Duration, hashes ...string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	until := d.now().Add(period)
 	for _, hash := range hashes {
-		if until.After(d.held[hash]) {
-			d.held[hash] = until
+		if until.After(d.retainedUntil[hash]) {
+			d.retainedUntil[hash] = until
 		}
 	}
 }
 
-// remove deletes files that had no record at a time, unless they were held then or have been since.
+// remove deletes files that had no record at the time at, unless they were retained then or have been since. Such a
+// file may have got its record after the caller looked.
 func (d *disk) remove(hashes []string, at time.Time) (err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	maps.DeleteFunc(d.held, func(_ string, until time.Time) bool { return until.Before(at) })
+	maps.DeleteFunc(d.retainedUntil, func(_ string, until time.Time) bool { return until.Before(at) })
 	for _, hash := range hashes {
-		if _, held := d.held[hash]; !held {
+		if _, retained := d.retainedUntil[hash]; !retained {
 			d.forget(hash)
 			err = errors.Join(err, os.Remove(d.path(hash)))
 		}
@@ -175,7 +186,8 @@ func (d *disk) remove(hashes []string, at time.Time) (err error) {
 	return err
 }
 
-// open reads a file. A copy that turns out to be damaged is deleted, so that it gets replaced.
+// open returns a reader for the contents of a file, which verifies them against hash and size. A copy that turns out to
+// be damaged is deleted, so that repair replaces it.
 func (d *disk) open(hash string, size int64) (io.ReadCloser, error) {
 	info, err := os.Stat(d.path(hash))
 	if err != nil {
@@ -184,17 +196,17 @@ func (d *disk) open(hash string, size int64) (io.ReadCloser, error) {
 	f := &localFile{disk: d, info: info}
 	r, _, err := d.keys.Decrypt(d.path(hash))
 	if err != nil {
-		return nil, f.failed(err)
+		return nil, f.handleReadError(err)
 	}
 	if _, err := io.CopyN(io.Discard, r, int64(len(fileMagic))); err != nil {
 		r.Close()
-		return nil, f.failed(err)
+		return nil, f.handleReadError(err)
 	}
-	f.Closer, f.r = r, verify(r, hash, size)
+	f.Closer, f.r = r, newVerifier(r, hash, size)
 	return f, nil
 }
 
-// check reads a file to its end, which deletes it if it is damaged.
+// check verifies a file by reading it to its end. As with open, a damaged copy is deleted.
 func (d *disk) check(ctx context.Context, hash string, size int64) error {
 	r, err := d.open(hash, size)
 	if err != nil {
@@ -212,13 +224,15 @@ func (d *disk) check(ctx context.Context, hash string, size int64) error {
 	return ctx.Err()
 }
 
+// localFile reads one copy on this node, and reports the outcome to its disk.
 type localFile struct {
 	io.Closer
 	r    io.Reader
 	disk *disk
-	info fs.FileInfo
+	info fs.FileInfo // identifies the copy that was opened, which may since have been replaced
 }
 
+// Read implements io.Reader. A copy that can be read to its end is no longer marked as unreadable.
 func (f *localFile) Read(p []byte) (int, error) {
 	n, err := f.r.Read(p)
 	if errors.Is(err, io.EOF) {
@@ -226,18 +240,21 @@ func (f *localFile) Read(p []byte) (int, error) {
 		delete(f.disk.unreadable, f.info.Name())
 		f.disk.mu.Unlock()
 	} else if err != nil {
-		err = f.failed(err)
+		err = f.handleReadError(err)
 	}
 	return n, err
 }
 
-// failed deletes the file if err means that its contents are wrong, and marks it if the disk cannot read it.
-func (f *localFile) failed(err error) error {
+// handleReadError classifies err, and returns the error for the caller. An I/O error or a missing key says nothing
+// about the contents, so the copy is kept; a system call's error marks it as unreadable, unless the errno is a
+// temporary one. Any other error means that the copy is damaged, and it is deleted. A copy that has been replaced since
+// it was opened is left alone.
+func (f *localFile) handleReadError(err error) error {
 	d, hash, path := f.disk, f.info.Name(), f.disk.path(f.info.Name())
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	now, statErr := os.Stat(path)
-	current := statErr == nil && os.SameFile(now, f.info)
+	onDisk, statErr := os.Stat(path)
+	current := statErr == nil && os.SameFile(onDisk, f.info)
 	if errors.As(err, new(*fs.PathError)) || errors.As(err, new(*raftstore.KeyError)) {
 		if errno, ok := errors.AsType[syscall.Errno](err); ok && !errno.Temporary() && current {
 			d.unreadable[hash] = true
@@ -246,54 +263,60 @@ func (f *localFile) failed(err error) error {
 	}
 	if current {
 		d.forget(hash)
-		d.logger.Error("an uploaded file is damaged, and will be fetched from another node", "path", path, "error", errors.Join(err, os.Remove(path)))
+		d.logger.Error("an uploaded file is damaged, and will be fetched from another node",
+			"path", path, "error", errors.Join(err, os.Remove(path)))
 	}
 	return fmt.Errorf("%s is damaged: %w", path, err)
 }
 
 const (
 	bufferSize = 256 << 10
-	// syncEvery limits the unsynced bytes of a file, because the log's next sync may have to wait for them.
-	syncEvery = 8 << 20
+	// maxUnsyncedBytes is how much of a file is written between two syncs. It is small because the log's next sync, on
+	// the same disk, may have to wait for these bytes.
+	maxUnsyncedBytes = 8 << 20
 )
 
-// incoming is a file for which disk space is reserved.
+// incoming is a file that is being written, and for which disk space is reserved.
 type incoming struct {
 	disk *disk
 	hash string
 	size int64
 }
 
-// reserve sets space aside for a file, until release is called.
+// reserve sets space aside for a file, or returns ErrNoSpace. The caller must call release on the result.
 func (d *disk) reserve(hash string, size int64) (*incoming, error) {
 	in := &incoming{d, hash, size}
-	if err := in.expect(size); err != nil {
+	if err := in.setRemaining(size); err != nil {
 		in.release()
 		return nil, err
 	}
 	return in, nil
 }
 
-// expect updates the reservation, and checks that it still fits.
-func (in *incoming) expect(left int64) error {
+// setRemaining sets the reservation to the left bytes that have yet to be written, and returns ErrNoSpace if the
+// reservations no longer fit. It registers the reservation before it checks, so that concurrent uploads cannot both
+// count on the same space.
+func (in *incoming) setRemaining(left int64) error {
 	in.disk.mu.Lock()
 	in.disk.incoming[in] = left
 	in.disk.mu.Unlock()
-	room, err := in.disk.room()
-	if err == nil && room < 0 {
+	free, err := in.disk.freeSpace()
+	if err == nil && free < 0 {
 		return ErrNoSpace
 	}
 	return err
 }
 
+// release ends the reservation.
 func (in *incoming) release() {
 	in.disk.mu.Lock()
 	defer in.disk.mu.Unlock()
 	delete(in.disk.incoming, in)
 }
 
-// store verifies the contents and makes them durable, or else leaves nothing behind.
-func (in *incoming) store(r io.Reader, hold time.Duration) error {
+// store reads the contents from r, verifies them, and makes them durable under their hash. Contents that are wrong or
+// incomplete leave nothing behind. The new file is retained for the given time, even without a record.
+func (in *incoming) store(r io.Reader, retention time.Duration) error {
 	d := in.disk
 	if err := os.Mkdir(d.dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
@@ -303,19 +326,21 @@ func (in *incoming) store(r io.Reader, hold time.Duration) error {
 		return err
 	}
 	defer os.Remove(f.Name())
-	if err := errors.Join(in.write(f, verify(r, in.hash, in.size)), f.Close()); err != nil {
+	if err := errors.Join(in.write(f, newVerifier(r, in.hash, in.size)), f.Close()); err != nil {
 		return err
 	}
-	d.hold(hold, in.hash)
+	d.retain(retention, in.hash) // before the rename, so that a sweep never sees the file unprotected
 	d.mu.Lock()
 	if err = os.Rename(f.Name(), d.path(in.hash)); err == nil {
 		d.forget(in.hash)
 	}
 	d.mu.Unlock()
+	// Sync the parent too, because the directory itself may be new.
 	return errors.Join(err, durable.SyncDir(d.dir), durable.SyncDir(filepath.Dir(d.dir)))
 }
 
-// write syncs each part while it receives the next.
+// write encrypts the contents from r into f, and syncs f. It works in parts of maxUnsyncedBytes, and syncs each part
+// while it receives the next.
 func (in *incoming) write(f *os.File, r io.Reader) error {
 	w, err := in.disk.keys.Encrypt(f)
 	if err != nil {
@@ -327,9 +352,9 @@ func (in *incoming) write(f *os.File, r io.Reader) error {
 	var syncing errgroup.Group
 	buf := make([]byte, bufferSize)
 	for left := in.size; ; {
-		n, err := io.CopyBuffer(w, io.LimitReader(r, syncEvery), buf)
+		n, err := io.CopyBuffer(w, io.LimitReader(r, maxUnsyncedBytes), buf)
 		left -= n
-		if err := errors.Join(err, syncing.Wait(), in.expect(left)); err != nil {
+		if err := errors.Join(err, syncing.Wait(), in.setRemaining(left)); err != nil {
 			return err
 		}
 		if left == 0 {
@@ -339,19 +364,21 @@ func (in *incoming) write(f *os.File, r io.Reader) error {
 	}
 }
 
-// verifier reads exactly one file. It withholds the last bytes unless the hash matches, so that nobody
-// downstream mistakes wrong contents for a complete file.
+// verifier is a reader for exactly one file of a known size and hash. It withholds the bytes of the last read unless
+// the hash matches, so that nobody downstream mistakes wrong contents for a complete file.
 type verifier struct {
 	r    io.Reader
-	want string
-	left int64
+	want string // the SHA-256 in hexadecimal
+	left int64  // bytes yet to be read
 	sum  hash.Hash
 }
 
-func verify(r io.Reader, hash string, size int64) *verifier {
+func newVerifier(r io.Reader, hash string, size int64) *verifier {
 	return &verifier{r: r, want: hash, left: size, sum: sha256.New()}
 }
 
+// Read implements io.Reader. It fails with io.ErrUnexpectedEOF if the file is too short, and with ErrMismatch if the
+// hash is wrong.
 func (v *verifier) Read(p []byte) (n int, err error) {
 	if v.left > 0 {
 		n, err = v.r.Read(p[:min(int64(len(p)), v.left)])

@@ -75,8 +75,8 @@ func TestAStoredFileIsPrivateAndSurvivesAPowerFailure(t *testing.T) {
 // The last sync would succeed without the lost data.
 func TestALargeFileFailsIfAnyOfItsSyncsHas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		device, contents := simulatedDisk(t, nil), strings.Repeat("x", syncEvery+1)
-		in, err := diskIn(t, device.Dir()).reserve(hashOf(contents), syncEvery+1)
+		device, contents := simulatedDisk(t, nil), strings.Repeat("x", maxUnsyncedBytes+1)
+		in, err := diskIn(t, device.Dir()).reserve(hashOf(contents), maxUnsyncedBytes+1)
 		assert.NoError(t, err)
 		device.UpdateCondition(func(d *simdisk.Condition) { d.Full = true })
 		r, w := io.Pipe()
@@ -117,7 +117,7 @@ func TestOnlyACopyThatIsKnownToBeWrongIsDeleted(t *testing.T) {
 		if err != nil {
 			t.Fatalf("after a passing %T: the check: got the error %v, want none", cause, err)
 		}
-		if d.needs(hash) {
+		if d.needsRepair(hash) {
 			t.Fatalf("after a passing %T: another copy is needed: got true, want false", cause)
 		}
 	}
@@ -152,13 +152,13 @@ func TestACopyIsRewrittenOnlyOnce(t *testing.T) {
 	assert.NoError(t, d.add("hello", 0))
 	for why, marked := range map[string]map[string]bool{"outdated": d.outdated, "unreadable": d.unreadable} {
 		marked[hash] = true
-		before := d.needs(hash)
+		before := d.needsRepair(hash)
 		in, err := d.reserve(hash, 5)
 		assert.NoError(t, err)
-		during := d.needs(hash)
+		during := d.needsRepair(hash)
 		assert.NoError(t, in.store(strings.NewReader("hello"), 0))
 		in.release()
-		after := d.needs(hash)
+		after := d.needsRepair(hash)
 		if !before {
 			t.Errorf("an %s copy: needed before its repair: got false, want true", why)
 		}

@@ -12,8 +12,8 @@ import (
 
 // Limits restricts uploads. All values are in bytes.
 type Limits struct {
-	File, User, Cluster int64
-	MinFree             int64 // disk space that is left to the log
+	File, User, Cluster int64 // the size of one file, and the totals of one user's files and of all files
+	MinFree             int64 // disk space that uploads must leave free for the log
 }
 
 // LimitsOf reads the limits from a node's properties.
@@ -24,13 +24,18 @@ func LimitsOf(conf sparkconf.Conf) (Limits, error) {
 		errs = append(errs, err)
 		return min(bytes, 1<<48) // sums of sizes must not overflow
 	}
-	l := Limits{get(sparkconf.UploadMaxFileSize), get(sparkconf.UploadMaxPerUser), get(sparkconf.UploadMaxTotal), get(sparkconf.UploadMinFreeDisk)}
+	l := Limits{
+		File: get(sparkconf.UploadMaxFileSize), User: get(sparkconf.UploadMaxPerUser),
+		Cluster: get(sparkconf.UploadMaxTotal), MinFree: get(sparkconf.UploadMinFreeDisk),
+	}
 	return l, errors.Join(errs...)
 }
 
-const elsewhere = "put the file on HTTP, HDFS or S3"
+// storeElsewhere is the advice in the errors for a file that cannot be uploaded.
+const storeElsewhere = "put the file on HTTP, HDFS or S3"
 
-// check returns an error unless a user may add those of the files that are new. sizes is by hash.
+// check returns ErrLimit unless user may add the files in sizes, which maps hashes to sizes. Files that the user
+// already has don't count. A File limit of 0 rejects even an empty file.
 func (l Limits) check(v *fsm.View, user string, sizes map[string]int64) error {
 	files, total := 0, int64(0)
 	for hash, size := range sizes {
@@ -39,35 +44,40 @@ func (l Limits) check(v *fsm.View, user string, sizes map[string]int64) error {
 		}
 		if size > l.File || l.File == 0 {
 			return fmt.Errorf("%w: a file has %s, and %s allows %s; %s",
-				ErrLimit, units.FormatSize(size), sparkconf.UploadMaxFileSize.Name, units.FormatSize(l.File), elsewhere)
+				ErrLimit, units.FormatSize(size), sparkconf.UploadMaxFileSize.Name, units.FormatSize(l.File), storeElsewhere)
 		}
 		files, total = files+1, total+size
 	}
 	return explainLimit(v.CheckFileLimits(user, files, total, l.User, l.Cluster))
 }
 
-// explainLimit turns the state's refusal into ErrLimit, and returns other errors unchanged.
+// explainLimit turns the state machine's rejection for an exceeded limit into ErrLimit, with advice for the user. It
+// returns other errors unchanged.
 func explainLimit(err error) error {
 	if r, ok := errors.AsType[*fsm.RefusedError](err); ok && r.Code == fsm.CodeConflict {
-		return fmt.Errorf("%w: %s; run 'ha-dispatcher files prune', %s, or ask an operator to raise %s or %s", ErrLimit, r.Message, elsewhere, sparkconf.UploadMaxPerUser.Name, sparkconf.UploadMaxTotal.Name)
+		return fmt.Errorf("%w: %s; run 'ha-dispatcher files prune', %s, or ask an operator to raise %s or %s",
+			ErrLimit, r.Message, storeElsewhere, sparkconf.UploadMaxPerUser.Name, sparkconf.UploadMaxTotal.Name)
 	}
 	return err
 }
 
-// Each upload takes memory on every member, and a connection to its Raft port.
+// The limits on the uploads that one node receives at the same time. Each upload takes memory on every member, and a
+// connection to the member's Raft port.
 const (
 	maxPending        = 32
 	maxPendingPerUser = 16
 )
 
-// pending has the uploads that this node is receiving from clients. They count against their users' limits.
-type pending struct {
-	mu    sync.Mutex
+// pendingUploads tracks the uploads that this node is receiving from clients. They have no record yet, but already
+// count against their users' limits. The zero value is ready to use.
+type pendingUploads struct {
+	mu    sync.Mutex // guards files
 	files map[*fsm.File]bool
 }
 
-// admit checks the limits. Call done when the upload has ended.
-func (p *pending) admit(v *fsm.View, l Limits, f *fsm.File) (done func(), err error) {
+// admit registers the upload of f, if it is within the limits l together with the user's other pending uploads, and if
+// not too many are in progress. The caller must call done when the upload has ended.
+func (p *pendingUploads) admit(v *fsm.View, l Limits, f *fsm.File) (done func(), err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	sizes, own := map[string]int64{}, 0

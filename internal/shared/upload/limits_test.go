@@ -11,7 +11,7 @@ import (
 )
 
 func TestUploadsInProgressAreLimited(t *testing.T) {
-	var p pending
+	var p pendingUploads
 	admit := func(user, contents string) (func(), error) {
 		return p.admit(fsm.New().View(), testLimits, &fsm.File{SHA256: hashOf(contents), User: user, Size: int64(len(contents))})
 	}

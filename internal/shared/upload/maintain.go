@@ -13,17 +13,22 @@ import (
 )
 
 const (
-	// restoreHold is how long files stay without a record around a restore: those of the backup wait for its
-	// state, and the others for the operator to undo a mistake. Holds are not stored, so a start renews this one.
-	restoreHold     = time.Hour
+	// restoreRetention is how long files stay without a record around a restore. The backup's files wait for its state
+	// to be installed, and the other files for the operator to undo a mistake. Retention is not persisted, so a node
+	// that starts renews it for all its files.
+	restoreRetention = time.Hour
+	// updatesPerEntry is the maximum number of files in one UpdateFiles command.
 	updatesPerEntry = 500
-	scrubEvery      = 24 * time.Hour
+	// scrubInterval is the pause between two verifications of all copies on this node.
+	scrubInterval = 24 * time.Hour
 )
 
-// Run repairs, deletes and counts copies until ctx is done. Without files, it contacts no other node.
+// Run maintains the files until ctx is done. It runs four loops, each in its own goroutine: repair fetches missing
+// copies, scrub finds damaged ones, audit counts them and updates the records, and sweep deletes those without a
+// record. While there are no files, it contacts no other node.
 func (s *Store) Run(ctx context.Context) {
 	var wg sync.WaitGroup
-	var replaced <-chan struct{}
+	var replaced <-chan struct{} // used only by the goroutine of sweep
 	for _, pass := range []func(context.Context) error{
 		s.repair, s.scrub, s.audit, func(ctx context.Context) error { return s.sweep(ctx, &replaced) },
 	} {
@@ -40,10 +45,11 @@ func (s *Store) Run(ctx context.Context) {
 	wg.Wait()
 }
 
-// repair fetches the files that this node lacks, and rewrites those that need the current key.
+// repair fetches the files that this node lacks or cannot read, and rewrites those that are not encrypted with the
+// current key. It goes on after an error, and returns the first one.
 func (s *Store) repair(ctx context.Context) (first error) {
-	for _, f := range contents(s.cfg.State.View()) {
-		if ctx.Err() == nil && s.disk.needs(f.SHA256) {
+	for _, f := range distinctFiles(s.cfg.State.View()) {
+		if ctx.Err() == nil && s.disk.needsRepair(f.SHA256) {
 			first = cmp.Or(first, s.fetch(ctx, f))
 		}
 	}
@@ -51,6 +57,7 @@ func (s *Store) repair(ctx context.Context) (first error) {
 	return first
 }
 
+// fetch writes a new local copy of f. The source may be this node's old copy, which is how a file is encrypted again.
 func (s *Store) fetch(ctx context.Context, f fsm.File) error {
 	in, err := s.disk.reserve(f.SHA256, f.Size)
 	if err != nil {
@@ -62,15 +69,16 @@ func (s *Store) fetch(ctx context.Context, f fsm.File) error {
 		return err
 	}
 	defer r.Close()
-	defer context.AfterFunc(ctx, func() { r.Close() })()
-	return in.store(r, 0)
+	defer context.AfterFunc(ctx, func() { r.Close() })() // interrupts the transfer when ctx is done
+	return in.store(r, 0)                                // the file has a record, so it needs no retention
 }
 
-// scrub verifies this node's copies, so that a damaged one does not count, and then waits until that is due again.
+// scrub verifies all of this node's copies, which deletes the damaged ones, so that they are repaired and no longer
+// counted. It then sleeps for scrubInterval.
 func (s *Store) scrub(ctx context.Context) error {
 	hashes, err := s.disk.list()
 	if err == nil && len(hashes) > 0 {
-		_, err = s.view(ctx) // after a start, the records are yet to be applied
+		_, err = s.linearizedView(ctx) // after a start, the records are yet to be applied
 	}
 	if err != nil {
 		return err
@@ -81,15 +89,19 @@ func (s *Store) scrub(ctx context.Context) error {
 			if err := s.disk.check(ctx, hash, f.Size); err != nil && ctx.Err() == nil {
 				s.cfg.Logger.Warn("cannot verify an uploaded file", "sha256", hash, "error", err)
 			}
-			retry.Sleep(ctx, 9*time.Since(began)) // leave most of the disk's time to the log
+			retry.Sleep(ctx, 9*time.Since(began)) // use a tenth of the disk's time, and leave the rest to the log
 		}
 	}
-	retry.Sleep(ctx, scrubEvery)
+	retry.Sleep(ctx, scrubInterval)
 	return nil
 }
 
-// sweep deletes this node's files that have no record. replaced identifies the state that the previous sweep saw;
-// a restore changes it.
+// sweep deletes this node's files that have no record. It never decides that on the local state alone, which may be
+// lagging.
+//
+// *replaced is the fsm.Feed.Restarted channel that the previous sweep saw. A different channel means that the node has
+// just started or that a snapshot has replaced the state, as in a restore. All files are then retained for
+// restoreRetention.
 func (s *Store) sweep(ctx context.Context, replaced *<-chan struct{}) error {
 	began := s.cfg.Clock()
 	all, err := s.disk.list()
@@ -100,8 +112,8 @@ func (s *Store) sweep(ctx context.Context, replaced *<-chan struct{}) error {
 		return slices.DeleteFunc(slices.Clone(all), func(hash string) bool { _, found := v.AnyFile(hash); return found })
 	}
 	var garbage []string
-	if len(all) > 0 && len(unrecorded(s.cfg.State.View())) > 0 { // this node may just be lagging
-		v, err := s.view(ctx)
+	if len(all) > 0 && len(unrecorded(s.cfg.State.View())) > 0 { // only then is a linearizable read worth its cost
+		v, err := s.linearizedView(ctx)
 		if err != nil {
 			return err
 		}
@@ -109,16 +121,18 @@ func (s *Store) sweep(ctx context.Context, replaced *<-chan struct{}) error {
 	}
 	if current := s.cfg.State.Feed().Restarted(); current != *replaced {
 		*replaced = current
-		s.disk.hold(restoreHold, all...)
+		s.disk.retain(restoreRetention, all...)
 	}
 	return s.disk.remove(garbage, began)
 }
 
-// audit counts the copies. On the leader, it also updates the records of files that are expired, missing or found.
+// audit counts the copies. On the leader, it also updates the records: it expires unused files, and marks a file as
+// lost if no member has it, or as offline if a member that has not responded may have it. It clears those marks when a
+// copy turns up.
 func (s *Store) audit(ctx context.Context) error {
 	var files []fsm.File
 	var nodes inventories
-	s.inTurn(ctx, func() { files, nodes = s.count(ctx) })
+	s.withCountLock(ctx, func() { files, nodes = s.countCopies(ctx) })
 	if !s.cfg.Log.IsLeader() {
 		return nil
 	}

@@ -15,23 +15,31 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// A connection between members carries one request and its reply, each as JSON after a 32-bit length.
+// This file is the protocol between members. A connection carries one request and its reply, each as JSON after a
+// big-endian 32-bit length. The contents of a file follow as plain bytes, without framing, because the request has
+// their size. A node reaches its own disk through the same protocol, over a pipe.
+
+// The operations of a request.
 const (
-	opList    = "list"
+	opList    = "list"    // the reply lists the member's files
 	opGet     = "get"     // the contents follow the reply
 	opPut     = "put"     // after the reply, the caller sends the contents, and gets a second reply once they are durable
-	opRestore = "restore" // like opPut, but a member without room for another copy verifies the one that it has
+	opRestore = "restore" // like opPut, but a member without space for another copy verifies the one that it has
 )
 
 const (
-	maxMessage = 16 << 20
-	// callTimeout limits the wait for the first reply, and stallTimeout that for a member in mid-transfer.
-	callTimeout  = 3 * time.Second
+	// maxMessageSize limits what is read of one request or reply, in bytes.
+	maxMessageSize = 16 << 20
+	// callTimeout limits the dial, and the wait for the first reply.
+	callTimeout = 3 * time.Second
+	// stallTimeout limits the wait for a member that makes no progress during a transfer.
 	stallTimeout = 20 * time.Second
-	// relayTimeout limits the wait for a member that is itself waiting for a client.
+	// relayTimeout is the timeout of the serving side. It is longer, because the caller may itself be waiting for a
+	// client.
 	relayTimeout = 2 * time.Minute
 )
 
+// request is the first message on a connection. SHA256 and Size identify the file, except for opList.
 type request struct {
 	Op     string        `json:"op"`
 	SHA256 string        `json:"sha256,omitempty"`
@@ -39,22 +47,25 @@ type request struct {
 	Hold   time.Duration `json:"hold,omitempty"` // how long the file may have to wait for its record
 }
 
+// reply is the response to a request. NoRoom and Mismatch accompany Error, so that the caller can restore ErrNoSpace
+// and ErrMismatch.
 type reply struct {
 	Error    string `json:"error,omitempty"`
 	NoRoom   bool   `json:"noRoom,omitempty"`
 	Mismatch bool   `json:"mismatch,omitempty"`
 
 	// For opList.
-	Files   []string `json:"files,omitempty"` // sorted
-	Room    int64    `json:"room,omitempty"`
-	Warning string   `json:"warning,omitempty"`
+	Files   []string `json:"files,omitempty"`   // sorted
+	Room    int64    `json:"room,omitempty"`    // see disk.freeSpace
+	Warning string   `json:"warning,omitempty"` // see Store.ownWarning
 }
 
-// peer is a connection on which every read and write has a timeout.
+// peer is a connection to a member. The timeout applies to each read and write separately, so a transfer may take any
+// time as long as it makes progress.
 type peer struct {
 	conn    net.Conn
 	timeout time.Duration
-	detach  func() bool // from the caller's context
+	detach  func() bool // stops the caller's context from closing conn; nil on the serving side
 }
 
 func (p *peer) Read(b []byte) (int, error) {
@@ -72,6 +83,7 @@ func (p *peer) Close() error {
 	return p.conn.Close()
 }
 
+// send writes one message.
 func (p *peer) send(message any) error {
 	b, err := json.Marshal(message)
 	if err == nil {
@@ -80,20 +92,22 @@ func (p *peer) send(message any) error {
 	return err
 }
 
+// receive reads one message, and decodes it into message.
 func (p *peer) receive(message any) error {
 	var n uint32
 	if err := binary.Read(p, binary.BigEndian, &n); err != nil {
 		return err
 	}
-	b, err := io.ReadAll(io.LimitReader(p, int64(min(n, maxMessage))))
+	b, err := io.ReadAll(io.LimitReader(p, int64(min(n, maxMessageSize))))
 	if err != nil {
 		return err
 	}
 	return json.Unmarshal(b, message)
 }
 
-// answer sends an outcome, and returns it or the connection's error.
-func (p *peer) answer(err error) error {
+// sendOutcome sends a reply that reports err, which may be nil. It returns err, joined with the error of the
+// connection.
+func (p *peer) sendOutcome(err error) error {
 	r := reply{NoRoom: errors.Is(err, ErrNoSpace), Mismatch: errors.Is(err, ErrMismatch)}
 	if err != nil {
 		r.Error = err.Error()
@@ -101,6 +115,7 @@ func (p *peer) answer(err error) error {
 	return errors.Join(err, p.send(r))
 }
 
+// awaitReply reads a reply, and converts the failure that it reports to an error.
 func (p *peer) awaitReply() (r reply, err error) {
 	switch err = p.receive(&r); {
 	case r.NoRoom:
@@ -113,7 +128,8 @@ func (p *peer) awaitReply() (r reply, err error) {
 	return r, err
 }
 
-// call sends a request to a member, which may be this node. The connection ends with ctx at the latest.
+// call sends a request to the member m, which may be this node, and reads the first reply. On success, the caller must
+// close p, which is also closed when ctx is done.
 func (s *Store) call(ctx context.Context, m raftstore.Member, q request) (p *peer, r reply, err error) {
 	conn, err := s.dial(ctx, m)
 	if err != nil {
@@ -131,20 +147,24 @@ func (s *Store) call(ctx context.Context, m raftstore.Member, q request) (p *pee
 	return p, r, nil
 }
 
+// dial connects to the member m. It fails at once if m has been silent for a while, so that a node that is down does
+// not cost a timeout for every file.
 func (s *Store) dial(ctx context.Context, m raftstore.Member) (net.Conn, error) {
 	if m.ID == s.cfg.NodeID {
 		here, there := net.Pipe()
 		go s.serve(there)
 		return here, nil
 	}
-	if !m.Healthy && !m.LastContact.IsZero() && time.Since(m.LastContact) > 2*callTimeout { // don't wait for it with every file
+	if !m.Healthy && !m.LastContact.IsZero() && time.Since(m.LastContact) > 2*callTimeout {
 		return nil, errors.New("it does not respond")
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return s.host.Dial(ctx, m.ID, m.Addr)
+	return s.sidecar.Dial(ctx, m.ID, m.Addr)
 }
 
+// serve handles the one request on conn, and closes it. It is called concurrently. The hash in a request becomes a file
+// name, so it is validated first.
 func (s *Store) serve(conn net.Conn) {
 	defer conn.Close()
 	p := &peer{conn: conn, timeout: relayTimeout}
@@ -159,61 +179,67 @@ func (s *Store) serve(conn net.Conn) {
 	case (q.Op == opPut || q.Op == opRestore) && valid:
 		err = s.servePut(p, q)
 	default:
-		err = p.answer(fmt.Errorf("invalid request %q", q.Op))
+		err = p.sendOutcome(fmt.Errorf("invalid request %q", q.Op))
 	}
 	if err != nil {
 		s.cfg.Logger.Debug("a member's request for uploaded files failed", "op", q.Op, "sha256", q.SHA256, "error", err)
 	}
 }
 
+// serveList replies with the readable files on this node, its free space and its warning.
 func (s *Store) serveList(p *peer) error {
 	files, listErr := s.disk.list()
-	room, err := s.disk.room()
+	free, err := s.disk.freeSpace()
 	if err := errors.Join(listErr, err); err != nil {
-		return p.answer(err)
+		return p.sendOutcome(err)
 	}
-	return p.send(reply{Files: slices.DeleteFunc(files, s.disk.isUnreadable), Room: room, Warning: s.ownWarning()})
+	return p.send(reply{Files: slices.DeleteFunc(files, s.disk.isUnreadable), Room: free, Warning: s.ownWarning()})
 }
 
+// serveGet sends this node's copy of a file. If the copy turns out to be damaged, the stream ends early.
 func (s *Store) serveGet(p *peer, q request) error {
 	if s.disk.isUnreadable(q.SHA256) {
-		return p.answer(errors.New("it cannot read its copy"))
+		return p.sendOutcome(errors.New("it cannot read its copy"))
 	}
 	r, err := s.disk.open(q.SHA256, q.Size)
 	if err != nil {
-		return p.answer(err)
+		return p.sendOutcome(err)
 	}
 	defer r.Close()
-	if err = p.answer(nil); err == nil {
+	if err = p.sendOutcome(nil); err == nil {
 		_, err = io.Copy(p, r)
 	}
 	return err
 }
 
+// servePut reserves space, accepts the request, and stores the contents that follow. Its second reply reports whether
+// they are durable.
 func (s *Store) servePut(p *peer, q request) error {
 	in, err := s.disk.reserve(q.SHA256, q.Size)
 	if errors.Is(err, ErrNoSpace) && q.Op == opRestore && s.disk.has(q.SHA256) {
 		return s.keepCopy(p, q)
 	}
 	if err != nil {
-		return p.answer(err)
+		return p.sendOutcome(err)
 	}
 	defer in.release()
-	if err := p.answer(nil); err != nil {
+	if err := p.sendOutcome(nil); err != nil {
 		return err
 	}
-	return p.answer(in.store(p, q.Hold))
+	return p.sendOutcome(in.store(p, q.Hold))
 }
 
-// keepCopy is servePut without writing.
+// keepCopy serves an opRestore for a file that this node already has, but has no space to write again. It discards the
+// contents that it receives, and verifies and retains its own copy instead.
 func (s *Store) keepCopy(p *peer, q request) error {
-	s.disk.hold(q.Hold, q.SHA256)
-	if err := p.answer(nil); err != nil {
+	s.disk.retain(q.Hold, q.SHA256)
+	if err := p.sendOutcome(nil); err != nil {
 		return err
 	}
-	// First, because a wrong size would make this node's copy look damaged.
-	if _, err := io.Copy(io.Discard, verify(p, q.SHA256, q.Size)); err != nil {
-		return p.answer(err)
+	// Verify the received contents first, because a wrong q.Size would make this node's copy look damaged, and delete
+	// it.
+	if _, err := io.Copy(io.Discard, newVerifier(p, q.SHA256, q.Size)); err != nil {
+		return p.sendOutcome(err)
 	}
-	return p.answer(s.disk.check(context.Background(), q.SHA256, q.Size))
+	return p.sendOutcome(s.disk.check(context.Background(), q.SHA256, q.Size))
 }

@@ -30,7 +30,7 @@ func TestAMajorityIsMoreThanHalfOfTheVoters(t *testing.T) {
 			sent.targets = append(sent.targets, to)
 			counted = append(counted, has)
 		}
-		if err := sent.err(); (err == nil) != want || counted.majority(func(n *inventory) bool { return n.has("hash") }) != want {
+		if err := sent.err(); (err == nil) != want || counted.hasMajority(func(n *inventory) bool { return n.has("hash") }) != want {
 			t.Errorf("%s: the upload returns %v; it and the count should find a majority: %t", members, err, want)
 		}
 	}
@@ -113,7 +113,7 @@ func TestAnUploadThatCannotSucceedEndsAtOnce(t *testing.T) {
 func TestCopiesOnHalfOfTheVotersAreNotEnough(t *testing.T) {
 	// A voter has a copy (y) or not (n). A non-voter (-) has one.
 	for members, want := range map[string]bool{"": false, "y": true, "yn": false, "yn-": false, "yyn": true, "yynn": false, "yyynn": true} {
-		if got := majority([]rune(members), func(m rune) (voter, agrees bool) { return m != '-', m != 'n' }); got != want {
+		if got := hasMajority([]rune(members), func(m rune) (voter, agrees bool) { return m != '-', m != 'n' }); got != want {
 			t.Errorf("%q: got %t, want %t", members, got, want)
 		}
 	}

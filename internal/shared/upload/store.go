@@ -1,8 +1,9 @@
-// Package upload stores users' files on every node, by SHA-256.
+// Package upload stores users' files on every node, addressed by their SHA-256.
 //
-// The log has only their records (fsm.File). The node that receives a file streams it to all members, and
-// records it once a majority has synced it. Each node then makes its directory match the records: it fetches
-// what it lacks, and deletes what has no record.
+// The files are too large for the replicated log, which has only their records (fsm.File). The node that receives a
+// file streams it to all members, and proposes its record once a majority has synced it (put.go). In the background,
+// each node makes its directory match the records: it fetches the files that it lacks, and deletes those that have no
+// record (maintain.go). The members talk to each other over the Raft port (peer.go).
 package upload
 
 import (
@@ -36,55 +37,56 @@ var (
 	ErrUnavailable = errors.New("the nodes cannot store or provide the file")
 )
 
-// logTimeout limits the wait for a leader.
+// logTimeout limits one read of or write to the log, including the wait for a leader.
 const logTimeout = 10 * time.Second
 
 // Config configures a Store. All fields are required.
 type Config struct {
 	NodeID string
-	Dir    string // created with the first file
+	Dir    string // the directory for the files; created with the first one
 	Limits Limits
 	Log    *raftstore.Store
 	State  *fsm.State
 	Logger *slog.Logger
 
+	// Clock returns the node's wall-clock time. LogTime returns the cluster's log time, by which records expire.
 	Clock, LogTime func() time.Time
 }
 
-// Store is one node's access to the cluster's files. It is safe for concurrent use. Its callers decide who may
-// read a file.
+// Store is one node's access to the cluster's uploaded files. It is safe for concurrent use. It does no authorization:
+// its callers decide who may read a file.
 type Store struct {
 	cfg      Config
-	host     raftstore.Sidecar
+	sidecar  raftstore.Sidecar // connections to the other members, and the keys for encryption
 	disk     *disk
-	pending  pending
-	health   atomic.Pointer[health]
-	counting chan struct{} // holds a value while the copies are being counted
-	// repairErr is why the latest repair left something undone.
+	pending  pendingUploads
+	health   atomic.Pointer[health] // the result of the latest countCopies; never nil
+	counting chan struct{}          // a semaphore that serializes countCopies; see withCountLock
+	// repairErr points to the first error of the latest repair pass, which is nil if the pass has succeeded.
 	repairErr atomic.Pointer[error]
 }
 
-// New opens the directory, and begins to serve the other members. Call Run next.
+// New opens the directory, and begins to serve the requests of other members. The caller must then call Run.
 func New(cfg Config) (*Store, error) {
-	s := &Store{cfg: cfg, host: cfg.Log.Sidecar(), counting: make(chan struct{}, 1)}
+	s := &Store{cfg: cfg, sidecar: cfg.Log.Sidecar(), counting: make(chan struct{}, 1)}
 	var err error
-	if s.disk, err = openDisk(cfg, s.host); err != nil {
+	if s.disk, err = openDisk(cfg, s.sidecar); err != nil {
 		return nil, fmt.Errorf("uploaded files: %w", err)
 	}
 	s.health.Store(new(health))
 	s.repairErr.Store(new(error))
-	if err := s.host.Handle(s.serve); err != nil {
+	if err := s.sidecar.Handle(s.serve); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
-// Open returns the contents of a file and their size, from another member if this node lacks them. If they are
-// damaged, reading fails before the last byte. Errors: ErrNotFound, ErrUnavailable, and those of the log.
+// Open returns the contents of a file and their size, from another member if this node lacks them. If the contents are
+// damaged, reading fails before the last byte. The error is ErrNotFound, ErrUnavailable, or an error of the log.
 func (s *Store) Open(ctx context.Context, hash string) (io.ReadCloser, int64, error) {
 	f, found := s.cfg.State.View().AnyFile(hash)
 	if !found { // this node may just be lagging
-		v, err := s.view(ctx)
+		v, err := s.linearizedView(ctx)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -99,19 +101,21 @@ func (s *Store) Open(ctx context.Context, hash string) (io.ReadCloser, int64, er
 	return r, f.Size, err
 }
 
+// open returns the first copy of f that can be opened. It tries this node's copy, and then the other members, beginning
+// with the one that was heard from most recently.
 func (s *Store) open(ctx context.Context, f fsm.File) (io.ReadCloser, error) {
 	if !uploadref.ValidSHA256(f.SHA256) {
 		return nil, ErrNotFound
 	}
 	members := slices.DeleteFunc(s.cfg.Log.Status().Members, func(m raftstore.Member) bool { return m.ID == s.cfg.NodeID })
 	slices.SortFunc(members, func(a, b raftstore.Member) int { return b.LastContact.Compare(a.LastContact) })
-	own := 0
-	if s.disk.isUnreadable(f.SHA256) { // it may fail halfway, so it is the last resort
-		own = len(members)
+	ownPosition := 0
+	if s.disk.isUnreadable(f.SHA256) { // the local copy may fail halfway, so it is the last resort
+		ownPosition = len(members)
 	}
 	var reasons []string
-	for _, m := range slices.Insert(members, own, raftstore.Member{ID: s.cfg.NodeID}) {
-		r, err := s.openOn(ctx, m, f)
+	for _, m := range slices.Insert(members, ownPosition, raftstore.Member{ID: s.cfg.NodeID}) {
+		r, err := s.openOnMember(ctx, m, f)
 		if err == nil {
 			return r, nil
 		}
@@ -120,8 +124,8 @@ func (s *Store) open(ctx context.Context, f fsm.File) (io.ReadCloser, error) {
 	return nil, fmt.Errorf("%w (%s)", ErrUnavailable, strings.Join(reasons, "; "))
 }
 
-// openOn reads one member's copy.
-func (s *Store) openOn(ctx context.Context, m raftstore.Member, f fsm.File) (io.ReadCloser, error) {
+// openOnMember opens the copy of f on the member m, which may be this node. The reader verifies the contents.
+func (s *Store) openOnMember(ctx context.Context, m raftstore.Member, f fsm.File) (io.ReadCloser, error) {
 	if m.ID == s.cfg.NodeID {
 		return s.disk.open(f.SHA256, f.Size)
 	}
@@ -132,13 +136,13 @@ func (s *Store) openOn(ctx context.Context, m raftstore.Member, f fsm.File) (io.
 	return struct {
 		io.Reader
 		io.Closer
-	}{verify(p, f.SHA256, f.Size), p}, nil
+	}{newVerifier(p, f.SHA256, f.Size), p}, nil
 }
 
-// Prune deletes a user's files, except those of schedules and unfinished drivers, and returns the deleted ones.
-// key is the idempotency key, and may be empty.
+// Prune deletes the records of a user's files, except those of schedules and unfinished drivers, and returns the
+// deleted ones. The nodes remove their copies in the background. key is the idempotency key, and may be empty.
 func (s *Store) Prune(ctx context.Context, user, key string) ([]fsm.File, error) {
-	v, err := s.view(ctx)
+	v, err := s.linearizedView(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -148,6 +152,7 @@ func (s *Store) Prune(ctx context.Context, user, key string) ([]fsm.File, error)
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	stamp := propose.Stamp(s.cfg.Clock(), "prune files", key)
+	// The files are gone when a retry arrives, so have the state keep their list. A retry finds it in FirstAnswer.
 	stamp.Answer = &fsmpb.Answer{Id: stamp.RequestID[:]}
 	r, err := propose.WithRetry(ctx, s.cfg.Log, fsm.NumberPruneFiles, stamp, &fsmpb.PruneFiles{User: user})
 	if err != nil {
@@ -168,7 +173,8 @@ func (s *Store) Prune(ctx context.Context, user, key string) ([]fsm.File, error)
 	return deleted, fsm.ResultError(r)
 }
 
-// pruneInBatches is Prune for earlier command sets, which do not recognize a repetition.
+// pruneInBatches implements Prune for command sets without fsm.NumberPruneFiles, which do not recognize a retry. It
+// asks to prune all of the user's files in v, and reports those that are gone afterwards.
 func (s *Store) pruneInBatches(ctx context.Context, v *fsm.View, user string) (deleted []fsm.File, err error) {
 	own := slices.DeleteFunc(slices.Collect(v.Files), func(f fsm.File) bool { return f.User != user })
 	for part := range slices.Chunk(own, updatesPerEntry) {
@@ -180,7 +186,7 @@ func (s *Store) pruneInBatches(ctx context.Context, v *fsm.View, user string) (d
 			return nil, err
 		}
 	}
-	if v, err = s.view(ctx); err != nil {
+	if v, err = s.linearizedView(ctx); err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(own, func(f fsm.File) bool { _, kept := v.File(f.SHA256, user); return kept }), nil
@@ -201,20 +207,22 @@ func Servers(members []raftstore.Member, state *fsm.State) (healthy, unhealthy [
 	return healthy, unhealthy
 }
 
-// view returns a state that includes everything acknowledged so far.
-func (s *Store) view(ctx context.Context) (*fsm.View, error) {
+// linearizedView returns a view of the state that includes every command acknowledged so far. It returns an
+// *fsm.RefusedError if the cluster's command set does not support uploads yet.
+func (s *Store) linearizedView(ctx context.Context) (*fsm.View, error) {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	if err := raftstore.Retry(ctx, s.cfg.Log, func() error { _, err := s.cfg.Log.Linearize(ctx); return err }); err != nil {
 		return nil, err
 	}
 	if s.cfg.Log.MinVersion() < commandset.UploadsSince {
-		obstacle := hold.BlockersOf(commandset.UploadsSince, s.cfg.State, s.cfg.Log.Status().Members)
-		return nil, &fsm.RefusedError{Code: fsm.CodeConflict, Message: obstacle.Refusal("for uploaded files")}
+		blockers := hold.BlockersOf(commandset.UploadsSince, s.cfg.State, s.cfg.Log.Status().Members)
+		return nil, &fsm.RefusedError{Code: fsm.CodeConflict, Message: blockers.Refusal("for uploaded files")}
 	}
 	return s.cfg.State.View(), nil
 }
 
+// propose commits a command without an idempotency key, and returns a rejection as an error.
 func (s *Store) propose(ctx context.Context, n fsm.Number, body proto.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
@@ -225,8 +233,9 @@ func (s *Store) propose(ctx context.Context, n fsm.Number, body proto.Message) e
 	return fsm.ResultError(r)
 }
 
-// contents returns one record for each distinct file that is not lost.
-func contents(v *fsm.View) (files []fsm.File) {
+// distinctFiles returns one record for each file that is not lost. Several users can have a record of the same file,
+// and those records are adjacent, because v.Files is ordered by hash.
+func distinctFiles(v *fsm.View) (files []fsm.File) {
 	for f := range v.Files {
 		if !f.Lost && (len(files) == 0 || files[len(files)-1].SHA256 != f.SHA256) {
 			files = append(files, f)

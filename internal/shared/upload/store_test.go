@@ -18,7 +18,7 @@ func firstRequest(t *testing.T, nodes int, set uint32) error {
 		Nodes: nodes, Tune: func(r *raftstore.Config) { r.Version = set },
 	})
 	s := &Store{cfg: Config{Log: c.Nodes[0].Store(), State: c.Nodes[0].Inside().State}}
-	_, err := s.view(t.Context())
+	_, err := s.linearizedView(t.Context())
 	return err
 }
 

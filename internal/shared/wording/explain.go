@@ -7,7 +7,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-// The placement rules that do not concern an agent's resources or attributes.
+// This file explains why a driver or an executor is not launched. The caller passes the agents through a sequence of
+// placement rules, and counts how many each rule holds back. Explain turns the counts into a sentence, such as "2 of 5
+// agents have rack:a; 0 of those have 4 cpus free".
+
+// The values of api.HeldBack.Rule for the placement rules that do not concern an agent's resources or attributes.
 const (
 	RuleHold     = "hold"     // the agent is being held for the driver named in Needs
 	RuleExcluded = "excluded" // by the application, or because executors failed there
@@ -15,57 +19,63 @@ const (
 	RuleLocality = "locality" // the application prefers other hosts
 	RuleOffer    = "offer"    // the agent has offered nothing to this leader yet
 
-	RuleMaintenance = "maintenance" // the agent is about to go down for maintenance
-	NoMaintenance   = "no maintenance soon"
+	RuleMaintenance = "maintenance"         // the agent is about to go down for maintenance
+	NoMaintenance   = "no maintenance soon" // the Needs of RuleMaintenance
 )
 
-var otherwise = map[string]string{
+// rulePhrases completes "N agents are ..." for some rules. The other rules are described by what the remaining agents
+// have.
+var rulePhrases = map[string]string{
 	RuleHold: "held for ", RuleExcluded: "excluded", RuleDropped: "tried again later, because launches did not arrive",
 	RuleLocality: "not preferred, and used later",
 }
 
-// Explain says how many agents have room, and which rule excludes each of the others. The rules must be in the
-// order in which they apply. largest describes the most free resources on any one agent.
+// Explain describes how many agents have room, and which rule holds back each of the others. fits is the number of
+// agents that pass all rules, and heldBack must be in the order in which the rules apply. largest describes the most
+// free resources on any one agent, and may be empty. If some agent fits, the text leaves out the rules and largest.
 func Explain(fits int, heldBack []api.HeldBack, largest string) api.Placement {
 	out := api.Placement{Agents: fits, Fits: fits, HeldBack: heldBack}
-	silent := 0
+	// Agents that have made no offer are mentioned separately, and are not part of the total.
+	withoutOffer := 0
 	for _, h := range heldBack {
 		if h.Rule == RuleOffer {
-			silent = h.Agents
+			withoutOffer = h.Agents
 		} else {
 			out.Agents += h.Agents
 		}
 	}
-	var said []string
-	left, rest := out.Agents, "those"
+	var clauses []string
+	remaining, subject := out.Agents, "those" // the agents that have passed all rules so far, and how to refer to them
 	for _, h := range heldBack {
-		before := left
-		left -= h.Agents
-		switch text := otherwise[h.Rule]; {
-		case h.Rule == RuleOffer:
+		before := remaining
+		remaining -= h.Agents
+		switch text := rulePhrases[h.Rule]; {
+		case h.Rule == RuleOffer: // see withoutOffer
 		case text != "":
-			said = append(said, Count(float64(h.Agents), "agent")+" "+verb(h.Agents, "is", "are")+" "+text+h.Needs)
-			rest = "the others"
-		case before == out.Agents:
-			said = append(said, fmt.Sprintf("%d of %d agents %s %s", left, before, verb(left, "has", "have"), h.Needs))
+			clauses = append(clauses, Count(float64(h.Agents), "agent")+" "+verb(h.Agents, "is", "are")+" "+text+h.Needs)
+			subject = "the others"
+		case before == out.Agents: // no agent has been held back yet
+			clauses = append(clauses, fmt.Sprintf("%d of %d agents %s %s", remaining, before, verb(remaining, "has", "have"), h.Needs))
 		default:
-			said = append(said, fmt.Sprintf("%d of %s %s %s", left, rest, verb(left, "has", "have"), h.Needs))
-			rest = "those"
+			clauses = append(clauses, fmt.Sprintf("%d of %s %s %s", remaining, subject, verb(remaining, "has", "have"), h.Needs))
+			subject = "those"
 		}
 	}
 	if fits > 0 {
-		said = []string{fmt.Sprintf("%d of %d agents %s room", fits, out.Agents, verb(fits, "has", "have"))}
+		clauses = []string{fmt.Sprintf("%d of %d agents %s room", fits, out.Agents, verb(fits, "has", "have"))}
 	}
-	if silent > 0 {
-		said = append(said, Count(float64(silent), "agent")+" "+verb(silent, "has", "have")+" offered nothing to this leader yet")
+	if withoutOffer > 0 {
+		clauses = append(clauses, Count(float64(withoutOffer), "agent")+" "+verb(withoutOffer, "has", "have")+
+			" offered nothing to this leader yet")
 	}
 	if largest != "" && fits == 0 {
-		said = append(said, "largest free: "+largest)
+		clauses = append(clauses, "largest free: "+largest)
 	}
-	out.Reason = strings.Join(said, "; ")
+	out.Reason = strings.Join(clauses, "; ")
 	return out
 }
 
+// verb returns the form of a verb that agrees with the count n.
 func verb(n int, one, many string) string {
 	if n == 1 {
 		return one
@@ -82,7 +92,7 @@ func NotSubscribed(err error) string {
 	return "the leader is not subscribed to Mesos: " + err.Error()
 }
 
-// NoOffer returns the reason to give until some agent has made an offer.
+// NoOffer returns the reason to give while no agent has made an offer to a framework with this role.
 func NoOffer(role string) string {
 	if role == "" || role == "*" {
 		return "Mesos has offered no agent yet"

@@ -1,5 +1,6 @@
-// Package wording builds the phrases that user-facing messages share: counts, amounts of memory, shortened
-// quotations, and the explanation of why a driver or an executor is waiting.
+// Package wording builds the phrases that the API, the command line and the web UI share, so that they describe the
+// same thing in the same words: counts, amounts of memory, shortened quotations, the state of a schedule, and the
+// explanation of why a driver or an executor is waiting.
 package wording
 
 import (
@@ -11,25 +12,25 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-// Truncate shortens text from a request so that a reply can quote it.
+// Truncate shortens text from a request, without splitting a character, so that a response can quote it.
 func Truncate(text string) string {
-	const most = 200 // bytes
-	if len(text) <= most {
+	const maxBytes = 200 // bytes
+	if len(text) <= maxBytes {
 		return text
 	}
-	return strings.ToValidUTF8(text[:most], "") + "…"
+	return strings.ToValidUTF8(text[:maxBytes], "") + "…"
 }
 
-// Count returns "1 cpu" or "2 cpus".
-func Count(n float64, what string) string {
+// Count returns n followed by noun, in the plural unless n is 1, as in "1 cpu" or "2 cpus".
+func Count(n float64, noun string) string {
 	if n != 1 {
-		what += "s"
+		noun += "s"
 	}
-	return strconv.FormatFloat(n, 'g', -1, 64) + " " + what
+	return strconv.FormatFloat(n, 'g', -1, 64) + " " + noun
 }
 
-// Memory formats an amount in GiB if that is exact, and otherwise in MiB, so that rounding never makes it look as
-// if it would fit.
+// Memory formats an amount of MiB. It uses GiB only if that is exact, so that rounding never makes something look as if
+// it would fit.
 func Memory(mib float64) string {
 	if n := int64(mib); n >= 1024 && n%1024 == 0 {
 		return strconv.FormatInt(n/1024, 10) + " GiB"
@@ -37,7 +38,7 @@ func Memory(mib float64) string {
 	return strconv.FormatInt(int64(mib), 10) + " MiB"
 }
 
-// Room describes an agent's free resources. It mentions GPUs only if some are needed.
+// Room describes an agent's free resources, with mem in MiB. It mentions GPUs only if needsGPUs is set.
 func Room(cpus, mem, gpus float64, needsGPUs bool) string {
 	text := Count(cpus, "cpu") + ", " + Memory(mem)
 	if needsGPUs {
@@ -68,11 +69,13 @@ func Backfill(b *api.BackfillProgress, paused bool) string {
 	return text
 }
 
-// QueueDeniedProblem begins the problem of a schedule whose queue refuses its runs. Released nodes send the same words.
+// QueueDeniedProblem is the start of api.Schedule.Problem if a schedule's queue rejects its runs. Released nodes send
+// the same words, so they must not change.
 const QueueDeniedProblem = "its runs are skipped, because its owner may not use its queue"
 
-// NotStarted counts the runs that a schedule has missed or skipped.
-// Scripts parse this text, so it names the queue only if that has refused runs. Before command set 10, only the problem shows that.
+// NotStarted describes how many runs a schedule has missed or skipped. Scripts parse this text, so it mentions the
+// queue only if the queue has rejected runs. Before command set 10, such runs are not counted in s.Refused, and only
+// s.Problem reveals them.
 func NotStarted(s *api.Schedule) string {
 	text := fmt.Sprintf("%d missed, %d skipped because an earlier run was in progress", s.Missed, s.Skipped)
 	if s.Refused > 0 || (s.Skipped > 0 && strings.Contains(s.Problem, QueueDeniedProblem)) {
@@ -103,5 +106,5 @@ func Deadlock(d api.Deadlock) string {
 	return text
 }
 
-// StateDiffersAdvice is the advice for a node whose state differs.
+// StateDiffersAdvice tells an operator what to do about a node whose replicated state differs from that of the others.
 const StateDiffersAdvice = `follow the runbook "Repair a node whose state differs"`

@@ -1,6 +1,9 @@
-// Package classdata speeds up the start of Spark's JVMs with class data sharing archives. Java ignores an archive
-// that does not match, so a stale one is harmless. The package changes only Java options: if an archive would need
-// any other change, none is used.
+// Package classdata speeds up the start of Spark's JVMs with class data sharing archives, in which Java stores classes
+// that it has already loaded. The package generates shell commands that run before the JVM, and that create, verify and
+// select an archive on that host.
+//
+// Java ignores an archive that does not match, so a stale one is harmless. The commands change only Java options: if an
+// archive would need any other change, none is used.
 package classdata
 
 import (
@@ -16,37 +19,42 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// sharedScript is a template with placeholders of the form @NAME@, which prepare fills in. The other two scripts are the
+// alternatives for its @WRITE@.
 var (
 	//go:embed classdata.sh
-	script string
+	sharedScript string
 	//go:embed driver.sh
-	driver string
+	driverScript string
 	//go:embed executor.sh
-	executor string
+	executorScript string
 
-	option = regexp.MustCompile(OptionPattern)
+	optionRegexp = regexp.MustCompile(OptionPattern)
 )
 
 // PrepareDriver returns shell commands that speed up any driver that the same shell starts afterwards. They must
 // run after Spark's scripts have set SPARK_HOME and read spark-env.sh.
 func PrepareDriver() string {
-	return prepare(`"$SPARK_HOME"`, "SPARK_SUBMIT_OPTS", `mkdir -p "$hour" && mkdir "$hour/driver"`, driver)
+	return prepare(`"$SPARK_HOME"`, "SPARK_SUBMIT_OPTS", `mkdir -p "$hour" && mkdir "$hour/driver"`, driverScript)
 }
 
 // PrepareExecutor is like PrepareDriver, for an executor whose Spark is installed in home.
 func PrepareExecutor(home string) string {
-	return prepare(mesosutil.ShellWord(home), "SPARK_EXECUTOR_OPTS", `mkdir "$hour"`, executor) // defer to a driver on this host, which is likelier to succeed
+	// This mkdir also fails if a driver on this host has tried in the same hour, which is likelier to succeed.
+	return prepare(mesosutil.ShellWord(home), "SPARK_EXECUTOR_OPTS", `mkdir "$hour"`, executorScript)
 }
 
 // prepare fills in the script. home is a shell word for Spark's directory, and options names the environment
 // variable that holds the JVM's options. first is a command that succeeds only for the first JVM to try, and write
 // is the commands that make that JVM write an archive.
 func prepare(home, options, first, write string) string {
-	return strings.NewReplacer("@HOME@", home, "@OPTIONS@", options, "@CONCERNS@", OptionPattern, "@FIRST@", first, "@WRITE@", withoutComments(write)).
-		Replace(withoutComments(script))
+	return strings.NewReplacer(
+		"@HOME@", home, "@OPTIONS@", options, "@CONCERNS@", OptionPattern, "@FIRST@", first, "@WRITE@", withoutComments(write),
+	).Replace(withoutComments(sharedScript))
 }
 
-// withoutComments removes the lines of a script that only have a comment.
+// withoutComments removes the lines of a script that have only a comment. The script becomes part of a task's command,
+// whose size is limited.
 func withoutComments(script string) string {
 	var out strings.Builder
 	out.Grow(len(script))
@@ -62,10 +70,11 @@ func withoutComments(script string) string {
 const OptionPattern = "Xshare|SharedArchive|ArchiveClasses|XX:AOT"
 
 // IsConfigured reports whether the Java options already configure class data sharing.
-func IsConfigured(options string) bool { return option.MatchString(options) }
+func IsConfigured(options string) bool { return optionRegexp.MatchString(options) }
 
-// Dir creates and returns the archive directory. Each user has their own, because anyone who can write to it can
-// run code in these JVMs.
+// Dir creates and returns the directory for archives, which is the same that classdata.sh uses. Each Unix user has
+// their own, because anyone who can write to it can run code in these JVMs. Dir fails if the path exists, but is not a
+// directory of this user.
 func Dir() (string, error) {
 	dir := fmt.Sprintf("/var/tmp/ha-dispatcher-%d", os.Geteuid())
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {

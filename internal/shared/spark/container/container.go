@@ -35,6 +35,7 @@ func Check(c mesosutil.Container, secrets mesosutil.SecretSettings) error {
 	return checkDockerSecrets(secrets)
 }
 
+// checkVolumes rejects a volume whose container path is unusable, or the same as that of an earlier volume.
 func checkVolumes(volumes []mesos.Volume) error {
 	seen := make(map[string]bool)
 	for _, v := range volumes {
@@ -58,6 +59,7 @@ func checkVolumes(volumes []mesos.Volume) error {
 	return nil
 }
 
+// checkParameters rejects the options for `docker run` that conflict with those that Mesos passes itself.
 func checkParameters(docker *mesos.ContainerInfo_DockerInfo) error {
 	for _, p := range docker.Parameters {
 		reason := ""
@@ -77,6 +79,8 @@ func checkParameters(docker *mesos.ContainerInfo_DockerInfo) error {
 	return nil
 }
 
+// checkPorts rejects port mappings on a network that cannot publish ports, and two mappings of the same host port and
+// protocol.
 func checkPorts(mappings []mesosutil.PortMapping, docker *mesos.ContainerInfo_DockerInfo) error {
 	for i, m := range mappings {
 		same := func(o mesosutil.PortMapping) bool {
@@ -84,7 +88,7 @@ func checkPorts(mappings []mesosutil.PortMapping, docker *mesos.ContainerInfo_Do
 		}
 		var reason string
 		switch {
-		case !publishes(docker):
+		case !canPublishPorts(docker):
 			reason = "only a container with a network of its own can publish ports; remove the mapping, or set " +
 				mesosutil.NetworkNameKey + " to bridge or to one of your Docker networks"
 		case m.HostPort != 0 && slices.ContainsFunc(mappings[:i], same):
@@ -92,24 +96,29 @@ func checkPorts(mappings []mesosutil.PortMapping, docker *mesos.ContainerInfo_Do
 		default:
 			continue
 		}
-		return &mesosutil.ParseError{Key: mesosutil.DockerPortMapsKey, Kind: "port mapping", Item: fmt.Sprintf("%d:%d", m.HostPort, m.ContainerPort), Reason: reason}
+		return &mesosutil.ParseError{
+			Key: mesosutil.DockerPortMapsKey, Kind: "port mapping", Item: fmt.Sprintf("%d:%d", m.HostPort, m.ContainerPort), Reason: reason,
+		}
 	}
 	return nil
 }
 
-func publishes(docker *mesos.ContainerInfo_DockerInfo) bool {
+// canPublishPorts reports whether a Docker container is on a bridge or a user-defined network. docker may be nil.
+func canPublishPorts(docker *mesos.ContainerInfo_DockerInfo) bool {
 	return docker.GetNetwork() == mesos.ContainerInfo_DockerInfo_BRIDGE || docker.GetNetwork() == mesos.ContainerInfo_DockerInfo_USER
 }
 
+// checkDockerSecrets rejects the kinds of secrets that the Docker containerizer cannot deliver: files, and references
+// that a secret resolver would look up.
 func checkDockerSecrets(s mesosutil.SecretSettings) error {
-	const other = mesosutil.ContainerizerKey + "=mesos"
+	const useMesos = mesosutil.ContainerizerKey + "=mesos"
 	switch {
 	case len(s.Filenames) > 0:
 		return &mesosutil.ParseError{Key: s.Prefix + "filenames", Kind: "secret",
-			Reason: "the Docker containerizer does not support file-based secrets; use " + s.Prefix + "envkeys, or set " + other}
+			Reason: "the Docker containerizer does not support file-based secrets; use " + s.Prefix + "envkeys, or set " + useMesos}
 	case len(s.Names) > 0 && len(s.EnvKeys) > 0:
 		return &mesosutil.ParseError{Key: s.Prefix + "names", Kind: "secret",
-			Reason: "the Docker containerizer does not support reference secrets; use " + s.Prefix + "values, or set " + other}
+			Reason: "the Docker containerizer does not support reference secrets; use " + s.Prefix + "values, or set " + useMesos}
 	}
 	return nil
 }
@@ -118,7 +127,7 @@ func checkDockerSecrets(s mesosutil.SecretSettings) error {
 // publishes only ports that are among the container's resources.
 func WithHostPorts(ports []uint64, c mesosutil.Container) []uint64 {
 	docker := c.Info().Docker
-	if !publishes(docker) {
+	if !canPublishPorts(docker) {
 		return ports
 	}
 	ports = slices.Clone(ports)

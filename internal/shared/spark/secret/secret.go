@@ -1,5 +1,7 @@
-// Package secret creates the secrets that authenticate client-mode applications and the drivers that the cluster
-// launches. The replicated state holds only their hashes.
+// Package secret creates and verifies the secrets that authenticate applications in client mode, the drivers that the
+// cluster launches, and the agents that fetch their uploaded files. The replicated state holds only hashes of them.
+//
+// The secret of a driver or a fetcher contains the ID of its task, so that a node can find the hash to compare it with.
 package secret
 
 import (
@@ -31,36 +33,40 @@ func OfApp(salt []byte, key string) string {
 	return appPrefix + base64.RawURLEncoding.EncodeToString(h.Sum(nil))
 }
 
-// IsOfApp reports whether text looks like an application's secret.
+// IsOfApp reports whether text has the prefix of an application's secret. It does not verify the secret.
 func IsOfApp(text string) bool { return strings.HasPrefix(text, appPrefix) }
 
 // OfDriver returns a new secret for the driver attempt with this task ID.
 func OfDriver(taskID string) string { return driverPrefix + taskID + "." + Random() }
 
 // Task returns the task ID in a driver's secret. It does not verify the secret.
-func Task(text string) (taskID string, ok bool) { return taskAfter(driverPrefix, text) }
+func Task(text string) (taskID string, ok bool) { return subjectOf(driverPrefix, text) }
 
 // OfFetcher returns a new token with which an agent fetches the uploaded files of the attempt with this task ID.
 func OfFetcher(taskID string) string { return fetchPrefix + taskID + "." + Random() }
 
-// FetcherTask returns the task ID in such a token. It does not verify the token.
-func FetcherTask(text string) (taskID string, ok bool) { return taskAfter(fetchPrefix, text) }
+// FetcherTask returns the task ID in a token from OfFetcher. It does not verify the token.
+func FetcherTask(text string) (taskID string, ok bool) { return subjectOf(fetchPrefix, text) }
 
-// OfExecutorFetcher returns the token with which an agent fetches the uploaded files of an executor. key is the hash of its
-// application's secret, so any node can verify the token.
+// OfExecutorFetcher returns the token with which an agent fetches the uploaded files of an executor. The token is an
+// HMAC whose key is the hash of the application's secret. That hash is in the state, so any node can verify the token
+// by computing it again.
 func OfExecutorFetcher(key []byte, appID, executorID string) string {
 	h := hmac.New(sha256.New, key)
 	h.Write([]byte(executorID))
 	return executorFetchPrefix + appID + "/" + executorID + "." + base64.RawURLEncoding.EncodeToString(h.Sum(nil))
 }
 
-// FetcherExecutor returns the executor in such a token. It does not verify the token.
+// FetcherExecutor returns the application and the executor in a token from OfExecutorFetcher. It does not verify the
+// token.
 func FetcherExecutor(text string) (appID, executorID string, ok bool) {
-	both, _ := taskAfter(executorFetchPrefix, text)
+	both, _ := subjectOf(executorFetchPrefix, text)
 	return strings.Cut(both, "/")
 }
 
-func taskAfter(prefix, text string) (taskID string, ok bool) {
+// subjectOf returns the subject of a secret that has the form prefix + subject + "." + proof. The subject may contain
+// dots, but the proof does not.
+func subjectOf(prefix, text string) (subject string, ok bool) {
 	rest, found := strings.CutPrefix(text, prefix)
 	end := strings.LastIndexByte(rest, '.')
 	if !found || end < 0 {
@@ -75,7 +81,7 @@ func Hash(secret string) []byte {
 	return sum[:]
 }
 
-// Matches reports whether text hashes to hash. An empty hash matches nothing.
+// Matches reports whether text hashes to hash, with a comparison in constant time. An empty hash matches nothing.
 func Matches(hash []byte, text string) bool {
 	return subtle.ConstantTimeCompare(hash, Hash(text)) == 1
 }

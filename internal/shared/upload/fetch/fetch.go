@@ -1,6 +1,7 @@
 // Package fetch describes how an agent gets a job's uploaded files into the sandbox of its driver or of an executor.
 //
-// Each file has a URL, which takes room in the task. So if there are many, they come as one tar archive, the bundle.
+// Mesos' fetcher downloads them from a node. Each file needs a URL in the task, whose size is limited. So if there are
+// many files, they come as one tar archive, the bundle, which the node assembles on demand.
 package fetch
 
 import (
@@ -23,15 +24,18 @@ const (
 	// BundleID stands for the bundle where a URL otherwise has the hash of a file.
 	BundleID = "bundle"
 
-	// maxForExecutors is how many bytes an executor fetches from the nodes. Many do that at once, and Mesos gives them only
-	// a minute. They get other files from their driver, after their start.
-	maxForExecutors = 64 << 20
+	// maxExecutorBytes limits the total size of the files that an executor fetches from the nodes. Many executors fetch
+	// at once, and Mesos gives them only a minute. They get the other files from their driver, after they have started.
+	maxExecutorBytes = 64 << 20
 
-	maxURLs    = 32
+	// maxURLs is the maximum number of files that are fetched without a bundle.
+	maxURLs = 32
+	// bundleName is the name under which the bundle is fetched into the sandbox.
 	bundleName = ".spark-uploads.tar"
 
-	// bundledLinks is the bundle's directory of links to its resources. Tasks read the names in it, and delete it. Those that a
-	// leader of 0.6.0 launches put it on their class path instead, whichever node serves the bundle.
+	// bundledLinks is a directory in the bundle with a link to each of its resources. Tasks read the names in it, and
+	// delete it. Tasks that a leader of release 0.6.0 has launched put it on their class path instead, whichever node
+	// serves the bundle.
 	bundledLinks = ".spark-bundled-resources"
 )
 
@@ -44,8 +48,9 @@ type File struct {
 // Files is what one task fetches.
 type Files []File
 
-// Lists visits the parts of a submission that may refer to uploaded files, with their keys: the application, and then
-// the properties that list files.
+// Lists iterates over the parts of a submission that may refer to uploaded files: the application resource, and then
+// the properties that list files. It yields the key and the comma-separated value of each. property looks up a
+// property.
 func Lists(appResource string, property func(key string) string) iter.Seq2[string, string] {
 	keys := []string{sparkconf.Jars.Name, sparkconf.Files.Name, sparkconf.PyFiles.Name, sparkconf.Archives.Name, sparkconf.URIs.Name}
 	return func(yield func(key, list string) bool) {
@@ -60,7 +65,8 @@ func Lists(appResource string, property func(key string) string) iter.Seq2[strin
 	}
 }
 
-// References returns all uploaded files of a submission. It skips a list with a malformed reference.
+// References returns all references to uploaded files in a submission. It skips the whole of a list that has a
+// malformed reference.
 func References(appResource string, properties map[string]string) (all []uploadref.Ref) {
 	for _, list := range Lists(appResource, func(key string) string { return properties[key] }) {
 		refs, _ := uploadref.In(list)
@@ -69,7 +75,8 @@ func References(appResource string, properties map[string]string) (all []uploadr
 	return all
 }
 
-// FromConf returns the uploads in --files, spark.mesos.uris, --jars and --py-files. It skips malformed references.
+// FromConf returns the uploaded files in --files, spark.mesos.uris, --jars and --py-files. Those in the first two are
+// resources. It skips malformed references, and keeps only the first file of each name.
 func FromConf(conf sparkconf.Conf) (files Files) {
 	seen := make(map[string]bool)
 	for _, key := range []string{sparkconf.Files.Name, sparkconf.URIs.Name, sparkconf.Jars.Name, sparkconf.PyFiles.Name} {
@@ -90,8 +97,8 @@ func FromConf(conf sparkconf.Conf) (files Files) {
 	return files
 }
 
-// ForExecutors returns the files that an executor needs before its JVM starts. If they are too large together, it leaves
-// out the largest.
+// ForExecutors returns the files that an executor needs before its JVM starts, which are the resources, smallest first.
+// If they exceed maxExecutorBytes together, it leaves out the largest. size returns the size of a file in bytes.
 func (files Files) ForExecutors(size func(sha256 string) int64) Files {
 	resources := slices.DeleteFunc(slices.Clone(files), func(f File) bool { return !f.Resource })
 	sizes := make(map[string]int64, len(resources))
@@ -102,15 +109,15 @@ func (files Files) ForExecutors(size func(sha256 string) int64) Files {
 	var total int64
 	for i, f := range resources {
 		total += sizes[f.SHA256]
-		if total > maxForExecutors {
+		if total > maxExecutorBytes {
 			return resources[:i]
 		}
 	}
 	return resources
 }
 
-// Split returns the files in the bundle, if there is one, and those that have their own URLs. Mesos' fetcher cannot unpack
-// a file whose name is not ASCII.
+// Split divides files into those in the bundle and those that have their own URLs. There is a bundle only for more than
+// maxURLs files. A file whose name is not ASCII always has its own URL, because Mesos' fetcher cannot unpack it.
 func (files Files) Split() (bundled, single Files) {
 	if len(files) <= maxURLs {
 		return nil, files
@@ -128,7 +135,7 @@ func (files Files) Split() (bundled, single Files) {
 // Source is a node that serves a task's files, and the token that entitles the task to them.
 type Source struct{ Server, Token string }
 
-// URI returns the entry that fetches a file without unpacking it.
+// URI returns the entry for a task's list of URIs that fetches f without unpacking it.
 func (s Source) URI(f File) mesos.CommandInfo_URI {
 	return mesos.CommandInfo_URI{
 		// The name is for whoever reads the fetcher's error.
@@ -139,7 +146,7 @@ func (s Source) URI(f File) mesos.CommandInfo_URI {
 	}
 }
 
-// IsUpload reports whether an entry comes from a Source.
+// IsUpload reports whether uri has the form that Source.URI and Source.Bundle produce.
 func IsUpload(uri mesos.CommandInfo_URI) bool {
 	return strings.Contains(uri.Value, "/v1/files/") && strings.Contains(uri.Value, "/fetch?name=")
 }
@@ -151,7 +158,7 @@ func (s Source) Bundle() mesos.CommandInfo_URI {
 	return entry
 }
 
-// WriteBundle writes the archive of these files. open returns the contents and the size of one.
+// WriteBundle writes the bundle of files to w. open returns the contents and the size of one file.
 func WriteBundle(w io.Writer, files Files, open func(sha256 string) (io.ReadCloser, int64, error)) error {
 	archive, now := tar.NewWriter(w), time.Now()
 	for _, f := range files {
@@ -169,6 +176,7 @@ func WriteBundle(w io.Writer, files Files, open func(sha256 string) (io.ReadClos
 	return archive.Close()
 }
 
+// addFile writes f to archive. Like a file with its own URL, it is executable.
 func addFile(archive *tar.Writer, f File, now time.Time, open func(string) (io.ReadCloser, int64, error)) error {
 	r, size, err := open(f.SHA256)
 	if err != nil {

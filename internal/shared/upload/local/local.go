@@ -1,4 +1,6 @@
-// Package local finds the files that a submission names on the submitter's machine, and prepares them for an upload.
+// Package local is the client's side of an upload. It finds the files on the submitter's machine that a submission
+// names, packs directories into archives, hashes the files, and rewrites the submission to refer to them as
+// upload://SHA256/NAME.
 package local
 
 import (
@@ -23,34 +25,37 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// lists are the properties whose local files are uploaded.
-var lists = []string{sparkconf.Jars.Name, sparkconf.PyFiles.Name, sparkconf.Archives.Name, sparkconf.Files.Name}
+// listProperties are the properties whose local files are uploaded.
+var listProperties = []string{sparkconf.Jars.Name, sparkconf.PyFiles.Name, sparkconf.Archives.Name, sparkconf.Files.Name}
 
-// application stands in for the name of a list, for the application itself.
+// application is used in place of a property's name for the application resource, which is not in any list.
 const application = "application"
 
+// scheme matches the scheme of a URI, with its colon.
 var scheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*:`)
 
-// Set collects the files of one submission. Close it after use.
+// Set collects the local files of one submission. Call Rewrite to fill it, and Close after the upload.
 type Set struct {
 	Dir string // relative paths start here; empty means the working directory
 	// Accept is called before a file is hashed, and can refuse it. It may be nil.
 	Accept func(*File) error
-	Files  []*File
+	Files  []*File // the files that Rewrite has opened
 
-	named map[string]*File // by the name in the driver's directory
+	byName map[string]*File // by the name in the driver's directory, to detect conflicts
 }
 
-// Close releases the files, including the archives of directories.
+// Close closes the files, which also deletes the archives of directories.
 func (s *Set) Close() {
 	for _, f := range s.Files {
 		_ = f.data.Close() // nothing in it is needed any longer
 	}
 }
 
-// Rewrite adds a submission's local files to the set, and returns the submission with references in their place.
+// Rewrite adds a submission's local files to the set. It returns the application resource and a copy of the properties,
+// with references in place of the local paths. Remote entries stay as they are. A directory in spark.files moves to
+// spark.archives.
 func (s *Set) Rewrite(ctx context.Context, resource string, properties map[string]string) (string, map[string]string, error) {
-	s.named = map[string]*File{}
+	s.byName = map[string]*File{}
 	if path, _ := s.split(application, resource); path != "" {
 		var err error
 		if _, resource, err = s.add(ctx, application, s.resolve(path), ""); err != nil {
@@ -58,7 +63,7 @@ func (s *Set) Rewrite(ctx context.Context, resource string, properties map[strin
 		}
 	}
 	entries, changed := map[string][]string{}, map[string]bool{}
-	for _, list := range lists {
+	for _, list := range listProperties {
 		for _, entry := range sparkconf.View(properties).List(list) {
 			pattern, alias := s.split(list, entry)
 			if pattern == "" {
@@ -86,6 +91,7 @@ func (s *Set) Rewrite(ctx context.Context, resource string, properties map[strin
 	return resource, properties, nil
 }
 
+// resolve interprets path relative to s.Dir.
 func (s *Set) resolve(path string) string {
 	if s.Dir == "" || filepath.IsAbs(path) {
 		return path
@@ -93,7 +99,8 @@ func (s *Set) resolve(path string) string {
 	return filepath.Join(s.Dir, path)
 }
 
-// expand returns the files that match a pattern, the jars in a directory of jars, or else the path itself.
+// expand returns the paths that an entry of a list stands for: the matches of a glob pattern, the jars in a directory
+// that is listed in spark.jars, or else path itself.
 func expand(list, path string) []string {
 	var matches []string
 	if !exists(path) {
@@ -110,7 +117,8 @@ func expand(list, path string) []string {
 	return matches
 }
 
-// add adds a file or a directory, and returns its reference and the list in which that belongs.
+// add opens and hashes a file of the given list, or packs a directory in the format that Spark expects for that list.
+// It returns the reference, and the list in which the reference belongs.
 func (s *Set) add(ctx context.Context, list, path, alias string) (target, reference string, err error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -133,7 +141,7 @@ func (s *Set) add(ctx context.Context, list, path, alias string) (target, refere
 		name += ".jar"
 	case list == sparkconf.PyFiles.Name:
 		top := ""
-		if exists(filepath.Join(path, "__init__.py")) {
+		if exists(filepath.Join(path, "__init__.py")) { // a package is imported by its name, so keep its directory
 			top = name
 		}
 		f.data, err = packZip(ctx, path, top)
@@ -144,21 +152,21 @@ func (s *Set) add(ctx context.Context, list, path, alias string) (target, refere
 	}
 	if err == nil {
 		s.Files = append(s.Files, f)
-		err = f.identify(ctx, s.Accept)
+		err = f.computeHash(ctx, s.Accept)
 	}
 	if err != nil {
 		return "", "", fmt.Errorf("cannot upload %s: %w", path, err)
 	}
-	seen := cmp.Or(alias, name)
-	if other := s.named[seen]; other != nil && other.SHA256 != f.SHA256 {
-		return "", "", fmt.Errorf("%s and %s would both be %s in the driver's directory; rename one of them", other.Path, path, seen)
+	sandboxName := cmp.Or(alias, name)
+	if other := s.byName[sandboxName]; other != nil && other.SHA256 != f.SHA256 {
+		return "", "", fmt.Errorf("%s and %s would both be %s in the driver's directory; rename one of them", other.Path, path, sandboxName)
 	}
-	s.named[seen] = f
+	s.byName[sandboxName] = f
 	return list, uploadref.Ref{SHA256: f.SHA256, Name: name, Alias: alias}.String(), nil
 }
 
-// split returns the path and the name after # of an entry of a list. The path is empty unless the entry is a path
-// or a file: URI. In the name of an existing file, # and : have no special meaning.
+// split returns the local path in an entry of a list, and the alias that follows its #. The path is empty unless the
+// entry is a path or a file: URI. In the name of an existing file, # and : have no special meaning.
 func (s *Set) split(list, entry string) (path, alias string) {
 	isFile := func() bool { return !strings.Contains(entry, ":/") && exists(s.resolve(entry)) }
 	if !isFile() && (list == sparkconf.Files.Name || list == sparkconf.Archives.Name) {
@@ -183,17 +191,18 @@ func (s *Set) split(list, entry string) (path, alias string) {
 	return "", ""
 }
 
-// ExistingPaths returns the paths in a submission that exist on this machine.
+// ExistingPaths returns the paths in a submission that exist on this machine, without duplicates. It does not expand
+// patterns.
 func ExistingPaths(resource string, properties map[string]string) (paths []string) {
-	look := func(list, entry string) {
+	collect := func(list, entry string) {
 		if path, _ := new(Set).split(list, entry); exists(path) && !slices.Contains(paths, path) {
 			paths = append(paths, path)
 		}
 	}
-	look(application, resource)
-	for _, list := range lists {
+	collect(application, resource)
+	for _, list := range listProperties {
 		for _, entry := range sparkconf.View(properties).List(list) {
-			look(list, entry)
+			collect(list, entry)
 		}
 	}
 	return paths
@@ -206,27 +215,29 @@ func exists(path string) bool {
 
 var errNotAFile = errors.New("it is neither a regular file nor a directory")
 
-// File is a file to upload, or the archive of a directory. It stays open, so a build may replace it meanwhile.
+// File is a file to upload, or the archive of a directory. It stays open from hashing to uploading, so that the
+// contents still match the hash if a build replaces the file in the meantime.
 type File struct {
 	Path   string
 	SHA256 string
 	Size   int64
 
 	data     *os.File
-	modified time.Time
+	modified time.Time // the modification time before hashing; see Changed
 }
 
-// Reader returns the contents from the start.
+// Reader returns a new reader for the contents. Readers are independent of each other.
 func (f *File) Reader() io.Reader { return io.NewSectionReader(f.data, 0, f.Size) }
 
-// Changed reports whether the file has been written to since it was opened.
+// Changed reports whether the file has been modified in place since it was opened, going by its size and its
+// modification time.
 func (f *File) Changed() bool {
 	info, err := f.data.Stat()
 	return err == nil && (info.Size() != f.Size || !info.ModTime().Equal(f.modified))
 }
 
-// identify sets the size and, unless accept refuses the file, the hash.
-func (f *File) identify(ctx context.Context, accept func(*File) error) error {
+// computeHash sets f.Size and then, unless accept rejects the file, f.SHA256. accept may be nil.
+func (f *File) computeHash(ctx context.Context, accept func(*File) error) error {
 	info, err := f.data.Stat()
 	if err != nil {
 		return err
@@ -238,13 +249,13 @@ func (f *File) identify(ctx context.Context, accept func(*File) error) error {
 		}
 	}
 	hash := sha256.New()
-	err = copyUntil(ctx, hash, f.Reader())
+	err = copyContext(ctx, hash, f.Reader())
 	f.SHA256 = hex.EncodeToString(hash.Sum(nil))
 	return err
 }
 
-// copyUntil is like io.Copy, but stops when ctx ends.
-func copyUntil(ctx context.Context, w io.Writer, r io.Reader) error {
+// copyContext is like io.Copy, but checks after every 4 MiB whether ctx is done.
+func copyContext(ctx context.Context, w io.Writer, r io.Reader) error {
 	for ctx.Err() == nil {
 		if _, err := io.CopyN(w, r, 4<<20); errors.Is(err, io.EOF) {
 			return nil

@@ -95,7 +95,7 @@ func TestPackingIsReproducibleAndLeavesNoFile(t *testing.T) {
 	t.Setenv("TMPDIR", temp)
 	assert.NoError(t, os.Chmod(two+"/d/a", 0o664))
 	assert.NoError(t, os.Chtimes(two+"/d/a", time.Time{}, time.Unix(1e9, 0)))
-	for _, list := range lists {
+	for _, list := range listProperties {
 		if a, b := packed(t, one, list, "d"), packed(t, two, list, "d"); a.SHA256 != b.SHA256 {
 			t.Errorf("%s: two checkouts have the hashes %s and %s", list, a.SHA256, b.SHA256)
 		}

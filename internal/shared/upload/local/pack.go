@@ -17,21 +17,24 @@ import (
 	"time"
 )
 
-// packedAt is the time of all members. An archive depends only on names, contents and executable bits, so that an
-// unchanged directory keeps its hash, even in another checkout.
+// This file packs directories into reproducible archives. An archive depends only on names, contents and executable
+// bits, so that an unchanged directory keeps its hash, even in another checkout, and is not uploaded again.
+
+// packedAt is the modification time of every member of an archive.
 var packedAt = time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC)
 
-// skipped are the names that archives leave out. They change when the code doesn't.
-var skipped = []string{".git", "__pycache__"}
+// skippedNames are the files and directories that archives leave out, because they change even when the code doesn't.
+var skippedNames = []string{".git", "__pycache__"}
 
 // member is a file, directory or symbolic link in an archive.
 type member struct {
-	name, source string
+	name, source string // the path in the archive, and that of a regular file on disk
 	mode         fs.FileMode
 	size         int64
-	link         string
+	link         string // the target of a symbolic link
 }
 
+// copyTo writes the contents of m to w. Only a regular file has any.
 func (m member) copyTo(ctx context.Context, w io.Writer) error {
 	if !m.mode.IsRegular() {
 		return ctx.Err()
@@ -41,7 +44,7 @@ func (m member) copyTo(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	defer f.Close()
-	return copyUntil(ctx, w, f)
+	return copyContext(ctx, w, f)
 }
 
 // walker visits the members of an archive in the order of their names.
@@ -52,7 +55,9 @@ type walker struct {
 	visit     func(member) error
 }
 
-// walk visits source under this name, and everything in it. The root may have no name.
+// walk visits the path source as the member name, and then everything in it. An empty name stands for the root of the
+// archive, which gets no member of its own. parents has the directories above source, in order to detect loops of
+// symbolic links.
 func (w walker) walk(source, name string, parents []fs.FileInfo) error {
 	if link, err := os.Readlink(source); err == nil && name != "" {
 		if w.keepLinks && (filepath.IsAbs(link) || filepath.IsLocal(path.Join(path.Dir(name), link))) {
@@ -61,7 +66,7 @@ func (w walker) walk(source, name string, parents []fs.FileInfo) error {
 		if _, err := os.Stat(source); err != nil {
 			return fmt.Errorf("%w; remove or repair this symbolic link to %s", err, link)
 		}
-		w.keepLinks = false // those in the target are relative to another place
+		w.keepLinks = false // links within the target are relative to another place; w is a copy
 	}
 	info, err := os.Stat(source)
 	switch {
@@ -84,16 +89,17 @@ func (w walker) walk(source, name string, parents []fs.FileInfo) error {
 	}
 	children, err := os.ReadDir(source)
 	for _, child := range children {
-		if err == nil && !slices.Contains(skipped, child.Name()) {
+		if err == nil && !slices.Contains(skippedNames, child.Name()) {
 			err = w.walk(filepath.Join(source, child.Name()), path.Join(name, child.Name()), append(parents, info))
 		}
 	}
 	return err
 }
 
-// packZip packs the contents of dir, below the directory top unless that is empty.
+// packZip packs the contents of dir into a zip file, below the directory top unless that is empty. It follows all
+// symbolic links.
 func packZip(ctx context.Context, dir, top string) (*os.File, error) {
-	return temporary(func(out io.Writer) error {
+	return writeUnlinkedTemp(func(out io.Writer) error {
 		archive := zip.NewWriter(out)
 		err := walker{visit: func(m member) error {
 			header := &zip.FileHeader{Name: m.name, Method: zip.Deflate, Modified: packedAt}
@@ -111,13 +117,15 @@ func packZip(ctx context.Context, dir, top string) (*os.File, error) {
 	})
 }
 
-// packTar packs the contents of dir as a .tar.gz file.
+// packTar packs the contents of dir into a .tar.gz file. It keeps the symbolic links that can work on an agent.
 func packTar(ctx context.Context, dir string) (*os.File, error) {
-	return temporary(func(out io.Writer) error {
+	return writeUnlinkedTemp(func(out io.Writer) error {
 		compressed, _ := gzip.NewWriterLevel(out, gzip.BestSpeed) // the level is valid
 		archive := tar.NewWriter(compressed)
 		err := walker{keepLinks: true, visit: func(m member) error {
-			header := &tar.Header{Typeflag: tar.TypeReg, Name: m.name, Linkname: m.link, Size: m.size, Mode: int64(m.mode.Perm()), ModTime: packedAt}
+			header := &tar.Header{
+				Typeflag: tar.TypeReg, Name: m.name, Linkname: m.link, Size: m.size, Mode: int64(m.mode.Perm()), ModTime: packedAt,
+			}
 			if m.mode.IsDir() {
 				header.Typeflag = tar.TypeDir
 			} else if m.link != "" {
@@ -135,8 +143,9 @@ func packTar(ctx context.Context, dir string) (*os.File, error) {
 	})
 }
 
-// temporary fills a file that has no name, so that it disappears however the process ends.
-func temporary(fill func(io.Writer) error) (*os.File, error) {
+// writeUnlinkedTemp returns an open temporary file with what fill has written. The file is unlinked first, so that it
+// disappears however the process ends.
+func writeUnlinkedTemp(fill func(io.Writer) error) (*os.File, error) {
 	f, err := os.CreateTemp("", "ha-dispatcher-upload-")
 	if err != nil {
 		return nil, err
