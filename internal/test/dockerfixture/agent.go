@@ -1,11 +1,14 @@
 package dockerfixture
 
 import (
+	"context"
+	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -85,4 +88,94 @@ func (a *Agent) Create(task mesos.TaskInfo) (*Container, error) {
 		said, _ = os.ReadFile(files[0])
 	}
 	return nil, fmt.Errorf("%v: %s\n%s", status.GetState(), status.GetMessage(), said)
+}
+
+// Container is the part of a request to create a container that tests look at.
+type Container struct {
+	Image      string
+	Env        []string
+	Cmd        []string
+	Volumes    map[string]struct{} // anonymous ones, by their path
+	HostConfig struct {
+		NetworkMode  string
+		Binds        []string
+		PortBindings map[string][]struct{ HostPort string } // by the container's port, such as 80/tcp
+	}
+}
+
+// daemon has every image and no container.
+type daemon struct {
+	mu      sync.Mutex
+	created *Container
+}
+
+func (d *daemon) handler() http.Handler {
+	mux := http.NewServeMux()
+	reply := func(status int, body string) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Api-Version", "1.41")
+			w.Header().Set("Content-Type", "application/json")
+			w.WriteHeader(status)
+			_, _ = w.Write([]byte(body))
+		}
+	}
+	mux.Handle("/", reply(http.StatusNotFound, `{"message":"No such container"}`))
+	mux.Handle("GET /_ping", reply(http.StatusOK, "OK"))
+	mux.Handle("GET /{version}/containers/json", reply(http.StatusOK, "[]"))
+	mux.Handle("GET /{version}/images/{name...}", reply(http.StatusOK, `{"ContainerConfig":{"Entrypoint":null,"Env":null}}`))
+	mux.HandleFunc("POST /{version}/containers/create", func(w http.ResponseWriter, r *http.Request) {
+		var c Container
+		if err := json.NewDecoder(r.Body).Decode(&c); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		d.mu.Lock()
+		d.created = &c
+		d.mu.Unlock()
+		reply(http.StatusInternalServerError, `{"message":"the mock starts nothing"}`)(w, r)
+	})
+	return mux
+}
+
+// take returns the latest request, once.
+func (d *daemon) take() (c *Container) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	c, d.created = d.created, nil
+	return c
+}
+
+// Name is the name of this fixture in fixture.RequireEnv.
+const Name = "docker"
+
+const unpackClient = `set -e
+apt-get download -qq docker.io || { apt-get update -qq && apt-get download -qq docker.io; }
+dpkg-deb --fsys-tarfile docker.io_*.deb | tar -x ./usr/bin/docker`
+
+// client returns the path of the client in the cache, and puts it there if necessary.
+func client(ctx context.Context) (string, error) {
+	dir, err := fixture.CacheDir(Name)
+	if err != nil {
+		return "", err
+	}
+	unlock, err := fixture.Lock(ctx, filepath.Join(dir, "lock"))
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	program := filepath.Join(dir, "docker")
+	if _, err := os.Stat(program); err == nil {
+		return program, nil
+	}
+	scratch, err := fixture.Scratch(dir)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = os.RemoveAll(scratch) }()
+	cmd := fixture.Command(ctx, "sh", "-c", unpackClient)
+	cmd.Dir = scratch
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return "", &fixture.UnavailableError{Name: Name, Missing: fmt.Sprintf("Debian's package docker.io (%v: %s)", err, out), Remedy: "use Debian 12, as root"}
+	}
+	return program, os.Rename(filepath.Join(scratch, "usr/bin/docker"), program)
 }

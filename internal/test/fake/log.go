@@ -2,10 +2,12 @@
 package fake
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
+	"testing/synctest"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -140,4 +142,104 @@ func (*Log) RunWhileLeader(ctx context.Context, lead func(context.Context, uint6
 	}
 	<-ctx.Done()
 	return ctx.Err()
+}
+
+// Unnoticed calls change, whose commands reach the state only at the end. The feed has then lost their changes.
+// It needs virtual time, and waits until all readers of the feed are idle before and after.
+func (l *Log) Unnoticed(change func()) {
+	synctest.Wait()
+	defer synctest.Wait()
+	l.mu.Lock()
+	shown := l.State
+	l.State = fsm.New()
+	copyState(l.State, shown)
+	l.mu.Unlock()
+	change()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	copyState(shown, l.State)
+	l.State = shown
+}
+
+// BeforeNext calls f before the next command, which fails with f's error. f may write commands that overtake it.
+func (l *Log) BeforeNext(f func() error) {
+	l.Intercept(func(context.Context) error {
+		l.Intercept(nil, nil)
+		return f()
+	}, nil)
+}
+
+// RefuseNext makes the next command fail without an effect.
+func (l *Log) RefuseNext() { l.BeforeNext(func() error { return raftstore.ErrNoLeader }) }
+
+// Follower is the log of a node that lags. Its State catches up with the leader's only for a linearizable read.
+type Follower struct {
+	*Log
+	State *fsm.State
+	// CutOff makes such reads fail.
+	CutOff bool
+}
+
+// Follow returns a follower that has applied nothing yet.
+func (l *Log) Follow() *Follower { return &Follower{Log: l, State: fsm.New()} }
+
+func (f *Follower) Linearize(context.Context) (uint64, error) {
+	if f.CutOff {
+		return 0, raftstore.ErrNoLeader
+	}
+	copyState(f.State, f.Log.State)
+	return f.Entries(), nil
+}
+
+func (*Follower) RunWhileLeader(ctx context.Context, _ func(context.Context, uint64) error) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// Limited is a log that refuses commands of more than MaxBytes.
+type Limited struct {
+	*Log
+	MaxBytes int
+}
+
+func (l Limited) Propose(ctx context.Context, data []byte) ([]byte, error) {
+	if len(data) > l.MaxBytes {
+		return nil, raftstore.ErrTooLarge
+	}
+	return l.Log.Propose(ctx, data)
+}
+
+func (l Limited) ProposeLocal(ctx context.Context, data []byte) ([]byte, error) {
+	return l.Propose(ctx, data)
+}
+
+// Overrun is a feed whose reader has always fallen too far behind, as happens after a large batch of tasks.
+type Overrun struct{ *fsm.Feed }
+
+// Since reports all changes as lost.
+func (f Overrun) Since(number uint64, limit int) ([]fsm.Change, bool, <-chan struct{}) {
+	changes, _, wake := f.Feed.Since(number, limit)
+	return nil, len(changes) > 0, wake
+}
+
+// Restore replaces a state with a backup of from, which may be the same one.
+func Restore(to, from *fsm.State) {
+	restored, err := fsm.PrepareRestore(snapshot(from.View()))
+	must(err)
+	must(to.Restore(snapshot(restored)))
+}
+
+func copyState(to, from *fsm.State) { must(to.Restore(snapshot(from.View()))) }
+
+func snapshot(v *fsm.View) *bytes.Buffer {
+	var b bytes.Buffer
+	_, err := v.WriteTo(&b)
+	must(err)
+	return &b
+}
+
+func must(err error) {
+	if err != nil {
+		panic(err)
+	}
 }

@@ -3,6 +3,7 @@
 package logbuffer
 
 import (
+	"os/exec"
 	"strings"
 	"sync"
 )
@@ -29,3 +30,28 @@ func (b *Buffer) String() string {
 
 // Contains reports whether s has been written.
 func (b *Buffer) Contains(s string) bool { return strings.Contains(b.String(), s) }
+
+// Streams keeps the standard output and error of a process apart. In a shared pipe, a write to one can land in the
+// middle of a line of the other. That happens with PySpark, which writes each argument of print separately while
+// the JVM logs. The zero value is empty.
+type Streams struct{ stdout, stderr Buffer }
+
+// Capture makes a command write to s.
+func (s *Streams) Capture(cmd *exec.Cmd) {
+	cmd.Stdout = &s.stdout
+	cmd.Stderr = &s.stderr
+}
+
+// String returns the standard error so far, followed by the standard output.
+func (s *Streams) String() string { return s.stderr.String() + "\n" + s.stdout.String() }
+
+// Contains reports whether text has been written.
+func (s *Streams) Contains(text string) bool { return strings.Contains(s.String(), text) }
+
+// Output is like cmd.CombinedOutput, but keeps the streams apart as Streams does.
+func Output(cmd *exec.Cmd) (string, error) {
+	var s Streams
+	s.Capture(cmd)
+	err := cmd.Run()
+	return s.String(), err
+}

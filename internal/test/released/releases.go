@@ -1,6 +1,8 @@
 package released
 
 import (
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"time"
 )
@@ -54,4 +56,67 @@ var Last = All[len(All)-1]
 // Since returns the release at commit and all later ones.
 func Since(commit string) []Release {
 	return All[slices.IndexFunc(All, func(r Release) bool { return r.Commit == commit }):]
+}
+
+// Data unpacks the data that the release at commit stored: the data directories n1, n2 and n3 of a stopped
+// cluster, and its backup, backup.snap. The cluster has drivers in every state, and applications that run or have ended.
+// Later releases add to that:
+//
+//   - 0.2.0: a directory for each log store, and an encrypted one, n3. drivers.json describes the drivers.
+//   - 0.3.0: schedules and limits. shown.json has what the release's commands printed.
+//   - 0.4.0: resubmissions and backfills.
+//   - 0.5.0: uploaded files, a guarantee with preemptions, an access list, the outcomes of schedules, replacements, and the
+//     record of an import. backup-with-files.snap and the encrypted automatic backup in backups/ include the files.
+//   - 0.7.0: named runs, the outcomes of deleted drivers, the answer to a request, and runs that a queue has refused.
+func Data(t TB, commit string) (dir string) {
+	t.Helper()
+	return unpack(t, commit)
+}
+
+// Folder unpacks only one of a release's [Release.Folders], and returns its path. These are:
+//
+//   - shuffle-registrations: the state of a shuffle service.
+//   - replicate: three nodes of examples/machine.
+//   - replicate-jobs: three nodes whose state has shared pointers and times.
+//   - replicate-timers: three nodes with timers and keys.
+//   - replicate-tasks: three nodes of backend.Replicate.
+//   - replicate-kinds: three nodes with kinds of command, wall-clock times and batches.
+//   - replicate-service: three nodes with ordered maps, an outbox with pending and delivered messages, and keys with marks.
+//   - recovered: a dispatcher cluster that was recovered from n2. lost-n1 is what n1 had before, with one more driver.
+//   - retired: a dispatcher cluster that is retired.
+//
+// Of a library's three nodes, n2 has a snapshot. The folders that start with "replicate-" also have that snapshot as
+// archive.snap, and the state after the later entries as state.json. Since 0.7.0, they have data format 2.
+//
+// The two dispatcher clusters have the ports, queues and log stores of [Data], but only backup-with-files.snap as a backup.
+// Each has a firm guarantee, a waiting driver with a bundle of 40 uploads, a driver with the cost of an executor, and a
+// waiting backfill with a new expression. testdata/writers has the programs that write [Data], and all folders of the
+// last release except replicate-timers and replicate-tasks.
+func Folder(t TB, commit, name string) (dir string) {
+	t.Helper()
+	return filepath.Join(unpack(t, commit, "--wildcards", "*"+name+"/*"), name)
+}
+
+// With returns the releases whose data has a folder. It fails the test if there are none.
+func With(t TB, folder string) (releases []Release) {
+	t.Helper()
+	for _, r := range All {
+		if slices.Contains(r.Folders, folder) {
+			releases = append(releases, r)
+		}
+	}
+	if len(releases) == 0 {
+		t.Fatalf("no release has the folder %s", folder)
+	}
+	return releases
+}
+
+func unpack(t TB, commit string, selection ...string) (dir string) {
+	t.Helper()
+	dir = t.TempDir()
+	args := append([]string{"-xzf", testdata(t, commit+".tar.gz"), "-C", dir}, selection...)
+	if out, err := exec.Command("tar", args...).CombinedOutput(); err != nil {
+		t.Fatalf("unpack the data of %s: %v\n%s", commit, err, out)
+	}
+	return dir
 }
