@@ -71,7 +71,7 @@ func TestTheDocumentHasEveryRouteAndNoOther(t *testing.T) {
 	for _, route := range described {
 		method, path, _ := strings.Cut(route, " ")
 		if path == "/v1/events" {
-			continue // a stream never ends by itself; see events_test.go
+			continue // a stream never ends by itself; see route_events_test.go
 		}
 		w := do(s, method, strings.Replace(path, "{id}", "x", 1), minimal)
 		if w.Code == http.StatusMethodNotAllowed || w.Code == statusUnknownProtocol {
