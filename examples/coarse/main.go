@@ -44,11 +44,13 @@ func main() {
 	}
 }
 
+// flags holds the values of the command-line flags.
 type flags struct {
 	id, data, peers, master, name, home, driver, command string
 	verbose                                              bool
 }
 
+// run starts the node, and serves commands until in ends or the application is stopped.
 func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error {
 	var f flags
 	set := flag.NewFlagSet("coarse", flag.ContinueOnError)
@@ -98,6 +100,7 @@ func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error 
 	return serve(ctx, app, in, out)
 }
 
+// application creates the backend from the flags, on top of the replicated state and its log.
 func (f *flags) application(state *fsm.State, store *raftstore.Store, log *slog.Logger) (*backend.Coarse, error) {
 	host, port, err := net.SplitHostPort(f.driver)
 	if err != nil {
@@ -131,7 +134,7 @@ func serve(ctx context.Context, app *backend.Coarse, in io.Reader, out io.Writer
 		if len(words) == 0 {
 			continue
 		}
-		answer, err := answer(ctx, app, words[0], words[1:])
+		response, err := execute(ctx, app, words[0], words[1:])
 		switch {
 		case errors.Is(err, errStopped):
 			fmt.Fprintln(out, "ok")
@@ -139,13 +142,14 @@ func serve(ctx context.Context, app *backend.Coarse, in io.Reader, out io.Writer
 		case err != nil:
 			fmt.Fprintln(out, "error:", err)
 		default:
-			fmt.Fprintln(out, answer)
+			fmt.Fprintln(out, response)
 		}
 	}
 	return lines.Err()
 }
 
-func answer(ctx context.Context, app *backend.Coarse, verb string, args []string) (string, error) {
+// execute runs one command and returns the response to print.
+func execute(ctx context.Context, app *backend.Coarse, verb string, args []string) (string, error) {
 	switch verb {
 	case "scale":
 		n, err := strconv.Atoi(strings.Join(args, " "))
@@ -167,6 +171,7 @@ func answer(ctx context.Context, app *backend.Coarse, verb string, args []string
 	return "", fmt.Errorf("unknown command %q; use scale, kill, status or stop", verb)
 }
 
+// parsePeers parses a comma-separated list of id=host:port.
 func parsePeers(text string) ([]raftstore.Peer, error) {
 	var peers []raftstore.Peer
 	for item := range strings.SplitSeq(text, ",") {

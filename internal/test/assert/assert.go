@@ -85,7 +85,7 @@ func NotContains(t T, got any, parts ...string) {
 	}
 }
 
-// clip keeps a response of several megabytes from burying the message.
+// clip truncates text, so that a response of several megabytes does not bury the failure message.
 func clip(text string) string {
 	const limit = 8 << 10
 	if len(text) <= limit {

@@ -61,7 +61,7 @@ func Peers(t TB) string {
 	return fmt.Sprintf("n0=%s,n1=%s,n2=%s", port.Addr(t), port.Addr(t), port.Addr(t))
 }
 
-// Cluster is three nodes, numbered from 0. They end with the test.
+// Cluster is a cluster of three processes, numbered from 0. They are killed when the test ends.
 type Cluster struct {
 	t       TB
 	dir     string
@@ -98,13 +98,13 @@ func (c *Cluster) Restart() {
 			continue
 		}
 		log, err := os.Create(c.logPath(i))
-		c.ok(err)
+		c.must(err)
 		cmd := fixture.Command(c.t.Context(), c.program, slices.Concat(c.args, []string{"-id", fmt.Sprint("n", i), "-listen", addr})...)
 		cmd.Dir, cmd.Stderr = c.dir, log
 		procs.EndWithParent(cmd.SysProcAttr, syscall.SIGKILL)
-		c.ok(cmd.Start())
+		c.must(cmd.Start())
 		c.nodes[i] = cmd
-		c.ok(log.Close())
+		c.must(log.Close())
 	}
 	for i := range c.nodes {
 		c.Jobs(i)
@@ -131,6 +131,7 @@ func (c *Cluster) PIDs() (all []int) {
 	return all
 }
 
+// leading matches the log line of a node that has become the leader, and captures the term.
 var leading = regexp.MustCompile(`raftstore: leading .*term=(\d+)`)
 
 // Leader returns the node that has won the latest election, according to what the nodes have logged.
@@ -161,14 +162,14 @@ type Job struct {
 func (c *Cluster) Add(scripts map[string]string) {
 	c.t.Helper()
 	body, err := json.Marshal(scripts)
-	c.ok(err)
+	c.must(err)
 	c.request(0, http.MethodPut, body)
 }
 
 // Jobs returns all jobs, as a node reports them.
 func (c *Cluster) Jobs(node int) (jobs map[string]Job) {
 	c.t.Helper()
-	c.ok(json.Unmarshal(c.request(node, http.MethodGet, nil), &jobs))
+	c.must(json.Unmarshal(c.request(node, http.MethodGet, nil), &jobs))
 	return jobs
 }
 
@@ -182,8 +183,9 @@ func Unfinished(jobs map[string]Job) string {
 	return ""
 }
 
-// request repeats a request while the node is starting or has no leader.
-func (c *Cluster) request(node int, method string, body []byte) (answer []byte) {
+// request sends a request to a node's /jobs route and returns the response body. It retries until the status is 200,
+// because the node may be starting or have no leader.
+func (c *Cluster) request(node int, method string, body []byte) (response []byte) {
 	c.t.Helper()
 	client := http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true}}
 	wait.Until(c.t, fmt.Sprint("an answer from node ", node), func() bool {
@@ -191,16 +193,16 @@ func (c *Cluster) request(node int, method string, body []byte) (answer []byte) 
 			c.t.Fatalf("node %d has exited", node)
 		}
 		req, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+c.addrs[node]+"/jobs", bytes.NewReader(body))
-		c.ok(err)
+		c.must(err)
 		r, err := client.Do(req)
 		if err != nil {
 			return false
 		}
 		defer r.Body.Close()
-		answer, err = io.ReadAll(r.Body)
+		response, err = io.ReadAll(r.Body)
 		return err == nil && r.StatusCode == http.StatusOK
 	})
-	return answer
+	return response
 }
 
 func (c *Cluster) logPath(node int) string { return filepath.Join(c.dir, fmt.Sprint(node, ".log")) }
@@ -210,7 +212,7 @@ func (c *Cluster) log(node int) string {
 	return strings.TrimSpace(string(text))
 }
 
-func (c *Cluster) ok(err error) {
+func (c *Cluster) must(err error) {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatal(err)

@@ -14,11 +14,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
 
-// Each demo has two drivers that run until the leader has been replaced, and a supervised one whose
-// first attempt fails.
+// jobNames names the demo's drivers. The first two run until the leader has been replaced. The last is supervised, and
+// its first attempt fails.
 var jobNames = []string{"first", "second", "supervised"}
 
-// sparkJobs run SparkPi, submitted by the real spark-submit.
+// sparkJobs implements jobs with SparkPi, submitted by the real spark-submit.
 type sparkJobs struct {
 	scenario *scenario
 	spark    *sparkfixture.Spark
@@ -38,8 +38,10 @@ func (j *sparkJobs) submit(ctx context.Context) ([]string, error) {
 	return ids, g.Wait()
 }
 
+// submitted extracts the driver's ID from the output of spark-submit.
 var submitted = regexp.MustCompile(`"submissionId" : "(driver-[^"]+)"`)
 
+// submitOne submits the named job to the node at address, and returns the ID of its driver.
 func (j *sparkJobs) submitOne(ctx context.Context, address, job string) (string, error) {
 	args := []string{
 		"--master", "mesos://" + address, "--deploy-mode", "cluster", "--name", "SparkPi " + job,
@@ -56,7 +58,7 @@ func (j *sparkJobs) submitOne(ctx context.Context, address, job string) (string,
 	if err != nil || found == nil {
 		return "", fmt.Errorf("spark-submit of the %s driver: %w\n%s", job, err, out)
 	}
-	j.scenario.say("spark-submit %s … %s → %s", strings.Join(args[:4], " "), job, found[1])
+	j.scenario.detail("spark-submit %s … %s → %s", strings.Join(args[:4], " "), job, found[1])
 	return found[1], j.scenario.linkJournal(job, found[1])
 }
 
@@ -64,29 +66,29 @@ func (j *sparkJobs) output(stdout string) string {
 	return lineWith(stdout, "Pi is roughly")
 }
 
-// plainJobs are shell commands.
+// plainJobs implements jobs with shell commands, which write the same journals as SparkPi.
 type plainJobs struct{ scenario *scenario }
 
 func (j *plainJobs) submit(ctx context.Context) ([]string, error) {
 	var ids []string
 	for _, job := range jobNames {
 		journal := j.scenario.journalFile(job)
-		note := func(what string) string {
+		record := func(what string) string {
 			return fmt.Sprintf("echo %s $$ $(date +%%s)000 >> %s; ", what, journal)
 		}
-		work := fmt.Sprintf("while [ ! -e %s ]; do sleep 0.2; done; ", j.scenario.releaseFile()) + note("end") + "echo work done"
-		command := note("start") + work
+		work := fmt.Sprintf("while [ ! -e %s ]; do sleep 0.2; done; ", j.scenario.releaseFile()) + record("end") + "echo work done"
+		command := record("start") + work
 		supervised := job == "supervised"
 		if supervised {
 			marker := j.scenario.journalFile("marker")
-			command = note("start") + fmt.Sprintf("if [ ! -e %s ]; then touch %s; ", marker, marker) + note("fail") +
+			command = record("start") + fmt.Sprintf("if [ ! -e %s ]; then touch %s; ", marker, marker) + record("fail") +
 				"exit 1; fi; " + work
 		}
 		id, err := j.scenario.submit(ctx, "plain "+job, command, supervised)
 		if err != nil {
 			return nil, err
 		}
-		j.scenario.say("submitted the %s driver → %s", job, id)
+		j.scenario.detail("submitted the %s driver → %s", job, id)
 		if err := j.scenario.linkJournal(job, id); err != nil {
 			return nil, err
 		}
@@ -97,6 +99,7 @@ func (j *plainJobs) submit(ctx context.Context) ([]string, error) {
 
 func (j *plainJobs) output(stdout string) string { return lineWith(stdout, "work done") }
 
+// lineWith returns the first line of text that contains part, or "" if there is none.
 func lineWith(text, part string) string {
 	for line := range strings.Lines(text) {
 		if strings.Contains(line, part) {

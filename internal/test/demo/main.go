@@ -22,7 +22,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
 
-const limit = 170 * time.Second // for the demo, without the download of Spark
+const demoTimeout = 170 * time.Second // for the demo, without the download of Spark
 
 func main() {
 	binary := flag.String("binary", "bin/ha-dispatcher", "path of the program")
@@ -37,6 +37,8 @@ func main() {
 	}
 }
 
+// run starts a cluster in a temporary directory and plays the scenario on it. The directory is kept if the demo fails
+// or keep is set.
 func run(ctx context.Context, binary string, noSpark, keep bool) (err error) {
 	binary, err = filepath.Abs(binary)
 	if err != nil {
@@ -55,7 +57,7 @@ func run(ctx context.Context, binary string, noSpark, keep bool) (err error) {
 	}()
 	s := newScenario(dir)
 	spark := s.findSpark(ctx, noSpark)
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, demoTimeout)
 	defer cancel()
 
 	s.step("starting a small Mesos with 2 agents, and 3 dispatcher nodes")
@@ -70,7 +72,7 @@ func run(ctx context.Context, binary string, noSpark, keep bool) (err error) {
 	defer s.cluster.Close()
 	var servers []string
 	for _, n := range s.cluster.Info().Nodes {
-		s.say("%s  pid %d  %s", n.ID, n.PID, n.REST)
+		s.detail("%s  pid %d  %s", n.ID, n.PID, n.REST)
 		servers = append(servers, n.REST)
 	}
 	if s.client, err = client.New(client.Config{Servers: servers}); err != nil {
@@ -86,22 +88,22 @@ func run(ctx context.Context, binary string, noSpark, keep bool) (err error) {
 }
 
 // findSpark returns the real Spark, or nil after explaining how to install it.
-func (s *scenario) findSpark(ctx context.Context, not bool) *sparkfixture.Spark {
-	if not {
+func (s *scenario) findSpark(ctx context.Context, disabled bool) *sparkfixture.Spark {
+	if disabled {
 		s.step("without Spark, the drivers are plain commands")
 		return nil
 	}
 	s.step("looking for Spark %s", sparkfixture.Version3)
-	spark, err := sparkfixture.FindWithProgress(ctx, sparkfixture.Version3, func(line string) { s.say("%s", line) })
+	spark, err := sparkfixture.FindWithProgress(ctx, sparkfixture.Version3, func(line string) { s.detail("%s", line) })
 	if err != nil {
-		s.say("no real Spark available: %v", err)
+		s.detail("no real Spark available: %v", err)
 		if !errors.Is(err, sparkfixture.ErrUnavailable) {
-			s.say("this is unexpected")
+			s.detail("this is unexpected")
 		}
-		s.say("for real Spark drivers, install a JDK 17 (javac) and Python with pip, and run this again")
-		s.say("continuing with plain commands as drivers")
+		s.detail("for real Spark drivers, install a JDK 17 (javac) and Python with pip, and run this again")
+		s.detail("continuing with plain commands as drivers")
 		return nil
 	}
-	s.say("Spark at %s", spark.Home())
+	s.detail("Spark at %s", spark.Home())
 	return spark
 }

@@ -24,7 +24,8 @@ type jobs interface {
 	output(stdout string) string
 }
 
-// scenario reports and checks what happens.
+// scenario plays the demo on a cluster, prints its progress, and checks the outcome. Each driver records the start and
+// end of its processes in a journal file, which is evidence that does not depend on the dispatcher.
 type scenario struct {
 	dir     string
 	began   time.Time
@@ -35,14 +36,18 @@ type scenario struct {
 
 func newScenario(dir string) *scenario { return &scenario{dir: dir, began: time.Now()} }
 
+// step prints a line of progress with the elapsed time.
 func (s *scenario) step(format string, args ...any) {
 	fmt.Printf("[%5.1fs] %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-func (s *scenario) say(format string, args ...any) {
+// detail prints an indented line below the current step.
+func (s *scenario) detail(format string, args ...any) {
 	fmt.Printf("         %s\n", fmt.Sprintf(format, args...))
 }
 
+// run submits the drivers, kills the leader while they are running, lets them finish, and checks that none was
+// restarted.
 func (s *scenario) run(ctx context.Context) error {
 	s.step("submitting the drivers, one of them supervised and failing on its first attempt")
 	ids, err := s.work.submit(ctx)
@@ -65,19 +70,19 @@ func (s *scenario) run(ctx context.Context) error {
 	return s.check(ctx, ids, before)
 }
 
-// waitAllRun waits until every driver has a process, in case of the supervised
-// one after its failure, and returns the processes.
+// waitAllRun waits until every driver is running, the supervised one in its second attempt. It returns their process
+// IDs by driver ID.
 func (s *scenario) waitAllRun(ctx context.Context, ids []string) (map[string]int, error) {
 	s.step("waiting until all of them run, the supervised one for the second time")
 	pids := make(map[string]int)
-	err := s.until(ctx, "drivers to run", func() (string, bool, error) {
+	err := s.waitUntil(ctx, "drivers to run", func() (string, bool, error) {
 		for _, id := range ids {
 			d, err := s.client.Get(ctx, id)
 			if err != nil {
 				return err.Error(), false, nil
 			}
 			starts := s.journal(id, "start")
-			if d.State != "RUNNING" || len(starts) < len(d.Attempts) || d.Supervise && len(d.Attempts) < 2 {
+			if d.State != "RUNNING" || len(starts) < len(d.Attempts) || (d.Supervise && len(d.Attempts) < 2) {
 				if d.State == "FINISHED" || d.State == "FAILED" || d.State == "ERROR" {
 					return "", false, fmt.Errorf("%s is %s too early: %s", id, d.State, d.Reason)
 				}
@@ -88,11 +93,12 @@ func (s *scenario) waitAllRun(ctx context.Context, ids []string) (map[string]int
 		return "", true, nil
 	})
 	for _, id := range ids {
-		s.say("%s runs as process %d", id, pids[id])
+		s.detail("%s runs as process %d", id, pids[id])
 	}
 	return pids, err
 }
 
+// killLeader kills the leader with SIGKILL, and prints how soon the cluster accepts the next submission.
 func (s *scenario) killLeader(ctx context.Context) error {
 	old, err := s.cluster.WaitReady(ctx)
 	if err != nil {
@@ -118,9 +124,10 @@ func (s *scenario) killLeader(ctx context.Context) error {
 	return nil
 }
 
+// waitAllFinish waits until every driver is FINISHED. It fails if one ends in another state.
 func (s *scenario) waitAllFinish(ctx context.Context, ids []string) error {
 	s.step("waiting for the drivers to finish")
-	return s.until(ctx, "drivers to finish", func() (string, bool, error) {
+	return s.waitUntil(ctx, "drivers to finish", func() (string, bool, error) {
 		for _, id := range ids {
 			d, err := s.client.Get(ctx, id)
 			if err != nil {
@@ -138,7 +145,8 @@ func (s *scenario) waitAllFinish(ctx context.Context, ids []string) error {
 	})
 }
 
-// check compares the drivers' own journals with the dispatcher's data.
+// check compares the drivers' journals with the dispatcher's data. Each attempt must have started exactly once, and the
+// process that finished must be the one that ran before the failover, whose ID is in before.
 func (s *scenario) check(ctx context.Context, ids []string, before map[string]int) error {
 	s.step("all FINISHED; checking that each attempt was started once, and which process ended")
 	var errs []error
@@ -158,7 +166,7 @@ func (s *scenario) check(ctx context.Context, ids []string, before map[string]in
 		if err != nil || line == "" {
 			errs = append(errs, fmt.Errorf("%s: no output of its work: %v %q", id, err, &out)) //nolint:errorlint // err may be nil
 		}
-		s.say("%s  %s  attempts %d, started %d times, process %d → %v  %q", id, d.State, attempts, len(starts), before[id], ends, line)
+		s.detail("%s  %s  attempts %d, started %d times, process %d → %v  %q", id, d.State, attempts, len(starts), before[id], ends, line)
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
@@ -167,8 +175,9 @@ func (s *scenario) check(ctx context.Context, ids []string, before map[string]in
 	return nil
 }
 
-// until polls a condition, and reports what it is waiting for whenever that has changed, at most every three seconds.
-func (s *scenario) until(ctx context.Context, what string, ready func() (string, bool, error)) error {
+// waitUntil polls ready until it returns true or an error. ready also describes the current state, which is printed
+// when it changes, at most every three seconds.
+func (s *scenario) waitUntil(ctx context.Context, what string, ready func() (string, bool, error)) error {
 	said, last := time.Now(), ""
 	for {
 		state, ok, err := ready()
@@ -194,7 +203,7 @@ func (s *scenario) journalFile(job string) string { return filepath.Join(s.dir, 
 // releaseFile is the file for which the drivers wait before they end.
 func (s *scenario) releaseFile() string { return filepath.Join(s.dir, "released") }
 
-// journal returns the processes in the lines of one kind in a driver's journal.
+// journal returns the process IDs in a driver's journal lines of the given kind, such as "start" or "end".
 func (s *scenario) journal(id, kind string) []int {
 	raw, err := os.ReadFile(filepath.Join(s.dir, "journal-of-"+id))
 	if err != nil {

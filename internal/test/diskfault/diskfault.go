@@ -1,5 +1,5 @@
-// Package diskfault makes the system calls fail with which a test's own process writes and syncs files. So it
-// reaches below libraries that have no hooks, such as bbolt. It needs Linux.
+// Package diskfault injects failures into the system calls with which a test's own process writes and syncs files.
+// It thus reaches below libraries that have no hooks, such as bbolt. It needs Linux.
 package diskfault
 
 import (
@@ -22,19 +22,20 @@ const (
 	Tears Fault = "tears" // a write stores its first half and fails; other calls just fail
 )
 
-// Disk controls the files below a directory.
+// Disk injects faults into the system calls on the files below a directory. It also tracks the writes that have not
+// been synced, so that LosePower can undo them.
 type Disk struct {
 	dir string
 
-	mu       sync.Mutex
-	plan     []Fault
-	then     Fault
-	history  []string
-	unsynced []*change
+	mu       sync.Mutex // guards the fields below
+	plan     []Fault    // the outcomes of the next calls
+	fallback Fault      // the outcome once plan is used up
+	failures []string
+	unsynced []*unsyncedWrite
 }
 
-// change is a write that is not on the disk.
-type change struct {
+// unsyncedWrite is a positional write that is not durable yet, with the bytes that it replaced.
+type unsyncedWrite struct {
 	file          *os.File
 	info          os.FileInfo
 	offset        int64
@@ -42,11 +43,12 @@ type change struct {
 	lost          bool // its sync has failed
 }
 
-var disks sync.Map // of *Disk, as keys
+// disks is the set of watched directories. Its keys have the type *Disk.
+var disks sync.Map
 
-// Watch puts a directory under control until the test ends. It needs RequireOwnProcess.
+// Watch returns a Disk for dir, which is in effect until the test ends. The test must have called RequireOwnProcess.
 func Watch(t testing.TB, dir string) *Disk {
-	d := &Disk{dir: dir + "/", then: Works}
+	d := &Disk{dir: dir + "/", fallback: Works}
 	disks.Store(d, nil)
 	t.Cleanup(func() {
 		disks.Delete(d)
@@ -55,6 +57,7 @@ func Watch(t testing.TB, dir string) *Disk {
 	return d
 }
 
+// diskOf returns the Disk whose directory contains path, or nil.
 func diskOf(path string) *Disk {
 	for d := range disks.Range {
 		if d := d.(*Disk); strings.HasPrefix(path+"/", d.dir) {
@@ -64,7 +67,7 @@ func diskOf(path string) *Disk {
 	return nil
 }
 
-// Plan decides about the next calls. All later ones work.
+// Plan sets the outcomes of the next intercepted calls, in order. All later calls succeed.
 func (d *Disk) Plan(next ...Fault) { d.set(next, Works) }
 
 // Break is like Plan, but all later calls fail.
@@ -73,15 +76,15 @@ func (d *Disk) Break(next ...Fault) { d.set(next, Fails) }
 func (d *Disk) set(next []Fault, then Fault) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.plan, d.then = next, then
+	d.plan, d.fallback = next, then
 }
 
-// Failures describes the calls that have failed since the last time it was called.
+// Failures describes the system calls that have failed since the previous call to Failures.
 func (d *Disk) Failures() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	all := d.history
-	d.history = nil
+	all := d.failures
+	d.failures = nil
 	return all
 }
 
@@ -96,8 +99,8 @@ func (d *Disk) LosePower() (err error) {
 	return err
 }
 
-// put avoids WriteAt, which would be intercepted.
-func (c *change) put(data []byte) error {
+// put writes data at the offset of c. It avoids WriteAt, which would be intercepted.
+func (c *unsyncedWrite) put(data []byte) error {
 	if _, err := c.file.Seek(c.offset, io.SeekStart); err != nil {
 		return err
 	}
@@ -114,16 +117,17 @@ type call struct {
 	data   []byte
 }
 
-// allows reports whether a call may go ahead.
+// allows takes the next fault of the plan, updates the unsynced writes accordingly, and reports whether the kernel may
+// execute c.
 func (d *Disk) allows(c call) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	fault := d.then
+	fault := d.fallback
 	if len(d.plan) > 0 {
 		fault, d.plan = d.plan[0], d.plan[1:]
 	}
 	if fault != Works {
-		d.history = append(d.history, c.name+" of "+strings.TrimPrefix(c.path, d.dir)+" "+string(fault))
+		d.failures = append(d.failures, c.name+" of "+strings.TrimPrefix(c.path, d.dir)+" "+string(fault))
 	}
 	switch {
 	case c.name == "sync":
@@ -134,6 +138,8 @@ func (d *Disk) allows(c call) bool {
 	return fault == Works
 }
 
+// write records a write as unsynced, before the kernel executes it. The kernel never executes a torn write, so write
+// stores the first half itself.
 func (d *Disk) write(c call, torn bool) {
 	f, err := os.OpenFile(c.handle, os.O_RDWR, 0)
 	if err != nil {
@@ -142,7 +148,7 @@ func (d *Disk) write(c call, torn bool) {
 	if torn {
 		c.data = c.data[:len(c.data)/2]
 	}
-	w := &change{file: f, offset: c.offset, before: make([]byte, len(c.data)), after: c.data}
+	w := &unsyncedWrite{file: f, offset: c.offset, before: make([]byte, len(c.data)), after: c.data}
 	w.info, _ = f.Stat()
 	_, _ = f.ReadAt(w.before, w.offset) // what is beyond the end stays zero
 	d.unsynced = append(d.unsynced, w)
@@ -151,16 +157,19 @@ func (d *Disk) write(c call, torn bool) {
 	}
 }
 
+// sync updates the unsynced writes of the file that c syncs. If the sync works, they become durable and are forgotten.
+// If it fails, they are marked as lost, and no later sync makes them durable.
 func (d *Disk) sync(c call, works bool) {
 	info, _ := os.Stat(c.handle)
-	var left []*change
+	var left []*unsyncedWrite
 	for _, w := range d.unsynced {
 		if same := os.SameFile(w.info, info); !same || w.lost || !works {
 			w.lost = w.lost || same
 			left = append(left, w)
 			continue
 		}
-		for _, lost := range left { // undoing those must not undo this
+		// w is durable. Where it overlaps an earlier lost write, undoing that write must leave w's data in place.
+		for _, lost := range left {
 			from, to := max(w.offset, lost.offset), min(w.offset+int64(len(w.after)), lost.offset+int64(len(lost.before)))
 			if from < to && os.SameFile(lost.info, info) {
 				copy(lost.before[from-lost.offset:to-lost.offset], w.after[from-w.offset:])

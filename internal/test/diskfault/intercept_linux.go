@@ -20,13 +20,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
-const childMark = "DISKFAULT_CHILD"
+// childEnv is the environment variable that is set in the process that RequireOwnProcess starts.
+const childEnv = "DISKFAULT_CHILD"
 
 // RequireOwnProcess runs a top-level test again in a process of its own, because interception cannot be turned off. It
 // returns true in that process. In the original one it returns false, and the test has nothing left to do.
 func RequireOwnProcess(t *testing.T) bool {
 	t.Helper()
-	if os.Getenv(childMark) != "" {
+	if os.Getenv(childEnv) != "" {
 		if err := intercept(); err != nil {
 			t.Skipf("intercepting system calls needs seccomp of Linux 5.19 or later: %v", err)
 		}
@@ -41,7 +42,7 @@ func RequireOwnProcess(t *testing.T) bool {
 		}
 	})
 	child := exec.CommandContext(t.Context(), os.Args[0], args...)
-	child.Env = append(os.Environ(), childMark+"=1")
+	child.Env = append(os.Environ(), childEnv+"=1")
 	out, err := child.CombinedOutput()
 	if err != nil {
 		t.Fatalf("the test failed in its own process: %v\n%s", err, out)
@@ -55,12 +56,14 @@ func RequireOwnProcess(t *testing.T) bool {
 	return false
 }
 
+// intercepted maps the numbers of the intercepted system calls to the values of call.name.
 var intercepted = map[uint32]string{
 	unix.SYS_PWRITE64: "write", unix.SYS_FSYNC: "sync", unix.SYS_FDATASYNC: "sync",
 	unix.SYS_FALLOCATE: "allocation", unix.SYS_FTRUNCATE: "resizing", unix.SYS_UNLINKAT: "removal", unix.SYS_RENAMEAT: "renaming",
 }
 
-// intercept makes the kernel ask a goroutine of this process about each such call; see seccomp_unotify(2).
+// intercept installs a seccomp filter on all threads, which suspends each intercepted system call until supervise has
+// decided on it; see seccomp_unotify(2).
 func intercept() error {
 	memory, err := os.Open("/proc/self/mem")
 	if err != nil {
@@ -105,6 +108,8 @@ type (
 	}
 )
 
+// supervise receives the kernel's notifications, and lets each system call either continue or fail with EIO. It runs
+// until the process exits, and must not make an intercepted call itself, which would deadlock.
 func supervise(listener uintptr, memory *os.File) {
 	for {
 		var n notification
@@ -125,6 +130,8 @@ func supervise(listener uintptr, memory *os.File) {
 	}
 }
 
+// allowed reports whether the system call may proceed. Calls outside the watched directories always may. memory is
+// /proc/self/mem, from which the arguments that are pointers are read.
 func (n *notification) allowed(memory *os.File) bool {
 	c := call{name: intercepted[n.number], handle: fmt.Sprint("/proc/self/fd/", n.args[0])}
 	c.path, _ = os.Readlink(c.handle)

@@ -19,7 +19,9 @@ func requireMountNamespace(t *testing.T) {
 	}
 }
 
-// SmallDisk runs the test again in a mount namespace. There it returns a disk of 8 MiB, and outside it returns "".
+// SmallDisk runs the test again in a child process with its own mount namespace. In the child, it returns a directory
+// on a file system of 8 MiB. In the parent, it returns "" once the child has passed, and the test has nothing left to
+// do.
 func SmallDisk(t *testing.T) string {
 	t.Helper()
 	dir := os.Getenv("DISKFAULT_SMALL_DISK")

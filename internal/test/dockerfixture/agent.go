@@ -25,20 +25,21 @@ type TB interface {
 	tasks.T
 }
 
+// cpus is the agent's number of CPUs. An offer of all of them shows that no earlier task still holds resources.
 const cpus = 4
 
 // Agent is a Mesos agent with the Docker containerizer, and the ports 31000 to 31999.
 type Agent struct {
 	daemon    daemon
 	framework *tasks.Framework
-	work      string
+	workDir   string
 	launched  int
 }
 
 // Require starts an agent for the duration of a test; see fixture.Require.
 func Require(t TB) *Agent {
 	t.Helper()
-	program := fixture.Require(t, func() (string, error) { return client(t.Context()) })
+	program := fixture.Require(t, func() (string, error) { return clientPath(t.Context()) })
 	dir, err := os.MkdirTemp("", "docker-") // the path of a socket must be short
 	if err != nil {
 		t.Fatalf("create a directory for the mock Docker daemon: %v", err)
@@ -57,7 +58,7 @@ func Require(t TB) *Agent {
 		"MESOS_CONTAINERIZERS=docker,mesos", "MESOS_DOCKER=" + program, "MESOS_DOCKER_SOCKET=" + socket,
 		"MESOS_DOCKER_KILL_ORPHANS=false", "MESOS_ALLOCATION_INTERVAL=50ms", "DOCKER_CONFIG=" + dir,
 	}})
-	a.framework, a.work = tasks.Subscribe(t, m.Addr()), m.WorkDir()
+	a.framework, a.workDir = tasks.Subscribe(t, m.Addr()), m.WorkDir()
 	return a
 }
 
@@ -83,11 +84,12 @@ func (a *Agent) Create(task mesos.TaskInfo) (*Container, error) {
 	if created := a.daemon.take(); created != nil {
 		return created, nil
 	}
-	var said []byte
-	if files, _ := filepath.Glob(filepath.Join(a.work, "local/agents/*/work/slaves/*/frameworks/*/executors", id, "runs/latest/stderr")); len(files) > 0 {
-		said, _ = os.ReadFile(files[0])
+	var stderr []byte
+	pattern := filepath.Join(a.workDir, "local/agents/*/work/slaves/*/frameworks/*/executors", id, "runs/latest/stderr")
+	if files, _ := filepath.Glob(pattern); len(files) > 0 {
+		stderr, _ = os.ReadFile(files[0])
 	}
-	return nil, fmt.Errorf("%v: %s\n%s", status.GetState(), status.GetMessage(), said)
+	return nil, fmt.Errorf("%v: %s\n%s", status.GetState(), status.GetMessage(), stderr)
 }
 
 // Container is the part of a request to create a container that tests look at.
@@ -103,12 +105,14 @@ type Container struct {
 	}
 }
 
-// daemon has every image and no container.
+// daemon is a mock Docker daemon that claims to have every image and no container. It records the latest request to
+// create a container, and then rejects the request.
 type daemon struct {
 	mu      sync.Mutex
 	created *Container
 }
 
+// handler serves the part of the Docker Engine API that the agent's client uses.
 func (d *daemon) handler() http.Handler {
 	mux := http.NewServeMux()
 	reply := func(status int, body string) http.HandlerFunc {
@@ -137,7 +141,7 @@ func (d *daemon) handler() http.Handler {
 	return mux
 }
 
-// take returns the latest request, once.
+// take returns and clears the latest request to create a container. It returns nil if there is none.
 func (d *daemon) take() (c *Container) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -148,12 +152,13 @@ func (d *daemon) take() (c *Container) {
 // Name is the name of this fixture in fixture.RequireEnv.
 const Name = "docker"
 
+// unpackClient is a shell script that extracts the docker client from Debian's package without installing the package.
 const unpackClient = `set -e
 apt-get download -qq docker.io || { apt-get update -qq && apt-get download -qq docker.io; }
 dpkg-deb --fsys-tarfile docker.io_*.deb | tar -x ./usr/bin/docker`
 
-// client returns the path of the client in the cache, and puts it there if necessary.
-func client(ctx context.Context) (string, error) {
+// clientPath returns the path of the docker client in the fixture cache, and downloads the client if necessary.
+func clientPath(ctx context.Context) (string, error) {
 	dir, err := fixture.CacheDir(Name)
 	if err != nil {
 		return "", err

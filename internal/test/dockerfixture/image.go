@@ -74,6 +74,7 @@ func (i *Image) Run(command *mesos.CommandInfo, env ...string) string {
 	return string(out)
 }
 
+// chmod sets the mode of dir and of everything below it, except symbolic links.
 func (i *Image) chmod(dir string, mode os.FileMode) {
 	i.t.Helper()
 	i.must(filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {

@@ -14,10 +14,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// Log is the log of a single node, in memory.
+// Log is an in-memory replicated log with a single node, which applies each command at once. Its methods stand in for
+// those of raftstore.Store.
 type Log struct {
 	State   *fsm.State
-	Cluster string // its id. Optional.
+	Cluster string // the cluster ID. Optional.
 	// Answer answers the questions of other nodes. Optional.
 	Answer func(ctx context.Context, question []byte) ([]byte, error)
 
@@ -27,7 +28,7 @@ type Log struct {
 	Term    atomic.Uint64 // 0 means 1
 	Version atomic.Uint32 // the command set that all members support; 0 means this release's
 
-	mu      sync.Mutex
+	mu      sync.Mutex // guards the fields below, and serializes commands
 	members []string
 	index   uint64
 	before  func(context.Context) error
@@ -46,7 +47,7 @@ func (l *Log) Intercept(before func(context.Context) error, after func() error) 
 	l.before, l.after = before, after
 }
 
-// Depose makes another node the leader.
+// Depose makes VerifyLeader fail from here on, as if another node had become the leader. Proposals still succeed.
 func (l *Log) Depose() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -60,6 +61,8 @@ func (l *Log) Entries() uint64 {
 	return l.index
 }
 
+// Propose applies a command and returns its result. An error from Intercept's before hook prevents the command. An
+// error from the after hook is returned although the command has been applied, like a lost response.
 func (l *Log) Propose(ctx context.Context, data []byte) ([]byte, error) {
 	l.mu.Lock()
 	before, after := l.before, l.after
@@ -81,6 +84,7 @@ func (l *Log) Propose(ctx context.Context, data []byte) ([]byte, error) {
 	return out, nil
 }
 
+// apply gives a command the next index and applies it to the state.
 func (l *Log) apply(data []byte) []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -94,12 +98,15 @@ func (l *Log) apply(data []byte) []byte {
 	return l.State.Apply(l.index, data)
 }
 
+// ProposeLocal is the same as Propose.
 func (l *Log) ProposeLocal(ctx context.Context, data []byte) ([]byte, error) {
 	return l.Propose(ctx, data)
 }
 
+// Linearize returns the last index. The state is always up to date.
 func (l *Log) Linearize(context.Context) (uint64, error) { return l.Entries(), nil }
 
+// VerifyLeader returns raftstore.ErrNotLeader once Depose has been called.
 func (l *Log) VerifyLeader(context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -109,8 +116,10 @@ func (l *Log) VerifyLeader(context.Context) error {
 	return nil
 }
 
+// WaitLeader returns at once.
 func (*Log) WaitLeader(context.Context) error { return nil }
 
+// Leader always reports n1 as the leader.
 func (l *Log) Leader() (raftstore.Member, uint64, bool) {
 	return raftstore.Member{ID: "n1"}, max(l.Term.Load(), 1), true
 }
@@ -122,6 +131,7 @@ func (l *Log) SetMembers(ids ...string) {
 	l.members = ids
 }
 
+// Status reports the cluster ID, members and command set that the test has configured.
 func (l *Log) Status() raftstore.Status {
 	st := raftstore.Status{Cluster: l.Cluster, LeaderID: "n1", MinVersion: cmp.Or(l.Version.Load(), fsm.CommandVersion)}
 	l.mu.Lock()
@@ -132,10 +142,12 @@ func (l *Log) Status() raftstore.Status {
 	return st
 }
 
+// Ask passes the question to l.Answer, which must be set.
 func (l *Log) Ask(ctx context.Context, question []byte) ([]byte, error) {
 	return l.Answer(ctx, question)
 }
 
+// RunWhileLeader calls lead once. Unless lead fails, it then blocks until ctx ends.
 func (*Log) RunWhileLeader(ctx context.Context, lead func(context.Context, uint64) error) error {
 	if err := lead(ctx, 1); err != nil {
 		return err
@@ -144,8 +156,9 @@ func (*Log) RunWhileLeader(ctx context.Context, lead func(context.Context, uint6
 	return ctx.Err()
 }
 
-// Unnoticed calls change, whose commands reach the state only at the end. The feed has then lost their changes.
-// It needs virtual time, and waits until all readers of the feed are idle before and after.
+// Unnoticed runs change against a copy of the state, and then restores the real state from that copy. Readers of the
+// feed thus miss the individual changes, as after the installation of a snapshot. Unnoticed must run in a synctest
+// bubble, because it waits until the readers are idle before and after.
 func (l *Log) Unnoticed(change func()) {
 	synctest.Wait()
 	defer synctest.Wait()
@@ -176,13 +189,14 @@ func (l *Log) RefuseNext() { l.BeforeNext(func() error { return raftstore.ErrNoL
 type Follower struct {
 	*Log
 	State *fsm.State
-	// CutOff makes such reads fail.
+	// CutOff makes linearizable reads fail.
 	CutOff bool
 }
 
 // Follow returns a follower that has applied nothing yet.
 func (l *Log) Follow() *Follower { return &Follower{Log: l, State: fsm.New()} }
 
+// Linearize brings f.State up to date with the leader's state, unless the follower is cut off.
 func (f *Follower) Linearize(context.Context) (uint64, error) {
 	if f.CutOff {
 		return 0, raftstore.ErrNoLeader
@@ -191,6 +205,7 @@ func (f *Follower) Linearize(context.Context) (uint64, error) {
 	return f.Entries(), nil
 }
 
+// RunWhileLeader blocks until ctx ends, because a follower never leads.
 func (*Follower) RunWhileLeader(ctx context.Context, _ func(context.Context, uint64) error) error {
 	<-ctx.Done()
 	return ctx.Err()
@@ -202,6 +217,7 @@ type Limited struct {
 	MaxBytes int
 }
 
+// Propose returns raftstore.ErrTooLarge for a command of more than MaxBytes, and applies any other.
 func (l Limited) Propose(ctx context.Context, data []byte) ([]byte, error) {
 	if len(data) > l.MaxBytes {
 		return nil, raftstore.ErrTooLarge
@@ -209,6 +225,7 @@ func (l Limited) Propose(ctx context.Context, data []byte) ([]byte, error) {
 	return l.Log.Propose(ctx, data)
 }
 
+// ProposeLocal is the same as Propose.
 func (l Limited) ProposeLocal(ctx context.Context, data []byte) ([]byte, error) {
 	return l.Propose(ctx, data)
 }
@@ -229,6 +246,7 @@ func Restore(to, from *fsm.State) {
 	must(to.Restore(snapshot(restored)))
 }
 
+// copyState replaces the content of to with a snapshot of from.
 func copyState(to, from *fsm.State) { must(to.Restore(snapshot(from.View()))) }
 
 func snapshot(v *fsm.View) *bytes.Buffer {

@@ -18,17 +18,17 @@ type Mesos struct {
 	Err       error                // what Status reports
 	Stream    chan scheduler.Event // the events of Mesos
 	End       chan error           // ends the subscription
-	Ended     chan struct{}        // closed when it has ended
-	// AwaitsAgents makes it a new master that does not know all tasks yet. Otherwise, it answers the engine's question
-	// about that by itself, and does not record it.
+	Ended     chan struct{}        // closed when Run returns
+	// AwaitsAgents imitates a newly elected master that does not know all tasks yet; see Reconcile.
 	AwaitsAgents bool
-	mu           sync.Mutex
-	react        func(Call) error
-	calls        []Call
-	read         int // by Next
+
+	mu    sync.Mutex // guards the fields below
+	react func(Call) error
+	calls []Call
+	read  int // the number of calls that Next has consumed
 }
 
-// Call is a call to Mesos.
+// Call is a recorded call to Mesos. Fields that do not apply to the call are zero.
 type Call struct {
 	Name   string   // as in Mesos; ACCEPT_INVERSE, DECLINE_INVERSE
 	IDs    []string // IDs of the tasks, offers or executors concerned
@@ -53,7 +53,8 @@ func (m *Mesos) Subscribe() {
 // Offer sends offers.
 func (m *Mesos) Offer(offers ...mesos.Offer) { m.Stream <- scheduler.EventOffers{Offers: offers} }
 
-// Update sends a status. Its UUID is unique for the task and its state.
+// Update sends a status update, after applying the change functions to it, and returns the status. The UUID is derived
+// from the task and the state, so repeating an update looks like a retransmission.
 func (m *Mesos) Update(task, agent string, state mesos.TaskState, change ...func(*mesos.TaskStatus)) mesos.TaskStatus {
 	st := mesos.TaskStatus{TaskID: mesos.TaskID{Value: task}, AgentID: &mesos.AgentID{Value: agent}, State: &state, UUID: []byte(task + state.String())}
 	for _, c := range change {
@@ -83,7 +84,8 @@ func (m *Mesos) Calls(name string) (out []Call) {
 	return out
 }
 
-// Next returns the next call with one of these names, and skips all others.
+// Next returns the oldest unread call that has one of the names, and marks all calls up to it as read. It does not
+// block.
 func (m *Mesos) Next(names ...string) (c Call, found bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -97,6 +99,8 @@ func (m *Mesos) Next(names ...string) (c Call, found bool) {
 	return Call{}, false
 }
 
+// record passes c to the React function, and appends c to the calls unless that function fails. The function runs
+// without mu held, so it may call other methods of m.
 func (m *Mesos) record(c Call) error {
 	m.mu.Lock()
 	react := m.react
@@ -113,6 +117,7 @@ func (m *Mesos) record(c Call) error {
 	return nil
 }
 
+// Run blocks until ctx ends or the test sends on End, and then closes Ended.
 func (m *Mesos) Run(ctx context.Context) error {
 	defer close(m.Ended)
 	select {
@@ -123,8 +128,10 @@ func (m *Mesos) Run(ctx context.Context) error {
 	}
 }
 
+// Events returns Stream.
 func (m *Mesos) Events() <-chan scheduler.Event { return m.Stream }
 
+// Accept records an ACCEPT call.
 func (m *Mesos) Accept(_ context.Context, offers []string, tasks []mesos.TaskInfo, refuse time.Duration) error {
 	c := Call{Name: "ACCEPT", Refuse: refuse, Tasks: tasks, Offers: offers}
 	for i := range tasks {
@@ -133,26 +140,33 @@ func (m *Mesos) Accept(_ context.Context, offers []string, tasks []mesos.TaskInf
 	return m.record(c)
 }
 
+// Decline records a DECLINE call.
 func (m *Mesos) Decline(_ context.Context, offers []string, refuse time.Duration) error {
 	return m.record(Call{Name: "DECLINE", IDs: offers, Refuse: refuse})
 }
 
+// AcceptInverse records an ACCEPT_INVERSE call.
 func (m *Mesos) AcceptInverse(_ context.Context, offers []string, refuse time.Duration) error {
 	return m.record(Call{Name: "ACCEPT_INVERSE", IDs: offers, Refuse: refuse})
 }
 
+// DeclineInverse records a DECLINE_INVERSE call.
 func (m *Mesos) DeclineInverse(_ context.Context, offers []string, refuse time.Duration) error {
 	return m.record(Call{Name: "DECLINE_INVERSE", IDs: offers, Refuse: refuse})
 }
 
+// Kill records a KILL call.
 func (m *Mesos) Kill(_ context.Context, task, agent string, _ *time.Duration) error {
 	return m.record(Call{Name: "KILL", IDs: []string{task}, Agent: agent})
 }
 
+// Acknowledge records an ACKNOWLEDGE call.
 func (m *Mesos) Acknowledge(_ context.Context, agent, task string, uuid []byte) error {
 	return m.record(Call{Name: "ACKNOWLEDGE", IDs: []string{task}, Agent: agent, UUID: uuid})
 }
 
+// Reconcile records a RECONCILE call. The exception is the engine's probe for whether the master knows all tasks:
+// unless AwaitsAgents is set, Reconcile responds to it with TASK_UNKNOWN and records nothing.
 func (m *Mesos) Reconcile(_ context.Context, tasks []scheduler.Task) error {
 	if len(tasks) == 1 && tasks[0].TaskID == "ha-dispatcher-first-task" && !m.AwaitsAgents {
 		m.Update(tasks[0].TaskID, "", mesos.TASK_UNKNOWN)
@@ -165,14 +179,18 @@ func (m *Mesos) Reconcile(_ context.Context, tasks []scheduler.Task) error {
 	return m.record(c)
 }
 
-func (m *Mesos) Revive(context.Context, ...string) error   { return m.record(Call{Name: "REVIVE"}) }
+// Revive records a REVIVE call.
+func (m *Mesos) Revive(context.Context, ...string) error { return m.record(Call{Name: "REVIVE"}) }
+
+// Suppress records a SUPPRESS call.
 func (m *Mesos) Suppress(context.Context, ...string) error { return m.record(Call{Name: "SUPPRESS"}) }
 
+// Shutdown records a SHUTDOWN call.
 func (m *Mesos) Shutdown(_ context.Context, executor, agent string) error {
 	return m.record(Call{Name: "SHUTDOWN", IDs: []string{executor}, Agent: agent})
 }
 
-// Teardown ends the subscription, as Mesos does.
+// Teardown records a TEARDOWN call and ends the subscription, as Mesos does.
 func (m *Mesos) Teardown(context.Context) error {
 	err := m.record(Call{Name: "TEARDOWN"})
 	if err == nil {
@@ -184,4 +202,5 @@ func (m *Mesos) Teardown(context.Context) error {
 	return err
 }
 
+// Status reports m.Err.
 func (m *Mesos) Status() scheduler.Status { return scheduler.Status{Err: m.Err} }

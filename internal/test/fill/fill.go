@@ -51,7 +51,7 @@ func Written[R any](t T, result *R, except string) {
 	t.Helper()
 	var unset []string
 	walk(reflect.ValueOf(result), "", false, func(path string, v reflect.Value) {
-		if kind := v.Kind(); v.IsZero() || (kind == reflect.Slice || kind == reflect.Map) && v.Len() == 0 {
+		if kind := v.Kind(); v.IsZero() || ((kind == reflect.Slice || kind == reflect.Map) && v.Len() == 0) {
 			unset = append(unset, path)
 		}
 	})
@@ -77,6 +77,8 @@ func RoundTrip[R any](t T, storeAndLoad func(*R) *R, except string) {
 	report(t, reflect.TypeFor[R](), "lost", slices.Compact(lost), except)
 }
 
+// report fails the test if any of the paths is not covered by an exception. It also fails the test for an exception
+// that covers no path, so that the list cannot go stale.
 func report(t T, record reflect.Type, problem string, paths []string, except string) {
 	t.Helper()
 	for _, exception := range strings.Fields(except) {
@@ -106,16 +108,21 @@ func variants[R any](record func() *R, visit func(path string, r *R)) {
 	}
 }
 
+// values returns the values of a record's leaf fields by path. A path that leads through a slice has a value for each
+// element.
 func values(record any) map[string][]any {
 	all := map[string][]any{}
 	walk(reflect.ValueOf(record), "", false, func(path string, v reflect.Value) { all[path] = append(all[path], v.Interface()) })
 	return all
 }
 
+// equal reports whether a and b have equal leaf fields. Unlike reflect.DeepEqual, it ignores the internal state of
+// protobuf messages.
 func equal[R any](a, b R) bool { return reflect.DeepEqual(values(&a), values(&b)) }
 
-// walk visits the innermost fields of what v points to. It visits nil pointers and empty lists
-// too, unless grow is set, in which case it gives them an element.
+// walk calls visit for each leaf field that is reachable from v. Nil pointers and empty slices count as leaves, unless
+// grow is set, in which case walk gives them an element and descends into it. Unexported fields are passed as settable
+// values, except those of protobuf messages, which are skipped.
 func walk(v reflect.Value, path string, grow bool, visit func(string, reflect.Value)) {
 	list := v.Kind() == reflect.Slice && v.Type().Elem().Kind() != reflect.Uint8
 	switch {
@@ -174,7 +181,7 @@ func set(v reflect.Value, n int) {
 	}
 }
 
-// change gives v another value.
+// change gives v a value that differs from the one that New assigns.
 func change(v reflect.Value) {
 	if v.Kind() == reflect.Bool {
 		v.SetBool(!v.Bool())

@@ -16,5 +16,5 @@
 //   - that each rule in docs/contributing/spark-rules.md names the test that shows it
 //     (compatibility_test.go).
 //
-// Nothing imports this package.
+// Only tests and their support packages import this package.
 package lint

@@ -20,7 +20,7 @@ import (
 // Module is the path of this module.
 const Module = "github.com/ha-dispatcher/ha-dispatcher"
 
-// Package is the output of go list for a package.
+// Package holds the fields of a package that [List] requests from go list.
 type Package struct {
 	ImportPath, Dir, Export, Name string
 	GoFiles                       []string
@@ -88,7 +88,7 @@ func Root(ctx context.Context) (string, error) {
 	return filepath.Dir(strings.TrimSpace(string(output))), nil
 }
 
-// Within reports whether an import path is one of the trees or inside one.
+// Within reports whether the import path equals one of trees, or lies below one.
 func Within(path string, trees ...string) bool {
 	for _, tree := range trees {
 		if path == tree || strings.HasPrefix(path, tree+"/") {

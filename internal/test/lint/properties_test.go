@@ -132,11 +132,13 @@ func TestExportedDefaultsMatchTheDeclarations(t *testing.T) {
 		sparkconf.RejectOffer.Name:            {sparkconf.RejectOffer.DefaultValue(), mesosutil.DefaultRefuse},
 		sparkconf.DriverOverheadFactor.Name:   {sparkconf.DriverOverheadFactor.DefaultValue(), mesosutil.DefaultMemoryOverheadFactor},
 		sparkconf.ExecutorOverheadFactor.Name: {sparkconf.ExecutorOverheadFactor.DefaultValue(), mesosutil.DefaultMemoryOverheadFactor},
-		sparkconf.ReconcileInterval.Name:      {sparkconf.ReconcileInterval.DefaultValue(), framework.TimingWithDefaults(framework.Timing{}).ReconcileEvery},
-		sparkconf.MaxDrivers.Name:             {sparkconf.MaxDrivers.DefaultValue(), int64(policy.MaxDrivers)},
-		sparkconf.RetainedDrivers.Name:        {sparkconf.RetainedDrivers.DefaultValue(), int64(policy.RetainedDrivers)},
-		sparkconf.RetryWaitMax.Name:           {sparkconf.RetryWaitMax.DefaultValue(), int64(policy.RetryWaitMaxS)},
-		sparkconf.RequestsKept.Name:           {sparkconf.RequestsKept.DefaultValue(), int64(policy.DedupWindow)},
+		sparkconf.ReconcileInterval.Name: {
+			sparkconf.ReconcileInterval.DefaultValue(), framework.TimingWithDefaults(framework.Timing{}).ReconcileEvery,
+		},
+		sparkconf.MaxDrivers.Name:      {sparkconf.MaxDrivers.DefaultValue(), int64(policy.MaxDrivers)},
+		sparkconf.RetainedDrivers.Name: {sparkconf.RetainedDrivers.DefaultValue(), int64(policy.RetainedDrivers)},
+		sparkconf.RetryWaitMax.Name:    {sparkconf.RetryWaitMax.DefaultValue(), int64(policy.RetryWaitMaxS)},
+		sparkconf.RequestsKept.Name:    {sparkconf.RequestsKept.DefaultValue(), int64(policy.DedupWindow)},
 	} {
 		if pair[0] != pair[1] {
 			t.Errorf("%s is declared with the default %v, but the code has %v", name, pair[0], pair[1])

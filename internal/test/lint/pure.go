@@ -22,7 +22,7 @@ var impurePackages = []string{
 	"golang.org/x/sys", "github.com/google/uuid",
 }
 
-// impureFunctions are impure functions in packages that are otherwise pure.
+// impureFunctions maps the impure functions and variables of otherwise pure packages to what makes them impure.
 var impureFunctions = map[string]string{
 	"time.Now": "the clock", "time.Since": "the clock", "time.Until": "the clock",
 	"time.Sleep": "the clock", "time.After": "the clock", "time.AfterFunc": "the clock",
@@ -43,10 +43,10 @@ func Impurities(importPath string) ([]string, error) {
 	return inspect(importPath, impurities)
 }
 
-// inspection returns what it finds in the files of a package.
+// inspection examines the parsed files of a package, and returns one line for each finding.
 type inspection func(path string, fset *token.FileSet, files []*ast.File, imports types.Importer) ([]string, error)
 
-// inspect parses a package, except its tests, for an inspection that needs its types.
+// inspect parses the non-test files of a package, and passes them to find with an importer for type checking.
 func inspect(importPath string, find inspection) ([]string, error) {
 	packages, err := Compiled()
 	if err != nil {
@@ -77,6 +77,7 @@ func inspect(importPath string, find inspection) ([]string, error) {
 	return find(importPath, fset, files, imports)
 }
 
+// impurities is the inspection behind [Impurities].
 func impurities(path string, fset *token.FileSet, files []*ast.File, imports types.Importer) ([]string, error) {
 	info := &types.Info{
 		Types: make(map[ast.Expr]types.TypeAndValue),
@@ -95,7 +96,7 @@ func impurities(path string, fset *token.FileSet, files []*ast.File, imports typ
 	return found, nil
 }
 
-// purityWalk checks one file.
+// purityWalk collects the impurities of one file.
 type purityWalk struct {
 	fset    *token.FileSet
 	info    *types.Info
@@ -109,6 +110,7 @@ func (w *purityWalk) report(node ast.Node, format string, args ...any) {
 	w.found = append(w.found, position.String()+": "+fmt.Sprintf(format, args...))
 }
 
+// visit checks one node. It is the callback for ast.Inspect.
 func (w *purityWalk) visit(node ast.Node) bool {
 	switch n := node.(type) {
 	case *ast.ImportSpec:
@@ -129,6 +131,7 @@ func (w *purityWalk) visit(node ast.Node) bool {
 	return true
 }
 
+// selector reports n if it refers to one of impureFunctions.
 func (w *purityWalk) selector(n *ast.SelectorExpr) {
 	object := w.info.Uses[n.Sel]
 	if object == nil || object.Pkg() == nil || object.Parent() != object.Pkg().Scope() {
@@ -143,6 +146,7 @@ func (w *purityWalk) selector(n *ast.SelectorExpr) {
 	}
 }
 
+// mapOrder reports an iteration in map order, unless an OrderedMark allows it.
 func (w *purityWalk) mapOrder(n ast.Node) {
 	if !w.ordered[w.fset.Position(n.Pos()).Line] {
 		w.report(n, "iterates over a map: sort the keys, or explain why the order does not matter: %s why", OrderedMark)

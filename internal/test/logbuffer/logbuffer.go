@@ -14,7 +14,7 @@ type Buffer struct {
 	text strings.Builder
 }
 
-// Write never fails.
+// Write appends p to the buffer. It never fails.
 func (b *Buffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

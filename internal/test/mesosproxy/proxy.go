@@ -26,11 +26,11 @@ type Proxy struct {
 	target  string
 	network raftstore.Transport
 	cancel  context.CancelFunc
-	work    sync.WaitGroup
+	wg      sync.WaitGroup
 
-	mu      sync.Mutex
+	mu      sync.Mutex // guards the fields below
 	mode    Mode
-	changed chan struct{} // closed when mode changes
+	changed chan struct{} // closed and replaced when the mode is set or connections are dropped
 	closed  bool
 	held    int // connections with delayed data
 	conns   map[net.Conn]struct{}
@@ -45,42 +45,44 @@ func New(target string, network raftstore.Transport) (*Proxy, error) {
 	p := &Proxy{ln: ln, network: network, target: target, changed: make(chan struct{}), conns: make(map[net.Conn]struct{})}
 	ctx, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel
-	p.work.Go(func() { p.accept(ctx) })
+	p.wg.Go(func() { p.accept(ctx) })
 	return p, nil
 }
 
 // Addr returns the address that the node uses for Mesos.
 func (p *Proxy) Addr() string { return p.ln.Addr().String() }
 
+// accept serves each incoming connection in a goroutine of its own, until the listener is closed.
 func (p *Proxy) accept(ctx context.Context) {
 	for {
 		in, err := p.ln.Accept()
 		if err != nil {
 			return
 		}
-		p.work.Go(func() { p.forward(ctx, in) })
+		p.wg.Go(func() { p.forward(ctx, in) })
 	}
 }
 
-// forward serves one connection. Its dial hangs while the network is cut.
+// forward connects in to the target, and copies data in both directions until either side ends. The dial blocks while
+// the network is partitioned.
 func (p *Proxy) forward(ctx context.Context, in net.Conn) {
-	defer p.forget(in)
-	if !p.keep(in) {
+	defer p.closeConns(in)
+	if !p.track(in) {
 		return
 	}
 	out, err := p.network.Dial(ctx, p.target)
 	if err != nil {
 		return
 	}
-	defer p.forget(out)
-	if p.keep(out) {
-		p.work.Go(func() { p.copy(out, in) })
+	defer p.closeConns(out)
+	if p.track(out) {
+		p.wg.Go(func() { p.copy(out, in) })
 		p.copy(in, out)
 	}
 }
 
-// keep registers a connection, unless new ones are refused.
-func (p *Proxy) keep(c net.Conn) bool {
+// track registers c, so that Drop can close it. It returns false if the proxy is closed or refuses connections.
+func (p *Proxy) track(c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed || p.mode == Refuse {
@@ -90,12 +92,13 @@ func (p *Proxy) keep(c net.Conn) bool {
 	return true
 }
 
+// copy forwards data in one direction, subject to the mode, and closes both connections when it ends.
 func (p *Proxy) copy(from, to net.Conn) {
-	defer p.forget(from, to)
+	defer p.closeConns(from, to)
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buf)
-		if !p.pass(from, n) {
+		if !p.waitUntilOpen(from, n) {
 			return
 		}
 		if n > 0 {
@@ -109,9 +112,10 @@ func (p *Proxy) copy(from, to net.Conn) {
 	}
 }
 
-// pass waits while data is delayed; it returns false if the connection must
-// end. n bytes are waiting.
-func (p *Proxy) pass(c net.Conn, n int) bool {
+// waitUntilOpen blocks while the mode is Silent. It returns true once the data that was read from c may be forwarded,
+// and false if c must be closed instead. n is the number of bytes read; if there are any, c counts toward HeldBack
+// during the wait.
+func (p *Proxy) waitUntilOpen(c net.Conn, n int) bool {
 	for counted := false; ; {
 		p.mu.Lock()
 		_, kept := p.conns[c]
@@ -133,7 +137,8 @@ func (p *Proxy) pass(c net.Conn, n int) bool {
 	}
 }
 
-func (p *Proxy) forget(pair ...net.Conn) {
+// closeConns closes connections and stops tracking them.
+func (p *Proxy) closeConns(pair ...net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range pair {
@@ -142,7 +147,7 @@ func (p *Proxy) forget(pair ...net.Conn) {
 	}
 }
 
-// Set changes the mode.
+// Set changes the mode. Changing it to Refuse also breaks the existing connections.
 func (p *Proxy) Set(m Mode) {
 	p.mu.Lock()
 	p.mode = m
@@ -153,6 +158,7 @@ func (p *Proxy) Set(m Mode) {
 	}
 }
 
+// wakeLocked makes all calls of waitUntilOpen check again. p.mu must be held.
 func (p *Proxy) wakeLocked() {
 	close(p.changed)
 	p.changed = make(chan struct{})
@@ -177,7 +183,7 @@ func (p *Proxy) Close() {
 	p.mu.Unlock()
 	p.ln.Close()
 	p.Drop()
-	p.work.Wait()
+	p.wg.Wait()
 }
 
 // HeldBack returns how many connections have delayed data.
@@ -189,7 +195,9 @@ func (p *Proxy) HeldBack() int {
 
 // Opener puts Mesos on the network of a storetest cluster that uses real or simulated TCP. It gives each process the address
 // of its own proxy to the master, which is closed with the process. open must set the process's Close and Crash.
-func Opener[T any](master string, open func(ctx context.Context, cfg raftstore.Config, master string) (storetest.Process[T], error)) storetest.Opener[T] {
+func Opener[T any](
+	master string, open func(ctx context.Context, cfg raftstore.Config, master string) (storetest.Process[T], error),
+) storetest.Opener[T] {
 	return func(ctx context.Context, cfg raftstore.Config) (storetest.Process[T], error) {
 		proxy, err := New(master, cfg.Transport)
 		if err != nil {

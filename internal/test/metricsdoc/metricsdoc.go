@@ -20,6 +20,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the tables of docs/metrics.md")
 
+// prefix starts the names of this project's metrics. Other metrics are not documented.
 const prefix = "ha_dispatcher_"
 
 // Subject is a section of the page.
@@ -39,6 +40,7 @@ type Part struct {
 	Omit []string
 }
 
+// metric is one row of a table.
 type metric struct{ name, kind, labels, help string }
 
 // Check fails the test unless the part of the page lists exactly the registry's metrics.
@@ -70,6 +72,7 @@ func Check(t *testing.T, path string, part Part, reg *prometheus.Registry) {
 var description = regexp.MustCompile(
 	`^Desc\{fqName: "(\w+)", help: ("(?:[^"\\]|\\.)*"), unit: "\w*", constLabels: \{(.*)\}, variableLabels: \{(.*)\}\}$`)
 
+// labelValue matches the value of a constant label in Desc.String.
 var labelValue = regexp.MustCompile(`="[^"]*"`)
 
 // metrics returns our own metrics, sorted by name. It reads descriptions, because a scrape omits metrics without series.
@@ -116,7 +119,8 @@ func (p Part) metrics(t *testing.T, reg *prometheus.Registry) (all []metric) {
 	return all
 }
 
-// typeByName applies Prometheus' naming conventions. It returns "" for a duration.
+// typeByName infers a metric's type from Prometheus' naming conventions. It returns "" for a duration, which may be a
+// gauge or a histogram.
 func typeByName(name string) string {
 	switch {
 	case strings.HasSuffix(name, "_total"):
@@ -127,6 +131,8 @@ func typeByName(name string) string {
 	return "gauge"
 }
 
+// render returns the Markdown of the part: a heading, an introduction and a table for each subject. It fails the test
+// for a metric without a subject, and for a subject without metrics.
 func (p Part) render(t *testing.T, all []metric) string {
 	t.Helper()
 	rows := make(map[string]string)
@@ -147,6 +153,7 @@ func (p Part) render(t *testing.T, all []metric) string {
 	return out.String() + "\n"
 }
 
+// subjectOf returns the title of the subject with the longest prefix that matches name, or "" if none matches.
 func (p Part) subjectOf(name string) (title string) {
 	longest := 0
 	for _, s := range p.Subjects {

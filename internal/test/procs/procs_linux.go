@@ -40,7 +40,8 @@ func List() ([]Process, error) {
 	return all, err
 }
 
-// read returns "" if the process has ended.
+// read returns the content of a file in /proc/PID, with spaces in place of NUL bytes. It returns "" if the file cannot
+// be read, as when the process has exited.
 func read(pid int, file string) string {
 	content, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
 	return string(bytes.ReplaceAll(content, []byte{0}, []byte(" ")))

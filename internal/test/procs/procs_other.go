@@ -49,6 +49,8 @@ func ps(options string) (map[int]string, error) {
 	return commands, err
 }
 
+// workingDirs returns the working directories by process ID. In lsof's output, a line that starts with p names a
+// process, and a line that starts with n names its directory.
 func workingDirs() (map[int]string, error) {
 	out, err := exec.Command("lsof", "-w", "-d", "cwd", "-Fpn").Output()
 	if len(out) == 0 { // it also fails if a process ends meanwhile

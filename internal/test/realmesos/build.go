@@ -116,6 +116,8 @@ func (p *Programs) verify(ctx context.Context) error {
 	return fmt.Errorf("realmesos: %s does not run: %w: %s", p.program("master"), err, output)
 }
 
+// build runs build.sh in a scratch directory, and moves the result to p.dir. The caller must hold the lock of the cache
+// directory.
 func (p *Programs) build(ctx context.Context) error {
 	scratch, err := fixture.Scratch(filepath.Dir(p.dir))
 	if err != nil {
@@ -164,7 +166,8 @@ func unavailable(missing, remedy string) error {
 	return &fixture.UnavailableError{Name: Name, Missing: missing, Remedy: remedy}
 }
 
-// sourceHash identifies a build, so changed sources trigger a new one.
+// sourceHash returns a hash of the embedded sources. It is part of the cache directory's name, so changed sources
+// trigger a new build.
 func sourceHash() (string, error) {
 	sum := sha256.New()
 	err := eachSource(func(path string, content []byte) error {
@@ -175,6 +178,7 @@ func sourceHash() (string, error) {
 	return hex.EncodeToString(sum.Sum(nil))[:12], err
 }
 
+// unpackSources writes the embedded sources into dir.
 func unpackSources(dir string) error {
 	return eachSource(func(path string, content []byte) error {
 		target := filepath.Join(dir, filepath.Base(path))
@@ -185,6 +189,7 @@ func unpackSources(dir string) error {
 	})
 }
 
+// eachSource calls visit for each embedded source file, in lexical order.
 func eachSource(visit func(path string, content []byte) error) error {
 	return fs.WalkDir(sources, "source", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {

@@ -62,14 +62,14 @@ type AgentOptions struct {
 // Mesos is a running master with its agents. Its methods are not safe for
 // concurrent use, except Addr, URL and WorkDir.
 type Mesos struct {
-	work     string
-	keepWork bool
-	master   *process // the whole Mesos, if agents is empty
-	agents   []*process
-	reader   *url.Userinfo
-	standby  *process // nil without Options.Standby
-	want     int      // number of agents
-	client   http.Client
+	work      string
+	keepWork  bool
+	master    *process // the whole Mesos, if agents is empty
+	agents    []*process
+	reader    *url.Userinfo
+	standby   *process // nil without Options.Standby
+	numAgents int      // number of agents
+	client    http.Client
 }
 
 const (
@@ -89,11 +89,12 @@ func Start(ctx context.Context, options Options) (*Mesos, error) {
 	return programs.start(ctx, options)
 }
 
+// start runs a Mesos from these programs; see [Start].
 func (p *Programs) start(ctx context.Context, options Options) (*Mesos, error) {
 	m := &Mesos{
-		want:   max(options.Agents, len(options.PerAgent), 1),
-		reader: options.Reader,
-		client: http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Second},
+		numAgents: max(options.Agents, len(options.PerAgent), 1),
+		reader:    options.Reader,
+		client:    http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Second},
 	}
 	if err := m.makeWorkDir(options.WorkDir); err != nil {
 		return nil, err
@@ -116,6 +117,7 @@ func (p *Programs) start(ctx context.Context, options Options) (*Mesos, error) {
 	return m, nil
 }
 
+// makeWorkDir creates the given work directory, which Close keeps, or a temporary one if given is empty.
 func (m *Mesos) makeWorkDir(given string) (err error) {
 	if given == "" {
 		m.work, err = os.MkdirTemp("", "realmesos-")
@@ -128,7 +130,7 @@ func (m *Mesos) makeWorkDir(given string) (err error) {
 	return os.MkdirAll(m.work, 0o755)
 }
 
-// layOut determines the processes, with their ports and settings.
+// layOut prepares the processes of the master and the agents, without starting them.
 func (m *Mesos) layOut(p *Programs, options Options) (err error) {
 	all := AgentOptions{Resources: options.Resources, Attributes: options.Attributes}
 	if !options.Separate {
@@ -141,7 +143,7 @@ func (m *Mesos) layOut(p *Programs, options Options) (err error) {
 	if m.master, err = m.newProcess(p, "master", "master", options.Env, all, ""); err != nil {
 		return err
 	}
-	for i := range m.want {
+	for i := range m.numAgents {
 		own := all
 		if i < len(options.PerAgent) {
 			own.Resources = cmp.Or(options.PerAgent[i].Resources, all.Resources)
@@ -159,6 +161,8 @@ func (m *Mesos) layOut(p *Programs, options Options) (err error) {
 	return nil
 }
 
+// newProcess prepares a process with its own port, work directory and log. role selects the program, and name is used
+// for the files. master is the leading master's address, or empty for that master itself.
 func (m *Mesos) newProcess(p *Programs, role, name string, env []string, agent AgentOptions, master string) (*process, error) {
 	reserved, err := port.Reserve()
 	if err != nil {
@@ -173,7 +177,7 @@ func (m *Mesos) newProcess(p *Programs, role, name string, env []string, agent A
 		"LIBPROCESS_SSL_ENABLED=false", "LIBPROCESS_NUM_WORKER_THREADS=8",
 		workEnv + "=" + m.work,
 		"MESOS_WORK_DIR=" + work,
-		"MESOS_NUM_SLAVES=" + strconv.Itoa(m.want),
+		"MESOS_NUM_SLAVES=" + strconv.Itoa(m.numAgents),
 		"MESOS_HOSTNAME=" + cmp.Or(agent.Hostname, "127.0.0.1"),
 		"MESOS_RESOURCES=" + cmp.Or(agent.Resources, DefaultResources),
 		"MESOS_LAUNCHER_DIR=" + filepath.Join(p.dir, "libexec"),
@@ -312,17 +316,17 @@ var errExited = errors.New("exited")
 func (m *Mesos) waitActive(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	if !m.master.wanted {
+	if !m.master.shouldRun {
 		return errors.New("realmesos: the master was killed; restart it first")
 	}
 	for {
-		err := m.active(ctx)
+		err := m.checkActive(ctx)
 		if err == nil {
 			return nil
 		}
 		for _, process := range m.processes() {
-			if process.wanted && !process.running() {
-				return fmt.Errorf("realmesos: the %s %w (%s); its log ends:\n%s", process.role, errExited, process.ended, process.logTail())
+			if process.shouldRun && !process.running() {
+				return fmt.Errorf("realmesos: the %s %w (%s); its log ends:\n%s", process.role, errExited, process.exitStatus, process.logTail())
 			}
 		}
 		select {
@@ -334,13 +338,15 @@ func (m *Mesos) waitActive(ctx context.Context) error {
 	}
 }
 
-func (m *Mesos) active(ctx context.Context) error {
-	want := m.want
+// checkActive returns nil if all agents that should be running are registered and active, and the standby master
+// responds. Otherwise, the error says what is still missing.
+func (m *Mesos) checkActive(ctx context.Context) error {
+	want := m.numAgents
 	if len(m.agents) > 0 {
 		want = 0
 	}
 	for _, agent := range m.agents {
-		if !agent.wanted || agent.paused {
+		if !agent.shouldRun || agent.paused {
 			continue
 		}
 		want++

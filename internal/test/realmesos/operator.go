@@ -24,43 +24,46 @@ func ScheduleMaintenanceOf(ctx context.Context, url, hostname string, begin time
 		window = fmt.Sprintf(`{"machine_ids": [{"hostname": %q, "ip": "127.0.0.1"}],
 			"unavailability": {"start": {"nanoseconds": %d}, "duration": {"nanoseconds": %d}}}`, hostname, begin.UnixNano(), time.Hour)
 	}
-	return operate(ctx, url+"/maintenance/schedule", `{"windows": [`+window+`]}`)
+	return postOperatorCall(ctx, url+"/maintenance/schedule", `{"windows": [`+window+`]}`)
 }
 
 // DrainAgent kills all of an agent's tasks, and gives it no new ones.
 func DrainAgent(ctx context.Context, url, id string) error {
-	return operate(ctx, url+"/api/v1", fmt.Sprintf(`{"type": "DRAIN_AGENT", "drain_agent": {"agent_id": {"value": %q}}}`, id))
+	return postOperatorCall(ctx, url+"/api/v1", fmt.Sprintf(`{"type": "DRAIN_AGENT", "drain_agent": {"agent_id": {"value": %q}}}`, id))
 }
 
 // DeactivateAgent lets the tasks of an agent continue, but gives it no new ones.
 func DeactivateAgent(ctx context.Context, url, id string) error {
-	return operate(ctx, url+"/api/v1", fmt.Sprintf(`{"type": "DEACTIVATE_AGENT", "deactivate_agent": {"agent_id": {"value": %q}}}`, id))
+	return postOperatorCall(ctx, url+"/api/v1",
+		fmt.Sprintf(`{"type": "DEACTIVATE_AGENT", "deactivate_agent": {"agent_id": {"value": %q}}}`, id))
 }
 
 // ReactivateAgent undoes DeactivateAgent and DrainAgent.
 func ReactivateAgent(ctx context.Context, url, id string) error {
-	return operate(ctx, url+"/api/v1", fmt.Sprintf(`{"type": "REACTIVATE_AGENT", "reactivate_agent": {"agent_id": {"value": %q}}}`, id))
+	return postOperatorCall(ctx, url+"/api/v1",
+		fmt.Sprintf(`{"type": "REACTIVATE_AGENT", "reactivate_agent": {"agent_id": {"value": %q}}}`, id))
 }
 
 // MarkAgentGone removes an agent permanently.
 func MarkAgentGone(ctx context.Context, url, id string) error {
-	return operate(ctx, url+"/api/v1", fmt.Sprintf(`{"type": "MARK_AGENT_GONE", "mark_agent_gone": {"agent_id": {"value": %q}}}`, id))
+	return postOperatorCall(ctx, url+"/api/v1", fmt.Sprintf(`{"type": "MARK_AGENT_GONE", "mark_agent_gone": {"agent_id": {"value": %q}}}`, id))
 }
 
-func operate(ctx context.Context, url, call string) error {
+// postOperatorCall posts the JSON in call to url, and returns an error unless the status is 200.
+func postOperatorCall(ctx context.Context, url, call string) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(call))
 	if err != nil {
 		return err
 	}
 	request.Header.Set("Content-Type", "application/json")
-	answer, err := http.DefaultClient.Do(request)
+	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(answer.Body)
-		return fmt.Errorf("POST %s: %s: %s", url, answer.Status, text)
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		text, _ := io.ReadAll(response.Body)
+		return fmt.Errorf("POST %s: %s: %s", url, response.Status, text)
 	}
 	return nil
 }

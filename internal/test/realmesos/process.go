@@ -33,11 +33,11 @@ type process struct {
 	port *port.Port
 	log  string // file, appended to
 
-	wanted bool // started, and not ended by kill
-	paused bool
-	pid    int
-	done   chan struct{} // closed when the process has been reaped; nil before the first start
-	ended  string        // how it ended; set before done is closed
+	shouldRun  bool // started, and not ended by kill
+	paused     bool
+	pid        int
+	done       chan struct{} // closed when the process has been reaped; nil before the first start
+	exitStatus string        // how it ended; set before done is closed
 }
 
 // start runs the process. A goroutine keeps the starting thread alive as long
@@ -68,16 +68,18 @@ func (p *process) start() error {
 		started <- err
 		if err == nil {
 			_ = cmd.Wait()
-			p.ended = cmd.ProcessState.String()
+			p.exitStatus = cmd.ProcessState.String()
 		}
 	}()
 	if err := <-started; err != nil {
 		return fmt.Errorf("realmesos: starting the %s: %w", p.role, err)
 	}
-	p.wanted, p.pid, p.done = true, cmd.Process.Pid, done
+	p.shouldRun = true
+	p.pid, p.done = cmd.Process.Pid, done
 	return nil
 }
 
+// running reports whether the process has been started and has not been reaped yet.
 func (p *process) running() bool {
 	if p.done == nil {
 		return false
@@ -92,7 +94,7 @@ func (p *process) running() bool {
 
 // kill sends SIGKILL and waits until the process has ended.
 func (p *process) kill() {
-	p.wanted, p.paused = false, false
+	p.shouldRun, p.paused = false, false
 	if p.running() {
 		_ = syscall.Kill(p.pid, syscall.SIGKILL)
 		<-p.done
@@ -103,16 +105,16 @@ func (p *process) addr() string { return p.port.Addr() }
 
 // logTail returns the last lines of the log, for error messages.
 func (p *process) logTail() string {
-	const most = 2000
+	const maxBytes = 2000
 	file, err := os.Open(p.log)
 	if err != nil {
 		return err.Error()
 	}
 	defer func() { _ = file.Close() }()
 	if size, err := file.Seek(0, io.SeekEnd); err == nil {
-		_, _ = file.Seek(max(size-most, 0), io.SeekStart)
+		_, _ = file.Seek(max(size-maxBytes, 0), io.SeekStart)
 	}
-	tail, _ := io.ReadAll(io.LimitReader(file, most))
+	tail, _ := io.ReadAll(io.LimitReader(file, maxBytes))
 	return string(tail)
 }
 
@@ -136,6 +138,7 @@ func killStragglers(ctx context.Context, work string) error {
 	}
 }
 
+// stragglers returns the IDs of the live processes whose environment ties them to the Mesos with this work directory.
 func stragglers(work string) ([]int, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {

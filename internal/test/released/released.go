@@ -30,12 +30,12 @@ func Updating() bool { return os.Getenv("UPDATE_RELEASED") != "" }
 // Keeps fails the test for each line in testdata/NAME that is missing from today, because scripts and dashboards
 // outside this repository rely on these names. With UPDATE_RELEASED=1 in the environment, it rewrites the file
 // instead; do that after each release.
-func Keeps(t TB, name string, today []string) {
+func Keeps(t TB, name string, current []string) {
 	t.Helper()
 	path := testdata(t, name)
-	slices.Sort(today)
+	slices.Sort(current)
 	if Updating() {
-		if err := os.WriteFile(path, []byte(strings.Join(slices.Compact(today), "\n")+"\n"), 0o644); err != nil {
+		if err := os.WriteFile(path, []byte(strings.Join(slices.Compact(current), "\n")+"\n"), 0o644); err != nil {
 			t.Fatalf("record the released names: %v", err)
 		}
 	}
@@ -44,7 +44,7 @@ func Keeps(t TB, name string, today []string) {
 		t.Fatalf("read the released names: %v", err)
 	}
 	for line := range strings.Lines(string(released)) {
-		if line = strings.TrimSuffix(line, "\n"); !slices.Contains(today, line) {
+		if line = strings.TrimSuffix(line, "\n"); !slices.Contains(current, line) {
 			t.Errorf("gone, or changed, since the last release: %s", line)
 		}
 	}
@@ -54,7 +54,7 @@ func Keeps(t TB, name string, today []string) {
 // from outside the release, followed by the program's other files.
 func Build(dir, commit, pkg string, files ...string) (string, error) {
 	source, path := filepath.Join(dir, "source"), filepath.Join(dir, filepath.Base(pkg)+"-"+commit)
-	if err := available(commit); err != nil {
+	if err := checkCommitExists(commit); err != nil {
 		return "", err
 	}
 	script := fmt.Sprintf(`set -e; mkdir -p %[1]q; cd "$(git rev-parse --show-toplevel)"; git archive %[2]s | tar -x -C %[1]q
@@ -68,7 +68,7 @@ cd %[1]q; go build -ldflags='-s -w' -o %[3]q "$@"`, source, commit, path)
 
 // Plugin returns the Spark plug-in jar from the release at commit.
 func Plugin(commit string) ([]byte, error) {
-	if err := available(commit); err != nil {
+	if err := checkCommitExists(commit); err != nil {
 		return nil, err
 	}
 	jar, err := exec.Command("git", "show", commit+":backend/sparkplugin/ha-dispatcher-spark.jar").Output()
@@ -78,13 +78,16 @@ func Plugin(commit string) ([]byte, error) {
 	return jar, nil
 }
 
-func available(commit string) error {
+// checkCommitExists returns a fixture.UnavailableError if the repository lacks commit, as a shallow clone does.
+func checkCommitExists(commit string) error {
 	if exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
 		return &fixture.UnavailableError{Name: "release", Missing: "no commit " + commit, Remedy: "clone the repository with its history"}
 	}
 	return nil
 }
 
+// testdata returns the absolute path of a file in this package's testdata. The callers are tests of other packages,
+// which run in other working directories.
 func testdata(t TB, name string) string {
 	t.Helper()
 	root, err := lint.Root(t.Context())

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Release is a release, and what a test needs to know to open its [Data].
+// Release describes a published release, with what a test needs to know to open its [Data].
 type Release struct {
 	Commit     string
 	CommandSet uint32
@@ -53,7 +53,7 @@ var All = []Release{
 // Last is the latest release.
 var Last = All[len(All)-1]
 
-// Since returns the release at commit and all later ones.
+// Since returns the release at commit and all later ones. It panics if commit is not in [All].
 func Since(commit string) []Release {
 	return All[slices.IndexFunc(All, func(r Release) bool { return r.Commit == commit }):]
 }
@@ -111,6 +111,8 @@ func With(t TB, folder string) (releases []Release) {
 	return releases
 }
 
+// unpack extracts the archive of the release at commit into a temporary directory. selection holds further arguments
+// for tar.
 func unpack(t TB, commit string, selection ...string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()

@@ -22,9 +22,10 @@ type Script struct {
 	steps []step
 }
 
+// step is one command of a script, with its recorded output.
 type step struct {
 	line    int
-	comment string // the lines before the command
+	comment string // the comment and blank lines before the command
 	command string
 	output  string // as normalize returns it
 }
@@ -51,6 +52,7 @@ const (
 	indent = "  " // of output
 )
 
+// readScript parses the script file at path.
 func readScript(path string) (*Script, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -90,12 +92,12 @@ func (s *Script) Replay(ctx context.Context, env []string) error {
 	return errors.Join(append(errs, err)...)
 }
 
-// corrected starts a script whose output a release got wrong.
-const corrected = "# Corrected:"
+// correctedPrefix starts a script whose output was corrected by hand, because the release got it wrong.
+const correctedPrefix = "# Corrected:"
 
 // Record runs the script, and writes the output into its file. It leaves a corrected script as it is.
 func (s *Script) Record(ctx context.Context, env []string) error {
-	if len(s.steps) > 0 && strings.HasPrefix(s.steps[0].comment, corrected) {
+	if len(s.steps) > 0 && strings.HasPrefix(s.steps[0].comment, correctedPrefix) {
 		return nil
 	}
 	results, err := s.run(ctx, env)
@@ -117,9 +119,12 @@ func (s *Script) Record(ctx context.Context, env []string) error {
 	return os.WriteFile(s.path, []byte(text.String()), 0o644)
 }
 
+// result is what one command printed. output is normalized, and ends with the exit code unless that is 0.
 type result struct{ output, stderr string }
 
-// prelude comes before the commands of a script. What await has seen ends up in the message if it never returns.
+// prelude precedes the commands of every script. It defines the shell function await, which repeats a command until its
+// output matches a pattern. await copies each new output to stderr, so that it appears in the error if await never
+// returns.
 const prelude = `set -o pipefail
 await() {
 	local out seen
@@ -130,7 +135,8 @@ await() {
 }
 `
 
-// run executes all commands in one shell, in an empty home directory, and returns the results of those that ended.
+// run executes all commands in one shell, in an empty home directory, and returns the results of those that finished.
+// Each command writes its stdout, stderr and exit code to files of its own.
 func (s *Script) run(ctx context.Context, env []string) (results []result, err error) {
 	dir, err := os.MkdirTemp("", "script-")
 	if err != nil {
@@ -143,7 +149,7 @@ func (s *Script) run(ctx context.Context, env []string) (results []result, err e
 	}
 	cmd := fixture.Command(ctx, "bash", "-c", program)
 	cmd.Dir, cmd.Env = dir, append([]string{"TZ=UTC", "LC_ALL=C"}, env...)
-	complaint, ended := cmd.CombinedOutput()
+	shellOutput, shellErr := cmd.CombinedOutput()
 	for i, st := range s.steps {
 		read := func(kind string) string {
 			content, _ := os.ReadFile(filepath.Join(dir, fmt.Sprint(i, ".", kind)))
@@ -152,18 +158,20 @@ func (s *Script) run(ctx context.Context, env []string) (results []result, err e
 		output := normalize(read("out"))
 		switch code := read("code"); code {
 		case "":
-			return results, errors.Join(fmt.Errorf("%s:%d: %s\ndid not end:\n%s%s%s", s.path, st.line, st.command, output, read("err"), complaint), ended)
+			stepErr := fmt.Errorf("%s:%d: %s\ndid not end:\n%s%s%s", s.path, st.line, st.command, output, read("err"), shellOutput)
+			return results, errors.Join(stepErr, shellErr)
 		case "0":
 		default:
 			output += "[exit " + code + "]\n"
 		}
 		results = append(results, result{output, read("err")})
 	}
-	return results, ended
+	return results, shellErr
 }
 
-// recent matches the years from 2026. Scripts use earlier ones for times that must stay as they are.
-const recent = `20(?:2[6-9]|[3-9]\d)`
+// recentYear matches the years from 2026 on, which are masked. Scripts use earlier years for times that must be
+// compared exactly.
+const recentYear = `20(?:2[6-9]|[3-9]\d)`
 
 // masks replace what differs from run to run, but keep its format.
 var masks = []struct {
@@ -171,9 +179,9 @@ var masks = []struct {
 	with    string
 }{
 	{regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`), "UUID"},
-	{regexp.MustCompile(recent + `\d{10}`), "YYYYMMDDhhmmss"},
-	{regexp.MustCompile(recent + `\d{4}T\d{6}Z`), "YYYYMMDDThhmmssZ"},
-	{regexp.MustCompile(recent + `-\d\d-\d\d([T ])\d\d:\d\d:\d\d(\.\d+)?`), "YYYY-MM-DD${1}hh:mm:ss"},
+	{regexp.MustCompile(recentYear + `\d{10}`), "YYYYMMDDhhmmss"},
+	{regexp.MustCompile(recentYear + `\d{4}T\d{6}Z`), "YYYYMMDDThhmmssZ"},
+	{regexp.MustCompile(recentYear + `-\d\d-\d\d([T ])\d\d:\d\d:\d\d(\.\d+)?`), "YYYY-MM-DD${1}hh:mm:ss"},
 	{regexp.MustCompile(`(?m)(^|  )\d\d:\d\d:\d\d(\.\d+)?`), "${1}hh:mm:ss"},
 	{regexp.MustCompile(`  \d\d-\d\d \d\d:\d\d`), "  MM-DD hh:mm"},
 	{regexp.MustCompile(`127\.0\.0\.1:\d+`), "127.0.0.1:#PORT"},
@@ -184,7 +192,7 @@ var masks = []struct {
 	{regexp.MustCompile(`(?m) +$`), ""},
 }
 
-// normalize masks output, and ends it with one newline unless it is empty.
+// normalize applies the masks to output, and ends it with exactly one newline unless it is empty.
 func normalize(output string) string {
 	for _, m := range masks {
 		output = m.pattern.ReplaceAllString(output, m.with)
@@ -212,8 +220,9 @@ func difference(recorded, output string) string {
 	return strings.Join(changes, "\n")
 }
 
-// splitJSON decodes the objects and arrays with which text starts. rest is what follows them, after a line for each
-// that filled just one, because scripts read those line by line.
+// splitJSON decodes the JSON objects and arrays at the start of text. rest is the remaining text, preceded by a marker
+// line for each value that was printed on a single line. The markers make that layout part of the comparison, because
+// users' scripts read such output line by line.
 func splitJSON(text string) (values []any, rest string) {
 	for strings.HasPrefix(text, "{") || strings.HasPrefix(text, "[") {
 		var value any

@@ -46,11 +46,11 @@ const (
 	MemMiB = 1024 + 384
 )
 
-// FrameworkID is the dispatcher's.
+// FrameworkID is the ID of the dispatcher's framework in the generated state.
 const FrameworkID = "scale-0000"
 
-// startMs is when the oldest driver was submitted. Each of the others follows 10
-// ms after the previous one.
+// startMs is the time at which the generated history begins, in Unix milliseconds. Each command advances the clock by
+// 10 ms.
 const startMs = 1_790_000_000_000
 
 // State returns a state in which the finished drivers were submitted before the
@@ -124,15 +124,18 @@ func submission(shape map[string]string) (*fsmpb.SubmitDriver, error) {
 	}, nil
 }
 
+// builder applies commands to a state, with a simulated clock and log index. It keeps the first error, so that its
+// callers need not check each step.
 type builder struct {
 	state  *fsm.State
 	random *rand.Rand
-	now    int64
+	now    int64 // in Unix milliseconds
 	index  uint64
 	err    error // the first error
 }
 
-// apply applies a command that must not be refused.
+// apply applies a command that is expected to succeed. If the command fails, apply records the error and returns an
+// empty result.
 func (b *builder) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
 	b.index++
 	b.now += 10
@@ -189,6 +192,7 @@ func (b *builder) schedule(i, minute int, driver *fsmpb.SubmitDriver) {
 // Executors is the number of executors that each application wants. Each needs [Cores] and [MemMiB].
 const Executors = 2
 
+// application registers hosted application number i, with the given failover timeout.
 func (b *builder) application(i int, timeout time.Duration) {
 	me, err := user.Current() // nodes stop applications whose executors would run as anyone else
 	if err != nil {

@@ -18,11 +18,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
-const leastJDK = 17
+// minJDK is the oldest supported major version of the JDK. The application is compiled for it.
+const minJDK = 17
 
 //go:embed src/hadispatcher/SparkPi.java
 var appSource []byte
 
+// supported matches the versions of Spark that Find accepts.
 var supported = regexp.MustCompile(`^(3\.5|4\.\d+)\.\d+$`)
 
 // Find returns the given version of Spark (3.5 or later) from the cache, downloading and compiling it first if
@@ -66,6 +68,7 @@ func FindWithProgress(ctx context.Context, version string, report func(string)) 
 	return s, nil
 }
 
+// ifMissing calls provide if path does not exist.
 func ifMissing(path string, provide func() error) error {
 	_, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -77,12 +80,12 @@ func ifMissing(path string, provide func() error) error {
 var javaHomeLine = regexp.MustCompile(`(?m)^\s*java\.home = (.+?)\s*$`)
 var javacVersion = regexp.MustCompile(`javac (\d+)`)
 
-// findJDK returns the home of a JDK: that in JAVA_HOME, or that of the javac in
-// PATH.
+// findJDK returns the home directory of the JDK in JAVA_HOME or, if that is unset, of the javac in PATH. version is the
+// version of Spark, which names the fixture in errors.
 func findJDK(ctx context.Context, version string) (string, error) {
 	missing := func(what string) error {
 		return unavailable(version, what, fmt.Sprintf(
-			"install a JDK %d (Debian: apt-get install openjdk-%d-jdk-headless)", leastJDK, leastJDK))
+			"install a JDK %d (Debian: apt-get install openjdk-%d-jdk-headless)", minJDK, minJDK))
 	}
 	javac := "javac"
 	if home := os.Getenv("JAVA_HOME"); home != "" {
@@ -96,7 +99,7 @@ func findJDK(ctx context.Context, version string) (string, error) {
 	if match == nil {
 		return "", missing(fmt.Sprintf("cannot determine the version of %s: %q", javac, output))
 	}
-	if major, _ := strconv.Atoi(string(match[1])); major < leastJDK {
+	if major, _ := strconv.Atoi(string(match[1])); major < minJDK {
 		return "", missing(fmt.Sprintf("the JDK is version %d", major))
 	}
 	if home := os.Getenv("JAVA_HOME"); home != "" {
@@ -110,8 +113,8 @@ func findJDK(ctx context.Context, version string) (string, error) {
 	return string(match[1]), nil
 }
 
-// download unpacks Spark in a scratch directory and then moves it to s.home, so
-// that only a complete one exists there.
+// download unpacks Spark in a scratch directory and then renames that to s.home, so that s.home is never incomplete.
+// The caller must hold the lock of dir.
 func (s *Spark) download(ctx context.Context, dir string, report func(string)) error {
 	scratch, err := fixture.Scratch(dir)
 	if err != nil {
@@ -182,6 +185,8 @@ func makeRunnable(dirs ...string) error {
 	return nil
 }
 
+// compile builds the application against Spark's jars, and moves the finished jar to s.appJar. The caller must hold the
+// lock of dir.
 func (s *Spark) compile(ctx context.Context, dir string) error {
 	scratch, err := fixture.Scratch(dir)
 	if err != nil {
@@ -194,7 +199,7 @@ func (s *Spark) compile(ctx context.Context, dir string) error {
 	}
 	jar := filepath.Join(scratch, "app.jar")
 	bin := filepath.Join(s.javaHome, "bin")
-	if err := run(ctx, filepath.Join(bin, "javac"), "--release", strconv.Itoa(leastJDK), "-nowarn", "-proc:none",
+	if err := run(ctx, filepath.Join(bin, "javac"), "--release", strconv.Itoa(minJDK), "-nowarn", "-proc:none",
 		"-cp", filepath.Join(s.home, "jars", "*"), "-d", classes, source); err != nil {
 		return err
 	}
@@ -204,6 +209,7 @@ func (s *Spark) compile(ctx context.Context, dir string) error {
 	return os.Rename(jar, s.appJar)
 }
 
+// run runs a program, and includes its output in the error if it fails.
 func run(ctx context.Context, program string, args ...string) error {
 	if output, err := fixture.Command(ctx, program, args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("sparkfixture: %s: %w\n%s", program, err, output)
@@ -217,5 +223,5 @@ func lastLine(output []byte) string {
 }
 
 func unavailable(version, missing, remedy string) error {
-	return &fixture.UnavailableError{Name: name(version), Missing: missing, Remedy: remedy}
+	return &fixture.UnavailableError{Name: fixtureName(version), Missing: missing, Remedy: remedy}
 }

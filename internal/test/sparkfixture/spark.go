@@ -23,9 +23,9 @@ const (
 	VersionNewest = "4.3.0"
 )
 
-// chosen has these versions by name of the fixture, as in HA_DISPATCHER_REQUIRE. An
-// environment variable replaces one by any other on PyPI: HA_DISPATCHER_SPARK4=4.3.0.
-var chosen = map[string]string{
+// versionByFixture maps the fixtures' names in HA_DISPATCHER_REQUIRE to versions of Spark. An environment variable can
+// select any other version on PyPI, for example HA_DISPATCHER_SPARK4=4.3.0.
+var versionByFixture = map[string]string{
 	"spark":  cmp.Or(os.Getenv("HA_DISPATCHER_SPARK"), Version3),
 	"spark4": cmp.Or(os.Getenv("HA_DISPATCHER_SPARK4"), Version4),
 }
@@ -87,8 +87,8 @@ func (s *Spark) Submit(ctx context.Context, args ...string) (string, error) {
 // find3 and find4 run once, so that later tests in a binary do not wait for a
 // registry that the first could not reach.
 var (
-	find3 = sync.OnceValues(func() (*Spark, error) { return Find(context.Background(), chosen["spark"]) })
-	find4 = sync.OnceValues(func() (*Spark, error) { return Find(context.Background(), chosen["spark4"]) })
+	find3 = sync.OnceValues(func() (*Spark, error) { return Find(context.Background(), versionByFixture["spark"]) })
+	find4 = sync.OnceValues(func() (*Spark, error) { return Find(context.Background(), versionByFixture["spark4"]) })
 )
 
 // Require returns Spark 3, or skips or fails the test. Its name in
@@ -110,7 +110,8 @@ func RequireNewest(t fixture.TB) *Spark {
 	return fixture.Require(t, func() (*Spark, error) { return Find(context.Background(), VersionNewest) })
 }
 
-func name(version string) string {
+// fixtureName returns the name in HA_DISPATCHER_REQUIRE that covers a version of Spark.
+func fixtureName(version string) string {
 	if strings.HasPrefix(version, "4.") {
 		return "spark4"
 	}

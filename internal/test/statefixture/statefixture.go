@@ -43,7 +43,7 @@ func (n *Node) Apply(number fsm.Number, body proto.Message) *fsmpb.Result {
 	return r
 }
 
-// Launch launches a driver and then applies a status with this state; 0: none.
+// Launch launches a driver, and then records a status update with the given task state. A state of 0 means no update.
 func (n *Node) Launch(id string, state fsm.TaskState) {
 	n.Apply(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, AgentId: "a"}}})
 	if state != 0 {
@@ -51,7 +51,8 @@ func (n *Node) Launch(id string, state fsm.TaskState) {
 	}
 }
 
-// In submits a driver and brings it to this state.
+// In submits a driver, applies the commands that bring it to the given state, and returns its ID. For a state that has
+// no case below, the driver stays queued.
 func (n *Node) In(state fsm.DriverState) string {
 	id := n.Apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{
 		IdPrefix: "d-", Name: string(state), Supervise: state == fsm.DriverRetrying,
@@ -78,7 +79,7 @@ func (n *Node) In(state fsm.DriverState) string {
 // Limit sets a quota.
 func (n *Node) Limit(q *fsm.Quota) { n.Apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: q}) }
 
-// Queue submits drivers with one core and 1 GiB.
+// Queue submits count drivers that need one core and 1 GiB each, and returns their IDs.
 func (n *Node) Queue(count int, queue, user string) (ids []string) {
 	for range count {
 		submission := &fsmpb.SubmitDriver{IdPrefix: "d-", Queue: queue, User: user, Cores: 1, MemMib: 1024}

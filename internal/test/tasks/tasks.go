@@ -33,7 +33,7 @@ type Framework struct {
 	t        T
 	offers   []mesos.Offer
 	failures []scheduler.EventFailure
-	last     map[string]mesos.TaskStatus
+	last     map[string]mesos.TaskStatus // the latest status, by task ID
 }
 
 // Subscribe starts a framework that ends with the test.
@@ -59,27 +59,29 @@ func Subscribe(t T, master string) *Framework {
 	return f
 }
 
-// Next waits for an event of type E. Offers and executor failures are kept for later.
+// Next consumes events until one of type E arrives, and returns it. Offers and executor failures that arrive in the
+// meantime are kept for Launch and Failure. Next fails the test after waitTimeout.
 func Next[E scheduler.Event](f *Framework) E {
 	f.t.Helper()
-	for late := time.After(waitTimeout); ; {
+	for timeout := time.After(waitTimeout); ; {
 		select {
 		case ev, open := <-f.Events():
 			if !open {
 				f.t.Fatalf("the subscription has ended")
 			}
-			f.note(ev)
+			f.observe(ev)
 			if got, ok := ev.(E); ok {
 				return got
 			}
-		case <-late:
+		case <-timeout:
 			var want E
 			f.t.Fatalf("no %T; the tasks were last seen as %v", want, f.last)
 		}
 	}
 }
 
-func (f *Framework) note(ev scheduler.Event) {
+// observe records the offers, failure or status in ev, and acknowledges a status update that has a UUID.
+func (f *Framework) observe(ev scheduler.Event) {
 	f.t.Helper()
 	switch ev := ev.(type) {
 	case scheduler.EventOffers:
@@ -110,7 +112,8 @@ func (f *Framework) Failure() scheduler.EventFailure {
 	return ev
 }
 
-// Launch runs a task on the next offer. The task has a command or an executor.
+// Launch runs a task on the next offer. task must have a command or an executor; Launch fills in its name, IDs and
+// resources.
 func (f *Framework) Launch(id string, task mesos.TaskInfo) {
 	f.t.Helper()
 	for len(f.offers) == 0 {
@@ -118,7 +121,8 @@ func (f *Framework) Launch(id string, task mesos.TaskInfo) {
 	}
 	o := f.offers[0]
 	f.offers, f.Agent = f.offers[1:], o.AgentID.Value
-	task.Name, task.TaskID.Value, task.AgentID, task.Resources = id, id, o.AgentID, few()
+	task.Name, task.TaskID.Value = id, id
+	task.AgentID, task.Resources = o.AgentID, minimalResources()
 	if err := f.Accept(context.Background(), []string{o.ID.Value}, []mesos.TaskInfo{task}, 0); err != nil {
 		f.t.Fatalf("launch task %s: %v", id, err)
 	}
@@ -141,10 +145,11 @@ func (f *Framework) AwaitOffer(cpus float64) {
 	}
 }
 
-// Forget drops all offers, as after a restart of an agent.
+// Forget drops all offers received so far. Call it when they have become invalid, as after the restart of an agent.
 func (f *Framework) Forget() { f.offers = nil }
 
-func few() []mesos.Resource {
+// minimalResources returns the resources of a test's task or executor.
+func minimalResources() []mesos.Resource {
 	return []mesos.Resource{mesosutil.NewScalarResource("cpus", 0.1, "", nil), mesosutil.NewScalarResource("mem", 32, "", nil)}
 }
 
@@ -154,7 +159,9 @@ func Executor(id string, argv []string, env ...string) *mesos.ExecutorInfo {
 	for i := 0; i < len(env); i += 2 {
 		c.Environment.Variables = append(c.Environment.Variables, mesos.Environment_Variable{Name: env[i], Value: &env[i+1]})
 	}
-	return &mesos.ExecutorInfo{Type: mesos.ExecutorInfo_CUSTOM, ExecutorID: mesos.ExecutorID{Value: id}, Resources: few(), Command: c}
+	return &mesos.ExecutorInfo{
+		Type: mesos.ExecutorInfo_CUSTOM, ExecutorID: mesos.ExecutorID{Value: id}, Resources: minimalResources(), Command: c,
+	}
 }
 
 // JSON encodes the data of a task.
@@ -166,7 +173,8 @@ func JSON(v any) []byte {
 	return b
 }
 
-// States waits until a task has passed through these states in order, and returns its last status.
+// States waits until the task has passed through exactly the states in want, in order, and returns its last status.
+// Retransmitted updates are ignored.
 func (f *Framework) States(id string, want ...mesos.TaskState) (st mesos.TaskStatus) {
 	f.t.Helper()
 	for len(want) > 0 {
@@ -184,7 +192,8 @@ func (f *Framework) States(id string, want ...mesos.TaskState) (st mesos.TaskSta
 	return st
 }
 
-// Reaches waits until a task is in this state. It must not end in another one.
+// Reaches waits until the task is in the state want, and returns its status. It fails the test if the task enters any
+// other state than starting, running or killing.
 func (f *Framework) Reaches(id string, want mesos.TaskState) mesos.TaskStatus {
 	f.t.Helper()
 	for {

@@ -14,8 +14,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
-// startWait limits the start of a JVM on a busy machine.
-const startWait = 3 * time.Minute
+// startTimeout bounds the start of the dispatcher. It is long enough for a JVM on a busy machine.
+const startTimeout = 3 * time.Minute
 
 // Options configure a dispatcher.
 type Options struct {
@@ -71,6 +71,7 @@ func Start(ctx context.Context, o Options) (*Dispatcher, error) {
 	return d, nil
 }
 
+// run starts the process and waits until it serves requests. If it does not, run kills the process.
 func (d *Dispatcher) run(ctx context.Context) error {
 	log, err := os.OpenFile(d.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -85,17 +86,17 @@ func (d *Dispatcher) run(ctx context.Context) error {
 		defer close(d.exited)
 		_ = d.cmd.Wait()
 	}()
-	ctx, cancel := context.WithTimeout(ctx, startWait)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	if err := d.await(ctx); err != nil {
+	if err := d.waitReady(ctx); err != nil {
 		d.Kill()
 		return err
 	}
 	return nil
 }
 
-// await waits until the REST server responds, which starts last.
-func (d *Dispatcher) await(ctx context.Context) error {
+// waitReady polls the REST server, which the dispatcher starts last, until it sends any response.
+func (d *Dispatcher) waitReady(ctx context.Context) error {
 	c := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 5 * time.Second}
 	for {
 		r, err := c.Get(d.url + "/v1/submissions/status/none")
@@ -115,23 +116,24 @@ func (d *Dispatcher) await(ctx context.Context) error {
 	}
 }
 
-// URL returns the URL of its REST server.
+// URL returns the URL of the dispatcher's REST server.
 func (d *Dispatcher) URL() string { return d.url }
 
-// PID returns its process id.
+// PID returns the dispatcher's process ID.
 func (d *Dispatcher) PID() int { return d.cmd.Process.Pid }
 
-// Log returns the path of its log.
+// Log returns the path of the dispatcher's log file.
 func (d *Dispatcher) Log() string { return d.log }
 
-// Stop stops it like stop-mesos-dispatcher.sh. Drivers keep running.
-func (d *Dispatcher) Stop() { d.end(syscall.SIGTERM) }
+// Stop stops the dispatcher with SIGTERM, as stop-mesos-dispatcher.sh does. Drivers keep running.
+func (d *Dispatcher) Stop() { d.terminate(syscall.SIGTERM) }
 
-// Kill ends it like a crash. It does nothing if the dispatcher has already
-// ended.
-func (d *Dispatcher) Kill() { d.end(syscall.SIGKILL) }
+// Kill ends the dispatcher with SIGKILL, as in a crash. It may be called after the dispatcher has exited.
+func (d *Dispatcher) Kill() { d.terminate(syscall.SIGKILL) }
 
-func (d *Dispatcher) end(s syscall.Signal) {
+// terminate signals the dispatcher's process group and waits for the dispatcher to exit. It resorts to SIGKILL after 30
+// seconds.
+func (d *Dispatcher) terminate(s syscall.Signal) {
 	_ = syscall.Kill(-d.cmd.Process.Pid, s)
 	select {
 	case <-d.exited:

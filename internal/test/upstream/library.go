@@ -25,16 +25,16 @@ var source []byte
 //go:embed source/MesosExecutorDriver.java
 var executorSource []byte
 
-// parts are the components of a dispatcher.
-type parts struct {
+// components holds the locations of everything that Spark's own dispatcher needs in order to run.
+type components struct {
 	spark    *sparkfixture.Spark
 	javaHome string
-	dir      string
+	dir      string // in the fixture cache
 	library  string // the native part of the Java binding
 }
 
-// build finds or builds the components.
-func build(ctx context.Context) (*parts, error) {
+// build returns the components from the fixture cache, and first builds those that are missing.
+func build(ctx context.Context) (*components, error) {
 	mesos, err := realmesos.Build(ctx)
 	if err != nil {
 		return nil, err
@@ -43,7 +43,7 @@ func build(ctx context.Context) (*parts, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &parts{spark: spark}
+	p := &components{spark: spark}
 	for _, variable := range spark.Env() {
 		if home, found := strings.CutPrefix(variable, "JAVA_HOME="); found {
 			p.javaHome = home
@@ -77,12 +77,16 @@ func DriverEnv(ctx context.Context) ([]string, error) {
 	return append(p.mesosEnv(), "SPARK_CONF_DIR="+p.dir), nil
 }
 
-func (p *parts) mesosEnv() []string {
+// mesosEnv returns Spark's environment, plus the variables that load the native library and keep libprocess on
+// loopback.
+func (p *components) mesosEnv() []string {
 	return append(p.spark.Env(), "MESOS_NATIVE_JAVA_LIBRARY="+p.library,
 		"LIBPROCESS_IP=127.0.0.1", "LIBPROCESS_SSL_ENABLED=false", "LIBPROCESS_NUM_WORKER_THREADS=4")
 }
 
-func (p *parts) compile(ctx context.Context, dir, libmesos string) error {
+// compile builds the executor's classes and the native library. The library comes last, because build takes its
+// presence to mean that everything is built. The caller must hold the lock of dir.
+func (p *components) compile(ctx context.Context, dir, libmesos string) error {
 	scratch, err := fixture.Scratch(dir)
 	if err != nil {
 		return err
@@ -107,9 +111,9 @@ func (p *parts) compile(ctx context.Context, dir, libmesos string) error {
 	return os.Rename(made, p.library)
 }
 
-// compileExecutor provides what fine-grained executors need, and the properties
-// with which drivers tell them.
-func (p *parts) compileExecutor(ctx context.Context, scratch string) error {
+// compileExecutor compiles the MesosExecutorDriver class that fine-grained executors need, and writes a
+// spark-defaults.conf that adds the class to their class path.
+func (p *components) compileExecutor(ctx context.Context, scratch string) error {
 	code, classes := filepath.Join(scratch, "MesosExecutorDriver.java"), filepath.Join(p.dir, "classes")
 	if err := os.WriteFile(code, executorSource, 0o644); err != nil {
 		return err
@@ -121,6 +125,7 @@ func (p *parts) compileExecutor(ctx context.Context, scratch string) error {
 	return os.WriteFile(filepath.Join(p.dir, "spark-defaults.conf"), []byte("spark.executor.extraClassPath "+classes+"\n"), 0o644)
 }
 
+// run runs a compiler, and includes its output in the error if it fails.
 func run(cmd *exec.Cmd) error {
 	if log, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("upstream: compile the Java binding: %w\n%s", err, log)

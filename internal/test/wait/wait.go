@@ -16,7 +16,7 @@ var Closing = goleak.IgnoreAnyFunction("net/http.(*conn).closeWriteAndWait")
 const timeout = 4 * time.Minute
 
 // The pause between two checks grows, because a check often takes a request or a process.
-const shortestPause, longestPause = 2 * time.Millisecond, 50 * time.Millisecond
+const minPause, maxPause = 2 * time.Millisecond, 50 * time.Millisecond
 
 // T is the part of testing.TB that this package needs.
 type T interface {
@@ -32,6 +32,6 @@ func Until(t T, what string, ok func() bool) {
 		if waited > timeout {
 			t.Fatalf("waited in vain for %s", what)
 		}
-		time.Sleep(min(max(waited/20, shortestPause), longestPause))
+		time.Sleep(min(max(waited/20, minPause), maxPause))
 	}
 }

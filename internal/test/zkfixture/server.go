@@ -26,9 +26,9 @@ const Name = "zookeeper"
 const JarsEnv = "HA_DISPATCHER_ZOOKEEPER_JARS"
 
 const (
-	debianJars = "/usr/share/java"
-	startWait  = 60 * time.Second
-	tick       = 100 * time.Millisecond
+	debianJars   = "/usr/share/java"
+	startTimeout = 60 * time.Second
+	tick         = 100 * time.Millisecond
 )
 
 // jars are the jars that the server may need. Only ZooKeeper's own are required,
@@ -42,8 +42,8 @@ var jars = []string{
 type Server struct {
 	dir, classPath string
 	port           *port.Port
-	cmd            *exec.Cmd
-	exited         chan struct{}
+	cmd            *exec.Cmd     // nil while the server is stopped
+	exited         chan struct{} // closed when cmd has exited
 }
 
 // Start runs a server with its data in dir, which must be empty and is not
@@ -84,6 +84,7 @@ func Require(t TB) *Server {
 	return s
 }
 
+// findJars returns the server's class path, or a fixture.UnavailableError if Java or ZooKeeper is not installed.
 func findJars() (string, error) {
 	const remedy = "install it (Debian: apt-get install zookeeper)"
 	if _, err := exec.LookPath("java"); err != nil {
@@ -102,9 +103,10 @@ func findJars() (string, error) {
 	return strings.Join(found, ":"), nil
 }
 
-func (s *Server) config() string { return filepath.Join(s.dir, "zoo.cfg") }
-func (s *Server) log() string    { return filepath.Join(s.dir, "log") }
+func (s *Server) configPath() string { return filepath.Join(s.dir, "zoo.cfg") }
+func (s *Server) logPath() string    { return filepath.Join(s.dir, "log") }
 
+// configure writes the server's configuration file.
 func (s *Server) configure() error {
 	text := fmt.Sprintf(`tickTime=%d
 maxSessionTimeout=10000
@@ -114,7 +116,7 @@ clientPort=%s
 admin.enableServer=false
 4lw.commands.whitelist=*
 `, tick.Milliseconds(), filepath.Join(s.dir, "data"), s.port)
-	return os.WriteFile(s.config(), []byte(text), 0o644)
+	return os.WriteFile(s.configPath(), []byte(text), 0o644)
 }
 
 // Restart restarts a stopped or killed server with its port and data.
@@ -122,14 +124,14 @@ func (s *Server) Restart(ctx context.Context) error {
 	if s.cmd != nil {
 		return errors.New("zkfixture: the server is running")
 	}
-	log, err := os.OpenFile(s.log(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	log, err := os.OpenFile(s.logPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
 	cmd := exec.Command("java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto",
 		"-Dzookeeper.forceSync=no", "-Dzookeeper.jmx.log4j.disable=true", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
-		"-cp", s.classPath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", s.config())
+		"-cp", s.classPath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", s.configPath())
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = procs.EndWithParent(&syscall.SysProcAttr{Setpgid: true}, syscall.SIGKILL)
 	if err := cmd.Start(); err != nil {
@@ -140,9 +142,9 @@ func (s *Server) Restart(ctx context.Context) error {
 		defer close(done)
 		_ = cmd.Wait()
 	}(s.exited)
-	ctx, cancel := context.WithTimeout(ctx, startWait)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	if err := s.await(ctx); err != nil {
+	if err := s.waitReady(ctx); err != nil {
 		s.Kill()
 		return err
 	}
@@ -158,12 +160,12 @@ func (s *Server) Rebuild(ctx context.Context) error {
 	return s.Restart(ctx)
 }
 
-// await waits until the server responds.
-func (s *Server) await(ctx context.Context) error {
-	for !s.answers() {
+// waitReady polls the server until it is serving. It fails if the process exits or ctx ends first.
+func (s *Server) waitReady(ctx context.Context) error {
+	for !s.isServing() {
 		select {
 		case <-s.exited:
-			text, _ := os.ReadFile(s.log())
+			text, _ := os.ReadFile(s.logPath())
 			return fmt.Errorf("zkfixture: the server ended: %s", lastLines(string(text)))
 		case <-ctx.Done():
 			return fmt.Errorf("zkfixture: the server does not respond: %w", ctx.Err())
@@ -173,7 +175,8 @@ func (s *Server) await(ctx context.Context) error {
 	return nil
 }
 
-func (s *Server) answers() bool {
+// isServing reports whether the server accepts client sessions.
+func (s *Server) isServing() bool {
 	conn, err := net.DialTimeout("tcp", s.Addr(), time.Second)
 	if err != nil {
 		return false
@@ -192,13 +195,15 @@ func (s *Server) answers() bool {
 func (s *Server) Addr() string { return s.port.Addr() }
 
 // Stop stops the server gracefully. Sessions continue after a restart.
-func (s *Server) Stop() { s.end(syscall.SIGTERM) }
+func (s *Server) Stop() { s.terminate(syscall.SIGTERM) }
 
 // Kill ends the server like a crash. It does nothing if the server is not
 // running.
-func (s *Server) Kill() { s.end(syscall.SIGKILL) }
+func (s *Server) Kill() { s.terminate(syscall.SIGKILL) }
 
-func (s *Server) end(sig syscall.Signal) {
+// terminate signals the server's process group and waits for the server to exit. It resorts to SIGKILL after 10
+// seconds.
+func (s *Server) terminate(sig syscall.Signal) {
 	if s.cmd == nil {
 		return
 	}
@@ -212,7 +217,7 @@ func (s *Server) end(sig syscall.Signal) {
 	s.cmd = nil
 }
 
-// Close is Kill for a server that will not be restarted.
+// Close kills the server and releases its port. The server must not be restarted afterward.
 func (s *Server) Close() {
 	s.Kill()
 	s.port.Release()
@@ -225,11 +230,12 @@ func (s *Server) Freeze() { _ = syscall.Kill(-s.cmd.Process.Pid, syscall.SIGSTOP
 // Thaw resumes a frozen server.
 func (s *Server) Thaw() { _ = syscall.Kill(-s.cmd.Process.Pid, syscall.SIGCONT) }
 
+// lastLines returns the end of a log, for an error message.
 func lastLines(text string) string {
-	const most = 2000
+	const maxBytes = 2000
 	text = strings.TrimSpace(text)
-	if len(text) > most {
-		text = text[len(text)-most:]
+	if len(text) > maxBytes {
+		text = text[len(text)-maxBytes:]
 	}
 	return text
 }

@@ -57,6 +57,7 @@ func main() {
 	serve(*listen, node)
 }
 
+// serve serves the routes of examples/library/batch: PUT /jobs adds jobs, and GET /jobs lists them.
 func serve(addr string, node *raftstore.Replicated[batch, command, int]) {
 	http.HandleFunc("PUT /jobs", func(w http.ResponseWriter, r *http.Request) {
 		var c command
@@ -77,6 +78,7 @@ func serve(addr string, node *raftstore.Replicated[batch, command, int]) {
 	check(http.ListenAndServe(addr, nil))
 }
 
+// parsePeers parses a comma-separated list of id=host:port.
 func parsePeers(list string) (peers []raftstore.Peer) {
 	for peer := range strings.SplitSeq(list, ",") {
 		id, addr, _ := strings.Cut(peer, "=")
@@ -85,6 +87,7 @@ func parsePeers(list string) (peers []raftstore.Peer) {
 	return peers
 }
 
+// check exits the process if err is not nil.
 func check(err error) {
 	if err != nil {
 		log.Fatal(err)

@@ -14,22 +14,24 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// scheduler connects the two logs. It commits a launch before the backend does, and a result before it is acknowledged
-// to Mesos. It batches both, and reads the jobs locally. If it cannot commit, the node exits.
+// scheduler connects the jobs' log to the backend, which has a log of its own. It commits each launch to the jobs' log
+// before the backend commits it, and each result before the backend acknowledges it to Mesos. Launches and results are
+// committed in batches, and jobs are read from the local replica. If a commit fails, the process exits.
 type scheduler struct {
 	node   *raftstore.Replicated[batch, command, int]
 	nextID int64
 	idle   chan struct{} // has a value after HasTasks has returned false
 	ended  chan struct{} // has a value after ends has grown
 
-	mu       sync.Mutex
-	ends     []backend.TaskUpdate
-	received []func()
+	mu       sync.Mutex           // guards the fields below
+	ends     []backend.TaskUpdate // terminal updates that are not committed yet
+	received []func()             // the callbacks of ends
 }
 
 var _ backend.AsyncScheduler = (*scheduler)(nil)
 
-// Adopt gives up the launches that never reached the backend's log.
+// Adopt reconciles the two logs when this node takes over. A launch that is in the jobs' log but never reached the
+// backend's log is reported as lost, so that its job runs again.
 func (s *scheduler) Adopt(a backend.Adoption) {
 	var lost map[int64]string
 	check(s.node.Read(context.Background(), func(b *batch) { lost, s.nextID = maps.Clone(b.Live), max(a.NextTaskID, b.NextID) }))
@@ -41,6 +43,8 @@ func (s *scheduler) Adopt(a backend.Adoption) {
 	}
 }
 
+// ResourceOffers assigns one offered core to each waiting job, as far as the cores go. It returns only when the
+// launches are in the local replica, so the next call does not launch the same jobs again.
 func (s *scheduler) ResourceOffers(_ context.Context, offers []backend.WorkerOffer) (tasks []backend.TaskDescription) {
 	offers = slices.Clone(offers)
 	launch := map[int64]string{}
@@ -66,6 +70,8 @@ func (s *scheduler) ResourceOffers(_ context.Context, offers []backend.WorkerOff
 	return tasks
 }
 
+// StatusUpdateAsync queues a terminal update for commitEnds, which calls received after the commit. Other updates are
+// not recorded.
 func (s *scheduler) StatusUpdateAsync(u backend.TaskUpdate, received func()) {
 	if u.State == mesosutil.TaskLaunching || u.State == mesosutil.TaskRunning {
 		received()
@@ -77,7 +83,8 @@ func (s *scheduler) StatusUpdateAsync(u backend.TaskUpdate, received func()) {
 	signal(s.ended)
 }
 
-// commitEnds puts all ends that have arrived during a commit into the next one.
+// commitEnds commits the queued terminal updates. All that arrive during one commit share the next. It runs in its own
+// goroutine.
 func (s *scheduler) commitEnds() {
 	for range s.ended {
 		s.mu.Lock()
@@ -93,6 +100,7 @@ func (s *scheduler) commitEnds() {
 	}
 }
 
+// HasTasks reports whether any job is waiting. If none is, it signals reviveWhenBusy.
 func (s *scheduler) HasTasks() (has bool) {
 	if s.read(func(b *batch) { has = len(b.Waiting) > 0 }); !has {
 		signal(s.idle)
@@ -100,6 +108,8 @@ func (s *scheduler) HasTasks() (has bool) {
 	return has
 }
 
+// reviveWhenBusy asks for offers again as soon as a job is waiting after HasTasks has returned false. It runs in its
+// own goroutine.
 func (s *scheduler) reviveWhenBusy(ctx context.Context, fine *backend.Fine) {
 	for range s.idle {
 		check(s.node.Wait(ctx, func(b *batch) bool { return len(b.Waiting) > 0 }))
@@ -107,6 +117,7 @@ func (s *scheduler) reviveWhenBusy(ctx context.Context, fine *backend.Fine) {
 	}
 }
 
+// TaskRefused counts the task as failed.
 func (s *scheduler) TaskRefused(t backend.TaskDescription, err error) {
 	s.StatusUpdate(backend.TaskUpdate{ID: t.ID, State: mesosutil.TaskFailed, Message: err.Error()})
 }
@@ -117,6 +128,7 @@ func (*scheduler) ExecutorAdded(_, _ string, _ int)    {}
 func (*scheduler) ExecutorLost(_, _ string)            {}
 func (*scheduler) Error(message string)                { log.Fatal(message) }
 
+// read calls use with the local replica's state, which may be stale.
 func (s *scheduler) read(use func(*batch)) {
 	check(s.node.Wait(context.Background(), func(b *batch) bool { use(b); return true }))
 }
@@ -126,6 +138,7 @@ func (s *scheduler) commit(c command) {
 	check(err)
 }
 
+// signal wakes the receiver of c without blocking. c must have a buffer.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

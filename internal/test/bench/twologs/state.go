@@ -7,12 +7,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// job is a shell script with the outcome of its latest task.
 type job struct {
 	Script, Output, Message string
 	State                   mesosutil.SparkTaskState
 	Failures                int
 }
 
+// batch is the replicated state in the jobs' log.
 type batch struct {
 	Jobs    map[string]job
 	Waiting map[string]bool
@@ -20,13 +22,15 @@ type batch struct {
 	NextID  int64
 }
 
+// command is an entry of the jobs' log. It adds jobs, or records that tasks were launched or have ended.
 type command struct {
 	Add    map[string]string    `json:",omitempty"` // scripts by job name
 	Launch map[int64]string     `json:",omitempty"`
 	End    []backend.TaskUpdate `json:",omitempty"`
 }
 
-// apply returns the number of waiting jobs.
+// apply executes c and returns the number of waiting jobs. A job is retried twice after failures, and without limit if
+// its task is lost or killed.
 func (b *batch) apply(c command) (int, error) {
 	if b.Jobs == nil {
 		b.Jobs, b.Waiting, b.Live = map[string]job{}, map[string]bool{}, map[int64]string{}

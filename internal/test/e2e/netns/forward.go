@@ -13,10 +13,10 @@ import (
 type Forwarder struct {
 	ln     net.Listener
 	target string
-	mu     sync.Mutex
-	conns  map[net.Conn]bool
+	mu     sync.Mutex        // guards conns
+	conns  map[net.Conn]bool // nil after Close
 	wg     sync.WaitGroup
-	rate   atomic.Int64
+	rate   atomic.Int64 // in bytes per second; see Limit
 }
 
 // Forward listens on a free port of host, and forwards connections to target.
@@ -30,19 +30,19 @@ func Forward(host, target string) (*Forwarder, error) {
 	return f, nil
 }
 
-// Addr returns the address on which it listens.
+// Addr returns the address on which the forwarder listens.
 func (f *Forwarder) Addr() string { return f.ln.Addr().String() }
 
 // Limit throttles each connection to the target to this many bytes per second. 0 means no limit.
 func (f *Forwarder) Limit(rate int64) { f.rate.Store(rate) }
 
-// limited is a connection from which its Forwarder reads no faster than it may.
-type limited struct {
+// throttledConn is a connection whose reads are limited to rate bytes per second, unless rate is 0.
+type throttledConn struct {
 	net.Conn
 	rate *atomic.Int64
 }
 
-func (l limited) Read(p []byte) (int, error) {
+func (l throttledConn) Read(p []byte) (int, error) {
 	n, err := l.Conn.Read(p)
 	if rate := l.rate.Load(); rate > 0 {
 		time.Sleep(time.Duration(n) * time.Second / time.Duration(rate))
@@ -72,6 +72,7 @@ func (f *Forwarder) accept() {
 	}
 }
 
+// serve connects c to the target, and copies data in both directions until either side ends.
 func (f *Forwarder) serve(c net.Conn) {
 	defer func() { _ = c.Close() }()
 	up, err := net.Dial("tcp", f.target)
@@ -79,22 +80,23 @@ func (f *Forwarder) serve(c net.Conn) {
 		return
 	}
 	defer func() { _ = up.Close() }()
-	if !f.hold(c) || !f.hold(up) {
+	if !f.track(c) || !f.track(up) {
 		return
 	}
-	defer f.release(c, up)
-	f.wg.Go(func() { pass(up, limited{c, &f.rate}) })
-	pass(c, up)
+	defer f.untrack(c, up)
+	f.wg.Go(func() { pipe(up, throttledConn{c, &f.rate}) })
+	pipe(c, up)
 }
 
-// pass copies data until one side ends, and then closes both.
-func pass(to, from net.Conn) {
+// pipe copies data until one side ends, and then closes both.
+func pipe(to, from net.Conn) {
 	_, _ = io.Copy(to, from)
 	_ = to.Close()
 	_ = from.Close()
 }
 
-func (f *Forwarder) hold(c net.Conn) bool {
+// track registers c, so that Close can close it. It returns false if the forwarder is already closed.
+func (f *Forwarder) track(c net.Conn) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.conns == nil {
@@ -104,7 +106,7 @@ func (f *Forwarder) hold(c net.Conn) bool {
 	return true
 }
 
-func (f *Forwarder) release(conns ...net.Conn) {
+func (f *Forwarder) untrack(conns ...net.Conn) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, c := range conns {

@@ -23,7 +23,7 @@ type Network struct {
 	bridge string
 	prefix string // of the addresses, for example 10.213.7.
 	hosts  int
-	blocks atomic.Int32 // so far
+	blocks atomic.Int32 // counts the calls of Block, to give each its own nftables table
 }
 
 const maxHosts = 9
@@ -104,6 +104,7 @@ next:
 	return errors.New("netns: all of 10.213.0.0/16 is in use")
 }
 
+// create sets up the bridge, and for each host a namespace that a veth pair connects to the bridge.
 func (n *Network) create() error {
 	commands := [][]string{
 		{"link", "add", n.bridge, "type", "bridge"},
@@ -131,6 +132,7 @@ func (n *Network) create() error {
 	return nil
 }
 
+// ip runs the ip command, and includes its output in the error if it fails.
 func ip(args ...string) error {
 	if out, err := exec.Command("ip", args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("ip %s: %w: %s", strings.Join(args, " "), err, bytes.TrimSpace(out))
@@ -138,8 +140,11 @@ func ip(args ...string) error {
 	return nil
 }
 
+// namespace returns the name of host i's network namespace.
 func (n *Network) namespace(i int) string { return n.bridge + "-" + strconv.Itoa(i) }
-func (n *Network) port(i int) string      { return n.bridge + "p" + strconv.Itoa(i) }
+
+// port returns the name of the bridge's end of host i's veth pair. The host's end has the suffix "i".
+func (n *Network) port(i int) string { return n.bridge + "p" + strconv.Itoa(i) }
 
 // Gateway returns the address of this machine in the network.
 func (n *Network) Gateway() string { return n.prefix + "1" }
@@ -164,13 +169,13 @@ func (n *Network) Cut(i int) error { return ip("link", "set", n.port(i), "down")
 // Mend reconnects host i.
 func (n *Network) Mend(i int) error { return ip("link", "set", n.port(i), "up") }
 
-// nobody is an Ethernet address that no host has.
-const nobody = "02:00:00:00:00:01"
+// unusedMAC is an Ethernet address that no host has, so frames sent to it are lost.
+const unusedMAC = "02:00:00:00:00:01"
 
 // Lose silently drops all packets from host i to an address of the network.
 // Packets in the other direction still arrive.
 func (n *Network) Lose(i int, addr string) error {
-	return ip("-n", n.namespace(i), "neigh", "replace", addr, "lladdr", nobody, "dev", n.port(i)+"i", "nud", "permanent")
+	return ip("-n", n.namespace(i), "neigh", "replace", addr, "lladdr", unusedMAC, "dev", n.port(i)+"i", "nud", "permanent")
 }
 
 // Deliver undoes Lose.

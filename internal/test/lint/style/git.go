@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// source is a Go file.
+// source is the path and content of a Go file.
 type source struct{ path, text string }
 
 // committedFiles returns the Go files of a commit.
@@ -60,14 +60,15 @@ func workingFiles(dir string) ([]source, error) {
 	return files, nil
 }
 
+// git runs a Git command in dir and returns its standard output. The error includes its standard error.
 func git(dir string, args ...string) ([]byte, error) {
-	var complaint bytes.Buffer
+	var stderr bytes.Buffer
 	cmd := exec.Command("git", args...)
 	cmd.Dir = dir
-	cmd.Stderr = &complaint
+	cmd.Stderr = &stderr
 	output, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("git %s: %w: %s", args[0], err, bytes.TrimSpace(complaint.Bytes()))
+		return nil, fmt.Errorf("git %s: %w: %s", args[0], err, bytes.TrimSpace(stderr.Bytes()))
 	}
 	return output, nil
 }

@@ -51,8 +51,8 @@ func check(dir, commit string) ([]finding, error) {
 	return inNewLines(all, before), nil
 }
 
-// inNewLines drops the findings in lines that the earlier files already had, in whichever of them.
-// Each earlier line excuses one finding, so a copy counts as new.
+// inNewLines returns the findings whose lines appear in none of the earlier files. Lines are compared without white
+// space. Each earlier line excuses only one finding, so a moved line counts as old, but a copied line counts as new.
 func inNewLines(findings []finding, earlier []source) []finding {
 	type place struct{ path, text string }
 	inFile := make(map[place]int)

@@ -56,7 +56,8 @@ func inspect(file source) ([]finding, error) {
 	return findings, nil
 }
 
-// problemOf says which rule a node breaks and where, or returns "".
+// problemOf returns the position and description of the rule that node breaks. The description is empty if it breaks
+// none.
 func problemOf(node ast.Node) (token.Pos, string) {
 	var values []ast.Expr
 	switch n := node.(type) {
