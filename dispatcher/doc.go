@@ -7,7 +7,7 @@
 // it is committed:
 //
 //	submission ─► log ─► QUEUED
-//	offers + queue ─► Decide ─► intent ─► log ─► ACCEPT
+//	offers + queue ─► plan ─► intent ─► log ─► ACCEPT
 //	status ─► log ─► ACKNOWLEDGE
 //
 // So the next leader finds everything it needs in the log. It subscribes with the same

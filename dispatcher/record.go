@@ -63,7 +63,7 @@ func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
 	return fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: all}
 }
 
-// interrupted reports whether a task with no earlier status was lost before its process started, for a reason
+// interrupted reports whether a task that has not been seen to start was lost before its process did, for a reason
 // that may be unrelated to the submission.
 func (r record) interrupted(d *fsm.Driver, st *fsm.Status) bool {
 	switch {
@@ -88,7 +88,6 @@ func hasReason(st *fsm.Status, reason mesos.TaskStatus_Reason) bool {
 // value, framework.TaskEnded.
 func (r record) Task(id string) framework.Task {
 	if d, found := r.svc.state.Driver(fsm.DriverOfTask(id)); found {
-		// When an attempt ends, the engine also drops its pending calls, because TaskOf reports that change.
 		if t, ok := taskOf(d); ok && t.ID == id {
 			return t
 		}

@@ -156,8 +156,8 @@ type KillReceipt struct {
 	Message string // as worded by Spark
 }
 
-// Kill kills a driver in any state. It returns as soon as the kill is committed; the driver's state shows when its task
-// has ended. A refusal by the state machine is reported in the receipt, not as an error.
+// Kill kills a driver that has not ended. It returns as soon as the kill is committed; the driver's state shows when its
+// task has ended. A refusal by the state machine is reported in the receipt, not as an error.
 //
 // Kill does not call Mesos. A launched driver becomes KILLING, and whichever node leads then sends KILL until the task
 // has ended. The steps are listed beside the driver's state table in fsm/driver_lifecycle.go.

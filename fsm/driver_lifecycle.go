@@ -13,11 +13,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
 )
 
-// The events of a driver.
+// The events of a driver, each with the status that usually causes it. eventOf has the exceptions. The leader may also
+// rewrite a status before it proposes it, for example that of a drained agent; see StatusCommand in package dispatcher.
 const (
 	EventLaunch   = "launch"   // the intent to launch an attempt was committed
-	EventDropped  = "dropped"  // the attempt never reached an agent, or could not download the Spark plug-in
-	EventStarted  = "started"  // a status shows that the attempt is alive
+	EventDropped  = "dropped"  // the attempt ended before the driver's process started, which is no failure
+	EventStarted  = "started"  // TASK_STARTING, TASK_RUNNING or TASK_KILLING
 	EventFinished = "finished" // TASK_FINISHED
 	EventFailed   = "failed"   // TASK_FAILED, no retry
 	EventLost     = "lost"     // TASK_LOST and similar, no retry
@@ -347,7 +348,7 @@ func startWaiting(d *Driver, e driverEvent) {
 }
 
 // announceDriver stores the driver and wakes the leader, which sends KILL to Mesos for as long as a driver is KILLING.
-// In a backfill, the next run may now follow, or this one may have to give way.
+// For a run of a backfill, it also checks again which runs of the schedule may start.
 func announceDriver(d *Driver, e driverEvent) {
 	t := e.t
 	storeDriver(d, e)

@@ -20,9 +20,9 @@ func applyRecordStatuses(t *txn, c *fsmpb.RecordStatuses) *fsmpb.Result {
 	return r
 }
 
-// recordStatus records one status update. Only a status of an active driver's current attempt changes the driver's
-// state. A status of an earlier attempt is only recorded with that attempt, and the result tells the leader to kill the
-// task if it is alive, because a driver must not run twice.
+// recordStatus records one status update. Apart from an adoption after a restore, only a status of an active driver's
+// current attempt changes the driver's state. A status of an earlier attempt is only recorded with that attempt, and the
+// result tells the leader to kill the task if it is alive, because a driver must not run twice.
 //
 // Mesos resends an update until it is acknowledged, and reconciliation repeats states, so recordStatus must tolerate
 // duplicates and updates that arrive late.
@@ -239,8 +239,8 @@ func bootstrapFailed(st *Status) bool {
 	return TaskState(st.State) == TaskDropped && st.HasSource && st.Source == sourceExecutor
 }
 
-// neverStarted reports whether a status proves that an attempt with no earlier
-// status never reached an executor. Either the master dropped the launch or,
+// neverStarted reports whether a status proves that an attempt that has not been seen
+// to start never reached an executor. Either the master dropped the launch or,
 // asked after a failover, it reports that a reachable agent doesn't know the
 // task. TASK_UNKNOWN and TASK_GONE_BY_OPERATOR prove nothing: the agent is away
 // and may have run the task.

@@ -232,7 +232,7 @@ func (pr *proposer) proposeLocal(ctx context.Context, group proposal.Group) ([][
 	// A group from this node's own sender is not encoded until the queue takes it, so there is nothing to inspect yet.
 	commands, encoded := group.(proposal.Commands)
 	count := 0
-	needsTime := !encoded // a command with a key may yet join it
+	needsTime := !encoded // such a group can still grow, so assume that it gains a command that needs the log time
 	for _, command := range commands {
 		if err := pr.applier.checkCommand(command); err != nil {
 			return nil, pr.rejectGroup(commands, fmt.Errorf("%w: %w", ErrTooOld, err))
@@ -246,9 +246,10 @@ func (pr *proposer) proposeLocal(ctx context.Context, group proposal.Group) ([][
 	if err := pr.membership.MayServe(ctx); err != nil {
 		return nil, err
 	}
-	// Most proposals may be appended as soon as raft has elected this node. Three cases wait for a confirmed epoch: a new
-	// leader knows the log time only once it has applied its predecessor's entries, a new cluster accepts nothing before
-	// its initial voters have their votes, and during a restore the stamp must come from the restored state.
+	// A proposal could be appended as soon as raft has elected this node. But three cases wait for a confirmed epoch,
+	// which usually exists already: a new leader knows the log time only once it has applied its predecessor's entries, a
+	// new cluster accepts nothing before its initial voters have their votes, and during a restore the stamp must come from
+	// the restored state.
 	if needsTime || pr.membership.Bootstrapping() || pr.leader.fence.isClosed() {
 		if _, _, err := pr.node.WaitConfirmed(ctx); err != nil {
 			return nil, fmt.Errorf("%w: not executed: %w", ErrNoLeader, err)

@@ -24,8 +24,9 @@ import (
 //  2. Package sender gives it a sequence number in this node's client session, and retries it until it has a response.
 //  3. propose.go forwards it to the leader if necessary. The leader stamps it and puts it into a log entry.
 //  4. raftnode.Node.Enqueue hands the entry to raft.
-//  5. Raft calls workaround.Log.StoreLogs, which starts the write and lets replication begin.
-//     internal/storage/log_layers.go lists the layers from there to the disk.
+//  5. Raft calls workaround.Log.StoreLogs, which writes the entry. A leader whose followers keep up writes in the
+//     background, so that replication begins at once. internal/storage/log_layers.go lists the layers from there
+//     to the disk.
 //
 // Once the entry is committed, applier.go applies it on every node, and the leader's result returns the same way.
 //
@@ -44,8 +45,8 @@ import (
 // leader if there is none, or until ctx ends; then the error wraps ctx.Err().
 //
 // A *CommandError comes from your apply function. ErrOutcomeUnknown means that the command may have
-// been executed, or still may be, even after later ones, because ctx ended or this node was closed; together with
-// ErrResultLost, it was executed. With any other error, such as ErrDataLoss, it was not executed and
+// been executed, or still may be, even after later ones, for example because ctx ended or this node was closed;
+// together with ErrResultLost, it was executed. With any other error, such as ErrDataLoss, it was not executed and
 // never will be.
 //
 // Commands that are sent at the same time share log entries, so many callers reach a far higher rate than one. A node works

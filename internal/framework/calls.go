@@ -15,7 +15,7 @@ import (
 //
 //  1. A command puts a driver into fsm.DriverKilling, or an executor into fsm.ExecutorDraining.
 //  2. The session reads that change from the feed, and Record.TaskOf reports the task as TaskKilling.
-//  3. onTaskChange schedules a KILL, which sendDue sends in the same step and then repeats with backoff.
+//  3. onTaskChange schedules a KILL, which sendDue sends at once if the session is subscribed, and repeats with backoff.
 //  4. Mesos reports the end of the task. Once that status is committed, the task is TaskEnded, and its call is removed.
 //
 // Invariant: every TaskKilling task that the session has seen has a KILL in the queue, until the task has ended in the

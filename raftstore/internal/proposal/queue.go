@@ -1,7 +1,7 @@
 // Package proposal collects commands into batches. A log entry or a call to the leader costs far more than a command in
 // it, so commands that arrive while others are in flight wait, and then travel together.
 //
-// A node has two queues, one for its log and one for the calls to the leader; see raftstore/propose.go. They are the second and
+// A node has two queues, one for the calls to the leader and one for its log; see raftstore/propose.go. They are the second and
 // third stages of batching on the write path, after package sender. To this package, a command is any byte string for the state
 // machine, and may be a whole batch of the sender.
 package proposal

@@ -36,8 +36,8 @@ type NotApplied struct{}
 // workaround.Log.StoreLogs, which raft calls on its main goroutine.
 //
 // callback is called exactly once, with the result of Apply or with one of raft's errors; see ClassifyProposeError. It
-// usually runs on the goroutine of RunFutureLoop, and must not block. The caller must be inside the gate, which keeps
-// n.futures open.
+// usually runs on the goroutine of RunFutureLoop, so it must not wait for another entry's result. It may call Enqueue.
+// The caller must be inside the gate, which keeps n.futures open.
 func (n *Node) Enqueue(entry raft.Log, callback func(result any, err error)) {
 	view := n.Leadership.View()
 	if view.State != Leading {

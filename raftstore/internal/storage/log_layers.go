@@ -10,12 +10,14 @@ import (
 // The log is a stack of raft.LogStore implementations, each of which wraps the next. An append passes through them in this order:
 //
 //  1. workaround.Log is what raft calls. It lets a leader replicate while it writes, and retries the writes that must not fail.
-//  2. DeadlineLog fails an append that takes too long, and erases what failed appends leave behind.
+//  2. DeadlineLog fails an append that takes too long, and erases what failed appends leave behind. A pending write is only
+//     reported as late; see StoreLogsBlocking.
 //  3. cachedLog keeps the latest entries in memory.
 //  4. dirLog raises the directory's format before the append, and checks afterward that the files are still in place.
 //  5. ChecksumLog verifies each entry that is stored or read.
 //  6. encryptedLog encrypts the entry, if the node has keys.
-//  7. walLog or boltLog writes and syncs it, with raft-wal or raft-boltdb.
+//  7. walLog or boltLog writes and syncs it, with raft-wal or raft-boltdb. raft-wal calls back into segmentFile, in
+//     wal_files.go, for the write and the sync themselves.
 //
 // The order matters in three places. Everything that touches the disk is below the deadline, so that a hung disk cannot hold raft
 // up. The cache is above the checks, so that it never serves an entry that they have rejected. And the checksum is above the

@@ -14,7 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
-// This file is where the write path reaches the disk (raftstore/replicated_do.go describes the whole path). Raft calls
+// This file is where raft hands entries to the storage (raftstore/replicated_do.go describes the whole path). Raft calls
 // Log.StoreLogs for every append, on the leader and on followers. The next layer is storage.DeadlineLog, and
 // ../storage/log_layers.go lists it and those below.
 
@@ -138,8 +138,9 @@ func (l *Log) canStoreAsync(entries []*raft.Log) bool {
 }
 
 // followersHaveQuorum reports whether the other voters that have stored an entry of this term make a majority without this
-// node. Of two voters, the other one will do. If a pending write does not fit on the disk, its node stores nothing more,
-// and that must not happen to one leader after another.
+// node. A pending write is retried for ever, so a full disk blocks its node, and that must not happen to one leader after
+// another. So only a leader that the others could do without may have one. With two voters, neither can do without the
+// other, so the rule would protect nothing, and it is enough that the other one has written.
 func (l *Log) followersHaveQuorum(term uint64) bool {
 	voters, writers := l.node.Voters(), 0
 	for _, v := range voters {

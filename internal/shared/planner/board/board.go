@@ -82,7 +82,8 @@ type Board struct {
 	explainMu   sync.Mutex
 	explanation explanationCache
 
-	// mu guards leadership, and the mutable fields of all members. It is never held during planner.Make or I/O.
+	// mu guards leadership, and the mutable fields of all members. It is never held during planner.Make, a commit or
+	// a call to Mesos.
 	mu sync.Mutex
 	leadership
 }

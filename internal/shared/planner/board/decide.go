@@ -18,6 +18,7 @@ import (
 //  3. Record them on the board, before the next step begins.
 //
 // Invariant: each step sees the launches of all earlier steps, committed or not, so no two count on the same room.
+// The one exception is a round that launches nothing for roundTimeout: its uncommitted launches then no longer count.
 // The launches are committed after the step, so nobody waits for another's disk or driver.
 //
 // A round launches drivers:
@@ -55,7 +56,7 @@ const (
 	// grants to 1/20 of the real time (see replanWithinBudget), and spaces out the periodic plans (see Board.run).
 	planCostFactor = 20
 	// maxPlanCredit is the most credit that the plans for grants can save up. It pays for a burst of
-	// maxPlanCredit/planCostFactor = 100 ms of planning.
+	// maxPlanCredit/planCostFactor = 100 ms of planning, plus what accrues meanwhile, and one plan that overdraws.
 	maxPlanCredit = 2 * time.Second
 )
 
@@ -183,7 +184,7 @@ func (b *Board) replan(round *planner.Round, remind bool) *planner.Plan {
 	}
 	s := b.snapshot()
 	s.Round, s.NextInLine = round, nextInLine
-	// A plan that reminds nobody leaves the background loop's next plan due.
+	// Only a plan with remind clears stale. So after a grant's plan, the background loop still plans, and reminds the members.
 	b.stale = b.stale && !remind
 	if round != nil {
 		b.numRounds++
@@ -210,7 +211,7 @@ func (b *Board) replan(round *planner.Round, remind bool) *planner.Plan {
 	if changed && round == nil && last != nil {
 		b.notifyClaimsChanged()
 	}
-	// Only the background loop commits claims, and it can ask the master before the next round does.
+	// Wake the background loop to commit plan.Enforce, or to fetch the agents before the next round needs them.
 	if round != nil && (plan.Enforce != nil || (plan.WantsAgents && !b.isListed())) {
 		b.signal()
 	}
