@@ -59,6 +59,7 @@ func ParseConstraints(text string) (Constraints, error) {
 	return out, nil
 }
 
+// parseConstraint parses one attribute:values pair, and drops repeated values.
 func parseConstraint(pair string) (Constraint, error) {
 	name, values, ok := strings.Cut(pair, ":")
 	if !ok || strings.Contains(values, ":") {
@@ -116,6 +117,7 @@ func (cs Constraints) Unmet(attributes []mesos.Attribute) (Constraint, bool) {
 	return Constraint{}, false
 }
 
+// findAttribute returns the last attribute with the given name, or nil if there is none.
 func findAttribute(attributes []mesos.Attribute, name string) *mesos.Attribute {
 	for i := len(attributes) - 1; i >= 0; i-- {
 		if attributes[i].Name == name {
@@ -125,7 +127,8 @@ func findAttribute(attributes []mesos.Attribute, name string) *mesos.Attribute {
 	return nil
 }
 
-// matches applies the rule for the attribute's type:
+// matches reports whether the attribute a satisfies c. A constraint without values is satisfied by any attribute.
+// Otherwise, the rule depends on the attribute's type:
 //
 //	SCALAR x   some value is a number ≤ x
 //	RANGES     some value is a whole number inside one of the ranges
@@ -140,9 +143,9 @@ func (c Constraint) matches(a *mesos.Attribute) bool {
 	}
 	switch a.Type {
 	case mesos.SCALAR:
-		return a.Scalar != nil && slices.ContainsFunc(c.Values, func(v string) bool { return atMost(v, a.Scalar.Value) })
+		return a.Scalar != nil && slices.ContainsFunc(c.Values, func(v string) bool { return isNumberAtMost(v, a.Scalar.Value) })
 	case mesos.RANGES:
-		return a.Ranges != nil && slices.ContainsFunc(c.Values, func(v string) bool { return within(v, a.Ranges.Range) })
+		return a.Ranges != nil && slices.ContainsFunc(c.Values, func(v string) bool { return isNumberInRanges(v, a.Ranges.Range) })
 	case mesos.SET:
 		return a.Set != nil && !slices.ContainsFunc(c.Values, func(v string) bool { return !slices.Contains(a.Set.Item, v) })
 	case mesos.TEXT:
@@ -151,12 +154,14 @@ func (c Constraint) matches(a *mesos.Attribute) bool {
 	return false
 }
 
-func atMost(text string, limit float64) bool {
+// isNumberAtMost reports whether text is a finite number that does not exceed limit.
+func isNumberAtMost(text string, limit float64) bool {
 	v, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
 	return err == nil && !math.IsInf(v, 0) && v <= limit // NaN compares false
 }
 
-func within(text string, ranges []mesos.Value_Range) bool {
+// isNumberInRanges reports whether text is a whole number within one of the ranges.
+func isNumberInRanges(text string, ranges []mesos.Value_Range) bool {
 	v, err := strconv.ParseUint(text, 10, 64)
 	return err == nil && inRanges(ranges, v)
 }
@@ -206,6 +211,7 @@ func AttributesText(attributes []mesos.Attribute) string {
 	return strings.Join(parts, ";")
 }
 
+// rangesText formats ranges in Mesos' notation, such as [1-5,7-7].
 func rangesText(ranges []mesos.Value_Range) string {
 	parts := make([]string, len(ranges))
 	for i, r := range ranges {

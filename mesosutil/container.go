@@ -57,7 +57,8 @@ func ParseContainer(conf Lookup) (Container, error) {
 	switch c.Containerizer {
 	case "", DockerContainerizer, MesosContainerizer:
 	default:
-		return Container{}, &ParseError{Key: ContainerizerKey, Kind: "containerizer", Item: c.Containerizer, Reason: `must be "docker" or "mesos"`}
+		return Container{}, &ParseError{Key: ContainerizerKey, Kind: "containerizer", Item: c.Containerizer,
+			Reason: `must be "docker" or "mesos"`}
 	}
 	c.Image, _ = conf(DockerImageKey)
 	if text, ok := conf(DockerForceKey); ok {
@@ -81,6 +82,7 @@ func ParseContainer(conf Lookup) (Container, error) {
 	return c, nil
 }
 
+// parseLists sets Volumes, PortMappings and Parameters from their comma-separated properties.
 func (c *Container) parseLists(conf Lookup) (err error) {
 	items := func(key string) []string {
 		text, _ := conf(key)
@@ -122,6 +124,7 @@ func (c Container) Info() *mesos.ContainerInfo {
 	return info
 }
 
+// mesosInfo returns the settings with which the Mesos containerizer runs c's Docker image.
 func (c Container) mesosInfo() *mesos.ContainerInfo_MesosInfo {
 	return &mesos.ContainerInfo_MesosInfo{Image: &mesos.Image{
 		Type:   mesos.Image_DOCKER.Enum(),
@@ -130,8 +133,9 @@ func (c Container) mesosInfo() *mesos.ContainerInfo_MesosInfo {
 	}}
 }
 
-// addParameters adds the Docker parameters and chooses the network. Mesos always passes --net, and Docker
-// rejects a second one, so a parameter that names the network is turned into Mesos' own setting.
+// addParameters adds the Docker parameters to info, and chooses the network. Mesos always passes --net, and Docker
+// rejects a second one. A "net" or "network" parameter is therefore turned into Mesos' own network setting, unless it
+// contradicts the network that is already chosen.
 func (c Container) addParameters(info *mesos.ContainerInfo) {
 	network := c.Network
 	for _, p := range c.Parameters {
@@ -157,8 +161,8 @@ func (c Container) addParameters(info *mesos.ContainerInfo) {
 	info.NetworkInfos = []mesos.NetworkInfo{NewNetworkInfo(network, c.NetworkLabels)}
 }
 
-// addPortMappings adds the port mappings. Those without a host port become Docker parameters, because Mesos
-// would look for port 0 among the task's resources.
+// addPortMappings adds the port mappings to docker. A mapping without a host port becomes a "publish" parameter
+// instead, because Mesos would look for port 0 among the task's resources.
 func (c Container) addPortMappings(docker *mesos.ContainerInfo_DockerInfo) {
 	for _, m := range c.PortMappings {
 		if m.HostPort != 0 {
@@ -170,9 +174,9 @@ func (c Container) addPortMappings(docker *mesos.ContainerInfo_DockerInfo) {
 	}
 }
 
-// addVolumes adds the volumes and gives each a source, which Mesos requires. A volume without a host path
-// lasts as long as its container. It becomes an anonymous Docker volume, which inherits the owner of its path
-// in the image, or else a directory in the sandbox.
+// addVolumes adds the volumes to info, and gives each a source, which Mesos requires. A volume without a host path is
+// meant to last as long as its container. Where possible, it becomes an anonymous Docker volume, which inherits the
+// owner of its path in the image. Otherwise, it becomes a directory in the sandbox.
 func (c Container) addVolumes(info *mesos.ContainerInfo) {
 	for i, v := range c.Volumes {
 		if v.HostPath == nil && v.Image == nil && v.Source == nil {
@@ -216,8 +220,9 @@ func VolumesLenient(items []string) ([]mesos.Volume, []error) {
 	return parseItems(items, parseVolume)
 }
 
+// parseVolume parses one item in the grammar of ParseVolumes.
 func parseVolume(item string) (mesos.Volume, error) {
-	bad := func(reason string) (mesos.Volume, error) {
+	invalid := func(reason string) (mesos.Volume, error) {
 		return mesos.Volume{}, &ParseError{Kind: "volume", Item: item, Reason: reason}
 	}
 	if err := checkLength("volume", item); err != nil {
@@ -229,14 +234,14 @@ func parseVolume(item string) (mesos.Volume, error) {
 		if m := volumeMode(parts[n-1]); m != nil {
 			mode, parts = m, parts[:n-1]
 		} else if n == 3 {
-			return bad(`the third part must be "ro" or "rw"`)
+			return invalid(`the third part must be "ro" or "rw"`)
 		}
 	}
 	if len(parts) > 2 {
-		return bad("too many parts; expected [host_path:]container_path[:ro|:rw]")
+		return invalid("too many parts; expected [host_path:]container_path[:ro|:rw]")
 	}
 	if slices.Contains(parts, "") {
-		return bad("empty path; expected [host_path:]container_path[:ro|:rw]")
+		return invalid("empty path; expected [host_path:]container_path[:ro|:rw]")
 	}
 	v := mesos.Volume{ContainerPath: parts[len(parts)-1], Mode: mode}
 	if len(parts) == 2 {
@@ -245,6 +250,7 @@ func parseVolume(item string) (mesos.Volume, error) {
 	return v, nil
 }
 
+// volumeMode returns the mode that s names, or nil if s is neither "ro" nor "rw".
 func volumeMode(s string) *mesos.Volume_Mode {
 	switch s {
 	case "ro":
@@ -281,8 +287,9 @@ func PortMappingsLenient(items []string) ([]PortMapping, []error) {
 	return parseItems(items, parsePortMapping)
 }
 
+// parsePortMapping parses one item in the grammar of ParsePortMappings.
 func parsePortMapping(item string) (PortMapping, error) {
-	bad := func(reason string) (PortMapping, error) {
+	invalid := func(reason string) (PortMapping, error) {
 		return PortMapping{}, &ParseError{Kind: "port mapping", Item: item, Reason: reason}
 	}
 	if err := checkLength("port mapping", item); err != nil {
@@ -290,22 +297,22 @@ func parsePortMapping(item string) (PortMapping, error) {
 	}
 	parts := strings.Split(item, ":")
 	if len(parts) != 2 && len(parts) != 3 {
-		return bad("expected host_port:container_port[:udp|:tcp]")
+		return invalid("expected host_port:container_port[:udp|:tcp]")
 	}
 	host, err := strconv.ParseUint(parts[0], 10, 16)
 	if err != nil {
-		return bad("the host port must be a whole number from 0 to 65535")
+		return invalid("the host port must be a whole number from 0 to 65535")
 	}
 	container, err := strconv.ParseUint(parts[1], 10, 16)
 	if err != nil || container == 0 {
-		return bad("the container port must be a whole number from 1 to 65535")
+		return invalid("the container port must be a whole number from 1 to 65535")
 	}
 	protocol := "tcp"
 	if len(parts) == 3 {
 		protocol = parts[2]
 	}
 	if protocol != "tcp" && protocol != "udp" {
-		return bad(`the protocol must be "tcp" or "udp"`)
+		return invalid(`the protocol must be "tcp" or "udp"`)
 	}
 	return PortMapping{HostPort: uint32(host), ContainerPort: uint32(container), Protocol: &protocol}, nil
 }
@@ -328,6 +335,7 @@ func ParametersLenient(items []string) ([]mesos.Parameter, []error) {
 	return parseItems(items, parseParameter)
 }
 
+// parseParameter parses one item in the grammar of ParseParameters.
 func parseParameter(item string) (mesos.Parameter, error) {
 	if err := checkLength("parameter", item); err != nil {
 		return mesos.Parameter{}, err

@@ -14,8 +14,10 @@ import (
 )
 
 const (
-	maxCredentialFile = 64 << 10
-	redacted          = "[redacted]"
+	// maxCredentialFileBytes limits the size of a file that holds a principal or a secret.
+	maxCredentialFileBytes = 64 << 10
+	// redacted is printed in place of the secret.
+	redacted = "[redacted]"
 )
 
 // Keys and environment variables that CredentialsFrom reads.
@@ -38,7 +40,7 @@ type Credentials struct {
 	secret    string
 }
 
-// Without these, logs and encoders would show the secret.
+// Credentials implements these interfaces so that logs and encoders never show the secret.
 var (
 	_ fmt.Stringer           = Credentials{}
 	_ slog.LogValuer         = Credentials{}
@@ -77,11 +79,13 @@ func NewCredentials(principal, secret string) (*Credentials, error) {
 // empty file is an error. conf and env return a value and whether it is set,
 // like os.LookupEnv. Errors wrap ErrCredentials.
 func CredentialsFrom(conf, env func(string) (string, bool)) (*Credentials, error) {
-	principal, err := credentialValue(conf, env, CredentialsPrincipalKey, CredentialsPrincipalEnv, CredentialsPrincipalFileKey, CredentialsPrincipalFileEnv)
+	principal, err := lookupCredential(conf, env,
+		CredentialsPrincipalKey, CredentialsPrincipalEnv, CredentialsPrincipalFileKey, CredentialsPrincipalFileEnv)
 	if err != nil {
 		return nil, err
 	}
-	secret, err := credentialValue(conf, env, CredentialsSecretKey, CredentialsSecretEnv, CredentialsSecretFileKey, CredentialsSecretFileEnv)
+	secret, err := lookupCredential(conf, env,
+		CredentialsSecretKey, CredentialsSecretEnv, CredentialsSecretFileKey, CredentialsSecretFileEnv)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +95,10 @@ func CredentialsFrom(conf, env func(string) (string, bool)) (*Credentials, error
 	return NewCredentials(principal, secret)
 }
 
-func credentialValue(conf, env func(string) (string, bool), key, variable, fileKey, fileVariable string) (string, error) {
+// lookupCredential returns the principal or the secret from the first source that is set and not empty: the property
+// key, the environment variable, the file that the property fileKey names, or the file that fileVariable names. It
+// returns "" if there is none.
+func lookupCredential(conf, env func(string) (string, bool), key, variable, fileKey, fileVariable string) (string, error) {
 	if v, ok := conf(key); ok && v != "" {
 		return v, nil
 	}
@@ -99,26 +106,28 @@ func credentialValue(conf, env func(string) (string, bool), key, variable, fileK
 		return v, nil
 	}
 	if path, ok := conf(fileKey); ok && path != "" {
-		return credentialFile(fileKey, path)
+		return readCredentialFile(fileKey, path)
 	}
 	if path, ok := env(fileVariable); ok && path != "" {
-		return credentialFile(fileVariable, path)
+		return readCredentialFile(fileVariable, path)
 	}
 	return "", nil
 }
 
-func credentialFile(setting, path string) (string, error) {
+// readCredentialFile returns the contents of the file at path, without a byte order mark and a final newline. setting
+// is the property or variable that named the file, for error messages.
+func readCredentialFile(setting, path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return "", fmt.Errorf("%w; %s: %w", ErrCredentials, setting, err)
 	}
 	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, maxCredentialFile+1))
+	raw, err := io.ReadAll(io.LimitReader(f, maxCredentialFileBytes+1))
 	if err != nil {
 		return "", fmt.Errorf("%w; %s: %w", ErrCredentials, setting, err)
 	}
-	if len(raw) > maxCredentialFile {
-		return "", fmt.Errorf("%w; %s: %s has more than %d bytes", ErrCredentials, setting, path, maxCredentialFile)
+	if len(raw) > maxCredentialFileBytes {
+		return "", fmt.Errorf("%w; %s: %s has more than %d bytes", ErrCredentials, setting, path, maxCredentialFileBytes)
 	}
 	value := strings.TrimSuffix(string(textfile.Normalize(raw)), "\n")
 	if value == "" {
@@ -127,7 +136,7 @@ func credentialFile(setting, path string) (string, error) {
 	return value, nil
 }
 
-// Principal returns the name to authenticate as; "" for nil.
+// Principal returns the name to authenticate as, or "" if c is nil.
 func (c *Credentials) Principal() string {
 	if c == nil {
 		return ""
@@ -135,7 +144,7 @@ func (c *Credentials) Principal() string {
 	return c.principal
 }
 
-// Secret returns the secret in the clear, for a task that needs it; "" for nil.
+// Secret returns the secret in the clear, for a task that needs it, or "" if c is nil.
 func (c *Credentials) Secret() string {
 	if c == nil {
 		return ""
@@ -143,7 +152,7 @@ func (c *Credentials) Secret() string {
 	return c.secret
 }
 
-// String shows only the principal.
+// String returns the principal, followed by a placeholder for the secret.
 func (c Credentials) String() string { return c.principal + ":" + redacted }
 
 // Format prevents every verb of fmt from printing the secret.

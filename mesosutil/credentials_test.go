@@ -25,7 +25,7 @@ func TestCredentialsComeFromTheFirstPlaceThatHasThem(t *testing.T) {
 		return path
 	}
 	one, crlf, two, empty := file("one", "from-file\n"), file("crlf", "from-file\r\n"), file("two", "x\n\n"), file("empty", "\n")
-	big := file("big", strings.Repeat("x", maxCredentialFile+1))
+	big := file("big", strings.Repeat("x", maxCredentialFileBytes+1))
 	type values = map[string]string
 	for name, c := range map[string]struct {
 		conf, env         values

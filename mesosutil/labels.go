@@ -39,6 +39,7 @@ func LabelsLenient(text string) ([]mesos.Label, []error) {
 	return parseItems(items, parseLabel)
 }
 
+// splitLabels checks the length of text, and splits it into labels that are still escaped.
 func splitLabels(text string) ([]string, error) {
 	if err := checkLength("label", text); err != nil {
 		return nil, err
@@ -46,6 +47,7 @@ func splitLabels(text string) ([]string, error) {
 	return splitUnescaped(text, ','), nil
 }
 
+// parseLabel parses one key:value item, and unescapes both parts.
 func parseLabel(item string) (mesos.Label, error) {
 	parts := splitUnescaped(item, ':')
 	if len(parts) != 2 {
@@ -55,6 +57,7 @@ func parseLabel(item string) (mesos.Label, error) {
 	return mesos.Label{Key: labelUnescaper.Replace(parts[0]), Value: new(labelUnescaper.Replace(parts[1]))}, nil
 }
 
+// labelUnescaper replaces the two escape sequences that ParseLabels describes.
 var labelUnescaper = strings.NewReplacer(`\,`, `,`, `\:`, `:`)
 
 // splitUnescaped splits at each sep that does not follow a backslash. Empty

@@ -56,7 +56,8 @@ func ParseMaster(rawURL string) (Master, error) {
 	case scheme == "http", scheme == "https":
 		m.Scheme, rest = scheme, after
 	default:
-		return Master{}, fmt.Errorf("%w: scheme %q is unknown; use mesos://host:5050, zk://host:2181/mesos, http:// or https://", ErrMasterURL, scheme)
+		return Master{}, fmt.Errorf("%w: scheme %q is unknown; use mesos://host:5050, zk://host:2181/mesos, http:// or https://",
+			ErrMasterURL, scheme)
 	}
 	if m.ZooKeeper {
 		return m.parseZooKeeper(rest)
@@ -73,6 +74,8 @@ func ParseMaster(rawURL string) (Master, error) {
 	return m, err
 }
 
+// parseZooKeeper parses rest, the part of a URL after "zk://", and returns m with the credentials, hosts and path
+// filled in.
 func (m Master) parseZooKeeper(rest string) (Master, error) {
 	// The password may contain any character, so the last @ ends it.
 	if at := strings.LastIndex(rest, "@"); at >= 0 {
@@ -94,6 +97,7 @@ func (m Master) parseZooKeeper(rest string) (Master, error) {
 	return m, err
 }
 
+// parseHosts parses a comma-separated list of hosts into host:port pairs. It keeps their order and drops duplicates.
 func parseHosts(list, defaultPort string) ([]string, error) {
 	if strings.TrimSpace(list) == "" {
 		return nil, fmt.Errorf("%w: no host given", ErrMasterURL)
@@ -114,8 +118,8 @@ func parseHosts(list, defaultPort string) ([]string, error) {
 	return hosts, nil
 }
 
-// parseHostPort accepts host, host:port, [v6] and [v6]:port. A bare IPv6
-// address is refused, because the start of the port would be ambiguous.
+// parseHostPort normalizes host, host:port, [v6] or [v6]:port to host:port. It rejects a bare IPv6 address, because the
+// start of the port would be ambiguous.
 func parseHostPort(item, defaultPort string) (string, error) {
 	host, port := item, defaultPort
 	bracketed := strings.HasPrefix(item, "[") && strings.HasSuffix(item, "]")
@@ -128,7 +132,7 @@ func parseHostPort(item, defaultPort string) (string, error) {
 			return "", fmt.Errorf("%w: %q is not host:port (IPv6 goes in brackets)", ErrMasterURL, item)
 		}
 	}
-	if host == "" || strings.ContainsFunc(host, notInHost) {
+	if host == "" || strings.ContainsFunc(host, isInvalidInHost) {
 		return "", fmt.Errorf("%w: %q has no valid host name", ErrMasterURL, item)
 	}
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
@@ -137,7 +141,9 @@ func parseHostPort(item, defaultPort string) (string, error) {
 	return net.JoinHostPort(host, port), nil
 }
 
-func notInHost(r rune) bool {
+// isInvalidInHost reports whether r cannot be part of a host name: a space, a control character, a character outside
+// ASCII, or punctuation that a URL reserves or forbids.
+func isInvalidInHost(r rune) bool {
 	return r <= ' ' || r >= 0x7f || strings.ContainsRune(`[]/\@?#"<>^|`+"`{}", r)
 }
 

@@ -8,6 +8,9 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
+// This file has the rules for offers that a scheduler does not use: how long Mesos should withhold the declined
+// resources, and when an agent's maintenance rules out new work.
+
 // DefaultRefuse is Spark's default for `spark.mesos.rejectOfferDuration`.
 const DefaultRefuse = 120 * time.Second
 
@@ -36,8 +39,8 @@ func NewRefuseDurations(offer, unmetConstraints, reachedMaxCores *time.Duration)
 	return d
 }
 
-// RefuseFilters returns the filter for a DECLINE or ACCEPT. nil means Mesos' own default of five
-// seconds.
+// RefuseFilters returns the filter with which a DECLINE or ACCEPT asks Mesos to withhold the unused resources for d. If
+// d is nil, it returns nil, which selects Mesos' own default of five seconds.
 func RefuseFilters(d *time.Duration) *mesos.Filters {
 	if d == nil {
 		return nil
@@ -68,9 +71,9 @@ func DeclineText(offer *mesos.Offer, reason string, refuse *time.Duration) strin
 // MaintenanceNotice is how long before its maintenance an agent stops getting new work.
 const MaintenanceNotice = time.Hour
 
-// InMaintenance reports whether an agent with this unavailability should get no new
-// work: from MaintenanceNotice before its maintenance begins until that ends. If
-// operators forget to remove a schedule, its agents are used again.
+// InMaintenance reports whether an agent with the unavailability u should get no new work. That is the case from
+// MaintenanceNotice before the maintenance begins until it ends, or indefinitely if u has no duration. After the end,
+// the agent is used again even if operators forget to remove the schedule.
 func InMaintenance(u *mesos.Unavailability, now time.Time) bool {
 	if u == nil {
 		return false

@@ -51,6 +51,7 @@ func CheckPorts(wanted []uint64, ranges []mesos.Value_Range) bool {
 // PortUnavailableError reports that an offer lacks a wanted port.
 type PortUnavailableError struct{ Port uint64 }
 
+// Error names the missing port.
 func (e *PortUnavailableError) Error() string {
 	return fmt.Sprintf("port %d is not among the offered ports; check with CheckPorts before partitioning", e.Port)
 }
@@ -73,13 +74,14 @@ func PartitionPortResources(wanted []uint64, resources []mesos.Resource) (remain
 	}
 	remaining = append([]mesos.Resource(nil), resources...)
 	for _, p := range wanted {
-		i := portEntry(remaining, p)
+		i := indexOfPort(remaining, p)
 		if i < 0 {
 			return nil, nil, &PortUnavailableError{Port: p}
 		}
 		used = append(used, withRanges(&remaining[i], []mesos.Value_Range{{Begin: p, End: p}}))
-		remaining[i] = withRanges(&remaining[i], cutPort(remaining[i].Ranges.Range, p))
+		remaining[i] = withRanges(&remaining[i], withoutPort(remaining[i].Ranges.Range, p))
 	}
+	// Drop the entries whose last port was taken.
 	kept := remaining[:0]
 	for _, r := range remaining {
 		if !isPorts(&r) || len(r.Ranges.Range) > 0 {
@@ -91,8 +93,8 @@ func PartitionPortResources(wanted []uint64, resources []mesos.Resource) (remain
 
 func isPorts(r *mesos.Resource) bool { return r.Name == PortsResource && r.Ranges != nil }
 
-// portEntry returns the index of the first ports entry that contains p, or -1.
-func portEntry(resources []mesos.Resource, p uint64) int {
+// indexOfPort returns the index of the first ports entry that contains p, or -1.
+func indexOfPort(resources []mesos.Resource, p uint64) int {
 	for i := range resources {
 		if r := &resources[i]; isPorts(r) && inRanges(r.Ranges.Range, p) {
 			return i
@@ -101,8 +103,8 @@ func portEntry(resources []mesos.Resource, p uint64) int {
 	return -1
 }
 
-// cutPort returns ranges without port p.
-func cutPort(ranges []mesos.Value_Range, p uint64) []mesos.Value_Range {
+// withoutPort returns a copy of ranges that lacks port p. A range with p in its interior is split in two.
+func withoutPort(ranges []mesos.Value_Range, p uint64) []mesos.Value_Range {
 	out := make([]mesos.Value_Range, 0, len(ranges)+1)
 	for _, r := range ranges {
 		if p < r.Begin || p > r.End {
@@ -119,12 +121,14 @@ func cutPort(ranges []mesos.Value_Range, p uint64) []mesos.Value_Range {
 	return out
 }
 
+// withRanges returns a shallow copy of r with the given ranges.
 func withRanges(r *mesos.Resource, ranges []mesos.Value_Range) mesos.Resource {
 	c := *r
 	c.Ranges = &mesos.Value_Ranges{Range: ranges}
 	return c
 }
 
+// inRanges reports whether p lies within one of the ranges, both ends included.
 func inRanges(ranges []mesos.Value_Range, p uint64) bool {
 	return slices.ContainsFunc(ranges, func(r mesos.Value_Range) bool { return r.Begin <= p && p <= r.End })
 }

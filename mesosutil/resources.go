@@ -14,9 +14,10 @@ import (
 // 0.1+0.2 cpus equal to 0.3 cpus, so an exact fit is never missed.
 const (
 	scalarUnitsPerOne = 1000
-	maxScalarUnits    = math.MaxInt64 / 2
+	maxScalarUnits    = math.MaxInt64 / 2 // low enough that the sum of two quantities cannot overflow
 )
 
+// toUnits converts a scalar quantity to thousandths. It maps NaN to 0, and clamps the result to ±maxScalarUnits.
 func toUnits(v float64) int64 {
 	switch v *= scalarUnitsPerOne; {
 	case math.IsNaN(v):
@@ -29,6 +30,7 @@ func toUnits(v float64) int64 {
 	return int64(math.Round(v))
 }
 
+// fromUnits converts thousandths back to a scalar quantity.
 func fromUnits(u int64) float64 { return float64(u) / scalarUnitsPerOne }
 
 // ScalarSum returns the sum of all scalar resources with this name, over all
@@ -110,40 +112,41 @@ const (
 // reservation, so offers with refined reservations or allocation info cannot be
 // accepted.
 func PartitionResources(resources []mesos.Resource, name string, amount float64, order PartitionOrder) (remaining, used []mesos.Resource) {
-	left := make([]int64, len(resources))
+	// available[i] is what is left of resources[i], in thousandths. It is 0 for a resource that is not a scalar.
+	available := make([]int64, len(resources))
 	for i := range resources {
 		if isScalar(&resources[i]) {
-			left[i] = toUnits(resources[i].Scalar.Value)
+			available[i] = toUnits(resources[i].Scalar.Value)
 		}
 	}
 	wanted := toUnits(amount)
-	for _, i := range walkOrder(resources, order) {
+	for _, i := range orderOfUse(resources, order) {
 		r := &resources[i]
 		if wanted <= 0 {
 			break
 		}
-		if r.Name != name || left[i] <= 0 || (!divisible(r) && left[i] > wanted) {
+		if r.Name != name || available[i] <= 0 || (!isDivisible(r) && available[i] > wanted) {
 			continue
 		}
-		take := min(wanted, left[i])
+		take := min(wanted, available[i])
 		used = append(used, withScalar(r, take))
 		wanted -= take
-		left[i] -= take
+		available[i] -= take
 	}
 	for i := range resources {
 		r := &resources[i]
 		switch {
 		case !isScalar(r):
 			remaining = append(remaining, *r)
-		case left[i] > 0:
-			remaining = append(remaining, withScalar(r, left[i]))
+		case available[i] > 0:
+			remaining = append(remaining, withScalar(r, available[i]))
 		}
 	}
 	return remaining, used
 }
 
-// walkOrder returns the indexes of resources in the order of use.
-func walkOrder(resources []mesos.Resource, order PartitionOrder) []int {
+// orderOfUse returns the indexes of resources in the order in which PartitionResources takes from them.
+func orderOfUse(resources []mesos.Resource, order PartitionOrder) []int {
 	idx := make([]int, len(resources))
 	for i := range idx {
 		idx[i] = i
@@ -160,8 +163,8 @@ func isScalar(r *mesos.Resource) bool {
 	return r.Scalar != nil && r.GetType() == mesos.SCALAR
 }
 
-// divisible reports whether Mesos lets a framework use only a part of r.
-func divisible(r *mesos.Resource) bool {
+// isDivisible reports whether Mesos lets a framework use only a part of r.
+func isDivisible(r *mesos.Resource) bool {
 	if r.Shared != nil {
 		return false
 	}
@@ -176,7 +179,7 @@ func divisible(r *mesos.Resource) bool {
 	return true
 }
 
-// withScalar copies r with a different quantity.
+// withScalar returns a shallow copy of r whose quantity is units, in thousandths.
 func withScalar(r *mesos.Resource, units int64) mesos.Resource {
 	c := *r
 	c.Scalar = &mesos.Value_Scalar{Value: fromUnits(units)}
@@ -198,6 +201,7 @@ func ResourceRole(r *mesos.Resource) string {
 	return mesos.DefaultRole
 }
 
+// isReserved reports whether r is reserved for a role other than "*".
 func isReserved(r *mesos.Resource) bool { return ResourceRole(r) != mesos.DefaultRole }
 
 // ResolveRole parses `spark.mesos.role`, the role with which a framework
@@ -239,14 +243,14 @@ func MemoryOverheadMiB(heapMiB int64, explicit *int64, factor float64) int64 {
 	if explicit != nil {
 		return max(*explicit, 0)
 	}
-	v := factor * float64(heapMiB)
+	overhead := factor * float64(heapMiB)
 	switch {
-	case !(v > MinMemoryOverheadMiB): // also NaN
+	case !(overhead > MinMemoryOverheadMiB): // also NaN
 		return MinMemoryOverheadMiB
-	case v >= math.MaxInt64/2:
+	case overhead >= math.MaxInt64/2:
 		return math.MaxInt64 / 2
 	}
-	return int64(v)
+	return int64(overhead)
 }
 
 // ContainerMemoryMiB returns heap plus overhead (see MemoryOverheadMiB), in
@@ -254,9 +258,9 @@ func MemoryOverheadMiB(heapMiB int64, explicit *int64, factor float64) int64 {
 //
 //	512 → 896    4096 → 4505    1024 with explicit 512 → 1536
 func ContainerMemoryMiB(heapMiB int64, explicit *int64, factor float64) int64 {
-	o := MemoryOverheadMiB(heapMiB, explicit, factor)
-	if heapMiB > math.MaxInt64-o {
+	overhead := MemoryOverheadMiB(heapMiB, explicit, factor)
+	if heapMiB > math.MaxInt64-overhead {
 		return math.MaxInt64
 	}
-	return heapMiB + o
+	return heapMiB + overhead
 }

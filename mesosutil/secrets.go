@@ -40,6 +40,8 @@ func ParseSecrets(conf Lookup, target string) (SecretSettings, error) {
 	return s, s.check()
 }
 
+// check returns a *ParseError if both Names and Values are set, or if a list of destinations has the wrong length.
+// Environment and Volumes call it too, because a caller may have filled in the fields itself.
 func (s SecretSettings) check() error {
 	if len(s.Names) > 0 && len(s.Values) > 0 {
 		return &ParseError{Key: s.Prefix + "values", Kind: "secret",
@@ -51,6 +53,8 @@ func (s SecretSettings) check() error {
 	return s.checkDestinations("filenames", len(s.Filenames))
 }
 
+// checkDestinations returns a *ParseError unless n, the length of the named list of destinations, is zero or equals the
+// number of secrets.
 func (s SecretSettings) checkDestinations(list string, n int) error {
 	if n == 0 || n == s.count() {
 		return nil
@@ -59,6 +63,7 @@ func (s SecretSettings) checkDestinations(list string, n int) error {
 		Reason: fmt.Sprintf("%d destinations for %d secrets; give each secret one destination", n, s.count())}
 }
 
+// count returns the number of secrets.
 func (s SecretSettings) count() int { return len(s.Names) + len(s.Values) }
 
 // Unused reports whether there are secrets that no destination makes visible to the
@@ -100,6 +105,8 @@ func (s SecretSettings) Volumes() ([]mesos.Volume, error) {
 	return volumes, nil
 }
 
+// secret returns the i-th secret, as a reference or as a value. It relies on check, which ensures that only one of
+// Names and Values is set.
 func (s SecretSettings) secret(i int) *mesos.Secret {
 	if i < len(s.Names) {
 		return &mesos.Secret{Type: mesos.Secret_REFERENCE, Reference: &mesos.Secret_Reference{Name: s.Names[i]}}

@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// This file has what the parsers of Spark properties in this package share: access to the properties, Spark's list
+// syntax, and ParseError.
+
 // Lookup returns the value of a Spark property and whether it is set. Functions
 // that read several properties take a Lookup, so that they depend on no
 // configuration type. MapLookup adapts a plain map.
@@ -72,6 +75,7 @@ type ParseError struct {
 	Reason string
 }
 
+// Error returns a message of the form `key: bad kind "item": reason`, without the parts that are empty.
 func (e *ParseError) Error() string {
 	var b strings.Builder
 	if e.Key != "" {
@@ -91,7 +95,7 @@ func (e *ParseError) Error() string {
 	return b.String()
 }
 
-// withKey adds the name of the property to a *ParseError.
+// withKey sets Key in the *ParseError that err contains, unless Key is already set. It returns err.
 func withKey(err error, key string) error {
 	var pe *ParseError
 	if errors.As(err, &pe) && pe.Key == "" {
@@ -100,7 +104,8 @@ func withKey(err error, key string) error {
 	return err
 }
 
-// checkLength refuses text longer than MaxSettingLength.
+// checkLength returns a *ParseError of the given kind if text is longer than MaxSettingLength. The error does not quote
+// the text.
 func checkLength(kind, text string) error {
 	if len(text) <= MaxSettingLength {
 		return nil
@@ -116,25 +121,25 @@ func checkLength(kind, text string) error {
 // errors, each in the order of the items.
 func parseItems[T any](items []string, parse func(string) (T, error)) ([]T, []error) {
 	var (
-		good []T
-		bad  []error
+		values []T
+		errs   []error
 	)
 	for _, item := range items {
 		v, err := parse(item)
 		if err != nil {
-			bad = append(bad, err)
+			errs = append(errs, err)
 			continue
 		}
-		good = append(good, v)
+		values = append(values, v)
 	}
-	return good, bad
+	return values, errs
 }
 
 // parseAll is the strict form of parseItems: it returns the first error.
 func parseAll[T any](items []string, parse func(string) (T, error)) ([]T, error) {
-	good, bad := parseItems(items, parse)
-	if len(bad) > 0 {
-		return nil, bad[0]
+	values, errs := parseItems(items, parse)
+	if len(errs) > 0 {
+		return nil, errs[0]
 	}
-	return good, nil
+	return values, nil
 }

@@ -72,14 +72,13 @@ func isSafelyQuoted(s string) bool {
 	case '\'':
 		return !strings.Contains(inner, "'")
 	case '"':
-		return closedInDoubleQuotes(inner)
+		return isSafeInDoubleQuotes(inner)
 	}
 	return false
 }
 
-// closedInDoubleQuotes reports whether text inside double quotes neither ends
-// them nor contains a command substitution.
-func closedInDoubleQuotes(inner string) bool {
+// isSafeInDoubleQuotes reports whether inner can stand between double quotes without ending them or running a command.
+func isSafeInDoubleQuotes(inner string) bool {
 	for i := 0; i < len(inner); i++ {
 		switch inner[i] {
 		case '\\':
@@ -109,6 +108,7 @@ func isVariableStart(s string) bool {
 	return isNameByte(s[0])
 }
 
+// isName reports whether s is not empty, and has only characters that the name of a shell variable may contain.
 func isName(s string) bool {
 	for i := 0; i < len(s); i++ {
 		if !isNameByte(s[i]) {
@@ -119,7 +119,7 @@ func isName(s string) bool {
 }
 
 func isNameByte(c byte) bool {
-	return c == '_' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
+	return c == '_' || ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9')
 }
 
 // LibraryPathPrefix returns the assignment that puts library directories before
@@ -163,8 +163,8 @@ func ShellPath(p string) string {
 	return b.String()
 }
 
-// writeExpandable writes text that is inside double quotes and may contain plain
-// variables.
+// writeExpandable writes s to b for use between double quotes. It escapes whatever could end the quotes or run a
+// command, but leaves plain variables for the shell to expand.
 func writeExpandable(b *strings.Builder, s string) {
 	for i := 0; i < len(s); i++ {
 		switch s[i] {
@@ -183,7 +183,7 @@ func writeExpandable(b *strings.Builder, s string) {
 // Gzip-compressed data is decompressed. The host needs base64, and gzip for compressed data.
 func WriteFile(data []byte, file string) string {
 	decode := " | base64 -d"
-	if bytes.HasPrefix(data, []byte{0x1f, 0x8b}) {
+	if bytes.HasPrefix(data, []byte{0x1f, 0x8b}) { // gzip's magic number
 		decode += " | gzip -d"
 	}
 	return "printf %s " + base64.StdEncoding.EncodeToString(data) + decode + " > " + file

@@ -8,24 +8,25 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// FetchURIs returns one fetcher entry for each URI, trimmed; blank URIs are
-// dropped. cache asks the fetcher to keep the file for later tasks on the
-// agent, unless the URI has a query, because signed URLs never repeat, or is a single
-// file compressed with gzip, which would be unpacked under its name in the cache. The other
-// flags keep Mesos' defaults: archives are unpacked. From the cache, they are not also copied.
+// FetchURIs returns one entry for Mesos' fetcher for each URI. URIs are trimmed, and blank ones are dropped.
 //
-// The fetcher names the file after the end of the URI, whatever that contains. So an entry sets an
-// output file if URIFileName differs from that name.
+// cache asks the fetcher to keep the files for later tasks on the agent. There are two exceptions: a URI with a query,
+// because signed URLs never repeat, and a single file compressed with gzip, which would be unpacked under its name in
+// the cache. The other flags keep Mesos' defaults, so archives are unpacked. An archive that comes from the cache is
+// only unpacked, and not also copied to the sandbox.
+//
+// The fetcher names a file after the end of its URI, whatever that contains. An entry therefore sets an output file if
+// URIFileName differs from that name.
 func FetchURIs(uris []string, cache bool) []mesos.CommandInfo_URI {
 	out := make([]mesos.CommandInfo_URI, 0, len(uris))
 	for _, u := range uris {
 		if u = strings.TrimSpace(u); u == "" {
 			continue
 		}
-		l := locate(u)
-		gzipped := strings.HasSuffix(l.path, ".gz") && !strings.HasSuffix(l.path, ".tar.gz")
-		entry := mesos.CommandInfo_URI{Value: l.fetched(), Cache: new(cache && l.query == "" && !gzipped)}
-		if name := l.fileName(); name != "" && name != entry.Value[strings.LastIndexByte(entry.Value, '/')+1:] {
+		parsed := parseURI(u)
+		gzipped := strings.HasSuffix(parsed.path, ".gz") && !strings.HasSuffix(parsed.path, ".tar.gz")
+		entry := mesos.CommandInfo_URI{Value: parsed.fetcherForm(), Cache: new(cache && parsed.query == "" && !gzipped)}
+		if name := parsed.fileName(); name != "" && name != entry.Value[strings.LastIndexByte(entry.Value, '/')+1:] {
 			entry.OutputFile = &name
 		}
 		out = append(out, entry)
@@ -40,40 +41,44 @@ func FetchURIs(uris []string, cache bool) []mesos.CommandInfo_URI {
 //	http://h/x/app.jar            → app.jar
 //	file:/x/my%20app.py           → my app.py
 //	https://h/x/app.jar?sig=a/b   → app.jar
-func URIFileName(uri string) string { return locate(uri).fileName() }
+func URIFileName(uri string) string { return parseURI(uri).fileName() }
 
-// location is a parsed URI. url.Parse is not used, because it rejects many URIs that users write.
-type location struct {
+// parsedURI is a URI or a path, split into the parts that matter for fetching. url.Parse is not used, because it
+// rejects many URIs that users write.
+type parsedURI struct {
 	scheme string // "" for a path, which is not encoded
 	path   string // including the host
 	query  string // including the question mark
 }
 
-func locate(uri string) location {
+// parseURI splits uri, and drops its fragment. A "file:" or "local:" URI names a file on the agent, so the result has
+// only a path. Text without a scheme is taken as a path, unchanged.
+func parseURI(uri string) parsedURI {
 	scheme, rest, found := strings.Cut(uri, ":")
 	if !found || !isScheme(scheme) {
-		return location{path: uri}
+		return parsedURI{path: uri}
 	}
-	l := location{scheme: strings.ToLower(scheme)}
-	l.path, _, _ = strings.Cut(rest, "#")
-	if at := strings.IndexByte(l.path, '?'); at >= 0 {
-		l.path, l.query = l.path[:at], l.path[at:]
+	u := parsedURI{scheme: strings.ToLower(scheme)}
+	u.path, _, _ = strings.Cut(rest, "#")
+	if at := strings.IndexByte(u.path, '?'); at >= 0 {
+		u.path, u.query = u.path[:at], u.path[at:]
 	}
-	if l.scheme != "file" && l.scheme != "local" {
-		return l
+	if u.scheme != "file" && u.scheme != "local" {
+		return u
 	}
-	if strings.HasPrefix(l.path, "file:") || strings.HasPrefix(l.path, "local:") {
-		return locate(l.path)
+	if strings.HasPrefix(u.path, "file:") || strings.HasPrefix(u.path, "local:") {
+		return parseURI(u.path)
 	}
-	if strings.HasPrefix(uri, "file:///") && decoded(uri) == uri {
-		return location{path: uri} // the fetcher understands this form
+	if strings.HasPrefix(uri, "file:///") && unescapeOrKeep(uri) == uri {
+		return parsedURI{path: uri} // the fetcher understands this form
 	}
-	return location{path: strings.TrimPrefix(decoded(l.path), "//localhost")}
+	return parsedURI{path: strings.TrimPrefix(unescapeOrKeep(u.path), "//localhost")}
 }
 
+// isScheme reports whether s is a URI scheme: a letter, followed by letters, digits, "+", "-" or ".".
 func isScheme(s string) bool {
 	for i, c := range s {
-		letter := 'a' <= c|0x20 && c|0x20 <= 'z'
+		letter := 'a' <= c|0x20 && c|0x20 <= 'z' // setting bit 0x20 converts an ASCII letter to lower case
 		if !letter && (i == 0 || !strings.ContainsRune("0123456789+-.", c)) {
 			return false
 		}
@@ -81,32 +86,34 @@ func isScheme(s string) bool {
 	return s != ""
 }
 
-func (l location) fileName() string {
-	path := l.path
-	if host, found := strings.CutPrefix(path, "//"); found && l.scheme != "" {
+// fileName implements URIFileName.
+func (u parsedURI) fileName() string {
+	path := u.path
+	if host, found := strings.CutPrefix(path, "//"); found && u.scheme != "" {
 		_, path, _ = strings.Cut(host, "/")
 	}
 	path = strings.TrimRight(path, "/")
 	name := path[strings.LastIndexByte(path, '/')+1:]
-	if l.scheme != "" {
-		name = decoded(name)
+	if u.scheme != "" {
+		name = unescapeOrKeep(name)
 	}
 	return name[strings.LastIndexByte(name, '/')+1:] // a slash may have been encoded
 }
 
-// fetched returns the location in the form that Mesos' fetcher needs: a path for local files, a valid URL for
-// curl, and otherwise the unencoded text that `hadoop fs` expects.
-func (l location) fetched() string {
-	switch l.scheme {
+// fetcherForm returns u in the form that Mesos' fetcher needs: a path for a local file, a valid URL for the schemes
+// that curl fetches, and otherwise the unencoded text that `hadoop fs` expects.
+func (u parsedURI) fetcherForm() string {
+	switch u.scheme {
 	case "":
-		return l.path
+		return u.path
 	case "http", "https", "ftp", "ftps":
-		return l.scheme + ":" + encodeIllegal(l.path+l.query)
+		return u.scheme + ":" + encodeIllegal(u.path+u.query)
 	}
-	return l.scheme + ":" + decoded(l.path) + l.query
+	return u.scheme + ":" + unescapeOrKeep(u.path) + u.query
 }
 
-func decoded(text string) string {
+// unescapeOrKeep decodes the percent-encoding of text. It returns text unchanged if the encoding is invalid.
+func unescapeOrKeep(text string) string {
 	if plain, err := url.PathUnescape(text); err == nil {
 		return plain
 	}

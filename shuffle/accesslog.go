@@ -10,43 +10,49 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
-// accessLog logs every n-th RPC and every n-th fully fetched stream. It also logs failures, rate-limited so that
-// neither a busy service nor a hostile client can fill the disk.
+// accessLog logs a sample of the RPCs and fully fetched streams. It also logs failures, with a rate limit so that
+// neither a busy service nor a hostile client can fill the disk. It is safe for concurrent use.
 type accessLog struct {
-	log      *slog.Logger
-	every    int64
-	seen     atomic.Int64
-	failures *rate.Limiter
-	dropped  atomic.Int64
+	log     *slog.Logger
+	every   int64         // one in this many requests is logged; 0 logs none
+	seen    atomic.Int64  // RPCs and streams so far
+	limiter *rate.Limiter // limits the rate of logged failures
+	dropped atomic.Int64  // failures suppressed since the last one that was logged
 }
 
+// Limits on the logging of failures.
 const (
 	failuresPerSecond = 10
 	failureBurst      = 100
-	maxLoggedError    = 500
+	maxLoggedError    = 500 // bytes of an error's text, which may quote the client's input
 )
 
 func newAccessLog(log *slog.Logger, every int) *accessLog {
-	return &accessLog{log: log, every: int64(every), failures: rate.NewLimiter(failuresPerSecond, failureBurst)}
+	return &accessLog{log: log, every: int64(every), limiter: rate.NewLimiter(failuresPerSecond, failureBurst)}
 }
 
-func (a *accessLog) sampled() bool { return a.every > 0 && a.seen.Add(1)%a.every == 0 }
+// sample counts a request, and reports whether it is to be logged.
+func (a *accessLog) sample() bool { return a.every > 0 && a.seen.Add(1)%a.every == 0 }
 
-func (a *accessLog) rpc(c *conn, m wire.Message, took time.Duration, err error) {
-	if a.sampled() {
+// logRPC logs a handled RPC if it is sampled.
+func (a *accessLog) logRPC(c *conn, m wire.Message, took time.Duration, err error) {
+	if a.sample() {
 		a.log.Info("shuffle access", "request", m.Tag().String(), "remote", c.remote, "client", c.appID, "took", took, "ok", err == nil)
 	}
 }
 
-func (a *accessLog) stream(c *conn, id int64, s *stream) {
-	if a.sampled() {
+// logStream logs a stream whose last chunk has been requested, if it is sampled.
+func (a *accessLog) logStream(c *conn, id int64, s *stream) {
+	if a.sample() {
 		a.log.Info("shuffle access", "request", "stream", "remote", c.remote, "client", c.appID, "app", s.app, "executor", s.exec,
-			"stream", id, "blocks", s.total, "bytes", s.sent)
+			"stream", id, "blocks", s.total, "bytes", s.sentBytes)
 	}
 }
 
-func (a *accessLog) failure(text string, args ...any) {
-	if !a.failures.Allow() {
+// logFailure logs a warning, unless the rate limit is exceeded. The warning includes the number of failures that were
+// suppressed since the previous one.
+func (a *accessLog) logFailure(text string, args ...any) {
+	if !a.limiter.Allow() {
 		a.dropped.Add(1)
 		return
 	}
@@ -56,19 +62,20 @@ func (a *accessLog) failure(text string, args ...any) {
 	a.log.Warn(text, args...)
 }
 
-// failed records a request that was answered with a failure.
-func (s *Service) failed(c *conn, kind string, err error) {
+// recordRequestFailure counts and logs a request of the given kind that has failed.
+func (s *Service) recordRequestFailure(c *conn, kind string, err error) {
 	s.metrics.failures.WithLabelValues(kind).Inc()
-	s.access.failure("shuffle request failed", "request", kind, "remote", c.remote, "client", c.appID, "err", shorten(err))
+	s.accessLog.logFailure("shuffle request failed", "request", kind, "remote", c.remote, "client", c.appID, "err", truncateError(err))
 }
 
-// ended records a connection that was aborted.
-func (s *Service) ended(c *conn, err error) {
+// recordConnFailure counts and logs a connection that has ended with an error.
+func (s *Service) recordConnFailure(c *conn, err error) {
 	s.metrics.failures.WithLabelValues("connection").Inc()
-	s.access.failure("shuffle connection closed", "remote", c.remote, "client", c.appID, "err", shorten(err))
+	s.accessLog.logFailure("shuffle connection closed", "remote", c.remote, "client", c.appID, "err", truncateError(err))
 }
 
-func shorten(err error) string {
+// truncateError returns the text of err, cut off after maxLoggedError bytes.
+func truncateError(err error) string {
 	text := err.Error()
 	if len(text) > maxLoggedError {
 		text = text[:maxLoggedError] + "…"

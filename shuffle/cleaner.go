@@ -9,21 +9,27 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registry"
 )
 
-// clean removes applications whose driver has gone silent, at startup and then every CleanerInterval. It also
-// saves the registry, and makes the store's caches close unused files.
-func (s *Service) clean(ctx context.Context) {
+// An application is cleaned up in two steps, each on its own goroutine. runCleaner removes an expired application from
+// the registry, which records the application's directories as pending removals. deleteDirs then deletes those
+// directories. The pending removals are stored in the database, so the deletion continues after a restart.
+
+// runCleaner does the service's periodic work until ctx is done. At startup and after each tick of either ticker, it
+// removes the applications whose driver has gone silent, and saves the registry. Every CleanerInterval, it has failed
+// deletions retried, and every blocks.SweepInterval, it makes the store close unused files.
+func (s *Service) runCleaner(ctx context.Context) {
 	expire := time.NewTicker(s.cfg.CleanerInterval)
 	defer expire.Stop()
 	sweep := time.NewTicker(blocks.SweepInterval)
 	defer sweep.Stop()
-	reported := s.registry.SetAside()
+	reported := s.registry.SetAside() // openRegistry has logged this one
 	for {
 		s.removeExpired()
 		if err := s.registry.Save(); err != nil {
 			s.log.Error("the database cannot be written, so new executors are refused; check the data directory's disk", "err", err)
 		}
 		if aside := s.registry.SetAside(); aside != reported {
-			s.log.Error("the database of registrations is damaged and was renamed or emptied; a new one is written from memory", "file", aside)
+			s.log.Error("the database of registrations is damaged and was renamed or emptied; a new one is written from memory",
+				"file", aside)
 			reported = aside
 		}
 		select {
@@ -37,6 +43,7 @@ func (s *Service) clean(ctx context.Context) {
 	}
 }
 
+// removeExpired removes the applications that have timed out, and schedules their directories for deletion.
 func (s *Service) removeExpired() {
 	for _, app := range s.registry.Expired() {
 		removed, err := s.registry.RemoveExpired(app)
@@ -44,10 +51,10 @@ func (s *Service) removeExpired() {
 			s.log.Error("an application timed out, but removing it failed; will retry", "app", app, "err", err)
 			continue
 		}
-		if removed != nil {
+		if removed != nil { // nil if the application has become active again, or is already gone
 			s.log.Info("Application timed out. Removing shuffle files.", "app", app)
 			s.metrics.expired.Inc()
-			s.removed(app, true, removed)
+			s.afterRemoval(app, true, removed)
 		}
 	}
 }
@@ -60,11 +67,12 @@ func (s *Service) RemoveApplication(app string, cleanup bool) error {
 	if err != nil || removed == nil {
 		return err
 	}
-	s.removed(app, cleanup, removed)
+	s.afterRemoval(app, cleanup, removed)
 	return nil
 }
 
-func (s *Service) removed(app string, cleanup bool, executors []*registry.Executor) {
+// afterRemoval evicts the cached files of a removed application's executors, and wakes deleteDirs.
+func (s *Service) afterRemoval(app string, cleanup bool, executors []*registry.Executor) {
 	for _, e := range executors {
 		s.store.Forget(e.Location)
 	}
@@ -72,60 +80,64 @@ func (s *Service) removed(app string, cleanup bool, executors []*registry.Execut
 	s.wakeRemovals()
 }
 
+// wakeRemovals makes deleteDirs go through the pending removals again. It never blocks.
 func (s *Service) wakeRemovals() {
 	select {
-	case s.removals <- struct{}{}:
+	case s.removalsReady <- struct{}{}:
 	default:
 	}
 }
 
-// deleteDirs deletes the directories on the removal list one by one, starting
-// with those left over from an earlier process.
+// deleteDirs deletes the directories of the pending removals one by one, starting with those that an earlier process
+// has left. It then waits for wakeRemovals, and repeats this until ctx is done.
 func (s *Service) deleteDirs(ctx context.Context) {
 	for {
-		for _, m := range s.registry.Pending() {
+		for _, removal := range s.registry.Pending() {
 			if ctx.Err() != nil {
 				return
 			}
-			s.deleteDir(m)
+			s.deleteDir(removal)
 		}
 		select {
-		case <-s.removals:
+		case <-s.removalsReady:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (s *Service) deleteDir(m registry.Removal) {
+// deleteDir carries out one pending removal. It keeps a directory that has been registered again, or that is no longer
+// the one that the executor registered. The removal stays pending only if it fails.
+func (s *Service) deleteDir(removal registry.Removal) {
 	outcome := "deleted"
 	var err error
-	if s.registry.Claimed(m) {
+	if s.registry.Claimed(removal) {
 		outcome = "kept"
-		s.log.Warn("not deleting a directory, because it has been registered again", "app", m.App, "dir", m.Dir)
-	} else if err = s.remove(m); errors.Is(err, blocks.ErrNotOurs) {
+		s.log.Warn("not deleting a directory, because it has been registered again", "app", removal.App, "dir", removal.Dir)
+	} else if err = s.removeFromDisk(removal); errors.Is(err, blocks.ErrNotOurs) {
 		outcome = "kept"
 		s.log.Warn("not deleting a directory, "+
-			"because it is not the one that the executor registered", "app", m.App, "dir", m.Dir, "err", err)
+			"because it is not the one that the executor registered", "app", removal.App, "dir", removal.Dir, "err", err)
 	} else if err != nil {
 		s.metrics.cleanups.WithLabelValues("failed").Inc()
-		s.log.Error("deleting a directory failed; will retry", "app", m.App, "dir", m.Dir, "err", err)
+		s.log.Error("deleting a directory failed; will retry", "app", removal.App, "dir", removal.Dir, "err", err)
 		return
 	}
 	s.metrics.cleanups.WithLabelValues(outcome).Inc()
 	if outcome == "deleted" {
-		s.log.Info("Cleaned up local dir", "app", m.App, "dir", m.Dir)
+		s.log.Info("Cleaned up local dir", "app", removal.App, "dir", removal.Dir)
 	}
-	if err := s.registry.Done(m); err != nil {
-		s.log.Error("a deleted directory could not be removed from the list", "dir", m.Dir, "err", err)
+	if err := s.registry.Done(removal); err != nil {
+		s.log.Error("a deleted directory could not be removed from the list", "dir", removal.Dir, "err", err)
 	}
 }
 
-// remove deletes a directory, along with the directory around it if that is known to be the executor's own.
-func (s *Service) remove(m registry.Removal) error {
-	own := blocks.ExecutorDir(m.Dir, m.App, s.cfg.AllowedDirs)
-	if own == "" || s.registry.Claimed(registry.Removal{Dir: own}) {
-		return blocks.RemoveDir(m.Dir, m.ID, s.cfg.AllowedDirs)
+// removeFromDisk deletes the directory of a removal. If its parent is a per-executor directory (see blocks.ExecutorDir)
+// that no registered executor uses, the parent is deleted too.
+func (s *Service) removeFromDisk(removal registry.Removal) error {
+	executorDir := blocks.ExecutorDir(removal.Dir, removal.App, s.cfg.AllowedDirs)
+	if executorDir == "" || s.registry.Claimed(registry.Removal{Dir: executorDir}) {
+		return blocks.RemoveDir(removal.Dir, removal.ID, s.cfg.AllowedDirs)
 	}
-	return blocks.RemoveExecutorDir(own, m.Dir, m.ID, s.cfg.AllowedDirs, !s.registry.Known(m.App))
+	return blocks.RemoveExecutorDir(executorDir, removal.Dir, removal.ID, s.cfg.AllowedDirs, !s.registry.Known(removal.App))
 }

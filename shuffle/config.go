@@ -83,7 +83,7 @@ type Config struct {
 	// Now is the clock for application timeouts. The default advances only while the service is listening.
 	Now func() time.Time
 
-	// Warnings describes the properties that [FromProperties] has doubts about. [New] logs them.
+	// Warnings describes the properties that [FromProperties] found suspicious but did not reject. [New] logs them.
 	Warnings []string
 }
 
@@ -111,6 +111,8 @@ func DefaultConfig() Config {
 // ErrConfig is wrapped by all errors about the configuration.
 var ErrConfig = errors.New("shuffle service configuration")
 
+// validate returns an error that wraps ErrConfig if a limit is not positive, or if the settings for TLS or
+// authentication cannot work.
 func (c *Config) validate() error {
 	for _, v := range []struct {
 		name string
@@ -138,29 +140,32 @@ func (c *Config) validate() error {
 // maxLinks is how many symbolic links a path may contain, as in the kernel.
 const maxLinks = 40
 
-// withResolved returns each directory both as it is written and without symbolic links, as Spark registers it.
-func withResolved(dirs []string) (all []string) {
+// withResolvedSymlinks returns each of dirs both as it is written and with its symbolic links resolved, which is the
+// form in which Spark registers a directory.
+func withResolvedSymlinks(dirs []string) (all []string) {
 	for _, dir := range dirs {
 		dir = filepath.Clean(dir)
-		all = append(all, dir, resolve(dir, maxLinks))
+		all = append(all, dir, resolveSymlinks(dir, maxLinks))
 	}
 	return slices.Compact(all)
 }
 
-// resolve is filepath.EvalSymlinks for a path that may not exist until the first executor creates it.
-func resolve(path string, links int) string {
+// resolveSymlinks is filepath.EvalSymlinks for a path that may not exist until the first executor creates it. It
+// resolves the part of path that exists, including a link whose target is missing, and keeps the rest as it is.
+// linksLeft limits how many more such links it follows.
+func resolveSymlinks(path string, linksLeft int) string {
 	if resolved, err := filepath.EvalSymlinks(path); err == nil {
 		return resolved
 	} else if !os.IsNotExist(err) || filepath.Dir(path) == path {
 		return path
 	}
-	parent := resolve(filepath.Dir(path), links)
+	parent := resolveSymlinks(filepath.Dir(path), linksLeft)
 	target, err := os.Readlink(path)
 	switch {
-	case err != nil || links == 0:
+	case err != nil || linksLeft == 0:
 		return filepath.Join(parent, filepath.Base(path))
 	case filepath.IsAbs(target):
-		return resolve(filepath.Clean(target), links-1)
+		return resolveSymlinks(filepath.Clean(target), linksLeft-1)
 	}
-	return resolve(filepath.Join(parent, target), links-1)
+	return resolveSymlinks(filepath.Join(parent, target), linksLeft-1)
 }

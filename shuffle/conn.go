@@ -15,61 +15,68 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
-// readBuffer is the size of a connection's buffer for small frames. Larger requests take memory from the service's
+// readBufferSize is the size of a connection's buffer for small frames. Larger requests take memory from the service's
 // budget.
-const readBuffer = 4 << 10
+const readBufferSize = 4 << 10
 
-// conn serves one connection on one goroutine, one request at a time. While a
-// response cannot be written, it reads nothing, so a client that does not read its
-// blocks gets no more. Responses are buffered until the next read would block.
+// conn serves one connection on one goroutine, one request at a time, so its fields need no lock. While a response
+// cannot be written, the goroutine reads nothing, so a client that does not read its blocks gets no more. Responses are
+// buffered until the goroutine next has to read from the network.
+//
+// Input passes through these layers: the socket, stallTolerantConn, TLS if the client uses it, connReader, and
+// wire.Reader. If authentication negotiates encryption, startSession adds a layer that decrypts.
 type conn struct {
-	s        *Service
-	nc       net.Conn
-	source   io.Reader // nc, preceded by any input that negotiate has looked at
-	remote   string
-	in       *wire.Reader
-	out      *output
-	deadline time.Time     // read deadline
-	stalled  time.Duration // the service's stalls when the deadline was set
-	inFrame  bool          // a request has begun, so its deadline is fixed
+	s                *Service
+	nc               net.Conn  // the socket, or the TLS connection on top of it
+	source           io.Reader // what connReader reads: nc, preceded by any input that negotiateTLS has looked at
+	remote           string    // the peer's address, for logs
+	in               *wire.Reader
+	out              *output
+	deadline         time.Time     // the current read deadline
+	stallsAtDeadline time.Duration // the clock's totalStalls when the deadline was set
+	inFrame          bool          // a request has begun, so its deadline is fixed
 
-	appID     string          // authenticated application; "" without authentication
-	handshake *auth.Handshake // nil: authenticated, or authentication is off
-	failures  int             // failed handshakes
+	appID            string          // authenticated application; "" without authentication
+	handshake        *auth.Handshake // nil once the peer has authenticated, or if authentication is off
+	failedHandshakes int             // limited by maxHandshakes
 
-	frameMemory  hold  // for unfinished requests, and for large responses
-	replyBytes   int64 // the part of frameMemory held by the response being sent
-	streamMemory hold  // for open streams
+	frameMemory  memoryAccount // for unfinished requests, and for large responses
+	replyBytes   int64         // the part of frameMemory held by the response being sent
+	streamMemory memoryAccount // for open streams
 
-	streams    map[int64]*stream
-	openChunks int64
-	head       []byte // frame header for the next block
+	streams    map[int64]*stream // the open streams, by ID
+	openChunks int64             // the total number of chunks in streams; limited by Config.MaxOpenChunks
+	header     []byte            // reused for the frame header of each block
 }
 
-// maxHandshakes limits a peer's handshake attempts. A client with spark.network.crypto.enabled falls back to SASL
-// if its first attempt fails.
+// maxHandshakes limits a peer's handshake attempts. More than one must be allowed, because a client with
+// spark.network.crypto.enabled falls back to SASL if its first attempt fails.
 const maxHandshakes = 3
 
-// maxHandshakeFrame limits what a peer may send before it has authenticated.
+// maxHandshakeFrame is the size, in bytes, of the largest frame that a peer may send before it has authenticated.
 const maxHandshakeFrame = 32 << 10
 
-// errHangUp closes a connection after the queued output has been sent; the reason is
-// logged.
-type errHangUp struct{ reason error }
+// hangUpError is returned by a handler to close the connection gracefully: serve sends the queued output, and lingers
+// so that the peer can read it. The reason is logged.
+type hangUpError struct{ reason error }
 
-func (e errHangUp) Error() string { return e.reason.Error() }
-func (e errHangUp) Unwrap() error { return e.reason }
+func (e hangUpError) Error() string { return e.reason.Error() }
+func (e hangUpError) Unwrap() error { return e.reason }
 
+// newConn returns a conn for the accepted socket nc. If authentication is on, the peer has Config.AuthTimeout from now
+// to complete its handshake.
 func (s *Service) newConn(nc net.Conn) *conn {
 	c := &conn{s: s, nc: nc, remote: nc.RemoteAddr().String(), streams: map[int64]*stream{},
 		out: newOutput(nc, s.cfg.IdleTimeout, s.cfg.SendfileBytes)}
-	c.source, c.stalled = patientSocket{nc, c}, s.clock.stalled()
+	c.source, c.stallsAtDeadline = stallTolerantConn{nc, c}, s.clock.totalStalls()
+	// A budget calls drop on another connection's goroutine, so drop must use only the socket, and not c.
 	drop := func() {
 		s.metrics.refused.WithLabelValues("slow").Inc()
 		nc.Close()
 	}
-	c.frameMemory, c.streamMemory = hold{budget: &s.frames, close: drop}, hold{budget: &s.streams, close: drop}
-	c.in = wire.NewReader(bufio.NewReaderSize(connReader{c}, readBuffer), s.cfg.MaxRequestBytes, &c.frameMemory)
+	c.frameMemory = memoryAccount{budget: &s.frameBudget, closeConn: drop}
+	c.streamMemory = memoryAccount{budget: &s.streamBudget, closeConn: drop}
+	c.in = wire.NewReader(bufio.NewReaderSize(connReader{c}, readBufferSize), s.cfg.MaxRequestBytes, &c.frameMemory)
 	c.in.Started = func() { c.inFrame = true }
 	if s.cfg.Auth != nil {
 		c.handshake = auth.NewHandshake(s.cfg.Auth)
@@ -80,74 +87,76 @@ func (s *Service) newConn(nc net.Conn) *conn {
 	return c
 }
 
-// connReader reads from the network for a conn. Before each read, it flushes the
-// output and extends the deadline.
+// connReader reads from the network for a conn. Before each read, it flushes the output, because the peer may be
+// waiting for a response, and extends the read deadline.
 type connReader struct{ c *conn }
 
 func (r connReader) Read(p []byte) (int, error) {
 	if err := r.c.out.flush(); err != nil {
 		return 0, err
 	}
-	if err := r.c.extend(); err != nil {
+	if err := r.c.extendReadDeadline(); err != nil {
 		return 0, err
 	}
 	return r.c.source.Read(p)
 }
 
-// patientSocket is a conn's socket, below any encryption. Its reads outlast the service's own stalls.
-type patientSocket struct {
+// stallTolerantConn is a conn's socket, below any encryption. If a read times out and the service itself has stalled
+// meanwhile, it extends the deadline and reads again.
+type stallTolerantConn struct {
 	net.Conn
 	c *conn
 }
 
-func (r patientSocket) Read(p []byte) (int, error) {
+func (r stallTolerantConn) Read(p []byte) (int, error) {
 	for {
 		n, err := r.Conn.Read(p)
-		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) || !r.c.excuseStall() {
+		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) || !r.c.extendDeadlineByStall() {
 			return n, err
 		}
 	}
 }
 
-// excuseStall postpones the read deadline by the time for which the service has stalled, and reports whether it
-// did. Heartbeats may be waiting in the socket, and Spark's own driver would never reconnect.
-func (c *conn) excuseStall() bool {
-	stall := c.s.clock.stalled() - c.stalled
-	c.deadline, c.stalled = c.deadline.Add(stall), c.stalled+stall
+// extendDeadlineByStall postpones the read deadline by the time for which the service has stalled since the deadline
+// was set, and reports whether it did. The peer is not to blame for that time. Its heartbeats may be waiting in the
+// socket, and Spark's own driver would never reconnect if the connection were closed.
+func (c *conn) extendDeadlineByStall() bool {
+	stall := c.s.clock.totalStalls() - c.stallsAtDeadline
+	c.deadline, c.stallsAtDeadline = c.deadline.Add(stall), c.stallsAtDeadline+stall
 	return stall > 0 && c.nc.SetReadDeadline(c.deadline) == nil
 }
 
-// extend moves the read deadline between requests. Within a request, and until the
-// peer has authenticated, the deadline is fixed, so that a slow peer cannot hold the
-// connection.
-func (c *conn) extend() error {
+// extendReadDeadline sets the read deadline to Config.IdleTimeout from now. Within a request, and until the peer has
+// authenticated, it leaves the deadline alone, so that a slow peer cannot keep the connection open indefinitely.
+func (c *conn) extendReadDeadline() error {
 	if c.inFrame || c.handshake != nil {
 		return nil
 	}
 	now, timeout := time.Now(), c.s.cfg.IdleTimeout
+	// Skip the update until an eighth of the timeout has passed, so that most reads don't pay for it.
 	if c.deadline.Sub(now) > timeout-timeout/8 {
 		return nil
 	}
-	c.deadline, c.stalled = now.Add(timeout), c.s.clock.stalled()
+	c.deadline, c.stallsAtDeadline = now.Add(timeout), c.s.clock.totalStalls()
 	return c.nc.SetReadDeadline(c.deadline)
 }
 
-// serve runs until the connection ends. It returns only errors that are worth
-// logging.
+// serve handles requests until the connection ends, and then closes it. It returns nil after a normal disconnect, and
+// otherwise an error that is worth logging.
 func (c *conn) serve() error {
 	defer c.close()
-	if err := c.negotiate(); err != nil {
-		return c.readFailed(err)
+	if err := c.negotiateTLS(); err != nil {
+		return c.handleReadError(err)
 	}
 	for {
 		c.inFrame = false
 		f, err := c.in.Next()
 		if err != nil {
-			return c.readFailed(err)
+			return c.handleReadError(err)
 		}
-		if err := c.handle(f); err != nil {
-			_ = c.out.flush() // earlier responses; err explains why there are no more
-			if errors.As(err, new(errHangUp)) {
+		if err := c.handleFrame(f); err != nil {
+			_ = c.out.flush() // send the earlier responses; err already explains why the connection ends
+			if errors.As(err, new(hangUpError)) {
 				c.linger()
 			}
 			return err
@@ -155,23 +164,25 @@ func (c *conn) serve() error {
 	}
 }
 
+// close releases the connection's streams, buffers and budgeted memory, and closes the socket.
 func (c *conn) close() {
 	c.in.Close()
 	for id := range c.streams {
-		c.forget(id)
+		c.removeStream(id)
 	}
-	c.out.release()
+	c.out.releaseBuffer()
 	c.nc.Close()
 }
 
-// readFailed responds to a rejected frame if possible, and filters out errors from normal disconnects.
-func (c *conn) readFailed(err error) error {
-	var refused *wire.FrameError
+// handleReadError counts a failed read in the metrics and, if the request ID of a rejected frame is known, responds to
+// that request. It returns the error to log, which is nil if the peer has disconnected or was merely idle.
+func (c *conn) handleReadError(err error) error {
+	var frameErr *wire.FrameError
 	switch {
-	case errors.As(err, &refused):
-		c.s.metrics.refused.WithLabelValues(refusal(err)).Inc()
-		if refused.Known {
-			c.failAndFlush(refused.RequestID, fmt.Errorf("java.lang.IllegalArgumentException: %w", refused))
+	case errors.As(err, &frameErr):
+		c.s.metrics.refused.WithLabelValues(refusalLabel(err)).Inc()
+		if frameErr.Known {
+			c.failAndFlush(frameErr.RequestID, fmt.Errorf("java.lang.IllegalArgumentException: %w", frameErr))
 			c.linger()
 		}
 		return err
@@ -193,15 +204,15 @@ func (c *conn) readFailed(err error) error {
 	return err
 }
 
-// failAndFlush responds to a request before the connection is closed; the response may
-// be lost.
+// failAndFlush sends a failure for a request just before the connection is closed. It ignores write errors, so the
+// response may be lost.
 func (c *conn) failAndFlush(requestID int64, err error) {
-	_ = c.fail(requestID, err)
+	_ = c.sendFailure(requestID, err)
 	_ = c.out.flush()
 }
 
-// linger lets the peer read the last response: closing a socket with unread input
-// would reset the connection and could destroy the response.
+// linger closes the sending side and discards input for a while, so that the peer can read the last response. Closing a
+// socket with unread input would reset the connection, which could destroy the response.
 func (c *conn) linger() {
 	if half, ok := c.nc.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite() // an error means that the connection is broken anyway
@@ -210,12 +221,14 @@ func (c *conn) linger() {
 	_, _ = io.CopyN(io.Discard, c.nc, lingerBytes)
 }
 
+// Limits on how long linger waits, and on how much input it discards.
 const (
 	lingerTime  = time.Second
 	lingerBytes = 1 << 20
 )
 
-func refusal(err error) string {
+// refusalLabel returns the "reason" label under which the metric refused_total counts a rejected frame.
+func refusalLabel(err error) string {
 	switch {
 	case errors.Is(err, wire.ErrFrameTooLarge):
 		return "too_large"
@@ -225,8 +238,8 @@ func refusal(err error) string {
 	return "malformed"
 }
 
-// handle processes one frame. An error ends the connection.
-func (c *conn) handle(f wire.Frame) error {
+// handleFrame processes one frame. An error ends the connection.
+func (c *conn) handleFrame(f wire.Frame) error {
 	if c.handshake != nil {
 		return c.authenticate(f)
 	}
@@ -236,47 +249,49 @@ func (c *conn) handle(f wire.Frame) error {
 	case wire.StreamRequest:
 		return c.fetchStream(f.Stream)
 	case wire.RPCRequest:
-		return c.rpc(f)
+		return c.handleRPC(f)
 	case wire.OneWayMessage:
-		return c.oneWay(f.Body)
+		return c.handleOneWay(f.Body)
 	case wire.MergedBlockMetaRequest:
-		return c.fail(f.RequestID, unsupported("Cannot handle shuffle block merge"))
+		return c.sendFailure(f.RequestID, unsupported("Cannot handle shuffle block merge"))
 	case wire.UploadStream:
 		err := unsupported("Cannot handle shuffle block merge")
 		c.failAndFlush(f.RequestID, err)
-		return errHangUp{err} // its raw bytes follow, but we do not read them
+		return hangUpError{err} // its raw bytes follow, but we do not read them
 	}
-	return errHangUp{fmt.Errorf("%w: %s is not a request", wire.ErrMalformed, f.Type)}
+	return hangUpError{fmt.Errorf("%w: %s is not a request", wire.ErrMalformed, f.Type)}
 }
 
-// authenticate passes a frame to the handshake. Until that succeeds, nothing else is
-// allowed.
+// authenticate passes a frame to the handshake, and sends the reply. Until the handshake succeeds, any frame other than
+// an RPC ends the connection. So does a fatal handshake error, or maxHandshakes failures.
 func (c *conn) authenticate(f wire.Frame) error {
 	if f.Type != wire.RPCRequest {
 		c.s.metrics.auth.WithLabelValues("none", "refused").Inc()
-		return errHangUp{fmt.Errorf("%s before authentication", f.Type)}
+		return hangUpError{fmt.Errorf("%s before authentication", f.Type)}
 	}
 	reply, err := c.handshake.Receive(f.Body)
 	if err != nil {
-		c.failures++
+		c.failedHandshakes++
 		c.s.metrics.auth.WithLabelValues("unknown", "failed").Inc()
-		failed := c.fail(f.RequestID, fmt.Errorf("java.lang.IllegalArgumentException: %w", err))
-		var e *auth.Error
-		if errors.As(err, &e) && e.Fatal || c.failures >= maxHandshakes {
-			return errHangUp{err}
+		writeErr := c.sendFailure(f.RequestID, fmt.Errorf("java.lang.IllegalArgumentException: %w", err))
+		var authErr *auth.Error
+		if (errors.As(err, &authErr) && authErr.Fatal) || c.failedHandshakes >= maxHandshakes {
+			return hangUpError{err}
 		}
-		return failed
+		return writeErr
 	}
-	if err := c.out.frame(wire.Frame{Type: wire.RPCResponse, RequestID: f.RequestID, Body: reply}); err != nil {
+	if err := c.out.writeFrame(wire.Frame{Type: wire.RPCResponse, RequestID: f.RequestID, Body: reply}); err != nil {
 		return err
 	}
 	if session := c.handshake.Session(); session != nil {
-		return c.authenticated(session)
+		return c.startSession(session)
 	}
 	return nil
 }
 
-func (c *conn) authenticated(session *auth.Session) error {
+// startSession binds the connection to the authenticated application, and raises the limit on frames to
+// Config.MaxRequestBytes. If the handshake has negotiated encryption, it turns that on in both directions.
+func (c *conn) startSession(session *auth.Session) error {
 	c.s.metrics.auth.WithLabelValues(session.Mechanism, "ok").Inc()
 	c.s.log.Debug("connection authenticated", "remote", c.remote, "app", session.AppID, "mechanism", session.Mechanism)
 	c.handshake, c.appID = nil, session.AppID
@@ -284,25 +299,26 @@ func (c *conn) authenticated(session *auth.Session) error {
 	if session.Channel == nil {
 		return nil
 	}
-	if err := c.out.flush(); err != nil { // the response itself is not encrypted
+	if err := c.out.flush(); err != nil { // the handshake's last response is not encrypted
 		return err
 	}
-	if secure, ok := c.nc.(*rpctls.Conn); ok {
-		secure.Encrypt(session.Channel)
+	if tlsConn, ok := c.nc.(*rpctls.Conn); ok {
+		tlsConn.Encrypt(session.Channel)
 		return nil
 	}
 	c.out.channel = session.Channel
-	sealed := &sealedReader{c: c}
-	ahead := c.in.Reset(sealed)
-	sealed.plain = session.Channel.Reader(io.MultiReader(bytes.NewReader(ahead), connReader{c}))
+	// Bytes that c.in has read ahead are already encrypted, so they must pass through the channel too.
+	decrypting := &decryptingReader{c: c}
+	ahead := c.in.Reset(decrypting)
+	decrypting.plain = session.Channel.Reader(io.MultiReader(bytes.NewReader(ahead), connReader{c}))
 	return nil
 }
 
-// sealedReader decrypts the input. Output must be flushed before the reader waits, even if encrypted bytes were
-// read ahead; connReader does both.
-type sealedReader struct {
+// decryptingReader is the source of a conn's wire.Reader once encryption has started. It exists to break a cycle:
+// wire.Reader.Reset needs the new source, but plain can be built only from the bytes that Reset returns.
+type decryptingReader struct {
 	c     *conn
 	plain io.Reader
 }
 
-func (r *sealedReader) Read(p []byte) (int, error) { return r.plain.Read(p) }
+func (r *decryptingReader) Read(p []byte) (int, error) { return r.plain.Read(p) }

@@ -37,7 +37,7 @@ func SendBlock(s *Service, nc net.Conn, timeout time.Duration, loc *blocks.Locat
 		return err
 	}
 	defer b.Close()
-	return newOutput(nc, timeout, DefaultConfig().SendfileBytes).block(nil, b)
+	return newOutput(nc, timeout, DefaultConfig().SendfileBytes).writeBlock(nil, b)
 }
 
 var PeerUID = peerUID
@@ -49,7 +49,7 @@ func Listener(s *Service) *net.Listener { return &s.listener }
 func Stall(s *Service, d time.Duration) {
 	s.clock.mu.Lock()
 	defer s.clock.mu.Unlock()
-	s.clock.read = s.clock.read.Add(-d)
+	s.clock.lastUpdate = s.clock.lastUpdate.Add(-d)
 }
 
 // LimitConnections changes MaxConnections of a service without connections.

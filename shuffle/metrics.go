@@ -12,8 +12,8 @@ const (
 	metricsSubsystem = "shuffle"
 )
 
-// metrics are the service's own metrics; gauges read their values directly from
-// the source.
+// metrics holds the collectors that the service updates as it works. The help texts in newMetrics say what each one
+// measures.
 type metrics struct {
 	registry    *prometheus.Registry
 	blocks      prometheus.Counter
@@ -30,6 +30,8 @@ type metrics struct {
 	openStreams prometheus.Gauge
 }
 
+// newMetrics creates the metrics of s in a registry of their own. Besides the fields of metrics, it registers
+// collectors that read their values from s, its registry and its store at each scrape.
 func newMetrics(s *Service) *metrics {
 	opts := func(name, help string) prometheus.Opts {
 		return prometheus.Opts{Namespace: metricsNamespace, Subsystem: metricsSubsystem, Name: name, Help: help}
@@ -53,23 +55,29 @@ func newMetrics(s *Service) *metrics {
 		heartbeats:  counter("heartbeats_total", "Heartbeats received from known drivers."),
 		expired:     counter("expired_apps_total", "Applications removed because they stopped sending heartbeats."),
 		openStreams: prometheus.NewGauge(prometheus.GaugeOpts(opts("open_streams", "Streams not completely fetched yet."))),
-		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{Namespace: metricsNamespace, Subsystem: metricsSubsystem,
-			Name: "request_seconds", Help: "Time to handle an RPC.", Buckets: prometheus.ExponentialBuckets(50e-6, 4, 9)}, []string{"message"}),
+		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Namespace: metricsNamespace, Subsystem: metricsSubsystem,
+			Name: "request_seconds", Help: "Time to handle an RPC.", Buckets: prometheus.ExponentialBuckets(50e-6, 4, 9),
+		}, []string{"message"}),
 	}
 	m.registry.MustRegister(m.blocks, m.bytes, m.requests, m.latency, m.failures, m.refused, m.auth, m.transports, m.cleanups, m.heartbeats,
 		m.expired, m.openStreams, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	gauge := func(name, help string, read func() int64) {
-		m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts(opts(name, help)), func() float64 { return float64(read()) }))
+		value := func() float64 { return float64(read()) }
+		m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts(opts(name, help)), value))
 	}
-	gauge("connections", "Open connections.", func() int64 { return int64(s.connections()) })
+	gauge("connections", "Open connections.", func() int64 { return int64(s.connCount()) })
 	gauge("registered_apps", "Known applications.", func() int64 { n, _ := s.registry.Counts(); return int64(n) })
 	gauge("registered_executors", "Known executors.", func() int64 { _, n := s.registry.Counts(); return int64(n) })
 	gauge("pending_removals", "Directories waiting to be deleted.", func() int64 { return int64(len(s.registry.Pending())) })
-	gauge("chunks_in_flight", "Blocks being sent.", s.inFlight.Load)
-	gauge("request_memory_bytes", "Memory of large requests and open streams.", func() int64 { return s.frames.inUse() + s.streams.inUse() })
+	gauge("chunks_in_flight", "Blocks being sent.", s.chunksInFlight.Load)
+	gauge("request_memory_bytes", "Memory of large requests and open streams.", func() int64 {
+		return s.frameBudget.inUse() + s.streamBudget.inUse()
+	})
 	gauge("index_cache_bytes", "Size of the index cache.", func() int64 { return s.store.Stats().IndexBytes })
 	count := func(name, help string, read func() int64) {
-		m.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts(opts(name, help)), func() float64 { return float64(read()) }))
+		value := func() float64 { return float64(read()) }
+		m.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts(opts(name, help)), value))
 	}
 	count("index_cache_hits_total", "Lookups answered by the index cache.", func() int64 { return s.store.Stats().IndexHits })
 	count("index_cache_misses_total", "Lookups that read an index file.", func() int64 { return s.store.Stats().IndexMisses })
@@ -77,12 +85,14 @@ func newMetrics(s *Service) *metrics {
 	return m
 }
 
-func (m *metrics) sent(n int64) {
+// observeBlock records that a block of n bytes was sent.
+func (m *metrics) observeBlock(n int64) {
 	m.blocks.Inc()
 	m.bytes.Add(float64(n))
 }
 
-func (m *metrics) rpc(message string, took time.Duration, err error) {
+// observeRPC records the outcome and duration of an RPC. message is Spark's name for the type of the request.
+func (m *metrics) observeRPC(message string, took time.Duration, err error) {
 	outcome := "ok"
 	if err != nil {
 		outcome = "failed"

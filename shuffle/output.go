@@ -15,88 +15,91 @@ import (
 )
 
 const (
-	// gatherSize is the size of the write buffer: enough for a block of 64 KiB
-	// and some small ones.
-	gatherSize = 128 << 10
-	// maxGathered is the largest block that is buffered on an unencrypted
-	// connection.
-	maxGathered = 64 << 10
-	// sendPiece is how many bytes of a large block are sent under one write
+	// writeBufferSize is the size of the write buffer: enough for a block of maxBufferedBlock bytes and some small
+	// ones.
+	writeBufferSize = 128 << 10
+	// maxBufferedBlock caps Config.SendfileBytes. On an unencrypted TCP connection, blocks of this size or more are
+	// never buffered.
+	maxBufferedBlock = 64 << 10
+	// maxSendfileBytes is how many bytes of a large block are sent under one write
 	// deadline.
-	sendPiece = 8 << 20
+	maxSendfileBytes = 8 << 20
 )
 
-// gatherBuffers pools the write buffers. A connection holds one only while it
+// writeBuffers pools the write buffers. A connection holds one only while it
 // has something to write, so idle connections are cheap.
-var gatherBuffers = sync.Pool{New: func() any { return new([gatherSize]byte) }}
+var writeBuffers = sync.Pool{New: func() any { return new([writeBufferSize]byte) }}
 
-// output writes frames to one connection. Small frames are combined into one
-// write; large blocks are sent with sendfile(2).
+// output writes frames to one connection, and is used only by that connection's goroutine. Small frames and blocks are
+// combined into one write. Large blocks are sent with sendfile(2), unless they have to be encrypted.
 type output struct {
-	nc       net.Conn
-	raw      syscall.RawConn // nil: not a TCP connection
-	channel  auth.Channel    // nil: not encrypted
-	timeout  time.Duration
-	sendfile int64
-	deadline time.Time
-	pooled   *[gatherSize]byte
-	buf      []byte
+	nc          net.Conn
+	raw         syscall.RawConn        // nil unless nc is a plain TCP connection
+	channel     auth.Channel           // encrypts the output; nil if there is no encryption, or if rpctls.Conn applies it
+	timeout     time.Duration          // for each write
+	sendfileMin int64                  // size of the smallest block to send with sendfile(2)
+	deadline    time.Time              // the current write deadline
+	pooled      *[writeBufferSize]byte // borrowed from writeBuffers; nil while nothing is queued
+	buf         []byte                 // the queued bytes; backed by pooled, unless a large frame has outgrown that
 }
 
-func newOutput(nc net.Conn, timeout time.Duration, sendfile int64) *output {
-	o := &output{nc: nc, timeout: timeout, sendfile: min(sendfile, maxGathered)}
+func newOutput(nc net.Conn, timeout time.Duration, sendfileMin int64) *output {
+	o := &output{nc: nc, timeout: timeout, sendfileMin: min(sendfileMin, maxBufferedBlock)}
 	if tcp, ok := nc.(*net.TCPConn); ok {
 		o.raw, _ = tcp.SyscallConn()
 	}
 	return o
 }
 
-// take ensures that there is a buffer.
-func (o *output) take() {
+// ensureBuffer borrows a write buffer from the pool, unless o already has one.
+func (o *output) ensureBuffer() {
 	if o.pooled == nil {
-		o.pooled = gatherBuffers.Get().(*[gatherSize]byte)
+		o.pooled = writeBuffers.Get().(*[writeBufferSize]byte)
 		o.buf = o.pooled[:0]
 	}
 }
 
-// frame queues a frame that is not followed by raw bytes.
-func (o *output) frame(f wire.Frame) error {
-	o.take()
+// writeFrame queues a frame that is not followed by raw bytes, and flushes if the buffer is full.
+func (o *output) writeFrame(f wire.Frame) error {
+	o.ensureBuffer()
 	o.buf = wire.AppendFrame(o.buf, f)
-	if len(o.buf) >= gatherSize {
+	if len(o.buf) >= writeBufferSize {
 		return o.flush()
 	}
 	return nil
 }
 
-// errBlock means that reading a block failed before any of it was sent, so a
-// failure can be sent instead.
-type errBlock struct{ error }
+// blockReadError means that reading a block failed before any of it was sent, so that a failure frame can be sent in
+// its place.
+type blockReadError struct{ error }
 
-// block queues head and then the block. After an errBlock, the connection is
-// still usable; after any other error, it must be closed.
-func (o *output) block(head []byte, b blocks.Block) error {
-	if o.channel == nil && o.raw != nil && b.Len >= o.sendfile {
-		return o.large(head, b)
+// writeBlock writes header, followed by the contents of b. The end of the data may stay queued until the next flush.
+// After a blockReadError, the connection is still usable. After any other error, the peer may have received part of a
+// frame, so the connection must be closed.
+func (o *output) writeBlock(header []byte, b blocks.Block) error {
+	if o.channel == nil && o.raw != nil && b.Len >= o.sendfileMin {
+		return o.sendLargeBlock(header, b)
 	}
-	o.take()
-	if len(o.buf)+len(head)+int(min(b.Len, maxGathered)) > gatherSize {
+	o.ensureBuffer()
+	// Make space for the header and the start of the block together, so that the header can still be taken back if the
+	// first read fails.
+	if len(o.buf)+len(header)+int(min(b.Len, maxBufferedBlock)) > writeBufferSize {
 		if err := o.flush(); err != nil {
 			return err
 		}
-		o.take()
+		o.ensureBuffer()
 	}
 	start := len(o.buf)
-	o.buf = append(o.buf, head...)
+	o.buf = append(o.buf, header...)
 	for off := int64(0); off < b.Len; {
-		room := o.buf[len(o.buf):gatherSize]
-		n, err := b.ReadAt(room[:min(int64(len(room)), b.Len-off)], off)
+		free := o.buf[len(o.buf):writeBufferSize]
+		n, err := b.ReadAt(free[:min(int64(len(free)), b.Len-off)], off)
 		if err != nil && !errors.Is(err, io.EOF) {
 			if off > 0 {
 				return fmt.Errorf("block cut short at %d of %d bytes: %w", off, b.Len, err)
 			}
 			o.buf = o.buf[:start]
-			return errBlock{err}
+			return blockReadError{err}
 		}
 		off += int64(n)
 		o.buf = o.buf[:len(o.buf)+n]
@@ -104,29 +107,29 @@ func (o *output) block(head []byte, b blocks.Block) error {
 			if err := o.flush(); err != nil {
 				return err
 			}
-			o.take()
+			o.ensureBuffer()
 		}
 	}
 	return nil
 }
 
-// large sends the buffered output with a hint that more follows, and then the
-// block without copying it.
-func (o *output) large(head []byte, b blocks.Block) error {
-	o.take()
-	o.buf = append(o.buf, head...)
-	if err := o.extend(); err != nil {
+// sendLargeBlock sends the queued output and header with a hint that more follows, and then sends b with sendfile(2),
+// which avoids copying it.
+func (o *output) sendLargeBlock(header []byte, b blocks.Block) error {
+	o.ensureBuffer()
+	o.buf = append(o.buf, header...)
+	if err := o.extendDeadline(); err != nil {
 		return err
 	}
 	if err := writeMore(o.nc, o.raw, o.buf); err != nil {
 		return err
 	}
-	o.release()
+	o.releaseBuffer()
 	for off := int64(0); off < b.Len; {
-		if err := o.extend(); err != nil {
+		if err := o.extendDeadline(); err != nil {
 			return err
 		}
-		n, err := sendfile(o.nc, o.raw, b, off, min(sendPiece, b.Len-off))
+		n, err := sendfile(o.nc, o.raw, b, off, min(maxSendfileBytes, b.Len-off))
 		if err != nil {
 			return err
 		}
@@ -135,12 +138,12 @@ func (o *output) large(head []byte, b blocks.Block) error {
 	return nil
 }
 
-// flush writes the buffered output.
+// flush encrypts the queued output if necessary, writes it, and releases the buffer.
 func (o *output) flush() error {
 	if len(o.buf) == 0 {
 		return nil
 	}
-	if err := o.extend(); err != nil {
+	if err := o.extendDeadline(); err != nil {
 		return err
 	}
 	p := o.buf
@@ -148,21 +151,22 @@ func (o *output) flush() error {
 		p = o.channel.Seal(p)
 	}
 	_, err := o.nc.Write(p)
-	o.release()
+	o.releaseBuffer()
 	return err
 }
 
-// release returns the buffer to the pool, unless a large frame has replaced it.
-func (o *output) release() {
+// releaseBuffer discards any queued output, and returns the borrowed buffer to the pool.
+func (o *output) releaseBuffer() {
 	if o.pooled != nil {
-		gatherBuffers.Put(o.pooled)
+		writeBuffers.Put(o.pooled)
 		o.pooled = nil
 	}
 	o.buf = nil
 }
 
-// extend pushes back the write deadline, skipping the update if it was done recently.
-func (o *output) extend() error {
+// extendDeadline sets the write deadline to o.timeout from now. It skips the update until an eighth of the timeout has
+// passed, so that most writes don't pay for it.
+func (o *output) extendDeadline() error {
 	now := time.Now()
 	if o.deadline.Sub(now) > o.timeout-o.timeout/8 {
 		return nil

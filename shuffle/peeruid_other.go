@@ -4,4 +4,5 @@ package shuffle
 
 import "net"
 
+// peerUID returns -1, which means that the peer's user is unknown. Only the version for Linux can find it out.
 func peerUID(net.Conn) int { return -1 }

@@ -19,10 +19,10 @@ import (
 // secretEnv is the variable in which Spark's own launchers pass the secret.
 const secretEnv = "_SPARK_AUTH_SECRET"
 
-// never stands for a timeout that is turned off.
-const never = 100 * 365 * 24 * time.Hour
+// noTimeout, which is about a century, stands for a timeout that is turned off.
+const noTimeout = 100 * 365 * 24 * time.Hour
 
-// maxSASLBlock is the largest MaxEncryptedBlock that package auth takes.
+// maxSASLBlock is the largest value that package auth accepts for Config.MaxEncryptedBlock.
 const maxSASLBlock = 1 << 20
 
 // FromProperties applies Spark's settings, and this service's extensions, to [DefaultConfig]. It ignores unrelated
@@ -35,19 +35,22 @@ func FromProperties(props map[string]string) (Config, error) {
 		port := p.intBetween(sparkconf.ShufflePort, 0, math.MaxUint16) // 0 picks a free port
 		c.Addr = net.JoinHostPort("", strconv.FormatInt(port, 10))
 	}
-	c.IdleTimeout = limit(p, sparkconf.ShuffleIdleTimeout, limit(p, sparkconf.NetworkTimeout, c.IdleTimeout, never), never)
-	c.AuthTimeout = limit(p, sparkconf.AuthTimeout, limit(p, sparkconf.SASLTimeout, c.AuthTimeout, c.AuthTimeout), c.AuthTimeout)
+	// Each timeout has a specific property, which defaults to a more general one. AuthTimeout cannot be turned off.
+	networkTimeout := quantityOrOff(p, sparkconf.NetworkTimeout, c.IdleTimeout, noTimeout)
+	c.IdleTimeout = quantityOrOff(p, sparkconf.ShuffleIdleTimeout, networkTimeout, noTimeout)
+	saslTimeout := quantityOrOff(p, sparkconf.SASLTimeout, c.AuthTimeout, c.AuthTimeout)
+	c.AuthTimeout = quantityOrOff(p, sparkconf.AuthTimeout, saslTimeout, c.AuthTimeout)
 	c.CleanerInterval = quantity(p, sparkconf.ShuffleCleanerInterval)
-	c.IndexCacheBytes = limit(p, sparkconf.ShuffleIndexCacheSize, c.IndexCacheBytes, 0)
+	c.IndexCacheBytes = quantityOrOff(p, sparkconf.ShuffleIndexCacheSize, c.IndexCacheBytes, 0)
 	c.MaxChunksInFlight = max(0, p.int(sparkconf.ShuffleMaxChunks))
 	if c.MaxChunksInFlight == math.MaxInt64 { // Spark's value for "no limit"
 		c.MaxChunksInFlight = 0
 	}
-	c.ReceiveBuffer = int(limit(p, sparkconf.ShuffleReceiveBuffer, 0, 0))
-	c.SendBuffer = int(limit(p, sparkconf.ShuffleSendBuffer, 0, 0))
-	p.extensions(&c)
-	c.Auth = p.auth()
-	p.tls(&c, props)
+	c.ReceiveBuffer = int(quantityOrOff(p, sparkconf.ShuffleReceiveBuffer, 0, 0))
+	c.SendBuffer = int(quantityOrOff(p, sparkconf.ShuffleSendBuffer, 0, 0))
+	p.readExtensions(&c)
+	c.Auth = p.readAuth()
+	p.readTLS(&c, props)
 	for _, m := range sparkconf.ShuffleMisspellings(p.conf) {
 		if m.Meant == "" {
 			p.warn("unknown property %s; check the spelling", m.Name)
@@ -63,8 +66,8 @@ func FromProperties(props map[string]string) (Config, error) {
 	return c, nil
 }
 
-// extensions reads the keys that only this service has.
-func (p *properties) extensions(c *Config) {
+// readExtensions sets the fields of c for the properties that Spark's own service does not have.
+func (p *properties) readExtensions(c *Config) {
 	c.OrphanTimeout = quantity(p, sparkconf.ShuffleOrphanTimeout)
 	c.OrphanUnregistered = p.bool(sparkconf.ShuffleOrphanUnregistered)
 	c.AllowedDirs = sparkconf.ShuffleAllowedDirs.Get(p.conf)
@@ -78,10 +81,12 @@ func (p *properties) extensions(c *Config) {
 	c.AccessLogEvery = int(p.int(sparkconf.ShuffleAccessLogEvery))
 }
 
-func (p *properties) auth() *auth.Config {
+// readAuth returns the settings for authentication, or nil if spark.authenticate is off.
+func (p *properties) readAuth() *auth.Config {
 	if !p.bool(sparkconf.Authenticate) {
 		return nil
 	}
+	maxBlock := quantityOrOff(p, sparkconf.SASLMaxBlockSize, sparkconf.SASLMaxBlockSize.DefaultValue(), 0)
 	c := &auth.Config{
 		Crypto:            p.bool(sparkconf.Crypto),
 		SASLFallback:      p.bool(sparkconf.SASLFallback),
@@ -89,56 +94,60 @@ func (p *properties) auth() *auth.Config {
 		Cipher:            sparkconf.Cipher.GetOr(p.conf, auth.AESCTR),
 		EngineVersion:     int(p.int(sparkconf.AuthEngineVersion)),
 		AlwaysEncrypt:     p.bool(sparkconf.SASLAlwaysEncrypt),
-		MaxEncryptedBlock: int(min(limit(p, sparkconf.SASLMaxBlockSize, sparkconf.SASLMaxBlockSize.DefaultValue(), 0), maxSASLBlock)),
+		MaxEncryptedBlock: int(min(maxBlock, maxSASLBlock)),
 	}
+	// Accept the name of the cipher regardless of upper or lower case.
 	for _, cipher := range []string{auth.AESCTR, auth.AESGCM} {
 		if strings.EqualFold(c.Cipher, cipher) {
 			c.Cipher = cipher
 		}
 	}
 	var err error
-	if c.Secrets, err = p.secrets(); err != nil {
-		p.problem("%v", err)
+	if c.Secrets, err = p.readSecrets(); err != nil {
+		p.addProblem("%v", err)
 	} else if err := c.Validate(); err != nil {
-		p.problem("%v", err)
+		p.addProblem("%v", err)
 	}
 	return c
 }
 
-// secrets combines the secret shared by all applications with the file of per-application secrets, which take
-// precedence.
-func (p *properties) secrets() (auth.Secrets, error) {
-	common := sparkconf.AuthSecret.GetOr(p.conf, os.Getenv(secretEnv))
-	if file := sparkconf.AuthSecretFile.Get(p.conf); file != "" && common == "" {
+// readSecrets returns the function that looks up an application's secret. An entry in spark.shuffle.service.secretsFile
+// takes precedence over the secret that all applications share. The shared secret is the first that is set of
+// spark.authenticate.secret, the variable secretEnv and spark.authenticate.secret.file.
+func (p *properties) readSecrets() (auth.Secrets, error) {
+	shared := sparkconf.AuthSecret.GetOr(p.conf, os.Getenv(secretEnv))
+	if file := sparkconf.AuthSecretFile.Get(p.conf); file != "" && shared == "" {
 		raw, err := textfile.ReadRaw(file)
 		if err != nil {
 			return nil, fmt.Errorf("spark.authenticate.secret.file: %w", err)
 		}
-		common = sparkFileSecret(raw)
+		shared = sparkFileSecret(raw)
 	}
 	file := sparkconf.ShuffleSecretsFile.Get(p.conf)
 	switch {
 	case file != "":
-		s, err := newSecretsFile(file, common)
+		s, err := newSecretsFile(file, shared)
 		if err != nil {
 			return nil, fmt.Errorf("spark.shuffle.service.secretsFile: %w", err)
 		}
 		return s.lookup, nil
-	case common == "":
+	case shared == "":
 		return nil, fmt.Errorf("spark.authenticate is on but there is no secret; set spark.authenticate.secret, "+
 			"spark.authenticate.secret.file, spark.shuffle.service.secretsFile or the environment variable %s", secretEnv)
 	}
-	return func(string) (string, bool) { return common, true }, nil
+	return func(string) (string, bool) { return shared, true }, nil
 }
 
-// properties reads sparkconf's keys by this service's rules, and collects all problems. Unlike a
-// sparkconf.Reader, it treats a blank value as not set, and allows spaces before a unit.
+// properties reads sparkconf's keys by this service's rules. Its methods record an invalid value as a problem and carry
+// on, so that FromProperties can report all of them at once. Unlike a sparkconf.Reader, it treats a blank value as not
+// set, and allows spaces before a unit.
 type properties struct {
 	conf     sparkconf.Conf
-	problems []string
-	warnings []string
+	problems []string // make FromProperties fail
+	warnings []string // become Config.Warnings
 }
 
+// newProperties returns a reader for values, with each value trimmed and the blank ones dropped.
 func newProperties(values map[string]string) *properties {
 	trimmed := make(map[string]string, len(values))
 	for key, value := range values {
@@ -149,7 +158,7 @@ func newProperties(values map[string]string) *properties {
 	return &properties{conf: sparkconf.View(trimmed)}
 }
 
-func (p *properties) problem(format string, args ...any) {
+func (p *properties) addProblem(format string, args ...any) {
 	p.problems = append(p.problems, fmt.Sprintf(format, args...))
 }
 
@@ -157,40 +166,48 @@ func (p *properties) warn(format string, args ...any) {
 	p.warnings = append(p.warnings, fmt.Sprintf(format, args...))
 }
 
+// bool returns the value of a boolean property, or its default if it is not set or is invalid.
 func (p *properties) bool(key *sparkconf.Property[bool]) bool {
 	v, err := key.Get(p.conf)
 	if err != nil {
-		p.problem("%s is %q, must be true or false", key.Name, key.Raw(p.conf))
+		p.addProblem("%s is %q, must be true or false", key.Name, key.Raw(p.conf))
 	}
 	return v
 }
 
+// int is intBetween with the range that the property declares.
 func (p *properties) int(key *sparkconf.Property[int64]) int64 {
-	least, most := key.Range()
-	return p.intBetween(key, least, most)
+	minValue, maxValue := key.Range()
+	return p.intBetween(key, minValue, maxValue)
 }
 
-func (p *properties) intBetween(key *sparkconf.Property[int64], least, most int64) int64 {
+// intBetween returns the value of an integer property, or its default if it is not set or is invalid. A value outside
+// [minValue, maxValue] is invalid.
+func (p *properties) intBetween(key *sparkconf.Property[int64], minValue, maxValue int64) int64 {
 	n, err := key.Get(p.conf)
 	switch {
-	case !key.IsSet(p.conf), err == nil && n >= least && n <= most:
+	case !key.IsSet(p.conf), err == nil && n >= minValue && n <= maxValue:
 		return n
-	case least == math.MinInt64:
-		p.problem("%s is %q, must be a whole number", key.Name, key.Raw(p.conf))
-	case most == math.MaxInt64:
-		p.problem("%s is %q, must be a whole number from %d", key.Name, key.Raw(p.conf), least)
+	case minValue == math.MinInt64:
+		p.addProblem("%s is %q, must be a whole number", key.Name, key.Raw(p.conf))
+	case maxValue == math.MaxInt64:
+		p.addProblem("%s is %q, must be a whole number from %d", key.Name, key.Raw(p.conf), minValue)
 	default:
-		p.problem("%s is %q, must be a whole number from %d to %d", key.Name, key.Raw(p.conf), least, most)
+		p.addProblem("%s is %q, must be a whole number from %d to %d", key.Name, key.Raw(p.conf), minValue, maxValue)
 	}
 	return key.DefaultValue()
 }
 
-var withUnit = regexp.MustCompile(`^\+?(-?[0-9]+)\s*([a-z]*)$`)
+// quantityPattern matches a duration or a size in lower case. Its groups are the number and the unit, which may be
+// empty.
+var quantityPattern = regexp.MustCompile(`^\+?(-?[0-9]+)\s*([a-z]*)$`)
 
-// limit reads a duration or a size for which Spark takes any number. It returns off for one that is zero, negative
-// or too large to represent.
-func limit[T ~int64](p *properties, key *sparkconf.Property[T], def, off T) T {
-	if m := withUnit.FindStringSubmatch(strings.ToLower(key.Raw(p.conf))); m != nil && key.IsSet(p.conf) {
+// quantityOrOff reads a duration or a size for which Spark accepts any number. It returns off if the value is zero,
+// negative or too large to represent, and otherwise behaves like quantityOr.
+func quantityOrOff[T ~int64](p *properties, key *sparkconf.Property[T], def, off T) T {
+	if m := quantityPattern.FindStringSubmatch(strings.ToLower(key.Raw(p.conf))); m != nil && key.IsSet(p.conf) {
+		// Parse fails both for an unknown unit and for an overflow. Parsing the unit with the number 1 tells them
+		// apart.
 		_, knownUnit := key.Parse("1" + m[2])
 		if n, ok := key.Parse(m[1] + m[2]); knownUnit && (!ok || n <= 0) {
 			return off
@@ -199,20 +216,21 @@ func limit[T ~int64](p *properties, key *sparkconf.Property[T], def, off T) T {
 	return quantityOr(p, key, def)
 }
 
-// quantity reads a positive duration or a size.
+// quantity is quantityOr with the property's own default.
 func quantity[T ~int64](p *properties, key *sparkconf.Property[T]) T {
 	return quantityOr(p, key, key.DefaultValue())
 }
 
+// quantityOr reads a duration or a size that must be positive. It returns def if the property is not set or is invalid.
 func quantityOr[T ~int64](p *properties, key *sparkconf.Property[T], def T) T {
 	if !key.IsSet(p.conf) {
 		return def
 	}
 	v := strings.ToLower(key.Raw(p.conf))
-	if n, ok := key.Parse(withUnit.ReplaceAllString(v, "$1$2")); ok && n > 0 {
+	if n, ok := key.Parse(quantityPattern.ReplaceAllString(v, "$1$2")); ok && n > 0 {
 		return n
 	}
-	p.problem("%s is %q, must be a positive whole number, optionally with one of the units %s",
+	p.addProblem("%s is %q, must be a positive whole number, optionally with one of the units %s",
 		key.Name, v, strings.Join(key.Units(), " "))
 	return def
 }

@@ -11,79 +11,87 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
+// This file handles the messages in RPC and one-way frames, as Spark's ExternalBlockHandler does. The text of an error
+// is sent to the client. Where Spark would send a Java stack trace, the text has only the class of exception that Spark
+// would throw, and the message.
+
+// unsupported returns the error for a request that this service does not implement.
 func unsupported(text string) error {
 	return errors.New("java.lang.UnsupportedOperationException: " + text)
 }
 
-// fail responds to an RPC with an error. Where Spark sends a Java stack trace,
-// we send only the class that Spark would throw and the message, without paths.
-func (c *conn) fail(requestID int64, err error) error {
-	return c.out.frame(wire.Frame{Type: wire.RPCFailure, RequestID: requestID, Error: err.Error()})
+// sendFailure queues an RpcFailure with the text of err as the response to the given request. It returns only errors
+// from writing.
+func (c *conn) sendFailure(requestID int64, err error) error {
+	return c.out.writeFrame(wire.Frame{Type: wire.RPCFailure, RequestID: requestID, Error: err.Error()})
 }
 
-// rpc answers a request with a response or a failure. It keeps the connection
-// in both cases, because a malformed body does not affect the framing. The exception is errHangUp.
-func (c *conn) rpc(f wire.Frame) error {
+// handleRPC executes an RPC, and queues its response or failure. A failed or malformed request does not affect the
+// framing, so the connection stays open. handleRPC returns an error only if writing fails, or if the handler returns a
+// hangUpError.
+func (c *conn) handleRPC(f wire.Frame) error {
 	start := time.Now()
 	m, err := wire.DecodeMessage(f.Body)
 	if err != nil {
 		err = fmt.Errorf("java.lang.IllegalArgumentException: %w", err)
-		c.s.failed(c, "undecodable", err)
-		return c.fail(f.RequestID, err)
+		c.s.recordRequestFailure(c, "undecodable", err)
+		return c.sendFailure(f.RequestID, err)
 	}
 	resume := func() {}
-	if _, ok := m.(wire.RegisterDriver); ok { // its heartbeats are not read while we wait for the disk or the log
+	// The driver's heartbeats arrive on this connection, and are not read while this goroutine waits for the disk or the
+	// log. That time must not count against the application.
+	if _, ok := m.(wire.RegisterDriver); ok {
 		resume = c.s.clock.suspend()
 	}
-	reply, err := c.receive(m)
+	reply, err := c.handleMessage(m)
 	kind := m.Tag().String()
-	c.s.metrics.rpc(kind, time.Since(start), err)
-	c.s.access.rpc(c, m, time.Since(start), err)
+	c.s.metrics.observeRPC(kind, time.Since(start), err)
+	c.s.accessLog.logRPC(c, m, time.Since(start), err)
 	resume()
 	if err != nil {
-		c.s.failed(c, kind, err)
-		return cmp.Or(c.fail(f.RequestID, err), onlyHangUp(err))
+		c.s.recordRequestFailure(c, kind, err)
+		return cmp.Or(c.sendFailure(f.RequestID, err), onlyHangUp(err))
 	}
 	var body []byte
 	if reply != nil {
 		body = wire.AppendMessage(nil, reply)
 	}
-	defer c.releaseReply() // a large response is sent when frame returns
-	return c.out.frame(wire.Frame{Type: wire.RPCResponse, RequestID: f.RequestID, Body: body})
+	defer c.releaseReply() // writeFrame flushes a large response before it returns
+	return c.out.writeFrame(wire.Frame{Type: wire.RPCResponse, RequestID: f.RequestID, Body: body})
 }
 
-// releaseReply releases the memory that receive acquired for a large reply.
+// releaseReply releases the memory that handleMessage has acquired for a large reply, if any.
 func (c *conn) releaseReply() {
 	c.frameMemory.Release(c.replyBytes)
 	c.replyBytes = 0
 }
 
-// oneWay handles a message without a response, so errors other than errHangUp are only logged.
-func (c *conn) oneWay(body []byte) error {
+// handleOneWay executes a message that has no response. Errors other than a hangUpError are only logged and counted.
+func (c *conn) handleOneWay(body []byte) error {
 	m, err := wire.DecodeMessage(body)
 	kind := "undecodable"
 	if err == nil {
 		kind = m.Tag().String()
-		_, err = c.receive(m)
+		_, err = c.handleMessage(m)
 		c.releaseReply()
 	}
 	if err != nil {
-		c.s.failed(c, kind, err)
+		c.s.recordRequestFailure(c, kind, err)
 	}
 	return onlyHangUp(err)
 }
 
 // onlyHangUp returns err if it ends the connection, and otherwise nil.
 func onlyHangUp(err error) error {
-	if errors.As(err, new(errHangUp)) {
+	if errors.As(err, new(hangUpError)) {
 		return err
 	}
 	return nil
 }
 
-// receive executes a message. A nil reply means an empty response. The caller must call releaseReply
-// when it is done with a reply.
-func (c *conn) receive(m wire.Message) (wire.Message, error) {
+// handleMessage passes m to its handler, and returns the reply. A nil reply means an empty response. The caller must
+// call releaseReply when it is done with the reply.
+func (c *conn) handleMessage(m wire.Message) (wire.Message, error) {
 	switch m := m.(type) {
 	case wire.OpenBlocks:
 		return c.openBlocks(m)
@@ -98,9 +106,9 @@ func (c *conn) receive(m wire.Message) (wire.Message, error) {
 	case wire.RemoveBlocks:
 		return c.removeBlocks(m)
 	case wire.GetLocalDirs:
-		return c.localDirs(m)
+		return c.getLocalDirs(m)
 	case wire.DiagnoseCorruption:
-		return c.diagnose(m)
+		return c.diagnoseCorruption(m)
 	}
 	switch m.Tag() {
 	case wire.TagFinalizeShuffleMerge, wire.TagFetchShuffleBlockChunks, wire.TagPushBlockStream:
@@ -111,8 +119,9 @@ func (c *conn) receive(m wire.Message) (wire.Message, error) {
 	return nil, unsupported("Unexpected message: " + m.Tag().String())
 }
 
-// authorize restricts an authenticated connection to its own application. Unlike Spark's service, we also check
-// drivers' messages: anyone who could register as another application's driver could make that application expire.
+// authorize returns an error if the connection has authenticated as an application other than app. Unlike Spark's
+// service, this one also checks the messages of drivers: anyone who could register as another application's driver
+// could make that application expire.
 func (c *conn) authorize(app string) error {
 	if c.appID != "" && c.appID != app {
 		c.s.metrics.refused.WithLabelValues("not_authorized").Inc()
@@ -121,6 +130,7 @@ func (c *conn) authorize(app string) error {
 	return nil
 }
 
+// openBlocks opens a stream for blocks that the client names by their IDs.
 func (c *conn) openBlocks(m wire.OpenBlocks) (wire.Message, error) {
 	if err := c.authorize(m.AppID); err != nil {
 		return nil, err
@@ -132,6 +142,7 @@ func (c *conn) openBlocks(m wire.OpenBlocks) (wire.Message, error) {
 	return c.openStream(s)
 }
 
+// fetchShuffleBlocks opens a stream for shuffle blocks that the client names by map and reduce IDs.
 func (c *conn) fetchShuffleBlocks(m wire.FetchShuffleBlocks) (wire.Message, error) {
 	if err := c.authorize(m.AppID); err != nil {
 		return nil, err
@@ -143,14 +154,17 @@ func (c *conn) fetchShuffleBlocks(m wire.FetchShuffleBlocks) (wire.Message, erro
 	return c.openStream(s)
 }
 
+// openStream registers s, and returns its handle as the reply.
 func (c *conn) openStream(s *stream) (wire.Message, error) {
-	handle, err := c.open(s)
+	handle, err := c.registerStream(s)
 	if err != nil {
 		return nil, err
 	}
 	return handle, nil
 }
 
+// registerExecutor stores where an executor keeps its files. If that replaces a different registration, the files that
+// were cached for the old one are evicted.
 func (c *conn) registerExecutor(m wire.RegisterExecutor) error {
 	if err := c.authorize(m.AppID); err != nil {
 		return err
@@ -167,6 +181,7 @@ func (c *conn) registerExecutor(m wire.RegisterExecutor) error {
 	return nil
 }
 
+// registerDriver starts the application's heartbeat timeout.
 func (c *conn) registerDriver(m wire.RegisterDriver) error {
 	if err := c.authorize(m.AppID); err != nil {
 		return err
@@ -180,19 +195,23 @@ func (c *conn) registerDriver(m wire.RegisterDriver) error {
 	return nil
 }
 
+// heartbeat records a driver's heartbeat. It returns a hangUpError if the driver is not registered.
 func (c *conn) heartbeat(m wire.Heartbeat) error {
 	if err := c.authorize(m.AppID); err != nil {
 		return err
 	}
 	if !c.s.registry.Heartbeat(m.AppID) {
 		// Heartbeats have no response, so only a closed connection makes the driver register again.
-		return errHangUp{fmt.Errorf("Received ShuffleServiceHeartbeat from an unknown app (remote address %s, appId '%.100s').", c.remote, m.AppID)}
+		return hangUpError{fmt.Errorf("Received ShuffleServiceHeartbeat from an unknown app (remote address %s, appId '%.100s').",
+			c.remote, m.AppID)}
 	}
 	c.s.metrics.heartbeats.Inc()
 	return nil
 }
 
-func (c *conn) executor(app, exec string) (*registry.Executor, error) {
+// lookupExecutor returns the registration of an executor if the connection may access it, and records activity of its
+// application.
+func (c *conn) lookupExecutor(app, exec string) (*registry.Executor, error) {
 	if err := c.authorize(app); err != nil {
 		return nil, err
 	}
@@ -204,8 +223,10 @@ func (c *conn) executor(app, exec string) (*registry.Executor, error) {
 	return e, nil
 }
 
+// removeBlocks deletes an executor's blocks, and replies with their number. A block that cannot be deleted is logged,
+// but does not fail the request.
 func (c *conn) removeBlocks(m wire.RemoveBlocks) (wire.Message, error) {
-	e, err := c.executor(m.AppID, m.ExecID)
+	e, err := c.lookupExecutor(m.AppID, m.ExecID)
 	if err != nil {
 		return nil, err
 	}
@@ -216,29 +237,33 @@ func (c *conn) removeBlocks(m wire.RemoveBlocks) (wire.Message, error) {
 	return wire.BlocksRemoved{N: int32(n)}, nil
 }
 
-func (c *conn) localDirs(m wire.GetLocalDirs) (wire.Message, error) {
+// getLocalDirs replies with the local directories of the given executors. The reply can be far larger than the request,
+// so its size is limited, and a large one is charged to c.frameMemory until releaseReply.
+func (c *conn) getLocalDirs(m wire.GetLocalDirs) (wire.Message, error) {
 	if err := c.authorize(m.AppID); err != nil {
 		return nil, err
 	}
-	if len(m.ExecIDs) > maxExecutorsAsked {
-		return nil, fmt.Errorf("java.lang.IllegalArgumentException: at most %d executors can be asked for at a time", maxExecutorsAsked)
+	if len(m.ExecIDs) > maxExecutorsPerRequest {
+		return nil, fmt.Errorf("java.lang.IllegalArgumentException: at most %d executors can be asked for at a time",
+			maxExecutorsPerRequest)
 	}
 	reply, size := wire.LocalDirs{ExecIDs: m.ExecIDs}, int64(0)
 	for _, id := range m.ExecIDs {
-		e, err := c.executor(m.AppID, id)
+		e, err := c.lookupExecutor(m.AppID, id)
 		if err != nil {
 			return nil, err
 		}
 		for _, d := range e.Location.Dirs {
-			size += int64(len(d)) + 4
+			size += int64(len(d)) + 4 // each string has a 4-byte length
 		}
 		if size > c.s.cfg.MaxRequestBytes { // one executor may be listed many times
-			return nil, fmt.Errorf("java.lang.IllegalArgumentException: the response would exceed %d bytes; ask for fewer executors", c.s.cfg.MaxRequestBytes)
+			return nil, fmt.Errorf("java.lang.IllegalArgumentException: the response would exceed %d bytes; ask for fewer executors",
+				c.s.cfg.MaxRequestBytes)
 		}
 		reply.Dirs = append(reply.Dirs, e.Location.Dirs)
 	}
-	if size > gatherSize {
-		if !c.frameMemory.Acquire(3 * size) { // it is copied into a message and a frame
+	if size > writeBufferSize {
+		if !c.frameMemory.Acquire(3 * size) { // the reply is copied into a message, and then into a frame
 			return nil, fmt.Errorf("java.lang.IllegalStateException: %w", wire.ErrNoMemory)
 		}
 		c.replyBytes = 3 * size
@@ -246,12 +271,13 @@ func (c *conn) localDirs(m wire.GetLocalDirs) (wire.Message, error) {
 	return reply, nil
 }
 
-// maxExecutorsAsked is how many executors one GetLocalDirs may name. Spark asks only about the executors on one
+// maxExecutorsPerRequest is how many executors one GetLocalDirs may name. Spark asks only about the executors on one
 // host.
-const maxExecutorsAsked = 10_000
+const maxExecutorsPerRequest = 10_000
 
-func (c *conn) diagnose(m wire.DiagnoseCorruption) (wire.Message, error) {
-	e, err := c.executor(m.AppID, m.ExecID)
+// diagnoseCorruption replies with where a shuffle block that failed the client's checksum was corrupted.
+func (c *conn) diagnoseCorruption(m wire.DiagnoseCorruption) (wire.Message, error) {
+	e, err := c.lookupExecutor(m.AppID, m.ExecID)
 	if err != nil {
 		return nil, err
 	}
@@ -262,5 +288,6 @@ func (c *conn) diagnose(m wire.DiagnoseCorruption) (wire.Message, error) {
 	}
 	c.s.log.Warn("corrupt shuffle block diagnosed", "app", m.AppID, "executor", m.ExecID, "shuffle", m.ShuffleID,
 		"map", m.MapID, "reduce", m.ReduceID, "algorithm", m.Algorithm, "cause", verdict)
+	// blocks.Verdict and wire.Cause number their values alike.
 	return wire.CorruptionCause{Cause: wire.Cause(verdict)}, nil
 }

@@ -11,40 +11,43 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 )
 
-// sparkFileSecret is how Spark interprets spark.authenticate.secret.file: as
-// the Base64 of the file's bytes.
+// sparkFileSecret returns the secret that Spark derives from the contents of spark.authenticate.secret.file: their
+// Base64 encoding.
 func sparkFileSecret(raw []byte) string { return base64.StdEncoding.EncodeToString(raw) }
 
-// secretsFile maps applications to secrets, with one "<application id>
-// <secret>" per line. It is read again when it changes, so
-// secrets of new applications need no restart.
+// secretsFile provides the secrets in spark.shuffle.service.secretsFile, which has one "<application id> <secret>" per
+// line. The file is read again when it changes, so secrets of new applications need no restart. A secretsFile is safe
+// for concurrent use.
 type secretsFile struct {
 	path   string
-	common string // for applications not listed in the file; may be empty
+	shared string // the secret of applications that the file does not list; may be empty
 
-	mu      sync.Mutex
-	stamp   fileStamp
-	secrets map[string]string
+	mu      sync.Mutex        // guards the fields below
+	stamp   fileStamp         // while the file has this stamp, it is not read again
+	secrets map[string]string // by application ID
 }
 
+// fileStamp identifies a version of a file's contents.
 type fileStamp struct {
 	mtime time.Time
 	size  int64
 }
 
-// stampAge is how old the file's modification time must be before it is trusted. A more recent file may have
-// changed again while it was being read.
-const stampAge = 2 * time.Second
+// minStampAge is how old the file's modification time must be before its stamp is trusted. A more recent file may have
+// changed again while it was being read, so the next lookup reads it again.
+const minStampAge = 2 * time.Second
 
-// maxSecretsFile is the maximum size of the file.
+// maxSecretsFile is the maximum size of the secrets file, in bytes.
 const maxSecretsFile = 16 << 20
 
-func newSecretsFile(path, common string) (*secretsFile, error) {
-	s := &secretsFile{path: path, common: common}
+// newSecretsFile reads the file at path for the first time. Unlike later reads, this one reports its error.
+func newSecretsFile(path, shared string) (*secretsFile, error) {
+	s := &secretsFile{path: path, shared: shared}
 	return s, s.refresh()
 }
 
-// lookup implements auth.Secrets.
+// lookup implements auth.Secrets. It returns the application's own secret if the file lists one, and otherwise the
+// shared one.
 func (s *secretsFile) lookup(appID string) (string, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -52,9 +55,11 @@ func (s *secretsFile) lookup(appID string) (string, bool) {
 	if secret, ok := s.secrets[appID]; ok {
 		return secret, true
 	}
-	return s.common, s.common != ""
+	return s.shared, s.shared != ""
 }
 
+// refresh reads the file if it has changed. It rejects a file that is accessible to users other than its owner and
+// group. After an error, s is unchanged. The caller must hold s.mu, or have exclusive access to s.
 func (s *secretsFile) refresh() error {
 	st, err := os.Stat(s.path)
 	if err != nil {
@@ -78,12 +83,14 @@ func (s *secretsFile) refresh() error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.path, err)
 	}
-	if s.secrets = secrets; time.Since(stamp.mtime) > stampAge {
+	s.secrets = secrets
+	if time.Since(stamp.mtime) > minStampAge {
 		s.stamp = stamp
 	}
 	return nil
 }
 
+// parseSecrets parses the contents of a secrets file into secrets by application ID.
 func parseSecrets(raw []byte) (map[string]string, error) {
 	lines, err := textfile.Lines(raw)
 	if err != nil {
@@ -93,7 +100,8 @@ func parseSecrets(raw []byte) (map[string]string, error) {
 	for _, line := range lines {
 		fields := strings.Fields(line.Text)
 		if len(fields) != 2 {
-			return nil, fmt.Errorf("line %d is not \"<application id> <secret>\"", line.Number) // never quote the line: it may contain a secret
+			// Never quote the line, which may contain a secret.
+			return nil, fmt.Errorf("line %d is not \"<application id> <secret>\"", line.Number)
 		}
 		out[fields[0]] = fields[1]
 	}

@@ -12,13 +12,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
 )
 
-// io.Copy would also use sendfile(2), but from the file's own position, and
-// connections share open files. So we call it ourselves, with an offset.
+// io.Copy would also use sendfile(2), but from the file's own position, and connections share open files. So this file
+// makes the system call itself, with an offset.
+//
+// Both functions pass a callback to syscall.RawConn.Write. The callback returns false if the socket is full. Write then
+// waits until the socket is writable or its deadline has passed, and in the first case calls it again.
 
 // writeMore writes p and tells the kernel that more data follows, so that a
 // header does not get its own packet.
 func writeMore(_ net.Conn, raw syscall.RawConn, p []byte) error {
-	var failed error
+	var sysErr error
 	err := raw.Write(func(fd uintptr) bool {
 		for len(p) > 0 {
 			n, err := unix.SendmsgN(int(fd), p, nil, nil, unix.MSG_MORE|unix.MSG_NOSIGNAL|unix.MSG_DONTWAIT)
@@ -29,7 +32,7 @@ func writeMore(_ net.Conn, raw syscall.RawConn, p []byte) error {
 			case unix.EAGAIN:
 				return false
 			default:
-				failed = err
+				sysErr = err
 				return true
 			}
 		}
@@ -38,25 +41,25 @@ func writeMore(_ net.Conn, raw syscall.RawConn, p []byte) error {
 	if err != nil {
 		return err
 	}
-	return failed
+	return sysErr
 }
 
-// sendfile sends n bytes of the block, starting at off.
+// sendfile sends n bytes of b, starting at offset off within the block, and returns how many it has sent.
 func sendfile(_ net.Conn, raw syscall.RawConn, b blocks.Block, off, n int64) (sent int64, err error) {
-	at := b.Off + off
-	var failed error
+	fileOff := b.Off + off // the system call advances it
+	var sysErr error
 	err = raw.Write(func(fd uintptr) bool {
 		for sent < n {
-			m, err := unix.Sendfile(int(fd), b.FD(), &at, int(n-sent))
+			m, err := unix.Sendfile(int(fd), b.FD(), &fileOff, int(n-sent))
 			switch {
 			case err == unix.EINTR:
 			case err == unix.EAGAIN:
 				return false
 			case err != nil:
-				failed = err
+				sysErr = err
 				return true
 			case m == 0:
-				failed = io.ErrUnexpectedEOF // the file was truncated
+				sysErr = io.ErrUnexpectedEOF // the file was truncated
 				return true
 			default:
 				sent += int64(m)
@@ -65,7 +68,7 @@ func sendfile(_ net.Conn, raw syscall.RawConn, b blocks.Block, off, n int64) (se
 		return true
 	})
 	if err == nil {
-		err = failed
+		err = sysErr
 	}
 	return sent, err
 }

@@ -26,30 +26,35 @@ import (
 // Service is an external shuffle service. It listens after New and serves after
 // Serve. Its methods are safe for concurrent use.
 type Service struct {
-	cfg      Config
-	log      *slog.Logger
-	registry *registry.Registry
-	clock    *listeningClock
-	store    *blocks.Store
-	metrics  *metrics
-	access   *accessLog
-	listener net.Listener
-	web      net.Listener // nil: no HTTP
-	frames   budget       // for unfinished requests, which hostile clients can hoard
-	streams  budget       // for open streams; separate, so that such clients do not stop honest ones
+	cfg       Config
+	log       *slog.Logger
+	registry  *registry.Registry
+	clock     *listeningClock
+	store     *blocks.Store
+	metrics   *metrics
+	accessLog *accessLog
+	listener  net.Listener // for Spark's clients
 
-	streamIDs atomic.Int64
-	inFlight  atomic.Int64
-	removals  chan struct{} // wakes the goroutine that deletes directories
+	// httpListener serves /healthz and /metrics. It is nil if HTTP is off.
+	httpListener net.Listener
+	// frameBudget limits the memory for unfinished large requests and for large responses, and streamBudget that for
+	// open streams. They are separate, so that clients that leave requests unfinished cannot keep others from opening
+	// streams.
+	frameBudget  budget
+	streamBudget budget
 
-	mu     sync.Mutex
-	conns  map[net.Conn]struct{}
-	resume func() // restarts the clock; set while conns is at its limit
-	closed bool
-	serves sync.WaitGroup
+	lastStreamID   atomic.Int64  // the ID of the stream that was opened last
+	chunksInFlight atomic.Int64  // chunks being sent, over all connections
+	removalsReady  chan struct{} // capacity 1; wakes deleteDirs
+
+	mu          sync.Mutex            // guards conns, resumeClock and closed
+	conns       map[net.Conn]struct{} // the open connections
+	resumeClock func()                // ends the clock's suspension; set while conns is at its limit
+	closed      bool                  // stop has been called
+	serving     sync.WaitGroup        // counts the calls of Serve that Close waits for
 }
 
-// registrationsFile is the database in the data directory.
+// registrationsFile is the name of the database file in Config.DataDir.
 const registrationsFile = "shuffle-registrations.db"
 
 // New opens the registrations and starts to listen, so clients that connect before Serve is called
@@ -63,7 +68,7 @@ func New(cfg Config) (*Service, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	s := &Service{cfg: cfg, log: cmp.Or(cfg.Log, slog.Default()), conns: map[net.Conn]struct{}{}, removals: make(chan struct{}, 1)}
+	s := &Service{cfg: cfg, log: cmp.Or(cfg.Log, slog.Default()), conns: map[net.Conn]struct{}{}, removalsReady: make(chan struct{}, 1)}
 	s.clock = newListeningClock()
 	if s.cfg.Now == nil {
 		s.cfg.Now = s.clock.now
@@ -71,17 +76,17 @@ func New(cfg Config) (*Service, error) {
 	for _, warning := range cfg.Warnings {
 		s.log.Warn(warning)
 	}
-	s.cfg.AllowedDirs = withResolved(cfg.AllowedDirs)
-	s.frames.limit, s.streams.limit = cfg.MemoryBytes/2, cfg.MemoryBytes/2
+	s.cfg.AllowedDirs = withResolvedSymlinks(cfg.AllowedDirs)
+	s.frameBudget.limit, s.streamBudget.limit = cfg.MemoryBytes/2, cfg.MemoryBytes/2
 	// Stream IDs must differ from the previous process's. Otherwise, a client that resumes an old stream could get
 	// the wrong block instead of an error.
-	s.streamIDs.Store(rand.Int64N(1<<31-1) * 1000)
+	s.lastStreamID.Store(rand.Int64N(1<<31-1) * 1000)
 	s.store = blocks.NewStore(blocks.Config{IndexCacheBytes: cfg.IndexCacheBytes, OpenFiles: cfg.OpenFiles})
 	if err := s.openRegistry(); err != nil {
 		return nil, err
 	}
 	s.metrics = newMetrics(s)
-	s.access = newAccessLog(s.log, cfg.AccessLogEvery)
+	s.accessLog = newAccessLog(s.log, cfg.AccessLogEvery)
 	if err := s.listen(); err != nil {
 		s.registry.Close()
 		return nil, err
@@ -89,6 +94,8 @@ func New(cfg Config) (*Service, error) {
 	return s, nil
 }
 
+// openRegistry opens s.registry, which lives only in memory if there is no data directory. A damaged database is
+// logged, but is not an error.
 func (s *Service) openRegistry() (err error) {
 	path := ""
 	if s.cfg.DataDir != "" {
@@ -100,11 +107,13 @@ func (s *Service) openRegistry() (err error) {
 		return err
 	}
 	if aside := s.registry.SetAside(); aside != "" {
-		s.log.Error("the database of registrations is damaged and was renamed or emptied; running executors are unknown until they restart", "file", aside)
+		s.log.Error("the database of registrations is damaged and was renamed or emptied; running executors are unknown until they restart",
+			"file", aside)
 	}
 	return nil
 }
 
+// listen opens the listener for Spark's clients and, if configured, the one for HTTP. After an error, neither is open.
 func (s *Service) listen() (err error) {
 	if s.listener, err = net.Listen("tcp", s.cfg.Addr); err != nil {
 		return fmt.Errorf("shuffle service: %w", err)
@@ -112,7 +121,7 @@ func (s *Service) listen() (err error) {
 	if s.cfg.HTTPAddr == "" {
 		return nil
 	}
-	if s.web, err = net.Listen("tcp", s.cfg.HTTPAddr); err != nil {
+	if s.httpListener, err = net.Listen("tcp", s.cfg.HTTPAddr); err != nil {
 		s.listener.Close()
 		return fmt.Errorf("shuffle service, health and metrics: %w", err)
 	}
@@ -124,10 +133,10 @@ func (s *Service) Addr() net.Addr { return s.listener.Addr() }
 
 // HTTPAddr returns the address of /healthz and /metrics, or nil if HTTP is off.
 func (s *Service) HTTPAddr() net.Addr {
-	if s.web == nil {
+	if s.httpListener == nil {
 		return nil
 	}
-	return s.web.Addr()
+	return s.httpListener.Addr()
 }
 
 // Serve serves clients until the listener fails, ctx is done or Close is called. In the last two cases it returns
@@ -138,9 +147,9 @@ func (s *Service) Serve(ctx context.Context) error {
 		s.mu.Unlock()
 		return nil
 	}
-	s.serves.Add(1)
+	s.serving.Add(1)
 	s.mu.Unlock()
-	defer s.serves.Done()
+	defer s.serving.Done()
 	apps, executors := s.registry.Counts()
 	s.log.Info("Starting shuffle service", "addr", s.Addr().String(), "auth_enabled", s.cfg.Auth != nil,
 		"data_dir", s.cfg.DataDir, "restored_apps", apps, "restored_executors", executors)
@@ -152,9 +161,9 @@ func (s *Service) Serve(ctx context.Context) error {
 	defer context.AfterFunc(ctx, s.stop)()
 	g.Go(func() error { return s.accept(ctx) })
 	g.Go(func() error { s.clock.run(ctx); return nil })
-	g.Go(func() error { s.clean(ctx); return nil })
+	g.Go(func() error { s.runCleaner(ctx); return nil })
 	g.Go(func() error { s.deleteDirs(ctx); return nil })
-	if s.web != nil {
+	if s.httpListener != nil {
 		g.Go(func() error { return s.serveHTTP(ctx) })
 	}
 	err := g.Wait()
@@ -165,11 +174,11 @@ func (s *Service) Serve(ctx context.Context) error {
 	return err
 }
 
-// stop shuts down everything that Serve waits for.
+// stop closes the listeners and all connections, which makes Serve return. It may be called more than once.
 func (s *Service) stop() {
 	s.listener.Close()
-	if s.web != nil {
-		s.web.Close()
+	if s.httpListener != nil {
+		s.httpListener.Close()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -183,14 +192,17 @@ func (s *Service) stop() {
 // kept; clients lose their connections and reconnect after a restart.
 func (s *Service) Close() error {
 	s.stop()
-	s.serves.Wait()
+	s.serving.Wait()
 	s.store.Close()
 	return s.registry.Close()
 }
 
-// acceptPause is how long to wait if the process has no file descriptors left.
-const acceptPause = 50 * time.Millisecond
+// acceptRetryDelay is how long to wait after Accept has failed, for example because the process has no file descriptors
+// left.
+const acceptRetryDelay = 50 * time.Millisecond
 
+// accept accepts connections, and serves each on its own goroutine. When ctx is done or the listener is closed, it
+// waits for those goroutines and returns net.ErrClosed.
 func (s *Service) accept(ctx context.Context) error {
 	var conns sync.WaitGroup
 	defer conns.Wait()
@@ -201,11 +213,11 @@ func (s *Service) accept(ctx context.Context) error {
 			if nc != nil {
 				nc.Close()
 			}
-			return net.ErrClosed // also ends the other goroutines
+			return net.ErrClosed // an error makes Serve's errgroup cancel the other goroutines
 		case err != nil:
 			resume := s.clock.suspend() // a driver may be waiting to reconnect
 			s.log.Error("accepting a connection failed", "err", err)
-			retry.Sleep(ctx, acceptPause)
+			retry.Sleep(ctx, acceptRetryDelay)
 			resume()
 			continue
 		}
@@ -221,12 +233,13 @@ func (s *Service) accept(ctx context.Context) error {
 			defer s.untrack(nc)
 			c := s.newConn(nc)
 			if err := c.serve(); err != nil {
-				s.ended(c, err)
+				s.recordConnFailure(c, err)
 			}
 		})
 	}
 }
 
+// setBuffers applies Config.ReceiveBuffer and Config.SendBuffer to a TCP connection.
 func (s *Service) setBuffers(nc net.Conn) error {
 	tcp, ok := nc.(*net.TCPConn)
 	if !ok {
@@ -242,6 +255,8 @@ func (s *Service) setBuffers(nc net.Conn) error {
 	return errors.Join(in, out)
 }
 
+// track adds nc to the open connections. It returns false if the service is stopping or is at MaxConnections. While the
+// service is at that limit, a driver could not reconnect to send heartbeats, so the clock is suspended.
 func (s *Service) track(nc net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -249,24 +264,25 @@ func (s *Service) track(nc net.Conn) bool {
 		return false
 	}
 	s.conns[nc] = struct{}{}
-	if len(s.conns) == s.cfg.MaxConnections { // a driver could not reconnect
-		s.resume = s.clock.suspend()
+	if len(s.conns) == s.cfg.MaxConnections {
+		s.resumeClock = s.clock.suspend()
 	}
 	return true
 }
 
+// untrack removes nc from the open connections and closes it. It resumes the clock if track has suspended it.
 func (s *Service) untrack(nc net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, nc)
-	if s.resume != nil {
-		s.resume()
-		s.resume = nil
+	if s.resumeClock != nil {
+		s.resumeClock()
+		s.resumeClock = nil
 	}
 	nc.Close()
 }
 
-func (s *Service) connections() int {
+func (s *Service) connCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.conns)
@@ -283,12 +299,13 @@ func (s *Service) Ready() bool {
 // JSON body) and GET /metrics for Prometheus.
 func (s *Service) Handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", s.health)
+	mux.HandleFunc("GET /healthz", s.serveHealth)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(s.metrics.registry, promhttp.HandlerOpts{}))
 	return mux
 }
 
-func (s *Service) health(w http.ResponseWriter, _ *http.Request) {
+// serveHealth handles GET /healthz.
+func (s *Service) serveHealth(w http.ResponseWriter, _ *http.Request) {
 	apps, executors := s.registry.Counts()
 	status, code := "ok", http.StatusOK
 	if !s.Ready() {
@@ -297,12 +314,13 @@ func (s *Service) health(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	_ = json.NewEncoder(w).Encode(map[string]any{"status": status, "addr": s.Addr().String(),
-		"apps": apps, "executors": executors, "connections": s.connections()})
+		"apps": apps, "executors": executors, "connections": s.connCount()})
 }
 
+// serveHTTP serves Handler on s.httpListener until ctx is done or the listener is closed.
 func (s *Service) serveHTTP(ctx context.Context) error {
 	server := &http.Server{Handler: s.Handler(), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second,
 		WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10}
 	defer context.AfterFunc(ctx, func() { server.Close() })()
-	return server.Serve(s.web)
+	return server.Serve(s.httpListener)
 }

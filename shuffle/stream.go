@@ -13,53 +13,62 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
+// A client fetches blocks in two steps. First, it lists them in an OpenBlocks or FetchShuffleBlocks RPC, which opens a
+// stream. Then it requests each block as a chunk of that stream, with a ChunkFetchRequest or a StreamRequest. A block's
+// file is looked up only when its chunk is requested, and the stream is removed with its last chunk.
+
 // stream is a list of blocks that a client has requested and now fetches one by
 // one, in order. It belongs to one connection: others can neither fetch from it
 // nor learn that it exists, and it ends with its connection.
 type stream struct {
+	// app and exec identify the executor that wrote the blocks.
 	app, exec string
-	next      int32 // next chunk to fetch
-	total     int32
-	find      func(s *blocks.Store, e *registry.Executor) (blocks.Block, error) // finds the block for the next chunk
-	bytes     int64                                                             // memory charged to the budget
-	sent      int64                                                             // bytes of blocks sent
+	next      int32 // index of the next chunk to fetch
+	total     int32 // number of chunks
+	// findBlock returns the block for the chunk with the index next.
+	findBlock   func(s *blocks.Store, e *registry.Executor) (blocks.Block, error)
+	memoryBytes int64 // memory charged to the stream budget
+	sentBytes   int64 // total size of the blocks so far, for the access log
 }
 
+// streamOverhead is the number of bytes that each stream is charged in addition to its block IDs.
 const streamOverhead = 256
 
-// newShuffleStream is for FetchShuffleBlocks. The request's arrays become the
-// stream's state; a cursor is enough, because chunks are fetched in order.
+// newShuffleStream returns the stream for a FetchShuffleBlocks request. The stream keeps the request's arrays, and
+// needs only a cursor into them, because chunks are fetched in order. A batch fetch has one chunk for each map, which
+// covers a range of reduce partitions. Any other has one chunk for each reduce ID.
 func newShuffleStream(m wire.FetchShuffleBlocks) (*stream, error) {
 	s := &stream{app: m.AppID, exec: m.ExecID,
-		bytes: streamOverhead + int64(8*cap(m.MapIDs)+4*cap(m.ReduceCounts)+4*cap(m.ReduceIDs))}
+		memoryBytes: streamOverhead + int64(8*cap(m.MapIDs)+4*cap(m.ReduceCounts)+4*cap(m.ReduceIDs))}
 	if m.Batch {
 		for i, n := range m.ReduceCounts {
 			if n != 2 {
-				return nil, fmt.Errorf("java.lang.IllegalArgumentException: batch fetch needs a start and an end, map %d has %d reduce ids", m.MapIDs[i], n)
+				return nil, fmt.Errorf("java.lang.IllegalArgumentException: batch fetch needs a start and an end, map %d has %d reduce ids",
+					m.MapIDs[i], n)
 			}
 		}
 		s.total = int32(len(m.MapIDs))
-		s.find = func(store *blocks.Store, e *registry.Executor) (blocks.Block, error) {
+		s.findBlock = func(store *blocks.Store, e *registry.Executor) (blocks.Block, error) {
 			i := s.next
 			return store.Shuffle(e.Location, m.ShuffleID, m.MapIDs[i], m.ReduceIDs[2*i], m.ReduceIDs[2*i+1])
 		}
 		return s, nil
 	}
 	s.total = int32(len(m.ReduceIDs))
-	mapAt, end := -1, int32(0) // the chunks before end belong to the maps up to mapAt
-	s.find = func(store *blocks.Store, e *registry.Executor) (blocks.Block, error) {
+	mapIndex, end := -1, int32(0) // the chunks before end belong to the maps up to mapIndex
+	s.findBlock = func(store *blocks.Store, e *registry.Executor) (blocks.Block, error) {
 		for s.next >= end {
-			mapAt++
-			end += m.ReduceCounts[mapAt]
+			mapIndex++
+			end += m.ReduceCounts[mapIndex]
 		}
 		reduce := m.ReduceIDs[s.next]
-		return store.Shuffle(e.Location, m.ShuffleID, m.MapIDs[mapAt], reduce, reduce+1)
+		return store.Shuffle(e.Location, m.ShuffleID, m.MapIDs[mapIndex], reduce, reduce+1)
 	}
 	return s, nil
 }
 
-// newNamedStream is for OpenBlocks. All ids are parsed now, as in Spark since
-// 3.0, and stored as numbers.
+// newNamedStream returns the stream for an OpenBlocks request. The first block ID determines whether all are RDD blocks
+// or shuffle blocks. All IDs are parsed at once, as in Spark since 3.0, and stored as numbers.
 func newNamedStream(m wire.OpenBlocks) (*stream, error) {
 	n := m.BlockIDs.Len()
 	if n == 0 {
@@ -68,14 +77,15 @@ func newNamedStream(m wire.OpenBlocks) (*stream, error) {
 	s := &stream{app: m.AppID, exec: m.ExecID, total: int32(n)}
 	for _, first := range m.BlockIDs.All() {
 		if blocks.IsRDD(first) {
-			return s, s.openRDDs(m.BlockIDs)
+			return s, s.initRDDBlocks(m.BlockIDs)
 		}
 		break
 	}
-	return s, s.openShuffle(m.BlockIDs)
+	return s, s.initShuffleBlocks(m.BlockIDs)
 }
 
-func (s *stream) openShuffle(names wire.StringList) error {
+// initShuffleBlocks makes s serve the named shuffle blocks, which must all belong to one shuffle.
+func (s *stream) initShuffleBlocks(names wire.StringList) error {
 	ids := make([]blocks.ShuffleID, 0, names.Len())
 	for i, name := range names.All() {
 		id, err := blocks.ParseShuffle(name)
@@ -87,15 +97,16 @@ func (s *stream) openShuffle(names wire.StringList) error {
 		}
 		ids = append(ids, id)
 	}
-	s.bytes = streamOverhead + int64(cap(ids))*int64(unsafe.Sizeof(blocks.ShuffleID{}))
-	s.find = func(store *blocks.Store, e *registry.Executor) (blocks.Block, error) {
+	s.memoryBytes = streamOverhead + int64(cap(ids))*int64(unsafe.Sizeof(blocks.ShuffleID{}))
+	s.findBlock = func(store *blocks.Store, e *registry.Executor) (blocks.Block, error) {
 		id := ids[s.next]
 		return store.Shuffle(e.Location, id.Shuffle, id.Map, id.Reduce, id.Reduce+1)
 	}
 	return nil
 }
 
-func (s *stream) openRDDs(names wire.StringList) error {
+// initRDDBlocks makes s serve the named RDD blocks.
+func (s *stream) initRDDBlocks(names wire.StringList) error {
 	ids := make([]blocks.RDDID, 0, names.Len())
 	for _, name := range names.All() {
 		id, err := blocks.ParseRDD(name)
@@ -104,29 +115,31 @@ func (s *stream) openRDDs(names wire.StringList) error {
 		}
 		ids = append(ids, id)
 	}
-	s.bytes = streamOverhead + int64(cap(ids))*int64(unsafe.Sizeof(blocks.RDDID{}))
-	s.find = func(store *blocks.Store, e *registry.Executor) (blocks.Block, error) {
+	s.memoryBytes = streamOverhead + int64(cap(ids))*int64(unsafe.Sizeof(blocks.RDDID{}))
+	s.findBlock = func(store *blocks.Store, e *registry.Executor) (blocks.Block, error) {
 		return store.RDD(e.Location, ids[s.next])
 	}
 	return nil
 }
 
-// open adds a stream to this connection.
-func (c *conn) open(s *stream) (wire.StreamHandle, error) {
+// registerStream gives s an ID, and adds it to the connection's open streams. It fails if that would exceed
+// Config.MaxOpenChunks or the stream budget. An empty stream gets a handle but is not kept, because no fetch would ever
+// remove it.
+func (c *conn) registerStream(s *stream) (wire.StreamHandle, error) {
 	chunks := max(1, int64(s.total))
 	if c.openChunks+chunks > c.s.cfg.MaxOpenChunks {
 		c.s.metrics.refused.WithLabelValues("open_chunks").Inc()
 		return wire.StreamHandle{}, fmt.Errorf("java.lang.IllegalStateException: %d chunks are open on this connection and %d more would exceed "+
 			"spark.shuffle.service.maxOpenChunks=%d", c.openChunks, s.total, c.s.cfg.MaxOpenChunks)
 	}
-	if !c.streamMemory.Acquire(s.bytes) {
+	if !c.streamMemory.Acquire(s.memoryBytes) {
 		c.s.metrics.refused.WithLabelValues("no_memory").Inc()
 		return wire.StreamHandle{}, fmt.Errorf("java.lang.IllegalStateException: %w", wire.ErrNoMemory)
 	}
-	id := c.s.streamIDs.Add(1)
+	id := c.s.lastStreamID.Add(1)
 	handle := wire.StreamHandle{StreamID: id, NumChunks: s.total}
 	if s.total == 0 {
-		c.streamMemory.Release(s.bytes)
+		c.streamMemory.Release(s.memoryBytes)
 		return handle, nil
 	}
 	c.openChunks += chunks
@@ -135,11 +148,12 @@ func (c *conn) open(s *stream) (wire.StreamHandle, error) {
 	return handle, nil
 }
 
-func (c *conn) forget(id int64) {
+// removeStream closes the open stream with the given ID, and releases its share of the limits.
+func (c *conn) removeStream(id int64) {
 	s := c.streams[id]
 	delete(c.streams, id)
 	c.openChunks -= int64(s.total)
-	c.streamMemory.Release(s.bytes)
+	c.streamMemory.Release(s.memoryBytes)
 	c.s.metrics.openStreams.Dec()
 }
 
@@ -147,9 +161,9 @@ func (c *conn) forget(id int64) {
 // then retries later.
 var errOverload = errors.New("too many chunks are being transferred (spark.shuffle.maxChunksBeingTransferred)")
 
-// chunk returns the next block of a stream. The stream advances even if that
-// fails. The caller closes the block.
-func (c *conn) chunk(id int64, index int32) (blocks.Block, error) {
+// nextChunk returns the block for a chunk of the stream with the given ID. index must be that of the stream's next
+// chunk. The stream then advances even if the block cannot be found. The caller must close the block.
+func (c *conn) nextChunk(id int64, index int32) (blocks.Block, error) {
 	s := c.streams[id]
 	switch {
 	case s == nil && c.appID != "":
@@ -159,30 +173,33 @@ func (c *conn) chunk(id int64, index int32) (blocks.Block, error) {
 	case index >= s.total:
 		return blocks.Block{}, fmt.Errorf("java.lang.IllegalStateException: Requested chunk index beyond end %d", index)
 	case index != s.next:
-		return blocks.Block{}, fmt.Errorf("java.lang.IllegalStateException: Received out-of-order chunk index %d (expected %d)", index, s.next)
+		return blocks.Block{}, fmt.Errorf("java.lang.IllegalStateException: Received out-of-order chunk index %d (expected %d)",
+			index, s.next)
 	}
-	b, err := c.find(s)
+	b, err := c.findBlock(s)
 	s.next++
-	s.sent += b.Len
+	s.sentBytes += b.Len
 	if s.next == s.total {
-		c.s.access.stream(c, id, s)
-		c.forget(id)
+		c.s.accessLog.logStream(c, id, s)
+		c.removeStream(id)
 	}
 	return b, err
 }
 
-func (c *conn) find(s *stream) (blocks.Block, error) {
+// findBlock returns the block for the next chunk of s. It looks the executor up each time, because the registration may
+// have been replaced or removed since the stream was opened.
+func (c *conn) findBlock(s *stream) (blocks.Block, error) {
 	e, ok := c.s.registry.Executor(s.app, s.exec)
 	if !ok {
 		return blocks.Block{}, notRegistered(s.app, s.exec)
 	}
-	b, err := s.find(c.s.store, e)
+	b, err := s.findBlock(c.s.store, e)
 	if err != nil {
 		return b, fmt.Errorf("java.lang.RuntimeException: %w", err)
 	}
 	if s.next%touchEvery == 0 {
 		e.Touch(c.s.cfg.Now())
-		c.streamMemory.progress(time.Now())
+		c.streamMemory.recordProgress(time.Now())
 	}
 	return b, nil
 }
@@ -191,35 +208,38 @@ func (c *conn) find(s *stream) (blocks.Block, error) {
 // clock for every chunk would add 5% to the cost of a small one.
 const touchEvery = 64
 
+// notRegistered returns the error for an unknown executor, in Spark's words.
 func notRegistered(app, exec string) error {
 	return fmt.Errorf("java.lang.RuntimeException: Executor is not registered (appId=%s, execId=%s)", app, exec)
 }
 
+// fetchChunk responds to a ChunkFetchRequest with the block, or with a ChunkFetchFailure if the block cannot be found
+// or read. An error ends the connection.
 func (c *conn) fetchChunk(id int64, index int32) error {
 	release, err := c.acquireChunk()
 	if err != nil {
 		return err
 	}
 	defer release()
-	b, err := c.chunk(id, index)
+	b, err := c.nextChunk(id, index)
 	if err == nil {
 		defer b.Close()
-		c.head = wire.AppendChunkHeader(c.head[:0], id, index, b.Len)
-		err = c.out.block(c.head, b)
+		c.header = wire.AppendChunkHeader(c.header[:0], id, index, b.Len)
+		err = c.out.writeBlock(c.header, b)
 		if err == nil {
-			c.s.metrics.sent(b.Len)
+			c.s.metrics.observeBlock(b.Len)
 			return nil
 		}
-		if !errors.As(err, new(errBlock)) {
+		if !errors.As(err, new(blockReadError)) {
 			return err
 		}
 	}
-	c.s.failed(c, "chunk", err)
-	return c.out.frame(wire.Frame{Type: wire.ChunkFetchFailure, StreamID: id, ChunkIndex: index, Error: err.Error()})
+	c.s.recordRequestFailure(c, "chunk", err)
+	return c.out.writeFrame(wire.Frame{Type: wire.ChunkFetchFailure, StreamID: id, ChunkIndex: index, Error: err.Error()})
 }
 
-// fetchStream is fetchChunk for blocks that a client writes to disk: the block
-// follows the frame instead of being part of it.
+// fetchStream is like fetchChunk, but responds to a StreamRequest, which clients use for blocks that they write to
+// disk. The block follows the response frame instead of being part of it.
 func (c *conn) fetchStream(name string) error {
 	release, err := c.acquireChunk()
 	if err != nil {
@@ -229,28 +249,29 @@ func (c *conn) fetchStream(name string) error {
 	id, index, err := parseStreamName(name)
 	var b blocks.Block
 	if err == nil {
-		b, err = c.chunk(id, index)
+		b, err = c.nextChunk(id, index)
 	}
 	if err == nil {
 		defer b.Close()
-		c.head = wire.AppendFrame(c.head[:0], wire.Frame{Type: wire.StreamResponse, Stream: name, ByteCount: b.Len})
-		err = c.out.block(c.head, b)
+		c.header = wire.AppendFrame(c.header[:0], wire.Frame{Type: wire.StreamResponse, Stream: name, ByteCount: b.Len})
+		err = c.out.writeBlock(c.header, b)
 		if err == nil {
-			c.s.metrics.sent(b.Len)
+			c.s.metrics.observeBlock(b.Len)
 			return nil
 		}
-		if !errors.As(err, new(errBlock)) {
+		if !errors.As(err, new(blockReadError)) {
 			return err
 		}
 	}
-	c.s.failed(c, "stream", err)
-	return c.out.frame(wire.Frame{Type: wire.StreamFailure, Stream: name, Error: err.Error()})
+	c.s.recordRequestFailure(c, "stream", err)
+	return c.out.writeFrame(wire.Frame{Type: wire.StreamFailure, Stream: name, Error: err.Error()})
 }
 
 // maxStreamName is the maximum length of "<stream>_<chunk>", two decimal
 // numbers.
 const maxStreamName = 64
 
+// parseStreamName parses the name in a StreamRequest, which has the form "<stream ID>_<chunk index>".
 func parseStreamName(name string) (id int64, index int32, err error) {
 	stream, chunk, ok := strings.Cut(name, "_")
 	id, err1 := strconv.ParseInt(stream, 10, 64)
@@ -261,15 +282,17 @@ func parseStreamName(name string) (id int64, index int32, err error) {
 	return id, int32(n), nil
 }
 
-// acquireChunk counts a chunk as in flight until release is called.
+// acquireChunk counts a chunk as in flight until release is called. It returns errOverload if that would exceed
+// Config.MaxChunksInFlight.
 func (c *conn) acquireChunk() (release func(), err error) {
-	n := c.s.inFlight.Add(1)
+	n := c.s.chunksInFlight.Add(1)
 	if limit := c.s.cfg.MaxChunksInFlight; limit > 0 && n > limit {
-		c.s.inFlight.Add(-1)
+		c.s.chunksInFlight.Add(-1)
 		c.s.metrics.refused.WithLabelValues("chunks_in_flight").Inc()
 		return nil, errOverload
 	}
 	return c.s.releaseChunk, nil
 }
 
-func (s *Service) releaseChunk() { s.inFlight.Add(-1) }
+// releaseChunk undoes one acquireChunk.
+func (s *Service) releaseChunk() { s.chunksInFlight.Add(-1) }

@@ -2,4 +2,5 @@
 
 package shuffle
 
+// checkSystem returns nil, because the service supports Linux. system_other.go has the version for other systems.
 func checkSystem() error { return nil }

@@ -27,8 +27,10 @@ import (
 
 const (
 	executorPath = "/api/v1/executor"
-	maxRetry     = 10 * time.Minute
-	minPause     = 20 * time.Millisecond // between attempts to reach an agent that does not respond
+	// maxRetryInterval caps the growing interval at which an unacknowledged update is sent again.
+	maxRetryInterval = 10 * time.Minute
+	// minBackoff is the base delay between attempts to reach an agent that does not respond.
+	minBackoff = 20 * time.Millisecond
 )
 
 // Client connects an executor to its Mesos agent over the v1 executor API: call
@@ -42,30 +44,35 @@ const (
 type Client struct {
 	cfg        Config
 	http       *wire.HTTP
-	endpoint   string      // a URL without its scheme
+	endpoint   string      // the URL of the executor API, without its scheme
 	downgraded atomic.Bool // the latest subscription fell back to plain HTTP
 	log        *slog.Logger
 	events     chan Event
-	started    atomic.Bool
+	started    atomic.Bool // Run has been called
 	outbox     *outbox
 
-	mu      sync.Mutex
-	tasks   map[string]mesos.TaskInfo // launched tasks with no acknowledged update yet
+	// mu guards the fields below.
+	mu sync.Mutex
+	// unackedTasks has the launched tasks for which no update has been acknowledged yet, by task ID. Each SUBSCRIBE
+	// lists them.
+	unackedTasks map[string]mesos.TaskInfo
+	// agentID is empty until the first subscription.
 	agentID string
-	running context.Context // the latest subscription's context; nil before the first
+	// subscriptionCtx is the context of the latest subscription, and ends with it. It is nil before the first one.
+	subscriptionCtx context.Context
 }
 
 // New checks the configuration; nothing is sent before Run. Errors wrap
 // ErrConfig.
 func New(cfg Config) (*Client, error) {
-	cfg = cfg.withDefaults().withProgramsTrust()
-	if err := cfg.check(); err != nil {
+	cfg = cfg.withDefaults().withCallerRootCAs()
+	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	if cfg.unverified && cfg.Token != "" {
 		cfg.Logger.Warn("the token is sent without verifying the agent's certificate; set " + sslPrefix + "VERIFY_SERVER_CERT")
 	}
-	http, err := wire.New(wire.Options{Timeout: cfg.CallTimeout, TLS: cfg.TLS, Dialer: cfg.Dialer, Codec: cfg.Codec})
+	transport, err := wire.New(wire.Options{Timeout: cfg.CallTimeout, TLS: cfg.TLS, Dialer: cfg.Dialer, Codec: cfg.Codec})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
@@ -74,9 +81,9 @@ func New(cfg Config) (*Client, error) {
 		endpoint += "/" + cfg.AgentProcess
 	}
 	return &Client{
-		cfg: cfg, http: http, endpoint: endpoint + executorPath,
+		cfg: cfg, http: transport, endpoint: endpoint + executorPath,
 		log:    cfg.Logger.With("component", "executor", "executor", cfg.ExecutorID),
-		events: make(chan Event, 64), tasks: map[string]mesos.TaskInfo{},
+		events: make(chan Event, 64), unackedTasks: map[string]mesos.TaskInfo{},
 		outbox: newOutbox(cfg.MaxUnacknowledged, cfg.MaxUnacknowledgedBytes),
 	}, nil
 }
@@ -101,18 +108,18 @@ func (c *Client) Run(ctx context.Context) error {
 	}
 	defer close(c.events)
 	defer c.http.Close()
-	defer c.outbox.end()
-	lost := time.Now()
+	defer c.outbox.close()
+	lostAt := time.Now() // RecoveryTimeout counts from here, or from the end of the latest subscription
 	for {
-		s := &session{client: c}
+		s := &subscription{client: c}
 		err := s.run(ctx)
 		if s.subscribed {
-			lost = time.Now()
+			lostAt = time.Now()
 		}
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case s.shutdown && (!s.subscribed || c.outbox.flush(expired) == nil):
+		case s.shutdown && (!s.subscribed || c.outbox.flush(canceledCtx) == nil):
 			return nil // nothing is left to send, or the agent accepts no more updates
 		case errors.Is(err, ErrUnknown), errors.Is(err, ErrRefused), errors.Is(err, mesosutil.ErrUnauthorized):
 			return err
@@ -123,23 +130,25 @@ func (c *Client) Run(ctx context.Context) error {
 		if s.subscribed && !c.deliver(ctx, Disconnected{Err: err}) {
 			return ctx.Err()
 		}
-		left := c.cfg.RecoveryTimeout - time.Since(lost)
-		if left <= 0 {
+		remaining := c.cfg.RecoveryTimeout - time.Since(lostAt)
+		if remaining <= 0 {
 			return fmt.Errorf("%w: it did not come back within %v: %w", ErrAgentLost, c.cfg.RecoveryTimeout, err)
 		}
-		// A restarted agent kills the executors that are not back within this maximum, so stay well below it.
-		pause := minPause + rand.N(c.cfg.SubscriptionBackoffMax/4+1)
-		retry.Sleep(ctx, min(pause, left))
+		// A restarted agent kills the executors that have not subscribed again within SubscriptionBackoffMax, so stay
+		// well below that limit.
+		delay := minBackoff + rand.N(c.cfg.SubscriptionBackoffMax/4+1)
+		retry.Sleep(ctx, min(delay, remaining))
 	}
 }
 
-// expired is an already canceled context, for calls that must not block.
-var expired = func() context.Context {
+// canceledCtx is an already canceled context, for calls that must not block.
+var canceledCtx = func() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }()
 
+// deliver sends ev to the reader of Events. It returns false if ctx is done first.
 func (c *Client) deliver(ctx context.Context, ev Event) bool {
 	select {
 	case c.events <- ev:
@@ -179,18 +188,19 @@ func (c *Client) Flush(ctx context.Context) error { return c.outbox.flush(ctx) }
 // guarantee delivery. Errors: *mesosutil.CallError or ErrDone.
 func (c *Client) Message(ctx context.Context, data []byte) error {
 	c.mu.Lock()
-	running := c.running
+	subscriptionCtx := c.subscriptionCtx
 	c.mu.Unlock()
-	if running == nil || running.Err() != nil {
+	if subscriptionCtx == nil || subscriptionCtx.Err() != nil {
 		return &mesosutil.CallError{Call: "MESSAGE", Kind: mesosutil.ErrNotSubscribed}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(running, cancel)()
+	defer context.AfterFunc(subscriptionCtx, cancel)()
 	return c.call(ctx, calls.Message(data))
 }
 
-// call sends any call except SUBSCRIBE.
+// call sends any call except SUBSCRIBE, and waits until the agent has accepted it. Every error is a
+// *mesosutil.CallError.
 func (c *Client) call(ctx context.Context, call *executor.Call) error {
 	ctx, cancel := context.WithTimeout(ctx, mesossize.Timeout(c.cfg.CallTimeout, call.Size()))
 	defer cancel()
@@ -208,13 +218,14 @@ func (c *Client) call(ctx context.Context, call *executor.Call) error {
 		return nil
 	}
 	text := wire.ErrorText(resp.Body)
-	return &mesosutil.CallError{Call: name, Kind: refusal(resp.StatusCode, text), Status: resp.StatusCode, Detail: text}
+	return &mesosutil.CallError{Call: name, Kind: classifyResponse(resp.StatusCode, text), Status: resp.StatusCode, Detail: text}
 }
 
-// post sends a call. If downgrading is allowed, SUBSCRIBE falls back to plain HTTP when the TLS handshake
-// fails. Each subscription tries TLS first, because the agent may have restarted with TLS enabled.
+// post sends a call and returns the agent's response. If Config.allowDowngrade is set, a SUBSCRIBE falls back to plain
+// HTTP when the TLS handshake fails, and later calls use the same scheme as that SUBSCRIBE. Each subscription tries TLS
+// first, because the agent may have restarted with TLS enabled.
 func (c *Client) post(ctx context.Context, call *executor.Call) (*http.Response, error) {
-	if !c.cfg.downgrade || call.Type != executor.Call_SUBSCRIBE {
+	if !c.cfg.allowDowngrade || call.Type != executor.Call_SUBSCRIBE {
 		return c.postOnce(ctx, call)
 	}
 	c.downgraded.Store(false)
@@ -231,6 +242,7 @@ func (c *Client) post(ctx context.Context, call *executor.Call) (*http.Response,
 	return c.postOnce(ctx, call)
 }
 
+// postOnce fills in the call's framework and executor IDs, and sends it in one HTTP request with the current scheme.
 func (c *Client) postOnce(ctx context.Context, call *executor.Call) (*http.Response, error) {
 	scheme := "https://"
 	if c.cfg.TLS == nil || c.downgraded.Load() {

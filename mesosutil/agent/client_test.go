@@ -174,7 +174,7 @@ func oldest(t *testing.T, d *Client) (s mesos.TaskStatus) {
 		defer d.outbox.mu.Unlock()
 		e := d.outbox.sent.Front()
 		if e != nil {
-			s = e.Value.(*outgoing).status
+			s = e.Value.(*pendingUpdate).status
 		}
 		return e != nil
 	})
@@ -191,7 +191,7 @@ func TestExecutorResubscribesWithUnacknowledgedUpdatesAndTasks(t *testing.T) {
 		s.events <- &executor.Event{Type: executor.Event_LAUNCH, Launch: &executor.Event_Launch{
 			Task: mesos.TaskInfo{TaskID: mesos.TaskID{Value: id}, Data: []byte("large")}}}
 	}
-	wait.Until(t, "the agent is known", func() bool { d.mu.Lock(); defer d.mu.Unlock(); return len(d.tasks) == 2 })
+	wait.Until(t, "the agent is known", func() bool { d.mu.Lock(); defer d.mu.Unlock(); return len(d.unackedTasks) == 2 })
 	send(t, d, "a", mesos.TASK_RUNNING)
 	send(t, d, "a", mesos.TASK_FINISHED)
 	send(t, d, "b", mesos.TASK_RUNNING)

@@ -44,9 +44,9 @@ type Config struct {
 	TLS *tls.Config
 	// Dialer connects to the agent. Default: TCP.
 	Dialer mesosutil.Dialer
-	// downgrade lets the client use http if the agent does not speak TLS.
-	downgrade bool
-	// unverified means that the environment asks for TLS, but not for verification.
+	// allowDowngrade lets the client fall back to plain HTTP if the agent does not speak TLS.
+	allowDowngrade bool
+	// unverified is true if the environment asks for TLS, but not for verification of the agent's certificate.
 	unverified bool
 	// Codec defaults to mesosutil.CodecProtobuf.
 	Codec mesosutil.Codec
@@ -75,11 +75,12 @@ type Config struct {
 // If you set RootCAs in the result's TLS, the agent is always verified against them,
 // and the client never falls back to plain HTTP.
 func ConfigFromEnv(get func(string) string) (Config, error) {
-	var wrong []string
+	// The two helpers below collect their complaints in problems, so that one error can list them all.
+	var problems []string
 	required := func(name string) string {
 		value := get(name)
 		if value == "" {
-			wrong = append(wrong, name+" is not set")
+			problems = append(problems, name+" is not set")
 		}
 		return value
 	}
@@ -90,7 +91,7 @@ func ConfigFromEnv(get func(string) string) (Config, error) {
 		}
 		d, err := mesostime.ParseDuration(text)
 		if err != nil || d < 0 {
-			wrong = append(wrong, fmt.Sprintf("%s=%q is not a duration such as 2secs", name, text))
+			problems = append(problems, fmt.Sprintf("%s=%q is not a duration such as 2secs", name, text))
 		}
 		return d
 	}
@@ -108,15 +109,15 @@ func ConfigFromEnv(get func(string) string) (Config, error) {
 	if text := get("MESOS_CHECKPOINT"); text != "" {
 		var err error
 		if c.Checkpoint, err = strconv.ParseBool(text); err != nil {
-			wrong = append(wrong, fmt.Sprintf("MESOS_CHECKPOINT=%q is neither 0 nor 1", text))
+			problems = append(problems, fmt.Sprintf("MESOS_CHECKPOINT=%q is neither 0 nor 1", text))
 		}
 	}
 	if c.Checkpoint {
 		c.RecoveryTimeout = duration("MESOS_RECOVERY_TIMEOUT")
 		c.SubscriptionBackoffMax = duration("MESOS_SUBSCRIPTION_BACKOFF_MAX")
 	}
-	if len(wrong) > 0 {
-		return Config{}, fmt.Errorf("%w: %s: a Mesos agent sets these when it starts an executor", ErrConfig, strings.Join(wrong, "; "))
+	if len(problems) > 0 {
+		return Config{}, fmt.Errorf("%w: %s: a Mesos agent sets these when it starts an executor", ErrConfig, strings.Join(problems, "; "))
 	}
 	if err := c.readTLS(get); err != nil {
 		return Config{}, fmt.Errorf("%w: %w", ErrConfig, err)
@@ -124,6 +125,7 @@ func ConfigFromEnv(get func(string) string) (Config, error) {
 	return c, nil
 }
 
+// withDefaults returns c with each unset field set to its default.
 func (c Config) withDefaults() Config {
 	c.RecoveryTimeout = cmp.Or(c.RecoveryTimeout, 15*time.Minute)
 	c.SubscriptionBackoffMax = cmp.Or(c.SubscriptionBackoffMax, 2*time.Second)
@@ -138,7 +140,8 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-func (c Config) check() error {
+// validate returns an error that wraps ErrConfig if c is unusable. It expects the defaults to have been applied.
+func (c Config) validate() error {
 	for name, d := range map[string]time.Duration{
 		"RecoveryTimeout": c.RecoveryTimeout, "SubscriptionBackoffMax": c.SubscriptionBackoffMax,
 		"ShutdownGracePeriod": c.ShutdownGracePeriod, "CallTimeout": c.CallTimeout, "RetryInterval": c.RetryInterval,

@@ -10,27 +10,33 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/executor"
 )
 
-// outbox holds the updates that the agent has not acknowledged, in the order in
-// which they were queued: first the sent ones, then the unsent ones.
+// outbox holds the status updates that the agent has not acknowledged. An update starts in the unsent list, and moves
+// to the sent list when the agent accepts the call or when a SUBSCRIBE includes the update. There it is resent at
+// growing intervals until the acknowledgement removes it. Both lists are in the order in which the updates were queued,
+// and every sent update is older than every unsent one.
+//
+// An outbox is safe for concurrent use.
 type outbox struct {
-	maxCount, maxBytes int
+	maxCount, maxBytes int // limits on len(byUUID) and on bytes
 
+	// mu guards the fields below, and the mutable fields of each pendingUpdate.
 	mu     sync.Mutex
-	sent   *list.List // of *outgoing
-	unsent *list.List
-	byUUID map[string]*list.Element
-	bytes  int
-	ended  bool
-	wake   chan struct{} // capacity 1; signals that there is something to send
-	freed  chan struct{} // closed and replaced when updates are acknowledged
+	sent   *list.List               // of *outgoing
+	unsent *list.List               // of *pendingUpdate
+	byUUID map[string]*list.Element // the elements of both lists
+	bytes  int                      // total size of the updates
+	closed bool                     // Client.Run has returned
+	wake   chan struct{}            // capacity 1; tells the sender that an update was added; needs no lock
+	freed  chan struct{}            // closed and replaced when an update is acknowledged or the outbox is closed
 }
 
-type outgoing struct {
-	status  mesos.TaskStatus
-	size    int
-	queue   *list.List // sent or unsent
-	retryAt time.Time  // when to resend an update that was sent
-	pause   time.Duration
+// pendingUpdate is a status update in the outbox. Its status and size never change.
+type pendingUpdate struct {
+	status        mesos.TaskStatus
+	size          int           // of the encoded status, in bytes
+	queue         *list.List    // the list that contains the update: sent or unsent
+	retryAt       time.Time     // when to resend an update that was sent
+	retryInterval time.Duration // the delay that led to retryAt; doubles with each resend
 }
 
 func newOutbox(maxCount, maxBytes int) *outbox {
@@ -38,21 +44,22 @@ func newOutbox(maxCount, maxBytes int) *outbox {
 		byUUID: map[string]*list.Element{}, wake: make(chan struct{}, 1), freed: make(chan struct{})}
 }
 
-// add queues an update, and waits while the outbox is full. An update larger
-// than the limit is accepted if the outbox is empty.
+// add queues an update of the given encoded size, and waits while the outbox is full. An empty outbox accepts an update
+// of any size, which could otherwise never be sent. add returns ErrDone if the outbox is closed, and ctx.Err() if ctx
+// ends first.
 func (o *outbox) add(ctx context.Context, s mesos.TaskStatus, size int) error {
 	for {
 		o.mu.Lock()
 		switch {
-		case o.ended:
+		case o.closed:
 			o.mu.Unlock()
 			return ErrDone
 		case len(o.byUUID) == 0, len(o.byUUID) < o.maxCount && o.bytes+size <= o.maxBytes:
-			u := &outgoing{status: s, size: size, queue: o.unsent}
+			u := &pendingUpdate{status: s, size: size, queue: o.unsent}
 			o.byUUID[string(s.UUID)] = o.unsent.PushBack(u)
 			o.bytes += size
 			o.mu.Unlock()
-			o.notify()
+			o.wakeSender()
 			return nil
 		}
 		freed := o.freed
@@ -65,63 +72,69 @@ func (o *outbox) add(ctx context.Context, s mesos.TaskStatus, size int) error {
 	}
 }
 
-func (o *outbox) notify() {
+// wakeSender tells the sending goroutine that an update was added. It never blocks.
+func (o *outbox) wakeSender() {
 	select {
 	case o.wake <- struct{}{}:
 	default:
 	}
 }
 
-// acknowledged removes an update.
-func (o *outbox) acknowledged(uuid []byte) {
+// acknowledge removes the update with the given UUID, if the outbox still has it.
+func (o *outbox) acknowledge(uuid []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if e, ok := o.byUUID[string(uuid)]; ok {
-		u := e.Value.(*outgoing)
+		u := e.Value.(*pendingUpdate)
 		delete(o.byUUID, string(uuid))
 		u.queue.Remove(e)
 		o.bytes -= u.size
-		o.broadcast()
+		o.wakeWaiters()
 	}
 }
 
-func (o *outbox) broadcast() {
+// wakeWaiters wakes all goroutines that wait in add or flush. The caller must hold o.mu.
+func (o *outbox) wakeWaiters() {
 	close(o.freed)
 	o.freed = make(chan struct{})
 }
 
-// all returns the updates to include in a SUBSCRIBE, and marks them as sent.
-func (o *outbox) all(retry time.Duration) (updates []executor.Call_Update) {
+// takeForSubscribe returns all updates, oldest first, for inclusion in a SUBSCRIBE. They stay in the outbox as sent
+// updates that are due again after retryInterval.
+func (o *outbox) takeForSubscribe(retryInterval time.Duration) (updates []executor.Call_Update) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for e := o.unsent.Front(); e != nil; e = o.unsent.Front() {
-		o.move(e, retry)
+		o.markSent(e, retryInterval)
 	}
 	for e := o.sent.Front(); e != nil; e = e.Next() {
-		u := e.Value.(*outgoing)
-		u.retryAt, u.pause = time.Now().Add(retry), retry
+		u := e.Value.(*pendingUpdate)
+		u.retryAt, u.retryInterval = time.Now().Add(retryInterval), retryInterval
 		updates = append(updates, executor.Call_Update{Status: u.status})
 	}
 	return updates
 }
 
-func (o *outbox) move(e *list.Element, retry time.Duration) {
-	u := o.unsent.Remove(e).(*outgoing)
-	u.queue, u.retryAt, u.pause = o.sent, time.Now().Add(retry), retry
+// markSent moves e from the unsent list to the end of the sent list, and schedules its first resend. The caller must
+// hold o.mu.
+func (o *outbox) markSent(e *list.Element, retryInterval time.Duration) {
+	u := o.unsent.Remove(e).(*pendingUpdate)
+	u.queue = o.sent
+	u.retryAt, u.retryInterval = time.Now().Add(retryInterval), retryInterval
 	o.byUUID[string(u.status.UUID)] = o.sent.PushBack(u)
 }
 
-// next returns the update to send now. If none is due, it returns how long the
-// caller should wait, unless wake fires first.
-func (o *outbox) next() (u *outgoing, wait time.Duration) {
+// next returns the update to send now: the oldest unsent one, or else the oldest one that is due to be resent. If there
+// is none, it returns how long the caller should wait, unless wake fires first.
+func (o *outbox) next() (u *pendingUpdate, wait time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if e := o.unsent.Front(); e != nil {
-		return e.Value.(*outgoing), 0
+		return e.Value.(*pendingUpdate), 0
 	}
-	wait = time.Hour
+	wait = time.Hour // arbitrary, because wake reports new updates
 	for e := o.sent.Front(); e != nil; e = e.Next() {
-		u := e.Value.(*outgoing)
+		u := e.Value.(*pendingUpdate)
 		left := time.Until(u.retryAt)
 		if left <= 0 {
 			return u, 0
@@ -131,32 +144,34 @@ func (o *outbox) next() (u *outgoing, wait time.Duration) {
 	return nil, wait
 }
 
-// accepted records that the agent has accepted an update, and schedules a resend
+// markAccepted records that the agent has accepted an update, and schedules a resend
 // in case no acknowledgement follows.
-func (o *outbox) accepted(u *outgoing, retry time.Duration) {
+func (o *outbox) markAccepted(u *pendingUpdate, retryInterval time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	e, ok := o.byUUID[string(u.status.UUID)]
 	switch {
 	case !ok: // acknowledged meanwhile
 	case u.queue == o.unsent:
-		o.move(e, retry)
+		o.markSent(e, retryInterval)
 	default:
-		u.pause = min(2*u.pause, maxRetry)
-		u.retryAt = time.Now().Add(u.pause)
+		u.retryInterval = min(2*u.retryInterval, maxRetryInterval)
+		u.retryAt = time.Now().Add(u.retryInterval)
 	}
 }
 
-// flush waits until the outbox is empty.
+// flush waits until the outbox is empty. It returns ErrDone if the outbox is closed first, and ctx.Err() if ctx ends
+// first. For an empty outbox, it returns nil even if ctx has already ended.
 func (o *outbox) flush(ctx context.Context) error {
 	for {
 		o.mu.Lock()
-		empty, ended, freed := len(o.byUUID) == 0, o.ended, o.freed
+		empty, closed := len(o.byUUID) == 0, o.closed
+		freed := o.freed
 		o.mu.Unlock()
 		switch {
 		case empty:
 			return nil
-		case ended:
+		case closed:
 			return ErrDone
 		}
 		select {
@@ -167,9 +182,10 @@ func (o *outbox) flush(ctx context.Context) error {
 	}
 }
 
-func (o *outbox) end() {
+// close makes add fail from now on, and wakes the goroutines that wait in add or flush.
+func (o *outbox) close() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.ended = true
-	o.broadcast()
+	o.closed = true
+	o.wakeWaiters()
 }

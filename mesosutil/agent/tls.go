@@ -17,25 +17,32 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 )
 
+// This file derives the client's TLS configuration from the LIBPROCESS_SSL_* variables in the executor's environment.
+// They are the settings of libprocess, the library through which Mesos' own executors talk to their agent.
+
 const sslPrefix = "LIBPROCESS_SSL_"
 
+// errCertificate marks a handshake that failed because of the agent's certificate. Client.post never falls back to
+// plain HTTP after such a failure.
 var errCertificate = errors.New("the certificate of the agent is refused")
 
 // sslVariables reads the LIBPROCESS_SSL_* variables, and collects errors for the malformed ones.
 type sslVariables struct {
-	get   func(string) string
-	wrong []error
+	get  func(string) string
+	errs []error
 }
 
+// text returns the value of the variable whose name is sslPrefix followed by name.
 func (v *sslVariables) text(name string) string { return v.get(sslPrefix + name) }
 
-// flag reports whether any of these variables is true.
+// flag reports whether any of the named variables is true. It records an error for each that is set but is not a
+// boolean.
 func (v *sslVariables) flag(names ...string) (on bool) {
 	for _, name := range names {
 		if text := v.text(name); text != "" {
 			value, err := strconv.ParseBool(text)
 			if err != nil {
-				v.wrong = append(v.wrong, fmt.Errorf("%s%s is %q: must be true, 1, false or 0", sslPrefix, name, text))
+				v.errs = append(v.errs, fmt.Errorf("%s%s is %q: must be true, 1, false or 0", sslPrefix, name, text))
 			}
 			on = on || value
 		}
@@ -43,63 +50,68 @@ func (v *sslVariables) flag(names ...string) (on bool) {
 	return on
 }
 
-// readTLS configures TLS from the LIBPROCESS_SSL_* variables. Tls.java in the plug-in follows the same rules.
+// readTLS sets c.TLS, c.allowDowngrade and c.unverified from the LIBPROCESS_SSL_* variables, unless they leave TLS
+// disabled. The error lists every malformed variable. Tls.java in the plug-in follows the same rules.
 func (c *Config) readTLS(get func(string) string) error {
 	v := &sslVariables{get: get}
 	if !v.flag("ENABLED") {
-		return errors.Join(v.wrong...)
+		return errors.Join(v.errs...)
 	}
-	required := v.flag("REQUIRE_CERT", "REQUIRE_CLIENT_CERT")
+	certRequired := v.flag("REQUIRE_CERT", "REQUIRE_CLIENT_CERT")
 	scheme := v.text("HOSTNAME_VALIDATION_SCHEME")
 	if scheme != "" && scheme != "legacy" && scheme != "openssl" {
-		v.wrong = append(v.wrong, fmt.Errorf("%sHOSTNAME_VALIDATION_SCHEME is %q: must be legacy or openssl", sslPrefix, scheme))
+		v.errs = append(v.errs, fmt.Errorf("%sHOSTNAME_VALIDATION_SCHEME is %q: must be legacy or openssl", sslPrefix, scheme))
 	}
-	c.downgrade = v.flag("SUPPORT_DOWNGRADE")
-	// Go's own verification supports neither common names nor reverse DNS lookups.
-	own := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true, Certificates: v.identity(required), ClientCAs: fromEnvironment}
+	c.allowDowngrade = v.flag("SUPPORT_DOWNGRADE")
+	// Go's own verification supports neither common names nor reverse DNS lookups, so it is turned off, and
+	// VerifyConnection takes its place.
+	tlsConfig := &tls.Config{
+		MinVersion: tls.VersionTLS12, InsecureSkipVerify: true, Certificates: v.loadKeyPair(certRequired), ClientCAs: envConfigMarker,
+	}
 	host, _, _ := net.SplitHostPort(c.AgentEndpoint)
 	var roots *x509.CertPool
-	verified := v.flag("VERIFY_CERT", "VERIFY_SERVER_CERT") || required
-	if verified {
-		roots = v.authorities()
+	verifyAgent := v.flag("VERIFY_CERT", "VERIFY_SERVER_CERT") || certRequired
+	if verifyAgent {
+		roots = v.loadCAs()
 	}
-	own.VerifyConnection = func(s tls.ConnectionState) error {
+	tlsConfig.VerifyConnection = func(s tls.ConnectionState) error {
 		switch {
-		case own.RootCAs != nil: // set by the program, which may also make connections of its own
-			return verify(s.PeerCertificates, own.RootCAs, cmp.Or(own.ServerName, host), false)
-		case verified:
-			if err := verify(s.PeerCertificates, roots, host, scheme != "openssl"); err != nil {
+		case tlsConfig.RootCAs != nil: // set by the program, which may also make connections of its own
+			return verifyChain(s.PeerCertificates, tlsConfig.RootCAs, cmp.Or(tlsConfig.ServerName, host), false)
+		case verifyAgent:
+			if err := verifyChain(s.PeerCertificates, roots, host, scheme != "openssl"); err != nil {
 				return fmt.Errorf("%w: %w; check it, and %sCA_FILE", errCertificate, err, sslPrefix)
 			}
 		}
 		return nil
 	}
-	c.TLS, c.unverified = own, !verified
-	return errors.Join(v.wrong...)
+	c.TLS, c.unverified = tlsConfig, !verifyAgent
+	return errors.Join(v.errs...)
 }
 
-// fromEnvironment marks a tls.Config in which readTLS has set InsecureSkipVerify, rather than the program. It is
-// stored in ClientCAs, which clients don't use and Clone keeps.
-var fromEnvironment = x509.NewCertPool()
+// envConfigMarker identifies a tls.Config whose InsecureSkipVerify was set by readTLS rather than by the caller. It is
+// stored in ClientCAs, a field that clients don't use and that Clone keeps.
+var envConfigMarker = x509.NewCertPool()
 
-// withProgramsTrust turns on Go's verification if the program has added RootCAs to the settings from the environment.
-// A client that verifies in this way never falls back to plain HTTP.
-func (c Config) withProgramsTrust() Config {
+// withCallerRootCAs returns c with Go's own verification turned on if the caller has added RootCAs to the TLS
+// configuration from readTLS. A client that uses Go's verification never falls back to plain HTTP.
+func (c Config) withCallerRootCAs() Config {
 	if c.TLS == nil {
 		return c
 	}
-	if c.TLS.ClientCAs == fromEnvironment && c.TLS.RootCAs != nil {
+	if c.TLS.ClientCAs == envConfigMarker && c.TLS.RootCAs != nil {
 		c.TLS = c.TLS.Clone()
 		c.TLS.InsecureSkipVerify = false
 	}
 	if !c.TLS.InsecureSkipVerify {
-		c.downgrade, c.unverified = false, false
+		c.allowDowngrade, c.unverified = false, false
 	}
 	return c
 }
 
-// identity returns the executor's own certificate, if it has one.
-func (v *sslVariables) identity(required bool) []tls.Certificate {
+// loadKeyPair returns the executor's client certificate, or nil if it has none. It records an error if the files cannot
+// be loaded, but tolerates a lack of permission unless a certificate is required.
+func (v *sslVariables) loadKeyPair(required bool) []tls.Certificate {
 	cert, key := v.text("CERT_FILE"), v.text("KEY_FILE")
 	if cert == "" && key == "" {
 		return nil
@@ -109,13 +121,14 @@ func (v *sslVariables) identity(required bool) []tls.Certificate {
 		return []tls.Certificate{pair}
 	}
 	if required || !errors.Is(err, fs.ErrPermission) { // the agent's own key may be readable only by root
-		v.wrong = append(v.wrong, fmt.Errorf("check %[1]sCERT_FILE and %[1]sKEY_FILE: %w", sslPrefix, err))
+		v.errs = append(v.errs, fmt.Errorf("check %[1]sCERT_FILE and %[1]sKEY_FILE: %w", sslPrefix, err))
 	}
 	return nil
 }
 
-// authorities returns the configured CA certificates, or nil to use the system's.
-func (v *sslVariables) authorities() *x509.CertPool {
+// loadCAs returns the CA certificates in CA_FILE and CA_DIR. If neither is set, it returns nil, which selects the
+// system's.
+func (v *sslVariables) loadCAs() *x509.CertPool {
 	file, dir := v.text("CA_FILE"), v.text("CA_DIR")
 	if file == "" && dir == "" {
 		return nil
@@ -124,7 +137,7 @@ func (v *sslVariables) authorities() *x509.CertPool {
 	if file != "" {
 		pem, err := textfile.Read(file)
 		if err != nil {
-			v.wrong = append(v.wrong, fmt.Errorf("check %sCA_FILE: %w", sslPrefix, err))
+			v.errs = append(v.errs, fmt.Errorf("check %sCA_FILE: %w", sslPrefix, err))
 			return pool
 		}
 		found = pool.AppendCertsFromPEM(pem)
@@ -135,14 +148,14 @@ func (v *sslVariables) authorities() *x509.CertPool {
 		found = pool.AppendCertsFromPEM(pem) || found
 	}
 	if !found {
-		v.wrong = append(v.wrong, fmt.Errorf("check %[1]sCA_FILE and %[1]sCA_DIR: there is no certificate", sslPrefix))
+		v.errs = append(v.errs, fmt.Errorf("check %[1]sCA_FILE and %[1]sCA_DIR: there is no certificate", sslPrefix))
 	}
 	return pool
 }
 
-// verify checks the certificate chain of the agent at host, which is an IP address because that is what
+// verifyChain checks the certificate chain of the agent at host, which is an IP address because that is what
 // agents pass to executors. The legacy scheme also accepts the names from a reverse lookup of the address.
-func verify(chain []*x509.Certificate, roots *x509.CertPool, host string, legacy bool) error {
+func verifyChain(chain []*x509.Certificate, roots *x509.CertPool, host string, legacy bool) error {
 	leaf, intermediates := chain[0], x509.NewCertPool()
 	for _, c := range chain[1:] {
 		intermediates.AddCert(c)
@@ -156,8 +169,8 @@ func verify(chain []*x509.Certificate, roots *x509.CertPool, host string, legacy
 	names := append([]string{leaf.Subject.CommonName}, leaf.DNSNames...)
 	resolved, _ := net.LookupAddr(host) // if the lookup fails, only the address is compared
 	resolved = append(resolved, host)
-	for _, own := range resolved {
-		if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, strings.TrimSuffix(own, ".")) }) {
+	for _, agentName := range resolved {
+		if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, strings.TrimSuffix(agentName, ".")) }) {
 			return nil
 		}
 	}

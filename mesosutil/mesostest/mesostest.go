@@ -40,11 +40,11 @@ type Options struct {
 }
 
 // Mesos is a master with its agents. Addr and Tasks are safe for concurrent use. The other
-// methods can fail the test, so call them from its goroutine.
+// methods can fail the test, so call them from the test's goroutine.
 type Mesos struct {
 	t       storetest.TB
-	inner   *localmesos.Mesos
-	virtual *virtual // nil in real time
+	cluster *localmesos.Mesos
+	virtual *virtualHost // nil in real time
 }
 
 // Start starts a Mesos, and returns when its agents are registered. It shuts down, along with all
@@ -57,19 +57,19 @@ func Start(t storetest.TB, opts Options) *Mesos {
 	m := &Mesos{t: t}
 	settings := localmesos.Options{Agents: opts.Agents, Resources: opts.Resources, Simulated: opts.Simulated}.Brisk()
 	if opts.VirtualTime {
-		m.virtual = newVirtual(t)
+		m.virtual = newVirtualHost(t)
 		settings.Network, settings.Program = m.virtual.network, m.virtual.runExecutor
 		settings.Simulated = true
 	}
 	var err error
-	m.inner, err = localmesos.Start(t.Context(), settings)
+	m.cluster, err = localmesos.Start(t.Context(), settings)
 	m.check(err)
-	t.Cleanup(func() { m.check(m.inner.Close()) })
+	t.Cleanup(func() { m.check(m.cluster.Close()) })
 	return m
 }
 
 // Addr returns the host:port of the master.
-func (m *Mesos) Addr() string { return m.inner.Addr() }
+func (m *Mesos) Addr() string { return m.cluster.Addr() }
 
 // Task is the state of a task at the time of the call to [Mesos.Tasks].
 type Task struct {
@@ -85,7 +85,7 @@ type Task struct {
 // last 1000 ended tasks of each framework and agent are kept.
 func (m *Mesos) Tasks(states ...mesos.TaskState) []Task {
 	var tasks []Task
-	for _, v := range m.inner.Tasks() {
+	for _, v := range m.cluster.Tasks() {
 		state := mesos.TaskState(mesos.TaskState_value[v.State])
 		if len(states) == 0 || slices.Contains(states, state) {
 			tasks = append(tasks, Task{ID: v.ID, AgentID: v.AgentID, State: state, framework: v.FrameworkID})
@@ -102,20 +102,20 @@ func (m *Mesos) EndTask(task Task, exitCode int) {
 	if task.framework == "" {
 		m.t.Fatal("mesostest: EndTask needs a task that Mesos.Tasks has returned")
 	}
-	m.check(m.inner.EndTask(task.framework, task.ID, exitCode))
+	m.check(m.cluster.EndTask(task.framework, task.ID, exitCode))
 }
 
 // LoseAgent cuts an agent off, and the master declares it unreachable at once. Its tasks keep
 // running, but frameworks are told that they are unreachable or lost.
 func (m *Mesos) LoseAgent(id string) {
 	m.t.Helper()
-	m.check(m.inner.LoseAgent(id))
+	m.check(m.cluster.LoseAgent(id))
 }
 
 // ReturnAgent reconnects a lost agent, which reports its tasks again.
 func (m *Mesos) ReturnAgent(id string) {
 	m.t.Helper()
-	m.check(m.inner.ReturnAgent(id))
+	m.check(m.cluster.ReturnAgent(id))
 }
 
 // RestartAgent kills an agent's process and starts it again, as in an upgrade. It does not wait for the agent
@@ -123,16 +123,17 @@ func (m *Mesos) ReturnAgent(id string) {
 // have their own, subscribes again within 2 seconds. Those of other frameworks are lost.
 func (m *Mesos) RestartAgent(id string) {
 	m.t.Helper()
-	m.check(m.inner.RestartAgent(id))
+	m.check(m.cluster.RestartAgent(id))
 }
 
 // RestartMaster kills the master and starts it again at the same address. It does not wait for the agents
 // to register again. Tasks keep running, offers become invalid, and frameworks must subscribe again.
 func (m *Mesos) RestartMaster() {
 	m.t.Helper()
-	m.check(m.inner.FailoverMaster(m.t.Context()))
+	m.check(m.cluster.FailoverMaster(m.t.Context()))
 }
 
+// check fails the test if err is not nil.
 func (m *Mesos) check(err error) {
 	if err != nil {
 		m.t.Helper()

@@ -12,27 +12,33 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-// virtual is what a Mesos in virtual time has in place of sockets and processes.
-type virtual struct {
-	network  *simnet.Process
+// virtualHost stands in for the operating system when a Mesos runs in virtual time. It provides a network in memory in
+// place of sockets, and calls a function in place of each executor's process.
+type virtualHost struct {
+	network *simnet.Process
+	// executor is the function that was passed to SimulateExecutors, or nil.
 	executor atomic.Pointer[func(context.Context, agent.Config) error]
-	missed   atomic.Bool // an executor was launched before SimulateExecutors
+	// executorMissing is set if an executor was launched before SimulateExecutors was called.
+	executorMissing atomic.Bool
 }
 
-func newVirtual(t storetest.TB) *virtual {
-	v := &virtual{network: simnet.Loopback(t)}
+// newVirtualHost returns a host with its own network. A missing executor function fails the test only during cleanup,
+// because runExecutor does not run on the test's goroutine.
+func newVirtualHost(t storetest.TB) *virtualHost {
+	v := &virtualHost{network: simnet.Loopback(t)}
 	t.Cleanup(func() {
-		if v.missed.Load() {
+		if v.executorMissing.Load() {
 			t.Fatal("mesostest: no process can run in virtual time; call SimulateExecutors before a fine-grained framework starts")
 		}
 	})
 	return v
 }
 
-func (v *virtual) runExecutor(p *localmesos.Process) int {
+// runExecutor runs the simulated executor as the process p, and returns its exit code.
+func (v *virtualHost) runExecutor(p *localmesos.Process) int {
 	run := v.executor.Load()
 	if run == nil {
-		v.missed.Store(true)
+		v.executorMissing.Store(true)
 		return 1
 	}
 	cfg, err := agent.ConfigFromEnv(p.Getenv)
@@ -50,8 +56,8 @@ func (v *virtual) runExecutor(p *localmesos.Process) int {
 	return 0
 }
 
-// Network returns the network of a Mesos in virtual time, or else nil. Set it as the Dialer of each client of Mesos or of
-// the nodes. Its only host is 127.0.0.1, and your own servers can listen on it too.
+// Network returns the network of a Mesos in virtual time, or nil in real time. Set it as the Dialer of each client of
+// Mesos or of the nodes. The network's only host is 127.0.0.1, and your own servers can listen on it too.
 func (m *Mesos) Network() raftstore.Transport {
 	if m.virtual == nil {
 		return nil
@@ -59,9 +65,9 @@ func (m *Mesos) Network() raftstore.Transport {
 	return m.virtual.network
 }
 
-// SimulateExecutors has a Mesos in virtual time call run in place of each fine-grained executor's process. run usually
-// passes cfg to Run of package backend/executor. It must return when ctx ends, which means that the process was killed.
-// Its error goes to slog's default logger.
+// SimulateExecutors makes a Mesos in virtual time call run in place of each fine-grained executor's process. run
+// usually passes cfg to Run of package backend/executor. It must return when ctx ends, which means that the process was
+// killed. An error from run is logged with slog's default logger.
 func (m *Mesos) SimulateExecutors(run func(ctx context.Context, cfg agent.Config) error) {
 	m.t.Helper()
 	if m.virtual == nil || run == nil {

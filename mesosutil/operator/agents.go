@@ -59,8 +59,9 @@ func (r *Resource) OpenTo(role string) bool {
 	return r.Role == "*" || r.Role == role || strings.HasPrefix(role, r.Role+"/")
 }
 
-// Agents returns all agents that the master knows, in no particular order. If it cannot read the master's
-// registry, it returns an error along with a partial list, without lost agents and maintenance information.
+// Agents returns all agents that the master knows, in no particular order. It combines the master's list of agents with
+// its registry. If it cannot read the registry, it returns an error along with a partial list, which lacks lost agents
+// and maintenance information.
 func (c *Client) Agents(ctx context.Context) ([]Agent, error) {
 	master, err := c.Leader()
 	if err != nil {
@@ -74,13 +75,13 @@ func (c *Client) Agents(ctx context.Context) ([]Agent, error) {
 		return nil, fmt.Errorf("the Mesos master: %w", err)
 	}
 	agents := make([]Agent, 0, len(list.Slaves)+len(list.Recovered))
-	machines := make(map[string]machine, len(list.Slaves)) // by agent
+	machines := make(map[string]machineID, len(list.Slaves)) // by agent ID
 	for i := range list.Slaves {
-		agents = append(agents, list.Slaves[i].agent())
-		machines[list.Slaves[i].ID] = list.Slaves[i].machine()
+		agents = append(agents, list.Slaves[i].toAgent())
+		machines[list.Slaves[i].ID] = list.Slaves[i].machineID()
 	}
 	for i := range list.Recovered {
-		a := list.Recovered[i].agent()
+		a := list.Recovered[i].toAgent()
 		a.State = Recovering
 		agents = append(agents, a)
 	}
@@ -92,10 +93,10 @@ func (c *Client) Agents(ctx context.Context) ([]Agent, error) {
 	if err != nil {
 		return agents, fmt.Errorf("the registry of the Mesos master: %w", err)
 	}
-	return registry.complete(agents, machines), nil
+	return registry.mergeInto(agents, machines), nil
 }
 
-// agentJSON is an agent in /slaves.
+// agentJSON is an agent as the master's /slaves endpoint lists it. Its times are in Unix seconds.
 type agentJSON struct {
 	ID, Hostname, Version string
 	PID                   string
@@ -109,11 +110,13 @@ type agentJSON struct {
 	Reserved              map[string][]resourceJSON `json:"reserved_resources_full"`
 	Used                  []resourceJSON            `json:"used_resources_full"`
 
-	// Unlike the lists, these sums include the roles that the principal may not view.
+	// Unlike the lists above, these sums include the roles that the principal may not view.
 	TotalSums map[string]any `json:"resources"`
 	UsedSums  map[string]any `json:"used_resources"`
 }
 
+// resourceJSON is an element of agentJSON's lists of resources. The last entry of Reservations is the innermost
+// reservation.
 type resourceJSON struct {
 	Name, Role   string
 	Scalar       *struct{ Value float64 }
@@ -121,17 +124,21 @@ type resourceJSON struct {
 	Revocable    *struct{}
 }
 
-// machine identifies a host in a maintenance schedule. Mesos applies a window to an agent only if both fields
-// match. It ignores the case of the name.
-type machine struct{ Hostname, IP string }
+// machineID identifies a host in a maintenance schedule. Mesos applies a window to an agent only if both fields match.
+// It ignores the case of Hostname, so IDs are converted to lower case before they are compared.
+type machineID struct{ Hostname, IP string }
 
-func (a *agentJSON) machine() machine {
+// machineID returns the ID of the agent's machine. The IP address comes from the agent's PID, which has the form
+// slave(1)@ip:port.
+func (a *agentJSON) machineID() machineID {
 	_, address, _ := strings.Cut(a.PID, "@")
 	ip, _, _ := net.SplitHostPort(address) // empty if the agent has no valid address
-	return machine{strings.ToLower(a.Hostname), ip}
+	return machineID{strings.ToLower(a.Hostname), ip}
 }
 
-func (a *agentJSON) agent() Agent {
+// toAgent converts a to an Agent whose Resources are sorted by name and role. Maintenance is left unset, because it
+// comes from the registry.
+func (a *agentJSON) toAgent() Agent {
 	out := Agent{ID: a.ID, Host: a.Hostname, Version: a.Version, Attributes: a.Attributes, State: Disconnected}
 	since := 0.0
 	switch {
@@ -145,18 +152,19 @@ func (a *agentJSON) agent() Agent {
 	if since > 0 {
 		out.Since = time.UnixMilli(int64(since * 1000))
 	}
-	out.add(a.Unreserved, func(r *Resource) *float64 { return &r.Total })
+	out.addScalars(a.Unreserved, func(r *Resource) *float64 { return &r.Total })
 	for _, reserved := range a.Reserved {
-		out.add(reserved, func(r *Resource) *float64 { return &r.Total })
+		out.addScalars(reserved, func(r *Resource) *float64 { return &r.Total })
 	}
-	out.add(a.Used, func(r *Resource) *float64 { return &r.Used })
+	out.addScalars(a.Used, func(r *Resource) *float64 { return &r.Used })
 	slices.SortFunc(out.Resources, func(a, b Resource) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Role, b.Role)) })
 	a.addHiddenUse(out.Resources)
 	return out
 }
 
-// addHiddenUse adds what the roles use that the principal may not view. It assumes that they fill their own
-// reservations first, which are hidden too.
+// addHiddenUse increases Used in visible by the usage of the roles that the principal may not view. Such usage appears
+// only in the agent's sums, so without this correction more would seem to be free than is. It assumes that those roles
+// first fill their own reservations, which are hidden too.
 func (a *agentJSON) addHiddenUse(visible []Resource) {
 	for name, sum := range a.UsedSums {
 		used, _ := sum.(float64)
@@ -164,7 +172,8 @@ func (a *agentJSON) addHiddenUse(visible []Resource) {
 		if !known {
 			continue
 		}
-		excess := used - total // how much more seems to be free than is
+		// excess is what is free according to visible, minus what is free according to the sums.
+		excess := used - total
 		for _, r := range visible {
 			if r.Name == name {
 				excess += r.Total - r.Used
@@ -172,7 +181,7 @@ func (a *agentJSON) addHiddenUse(visible []Resource) {
 		}
 		for i := range visible {
 			r := &visible[i]
-			hidden := math.Round(1000*min(excess, r.Total-r.Used)) / 1000
+			hidden := math.Round(1000*min(excess, r.Total-r.Used)) / 1000 // Mesos' quantities have three decimals
 			if r.Name == name && hidden > 0 {
 				r.Used += hidden
 				excess -= hidden
@@ -181,10 +190,11 @@ func (a *agentJSON) addHiddenUse(visible []Resource) {
 	}
 }
 
-// add sums scalar resources by name and role. It skips revocable resources, which are only
-// borrowed and disappear when their owner needs them.
-func (a *Agent) add(all []resourceJSON, to func(*Resource) *float64) {
-	for _, r := range all {
+// addScalars sums scalar resources into a.Resources by name and role. field selects the quantity to increase, Total or
+// Used. A resource with a refined reservation also counts toward a.Refined. Revocable resources are skipped, because
+// they are only borrowed, and disappear when their owner needs them.
+func (a *Agent) addScalars(resources []resourceJSON, field func(*Resource) *float64) {
+	for _, r := range resources {
 		if r.Scalar == nil || r.Revocable != nil {
 			continue
 		}
@@ -192,15 +202,16 @@ func (a *Agent) add(all []resourceJSON, to func(*Resource) *float64) {
 		if n := len(r.Reservations); n > 0 {
 			role = r.Reservations[n-1].Role
 		}
-		*to(entry(&a.Resources, r.Name, role)) += r.Scalar.Value
+		*field(findOrAddResource(&a.Resources, r.Name, role)) += r.Scalar.Value
 		if len(r.Reservations) > 1 {
-			*to(entry(&a.Refined, r.Name, role)) += r.Scalar.Value
+			*field(findOrAddResource(&a.Refined, r.Name, role)) += r.Scalar.Value
 		}
 	}
 }
 
-// entry returns the resource with this name and role, which it adds to the list if necessary.
-func entry(list *[]Resource, name, role string) *Resource {
+// findOrAddResource returns the element of list with the given name and role, and appends one if there is none. The
+// pointer is valid until list grows again.
+func findOrAddResource(list *[]Resource, name, role string) *Resource {
 	i := slices.IndexFunc(*list, func(r Resource) bool { return r.Name == name && r.Role == role })
 	if i < 0 {
 		i = len(*list)
@@ -213,11 +224,11 @@ func entry(list *[]Resource, name, role string) *Resource {
 // maintenance.
 type registryJSON struct {
 	Master            *struct{}
-	Unreachable, Gone struct{ Slaves []lostJSON }
+	Unreachable, Gone struct{ Slaves []lostAgentJSON }
 	Machines          struct {
 		Machines []struct {
 			Info struct {
-				ID             machine
+				ID             machineID
 				Mode           string
 				Unavailability struct {
 					Start    nanoseconds
@@ -228,13 +239,16 @@ type registryJSON struct {
 	}
 }
 
-type lostJSON struct {
+// lostAgentJSON is the registry's entry for an agent that is unreachable or gone.
+type lostAgentJSON struct {
 	ID        struct{ Value string }
 	Timestamp nanoseconds
 }
 
+// nanoseconds is the JSON form of Mesos' TimeInfo and DurationInfo.
 type nanoseconds struct{ Nanoseconds int64 }
 
+// time interprets n as a Unix time. It returns the zero Time if n is not set.
 func (n nanoseconds) time() time.Time {
 	if n.Nanoseconds == 0 {
 		return time.Time{}
@@ -242,19 +256,22 @@ func (n nanoseconds) time() time.Time {
 	return time.Unix(0, n.Nanoseconds)
 }
 
-func (r *registryJSON) complete(agents []Agent, machines map[string]machine) []Agent {
+// mergeInto returns agents with the registry's information added: an entry for each unreachable or gone agent and for
+// each machine that is down, and the maintenance windows of the other agents. machines has the machine of each
+// registered agent, by agent ID.
+func (r *registryJSON) mergeInto(agents []Agent, machines map[string]machineID) []Agent {
 	listed := make(map[string]bool, len(agents)) // an agent may be lost between the two requests
 	for i := range agents {
 		listed[agents[i].ID] = true
 	}
-	for state, all := range map[State][]lostJSON{Unreachable: r.Unreachable.Slaves, Gone: r.Gone.Slaves} {
+	for state, all := range map[State][]lostAgentJSON{Unreachable: r.Unreachable.Slaves, Gone: r.Gone.Slaves} {
 		for _, lost := range all {
 			if !listed[lost.ID.Value] {
 				agents = append(agents, Agent{ID: lost.ID.Value, State: state, Since: lost.Timestamp.time()})
 			}
 		}
 	}
-	planned := make(map[machine]Window)
+	planned := make(map[machineID]Window)
 	for _, m := range r.Machines.Machines {
 		w, host := Window{Begin: time.Unix(0, m.Info.Unavailability.Start.Nanoseconds)}, cmp.Or(m.Info.ID.Hostname, m.Info.ID.IP)
 		if length := m.Info.Unavailability.Duration; length != nil {
@@ -263,8 +280,8 @@ func (r *registryJSON) complete(agents []Agent, machines map[string]machine) []A
 		switch m.Info.Mode {
 		case "DOWN":
 			agents = append(agents, Agent{Host: host, State: Down, Maintenance: w})
-		case "DRAINING":
-			planned[machine{strings.ToLower(m.Info.ID.Hostname), m.Info.ID.IP}] = w
+		case "DRAINING": // Mesos' mode for a machine that has a maintenance schedule, but is not down
+			planned[machineID{strings.ToLower(m.Info.ID.Hostname), m.Info.ID.IP}] = w
 		}
 	}
 	for i := range agents {

@@ -23,10 +23,10 @@ import (
 var ErrNotFound = errors.New("not found")
 
 const (
-	// callLimit is how long a master or agent may take to respond.
-	callLimit = 5 * time.Second
-	// maxReply limits the size of a response, which may list all agents.
-	maxReply = 64 << 20
+	// callTimeout is how long a master or agent may take to respond.
+	callTimeout = 5 * time.Second
+	// maxResponseBytes limits the size of a response, which may list all agents.
+	maxResponseBytes = 64 << 20
 )
 
 // Client calls the operator API of Mesos. It is safe for concurrent use.
@@ -47,10 +47,10 @@ func (c *Client) Leader() (string, error) {
 	return "", errors.New("no Mesos master is known")
 }
 
-// Call sends one request, and decodes the response. It uses POST if there is a body. It returns
-// ErrNotFound for a 404, and times out after a few seconds.
+// Call sends one request to the URL target, and decodes the JSON response into the value that into points to. It uses
+// POST if there is a body, and GET otherwise. It returns ErrNotFound for a 404, and times out after a few seconds.
 func (c *Client) Call(ctx context.Context, target string, body []byte, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	method := http.MethodGet
 	if body != nil {
@@ -68,19 +68,19 @@ func (c *Client) Call(ctx context.Context, target string, body []byte, into any)
 		req.SetBasicAuth(c.Credentials.Principal(), c.Credentials.Secret())
 	}
 	resp, err := cmp.Or(c.HTTP, http.DefaultClient).Do(req)
-	var outer *url.Error // unwrapped below, because its message repeats the URL
+	var urlErr *url.Error // unwrapped below, because its message repeats the URL
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("no response within %v: %w", callLimit, context.DeadlineExceeded)
-	case errors.As(err, &outer):
-		return outer.Err
+		return fmt.Errorf("no response within %v: %w", callTimeout, context.DeadlineExceeded)
+	case errors.As(err, &urlErr):
+		return urlErr.Err
 	case err != nil:
 		return err
 	}
 	defer resp.Body.Close()
 	switch {
 	case resp.StatusCode == http.StatusOK:
-		return json.NewDecoder(io.LimitReader(resp.Body, maxReply)).Decode(into)
+		return json.NewDecoder(io.LimitReader(resp.Body, maxResponseBytes)).Decode(into)
 	case resp.StatusCode == http.StatusNotFound:
 		return ErrNotFound
 	case resp.StatusCode == http.StatusUnauthorized && c.Credentials == nil:
@@ -92,21 +92,22 @@ func (c *Client) Call(ctx context.Context, target string, body []byte, into any)
 	return fmt.Errorf("responded %d: %s", resp.StatusCode, bytes.TrimSpace(text))
 }
 
-// Role is what a master knows about a role. The maps have scalar resources by name.
+// Role is what a master knows about a role. Its maps hold scalar resources by name.
 type Role struct {
 	Name string
 	// Limit is the most that Mesos allocates to the role: the limit of its quota, or its reservations if those are
-	// larger. It lacks the resources that are unlimited.
-	Limit     map[string]float64
-	Allocated map[string]float64 // to tasks and executors, also of nested roles
-	// Exclusive means that a reservation or a guarantee keeps some resources from other roles.
+	// larger. Unlimited resources have no entry.
+	Limit map[string]float64
+	// Allocated is what tasks and executors use, including those of nested roles.
+	Allocated map[string]float64
+	// Exclusive is true if the role has a reservation or a guarantee, which keeps some resources from other roles.
 	Exclusive bool
-	// Guarantee is what the role's quota guarantees, and Consumed is what counts toward that: its reservations, and what
-	// it has been allocated besides. Mesos keeps the difference from other roles.
+	// Guarantee is what the role's quota guarantees. Consumed is what counts toward the guarantee: the role's
+	// reservations, and what it has been allocated besides. Mesos keeps the difference from other roles.
 	Guarantee, Consumed map[string]float64
 }
 
-// Covers reports whether a role is this one or is nested in it.
+// Covers reports whether role is r itself or is nested in r.
 func (r *Role) Covers(role string) bool { return role == r.Name || strings.HasPrefix(role, r.Name+"/") }
 
 // Roles returns the roles that the client's principal may view. It needs Mesos 1.9 or later.
@@ -141,8 +142,8 @@ func (c *Client) Roles(ctx context.Context) ([]Role, error) {
 // Task is what a master knows about a task.
 type Task struct {
 	ID     string
-	Host   string            // of its agent; empty if the master does not list that
-	Labels map[string]string // if a key is repeated, the last value
+	Host   string            // the host name of the task's agent; empty if the master does not list the agent
+	Labels map[string]string // a repeated key has its last value
 }
 
 // LiveTasks returns the tasks of a framework that have not ended and are reachable, in no particular order. Mesos
@@ -161,6 +162,7 @@ func (c *Client) LiveTasks(ctx context.Context, frameworkID string) ([]Task, err
 			Labels    []struct{ Key, Value string }
 		}
 	}
+	// Both responses are decoded into reply: /tasks fills Tasks, and /slaves fills Slaves.
 	for _, path := range []string{fmt.Sprintf("/tasks?limit=%d&framework_id=%s", math.MaxInt32, url.QueryEscape(frameworkID)), "/slaves"} {
 		if err := c.Call(ctx, master+path, nil, &reply); err != nil {
 			return nil, fmt.Errorf("the Mesos master: %w", err)
@@ -170,9 +172,10 @@ func (c *Client) LiveTasks(ctx context.Context, frameworkID string) ([]Task, err
 	for _, a := range reply.Slaves {
 		hosts[a.ID] = a.Hostname
 	}
+	liveStates := []string{"TASK_STAGING", "TASK_STARTING", "TASK_RUNNING", "TASK_KILLING"}
 	var tasks []Task
 	for _, t := range reply.Tasks {
-		if t.Framework != frameworkID || !slices.Contains([]string{"TASK_STAGING", "TASK_STARTING", "TASK_RUNNING", "TASK_KILLING"}, t.State) {
+		if t.Framework != frameworkID || !slices.Contains(liveStates, t.State) {
 			continue
 		}
 		labels := make(map[string]string, len(t.Labels))

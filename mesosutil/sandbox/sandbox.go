@@ -29,15 +29,15 @@ var ErrNotFound = operator.ErrNotFound
 // PageSize is how much one Read returns at most, in bytes; Mesos returns no more.
 const PageSize = 64 << 10
 
-// maxAgents is how many agent addresses are cached.
-const maxAgents = 10_000
+// maxCachedAgents limits the number of agent URLs that a Reader caches.
+const maxCachedAgents = 10_000
 
 // File identifies a file of a task. If the task shares its executor with others, TaskID is the id of
 // that executor.
 type File struct{ FrameworkID, AgentID, TaskID, Name string }
 
-// Page returns the page of the task's sandbox in the web UI of a Mesos master. The
-// executor of a command task has the id of the task.
+// Page returns the URL of the task's sandbox in the web UI of the Mesos master at the base URL master. It relies on the
+// executor of a command task having the id of the task.
 func (f File) Page(master string) string {
 	return strings.TrimRight(master, "/") + "/#/agents/" + url.PathEscape(f.AgentID) +
 		"/frameworks/" + url.PathEscape(f.FrameworkID) + "/executors/" + url.PathEscape(f.TaskID) + "/browse"
@@ -71,15 +71,15 @@ type Reader struct {
 	// Credentials are for masters and agents that require them; may be nil.
 	Credentials *mesosutil.Credentials
 
-	mu     sync.Mutex
-	agents map[string]string // API URLs by agent ID
+	mu        sync.Mutex        // guards agentURLs
+	agentURLs map[string]string // the URL of each agent's operator API, by agent ID
 }
 
 // Read returns up to PageSize bytes of the file, starting at offset, and the size of the file.
 // It returns ErrNotFound if Mesos does not have the file. Each request times out after a few seconds.
 func (r *Reader) Read(ctx context.Context, f File, offset int64) (data []byte, size int64, err error) {
 	err = r.withAgent(ctx, f.AgentID, func(agent string) (err error) {
-		data, size, err = r.read(ctx, agent, f, offset)
+		data, size, err = r.readPage(ctx, agent, f, offset)
 		return err
 	})
 	return data, size, err
@@ -110,43 +110,48 @@ func (r *Reader) Modified(ctx context.Context, f File) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("agent %s: %w", f.AgentID, ErrNotFound)
 }
 
-// withAgent calls do with the URL of an agent's API. If a cached URL fails, it asks the master and tries again.
+// withAgent calls do with the URL of the operator API of the agent with the given ID. It tries the cached URL first. If
+// that fails with anything but ErrNotFound, the URL may be out of date, so withAgent asks the master and calls do
+// again.
 func (r *Reader) withAgent(ctx context.Context, id string, do func(agent string) error) (err error) {
-	agent := r.known(id)
+	agent := r.cachedURL(id)
 	if agent != "" {
 		if err = do(agent); err == nil || errors.Is(err, ErrNotFound) {
 			return err
 		}
-		r.learn(id, "")
+		r.cacheURL(id, "")
 	}
-	found, lost := r.find(ctx, id)
+	resolved, resolveErr := r.resolveAgent(ctx, id)
 	switch {
-	case lost != nil:
-		return lost
-	case found == agent && errors.Is(err, context.DeadlineExceeded): // same address, and it just timed out
+	case resolveErr != nil:
+		return resolveErr
+	case resolved == agent && errors.Is(err, context.DeadlineExceeded): // don't wait for the same URL twice
 		return err
 	}
-	r.learn(id, found)
-	return do(found)
+	r.cacheURL(id, resolved)
+	return do(resolved)
 }
 
-// known returns the cached URL of an agent's API, or "".
-func (r *Reader) known(id string) string {
+// cachedURL returns the cached URL of an agent's API, or "".
+func (r *Reader) cachedURL(id string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.agents[id]
+	return r.agentURLs[id]
 }
 
-func (r *Reader) learn(id, agent string) {
+// cacheURL caches agent as the URL of the agent with the given ID. An empty URL invalidates the entry. A full cache is
+// emptied.
+func (r *Reader) cacheURL(id, agent string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.agents == nil || len(r.agents) >= maxAgents {
-		r.agents = make(map[string]string)
+	if r.agentURLs == nil || len(r.agentURLs) >= maxCachedAgents {
+		r.agentURLs = make(map[string]string)
 	}
-	r.agents[id] = agent
+	r.agentURLs[id] = agent
 }
 
-func (r *Reader) read(ctx context.Context, agent string, f File, offset int64) ([]byte, int64, error) {
+// readPage sends one READ_FILE call to the API at the URL agent. It returns the data and the size of the file.
+func (r *Reader) readPage(ctx context.Context, agent string, f File, offset int64) ([]byte, int64, error) {
 	type readFile struct {
 		Path   string `json:"path"`
 		Offset int64  `json:"offset"`
@@ -171,8 +176,8 @@ func (r *Reader) read(ctx context.Context, agent string, f File, offset int64) (
 	return reply.ReadFile.Data, reply.ReadFile.Size, nil
 }
 
-// find asks the master for the URL of an agent's API.
-func (r *Reader) find(ctx context.Context, id string) (string, error) {
+// resolveAgent asks the master for the URL of an agent's API.
+func (r *Reader) resolveAgent(ctx context.Context, id string) (string, error) {
 	var reply struct {
 		Slaves []struct{ ID, PID, Hostname string }
 	}
@@ -187,6 +192,7 @@ func (r *Reader) find(ctx context.Context, id string) (string, error) {
 		if a.ID != id {
 			continue
 		}
+		// A libprocess PID has the form slave(1)@ip:port.
 		process, address, _ := strings.Cut(a.PID, "@")
 		host, port, err := net.SplitHostPort(address)
 		if err != nil {

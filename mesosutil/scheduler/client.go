@@ -23,26 +23,30 @@ import (
 // reading Events. Its methods are safe for concurrent use.
 type Client struct {
 	cfg       Config
-	framework *mesos.FrameworkInfo // ID is set at each SUBSCRIBE
+	framework *mesos.FrameworkInfo // never modified; each SUBSCRIBE sets the ID in a copy
 	detector  mesosutil.MasterDetector
-	masters   *masters
+	masters   *masterClient
 	metrics   *metrics
 	log       *slog.Logger
 
-	events   chan Event
-	started  atomic.Bool
-	inFlight sync.WaitGroup // counts calls; Add only with mu held and current set
-	teardown longlock.Mutex // held during Teardown
+	events  chan Event
+	started atomic.Bool // Run has been called
+	// inFlight counts the calls between beginCall and the end of finishCall. Add is called only with mu held and an
+	// active subscription, so it cannot race with the Wait in stop.
+	inFlight sync.WaitGroup
+	// teardownMu is held for the whole of Teardown, so that Run can wait for its outcome. It is acquired before mu.
+	teardownMu longlock.Mutex
 
-	mu          sync.Mutex
-	frameworkID string
-	current     *subscription // nil when not subscribed
-	share       gaugeShare
-	subscribed  bool // has ever been subscribed
-	tornDown    teardownState
-	lastLeader  string // endpoint of the last subscription
-	lastErr     error
-	since       time.Time
+	// mu guards the fields below, and the offers of each subscription.
+	mu             sync.Mutex
+	frameworkID    string        // "" until known; never changes afterwards
+	current        *subscription // nil when not subscribed
+	gauges         gaugeShare    // this client's contribution to the shared gauges
+	everSubscribed bool          // some subscription has succeeded
+	tornDown       teardownState
+	lastLeader     string    // endpoint of the last subscription
+	lastErr        error     // reported as Status.Err
+	since          time.Time // reported as Status.Since
 }
 
 // teardownState distinguishes a framework that this client removed from one
@@ -50,9 +54,9 @@ type Client struct {
 type teardownState int
 
 const (
-	teardownNone teardownState = iota
-	teardownSent               // outcome not yet known
-	teardownDone
+	teardownNone teardownState = iota // no TEARDOWN can have taken effect
+	teardownSent                      // a TEARDOWN was sent, but its outcome is unknown
+	teardownDone                      // the master has accepted a TEARDOWN
 )
 
 // Status is the state of a client at one moment, for health pages.
@@ -71,7 +75,7 @@ type Status struct {
 // ErrConfig.
 func New(cfg Config) (*Client, error) {
 	cfg = cfg.withDefaults()
-	if err := cfg.check(); err != nil {
+	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	info, err := cfg.framework()
@@ -82,7 +86,7 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	http, err := wire.New(wire.Options{
+	transport, err := wire.New(wire.Options{
 		Timeout: cfg.CallTimeout, TLS: cfg.TLS, Dialer: cfg.Dialer, Codec: cfg.Codec, Credentials: cfg.Credentials,
 	})
 	if err != nil {
@@ -92,31 +96,31 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: metrics: %w", ErrConfig, err)
 	}
-	d := &Client{
+	c := &Client{
 		cfg: cfg, framework: info, detector: detector, metrics: metrics,
-		masters: &masters{http, scheme, cfg.Credentials.Secret() != ""},
+		masters: &masterClient{transport, scheme, cfg.Credentials.Secret() != ""},
 		log:     cfg.Logger.With("component", "mesos"),
 		events:  make(chan Event, cfg.Buffer),
 		since:   time.Now(),
 	}
 	if info.ID != nil {
-		d.frameworkID = info.ID.Value
+		c.frameworkID = info.ID.Value
 	}
-	return d, nil
+	return c, nil
 }
 
 // Events returns all events in the order in which the master sent them. While
 // nobody receives, the client stops reading, and the silence does not count as
 // missed heartbeats. The channel is closed when Run returns.
-func (d *Client) Events() <-chan Event { return d.events }
+func (c *Client) Events() <-chan Event { return c.events }
 
 // Status returns the current state.
-func (d *Client) Status() Status {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (c *Client) Status() Status {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	return Status{
-		Subscribed: d.live() != nil, FrameworkID: d.frameworkID,
-		MasterURL: baseURL(d.lastLeader), Since: d.since, Err: d.lastErr,
+		Subscribed: c.activeSubscription() != nil, FrameworkID: c.frameworkID,
+		MasterURL: baseURL(c.lastLeader), Since: c.since, Err: c.lastErr,
 	}
 }
 
@@ -129,87 +133,90 @@ func (d *Client) Status() Status {
 //     ErrUnauthorized, ErrRefused or ErrGate.
 //
 // After Run has returned, no calls are in flight and none will be sent.
-func (d *Client) Run(ctx context.Context) error {
-	if !d.started.CompareAndSwap(false, true) {
+func (c *Client) Run(ctx context.Context) error {
+	if !c.started.CompareAndSwap(false, true) {
 		return ErrUsed
 	}
-	defer d.stop()
-	backoff := retry.Backoff{Min: d.cfg.BackoffMin, Max: d.cfg.BackoffMax}
+	defer c.stop()
+	backoff := retry.Backoff{Min: c.cfg.BackoffMin, Max: c.cfg.BackoffMax}
 	lastLogged := "" // a repeat of this error is logged at debug level
 	for {
 		began := time.Now()
-		wasSubscribed, err := d.round(ctx)
-		switch done, end := d.finished(ctx, err); {
+		wasSubscribed, err := c.subscribeAndServe(ctx)
+		switch done, result := c.shouldStop(ctx, err); {
 		case done:
-			return end
-		case wasSubscribed && time.Since(began) > d.cfg.BackoffMax:
+			return result
+		case wasSubscribed && time.Since(began) > c.cfg.BackoffMax:
 			backoff.Reset() // the subscription was stable, so start over with a short delay
 		}
-		d.fail(err)
+		c.recordFailure(err)
 		level := slog.LevelWarn
 		if !wasSubscribed && err.Error() == lastLogged {
 			level = slog.LevelDebug
 		}
 		lastLogged = err.Error()
-		d.log.Log(ctx, level, "not subscribed to Mesos, retrying", "err", err, "attempt", backoff.Attempt+1)
-		if wasSubscribed && !d.deliver(ctx, EventDisconnected{Err: err}) {
+		c.log.Log(ctx, level, "not subscribed to Mesos, retrying", "err", err, "attempt", backoff.Attempt+1)
+		if wasSubscribed && !c.deliver(ctx, EventDisconnected{Err: err}) {
 			return ctx.Err()
 		}
 		backoff.Wait(ctx)
 	}
 }
 
-// finished reports whether err, which ended a round, also ends Run.
-func (d *Client) finished(ctx context.Context, err error) (done bool, end error) {
-	d.teardown.Lock() // wait for a concurrent Teardown, whose outcome decides the result
-	defer d.teardown.Unlock()
-	d.mu.Lock()
-	tornDown := d.tornDown
-	d.mu.Unlock()
+// shouldStop reports whether Run must return after subscribeAndServe has returned err, and with which result. The
+// removal of the framework is a success if this client was meant to tear it down.
+func (c *Client) shouldStop(ctx context.Context, err error) (done bool, result error) {
+	c.teardownMu.Lock() // wait for a concurrent Teardown, whose outcome decides the result
+	defer c.teardownMu.Unlock()
+	c.mu.Lock()
+	tornDown := c.tornDown
+	c.mu.Unlock()
 	removalWanted := tornDown == teardownSent || frameworklist.IsForTeardown(ctx)
 	switch {
 	case tornDown == teardownDone, removalWanted && errors.Is(err, ErrFrameworkRemoved):
 		return true, nil
 	case ctx.Err() != nil:
 		return true, ctx.Err()
-	case terminal(err):
-		d.fail(err)
-		d.log.Error("stopping the Mesos client", "err", err)
+	case isTerminal(err):
+		c.recordFailure(err)
+		c.log.Error("stopping the Mesos client", "err", err)
 		return true, err
 	}
 	return false, nil
 }
 
-func (d *Client) fail(err error) {
-	d.metrics.subscriptions.WithLabelValues("failed").Inc()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.lastErr = err
+// recordFailure counts a failed or lost subscription, and stores err for Status.
+func (c *Client) recordFailure(err error) {
+	c.metrics.subscriptions.WithLabelValues("failed").Inc()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lastErr = err
 }
 
-// stop runs after the last round. The subscription is gone, so no call can
-// begin, and those in flight are canceled with Run's context.
-func (d *Client) stop() {
-	d.inFlight.Wait()
-	d.masters.http.Close()
-	close(d.events)
+// stop releases the client's resources when Run returns. The subscription is gone by then, so no call can begin. stop
+// waits for the calls in flight, which end with Run's context or with their timeout.
+func (c *Client) stop() {
+	c.inFlight.Wait()
+	c.masters.http.Close()
+	close(c.events)
 }
 
-// round tries each master once. When it finds the leading master, it subscribes
-// and blocks until the subscription ends.
-func (d *Client) round(ctx context.Context) (subscribed bool, err error) {
-	masters, err := d.detector.Detect(ctx, nil)
+// subscribeAndServe tries each master once. When one accepts the SUBSCRIBE, it handles events until the stream ends.
+// subscribed reports whether the subscription was established, and err is why it failed or ended.
+func (c *Client) subscribeAndServe(ctx context.Context) (subscribed bool, err error) {
+	masters, err := c.detector.Detect(ctx, nil)
 	if err != nil {
 		return false, fmt.Errorf("finding the Mesos masters: %w", err)
 	}
 	var failures []error
-	for _, endpoint := range d.endpoints(masters) {
-		s, err := d.subscribe(ctx, endpoint)
+	for _, endpoint := range c.endpoints(masters) {
+		s, err := c.subscribe(ctx, endpoint)
 		if err == nil {
-			return d.follow(ctx, s, masters)
+			return c.readEvents(ctx, s, masters)
 		}
 		failures = append(failures, err)
-		if (terminal(err) && !errors.Is(err, frameworklist.ErrOtherMesos)) || ctx.Err() != nil {
+		// With ErrOtherMesos, the gate has rejected only this master, so the remaining ones are still worth trying.
+		if (isTerminal(err) && !errors.Is(err, frameworklist.ErrOtherMesos)) || ctx.Err() != nil {
 			break
 		}
 	}
@@ -221,68 +228,72 @@ func (d *Client) round(ctx context.Context) (subscribed bool, err error) {
 
 // endpoints returns the masters' URLs in the order to try them. With a fixed list, the
 // last known leader comes first, which saves a redirect. A detector's order is kept.
-func (d *Client) endpoints(masters []string) []string {
+func (c *Client) endpoints(masters []string) []string {
 	var out []string
-	d.mu.Lock()
-	last := d.lastLeader
-	d.mu.Unlock()
-	if d.cfg.Detector == nil && last != "" {
+	c.mu.Lock()
+	last := c.lastLeader
+	c.mu.Unlock()
+	if c.cfg.Detector == nil && last != "" {
 		out = append(out, last)
 	}
 	for _, m := range masters {
-		if e := d.masters.endpoint(m); !slices.Contains(out, e) {
+		if e := c.masters.endpoint(m); !slices.Contains(out, e) {
 			out = append(out, e)
 		}
 	}
 	return out
 }
 
-// gate asks the caller's Gate whether this scheduler may (still) subscribe.
-func (d *Client) gate(ctx context.Context) error {
-	if err := d.cfg.Gate(ctx); err != nil {
+// checkGate asks Config.Gate whether this scheduler may subscribe, or stay subscribed. The error wraps ErrGate.
+func (c *Client) checkGate(ctx context.Context) error {
+	if err := c.cfg.Gate(ctx); err != nil {
 		return fmt.Errorf("%w: %w", ErrGate, err)
 	}
 	return nil
 }
 
-// gateAt is gate for a SUBSCRIBE at endpoint, to which the chosen master may have redirected.
-func (d *Client) gateAt(ctx context.Context, chosen, endpoint string) error {
-	var silent error
+// checkGateAt is checkGate for a SUBSCRIBE that is about to be sent to endpoint. chosen is the endpoint that the client
+// picked, which differs from endpoint after a redirect.
+//
+// The gate's context carries a frameworklist.Target, through which the gate can ask which master leads there. If no
+// leading master responds to that question, checkGateAt returns the failure instead of the gate's verdict, so that an
+// outage leads to a retry rather than to ErrGate.
+func (c *Client) checkGateAt(ctx context.Context, chosen, endpoint string) error {
+	var probeErr error
 	leader := func() (name string, _ error) {
-		limited, cancel := context.WithTimeoutCause(ctx, d.cfg.CallTimeout, errNoAnswer)
+		probeCtx, cancel := context.WithTimeoutCause(ctx, c.cfg.CallTimeout, errNoResponse)
 		defer cancel()
-		if name = d.masters.leader(limited, endpoint); name != "" {
+		if name = c.masters.leaderAddr(probeCtx, endpoint); name != "" {
 			return name, nil
 		}
-		name, err := d.masters.probe(limited, endpoint, d.cfg.Credentials) // to tell an outage from a proxy
-		if !answered(err) {
-			silent = fmt.Errorf("subscribing at %s: %w", baseURL(endpoint), err)
+		name, err := c.masters.probe(probeCtx, endpoint, c.cfg.Credentials) // to tell an outage from a proxy
+		if !isFromLeader(err) {
+			probeErr = fmt.Errorf("subscribing at %s: %w", baseURL(endpoint), err)
 		}
-		return name, silent
+		return name, probeErr
 	}
-	err := d.gate(frameworklist.WithTarget(ctx, frameworklist.Target{URL: baseURL(chosen), Leader: leader}))
-	if silent != nil {
-		return silent
+	err := c.checkGate(frameworklist.WithTarget(ctx, frameworklist.Target{URL: baseURL(chosen), Leader: leader}))
+	if probeErr != nil {
+		return probeErr
 	}
 	return err
 }
 
 // deliver sends an event to the reader of Events. It returns false if ctx is done first.
-func (d *Client) deliver(ctx context.Context, ev Event) bool {
+func (c *Client) deliver(ctx context.Context, ev Event) bool {
 	select {
-	case d.events <- ev:
+	case c.events <- ev:
 		return true
 	case <-ctx.Done():
 		return false
 	}
 }
 
-// live returns the current subscription, unless it is ending: after Teardown,
-// at the end of Run, or because the master is silent or has been replaced. The
-// caller holds mu.
-func (d *Client) live() *subscription {
-	if d.current != nil && d.current.ctx.Err() == nil {
-		return d.current
+// activeSubscription returns the current subscription, or nil if there is none or it is ending: after Teardown, at the
+// end of Run, or because the master is silent or has been replaced. The caller must hold c.mu.
+func (c *Client) activeSubscription() *subscription {
+	if c.current != nil && c.current.ctx.Err() == nil {
+		return c.current
 	}
 	return nil
 }

@@ -73,6 +73,7 @@ type Config struct {
 	ReadOnlyOffers bool
 }
 
+// withDefaults returns c with each unset field set to its default.
 func (c Config) withDefaults() Config {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	c.HeartbeatMisses = cmp.Or(c.HeartbeatMisses, 3)
@@ -88,7 +89,9 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-func (c Config) check() error {
+// validate checks the ranges of the numeric settings, after withDefaults. The methods detector and framework check the
+// other settings.
+func (c Config) validate() error {
 	switch {
 	case c.HeartbeatMisses < 1 || c.HeartbeatMisses > 100:
 		return fmt.Errorf("%w: HeartbeatMisses is %d, not 1 to 100", ErrConfig, c.HeartbeatMisses)
@@ -146,6 +149,8 @@ func (c Config) framework() (*mesos.FrameworkInfo, error) {
 // staticMasters is a detector for a fixed list of masters.
 type staticMasters []string
 
+// Detect implements mesosutil.MasterDetector. The list never changes, so a call that waits for a change blocks until
+// ctx ends.
 func (s staticMasters) Detect(ctx context.Context, previous []string) ([]string, error) {
 	if previous == nil {
 		return s, nil

@@ -10,7 +10,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// Field numbers in Mesos' messages.
+// This file implements Config.ReadOnlyOffers. Resources and attributes make up most of an offer, and are much the same
+// on all agents. So decodeEvent walks the protobuf encoding of an OFFERS event itself, and lets offers share the values
+// whose encodings are equal. This is only an optimization: whatever it does not expect is left to the generated
+// Unmarshal, which also reports the errors.
+
+// Protobuf field numbers in Mesos' messages Event, Event.Offers and Offer.
 const (
 	fieldEventType       = 1
 	fieldEventOffers     = 3
@@ -20,10 +25,10 @@ const (
 	fieldOfferAllocation = 10
 )
 
-// decoder returns the function that reads the next event of a stream.
-func (d *Client) decoder(records framing.Reader) func(*scheduler.Event) error {
-	if !d.cfg.ReadOnlyOffers || d.cfg.Codec != mesosutil.CodecProtobuf {
-		decoder := d.masters.http.Codec.NewDecoder(encoding.Source(func() framing.Reader { return records }))
+// decoder returns a function that decodes the next event from records.
+func (c *Client) decoder(records framing.Reader) func(*scheduler.Event) error {
+	if !c.cfg.ReadOnlyOffers || c.cfg.Codec != mesosutil.CodecProtobuf {
+		decoder := c.masters.http.Codec.NewDecoder(encoding.Source(func() framing.Reader { return records }))
 		return func(ev *scheduler.Event) error { return decoder.Decode(ev) }
 	}
 	return func(ev *scheduler.Event) error {
@@ -36,7 +41,6 @@ func (d *Client) decoder(records framing.Reader) func(*scheduler.Event) error {
 }
 
 // decodeEvent is like ev.Unmarshal, but decodes the resources and attributes that offers have in common only once.
-// They make up most of an offer, and are much the same on all agents.
 func decodeEvent(record []byte, ev *scheduler.Event) error {
 	offers, ok := decodeOffers(record)
 	if !ok {
@@ -46,9 +50,10 @@ func decodeEvent(record []byte, ev *scheduler.Event) error {
 	return nil
 }
 
-// decodeOffers returns false for anything but a valid OFFERS event with the layout that Mesos gives it.
+// decodeOffers returns the offers in record. It returns false unless record is a valid OFFERS event with the layout
+// that Mesos gives it: the type, followed by a list of at least one offer, and nothing else.
 func decodeOffers(record []byte) ([]mesos.Offer, bool) {
-	number, eventType, rest := nextInteger(record)
+	number, eventType, rest := nextVarint(record)
 	if number != fieldEventType || eventType != uint64(scheduler.Event_OFFERS) {
 		return nil, false
 	}
@@ -56,7 +61,7 @@ func decodeOffers(record []byte) ([]mesos.Offer, bool) {
 	if number != fieldEventOffers || len(rest) > 0 {
 		return nil, false
 	}
-	count, rest := fieldRun(list, fieldOffersOffer)
+	count, rest := countLeadingFields(list, fieldOffersOffer)
 	if count == 0 || len(rest) > 0 {
 		return nil, false
 	}
@@ -71,7 +76,8 @@ func decodeOffers(record []byte) ([]mesos.Offer, bool) {
 	return offers, true
 }
 
-// nextField splits off a field of type string or message. The number is 0 if data does not start with one.
+// nextField splits the first field off data, if that field is a string or a message. It returns the field's number and
+// contents, and the remaining data. The number is 0 if data does not start with such a field.
 func nextField(data []byte) (number protowire.Number, value, rest []byte) {
 	number, kind, n := protowire.ConsumeTag(data)
 	if n < 0 || kind != protowire.BytesType {
@@ -84,8 +90,8 @@ func nextField(data []byte) (number protowire.Number, value, rest []byte) {
 	return number, value, data[n+m:]
 }
 
-// nextInteger is nextField for integers and enums.
-func nextInteger(data []byte) (number protowire.Number, value uint64, rest []byte) {
+// nextVarint is nextField for integers and enums.
+func nextVarint(data []byte) (number protowire.Number, value uint64, rest []byte) {
 	number, kind, n := protowire.ConsumeTag(data)
 	if n < 0 || kind != protowire.VarintType {
 		return 0, 0, nil
@@ -97,8 +103,9 @@ func nextInteger(data []byte) (number protowire.Number, value uint64, rest []byt
 	return number, value, data[n+m:]
 }
 
-// fieldRun counts the leading fields with this number, and returns what follows them.
-func fieldRun(data []byte, number protowire.Number) (count int, rest []byte) {
+// countLeadingFields counts the consecutive fields with the given number at the start of data, and returns what follows
+// them.
+func countLeadingFields(data []byte, number protowire.Number) (count int, rest []byte) {
 	for ; ; count++ {
 		next, _, rest := nextField(data)
 		if next != number {
@@ -108,16 +115,18 @@ func fieldRun(data []byte, number protowire.Number) (count int, rest []byte) {
 	}
 }
 
-// offerDecoder decodes the offers of one event.
+// offerDecoder decodes the offers of one event. Its caches last only for that event, so different events share nothing.
 type offerDecoder struct {
-	resources  lists[mesos.Resource, *mesos.Resource]
-	attributes lists[mesos.Attribute, *mesos.Attribute]
-	allocation messages[mesos.Resource_AllocationInfo, *mesos.Resource_AllocationInfo]
-	own        []byte // the other fields of the current offer
+	resources  listCache[mesos.Resource, *mesos.Resource]
+	attributes listCache[mesos.Attribute, *mesos.Attribute]
+	allocation messageCache[mesos.Resource_AllocationInfo, *mesos.Resource_AllocationInfo]
+	unshared   []byte // the encoding of the current offer's other fields
 }
 
+// decode decodes one offer from data into o, and reports whether it succeeded. It takes the resources, attributes and
+// allocation info from the caches, and passes all other fields to o.Unmarshal.
 func (d *offerDecoder) decode(data []byte, o *mesos.Offer) bool {
-	d.own = d.own[:0]
+	d.unshared = d.unshared[:0]
 	for len(data) > 0 {
 		number, value, rest := nextField(data)
 		ok := true
@@ -135,52 +144,55 @@ func (d *offerDecoder) decode(data []byte, o *mesos.Offer) bool {
 			o.AllocationInfo = d.allocation.decode(value)
 			ok = ok && o.AllocationInfo != nil
 		default:
-			d.own = append(d.own, data[:len(data)-len(rest)]...)
+			d.unshared = append(d.unshared, data[:len(data)-len(rest)]...)
 		}
 		if !ok {
 			return false
 		}
 		data = rest
 	}
-	return o.Unmarshal(d.own) == nil // keeps the fields that are set already
+	return o.Unmarshal(d.unshared) == nil // keeps the fields that are set already
 }
 
+// message is a pointer to the generated protobuf type T.
 type message[T any] interface {
 	*T
 	Unmarshal([]byte) error
 }
 
-// messages remembers decoded messages by their encoding.
-type messages[T any, P message[T]] map[string]*T
+// messageCache holds decoded messages, keyed by their encoding. The zero value is an empty cache.
+type messageCache[T any, P message[T]] map[string]*T
 
-// decode returns nil if data is invalid.
-func (m *messages[T, P]) decode(data []byte) *T {
-	if known := (*m)[string(data)]; known != nil {
-		return known
+// decode returns the message that data encodes, or nil if data is invalid. Equal data yields the same pointer.
+func (m *messageCache[T, P]) decode(data []byte) *T {
+	if cached := (*m)[string(data)]; cached != nil {
+		return cached
 	}
 	v := new(T)
 	if P(v).Unmarshal(data) != nil {
 		return nil
 	}
 	if *m == nil {
-		*m = make(messages[T, P])
+		*m = make(messageCache[T, P])
 	}
 	(*m)[string(data)] = v
 	return v
 }
 
-// maxLists limits the lists that are remembered, because each agent's may be unique.
-const maxLists = 256
+// maxCachedLists limits the number of lists in a listCache, because each agent's list may be unique.
+const maxCachedLists = 256
 
-// lists remembers decoded repeated fields, and their elements, by their encoding.
-type lists[T any, P message[T]] struct {
+// listCache holds decoded repeated fields, keyed by their encoding. It also caches single elements, so that lists that
+// differ only in part still share the nested messages of their equal elements.
+type listCache[T any, P message[T]] struct {
 	whole    map[string][]T
-	elements messages[T, P]
+	elements messageCache[T, P]
 }
 
-// decode decodes the leading fields with this number, and returns what follows them. The list is nil if one is invalid.
-func (l *lists[T, P]) decode(data []byte, number protowire.Number) (list []T, rest []byte) {
-	count, rest := fieldRun(data, number)
+// decode decodes the consecutive fields with the given number at the start of data, and returns them along with the
+// remaining data. The list is nil if any element is invalid.
+func (l *listCache[T, P]) decode(data []byte, number protowire.Number) (list []T, rest []byte) {
+	count, rest := countLeadingFields(data, number)
 	encoded := data[:len(data)-len(rest)]
 	if list = l.whole[string(encoded)]; list != nil {
 		return list, rest
@@ -198,7 +210,7 @@ func (l *lists[T, P]) decode(data []byte, number protowire.Number) (list []T, re
 	if l.whole == nil {
 		l.whole = make(map[string][]T)
 	}
-	if len(l.whole) < maxLists {
+	if len(l.whole) < maxCachedLists {
 		l.whole[string(encoded)] = list
 	}
 	return list, rest

@@ -62,7 +62,10 @@ func TestSharedOffersEqualThoseOfTheGeneratedDecoder(t *testing.T) {
 	if _, ok := decodeOffers(valid); !ok {
 		t.Fatal("the offers are left to the generated decoder")
 	}
-	records := [][]byte{valid, nil, slices.Concat(valid, valid), encoded(t, clusterOffers(2*maxLists, maxLists+9)), encoded(t, clusterOffers(0, 1))}
+	records := [][]byte{
+		valid, nil, slices.Concat(valid, valid),
+		encoded(t, clusterOffers(2*maxCachedLists, maxCachedLists+9)), encoded(t, clusterOffers(0, 1)),
+	}
 	random := rand.New(rand.NewPCG(1, 2))
 	for i := range valid {
 		records = append(records, valid[:i])

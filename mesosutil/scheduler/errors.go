@@ -13,52 +13,49 @@ import (
 // Errors that end Client.Run. Retrying with the same client does not help; see
 // each error for what to do.
 var (
-	// ErrFrameworkRemoved: Mesos no longer knows the framework, because it was
-	// torn down or was disconnected for longer than its failover timeout. Its
-	// tasks are gone. The client never registers under a new id by itself,
+	// ErrFrameworkRemoved means that Mesos no longer knows the framework, because it was torn down or was disconnected
+	// for longer than its failover timeout. Its tasks are gone. The client never registers under a new id by itself,
 	// because an operator needs to know. To register anew, leave FrameworkInfo.ID empty.
 	ErrFrameworkRemoved = errors.New("mesos has removed the framework")
-	// ErrFailedOver: another scheduler has subscribed with this framework's id,
-	// which ended this subscription. Stop; only a node that can prove that it
-	// is still the leader may create another client.
+	// ErrFailedOver means that another scheduler has subscribed with this framework's id, which ended this
+	// subscription. Stop; only a node that can prove that it is still the leader may create another client.
 	ErrFailedOver = errors.New("another scheduler has taken over the framework")
-	// ErrRefused: the master considers the subscription invalid, for example
-	// because a role is not allowed. Correct the FrameworkInfo.
+	// ErrRefused means that the master considers the subscription invalid, for example because a role is not allowed.
+	// Correct the FrameworkInfo.
 	ErrRefused = errors.New("mesos refuses the subscription")
-	// ErrGate: Config.Gate did not allow the client to subscribe; wraps the
-	// gate's own error.
+	// ErrGate means that Config.Gate did not allow the client to subscribe. The error from Run also wraps the gate's
+	// own error.
 	ErrGate = errors.New("not allowed to subscribe")
-	// ErrUsed: Run was called twice. Create another Client.
+	// ErrUsed means that Run was called twice. Create another Client.
 	ErrUsed = errors.New("a client can run only once")
 )
 
 // Errors about configuration.
 var (
-	// ErrConfig: New does not accept its configuration.
+	// ErrConfig means that New does not accept its configuration.
 	ErrConfig = errors.New("invalid client configuration")
 )
 
 // Reasons why a subscription ends and the client retries. EventDisconnected and
 // Status contain them.
 var (
-	// ErrHeartbeatMissed: HeartbeatMisses heartbeats were missed in a row.
+	// ErrHeartbeatMissed means that Config.HeartbeatMisses heartbeats were missed in a row.
 	ErrHeartbeatMissed = errors.New("the mesos master stopped sending heartbeats")
-	// ErrMasterChanged: the MasterDetector reports a new leading master.
+	// ErrMasterChanged means that the MasterDetector reports a new leading master.
 	ErrMasterChanged = errors.New("another mesos master leads now")
-	// ErrNoLeadingMaster: none of the masters is the leader yet.
+	// ErrNoLeadingMaster means that none of the masters is the leader yet.
 	ErrNoLeadingMaster = errors.New("no mesos master leads")
 )
 
-// callKind classifies the master's response to any call except SUBSCRIBE. The
-// texts come from the v1 scheduler API in Mesos 1.x (master/http.cpp): every
-// error about the stream is a 400 or, if the framework is no longer
-// connected, a 403.
-func callKind(status int, text string) error {
+// classifyCallResponse returns the Kind of the CallError for an unsuccessful response to any call except SUBSCRIBE. The
+// master reports a stale stream as a 400 or, if the framework is no longer connected, as a 403, so only the text tells
+// it from other errors. The texts come from the v1 scheduler API in Mesos 1.x (master/http.cpp).
+func classifyCallResponse(status int, text string) error {
 	lower := strings.ToLower(text)
 	switch status {
 	case http.StatusBadRequest, http.StatusForbidden, http.StatusConflict:
-		for _, sign := range []string{"stream id", "stream-id", "not subscribed", "framework cannot be found"} {
-			if strings.Contains(lower, sign) {
+		for _, phrase := range []string{"stream id", "stream-id", "not subscribed", "framework cannot be found"} {
+			if strings.Contains(lower, phrase) {
 				return mesosutil.ErrStaleStream
 			}
 		}
@@ -80,8 +77,9 @@ func callKind(status int, text string) error {
 	return mesosutil.ErrCallRejected
 }
 
-// subscribeRefusal returns the terminal error for a response to SUBSCRIBE, or nil if the client should retry.
-func subscribeRefusal(status int, text string) error {
+// classifySubscribeResponse returns the terminal error for an unsuccessful response to SUBSCRIBE, or nil if the client
+// should retry.
+func classifySubscribeResponse(status int, text string) error {
 	switch status {
 	case http.StatusUnauthorized:
 		return mesosutil.ErrUnauthorized
@@ -96,10 +94,9 @@ func subscribeRefusal(status int, text string) error {
 	return nil
 }
 
-// streamError returns the terminal error for the text of an ERROR event, or
-// nil. Before SUBSCRIBED, an ERROR means that the master refuses the
-// subscription.
-func streamError(message string, subscribed bool) error {
+// classifyErrorEvent returns the terminal error for the message of an ERROR event, or nil if the client may go on.
+// Before SUBSCRIBED, an ERROR usually means that the master refuses the subscription.
+func classifyErrorEvent(message string, subscribed bool) error {
 	var kind error
 	switch {
 	case strings.Contains(message, "Framework failed over"):
@@ -121,19 +118,21 @@ func streamError(message string, subscribed bool) error {
 	return fmt.Errorf("%w: %s", kind, message)
 }
 
-// terminal reports whether err ends Run.
-func terminal(err error) bool {
-	for _, end := range []error{ErrFrameworkRemoved, ErrFailedOver, mesosutil.ErrUnauthorized, ErrRefused, ErrGate} {
-		if errors.Is(err, end) {
+// isTerminal reports whether err ends Run.
+func isTerminal(err error) bool {
+	for _, target := range []error{ErrFrameworkRemoved, ErrFailedOver, mesosutil.ErrUnauthorized, ErrRefused, ErrGate} {
+		if errors.Is(err, target) {
 			return true
 		}
 	}
 	return false
 }
 
-func refusal(resp *http.Response) error {
+// errorFromResponse reads the body of an unsuccessful response to SUBSCRIBE or to a read of the master's state, and
+// returns the error to report. The error is terminal if classifySubscribeResponse says so.
+func errorFromResponse(resp *http.Response) error {
 	text := wire.ErrorText(resp.Body)
-	if kind := subscribeRefusal(resp.StatusCode, text); kind != nil {
+	if kind := classifySubscribeResponse(resp.StatusCode, text); kind != nil {
 		return fmt.Errorf("%w (HTTP %d): %s", kind, resp.StatusCode, text)
 	}
 	if resp.StatusCode == http.StatusServiceUnavailable {

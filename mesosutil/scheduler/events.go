@@ -67,9 +67,8 @@ func (EventMessage) event()        {}
 func (EventFailure) event()        {}
 func (EventError) event()          {}
 
-// eventOf translates all events except SUBSCRIBED, HEARTBEAT and ERROR, which
-// the session handles. It returns nil for unknown events and for events without
-// a body.
+// eventOf converts an event from the wire to an Event. It returns nil for unknown events, for events without a body,
+// and for SUBSCRIBED, HEARTBEAT and ERROR, which the client handles itself.
 func eventOf(ev *scheduler.Event) Event {
 	switch {
 	case ev.Type == scheduler.Event_OFFERS && ev.Offers != nil && len(ev.Offers.Offers) > 0:
@@ -91,6 +90,7 @@ func eventOf(ev *scheduler.Event) Event {
 	return nil
 }
 
+// failureOf converts a FAILURE event, all of whose fields are optional.
 func failureOf(f *scheduler.Event_Failure) EventFailure {
 	out := EventFailure{}
 	if f.AgentID != nil {

@@ -139,7 +139,7 @@ func TestHeartbeatIntervalIsBounded(t *testing.T) {
 		{nil, 15 * time.Second}, {seconds(0), 15 * time.Second}, {seconds(-1), 15 * time.Second}, {seconds(math.NaN()), 15 * time.Second},
 		{seconds(0.5), 500 * time.Millisecond}, {seconds(1e-9), time.Millisecond}, {seconds(1e300), time.Hour}, {seconds(math.Inf(1)), time.Hour},
 	} {
-		if got := heartbeat(c.in); got != c.want {
+		if got := heartbeatInterval(c.in); got != c.want {
 			t.Errorf("%v: %v, want %v", c.in, got, c.want)
 		}
 	}

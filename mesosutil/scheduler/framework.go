@@ -14,7 +14,7 @@ import (
 type Framework struct {
 	User string // OS user of the tasks; "" only works on agents with --no-switch_user
 	Name string // required
-	// Roles to receive offers for; empty means the default role "*".
+	// Roles are the roles to receive offers for. An empty list means the default role "*".
 	Roles    []string
 	Hostname string // of the scheduler, for display; may be ""
 	WebUIURL string
@@ -45,15 +45,15 @@ func (f Framework) Info() (*mesos.FrameworkInfo, error) {
 	if f.FailoverTimeout < 0 {
 		return nil, fmt.Errorf("%w: failover timeout %v is negative", ErrConfig, f.FailoverTimeout)
 	}
-	subscribed := slices.Clone(f.Roles)
-	if len(subscribed) == 0 {
-		subscribed = []string{"*"} // a MULTI_ROLE framework without roles gets no offers
+	roleNames := slices.Clone(f.Roles)
+	if len(roleNames) == 0 {
+		roleNames = []string{"*"} // a MULTI_ROLE framework without roles gets no offers
 	}
-	if err := roles.Validate(subscribed...); err != nil { // fail early, before the master rejects them
+	if err := roles.Validate(roleNames...); err != nil { // fail early, before the master rejects them
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	info := &mesos.FrameworkInfo{
-		User: f.User, Name: f.Name, Roles: subscribed,
+		User: f.User, Name: f.Name, Roles: roleNames,
 		FailoverTimeout: new(f.FailoverTimeout.Seconds()), Checkpoint: new(f.Checkpoint),
 		Hostname: stringOrNil(f.Hostname), WebUiURL: stringOrNil(f.WebUIURL), Principal: stringOrNil(f.Principal),
 		Capabilities: f.capabilities(),
@@ -64,6 +64,7 @@ func (f Framework) Info() (*mesos.FrameworkInfo, error) {
 	return info, nil
 }
 
+// capabilities returns the capabilities that Info lists.
 func (f Framework) capabilities() []mesos.FrameworkInfo_Capability {
 	types := []mesos.FrameworkInfo_Capability_Type{
 		mesos.FrameworkInfo_Capability_PARTITION_AWARE,
@@ -83,6 +84,7 @@ func (f Framework) capabilities() []mesos.FrameworkInfo_Capability {
 	return capabilities
 }
 
+// stringOrNil returns the value for an optional protobuf field, which is left unset if s is empty.
 func stringOrNil(s string) *string {
 	if s == "" {
 		return nil

@@ -16,51 +16,61 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/internal/wire"
 )
 
+// Before each attempt to subscribe, the client runs the frameworklist.Hook in Run's context, if there is one. The hook
+// may read what the master knows about frameworks, and returns labels to subscribe with. The engine uses this to find
+// out which cluster owns a framework; see "Who owns a framework" in docs/architecture.md. This file runs the hook, and
+// implements its reads.
+
 // maxListBytes limits the master's list of frameworks, which includes their offers.
 const maxListBytes = 256 << 20
 
-// labels runs the context's hook, if there is one, and returns the labels for a subscription at endpoint.
-func (d *Client) labels(ctx context.Context, endpoint string) ([]frameworklist.Label, error) {
+// labelsFromHook runs the context's hook, if there is one, and returns the labels for a subscription at endpoint.
+func (c *Client) labelsFromHook(ctx context.Context, endpoint string) ([]frameworklist.Label, error) {
 	hook := frameworklist.HookOf(ctx)
 	if hook == nil {
 		return nil, nil
 	}
-	return hook(ctx, frameworklist.Master{URL: baseURL(endpoint), Call: d.read})
+	return hook(ctx, frameworklist.Master{URL: baseURL(endpoint), Call: c.readJSON})
 }
 
-// addLabels appends labels to those that the program has set.
+// addLabels appends labels to those that info already has.
 func addLabels(info *mesos.FrameworkInfo, labels []frameworklist.Label) {
 	for _, l := range labels {
 		info.Labels = &mesos.Labels{Labels: append(info.Labels.GetLabels(), mesos.Label{Key: l.Key, Value: &l.Value})}
 	}
 }
 
-// read decodes the JSON at a path of the leading master. A proxy may pass on only the scheduler API. So a path counts as
-// blocked if it fails both before and after that API has responded.
-func (d *Client) read(ctx context.Context, master, path string, body []byte, into any) error {
-	err := d.readOnce(ctx, master, path, body, into)
-	if err == nil || errors.Is(err, frameworklist.ErrHidden) || !d.responds(ctx, master) {
+// readJSON implements frameworklist.Master.Call: it requests path from the leading master, starting at the base URL
+// master, and decodes the JSON response.
+//
+// A proxy may pass on only the scheduler API, and the caller must be able to tell that from an outage. So if the
+// request fails although the scheduler API responds, readJSON tries once more. If the same happens again, the error
+// wraps frameworklist.ErrTemporarilyHidden.
+func (c *Client) readJSON(ctx context.Context, master, path string, body []byte, into any) error {
+	err := c.readJSONOnce(ctx, master, path, body, into)
+	if err == nil || errors.Is(err, frameworklist.ErrHidden) || !c.isResponsive(ctx, master) {
 		return err
 	}
-	if err = d.readOnce(ctx, master, path, body, into); err != nil && d.responds(ctx, master) {
+	if err = c.readJSONOnce(ctx, master, path, body, into); err != nil && c.isResponsive(ctx, master) {
 		return fmt.Errorf("%w: %w", frameworklist.ErrTemporarilyHidden, err)
 	}
 	return err
 }
 
-// responds reports whether the scheduler API answers promptly. A silent master must not delay the next one for long.
-func (d *Client) responds(ctx context.Context, master string) bool {
+// isResponsive reports whether a leading master responds to a ping at the base URL master. The timeout is short,
+// because a silent master must not delay the attempt at the next one for long.
+func (c *Client) isResponsive(ctx context.Context, master string) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second/2)
 	defer cancel()
-	return answered(d.masters.knock(ctx, d.masters.endpoint(master), d.cfg.Credentials))
+	return isFromLeader(c.masters.ping(ctx, c.masters.endpoint(master), c.cfg.Credentials))
 }
 
-// readOnce is one attempt of read. It follows redirects.
-func (d *Client) readOnce(ctx context.Context, master, path string, body []byte, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, d.cfg.CallTimeout)
+// readJSONOnce makes one attempt for readJSON, and follows redirects.
+func (c *Client) readJSONOnce(ctx context.Context, master, path string, body []byte, into any) error {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.CallTimeout)
 	defer cancel()
 	for range maxRedirects + 1 {
-		next, err := d.readAt(ctx, master+path, body, into)
+		next, err := c.readJSONAt(ctx, master+path, body, into)
 		if next == "" {
 			return err
 		}
@@ -69,22 +79,23 @@ func (d *Client) readOnce(ctx context.Context, master, path string, body []byte,
 	return fmt.Errorf("%w: redirected more than %d times, last to %s", ErrNoLeadingMaster, maxRedirects, master)
 }
 
-// readAt asks one master. It fills reply, or returns the endpoint of a redirect.
-func (d *Client) readAt(ctx context.Context, target string, call []byte, reply any) (next string, _ error) {
+// readJSONAt sends one request to the URL target. It either decodes the response, or returns the endpoint to which the
+// master redirects. The error wraps frameworklist.ErrHidden if the response shows that a retry would not help.
+func (c *Client) readJSONAt(ctx context.Context, target string, reqBody []byte, into any) (next string, _ error) {
 	method := http.MethodGet
-	if call != nil {
+	if reqBody != nil {
 		method = http.MethodPost
 	}
-	req, err := http.NewRequestWithContext(ctx, method, target, bytes.NewReader(call))
+	req, err := http.NewRequestWithContext(ctx, method, target, bytes.NewReader(reqBody))
 	if err != nil {
 		return "", err
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("Accept", "application/json")
-	if d.masters.secret {
-		req.SetBasicAuth(d.cfg.Credentials.Principal(), d.cfg.Credentials.Secret())
+	if c.masters.hasSecret {
+		req.SetBasicAuth(c.cfg.Credentials.Principal(), c.cfg.Credentials.Secret())
 	}
-	resp, err := d.masters.http.Do(req)
+	resp, err := c.masters.http.Do(req)
 	if err != nil {
 		return "", err
 	}
@@ -92,9 +103,9 @@ func (d *Client) readAt(ctx context.Context, target string, call []byte, reply a
 	switch resp.StatusCode {
 	case http.StatusOK:
 	case http.StatusTemporaryRedirect:
-		return d.masters.redirect(resp)
+		return c.masters.redirect(resp)
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		return "", refusal(resp)
+		return "", errorFromResponse(resp)
 	default:
 		return "", fmt.Errorf("%w (HTTP %d): %s", frameworklist.ErrHidden, resp.StatusCode, wire.ErrorText(resp.Body))
 	}
@@ -102,7 +113,7 @@ func (d *Client) readAt(ctx context.Context, target string, call []byte, reply a
 	if err != nil {
 		return "", err
 	}
-	if err := json.Unmarshal(body, reply); err != nil {
+	if err := json.Unmarshal(body, into); err != nil {
 		return "", fmt.Errorf("%w: %w", frameworklist.ErrHidden, err)
 	}
 	return "", nil

@@ -45,7 +45,7 @@ func TestOnlyAFinalAnswerHidesTheFrameworks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all, err := frameworklist.Master{URL: first.URL, Call: d.read}.FromList(t.Context(), "fw")
+		all, err := frameworklist.Master{URL: first.URL, Call: d.readJSON}.FromList(t.Context(), "fw")
 		d.stop()
 		if all.Connected != (want == "listed") || (err == nil) != (want == "listed") ||
 			errors.Is(err, frameworklist.ErrHidden) != (want == "hidden") {
@@ -119,7 +119,7 @@ func TestAPassingFailureDoesNotHideTheFrameworks(t *testing.T) {
 			}
 			defer d.stop()
 			began := time.Now()
-			_, err = frameworklist.Master{URL: "http://master:5050", Call: d.read}.FromDetails(t.Context(), "fw")
+			_, err = frameworklist.Master{URL: "http://master:5050", Call: d.readJSON}.FromDetails(t.Context(), "fw")
 			took := time.Since(began)
 			if (err == nil) != tc.listed {
 				t.Errorf("%s: got the error %v, want one: %t", name, err, !tc.listed)

@@ -175,7 +175,7 @@ func TestOldLeaderIsFencedOnEachMesos(t *testing.T) {
 		}
 		// This also applies to a call that left before the old leader knew.
 		kill := &scheduler.Call{Type: scheduler.Call_KILL, FrameworkID: &mesos.FrameworkID{Value: id}, Kill: &scheduler.Call_Kill{TaskID: mesos.TaskID{Value: "task"}}}
-		fenced.run = context.Background()
+		fenced.runCtx = context.Background()
 		if err := old.post(bg, fenced, kill); !errors.Is(err, mesosutil.ErrStaleStream) {
 			t.Fatalf("a call on the old stream: %v", err)
 		}

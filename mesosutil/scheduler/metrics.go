@@ -10,9 +10,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// metrics are shared by all clients on one Registerer, because a node creates a
-// new client each time it becomes the leader, and one for each application. A client must therefore only add to a
-// gauge and subtract from it, and never set it.
+// metrics holds the collectors of a Client. All clients with the same Registerer share them, because a node creates a
+// new client each time it becomes the leader, and one for each application. A client must therefore only add to a gauge
+// and subtract from it, and never set it.
 type metrics struct {
 	subscribed    *anyGauge
 	subscriptions *prometheus.CounterVec
@@ -22,6 +22,8 @@ type metrics struct {
 	offersHeld    prometheus.Gauge
 }
 
+// newMetrics returns the collectors for a client, and registers those that reg does not have yet. If reg is nil, the
+// collectors work, but are not exported.
 func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	m := &metrics{
 		subscribed: newAnyGauge(prometheus.GaugeOpts{
@@ -52,6 +54,8 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		registerOrReuse(reg, &m.calls), registerOrReuse(reg, &m.callSeconds), registerOrReuse(reg, &m.offersHeld))
 }
 
+// registerOrReuse registers *collector. If an equivalent collector is already registered, it replaces *collector with
+// that one.
 func registerOrReuse[C prometheus.Collector](reg prometheus.Registerer, collector *C) error {
 	err := reg.Register(*collector)
 	var already prometheus.AlreadyRegisteredError
@@ -64,19 +68,24 @@ func registerOrReuse[C prometheus.Collector](reg prometheus.Registerer, collecto
 	return err
 }
 
+// observeCall records the duration and outcome of a call that started at began.
 func (m *metrics) observeCall(callType string, began time.Time, err error) {
 	m.callSeconds.WithLabelValues(callType).Observe(time.Since(began).Seconds())
 	m.calls.WithLabelValues(callType, callOutcome(err)).Inc()
 }
 
-// callOutcome maps an error to one of a few label values.
+// callOutcome returns the value of the "outcome" label for a call that returned err.
 func callOutcome(err error) string {
 	outcomes := []struct {
 		kind error
 		name string
 	}{
-		{mesosutil.ErrNotSubscribed, "not_subscribed"}, {mesosutil.ErrStaleOffer, "stale_offer"}, {mesosutil.ErrStaleStream, "stale_stream"},
-		{mesosutil.ErrMasterGone, "master_gone"}, {mesosutil.ErrCallRejected, "rejected"}, {mesosutil.ErrUnauthorized, "unauthorized"},
+		{mesosutil.ErrNotSubscribed, "not_subscribed"},
+		{mesosutil.ErrStaleOffer, "stale_offer"},
+		{mesosutil.ErrStaleStream, "stale_stream"},
+		{mesosutil.ErrMasterGone, "master_gone"},
+		{mesosutil.ErrCallRejected, "rejected"},
+		{mesosutil.ErrUnauthorized, "unauthorized"},
 		{mesosutil.ErrCallOutcomeUnknown, "unknown"},
 	}
 	for _, o := range outcomes {
@@ -90,7 +99,7 @@ func callOutcome(err error) string {
 	return "accepted"
 }
 
-// anyGauge is 1 while its count is positive, and otherwise 0.
+// anyGauge is a gauge that reports 1 while its count is positive, and 0 otherwise.
 type anyGauge struct {
 	prometheus.GaugeFunc
 	count atomic.Int64
@@ -105,16 +114,17 @@ func newAnyGauge(opts prometheus.GaugeOpts) *anyGauge {
 // gaugeShare is what one client has added to the gauges.
 type gaugeShare struct{ subscribed, offers int }
 
-// updateGauges brings the client's share up to date. The caller must hold d.mu.
-func (d *Client) updateGauges() {
-	var now gaugeShare
-	if d.current != nil {
-		now.offers = len(d.current.offers)
-		if !d.cfg.Secondary {
-			now.subscribed = 1
+// updateGauges recomputes the client's share of the gauges, and adds the difference from its previous share to them.
+// The caller must hold c.mu.
+func (c *Client) updateGauges() {
+	var share gaugeShare
+	if c.current != nil {
+		share.offers = len(c.current.offers)
+		if !c.cfg.Secondary {
+			share.subscribed = 1
 		}
 	}
-	d.metrics.subscribed.count.Add(int64(now.subscribed - d.share.subscribed))
-	d.metrics.offersHeld.Add(float64(now.offers - d.share.offers))
-	d.share = now
+	c.metrics.subscribed.count.Add(int64(share.subscribed - c.gauges.subscribed))
+	c.metrics.offersHeld.Add(float64(share.offers - c.gauges.offers))
+	c.gauges = share
 }

@@ -42,7 +42,7 @@ func TestOnlyTheMastersSilenceEndsASubscription(t *testing.T) {
 		<-master // HTTP 200, but no SUBSCRIBED
 		began := time.Now()
 		stream := <-master
-		if waited := time.Since(began).Round(time.Second); waited != 10*time.Second || !errors.Is(d.Status().Err, errNoAnswer) {
+		if waited := time.Since(began).Round(time.Second); waited != 10*time.Second || !errors.Is(d.Status().Err, errNoResponse) {
 			t.Errorf("gave up after %v with %v, want 10s and errNoAnswer", waited, d.Status().Err)
 		}
 		const interval = 15 * time.Second

@@ -19,39 +19,45 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/internal/wire"
 )
 
+// This file has the life of one subscription: sending SUBSCRIBE, reading the event stream, and noticing that the master
+// has gone silent or has been replaced. Except for watchMasters and the watchdog's timer, all of it runs on the
+// goroutine of Client.Run.
+
 const (
 	maxRedirects     = 5
-	defaultHeartbeat = 15 * time.Second // Mesos' DEFAULT_HEARTBEAT_INTERVAL
-	maxHeartbeat     = time.Hour
+	defaultHeartbeat = 15 * time.Second // Mesos' DEFAULT_HEARTBEAT_INTERVAL, for a master that announces none
+	maxHeartbeat     = time.Hour        // caps the interval that a master announces
 )
 
+// Causes with which a subscription's context is canceled.
 var (
 	errStreamEnded = errors.New("the mesos master closed the event stream")
 	errTornDown    = errors.New("the framework was torn down")
-	errNoAnswer    = errors.New("no response within the call timeout")
+	errNoResponse  = errors.New("no response within the call timeout")
 )
 
 // subscription is one event stream and the offers received on it.
 type subscription struct {
-	ctx      context.Context // the stream's context, a child of run
+	ctx      context.Context // the stream's context, a child of runCtx
 	cancel   context.CancelCauseFunc
-	run      context.Context // Run's context; calls may outlive the stream, but not Run
-	endpoint string
-	streamID string
-	body     io.ReadCloser
-	watchdog *time.Timer
-	offers   map[string]offerUse // outstanding offers; guarded by Client.mu
+	runCtx   context.Context       // Run's context; calls may outlive the stream, but not Run
+	endpoint string                // URL of the master's scheduler API
+	streamID string                // the Mesos-Stream-Id that every call must carry
+	body     io.ReadCloser         // the event stream; nil until the master has responded
+	watchdog *time.Timer           // cancels ctx if the master is silent for too long
+	offers   map[string]offerState // outstanding offers by ID; guarded by Client.mu
 }
 
-// offerUse is the state of an outstanding offer.
-type offerUse int
+// offerState is the state of an outstanding offer.
+type offerState int
 
 const (
-	offerUnknown offerUse = iota // rescinded, used, or from another subscription
-	offerHeld
-	offerInCall // used by a call in flight
+	offerUnknown offerState = iota // rescinded, used, or from another subscription
+	offerHeld                      // available to a call
+	offerInCall                    // used by a call in flight
 )
 
+// close ends the subscription, and closes its event stream.
 func (s *subscription) close() {
 	s.watchdog.Stop()
 	s.cancel(errStreamEnded)
@@ -63,8 +69,8 @@ func (s *subscription) close() {
 // cause returns why the stream ended. If the client canceled it, that reason takes
 // precedence over the resulting "context canceled".
 func (s *subscription) cause(err error) error {
-	if why := context.Cause(s.ctx); why != nil {
-		return why
+	if cause := context.Cause(s.ctx); cause != nil {
+		return cause
 	}
 	if errors.Is(err, io.EOF) {
 		return errStreamEnded
@@ -72,31 +78,33 @@ func (s *subscription) cause(err error) error {
 	return err
 }
 
-// subscribe opens a stream at endpoint, following redirects.
-func (d *Client) subscribe(ctx context.Context, endpoint string) (*subscription, error) {
-	labels, err := d.labels(ctx, endpoint)
+// subscribe opens an event stream at endpoint, and follows redirects to the leading master. It consults the gate before
+// each SUBSCRIBE. The subscription becomes current only when readEvents receives SUBSCRIBED.
+func (c *Client) subscribe(ctx context.Context, endpoint string) (*subscription, error) {
+	labels, err := c.labelsFromHook(ctx, endpoint)
 	if err != nil {
 		err = fmt.Errorf("subscribing at %s: %w", baseURL(endpoint), err)
-		if terminal(err) { // what the hook has found means nothing if the gate keeps this client away from that Mesos
-			return nil, cmp.Or(d.gateAt(ctx, endpoint, endpoint), err)
+		// The gate's error takes precedence: what the hook has found is irrelevant if this client must not subscribe there.
+		if isTerminal(err) {
+			return nil, cmp.Or(c.checkGateAt(ctx, endpoint, endpoint), err)
 		}
-		return nil, cmp.Or(d.gate(ctx), err)
+		return nil, cmp.Or(c.checkGate(ctx), err)
 	}
-	call := d.subscribeCall()
+	call := c.subscribeCall()
 	addLabels(call.Subscribe.FrameworkInfo, labels)
 	chosen := endpoint
 	for range maxRedirects + 1 {
-		if err := d.gateAt(ctx, chosen, endpoint); err != nil {
+		if err := c.checkGateAt(ctx, chosen, endpoint); err != nil {
 			return nil, err
 		}
-		s, next, err := d.subscribeAt(ctx, endpoint, call)
+		s, next, err := c.subscribeAt(ctx, endpoint, call)
 		if err != nil {
 			return nil, fmt.Errorf("subscribing at %s: %w", baseURL(endpoint), err)
 		}
 		if s != nil {
 			return s, nil
 		}
-		d.log.Debug("redirected", "from", baseURL(endpoint), "to", baseURL(next))
+		c.log.Debug("redirected", "from", baseURL(endpoint), "to", baseURL(next))
 		endpoint = next
 	}
 	return nil, fmt.Errorf("%w: redirected more than %d times, last to %s", ErrNoLeadingMaster, maxRedirects, baseURL(endpoint))
@@ -104,23 +112,23 @@ func (d *Client) subscribe(ctx context.Context, endpoint string) (*subscription,
 
 // subscribeAt sends one SUBSCRIBE. It returns a subscription, the endpoint of a
 // redirect, or an error.
-func (d *Client) subscribeAt(ctx context.Context, endpoint string, call *scheduler.Call) (*subscription, string, error) {
-	s := &subscription{run: ctx, endpoint: endpoint, offers: map[string]offerUse{}}
+func (c *Client) subscribeAt(ctx context.Context, endpoint string, call *scheduler.Call) (*subscription, string, error) {
+	s := &subscription{runCtx: ctx, endpoint: endpoint, offers: map[string]offerState{}}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
-	s.watchdog = time.AfterFunc(d.cfg.CallTimeout, func() { s.cancel(errNoAnswer) })
-	req, err := d.masters.request(s.ctx, endpoint, "", call)
+	s.watchdog = time.AfterFunc(c.cfg.CallTimeout, func() { s.cancel(errNoResponse) })
+	req, err := c.masters.request(s.ctx, endpoint, "", call)
 	if err != nil {
 		s.close()
 		return nil, "", err
 	}
-	resp, err := d.masters.http.Do(req) //nolint:bodyclose // subscription.close closes it
+	resp, err := c.masters.http.Do(req) //nolint:bodyclose // subscription.close closes it
 	if err != nil {
 		defer s.close()
 		return nil, "", s.cause(err)
 	}
 	s.body = resp.Body
 	if resp.StatusCode == http.StatusOK {
-		if s.streamID, err = d.masters.checkStream(resp); err == nil {
+		if s.streamID, err = c.masters.checkStream(resp); err == nil {
 			return s, "", nil
 		}
 		s.close()
@@ -128,23 +136,23 @@ func (d *Client) subscribeAt(ctx context.Context, endpoint string, call *schedul
 	}
 	defer s.close()
 	if resp.StatusCode == http.StatusTemporaryRedirect {
-		next, err := d.masters.redirect(resp)
+		next, err := c.masters.redirect(resp)
 		return nil, next, err
 	}
-	return nil, "", refusal(resp)
+	return nil, "", errorFromResponse(resp)
 }
 
-// subscribeCall sets the framework ID in both the call and the FrameworkInfo, regardless
-// of the failover timeout (mesos-go's controller omits the ID if the timeout is 0).
-func (d *Client) subscribeCall() *scheduler.Call {
-	info := proto.Clone(d.framework).(*mesos.FrameworkInfo)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.frameworkID != "" {
-		info.ID = &mesos.FrameworkID{Value: d.frameworkID}
+// subscribeCall builds the SUBSCRIBE call. If the framework ID is known, it is set in both the call and the
+// FrameworkInfo, regardless of the failover timeout. (mesos-go's controller omits the ID if the timeout is 0.)
+func (c *Client) subscribeCall() *scheduler.Call {
+	info := proto.Clone(c.framework).(*mesos.FrameworkInfo)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.frameworkID != "" {
+		info.ID = &mesos.FrameworkID{Value: c.frameworkID}
 	}
 	call := calls.Subscribe(info)
-	if d.cfg.Suppressed {
+	if c.cfg.Suppressed {
 		call.Subscribe.SuppressedRoles = info.Roles
 		if len(info.Roles) == 0 { // without MULTI_ROLE
 			call.Subscribe.SuppressedRoles = []string{info.GetRole()}
@@ -153,107 +161,115 @@ func (d *Client) subscribeCall() *scheduler.Call {
 	return call
 }
 
-// follow reads the stream until it ends.
-func (d *Client) follow(ctx context.Context, s *subscription, masters []string) (subscribed bool, err error) {
+// readEvents handles the events of s until the stream ends, and then closes s. masters is the detector's result that
+// led to s. subscribed reports whether the subscription was established, and err is why the stream ended.
+func (c *Client) readEvents(ctx context.Context, s *subscription, masters []string) (subscribed bool, err error) {
 	defer s.close()
-	defer d.disconnected(s)
-	changed := make(chan struct{})
+	defer c.markDisconnected(s)
+	watcherDone := make(chan struct{})
 	go func() {
-		defer close(changed)
-		d.watchMasters(s, masters)
+		defer close(watcherDone)
+		c.watchMasters(s, masters)
 	}()
-	defer func() { s.cancel(errStreamEnded); <-changed }()
+	defer func() { s.cancel(errStreamEnded); <-watcherDone }()
 
-	decode := d.decoder(wire.NewRecordReader(s.body, d.cfg.MaxRecordBytes))
-	silence := d.cfg.CallTimeout
+	decode := c.decoder(wire.NewRecordReader(s.body, c.cfg.MaxRecordBytes))
+	readTimeout := c.cfg.CallTimeout // until SUBSCRIBED announces the heartbeat interval
 	for {
 		// The watchdog runs only while the client waits for the master, not
 		// while it waits for the reader of Events.
-		s.watchdog.Reset(silence)
+		s.watchdog.Reset(readTimeout)
 		ev := new(scheduler.Event)
 		err := decode(ev)
 		s.watchdog.Stop()
 		if err != nil {
 			return subscribed, s.cause(err)
 		}
-		d.metrics.events.WithLabelValues(ev.Type.String()).Inc()
+		c.metrics.events.WithLabelValues(ev.Type.String()).Inc()
 		if ev.Type == scheduler.Event_SUBSCRIBED && !subscribed {
-			if silence, err = d.subscribedTo(ctx, s, ev.Subscribed); err != nil {
+			if readTimeout, err = c.handleSubscribed(ctx, s, ev.Subscribed); err != nil {
 				return false, err
 			}
 			subscribed = true
 			continue
 		}
-		if err := d.handle(s, ev, subscribed); err != nil {
+		if err := c.handleEvent(s, ev, subscribed); err != nil {
 			return subscribed, err
 		}
 	}
 }
 
-// watchMasters ends the stream when the detector reports another leader.
-func (d *Client) watchMasters(s *subscription, masters []string) {
-	backoff := retry.Backoff{Min: d.cfg.BackoffMin, Max: d.cfg.BackoffMax}
+// watchMasters cancels s when the detector reports a leader other than masters[0]. It runs on its own goroutine until s
+// ends.
+func (c *Client) watchMasters(s *subscription, masters []string) {
+	backoff := retry.Backoff{Min: c.cfg.BackoffMin, Max: c.cfg.BackoffMax}
 	for s.ctx.Err() == nil {
-		now, err := d.detector.Detect(s.ctx, masters)
+		latest, err := c.detector.Detect(s.ctx, masters)
 		switch {
-		case err != nil, len(now) == 0:
+		case err != nil, len(latest) == 0:
 			backoff.Wait(s.ctx)
-		case now[0] == masters[0]:
-			masters = slices.Clone(now)
+		case latest[0] == masters[0]:
+			masters = slices.Clone(latest)
 			backoff.Reset()
 			backoff.Wait(s.ctx) // avoids a busy loop if the detector does not block
 		default:
-			s.cancel(fmt.Errorf("%w: %s", ErrMasterChanged, now[0]))
+			s.cancel(fmt.Errorf("%w: %s", ErrMasterChanged, latest[0]))
 			return
 		}
 	}
 }
 
-// subscribedTo makes s the current subscription and reports it. It returns how
-// long the master may be silent.
-func (d *Client) subscribedTo(ctx context.Context, s *subscription, sub *scheduler.Event_Subscribed) (time.Duration, error) {
+// handleSubscribed processes the SUBSCRIBED event: it makes s the current subscription, and delivers EventSubscribed.
+// It returns how long the master may be silent from now on. If an earlier TEARDOWN has an unknown outcome, it repeats
+// that call instead of delivering the event.
+func (c *Client) handleSubscribed(ctx context.Context, s *subscription, sub *scheduler.Event_Subscribed) (time.Duration, error) {
 	if sub == nil || sub.FrameworkID == nil || sub.FrameworkID.Value == "" {
 		return 0, errors.New("SUBSCRIBED without a framework id")
 	}
 	// The SUBSCRIBE may have been queued for seconds, and this node may have
 	// lost leadership meanwhile.
-	if err := d.gate(ctx); err != nil {
+	if err := c.checkGate(ctx); err != nil {
 		return 0, err
 	}
-	id, interval := sub.FrameworkID.Value, heartbeat(sub.HeartbeatIntervalSeconds)
-	d.mu.Lock()
-	if d.frameworkID != "" && d.frameworkID != id {
-		d.mu.Unlock()
-		return 0, fmt.Errorf("%w: the master returned id %s instead of %s", ErrFrameworkRemoved, id, d.frameworkID)
+	id, interval := sub.FrameworkID.Value, heartbeatInterval(sub.HeartbeatIntervalSeconds)
+	c.mu.Lock()
+	if c.frameworkID != "" && c.frameworkID != id {
+		c.mu.Unlock()
+		return 0, fmt.Errorf("%w: the master returned id %s instead of %s", ErrFrameworkRemoved, id, c.frameworkID)
 	}
-	again, tornDown := d.subscribed, d.tornDown
-	d.frameworkID, d.current, d.subscribed, d.lastLeader = id, s, true, s.endpoint
-	d.lastErr, d.since = nil, time.Now()
-	d.updateGauges()
-	d.mu.Unlock()
-	d.metrics.subscriptions.WithLabelValues("subscribed").Inc()
-	d.log.Debug("subscribed to Mesos", "framework", id, "master", baseURL(s.endpoint), "again", again)
+	resubscribed, tornDown := c.everSubscribed, c.tornDown
+	c.frameworkID = id
+	c.current, c.everSubscribed = s, true
+	c.lastLeader = s.endpoint
+	c.lastErr, c.since = nil, time.Now()
+	c.updateGauges()
+	c.mu.Unlock()
+	c.metrics.subscriptions.WithLabelValues("subscribed").Inc()
+	c.log.Debug("subscribed to Mesos", "framework", id, "master", baseURL(s.endpoint), "again", resubscribed)
 	if tornDown == teardownSent { // the call was lost, or the master has forgotten the framework since
-		return 0, d.Teardown(ctx)
+		return 0, c.Teardown(ctx)
 	}
 	event := EventSubscribed{
 		FrameworkID: id, Master: sub.MasterInfo, MasterURL: baseURL(s.endpoint),
-		HeartbeatInterval: interval, Resubscribed: again,
+		HeartbeatInterval: interval, Resubscribed: resubscribed,
 	}
-	if !d.deliver(s.ctx, event) {
+	if !c.deliver(s.ctx, event) {
 		return 0, s.cause(nil)
 	}
-	d.watchHeartbeats(s)
-	return time.Duration(d.cfg.HeartbeatMisses) * interval, nil
+	c.watchHeartbeats(s)
+	return time.Duration(c.cfg.HeartbeatMisses) * interval, nil
 }
 
-// watchHeartbeats makes the watchdog report missed heartbeats from now on.
-func (d *Client) watchHeartbeats(s *subscription) {
+// watchHeartbeats replaces the watchdog of s with one that reports ErrHeartbeatMissed. The initial duration is a
+// placeholder, because readEvents resets the timer before each read.
+func (c *Client) watchHeartbeats(s *subscription) {
 	s.watchdog.Stop()
 	s.watchdog = time.AfterFunc(time.Hour, func() { s.cancel(ErrHeartbeatMissed) })
 }
 
-func heartbeat(seconds *float64) time.Duration {
+// heartbeatInterval converts the interval that the master has announced to a duration between a millisecond and
+// maxHeartbeat. It returns defaultHeartbeat if seconds is missing, NaN or not positive.
+func heartbeatInterval(seconds *float64) time.Duration {
 	if seconds == nil || !(*seconds > 0) {
 		return defaultHeartbeat
 	}
@@ -263,63 +279,67 @@ func heartbeat(seconds *float64) time.Duration {
 	return max(time.Duration(*seconds*float64(time.Second)), time.Millisecond)
 }
 
-func (d *Client) disconnected(s *subscription) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.current == s {
-		d.current, d.since = nil, time.Now()
-		d.updateGauges()
+// markDisconnected clears the current subscription if that is s.
+func (c *Client) markDisconnected(s *subscription) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.current == s {
+		c.current, c.since = nil, time.Now()
+		c.updateGauges()
 	}
 }
 
-// handle processes every event except the SUBSCRIBED that opens the stream.
-func (d *Client) handle(s *subscription, ev *scheduler.Event, subscribed bool) error {
+// handleEvent processes every event except the SUBSCRIBED that opens the stream. An error ends the subscription.
+func (c *Client) handleEvent(s *subscription, ev *scheduler.Event, subscribed bool) error {
 	switch ev.Type {
 	case scheduler.Event_HEARTBEAT:
 		return nil
 	case scheduler.Event_ERROR:
-		return d.handleError(s, ev.Error, subscribed)
+		return c.handleError(s, ev.Error, subscribed)
 	}
 	out := eventOf(ev)
 	if out == nil {
-		d.log.Debug("event ignored", "type", ev.Type.String())
+		c.log.Debug("event ignored", "type", ev.Type.String())
 		return nil
 	}
-	d.track(s, out)
+	c.trackOffers(s, out)
 	// A subscription that has ended, for example after Teardown, does not wait
 	// for a reader that may be gone.
-	if !d.deliver(s.ctx, out) {
+	if !c.deliver(s.ctx, out) {
 		return s.cause(nil)
 	}
 	return nil
 }
 
-func (d *Client) handleError(s *subscription, e *scheduler.Event_Error, subscribed bool) error {
+// handleError processes an ERROR event. An error that is terminal, or that arrives before SUBSCRIBED, ends the
+// subscription. Any other is delivered as an EventError.
+func (c *Client) handleError(s *subscription, e *scheduler.Event_Error, subscribed bool) error {
 	message := ""
 	if e != nil {
 		message = e.Message
 	}
-	if err := streamError(message, subscribed); err != nil {
+	if err := classifyErrorEvent(message, subscribed); err != nil {
 		return err
 	}
 	if !subscribed {
 		return fmt.Errorf("the mesos master reports: %s", message)
 	}
-	d.log.Warn("error event from Mesos", "message", message)
-	if !d.deliver(s.ctx, EventError{Message: message}) {
+	c.log.Warn("error event from Mesos", "message", message)
+	if !c.deliver(s.ctx, EventError{Message: message}) {
 		return s.cause(nil)
 	}
 	return nil // if the error is fatal, the master closes the stream
 }
 
-// track updates the set of held offers before the event is delivered.
-func (d *Client) track(s *subscription, ev Event) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+// trackOffers records the offers that ev makes or rescinds. It must run before ev is delivered, so that a call in
+// reaction to ev finds its offers held.
+func (c *Client) trackOffers(s *subscription, ev Event) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	switch ev := ev.(type) {
 	case EventOffers:
 		if len(s.offers) == 0 {
-			s.offers = make(map[string]offerUse, len(ev.Offers))
+			s.offers = make(map[string]offerState, len(ev.Offers))
 		}
 		for i := range ev.Offers {
 			s.offers[ev.Offers[i].ID.Value] = offerHeld
@@ -327,5 +347,5 @@ func (d *Client) track(s *subscription, ev Event) {
 	case EventRescind:
 		delete(s.offers, ev.OfferID)
 	}
-	d.updateGauges()
+	c.updateGauges()
 }

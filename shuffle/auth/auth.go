@@ -77,19 +77,22 @@ type Error struct {
 	Fatal bool // the connection must be closed after the response
 }
 
+// Error returns e.Text.
 func (e *Error) Error() string { return e.Text }
 
+// Errors of a handshake. errUnauthenticated covers both a wrong secret and an unknown application, so that a peer cannot
+// probe for application IDs.
 var (
-	errUnauthenticated = &Error{Text: "Authentication failed.", Fatal: true}
-	errNotSASL         = &Error{Text: "Expected SaslMessage, received something else (maybe your client does not have SASL enabled?)"}
-	errUnknown         = &Error{Text: "Unknown challenge message.", Fatal: true}
+	errUnauthenticated  = &Error{Text: "Authentication failed.", Fatal: true}
+	errNotSASL          = &Error{Text: "Expected SaslMessage, received something else (maybe your client does not have SASL enabled?)"}
+	errUnknownChallenge = &Error{Text: "Unknown challenge message.", Fatal: true}
 )
 
 // The first byte of each handshake message.
 const (
-	tagSASL      = 0xEA
-	tagLegacy    = 0xFA
-	tagChallenge = 0xFB
+	tagSASL      = 0xEA // both client messages of SASL
+	tagLegacy    = 0xFA // the challenge of the legacy AuthEngine protocol
+	tagChallenge = 0xFB // the X25519 challenge, and the responses of both AuthEngine protocols
 )
 
 // maxMessage is the maximum size of a handshake message; real ones are a few hundred bytes.
@@ -98,8 +101,8 @@ const maxMessage = 16 << 10
 // Handshake authenticates one connection. It is not safe for concurrent use.
 type Handshake struct {
 	cfg     *Config
-	sasl    *saslServer
-	session *Session
+	sasl    *saslServer // set between the two messages of a SASL exchange
+	session *Session    // nil until the handshake has succeeded
 }
 
 // NewHandshake starts the handshake of one connection; cfg is not changed.
@@ -114,7 +117,7 @@ func (h *Handshake) Session() *Session { return h.session }
 func (h *Handshake) Receive(body []byte) (reply []byte, err error) {
 	switch {
 	case len(body) == 0 || len(body) > maxMessage:
-		return nil, errUnknown
+		return nil, errUnknownChallenge
 	case body[0] == tagSASL && (!h.cfg.Crypto || h.cfg.SASLFallback):
 		return h.receiveSASL(body)
 	case body[0] == tagChallenge && h.cfg.Crypto:
@@ -122,18 +125,20 @@ func (h *Handshake) Receive(body []byte) (reply []byte, err error) {
 	case body[0] == tagLegacy && h.cfg.Crypto && h.cfg.Legacy:
 		return h.receiveLegacy(body)
 	case h.cfg.Crypto && !h.cfg.SASLFallback:
-		return nil, errUnknown
+		return nil, errUnknownChallenge
 	}
 	return nil, errNotSASL
 }
 
-// fields reads the length-prefixed fields of a handshake message.
-type fields struct {
+// fieldReader reads the fields of a handshake message from p. ok must start as true, and becomes false once a field is
+// truncated or invalid, so callers check it once at the end.
+type fieldReader struct {
 	p  []byte
 	ok bool
 }
 
-func (f *fields) i32() int {
+// i32 reads a signed, big-endian 32-bit integer.
+func (f *fieldReader) i32() int {
 	if len(f.p) < 4 {
 		f.ok = false
 		return 0
@@ -143,7 +148,8 @@ func (f *fields) i32() int {
 	return int(v)
 }
 
-func (f *fields) bytes() []byte {
+// bytes reads a field that is prefixed with its length. The result aliases the message.
+func (f *fieldReader) bytes() []byte {
 	n := f.i32()
 	if !f.ok || n < 0 || n > len(f.p) {
 		f.ok = false
@@ -154,6 +160,7 @@ func (f *fields) bytes() []byte {
 	return b
 }
 
+// appendField appends b to p, prefixed with its length, as fieldReader.bytes expects it.
 func appendField(p []byte, b []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(p, uint32(len(b))), b...)
 }

@@ -96,7 +96,7 @@ func TestEngineMatchesSpark(t *testing.T) {
 	for name, pair := range map[string][2]string{
 		"v1 key":          {hex.EncodeToString(v1.key), "36e1cd00d344ee177e7a0ad4764c40022955e9356b2e753c21e45d5f699a0d49"},
 		"v2 key":          {hex.EncodeToString(v2.key), "5d4838e879f127d6663e5f75a4792f9b"},
-		"server's stream": {hex.EncodeToString(v1.toPeer), "2a64d2c47cd75f5fe79bd63915c74a09"},
+		"server's stream": {hex.EncodeToString(v1.toClient), "2a64d2c47cd75f5fe79bd63915c74a09"},
 		"client's stream": {hex.EncodeToString(v1.toServer), "d21b152c79b032c066c5123974ecf555"},
 	} {
 		if pair[0] != pair[1] {
@@ -157,7 +157,7 @@ func TestHandshakesOpenAChannel(t *testing.T) {
 func talk(t *testing.T, from, to Channel) {
 	t.Helper()
 	var sent, sealed bytes.Buffer
-	for _, n := range []int{1, 5, 0, 8, 99, 100, 101, gcmSegment - 1, gcmSegment, gcmSegment + 1, 200_000} {
+	for _, n := range []int{1, 5, 0, 8, 99, 100, 101, gcmSegmentSize - 1, gcmSegmentSize, gcmSegmentSize + 1, 200_000} {
 		msg := bytes.Repeat([]byte{byte(n)}, n)
 		sent.Write(msg)
 		sealed.Write(from.Seal(msg))
@@ -229,20 +229,20 @@ func TestSASLResponseCannotBeReplayed(t *testing.T) {
 
 func TestLegacyHandshakeAuthenticatesOnlyValidChallenges(t *testing.T) {
 	h := NewHandshake(&Config{Secrets: secrets, Crypto: true, Legacy: true})
-	m := legacyChallenge{appID: "app", kdf: legacyKDF, iterations: 1024, cipher: AESCTR, keyBits: 128, nonce: random(16)}
-	key, err := m.key("secret", m.nonce)
+	m := legacyChallenge{appID: "app", kdf: legacyKDF, iterations: 1024, cipher: AESCTR, keyBits: 128, nonce: randomBytes(16)}
+	key, err := m.deriveKey("secret", m.nonce)
 	if err != nil {
 		t.Fatal(err)
 	}
 	in, out := m.streams(key)
-	c := random(16)
+	c := randomBytes(16)
 	m.challenge = []byte("app" + string(m.nonce) + string(c))
 	out.XORKeyStream(m.challenge, m.challenge)
 	reply, err := h.Receive(m.encode())
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := fields{p: reply[1:], ok: true}
+	f := fieldReader{p: reply[1:], ok: true}
 	parts := [][]byte{f.bytes(), f.bytes(), f.bytes(), f.bytes()}
 	if reply[0] != tagChallenge || !f.ok || len(f.p) != 0 {
 		t.Fatalf("reply = %x, want a complete challenge message without trailing bytes", reply)
@@ -253,7 +253,7 @@ func TestLegacyHandshakeAuthenticatesOnlyValidChallenges(t *testing.T) {
 	if want := "app" + string(m.nonce) + string(plusOne(c)); string(parts[0]) != want {
 		t.Fatalf("answer %x, want %x", parts[0], want)
 	}
-	sessionKey, err := m.key("secret", parts[1])
+	sessionKey, err := m.deriveKey("secret", parts[1])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -274,7 +274,7 @@ func TestLegacyHandshakeAuthenticatesOnlyValidChallenges(t *testing.T) {
 		}
 	})
 	t.Run("can be switched off", func(t *testing.T) {
-		if _, err := NewHandshake(&Config{Secrets: secrets, Crypto: true}).Receive(m.encode()); err != errUnknown {
+		if _, err := NewHandshake(&Config{Secrets: secrets, Crypto: true}).Receive(m.encode()); err != errUnknownChallenge {
 			t.Fatalf("Receive with the legacy handshake off = %v, want errUnknown", err)
 		}
 	})

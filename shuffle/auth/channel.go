@@ -8,60 +8,72 @@ import (
 	"io"
 )
 
+// This file has the two Channels that can follow an AuthEngine handshake: AES-CTR and AES-GCM. saslchannel.go has the
+// one for SASL.
+
 // ErrTampered is wrapped by a channel's reader if the data was not encrypted by
 // the peer. The connection must be closed.
 var ErrTampered = errors.New("encrypted stream is damaged")
 
-// ctrChannel is AES-CTR: one continuous keystream in each direction, without
-// integrity protection.
+// ctrChannel is the Channel for AES-CTR: one continuous keystream in each direction, without integrity protection.
 type ctrChannel struct{ in, out cipher.Stream }
 
+// Seal implements Channel. It encrypts p in place.
 func (c *ctrChannel) Seal(p []byte) []byte {
 	c.out.XORKeyStream(p, p)
 	return p
 }
 
+// Reader implements Channel.
 func (c *ctrChannel) Reader(src io.Reader) io.Reader { return cipher.StreamReader{S: c.in, R: src} }
 
 // The GCM format. Each message is
 //
 //	total:i64 | headerLen:i8 | salt(K) | noncePrefix(7) | segments
 //
-// where K is the length of the session key. Each segment has at most 32 KiB,
-// including its tag.
+// where total is the length of the whole message, and K that of the session key. Each segment has at most 32 KiB,
+// including its tag. A segment's nonce is
+//
+//	noncePrefix(7) | segmentIndex:i32 | isLast:i8
+//
+// so the segments of a message cannot be reordered or cut off unnoticed.
 const (
-	gcmSegment = 32<<10 - gcmTag
-	gcmTag     = 16
-	gcmPrefix  = 7
+	gcmSegmentSize = 32<<10 - gcmTagSize // plaintext bytes in a full segment
+	gcmTagSize     = 16
+	gcmPrefixSize  = 7
 	// maxGCMMessage is the maximum size of an incoming message. Spark sends one message per write, so a message
 	// holds at least a whole frame.
 	maxGCMMessage = 1<<31 - 1
 )
 
-// gcmChannel is AES-GCM with a separate key for each message.
+// gcmChannel is the Channel for AES-GCM, which uses a separate key for each message.
 type gcmChannel struct {
-	key []byte
-	out []byte
+	key []byte // the session key
+	out []byte // reused for the result of Seal
 }
 
-func (c *gcmChannel) headerLen() int { return 1 + len(c.key) + gcmPrefix }
+// headerLen returns the size of a message's header: the headerLen byte itself, the salt and the nonce prefix.
+func (c *gcmChannel) headerLen() int { return 1 + len(c.key) + gcmPrefixSize }
 
+// messageKey returns the cipher for one message. Its key depends on the message's total length, which authenticates
+// that field.
 func (c *gcmChannel) messageKey(salt []byte, total uint64) cipher.AEAD {
 	info := binary.BigEndian.AppendUint64(nil, total)
-	return mustGCM(derive(c.key, salt, string(info), len(c.key)))
+	return mustGCM(deriveKey(c.key, salt, string(info), len(c.key)))
 }
 
+// Seal implements Channel. It encrypts p as one message.
 func (c *gcmChannel) Seal(p []byte) []byte {
-	segments := max(1, (len(p)+gcmSegment-1)/gcmSegment)
-	total := uint64(8 + c.headerLen() + len(p) + segments*gcmTag)
-	salt := random(len(c.key) + gcmPrefix)
+	segments := max(1, (len(p)+gcmSegmentSize-1)/gcmSegmentSize)
+	total := uint64(8 + c.headerLen() + len(p) + segments*gcmTagSize)
+	salt := randomBytes(len(c.key) + gcmPrefixSize) // the salt, followed by the nonce prefix
 	out := binary.BigEndian.AppendUint64(c.out[:0], total)
 	out = append(append(out, byte(c.headerLen())), salt...)
 	aead := c.messageKey(salt[:len(c.key)], total)
 	nonce := append([]byte(nil), salt[len(c.key):]...)
-	nonce = append(nonce, make([]byte, 5)...)
+	nonce = append(nonce, make([]byte, 5)...) // space for segmentIndex and isLast
 	for i := range segments {
-		n := min(gcmSegment, len(p))
+		n := min(gcmSegmentSize, len(p))
 		setGCMNonce(nonce, i, i == segments-1)
 		out = aead.Seal(out, nonce, p[:n], nil)
 		p = p[n:]
@@ -70,26 +82,28 @@ func (c *gcmChannel) Seal(p []byte) []byte {
 	return out
 }
 
+// setGCMNonce writes the segment's index and the isLast flag after the prefix in nonce.
 func setGCMNonce(nonce []byte, segment int, last bool) {
-	binary.BigEndian.PutUint32(nonce[gcmPrefix:], uint32(segment))
-	nonce[gcmPrefix+4] = 0
+	binary.BigEndian.PutUint32(nonce[gcmPrefixSize:], uint32(segment))
+	nonce[gcmPrefixSize+4] = 0
 	if last {
-		nonce[gcmPrefix+4] = 1
+		nonce[gcmPrefixSize+4] = 1
 	}
 }
 
+// Reader implements Channel.
 func (c *gcmChannel) Reader(src io.Reader) io.Reader { return &gcmReader{c: c, src: src} }
 
 // gcmReader decrypts one segment at a time, so it needs only 32 KiB, however long a message claims to be.
 type gcmReader struct {
-	c       *gcmChannel
-	src     io.Reader
-	aead    cipher.AEAD
-	nonce   [gcmPrefix + 5]byte
-	left    int64 // remaining encrypted bytes of the current message
-	segment int
-	buf     []byte
-	plain   []byte
+	c         *gcmChannel
+	src       io.Reader
+	aead      cipher.AEAD // the cipher of the current message
+	nonce     [gcmPrefixSize + 5]byte
+	remaining int64  // encrypted bytes of the current message that are still to be read
+	segment   int    // index of the next segment
+	buf       []byte // holds one segment, which is decrypted in place
+	plain     []byte // the part of buf that Read has not returned yet
 }
 
 func (r *gcmReader) Read(p []byte) (int, error) {
@@ -103,21 +117,22 @@ func (r *gcmReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
+// fill reads and decrypts the next segment into r.plain. It starts a new message if the current one has ended.
 func (r *gcmReader) fill() error {
-	if r.left == 0 {
-		if err := r.header(); err != nil {
+	if r.remaining == 0 {
+		if err := r.readHeader(); err != nil {
 			return err
 		}
 	}
 	if r.buf == nil {
-		r.buf = make([]byte, gcmSegment+gcmTag)
+		r.buf = make([]byte, gcmSegmentSize+gcmTagSize)
 	}
-	sealed := r.buf[:min(r.left, int64(len(r.buf)))]
+	sealed := r.buf[:min(r.remaining, int64(len(r.buf)))]
 	if _, err := io.ReadFull(r.src, sealed); err != nil {
 		return unexpectedEOF(err)
 	}
-	r.left -= int64(len(sealed))
-	setGCMNonce(r.nonce[:], r.segment, r.left == 0)
+	r.remaining -= int64(len(sealed))
+	setGCMNonce(r.nonce[:], r.segment, r.remaining == 0)
 	r.segment++
 	var err error
 	if r.plain, err = r.aead.Open(sealed[:0], r.nonce[:], sealed, nil); err != nil {
@@ -126,14 +141,15 @@ func (r *gcmReader) fill() error {
 	return nil
 }
 
-func (r *gcmReader) header() error {
+// readHeader reads the length and the header of the next message, and prepares r for its first segment.
+func (r *gcmReader) readHeader() error {
 	head := make([]byte, 8+r.c.headerLen())
 	if _, err := io.ReadFull(r.src, head); err != nil {
 		return err // io.EOF between messages is a clean end of stream
 	}
 	total := binary.BigEndian.Uint64(head)
-	r.left = int64(total) - int64(len(head))
-	if total > maxGCMMessage || r.left < gcmTag || int(head[8]) != r.c.headerLen() {
+	r.remaining = int64(total) - int64(len(head))
+	if total > maxGCMMessage || r.remaining < gcmTagSize || int(head[8]) != r.c.headerLen() {
 		return fmt.Errorf("%w: message of %d bytes with a header of %d", ErrTampered, total, head[8])
 	}
 	r.aead = r.c.messageKey(head[9:9+len(r.c.key)], total)

@@ -31,6 +31,8 @@ func (c Client) Run(call func([]byte) ([]byte, error)) (Channel, error) {
 	return c.runSASL(call)
 }
 
+// runEngine performs the X25519 handshake, which takes one round trip; see engine.go. The response can be decrypted
+// only if the server knows the secret, so the handshake authenticates both sides.
 func (c Client) runEngine(call func([]byte) ([]byte, error)) (Channel, error) {
 	private, err := ecdh.X25519().GenerateKey(rand.Reader)
 	if err != nil {
@@ -60,22 +62,28 @@ func (c Client) runEngine(call func([]byte) ([]byte, error)) (Channel, error) {
 	return keys.channel(c.Cipher, false), nil
 }
 
+// runSASL performs the DIGEST-MD5 exchange, which takes two round trips; see sasl.go. An empty message asks for the
+// challenge. The second message proves that the client knows the secret, and the rspauth in its response proves the
+// same of the server.
 func (c Client) runSASL(call func([]byte) ([]byte, error)) (Channel, error) {
 	raw, err := call(encodeSASL(c.AppID, nil))
 	if err != nil {
 		return nil, err
 	}
-	offer, err := parseDirectives(string(raw))
+	challenge, err := parseDirectives(string(raw))
 	if err != nil {
 		return nil, err
 	}
-	d := digest{secret: c.Secret, nonce: offer["nonce"], cnonce: base64.StdEncoding.EncodeToString(random(saslNonceSz)), qop: qopAuth}
+	cnonce := base64.StdEncoding.EncodeToString(randomBytes(saslNonceSize))
+	d := digest{secret: c.Secret, nonce: challenge["nonce"], cnonce: cnonce, qop: qopAuth}
 	extra := ""
 	if c.Encrypt {
 		d.qop, extra = qopConf, `,cipher="3des"`
 	}
-	text := fmt.Sprintf(`charset=utf-8,username="%s",realm="default",nonce="%s",nc=%s,cnonce="%s",digest-uri="%s",maxbuf=65536,response=%s,qop=%s%s`,
-		base64.StdEncoding.EncodeToString([]byte(saslUser)), d.nonce, saslCount, d.cnonce, saslURI, d.response("AUTHENTICATE"), d.qop, extra)
+	user := base64.StdEncoding.EncodeToString([]byte(saslUser))
+	text := fmt.Sprintf(
+		`charset=utf-8,username="%s",realm="default",nonce="%s",nc=%s,cnonce="%s",digest-uri="%s",maxbuf=65536,response=%s,qop=%s%s`,
+		user, d.nonce, saslNonceCount, d.cnonce, saslURI, d.response("AUTHENTICATE"), d.qop, extra)
 	raw, err = call(encodeSASL(c.AppID, []byte(text)))
 	if err != nil {
 		return nil, err

@@ -10,63 +10,72 @@ import (
 	"strings"
 )
 
+// This file implements SASL DIGEST-MD5 (RFC 2831), as far as Spark's client uses it. The exchange has two round trips.
+// The server responds to the client's first message with a challenge that contains a nonce. The client's second message
+// has a digest of that nonce and the secret, and chooses the quality of protection (qop): authentication only, or
+// encryption too. The server's last response proves that it knows the secret as well.
+
 // Constants of Spark's DIGEST-MD5. The host part of the URI is the string
 // "null", because Spark passes no server name to Java's SASL classes.
 const (
-	saslUser    = "sparkSaslUser"
-	saslRealm   = "default"
-	saslURI     = "null/default"
-	saslCount   = "00000001"
-	saslCipher  = "3des"
-	qopAuth     = "auth"
-	qopConf     = "auth-conf"
-	emptyBody   = "00000000000000000000000000000000" // replaces the body's hash unless qop is auth
-	saslNonceSz = 30
+	saslUser       = "sparkSaslUser"
+	saslRealm      = "default"
+	saslURI        = "null/default"
+	saslNonceCount = "00000001" // each nonce is used only once
+	saslCipher     = "3des"
+	qopAuth        = "auth"
+	qopConf        = "auth-conf"
+	zeroBodyHash   = "00000000000000000000000000000000" // replaces the body's hash unless qop is auth
+	saslNonceSize  = 30                                 // random bytes in a nonce, before Base64
 )
 
 // saslServer holds a handshake's state between its first and second messages.
 type saslServer struct {
 	appID  string
 	secret string
-	known  bool
+	known  bool // the application has a secret; if not, the second message fails as with a wrong one
 	nonce  string
 }
 
-// parseSASL removes Spark's wrapper: the application id, which also identifies
-// the secret, and the length of the payload, which is ignored.
+// parseSASL unwraps Spark's SaslMessage, whose tag p[0] the caller has checked. It returns the application ID, which
+// identifies the secret, and the SASL payload. The payload extends to the end of p, and its declared length is ignored.
 func parseSASL(p []byte) (appID string, payload []byte, ok bool) {
-	f := fields{p: p[1:], ok: true}
+	f := fieldReader{p: p[1:], ok: true}
 	appID = string(f.bytes())
 	f.i32()
 	return appID, f.p, f.ok
 }
 
+// encodeSASL wraps payload in a SaslMessage.
 func encodeSASL(appID string, payload []byte) []byte {
 	return appendField(appendField([]byte{tagSASL}, []byte(appID)), payload)
 }
 
+// receiveSASL processes one message of the client, and returns the response. The first message, or any with an empty
+// payload, starts the exchange and gets a challenge. The next one is verified, and sets h.session if it proves that the
+// client knows the secret.
 func (h *Handshake) receiveSASL(body []byte) ([]byte, error) {
 	appID, payload, ok := parseSASL(body)
 	if !ok {
 		return nil, errNotSASL
 	}
 	if h.sasl == nil || len(payload) == 0 {
-		h.sasl = &saslServer{appID: appID, nonce: base64.StdEncoding.EncodeToString(random(saslNonceSz))}
+		h.sasl = &saslServer{appID: appID, nonce: base64.StdEncoding.EncodeToString(randomBytes(saslNonceSize))}
 		h.sasl.secret, h.sasl.known = h.cfg.Secrets(appID)
 		return []byte(h.saslChallenge()), nil
 	}
 	s := h.sasl
 	h.sasl = nil // a nonce is valid for one attempt only
-	r, err := parseDirectives(string(payload))
+	directives, err := parseDirectives(string(payload))
 	if err != nil {
 		return nil, &Error{Text: "Malformed SASL response: " + err.Error(), Fatal: true}
 	}
-	if err := h.checkSASL(r); err != nil {
+	if err := h.checkSASL(directives); err != nil {
 		return nil, err
 	}
-	d := digest{secret: s.secret, nonce: s.nonce, cnonce: r["cnonce"], qop: r["qop"]}
-	proven := subtle.ConstantTimeCompare([]byte(d.response("AUTHENTICATE")), []byte(r["response"])) == 1
-	if !proven || !s.known || r["nonce"] != s.nonce || appID != s.appID {
+	d := digest{secret: s.secret, nonce: s.nonce, cnonce: directives["cnonce"], qop: directives["qop"]}
+	proven := subtle.ConstantTimeCompare([]byte(d.response("AUTHENTICATE")), []byte(directives["response"])) == 1
+	if !proven || !s.known || directives["nonce"] != s.nonce || appID != s.appID {
 		return nil, errUnauthenticated
 	}
 	h.session = &Session{AppID: s.appID, Mechanism: "sasl"}
@@ -77,9 +86,8 @@ func (h *Handshake) receiveSASL(body []byte) ([]byte, error) {
 	return []byte("rspauth=" + d.response("")), nil
 }
 
-// saslChallenge offers only 3DES. Java's server also offers DES and 40-bit RC4,
-// but the list is not protected against tampering, so an attacker on the path
-// could select those.
+// saslChallenge returns the server's challenge, which offers only 3DES as a cipher. Java's server also offers DES and
+// 40-bit RC4, but the list is not protected against tampering, so an attacker on the path could select those.
 func (h *Handshake) saslChallenge() string {
 	qop := qopConf + "," + qopAuth
 	if h.cfg.AlwaysEncrypt {
@@ -89,21 +97,24 @@ func (h *Handshake) saslChallenge() string {
 		saslRealm, h.sasl.nonce, qop, saslCipher)
 }
 
-func (h *Handshake) checkSASL(r map[string]string) error {
-	refuse := func(format string, args ...any) error {
+// checkSASL checks that the directives of the client's response are those that Spark sends, and choose only what the
+// challenge has offered. It does not verify the digest. Every error is fatal.
+func (h *Handshake) checkSASL(directives map[string]string) error {
+	reject := func(format string, args ...any) error {
 		return &Error{Text: "SASL: " + fmt.Sprintf(format, args...), Fatal: true}
 	}
-	qop := r["qop"]
+	qop := directives["qop"]
 	switch {
-	case r["username"] != base64.StdEncoding.EncodeToString([]byte(saslUser)), r["realm"] != saslRealm,
-		r["digest-uri"] != saslURI, r["nc"] != saslCount, r["cnonce"] == "", len(r["response"]) != 32:
-		return refuse("not a response of Spark's client")
+	case directives["username"] != base64.StdEncoding.EncodeToString([]byte(saslUser)), directives["realm"] != saslRealm,
+		directives["digest-uri"] != saslURI, directives["nc"] != saslNonceCount, directives["cnonce"] == "",
+		len(directives["response"]) != 32:
+		return reject("not a response of Spark's client")
 	case qop != qopAuth && qop != qopConf:
-		return refuse("protection %q was not offered", qop)
+		return reject("protection %q was not offered", qop)
 	case qop == qopAuth && h.cfg.AlwaysEncrypt:
-		return refuse("this server requires encryption (spark.authenticate.enableSaslEncryption)")
-	case qop == qopConf && r["cipher"] != saslCipher:
-		return refuse("cipher %q was not offered", r["cipher"])
+		return reject("this server requires encryption (spark.authenticate.enableSaslEncryption)")
+	case qop == qopConf && directives["cipher"] != saslCipher:
+		return reject("cipher %q was not offered", directives["cipher"])
 	}
 	return nil
 }
@@ -111,6 +122,8 @@ func (h *Handshake) checkSASL(r map[string]string) error {
 // digest computes the hashes of RFC 2831 section 2.1.2.1.
 type digest struct{ secret, nonce, cnonce, qop string }
 
+// a1 returns H(A1), from which both sides derive their proofs and the keys for encryption. Spark encodes the user name
+// and the secret in Base64 before it passes them to SASL.
 func (d digest) a1() [md5.Size]byte {
 	user := base64.StdEncoding.EncodeToString([]byte(saslUser))
 	password := base64.StdEncoding.EncodeToString([]byte(d.secret))
@@ -124,9 +137,9 @@ func (d digest) response(method string) string {
 	a1 := d.a1()
 	a2 := method + ":" + saslURI
 	if d.qop != qopAuth {
-		a2 += ":" + emptyBody
+		a2 += ":" + zeroBodyHash
 	}
-	return hexMD5(hex.EncodeToString(a1[:]) + ":" + d.nonce + ":" + saslCount + ":" + d.cnonce + ":" + d.qop + ":" + hexMD5(a2))
+	return hexMD5(hex.EncodeToString(a1[:]) + ":" + d.nonce + ":" + saslNonceCount + ":" + d.cnonce + ":" + d.qop + ":" + hexMD5(a2))
 }
 
 func hexMD5(s string) string {
@@ -134,6 +147,7 @@ func hexMD5(s string) string {
 	return hex.EncodeToString(h[:])
 }
 
+// hmacMD5 returns the HMAC-MD5 of the concatenation of parts.
 func hmacMD5(key []byte, parts ...[]byte) []byte {
 	h := hmac.New(md5.New, key)
 	for _, p := range parts {
@@ -159,7 +173,7 @@ func parseDirectives(s string) (map[string]string, error) {
 		} else {
 			value, rest, _ = strings.Cut(rest, ",")
 		}
-		if _, twice := out[name]; twice {
+		if _, duplicate := out[name]; duplicate {
 			return nil, fmt.Errorf("%s given twice", name)
 		}
 		out[name], s = value, rest
@@ -167,6 +181,8 @@ func parseDirectives(s string) (map[string]string, error) {
 	return out, nil
 }
 
+// unquote reads a quoted string from s, which starts after the opening quote. It returns the unescaped value and the
+// text after the closing quote, or false if there is no closing quote.
 func unquote(s string) (value, rest string, ok bool) {
 	var b strings.Builder
 	for i := 0; i < len(s); i++ {
@@ -174,7 +190,8 @@ func unquote(s string) (value, rest string, ok bool) {
 		case '"':
 			return b.String(), s[i+1:], true
 		case '\\':
-			if i++; i == len(s) {
+			i++
+			if i == len(s) {
 				return "", "", false
 			}
 		}

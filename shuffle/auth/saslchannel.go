@@ -13,30 +13,36 @@ import (
 	"slices"
 )
 
-// Sizes in the encrypted SASL stream. Each block is length:i64 (including itself)
-// and a token, cipher(msg | pad | mac[0..9]) | 0x0001 | seq:i32.
+// Sizes in the encrypted SASL stream, in bytes. The plaintext is split into blocks, and each block is sent as
+//
+//	length:i64 | cipher(msg | pad | mac[0..9]) | 0x0001 | seq:i32
+//
+// length counts itself too. What follows it is a token as in RFC 2831 section 2.4, whose last two fields are the trailer.
 const (
 	defaultSASLBlock = 64 << 10
 	maxSASLBlock     = 1 << 20
-	saslMAC          = 10
-	saslTrailer      = 6
+	saslMACSize      = 10
+	saslTrailerSize  = 6
 )
 
-// saslChannel is auth-conf: 3DES in CBC mode, chained over the whole connection, and
-// an HMAC-MD5 over each token and its number.
+// saslChannel is the Channel for SASL's auth-conf: 3DES in CBC mode, chained over the whole connection, and an HMAC-MD5
+// over each block and its sequence number. The two directions share no mutable state, which lets Seal and the reader
+// run concurrently.
 type saslChannel struct {
-	max       int
+	maxBlock  int // limit on the plaintext of an outgoing token
 	enc       cipher.BlockMode
 	dec       cipher.BlockMode
-	outMAC    []byte
-	inMAC     []byte
-	outSeq    uint32
-	inSeq     uint32
-	out       []byte
-	in, plain []byte
+	outMACKey []byte
+	inMACKey  []byte
+	outSeq    uint32 // sequence number of the next token to send
+	inSeq     uint32 // sequence number of the next token to receive
+	out       []byte // reused for the result of Seal
+	in, plain []byte // the current incoming token, and its plaintext that Read has not returned yet
 	src       io.Reader
 }
 
+// newSASLChannel returns the server's or the client's end of a channel. It derives the keys for each direction from a1,
+// which is H(A1), and the magic constants of RFC 2831. A maxBlock of 0 selects defaultSASLBlock.
 func newSASLChannel(a1 [md5.Size]byte, server bool, maxBlock int) *saslChannel {
 	maxBlock = cmp.Or(maxBlock, defaultSASLBlock)
 	key := func(magic string) []byte {
@@ -48,7 +54,7 @@ func newSASLChannel(a1 [md5.Size]byte, server bool, maxBlock int) *saslChannel {
 	if !server {
 		in, out = out, in
 	}
-	c := &saslChannel{max: maxBlock, inMAC: key(fmt.Sprintf(sign, in)), outMAC: key(fmt.Sprintf(sign, out))}
+	c := &saslChannel{maxBlock: maxBlock, inMACKey: key(fmt.Sprintf(sign, in)), outMACKey: key(fmt.Sprintf(sign, out))}
 	block, iv := tripleDES(key(fmt.Sprintf(seal, in)))
 	c.dec = cipher.NewCBCDecrypter(block, iv)
 	block, iv = tripleDES(key(fmt.Sprintf(seal, out)))
@@ -56,7 +62,8 @@ func newSASLChannel(a1 [md5.Size]byte, server bool, maxBlock int) *saslChannel {
 	return c
 }
 
-// tripleDES returns the two-key EDE cipher and the IV for a sealing key.
+// tripleDES returns the two-key EDE cipher and the IV for the 16-byte sealing key kc. The DES keys come from its first
+// 14 bytes, and the IV is its last 8.
 func tripleDES(kc []byte) (cipher.Block, []byte) {
 	k1, k2 := desKey(kc[:7]), desKey(kc[7:14])
 	b, err := des.NewTripleDESCipher(slices.Concat(k1, k2, k1))
@@ -66,7 +73,8 @@ func tripleDES(kc []byte) (cipher.Block, []byte) {
 	return b, kc[8:16]
 }
 
-// desKey spreads 56 bits over 8 bytes; the lowest bit of each makes its parity odd.
+// desKey expands the 7 bytes of k to a DES key. Each of the 8 resulting bytes has 7 key bits, followed by a bit that
+// makes its parity odd.
 func desKey(k []byte) []byte {
 	var v uint64
 	for _, b := range k {
@@ -80,37 +88,42 @@ func desKey(k []byte) []byte {
 	return out
 }
 
+// Seal implements Channel. It encrypts p as tokens with at most c.maxBlock bytes of plaintext each.
 func (c *saslChannel) Seal(p []byte) []byte {
 	c.out = c.out[:0]
 	for len(p) > 0 {
-		n := min(len(p), c.max)
-		c.seal(p[:n])
+		n := min(len(p), c.maxBlock)
+		c.appendToken(p[:n])
 		p = p[n:]
 	}
 	return c.out
 }
 
-func (c *saslChannel) seal(msg []byte) {
+// appendToken encrypts msg, and appends the token with its length to c.out.
+func (c *saslChannel) appendToken(msg []byte) {
 	seq := binary.BigEndian.AppendUint32(nil, c.outSeq)
 	c.outSeq++
-	pad := des.BlockSize - (len(msg)+saslMAC)%des.BlockSize
-	sealed := len(msg) + pad + saslMAC
-	c.out = binary.BigEndian.AppendUint64(c.out, uint64(8+sealed+saslTrailer))
+	// There are 1 to 8 bytes of padding, each of which holds their number.
+	pad := des.BlockSize - (len(msg)+saslMACSize)%des.BlockSize
+	sealed := len(msg) + pad + saslMACSize
+	c.out = binary.BigEndian.AppendUint64(c.out, uint64(8+sealed+saslTrailerSize))
 	start := len(c.out)
 	c.out = append(c.out, msg...)
 	for range pad {
 		c.out = append(c.out, byte(pad))
 	}
-	c.out = append(c.out, hmacMD5(c.outMAC, seq, msg)[:saslMAC]...)
+	c.out = append(c.out, hmacMD5(c.outMACKey, seq, msg)[:saslMACSize]...)
 	c.enc.CryptBlocks(c.out[start:], c.out[start:])
 	c.out = append(append(c.out, 0, 1), seq...)
 }
 
+// Reader implements Channel.
 func (c *saslChannel) Reader(src io.Reader) io.Reader {
 	c.src = src
 	return (*saslReader)(c)
 }
 
+// saslReader is the receiving side of a saslChannel, as an io.Reader.
 type saslReader saslChannel
 
 func (r *saslReader) Read(p []byte) (int, error) {
@@ -124,34 +137,38 @@ func (r *saslReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
+// fill reads and decrypts the next token into r.plain.
 func (r *saslReader) fill() error {
 	var head [8]byte
 	if _, err := io.ReadFull(r.src, head[:]); err != nil {
 		return err
 	}
 	n := int64(binary.BigEndian.Uint64(head[:])) - 8
-	if n < 2*des.BlockSize+saslTrailer || n > maxSASLBlock+64 || (n-saslTrailer)%des.BlockSize != 0 {
+	// The MAC and the padding take at least two cipher blocks. The 64 bytes allow for them and the trailer.
+	if n < 2*des.BlockSize+saslTrailerSize || n > maxSASLBlock+64 || (n-saslTrailerSize)%des.BlockSize != 0 {
 		return fmt.Errorf("%w: token of %d bytes", ErrTampered, n)
 	}
 	r.in = slices.Grow(r.in[:0], int(n))[:n]
 	if _, err := io.ReadFull(r.src, r.in); err != nil {
 		return unexpectedEOF(err)
 	}
-	return r.open()
+	return r.openToken()
 }
 
-func (r *saslReader) open() error {
-	sealed, trailer := r.in[:len(r.in)-saslTrailer], r.in[len(r.in)-saslTrailer:]
+// openToken decrypts the token in r.in in place, and sets r.plain to its message. It returns the same error whether the
+// padding, the MAC or the trailer is wrong.
+func (r *saslReader) openToken() error {
+	sealed, trailer := r.in[:len(r.in)-saslTrailerSize], r.in[len(r.in)-saslTrailerSize:]
 	r.dec.CryptBlocks(sealed, sealed)
 	seq := binary.BigEndian.AppendUint32(nil, r.inSeq)
-	padded, mac := sealed[:len(sealed)-saslMAC], sealed[len(sealed)-saslMAC:]
+	padded, mac := sealed[:len(sealed)-saslMACSize], sealed[len(sealed)-saslMACSize:]
 	pad := int(padded[len(padded)-1])
 	ok := pad >= 1 && pad <= des.BlockSize && pad <= len(padded)
 	if !ok {
 		pad = 0 // continue, so that a bad pad takes as long as a bad MAC
 	}
 	msg := padded[:len(padded)-pad]
-	want := hmacMD5(r.inMAC, seq, msg)[:saslMAC]
+	want := hmacMD5(r.inMACKey, seq, msg)[:saslMACSize]
 	if subtle.ConstantTimeCompare(mac, want) != 1 || !ok || trailer[0] != 0 || trailer[1] != 1 || string(trailer[2:]) != string(seq) {
 		return fmt.Errorf("%w: token %d", ErrTampered, r.inSeq)
 	}

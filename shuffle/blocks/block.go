@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Block is a range of an open file. The zero Block is empty.
+// Block is the range of Len bytes at offset Off in an open file, which it keeps open until Close. The zero Block is
+// empty.
 type Block struct {
 	file     *file
 	Off, Len int64
@@ -32,8 +33,8 @@ func (b Block) FD() int {
 	return b.file.fd
 }
 
-// ReadAt reads into p, starting at off within the block. If the file has been
-// truncated meanwhile, it returns io.ErrUnexpectedEOF.
+// ReadAt implements io.ReaderAt, with off relative to the start of the block. If the file has been truncated meanwhile,
+// it returns io.ErrUnexpectedEOF.
 func (b Block) ReadAt(p []byte, off int64) (int, error) {
 	if off < 0 || off >= b.Len {
 		return 0, io.EOF
@@ -57,15 +58,16 @@ func (b Block) ReadAt(p []byte, off int64) (int, error) {
 	return want, nil
 }
 
-// file is an open regular file shared by several blocks and the cache. It is
-// closed when the last of them releases it.
+// file is an open regular file that Blocks and the Store's cache share. It counts their references, and is closed when
+// the last is released. All reads specify their offset, so they can run concurrently.
 type file struct {
-	f    *os.File
-	fd   int
-	refs atomic.Int32
-	used atomic.Int64 // time of last use on the store's coarse clock
+	f        *os.File
+	fd       int // the descriptor of f
+	refs     atomic.Int32
+	lastUsed atomic.Int64 // the value of Store.sweeps at the last use
 }
 
+// stat calls fstat(2), and retries if it is interrupted.
 func (f *file) stat(st *unix.Stat_t) error {
 	for {
 		if err := unix.Fstat(f.fd, st); err != unix.EINTR {
@@ -74,35 +76,37 @@ func (f *file) stat(st *unix.Stat_t) error {
 	}
 }
 
+// release drops one reference, and closes the file if that was the last.
 func (f *file) release() {
 	if f.refs.Add(-1) == 0 {
 		f.f.Close()
 	}
 }
 
-// openFile opens a regular file of an executor for reading. O_NONBLOCK prevents a FIFO
-// in its place from blocking us forever.
+// openFile opens the executor's file with the given name for reading, and returns it with one reference, along with its
+// status. It fails unless the file is a regular one. O_NONBLOCK prevents a FIFO in the file's place from blocking the
+// call forever.
 func (s *Store) openFile(loc *Location, name string) (*file, unix.Stat_t, error) {
 	var st unix.Stat_t
 	i, rel := loc.find(name)
 	var f *os.File
 	for {
-		root, err := s.root(loc, i)
+		root, err := s.getRoot(loc, i)
 		if err != nil {
 			return nil, st, err
 		}
 		f, err = root.OpenFile(rel, os.O_RDONLY|unix.O_NONBLOCK, 0)
 		if errors.Is(err, os.ErrClosed) {
-			continue // the cache dropped it meanwhile
+			continue // the cache has closed root meanwhile, so open it again
 		}
 		if err != nil {
 			return nil, st, err
 		}
 		break
 	}
-	of := &file{f: f, fd: int(f.Fd())}
-	of.refs.Store(1)
-	if err := of.stat(&st); err != nil {
+	opened := &file{f: f, fd: int(f.Fd())}
+	opened.refs.Store(1)
+	if err := opened.stat(&st); err != nil {
 		f.Close()
 		return nil, st, err
 	}
@@ -110,5 +114,5 @@ func (s *Store) openFile(loc *Location, name string) (*file, unix.Stat_t, error)
 		f.Close()
 		return nil, st, fmt.Errorf("%s is not a regular file", rel)
 	}
-	return of, st, nil
+	return opened, st, nil
 }

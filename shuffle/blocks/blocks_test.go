@@ -129,8 +129,8 @@ func (e executor) output(shuffle int32, mapID int64, partitions ...string) {
 		data += p
 		index = binary.BigEndian.AppendUint64(index, uint64(len(data)))
 	}
-	e.write(shuffleFile(shuffle, mapID, "index"), index)
-	e.write(shuffleFile(shuffle, mapID, "data"), []byte(data))
+	e.write(shuffleFileName(shuffle, mapID, "index"), index)
+	e.write(shuffleFileName(shuffle, mapID, "data"), []byte(data))
 }
 
 func read(t testing.TB, b Block, err error) string {
@@ -370,7 +370,7 @@ func TestRemoveDirDeletesOnlySparksFiles(t *testing.T) {
 			}},
 		{"another dir with nothing but blocks is removed", "data", func(*testing.T, *env) {}, nil, true, nil},
 		{"a dir that was replaced stays", "blockmgr-1", func(t *testing.T, v *env) {
-			for inspect(v.dir, nil).id == v.id { // an inode reused within one tick of the kernel's clock looks the same
+			for inspectDir(v.dir, nil).id == v.id { // an inode reused within one tick of the kernel's clock looks the same
 				os.RemoveAll(v.dir)
 				put(t, v.dir, "0c", "shuffle_0_0_0.data")
 			}
@@ -401,7 +401,7 @@ func TestRemoveDirDeletesOnlySparksFiles(t *testing.T) {
 			v := env{top: t.TempDir()}
 			v.dir = filepath.Join(v.top, tt.base)
 			put(t, v.dir, "0c", "shuffle_0_0_0.data")
-			v.id = inspect(v.dir, nil).id
+			v.id = inspectDir(v.dir, nil).id
 			tt.prepare(t, &v)
 			if err := RemoveDir(v.dir, v.id, nil); !errors.Is(err, tt.wantErr) {
 				t.Fatalf("got %v, want %v", err, tt.wantErr)

@@ -8,7 +8,7 @@ import (
 	"io"
 )
 
-// Verdict says where a shuffle block was corrupted.
+// Verdict says where a shuffle block was corrupted. Its values are numbered like those of wire.Cause.
 type Verdict int
 
 // The verdicts of Diagnose.
@@ -20,9 +20,10 @@ const (
 	UnsupportedAlgorithm                // the reader's algorithm is unknown
 )
 
-// Diagnose compares three checksums of a block: the one that a reader computed, the one that its writer stored,
-// and the file's current one. It returns an error only if the block itself cannot be found.
-func (s *Store) Diagnose(loc *Location, id ShuffleID, algorithm string, readers int64) (Verdict, error) {
+// Diagnose finds out where a shuffle block was corrupted. It compares three checksums: readerChecksum, which the client
+// computed from the bytes that it received, the one that the block's writer stored, and that of the file's current
+// contents. It returns an error only if the block itself cannot be found.
+func (s *Store) Diagnose(loc *Location, id ShuffleID, algorithm string, readerChecksum int64) (Verdict, error) {
 	var sum hash.Hash32
 	switch algorithm {
 	case "ADLER32":
@@ -39,7 +40,7 @@ func (s *Store) Diagnose(loc *Location, id ShuffleID, algorithm string, readers 
 		return UnknownIssue, err
 	}
 	defer block.Close()
-	writers, ok := s.storedChecksum(loc, id, algorithm)
+	writerChecksum, ok := s.storedChecksum(loc, id, algorithm)
 	if !ok {
 		return UnknownIssue, nil
 	}
@@ -47,16 +48,18 @@ func (s *Store) Diagnose(loc *Location, id ShuffleID, algorithm string, readers 
 		return UnknownIssue, nil
 	}
 	switch {
-	case int64(sum.Sum32()) != writers:
+	case int64(sum.Sum32()) != writerChecksum:
 		return DiskIssue, nil
-	case writers != readers:
+	case writerChecksum != readerChecksum:
 		return NetworkIssue, nil
 	}
 	return ChecksumPass, nil
 }
 
+// storedChecksum returns the checksum that the map task stored for a block, or false if there is none. The checksum
+// file has one big-endian 64-bit value for each reduce partition.
 func (s *Store) storedChecksum(loc *Location, id ShuffleID, algorithm string) (int64, bool) {
-	f, st, err := s.openFile(loc, shuffleFile(id.Shuffle, id.Map, "checksum."+algorithm))
+	f, st, err := s.openFile(loc, shuffleFileName(id.Shuffle, id.Map, "checksum."+algorithm))
 	if err != nil {
 		return 0, false
 	}

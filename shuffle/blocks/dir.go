@@ -10,6 +10,7 @@ import (
 
 // The service may run as root, and executors choose the paths. So a directory is opened one component at a time,
 // and then used through its descriptor: a symbolic link that someone plants in the path is not followed.
+// This file has the portable part of that scheme, and dir_linux.go has the system calls.
 
 // DirID distinguishes directories that have had the same path. Inode numbers are reused, so it includes the
 // creation time if the file system records it.
@@ -23,39 +24,44 @@ type DirID struct {
 // registration.
 var ErrNotOurs = errors.New("not the directory that was registered")
 
+// closeDir closes a descriptor from openDir or openSubdir. It ignores AT_FDCWD, which openDir uses while nothing is
+// open.
 func closeDir(fd int) {
 	if fd != unix.AT_FDCWD {
 		unix.Close(fd)
 	}
 }
 
-// owner holds a directory's current identity and owner.
-type owner struct {
+// dirInfo is the identity and the owner of a directory.
+type dirInfo struct {
 	id  DirID
-	uid int // -1: the directory does not exist
+	uid int // -1 if the directory does not exist or cannot be opened
 }
 
-func inspect(dir string, allowed []string) owner {
+// inspectDir returns the current identity and owner of dir. If openDir fails, the result has a zero ID, which openRoot
+// never accepts.
+func inspectDir(dir string, allowed []string) dirInfo {
 	fd, err := openDir(dir, allowed)
 	if err != nil {
-		return owner{uid: -1}
+		return dirInfo{uid: -1}
 	}
 	defer closeDir(fd)
 	var st unix.Stat_t
 	if unix.Fstat(fd, &st) != nil {
-		return owner{uid: -1}
+		return dirInfo{uid: -1}
 	}
-	return owner{identify(fd), int(st.Uid)}
+	return dirInfo{dirIDOf(fd), int(st.Uid)}
 }
 
-// openRoot opens a directory if it still has this ID. No path can escape from the returned root.
+// openRoot opens dir, provided that it still has the given ID; otherwise, the error wraps ErrNotOurs. No path can
+// escape from the returned root, which the caller must close.
 func openRoot(dir string, id DirID, allowed []string) (*os.Root, error) {
 	fd, err := openDir(dir, allowed)
 	if err != nil {
 		return nil, err
 	}
 	defer closeDir(fd)
-	if now := identify(fd); now != id || id == (DirID{}) {
+	if current := dirIDOf(fd); current != id || id == (DirID{}) {
 		return nil, fmt.Errorf("%w: %.100q", ErrNotOurs, dir)
 	}
 	return rootOf(fd)

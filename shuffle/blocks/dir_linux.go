@@ -14,8 +14,10 @@ import (
 // maxLinks is how many symbolic links a path may contain, as in the kernel.
 const maxLinks = 40
 
-// openDir opens a directory for use by descriptor. It follows a symbolic link only above
-// the allowed directories, and only if nobody but root or the service's own user could have created it.
+// openDir opens the directory at the absolute path with O_PATH, and returns a descriptor that the caller must pass to
+// closeDir. It walks the path one component at a time, and resolves symbolic links itself. It follows a link only if
+// nobody but root or the service's own user could have created it, and not among the components that the executor
+// controls.
 func openDir(path string, allowed []string) (fd int, err error) {
 	fd = unix.AT_FDCWD
 	defer func() {
@@ -25,18 +27,19 @@ func openDir(path string, allowed []string) (fd int, err error) {
 		}
 	}()
 	parts, links := strings.Split("/"+path, "/"), 0
-	// Inside an allowed directory, own is the number of trailing components that the executor controls.
-	own := 0
+	// untrusted is the number of components that the executor controls: those below the last entry of allowed that
+	// contains path. They are always the last elements of parts.
+	untrusted := 0
 	for _, a := range allowed {
 		if Within(path, a) {
-			own = len(strings.Split(strings.TrimPrefix(path, a), "/")) - 1
+			untrusted = len(strings.Split(strings.TrimPrefix(path, a), "/")) - 1
 		}
 	}
 	for len(parts) > 0 {
 		name := parts[0]
 		parts = parts[1:]
 		switch {
-		case fd == unix.AT_FDCWD:
+		case fd == unix.AT_FDCWD: // nothing is open yet, or a link with an absolute target restarts the walk
 			name = "/"
 		case name == "" || name == ".":
 			continue
@@ -46,6 +49,8 @@ func openDir(path string, allowed []string) (fd int, err error) {
 			return fd, err
 		}
 		target, err := linkTarget(fd, next)
+		// Unless next is a link to follow, it becomes the current descriptor, which the deferred function closes after
+		// an error.
 		if target == "" || err != nil {
 			closeDir(fd)
 			if fd = next; err != nil {
@@ -54,7 +59,8 @@ func openDir(path string, allowed []string) (fd int, err error) {
 			continue
 		}
 		closeDir(next)
-		if links++; links > maxLinks || len(parts) < own {
+		links++
+		if links > maxLinks || len(parts) < untrusted {
 			return fd, fmt.Errorf("%w: %q is a symbolic link", ErrNotOurs, name)
 		}
 		parts = append(strings.Split(target, "/"), parts...)
@@ -66,10 +72,11 @@ func openDir(path string, allowed []string) (fd int, err error) {
 	return fd, nil
 }
 
-// linkTarget returns where a trusted link in the directory parent leads, or "" for a
-// directory.
+// linkTarget examines fd, an entry of the directory parent. It returns "" if the entry is a directory, and the target
+// if it is a trusted symbolic link. Anything else is an error. A link is trusted if both it and parent belong to a
+// trusted user, and neither the group nor others may write to parent.
 func linkTarget(parent, fd int) (string, error) {
-	var st, above unix.Stat_t
+	var st, parentSt unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return "", err
 	}
@@ -80,10 +87,10 @@ func linkTarget(parent, fd int) (string, error) {
 	default:
 		return "", unix.ENOTDIR
 	}
-	if err := unix.Fstat(parent, &above); err != nil {
+	if err := unix.Fstat(parent, &parentSt); err != nil {
 		return "", err
 	}
-	if !trusted(st.Uid) || !trusted(above.Uid) || above.Mode&0o022 != 0 {
+	if !isTrustedUID(st.Uid) || !isTrustedUID(parentSt.Uid) || parentSt.Mode&0o022 != 0 {
 		return "", fmt.Errorf("%w: the path contains a symbolic link that others could have created", ErrNotOurs)
 	}
 	target := make([]byte, unix.PathMax)
@@ -94,7 +101,8 @@ func linkTarget(parent, fd int) (string, error) {
 	return string(target[:max(n, 0)]), err
 }
 
-func trusted(uid uint32) bool { return uid == 0 || int(uid) == os.Geteuid() }
+// isTrustedUID reports whether uid is root or the service's own user.
+func isTrustedUID(uid uint32) bool { return uid == 0 || int(uid) == os.Geteuid() }
 
 // openSubdir opens a subdirectory of fd. It fails if name is a symbolic link.
 func openSubdir(fd int, name string) (int, error) {
@@ -104,14 +112,15 @@ func openSubdir(fd int, name string) (int, error) {
 // rootOf reopens the directory fd as an os.Root, even if its path now leads elsewhere.
 func rootOf(fd int) (*os.Root, error) { return os.OpenRoot("/proc/self/fd/" + strconv.Itoa(fd)) }
 
-func identify(fd int) DirID {
+// dirIDOf returns the identity of the open directory fd, or the zero DirID if that cannot be determined.
+func dirIDOf(fd int) DirID {
 	var st unix.Statx_t
-	if unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_INO|unix.STATX_BTIME, &st) != nil { // Linux before 4.11
-		var old unix.Stat_t
-		if unix.Fstat(fd, &old) != nil {
+	if unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_INO|unix.STATX_BTIME, &st) != nil { // Linux has no statx before 4.11
+		var legacy unix.Stat_t
+		if unix.Fstat(fd, &legacy) != nil {
 			return DirID{}
 		}
-		return DirID{Dev: old.Dev, Ino: old.Ino}
+		return DirID{Dev: legacy.Dev, Ino: legacy.Ino}
 	}
 	id := DirID{Dev: unix.Mkdev(st.Dev_major, st.Dev_minor), Ino: st.Ino}
 	if st.Mask&unix.STATX_BTIME != 0 {

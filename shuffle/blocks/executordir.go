@@ -12,22 +12,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ExecutorDir returns the per-executor directory that contains dir, or "" if there is none. The nodes
-// give each executor such a directory, named spark-<application>-<random>.
+// ExecutorDir returns the parent of the registered directory dir if that is a per-executor directory, and "" otherwise.
+// The nodes give each executor that they launch such a directory, named spark-<application>-<random>. If allowed is not
+// empty, the per-executor directory must also be strictly inside one of its entries.
 func ExecutorDir(dir, app string, allowed []string) string {
-	own := filepath.Dir(dir)
-	within := func(a string) bool { return own != a && Within(own, a) }
-	if !strings.HasPrefix(filepath.Base(own), "spark-"+app+"-") || len(allowed) > 0 && !slices.ContainsFunc(allowed, within) {
+	execDir := filepath.Dir(dir)
+	within := func(a string) bool { return execDir != a && Within(execDir, a) }
+	isAllowed := len(allowed) == 0 || slices.ContainsFunc(allowed, within)
+	if !strings.HasPrefix(filepath.Base(execDir), "spark-"+app+"-") || !isAllowed {
 		return ""
 	}
-	return own
+	return execDir
 }
 
-// RemoveExecutorDir deletes an ExecutorDir and everything that the executor left in it, if dir is still the
-// registered directory. Otherwise it behaves like RemoveDir. If the application has ended, it also deletes the
-// directories of executors that exited before they could register.
-func RemoveExecutorDir(own, dir string, id DirID, allowed []string, over bool) error {
-	parent, err := openDir(filepath.Dir(own), allowed)
+// RemoveExecutorDir deletes execDir, a result of ExecutorDir, with everything that the executor left in it. dir is the
+// registered directory within execDir, and is deleted as by RemoveDir. If dir no longer has the given ID, or has
+// another owner than execDir, nothing is deleted, and the error wraps ErrNotOurs. If dir is gone, execDir is removed
+// only if it is empty.
+//
+// If appEnded is true, RemoveExecutorDir also deletes the directories of the application's executors that exited before
+// they could register.
+func RemoveExecutorDir(execDir, dir string, id DirID, allowed []string, appEnded bool) error {
+	parent, err := openDir(filepath.Dir(execDir), allowed)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -35,38 +41,39 @@ func RemoveExecutorDir(own, dir string, id DirID, allowed []string, over bool) e
 		return err
 	}
 	defer closeDir(parent)
-	err = removeBeside(own, filepath.Base(dir), id, allowed)
-	if err == nil && over {
-		err = removeUnregistered(parent, filepath.Base(own))
+	err = removeAllExcept(execDir, filepath.Base(dir), id, allowed)
+	if err == nil && appEnded {
+		err = removeUnregistered(parent, filepath.Base(execDir))
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := RemoveDir(dir, id, allowed); err != nil { // last, because a retry has to find it
+	// dir goes last, because a retry needs it to verify execDir.
+	if err := RemoveDir(dir, id, allowed); err != nil {
 		return err
 	}
-	return removeIfEmpty(parent, own)
+	return removeIfEmpty(parent, execDir)
 }
 
-// removeBeside deletes everything in own except the registered directory. Both must have the same owner, so that
-// nobody can trick the service into deleting another user's files.
-func removeBeside(own, registered string, id DirID, allowed []string) error {
-	fd, err := openDir(own, allowed)
+// removeAllExcept deletes everything in execDir except the subdirectory named registered. That subdirectory must have
+// the given ID and the same owner as execDir, so that nobody can trick the service into deleting another user's files.
+func removeAllExcept(execDir, registered string, id DirID, allowed []string) error {
+	fd, err := openDir(execDir, allowed)
 	if err != nil {
 		return err
 	}
 	defer closeDir(fd)
-	in, err := openSubdir(fd, registered)
+	registeredFD, err := openSubdir(fd, registered)
 	if err != nil {
 		return err
 	}
-	defer closeDir(in)
+	defer closeDir(registeredFD)
 	var outer, inner unix.Stat_t
-	if err := errors.Join(unix.Fstat(fd, &outer), unix.Fstat(in, &inner)); err != nil {
+	if err := errors.Join(unix.Fstat(fd, &outer), unix.Fstat(registeredFD, &inner)); err != nil {
 		return err
 	}
-	if id == (DirID{}) || identify(in) != id || outer.Uid != inner.Uid {
-		return fmt.Errorf("%w: %.100q", ErrNotOurs, filepath.Join(own, registered))
+	if id == (DirID{}) || dirIDOf(registeredFD) != id || outer.Uid != inner.Uid {
+		return fmt.Errorf("%w: %.100q", ErrNotOurs, filepath.Join(execDir, registered))
 	}
 	root, err := rootOf(fd)
 	if err != nil {
@@ -81,8 +88,9 @@ func removeBeside(own, registered string, id DirID, allowed []string) error {
 	})
 }
 
-// removeUnregistered deletes the siblings of own that belong to the same application and user.
-func removeUnregistered(parent int, own string) error {
+// removeUnregistered deletes the other per-executor directories in parent that belong to the same application and user
+// as execDirName. Their names differ from execDirName only in the random suffix.
+func removeUnregistered(parent int, execDirName string) error {
 	root, err := rootOf(parent)
 	if err != nil {
 		return err
@@ -95,10 +103,13 @@ func removeUnregistered(parent int, own string) error {
 		}
 		return int64(info.Sys().(*syscall.Stat_t).Uid)
 	}
-	random := strings.LastIndexByte(own, '-') + 1
+	prefixLen := strings.LastIndexByte(execDirName, '-') + 1
 	return removeEntries(root, ".", func(e fs.DirEntry) error {
 		name := e.Name()
-		if name == own || len(name) != len(own) || name[:random] != own[:random] || strings.Contains(name[random:], "-") || owner(name) != owner(own) {
+		samePrefix := len(name) == len(execDirName) && name[:prefixLen] == execDirName[:prefixLen]
+		// A "-" in the suffix would mean another application, whose ID merely starts with this one's.
+		sameApp := samePrefix && !strings.Contains(name[prefixLen:], "-")
+		if name == execDirName || !sameApp || owner(name) != owner(execDirName) {
 			return nil
 		}
 		return root.RemoveAll(name)

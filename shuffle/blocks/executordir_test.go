@@ -44,7 +44,7 @@ func TestRemoveExecutorDirDeletesOnlyTheExecutorsOwnDirectory(t *testing.T) {
 			for _, file := range []string{dir + "/0c/shuffle_0_0_0.data", own + "/spark-1/app.jar", victim + "/precious"} {
 				must(t, os.WriteFile(file, nil, 0o600))
 			}
-			id := inspect(dir, nil).id
+			id := inspectDir(dir, nil).id
 			if c.prepare != nil {
 				c.prepare(t, own, dir)
 			}

@@ -17,8 +17,8 @@ type Location struct {
 	IDs     []DirID  // parallel to Dirs; zero if the directory did not exist at registration, so it is never used
 	SubDirs int      // subdirectories per dir, spark.diskStore.subDirectories
 
-	owners  []owner // parallel to Dirs
-	allowed []string
+	infos   []dirInfo // parallel to Dirs; as of NewLocation
+	allowed []string  // the allowed directories that were passed to NewLocation
 }
 
 // Limits of a Location. Spark's default is one directory with 64 subdirectories.
@@ -32,8 +32,8 @@ const (
 // executor could use.
 var ErrBadLocation = errors.New("unusable local directories")
 
-// NewLocation validates an executor's directories. If allowed is not empty, each must be inside one of its
-// entries.
+// NewLocation validates an executor's directories, and records the identity and owner that each has now. If allowed is
+// not empty, each directory must be inside one of its entries. Errors wrap ErrBadLocation.
 func NewLocation(dirs []string, subDirs int, allowed []string) (*Location, error) {
 	if len(dirs) == 0 || len(dirs) > maxDirs {
 		return nil, fmt.Errorf("%w: %d directories, 1 to %d are allowed", ErrBadLocation, len(dirs), maxDirs)
@@ -47,15 +47,20 @@ func NewLocation(dirs []string, subDirs int, allowed []string) (*Location, error
 			return nil, err
 		}
 		d = filepath.Clean(d)
-		o := inspect(d, allowed)
-		l.Dirs, l.IDs, l.owners = append(l.Dirs, d), append(l.IDs, o.id), append(l.owners, o)
+		info := inspectDir(d, allowed)
+		l.Dirs = append(l.Dirs, d)
+		l.IDs = append(l.IDs, info.id)
+		l.infos = append(l.infos, info)
 	}
 	return l, nil
 }
 
-// open opens the i-th directory.
+// open opens the i-th directory, provided that it is still the one that was registered. The caller must close the
+// result.
 func (l *Location) open(i int) (*os.Root, error) { return openRoot(l.Dirs[i], l.IDs[i], l.allowed) }
 
+// checkDir checks that d is an absolute path without "..", and that it is inside one of the allowed directories if
+// there are any. It looks only at the text of the path.
 func checkDir(d string, allowed []string) error {
 	switch {
 	case !filepath.IsAbs(d) || len(d) > maxDirLen || strings.ContainsRune(d, 0):
@@ -90,7 +95,7 @@ func (l *Location) Equal(o *Location) bool {
 // Overlaps reports whether l and o share a directory, possibly under different paths.
 func (l *Location) Overlaps(o *Location) bool {
 	for i, d := range l.Dirs {
-		if slices.Contains(o.Dirs, d) || l.IDs[i] != (DirID{}) && slices.Contains(o.IDs, l.IDs[i]) {
+		if slices.Contains(o.Dirs, d) || (l.IDs[i] != (DirID{}) && slices.Contains(o.IDs, l.IDs[i])) {
 			return true
 		}
 	}
@@ -100,9 +105,9 @@ func (l *Location) Overlaps(o *Location) bool {
 // CheckOwner returns an error if a directory belongs to a user other than uid. Root may register any
 // directory; -1 means that the user is unknown.
 func (l *Location) CheckOwner(uid int) error {
-	i := slices.IndexFunc(l.owners, func(o owner) bool { return o.uid != uid && o.uid >= 0 })
+	i := slices.IndexFunc(l.infos, func(o dirInfo) bool { return o.uid != uid && o.uid >= 0 })
 	if uid > 0 && i >= 0 {
-		return fmt.Errorf("%w: %.100q belongs to user %d, and the executor runs as user %d", ErrBadLocation, l.Dirs[i], l.owners[i].uid, uid)
+		return fmt.Errorf("%w: %.100q belongs to user %d, and the executor runs as user %d", ErrBadLocation, l.Dirs[i], l.infos[i].uid, uid)
 	}
 	return nil
 }
@@ -114,6 +119,7 @@ func (l *Location) Find(name string) (dir, rel string) {
 	return l.Dirs[i], rel
 }
 
+// find is like Find, but returns the index of the local dir in l.Dirs.
 func (l *Location) find(name string) (i int, rel string) {
 	hash := nonNegativeHash(name)
 	sub := hash / len(l.Dirs) % l.SubDirs
@@ -123,7 +129,7 @@ func (l *Location) find(name string) (i int, rel string) {
 // nonNegativeHash is the absolute value of Java's String.hashCode, or 0 if that is Integer.MIN_VALUE.
 func nonNegativeHash(s string) int {
 	var h int32
-	for _, r := range utf16.Encode([]rune(s)) {
+	for _, r := range utf16.Encode([]rune(s)) { // Java hashes UTF-16 code units
 		h = 31*h + int32(r)
 	}
 	if h == -1<<31 {

@@ -7,54 +7,58 @@ import (
 	"strconv"
 )
 
+// This file parses Spark's block IDs, and builds the names of the files that hold the blocks.
+
 // ErrBadName is wrapped if a block id has an unsupported format.
 var ErrBadName = errors.New("bad block id")
 
-// ShuffleID is a parsed shuffle_<shuffle>_<map>_<reduce>.
+// ShuffleID identifies a shuffle block. Spark writes it as shuffle_<shuffle>_<map>_<reduce>.
 type ShuffleID struct {
 	Shuffle int32
 	Map     int64
 	Reduce  int32
 }
 
-// RDDID is a parsed rdd_<rdd>_<split>.
+// RDDID identifies a cached partition of an RDD. Spark writes it as rdd_<rdd>_<split>.
 type RDDID struct{ RDD, Split int32 }
 
-// Name returns the name of the file.
+// Name returns the block's ID as text, which is also the name of its file.
 func (id RDDID) Name() string { return fmt.Sprintf("rdd_%d_%d", id.RDD, id.Split) }
 
 // IsRDD reports whether a block ID names a cached partition. A request's first block determines the kind of all
 // its blocks.
 func IsRDD(id []byte) bool { return bytes.HasPrefix(id, []byte("rdd_")) }
 
-// ParseShuffle parses a shuffle block id. It allocates nothing on success.
+// ParseShuffle parses the id of a shuffle block, each of whose numbers must fit into an int32. It allocates nothing on
+// success. Errors wrap ErrBadName.
 func ParseShuffle(id []byte) (ShuffleID, error) {
 	rest, ok := bytes.CutPrefix(id, []byte("shuffle_"))
 	if !ok {
 		return ShuffleID{}, fmt.Errorf("%w: Unexpected block id format: %.100q", ErrBadName, id)
 	}
-	shuffle, rest, ok1 := number(rest)
-	mapID, rest, ok2 := number(rest)
-	reduce, rest, ok3 := number(rest)
+	shuffle, rest, ok1 := cutNumber(rest)
+	mapID, rest, ok2 := cutNumber(rest)
+	reduce, rest, ok3 := cutNumber(rest)
 	if !ok1 || !ok2 || !ok3 || len(rest) > 0 {
 		return ShuffleID{}, fmt.Errorf("%w: Unexpected shuffle block id format: %.100q", ErrBadName, id)
 	}
 	return ShuffleID{Shuffle: shuffle, Map: int64(mapID), Reduce: reduce}, nil
 }
 
-// ParseRDD parses the id of a cached partition.
+// ParseRDD parses the id of a cached partition. Errors wrap ErrBadName.
 func ParseRDD(id []byte) (RDDID, error) {
 	rest, _ := bytes.CutPrefix(id, []byte("rdd_"))
-	rdd, rest, ok1 := number(rest)
-	split, rest, ok2 := number(rest)
+	rdd, rest, ok1 := cutNumber(rest)
+	split, rest, ok2 := cutNumber(rest)
 	if !IsRDD(id) || !ok1 || !ok2 || len(rest) > 0 {
 		return RDDID{}, fmt.Errorf("%w: Unexpected block id format: %.100q", ErrBadName, id)
 	}
 	return RDDID{rdd, split}, nil
 }
 
-// number parses a 32-bit decimal up to the next '_' or the end.
-func number(p []byte) (v int32, rest []byte, ok bool) {
+// cutNumber parses the non-negative decimal int32 at the start of p, which extends to the next '_' or to the end. rest
+// is what follows the '_'.
+func cutNumber(p []byte) (v int32, rest []byte, ok bool) {
 	digits, rest, _ := bytes.Cut(p, []byte("_"))
 	var n int64
 	for _, c := range digits {
@@ -66,7 +70,9 @@ func number(p []byte) (v int32, rest []byte, ok bool) {
 	return int32(n), rest, len(digits) > 0 && n < 1<<31
 }
 
-func shuffleFile(shuffle int32, mapID int64, suffix string) string {
+// shuffleFileName returns the name of one of a map task's files, shuffle_<shuffle>_<mapID>_0.<suffix>. The reduce ID in
+// the name is always 0, because the file covers all reduce partitions.
+func shuffleFileName(shuffle int32, mapID int64, suffix string) string {
 	p := append(make([]byte, 0, 48), "shuffle_"...)
 	p = strconv.AppendInt(p, int64(shuffle), 10)
 	p = strconv.AppendInt(append(p, '_'), mapID, 10)

@@ -16,21 +16,23 @@ import (
 // Remove deletes an executor's named files. It returns how many it deleted, and the first ten errors, joined. It
 // rejects names that are not plain block names.
 func Remove(loc *Location, names []string) (removed int, err error) {
-	var failed []error
+	var errs []error
 	for _, name := range names {
-		if err := remove(loc, name); err != nil {
-			if len(failed) < 10 {
-				failed = append(failed, fmt.Errorf("Failed to delete block: %.200q: %w", name, err))
+		if err := removeBlock(loc, name); err != nil {
+			if len(errs) < 10 {
+				errs = append(errs, fmt.Errorf("Failed to delete block: %.200q: %w", name, err))
 			}
 			continue
 		}
 		removed++
 	}
-	return removed, errors.Join(failed...)
+	return removed, errors.Join(errs...)
 }
 
-func remove(loc *Location, name string) error {
-	if !removable.MatchString(name) {
+// removeBlock deletes the executor's file with the given name, provided that the name is a block's and the file is a
+// regular one.
+func removeBlock(loc *Location, name string) error {
+	if !removableName.MatchString(name) {
 		return ErrBadName
 	}
 	i, rel := loc.find(name)
@@ -47,10 +49,10 @@ func remove(loc *Location, name string) error {
 	return root.Remove(rel)
 }
 
-// What a block manager creates: <two to four hex digits>/<block file>.
+// The names that Spark's block manager creates. Its files are at blockmgr-*/<two to four hex digits>/<block file>.
 var (
 	subDirName       = regexp.MustCompile(`^[0-9a-f]{2,4}$`)
-	blockFile        = regexp.MustCompile(`^(shuffle|rdd|broadcast|taskresult|input|temp_shuffle|temp_local|test)[A-Za-z]*[_-]`)
+	blockFileName    = regexp.MustCompile(`^(shuffle|rdd|broadcast|taskresult|input|temp_shuffle|temp_local|test)[A-Za-z]*[_-]`)
 	managerDirPrefix = "blockmgr-"
 )
 
@@ -59,6 +61,7 @@ var (
 // named like blocks. Anything else is kept, along with the directories that contain it. Symbolic links are
 // removed, never followed. It returns nil if the directory no longer exists. For allowed, see NewLocation.
 func RemoveDir(dir string, id DirID, allowed []string) error {
+	// The emptied directory is removed through its parent's descriptor, so that its path is not resolved unchecked.
 	parent, err := openDir(filepath.Dir(dir), allowed)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -86,6 +89,8 @@ func RemoveDir(dir string, id DirID, allowed []string) error {
 	return removeIfEmpty(parent, dir)
 }
 
+// removeIfEmpty removes dir through parent, the descriptor of its parent directory. It is not an error if dir is not
+// empty, is gone, or is no longer a directory.
 func removeIfEmpty(parent int, dir string) error {
 	err := unix.Unlinkat(parent, filepath.Base(dir), unix.AT_REMOVEDIR)
 	if err != nil && !errors.Is(err, unix.ENOTEMPTY) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ENOTDIR) {
@@ -94,6 +99,8 @@ func removeIfEmpty(parent int, dir string) error {
 	return nil
 }
 
+// removeBlocks deletes the files in root that a block manager would have created, and the subdirectories that are empty
+// afterwards. It leaves everything else alone.
 func removeBlocks(root *os.Root) error {
 	return removeEntries(root, ".", func(e fs.DirEntry) error {
 		if !e.IsDir() || !subDirName.MatchString(e.Name()) {
@@ -101,7 +108,7 @@ func removeBlocks(root *os.Root) error {
 		}
 		sub := e.Name()
 		err := removeEntries(root, sub, func(f fs.DirEntry) error {
-			if f.IsDir() || !blockFile.MatchString(f.Name()) {
+			if f.IsDir() || !blockFileName.MatchString(f.Name()) {
 				return nil
 			}
 			return root.Remove(filepath.Join(sub, f.Name()))
@@ -114,24 +121,25 @@ func removeBlocks(root *os.Root) error {
 	})
 }
 
-// removeEntries reads a directory in batches, because it may contain millions of
-// files.
+// removeEntries calls remove for each entry of the directory dir in root. It reads the directory in batches, because
+// there may be millions of files. It carries on after an error from remove, and returns the first ten, joined. An entry
+// that is already gone is not an error.
 func removeEntries(root *os.Root, dir string, remove func(fs.DirEntry) error) error {
 	d, err := root.Open(dir)
 	if err != nil {
 		return err
 	}
 	defer d.Close()
-	var failed []error
+	var errs []error
 	for {
 		entries, err := d.ReadDir(1024)
 		for _, e := range entries {
-			if err := remove(e); err != nil && !errors.Is(err, fs.ErrNotExist) && len(failed) < 10 {
-				failed = append(failed, err)
+			if err := remove(e); err != nil && !errors.Is(err, fs.ErrNotExist) && len(errs) < 10 {
+				errs = append(errs, err)
 			}
 		}
 		if err == io.EOF {
-			return errors.Join(failed...)
+			return errors.Join(errs...)
 		}
 		if err != nil {
 			return err
@@ -139,6 +147,6 @@ func removeEntries(root *os.Root, dir string, remove func(fs.DirEntry) error) er
 	}
 }
 
-// removable matches what RemoveBlocks may name: plain file names that cannot
-// form a path.
-var removable = regexp.MustCompile(`^(shuffle|rdd|broadcast|taskresult|input|temp|test)[A-Za-z]*[_-][A-Za-z0-9_.\-]{1,200}$`)
+// removableName matches the names that Remove accepts: those of Spark's blocks, without any character that could form a
+// path.
+var removableName = regexp.MustCompile(`^(shuffle|rdd|broadcast|taskresult|input|temp|test)[A-Za-z]*[_-][A-Za-z0-9_.\-]{1,200}$`)

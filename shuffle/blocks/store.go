@@ -35,17 +35,20 @@ const indexOverhead = 176
 
 // Store finds and reads blocks. It is safe for concurrent use.
 type Store struct {
-	cfg   Config
-	clock atomic.Int64 // advances with each Sweep
+	cfg    Config
+	sweeps atomic.Int64 // number of calls of Sweep; the coarse clock for file.lastUsed
 
+	// mu guards the three caches.
 	mu      sync.Mutex
-	indexes *lru[mapKey, *index]
-	files   *lru[fileKey, *file]
-	roots   *lru[rootKey, *os.Root]
+	indexes *lru[mapKey, *index]    // contents of index files, weighted by their size in bytes
+	files   *lru[fileKey, *file]    // open index and data files; the cache holds one reference to each
+	roots   *lru[rootKey, *os.Root] // open local directories
 
-	hits, misses atomic.Int64
+	hits, misses atomic.Int64 // of the index cache
 }
 
+// mapKey identifies the output of one map task. loc is compared by address, so a new registration of an executor never
+// finds the cache entries of the old one.
 type mapKey struct {
 	loc     *Location
 	shuffle int32
@@ -54,33 +57,34 @@ type mapKey struct {
 
 // rootKey identifies one of an executor's directories.
 type rootKey struct {
-	loc *Location
-	i   int
+	loc      *Location
+	dirIndex int // into loc.Dirs
 }
 
 // fileKey identifies one of the two files of a map task's output.
 type fileKey struct {
 	mapKey
-	index bool
+	isIndex bool // the index file rather than the data file
 }
 
-// index is a cached index file with its offsets still encoded.
+// index is a shuffle index file. The file is an array of big-endian 64-bit offsets into the data file, and reduce
+// partition i extends from offset i to offset i+1. An index is immutable once it is loaded.
 type index struct {
 	path  string
-	stamp stamp
-	raw   []byte // nil: too large for the cache
-	name  string
+	stamp fileStamp // of the file when it was loaded
+	raw   []byte    // the file's contents; nil if they are too large for the cache
+	name  string    // the file's name without its directory
 }
 
-// stamp changes whenever a file is rewritten or replaced.
-type stamp struct {
+// fileStamp identifies a version of a file. It changes whenever the file is rewritten or replaced.
+type fileStamp struct {
 	dev, ino     uint64
 	size         int64
 	mtime, ctime unix.Timespec
 }
 
-func stampOf(st *unix.Stat_t) stamp {
-	return stamp{uint64(st.Dev), st.Ino, st.Size, st.Mtim, st.Ctim} //nolint:unconvert // Dev has 32 bits on macOS
+func stampOf(st *unix.Stat_t) fileStamp {
+	return fileStamp{uint64(st.Dev), st.Ino, st.Size, st.Mtim, st.Ctim} //nolint:unconvert // Dev has 32 bits on macOS
 }
 
 // NewStore returns an empty store.
@@ -121,16 +125,16 @@ func (s *Store) Forget(loc *Location) {
 	s.roots.removeIf(func(k rootKey, _ *os.Root) bool { return loc == nil || k.loc == loc })
 }
 
-// Sweep closes cached files that have been deleted, which would still occupy
-// disk space, and those that were not used between the last two sweeps.
+// Sweep closes cached files that have been deleted, which would still occupy disk space, and those that have not been
+// used since the previous sweep. It also closes all cached directories.
 func (s *Store) Sweep() {
-	now := s.clock.Add(1)
+	now := s.sweeps.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.roots.removeIf(func(rootKey, *os.Root) bool { return true })
 	s.files.removeIf(func(_ fileKey, f *file) bool {
 		var st unix.Stat_t
-		return f.used.Load() < now-1 || f.stat(&st) != nil || st.Nlink == 0
+		return f.lastUsed.Load() < now-1 || f.stat(&st) != nil || st.Nlink == 0
 	})
 }
 
@@ -141,15 +145,15 @@ const SweepInterval = 10 * time.Second
 // task's output. The caller closes the block.
 func (s *Store) Shuffle(loc *Location, shuffle int32, mapID int64, start, end int32) (Block, error) {
 	key := mapKey{loc, shuffle, mapID}
-	idx, err := s.index(key)
+	idx, err := s.getIndex(key)
 	if err != nil {
 		return Block{}, err
 	}
-	from, to, err := s.span(loc, idx, start, end)
+	from, to, err := s.partitionRange(loc, idx, start, end)
 	if err != nil || from == to {
 		return Block{}, err // an empty block needs no data file
 	}
-	f, size, err := s.data(key)
+	f, size, err := s.getDataFile(key)
 	if err != nil {
 		return Block{}, err
 	}
@@ -170,11 +174,13 @@ func (s *Store) RDD(loc *Location, id RDDID) (Block, error) {
 	return Block{file: f, Len: st.Size}, nil
 }
 
-func (s *Store) index(key mapKey) (*index, error) {
+// getIndex returns the index of a map task's output, from the cache if the file has not changed, and otherwise from
+// disk. A newly loaded index is cached unless it is too large, and its file is kept open for isIndexCurrent.
+func (s *Store) getIndex(key mapKey) (*index, error) {
 	s.mu.Lock()
 	idx, ok := s.indexes.get(key)
 	s.mu.Unlock()
-	if ok && s.unchanged(key, idx) {
+	if ok && s.isIndexCurrent(key, idx) {
 		s.hits.Add(1)
 		return idx, nil
 	}
@@ -190,29 +196,29 @@ func (s *Store) index(key mapKey) (*index, error) {
 		f.release()
 		return idx, nil
 	}
-	s.keep(fileKey{key, true}, f)
+	s.cacheFile(fileKey{key, true}, f)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.indexes.put(key, idx, int64(len(idx.raw))+indexOverhead)
 	return idx, nil
 }
 
-// unchanged reports whether a cached index still matches its file. If the file is still open, it uses the
+// isIndexCurrent reports whether a cached index still matches its file. If the file is still open, it uses the
 // descriptor, which is three times as fast as using the path.
-func (s *Store) unchanged(key mapKey, idx *index) bool {
+func (s *Store) isIndexCurrent(key mapKey, idx *index) bool {
 	var st unix.Stat_t
-	if f := s.opened(fileKey{key, true}); f != nil {
+	if f := s.cachedFile(fileKey{key, true}); f != nil {
 		err := f.stat(&st)
 		f.release()
-		if err == nil && st.Nlink > 0 {
+		if err == nil && st.Nlink > 0 { // without links, the file was deleted or replaced, so check the path
 			return stampOf(&st) == idx.stamp
 		}
 	}
 	return unix.Lstat(idx.path, &st) == nil && stampOf(&st) == idx.stamp
 }
 
-// opened returns a cached open file with a reference for the caller, or nil.
-func (s *Store) opened(key fileKey) *file {
+// cachedFile returns the open file for key, or nil if it is not cached. The caller must release the file.
+func (s *Store) cachedFile(key fileKey) *file {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f, ok := s.files.get(key)
@@ -220,20 +226,22 @@ func (s *Store) opened(key fileKey) *file {
 		return nil
 	}
 	f.refs.Add(1)
-	f.used.Store(s.clock.Load())
+	f.lastUsed.Store(s.sweeps.Load())
 	return f
 }
 
-// keep transfers the caller's reference to the cache.
-func (s *Store) keep(key fileKey, f *file) {
-	f.used.Store(s.clock.Load())
+// cacheFile adds f to the cache, which takes over one of the caller's references.
+func (s *Store) cacheFile(key fileKey, f *file) {
+	f.lastUsed.Store(s.sweeps.Load())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.files.put(key, f, 1)
 }
 
+// loadIndex opens an index file, and reads its contents if they fit into the cache. It also returns the open file,
+// which the caller must release.
 func (s *Store) loadIndex(key mapKey) (*index, *file, error) {
-	name := shuffleFile(key.shuffle, key.mapID, "index")
+	name := shuffleFileName(key.shuffle, key.mapID, "index")
 	dir, rel := key.loc.Find(name)
 	f, st, err := s.openFile(key.loc, name)
 	if err != nil {
@@ -241,7 +249,7 @@ func (s *Store) loadIndex(key mapKey) (*index, *file, error) {
 	}
 	idx := &index{path: filepath.Join(dir, rel), stamp: stampOf(&st), name: name}
 	switch {
-	case st.Size < 16 || st.Size%8 != 0:
+	case st.Size < 16 || st.Size%8 != 0: // an index has at least two offsets, of 8 bytes each
 		err = fmt.Errorf("%w: %s has %d bytes", ErrBadIndex, name, st.Size)
 	case st.Size+indexOverhead <= s.cfg.IndexCacheBytes:
 		idx.raw = make([]byte, st.Size)
@@ -256,29 +264,29 @@ func (s *Store) loadIndex(key mapKey) (*index, *file, error) {
 	return idx, f, nil
 }
 
-// span returns the range of the partitions [start, end) in the data file.
-func (s *Store) span(loc *Location, x *index, start, end int32) (from, to int64, err error) {
-	partitions := x.stamp.size/8 - 1
+// partitionRange returns the byte range [from, to) that the reduce partitions [start, end) occupy in the data file.
+func (s *Store) partitionRange(loc *Location, idx *index, start, end int32) (from, to int64, err error) {
+	partitions := idx.stamp.size/8 - 1
 	if start < 0 || end < start || int64(end) > partitions {
-		return 0, 0, fmt.Errorf("%w: partitions %d to %d are not in %s, which has %d", ErrBadIndex, start, end, x.name, partitions)
+		return 0, 0, fmt.Errorf("%w: partitions %d to %d are not in %s, which has %d", ErrBadIndex, start, end, idx.name, partitions)
 	}
-	if x.raw != nil {
-		from, to = int64(binary.BigEndian.Uint64(x.raw[8*int(start):])), int64(binary.BigEndian.Uint64(x.raw[8*int(end):]))
-	} else if from, to, err = s.readSpan(loc, x, start, end); err != nil {
+	if idx.raw != nil {
+		from, to = int64(binary.BigEndian.Uint64(idx.raw[8*int(start):])), int64(binary.BigEndian.Uint64(idx.raw[8*int(end):]))
+	} else if from, to, err = s.readOffsets(loc, idx, start, end); err != nil {
 		return 0, 0, err
 	}
 	if from < 0 || to < from {
-		return 0, 0, fmt.Errorf("%w: %s has invalid offsets: start %d, end %d", ErrBadIndex, x.name, from, to)
+		return 0, 0, fmt.Errorf("%w: %s has invalid offsets: start %d, end %d", ErrBadIndex, idx.name, from, to)
 	}
 	return from, to, nil
 }
 
-// readSpan reads only the two offsets, for an index that is larger than the
-// whole cache.
-func (s *Store) readSpan(loc *Location, x *index, start, end int32) (from, to int64, err error) {
-	f, st, err := s.openFile(loc, x.name)
+// readOffsets reads only the offsets with the numbers start and end from an index file. It is for an index that is
+// larger than the whole cache.
+func (s *Store) readOffsets(loc *Location, idx *index, start, end int32) (from, to int64, err error) {
+	f, st, err := s.openFile(loc, idx.name)
 	if err != nil {
-		return 0, 0, fmt.Errorf("%w: %s", ErrNotFound, x.name)
+		return 0, 0, fmt.Errorf("%w: %s", ErrNotFound, idx.name)
 	}
 	defer f.release()
 	var raw [16]byte
@@ -287,13 +295,14 @@ func (s *Store) readSpan(loc *Location, x *index, start, end int32) (from, to in
 		_, err = whole.ReadAt(raw[8:], 8*int64(end))
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		return 0, 0, fmt.Errorf("%w: %s: %w", ErrBadIndex, x.name, err)
+		return 0, 0, fmt.Errorf("%w: %s: %w", ErrBadIndex, idx.name, err)
 	}
 	return int64(binary.BigEndian.Uint64(raw[:])), int64(binary.BigEndian.Uint64(raw[8:])), nil
 }
 
-// root returns an open directory of an executor, which may be closed at any time.
-func (s *Store) root(loc *Location, i int) (*os.Root, error) {
+// getRoot returns the i-th directory of loc, and opens it if it is not cached. The cache owns the result, and may close
+// it at any time, so the caller must be prepared for os.ErrClosed.
+func (s *Store) getRoot(loc *Location, i int) (*os.Root, error) {
 	s.mu.Lock()
 	root, ok := s.roots.get(rootKey{loc, i})
 	s.mu.Unlock()
@@ -310,17 +319,17 @@ func (s *Store) root(loc *Location, i int) (*os.Root, error) {
 	return root, nil
 }
 
-// data returns the open data file, with a reference for the caller, and its
-// size.
-func (s *Store) data(key mapKey) (*file, int64, error) {
+// getDataFile returns the open data file of a map task's output, and its current size. The caller must release the
+// file.
+func (s *Store) getDataFile(key mapKey) (*file, int64, error) {
 	var st unix.Stat_t
-	if f := s.opened(fileKey{key, false}); f != nil {
+	if f := s.cachedFile(fileKey{key, false}); f != nil {
 		if f.stat(&st) == nil && st.Nlink > 0 {
 			return f, st.Size, nil
 		}
 		f.release() // deleted or replaced meanwhile
 	}
-	name := shuffleFile(key.shuffle, key.mapID, "data")
+	name := shuffleFileName(key.shuffle, key.mapID, "data")
 	f, st, err := s.openFile(key.loc, name)
 	if err != nil {
 		s.mu.Lock()
@@ -329,6 +338,6 @@ func (s *Store) data(key mapKey) (*file, int64, error) {
 		return nil, 0, fmt.Errorf("%w: %s", ErrNotFound, name)
 	}
 	f.refs.Add(1) // one for the caller, one for the cache
-	s.keep(fileKey{key, false}, f)
+	s.cacheFile(fileKey{key, false}, f)
 	return f, st.Size, nil
 }

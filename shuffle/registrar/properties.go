@@ -10,7 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// maxSecretFile is the maximum size of a secret's file.
+// maxSecretFile is the maximum size, in bytes, of a file that holds a secret.
 const maxSecretFile = 1 << 20
 
 // FromProperties creates a Registrar from an application's spark.* properties:
@@ -21,16 +21,16 @@ const maxSecretFile = 1 << 20
 // Errors never contain the secret. It ignores spark.ssl.rpc.*; see [TLSFromProperties].
 func FromProperties(properties map[string]string) (*Registrar, error) {
 	r := &sparkconf.Reader{Conf: sparkconf.New(properties)}
-	on := r.Bool(sparkconf.Authenticate)
+	authenticate := r.Bool(sparkconf.Authenticate)
 	cfg := Config{Timeout: r.TimeOr(sparkconf.AuthTimeout, sparkconf.SASLTimeout.DefaultValue())}
-	if on {
+	if authenticate {
 		cfg.Crypto = r.Bool(sparkconf.Crypto)
 		cfg.SASLFallback = r.Bool(sparkconf.SASLFallback)
 		cfg.Encrypt = r.Bool(sparkconf.SASLEncryption)
 		version, err := sparkconf.AuthEngineVersion.Get(r.Conf) // New checks its range
 		r.Note(err)
 		cfg.EngineVersion, cfg.Cipher = int(version), sparkconf.Cipher.Get(r.Conf)
-		cfg.Secret, err = secret(r.Conf)
+		cfg.Secret, err = lookupSecret(r.Conf)
 		r.Note(err)
 	}
 	if err := errors.Join(r.Errors...); err != nil {
@@ -39,9 +39,9 @@ func FromProperties(properties map[string]string) (*Registrar, error) {
 	return New(cfg)
 }
 
-// secret returns the application's secret. If it is in a file, it is the Base64
-// of the contents, as in Spark.
-func secret(conf sparkconf.Conf) (string, error) {
+// lookupSecret returns the application's secret: the value of spark.authenticate.secret, or else the contents of the
+// first secret file that is configured. As in Spark, the contents of a file are encoded in Base64.
+func lookupSecret(conf sparkconf.Conf) (string, error) {
 	if text, set := conf.Lookup(sparkconf.AuthSecret.Name); set {
 		if text == "" {
 			return "", errors.New("spark.authenticate.secret is empty")
@@ -53,7 +53,7 @@ func secret(conf sparkconf.Conf) (string, error) {
 		if !set {
 			continue
 		}
-		raw, err := readSecret(path)
+		raw, err := readSecretFile(path)
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", key, err)
 		}
@@ -62,7 +62,8 @@ func secret(conf sparkconf.Conf) (string, error) {
 	return "", errors.New("spark.authenticate is on but there is no secret; set spark.authenticate.secret or spark.authenticate.secret.file")
 }
 
-func readSecret(path string) ([]byte, error) {
+// readSecretFile returns the contents of the file at path, which must not be empty or exceed maxSecretFile.
+func readSecretFile(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err

@@ -31,8 +31,8 @@ var (
 type Config struct {
 	// Secret is the application's spark.authenticate.secret, if any.
 	Secret string
-	// Crypto uses Spark's AuthEngine (spark.network.crypto.enabled). With
-	// SASLFallback, SASL is tried next if the service does not support it.
+	// Crypto uses Spark's AuthEngine (spark.network.crypto.enabled). With SASLFallback, SASL is tried next if the
+	// service does not support the AuthEngine.
 	Crypto, SASLFallback bool
 	// EngineVersion and Cipher are as in auth.Config.
 	EngineVersion int
@@ -54,11 +54,12 @@ type Registrar struct {
 
 // New returns a Registrar, or an error if the configuration is invalid.
 func New(cfg Config) (*Registrar, error) {
-	check := auth.Config{
+	// Reuse the server's validation for the cipher and the engine version. It insists on Secrets, so pass a stub.
+	authConfig := auth.Config{
 		Secrets: func(string) (string, bool) { return "", false },
 		Cipher:  cfg.Cipher, EngineVersion: cfg.EngineVersion,
 	}
-	if err := check.Validate(); err != nil {
+	if err := authConfig.Validate(); err != nil {
 		return nil, err
 	}
 	switch {
@@ -73,8 +74,8 @@ func New(cfg Config) (*Registrar, error) {
 }
 
 const (
-	readBuffer   = 4 << 10
-	largestReply = 1 << 20 // a failure contains a stack trace
+	readBufferSize   = 4 << 10
+	maxResponseBytes = 1 << 20 // generous, because a failure from Spark's service contains a stack trace
 )
 
 // Register registers the application with the service at addr (host:port). It then sends a heartbeat immediately
@@ -107,7 +108,8 @@ func (r *Registrar) Register(ctx context.Context, addr, appID string, timeout, i
 	return cmp.Or(ctx.Err(), err)
 }
 
-// connect opens a connection and authenticates it if Config.Secret is set.
+// connect opens a connection, and authenticates it if Config.Secret is set. If the service rejects the AuthEngine
+// handshake and Config.SASLFallback is set, it tries SASL on a new connection.
 func (r *Registrar) connect(ctx context.Context, addr, appID string) (*peer.Client, error) {
 	if r.cfg.Secret == "" {
 		return r.dial(ctx, addr, nil)
@@ -125,12 +127,13 @@ func (r *Registrar) connect(ctx context.Context, addr, appID string) (*peer.Clie
 	return r.dial(ctx, addr, handshake)
 }
 
+// dial opens one connection, and performs handshake on it unless that is nil. The error wraps ErrConnect or ErrRefused.
 func (r *Registrar) dial(ctx context.Context, addr string, handshake *auth.Client) (*peer.Client, error) {
-	nc, err := r.open(ctx, addr)
+	nc, err := r.openConn(ctx, addr)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConnect, err)
 	}
-	c := peer.New(nc, readBuffer, largestReply)
+	c := peer.New(nc, readBufferSize, maxResponseBytes)
 	if handshake == nil {
 		return c, nil
 	}
@@ -143,54 +146,59 @@ func (r *Registrar) dial(ctx context.Context, addr string, handshake *auth.Clien
 	return c, nil
 }
 
-// classifyError distinguishes a refusal by the service from a broken connection.
+// classifyError wraps the error of a handshake or a registration in ErrConnect if the connection has failed, and in
+// ErrRefused otherwise.
 func classifyError(addr string, err error) error {
-	var broken net.Error
-	if errors.As(err, &broken) || isEnd(err) {
+	var netErr net.Error
+	if errors.As(err, &netErr) || isConnClosed(err) {
 		return fmt.Errorf("%w: %s: %w", ErrConnect, addr, err)
 	}
 	return fmt.Errorf("%w: %s: %w", ErrRefused, addr, err)
 }
 
-// sendHeartbeats sends heartbeats until sending one fails or the service closes the
-// connection, which only a reader notices.
+// sendHeartbeats sends heartbeats until ctx is done or the connection fails. It then closes c, and returns an error
+// that wraps ErrLost. Heartbeats have no response, so a second goroutine reads from c only to notice at once when the
+// service closes the connection.
 func (r *Registrar) sendHeartbeats(ctx context.Context, c *peer.Client, appID string, interval time.Duration) error {
-	ended := make(chan error, 1)
+	readErr := make(chan error, 1)
 	go func() {
 		for {
 			if _, err := c.Next(); err != nil { // a service never sends anything here
-				ended <- err
+				readErr <- err
 				return
 			}
 		}
 	}()
-	err := r.send(ctx, c, appID, interval, ended)
+	err := r.heartbeatLoop(ctx, c, appID, interval, readErr)
 	c.Close()
 	return fmt.Errorf("%w: %w", ErrLost, err)
 }
 
-func (r *Registrar) send(ctx context.Context, c *peer.Client, appID string, interval time.Duration, ended <-chan error) error {
-	beat := wire.Frame{Type: wire.OneWayMessage, Body: wire.AppendMessage(nil, wire.Heartbeat{AppID: appID})}
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
+// heartbeatLoop sends a heartbeat immediately and then at every interval. readErr delivers the error with which the
+// reading goroutine ends. heartbeatLoop always receives that error before it returns, and closes c if necessary to
+// cause it, so the goroutine never outlives the call.
+func (r *Registrar) heartbeatLoop(ctx context.Context, c *peer.Client, appID string, interval time.Duration, readErr <-chan error) error {
+	heartbeat := wire.Frame{Type: wire.OneWayMessage, Body: wire.AppendMessage(nil, wire.Heartbeat{AppID: appID})}
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
 	for {
 		c.Conn.SetWriteDeadline(time.Now().Add(r.cfg.Timeout))
-		if err := c.Send(beat); err != nil {
+		if err := c.Send(heartbeat); err != nil {
 			c.Close()
-			return errors.Join(err, <-ended)
+			return errors.Join(err, <-readErr)
 		}
 		select {
-		case <-tick.C:
-		case err := <-ended:
+		case <-ticker.C:
+		case err := <-readErr:
 			return err
 		case <-ctx.Done():
 			c.Close()
-			return <-ended
+			return <-readErr
 		}
 	}
 }
 
-// isEnd reports whether err means that the connection has ended.
-func isEnd(err error) bool {
+// isConnClosed reports whether err means that the connection has ended.
+func isConnClosed(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed)
 }

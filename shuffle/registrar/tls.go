@@ -15,10 +15,10 @@ import (
 type TLS struct {
 	// Config enables TLS. Its ServerName defaults to the service's host.
 	Config *tls.Config
-	// Optional connects again without TLS if the handshake fails, unless it times out.
+	// Optional makes the Registrar connect again without TLS if the handshake fails for any reason but a timeout.
 	Optional bool
 
-	log *slog.Logger // nil: the Registrar's
+	log *slog.Logger // for the warning about a fallback; nil means the Registrar's logger
 }
 
 // TLSFromProperties reads spark.ssl.rpc.* and spark.shuffle.service.tls.required. It opens the files that they
@@ -45,8 +45,9 @@ func TLSFromProperties(properties map[string]string, log *slog.Logger) (TLS, err
 // WithTLS returns a copy of r that uses t.
 func (r *Registrar) WithTLS(t TLS) *Registrar { return &Registrar{cfg: r.cfg, tls: t} }
 
-// open connects to a service, with TLS if that is configured.
-func (r *Registrar) open(ctx context.Context, addr string) (net.Conn, error) {
+// openConn connects to the service at addr, with TLS if that is configured. If TLS is optional and the handshake fails,
+// it returns a new connection without TLS.
+func (r *Registrar) openConn(ctx context.Context, addr string) (net.Conn, error) {
 	dialer := net.Dialer{Timeout: r.cfg.Timeout}
 	nc, err := dialer.DialContext(ctx, "tcp", addr)
 	if err != nil || r.tls.Config == nil {
@@ -56,16 +57,18 @@ func (r *Registrar) open(ctx context.Context, addr string) (net.Conn, error) {
 	if cfg.ServerName == "" {
 		cfg.ServerName, _, _ = net.SplitHostPort(addr)
 	}
-	limited, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
+	handshakeCtx, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
 	defer cancel()
-	secure := rpctls.Client(nc, cfg)
-	if err = secure.HandshakeContext(limited); err == nil {
-		return secure, nil
+	tlsConn := rpctls.Client(nc, cfg)
+	if err = tlsConn.HandshakeContext(handshakeCtx); err == nil {
+		return tlsConn, nil
 	}
 	nc.Close()
-	if !r.tls.Optional || limited.Err() != nil { // a service without TLS hangs up at once
+	// A service without TLS closes the connection at once, so a timeout is no reason to fall back.
+	if !r.tls.Optional || handshakeCtx.Err() != nil {
 		return nil, fmt.Errorf("TLS handshake with %s: %w", addr, err)
 	}
-	cmp.Or(r.tls.log, r.cfg.Logger).Warn("the TLS handshake with the shuffle service failed; trying without TLS", "address", addr, "error", err)
+	cmp.Or(r.tls.log, r.cfg.Logger).Warn("the TLS handshake with the shuffle service failed; trying without TLS",
+		"address", addr, "error", err)
 	return dialer.DialContext(ctx, "tcp", addr)
 }

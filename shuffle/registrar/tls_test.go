@@ -62,7 +62,7 @@ func TestOptionalTLSIsGivenUpOnlyIfTheServiceAnswers(t *testing.T) {
 	}
 	open := func(timeout time.Duration) error {
 		r := &Registrar{cfg: Config{Timeout: timeout, Logger: slog.Default()}, tls: secure}
-		nc, err := r.open(t.Context(), ln.Addr().String())
+		nc, err := r.openConn(t.Context(), ln.Addr().String())
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
 )
 
+// This file has the end of an application's life: heartbeats postpone it, Expired detects it, and Remove turns the
+// application's directories into pending removals. The registry deletes no files itself. Its user takes the directories
+// from Pending, and calls Done for each.
+
 // Heartbeat records a driver's heartbeat. It returns false if the driver never
 // registered.
 func (r *Registry) Heartbeat(appID string) bool {
@@ -18,13 +22,14 @@ func (r *Registry) Heartbeat(appID string) bool {
 	if a == nil {
 		return false
 	}
-	a.heartbeat(r.now())
-	return a.driver
+	a.recordHeartbeat(r.now())
+	return a.hasDriver
 }
 
-func (a *app) heartbeat(now time.Time) {
-	a.heard, a.lastHeartbeat = true, now
-	a.active.Store(now.UnixNano())
+// recordHeartbeat restarts the heartbeat timeout and the orphan timeout. The caller must hold Registry.mu for writing.
+func (a *app) recordHeartbeat(now time.Time) {
+	a.heardFromDriver, a.lastHeartbeat = true, now
+	a.lastActive.Store(now.UnixNano())
 }
 
 // Expired returns the sorted ids of the applications to remove now.
@@ -34,7 +39,7 @@ func (r *Registry) Expired() []string {
 	defer r.mu.RUnlock()
 	var out []string
 	for id, a := range r.apps {
-		if r.expired(a, now) {
+		if r.isExpired(a, now) {
 			out = append(out, id)
 		}
 	}
@@ -42,27 +47,34 @@ func (r *Registry) Expired() []string {
 	return out
 }
 
-func (r *Registry) expired(a *app, now time.Time) bool {
-	if a.driver && a.heard {
+// isExpired reports whether a is to be removed. Once its driver has been heard from since Open, the heartbeat timeout
+// decides. Until then, only the orphan timeout can apply, which is raised to the heartbeat timeout if that is longer.
+// The caller must hold r.mu.
+func (r *Registry) isExpired(a *app, now time.Time) bool {
+	if a.hasDriver && a.heardFromDriver {
 		return now.Sub(a.lastHeartbeat) > a.timeout
 	}
 	if !r.canBeOrphaned(a) {
 		return false
 	}
-	limit := max(r.cfg.OrphanTimeout, a.timeout)
-	// The last heartbeats before a crash may not have been saved, so the driver gets time to reconnect.
-	// That time adds up across restarts too.
-	overdue, grace := a.silence(now)-limit, min(a.timeout, limit/10)
-	return overdue > 0 && max(overdue, now.Sub(r.opened)) >= grace
+	timeout := max(r.cfg.OrphanTimeout, a.timeout)
+	// The last heartbeats before a crash may not have been saved, so the driver gets a grace period after Open to
+	// reconnect. The period also ends once the application is overdue by that much, so that repeated restarts cannot
+	// keep it forever.
+	overdue, grace := a.silence(now)-timeout, min(a.timeout, timeout/10)
+	return overdue > 0 && max(overdue, now.Sub(r.openedAt)) >= grace
 }
 
+// canBeOrphaned reports whether Config.OrphanTimeout applies to a.
 func (r *Registry) canBeOrphaned(a *app) bool {
-	return r.cfg.OrphanTimeout > 0 && (a.driver || r.cfg.OrphanUnregistered)
+	return r.cfg.OrphanTimeout > 0 && (a.hasDriver || r.cfg.OrphanUnregistered)
 }
 
-func (a *app) silence(now time.Time) time.Duration { return now.Sub(time.Unix(0, a.active.Load())) }
+// silence returns the time since the application's last activity.
+func (a *app) silence(now time.Time) time.Duration { return now.Sub(time.Unix(0, a.lastActive.Load())) }
 
-// Removal is a directory to be deleted.
+// Removal is a directory that is waiting to be deleted. ID is the identity that the directory had when the application
+// App registered it.
 type Removal struct {
 	Dir string       `json:"dir"`
 	ID  blocks.DirID `json:"id"`
@@ -79,26 +91,31 @@ func (r *Registry) Remove(appID string, cleanup bool) ([]*Executor, error) {
 // become active again since Expired listed it.
 func (r *Registry) RemoveExpired(appID string) ([]*Executor, error) {
 	now := r.now()
-	return r.remove(appID, true, func(a *app) bool { return r.expired(a, now) })
+	return r.remove(appID, true, func(a *app) bool { return r.isExpired(a, now) })
 }
 
-func (r *Registry) remove(appID string, cleanup bool, still func(*app) bool) ([]*Executor, error) {
-	r.write.Lock()
-	defer r.write.Unlock()
-	removals, ok := r.removalsOf(appID, still)
+// remove implements Remove and RemoveExpired. It removes the application only if shouldRemove, which is called with
+// r.mu held, returns true.
+func (r *Registry) remove(appID string, cleanup bool, shouldRemove func(*app) bool) ([]*Executor, error) {
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
+	removals, ok := r.removalsOf(appID, shouldRemove)
 	if !ok {
 		return nil, nil
 	}
 	if !cleanup {
 		clear(removals)
 	}
-	c := r.db.withoutApp(appID)
+	c := r.db.deletionOfApp(appID)
 	for dir, m := range removals {
 		c[key{bucketRemovals, dir}] = encode(m)
 	}
 	var executors []*Executor
-	if cleanup && r.canDefer() { // without cleanup, a restart could bring it back to expire and lose its files
-		if executors = r.forget(appID, still); executors == nil {
+	// If the write may be deferred, memory changes first, so that a heartbeat can prevent the removal up to the last moment.
+	// A removal without cleanup is never deferred: a restart could bring the application back, and it would then expire
+	// and lose its files.
+	if cleanup && r.canDefer() {
+		if executors = r.forget(appID, shouldRemove); executors == nil {
 			return nil, nil
 		}
 		r.db.storeEventually(c)
@@ -106,7 +123,7 @@ func (r *Registry) remove(appID string, cleanup bool, still func(*app) bool) ([]
 		if err := r.db.store(c); err != nil {
 			return nil, err
 		}
-		executors = r.forget(appID, always)
+		executors = r.forget(appID, always) // the removal is durable, so memory must follow
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -114,14 +131,16 @@ func (r *Registry) remove(appID string, cleanup bool, still func(*app) bool) ([]
 	return executors, nil
 }
 
+// always is the shouldRemove function of an unconditional removal.
 func always(*app) bool { return true }
 
-// removalsOf returns an application's directories, and whether it is still to be removed.
-func (r *Registry) removalsOf(appID string, still func(*app) bool) (map[string]Removal, bool) {
+// removalsOf returns a Removal for each directory of an application, by path. It returns false if the application is
+// unknown, or if shouldRemove rejects it.
+func (r *Registry) removalsOf(appID string, shouldRemove func(*app) bool) (map[string]Removal, bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	a := r.apps[appID]
-	if a == nil || !still(a) {
+	if a == nil || !shouldRemove(a) {
 		return nil, false
 	}
 	removals := map[string]Removal{}
@@ -133,12 +152,14 @@ func (r *Registry) removalsOf(appID string, still func(*app) bool) (map[string]R
 	return removals, true
 }
 
-// forget checks and removes an application in one step, so that no heartbeat is accepted in between.
-func (r *Registry) forget(appID string, still func(*app) bool) []*Executor {
+// forget removes an application from memory, and returns its executors. It returns nil if the application is unknown,
+// or if shouldRemove rejects it. The check and the removal happen under one lock, so that no heartbeat is accepted in
+// between.
+func (r *Registry) forget(appID string, shouldRemove func(*app) bool) []*Executor {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	a := r.apps[appID]
-	if a == nil || !still(a) {
+	if a == nil || !shouldRemove(a) {
 		return nil
 	}
 	out := make([]*Executor, 0, len(a.executors)) // not nil: the application was known
@@ -148,7 +169,7 @@ func (r *Registry) forget(appID string, still func(*app) bool) []*Executor {
 	}
 	delete(r.apps, appID)
 	r.bytes -= executorOverhead
-	r.count -= len(out)
+	r.executorCount -= len(out)
 	return out
 }
 
@@ -176,7 +197,7 @@ func (r *Registry) Claimed(m Removal) bool {
 	return false
 }
 
-// Pending lists the directories to delete, including those from before a
+// Pending returns the directories that are waiting to be deleted, sorted by path. They include those from before a
 // restart.
 func (r *Registry) Pending() []Removal {
 	r.mu.RLock()
@@ -189,10 +210,10 @@ func (r *Registry) Pending() []Removal {
 	return out
 }
 
-// Done removes a directory from the list.
+// Done removes m from the pending removals, after the caller has deleted its directory or decided to keep it.
 func (r *Registry) Done(m Removal) error {
-	r.write.Lock()
-	defer r.write.Unlock()
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
 	if err := r.storeOrDefer(changes{{bucketRemovals, m.Dir}: nil}); err != nil {
 		return err
 	}

@@ -23,12 +23,16 @@ const (
 )
 
 var (
+	// recordBuckets are the buckets whose contents a database keeps in memory.
 	recordBuckets = []string{bucketExecutors, bucketDrivers, bucketRemovals, bucketSilences}
 
-	// A change that older binaries would misread increases the version.
+	// keyVersion is the key in bucketMeta for the file's format version. formatVersion must be increased with any
+	// change that older releases would misread.
 	keyVersion    = []byte("version")
 	formatVersion = []byte("1")
-	// keyTransaction has the id of the last transaction, unless that came from a release that doesn't update silences.
+	// keyTransaction is the key in bucketMeta under which each write stores the ID of its transaction. If the stored ID
+	// is not that of the file's last transaction, an older release has written since. Such a release doesn't update
+	// bucketSilences, so the silences are out of date.
 	keyTransaction = []byte("transaction")
 )
 
@@ -40,6 +44,7 @@ var (
 	ErrLocked = errors.New("database is in use")
 )
 
+// executorRecord is a value in bucketExecutors. DirIDs is parallel to LocalDirs.
 type executorRecord struct {
 	LocalDirs      []string       `json:"localDirs"`
 	SubDirs        int            `json:"subDirsPerLocalDir"`
@@ -47,22 +52,30 @@ type executorRecord struct {
 	DirIDs         []blocks.DirID `json:"dirIds"`
 }
 
+// driverRecord is a value in bucketDrivers.
 type driverRecord struct {
 	TimeoutMs int64 `json:"timeoutMs"`
 }
 
+// key identifies a record by its bucket and its key within that bucket.
 type key struct{ bucket, name string }
 
+// executorKey returns the key of an executor's record. With an empty id, it is the prefix of all the application's
+// executors.
 func executorKey(app, id string) key { return key{bucketExecutors, app + "\x00" + id} }
 
-// database has the records that belong in the file. The file lags behind while it cannot be written, and catches
-// up in one transaction. The caller serializes all calls.
+// database keeps a copy in memory of all records that belong in the file. The file lags behind while it cannot be
+// written, and catches up in one transaction. A damaged file is replaced from the copy. The caller must serialize all
+// calls.
 type database struct {
-	file    *file // nil: memory only
-	records map[key][]byte
-	unsaved map[key]bool
+	file    *file          // nil if there is no file, in which case no records are kept either
+	records map[key][]byte // encoded as JSON
+	unsaved map[key]bool   // the records that were set or deleted since the last commit
 }
 
+// openDatabase loads the records from the file at path, or returns a database without a file if path is empty. A
+// damaged file is set aside, and the database starts empty. A lack of space to create the file is not an error, because
+// each commit tries again.
 func openDatabase(path string) (*database, error) {
 	d := &database{records: map[key][]byte{}, unsaved: map[key]bool{}}
 	if path == "" {
@@ -74,20 +87,22 @@ func openDatabase(path string) (*database, error) {
 		clear(d.records)
 		err = d.file.transact(false, d.read)
 	}
-	if err != nil && !errors.Is(err, errNoRoom) {
+	if err != nil && !errors.Is(err, errNoSpace) {
 		return nil, errors.Join(fmt.Errorf("registrations in %s: %w", path, err), d.file.close())
 	}
 	_ = d.commit() // marks a new file with its version; if this fails, the next commit does it
 	return d, nil
 }
 
+// read checks the file's format version, and loads its records into d.records. It drops the silences if they are out of
+// date; see keyTransaction.
 func (d *database) read(tx *bbolt.Tx) error {
-	current := false
+	silencesCurrent := false
 	if meta := tx.Bucket([]byte(bucketMeta)); meta != nil {
 		if err := checkVersion(meta.Get(keyVersion)); err != nil {
 			return err
 		}
-		current = string(meta.Get(keyTransaction)) == strconv.Itoa(tx.ID())
+		silencesCurrent = string(meta.Get(keyTransaction)) == strconv.Itoa(tx.ID())
 	}
 	for _, name := range recordBuckets {
 		bucket := tx.Bucket([]byte(name))
@@ -97,7 +112,7 @@ func (d *database) read(tx *bbolt.Tx) error {
 		c := bucket.Cursor()
 		for k, v := c.First(); k != nil; k, v = c.Next() {
 			d.records[key{name, string(k)}] = bytes.Clone(v)
-			if name == bucketSilences && !current {
+			if name == bucketSilences && !silencesCurrent {
 				d.delete(key{name, string(k)})
 			}
 		}
@@ -105,6 +120,8 @@ func (d *database) read(tx *bbolt.Tx) error {
 	return nil
 }
 
+// checkVersion accepts formatVersion, and the missing version of a new file. Any other number yields ErrVersion, and
+// anything else errDamaged.
 func checkVersion(v []byte) error {
 	if v == nil || bytes.Equal(v, formatVersion) {
 		return nil
@@ -116,9 +133,9 @@ func checkVersion(v []byte) error {
 		ErrVersion, v, formatVersion)
 }
 
-// each calls f for the records in a bucket. It skips any that it cannot parse, because one executor's bad record is no
+// forEachRecord calls f for the records in a bucket. It skips any that it cannot parse, because one executor's bad record is no
 // reason to reject the rest.
-func each[T any](d *database, bucket string, f func(name string, record T)) {
+func forEachRecord[T any](d *database, bucket string, f func(name string, record T)) {
 	for k, raw := range d.records {
 		var record T
 		if k.bucket == bucket && json.Unmarshal(raw, &record) == nil {
@@ -127,6 +144,7 @@ func each[T any](d *database, bucket string, f func(name string, record T)) {
 	}
 }
 
+// encode returns the JSON encoding of record.
 func encode(record any) []byte {
 	raw, _ := json.Marshal(record) // records contain only strings and integers
 	return raw
@@ -145,11 +163,11 @@ func (d *database) set(k key, raw []byte) {
 
 func (d *database) delete(k key) { d.set(k, nil) }
 
-// changes are new values of records, as for set.
+// changes maps keys to their new values. As in set, a nil value deletes the record.
 type changes map[key][]byte
 
-// withoutApp returns the changes that delete an application.
-func (d *database) withoutApp(app string) changes {
+// deletionOfApp returns the changes that delete an application's driver, silence and executors.
+func (d *database) deletionOfApp(app string) changes {
 	c, prefix := changes{{bucketDrivers, app}: nil, {bucketSilences, app}: nil}, executorKey(app, "")
 	for k := range d.records {
 		if k.bucket == prefix.bucket && strings.HasPrefix(k.name, prefix.name) {
@@ -159,7 +177,7 @@ func (d *database) withoutApp(app string) changes {
 	return c
 }
 
-// apply sets records, and returns the changes that undo this.
+// apply makes the changes in memory, and returns the changes that would undo them.
 func (d *database) apply(c changes) changes {
 	undo := changes{}
 	for k, raw := range c {
@@ -169,7 +187,7 @@ func (d *database) apply(c changes) changes {
 	return undo
 }
 
-// store makes changes durable, or else drops them.
+// store applies c and makes it durable. If the write fails, it undoes c and returns the error.
 func (d *database) store(c changes) error {
 	undo := d.apply(c)
 	err := d.save()
@@ -179,12 +197,14 @@ func (d *database) store(c changes) error {
 	return err
 }
 
-// storeEventually makes changes durable, or else leaves them for the next save.
+// storeEventually applies c and tries to make it durable. If the write fails, c stays in effect, and is left for the
+// next save.
 func (d *database) storeEventually(c changes) {
 	d.apply(c)
 	_ = d.save() // Registry.Save tries again, and reports the error
 }
 
+// save commits the unsaved records, if there are any.
 func (d *database) save() error {
 	if len(d.unsaved) == 0 {
 		return nil
@@ -192,6 +212,8 @@ func (d *database) save() error {
 	return d.commit()
 }
 
+// commit writes the unsaved records in one transaction. If the file turns out to be damaged, it writes all records to a
+// new one. The error wraps ErrStorage.
 func (d *database) commit() error {
 	err := d.file.transact(true, d.write)
 	if errors.Is(err, errDamaged) { // the file that replaces it needs every record
@@ -207,6 +229,7 @@ func (d *database) commit() error {
 	return nil
 }
 
+// write stores the unsaved records in tx, along with the format version and the transaction's ID.
 func (d *database) write(tx *bbolt.Tx) error {
 	for k := range d.unsaved {
 		bucket, err := tx.CreateBucketIfNotExists([]byte(k.bucket))

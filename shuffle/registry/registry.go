@@ -44,10 +44,11 @@ type Config struct {
 	Now func() time.Time
 }
 
+// Limits and estimates for registrations, in bytes.
 const (
-	maxIDLen         = 512
-	maxManagerLen    = 4096
-	executorOverhead = 512 // maps, pointers and headers around an executor's strings
+	maxIDLen         = 512  // of an application's or an executor's ID
+	maxManagerLen    = 4096 // of the shuffle manager's class name
+	executorOverhead = 512  // maps, pointers and headers around an executor's strings; also charged for each application
 )
 
 // Executor is a registered executor. It is immutable; the pointer stays the same
@@ -59,33 +60,37 @@ type Executor struct {
 	app            *app
 }
 
-// Touch records activity of the executor's application. It is cheap.
-func (e *Executor) Touch(now time.Time) { e.app.active.Store(now.UnixNano()) }
+// Touch records activity of the executor's application, which postpones the orphan timeout. It takes no lock, so it is
+// cheap.
+func (e *Executor) Touch(now time.Time) { e.app.lastActive.Store(now.UnixNano()) }
 
-// app is the state of an application.
+// app is the state of an application. Registry.mu guards all fields except lastActive.
 type app struct {
-	executors     map[string]*Executor
-	driver        bool          // RegisterDriver was received
-	timeout       time.Duration // heartbeat timeout
-	heard         bool          // registered or sent a heartbeat since this process started
-	lastHeartbeat time.Time
-	active        atomic.Int64 // last activity, Unix nanoseconds
+	executors       map[string]*Executor // by executor ID
+	hasDriver       bool                 // the driver has registered, possibly before a restart
+	timeout         time.Duration        // the driver's heartbeat timeout; 0 without a driver
+	heardFromDriver bool                 // the driver has registered or sent a heartbeat since Open
+	lastHeartbeat   time.Time            // valid if heardFromDriver is set
+	lastActive      atomic.Int64         // last registration, heartbeat or Touch, in Unix nanoseconds
 }
 
 // Registry stores the registrations. It is safe for concurrent use.
 type Registry struct {
-	cfg    Config
-	now    func() time.Time
-	db     *database // guarded by write
-	opened time.Time
+	cfg      Config
+	now      func() time.Time
+	db       *database // guarded by writeMu
+	openedAt time.Time
 
-	write sync.Mutex // held across a change and its transaction, so memory and disk see the same order
-	mu    sync.RWMutex
-	apps  map[string]*app
-	bytes int64
-	count int
+	// writeMu is held across a change and its transaction, so that memory and disk see changes in the same order. It is
+	// acquired before mu.
+	writeMu sync.Mutex
+	// mu guards the fields below. It is never held during disk I/O, so lookups and heartbeats don't wait for the disk.
+	mu            sync.RWMutex
+	apps          map[string]*app // by application ID
+	bytes         int64           // estimated memory of apps, for Config.MaxBytes
+	executorCount int             // over all applications
 
-	removals map[string]Removal // by directory
+	removals map[string]Removal // directories that are waiting to be deleted, by path
 }
 
 // Open restores the state from the database. Its errors tell the operator what to do. A damaged database is
@@ -100,13 +105,15 @@ func Open(cfg Config) (*Registry, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.db, r.opened = db, r.now()
-	each(db, bucketExecutors, r.restoreExecutor)
-	each(db, bucketDrivers, r.restoreDriver)
-	each(db, bucketRemovals, func(_ string, m Removal) { r.removals[m.Dir] = m })
-	each(db, bucketSilences, func(id string, silence time.Duration) {
+	r.db, r.openedAt = db, r.now()
+	forEachRecord(db, bucketExecutors, r.restoreExecutor)
+	forEachRecord(db, bucketDrivers, r.restoreDriver)
+	forEachRecord(db, bucketRemovals, func(_ string, m Removal) { r.removals[m.Dir] = m })
+	// Backdate each application's last activity by its saved silence. The time for which the registry was closed does
+	// not count.
+	forEachRecord(db, bucketSilences, func(id string, silence time.Duration) {
 		if a := r.apps[id]; a != nil {
-			a.active.Store(r.opened.Add(-silence).UnixNano())
+			a.lastActive.Store(r.openedAt.Add(-silence).UnixNano())
 		}
 	})
 	return r, nil
@@ -115,8 +122,8 @@ func Open(cfg Config) (*Registry, error) {
 // SetAside returns the new name of the last damaged database that was renamed, or "". If it could not be
 // renamed and was emptied instead, that is Config.Path.
 func (r *Registry) SetAside() string {
-	r.write.Lock()
-	defer r.write.Unlock()
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
 	if r.db.file == nil {
 		return ""
 	}
@@ -126,13 +133,15 @@ func (r *Registry) SetAside() string {
 // Save stores how long each application has been silent, so that the orphan timeout continues from there after a
 // crash. It also stores the changes that could not be written earlier. Call it regularly.
 func (r *Registry) Save() error {
-	r.write.Lock()
-	defer r.write.Unlock()
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
 	r.mu.RLock()
 	now := r.now()
 	for id, a := range r.apps {
 		silence := a.silence(now)
-		if healthy := a.heard && silence < a.timeout/2; healthy || !r.canBeOrphaned(a) { // these cause no writes
+		// Store no silence for an application that is healthy or cannot be orphaned. Its record then stays absent, and
+		// causes no write.
+		if healthy := a.heardFromDriver && silence < a.timeout/2; healthy || !r.canBeOrphaned(a) {
 			r.db.delete(key{bucketSilences, id})
 		} else {
 			r.db.set(key{bucketSilences, id}, encode(silence))
@@ -142,11 +151,13 @@ func (r *Registry) Save() error {
 	return r.db.save()
 }
 
-// canDefer reports whether a failed write may be left for Save. The caller holds r.write.
+// canDefer reports whether a failed write may be left for Save. The caller must hold r.writeMu.
 func (r *Registry) canDefer() bool {
-	return r.db.file == nil || r.cfg.DeferFailedWrites && !r.db.file.closed
+	return r.db.file == nil || (r.cfg.DeferFailedWrites && !r.db.file.closed)
 }
 
+// storeOrDefer writes c to the database. If that fails and canDefer allows it, c is left for Save, and the result is
+// nil. The caller must hold r.writeMu.
 func (r *Registry) storeOrDefer(c changes) error {
 	if !r.canDefer() {
 		return r.db.store(c)
@@ -161,11 +172,13 @@ func (r *Registry) Close() error {
 		return nil
 	}
 	_ = r.Save() // a failure is no worse than a crash
-	r.write.Lock()
-	defer r.write.Unlock()
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
 	return r.db.file.close()
 }
 
+// restoreExecutor adds an executor from the database during Open. name is the name in its executorKey. A record that is
+// no longer valid is skipped.
 func (r *Registry) restoreExecutor(name string, rec executorRecord) {
 	app, id, ok := strings.Cut(name, "\x00")
 	if !ok {
@@ -175,31 +188,35 @@ func (r *Registry) restoreExecutor(name string, rec executorRecord) {
 	if err != nil {
 		return // the allowed directories have changed
 	}
-	copy(loc.IDs, rec.DirIDs) // a directory that was replaced meanwhile is not the executor's
-	r.put(&Executor{App: app, ID: id, Location: loc, ShuffleManager: rec.ShuffleManager})
+	// Use the IDs from the time of the registration: a directory that has been replaced since is not the executor's.
+	copy(loc.IDs, rec.DirIDs)
+	r.putExecutor(&Executor{App: app, ID: id, Location: loc, ShuffleManager: rec.ShuffleManager})
 }
 
+// restoreDriver adds a driver from the database during Open. It leaves heardFromDriver unset, so the heartbeat timeout
+// does not apply until the driver is heard from again.
 func (r *Registry) restoreDriver(id string, rec driverRecord) {
 	if rec.TimeoutMs <= 0 {
 		return // the record is damaged
 	}
-	a := r.app(id)
-	a.driver, a.timeout = true, time.Duration(rec.TimeoutMs)*time.Millisecond
+	a := r.getOrCreateApp(id)
+	a.hasDriver, a.timeout = true, time.Duration(rec.TimeoutMs)*time.Millisecond
 }
 
-// app returns an application, and creates it if necessary. The caller holds r.mu, or
-// has exclusive access.
-func (r *Registry) app(id string) *app {
+// getOrCreateApp returns the application with the given ID, and creates it if necessary. The caller must hold r.mu for
+// writing, or have exclusive access to r.
+func (r *Registry) getOrCreateApp(id string) *app {
 	a := r.apps[id]
 	if a == nil {
 		a = &app{executors: map[string]*Executor{}}
-		a.active.Store(r.now().UnixNano())
+		a.lastActive.Store(r.now().UnixNano())
 		r.apps[id] = a
 		r.bytes += executorOverhead
 	}
 	return a
 }
 
+// size estimates the memory that the registration occupies, in bytes.
 func (e *Executor) size() int64 {
 	n := executorOverhead + len(e.App) + len(e.ID) + len(e.ShuffleManager)
 	for _, d := range e.Location.Dirs {
@@ -208,19 +225,23 @@ func (e *Executor) size() int64 {
 	return int64(n)
 }
 
-func (r *Registry) put(e *Executor) {
-	a := r.app(e.App)
+// putExecutor adds e to the state in memory, in place of any earlier registration of the same executor. The caller must
+// hold r.mu for writing, or have exclusive access to r.
+func (r *Registry) putExecutor(e *Executor) {
+	a := r.getOrCreateApp(e.App)
 	if old := a.executors[e.ID]; old != nil {
 		r.bytes -= old.size()
-		r.count--
+		r.executorCount--
 	}
 	e.app = a
 	a.executors[e.ID] = e
-	a.active.Store(r.now().UnixNano())
+	a.lastActive.Store(r.now().UnixNano())
 	r.bytes += e.size()
-	r.count++
+	r.executorCount++
 }
 
+// checkID validates the ID of an application or an executor; what names it in the error. A zero byte is not allowed,
+// because executorKey uses it as the separator.
 func checkID(what, id string) error {
 	if id == "" || len(id) > maxIDLen || slices.Contains([]byte(id), 0) {
 		return fmt.Errorf("%w: %s has %d bytes; it must have 1 to %d, without a zero byte", ErrInvalid, what, len(id), maxIDLen)
@@ -232,7 +253,9 @@ func checkID(what, id string) error {
 // previous registration. Once it returns nil, the registration survives a crash. It
 // also returns the previous registration if that was different. uid is the user that the
 // executor runs as, who must own the directories; -1 if unknown.
-func (r *Registry) RegisterExecutor(appID, execID string, dirs []string, subDirs int, manager string, uid int) (replaced *Executor, err error) {
+func (r *Registry) RegisterExecutor(
+	appID, execID string, dirs []string, subDirs int, manager string, uid int,
+) (replaced *Executor, err error) {
 	if err := cmp.Or(checkID("application id", appID), checkID("executor id", execID)); err != nil {
 		return nil, err
 	}
@@ -247,8 +270,8 @@ func (r *Registry) RegisterExecutor(appID, execID string, dirs []string, subDirs
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	e := &Executor{App: appID, ID: execID, Location: loc, ShuffleManager: manager}
-	r.write.Lock()
-	defer r.write.Unlock()
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
 	old, _ := r.Executor(appID, execID)
 	if old != nil && old.Location.Equal(loc) && old.ShuffleManager == manager {
 		old.Touch(r.now())
@@ -256,13 +279,14 @@ func (r *Registry) RegisterExecutor(appID, execID string, dirs []string, subDirs
 	}
 	r.mu.RLock()
 	full := r.cfg.MaxBytes > 0 && r.bytes+e.size()+executorOverhead > r.cfg.MaxBytes
-	taken := r.taken(loc, appID)
+	taken := r.isTakenByOtherApp(loc, appID)
 	r.mu.RUnlock()
 	if taken {
 		return nil, fmt.Errorf("%w: another application has registered one of these directories", ErrInvalid)
 	}
 	if full {
-		return nil, fmt.Errorf("%w: the limit of %d bytes is reached; raise spark.shuffle.service.registrations.maxSize", ErrFull, r.cfg.MaxBytes)
+		return nil, fmt.Errorf("%w: the limit of %d bytes is reached; raise spark.shuffle.service.registrations.maxSize",
+			ErrFull, r.cfg.MaxBytes)
 	}
 	rec := executorRecord{LocalDirs: loc.Dirs, SubDirs: subDirs, ShuffleManager: manager, DirIDs: loc.IDs}
 	if err := r.db.store(changes{executorKey(appID, execID): encode(rec), {bucketSilences, appID}: nil}); err != nil {
@@ -270,13 +294,13 @@ func (r *Registry) RegisterExecutor(appID, execID string, dirs []string, subDirs
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.put(e)
+	r.putExecutor(e)
 	return old, nil
 }
 
-// taken reports whether another application has registered one of these directories. The
-// caller holds r.mu.
-func (r *Registry) taken(loc *blocks.Location, appID string) bool {
+// isTakenByOtherApp reports whether an application other than appID has registered one of the directories of loc. The
+// caller must hold r.mu.
+func (r *Registry) isTakenByOtherApp(loc *blocks.Location, appID string) bool {
 	for id, a := range r.apps {
 		if id == appID {
 			continue
@@ -311,15 +335,16 @@ func (r *Registry) RegisterDriver(appID string, timeoutMs int64) (known bool, er
 	if timeoutMs <= 0 {
 		return false, fmt.Errorf("%w: heartbeat timeout of %d ms; it must be positive", ErrInvalid, timeoutMs)
 	}
-	timeoutMs = min(timeoutMs, int64(1<<62/time.Millisecond))
-	r.write.Lock()
-	defer r.write.Unlock()
+	timeoutMs = min(timeoutMs, int64(1<<62/time.Millisecond)) // so that it fits into a time.Duration
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
 	r.mu.RLock()
 	a := r.apps[appID]
 	full := a == nil && r.cfg.MaxBytes > 0 && r.bytes+executorOverhead > r.cfg.MaxBytes
 	r.mu.RUnlock()
 	if full {
-		return false, fmt.Errorf("%w: the limit of %d bytes is reached; raise spark.shuffle.service.registrations.maxSize", ErrFull, r.cfg.MaxBytes)
+		return false, fmt.Errorf("%w: the limit of %d bytes is reached; raise spark.shuffle.service.registrations.maxSize",
+			ErrFull, r.cfg.MaxBytes)
 	}
 	c := changes{{bucketDrivers, appID}: encode(driverRecord{TimeoutMs: timeoutMs}), {bucketSilences, appID}: nil}
 	if err := r.storeOrDefer(c); err != nil { // a driver that is refused sends no heartbeats
@@ -327,10 +352,10 @@ func (r *Registry) RegisterDriver(appID string, timeoutMs int64) (known bool, er
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	a = r.app(appID)
-	known = a.driver
-	a.driver, a.timeout = true, time.Duration(timeoutMs)*time.Millisecond
-	a.heartbeat(r.now())
+	a = r.getOrCreateApp(appID)
+	known = a.hasDriver
+	a.hasDriver, a.timeout = true, time.Duration(timeoutMs)*time.Millisecond
+	a.recordHeartbeat(r.now())
 	return known, nil
 }
 
@@ -338,5 +363,5 @@ func (r *Registry) RegisterDriver(appID string, timeoutMs int64) (known bool, er
 func (r *Registry) Counts() (apps, executors int) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return len(r.apps), r.count
+	return len(r.apps), r.executorCount
 }

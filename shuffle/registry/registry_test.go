@@ -234,7 +234,7 @@ func TestInvalidRegistrationsAreRefused(t *testing.T) {
 	_, err := r.Remove("a", false)
 	assert.ErrorIs(t, "removing the application", err, nil)
 	assert.Equal(t, "the bytes counted after removing all", r.bytes, 0)
-	assert.Equal(t, "the executors counted after removing all", r.count, 0)
+	assert.Equal(t, "the executors counted after removing all", r.executorCount, 0)
 }
 
 func TestEqualRegistrationKeepsItsPointer(t *testing.T) {

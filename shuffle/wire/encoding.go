@@ -8,18 +8,24 @@ import (
 	"unicode/utf8"
 )
 
+// This file encodes and decodes the primitive types of frames and messages, as Spark's Encoders class does. Integers
+// are big-endian. A string or a byte array is prefixed with its length in bytes, and any other array with its number of
+// elements, both as a 32-bit integer.
+
 // ErrMalformed is wrapped by every decoding error: the protocol does not allow
 // these bytes. If a frame is malformed, the connection is no longer usable; if
 // only a message body is, it still is.
 var ErrMalformed = errors.New("malformed")
 
-// decoder reads from a byte slice. After the first failure, it returns only
-// zero values, so callers check for errors once at the end.
+// decoder reads values from a byte slice. After the first failure, it returns only zero values, so callers check for
+// errors once, with end. The what parameter of its methods names the field in the error message.
 type decoder struct {
-	p   []byte
-	err error
+	p   []byte // the bytes that have not been read yet
+	err error  // the first failure
 }
 
+// fail records an error that wraps ErrMalformed, unless there is one already. It discards the remaining input, so that
+// all later reads fail too.
 func (d *decoder) fail(format string, args ...any) {
 	if d.err == nil {
 		d.err = fmt.Errorf("%w: "+format, append([]any{ErrMalformed}, args...)...)
@@ -27,6 +33,7 @@ func (d *decoder) fail(format string, args ...any) {
 	d.p = nil
 }
 
+// take consumes n bytes and returns them without copying. It fails if fewer are left.
 func (d *decoder) take(n int, what string) []byte {
 	if n < 0 || n > len(d.p) {
 		d.fail("%s needs %d bytes, %d are left", what, n, len(d.p))
@@ -60,8 +67,8 @@ func (d *decoder) i64(what string) int64 {
 
 func (d *decoder) bool(what string) bool { return d.i8(what) != 0 }
 
-// count reads an array length. It fails if the rest of the frame is too short
-// for that many elements of at least elemSize bytes each.
+// count reads the length of an array. It fails if the remaining input is too short for that many elements of at least
+// elemSize bytes each, so callers can safely allocate for the result.
 func (d *decoder) count(elemSize int, what string) int {
 	n := int(d.i32(what))
 	if n < 0 || n > len(d.p)/elemSize {
@@ -71,8 +78,10 @@ func (d *decoder) count(elemSize int, what string) int {
 	return n
 }
 
+// bytes reads a byte array. The result aliases the input.
 func (d *decoder) bytes(what string) []byte { return d.take(int(d.i32(what)), what) }
 
+// string reads a string, which must be valid UTF-8.
 func (d *decoder) string(what string) string {
 	b := d.bytes(what)
 	if !utf8.Valid(b) {
@@ -97,6 +106,7 @@ func (d *decoder) i32s(what string) []int32 {
 	return d.appendI32s(out, n, what)
 }
 
+// appendI32s reads n integers without a length prefix, and appends them to dst.
 func (d *decoder) appendI32s(dst []int32, n int, what string) []int32 {
 	b := d.take(4*n, what)
 	for ; len(b) >= 4; b = b[4:] {
@@ -115,8 +125,8 @@ func (d *decoder) i64s(what string) []int64 {
 	return out
 }
 
-// end fails if bytes are left, because a message that is longer than its fields
-// belongs to another protocol.
+// end returns the first error of the decoding. It also fails if bytes are left, because a message that is longer than
+// its fields belongs to another protocol.
 func (d *decoder) end(what string) error {
 	if d.err == nil && len(d.p) > 0 {
 		d.fail("%d bytes after the end of %s", len(d.p), what)
@@ -160,8 +170,8 @@ func appendI32s(p []byte, vs []int32) []byte {
 // hundred thousand blocks; iterating over the encoded form takes no extra
 // memory.
 type StringList struct {
-	n   int
-	raw []byte
+	n   int    // number of strings
+	raw []byte // each string with its length, without the count of the array
 }
 
 // NewStringList encodes ss.
@@ -191,7 +201,8 @@ func (l StringList) All() iter.Seq2[int, []byte] {
 	}
 }
 
-// stringList checks the length of every element once, so that All need not.
+// stringList reads an array of strings without decoding them. It checks the length of every element, so that
+// StringList.All need not. The result aliases the input.
 func (d *decoder) stringList(what string) StringList {
 	n := d.count(4, what)
 	start := d.p

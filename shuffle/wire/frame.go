@@ -25,6 +25,7 @@ const (
 	MergedBlockMetaSuccess FrameType = 12 // since Spark 3.2
 )
 
+// frameNames has Spark's name for each FrameType.
 var frameNames = [...]string{
 	"ChunkFetchRequest", "ChunkFetchSuccess", "ChunkFetchFailure", "RpcRequest", "RpcResponse", "RpcFailure",
 	"StreamRequest", "StreamResponse", "StreamFailure", "OneWayMessage", "UploadStream",
@@ -39,30 +40,31 @@ func (t FrameType) String() string {
 	return fmt.Sprintf("FrameType(%d)", int8(t))
 }
 
-// Sizes for callers that must reserve space.
+// Sizes of frames and their parts, in bytes.
 const (
+	// lengthSize is the size of the length field that starts each frame. The length counts the field itself.
 	lengthSize = 8
-	// ChunkHeaderSize is the length of a ChunkFetchSuccess frame without its
-	// body.
+	// ChunkHeaderSize is the length of a ChunkFetchSuccess frame without its body: the length field, the type, the
+	// stream ID and the chunk index.
 	ChunkHeaderSize = lengthSize + 1 + 8 + 4
 	// maxFrame is the limit of Spark's own receiver (Integer.MAX_VALUE).
 	maxFrame = 1<<31 - 1
 )
 
-// Frame is a decoded frame of any type, which determines the fields in use. Body
-// and Meta alias the buffer from which they were decoded.
+// Frame is a decoded frame of any type. Type determines which of the other fields are in use, as their comments say.
+// Body and Meta alias the buffer from which they were decoded.
 type Frame struct {
 	Type       FrameType
-	RequestID  int64  // RPC*, UploadStream, Merged*
-	StreamID   int64  // ChunkFetch*
-	ChunkIndex int32  // ChunkFetch*
-	Stream     string // StreamRequest, StreamResponse, StreamFailure
-	Error      string // *Failure
-	ByteCount  int64  // raw bytes after the frame: StreamResponse, UploadStream
-	NumChunks  int32  // MergedBlockMetaSuccess
-	Merged     MergedBlock
-	Meta       []byte // UploadStream
-	Body       []byte // ChunkFetchSuccess, RPCRequest, RPCResponse, OneWayMessage, MergedBlockMetaSuccess
+	RequestID  int64       // RPC*, UploadStream, Merged*
+	StreamID   int64       // ChunkFetch*
+	ChunkIndex int32       // ChunkFetch*
+	Stream     string      // StreamRequest, StreamResponse, StreamFailure
+	Error      string      // *Failure
+	ByteCount  int64       // raw bytes after the frame: StreamResponse, UploadStream
+	NumChunks  int32       // MergedBlockMetaSuccess
+	Merged     MergedBlock // MergedBlockMetaRequest
+	Meta       []byte      // UploadStream
+	Body       []byte      // ChunkFetchSuccess, RPCRequest, RPCResponse, OneWayMessage, MergedBlockMetaSuccess
 }
 
 // MergedBlock names the block that a MergedBlockMetaRequest asks about.
@@ -91,16 +93,20 @@ func DecodeFrame(p []byte) (Frame, error) {
 	case StreamResponse:
 		f.Stream, f.ByteCount = d.string("stream id"), d.i64("byte count")
 	case UploadStream:
-		f.RequestID, f.Meta, f.ByteCount = d.i64("request id"), d.bytes("meta"), d.i64("body size")
+		f.RequestID = d.i64("request id")
+		f.Meta, f.ByteCount = d.bytes("meta"), d.i64("body size")
 	case MergedBlockMetaRequest:
 		f.RequestID = d.i64("request id")
 		f.Merged.AppID = d.string("app id")
-		f.Merged.ShuffleID, f.Merged.MergeID, f.Merged.ReduceID = d.i32("shuffle"), d.i32("merge"), d.i32("reduce")
+		f.Merged.ShuffleID = d.i32("shuffle")
+		f.Merged.MergeID = d.i32("merge")
+		f.Merged.ReduceID = d.i32("reduce")
 	case MergedBlockMetaSuccess:
 		f.RequestID, f.NumChunks = d.i64("request id"), d.i32("chunks")
 	default:
 		d.fail("unknown frame type %d", int8(f.Type))
 	}
+	// After the header, some types have an error text or a body.
 	switch f.Type {
 	case ChunkFetchFailure, RPCFailure, StreamFailure:
 		f.Error = d.string("error text")
@@ -114,7 +120,7 @@ func DecodeFrame(p []byte) (Frame, error) {
 // (StreamResponse, UploadStream), the caller then sends ByteCount bytes.
 func AppendFrame(p []byte, f Frame) []byte {
 	start := len(p)
-	p = append(appendI64(p, 0), byte(f.Type))
+	p = append(appendI64(p, 0), byte(f.Type)) // the length is filled in at the end
 	switch f.Type {
 	case ChunkFetchRequest, ChunkFetchSuccess, ChunkFetchFailure:
 		p = appendI32(appendI64(p, f.StreamID), f.ChunkIndex)

@@ -32,6 +32,7 @@ const (
 	tagCount                       = 20
 )
 
+// tagNames has Spark's name for each Tag.
 var tagNames = [tagCount]string{
 	"OpenBlocks", "UploadBlock", "RegisterExecutor", "StreamHandle", "RegisterDriver", "ShuffleServiceHeartbeat",
 	"UploadBlockStream", "RemoveBlocks", "BlocksRemoved", "FetchShuffleBlocks", "GetLocalDirsForExecutors",
@@ -49,7 +50,9 @@ func (t Tag) String() string {
 
 // Message is one of the message structs of this package.
 type Message interface {
+	// Tag returns the type of the message.
 	Tag() Tag
+	// append appends the encoded fields of the message, without its tag, to p.
 	append(p []byte) []byte
 }
 
@@ -74,6 +77,8 @@ func DecodeMessage(body []byte) (Message, error) {
 	return m, nil
 }
 
+// decodeFields decodes the fields of a message with the given tag, and leaves any error in d. The fields of each
+// composite literal are in their order on the wire, because Go evaluates the calls from left to right.
 func decodeFields(d *decoder, tag Tag) Message {
 	switch tag {
 	case TagOpenBlocks:
@@ -92,7 +97,7 @@ func decodeFields(d *decoder, tag Tag) Message {
 	case TagBlocksRemoved:
 		return BlocksRemoved{N: d.i32("removed blocks")}
 	case TagFetchShuffleBlocks:
-		return decodeFetch(d)
+		return decodeFetchShuffleBlocks(d)
 	case TagGetLocalDirs:
 		return GetLocalDirs{AppID: d.string("app id"), ExecIDs: d.strings("executor ids")}
 	case TagLocalDirs:
@@ -160,7 +165,8 @@ type FetchShuffleBlocks struct {
 	Batch         bool
 }
 
-// NewFetchShuffleBlocks flattens the reduce ids of each map.
+// NewFetchShuffleBlocks returns a request for the reduce ids reduces[i] of each map maps[i]. It flattens reduces into
+// ReduceCounts and ReduceIDs.
 func NewFetchShuffleBlocks(app, exec string, shuffle int32, maps []int64, reduces [][]int32, batch bool) FetchShuffleBlocks {
 	m := FetchShuffleBlocks{AppID: app, ExecID: exec, ShuffleID: shuffle, MapIDs: maps, Batch: batch}
 	for _, r := range reduces {
@@ -215,6 +221,8 @@ type Unsupported struct {
 	Fields []byte // aliases the body
 }
 
+// The methods below implement Message.
+
 func (OpenBlocks) Tag() Tag         { return TagOpenBlocks }
 func (RegisterExecutor) Tag() Tag   { return TagRegisterExecutor }
 func (StreamHandle) Tag() Tag       { return TagStreamHandle }
@@ -268,19 +276,21 @@ func (m DiagnoseCorruption) append(p []byte) []byte {
 func (m CorruptionCause) append(p []byte) []byte { return append(p, byte(m.Cause)) }
 func (m Unsupported) append(p []byte) []byte     { return append(p, m.Fields...) }
 
-func decodeFetch(d *decoder) FetchShuffleBlocks {
+// decodeFetchShuffleBlocks decodes a FetchShuffleBlocks message. On the wire, each map has its own array of reduce IDs.
+// They are decoded into one slice, so that the number of allocations does not grow with the number of maps.
+func decodeFetchShuffleBlocks(d *decoder) FetchShuffleBlocks {
 	m := FetchShuffleBlocks{AppID: d.string("app id"), ExecID: d.string("executor id"),
 		ShuffleID: d.i32("shuffle"), MapIDs: d.i64s("map ids")}
-	k := d.count(4, "reduce id lists")
-	if d.err == nil && k != len(m.MapIDs) {
-		d.fail("%d map ids but %d reduce id lists", len(m.MapIDs), k)
+	lists := d.count(4, "reduce id lists")
+	if d.err == nil && lists != len(m.MapIDs) {
+		d.fail("%d map ids but %d reduce id lists", len(m.MapIDs), lists)
 	}
 	if d.err != nil {
 		return m
 	}
-	m.ReduceCounts = make([]int32, 0, k)
-	m.ReduceIDs = make([]int32, 0, (len(d.p)-4*k)/4) // exact if the frame is well-formed
-	for i := 0; i < k && d.err == nil; i++ {
+	m.ReduceCounts = make([]int32, 0, lists)
+	m.ReduceIDs = make([]int32, 0, (len(d.p)-4*lists)/4) // exact if the frame is well-formed
+	for i := 0; i < lists && d.err == nil; i++ {
 		n := d.count(4, "reduce ids")
 		m.ReduceIDs = d.appendI32s(m.ReduceIDs, n, "reduce ids")
 		m.ReduceCounts = append(m.ReduceCounts, int32(n))
@@ -304,6 +314,8 @@ func (m FetchShuffleBlocks) append(p []byte) []byte {
 	return appendBool(p, m.Batch)
 }
 
+// decodeLocalDirs decodes a LocalDirs message. On the wire, the executor IDs are followed by the number of directories
+// of each executor, and then by one array with all the directories.
 func decodeLocalDirs(d *decoder) LocalDirs {
 	m := LocalDirs{ExecIDs: d.strings("executor ids")}
 	counts := d.i32s("directory counts")

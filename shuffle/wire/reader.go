@@ -26,6 +26,7 @@ type FrameError struct {
 	RequestID int64
 }
 
+// Error returns the text of e.Err.
 func (e *FrameError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the reason.
@@ -40,30 +41,29 @@ type Budget interface {
 	Release(n int64)
 }
 
-// growStep is how much memory an unfinished large frame gets at a time. If a peer
-// announces a large frame and then stalls, it occupies at most this much more than it
-// has sent.
+// growStep is the size of the first allocation for a large frame. After that, the buffer doubles each time it is full.
+// So a peer that announces a large frame and then stalls occupies only growStep bytes, or twice what it has sent.
 const growStep = 32 << 10
 
 // Reader extracts frames from a byte stream. It is not safe for concurrent use.
 type Reader struct {
-	br     *bufio.Reader
-	max    int64
-	budget Budget
-	skip   int   // bytes of the last frame that are still in br
-	held   int64 // bytes acquired for the last frame
-	// Started, if set, is called when the first bytes of a frame have arrived.
+	br       *bufio.Reader
+	maxSize  int64  // limit on a frame's length, in bytes
+	budget   Budget // nil means no limit
+	skip     int    // bytes of the last frame that are still in br
+	acquired int64  // bytes acquired from budget for the last frame
+	// Started, if set, is called when the length field of a frame has arrived.
 	Started func()
 }
 
-// NewReader reads frames of at most max bytes from br. Frames that fit into br's
-// buffer are decoded in place; larger ones take memory from budget (nil: no limit).
-func NewReader(br *bufio.Reader, max int64, budget Budget) *Reader {
-	return &Reader{br: br, max: min(max, maxFrame), budget: budget}
+// NewReader returns a Reader for frames of at most maxSize bytes from br. Frames that fit into br's buffer are decoded
+// in place. Larger ones take memory from budget, which may be nil for no limit.
+func NewReader(br *bufio.Reader, maxSize int64, budget Budget) *Reader {
+	return &Reader{br: br, maxSize: min(maxSize, maxFrame), budget: budget}
 }
 
-// Reset continues with another byte stream, for example when encryption starts. It
-// returns the bytes that were read ahead.
+// Reset makes r continue with src, for example when encryption starts. It returns the bytes that r has read ahead from
+// the previous stream. The last frame becomes invalid.
 func (r *Reader) Reset(src io.Reader) (ahead []byte) {
 	r.release()
 	if n := r.br.Buffered(); n > 0 {
@@ -75,7 +75,7 @@ func (r *Reader) Reset(src io.Reader) (ahead []byte) {
 }
 
 // SetMax changes the limit for frames, for example once a peer has authenticated.
-func (r *Reader) SetMax(max int64) { r.max = min(max, maxFrame) }
+func (r *Reader) SetMax(maxSize int64) { r.maxSize = min(maxSize, maxFrame) }
 
 // Raw returns a reader for the bytes that follow a frame (StreamResponse,
 // UploadStream). The last frame becomes invalid.
@@ -84,14 +84,15 @@ func (r *Reader) Raw() io.Reader {
 	return r.br
 }
 
+// release gives up the last frame: it discards the frame's bytes from the buffer, or returns its memory to the budget.
 func (r *Reader) release() {
 	if r.skip > 0 {
 		r.br.Discard(r.skip) // cannot fail: the bytes were peeked
 		r.skip = 0
 	}
-	if r.held > 0 {
-		r.budget.Release(r.held)
-		r.held = 0
+	if r.acquired > 0 {
+		r.budget.Release(r.acquired)
+		r.acquired = 0
 	}
 }
 
@@ -117,61 +118,70 @@ func (r *Reader) Next() (Frame, error) {
 	switch {
 	case length <= lengthSize:
 		return Frame{}, &FrameError{Err: fmt.Errorf("%w: Frame length should be positive: %d", ErrMalformed, length-lengthSize)}
-	case length > r.max:
-		return Frame{}, r.refuse(length, fmt.Errorf("%w: Too large frame: %d, limit %d", ErrFrameTooLarge, length-lengthSize, r.max))
+	case length > r.maxSize:
+		return Frame{}, r.reject(length, fmt.Errorf("%w: Too large frame: %d, limit %d", ErrFrameTooLarge, length-lengthSize, r.maxSize))
 	case length <= int64(r.br.Size()):
-		return r.small(int(length))
+		return r.readInPlace(int(length))
 	}
-	return r.large(length)
+	return r.readLarge(length)
 }
 
-func (r *Reader) small(n int) (Frame, error) {
+// readInPlace decodes a frame of n bytes directly from the buffer, without copying it. The bytes stay in the buffer
+// until release.
+func (r *Reader) readInPlace(n int) (Frame, error) {
 	p, err := r.br.Peek(n)
 	if err != nil {
-		return Frame{}, unexpected(err)
+		return Frame{}, unexpectedEOF(err)
 	}
 	r.skip = n
 	return DecodeFrame(p[lengthSize:])
 }
 
-func (r *Reader) large(length int64) (Frame, error) {
+// readLarge reads a frame that does not fit into the buffer. It acquires memory step by step as the frame arrives,
+// rather than trusting the announced length.
+func (r *Reader) readLarge(length int64) (Frame, error) {
 	r.br.Discard(lengthSize)
-	left := length - lengthSize
+	remaining := length - lengthSize
 	var p []byte
-	for left > 0 {
-		n := min(left, max(growStep, int64(len(p)))) // doubling keeps the cost of copying linear
+	for remaining > 0 {
+		n := min(remaining, max(growStep, int64(len(p)))) // doubling keeps the cost of copying linear
 		if r.budget != nil {
 			if !r.budget.Acquire(n) {
-				return Frame{}, refused(p, fmt.Errorf("%w: %d of %d bytes read; try again later or send smaller requests",
+				return Frame{}, newFrameError(p, fmt.Errorf("%w: %d of %d bytes read; try again later or send smaller requests",
 					ErrNoMemory, len(p), length))
 			}
-			r.held += n
+			r.acquired += n
 		}
 		got := len(p)
 		p = append(make([]byte, 0, got+int(n)), p...)[:got+int(n)]
 		if _, err := io.ReadFull(r.br, p[got:]); err != nil {
-			return Frame{}, unexpected(err)
+			return Frame{}, unexpectedEOF(err)
 		}
-		left -= n
+		remaining -= n
 	}
 	return DecodeFrame(p)
 }
 
-// refuse peeks at the start of a rejected frame to find the request ID to respond to.
-func (r *Reader) refuse(length int64, err error) error {
+// reject returns a *FrameError for a frame that is still unread. It peeks at the frame's length field, type and request
+// ID, so that the caller can respond.
+func (r *Reader) reject(length int64, err error) error {
 	p, _ := r.br.Peek(int(min(length, lengthSize+1+8)))
-	return refused(p[min(lengthSize, len(p)):], err)
+	return newFrameError(p[min(lengthSize, len(p)):], err)
 }
 
-func refused(p []byte, err error) *FrameError {
+// newFrameError returns a *FrameError for err. p is what has arrived of the frame after its length field. If p starts
+// with the 1-byte type and the 8-byte ID of an RPC request, the error identifies that request.
+func newFrameError(p []byte, err error) *FrameError {
 	e := &FrameError{Err: err}
 	if len(p) >= 9 && FrameType(p[0]) == RPCRequest {
-		e.Known, e.Type, e.RequestID = true, RPCRequest, int64(binary.BigEndian.Uint64(p[1:]))
+		e.Known, e.Type = true, RPCRequest
+		e.RequestID = int64(binary.BigEndian.Uint64(p[1:]))
 	}
 	return e
 }
 
-func unexpected(err error) error {
+// unexpectedEOF converts io.EOF in the middle of a frame to io.ErrUnexpectedEOF.
+func unexpectedEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}

@@ -29,13 +29,13 @@ const MaxErrorText = 4 << 10
 // ErrTooLarge means that a call was not sent because of its size.
 var ErrTooLarge = errors.New("the call is too large")
 
-// Options configure an HTTP.
+// Options configures an HTTP client.
 type Options struct {
 	Timeout     time.Duration // to connect, and for the TLS handshake
 	TLS         *tls.Config
-	Dialer      mesosutil.Dialer
+	Dialer      mesosutil.Dialer // nil means TCP
 	Codec       mesosutil.Codec
-	Credentials *mesosutil.Credentials
+	Credentials *mesosutil.Credentials // may be nil; sent only if they include a secret
 }
 
 // HTTP is a client for Mesos' HTTP APIs. Its only state is its idle connections, and it is safe for
@@ -76,17 +76,19 @@ func New(o Options) (*HTTP, error) {
 // Close closes idle connections.
 func (h *HTTP) Close() { h.Client.CloseIdleConnections() }
 
-// Do sends a request. It does not follow redirects.
+// Do sends a request. It does not follow redirects, so that the caller can decide where calls and credentials go.
 func (h *HTTP) Do(req *http.Request) (*http.Response, error) { return h.Client.Do(req) }
 
-// Request creates the HTTP request for a call. It returns ErrTooLarge if the call exceeds the size limit.
+// Request encodes call, and returns the POST request that sends it to the URL endpoint. The error wraps ErrTooLarge if
+// the encoded call exceeds mesossize.MaxCall.
 func (h *HTTP) Request(ctx context.Context, endpoint string, call encoding.Marshaler) (*http.Request, error) {
 	var body bytes.Buffer
 	if err := h.Codec.NewEncoder(encoding.SinkWriter(&body)).Encode(call); err != nil {
 		return nil, fmt.Errorf("encoding %T: %w", call, err)
 	}
 	if body.Len() > mesossize.MaxCall {
-		return nil, fmt.Errorf("%w: it has %d bytes, and at most %d are allowed; send less at a time", ErrTooLarge, body.Len(), mesossize.MaxCall)
+		return nil, fmt.Errorf("%w: it has %d bytes, and at most %d are allowed; send less at a time",
+			ErrTooLarge, body.Len(), mesossize.MaxCall)
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, &body)
 	if err != nil {
@@ -101,7 +103,7 @@ func (h *HTTP) Request(ctx context.Context, endpoint string, call encoding.Marsh
 	return req, nil
 }
 
-// ErrorText returns Mesos' error message on one line.
+// ErrorText reads at most MaxErrorText bytes of an error response, and returns them as one line of valid UTF-8.
 func ErrorText(body io.Reader) string {
 	raw, _ := io.ReadAll(io.LimitReader(body, MaxErrorText))
 	return strings.Join(strings.Fields(strings.ToValidUTF8(string(raw), "?")), " ")

@@ -13,10 +13,15 @@ import (
 )
 
 const (
-	maxRecordHeader  = 20       // digits of the largest uint64
-	keepRecordBuffer = 64 << 10 // a larger buffer is not reused for the next record
-	readBuffer       = 32 << 10
-	recordGrowth     = 16 // how much more is read at once than a record has so far
+	// maxRecordHeader is the maximum length of a record's header: the number of digits of the largest uint64.
+	maxRecordHeader = 20
+	// maxReusedBuffer is the size of the largest buffer that is kept for the next record, so that one large event does
+	// not occupy memory for the rest of the stream.
+	maxReusedBuffer = 64 << 10
+	// readBufferSize is the size of the read buffer, and of the first allocation for a large record.
+	readBufferSize = 32 << 10
+	// recordGrowthFactor limits each further allocation for a record to this multiple of the bytes received so far.
+	recordGrowthFactor = 16
 )
 
 // RecordReader reads RecordIO (decimal length, newline, that many bytes) and
@@ -24,18 +29,18 @@ const (
 // above 4 MiB unless it is given a buffer of half the limit up front, and which
 // panics on a length of 2⁶³ or more.
 type RecordReader struct {
-	src   *bufio.Reader
-	limit int
-	buf   []byte
+	src     *bufio.Reader
+	maxSize int    // of one record, in bytes
+	buf     []byte // reused from one record to the next
 }
 
-// NewRecordReader reads records of at most limit bytes.
-func NewRecordReader(src io.Reader, limit int) *RecordReader {
-	return &RecordReader{src: bufio.NewReaderSize(src, readBuffer), limit: limit}
+// NewRecordReader returns a reader for the records in src. A record of more than maxSize bytes is an error.
+func NewRecordReader(src io.Reader, maxSize int) *RecordReader {
+	return &RecordReader{src: bufio.NewReaderSize(src, readBufferSize), maxSize: maxSize}
 }
 
-// ReadFrame returns the next record, which is valid until the next call. It
-// returns io.EOF only between two records.
+// ReadFrame returns the next record that is not empty. The record is valid until the next call. ReadFrame returns
+// io.EOF only if the stream ends between two records.
 func (r *RecordReader) ReadFrame() ([]byte, error) {
 	for {
 		size, err := r.readSize()
@@ -49,12 +54,13 @@ func (r *RecordReader) ReadFrame() ([]byte, error) {
 	}
 }
 
-// readRecord allocates in proportion to the data that has arrived, so a bogus length costs little.
+// readRecord reads the size bytes of a record. It allocates in proportion to the data that has arrived, so that a bogus
+// length costs little memory.
 func (r *RecordReader) readRecord(size int) ([]byte, error) {
 	record := r.buf[:0]
 	for len(record) < size {
 		have := len(record)
-		more := min(size-have, max(recordGrowth*have, readBuffer))
+		more := min(size-have, max(recordGrowthFactor*have, readBufferSize))
 		record = slices.Grow(record, more)[:have+more]
 		if _, err := io.ReadFull(r.src, record[have:]); err != nil {
 			if errors.Is(err, io.EOF) {
@@ -63,12 +69,13 @@ func (r *RecordReader) readRecord(size int) ([]byte, error) {
 			return nil, err
 		}
 	}
-	if cap(record) <= keepRecordBuffer {
+	if cap(record) <= maxReusedBuffer {
 		r.buf = record
 	}
 	return record, nil
 }
 
+// readSize reads a record's header, including the newline, and returns the length of the record.
 func (r *RecordReader) readSize() (int, error) {
 	var digits [maxRecordHeader]byte
 	for n := 0; ; n++ {
@@ -87,13 +94,14 @@ func (r *RecordReader) readSize() (int, error) {
 	}
 }
 
+// parseSize parses the digits of a header, and checks the length against r.maxSize.
 func (r *RecordReader) parseSize(digits []byte) (int, error) {
 	size, err := strconv.ParseUint(string(bytes.TrimSpace(digits)), 10, 64)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %q is not a length", mesosutil.ErrRecord, digits)
 	}
-	if size > uint64(r.limit) {
-		return 0, fmt.Errorf("%w: %d bytes, at most %d are allowed (Config.MaxRecordBytes)", mesosutil.ErrRecord, size, r.limit)
+	if size > uint64(r.maxSize) {
+		return 0, fmt.Errorf("%w: %d bytes, at most %d are allowed (Config.MaxRecordBytes)", mesosutil.ErrRecord, size, r.maxSize)
 	}
 	return int(size), nil
 }

@@ -60,7 +60,7 @@ func TestRecordReaderSplitsRecordsAndRefusesMalformedOnes(t *testing.T) {
 }
 
 func TestLargeRecordsGiveTheirBufferBack(t *testing.T) {
-	large := strings.Repeat("x", 3*keepRecordBuffer)
+	large := strings.Repeat("x", 3*maxReusedBuffer)
 	r := NewRecordReader(strings.NewReader(fmt.Sprintf("%d\n%s1\ny", len(large), large)), len(large))
 	if frame, err := r.ReadFrame(); err != nil || string(frame) != large {
 		t.Fatalf("ReadFrame = %d bytes, %v, want the record of %d bytes", len(frame), err, len(large))
@@ -68,8 +68,8 @@ func TestLargeRecordsGiveTheirBufferBack(t *testing.T) {
 	frame, err := r.ReadFrame()
 	assert.NoError(t, err)
 	assert.Equal(t, "the small record", string(frame), "y")
-	if cap(r.buf) > keepRecordBuffer {
-		t.Fatalf("the buffer's capacity after the small record: got %v, want at most %v", cap(r.buf), keepRecordBuffer)
+	if cap(r.buf) > maxReusedBuffer {
+		t.Fatalf("the buffer's capacity after the small record: got %v, want at most %v", cap(r.buf), maxReusedBuffer)
 	}
 }
 

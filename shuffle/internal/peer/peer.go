@@ -16,35 +16,36 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
-// Client is one connection. One goroutine may send while another reads;
-// otherwise, it is not safe for concurrent use.
+// Client is one connection to a shuffle service. One goroutine may send while another reads; otherwise, it is not safe
+// for concurrent use.
 type Client struct {
 	Conn    net.Conn
 	frames  *wire.Reader
-	buf     *bufio.Reader
-	channel auth.Channel
-	nextID  int64
-	out     []byte
+	buf     *bufio.Reader // the buffer from which frames reads
+	channel auth.Channel  // encrypts the output; nil if there is no encryption, or if rpctls.Conn applies it
+	nextID  int64         // incremented for each RPC to give its request ID
+	out     []byte        // reused by Send
 }
 
-// readBuffer is large, so reading blocks needs few system calls.
-const readBuffer = 256 << 10
+// readBufferSize is the size of Dial's read buffer. It is large, so that reading blocks needs few system calls.
+const readBufferSize = 256 << 10
 
-// maxFrame is larger than any block in a test.
+// maxFrame is Dial's limit on the size of a frame, which is larger than any block in a test.
 const maxFrame = 1 << 30
 
-// Failure is a failure returned by the service.
+// Failure is the error for a request to which the service has responded with a failure frame.
 type Failure struct{ Text string }
 
+// Error returns the service's message.
 func (f *Failure) Error() string { return f.Text }
 
-// Dial connects, and authenticates if handshake is not nil.
+// Dial connects to the service at addr without TLS, and authenticates if handshake is not nil.
 func Dial(addr string, handshake *auth.Client) (*Client, error) {
 	nc, err := net.DialTimeout("tcp", addr, 10*time.Second)
 	if err != nil {
 		return nil, err
 	}
-	c := New(nc, readBuffer, maxFrame)
+	c := New(nc, readBufferSize, maxFrame)
 	if handshake == nil {
 		return c, nil
 	}
@@ -55,22 +56,23 @@ func Dial(addr string, handshake *auth.Client) (*Client, error) {
 	return c, nil
 }
 
-// New creates a client on an existing connection. buffer is the size of the
-// read buffer, largest the maximum frame size.
-func New(nc net.Conn, buffer int, largest int64) *Client {
-	c := &Client{Conn: nc, buf: bufio.NewReaderSize(nc, buffer)}
-	c.frames = wire.NewReader(c.buf, largest, nil)
+// New returns a client for an existing connection. It reads through a buffer of bufferSize bytes, and rejects frames of
+// more than maxFrameSize bytes.
+func New(nc net.Conn, bufferSize int, maxFrameSize int64) *Client {
+	c := &Client{Conn: nc, buf: bufio.NewReaderSize(nc, bufferSize)}
+	c.frames = wire.NewReader(c.buf, maxFrameSize, nil)
 	return c
 }
 
-// Authenticate performs the handshake. It must come first on a connection.
+// Authenticate performs the handshake, and turns on encryption if the handshake negotiates it. It must precede all
+// other requests on the connection.
 func (c *Client) Authenticate(handshake *auth.Client) error {
 	channel, err := handshake.Run(func(body []byte) ([]byte, error) { return c.Call(body) })
 	if err != nil {
 		return err
 	}
-	if secure, ok := c.Conn.(*rpctls.Conn); ok && channel != nil {
-		secure.Encrypt(channel)
+	if tlsConn, ok := c.Conn.(*rpctls.Conn); ok && channel != nil {
+		tlsConn.Encrypt(channel)
 	} else if channel != nil {
 		c.channel = channel
 		c.frames.Reset(channel.Reader(c.Conn)) // the server never speaks first, so nothing was read ahead
@@ -81,7 +83,7 @@ func (c *Client) Authenticate(handshake *auth.Client) error {
 // Close closes the connection.
 func (c *Client) Close() { c.Conn.Close() }
 
-// Write sends raw bytes, encrypted if the connection is.
+// Write sends raw bytes, which it encrypts if the connection is encrypted. It does not modify p.
 func (c *Client) Write(p []byte) error {
 	if c.channel != nil {
 		p = c.channel.Seal(bytes.Clone(p))
@@ -99,10 +101,11 @@ func (c *Client) Send(frames ...wire.Frame) error {
 	return c.Write(c.out)
 }
 
-// Next reads a frame; it is valid until the next call.
+// Next reads the next frame, which is valid until the following read.
 func (c *Client) Next() (wire.Frame, error) { return c.frames.Next() }
 
-// Call sends the body of an RPC and returns the body of the response.
+// Call sends the body of an RPC, and returns the body of the response. No other response may be outstanding. If the
+// service responds with a failure, the error is a *Failure.
 func (c *Client) Call(body []byte) ([]byte, error) {
 	c.nextID++
 	if err := c.Send(wire.Frame{Type: wire.RPCRequest, RequestID: c.nextID, Body: body}); err != nil {
@@ -131,15 +134,15 @@ func (c *Client) RPC(m wire.Message) (wire.Message, error) {
 	return wire.DecodeMessage(raw)
 }
 
-// Open requests a stream.
+// Open sends m, an OpenBlocks or FetchShuffleBlocks message, and returns the handle of the new stream.
 func (c *Client) Open(m wire.Message) (wire.StreamHandle, error) {
-	answer, err := c.RPC(m)
+	response, err := c.RPC(m)
 	if err != nil {
 		return wire.StreamHandle{}, err
 	}
-	h, ok := answer.(wire.StreamHandle)
+	h, ok := response.(wire.StreamHandle)
 	if !ok {
-		return h, fmt.Errorf("%T instead of a stream handle", answer)
+		return h, fmt.Errorf("%T instead of a stream handle", response)
 	}
 	return h, nil
 }
@@ -187,14 +190,15 @@ func (c *Client) Stream(stream int64, index int32) ([]byte, error) {
 	return p, err
 }
 
-// SkipChunk discards the response to a chunk request and returns its size. It is the cheapest way to consume a
-// chunk.
+// SkipChunk discards the response to a chunk request, and returns the size of the chunk. It is the cheapest way to
+// consume a chunk, because it neither decodes nor copies a successful response.
 func (c *Client) SkipChunk() (int64, error) {
 	c.frames.Raw() // release the last frame, which may still be in the buffer
 	head, err := c.buf.Peek(wire.ChunkHeaderSize)
 	if err != nil {
 		return 0, err
 	}
+	// A frame starts with its length, as 8 big-endian bytes that count themselves, followed by its type.
 	if wire.FrameType(head[8]) != wire.ChunkFetchSuccess {
 		f, err := c.Next()
 		if err == nil {

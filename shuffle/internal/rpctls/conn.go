@@ -11,87 +11,95 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/auth"
 )
 
-// FirstByte begins every TLS connection. Without TLS, the first byte is the top of a 64-bit length, which is zero.
+// FirstByte begins every TLS connection: it is the type of a handshake record. Without TLS, the first byte is the most
+// significant one of a frame's 64-bit length, which is zero.
 const FirstByte = 0x16
 
-// Conn is a TLS connection. One goroutine may write while another reads.
+// Conn is a TLS connection that combines the records of each Write, and that can apply Spark's own encryption below
+// TLS. One goroutine may write while another reads.
 type Conn struct {
 	*tls.Conn
 	socket *socket
 }
 
-// Server returns the service's side of a connection whose FirstByte has been read.
+// Server returns the service's side of a TLS connection. The caller must already have read FirstByte from nc, and
+// Server replays that byte for the handshake.
 func Server(nc net.Conn, cfg *tls.Config) *Conn {
 	s := &socket{Conn: nc, in: io.MultiReader(bytes.NewReader([]byte{FirstByte}), nc)}
 	return &Conn{tls.Server(s, cfg), s}
 }
 
-// Client returns the client's side of a connection.
+// Client returns the client's side of a TLS connection over nc.
 func Client(nc net.Conn, cfg *tls.Config) *Conn {
 	s := &socket{Conn: nc, in: nc}
 	return &Conn{tls.Client(s, cfg), s}
 }
 
-// Encrypt adds the encryption that authentication has negotiated. Spark applies it to the TLS records, not to
-// the frames inside them. It must not be called during a Read or Write.
+// Encrypt adds the encryption that authentication has negotiated. Spark applies that encryption to the TLS records, not
+// to the frames inside them. Encrypt must not be called during a Read or Write.
 func (c *Conn) Encrypt(channel auth.Channel) {
 	c.socket.channel, c.socket.in = channel, channel.Reader(c.socket.in)
 }
 
-// Write sends p with one system call, where crypto/tls makes one for every 16 KiB.
+// Write sends p with one write to the socket, where crypto/tls would make one for every record of 16 KiB.
 func (c *Conn) Write(p []byte) (int, error) {
+	// Finish the handshake first, because its messages must not be held back in a batch.
 	if err := c.Handshake(); err != nil {
 		return 0, err
 	}
-	c.socket.hold()
+	c.socket.startBatch()
 	n, err := c.Conn.Write(p)
 	return n, cmp.Or(err, c.socket.flush())
 }
 
-// Close closes the connection without an alert, which could block. Frames have lengths, so truncation still shows.
+// Close closes the connection without sending TLS's closing alert, which could block. Frames carry their length, so the
+// peer can still detect a truncated one.
 func (c *Conn) Close() error { return c.socket.Close() }
 
-var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+// batchBuffers pools the buffers for socket.batch, so that a connection has one only during a Write.
+var batchBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
-// socket carries TLS records.
+// socket is the net.Conn below crypto/tls, which reads and writes TLS records through it.
 type socket struct {
 	net.Conn
-	in      io.Reader
-	channel auth.Channel // nil: records are sent as they are
+	in      io.Reader    // Conn, with FirstByte replayed or decryption added where necessary
+	channel auth.Channel // encrypts outgoing records; nil if they are sent as they are
 
-	mu   sync.Mutex    // reading TLS can cause writes too
-	held *bytes.Buffer // nil: records are sent at once
+	mu    sync.Mutex    // guards batch and serializes sends, because crypto/tls may also write during a Read
+	batch *bytes.Buffer // the records since startBatch; nil if records are sent at once
 }
 
 func (s *socket) Read(p []byte) (int, error) { return s.in.Read(p) }
 
+// Write adds p to the current batch, or sends it at once if there is none.
 func (s *socket) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.held != nil {
-		return s.held.Write(p)
+	if s.batch != nil {
+		return s.batch.Write(p)
 	}
 	return len(p), s.send(bytes.Clone(p))
 }
 
-// hold collects records until flush.
-func (s *socket) hold() {
+// startBatch makes Write collect records until flush is called.
+func (s *socket) startBatch() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.held = buffers.Get().(*bytes.Buffer)
+	s.batch = batchBuffers.Get().(*bytes.Buffer)
 }
 
+// flush sends the records that were collected since startBatch, and ends the batch.
 func (s *socket) flush() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	err := s.send(s.held.Bytes())
-	s.held.Reset()
-	buffers.Put(s.held)
-	s.held = nil
+	err := s.send(s.batch.Bytes())
+	s.batch.Reset()
+	batchBuffers.Put(s.batch)
+	s.batch = nil
 	return err
 }
 
-// send may overwrite p.
+// send encrypts p if necessary, and writes it to the network. It may overwrite p. The caller must hold s.mu.
 func (s *socket) send(p []byte) error {
 	if s.channel != nil {
 		p = s.channel.Seal(p)

@@ -21,52 +21,64 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// maxFile is the maximum size of a file of keys or certificates.
-const maxFile = 16 << 20
+// This file loads the keys and certificates that Settings names, from PEM files and PKCS#12 stores. Its functions pass
+// on the names of properties rather than their values, so that an error can say which property to correct.
 
-// store is the content of such a file.
-type store struct {
+// maxFileBytes is the maximum size of a file of keys or certificates.
+const maxFileBytes = 16 << 20
+
+// keyStore is the parsed contents of a PEM file or a PKCS#12 store.
+type keyStore struct {
 	certificates []*x509.Certificate
-	key          any
-	keyErr       error // why the key is unusable, which does not matter for the certificates
+	key          any   // the private key; nil if there is none, or if it is unusable
+	keyErr       error // why the key is unusable; the certificates can be used regardless
 }
 
-// hasPEMPair reports whether both privateKey and certChain are set. Spark then ignores its stores.
+// hasPEMPair reports whether both privateKey and certChain are set. Spark then ignores the key store and the trust
+// store.
 func (s Settings) hasPEMPair() bool {
 	return s.get(sparkconf.SSLPrivateKey.Name) != "" && s.get(sparkconf.SSLCertChain.Name) != ""
 }
 
+// keyPair loads the service's private key and its certificate chain, from privateKey and certChain if both are set, and
+// otherwise from the key store. If the password for that source is not set, spark.ssl.rpc.keyPassword is used.
 func (s Settings) keyPair() (tls.Certificate, error) {
-	keyFile, chainFile, password := sparkconf.SSLKeyStore.Name, sparkconf.SSLKeyStore.Name, sparkconf.SSLKeyStorePassword.Name
+	keyProp, chainProp := sparkconf.SSLKeyStore.Name, sparkconf.SSLKeyStore.Name
+	passwordProp := sparkconf.SSLKeyStorePassword.Name
 	switch {
 	case s.hasPEMPair():
-		keyFile, chainFile, password = sparkconf.SSLPrivateKey.Name, sparkconf.SSLCertChain.Name, sparkconf.SSLPrivateKeyPassword.Name
-	case s.get(keyFile) == "":
-		return tls.Certificate{}, fmt.Errorf("there is no key for TLS; set %s, or both %s and %s", keyFile, sparkconf.SSLPrivateKey.Name, sparkconf.SSLCertChain.Name)
+		keyProp, chainProp = sparkconf.SSLPrivateKey.Name, sparkconf.SSLCertChain.Name
+		passwordProp = sparkconf.SSLPrivateKeyPassword.Name
+	case s.get(keyProp) == "":
+		return tls.Certificate{}, fmt.Errorf("there is no key for TLS; set %s, or both %s and %s",
+			keyProp, sparkconf.SSLPrivateKey.Name, sparkconf.SSLCertChain.Name)
 	}
-	if s.get(password) == "" && s.get(sparkconf.SSLKeyPassword.Name) != "" {
-		password = sparkconf.SSLKeyPassword.Name
+	if s.get(passwordProp) == "" && s.get(sparkconf.SSLKeyPassword.Name) != "" {
+		passwordProp = sparkconf.SSLKeyPassword.Name
 	}
-	keys, err := s.open(keyFile, password)
+	keys, err := s.loadStore(keyProp, passwordProp)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
 	key, ok := keys.key.(crypto.Signer)
 	if !ok {
-		return tls.Certificate{}, fmt.Errorf("%s: %s: %w", keyFile, s.get(keyFile), cmp.Or(keys.keyErr, errors.New("it contains no private key")))
+		return tls.Certificate{}, fmt.Errorf("%s: %s: %w",
+			keyProp, s.get(keyProp), cmp.Or(keys.keyErr, errors.New("it contains no private key")))
 	}
-	chain, err := s.open(chainFile, password)
+	chain, err := s.loadStore(chainProp, passwordProp)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
 	pair := chainOf(key, chain.certificates)
 	if pair.Leaf == nil {
-		return pair, fmt.Errorf("%s: %s contains no certificate for the private key", chainFile, s.get(chainFile))
+		return pair, fmt.Errorf("%s: %s contains no certificate for the private key", chainProp, s.get(chainProp))
 	}
 	return pair, nil
 }
 
-// chainOf picks a key's certificate and its issuers. A store has no order, and may hold unrelated certificates.
+// chainOf builds the certificate chain for key out of all: the key's own certificate, followed by each issuer in turn.
+// A store has no order, and may hold unrelated certificates. The result has no Leaf if no certificate matches key.
+// chainOf overwrites the elements of all.
 func chainOf(key crypto.Signer, all []*x509.Certificate) tls.Certificate {
 	pair := tls.Certificate{PrivateKey: key}
 	i := slices.IndexFunc(all, func(c *x509.Certificate) bool {
@@ -76,32 +88,33 @@ func chainOf(key crypto.Signer, all []*x509.Certificate) tls.Certificate {
 	for i >= 0 {
 		last := all[i]
 		pair.Leaf, pair.Certificate = cmp.Or(pair.Leaf, last), append(pair.Certificate, last.Raw)
-		all = slices.DeleteFunc(all, last.Equal)
+		all = slices.DeleteFunc(all, last.Equal) // so that the loop ends at a self-signed certificate
 		i = slices.IndexFunc(all, func(c *x509.Certificate) bool { return last.CheckSignatureFrom(c) == nil })
 	}
 	return pair
 }
 
-// roots returns the certificates that a client trusts, or nil if none are configured.
+// roots loads the certificates that a client trusts, or returns nil if none are configured. They come from trustStore,
+// or from certChain if there is no trust store or if hasPEMPair is true.
 func (s Settings) roots() ([]*x509.Certificate, error) {
-	file := sparkconf.SSLTrustStore.Name
-	if s.hasPEMPair() || s.get(file) == "" {
-		file = sparkconf.SSLCertChain.Name
+	pathProp := sparkconf.SSLTrustStore.Name
+	if s.hasPEMPair() || s.get(pathProp) == "" {
+		pathProp = sparkconf.SSLCertChain.Name
 	}
-	if s.get(file) == "" {
+	if s.get(pathProp) == "" {
 		return nil, nil
 	}
-	trusted, err := s.open(file, sparkconf.SSLTrustStorePassword.Name)
+	trusted, err := s.loadStore(pathProp, sparkconf.SSLTrustStorePassword.Name)
 	if err != nil {
 		return nil, err
 	}
 	if len(trusted.certificates) == 0 {
-		return nil, fmt.Errorf("%s: %s contains no certificate", file, s.get(file))
+		return nil, fmt.Errorf("%s: %s contains no certificate", pathProp, s.get(pathProp))
 	}
 	return trusted.certificates, nil
 }
 
-func pool(certificates []*x509.Certificate) *x509.CertPool {
+func newCertPool(certificates []*x509.Certificate) *x509.CertPool {
 	p := x509.NewCertPool()
 	for _, c := range certificates {
 		p.AddCert(c)
@@ -109,57 +122,61 @@ func pool(certificates []*x509.Certificate) *x509.CertPool {
 	return p
 }
 
-// open reads a file, given the properties with its path and password. It recognizes the format by content, because
-// keytool writes PKCS#12 even to a file named *.jks.
-func (s Settings) open(file, password string) (out store, err error) {
-	path := s.get(file)
+// loadStore reads the file that the property pathProp names, with the password in the property passwordProp. It
+// recognizes the format by the contents, because keytool writes PKCS#12 even to a file named *.jks.
+func (s Settings) loadStore(pathProp, passwordProp string) (out keyStore, err error) {
+	path := s.get(pathProp)
 	f, err := os.Open(path)
 	if err != nil {
-		return out, fmt.Errorf("%s: %w", file, err)
+		return out, fmt.Errorf("%s: %w", pathProp, err)
 	}
 	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, maxFile+1))
+	raw, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
 	switch text := textfile.Normalize(bytes.Clone(raw)); {
 	case err != nil:
-	case len(raw) > maxFile:
-		err = fmt.Errorf("it is larger than %d MiB", maxFile>>20)
+	case len(raw) > maxFileBytes:
+		err = fmt.Errorf("it is larger than %d MiB", maxFileBytes>>20)
+	// These are the magic numbers of JKS and JCEKS.
 	case bytes.HasPrefix(raw, []byte("\xfe\xed\xfe\xed")), bytes.HasPrefix(raw, []byte("\xce\xce\xce\xce")):
 		err = fmt.Errorf("JKS and JCEKS stores are not supported; convert it with: keytool -importkeystore -srckeystore %s -destkeystore %s -deststoretype PKCS12",
-			quote(path), quote(path+".p12"))
+			shellQuote(path), shellQuote(path+".p12"))
 	case bytes.Contains(text, []byte("-----BEGIN ")):
-		if out, err = parsePEM(text, s.get(password)); out.keyErr != nil {
+		if out, err = parsePEM(text, s.get(passwordProp)); out.keyErr != nil {
 			out.keyErr = fmt.Errorf("%w; check %s, or convert the key with: openssl pkcs8 -topk8 -v2 aes-256-cbc -in %s -out %s",
-				out.keyErr, s.describe(password), quote(path), quote(path+".new"))
+				out.keyErr, s.describePassword(passwordProp), shellQuote(path), shellQuote(path+".new"))
 		}
 	default:
-		if out, err = parsePKCS12(raw, s.get(password)); errors.Is(err, pkcs12.ErrIncorrectPassword) {
-			err = fmt.Errorf("the password is wrong; check %s", s.describe(password))
+		if out, err = parsePKCS12(raw, s.get(passwordProp)); errors.Is(err, pkcs12.ErrIncorrectPassword) {
+			err = fmt.Errorf("the password is wrong; check %s", s.describePassword(passwordProp))
 		}
 	}
 	if err != nil {
-		return out, fmt.Errorf("%s: %s: %w", file, path, err)
+		return out, fmt.Errorf("%s: %s: %w", pathProp, path, err)
 	}
 	return out, nil
 }
 
-// describe names the property of a password that has failed. It reveals no part of the value.
-func (s Settings) describe(password string) string {
-	if reference.MatchString(s.get(password)) {
-		return password + ", which refers to a variable or property that is not set"
+// describePassword names the property of a password that has failed, for an error message. It adds a hint if the value
+// contains an unresolved reference, but reveals no part of the value.
+func (s Settings) describePassword(passwordProp string) string {
+	if referencePattern.MatchString(s.get(passwordProp)) {
+		return passwordProp + ", which refers to a variable or property that is not set"
 	}
-	return password
+	return passwordProp
 }
 
-// quote quotes a path for a shell.
-func quote(path string) string { return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'" }
+// shellQuote quotes a path for a shell.
+func shellQuote(path string) string { return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'" }
 
-func parsePEM(text []byte, password string) (out store, err error) {
+// parsePEM returns the certificates and the last private key in text. An unusable key is reported in keyErr rather than
+// as an error, because a caller may need only the certificates.
+func parsePEM(text []byte, password string) (out keyStore, err error) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		switch block.Type {
 		case "CERTIFICATE":
 			c, err := x509.ParseCertificate(block.Bytes)
 			if err != nil {
-				return store{}, err
+				return keyStore{}, err
 			}
 			out.certificates = append(out.certificates, c)
 		case "PRIVATE KEY":
@@ -180,13 +197,15 @@ func parsePEM(text []byte, password string) (out store, err error) {
 	return out, nil
 }
 
-func parsePKCS12(raw []byte, password string) (store, error) {
+// parsePKCS12 parses raw as a key store, with one key and its certificates, or else as a trust store, with only
+// certificates.
+func parsePKCS12(raw []byte, password string) (keyStore, error) {
 	key, first, others, err := pkcs12.DecodeChain(raw, password)
 	if err == nil {
-		return store{key: key, certificates: append([]*x509.Certificate{first}, others...)}, nil
+		return keyStore{key: key, certificates: append([]*x509.Certificate{first}, others...)}, nil
 	}
 	if trusted, err := pkcs12.DecodeTrustStore(raw, password); err == nil {
-		return store{certificates: trusted}, nil
+		return keyStore{certificates: trusted}, nil
 	}
-	return store{}, fmt.Errorf("it must be a PEM file, or a PKCS#12 store with one password and at most one key: %w", err)
+	return keyStore{}, fmt.Errorf("it must be a PEM file, or a PKCS#12 store with one password and at most one key: %w", err)
 }

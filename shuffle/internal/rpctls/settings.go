@@ -25,13 +25,15 @@ type Settings struct {
 	conf sparkconf.Conf
 }
 
-// Read returns the settings. It fails only if it is unclear whether TLS is required.
+// Read returns the settings in properties. It fails only if spark.shuffle.service.tls.required is malformed. Server and
+// Client report all other mistakes, so that a caller can tolerate them when TLS is optional.
 func Read(properties map[string]string) (s Settings, err error) {
 	s.conf = sparkconf.New(properties)
 	s.Required, err = s.bool(sparkconf.ShuffleTLSRequired)
 	return s, err
 }
 
+// bool returns the value of a boolean property. A blank or missing value is false.
 func (s Settings) bool(key *sparkconf.Property[bool]) (bool, error) {
 	if strings.TrimSpace(key.Raw(s.conf)) == "" {
 		return false, nil
@@ -39,6 +41,7 @@ func (s Settings) bool(key *sparkconf.Property[bool]) (bool, error) {
 	return key.Get(s.conf)
 }
 
+// passwordVariables maps each password property to the environment variable in which Spark also looks for the password.
 var passwordVariables = map[string]string{
 	sparkconf.SSLKeyPassword.Name:        "_SPARK_SSL_RPC_KEY_PASSWORD",
 	sparkconf.SSLKeyStorePassword.Name:   "_SPARK_SSL_RPC_KEY_STORE_PASSWORD",
@@ -46,7 +49,8 @@ var passwordVariables = map[string]string{
 	sparkconf.SSLTrustStorePassword.Name: "_SPARK_SSL_RPC_TRUST_STORE_PASSWORD",
 }
 
-// get looks where Spark does: in spark.ssl.rpc, in the environment, and then in spark.ssl if that is enabled.
+// get returns the value of the named spark.ssl.rpc property, or "". It looks where Spark does: at the property itself,
+// at a password's environment variable, and then at the corresponding spark.ssl property if spark.ssl.enabled is true.
 func (s Settings) get(name string) string {
 	if value, set := s.conf.Lookup(name); set {
 		return s.expand(value, nil)
@@ -60,20 +64,22 @@ func (s Settings) get(name string) string {
 	return ""
 }
 
-var reference = regexp.MustCompile(`\$\{\S+?\}`)
+// referencePattern matches a reference in the value of a property, such as ${env:NAME}.
+var referencePattern = regexp.MustCompile(`\$\{\S+?\}`)
 
-// expand replaces ${env:NAME} and ${property}. It leaves unknown and circular references as they are.
-func (s Settings) expand(text string, outer []string) string {
-	return reference.ReplaceAllStringFunc(text, func(ref string) string {
+// expand replaces each ${env:NAME} and ${property} in text with its value, recursively. It leaves unknown and circular
+// references as they are. expanding lists the references that the callers are in the middle of expanding.
+func (s Settings) expand(text string, expanding []string) string {
+	return referencePattern.ReplaceAllStringFunc(text, func(ref string) string {
 		name := ref[2 : len(ref)-1]
 		value, set := s.conf.Lookup(name)
 		if variable, ok := strings.CutPrefix(name, "env:"); ok {
 			value, set = os.LookupEnv(variable)
 		}
-		if !set || slices.Contains(outer, name) {
+		if !set || slices.Contains(expanding, name) {
 			return ref
 		}
-		return s.expand(value, append(outer, name))
+		return s.expand(value, append(expanding, name))
 	})
 }
 
@@ -85,7 +91,7 @@ func (s Settings) NeedClientAuth() bool {
 
 // Server returns the configuration for a service, or nil if TLS is off.
 func (s Settings) Server() (*tls.Config, error) {
-	c, err := s.common("TLSv1.3")
+	c, err := s.baseConfig("TLSv1.3")
 	if c == nil {
 		return nil, err
 	}
@@ -102,7 +108,7 @@ func (s Settings) Server() (*tls.Config, error) {
 // service's certificate, but not the names in it. If there are no certificates to trust, VerifyConnection is nil,
 // and any service is accepted.
 func (s Settings) Client() (*tls.Config, error) {
-	c, err := s.common("TLS")
+	c, err := s.baseConfig("TLS")
 	if c == nil {
 		return nil, err
 	}
@@ -118,34 +124,38 @@ func (s Settings) Client() (*tls.Config, error) {
 	trusted.Store(&roots)
 	alwaysReload := strings.EqualFold(s.get(sparkconf.SSLTrustStoreReloading.Name), "true")
 	c.VerifyConnection = func(state tls.ConnectionState) error {
-		if !alwaysReload && verify(state.PeerCertificates, *trusted.Load()) == nil {
+		if !alwaysReload && verifyChain(state.PeerCertificates, *trusted.Load()) == nil {
 			return nil
 		}
-		// Unlike a driver, a node outlives the renewal of certificates.
-		if roots, err := s.roots(); err == nil { // the file may be half written
+		// Reload the trusted certificates, because a node, unlike a driver, runs long enough to see them renewed. After
+		// an error, keep the old ones: the file may be half written.
+		if roots, err := s.roots(); err == nil {
 			trusted.Store(&roots)
 		}
-		return verify(state.PeerCertificates, *trusted.Load())
+		return verifyChain(state.PeerCertificates, *trusted.Load())
 	}
 	return c, nil
 }
 
-// verify checks a service's chain. Like Java, it accepts a certificate that is itself trusted even after it has expired.
-func verify(chain, trusted []*x509.Certificate) error {
+// verifyChain checks that a service's certificate chain leads to a trusted certificate. Like Java, it accepts a
+// certificate that is itself trusted even after it has expired.
+func verifyChain(chain, trusted []*x509.Certificate) error {
 	if slices.ContainsFunc(trusted, chain[0].Equal) {
 		return nil
 	}
-	_, err := chain[0].Verify(x509.VerifyOptions{Roots: pool(trusted), Intermediates: pool(chain[1:])})
+	_, err := chain[0].Verify(x509.VerifyOptions{Roots: newCertPool(trusted), Intermediates: newCertPool(chain[1:])})
 	return err
 }
 
-// common returns a configuration with the protocol and ciphers, or nil if TLS is off.
-func (s Settings) common(defaultProtocol string) (*tls.Config, error) {
-	on, err := s.bool(sparkconf.SSL)
-	if err == nil && !on && s.Required {
+// baseConfig returns the part of the configuration that servers and clients share: the protocol versions and the cipher
+// suites. It returns nil if TLS is off, or along with an error. defaultProtocol applies if spark.ssl.rpc.protocol is
+// not set.
+func (s Settings) baseConfig(defaultProtocol string) (*tls.Config, error) {
+	enabled, err := s.bool(sparkconf.SSL)
+	if err == nil && !enabled && s.Required {
 		err = fmt.Errorf("%s needs %s=true", sparkconf.ShuffleTLSRequired.Name, sparkconf.SSL.Name)
 	}
-	if err != nil || !on {
+	if err != nil || !enabled {
 		return nil, err
 	}
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
@@ -162,6 +172,8 @@ func (s Settings) common(defaultProtocol string) (*tls.Config, error) {
 	if len(names) == 0 {
 		return c, nil
 	}
+	// Go ignores CipherSuites for TLS 1.3. So if no listed suite belongs to that version, MaxVersion has to rule it
+	// out.
 	c.MaxVersion = cmp.Or(c.MaxVersion, tls.VersionTLS13)
 	var newest uint16
 	for _, suite := range slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites()) {

@@ -21,25 +21,29 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/internal/wire"
 )
 
-// session is one subscription, from SUBSCRIBE to the end of the stream.
-type session struct {
+// subscription is one attempt to subscribe to the agent, from the SUBSCRIBE call to the end of the event stream. The
+// goroutine of Client.Run reads the events, and is the only one to use subscribed and shutdown. Once the agent has sent
+// SUBSCRIBED, a second goroutine sends the updates in the outbox.
+type subscription struct {
 	client     *Client
-	ctx        context.Context
+	ctx        context.Context // ends with the subscription; its cause is the reason
 	cancel     context.CancelCauseFunc
-	subscribed bool
-	shutdown   bool
-	sender     sync.WaitGroup
+	subscribed bool           // SUBSCRIBED has arrived
+	shutdown   bool           // SHUTDOWN has arrived
+	sender     sync.WaitGroup // waits for sendUpdates
 }
 
-func (s *session) run(ctx context.Context) error {
+// run sends SUBSCRIBE, and handles events until the stream ends. It returns the reason, which is never nil, after
+// sendUpdates has returned too.
+func (s *subscription) run(ctx context.Context) error {
 	c := s.client
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	defer s.sender.Wait()
-	defer s.cancel(errAgentStream)
+	defer s.cancel(errStreamEnded)
 	// This timeout applies until SUBSCRIBED. After that, the agent may be
 	// silent for half an hour, and only TCP keep-alives show whether it is
 	// alive.
-	timeout := time.AfterFunc(c.cfg.CallTimeout, func() { s.cancel(errNoAnswer) })
+	timeout := time.AfterFunc(c.cfg.CallTimeout, func() { s.cancel(errNoResponse) })
 	defer timeout.Stop()
 	resp, err := c.post(s.ctx, c.subscribeCall())
 	if err != nil {
@@ -48,7 +52,7 @@ func (s *session) run(ctx context.Context) error {
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusOK {
 		text := wire.ErrorText(resp.Body)
-		return &mesosutil.CallError{Call: "SUBSCRIBE", Kind: refusal(resp.StatusCode, text), Status: resp.StatusCode, Detail: text}
+		return &mesosutil.CallError{Call: "SUBSCRIBE", Kind: classifyResponse(resp.StatusCode, text), Status: resp.StatusCode, Detail: text}
 	}
 	if got, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type")); got != c.http.Codec.Type.ContentType() {
 		return fmt.Errorf("the response to SUBSCRIBE is %q: is %s a Mesos agent?", got, c.cfg.AgentEndpoint)
@@ -63,19 +67,19 @@ func (s *session) run(ctx context.Context) error {
 		if ev.Type == executor.Event_SUBSCRIBED && ev.Subscribed != nil && !s.subscribed {
 			timeout.Stop()
 		}
-		if err := s.handle(ev); err != nil {
+		if err := s.handleEvent(ev); err != nil {
 			return err
 		}
 	}
 }
 
 // cause returns why the stream ended. If the client canceled it, that reason takes precedence over err.
-func (s *session) cause(err error) error {
-	if why := context.Cause(s.ctx); why != nil {
-		return why
+func (s *subscription) cause(err error) error {
+	if cause := context.Cause(s.ctx); cause != nil {
+		return cause
 	}
 	if errors.Is(err, io.EOF) {
-		return errAgentStream
+		return errStreamEnded
 	}
 	return err
 }
@@ -85,31 +89,32 @@ func (s *session) cause(err error) error {
 func (c *Client) subscribeCall() *executor.Call {
 	c.mu.Lock()
 	var tasks []mesos.TaskInfo
-	for _, t := range c.tasks {
+	for _, t := range c.unackedTasks {
 		tasks = append(tasks, mesos.TaskInfo{Name: t.Name, TaskID: t.TaskID, AgentID: t.AgentID})
 	}
 	c.mu.Unlock()
-	return calls.Subscribe(tasks, c.outbox.all(c.cfg.RetryInterval))
+	return calls.Subscribe(tasks, c.outbox.takeForSubscribe(c.cfg.RetryInterval))
 }
 
-func (s *session) handle(ev *executor.Event) error {
+// handleEvent processes one event from the agent. An error ends the subscription.
+func (s *subscription) handleEvent(ev *executor.Event) error {
 	c := s.client
 	switch {
 	case ev.Type == executor.Event_SUBSCRIBED && ev.Subscribed != nil && !s.subscribed:
-		return s.begin(ev.Subscribed)
+		return s.handleSubscribed(ev.Subscribed)
 	case ev.Type == executor.Event_ACKNOWLEDGED && ev.Acknowledged != nil:
 		c.mu.Lock()
-		delete(c.tasks, ev.Acknowledged.TaskID.Value)
+		delete(c.unackedTasks, ev.Acknowledged.TaskID.Value)
 		c.mu.Unlock()
-		c.outbox.acknowledged(ev.Acknowledged.UUID)
+		c.outbox.acknowledge(ev.Acknowledged.UUID)
 		return nil
 	case ev.Type == executor.Event_LAUNCH && ev.Launch != nil:
 		c.mu.Lock()
-		c.tasks[ev.Launch.Task.TaskID.Value] = ev.Launch.Task
+		c.unackedTasks[ev.Launch.Task.TaskID.Value] = ev.Launch.Task
 		c.mu.Unlock()
 		return s.deliver(Launch{Task: ev.Launch.Task})
 	case ev.Type == executor.Event_LAUNCH_GROUP:
-		return s.refuseGroup(ev.LaunchGroup)
+		return s.rejectTaskGroup(ev.LaunchGroup)
 	case ev.Type == executor.Event_KILL && ev.Kill != nil:
 		return s.deliver(Kill{TaskID: ev.Kill.TaskID.Value, Policy: ev.Kill.KillPolicy})
 	case ev.Type == executor.Event_MESSAGE && ev.Message != nil:
@@ -123,52 +128,55 @@ func (s *session) handle(ev *executor.Event) error {
 	return nil // HEARTBEAT and unknown events
 }
 
-// begin makes the subscription available to calls.
-func (s *session) begin(sub *executor.Event_Subscribed) error {
+// handleSubscribed makes the subscription available to calls, starts sendUpdates, and delivers the Subscribed event.
+func (s *subscription) handleSubscribed(sub *executor.Event_Subscribed) error {
 	c := s.client
 	s.subscribed = true
 	event := Subscribed{Executor: sub.ExecutorInfo, Framework: sub.FrameworkInfo, Agent: sub.AgentInfo}
 	c.mu.Lock()
 	event.Resubscribed = c.agentID != ""
 	c.agentID = sub.AgentInfo.GetID().GetValue()
-	c.running = s.ctx
+	c.subscriptionCtx = s.ctx
 	c.mu.Unlock()
 	c.log.Info("subscribed to the agent", "agent", c.agentID, "again", event.Resubscribed)
-	s.sender.Go(s.send)
+	s.sender.Go(s.sendUpdates)
 	return s.deliver(event)
 }
 
-func (s *session) deliver(ev Event) error {
+// deliver sends ev to the reader of Events. If the subscription ends first, it returns the reason.
+func (s *subscription) deliver(ev Event) error {
 	if !s.client.deliver(s.ctx, ev) {
 		return s.cause(nil)
 	}
 	return nil
 }
 
-// refuseGroup fails a task group, because only the default executor supports
-// them.
-func (s *session) refuseGroup(g *executor.Event_LaunchGroup) error {
+// rejectTaskGroup reports TASK_ERROR for each task of a LAUNCH_GROUP event, because only Mesos' default executor
+// supports task groups.
+func (s *subscription) rejectTaskGroup(g *executor.Event_LaunchGroup) error {
 	if g == nil {
 		return nil
 	}
 	for _, t := range g.TaskGroup.Tasks {
 		status := mesos.TaskStatus{TaskID: t.TaskID, State: mesos.TASK_ERROR.Enum(), Message: new("task groups need the default executor")}
-		// Never wait for room here: acknowledgements arrive on this goroutine.
-		if err := s.client.Update(expired, status); err != nil {
+		// Don't wait for space in the outbox: the acknowledgements that free it arrive on this goroutine.
+		if err := s.client.Update(canceledCtx, status); err != nil {
 			s.client.log.Error("task group refused, but the update queue is full", "task", t.TaskID.Value, "err", err)
 		}
 	}
 	return nil
 }
 
-// send sends updates to the agent, one at a time, while the subscription lasts.
-func (s *session) send() {
+// sendUpdates sends the updates in the outbox to the agent until the subscription ends. It sends one at a time, so that
+// they arrive in order. If the agent rejects an update in a way that a retry cannot fix, sendUpdates ends the
+// subscription.
+func (s *subscription) sendUpdates() {
 	c := s.client
-	backoff := retry.Backoff{Min: minPause, Max: time.Second}
+	backoff := retry.Backoff{Min: minBackoff, Max: time.Second}
 	for {
 		u, wait := c.outbox.next()
 		if u == nil {
-			s.idle(wait)
+			s.waitForUpdate(wait)
 			if s.ctx.Err() != nil {
 				return
 			}
@@ -181,19 +189,20 @@ func (s *session) send() {
 		switch {
 		case err == nil:
 			backoff.Reset()
-			c.outbox.accepted(u, c.cfg.RetryInterval)
-		case errors.Is(err, mesosutil.ErrStaleStream), errors.Is(err, ErrUnknown), errors.Is(err, ErrRefused), errors.Is(err, mesosutil.ErrUnauthorized):
+			c.outbox.markAccepted(u, c.cfg.RetryInterval)
+		case errors.Is(err, mesosutil.ErrStaleStream), errors.Is(err, mesosutil.ErrUnauthorized),
+			errors.Is(err, ErrUnknown), errors.Is(err, ErrRefused):
 			s.cancel(err)
 			return
-		default: // the agent may already have it, but it recognises updates by their UUID
+		default: // a retry is safe, because the agent recognizes a duplicate by its UUID
 			c.log.Debug("update not accepted, retrying", "task", u.status.TaskID.Value, "err", err)
 			backoff.Wait(s.ctx)
 		}
 	}
 }
 
-// idle waits until there is something to send.
-func (s *session) idle(d time.Duration) {
+// waitForUpdate waits until an update is added to the outbox, d has passed, or the subscription ends.
+func (s *subscription) waitForUpdate(d time.Duration) {
 	select {
 	case <-s.ctx.Done():
 	case <-s.client.outbox.wake:
