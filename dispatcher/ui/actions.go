@@ -10,39 +10,47 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
-// action is a change that visitors can ask for.
+// The pages change nothing themselves. A button carries a request to package rest, which static/actions.js sends after
+// a confirmation, and which package rest authorizes. The checks in this file only avoid offering buttons that would be
+// rejected.
+
+// action describes a button, and the REST request that it sends. Path is relative to the first page, Text is the
+// button's label, and Question asks for confirmation.
 type action struct {
 	Path, Text, Question string
-	Command              string // does the same without JavaScript
+	Command              string // the command line that does the same, for visitors without JavaScript
 	Method               string // default POST
 	Body                 string // JSON, if any
 }
 
 // actor returns the visitor whose rights decide which buttons a page offers. If nothing has identified the visitor,
 // the page offers all of them, and leaves the decision to package rest.
-func (v *pageRequest) actor() query.Caller {
+func (pr *pageRequest) actor() query.Caller {
 	switch {
-	case !v.cfg.Actions:
+	case !pr.cfg.Actions:
 		return query.Caller{}
-	case !query.HasCaller(v.r.Context()):
+	case !query.HasCaller(pr.req.Context()):
 		return query.Caller{Role: fsm.RoleOperate}
 	}
-	return query.CallerOf(v.r.Context())
+	return query.CallerOf(pr.req.Context())
 }
 
-func (v *pageRequest) mayOperate() bool { return v.actor().Role.Includes(fsm.RoleOperate) }
+// mayOperate reports whether the visitor may use the buttons of an operator.
+func (pr *pageRequest) mayOperate() bool { return pr.actor().Role.Includes(fsm.RoleOperate) }
 
-// mayActFor reports whether the visitor may change what belongs to a user. A trusted network is not enough for that,
-// because it only opens Spark's own routes.
-func (v *pageRequest) mayActFor(owner string) bool {
-	c := v.actor()
-	return v.mayOperate() || c.User != "" && c.User == owner && c.Role.Includes(fsm.RoleSubmit)
+// mayActFor reports whether the visitor may change what belongs to owner. Being on a trusted network is not enough,
+// because that only opens Spark's own routes.
+func (pr *pageRequest) mayActFor(owner string) bool {
+	c := pr.actor()
+	isOwner := c.User != "" && c.User == owner
+	return pr.mayOperate() || (isOwner && c.Role.Includes(fsm.RoleSubmit))
 }
 
-// actionFor returns what the visitor may do with a driver, or nil.
-func (v *pageRequest) actionFor(d *fsm.Driver) *action {
+// driverAction returns the action that resubmits a driver that has ended, or kills one that has not. It returns nil if
+// the visitor may not do so, or if the driver is already being killed.
+func (pr *pageRequest) driverAction(d *fsm.Driver) *action {
 	switch {
-	case d.State.Terminal() && v.mayActFor(d.User):
+	case d.State.Terminal() && pr.mayActFor(d.User):
 		question := "Submit " + d.ID + " again with the same settings?"
 		if d.ResubmittedAs != "" {
 			question = d.ID + " has already been resubmitted as " + d.ResubmittedAs + ". Run the job once more?"
@@ -50,17 +58,19 @@ func (v *pageRequest) actionFor(d *fsm.Driver) *action {
 		return &action{
 			Path: "v1/drivers/" + d.ID + "/resubmit", Text: "Submit again", Question: question, Command: "ha-dispatcher resubmit " + d.ID,
 		}
-	case !d.State.Terminal() && d.State != fsm.DriverKilling && v.actor().MayChange(d):
-		return &action{Path: "v1/submissions/kill/" + d.ID, Text: "Kill", Question: "Kill " + d.ID + "?", Command: "ha-dispatcher kill " + d.ID}
+	case !d.State.Terminal() && d.State != fsm.DriverKilling && pr.actor().MayChange(d):
+		return &action{
+			Path: "v1/submissions/kill/" + d.ID, Text: "Kill", Question: "Kill " + d.ID + "?", Command: "ha-dispatcher kill " + d.ID,
+		}
 	}
 	return nil
 }
 
 // stopAction returns the action that stops an application, or nil if that is too late or the visitor may not do it.
-func (v *pageRequest) stopAction(a *api.AppStatus) *action {
-	stored, found := v.view.App(a.ID)
-	allowed := v.mayOperate() || found && v.actor().MayChangeApp(stored)
-	if !v.cfg.AppAndQueueActions || !allowed || a.State == api.AppStopping || a.State == api.AppStopped {
+func (pr *pageRequest) stopAction(a *api.AppStatus) *action {
+	stored, found := pr.view.App(a.ID)
+	allowed := pr.mayOperate() || (found && pr.actor().MayChangeApp(stored))
+	if !pr.cfg.AppAndQueueActions || !allowed || a.State == api.AppStopping || a.State == api.AppStopped {
 		return nil
 	}
 	return &action{
@@ -70,8 +80,8 @@ func (v *pageRequest) stopAction(a *api.AppStatus) *action {
 }
 
 // queueAction returns the action that pauses or resumes a queue, or nil if the visitor may not do that.
-func (v *pageRequest) queueAction(queue string, paused bool) *action {
-	if !v.cfg.AppAndQueueActions || !v.mayOperate() {
+func (pr *pageRequest) queueAction(queue string, paused bool) *action {
+	if !pr.cfg.AppAndQueueActions || !pr.mayOperate() {
 		return nil
 	}
 	body, _ := json.Marshal(api.QuotaChange{Queue: queue, Paused: new(!paused)}) // strings never fail
@@ -82,10 +92,10 @@ func (v *pageRequest) queueAction(queue string, paused bool) *action {
 	return a
 }
 
-// bulkActionFor is actionFor for a driver that is selected in a list. A list never resubmits a driver twice, even
-// if the page is out of date.
-func (v *pageRequest) bulkActionFor(d *fsm.Driver) *action {
-	a := v.actionFor(d)
+// bulkAction is like driverAction, but for a driver that is selected in a list. A list never resubmits a driver twice,
+// even if the page is out of date: the parameter once=true makes the server check that again.
+func (pr *pageRequest) bulkAction(d *fsm.Driver) *action {
+	a := pr.driverAction(d)
 	if a == nil || !d.State.Terminal() {
 		return a
 	}
@@ -96,13 +106,13 @@ func (v *pageRequest) bulkActionFor(d *fsm.Driver) *action {
 	return a
 }
 
-// unlisted describes drivers that belong to a list but have no row in it, so that "Select all" can select them too.
-// It returns JSON with the id, name, verb and path of each, or "" if none can be selected.
-func (v *pageRequest) unlisted(drivers []*fsm.Driver) string {
+// unlistedActions describes drivers that belong to a list but have no row in it, so that "Select all" can select them
+// too. It returns JSON with the ID, name, verb and path of each, or "" if none can be selected.
+func (pr *pageRequest) unlistedActions(drivers []*fsm.Driver) string {
 	var all [][4]string
 	for _, d := range drivers {
-		if a := v.bulkActionFor(d); a != nil {
-			all = append(all, [4]string{d.ID, v.nameOf(d), a.Text, a.Path})
+		if a := pr.bulkAction(d); a != nil {
+			all = append(all, [4]string{d.ID, pr.nameOf(d), a.Text, a.Path})
 		}
 	}
 	if len(all) == 0 {

@@ -69,7 +69,7 @@ func actingPages(b *backend) http.Handler {
 	return b.pages(cfg)
 }
 
-// The first answer is lost, and the user tries again: the key is the same, so the node starts one driver.
+// The first response is lost, and the user tries again: the key is the same, so the node starts one driver.
 func TestAClickSubmitsADriverAgainInARealBrowser(t *testing.T) {
 	b := newBackend(t)
 	id := b.full()[fsm.DriverFailed]

@@ -15,143 +15,156 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
+// This file builds the page of Mesos agents. Config.Agents filters the agents and splits them into pages, as it does
+// for GET /v1/agents; the code here only presents the result.
+
 const (
-	// agentRows is how many agents a page shows.
+	// agentRows is how many agents a page shows. It is a string because it is passed as a query parameter.
 	agentRows = "50"
-	// agentTasks is how many drivers, and how many executors, are shown per agent.
-	agentTasks = 100
+	// maxAgentTasks is how many drivers, and how many executors, are shown per agent.
+	maxAgentTasks = 100
 )
 
+// agentsBody is the body of the page of agents.
 type agentsBody struct {
-	Query, Role string
-	Keep        []pair // other parameters to preserve in a search
+	Query, Role string  // the search text, and the dispatcher's Mesos role
+	Keep        []field // other parameters to preserve in a search
 	Filtered    bool
-	Choices     []agentChoice
-	Alert       *alert
-	AsOf        stamp
-	Matching    int
-	Use         []use
+	Choices     []agentFilter
+	Alert       *alert          // set if the information from Mesos is old or incomplete
+	AsOf        timestamp       // when Mesos reported the agents
+	Matching    int             // number of agents on all pages
+	Use         []resourceUsage // totals of the matching agents
 	Agents      []agentRow
 	Order       sorting
-	First, Next string
+	First, Next string // links to other pages of the list
 }
 
-type agentChoice struct {
+// agentFilter is a link that turns a filter on or off, with the number of agents that the filter selects.
+type agentFilter struct {
 	Name   string
 	Count  int
 	Chosen bool
 	Link   string
 }
 
-// use is a resource's usage, as text and as a bar of 1000 units.
-type use struct {
+// resourceUsage shows how much of a resource is in use, as text and as a bar.
+type resourceUsage struct {
 	Name, Used, Free, Total string
-	Percent                 int // in use
-	Parts                   string
-	Ours, Others, Held      bar // Held is unused but not available to us
-	used                    float64
+	Percent                 int     // in use
+	Parts                   string  // the division of the total, as text
+	Ours, Others, Held      bar     // Held is unused, but not available to the dispatcher's role
+	used                    float64 // sort key
 }
 
+// agentRow is one agent in the table.
 type agentRow struct {
 	api.Agent
-	Title, Link string // link to this agent alone
-	Mesos       string // its page in the web UI of Mesos
-	Since       stamp
-	Notes       []note
-	CPUs, Mem   *use     // nil if unknown
-	More        []string // other resources
-	Runs        string
-	Open        bool
-	Tasks       []link
-	Left        int // tasks that are not shown
-	Labels      []string
+	Title, Link string // Link leads to a list of this agent alone
+	Mesos       string // link to its page in Mesos' web UI
+	Since       timestamp
+	Notes       []agentNote
+	CPUs, Mem   *resourceUsage // nil if unknown
+	More        []string       // other resources
+	Runs        string         // the numbers of its drivers and executors, as text
+	Open        bool           // the list of tasks is expanded
+	Tasks       []taskLink
+	Left        int      // number of tasks that are not shown
+	Labels      []string // its attributes, as name:value
 }
 
+// agentOrders has the sortable columns of the table of agents.
 var agentOrders = comparisons[agentRow]{
 	"host":       byText(func(r agentRow) string { return r.Title + " " + r.ID }),
 	"state":      byText(func(r agentRow) string { return r.State }),
-	"cores":      byNumber(func(r agentRow) float64 { return cmp.Or(r.CPUs, &use{}).used }),
-	"memory":     byNumber(func(r agentRow) float64 { return cmp.Or(r.Mem, &use{}).used }),
+	"cores":      byNumber(func(r agentRow) float64 { return cmp.Or(r.CPUs, &resourceUsage{}).used }),
+	"memory":     byNumber(func(r agentRow) float64 { return cmp.Or(r.Mem, &resourceUsage{}).used }),
 	"runs":       byNumber(func(r agentRow) int { return len(r.Drivers) + len(r.Executors) }),
 	"attributes": byText(func(r agentRow) string { return strings.Join(r.Labels, " ") }),
 }
 
-// note explains why an agent gets no work, now or later. It may begin with a link to an application.
-type note struct{ App, Link, Text string }
+// agentNote explains why an agent gets no work, now or later. It may begin with a link to an application.
+type agentNote struct{ App, Link, Text string }
 
-type link struct{ Text, URL, State string }
+// taskLink links to a driver or an executor that runs on an agent.
+type taskLink struct{ Text, URL, State string }
 
-func (v *pageRequest) agents() (any, error) {
-	v.title, v.often = "Agents", true
-	if v.cfg.Agents == nil {
-		return nil, &problem{Status: http.StatusNotFound, Text: "This node does not list agents", Link: "./", LinkTo: "Back to Drivers"}
+// agentsPage builds one page of the list of agents.
+func (pr *pageRequest) agentsPage() (any, error) {
+	pr.title, pr.refreshOften = "Agents", true
+	if pr.cfg.Agents == nil {
+		return nil, &pageError{Status: http.StatusNotFound, Text: "This node does not list agents", Link: "./", LinkTo: "Back to Drivers"}
 	}
-	asked := v.r.URL.Query()
-	if len(asked.Get("q")) > maxSearch {
-		return nil, tooLong("agents", "All agents")
+	params := pr.req.URL.Query()
+	if len(params.Get("q")) > maxSearchBytes {
+		return nil, searchTooLong("agents", "All agents")
 	}
-	parameters := url.Values{"limit": {agentRows}}
+	listParams := url.Values{"limit": {agentRows}}
 	for _, name := range []string{"q", "state", "excluded", "cursor"} {
-		parameters[name] = asked[name]
+		listParams[name] = params[name]
 	}
-	list, err := v.cfg.Agents(v.r.Context(), parameters)
+	list, err := pr.cfg.Agents(pr.req.Context(), listParams)
 	if err != nil {
-		return nil, &problem{Status: http.StatusBadRequest, Text: "Invalid filter: " + err.Error() + ".", Link: "agents", LinkTo: "All agents"}
+		return nil, &pageError{Status: http.StatusBadRequest, Text: "Invalid filter: " + err.Error() + ".",
+			Link: "agents", LinkTo: "All agents"}
 	}
 	body := agentsBody{
-		Query: asked.Get("q"), Role: list.Role, AsOf: v.at(list.AsOf.UnixMilli()), Matching: list.Matching, Alert: v.agentsAlert(&list),
-		Filtered: asked.Get("q")+asked.Get("state")+asked.Get("excluded") != "",
+		Query: params.Get("q"), Role: list.Role, AsOf: pr.timeAt(list.AsOf.UnixMilli()), Matching: list.Matching,
+		Alert:    pr.agentsAlert(&list),
+		Filtered: params.Get("q")+params.Get("state")+params.Get("excluded") != "",
 	}
 	for _, name := range []string{"state", "excluded"} {
-		if value := asked.Get(name); value != "" {
-			body.Keep = append(body.Keep, pair{Name: name, Value: value})
+		if value := params.Get(name); value != "" {
+			body.Keep = append(body.Keep, field{Name: name, Value: value})
 		}
 	}
 	for _, state := range api.AgentStates {
-		if n := list.States[state]; n > 0 || state == asked.Get("state") {
-			body.Choices = append(body.Choices, v.choice("state", state, state, n))
+		if n := list.States[state]; n > 0 || state == params.Get("state") {
+			body.Choices = append(body.Choices, pr.agentFilter("state", state, state, n))
 		}
 	}
-	if list.Excluded > 0 || asked.Get("excluded") != "" {
-		body.Choices = append(body.Choices, v.choice("excluded", "true", "EXCLUDED", list.Excluded))
+	if list.Excluded > 0 || params.Get("excluded") != "" {
+		body.Choices = append(body.Choices, pr.agentFilter("excluded", "true", "EXCLUDED", list.Excluded))
 	}
 	for i := range list.Resources {
 		if r := &list.Resources[i]; r.Name != "disk" && r.Total > 0 {
-			body.Use = append(body.Use, useOf(r))
+			body.Use = append(body.Use, newResourceUsage(r))
 		}
 	}
 	for i := range list.Agents {
-		body.Agents = append(body.Agents, v.agentRow(&list.Agents[i], list.Matching == 1))
+		body.Agents = append(body.Agents, pr.agentRow(&list.Agents[i], list.Matching == 1))
 	}
-	body.Order = sortRows(v, "agents", body.Agents, agentOrders, list.Matching > len(body.Agents))
-	if asked.Get("cursor") != "" {
-		body.First = v.with("cursor", "")
+	body.Order = sortRows(pr, "agents", body.Agents, agentOrders, list.Matching > len(body.Agents))
+	if params.Get("cursor") != "" {
+		body.First = pr.linkWith("cursor", "")
 	}
 	if list.NextCursor != "" {
-		body.Next = v.with("cursor", list.NextCursor)
+		body.Next = pr.linkWith("cursor", list.NextCursor)
 	}
 	return body, nil
 }
 
-// agentsAlert explains what the page shows when the master's answer is missing or incomplete.
-func (v *pageRequest) agentsAlert(list *api.AgentList) *alert {
+// agentsAlert explains what the page shows if the master's response is missing or incomplete. Otherwise, it returns
+// nil.
+func (pr *pageRequest) agentsAlert(list *api.AgentList) *alert {
 	if list.Problem == "" {
 		return nil
 	}
 	a := &alert{Text: "This node has incomplete information from Mesos: " + list.Problem + "."}
-	switch age := v.cfg.Clock().Sub(list.AsOf); {
+	switch age := pr.cfg.Clock().Sub(list.AsOf); {
 	case list.FromLog:
 		a.Remedy = "Only agents with running tasks are shown, based on the cluster's log."
 	case age > time.Minute:
-		a.Remedy = "The figures are from " + v.at(list.AsOf.UnixMilli()).Text + "."
+		a.Remedy = "The figures are from " + pr.timeAt(list.AsOf.UnixMilli()).Text + "."
 	}
 	return a
 }
 
-// choice returns a link that toggles a filter.
-func (v *pageRequest) choice(parameter, value, name string, count int) agentChoice {
-	q := v.r.URL.Query()
-	c := agentChoice{Name: name, Count: count, Chosen: q.Get(parameter) == value}
+// agentFilter returns the link that sets parameter to value, or removes it if it has that value already. The link leads
+// to the first page, because the cursor belongs to the old filter.
+func (pr *pageRequest) agentFilter(parameter, value, name string, count int) agentFilter {
+	q := pr.req.URL.Query()
+	c := agentFilter{Name: name, Count: count, Chosen: q.Get(parameter) == value}
 	q.Del("cursor")
 	if q.Set(parameter, value); c.Chosen {
 		q.Del(parameter)
@@ -160,50 +173,53 @@ func (v *pageRequest) choice(parameter, value, name string, count int) agentChoi
 	return c
 }
 
-func useOf(r *api.AgentResource) use {
-	u := use{Name: cmp.Or(resourceNames[r.Name], r.Name), Total: amount(r.Name, r.Total), used: r.Ours + r.Others}
-	u.Used = amount(r.Name, u.used)
+// newResourceUsage divides a resource into what this cluster uses, what other frameworks use, what is unavailable, and
+// what is free.
+func newResourceUsage(r *api.AgentResource) resourceUsage {
+	u := resourceUsage{Name: cmp.Or(resourceNames[r.Name], r.Name), Total: formatAmount(r.Name, r.Total), used: r.Ours + r.Others}
+	u.Used = formatAmount(r.Name, u.used)
 	u.Free = u.Total
 	if r.Free < r.Total {
-		u.Free = roundedAmount(r.Name, r.Free, math.Floor) // never overstate it
+		u.Free = formatAmountWith(r.Name, r.Free, math.Floor) // never overstate it
 	}
 	var parts []string
 	for _, part := range []struct {
 		n    float64
 		what string
 	}{{r.Ours, "ours"}, {r.Others, "others"}, {r.Total - r.Ours - r.Others - r.Free, "unavailable"}} {
-		if part.n >= 0.001 {
-			parts = append(parts, amount(r.Name, part.n)+" "+part.what)
+		if part.n >= 0.001 { // Mesos' precision
+			parts = append(parts, formatAmount(r.Name, part.n)+" "+part.what)
 		}
 	}
 	u.Parts = strings.Join(append(parts, u.Free+" free"), ", ")
 	if r.Total > 0 {
-		at := func(n float64) int64 { return int64(1000 * n / r.Total) }
-		used := at(u.used)
-		u.Percent = int(used / 10)
-		u.Ours, u.Others = bar{0, at(r.Ours)}, bar{at(r.Ours), used - at(r.Ours)}
-		u.Held = bar{used, 1000 - used - at(r.Free)}
+		barUnits := func(n float64) int64 { return int64(1000 * n / r.Total) }
+		used := barUnits(u.used)
+		u.Percent = int(used / 10) // from thousandths
+		u.Ours, u.Others = bar{0, barUnits(r.Ours)}, bar{barUnits(r.Ours), used - barUnits(r.Ours)}
+		u.Held = bar{used, 1000 - used - barUnits(r.Free)}
 	}
 	return u
 }
 
-func (v *pageRequest) agentRow(a *api.Agent, alone bool) agentRow {
-	r := agentRow{Agent: *a, Title: cmp.Or(a.Host, "host unknown"), Open: alone}
-	r.Link = v.root() + "agents?" + url.Values{"q": {cmp.Or(a.ID, a.Host)}}.Encode()
-	if v.cfg.ProxyBaseURL != "" && a.ID != "" {
-		r.Mesos = v.cfg.ProxyBaseURL + "/#/agents/" + url.PathEscape(a.ID)
+// agentRow returns the row of an agent. If it is the only match, its list of tasks is expanded.
+func (pr *pageRequest) agentRow(a *api.Agent, onlyMatch bool) agentRow {
+	r := agentRow{Agent: *a, Title: cmp.Or(a.Host, "host unknown"), Open: onlyMatch}
+	r.Link = pr.root() + "agents?" + url.Values{"q": {cmp.Or(a.ID, a.Host)}}.Encode()
+	if pr.cfg.ProxyBaseURL != "" && a.ID != "" {
+		r.Mesos = pr.cfg.ProxyBaseURL + "/#/agents/" + url.PathEscape(a.ID)
 	}
 	if a.Since != nil {
-		r.Since = v.at(a.Since.UnixMilli())
+		r.Since = pr.timeAt(a.Since.UnixMilli())
 	}
-	v.notes(&r)
+	pr.fillNotes(&r)
 	for i := range a.Resources {
-		switch u := useOf(&a.Resources[i]); a.Resources[i].Name {
+		switch u := newResourceUsage(&a.Resources[i]); a.Resources[i].Name {
 		case "cpus":
 			r.CPUs = &u
 		case "mem":
 			r.Mem = &u
-		case "disk":
+		case "disk": // not shown
 		default:
 			if a.Resources[i].Total > 0 {
 				r.More = append(r.More, fmt.Sprintf("%s: %s of %s free", u.Name, u.Free, u.Total))
@@ -217,10 +233,10 @@ func (v *pageRequest) agentRow(a *api.Agent, alone bool) agentRow {
 	}{{a.Drivers, "driver"}, {a.Executors, "executor"}} {
 		if n := len(part.tasks); n > 0 {
 			runs = append(runs, wording.Count(float64(n), part.what))
-			r.Left += max(0, n-agentTasks)
+			r.Left += max(0, n-maxAgentTasks)
 		}
-		for i := range part.tasks[:min(len(part.tasks), agentTasks)] {
-			r.Tasks = append(r.Tasks, v.task(&part.tasks[i]))
+		for i := range part.tasks[:min(len(part.tasks), maxAgentTasks)] {
+			r.Tasks = append(r.Tasks, pr.taskLink(&part.tasks[i]))
 		}
 	}
 	r.Runs = strings.Join(runs, ", ")
@@ -230,30 +246,33 @@ func (v *pageRequest) agentRow(a *api.Agent, alone bool) agentRow {
 	return r
 }
 
-func (v *pageRequest) task(t *api.AgentTask) link {
+// taskLink returns the link to a driver's page, or to an executor's output on the page of its application.
+func (pr *pageRequest) taskLink(t *api.AgentTask) taskLink {
 	if t.App == "" {
 		name := t.Name
-		if d, found := v.view.Driver(t.ID); found {
-			name = v.nameOf(d)
+		if d, found := pr.view.Driver(t.ID); found {
+			name = pr.nameOf(d)
 		}
-		return link{Text: cmp.Or(name, t.ID), URL: v.root() + "driver?id=" + url.QueryEscape(t.ID), State: t.State}
+		return taskLink{Text: cmp.Or(name, t.ID), URL: pr.root() + "driver?id=" + url.QueryEscape(t.ID), State: t.State}
 	}
-	return link{Text: t.App + " / " + t.ID, State: t.State,
-		URL: v.root() + "app?" + url.Values{"id": {t.App}, "executor": {t.ID}}.Encode() + "#output"}
+	return taskLink{Text: t.App + " / " + t.ID, State: t.State,
+		URL: pr.root() + "app?" + url.Values{"id": {t.App}, "executor": {t.ID}}.Encode() + "#output"}
 }
 
-func (v *pageRequest) notes(r *agentRow) {
+// fillNotes adds the agent's reservations, its maintenance window, and the applications that have excluded it.
+func (pr *pageRequest) fillNotes(r *agentRow) {
 	for _, x := range r.Reserved {
-		r.Notes = append(r.Notes, note{Text: fmt.Sprintf("%s %s reserved for role %s", amount(x.Name, x.Total), x.Name, x.Role)})
+		r.Notes = append(r.Notes, agentNote{Text: fmt.Sprintf("%s %s reserved for role %s", formatAmount(x.Name, x.Total), x.Name, x.Role)})
 	}
 	if m := r.Maintenance; m != nil {
-		r.Notes = append(r.Notes, note{Text: wording.Maintenance(m, v.cfg.Clock().In(v.cfg.Location), dateFormat)})
+		r.Notes = append(r.Notes, agentNote{Text: wording.Maintenance(m, pr.cfg.Clock().In(pr.cfg.Location), dateFormat)})
 	}
 	for _, x := range r.Exclusions {
 		text := ": " + x.Reason
 		if x.Until != nil {
-			text = " until " + v.at(x.Until.UnixMilli()).Text + text
+			text = " until " + pr.timeAt(x.Until.UnixMilli()).Text + text
 		}
-		r.Notes = append(r.Notes, note{App: x.App, Link: v.root() + "app?id=" + url.QueryEscape(x.App), Text: strings.TrimSuffix(text, ": ")})
+		link := pr.root() + "app?id=" + url.QueryEscape(x.App)
+		r.Notes = append(r.Notes, agentNote{App: x.App, Link: link, Text: strings.TrimSuffix(text, ": ")})
 	}
 }

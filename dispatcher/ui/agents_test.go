@@ -17,7 +17,7 @@ import (
 )
 
 // agents returns the list of n agents. Drivers run on the first, and each of the next ones has a trouble
-// of its own. Mesos answers with err, too.
+// of its own. Mesos responds with err, too.
 func (b *backend) agents(n int, err error) api.ListAgents {
 	b.t.Helper()
 	at := time.UnixMilli(testStart)

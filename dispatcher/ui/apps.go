@@ -16,79 +16,89 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
+// This file builds the list of applications in client mode, and the page of one application with its executors. Neither
+// has a pager: all rows are sorted, and the first appRows are shown.
+
 // Applications provides the applications in client mode that the nodes host. *host.Host implements it.
 type Applications interface {
+	// App returns the status of one application.
 	App(v *fsm.View, id string) (api.AppStatus, error)
+	// Apps returns all applications.
 	Apps(v *fsm.View) api.AppList
+	// Executors returns the executors of one application, including those that have ended.
 	Executors(v *fsm.View, id string) (api.AppExecutors, error)
 }
 
 // appRows is how many applications or executors a page shows.
 const appRows = 200
 
+// appsBody is the body of the list of applications.
 type appsBody struct {
-	Query string
-	Total int
-	Lines lines
+	Query string // the search text
+	Total int    // number of matching applications, including those not shown
+	Lines rowTable
 }
 
-func (v *pageRequest) apps() (any, error) {
-	v.title = "Applications"
-	body := appsBody{Query: v.r.URL.Query().Get("q"), Lines: lines{
+// appsPage builds the list of applications. By default, they are ordered by appSortKey, and then latest first.
+func (pr *pageRequest) appsPage() (any, error) {
+	pr.title = "Applications"
+	body := appsBody{Query: pr.req.URL.Query().Get("q"), Lines: rowTable{
 		Heads: [6]string{"State", "Application ID", "Name", "Details", "Resources", "Registered"},
 	}}
-	if v.cfg.Applications == nil {
+	if pr.cfg.Applications == nil {
 		return body, nil
 	}
-	if len(body.Query) > maxSearch {
-		return nil, tooLong("apps", "All applications")
+	if len(body.Query) > maxSearchBytes {
+		return nil, searchTooLong("apps", "All applications")
 	}
-	all := v.cfg.Applications.Apps(v.view).Applications
+	all := pr.cfg.Applications.Apps(pr.view).Applications
 	text := strings.ToLower(strings.TrimSpace(body.Query))
 	all = slices.DeleteFunc(all, func(a api.AppStatus) bool {
-		return !strings.Contains(strings.ToLower(v.searchedText(&a)), text)
+		return !strings.Contains(strings.ToLower(pr.searchedText(&a)), text)
 	})
 	slices.Reverse(all) // latest first
-	slices.SortStableFunc(all, func(a, b api.AppStatus) int { return urgency(&a) - urgency(&b) })
+	slices.SortStableFunc(all, func(a, b api.AppStatus) int { return appSortKey(&a) - appSortKey(&b) })
 	body.Total = len(all)
 	for i := range all {
 		a := &all[i]
 		r := row{
-			State: a.State, Link: v.root() + "app?id=" + url.QueryEscape(a.ID), ID: a.ID, Name: a.Name, Detail: stopReason(a),
-			Resources: wording.Count(float64(a.Cores), "cpu"), Since: v.at(a.RegisteredAt.UnixMilli()),
-			Action: v.stopAction(a), cores: float64(a.Cores),
+			State: a.State, Link: pr.root() + "app?id=" + url.QueryEscape(a.ID), ID: a.ID, Name: a.Name, Detail: stopReason(a),
+			Resources: wording.Count(float64(a.Cores), "cpu"), Since: pr.timeAt(a.RegisteredAt.UnixMilli()),
+			Action: pr.stopAction(a), cores: float64(a.Cores),
 		}
 		if !a.Over() {
-			r.Detail = executorsOf(a)
+			r.Detail = describeExecutors(a)
 			if a.Problem != "" {
 				r.Detail += ": " + a.Problem
 			}
 		}
 		body.Lines.Rows = append(body.Lines.Rows, r)
 	}
-	v.keepFirst(&body.Lines, "apps")
+	pr.sortAndTruncate(&body.Lines, "apps")
 	return body, nil
 }
 
-// keepFirst sorts all applications or executors, and then keeps as many as a page shows.
-func (v *pageRequest) keepFirst(l *lines, table string) {
-	v.finishLines(l, table, false)
-	if len(l.Rows) > appRows {
-		l.Rows, l.Partial = l.Rows[:appRows], "there are more"
+// sortAndTruncate sorts all applications or executors, and then keeps as many as a page shows.
+func (pr *pageRequest) sortAndTruncate(t *rowTable, tableID string) {
+	pr.finishTable(t, tableID, false)
+	if len(t.Rows) > appRows {
+		t.Rows, t.Partial = t.Rows[:appRows], "there are more"
 	}
 }
 
-// searchedText returns the text in which a search looks for an application.
-func (v *pageRequest) searchedText(a *api.AppStatus) string {
+// searchedText returns the text in which a search looks for an application. The stored name and registrant may contain
+// secrets that the status hides, so they are included only for a visitor who may change the application. Otherwise, a
+// search could be used to guess them.
+func (pr *pageRequest) searchedText(a *api.AppStatus) string {
 	texts := []string{a.ID, a.Name, a.User, a.RegisteredBy}
-	if stored, found := v.view.App(a.ID); found && v.caller().MayChangeApp(stored) {
+	if stored, found := pr.view.App(a.ID); found && pr.caller().MayChangeApp(stored) {
 		texts = append(texts, query.Redact(stored.Name), query.Redact(stored.RegisteredBy))
 	}
 	return strings.Join(texts, "\n")
 }
 
-// urgency returns a sort key: applications that want executors but have none come first, and finished ones last.
-func urgency(a *api.AppStatus) int {
+// appSortKey returns a sort key: applications that want executors but have none come first, and finished ones last.
+func appSortKey(a *api.AppStatus) int {
 	switch {
 	case a.Over():
 		return 2
@@ -98,17 +108,18 @@ func urgency(a *api.AppStatus) int {
 	return 1
 }
 
-// stopReason returns why an application was stopped. Only the reason for an expiry is known to be the nodes' own text,
-// and later reasons may follow it.
+// stopReason returns why an application was stopped. It restyles only the reason for an expiry, up to the first
+// semicolon, because no other reason is known to be the nodes' own text.
 func stopReason(a *api.AppStatus) string {
 	if !a.Expired {
 		return a.Reason
 	}
 	expiry, _, _ := strings.Cut(a.Reason, ";")
-	return restyled(expiry) + a.Reason[len(expiry):]
+	return restyle(expiry) + a.Reason[len(expiry):]
 }
 
-func executorsOf(a *api.AppStatus) string {
+// describeExecutors summarizes how many executors an application has, and how many it wants.
+func describeExecutors(a *api.AppStatus) string {
 	if a.FineGrained {
 		return wording.Count(float64(a.Running), "task") + " running on " + wording.Count(float64(a.AgentExecutors), "executor")
 	}
@@ -128,83 +139,92 @@ func executorsOf(a *api.AppStatus) string {
 	return fmt.Sprintf("%d of %d executors running", a.Running, wanted)
 }
 
+// appBody is the body of the page of one application.
 type appBody struct {
 	api.AppStatus
 	Executors  string // the executor count, as text
 	Wait       string // why it gets no more executors
 	Action     *action
-	Properties []pair
-	Lines      lines
-	Total      int
-	Output     output // of the selected executor
+	Properties []field
+	Lines      rowTable    // its executors
+	Total      int         // number of executors, including those not shown
+	Output     outputLinks // of the selected executor
 }
 
-func (v *pageRequest) app() (any, error) {
-	id := v.r.URL.Query().Get("id")
-	gone := &problem{Status: http.StatusNotFound, Text: "Cannot find application " + wording.Truncate(id), Link: "apps", LinkTo: "All applications",
+// appPage builds the page of one application. The parameter "executor" selects an executor whose output is shown.
+func (pr *pageRequest) appPage() (any, error) {
+	id := pr.req.URL.Query().Get("id")
+	notFound := &pageError{Status: http.StatusNotFound, Text: "Cannot find application " + wording.Truncate(id),
+		Link: "apps", LinkTo: "All applications",
 		Hint: "It was never registered, this node has not applied it yet, or it ended so long ago that it is no longer kept."}
-	if v.cfg.Applications == nil {
-		return nil, gone
+	if pr.cfg.Applications == nil {
+		return nil, notFound
 	}
-	a, err := v.cfg.Applications.App(v.view, id)
+	a, err := pr.cfg.Applications.App(pr.view, id)
 	if err != nil {
-		return nil, gone
+		return nil, notFound
 	}
-	list, err := v.cfg.Applications.Executors(v.view, id)
+	list, err := pr.cfg.Applications.Executors(pr.view, id)
 	if err != nil {
-		return nil, gone
+		return nil, notFound
 	}
 	list.Executors = append(list.Executors, list.AgentExecutors...)
-	v.title, v.about = "Application "+a.ID, a.ID
-	body := &appBody{AppStatus: a, Executors: executorsOf(&a), Total: len(list.Executors), Action: v.stopAction(&a)}
+	pr.title, pr.subject = "Application "+a.ID, a.ID
+	body := &appBody{AppStatus: a, Executors: describeExecutors(&a), Total: len(list.Executors), Action: pr.stopAction(&a)}
 	body.Reason = stopReason(&a)
 	if a.MayLack() {
-		if p := v.d.WaitingApp(v.r.Context(), a.ID); p != nil {
-			body.Wait = restyled(p.Reason)
+		if p := pr.source.WaitingApp(pr.req.Context(), a.ID); p != nil {
+			body.Wait = restyle(p.Reason)
 		}
 	}
-	body.Properties = []pair{
+	body.Properties = []field{
 		{Name: "Application ID in Spark", Value: a.ApplicationID},
-		{Name: "Registered by", Value: a.RegisteredBy}, {Name: "Queue", Value: a.Queue}, {Name: "System user of its executors", Value: a.User},
-		{Name: "Registered", At: v.at(a.RegisteredAt.UnixMilli())}, {Name: "Last heartbeat", At: v.at(a.HeardAt.UnixMilli())},
+		{Name: "Registered by", Value: a.RegisteredBy}, {Name: "Queue", Value: a.Queue},
+		{Name: "System user of its executors", Value: a.User},
+		{Name: "Registered", At: pr.timeAt(a.RegisteredAt.UnixMilli())}, {Name: "Last heartbeat", At: pr.timeAt(a.HeardAt.UnixMilli())},
 	}
 	if a.DriverID != "" {
-		body.Properties = append(body.Properties, pair{Name: "Driver", Value: a.DriverID, Link: v.root() + "driver?id=" + url.QueryEscape(a.DriverID)})
+		link := pr.root() + "driver?id=" + url.QueryEscape(a.DriverID)
+		body.Properties = append(body.Properties, field{Name: "Driver", Value: a.DriverID, Link: link})
 	}
 	if a.StoppedAt != nil {
-		body.Properties = append(body.Properties, pair{Name: "Stopped", At: v.at(a.StoppedAt.UnixMilli())})
+		body.Properties = append(body.Properties, field{Name: "Stopped", At: pr.timeAt(a.StoppedAt.UnixMilli())})
 	}
 	for _, x := range a.Exclusions {
-		body.Properties = append(body.Properties, pair{Name: "Excluded", Value: strings.TrimSpace(x.Host+" "+x.AgentID) + ": " + x.Reason})
+		body.Properties = append(body.Properties, field{Name: "Excluded", Value: strings.TrimSpace(x.Host+" "+x.AgentID) + ": " + x.Reason})
 	}
-	if chosen := v.r.URL.Query().Get("executor"); chosen != "" {
+	if chosen := pr.req.URL.Query().Get("executor"); chosen != "" {
 		i := slices.IndexFunc(list.Executors, func(e api.AppExecutor) bool { return e.ID == chosen })
 		if i < 0 {
-			return nil, &problem{Status: http.StatusNotFound, Text: "Cannot find executor " + wording.Truncate(chosen) + " of " + a.ID,
-				Hint: "It never existed, or it ended so long ago that it is no longer kept.", Link: v.with("executor", ""), LinkTo: "All executors"}
+			return nil, &pageError{Status: http.StatusNotFound, Text: "Cannot find executor " + wording.Truncate(chosen) + " of " + a.ID,
+				Hint: "It never existed, or it ended so long ago that it is no longer kept.",
+				Link: pr.linkWith("executor", ""), LinkTo: "All executors"}
 		}
-		body.Output = v.outputOf(&a, &list.Executors[i])
+		body.Output = pr.executorOutput(&a, &list.Executors[i])
 	}
-	v.executors(body, list.Executors)
+	pr.fillExecutors(body, list.Executors)
 	return body, nil
 }
 
-func (v *pageRequest) outputOf(a *api.AppStatus, e *api.AppExecutor) output {
-	out := v.output("v1/apps/" + url.PathEscape(a.ID) + "/executors/" + url.PathEscape(e.ID))
+// executorOutput returns the links to the output and the sandbox of an executor.
+func (pr *pageRequest) executorOutput(a *api.AppStatus, e *api.AppExecutor) outputLinks {
+	out := pr.outputLinks("v1/apps/" + url.PathEscape(a.ID) + "/executors/" + url.PathEscape(e.ID))
 	out.Of = "executor " + e.ID + " on " + cmp.Or(e.Host, e.AgentID)
-	if v.cfg.ProxyBaseURL != "" {
+	if pr.cfg.ProxyBaseURL != "" {
 		executor := e.ID
 		if a.FineGrained {
-			executor = e.AgentID
+			executor = e.AgentID // its tasks share one Mesos executor per agent, which has the agent's ID
 		}
-		out.Sandbox = sandbox.File{FrameworkID: a.ApplicationID, AgentID: e.AgentID, TaskID: executor}.Page(v.cfg.ProxyBaseURL)
+		out.Sandbox = sandbox.File{FrameworkID: a.ApplicationID, AgentID: e.AgentID, TaskID: executor}.Page(pr.cfg.ProxyBaseURL)
 	}
 	return out
 }
 
-// executors lists live executors first, then the most recently finished.
-func (v *pageRequest) executors(body *appBody, all []api.AppExecutor) {
-	body.Lines = lines{Heads: [6]string{"State", "Executor", "Host", "Details", "Resources", "Since"}}
+// fillExecutors adds the table of executors to body. By default, the live ones come first, and each part is in the
+// reverse order of all, which it reorders. An application may have many more executors than a page shows, so only the
+// rows that remain after sorting are formatted.
+func (pr *pageRequest) fillExecutors(body *appBody, all []api.AppExecutor) {
+	body.Lines = rowTable{Heads: [6]string{"State", "Executor", "Host", "Details", "Resources", "Since"}}
 	slices.Reverse(all)
 	slices.SortStableFunc(all, func(a, b api.AppExecutor) int {
 		switch {
@@ -226,14 +246,14 @@ func (v *pageRequest) executors(body *appBody, all []api.AppExecutor) {
 		}
 		body.Lines.Rows[i] = row{ // only what sorting needs
 			State: e.State, ID: e.ID, Name: e.Host, Detail: e.Reason,
-			cores: float64(e.Cores), memMiB: e.MemMiB, Since: stamp{ms: since.UnixMilli()},
+			cores: float64(e.Cores), memMiB: e.MemMiB, Since: timestamp{ms: since.UnixMilli()},
 		}
 	}
-	v.keepFirst(&body.Lines, "executors")
+	pr.sortAndTruncate(&body.Lines, "executors")
 	for i := range body.Lines.Rows {
 		r := &body.Lines.Rows[i]
-		r.Resources = room(r.cores, r.memMiB)
-		r.Since = v.at(r.Since.ms)
-		r.Link = v.root() + v.with("executor", r.ID) + "#output"
+		r.Resources = formatRoom(r.cores, r.memMiB)
+		r.Since = pr.timeAt(r.Since.ms)
+		r.Link = pr.root() + pr.linkWith("executor", r.ID) + "#output"
 	}
 }

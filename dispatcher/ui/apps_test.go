@@ -110,7 +110,7 @@ func TestExecutorCountsAreSummarized(t *testing.T) {
 		"0 executors running, 0 wanted":         {},
 		"1 executor running, any number wanted": {Running: 1, Totals: []api.ProfileTotal{{Total: fsm.Unlimited}}},
 	} {
-		if got := executorsOf(&a); got != want {
+		if got := describeExecutors(&a); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -141,7 +141,7 @@ func TestExecutorsThatAreNotShownAreSortedButNotFormatted(t *testing.T) {
 
 func TestAStoppedApplicationWantsNoExecutors(t *testing.T) {
 	a := api.AppStatus{State: api.AppStopped, Totals: []api.ProfileTotal{{Total: fsm.Unlimited}}}
-	if got, want := executorsOf(&a), "0 executors running"; got != want {
+	if got, want := describeExecutors(&a), "0 executors running"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -401,7 +401,7 @@ func TestOutputIsLiveInARealBrowser(t *testing.T) {
 func TestRealBrowserReportsWhatThePolicyForbids(t *testing.T) {
 	chromium := fixture.Require(t, findChromium)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Security-Policy", policy)
+		w.Header().Set("Content-Security-Policy", contentSecurityPolicy)
 		w.Header().Set("Content-Type", "text/html")
 		fmt.Fprint(w, `<!DOCTYPE html><title>x</title><p id=p>clean</p><script>document.getElementById("p").textContent = "run"</script>`)
 	}))

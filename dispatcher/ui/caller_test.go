@@ -19,7 +19,7 @@ func TestVisitorsOfReadOnlyPagesNeedCredentialsToFindSecrets(t *testing.T) {
 		actions, want bool
 	}{{"", true, true}, {"", false, false}, {"ann", false, true}} {
 		ctx := query.WithCaller(t.Context(), query.Caller{User: c.user, Role: fsm.RoleOperate})
-		v := &pageRequest{Pages: &Pages{cfg: Config{Actions: c.actions}}, r: httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil)}
+		v := &pageRequest{Pages: &Pages{cfg: Config{Actions: c.actions}}, req: httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil)}
 		if got := v.caller().MayChange(&fsm.Driver{}); got != c.want {
 			t.Errorf("user %q, actions %t: got %t, want %t", c.user, c.actions, got, c.want)
 		}

@@ -13,18 +13,23 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
+// This file builds the gauges of the overview, which show who uses the cluster's cores, memory and GPUs. The usage of
+// queues and applications comes from the replicated state. The totals, and the usage of other frameworks, come from
+// Mesos, and the gauges do without them if Mesos does not respond.
+
 const (
 	// namedQueues is how many queues have a share of their own in a gauge.
 	namedQueues = 4
-	// totalsTTL is how long pages share the totals of the agents, and totalsWait how long they wait for Mesos to report them.
-	totalsTTL  = 3 * time.Second
-	totalsWait = 500 * time.Millisecond
+	// totalsTTL is how long pages share the totals of the agents, and totalsTimeout how long they wait for Mesos to
+	// report them.
+	totalsTTL     = 3 * time.Second
+	totalsTimeout = 500 * time.Millisecond
 )
 
-// capacity is what the agents have, and what uses it.
+// capacity holds the gauges of the overview.
 type capacity struct {
 	Gauges []gauge
-	AsOf   stamp // set if Mesos no longer answers
+	AsOf   timestamp // when Mesos reported the totals; set only if it no longer responds
 }
 
 // gauge shows who uses one resource.
@@ -35,52 +40,55 @@ type gauge struct {
 	Shares     []share
 }
 
-// share is a part of a bar of 1000 units.
+// share is one segment of a stacked bar, with its entry in the legend. Class is the CSS class that gives it its color.
 type share struct {
 	bar
 	Name, Class, Link string
-	Amount            string
-	value             float64
+	Amount            string  // value, formatted
+	value             float64 // determines the length of the segment; see stackShares
 }
 
-// holder is a queue, or something else that holds cores and memory.
-type holder struct {
+// consumer is a queue, or something else that holds cores and memory. Its share has no value yet, because that depends
+// on the resource.
+type consumer struct {
 	share
 	fsm.Usage
 }
 
-// totalsCache has the latest list of agents, of which only the totals are used.
+// totalsCache holds the latest list of agents, of which only the totals are used.
 type totalsCache struct {
-	mu   sync.Mutex
-	list api.AgentList
-	at   time.Time
+	mu        sync.Mutex // guards the fields below; held during a fetch, so that concurrent requests share it
+	list      api.AgentList
+	fetchedAt time.Time
 }
 
-// agentTotals returns a list without resources if Mesos has not reported any.
-func (v *pageRequest) agentTotals() api.AgentList {
-	if v.cfg.Agents == nil {
+// agentTotals returns a list whose Resources are the totals of all agents. It has no resources if Mesos has not
+// reported any. A failure is cached too, so a silent Mesos delays the pages only once per totalsTTL.
+func (pr *pageRequest) agentTotals() api.AgentList {
+	if pr.cfg.Agents == nil {
 		return api.AgentList{}
 	}
-	c := &v.totals
+	c := &pr.totals
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if v.cfg.Clock().Sub(c.at).Abs() >= totalsTTL {
-		// Other visitors get this answer too, so it must not depend on whether this one stays.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(v.r.Context()), totalsWait)
+	if pr.cfg.Clock().Sub(c.fetchedAt).Abs() >= totalsTTL {
+		// Other visitors get this result too, so the call must not be canceled if this visitor leaves.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(pr.req.Context()), totalsTimeout)
 		defer cancel()
-		list, err := v.cfg.Agents(ctx, url.Values{"limit": {"1"}})
+		list, err := pr.cfg.Agents(ctx, url.Values{"limit": {"1"}})
 		if err != nil || list.FromLog {
 			list = api.AgentList{}
 		}
-		c.list, c.at = list, v.cfg.Clock()
+		c.list, c.fetchedAt = list, pr.cfg.Clock()
 	}
 	return c.list
 }
 
-func (v *pageRequest) capacity() (c capacity) {
-	list, holders := v.agentTotals(), v.holders()
+// capacity returns the gauges for cores and memory, and one for GPUs if any agent has them.
+func (pr *pageRequest) capacity() (c capacity) {
+	list, holders := pr.agentTotals(), pr.consumers()
 	if list.Problem != "" {
-		c.AsOf = v.at(list.AsOf.UnixMilli())
+		c.AsOf = pr.timeAt(list.AsOf.UnixMilli())
 	}
 	resource := func(name string) api.AgentResource {
 		if i := slices.IndexFunc(list.Resources, func(r api.AgentResource) bool { return r.Name == name }); i >= 0 {
@@ -95,66 +103,70 @@ func (v *pageRequest) capacity() (c capacity) {
 		h.value = float64(h.TotalMemMiB)
 		mem = append(mem, h.share)
 	}
-	c.Gauges = []gauge{gaugeOf(resource("cpus"), cores), gaugeOf(resource("mem"), mem)}
-	if gpus := resource("gpus"); gpus.Total > 0 { // queues do not count them
-		c.Gauges = append(c.Gauges, gaugeOf(gpus, []share{{Name: "this cluster", Class: "ours", value: gpus.Ours}}))
+	c.Gauges = []gauge{newGauge(resource("cpus"), cores), newGauge(resource("mem"), mem)}
+	if gpus := resource("gpus"); gpus.Total > 0 { // the usage of queues does not include GPUs
+		c.Gauges = append(c.Gauges, newGauge(gpus, []share{{Name: "this cluster", Class: "ours", value: gpus.Ours}}))
 	}
 	return c
 }
 
-// holders returns the queues that hold the most cores, then all other queues as one, and then the applications
+// consumers returns the queues that hold the most cores, then all other queues as one, and then the applications
 // without a queue.
-func (v *pageRequest) holders() []holder {
-	var queues []holder
-	v.view.Usages(func(a fsm.Account, used fsm.Usage) bool {
+func (pr *pageRequest) consumers() []consumer {
+	var queues []consumer
+	pr.view.Usages(func(a fsm.Account, used fsm.Usage) bool {
 		if a.User != "" {
 			return false
 		}
-		queues = append(queues, holder{share{Name: a.Queue, Link: v.driversWith("queue", a.Queue)}, used})
+		queues = append(queues, consumer{share{Name: a.Queue, Link: pr.driversLink("queue", a.Queue)}, used})
 		return true
 	})
-	rest := holder{share: share{Name: "other queues", Class: "rest", Link: v.root() + "queues"}}
+	rest := consumer{share: share{Name: "other queues", Class: "rest", Link: pr.root() + "queues"}}
 	if len(queues) > namedQueues {
-		slices.SortStableFunc(queues, func(a, b holder) int { return cmp.Compare(b.TotalCores, a.TotalCores) })
+		slices.SortStableFunc(queues, func(a, b consumer) int { return cmp.Compare(b.TotalCores, a.TotalCores) })
 		for _, q := range queues[namedQueues:] {
 			rest.TotalCores += q.TotalCores
 			rest.TotalMemMiB += q.TotalMemMiB
 		}
 		queues = queues[:namedQueues]
-		slices.SortFunc(queues, func(a, b holder) int { return cmp.Compare(a.Name, b.Name) }) // so that they keep their colours
+		// Restore the order by name, so that the queues keep their colors when their ranks change.
+		slices.SortFunc(queues, func(a, b consumer) int { return cmp.Compare(a.Name, b.Name) })
 	}
 	for i := range queues {
 		queues[i].Class = "queue" + strconv.Itoa(i)
 	}
-	outside, _ := v.view.OutsideQueues()
-	return append(queues, rest, holder{share{Name: "applications", Class: "apps", Link: v.root() + "apps"}, outside})
+	outside, _ := pr.view.OutsideQueues()
+	return append(queues, rest, consumer{share{Name: "applications", Class: "apps", Link: pr.root() + "apps"}, outside})
 }
 
-// gaugeOf adds what Mesos reports about a resource to our own shares of it.
-func gaugeOf(r api.AgentResource, shares []share) gauge {
+// newGauge returns the gauge of a resource, given this cluster's shares of it. It adds the shares of other frameworks
+// and, if the total is known, the unavailable and the free part. Shares below Mesos' precision of 0.001 are left out.
+func newGauge(r api.AgentResource, shares []share) gauge {
 	shares = append(shares, share{Name: "other frameworks", Class: "others", value: r.Others})
 	used := 0.0
 	for _, s := range shares {
 		used += s.value
 	}
-	g := gauge{Name: resourceNames[r.Name], Used: amount(r.Name, used)}
+	g := gauge{Name: resourceNames[r.Name], Used: formatAmount(r.Name, used)}
 	if r.Total > 0 {
 		const slack = 1e-9 // for the errors of floating point, since the percentage is rounded down
-		g.Total, g.Percent = amount(r.Name, r.Total), int(100*min(used/r.Total, 1)+slack)
+		g.Total, g.Percent = formatAmount(r.Name, r.Total), int(100*min(used/r.Total, 1)+slack)
+		// The shares and r come from different sources and may disagree, so clamp the unavailable part.
 		held := max(min(r.Total-r.Ours-r.Others-r.Free, r.Total-used), 0)
 		shares = append(shares,
 			share{Name: "unavailable", Class: "held", value: held},
 			share{Name: "free", Class: "free", value: r.Total - used - held})
 	}
-	g.Shares = stacked(slices.DeleteFunc(shares, func(s share) bool { return s.value < 0.001 }))
+	g.Shares = stackShares(slices.DeleteFunc(shares, func(s share) bool { return s.value < 0.001 }))
 	for i, s := range g.Shares {
-		g.Shares[i].Amount = amount(r.Name, s.value)
+		g.Shares[i].Amount = formatAmount(r.Name, s.value)
 	}
 	return g
 }
 
-// stacked places shares next to each other, so that they fill the bar.
-func stacked(shares []share) []share {
+// stackShares sets the bar of each share, so that the shares lie next to each other and fill the whole bar. It rounds
+// the boundaries rather than the lengths, which leaves no gaps.
+func stackShares(shares []share) []share {
 	var whole, sum float64
 	for _, s := range shares {
 		whole += s.value

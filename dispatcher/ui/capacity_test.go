@@ -64,13 +64,13 @@ func TestOldCapacityIsMarked(t *testing.T) {
 
 func TestWholePercentagesAreExact(t *testing.T) {
 	for used := range 102 {
-		g := gaugeOf(api.AgentResource{Name: "cpus", Total: 100, Others: float64(used)}, nil)
+		g := newGauge(api.AgentResource{Name: "cpus", Total: 100, Others: float64(used)}, nil)
 		if want := min(used, 100); g.Percent != want {
 			t.Errorf("%d of 100: got %d %%, want %d %%", used, g.Percent, want)
 		}
 	}
 	tenths := slices.Repeat([]share{{value: 0.1}}, 10)
-	if g := gaugeOf(api.AgentResource{Name: "cpus", Total: 1}, tenths); g.Percent != 100 {
+	if g := newGauge(api.AgentResource{Name: "cpus", Total: 1}, tenths); g.Percent != 100 {
 		t.Errorf("ten times 0.1 of 1: got %d %%, want 100 %%", g.Percent)
 	}
 }

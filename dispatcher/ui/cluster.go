@@ -10,55 +10,59 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
+// clusterBody is the body of the cluster page, which shows the nodes, the log, the framework and the limits as this
+// node sees them.
 type clusterBody struct {
-	Nodes     []member
+	Nodes     []nodeRow
 	Order     sorting
-	Raft      []pair
-	Framework []pair
+	Raft      []field
+	Framework []field
 	FwState   fsm.FrameworkState
-	Policy    []pair
-	Events    []journalRow
-	Quiet     bool // nothing has happened within the last hour, and Events are older
+	Policy    []field
+	Events    []journalRow // latest first
+	Quiet     bool         // nothing has happened within the last hour, and Events are older
 	Voters    int
-	Needed    int // for a majority
+	Needed    int // number of voters that make a majority
 }
 
-// journalRow is a journal entry.
+// journalRow is one event of the cluster's journal.
 type journalRow struct {
-	At   stamp
+	At   timestamp
 	Text string
 }
 
-// member is a node in the table of the cluster page.
-type member struct {
+// nodeRow is a node in the table of the cluster page.
+type nodeRow struct {
 	ID, Role    string
-	This        bool
+	This        bool   // it is the node that serves the page
 	Health      string // healthy, warning, unhealthy or unreachable
 	Problem     string
-	Warnings    []string // about its certificates and its clock
-	LastContact stamp
-	WebUI       string
+	Warnings    []string  // from the node itself, and about its leader eligibility and its certificates
+	LastContact timestamp // not set for this node
+	WebUI       string    // empty unless it is safe to link to
 	REST        string
 	Raft        string
 	Version     string
 }
 
-var memberOrders = comparisons[member]{
-	"id":      byText(func(m member) string { return m.ID }),
-	"role":    byText(func(m member) string { return m.Role }),
-	"health":  byText(func(m member) string { return m.Health }),
-	"contact": byNumber(func(m member) int64 { return m.LastContact.ms }),
-	"version": byText(func(m member) string { return m.Version }),
+// nodeOrders has the sortable columns of the table of nodes.
+var nodeOrders = comparisons[nodeRow]{
+	"id":      byText(func(m nodeRow) string { return m.ID }),
+	"role":    byText(func(m nodeRow) string { return m.Role }),
+	"health":  byText(func(m nodeRow) string { return m.Health }),
+	"contact": byNumber(func(m nodeRow) int64 { return m.LastContact.ms }),
+	"version": byText(func(m nodeRow) string { return m.Version }),
 }
 
-func (v *pageRequest) cluster() (any, error) {
-	v.title = "Cluster"
-	c := v.members
-	body := &clusterBody{FwState: v.view.Framework().State}
-	now := v.cfg.Clock()
+// clusterPage builds the cluster page.
+func (pr *pageRequest) clusterPage() (any, error) {
+	pr.title = "Cluster"
+	c := pr.cluster
+	body := &clusterBody{FwState: pr.view.Framework().State}
+	now := pr.cfg.Clock()
 	for _, n := range c.Nodes {
-		m := member{
-			ID: n.ID, Role: "follower", This: n.ID == v.cfg.NodeID, Health: "healthy", Problem: n.Problem,
+		m := nodeRow{
+			ID: n.ID, Role: "follower", This: n.ID == pr.cfg.NodeID, Health: "healthy", Problem: n.Problem,
 			REST: n.REST, Raft: n.Raft, Version: n.Version,
 		}
 		if n.CannotLead != "" {
@@ -67,13 +71,13 @@ func (v *pageRequest) cluster() (any, error) {
 		if n.Warning != "" {
 			m.Warnings = append(m.Warnings, n.Warning)
 		}
-		for _, c := range c.Certificates {
-			if c.Node == n.ID && c.Warning != "" {
-				m.Warnings = append(m.Warnings, c.Warning)
+		for _, cert := range c.Certificates {
+			if cert.Node == n.ID && cert.Warning != "" {
+				m.Warnings = append(m.Warnings, cert.Warning)
 			}
 		}
 		switch {
-		case v.unreachable(&n):
+		case pr.isUnreachable(&n):
 			m.Health = "unreachable"
 		case !n.Healthy || n.Differs:
 			m.Health = "unhealthy"
@@ -90,101 +94,105 @@ func (v *pageRequest) cluster() (any, error) {
 			body.Voters++
 		}
 		if !m.This && !n.LastContact.IsZero() {
-			m.LastContact = v.at(n.LastContact.UnixMilli())
+			m.LastContact = pr.timeAt(n.LastContact.UnixMilli())
 		}
 		if isWebURL(n.WebUI) {
 			m.WebUI = n.WebUI
 		}
 		body.Nodes = append(body.Nodes, m)
 	}
-	body.Order = sortRows(v, "nodes", body.Nodes, memberOrders, false)
+	body.Order = sortRows(pr, "nodes", body.Nodes, nodeOrders, false)
 	body.Needed = body.Voters/2 + 1
-	body.Raft = []pair{
+	body.Raft = []field{
 		{Name: "Leader", Value: orDash(c.Leader)},
 		{Name: "Term", Value: strconv.FormatUint(c.Term, 10)},
 		{Name: "Commit index", Value: withCommas(c.CommitIndex)},
-		{Name: "Applied index of this node", Value: withCommas(v.view.Index())},
+		{Name: "Applied index of this node", Value: withCommas(pr.view.Index())},
 	}
 	if c.Problem != "" {
-		body.Raft = append(body.Raft, pair{Name: "This node", Value: c.Problem})
+		body.Raft = append(body.Raft, field{Name: "This node", Value: c.Problem})
 	}
-	body.Framework = v.framework(now)
-	body.Policy = v.policy()
-	body.Events, body.Quiet = v.recentEvents(now)
+	body.Framework = pr.frameworkFields(now)
+	body.Policy = pr.policyFields()
+	body.Events, body.Quiet = pr.recentEvents(now)
 	return body, nil
 }
 
 // quietEvents is how many events are shown after an hour in which nothing happened.
 const quietEvents = 10
 
-// recentEvents returns the events of the last hour, latest first, or else the latest few.
-func (v *pageRequest) recentEvents(now time.Time) (events []journalRow, quiet bool) {
-	all := query.Journal(v.view, false)
-	within := slices.IndexFunc(all, func(e api.ClusterEvent) bool { return now.Sub(e.At) >= time.Hour })
+// recentEvents returns the events of the last hour, latest first. If there are only older ones, it returns up to
+// quietEvents of those, and sets quiet.
+func (pr *pageRequest) recentEvents(now time.Time) (events []journalRow, quiet bool) {
+	all := query.Journal(pr.view, false)
+	firstOld := slices.IndexFunc(all, func(e api.ClusterEvent) bool { return now.Sub(e.At) >= time.Hour })
 	switch {
-	case within == 0:
+	case firstOld == 0:
 		all, quiet = all[:min(len(all), quietEvents)], true
-	case within > 0:
-		all = all[:within]
+	case firstOld > 0:
+		all = all[:firstOld]
 	}
 	for i := range all {
-		events = append(events, journalRow{v.at(all[i].At.UnixMilli()), restyled(all[i].Detailed())})
+		events = append(events, journalRow{pr.timeAt(all[i].At.UnixMilli()), restyle(all[i].Detailed())})
 	}
 	return events, quiet
 }
 
-func (v *pageRequest) framework(now time.Time) []pair {
-	fw := v.view.Framework()
-	out := []pair{
+// frameworkFields describes the dispatcher's Mesos framework. Only the leader knows the details of the subscription.
+func (pr *pageRequest) frameworkFields(now time.Time) []field {
+	fw := pr.view.Framework()
+	out := []field{
 		{Name: "Mesos Framework ID", Value: orDash(fw.ID)},
 		{Name: "Mesos master", Value: query.Redact(orDash(fw.Master))},
-		{Name: "State since", At: v.at(fw.SinceMs)},
+		{Name: "State since", At: pr.timeAt(fw.SinceMs)},
 	}
 	if fw.Message != "" {
-		out = append(out, pair{Name: "Message", Value: query.Redact(fw.Message)})
+		out = append(out, field{Name: "Message", Value: query.Redact(fw.Message)})
 	}
-	st := v.d.Status()
+	st := pr.source.Status()
 	switch {
 	case !st.Leading:
-		out = append(out, pair{Name: "Subscription", Value: "held by the leader"})
+		out = append(out, field{Name: "Subscription", Value: "held by the leader"})
 	case st.Subscribed:
-		out = append(out, pair{Name: "Subscription", Value: "held by this node for " + span(st.Since.UnixMilli(), now.UnixMilli())})
+		out = append(out, field{Name: "Subscription", Value: "held by this node for " + formatSpan(st.Since.UnixMilli(), now.UnixMilli())})
 	default:
-		out = append(out, pair{Name: "Subscription", Value: "this node is the leader and is trying to subscribe"})
+		out = append(out, field{Name: "Subscription", Value: "this node is the leader and is trying to subscribe"})
 		if st.Err != nil {
-			out = append(out, pair{Name: "Last error", Value: query.Redact(st.Err.Error())})
+			out = append(out, field{Name: "Last error", Value: query.Redact(st.Err.Error())})
 		}
 	}
 	return out
 }
 
-func (v *pageRequest) policy() []pair {
-	p := v.view.Policy()
-	c := v.view.Counts()
+// policyFields shows the numbers of drivers against the limits of the replicated policy.
+func (pr *pageRequest) policyFields() []field {
+	p := pr.view.Policy()
+	c := pr.view.Counts()
 	queued, launched := withCommas(c.Waiting), withCommas(c.Active)
-	if most := " of at most " + withCommas(int(p.MaxDrivers)); p.MaxDriversCountsLaunched {
-		launched += most
+	// Depending on the policy, MaxDrivers limits either the launched drivers or the queued ones.
+	if ofMax := " of at most " + withCommas(int(p.MaxDrivers)); p.MaxDriversCountsLaunched {
+		launched += ofMax
 	} else {
-		shared := query.CountTowardMaxDrivers(v.view)
-		queued = withCommas(shared) + most
+		shared := query.CountTowardMaxDrivers(pr.view)
+		queued = withCommas(shared) + ofMax
 		if c.Waiting > shared {
 			queued += ", and " + withCommas(c.Waiting-shared) + " held back"
 		}
 	}
-	finished := withCommas(v.view.Retained()) + " of at most " + withCommas(int(p.RetainedDrivers))
-	if others := c.Finished - v.view.Retained(); others > 0 {
+	finished := withCommas(pr.view.Retained()) + " of at most " + withCommas(int(p.RetainedDrivers))
+	if others := c.Finished - pr.view.Retained(); others > 0 {
 		finished += ", and " + withCommas(others) + " kept by schedules or for a set time"
 	}
 	limit := "none"
 	if p.MaxRetries > 0 {
 		limit = strconv.Itoa(int(p.MaxRetries))
 	}
-	return []pair{
+	return []field{
 		{Name: "Queued drivers", Value: queued},
 		{Name: "Launched drivers", Value: launched},
 		{Name: "Waiting for retry", Value: withCommas(c.Retrying)},
 		{Name: "Finished drivers kept", Value: finished},
-		{Name: "Longest pause before a retry", Value: span(0, 1000*int64(p.RetryWaitMaxS))},
+		{Name: "Longest pause before a retry", Value: formatSpan(0, 1000*int64(p.RetryWaitMaxS))},
 		{Name: "Retry limit", Value: limit},
 	}
 }

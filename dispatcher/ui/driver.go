@@ -16,158 +16,165 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-// attemptRows is how many attempts a page shows by default; up to a thousand are
-// stored.
-const attemptRows = 10
+// This file builds the page of one driver. It has every field of Spark's page, under Spark's names, and adds the
+// history of the driver's attempts.
 
-// driverBody is the page of one driver. Its tables are lists of fields, so one
-// template prints them all.
+// defaultAttempts is how many of the latest attempts the page shows, unless the visitor asks for all of them.
+const defaultAttempts = 10
+
+// driverBody is the body of the page of one driver. Its tables are lists of fields, so one template prints them all.
 type driverBody struct {
 	ID, Name  string
 	State     fsm.DriverState
-	Meaning   string
+	Meaning   string // of State; see stateMeanings
 	Reason    string
 	Stderr    string // the excerpt that explains the latest failure
 	Wait      string // what a driver is waiting for
-	Needs     string
+	Needs     string // the resources that a waiting driver needs, as a sentence
 	Action    *action
-	Related   []pair // the driver that it repeats, and its own resubmission
-	NextRetry stamp
+	Related   []field // the driver that it repeats, and its own resubmission
+	NextRetry timestamp
 	Next      uint32 // number of the next attempt, starting at 1
 
 	WebUIURL, HistoryURL string
 
-	Attempts    []attempt
-	AllAttempts string // link to all attempts, if only some are shown
-	Total       uint32 // all attempts so far
-	Forgotten   uint32
-	Output      output
+	Attempts    []attemptRow // latest first
+	AllAttempts string       // link to all attempts, if only some are shown
+	Total       uint32       // number of attempts so far
+	Forgotten   uint32       // number of attempts that are no longer kept
+	Output      outputLinks
 
-	Launched    []pair
-	LastStatus  []pair
-	Retry       []pair
-	RetryStatus []pair
-	Properties  []pair
-	Command     []pair
-	Environment []pair
-	Scheduler   []pair
-	Undecoded   string // why the command is not shown
+	Launched    []field
+	LastStatus  []field
+	Retry       []field
+	RetryStatus []field
+	Properties  []field
+	Command     []field
+	Environment []field
+	Scheduler   []field // the Spark properties
+	Undecoded   string  // why the command is not shown
 }
 
-type attempt struct {
+// attemptRow is one attempt in a driver's history.
+type attemptRow struct {
 	Number           uint32 // starting at 1
 	Host, Agent      string // Agent is a link
-	Launched         stamp
-	Took             string
+	Launched         timestamp
+	Took             string // how long it ran, or has been running
 	Outcome          string // short, for the badge
 	Why              string // the reason for its failure, in one line
-	Fields           []pair
-	History, Sandbox string
-	Staged, Ran      bar
+	Fields           []field
+	History, Sandbox string // links; empty if not available
+	Staged, Ran      bar    // from its launch to its start, and from its start to its end
 }
 
-func (v *pageRequest) driver() (any, error) {
-	id := v.r.PathValue("id")
+// driverPage builds the page of the driver whose ID is in the path or in the parameter "id".
+func (pr *pageRequest) driverPage() (any, error) {
+	id := pr.req.PathValue("id")
 	if id == "" {
-		id = v.r.URL.Query().Get("id")
+		id = pr.req.URL.Query().Get("id")
 	}
 	if id == "" {
-		return nil, &problem{Status: http.StatusBadRequest, Text: "Missing id parameter",
+		return nil, &pageError{Status: http.StatusBadRequest, Text: "Missing id parameter",
 			Hint: "The address of a driver's page is driver?id=SUBMISSION-ID.", Link: "./", LinkTo: "Back to Drivers"}
 	}
-	d, found := v.view.Driver(id)
+	d, found := pr.view.Driver(id)
 	if !found {
-		return nil, &problem{Status: http.StatusNotFound, Text: "Cannot find driver " + wording.Truncate(id),
+		return nil, &pageError{Status: http.StatusNotFound, Text: "Cannot find driver " + wording.Truncate(id),
 			Hint: "It was never accepted, this node has not applied it yet, or it ended so long ago that it is no longer kept " +
 				"(spark.mesos.retainedDrivers).",
 			Link: "./", LinkTo: "Back to Drivers"}
 	}
 	d = query.RedactedDriver(d)
-	name := v.nameOf(d)
-	v.title, v.about = fmt.Sprintf("%s %s – Details for Job %s", d.State, name, d.ID), d.ID
+	name := pr.nameOf(d)
+	pr.title, pr.subject = fmt.Sprintf("%s %s – Details for Job %s", d.State, name, d.ID), d.ID
 	body := &driverBody{
-		ID: d.ID, Name: name, State: d.State, Meaning: meaning[d.State], Reason: query.Reason(d), Total: d.NextAttempt,
+		ID: d.ID, Name: name, State: d.State, Meaning: stateMeanings[d.State], Reason: query.Reason(d), Total: d.NextAttempt,
 		Next:      d.NextAttempt + 1,
 		Forgotten: d.AttemptsForgotten,
-		Output:    v.output("v1/drivers/" + url.PathEscape(d.ID)),
+		Output:    pr.outputLinks("v1/drivers/" + url.PathEscape(d.ID)),
 	}
 	if d.TimedOut {
-		body.Reason = restyled(body.Reason)
+		body.Reason = restyle(body.Reason)
 	}
-	if why := query.MissingFile(v.view, d.User, d.Spec, d.Files); why != "" && !d.State.Terminal() {
-		body.Reason = why
+	if missing := query.MissingFile(pr.view, d.User, d.Spec, d.Files); missing != "" && !d.State.Terminal() {
+		body.Reason = missing
 	}
-	if d.NotBeforeMs > v.cfg.Clock().UnixMilli() {
-		body.NextRetry = v.at(d.NotBeforeMs)
+	if d.NotBeforeMs > pr.cfg.Clock().UnixMilli() {
+		body.NextRetry = pr.timeAt(d.NotBeforeMs)
 	}
-	body.Action, body.Related = v.actionFor(d), v.related(d)
-	desc, err := v.d.Description(d)
+	body.Action, body.Related = pr.driverAction(d), pr.relatedDrivers(d)
+	desc, err := pr.source.Description(d)
 	if err != nil {
 		// The record itself is intact: show it, and explain what is missing.
 		body.Undecoded, desc = err.Error(), &launch.Description{}
 	}
-	body.WebUIURL, body.HistoryURL = query.DriverLinks(v.view, d, desc.Property, v.cfg.HistoryServerURL)
-	if desc.WithoutSecrets(v.d.Redaction(), body.WebUIURL) != body.WebUIURL {
+	body.WebUIURL, body.HistoryURL = query.DriverLinks(pr.view, d, desc.Property, pr.cfg.HistoryServerURL)
+	// A link that contains a secret would be useless once redacted, so leave it out.
+	if desc.WithoutSecrets(pr.source.Redaction(), body.WebUIURL) != body.WebUIURL {
 		body.WebUIURL = ""
 	}
-	v.waiting(body, d, desc)
-	v.attempts(body, d)
-	v.launched(body, d)
-	v.retry(body, d)
-	v.properties(body, d, desc)
-	v.command(body, d, desc)
+	pr.fillWaiting(body, d, desc)
+	pr.fillAttempts(body, d)
+	pr.fillLaunched(body, d)
+	pr.fillRetry(body, d)
+	pr.fillProperties(body, d, desc)
+	pr.fillCommand(body, d, desc)
 	return body, nil
 }
 
-// related returns the driver that d repeats and the one that repeats d, with links if they are still kept.
-func (v *pageRequest) related(d *fsm.Driver) (related []pair) {
-	for _, p := range []pair{{Name: "Resubmission of", Value: d.ResubmissionOf}, {Name: "Resubmitted as", Value: d.ResubmittedAs}} {
+// relatedDrivers returns the driver that d repeats and the one that repeats d, with links if they are still kept.
+func (pr *pageRequest) relatedDrivers(d *fsm.Driver) (related []field) {
+	for _, p := range []field{{Name: "Resubmission of", Value: d.ResubmissionOf}, {Name: "Resubmitted as", Value: d.ResubmittedAs}} {
 		if p.Value == "" {
 			continue
 		}
-		if other, found := v.view.Driver(p.Value); found {
-			p.Link, p.Value = v.root()+"driver?id="+url.QueryEscape(other.ID), other.ID+" ("+string(other.State)+")"
+		if other, found := pr.view.Driver(p.Value); found {
+			p.Link, p.Value = pr.root()+"driver?id="+url.QueryEscape(other.ID), other.ID+" ("+string(other.State)+")"
 		}
 		related = append(related, p)
 	}
 	return related
 }
 
-func (v *pageRequest) waiting(body *driverBody, d *fsm.Driver, desc *launch.Description) {
-	p := v.d.Waiting(v.r.Context(), d)
+// fillWaiting asks the leader what the driver is waiting for, and adds that to body.
+func (pr *pageRequest) fillWaiting(body *driverBody, d *fsm.Driver, desc *launch.Description) {
+	p := pr.source.Waiting(pr.req.Context(), d)
 	if p == nil {
 		return
 	}
-	body.Wait = restyled(p.Reason)
+	body.Wait = restyle(p.Reason)
 	if d.State == fsm.DriverRunning { // it is waiting for executors
 		return
 	}
-	body.Needs = "It needs " + resources(d) + " on one agent"
+	body.Needs = "It needs " + driverResources(d) + " on one agent"
 	if desc.GPUs > 0 {
 		body.Needs += ", " + strconv.FormatInt(desc.GPUs, 10) + " gpus"
 	}
 	if desc.Constraints != "" {
-		body.Needs += ", with " + query.Redact(desc.WithoutSecrets(v.d.Redaction(), desc.Constraints))
+		body.Needs += ", with " + query.Redact(desc.WithoutSecrets(pr.source.Redaction(), desc.Constraints))
 	}
 	body.Needs += "."
 }
 
-func (v *pageRequest) attempts(body *driverBody, d *fsm.Driver) {
+// fillAttempts adds the driver's attempts to body, latest first. Their bars share one time axis, from the launch of the
+// oldest attempt shown to the driver's end, or to now.
+func (pr *pageRequest) fillAttempts(body *driverBody, d *fsm.Driver) {
 	kept := d.Attempts
-	if len(kept) > attemptRows && v.r.URL.Query().Get("attempts") != "all" {
-		kept = kept[len(kept)-attemptRows:]
-		body.AllAttempts = v.with("attempts", "all")
+	if len(kept) > defaultAttempts && pr.req.URL.Query().Get("attempts") != "all" {
+		kept = kept[len(kept)-defaultAttempts:]
+		body.AllAttempts = pr.linkWith("attempts", "all")
 	}
 	if len(kept) == 0 {
 		return
 	}
-	now := v.cfg.Clock().UnixMilli()
+	now := pr.cfg.Clock().UnixMilli()
 	begin, end := kept[0].LaunchedMs, cmp.Or(d.FinishedMs, now)
-	place := func(from, to int64) bar {
+	barFor := func(from, to int64) bar {
 		if from == 0 {
 			return bar{}
 		}
-		const minWidth = 4
+		const minWidth = 4 // keeps short attempts visible
 		scale := max(end-begin, 1)
 		b := bar{(from - begin) * 1000 / scale, max((to-from)*1000/scale, minWidth)}
 		b.From = max(min(b.From, 1000-b.Length), 0)
@@ -178,14 +185,14 @@ func (v *pageRequest) attempts(body *driverBody, d *fsm.Driver) {
 		if until == 0 && a == d.Current() {
 			until = now
 		}
-		row := v.attempt(a)
+		row := pr.attemptRow(a)
 		switch {
 		case a.EndedMs != 0 && a.StartedMs != 0:
-			row.Took = "ran for " + span(a.StartedMs, a.EndedMs)
+			row.Took = "ran for " + formatSpan(a.StartedMs, a.EndedMs)
 		case a.EndedMs == 0 && a.StartedMs != 0 && a == d.Current() && d.State.Active():
-			row.Took = "running for " + span(a.StartedMs, now)
+			row.Took = "running for " + formatSpan(a.StartedMs, now)
 		}
-		row.Staged, row.Ran = place(a.LaunchedMs, cmp.Or(a.StartedMs, until)), place(a.StartedMs, until)
+		row.Staged, row.Ran = barFor(a.LaunchedMs, cmp.Or(a.StartedMs, until)), barFor(a.StartedMs, until)
 		if a.Failure != nil {
 			body.Stderr = cmp.Or(body.Stderr, query.Redact(a.Failure.Stderr))
 		}
@@ -193,17 +200,20 @@ func (v *pageRequest) attempts(body *driverBody, d *fsm.Driver) {
 	}
 }
 
-func (v *pageRequest) attempt(a *fsm.Attempt) attempt {
-	row := attempt{
-		Number: a.Number + 1, Host: cmp.Or(a.AgentHost, a.AgentID), Agent: v.agentLink(a.AgentID), Launched: v.at(a.LaunchedMs), Outcome: outcome(a),
-		History: v.history(a), Sandbox: v.sandbox(a, v.view.Framework().ID),
-		Fields: []pair{
-			{Name: "Started", At: v.at(a.StartedMs)}, {Name: "Ended", At: v.at(a.EndedMs)}, {Name: "Mesos Agent ID", Value: a.AgentID},
-			{Name: "Mesos Task ID", Value: a.TaskID}, {Name: "Framework ID", Value: a.FrameworkID}, {Name: "Status", Value: v.stateText(a.Last)},
+// attemptRow returns the parts of a row that depend only on the attempt itself.
+func (pr *pageRequest) attemptRow(a *fsm.Attempt) attemptRow {
+	row := attemptRow{
+		Number: a.Number + 1, Host: cmp.Or(a.AgentHost, a.AgentID), Agent: pr.agentLink(a.AgentID),
+		Launched: pr.timeAt(a.LaunchedMs), Outcome: attemptOutcome(a),
+		History: pr.historyLink(a), Sandbox: pr.sandboxLink(a, pr.view.Framework().ID),
+		Fields: []field{
+			{Name: "Started", At: pr.timeAt(a.StartedMs)}, {Name: "Ended", At: pr.timeAt(a.EndedMs)},
+			{Name: "Mesos Agent ID", Value: a.AgentID}, {Name: "Mesos Task ID", Value: a.TaskID},
+			{Name: "Framework ID", Value: a.FrameworkID}, {Name: "Status", Value: pr.stateText(a.Last)},
 		},
 	}
-	for _, app := range query.Applications(v.view, a) {
-		row.Fields = append(row.Fields, pair{Name: "Application", Value: app.ID, Link: v.root() + "app?id=" + url.QueryEscape(app.ID)})
+	for _, app := range query.Applications(pr.view, a) {
+		row.Fields = append(row.Fields, field{Name: "Application", Value: app.ID, Link: pr.root() + "app?id=" + url.QueryEscape(app.ID)})
 	}
 	switch {
 	case a.Dropped && a.StartedMs == 0:
@@ -214,8 +224,8 @@ func (v *pageRequest) attempt(a *fsm.Attempt) attempt {
 	return row
 }
 
-// outcome returns the task state of an attempt without its prefix.
-func outcome(a *fsm.Attempt) string {
+// attemptOutcome returns the text of an attempt's badge, which is normally its task state without the prefix TASK_.
+func attemptOutcome(a *fsm.Attempt) string {
 	switch {
 	case a.Dropped:
 		return "DROPPED"
@@ -225,7 +235,8 @@ func outcome(a *fsm.Attempt) string {
 	return strings.TrimPrefix(query.Status(a.Last).State, "TASK_")
 }
 
-func (v *pageRequest) launched(body *driverBody, d *fsm.Driver) {
+// fillLaunched adds the table "Launched state", which describes the latest attempt.
+func (pr *pageRequest) fillLaunched(body *driverBody, d *fsm.Driver) {
 	a := d.Current()
 	if a == nil {
 		return
@@ -234,72 +245,75 @@ func (v *pageRequest) launched(body *driverBody, d *fsm.Driver) {
 	if a.AgentHost != "" {
 		agent += " (" + a.AgentHost + ")"
 	}
-	body.Launched = []pair{
-		{Name: "Mesos Agent ID", Value: agent, Link: v.agentLink(a.AgentID)},
+	body.Launched = []field{
+		{Name: "Mesos Agent ID", Value: agent, Link: pr.agentLink(a.AgentID)},
 		{Name: "Mesos Task ID", Value: a.TaskID},
-		{Name: "Launch Time", At: v.at(a.LaunchedMs)},
-		{Name: "Finish Time", At: v.at(a.EndedMs)},
+		{Name: "Launch Time", At: pr.timeAt(a.LaunchedMs)},
+		{Name: "Finish Time", At: pr.timeAt(a.EndedMs)},
 	}
-	body.LastStatus = v.statusFields(a.Last)
+	body.LastStatus = pr.statusFields(a.Last)
 }
 
-func (v *pageRequest) retry(body *driverBody, d *fsm.Driver) {
+// fillRetry adds the table "Retry state" if the driver has been retried or is about to be.
+func (pr *pageRequest) fillRetry(body *driverBody, d *fsm.Driver) {
 	if d.State != fsm.DriverRetrying && d.Retries == 0 {
 		return
 	}
-	body.RetryStatus = v.statusFields(lastFailed(d))
-	body.Retry = []pair{
-		{Name: "Next retry time", At: v.at(d.NotBeforeMs)},
+	body.RetryStatus = pr.statusFields(lastEndedStatus(d))
+	body.Retry = []field{
+		{Name: "Next retry time", At: pr.timeAt(d.NotBeforeMs)},
 		{Name: "Retry count", Value: strconv.Itoa(int(d.Retries))},
-		{Name: "Pause", Value: span(0, 1000*int64(d.WaitSeconds))},
+		{Name: "Pause", Value: formatSpan(0, 1000*int64(d.WaitSeconds))},
 	}
 }
 
-func (v *pageRequest) properties(body *driverBody, d *fsm.Driver, desc *launch.Description) {
-	mem := memory(float64(d.MemMiB))
+// fillProperties adds the table "Driver properties".
+func (pr *pageRequest) fillProperties(body *driverBody, d *fsm.Driver, desc *launch.Description) {
+	mem := formatMemory(float64(d.MemMiB))
 	if desc.MemoryMiB > 0 && desc.OverheadMiB > 0 {
-		mem += fmt.Sprintf(" (heap %s + overhead %s)", memory(float64(desc.MemoryMiB)), memory(float64(desc.OverheadMiB)))
+		mem += fmt.Sprintf(" (heap %s + overhead %s)", formatMemory(float64(desc.MemoryMiB)), formatMemory(float64(desc.OverheadMiB)))
 	}
-	body.Properties = []pair{
+	body.Properties = []field{
 		{Name: "Name", Value: d.Name},
 		{Name: "Id", Value: d.ID},
-		{Name: "Cores", Value: decimal(d.Cores)},
+		{Name: "Cores", Value: formatDouble(d.Cores)},
 		{Name: "Memory", Value: mem},
-		{Name: "Queue", Value: query.Queue(d), Link: v.driversWith("queue", query.Queue(d))},
-		{Name: "Priority", Value: decimal(d.Priority)},
-		{Name: "Submitted", At: v.at(d.SubmittedMs)},
-		{Name: "Last change", At: v.at(d.ChangedMs)},
-		{Name: "Finished", At: v.at(d.FinishedMs)},
+		{Name: "Queue", Value: query.Queue(d), Link: pr.driversLink("queue", query.Queue(d))},
+		{Name: "Priority", Value: formatDouble(d.Priority)},
+		{Name: "Submitted", At: pr.timeAt(d.SubmittedMs)},
+		{Name: "Last change", At: pr.timeAt(d.ChangedMs)},
+		{Name: "Finished", At: pr.timeAt(d.FinishedMs)},
 		{Name: "Supervise", Value: strconv.FormatBool(d.Supervise)},
 	}
 	add := func(name, value string) {
 		if value != "" {
-			body.Properties = append(body.Properties, pair{Name: name, Value: value})
+			body.Properties = append(body.Properties, field{Name: name, Value: value})
 		}
 	}
 	if len(d.Attempts) > 0 {
-		add("Cost", query.Cost(v.view, d, v.cfg.Clock()).String())
+		add("Cost", query.Cost(pr.view, d, pr.cfg.Clock()).String())
 	}
 	if d.Supervise {
-		add("Retry limit", v.retryLimit(d))
+		add("Retry limit", pr.retryLimit(d))
 	}
 	if d.User != "" {
-		body.Properties = append(body.Properties, pair{Name: "Submitted by", Value: d.User, Link: v.driversWith("user", d.User)})
+		body.Properties = append(body.Properties, field{Name: "Submitted by", Value: d.User, Link: pr.driversLink("user", d.User)})
 	}
-	add("Constraints", query.Redact(desc.WithoutSecrets(v.d.Redaction(), desc.Constraints)))
+	add("Constraints", query.Redact(desc.WithoutSecrets(pr.source.Redaction(), desc.Constraints)))
 	if desc.GPUs > 0 {
 		add("GPUs", strconv.FormatInt(desc.GPUs, 10))
 	}
 	if len(desc.Ports) > 0 {
 		add("Ports", strings.Trim(fmt.Sprint(desc.Ports), "[]"))
 	}
-	add("Client Spark version", desc.WithoutSecrets(v.d.Redaction(), desc.ClientSparkVersion))
+	add("Client Spark version", desc.WithoutSecrets(pr.source.Redaction(), desc.ClientSparkVersion))
 }
 
-func (v *pageRequest) retryLimit(d *fsm.Driver) string {
+// retryLimit formats the driver's own limit of retries, or the cluster's if the driver sets none.
+func (pr *pageRequest) retryLimit(d *fsm.Driver) string {
 	limit := d.MaxRetries
 	if limit == 0 {
-		limit = v.view.Policy().MaxRetries
+		limit = pr.view.Policy().MaxRetries
 	}
 	if limit <= 0 {
 		return "none"
@@ -307,14 +321,15 @@ func (v *pageRequest) retryLimit(d *fsm.Driver) string {
 	return strconv.Itoa(int(limit))
 }
 
-func (v *pageRequest) command(body *driverBody, d *fsm.Driver, desc *launch.Description) {
+// fillCommand adds the driver's command, environment and Spark properties, with their secrets redacted.
+func (pr *pageRequest) fillCommand(body *driverBody, d *fsm.Driver, desc *launch.Description) {
 	if body.Undecoded != "" {
 		return
 	}
-	shown := desc.Display(v.d.Redaction())
+	shown := desc.Display(pr.source.Redaction())
 	add := func(name, value string, has bool) {
 		if has {
-			body.Command = append(body.Command, pair{Name: name, Value: value})
+			body.Command = append(body.Command, field{Name: name, Value: value})
 		}
 	}
 	add("Main class", d.MainClass, true)
@@ -324,41 +339,42 @@ func (v *pageRequest) command(body *driverBody, d *fsm.Driver, desc *launch.Desc
 	add("Class path entries", strings.Join(shown.ClassPath, " "), true)
 	add("Java options", strings.Join(shown.JavaOptions, " "), true)
 	add("Library path entries", strings.Join(shown.LibraryPath, " "), true)
-	body.Environment, body.Scheduler = pairs(shown.Environment), pairs(shown.Properties)
+	body.Environment, body.Scheduler = toFields(shown.Environment), toFields(shown.Properties)
 }
 
-func pairs(in []launch.KV) []pair {
-	out := make([]pair, 0, len(in))
+// toFields converts environment variables or Spark properties to the rows of a table.
+func toFields(in []launch.KV) []field {
+	out := make([]field, 0, len(in))
 	for _, kv := range in {
-		out = append(out, pair{Name: kv.Key, Value: kv.Value})
+		out = append(out, field{Name: kv.Key, Value: kv.Value})
 	}
 	return out
 }
 
-// stateText is Spark's description of a task status: State, followed by those
-// of Message, Healthy, Source, Reason and Time that are set. Spark prints the time
-// as seconds since 1970 in scientific notation.
+// stateText returns Spark's description of a task status: State, followed by those of Message, Healthy, Source, Reason
+// and Time that are set. Unlike Spark, which prints seconds since 1970 in scientific notation, it formats the time as a
+// date.
 func (p *Pages) stateText(st *fsm.Status) string {
-	var said []string
+	var parts []string
 	for _, f := range p.statusFields(st) {
 		switch f.Name {
 		case "State", "Message", "Healthy", "Source", "Reason", "Time":
-			said = append(said, f.Name+": "+f.Value+f.At.Text)
+			parts = append(parts, f.Name+": "+f.Value+f.At.Text)
 		}
 	}
-	return strings.Join(said, ", ")
+	return strings.Join(parts, ", ")
 }
 
 // statusFields returns all fields of a status, in Spark's order.
-func (p *Pages) statusFields(st *fsm.Status) []pair {
+func (p *Pages) statusFields(st *fsm.Status) []field {
 	if st == nil {
 		return nil
 	}
 	shown := query.Status(st)
-	fields := []pair{{Name: "State", Value: shown.State}}
+	fields := []field{{Name: "State", Value: shown.State}}
 	add := func(name, value string) {
 		if value != "" {
-			fields = append(fields, pair{Name: name, Value: value})
+			fields = append(fields, field{Name: name, Value: value})
 		}
 	}
 	add("Message", shown.Message)
@@ -368,7 +384,7 @@ func (p *Pages) statusFields(st *fsm.Status) []pair {
 	add("Source", shown.Source)
 	add("Reason", shown.Reason)
 	if shown.At != nil {
-		fields = append(fields, pair{Name: "Time", At: p.at(shown.At.UnixMilli())})
+		fields = append(fields, field{Name: "Time", At: p.timeAt(shown.At.UnixMilli())})
 	}
 	add("Task ID", st.TaskId)
 	add("Agent ID", st.AgentId)
@@ -377,8 +393,8 @@ func (p *Pages) statusFields(st *fsm.Status) []pair {
 	return fields
 }
 
-// meaning describes each state of a driver in one sentence.
-var meaning = map[fsm.DriverState]string{
+// stateMeanings describes each state of a driver in one sentence.
+var stateMeanings = map[fsm.DriverState]string{
 	fsm.DriverQueued:    "Accepted and stored on a majority of the nodes; waiting for a suitable offer from Mesos.",
 	fsm.DriverLaunching: "The launch is committed and sent to Mesos; no status has arrived yet.",
 	fsm.DriverRunning:   "Mesos reports that the current attempt is running.",
@@ -391,9 +407,9 @@ var meaning = map[fsm.DriverState]string{
 	fsm.DriverError:     "Mesos or the dispatcher could not run this driver.",
 }
 
-// lastFailed returns the final status of the latest attempt that has ended, or
-// nil. While the next attempt is running, its status is not a failure.
-func lastFailed(d *fsm.Driver) *fsm.Status {
+// lastEndedStatus returns the final status of the latest attempt that has ended, or nil. It skips an attempt in
+// progress, whose status is not the failure that caused the retry.
+func lastEndedStatus(d *fsm.Driver) *fsm.Status {
 	for _, a := range slices.Backward(d.Attempts) {
 		if a.EndedMs != 0 && a.Last != nil {
 			return a.Last

@@ -13,110 +13,117 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
-// maxSearch is the maximum length of a search text, in bytes.
-const maxSearch = 200
+// This file builds the list of all drivers, with its filters and its pager. The cursors "before" and "after" are
+// positions in the order of acceptance, so links stay valid while drivers come and go. A list that has only failures is
+// grouped by cause; the overview uses the same groups.
 
+// maxSearchBytes is the maximum length of a search text, in bytes.
+const maxSearchBytes = 200
+
+// listBody is the body of the list of drivers.
 type listBody struct {
-	Query        string
-	Tags         []field // to search for
-	Cause        string  // filter by failure cause
-	Stuck        bool
-	AnyCause     string // link to the list without that filter
-	Filtered     bool
-	Choices      []choice
-	Groups       []group
-	Regroup      string // link that toggles grouping by cause
-	Lines        lines
-	Total        int
-	Looked       int
-	Cut          bool
-	First        string
-	Newer, Older string
-	Welcome      *welcome
+	Query        string        // the search text
+	Tags         []filterInput // inputs that filter by queue, user and label
+	Cause        string        // filter by failure cause
+	Stuck        bool          // only stuck drivers are listed
+	AnyCause     string        // link to the list without the filter by cause
+	Filtered     bool          // some filter is set
+	Choices      []stateFilter
+	Groups       []causeGroup
+	Regroup      string   // link that toggles grouping by cause
+	Lines        rowTable // the drivers that are in no group
+	Total        int      // number of all drivers, regardless of filters
+	Looked       int      // number of drivers that the search examined
+	Cut          bool     // the search stopped early, and continues at Older
+	First        string   // link to the first page; empty on that page
+	Newer, Older string   // links to the adjacent pages, if there are any
+	Welcome      *welcome // set if the cluster has no drivers yet
 }
 
-// field is an input of the form that filters the list.
-type field struct{ Name, Label, Value string }
+// filterInput is an input of the form that filters the list.
+type filterInput struct{ Name, Label, Value string }
 
-type choice struct {
+// stateFilter is a link that adds a state to the list's filter, or removes it.
+type stateFilter struct {
 	State  fsm.DriverState
 	Chosen bool
 	Link   string // to the list with this state toggled
 }
 
-func (v *pageRequest) drivers() (any, error) {
-	v.title = "All drivers"
-	q, err := parseListQuery(v.r.URL.Query(), v.redactor())
+// driversPage builds one page of the list of drivers.
+func (pr *pageRequest) driversPage() (any, error) {
+	pr.title = "All drivers"
+	q, err := parseListQuery(pr.req.URL.Query(), pr.redactor())
 	if err != nil {
 		return nil, err
 	}
-	q.Caller = v.caller()
-	v.search = q.Text
+	q.Caller = pr.caller()
+	pr.search = q.Text
 	if q.Stuck != nil {
-		*q.Stuck = v.now()
+		*q.Stuck = pr.stuckCriteria()
 	}
-	params := v.r.URL.Query()
-	failures := onlyFailures(&q)
-	inGroups := failures && params.Get("group") != "none"
-	if inGroups {
-		q.Limit = groupedLimit
+	params := pr.req.URL.Query()
+	failures := selectsOnlyFailures(&q)
+	grouped := failures && params.Get("group") != "none"
+	if grouped {
+		q.Limit = maxGroupedDrivers
 	}
-	p := v.find(q)
+	page := pr.findDrivers(q)
 	body := listBody{
-		Query: q.Text, Cause: q.Cause, Stuck: q.Stuck != nil, AnyCause: listWith(params, "cause", ""), Total: v.view.Len(), Looked: p.Scanned,
-		Tags:    []field{{"queue", "Queue", q.Queue}, {"user", "User", q.User}, {"label", "Label", query.JoinLabels(q.Labels)}},
-		Choices: v.choices(q.States), Filtered: q.HasFilters(),
+		Query: q.Text, Cause: q.Cause, Stuck: q.Stuck != nil, AnyCause: listLinkWith(params, "cause", ""),
+		Total: pr.view.Len(), Looked: page.Scanned,
+		Tags:    []filterInput{{"queue", "Queue", q.Queue}, {"user", "User", q.User}, {"label", "Label", query.JoinLabels(q.Labels)}},
+		Choices: pr.stateFilters(q.States), Filtered: q.HasFilters(),
 	}
-	single := p.Drivers
+	ungrouped := page.Drivers
 	switch {
-	case inGroups:
-		causes := causesOn(&p)
-		body.Groups, single = v.groups(causes, p.Older > 0)
+	case grouped:
+		causes := groupPageByCause(&page)
+		body.Groups, ungrouped = pr.causeGroups(causes, page.Older > 0)
 		if len(body.Groups) > 0 {
-			body.Regroup = listWith(params, "group", "none")
+			body.Regroup = listLinkWith(params, "group", "none")
 		}
 	case failures:
-		body.Regroup = listWith(params, "group", "")
+		body.Regroup = listLinkWith(params, "group", "")
 	}
-	body.Lines, body.Cut = v.driverLines(single), p.Truncated
+	body.Lines, body.Cut = pr.driverTable(ungrouped), page.Truncated
 	switch {
-	case p.Truncated:
+	case page.Truncated:
 		body.Lines.Partial = moreMayMatch
-	case p.Older > 0 || p.Newer > 0:
+	case page.Older > 0 || page.Newer > 0:
 		body.Lines.Partial = moreMatch
 	}
-	v.finishLines(&body.Lines, "drivers", body.Lines.Partial != "")
+	pr.finishTable(&body.Lines, "drivers", body.Lines.Partial != "")
 	if q.Before > 0 || q.After > 0 {
-		body.First = v.from("", 0)
+		body.First = pr.pagerLink("", 0)
 	}
-	if p.Newer > 0 {
-		body.Newer = v.from("after", p.Newer)
+	if page.Newer > 0 {
+		body.Newer = pr.pagerLink("after", page.Newer)
 	}
-	if p.Older > 0 {
-		body.Older = v.from("before", p.Older)
+	if page.Older > 0 {
+		body.Older = pr.pagerLink("before", page.Older)
 	}
 	if body.Total == 0 {
-		body.Welcome = v.welcome()
+		body.Welcome = pr.welcome()
 	}
 	return body, nil
 }
 
-// parseListQuery parses the parameters of the list. Links to other pages
-// contain a driver's position in the order of acceptance.
-func parseListQuery(v url.Values, r query.Redactor) (query.DriverQuery, error) {
-	q, err := query.ParseDriverQuery(v)
+// parseListQuery parses the filters and the cursors of the list. Its errors are of type *pageError.
+func parseListQuery(params url.Values, redactor query.Redactor) (query.DriverQuery, error) {
+	q, err := query.ParseDriverQuery(params)
 	if err != nil {
-		return q, &problem{Status: http.StatusBadRequest, Text: "Invalid filter: " + err.Error() + ".",
+		return q, &pageError{Status: http.StatusBadRequest, Text: "Invalid filter: " + err.Error() + ".",
 			Link: "drivers", LinkTo: "All drivers"}
 	}
-	q.Redactor = r
-	if len(q.Text) > maxSearch {
-		return q, tooLong("drivers", "All drivers")
+	q.Redactor = redactor
+	if len(q.Text) > maxSearchBytes {
+		return q, searchTooLong("drivers", "All drivers")
 	}
-	for name, to := range map[string]*uint64{"before": &q.Before, "after": &q.After} {
-		if text := v.Get(name); text != "" {
-			if *to, err = strconv.ParseUint(text, 10, 64); err != nil {
-				return q, &problem{Status: http.StatusBadRequest, Text: name + " must be a number from a link in the list.",
+	for name, cursor := range map[string]*uint64{"before": &q.Before, "after": &q.After} {
+		if text := params.Get(name); text != "" {
+			if *cursor, err = strconv.ParseUint(text, 10, 64); err != nil {
+				return q, &pageError{Status: http.StatusBadRequest, Text: name + " must be a number from a link in the list.",
 					Link: "drivers", LinkTo: "The first page"}
 			}
 		}
@@ -124,68 +131,73 @@ func parseListQuery(v url.Values, r query.Redactor) (query.DriverQuery, error) {
 	return q, nil
 }
 
-func tooLong(link, to string) *problem {
-	return &problem{Status: http.StatusBadRequest, Text: "The search text is too long.",
-		Hint: "Use at most " + strconv.Itoa(maxSearch) + " characters.", Link: link, LinkTo: to}
+// searchTooLong returns the error for a search text that exceeds maxSearchBytes, with a link back to the unfiltered
+// page.
+func searchTooLong(link, linkText string) *pageError {
+	return &pageError{Status: http.StatusBadRequest, Text: "The search text is too long.",
+		Hint: "Use at most " + strconv.Itoa(maxSearchBytes) + " characters.", Link: link, LinkTo: linkText}
 }
 
-// choices returns, for each state, a link that toggles it in the filter.
-func (v *pageRequest) choices(chosen []fsm.DriverState) (choices []choice) {
+// stateFilters returns, for each state, a link that toggles it in the filter.
+func (pr *pageRequest) stateFilters(chosen []fsm.DriverState) (choices []stateFilter) {
 	for _, s := range fsm.DriverStates {
-		to := v.r.URL.Query()
-		to.Del("state")
+		params := pr.req.URL.Query()
+		params.Del("state")
 		for _, other := range fsm.DriverStates {
+			// Keep every chosen state, but invert the choice of s.
 			if slices.Contains(chosen, other) != (other == s) {
-				to.Add("state", string(other))
+				params.Add("state", string(other))
 			}
 		}
-		choices = append(choices, choice{s, slices.Contains(chosen, s), listAt(to, "", 0)})
+		choices = append(choices, stateFilter{s, slices.Contains(chosen, s), listLinkAt(params, "", 0)})
 	}
 	return choices
 }
 
-// find returns one page. If the text is the id of a driver or one of its tasks,
-// it returns only that driver, wherever it is.
-func (v *pageRequest) find(q query.DriverQuery) query.Page {
-	if d, found := v.view.Driver(fsm.DriverOfTask(q.Text)); found {
+// findDrivers returns one page of drivers. If the search text is the ID of a driver or of one of its tasks, it returns
+// only that driver, provided that the other filters match. A scan might stop before it got there.
+func (pr *pageRequest) findDrivers(q query.DriverQuery) query.Page {
+	if d, found := pr.view.Driver(fsm.DriverOfTask(q.Text)); found {
 		others := q
-		if others.Text = ""; others.Matches(v.view, d) {
+		if others.Text = ""; others.Matches(pr.view, d) {
 			return query.Page{Drivers: []*fsm.Driver{d}, Scanned: 1}
 		}
 	}
-	return q.Page(v.view)
+	return q.Page(pr.view)
 }
 
-// from returns the link to the list with the same filters, starting at another
-// position.
-func (v *pageRequest) from(side string, place uint64) string {
-	return listAt(v.r.URL.Query(), side, place)
+// pagerLink returns the link to another page of the list, with the same filters. direction and cursor are as for
+// listLinkAt.
+func (pr *pageRequest) pagerLink(direction string, cursor uint64) string {
+	return listLinkAt(pr.req.URL.Query(), direction, cursor)
 }
 
-// listWith returns the link to the first page of a list with one parameter changed.
-func listWith(params url.Values, name, value string) string {
-	to := maps.Clone(params)
-	to.Del(name)
+// listLinkWith returns the link to the first page of a list with one parameter changed.
+func listLinkWith(params url.Values, name, value string) string {
+	changed := maps.Clone(params)
+	changed.Del(name)
 	if value != "" {
-		to.Set(name, value)
+		changed.Set(name, value)
 	}
-	return listAt(to, "", 0)
+	return listLinkAt(changed, "", 0)
 }
 
-func listAt(to url.Values, side string, place uint64) string {
-	to.Del("before")
-	to.Del("after")
-	if side != "" {
-		to.Set(side, strconv.FormatUint(place, 10))
+// listLinkAt returns the link to the list with these parameters, which it modifies. direction is "before" or "after"
+// for the page on that side of cursor, or "" for the first page.
+func listLinkAt(params url.Values, direction string, cursor uint64) string {
+	params.Del("before")
+	params.Del("after")
+	if direction != "" {
+		params.Set(direction, strconv.FormatUint(cursor, 10))
 	}
-	if len(to) == 0 {
+	if len(params) == 0 {
 		return "drivers"
 	}
-	return "drivers?" + to.Encode()
+	return "drivers?" + params.Encode()
 }
 
-// listOf returns the link to all drivers in the matching states.
-func listOf(belongs func(fsm.DriverState) bool) string {
+// listLinkForStates returns the link to all drivers in the matching states.
+func listLinkForStates(belongs func(fsm.DriverState) bool) string {
 	q := url.Values{}
 	for _, s := range fsm.DriverStates {
 		if belongs(s) {
@@ -196,77 +208,81 @@ func listOf(belongs func(fsm.DriverState) bool) string {
 }
 
 const (
-	// groupRows limits the drivers shown per group of failures, and groupsShown the groups per page.
-	groupRows   = 10
-	groupsShown = 50
-	// groupedLimit is how many failures are grouped for one page.
-	groupedLimit = 2000
+	// groupRows limits the drivers shown per group of failures, and maxGroups the groups per page.
+	groupRows = 10
+	maxGroups = 50
+	// maxGroupedDrivers is the size of a page that is grouped by cause.
+	maxGroupedDrivers = 2000
 )
 
-// group is several drivers that failed for the same reason.
-type group struct {
-	ID, Cause string
-	Count     string
-	Repeated  int // how many of them have been resubmitted
-	Latest    stamp
-	Lines     lines
+// causeGroup is a collapsible group of drivers that failed for the same reason.
+type causeGroup struct {
+	ID, Cause string // HTML ID; a hash of Cause, so that it is stable across refreshes
+	Count     string // number of drivers, formatted by formatCount
+	Repeated  int    // how many of them have been resubmitted
+	Latest    timestamp
+	Lines     rowTable
 	More      string // link to all of them, if there are more
 }
 
-// groups separates failures that share a cause from isolated ones. cut means that the list is truncated.
-func (v *pageRequest) groups(causes []query.Group[*fsm.Driver], cut bool) (groups []group, single []*fsm.Driver) {
+// causeGroups returns a group for each cause that several drivers share, and the remaining drivers. truncated means
+// that causes does not cover all matching drivers, so the groups may be incomplete.
+func (pr *pageRequest) causeGroups(causes []query.Group[*fsm.Driver], truncated bool) (groups []causeGroup, ungrouped []*fsm.Driver) {
 	for _, g := range causes {
 		if len(g.Drivers) == 1 || g.Cause == "" {
-			single = append(single, g.Drivers...)
+			ungrouped = append(ungrouped, g.Drivers...)
 			continue
 		}
 		sum := fnv.New64a()
 		_, _ = sum.Write([]byte(g.Cause)) // never fails
-		out := group{
-			ID: fmt.Sprintf("cause-%x", sum.Sum64()), Cause: g.Cause, Count: counted(len(g.Drivers), cut), Latest: v.at(g.Drivers[0].ChangedMs),
-			Lines: v.driverLines(g.Drivers[:min(len(g.Drivers), groupRows)]),
+		out := causeGroup{
+			ID: fmt.Sprintf("cause-%x", sum.Sum64()), Cause: g.Cause, Count: formatCount(len(g.Drivers), truncated),
+			Latest: pr.timeAt(g.Drivers[0].ChangedMs),
+			Lines:  pr.driverTable(g.Drivers[:min(len(g.Drivers), groupRows)]),
 		}
-		out.Lines.Of, out.Lines.Unlisted = out.ID, v.unlisted(g.Drivers[len(out.Lines.Rows):])
-		if cut {
+		out.Lines.Of, out.Lines.Unlisted = out.ID, pr.unlistedActions(g.Drivers[len(out.Lines.Rows):])
+		if truncated {
 			out.Lines.Partial = moreMayMatch
 		}
-		v.finishLines(&out.Lines, out.ID, cut || len(g.Drivers) > groupRows)
-		out.Repeated = resubmitted(g.Drivers)
-		if cut || len(g.Drivers) > groupRows {
-			out.More = v.root() + listWith(v.r.URL.Query(), "cause", g.Cause) // with the filters of this page
+		pr.finishTable(&out.Lines, out.ID, truncated || len(g.Drivers) > groupRows)
+		out.Repeated = countResubmitted(g.Drivers)
+		if truncated || len(g.Drivers) > groupRows {
+			out.More = pr.root() + listLinkWith(pr.req.URL.Query(), "cause", g.Cause) // with the filters of this page
 		}
 		groups = append(groups, out)
 	}
-	return groups, single
+	return groups, ungrouped
 }
 
-// causesOn groups the failures on a page. If they have too many causes, the page ends earlier.
-func causesOn(p *query.Page) []query.Group[*fsm.Driver] {
-	causes := query.GroupByCause(p.Drivers, query.FailureCause)
-	if len(causes) <= groupsShown {
+// groupPageByCause groups the failures on a page. If they have more than maxGroups causes, it ends the page just before
+// the first driver with a further cause, and moves page.Older so that the next page begins with that driver.
+func groupPageByCause(page *query.Page) []query.Group[*fsm.Driver] {
+	causes := query.GroupByCause(page.Drivers, query.FailureCause)
+	if len(causes) <= maxGroups {
 		return causes
 	}
-	end := causes[groupsShown].Drivers[0].Seq
-	p.Older, p.Truncated = end+1, false
-	causes = causes[:groupsShown]
+	end := causes[maxGroups].Drivers[0].Seq
+	page.Older, page.Truncated = end+1, false
+	causes = causes[:maxGroups]
 	for i := range causes {
 		causes[i].Drivers = slices.DeleteFunc(causes[i].Drivers, func(d *fsm.Driver) bool { return d.Seq <= end })
 	}
 	return causes
 }
 
-// onlyFailures reports whether a list contains only drivers that have failed, for any reason.
-func onlyFailures(q *query.DriverQuery) bool {
-	return len(q.States) > 0 && q.Cause == "" && !slices.ContainsFunc(q.States, func(s fsm.DriverState) bool { return !failed(s) })
+// selectsOnlyFailures reports whether a query selects only drivers that have failed, and does not already filter by
+// cause.
+func selectsOnlyFailures(q *query.DriverQuery) bool {
+	return len(q.States) > 0 && q.Cause == "" && !slices.ContainsFunc(q.States, func(s fsm.DriverState) bool { return !isFailure(s) })
 }
 
-// failed reports whether drivers in this state have failed.
-func failed(s fsm.DriverState) bool {
-	return s == fsm.DriverRetrying || s.Terminal() && s != fsm.DriverFinished && s != fsm.DriverKilled
+// isFailure reports whether drivers in this state have failed.
+func isFailure(s fsm.DriverState) bool {
+	return s == fsm.DriverRetrying || (s.Terminal() && s != fsm.DriverFinished && s != fsm.DriverKilled)
 }
 
-// resubmitted counts the drivers whose job another driver has taken over.
-func resubmitted(drivers []*fsm.Driver) (n int) {
+// countResubmitted counts the drivers whose job another driver has taken over.
+func countResubmitted(drivers []*fsm.Driver) (n int) {
 	for _, d := range drivers {
 		if d.ResubmittedAs != "" {
 			n++

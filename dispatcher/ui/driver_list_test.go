@@ -105,10 +105,10 @@ func TestTheListFiltersByState(t *testing.T) {
 	assert.Contains(t, page, `href="./drivers?q=killed&amp;state=KILLED&amp;state=LOST">LOST</a>`,
 		`href="./drivers?q=killed" aria-current="true">KILLED</a>`)
 	assert.Contains(t, between(t, page, `class="filter"`, "</form>"), `type="hidden" name="state" value="KILLED"`) // for a new search
-	if got := idsOn(getOK(t, p, "/"+listOf(fsm.DriverState.Active))); len(got) != 3 {
+	if got := idsOn(getOK(t, p, "/"+listLinkForStates(fsm.DriverState.Active))); len(got) != 3 {
 		t.Errorf("launched: got %v, want 3 drivers", got)
 	}
-	if got := idsOn(getOK(t, p, "/"+listOf(fsm.DriverState.Terminal))); len(got) != 5 {
+	if got := idsOn(getOK(t, p, "/"+listLinkForStates(fsm.DriverState.Terminal))); len(got) != 5 {
 		t.Errorf("finished: got %v, want 5 drivers", got)
 	}
 }
@@ -122,8 +122,8 @@ func TestTheOverviewIsTruncatedAndLinksToFullLists(t *testing.T) {
 		"Finished Drivers": "state=FINISHED&amp;state=FAILED&amp;state=KILLED&amp;state=LOST&amp;state=ERROR",
 	} {
 		part := between(t, page, heading, "</section>")
-		if got := len(idsOn(part)); got != indexRows {
-			t.Errorf("%s: got %d rows, want %v", heading, got, indexRows)
+		if got := len(idsOn(part)); got != overviewRows {
+			t.Errorf("%s: got %d rows, want %v", heading, got, overviewRows)
 		}
 		assert.Contains(t, part, more)
 	}
@@ -173,12 +173,12 @@ func TestFailuresWithTheSameCauseAreOneGroup(t *testing.T) {
 		t.Errorf("got %d drivers and %d groups, want 90 and none", len(got), strings.Count(apart, "<details"))
 	}
 
-	for i := range groupsShown + 5 { // more causes than fit on a page
+	for i := range maxGroups + 5 { // more causes than fit on a page
 		b.report(b.launch(b.submit(description("x"))), fsm.TaskFailed, strings.Repeat("x", i+1), 0)
 	}
 	page = getOK(t, p, "/drivers?state=FAILED")
-	if first, next := idsOn(page), idsOn(getOK(t, p, follow(page, "next"))); len(first) != groupsShown || len(next) != 5 {
-		t.Errorf("got %d causes, then %d, want %d and 5", len(first), len(next), groupsShown)
+	if first, next := idsOn(page), idsOn(getOK(t, p, follow(page, "next"))); len(first) != maxGroups || len(next) != 5 {
+		t.Errorf("got %d causes, then %d, want %d and 5", len(first), len(next), maxGroups)
 	}
 }
 
@@ -223,16 +223,16 @@ func TestALongListOfAttemptsIsTruncated(t *testing.T) {
 	d := description("restless")
 	d.Supervise = true
 	id := b.submit(d)
-	for range 2 * attemptRows {
+	for range 2 * defaultAttempts {
 		b.report(b.launch(id), fsm.TaskFailed, "again", 0)
 	}
 	p := b.pages(testConfig())
 	page := getOK(t, p, "/driver?id="+id)
-	if got := strings.Count(page, "/browse"); got != attemptRows {
-		t.Errorf("got %d attempts, want %d", got, attemptRows)
+	if got := strings.Count(page, "/browse"); got != defaultAttempts {
+		t.Errorf("got %d attempts, want %d", got, defaultAttempts)
 	}
 	assert.Contains(t, page, `href="./driver?attempts=all&amp;id=`+id)
-	if got := strings.Count(getOK(t, p, "/driver?id="+id+"&attempts=all"), "/browse"); got != 2*attemptRows {
+	if got := strings.Count(getOK(t, p, "/driver?id="+id+"&attempts=all"), "/browse"); got != 2*defaultAttempts {
 		t.Errorf("%d attempts shown of all", got)
 	}
 }

@@ -10,30 +10,36 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-// stamp is a time in the format of the pages, in ISO format, and as an age.
-type stamp struct {
+// This file has the formats of times, durations and amounts, so that all pages show them alike, and the small value
+// types that the templates share.
+
+// timestamp is a point in time in the three forms that the templates use: in dateFormat, in ISO 8601, and as an age.
+// The zero value means that the time is not set.
+type timestamp struct {
 	Text, ISO, Age string
-	ms             int64
+	ms             int64 // Unix milliseconds, for sorting
 }
 
 const (
-	// dateFormat is that of all times on all pages.
+	// dateFormat is the layout of all times on all pages.
 	dateFormat = time.DateTime
-	// zonedTime adds the zone, for times that are not in Config.Location.
-	zonedTime = dateFormat + " MST"
+	// zonedFormat adds the zone, for times that are not in Config.Location.
+	zonedFormat = dateFormat + " MST"
 )
 
-// at formats a time in milliseconds since 1970. It is empty for 0 and for the zero time.Time.
-func (p *Pages) at(ms int64) stamp {
+// timeAt formats a time in Unix milliseconds. It returns the zero timestamp unless ms is positive, which covers both an
+// unset time and the zero time.Time.
+func (p *Pages) timeAt(ms int64) timestamp {
 	if ms <= 0 {
-		return stamp{}
+		return timestamp{}
 	}
 	t := time.UnixMilli(ms).In(p.cfg.Location)
-	return stamp{Text: t.Format(dateFormat), ISO: t.Format("2006-01-02T15:04:05.000Z07:00"), Age: age(p.cfg.Clock().Sub(t)), ms: ms}
+	const isoFormat = "2006-01-02T15:04:05.000Z07:00"
+	return timestamp{Text: t.Format(dateFormat), ISO: t.Format(isoFormat), Age: formatAge(p.cfg.Clock().Sub(t)), ms: ms}
 }
 
-// age formats a duration as "… ago", or as "in …" if it is negative.
-func age(d time.Duration) string {
+// formatAge formats a duration as "… ago", or as "in …" if it is negative.
+func formatAge(d time.Duration) string {
 	switch {
 	case d >= time.Second:
 		return formatDuration(d, 1) + " ago"
@@ -43,8 +49,8 @@ func age(d time.Duration) string {
 	return "now"
 }
 
-// decimal formats a number like a double in Java (of moderate size).
-func decimal(f float64) string {
+// formatDouble formats a number of moderate size as Java formats a double, with at least one decimal.
+func formatDouble(f float64) string {
 	text := strconv.FormatFloat(f, 'f', -1, 64)
 	if !strings.Contains(text, ".") {
 		text += ".0"
@@ -52,7 +58,7 @@ func decimal(f float64) string {
 	return text
 }
 
-// withCommas formats an integer with thousands separators.
+// withCommas formats an integer with thousands separators. Negative numbers become 0.
 func withCommas[N int | uint64](n N) string {
 	text := strconv.FormatUint(uint64(max(n, 0)), 10)
 	for i := len(text) - 3; i > 0; i -= 3 {
@@ -61,17 +67,19 @@ func withCommas[N int | uint64](n N) string {
 	return text
 }
 
-// span formats the time between two stamps with at most two units.
-func span(fromMs, toMs int64) string {
+// formatSpan formats the time between two instants in milliseconds. It uses tenths of a second below ten seconds, and
+// otherwise at most two units.
+func formatSpan(fromMs, toMs int64) string {
 	d := time.Duration(max(toMs-fromMs, 0)) * time.Millisecond
 	if d < 10*time.Second {
-		return number(math.Round(d.Seconds()*10)/10) + " s"
+		return formatNumber(math.Round(d.Seconds()*10)/10) + " s"
 	}
 	return formatDuration(d, 2)
 }
 
-// formatDuration formats a time of a second or more with at most this many units.
-func formatDuration(d time.Duration, most int) string {
+// formatDuration formats a duration of a second or more in at most maxUnits adjacent units, such as "2 h 5 min". It
+// truncates the rest.
+func formatDuration(d time.Duration, maxUnits int) string {
 	var parts []string
 	for _, u := range []struct {
 		size time.Duration
@@ -82,51 +90,60 @@ func formatDuration(d time.Duration, most int) string {
 		} else if len(parts) > 0 {
 			break
 		}
-		if d %= u.size; len(parts) == most {
+		d %= u.size
+		if len(parts) == maxUnits {
 			break
 		}
 	}
 	return strings.Join(parts, " ")
 }
 
-func number(n float64) string { return strconv.FormatFloat(n, 'f', -1, 64) }
+// formatNumber formats n with as few decimals as are needed, and without an exponent.
+func formatNumber(n float64) string { return strconv.FormatFloat(n, 'f', -1, 64) }
 
-// memory formats an amount in the largest unit that fits, with at most one decimal.
-func memory(mib float64) string { return roundedMemory(mib, math.Round) }
+// formatMemory formats an amount in MiB in the largest unit that fits, with at most one decimal.
+func formatMemory(mib float64) string { return formatMemoryWith(mib, math.Round) }
 
-func roundedMemory(n float64, round func(float64) float64) string {
+// formatMemoryWith is like formatMemory, but rounds the decimal with round.
+func formatMemoryWith(n float64, round func(float64) float64) string {
 	units := []string{" MiB", " GiB", " TiB"}
 	for n >= 1024 && len(units) > 1 {
 		n, units = n/1024, units[1:]
 	}
-	return number(round(n*10)/10) + units[0]
+	return formatNumber(round(n*10)/10) + units[0]
 }
 
-// room formats the size of a driver or an executor.
-func room(cores float64, memMiB int64) string {
-	return wording.Count(cores, "cpu") + ", " + memory(float64(memMiB))
+// formatRoom formats the cores and the memory of a driver or an executor.
+func formatRoom(cores float64, memMiB int64) string {
+	return wording.Count(cores, "cpu") + ", " + formatMemory(float64(memMiB))
 }
 
 var (
-	goDuration = regexp.MustCompile(`(?:@every)? (?:\d+h)?(?:\d+m)?\d+(?:\.\d+)?s\b`)
-	inMiB      = regexp.MustCompile(`\b\d{4,} MiB\b`)
+	// durationPattern matches a time.Duration in Go's format after a space. It includes a preceding "@every", so that
+	// restyle can recognize a cron expression.
+	durationPattern = regexp.MustCompile(`(?:@every)? (?:\d+h)?(?:\d+m)?\d+(?:\.\d+)?s\b`)
+	// mibPattern matches amounts of 1000 MiB and more.
+	mibPattern = regexp.MustCompile(`\b\d{4,} MiB\b`)
 )
 
-// restyled converts the durations and the amounts of memory in a sentence that the pages share with the command line.
-// It is not for the output of a task. The amounts stay exact if rounding would hide the difference between two of them.
-func restyled(text string) string {
-	text = goDuration.ReplaceAllStringFunc(text, func(match string) string {
+// restyle rewrites the durations and the amounts of memory in a sentence that the pages share with the command line, so
+// that they have the formats of the pages. It must not be applied to a task's own output. The amounts stay exact if
+// rounding would hide the difference between two of them.
+func restyle(text string) string {
+	text = durationPattern.ReplaceAllStringFunc(text, func(match string) string {
 		d, err := time.ParseDuration(match[1:])
-		if err != nil { // it is part of a cron expression
+		if err != nil { // the match begins with "@every"
 			return match
 		}
-		return " " + span(0, d.Milliseconds())
+		return " " + formatSpan(0, d.Milliseconds())
 	})
+	// exact maps each rounded amount to the one that it stands for.
 	exact, ambiguous := map[string]string{}, false
-	rounded := inMiB.ReplaceAllStringFunc(text, func(match string) string {
+	rounded := mibPattern.ReplaceAllStringFunc(text, func(match string) string {
 		mib, _ := strconv.ParseFloat(strings.TrimSuffix(match, " MiB"), 64) // it has only digits
-		shown := memory(mib)
-		if other := exact[shown]; other != "" && other != match || strings.Contains(text, " "+shown) {
+		shown := formatMemory(mib)
+		collides := exact[shown] != "" && exact[shown] != match
+		if collides || strings.Contains(text, " "+shown) {
 			ambiguous = true
 		}
 		exact[shown] = match
@@ -138,28 +155,32 @@ func restyled(text string) string {
 	return rounded
 }
 
-// pair is a named value or time, with an optional link.
-type pair struct {
+// field is one row of a table of names and values. The template shows At if it is set, and otherwise Value, with an
+// optional link.
+type field struct {
 	Name, Value string
-	At          stamp
+	At          timestamp
 	Link        string
 }
 
+// resourceNames maps Mesos' names of resources to their headings.
 var resourceNames = map[string]string{"cpus": "Cores", "mem": "Memory", "gpus": "GPUs", "disk": "Disk"}
 
-// amount formats an amount of a resource.
-func amount(name string, n float64) string { return roundedAmount(name, n, math.Round) }
+// formatAmount formats an amount of the Mesos resource with this name.
+func formatAmount(name string, n float64) string { return formatAmountWith(name, n, math.Round) }
 
-func roundedAmount(name string, n float64, round func(float64) float64) string {
+// formatAmountWith is like formatAmount, but rounds memory and disk space with round.
+func formatAmountWith(name string, n float64, round func(float64) float64) string {
 	switch {
 	case name == "mem" || name == "disk":
-		return roundedMemory(n, round)
+		return formatMemoryWith(n, round)
 	case n >= 1000:
 		return withCommas(int(n))
 	}
-	return number(math.Round(n*1000) / 1000) // as precise as Mesos
+	return formatNumber(math.Round(n*1000) / 1000) // as precise as Mesos
 }
 
+// orDash returns s, or a dash if s is empty.
 func orDash(s string) string {
 	if s == "" {
 		return "—"
@@ -167,21 +188,21 @@ func orDash(s string) string {
 	return s
 }
 
-// counted formats a number of drivers, with a plus sign if there are more.
-func counted(n int, more bool) string {
+// formatCount formats a number of drivers, with a plus sign if there are more.
+func formatCount(n int, more bool) string {
 	if more {
 		return withCommas(n) + "+"
 	}
 	return withCommas(n)
 }
 
-// length formats a duration in milliseconds, or returns "" for 0.
-func length(ms int64) string {
+// formatIfSet formats a duration in milliseconds, or returns "" for 0.
+func formatIfSet(ms int64) string {
 	if ms == 0 {
 		return ""
 	}
-	return span(0, ms)
+	return formatSpan(0, ms)
 }
 
-// bar is a part of the timeline, in thousandths of its length.
+// bar is a segment of a horizontal bar in an SVG image. Unless stated otherwise, the whole bar is 1000 units long.
 type bar struct{ From, Length int64 }

@@ -18,7 +18,7 @@ func TestDurationsAreFormattedInReadableUnits(t *testing.T) {
 		-5: "0 s", 0: "0 s", 1234: "1.2 s", 9_999: "10 s", 10_000: "10 s", 59_999: "59 s", 60_000: "1 min", 61_000: "1 min 1 s",
 		3_600_000: "1 h", 5_400_000: "1 h 30 min", 90_000_000: "1 d 1 h", 86_400_000_000: "1000 d",
 	} {
-		if got := span(1000, 1000+ms); got != want {
+		if got := formatSpan(1000, 1000+ms); got != want {
 			t.Errorf("%d ms: got %q, want %q", ms, got, want)
 		}
 	}
@@ -26,7 +26,7 @@ func TestDurationsAreFormattedInReadableUnits(t *testing.T) {
 
 func TestNumbersAreFormattedWithDecimalsAndSeparators(t *testing.T) {
 	for f, want := range map[float64]string{1: "1.0", 0.5: "0.5", 0: "0.0", 1000000: "1000000.0", 2.25: "2.25"} {
-		if got := decimal(f); got != want {
+		if got := formatDouble(f); got != want {
 			t.Errorf("%v: got %q, want %q", f, got, want)
 		}
 	}
@@ -47,7 +47,7 @@ func TestInvalidTimestampsAreOmitted(t *testing.T) {
 	}
 	cfg := testConfig()
 	cfg.Location = time.FixedZone("CET", 3600)
-	if at := newBackend(t).pages(cfg).at(testStart); at.Text != "2026-11-22 12:24:17" || at.ISO != "2026-11-22T12:24:17.000+01:00" {
+	if at := newBackend(t).pages(cfg).timeAt(testStart); at.Text != "2026-11-22 12:24:17" || at.ISO != "2026-11-22T12:24:17.000+01:00" {
 		t.Errorf("got %+v, want 2026-11-22 12:24:17 at +01:00", at)
 	}
 }
@@ -105,7 +105,7 @@ func TestSharedSentencesGetTheFormatsOfThePages(t *testing.T) {
 		"needs 1408 MiB, has 1400 MiB":                     "needs 1408 MiB, has 1400 MiB",
 		"needs 2049 MiB, has 2 GiB":                        "needs 2049 MiB, has 2 GiB",
 	} {
-		if got := restyled(text); got != want {
+		if got := restyle(text); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -101,7 +101,7 @@ func TestEveryDriverShowsItsExactStateAndReason(t *testing.T) {
 	p := b.pages(testConfig())
 	for state, id := range ids {
 		page := getOK(t, p, "/driver/"+id)
-		assert.Contains(t, between(t, page, "Driver state: ", "</section>"), `class="badge `+string(state)+`"`, meaning[state][:20])
+		assert.Contains(t, between(t, page, "Driver state: ", "</section>"), `class="badge `+string(state)+`"`, stateMeanings[state][:20])
 	}
 	assert.Contains(t, getOK(t, p, "/driver/"+ids[fsm.DriverFailed]), "Command exited with status 1")
 	assert.Contains(t, getOK(t, p, "/driver/"+ids[fsm.DriverKilled]), "killed on request of bob", "The driver has not been launched.")
@@ -403,7 +403,7 @@ func TestStaticFilesAreCachedUntilTheyChange(t *testing.T) {
 	server := httptest.NewServer(newBackend(t).pages(testConfig()))
 	defer server.Close()
 	defer server.Client().CloseIdleConnections()
-	for name := range static {
+	for name := range staticAssets {
 		r, err := server.Client().Get(server.URL + "/" + staticURL(name))
 		if err != nil {
 			t.Fatal(err)

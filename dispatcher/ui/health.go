@@ -11,24 +11,29 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-// health is the one-line cluster summary shown at the top of every page.
+// Every page begins with a line about the cluster's health, followed by an alert for each current problem. Both show
+// this node's own view, so they also work without a leader.
+
+// health is the one-line summary of the cluster at the top of every page.
 type health struct {
 	Grade    string // good, poor or bad
-	Leader   string
+	Leader   string // ID of the leader; empty if none is known
 	Nodes    string
 	Mesos    string
-	Warnings string // how many there are about nodes, certificates and tokens
+	Warnings string // the number of warnings about nodes, certificates and tokens, as text
 }
 
-func (v *pageRequest) health() health {
-	nodes, up := len(v.members.Nodes), 0
-	for _, n := range v.members.Nodes {
+// health grades the cluster. It is bad without a leader or with a serious alert about Mesos or a node, and poor if a
+// node is down or there is a lesser such alert.
+func (pr *pageRequest) health() health {
+	nodes, up := len(pr.cluster.Nodes), 0
+	for _, n := range pr.cluster.Nodes {
 		if n.Healthy {
 			up++
 		}
 	}
-	h := health{Grade: "good", Leader: v.members.Leader, Nodes: fmt.Sprintf("%d of %d nodes up", up, nodes), Mesos: "Mesos connected"}
-	mesos, warnings := v.mesosAlerts(), v.warnings()
+	h := health{Grade: "good", Leader: pr.cluster.Leader, Nodes: fmt.Sprintf("%d of %d nodes up", up, nodes), Mesos: "Mesos connected"}
+	mesos, warnings := pr.mesosAlerts(), pr.warnings()
 	if len(mesos) > 0 || h.Leader == "" { // only a leader connects
 		h.Mesos = "Mesos not connected"
 	}
@@ -45,64 +50,69 @@ func (v *pageRequest) health() health {
 	return h
 }
 
-// alert reports a problem that stops drivers from running, or soon will.
+// alert is a banner about a problem that stops drivers from running, or soon will.
 type alert struct {
 	Serious bool
-	Text    string
-	Remedy  string
-	Command string
+	Text    string // the problem
+	Remedy  string // what to do about it, or details
+	Command string // a command line that completes Remedy
 	Link    string // to a page with details
 }
 
-func (v *pageRequest) alerts() []alert {
+// alerts returns all banners, in the order in which a page shows them.
+func (pr *pageRequest) alerts() []alert {
 	var out []alert
-	if v.members.Leader == "" {
-		out = append(out, alert{Serious: true, Text: "No leader is known: drivers cannot be submitted, killed or launched. Running drivers continue.",
+	if pr.cluster.Leader == "" {
+		out = append(out, alert{Serious: true,
+			Text:   "No leader is known: drivers cannot be submitted, killed or launched. Running drivers continue.",
 			Remedy: "A majority of the nodes must be running and able to reach each other."})
 	}
-	out = append(out, v.unreachableAlerts()...)
-	out = append(out, v.warnings()...)
-	if full := v.members.QueueFull; full != "" {
-		out = append(out, alert{Text: "No more drivers are accepted: " + full + ".", Remedy: "Kill drivers that can never run, add agents, or raise the limit on all nodes."})
+	out = append(out, pr.unreachableAlerts()...)
+	out = append(out, pr.warnings()...)
+	if full := pr.cluster.QueueFull; full != "" {
+		out = append(out, alert{Text: "No more drivers are accepted: " + full + ".",
+			Remedy: "Kill drivers that can never run, add agents, or raise the limit on all nodes."})
 	}
-	out = append(out, deadlockAlerts(v.members.Deadlocks)...)
-	return append(out, v.mesosAlerts()...)
+	out = append(out, deadlockAlerts(pr.cluster.Deadlocks)...)
+	return append(out, pr.mesosAlerts()...)
 }
 
-// maxContactAge is the age of the last contact up to which a node is known to respond. Nodes contact each other every second.
+// maxContactAge is the age of the last contact up to which a node is known to respond. Nodes contact each other every
+// second.
 const maxContactAge = 2 * time.Second
 
-// unreachable reports whether a node is unhealthy because it does not respond, and not because of a problem
+// isUnreachable reports whether a node is unhealthy because it does not respond, and not because of a problem
 // that it reports, such as a full disk.
-func (v *pageRequest) unreachable(n *api.ClusterNode) bool {
-	responds := n.ID == v.cfg.NodeID || v.cfg.Clock().Sub(n.LastContact) < maxContactAge
+func (pr *pageRequest) isUnreachable(n *api.ClusterNode) bool {
+	responds := n.ID == pr.cfg.NodeID || pr.cfg.Clock().Sub(n.LastContact) < maxContactAge
 	return !n.Healthy && (n.Problem == "" || !responds)
 }
 
-// unreachableAlerts counts the nodes that this one cannot reach.
-func (v *pageRequest) unreachableAlerts() []alert {
+// unreachableAlerts returns one alert with the number of nodes that this one cannot reach, or none if it reaches all.
+func (pr *pageRequest) unreachableAlerts() []alert {
 	down := 0
-	for i := range v.members.Nodes {
-		if v.unreachable(&v.members.Nodes[i]) {
+	for i := range pr.cluster.Nodes {
+		if pr.isUnreachable(&pr.cluster.Nodes[i]) {
 			down++
 		}
 	}
 	if down == 0 {
 		return nil
 	}
-	return []alert{{Text: fmt.Sprintf("%d of %d nodes unreachable from here.", down, len(v.members.Nodes)), Link: "cluster"}}
+	return []alert{{Text: fmt.Sprintf("%d of %d nodes unreachable from here.", down, len(pr.cluster.Nodes)), Link: "cluster"}}
 }
 
 // warnings returns the problems of the nodes that respond, and those of certificates and tokens.
-func (v *pageRequest) warnings() (out []alert) {
-	if p := v.members.Problem; p != "" {
-		out = append(out, alert{Serious: true, Text: "This node is not part of the cluster, so this page may be out of date.", Remedy: p + ".", Link: "cluster"})
+func (pr *pageRequest) warnings() (out []alert) {
+	if p := pr.cluster.Problem; p != "" {
+		out = append(out, alert{Serious: true, Text: "This node is not part of the cluster, so this page may be out of date.",
+			Remedy: p + ".", Link: "cluster"})
 	}
-	out = append(out, v.certificateAlerts()...)
-	out = append(out, v.tokenAlerts()...)
-	for i := range v.members.Nodes {
-		n := &v.members.Nodes[i]
-		if v.unreachable(n) {
+	out = append(out, pr.certificateAlerts()...)
+	out = append(out, pr.tokenAlerts()...)
+	for i := range pr.cluster.Nodes {
+		n := &pr.cluster.Nodes[i]
+		if pr.isUnreachable(n) {
 			continue
 		}
 		name := "Node " + n.ID
@@ -113,7 +123,8 @@ func (v *pageRequest) warnings() (out []alert) {
 			out = append(out, alert{Text: "Node " + n.ID + " cannot lead:", Remedy: n.CannotLead + ".", Link: "cluster"})
 		}
 		for _, text := range []string{n.Problem, n.Warning} {
-			if text != "" && text != v.members.Problem {
+			// Don't repeat this node's own problem, which has an alert above.
+			if text != "" && text != pr.cluster.Problem {
 				out = append(out, alert{Serious: n.Differs && text == n.Problem, Text: name + ":", Remedy: text + ".", Link: "cluster"})
 			}
 		}
@@ -121,28 +132,29 @@ func (v *pageRequest) warnings() (out []alert) {
 	return out
 }
 
-// certificateAlerts describes the most urgent of the certificates that are due for renewal. Those of all nodes
-// usually expire together, and the cluster page lists them.
-func (v *pageRequest) certificateAlerts() []alert {
-	due := slices.DeleteFunc(slices.Clone(v.members.Certificates), func(c api.Certificate) bool { return c.Warning == "" })
+// certificateAlerts returns at most one alert, about the most urgent of the certificates that are due for renewal. The
+// certificates of all nodes usually expire together, and the cluster page lists them.
+func (pr *pageRequest) certificateAlerts() []alert {
+	due := slices.DeleteFunc(slices.Clone(pr.cluster.Certificates), func(c api.Certificate) bool { return c.Warning == "" })
 	if len(due) == 0 {
 		return nil
 	}
 	first := slices.MinFunc(due, func(a, b api.Certificate) int { return a.Expires.Compare(b.Expires) })
-	since, verb := v.cfg.Clock().Sub(first.Expires), "expires"
+	since, verb := pr.cfg.Clock().Sub(first.Expires), "expires"
 	if since > 0 {
 		verb = "expired"
 	}
-	text := fmt.Sprintf("A certificate of node %s %s %s.", first.Node, verb, age(since))
+	text := fmt.Sprintf("A certificate of node %s %s %s.", first.Node, verb, formatAge(since))
 	if len(due) > 1 {
 		text += fmt.Sprintf(" In all, %d certificates must be renewed.", len(due))
 	}
 	return []alert{{Serious: since > 0, Text: text, Remedy: first.Warning + ".", Link: "cluster"}}
 }
 
-// tokenAlerts describes the token that expires first. It omits the name, which only operators may see.
-func (v *pageRequest) tokenAlerts() []alert {
-	due := v.members.ExpiringTokens
+// tokenAlerts returns at most one alert, about the token that expires first. It omits the token's name, which only
+// operators may see.
+func (pr *pageRequest) tokenAlerts() []alert {
+	due := pr.cluster.ExpiringTokens
 	if len(due) == 0 {
 		return nil
 	}
@@ -150,20 +162,23 @@ func (v *pageRequest) tokenAlerts() []alert {
 	if due[0].Expired {
 		verb = "expired"
 	}
-	text := fmt.Sprintf("A token that is in use %s %s.", verb, age(v.cfg.Clock().Sub(due[0].Expires)))
+	text := fmt.Sprintf("A token that is in use %s %s.", verb, formatAge(pr.cfg.Clock().Sub(due[0].Expires)))
 	if len(due) > 1 {
 		text += fmt.Sprintf(" In all, %d tokens must be replaced.", len(due))
 	}
 	return []alert{{Text: text, Remedy: "Run 'ha-dispatcher cluster health' with the operate role to see which."}}
 }
 
-// deadlocksShown limits the alerts about deadlocks, because each user can have one.
-const deadlocksShown = 3
+// maxDeadlockAlerts limits the alerts about deadlocks, because each user can have one.
+const maxDeadlockAlerts = 3
 
+// deadlockAlerts returns an alert for each of the first maxDeadlockAlerts deadlocks, and one with the total if there
+// are more.
 func deadlockAlerts(all []api.Deadlock) (out []alert) {
 	for i, d := range all {
-		if i == deadlocksShown {
-			return append(out, alert{Text: fmt.Sprintf("There are %d deadlocks in all.", len(all)), Remedy: "List them with", Command: "ha-dispatcher cluster health"})
+		if i == maxDeadlockAlerts {
+			return append(out, alert{Text: fmt.Sprintf("There are %d deadlocks in all.", len(all)),
+				Remedy: "List them with", Command: "ha-dispatcher cluster health"})
 		}
 		kind := "Deadlock"
 		if d.Probable {
@@ -174,23 +189,24 @@ func deadlockAlerts(all []api.Deadlock) (out []alert) {
 	return out
 }
 
-func (v *pageRequest) mesosAlerts() []alert {
-	fw := v.view.Framework()
-	because := ""
-	if st := v.d.Status(); st.Leading && !st.Subscribed && st.Err != nil {
-		because = " Last error: " + query.Redact(st.Err.Error()) + "."
+// mesosAlerts returns at most one alert, which says why the dispatcher's framework cannot launch drivers.
+func (pr *pageRequest) mesosAlerts() []alert {
+	fw := pr.view.Framework()
+	lastError := ""
+	if st := pr.source.Status(); st.Leading && !st.Subscribed && st.Err != nil {
+		lastError = " Last error: " + query.Redact(st.Err.Error()) + "."
 	} else if fw.Message != "" {
-		because = " Last error: " + query.Redact(fw.Message) + "."
+		lastError = " Last error: " + query.Redact(fw.Message) + "."
 	}
-	if why := v.view.WhyRetired(); fw.Retired && why != fsm.RetiredReason {
-		return []alert{{Serious: true, Text: "Submissions are refused: " + query.Redact(why) + "."}}
+	if reason := pr.view.WhyRetired(); fw.Retired && reason != fsm.RetiredReason {
+		return []alert{{Serious: true, Text: "Submissions are refused: " + query.Redact(reason) + "."}}
 	}
 	if fw.Retired {
 		return []alert{{Serious: true, Text: "This cluster was retired: Spark's dispatcher has its framework again.",
 			Remedy: "To undo that, stop Spark's dispatcher and run", Command: "ha-dispatcher cluster reinstate"}}
 	}
 	state := fw.State
-	if state == fsm.FrameworkDisconnected && v.members.Framework.RefusesDrivers {
+	if state == fsm.FrameworkDisconnected && pr.cluster.Framework.RefusesDrivers {
 		state = fsm.FrameworkNew // from the point of view of Mesos
 	}
 	switch state {
@@ -198,12 +214,13 @@ func (v *pageRequest) mesosAlerts() []alert {
 		return nil
 	case fsm.FrameworkNew:
 		return []alert{{Text: "Not registered with Mesos yet: submissions are refused until then.",
-			Remedy: "Check that the Mesos master is running and that --master is correct." + because}}
+			Remedy: "Check that the Mesos master is running and that --master is correct." + lastError}}
 	case fsm.FrameworkDisconnected:
 		return []alert{{Text: "Not connected to Mesos: running drivers continue, queued ones wait.",
-			Remedy: "The leader subscribes again as soon as a Mesos master responds." + because}}
+			Remedy: "The leader subscribes again as soon as a Mesos master responds." + lastError}}
 	default:
-		return []alert{{Serious: true, Text: fmt.Sprintf("Framework %s is %s: it can no longer launch drivers.%s", fw.ID, fw.State, because),
+		return []alert{{Serious: true,
+			Text:   fmt.Sprintf("Framework %s is %s: it can no longer launch drivers.%s", fw.ID, fw.State, lastError),
 			Remedy: "Register a new framework with", Command: "ha-dispatcher cluster reset-framework"}}
 	}
 }

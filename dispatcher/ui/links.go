@@ -9,24 +9,26 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
-// root returns the relative link to the first page. All links are relative, so
-// that the pages work behind a proxy under another path.
-func (v *pageRequest) root() string {
-	if depth := strings.Count(v.r.URL.Path, "/") - 1; depth > 0 && depth < 10 {
+// All links between the pages are relative, so that they work behind a proxy under any path. A link is either relative
+// to the first page, and the template puts root in front of it, or it already begins with root.
+
+// root returns the relative link from this page to the first page, such as "./" or "../".
+func (pr *pageRequest) root() string {
+	if depth := strings.Count(pr.req.URL.Path, "/") - 1; depth > 0 && depth < 10 {
 		return strings.Repeat("../", depth)
 	}
 	return "./"
 }
 
-// with returns the link to this page, relative to root, with one parameter
-// changed; an empty value removes it.
-func (v *pageRequest) with(name, value string) string {
-	q := v.r.URL.Query()
+// linkWith returns the link to this page, relative to the first page, with one query parameter changed. An empty value
+// removes the parameter.
+func (pr *pageRequest) linkWith(name, value string) string {
+	q := pr.req.URL.Query()
 	q.Del(name)
 	if value != "" {
 		q.Set(name, value)
 	}
-	path := strings.TrimPrefix(v.r.URL.EscapedPath(), "/")
+	path := strings.TrimPrefix(pr.req.URL.EscapedPath(), "/")
 	if path == "" {
 		path = "./"
 	}
@@ -37,49 +39,53 @@ func (v *pageRequest) with(name, value string) string {
 }
 
 // loginLink returns the link that asks for credentials, and then leads back to this page.
-func (v *pageRequest) loginLink() string { return "login?next=" + url.QueryEscape(v.with("", "")) }
+func (pr *pageRequest) loginLink() string {
+	return "login?next=" + url.QueryEscape(pr.linkWith("", ""))
+}
 
-// agentLink returns the link to an agent, or "" if this node does not list them.
-func (v *pageRequest) agentLink(id string) string {
-	if id == "" || v.cfg.Agents == nil {
+// agentLink returns the link to an agent, or "" if id is empty or this node does not list agents.
+func (pr *pageRequest) agentLink(id string) string {
+	if id == "" || pr.cfg.Agents == nil {
 		return ""
 	}
-	return v.root() + "agents?" + url.Values{"q": {id}}.Encode()
+	return pr.root() + "agents?" + url.Values{"q": {id}}.Encode()
 }
 
-// driversWith returns the link to the drivers that a filter selects.
-func (v *pageRequest) driversWith(filter, value string) string {
-	return v.root() + "drivers?" + url.Values{filter: {value}}.Encode()
+// driversLink returns the link to the list of the drivers that have this value for a filter, such as "queue" or "user".
+func (pr *pageRequest) driversLink(filter, value string) string {
+	return pr.root() + "drivers?" + url.Values{filter: {value}}.Encode()
 }
 
-// history returns the link to an attempt's application in the history server.
-func (p *Pages) history(a *fsm.Attempt) string {
+// historyLink returns the link to an attempt's application in Spark's history server, or "" if there is none.
+func (p *Pages) historyLink(a *fsm.Attempt) string {
 	if a == nil || a.Dropped {
 		return ""
 	}
 	return query.HistoryLink(p.cfg.HistoryServerURL, a.FrameworkID)
 }
 
-// sandbox returns the link to an attempt's sandbox.
-func (p *Pages) sandbox(a *fsm.Attempt, current string) string {
-	if p.cfg.ProxyBaseURL == "" || a == nil || a.AgentID == "" || a.Dropped && a.StartedMs == 0 {
+// sandboxLink returns the link to an attempt's sandbox in Mesos' web UI, or "" if that UI is not configured or the
+// attempt never had a sandbox. current is the dispatcher's present framework ID.
+func (p *Pages) sandboxLink(a *fsm.Attempt, current string) string {
+	if p.cfg.ProxyBaseURL == "" || a == nil || a.AgentID == "" || (a.Dropped && a.StartedMs == 0) {
 		return ""
 	}
 	return dispatcher.FileOf(a, current, "").Page(p.cfg.ProxyBaseURL)
 }
 
-// output tells a page where to fetch a task's output.
-type output struct {
-	Path    string // relative to the first page, as is Login
-	Login   string // for visitors who must log in to read it
+// outputLinks tells a page where to fetch a task's output. A script fetches it from package rest, so that a slow agent
+// does not delay the page.
+type outputLinks struct {
+	Path    string // of the logs; relative to the first page, as is Login
+	Login   string // link for visitors who must log in to read the output
 	Of      string // which task, if the page shows several
-	Sandbox string // link to its other files
+	Sandbox string // link to the task's other files
 }
 
-// output returns the output links for the task at this API path.
-func (v *pageRequest) output(task string) output {
-	return output{Path: task + "/logs", Login: v.loginLink()}
+// outputLinks returns the output links for the task at this API path.
+func (pr *pageRequest) outputLinks(task string) outputLinks {
+	return outputLinks{Path: task + "/logs", Login: pr.loginLink()}
 }
 
-// Streams are the files that every task writes.
-func (output) Streams() []string { return []string{"stdout", "stderr"} }
+// Streams returns the names of the files that every task writes.
+func (outputLinks) Streams() []string { return []string{"stdout", "stderr"} }

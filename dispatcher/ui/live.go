@@ -11,25 +11,30 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
+// An open page keeps itself current through a stream of server-sent events from /live. The events carry no data: on
+// each one, the page fetches itself again, and htmx merges the result into the document. The ID of an event is a
+// position in the feed, so a page that reconnects misses no change.
+
 const (
-	// refreshesPerSecond limits the total rate of refreshes across all open pages.
+	// refreshesPerSecond is the approximate limit for the total rate of refreshes across all open pages.
 	refreshesPerSecond = 20
-	// healthEvery is how often a stream checks for changes in the leader, the nodes and Mesos.
-	healthEvery = 2 * time.Second
-	// refreshAtLeast is the longest interval between refreshes, which keeps the ages on a page current.
-	refreshAtLeast = 30 * time.Second
-	// refreshOften replaces refreshAtLeast for pages with data from outside the replicated state.
-	refreshOften = 5 * time.Second
+	// healthCheckInterval is how often an idle stream checks for changes in the leader, the nodes and Mesos.
+	healthCheckInterval = 2 * time.Second
+	// maxRefreshInterval is the longest interval between refreshes, which keeps the ages on a page current.
+	maxRefreshInterval = 30 * time.Second
+	// shortRefreshInterval replaces maxRefreshInterval for pages with data from outside the replicated state.
+	shortRefreshInterval = 5 * time.Second
 )
 
 // streams tracks the event streams of open pages.
 type streams struct {
-	open atomic.Int64
-	stop chan struct{}
+	open atomic.Int64  // number of open streams
+	stop chan struct{} // closed by Pages.Stop
 }
 
-// pause returns the minimum interval between two events for a page.
-func (s *streams) pause() time.Duration {
+// minInterval returns the minimum interval between two events for a page. It is one second, and grows with the number
+// of open pages; see refreshesPerSecond.
+func (s *streams) minInterval() time.Duration {
 	return time.Second * time.Duration(max(1, s.open.Load()/refreshesPerSecond))
 }
 
@@ -37,49 +42,52 @@ func (s *streams) pause() time.Duration {
 // shutting down. The pages connect again on their own. It must be called only once.
 func (p *Pages) Stop() { close(p.streams.stop) }
 
-// live tells an open page when to refresh: at most once a second, and only when its content has changed. The
-// about parameter limits this to one driver or application.
-func (p *Pages) live(w http.ResponseWriter, r *http.Request) {
+// serveLive serves the event stream of one open page. It sends an event when the state or the cluster's health has
+// changed, or when the page is due for a periodic refresh. The parameter "about" limits the state changes to one driver
+// or application, and "often" selects shortRefreshInterval.
+func (p *Pages) serveLive(w http.ResponseWriter, r *http.Request) {
 	p.streams.open.Add(1)
 	defer p.streams.open.Add(-1)
 	h := w.Header()
 	h.Set("Content-Type", "text/event-stream")
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Accel-Buffering", "no") // keeps proxies from buffering events
-	out := http.NewResponseController(w)
-	watcher := newChangeWatcher(p.d.Feed(), r)
+	rc := http.NewResponseController(w)
+	watcher := newChangeWatcher(p.source.Feed(), r)
 	send := func(text string) bool {
-		_ = out.SetWriteDeadline(time.Now().Add(maxWrite)) // fails in tests without a connection
+		_ = rc.SetWriteDeadline(time.Now().Add(writeTimeout)) // fails in tests without a connection
 		_, err := fmt.Fprint(w, text)
 		if err == nil {
-			err = out.Flush()
+			err = rc.Flush()
 		}
-		_ = out.SetWriteDeadline(time.Time{}) // over HTTP/2, it would end the stream even without a write
+		_ = rc.SetWriteDeadline(time.Time{}) // over HTTP/2, it would end the stream even without a write
 		return err == nil
 	}
 	if !send(": open\n\n") {
 		return
 	}
-	health, sent := p.healthText(r), time.Now()
-	maxInterval := refreshAtLeast
+	health, lastSent := p.healthFingerprint(r), time.Now()
+	maxInterval := maxRefreshInterval
 	if r.URL.Query().Has("often") {
-		maxInterval = refreshOften
+		maxInterval = shortRefreshInterval
 	}
-	ticks := time.NewTicker(healthEvery)
+	ticks := time.NewTicker(healthCheckInterval)
 	defer ticks.Stop()
 	for {
 		changed, wake := watcher.poll()
-		if now := p.healthText(r); now != health || time.Since(sent) > maxInterval {
-			health, changed = now, true
+		if current := p.healthFingerprint(r); current != health || time.Since(lastSent) > maxInterval {
+			health, changed = current, true
 		}
 		if changed {
-			if sent = time.Now(); !send(fmt.Sprintf("id: %d\nevent: changed\ndata:\n\n", watcher.next)) {
+			if lastSent = time.Now(); !send(fmt.Sprintf("id: %d\nevent: changed\ndata:\n\n", watcher.next)) {
 				return
 			}
 		}
+		// After any activity, sleep instead of waiting for the feed. That limits the rate of events, and combines a
+		// burst of changes into one.
 		var pause <-chan time.Time
 		if changed || wake == nil {
-			wake, pause = nil, time.After(p.streams.pause())
+			wake, pause = nil, time.After(p.streams.minInterval())
 		} else {
 			pause = ticks.C
 		}
@@ -94,9 +102,10 @@ func (p *Pages) live(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// healthText summarizes the inputs of the cluster's health line, so that changes can be detected.
-func (p *Pages) healthText(r *http.Request) string {
-	c, err := p.d.Cluster(r.Context())
+// healthFingerprint returns a text that changes with the cluster's health. The feed does not report such changes, so
+// streams poll for them.
+func (p *Pages) healthFingerprint(r *http.Request) string {
+	c, err := p.source.Cluster(r.Context())
 	if err != nil {
 		return err.Error()
 	}
@@ -110,39 +119,41 @@ func (p *Pages) healthText(r *http.Request) string {
 
 // changeWatcher watches the feed for changes that affect a page.
 type changeWatcher struct {
-	feed  *fsm.Feed
-	next  uint64
-	about string // only this driver or application
+	feed    *fsm.Feed
+	next    uint64 // position of the first change that poll has not seen
+	subject string // if set, only changes to this driver or application are relevant
 }
 
-// newChangeWatcher starts watching from the feed position that the requesting page has seen.
+// newChangeWatcher returns a watcher that starts at the feed position that the requesting page has seen. That is the ID
+// of its latest event if it reconnects, and otherwise the position at which it was rendered.
 func newChangeWatcher(feed *fsm.Feed, r *http.Request) *changeWatcher {
-	n := &changeWatcher{feed: feed, next: feed.Next(), about: r.URL.Query().Get("about")}
+	w := &changeWatcher{feed: feed, next: feed.Next(), subject: r.URL.Query().Get("about")}
 	since := r.Header.Get("Last-Event-ID")
 	if since == "" {
 		since = r.URL.Query().Get("since")
 	}
-	var known uint64
-	if _, err := fmt.Sscan(since, &known); err == nil {
-		n.next = known
+	var position uint64
+	if _, err := fmt.Sscan(since, &position); err == nil {
+		w.next = position
 	}
-	return n
+	return w
 }
 
-// poll reports whether a relevant change has happened. wake is closed at the next change. It is nil if poll
-// found any changes, relevant or not.
-func (n *changeWatcher) poll() (changed bool, wake <-chan struct{}) {
+// poll reports whether a relevant change has happened since the last call. Changes that the feed no longer has count as
+// relevant. wake is closed at the next change. It is nil if poll found any changes, relevant or not.
+func (w *changeWatcher) poll() (changed bool, wake <-chan struct{}) {
 	limit := 0
-	if n.about == "" {
+	if w.subject == "" {
 		limit = 1 // any change will do
 	}
-	changes, lost, wake := n.feed.Since(n.next, limit)
-	if n.next += uint64(len(changes)); lost || n.about == "" {
-		n.next = n.feed.Next()
+	changes, lost, wake := w.feed.Since(w.next, limit)
+	w.next += uint64(len(changes))
+	if lost || w.subject == "" {
+		w.next = w.feed.Next()
 	}
 	changed = lost
 	for i := range changes {
-		changed = changed || n.about == "" || changes[i].ID == n.about
+		changed = changed || w.subject == "" || changes[i].ID == w.subject
 	}
 	if lost || len(changes) > 0 {
 		wake = nil
@@ -150,42 +161,45 @@ func (n *changeWatcher) poll() (changed bool, wake <-chan struct{}) {
 	return changed, wake
 }
 
-// live is what keeps the page up to date.
-type live struct {
-	Stream string // of events; empty if the visitor has paused the page
-	Switch string // link that pauses or resumes
-	Script string
-	Others []elsewhere
+// liveUpdates holds the links with which the layout keeps a page up to date.
+type liveUpdates struct {
+	Stream string     // URL of the event stream; empty if the visitor has paused the page
+	Switch string     // link that pauses or resumes
+	Script string     // URL of the script; empty if the page is paused
+	Others []nodeLink // offered if this node stops responding
 }
 
-func (v *pageRequest) live() live {
-	l := live{Switch: v.with("live", "off"), Others: v.elsewhere()}
-	if v.r.URL.Query().Get("live") == "off" {
-		l.Switch = v.with("live", "")
+// liveUpdates returns the links for this page. The stream starts at the first change that the page's view does not
+// include.
+func (pr *pageRequest) liveUpdates() liveUpdates {
+	l := liveUpdates{Switch: pr.linkWith("live", "off"), Others: pr.otherNodeLinks()}
+	if pr.req.URL.Query().Get("live") == "off" {
+		l.Switch = pr.linkWith("live", "")
 		return l
 	}
 	l.Script = staticURL("live.js")
 	q := url.Values{}
-	if v.view != nil {
-		q.Set("since", fmt.Sprint(v.view.NextChange()))
+	if pr.view != nil {
+		q.Set("since", fmt.Sprint(pr.view.NextChange()))
 	}
-	if v.about != "" {
-		q.Set("about", v.about)
+	if pr.subject != "" {
+		q.Set("about", pr.subject)
 	}
-	if v.often {
+	if pr.refreshOften {
 		q.Set("often", "true")
 	}
-	l.Stream = v.root() + "live?" + q.Encode()
+	l.Stream = pr.root() + "live?" + q.Encode()
 	return l
 }
 
-// elsewhere links to the same page on another node.
-type elsewhere struct{ Node, URL string }
+// nodeLink links to the same page on another node.
+type nodeLink struct{ Node, URL string }
 
-func (v *pageRequest) elsewhere() (out []elsewhere) {
-	for _, n := range v.members.Nodes {
-		if n.ID != v.cfg.NodeID && isWebURL(n.WebUI) {
-			out = append(out, elsewhere{n.ID, strings.TrimRight(n.WebUI, "/") + "/" + strings.TrimPrefix(v.with("live", ""), "./")})
+// otherNodeLinks returns the links to this page on all other nodes that have a web UI.
+func (pr *pageRequest) otherNodeLinks() (out []nodeLink) {
+	for _, n := range pr.cluster.Nodes {
+		if n.ID != pr.cfg.NodeID && isWebURL(n.WebUI) {
+			out = append(out, nodeLink{n.ID, strings.TrimRight(n.WebUI, "/") + "/" + strings.TrimPrefix(pr.linkWith("live", ""), "./")})
 		}
 	}
 	return out

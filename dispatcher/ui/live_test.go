@@ -59,7 +59,7 @@ func TestThePageOfAgentsIsFetchedOften(t *testing.T) {
 		cfg.Agents = b.agents(1, nil)
 		p := b.pages(cfg)
 		address := strings.ReplaceAll(between(t, getOK(t, p, "/agents"), `hx-sse:connect="./`, `"`), "&amp;", "&")
-		ctx, cancel := context.WithTimeout(t.Context(), 4*refreshOften)
+		ctx, cancel := context.WithTimeout(t.Context(), 4*shortRefreshInterval)
 		defer cancel()
 		w := httptest.NewRecorder()
 		p.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/"+address, nil))

@@ -10,36 +10,42 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
+// This file builds the page of queues and users. Both are accounts: each holds resources, and may have a quota that
+// limits them. So the page shows them in two tables of the same kind.
+
 // accountRows is how many queues, and how many users, the page shows.
 const accountRows = 100
 
+// queuesBody is the body of the page of queues and users.
 type queuesBody struct {
-	Query         string
+	Query         string // the search text
 	Default       string // the limits of users who have none of their own
 	Outside       string // what applications without a queue hold
-	Queues, Users accounts
+	Queues, Users accountTable
 }
 
-// accounts is the table of queues or that of users.
-type accounts struct {
-	Kind     string
-	Matching int
+// accountTable is the table of queues or the table of users.
+type accountTable struct {
+	Kind     string // "Queue" or "User"
+	Matching int    // number of accounts that match the search, including those not shown
 	Rows     []accountRow
 	Order    sorting
 	Acts     string // the root URL if the rows have buttons
 }
 
+// accountRow shows what one queue or user holds against its limits.
 type accountRow struct {
 	Name, About      string
-	Link, QueuedLink string // to its drivers
+	Link, QueuedLink string // to all of its drivers, and to the queued ones
 	Paused           bool
-	Note             string
-	Meters           []meter
-	Waiting, Held    int
-	Since            stamp
-	Action           *action
+	Note             string    // shown while it is paused
+	Meters           []meter   // drivers, driver cores, total cores and total memory
+	Waiting, Held    int       // number of queued drivers, and of those that a limit or a pause holds back
+	Since            timestamp // since when drivers have been waiting
+	Action           *action   // pauses or resumes a queue
 }
 
+// accountOrders has the sortable columns of an accountTable. It relies on the order of accountRow.Meters.
 var accountOrders = comparisons[accountRow]{
 	"name":         byText(func(r accountRow) string { return r.Name }),
 	"drivers":      byNumber(func(r accountRow) float64 { return r.Meters[0].used }),
@@ -49,67 +55,71 @@ var accountOrders = comparisons[accountRow]{
 	"waiting":      byNumber(func(r accountRow) int { return r.Waiting }),
 }
 
-// meter is an amount against its limit.
+// meter shows an amount against its limit.
 type meter struct {
 	Name, Used string
-	Limit      string // empty if there is none
-	Length     int    // of a bar of 1000 units
-	used       float64
+	Limit      string  // empty if there is none
+	Length     int     // the filled part of a bar of 1000 units
+	used       float64 // sort key
 }
 
-func (v *pageRequest) queues() (any, error) {
-	v.title = "Queues and users"
-	body := queuesBody{Query: strings.TrimSpace(v.r.URL.Query().Get("q")), Queues: accounts{Kind: "Queue"}, Users: accounts{Kind: "User"}}
-	if len(body.Query) > maxSearch {
-		return nil, tooLong("queues", "All queues and users")
+// queuesPage builds the page of queues and users. By default, the busiest users come first.
+func (pr *pageRequest) queuesPage() (any, error) {
+	pr.title = "Queues and users"
+	body := queuesBody{
+		Query: strings.TrimSpace(pr.req.URL.Query().Get("q")), Queues: accountTable{Kind: "Queue"}, Users: accountTable{Kind: "User"},
+	}
+	if len(body.Query) > maxSearchBytes {
+		return nil, searchTooLong("queues", "All queues and users")
 	}
 	text := strings.ToLower(body.Query)
-	add := func(to *accounts, u *api.Usage, about string) {
+	add := func(to *accountTable, u *api.Usage, about string) {
 		if strings.Contains(strings.ToLower(u.Queue+u.User), text) {
-			to.Rows = append(to.Rows, v.accountRow(u, about))
+			to.Rows = append(to.Rows, pr.accountRow(u, about))
 		}
 	}
-	usage := query.Usage(v.view)
-	for _, q := range query.Queues(v.view, v.cfg.Queues, usage).Queues {
-		about := "priority " + number(q.Priority)
-		if q.Undeclared && v.cfg.Queues != nil {
+	usage := query.Usage(pr.view)
+	for _, q := range query.Queues(pr.view, pr.cfg.Queues, usage).Queues {
+		about := "priority " + formatNumber(q.Priority)
+		if q.Undeclared && pr.cfg.Queues != nil {
 			about = "not declared"
 		}
-		for _, setting := range query.QueueSettings(v.view.Quota(q.Name, "")) {
-			about += ", " + restyled(setting)
+		for _, setting := range query.QueueSettings(pr.view.Quota(q.Name, "")) {
+			about += ", " + restyle(setting)
 		}
 		if q.OutsideQueues != nil {
-			body.Outside = restyled(query.OutsideQueues(q.OutsideQueues))
+			body.Outside = restyle(query.OutsideQueues(q.OutsideQueues))
 		}
 		if q.GuaranteeProblem != "" {
-			about += "; " + restyled(q.GuaranteeProblem)
+			about += "; " + restyle(q.GuaranteeProblem)
 		}
 		add(&body.Queues, q.Usage, about)
 	}
 	slices.SortFunc(usage, query.CompareBusiest)
 	for i := range usage {
 		if u := &usage[i]; u.User != "" && u.User != fsm.AnyUser {
-			add(&body.Users, u, limitOwner(u.Quota))
+			add(&body.Users, u, describeLimits(u.Quota))
 		}
 	}
-	body.Default = restyled(query.Limits(v.view.Quota("", fsm.AnyUser)))
-	v.finishAccounts(&body.Queues, "queues")
-	v.finishAccounts(&body.Users, "users")
-	if v.cfg.AppAndQueueActions && v.mayOperate() {
-		body.Queues.Acts = v.root()
+	body.Default = restyle(query.Limits(pr.view.Quota("", fsm.AnyUser)))
+	pr.finishAccounts(&body.Queues, "queues")
+	pr.finishAccounts(&body.Users, "users")
+	if pr.cfg.AppAndQueueActions && pr.mayOperate() {
+		body.Queues.Acts = pr.root()
 	}
 	return body, nil
 }
 
 // finishAccounts sorts all rows, and then keeps as many as a page shows.
-func (v *pageRequest) finishAccounts(a *accounts, table string) {
-	a.Order = sortRows(v, table, a.Rows, accountOrders, false)
+func (pr *pageRequest) finishAccounts(a *accountTable, table string) {
+	a.Order = sortRows(pr, table, a.Rows, accountOrders, false)
 	a.Matching, a.Rows = len(a.Rows), a.Rows[:min(len(a.Rows), accountRows)]
 }
 
-func limitOwner(q *api.Quota) string {
+// describeLimits says whether the limits in a user's quota are the user's own or the default for all users.
+func describeLimits(q *api.Quota) string {
 	switch {
-	case q == nil || q.Running == 0 && q.Cores == 0 && q.TotalCores == 0 && q.TotalMemoryMiB == 0:
+	case q == nil || (q.Running == 0 && q.Cores == 0 && q.TotalCores == 0 && q.TotalMemoryMiB == 0):
 		return "no limits"
 	case q.User == fsm.AnyUser:
 		return "default limits"
@@ -117,7 +127,9 @@ func limitOwner(q *api.Quota) string {
 	return "own limits"
 }
 
-func (v *pageRequest) accountRow(u *api.Usage, about string) accountRow {
+// accountRow returns the row of a queue or a user. Only one of u.Queue and u.User is set. about is the line below the
+// name.
+func (pr *pageRequest) accountRow(u *api.Usage, about string) accountRow {
 	var q api.Quota
 	if u.Quota != nil {
 		q = *u.Quota
@@ -126,27 +138,28 @@ func (v *pageRequest) accountRow(u *api.Usage, about string) accountRow {
 	if u.User != "" {
 		filter = url.Values{"user": {u.User}}
 	}
-	link := v.root() + "drivers?" + filter.Encode()
+	link := pr.root() + "drivers?" + filter.Encode()
 	r := accountRow{
 		Name: u.Queue + u.User, About: about, Link: link, QueuedLink: link + "&state=QUEUED",
 		Paused: q.Paused, Note: query.Redact(q.Note), Waiting: u.Waiting, Held: u.Held,
 		Meters: []meter{
-			meterOf("Drivers", float64(u.Running), float64(q.Running), number),
-			meterOf("Driver cores", u.Cores, q.Cores, number),
-			meterOf("Total cores", u.TotalCores, q.TotalCores, number),
-			meterOf("Total memory", float64(u.TotalMemoryMiB), float64(q.TotalMemoryMiB), memory),
+			newMeter("Drivers", float64(u.Running), float64(q.Running), formatNumber),
+			newMeter("Driver cores", u.Cores, q.Cores, formatNumber),
+			newMeter("Total cores", u.TotalCores, q.TotalCores, formatNumber),
+			newMeter("Total memory", float64(u.TotalMemoryMiB), float64(q.TotalMemoryMiB), formatMemory),
 		},
 	}
 	if u.User == "" {
-		r.Action = v.queueAction(u.Queue, q.Paused)
+		r.Action = pr.queueAction(u.Queue, q.Paused)
 	}
 	if u.WaitingSince != nil {
-		r.Since = v.at(u.WaitingSince.UnixMilli())
+		r.Since = pr.timeAt(u.WaitingSince.UnixMilli())
 	}
 	return r
 }
 
-func meterOf(name string, used, limit float64, format func(float64) string) meter {
+// newMeter returns a meter whose amounts are formatted with format. A limit of 0 means that there is none.
+func newMeter(name string, used, limit float64, format func(float64) string) meter {
 	m := meter{Name: name, Used: format(used), used: used}
 	if limit > 0 {
 		m.Limit, m.Length = format(limit), int(1000*min(used/limit, 1))

@@ -61,7 +61,7 @@ func TestQueuesPageShowsUsageAgainstLimits(t *testing.T) {
 	assert.Contains(t, page, "first 100 of 102", "<b>bob</b>")
 	assert.NotContains(t, page, "a099")
 	assert.Contains(t, getOK(t, p, "/queues?q=A099"), "<b>a099</b>", "No queues match")
-	if code, _ := get(t, p, "/queues?q="+strings.Repeat("x", maxSearch+1)); code != http.StatusBadRequest {
+	if code, _ := get(t, p, "/queues?q="+strings.Repeat("x", maxSearchBytes+1)); code != http.StatusBadRequest {
 		t.Errorf("status %d for a long search", code)
 	}
 }

@@ -17,135 +17,156 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-// pageRequest is one request for a page.
+// Every page is served in the same three steps; see pageHandler. loadState takes one view of the state, so that all
+// parts of the page agree. The page's own method, such as driversPage, turns the view into a body. The page's template
+// then renders the body inside the common layout.
+//
+// The templates read the exported fields and methods of the bodies by name, so the compiler does not check these uses.
+
+// pageRequest holds the state of one request for a page. Only the request's goroutine uses it.
 type pageRequest struct {
 	*Pages
-	r           *http.Request
+	req *http.Request
+
+	// Set by loadState.
 	consistency dispatcher.Consistency
-	view        *fsm.View
-	members     api.Cluster
-	title       string
-	search      string    // content of the search field
-	about       string    // the driver or application to which the page is limited
-	often       bool      // the page has data that can change without a state change
-	tagged      [3]string // the tags that some driver on the page has
+	view        *fsm.View // nil if the state could not be read
+	cluster     api.Cluster
+
+	// Set while the body is built.
+	title        string
+	search       string    // content of the search field
+	subject      string    // if set, only changes to this driver or application refresh the page
+	refreshOften bool      // the page has data that can change without a state change
+	tagHeads     [3]string // heading of each tag column; "" until a driver on the page has such a tag
 }
 
-// problem explains to users why a page cannot be shown.
-type problem struct {
-	Status int
+// pageError is an error that is meant for the visitor. The template "problem" renders it in place of the page.
+type pageError struct {
+	Status int // HTTP status code
 	Text   string
-	Hint   string
+	Hint   string // optional advice
 	Link   string // where to continue, relative to the root of the pages
 	LinkTo string // text of the link
 }
 
-func (e *problem) Error() string { return e.Text }
+// Error implements error.
+func (e *pageError) Error() string { return e.Text }
 
-// page returns a handler that renders the named template with the result of
-// build.
-func (p *Pages) page(name string, build func(*pageRequest) (any, error)) http.Handler {
+// pageHandler returns a handler that calls build and renders the result with the named template. If loading the state
+// or build fails, it renders an error page instead.
+func (p *Pages) pageHandler(name string, build func(*pageRequest) (any, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		v := &pageRequest{Pages: p, r: r, title: p.cfg.Title}
-		status, use := http.StatusOK, name
-		err := v.read()
+		pr := &pageRequest{Pages: p, req: r, title: p.cfg.Title}
+		status, templateName := http.StatusOK, name
+		err := pr.loadState()
 		var body any
 		if err == nil && r.Context().Err() == nil {
-			body, err = build(v)
+			body, err = build(pr)
 		}
 		if r.Context().Err() != nil {
 			return // the client is gone
 		}
 		if err != nil {
-			why := v.explain(err)
-			status, use, body, v.title = why.Status, "problem", why, http.StatusText(why.Status)
+			pageErr := pr.toPageError(err)
+			status, pr.title = pageErr.Status, http.StatusText(pageErr.Status)
+			templateName, body = "problem", pageErr
 		}
+		// Render into a buffer, so that a failing template can still change the status code.
 		var out bytes.Buffer
-		if err := templates()[use].ExecuteTemplate(&out, "layout", v.frame(use, body)); err != nil {
-			p.cfg.Logger.Error("a page could not be rendered", "page", use, "error", err)
+		if err := templates()[templateName].ExecuteTemplate(&out, "layout", pr.layoutData(templateName, body)); err != nil {
+			p.cfg.Logger.Error("a page could not be rendered", "page", templateName, "error", err)
 			http.Error(w, "the page could not be rendered; see the log of this node", http.StatusInternalServerError)
 			return
 		}
 		h := w.Header()
 		h.Set("Content-Type", "text/html; charset=utf-8")
 		h.Set("Cache-Control", "no-cache, no-store, must-revalidate")
-		send(w, r, status, out.Bytes())
+		writeResponse(w, r, status, out.Bytes())
 	})
 }
 
-// read gets the view for the whole page. If anything goes wrong, it uses the
-// stale view of this node.
-func (v *pageRequest) read() (err error) {
-	ctx := v.r.Context()
-	if v.view, err = v.d.View(ctx, dispatcher.Stale); err != nil {
+// loadState reads the state and the cluster's status, with the consistency that the request asks for. It takes the
+// stale view first, so that the layout of an error page can still show the cluster's health if the parameters are
+// invalid or there is no leader.
+func (pr *pageRequest) loadState() (err error) {
+	ctx := pr.req.Context()
+	if pr.view, err = pr.source.View(ctx, dispatcher.Stale); err != nil {
 		return err
 	}
-	if v.members, err = v.d.Cluster(ctx); err != nil {
+	if pr.cluster, err = pr.source.Cluster(ctx); err != nil {
 		return err
 	}
-	parameters, err := query.ParseParameters(v.r.URL.RawQuery)
+	parameters, err := query.ParseParameters(pr.req.URL.RawQuery)
 	if err != nil {
-		return &problem{Status: http.StatusBadRequest, Text: "Invalid address: " + err.Error() + ".", Link: "./", LinkTo: "Back to Drivers"}
+		return &pageError{Status: http.StatusBadRequest, Text: "Invalid address: " + err.Error() + ".",
+			Link: "./", LinkTo: "Back to Drivers"}
 	}
-	switch asked := parameters.Get("consistency"); asked {
+	switch consistency := parameters.Get("consistency"); consistency {
 	case "", "stale":
-		v.consistency = dispatcher.Stale
+		pr.consistency = dispatcher.Stale
 		return nil
 	case "linearizable":
-		v.consistency = dispatcher.Linearizable
+		pr.consistency = dispatcher.Linearizable
 	default:
-		return &problem{Status: http.StatusBadRequest,
-			Text: "consistency must be 'linearizable' or 'stale', not '" + wording.Truncate(asked) + "'"}
+		return &pageError{Status: http.StatusBadRequest,
+			Text: "consistency must be 'linearizable' or 'stale', not '" + wording.Truncate(consistency) + "'"}
 	}
-	fresh, err := v.d.View(ctx, dispatcher.Linearizable)
+	fresh, err := pr.source.View(ctx, dispatcher.Linearizable)
 	if err != nil {
-		v.consistency = dispatcher.Stale
-		return &problem{
+		pr.consistency = dispatcher.Stale
+		return &pageError{
 			Status: http.StatusServiceUnavailable,
 			Text:   "The latest state needs the leader: " + err.Error(),
 			Hint:   "Without the leader, the page shows what this node knows.",
-			Link:   v.with("consistency", ""), LinkTo: "Show that",
+			Link:   pr.linkWith("consistency", ""), LinkTo: "Show that",
 		}
 	}
-	v.view = fresh
+	pr.view = fresh
 	return nil
 }
 
-// caller returns who has asked for the page. Without actions, the pages may be open to visitors who cannot reach
-// the REST port, so only credentials show that they may change something.
-func (v *pageRequest) caller() query.Caller {
-	c := query.CallerOf(v.r.Context())
-	if c.User == "" && !v.cfg.Actions {
+// caller returns the visitor whose rights decide whether a search may match redacted text. Without Config.Actions, the
+// pages may be open to visitors who cannot reach the REST port, so a visitor without credentials gets no rights. See
+// actor for the rights that decide about buttons.
+func (pr *pageRequest) caller() query.Caller {
+	c := query.CallerOf(pr.req.Context())
+	if c.User == "" && !pr.cfg.Actions {
 		return query.Caller{}
 	}
 	return c
 }
 
-func (v *pageRequest) explain(err error) *problem {
-	var p *problem
+// toPageError converts any error into one that can be rendered. It logs unexpected errors.
+func (pr *pageRequest) toPageError(err error) *pageError {
+	var pageErr *pageError
 	switch {
-	case errors.As(err, &p):
-		return p
+	case errors.As(err, &pageErr):
+		return pageErr
 	case errors.Is(err, context.DeadlineExceeded):
-		return &problem{Status: http.StatusServiceUnavailable, Text: "This took too long: " + err.Error(), Hint: "Reload the page."}
+		return &pageError{Status: http.StatusServiceUnavailable, Text: "This took too long: " + err.Error(), Hint: "Reload the page."}
 	}
-	v.cfg.Logger.Error("a page could not be shown", "path", wording.Truncate(v.r.URL.Path), "error", err)
-	return &problem{Status: http.StatusInternalServerError, Text: err.Error(), Hint: "See the log of the node."}
+	pr.cfg.Logger.Error("a page could not be shown", "path", wording.Truncate(pr.req.URL.Path), "error", err)
+	return &pageError{Status: http.StatusInternalServerError, Text: err.Error(), Hint: "See the log of the node."}
 }
 
-func (v *pageRequest) notFound() (any, error) {
-	return nil, &problem{Status: http.StatusNotFound, Text: "There is no page " + wording.Truncate(v.r.URL.Path),
+// notFoundPage handles the paths that no other page matches.
+func (pr *pageRequest) notFoundPage() (any, error) {
+	return nil, &pageError{Status: http.StatusNotFound, Text: "There is no page " + wording.Truncate(pr.req.URL.Path),
 		Link: "./", LinkTo: "Back to Drivers"}
 }
 
-func (v *pageRequest) redactor() query.Redactor { return dispatcher.SpecRedactor(v.d.Redaction()) }
+// redactor returns the redactor that hides the secrets in a submission.
+func (pr *pageRequest) redactor() query.Redactor {
+	return dispatcher.SpecRedactor(pr.source.Redaction())
+}
 
-// frame contains what all pages have in common.
-type frame struct {
+// layoutData is the argument of the template "layout", which draws what all pages have in common.
+type layoutData struct {
 	Name    string // of the template
 	Title   string
-	Root    string
-	Search  string
+	Root    string            // relative link to the first page, the prefix of all other links
+	Search  string            // content of the search field
 	HasApps bool              // this node hosts applications
 	Runs    bool              // there are schedules
 	Agents  bool              // this node lists agents
@@ -154,63 +175,68 @@ type frame struct {
 	Alerts  []alert
 	Health  health
 	Read    freshness
-	Foot    foot
-	Style   string
-	Icon    string
-	Live    live
-	Body    any
+	Foot    footer
+	Style   string // URL of the style sheet, relative to Root
+	Icon    string // URL of the icon, relative to Root
+	Live    liveUpdates
+	Body    any // read by the page's own template
 }
 
-// freshness describes how current the page is.
+// freshness describes how current the page is, and which node served it.
 type freshness struct {
 	Node, Leader string
-	Leads        bool
-	Stale        bool
-	At           stamp
-	Other        string // the same page with the other consistency
+	Leads        bool // Node is the leader
+	Stale        bool // the page shows the node's local state
+	At           timestamp
+	Other        string // link to the same page with the other consistency
 }
 
-type foot struct{ Version, Zone string }
+// footer holds the program's version and the time zone of the page.
+type footer struct{ Version, Zone string }
 
-func (v *pageRequest) frame(name string, body any) frame {
-	now := v.cfg.Clock().In(v.cfg.Location)
-	f := frame{
-		Name: name, Title: v.title, Root: v.root(), Search: v.search, HasApps: v.cfg.Applications != nil, Agents: v.cfg.Agents != nil, Body: body,
-		Foot:  foot{Version: v.cfg.Version, Zone: now.Format("MST (UTC-07:00)")},
-		Style: staticURL("style.css"), Icon: staticURL("icon.svg"), Live: v.live(), Orders: v.orders(),
+// layoutData wraps the body of the named page. It must be called after the body has been built, which sets the title
+// and the subject.
+func (pr *pageRequest) layoutData(name string, body any) layoutData {
+	now := pr.cfg.Clock().In(pr.cfg.Location)
+	f := layoutData{
+		Name: name, Title: pr.title, Root: pr.root(), Search: pr.search,
+		HasApps: pr.cfg.Applications != nil, Agents: pr.cfg.Agents != nil, Body: body,
+		Foot:  footer{Version: pr.cfg.Version, Zone: now.Format("MST (UTC-07:00)")},
+		Style: staticURL("style.css"), Icon: staticURL("icon.svg"), Live: pr.liveUpdates(), Orders: pr.sortParams(),
 	}
-	if v.cfg.Actions && v.actor().User == "" && !v.mayOperate() {
-		f.Login = v.loginLink()
+	if pr.cfg.Actions && pr.actor().User == "" && !pr.mayOperate() {
+		f.Login = pr.loginLink()
 	}
-	if v.view == nil {
+	if pr.view == nil {
 		return f
 	}
-	f.Alerts, f.Health, f.Runs = v.alerts(), v.health(), v.view.HasSchedules()
+	f.Alerts, f.Health = pr.alerts(), pr.health()
+	f.Runs = pr.view.HasSchedules()
 	f.Read = freshness{
-		Node: v.cfg.NodeID, Leader: v.members.Leader, Leads: v.members.Leader != "" && v.members.Leader == v.cfg.NodeID,
-		Stale: v.consistency == dispatcher.Stale, At: v.at(now.UnixMilli()),
+		Node: pr.cfg.NodeID, Leader: pr.cluster.Leader, Leads: pr.cluster.Leader != "" && pr.cluster.Leader == pr.cfg.NodeID,
+		Stale: pr.consistency == dispatcher.Stale, At: pr.timeAt(now.UnixMilli()),
 	}
 	if f.Read.Stale {
-		f.Read.Other = v.with("consistency", "linearizable")
+		f.Read.Other = pr.linkWith("consistency", "linearizable")
 	} else {
-		f.Read.Other = v.with("consistency", "")
+		f.Read.Other = pr.linkWith("consistency", "")
 	}
 	return f
 }
 
-// compressors are reused, because each takes 800 KB.
+// compressors is a pool of gzip writers, each of which takes 800 KB.
 var compressors = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
 
-// send writes a response, compressed if possible, because open pages refresh often. Pages contain no secrets
-// that the compressed length could reveal.
-func send(w http.ResponseWriter, r *http.Request, status int, content []byte) {
+// writeResponse writes content, compressed if the client accepts that, because open pages refresh often. Pages contain
+// no secrets that the compressed length could reveal.
+func writeResponse(w http.ResponseWriter, r *http.Request, status int, content []byte) {
 	h := w.Header()
 	h.Set("Vary", "Accept-Encoding")
 	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		var out bytes.Buffer
 		z := compressors.Get().(*gzip.Writer)
 		z.Reset(&out)
-		_, _ = z.Write(content) // to memory
+		_, _ = z.Write(content) // writing to a buffer cannot fail
 		_ = z.Close()
 		compressors.Put(z)
 		content = out.Bytes()

@@ -11,43 +11,47 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// lines is a list with one line for each driver, application or executor. On a phone, each
-// takes up to three short lines.
-type lines struct {
-	Of    string // prefix of the row ids, which let a refresh preserve the row in use
-	Heads [6]string
-	Tags  *[3]string // columns after the name; "" hides one
+// Drivers, applications and executors are all listed in the same kind of table. This file defines that table, and
+// builds its rows for drivers.
+
+// rowTable is a table with one row for each driver, application or executor. The template "lines" renders it.
+type rowTable struct {
+	Of    string     // prefix of the rows' HTML IDs, which let a refresh preserve the row in use
+	Heads [6]string  // headings, in the order of columns
+	Tags  *[3]string // headings of the tag columns, which follow the name; "" hides one
 	Rows  []row
 	Acts  string // the root URL if rows can be selected for bulk actions
-	// Unlisted has the drivers that "Select all" selects in addition to the rows; see visit.unlisted.
+	// Unlisted has the drivers that "Select all" selects in addition to the rows; see pageRequest.unlistedActions.
 	Unlisted string
 	// Partial says that "Select all" leaves out drivers that are not on this page; empty if there are none.
 	Partial string
 	Order   sorting
 }
 
-// Values of lines.Partial.
+// Values of rowTable.Partial.
 const (
 	moreMatch    = "more drivers match"
 	moreMayMatch = "more drivers may match"
 )
 
+// row is one driver, application or executor in a rowTable.
 type row struct {
 	State     string
 	Link      string // optional
 	ID, Name  string
-	Tags      [3][]tag
-	Detail    string // where it runs, what it waits for, how long it ran, or why it failed
+	Tags      [3][]tag // in the order of tagColumns
+	Detail    string   // where it runs, what it waits for, how long it ran, or why it failed
 	Resources string
-	Since     stamp // when it entered its state
-	Action    *action
+	Since     timestamp // when it entered its state
+	Action    *action   // nil if the row cannot be selected
 
-	Resubmitted string // the id of its resubmission
-	Run         bool   // of a schedule: both ends of its id are informative
+	Resubmitted string // ID of the driver that repeats this one
+	Run         bool   // it is a run of a schedule, so both ends of its ID are informative
 
+	// Sort keys for the columns whose text does not sort well.
 	cores  float64
 	memMiB int64
-	ranMs  int64 // if Detail says how long it ran
+	ranMs  int64 // set if Detail says how long the driver ran
 }
 
 // rowOrders has an entry for each of columns and tagColumns.
@@ -63,6 +67,7 @@ var rowOrders = comparisons[row]{
 	"since":     byNumber(func(r row) int64 { return r.Since.ms }),
 }
 
+// firstTag returns the text by which tag column i sorts the row.
 func (r row) firstTag(i int) string {
 	if len(r.Tags[i]) == 0 {
 		return ""
@@ -70,69 +75,76 @@ func (r row) firstTag(i int) string {
 	return r.Tags[i][0].Text
 }
 
-// finishLines sorts the rows, and removes the column of checkboxes if no row has one. partial is as for sortRows.
-func (v *pageRequest) finishLines(l *lines, table string, partial bool) {
-	l.Order = sortRows(v, table, l.Rows, rowOrders, partial)
-	if l.Unlisted != "" || slices.ContainsFunc(l.Rows, func(r row) bool { return r.Action != nil }) {
-		l.Acts = v.root()
+// finishTable sorts the rows, and adds the column of checkboxes if anything can be selected. tableID and partial are
+// passed to sortRows.
+func (pr *pageRequest) finishTable(t *rowTable, tableID string, partial bool) {
+	t.Order = sortRows(pr, tableID, t.Rows, rowOrders, partial)
+	if t.Unlisted != "" || slices.ContainsFunc(t.Rows, func(r row) bool { return r.Action != nil }) {
+		t.Acts = pr.root()
 	}
 }
 
 // tag is a queue, user or label. It links to the drivers that share it.
 type tag struct{ Text, Link string }
 
-func (v *pageRequest) driverLines(drivers []*fsm.Driver) lines {
-	out := lines{Heads: [6]string{"State", "Driver ID", "Name", "Details", "Driver Resources", "Since"}, Tags: &v.tagged}
-	why := v.reasons(drivers)
+// driverTable returns a table of these drivers, with their secrets redacted. The caller must pass it to finishTable.
+// All such tables on a page share pr.tagHeads, so they have the same columns.
+func (pr *pageRequest) driverTable(drivers []*fsm.Driver) rowTable {
+	table := rowTable{Heads: [6]string{"State", "Driver ID", "Name", "Details", "Driver Resources", "Since"}, Tags: &pr.tagHeads}
+	reasons := pr.queuedReasons(drivers)
 	for _, d := range drivers {
 		d = query.RedactedDriver(d)
-		out.Rows = append(out.Rows, row{
-			State: string(d.State), Link: v.root() + "driver?id=" + url.QueryEscape(d.ID), ID: d.ID, Name: v.nameOf(d),
-			Detail: cmp.Or(restyled(why[d.ID]), detail(d)), Run: d.Run.Schedule != "", cores: d.Cores, memMiB: d.MemMiB,
-			Resources: resources(d), Since: v.at(d.ChangedMs), Action: v.bulkActionFor(d), Tags: v.tags(d),
+		table.Rows = append(table.Rows, row{
+			State: string(d.State), Link: pr.root() + "driver?id=" + url.QueryEscape(d.ID), ID: d.ID, Name: pr.nameOf(d),
+			Detail: cmp.Or(restyle(reasons[d.ID]), driverDetail(d)), Run: d.Run.Schedule != "", cores: d.Cores, memMiB: d.MemMiB,
+			Resources: driverResources(d), Since: pr.timeAt(d.ChangedMs), Action: pr.bulkAction(d), Tags: pr.tags(d),
 			Resubmitted: d.ResubmittedAs,
 		})
 		if d.State == fsm.DriverFinished {
-			out.Rows[len(out.Rows)-1].ranMs = v.ranFor(d)
+			table.Rows[len(table.Rows)-1].ranMs = pr.runTimeMs(d)
 		}
 	}
-	return out
+	return table
 }
 
 // nameOf returns the name to show for a driver. A run that has no name but its shell command gets that of its schedule.
-func (v *pageRequest) nameOf(d *fsm.Driver) string {
-	if d.Run.Schedule != "" && v.isUnnamedCommand(d) {
+func (pr *pageRequest) nameOf(d *fsm.Driver) string {
+	if d.Run.Schedule != "" && pr.isUnnamedCommand(d) {
 		return d.Run.Schedule
 	}
 	return query.RedactedDriver(d).Name
 }
 
-func (v *pageRequest) isUnnamedCommand(d *fsm.Driver) bool {
-	desc, err := v.d.Description(d)
+// isUnnamedCommand reports whether a driver is a shell command that has only a generated name.
+func (pr *pageRequest) isUnnamedCommand(d *fsm.Driver) bool {
+	desc, err := pr.source.Description(d)
 	return err == nil && desc.Command != "" && (desc.Name == "command" || desc.Name == sparkconf.NameOfCommand(desc.Command))
 }
 
-// tags returns the queue, the user and the labels of a driver.
-func (v *pageRequest) tags(d *fsm.Driver) (all [3][]tag) {
+// tags returns the queue, the user and the labels of a driver. It also sets the heading in pr.tagHeads of each column
+// that the driver has a value for, which makes the column visible.
+func (pr *pageRequest) tags(d *fsm.Driver) (all [3][]tag) {
 	add := func(i int, head, filter, text, value string) {
 		if text != "" {
-			v.tagged[i] = head
-			all[i] = append(all[i], tag{text, v.driversWith(filter, value)})
+			pr.tagHeads[i] = head
+			all[i] = append(all[i], tag{text, pr.driversLink(filter, value)})
 		}
 	}
 	add(0, "Queue", "queue", query.Queue(d), query.Queue(d))
 	add(1, "User", "user", d.User, d.User)
-	for _, l := range query.Labels(d, v.redactor()) {
+	for _, l := range query.Labels(d, pr.redactor()) {
 		add(2, "Labels", "label", l, query.JoinLabels([]string{l}))
 	}
 	return all
 }
 
-func detail(d *fsm.Driver) string {
+// driverDetail returns the most useful fact about a driver in its state: where it runs, why it waits, how long it ran,
+// or why it ended.
+func driverDetail(d *fsm.Driver) string {
 	a := d.Current()
 	switch {
 	case d.State == fsm.DriverFinished && a != nil && a.StartedMs != 0:
-		return "ran for " + span(a.StartedMs, a.EndedMs)
+		return "ran for " + formatSpan(a.StartedMs, a.EndedMs)
 	case d.State == fsm.DriverFinished:
 		return ""
 	case d.State == fsm.DriverQueued:
@@ -142,21 +154,22 @@ func detail(d *fsm.Driver) string {
 	case d.State.Active():
 		return "on " + cmp.Or(a.AgentHost, a.AgentID)
 	case d.State == fsm.DriverKilled && d.TimedOut:
-		return restyled(d.Reason)
+		return restyle(d.Reason)
 	case d.State == fsm.DriverKilled:
 		return d.Reason
 	}
 	return query.LastFailure(d)
 }
 
-func resources(d *fsm.Driver) string { return room(d.Cores, d.MemMiB) }
+// driverResources formats the cores and the memory that a driver requests.
+func driverResources(d *fsm.Driver) string { return formatRoom(d.Cores, d.MemMiB) }
 
-// ranFor returns the milliseconds for which the latest attempt of a driver has run, or -1 if it has none.
-func (v *pageRequest) ranFor(d *fsm.Driver) int64 {
+// runTimeMs returns how long the latest attempt of a driver has run, or -1 if there is no attempt or it was dropped.
+func (pr *pageRequest) runTimeMs(d *fsm.Driver) int64 {
 	a := d.Current()
 	if a == nil || a.Dropped {
 		return -1
 	}
-	end := cmp.Or(a.EndedMs, d.FinishedMs, v.cfg.Clock().UnixMilli())
+	end := cmp.Or(a.EndedMs, d.FinishedMs, pr.cfg.Clock().UnixMilli())
 	return max(end-cmp.Or(a.StartedMs, a.LaunchedMs), 0)
 }

@@ -11,23 +11,24 @@ import (
 // chartedRuns is how many runs the chart of durations shows.
 const chartedRuns = 50
 
-// durationChart shows how long the latest runs of a schedule took.
+// durationChart is the bar chart on a schedule's page that shows how long its latest runs took.
 type durationChart struct {
 	Bars            []durationBar // oldest first
-	Ticks           []string      // of the vertical axis, from the top
-	First, Last     stamp         // the scheduled times at both ends
+	Ticks           []string      // labels of the vertical axis, from the top
+	First, Last     timestamp     // the scheduled times at both ends
 	Median, Longest string        // of the runs that succeeded; empty if none has
 }
 
+// durationBar is the bar of one run. Class is its CSS class, Text its tooltip, and Link leads to the run's driver.
 type durationBar struct {
 	Class, Text, Link string
-	Top, Height       int64 // in a space of 100 units
+	Top, Height       int64 // SVG coordinates, in percent of the chart's height
 }
 
-// durationChart draws the latest attempt of each run that has one. The runs are sorted by their time, latest first.
-// It leaves out uncertain runs, because nobody knows when or how they ended.
-func (v *pageRequest) durationChart(runs []*fsm.Driver, zone *time.Location) (c durationChart) {
-	runs = slices.DeleteFunc(slices.Clone(runs), func(d *fsm.Driver) bool { return v.ranFor(d) < 0 || d.Run.Uncertain })
+// durationChart charts the latest attempt of each run that has one. runs must be sorted by scheduled time, latest
+// first. Uncertain runs are left out, because it is not known when or how they ended.
+func (pr *pageRequest) durationChart(runs []*fsm.Driver, zone *time.Location) (c durationChart) {
+	runs = slices.DeleteFunc(slices.Clone(runs), func(d *fsm.Driver) bool { return pr.runTimeMs(d) < 0 || d.Run.Uncertain })
 	runs = runs[:min(len(runs), chartedRuns)]
 	if len(runs) == 0 {
 		return c
@@ -35,30 +36,32 @@ func (v *pageRequest) durationChart(runs []*fsm.Driver, zone *time.Location) (c 
 	slices.Reverse(runs)
 	var all, succeeded []int64
 	for _, d := range runs {
-		ms := v.ranFor(d)
+		ms := pr.runTimeMs(d)
 		all = append(all, ms)
 		if d.State == fsm.DriverFinished {
 			succeeded = append(succeeded, ms)
 		}
 	}
 	top := 2 * durationTick(slices.Max(all))
-	c.Ticks = []string{span(0, top), span(0, top/2), "0"}
+	c.Ticks = []string{formatSpan(0, top), formatSpan(0, top/2), "0"}
 	for i, d := range runs {
 		height := max(100*all[i]/top, 2) // keep short runs visible
 		c.Bars = append(c.Bars, durationBar{
-			Class: runClass(d), Link: v.root() + "driver?id=" + url.QueryEscape(d.ID), Top: 100 - height, Height: height,
-			Text: v.atIn(d.Run.TimeMs, zone).Text + ": " + span(0, all[i]) + ", " + runState(d),
+			Class: runClass(d), Link: pr.root() + "driver?id=" + url.QueryEscape(d.ID), Top: 100 - height, Height: height,
+			Text: pr.timeInZone(d.Run.TimeMs, zone).Text + ": " + formatSpan(0, all[i]) + ", " + runState(d),
 		})
 	}
-	c.First, c.Last = v.atIn(runs[0].Run.TimeMs, zone), v.atIn(runs[len(runs)-1].Run.TimeMs, zone)
+	c.First, c.Last = pr.timeInZone(runs[0].Run.TimeMs, zone), pr.timeInZone(runs[len(runs)-1].Run.TimeMs, zone)
 	if n := len(succeeded); n > 0 {
 		slices.Sort(succeeded)
-		c.Median, c.Longest = span(0, (succeeded[(n-1)/2]+succeeded[n/2])/2), span(0, succeeded[n-1])
+		median := (succeeded[(n-1)/2] + succeeded[n/2]) / 2
+		c.Median, c.Longest = formatSpan(0, median), formatSpan(0, succeeded[n-1])
 	}
 	return c
 }
 
-// runClass returns the color of a run. For a schedule, a run that was killed at a time limit has failed.
+// runClass returns the CSS class that colors a run's bar. For a schedule, a run that was killed at a time limit has
+// failed.
 func runClass(d *fsm.Driver) string {
 	switch {
 	case d.State == fsm.DriverFinished:
@@ -71,6 +74,7 @@ func runClass(d *fsm.Driver) string {
 	return "others"
 }
 
+// runState returns the state of a run for its tooltip.
 func runState(d *fsm.Driver) string {
 	if d.State == fsm.DriverKilled && d.TimedOut {
 		return string(d.State) + " at its time limit"
@@ -78,7 +82,8 @@ func runState(d *fsm.Driver) string {
 	return string(d.State)
 }
 
-// durationTick returns a round number of milliseconds, two of which cover the longest run.
+// durationTick returns the distance between the ticks of the vertical axis, in milliseconds. The axis is two ticks
+// high, so this is the smallest round duration of which two cover longestMs.
 func durationTick(longestMs int64) int64 {
 	for _, unit := range []time.Duration{time.Second, time.Minute} {
 		for _, n := range []int64{1, 2, 3, 4, 5, 10, 15, 20, 30, 45} {
@@ -87,6 +92,7 @@ func durationTick(longestMs int64) int64 {
 			}
 		}
 	}
+	// Beyond 45 minutes, round half of the longest run up to whole hours.
 	hour := time.Hour.Milliseconds()
 	return (longestMs + 2*hour - 1) / (2 * hour) * hour
 }

@@ -13,11 +13,16 @@ import (
 	dates "github.com/ha-dispatcher/ha-dispatcher/internal/base/period"
 )
 
-// mark shows an outcome. Its sign tells the outcomes apart without colour.
-type mark struct{ Outcome, Sign, Label, Text, Link string }
+// The grid on a schedule's page shows what became of each scheduled time, even if its run is no longer kept. Schedules
+// fall due anywhere from every second to once a year, so the grid picks a scale that suits the schedule, and groups the
+// times by minute, hour, day, month or year.
 
-// outcomeMarks are in the order of the legend.
-var outcomeMarks = []mark{
+// outcomeIcon shows the outcome of one scheduled time, or explains an outcome in the legend. Sign tells the outcomes
+// apart without color, Label is the visible text, and Text is the tooltip.
+type outcomeIcon struct{ Outcome, Sign, Label, Text, Link string }
+
+// outcomeIcons has the sign and the explanation of each outcome, in the order of the legend.
+var outcomeIcons = []outcomeIcon{
 	{Outcome: api.TimeSucceeded, Sign: "✓", Text: "Its run finished"},
 	{Outcome: api.TimeFailed, Sign: "✕", Text: "Its run failed, was lost or reached a time limit"},
 	{Outcome: api.TimeKilled, Sign: "–", Text: "Its run was killed"},
@@ -30,28 +35,31 @@ var outcomeMarks = []mark{
 	{Outcome: api.TimeUnknown, Sign: "·", Text: "The schedule has no record of it"},
 }
 
-func (v *pageRequest) markOf(t api.TimeOutcome, label string) mark {
-	m := mark{Outcome: t.Outcome, Label: t.Time.Format(label), Text: t.Time.Format(zonedTime) + ": " + t.Outcome}
-	if i := slices.IndexFunc(outcomeMarks, func(o mark) bool { return o.Outcome == t.Outcome }); i >= 0 {
-		m.Sign = outcomeMarks[i].Sign
+// outcomeIcon returns the icon of a time, with a link to its run if there is one. label is the time layout of the
+// icon's label.
+func (pr *pageRequest) outcomeIcon(t api.TimeOutcome, label string) outcomeIcon {
+	m := outcomeIcon{Outcome: t.Outcome, Label: t.Time.Format(label), Text: t.Time.Format(zonedFormat) + ": " + t.Outcome}
+	if i := slices.IndexFunc(outcomeIcons, func(o outcomeIcon) bool { return o.Outcome == t.Outcome }); i >= 0 {
+		m.Sign = outcomeIcons[i].Sign
 	}
 	if t.Extra {
 		m.Text += " (an extra run)"
 	}
 	if t.DriverID != "" {
-		m.Link = v.root() + "driver?id=" + url.QueryEscape(t.DriverID)
+		m.Link = pr.root() + "driver?id=" + url.QueryEscape(t.DriverID)
 	}
 	return m
 }
 
 // gridScale is a way to arrange times: in groups of a year, a month, a day, an hour or a minute.
 type gridScale struct {
-	gap          time.Duration // the least typical distance between times for which it is used
-	group, label string        // time layouts; times with the same heading form a group
-	groups       int           // on a page
-	Calendar     bool
+	minGap                   time.Duration // the scale is used if the typical gap between times is at least this
+	groupLayout, labelLayout string        // time layouts; times with the same heading form a group
+	maxGroups                int           // on a page
+	Calendar                 bool          // each group is a month, drawn as a calendar
 }
 
+// gridScales has the scales from the coarsest to the finest. The last has no minimum gap, so one always applies.
 var gridScales = []gridScale{
 	{6 * 24 * time.Hour, "2006", "Jan 2", 3, false},
 	{20 * time.Hour, "January 2006", "2", 3, true},
@@ -60,11 +68,12 @@ var gridScales = []gridScale{
 	{0, "2006-01-02 15:04 MST", ":05", 10, false},
 }
 
-// scaleFor goes by the median gap between the latest times, so that weekends and extra runs don't matter.
-// If there are only a few, the following times of the expression count too.
+// scaleFor chooses the scale for a schedule's times, which must not be empty. It goes by the median gap between the
+// latest times, so that weekends and extra runs don't matter. If there are only a few times, it adds the gaps between
+// the upcoming ones.
 func scaleFor(s *fsm.Schedule, times []api.TimeOutcome) gridScale {
 	const sample = 50
-	gaps := []time.Duration{24 * time.Hour}
+	gaps := []time.Duration{24 * time.Hour} // so that there is always a median
 	for i := max(len(times)-sample, 1); i < len(times); i++ {
 		gaps = append(gaps, times[i].Time.Sub(times[i-1].Time))
 	}
@@ -75,102 +84,112 @@ func scaleFor(s *fsm.Schedule, times []api.TimeOutcome) gridScale {
 		}
 	}
 	slices.Sort(gaps)
-	return gridScales[slices.IndexFunc(gridScales, func(s gridScale) bool { return gaps[(len(gaps)-1)/2] >= s.gap })]
+	median := gaps[(len(gaps)-1)/2]
+	return gridScales[slices.IndexFunc(gridScales, func(s gridScale) bool { return median >= s.minGap })]
 }
 
 // timeGrid is one page of a schedule's times.
 type timeGrid struct {
 	gridScale
-	Groups          []gridGroup // latest first
-	Legend          []mark      // with counts as labels
-	From, To        string      // the period shown, as a backfill takes it
-	Until           string      // the date that was asked for
-	Earlier, Latest string      // links
-	Error           string
+	Groups          []gridGroup   // latest first
+	Legend          []outcomeIcon // with counts as labels
+	From, To        string        // the period shown, as a backfill takes it
+	Until           string        // the date that was asked for
+	Earlier, Latest string        // links
+	Error           string        // why the times cannot be read
 }
 
+// gridGroup holds the times of one minute, hour, day, month or year, oldest first.
 type gridGroup struct {
 	Heading string
-	Marks   []mark
+	Marks   []outcomeIcon
 	Days    []gridDay // instead of Marks in a calendar, beginning with a Monday
 }
 
+// gridDay is one cell of a calendar.
 type gridDay struct {
 	Number int // 0 before the first of the month
-	Marks  []mark
+	Marks  []outcomeIcon
 }
 
-func (v *pageRequest) timeGrid(s *fsm.Schedule, zone *time.Location) (g timeGrid, err error) {
+// timeGrid returns the page of the grid that ends at the parameter "until", or else at the latest time. It fails only
+// if that parameter is invalid.
+func (pr *pageRequest) timeGrid(s *fsm.Schedule, zone *time.Location) (g timeGrid, err error) {
 	var p schedulequery.Period
-	if text := v.r.URL.Query().Get("until"); text != "" {
+	if text := pr.req.URL.Query().Get("until"); text != "" {
 		var until dates.End
 		if err := until.UnmarshalText([]byte(text)); err != nil {
-			return g, &problem{Status: http.StatusBadRequest, Text: "until: " + err.Error(), Link: v.with("until", ""), LinkTo: "Show the latest times"}
+			return g, &pageError{Status: http.StatusBadRequest, Text: "until: " + err.Error(),
+				Link: pr.linkWith("until", ""), LinkTo: "Show the latest times"}
 		}
 		_, p.To, _ = dates.Resolve(until, until, zone, time.Time{})
-		g.Until, g.Latest = p.To.In(zone).Format(time.DateOnly), v.with("until", "")
+		g.Until, g.Latest = p.To.In(zone).Format(time.DateOnly), pr.linkWith("until", "")
 	}
-	page, unreadable := schedulequery.Outcomes(v.view, s, p, v.cfg.Clock())
-	if unreadable != nil { // the rest of the page is still useful
-		g.Error = unreadable.Error()
+	page, readErr := schedulequery.Outcomes(pr.view, s, p, pr.cfg.Clock())
+	if readErr != nil { // the rest of the page is still useful
+		g.Error = readErr.Error()
 	} else if len(page.Times) > 0 {
 		g.gridScale = scaleFor(s, page.Times)
-		v.fillGrid(&g, page)
+		pr.fillGrid(&g, page)
 	}
 	return g, nil
 }
 
-// fillGrid adds as many of the latest times as fit on a page.
-func (v *pageRequest) fillGrid(g *timeGrid, page api.ScheduleOutcomes) {
+// fillGrid adds groups to g, starting with the latest times, until the page is full. page.Times must be oldest first
+// and not empty. The link to the earlier page ends at the latest time that did not fit.
+func (pr *pageRequest) fillGrid(g *timeGrid, page api.ScheduleOutcomes) {
 	times, start := page.Times, len(page.Times)
-	for start > 0 && len(g.Groups) < g.groups {
-		end, heading := start, times[start-1].Time.Format(g.group)
-		for start > 0 && times[start-1].Time.Format(g.group) == heading {
+	for start > 0 && len(g.Groups) < g.maxGroups {
+		end, heading := start, times[start-1].Time.Format(g.groupLayout)
+		for start > 0 && times[start-1].Time.Format(g.groupLayout) == heading {
 			start--
 		}
-		g.Groups = append(g.Groups, v.gridGroup(g.gridScale, times[start:end]))
+		g.Groups = append(g.Groups, pr.gridGroup(g.gridScale, times[start:end]))
 	}
 	if start > 0 {
 		page.Earlier, times = &times[start-1].Time, times[start:]
 	}
 	if page.Earlier != nil {
-		g.Earlier = v.with("until", page.Earlier.Format(time.RFC3339Nano))
+		g.Earlier = pr.linkWith("until", page.Earlier.Format(time.RFC3339Nano))
 	}
 	layout := time.RFC3339Nano
-	if g.gap > time.Hour {
+	if g.minGap > time.Hour {
 		layout = time.DateOnly
 	}
 	g.From, g.To, g.Legend = times[0].Time.Format(layout), times[len(times)-1].Time.Format(layout), legendOf(times)
 }
 
-func (v *pageRequest) gridGroup(scale gridScale, times []api.TimeOutcome) gridGroup {
-	g := gridGroup{Heading: times[0].Time.Format(scale.group)}
+// gridGroup lays out times, which all have the same heading, as a list or as the calendar of their month.
+func (pr *pageRequest) gridGroup(scale gridScale, times []api.TimeOutcome) gridGroup {
+	g := gridGroup{Heading: times[0].Time.Format(scale.groupLayout)}
 	if !scale.Calendar {
 		for _, t := range times {
-			g.Marks = append(g.Marks, v.markOf(t, scale.label))
+			g.Marks = append(g.Marks, pr.outcomeIcon(t, scale.labelLayout))
 		}
 		return g
 	}
 	first := time.Date(times[0].Time.Year(), times[0].Time.Month(), 1, 0, 0, 0, 0, time.UTC)
-	blank := (int(first.Weekday()) + 6) % 7
-	g.Days = make([]gridDay, blank+first.AddDate(0, 1, -1).Day())
+	blank := (int(first.Weekday()) + 6) % 7 // days since Monday; time.Sunday is 0
+	daysInMonth := first.AddDate(0, 1, -1).Day()
+	g.Days = make([]gridDay, blank+daysInMonth)
 	days := g.Days[blank:]
 	for i := range days {
 		days[i].Number = i + 1
 	}
 	for _, t := range times {
 		day := &days[t.Time.Day()-1]
-		day.Marks = append(day.Marks, v.markOf(t, scale.label))
+		day.Marks = append(day.Marks, pr.outcomeIcon(t, scale.labelLayout))
 	}
 	return g
 }
 
-func legendOf(times []api.TimeOutcome) (legend []mark) {
+// legendOf returns an icon for each outcome that occurs in times, labeled with how often it does.
+func legendOf(times []api.TimeOutcome) (legend []outcomeIcon) {
 	counts := map[string]int{}
 	for _, t := range times {
 		counts[t.Outcome]++
 	}
-	for _, m := range outcomeMarks {
+	for _, m := range outcomeIcons {
 		if n := counts[m.Outcome]; n > 0 {
 			m.Label = withCommas(n)
 			legend = append(legend, m)

@@ -18,13 +18,14 @@ func TestThePagesOfAGridShowEachTimeOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v := &pageRequest{r: httptest.NewRequest(http.MethodGet, "/schedule?id=n", nil)}
+	v := &pageRequest{req: httptest.NewRequest(http.MethodGet, "/schedule?id=n", nil)}
 	for _, gap := range []time.Duration{2 * time.Second, 5 * time.Minute, time.Hour, 24 * time.Hour, 7 * 24 * time.Hour} {
 		var times []api.TimeOutcome
-		var got, want []mark
+		var got, want []outcomeIcon
 		for i := range 400 { // across the end of daylight saving time
-			times = append(times, api.TimeOutcome{Time: time.Date(2026, 10, 25, 0, 0, 0, 0, zone).Add(time.Duration(i) * gap), Outcome: outcomeMarks[i%len(outcomeMarks)].Outcome})
-			want = append(want, v.markOf(times[i], ""))
+			at := time.Date(2026, 10, 25, 0, 0, 0, 0, zone).Add(time.Duration(i) * gap)
+			times = append(times, api.TimeOutcome{Time: at, Outcome: outcomeIcons[i%len(outcomeIcons)].Outcome})
+			want = append(want, v.outcomeIcon(times[i], ""))
 		}
 		for len(times) > 0 {
 			g := timeGrid{gridScale: scaleFor(&fsm.Schedule{Cron: "@every " + gap.String()}, times)}
@@ -42,7 +43,7 @@ func TestThePagesOfAGridShowEachTimeOnce(t *testing.T) {
 			until, _ := time.Parse(time.RFC3339, link.Get("until")) // zero on the last page
 			times = slices.DeleteFunc(times, func(o api.TimeOutcome) bool { return o.Time.After(until) })
 		}
-		if !slices.EqualFunc(got, want, func(a, b mark) bool { return a.Text == b.Text }) {
+		if !slices.EqualFunc(got, want, func(a, b outcomeIcon) bool { return a.Text == b.Text }) {
 			t.Errorf("every %v: got %v, want %v", gap, got, want)
 		}
 	}

@@ -18,19 +18,24 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
+// This file builds the list of schedules and the page of one schedule. That page shows times in the schedule's own zone
+// rather than in Config.Location, and names the zone. Its grid of outcomes is in schedule_grid.go, and its chart in
+// schedule_durations.go.
+
 const (
-	scheduleRows = 50 // on a page
-	stripTimes   = 10 // in the strip of recent outcomes
-	timesShown   = 20 // of a list of failed or uncertain times
+	scheduleRows   = 50 // schedules on a page, by default
+	recentOutcomes = 10 // outcomes in the strip of a schedule's row
+	maxListedTimes = 20 // entries in a list of failed or uncertain times
 )
 
-// scheduleTable is a list of schedules.
+// scheduleTable is a table of schedules, in their list or on the overview.
 type scheduleTable struct {
-	Matching int
+	Matching int // number of schedules on all pages
 	Rows     []scheduleRow
 	Order    sorting
 }
 
+// scheduleOrders has the sortable columns of a scheduleTable. Schedules without a next run sort after all others.
 var scheduleOrders = comparisons[scheduleRow]{
 	"name":     byText(func(r scheduleRow) string { return r.Name }),
 	"state":    byText(func(r scheduleRow) string { return r.State }),
@@ -39,70 +44,80 @@ var scheduleOrders = comparisons[scheduleRow]{
 	"problems": byNumber(func(r scheduleRow) int { return len(r.Problems) }),
 }
 
+// scheduleRow is one schedule in a scheduleTable, and the summary on the schedule's own page.
 type scheduleRow struct {
 	api.Schedule
 	State, Link string
-	Progress    string // of a backfill that is in progress
-	Next        stamp
-	Results     []mark
+	Progress    string        // of a backfill that is in progress
+	Next        timestamp     // time of the next run
+	Results     []outcomeIcon // recent outcomes, oldest first
 }
 
+// schedulesBody is the body of the list of schedules.
 type schedulesBody struct {
 	scheduleTable
-	Query                  string
-	Troubled, Any          bool
-	Toggle, Previous, Next string // links
+	Query                  string // the search text
+	Troubled               bool   // only schedules with problems are listed
+	Any                    bool   // the cluster has at least one schedule
+	Toggle, Previous, Next string // links; Toggle inverts Troubled
 }
 
-func (v *pageRequest) schedules() (any, error) {
-	v.title = "Schedules"
-	q, err := schedulequery.ParseSchedules(v.r.URL.Query())
+// schedulesPage builds one page of the list of schedules.
+func (pr *pageRequest) schedulesPage() (any, error) {
+	pr.title = "Schedules"
+	q, err := schedulequery.ParseSchedules(pr.req.URL.Query())
 	if err != nil {
-		return nil, &problem{Status: http.StatusBadRequest, Text: err.Error(), Link: "schedules", LinkTo: "All schedules"}
+		return nil, &pageError{Status: http.StatusBadRequest, Text: err.Error(), Link: "schedules", LinkTo: "All schedules"}
 	}
 	q.Limit = cmp.Or(q.Limit, scheduleRows)
-	page := q.Find(v.view)
-	body := schedulesBody{scheduleTable: v.scheduleTable(page), Query: q.Text, Troubled: q.Troubled, Any: v.view.HasSchedules()}
+	page := q.Find(pr.view)
+	body := schedulesBody{scheduleTable: pr.scheduleTable(page), Query: q.Text, Troubled: q.Troubled, Any: pr.view.HasSchedules()}
 	body.Toggle = "schedules?" + url.Values{"q": {q.Text}, "problems": {strconv.FormatBool(!q.Troubled)}}.Encode()
 	if q.After != "" {
-		body.Previous = v.with("cursor", page.Previous)
+		body.Previous = pr.linkWith("cursor", page.Previous)
 	}
 	if page.Next != "" {
-		body.Next = v.with("cursor", page.Next)
+		body.Next = pr.linkWith("cursor", page.Next)
 	}
 	return body, nil
 }
 
-func (v *pageRequest) scheduleTable(page schedulequery.SchedulePage) scheduleTable {
+// scheduleTable returns the table of one page of schedules, sorted as the request asks.
+func (pr *pageRequest) scheduleTable(page schedulequery.SchedulePage) scheduleTable {
 	table := scheduleTable{Matching: page.Matching}
 	for _, s := range page.Schedules {
-		table.Rows = append(table.Rows, v.scheduleRow(s))
+		table.Rows = append(table.Rows, pr.scheduleRow(s))
 	}
-	table.Order = sortRows(v, "schedules", table.Rows, scheduleOrders, page.Matching > len(table.Rows))
+	table.Order = sortRows(pr, "schedules", table.Rows, scheduleOrders, page.Matching > len(table.Rows))
 	return table
 }
 
-func (v *pageRequest) scheduleRow(s *fsm.Schedule) scheduleRow {
-	d, zone := schedulequery.Schedule(v.view, s, v.redactor()), zoneOf(s)
-	r := scheduleRow{Schedule: d, State: stateOf(&d), Link: v.root() + "schedule?id=" + url.QueryEscape(d.Name), Next: v.atIn(s.NextMs, zone)}
-	if v.isUnnamedCommand(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec}) {
+// scheduleRow summarizes a schedule, with its secrets redacted.
+func (pr *pageRequest) scheduleRow(s *fsm.Schedule) scheduleRow {
+	info, zone := schedulequery.Schedule(pr.view, s, pr.redactor()), zoneOf(s)
+	link := pr.root() + "schedule?id=" + url.QueryEscape(info.Name)
+	r := scheduleRow{Schedule: info, State: scheduleState(&info), Link: link, Next: pr.timeInZone(s.NextMs, zone)}
+	if pr.isUnnamedCommand(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec}) {
 		r.AppName = ""
 	}
-	if run, found := v.view.Driver(d.FailedRun); found && run.TimedOut { // any other cause may be a task's own text
+	// Restyle only the reason for a timeout. Any other cause may be a task's own text.
+	if run, found := pr.view.Driver(info.FailedRun); found && run.TimedOut {
 		for i, text := range r.Problems {
-			r.Problems[i] = strings.Replace(text, run.Reason, restyled(run.Reason), 1)
+			r.Problems[i] = strings.Replace(text, run.Reason, restyle(run.Reason), 1)
 		}
 	}
 	if s.Backfill.InProgress() {
-		r.Progress = wording.Backfill(d.Backfill, d.Paused)
+		r.Progress = wording.Backfill(info.Backfill, info.Paused)
 	}
-	recent, _ := schedulequery.Outcomes(v.view, s, schedulequery.Period{Limit: stripTimes}, v.cfg.Clock()) // the grid shows the error
+	// If the outcomes cannot be read, the strip stays empty, and the grid on the schedule's page shows the error.
+	recent, _ := schedulequery.Outcomes(pr.view, s, schedulequery.Period{Limit: recentOutcomes}, pr.cfg.Clock())
 	for _, t := range recent.Times {
-		r.Results = append(r.Results, v.markOf(t, ""))
+		r.Results = append(r.Results, pr.outcomeIcon(t, ""))
 	}
 	return r
 }
 
+// zoneOf returns the time zone of a schedule, or UTC if this node cannot load it.
 func zoneOf(s *fsm.Schedule) *time.Location {
 	if zone, err := time.LoadLocation(s.Timezone); err == nil {
 		return zone
@@ -110,29 +125,30 @@ func zoneOf(s *fsm.Schedule) *time.Location {
 	return time.UTC // the grid shows the error
 }
 
-// atIn is like at, but uses and names the given zone.
-func (v *pageRequest) atIn(ms int64, zone *time.Location) stamp {
-	out, t := v.at(ms), time.UnixMilli(ms).In(zone)
+// timeInZone is like timeAt, but its text uses and names the given zone.
+func (pr *pageRequest) timeInZone(ms int64, zone *time.Location) timestamp {
+	out, t := pr.timeAt(ms), time.UnixMilli(ms).In(zone)
 	if ms > 0 {
-		out.Text = t.Format(zonedTime)
+		out.Text = t.Format(zonedFormat)
 	}
 	return out
 }
 
-// latestTimes lists the latest of the times, one per line.
+// latestTimes formats the last maxListedTimes of times, one per line, after a count of the earlier ones.
 func latestTimes(times []time.Time, zone *time.Location) string {
 	var shown []string
-	if n := len(times) - timesShown; n > 0 {
+	if n := len(times) - maxListedTimes; n > 0 {
 		shown, times = append(shown, withCommas(n)+" earlier, and:"), times[n:]
 	}
 	for _, t := range times {
-		shown = append(shown, t.In(zone).Format(zonedTime))
+		shown = append(shown, t.In(zone).Format(zonedFormat))
 	}
 	return strings.Join(shown, "\n")
 }
 
-// stateOf returns a schedule's state. While its latest run is in progress, that is the state of the run.
-func stateOf(s *api.Schedule) string {
+// scheduleState returns the text of a schedule's badge. A pause or a problem takes precedence over the state of a run
+// that is in progress.
+func scheduleState(s *api.Schedule) string {
 	switch {
 	case s.Paused:
 		return "PAUSED"
@@ -146,120 +162,136 @@ func stateOf(s *api.Schedule) string {
 	return s.LatestRun.State
 }
 
+// scheduleBody is the body of the page of one schedule.
 type scheduleBody struct {
 	scheduleRow
 	Failed                        string // link to the failed run
-	Fields, Submission, Env, Conf []pair
+	Fields, Submission, Env, Conf []field
 	Undecoded                     string // why the submission is incomplete
-	Runs                          lines
+	Runs                          rowTable
 	Durations                     durationChart
 	Grid                          timeGrid
 	Actions                       []action
 }
 
-func (v *pageRequest) schedule() (any, error) {
-	name := v.r.URL.Query().Get("id")
-	s, found := v.view.Schedule(name)
+// schedulePage builds the page of the schedule that the parameter "id" names.
+func (pr *pageRequest) schedulePage() (any, error) {
+	name := pr.req.URL.Query().Get("id")
+	s, found := pr.view.Schedule(name)
 	if !found {
-		return nil, &problem{Status: http.StatusNotFound, Text: "Cannot find schedule " + wording.Truncate(name), Link: "schedules", LinkTo: "All schedules"}
+		return nil, &pageError{Status: http.StatusNotFound, Text: "Cannot find schedule " + wording.Truncate(name),
+			Link: "schedules", LinkTo: "All schedules"}
 	}
-	v.title = "Schedule " + name
+	pr.title = "Schedule " + name
 	zone := zoneOf(s)
-	runs := schedulequery.Runs(v.view, s)
+	runs := schedulequery.Runs(pr.view, s)
 	slices.SortStableFunc(runs, func(a, b *fsm.Driver) int { return cmp.Compare(b.Run.TimeMs, a.Run.TimeMs) })
-	body := &scheduleBody{scheduleRow: v.scheduleRow(s), Runs: v.runLines(runs, zone), Durations: v.durationChart(runs, zone)}
+	body := &scheduleBody{scheduleRow: pr.scheduleRow(s), Runs: pr.runTable(runs, zone), Durations: pr.durationChart(runs, zone)}
 	var err error
-	if body.Grid, err = v.timeGrid(s, zone); err != nil {
+	if body.Grid, err = pr.timeGrid(s, zone); err != nil {
 		return nil, err
 	}
 	if body.FailedRun != "" {
-		body.Failed = v.root() + "driver?id=" + url.QueryEscape(body.FailedRun)
+		body.Failed = pr.root() + "driver?id=" + url.QueryEscape(body.FailedRun)
 	}
-	body.Fields = v.scheduleFields(s, &body.Schedule, zone)
-	v.submission(body, s)
-	if v.mayActFor(s.Driver.User) {
+	body.Fields = pr.scheduleFields(s, &body.Schedule, zone)
+	pr.fillSubmission(body, s)
+	if pr.mayActFor(s.Driver.User) {
 		body.Actions = scheduleActions(s, zone)
 	}
 	return body, nil
 }
 
-// runLines lists runs with the time that they are for in place of their name.
-func (v *pageRequest) runLines(runs []*fsm.Driver, zone *time.Location) lines {
-	out := v.driverLines(runs)
-	out.Heads[2], out.Tags = "Scheduled for", nil
+// runTable returns the table of a schedule's runs. It shows the scheduled time of each run in place of its name.
+func (pr *pageRequest) runTable(runs []*fsm.Driver, zone *time.Location) rowTable {
+	table := pr.driverTable(runs)
+	table.Heads[2], table.Tags = "Scheduled for", nil
 	for i, d := range runs {
-		out.Rows[i].Name = query.Time(d.Run.TimeMs).In(zone).Format(zonedTime)
-		out.Rows[i].Since = v.atIn(d.ChangedMs, zone)
+		table.Rows[i].Name = query.Time(d.Run.TimeMs).In(zone).Format(zonedFormat)
+		table.Rows[i].Since = pr.timeInZone(d.ChangedMs, zone)
 	}
-	v.finishLines(&out, "runs", false)
-	return out
+	pr.finishTable(&table, "runs", false)
+	return table
 }
 
-func (v *pageRequest) scheduleFields(s *fsm.Schedule, d *api.Schedule, zone *time.Location) []pair {
-	fields := []pair{
-		{Name: "When", Value: d.Cron + " in " + d.Timezone}, {Name: "User", Value: d.User},
-		{Name: "Last success", At: v.atIn(s.SuccessMs, zone)}, {Name: "Failed runs", Value: withCommas(d.Failures)},
-		{Name: "Runs not started", Value: fmt.Sprintf("%d missed, %d skipped", d.Missed, d.Skipped)},
-		{Name: "Latest run not started", At: v.atIn(s.MissedMs, zone)},
+// scheduleFields returns the table "Properties". info is the redacted form of s.
+func (pr *pageRequest) scheduleFields(s *fsm.Schedule, info *api.Schedule, zone *time.Location) []field {
+	fields := []field{
+		{Name: "When", Value: info.Cron + " in " + info.Timezone}, {Name: "User", Value: info.User},
+		{Name: "Last success", At: pr.timeInZone(s.SuccessMs, zone)}, {Name: "Failed runs", Value: withCommas(info.Failures)},
+		{Name: "Runs not started", Value: fmt.Sprintf("%d missed, %d skipped", info.Missed, info.Skipped)},
+		{Name: "Latest run not started", At: pr.timeInZone(s.MissedMs, zone)},
 	}
-	if b := d.Backfill; b != nil {
-		fields = append(fields, pair{Name: "Latest backfill", Value: wording.Backfill(b, d.Paused)}, pair{Name: "Failed in backfills", Value: latestTimes(b.FailedTimes, zone)})
+	if b := info.Backfill; b != nil {
+		fields = append(fields, field{Name: "Latest backfill", Value: wording.Backfill(b, info.Paused)},
+			field{Name: "Failed in backfills", Value: latestTimes(b.FailedTimes, zone)})
 	}
-	if len(d.Uncertain) > 0 {
-		fields = append(fields, pair{Name: "Uncertain times", Value: latestTimes(d.Uncertain, zone)})
+	if len(info.Uncertain) > 0 {
+		fields = append(fields, field{Name: "Uncertain times", Value: latestTimes(info.Uncertain, zone)})
 	}
-	return append(fields, []pair{
-		{Name: "Overlap policy", Value: d.Overlap}, {Name: "Catch-up", Value: length(s.CatchUpMs)}, {Name: "Jitter", Value: length(s.JitterMs)},
-		{Name: "Finished runs kept", Value: withCommas(d.Keep)}, {Name: "Changed", At: v.atIn(s.ChangedMs, zone)}, {Name: "Changed by", Value: d.ChangedBy},
+	return append(fields, []field{
+		{Name: "Overlap policy", Value: info.Overlap}, {Name: "Catch-up", Value: formatIfSet(s.CatchUpMs)},
+		{Name: "Jitter", Value: formatIfSet(s.JitterMs)}, {Name: "Finished runs kept", Value: withCommas(info.Keep)},
+		{Name: "Changed", At: pr.timeInZone(s.ChangedMs, zone)}, {Name: "Changed by", Value: info.ChangedBy},
 	}...)
 }
 
-// submission adds what each run submits.
-func (v *pageRequest) submission(body *scheduleBody, s *fsm.Schedule) {
-	c := s.Driver
-	d := query.RedactedDriver(&fsm.Driver{ID: s.Name, Name: c.Name, MainClass: c.MainClass, Queue: c.Queue, MaxRetries: c.MaxRetries, Spec: c.Spec})
+// fillSubmission adds what each run submits to body. It makes up a driver from the schedule's template, so that it can
+// reuse the decoding and the redaction of a driver's page.
+func (pr *pageRequest) fillSubmission(body *scheduleBody, s *fsm.Schedule) {
+	spec := s.Driver
+	d := query.RedactedDriver(&fsm.Driver{
+		ID: s.Name, Name: spec.Name, MainClass: spec.MainClass, Queue: spec.Queue, MaxRetries: spec.MaxRetries, Spec: spec.Spec,
+	})
 	var shown driverBody
-	if desc, err := v.d.Description(d); err != nil {
+	if desc, err := pr.source.Description(d); err != nil {
 		body.Undecoded = err.Error()
 	} else {
-		v.command(&shown, d, desc)
+		pr.fillCommand(&shown, d, desc)
 	}
 	body.Env, body.Conf = shown.Environment, shown.Scheduler
-	if !v.isUnnamedCommand(d) {
-		body.Submission = []pair{{Name: "Application", Value: d.Name}}
+	if !pr.isUnnamedCommand(d) {
+		body.Submission = []field{{Name: "Application", Value: d.Name}}
 	}
 	// The Java options would only repeat the properties.
 	body.Submission = slices.Concat(body.Submission,
-		slices.DeleteFunc(shown.Command, func(p pair) bool { return p.Value == "" || p.Name == "Java options" }), []pair{
-			{Name: "Cores", Value: number(c.Cores)}, {Name: "Memory", Value: memory(float64(c.MemMib))},
-			{Name: "Queue", Value: query.Queue(d), Link: v.driversWith("queue", query.Queue(d))},
-			{Name: "Run time limit", Value: length(c.TimeLimits.GetRunMs())}, {Name: "Queue time limit", Value: length(c.TimeLimits.GetQueueMs())},
-			{Name: "Supervise", Value: strconv.FormatBool(c.Supervise)},
+		slices.DeleteFunc(shown.Command, func(p field) bool { return p.Value == "" || p.Name == "Java options" }), []field{
+			{Name: "Cores", Value: formatNumber(spec.Cores)}, {Name: "Memory", Value: formatMemory(float64(spec.MemMib))},
+			{Name: "Queue", Value: query.Queue(d), Link: pr.driversLink("queue", query.Queue(d))},
+			{Name: "Run time limit", Value: formatIfSet(spec.TimeLimits.GetRunMs())},
+			{Name: "Queue time limit", Value: formatIfSet(spec.TimeLimits.GetQueueMs())},
+			{Name: "Supervise", Value: strconv.FormatBool(spec.Supervise)},
 		})
-	if c.Supervise {
-		body.Submission = append(body.Submission, pair{Name: "Retry limit", Value: v.retryLimit(d)})
+	if spec.Supervise {
+		body.Submission = append(body.Submission, field{Name: "Retry limit", Value: pr.retryLimit(d)})
 	}
 }
 
+// scheduleActions returns the buttons of a schedule: one that starts a run, one that pauses or resumes it, and others
+// for uncertain times and a backfill. A time is uncertain if it may have run after a restored backup was made.
 func scheduleActions(s *fsm.Schedule, zone *time.Location) []action {
 	act := func(verb, text, question string) action {
 		return action{
-			Path: "v1/schedules/" + s.Name + "/" + verb, Text: text, Question: question, Command: "ha-dispatcher schedule " + verb + " " + s.Name,
+			Path: "v1/schedules/" + s.Name + "/" + verb, Text: text, Question: question,
+			Command: "ha-dispatcher schedule " + verb + " " + s.Name,
 		}
 	}
-	run, pause := act("run", "Run now", "Start a run of "+s.Name+" now?"), act("pause", "Pause", "Pause "+s.Name+"? No new runs will start.")
+	run := act("run", "Run now", "Start a run of "+s.Name+" now?")
+	pause := act("pause", "Pause", "Pause "+s.Name+"? No new runs will start.")
 	if s.Paused {
 		pause = act("resume", "Resume", "Resume "+s.Name+", starting with its next scheduled run?")
 	}
 	actions := []action{run, pause}
 	if s.DoubtfulMs != 0 {
-		actions[0] = act("run", "Run latest uncertain time", "Start a run of "+s.Name+" for "+query.Time(s.DoubtfulMs).In(zone).Format(zonedTime)+"? That time may have run already.")
+		when := query.Time(s.DoubtfulMs).In(zone).Format(zonedFormat)
+		actions[0] = act("run", "Run latest uncertain time", "Start a run of "+s.Name+" for "+when+"? That time may have run already.")
 		if !s.Paused {
 			actions = append(actions, act("resume", "Dismiss uncertain times", "Continue "+s.Name+" without running its uncertain times?"))
 		}
 	}
 	if s.Backfill.InProgress() {
-		cancel := act("cancel-backfill", "Cancel backfill", "Cancel the backfill of "+s.Name+"? Runs that have been launched will continue.")
+		cancel := act("cancel-backfill", "Cancel backfill",
+			"Cancel the backfill of "+s.Name+"? Runs that have been launched will continue.")
 		cancel.Command = "ha-dispatcher schedule backfill " + s.Name + " --cancel"
 		actions = append(actions, cancel)
 	}

@@ -6,39 +6,43 @@ import (
 	"strings"
 )
 
-// sortParameter, followed by the id of a table, names the column by which that table is sorted. A minus sign before
-// the column reverses the order. Because the order is part of the address, it needs no script and survives a refresh.
+// Tables are sorted on the server. The order is part of the URL, so it needs no script and survives a refresh.
+
+// sortParameter is the prefix of the query parameters that sort tables: sort-TABLE=COLUMN. A minus sign before the
+// column reverses the order.
 const sortParameter = "sort-"
 
-// comparisons has the order of each column that can be sorted, by its name in the address.
+// comparisons maps the name of each sortable column to the function that compares two rows of type R by that column.
 type comparisons[R any] map[string]func(a, b R) int
 
+// byText returns a comparison of rows by a text, in natural order.
 func byText[R any](text func(R) string) func(a, b R) int {
 	return func(a, b R) int { return compareNaturally(text(a), text(b)) }
 }
 
+// byNumber returns a comparison of rows by a number.
 func byNumber[R any, N cmp.Ordered](value func(R) N) func(a, b R) int {
 	return func(a, b R) int { return cmp.Compare(value(a), value(b)) }
 }
 
-// sorting is the order of one table.
+// sorting describes how one table is sorted. The templates use it to draw the table's headings.
 type sorting struct {
 	// Note warns that other rows exist, which were not sorted with those shown.
 	Note string
 
-	v          *pageRequest
+	request    *pageRequest
 	table      string
-	column     string // empty for the table's own order
+	column     string // empty for the table's default order
 	descending bool
 }
 
-// sortRows sorts the rows of a table as the address asks. Equal rows keep their order, and an unknown column is
-// ignored. partial says that there are more rows than these.
-func sortRows[R any](v *pageRequest, table string, rows []R, by comparisons[R], partial bool) sorting {
-	column, descending := strings.CutPrefix(v.r.URL.Query().Get(sortParameter+table), "-")
+// sortRows sorts the rows of a table in place, as the request asks. Equal rows keep their order, and an unknown column
+// is ignored. partial means that the list has more rows than these, which the table then warns about.
+func sortRows[R any](pr *pageRequest, table string, rows []R, by comparisons[R], partial bool) sorting {
+	column, descending := strings.CutPrefix(pr.req.URL.Query().Get(sortParameter+table), "-")
 	compare := by[column]
 	if compare == nil {
-		return sorting{v: v, table: table}
+		return sorting{request: pr, table: table}
 	}
 	slices.SortStableFunc(rows, func(a, b R) int {
 		if descending {
@@ -46,17 +50,17 @@ func sortRows[R any](v *pageRequest, table string, rows []R, by comparisons[R], 
 		}
 		return compare(a, b)
 	})
-	s := sorting{v: v, table: table, column: column, descending: descending}
+	s := sorting{request: pr, table: table, column: column, descending: descending}
 	if partial {
 		s.Note = "Only the rows shown here are sorted, not the whole list."
 	}
 	return s
 }
 
-// orders returns the sort parameters of the address.
-func (v *pageRequest) orders() map[string]string {
+// sortParams returns the request's sort parameters, which the search forms repeat in hidden inputs.
+func (pr *pageRequest) sortParams() map[string]string {
 	all := make(map[string]string)
-	for name, values := range v.r.URL.Query() {
+	for name, values := range pr.req.URL.Query() {
 		if strings.HasPrefix(name, sortParameter) {
 			all[name] = values[0]
 		}
@@ -71,8 +75,8 @@ type heading struct {
 	Order       string // the value of aria-sort
 }
 
-// Heading returns the heading of a column. Its link leads from the table's own order to the ascending one, then to the
-// descending one, and back. It ends with the id of the heading, so that the keyboard's focus stays there.
+// Heading returns the heading of a column. Its link cycles from the default order to the ascending one, then to the
+// descending one, and back. The link's fragment is the ID of the heading, so that the keyboard's focus stays there.
 func (s sorting) Heading(column, text, class string) heading {
 	h := heading{Text: text, Class: class, ID: sortParameter + s.table + "-" + column}
 	next := column
@@ -82,7 +86,7 @@ func (s sorting) Heading(column, text, class string) heading {
 	case column == s.column:
 		h.Order, next = "ascending", "-"+column
 	}
-	h.Link = s.v.root() + s.v.with(sortParameter+s.table, next) + "#" + h.ID
+	h.Link = s.request.root() + s.request.linkWith(sortParameter+s.table, next) + "#" + h.ID
 	return h
 }
 
@@ -93,6 +97,8 @@ func compareNaturally(a, b string) int {
 		restA, restB := strings.TrimLeft(a, "0123456789"), strings.TrimLeft(b, "0123456789")
 		var order int
 		if len(restA) < len(a) && len(restB) < len(b) {
+			// Both texts begin with a number. Without leading zeros, the longer number is the larger one. Comparing the
+			// digits as text cannot overflow.
 			x, y := strings.TrimLeft(a[:len(a)-len(restA)], "0"), strings.TrimLeft(b[:len(b)-len(restB)], "0")
 			order = cmp.Or(cmp.Compare(len(x), len(y)), strings.Compare(x, y))
 			a, b = restA, restB

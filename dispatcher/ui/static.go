@@ -10,16 +10,20 @@ import (
 	"sync"
 )
 
+// The templates, the style sheet and the scripts are embedded in the program. This file parses the former and serves
+// the latter.
+
 //go:embed templates/*.html
 var templateFiles embed.FS
 
 //go:embed static
 var staticFiles embed.FS
 
-// templates maps the name of each page to its template, which includes the
-// layout. They are parsed on first use, so that client commands start faster.
+// templates returns the template of each page by name. Every page defines "body", so each needs its own clone of the
+// layout. The templates are parsed on first use, so that client commands start faster.
 var templates = sync.OnceValue(func() map[string]*template.Template {
 	layout := template.Must(template.New("").Funcs(template.FuncMap{
+		// grouped formats an integer with thousands separators.
 		"grouped": func(n any) string {
 			switch n := n.(type) {
 			case uint64:
@@ -34,27 +38,32 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 		"tagColumn": func(i int) string { return tagColumns[i] },
 	}).ParseFS(templateFiles, "templates/layout.html", "templates/parts.html", "templates/logs.html"))
 	pages := make(map[string]*template.Template)
-	for _, name := range []string{"index", "drivers", "driver", "timeline", "schedules", "schedule", "apps", "app", "queues", "agents", "cluster", "problem"} {
+	for _, name := range []string{
+		"index", "drivers", "driver", "timeline", "schedules", "schedule", "apps", "app", "queues", "agents", "cluster", "problem",
+	} {
 		page := template.Must(layout.Clone())
 		pages[name] = template.Must(page.ParseFS(templateFiles, "templates/"+name+".html"))
 	}
 	return pages
 })
 
-// columns are the classes of the columns of lines.
+// columns names the columns of a rowTable, in the order of rowTable.Heads. Each name is both a CSS class and a key of
+// rowOrders.
 var columns = [...]string{"state", "id", "name", "detail", "resources", "since"}
 
-// tagColumns are the names of the columns of lines.Tags.
+// tagColumns names the columns of rowTable.Tags. Each name is a key of rowOrders.
 var tagColumns = [...]string{"queue", "user", "labels"}
 
-type staticFile struct {
+// staticAsset is a file that is served under /static/.
+type staticAsset struct {
 	content []byte
 	mime    string
-	tag     string // hash of the content
+	etag    string // hash of the content
 }
 
-var static = func() map[string]staticFile {
-	files := make(map[string]staticFile)
+// staticAssets holds the served files by name. A file may be the concatenation of several embedded ones.
+var staticAssets = func() map[string]staticAsset {
+	files := make(map[string]staticAsset)
 	add := func(name, mime string, parts ...string) {
 		var content []byte
 		for _, part := range parts {
@@ -65,7 +74,7 @@ var static = func() map[string]staticFile {
 			content = append(content, text...)
 		}
 		sum := sha256.Sum256(content)
-		files[name] = staticFile{content, mime, hex.EncodeToString(sum[:8])}
+		files[name] = staticAsset{content, mime, hex.EncodeToString(sum[:8])}
 	}
 	add("style.css", "text/css; charset=utf-8", "style.css")
 	add("icon.svg", "image/svg+xml", "icon.svg")
@@ -78,25 +87,27 @@ var static = func() map[string]staticFile {
 
 // staticURL returns the URL of a file, relative to the root of the pages. It
 // changes with the content, so browsers may cache the file forever.
-func staticURL(name string) string { return "static/" + name + "?v=" + static[name].tag }
+func staticURL(name string) string { return "static/" + name + "?v=" + staticAssets[name].etag }
 
+// serveStatic serves one of staticAssets. Only a URL with the file's current hash may be cached without revalidation;
+// any other may come from a page of a different release.
 func serveStatic(w http.ResponseWriter, r *http.Request) {
-	f, found := static[r.PathValue("file")]
+	f, found := staticAssets[r.PathValue("file")]
 	if !found {
 		http.NotFound(w, r)
 		return
 	}
 	h := w.Header()
-	h.Set("Etag", `"`+f.tag+`"`)
-	if r.URL.Query().Get("v") == f.tag {
+	h.Set("Etag", `"`+f.etag+`"`)
+	if r.URL.Query().Get("v") == f.etag {
 		h.Set("Cache-Control", "public, max-age=31536000, immutable")
 	} else {
 		h.Set("Cache-Control", "no-cache")
 	}
-	if r.Header.Get("If-None-Match") == `"`+f.tag+`"` {
+	if r.Header.Get("If-None-Match") == `"`+f.etag+`"` {
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
 	h.Set("Content-Type", f.mime)
-	send(w, r, http.StatusOK, f.content)
+	writeResponse(w, r, http.StatusOK, f.content)
 }

@@ -12,62 +12,71 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
+// The timeline shows when drivers waited, ran and failed during one period of up to a day. It has a chart that counts
+// all drivers, and a bar for each of those that lost the most time. This file chooses the period and the drivers;
+// timeline_chart.go draws them. Times of type int64 are Unix milliseconds.
+
 const (
-	// parts is how many parts a timeline has. Each has a label, and a timeline of its own.
-	parts = 12
+	// numParts is how many parts a timeline has. Each has a label, and links to a timeline of its own unless it is too
+	// short.
+	numParts = 12
 	// maxBars is how many drivers have a bar of their own. The curves include all.
 	maxBars = 60
-	// rarely is an id that no driver has, so a page that watches it refreshes only every refreshAtLeast.
-	rarely = "-"
-	// skew is how much the clocks of two nodes may differ.
-	skew = time.Minute
+	// noSubject is an ID that no driver has. Changes to drivers do not refresh a page with this subject, so it normally
+	// refreshes only every maxRefreshInterval.
+	noSubject = "-"
+	// maxClockSkew is how much the clocks of two nodes are assumed to differ at most.
+	maxClockSkew = time.Minute
 )
 
-// timelineBody shows when drivers waited, ran and failed.
+// timelineBody is the body of the timeline page.
 type timelineBody struct {
-	From, To       stamp
+	From, To       timestamp
 	Wider          string // link to the enclosing period
 	Earlier, Later string // links to the adjacent periods, if they may have drivers
-	Load           load
-	Step           string // of the curves
-	Future         bar    // the steps that have not begun
-	Parts          []part
+	Load           loadChart
+	Step           string // length of one step of the curves
+	Future         bar    // the steps that have not begun, in units of one step
+	Parts          []timelinePart
 	Bars           []driverBar
-	Total          int // drivers in this period
+	Total          int // number of drivers in this period
 
-	Deleted   uint64 // at most this many drivers are missing,
-	Since     stamp  // all of which finished before this
-	Retained  int
-	Shortened int // drivers with attempts that are no longer kept
+	// These fields explain why the timeline may be incomplete.
+	Deleted   uint64    // at most this many drivers are missing
+	Since     timestamp // all missing drivers finished before this time
+	Retained  int       // the policy's limit of finished drivers
+	Shortened int       // number of drivers with attempts that are no longer kept
 }
 
-// part is one segment of the timeline, with a text description of its curves.
-type part struct {
+// timelinePart is one segment of the timeline, with a text description of its curves.
+type timelinePart struct {
 	Label, Text string
 	Link        string // to its own timeline
 }
 
-// driverBar is the bar of one driver.
+// driverBar is the bar of one driver. Text sums up how long the driver waited and ran.
 type driverBar struct {
 	ID, Name, State, Text string
 	Lost                  string // time lost within the period
-	Pieces                []piece
+	Pieces                []barSegment
 }
 
-func (v *pageRequest) timeline() (any, error) {
-	v.title, v.about = "Timeline", rarely
-	first, last := v.extent()
-	p, err := v.period(last)
+// timelinePage builds the timeline of the requested period.
+func (pr *pageRequest) timelinePage() (any, error) {
+	pr.title, pr.subject = "Timeline", noSubject
+	first, last := pr.historyExtent()
+	p, err := pr.requestedPeriod(last)
 	if err != nil {
 		return nil, err
 	}
 	begin, end := p.bounds()
-	now := min(v.cfg.Clock().UnixMilli(), end)
+	now := min(pr.cfg.Clock().UnixMilli(), end)
 	body := &timelineBody{
-		From: v.at(begin), To: v.at(end), Load: newLoad(begin, end), Step: span(0, (end-begin)/steps), Retained: int(v.view.Policy().RetainedDrivers),
+		From: pr.timeAt(begin), To: pr.timeAt(end), Load: newLoadChart(begin, end), Step: formatSpan(0, (end-begin)/numSteps),
+		Retained: int(pr.view.Policy().RetainedDrivers),
 	}
-	if v.r.URL.Query().Has("from") {
-		body.Wider = p.wider()
+	if pr.req.URL.Query().Has("from") {
+		body.Wider = p.widerLink()
 	}
 	if first < begin {
 		body.Earlier = period{p.from.Add(-p.length), p.length}.link()
@@ -75,16 +84,18 @@ func (v *pageRequest) timeline() (any, error) {
 	if last >= end {
 		body.Later = period{p.from.Add(p.length), p.length}.link()
 	}
-	var longest ranking
-	v.eachDriverIn(p, func(d *fsm.Driver) {
+	// Add every driver to the chart, and rank it by the time that it lost within the period.
+	var ranked ranking
+	pr.eachDriverIn(p, func(d *fsm.Driver) {
 		c := candidate{driver: d}
-		spans(d, now, func(what activity, from, to int64) {
+		eachSpan(d, now, func(act activity, from, to int64) {
 			took := min(to, end) - max(from, begin)
-			if took < 0 {
+			if took < 0 { // the span is outside the period
 				return
 			}
-			body.Load.add(what, from, to)
-			if c.took += took; what != ran {
+			body.Load.add(act, from, to)
+			c.took += took
+			if act != ran {
 				c.lost += took
 			}
 		})
@@ -92,23 +103,24 @@ func (v *pageRequest) timeline() (any, error) {
 		if d.AttemptsForgotten > 0 {
 			body.Shortened++
 		}
-		longest.add(c)
+		ranked.add(c)
 	})
-	deleted, since := v.deletedSince(begin)
-	body.Deleted, body.Since = deleted, v.at(since)
-	for _, c := range longest.cut() {
-		l := barOf(c.driver, begin, end, now)
-		l.Name = cmp.Or(v.nameOf(c.driver), l.ID)
-		l.Lost = span(0, c.lost)
-		body.Bars = append(body.Bars, l)
+	deleted, since := pr.deletedSince(begin)
+	body.Deleted, body.Since = deleted, pr.timeAt(since)
+	for _, c := range ranked.top() {
+		db := newDriverBar(c.driver, begin, end, now)
+		db.Name = cmp.Or(pr.nameOf(c.driver), db.ID)
+		db.Lost = formatSpan(0, c.lost)
+		body.Bars = append(body.Bars, db)
 	}
 	body.Load.finish()
-	begun := min(max(now-begin, 0)*steps/(end-begin)+1, steps)
-	body.Future = bar{begun, steps - begun}
-	for i := range parts {
+	// The step that contains now counts as begun.
+	begun := min(max(now-begin, 0)*numSteps/(end-begin)+1, numSteps)
+	body.Future = bar{begun, numSteps - begun}
+	for i := range numParts {
 		sub := p.part(i)
-		out := part{Label: sub.label(), Text: body.Load.describePart(i)}
-		if slices.Contains(lengths, sub.length) {
+		out := timelinePart{Label: sub.label(), Text: body.Load.describePart(i)}
+		if slices.Contains(validLengths, sub.length) {
 			out.Link = sub.link()
 		}
 		body.Parts = append(body.Parts, out)
@@ -117,106 +129,120 @@ func (v *pageRequest) timeline() (any, error) {
 }
 
 // eachDriverIn visits the drivers that existed in a period.
-func (v *pageRequest) eachDriverIn(p period, visit func(*fsm.Driver)) {
+func (pr *pageRequest) eachDriverIn(p period, visit func(*fsm.Driver)) {
 	begin, end := p.bounds()
-	look := func(d *fsm.Driver) bool {
+	visitIfSubmitted := func(d *fsm.Driver) bool {
 		if d.SubmittedMs < end {
 			visit(d)
 		}
 		return true
 	}
-	v.view.Waiting(look)
-	v.view.Retrying(look)
-	v.view.Active(look)
-	v.view.Finished(func(d *fsm.Driver) bool {
+	pr.view.Waiting(visitIfSubmitted)
+	pr.view.Retrying(visitIfSubmitted)
+	pr.view.Active(visitIfSubmitted)
+	pr.view.Finished(func(d *fsm.Driver) bool {
+		// Finished drivers come latest first, but their times are from different clocks. So keep going until a driver
+		// is older than the period by more than the clocks can differ.
 		if d.FinishedMs < begin {
-			return d.FinishedMs >= begin-skew.Milliseconds()
+			return d.FinishedMs >= begin-maxClockSkew.Milliseconds()
 		}
-		return look(d)
+		return visitIfSubmitted(d)
 	})
 }
 
-// deletedSince counts the deleted drivers that may have finished after begin, and returns the time from which
-// the history is complete. Drivers are not deleted in order: schedules and retention times keep some for longer.
-func (v *pageRequest) deletedSince(begin int64) (n uint64, complete int64) {
-	next, before := v.view.LastFinishSeq(), v.cfg.Clock().UnixMilli()
-	gap := func(seq uint64) {
-		if seq < next && before >= begin {
-			n, complete = n+next-seq, max(complete, before)
+// deletedSince returns an upper bound for the deleted drivers that finished after begin, and the time from which the
+// history is complete. Drivers are not deleted in order: schedules and retention times keep some for longer. But
+// FinishSeq is consecutive, so every gap in it stands for deleted drivers, which finished no later than the retained
+// driver that follows the gap.
+func (pr *pageRequest) deletedSince(begin int64) (n uint64, completeSince int64) {
+	// The walk goes back in time. nextSeq is the FinishSeq that it expects next, and laterMs is the end of the driver
+	// that it visited last.
+	nextSeq, laterMs := pr.view.LastFinishSeq(), pr.cfg.Clock().UnixMilli()
+	countGap := func(seq uint64) {
+		if seq < nextSeq && laterMs >= begin {
+			n, completeSince = n+nextSeq-seq, max(completeSince, laterMs)
 		}
 	}
-	v.view.Finished(func(d *fsm.Driver) bool {
-		gap(d.FinishSeq)
-		next, before = d.FinishSeq-1, d.FinishedMs
-		return before >= begin
+	pr.view.Finished(func(d *fsm.Driver) bool {
+		countGap(d.FinishSeq)
+		nextSeq, laterMs = d.FinishSeq-1, d.FinishedMs
+		return laterMs >= begin
 	})
-	gap(0)
-	return n, complete
+	countGap(0)
+	return n, completeSince
 }
 
 // candidate is a driver that may get a bar.
 type candidate struct {
 	driver *fsm.Driver
 	lost   int64 // ms spent waiting or in failed attempts
-	took   int64
+	took   int64 // ms of any activity
 }
 
-// ranking finds the drivers that lost the most time, or else took the longest.
+// ranking finds the maxBars drivers that lost the most time, or else took the longest, without keeping all drivers. It
+// collects candidates in batches, and sorts and trims them whenever a batch is full.
 type ranking struct {
 	best  []candidate
-	worst candidate // the last of best; its driver is nil until there are enough
+	worst candidate // the last one that survived the latest trim; its driver is nil before the first
 }
 
+// add considers c, unless it ranks behind maxBars others already.
 func (r *ranking) add(c candidate) {
 	if r.worst.driver != nil && byTimeLost(c, r.worst) > 0 {
 		return
 	}
 	if r.best = append(r.best, c); len(r.best) == 4*maxBars {
-		r.worst = r.cut()[maxBars-1]
+		r.worst = r.top()[maxBars-1]
 	}
 }
 
-func (r *ranking) cut() []candidate {
+// top trims the candidates to the best maxBars, and returns them in order.
+func (r *ranking) top() []candidate {
 	slices.SortFunc(r.best, byTimeLost)
 	r.best = r.best[:min(len(r.best), maxBars)]
 	return r.best
 }
 
+// byTimeLost orders candidates by the time lost and then by their total time, both descending, and then by acceptance.
 func byTimeLost(a, b candidate) int {
 	return cmp.Or(cmp.Compare(b.lost, a.lost), cmp.Compare(b.took, a.took), cmp.Compare(a.driver.Seq, b.driver.Seq))
 }
 
-// barOf draws the bar of a driver.
-func barOf(d *fsm.Driver, begin, end, now int64) driverBar {
-	l := driverBar{ID: d.ID, State: string(d.State)}
-	row, took := newTrace(begin, end), [ranAndFailed + 1]int64{}
+// newDriverBar draws the part of a driver's history from begin to end. Its text also counts what lies outside that
+// period.
+func newDriverBar(d *fsm.Driver, begin, end, now int64) driverBar {
+	db := driverBar{ID: d.ID, State: string(d.State)}
+	tr, took := newBarTrace(begin, end), [ranAndFailed + 1]int64{}
 	failures := 0
-	spans(d, now, func(what activity, from, to int64) {
-		row.add(what, from, to)
-		if took[what] += to - from; what == ranAndFailed {
+	eachSpan(d, now, func(act activity, from, to int64) {
+		tr.add(act, from, to)
+		took[act] += to - from
+		if act == ranAndFailed {
 			failures++
 		}
 	})
-	l.Pieces = row.pieces()
+	db.Pieces = tr.segments()
 	if took[waited] >= time.Second.Milliseconds() {
-		l.Text = "waited " + span(0, took[waited])
+		db.Text = "waited " + formatSpan(0, took[waited])
 	}
 	if all := took[ran] + took[ranAndFailed]; all > 0 {
-		l.Text = joined(l.Text, "ran "+span(0, all))
+		db.Text = joinComma(db.Text, "ran "+formatSpan(0, all))
 	}
 	if failures > 1 {
-		l.Text = joined(l.Text, "failed "+withCommas(failures)+" times")
+		db.Text = joinComma(db.Text, "failed "+withCommas(failures)+" times")
 	}
-	return l
+	return db
 }
 
-func joined(a, b string) string {
+// joinComma appends b to the comma-separated list a.
+func joinComma(a, b string) string {
 	if a == "" {
 		return b
 	}
 	return a + ", " + b
 }
 
+// longestPeriod is the length of the widest timeline.
 const longestPeriod = 24 * time.Hour
 
 var (
@@ -225,8 +251,9 @@ var (
 		time.Minute, 2 * time.Minute, 3 * time.Minute, 6 * time.Minute, 12 * time.Minute, 24 * time.Minute, 36 * time.Minute,
 		time.Hour, 2 * time.Hour, 3 * time.Hour, 6 * time.Hour, 12 * time.Hour, longestPeriod,
 	}
-	// lengths are those of all periods, including the ones that result from zooming in.
-	lengths = slices.Concat(roundLengths, []time.Duration{5 * time.Minute, 10 * time.Minute, 15 * time.Minute, 30 * time.Minute})
+	// validLengths are the lengths that a request may ask for: roundLengths, and the others that result from zooming
+	// in.
+	validLengths = slices.Concat(roundLengths, []time.Duration{5 * time.Minute, 10 * time.Minute, 15 * time.Minute, 30 * time.Minute})
 )
 
 // period is the time that a timeline covers.
@@ -235,14 +262,17 @@ type period struct {
 	length time.Duration
 }
 
+// bounds returns the start and the end of p.
 func (p period) bounds() (beginMs, endMs int64) {
 	return p.from.UnixMilli(), p.from.Add(p.length).UnixMilli()
 }
 
+// part returns part i of the numParts equal parts of p.
 func (p period) part(i int) period {
-	return period{p.from.Add(p.length / parts * time.Duration(i)), p.length / parts}
+	return period{p.from.Add(p.length / numParts * time.Duration(i)), p.length / numParts}
 }
 
+// label returns the time of day at which p begins, with seconds only if its length is not a whole number of minutes.
 func (p period) label() string {
 	if p.length%time.Minute != 0 {
 		return p.from.Format(time.TimeOnly)
@@ -250,15 +280,16 @@ func (p period) label() string {
 	return p.from.Format("15:04")
 }
 
+// link returns the link to the timeline of p, relative to the first page.
 func (p period) link() string {
 	return "timeline?" + url.Values{
 		"from": {strconv.FormatInt(p.from.Unix(), 10)}, "minutes": {strconv.Itoa(int(p.length.Minutes()))},
 	}.Encode()
 }
 
-// wider returns the link to a period that contains p.
-func (p period) wider() string {
-	if length := p.length * parts; length < longestPeriod && slices.Contains(lengths, length) {
+// widerLink returns the link to the period of which p is a part, or to the default timeline if there is no such period.
+func (p period) widerLink() string {
+	if length := p.length * numParts; length < longestPeriod && slices.Contains(validLengths, length) {
 		return period{roundDown(p.from, length), length}.link()
 	}
 	return "timeline"
@@ -271,16 +302,17 @@ func roundDown(t time.Time, unit time.Duration) time.Time {
 	return t.Add(offset).Truncate(unit).Add(-offset)
 }
 
-// extent returns when the first of the known drivers was submitted, and until when there were any.
-func (v *pageRequest) extent() (first, last int64) {
-	now := v.cfg.Clock().UnixMilli()
+// historyExtent returns when the oldest retained driver was submitted, and when the last one finished. last is the
+// current time if some driver has not finished, and so are both results if there are no drivers.
+func (pr *pageRequest) historyExtent() (first, last int64) {
+	now := pr.cfg.Clock().UnixMilli()
 	first, last = now, now
-	v.view.After(0, func(d *fsm.Driver) bool {
+	pr.view.After(0, func(d *fsm.Driver) bool {
 		first = d.SubmittedMs
 		return false
 	})
-	if c := v.view.Counts(); c.Waiting+c.Retrying+c.Active == 0 {
-		v.view.Finished(func(d *fsm.Driver) bool {
+	if c := pr.view.Counts(); c.Waiting+c.Retrying+c.Active == 0 {
+		pr.view.Finished(func(d *fsm.Driver) bool {
 			last = d.FinishedMs
 			return false
 		})
@@ -288,30 +320,33 @@ func (v *pageRequest) extent() (first, last int64) {
 	return first, last
 }
 
-// period returns the requested period, or else one that fits the drivers up to last.
-func (v *pageRequest) period(last int64) (period, error) {
-	q := v.r.URL.Query()
+// requestedPeriod returns the period in the parameters "from" (Unix seconds) and "minutes". Without "from", it returns
+// one that fits the drivers up to last.
+func (pr *pageRequest) requestedPeriod(last int64) (period, error) {
+	q := pr.req.URL.Query()
 	if !q.Has("from") {
-		return v.fitted(last), nil
+		return pr.fitPeriod(last), nil
 	}
-	seconds, err := strconv.ParseInt(q.Get("from"), 10, 64)
-	minutes, bad := strconv.ParseInt(q.Get("minutes"), 10, 16)
+	seconds, fromErr := strconv.ParseInt(q.Get("from"), 10, 64)
+	minutes, minutesErr := strconv.ParseInt(q.Get("minutes"), 10, 16)
 	length := time.Duration(minutes) * time.Minute
-	if err != nil || bad != nil || !slices.Contains(lengths, length) || seconds < 0 || seconds > math.MaxInt32*10 {
-		return period{}, &problem{Status: http.StatusBadRequest, Text: "Invalid period",
+	const maxSeconds = math.MaxInt32 * 10 // centuries ahead, but far from overflowing as milliseconds
+	if fromErr != nil || minutesErr != nil || !slices.Contains(validLengths, length) || seconds < 0 || seconds > maxSeconds {
+		return period{}, &pageError{Status: http.StatusBadRequest, Text: "Invalid period",
 			Hint: "Select one on the timeline.", Link: "timeline", LinkTo: "The timeline"}
 	}
-	return period{time.Unix(seconds, 0).In(v.cfg.Location), length}, nil
+	return period{time.Unix(seconds, 0).In(pr.cfg.Location), length}, nil
 }
 
-// fitted returns the shortest period that covers the drivers of the day that ends with the hour of last.
-func (v *pageRequest) fitted(last int64) period {
-	end := time.UnixMilli(last).In(v.cfg.Location)
+// fitPeriod returns the default period. It takes the 24 hours that end with the hour of last, and returns the shortest
+// round period that covers their drivers up to last.
+func (pr *pageRequest) fitPeriod(last int64) period {
+	end := time.UnixMilli(last).In(pr.cfg.Location)
 	day := period{roundDown(end, time.Hour).Add(time.Hour - longestPeriod), longestPeriod}
 	first := last
-	v.eachDriverIn(day, func(d *fsm.Driver) { first = min(first, d.SubmittedMs) })
+	pr.eachDriverIn(day, func(d *fsm.Driver) { first = min(first, d.SubmittedMs) })
 	for _, length := range roundLengths[:len(roundLengths)-1] {
-		if from := roundDown(time.UnixMilli(first).In(v.cfg.Location), length/parts); from.Add(length).After(end) {
+		if from := roundDown(time.UnixMilli(first).In(pr.cfg.Location), length/numParts); from.Add(length).After(end) {
 			return period{from, length}
 		}
 	}

@@ -10,29 +10,35 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-// activity is what a driver was doing during an interval. If several overlap in a chart, the highest is
-// shown.
+// This file draws the timeline. eachSpan splits the history of a driver into spans of one activity each. A loadChart
+// sums up the spans of all drivers, and a barTrace draws those of one. Both have a fixed resolution, so the size of the
+// page does not depend on the number of attempts. Times of type int64 are Unix milliseconds.
+
+// activity is what a driver was doing during a span. If several fall into one cell of a bar, the highest is shown, so
+// that a failure is never hidden.
 type activity int
 
 const (
-	nothing activity = iota
+	noActivity activity = iota
 	waited
 	ran
 	ranAndFailed
 )
 
-func (d activity) String() string { return [...]string{"", "waited", "ran", "failed"}[d] }
+// String returns the CSS class of the activity.
+func (a activity) String() string { return [...]string{"", "waited", "ran", "failed"}[a] }
 
-// spans calls yield for each interval from a driver's submission until now. Forgotten attempts are
-// skipped.
-func spans(d *fsm.Driver, now int64, yield func(what activity, from, to int64)) {
-	idle := d.SubmittedMs // start of the current wait
+// eachSpan calls yield for each span of a driver's history, from its submission until its end or now. A failure is
+// reported even if it took no time. The time of forgotten attempts is skipped, and that of dropped ones counts as
+// waiting.
+func eachSpan(d *fsm.Driver, now int64, yield func(what activity, from, to int64)) {
+	waitStart := d.SubmittedMs // start of the current wait
 	for i, a := range d.Attempts {
 		if a.Dropped {
 			continue
 		}
 		if i > 0 && a.Number != d.Attempts[i-1].Number+1 {
-			idle = a.LaunchedMs
+			waitStart = a.LaunchedMs // the attempts in between are forgotten
 		}
 		start, end := a.StartedMs, a.EndedMs
 		if end == 0 && (a != d.Current() || !d.State.Active()) {
@@ -41,36 +47,37 @@ func spans(d *fsm.Driver, now int64, yield func(what activity, from, to int64)) 
 		if end == 0 {
 			end = now
 		}
-		if start == 0 {
+		if start == 0 { // it has not started, so all of its time was spent waiting
 			start = end
 		}
-		recorded := end
+		recordedEnd := end
 		if at := reportedEnd(a); at != 0 {
 			if end = at; start >= end { // its start was recorded late, too
 				start = a.LaunchedMs
 			}
 		}
-		yield(waited, idle, start)
+		yield(waited, waitStart, start)
 		switch {
 		case a.EndedMs != 0 && hasFailed(a):
 			yield(ranAndFailed, start, end)
 		case start < end:
 			yield(ran, start, end)
 		}
-		idle = recorded
+		waitStart = recordedEnd
 	}
 	switch {
 	case d.State == fsm.DriverError && len(d.Attempts) == 0:
-		yield(ranAndFailed, d.FinishedMs, d.FinishedMs)
-	case d.FinishedMs > idle:
-		yield(waited, idle, d.FinishedMs)
-	case !d.State.Active() && !d.State.Terminal() && now > idle:
-		yield(waited, idle, now)
+		yield(ranAndFailed, d.FinishedMs, d.FinishedMs) // it could not be launched at all
+	case d.FinishedMs > waitStart:
+		yield(waited, waitStart, d.FinishedMs)
+	case !d.State.Active() && !d.State.Terminal() && now > waitStart:
+		yield(waited, waitStart, now)
 	}
 }
 
-// reportedEnd returns when an attempt ended according to Mesos. Under load, that is well before its end is
-// recorded. It returns 0 if the time is missing or is not between the launch and the record, as when clocks differ.
+// reportedEnd returns when an attempt ended according to Mesos. Under load, that is well before the dispatcher records
+// the end. It returns 0 if Mesos gave no time, or if that time is not between the launch and the recorded end, as when
+// clocks differ.
 func reportedEnd(a *fsm.Attempt) int64 {
 	if at := int64(a.Last.GetTimestamp() * 1000); at > a.LaunchedMs && at < a.EndedMs {
 		return at
@@ -78,93 +85,103 @@ func reportedEnd(a *fsm.Attempt) int64 {
 	return 0
 }
 
+// hasFailed reports whether an attempt that has ended did so in another way than by finishing or being killed.
 func hasFailed(a *fsm.Attempt) bool {
 	return a.Last != nil && fsm.TaskState(a.Last.State) != fsm.TaskFinished && fsm.TaskState(a.Last.State) != fsm.TaskKilled
 }
 
-// steps is the number of steps in a curve across the whole timeline.
-const steps = 12 * parts
+// numSteps is the number of steps in a curve across the whole timeline. templates/timeline.html has it in a viewBox.
+const numSteps = 12 * numParts
 
-// load counts drivers over time.
-type load struct {
-	Most, Failures int
-	Ticks          []string // of the vertical axis, from the top
+// loadChart counts the waiting drivers, the running drivers and the failures in each step of a period. Call add for
+// every span and then finish, which sets the exported fields.
+type loadChart struct {
+	Most, Failures int      // the peak number of drivers, and the total of failures
+	Ticks          []string // labels of the vertical axis, from the top
 	MostFailures   int      // in one step
-	// Paths of curves in a space of steps × 100. All includes those that ran.
+	// SVG paths of the curves, in a space of numSteps × 100. All includes both waiting and running drivers.
 	All, Ran, Failed string
 
-	begin, step float64 // ms
-	sum, change [ranAndFailed][steps + 1]float64
-	failed      [steps]int
+	begin, step float64 // start of the period and length of a step, in ms
+	// sum and delta are indexed by activity and step. delta is a difference array, which lets add take constant time
+	// however long a span is. Until finish adds the prefix sums of delta, sum holds only the corrections for partly
+	// covered steps. Afterward, it holds the average number of drivers in each step.
+	sum, delta [ranAndFailed][numSteps + 1]float64
+	failed     [numSteps]int // attempts that failed in each step
 }
 
-func newLoad(begin, end int64) load {
-	return load{begin: float64(begin), step: float64(end-begin) / steps}
+// newLoadChart returns an empty chart of the period from begin to end.
+func newLoadChart(begin, end int64) loadChart {
+	return loadChart{begin: float64(begin), step: float64(end-begin) / numSteps}
 }
 
-// add counts a driver in each step, weighted by the fraction of the step that it covers.
-func (l *load) add(what activity, from, to int64) {
-	place := func(ms int64) float64 { return min(max((float64(ms)-l.begin)/l.step, 0), steps) }
-	if what == ranAndFailed {
-		if at := (float64(to) - l.begin) / l.step; at >= 0 && at < steps {
+// add counts a driver in each step of a span, weighted by the fraction of the step that the span covers. A failed
+// attempt counts as running, and as one failure in the step in which it ended.
+func (l *loadChart) add(act activity, from, to int64) {
+	toSteps := func(ms int64) float64 { return min(max((float64(ms)-l.begin)/l.step, 0), numSteps) }
+	if act == ranAndFailed {
+		if at := (float64(to) - l.begin) / l.step; at >= 0 && at < numSteps {
 			l.failed[int(at)]++
 		}
-		what = ran
+		act = ran
 	}
-	a, b := place(from), place(to)
-	if a >= b {
+	start, end := toSteps(from), toSteps(to)
+	if start >= end {
 		return
 	}
-	// Count whole steps from a's up to b's, then correct for the fractions at both ends.
-	i, k := int(a), int(b)
-	l.change[what][i]++
-	l.change[what][k]--
-	l.sum[what][i] -= a - float64(i)
-	l.sum[what][k] += b - float64(k)
+	// Count the steps from first up to, but not including, last in full. Then correct for the fractions at both ends.
+	first, last := int(start), int(end)
+	l.delta[act][first]++
+	l.delta[act][last]--
+	l.sum[act][first] -= start - float64(first)
+	l.sum[act][last] += end - float64(last)
 }
 
-func (l *load) finish() {
-	most, mostFailed := 0.0, 0
+// finish computes the averages, the axis and the curves. It must be called once, after the last add.
+func (l *loadChart) finish() {
+	peak, peakFailed := 0.0, 0
 	var level [ranAndFailed]float64
-	for i := range steps {
-		for what := range ranAndFailed { // waited and ran
-			level[what] += l.change[what][i]
-			l.sum[what][i] += level[what]
+	for i := range numSteps {
+		for act := range ranAndFailed { // waited and ran
+			level[act] += l.delta[act][i]
+			l.sum[act][i] += level[act]
 		}
-		most = max(most, l.sum[waited][i]+l.sum[ran][i])
-		mostFailed = max(mostFailed, l.failed[i])
+		peak = max(peak, l.sum[waited][i]+l.sum[ran][i])
+		peakFailed = max(peakFailed, l.failed[i])
 		l.Failures += l.failed[i]
 	}
-	l.Most, l.MostFailures = count(most), mostFailed
+	l.Most, l.MostFailures = ceilCount(peak), peakFailed
 	tick := countTick(l.Most)
 	l.Ticks = []string{withCommas(2 * tick), withCommas(tick), "0"}
 	top := float64(2 * tick)
-	l.All = curve(func(i int) float64 { return (l.sum[waited][i] + l.sum[ran][i]) / top })
-	l.Ran = curve(func(i int) float64 { return l.sum[ran][i] / top })
-	l.Failed = curve(func(i int) float64 { return float64(l.failed[i]) / float64(mostFailed) })
+	l.All = curvePath(func(i int) float64 { return (l.sum[waited][i] + l.sum[ran][i]) / top })
+	l.Ran = curvePath(func(i int) float64 { return l.sum[ran][i] / top })
+	l.Failed = curvePath(func(i int) float64 { return float64(l.failed[i]) / float64(peakFailed) })
 }
 
-// countTick returns a round number, two of which cover most.
-func countTick(most int) int {
+// countTick returns the distance between the ticks of the vertical axis: the smallest round number of which two cover
+// peak.
+func countTick(peak int) int {
 	for scale := 1; ; scale *= 10 {
 		for _, n := range []int{1, 2, 3, 4, 5, 6, 8} {
-			if 2*n*scale >= most {
+			if 2*n*scale >= peak {
 				return n * scale
 			}
 		}
 	}
 }
 
-// count rounds up, ignoring floating-point error.
-func count(drivers float64) int { return int(math.Ceil(drivers - 1e-6)) }
+// ceilCount rounds an average number of drivers up, ignoring floating-point error.
+func ceilCount(drivers float64) int { return int(math.Ceil(drivers - 1e-6)) }
 
-// curve returns the path of an area with a height from 0 to 1 in each step.
-func curve(height func(step int) float64) string {
+// curvePath returns the SVG path of the area under a step curve. height returns a value from 0 to 1 for each step, or
+// NaN, which is drawn as 0.
+func curvePath(height func(step int) float64) string {
 	var path strings.Builder
 	path.WriteString("M0 100")
-	for i := range steps {
+	for i := range numSteps {
 		y := 100.0
-		if h := height(i); h > 1e-6 { // not NaN
+		if h := height(i); h > 1e-6 { // false for NaN
 			y = 100 - max(h*100, 2) // keep small values visible
 		}
 		path.WriteString("V" + strconv.FormatFloat(y, 'f', 1, 64) + "H" + strconv.Itoa(i+1))
@@ -173,54 +190,57 @@ func curve(height func(step int) float64) string {
 	return path.String()
 }
 
-// describePart describes one part.
-func (l *load) describePart(part int) string {
-	most, failures := [ranAndFailed]float64{}, 0
-	for i := part * steps / parts; i < (part+1)*steps/parts; i++ {
-		for what := range ranAndFailed {
-			most[what] = max(most[what], l.sum[what][i])
+// describePart puts the curves of one of the numParts parts into words, for tooltips and screen readers.
+func (l *loadChart) describePart(part int) string {
+	peak, failures := [ranAndFailed]float64{}, 0
+	for i := part * numSteps / numParts; i < (part+1)*numSteps/numParts; i++ {
+		for act := range ranAndFailed {
+			peak[act] = max(peak[act], l.sum[act][i])
 		}
 		failures += l.failed[i]
 	}
-	return fmt.Sprintf("on average up to %s waited and %s ran, %s", withCommas(count(most[waited])), withCommas(count(most[ran])), wording.Count(float64(failures), "failure"))
+	return fmt.Sprintf("on average up to %s waited and %s ran, %s",
+		withCommas(ceilCount(peak[waited])), withCommas(ceilCount(peak[ran])), wording.Count(float64(failures), "failure"))
 }
 
-// piece is a part of a bar, in cells.
-type piece struct {
+// barSegment is a run of cells with the same activity in a driver's bar. From and Length are in cells.
+type barSegment struct {
 	Class        string
 	From, Length int
 }
 
-// cells is the resolution of a bar, regardless of the number of attempts.
-const cells = 2 * steps
+// numCells is the resolution of a driver's bar. templates/timeline.html has it in a viewBox.
+const numCells = 2 * numSteps
 
-// trace is what a driver did in each cell.
-type trace struct {
-	begin, cell float64 // ms
-	did         [cells]activity
+// barTrace records what one driver did in each cell of its bar.
+type barTrace struct {
+	begin, cellMs float64 // start of the period and length of a cell, in ms
+	cells         [numCells]activity
 }
 
-func newTrace(begin, end int64) *trace {
-	return &trace{begin: float64(begin), cell: float64(end-begin) / cells}
+// newBarTrace returns an empty trace of the period from begin to end.
+func newBarTrace(begin, end int64) *barTrace {
+	return &barTrace{begin: float64(begin), cellMs: float64(end-begin) / numCells}
 }
 
-// add marks the cells that an interval covers: at least one, unless the interval is outside the trace.
-func (t *trace) add(what activity, from, to int64) {
-	first := int(math.Floor((float64(from) - t.begin) / t.cell))
-	last := max(int(math.Ceil((float64(to)-t.begin)/t.cell))-1, first)
-	for i := max(first, 0); i <= min(last, cells-1); i++ {
-		t.did[i] = max(t.did[i], what)
+// add marks the cells that a span covers: at least one, unless the span is outside the period.
+func (t *barTrace) add(act activity, from, to int64) {
+	first := int(math.Floor((float64(from) - t.begin) / t.cellMs))
+	last := max(int(math.Ceil((float64(to)-t.begin)/t.cellMs))-1, first)
+	for i := max(first, 0); i <= min(last, numCells-1); i++ {
+		t.cells[i] = max(t.cells[i], act)
 	}
 }
 
-func (t *trace) pieces() (out []piece) {
-	for i, what := range t.did {
+// segments merges adjacent cells with the same activity, and leaves out the empty ones.
+func (t *barTrace) segments() (out []barSegment) {
+	for i, act := range t.cells {
 		switch {
-		case what == nothing:
-		case i > 0 && t.did[i-1] == what:
+		case act == noActivity:
+		case i > 0 && t.cells[i-1] == act:
 			out[len(out)-1].Length++
 		default:
-			out = append(out, piece{what.String(), i, 1})
+			out = append(out, barSegment{act.String(), i, 1})
 		}
 	}
 	return out

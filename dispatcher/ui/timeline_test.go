@@ -76,7 +76,7 @@ func TestTheTimelineSaysSinceWhenItIsComplete(t *testing.T) {
 	ids := b.night(8, time.Hour)
 	oldest, _ := b.state.Driver(ids[4])
 	p := b.pages(testConfig())
-	assert.Contains(t, getOK(t, p, "/timeline"), "History is complete since", p.at(oldest.FinishedMs).Text,
+	assert.Contains(t, getOK(t, p, "/timeline"), "History is complete since", p.timeAt(oldest.FinishedMs).Text,
 		"only the latest 4 finished drivers are kept")
 	b.pass(22 * time.Hour)
 	b.submit(description("next day"))
@@ -152,7 +152,7 @@ func TestADriversHistoryIsSplitIntoSpans(t *testing.T) {
 			Attempts: []*fsm.Attempt{ended(0, 2, 3, 10, fsm.TaskFailed), ended(7, 50, 51, 60, fsm.TaskFinished)}},
 	} {
 		got := ""
-		spans(d, 99, func(what activity, from, to int64) { got += fmt.Sprintf("%s %d-%d ", what, from, to) })
+		eachSpan(d, 99, func(what activity, from, to int64) { got += fmt.Sprintf("%s %d-%d ", what, from, to) })
 		if got != strings.TrimSuffix(want, "launching") {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -165,7 +165,7 @@ func TestDriversThatLostTheMostTimeGetBars(t *testing.T) {
 	for i := range int64(all) {
 		r.add(candidate{&fsm.Driver{Seq: uint64(i)}, i * 7919 % all, 0}) // a permutation
 	}
-	for i, c := range r.cut() {
+	for i, c := range r.top() {
 		if c.lost != int64(all-1-i) {
 			t.Fatalf("rank %d: got %d, want %d", i, c.lost, all-1-i)
 		}
@@ -174,14 +174,16 @@ func TestDriversThatLostTheMostTimeGetBars(t *testing.T) {
 
 // What lies between two steps counts in both for its share.
 func TestCurvesCountSharesOfSteps(t *testing.T) {
-	l := newLoad(0, steps*10)
+	l := newLoadChart(0, numSteps*10)
 	l.add(waited, -50, 15)
 	l.add(ran, 12, 38)
 	l.add(ran, 22, 27)
 	l.add(ranAndFailed, 15, 25)
-	l.add(waited, steps*10-5, steps*20)
+	l.add(waited, numSteps*10-5, numSteps*20)
 	l.finish()
-	for i, want := range map[int][3]float64{0: {1, 0}, 1: {0.5, 0.8 + 0.5}, 2: {0, 1 + 0.5 + 0.5, 1}, 3: {0, 0.8}, 4: {}, steps - 1: {0.5, 0}} {
+	for i, want := range map[int][3]float64{
+		0: {1, 0}, 1: {0.5, 0.8 + 0.5}, 2: {0, 1 + 0.5 + 0.5, 1}, 3: {0, 0.8}, 4: {}, numSteps - 1: {0.5, 0},
+	} {
 		if got := [3]float64{l.sum[waited][i], l.sum[ran][i], float64(l.failed[i])}; fmt.Sprintf("%.3f", got) != fmt.Sprintf("%.3f", want) {
 			t.Errorf("step %d: got %v, want %v", i, got, want)
 		}
@@ -190,14 +192,14 @@ func TestCurvesCountSharesOfSteps(t *testing.T) {
 
 // A driver with many attempts has a short bar, and each failure can be seen.
 func TestBarsMergeAttemptsButKeepFailures(t *testing.T) {
-	tr := newTrace(0, cells*1000)
-	for i := range int64(cells * 100) {
+	tr := newBarTrace(0, numCells*1000)
+	for i := range int64(numCells * 100) {
 		tr.add(ran, i*10, i*10+9)
 	}
 	tr.add(ranAndFailed, 5500, 5501)
 	tr.add(ranAndFailed, -10, -5)
-	tr.add(waited, cells*1000, cells*2000)
-	if got := fmt.Sprint(tr.pieces()); got != fmt.Sprintf("[{ran 0 5} {failed 5 1} {ran 6 %d}]", cells-6) {
+	tr.add(waited, numCells*1000, numCells*2000)
+	if got := fmt.Sprint(tr.segments()); got != fmt.Sprintf("[{ran 0 5} {failed 5 1} {ran 6 %d}]", numCells-6) {
 		t.Errorf("got %q, want a run of 5 cells, a failure of 1, and a run for the rest", got)
 	}
 }

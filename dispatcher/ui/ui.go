@@ -21,18 +21,20 @@ import (
 // Dispatcher provides the data for the pages. *dispatcher.Leader implements it
 // on every node, leader or not. Its methods are called concurrently.
 type Dispatcher interface {
-	// View returns the state. With Stale, it neither waits nor fails.
+	// View returns the replicated state. With dispatcher.Stale, it neither waits nor fails.
 	View(ctx context.Context, c dispatcher.Consistency) (*fsm.View, error)
-	// Feed wakes open pages after a change.
+	// Feed returns the feed of state changes, which tells open pages when to refresh.
 	Feed() *fsm.Feed
 	// Description decodes a submission, including its secrets.
 	Description(d *fsm.Driver) (*launch.Description, error)
+	// Cluster returns the nodes, the leader and their health, as this node sees them.
 	Cluster(ctx context.Context) (api.Cluster, error)
 	// Redaction matches secret properties; nil redacts nothing.
 	Redaction() *regexp.Regexp
 	// Waiting returns what a driver waits for, or nil. It asks the leader.
 	Waiting(ctx context.Context, d *fsm.Driver) *api.Placement
-	// Reasons returns what each of these drivers is waiting for, if known. It asks the leader.
+	// Reasons returns what each of these drivers is waiting for, if known. It asks the leader. If ids is nil, it
+	// returns the drivers that could never be launched.
 	Reasons(ctx context.Context, ids []string) map[string]string
 	// WaitingApp returns why an application gets no more executors. It asks the leader.
 	WaitingApp(ctx context.Context, id string) *api.Placement
@@ -72,13 +74,15 @@ type Config struct {
 	// Queues are the declared queues with their priorities, except the default one. If it is nil, the pages
 	// show only the queues that are in use.
 	Queues map[string]float64
-	// KillGracePeriod is that of the drivers that set none. A killed driver does not count as stuck during it.
+	// KillGracePeriod is the grace period of drivers that set none. A killed driver does not count as stuck during it.
 	KillGracePeriod time.Duration
 	// Location is the time zone for display; default time.Local. The
 	// machine-readable form of each time includes its zone.
 	Location *time.Location
-	Clock    func() time.Time
-	Logger   *slog.Logger
+	// Clock returns the current time. Default time.Now.
+	Clock func() time.Time
+	// Logger receives the errors of pages that cannot be shown. Default slog.Default().
+	Logger *slog.Logger
 }
 
 // Validate refuses links that a browser could not or should not follow. They
@@ -95,6 +99,8 @@ func (c Config) Validate() error {
 	return nil
 }
 
+// isWebURL reports whether text is an http or https URL, or an absolute path. Other schemes, such as javascript:, must
+// not become links.
 func isWebURL(text string) bool {
 	u, err := url.Parse(text)
 	if err != nil {
@@ -106,6 +112,8 @@ func isWebURL(text string) bool {
 	return (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
 }
 
+// withDefaults returns c with its defaults filled in, and without trailing slashes in the URLs that paths are appended
+// to.
 func (c Config) withDefaults() Config {
 	if c.Title == "" {
 		c.Title = "Spark Drivers for Mesos cluster"
@@ -126,15 +134,17 @@ func (c Config) withDefaults() Config {
 
 // Pages serves the web pages. It is safe for concurrent use.
 type Pages struct {
-	cfg Config
-	d   Dispatcher
-	mux *http.ServeMux
-	why reasonCache
+	cfg    Config
+	source Dispatcher
+	mux    *http.ServeMux
 
-	impossible impossibleList
-	totals     totalsCache
-	tallies    tallyCache
-	streams    streams
+	// The caches let all visitors share results that are costly to get. Each does its own locking.
+	waitReasons reasonCache
+	impossible  impossibleCache
+	totals      totalsCache
+	tallies     tallyCache
+
+	streams streams
 }
 
 var _ http.Handler = (*Pages)(nil)
@@ -144,47 +154,48 @@ func New(cfg Config, d Dispatcher) (*Pages, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	p := &Pages{cfg: cfg.withDefaults(), d: d, mux: http.NewServeMux(), streams: streams{stop: make(chan struct{})}}
+	p := &Pages{cfg: cfg.withDefaults(), source: d, mux: http.NewServeMux(), streams: streams{stop: make(chan struct{})}}
 	p.impossible.lock = make(chan struct{}, 1)
-	p.mux.Handle("/{$}", p.page("index", (*pageRequest).index))
-	p.mux.Handle("/drivers", p.page("drivers", (*pageRequest).drivers))
-	p.mux.Handle("/driver", p.page("driver", (*pageRequest).driver))
-	p.mux.Handle("/driver/{$}", p.page("driver", (*pageRequest).driver))
-	p.mux.Handle("/driver/{id}", p.page("driver", (*pageRequest).driver))
-	p.mux.Handle("/timeline", p.page("timeline", (*pageRequest).timeline))
-	p.mux.Handle("/schedules", p.page("schedules", (*pageRequest).schedules))
-	p.mux.Handle("/schedule", p.page("schedule", (*pageRequest).schedule))
-	p.mux.Handle("/apps", p.page("apps", (*pageRequest).apps))
-	p.mux.Handle("/app", p.page("app", (*pageRequest).app))
-	p.mux.Handle("/queues", p.page("queues", (*pageRequest).queues))
-	p.mux.Handle("/agents", p.page("agents", (*pageRequest).agents))
-	p.mux.Handle("/cluster", p.page("cluster", (*pageRequest).cluster))
-	p.mux.HandleFunc("/live", p.live)
+	p.mux.Handle("/{$}", p.pageHandler("index", (*pageRequest).overviewPage))
+	p.mux.Handle("/drivers", p.pageHandler("drivers", (*pageRequest).driversPage))
+	p.mux.Handle("/driver", p.pageHandler("driver", (*pageRequest).driverPage))
+	p.mux.Handle("/driver/{$}", p.pageHandler("driver", (*pageRequest).driverPage))
+	p.mux.Handle("/driver/{id}", p.pageHandler("driver", (*pageRequest).driverPage))
+	p.mux.Handle("/timeline", p.pageHandler("timeline", (*pageRequest).timelinePage))
+	p.mux.Handle("/schedules", p.pageHandler("schedules", (*pageRequest).schedulesPage))
+	p.mux.Handle("/schedule", p.pageHandler("schedule", (*pageRequest).schedulePage))
+	p.mux.Handle("/apps", p.pageHandler("apps", (*pageRequest).appsPage))
+	p.mux.Handle("/app", p.pageHandler("app", (*pageRequest).appPage))
+	p.mux.Handle("/queues", p.pageHandler("queues", (*pageRequest).queuesPage))
+	p.mux.Handle("/agents", p.pageHandler("agents", (*pageRequest).agentsPage))
+	p.mux.Handle("/cluster", p.pageHandler("cluster", (*pageRequest).clusterPage))
+	p.mux.HandleFunc("/live", p.serveLive)
 	p.mux.HandleFunc("/static/{file}", serveStatic)
-	p.mux.Handle("/", p.page("problem", (*pageRequest).notFound))
+	p.mux.Handle("/", p.pageHandler("problem", (*pageRequest).notFoundPage))
 	return p, nil
 }
 
-// policy restricts a page to resources from this host, so text that was not
-// escaped correctly still could not run as a script.
-const policy = "default-src 'self'; script-src 'self'; style-src 'self'; img-src 'self'; " +
+// contentSecurityPolicy restricts a page to resources from this host, so text that was not escaped correctly still
+// could not run as a script.
+const contentSecurityPolicy = "default-src 'self'; script-src 'self'; style-src 'self'; img-src 'self'; " +
 	"object-src 'none'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
 
-// maxWrite limits how long a client may take to read one page.
-const maxWrite = 30 * time.Second
+// writeTimeout limits how long a client may take to read one page, or one event of a live stream.
+const writeTimeout = 30 * time.Second
 
-// ServeHTTP handles GET and HEAD requests.
+// ServeHTTP sets the security headers and serves the requested page. It rejects methods other than GET and HEAD.
 func (p *Pages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
-	h.Set("Content-Security-Policy", policy)
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("X-Frame-Options", "DENY")
 	h.Set("Referrer-Policy", "no-referrer")
 	// This fails if the writer has no deadline, as in tests.
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(maxWrite))
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		h.Set("Allow", "GET, HEAD")
-		http.Error(w, "these pages are read-only: use GET or HEAD here, and the REST port to submit or kill drivers", http.StatusMethodNotAllowed)
+		http.Error(w, "these pages are read-only: use GET or HEAD here, and the REST port to submit or kill drivers",
+			http.StatusMethodNotAllowed)
 		return
 	}
 	if strings.Contains(r.URL.EscapedPath(), "//") {
@@ -197,14 +208,14 @@ func (p *Pages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // redirectToCleanPath redirects to the path without its doubled slashes. Unlike the redirect of http.ServeMux,
 // it is relative, so it keeps a proxy's prefix.
 func redirectToCleanPath(w http.ResponseWriter, r *http.Request) {
-	asked := r.URL.EscapedPath()
-	to := strings.Repeat("../", strings.Count(asked, "/")-1) + strings.TrimPrefix(path.Clean(asked), "/")
-	if strings.HasSuffix(asked, "/") && !strings.HasSuffix(to, "/") {
-		to += "/"
+	requested := r.URL.EscapedPath()
+	target := strings.Repeat("../", strings.Count(requested, "/")-1) + strings.TrimPrefix(path.Clean(requested), "/")
+	if strings.HasSuffix(requested, "/") && !strings.HasSuffix(target, "/") {
+		target += "/"
 	}
 	if r.URL.RawQuery != "" {
-		to += "?" + r.URL.RawQuery
+		target += "?" + r.URL.RawQuery
 	}
-	w.Header().Set("Location", to)
+	w.Header().Set("Location", target)
 	w.WriteHeader(http.StatusTemporaryRedirect)
 }

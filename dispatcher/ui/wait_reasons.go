@@ -11,102 +11,114 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
-// reasonTTL is how long the reasons are cached, so that not every request asks the leader.
+// Only the leader's planner knows why a queued driver is waiting, so the pages have to ask the leader. Open pages
+// refresh as often as once a second. The two caches in this file keep them from asking each time.
+
+// reasonTTL is how long the leader's responses are cached.
 const reasonTTL = 5 * time.Second
 
-// reasons returns why each queued driver among drivers is waiting, by id.
-func (v *pageRequest) reasons(drivers []*fsm.Driver) map[string]string {
+// queuedReasons returns why each queued driver among drivers is waiting, by ID. A reason is empty if it is not known,
+// which includes the time while another request is fetching it.
+func (pr *pageRequest) queuedReasons(drivers []*fsm.Driver) map[string]string {
 	out := make(map[string]string)
-	unknown := v.why.lookup(v.cfg.Clock(), drivers, out)
-	if len(unknown) > 0 && v.members.Leader != "" {
-		fetched := v.d.Reasons(v.r.Context(), unknown)
-		if v.r.Context().Err() != nil {
-			v.why.evict(unknown)
+	unknown := pr.waitReasons.lookup(pr.cfg.Clock(), drivers, out)
+	if len(unknown) > 0 && pr.cluster.Leader != "" {
+		fetched := pr.source.Reasons(pr.req.Context(), unknown)
+		if pr.req.Context().Err() != nil {
+			// The visitor has left, so the call may have been cut short. Don't leave the placeholders in the cache.
+			pr.waitReasons.evict(unknown)
 			return out
 		}
 		maps.Copy(out, fetched)
-		v.why.store(fetched)
+		pr.waitReasons.store(fetched)
 	}
 	return out
 }
 
-// reasonCache caches the leader's reasons why queued drivers are waiting.
+// reasonCache caches the leader's reasons why queued drivers are waiting. All entries expire together, reasonTTL after
+// the last reset.
 type reasonCache struct {
-	mu    sync.Mutex
-	texts map[string]string
-	at    time.Time
+	mu      sync.Mutex        // guards the fields below; not held while the leader is asked
+	texts   map[string]string // by driver ID; "" if there is no reason, or a request is fetching it
+	resetAt time.Time
 }
 
-// lookup adds the cached reasons to out, and returns the ids that the caller must ask about.
-func (r *reasonCache) lookup(now time.Time, drivers []*fsm.Driver, out map[string]string) (unknown []string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.texts == nil || now.Sub(r.at) >= reasonTTL {
-		r.texts, r.at = make(map[string]string), now
+// lookup copies the cached reasons of the queued drivers to out, and returns the IDs that have no entry. It leaves an
+// empty placeholder for each of those, and the caller should follow up with store or evict.
+func (c *reasonCache) lookup(now time.Time, drivers []*fsm.Driver, out map[string]string) (unknown []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.texts == nil || now.Sub(c.resetAt) >= reasonTTL {
+		c.texts, c.resetAt = make(map[string]string), now
 	}
 	for _, d := range drivers {
 		if d.State != fsm.DriverQueued {
 			continue
 		}
-		text, known := r.texts[d.ID]
+		text, known := c.texts[d.ID]
 		if out[d.ID] = text; !known {
-			r.texts[d.ID] = "" // keeps concurrent requests from asking too
+			c.texts[d.ID] = "" // keeps concurrent requests from asking too
 			unknown = append(unknown, d.ID)
 		}
 	}
 	return unknown
 }
 
-func (r *reasonCache) store(fetched map[string]string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	maps.Copy(r.texts, fetched)
+// store adds reasons that the leader has returned. It must follow a call of lookup, which creates the map.
+func (c *reasonCache) store(fetched map[string]string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.Copy(c.texts, fetched)
 }
 
-// evict lets the next request ask about these drivers.
-func (r *reasonCache) evict(ids []string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+// evict removes the entries of these drivers, so that the next request asks about them.
+func (c *reasonCache) evict(ids []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for _, id := range ids {
-		delete(r.texts, id)
+		delete(c.texts, id)
 	}
 }
 
-// now returns the current time, and the drivers that the leader says could never be launched.
-func (v *pageRequest) now() query.StuckCriteria {
-	now := query.StuckCriteria{Ms: v.cfg.Clock().UnixMilli(), KillGrace: v.cfg.KillGracePeriod}
-	if v.members.Leader != "" && v.view.Counts().Waiting > 0 {
-		now.Impossible = v.impossibleDrivers(v.r.Context())
+// stuckCriteria returns the inputs that decide which drivers are stuck, including the drivers that the leader says
+// could never be launched.
+func (pr *pageRequest) stuckCriteria() query.StuckCriteria {
+	criteria := query.StuckCriteria{Ms: pr.cfg.Clock().UnixMilli(), KillGrace: pr.cfg.KillGracePeriod}
+	if pr.cluster.Leader != "" && pr.view.Counts().Waiting > 0 {
+		criteria.Impossible = pr.impossibleDrivers(pr.req.Context())
 	}
-	return now
+	return criteria
 }
 
 // longQueue is the number of queued drivers above which pages share the leader's list of impossible drivers.
 const longQueue = 1000
 
-// impossibleList caches that list for reasonTTL.
-type impossibleList struct {
-	lock    chan struct{} // a lock that a caller can stop waiting for
-	reasons map[string]string
-	at      time.Time
+// impossibleCache caches the leader's list of the drivers that could never be launched.
+type impossibleCache struct {
+	// lock has capacity 1 and guards the fields below. It is held while the leader is asked, so that concurrent
+	// requests share one call. Unlike with a mutex, a request can stop waiting for it when its visitor leaves.
+	lock      chan struct{}
+	reasons   map[string]string // by driver ID; replaced, never modified
+	fetchedAt time.Time
 }
 
-// impossibleDrivers returns a map that must not be modified.
-func (v *pageRequest) impossibleDrivers(ctx context.Context) map[string]string {
-	if v.view.Counts().Waiting <= longQueue || v.consistency == dispatcher.Linearizable {
-		return v.d.Reasons(ctx, nil)
+// impossibleDrivers returns the drivers that could never be launched, with the reason for each. It uses the cache only
+// for a stale read of a long queue. The caller must not modify the map.
+func (pr *pageRequest) impossibleDrivers(ctx context.Context) map[string]string {
+	if pr.view.Counts().Waiting <= longQueue || pr.consistency == dispatcher.Linearizable {
+		return pr.source.Reasons(ctx, nil)
 	}
-	l := &v.impossible
+	cache := &pr.impossible
 	select {
-	case l.lock <- struct{}{}:
-		defer func() { <-l.lock }()
+	case cache.lock <- struct{}{}:
+		defer func() { <-cache.lock }()
 	case <-ctx.Done():
 		return nil
 	}
-	if v.cfg.Clock().Sub(l.at).Abs() >= reasonTTL {
-		if fetched := v.d.Reasons(ctx, nil); ctx.Err() == nil {
-			l.reasons, l.at = fetched, v.cfg.Clock()
+	if pr.cfg.Clock().Sub(cache.fetchedAt).Abs() >= reasonTTL {
+		if fetched := pr.source.Reasons(ctx, nil); ctx.Err() == nil {
+			cache.reasons, cache.fetchedAt = fetched, pr.cfg.Clock()
 		}
 	}
-	return l.reasons
+	return cache.reasons
 }

@@ -18,6 +18,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 )
 
+// A cluster keeps everything in its data directory: the data of each node and of Mesos, their logs under log/, a ready
+// file that each process writes once it serves, and dev.json, which tells other programs the addresses.
+
 // Options configure a cluster.
 type Options struct {
 	Binary  string // path of ha-dispatcher; defaults to the running program
@@ -26,19 +29,19 @@ type Options struct {
 	// Reserve is the number of additional nodes, which can join once StartNode
 	// has started them.
 	Reserve int
-	// Port and WebUIPort are the first node's ports. Node k uses these plus 10(k-1), and its REST port plus 1 for
-	// Raft. 0 selects free ports.
+	// Port and WebUIPort are the first node's ports. Each further node adds 10 to both, and every node uses its REST
+	// port plus 1 for Raft. 0 selects free ports.
 	Port, WebUIPort int
 
 	// MesosURL is the URL of an existing Mesos. If it is empty, an embedded one is started.
 	MesosURL   string
-	MesosPort  int // port of the embedded Mesos; 0 selects a free one
-	Agents     int // default 2
-	Resources  string
-	Attributes string
+	MesosPort  int    // port of the embedded Mesos; 0 selects a free one
+	Agents     int    // number of agents of the embedded Mesos; default 2
+	Resources  string // of each agent, in the syntax of Mesos' flag
+	Attributes string // likewise
 
 	Conf           []string // KEY=VALUE for the nodes
-	PropertiesFile string
+	PropertiesFile string   // passed to the nodes as --properties-file
 	NodeArgs       []string // additional flags for the nodes
 	// CA is the certificate file of the CA that signed the nodes' certificates, if NodeArgs enable HTTPS for the
 	// REST port and the web UI.
@@ -46,24 +49,24 @@ type Options struct {
 	// Place runs node k (starting at 0) on a host other than 127.0.0.1. It returns the host and a command prefix,
 	// for example "ip netns exec n1". The embedded Mesos is not reachable from there.
 	Place func(k int) (host string, before []string)
-	Env   []string
+	Env   []string // additional environment variables for all processes, as KEY=VALUE
 	// Awaiting means that the nodes will wait for a migration. Start then
 	// returns as soon as they serve; WaitReady can be called later.
 	Awaiting bool
 }
 
-// Cluster is a running cluster.
+// Cluster is a running cluster. Its methods identify a node by its index in Info.Nodes.
 type Cluster struct {
 	opts  Options
-	mesos *process
-	nodes []*process
+	mesos *process   // nil if Mesos is not embedded
+	nodes []*process // including the reserve, in the order of info.Nodes
 	info  Info
-	probe *http.Client
+	probe *http.Client // for requests to the nodes
 
-	reserved []*port.Port // the nodes' ports, held across restarts
+	reserved []*port.Port // the free ports chosen for the nodes, held until Close so that restarts can reuse them
 }
 
-// Info is the content of dev.json.
+// Info describes how to reach the processes of a cluster. It is the content of dev.json.
 type Info struct {
 	Mesos MesosInfo  `json:"mesos"`
 	Nodes []NodeInfo `json:"nodes"`
@@ -75,7 +78,8 @@ type MesosInfo struct {
 	PID int    `json:"pid"`
 }
 
-// NodeInfo describes how to reach a node.
+// NodeInfo describes how to reach a node. REST and WebUI are URLs, and Raft is host:port. PID is 0 until the node has
+// been started.
 type NodeInfo struct {
 	ID    string `json:"id"`
 	PID   int    `json:"pid"`
@@ -84,13 +88,13 @@ type NodeInfo struct {
 	Raft  string `json:"raft"`
 }
 
-// Start starts Mesos and the nodes, and waits until a leader is subscribed.
+// Start starts Mesos and the nodes. Unless Options.Awaiting is set, it waits until a leader is subscribed to Mesos.
 // After an error, nothing is left running.
 func Start(ctx context.Context, opts Options) (_ *Cluster, err error) {
-	if err := opts.complete(); err != nil {
+	if err := opts.setDefaults(); err != nil {
 		return nil, err
 	}
-	probe, err := prober(opts.CA)
+	probe, err := newProbeClient(opts.CA)
 	if err != nil {
 		return nil, err
 	}
@@ -111,10 +115,10 @@ func Start(ctx context.Context, opts Options) (_ *Cluster, err error) {
 			return nil, err
 		}
 	}
-	// If a node exited immediately, for example because its port was in use, do not mistake the program on that
-	// port for the node.
+	// Wait for the ready files before probing any port. If a node has exited because its port was in use, the program
+	// on that port must not be mistaken for the node.
 	for _, p := range c.nodes[:opts.Nodes] {
-		if err := c.await(ctx, p, c.readyFile(p.name), &struct{}{}); err != nil {
+		if err := c.awaitReadyFile(ctx, p, c.readyFile(p.name), &struct{}{}); err != nil {
 			return nil, err
 		}
 	}
@@ -126,7 +130,8 @@ func Start(ctx context.Context, opts Options) (_ *Cluster, err error) {
 	return c, c.writeInfo()
 }
 
-func (o *Options) complete() error {
+// setDefaults validates o, fills in its defaults, and creates the data directory.
+func (o *Options) setDefaults() error {
 	if o.DataDir == "" {
 		return errors.New("a data directory is required")
 	}
@@ -148,13 +153,14 @@ func (o *Options) complete() error {
 	return os.MkdirAll(o.DataDir, 0o700)
 }
 
+// startMesos starts the embedded Mesos and waits until it serves, unless Options.MesosURL names an existing one.
 func (c *Cluster) startMesos(ctx context.Context) error {
 	if c.opts.MesosURL != "" {
 		c.info.Mesos.URL = c.opts.MesosURL
 		return nil
 	}
 	ready := c.readyFile("mesos")
-	os.Remove(ready)
+	os.Remove(ready) // an earlier run may have left one
 	args := []string{
 		c.opts.Binary, "mesos", "--host", "127.0.0.1", "--port", strconv.Itoa(c.opts.MesosPort),
 		"--agents", strconv.Itoa(c.opts.Agents), "--work-dir", filepath.Join(c.opts.DataDir, "mesos"), "--ready-file", ready,
@@ -165,18 +171,18 @@ func (c *Cluster) startMesos(ctx context.Context) error {
 	if c.opts.Attributes != "" {
 		args = append(args, "--attributes", c.opts.Attributes)
 	}
-	c.mesos = &process{name: "mesos", args: args, log: c.logFile("mesos"), env: c.opts.Env}
+	c.mesos = &process{name: "mesos", args: args, logPath: c.logFile("mesos"), env: c.opts.Env}
 	if err := c.mesos.start(); err != nil {
 		return err
 	}
-	if err := c.await(ctx, c.mesos, ready, &c.info.Mesos); err != nil {
+	if err := c.awaitReadyFile(ctx, c.mesos, ready, &c.info.Mesos); err != nil {
 		return err
 	}
 	c.info.Mesos.PID = c.mesos.pid()
 	return nil
 }
 
-// readyFile is the file that a process writes once it serves.
+// readyFile returns the path of the file that the named process writes once it serves.
 func (c *Cluster) readyFile(name string) string {
 	return filepath.Join(c.opts.DataDir, name+".json")
 }
@@ -185,24 +191,25 @@ func (c *Cluster) logFile(name string) string {
 	return filepath.Join(c.opts.DataDir, "log", name+".log")
 }
 
-// await waits until a process has written its ready file.
-func (c *Cluster) await(ctx context.Context, p *process, path string, into any) error {
+// awaitReadyFile waits until p has written its ready file at path, and decodes the file's JSON into the given value. If
+// p exits first or ctx is done, the error quotes the end of p's log.
+func (c *Cluster) awaitReadyFile(ctx context.Context, p *process, path string, into any) error {
 	for {
 		if raw, err := os.ReadFile(path); err == nil {
 			return json.Unmarshal(raw, into)
 		}
 		select {
-		case <-p.ended():
-			return fmt.Errorf("%s ended during its start: %s", p.name, strings.TrimPrefix(tail(p.log), "Error: "))
+		case <-p.exited():
+			return fmt.Errorf("%s ended during its start: %s", p.name, strings.TrimPrefix(logTail(p.logPath), "Error: "))
 		case <-ctx.Done():
-			return fmt.Errorf("%s is not ready: %w\n%s", p.name, ctx.Err(), tail(p.log))
+			return fmt.Errorf("%s is not ready: %w\n%s", p.name, ctx.Err(), logTail(p.logPath))
 		case <-time.After(2 * time.Millisecond):
 		}
 	}
 }
 
-// tail returns the end of a log, for error messages.
-func tail(path string) string {
+// logTail returns the last lines of a log file, for error messages.
+func logTail(path string) string {
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		return err.Error()
@@ -211,8 +218,8 @@ func tail(path string) string {
 	return strings.Join(lines[max(0, len(lines)-8):], "\n")
 }
 
-// planNodes chooses the addresses of all nodes, which must be known before the
-// first one starts.
+// planNodes chooses the addresses of all nodes and builds their command lines, but starts nothing. Every initial voter
+// is told the addresses of all others, so these must be known before the first one starts.
 func (c *Cluster) planNodes() error {
 	var peers []string
 	scheme := "http://"
@@ -227,24 +234,27 @@ func (c *Cluster) planNodes() error {
 		host, _ := c.place(k)
 		id := fmt.Sprintf("n%d", k+1)
 		c.info.Nodes = append(c.info.Nodes, NodeInfo{
-			ID: id, REST: scheme + net.JoinHostPort(host, ports[0]), WebUI: scheme + net.JoinHostPort(host, ports[1]), Raft: net.JoinHostPort(host, ports[2]),
+			ID:    id,
+			REST:  scheme + net.JoinHostPort(host, ports[0]),
+			WebUI: scheme + net.JoinHostPort(host, ports[1]),
+			Raft:  net.JoinHostPort(host, ports[2]),
 		})
 		peers = append(peers, id+"="+net.JoinHostPort(host, ports[2]))
 	}
-	founders := strings.Join(peers[:c.opts.Nodes], ",")
+	initialVoters := strings.Join(peers[:c.opts.Nodes], ",")
 	master := strings.TrimPrefix(strings.TrimPrefix(c.info.Mesos.URL, "http://"), "mesos://")
 	for k, n := range c.info.Nodes {
-		host, before := c.place(k)
-		list := founders
+		host, prefix := c.place(k)
+		peerList := initialVoters
 		if k >= c.opts.Nodes {
-			list = "none"
+			peerList = "none" // a node of the reserve waits to be added
 		}
 		_, rest, _ := net.SplitHostPort(strings.TrimPrefix(n.REST, scheme))
 		_, web, _ := net.SplitHostPort(strings.TrimPrefix(n.WebUI, scheme))
-		args := append(slices.Clone(before), []string{
+		args := append(slices.Clone(prefix), []string{
 			c.opts.Binary, "serve", "--node-id", n.ID, "--data-dir", filepath.Join(c.opts.DataDir, n.ID),
-			"--host", strings.TrimSuffix(net.JoinHostPort(host, ""), ":"), "--port", rest, "--webui-port", web, "--master", "mesos://" + master,
-			"--peers", list, "--raft-addr", n.Raft, "--ready-file", c.readyFile(n.ID),
+			"--host", strings.TrimSuffix(net.JoinHostPort(host, ""), ":"), "--port", rest, "--webui-port", web,
+			"--master", "mesos://" + master, "--peers", peerList, "--raft-addr", n.Raft, "--ready-file", c.readyFile(n.ID),
 		}...)
 		for _, kv := range c.opts.Conf {
 			args = append(args, "--conf", kv)
@@ -253,20 +263,21 @@ func (c *Cluster) planNodes() error {
 			args = append(args, "--properties-file", c.opts.PropertiesFile)
 		}
 		args = append(args, c.opts.NodeArgs...)
-		c.nodes = append(c.nodes, &process{name: n.ID, args: args, log: c.logFile(n.ID), env: c.opts.Env})
+		c.nodes = append(c.nodes, &process{name: n.ID, args: args, logPath: c.logFile(n.ID), env: c.opts.Env})
 	}
 	return nil
 }
 
 // place returns the host of node k and its command prefix.
-func (c *Cluster) place(k int) (host string, before []string) {
+func (c *Cluster) place(k int) (host string, prefix []string) {
 	if c.opts.Place == nil {
 		return "127.0.0.1", nil
 	}
 	return c.opts.Place(k)
 }
 
-// ports returns the ports of node k: REST, web UI, raft.
+// ports returns the REST, web UI and Raft ports of node k, in that order. It reserves free ports for those that the
+// options leave open.
 func (c *Cluster) ports(k int) ([3]string, error) {
 	var out [3]string
 	if c.opts.Port != 0 {
@@ -290,14 +301,14 @@ func (c *Cluster) ports(k int) ([3]string, error) {
 	return out, nil
 }
 
-// Info describes the running cluster.
+// Info returns the addresses and process IDs of the cluster.
 func (c *Cluster) Info() Info { return c.info }
 
 // LogFile returns the log file of a node or of "mesos".
 func (c *Cluster) LogFile(name string) string { return c.logFile(name) }
 
-// Close stops everything: first the nodes, gracefully, then Mesos with its
-// tasks.
+// Close stops all nodes concurrently, and then Mesos with its tasks. Each process gets 15 seconds to shut down before
+// it is killed. The data directory remains.
 func (c *Cluster) Close() {
 	done := make(chan struct{})
 	for _, p := range c.nodes {
@@ -320,6 +331,7 @@ func (c *Cluster) Close() {
 
 func (c *Cluster) infoFile() string { return filepath.Join(c.opts.DataDir, "dev.json") }
 
+// writeInfo replaces dev.json atomically, so that a reader never sees a part of it.
 func (c *Cluster) writeInfo() error {
 	raw, err := json.MarshalIndent(c.info, "", "  ")
 	if err != nil {

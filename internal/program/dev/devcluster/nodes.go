@@ -16,9 +16,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 )
 
-// StartNode starts node i, or restarts it with its data.
+// This file has the methods that control the nodes of a running cluster, and those that ask the nodes whether they are
+// ready and which of them leads.
+
+// StartNode starts node i, or restarts it with its data. It does not wait for the node; see WaitServing.
 func (c *Cluster) StartNode(i int) error {
-	os.Remove(c.readyFile(c.nodes[i].name))
+	os.Remove(c.readyFile(c.nodes[i].name)) // so that WaitServing does not see that of the previous start
 	if err := c.nodes[i].start(); err != nil {
 		return err
 	}
@@ -30,6 +33,7 @@ func (c *Cluster) StartNode(i int) error {
 func (c *Cluster) Use(i int, binary string) {
 	p := c.nodes[i]
 	p.args = slices.Clone(p.args)
+	// The binary is not the first argument if Options.Place has added a command prefix.
 	p.args[slices.Index(p.args, "serve")-1] = binary
 }
 
@@ -49,27 +53,27 @@ func (c *Cluster) Signal(i int, sig syscall.Signal, wait bool) error {
 		return err
 	}
 	if wait {
-		<-c.nodes[i].ended()
+		<-c.nodes[i].exited()
 	}
 	return nil
 }
 
 // WaitServing waits until node i has opened its ports.
 func (c *Cluster) WaitServing(ctx context.Context, i int) error {
-	return c.await(ctx, c.nodes[i], c.readyFile(c.nodes[i].name), new(struct{}))
+	return c.awaitReadyFile(ctx, c.nodes[i], c.readyFile(c.nodes[i].name), new(struct{}))
 }
 
-// PprofURL returns where node i serves its profiles. The nodes need the argument --pprof.
+// PprofURL waits until node i serves, and returns the URL of its profiles. Options.NodeArgs must include --pprof.
 func (c *Cluster) PprofURL(ctx context.Context, i int) (string, error) {
 	var ready struct{ Pprof string }
-	err := c.await(ctx, c.nodes[i], c.readyFile(c.nodes[i].name), &ready)
+	err := c.awaitReadyFile(ctx, c.nodes[i], c.readyFile(c.nodes[i].name), &ready)
 	return ready.Pprof, err
 }
 
 // Running reports whether the process of node i is running.
 func (c *Cluster) Running(i int) bool { return c.nodes[i].running() }
 
-// Ended returns the names of the processes that have exited.
+// Ended returns the names of the processes that were started and have exited, including "mesos".
 func (c *Cluster) Ended() (names []string) {
 	for _, p := range append([]*process{c.mesos}, c.nodes...) {
 		if p != nil && p.pid() != 0 && !p.running() {
@@ -79,7 +83,8 @@ func (c *Cluster) Ended() (names []string) {
 	return names
 }
 
-// Restart starts the nodes that have exited, with their data.
+// Restart starts the nodes that have exited, with their data, and updates dev.json. It leaves alone the nodes that were
+// never started.
 func (c *Cluster) Restart() (started []NodeInfo, err error) {
 	for i, n := range c.nodes {
 		if n.pid() == 0 || n.running() {
@@ -96,24 +101,25 @@ func (c *Cluster) Restart() (started []NodeInfo, err error) {
 // WaitReady waits until a leader is subscribed to Mesos and all running nodes are ready. It returns the leader's
 // index.
 func (c *Cluster) WaitReady(ctx context.Context) (leader int, err error) {
-	var last error
+	var lastErr error
 	for {
-		leader, err := c.ready(ctx)
+		leader, err := c.checkReady(ctx)
 		if err == nil {
 			return leader, nil
 		}
 		// A request that was canceled by ctx says nothing about the cluster.
-		if last == nil || ctx.Err() == nil {
-			last = err
+		if lastErr == nil || ctx.Err() == nil {
+			lastErr = err
 		}
 		select {
 		case <-ctx.Done():
-			return -1, fmt.Errorf("the cluster is not ready: %w: %w", ctx.Err(), last)
+			return -1, fmt.Errorf("the cluster is not ready: %w: %w", ctx.Err(), lastErr)
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
 }
 
+// readiness is the response to GET /readyz.
 type readiness struct {
 	Ready  bool `json:"ready"`
 	Checks []struct {
@@ -123,7 +129,9 @@ type readiness struct {
 	} `json:"checks"`
 }
 
-func (c *Cluster) ready(ctx context.Context) (int, error) {
+// checkReady returns the leader's index if every running node passes all of its readiness checks. Otherwise, the error
+// names the first check that fails.
+func (c *Cluster) checkReady(ctx context.Context) (int, error) {
 	running := 0
 	for i, n := range c.info.Nodes {
 		if !c.nodes[i].running() {
@@ -131,7 +139,7 @@ func (c *Cluster) ready(ctx context.Context) (int, error) {
 		}
 		running++
 		var r readiness
-		if err := c.get(ctx, n.WebUI+"/readyz", &r); err != nil {
+		if err := c.getJSON(ctx, n.WebUI+"/readyz", &r); err != nil {
 			return -1, fmt.Errorf("%s: %w", n.ID, err)
 		}
 		for _, check := range r.Checks {
@@ -146,14 +154,15 @@ func (c *Cluster) ready(ctx context.Context) (int, error) {
 	return c.Leader(ctx)
 }
 
-// Leader returns the index of the leader, according to a running node.
+// Leader returns the index of the leader, according to the first running node that names a running one. A node may
+// still name a leader that has just been killed.
 func (c *Cluster) Leader(ctx context.Context) (int, error) {
 	for i, n := range c.info.Nodes {
 		if !c.nodes[i].running() {
 			continue
 		}
 		var cl struct{ Leader string }
-		if err := c.get(ctx, n.REST+"/v1/cluster", &cl); err != nil {
+		if err := c.getJSON(ctx, n.REST+"/v1/cluster", &cl); err != nil {
 			return -1, fmt.Errorf("%s: %w", n.ID, err)
 		}
 		for k := range c.info.Nodes {
@@ -165,9 +174,9 @@ func (c *Cluster) Leader(ctx context.Context) (int, error) {
 	return -1, errors.New("no leader is known")
 }
 
-// prober returns an HTTP client for probing the nodes. It never reuses connections, so that a stale one cannot
-// make a killed node look alive. ca may be empty.
-func prober(ca string) (*http.Client, error) {
+// newProbeClient returns an HTTP client for probing the nodes. It never reuses connections, so that a stale one cannot
+// make a killed node look alive. ca is the file of the CA to trust, or empty.
+func newProbeClient(ca string) (*http.Client, error) {
 	transport := &http.Transport{DisableKeepAlives: true}
 	if ca != "" {
 		pem, err := textfile.ReadRaw(ca)
@@ -180,7 +189,9 @@ func prober(ca string) (*http.Client, error) {
 	return &http.Client{Timeout: 2 * time.Second, Transport: transport}, nil
 }
 
-func (c *Cluster) get(ctx context.Context, url string, into any) error {
+// getJSON decodes the response to a GET request, whatever its status code. A node that is not ready explains why in the
+// body.
+func (c *Cluster) getJSON(ctx context.Context, url string, into any) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err

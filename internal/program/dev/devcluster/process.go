@@ -11,20 +11,20 @@ import (
 	"time"
 )
 
-// process is a child process with its log file.
+// process is a child process with its log file. It can be started again after it has exited.
 type process struct {
-	name string
-	args []string
-	log  string
-	env  []string
+	name    string
+	args    []string // the command line, including the program
+	logPath string   // receives stdout and stderr of all starts
+	env     []string // added to the environment of this process
 
-	mu   sync.Mutex
-	cmd  *exec.Cmd
-	done chan struct{} // closed when the process has ended
+	mu   sync.Mutex    // guards the fields below, which start replaces
+	cmd  *exec.Cmd     // nil before the first start
+	done chan struct{} // closed when the process has exited
 }
 
-// spawner starts children from one thread that lives as long as this process, because the kernel sends Pdeathsig
-// when the forking thread exits, not when its process does.
+// spawner returns a channel whose jobs run on one thread that lives as long as this process. Children must be started
+// there, because the kernel sends the parent-death signal when the forking thread exits, not when its process does.
 var spawner = sync.OnceValue(func() chan<- func() {
 	jobs := make(chan func())
 	go func() {
@@ -36,11 +36,12 @@ var spawner = sync.OnceValue(func() chan<- func() {
 	return jobs
 })
 
+// start starts the process, and arranges for it to be killed if this program dies; see procAttr and guard.
 func (p *process) start() error {
-	if err := os.MkdirAll(filepath.Dir(p.log), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Dir(p.logPath), 0o700); err != nil {
 		return err
 	}
-	out, err := os.OpenFile(p.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	out, err := os.OpenFile(p.logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
@@ -72,6 +73,7 @@ func (p *process) start() error {
 	return nil
 }
 
+// pid returns the ID of the latest process, even if that has exited, or 0 if none was started.
 func (p *process) pid() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -81,16 +83,17 @@ func (p *process) pid() int {
 	return p.cmd.Process.Pid
 }
 
-// ended returns a channel that is closed when the process has ended.
-func (p *process) ended() <-chan struct{} {
+// exited returns a channel that is closed when the latest process has exited. It is nil before the first start.
+func (p *process) exited() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.done
 }
 
+// running reports whether the process has been started and has not exited.
 func (p *process) running() bool {
 	select {
-	case <-p.ended():
+	case <-p.exited():
 		return false
 	default:
 		return p.pid() != 0
@@ -105,16 +108,17 @@ func (p *process) signal(sig syscall.Signal) error {
 	return syscall.Kill(p.pid(), sig)
 }
 
-// stop sends SIGTERM to the process, and SIGKILL after the grace period.
+// stop sends SIGTERM to the process, and SIGKILL to its whole group after the grace period. It returns once the process
+// has exited.
 func (p *process) stop(grace time.Duration) {
 	if p.cmd == nil || !p.running() {
 		return
 	}
 	_ = p.signal(syscall.SIGTERM) // fails if it has just ended
 	select {
-	case <-p.ended():
+	case <-p.exited():
 	case <-time.After(grace):
 		_ = syscall.Kill(-p.pid(), syscall.SIGKILL)
-		<-p.ended()
+		<-p.exited()
 	}
 }

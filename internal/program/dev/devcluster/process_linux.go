@@ -4,9 +4,10 @@ package devcluster
 
 import "syscall"
 
+// procAttr gives a child its own process group, and has the kernel kill the child when its parent dies; see spawner.
 func procAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// guard has nothing to do, because the parent-death signal ends the child.
+// guard does nothing on Linux, because the parent-death signal ends the child. See process_other.go for other systems.
 func guard(int) (release func(), err error) { return func() {}, nil }

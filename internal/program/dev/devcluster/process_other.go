@@ -9,6 +9,7 @@ import (
 	"syscall"
 )
 
+// procAttr gives a child its own process group. There is no portable parent-death signal; see guard.
 func procAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 // guard substitutes for a parent-death signal. It starts a shell that kills the child if the shell's standard

@@ -19,38 +19,41 @@ import (
 	"github.com/google/uuid"
 )
 
-// client speaks Spark's submission protocol over at most one connection. It writes
-// requests directly to the connection, because net/http's transport would use as much CPU
-// time as a fast server on the same machine.
+// client speaks Spark's submission protocol over at most one connection. It writes requests directly to the connection,
+// because net/http's transport would use as much CPU time as a fast server on the same machine. It is not safe for
+// concurrent use.
 type client struct {
 	cfg    *Config
-	at     int // index of the current server
+	server int // index of the current server
 	random *rand.Rand
 
-	conn      net.Conn
-	stopWatch func() bool // stops watching ctx
+	conn      net.Conn    // nil while disconnected
+	stopWatch func() bool // cancels the closing of conn when the context is done
 	reader    *bufio.Reader
-	buf       []byte
-	body      bytes.Buffer
+	buf       []byte       // the request, reused
+	body      bytes.Buffer // the body of the response, reused
 
 	ids    []string       // IDs of acknowledged submissions
 	states map[string]int // counts of the states in status responses
 }
 
-func (c *Config) client(i int) *client {
-	return &client{cfg: c, at: i % len(c.urls), random: rand.New(rand.NewPCG(c.Seed, uint64(i)+2)), states: make(map[string]int)}
+// newClient returns client number i, which has not connected yet. Each client has its own random stream; stream 1
+// belongs to Load.schedule.
+func (c *Config) newClient(i int) *client {
+	return &client{cfg: c, server: i % len(c.urls), random: rand.New(rand.NewPCG(c.Seed, uint64(i)+2)), states: make(map[string]int)}
 }
 
-// reply is the relevant part of Spark's responses.
-type reply struct {
+// response has the fields of Spark's responses that matter here.
+type response struct {
 	Success      bool   `json:"success"`
 	SubmissionID string `json:"submissionId"`
 	DriverState  string `json:"driverState"`
 	Message      string `json:"message"`
-	Outcome      string `json:"outcome"`
+	Outcome      string `json:"outcome"` // added by ha-dispatcher: whether a failed request was executed
 }
 
-func (r reply) state() string {
+// state returns the key under which a status response is counted.
+func (r response) state() string {
 	if r.DriverState == "" {
 		return fmt.Sprintf("none (%.60s)", r.Message)
 	}
@@ -59,8 +62,8 @@ func (r reply) state() string {
 
 // Send implements Client.
 func (c *client) Send(ctx context.Context, n int) (kind string, err error) {
-	var r reply
-	if id := c.query(n); id != "" {
+	var r response
+	if id := c.idToQuery(n); id != "" {
 		kind = string(Status)
 		if r, err = c.status(ctx, id); err == nil {
 			c.states[r.state()]++
@@ -77,9 +80,8 @@ func (c *client) Send(ctx context.Context, n int) (kind string, err error) {
 	return kind, err
 }
 
-// query returns the id to query with the n-th request, or "" if it should be a
-// submission.
-func (c *client) query(n int) string {
+// idToQuery returns the ID whose status request n should ask for, or "" if the request should be a submission.
+func (c *client) idToQuery(n int) string {
 	switch {
 	case c.cfg.Mode == Status:
 		return c.cfg.IDs[n%len(c.cfg.IDs)]
@@ -89,7 +91,8 @@ func (c *client) query(n int) string {
 	return ""
 }
 
-func (c *client) submit(ctx context.Context) (reply, error) {
+// submit sends one submission.
+func (c *client) submit(ctx context.Context) (response, error) {
 	header := "Content-Type: application/json;charset=utf-8\r\n"
 	if c.cfg.IdempotencyKeys {
 		header += "Idempotency-Key: " + uuid.NewString() + "\r\n"
@@ -97,26 +100,28 @@ func (c *client) submit(ctx context.Context) (reply, error) {
 	return c.do(ctx, "POST /v1/submissions/create", header, c.cfg.submission)
 }
 
-func (c *client) status(ctx context.Context, id string) (reply, error) {
-	what := "GET /v1/submissions/status/" + url.PathEscape(id)
+// status asks for the status of one submission.
+func (c *client) status(ctx context.Context, id string) (response, error) {
+	methodAndPath := "GET /v1/submissions/status/" + url.PathEscape(id)
 	if c.cfg.Stale {
-		what += "?consistency=stale"
+		methodAndPath += "?consistency=stale"
 	}
-	return c.do(ctx, what, "", nil)
+	return c.do(ctx, methodAndPath, "", nil)
 }
 
 // pauseAfterFailure keeps the clients of a dead server from spinning and starving the others of CPU.
 const pauseAfterFailure = 2 * time.Millisecond
 
-// do sends a request and reads the response. If that fails, the next request goes to the
-// next server.
-func (c *client) do(ctx context.Context, what, header string, body []byte) (r reply, err error) {
-	answered := false
+// do sends a request and reads the response. header has additional header lines, each ending in CRLF. If the server
+// responds with an error status, the client stays with it. After any other failure, the client disconnects, and sends
+// its next request to the next server.
+func (c *client) do(ctx context.Context, methodAndPath, header string, body []byte) (r response, err error) {
+	errorStatus := false
 	defer func() {
 		if err != nil {
-			if !answered {
+			if !errorStatus {
 				c.Close()
-				c.at = (c.at + 1) % len(c.cfg.urls)
+				c.server = (c.server + 1) % len(c.cfg.urls)
 			}
 			sleepUntil(ctx, time.Now().Add(pauseAfterFailure))
 		}
@@ -135,9 +140,10 @@ func (c *client) do(ctx context.Context, what, header string, body []byte) (r re
 	if c.cfg.CloseConnections {
 		header += "Connection: close\r\n"
 	}
-	server := c.cfg.urls[c.at]
-	method, path, _ := strings.Cut(what, " ")
-	c.buf = fmt.Appendf(c.buf[:0], "%s %s%s HTTP/1.1\r\nHost: %s\r\nUser-Agent: ha-dispatcher-bench\r\nAccept: application/json\r\n%sContent-Length: %d\r\n\r\n%s",
+	server := c.cfg.urls[c.server]
+	method, path, _ := strings.Cut(methodAndPath, " ")
+	c.buf = fmt.Appendf(c.buf[:0],
+		"%s %s%s HTTP/1.1\r\nHost: %s\r\nUser-Agent: ha-dispatcher-bench\r\nAccept: application/json\r\n%sContent-Length: %d\r\n\r\n%s",
 		method, strings.TrimRight(server.EscapedPath(), "/"), path, server.Host, header, len(body), body)
 	if _, err := c.conn.Write(c.buf); err != nil {
 		return r, Refused{err} // a part may have arrived, but servers ignore incomplete requests
@@ -152,30 +158,34 @@ func (c *client) do(ctx context.Context, what, header string, body []byte) (r re
 	if _, err := c.body.ReadFrom(io.LimitReader(resp.Body, maxReply)); err != nil {
 		return r, err
 	}
+	// A body that reached the limit may not have been read to its end, so the connection cannot be reused.
 	if resp.Close || c.cfg.CloseConnections || c.body.Len() == maxReply {
 		c.Close()
 	}
 	err = json.Unmarshal(c.body.Bytes(), &r)
-	if answered = resp.StatusCode != http.StatusOK; answered {
-		return r, failure(resp.StatusCode, r, c.body.String())
+	if errorStatus = resp.StatusCode != http.StatusOK; errorStatus {
+		return r, statusError(resp.StatusCode, r, c.body.String())
 	}
 	return r, err
 }
 
-// failure returns the error for a status other than 200.
-func failure(code int, r reply, text string) error {
+// statusError returns the error for an HTTP status other than 200. The error is a Refused if the response or its status
+// shows that the request was not executed.
+func statusError(code int, r response, text string) error {
 	err := fmt.Errorf("HTTP %d: %.200s", code, text)
 	if r.Message != "" {
 		err = fmt.Errorf("HTTP %d: %s", code, r.Message)
 	}
-	if r.Outcome == "not_executed" || code >= 400 && code < 500 || code == http.StatusNotImplemented {
+	clientError := code >= 400 && code < 500
+	if r.Outcome == "not_executed" || clientError || code == http.StatusNotImplemented {
 		return Refused{err}
 	}
 	return err
 }
 
+// connect dials the current server. The connection is closed when ctx is done, which interrupts a request in progress.
 func (c *client) connect(ctx context.Context) error {
-	u := c.cfg.urls[c.at]
+	u := c.cfg.urls[c.server]
 	dialer := &net.Dialer{Timeout: c.cfg.Timeout}
 	dial, port := dialer.DialContext, "80"
 	if u.Scheme == "https" {
@@ -202,10 +212,11 @@ func (c *client) Close() {
 	}
 }
 
-// queryWithRetries retries a status query, because a server that has no leader yet has not lost anything.
-func (c *client) queryWithRetries(ctx context.Context, id string) (r reply, err error) {
-	for try := range 20 {
-		if r, err = c.status(ctx, id); err == nil || !sleepUntil(ctx, time.Now().Add(time.Duration(try+1)*10*time.Millisecond)) {
+// queryWithRetries asks for the status of a submission up to 20 times, with growing pauses. A server that has no leader
+// yet fails the query, but has not lost anything.
+func (c *client) queryWithRetries(ctx context.Context, id string) (r response, err error) {
+	for attempt := range 20 {
+		if r, err = c.status(ctx, id); err == nil || !sleepUntil(ctx, time.Now().Add(time.Duration(attempt+1)*10*time.Millisecond)) {
 			break
 		}
 	}

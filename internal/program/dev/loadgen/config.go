@@ -15,14 +15,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// Mode is the type of requests that clients send.
+// Mode selects which requests the clients send.
 type Mode string
 
 // The modes.
 const (
-	Submit Mode = "submit"
-	Status Mode = "status" // of Config.IDs
-	Mixed  Mode = "mixed"  // both, by Config.StatusShare
+	Submit Mode = "submit" // only submissions
+	Status Mode = "status" // only status queries, for Config.IDs
+	Mixed  Mode = "mixed"  // both, in the ratio that Config.StatusShare sets
 )
 
 // The upper limits of a run.
@@ -42,8 +42,8 @@ type Config struct {
 	// with server k modulo their number, and moves on to the next one when a
 	// connection breaks.
 	Servers []string
-	// AnyHost allows servers that are not on the loopback interface: unwanted load
-	// is an attack.
+	// AnyHost allows servers that are not on the loopback interface. It is off by default, so that a mistyped address
+	// cannot put load on somebody else's server.
 	AnyHost bool
 	Mode    Mode // default Submit
 
@@ -55,25 +55,32 @@ type Config struct {
 	Extra map[string]string
 	// IdempotencyKeys sends a unique key with each submission.
 	IdempotencyKeys bool
-	// StatusShare is the fraction of status queries in Mixed mode, 0 to 1.
+	// StatusShare is the fraction of status queries in Mixed mode, 0 to 1. Each client asks about its own submissions.
 	StatusShare float64
-	IDs         []string // to query in Status mode
+	IDs         []string // the submissions to query in Status mode
 	Stale       bool     // use consistency=stale for status queries
 	// Token is sent as "Authorization: Bearer".
 	Token   string
 	TLS     *tls.Config   // for https; nil trusts the system's CAs
 	Timeout time.Duration // per request; default 30 s
 
-	urls       []*url.URL
-	submission []byte
+	// Set by withDefaults.
+	urls       []*url.URL // Servers, parsed
+	submission []byte     // the body of every submission
 }
 
-func (c Config) complete() (_ Config, err error) {
+// withDefaults validates c, and returns a copy with its defaults and its unexported fields filled in. An unset Count or
+// Duration becomes the upper limit, so every run ends.
+func (c Config) withDefaults() (_ Config, err error) {
 	if c.Duration == 0 && c.Count == 0 {
 		return c, errors.New("set a number of requests or a duration")
 	}
-	c.Mode, c.Clients, c.Properties = cmp.Or(c.Mode, Submit), cmp.Or(c.Clients, 1), cmp.Or(c.Properties, 8)
-	c.Timeout, c.Duration, c.Count = cmp.Or(c.Timeout, 30*time.Second), cmp.Or(c.Duration, maxDuration), cmp.Or(c.Count, maxCount)
+	c.Mode = cmp.Or(c.Mode, Submit)
+	c.Clients = cmp.Or(c.Clients, 1)
+	c.Properties = cmp.Or(c.Properties, 8)
+	c.Timeout = cmp.Or(c.Timeout, 30*time.Second)
+	c.Duration = cmp.Or(c.Duration, maxDuration)
+	c.Count = cmp.Or(c.Count, maxCount)
 	if err := errors.Join(c.checkNumbers(), c.checkMode(), c.checkServers()); err != nil {
 		return c, err
 	}
@@ -84,24 +91,25 @@ func (c Config) complete() (_ Config, err error) {
 		}
 		c.urls = append(c.urls, u)
 	}
-	c.submission, err = c.message()
+	c.submission, err = c.submissionBody()
 	return c, err
 }
 
+// checkNumbers returns an error for every numeric setting that is out of range.
 func (c Config) checkNumbers() error {
 	var errs []error
-	within := func(what string, v, least, most float64) {
-		if !(v >= least && v <= most) {
-			errs = append(errs, fmt.Errorf("%s %v: must be between %v and %v", what, v, least, most))
+	checkRange := func(name string, v, lo, hi float64) {
+		if !(v >= lo && v <= hi) { // negated, so that NaN is out of range too
+			errs = append(errs, fmt.Errorf("%s %v: must be between %v and %v", name, v, lo, hi))
 		}
 	}
-	within("clients", float64(c.Clients), 1, maxClients)
-	within("count", float64(c.Count), 1, maxCount)
-	within("duration in seconds", c.Duration.Seconds(), 0.001, maxDuration.Seconds())
-	within("rate", c.Rate, 0, maxRate)
-	within("properties", float64(c.Properties), 0, maxProperties)
-	within("timeout in seconds", c.Timeout.Seconds(), 0.001, maxDuration.Seconds())
-	within("status share", c.StatusShare, 0, 1)
+	checkRange("clients", float64(c.Clients), 1, maxClients)
+	checkRange("count", float64(c.Count), 1, maxCount)
+	checkRange("duration in seconds", c.Duration.Seconds(), 0.001, maxDuration.Seconds())
+	checkRange("rate", c.Rate, 0, maxRate)
+	checkRange("properties", float64(c.Properties), 0, maxProperties)
+	checkRange("timeout in seconds", c.Timeout.Seconds(), 0.001, maxDuration.Seconds())
+	checkRange("status share", c.StatusShare, 0, 1)
 	return errors.Join(errs...)
 }
 
@@ -118,6 +126,8 @@ func (c Config) checkMode() error {
 	return fmt.Errorf("mode %q: must be %s, %s or %s", c.Mode, Submit, Status, Mixed)
 }
 
+// checkServers validates the servers and the token. The client writes its headers by hand, so a line break in the token
+// would corrupt the request.
 func (c Config) checkServers() error {
 	if len(c.Servers) == 0 {
 		return errors.New("set a server, such as http://127.0.0.1:7077")
@@ -127,24 +137,24 @@ func (c Config) checkServers() error {
 	}
 	for _, s := range c.Servers {
 		u, err := url.Parse(s)
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+		if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
 			return fmt.Errorf("server %q: must be http://host:port, with an optional path prefix", s)
 		}
-		if !c.AnyHost && !loopback(u.Hostname()) {
+		if !c.AnyHost && !isLoopback(u.Hostname()) {
 			return fmt.Errorf("server %s is not on this machine; add --any-host if you really want to put load on it", s)
 		}
 	}
 	return nil
 }
 
-func loopback(host string) bool {
+// isLoopback reports whether host is "localhost" or a loopback address. It does not resolve names.
+func isLoopback(host string) bool {
 	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && ip.IsLoopback()
+	return host == "localhost" || (err == nil && ip.IsLoopback())
 }
 
-// message returns a submission like spark-submit's, with the configured number of
-// properties.
-func (c Config) message() ([]byte, error) {
+// submissionBody returns the JSON of a submission like spark-submit's, padded to the configured number of properties.
+func (c Config) submissionBody() ([]byte, error) {
 	props := map[string]string{
 		sparkconf.AppName.Name:    "load",
 		sparkconf.Supervise.Name:  "false",
@@ -158,7 +168,7 @@ func (c Config) message() ([]byte, error) {
 	maps.Copy(props, c.Extra)
 	resource := "file:///srv/jobs/app.jar"
 	if c.Extra[sparkconf.DriverCommand.Name] != "" {
-		resource = "" // agents would try to fetch it
+		resource = "" // a shell command needs no jar, and agents would try to fetch it
 	}
 	return json.Marshal(map[string]any{
 		"action":               "CreateSubmissionRequest",

@@ -14,9 +14,9 @@ import (
 	"time"
 )
 
-// Load says how many requests to send, and how fast.
+// Load describes how many requests to send, and how fast. It is independent of the protocol, which a Client provides.
 type Load struct {
-	Clients int
+	Clients int // number of concurrent clients
 	// The load ends after Count requests or after Duration, whichever comes first. 0
 	// means no limit. Requests that are running at the end are completed.
 	Count    int
@@ -24,53 +24,58 @@ type Load struct {
 	// Rate is the average number of requests per second across all clients. Requests are due at random times (a
 	// Poisson process), however slowly the server responds, and latency is measured from the due time, so a server
 	// that stalls cannot hide the requests that it kept waiting. 0 means that each client sends its next request
-	// as soon as the previous one is answered.
+	// as soon as it has the response to the previous one.
 	Rate float64
 	Seed uint64 // for the random times
 }
 
-// Client sends requests, one at a time.
+// Client sends requests, one at a time. Only one goroutine uses each Client.
 type Client interface {
-	// Send sends request n, counted from 1 across all clients, and waits for the response. It returns the
-	// request's type.
+	// Send sends request n, counted from 1 across all clients, and waits for the response. It returns the request's
+	// type, by which the results are grouped.
 	Send(ctx context.Context, n int) (kind string, err error)
+	// Close releases the client's connection. It is called after the last request.
 	Close()
 }
 
-// Refused wraps the error for a request that was not executed. After any other error, it may have been.
+// Refused wraps the error of a request that was certainly not executed. After any other error, the request may have
+// been executed.
 type Refused struct{ error }
 
-// Run sends the load through the clients that connect returns. It returns the results by request type, and the
-// elapsed time.
+// Run sends the load, with one goroutine for each client. It calls connect for each client in turn, on the caller's
+// goroutine. It returns the results by request type, and the elapsed time.
 func (l Load) Run(ctx context.Context, connect func(i int) Client) (map[string]*Stats, time.Duration) {
-	began := time.Now()
-	due := l.schedule(began)
+	start := time.Now()
+	nextDue := l.schedule(start)
 	var sent atomic.Int64
+	// Each client counts in a map of its own, so recording a result takes no lock.
 	results := make([]map[string]*Stats, l.Clients)
 	var clients sync.WaitGroup
 	for i := range results {
-		client, mine := connect(i), make(map[string]*Stats)
-		results[i] = mine
+		client, clientStats := connect(i), make(map[string]*Stats)
+		results[i] = clientStats
 		clients.Go(func() {
 			defer client.Close()
 			for {
-				n, at := int(sent.Add(1)), due()
-				if l.Count > 0 && n > l.Count || l.Duration > 0 && at.Sub(began) > l.Duration || !sleepUntil(ctx, at) {
+				n, due := int(sent.Add(1)), nextDue()
+				pastCount := l.Count > 0 && n > l.Count
+				pastDuration := l.Duration > 0 && due.Sub(start) > l.Duration
+				if pastCount || pastDuration || !sleepUntil(ctx, due) {
 					return
 				}
 				kind, err := client.Send(ctx, n)
-				if mine[kind] == nil {
-					mine[kind] = &Stats{}
+				if clientStats[kind] == nil {
+					clientStats[kind] = &Stats{}
 				}
-				mine[kind].add(time.Since(at), err)
+				clientStats[kind].add(time.Since(due), err)
 			}
 		})
 	}
 	clients.Wait()
-	took := time.Since(began)
+	took := time.Since(start)
 	all := make(map[string]*Stats)
-	for _, one := range results {
-		for kind, s := range one {
+	for _, clientStats := range results {
+		for kind, s := range clientStats {
 			if all[kind] == nil {
 				all[kind] = &Stats{}
 			}
@@ -78,12 +83,13 @@ func (l Load) Run(ctx context.Context, connect func(i int) Client) (map[string]*
 		}
 	}
 	for _, s := range all {
-		s.PerSecond, s.Latency = float64(s.OK)/took.Seconds(), latencyOf(s.took)
+		s.PerSecond, s.Latency = float64(s.OK)/took.Seconds(), latencyOf(s.latencies)
 	}
 	return all, took
 }
 
-// schedule returns a function that yields the due time of each successive request.
+// schedule returns a function that yields the due time of each successive request, starting after next. All clients
+// share the function. Without a rate, every request is due at once.
 func (l Load) schedule(next time.Time) func() time.Time {
 	if l.Rate == 0 {
 		return time.Now
@@ -93,11 +99,13 @@ func (l Load) schedule(next time.Time) func() time.Time {
 	return func() time.Time {
 		mu.Lock()
 		defer mu.Unlock()
+		// The gaps of a Poisson process are exponentially distributed.
 		next = next.Add(time.Duration(random.ExpFloat64() / l.Rate * float64(time.Second)))
 		return next
 	}
 }
 
+// sleepUntil waits until t or until ctx is done, and reports whether ctx is still live.
 func sleepUntil(ctx context.Context, t time.Time) bool {
 	if d := time.Until(t); d > 0 {
 		select {
@@ -108,7 +116,7 @@ func sleepUntil(ctx context.Context, t time.Time) bool {
 	return ctx.Err() == nil
 }
 
-// Stats covers all requests of one type.
+// Stats holds the results of all requests of one type.
 type Stats struct {
 	// OK counts successful responses: acknowledged submissions and reported
 	// statuses, without NOT_FOUND.
@@ -122,10 +130,10 @@ type Stats struct {
 	Latency    Latency `json:"latencyMs"` // successful requests only
 	FirstError string  `json:"firstError,omitempty"`
 
-	took []time.Duration // successful requests only
+	latencies []time.Duration // successful requests only
 }
 
-// Latency is in milliseconds.
+// Latency summarizes a distribution of latencies, in milliseconds.
 type Latency struct {
 	Mean float64 `json:"mean"`
 	P50  float64 `json:"p50"`
@@ -135,10 +143,11 @@ type Latency struct {
 	Max  float64 `json:"max"`
 }
 
+// add records the outcome of one request.
 func (s *Stats) add(took time.Duration, err error) {
 	if err == nil {
 		s.OK++
-		s.took = append(s.took, took)
+		s.latencies = append(s.latencies, took)
 		return
 	}
 	if errors.As(err, new(Refused)) {
@@ -151,28 +160,32 @@ func (s *Stats) add(took time.Duration, err error) {
 	}
 }
 
+// merge adds the counts and the samples of o to s. It does not update PerSecond and Latency.
 func (s *Stats) merge(o *Stats) {
-	s.OK, s.Refused, s.Unknown = s.OK+o.OK, s.Refused+o.Refused, s.Unknown+o.Unknown
-	s.took = append(s.took, o.took...)
+	s.OK += o.OK
+	s.Refused += o.Refused
+	s.Unknown += o.Unknown
+	s.latencies = append(s.latencies, o.latencies...)
 	if s.FirstError == "" {
 		s.FirstError = o.FirstError
 	}
 }
 
-func latencyOf(took []time.Duration) Latency {
-	if len(took) == 0 {
+// latencyOf summarizes samples, which it sorts in place.
+func latencyOf(samples []time.Duration) Latency {
+	if len(samples) == 0 {
 		return Latency{}
 	}
-	slices.Sort(took)
+	slices.Sort(samples)
 	ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
-	// The nearest rank, so the result is an actual sample.
-	rank := func(p float64) float64 { return ms(took[min(len(took)-1, int(p*float64(len(took))))]) }
+	// A percentile is the nearest sample, without interpolation.
+	percentile := func(p float64) float64 { return ms(samples[min(len(samples)-1, int(p*float64(len(samples))))]) }
 	var sum time.Duration
-	for _, d := range took {
+	for _, d := range samples {
 		sum += d
 	}
 	return Latency{
-		Mean: ms(sum / time.Duration(len(took))), P50: rank(0.5), P90: rank(0.9), P99: rank(0.99),
-		P999: rank(0.999), Max: ms(took[len(took)-1]),
+		Mean: ms(sum / time.Duration(len(samples))), P50: percentile(0.5), P90: percentile(0.9), P99: percentile(0.99),
+		P999: percentile(0.999), Max: ms(samples[len(samples)-1]),
 	}
 }

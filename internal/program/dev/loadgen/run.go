@@ -14,13 +14,13 @@ import (
 // Run sends load to the servers and returns a report. An error means that the configuration is invalid; failed
 // requests are part of the report. If ctx is done early, the report covers the requests so far.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
-	cfg, err := cfg.complete()
+	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
 	var clients []*client
 	stats, took := cfg.Run(ctx, func(i int) Client {
-		clients = append(clients, cfg.client(i))
+		clients = append(clients, cfg.newClient(i))
 		return clients[i]
 	})
 	r := &Report{
@@ -37,7 +37,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	return r, nil
 }
 
-// Report is the result of a run.
+// Report is the result of Run. Its first fields repeat the configuration.
 type Report struct {
 	Mode       Mode     `json:"mode"`
 	Servers    []string `json:"servers"`
@@ -45,8 +45,8 @@ type Report struct {
 	KeepAlive  bool     `json:"keepAlive"`
 	Rate       float64  `json:"rate,omitempty"` // configured rate, per second
 	Properties int      `json:"properties"`
-	Seconds    float64  `json:"seconds"`
-	Submit     *Stats   `json:"submit,omitempty"`
+	Seconds    float64  `json:"seconds"`          // elapsed time
+	Submit     *Stats   `json:"submit,omitempty"` // nil if there was no such request, as is Status
 	Status     *Stats   `json:"status,omitempty"`
 	// States counts the driver states in status responses.
 	States map[string]int `json:"states,omitempty"`
@@ -67,7 +67,7 @@ func (r *Report) WriteTable(w io.Writer) error {
 		r.Mode, strings.Join(r.Servers, ", "), r.Clients, connections, r.Properties, r.Seconds)
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(tw, "\tok\trefused\tunknown\tok/s\tp50 ms\tp90 ms\tp99 ms\tp99.9 ms\tmax ms\t")
-	first := ""
+	firstErrors := ""
 	for _, row := range []struct {
 		name string
 		*Stats
@@ -79,15 +79,15 @@ func (r *Report) WriteTable(w io.Writer) error {
 		fmt.Fprintf(tw, "%s\t%d\t%d\t%d\t%.0f\t%.2f\t%.2f\t%.2f\t%.2f\t%.2f\t\n",
 			row.name, row.OK, row.Refused, row.Unknown, row.PerSecond, l.P50, l.P90, l.P99, l.P999, l.Max)
 		if row.FirstError != "" {
-			first += fmt.Sprintf("\nfirst error: %s\n", row.FirstError)
+			firstErrors += fmt.Sprintf("\nfirst error: %s\n", row.FirstError)
 		}
 	}
 	if err := tw.Flush(); err != nil {
 		return err
 	}
-	fmt.Fprint(w, first)
+	fmt.Fprint(w, firstErrors)
 	if len(r.States) > 0 {
-		fmt.Fprintf(w, "\nstates: %s\n", counts(r.States))
+		fmt.Fprintf(w, "\nstates: %s\n", formatCounts(r.States))
 	}
 	if v := r.Verified; v != nil {
 		lost := "lost"
@@ -95,12 +95,13 @@ func (r *Report) WriteTable(w io.Writer) error {
 			lost = "lost or forgotten"
 		}
 		fmt.Fprintf(w, "\nof %d acknowledged: %d known (%s), %d %s, %d not answered, %d duplicate ids\n",
-			v.Acknowledged, v.Known, counts(v.States), v.Lost, lost, v.Failed, v.Duplicates)
+			v.Acknowledged, v.Known, formatCounts(v.States), v.Lost, lost, v.Failed, v.Duplicates)
 	}
 	return nil
 }
 
-func counts(m map[string]int) string {
+// formatCounts formats a map as "key count, key count", sorted by key.
+func formatCounts(m map[string]int) string {
 	var parts []string
 	for _, k := range slices.Sorted(maps.Keys(m)) {
 		parts = append(parts, fmt.Sprintf("%s %d", k, m[k]))
@@ -110,28 +111,32 @@ func counts(m map[string]int) string {
 
 // Verification reports what happened to acknowledged submissions.
 type Verification struct {
+	// Acknowledged is the number of IDs that were passed to Verify. It is the sum of the other four counts.
 	Acknowledged int `json:"acknowledged"`
-	Known        int `json:"known"`
-	// Lost counts the ids reported as NOT_FOUND.
+	// Known counts the IDs that a server knows.
+	Known int `json:"known"`
+	// Lost counts the IDs reported as NOT_FOUND.
 	Lost int `json:"lost"`
-	// Failed counts the ids without a response.
-	Failed     int            `json:"failed"`
-	Duplicates int            `json:"duplicates"`
-	States     map[string]int `json:"states"`
+	// Failed counts the IDs without a response.
+	Failed int `json:"failed"`
+	// Duplicates counts the submissions that got the ID of an earlier one.
+	Duplicates int `json:"duplicates"`
+	// States counts the known drivers by state.
+	States map[string]int `json:"states"`
 }
 
-// MayBeForgotten reports whether the lost drivers may only have left the server's history. A server forgets
-// finished drivers only to make room for others, so some of those are known in that case.
+// MayBeForgotten reports whether the lost drivers may only have dropped out of the server's history. A server forgets
+// finished drivers only to make room for other finished ones, so in that case some of the known drivers have ended.
 func (v *Verification) MayBeForgotten() bool {
 	return v.Lost > 0 && v.States["FINISHED"]+v.States["FAILED"]+v.States["KILLED"]+v.States["ERROR"] > 0
 }
 
-// Verify queries every id on cfg's servers, because an acknowledgement is worthless if the
-// driver is gone afterwards. If a server retains fewer finished drivers than were submitted,
-// it legitimately forgets some: see spark.mesos.retainedDrivers.
+// Verify checks that the servers of cfg still know every acknowledged submission in ids. If a server retains fewer
+// finished drivers than were submitted, it legitimately forgets some: see spark.mesos.retainedDrivers.
 func Verify(ctx context.Context, cfg Config, ids []string) (*Verification, error) {
+	// Only the connection settings matter here. Replace the mode and the load with ones that pass validation.
 	cfg.Mode, cfg.Load = Submit, Load{Clients: 8, Count: 1}
-	cfg, err := cfg.complete()
+	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
@@ -140,31 +145,32 @@ func Verify(ctx context.Context, cfg Config, ids []string) (*Verification, error
 	v.Duplicates = v.Acknowledged - len(ids)
 	if len(ids) > 0 {
 		var mu sync.Mutex
-		Load{Clients: cfg.Clients, Count: len(ids)}.Run(ctx, func(i int) Client { return &verifier{cfg.client(i), ids, &mu, v} })
+		Load{Clients: cfg.Clients, Count: len(ids)}.Run(ctx, func(i int) Client { return &verifier{cfg.newClient(i), ids, &mu, v} })
 	}
 	v.Failed = len(ids) - v.Known - v.Lost // including those that were not queried before ctx was done
 	return v, nil
 }
 
+// verifier is the Client of Verify. Request n asks for the status of ids[n-1].
 type verifier struct {
 	*client
-	ids []string
-	mu  *sync.Mutex
-	v   *Verification
+	ids    []string
+	mu     *sync.Mutex // guards result; all verifiers share both
+	result *Verification
 }
 
 // Send implements Client.
-func (c *verifier) Send(ctx context.Context, n int) (string, error) {
-	r, err := c.queryWithRetries(ctx, c.ids[n-1])
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (v *verifier) Send(ctx context.Context, n int) (string, error) {
+	r, err := v.queryWithRetries(ctx, v.ids[n-1])
+	v.mu.Lock()
+	defer v.mu.Unlock()
 	switch {
-	case err != nil:
+	case err != nil: // Verify counts it as failed
 	case r.DriverState == "NOT_FOUND":
-		c.v.Lost++
+		v.result.Lost++
 	default:
-		c.v.Known++
-		c.v.States[r.state()]++
+		v.result.Known++
+		v.result.States[r.state()]++
 	}
 	return "", err
 }

@@ -12,52 +12,59 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// agent runs tasks. The fields in the first block belong to the agent itself and
-// survive master failovers; those in the second are the leading master's view of
-// it.
+// This file has an agent's state, its handling of the master's requests, and its restarts. Except for the exported
+// methods, addAgent and withAgent, the methods that use the agent's state expect Mesos.mu to be held.
+
+// agent is a Mesos agent, together with the leading master's view of it. The fields are guarded by Mesos.mu, except for
+// endpoint and for those that never change.
 type agent struct {
-	m          *Mesos
-	id         string
-	number     int // starting at 1
-	hostname   string
-	total      mesos.Resources
-	attributes []mesos.Attribute
-	runs       map[runKey]*run
-	past       []*run // command tasks, ended and acknowledged, oldest first
-	executors  map[executorKey]*executor
-	pastExecs  []*executor
-	frameworks map[string]*mesos.FrameworkInfo // those with runs or executors
-	// partitioned disconnects the agent from all masters.
-	partitioned bool
-	draining    bool // by an operator
-	drainingAt  time.Time
-	deactivated bool // by an operator; its tasks keep running
-	phase       agentPhase
-	recovery    *timer // runs while recovering
-	endpoint    endpoint
+	// The agent's own state, which survives master failovers.
+	m                  *Mesos
+	id                 string
+	number             int // starts at 1, as in slave(1)
+	hostname           string
+	total              mesos.Resources
+	attributes         []mesos.Attribute
+	tasks              map[taskKey]*agentTask // not ended, or with unacknowledged updates
+	completedTasks     []*agentTask           // command tasks, ended and acknowledged, oldest first
+	executors          map[executorKey]*executor
+	completedExecutors []*executor                     // oldest first
+	frameworks         map[string]*mesos.FrameworkInfo // those with tasks or executors on this agent
+	partitioned        bool                            // it cannot reach any master
+	draining           bool                            // an operator has had its tasks killed; it gets no offers
+	drainingAt         time.Time
+	deactivated        bool // an operator has stopped its offers; its tasks keep running
+	phase              agentPhase
+	recoveryTimer      *timer // ends the wait for executors in agentRecovering
+	endpoint           endpoint
 
-	registered   bool // listed by the master
-	connected    bool // reachable from the master
-	registeredAt time.Time
-	known        map[executorKey]*executor
-	used         mesos.Resources // by running tasks and known executors
-	offered      mesos.Resources
-	pendingKills []pendingKill // requested while the agent was disconnected
+	// The leading master's view of the agent.
+	registered     bool // listed by the master
+	connected      bool // reachable from the master
+	registeredAt   time.Time
+	knownExecutors map[executorKey]*executor // those whose resources the master counts as used
+	used           mesos.Resources           // by running tasks and known executors
+	offered        mesos.Resources
+	pendingKills   []pendingKill // requested while the agent was disconnected
 
-	unavailable *mesos.Unavailability
-	inverse     map[string]*inverse // by framework
+	// Maintenance; see maintenance.go.
+	unavailability *mesos.Unavailability    // nil unless maintenance is scheduled
+	inverseOffers  map[string]*inverseOffer // by framework ID
 }
 
+// The IDs of tasks and executors are unique only within their framework.
 type (
-	runKey      struct{ framework, task string }
+	taskKey     struct{ framework, task string }
 	executorKey struct{ framework, executor string }
 )
 
+// pendingKill is a KILL that the master passes on when the task's agent re-registers.
 type pendingKill struct {
 	framework, task string
 	policy          *mesos.KillPolicy
 }
 
+// addAgent creates the agent at index i and registers it.
 func (m *Mesos) addAgent(i int) error {
 	hostname, total, attributes, err := m.opts.agentSpec(i)
 	if err != nil {
@@ -68,15 +75,18 @@ func (m *Mesos) addAgent(i int) error {
 	a := &agent{
 		m: m, id: fmt.Sprintf("%s-S%d", m.master.id, i), number: i + 1, hostname: hostname,
 		total: total, attributes: attributes,
-		runs: map[runKey]*run{}, executors: map[executorKey]*executor{}, known: map[executorKey]*executor{}, frameworks: map[string]*mesos.FrameworkInfo{},
+		tasks: map[taskKey]*agentTask{}, executors: map[executorKey]*executor{},
+		knownExecutors: map[executorKey]*executor{}, frameworks: map[string]*mesos.FrameworkInfo{},
 	}
 	m.agents, m.agentsByID[a.id] = append(m.agents, a), a
 	m.reregister(a)
 	return nil
 }
 
+// agent returns the agent with this ID, or nil.
 func (m *Mesos) agent(id string) *agent { return m.agentsByID[id] }
 
+// free returns the resources that are neither used nor offered.
 func (a *agent) free() mesos.Resources {
 	return a.total.Minus(a.used...).Minus(a.offered...)
 }
@@ -87,43 +97,44 @@ func (a *agent) pid() string {
 	return fmt.Sprintf("slave(%d)@%s", a.number, a.m.servers[0].addr)
 }
 
+// url returns the address of the agent's endpoints, as offers carry it.
 func (a *agent) url() *mesos.URL {
 	path := fmt.Sprintf("/slave(%d)", a.number)
 	return &mesos.URL{Scheme: "http", Address: address(a.m.servers[0].addr), Path: &path}
 }
 
-// launch starts a task without blocking. For a task with an executor,
-// newExecutor says whether the master expects a new one.
+// launch starts a task without blocking. For a task with an executor, newExecutor says whether the master expects a new
+// executor to be started.
 func (a *agent) launch(f *framework, t *task, newExecutor bool) {
-	r := &run{info: t.info, resources: t.resources, state: mesos.TASK_STAGING, started: time.Now()}
+	at := &agentTask{info: t.info, resources: t.resources, state: mesos.TASK_STAGING, started: time.Now()}
 	a.frameworks[f.id] = f.info
-	a.runs[runKey{f.id, t.id()}] = r
-	r.user = userOf(f, t.info)
-	if a.lacksUser(r.user) {
-		a.dropForUser(f, r)
+	a.tasks[taskKey{f.id, t.id()}] = at
+	at.user = taskUser(f, t.info)
+	if a.lacksUser(at.user) {
+		a.dropForMissingUser(f, at)
 		return
 	}
 	if t.info.Executor != nil {
-		a.launchOnExecutor(f, t, r, newExecutor)
+		a.launchOnExecutor(f, t, at, newExecutor)
 		return
 	}
-	r.container = a.newContainer(f.id, t.id(), t.role)
-	a.m.begin(r)
+	at.container = a.newContainer(f.id, t.id(), t.role)
+	a.m.startCommandTask(at)
 }
 
-// kill stops a task that the agent knows. For any other task, the terminal update is already on its way.
+// kill kills a task, if the agent still has it. The agent forgets a task only after it has ended.
 func (a *agent) kill(frameworkID, taskID string, policy *mesos.KillPolicy) {
-	if r := a.runs[runKey{frameworkID, taskID}]; r != nil {
-		r.kill(policy)
+	if at := a.tasks[taskKey{frameworkID, taskID}]; at != nil {
+		at.kill(policy)
 	}
 }
 
-// shutdownFramework ends all tasks and executors of a removed framework, without
-// updates, because nobody would receive them.
+// shutdownFramework ends all tasks and executors of a framework on this agent. It sends no status updates, because the
+// framework has been removed, or has been told already that the tasks are lost.
 func (a *agent) shutdownFramework(id string) {
-	for key, r := range a.runs {
+	for key, at := range a.tasks {
 		if key.framework == id {
-			r.abandon()
+			at.abandon()
 		}
 	}
 	for key, e := range a.executors {
@@ -131,25 +142,27 @@ func (a *agent) shutdownFramework(id string) {
 			e.abandon()
 		}
 	}
-	a.forgetIdle(id)
+	a.removeIdleFramework(id)
 }
 
-// userOf returns the Unix user that a real agent would run a task as.
-func userOf(f *framework, t *mesos.TaskInfo) string {
+// taskUser returns the Unix user that a real agent would run a task as.
+func taskUser(f *framework, t *mesos.TaskInfo) string {
 	return cmp.Or(t.GetCommand().GetUser(), t.GetExecutor().GetCommand().GetUser(), f.info.User)
 }
 
+// lacksUser reports whether user is among the agent's AgentOptions.MissingUsers.
 func (a *agent) lacksUser(user string) bool {
 	all := a.m.opts.AgentOptions
 	return a.number <= len(all) && slices.Contains(all[a.number-1].MissingUsers, user)
 }
 
-// dropForUser ends a task whose user the agent lacks.
-func (a *agent) dropForUser(f *framework, r *run) {
-	key := executorKey{f.id, cmp.Or(r.info.GetExecutor().GetExecutorID().Value, r.id())}
-	a.drop(f, key, r, fmt.Sprintf("Failed to create executor directory '%s': Failed to chown directory to '%s': No such user '%[2]s'",
-		a.sandbox(f.id, key.executor, uuid.NewString()), r.user))
-	if r.info.Executor != nil {
+// dropForMissingUser ends a task whose user the agent lacks, with the message of a real agent that cannot create the
+// sandbox.
+func (a *agent) dropForMissingUser(f *framework, at *agentTask) {
+	key := executorKey{f.id, cmp.Or(at.info.GetExecutor().GetExecutorID().Value, at.id())}
+	a.dropTask(f, key, at, fmt.Sprintf("Failed to create executor directory '%s': Failed to chown directory to '%s': No such user '%[2]s'",
+		a.sandbox(f.id, key.executor, uuid.NewString()), at.user))
+	if at.info.Executor != nil {
 		a.m.sendFailure(f, a, key.executor, unknownStatus)
 	}
 }
@@ -158,9 +171,9 @@ func (a *agent) dropForUser(f *framework, r *run) {
 type agentPhase int
 
 const (
-	agentUp agentPhase = iota
-	agentDown
-	agentRecovering // waits for its executors before it re-registers
+	agentUp         agentPhase = iota // registered, or able to register
+	agentDown                         // stopped by StopAgent
+	agentRecovering                   // waits for its executors before it re-registers
 )
 
 // StopAgent kills an agent's process, like kill -9: its offers are rescinded, and its executors lose their
@@ -175,7 +188,7 @@ func (m *Mesos) StopAgent(id string) error {
 			return
 		}
 		m.log.Info("agent stopped", "agent", id)
-		m.cancel(a.recovery)
+		m.cancelTimer(a.recoveryTimer)
 		a.phase, a.connected = agentDown, false
 		m.rescindAll(a)
 		for id, info := range a.frameworks {
@@ -184,10 +197,11 @@ func (m *Mesos) StopAgent(id string) error {
 				a.shutdownFramework(id)
 			}
 		}
-		for _, r := range a.runs {
-			if r.exec == nil && r.proc == nil && !r.exited && !m.opts.Simulated {
-				r.interrupted = true
-				r.cancel()
+		// Command tasks that have no process yet are still being prepared, and do not survive.
+		for _, at := range a.tasks {
+			if at.executor == nil && at.proc == nil && !at.exited && !m.opts.Simulated {
+				at.interrupted = true
+				at.cancel()
 			}
 		}
 		for _, e := range a.executors {
@@ -221,11 +235,11 @@ func (m *Mesos) StartAgent(id string) error {
 			e.recover()
 		}
 		a.phase = agentRecovering
-		a.recovery = m.after(m.opts.ExecutorReregistrationTimeout, func() {
+		a.recoveryTimer = m.after(m.opts.ExecutorReregistrationTimeout, func() {
 			a.expireLostExecutors()
-			a.recoveryDone()
+			a.finishRecovery()
 		})
-		a.recoveredAll()
+		a.maybeFinishRecovery()
 	})
 	if notFound != nil {
 		return notFound
@@ -241,10 +255,10 @@ func (m *Mesos) RestartAgent(id string) error {
 	return m.StartAgent(id)
 }
 
-// recover restores an executor that a restarted agent has found in its work
-// directory.
+// recover restores an executor that a restarted agent has found in its work directory. One that exited while the agent
+// was down is reported now, and one that is running must subscribe again.
 func (e *executor) recover() {
-	e.agent.m.cancel(e.registration)
+	e.agent.m.cancelTimer(e.registrationTimer)
 	switch {
 	case e.exited && e.state != terminated:
 		e.terminate()
@@ -253,25 +267,27 @@ func (e *executor) recover() {
 		e.remove()
 	case e.state == running:
 		e.state = registering
-		for _, r := range e.tasks {
-			r.queued = false // the executor will report whether it was delivered
+		for _, at := range e.tasks {
+			at.queued = false // the executor will report whether it was delivered
 		}
 	}
 }
 
-// recoveredAll completes the recovery once every executor has reconnected.
-func (a *agent) recoveredAll() {
+// maybeFinishRecovery finishes the recovery if no executor has yet to subscribe.
+func (a *agent) maybeFinishRecovery() {
 	for _, e := range a.executors {
 		if e.state == registering {
 			return
 		}
 	}
-	a.recoveryDone()
+	a.finishRecovery()
 }
 
-func (a *agent) recoveryDone() {
+// finishRecovery ends the recovery of a restarted agent, which then re-registers. It does nothing if the agent is not
+// recovering.
+func (a *agent) finishRecovery() {
 	if a.phase == agentRecovering {
-		a.m.cancel(a.recovery)
+		a.m.cancelTimer(a.recoveryTimer)
 		a.phase = agentUp
 		a.m.reregister(a)
 	}
@@ -293,6 +309,8 @@ func (a *agent) expireLostExecutors() {
 	}
 }
 
+// withAgent calls f for the agent with this ID, with mu held. It returns an error if there is no such agent, or if it
+// is marked gone.
 func (m *Mesos) withAgent(id string, f func(*agent)) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -304,6 +322,7 @@ func (m *Mesos) withAgent(id string, f func(*agent)) error {
 	return nil
 }
 
+// address converts host:port, which must be valid, to a Mesos address. The host serves as both name and IP address.
 func address(hostport string) mesos.Address {
 	host, port, _ := net.SplitHostPort(hostport)
 	n, _ := strconv.Atoi(port)

@@ -10,109 +10,116 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// run is a task on its agent, with its unacknowledged updates. The fields are
-// guarded by Mesos.mu.
+// This file has the agent's side of a task. For a command task, it also does the work of Mesos' command executor: one
+// goroutine prepares the sandbox, starts the process and waits for it. That goroutine takes Mesos.mu for each change of
+// state, and releases it for anything slow. The methods of agentTask expect mu to be held.
+
+// agentTask is a task on its agent, with its unacknowledged status updates. The fields are guarded by Mesos.mu.
 //
-// A command task runs in its own container, directly under this type, which
-// replaces Mesos' command executor. A task with an executor shares the
-// executor's container, and the executor runs it: see executor.go.
-type run struct {
+// A command task has a container of its own. A task with an executor shares the executor's container, and the executor
+// runs it; see executor.go.
+type agentTask struct {
 	*container
-	exec      *executor // nil for a command task
+	executor  *executor // nil for a command task
 	info      *mesos.TaskInfo
 	resources mesos.Resources
-	user      string // that a real agent would run it as
+	user      string // the Unix user that a real agent would run it as
 
-	state          mesos.TaskState
+	state          mesos.TaskState // the latest, even if its update has not been sent yet
 	started, ended time.Time
-	pending        []*mesos.TaskStatus
-	retry          *timer
-	orphan         bool // its framework has been removed: no updates
+	pending        []*mesos.TaskStatus // unacknowledged updates, oldest first; see status_updates.go
+	retryTimer     *timer              // repeats the first pending update
+	orphan         bool                // its framework has been shut down, so it sends no updates
 
 	// For tasks of an executor:
-	queued   bool            // not delivered to it yet
-	received map[string]bool // UUIDs of its updates
+	queued   bool            // not delivered to the executor yet
+	received map[string]bool // UUIDs of the executor's updates, to recognize repeated ones
 
 	// For command tasks:
-	killed      bool // by KILL, because its framework was removed, or after its time limit
-	expired     bool
-	interrupted bool   // its agent was stopped before it had started
-	killTimer   *timer // SIGKILL
-	killAt      time.Time
-	exit        *syscall.WaitStatus // set by EndTask
+	killed      bool                // by KILL, because its framework was removed, or after its time limit
+	expired     bool                // it was killed at its max_completion_time
+	interrupted bool                // its agent was stopped before its process had started
+	killTimer   *timer              // sends SIGKILL at killAt
+	killAt      time.Time           // end of the grace period
+	forcedExit  *syscall.WaitStatus // set by EndTask; replaces the status of the process
 }
 
-func (r *run) id() string { return r.info.TaskID.Value }
+func (at *agentTask) id() string { return at.info.TaskID.Value }
 
-// over reports whether all processes of the task have ended.
-func (r *run) over() bool {
-	if r.exec != nil {
-		return terminal(r.state)
+// hasEnded reports whether the task is over: its executor has reported a terminal state or, for a command task, its
+// process has exited.
+func (at *agentTask) hasEnded() bool {
+	if at.executor != nil {
+		return isTerminal(at.state)
 	}
-	return r.exited
+	return at.exited
 }
 
-func (r *run) containerStatus() *mesos.ContainerStatus {
-	if r.queued {
+// containerStatus returns the container's status for an update, or nil if the task is still queued or the container has
+// no process.
+func (at *agentTask) containerStatus() *mesos.ContainerStatus {
+	if at.queued {
 		return nil
 	}
-	return r.status()
+	return at.status()
 }
 
-// begin starts the goroutine that runs the task.
-func (m *Mesos) begin(r *run) {
+// startCommandTask starts the goroutine that runs a command task. The caller holds mu.
+func (m *Mesos) startCommandTask(at *agentTask) {
 	if m.closed {
 		return
 	}
 	ctx, cancel := context.WithCancel(m.ctx)
-	r.cancel = cancel
-	m.work.Go(func() {
+	at.cancel = cancel
+	m.wg.Go(func() {
 		defer cancel()
 		if m.opts.Simulated {
-			m.simulate(ctx, r)
-		} else if m.prepare(ctx, r) {
-			m.execute(r)
+			m.simulate(ctx, at)
+		} else if m.prepareTask(ctx, at) {
+			m.execute(at)
 		}
 	})
 }
 
-// simulate reports a task as running until it is killed or ended.
-func (m *Mesos) simulate(ctx context.Context, r *run) {
+// simulate reports a task as running, without a process, until a kill or EndTask cancels ctx.
+func (m *Mesos) simulate(ctx context.Context, at *agentTask) {
 	m.mu.Lock()
-	r.report(mesos.TASK_RUNNING, mesos.SOURCE_EXECUTOR, nil, "")
+	at.report(mesos.TASK_RUNNING, mesos.SOURCE_EXECUTOR, nil, "")
 	m.mu.Unlock()
 	<-ctx.Done()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	r.exited = true
-	if r.exit != nil {
-		r.finishWith(*r.exit)
+	at.exited = true
+	if at.forcedExit != nil {
+		at.finishWith(*at.forcedExit)
 		return
 	}
-	r.finish(mesos.TASK_KILLED, mesos.SOURCE_EXECUTOR, nil, "Command terminated")
+	at.finish(mesos.TASK_KILLED, mesos.SOURCE_EXECUTOR, nil, "Command terminated")
 }
 
-// prepare creates the sandbox. If it fails, the task does not run.
-func (m *Mesos) prepare(ctx context.Context, r *run) bool {
-	err := unsupported(r.info.Container)
+// prepareTask creates the task's sandbox and fetches its files, and reports whether the task should run. If the
+// preparation fails, or the task was killed or its agent stopped in the meantime, prepareTask sends the terminal
+// update.
+func (m *Mesos) prepareTask(ctx context.Context, at *agentTask) bool {
+	err := checkContainerSupported(at.info.Container)
 	if err == nil {
-		err = r.prepare(ctx, r.info.Command, r.info.Container)
+		err = at.prepare(ctx, at.info.Command, at.info.Container)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
-	case r.killed:
-		r.exited = true
-		r.finish(mesos.TASK_KILLED, mesos.SOURCE_AGENT, mesos.REASON_TASK_KILLED_DURING_LAUNCH.Enum(),
+	case at.killed:
+		at.exited = true
+		at.finish(mesos.TASK_KILLED, mesos.SOURCE_AGENT, mesos.REASON_TASK_KILLED_DURING_LAUNCH.Enum(),
 			"Killed before delivery to the executor")
-	case r.interrupted:
-		r.exited = true
-		r.finish(mesos.TASK_FAILED, mesos.SOURCE_AGENT, mesos.REASON_EXECUTOR_TERMINATED.Enum(), "Executor terminated")
+	case at.interrupted:
+		at.exited = true
+		at.finish(mesos.TASK_FAILED, mesos.SOURCE_AGENT, mesos.REASON_EXECUTOR_TERMINATED.Enum(), "Executor terminated")
 	case err != nil:
-		r.exited = true
-		m.log.Info("launch failed", "task", r.id(), "err", err)
-		r.note(err)
-		r.finish(mesos.TASK_FAILED, mesos.SOURCE_AGENT, mesos.REASON_CONTAINER_LAUNCH_FAILED.Enum(),
+		at.exited = true
+		m.log.Info("launch failed", "task", at.id(), "err", err)
+		at.writeLaunchError(err)
+		at.finish(mesos.TASK_FAILED, mesos.SOURCE_AGENT, mesos.REASON_CONTAINER_LAUNCH_FAILED.Enum(),
 			"Failed to launch container: "+err.Error())
 	default:
 		return true
@@ -120,94 +127,97 @@ func (m *Mesos) prepare(ctx context.Context, r *run) bool {
 	return false
 }
 
-// execute runs the command until it ends.
-func (m *Mesos) execute(r *run) {
+// execute starts the process of a prepared task, waits for it, and sends the updates from TASK_STARTING to the terminal
+// one.
+func (m *Mesos) execute(at *agentTask) {
 	m.mu.Lock()
-	extra := map[string]string{"MESOS_TASK_ID": r.id(), "MESOS_AGENT_ID": r.agent.id,
-		"MESOS_CONTAINER_ID": r.containerID, "MESOS_ALLOCATION_ROLE": r.role}
-	if r.agent.frameworks[r.frameworkID].GetCheckpoint() {
+	extra := map[string]string{"MESOS_TASK_ID": at.id(), "MESOS_AGENT_ID": at.agent.id,
+		"MESOS_CONTAINER_ID": at.containerID, "MESOS_ALLOCATION_ROLE": at.role}
+	if at.agent.frameworks[at.frameworkID].GetCheckpoint() {
 		extra["MESOS_CHECKPOINT"] = "1"
 	}
 	m.mu.Unlock()
-	spec, err := r.process(r.info.Command, extra)
+	spec, err := at.processSpec(at.info.Command, extra)
 	m.mu.Lock()
-	r.report(mesos.TASK_STARTING, mesos.SOURCE_EXECUTOR, nil, "")
+	at.report(mesos.TASK_STARTING, mesos.SOURCE_EXECUTOR, nil, "")
 	m.mu.Unlock()
 	var p process
 	if err == nil {
-		p, err = m.start(withinLimit(spec, r.info))
+		p, err = m.startProcess(enforceArgLimit(spec, at.info))
 	}
 	m.mu.Lock()
 	if err != nil {
-		r.exited = true
-		r.finish(mesos.TASK_FAILED, mesos.SOURCE_EXECUTOR, nil, "Failed to launch: "+err.Error())
+		at.exited = true
+		at.finish(mesos.TASK_FAILED, mesos.SOURCE_EXECUTOR, nil, "Failed to launch: "+err.Error())
 		m.mu.Unlock()
 		return
 	}
-	r.proc, r.pid = p, p.id()
-	if r.killed { // requested during the start
-		r.terminate()
+	at.proc, at.pid = p, p.id()
+	// A kill that arrived during the start found no process to signal.
+	if at.killed {
+		at.terminate()
 	} else {
-		r.report(mesos.TASK_RUNNING, mesos.SOURCE_EXECUTOR, nil, "")
+		at.report(mesos.TASK_RUNNING, mesos.SOURCE_EXECUTOR, nil, "")
 	}
-	limit := m.limitTime(r)
+	completionTimer := m.armCompletionTimer(at)
 	m.mu.Unlock()
 
-	dontKill := context.AfterFunc(m.ctx, func() { p.signal(syscall.SIGKILL) })
+	stopKillOnClose := context.AfterFunc(m.ctx, func() { p.signal(syscall.SIGKILL) })
 	status := p.wait()
-	dontKill()
+	stopKillOnClose()
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.cancel(limit)
-	r.exited = true
-	m.cancel(r.killTimer)
-	if r.exit != nil {
-		status = *r.exit
+	m.cancelTimer(completionTimer)
+	at.exited = true
+	m.cancelTimer(at.killTimer)
+	if at.forcedExit != nil {
+		status = *at.forcedExit
 	}
-	r.finishWith(status)
+	at.finishWith(status)
 }
 
-// finishWith reports the end of the command.
-func (r *run) finishWith(status syscall.WaitStatus) {
-	r.agent.m.log.Info("task ended", "task", r.id(), "status", describe(status))
+// finishWith sends the terminal update for a command that has exited with this status.
+func (at *agentTask) finishWith(status syscall.WaitStatus) {
+	at.agent.m.log.Info("task ended", "task", at.id(), "status", describeExit(status))
 	switch {
-	case r.expired:
-		r.finish(mesos.TASK_FAILED, mesos.SOURCE_EXECUTOR, mesos.REASON_MAX_COMPLETION_TIME_REACHED.Enum(), describe(status))
-	case r.killed:
-		r.finish(mesos.TASK_KILLED, mesos.SOURCE_EXECUTOR, nil, describe(status))
+	case at.expired:
+		at.finish(mesos.TASK_FAILED, mesos.SOURCE_EXECUTOR, mesos.REASON_MAX_COMPLETION_TIME_REACHED.Enum(), describeExit(status))
+	case at.killed:
+		at.finish(mesos.TASK_KILLED, mesos.SOURCE_EXECUTOR, nil, describeExit(status))
 	case status.ExitStatus() == 0:
-		r.finish(mesos.TASK_FINISHED, mesos.SOURCE_EXECUTOR, nil, describe(status))
+		at.finish(mesos.TASK_FINISHED, mesos.SOURCE_EXECUTOR, nil, describeExit(status))
 	default:
-		r.finish(mesos.TASK_FAILED, mesos.SOURCE_EXECUTOR, nil, describe(status))
+		at.finish(mesos.TASK_FAILED, mesos.SOURCE_EXECUTOR, nil, describeExit(status))
 	}
 }
 
-// finish reports the final state. If the framework has been removed, it also
-// forgets the run.
-func (r *run) finish(state mesos.TaskState, source mesos.TaskStatus_Source, reason *mesos.TaskStatus_Reason, message string) {
-	r.report(state, source, reason, message)
-	if r.orphan {
-		r.agent.forget(r)
+// finish sends the terminal update of a command task. An orphan is completed at once, because no acknowledgment will
+// come.
+func (at *agentTask) finish(state mesos.TaskState, source mesos.TaskStatus_Source, reason *mesos.TaskStatus_Reason, message string) {
+	at.report(state, source, reason, message)
+	if at.orphan {
+		at.agent.completeTask(at)
 	}
 }
 
-// limitTime enforces a task's max_completion_time.
-func (m *Mesos) limitTime(r *run) *timer {
-	limit := r.info.GetMaxCompletionTime()
+// armCompletionTimer returns a timer that kills the task at its max_completion_time, or nil if it has none. The caller
+// holds mu.
+func (m *Mesos) armCompletionTimer(at *agentTask) *timer {
+	limit := at.info.GetMaxCompletionTime()
 	if limit == nil {
 		return nil
 	}
 	return m.after(time.Duration(limit.Nanoseconds), func() {
-		if !r.exited && !r.killed {
-			r.killed, r.expired = true, true
-			r.signal(syscall.SIGKILL)
+		if !at.exited && !at.killed {
+			at.killed, at.expired = true, true
+			at.signal(syscall.SIGKILL)
 		}
 	})
 }
 
-// describe returns Mesos' text for the end of a command (stout's WSTRINGIFY).
-func describe(s syscall.WaitStatus) string {
+// describeExit returns Mesos' text for the end of a command (stout's WSTRINGIFY).
+func describeExit(s syscall.WaitStatus) string {
 	if s.Signaled() {
 		name := s.Signal().String()
 		return "Command terminated with signal " + strings.ToUpper(name[:1]) + name[1:]
@@ -215,64 +225,69 @@ func describe(s syscall.WaitStatus) string {
 	return fmt.Sprintf("Command exited with status %d", s.ExitStatus())
 }
 
-// kill sends SIGTERM to all of a run's processes, and SIGKILL after a grace period. A second kill can only shorten
-// the grace period.
-func (r *run) kill(policy *mesos.KillPolicy) {
-	if r.over() {
+// kill forwards a kill to the task's executor. For a command task, it sends SIGTERM to all of its processes, and
+// SIGKILL after a grace period. The period is that of policy, or else of the task, or else of the options. A second
+// kill can only shorten it.
+func (at *agentTask) kill(policy *mesos.KillPolicy) {
+	if at.hasEnded() {
 		return
 	}
-	if r.exec != nil {
-		r.exec.kill(r, policy)
+	if at.executor != nil {
+		at.executor.kill(at, policy)
 		return
 	}
-	grace := r.agent.m.opts.KillGracePeriod
-	for _, p := range []*mesos.KillPolicy{policy, r.info.KillPolicy} {
+	grace := at.agent.m.opts.KillGracePeriod
+	for _, p := range []*mesos.KillPolicy{policy, at.info.KillPolicy} {
 		if p.GetGracePeriod() != nil {
 			grace = max(0, time.Duration(p.GetGracePeriod().Nanoseconds))
 			break
 		}
 	}
-	at := time.Now().Add(grace)
-	first := !r.killed
-	if first || at.Before(r.killAt) {
-		r.killAt = at
+	deadline := time.Now().Add(grace)
+	first := !at.killed
+	if first || deadline.Before(at.killAt) {
+		at.killAt = deadline
 	}
-	r.killed = true
-	if r.proc == nil {
-		r.cancel()
+	at.killed = true
+	if at.proc == nil {
+		at.cancel() // the task's goroutine sees killed, and sends the update
 		return
 	}
 	if first {
-		r.terminate()
+		at.terminate()
 	} else {
-		r.armSIGKILL()
+		at.armSIGKILL()
 	}
 }
 
-func (r *run) terminate() {
-	info := r.agent.frameworks[r.frameworkID]
-	if info != nil && (&framework{info: info}).can(mesos.FrameworkInfo_Capability_TASK_KILLING_STATE) {
-		r.report(mesos.TASK_KILLING, mesos.SOURCE_EXECUTOR, nil, "")
+// terminate sends SIGTERM and starts the grace period. Frameworks with the capability TASK_KILLING_STATE get
+// TASK_KILLING.
+func (at *agentTask) terminate() {
+	info := at.agent.frameworks[at.frameworkID]
+	if info != nil && (&framework{info: info}).hasCapability(mesos.FrameworkInfo_Capability_TASK_KILLING_STATE) {
+		at.report(mesos.TASK_KILLING, mesos.SOURCE_EXECUTOR, nil, "")
 	}
-	r.signal(syscall.SIGTERM)
-	r.armSIGKILL()
+	at.signal(syscall.SIGTERM)
+	at.armSIGKILL()
 }
 
-func (r *run) armSIGKILL() {
-	m := r.agent.m
-	m.cancel(r.killTimer)
-	r.killTimer = m.after(time.Until(r.killAt), func() { r.signal(syscall.SIGKILL) })
+// armSIGKILL schedules SIGKILL for killAt, replacing an earlier timer.
+func (at *agentTask) armSIGKILL() {
+	m := at.agent.m
+	m.cancelTimer(at.killTimer)
+	at.killTimer = m.after(time.Until(at.killAt), func() { at.signal(syscall.SIGKILL) })
 }
 
-// abandon kills a run whose framework has been removed.
-func (r *run) abandon() {
-	r.orphan = true
-	r.pending = nil
-	r.agent.m.cancel(r.retry)
+// abandon makes the task an orphan, because its framework is being shut down, and discards its pending updates. It
+// kills a command task. An executor stops its own tasks, or takes them down with it.
+func (at *agentTask) abandon() {
+	at.orphan = true
+	at.pending = nil
+	at.agent.m.cancelTimer(at.retryTimer)
 	switch {
-	case r.over():
-		r.agent.forget(r)
-	case r.exec == nil:
-		r.kill(nil)
-	} // an executor stops its own tasks, or takes them down with it
+	case at.hasEnded():
+		at.agent.completeTask(at)
+	case at.executor == nil:
+		at.kill(nil)
+	}
 }

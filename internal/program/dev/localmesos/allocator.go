@@ -13,6 +13,10 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
+// The allocator offers the agents' free resources to the frameworks. It runs on one goroutine, which sleeps until
+// something may have changed what can be offered. Except for allocateLoop, allocate and wakeAllocator, the methods in
+// this file expect Mesos.mu to be held.
+
 // offer is an outstanding offer: its resources are offered to nobody else.
 type offer struct {
 	id        string
@@ -22,16 +26,15 @@ type offer struct {
 	resources mesos.Resources
 }
 
-// filter withholds declined resources from a framework: any subset of them, on
-// that agent and in that role, until it expires.
+// filter withholds declined resources from a framework until it expires. It applies to one agent and one role, and to
+// any subset of the resources, so the framework gets an offer again as soon as more is free.
 type filter struct {
 	role      string
 	resources mesos.Resources
 	until     time.Time
 }
 
-// wakeAllocator requests a round of offers; several requests may share one
-// round.
+// wakeAllocator requests a round of offers. It never blocks, and several requests may share one round.
 func (m *Mesos) wakeAllocator() {
 	select {
 	case m.wakeup <- struct{}{}:
@@ -39,6 +42,8 @@ func (m *Mesos) wakeAllocator() {
 	}
 }
 
+// allocateLoop runs a round of offers after each wake-up, at least Options.AllocationInterval apart, until the Mesos is
+// closed.
 func (m *Mesos) allocateLoop() {
 	pause := time.NewTimer(0)
 	defer pause.Stop()
@@ -58,27 +63,27 @@ func (m *Mesos) allocateLoop() {
 	}
 }
 
-// client is a framework in one of its roles.
-type client struct {
+// allocClient is a framework in one of its roles, which is the unit that resources are offered to.
+type allocClient struct {
 	framework *framework
 	role      string
 }
 
-// allocate offers the free resources. Agents come in random order. Of the
-// frameworks that may use an agent's resources, the one with the lowest share
-// gets them all, like in Mesos' hierarchical allocator without quotas.
+// allocate runs one round of offers. It visits the agents in random order. Of the frameworks that may use an agent's
+// resources, the one with the lowest share gets them all, as in Mesos' hierarchical allocator without quotas.
 //
-// It takes the lock for a few agents at a time, so that calls don't wait for a round over thousands.
+// It holds mu for only a few agents at a time, so that calls don't wait for a round over thousands. The state may
+// therefore change during the round.
 func (m *Mesos) allocate() {
 	const agentsPerLock = 100
-	fresh := map[*framework][]mesos.Offer{}
+	newOffers := map[*framework][]mesos.Offer{}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for order := rand.Perm(len(m.agents)); m.leader >= 0; {
 		n := min(agentsPerLock, len(order))
-		m.offerAgents(order[:n], fresh)
+		m.offerAgents(order[:n], newOffers)
 		if order = order[n:]; len(order) == 0 {
-			m.sendOffers(fresh)
+			m.sendOffers(newOffers)
 			return
 		}
 		m.mu.Unlock()
@@ -87,8 +92,9 @@ func (m *Mesos) allocate() {
 	}
 }
 
-// offerAgents adds offers to fresh for the agents at these positions.
-func (m *Mesos) offerAgents(positions []int, fresh map[*framework][]mesos.Offer) {
+// offerAgents makes offers for the agents at these indexes, and adds them to newOffers. It also sends their inverse
+// offers.
+func (m *Mesos) offerAgents(positions []int, newOffers map[*framework][]mesos.Offer) {
 	clients, sorted := m.clients(), false
 	for _, i := range positions {
 		a := m.agents[i]
@@ -100,8 +106,9 @@ func (m *Mesos) offerAgents(positions []int, fresh map[*framework][]mesos.Offer)
 			continue
 		}
 		free := a.free()
+		// Each offer changes a framework's share, so sort again after an agent that was offered.
 		if !sorted {
-			slices.SortStableFunc(clients, func(x, y client) int { return compareShare(x.framework, y.framework) })
+			slices.SortStableFunc(clients, func(x, y allocClient) int { return compareShare(x.framework, y.framework) })
 			sorted = true
 		}
 		for _, c := range clients {
@@ -109,16 +116,16 @@ func (m *Mesos) offerAgents(positions []int, fresh map[*framework][]mesos.Offer)
 				break
 			}
 			if rs := m.offerable(free, a, c); rs != nil {
-				fresh[c.framework] = append(fresh[c.framework], m.makeOffer(a, c, rs))
+				newOffers[c.framework] = append(newOffers[c.framework], m.makeOffer(a, c, rs))
 				free, sorted = free.Minus(rs...), false
 			}
 		}
 	}
 }
 
-// sendOffers sends the offers of a round, except those that were withdrawn during it.
-func (m *Mesos) sendOffers(fresh map[*framework][]mesos.Offer) {
-	for f, offers := range fresh {
+// sendOffers sends the offers of a round in one event per framework, except those that were removed during the round.
+func (m *Mesos) sendOffers(newOffers map[*framework][]mesos.Offer) {
+	for f, offers := range newOffers {
 		offers = slices.DeleteFunc(offers, func(o mesos.Offer) bool { return m.master.offers[o.ID.Value] == nil })
 		if len(offers) > 0 {
 			m.sendEvent(f, &scheduler.Event{Type: scheduler.Event_OFFERS, Offers: &scheduler.Event_Offers{Offers: offers}})
@@ -126,25 +133,27 @@ func (m *Mesos) sendOffers(fresh map[*framework][]mesos.Offer) {
 	}
 }
 
-func (m *Mesos) clients() (all []client) {
+// clients returns the connected frameworks in each role that they have not suppressed. They are sorted by ID and role,
+// so that ties do not depend on the order of a map.
+func (m *Mesos) clients() (all []allocClient) {
 	for _, f := range m.master.frameworks {
 		if f.stream == nil || !f.stream.isOpen() {
 			continue
 		}
 		for _, role := range f.roles() {
 			if !f.suppressed[role] {
-				all = append(all, client{f, role})
+				all = append(all, allocClient{f, role})
 			}
 		}
 	}
-	slices.SortFunc(all, func(x, y client) int {
+	slices.SortFunc(all, func(x, y allocClient) int {
 		return strings.Compare(x.framework.id+x.role, y.framework.id+y.role)
 	})
 	return all
 }
 
-// compareShare orders by dominant share. The totals are the same for all
-// frameworks, so a fixed ratio of CPUs to memory is enough.
+// compareShare orders frameworks by their dominant share, lowest first. It approximates the cluster's totals with a
+// fixed ratio of 4096 MiB per CPU, and ignores other resources.
 func compareShare(x, y *framework) int {
 	share := func(f *framework) float64 { return max(f.cpus, f.memory/4096) }
 	switch d := share(x) - share(y); {
@@ -156,10 +165,11 @@ func compareShare(x, y *framework) int {
 	return 1
 }
 
-// offerable returns the part of free that may be offered to c now, or nil.
-func (m *Mesos) offerable(free mesos.Resources, a *agent, c client) mesos.Resources {
-	if scalarOf(a.total, "gpus") > 0 && !c.framework.can(mesos.FrameworkInfo_Capability_GPU_RESOURCES) {
-		return nil // reserved for frameworks that can use GPUs
+// offerable returns the part of free that may be offered to c now: what is unreserved or reserved for its role. It
+// returns nil if that is too little for an offer, or if c has declined it.
+func (m *Mesos) offerable(free mesos.Resources, a *agent, c allocClient) mesos.Resources {
+	if scalarOf(a.total, "gpus") > 0 && !c.framework.hasCapability(mesos.FrameworkInfo_Capability_GPU_RESOURCES) {
+		return nil // Mesos keeps agents with GPUs for frameworks that can use them
 	}
 	var rs mesos.Resources
 	for i := range free {
@@ -167,25 +177,29 @@ func (m *Mesos) offerable(free mesos.Resources, a *agent, c client) mesos.Resour
 			rs.Add1(free[i])
 		}
 	}
-	if !allocatable(rs) || c.framework.filtered(a, c.role, rs) {
+	if !isAllocatable(rs) || c.framework.isFiltered(a, c.role, rs) {
 		return nil
 	}
 	return rs
 }
 
-func (f *framework) filtered(a *agent, role string, rs mesos.Resources) bool {
+// isFiltered reports whether a filter withholds rs from the framework. It also drops the agent's expired filters.
+func (f *framework) isFiltered(a *agent, role string, rs mesos.Resources) bool {
 	now := time.Now()
 	f.dropFilters(a, func(x filter) bool { return !x.until.After(now) })
 	return slices.ContainsFunc(f.filters[a], func(x filter) bool { return x.role == role && contains(x.resources, rs) })
 }
 
+// dropFilters removes the framework's filters on a for which drop returns true.
 func (f *framework) dropFilters(a *agent, drop func(filter) bool) {
 	if f.filters[a] = slices.DeleteFunc(f.filters[a], drop); len(f.filters[a]) == 0 {
 		delete(f.filters, a)
 	}
 }
 
-func (m *Mesos) makeOffer(a *agent, c client, rs mesos.Resources) mesos.Offer {
+// makeOffer records an offer of rs to c, and returns it in the form that the framework expects. It does not send the
+// offer.
+func (m *Mesos) makeOffer(a *agent, c allocClient, rs mesos.Resources) mesos.Offer {
 	o := &offer{id: fmt.Sprintf("%s-O%d", m.master.id, m.master.nextOffer),
 		framework: c.framework, agent: a, role: c.role, resources: rs}
 	m.master.nextOffer++
@@ -196,16 +210,15 @@ func (m *Mesos) makeOffer(a *agent, c client, rs mesos.Resources) mesos.Offer {
 		ID: mesos.OfferID{Value: o.id}, FrameworkID: mesos.FrameworkID{Value: c.framework.id},
 		AgentID: mesos.AgentID{Value: a.id}, Hostname: a.hostname, URL: a.url(),
 		Resources: forFramework(rs, c.framework, c.role), Attributes: a.attributes,
-		ExecutorIDs: a.executorIDs(c.framework.id), Unavailability: a.unavailable,
+		ExecutorIDs: a.executorIDs(c.framework.id), Unavailability: a.unavailability,
 	}
-	if c.framework.can(mesos.FrameworkInfo_Capability_MULTI_ROLE) {
+	if c.framework.hasCapability(mesos.FrameworkInfo_Capability_MULTI_ROLE) {
 		out.AllocationInfo = &mesos.Resource_AllocationInfo{Role: &c.role}
 	}
 	return out
 }
 
-// account adds to or subtracts from the resources held by a framework, which
-// determine its share.
+// account adds rs to the resources that determine the framework's share if sign is 1, and subtracts them if it is -1.
 func (f *framework) account(rs mesos.Resources, sign float64) {
 	f.cpus += sign * scalarOf(rs, "cpus")
 	f.memory += sign * scalarOf(rs, "mem")
@@ -227,6 +240,7 @@ func (m *Mesos) rescind(o *offer) {
 		Rescind: &scheduler.Event_Rescind{OfferID: mesos.OfferID{Value: o.id}}})
 }
 
+// rescindAll rescinds every outstanding offer of an agent.
 func (m *Mesos) rescindAll(a *agent) {
 	for _, o := range m.master.offers {
 		if o.agent == a {
@@ -235,20 +249,21 @@ func (m *Mesos) rescindAll(a *agent) {
 	}
 }
 
+// decline handles a DECLINE.
 func (m *Mesos) decline(f *framework, call *scheduler.Call_Decline) {
 	for _, id := range call.OfferIDs {
 		// A missing offer is not an error: it may have just been rescinded.
 		if o := m.master.offers[id.Value]; o != nil && o.framework == f {
 			m.removeOffer(o)
-			m.refuse(f, o.agent, o.role, o.resources, call.Filters)
+			m.addFilter(f, o.agent, o.role, o.resources, call.Filters)
 		}
 	}
 }
 
-// refuse installs the filter of a DECLINE, or for the unused resources of an
-// ACCEPT.
-func (m *Mesos) refuse(f *framework, a *agent, role string, rs mesos.Resources, filters *mesos.Filters) {
-	d := refuseTime(filters)
+// addFilter installs the filter of a DECLINE, or that for the unused resources of an ACCEPT. It wakes the allocator
+// just after the filter has expired.
+func (m *Mesos) addFilter(f *framework, a *agent, role string, rs mesos.Resources, filters *mesos.Filters) {
+	d := refuseDuration(filters)
 	if d == 0 || len(rs) == 0 {
 		return
 	}
@@ -256,19 +271,21 @@ func (m *Mesos) refuse(f *framework, a *agent, role string, rs mesos.Resources, 
 	m.after(d+time.Millisecond, m.wakeAllocator)
 }
 
-func refuseTime(filters *mesos.Filters) time.Duration {
+// refuseDuration returns how long a call's filters last. A missing, negative or NaN refuse_seconds means the default.
+func refuseDuration(filters *mesos.Filters) time.Duration {
 	if filters != nil && filters.RefuseSeconds != nil {
 		switch s := *filters.RefuseSeconds; {
-		case s >= maxRefuse.Seconds():
-			return maxRefuse
+		case s >= maxRefuseDuration.Seconds():
+			return maxRefuseDuration
 		case s >= 0: // also false for NaN
 			return seconds(s)
 		}
 	}
-	return defaultRefuse
+	return defaultRefuseDuration
 }
 
-// revive clears the filters and the suppression of the given roles, or of all roles if none are given.
+// revive handles a REVIVE. It clears the filters and the suppression of the given roles, or of all roles if none are
+// given.
 func (m *Mesos) revive(f *framework, roles []string) {
 	if len(roles) == 0 {
 		roles = f.roles()
@@ -276,22 +293,23 @@ func (m *Mesos) revive(f *framework, roles []string) {
 	for _, role := range roles {
 		delete(f.suppressed, role)
 	}
-	m.unfilter(f, roles)
+	m.clearFilters(f, roles)
 	m.wakeAllocator()
 }
 
-// unfilter clears the filters of these roles, and all inverse offer filters.
-func (m *Mesos) unfilter(f *framework, roles []string) {
+// clearFilters clears the framework's filters in these roles, and all of its inverse offer filters.
+func (m *Mesos) clearFilters(f *framework, roles []string) {
 	for a := range f.filters {
 		f.dropFilters(a, func(x filter) bool { return slices.Contains(roles, x.role) })
 	}
 	for _, a := range m.agents {
-		if o := a.inverse[f.id]; o != nil {
-			o.until = time.Time{}
+		if o := a.inverseOffers[f.id]; o != nil {
+			o.filteredUntil = time.Time{}
 		}
 	}
 }
 
+// suppress handles a SUPPRESS. It stops offers in the given roles, or in all roles if none are given.
 func (m *Mesos) suppress(f *framework, roles []string) {
 	if len(roles) == 0 {
 		roles = f.roles()

@@ -17,13 +17,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
 )
 
-// sandbox returns the same path as in Mesos, so that tools find it.
+// This file does the work of Mesos' containerizer, without any isolation. A container is only a sandbox directory, an
+// environment and a process.
+
+// sandbox returns the path of a sandbox. The layout is that of Mesos, so that tools find it.
 func (a *agent) sandbox(frameworkID, executorID, containerID string) string {
 	return filepath.Join(a.m.workDir, "slaves", a.id, "frameworks", frameworkID, "executors", executorID, "runs", containerID)
 }
 
-// container is a sandbox with one process: that of a command task, or an
-// executor with all its tasks.
+// container is a sandbox with one process: that of a command task, or that of an executor with all its tasks. Its
+// identity and its sandbox never change, so preparing it needs no lock.
 type container struct {
 	agent       *agent
 	frameworkID string
@@ -32,26 +35,29 @@ type container struct {
 	containerID string
 	sandbox     string // absolute; empty if it was never created
 
-	cancel context.CancelFunc // cancels the preparation
-	proc   process            // nil until started
-	pid    int
-	exited bool // no process is running, and none will be started
+	// These fields are guarded by Mesos.mu.
+	cancel context.CancelFunc
+	proc   process // nil until started
+	pid    int     // 0 until started
+	exited bool    // no process is running, and none will be started
 }
 
+// newContainer returns a container with a new ID. Its sandbox does not exist until prepare.
 func (a *agent) newContainer(frameworkID, executorID, role string) *container {
 	c := &container{agent: a, frameworkID: frameworkID, executorID: executorID, role: role, containerID: uuid.NewString()}
 	c.sandbox = a.sandbox(frameworkID, executorID, c.containerID)
 	return c
 }
 
-// signal runs in the background, because finding the members of a session means
-// listing all processes.
+// signal sends a signal to all processes of the container, if it has any. The caller holds mu, so the signal is sent in
+// the background: finding the members of a session means listing all processes.
 func (c *container) signal(s syscall.Signal) {
 	if p := c.proc; !c.exited && p != nil {
-		c.agent.m.work.Go(func() { p.signal(s) })
+		c.agent.m.wg.Go(func() { p.signal(s) })
 	}
 }
 
+// status returns the ContainerStatus for status updates, or nil if no process has been started.
 func (c *container) status() *mesos.ContainerStatus {
 	if c.pid == 0 {
 		return nil
@@ -64,11 +70,12 @@ func (c *container) status() *mesos.ContainerStatus {
 	}
 }
 
-// prepare creates the sandbox with the secrets, and downloads the command's URIs into it.
+// prepare creates the sandbox, writes the secrets into it, and fetches the command's URIs. It may take long, so the
+// caller must not hold mu.
 func (c *container) prepare(ctx context.Context, command *mesos.CommandInfo, info *mesos.ContainerInfo) error {
 	err := c.makeSandbox()
 	if err == nil {
-		err = c.mount(info)
+		err = c.mountSecrets(info)
 	}
 	if err == nil {
 		ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
@@ -78,12 +85,14 @@ func (c *container) prepare(ctx context.Context, command *mesos.CommandInfo, inf
 	return err
 }
 
+// makeSandbox creates the sandbox with empty files stdout and stderr, and points the link "latest" beside it at the
+// sandbox.
 func (c *container) makeSandbox() error {
 	if err := os.MkdirAll(c.sandbox, 0o755); err != nil {
 		return fmt.Errorf("Failed to create sandbox: %w", err)
 	}
-	// The link is relative, so it still works if the directory is moved, and for
-	// readers that must stay inside it.
+	// The link is relative, so it still works if the directory is moved, and for readers that must stay inside it. A
+	// rename replaces the link of an earlier run atomically.
 	latest := filepath.Join(filepath.Dir(c.sandbox), "latest")
 	next := filepath.Join(filepath.Dir(c.sandbox), "."+c.containerID)
 	if err := os.Symlink(c.containerID, next); err != nil {
@@ -102,8 +111,8 @@ func (c *container) makeSandbox() error {
 	return nil
 }
 
-// note writes a launch error to stderr in the sandbox, where users look first.
-func (c *container) note(err error) {
+// writeLaunchError writes a launch error to stderr in the sandbox, where users look first.
+func (c *container) writeLaunchError(err error) {
 	f, openErr := os.OpenFile(filepath.Join(c.sandbox, "stderr"), os.O_APPEND|os.O_WRONLY, 0)
 	if openErr != nil {
 		return // without a sandbox, the status message must suffice
@@ -112,15 +121,15 @@ func (c *container) note(err error) {
 	fmt.Fprintln(f, err)
 }
 
-// process converts a CommandInfo. The variables in extra take precedence over
-// those of the agent, and the command's own over both.
-func (c *container) process(command *mesos.CommandInfo, extra map[string]string) (spec processSpec, err error) {
+// processSpec returns the process that runs a CommandInfo. The variables in extra take precedence over those of the
+// agent, and the command's own over both.
+func (c *container) processSpec(command *mesos.CommandInfo, extra map[string]string) (spec processSpec, err error) {
 	spec.dir = c.sandbox
 	env := taskBaseEnv()
 	c.addMesosEnv(env)
 	maps.Copy(env, extra)
 	for _, v := range command.GetEnvironment().GetVariables() {
-		value, err := variable(v)
+		value, err := variableValue(v)
 		if err != nil {
 			return spec, err
 		}
@@ -144,6 +153,7 @@ func (c *container) process(command *mesos.CommandInfo, extra map[string]string)
 	return spec, err
 }
 
+// addMesosEnv adds the variables that an agent sets for every container.
 func (c *container) addMesosEnv(env map[string]string) {
 	a := c.agent
 	for name, value := range map[string]string{
@@ -155,7 +165,8 @@ func (c *container) addMesosEnv(env map[string]string) {
 	}
 }
 
-func variable(v mesos.Environment_Variable) (string, error) {
+// variableValue validates an environment variable and returns its value, which may be that of a secret.
+func variableValue(v mesos.Environment_Variable) (string, error) {
 	if v.Name == "" || strings.ContainsAny(v.Name, "=\x00") {
 		return "", fmt.Errorf("environment variable %q: not a name", v.Name)
 	}
@@ -172,7 +183,8 @@ func variable(v mesos.Environment_Variable) (string, error) {
 	return value, nil
 }
 
-// lookPath finds a program like execvp, in the task's environment.
+// lookPath finds a program as execvp would in the task's environment: dir is the working directory, and path the value
+// of PATH.
 func lookPath(name, dir, path string) (string, error) {
 	if name == "" {
 		return "", fmt.Errorf("command has no value")
@@ -204,9 +216,9 @@ func taskBaseEnv() map[string]string {
 	return env
 }
 
-// mount puts secrets into the sandbox, where Mesos would mount them. A plain process sees the
-// files of this machine, so nothing else can be mounted for it.
-func (c *container) mount(info *mesos.ContainerInfo) error {
+// mountSecrets writes secret volumes as files into the sandbox, where Mesos would mount them. It rejects all other
+// volumes, because a plain process has no mount namespace of its own.
+func (c *container) mountSecrets(info *mesos.ContainerInfo) error {
 	if info == nil || len(info.Volumes) == 0 {
 		return nil
 	}
@@ -223,7 +235,8 @@ func (c *container) mount(info *mesos.ContainerInfo) error {
 		case secret.GetType() != mesos.Secret_VALUE:
 			return errors.New("the embedded Mesos has no secret store; use a secret of type VALUE")
 		case !filepath.IsLocal(v.ContainerPath):
-			return errors.New("the embedded Mesos runs plain processes, so the path of a secret must be relative to the sandbox: " + v.ContainerPath)
+			return errors.New("the embedded Mesos runs plain processes, so the path of a secret must be relative to the sandbox: " +
+				v.ContainerPath)
 		}
 		if err := root.MkdirAll(path.Dir(v.ContainerPath), 0o755); err != nil {
 			return err
@@ -235,14 +248,15 @@ func (c *container) mount(info *mesos.ContainerInfo) error {
 	return nil
 }
 
-// unsupported returns an error for container features that this Mesos does not
-// have.
-func unsupported(c *mesos.ContainerInfo) error {
+// checkContainerSupported returns an error if c asks for Docker or an image, which this Mesos does not have. c may be
+// nil.
+func checkContainerSupported(c *mesos.ContainerInfo) error {
 	if c == nil {
 		return nil
 	}
 	if c.GetType() == mesos.ContainerInfo_DOCKER {
-		return fmt.Errorf("no containerizer could create a container for image %q: the embedded Mesos runs plain processes only, not Docker",
+		return fmt.Errorf(
+			"no containerizer could create a container for image %q: the embedded Mesos runs plain processes only, not Docker",
 			c.GetDocker().GetImage())
 	}
 	if c.GetMesos().GetImage() != nil {
@@ -251,13 +265,13 @@ func unsupported(c *mesos.ContainerInfo) error {
 	return nil
 }
 
-// agentVariables is roughly how many bytes a real agent adds to the argument that starts a task.
-const agentVariables = 2 << 10
+// agentEnvBytes is roughly how many bytes a real agent adds to the argument that starts a task.
+const agentEnvBytes = 2 << 10
 
-// withinLimit returns spec unless the task would exceed Linux's argument limit on a real agent. In that case it
+// enforceArgLimit returns spec unless the task would exceed Linux's argument limit on a real agent. In that case it
 // returns a process that fails the same way, exiting with the error number E2BIG.
-func withinLimit(spec processSpec, task *mesos.TaskInfo) processSpec {
-	if mesossize.LargestExecArg(task).Size+agentVariables <= mesossize.MaxArgument {
+func enforceArgLimit(spec processSpec, task *mesos.TaskInfo) processSpec {
+	if mesossize.LargestExecArg(task).Size+agentEnvBytes <= mesossize.MaxArgument {
 		return spec
 	}
 	spec.path, spec.env = "/bin/sh", nil

@@ -36,7 +36,7 @@ func TestTasksSurviveAFrameworkFailoverOnEachMesos(t *testing.T) {
 			t.Errorf("%v, want %v again", s, first)
 		}
 		// The old leader's offers are void.
-		next.dropped("late", []mesos.OfferID{held.ID}, "Offer "+held.ID.Value+" is no longer valid")
+		next.droppedState("late", []mesos.OfferID{held.ID}, "Offer "+held.ID.Value+" is no longer valid")
 		next.offer()
 		next.reconcile("t", "")
 		if s := next.update("t"); s.GetState() != mesos.TASK_RUNNING || s.GetReason() != mesos.REASON_RECONCILIATION {

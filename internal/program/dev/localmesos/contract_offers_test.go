@@ -151,16 +151,16 @@ func TestInvalidTasksAreRefusedOnEachMesos(t *testing.T) {
 		for _, o := range held {
 			ids = append(ids, o.ID)
 		}
-		f.dropped("two agents", ids, "Aggregated offers must belong to one single agent. Offer ")
-		f.dropped("used", ids[:1], "Offer "+ids[0].Value+" is no longer valid")
-		f.dropped("none", nil, "No offers specified")
+		f.droppedState("two agents", ids, "Aggregated offers must belong to one single agent. Offer ")
+		f.droppedState("used", ids[:1], "Offer "+ids[0].Value+" is no longer valid")
+		f.droppedState("none", nil, "No offers specified")
 		o := f.offer()
-		f.dropped("twice", []mesos.OfferID{o.ID, o.ID}, "Duplicate offer "+o.ID.Value+" in offer list")
+		f.droppedState("twice", []mesos.OfferID{o.ID, o.ID}, "Duplicate offer "+o.ID.Value+" in offer list")
 	})
 }
 
-// dropped checks that a task is not launched on offers like these.
-func (f *framework) dropped(id string, offers []mesos.OfferID, text string) {
+// droppedState checks that a task is not launched on offers like these.
+func (f *framework) droppedState(id string, offers []mesos.OfferID, text string) {
 	f.t.Helper()
 	task := shell(id, "true")
 	task.AgentID.Value = "any"

@@ -21,7 +21,7 @@ func TestTasksSurviveAMasterRestartOnEachMesos(t *testing.T) {
 		m.restartMaster(t, 0)
 		f.ended()
 		next := f.successor()
-		next.dropped("late", []mesos.OfferID{held.ID}, "Offer "+held.ID.Value+" is no longer valid")
+		next.droppedState("late", []mesos.OfferID{held.ID}, "Offer "+held.ID.Value+" is no longer valid")
 		agent := held.AgentID.Value
 		if a := wantAgent(t, m, agent, operator.Recovering); a.Host != "127.0.0.1" {
 			t.Errorf("recovering agent = %+v, want host 127.0.0.1", a)

@@ -50,12 +50,15 @@
 // # How it works
 //
 // [Mesos] protects all state with one mutex and never blocks while holding it.
-// So every call is atomic, and the events of a stream are in order. The state
-// is divided as in Mesos: the master's records (framework, task, offer) are in
-// one value that a failover discards, while agents keep their runs (processes
-// and unacknowledged updates) and report them to the next master when they
-// re-register. Streams are queues, drained by the HTTP handler of each
-// subscription. The allocator sleeps until something changes.
+// So every call is atomic, and the events of a stream are in order. Where Mesos
+// sends a message between master and agent, this package calls a method.
+//
+// The state is divided as in Mesos. The master's records (framework, task,
+// offer) are in one value that a failover discards; see master*.go. Agents keep
+// their own (agentTask, executor), with the processes and the unacknowledged
+// updates, and report them to the next master when they re-register; see
+// agent*.go and executor*.go. Streams are queues, drained by the HTTP handler of
+// each subscription. The allocator sleeps until something changes.
 //
 // Each command task and each executor leads its own session. Nothing outlives
 // this process, however it ends; see spawner.

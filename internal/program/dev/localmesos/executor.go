@@ -13,60 +13,67 @@ import (
 	execproto "github.com/mesos/mesos-go/api/v1/lib/executor"
 )
 
-// executor is a framework's own executor on an agent: one process, in one sandbox,
-// that runs all tasks that name it. The agent starts it with the first of these
-// tasks, and sends it tasks and kills over the executor API (executor_api.go). It
-// forwards the executor's updates, and reports the state of its tasks when the
-// executor has ended (src/slave/slave.cpp). The fields are guarded by Mesos.mu.
+// This file has the agent's side of a custom executor, after src/slave/slave.cpp. One goroutine per executor prepares
+// its sandbox, starts its process and waits for it. Except for startExecutor, which that goroutine runs, the methods
+// expect Mesos.mu to be held.
+
+// executor is a framework's own executor on an agent: one process, in one sandbox, that runs all tasks that name it.
+// The agent starts it with the first of these tasks, and sends it tasks and kills over the executor API
+// (executor_api.go). The agent forwards the executor's updates, and ends the remaining tasks when the executor has
+// exited. The fields are guarded by Mesos.mu.
 type executor struct {
 	*container
 	info      *mesos.ExecutorInfo
 	resources mesos.Resources
 	token     string // required in its calls, if not empty
 
-	state      executorState
-	stream     *stream // nil unless subscribed
-	gotTask    bool    // has received at least one task
-	tasks      []*run  // not ended or not acknowledged, in launch order
-	completed  []*run
-	killStatus *termination  // the status for its tasks if the agent killed it
-	orphan     bool          // its framework has been removed
-	exit       int           // as in wait(2)
-	started    chan struct{} // closed once its pid is known
+	state              executorState
+	stream             *stream       // nil unless subscribed
+	everSentTask       bool          // it has sent an update for one of its tasks, so it has received one
+	tasks              []*agentTask  // not ended or not acknowledged, in launch order
+	completed          []*agentTask  // ended and acknowledged, oldest first
+	pendingTermination *termination  // what its tasks will report, if the agent has killed it or could not launch it
+	orphan             bool          // its framework has been shut down
+	exitStatus         int           // as in wait(2), or unknownStatus
+	started            chan struct{} // closed once its pid is known
 
-	registration, grace *timer
+	// registrationTimer limits the time until it subscribes, and shutdownTimer the time from SHUTDOWN until it exits.
+	registrationTimer, shutdownTimer *timer
 }
 
+// executorState is the agent's view of an executor's life, with the states of Mesos.
 type executorState int
 
 const (
 	registering executorState = iota // not subscribed since its launch or its agent's restart
-	running
-	terminating // told to shut down, or being killed
-	terminated
+	running                          // subscribed, although its stream may have broken since
+	terminating                      // told to shut down, or being killed
+	terminated                       // the agent has seen it exit; it stays until its tasks' updates are acknowledged
 )
 
 func (s executorState) String() string {
 	return [...]string{"REGISTERING", "RUNNING", "TERMINATING", "TERMINATED"}[s]
 }
 
+// termination is the status that the remaining tasks of an executor get when it has exited.
 type termination struct {
 	state   mesos.TaskState
 	reason  mesos.TaskStatus_Reason
 	message string
 }
 
-const unknownStatus = -1 // exit status of an executor, as in Mesos
+// unknownStatus is the exit status of an executor that never had a process, as in Mesos.
+const unknownStatus = -1
 
-// launchOnExecutor passes a task to its executor, and starts the executor if
-// necessary.
-func (a *agent) launchOnExecutor(f *framework, t *task, r *run, newExecutor bool) {
+// launchOnExecutor passes a task to its executor, and starts the executor if necessary. The task stays queued until the
+// executor has subscribed. It is dropped if the executor is on its way out.
+func (a *agent) launchOnExecutor(f *framework, t *task, at *agentTask, newExecutor bool) {
 	key := executorKey{f.id, t.info.Executor.ExecutorID.Value}
 	e := a.executors[key]
 	// A terminated executor stays until its last update is acknowledged. The master
 	// has already forgotten it and wants a new one.
 	if newExecutor && e != nil {
-		a.drop(f, key, r, "Master wants to launch executor, but one already exists")
+		a.dropTask(f, key, at, "Master wants to launch executor, but one already exists")
 		a.m.sendFailure(f, a, key.executor, unknownStatus)
 		return
 	}
@@ -75,31 +82,34 @@ func (a *agent) launchOnExecutor(f *framework, t *task, r *run, newExecutor bool
 	}
 	switch e.state {
 	case terminating, terminated:
-		a.drop(f, key, r, "Executor "+map[executorState]string{terminating: "terminating", terminated: "terminated"}[e.state])
+		a.dropTask(f, key, at, "Executor "+map[executorState]string{terminating: "terminating", terminated: "terminated"}[e.state])
 		return
 	case registering, running:
 	}
-	r.container, r.exec, r.queued, r.received = e.container, e, true, map[string]bool{}
-	e.tasks = append(e.tasks, r)
+	at.container, at.executor = e.container, e
+	at.queued, at.received = true, map[string]bool{}
+	e.tasks = append(e.tasks, at)
 	if e.state == running {
-		e.deliver(r)
+		e.deliver(at)
 	}
 }
 
-// drop ends a task that never reached an executor.
-func (a *agent) drop(f *framework, key executorKey, r *run, message string) {
-	r.container = &container{agent: a, frameworkID: f.id, executorID: key.executor, exited: true}
-	r.report(f.dropped(), mesos.SOURCE_AGENT, mesos.REASON_EXECUTOR_TERMINATED.Enum(), message)
+// dropTask ends a task that never reached an executor. The task gets a container without a sandbox, which only
+// identifies it in its update.
+func (a *agent) dropTask(f *framework, key executorKey, at *agentTask, message string) {
+	at.container = &container{agent: a, frameworkID: f.id, executorID: key.executor, exited: true}
+	at.report(f.droppedState(), mesos.SOURCE_AGENT, mesos.REASON_EXECUTOR_TERMINATED.Enum(), message)
 }
 
-// dropped returns the state that a framework sees for a task that never started.
-func (f *framework) dropped() mesos.TaskState {
+// droppedState returns the state that a framework sees for a task that never started.
+func (f *framework) droppedState() mesos.TaskState {
 	if f.partitionAware() {
 		return mesos.TASK_DROPPED
 	}
 	return mesos.TASK_LOST
 }
 
+// newExecutor creates the executor that a task names, registers it with the master, and launches it.
 func (a *agent) newExecutor(f *framework, t *task) *executor {
 	rs, _ := fromFramework(t.info.Executor.Resources) // valid, checked by validateResources
 	e := &executor{container: a.newContainer(f.id, t.info.Executor.ExecutorID.Value, t.role),
@@ -110,38 +120,39 @@ func (a *agent) newExecutor(f *framework, t *task) *executor {
 	a.executors[e.key()] = e
 	a.m.addExecutor(f, a, e)
 	a.m.log.Info("starting executor", "executor", e.executorID, "framework", f.id, "agent", a.id)
-	a.m.beginExecutor(e)
+	a.m.launchExecutor(e)
 	return e
 }
 
 func (e *executor) key() executorKey { return executorKey{e.frameworkID, e.executorID} }
 
-func (m *Mesos) beginExecutor(e *executor) {
+// launchExecutor starts the goroutine that runs the executor's process and records its exit.
+func (m *Mesos) launchExecutor(e *executor) {
 	ctx, cancel := context.WithCancel(m.ctx)
 	e.cancel = cancel
 	if m.closed {
 		return
 	}
-	m.work.Go(func() {
+	m.wg.Go(func() {
 		defer cancel()
 		p, ok := m.startExecutor(ctx, e)
 		if !ok {
 			return
 		}
-		dontKill := context.AfterFunc(m.ctx, func() { p.signal(syscall.SIGKILL) })
+		stopKillOnClose := context.AfterFunc(m.ctx, func() { p.signal(syscall.SIGKILL) })
 		status := p.wait()
-		dontKill()
+		stopKillOnClose()
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.log.Info("executor ended", "executor", e.executorID, "framework", e.frameworkID, "status", describe(status))
-		e.ended(int(status))
+		m.log.Info("executor ended", "executor", e.executorID, "framework", e.frameworkID, "status", describeExit(status))
+		e.processExited(int(status))
 	})
 }
 
-// startExecutor prepares the sandbox and starts the process. If that fails, it ends
-// the executor.
+// startExecutor prepares the sandbox and starts the process. If that fails, it ends the executor and returns false. The
+// caller must not hold mu.
 func (m *Mesos) startExecutor(ctx context.Context, e *executor) (p process, ok bool) {
-	err := unsupported(e.info.Container)
+	err := checkContainerSupported(e.info.Container)
 	var addr string
 	if err == nil {
 		addr, err = m.openEndpoint(e.agent)
@@ -153,34 +164,35 @@ func (m *Mesos) startExecutor(ctx context.Context, e *executor) (p process, ok b
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.log.Info("executor launch failed", "executor", e.executorID, "err", err)
-		e.note(err)
-		if e.killStatus == nil {
-			e.killStatus = &termination{mesos.TASK_FAILED, mesos.REASON_CONTAINER_LAUNCH_FAILED, "Failed to launch container: " + err.Error()}
+		e.writeLaunchError(err)
+		if e.pendingTermination == nil {
+			e.pendingTermination = &termination{mesos.TASK_FAILED, mesos.REASON_CONTAINER_LAUNCH_FAILED,
+				"Failed to launch container: " + err.Error()}
 		}
-		e.ended(unknownStatus)
+		e.processExited(unknownStatus)
 		return nil, false
 	}
 	m.mu.Lock()
 	env := e.environment(addr)
 	m.mu.Unlock()
-	spec, err := e.process(e.info.Command, env)
+	spec, err := e.processSpec(e.info.Command, env)
 	if err == nil {
-		p, err = m.start(withinLimit(spec, &mesos.TaskInfo{Executor: e.info}))
+		p, err = m.startProcess(enforceArgLimit(spec, &mesos.TaskInfo{Executor: e.info}))
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err != nil { // in Mesos, the launcher in the container would exit with 1
-		e.note(err)
-		e.ended(1 << 8)
+		e.writeLaunchError(err)
+		e.processExited(1 << 8) // wait(2) has the exit code in the second byte
 		return nil, false
 	}
 	e.proc, e.pid = p, p.id()
 	close(e.started)
-	if ctx.Err() != nil { // destroyed meanwhile
+	if ctx.Err() != nil { // destroy was called before there was a process to kill
 		e.signal(syscall.SIGKILL)
 	}
 	if e.state == registering {
-		e.registration = m.after(m.opts.ExecutorRegistrationTimeout, e.notRegistered)
+		e.registrationTimer = m.after(m.opts.ExecutorRegistrationTimeout, e.registrationTimedOut)
 	}
 	return p, true
 }
@@ -207,6 +219,7 @@ func (e *executor) environment(addr string) map[string]string {
 	return env
 }
 
+// gracePeriod returns how long the executor may take to exit after SHUTDOWN.
 func (e *executor) gracePeriod() time.Duration {
 	if g := e.info.ShutdownGracePeriod; g != nil {
 		return time.Duration(g.Nanoseconds)
@@ -235,20 +248,22 @@ func (e *executor) send(event *execproto.Event) {
 	}
 }
 
-func (e *executor) deliver(r *run) {
-	r.queued = false
-	e.send(&execproto.Event{Type: execproto.Event_LAUNCH, Launch: &execproto.Event_Launch{Task: *r.info}})
+// deliver sends a queued task to the executor.
+func (e *executor) deliver(at *agentTask) {
+	at.queued = false
+	e.send(&execproto.Event{Type: execproto.Event_LAUNCH, Launch: &execproto.Event_Launch{Task: *at.info}})
 }
 
-// kill forwards a KILL. A task that is still waiting for its executor ends immediately.
-func (e *executor) kill(r *run, policy *mesos.KillPolicy) {
+// kill forwards a KILL to the executor. A task that is still queued ends at once. If the executor is terminating, the
+// task ends with it anyway.
+func (e *executor) kill(at *agentTask, policy *mesos.KillPolicy) {
 	switch {
 	case e.state == terminating || e.state == terminated:
-	case r.queued:
-		r.report(mesos.TASK_KILLED, mesos.SOURCE_AGENT, mesos.REASON_TASK_KILLED_DURING_LAUNCH.Enum(),
+	case at.queued:
+		at.report(mesos.TASK_KILLED, mesos.SOURCE_AGENT, mesos.REASON_TASK_KILLED_DURING_LAUNCH.Enum(),
 			"Killed before delivery to the executor")
 	default:
-		e.send(&execproto.Event{Type: execproto.Event_KILL, Kill: &execproto.Event_Kill{TaskID: r.info.TaskID, KillPolicy: policy}})
+		e.send(&execproto.Event{Type: execproto.Event_KILL, Kill: &execproto.Event_Kill{TaskID: at.info.TaskID, KillPolicy: policy}})
 	}
 }
 
@@ -258,9 +273,9 @@ func (e *executor) shutdown() {
 		return
 	}
 	e.state = terminating
-	e.agent.m.cancel(e.registration)
+	e.agent.m.cancelTimer(e.registrationTimer)
 	e.send(&execproto.Event{Type: execproto.Event_SHUTDOWN})
-	e.grace = e.agent.m.after(e.gracePeriod(), e.destroy)
+	e.shutdownTimer = e.agent.m.after(e.gracePeriod(), e.destroy)
 }
 
 // abandon shuts down an executor whose framework has been removed.
@@ -273,7 +288,7 @@ func (e *executor) abandon() {
 	e.shutdown()
 }
 
-// destroy kills all processes in the container.
+// destroy kills all processes in the container, or cancels its preparation if there are none yet.
 func (e *executor) destroy() {
 	if e.proc == nil {
 		e.cancel()
@@ -282,25 +297,27 @@ func (e *executor) destroy() {
 	e.signal(syscall.SIGKILL)
 }
 
-// expire destroys an executor that did not subscribe in time.
+// expire destroys an executor that did not subscribe in time. Its tasks will get the status t.
 func (e *executor) expire(t termination) {
 	e.agent.m.log.Info("executor did not subscribe", "executor", e.executorID, "reason", t.reason)
-	e.state, e.killStatus = terminating, &t
+	e.state, e.pendingTermination = terminating, &t
 	e.destroy()
 }
 
-func (e *executor) notRegistered() {
+// registrationTimedOut runs when Options.ExecutorRegistrationTimeout has passed since the start of the process.
+func (e *executor) registrationTimedOut() {
 	if e.state == registering {
 		e.expire(termination{mesos.TASK_FAILED, mesos.REASON_EXECUTOR_REGISTRATION_TIMEOUT,
 			"Executor did not register within " + formatDuration(e.agent.m.opts.ExecutorRegistrationTimeout)})
 	}
 }
 
-// ended records that the process has exited. If the agent is down, it finds out later.
-func (e *executor) ended(status int) {
-	e.exited, e.exit = true, status
-	e.agent.m.cancel(e.registration)
-	e.agent.m.cancel(e.grace)
+// processExited records that the process has exited, or could not be started. If the agent is down, it finds out when
+// it recovers.
+func (e *executor) processExited(status int) {
+	e.exited, e.exitStatus = true, status
+	e.agent.m.cancelTimer(e.registrationTimer)
+	e.agent.m.cancelTimer(e.shutdownTimer)
 	if e.stream != nil {
 		e.stream.finish()
 		e.stream = nil
@@ -310,31 +327,32 @@ func (e *executor) ended(status int) {
 	}
 }
 
-// terminate reports to the master that an executor has ended, and ends its tasks.
+// terminate handles the exit of the executor: the agent tells the master, and ends the tasks that the executor has left
+// unfinished.
 func (e *executor) terminate() {
 	e.state = terminated
 	e.agent.m.executorExited(e)
-	outcome := e.killStatus
+	outcome := e.pendingTermination
 	if outcome == nil {
 		outcome = &termination{mesos.TASK_FAILED, mesos.REASON_EXECUTOR_TERMINATED, "Executor terminated"}
 	}
-	for _, r := range slices.Clone(e.tasks) {
-		if !terminal(r.state) {
-			r.report(outcome.state, mesos.SOURCE_AGENT, &outcome.reason, outcome.message)
+	for _, at := range slices.Clone(e.tasks) {
+		if !isTerminal(at.state) {
+			at.report(outcome.state, mesos.SOURCE_AGENT, &outcome.reason, outcome.message)
 		}
 	}
 	if e.orphan || len(e.tasks) == 0 {
 		e.remove()
 	}
 	if e.agent.phase == agentRecovering {
-		e.agent.recoveredAll()
+		e.agent.maybeFinishRecovery()
 	}
 }
 
-// forget moves a task to the completed list, and the executor too if it has exited.
-func (e *executor) forget(r *run) {
-	e.tasks = slices.DeleteFunc(e.tasks, func(x *run) bool { return x == r })
-	e.completed = keepLast(append(e.completed, r), maxExecutorTasks)
+// completeTask moves a task to the executor's completed list. A terminated executor is removed with its last task.
+func (e *executor) completeTask(at *agentTask) {
+	e.tasks = slices.DeleteFunc(e.tasks, func(x *agentTask) bool { return x == at })
+	e.completed = keepLast(append(e.completed, at), maxCompletedExecutorTasks)
 	if e.state == terminated && len(e.tasks) == 0 {
 		e.remove()
 	}
@@ -347,15 +365,15 @@ func (e *executor) remove() {
 		return
 	}
 	delete(a.executors, e.key())
-	a.pastExecs = keepLast(append(a.pastExecs, e), maxPastExecutors)
-	for _, r := range slices.Clone(e.tasks) {
-		r.orphan = true
-		a.forget(r)
+	a.completedExecutors = keepLast(append(a.completedExecutors, e), maxCompletedExecutors)
+	for _, at := range slices.Clone(e.tasks) {
+		at.orphan = true
+		a.completeTask(at)
 	}
-	a.forgetIdle(e.frameworkID)
+	a.removeIdleFramework(e.frameworkID)
 }
 
-// durationUnits are those of stout, smallest first.
+// durationUnits are the units of durations in stout, Mesos' utility library, smallest first.
 var durationUnits = []struct {
 	name string
 	size time.Duration
@@ -364,9 +382,8 @@ var durationUnits = []struct {
 	{"mins", time.Minute}, {"hrs", time.Hour}, {"days", 24 * time.Hour}, {"weeks", 7 * 24 * time.Hour},
 }
 
-// formatDuration formats a duration like Mesos (stout's duration.hpp): in the
-// largest unit that fits, or the next smaller one if the result would not be a
-// whole number.
+// formatDuration formats a duration as Mesos does (stout's duration.hpp), for messages and for an executor's
+// environment. It uses the largest unit that fits, or the next smaller one if the result would not be a whole number.
 func formatDuration(d time.Duration) string {
 	if d < 0 {
 		return "-" + formatDuration(-d)

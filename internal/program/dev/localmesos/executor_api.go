@@ -19,6 +19,9 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
+// This file serves the v1 executor API of an agent. Its first half has the HTTP handlers, which take Mesos.mu. Its
+// second half has the methods of executor that carry out SUBSCRIBE and UPDATE, which expect mu to be held.
+
 // endpoint is the agent's port for executors. Each agent has its own, because an
 // executor knows only the host and port of its agent. It opens with the first
 // executor and stays open.
@@ -28,13 +31,15 @@ type endpoint struct {
 	err  error
 }
 
-// openEndpoint opens the agent's endpoint. The caller does not hold mu and is
-// tracked by Mesos.work.
+// openEndpoint opens the agent's endpoint on the first call, and returns its address. The caller must not hold mu, and
+// must be counted in Mesos.wg, because the server's goroutine is added to that.
 func (m *Mesos) openEndpoint(a *agent) (addr string, err error) {
 	a.endpoint.once.Do(func() { a.endpoint.addr, a.endpoint.err = m.serveAgent(a) })
 	return a.endpoint.addr, a.endpoint.err
 }
 
+// serveAgent starts the HTTP server of the agent's executor API on a free loopback port. The server runs until the
+// Mesos is closed.
 func (m *Mesos) serveAgent(a *agent) (addr string, err error) {
 	host, _, _ := net.SplitHostPort(m.servers[0].addr)
 	if ip := net.ParseIP(host); !ip.IsLoopback() {
@@ -53,7 +58,7 @@ func (m *Mesos) serveAgent(a *agent) (addr string, err error) {
 		ErrorLog: slog.NewLogLogger(m.log.Handler(), slog.LevelDebug),
 	}
 	context.AfterFunc(m.ctx, func() { server.Close() })
-	m.work.Go(func() {
+	m.wg.Go(func() {
 		if err := server.Serve(ls[0]); !errors.Is(err, http.ErrServerClosed) {
 			m.log.Error("agent stopped serving", "agent", a.id, "err", err)
 		}
@@ -76,26 +81,29 @@ func (m *Mesos) executorAPI(a *agent, w http.ResponseWriter, r *http.Request) {
 		err = validateExecutorCall(call)
 	}
 	if err == nil {
-		err = m.answerExecutor(a, w, r, call)
+		err = m.handleExecutorCall(a, w, r, call)
 	}
-	var refused refusal
-	if errors.As(err, &refused) {
-		writeText(w, refused.status, refused.text)
+	var httpErr httpError
+	if errors.As(err, &httpErr) {
+		writeText(w, httpErr.status, httpErr.text)
 	}
 }
 
+// agentPhase returns the phase of a, for callers that do not hold mu.
 func (m *Mesos) agentPhase(a *agent) agentPhase {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return a.phase
 }
 
-func (m *Mesos) answerExecutor(a *agent, w http.ResponseWriter, r *http.Request, call *execproto.Call) error {
+// handleExecutorCall executes a valid call, subject to Faults.ExecutorCall, and writes the response unless it returns
+// an error. For a SUBSCRIBE, it returns only when the stream has ended.
+func (m *Mesos) handleExecutorCall(a *agent, w http.ResponseWriter, r *http.Request, call *execproto.Call) error {
 	var media encoding.MediaType
 	switch call.Type {
 	case execproto.Call_SUBSCRIBE:
 		if media = eventMediaType(r.Header.Values("Accept")); media == "" {
-			return refusal{http.StatusNotAcceptable,
+			return httpError{http.StatusNotAcceptable,
 				"Expecting 'Accept' to allow 'application/x-protobuf' or 'application/json'"}
 		}
 	case execproto.Call_HEARTBEAT:
@@ -104,7 +112,7 @@ func (m *Mesos) answerExecutor(a *agent, w http.ResponseWriter, r *http.Request,
 	}
 	action := m.executorFault(call)
 	if action == Refuse {
-		return refusal{http.StatusServiceUnavailable, "Agent has not finished recovery"}
+		return httpError{http.StatusServiceUnavailable, "Agent has not finished recovery"}
 	}
 	if call.Type == execproto.Call_SUBSCRIBE {
 		return m.serveExecutor(a, w, r, call, media)
@@ -121,6 +129,7 @@ func (m *Mesos) answerExecutor(a *agent, w http.ResponseWriter, r *http.Request,
 	return nil
 }
 
+// executorFault asks Faults.ExecutorCall what to do with a call. The hook runs without mu.
 func (m *Mesos) executorFault(call *execproto.Call) Action {
 	m.mu.Lock()
 	hook := m.faults.Load().ExecutorCall
@@ -131,12 +140,12 @@ func (m *Mesos) executorFault(call *execproto.Call) Action {
 	return hook(call)
 }
 
-// findExecutor returns the executor that sent the call.
+// findExecutor returns the executor that sent the call, after checking its token if it has one. The caller holds mu.
 func (a *agent) findExecutor(r *http.Request, call *execproto.Call) (*executor, error) {
 	if e := a.executors[executorKey{call.FrameworkID.Value, call.ExecutorID.Value}]; e != nil {
 		token := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
 		if subtle.ConstantTimeCompare([]byte(token), []byte(e.token)) != 1 && e.token != "" {
-			return nil, refusal{http.StatusUnauthorized, ""}
+			return nil, httpError{http.StatusUnauthorized, ""}
 		}
 		return e, nil
 	}
@@ -146,11 +155,15 @@ func (a *agent) findExecutor(r *http.Request, call *execproto.Call) (*executor, 
 	return nil, badRequest("Executor cannot be found")
 }
 
+// serveExecutor handles a SUBSCRIBE, and writes the executor's events until the stream ends. A recovering agent accepts
+// this call, unlike the others, because its recovery waits for it.
 func (m *Mesos) serveExecutor(a *agent, w http.ResponseWriter, r *http.Request, call *execproto.Call, media encoding.MediaType) error {
 	s := newExecutorStream(media)
 	m.mu.Lock()
 	e, err := a.findExecutor(r, call)
-	if err == nil && e.pid == 0 { // it subscribed before startExecutor recorded its pid
+	// The process may subscribe before startExecutor has recorded its pid. Wait for that, because the container status
+	// in the executor's updates needs the pid.
+	if err == nil && e.pid == 0 {
 		m.mu.Unlock()
 		select {
 		case <-e.started:
@@ -159,7 +172,7 @@ func (m *Mesos) serveExecutor(a *agent, w http.ResponseWriter, r *http.Request, 
 		m.mu.Lock()
 	}
 	if err == nil && m.closed {
-		err = refusal{http.StatusServiceUnavailable, "Agent is stopping"}
+		err = httpError{http.StatusServiceUnavailable, "Agent is stopping"}
 	}
 	if err == nil {
 		e.subscribe(call.Subscribe, s)
@@ -179,18 +192,19 @@ func (m *Mesos) serveExecutor(a *agent, w http.ResponseWriter, r *http.Request, 
 	return nil
 }
 
+// applyExecutorCall executes an UPDATE or a MESSAGE of a subscribed executor.
 func (m *Mesos) applyExecutorCall(a *agent, r *http.Request, call *execproto.Call) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if a.phase != agentUp {
-		return refusal{http.StatusServiceUnavailable, "Agent has not finished recovery"}
+		return httpError{http.StatusServiceUnavailable, "Agent has not finished recovery"}
 	}
 	e, err := a.findExecutor(r, call)
 	if err != nil {
 		return err
 	}
 	if e.state == registering {
-		return refusal{http.StatusForbidden, "Executor is not subscribed"}
+		return httpError{http.StatusForbidden, "Executor is not subscribed"}
 	}
 	switch call.Type {
 	case execproto.Call_UPDATE:
@@ -198,12 +212,14 @@ func (m *Mesos) applyExecutorCall(a *agent, r *http.Request, call *execproto.Cal
 			e.acknowledge(status)
 		}
 	case execproto.Call_MESSAGE:
-		m.frameworkMessage(e, call.Message.Data)
+		m.executorMessage(e, call.Message.Data)
 	}
 	return nil
 }
 
-// subscribe connects an executor to a stream (slave.cpp, Slave::subscribe).
+// subscribe makes s the executor's stream (slave.cpp, Slave::subscribe). An executor that subscribes again, as after
+// its agent's restart, repeats the updates and the tasks that were not acknowledged. The agent processes those before
+// it delivers the queued tasks.
 func (e *executor) subscribe(call *execproto.Call_Subscribe, s *stream) {
 	if e.orphan || e.state == terminating || e.state == terminated {
 		s.push(&execproto.Event{Type: execproto.Event_SHUTDOWN})
@@ -214,51 +230,51 @@ func (e *executor) subscribe(call *execproto.Call_Subscribe, s *stream) {
 	if e.stream != nil {
 		e.stream.finish()
 	}
-	m.cancel(e.registration)
+	m.cancelTimer(e.registrationTimer)
 	e.state, e.stream = running, s
 	m.log.Info("executor subscribed", "executor", e.executorID, "framework", e.frameworkID)
-	var taken []*mesos.TaskStatus
+	var toAcknowledge []*mesos.TaskStatus
 	for i := range call.UnacknowledgedUpdates {
 		if status := &call.UnacknowledgedUpdates[i].Status; validateStatus(e.executorID, status) == nil && e.update(status) {
-			taken = append(taken, status)
+			toAcknowledge = append(toAcknowledge, status)
 		}
 	}
-	e.dropUnknown(call.UnacknowledgedTasks)
-	if !e.everSent() {
+	e.dropUndelivered(call.UnacknowledgedTasks)
+	if !e.hasHadTasks() {
 		e.shutdown() // all tasks that it was started for have been killed meanwhile
-		a.recoveredAll()
+		a.maybeFinishRecovery()
 		return
 	}
 	e.send(e.subscribedEvent())
-	for _, status := range taken {
+	for _, status := range toAcknowledge {
 		e.acknowledge(status)
 	}
-	for _, r := range e.tasks {
-		if r.queued && !terminal(r.state) {
-			e.deliver(r)
+	for _, at := range e.tasks {
+		if at.queued && !isTerminal(at.state) {
+			e.deliver(at)
 		}
 	}
-	a.recoveredAll()
+	a.maybeFinishRecovery()
 }
 
-// dropUnknown ends the tasks that never reached the executor: it neither
-// reported on them nor knows them.
-func (e *executor) dropUnknown(known []mesos.TaskInfo) {
+// dropUndelivered ends the tasks that the agent no longer has queued, but that never reached the executor: the executor
+// has sent no update for them, and does not list them as unacknowledged.
+func (e *executor) dropUndelivered(unacknowledged []mesos.TaskInfo) {
 	state := mesos.TASK_LOST
 	if info := e.agent.frameworks[e.frameworkID]; info != nil {
-		state = (&framework{info: info}).dropped()
+		state = (&framework{info: info}).droppedState()
 	}
-	for _, r := range slices.Clone(e.tasks) {
-		if !r.queued && r.state == mesos.TASK_STAGING &&
-			!slices.ContainsFunc(known, func(t mesos.TaskInfo) bool { return t.TaskID.Value == r.id() }) {
-			r.report(state, mesos.SOURCE_AGENT, mesos.REASON_AGENT_RESTARTED.Enum(), "Task launched during agent restart")
+	for _, at := range slices.Clone(e.tasks) {
+		if !at.queued && at.state == mesos.TASK_STAGING &&
+			!slices.ContainsFunc(unacknowledged, func(t mesos.TaskInfo) bool { return t.TaskID.Value == at.id() }) {
+			at.report(state, mesos.SOURCE_AGENT, mesos.REASON_AGENT_RESTARTED.Enum(), "Task launched during agent restart")
 		}
 	}
 }
 
-// everSent reports whether the executor has or had any work.
-func (e *executor) everSent() bool {
-	return e.gotTask || slices.ContainsFunc(e.tasks, func(r *run) bool { return !terminal(r.state) })
+// hasHadTasks reports whether the executor has ever reported on a task, or has one that has not ended.
+func (e *executor) hasHadTasks() bool {
+	return e.everSentTask || slices.ContainsFunc(e.tasks, func(at *agentTask) bool { return !isTerminal(at.state) })
 }
 
 func (e *executor) subscribedEvent() *execproto.Event {
@@ -277,9 +293,8 @@ func (e *executor) acknowledge(s *mesos.TaskStatus) {
 		Acknowledged: &execproto.Event_Acknowledged{TaskID: s.TaskID, UUID: s.UUID}})
 }
 
-// update processes an update from an executor and reports whether to
-// acknowledge it (slave.cpp, Slave::statusUpdate and what follows it). The
-// agent then owns the status.
+// update processes a status update from the executor, and reports whether to acknowledge it (slave.cpp,
+// Slave::statusUpdate and what follows it). The agent may keep and modify s.
 func (e *executor) update(s *mesos.TaskStatus) (acknowledge bool) {
 	a := e.agent
 	if e.orphan {
@@ -295,29 +310,30 @@ func (e *executor) update(s *mesos.TaskStatus) (acknowledge bool) {
 		a.m.log.Warn("update ignored: it names another agent", "task", s.TaskID.Value, "agent", s.AgentID.Value)
 		return false
 	}
-	r := a.runs[runKey{e.frameworkID, s.TaskID.Value}]
+	at := a.tasks[taskKey{e.frameworkID, s.TaskID.Value}]
 	switch {
-	case r == nil || r.exec == nil:
+	case at == nil || at.executor == nil:
 		// The agent has forgotten the task, for example because the update was
 		// acknowledged before the agent restarted. Mesos forwards it but,
 		// because no executor has the task, does not acknowledge it.
-		e.forwardStray(s)
+		e.forwardUnknownUpdate(s)
 		return false
-	case r.received[string(s.UUID)]:
+	case at.received[string(s.UUID)]: // a repetition
 		return true
-	case terminal(r.state), r.queued && !terminal(s.GetState()):
-		a.m.log.Info("update dropped: the task has ended, or not begun", "task", r.id(), "state", s.GetState())
+	case isTerminal(at.state), at.queued && !isTerminal(s.GetState()):
+		a.m.log.Info("update dropped: the task has ended, or not begun", "task", at.id(), "state", s.GetState())
 		return true
 	}
-	e.gotTask = true
-	r.received[string(s.UUID)] = true
-	s.ContainerStatus = r.containerStatus()
-	r.add(s)
+	e.everSentTask = true
+	at.received[string(s.UUID)] = true
+	s.ContainerStatus = at.containerStatus()
+	at.enqueueUpdate(s)
 	return true
 }
 
-// forwardStray sends an update once, whereas Mesos would repeat it.
-func (e *executor) forwardStray(s *mesos.TaskStatus) {
+// forwardUnknownUpdate sends an update for a task that the agent does not have to the framework. It does so once,
+// whereas Mesos would repeat it.
+func (e *executor) forwardUnknownUpdate(s *mesos.TaskStatus) {
 	m := e.agent.m
 	if f := m.master.frameworks[e.frameworkID]; f != nil && e.agent.connected {
 		m.sendEvent(f, &scheduler.Event{Type: scheduler.Event_UPDATE, Update: &scheduler.Event_Update{Status: *s}})

@@ -10,17 +10,19 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// Action is what should happen to a call or an event.
+// This file has the controls with which tests inject failures: hooks that lose, delay or repeat single messages, and
+// methods that break connections or end tasks. For failures of the master, see master.go, and for restarts of an agent,
+// agent.go.
+
+// Action is what a hook in Faults wants to happen to a call or an event.
 type Action int
 
 const (
-	// Pass lets it through unchanged.
+	// Pass lets the call or event through unchanged.
 	Pass Action = iota
-	// Drop loses it. A dropped call still gets a 202, like a call that is lost
-	// inside the master.
+	// Drop loses the call or event. A dropped call still gets a 202, like a call that is lost inside the master.
 	Drop
-	// Hold delays it until [Mesos.Release]: a call gets no response, an event
-	// is not sent.
+	// Hold delays the call or event until [Mesos.Release]: a call gets no response, and an event is not sent.
 	Hold
 	// Duplicate sends an event twice. Not for calls.
 	Duplicate
@@ -31,8 +33,8 @@ const (
 	Refuse
 )
 
-// Faults are hooks for tests. Each may be nil. They are called concurrently,
-// and must neither call into their [Mesos] nor modify their arguments.
+// Faults are hooks for tests. Each may be nil. They are called concurrently, the event hooks with the lock of their
+// [Mesos] held, so they must not call its methods. They must not modify their arguments.
 type Faults struct {
 	// Call receives every valid call of the scheduler API.
 	Call func(*scheduler.Call) Action
@@ -53,7 +55,8 @@ func (m *Mesos) SetFaults(f Faults) {
 	m.faults.Store(&f)
 }
 
-// Release releases the calls and events on hold, in their original order.
+// Release lets the calls on hold continue, and sends the events on hold in their original order. An event is lost if
+// its framework is not connected.
 func (m *Mesos) Release() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -67,6 +70,7 @@ func (m *Mesos) Release() {
 	}
 }
 
+// heldEvent is an event that Hold has delayed, with the ID of its framework.
 type heldEvent struct {
 	framework string
 	event     *scheduler.Event
@@ -80,7 +84,7 @@ func (m *Mesos) CutStreams(frameworkIDs ...string) {
 	for id, f := range m.master.frameworks {
 		if f.stream != nil && (len(frameworkIDs) == 0 || slices.Contains(frameworkIDs, id)) {
 			f.stream.cut()
-			m.disconnected(f, f.stream)
+			m.streamClosed(f, f.stream)
 		}
 	}
 }
@@ -151,18 +155,19 @@ func (m *Mesos) EndTask(frameworkID, taskID string, code int) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, a := range m.agents {
-		r := a.runs[runKey{frameworkID, taskID}]
-		if r == nil || r.state != mesos.TASK_RUNNING || r.exit != nil {
+		at := a.tasks[taskKey{frameworkID, taskID}]
+		if at == nil || at.state != mesos.TASK_RUNNING || at.forcedExit != nil {
 			continue
 		}
-		if r.exec != nil {
+		if at.executor != nil {
 			return fmt.Errorf("task %q belongs to an executor, and only that can end it", taskID)
 		}
-		r.exit = new(syscall.WaitStatus(code << 8))
-		if r.proc == nil {
-			r.cancel()
+		// wait(2) has the exit code in the second byte.
+		at.forcedExit = new(syscall.WaitStatus(code << 8))
+		if at.proc == nil { // a simulated task
+			at.cancel()
 		}
-		r.signal(syscall.SIGKILL)
+		at.signal(syscall.SIGKILL)
 		return nil
 	}
 	return fmt.Errorf("task %q is not running", taskID)

@@ -28,7 +28,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 )
 
-// fetchAll downloads the URIs of a command into its sandbox. Mesos keeps no order, so this reverses it.
+// This file does the work of Mesos' fetcher: it copies the URIs of a command into the sandbox, and unpacks archives. It
+// has no cache. Every write goes through an os.Root, so neither a file name nor a link in an archive can lead out of
+// the sandbox.
+
+// fetchAll downloads the URIs of a command into its sandbox. Mesos does not keep their order, so fetchAll reverses it,
+// which exposes code that relies on it.
 func fetchAll(ctx context.Context, uris []mesos.CommandInfo_URI, sandbox string, opts *Options) error {
 	if len(uris) == 0 {
 		return nil
@@ -40,15 +45,15 @@ func fetchAll(ctx context.Context, uris []mesos.CommandInfo_URI, sandbox string,
 	defer root.Close()
 	for i := range slices.Backward(uris) {
 		if err := fetch(ctx, &uris[i], root, opts); err != nil {
-			return fmt.Errorf("Failed to fetch all URIs: '%s': %w", redacted(uris[i].Value), err)
+			return fmt.Errorf("Failed to fetch all URIs: '%s': %w", redactURI(uris[i].Value), err)
 		}
 	}
 	return nil
 }
 
-// redacted removes the password and the query, which may contain tokens and
-// signatures, because the framework gets the message and may log it.
-func redacted(uri string) string {
+// redactURI removes the password, the query and the fragment from a URI. They may contain tokens and signatures, and
+// the framework gets the message and may log it.
+func redactURI(uri string) string {
 	u, err := url.Parse(uri)
 	if err != nil {
 		return "a malformed URI"
@@ -57,6 +62,7 @@ func redacted(uri string) string {
 	return u.Redacted()
 }
 
+// fetch downloads one URI into the sandbox, and then makes it executable or extracts it, as the URI asks.
 func fetch(ctx context.Context, uri *mesos.CommandInfo_URI, root *os.Root, opts *Options) error {
 	name, err := outputName(uri)
 	if err != nil {
@@ -108,6 +114,7 @@ func outputName(uri *mesos.CommandInfo_URI) (string, error) {
 	return name, nil
 }
 
+// openURI opens a file, http or https URI. A value without a scheme is a local path.
 func openURI(ctx context.Context, value string, opts *Options) (io.ReadCloser, error) {
 	scheme, rest, ok := strings.Cut(value, "://")
 	if !ok {
@@ -122,6 +129,7 @@ func openURI(ctx context.Context, value string, opts *Options) (io.ReadCloser, e
 	return nil, fmt.Errorf("the embedded Mesos fetches file, http and https URIs, not %q", scheme)
 }
 
+// openLocal opens a regular file by its absolute path.
 func openLocal(p string) (io.ReadCloser, error) {
 	if !filepath.IsAbs(p) {
 		return nil, fmt.Errorf("a local path must be absolute")
@@ -136,6 +144,7 @@ func openLocal(p string) (io.ReadCloser, error) {
 	return os.Open(p)
 }
 
+// openHTTP starts a download and returns its body. Its errors do not contain the URL.
 func openHTTP(ctx context.Context, value string, opts *Options) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, value, nil)
 	if err != nil {
@@ -155,8 +164,8 @@ func openHTTP(ctx context.Context, value string, opts *Options) (io.ReadCloser, 
 		transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem)
 	}
 	resp, err := (&http.Client{Transport: transport}).Do(req)
-	if failed := (*url.Error)(nil); errors.As(err, &failed) {
-		return nil, failed.Err // omits the URL
+	if urlErr := (*url.Error)(nil); errors.As(err, &urlErr) {
+		return nil, urlErr.Err // omits the URL
 	}
 	if err != nil {
 		return nil, err
@@ -183,6 +192,7 @@ func writeFile(ctx context.Context, root *os.Root, name string, r io.Reader, mod
 	return err
 }
 
+// contextReader is a reader that fails once ctx is done, so that a kill interrupts a long copy.
 type contextReader struct {
 	ctx context.Context
 	r   io.Reader
@@ -195,16 +205,16 @@ func (c contextReader) Read(p []byte) (int, error) {
 	return c.r.Read(p)
 }
 
-// extract unpacks name into the sandbox, and reports whether its suffix is that of an archive.
-// The root keeps every entry, and every link, inside the sandbox.
+// extract unpacks the file name into the top of the sandbox, and reports whether its suffix is that of an archive. It
+// leaves other files alone.
 func extract(ctx context.Context, root *os.Root, name string) (bool, error) {
 	f, err := root.Open(name)
 	if err != nil {
 		return false, err
 	}
 	defer f.Close()
-	suffix := func(all ...string) bool {
-		for _, s := range all {
+	hasSuffix := func(suffixes ...string) bool {
+		for _, s := range suffixes {
 			if strings.HasSuffix(name, s) {
 				return true
 			}
@@ -212,20 +222,20 @@ func extract(ctx context.Context, root *os.Root, name string) (bool, error) {
 		return false
 	}
 	switch {
-	case suffix(".tar"):
+	case hasSuffix(".tar"):
 		err = extractTar(ctx, root, f)
-	case suffix(".tgz", ".tar.gz"):
+	case hasSuffix(".tgz", ".tar.gz"):
 		var z *gzip.Reader
 		if z, err = gzip.NewReader(f); err == nil {
 			err = extractTar(ctx, root, z)
 		}
-	case suffix(".tbz2", ".tar.bz2"):
+	case hasSuffix(".tbz2", ".tar.bz2"):
 		err = extractTar(ctx, root, bzip2.NewReader(f))
-	case suffix(".zip"):
+	case hasSuffix(".zip"):
 		err = extractZip(ctx, root, f)
-	case suffix(".txz", ".tar.xz"):
+	case hasSuffix(".txz", ".tar.xz"):
 		err = errors.New("xz archives are not supported by the embedded Mesos")
-	case suffix(".gz"):
+	case hasSuffix(".gz"):
 		var z *gzip.Reader
 		if z, err = gzip.NewReader(f); err == nil {
 			err = writeFile(ctx, root, strings.TrimSuffix(path.Base(name), ".gz"), z, 0o644)
@@ -239,6 +249,7 @@ func extract(ctx context.Context, root *os.Root, name string) (bool, error) {
 	return true, nil
 }
 
+// extractTar unpacks a tar archive. It skips entries other than directories, regular files and links.
 func extractTar(ctx context.Context, root *os.Root, r io.Reader) error {
 	archive := tar.NewReader(r)
 	for {
@@ -257,6 +268,7 @@ func extractTar(ctx context.Context, root *os.Root, r io.Reader) error {
 		case tar.TypeDir:
 			err = root.MkdirAll(name, mode|0o700)
 		case tar.TypeReg:
+			// Chmod sets the bits that the umask has removed.
 			if err = writeFile(ctx, root, name, archive, mode); err == nil {
 				err = root.Chmod(name, mode)
 			}
@@ -271,6 +283,7 @@ func extractTar(ctx context.Context, root *os.Root, r io.Reader) error {
 	}
 }
 
+// extractZip unpacks a zip archive.
 func extractZip(ctx context.Context, root *os.Root, f *os.File) error {
 	info, err := f.Stat()
 	if err != nil {
@@ -288,6 +301,7 @@ func extractZip(ctx context.Context, root *os.Root, f *os.File) error {
 	return nil
 }
 
+// extractZipEntry unpacks one entry of a zip archive as name.
 func extractZipEntry(ctx context.Context, root *os.Root, name string, entry *zip.File) error {
 	if err := makeParent(root, name); err != nil {
 		return err
@@ -302,6 +316,7 @@ func extractZipEntry(ctx context.Context, root *os.Root, name string, entry *zip
 	defer r.Close()
 	mode := entry.Mode()
 	if mode&fs.ModeSymlink != 0 {
+		// The content of the entry is the link's target, which cannot be longer than a path.
 		target, err := io.ReadAll(io.LimitReader(r, 4096))
 		if err != nil {
 			return err
@@ -314,7 +329,8 @@ func extractZipEntry(ctx context.Context, root *os.Root, name string, entry *zip
 	return root.Chmod(name, mode.Perm()|0o400)
 }
 
-// makeParent also refuses the names that Mesos cannot unpack: its fetcher uses libarchive without a locale.
+// makeParent checks the name of an archive's entry and creates its directory. It rejects names that are not ASCII,
+// which Mesos cannot unpack because its fetcher uses libarchive without a locale.
 func makeParent(root *os.Root, name string) error {
 	if strings.ContainsFunc(name, func(r rune) bool { return r > unicode.MaxASCII }) {
 		return fmt.Errorf("Failed to read archive header: the name %q cannot be converted to the current locale", name)

@@ -13,15 +13,18 @@ import (
 	"strings"
 )
 
-const maxReadLength = 16 * 4096 // of one /files/read, as in Mesos (16 pages)
+// This file lets clients read sandboxes, through both of Mesos' interfaces: the /files endpoints and the agent's
+// operator API. All access goes through Mesos.files, so nothing outside the work directory can be read.
 
-// inWorkDir converts the path in a files request to one relative to WorkDir.
-// The path is either absolute or Mesos' virtual
-// /frameworks/F/executors/E/runs/R/…. os.Root ensures that no link leads
-// outside.
-func (m *Mesos) inWorkDir(p string) (string, error) {
+// maxReadLength is the most bytes that one read returns: 16 pages, as in Mesos.
+const maxReadLength = 16 * 4096
+
+// resolvePath converts the path in a request to one relative to the work directory. The path is either absolute, or
+// Mesos' virtual /frameworks/F/executors/E/runs/R/…. A virtual path does not name its agent, so resolvePath takes the
+// first agent that has the file.
+func (m *Mesos) resolvePath(p string) (string, error) {
 	if p == "" {
-		return "", refusal{http.StatusBadRequest, "Expecting 'path=value' in query.\n"}
+		return "", httpError{http.StatusBadRequest, "Expecting 'path=value' in query.\n"}
 	}
 	if rel, err := filepath.Rel(m.workDir, path.Clean(p)); err == nil && filepath.IsLocal(rel) {
 		return rel, nil
@@ -36,14 +39,15 @@ func (m *Mesos) inWorkDir(p string) (string, error) {
 			}
 		}
 	}
-	return "", refusal{http.StatusNotFound, ""}
+	return "", httpError{http.StatusNotFound, ""}
 }
 
-func fileError(w http.ResponseWriter, err error) {
-	var refused refusal
+// writeFileError responds to a request for a file that could not be read.
+func writeFileError(w http.ResponseWriter, err error) {
+	var httpErr httpError
 	switch {
-	case errors.As(err, &refused):
-		writeText(w, refused.status, refused.text)
+	case errors.As(err, &httpErr):
+		writeText(w, httpErr.status, httpErr.text)
 	case errors.Is(err, fs.ErrNotExist):
 		writeText(w, http.StatusNotFound, "")
 	default:
@@ -51,12 +55,13 @@ func fileError(w http.ResponseWriter, err error) {
 	}
 }
 
-// readFile returns {"data": …, "offset": …}; offset -1 requests only the size.
+// readFile serves GET /files/read, which responds with {"data": …, "offset": …}. An offset of -1, the default, requests
+// only the file's size, which is returned as the offset.
 func (m *Mesos) readFile(w http.ResponseWriter, r *http.Request) {
-	offset, err := number(r, "offset", -1)
+	offset, err := queryInt(r, "offset", -1)
 	length := int64(maxReadLength)
 	if err == nil {
-		length, err = number(r, "length", maxReadLength)
+		length, err = queryInt(r, "length", maxReadLength)
 	}
 	var data []byte
 	var size int64
@@ -64,7 +69,7 @@ func (m *Mesos) readFile(w http.ResponseWriter, r *http.Request) {
 		data, size, err = m.fileContent(r.URL.Query().Get("path"), offset, length)
 	}
 	if err != nil {
-		fileError(w, err)
+		writeFileError(w, err)
 		return
 	}
 	if offset == -1 {
@@ -73,9 +78,9 @@ func (m *Mesos) readFile(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, object{"data": string(data), "offset": offset})
 }
 
-// agentAPI serves READ_FILE and LIST_FILES of an agent's operator API, as JSON.
+// agentAPI serves READ_FILE and LIST_FILES of an agent's operator API, in JSON only.
 func (m *Mesos) agentAPI(w http.ResponseWriter, r *http.Request) {
-	a := m.agentIn(r)
+	a := m.agentFromPath(r)
 	if a == nil {
 		http.NotFound(w, r)
 		return
@@ -101,7 +106,7 @@ func (m *Mesos) agentAPI(w http.ResponseWriter, r *http.Request) {
 			return object{"path": path, "size": info.Size(), "mtime": object{"nanoseconds": info.ModTime().UnixNano()}}
 		})
 		if err != nil {
-			fileError(w, err)
+			writeFileError(w, err)
 			return
 		}
 		writeJSON(w, object{"type": call.Type, "list_files": object{"file_infos": list}})
@@ -117,15 +122,16 @@ func (m *Mesos) agentAPI(w http.ResponseWriter, r *http.Request) {
 	}
 	data, size, err := m.fileContent(call.ReadFile.Path, max(0, call.ReadFile.Offset), length)
 	if err != nil {
-		fileError(w, err)
+		writeFileError(w, err)
 		return
 	}
 	writeJSON(w, object{"type": call.Type, "read_file": object{"size": size, "data": data}})
 }
 
-// fileContent returns part of a file, and the size of the whole.
+// fileContent returns up to length bytes of a file from offset on, and the size of the whole file. It returns no data
+// if offset is -1. A negative or excessive length means maxReadLength.
 func (m *Mesos) fileContent(path string, offset, length int64) (data []byte, size int64, err error) {
-	rel, err := m.inWorkDir(path)
+	rel, err := m.resolvePath(path)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -139,7 +145,7 @@ func (m *Mesos) fileContent(path string, offset, length int64) (data []byte, siz
 		return nil, 0, err
 	}
 	if info.IsDir() {
-		return nil, 0, refusal{http.StatusBadRequest, "Cannot read from a directory.\n"}
+		return nil, 0, httpError{http.StatusBadRequest, "Cannot read from a directory.\n"}
 	}
 	if offset == -1 || offset >= info.Size() {
 		return []byte{}, info.Size(), nil
@@ -155,33 +161,36 @@ func (m *Mesos) fileContent(path string, offset, length int64) (data []byte, siz
 	return data[:n], info.Size(), err
 }
 
-func number(r *http.Request, name string, otherwise int64) (int64, error) {
+// queryInt returns the value of a query parameter, which must be -1 or more, or fallback if the parameter is missing.
+func queryInt(r *http.Request, name string, fallback int64) (int64, error) {
 	text := r.URL.Query().Get(name)
 	if text == "" {
-		return otherwise, nil
+		return fallback, nil
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n < -1 {
-		return 0, refusal{http.StatusBadRequest, fmt.Sprintf("Failed to parse %s: '%s' is not a number of -1 or more.\n", name, text)}
+		return 0, httpError{http.StatusBadRequest, fmt.Sprintf("Failed to parse %s: '%s' is not a number of -1 or more.\n", name, text)}
 	}
 	return n, nil
 }
 
+// browseFiles serves GET /files/browse, which lists a directory.
 func (m *Mesos) browseFiles(w http.ResponseWriter, r *http.Request) {
 	list, err := m.listFiles(r.URL.Query().Get("path"), func(path string, info fs.FileInfo) object {
 		return object{"path": path, "size": info.Size(), "nlink": 1,
 			"mode": info.Mode().String(), "mtime": unixSeconds(info.ModTime()), "uid": "", "gid": ""}
 	})
 	if err != nil {
-		fileError(w, err)
+		writeFileError(w, err)
 		return
 	}
 	writeJSON(w, list)
 }
 
-// listFiles describes each file in a directory.
+// listFiles returns the result of describe for each file in a directory. It passes absolute paths, and skips files that
+// have vanished.
 func (m *Mesos) listFiles(dir string, describe func(path string, info fs.FileInfo) object) ([]object, error) {
-	rel, err := m.inWorkDir(dir)
+	rel, err := m.resolvePath(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -195,10 +204,11 @@ func (m *Mesos) listFiles(dir string, describe func(path string, info fs.FileInf
 	return list, err
 }
 
+// downloadFile serves GET /files/download, which responds with a whole file.
 func (m *Mesos) downloadFile(w http.ResponseWriter, r *http.Request) {
-	rel, err := m.inWorkDir(r.URL.Query().Get("path"))
+	rel, err := m.resolvePath(r.URL.Query().Get("path"))
 	if err != nil {
-		fileError(w, err)
+		writeFileError(w, err)
 		return
 	}
 	http.ServeFileFS(w, r, m.files.FS(), filepath.ToSlash(rel))

@@ -36,7 +36,7 @@ func FuzzParseAttributes(f *testing.F) {
 	})
 }
 
-// Whatever the input, the result must be a refusal or a call that can be
+// Whatever the input, the result must be an error or a call that can be
 // dispatched.
 func FuzzReadCall(f *testing.F) {
 	for _, seed := range []string{

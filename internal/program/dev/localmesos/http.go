@@ -20,7 +20,12 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/encoding/codecs"
 )
 
-// newServer returns the HTTP server of master i.
+// This file routes the HTTP requests of a master, and has what all handlers share: authentication, redirects to the
+// leader, the decoding of calls, and error responses.
+
+// newServer returns the HTTP server of master i. Like Mesos, it serves most endpoints both with and without the prefix
+// /master. It also serves the agents' endpoints, under /slave(N), because the agents share the first master's address.
+// Only the executor API has a port of its own.
 func (m *Mesos) newServer(i int, addr string) *server {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/api/v1/scheduler", m.leaderOnly(i, "/api/v1/scheduler", m.schedulerAPI))
@@ -55,28 +60,28 @@ func (m *Mesos) newServer(i int, addr string) *server {
 	mux.HandleFunc("GET /files/read", m.readFile)
 	mux.HandleFunc("GET /files/browse", m.browseFiles)
 	mux.HandleFunc("GET /files/download", m.downloadFile)
-	mux.HandleFunc("GET /{agent}/state", m.agentState)
+	mux.HandleFunc("GET /{agent}/state", m.serveAgentState)
 	mux.HandleFunc("POST /{agent}/api/v1", m.agentAPI)
 	return &server{addr: addr, http: &http.Server{
-		Handler:           m.guard(mux),
+		Handler:           m.requireAuth(mux),
 		ReadHeaderTimeout: 30 * time.Second,
 		MaxHeaderBytes:    64 << 10,
 		ErrorLog:          slog.NewLogLogger(m.log.Handler(), slog.LevelDebug),
 	}}
 }
 
-// public lists the endpoints that need no authentication, as in Mesos.
-var public = map[string]bool{"/health": true, "/master/health": true, "/redirect": true, "/master/redirect": true, "/version": true}
+// publicPaths lists the endpoints that need no authentication, as in Mesos.
+var publicPaths = map[string]bool{"/health": true, "/master/health": true, "/redirect": true, "/master/redirect": true, "/version": true}
 
-// guard admits only the principals in Options.Credentials, if there are any. In that case the Host header is not
-// checked.
-func (m *Mesos) guard(next http.Handler) http.Handler {
+// requireAuth admits only the principals in Options.Credentials. If there are none, it admits everybody except web
+// pages; see rejectBrowsers. With credentials, the Host header is not checked.
+func (m *Mesos) requireAuth(next http.Handler) http.Handler {
 	if len(m.opts.Credentials) == 0 {
 		return rejectBrowsers(next)
 	}
 	var origins http.CrossOriginProtection // a browser may have cached credentials
 	return origins.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !public[r.URL.Path] {
+		if !publicPaths[r.URL.Path] {
 			if _, err := m.authenticate(w, r); err != nil {
 				writeText(w, http.StatusUnauthorized, "")
 				return
@@ -86,8 +91,9 @@ func (m *Mesos) guard(next http.Handler) http.Handler {
 	}))
 }
 
-// rejectBrowsers rejects requests from web pages in this machine's browsers, which could otherwise run commands. A page
-// can point any host name at this machine, so only localhost and IP addresses are accepted.
+// rejectBrowsers rejects requests from web pages in this machine's browsers, which could otherwise run commands.
+// Besides cross-origin requests, it rejects any Host but localhost and IP addresses, because a page can point its own
+// host name at this machine (DNS rebinding).
 func rejectBrowsers(next http.Handler) http.Handler {
 	var origins http.CrossOriginProtection
 	return origins.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -103,7 +109,8 @@ func rejectBrowsers(next http.Handler) http.Handler {
 	}))
 }
 
-// leaderOnly redirects clients of a standby to the leading master.
+// leaderOnly returns a handler that calls h while master i leads, and otherwise redirects to path on the leading
+// master.
 func (m *Mesos) leaderOnly(i int, path string, h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		m.mu.Lock()
@@ -120,6 +127,7 @@ func (m *Mesos) leaderOnly(i int, path string, h http.HandlerFunc) http.HandlerF
 	}
 }
 
+// redirect responds with a redirect to path on the leading master, or with 503 if there is none.
 func (m *Mesos) redirect(w http.ResponseWriter, path string) {
 	m.mu.Lock()
 	leader := m.leader
@@ -133,10 +141,12 @@ func (m *Mesos) redirect(w http.ResponseWriter, path string) {
 	w.WriteHeader(http.StatusTemporaryRedirect)
 }
 
-var agentName = regexp.MustCompile(`^slave\(([0-9]{1,4})\)$`)
+// agentNamePattern matches the name of an agent in a path, such as slave(1), and captures its number.
+var agentNamePattern = regexp.MustCompile(`^slave\(([0-9]{1,4})\)$`)
 
-func (m *Mesos) agentState(w http.ResponseWriter, r *http.Request) {
-	a := m.agentIn(r)
+// serveAgentState serves GET /slave(N)/state.
+func (m *Mesos) serveAgentState(w http.ResponseWriter, r *http.Request) {
+	a := m.agentFromPath(r)
 	if a == nil {
 		http.NotFound(w, r)
 		return
@@ -146,9 +156,9 @@ func (m *Mesos) agentState(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, m.agentStateJSON(a))
 }
 
-// agentIn returns the agent in the path of a request, or nil.
-func (m *Mesos) agentIn(r *http.Request) *agent {
-	match := agentName.FindStringSubmatch(r.PathValue("agent"))
+// agentFromPath returns the agent that the request's path names, or nil. It takes mu.
+func (m *Mesos) agentFromPath(r *http.Request) *agent {
+	match := agentNamePattern.FindStringSubmatch(r.PathValue("agent"))
 	if match == nil {
 		return nil
 	}
@@ -161,6 +171,8 @@ func (m *Mesos) agentIn(r *http.Request) *agent {
 	return m.agents[n-1]
 }
 
+// authenticate checks the request's basic authentication, and returns its principal. Without Options.Credentials, every
+// request passes, with an empty principal.
 func (m *Mesos) authenticate(w http.ResponseWriter, r *http.Request) (principal string, err error) {
 	if len(m.opts.Credentials) == 0 {
 		return "", nil
@@ -169,22 +181,23 @@ func (m *Mesos) authenticate(w http.ResponseWriter, r *http.Request) (principal 
 	want, known := m.opts.Credentials[name]
 	if !ok || !known || subtle.ConstantTimeCompare([]byte(secret), []byte(want)) != 1 {
 		w.Header().Set("WWW-Authenticate", `Basic realm="mesos-master-scheduler"`)
-		return "", refusal{http.StatusUnauthorized, ""}
+		return "", httpError{http.StatusUnauthorized, ""}
 	}
 	return name, nil
 }
 
+// checkMethod returns an error unless the request is a POST.
 func (m *Mesos) checkMethod(w http.ResponseWriter, r *http.Request) error {
 	if r.Method == http.MethodPost {
 		return nil
 	}
 	w.Header().Set("Allow", http.MethodPost)
-	return refusal{http.StatusMethodNotAllowed, fmt.Sprintf(
+	return httpError{http.StatusMethodNotAllowed, fmt.Sprintf(
 		"405 Method Not Allowed. Expecting one of { 'POST' }, but received '%s'.", r.Method)}
 }
 
-// decodeCall decodes the call in a request, in either media type. If probe is
-// not nil, it is called with the body of a JSON call, and its error is returned.
+// decodeCall decodes the call in a request, as protobuf or JSON. If probe is not nil, it is called with the body of a
+// JSON call for further checks, and its error is returned.
 func decodeCall(w http.ResponseWriter, r *http.Request, call proto.Message, probe func([]byte) error) error {
 	contentType := r.Header.Get("Content-Type")
 	switch encoding.MediaType(contentType) {
@@ -192,13 +205,13 @@ func decodeCall(w http.ResponseWriter, r *http.Request, call proto.Message, prob
 	case "":
 		return badRequest("Expecting 'Content-Type' to be present")
 	default:
-		return refusal{http.StatusUnsupportedMediaType,
+		return httpError{http.StatusUnsupportedMediaType,
 			"Expecting 'Content-Type' of application/json or application/x-protobuf"}
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxCallBytes))
 	if err != nil {
 		if tooBig := (*http.MaxBytesError)(nil); errors.As(err, &tooBig) {
-			return refusal{http.StatusRequestEntityTooLarge, fmt.Sprintf("Body exceeds %d bytes", maxCallBytes)}
+			return httpError{http.StatusRequestEntityTooLarge, fmt.Sprintf("Body exceeds %d bytes", maxCallBytes)}
 		}
 		return badRequest("Failed to read body: %v", err)
 	}
@@ -221,7 +234,8 @@ func decodeCall(w http.ResponseWriter, r *http.Request, call proto.Message, prob
 	return nil
 }
 
-// eventMediaType selects the media type of the events: JSON if both are accepted.
+// eventMediaType selects the media type of the events from the Accept headers of a SUBSCRIBE. It prefers JSON, and
+// returns "" if neither JSON nor protobuf is accepted.
 func eventMediaType(accept []string) encoding.MediaType {
 	if len(accept) == 0 {
 		return codecs.MediaTypeJSON
@@ -245,16 +259,17 @@ func eventMediaType(accept []string) encoding.MediaType {
 	return ""
 }
 
-// refusal is an HTTP error of the scheduler API, with Mesos' own text.
-type refusal struct {
+// httpError is an error that a handler sends as its response, with Mesos' own status and text.
+type httpError struct {
 	status int
 	text   string
 }
 
-func (r refusal) Error() string { return r.text }
+func (e httpError) Error() string { return e.text }
 
+// badRequest returns an httpError with status 400.
 func badRequest(format string, args ...any) error {
-	return refusal{http.StatusBadRequest, fmt.Sprintf(format, args...)}
+	return httpError{http.StatusBadRequest, fmt.Sprintf(format, args...)}
 }
 
 func writeText(w http.ResponseWriter, status int, text string) {

@@ -12,15 +12,19 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// inverse is an inverse offer: a request that a framework vacate an agent.
-type inverse struct {
-	id     string // empty once it is answered
-	until  time.Time
-	status *allocator.InverseOfferStatus // the latest answer
+// An operator schedules maintenance by giving machines an unavailability. Offers of such an agent carry the
+// unavailability, and frameworks with tasks on it get inverse offers. The maintenance itself never begins, because
+// there is no /machine/down.
+
+// inverseOffer is the master's record of its requests that one framework vacate one agent.
+type inverseOffer struct {
+	id            string                        // of the outstanding inverse offer; empty if there is none
+	filteredUntil time.Time                     // no new one is sent before this time
+	status        *allocator.InverseOfferStatus // the framework's latest response; nil if there was none
 }
 
-// setMaintenance serves POST /maintenance/schedule, which replaces the schedule for all agents. Agents are matched
-// by host name or, if none is given, by address.
+// setMaintenance serves POST /maintenance/schedule, which replaces the schedule for all agents. Agents are matched by
+// host name or, if none is given, by address. All offers are rescinded, so that new ones carry the new unavailability.
 func (m *Mesos) setMaintenance(w http.ResponseWriter, r *http.Request) {
 	var schedule maintenance.Schedule
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxCallBytes)).Decode(&schedule); err != nil {
@@ -30,11 +34,12 @@ func (m *Mesos) setMaintenance(w http.ResponseWriter, r *http.Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, a := range m.agents {
-		a.unavailable, a.inverse = nil, nil
+		a.unavailability, a.inverseOffers = nil, nil
 		for i := range schedule.Windows {
 			for _, machine := range schedule.Windows[i].MachineIDs {
-				if machine.GetHostname() == a.hostname || machine.Hostname == nil && machine.GetIP() == *address(a.m.servers[0].addr).IP {
-					a.unavailable = &schedule.Windows[i].Unavailability
+				matchesIP := machine.Hostname == nil && machine.GetIP() == *address(a.m.servers[0].addr).IP
+				if machine.GetHostname() == a.hostname || matchesIP {
+					a.unavailability = &schedule.Windows[i].Unavailability
 				}
 			}
 		}
@@ -43,17 +48,18 @@ func (m *Mesos) setMaintenance(w http.ResponseWriter, r *http.Request) {
 	m.wakeAllocator()
 }
 
-// maintenanceStatus returns the agents that are scheduled for maintenance, and their frameworks' responses.
+// maintenanceStatus returns the document of GET /maintenance/status: the agents that are scheduled for maintenance, and
+// their frameworks' responses.
 func (m *Mesos) maintenanceStatus() any {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var out maintenance.ClusterStatus
 	for _, a := range m.agents {
-		if a.unavailable == nil {
+		if a.unavailability == nil {
 			continue
 		}
 		machine := maintenance.ClusterStatus_DrainingMachine{ID: mesos.MachineID{Hostname: &a.hostname}}
-		for _, o := range a.inverse {
+		for _, o := range a.inverseOffers {
 			if o.status != nil {
 				machine.Statuses = append(machine.Statuses, *o.status)
 			}
@@ -63,54 +69,61 @@ func (m *Mesos) maintenanceStatus() any {
 	return &out
 }
 
-// sendInverseOffers sends inverse offers to the frameworks with tasks on an agent that is scheduled for maintenance.
+// sendInverseOffers sends an inverse offer to each connected framework with tasks on a, if a is scheduled for
+// maintenance. It skips frameworks that have one outstanding or have filtered them. The caller holds mu.
 func (m *Mesos) sendInverseOffers(a *agent) {
-	if a.unavailable == nil {
+	if a.unavailability == nil {
 		return
 	}
 	for id, f := range m.master.frameworks {
-		o := a.inverse[id]
-		if f.stream == nil || !f.uses(a) || o != nil && (o.id != "" || o.until.After(time.Now())) {
+		o := a.inverseOffers[id]
+		outstandingOrFiltered := o != nil && (o.id != "" || o.filteredUntil.After(time.Now()))
+		if f.stream == nil || !f.hasTasksOn(a) || outstandingOrFiltered {
 			continue
 		}
-		if a.inverse == nil {
-			a.inverse = map[string]*inverse{}
+		if a.inverseOffers == nil {
+			a.inverseOffers = map[string]*inverseOffer{}
 		}
 		if o == nil {
-			o = &inverse{}
-			a.inverse[id] = o
+			o = &inverseOffer{}
+			a.inverseOffers[id] = o
 		}
 		o.id = fmt.Sprintf("%s-O%d", m.master.id, m.master.nextOffer)
 		m.master.nextOffer++
 		m.sendEvent(f, &scheduler.Event{Type: scheduler.Event_INVERSE_OFFERS, InverseOffers: &scheduler.Event_InverseOffers{
 			InverseOffers: []mesos.InverseOffer{{
 				OfferID: mesos.OfferID{Value: o.id}, FrameworkID: mesos.FrameworkID{Value: id},
-				AgentID: &mesos.AgentID{Value: a.id}, URL: a.url(), Unavailability: *a.unavailable,
+				AgentID: &mesos.AgentID{Value: a.id}, URL: a.url(), Unavailability: *a.unavailability,
 			}},
 		}})
 	}
 }
 
-func (f *framework) uses(a *agent) bool {
+// hasTasksOn reports whether one of the framework's tasks holds resources on a.
+func (f *framework) hasTasksOn(a *agent) bool {
 	for _, t := range f.tasks {
-		if t.agent == a && t.holds {
+		if t.agent == a && t.holdsResources {
 			return true
 		}
 	}
 	return false
 }
 
-// answerInverse records a response to inverse offers, and asks again when the filter expires.
-func (m *Mesos) answerInverse(f *framework, ids []mesos.OfferID, filters *mesos.Filters, answer allocator.InverseOfferStatus_Status) {
+// respondToInverseOffers handles ACCEPT_INVERSE_OFFERS and DECLINE_INVERSE_OFFERS. Either way, it records the response,
+// and the framework is asked again when the filter expires. The caller holds mu.
+func (m *Mesos) respondToInverseOffers(
+	f *framework, ids []mesos.OfferID, filters *mesos.Filters, response allocator.InverseOfferStatus_Status,
+) {
 	for _, a := range m.agents {
-		o := a.inverse[f.id]
+		o := a.inverseOffers[f.id]
 		for _, id := range ids {
 			if o == nil || id.Value != o.id {
 				continue
 			}
-			wait := refuseTime(filters)
-			*o = inverse{until: time.Now().Add(wait), status: &allocator.InverseOfferStatus{
-				Status: &answer, FrameworkID: mesos.FrameworkID{Value: f.id}, Timestamp: mesos.TimeInfo{Nanoseconds: time.Now().UnixNano()},
+			wait := refuseDuration(filters)
+			*o = inverseOffer{filteredUntil: time.Now().Add(wait), status: &allocator.InverseOfferStatus{
+				Status: &response, FrameworkID: mesos.FrameworkID{Value: f.id},
+				Timestamp: mesos.TimeInfo{Nanoseconds: time.Now().UnixNano()},
 			}}
 			m.after(wait+time.Millisecond, m.wakeAllocator)
 		}

@@ -9,26 +9,29 @@ import (
 	"github.com/google/uuid"
 )
 
-// master is the state of the leading master. A failover discards it and creates
-// a new one, which is restored by agents and frameworks, as in Mesos: the
-// registry contains only the set of agents.
+// The master's side of Mesos is split over four files. This one has its state and its election. The others are
+// master_frameworks.go, master_tasks.go and master_agents.go, and allocator.go makes the offers.
+
+// master is the state of the leading master. A failover discards it and creates a new one, which agents and frameworks
+// fill in again when they re-register. As in Mesos, only the registry survives, which lists agents but neither
+// frameworks nor tasks. The fields are guarded by Mesos.mu.
 type master struct {
 	id      string
-	server  *server
+	server  *server // nil while there is no leader
 	elected time.Time
 
-	frameworks map[string]*framework
-	completed  map[string]*framework // torn down, or failover timeout passed
-	offers     map[string]*offer
-	recovered  map[string]bool      // agents in the registry that have not returned yet
-	lost       map[string]time.Time // unreachable agents, and since when
-	gone       map[string]time.Time // permanently removed agents, and since when
+	frameworks  map[string]*framework // by ID, whether connected or not
+	completed   map[string]*framework // frameworks that were torn down, or whose failover timeout has passed
+	offers      map[string]*offer     // outstanding offers, by ID
+	recovered   map[string]bool       // agents in the registry that have not re-registered with this master yet
+	unreachable map[string]time.Time  // agents marked unreachable, and since when
+	gone        map[string]time.Time  // agents marked gone, and since when
 
-	nextFramework, nextOffer int
+	nextFramework, nextOffer int // counters for new IDs
 }
 
-// elect makes server i the leader, with fresh state; i < 0 means no leader. The
-// caller holds mu.
+// elect makes server i the leader, with fresh state; i < 0 means that there is no leader. It cuts the streams of the
+// old master, and schedules the re-registration of every agent that can reach the new one. The caller holds mu.
 func (m *Mesos) elect(i int) {
 	old := m.master
 	m.leader = i
@@ -36,7 +39,7 @@ func (m *Mesos) elect(i int) {
 		id: newMasterID(), elected: time.Now(),
 		frameworks: map[string]*framework{}, completed: map[string]*framework{},
 		offers: map[string]*offer{}, recovered: map[string]bool{},
-		lost: map[string]time.Time{}, gone: map[string]time.Time{},
+		unreachable: map[string]time.Time{}, gone: map[string]time.Time{},
 	}
 	m.heldEvents = nil
 	if i >= 0 {
@@ -44,19 +47,22 @@ func (m *Mesos) elect(i int) {
 	}
 	if old != nil {
 		for _, f := range old.frameworks {
-			m.cancel(f.failover)
+			m.cancelTimer(f.failoverTimer)
 			if f.stream != nil {
 				f.stream.cut()
 			}
 		}
-		m.master.gone, m.master.lost = old.gone, old.lost // the registry
+		m.master.gone, m.master.unreachable = old.gone, old.unreachable // the registry
 	}
 	for _, a := range m.agents {
-		a.registered, a.connected, a.used, a.offered, a.inverse = false, false, nil, nil, nil
+		// The new master knows an agent only from the registry until the agent re-registers.
+		a.registered, a.connected = false, false
+		a.used, a.offered = nil, nil
+		a.inverseOffers = nil
 		if !m.master.gone[a.id].IsZero() {
 			continue
 		}
-		if m.master.lost[a.id].IsZero() {
+		if m.master.unreachable[a.id].IsZero() {
 			m.master.recovered[a.id] = true
 		}
 		if i >= 0 && !a.partitioned {
@@ -101,4 +107,6 @@ func (m *Mesos) StopMaster() {
 	m.elect(-1)
 }
 
+// newMasterID returns the ID of a newly elected master. It is the prefix of the framework, offer and agent IDs that
+// this master assigns, so they never collide with those of another.
 func newMasterID() string { return uuid.NewString() }

@@ -10,23 +10,29 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// reregister registers an agent and everything that runs on it with the leading
-// master.
+// This file has the master's side of agents and their executors: it registers and removes agents, tracks which
+// executors hold resources, and forwards messages between schedulers and executors. All methods expect Mesos.mu to be
+// held.
+
+// reregister registers an agent with the leading master, whether for the first time or again. The master rebuilds its
+// records from what runs on the agent, and then passes on what the agent has missed: removed frameworks, kills and
+// draining. It does nothing if the agent cannot reach the master, is connected already, or is marked gone.
 func (m *Mesos) reregister(a *agent) {
-	if m.leader < 0 || a.partitioned || a.phase != agentUp || a.registered && a.connected || !m.master.gone[a.id].IsZero() {
+	if m.leader < 0 || a.partitioned || a.phase != agentUp || (a.registered && a.connected) || !m.master.gone[a.id].IsZero() {
 		return
 	}
 	wasKnown := m.master.recovered[a.id] || a.registered
+	// If the agent was only disconnected, the master still has its tasks.
 	if !a.registered {
 		a.used = nil
-		clear(a.known)
-		for _, r := range a.runs {
-			m.recoverRun(a, r, wasKnown)
+		clear(a.knownExecutors)
+		for _, at := range a.tasks {
+			m.recoverTask(a, at, wasKnown)
 		}
 	}
 	m.recoverExecutors(a)
 	delete(m.master.recovered, a.id)
-	delete(m.master.lost, a.id)
+	delete(m.master.unreachable, a.id)
 	a.registered, a.connected, a.registeredAt = true, true, time.Now()
 	m.log.Info("agent registered", "agent", a.id)
 	for id := range a.frameworks {
@@ -34,8 +40,8 @@ func (m *Mesos) reregister(a *agent) {
 			a.shutdownFramework(id)
 		}
 	}
-	for _, r := range a.runs {
-		r.resumeUpdates()
+	for _, at := range a.tasks {
+		at.resumeUpdates()
 	}
 	kills := a.pendingKills
 	a.pendingKills = nil
@@ -48,26 +54,27 @@ func (m *Mesos) reregister(a *agent) {
 	m.wakeAllocator()
 }
 
-// recoverRun re-registers a task, and its framework if necessary, with the
-// master. The framework is notified unless the master's registry listed the
-// agent as alive.
-func (m *Mesos) recoverRun(a *agent, r *run, wasKnown bool) {
-	if m.master.completed[r.frameworkID] != nil || r.orphan {
+// recoverTask adds a task that an agent reports to the master's records, and its framework too if necessary. wasKnown
+// means that the registry listed the agent as reachable. If it did not, the framework gets the task's state again,
+// because it may have been told that the task is unreachable.
+func (m *Mesos) recoverTask(a *agent, at *agentTask, wasKnown bool) {
+	if m.master.completed[at.frameworkID] != nil || at.orphan {
 		return
 	}
-	f := m.recoverFramework(a, r.frameworkID)
-	delete(f.unreachable, r.id())
-	t := &task{frameworkID: f.id, agent: a, info: r.info, role: r.role, resources: r.resources,
-		state: r.state, container: r.containerStatus()}
+	f := m.recoverFramework(a, at.frameworkID)
+	delete(f.unreachable, at.id())
+	t := &task{frameworkID: f.id, agent: a, info: at.info, role: at.role, resources: at.resources,
+		state: at.state, container: at.containerStatus()}
 	m.addTask(f, t)
 	if !wasKnown {
-		s := m.masterStatus(t, r.state, mesos.REASON_AGENT_REREGISTERED, "Unreachable agent re-reregistered")
+		s := m.taskStatus(t, at.state, mesos.REASON_AGENT_REREGISTERED, "Unreachable agent re-reregistered")
 		s.ContainerStatus = t.container
 		m.sendStatus(f, s)
 	}
 }
 
-// recoverFramework returns the framework of something that an agent reports.
+// recoverFramework returns the framework of a task or an executor that an agent reports. If the framework has not
+// subscribed with this master yet, it is created from the agent's FrameworkInfo.
 func (m *Mesos) recoverFramework(a *agent, id string) *framework {
 	f := m.master.frameworks[id]
 	if f == nil {
@@ -78,9 +85,11 @@ func (m *Mesos) recoverFramework(a *agent, id string) *framework {
 	return f
 }
 
-// removeAgent removes an agent from the master's list.
+// removeAgent marks an agent as unreachable if state is TASK_UNREACHABLE, and otherwise as gone. Its tasks move to that
+// state, its offers are rescinded, and all frameworks get a FAILURE event. Only the master's records change; the
+// agent's processes keep running.
 func (m *Mesos) removeAgent(a *agent, state mesos.TaskState, reason mesos.TaskStatus_Reason, message string) {
-	if !m.master.lost[a.id].IsZero() && state == mesos.TASK_UNREACHABLE {
+	if !m.master.unreachable[a.id].IsZero() && state == mesos.TASK_UNREACHABLE {
 		return
 	}
 	m.log.Info("agent removed", "agent", a.id, "reason", reason)
@@ -88,26 +97,27 @@ func (m *Mesos) removeAgent(a *agent, state mesos.TaskState, reason mesos.TaskSt
 	a.registered, a.connected = false, false
 	delete(m.master.recovered, a.id)
 	if state == mesos.TASK_UNREACHABLE {
-		m.master.lost[a.id] = now
+		m.master.unreachable[a.id] = now
 	} else {
 		m.master.gone[a.id] = now
-		delete(m.master.lost, a.id)
+		delete(m.master.unreachable, a.id)
 	}
 	for _, f := range m.master.frameworks {
+		// Tasks that were unreachable are gone with their agent.
 		for id, t := range f.unreachable {
 			if t.agent == a && state != mesos.TASK_UNREACHABLE {
 				delete(f.unreachable, id)
-				m.loseTask(f, t, state, reason, message, now)
+				m.transitionTask(f, t, state, reason, message, now)
 			}
 		}
 		for _, t := range m.sortedTasks(f) {
 			if t.agent == a {
-				m.loseTask(f, t, state, reason, message, now)
+				m.transitionTask(f, t, state, reason, message, now)
 			}
 		}
 	}
 	m.rescindAll(a)
-	for key := range a.known {
+	for key := range a.knownExecutors {
 		m.removeExecutor(a, key)
 	}
 	for _, f := range m.master.frameworks {
@@ -116,28 +126,32 @@ func (m *Mesos) removeAgent(a *agent, state mesos.TaskState, reason mesos.TaskSt
 	}
 }
 
-func (m *Mesos) loseTask(f *framework, t *task, state mesos.TaskState, reason mesos.TaskStatus_Reason, message string, now time.Time) {
+// transitionTask moves a task of a removed agent to state, and notifies the framework. An unreachable task is kept
+// apart, because it may return. Any other is completed.
+func (m *Mesos) transitionTask(
+	f *framework, t *task, state mesos.TaskState, reason mesos.TaskStatus_Reason, message string, now time.Time,
+) {
 	unreachable := state == mesos.TASK_UNREACHABLE
 	if !f.partitionAware() {
 		state, reason = mesos.TASK_LOST, mesos.REASON_AGENT_REMOVED
 	}
-	s := m.masterStatus(t, state, reason, message)
+	s := m.taskStatus(t, state, reason, message)
 	if unreachable {
 		s.UnreachableTime = &mesos.TimeInfo{Nanoseconds: now.UnixNano()}
 	}
 	t.record(s)
-	m.freeTask(f, t)
+	m.recoverResources(f, t)
 	if unreachable {
 		delete(f.tasks, t.id())
 		f.unreachable[t.id()] = t
 	} else {
-		m.complete(f, t)
+		m.completeTask(f, t)
 	}
 	m.sendStatus(f, s)
 }
 
-// disconnectFramework handles a framework that does not checkpoint when the
-// master loses one of its agents.
+// disconnectFramework removes a framework's tasks and executors from an agent that has stopped, and reports the tasks
+// as TASK_LOST. It is for frameworks that do not checkpoint, whose tasks cannot survive the agent's restart.
 func (m *Mesos) disconnectFramework(a *agent, id string) {
 	f := m.master.frameworks[id]
 	if f == nil {
@@ -145,34 +159,34 @@ func (m *Mesos) disconnectFramework(a *agent, id string) {
 	}
 	for _, t := range m.sortedTasks(f) {
 		if t.agent == a {
-			s := m.masterStatus(t, mesos.TASK_LOST, mesos.REASON_AGENT_DISCONNECTED, "Agent "+a.hostname+" disconnected")
+			s := m.taskStatus(t, mesos.TASK_LOST, mesos.REASON_AGENT_DISCONNECTED, "Agent "+a.hostname+" disconnected")
 			t.record(s)
-			m.complete(f, t)
+			m.completeTask(f, t)
 			m.sendStatus(f, s)
 		}
 	}
-	for key := range a.known {
+	for key := range a.knownExecutors {
 		if key.framework == id {
 			m.removeExecutor(a, key)
 		}
 	}
 }
 
-// addExecutor adds to the master's view of executors, which holds those that it asked an agent to start or that an
-// agent reported, until it learns that they have exited. Their resources count as used until then.
-
+// addExecutor adds an executor to those that the master knows, because the master has asked the agent to start it or
+// the agent has reported it. Its resources count as used until removeExecutor.
 func (m *Mesos) addExecutor(f *framework, a *agent, e *executor) {
-	a.known[e.key()] = e
+	a.knownExecutors[e.key()] = e
 	a.used.Add(e.resources...)
 	f.account(e.resources, 1)
 }
 
+// removeExecutor removes an executor from those that the master knows, if it is among them, and recovers its resources.
 func (m *Mesos) removeExecutor(a *agent, key executorKey) {
-	e := a.known[key]
+	e := a.knownExecutors[key]
 	if e == nil {
 		return
 	}
-	delete(a.known, key)
+	delete(a.knownExecutors, key)
 	a.used.Subtract(e.resources...)
 	if f := m.master.frameworks[key.framework]; f != nil {
 		f.account(e.resources, -1)
@@ -183,27 +197,28 @@ func (m *Mesos) removeExecutor(a *agent, key executorKey) {
 // recoverExecutors registers a re-registered agent's executors with the master, and removes those that have exited
 // in the meantime. Frameworks are not notified of these, because Mesos does not send that message reliably.
 func (m *Mesos) recoverExecutors(a *agent) {
-	for key, e := range a.known {
+	for key, e := range a.knownExecutors {
 		if a.executors[key] != e || e.state == terminated {
 			m.removeExecutor(a, key)
 		}
 	}
 	for key, e := range a.executors {
-		if a.known[key] == nil && e.state != terminated && !e.orphan && m.master.completed[key.framework] == nil {
+		if a.knownExecutors[key] == nil && e.state != terminated && !e.orphan && m.master.completed[key.framework] == nil {
 			m.addExecutor(m.recoverFramework(a, key.framework), a, e)
 		}
 	}
 }
 
-// executorExited handles the agent's message that an executor has ended.
+// executorExited handles the agent's message that an executor has ended. If the agent is disconnected, the message is
+// lost; see recoverExecutors.
 func (m *Mesos) executorExited(e *executor) {
 	a := e.agent
-	if !a.connected || a.known[e.key()] != e {
+	if !a.connected || a.knownExecutors[e.key()] != e {
 		return
 	}
 	m.removeExecutor(a, e.key())
 	if f := m.master.frameworks[e.frameworkID]; f != nil {
-		m.sendFailure(f, a, e.executorID, e.exit)
+		m.sendFailure(f, a, e.executorID, e.exitStatus)
 	}
 }
 
@@ -214,9 +229,10 @@ func (m *Mesos) sendFailure(f *framework, a *agent, executorID string, status in
 		AgentID: &mesos.AgentID{Value: a.id}, ExecutorID: &mesos.ExecutorID{Value: executorID}, Status: &code}})
 }
 
-// executorIDs returns the executors of a framework, for its offers.
+// executorIDs returns the sorted IDs of the framework's executors that the master knows on this agent. Offers list
+// them.
 func (a *agent) executorIDs(frameworkID string) (ids []mesos.ExecutorID) {
-	for key := range a.known {
+	for key := range a.knownExecutors {
 		if key.framework == frameworkID {
 			ids = append(ids, mesos.ExecutorID{Value: key.executor})
 		}
@@ -232,13 +248,15 @@ func (m *Mesos) shutdownExecutor(f *framework, call *scheduler.Call_Shutdown) {
 	}
 }
 
-// message forwards a scheduler's message to a running executor.
-func (m *Mesos) message(f *framework, call *scheduler.Call_Message) {
+// schedulerMessage forwards a scheduler's MESSAGE to a running executor. Delivery is best effort, as in Mesos.
+func (m *Mesos) schedulerMessage(f *framework, call *scheduler.Call_Message) {
 	if e := m.executorAt(f, call.AgentID, call.ExecutorID); e != nil && e.state == running {
 		e.send(&execproto.Event{Type: execproto.Event_MESSAGE, Message: &execproto.Event_Message{Data: call.Data}})
 	}
 }
 
+// executorAt returns the executor that a scheduler's call addresses, or nil if there is none or its agent is not
+// connected.
 func (m *Mesos) executorAt(f *framework, agentID mesos.AgentID, executorID mesos.ExecutorID) *executor {
 	a := m.agent(agentID.Value)
 	if a == nil || !a.connected {
@@ -248,8 +266,8 @@ func (m *Mesos) executorAt(f *framework, agentID mesos.AgentID, executorID mesos
 	return a.executors[executorKey{f.id, executorID.Value}]
 }
 
-// frameworkMessage forwards an executor's message to its scheduler.
-func (m *Mesos) frameworkMessage(e *executor, data []byte) {
+// executorMessage forwards an executor's MESSAGE to its scheduler. Delivery is best effort, as in Mesos.
+func (m *Mesos) executorMessage(e *executor, data []byte) {
 	f := m.master.frameworks[e.frameworkID]
 	if f == nil || !e.agent.connected || e.orphan {
 		return

@@ -10,35 +10,41 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
+// This file has the master's side of a framework's life: it subscribes, may disconnect and fail over to another
+// scheduler, and is removed by TEARDOWN or when its failover timeout passes. All methods expect Mesos.mu to be held.
+
 // framework is the master's state of one framework.
 type framework struct {
-	id       string
-	info     *mesos.FrameworkInfo // replaced, never modified
-	stream   *stream              // nil while disconnected
-	failover *timer               // runs while disconnected
+	id            string
+	info          *mesos.FrameworkInfo // replaced, never modified
+	stream        *stream              // nil while disconnected
+	failoverTimer *timer               // removes the framework when its failover timeout passes; set while disconnected
 
-	recovered                bool // known only from agents since a master failover
+	recovered                bool // known only from agents, and has not subscribed with this master yet
 	registered, reregistered time.Time
 	unregistered             time.Time
-	suppressed               map[string]bool
+	suppressed               map[string]bool // the roles in which it wants no offers
 	filters                  map[*agent][]filter
-	cpus, memory             float64 // held by tasks and offers
+	cpus, memory             float64 // held by its tasks, executors and offers; see compareShare
 
-	tasks       map[string]*task // current ones: not terminal, or not acknowledged
-	unreachable map[string]*task
-	completed   []*task
+	tasks       map[string]*task // by ID; not terminal, or their terminal update is not acknowledged
+	unreachable map[string]*task // by ID; their agent is unreachable
+	completed   []*task          // oldest first; at most maxCompletedTasks
 }
 
-func (f *framework) can(c mesos.FrameworkInfo_Capability_Type) bool {
+func (f *framework) hasCapability(c mesos.FrameworkInfo_Capability_Type) bool {
 	return slices.ContainsFunc(f.info.Capabilities, func(x mesos.FrameworkInfo_Capability) bool { return x.Type == c })
 }
 
+// partitionAware reports whether the framework understands states such as TASK_UNREACHABLE and TASK_DROPPED. Other
+// frameworks get TASK_LOST in their place.
 func (f *framework) partitionAware() bool {
-	return f.can(mesos.FrameworkInfo_Capability_PARTITION_AWARE)
+	return f.hasCapability(mesos.FrameworkInfo_Capability_PARTITION_AWARE)
 }
 
+// roles returns the roles that the framework is subscribed to, whether or not it is MULTI_ROLE capable.
 func (f *framework) roles() []string {
-	if f.can(mesos.FrameworkInfo_Capability_MULTI_ROLE) {
+	if f.hasCapability(mesos.FrameworkInfo_Capability_MULTI_ROLE) {
 		return f.info.Roles
 	}
 	return []string{f.info.GetRole()} // "*" if not set
@@ -49,8 +55,9 @@ func newFramework(id string, info *mesos.FrameworkInfo) *framework {
 		tasks: map[string]*task{}, unreachable: map[string]*task{}}
 }
 
-// subscribe connects a framework to a stream. If it refuses, it sends an ERROR
-// event and returns nil.
+// subscribe handles a SUBSCRIBE, and makes s the framework's stream. If another scheduler is still connected, that one
+// gets an ERROR event and loses its stream. If the call is rejected, subscribe sends an ERROR event on s and returns
+// nil.
 func (m *Mesos) subscribe(call *scheduler.Call_Subscribe, s *stream) *framework {
 	s.silent = m.silent
 	info := call.FrameworkInfo
@@ -77,17 +84,18 @@ func (m *Mesos) subscribe(call *scheduler.Call_Subscribe, s *stream) *framework 
 		if !f.recovered {
 			f.reregistered = time.Now()
 		}
-		m.withdraw(f)
+		m.removeOffers(f)
 	}
 	m.master.frameworks[id] = f
 	if f.stream != nil {
 		f.stream.push(errorEvent("Framework failed over"))
 		f.stream.finish()
 	}
-	m.cancel(f.failover)
-	f.info, f.stream, f.failover, f.recovered = info, s, nil, false
+	m.cancelTimer(f.failoverTimer)
+	f.info, f.stream = info, s
+	f.failoverTimer, f.recovered = nil, false
 	m.suppressOnly(f, call.SuppressedRoles)
-	m.tellAgents(f)
+	m.updateAgents(f)
 	m.log.Info("framework subscribed", "framework", id, "name", info.Name)
 	m.sendEvent(f, m.subscribedEvent(id))
 	m.sendEvent(f, &scheduler.Event{Type: scheduler.Event_HEARTBEAT})
@@ -101,14 +109,15 @@ func (m *Mesos) subscribe(call *scheduler.Call_Subscribe, s *stream) *framework 
 // updates would wait for the next retry.
 func (m *Mesos) resumeUpdates(f *framework) {
 	for _, a := range m.agents {
-		for key, r := range a.runs {
+		for key, at := range a.tasks {
 			if key.framework == f.id {
-				r.resumeUpdates()
+				at.resumeUpdates()
 			}
 		}
 	}
 }
 
+// refuseSubscription ends s with an ERROR event. It always returns nil, for subscribe to return.
 func refuseSubscription(s *stream, err error) *framework {
 	s.push(errorEvent(err.Error()))
 	s.finish()
@@ -125,7 +134,8 @@ func (m *Mesos) subscribedEvent(id string) *scheduler.Event {
 		FrameworkID: &mesos.FrameworkID{Value: id}, HeartbeatIntervalSeconds: &seconds, MasterInfo: m.masterInfo()}}
 }
 
-// sendEvent puts an event on the stream of a framework, if it is connected.
+// sendEvent puts an event on the stream of a framework, subject to Faults.Event. If the framework is disconnected, the
+// event is lost.
 func (m *Mesos) sendEvent(f *framework, e *scheduler.Event) {
 	if f.stream == nil {
 		return
@@ -146,9 +156,10 @@ func (m *Mesos) sendEvent(f *framework, e *scheduler.Event) {
 	}
 }
 
-// disconnected handles the end of a stream. It ignores frameworks that have
-// moved to another stream or whose master is gone.
-func (m *Mesos) disconnected(f *framework, s *stream) {
+// streamClosed handles the end of stream s: it takes back the framework's offers, and starts its failover timeout. It
+// does nothing if the framework has moved to another stream, and starts no timeout if a failover has discarded the
+// framework. f is nil if the subscription was rejected.
+func (m *Mesos) streamClosed(f *framework, s *stream) {
 	if f == nil || f.stream != s {
 		return
 	}
@@ -157,44 +168,44 @@ func (m *Mesos) disconnected(f *framework, s *stream) {
 		return
 	}
 	m.log.Info("framework disconnected", "framework", f.id)
-	m.withdraw(f)
-	m.unfilter(f, f.roles())
-	f.failover = m.after(seconds(f.info.GetFailoverTimeout()), func() {
+	m.removeOffers(f)
+	m.clearFilters(f, f.roles())
+	f.failoverTimer = m.after(seconds(f.info.GetFailoverTimeout()), func() {
 		m.log.Info("framework failover timeout", "framework", f.id)
 		m.removeFramework(f)
 	})
 }
 
-// withdraw removes all offers and inverse offers of a framework without notifying it.
-func (m *Mesos) withdraw(f *framework) {
+// removeOffers removes all offers and inverse offers of a framework without notifying it.
+func (m *Mesos) removeOffers(f *framework) {
 	for _, o := range m.master.offers {
 		if o.framework == f {
 			m.removeOffer(o)
 		}
 	}
 	for _, a := range m.agents {
-		if o := a.inverse[f.id]; o != nil {
+		if o := a.inverseOffers[f.id]; o != nil {
 			o.id = ""
 		}
 	}
 }
 
-// removeFramework removes a framework: its tasks are killed without updates. This master
-// refuses its id for as long as it remembers the framework.
+// removeFramework moves a framework to the completed ones, and shuts down its tasks and executors without status
+// updates. This master rejects the framework's ID for as long as it remembers the framework.
 func (m *Mesos) removeFramework(f *framework) {
-	m.withdraw(f)
-	m.cancel(f.failover)
+	m.removeOffers(f)
+	m.cancelTimer(f.failoverTimer)
 	for _, t := range m.sortedTasks(f) {
-		status := m.masterStatus(t, mesos.TASK_KILLED, mesos.REASON_FRAMEWORK_REMOVED, "Framework "+f.id+" removed")
+		status := m.taskStatus(t, mesos.TASK_KILLED, mesos.REASON_FRAMEWORK_REMOVED, "Framework "+f.id+" removed")
 		t.record(status)
-		m.complete(f, t)
+		m.completeTask(f, t)
 	}
 	for _, t := range f.unreachable {
-		m.complete(f, t)
+		m.completeTask(f, t)
 	}
 	clear(f.unreachable)
 	for _, a := range m.agents {
-		for key := range a.known {
+		for key := range a.knownExecutors {
 			if key.framework == f.id {
 				m.removeExecutor(a, key)
 			}
@@ -216,15 +227,17 @@ func (m *Mesos) removeFramework(f *framework) {
 		}
 		delete(m.master.completed, oldest.id)
 	}
+	// Disconnected agents are told when they re-register.
 	for _, a := range m.agents {
 		if a.connected {
 			a.shutdownFramework(f.id)
-		} // disconnected agents are told when they re-register
+		}
 	}
 	m.wakeAllocator()
 }
 
-// updateFramework replaces the FrameworkInfo of a subscribed framework.
+// updateFramework handles an UPDATE_FRAMEWORK, which replaces the FrameworkInfo. Offers in roles that the framework has
+// left are rescinded.
 func (m *Mesos) updateFramework(f *framework, call *scheduler.Call_UpdateFramework) error {
 	info := call.FrameworkInfo
 	info.ID = &mesos.FrameworkID{Value: f.id}
@@ -241,14 +254,13 @@ func (m *Mesos) updateFramework(f *framework, call *scheduler.Call_UpdateFramewo
 			m.rescind(o)
 		}
 	}
-	m.tellAgents(f)
+	m.updateAgents(f)
 	m.wakeAllocator()
 	return nil
 }
 
-// tellAgents sends a new FrameworkInfo to the agents that run the framework's
-// tasks.
-func (m *Mesos) tellAgents(f *framework) {
+// updateAgents passes the framework's current FrameworkInfo to the agents that have its tasks or executors.
+func (m *Mesos) updateAgents(f *framework) {
 	for _, a := range m.agents {
 		if a.frameworks[f.id] != nil {
 			a.frameworks[f.id] = f.info
@@ -256,7 +268,8 @@ func (m *Mesos) tellAgents(f *framework) {
 	}
 }
 
-// maxSeconds is the longest duration that Go and Mesos can represent.
+// maxSeconds is the longest duration that Go and Mesos can represent, in seconds.
 const maxSeconds = math.MaxInt64 / 1e9
 
+// seconds converts one of Mesos' durations in seconds.
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }

@@ -10,35 +10,42 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// task is the master's state of one task. The task itself is a [run] on its
-// agent.
-type task struct {
-	frameworkID string
-	agent       *agent
-	info        *mesos.TaskInfo // never changed
-	role        string
-	resources   mesos.Resources
-	holds       bool // its resources count as used
+// This file has the master's side of tasks: the calls ACCEPT, KILL, ACKNOWLEDGE and RECONCILE, and the accounting of
+// the tasks' resources. All methods expect Mesos.mu to be held.
 
-	state     mesos.TaskState // the latest reported by the agent
-	sentState *mesos.TaskState
-	sentUUID  []byte // UUID of the update that awaits the framework's acknowledgment
-	statuses  []mesos.TaskStatus
-	container *mesos.ContainerStatus
+// task is the master's record of one task. The task itself is an agentTask on its agent.
+//
+// As in Mesos, the record has two states. state is the latest that the agent has reported, so resources are recovered
+// as soon as the task ends. updateState is that of the update being delivered, which lags behind while the framework
+// has not acknowledged earlier ones.
+type task struct {
+	frameworkID    string
+	agent          *agent
+	info           *mesos.TaskInfo // never modified
+	role           string
+	resources      mesos.Resources
+	holdsResources bool // its resources count as used
+
+	state       mesos.TaskState        // the latest reported by the agent
+	updateState *mesos.TaskState       // of the latest update forwarded to the framework; nil if there was none
+	updateUUID  []byte                 // of that update
+	statuses    []mesos.TaskStatus     // for the state endpoints; see record
+	container   *mesos.ContainerStatus // from the latest status that had one
 }
 
 func (t *task) id() string { return t.info.TaskID.Value }
 
-// seenState returns the state that the framework knows.
-func (t *task) seenState() mesos.TaskState {
-	if t.sentState != nil {
-		return *t.sentState
+// lastUpdateState returns the state that reconciliation reports: that of the latest update forwarded to the framework,
+// or the task's own if there was none. So reconciliation does not get ahead of the status updates.
+func (t *task) lastUpdateState() mesos.TaskState {
+	if t.updateState != nil {
+		return *t.updateState
 	}
 	return t.state
 }
 
-// record stores a status for the state endpoints: the latest one for each
-// state.
+// record sets the task's state, and stores the status for the state endpoints. A status replaces the previous one if
+// both have the same state.
 func (t *task) record(s *mesos.TaskStatus) {
 	if c := s.ContainerStatus; c != nil {
 		t.container = c
@@ -51,8 +58,9 @@ func (t *task) record(s *mesos.TaskStatus) {
 	t.state = s.GetState()
 }
 
-// accept handles an ACCEPT for one agent's offers, which are always consumed. Resources that no task uses become
-// available again, subject to the call's filters.
+// accept handles an ACCEPT. The offers are consumed even if the call is invalid. Each task is validated on its own,
+// against what the earlier ones have left. Resources that no task uses become available again, subject to the call's
+// filters.
 func (m *Mesos) accept(f *framework, call *scheduler.Call_Accept) {
 	offers, err := m.validateOffers(f, call.OfferIDs)
 	for _, id := range call.OfferIDs {
@@ -61,13 +69,13 @@ func (m *Mesos) accept(f *framework, call *scheduler.Call_Accept) {
 		}
 	}
 	if err != nil {
-		m.refuseTasks(f, call.Operations, err)
+		m.dropTasks(f, call.Operations, err)
 		return
 	}
 	a, role := offers[0].agent, offers[0].role
-	var left mesos.Resources
+	var remaining mesos.Resources
 	for _, o := range offers {
-		left.Add(o.resources...)
+		remaining.Add(o.resources...)
 	}
 	for i := range call.Operations {
 		op := &call.Operations[i]
@@ -80,82 +88,84 @@ func (m *Mesos) accept(f *framework, call *scheduler.Call_Accept) {
 		for j := range op.GetLaunch().GetTaskInfos() {
 			info := &op.Launch.TaskInfos[j]
 			if op.ID != nil {
-				m.taskError(f, info, "The `id` field cannot be set on LAUNCH operations")
+				m.sendTaskError(f, info, "The `id` field cannot be set on LAUNCH operations")
 				continue
 			}
-			wanted, err := m.validateTask(f, a, role, info, left)
+			needed, err := m.validateTask(f, a, role, info, remaining)
 			if err != nil {
-				m.taskError(f, info, err.Error())
+				m.sendTaskError(f, info, err.Error())
 				continue
 			}
-			left = left.Minus(wanted.all()...)
-			m.launch(f, a, role, info, wanted)
+			remaining = remaining.Minus(needed.all()...)
+			m.launch(f, a, role, info, needed)
 		}
 	}
-	m.refuse(f, a, role, left, call.Filters)
+	m.addFilter(f, a, role, remaining, call.Filters)
 }
 
-func (m *Mesos) refuseTasks(f *framework, operations []mesos.Offer_Operation, err error) {
+// dropTasks reports the tasks of an ACCEPT with invalid offers as TASK_DROPPED, or as TASK_LOST.
+func (m *Mesos) dropTasks(f *framework, operations []mesos.Offer_Operation, err error) {
 	state := mesos.TASK_LOST
 	if f.partitionAware() {
 		state = mesos.TASK_DROPPED
 	}
 	for i := range operations {
 		for _, info := range operations[i].GetLaunch().GetTaskInfos() {
-			m.sendStatus(f, newStatus(info.TaskID.Value, info.AgentID.Value, state,
+			m.sendStatus(f, newMasterStatus(info.TaskID.Value, info.AgentID.Value, state,
 				mesos.REASON_INVALID_OFFERS, "Task launched with invalid offers: "+err.Error()))
 		}
 	}
 }
 
-func (m *Mesos) taskError(f *framework, info *mesos.TaskInfo, message string) {
-	m.sendStatus(f, newStatus(info.TaskID.Value, info.AgentID.Value, mesos.TASK_ERROR, mesos.REASON_TASK_INVALID, message))
+// sendTaskError reports an invalid task as TASK_ERROR. The master keeps no record of it.
+func (m *Mesos) sendTaskError(f *framework, info *mesos.TaskInfo, message string) {
+	m.sendStatus(f, newMasterStatus(info.TaskID.Value, info.AgentID.Value, mesos.TASK_ERROR, mesos.REASON_TASK_INVALID, message))
 }
 
-// demand is what a task takes from an offer.
-type demand struct {
+// taskResources is what launching a task takes from an offer.
+type taskResources struct {
 	task     mesos.Resources
-	executor mesos.Resources // empty if it is already running
+	executor mesos.Resources // empty unless the task starts a new executor
 }
 
-func (d demand) all() (all mesos.Resources) {
+// all returns the sum of the task's and the executor's resources.
+func (d taskResources) all() (all mesos.Resources) {
 	all.Add(d.task...)
 	all.Add(d.executor...)
 	return all
 }
 
-// launch registers a valid task, and its executor if that is new, with the
-// master and passes it to the agent.
-func (m *Mesos) launch(f *framework, a *agent, role string, info *mesos.TaskInfo, d demand) {
+// launch adds a valid task to the master's records, and passes it to the agent.
+func (m *Mesos) launch(f *framework, a *agent, role string, info *mesos.TaskInfo, d taskResources) {
 	t := &task{frameworkID: f.id, agent: a, info: info, role: role, resources: d.task, state: mesos.TASK_STAGING}
-	newExecutor := info.Executor != nil && a.known[executorKey{f.id, info.Executor.ExecutorID.Value}] == nil
+	newExecutor := info.Executor != nil && a.knownExecutors[executorKey{f.id, info.Executor.ExecutorID.Value}] == nil
 	m.addTask(f, t)
 	m.log.Info("launching task", "task", t.id(), "framework", f.id, "agent", a.id)
 	a.launch(f, t, newExecutor)
 }
 
-// addTask counts the task's resources as used, unless it has ended.
+// addTask adds a task to its framework, and counts its resources as used unless it has ended.
 func (m *Mesos) addTask(f *framework, t *task) {
 	f.tasks[t.id()] = t
-	if !terminal(t.state) {
-		t.holds = true
+	if !isTerminal(t.state) {
+		t.holdsResources = true
 		t.agent.used.Add(t.resources...)
 		f.account(t.resources, 1)
 	}
 }
 
-// freeTask releases the resources of a task, once.
-func (m *Mesos) freeTask(f *framework, t *task) {
-	if t.holds {
-		t.holds = false
+// recoverResources returns the resources of a task to the allocator. Further calls for the same task do nothing.
+func (m *Mesos) recoverResources(f *framework, t *task) {
+	if t.holdsResources {
+		t.holdsResources = false
 		t.agent.used.Subtract(t.resources...)
 		f.account(t.resources, -1)
 		m.wakeAllocator()
 	}
 }
 
-// kill forwards a KILL to the agent. For a task that the master does not know,
-// it responds with reconciliation.
+// kill forwards a KILL to the task's agent, or keeps it until the agent re-registers. For a task that the master does
+// not know, it responds as to a RECONCILE.
 func (m *Mesos) kill(f *framework, call *scheduler.Call_Kill) {
 	t := f.tasks[call.TaskID.Value]
 	if t == nil {
@@ -174,18 +184,18 @@ func (m *Mesos) kill(f *framework, call *scheduler.Call_Kill) {
 	t.agent.kill(f.id, t.id(), call.KillPolicy)
 }
 
-// acknowledge forwards an ACKNOWLEDGE to the agent. Once a terminal update is acknowledged, the master forgets the
-// task.
+// acknowledge forwards an ACKNOWLEDGE to the agent. Once the terminal update of a task is acknowledged, the master
+// moves the task to the completed ones.
 func (m *Mesos) acknowledge(f *framework, call *scheduler.Call_Acknowledge) {
 	a := m.agent(call.AgentID.Value)
 	if a == nil || !a.connected {
 		return // the agent will repeat the update
 	}
-	if t := f.tasks[call.TaskID.Value]; t != nil && bytes.Equal(t.sentUUID, call.UUID) &&
-		t.sentState != nil && terminal(*t.sentState) {
-		m.complete(f, t)
+	if t := f.tasks[call.TaskID.Value]; t != nil && bytes.Equal(t.updateUUID, call.UUID) &&
+		t.updateState != nil && isTerminal(*t.updateState) {
+		m.completeTask(f, t)
 	}
-	a.acknowledged(f.id, call.TaskID.Value, call.UUID)
+	a.acknowledge(f.id, call.TaskID.Value, call.UUID)
 }
 
 // reconcile sends the states of the requested tasks, or of all current ones if
@@ -202,31 +212,32 @@ func (m *Mesos) reconcile(f *framework, call *scheduler.Call_Reconcile) {
 		id, agentID := want.TaskID.Value, want.GetAgentID().GetValue()
 		if t := f.tasks[id]; t != nil {
 			m.sendStatus(f, m.latestStatus(t))
-		} else if s := m.unknownTask(f, id, agentID); s != nil {
+		} else if s := m.unknownTaskStatus(f, id, agentID); s != nil {
 			m.sendStatus(f, s)
 		}
 	}
 }
 
+// latestStatus returns the response to the reconciliation of a task that the master knows.
 func (m *Mesos) latestStatus(t *task) *mesos.TaskStatus {
-	s := m.masterStatus(t, t.seenState(), mesos.REASON_RECONCILIATION, "Reconciliation: Latest task state")
+	s := m.taskStatus(t, t.lastUpdateState(), mesos.REASON_RECONCILIATION, "Reconciliation: Latest task state")
 	s.ContainerStatus = t.container
 	return s
 }
 
-// unknownTask returns the status of a task that the master does not have, or
-// nil while it is undetermined.
-func (m *Mesos) unknownTask(f *framework, id, agentID string) *mesos.TaskStatus {
-	if m.master.recovered[agentID] || agentID == "" && len(m.master.recovered) > 0 {
+// unknownTaskStatus returns the response to the reconciliation of a task that the master does not know. It returns nil
+// if an agent that may have the task has yet to re-register. agentID may be empty, in which case any agent may have it.
+func (m *Mesos) unknownTaskStatus(f *framework, id, agentID string) *mesos.TaskStatus {
+	if m.master.recovered[agentID] || (agentID == "" && len(m.master.recovered) > 0) {
 		return nil
 	}
 	a := m.agent(agentID)
-	since, lost := m.master.lost[agentID]
+	since, unreachable := m.master.unreachable[agentID]
 	state, message := mesos.TASK_UNKNOWN, "Reconciliation: Task is unknown"
 	switch {
 	case a != nil && a.registered:
 		state, message = mesos.TASK_GONE, "Reconciliation: Task is unknown to the agent"
-	case lost:
+	case unreachable:
 		state, message = mesos.TASK_UNREACHABLE, "Reconciliation: Task is unreachable"
 	case !m.master.gone[agentID].IsZero():
 		state, message = mesos.TASK_GONE_BY_OPERATOR, "Reconciliation: Task is gone"
@@ -234,23 +245,24 @@ func (m *Mesos) unknownTask(f *framework, id, agentID string) *mesos.TaskStatus 
 	if !f.partitionAware() {
 		state = mesos.TASK_LOST
 	}
-	s := newStatus(id, agentID, state, mesos.REASON_RECONCILIATION, message)
-	if lost {
+	s := newMasterStatus(id, agentID, state, mesos.REASON_RECONCILIATION, message)
+	if unreachable {
 		s.UnreachableTime = &mesos.TimeInfo{Nanoseconds: since.UnixNano()}
 	}
 	return s
 }
 
-// complete moves a task to its framework's completed list.
-func (m *Mesos) complete(f *framework, t *task) {
-	m.freeTask(f, t)
+// completeTask moves a task to its framework's completed list, and recovers its resources.
+func (m *Mesos) completeTask(f *framework, t *task) {
+	m.recoverResources(f, t)
 	delete(f.tasks, t.id())
 	f.completed = append(f.completed, t)
-	if n := len(f.completed); n > maxCompleted {
-		f.completed = slices.Delete(f.completed, 0, n-maxCompleted)
+	if n := len(f.completed); n > maxCompletedTasks {
+		f.completed = slices.Delete(f.completed, 0, n-maxCompletedTasks)
 	}
 }
 
+// sortedTasks returns the framework's current tasks by ID. The caller may remove tasks while it ranges over the result.
 func (m *Mesos) sortedTasks(f *framework) []*task {
 	all := make([]*task, 0, len(f.tasks))
 	for _, t := range f.tasks {
@@ -260,7 +272,8 @@ func (m *Mesos) sortedTasks(f *framework) []*task {
 	return all
 }
 
-func terminal(s mesos.TaskState) bool {
+// isTerminal reports whether a task in this state has ended. TASK_UNREACHABLE and TASK_UNKNOWN are not terminal.
+func isTerminal(s mesos.TaskState) bool {
 	switch s {
 	case mesos.TASK_FINISHED, mesos.TASK_FAILED, mesos.TASK_KILLED, mesos.TASK_ERROR, mesos.TASK_LOST,
 		mesos.TASK_DROPPED, mesos.TASK_GONE, mesos.TASK_GONE_BY_OPERATOR:
@@ -269,9 +282,9 @@ func terminal(s mesos.TaskState) bool {
 	return false
 }
 
-// newStatus returns a status created by the master itself. It has no UUID: it
+// newMasterStatus returns a status created by the master itself. It has no UUID: it
 // is sent once and needs no acknowledgement.
-func newStatus(taskID, agentID string, state mesos.TaskState, reason mesos.TaskStatus_Reason, message string) *mesos.TaskStatus {
+func newMasterStatus(taskID, agentID string, state mesos.TaskState, reason mesos.TaskStatus_Reason, message string) *mesos.TaskStatus {
 	s := &mesos.TaskStatus{
 		TaskID: mesos.TaskID{Value: taskID}, State: &state, Reason: &reason, Message: &message,
 		Source: mesos.SOURCE_MASTER.Enum(), Timestamp: timestamp(time.Now()),
@@ -282,19 +295,21 @@ func newStatus(taskID, agentID string, state mesos.TaskState, reason mesos.TaskS
 	return s
 }
 
-// masterStatus is newStatus for a task that the master knows.
-func (m *Mesos) masterStatus(t *task, state mesos.TaskState, reason mesos.TaskStatus_Reason, message string) *mesos.TaskStatus {
-	s := newStatus(t.id(), t.agent.id, state, reason, message)
+// taskStatus is like newMasterStatus, for a task that the master knows.
+func (m *Mesos) taskStatus(t *task, state mesos.TaskState, reason mesos.TaskStatus_Reason, message string) *mesos.TaskStatus {
+	s := newMasterStatus(t.id(), t.agent.id, state, reason, message)
 	if t.info.Executor != nil {
 		s.ExecutorID = &t.info.Executor.ExecutorID
 	}
 	return s
 }
 
+// sendStatus sends a status to the framework as an UPDATE event.
 func (m *Mesos) sendStatus(f *framework, s *mesos.TaskStatus) {
 	m.sendEvent(f, &scheduler.Event{Type: scheduler.Event_UPDATE, Update: &scheduler.Event_Update{Status: *s}})
 }
 
+// timestamp returns t in Unix seconds, as a TaskStatus has it.
 func timestamp(t time.Time) *float64 {
 	s := float64(t.UnixNano()) / 1e9
 	return &s

@@ -20,36 +20,37 @@ type Mesos struct {
 	opts    Options
 	log     *slog.Logger
 	workDir string
-	ownsDir bool
-	files   *os.Root // WorkDir; HTTP clients cannot read anything outside
+	ownsDir bool     // workDir is temporary, and Close removes it
+	files   *os.Root // rooted at workDir, so that HTTP clients cannot read anything outside
 	started time.Time
 
-	ctx     context.Context // canceled by Close
-	stop    context.CancelFunc
-	work    sync.WaitGroup // all goroutines and timers
-	spawner *spawner       // nil with Options.Program
-	pids    atomic.Int64   // how often Options.Program was started
-	servers []*server
-	wakeup  chan struct{} // capacity 1: there may be resources to offer
+	ctx           context.Context // canceled by Close
+	stop          context.CancelFunc
+	wg            sync.WaitGroup // counts the goroutines and the pending timers, which Close waits for
+	spawner       *spawner       // nil with Options.Program
+	programStarts atomic.Int64   // how often Options.Program was started; the source of its process IDs
+	servers       []*server      // one for each master; fixed after Start
+	wakeup        chan struct{}  // capacity 1: tells the allocator that there may be resources to offer
 
 	// These are outside mu, so that a hook sees a call as soon as it arrives.
 	faults   atomic.Pointer[Faults]
 	released atomic.Pointer[chan struct{}] // closed by Release
 
-	// mu guards everything below and the state of masters, agents and tasks.
-	// Never block while holding it.
+	// mu guards everything below, and the state of the master, the agents and their tasks. Never block while holding
+	// it. Exported methods, HTTP handlers and the goroutines of tasks, executors and the allocator take it. The methods
+	// that they call to read or change that state expect it to be held.
 	mu         sync.Mutex
 	closed     bool
-	timers     map[*timer]struct{}
-	leader     int // index into servers, -1 for none
-	master     *master
-	agents     []*agent // fixed after Start
+	timers     map[*timer]struct{} // the pending ones; see after
+	leader     int                 // index into servers, -1 for none
+	master     *master             // the leader's state; a placeholder without a server while there is no leader
+	agents     []*agent            // fixed after Start
 	agentsByID map[string]*agent
-	heldEvents []heldEvent
-	silent     bool
+	heldEvents []heldEvent // delayed by Hold until Release
+	silent     bool        // set by Silence; new streams inherit it
 }
 
-// server is the HTTP server of one master.
+// server is the HTTP server of one master, whether that leads or is a standby.
 type server struct {
 	addr string // host:port
 	http *http.Server
@@ -102,16 +103,17 @@ func Start(ctx context.Context, opts Options) (_ *Mesos, err error) {
 		}
 	}
 	for i, l := range listeners {
-		m.work.Go(func() {
+		m.wg.Go(func() {
 			if err := m.servers[i].http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 				m.log.Error("master stopped serving", "addr", m.servers[i].addr, "err", err)
 			}
 		})
 	}
-	m.work.Go(m.allocateLoop)
+	m.wg.Go(m.allocateLoop)
 	return m, nil
 }
 
+// listen listens on Options.Network, or on TCP if that is not set.
 func (m *Mesos) listen(ctx context.Context, addr string) (net.Listener, error) {
 	if m.opts.Network != nil {
 		return m.opts.Network.Listen(addr)
@@ -119,6 +121,7 @@ func (m *Mesos) listen(ctx context.Context, addr string) (net.Listener, error) {
 	return new(net.ListenConfig).Listen(ctx, "tcp", addr)
 }
 
+// listenAll listens on all of addrs, or on none if one fails.
 func (m *Mesos) listenAll(ctx context.Context, addrs []string) (ls []net.Listener, err error) {
 	for _, addr := range addrs {
 		l, err := m.listen(ctx, addr)
@@ -137,6 +140,7 @@ func closeAll(ls []net.Listener) {
 	}
 }
 
+// openWorkDir creates the work directory, a temporary one if the options name none, and opens it as m.files.
 func (m *Mesos) openWorkDir() (err error) {
 	m.workDir = m.opts.WorkDir
 	if m.workDir == "" {
@@ -180,12 +184,12 @@ func (m *Mesos) Close() error {
 	m.mu.Lock()
 	if m.closed {
 		m.mu.Unlock()
-		m.work.Wait()
+		m.wg.Wait()
 		return nil
 	}
 	m.closed = true
 	for t := range m.timers {
-		m.forget(t)
+		m.stopTimer(t)
 	}
 	if m.master != nil {
 		for _, f := range m.master.frameworks {
@@ -206,7 +210,7 @@ func (m *Mesos) Close() error {
 	for _, s := range m.servers {
 		s.http.Close()
 	}
-	m.work.Wait()
+	m.wg.Wait()
 	var err error
 	if m.spawner != nil {
 		err = m.spawner.close()
@@ -244,14 +248,14 @@ func ForTest(t TB, opts Options) *Mesos {
 	return m
 }
 
-// timer is a pending call scheduled by after.
+// timer is a pending call that Mesos.after has scheduled. It counts in Mesos.wg until it is done.
 type timer struct {
 	t    *time.Timer
-	done bool // guarded by Mesos.mu
+	done bool // it has fired or was canceled; guarded by Mesos.mu
 }
 
-// after runs f, under mu, once d has passed, unless Close or cancel comes
-// first. The caller holds mu.
+// after runs f with mu held once d has passed, unless Close or cancelTimer comes first. Unlike with time.Timer, a
+// canceled call never runs, even if it is already waiting for mu. The caller holds mu.
 func (m *Mesos) after(d time.Duration, f func()) *timer {
 	t := &timer{}
 	if m.closed {
@@ -259,27 +263,29 @@ func (m *Mesos) after(d time.Duration, f func()) *timer {
 		return t
 	}
 	m.timers[t] = struct{}{}
-	m.work.Add(1)
+	m.wg.Add(1)
 	t.t = time.AfterFunc(d, func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if !t.done {
-			m.forget(t)
+			m.stopTimer(t)
 			f()
 		}
 	})
 	return t
 }
 
-func (m *Mesos) cancel(t *timer) {
+// cancelTimer cancels t, which may be nil or done. The caller holds mu.
+func (m *Mesos) cancelTimer(t *timer) {
 	if t != nil && !t.done {
-		m.forget(t)
+		m.stopTimer(t)
 	}
 }
 
-func (m *Mesos) forget(t *timer) {
+// stopTimer marks a pending timer as done. It must be called exactly once for each, with mu held.
+func (m *Mesos) stopTimer(t *timer) {
 	t.done = true
 	t.t.Stop()
 	delete(m.timers, t)
-	m.work.Done()
+	m.wg.Done()
 }

@@ -8,13 +8,15 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// operatorAPI serves POST /api/v1 of a master.
+// operatorAPI serves POST /api/v1 of a master, in JSON only. It supports GET_FRAMEWORKS and the calls that take an
+// agent out of service or bring it back, and responds to all others with 501.
 func (m *Mesos) operatorAPI(w http.ResponseWriter, r *http.Request) {
 	type agentID struct {
 		ID struct{ Value string } `json:"agent_id"`
 	}
 	var call struct {
-		Type  string
+		Type string
+		// The arguments of each type of call.
 		Gone  agentID `json:"mark_agent_gone"`
 		Back  agentID `json:"reactivate_agent"`
 		Pause agentID `json:"deactivate_agent"`
@@ -56,28 +58,31 @@ func (m *Mesos) operatorAPI(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// startDraining kills all of an agent's tasks. The agent gets no new ones until an operator reactivates it.
-func (a *agent) startDraining(most *mesos.DurationInfo) {
+// startDraining kills all of an agent's tasks. The agent gets no new ones until an operator reactivates it. If maxGrace
+// is not nil, it is the grace period of the tasks that have a longer one or none. The caller holds mu.
+func (a *agent) startDraining(maxGrace *mesos.DurationInfo) {
 	a.draining, a.drainingAt = true, time.Now()
 	a.m.rescindAll(a)
 	if !a.connected {
 		return // it is told when it re-registers
 	}
-	for _, r := range a.runs {
+	for _, at := range a.tasks {
 		var policy *mesos.KillPolicy
-		if own := r.info.KillPolicy.GetGracePeriod(); most != nil && (own == nil || own.Nanoseconds > most.Nanoseconds) {
-			policy = &mesos.KillPolicy{GracePeriod: most}
+		own := at.info.KillPolicy.GetGracePeriod()
+		if maxGrace != nil && (own == nil || own.Nanoseconds > maxGrace.Nanoseconds) {
+			policy = &mesos.KillPolicy{GracePeriod: maxGrace}
 		}
-		r.kill(policy)
+		at.kill(policy)
 	}
 }
 
-// getFrameworks lists the frameworks that have not been removed.
+// getFrameworks responds to GET_FRAMEWORKS with the frameworks that have not been removed.
 func (m *Mesos) getFrameworks(w http.ResponseWriter) {
 	var all []object
 	m.mu.Lock()
 	for _, f := range m.master.frameworks {
-		all = append(all, object{"framework_info": f.info, "active": f.stream != nil, "connected": f.stream != nil, "recovered": f.recovered})
+		connected := f.stream != nil
+		all = append(all, object{"framework_info": f.info, "active": connected, "connected": connected, "recovered": f.recovered})
 	}
 	m.mu.Unlock()
 	writeJSON(w, object{"type": "GET_FRAMEWORKS", "get_frameworks": object{"frameworks": all}})

@@ -82,7 +82,8 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Network is a raftstore.Transport whose addresses are host:port.
+// Network carries the connections of a Mesos in place of TCP. It has the methods of a raftstore.Transport, and its
+// addresses are host:port.
 type Network interface {
 	dial.Dialer
 	Listen(addr string) (net.Listener, error)
@@ -98,38 +99,40 @@ type AgentOptions struct {
 	MissingUsers []string
 }
 
+// Limits and timeouts that Options cannot change.
 const (
-	maxAgents       = 1000
-	maxSimulated    = 100_000 // agents
-	maxUpdateRetry  = 10 * time.Minute
-	defaultRefuse   = 5 * time.Second
-	maxRefuse       = 365 * 24 * time.Hour
-	maxCallBytes    = mesossize.MaxCall
-	maxStreamEvents = 100_000 // a scheduler that lags further behind is disconnected
-	maxCompleted    = 1000    // completed tasks kept per framework and per agent
+	maxAgents             = 1000
+	maxSimulatedAgents    = 100_000
+	maxUpdateRetry        = 10 * time.Minute // the longest backoff of a status update
+	defaultRefuseDuration = 5 * time.Second  // of a filter without a valid refuse_seconds
+	maxRefuseDuration     = 365 * 24 * time.Hour
+	maxCallBytes          = mesossize.MaxCall
+	maxStreamEvents       = 100_000 // a scheduler that lags further behind is disconnected
+	maxCompletedTasks     = 1000    // completed tasks kept per framework and per agent
 
-	maxCompletedFrameworks = 50
+	maxCompletedFrameworks = 50 // removed frameworks that a master remembers
 
-	maxExecutorTasks = 200 // completed tasks kept per executor
-	maxPastExecutors = 150 // ended executors kept per agent
+	maxCompletedExecutorTasks = 200 // completed tasks kept per executor
+	maxCompletedExecutors     = 150 // ended executors kept per agent
 
 	fetchTimeout              = 10 * time.Minute // for all URIs of a task
 	executorShutdownGrace     = 5 * time.Second  // between SHUTDOWN and SIGKILL, unless the ExecutorInfo sets one
 	executorHeartbeatInterval = 30 * time.Minute
 )
 
+// withDefaults validates o, and returns a copy with its defaults filled in.
 func (o Options) withDefaults() (Options, error) {
 	o.Addr = cmp.Or(o.Addr, "127.0.0.1:0")
 	if _, _, err := net.SplitHostPort(o.Addr); err != nil {
 		return o, fmt.Errorf("localmesos: address %q is not host:port: %w", o.Addr, err)
 	}
 	o.Agents = cmp.Or(o.Agents, max(1, len(o.AgentOptions)))
-	most := maxAgents
+	limit := maxAgents
 	if o.Simulated {
-		most = maxSimulated
+		limit = maxSimulatedAgents
 	}
-	if o.Agents < 0 || o.Agents > most {
-		return o, fmt.Errorf("localmesos: %d agents: want 1 to %d", o.Agents, most)
+	if o.Agents < 0 || o.Agents > limit {
+		return o, fmt.Errorf("localmesos: %d agents: want 1 to %d", o.Agents, limit)
 	}
 	if len(o.AgentOptions) > o.Agents {
 		return o, fmt.Errorf("localmesos: options for %d agents, but only %d agents", len(o.AgentOptions), o.Agents)
@@ -158,26 +161,26 @@ func (o Options) withDefaults() (Options, error) {
 	return o, nil
 }
 
-// agentSpec returns the configuration of agent number i.
+// agentSpec returns the configuration of the agent at index i, with its AgentOptions applied.
 func (o Options) agentSpec(i int) (hostname string, total mesos.Resources, attributes []mesos.Attribute, err error) {
-	var over AgentOptions
+	var override AgentOptions
 	if i < len(o.AgentOptions) {
-		over = o.AgentOptions[i]
+		override = o.AgentOptions[i]
 	}
-	text := cmp.Or(over.Resources, o.Resources)
+	text := cmp.Or(override.Resources, o.Resources)
 	if text == "" {
-		// The ranges repeat after 34 agents.
+		// Give each agent its own 1000 ports. The ranges repeat after 34 agents, so that they stay below 65535.
 		first := 31000 + 1000*(i%34)
 		text = fmt.Sprintf("cpus:4;mem:4096;disk:8192;ports:[%d-%d]", first, first+999)
 	}
 	if total, err = parseResources(text); err != nil {
 		return "", nil, nil, err
 	}
-	if attributes, err = parseAttributes(cmp.Or(over.Attributes, o.Attributes)); err != nil {
+	if attributes, err = parseAttributes(cmp.Or(override.Attributes, o.Attributes)); err != nil {
 		return "", nil, nil, err
 	}
 	host, _, _ := net.SplitHostPort(o.Addr)
-	return cmp.Or(over.Hostname, host, "127.0.0.1"), total, attributes, nil
+	return cmp.Or(override.Hostname, host, "127.0.0.1"), total, attributes, nil
 }
 
 // Brisk returns o with its unset intervals set to short values, so that failure tests run quickly.

@@ -14,28 +14,35 @@ import (
 	"time"
 )
 
-// processSpec describes the process of a task.
+// This file runs tasks and executors as processes of the operating system. Its main concern is that none of them, and
+// nothing that they have started, outlives its task or this program. The parts that differ between systems are in
+// process_linux.go and process_other.go.
+
+// processSpec describes the process of a task or an executor.
 type processSpec struct {
-	path string // absolute
-	args []string
-	env  []string
-	dir  string // the sandbox, for stdout and stderr
+	path string   // absolute
+	args []string // including the program's name
+	env  []string // as NAME=VALUE
+	dir  string   // the sandbox: the working directory, which also receives stdout and stderr
 }
 
-// process is a running task or executor.
+// process is a running task or executor: an osProcess, or a Process if Options.Program is set.
 type process interface {
+	// id returns the process ID.
 	id() int
+	// signal sends a signal to the process and to what it has started.
 	signal(syscall.Signal)
+	// wait blocks until the process has ended. It must be called only once.
 	wait() syscall.WaitStatus
 }
 
-// osProcess is the leader of its own session and process group.
+// osProcess is a process that leads its own session and process group.
 type osProcess struct {
 	cmd     *exec.Cmd
 	pid     int
 	spawner *spawner
 
-	mu     sync.Mutex
+	mu     sync.Mutex // keeps signal from running while wait reaps the process
 	reaped bool
 }
 
@@ -48,29 +55,33 @@ type osProcess struct {
 //     when its standard input ends. It may not know a task that has just started,
 //     so each task also has a marker in its environment.
 type spawner struct {
-	mark     string
-	requests chan startRequest
-	done     chan struct{}
+	marker   string            // the value of markerEnv, unique to this spawner
+	requests chan startRequest // served by run
+	done     chan struct{}     // closed when run has returned
 
 	mu      sync.Mutex // guards writes to the guard
 	guard   *exec.Cmd
-	guardIn io.WriteCloser
+	guardIn io.WriteCloser // the guard's standard input
 }
 
+// startRequest asks the spawner's thread to start a process.
 type startRequest struct {
 	spec  processSpec
 	reply chan startReply // capacity 1
 }
 
+// startReply is the outcome of a startRequest.
 type startReply struct {
 	p   *osProcess
 	err error
 }
 
-// markName is the variable that marks the processes of tasks. The guard gets its
-// value as $0.
-const markName = "LOCALMESOS"
+// markerEnv is the environment variable that marks the processes of tasks. The guard gets its value as $0.
+const markerEnv = "LOCALMESOS"
 
+// guardScript is the program of the guard. It reads lines of "+ PID" and "- PID", and keeps the live sessions in $p.
+// When its input ends, because the spawner was closed or this program has died, it runs sweepScript. It ignores the
+// usual termination signals, so that it outlives this program.
 const guardScript = `trap '' HUP INT TERM QUIT
 p=" "
 while read -r op id; do
@@ -81,12 +92,13 @@ while read -r op id; do
 done
 ` + sweepScript + "exit 0\n"
 
+// startSpawner starts the guard, and the goroutine that starts all other processes.
 func startSpawner() (*spawner, error) {
 	s := &spawner{
-		mark:     fmt.Sprintf("%d-%d", os.Getpid(), time.Now().UnixNano()),
+		marker:   fmt.Sprintf("%d-%d", os.Getpid(), time.Now().UnixNano()),
 		requests: make(chan startRequest), done: make(chan struct{}),
 	}
-	s.guard = exec.Command("/bin/sh", "-c", guardScript, s.mark)
+	s.guard = exec.Command("/bin/sh", "-c", guardScript, s.marker)
 	s.guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that ^C does not reach it
 	s.guard.Env = []string{"PATH=/usr/bin:/bin"}
 	s.guard.Dir = "/"
@@ -101,6 +113,7 @@ func startSpawner() (*spawner, error) {
 	return s, nil
 }
 
+// run serves the start requests on one locked thread until the spawner is closed.
 func (s *spawner) run() {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -111,7 +124,7 @@ func (s *spawner) run() {
 	}
 }
 
-// close must only be called once every process has ended.
+// close stops the spawner, and waits for the guard's final sweep. It must only be called once every process has ended.
 func (s *spawner) close() error {
 	close(s.requests)
 	<-s.done
@@ -122,6 +135,7 @@ func (s *spawner) close() error {
 	return nil
 }
 
+// start starts a process on the spawner's thread. It may be called concurrently.
 func (s *spawner) start(spec processSpec) (*osProcess, error) {
 	reply := make(chan startReply, 1)
 	s.requests <- startRequest{spec, reply}
@@ -129,6 +143,7 @@ func (s *spawner) start(spec processSpec) (*osProcess, error) {
 	return r.p, r.err
 }
 
+// startHere starts a process on the calling thread, and registers it with the guard. Only run may call it.
 func (s *spawner) startHere(spec processSpec) (*osProcess, error) {
 	var files [2]*os.File
 	for i, name := range []string{"stdout", "stderr"} {
@@ -139,7 +154,7 @@ func (s *spawner) startHere(spec processSpec) (*osProcess, error) {
 		defer f.Close()
 		files[i] = f
 	}
-	cmd := &exec.Cmd{Path: spec.path, Args: spec.args, Env: append(slices.Clip(spec.env), markName+"="+s.mark), Dir: spec.dir,
+	cmd := &exec.Cmd{Path: spec.path, Args: spec.args, Env: append(slices.Clip(spec.env), markerEnv+"="+s.marker), Dir: spec.dir,
 		Stdout: files[0], Stderr: files[1], SysProcAttr: taskProcAttr()}
 	if err := startRetryingBusy(cmd); err != nil {
 		return nil, err
@@ -149,9 +164,8 @@ func (s *spawner) startHere(spec processSpec) (*osProcess, error) {
 	return p, nil
 }
 
-// startRetryingBusy starts cmd. If the program has just been written, a child that
-// another goroutine is forking may still have it open for writing for a moment
-// (golang.org/issue/22315).
+// startRetryingBusy starts cmd, and retries briefly on ETXTBSY. If the program has just been written, a child that
+// another goroutine is forking may still have it open for writing for a moment (golang.org/issue/22315).
 func startRetryingBusy(cmd *exec.Cmd) error {
 	for wait := time.Millisecond; ; wait *= 2 {
 		err := cmd.Start()
@@ -162,6 +176,7 @@ func startRetryingBusy(cmd *exec.Cmd) error {
 	}
 }
 
+// tellGuard adds a session to the guard's list if op is '+', and removes it if op is '-'.
 func (s *spawner) tellGuard(op byte, pid int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

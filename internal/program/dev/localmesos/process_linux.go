@@ -13,10 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sweepScript is the guard's final step: it kills the process groups of the tasks in $p, the marked processes, and
-// the rest of the tasks' sessions.
+// sweepScript is the final step of guardScript. It kills the process groups of the tasks in $p, then the processes that
+// have the marker in their environment, and then the rest of the tasks' sessions. It repeats the last step until it
+// finds nothing alive, because a process may fork in the meantime. After the name in /proc/PID/stat, $1 is the state
+// and $4 the session.
 const sweepScript = `for id in $p; do kill -9 "-$id" 2>/dev/null; done
-for f in $(grep -lszxF "` + markName + `=$0" /proc/[0-9]*/environ); do
+for f in $(grep -lszxF "` + markerEnv + `=$0" /proc/[0-9]*/environ); do
   f=${f#/proc/} && kill -9 "${f%/environ}" 2>/dev/null
 done
 found=y
@@ -30,12 +32,13 @@ while [ "$found" ]; do
 done
 `
 
+// taskProcAttr makes a task the leader of a new session, and has the kernel kill it when the spawner's thread ends.
 func taskProcAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// awaitExit returns once a child has ended, without reaping it. A pidfd waits
-// in the runtime's poller, whereas waitpid would block a thread per task.
+// awaitExit returns once a child has ended, without reaping it. It prefers a pidfd, which waits in the runtime's
+// poller, and falls back to waitid, which blocks a thread per task.
 func awaitExit(cmd *exec.Cmd) {
 	pid := cmd.Process.Pid
 	fd, err := unix.PidfdOpen(pid, unix.PIDFD_NONBLOCK)
@@ -54,7 +57,8 @@ func awaitExit(cmd *exec.Cmd) {
 	waitid(unix.P_PID, pid, 0)
 }
 
-// waitid reports whether the child has ended or cannot be waited for.
+// waitid calls waitid(2) without reaping the child, and reports whether the child has ended or cannot be waited for. It
+// can return false only for a wait that does not block.
 func waitid(idType, id, options int) bool {
 	var info unix.Siginfo
 	for {
@@ -69,8 +73,8 @@ func waitid(idType, id, options int) bool {
 	}
 }
 
-// sessionMembers returns the processes of a session except its leader. For
-// example, the jobs of an interactive shell have their own groups.
+// sessionMembers returns the processes of a session except its leader. Signaling the leader's group is not enough: the
+// jobs of an interactive shell, for example, have their own groups.
 func sessionMembers(sid int) (pids []int) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {

@@ -11,28 +11,32 @@ import (
 	"syscall"
 )
 
+// With Options.Program, tasks and executors are goroutines instead of processes, so a test can run them in virtual
+// time. Process gives such a goroutine what a real process would have: arguments, an environment, output files and
+// signals.
+
 // Process is a task or an executor that runs as a function; see Options.Program.
 type Process struct {
-	PID  int
+	PID  int      // made up; see firstPID
 	Args []string // "sh", "-c" and the text, for a shell command
 	// Ctx ends when a signal has killed the process. Its function must then return.
 	Ctx context.Context
 
 	spec   processSpec
-	cancel context.CancelFunc
-	code   chan int
+	cancel context.CancelFunc // cancels Ctx
+	code   chan int           // capacity 1: receives the function's result
 
-	mu     sync.Mutex
-	terms  chan struct{} // nil unless it catches SIGTERM
-	diedOf syscall.Signal
+	mu       sync.Mutex     // guards the fields below
+	sigterm  chan struct{}  // capacity 1; nil unless CatchTerm was called
+	killedBy syscall.Signal // the first fatal signal, or 0
 }
 
-// start starts the process of a task or an executor.
-func (m *Mesos) start(spec processSpec) (process, error) {
+// startProcess starts the process of a task or an executor, as a call of Options.Program if that is set.
+func (m *Mesos) startProcess(spec processSpec) (process, error) {
 	if m.opts.Program == nil {
 		return m.spawner.start(spec)
 	}
-	p := &Process{PID: firstPID + int(m.pids.Add(1)), Args: spec.args, spec: spec, code: make(chan int, 1)}
+	p := &Process{PID: firstPID + int(m.programStarts.Add(1)), Args: spec.args, spec: spec, code: make(chan int, 1)}
 	p.Ctx, p.cancel = context.WithCancel(context.Background())
 	go func() { p.code <- m.opts.Program(p) }()
 	return p, nil
@@ -63,8 +67,8 @@ func (p *Process) Println(file string, values ...any) {
 func (p *Process) CatchTerm() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.terms = make(chan struct{}, 1)
-	return p.terms
+	p.sigterm = make(chan struct{}, 1)
+	return p.sigterm
 }
 
 // Kill sends SIGKILL, as the kernel does when it is out of memory.
@@ -72,21 +76,25 @@ func (p *Process) Kill() { p.signal(syscall.SIGKILL) }
 
 func (p *Process) id() int { return p.PID }
 
+// signal kills the process, unless sig is a SIGTERM that it catches. As with real signals, a second SIGTERM is lost
+// while the first is pending.
 func (p *Process) signal(sig syscall.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if sig != syscall.SIGTERM || p.terms == nil {
-		p.diedOf = cmp.Or(p.diedOf, sig)
+	if sig != syscall.SIGTERM || p.sigterm == nil {
+		p.killedBy = cmp.Or(p.killedBy, sig)
 		p.cancel()
-	} else if len(p.terms) == 0 {
-		p.terms <- struct{}{}
+	} else if len(p.sigterm) == 0 {
+		p.sigterm <- struct{}{}
 	}
 }
 
+// wait waits until the function has returned. The result is encoded as by wait(2): the fatal signal if there was one,
+// and otherwise the exit code in the second byte.
 func (p *Process) wait() syscall.WaitStatus {
 	code := <-p.code
 	p.cancel()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return cmp.Or(syscall.WaitStatus(p.diedOf), syscall.WaitStatus(code<<8))
+	return cmp.Or(syscall.WaitStatus(p.killedBy), syscall.WaitStatus(code<<8))
 }

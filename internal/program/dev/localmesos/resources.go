@@ -11,13 +11,15 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// Inside this package, resources have one format: Role is the reservation ("*"
-// for none), and neither Reservations nor AllocationInfo is set. forFramework
-// and fromFramework convert them at the API.
+// This file parses, converts and formats resources and attributes. Inside this package, resources have one format:
+// Role is the reservation ("*" for none), and neither Reservations nor AllocationInfo is set. The format that a
+// framework uses depends on its capabilities, so forFramework and fromFramework convert at the API.
 
 const (
-	unreserved   = "*"
-	minCPUs      = 0.01 // minimum for an offer (master/constants.hpp)
+	// unreserved is the role of resources that are not reserved.
+	unreserved = "*"
+	// An offer must have at least one of these amounts (master/constants.hpp).
+	minCPUs      = 0.01
 	minMemoryMiB = 32
 )
 
@@ -52,11 +54,13 @@ func parseResources(text string) (mesos.Resources, error) {
 	return all, nil
 }
 
+// splitFields splits a flag's value at semicolons and line breaks, and drops empty fields.
 func splitFields(text string) []string {
 	return slices.DeleteFunc(strings.FieldsFunc(text, func(r rune) bool { return r == ';' || r == '\n' }),
 		func(s string) bool { return strings.TrimSpace(s) == "" })
 }
 
+// setValue parses value, and sets the type and the value of r. Unlike an attribute, a resource cannot be text.
 func setValue(r *mesos.Resource, value string) error {
 	ranges, set, scalar, err := parseValue(value)
 	switch {
@@ -74,7 +78,8 @@ func setValue(r *mesos.Resource, value string) error {
 	return nil
 }
 
-// parseValue returns at most one kind of value; none means text.
+// parseValue parses ranges such as [1-5,7], a set such as {x,y}, or a finite number. At most one of the results is not
+// nil; if all are nil, the value is text.
 func parseValue(value string) (ranges []mesos.Value_Range, set []string, scalar *float64, err error) {
 	switch {
 	case strings.HasPrefix(value, "[") && strings.HasSuffix(value, "]"):
@@ -95,6 +100,7 @@ func parseValue(value string) (ranges []mesos.Value_Range, set []string, scalar 
 	return nil, nil, nil, nil
 }
 
+// parseRanges parses a list such as "1-5,7" into sorted ranges, and merges those that overlap.
 func parseRanges(text string) ([]mesos.Value_Range, error) {
 	ranges := []mesos.Value_Range{}
 	for part := range strings.SplitSeq(text, ",") {
@@ -112,7 +118,7 @@ func parseRanges(text string) ([]mesos.Value_Range, error) {
 	return mesos.Ranges(ranges).Sort().Squash(), nil
 }
 
-// parseAttributes parses the agent's --attributes flag.
+// parseAttributes parses the agent's --attributes flag: name:value;…, where a value may also be text.
 func parseAttributes(text string) ([]mesos.Attribute, error) {
 	var all []mesos.Attribute
 	for _, field := range splitFields(text) {
@@ -147,10 +153,10 @@ func forFramework(rs mesos.Resources, f *framework, role string) mesos.Resources
 	out := rs.Clone()
 	for i := range out {
 		r := &out[i]
-		if f.can(mesos.FrameworkInfo_Capability_MULTI_ROLE) {
+		if f.hasCapability(mesos.FrameworkInfo_Capability_MULTI_ROLE) {
 			r.AllocationInfo = &mesos.Resource_AllocationInfo{Role: &role}
 		}
-		if reserved := r.GetRole(); f.can(mesos.FrameworkInfo_Capability_RESERVATION_REFINEMENT) {
+		if reserved := r.GetRole(); f.hasCapability(mesos.FrameworkInfo_Capability_RESERVATION_REFINEMENT) {
 			r.Role = nil
 			if reserved != unreserved {
 				r.Reservations = []mesos.Resource_ReservationInfo{{
@@ -168,7 +174,10 @@ func fromFramework(rs []mesos.Resource) (mesos.Resources, error) {
 	for _, r := range mesos.Resources(rs).Clone() {
 		role := cmp.Or(r.ReservationRole(), unreserved)
 		r.Role, r.Reservations, r.AllocationInfo = &role, nil, nil
-		if v := r.GetScalar().GetValue(); r.GetType() == mesos.SCALAR && v != 0 && !(v >= 0.0005 && v < math.MaxInt64/1000) { // stored in thousandths
+		// Scalars are stored as whole thousandths, so a value must neither round to 0 nor overflow.
+		v := r.GetScalar().GetValue()
+		representable := v >= 0.0005 && v < math.MaxInt64/1000
+		if r.GetType() == mesos.SCALAR && v != 0 && !representable {
 			return nil, fmt.Errorf("Resource '%s:%s' is invalid: Invalid scalar resource: value <= 0", r.Name, formatValue(&r))
 		}
 		if err := r.Validate(); err != nil {
@@ -186,6 +195,7 @@ func contains(have, want mesos.Resources) bool {
 	})
 }
 
+// scalarOf returns the total of the named scalar resource in rs, across all reservations.
 func scalarOf(rs mesos.Resources, name string) (sum float64) {
 	for i := range rs {
 		if rs[i].Name == name {
@@ -195,12 +205,13 @@ func scalarOf(rs mesos.Resources, name string) (sum float64) {
 	return sum
 }
 
-// allocatable reports whether resources are worth an offer.
-func allocatable(rs mesos.Resources) bool {
+// isAllocatable reports whether rs is large enough to be offered.
+func isAllocatable(rs mesos.Resources) bool {
 	return scalarOf(rs, "cpus") >= minCPUs || scalarOf(rs, "mem") >= minMemoryMiB
 }
 
-// formatResources formats resources as in Mesos' messages.
+// formatResources formats resources as in Mesos' messages. allocatedTo is the role to show them as allocated to, or
+// empty.
 func formatResources(rs mesos.Resources, allocatedTo string) string {
 	var b strings.Builder
 	for i := range rs {
@@ -220,6 +231,7 @@ func formatResources(rs mesos.Resources, allocatedTo string) string {
 	return b.String()
 }
 
+// formatValue formats the value of a resource as Mesos does, with scalars rounded to three decimals.
 func formatValue(r *mesos.Resource) string {
 	switch r.GetType() {
 	case mesos.RANGES:

@@ -10,6 +10,10 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
+// This file serves the v1 scheduler API. A call is authenticated, decoded and validated without the lock. Then it
+// passes Faults.Call, and is executed with Mesos.mu held. The handler of a SUBSCRIBE stays, to write the framework's
+// events.
+
 // schedulerAPI serves POST /api/v1/scheduler, with the same checks in the same
 // order as src/master/http.cpp.
 func (m *Mesos) schedulerAPI(w http.ResponseWriter, r *http.Request) {
@@ -25,20 +29,22 @@ func (m *Mesos) schedulerAPI(w http.ResponseWriter, r *http.Request) {
 		err = validateCall(call, principal)
 	}
 	if err == nil {
-		err = m.answerCall(w, r, call, principal)
+		err = m.handleCall(w, r, call, principal)
 	}
-	var refused refusal
-	if errors.As(err, &refused) {
-		writeText(w, refused.status, refused.text)
+	var httpErr httpError
+	if errors.As(err, &httpErr) {
+		writeText(w, httpErr.status, httpErr.text)
 	}
 }
 
+// readCall decodes the scheduler call in a request.
 func readCall(w http.ResponseWriter, r *http.Request) (*scheduler.Call, error) {
 	call := &scheduler.Call{}
 	return call, decodeCall(w, r, call, requireFields)
 }
 
-// requireFields checks for fields whose absence mesos-go's decoder ignores.
+// requireFields checks that the JSON of a SUBSCRIBE has the required fields of its FrameworkInfo. Mesos rejects a call
+// without them, but mesos-go's decoder does not notice their absence.
 func requireFields(body []byte) error {
 	var probe struct {
 		Subscribe *struct {
@@ -59,11 +65,13 @@ func requireFields(body []byte) error {
 	return nil
 }
 
-func (m *Mesos) answerCall(w http.ResponseWriter, r *http.Request, call *scheduler.Call, principal string) error {
+// handleCall executes a valid call and writes the response, unless it returns an error. For a SUBSCRIBE, it returns
+// only when the stream has ended.
+func (m *Mesos) handleCall(w http.ResponseWriter, r *http.Request, call *scheduler.Call, principal string) error {
 	var media encoding.MediaType
 	if call.Type == scheduler.Call_SUBSCRIBE {
 		if media = eventMediaType(r.Header.Values("Accept")); media == "" {
-			return refusal{http.StatusNotAcceptable,
+			return httpError{http.StatusNotAcceptable,
 				"Expecting 'Accept' to allow 'application/x-protobuf' or 'application/json'"}
 		}
 		if r.Header.Get("Mesos-Stream-Id") != "" {
@@ -73,7 +81,7 @@ func (m *Mesos) answerCall(w http.ResponseWriter, r *http.Request, call *schedul
 			info.Principal = &principal
 		}
 	}
-	action, err := m.callFault(r, call)
+	action, err := m.injectCallFault(r, call)
 	if err != nil {
 		return err
 	}
@@ -82,10 +90,11 @@ func (m *Mesos) answerCall(w http.ResponseWriter, r *http.Request, call *schedul
 		m.mu.Lock()
 		f := m.subscribe(call.Subscribe, s)
 		m.mu.Unlock()
+		// serve panics if the stream is cut, so the cleanup must be deferred.
 		defer func() {
 			m.mu.Lock()
 			defer m.mu.Unlock()
-			m.disconnected(f, s)
+			m.streamClosed(f, s)
 		}()
 		s.serve(w, r.Context().Done(), m.opts.HeartbeatInterval)
 		return nil
@@ -96,7 +105,7 @@ func (m *Mesos) answerCall(w http.ResponseWriter, r *http.Request, call *schedul
 		}
 	}
 	if action == LoseAnswer {
-		panic(http.ErrAbortHandler)
+		panic(http.ErrAbortHandler) // cuts the connection
 	}
 	if call.Type == scheduler.Call_UPDATE_FRAMEWORK {
 		return nil // 200: this call is complete
@@ -105,7 +114,10 @@ func (m *Mesos) answerCall(w http.ResponseWriter, r *http.Request, call *schedul
 	return nil
 }
 
-func (m *Mesos) callFault(r *http.Request, call *scheduler.Call) (Action, error) {
+// injectCallFault asks Faults.Call what to do with a call. It carries out Refuse and Hold itself, and leaves the other
+// actions to the caller. A held call continues after Release, or when its client has disconnected.
+func (m *Mesos) injectCallFault(r *http.Request, call *scheduler.Call) (Action, error) {
+	// Load the channel before the hook runs, so that a Release right after the hook's decision is not missed.
 	released := m.released.Load()
 	hook := m.faults.Load().Call
 	if hook == nil {
@@ -114,20 +126,20 @@ func (m *Mesos) callFault(r *http.Request, call *scheduler.Call) (Action, error)
 	action := hook(call)
 	switch action {
 	case Refuse:
-		return action, refusal{http.StatusServiceUnavailable, "Master has not finished recovery"}
+		return action, httpError{http.StatusServiceUnavailable, "Master has not finished recovery"}
 	case Hold:
 		select {
 		case <-*released:
 		case <-r.Context().Done():
 		case <-m.ctx.Done():
-			return action, refusal{http.StatusServiceUnavailable, "Master is stopping"}
+			return action, httpError{http.StatusServiceUnavailable, "Master is stopping"}
 		}
 	}
 	return action, nil
 }
 
-// executeCall checks that the call comes from the subscribed scheduler, and executes
-// it.
+// executeCall executes a call other than SUBSCRIBE, if it comes from the framework's current scheduler. The stream ID
+// fences off a scheduler that another one has replaced. It takes mu.
 func (m *Mesos) executeCall(r *http.Request, call *scheduler.Call, principal string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -140,7 +152,7 @@ func (m *Mesos) executeCall(r *http.Request, call *scheduler.Call, principal str
 		return badRequest("Authenticated principal '%s' does not match principal '%s' set in `FrameworkInfo`",
 			principal, f.info.GetPrincipal())
 	case f.stream == nil:
-		return refusal{http.StatusForbidden, "Framework is not subscribed"}
+		return httpError{http.StatusForbidden, "Framework is not subscribed"}
 	}
 	switch streamID := r.Header.Get("Mesos-Stream-Id"); streamID {
 	case "":
@@ -148,13 +160,14 @@ func (m *Mesos) executeCall(r *http.Request, call *scheduler.Call, principal str
 	case f.stream.id:
 		return m.dispatch(f, call)
 	default:
-		return badRequest("The stream ID '%s' included in this request didn't match the stream ID currently associated with framework ID %s",
+		return badRequest(
+			"The stream ID '%s' included in this request didn't match the stream ID currently associated with framework ID %s",
 			streamID, id)
 	}
 }
 
-// dispatch executes a valid call of a subscribed framework. Only
-// UPDATE_FRAMEWORK can fail.
+// dispatch passes a valid call of a subscribed framework to its handler. Only UPDATE_FRAMEWORK can fail; the other
+// calls report problems through events, if at all. The caller holds mu.
 func (m *Mesos) dispatch(f *framework, call *scheduler.Call) error {
 	switch call.Type {
 	case scheduler.Call_TEARDOWN:
@@ -174,15 +187,17 @@ func (m *Mesos) dispatch(f *framework, call *scheduler.Call) error {
 	case scheduler.Call_RECONCILE:
 		m.reconcile(f, call.Reconcile)
 	case scheduler.Call_ACCEPT_INVERSE_OFFERS:
-		m.answerInverse(f, call.GetAcceptInverseOffers().GetInverseOfferIDs(), call.GetAcceptInverseOffers().GetFilters(), allocator.InverseOfferStatus_ACCEPT)
+		accept := call.GetAcceptInverseOffers()
+		m.respondToInverseOffers(f, accept.GetInverseOfferIDs(), accept.GetFilters(), allocator.InverseOfferStatus_ACCEPT)
 	case scheduler.Call_DECLINE_INVERSE_OFFERS:
-		m.answerInverse(f, call.GetDeclineInverseOffers().GetInverseOfferIDs(), call.GetDeclineInverseOffers().GetFilters(), allocator.InverseOfferStatus_DECLINE)
+		decline := call.GetDeclineInverseOffers()
+		m.respondToInverseOffers(f, decline.GetInverseOfferIDs(), decline.GetFilters(), allocator.InverseOfferStatus_DECLINE)
 	case scheduler.Call_UPDATE_FRAMEWORK:
 		return m.updateFramework(f, call.UpdateFramework)
 	case scheduler.Call_SHUTDOWN:
 		m.shutdownExecutor(f, call.Shutdown)
 	case scheduler.Call_MESSAGE:
-		m.message(f, call.Message)
+		m.schedulerMessage(f, call.Message)
 	default:
 		m.log.Debug("call without effect", "call", call.Type, "framework", f.id)
 	}

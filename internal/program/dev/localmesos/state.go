@@ -9,17 +9,25 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// These documents have Mesos' field names, so that its tools can read them.
-// They omit fields that would always be empty here.
+// This file builds the JSON documents of the master's endpoints, such as /state and /frameworks. Those about agents
+// are in state_agents.go. The documents have Mesos' field names, so that its tools can read them, but omit fields that
+// would always be empty here.
+//
+// Unless noted, a method that returns a whole document takes Mesos.mu, and its helpers expect mu to be held. The
+// document is encoded after mu is released, so it must not refer to state that is modified in place.
 
-const version = "1.11.0" // the version of Mesos whose behaviour this follows
+// mesosVersion is the version of Mesos whose behavior this package follows.
+const mesosVersion = "1.11.0"
 
+// object is a JSON object.
 type object = map[string]any
 
+// versionJSON returns the document of GET /version.
 func versionJSON() object {
-	return object{"version": version, "build_user": "localmesos", "git_tag": version}
+	return object{"version": mesosVersion, "build_user": "localmesos", "git_tag": mesosVersion}
 }
 
+// unixSeconds returns t in Unix seconds, or 0 for the zero time.
 func unixSeconds(t time.Time) float64 {
 	if t.IsZero() {
 		return 0
@@ -27,10 +35,12 @@ func unixSeconds(t time.Time) float64 {
 	return float64(t.UnixNano()) / 1e9
 }
 
+// masterInfo describes the leading master, of which there must be one. The caller holds mu.
 func (m *Mesos) masterInfo() *mesos.MasterInfo {
 	s := m.master.server
 	a := address(s.addr)
-	port, pid, v := uint32(a.Port), "master@"+s.addr, version
+	port, pid := uint32(a.Port), "master@"+s.addr
+	v := mesosVersion
 	info := &mesos.MasterInfo{ID: m.master.id, Port: &port, PID: &pid, Hostname: a.Hostname, Version: &v, Address: &a,
 		Capabilities: []mesos.MasterInfo_Capability{{Type: mesos.MasterInfo_Capability_AGENT_UPDATE}}}
 	if ip := net.ParseIP(a.GetHostname()).To4(); ip != nil {
@@ -40,13 +50,14 @@ func (m *Mesos) masterInfo() *mesos.MasterInfo {
 	return info
 }
 
+// stateJSON returns the document of GET /state, which includes those of /frameworks and /slaves.
 func (m *Mesos) stateJSON() any {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	doc := m.frameworksDoc("")
 	s := m.master.server
 	if s == nil { // the leader was stopped meanwhile
-		return object{"version": version}
+		return object{"version": mesosVersion}
 	}
 	host := *address(s.addr).Hostname
 	active, deactivated := 0, 0
@@ -59,11 +70,11 @@ func (m *Mesos) stateJSON() any {
 		}
 	}
 	for k, v := range (object{
-		"version": version, "id": m.master.id, "pid": "master@" + s.addr, "hostname": host,
+		"version": mesosVersion, "id": m.master.id, "pid": "master@" + s.addr, "hostname": host,
 		"leader":      "master@" + s.addr,
 		"leader_info": object{"id": m.master.id, "pid": "master@" + s.addr, "port": address(s.addr).Port, "hostname": host},
 		"start_time":  unixSeconds(m.started), "elected_time": unixSeconds(m.master.elected),
-		"activated_slaves": active, "unreachable_slaves": len(m.master.lost),
+		"activated_slaves": active, "unreachable_slaves": len(m.master.unreachable),
 		"deactivated_slaves": deactivated, "flags": object{"work_dir": m.workDir}, "orphan_tasks": []any{},
 	}) {
 		doc[k] = v
@@ -74,6 +85,8 @@ func (m *Mesos) stateJSON() any {
 	return doc
 }
 
+// resourcesJSON returns resources by name. Scalars are summed across reservations, and the four standard ones are
+// always present.
 func resourcesJSON(rs mesos.Resources) object {
 	doc := object{"cpus": 0.0, "mem": 0.0, "disk": 0.0, "gpus": 0.0}
 	for i := range rs {
@@ -89,6 +102,7 @@ func resourcesJSON(rs mesos.Resources) object {
 	return doc
 }
 
+// attributesJSON returns attributes by name. Ranges and sets become text.
 func attributesJSON(attributes []mesos.Attribute) object {
 	doc := object{}
 	for _, a := range attributes {
@@ -104,13 +118,14 @@ func attributesJSON(attributes []mesos.Attribute) object {
 	return doc
 }
 
-// frameworksJSON lists the framework with this id, or all if it is empty.
+// frameworksJSON returns the document of GET /frameworks, for the framework with this ID, or for all if id is empty.
 func (m *Mesos) frameworksJSON(id string) any {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.frameworksDoc(id)
 }
 
+// frameworksDoc is frameworksJSON for callers that hold mu.
 func (m *Mesos) frameworksDoc(id string) object {
 	return object{
 		"frameworks":              frameworkList(m.master.frameworks, id),
@@ -119,6 +134,7 @@ func (m *Mesos) frameworksDoc(id string) object {
 	}
 }
 
+// frameworkList describes the framework in all that has this ID, or all of them if id is empty.
 func frameworkList(all map[string]*framework, id string) []object {
 	list := []object{}
 	if f := all[id]; f != nil {
@@ -142,6 +158,7 @@ func sortedFrameworks(all map[string]*framework) []*framework {
 	return list
 }
 
+// json describes a framework with its tasks.
 func (f *framework) json() object {
 	capabilities := []string{}
 	for _, c := range f.info.Capabilities {
@@ -151,7 +168,7 @@ func (f *framework) json() object {
 	var used mesos.Resources
 	for _, t := range f.tasks {
 		tasks = append(tasks, t.json())
-		if t.holds {
+		if t.holdsResources {
 			used.Add(t.resources...)
 		}
 	}
@@ -166,17 +183,20 @@ func (f *framework) json() object {
 		"hostname": f.info.GetHostname(), "webui_url": f.info.GetWebUiURL(), "labels": f.info.Labels.GetLabels(),
 		"active": f.stream != nil, "connected": f.stream != nil, "recovered": f.recovered,
 		"failover_timeout": f.info.GetFailoverTimeout(), "checkpoint": f.info.GetCheckpoint(),
-		"registered_time": unixSeconds(f.registered), "reregistered_time": unixSeconds(f.reregistered), "unregistered_time": unixSeconds(f.unregistered),
-		"roles": f.roles(), "capabilities": capabilities, "used_resources": resourcesJSON(used), "resources": resourcesJSON(used),
+		"registered_time": unixSeconds(f.registered), "reregistered_time": unixSeconds(f.reregistered),
+		"unregistered_time": unixSeconds(f.unregistered),
+		"roles":             f.roles(), "capabilities": capabilities, "used_resources": resourcesJSON(used), "resources": resourcesJSON(used),
 		"tasks": sortByID(tasks), "unreachable_tasks": sortByID(unreachable), "completed_tasks": completed,
 	}
 }
 
+// sortByID sorts objects in place by their member "id", and returns them.
 func sortByID(tasks []object) []object {
 	slices.SortFunc(tasks, func(x, y object) int { return strings.Compare(x["id"].(string), y["id"].(string)) })
 	return tasks
 }
 
+// json describes a task as the master knows it.
 func (t *task) json() object {
 	statuses := []object{}
 	for i := range t.statuses {
@@ -201,6 +221,7 @@ func (t *task) json() object {
 	}
 }
 
+// tasksJSON returns the document of GET /tasks: the current and the completed tasks of all frameworks.
 func (m *Mesos) tasksJSON() any {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -218,6 +239,8 @@ func (m *Mesos) tasksJSON() any {
 	return object{"tasks": list}
 }
 
+// metricsJSON returns the document of GET /metrics/snapshot of master i. A standby reports only its uptime, and that it
+// is not elected.
 func (m *Mesos) metricsJSON(i int) object {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -239,7 +262,7 @@ func (m *Mesos) metricsJSON(i int) object {
 	}
 	doc["master/elected"] = 1
 	doc["master/slaves_active"] = active
-	doc["master/slaves_unreachable"] = len(m.master.lost)
+	doc["master/slaves_unreachable"] = len(m.master.unreachable)
 	doc["master/frameworks_connected"] = connected
 	doc["master/frameworks_disconnected"] = len(m.master.frameworks) - connected
 	doc["master/outstanding_offers"] = len(m.master.offers)

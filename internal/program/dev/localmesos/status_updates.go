@@ -9,132 +9,140 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// Status updates are reliable: the agent keeps those of each task in order. It
-// repeats the first one, at growing intervals, until the framework has
-// acknowledged it, and only then sends the next.
+// This file does the work of an agent's status update manager. Status updates are reliable: the agent keeps those of
+// each task in order. It repeats the first one, at growing intervals, until the framework has acknowledged it, and only
+// then sends the next. All methods expect Mesos.mu to be held.
 
-// report creates an update for a run's new state.
-func (r *run) report(state mesos.TaskState, source mesos.TaskStatus_Source, reason *mesos.TaskStatus_Reason, message string) {
+// report creates a status update for the task's new state, and enqueues it. reason may be nil, and message empty.
+func (at *agentTask) report(state mesos.TaskState, source mesos.TaskStatus_Source, reason *mesos.TaskStatus_Reason, message string) {
 	id := uuid.New()
 	s := &mesos.TaskStatus{
-		TaskID: r.info.TaskID, State: &state, Source: &source, Reason: reason,
-		AgentID: &mesos.AgentID{Value: r.agent.id}, ExecutorID: &mesos.ExecutorID{Value: r.executorID},
-		Timestamp: timestamp(time.Now()), UUID: id[:], ContainerStatus: r.containerStatus(),
+		TaskID: at.info.TaskID, State: &state, Source: &source, Reason: reason,
+		AgentID: &mesos.AgentID{Value: at.agent.id}, ExecutorID: &mesos.ExecutorID{Value: at.executorID},
+		Timestamp: timestamp(time.Now()), UUID: id[:], ContainerStatus: at.containerStatus(),
 	}
 	if message != "" {
 		s.Message = &message
 	}
-	r.add(s)
+	at.enqueueUpdate(s)
 }
 
-// add queues an update of the task.
-func (r *run) add(s *mesos.TaskStatus) {
-	r.state = s.GetState()
-	if r.agent.draining && (r.state == mesos.TASK_KILLING || r.state == mesos.TASK_KILLED) {
+// enqueueUpdate sets the task's state to that of s, and queues s for delivery. It is sent at once unless an earlier
+// update awaits its acknowledgment.
+func (at *agentTask) enqueueUpdate(s *mesos.TaskStatus) {
+	at.state = s.GetState()
+	if at.agent.draining && (at.state == mesos.TASK_KILLING || at.state == mesos.TASK_KILLED) {
 		s.Reason = mesos.REASON_AGENT_DRAINING.Enum()
 	}
-	if terminal(r.state) {
-		r.ended = time.Now()
+	if isTerminal(at.state) {
+		at.ended = time.Now()
 	}
-	if r.orphan {
+	if at.orphan {
 		return
 	}
-	r.pending = append(r.pending, s)
-	if len(r.pending) == 1 {
-		r.resumeUpdates()
-	} else if t := r.masterTask(); t != nil && r.agent.connected {
+	at.pending = append(at.pending, s)
+	if len(at.pending) == 1 {
+		at.resumeUpdates()
+	} else if t := at.masterTask(); t != nil && at.agent.connected {
 		// The master gets the latest state at once, so it can offer the free
 		// resources. The framework gets it in order.
 		t.record(s)
-		r.freeIfEnded(t)
+		at.recoverIfTerminal(t)
 	}
 }
 
 // resumeUpdates sends the first pending update, if any, and restarts its retry
 // interval.
-func (r *run) resumeUpdates() {
-	r.agent.m.cancel(r.retry)
-	r.send(r.agent.m.opts.UpdateRetry)
+func (at *agentTask) resumeUpdates() {
+	at.agent.m.cancelTimer(at.retryTimer)
+	at.forwardUpdate(at.agent.m.opts.UpdateRetry)
 }
 
-func (r *run) send(again time.Duration) {
-	if len(r.pending) == 0 || r.orphan {
+// forwardUpdate sends the first pending update through the master to the framework, and schedules a retry after
+// backoff, which doubles each time. The retry is scheduled even if the agent is disconnected.
+func (at *agentTask) forwardUpdate(backoff time.Duration) {
+	if len(at.pending) == 0 || at.orphan {
 		return
 	}
-	head := r.pending[0]
-	r.retry = r.agent.m.after(again, func() { r.send(min(2*again, maxUpdateRetry)) })
-	if !r.agent.connected {
+	head := at.pending[0]
+	at.retryTimer = at.agent.m.after(backoff, func() { at.forwardUpdate(min(2*backoff, maxUpdateRetry)) })
+	if !at.agent.connected {
 		return
 	}
-	m := r.agent.m
-	f := m.master.frameworks[r.frameworkID]
+	m := at.agent.m
+	f := m.master.frameworks[at.frameworkID]
 	if f == nil {
 		return
 	}
-	if t := f.tasks[r.id()]; t != nil {
-		latest := r.pending[len(r.pending)-1]
-		if !bytes.Equal(t.sentUUID, head.UUID) {
+	if t := f.tasks[at.id()]; t != nil {
+		// Along with the oldest update, the master learns the task's latest state.
+		latest := at.pending[len(at.pending)-1]
+		if !bytes.Equal(t.updateUUID, head.UUID) {
 			t.record(head)
 		}
-		t.sentState, t.sentUUID = head.State, head.UUID
+		t.updateState, t.updateUUID = head.State, head.UUID
 		t.state = latest.GetState()
-		r.freeIfEnded(t)
+		at.recoverIfTerminal(t)
 	}
 	m.sendStatus(f, head)
 }
 
-func (r *run) masterTask() *task {
-	if f := r.agent.m.master.frameworks[r.frameworkID]; f != nil {
-		return f.tasks[r.id()]
+// masterTask returns the master's record of the task, or nil if it has none.
+func (at *agentTask) masterTask() *task {
+	if f := at.agent.m.master.frameworks[at.frameworkID]; f != nil {
+		return f.tasks[at.id()]
 	}
 	return nil
 }
 
-func (r *run) freeIfEnded(t *task) {
-	if terminal(t.state) {
-		r.agent.m.freeTask(r.agent.m.master.frameworks[r.frameworkID], t)
+// recoverIfTerminal recovers the resources of t, the master's record of the task, if it has ended.
+func (at *agentTask) recoverIfTerminal(t *task) {
+	if isTerminal(t.state) {
+		at.agent.m.recoverResources(at.agent.m.master.frameworks[at.frameworkID], t)
 	}
 }
 
-// acknowledged removes the update that the framework has acknowledged. An acknowledgment of any other update is a
-// duplicate, and is ignored.
-func (a *agent) acknowledged(frameworkID, taskID string, id []byte) {
-	r := a.runs[runKey{frameworkID, taskID}]
-	if r == nil || len(r.pending) == 0 || !bytes.Equal(r.pending[0].UUID, id) {
+// acknowledge removes the task's first pending update if it has this UUID, and sends the next. After the terminal
+// update, the task is completed. An acknowledgment of any other update is a duplicate, and is ignored.
+func (a *agent) acknowledge(frameworkID, taskID string, id []byte) {
+	at := a.tasks[taskKey{frameworkID, taskID}]
+	if at == nil || len(at.pending) == 0 || !bytes.Equal(at.pending[0].UUID, id) {
 		return
 	}
-	done := terminal(r.pending[0].GetState())
-	r.pending = r.pending[1:]
-	a.m.cancel(r.retry)
+	done := isTerminal(at.pending[0].GetState())
+	at.pending = at.pending[1:]
+	a.m.cancelTimer(at.retryTimer)
 	if done {
-		a.forget(r)
+		a.completeTask(at)
 		return
 	}
-	r.resumeUpdates()
+	at.resumeUpdates()
 }
 
-// forget moves a run to the agent's completed list, so that its sandbox can still be found.
-func (a *agent) forget(r *run) {
-	a.m.cancel(r.retry)
-	delete(a.runs, runKey{r.frameworkID, r.id()})
-	if r.exec != nil {
-		r.exec.forget(r)
+// completeTask moves a task to the completed list of its executor or of the agent, where its sandbox can still be
+// found.
+func (a *agent) completeTask(at *agentTask) {
+	a.m.cancelTimer(at.retryTimer)
+	delete(a.tasks, taskKey{at.frameworkID, at.id()})
+	if at.executor != nil {
+		at.executor.completeTask(at)
 	} else {
-		a.past = keepLast(append(a.past, r), maxCompleted)
+		a.completedTasks = keepLast(append(a.completedTasks, at), maxCompletedTasks)
 	}
-	a.forgetIdle(r.frameworkID)
+	a.removeIdleFramework(at.frameworkID)
 }
 
-func keepLast[T any](list []T, most int) []T {
-	if n := len(list); n > most {
-		return slices.Delete(list, 0, n-most)
+// keepLast trims list to its last limit elements, in place.
+func keepLast[T any](list []T, limit int) []T {
+	if n := len(list); n > limit {
+		return slices.Delete(list, 0, n-limit)
 	}
 	return list
 }
 
-// forgetIdle removes a framework that has nothing left on this agent.
-func (a *agent) forgetIdle(frameworkID string) {
-	for key := range a.runs {
+// removeIdleFramework forgets a framework if it has no tasks or executors left on this agent.
+func (a *agent) removeIdleFramework(frameworkID string) {
+	for key := range a.tasks {
 		if key.framework == frameworkID {
 			return
 		}

@@ -15,45 +15,49 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// event belongs to the scheduler API or the executor API.
+// event is an event of the scheduler API or of the executor API.
 type event interface {
 	Marshal() ([]byte, error)
 	MarshalJSON() ([]byte, error)
 }
 
-// stream is one subscription: a queue of events that the HTTP handler of the
-// SUBSCRIBE call drains. So nothing here waits for a scheduler or executor to
-// read.
+// stream is the event stream of one subscription, of a scheduler or an executor. It is a queue that the HTTP handler of
+// the SUBSCRIBE call drains, so code that holds Mesos.mu never waits for a client to read.
 type stream struct {
-	id    string // empty for an executor's
-	media encoding.MediaType
-	beat  event
+	id        string // the Mesos-Stream-Id; empty for an executor's stream
+	media     encoding.MediaType
+	heartbeat event // the HEARTBEAT event of its API
 
+	// mu guards the fields below. It may be taken while Mesos.mu is held, but not the other way around.
 	mu     sync.Mutex
 	queue  []event
 	state  streamState
-	silent bool
-	wake   chan struct{} // capacity 1
+	silent bool          // hold back events and send no heartbeats; see Mesos.Silence
+	wake   chan struct{} // capacity 1: tells serve that something has changed
 }
 
+// streamState says whether a stream still accepts and sends events. It only ever moves toward streamBroken.
 type streamState int
 
 const (
-	open    streamState = iota
-	closing             // queued events are still sent
-	broken              // nothing more is sent
+	streamOpen    streamState = iota // events are queued and sent
+	streamClosing                    // queued events are still sent, then the response ends
+	streamBroken                     // nothing more is sent, and the connection is cut
 )
 
+// newStream returns the stream of a scheduler, with a new stream ID.
 func newStream(media encoding.MediaType) *stream {
 	return &stream{id: uuid.NewString(), media: media, wake: make(chan struct{}, 1),
-		beat: &scheduler.Event{Type: scheduler.Event_HEARTBEAT}}
+		heartbeat: &scheduler.Event{Type: scheduler.Event_HEARTBEAT}}
 }
 
+// newExecutorStream returns the stream of an executor.
 func newExecutorStream(media encoding.MediaType) *stream {
-	return &stream{media: media, wake: make(chan struct{}, 1), beat: &execproto.Event{Type: execproto.Event_HEARTBEAT}}
+	return &stream{media: media, wake: make(chan struct{}, 1), heartbeat: &execproto.Event{Type: execproto.Event_HEARTBEAT}}
 }
 
-func (s *stream) change(f func()) {
+// update runs f with s.mu held, and then wakes serve.
+func (s *stream) update(f func()) {
 	s.mu.Lock()
 	f()
 	s.mu.Unlock()
@@ -63,44 +67,61 @@ func (s *stream) change(f func()) {
 	}
 }
 
-// push queues an event, which must not change afterwards.
+// push queues an event, which must not be modified afterward. It breaks the stream if the client has fallen more than
+// maxStreamEvents behind.
 func (s *stream) push(e event) {
-	s.change(func() {
-		if s.state != open {
+	s.update(func() {
+		if s.state != streamOpen {
 			return
 		}
 		if s.queue = append(s.queue, e); len(s.queue) > maxStreamEvents {
-			s.state = broken
+			s.state = streamBroken
 		}
 	})
 }
 
+// finish ends the stream cleanly, once the queued events have been sent.
 func (s *stream) finish() {
-	s.change(func() {
-		if s.state == open {
-			s.state = closing
+	s.update(func() {
+		if s.state == streamOpen {
+			s.state = streamClosing
 		}
 	})
 }
-func (s *stream) cut()               { s.change(func() { s.state = broken }) }
-func (s *stream) setSilent(on bool)  { s.change(func() { s.silent = on }) }
-func (s *stream) silenced() bool     { s.mu.Lock(); defer s.mu.Unlock(); return s.silent }
-func (s *stream) isOpen() (yes bool) { s.mu.Lock(); defer s.mu.Unlock(); return s.state == open }
 
+// cut breaks the stream at once, as a network failure would. Queued events are lost.
+func (s *stream) cut() { s.update(func() { s.state = streamBroken }) }
+
+func (s *stream) setSilent(on bool) { s.update(func() { s.silent = on }) }
+
+func (s *stream) isSilent() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.silent
+}
+
+func (s *stream) isOpen() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.state == streamOpen
+}
+
+// take empties the queue, and returns its events and the stream's state. While an open stream is silent, the events
+// stay queued.
 func (s *stream) take() ([]event, streamState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.silent && s.state == open {
-		return nil, open
+	if s.silent && s.state == streamOpen {
+		return nil, streamOpen
 	}
 	q := s.queue
 	s.queue = nil
 	return q, s.state
 }
 
-// serve writes events and heartbeats until the stream ends or the client disconnects. If the stream was cut, it
-// panics with http.ErrAbortHandler, so that the client sees a broken connection rather than a clean close.
-func (s *stream) serve(w http.ResponseWriter, gone <-chan struct{}, heartbeat time.Duration) {
+// serve writes events and heartbeats as RecordIO until the stream ends or the client disconnects. If the stream was
+// cut, it panics with http.ErrAbortHandler, so that the client sees a broken connection rather than a clean close.
+func (s *stream) serve(w http.ResponseWriter, clientGone <-chan struct{}, heartbeat time.Duration) {
 	w.Header().Set("Content-Type", string(s.media))
 	if s.id != "" {
 		w.Header().Set("Mesos-Stream-Id", s.id)
@@ -108,11 +129,11 @@ func (s *stream) serve(w http.ResponseWriter, gone <-chan struct{}, heartbeat ti
 	w.WriteHeader(http.StatusOK)
 	flush := http.NewResponseController(w).Flush
 	records := recordio.NewWriter(w)
-	beat := time.NewTicker(heartbeat)
-	defer beat.Stop()
+	ticker := time.NewTicker(heartbeat)
+	defer ticker.Stop()
 	for {
 		queue, state := s.take()
-		if state == broken {
+		if state == streamBroken {
 			panic(http.ErrAbortHandler)
 		}
 		for _, e := range queue {
@@ -121,21 +142,22 @@ func (s *stream) serve(w http.ResponseWriter, gone <-chan struct{}, heartbeat ti
 				return
 			}
 		}
-		if flush() != nil || state == closing {
+		if flush() != nil || state == streamClosing {
 			return
 		}
 		select {
-		case <-gone:
+		case <-clientGone:
 			return
 		case <-s.wake:
-		case <-beat.C:
-			if !s.silenced() {
-				s.push(s.beat)
+		case <-ticker.C:
+			if !s.isSilent() {
+				s.push(s.heartbeat)
 			}
 		}
 	}
 }
 
+// marshalEvent encodes an event in the stream's media type.
 func marshalEvent(e event, media encoding.MediaType) ([]byte, error) {
 	if media == codecs.MediaTypeProtobuf {
 		return e.Marshal()
@@ -147,14 +169,14 @@ func marshalEvent(e event, media encoding.MediaType) ([]byte, error) {
 	return withoutNulls(b)
 }
 
-// withoutNulls removes members that are null: mesos-go encodes empty lists like
-// that, whereas Mesos omits them.
+// withoutNulls removes the members that are null from a JSON document. mesos-go encodes empty lists as null, whereas
+// Mesos omits them.
 func withoutNulls(b []byte) ([]byte, error) {
 	if !bytes.Contains(b, []byte("null")) {
 		return b, nil
 	}
 	d := json.NewDecoder(bytes.NewReader(b))
-	d.UseNumber()
+	d.UseNumber() // float64 would round large integers
 	var v any
 	if err := d.Decode(&v); err != nil {
 		return nil, err
@@ -162,6 +184,7 @@ func withoutNulls(b []byte) ([]byte, error) {
 	return json.Marshal(dropNulls(v))
 }
 
+// dropNulls removes the null members from a decoded JSON value, recursively and in place.
 func dropNulls(v any) any {
 	switch v := v.(type) {
 	case map[string]any:

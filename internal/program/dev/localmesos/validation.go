@@ -13,9 +13,14 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// validateCall mirrors Mesos' validation::scheduler::call::validate.
+// This file has the checks that Mesos applies to calls, frameworks, offers, tasks and executors. The errors reach
+// schedulers and executors, so they have Mesos' own wording, including its capitals and punctuation. The methods of
+// Mesos expect Mesos.mu to be held.
+
+// validateCall mirrors Mesos' validation::scheduler::call::validate. principal is the authenticated one, or empty. The
+// handlers rely on it for the presence of the fields that missingField checks.
 func validateCall(call *scheduler.Call, principal string) error {
-	if missing := missingPart(call); missing != "" {
+	if missing := missingField(call); missing != "" {
 		return badRequest("Failed to validate scheduler::Call: Expecting '%s' to be present", missing)
 	}
 	if call.Type == scheduler.Call_ACKNOWLEDGE {
@@ -31,13 +36,15 @@ func validateCall(call *scheduler.Call, principal string) error {
 		return badRequest("Failed to validate scheduler::Call: 'framework_id' differs from 'subscribe.framework_info.id'")
 	}
 	if principal != "" && info.Principal != nil && info.GetPrincipal() != principal {
-		return badRequest("Failed to validate scheduler::Call: Authenticated principal '%s' does not match principal '%s' set in `FrameworkInfo`",
+		return badRequest(
+			"Failed to validate scheduler::Call: Authenticated principal '%s' does not match principal '%s' set in `FrameworkInfo`",
 			principal, info.GetPrincipal())
 	}
 	return nil
 }
 
-func missingPart(c *scheduler.Call) string {
+// missingField returns the name of a field that the call requires but lacks, or "".
+func missingField(c *scheduler.Call) string {
 	present := true
 	switch c.Type {
 	case scheduler.Call_UNKNOWN:
@@ -76,6 +83,8 @@ func missingPart(c *scheduler.Call) string {
 	return ""
 }
 
+// validateFramework checks the roles, the ID and the failover timeout of a FrameworkInfo. It rejects the ID of a
+// framework that this master has removed.
 func (m *Mesos) validateFramework(info *mesos.FrameworkInfo) error {
 	multi := slices.ContainsFunc(info.Capabilities, func(c mesos.FrameworkInfo_Capability) bool {
 		return c.Type == mesos.FrameworkInfo_Capability_MULTI_ROLE
@@ -106,7 +115,7 @@ func (m *Mesos) validateFramework(info *mesos.FrameworkInfo) error {
 			return fmt.Errorf("Framework has been removed")
 		}
 	}
-	if t := info.GetFailoverTimeout(); !(math.Abs(t) < maxSeconds) {
+	if t := info.GetFailoverTimeout(); !(math.Abs(t) < maxSeconds) { // negated, so that NaN is invalid too
 		return fmt.Errorf("The framework failover_timeout (%v) is invalid", t)
 	}
 	return nil
@@ -168,7 +177,8 @@ func validateID(id string) error {
 	return nil
 }
 
-// validateOffers mirrors Mesos' validation::offer::validate.
+// validateOffers mirrors Mesos' validation::offer::validate. It returns the offers, of which there is at least one.
+// They all belong to f, and have the same role and agent.
 func (m *Mesos) validateOffers(f *framework, ids []mesos.OfferID) (offers []*offer, err error) {
 	if len(ids) == 0 {
 		return nil, fmt.Errorf("No offers specified")
@@ -190,25 +200,29 @@ func (m *Mesos) validateOffers(f *framework, ids []mesos.OfferID) (offers []*off
 		case o.framework != f:
 			return nil, fmt.Errorf("Offer %s has invalid framework %s while framework %s is expected", o.id, o.framework.id, f.id)
 		case o.role != first.role:
-			return nil, fmt.Errorf("Aggregated offers must be allocated to the same role. Offer %s uses role '%s but another is using role '%s", o.id, o.role, first.role)
+			return nil, fmt.Errorf("Aggregated offers must be allocated to the same role. Offer %s uses role '%s but another is using role '%s",
+				o.id, o.role, first.role)
 		case o.agent != first.agent:
-			return nil, fmt.Errorf("Aggregated offers must belong to one single agent. Offer %s uses agent %s and agent %s", o.id, o.agent.id, first.agent.id)
+			return nil, fmt.Errorf("Aggregated offers must belong to one single agent. Offer %s uses agent %s and agent %s",
+				o.id, o.agent.id, first.agent.id)
 		}
 	}
 	return offers, nil
 }
 
-// validateTask mirrors Mesos' validation::task::validate.
-func (m *Mesos) validateTask(f *framework, a *agent, role string, info *mesos.TaskInfo, left mesos.Resources) (demand, error) {
+// validateTask mirrors Mesos' validation::task::validate. offered is what is left of the offers. It returns what the
+// task takes from that.
+func (m *Mesos) validateTask(f *framework, a *agent, role string, info *mesos.TaskInfo, offered mesos.Resources) (taskResources, error) {
 	if err := m.validateTaskInfo(f, a, info); err != nil {
-		return demand{}, err
+		return taskResources{}, err
 	}
 	if err := m.validateExecutor(f, a, info.Executor); err != nil {
-		return demand{}, err
+		return taskResources{}, err
 	}
-	return m.validateResources(f, a, role, info, left)
+	return m.validateResources(f, a, role, info, offered)
 }
 
+// validateTaskInfo checks the fields of a task other than its executor and the amounts of its resources.
 func (m *Mesos) validateTaskInfo(f *framework, a *agent, info *mesos.TaskInfo) error {
 	if err := validateID(info.TaskID.Value); err != nil {
 		return err
@@ -233,8 +247,8 @@ func (m *Mesos) validateTaskInfo(f *framework, a *agent, info *mesos.TaskInfo) e
 	return nil
 }
 
-// validateExecutor mirrors Mesos' validation::executor::validate, and what
-// validation::task adds to it. It fills in the framework id.
+// validateExecutor mirrors Mesos' validation::executor::validate, and what validation::task adds to it. It fills in the
+// framework ID if that is missing. e is nil for a command task.
 func (m *Mesos) validateExecutor(f *framework, a *agent, e *mesos.ExecutorInfo) error {
 	if e == nil {
 		return nil
@@ -257,7 +271,7 @@ func (m *Mesos) validateExecutor(f *framework, a *agent, e *mesos.ExecutorInfo) 
 	case e.FrameworkID.Value != f.id:
 		return fmt.Errorf("ExecutorInfo has an invalid FrameworkID (Actual: %s vs Expected: %s)", e.FrameworkID.Value, f.id)
 	}
-	if known := a.known[executorKey{f.id, e.ExecutorID.Value}]; known != nil && !sameExecutor(known.info, e) {
+	if known := a.knownExecutors[executorKey{f.id, e.ExecutorID.Value}]; known != nil && !sameExecutor(known.info, e) {
 		const rule = "------------------------------------------------------------\n"
 		return fmt.Errorf("ExecutorInfo is not compatible with existing ExecutorInfo with same ExecutorID.\n%sExisting ExecutorInfo:\n%s\n%sExecutorInfo:\n%s\n%s",
 			rule, known.info, rule, e, rule)
@@ -271,8 +285,8 @@ func (m *Mesos) validateExecutor(f *framework, a *agent, e *mesos.ExecutorInfo) 
 	return nil
 }
 
-// sameExecutor compares resources as quantities; their order and allocation
-// info do not matter.
+// sameExecutor reports whether x and y describe the same executor. It compares resources as quantities; their order and
+// allocation info do not matter.
 func sameExecutor(x, y *mesos.ExecutorInfo) bool {
 	a, err1 := fromFramework(x.Resources)
 	b, err2 := fromFramework(y.Resources)
@@ -284,7 +298,11 @@ func sameExecutor(x, y *mesos.ExecutorInfo) bool {
 	return p.Equal(&q)
 }
 
-func (m *Mesos) validateResources(f *framework, a *agent, role string, info *mesos.TaskInfo, left mesos.Resources) (d demand, err error) {
+// validateResources checks that offered covers the task, and its executor too unless that is already running. It
+// returns both amounts in this package's format.
+func (m *Mesos) validateResources(
+	f *framework, a *agent, role string, info *mesos.TaskInfo, offered mesos.Resources,
+) (d taskResources, err error) {
 	all := slices.Concat(info.Resources, info.GetExecutor().GetResources())
 	if d.task, err = fromFramework(info.Resources); err != nil {
 		return d, err
@@ -293,18 +311,20 @@ func (m *Mesos) validateResources(f *framework, a *agent, role string, info *mes
 		if d.executor, err = fromFramework(e.Resources); err != nil {
 			return d, fmt.Errorf("Executor uses invalid resources: %w", err)
 		}
-		if a.known[executorKey{f.id, e.ExecutorID.Value}] != nil {
+		if a.knownExecutors[executorKey{f.id, e.ExecutorID.Value}] != nil {
 			d.executor = nil
 		}
 	}
 	for i := range all {
 		if r := all[i].GetAllocationInfo().GetRole(); r != "" && r != role {
-			return d, fmt.Errorf("Invalid task resources: The resources have multiple allocation roles ('%s' and '%s') but only one allocation role is allowed", r, role)
+			return d, fmt.Errorf(
+				"Invalid task resources: The resources have multiple allocation roles ('%s' and '%s') but only one allocation role is allowed",
+				r, role)
 		}
 	}
-	if !contains(left, d.all()) {
+	if !contains(offered, d.all()) {
 		return d, fmt.Errorf("Total resources %s required by task and its executor is more than available %s",
-			formatResources(d.all(), role), formatResources(left, role))
+			formatResources(d.all(), role), formatResources(offered, role))
 	}
 	return d, nil
 }
@@ -333,6 +353,7 @@ func validateExecutorCall(c *execproto.Call) error {
 	return nil
 }
 
+// validateStatus checks a status update that the executor with this ID has sent.
 func validateStatus(executorID string, s *mesos.TaskStatus) error {
 	switch {
 	case len(s.UUID) == 0:

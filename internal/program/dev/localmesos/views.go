@@ -7,7 +7,10 @@ import (
 	"time"
 )
 
-// TaskView describes a task.
+// This file lets tests inspect a Mesos without going through HTTP. Each view is a copy, which is taken with the lock
+// held.
+
+// TaskView describes a task. It combines what the master and the agent know.
 type TaskView struct {
 	ID, Name    string
 	FrameworkID string
@@ -16,8 +19,8 @@ type TaskView struct {
 	Message     string // of the latest status
 	Sandbox     string // absolute path; empty if the task never reached its agent
 	PID         int    // of its process or executor, which leads its own group; 0 before the start
-	Unacked     int    // unacknowledged updates
-	User        string // that a real agent would run it as
+	Unacked     int    // number of unacknowledged updates
+	User        string // the Unix user that a real agent would run it as
 }
 
 // ExecutorView describes an executor of a framework. Command tasks have none.
@@ -29,7 +32,7 @@ type ExecutorView struct {
 	Connected   bool   // has a stream
 	Sandbox     string // absolute path
 	PID         int    // of its process, which leads a session; 0 before the start
-	Tasks       int    // not ended, or with undelivered updates
+	Tasks       int    // number of tasks that have not ended, or have unacknowledged updates
 }
 
 // Executors returns the executors of all agents, ordered by agent and id, with
@@ -41,7 +44,7 @@ func (m *Mesos) Executors() (list []ExecutorView) {
 		current := slices.SortedFunc(maps.Values(a.executors), func(x, y *executor) int {
 			return strings.Compare(x.executorID+"\x00"+x.frameworkID, y.executorID+"\x00"+y.frameworkID)
 		})
-		for _, e := range slices.Concat(current, a.pastExecs) {
+		for _, e := range slices.Concat(current, a.completedExecutors) {
 			list = append(list, ExecutorView{ID: e.executorID, FrameworkID: e.frameworkID, AgentID: a.id, State: e.state.String(),
 				Connected: e.stream != nil, Sandbox: e.sandbox, PID: e.pid, Tasks: len(e.tasks)})
 		}
@@ -56,8 +59,8 @@ type FrameworkView struct {
 	Connected       bool
 	Completed       bool // torn down, or its failover timeout has passed
 	FailoverTimeout time.Duration
-	Tasks           int // current ones
-	Offers          int // outstanding ones
+	Tasks           int // number of current tasks
+	Offers          int // number of outstanding offers
 }
 
 // AgentView describes an agent.
@@ -65,8 +68,8 @@ type AgentView struct {
 	ID, Hostname string
 	// Registered means that the leading master lists the agent, and Connected that it can also reach it.
 	Registered, Connected bool
-	Unreachable, Gone     bool
-	Tasks                 int // with a live process or undelivered updates
+	Unreachable, Gone     bool // as marked in the master's registry
+	Tasks                 int  // number of tasks that have not ended, or have unacknowledged updates
 }
 
 // Tasks returns all tasks that a master or an agent knows, by id. Completed
@@ -74,31 +77,32 @@ type AgentView struct {
 func (m *Mesos) Tasks() []TaskView {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	views := map[runKey]TaskView{}
+	// A task ID may have been used more than once. Current records come last, so they replace the completed ones.
+	views := map[taskKey]TaskView{}
 	for _, all := range []map[string]*framework{m.master.completed, m.master.frameworks} {
 		for _, f := range all {
 			for _, t := range f.completed {
-				views[runKey{f.id, t.id()}] = t.view()
+				views[taskKey{f.id, t.id()}] = t.view()
 			}
 			for _, t := range f.unreachable {
-				views[runKey{f.id, t.id()}] = t.view()
+				views[taskKey{f.id, t.id()}] = t.view()
 			}
 			for _, t := range f.tasks {
-				views[runKey{f.id, t.id()}] = t.view()
+				views[taskKey{f.id, t.id()}] = t.view()
 			}
 		}
 	}
 	for _, a := range m.agents {
-		for _, r := range a.past {
-			r.show(views)
+		for _, at := range a.completedTasks {
+			at.show(views)
 		}
-		for _, e := range slices.Concat(a.pastExecs, slices.Collect(maps.Values(a.executors))) {
-			for _, r := range e.completed {
-				r.show(views)
+		for _, e := range slices.Concat(a.completedExecutors, slices.Collect(maps.Values(a.executors))) {
+			for _, at := range e.completed {
+				at.show(views)
 			}
 		}
-		for _, r := range a.runs {
-			r.show(views)
+		for _, at := range a.tasks {
+			at.show(views)
 		}
 	}
 	list := make([]TaskView, 0, len(views))
@@ -111,20 +115,22 @@ func (m *Mesos) Tasks() []TaskView {
 	return list
 }
 
-// show adds the agent's information about a task to the master's.
-func (r *run) show(views map[runKey]TaskView) {
-	key := runKey{r.frameworkID, r.id()}
+// show adds what the agent knows about the task to its view, and creates the view if the master does not know the task.
+// It leaves alone the view of a task with the same ID on another agent.
+func (at *agentTask) show(views map[taskKey]TaskView) {
+	key := taskKey{at.frameworkID, at.id()}
 	v, ok := views[key]
 	if !ok {
-		v = TaskView{ID: r.id(), Name: r.info.Name, FrameworkID: r.frameworkID, AgentID: r.agent.id, State: r.state.String()}
+		v = TaskView{ID: at.id(), Name: at.info.Name, FrameworkID: at.frameworkID, AgentID: at.agent.id, State: at.state.String()}
 	}
-	if v.AgentID == r.agent.id {
-		v.Sandbox, v.PID, v.Unacked = r.sandbox, r.pid, len(r.pending)
-		v.User = r.user
+	if v.AgentID == at.agent.id {
+		v.Sandbox, v.PID = at.sandbox, at.pid
+		v.Unacked, v.User = len(at.pending), at.user
 		views[key] = v
 	}
 }
 
+// view returns what the master knows about the task.
 func (t *task) view() TaskView {
 	v := TaskView{ID: t.id(), Name: t.info.Name, FrameworkID: t.frameworkID, AgentID: t.agent.id, State: t.state.String()}
 	if n := len(t.statuses); n > 0 {
@@ -133,7 +139,7 @@ func (t *task) view() TaskView {
 	return v
 }
 
-// Frameworks returns all frameworks that the leading master knows, by id.
+// Frameworks returns all frameworks that the leading master knows, by ID, with the completed ones last.
 func (m *Mesos) Frameworks() []FrameworkView {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -159,7 +165,7 @@ func (m *Mesos) Agents() []AgentView {
 	list := make([]AgentView, 0, len(m.agents))
 	for _, a := range m.agents {
 		list = append(list, AgentView{ID: a.id, Hostname: a.hostname, Registered: a.registered, Connected: a.connected,
-			Unreachable: !m.master.lost[a.id].IsZero(), Gone: !m.master.gone[a.id].IsZero(), Tasks: len(a.runs)})
+			Unreachable: !m.master.unreachable[a.id].IsZero(), Gone: !m.master.gone[a.id].IsZero(), Tasks: len(a.tasks)})
 	}
 	return list
 }
