@@ -131,7 +131,7 @@ func (p *finePlan) applyLimits(settings *Settings, limits planLimits) (sum fsm.U
 // spare room for another executor; see spreadAfter.
 func (f *finePolicy) applyLimits(a *fsm.App, plan *finePlan, allowed planner.Allowance, now time.Time) {
 	settings := f.fine.settings
-	if len(allowed.Limits) == 0 && allowed.Claimed == nil && allowed.MaxNonPreemptible == nil {
+	if len(allowed.Limits) == 0 && allowed.ClaimedOn == nil && allowed.MaxNonPreemptible == nil {
 		return
 	}
 	if f.spareSince.IsZero() {

@@ -92,7 +92,7 @@ func TestDeclinedOffersAreRevivedWhenAnExecutorCouldUseThem(t *testing.T) {
 	raise := func(s *suite, _ *fake.Log) { s.do(s.RequestTotalExecutors(s.t.Context(), Totals{Executors: 5})) }
 	for name, change := range map[string]func(*suite, *fake.Log){
 		"a new total":      raise,
-		"a missed change":  func(s *suite, log *fake.Log) { log.Unnoticed(func() { raise(s, log) }) },
+		"a missed change":  func(s *suite, log *fake.Log) { log.WithoutFeed(func() { raise(s, log) }) },
 		"an admitted host": func(s *suite, _ *fake.Log) { s.do(s.AdmitHost(s.t.Context(), "hosts2")) },
 		"an ended one":     func(s *suite, _ *fake.Log) { s.mesos.Update("0", "s1", mesos.TASK_FINISHED) },
 	} {

@@ -20,7 +20,9 @@ import (
 // drawAllowance draws limits, some of them already exceeded, and claims on the agents.
 func drawAllowance(t *rapid.T, offers []mesos.Offer) planner.Allowance {
 	claimed := make(map[string]float64)
-	a := planner.Allowance{Claimed: func(agent string, _ room.Size) (room.Size, *planner.Claim) { return room.Of(claimed[agent], 0, 0), nil }}
+	a := planner.Allowance{ClaimedOn: func(agent string, _ room.Size) (room.Size, *planner.Claim) {
+		return room.Of(claimed[agent], 0, 0), nil
+	}}
 	for range rapid.IntRange(0, 2).Draw(t, "limits") {
 		a.Limits = append(a.Limits, planner.Wait{
 			Quota: &fsm.Quota{TotalCores: float64(rapid.IntRange(0, 200).Draw(t, "cores")) / 10, TotalMemMib: rapid.Int64Range(0, 12).Draw(t, "memory") * 1000},
@@ -145,7 +147,7 @@ func TestClaimedCoresAreNotBlamedForALackOfMemory(t *testing.T) {
 	for mem, want := range map[float64]Reason{execMem: reasonClaimed, execMem - 1: ReasonMemory} {
 		s := Situation{Settings: settingsOf(t, nil), Now: time.UnixMilli(1), Offers: []mesos.Offer{offerOf("a", mem, 4)}}
 		s.App = &fsm.App{Totals: []*fsm.ProfileTotal{{Total: 1}}}
-		s.allowed.Claimed = func(string, room.Size) (room.Size, *planner.Claim) { return room.Of(4, 0, 0), new(planner.Claim) }
+		s.allowed.ClaimedOn = func(string, room.Size) (room.Size, *planner.Claim) { return room.Of(4, 0, 0), new(planner.Claim) }
 		if got := Decide(s).Declines[0].Reason; got != want {
 			t.Errorf("with %v MiB, the reason is %q, want %q", mem, got, want)
 		}

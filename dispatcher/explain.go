@@ -174,7 +174,7 @@ type explainer struct {
 // newExplainer takes a snapshot of the state, the agents and the offer hold.
 func (l *Leader) newExplainer() *explainer {
 	v, agents, plan := l.board.PlanForExplanation()
-	e := &explainer{view: v, now: l.svc.cfg.LogTime(), agents: l.agentCache.About(agents), plan: sync.OnceValue(plan)}
+	e := &explainer{view: v, now: l.svc.cfg.LogTime(), agents: l.agentCache.ForSnapshot(agents), plan: sync.OnceValue(plan)}
 	if hold := l.hold.Load(); hold != nil && hold.Until.After(e.now) {
 		e.hold = *hold
 	}
@@ -205,7 +205,7 @@ func (l *Leader) explainWait(d *fsm.Driver, e *explainer) (api.Placement, error)
 	needs := plannerNeeds(need)
 	wait := e.plan().WaitOf(d, &needs)
 	p := e.agents.Explain(agentNeed(need), hold, e.now)
-	overQuota := driverplan.UnderLimit(e.view, d, &needs, wait)
+	overQuota := driverplan.DescribeLimitWait(e.view, d, &needs, wait)
 	switch st := l.engine.Status(); {
 	case !st.Subscribed:
 		p.Reason = wording.NotSubscribed(st.Err)
@@ -218,7 +218,7 @@ func (l *Leader) explainWait(d *fsm.Driver, e *explainer) (api.Placement, error)
 	case overQuota != "":
 		p = api.Placement{Reason: overQuota}
 	case p.Fits > 0:
-		p.Reason = cmp.Or(driverplan.OnAgents(&needs, wait), e.explainMissingOffer(d, agentNeed(need), p), p.Reason)
+		p.Reason = cmp.Or(driverplan.DescribeAgentWait(&needs, wait), e.explainMissingOffer(d, agentNeed(need), p), p.Reason)
 	case p.Reason == "":
 		p.Reason = wording.NoOffer(l.svc.cfg.Role)
 	}
@@ -298,7 +298,7 @@ func (l *Leader) impossibleDrivers(ctx context.Context) map[string]string {
 		return nil
 	}
 	found := make(map[string]string)
-	agents, now := l.agentCache.About(l.board.Agents()), l.svc.cfg.LogTime()
+	agents, now := l.agentCache.ForSnapshot(l.board.Agents()), l.svc.cfg.LogTime()
 	l.findImpossible(agents, func(d *fsm.Driver, need *placement.Need, tooLarge string) bool {
 		if found[d.ID] = tooLarge; tooLarge == "" {
 			found[d.ID] = l.svc.redact(d.Spec, agents.Explain(agentNeed(need), planner.Hold{}, now).Reason)
@@ -311,7 +311,7 @@ func (l *Leader) impossibleDrivers(ctx context.Context) map[string]string {
 // countImpossible returns the number of impossibleDrivers, for a metric. Counting is much cheaper than explaining.
 func (l *Leader) countImpossible() (n int) {
 	if l.engine.Status().Subscribed {
-		l.findImpossible(l.agentCache.About(l.board.Agents()), func(*fsm.Driver, *placement.Need, string) bool {
+		l.findImpossible(l.agentCache.ForSnapshot(l.board.Agents()), func(*fsm.Driver, *placement.Need, string) bool {
 			n++
 			return true
 		})

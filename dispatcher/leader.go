@@ -55,7 +55,7 @@ type Leader struct {
 
 	refresher        *offerRefresher // gets new offers for dry runs
 	needs            *needCache
-	agentCache       *driverplan.Answers          // which agents could run which drivers, for explanations
+	agentCache       *driverplan.AgentCache       // which agents could run which drivers, for explanations
 	queue            *driverplan.Queue            // counts the drivers ahead of another, for explanations
 	hold             atomic.Pointer[planner.Hold] // the offer hold of the latest round
 	claimsChanged    atomic.Bool                  // the board has changed the claims outside a round; see planIfNeeded
@@ -75,7 +75,7 @@ func NewLeader(s *Service) (*Leader, error) {
 	l := &Leader{
 		svc: s, logger: s.cfg.Logger.With("part", "leader"), failedTasks: make(chan string, maxQueuedFailures),
 		needs: newNeedCache(s), unreconciledRuns: new(unreconciledRuns), searchFailures: make(chan struct{}, 1),
-		refresher: new(offerRefresher), agentCache: new(driverplan.Answers), queue: new(driverplan.Queue),
+		refresher: new(offerRefresher), agentCache: new(driverplan.AgentCache), queue: new(driverplan.Queue),
 	}
 	l.board = l.newBoard()
 	m, err := newMetrics(s.cfg.Registerer, s.state, l.countImpossible)

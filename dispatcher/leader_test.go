@@ -462,7 +462,7 @@ func TestALeaderActsOnChangesThatItsFeedHasLost(t *testing.T) {
 	t.Run("a submission", staged(nil, func(_ *testing.T, s *stage, m *fake.Mesos) {
 		s.submit(props{"spark.driver.cores": "100"})
 		s.quiet(m, "ACCEPT")
-		s.log.Unnoticed(func() {
+		s.log.WithoutFeed(func() {
 			s.submit(nil)
 			s.quiet(m, "ACCEPT")
 			offers(m, "too small for the first")
@@ -475,12 +475,12 @@ func TestALeaderActsOnChangesThatItsFeedHasLost(t *testing.T) {
 	t.Run("a time limit", staged(nil, func(_ *testing.T, s *stage, _ *fake.Mesos) {
 		s.members("n1")
 		var id string
-		s.log.Unnoticed(func() { id = s.submit(props{sparkconf.MaxQueueTime.Name: "10s"}) })
+		s.log.WithoutFeed(func() { id = s.submit(props{sparkconf.MaxQueueTime.Name: "10s"}) })
 		time.Sleep(10 * time.Second)
 		s.in(id, fsm.DriverKilled)
 	}))
 	t.Run("a schedule", staged(declaringETL, func(t *testing.T, s *stage, _ *fake.Mesos) {
-		s.log.Unnoticed(func() { s.everyMinute() })
+		s.log.WithoutFeed(func() { s.everyMinute() })
 		time.Sleep(time.Minute)
 		if s.state.View().Len() == 0 {
 			t.Error("it has no run")

@@ -137,9 +137,9 @@ func (c *needCache) forPlanner(d *fsm.Driver) (planner.DriverNeeds, error) {
 
 // plannerNeeds converts the need of a driver, and that of its first executor if it has one, to the planner's type.
 func plannerNeeds(n *placement.Need) planner.DriverNeeds {
-	out := planner.DriverNeeds{Driver: agentNeed(n).In("")}
+	out := planner.DriverNeeds{Driver: agentNeed(n).ForPlanner("")}
 	if e := n.Executor; e != nil {
-		out.Executor = new(agentNeed(e).In(e.Role))
+		out.Executor = new(agentNeed(e).ForPlanner(e.Role))
 	}
 	return out
 }

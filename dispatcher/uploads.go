@@ -22,7 +22,7 @@ import (
 // reference is an *launch.InvalidError.
 func uploadedFiles(d *launch.Description) (hashes []string, _ error) {
 	for key, list := range fetch.Lists(d.AppResource, d.Property) {
-		refs, err := uploadref.In(list)
+		refs, err := uploadref.ParseLists(list)
 		if err != nil {
 			return nil, &launch.InvalidError{Key: key, Reason: err.Error()}
 		}

@@ -188,7 +188,7 @@ func executorEndReason(x *Executor, e executorEvent) string {
 		return clip(strings.TrimSuffix(leaveForDrain+": "+st.Message, ": "))
 	case x.PreemptedBy != "" && TaskState(st.State) == TaskFinished:
 		return e.stored.LeaveReason
-	case e.t.set >= commandset.FaultsSince && taskfault.Rebooted(st, x.StartedMs != 0):
+	case e.t.set >= commandset.FaultsSince && taskfault.IsHostReboot(st, x.StartedMs != 0):
 		return clip("its host rebooted: " + st.Message)
 	case e.t.lacksUser(st, x.StartedMs):
 		return clip(taskfault.ExplainUser(st, x.Host))

@@ -32,14 +32,14 @@ func (s *Store) Conns() int {
 
 // Waiting returns the number of commands that are not in an entry yet.
 func (s *Store) Waiting() int {
-	waiting, _ := s.proposer.toLog.Load()
+	waiting, _ := s.proposer.toLog.Stats()
 	return waiting
 }
 
 // UnderWay returns the number of entries with commands that raft has accepted but
 // not answered.
 func (s *Store) UnderWay() int {
-	_, inFlight := s.proposer.toLog.Load()
+	_, inFlight := s.proposer.toLog.Stats()
 	return inFlight
 }
 

@@ -325,7 +325,7 @@ func (w *world) answered(l *simLeader, index uint64, accepted bool) {
 
 // onDisk returns an entry, or a zero one if it is missing. It reads beneath the layer that stops the node at a gap.
 func (w *world) onDisk(index uint64) (e raft.Log) {
-	if w.node.storage.Files.Unchecked.GetLog(index, &e) != nil {
+	if w.node.storage.Files.Encrypted.GetLog(index, &e) != nil {
 		return raft.Log{}
 	}
 	return e

@@ -299,7 +299,7 @@ func (su *succession) reachableVoters() int {
 func (su *succession) fasterVoters() []string {
 	own := su.storage.Log.Syncs.Median() // one slow sync is no reason to move
 	faster := func(peer *liveness.Member) bool {
-		return peer.CouldVote() && election.MuchSlower(own, peer.LastPoll.SyncTime)
+		return peer.CouldVote() && election.IsMuchSlower(own, peer.LastPoll.SyncTime)
 	}
 	if len(su.votersWhere(faster)) < su.node.Quorum() {
 		return nil
@@ -313,7 +313,7 @@ func (su *succession) betterConnectedVoters() []string {
 	own, minReach := su.storage.Log.Syncs.Median(), max(su.reachableVoters()+1, su.node.Quorum())
 	stalls := su.quorumLinksStalled()
 	better := su.votersWhere(func(peer *liveness.Member) bool {
-		return peer.CouldVote() && peer.LastPoll.Reach >= minReach && (stalls || !election.MuchSlower(peer.LastPoll.SyncTime, own))
+		return peer.CouldVote() && peer.LastPoll.Reach >= minReach && (stalls || !election.IsMuchSlower(peer.LastPoll.SyncTime, own))
 	})
 	if !stalls {
 		return better

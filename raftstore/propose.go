@@ -243,7 +243,7 @@ func (pr *proposer) proposeLocal(ctx context.Context, group proposal.Group) ([][
 	if count > len(commands) {
 		group = countedGroup{commands, count}
 	}
-	if err := pr.membership.MayServe(ctx); err != nil {
+	if err := pr.membership.CheckMayServe(ctx); err != nil {
 		return nil, err
 	}
 	// A proposal could be appended as soon as raft has elected this node. But three cases wait for a confirmed epoch,

@@ -233,7 +233,7 @@ func (r *replicated) receiveChunk(ctx context.Context, req *request, chunk []sen
 	}
 	switch last := &chunk[len(chunk)-1]; {
 	case req.next == req.count:
-	case last.Err == nil || last.Refused:
+	case last.Err == nil || last.Rejected:
 		req.resize(chunk)
 	case errors.Is(last.Err, ErrOutcomeUnknown):
 		req.failRemaining(r.withStopReason(ctx, sender.ErrNotSent))

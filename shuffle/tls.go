@@ -54,7 +54,7 @@ func (c *conn) negotiateTLS() error {
 	if _, err := io.ReadFull(connReader{c}, first); err != nil {
 		return err
 	}
-	if first[0] != rpctls.FirstByte {
+	if first[0] != rpctls.HandshakeRecordType {
 		c.source = io.MultiReader(bytes.NewReader(first), c.source)
 		if c.s.cfg.TLSRequired {
 			return c.rejectPlaintext()

@@ -172,7 +172,7 @@ func TestAStalledTLSHandshakeIsClosed(t *testing.T) {
 	inKeyDir(t)
 	s, _ := startWithSettings(t, withPEM+"spark.network.auth.rpcTimeout=10ms")
 	c := dial(t, s, nil)
-	assert.Must(c.Conn.Write([]byte{rpctls.FirstByte}))
+	assert.Must(c.Conn.Write([]byte{rpctls.HandshakeRecordType}))
 	if _, err := c.Next(); err == nil || errors.As(err, new(net.Error)) {
 		t.Errorf("got %v, want the end of the connection", err)
 	}

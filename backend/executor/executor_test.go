@@ -35,7 +35,7 @@ func TestCommandsRunAndReportTheirOutcome(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	s := schedule(t, m.Addr(), "commands")
 	s.launch("ok", executor.Command{Argv: []string{"sh", "-c", "echo out; echo err >&2; pwd; echo $WHO; env"}, Env: map[string]string{"WHO": "me"}})
-	wantText(t, s.States("ok", starting, running, finished), "Command exited with status 0")
+	wantText(t, s.WaitStates("ok", starting, running, finished), "Command exited with status 0")
 	sandbox := m.Executors()[0].Sandbox
 	out, _ := os.ReadFile(filepath.Join(sandbox, "tasks", "ok", "stdout"))
 	for _, want := range []string{"out\n", filepath.Join(sandbox, "tasks", "ok") + "\n", "\nme\n", "MESOS_TASK_ID=ok"} {
@@ -55,12 +55,12 @@ func TestCommandsRunAndReportTheirOutcome(t *testing.T) {
 		"timeout": {executor.Command{Shell: "sleep 1000", Timeout: "50ms"}, "timed out after 50ms: Command terminated with signal Terminated"},
 	} {
 		s.launch(id, c.data)
-		wantText(t, s.States(id, starting, running, failed), c.text)
+		wantText(t, s.WaitStates(id, starting, running, failed), c.text)
 	}
 	s.launch("nothing", executor.Command{Argv: []string{"/no/such/program"}})
-	wantText(t, s.States("nothing", starting, failed), "no such file")
+	wantText(t, s.WaitStates("nothing", starting, failed), "no such file")
 	s.launch("nonsense", "run this")
-	wantText(t, s.States("nonsense", starting, failed), executor.ErrCommand.Error())
+	wantText(t, s.WaitStates("nonsense", starting, failed), executor.ErrCommand.Error())
 	if len(m.Executors()) != 1 {
 		t.Errorf("executors = %v, want one for all commands", m.Executors())
 	}
@@ -72,23 +72,23 @@ func TestCommandsAreKilled(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	s := schedule(t, m.Addr(), "commands")
 	s.launch("soft", executor.Command{Shell: "trap 'echo bye; exit 0' TERM; sleep 1000 & wait"})
-	s.States("soft", starting, running)
+	s.WaitStates("soft", starting, running)
 	sandbox := m.Executors()[0].Sandbox
 	s.launch("hard", executor.Command{Shell: "trap '' TERM; (sleep 1000) & echo $! > child; wait; sleep 1000"}, func(i *mesos.TaskInfo) {
 		i.KillPolicy = &mesos.KillPolicy{GracePeriod: &mesos.DurationInfo{Nanoseconds: int64(2 * waitTimeout)}} // a KILL overrides it
 	})
-	s.States("hard", starting, running)
+	s.WaitStates("hard", starting, running)
 	child := written(t, filepath.Join(sandbox, "tasks", "hard", "child"))
 	s.KillTask("soft", waitTimeout)
 	s.KillTask("hard", waitTimeout)
-	wantText(t, s.Reaches("soft", killed), "Command exited with status 0")
+	wantText(t, s.WaitState("soft", killed), "Command exited with status 0")
 	s.KillTask("hard", 10*time.Millisecond) // a second KILL shortens the grace period of the first
-	wantText(t, s.Reaches("hard", killed), "Command terminated with signal Killed")
+	wantText(t, s.WaitState("hard", killed), "Command terminated with signal Killed")
 	gone(t, child)
 	s.launch("limited", executor.Command{Shell: "sleep 1000"}, func(i *mesos.TaskInfo) {
 		i.MaxCompletionTime = &mesos.DurationInfo{Nanoseconds: int64(50 * time.Millisecond)}
 	})
-	if st := s.States("limited", starting, running, failed); st.GetReason() != mesos.REASON_MAX_COMPLETION_TIME_REACHED {
+	if st := s.WaitStates("limited", starting, running, failed); st.GetReason() != mesos.REASON_MAX_COMPLETION_TIME_REACHED {
 		t.Errorf("status of the task with a time limit = %v, want REASON_MAX_COMPLETION_TIME_REACHED", st)
 	}
 }
@@ -97,31 +97,31 @@ func TestRunnersReportProgressResultsAndPanics(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	s := schedule(t, m.Addr(), "words")
 	s.launch("panic", "panic")
-	wantText(t, s.States("panic", starting, failed), "the runner panicked: on purpose")
+	wantText(t, s.WaitStates("panic", starting, failed), "the runner panicked: on purpose")
 	s.launch("stateless", "stateless")
-	wantText(t, s.States("stateless", starting, failed), "Result has no State")
+	wantText(t, s.WaitStates("stateless", starting, failed), "Result has no State")
 	s.launch("report", "report")
-	s.States("report", starting, running)
-	if st := s.States("report", running); string(st.Data) != "half" {
+	s.WaitStates("report", starting, running)
+	if st := s.WaitStates("report", running); string(st.Data) != "half" {
 		t.Errorf(`data of the progress update = %q, want "half"`, st.Data)
 	}
-	if st := s.States("report", finished); string(st.Data) != "all" {
+	if st := s.WaitStates("report", finished); string(st.Data) != "all" {
 		t.Errorf(`data of the final update = %q, want "all"`, st.Data)
 	}
 	s.launch("large", "large")
-	wantText(t, s.States("large", starting, running, failed), "task status too large")
+	wantText(t, s.WaitStates("large", starting, running, failed), "task status too large")
 	s.launch("send", "send")
 	if got := tasks.Next[scheduler.EventMessage](s.Framework); string(got.Data) != "hello from send" {
 		t.Errorf(`framework message = %q, want "hello from send"`, got.Data)
 	}
 	for _, id := range []string{"1", "2", "3"} {
 		s.launch(id, "wait")
-		s.States(id, starting, running)
+		s.WaitStates(id, starting, running)
 	}
 	s.launch("4", "wait")
-	wantText(t, s.States("4", failed), "the executor has reached its limit of 3 tasks")
+	wantText(t, s.WaitStates("4", failed), "the executor has reached its limit of 3 tasks")
 	s.KillTask("2", time.Minute)
-	wantText(t, s.Reaches("2", killed), "asked to end") // TASK_KILLING may come too late
+	wantText(t, s.WaitState("2", killed), "asked to end") // TASK_KILLING may come too late
 }
 
 // SHUTDOWN ends all tasks. When the executor exits with 0, the agent has their
@@ -131,16 +131,16 @@ func TestShutdownKillsAllTasksAndExitsCleanly(t *testing.T) {
 	s := schedule(t, m.Addr(), "words")
 	s.info.ShutdownGracePeriod = &mesos.DurationInfo{Nanoseconds: int64(waitTimeout)}
 	s.launch("a", "wait")
-	s.States("a", starting, running)
+	s.WaitStates("a", starting, running)
 	s.launch("b", "deaf", func(i *mesos.TaskInfo) {
 		i.KillPolicy = &mesos.KillPolicy{GracePeriod: &mesos.DurationInfo{Nanoseconds: int64(100 * time.Millisecond)}}
 	})
-	s.States("b", starting, running)
+	s.WaitStates("b", starting, running)
 	if err := s.Shutdown(context.Background(), "e", s.Agent); err != nil {
 		t.Fatal(err)
 	}
-	wantText(t, s.States("a", killed), "asked to end")
-	wantText(t, s.States("b", killed), "made to end")
+	wantText(t, s.WaitStates("a", killed), "asked to end")
+	wantText(t, s.WaitStates("b", killed), "made to end")
 	if f := s.Failure(); f.ExecutorID != "e" || f.Status == nil || *f.Status != 0 {
 		t.Errorf("failure event = %+v, want executor e with exit status 0", f)
 	}
@@ -153,7 +153,7 @@ func TestNothingIsLostWhenTheAgentRestarts(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{UpdateRetry: 50 * time.Millisecond, ExecutorReregistrationTimeout: waitTimeout})
 	s := schedule(t, m.Addr(), "commands")
 	s.launch("first", executor.Command{Shell: "sleep 1000"})
-	s.States("first", starting, running)
+	s.WaitStates("first", starting, running)
 	agent, gate := s.Agent, filepath.Join(t.TempDir(), "gate")
 	n := 0 // under the lock of Mesos
 	m.SetFaults(localmesos.Faults{
@@ -179,14 +179,14 @@ func TestNothingIsLostWhenTheAgentRestarts(t *testing.T) {
 	for round := range 3 {
 		id := fmt.Sprint("task-", round)
 		s.launch(id, executor.Command{Shell: "while ! test -e " + gate + id + "; do sleep 0.01; done; exit " + fmt.Sprint(round)})
-		s.States(id, starting, running)
+		s.WaitStates(id, starting, running)
 		if err := m.StopAgent(agent); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.WriteFile(gate+id, nil, 0o600); err != nil { // it ends while the agent is down
 			t.Fatal(err)
 		}
-		s.Forget()
+		s.DropOffers()
 		if err := m.StartAgent(agent); err != nil {
 			t.Fatal(err)
 		}
@@ -194,11 +194,11 @@ func TestNothingIsLostWhenTheAgentRestarts(t *testing.T) {
 		if round > 0 {
 			want = failed
 		}
-		wantText(t, s.Reaches(id, want), fmt.Sprintf("Command exited with status %d", round))
+		wantText(t, s.WaitState(id, want), fmt.Sprintf("Command exited with status %d", round))
 	}
 	m.SetFaults(localmesos.Faults{})
 	s.KillTask("first", time.Second)
-	s.Reaches("first", killed)
+	s.WaitState("first", killed)
 }
 
 // If the agent does not come back, the executor ends its tasks.
@@ -206,7 +206,7 @@ func TestTasksEndWhenTheAgentDoesNotReturn(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{RecoveryTimeout: 200 * time.Millisecond, ExecutorReregistrationTimeout: waitTimeout})
 	s := schedule(t, m.Addr(), "commands")
 	s.launch("a", executor.Command{Shell: "echo $$ > pid; exec sleep 1000"})
-	s.States("a", starting, running)
+	s.WaitStates("a", starting, running)
 	task := written(t, filepath.Join(m.Executors()[0].Sandbox, "tasks", "a", "pid"))
 	if err := m.StopAgent(s.Agent); err != nil {
 		t.Fatal(err)
@@ -216,7 +216,7 @@ func TestTasksEndWhenTheAgentDoesNotReturn(t *testing.T) {
 	if err := m.StartAgent(s.Agent); err != nil {
 		t.Fatal(err)
 	}
-	s.Reaches("a", failed)
+	s.WaitState("a", failed)
 }
 
 // written waits until a file contains a process id.

@@ -29,7 +29,7 @@ func TestAHostActsOnChangesThatItsFeedHasLost(t *testing.T) {
 		synctest.Wait()
 		f.offer("a", "o")
 		m := f.mesos["a"]
-		f.log.Unnoticed(func() {
+		f.log.WithoutFeed(func() {
 			f.do(f.Kill(t.Context(), "a", []string{"0"}, api.Request{}))
 			f.register(app("b"))
 		})

@@ -19,7 +19,7 @@ import (
 // taskUser returns the user to set on the executors of an application with this stored user. It returns "" if there is
 // no Config.TaskUser, and the executors then run as their framework's user.
 func (c *Config) taskUser(stored string) string {
-	if c.TaskUser == "" || (stored != c.TaskUser && taskuser.Privileged(stored, c.User)) {
+	if c.TaskUser == "" || (stored != c.TaskUser && taskuser.IsPrivileged(stored, c.User)) {
 		return c.TaskUser
 	}
 	return stored // set it explicitly, because the application may have taken over a framework of another user

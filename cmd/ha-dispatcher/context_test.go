@@ -16,8 +16,8 @@ import (
 func TestAContextSelectsTheCluster(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	t.Setenv("HA_DISPATCHER_SERVERS", "")
-	prod := clitest.FewDrivers(t, api.Summary{ID: "driver-prod"})
-	test := clitest.FewDrivers(t, api.Summary{ID: "driver-test"})
+	prod := clitest.StartFakeNode(t, api.Summary{ID: "driver-prod"})
+	test := clitest.StartFakeNode(t, api.Summary{ID: "driver-test"})
 	say := func(wantCode int, want string, args ...string) {
 		t.Helper()
 		if code, out := command(t, args...); code != wantCode || !strings.Contains(out, want) {

@@ -121,7 +121,7 @@ func TestOnlySwallowedFlagsGetAWarning(t *testing.T) {
 }
 
 func TestAnUnsetShellVariableSelectsNoDrivers(t *testing.T) {
-	url := clitest.FewDrivers(t, api.Summary{ID: "driver-1", Name: "etl", State: "QUEUED"})
+	url := clitest.StartFakeNode(t, api.Summary{ID: "driver-1", Name: "etl", State: "QUEUED"})
 	for _, slip := range [][]string{
 		{"--user", ""}, {"--user="}, {"--queue", ""}, {"--cause", ""}, {"--search", " \t"}, {"--state", ""}, {"--state", "QUEUED,"},
 		{"--label", ""}, {"--label", ","}, {"--label", "a,,b"}, {"--label", `""`}, {"--label", "a", "--label", ""},

@@ -28,7 +28,7 @@ func TestEveryCommandHasAValidExample(t *testing.T) {
 			}
 			shown = shown || called.CommandPath() == c.CommandPath()
 		}
-		if cli.DoesSomething(c) && !shown {
+		if cli.HasOwnAction(c) && !shown {
 			t.Errorf("%s has no example that calls it", c.CommandPath())
 		}
 	}
@@ -94,7 +94,7 @@ func parseCall(args []string) (*cobra.Command, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !cli.DoesSomething(c) {
+	if !cli.HasOwnAction(c) {
 		return nil, fmt.Errorf("unknown command %q for %s", rest, c.CommandPath())
 	}
 	if err := c.ParseFlags(rest); err != nil {

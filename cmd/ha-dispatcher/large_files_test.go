@@ -14,7 +14,7 @@ func TestAHugeFileIsRefusedWithTheLimit(t *testing.T) {
 	clearConnection(t)
 	huge := clitest.File(t, "huge", "")
 	assert.NoError(t, os.Truncate(huge, textfile.MaxSize+1))
-	server := " --server " + clitest.FewDrivers(t)
+	server := " --server " + clitest.StartFakeNode(t)
 	for _, line := range []string{"serve --config", "schedule apply" + server, "list" + server + " --token-file", "list" + server + " --ca"} {
 		_, out := command(t, append(strings.Fields(line), huge)...)
 		assert.Contains(t, out, huge, "larger than the limit of 256 MiB")

@@ -119,7 +119,7 @@ func addArchives(stored map[string]string, directories string) (string, error) {
 		return "", errors.New("cannot add a directory to the schedule's stored archives, because their list contains a redacted secret; " +
 			"specify the archives again too")
 	}
-	added, err := uploadref.In(directories)
+	added, err := uploadref.ParseLists(directories)
 	kept := slices.DeleteFunc(sparkconf.Archives.Get(sparkconf.View(stored)), func(entry string) bool {
 		return slices.ContainsFunc(added, func(r uploadref.Ref) bool { return strings.HasSuffix(entry, "#"+r.Alias) })
 	})

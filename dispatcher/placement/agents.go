@@ -17,8 +17,8 @@ import (
 // value knows no agents.
 type Agents struct {
 	tracker planner.AgentTracker
-	cache   *driverplan.Answers // created by the first call of Known
-	known   *Known              // the latest snapshot
+	cache   *driverplan.AgentCache // created by the first call of Known
+	known   *Known                 // the latest snapshot
 }
 
 // NewAgents returns an Agents that initially knows only the agents that run the view's drivers. It starts with those
@@ -73,9 +73,9 @@ type Known struct{ agents *driverplan.Agents }
 // Known returns a snapshot of the agents. It copies a pointer for each agent at most.
 func (m *Agents) Known() *Known {
 	if m.cache == nil {
-		m.cache = new(driverplan.Answers)
+		m.cache = new(driverplan.AgentCache)
 	}
-	if agents := m.cache.About(m.tracker.Snapshot()); m.known == nil || m.known.agents != agents {
+	if agents := m.cache.ForSnapshot(m.tracker.Snapshot()); m.known == nil || m.known.agents != agents {
 		m.known = &Known{agents}
 	}
 	return m.known

@@ -52,7 +52,7 @@ func NewExplainer(s Situation, turns map[fsm.Account]*fsm.Driver) *Explainer {
 	}
 	e := &Explainer{s, agents, turns, agents, sync.OnceValue(func() *planner.Plan { return planner.Make(snapshot) })}
 	if snapshot.Agents != agents.agents.AgentSnapshot {
-		e.known = &Known{new(driverplan.Answers).About(snapshot.Agents)}
+		e.known = &Known{new(driverplan.AgentCache).ForSnapshot(snapshot.Agents)}
 	}
 	last.Explainer = e
 	return e
@@ -68,14 +68,14 @@ func (e *Explainer) matches(s *Situation) bool {
 // Limit returns why a limit, a pause or a Mesos quota holds back a driver, or "".
 func (e *Explainer) Limit(d *fsm.Driver, n *Need) string {
 	needs := n.driverNeeds()
-	return driverplan.UnderLimit(e.situation.View, d, &needs, e.plan().WaitOf(d, &needs))
+	return driverplan.DescribeLimitWait(e.situation.View, d, &needs, e.plan().WaitOf(d, &needs))
 }
 
 // Reserve returns why a driver that fits an agent waits all the same, or "". The room may be claimed by another job, or
 // needed for first executors.
 func (e *Explainer) Reserve(d *fsm.Driver, n *Need) string {
 	needs := n.driverNeeds()
-	return driverplan.OnAgents(&needs, e.plan().WaitOf(d, &needs))
+	return driverplan.DescribeAgentWait(&needs, e.plan().WaitOf(d, &needs))
 }
 
 // Known returns the agents on which explanations are based. Under a Mesos quota, they have more room than they have

@@ -41,9 +41,9 @@ func (n *Need) agentNeed() driverplan.Need {
 
 // driverNeeds converts n and its executor to the planner's type.
 func (n *Need) driverNeeds() planner.DriverNeeds {
-	out := planner.DriverNeeds{Driver: n.agentNeed().In("")}
+	out := planner.DriverNeeds{Driver: n.agentNeed().ForPlanner("")}
 	if e := n.Executor; e != nil {
-		out.Executor = new(e.agentNeed().In(e.Role))
+		out.Executor = new(e.agentNeed().ForPlanner(e.Role))
 	}
 	return out
 }

@@ -43,7 +43,7 @@ func (x *exchange) checkSecret() (decided bool, f *failure) {
 		return true, nil
 	}
 	// A launch secret is valid only for POST /v1/apps, and only while its attempt is the driver's current one.
-	task, ok := secret.Task(token)
+	task, ok := secret.DriverTask(token)
 	if !ok || x.route.name != "apps" || x.r.Method != http.MethodPost {
 		return false, nil
 	}

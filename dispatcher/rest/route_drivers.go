@@ -39,14 +39,14 @@ func (x *exchange) listDrivers() {
 	}
 	if q.Stuck != nil {
 		*q.Stuck = query.StuckCriteria{
-			Ms:         time.Now().UnixMilli(),
+			NowMs:      time.Now().UnixMilli(),
 			Impossible: x.srv.service.Reasons(x.r.Context(), nil), // without ids: the drivers that could never run
 			KillGrace:  x.srv.cfg.KillGracePeriod,
 		}
 	}
 	q.Redactor, q.Caller = x.redactor(), x.queryCaller()
 	list := x.driverList(v, q.Page(v))
-	if q.Why {
+	if q.Explain {
 		x.addWaitReasons(list.Drivers)
 	}
 	x.replyJSON(list)

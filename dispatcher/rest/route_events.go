@@ -92,7 +92,7 @@ func oldestChange(feed *fsm.Feed) uint64 {
 // clusterView is the sse.View of GET /v1/events. It shows every change, and has no state of its own.
 type clusterView struct {
 	service *service
-	encoded *sse.Shared[[]byte]
+	encoded *sse.EncodeCache[[]byte]
 }
 
 // Reset skips to the end of the feed, and tells the reader that it has missed changes.

@@ -158,7 +158,7 @@ func (l *logStream) run(ctx context.Context, c dispatcher.Consistency) *failure 
 			// A task that has yet to start may have no sandbox, which is not an error.
 			notStarted := errors.Is(err, dispatcher.ErrNoOutput) && !t.Started && !t.Ended
 			if err != nil && !notStarted {
-				return classify(t.Unreadable(err), false)
+				return classify(t.ReadError(err), false)
 			}
 		}
 		if err := l.flush(); err != nil || !l.query.follow || t.Ended {
@@ -237,7 +237,7 @@ func (l *logStream) copyOutput(ctx context.Context, file sandbox.File) error {
 		}
 		remaining -= int64(len(c.Data))
 		if l.reader.At.File == 0 {
-			remaining = min(remaining, c.Left)
+			remaining = min(remaining, c.Remaining)
 		} else if f := l.x.reauthenticate(); f != nil { // a slow client may never reach the current file
 			return errors.New(f.message)
 		}

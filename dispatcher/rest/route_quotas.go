@@ -65,7 +65,7 @@ func (x *exchange) setQuota() {
 		list.Warnings = []string{warning}
 	}
 	if c.AllowedUsers != nil {
-		if warning := schedulequery.LockedOutOf(v, c.Queue); warning != "" {
+		if warning := schedulequery.QueueDeniedWarning(v, c.Queue); warning != "" {
 			list.Warnings = append(list.Warnings, warning)
 		}
 		if len(*c.AllowedUsers) > 0 && !x.srv.auth.required {

@@ -44,12 +44,12 @@ type Server struct {
 	stopping     chan struct{}              // closed when the server stops, which ends all streaming responses
 	stopOnce     sync.Once
 
-	logStreams    *fairLimiter       // readers of a task's output
-	livePages     *fairLimiter       // event streams of open pages of the web UI
-	appStreams    *fairLimiter       // event streams and task connections of applications
-	encodedEvents sse.Shared[[]byte] // the events of GET /v1/events, encoded once for all readers
-	apps          *apps.Service      // serves applications in client mode
-	appRoutes     []*route           // the routes that package apps has mounted
+	logStreams    *fairLimiter            // readers of a task's output
+	livePages     *fairLimiter            // event streams of open pages of the web UI
+	appStreams    *fairLimiter            // event streams and task connections of applications
+	encodedEvents sse.EncodeCache[[]byte] // the events of GET /v1/events, encoded once for all readers
+	apps          *apps.Service           // serves applications in client mode
+	appRoutes     []*route                // the routes that package apps has mounted
 }
 
 // New creates a server. It reads the token file and the certificates, so that

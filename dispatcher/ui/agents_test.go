@@ -43,8 +43,8 @@ func (b *backend) agents(n int, err error) api.ListAgents {
 		}}}}
 	}
 	list := agents.New(agents.Config{
-		Ask:  func(context.Context) ([]operator.Agent, error) { return all, err },
-		View: b.state.View, Apps: apps, Clock: func() time.Time { return time.UnixMilli(b.nowMs) },
+		Fetch: func(context.Context) ([]operator.Agent, error) { return all, err },
+		View:  b.state.View, Apps: apps, Clock: func() time.Time { return time.UnixMilli(b.nowMs) },
 	})
 	b.t.Cleanup(list.Stop)
 	return list.Agents

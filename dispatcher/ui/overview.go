@@ -97,7 +97,7 @@ func (pr *pageRequest) overviewPage() (any, error) {
 			listLinkForStates(fsm.DriverState.Terminal)),
 	}}
 	pr.tagHeads[len(pr.tagHeads)-1] = "" // hide the labels to make room for the reasons
-	body.Schedules = pr.scheduleTable(schedulequery.Schedules{Troubled: true, Limit: overviewRows}.Find(pr.view))
+	body.Schedules = pr.scheduleTable(schedulequery.Schedules{OnlyProblems: true, Limit: overviewRows}.Find(pr.view))
 	body.Capacity, body.Results = pr.capacity(), pr.results()
 	pr.refreshOften = pr.cfg.Agents != nil // the gauges include what other frameworks use
 	if pr.view.Len() == 0 {

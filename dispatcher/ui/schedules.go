@@ -71,8 +71,8 @@ func (pr *pageRequest) schedulesPage() (any, error) {
 	}
 	q.Limit = cmp.Or(q.Limit, scheduleRows)
 	page := q.Find(pr.view)
-	body := schedulesBody{scheduleTable: pr.scheduleTable(page), Query: q.Text, Troubled: q.Troubled, Any: pr.view.HasSchedules()}
-	body.Toggle = "schedules?" + url.Values{"q": {q.Text}, "problems": {strconv.FormatBool(!q.Troubled)}}.Encode()
+	body := schedulesBody{scheduleTable: pr.scheduleTable(page), Query: q.Text, Troubled: q.OnlyProblems, Any: pr.view.HasSchedules()}
+	body.Toggle = "schedules?" + url.Values{"q": {q.Text}, "problems": {strconv.FormatBool(!q.OnlyProblems)}}.Encode()
 	if q.After != "" {
 		body.Previous = pr.linkWith("cursor", page.Previous)
 	}

@@ -83,7 +83,7 @@ func (c *reasonCache) evict(ids []string) {
 // stuckCriteria returns the inputs that decide which drivers are stuck, including the drivers that the leader says
 // could never be launched.
 func (pr *pageRequest) stuckCriteria() query.StuckCriteria {
-	criteria := query.StuckCriteria{Ms: pr.cfg.Clock().UnixMilli(), KillGrace: pr.cfg.KillGracePeriod}
+	criteria := query.StuckCriteria{NowMs: pr.cfg.Clock().UnixMilli(), KillGrace: pr.cfg.KillGracePeriod}
 	if pr.cluster.Leader != "" && pr.view.Counts().Waiting > 0 {
 		criteria.Impossible = pr.impossibleDrivers(pr.req.Context())
 	}

@@ -37,8 +37,8 @@ const (
 
 // Response is the response that a client got, or the lack of one.
 type Response struct {
-	Outcome Outcome
-	HTTP    int // the status code; 0 if there was no response
+	Outcome    Outcome
+	StatusCode int // the status code; 0 if there was no response
 	api.SubmissionResponse
 	Err error // why there was no usable response
 }
@@ -134,9 +134,9 @@ func readResponse(resp *http.Response) Response {
 		err = json.Unmarshal(raw, &msg)
 	}
 	if err != nil {
-		return Response{Outcome: Unknown, HTTP: resp.StatusCode, Err: fmt.Errorf("response %q: %w", raw, err)}
+		return Response{Outcome: Unknown, StatusCode: resp.StatusCode, Err: fmt.Errorf("response %q: %w", raw, err)}
 	}
-	response := Response{Outcome: Refused, HTTP: resp.StatusCode, SubmissionResponse: msg.SubmissionResponse}
+	response := Response{Outcome: Refused, StatusCode: resp.StatusCode, SubmissionResponse: msg.SubmissionResponse}
 	switch {
 	case resp.StatusCode == http.StatusOK && msg.Success:
 		response.Outcome = Acked

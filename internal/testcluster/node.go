@@ -96,7 +96,7 @@ func (n *Node) CutMesos() { n.mesos.Set(mesosproxy.Refuse) }
 func (n *Node) SilenceMesos() { n.mesos.Set(mesosproxy.Silent) }
 
 // DelayedConns returns how many connections have data delayed by SilenceMesos.
-func (n *Node) DelayedConns() int { return n.mesos.HeldBack() }
+func (n *Node) DelayedConns() int { return n.mesos.DelayedConns() }
 
 // HealMesos ends CutMesos and SilenceMesos.
 func (n *Node) HealMesos() { n.mesos.Set(mesosproxy.Open) }

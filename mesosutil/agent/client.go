@@ -185,7 +185,7 @@ func (c *Client) Update(ctx context.Context, s mesos.TaskStatus) error {
 func (c *Client) Flush(ctx context.Context) error { return c.outbox.flush(ctx) }
 
 // Message sends data to the framework's scheduler once; Mesos does not
-// guarantee delivery. Errors: *mesosutil.CallError or ErrDone.
+// guarantee delivery. Errors: *mesosutil.CallError, which wraps mesosutil.ErrNotSubscribed after Run has ended.
 func (c *Client) Message(ctx context.Context, data []byte) error {
 	c.mu.Lock()
 	subscriptionCtx := c.subscriptionCtx

@@ -54,7 +54,7 @@ func classifyResponse(status int, text string) error {
 		return ErrUnknown
 	case strings.Contains(text, "is not subscribed"):
 		return mesosutil.ErrStaleStream
-	case status == http.StatusForbidden && wire.BarsPrincipal(text):
+	case status == http.StatusForbidden && wire.IsAuthorizationDenial(text):
 		return mesosutil.ErrUnauthorized
 	case status == http.StatusServiceUnavailable:
 		return ErrAgentRecovering

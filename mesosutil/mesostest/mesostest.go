@@ -55,7 +55,7 @@ func Start(t storetest.TB, opts Options) *Mesos {
 		t.Fatal("mesostest: set Options.VirtualTime if, and only if, you call Start within synctest.Test")
 	}
 	m := &Mesos{t: t}
-	settings := localmesos.Options{Agents: opts.Agents, Resources: opts.Resources, Simulated: opts.Simulated}.Brisk()
+	settings := localmesos.Options{Agents: opts.Agents, Resources: opts.Resources, Simulated: opts.Simulated}.WithShortIntervals()
 	if opts.VirtualTime {
 		m.virtual = newVirtualHost(t)
 		settings.Network, settings.Program = m.virtual.network, m.virtual.runExecutor

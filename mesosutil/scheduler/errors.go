@@ -62,7 +62,7 @@ func classifyCallResponse(status int, text string) error {
 		switch {
 		case status == http.StatusConflict:
 			return mesosutil.ErrStaleStream
-		case status == http.StatusForbidden && wire.BarsPrincipal(text):
+		case status == http.StatusForbidden && wire.IsAuthorizationDenial(text):
 			return mesosutil.ErrUnauthorized
 		}
 		return mesosutil.ErrCallRejected
@@ -84,7 +84,7 @@ func classifySubscribeResponse(status int, text string) error {
 	case http.StatusUnauthorized:
 		return mesosutil.ErrUnauthorized
 	case http.StatusForbidden:
-		if wire.BarsPrincipal(text) {
+		if wire.IsAuthorizationDenial(text) {
 			return mesosutil.ErrUnauthorized
 		}
 		return ErrRefused

@@ -78,7 +78,7 @@ func runUnlessBlocked(ctx context.Context, run func() error) error {
 
 const (
 	// defaultWait is the default of -wait for most subcommands. It is long enough for an election.
-	defaultWait = nodeadmin.ElectionLimit
+	defaultWait = nodeadmin.ElectionTimeout
 	// requestTimeout is the default of -timeout. It is enough to copy a state that fills a machine's memory.
 	requestTimeout = 10 * time.Minute
 )
@@ -92,7 +92,7 @@ func (inv *invocation) status(set *flag.FlagSet) action {
 		isTransient := func(err error) bool { return st != nil || exitCode(err) == exitUnavailable }
 		problem := c.retryWhile(ctx, isTransient, func() error {
 			best, err := c.chooseServer(ctx)
-			if err == nil && best.AwaitSecondOpinion(ctx) {
+			if err == nil && best.AwaitRecheck(ctx) {
 				best, err = c.chooseServer(ctx)
 			}
 			if ctx.Err() == nil || st == nil { // an attempt that the timeout has cut off says less than the previous one

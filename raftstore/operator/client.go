@@ -130,9 +130,9 @@ func (c *client) fetchStatus(ctx context.Context, server string) (*status, nodea
 
 // chooseServer returns the status of the server that is best suited for a request, although even that one may be unable
 // to serve. It adds to this status what the other servers report about themselves.
-func (c *client) chooseServer(ctx context.Context) (best nodeadmin.Answer[*status], _ error) {
+func (c *client) chooseServer(ctx context.Context) (best nodeadmin.Response[*status], _ error) {
 	answers, err := nodeadmin.Choose(ctx, c.servers, c.fetchStatus)
-	if failures, ok := errors.AsType[nodeadmin.NoAnswerError](err); ok {
+	if failures, ok := errors.AsType[nodeadmin.NoResponseError](err); ok {
 		for _, err := range failures {
 			if exitCode(err) == exitFailed { // such as a wrong token, which waiting won't fix
 				return best, err

@@ -28,7 +28,7 @@ func HTTPStatus(err error) int {
 const (
 	executed    = httpwire.Executed
 	notExecuted = httpwire.NotExecuted
-	unknown     = httpwire.Unknown
+	unknown     = httpwire.MaybeExecuted
 )
 
 // classify returns the status code and the outcome for err; see HTTPStatus.

@@ -47,17 +47,17 @@ type freeRoomCache struct {
 	explained index.Memo[explanationKey, *explanation]
 }
 
-// Answers carries the caches of Agents over from one snapshot to the next, for as long as they are true. The zero value
+// AgentCache carries the caches of Agents over from one snapshot to the next, for as long as they are true. The zero value
 // is ready for use, and it is safe for concurrent use.
-type Answers struct {
+type AgentCache struct {
 	mu          sync.Mutex // protects the fields below
 	latest      *Agents
 	inventory   *planner.Inventory // the one that byInventory is valid for
 	byInventory *inventoryCache
 }
 
-// About returns the Agents for a snapshot. Consecutive calls with the same snapshot return the same value.
-func (c *Answers) About(snapshot *planner.AgentSnapshot) *Agents {
+// ForSnapshot returns the Agents for a snapshot. Consecutive calls with the same snapshot return the same value.
+func (c *AgentCache) ForSnapshot(snapshot *planner.AgentSnapshot) *Agents {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	last := c.latest
@@ -76,7 +76,7 @@ func (c *Answers) About(snapshot *planner.AgentSnapshot) *Agents {
 }
 
 // cacheFor returns the cache for an inventory. Only that of the latest inventory is kept.
-func (c *Answers) cacheFor(inv *planner.Inventory) *inventoryCache {
+func (c *AgentCache) cacheFor(inv *planner.Inventory) *inventoryCache {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.inventory != inv {
@@ -102,7 +102,7 @@ func oldestOffers(agents []*planner.Agent) []time.Time {
 func (a *Agents) Never(n Need) bool {
 	inv := a.Inventory()
 	return inv.NumUnseen == 0 && !a.byInventory().feasible.Get(n.Shape, len(n.Shape), func() bool {
-		need := n.In("")
+		need := n.ForPlanner("")
 		need.OfferScope = a.DriverScope
 		for range inv.FeasibleAgents(&need, inv.ForDrivers) {
 			return true
@@ -189,7 +189,7 @@ func (a *Agents) explain(n Need, hold planner.Hold) *explanation {
 	e.Never = never
 	// No agent has offered enough. If some have the room and Mesos withholds it, say that instead.
 	if f.count == 0 && !never {
-		need := n.In("")
+		need := n.ForPlanner("")
 		need.OfferScope = a.DriverScope
 		if count := inv.CountWithheld(&need); count > 0 {
 			e.Reason = fmt.Sprintf("Mesos does not offer the room that is free on %d of %d agents; %s",

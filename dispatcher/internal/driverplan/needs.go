@@ -1,5 +1,5 @@
 // Package driverplan connects the planner with submissions. It converts what drivers need to the planner's types, and
-// explains why they wait: Agents says what each agent lacks, UnderLimit and OnAgents describe a planner.Wait, and Queue
+// explains why they wait: Agents says what each agent lacks, DescribeLimitWait and DescribeAgentWait describe a planner.Wait, and Queue
 // counts the drivers that are ahead. The dispatcher's leader and package placement share it. It is pure.
 package driverplan
 
@@ -22,9 +22,9 @@ type Need struct {
 // sizeOf converts amounts to the planner's type.
 func sizeOf(a launch.Amounts) room.Size { return room.Of(a.CPUs, a.MemMiB, a.GPUs) }
 
-// In converts the need to the planner's type, for a framework with this Mesos role. "" is the role of the drivers.
+// ForPlanner converts the need to the planner's type, for a framework with this Mesos role. "" is the role of the drivers.
 // Requirements that the planner has no index for become its Predicate.
-func (n Need) In(role string) planner.Need {
+func (n Need) ForPlanner(role string) planner.Need {
 	out := planner.Need{
 		Size: sizeOf(n.Amounts()), OfferScope: planner.OfferScope{Role: role}, Constraints: n.Constraints, Ports: n.Ports,
 		EquivalenceKey: n.Shape,

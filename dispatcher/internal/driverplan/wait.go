@@ -38,9 +38,9 @@ func OverLimit(v *fsm.View, d *fsm.Driver) string {
 	return ""
 }
 
-// UnderLimit describes a wait for room under a limit, a Mesos quota or a guarantee. It returns "" for any other wait. n
+// DescribeLimitWait describes a wait for room under a limit, a Mesos quota or a guarantee. It returns "" for any other wait. n
 // is the driver's need, and wait is what the plan says about the driver.
-func UnderLimit(v *fsm.View, d *fsm.Driver, n *planner.DriverNeeds, wait planner.Wait) string {
+func DescribeLimitWait(v *fsm.View, d *fsm.Driver, n *planner.DriverNeeds, wait planner.Wait) string {
 	subject, withExecutor := "this driver", d.Usage()
 	if n.Executor != nil {
 		withExecutor = withExecutor.Plus(n.Executor.Usage())
@@ -75,9 +75,9 @@ func UnderLimit(v *fsm.View, d *fsm.Driver, n *planner.DriverNeeds, wait planner
 	return "waiting for room for an executor: counting the first executors that its launched drivers are owed, " + reason
 }
 
-// OnAgents describes the wait of a driver that would fit an agent, but for room that is claimed by another job or
+// DescribeAgentWait describes the wait of a driver that would fit an agent, but for room that is claimed by another job or
 // needed for first executors. It returns "" for any other wait.
-func OnAgents(n *planner.DriverNeeds, wait planner.Wait) string {
+func DescribeAgentWait(n *planner.DriverNeeds, wait planner.Wait) string {
 	switch {
 	case wait.Cause != planner.ClaimedRoom && wait.Cause != planner.FirstExecutor:
 		return ""
@@ -132,7 +132,7 @@ func (q *Queue) groupsIn(v *fsm.View) []group {
 	if version := [2]uint64{v.Index(), v.NextChange()}; q.version != version {
 		q.version, q.groups = version, nil
 		for first, size := range v.UnpausedGroups {
-			cursor := planner.Cursor{Next: first, Remaining: size, Tries: planner.MaxLookAhead}
+			cursor := planner.Cursor{Next: first, Remaining: size, LookAheadLeft: planner.MaxLookAhead}
 			q.groups = append(q.groups, group{cursor, heldBy(v, first)})
 		}
 	}

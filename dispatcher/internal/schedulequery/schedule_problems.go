@@ -224,9 +224,9 @@ func killedAtLimit(d *fsm.Driver) bool {
 	return d.State == fsm.DriverKilled && strings.HasPrefix(d.Reason, "it has ") && strings.Contains(d.Reason, " its maximum time of ")
 }
 
-// LockedOutOf returns a warning about the schedules of a queue whose owners may not use that queue, or "" if there are
+// QueueDeniedWarning returns a warning about the schedules of a queue whose owners may not use that queue, or "" if there are
 // none.
-func LockedOutOf(v *fsm.View, queue string) string {
+func QueueDeniedWarning(v *fsm.View, queue string) string {
 	var names []string
 	v.Schedules(func(s *fsm.Schedule) bool {
 		if query.Queue(&fsm.Driver{Queue: s.Driver.GetQueue()}) == queue && isQueueDenied(v, s) {

@@ -75,10 +75,10 @@ const maxSchedulePage = 1000
 
 // Schedules is a query for a page of schedules. The zero value selects all.
 type Schedules struct {
-	Text     string // part of the name, the application's name or the user, ignoring case
-	Troubled bool   // only those with a problem
-	After    string // the last name on the previous page
-	Limit    int    // 0: no limit
+	Text         string // part of the name, the application's name or the user, ignoring case
+	OnlyProblems bool   // only those with a problem
+	After        string // the last name on the previous page
+	Limit        int    // 0: no limit
 }
 
 // SchedulePage is a page of schedules, sorted by name.
@@ -94,7 +94,7 @@ type SchedulePage struct {
 func ParseSchedules(params url.Values) (q Schedules, err error) {
 	q.Text, q.After = strings.TrimSpace(params.Get("q")), params.Get("cursor")
 	if text := params.Get("problems"); text != "" {
-		if q.Troubled, err = strconv.ParseBool(text); err != nil {
+		if q.OnlyProblems, err = strconv.ParseBool(text); err != nil {
 			return q, errors.New("problems must be true or false")
 		}
 	}
@@ -114,7 +114,7 @@ func (q Schedules) Find(v *fsm.View) (page SchedulePage) {
 	v.Schedules(func(s *fsm.Schedule) bool {
 		// A search must not reveal a secret in the application's name. Redacting is slow, so it comes last.
 		matches := wanted == "" || has(s.Name) || has(s.Driver.User) || (has(s.Driver.Name) && has(query.Redact(s.Driver.Name)))
-		if !matches || (q.Troubled && !hasProblems(v, s)) {
+		if !matches || (q.OnlyProblems && !hasProblems(v, s)) {
 			return true
 		}
 		page.Matching++

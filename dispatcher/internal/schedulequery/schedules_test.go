@@ -63,12 +63,12 @@ func TestAFailureIsAProblemUntilARunSucceeds(t *testing.T) {
 // Drivers that no schedule submitted have no Cron, like the runs of earlier releases.
 func TestFailuresOfAnEarlierReleaseAreFound(t *testing.T) {
 	n := statefixture.New()
-	failed, limited := n.In(fsm.DriverQueued), n.In(fsm.DriverQueued)
+	failed, limited := n.SubmitInState(fsm.DriverQueued), n.SubmitInState(fsm.DriverQueued)
 	n.Launch(failed, fsm.TaskFailed)
 	n.Apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: limited, Reason: "it has waited for its maximum time of 1s"})
-	finished := n.In(fsm.DriverFinished)
-	running := n.In(fsm.DriverRunning)
-	killed := n.In(fsm.DriverKilled)
+	finished := n.SubmitInState(fsm.DriverFinished)
+	running := n.SubmitInState(fsm.DriverRunning)
+	killed := n.SubmitInState(fsm.DriverKilled)
 	for _, tc := range []struct {
 		runs []string
 		want string
@@ -99,18 +99,18 @@ func TestARetryingBackfillRunStaysAProblemAfterItHasGivenWay(t *testing.T) {
 func TestABlockedScheduleNamesTheLimit(t *testing.T) {
 	for want, prepare := range map[string]func(*statefixture.Node){
 		"the pause of queue 'etl' already": func(n *statefixture.Node) {
-			n.Limit(&fsm.Quota{Queue: "etl", Paused: true})
-			n.Limit(&fsm.Quota{User: "ann", Cores: 0.5})
+			n.SetQuota(&fsm.Quota{Queue: "etl", Paused: true})
+			n.SetQuota(&fsm.Quota{User: "ann", Cores: 0.5})
 		},
 		"the --total-cores limit of user ann already": func(n *statefixture.Node) {
-			n.Limit(&fsm.Quota{User: fsm.AnyUser, TotalCores: 1})
+			n.SetQuota(&fsm.Quota{User: fsm.AnyUser, TotalCores: 1})
 			n.Launch(n.Queue(1, "etl", "ann")[0], fsm.TaskRunning)
 		},
 		"the limit of user ann (1 driver) already": func(n *statefixture.Node) {
-			n.Limit(&fsm.Quota{User: "ann", Running: 1})
+			n.SetQuota(&fsm.Quota{User: "ann", Running: 1})
 			n.Queue(1, "etl", "ann") // waits for an agent
 		},
-		"until fewer drivers are in the queue": func(n *statefixture.Node) { n.Limit(&fsm.Quota{User: "ann", Running: 9}) },
+		"until fewer drivers are in the queue": func(n *statefixture.Node) { n.SetQuota(&fsm.Quota{User: "ann", Running: 9}) },
 	} {
 		n := statefixture.New()
 		n.Apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 2, RetainedDrivers: 10, RetryWaitMaxS: 60, DedupWindow: 10})
@@ -126,7 +126,7 @@ func TestABlockedScheduleNamesTheLimit(t *testing.T) {
 func TestBlockedSchedulesShareOneCountOfTheQueue(t *testing.T) {
 	allocations := func(users int) float64 {
 		n := statefixture.New()
-		n.Limit(&fsm.Quota{User: fsm.AnyUser, Running: 9})
+		n.SetQuota(&fsm.Quota{User: fsm.AnyUser, Running: 9})
 		for i := range users {
 			n.Queue(1, "", fmt.Sprint("user", i))
 		}

@@ -82,7 +82,7 @@ func (s *Service) executorFailure(x serverExchange) error {
 			tail, _, err = s.server.Output(x.Context(), t.Output, max(0, size-sandbox.PageSize))
 		}
 		if err != nil {
-			return nil, t.Unreadable(err)
+			return nil, t.ReadError(err)
 		}
 		secrets, err := s.secretsOf(app)
 		if err != nil {

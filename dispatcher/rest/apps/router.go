@@ -169,7 +169,7 @@ func (s *subscription) Since(number uint64, limit int) (changes []fsm.Change, lo
 		s.lost = false
 		return nil, true, s.wake
 	case number < s.start: // read the feed up to where the queue begins
-		limit = min(limit, int(min(s.start-number, sse.Batch)))
+		limit = min(limit, int(min(s.start-number, sse.BatchSize)))
 		return feed.Since(number, limit)
 	}
 	taken := 0

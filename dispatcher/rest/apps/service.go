@@ -22,8 +22,8 @@ type Service struct {
 	node       Node
 	server     routing.Server[Exchange] // node, if it is the server of package rest; otherwise nil
 	heartbeats *heartbeats
-	router     *router                  // passes the feed's changes to the event streams
-	encoded    sse.Shared[encodedEvent] // the latest events, encoded once for all streams
+	router     *router                       // passes the feed's changes to the event streams
+	encoded    sse.EncodeCache[encodedEvent] // the latest events, encoded once for all streams
 }
 
 // New creates a service that passes requests to h and reads the state from n. If n is the server of package rest, New
@@ -164,7 +164,7 @@ func (s *Service) awaitMesos(ctx context.Context, st api.AppStatus, timeout time
 		}
 		// Wait for a change of this application. Lost changes may have included one.
 		for changed := false; !changed; {
-			changes, lost, wake := feed.Since(next, sse.Batch)
+			changes, lost, wake := feed.Since(next, sse.BatchSize)
 			if lost {
 				next, changed = feed.Next(), true
 			}

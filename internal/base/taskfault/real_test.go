@@ -18,7 +18,7 @@ func TestRealMesosGivesOneReasonForAMissingFileAndABrokenContainerizer(t *testin
 	f := tasks.Subscribe(t, m.Addr())
 	fails := func(id string, want taskfault.Fault, files ...mesos.CommandInfo_URI) {
 		f.Launch(id, mesos.TaskInfo{Command: &mesos.CommandInfo{Value: new("true"), URIs: files}})
-		st := f.Reaches(id, mesos.TASK_FAILED)
+		st := f.WaitState(id, mesos.TASK_FAILED)
 		stored := &fsmpb.Status{State: int32(st.GetState()), HasReason: true, Reason: int32(st.GetReason()), Message: st.GetMessage()}
 		if got := taskfault.Of(stored, false).Fault; got != want || st.GetReason() != mesos.REASON_CONTAINER_LAUNCH_FAILED {
 			t.Errorf("%s: fault %d for %s (%s), want %d for a failed launch", id, got, st.GetReason(), st.GetMessage(), want)

@@ -111,7 +111,7 @@ func OfCommandSet(set uint32, st *fsmpb.Status, started bool) Cause {
 	case stateStaging, stateStarting, stateRunning, stateKilling, stateFinished, stateKilled:
 		c.Fault, c.Explicit = None, false
 	case stateFailed:
-		if Rebooted(st, started) {
+		if IsHostReboot(st, started) {
 			c.Fault, c.Explicit = Infrastructure, true
 		} else if set >= commandset.BrokenAgentsSince && AgentBroken(st) {
 			c.Fault, c.AgentSuspect = Infrastructure, true
@@ -132,10 +132,10 @@ func OfCommandSet(set uint32, st *fsmpb.Status, started bool) Cause {
 	return c
 }
 
-// Rebooted reports whether a task has failed because its host rebooted. Mesos has no reason code for that: the agent
+// IsHostReboot reports whether a task has failed because its host rebooted. Mesos has no reason code for that: the agent
 // just finds that the container is missing. The agent sends the same message if it cannot create this kind of
 // container, so only a task that had started counts.
-func Rebooted(st *fsmpb.Status, started bool) bool {
+func IsHostReboot(st *fsmpb.Status, started bool) bool {
 	return started && st.GetState() == stateFailed && st.HasReason && st.Reason == reasonExecutorTerminated &&
 		strings.HasSuffix(st.Message, "Abnormal executor termination: unknown container")
 }

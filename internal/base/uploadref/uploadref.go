@@ -57,9 +57,9 @@ func (r Ref) String() string {
 	return s
 }
 
-// In returns the references in the comma-separated lists, and skips their other items. It fails if a reference is
+// ParseLists returns the references in the comma-separated lists, and skips their other items. It fails if a reference is
 // malformed.
-func In(lists ...string) ([]Ref, error) {
+func ParseLists(lists ...string) ([]Ref, error) {
 	var refs []Ref
 	for _, list := range lists {
 		for item := range strings.SplitSeq(list, ",") {

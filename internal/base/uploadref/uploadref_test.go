@@ -7,7 +7,7 @@ import (
 
 func TestAnyNameSurvivesInAList(t *testing.T) {
 	want := Ref{strings.Repeat("0", 64), "a, b#c%é.zip", "env"}
-	if got, err := In("http://host/x, " + want.String()); err != nil || len(got) != 1 || got[0] != want {
+	if got, err := ParseLists("http://host/x, " + want.String()); err != nil || len(got) != 1 || got[0] != want {
 		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 }

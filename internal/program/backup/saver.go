@@ -214,7 +214,7 @@ func (s *Saver) prune(own series, saved []entry) (first error) {
 
 // deleteOrSetAside deletes a backup, or sets it aside if the later ones lack some of its data.
 func (s *Saver) deleteOrSetAside(path string, later []string) error {
-	reason, err := nodeadmin.Files{Program: s.cfg.Program, KeyFile: s.cfg.KeyFile}.WhyKeep(path, later)
+	reason, err := nodeadmin.Files{Program: s.cfg.Program, KeyFile: s.cfg.KeyFile}.KeepReason(path, later)
 	if err != nil {
 		return err
 	}

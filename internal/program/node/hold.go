@@ -42,7 +42,7 @@ func (c *Config) holdWarnings() []string {
 	if !c.hasHold() {
 		return nil
 	}
-	return []string{fmt.Sprintf(hold.Warning+" %d, so newer features are off; "+
+	return []string{fmt.Sprintf(hold.WarningPrefix+" %d, so newer features are off; "+
 		"once you no longer need to roll back, remove %s and restart it", c.reportedCommandSet(), sparkconf.HoldCommandSet.Name)}
 }
 

@@ -156,7 +156,7 @@ func (n *Node) newAgents(role string, clock func() time.Time) *agents.List {
 	if clock == nil {
 		clock = time.Now
 	}
-	cfg := agents.Config{Ask: n.master().Agents, View: n.state.View, Role: role, Clock: clock, GPUs: n.driverGPUs}
+	cfg := agents.Config{Fetch: n.master().Agents, View: n.state.View, Role: role, Clock: clock, GPUs: n.driverGPUs}
 	if n.host != nil {
 		cfg.Apps = n.excludingApps
 	}

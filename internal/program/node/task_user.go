@@ -30,7 +30,7 @@ func (c *Config) checkTaskUser() error {
 		return nil
 	case strings.Trim(name, "0123456789") == "" || strings.ContainsAny(name, " \t\r\n:/,*\"'"):
 		invalid.Allowed = "the name of one Unix user, such as spark"
-	case taskuser.Privileged(name, c.User):
+	case taskuser.IsPrivileged(name, c.User):
 		invalid.Allowed = "a user other than root and the node's own, because those can read its tokens and keys"
 	case c.reportedCommandSet() < commandset.TaskUserSince:
 		return fmt.Errorf("%s cannot be used with %s=%d, because older releases ignore it; finish the upgrade first",

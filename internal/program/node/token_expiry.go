@@ -38,7 +38,7 @@ type tokenExpiry struct {
 func expiryOf(token *fsm.Token, logTime, now time.Time) tokenExpiry {
 	left := time.UnixMilli(token.ExpiresMs).Sub(logTime)
 	at := now.Add(left)
-	return tokenExpiry{at, left, nodeadmin.Notice(at.Sub(time.UnixMilli(token.CreatedMs)))}
+	return tokenExpiry{at, left, nodeadmin.WarningPeriod(at.Sub(time.UnixMilli(token.CreatedMs)))}
 }
 
 // countsUse reports whether the token is close enough to its expiry for a request to mark it as in use.

@@ -204,8 +204,8 @@ func FirstToExpire(pair *tls.Certificate) *x509.Certificate {
 
 // Renewal returns the time at which a certificate is due for renewal.
 func Renewal(c *x509.Certificate) time.Time {
-	return c.NotAfter.Add(-Notice(c.NotAfter.Sub(c.NotBefore)))
+	return c.NotAfter.Add(-WarningPeriod(c.NotAfter.Sub(c.NotBefore)))
 }
 
-// Notice returns how long before the end of its lifetime a certificate or a token gets a warning.
-func Notice(lifetime time.Duration) time.Duration { return min(renewBefore, lifetime/12) }
+// WarningPeriod returns how long before the end of its lifetime a certificate or a token gets a warning.
+func WarningPeriod(lifetime time.Duration) time.Duration { return min(renewBefore, lifetime/12) }

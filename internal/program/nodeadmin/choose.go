@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// Answer is one server's response to Choose.
-type Answer[T any] struct {
+// Response is one server's response to Choose.
+type Response[T any] struct {
 	View
 	Server string
 	Reply  T // the response in the front end's wire format
 }
 
-// NoAnswerError is the error of Choose if no server has responded. It has the error of each server.
-type NoAnswerError []error
+// NoResponseError is the error of Choose if no server has responded. It has the error of each server.
+type NoResponseError []error
 
-func (e NoAnswerError) Error() string { return errors.Join(e...).Error() }
+func (e NoResponseError) Error() string { return errors.Join(e...).Error() }
 
 // stragglerTimeout is how long Choose waits for the other servers once one has responded that it can serve.
 const stragglerTimeout = time.Second
@@ -27,11 +27,11 @@ const stragglerTimeout = time.Second
 // Choose asks all servers concurrently, and returns the responses of at least one. They are sorted so that the best
 // suited server comes first, although even that one may be unable to serve. Choose fails if the servers belong to
 // different clusters, whether or not those can serve, because a command could then reach the wrong one.
-func Choose[T any](ctx context.Context, servers []string, ask func(context.Context, string) (T, View, error)) ([]Answer[T], error) {
+func Choose[T any](ctx context.Context, servers []string, ask func(context.Context, string) (T, View, error)) ([]Response[T], error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	startTimeout := sync.OnceFunc(func() { time.AfterFunc(stragglerTimeout, cancel) })
-	answers, failures := make([]Answer[T], len(servers)), make(NoAnswerError, len(servers))
+	answers, failures := make([]Response[T], len(servers)), make(NoResponseError, len(servers))
 	var wg sync.WaitGroup
 	for i, server := range servers {
 		wg.Go(func() {
@@ -40,21 +40,21 @@ func Choose[T any](ctx context.Context, servers []string, ask func(context.Conte
 				failures[i] = err
 				return
 			}
-			answers[i] = Answer[T]{view, server, reply}
+			answers[i] = Response[T]{view, server, reply}
 			if view.CanServe() {
 				startTimeout()
 			}
 		})
 	}
 	wg.Wait()
-	answers = slices.DeleteFunc(answers, func(a Answer[T]) bool { return a.Server == "" })
+	answers = slices.DeleteFunc(answers, func(a Response[T]) bool { return a.Server == "" })
 	if len(answers) == 0 {
 		return nil, failures
 	}
 	if err := checkOneCluster(answers); err != nil {
 		return nil, err
 	}
-	slices.SortStableFunc(answers, func(a, b Answer[T]) int { return b.rank() - a.rank() })
+	slices.SortStableFunc(answers, func(a, b Response[T]) int { return b.rank() - a.rank() })
 	return answers, nil
 }
 
@@ -78,8 +78,8 @@ func (v View) rank() int {
 
 // checkOneCluster returns an error if the responses name more than one cluster. It ignores nodes that wait to be added
 // or were removed, because they execute no requests.
-func checkOneCluster[T any](answers []Answer[T]) error {
-	var first Answer[T]
+func checkOneCluster[T any](answers []Response[T]) error {
+	var first Response[T]
 	for _, a := range answers {
 		switch {
 		case a.Cluster == "", a.Outside != "":
@@ -96,7 +96,7 @@ func checkOneCluster[T any](answers []Answer[T]) error {
 }
 
 // describe names the server, its cluster and the members, for an error message.
-func (a Answer[T]) describe() string {
+func (a Response[T]) describe() string {
 	ids := make([]string, len(a.Members))
 	for i, m := range a.Members {
 		ids[i] = m.ID

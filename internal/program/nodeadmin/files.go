@@ -236,10 +236,10 @@ func (d description) keepReason(next description) string {
 	return ""
 }
 
-// WhyKeep returns why the automatic backup at path may have data that the later ones lack, or "" if it can be deleted.
-// It compares the backup with the first of the later ones that can be read. An error means that WhyKeep cannot tell for
+// KeepReason returns why the automatic backup at path may have data that the later ones lack, or "" if it can be deleted.
+// It compares the backup with the first of the later ones that can be read. An error means that KeepReason cannot tell for
 // now.
-func (f Files) WhyKeep(path string, later []string) (string, error) {
+func (f Files) KeepReason(path string, later []string) (string, error) {
 	old, err := f.describe(path)
 	if err != nil && !errors.As(err, new(UsageError)) {
 		return "", err

@@ -188,7 +188,7 @@ func TestAReadErrorIsNoReasonToDeleteABackup(t *testing.T) {
 	assert.NoError(t, errors.Join(os.MkdirAll("unreadable/x", 0o700), os.WriteFile("destroyed", []byte("x"), 0o600)))
 	for _, series := range []string{"unreadable after", "before unreadable", "before unreadable destroyed gone after"} {
 		paths := strings.Fields(series)
-		if why, err := (Files{}).WhyKeep(paths[0], paths[1:]); why == "" && err == nil {
+		if why, err := (Files{}).KeepReason(paths[0], paths[1:]); why == "" && err == nil {
 			t.Errorf("%s: the first would be deleted", series)
 		}
 	}

@@ -136,9 +136,9 @@ func (v View) Health() (h Health) {
 // asked it.
 const firstPollDelay = 1200 * time.Millisecond
 
-// AwaitSecondOpinion reports whether the server must be asked again before the cluster may be called healthy, because
+// AwaitRecheck reports whether the server must be asked again before the cluster may be called healthy, because
 // it runs a release that may not have polled the members yet. If so, it first waits for firstPollDelay.
-func (v View) AwaitSecondOpinion(ctx context.Context) bool {
+func (v View) AwaitRecheck(ctx context.Context) bool {
 	if v.Checked || !v.CanServe() || len(v.Members) < 2 || len(v.Health().Troubled) > 0 {
 		return false
 	}

@@ -16,8 +16,8 @@ import (
 const (
 	// readyTimeout is how long a node may take to prove that it is up to date, or to show a change in its status.
 	readyTimeout = 2 * time.Second
-	// ElectionLimit is how long to wait for a leader. It is longer than an election takes.
-	ElectionLimit = 15 * time.Second
+	// ElectionTimeout is how long to wait for a leader. It is longer than an election takes.
+	ElectionTimeout = 15 * time.Second
 )
 
 // CheckReady returns an error unless node reaches a leader that has a majority, and has applied every acknowledged
@@ -101,11 +101,11 @@ func Transfer(ctx context.Context, node *raftstore.Store, to string) error {
 	return nil
 }
 
-// leaderWaiter waits for a leader for at most ElectionLimit, for example between the attempts of raftstore.Retry.
+// leaderWaiter waits for a leader for at most ElectionTimeout, for example between the attempts of raftstore.Retry.
 type leaderWaiter struct{ node *raftstore.Store }
 
 func (b leaderWaiter) WaitLeader(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, ElectionLimit)
+	ctx, cancel := context.WithTimeout(ctx, ElectionTimeout)
 	defer cancel()
 	return b.node.WaitLeader(ctx)
 }

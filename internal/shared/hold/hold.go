@@ -15,12 +15,12 @@ import (
 // Announced reports whether the node n has announced a hold. A held node reports the same command set as an older
 // release would, so only its warning tells them apart. n may be nil.
 func Announced(n *fsm.Node) bool {
-	return slices.ContainsFunc(n.GetWarnings(), func(w string) bool { return strings.HasPrefix(w, Warning) })
+	return slices.ContainsFunc(n.GetWarnings(), func(w string) bool { return strings.HasPrefix(w, WarningPrefix) })
 }
 
-// Warning is the prefix of the warning that a node with a hold announces. Released nodes use the same words, so they
+// WarningPrefix is the prefix of the warning that a node with a hold announces. Released nodes use the same words, so they
 // must not change.
-const Warning = "it holds the cluster at command set"
+const WarningPrefix = "it holds the cluster at command set"
 
 // Blockers lists the IDs of the members that keep the cluster below a command set: those with a hold, and those that
 // run an older release.

@@ -21,8 +21,8 @@ type Allowance struct {
 	// Limits are the limits and Mesos quotas that apply, each as the Wait that exceeding it would cause. Their Used
 	// includes what is left to other jobs.
 	Limits []Wait
-	// Claimed returns how much of an agent's offer is left to other jobs, and one of their claims. It may be nil.
-	Claimed func(agent string, offered room.Size) (room.Size, *Claim)
+	// ClaimedOn returns how much of an agent's offer is left to other jobs, and one of their claims. It may be nil.
+	ClaimedOn func(agent string, offered room.Size) (room.Size, *Claim)
 	// MaxNonPreemptible returns the most that the application may add on an agent to the work that is never preempted:
 	// its first executor or, in fine-grained mode, its Mesos executors. It is nil if there is no such limit.
 	MaxNonPreemptible func(agent string) room.Size
@@ -84,10 +84,10 @@ func (a Allowance) MaxCores(planned fsm.Usage) int64 {
 
 // ClaimedByOthers returns how much of an agent's offered resources is left to other jobs, and one of their claims.
 func (a Allowance) ClaimedByOthers(agent string, offered []mesos.Resource) (room.Size, *Claim) {
-	if a.Claimed == nil {
+	if a.ClaimedOn == nil {
 		return room.Size{}, nil
 	}
-	return a.Claimed(agent, room.OfResources(offered))
+	return a.ClaimedOn(agent, room.OfResources(offered))
 }
 
 // Unclaimed returns the resources of an agent without those that are left to other jobs.
@@ -221,7 +221,7 @@ func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, u Uncommitted) (o
 		addLimit(led.quota.toWait(held), claimed.quotas[led])
 	}
 	if len(claimed.agents) > 0 {
-		out.Claimed = func(agent string, offered room.Size) (room.Size, *Claim) {
+		out.ClaimedOn = func(agent string, offered room.Size) (room.Size, *Claim) {
 			return claimedByOthers(own, used, offered, claimed.agents[agent])
 		}
 	}

@@ -54,15 +54,15 @@ type MasterResponse struct {
 	Partial bool
 
 	Before, After *Snapshot    // our state when the request was sent, and when the response had arrived
-	Between       []fsm.Change // the changes from Before to After; optional
+	Changes       []fsm.Change // the changes from Before to After; optional
 }
 
 // maxHeld returns the most that our work can have held when the master responded, by the key of each holding. That is
 // what it held before the request plus all launches since, and at least what it held afterward.
 func (resp *MasterResponse) maxHeld(key func(*holding) string) map[string]room.Size {
 	sum, after := heldBy(resp.Before, key), heldBy(resp.After, key)
-	for i := range resp.Between {
-		if h, found := resp.After.launchIn(&resp.Between[i]); found {
+	for i := range resp.Changes {
+		if h, found := resp.After.launchIn(&resp.Changes[i]); found {
 			sum[key(h)] = sum[key(h)].Plus(h.Size)
 		}
 	}

@@ -120,7 +120,7 @@ func TestRealMesosHidesTheWorkOfRolesThatWeMayNotView(t *testing.T) {
 	other.AwaitOffer(4)
 	c.must(other.Suppress(t.Context()))
 	other.Launch("hidden", mesos.TaskInfo{Command: &mesos.CommandInfo{Value: new("sleep 600")}})
-	other.Reaches("hidden", mesos.TASK_RUNNING)
+	other.WaitState("hidden", mesos.TASK_RUNNING)
 	c.wantCores(3.9)
 }
 

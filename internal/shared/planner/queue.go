@@ -61,11 +61,11 @@ func (h *CursorHeap) Walk(v *fsm.View, visit func(*fsm.Driver) WalkAction) (skip
 		case WalkStop:
 			return skipped
 		case WalkSkipGroup:
-			c.Tries = 0
+			c.LookAheadLeft = 0
 		case WalkLookAhead:
-			c.Tries--
+			c.LookAheadLeft--
 		}
-		if c.Remaining == 0 || c.Tries == 0 {
+		if c.Remaining == 0 || c.LookAheadLeft == 0 {
 			skipped += c.Remaining
 			heap.Pop(h)
 			continue
@@ -78,9 +78,9 @@ func (h *CursorHeap) Walk(v *fsm.View, visit func(*fsm.Driver) WalkAction) (skip
 
 // Cursor is the position of a walk in one group.
 type Cursor struct {
-	Next      *fsm.Driver // the group's next driver to visit
-	Remaining int         // how many of its drivers are not visited yet, including Next
-	Tries     int         // how many more times WalkLookAhead may be returned for it
+	Next          *fsm.Driver // the group's next driver to visit
+	Remaining     int         // how many of its drivers are not visited yet, including Next
+	LookAheadLeft int         // how many more times WalkLookAhead may be returned for it
 }
 
 // CursorHeap implements heap.Interface. Its top is the cursor whose next driver is launched first.

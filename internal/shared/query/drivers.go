@@ -34,7 +34,7 @@ type DriverQuery struct {
 	UntilMs       int64          // submitted before this time
 	Before, After uint64         // positions in acceptance order (see Page); set at most one
 	Limit         int            // maximum number of drivers on a page; at least 1
-	Why           bool           // also explain what queued drivers are waiting for
+	Explain       bool           // also explain what queued drivers are waiting for
 	Stuck         *StuckCriteria // if set, only drivers that are stuck by these criteria
 
 	rawCause string // Cause before NormalizeCause, which would disguise a secret that has digits
@@ -74,7 +74,7 @@ func ParseDriverQuery(v url.Values) (DriverQuery, error) {
 		q.Limit = n
 	}
 	stuck := false
-	for name, to := range map[string]*bool{"why": &q.Why, "stuck": &stuck} {
+	for name, to := range map[string]*bool{"why": &q.Explain, "stuck": &stuck} {
 		var err error
 		if text := v.Get(name); text != "" {
 			if *to, err = strconv.ParseBool(text); err != nil {

@@ -25,7 +25,7 @@ func TestPagesByStateListMatchingDriversNewestFirst(t *testing.T) {
 		var want []string
 		for range rapid.IntRange(0, 40).Draw(rt, "drivers") {
 			state := rapid.SampledFrom(states).Draw(rt, "state")
-			if id := n.In(state); slices.Contains(asked, state) {
+			if id := n.SubmitInState(state); slices.Contains(asked, state) {
 				want = append(want, id)
 			}
 		}
@@ -44,7 +44,7 @@ func TestPagesByStateListMatchingDriversNewestFirst(t *testing.T) {
 				break
 			}
 			q.Before = last.Older
-			n.In(asked[0]) // not on any later page
+			n.SubmitInState(asked[0]) // not on any later page
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
 			rt.Fatalf("asked for %v (-want +got):\n%s", asked, diff)
@@ -68,10 +68,10 @@ func TestOldDriversThatAreAliveAreOnTheFirstPage(t *testing.T) {
 		n := statefixture.New()
 		var want []string
 		for range 5 {
-			want = append([]string{n.In(state)}, want...)
+			want = append([]string{n.SubmitInState(state)}, want...)
 		}
 		for range 2 * budget {
-			n.In(fsm.DriverKilled)
+			n.SubmitInState(fsm.DriverKilled)
 		}
 		p := DriverQuery{Limit: 10, States: []fsm.DriverState{state}}.page(n.State.View(), budget)
 		if got := ids(p); !slices.Equal(got, want) || p.Older != 0 {
@@ -92,7 +92,7 @@ func ids(p Page) (out []string) {
 func TestAPageEndsWhereItsScanBudgetDoes(t *testing.T) {
 	n := statefixture.New()
 	for range 3 {
-		n.In(fsm.DriverQueued)
+		n.SubmitInState(fsm.DriverQueued)
 	}
 	q := DriverQuery{Limit: 1, Name: "none"}
 	for i, more := range []bool{true, false} {
@@ -114,9 +114,9 @@ func TestAPageEndsWhereItsScanBudgetDoes(t *testing.T) {
 // requested states.
 func TestPagesCostTheSameAtAnySize(t *testing.T) {
 	n := statefixture.New()
-	n.In(fsm.DriverLaunching)
+	n.SubmitInState(fsm.DriverLaunching)
 	for i := range 500 {
-		n.In([]fsm.DriverState{fsm.DriverKilled, fsm.DriverQueued}[i%2])
+		n.SubmitInState([]fsm.DriverState{fsm.DriverKilled, fsm.DriverQueued}[i%2])
 	}
 	for name, c := range map[string]struct {
 		query         DriverQuery

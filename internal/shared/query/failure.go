@@ -69,7 +69,7 @@ func endMessages(a *fsm.Attempt) (status, driverError string) {
 		return status + "; perhaps its host ran out of memory", ""
 	case taskfault.LacksUser(a.Last, a.StartedMs != 0):
 		return Redact(taskfault.ExplainUser(a.Last, agent)), ""
-	case taskfault.Rebooted(a.Last, a.StartedMs != 0):
+	case taskfault.IsHostReboot(a.Last, a.StartedMs != 0):
 		return "the host of agent " + agent + " rebooted: " + status, ""
 	case st.State == mesos.TASK_UNKNOWN.String():
 		return "Mesos no longer knows the task or its agent " + agent, ""

@@ -35,7 +35,7 @@ type ProblemDrivers struct {
 
 // StuckCriteria holds the inputs, other than the state, that determine which drivers are stuck.
 type StuckCriteria struct {
-	Ms         int64             // the current time, in Unix milliseconds
+	NowMs      int64             // the current time, in Unix milliseconds
 	Impossible map[string]string // by driver ID: why no known agent could ever run it, or a limit rules it out
 	KillGrace  time.Duration     // the grace period of the drivers that set none
 }
@@ -106,7 +106,7 @@ func oldestFirst(all []*fsm.Driver) []*fsm.Driver {
 
 // isWithin reports whether less than window has passed since the Unix time ms.
 func (c StuckCriteria) isWithin(ms int64, window time.Duration) bool {
-	return c.Ms-ms < window.Milliseconds()
+	return c.NowMs-ms < window.Milliseconds()
 }
 
 // isStuck reports whether d should have launched, started or ended by now. A paused or held driver is not expected to

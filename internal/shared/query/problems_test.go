@@ -15,9 +15,9 @@ func TestTroubleListsFailingAndStuckDrivers(t *testing.T) {
 	n := statefixture.New()
 	of := make(map[fsm.DriverState]string)
 	for _, s := range []fsm.DriverState{fsm.DriverQueued, fsm.DriverLaunching, fsm.DriverRunning, fsm.DriverKilling, fsm.DriverRetrying, fsm.DriverFinished, fsm.DriverKilled} {
-		of[s] = n.In(s)
+		of[s] = n.SubmitInState(s)
 	}
-	failed := n.In(fsm.DriverQueued)
+	failed := n.SubmitInState(fsm.DriverQueued)
 	n.Launch(failed, fsm.TaskFailed)
 	now := n.State.View().TimeMs()
 	for _, tc := range []struct {
@@ -30,7 +30,7 @@ func TestTroubleListsFailingAndStuckDrivers(t *testing.T) {
 		{2 * time.Minute, nil, []string{failed, of[fsm.DriverRetrying]}, []string{of[fsm.DriverLaunching], of[fsm.DriverKilling]}},
 		{2 * time.Hour, nil, []string{of[fsm.DriverRetrying]}, []string{of[fsm.DriverQueued], of[fsm.DriverLaunching], of[fsm.DriverKilling]}},
 	} {
-		got := FindProblemDrivers(n.State.View(), StuckCriteria{Ms: now + tc.after.Milliseconds(), Impossible: tc.impossible})
+		got := FindProblemDrivers(n.State.View(), StuckCriteria{NowMs: now + tc.after.Milliseconds(), Impossible: tc.impossible})
 		failing, stuck := ids(Page{Drivers: got.Failing}), ids(Page{Drivers: got.Stuck})
 		if !slices.Equal(failing, tc.failing) {
 			t.Errorf("after %v: the failing drivers: got %v, want %v", tc.after, failing, tc.failing)
@@ -41,7 +41,7 @@ func TestTroubleListsFailingAndStuckDrivers(t *testing.T) {
 		if got.Truncated {
 			t.Errorf("after %v: the lists are cut: got true, want false", tc.after)
 		}
-		p := DriverQuery{Stuck: &StuckCriteria{Ms: now + tc.after.Milliseconds(), Impossible: tc.impossible}, Limit: 10}.Page(n.State.View())
+		p := DriverQuery{Stuck: &StuckCriteria{NowMs: now + tc.after.Milliseconds(), Impossible: tc.impossible}, Limit: 10}.Page(n.State.View())
 		listed := ids(p)
 		if len(listed) != len(tc.stuck) {
 			t.Fatalf("after %v: the listed drivers: got %v, want as many as %v", tc.after, listed, tc.stuck)
@@ -54,7 +54,7 @@ func TestTroubleListsFailingAndStuckDrivers(t *testing.T) {
 
 func TestHeldRunsAreNotStuckAndDetachedOnesHaveNoSchedule(t *testing.T) {
 	d := &fsm.Driver{State: fsm.DriverQueued, Run: fsm.Run{Schedule: "job", TimeMs: 1000, Held: true}}
-	assert.Equal(t, "a held run is stuck", (StuckCriteria{Ms: 1 << 40}).isStuck(fsm.New().View(), d), false)
+	assert.Equal(t, "a held run is stuck", (StuckCriteria{NowMs: 1 << 40}).isStuck(fsm.New().View(), d), false)
 	assert.Equal(t, "a held run is shown as held", Summary(d, nil).Held, true)
 	if d.Run.Detached = true; Summary(d, nil).Schedule != "" {
 		t.Error("a detached run belongs to a schedule")

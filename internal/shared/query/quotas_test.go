@@ -17,9 +17,9 @@ import (
 
 func TestUsageSaysWhoHoldsWhatAndWhoWaits(t *testing.T) {
 	n := statefixture.New()
-	n.Limit(&fsm.Quota{User: fsm.AnyUser, TotalCores: 2})
-	n.Limit(&fsm.Quota{User: "bob", Running: 9})
-	n.Limit(&fsm.Quota{Queue: "etl", Paused: true, Note: "new disks"})
+	n.SetQuota(&fsm.Quota{User: fsm.AnyUser, TotalCores: 2})
+	n.SetQuota(&fsm.Quota{User: "bob", Running: 9})
+	n.SetQuota(&fsm.Quota{Queue: "etl", Paused: true, Note: "new disks"})
 	ann := n.Queue(5, "", "ann")
 	n.Launch(ann[0], fsm.TaskRunning)
 	n.Queue(2, "etl", "bob")
@@ -55,14 +55,14 @@ func TestUsageSaysWhoHoldsWhatAndWhoWaits(t *testing.T) {
 func TestPausedDriversAreNotStuckAndHideNoOthers(t *testing.T) {
 	n := statefixture.New()
 	n.Apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 10_000, RetainedDrivers: 10, RetryWaitMaxS: 60, DedupWindow: 10})
-	n.Limit(&fsm.Quota{Queue: "etl", Paused: true})
-	n.Limit(&fsm.Quota{User: "ann", Paused: true})
+	n.SetQuota(&fsm.Quota{Queue: "etl", Paused: true})
+	n.SetQuota(&fsm.Quota{User: "ann", Paused: true})
 	want := n.Queue(1, "", "bob")
 	nowhere := n.Queue(problemScanBudget+1, "etl", "")[problemScanBudget]
 	want = append([]string{nowhere}, append(want, n.Queue(1, "", "bob")...)...)
 	n.Queue(50, "", "ann")
 	v := n.State.View()
-	now := StuckCriteria{Ms: v.TimeMs() + time.Hour.Milliseconds(), Impossible: map[string]string{nowhere: "0 of 3 agents have rack:z"}}
+	now := StuckCriteria{NowMs: v.TimeMs() + time.Hour.Milliseconds(), Impossible: map[string]string{nowhere: "0 of 3 agents have rack:z"}}
 	if got := FindProblemDrivers(v, now); !slices.Equal(ids(Page{Drivers: got.Stuck}), want) || got.Truncated {
 		t.Errorf("%d are stuck, want %v; cut: %t", len(got.Stuck), want, got.Truncated)
 	}
@@ -71,7 +71,7 @@ func TestPausedDriversAreNotStuckAndHideNoOthers(t *testing.T) {
 	}
 
 	// Drivers behind a limit are stuck, but hide no others either.
-	n.Limit(&fsm.Quota{Queue: "etl", Running: 1})
+	n.SetQuota(&fsm.Quota{Queue: "etl", Running: 1})
 	if got := FindProblemDrivers(n.State.View(), now); !slices.Contains(ids(Page{Drivers: got.Stuck}), want[2]) || !got.Truncated {
 		t.Errorf("%s is not among the %d stuck drivers; cut: %t", want[2], len(got.Stuck), got.Truncated)
 	}
@@ -98,8 +98,8 @@ func naiveUsage(v *fsm.View, a fsm.Account) api.Usage {
 func TestUsageAddsUpTheDriversOfEachAccount(t *testing.T) {
 	random, n := rand.New(rand.NewPCG(1, 2)), statefixture.New()
 	oneOf := func(names ...string) string { return names[random.IntN(len(names))] }
-	n.Limit(&fsm.Quota{User: "bob", Running: 40})
-	n.Limit(&fsm.Quota{Queue: "etl", Cores: 60})
+	n.SetQuota(&fsm.Quota{User: "bob", Running: 40})
+	n.SetQuota(&fsm.Quota{Queue: "etl", Cores: 60})
 	accounts := []fsm.Account{{Queue: "bob"}, {Queue: "default"}, {Queue: "etl"}, {User: "ann"}, {User: "bob"}}
 	for range 200 {
 		id := n.Apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{
@@ -124,8 +124,8 @@ func TestUsageAddsUpTheDriversOfEachAccount(t *testing.T) {
 func TestUsageAllocatesNothingForEachSizeOfDriver(t *testing.T) {
 	allocations := func(sizes int) float64 {
 		n := statefixture.New()
-		n.Limit(&fsm.Quota{User: fsm.AnyUser, Running: 2})
-		n.Limit(&fsm.Quota{Queue: "default", Cores: 1})
+		n.SetQuota(&fsm.Quota{User: fsm.AnyUser, Running: 2})
+		n.SetQuota(&fsm.Quota{Queue: "default", Cores: 1})
 		for i := range sizes {
 			n.Apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", User: "ann", Cores: 1, MemMib: int64(1024 + i)})
 		}

@@ -12,9 +12,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// Privileged reports whether the Unix user name could read this node's files, because it is nodeUser or root, or
+// IsPrivileged reports whether the Unix user name could read this node's files, because it is nodeUser or root, or
 // another name for the user ID of root or of this process.
-func Privileged(name, nodeUser string) bool {
+func IsPrivileged(name, nodeUser string) bool {
 	if name == nodeUser || name == "root" {
 		return true
 	}

@@ -97,5 +97,5 @@ func cutOff(t *testing.T) failover {
 		MesosURL: "http://" + forward.Addr(), NodeArgs: []string{"--allow-unauthenticated"},
 		Place: func(i int) (string, []string) { return network.Addr(i), network.Command(i) },
 	})
-	return c.failover(network.Cut, network.Mend)
+	return c.failover(network.Cut, network.Reconnect)
 }

@@ -452,25 +452,25 @@ func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()
 	}
 
 	launch("good", executor.Command{Argv: []string{"sh", "-c", "echo done > " + file("good")}})
-	s.Reaches("good", mesos.TASK_FINISHED)
+	s.WaitState("good", mesos.TASK_FINISHED)
 	if b, _ := os.ReadFile(file("good")); string(b) != "done\n" {
 		t.Errorf("the task wrote %q", b)
 	}
 	launch("bad", executor.Command{Shell: "exit 3"})
-	if st := s.Reaches("bad", mesos.TASK_FAILED); st.GetMessage() != "Command exited with status 3" {
+	if st := s.WaitState("bad", mesos.TASK_FAILED); st.GetMessage() != "Command exited with status 3" {
 		t.Errorf("message of the failed task = %q, want 'Command exited with status 3'", st.GetMessage())
 	}
 	launch("endless", executor.Command{Shell: "echo $$ $PPID > " + file("pids") + "; exec sleep 10000"})
-	s.Reaches("endless", mesos.TASK_RUNNING)
+	s.WaitState("endless", mesos.TASK_RUNNING)
 	launch("victim", executor.Command{Shell: "exec sleep 10000"})
-	s.Reaches("victim", mesos.TASK_RUNNING)
+	s.WaitState("victim", mesos.TASK_RUNNING)
 	s.KillTask("victim", time.Second)
-	s.Reaches("victim", mesos.TASK_KILLED)
+	s.WaitState("victim", mesos.TASK_KILLED)
 
 	// One task ends while the agent is down, and one after it has returned.
 	for _, id := range []string{"during", "after"} {
 		launch(id, executor.Command{Shell: "while ! test -e " + file(id) + "; do sleep 0.05; done; touch " + file(id+"-ended")})
-		s.Reaches(id, mesos.TASK_RUNNING)
+		s.WaitState(id, mesos.TASK_RUNNING)
 	}
 	stopAgent()
 	assert.NoError(t, os.WriteFile(file("during"), nil, 0o600))
@@ -481,9 +481,9 @@ func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()
 		return ""
 	})
 	startAgent()
-	s.Reaches("during", mesos.TASK_FINISHED)
+	s.WaitState("during", mesos.TASK_FINISHED)
 	assert.NoError(t, os.WriteFile(file("after"), nil, 0o600))
-	s.Reaches("after", mesos.TASK_FINISHED)
+	s.WaitState("after", mesos.TASK_FINISHED)
 
 	var task, process int
 	eventually(t, "the pids", func() string {
@@ -497,7 +497,7 @@ func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()
 		return ""
 	})
 	assert.NoError(t, syscall.Kill(process, syscall.SIGKILL))
-	if st := s.Reaches("endless", mesos.TASK_FAILED); st.GetReason() != mesos.REASON_EXECUTOR_TERMINATED {
+	if st := s.WaitState("endless", mesos.TASK_FAILED); st.GetReason() != mesos.REASON_EXECUTOR_TERMINATED {
 		t.Errorf("update after the executor was killed = %v, want REASON_EXECUTOR_TERMINATED", st)
 	}
 	if f := s.Failure(); f.ExecutorID != "commands" || f.AgentID != s.Agent {
@@ -514,7 +514,7 @@ func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()
 	// old one until it has processed the last acknowledgement, and nothing tells a framework when that is.
 	executorID = "successor"
 	launch("last", executor.Command{Argv: []string{"true"}})
-	s.Reaches("last", mesos.TASK_FINISHED)
+	s.WaitState("last", mesos.TASK_FINISHED)
 	assert.NoError(t, s.Shutdown(context.Background(), executorID, s.Agent))
 	if f := s.Failure(); f.Status == nil || *f.Status != 0 {
 		t.Errorf("failure event after the shutdown = %+v, want exit status 0", f)

@@ -279,7 +279,7 @@ func TestDriversStartDuringAnUpgradeFromARealRelease(t *testing.T) {
 	r := startPluginRig(t, devcluster.Options{Binary: releasedBinary(t, "87dd0c1")})
 	upgrade := func(i int) {
 		assert.NoError(t, r.Kill(i))
-		r.Use(i, binary(t))
+		r.SetBinary(i, binary(t))
 		r.restart(t, i)
 	}
 	upgrade(0)

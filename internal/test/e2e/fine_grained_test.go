@@ -243,7 +243,7 @@ func TestRealFineGrainedJobsOutliveEachFault(t *testing.T) {
 
 	n.outlives(c, "a driver that hears no node", func() {
 		for i := range 3 {
-			assert.NoError(t, hosts.Lose(i, hosts.Gateway()))
+			assert.NoError(t, hosts.DropPackets(i, hosts.Gateway()))
 		}
 		time.Sleep(12 * time.Second) // its offers expire, and it gives up its connection
 		for i := range 3 {

@@ -92,11 +92,11 @@ func newCampaign(t *testing.T, seed uint64, with setup) *campaign {
 	t.Cleanup(forward.Close)
 	c := &campaign{t: t, net: net, mesos: mesos, program: program, began: time.Now(), machines: make([]machine, nodes+reserve)}
 	opts := devcluster.Options{
-		Binary: program, DataDir: dir, MesosURL: "http://" + forward.Addr(), Nodes: nodes, Reserve: reserve,
+		Binary: program, DataDir: dir, MesosURL: "http://" + forward.Addr(), Nodes: nodes, SpareNodes: reserve,
 		Place: func(k int) (string, []string) {
 			return net.Addr(k), slices.Concat(net.Command(k), []string{"env", clockEnv + "=" + c.clock(dir, k)}, fixture.SlowSyncs(with.syncDelay))
 		},
-		PropertiesFile: propertiesIn(dir), Awaiting: true,
+		PropertiesFile: propertiesIn(dir), AwaitMigration: true,
 	}
 	assert.NoError(t, writeProperties(dir, with.held))
 	if with.held { // not in t.TempDir, because env would take a path with SEED= for a variable
@@ -193,7 +193,7 @@ func (c *campaign) setMember(i int, member bool) {
 func (c *campaign) use(i int, program string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.cluster.Use(i, program)
+	c.cluster.SetBinary(i, program)
 }
 
 // join starts a node on a spare host, and adds it.

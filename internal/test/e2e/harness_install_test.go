@@ -35,7 +35,7 @@ func byTheDocuments(t *testing.T, opts devcluster.Options, trusted string) devcl
 		subnet := loopbackSubnet()
 		place = func(k int) (string, []string) { return fmt.Sprint(subnet, k+1), nil }
 	}
-	for k := range 3 + opts.Reserve {
+	for k := range 3 + opts.SpareNodes {
 		host, _ := place(k)
 		pairs = append(pairs, fmt.Sprintf("n%d=%s", k+1, host))
 	}

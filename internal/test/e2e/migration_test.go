@@ -286,7 +286,7 @@ func TestTheMigrateCommandImportsFromARealZooKeeper(t *testing.T) {
 		})
 	}
 
-	cl := start(t, devcluster.Options{MesosURL: "http://127.0.0.1:1", Awaiting: true, Conf: []string{
+	cl := start(t, devcluster.Options{MesosURL: "http://127.0.0.1:1", AwaitMigration: true, Conf: []string{
 		"spark.mesos.dispatcher.awaitMigration=true", "spark.mesos.executor.home=/opt/spark", "spark.mesos.dispatcher.queue.urgent=2.5",
 	}})
 	u := newUser(t)
@@ -508,7 +508,7 @@ func (m *migration) rollBack(t *testing.T) {
 	}
 	defer nowhere.Release()
 	for i := range m.cluster.nodes() {
-		m.cluster.UseMaster(i, "mesos://"+nowhere.Addr())
+		m.cluster.SetMaster(i, "mesos://"+nowhere.Addr())
 		m.cluster.restart(t, i)
 	}
 	touch(t, m.file("unwatched")) // it ends while neither dispatcher is connected
@@ -561,7 +561,9 @@ func (m *migration) awaitExit(t *testing.T, name string) {
 // startCluster starts nodes with empty data directories.
 func (m *migration) startCluster(t *testing.T, conf ...string) {
 	t.Helper()
-	m.cluster = start(t, devcluster.Options{MesosURL: m.old.mesos.URL(), Awaiting: true, Conf: append(conf, "spark.mesos.dispatcher.awaitMigration=true")})
+	m.cluster = start(t, devcluster.Options{
+		MesosURL: m.old.mesos.URL(), AwaitMigration: true, Conf: append(conf, "spark.mesos.dispatcher.awaitMigration=true"),
+	})
 	eventually(t, "a leader", func() string {
 		if _, err := m.cluster.Leader(t.Context()); err != nil {
 			return err.Error()

@@ -171,7 +171,9 @@ func TestRealPrometheusAlertsOnlyWhenSomethingIsWrong(t *testing.T) {
 	t.Parallel()
 	program := requirePrometheus(t, "prometheus")
 	// The fixture has no token, so it cannot tell when these nodes are ready.
-	c := start(t, byTheDocuments(t, devcluster.Options{DataDir: shortDir(t), NodeArgs: []string{"--auth-reads"}, Awaiting: true}, "127.0.0.0/8"))
+	c := start(t, byTheDocuments(t, devcluster.Options{
+		DataDir: shortDir(t), NodeArgs: []string{"--auth-reads"}, AwaitMigration: true,
+	}, "127.0.0.0/8"))
 	c.shell(t, "until ha-dispatcher cluster health; do sleep 0.1; done", true)
 	addr, u := c.monitor(t, program), c.user(t)
 	reader := newUser(t)

@@ -86,7 +86,7 @@ func (c *campaign) signal(i int, sig syscall.Signal) error {
 }
 
 func (c *campaign) cutOff(_ context.Context, victim int, _ *rand.Rand) (func() error, error) {
-	return func() error { return c.net.Mend(victim) }, c.net.Cut(victim)
+	return func() error { return c.net.Reconnect(victim) }, c.net.Cut(victim)
 }
 
 // way is the direction from one host to another.
@@ -95,7 +95,7 @@ type way struct{ from, to int }
 func (c *campaign) lose(ways ...way) (func() error, error) {
 	var errs []error
 	for _, w := range ways {
-		errs = append(errs, c.net.Lose(w.from, c.net.Addr(w.to)))
+		errs = append(errs, c.net.DropPackets(w.from, c.net.Addr(w.to)))
 	}
 	return func() error {
 		for _, w := range ways {
@@ -252,7 +252,7 @@ func (c *campaign) transfer(ctx context.Context, victim int, _ *rand.Rand) (func
 }
 
 func (c *campaign) cutFromMesos(_ context.Context, victim int, _ *rand.Rand) (func() error, error) {
-	return func() error { return c.net.Deliver(victim, c.net.Second()) }, c.net.Lose(victim, c.net.Second())
+	return func() error { return c.net.Deliver(victim, c.net.Second()) }, c.net.DropPackets(victim, c.net.Second())
 }
 
 func (c *campaign) stopMaster(ctx context.Context, _ int, _ *rand.Rand) (func() error, error) {

@@ -215,7 +215,7 @@ func TestRoutesRevealOnlyWhatTheTableSays(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			args := append(withTokens(t), "--pprof", fmt.Sprint("--auth-reads=", anonymous == everyone))
-			s := plantMarkers(t, start(t, devcluster.Options{Nodes: 1, NodeArgs: args, Awaiting: true}))
+			s := plantMarkers(t, start(t, devcluster.Options{Nodes: 1, NodeArgs: args, AwaitMigration: true}))
 			s.tokens[anonymous] = ""
 			s.checkSearches(t)
 			// Changes come last, because they destroy what the reads look for.

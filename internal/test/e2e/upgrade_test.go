@@ -31,7 +31,7 @@ func (c *cluster) release(t *testing.T, i int, program string) {
 	t.Helper()
 	to := filepath.Join(c.dir, "bin", c.Info().Nodes[i].ID)
 	c.shell(t, "mkdir -p "+filepath.Dir(to)+"; install "+program+" "+to, true)
-	c.Use(i, to)
+	c.SetBinary(i, to)
 }
 
 // Nodes are upgraded one after another, following the runbook, and one of them
@@ -293,7 +293,9 @@ func runScript(t *testing.T, name, commandLine, nodes string, run func(context.C
 	assert.NoError(t, os.Mkdir(bin, 0o755))
 	assert.NoError(t, os.Symlink(commandLine, filepath.Join(bin, "ha-dispatcher")))
 	env := []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "GORACE=" + os.Getenv("GORACE")}
-	opts := devcluster.Options{Binary: nodes, Nodes: 1, Reserve: 1, Agents: 1, Attributes: "rack:a", Conf: []string{"spark.mesos.dispatcher.queue.etl=5"}}
+	opts := devcluster.Options{
+		Binary: nodes, Nodes: 1, SpareNodes: 1, Agents: 1, Attributes: "rack:a", Conf: []string{"spark.mesos.dispatcher.queue.etl=5"},
+	}
 	if strings.HasSuffix(name, "tokens") {
 		opts.NodeArgs = withTokens(t)
 		env = append(env, "HA_DISPATCHER_TOKEN_FILE="+opts.NodeArgs[1])

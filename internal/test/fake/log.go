@@ -156,10 +156,10 @@ func (*Log) RunWhileLeader(ctx context.Context, lead func(context.Context, uint6
 	return ctx.Err()
 }
 
-// Unnoticed runs change against a copy of the state, and then restores the real state from that copy. Readers of the
+// WithoutFeed runs change against a copy of the state, and then restores the real state from that copy. Readers of the
 // feed thus miss the individual changes, as after the installation of a snapshot. Unnoticed must run in a synctest
 // bubble, because it waits until the readers are idle before and after.
-func (l *Log) Unnoticed(change func()) {
+func (l *Log) WithoutFeed(change func()) {
 	synctest.Wait()
 	defer synctest.Wait()
 	l.mu.Lock()

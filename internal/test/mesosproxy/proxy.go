@@ -113,7 +113,7 @@ func (p *Proxy) copy(from, to net.Conn) {
 }
 
 // waitUntilOpen blocks while the mode is Silent. It returns true once the data that was read from c may be forwarded,
-// and false if c must be closed instead. n is the number of bytes read; if there are any, c counts toward HeldBack
+// and false if c must be closed instead. n is the number of bytes read; if there are any, c counts toward DelayedConns
 // during the wait.
 func (p *Proxy) waitUntilOpen(c net.Conn, n int) bool {
 	for counted := false; ; {
@@ -186,8 +186,8 @@ func (p *Proxy) Close() {
 	p.wg.Wait()
 }
 
-// HeldBack returns how many connections have delayed data.
-func (p *Proxy) HeldBack() int {
+// DelayedConns returns how many connections have delayed data.
+func (p *Proxy) DelayedConns() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.held

@@ -34,9 +34,9 @@ func (h *Host) replaceDisk() {
 	h.world.whileQuiescent(func() { h.world.must(h.Disk.Replace()) })
 }
 
-// CopyLog copies a file of the node's log. rollBack overwrites the file with that copy, as an operator might by
+// SaveLogCopy copies a file of the node's log. rollBack overwrites the file with that copy, as an operator might by
 // mistake. Call it only while the node is stopped.
-func (h *Host) CopyLog(file string) (rollBack func()) {
+func (h *Host) SaveLogCopy(file string) (rollBack func()) {
 	data, err := os.ReadFile(filepath.Join(h.DataDir(), file))
 	h.world.must(err)
 	return func() {

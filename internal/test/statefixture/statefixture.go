@@ -51,9 +51,9 @@ func (n *Node) Launch(id string, state fsm.TaskState) {
 	}
 }
 
-// In submits a driver, applies the commands that bring it to the given state, and returns its ID. For a state that has
+// SubmitInState submits a driver, applies the commands that bring it to the given state, and returns its ID. For a state that has
 // no case below, the driver stays queued.
-func (n *Node) In(state fsm.DriverState) string {
+func (n *Node) SubmitInState(state fsm.DriverState) string {
 	id := n.Apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{
 		IdPrefix: "d-", Name: string(state), Supervise: state == fsm.DriverRetrying,
 	}).DriverId
@@ -76,8 +76,8 @@ func (n *Node) In(state fsm.DriverState) string {
 	return id
 }
 
-// Limit sets a quota.
-func (n *Node) Limit(q *fsm.Quota) { n.Apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: q}) }
+// SetQuota sets a quota.
+func (n *Node) SetQuota(q *fsm.Quota) { n.Apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: q}) }
 
 // Queue submits count drivers that need one core and 1 GiB each, and returns their IDs.
 func (n *Node) Queue(count int, queue, user string) (ids []string) {

@@ -145,8 +145,8 @@ func (f *Framework) AwaitOffer(cpus float64) {
 	}
 }
 
-// Forget drops all offers received so far. Call it when they have become invalid, as after the restart of an agent.
-func (f *Framework) Forget() { f.offers = nil }
+// DropOffers drops all offers received so far. Call it when they have become invalid, as after the restart of an agent.
+func (f *Framework) DropOffers() { f.offers = nil }
 
 // minimalResources returns the resources of a test's task or executor.
 func minimalResources() []mesos.Resource {
@@ -173,9 +173,9 @@ func JSON(v any) []byte {
 	return b
 }
 
-// States waits until the task has passed through exactly the states in want, in order, and returns its last status.
+// WaitStates waits until the task has passed through exactly the states in want, in order, and returns its last status.
 // Retransmitted updates are ignored.
-func (f *Framework) States(id string, want ...mesos.TaskState) (st mesos.TaskStatus) {
+func (f *Framework) WaitStates(id string, want ...mesos.TaskState) (st mesos.TaskStatus) {
 	f.t.Helper()
 	for len(want) > 0 {
 		previous := f.last[id].UUID
@@ -192,9 +192,9 @@ func (f *Framework) States(id string, want ...mesos.TaskState) (st mesos.TaskSta
 	return st
 }
 
-// Reaches waits until the task is in the state want, and returns its status. It fails the test if the task enters any
+// WaitState waits until the task is in the state want, and returns its status. It fails the test if the task enters any
 // other state than starting, running or killing.
-func (f *Framework) Reaches(id string, want mesos.TaskState) mesos.TaskStatus {
+func (f *Framework) WaitState(id string, want mesos.TaskState) mesos.TaskStatus {
 	f.t.Helper()
 	for {
 		st, seen := f.last[id]

@@ -29,7 +29,8 @@ func TestRealServerKeepsItsDataOverACrash(t *testing.T) {
 	}
 	write("/a")
 	server.Kill()
-	if _, err := zkconn.Dial(t.Context(), zkconn.Config{Servers: []string{server.Addr()}, Wait: 50 * time.Millisecond}); !errors.Is(err, zkconn.ErrUnreachable) {
+	impatient := zkconn.Config{Servers: []string{server.Addr()}, DialTimeout: 50 * time.Millisecond}
+	if _, err := zkconn.Dial(t.Context(), impatient); !errors.Is(err, zkconn.ErrUnreachable) {
 		t.Errorf("a killed server: %v", err)
 	}
 	if err := server.Restart(t.Context()); err != nil {

@@ -109,10 +109,10 @@ func ErrorText(body io.Reader) string {
 	return strings.Join(strings.Fields(strings.ToValidUTF8(string(raw), "?")), " ")
 }
 
-// BarsPrincipal reports whether a 403 with this text means that the principal is not authorized. Mesos
+// IsAuthorizationDenial reports whether a 403 with this text means that the principal is not authorized. Mesos
 // sends no text when an authorizer denies a request. Proxies and the Mesos in 'ha-dispatcher dev' also
 // return 403 for other reasons, such as a host name that is not allowed.
-func BarsPrincipal(text string) bool {
+func IsAuthorizationDenial(text string) bool {
 	lower := strings.ToLower(text)
 	return text == "" || strings.Contains(lower, "principal") || strings.Contains(lower, "authoriz")
 }

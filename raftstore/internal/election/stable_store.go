@@ -36,7 +36,7 @@ func (s StableStore) Set(key, val []byte) error {
 // is saved too, and the others see it in stageSaving for the duration of the write.
 func (s StableStore) SetUint64(key []byte, value uint64) error {
 	c, write := s.Coordinator, func() error { return s.StableStore.SetUint64(key, value) }
-	if !storage.NeedsWrite(key) {
+	if !storage.IsDurableKey(key) {
 		return write()
 	}
 	if s.IsNewTerm(key, value) {

@@ -83,9 +83,9 @@ func (c *Coordinator) slowest() latency {
 	return worst
 }
 
-// MuchSlower reports whether a disk with the sync time sync is too slow for a leader, given that one with the sync time
+// IsMuchSlower reports whether a disk with the sync time sync is too slow for a leader, given that one with the sync time
 // other is available.
-func MuchSlower(sync, other time.Duration) bool { return sync > slowSync && sync > 4*other }
+func IsMuchSlower(sync, other time.Duration) bool { return sync > slowSync && sync > 4*other }
 
 // Timeout returns the current election timeout. It is never shorter than Config.ElectionTimeout.
 func (c *Coordinator) Timeout() time.Duration {

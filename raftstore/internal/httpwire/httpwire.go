@@ -100,9 +100,9 @@ func CheckRouteName(name string) error {
 // The outcomes, which say what has become of the command in one request. They appear in the OutcomeHeader and in a
 // Class.
 const (
-	Executed    = "executed"
-	NotExecuted = "not executed"
-	Unknown     = "unknown"
+	Executed      = "executed"
+	NotExecuted   = "not executed"
+	MaybeExecuted = "unknown"
 )
 
 // Class is a class of failures. It determines the HTTP status, the outcome of the command, and the code by which
@@ -122,15 +122,15 @@ var (
 	NotFound        = Class{http.StatusNotFound, NotExecuted, "invalid-request"}
 	WrongMethod     = Class{http.StatusMethodNotAllowed, NotExecuted, "invalid-request"}
 	RequestTimeout  = Class{http.StatusRequestTimeout, NotExecuted, "unavailable"} // the request did not arrive in time
-	KeyForgotten    = Class{http.StatusConflict, Unknown, "key-forgotten"}         // an earlier attempt may have been executed
+	KeyForgotten    = Class{http.StatusConflict, MaybeExecuted, "key-forgotten"}   // an earlier attempt may have been executed
 	TooFarBehind    = Class{http.StatusGone, NotExecuted, "too-far-behind"}
 	TooLarge        = Class{http.StatusRequestEntityTooLarge, NotExecuted, "too-large"}
 	Rejected        = Class{http.StatusUnprocessableEntity, Executed, "rejected"} // apply has returned an error
 	ResultLost      = Class{http.StatusInternalServerError, Executed, "result-lost"}
-	Internal        = Class{http.StatusInternalServerError, Unknown, "internal"}
+	Internal        = Class{http.StatusInternalServerError, MaybeExecuted, "internal"}
 	Unsupported     = Class{http.StatusNotImplemented, NotExecuted, "unsupported"}
 	Unavailable     = Class{http.StatusServiceUnavailable, NotExecuted, "unavailable"}
-	OutcomeUnknown  = Class{http.StatusGatewayTimeout, Unknown, "unknown"}
+	OutcomeUnknown  = Class{http.StatusGatewayTimeout, MaybeExecuted, "unknown"}
 )
 
 // ClassOf returns the class for an error of a node, other than a *raftstore.CommandError. An error may match several

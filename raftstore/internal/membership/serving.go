@@ -18,12 +18,12 @@ import (
 )
 
 // Winning an election is not enough for a leader to serve. A recovery may have replaced its cluster (replaced.go), or
-// the cluster may have been bootstrapped by accident (foreign_calls.go). This file combines those checks into MayServe,
+// the cluster may have been bootstrapped by accident (foreign_calls.go). This file combines those checks into CheckMayServe,
 // and runs the two goroutines that keep their inputs current: watchServingState in memory, and persistLoop on disk.
 
 // servingState holds the inputs and the latest result of the decision whether this node's cluster may serve.
 type servingState struct {
-	// clearedAt lets MayServe skip mu for each command. It is nil if the latest update has found that the node may not
+	// clearedAt lets CheckMayServe skip mu for each command. It is nil if the latest update has found that the node may not
 	// serve. Otherwise, it is when a leader was last seen, and the result holds for as long as no outage can have
 	// followed.
 	clearedAt atomic.Pointer[instant]
@@ -56,12 +56,12 @@ func (s *servingState) wake() {
 const (
 	observeInterval    = time.Second          // the longest time between two passes of watchServingState
 	savesPerSync       = 4                    // saves of the service history per observeInterval, while a member is missing
-	listenPollInterval = 5 * time.Millisecond // how often a waiting MayServe checks again
+	listenPollInterval = 5 * time.Millisecond // how often a waiting CheckMayServe checks again
 )
 
-// MayServe returns nil if this node may act as the leader, or else an error that wraps errs.ErrNoLeader. After an
+// CheckMayServe returns nil if this node may act as the leader, or else an error that wraps errs.ErrNoLeader. After an
 // outage or a restart, it first waits briefly, so that a recovered node can announce itself.
-func (m *Manager) MayServe(ctx context.Context) error {
+func (m *Manager) CheckMayServe(ctx context.Context) error {
 	if seen := m.serving.clearedAt.Load(); seen != nil && seen.within(m.serving.service.outageAfter) {
 		return nil
 	}
@@ -79,9 +79,9 @@ func (m *Manager) MayServe(ctx context.Context) error {
 	}
 }
 
-// AwaitMayServe waits until MayServe succeeds. It returns false if ctx ends first.
+// AwaitMayServe waits until CheckMayServe succeeds. It returns false if ctx ends first.
 func (m *Manager) AwaitMayServe(ctx context.Context) bool {
-	for m.MayServe(ctx) != nil {
+	for m.CheckMayServe(ctx) != nil {
 		if !retry.Sleep(ctx, maintainInterval) {
 			return false
 		}

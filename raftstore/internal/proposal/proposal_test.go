@@ -220,7 +220,7 @@ func TestTwoGrowingGroupsDoNotShareABatch(t *testing.T) {
 func TestAGroupThatHasBecomeEmptyIsNotSent(t *testing.T) {
 	q, flights := recordingQueue()
 	q.Add(group(""))
-	_, inFlight := q.Load()
+	_, inFlight := q.Stats()
 	if len(*flights) != 0 {
 		t.Errorf("the batches sent: got %v, want none", *flights)
 	}

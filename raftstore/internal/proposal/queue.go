@@ -249,8 +249,8 @@ func (q *Queue) unlock() {
 	q.mu.Unlock()
 }
 
-// Load returns how many commands are waiting, and how many batches are in flight.
-func (q *Queue) Load() (waiting, inFlight int) {
+// Stats returns how many commands are waiting, and how many batches are in flight.
+func (q *Queue) Stats() (waiting, inFlight int) {
 	q.mu.Lock()
 	defer q.unlock()
 	for _, b := range q.batches {

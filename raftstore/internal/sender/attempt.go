@@ -87,9 +87,9 @@ func (d *delivery) giveUp(err, last error) (stop error) {
 	d.sender.mu.Lock()
 	defer d.sender.mu.Unlock()
 	for _, c := range d.pending {
-		c.Refused = refused && !c.MaybeExecuted
+		c.Rejected = refused && !c.MaybeExecuted
 		c.fail(err)
-		if !c.Refused {
+		if !c.Rejected {
 			stop = c.Err
 		}
 	}

@@ -127,8 +127,8 @@ type Command struct {
 	// Response is the state machine's encoded typed.Response, unless Err is set.
 	Response []byte
 	Err      error
-	// Refused means that the leader has rejected just this command, so the caller may go on with later ones.
-	Refused bool
+	// Rejected means that the leader has rejected just this command, so the caller may go on with later ones.
+	Rejected bool
 	// MaybeExecuted means that the command was in an attempt whose outcome is unknown.
 	MaybeExecuted bool
 

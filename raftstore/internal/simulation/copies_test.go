@@ -33,7 +33,7 @@ func startFromACopy(t *testing.T, store raftstore.LogStore, file string, missing
 		w.AwaitHealthy()
 		leader, victim := w.LeadingHost(), w.Follower()
 		startBehind := w.Stop(sim.Kill, w.Others(leader, victim)...)
-		goBack := victim.CopyLog(file)
+		goBack := victim.SaveLogCopy(file)
 		for range missing {
 			w.CheckServing(sim.ServeTimeout, leader)
 		}

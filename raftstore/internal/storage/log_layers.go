@@ -46,8 +46,8 @@ func (d *Dir) lowerLayers(name string, store closableLog) *LogFiles {
 		files.needed.addTail(files.Log.path)
 	}
 	if name != format1Log {
-		files.Unchecked = &encryptedLog{LogStore: store, keys: d.Keys}
-		files.Log.LogStore, files.Log.checksumsRequired = files.Unchecked, true
+		files.Encrypted = &encryptedLog{LogStore: store, keys: d.Keys}
+		files.Log.LogStore, files.Log.checksumsRequired = files.Encrypted, true
 	}
 	return files
 }

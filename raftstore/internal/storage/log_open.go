@@ -37,7 +37,7 @@ var logPaths = map[LogKind]string{WAL: "wal", Bolt: "log.db"}
 // LogFiles is the open log, without the layers that only a running node needs, together with the stable store.
 type LogFiles struct {
 	Log       *ChecksumLog
-	Unchecked *encryptedLog // the layer beneath Log; nil in directory format 1
+	Encrypted *encryptedLog // the layer beneath Log; nil in directory format 1
 	Stable    *StableStore  // the term and the vote
 	closeLog  func() error
 	needed    *neededFiles // the files that the next start must find
@@ -159,7 +159,7 @@ func (d *Dir) reopenWritable(readOnly *LogFiles, want LogKind, log *slog.Logger)
 	switch {
 	case d.meta.Log != want:
 		return d.convert(files, want, log)
-	case readOnly.Unchecked.needsReencryption.Load():
+	case readOnly.Encrypted.needsReencryption.Load():
 		return d.reencrypt(files, log)
 	}
 	return d.syncDirOrClose(files)

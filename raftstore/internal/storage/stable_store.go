@@ -100,8 +100,8 @@ func (s *StableStore) SaveCampaign(term uint64, self []byte) error {
 	return s.write(r)
 }
 
-// NeedsWrite reports whether StableStore.SetUint64 writes to the disk for this key.
-func NeedsWrite(key []byte) bool { return string(key) != keyVoteTerm }
+// IsDurableKey reports whether StableStore.SetUint64 writes to the disk for this key.
+func IsDurableKey(key []byte) bool { return string(key) != keyVoteTerm }
 
 // HasVote reports whether the vote that Set would save is on the disk already.
 func (s *StableStore) HasVote(key, candidate []byte) bool {

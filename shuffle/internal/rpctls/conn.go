@@ -11,9 +11,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/auth"
 )
 
-// FirstByte begins every TLS connection: it is the type of a handshake record. Without TLS, the first byte is the most
+// HandshakeRecordType begins every TLS connection: it is the type of a handshake record. Without TLS, the first byte is the most
 // significant one of a frame's 64-bit length, which is zero.
-const FirstByte = 0x16
+const HandshakeRecordType = 0x16
 
 // Conn is a TLS connection that combines the records of each Write, and that can apply Spark's own encryption below
 // TLS. One goroutine may write while another reads.
@@ -22,10 +22,10 @@ type Conn struct {
 	socket *socket
 }
 
-// Server returns the service's side of a TLS connection. The caller must already have read FirstByte from nc, and
+// Server returns the service's side of a TLS connection. The caller must already have read HandshakeRecordType from nc, and
 // Server replays that byte for the handshake.
 func Server(nc net.Conn, cfg *tls.Config) *Conn {
-	s := &socket{Conn: nc, in: io.MultiReader(bytes.NewReader([]byte{FirstByte}), nc)}
+	s := &socket{Conn: nc, in: io.MultiReader(bytes.NewReader([]byte{HandshakeRecordType}), nc)}
 	return &Conn{tls.Server(s, cfg), s}
 }
 
@@ -62,7 +62,7 @@ var batchBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 // socket is the net.Conn below crypto/tls, which reads and writes TLS records through it.
 type socket struct {
 	net.Conn
-	in      io.Reader    // Conn, with FirstByte replayed or decryption added where necessary
+	in      io.Reader    // Conn, with HandshakeRecordType replayed or decryption added where necessary
 	channel auth.Channel // encrypts outgoing records; nil if they are sent as they are
 
 	mu    sync.Mutex    // guards batch and serializes sends, because crypto/tls may also write during a Read

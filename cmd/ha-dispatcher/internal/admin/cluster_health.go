@@ -68,7 +68,7 @@ func reportHealth(ctx context.Context, cl *client.Client, asJSON bool) error {
 		}
 	}
 	// A node of an earlier release calls a restarted member healthy before it has polled that member.
-	if node.ViewOf(cluster).AwaitSecondOpinion(ctx) {
+	if node.ViewOf(cluster).AwaitRecheck(ctx) {
 		if cluster, err = cl.Cluster(ctx); err != nil {
 			return err
 		}

@@ -27,7 +27,7 @@ import (
 )
 
 func TestABackupReplacesOnlyABackup(t *testing.T) {
-	for _, from := range []string{"--server=" + clitest.FewDrivers(t), "--offline=" + t.TempDir()} {
+	for _, from := range []string{"--server=" + clitest.StartFakeNode(t), "--offline=" + t.TempDir()} {
 		code, out := command(t, "cluster", "snapshot", "save", from, clitest.File(t, "x.conf", "node-id = n1\n"))
 		if code != cli.ExitUsage || !strings.Contains(out, "is not a backup") {
 			t.Errorf("%s: got exit code %d, want %d with %q:\n%s", from, code, cli.ExitUsage, "is not a backup", out)

@@ -119,9 +119,9 @@ func (f *ClientFlags) recordRepeated() {
 // Repeated reports whether a server has recognized one of the command's requests as a repetition.
 func (f *ClientFlags) Repeated() bool { return f.repeated }
 
-// Patient reports whether a command that waits for a driver should retry through an outage of any length. It should
+// RetriesForever reports whether a command that waits for a driver should retry through an outage of any length. It should
 // unless the user has set --timeout.
-func (f *ClientFlags) Patient() bool { return !f.Flags.Changed("timeout") }
+func (f *ClientFlags) RetriesForever() bool { return !f.Flags.Changed("timeout") }
 
 // NewClient is like client.New, but reports an invalid configuration as a usage error.
 func NewClient(cfg client.Config) (*client.Client, error) {

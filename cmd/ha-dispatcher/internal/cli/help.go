@@ -66,15 +66,15 @@ func describeCompletion(c *cobra.Command) {
 // lines keep their line breaks.
 func Description(c *cobra.Command) string { return cmp.Or(c.Long, c.Short+".") }
 
-// DoesSomething reports whether c does more than list its subcommands. Runnable alone cannot tell, because enforceUsage
+// HasOwnAction reports whether c does more than list its subcommands. Runnable alone cannot tell, because enforceUsage
 // makes every command runnable.
-func DoesSomething(c *cobra.Command) bool {
+func HasOwnAction(c *cobra.Command) bool {
 	return c.Runnable() && (!c.HasSubCommands() || !c.DisableFlagsInUseLine)
 }
 
 // UsageLines returns the forms in which a command can be called.
 func UsageLines(c *cobra.Command) (lines []string) {
-	if DoesSomething(c) {
+	if HasOwnAction(c) {
 		lines = append(lines, c.UseLine())
 	}
 	if c.HasAvailableSubCommands() {

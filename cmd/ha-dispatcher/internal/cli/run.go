@@ -98,7 +98,7 @@ func PassesArguments(c *cobra.Command) { annotateCommand(c, passesArgumentsKey) 
 // unknown subcommand would only print the help.
 func enforceUsage(c *cobra.Command) {
 	if c.HasSubCommands() && c.RunE == nil {
-		// c only groups its subcommands. DoesSomething recognizes that by DisableFlagsInUseLine.
+		// c only groups its subcommands. HasOwnAction recognizes that by DisableFlagsInUseLine.
 		c.Args = cobra.ArbitraryArgs
 		c.DisableFlagsInUseLine = true
 		c.RunE = func(c *cobra.Command, args []string) error {

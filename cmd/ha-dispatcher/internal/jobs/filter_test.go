@@ -78,7 +78,7 @@ func TestFiltersAlsoWorkAgainstAnOlderNode(t *testing.T) {
 // Commands that change drivers take several, and ask before they change those that flags select.
 func TestChangingDriversSelectedByFlagsNeedsConfirmation(t *testing.T) {
 	ended := time.Now()
-	url := clitest.FewDrivers(t, api.Summary{ID: "driver-3", Name: "etl", State: "RUNNING"},
+	url := clitest.StartFakeNode(t, api.Summary{ID: "driver-3", Name: "etl", State: "RUNNING"},
 		api.Summary{ID: "driver-2", Name: "etl", State: "FAILED", FinishedAt: &ended},
 		api.Summary{ID: "driver-1", Name: "etl", State: "FAILED", FinishedAt: &ended})
 	defer func(old *os.File) { os.Stdin = old }(os.Stdin)

@@ -15,7 +15,7 @@ import (
 // A name or the beginning of an id stands for a driver, but never for one of several.
 func TestDriversAreFoundByNameOrIDPrefix(t *testing.T) {
 	ended := time.Now()
-	url := clitest.FewDrivers(t, api.Summary{ID: "driver-11", Name: "etl", State: "RUNNING"},
+	url := clitest.StartFakeNode(t, api.Summary{ID: "driver-11", Name: "etl", State: "RUNNING"},
 		api.Summary{ID: "driver-12", Name: "report", State: "RUNNING"},
 		api.Summary{ID: "driver-1", Name: "old", State: "FINISHED", FinishedAt: &ended}, api.Summary{ID: "other", Name: "driver-x", State: "RUNNING"})
 	for line, want := range map[string]string{
@@ -43,7 +43,7 @@ func TestDriversAreFoundByNameOrIDPrefix(t *testing.T) {
 
 // Wherever a driver is expected, the latest of a name can be meant, but never one without a name.
 func TestLatestSelectsTheNewestDriverWithAName(t *testing.T) {
-	url := clitest.FewDrivers(t, api.Summary{ID: "driver-3", Name: "etl-eu", State: "RUNNING"},
+	url := clitest.StartFakeNode(t, api.Summary{ID: "driver-3", Name: "etl-eu", State: "RUNNING"},
 		api.Summary{ID: "driver-2", Name: "etl", State: "RUNNING"},
 		api.Summary{ID: "driver-1", Name: "etl", State: "RUNNING"})
 	for verb, want := range map[string]string{
@@ -90,7 +90,7 @@ func TestStatesAreColoredOnlyOnATerminal(t *testing.T) {
 
 func TestTheNameOfAScheduleWithItsHyphenMeansOnlyItsRuns(t *testing.T) {
 	at := new(time.Now())
-	url := clitest.FewDrivers(t, api.Summary{ID: "driver-20261217093000-0004"},
+	url := clitest.StartFakeNode(t, api.Summary{ID: "driver-20261217093000-0004"},
 		api.Summary{ID: "driver-20261217093000-0003", ScheduledFor: at}, // a resubmitted run of a deleted schedule
 		api.Summary{ID: "nightly-eu-20261217T020000Z-0002", Schedule: "nightly-eu", ScheduledFor: at},
 		api.Summary{ID: "nightly-20261217T020000Z-0001", Schedule: "nightly", ScheduledFor: at})
@@ -102,7 +102,7 @@ func TestTheNameOfAScheduleWithItsHyphenMeansOnlyItsRuns(t *testing.T) {
 }
 
 func TestACauseCanBeCopiedFromTheGroupedList(t *testing.T) {
-	url := clitest.FewDrivers(t, api.Summary{ID: "a", Cause: "exited with status 3", ResubmittedAs: "d"},
+	url := clitest.StartFakeNode(t, api.Summary{ID: "a", Cause: "exited with status 3", ResubmittedAs: "d"},
 		api.Summary{ID: "b", Cause: "full"}, api.Summary{ID: "c", Cause: "full …"})
 	for cause, want := range map[string]string{
 		"exited with status 3": "a", "exited with status 3  1": "a", "exited with status 3 1": "a", "exited with status 4": "",

@@ -32,7 +32,7 @@ func TestASuccessfulResubmissionRunsAgainUnlessTheCommandIsARepetition(t *testin
 		if c.original != "" {
 			drivers = append(drivers, api.Summary{ID: first, Name: c.original, State: "FINISHED", FinishedAt: &now, ResubmittedAs: second})
 		}
-		code, out := command(t, strings.Fields("resubmit --yes --search job --server "+clitest.FewDrivers(t, drivers...)+" "+c.flags)...)
+		code, out := command(t, strings.Fields("resubmit --yes --search job --server "+clitest.StartFakeNode(t, drivers...)+" "+c.flags)...)
 		if code != cli.ExitOK || strings.Contains(out, "again-"+second) != c.runs || strings.Contains(out, "again-"+first) {
 			t.Errorf("%s: exit code %d, want a run: %t\n%s", what, code, c.runs, out)
 		}

@@ -156,7 +156,7 @@ func TestSubmissionsAreSentInSparksSyntax(t *testing.T) {
 }
 
 func TestReplaceNeedsAName(t *testing.T) {
-	code, out := command(t, "submit", "--server", clitest.FewDrivers(t), "--replace", "--command", "true")
+	code, out := command(t, "submit", "--server", clitest.StartFakeNode(t), "--replace", "--command", "true")
 	if code != cli.ExitUsage || !strings.Contains(out, "--replace needs --name") {
 		t.Errorf("exit code %d, want %d and a request for --name\n%s", code, cli.ExitUsage, out)
 	}

@@ -107,7 +107,7 @@ func (f *waitFlags) await(ctx context.Context, c *client.Client, cf *cli.ClientF
 	interrupted := false
 	if f.follow {
 		fmt.Fprintln(os.Stderr, id)
-		output := &outputFollower{id: id, out: os.Stdout, retryForever: cf.Patient()}
+		output := &outputFollower{id: id, out: os.Stdout, retryForever: cf.RetriesForever()}
 		if f.stderr {
 			output.errOut = os.Stderr
 		}

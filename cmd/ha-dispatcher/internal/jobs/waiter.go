@@ -33,7 +33,7 @@ type waiter struct {
 
 // newWaiter returns a waiter that prints progress to standard error, unless --json is set.
 func newWaiter(c *client.Client, cf *cli.ClientFlags) *waiter {
-	w := &waiter{client: c, retryForever: cf.Patient(), progress: progressPrinter{out: os.Stderr}}
+	w := &waiter{client: c, retryForever: cf.RetriesForever(), progress: progressPrinter{out: os.Stderr}}
 	if cf.JSON {
 		w.progress.out = io.Discard
 	}

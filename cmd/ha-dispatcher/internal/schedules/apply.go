@@ -152,7 +152,7 @@ func checkReferences(ctx context.Context, cl *client.Client, schedules []schedul
 			continue
 		}
 		lists := append(slices.Sorted(maps.Values(s.Submission.SparkProperties)), s.Submission.AppResource)
-		refs, _ := uploadref.In(lists...) // diffSchedules has had the server validate the references
+		refs, _ := uploadref.ParseLists(lists...) // diffSchedules has had the server validate the references
 		for _, r := range refs {
 			own, err := uploaded()
 			if err != nil {

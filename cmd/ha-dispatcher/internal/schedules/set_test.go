@@ -70,7 +70,7 @@ func TestTheHelpOfSetListsEveryPlaceholder(t *testing.T) {
 }
 
 func TestSwallowedFlagsOfASchedulesDriverGetAWarning(t *testing.T) {
-	url := clitest.FewDrivers(t)
+	url := clitest.StartFakeNode(t)
 	for _, verb := range []string{"set", "update"} {
 		code, out := command(t, "schedule", verb, "x", "--server", url, "--cron", "@daily",
 			"--", "--queue", "--supervise", "--command", "true")

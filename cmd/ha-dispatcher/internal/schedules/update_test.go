@@ -52,7 +52,7 @@ func TestUpdateSendsOnlyWhatItIsGiven(t *testing.T) {
 }
 
 func TestAnEmptyValueDoesNotSilentlyResetASchedule(t *testing.T) {
-	url := clitest.FewDrivers(t)
+	url := clitest.StartFakeNode(t)
 	for _, flag := range []string{"--timezone", "--overlap"} {
 		for _, args := range [][]string{{flag, ""}, {"--", flag + "="}} {
 			code, out := command(t, append([]string{"schedule", "update", "x", "--server", url}, args...)...)

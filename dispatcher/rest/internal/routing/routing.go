@@ -76,9 +76,9 @@ type Task struct {
 	Ended   bool         // the task writes no more output
 }
 
-// Unreadable returns the *Error for a read of the task's output that has failed with err. Its status is 410 if the
+// ReadError returns the *Error for a read of the task's output that has failed with err. Its status is 410 if the
 // output is gone for good, and 504 if a later read may work.
-func (t Task) Unreadable(err error) error {
+func (t Task) ReadError(err error) error {
 	what := t.Output.Name + " of " + t.Name
 	if t.Ended && errors.Is(err, dispatcher.ErrNoOutput) {
 		return &Error{Status: http.StatusGone, Message: "There is no " + what + " any more: " + err.Error() +

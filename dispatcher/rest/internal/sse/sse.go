@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// Batch is how many changes are read and written at a time.
-	Batch = 256
+	// BatchSize is how many changes are read and written at a time.
+	BatchSize = 256
 	// catchUpTimeout is how long a reader that comes from a node ahead of this one waits for this node to catch up.
 	// After that, its stream is reset.
 	catchUpTimeout = 10 * time.Second
@@ -116,7 +116,7 @@ func (st *Stream) Run(ctx context.Context) error {
 	}
 	var catchUpDeadline <-chan time.Time // non-nil while waiting for this node to catch up with the reader
 	for {
-		changes, lost, wake := st.Feed.Since(st.Next, Batch)
+		changes, lost, wake := st.Feed.Since(st.Next, BatchSize)
 		// The feed lacks the reader's position either because it has dropped it, or because it has yet to reach it.
 		readerAhead := lost && st.Next > st.Feed.Next()
 		switch {
@@ -140,7 +140,7 @@ func (st *Stream) Run(ctx context.Context) error {
 			// There may be more changes even if wake doesn't fire, so read again after a pause. After a full batch, the
 			// reader is still behind, and there is no pause.
 			var pause time.Duration
-			if st.Pause != nil && len(changes) < Batch {
+			if st.Pause != nil && len(changes) < BatchSize {
 				pause = st.Pause()
 			}
 			wake, paused = nil, time.After(pause)
@@ -237,9 +237,9 @@ func Encode(name string, event any) []byte {
 // sharedChanges is how many changes a Shared remembers. It matches the length of fsm.Feed.
 const sharedChanges = 4096
 
-// Shared caches the encodings of the latest changes, so that each is encoded once for all readers. The zero value is
+// EncodeCache caches the encodings of the latest changes, so that each is encoded once for all readers. The zero value is
 // ready for concurrent use.
-type Shared[T any] struct {
+type EncodeCache[T any] struct {
 	mu     sync.Mutex                      // guards latest, but is not held while a change is encoded
 	latest [sharedChanges]*sharedChange[T] // a ring, indexed by the change's number
 }
@@ -253,7 +253,7 @@ type sharedChange[T any] struct {
 
 // Get returns the result of encode for c, and calls encode only if that result is not cached. Other readers share the
 // result, so the caller must not modify it.
-func (s *Shared[T]) Get(c *fsm.Change, encode func(*fsm.Change) T) T {
+func (s *EncodeCache[T]) Get(c *fsm.Change, encode func(*fsm.Change) T) T {
 	s.mu.Lock()
 	slot := &s.latest[c.Number%sharedChanges]
 	if *slot == nil || (*slot).change != *c {

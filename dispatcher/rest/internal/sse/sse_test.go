@@ -10,7 +10,7 @@ import (
 )
 
 func TestEachChangeIsEncodedOnceForAllReaders(t *testing.T) {
-	var shared Shared[string]
+	var shared EncodeCache[string]
 	var calls atomic.Int64
 	read := func(number uint64, id string) {
 		got := shared.Get(&fsm.Change{Number: number, ID: id}, func(c *fsm.Change) string {

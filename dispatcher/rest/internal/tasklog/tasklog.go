@@ -59,9 +59,9 @@ func positionAfter(file int, offset int64, data []byte) Position {
 
 // Chunk is a piece of the output.
 type Chunk struct {
-	Data []byte
-	Gap  string // says that output may be missing before Data, and why
-	Left int64  // bytes after Data in the same file
+	Data      []byte
+	Gap       string // says that output may be missing before Data, and why
+	Remaining int64  // bytes after Data in the same file
 }
 
 // Reader reads stdout or stderr of one task, from the oldest rotated file to the current one. It is not safe for
@@ -148,7 +148,7 @@ func (r *Reader) readAt(ctx context.Context, p Position) (c Chunk, next Position
 		return c, p, false, err
 	}
 	next = positionAfter(p.File, p.Offset-overlapLen, data)
-	return Chunk{Data: data[overlapLen:], Left: size - next.Offset}, next, true, nil
+	return Chunk{Data: data[overlapLen:], Remaining: size - next.Offset}, next, true, nil
 }
 
 // resume finds the file that r.At refers to, which rotations may have given a higher number, and reads on in it. One
@@ -180,7 +180,7 @@ func (r *Reader) readSuccessor(ctx context.Context, file int) (c Chunk, next Pos
 		case isReadFailure(err):
 			return c, next, err
 		case len(data) > 0:
-			c.Data, c.Left = data, size-int64(len(data))
+			c.Data, c.Remaining = data, size-int64(len(data))
 			return c, positionAfter(file, 0, data), nil
 		case err != nil && file > 0:
 			c.Gap = r.lostMessage()

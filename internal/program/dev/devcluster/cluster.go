@@ -26,9 +26,9 @@ type Options struct {
 	Binary  string // path of ha-dispatcher; defaults to the running program
 	DataDir string // required; not removed
 	Nodes   int    // default 3
-	// Reserve is the number of additional nodes, which can join once StartNode
+	// SpareNodes is the number of additional nodes, which can join once StartNode
 	// has started them.
-	Reserve int
+	SpareNodes int
 	// Port and WebUIPort are the first node's ports. Each further node adds 10 to both, and every node uses its REST
 	// port plus 1 for Raft. 0 selects free ports.
 	Port, WebUIPort int
@@ -50,9 +50,9 @@ type Options struct {
 	// for example "ip netns exec n1". The embedded Mesos is not reachable from there.
 	Place func(k int) (host string, before []string)
 	Env   []string // additional environment variables for all processes, as KEY=VALUE
-	// Awaiting means that the nodes will wait for a migration. Start then
+	// AwaitMigration means that the nodes will wait for a migration. Start then
 	// returns as soon as they serve; WaitReady can be called later.
-	Awaiting bool
+	AwaitMigration bool
 }
 
 // Cluster is a running cluster. Its methods identify a node by its index in Info.Nodes.
@@ -122,7 +122,7 @@ func Start(ctx context.Context, opts Options) (_ *Cluster, err error) {
 			return nil, err
 		}
 	}
-	if !c.opts.Awaiting {
+	if !c.opts.AwaitMigration {
 		if _, err := c.WaitReady(ctx); err != nil {
 			return nil, err
 		}
@@ -147,7 +147,7 @@ func (o *Options) setDefaults() error {
 	}
 	o.Nodes = cmp.Or(o.Nodes, 3)
 	o.Agents = cmp.Or(o.Agents, 2)
-	if o.Nodes < 1 || o.Nodes+o.Reserve > 9 || o.Agents < 1 {
+	if o.Nodes < 1 || o.Nodes+o.SpareNodes > 9 || o.Agents < 1 {
 		return fmt.Errorf("%d nodes and %d agents: must be 1 to 9 nodes and at least one agent", o.Nodes, o.Agents)
 	}
 	return os.MkdirAll(o.DataDir, 0o700)
@@ -226,7 +226,7 @@ func (c *Cluster) planNodes() error {
 	if c.opts.CA != "" {
 		scheme = "https://"
 	}
-	for k := range c.opts.Nodes + c.opts.Reserve {
+	for k := range c.opts.Nodes + c.opts.SpareNodes {
 		ports, err := c.ports(k)
 		if err != nil {
 			return err

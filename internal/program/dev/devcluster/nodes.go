@@ -29,16 +29,16 @@ func (c *Cluster) StartNode(i int) error {
 	return nil
 }
 
-// Use sets the binary that node i runs the next time it starts.
-func (c *Cluster) Use(i int, binary string) {
+// SetBinary sets the binary that node i runs the next time it starts.
+func (c *Cluster) SetBinary(i int, binary string) {
 	p := c.nodes[i]
 	p.args = slices.Clone(p.args)
 	// The binary is not the first argument if Options.Place has added a command prefix.
 	p.args[slices.Index(p.args, "serve")-1] = binary
 }
 
-// UseMaster sets the --master that node i gets the next time it starts.
-func (c *Cluster) UseMaster(i int, master string) {
+// SetMaster sets the --master that node i gets the next time it starts.
+func (c *Cluster) SetMaster(i int, master string) {
 	p := c.nodes[i]
 	p.args = slices.Clone(p.args)
 	p.args[slices.Index(p.args, "--master")+1] = master

@@ -183,8 +183,8 @@ func (o Options) agentSpec(i int) (hostname string, total mesos.Resources, attri
 	return cmp.Or(override.Hostname, host, "127.0.0.1"), total, attributes, nil
 }
 
-// Brisk returns o with its unset intervals set to short values, so that failure tests run quickly.
-func (o Options) Brisk() Options {
+// WithShortIntervals returns o with its unset intervals set to short values, so that failure tests run quickly.
+func (o Options) WithShortIntervals() Options {
 	o.HeartbeatInterval = cmp.Or(o.HeartbeatInterval, 500*time.Millisecond)
 	o.UpdateRetry = cmp.Or(o.UpdateRetry, 100*time.Millisecond)
 	o.AllocationInterval = cmp.Or(o.AllocationInterval, 5*time.Millisecond)

@@ -34,8 +34,8 @@ const (
 
 // Config holds a List's data sources.
 type Config struct {
-	// Ask returns the agents that the master knows, as operator.Client.Agents does.
-	Ask func(ctx context.Context) ([]operator.Agent, error)
+	// Fetch returns the agents that the master knows, as operator.Client.Agents does.
+	Fetch func(ctx context.Context) ([]operator.Agent, error)
 	// View returns this node's copy of the replicated state.
 	View func() *fsm.View
 	// Apps returns the hosted applications. It may omit those that exclude no agents. Optional.
@@ -117,7 +117,7 @@ func (l *List) latest(ctx context.Context) (*listing, error) {
 // previous response stays.
 func (l *List) refresh() {
 	start := l.cfg.Clock()
-	reported, err := l.cfg.Ask(l.ctx)
+	reported, err := l.cfg.Fetch(l.ctx)
 	now := l.cfg.Clock()
 	var fresh *listing
 	if reported != nil {

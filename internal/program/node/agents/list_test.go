@@ -55,7 +55,7 @@ func newMaster(n int) *master {
 }
 
 func listOf(t *testing.T, m *master) *List {
-	l := New(Config{Ask: m.ask, View: fsm.New().View, Clock: time.Now})
+	l := New(Config{Fetch: m.ask, View: fsm.New().View, Clock: time.Now})
 	t.Cleanup(l.Stop)
 	return l
 }

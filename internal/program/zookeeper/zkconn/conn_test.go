@@ -22,7 +22,7 @@ func TestDialGivesUpOnASilentServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	_, err = zkconn.Dial(t.Context(), zkconn.Config{Servers: []string{l.Addr().String()}, Wait: 100 * time.Millisecond})
+	_, err = zkconn.Dial(t.Context(), zkconn.Config{Servers: []string{l.Addr().String()}, DialTimeout: 100 * time.Millisecond})
 	if !errors.Is(err, zkconn.ErrUnreachable) {
 		t.Errorf("dialing a silent server returned %v, want ErrUnreachable", err)
 	}

@@ -25,8 +25,8 @@ type Config struct {
 	// Session is the session timeout: how long the servers keep the session of a silent client. They clamp it to
 	// between 2 and 20 of their ticks. Default 10 s.
 	Session time.Duration
-	// Wait is how long Dial waits for a session. Default 10 s.
-	Wait time.Duration
+	// DialTimeout is how long Dial waits for a session. Default 10 s.
+	DialTimeout time.Duration
 	// LookupHost resolves a server's name. The default is the system's resolver.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	Dialer     dial.Dialer  // default TCP
@@ -44,16 +44,16 @@ const (
 // ctx.Err(), or with an error that wraps ErrUnreachable and says what is wrong with each server.
 func Dial(ctx context.Context, cfg Config) (*Conn, error) {
 	cfg.Session = cmp.Or(cfg.Session, 10*time.Second)
-	cfg.Wait = cmp.Or(cfg.Wait, 10*time.Second)
+	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, 10*time.Second)
 	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	if cfg.LookupHost == nil {
 		cfg.LookupHost = net.DefaultResolver.LookupHost
 	}
-	dialCtx, cancel := context.WithTimeout(ctx, cfg.Wait)
+	dialCtx, cancel := context.WithTimeout(ctx, cfg.DialTimeout)
 	defer cancel()
 	c, err := race(dialCtx, cfg.Servers, cfg.keepDialing)
 	if err != nil {
-		return nil, cmp.Or(ctx.Err(), fmt.Errorf("%w within %v: %w", ErrUnreachable, cfg.Wait, err))
+		return nil, cmp.Or(ctx.Err(), fmt.Errorf("%w within %v: %w", ErrUnreachable, cfg.DialTimeout, err))
 	}
 	c.stop = context.AfterFunc(ctx, c.cancel)
 	return c, nil

@@ -95,7 +95,7 @@ func TestOneRealServerAmongBrokenOnesIsEnough(t *testing.T) {
 	}
 	// The working server's name is unknown at first, then has a wrong address, and then the right one as well.
 	var lookups atomic.Int32
-	cfg.Wait = time.Minute
+	cfg.DialTimeout = time.Minute
 	cfg.LookupHost = func(ctx context.Context, host string) ([]string, error) {
 		if host != "moved" {
 			return lookup(ctx, host)
@@ -150,7 +150,7 @@ func TestDialRefusesAFollowerThatCannotCatchUp(t *testing.T) {
 		_ = binary.Write(c, binary.BigEndian, []int32{20, 0, 10_000, 0, 1, 0})
 		_, _ = io.Copy(io.Discard, c)
 	})
-	c, err := zkconn.Dial(t.Context(), zkconn.Config{Servers: []string{follower}, Wait: 300 * time.Millisecond})
+	c, err := zkconn.Dial(t.Context(), zkconn.Config{Servers: []string{follower}, DialTimeout: 300 * time.Millisecond})
 	if err == nil {
 		c.Close()
 	}

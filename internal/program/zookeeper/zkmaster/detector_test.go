@@ -181,7 +181,7 @@ func TestARebuiltRealZooKeeperIsFollowed(t *testing.T) {
 	}
 	elect(5050, 50) // the new server will be behind what the detector has seen
 	d := detector(t, "zk://"+server.Addr()+"/mesos", Options{})
-	d.conn.Wait = waitTimeout
+	d.conn.DialTimeout = waitTimeout
 	defer d.leave(d.join()) // keeps the session between the calls
 	leader := expect(t, follow(t.Context(), d, nil), "127.0.0.1:5050")
 	changes := follow(t.Context(), d, leader)

@@ -154,7 +154,7 @@ func (b *Board) fetchMaster(ctx context.Context, before *planner.Snapshot, withA
 	after := *before
 	after.View = b.State.View()
 	resp.After = &after
-	resp.Between, _, _ = b.State.Feed().Since(before.View.NextChange(), 0)
+	resp.Changes, _, _ = b.State.Feed().Since(before.View.NextChange(), 0)
 	state := planner.NewMasterState(b.Role, resp)
 
 	b.mu.Lock()

@@ -241,8 +241,8 @@ func (m *Member) freeOn(agent string, allowed planner.Allowance) (free, unclaime
 		offered = free.Excess(m.board.heldRoom)
 	}
 	var claimed room.Size
-	if allowed.Claimed != nil {
-		claimed, by = allowed.Claimed(agent, offered)
+	if allowed.ClaimedOn != nil {
+		claimed, by = allowed.ClaimedOn(agent, offered)
 	}
 	return free, offered.Minus(claimed), by
 }

@@ -39,8 +39,8 @@ func IsOfApp(text string) bool { return strings.HasPrefix(text, appPrefix) }
 // OfDriver returns a new secret for the driver attempt with this task ID.
 func OfDriver(taskID string) string { return driverPrefix + taskID + "." + Random() }
 
-// Task returns the task ID in a driver's secret. It does not verify the secret.
-func Task(text string) (taskID string, ok bool) { return subjectOf(driverPrefix, text) }
+// DriverTask returns the task ID in a driver's secret. It does not verify the secret.
+func DriverTask(text string) (taskID string, ok bool) { return subjectOf(driverPrefix, text) }
 
 // OfFetcher returns a new token with which an agent fetches the uploaded files of the attempt with this task ID.
 func OfFetcher(taskID string) string { return fetchPrefix + taskID + "." + Random() }

@@ -31,14 +31,14 @@ func TestTheSecretOfAnApplicationNeedsSaltAndKey(t *testing.T) {
 
 func TestTheSecretOfADriverNamesItsTask(t *testing.T) {
 	one, other := secret.OfDriver("driver-1.x-retry-2"), secret.OfDriver("driver-1.x-retry-2")
-	task, ok := secret.Task(one)
+	task, ok := secret.DriverTask(one)
 	assert.Equal(t, "the secret names a task", ok, true)
 	assert.Equal(t, "the secret's task", task, "driver-1.x-retry-2")
 	if one == other {
 		t.Errorf("two secrets of one task: got %s twice, want different ones", one)
 	}
 	for _, text := range []string{"", "driver_", "driver_x", "driver-1.y", secret.OfApp(nil, "k")} {
-		if task, ok := secret.Task(text); ok {
+		if task, ok := secret.DriverTask(text); ok {
 			t.Errorf("%q names the task %q", text, task)
 		}
 	}

@@ -69,7 +69,7 @@ func Lists(appResource string, property func(key string) string) iter.Seq2[strin
 // malformed reference.
 func References(appResource string, properties map[string]string) (all []uploadref.Ref) {
 	for _, list := range Lists(appResource, func(key string) string { return properties[key] }) {
-		refs, _ := uploadref.In(list)
+		refs, _ := uploadref.ParseLists(list)
 		all = append(all, refs...)
 	}
 	return all

@@ -166,15 +166,15 @@ func (n *Network) Command(i int) []string { return []string{"ip", "netns", "exec
 // Cut silently disconnects host i from the network.
 func (n *Network) Cut(i int) error { return ip("link", "set", n.port(i), "down") }
 
-// Mend reconnects host i.
-func (n *Network) Mend(i int) error { return ip("link", "set", n.port(i), "up") }
+// Reconnect brings the link of host i up again.
+func (n *Network) Reconnect(i int) error { return ip("link", "set", n.port(i), "up") }
 
 // unusedMAC is an Ethernet address that no host has, so frames sent to it are lost.
 const unusedMAC = "02:00:00:00:00:01"
 
-// Lose silently drops all packets from host i to an address of the network.
+// DropPackets silently drops all packets from host i to an address of the network.
 // Packets in the other direction still arrive.
-func (n *Network) Lose(i int, addr string) error {
+func (n *Network) DropPackets(i int, addr string) error {
 	return ip("-n", n.namespace(i), "neigh", "replace", addr, "lladdr", unusedMAC, "dev", n.port(i)+"i", "nud", "permanent")
 }
 

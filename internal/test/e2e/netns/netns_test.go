@@ -48,7 +48,7 @@ func TestRealHostIsReachedCutOffAndReachedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(false, "cut off")
-	if err := n.Mend(0); err != nil {
+	if err := n.Reconnect(0); err != nil {
 		t.Fatal(err)
 	}
 	eventually(true, "there again")

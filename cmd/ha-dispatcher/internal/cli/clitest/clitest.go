@@ -83,13 +83,13 @@ var Editors = map[string]func(text string) string{
 	},
 }
 
-// propertiesByName has the properties that FewDrivers gives to drivers with these names.
+// propertiesByName has the properties that StartFakeNode gives to drivers with these names.
 var propertiesByName = map[string]map[string]string{"job that expires": {sparkconf.KeepFor.Name: "1h"}}
 
-// FewDrivers starts a fake node that has the given drivers, and returns its URL. It can list, get, kill and resubmit
+// StartFakeNode starts a fake node that has the given drivers, and returns its URL. It can list, get, kill and resubmit
 // them, and print their logs. The drivers never change, and lists honor only the filters for cause and text. The server
 // stops when the test ends.
-func FewDrivers(t *testing.T, drivers ...api.Summary) string {
+func StartFakeNode(t *testing.T, drivers ...api.Summary) string {
 	t.Helper()
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/drivers", func(w http.ResponseWriter, r *http.Request) {
