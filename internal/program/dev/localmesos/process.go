@@ -154,9 +154,11 @@ func (s *spawner) startHere(spec processSpec) (*osProcess, error) {
 		defer f.Close()
 		files[i] = f
 	}
-	cmd := &exec.Cmd{Path: spec.path, Args: spec.args, Env: append(slices.Clip(spec.env), markerEnv+"="+s.marker), Dir: spec.dir,
-		Stdout: files[0], Stderr: files[1], SysProcAttr: taskProcAttr()}
-	if err := startRetryingBusy(cmd); err != nil {
+	cmd, err := startRetryingBusy(func() *exec.Cmd {
+		return &exec.Cmd{Path: spec.path, Args: spec.args, Env: append(slices.Clip(spec.env), markerEnv+"="+s.marker), Dir: spec.dir,
+			Stdout: files[0], Stderr: files[1], SysProcAttr: taskProcAttr()}
+	})
+	if err != nil {
 		return nil, err
 	}
 	p := &osProcess{cmd: cmd, pid: cmd.Process.Pid, spawner: s}
@@ -164,13 +166,15 @@ func (s *spawner) startHere(spec processSpec) (*osProcess, error) {
 	return p, nil
 }
 
-// startRetryingBusy starts cmd, and retries briefly on ETXTBSY. If the program has just been written, a child that
+// startRetryingBusy starts a command, and retries briefly on ETXTBSY. If the program has just been written, a child that
 // another goroutine is forking may still have it open for writing for a moment (golang.org/issue/22315).
-func startRetryingBusy(cmd *exec.Cmd) error {
+// Each attempt calls newCmd, because an exec.Cmd cannot be started twice.
+func startRetryingBusy(newCmd func() *exec.Cmd) (*exec.Cmd, error) {
 	for wait := time.Millisecond; ; wait *= 2 {
+		cmd := newCmd()
 		err := cmd.Start()
 		if !errors.Is(err, syscall.ETXTBSY) || wait > 100*time.Millisecond {
-			return err
+			return cmd, err
 		}
 		time.Sleep(wait)
 	}
