@@ -3,7 +3,6 @@ package raftstore
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -11,126 +10,14 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
 // Heartbeats don't depend on commits, so raft would keep a leader that commits nothing, or commits slowly, or that the
 // other nodes' commands cannot reach. Each leader therefore checks once a second whether it should go on (progressWatch).
 // If it can still replicate, it hands over to a better node; see handover.go. Otherwise it steps down, which is the second
 // half of this file.
-
-const (
-	// handoverChecks is in how many consecutive checks another node must be the better leader before this one hands over.
-	// Nodes don't all notice a failure at the same time.
-	handoverChecks = 3
-	// probeChecks is added to that if some of the leader's links have stalled. The others then need time to probe their
-	// own.
-	probeChecks = 2
-
-	// The limits of the pause between two attempts to give leadership away; see tryBeginAttempt.
-	minAttemptPause, maxAttemptPause = 10 * time.Second, 10 * time.Minute
-)
-
-// progressWatch is what the progress checks remember from one to the next. Only the goroutine of watchProgress uses it.
-type progressWatch struct {
-	*succession
-	committed   uint64    // the commit index at the latest check
-	since       time.Time // when the commit index last moved, or nothing was waiting for it
-	worseChecks int       // consecutive checks in which another node was the better leader
-
-	// These describe the latest attempt to give leadership away.
-	pause       time.Duration // how long to wait after it
-	attemptedAt time.Time
-	term        uint64 // in which it was made
-}
-
-// watchProgress runs the progress checks until the node closes.
-func (su *succession) watchProgress() {
-	w := progressWatch{succession: su, since: time.Now()}
-	for retry.Sleep(su.node.Gate.Ctx, liveness.EchoInterval) {
-		if !w.checkCommits() {
-			w.checkForBetterLeader()
-		}
-	}
-}
-
-// checkCommits reports whether commits have stalled: this node leads and has uncommitted entries, but its commit index has
-// not moved for liveness.SilenceTimeout. It records the stall for Status, and steps down if another leader might do better.
-func (w *progressWatch) checkCommits() (stalled bool) {
-	view, committed := w.node.Leadership.View(), w.node.Raft.CommitIndex()
-	if !view.State.Leads() || committed != w.committed || committed >= w.node.Raft.LastIndex() {
-		w.committed, w.since = committed, time.Now()
-		if w.leader.stall.Swap(nil) != nil {
-			w.log.Info("raftstore: commits are no longer stalled")
-		}
-	}
-	if time.Since(w.since) <= liveness.SilenceTimeout {
-		return false
-	}
-	current := stall{w.since, w.reporter.describeUncommitted(committed + 1)}
-	if w.leader.stall.Swap(&current) == nil {
-		w.log.Error("raftstore: this leader cannot commit anything", "why", current.reason)
-	}
-	// If probes have confirmed the fault, no pause is needed: this node's links no longer count, so a successor with the same
-	// fault finds no majority to step down for.
-	if w.shouldStepDown() && (w.quorumLinksStalled() || w.tryBeginAttempt()) {
-		w.stepDownAfterStall(view.Term, current.reason)
-	}
-	return true
-}
-
-// checkForBetterLeader starts a handover if, for several checks in a row, another node has had a much faster disk or more
-// working links.
-func (w *progressWatch) checkForBetterLeader() {
-	if !w.IsLeader() {
-		w.worseChecks = 0
-		return
-	}
-	faster, connected := w.fasterVoters(), w.betterConnectedVoters()
-	w.worseChecks++
-	if len(faster) == 0 && len(connected) == 0 {
-		w.worseChecks = 0
-	}
-	needed := handoverChecks
-	if w.reachableVoters() >= w.node.Quorum() && len(w.votersWhere((*liveness.Member).LinkStalled)) > 0 {
-		needed += probeChecks
-	}
-	if w.worseChecks < needed {
-		return
-	}
-	w.worseChecks = 0
-	if len(faster) > 0 && !w.tryBeginAttempt() {
-		faster = nil
-	}
-	w.node.Background.Go(func() {
-		if !w.handOverToOneOf(faster, "whose disk is much faster") {
-			w.handOverToOneOf(connected, "that is connected to more members")
-		}
-	})
-}
-
-// tryBeginAttempt reports whether this node may try to give leadership away now, and if so, records the attempt. If all
-// nodes share the fault, leadership would keep moving, so the pause doubles as long as attempts follow each other closely.
-// An attempt that has left this node the leader of the same term may be repeated at once.
-func (w *progressWatch) tryBeginAttempt() bool {
-	term, waited := w.node.Leadership.View().Term, time.Since(w.attemptedAt)
-	if term == w.term {
-		return true
-	}
-	if waited < w.pause {
-		return false
-	}
-	if waited > 8*w.pause { // the latest attempt was long ago, so start over
-		w.pause = 0
-	}
-	w.pause, w.attemptedAt = min(max(2*w.pause, minAttemptPause), maxAttemptPause), time.Now()
-	w.term = term
-	return true
-}
 
 // A handover needs a leader that can still write and replicate. One that cannot steps down instead, and then tells the
 // follower with the longest log to campaign, so that the cluster need not wait for a timer.
@@ -199,31 +86,6 @@ func (su *succession) quorumLinksStalled() bool {
 	return len(su.votersWhere((*liveness.Member).OutboundStalled)) > 0 && len(su.node.Voters())-len(lost) < su.node.Quorum()
 }
 
-// defersCandidacy reports whether this node should let others campaign first, because it would probably stall as the
-// leader.
-func (su *succession) defersCandidacy() bool {
-	at := su.leader.steppedDownAt.Load()
-	return (at != nil && time.Since(*at) < election.DeferralHeartbeats*su.cfg.Profile.Heartbeat) || su.quorumLinksStalled()
-}
-
-// The reasons for which a node rejects a message of an election.
-var (
-	errAbstains = errors.New("this node takes no part in elections until it has caught up")
-	errDefers   = errors.New("this node cannot replicate large entries; check its network and the MTU")
-)
-
-// electionObjection returns why this node rejects another node's request for a vote or to campaign, or nil. The Inbox calls
-// it before raft sees the request.
-func (su *succession) electionObjection(request any) error {
-	if su.membership.Replaying() {
-		return errAbstains
-	}
-	if _, named := request.(*raft.TimeoutNowRequest); named && su.defersCandidacy() {
-		return errDefers
-	}
-	return nil
-}
-
 // canReplicateToMajority reports whether the voters to which this node's appends don't keep failing make a majority.
 func (su *succession) canReplicateToMajority() bool {
 	reached := 0
@@ -254,47 +116,4 @@ func (su *succession) electableVoters() []string {
 		return peer.CouldVote() && cmp.Or(peer.LastPoll.Backers, couldVote) >= su.node.Quorum()
 	}
 	return su.votersWhere(couldWin)
-}
-
-// startElection tells the best voter to campaign, after this node has stepped down in term. end is the log position that a
-// candidate needs for this node's vote. If no voter can win without that vote, this node campaigns again itself.
-func (su *succession) startElection(term uint64, end format.Position) error {
-	best := su.election.ChooseSuccessor(su.node.Gate.Ctx, term, end)
-	if best == su.cfg.NodeID {
-		return su.campaignAgain(term)
-	}
-	if addr := su.node.AddrOf(best); addr != "" {
-		return su.transport.SendTimeoutNow(raftnode.Peer{ID: best, Addr: addr})
-	}
-	return nil
-}
-
-// campaignAgain campaigns as soon as this node's disk has recovered. It gives up once another election has begun, or when
-// raft's own timer is due.
-func (su *succession) campaignAgain(term uint64) error {
-	ctx, cancel := context.WithTimeout(su.node.Gate.Ctx, su.cfg.Profile.Heartbeat)
-	defer cancel()
-	for retry.Sleep(ctx, time.Millisecond) && !su.election.TermEnded(term) {
-		if su.node.PendingWrite() == nil && su.storage.Problem() == "" {
-			return su.campaign()
-		}
-	}
-	return nil
-}
-
-// campaign makes this node a candidate at once, by giving its raft a TimeoutNow message.
-func (su *succession) campaign() error {
-	return su.inbox.Deliver(&raft.TimeoutNowRequest{RPCHeader: su.node.Header()}, nil).Error
-}
-
-// campaignAfterCrash is called by the crash detector when the leader of a term has died. This node campaigns without
-// waiting for a timeout, unless another node does.
-func (su *succession) campaignAfterCrash(term uint64) {
-	if su.membership.Replaying() {
-		return
-	}
-	su.election.CampaignAfterCrash(term, func() error {
-		su.metrics.takeovers.Inc()
-		return su.campaign()
-	})
 }

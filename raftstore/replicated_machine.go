@@ -1,0 +1,188 @@
+package raftstore
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"io"
+	"log/slog"
+	"math"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+// replicatedMachine is the Machine of a Replicated. It adapts a typed.Machine to the interfaces of this package. The same
+// type serves offline commands (see MachineFor) and the rebuilder's copies, where it has no node.
+type replicatedMachine struct {
+	*typed.Machine
+	program        typed.Program
+	changes        *feed.Feed // nil offline and in a copy
+	programErr     error      // what MachineFor has found wrong with the program; nil in a node
+	offset         uint64     // of the external indexes; nodes may differ in it, so it must stay out of the state
+	applying       Entry      // the entry being applied, without its data; for the hooks
+	clock          LogClock
+	halt           func(error)  // stops the node, which then calls Apply no more
+	store          *Store       // nil offline and in a copy
+	adviseOnce     sync.Once    // for the advice to set Config.BackgroundSnapshots
+	watchers       atomic.Int64 // running calls of Watch
+	watchersBehind atomic.Int64 // calls of Watch that have ended with ErrTooFarBehind
+}
+
+var _ interface {
+	Machine
+	Stamper
+	RestorePreparer
+	Recoverer
+	Deterministic
+	typed.CheckableProgram
+} = (*replicatedMachine)(nil)
+
+// MachineFor returns the empty Machine of a Replicated, for ExportSnapshot and RecoverPeers. Pass it the same arguments
+// as Replicate. It reads only the Conversions, Setup, Init and Embedded of cfg.
+func MachineFor[S, C, R any](cfg Config, apply func(*S, C) (R, error)) Machine {
+	program, err := completeProgram(cfg, typed.ProgramOf(apply), reflect.TypeFor[Timers[C]]())
+	m := newReplicatedMachine(Config{Conversions: cfg.Conversions}, program, nil)
+	m.programErr = err
+	return m
+}
+
+// newReplicatedMachine returns an empty machine for a program. changes is nil for an offline command.
+func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed) *replicatedMachine {
+	m := &replicatedMachine{program: program, changes: changes, clock: LogClock{Clock: cfg.Clock}}
+	m.halt = func(err error) { panic(err) } // until newApplier replaces it
+	inner := typed.Config{
+		Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock, WallClock: m.clock.local, DataDir: cfg.DataDir,
+		Offline: changes == nil, TimerFailed: m.timerFailed, Feed: changes, ErrorOf: errorOf,
+		VerifyMarshaled:   cfg.VerifyMarshaled,
+		DiscardsResponses: func() bool { return m.store != nil && m.store.proposer.entriesInFlight.Load() == 0 },
+	}
+	if inspect := cfg.Hooks.Inspect; inspect != nil {
+		inner.Inspect = func(opaque any) {
+			call := opaque.(typed.ApplyCall)
+			call.Index += m.offset
+			inspect(call)
+		}
+	}
+	inner.Conversions, _ = conversionsFor(program, cfg.Conversions) // completeProgram reports the error
+	m.Machine = typed.NewMachine(inner, program)
+	if after := cfg.Hooks.AfterApply; after != nil {
+		check := func() error { _, err := m.Machine.Snapshot(); return err }
+		m.AfterApply = m.hook(func(e Entry) { after(e, check) })
+	}
+	return m
+}
+
+// hook turns one of the Hooks, which may be nil, into a function that the typed.Machine calls for each command of a batch.
+func (m *replicatedMachine) hook(call func(Entry)) typed.Hook {
+	if call == nil {
+		return nil
+	}
+	return func(data []byte) { call(Entry{Index: m.applying.Index, Term: m.applying.Term, Data: data}) }
+}
+
+// ProgramError implements typed.CheckableProgram.
+func (m *replicatedMachine) ProgramError() error { return m.programErr }
+
+// attach tells the machine which node it runs on.
+func (m *replicatedMachine) attach(s *Store) {
+	m.store = s
+	if m.program.Embedded != nil {
+		m.program.Embedded.Attach(embedded.Host{Wrap: typed.WrapEmbedded, Version: s.versions.embeddedVersion, Leads: s.IsLeader})
+	}
+}
+
+// newEmpty returns an empty machine for the same program, without a node. The rebuilder builds its copies in one.
+func (m *replicatedMachine) newEmpty() Machine {
+	clone := &replicatedMachine{program: m.program}
+	clone.Machine = m.CloneEmpty(&clone.clock)
+	return clone
+}
+
+// timerFailed logs the error of a timer's command, which has no caller to go to. Every node applies that command, but only
+// the leader logs.
+func (m *replicatedMachine) timerFailed(name, err string) {
+	if m.store != nil && m.store.IsLeader() {
+		m.store.log.Warn("raftstore: apply returned an error for the command of a timer", "timer", name, "error", err)
+	}
+}
+
+// Stamp implements Stamper. Besides the time, the stamp says whether all members support timers, and which command set of
+// the embedded machine they have, so that every node applies the entry alike.
+func (m *replicatedMachine) Stamp(data []byte, _ uint32) []byte {
+	if m.store == nil {
+		return m.Machine.Stamp(data, false, 0)
+	}
+	timersEnabled := m.program.Timers != nil && m.store.versions.checkFeature(typed.FeatureTimers) == nil
+	return m.Machine.Stamp(data, timersEnabled, m.store.versions.embeddedVersion())
+}
+
+// Apply implements Machine. e.Index is an external index, but the typed.Machine gets raft's, which is the same on all
+// nodes. A command that cannot be read halts the node.
+func (m *replicatedMachine) Apply(e Entry) []byte {
+	if offset, ok := parseOffsetNotice(e); ok {
+		m.offset = offset
+		return nil
+	}
+	m.applying = Entry{Index: e.Index, Term: e.Term}
+	response, err := m.Machine.Apply(e.Index-m.offset, e.Data)
+	if err != nil {
+		m.halt(err)
+	}
+	return response
+}
+
+// Snapshot implements Machine. A Go value cannot be captured in constant time, so it encodes the whole state at once, which
+// holds up commands; see rebuilder.
+func (m *replicatedMachine) Snapshot() (Snapshot, error) {
+	began := time.Now()
+	s, err := snapshotOf(m.Machine.Snapshot())
+	if took := time.Since(began); took > longPause && m.store != nil && !m.store.cfg.BackgroundSnapshots {
+		m.adviseOnce.Do(func() {
+			m.store.log.Warn("raftstore: a snapshot held up all commands; if apply has no side effects, set Config.BackgroundSnapshots",
+				"took", took.Round(time.Millisecond))
+		})
+	}
+	return s, err
+}
+
+// DeterministicSnapshot implements Deterministic. The snapshot has only a checksum, because equal states may have different
+// JSON.
+func (m *replicatedMachine) DeterministicSnapshot() (Snapshot, error) {
+	return m.checksum(fingerprint.Scope{}), nil
+}
+
+// checksum returns a Snapshot with the checksum of the whole live state.
+func (m *replicatedMachine) checksum(scope fingerprint.Scope) Snapshot {
+	sum, _ := m.Checksum(scope, math.MaxInt)
+	return checksumSnapshot(sum)
+}
+
+// PrepareRestore implements RestorePreparer.
+func (m *replicatedMachine) PrepareRestore(a ArchiveMeta, cluster string, state io.Reader) (Snapshot, error) {
+	return snapshotOf(m.Machine.PrepareRestore(a.Cluster == cluster, m.clock.knownMs(), state))
+}
+
+// checksumSnapshot returns a Snapshot that writes just sum.
+func checksumSnapshot(sum uint64) Snapshot {
+	return bytesSnapshot{bytes.NewReader(binary.BigEndian.AppendUint64(nil, sum))}
+}
+
+// snapshotOf wraps an encoded state as a Snapshot, unless err is set.
+func snapshotOf(data []byte, err error) (Snapshot, error) {
+	if err != nil {
+		return nil, err
+	}
+	return bytesSnapshot{bytes.NewReader(data)}, nil
+}
+
+// bytesSnapshot is a Snapshot that is already encoded in memory.
+type bytesSnapshot struct{ *bytes.Reader }
+
+func (bytesSnapshot) Release() {}
