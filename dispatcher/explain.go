@@ -9,12 +9,10 @@ import (
 	"math"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/driverplan"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/schedulequery"
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
@@ -286,132 +284,4 @@ func (s *Service) redactPlacement(d *fsm.Driver, p api.Placement) api.Placement 
 		p.HeldBack[i].Needs = s.redact(d.Spec, p.HeldBack[i].Needs)
 	}
 	return p
-}
-
-// maxQueueSample is how many queued drivers are examined in the search for drivers that could never be launched.
-const maxQueueSample = 2000
-
-// impossibleDrivers returns the queued drivers that no known agent could ever run or that are larger than a limit, as a
-// map from id to reason. It returns nil unless the leader is subscribed.
-func (l *Leader) impossibleDrivers(ctx context.Context) map[string]string {
-	if !l.engine.Status().Subscribed {
-		return nil
-	}
-	found := make(map[string]string)
-	agents, now := l.agentCache.ForSnapshot(l.board.Agents()), l.svc.cfg.LogTime()
-	l.findImpossible(agents, func(d *fsm.Driver, need *placement.Need, tooLarge string) bool {
-		if found[d.ID] = tooLarge; tooLarge == "" {
-			found[d.ID] = l.svc.redact(d.Spec, agents.Explain(agentNeed(need), planner.Hold{}, now).Reason)
-		}
-		return ctx.Err() == nil
-	})
-	return found
-}
-
-// countImpossible returns the number of impossibleDrivers, for a metric. Counting is much cheaper than explaining.
-func (l *Leader) countImpossible() (n int) {
-	if l.engine.Status().Subscribed {
-		l.findImpossible(l.agentCache.ForSnapshot(l.board.Agents()), func(*fsm.Driver, *placement.Need, string) bool {
-			n++
-			return true
-		})
-	}
-	return n
-}
-
-// findImpossible visits the impossible drivers in a sample of the queue until visit returns false. tooLarge describes
-// the limit that the driver exceeds, and is "" if the problem is that no agent could run the driver.
-func (l *Leader) findImpossible(agents *driverplan.Agents, visit func(d *fsm.Driver, need *placement.Need, tooLarge string) bool) {
-	v := l.svc.state.View()
-	for _, d := range sampleOfQueue(v) {
-		need, err := l.needs.get(d)
-		if err != nil {
-			continue // it will be rejected
-		}
-		never, tooLarge := agents.Never(agentNeed(need)), ""
-		if !never && v.HasQuotas() {
-			tooLarge = need.TooLarge(v, d)
-		}
-		if (never || tooLarge != "") && !visit(d, need, tooLarge) {
-			return
-		}
-	}
-}
-
-// sampleOfQueue returns up to maxQueueSample queued drivers. It takes them from the queue's groups (see
-// fsm.View.Groups) round-robin, so that a long paused queue doesn't hide the others.
-func sampleOfQueue(v *fsm.View) (sample []*fsm.Driver) {
-	var next []*fsm.Driver
-	v.Groups(func(first *fsm.Driver, _ int) bool {
-		next = append(next, first)
-		return len(next) < maxQueueSample
-	})
-	for len(next) > 0 && len(sample) < maxQueueSample {
-		sample = append(sample, next...)
-		for i, d := range next {
-			next[i] = v.NextInGroup(d)
-		}
-		next = slices.DeleteFunc(next, func(d *fsm.Driver) bool { return d == nil })
-	}
-	return sample[:min(len(sample), maxQueueSample)]
-}
-
-const (
-	// minRefreshInterval is the minimum time between two requests for offers on behalf of dry runs.
-	minRefreshInterval = time.Second
-	// refreshTimeout is how long a dry run waits for those offers. A full cluster sends none.
-	refreshTimeout = askTimeout / 2
-)
-
-// offerRefresher lets dry runs wait for new offers. A dry run sets requested and wakes the engine.
-// driverPolicy.planIfNeeded then revives offers, and calls notifyOffers when some arrive. It is safe for concurrent
-// use.
-type offerRefresher struct {
-	requested atomic.Bool // cleared by driverPolicy.planIfNeeded
-
-	mu          sync.Mutex    // protects the fields below
-	requestedAt time.Time     // when requested was last set
-	arrived     chan struct{} // closed by the next offers; nil unless a request is waiting for them
-}
-
-// refreshOffers asks Mesos for new offers and waits briefly for them, because an idle leader gets none.
-func (l *Leader) refreshOffers(ctx context.Context) {
-	if !l.engine.Status().Subscribed {
-		return
-	}
-	arrived := l.refresher.request(l.svc.cfg.Clock())
-	if arrived == nil {
-		return
-	}
-	l.engine.Wake()
-	select {
-	case <-arrived:
-	case <-ctx.Done():
-	case <-time.After(refreshTimeout):
-	}
-}
-
-// request asks for new offers, at most once per minRefreshInterval, and returns a channel that is closed when they
-// arrive. It returns nil if the offers for the latest request are still that recent.
-func (r *offerRefresher) request(now time.Time) <-chan struct{} {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if now.Sub(r.requestedAt).Abs() >= minRefreshInterval {
-		r.requestedAt = now
-		r.requested.Store(true)
-		if r.arrived == nil {
-			r.arrived = make(chan struct{})
-		}
-	}
-	return r.arrived
-}
-
-// notifyOffers releases the dry runs that wait for offers.
-func (r *offerRefresher) notifyOffers() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.arrived != nil {
-		close(r.arrived)
-		r.arrived = nil
-	}
 }
