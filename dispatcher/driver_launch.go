@@ -220,7 +220,8 @@ func (p *driverPolicy) buildTask(
 		}
 	}
 	if len(d.Files) > 0 {
-		place.FileServer, place.FileToken = svc.fileServer(d), secret.OfFetcher(taskID)
+		place.FileServer = svc.fileServer(d)
+		place.FileToken = secret.OfFetcher(taskID)
 		place.FileBundles = svc.log.Status().MinVersion >= commandset.BundlesSince
 		intent.FetchHash = secret.Hash(place.FileToken)
 	}

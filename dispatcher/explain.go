@@ -111,7 +111,8 @@ func (l *Leader) Answer(ctx context.Context, data []byte) ([]byte, error) {
 // reasons returns what blocks each driver's launch, by id, ignoring the drivers ahead of it. It leaves out the drivers
 // that are unknown or cannot be explained, and those that it has not reached when ctx is done.
 func (l *Leader) reasons(ctx context.Context, ids []string) map[string]string {
-	out, e := make(map[string]string, len(ids)), l.newExplainer()
+	out := make(map[string]string, len(ids))
+	e := l.newExplainer()
 	for _, id := range ids {
 		if ctx.Err() != nil {
 			break
@@ -148,7 +149,7 @@ func (l *Leader) explain(ctx context.Context, d *fsm.Driver) (api.Placement, err
 	}
 	p, err := l.explainWait(d, e)
 	if err != nil || p.Never || d.Held() || !l.engine.Status().Subscribed {
-		return p, err // its position in the queue is irrelevant
+		return p, err // the driver's position in the queue is irrelevant
 	}
 	if err := ctx.Err(); err != nil {
 		return api.Placement{}, err
@@ -204,6 +205,7 @@ func (l *Leader) explainWait(d *fsm.Driver, e *explainer) (api.Placement, error)
 	wait := e.plan().WaitOf(d, &needs)
 	p := e.agents.Explain(agentNeed(need), hold, e.now)
 	overQuota := driverplan.DescribeLimitWait(e.view, d, &needs, wait)
+	// p describes the room on the agents. A more fundamental obstacle replaces its reason.
 	switch st := l.engine.Status(); {
 	case !st.Subscribed:
 		p.Reason = wording.NotSubscribed(st.Err)
@@ -211,11 +213,11 @@ func (l *Leader) explainWait(d *fsm.Driver, e *explainer) (api.Placement, error)
 		p.Reason = "the new leader is waiting for Mesos to report which tasks are running"
 	case d.Seq <= l.unreconciledSeq.Load():
 		p.Reason = "after the restore of a backup, the driver may still run: some agents have not registered with the new Mesos master yet"
-	case overQuota != "" && p.Never:
+	case overQuota != "" && p.Never: // raising the limit would not help, so report both
 		p.Reason += "; " + overQuota
 	case overQuota != "":
 		p = api.Placement{Reason: overQuota}
-	case p.Fits > 0:
+	case p.Fits > 0: // there is room, so say why the driver doesn't get it
 		p.Reason = cmp.Or(driverplan.DescribeAgentWait(&needs, wait), e.explainMissingOffer(d, agentNeed(need), p), p.Reason)
 	case p.Reason == "":
 		p.Reason = wording.NoOffer(l.svc.cfg.Role)
@@ -279,7 +281,8 @@ func explainHeldRun(v *fsm.View, d *fsm.Driver) string {
 
 // redactPlacement redacts an explanation, which quotes the driver's constraints and role.
 func (s *Service) redactPlacement(d *fsm.Driver, p api.Placement) api.Placement {
-	p.Reason, p.HeldBack = s.redact(d.Spec, p.Reason), slices.Clone(p.HeldBack)
+	p.Reason = s.redact(d.Spec, p.Reason)
+	p.HeldBack = slices.Clone(p.HeldBack)
 	for i := range p.HeldBack {
 		p.HeldBack[i].Needs = s.redact(d.Spec, p.HeldBack[i].Needs)
 	}

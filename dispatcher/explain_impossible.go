@@ -10,6 +10,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 )
 
+// This file finds the queued drivers that could never be launched, for the list of stuck drivers and for a metric.
+
 // maxQueueSample is how many queued drivers are examined in the search for drivers that could never be launched.
 const maxQueueSample = 2000
 
@@ -22,9 +24,11 @@ func (l *Leader) impossibleDrivers(ctx context.Context) map[string]string {
 	found := make(map[string]string)
 	agents, now := l.agentCache.ForSnapshot(l.board.Agents()), l.svc.cfg.LogTime()
 	l.findImpossible(agents, func(d *fsm.Driver, need *placement.Need, tooLarge string) bool {
-		if found[d.ID] = tooLarge; tooLarge == "" {
-			found[d.ID] = l.svc.redact(d.Spec, agents.Explain(agentNeed(need), planner.Hold{}, now).Reason)
+		reason := tooLarge
+		if reason == "" {
+			reason = l.svc.redact(d.Spec, agents.Explain(agentNeed(need), planner.Hold{}, now).Reason)
 		}
+		found[d.ID] = reason
 		return ctx.Err() == nil
 	})
 	return found

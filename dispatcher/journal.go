@@ -186,7 +186,8 @@ type lostAgents struct {
 // add records the loss of an agent. host may be empty.
 func (l *lostAgents) add(s *Service, id, host string) {
 	if l.view == nil {
-		l.view, l.names = s.state.View(), make(map[string]string)
+		l.view = s.state.View()
+		l.names = make(map[string]string)
 	}
 	if l.names[id] == "" {
 		l.ids, l.names[id] = append(l.ids, id), cmp.Or(host, id)

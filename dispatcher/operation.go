@@ -22,7 +22,7 @@ type Operation struct {
 // Backfill requests a run of a schedule for each of the times, in order and as the overlap rule allows. The receipt has
 // the ID of the first run's driver, or "" if that run has to wait.
 type Backfill struct {
-	Schedule string // its name
+	Schedule string // the schedule's name
 	Times    []time.Time
 	// IgnorePause keeps a pause of the schedule from holding the backfill. If a backfill is already in progress, this
 	// applies to its remaining times as well.

@@ -70,7 +70,7 @@ func (r record) interrupted(d *fsm.Driver, st *fsm.Status) bool {
 	case st.State != int32(fsm.TaskFailed):
 		return false
 	case hasReason(st, mesos.REASON_EXECUTOR_TERMINATED):
-		return true // its agent restarted while it was fetching files or preparing the container
+		return true // the task's agent restarted while it was fetching files or preparing the container
 	case r.svc.isFetchingUploads(st.TaskId): // the serving node may have died, or stalled until the agent gave up
 		return hasReason(st, mesos.REASON_CONTAINER_LAUNCH_FAILED) || hasReason(st, mesos.REASON_EXECUTOR_REGISTRATION_TIMEOUT)
 	case hasReason(st, mesos.REASON_CONTAINER_LAUNCH_FAILED): // perhaps the plug-in could not be fetched from a node

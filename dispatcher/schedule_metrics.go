@@ -41,7 +41,7 @@ type scheduleFamily struct {
 
 // scheduleSeries is the series of one schedule in a family.
 type scheduleSeries struct {
-	name     string // of the schedule
+	name     string // the schedule's name
 	value    float64
 	metric   prometheus.Metric
 	gathered *dto.Metric // nil until Gather needs it

@@ -96,6 +96,7 @@ func (s *Service) describeRuns(name string, sub launch.Submission) (*launch.Desc
 	// Any time will do as the example, provided that it has a zone offset, which makes the values as long as they get.
 	longest := time.Date(2026, 11, 1, 2, 0, 0, 0, time.FixedZone("", 3600))
 	variables := newRunVariables(name, longest, longest)
+	const maxMisspelt = 10 // how many unknown placeholders get a warning
 	var misspelt []launch.Warning
 	seen := map[string]bool{}
 	example := mapTexts(sub, func(key, text string) string {
@@ -106,7 +107,7 @@ func (s *Service) describeRuns(name string, sub launch.Submission) (*launch.Desc
 			}
 			switch {
 			case runPlaceholder.MatchString(p):
-			case !seen[p] && len(seen) < 10 && text != "{{"+launch.DriverSecretVariable+"}}":
+			case !seen[p] && len(seen) < maxMisspelt && text != "{{"+launch.DriverSecretVariable+"}}":
 				seen[p] = true
 				misspelt = append(misspelt, launch.Warning{Key: key, Text: p + " is not a known placeholder; scheduled runs support {{" +
 					strings.Join(slices.Sorted(maps.Keys(variables)), "}}, {{") + "}}"})
@@ -132,7 +133,8 @@ func (s *Service) describeRuns(name string, sub launch.Submission) (*launch.Desc
 // key is the text's property or field. The texts are visited in a fixed order.
 func mapTexts(sub launch.Submission, f func(key, text string) string) launch.Submission {
 	out := sub
-	out.AppResource, out.MainClass = f("appResource", sub.AppResource), f("mainClass", sub.MainClass)
+	out.AppResource = f("appResource", sub.AppResource)
+	out.MainClass = f("mainClass", sub.MainClass)
 	out.Args, out.Properties, out.Environment = nil, map[string]string{}, map[string]string{}
 	for _, arg := range sub.Args {
 		out.Args = append(out.Args, f("appArgs", arg))

@@ -64,7 +64,8 @@ func (l *Leader) runSchedules(ctx context.Context, w *framework.Writer) {
 		changed, wake := follow()
 		if check || changed {
 			wait := l.advanceFirst(ctx, w, due)
-			if check = wait <= 0; check {
+			check = wait <= 0
+			if check {
 				continue
 			}
 			timer.Reset(wait)

@@ -88,10 +88,11 @@ func textsByField(sub launch.Submission) map[string]string {
 // a password must not follow an edited URL to another host. It is also an error if a secret would no longer be redacted
 // in its new place.
 func withStoredSecrets(pattern *regexp.Regexp, given, stored launch.Submission) (launch.Submission, error) {
-	shown, named := shownFields(pattern, stored), given
-	named.Properties = withStoredKeys("sparkProperties.", given.Properties, shown)
-	named.Environment = withStoredKeys("environmentVariables.", given.Environment, shown)
-	out, err := withStoredValues(pattern, named, stored)
+	shown := shownFields(pattern, stored)
+	withRealKeys := given
+	withRealKeys.Properties = withStoredKeys("sparkProperties.", given.Properties, shown)
+	withRealKeys.Environment = withStoredKeys("environmentVariables.", given.Environment, shown)
+	out, err := withStoredValues(pattern, withRealKeys, stored)
 	if err != nil {
 		if invalid, ok := errors.AsType[*launch.InvalidError](err); ok {
 			// The error must name the field as the client knows it, because the real key contains a secret.

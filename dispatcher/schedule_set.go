@@ -124,7 +124,8 @@ func (s *Service) draftSchedule(
 	if w := s.adviseOnLimits(d, owned); w != "" {
 		draft.warnings = append(draft.warnings, launch.Warning{Key: "submission", Text: w})
 	}
-	draft.sub, draft.schedule = submissionOf(d), &fsmpb.Schedule{
+	draft.sub = submissionOf(d)
+	draft.schedule = &fsmpb.Schedule{
 		Name: name, Cron: timing.Cron, Timezone: timing.Timezone, Overlap: timing.Overlap, Keep: uint32(timing.Keep), Driver: cmd, User: user,
 		CatchUpMs: max(timing.CatchUp, 0).Milliseconds(), JitterMs: timing.Jitter.Milliseconds(),
 	}
@@ -321,7 +322,7 @@ func periodsOf(a, b time.Duration) func(time.Time) string {
 	between := func(lo, hi time.Duration) bool { return min(a, b) > lo && max(a, b) < hi }
 	switch {
 	case between(6*day, 8*day):
-		return func(t time.Time) string { return t.AddDate(0, 0, -(int(t.Weekday())+6)%7).Format(time.DateOnly) } // its Monday
+		return func(t time.Time) string { return t.AddDate(0, 0, -(int(t.Weekday())+6)%7).Format(time.DateOnly) } // the Monday of t's week
 	case between(27*day, 63*day): // not every month has a 30th
 		return func(t time.Time) string { return t.Format("2006-01") }
 	}

@@ -75,7 +75,8 @@ func nextStep(v *fsm.View, s *fsm.Schedule, now time.Time, set uint32) (*fsmpb.A
 		if handled := time.UnixMilli(handledMs(v, s)); handled.After(from) && handled.Sub(now) < maxHandledAhead {
 			from = handled
 		}
-		if step.NextMs = unixMs(times.After(from)); !uncertain {
+		step.NextMs = unixMs(times.After(from))
+		if !uncertain {
 			return step, nil
 		}
 	}

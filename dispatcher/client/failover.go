@@ -23,7 +23,7 @@ import (
 type failover struct {
 	c            *Client
 	servers      []string      // the configured servers, followed by the discovered members
-	index        int           // of the current server
+	index        int           // position of the current server
 	backoff      retry.Backoff // between rounds
 	failingSince time.Time     // when the current run of failures began; Config.RetryFor counts from here
 	roundErrors  []error       // this round's errors, one per server

@@ -18,7 +18,7 @@ import (
 // latest attempt in the case of a driver.
 type LogOptions struct {
 	Stderr  bool
-	Attempt int // of a driver, starting at 1; 0: the latest
+	Attempt int // the driver's attempt number, starting at 1; 0: the latest
 	// Tail is how many lines to print from the end; nil prints all. If several attempts of a driver
 	// are printed, it applies only to the first.
 	Tail *int

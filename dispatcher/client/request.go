@@ -121,7 +121,8 @@ func (c *Client) attempt(ctx context.Context, r *request, server string) *attemp
 		c.cfg.OnRepeated()
 	}
 	a.node = resp.Header.Get("X-Ha-Dispatcher-Node")
-	if a.status = resp.StatusCode; a.status != http.StatusOK && a.status != http.StatusCreated {
+	a.status = resp.StatusCode
+	if a.status != http.StatusOK && a.status != http.StatusCreated {
 		a.classifyRefusal(r, parseAPIError(server, resp, a.body))
 	}
 	if progress.resent.Load() && !r.isRead() {
@@ -195,7 +196,7 @@ func (c *Client) send(ctx context.Context, r *request, server, lastEvent string)
 	if err == nil {
 		c.reached.Store(true)
 	}
-	var outer *url.Error // its text has the URL, but callers name the server themselves
+	var outer *url.Error // this error's text has the URL, but callers name the server themselves
 	if errors.As(err, &outer) {
 		err = outer.Err
 	}

@@ -39,7 +39,7 @@ type UploadOptions struct {
 
 // UploadProgress says how far the upload of one file has come.
 type UploadProgress struct {
-	Path   string // of the file or directory
+	Path   string // path of the file or directory
 	Size   int64  // in bytes; for a directory, that of its archive
 	Sent   int64  // starts again at 0 if a server fails
 	Stored bool   // a majority of the nodes has the file

@@ -83,8 +83,8 @@ const imageHome = "ha_dispatcher_spark"
 // working directory is not writable.
 func (b *builder) imageForm() sparkForm {
 	home := `"${SPARK_HOME:-/opt/spark}"`
-	if own := sparkconf.ExecutorHome.Get(b.submitted); own != "" {
-		home = mesosutil.ShellPath(own)
+	if submittedHome := sparkconf.ExecutorHome.Get(b.submitted); submittedHome != "" {
+		home = mesosutil.ShellPath(submittedHome)
 	}
 	return sparkForm{
 		setup: container.WritableSandbox(b.submitted.Text(mesosutil.ContainerizerKey, "")) + imageHome + "=$PWD; " +

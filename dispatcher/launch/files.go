@@ -56,11 +56,13 @@ func (b *builder) splitList(key string) (fetched []listedFile, others []string) 
 		provided = b.explicitURIs()
 	}
 	for _, uri := range conf.List(key) {
+		uploaded, isJar := uploadref.Is(uri), key == sparkconf.Jars.Name
+		renamed := strings.Contains(uri, "#")
 		switch {
-		case b.desc.IgnoreFiles && !uploadref.Is(uri): // see Description.IgnoreFiles
-		case len(provided) > 0 && !uploadref.Is(uri) && !strings.Contains(uri, "#") && provided[canonicalURI(uri)]:
-		case key == sparkconf.Jars.Name && sameFile(uri, b.desc.AppResource): // spark-submit lists the application among the jars
-		case key == sparkconf.Jars.Name && b.desc.Command != "" && !uploadref.Is(uri):
+		case b.desc.IgnoreFiles && !uploaded: // see Description.IgnoreFiles
+		case len(provided) > 0 && !uploaded && !renamed && provided[canonicalURI(uri)]: // spark.mesos.uris wins
+		case isJar && sameFile(uri, b.desc.AppResource): // spark-submit lists the application among the jars
+		case isJar && b.desc.Command != "" && !uploaded: // a shell command gets only uploaded jars
 		case isRelative(uri): // Describe has warned about it
 		case isFetched(key, uri):
 			fetched = append(fetched, newListedFile(key, uri))

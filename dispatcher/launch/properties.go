@@ -167,8 +167,10 @@ func secretsText(properties []KV) string {
 
 // writeProperty writes a key or a value to b with the escapes of java.util.Properties. A key also needs them for
 // spaces, separators and comment characters.
-func writeProperty(b *strings.Builder, text string, key bool) {
+func writeProperty(b *strings.Builder, text string, isKey bool) {
 	for i, r := range text {
+		significantSpace := r == ' ' && (isKey || i == 0)
+		separatorOrComment := r == '=' || r == ':' || r == '#' || r == '!'
 		switch {
 		case r == '\n':
 			b.WriteString(`\n`)
@@ -178,7 +180,7 @@ func writeProperty(b *strings.Builder, text string, key bool) {
 			b.WriteString(`\t`)
 		case r == '\f':
 			b.WriteString(`\f`)
-		case r == '\\', r == ' ' && (key || i == 0), key && (r == '=' || r == ':' || r == '#' || r == '!'):
+		case r == '\\', significantSpace, isKey && separatorOrComment:
 			b.WriteByte('\\')
 			b.WriteRune(r)
 		case r < ' ' || r > '~':

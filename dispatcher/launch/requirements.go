@@ -66,7 +66,7 @@ func (a *Agent) Meets(requirements []Requirement) bool {
 
 // Requirement is a condition that an agent must meet to run a driver.
 type Requirement struct {
-	Rule  string // its name in the HTTP API
+	Rule  string // the requirement's name in the HTTP API
 	Needs string // what the agent must have, for users: "rack:a", "2 cpus free"
 	// Passing means that failing this requirement is temporary: an agent may meet it once other tasks
 	// have ended.

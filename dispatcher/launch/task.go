@@ -16,9 +16,9 @@ import (
 type Placement struct {
 	TaskID      string
 	AgentID     string
-	Hostname    string           // of the agent; not part of the task
+	Hostname    string           // the agent's host name; not part of the task
 	FrameworkID string           // the driver's own, which is also its Spark application id; not the dispatcher's
-	Attempt     int              // its number; successive attempts fetch the plug-in from different nodes
+	Attempt     int              // the attempt's number; successive attempts fetch the plug-in from different nodes
 	Resources   []mesos.Resource // already taken from the offer
 	Nodes       []string         // URLs of the dispatcher's nodes, for drivers that get executors from them
 	Secret      string           // with which such a driver registers its application

@@ -124,14 +124,14 @@ func (c *Config) completeRaft(defaultAddr string) error {
 	}
 	alone := len(r.Peers) == 0 && !c.Join
 	if len(r.Peers) > 0 {
-		own := slices.IndexFunc(r.Peers, func(p raftstore.Peer) bool { return p.ID == r.NodeID })
+		selfIndex := slices.IndexFunc(r.Peers, func(p raftstore.Peer) bool { return p.ID == r.NodeID })
 		switch {
 		case c.Join:
 			return errors.New("node: Config.Join is for a running cluster, Config.Raft.Peers for a new one: set only one of them")
-		case own < 0:
+		case selfIndex < 0:
 			return fmt.Errorf("node: Config.Raft.Peers does not list this node, %q: give every node the same list of all nodes", r.NodeID)
 		}
-		r.AdvertiseAddr = cmp.Or(r.AdvertiseAddr, r.Peers[own].Addr)
+		r.AdvertiseAddr = cmp.Or(r.AdvertiseAddr, r.Peers[selfIndex].Addr)
 	}
 	r.BindAddr = cmp.Or(r.BindAddr, r.AdvertiseAddr, defaultAddr)
 	if host, port, err := net.SplitHostPort(r.BindAddr); err == nil && r.AdvertiseAddr == "" && isWildcard(host) && port != "0" {

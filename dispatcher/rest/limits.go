@@ -124,7 +124,7 @@ type connTable struct {
 
 	mu       sync.Mutex                 // guards the fields below
 	open     map[net.Conn]*list.Element // each connection's element in idle, or nil while it serves a request
-	idle     *list.List                 // of net.Conn, the longest idle first
+	idle     *list.List                 // holds net.Conn values, the longest idle first
 	byClient map[string]int             // open connections of each client
 }
 

@@ -37,6 +37,8 @@ func (x *exchange) listDrivers() {
 		x.failWith(err)
 		return
 	}
+	// For the parameter "stuck", the parser leaves an empty placeholder in q.Stuck. The handler fills it in, because the
+	// criteria depend on the clock, the leader and the configuration.
 	if q.Stuck != nil {
 		*q.Stuck = query.StuckCriteria{
 			NowMs:      time.Now().UnixMilli(),
@@ -44,7 +46,8 @@ func (x *exchange) listDrivers() {
 			KillGrace:  x.srv.cfg.KillGracePeriod,
 		}
 	}
-	q.Redactor, q.Caller = x.redactor(), x.queryCaller()
+	q.Redactor = x.redactor()
+	q.Caller = x.queryCaller()
 	list := x.driverList(v, q.Page(v))
 	if q.Explain {
 		x.addWaitReasons(list.Drivers)

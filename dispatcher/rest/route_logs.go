@@ -41,7 +41,7 @@ const (
 // logQuery selects a part of a task's output.
 type logQuery struct {
 	file    string // stdout or stderr
-	attempt int    // of a driver, starting at 1; 0: the latest
+	attempt int    // the driver's attempt number, starting at 1; 0: the latest
 	offset  int64  // in bytes, within the current file
 	tail    int64  // lines from the end; -1: all
 	follow  bool   // keep sending new output until the task has ended
@@ -196,7 +196,8 @@ func (l *logStream) findAttempt(v *fsm.View) (t routing.Task, f *failure) {
 	t.Name = fmt.Sprint("attempt ", l.query.attempt)
 	for _, a := range d.Attempts {
 		if a.Number == number {
-			t.Output, t.Started = dispatcher.FileOf(a, v.Framework().ID, l.query.file), a.StartedMs != 0
+			t.Output = dispatcher.FileOf(a, v.Framework().ID, l.query.file)
+			t.Started = a.StartedMs != 0
 			t.Ended = a.EndedMs != 0 || d.FinishedMs != 0 || a != d.Current()
 			return t, nil
 		}
@@ -287,7 +288,8 @@ func (l *logStream) startOffset(ctx context.Context, all *tasklog.Joined) (start
 func (l *logStream) send(c api.LogChunk) error {
 	l.x.setWriteDeadline()
 	if l.chunks {
-		if c.Position = l.reader.At.String(); l.reader.At.File == 0 {
+		c.Position = l.reader.At.String()
+		if l.reader.At.File == 0 {
 			c.Offset = l.reader.At.Offset
 		}
 		l.begin()

@@ -210,9 +210,9 @@ func updatedSubmission(d *launch.Description, u *api.ScheduleUpdate) (sub launch
 		ClientSparkVersion: d.ClientSparkVersion,
 	}
 	// A name that was derived from the shell command follows that command, unless the update sets a name itself.
-	_, named := u.SparkProperties[launch.KeyAppName]
+	_, setsName := u.SparkProperties[launch.KeyAppName]
 	name, command := sub.Properties[launch.KeyAppName], sub.Properties[launch.KeyCommand]
-	if !named && command != "" && command != d.Command &&
+	if !setsName && command != "" && command != d.Command &&
 		(name == d.Command || name == sparkconf.NameOfCommand(d.Command)) {
 		sub.Properties[launch.KeyAppName] = sparkconf.NameOfCommand(command)
 	}

@@ -159,7 +159,7 @@ func (x *exchange) getFile() {
 	if !ok {
 		return
 	}
-	if _, own := v.File(x.target, x.user); !own && !x.role.Includes(fsm.RoleOperate) {
+	if _, isOwner := v.File(x.target, x.user); !isOwner && !x.role.Includes(fsm.RoleOperate) {
 		x.failUpload(upload.ErrNotFound)
 		return
 	}

@@ -94,7 +94,8 @@ func New(cfg Config, d Dispatcher, log *slog.Logger, reg prometheus.Registerer) 
 	if s.metrics, err = newMetrics(s, reg); err != nil {
 		return nil, err
 	}
-	s.httpServer, s.sparkServer = s.newHTTPServer(s), s.newHTTPServer(http.HandlerFunc(s.serveSpark))
+	s.httpServer = s.newHTTPServer(s)
+	s.sparkServer = s.newHTTPServer(http.HandlerFunc(s.serveSpark))
 	if tlsConfig != nil && cfg.GetCertificate != nil {
 		tlsConfig.GetCertificate = cfg.GetCertificate
 	}

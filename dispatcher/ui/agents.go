@@ -70,7 +70,7 @@ type agentRow struct {
 	Open        bool           // the list of tasks is expanded
 	Tasks       []taskLink
 	Left        int      // number of tasks that are not shown
-	Labels      []string // its attributes, as name:value
+	Labels      []string // the agent's attributes, as name:value
 }
 
 // agentOrders has the sortable columns of the table of agents.
@@ -196,7 +196,8 @@ func newResourceUsage(r *api.AgentResource) resourceUsage {
 		barUnits := func(n float64) int64 { return int64(1000 * n / r.Total) }
 		used := barUnits(u.used)
 		u.Percent = int(used / 10) // from thousandths
-		u.Ours, u.Others = bar{0, barUnits(r.Ours)}, bar{barUnits(r.Ours), used - barUnits(r.Ours)}
+		u.Ours = bar{0, barUnits(r.Ours)}
+		u.Others = bar{barUnits(r.Ours), used - barUnits(r.Ours)}
 		u.Held = bar{used, 1000 - used - barUnits(r.Free)}
 	}
 	return u

@@ -146,9 +146,9 @@ type appBody struct {
 	Wait       string // why it gets no more executors
 	Action     *action
 	Properties []field
-	Lines      rowTable    // its executors
+	Lines      rowTable    // the application's executors
 	Total      int         // number of executors, including those not shown
-	Output     outputLinks // of the selected executor
+	Output     outputLinks // links to the selected executor's output
 }
 
 // appPage builds the page of one application. The parameter "executor" selects an executor whose output is shown.
@@ -213,7 +213,7 @@ func (pr *pageRequest) executorOutput(a *api.AppStatus, e *api.AppExecutor) outp
 	if pr.cfg.ProxyBaseURL != "" {
 		executor := e.ID
 		if a.FineGrained {
-			executor = e.AgentID // its tasks share one Mesos executor per agent, which has the agent's ID
+			executor = e.AgentID // the application's tasks share one Mesos executor per agent, which has the agent's ID
 		}
 		out.Sandbox = sandbox.File{FrameworkID: a.ApplicationID, AgentID: e.AgentID, TaskID: executor}.Page(pr.cfg.ProxyBaseURL)
 	}

@@ -150,9 +150,11 @@ func newGauge(r api.AgentResource, shares []share) gauge {
 	g := gauge{Name: resourceNames[r.Name], Used: formatAmount(r.Name, used)}
 	if r.Total > 0 {
 		const slack = 1e-9 // for the errors of floating point, since the percentage is rounded down
-		g.Total, g.Percent = formatAmount(r.Name, r.Total), int(100*min(used/r.Total, 1)+slack)
+		g.Total = formatAmount(r.Name, r.Total)
+		g.Percent = int(100*min(used/r.Total, 1) + slack)
 		// The shares and r come from different sources and may disagree, so clamp the unavailable part.
-		held := max(min(r.Total-r.Ours-r.Others-r.Free, r.Total-used), 0)
+		unaccounted := r.Total - r.Ours - r.Others - r.Free
+		held := max(min(unaccounted, r.Total-used), 0)
 		shares = append(shares,
 			share{Name: "unavailable", Class: "held", value: held},
 			share{Name: "free", Class: "free", value: r.Total - used - held})

@@ -26,7 +26,7 @@ const defaultAttempts = 10
 type driverBody struct {
 	ID, Name  string
 	State     fsm.DriverState
-	Meaning   string // of State; see stateMeanings
+	Meaning   string // what State means; see stateMeanings
 	Reason    string
 	Stderr    string // the excerpt that explains the latest failure
 	Wait      string // what a driver is waiting for
@@ -87,13 +87,16 @@ func (pr *pageRequest) driverPage() (any, error) {
 	}
 	d = query.RedactedDriver(d)
 	name := pr.nameOf(d)
-	pr.title, pr.subject = fmt.Sprintf("%s %s – Details for Job %s", d.State, name, d.ID), d.ID
+	pr.title = fmt.Sprintf("%s %s – Details for Job %s", d.State, name, d.ID)
+	pr.subject = d.ID
 	body := &driverBody{
 		ID: d.ID, Name: name, State: d.State, Meaning: stateMeanings[d.State], Reason: query.Reason(d), Total: d.NextAttempt,
 		Next:      d.NextAttempt + 1,
 		Forgotten: d.AttemptsForgotten,
 		Output:    pr.outputLinks("v1/drivers/" + url.PathEscape(d.ID)),
 	}
+	// The reason for a kill at a time limit is the dispatcher's own sentence, with a duration in it. Other reasons may
+	// quote Mesos or the driver's output, which restyle must not alter.
 	if d.TimedOut {
 		body.Reason = restyle(body.Reason)
 	}
@@ -103,7 +106,8 @@ func (pr *pageRequest) driverPage() (any, error) {
 	if d.NotBeforeMs > pr.cfg.Clock().UnixMilli() {
 		body.NextRetry = pr.timeAt(d.NotBeforeMs)
 	}
-	body.Action, body.Related = pr.driverAction(d), pr.relatedDrivers(d)
+	body.Action = pr.driverAction(d)
+	body.Related = pr.relatedDrivers(d)
 	desc, err := pr.source.Description(d)
 	if err != nil {
 		// The record itself is intact: show it, and explain what is missing.
@@ -130,7 +134,8 @@ func (pr *pageRequest) relatedDrivers(d *fsm.Driver) (related []field) {
 			continue
 		}
 		if other, found := pr.view.Driver(p.Value); found {
-			p.Link, p.Value = pr.root()+"driver?id="+url.QueryEscape(other.ID), other.ID+" ("+string(other.State)+")"
+			p.Link = pr.root() + "driver?id=" + url.QueryEscape(other.ID)
+			p.Value = other.ID + " (" + string(other.State) + ")"
 		}
 		related = append(related, p)
 	}
@@ -174,10 +179,12 @@ func (pr *pageRequest) fillAttempts(body *driverBody, d *fsm.Driver) {
 		if from == 0 {
 			return bar{}
 		}
-		const minWidth = 4 // keeps short attempts visible
+		const fullWidth = 1000 // bars are measured in thousandths of the time from begin to end
+		const minWidth = 4     // keeps short attempts visible
 		scale := max(end-begin, 1)
-		b := bar{(from - begin) * 1000 / scale, max((to-from)*1000/scale, minWidth)}
-		b.From = max(min(b.From, 1000-b.Length), 0)
+		b := bar{(from - begin) * fullWidth / scale, max((to-from)*fullWidth/scale, minWidth)}
+		latestStart := fullWidth - b.Length // a widened bar must not stick out at the right
+		b.From = max(min(b.From, latestStart), 0)
 		return b
 	}
 	for _, a := range slices.Backward(kept) {
@@ -192,7 +199,8 @@ func (pr *pageRequest) fillAttempts(body *driverBody, d *fsm.Driver) {
 		case a.EndedMs == 0 && a.StartedMs != 0 && a == d.Current() && d.State.Active():
 			row.Took = "running for " + formatSpan(a.StartedMs, now)
 		}
-		row.Staged, row.Ran = barFor(a.LaunchedMs, cmp.Or(a.StartedMs, until)), barFor(a.StartedMs, until)
+		row.Staged = barFor(a.LaunchedMs, cmp.Or(a.StartedMs, until))
+		row.Ran = barFor(a.StartedMs, until)
 		if a.Failure != nil {
 			body.Stderr = cmp.Or(body.Stderr, query.Redact(a.Failure.Stderr))
 		}

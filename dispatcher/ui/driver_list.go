@@ -86,7 +86,8 @@ func (pr *pageRequest) driversPage() (any, error) {
 	case failures:
 		body.Regroup = listLinkWith(params, "group", "")
 	}
-	body.Lines, body.Cut = pr.driverTable(ungrouped), page.Truncated
+	body.Lines = pr.driverTable(ungrouped)
+	body.Cut = page.Truncated
 	switch {
 	case page.Truncated:
 		body.Lines.Partial = moreMayMatch
@@ -159,7 +160,8 @@ func (pr *pageRequest) stateFilters(chosen []fsm.DriverState) (choices []stateFi
 func (pr *pageRequest) findDrivers(q query.DriverQuery) query.Page {
 	if d, found := pr.view.Driver(fsm.DriverOfTask(q.Text)); found {
 		others := q
-		if others.Text = ""; others.Matches(pr.view, d) {
+		others.Text = ""
+		if others.Matches(pr.view, d) {
 			return query.Page{Drivers: []*fsm.Driver{d}, Scanned: 1}
 		}
 	}

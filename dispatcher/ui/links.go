@@ -76,7 +76,7 @@ func (p *Pages) sandboxLink(a *fsm.Attempt, current string) string {
 // outputLinks tells a page where to fetch a task's output. A script fetches it from package rest, so that a slow agent
 // does not delay the page.
 type outputLinks struct {
-	Path    string // of the logs; relative to the first page, as is Login
+	Path    string // URL path of the logs; relative to the first page, as is Login
 	Login   string // link for visitors who must log in to read the output
 	Of      string // which task, if the page shows several
 	Sandbox string // link to the task's other files

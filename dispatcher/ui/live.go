@@ -79,7 +79,8 @@ func (p *Pages) serveLive(w http.ResponseWriter, r *http.Request) {
 			health, changed = current, true
 		}
 		if changed {
-			if lastSent = time.Now(); !send(fmt.Sprintf("id: %d\nevent: changed\ndata:\n\n", watcher.next)) {
+			lastSent = time.Now()
+			if !send(fmt.Sprintf("id: %d\nevent: changed\ndata:\n\n", watcher.next)) {
 				return
 			}
 		}

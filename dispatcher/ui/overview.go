@@ -98,7 +98,8 @@ func (pr *pageRequest) overviewPage() (any, error) {
 	}}
 	pr.tagHeads[len(pr.tagHeads)-1] = "" // hide the labels to make room for the reasons
 	body.Schedules = pr.scheduleTable(schedulequery.Schedules{OnlyProblems: true, Limit: overviewRows}.Find(pr.view))
-	body.Capacity, body.Results = pr.capacity(), pr.results()
+	body.Capacity = pr.capacity()
+	body.Results = pr.results()
 	pr.refreshOften = pr.cfg.Agents != nil // the gauges include what other frameworks use
 	if pr.view.Len() == 0 {
 		body.Welcome = pr.welcome()

@@ -113,7 +113,8 @@ func (pr *pageRequest) queuesPage() (any, error) {
 // finishAccounts sorts all rows, and then keeps as many as a page shows.
 func (pr *pageRequest) finishAccounts(a *accountTable, table string) {
 	a.Order = sortRows(pr, table, a.Rows, accountOrders, false)
-	a.Matching, a.Rows = len(a.Rows), a.Rows[:min(len(a.Rows), accountRows)]
+	a.Matching = len(a.Rows)
+	a.Rows = a.Rows[:min(len(a.Rows), accountRows)]
 }
 
 // describeLimits says whether the limits in a user's quota are the user's own or the default for all users.
@@ -162,7 +163,8 @@ func (pr *pageRequest) accountRow(u *api.Usage, about string) accountRow {
 func newMeter(name string, used, limit float64, format func(float64) string) meter {
 	m := meter{Name: name, Used: format(used), used: used}
 	if limit > 0 {
-		m.Limit, m.Length = format(limit), int(1000*min(used/limit, 1))
+		m.Limit = format(limit)
+		m.Length = int(1000 * min(used/limit, 1))
 	}
 	return m
 }

@@ -163,7 +163,7 @@ func (pr *pageRequest) redactor() query.Redactor {
 
 // layoutData is the argument of the template "layout", which draws what all pages have in common.
 type layoutData struct {
-	Name    string // of the template
+	Name    string // the template's name
 	Title   string
 	Root    string            // relative link to the first page, the prefix of all other links
 	Search  string            // content of the search field
@@ -210,7 +210,8 @@ func (pr *pageRequest) layoutData(name string, body any) layoutData {
 	if pr.view == nil {
 		return f
 	}
-	f.Alerts, f.Health = pr.alerts(), pr.health()
+	f.Alerts = pr.alerts()
+	f.Health = pr.health()
 	f.Runs = pr.view.HasSchedules()
 	f.Read = freshness{
 		Node: pr.cfg.NodeID, Leader: pr.cluster.Leader, Leads: pr.cluster.Leader != "" && pr.cluster.Leader == pr.cfg.NodeID,

@@ -16,7 +16,7 @@ type durationChart struct {
 	Bars            []durationBar // oldest first
 	Ticks           []string      // labels of the vertical axis, from the top
 	First, Last     timestamp     // the scheduled times at both ends
-	Median, Longest string        // of the runs that succeeded; empty if none has
+	Median, Longest string        // durations of the runs that succeeded; empty if none has
 }
 
 // durationBar is the bar of one run. Class is its CSS class, Text its tooltip, and Link leads to the run's driver.
@@ -51,7 +51,8 @@ func (pr *pageRequest) durationChart(runs []*fsm.Driver, zone *time.Location) (c
 			Text: pr.timeInZone(d.Run.TimeMs, zone).Text + ": " + formatSpan(0, all[i]) + ", " + runState(d),
 		})
 	}
-	c.First, c.Last = pr.timeInZone(runs[0].Run.TimeMs, zone), pr.timeInZone(runs[len(runs)-1].Run.TimeMs, zone)
+	c.First = pr.timeInZone(runs[0].Run.TimeMs, zone)
+	c.Last = pr.timeInZone(runs[len(runs)-1].Run.TimeMs, zone)
 	if n := len(succeeded); n > 0 {
 		slices.Sort(succeeded)
 		median := (succeeded[(n-1)/2] + succeeded[n/2]) / 2

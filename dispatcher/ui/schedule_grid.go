@@ -123,7 +123,8 @@ func (pr *pageRequest) timeGrid(s *fsm.Schedule, zone *time.Location) (g timeGri
 				Link: pr.linkWith("until", ""), LinkTo: "Show the latest times"}
 		}
 		_, p.To, _ = dates.Resolve(until, until, zone, time.Time{})
-		g.Until, g.Latest = p.To.In(zone).Format(time.DateOnly), pr.linkWith("until", "")
+		g.Until = p.To.In(zone).Format(time.DateOnly)
+		g.Latest = pr.linkWith("until", "")
 	}
 	page, readErr := schedulequery.Outcomes(pr.view, s, p, pr.cfg.Clock())
 	if readErr != nil { // the rest of the page is still useful

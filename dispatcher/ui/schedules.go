@@ -48,7 +48,7 @@ var scheduleOrders = comparisons[scheduleRow]{
 type scheduleRow struct {
 	api.Schedule
 	State, Link string
-	Progress    string        // of a backfill that is in progress
+	Progress    string        // how far the current backfill has come, if there is one
 	Next        timestamp     // time of the next run
 	Results     []outcomeIcon // recent outcomes, oldest first
 }

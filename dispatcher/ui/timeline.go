@@ -115,7 +115,8 @@ func (pr *pageRequest) timelinePage() (any, error) {
 	}
 	body.Load.finish()
 	// The step that contains now counts as begun.
-	begun := min(max(now-begin, 0)*numSteps/(end-begin)+1, numSteps)
+	stepsPassed := max(now-begin, 0) * numSteps / (end - begin)
+	begun := min(stepsPassed+1, numSteps)
 	body.Future = bar{begun, numSteps - begun}
 	for i := range numParts {
 		sub := p.part(i)
@@ -191,7 +192,8 @@ func (r *ranking) add(c candidate) {
 	if r.worst.driver != nil && byTimeLost(c, r.worst) > 0 {
 		return
 	}
-	if r.best = append(r.best, c); len(r.best) == 4*maxBars {
+	r.best = append(r.best, c)
+	if len(r.best) == 4*maxBars {
 		r.worst = r.top()[maxBars-1]
 	}
 }

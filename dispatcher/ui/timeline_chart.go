@@ -52,7 +52,8 @@ func eachSpan(d *fsm.Driver, now int64, yield func(what activity, from, to int64
 		}
 		recordedEnd := end
 		if at := reportedEnd(a); at != 0 {
-			if end = at; start >= end { // its start was recorded late, too
+			end = at
+			if start >= end { // the attempt's start was recorded late, too
 				start = a.LaunchedMs
 			}
 		}
@@ -150,7 +151,8 @@ func (l *loadChart) finish() {
 		peakFailed = max(peakFailed, l.failed[i])
 		l.Failures += l.failed[i]
 	}
-	l.Most, l.MostFailures = ceilCount(peak), peakFailed
+	l.Most = ceilCount(peak)
+	l.MostFailures = peakFailed
 	tick := countTick(l.Most)
 	l.Ticks = []string{withCommas(2 * tick), withCommas(tick), "0"}
 	top := float64(2 * tick)

@@ -37,7 +37,7 @@ type Download struct {
 	Directory   string        // must be writable
 	File        string        // where to save the plug-in
 	SparkSubmit string        // used to find Java
-	URLs        []string      // of the plug-in on each node
+	URLs        []string      // the plug-in's URL on each node
 	Hashes      []string      // SHA-256 of each acceptable jar, in hex
 	RetryFor    time.Duration // how long to keep trying the URLs
 }

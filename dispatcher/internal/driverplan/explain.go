@@ -127,7 +127,8 @@ func (a *Agents) Explain(n Need, hold planner.Hold, now time.Time) api.Placement
 	out := e.Placement
 	out.HeldBack = slices.Clone(out.HeldBack)
 	// The limit is a nanosecond short of staleOfferAge, so only a real offer can reach that age.
-	if age := now.Sub(a.oldestOffer(e.fitting, now.Add(1-staleOfferAge))); age >= staleOfferAge {
+	limit := now.Add(-staleOfferAge + time.Nanosecond)
+	if age := now.Sub(a.oldestOffer(e.fitting, limit)); age >= staleOfferAge {
 		out.Reason += "; based on offers up to " + age.Round(time.Second).String() + " old"
 	}
 	return out
@@ -189,17 +190,25 @@ func (a *Agents) explain(n Need, hold planner.Hold) *explanation {
 	e.Never = never
 	// No agent has offered enough. If some have the room and Mesos withholds it, say that instead.
 	if f.count == 0 && !never {
-		need := n.ForPlanner("")
-		need.OfferScope = a.DriverScope
-		if count := inv.CountWithheld(&need); count > 0 {
-			e.Reason = fmt.Sprintf("Mesos does not offer the room that is free on %d of %d agents; %s",
-				count, e.Agents, planner.WithheldOffersAdvice)
-			offered := inv.NotWithheld(inv.ForDrivers)
-			notOffered := api.HeldBack{Rule: wording.RuleOffer, Agents: inv.NumUnseen + inv.ForDrivers.Len() - offered.Len()}
-			e.HeldBack = append(a.applyRequirements(n, offered, false).excludeHeld(a, hold).heldBack, notOffered)
-		}
+		a.reportWithheld(e, n, hold)
 	}
 	return e
+}
+
+// reportWithheld replaces the Reason and the HeldBack of e if some agents have room for n that Mesos does not offer.
+func (a *Agents) reportWithheld(e *explanation, n Need, hold planner.Hold) {
+	inv := a.Inventory()
+	need := n.ForPlanner("")
+	need.OfferScope = a.DriverScope
+	count := inv.CountWithheld(&need)
+	if count == 0 {
+		return
+	}
+	e.Reason = fmt.Sprintf("Mesos does not offer the room that is free on %d of %d agents; %s",
+		count, e.Agents, planner.WithheldOffersAdvice)
+	offered := inv.NotWithheld(inv.ForDrivers)
+	notOffered := api.HeldBack{Rule: wording.RuleOffer, Agents: inv.NumUnseen + inv.ForDrivers.Len() - offered.Len()}
+	e.HeldBack = append(a.applyRequirements(n, offered, false).excludeHeld(a, hold).heldBack, notOffered)
 }
 
 // agentFilter narrows down a set of agents, one requirement after the other, and records how many each rules out.

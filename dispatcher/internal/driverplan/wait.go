@@ -143,8 +143,9 @@ func (q *Queue) groupsIn(v *fsm.View) []group {
 // there are none. target need not be in the queue yet. Drivers that a limit of another queue or user holds back don't
 // count, because target would overtake them. now is the log time, which decides whether a retry is due.
 func (q *Queue) Ahead(v *fsm.View, target *fsm.Driver, now time.Time) (n int, text string) {
-	// A driver counts if heldBy is in own: it is held back by one of target's accounts, or by none.
-	inSameQueue, own := 0, append(target.Accounts(), fsm.Account{})
+	// A driver counts if one of target's accounts holds it back, or if none does, which the zero Account stands for.
+	countedAccounts := append(target.Accounts(), fsm.Account{})
+	inSameQueue := 0
 	count := func(d *fsm.Driver) {
 		n++
 		if query.Queue(d) == query.Queue(target) {
@@ -163,7 +164,7 @@ func (q *Queue) Ahead(v *fsm.View, target *fsm.Driver, now time.Time) (n int, te
 	} else {
 		var counted planner.CursorHeap
 		for _, g := range q.groupsIn(v) {
-			if slices.Contains(own, g.heldBy) {
+			if slices.Contains(countedAccounts, g.heldBy) {
 				counted = append(counted, g.Cursor)
 			}
 		}
@@ -173,7 +174,7 @@ func (q *Queue) Ahead(v *fsm.View, target *fsm.Driver, now time.Time) (n int, te
 		if d.Due() > now.UnixMilli() || n == maxAhead {
 			break
 		}
-		if !d.Held() && planner.LaunchesBefore(d, target) && slices.Contains(own, heldBy(v, d)) {
+		if !d.Held() && planner.LaunchesBefore(d, target) && slices.Contains(countedAccounts, heldBy(v, d)) {
 			count(d)
 		}
 	}

@@ -63,7 +63,8 @@ func Outcomes(v *fsm.View, s *fsm.Schedule, p Period, now time.Time) (api.Schedu
 	// A time's own outcome takes precedence over that of its span.
 	remaining, superseded := limit+1, supersededDays(s, r, zone)
 	for _, span := range slices.Backward(spansOf(s, r)) {
-		firstMs, lastMs := max(span.FromMs, fromMs), min(span.ToMs, toMs, max(now.UnixMilli(), s.HandledMs))
+		reachedMs := max(now.UnixMilli(), s.HandledMs) // how far the schedule has come
+		firstMs, lastMs := max(span.FromMs, fromMs), min(span.ToMs, toMs, reachedMs)
 		if firstMs > lastMs || remaining == 0 {
 			continue
 		}
@@ -87,7 +88,8 @@ func Outcomes(v *fsm.View, s *fsm.Schedule, p Period, now time.Time) (api.Schedu
 	}
 	for _, ms := range order {
 		t := all[ms]
-		t.Time, t.Outcome = time.UnixMilli(ms).In(zone), cmp.Or(t.Outcome, api.TimeUnknown)
+		t.Time = time.UnixMilli(ms).In(zone)
+		t.Outcome = cmp.Or(t.Outcome, api.TimeUnknown)
 		t.Extra = scheduleoutcome.IsExtraRun(ms)
 		out.Times = append(out.Times, t)
 	}

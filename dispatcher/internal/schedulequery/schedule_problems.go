@@ -106,38 +106,10 @@ func failedBeforeRestore(v *fsm.View, s *fsm.Schedule) bool {
 // problems returns a message for everything about a schedule that needs attention, with the remedy where there is one.
 func problems(v *fsm.View, s *fsm.Schedule) (all []string) {
 	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
-	run := func(id string, ms int64) string {
-		if len(s.Runs) > 0 && id == s.Runs[len(s.Runs)-1] {
-			return "the latest run"
-		}
-		return "the run for " + formatUTC(ms)
-	}
 	if reason := query.MissingFile(v, s.Driver.GetUser(), s.Driver.GetSpec(), s.Driver.GetFiles()); reason != "" {
 		all = append(all, reason)
 	}
-	if id, ms := failedRun(v, s); ms != 0 {
-		reason := ""
-		if d, found := v.Driver(id); found {
-			reason = ": " + cmp.Or(query.FailureCause(d), query.Reason(d), string(d.State))
-		}
-		add("%s failed%s", run(id, ms), reason)
-		failed := scheduleoutcome.Decode(s.Outcomes).Flagged(scheduleoutcome.Failing, scheduleoutcome.MaxBytes)
-		if len(failed) > int(s.Keep) || id == "" {
-			add("%s failed without a later success; 'ha-dispatcher schedule times %s' lists them",
-				wording.Count(float64(len(failed)), "time"), s.Name)
-		}
-	}
-	if d := retriedRun(v, s); d != nil {
-		add("%s failed: %s (it is being retried)", run(d.ID, d.Run.TimeMs), cmp.Or(query.FailureCause(d), "no cause is known"))
-	}
-	if n := len(FailedInBackfill(s)); n > 0 {
-		add("%s of a backfill failed; retry with 'ha-dispatcher schedule backfill %s --failed'",
-			wording.Count(float64(n), "run"), s.Name)
-	}
-	if failedBeforeRestore(v, s) {
-		add("a run that failed before the restore may have been rerun successfully after the backup was made; " +
-			"check its output before you repeat it")
-	}
+	all = append(all, failureProblems(v, s)...)
 	switch uncertain := Uncertain(s); len(uncertain) {
 	case 0:
 	case 1:
@@ -169,6 +141,41 @@ func problems(v *fsm.View, s *fsm.Schedule) (all []string) {
 		add(
 			"it still runs as %s, whose last token was revoked; give it to another user with 'ha-dispatcher schedule give', or pause or delete it",
 			s.Driver.User)
+	}
+	return all
+}
+
+// failureProblems returns the messages of problems that are about failed runs.
+func failureProblems(v *fsm.View, s *fsm.Schedule) (all []string) {
+	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
+	describeRun := func(id string, ms int64) string {
+		if len(s.Runs) > 0 && id == s.Runs[len(s.Runs)-1] {
+			return "the latest run"
+		}
+		return "the run for " + formatUTC(ms)
+	}
+	if id, ms := failedRun(v, s); ms != 0 {
+		reason := ""
+		if d, found := v.Driver(id); found {
+			reason = ": " + cmp.Or(query.FailureCause(d), query.Reason(d), string(d.State))
+		}
+		add("%s failed%s", describeRun(id, ms), reason)
+		failed := scheduleoutcome.Decode(s.Outcomes).Flagged(scheduleoutcome.Failing, scheduleoutcome.MaxBytes)
+		if len(failed) > int(s.Keep) || id == "" {
+			add("%s failed without a later success; 'ha-dispatcher schedule times %s' lists them",
+				wording.Count(float64(len(failed)), "time"), s.Name)
+		}
+	}
+	if d := retriedRun(v, s); d != nil {
+		add("%s failed: %s (it is being retried)", describeRun(d.ID, d.Run.TimeMs), cmp.Or(query.FailureCause(d), "no cause is known"))
+	}
+	if n := len(FailedInBackfill(s)); n > 0 {
+		add("%s of a backfill failed; retry with 'ha-dispatcher schedule backfill %s --failed'",
+			wording.Count(float64(n), "run"), s.Name)
+	}
+	if failedBeforeRestore(v, s) {
+		add("a run that failed before the restore may have been rerun successfully after the backup was made; " +
+			"check its output before you repeat it")
 	}
 	return all
 }

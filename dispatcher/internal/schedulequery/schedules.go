@@ -92,7 +92,8 @@ type SchedulePage struct {
 // ParseSchedules reads a query from the URL parameters q, problems, cursor and limit. Its errors are meant for the
 // client.
 func ParseSchedules(params url.Values) (q Schedules, err error) {
-	q.Text, q.After = strings.TrimSpace(params.Get("q")), params.Get("cursor")
+	q.Text = strings.TrimSpace(params.Get("q"))
+	q.After = params.Get("cursor")
 	if text := params.Get("problems"); text != "" {
 		if q.OnlyProblems, err = strconv.ParseBool(text); err != nil {
 			return q, errors.New("problems must be true or false")

@@ -9,7 +9,7 @@ import (
 // The states of an agent. Only an active one can take drivers and executors.
 const (
 	AgentActive       = "ACTIVE"
-	AgentMaintenance  = "MAINTENANCE"  // its machine goes down soon, so nothing new is launched there
+	AgentMaintenance  = "MAINTENANCE"  // the agent's machine goes down soon, so nothing new is launched there
 	AgentDeactivated  = "DEACTIVATED"  // deactivated by an operator; its tasks continue
 	AgentDraining     = "DRAINING"     // being drained by an operator; its tasks are being ended
 	AgentDrained      = "DRAINED"      // has no more tasks
@@ -17,7 +17,7 @@ const (
 	AgentDisconnected = "DISCONNECTED" // the master will soon give up on it
 	AgentUnreachable  = "UNREACHABLE"  // the master has given up on it; it may return
 	AgentGone         = "GONE"         // permanently removed by an operator
-	AgentDown         = "DOWN"         // its machine is down for maintenance
+	AgentDown         = "DOWN"         // the agent's machine is down for maintenance
 	AgentUnknown      = "UNKNOWN"      // the master has not responded
 )
 
@@ -33,7 +33,7 @@ type Agent struct {
 	Host        string            `json:"host,omitempty"`    // may be unknown for a lost agent
 	State       string            `json:"state"`             // one of AgentStates
 	Since       *time.Time        `json:"since,omitempty"`   // when it entered the state, if known
-	Version     string            `json:"version,omitempty"` // of Mesos
+	Version     string            `json:"version,omitempty"` // the agent's Mesos version
 	Attributes  map[string]string `json:"attributes,omitempty"`
 	Resources   []AgentResource   `json:"resources,omitempty"`
 	Reserved    []Reservation     `json:"reserved,omitempty"` // reservations for roles other than the dispatcher's
@@ -57,7 +57,7 @@ type AgentResource struct {
 // Reservation is the amount of one resource of an agent that only one Mesos role can use.
 type Reservation struct {
 	Role  string  `json:"role"`
-	Name  string  `json:"name"` // of the resource, such as cpus
+	Name  string  `json:"name"` // the resource's name, such as cpus
 	Total float64 `json:"total"`
 }
 

@@ -40,8 +40,8 @@ type Application struct {
 const (
 	AppStarting     = "STARTING" // not registered with Mesos yet
 	AppRunning      = "RUNNING"
-	AppDisconnected = "DISCONNECTED" // its executors keep running
-	AppStopping     = "STOPPING"     // its executors are being killed
+	AppDisconnected = "DISCONNECTED" // the application's executors keep running
+	AppStopping     = "STOPPING"     // the application's executors are being killed
 	AppStopped      = "STOPPED"
 	AppRemoved      = "REMOVED" // Mesos has removed its framework and executors; it has to be stopped
 )
@@ -76,7 +76,7 @@ type AppStatus struct {
 	Live           int            `json:"live"` // executors that have not ended
 	Running        int            `json:"running"`
 	Draining       int            `json:"draining"`
-	Cores          int64          `json:"cores"` // of all live executors and tasks, rounded up
+	Cores          int64          `json:"cores"` // cores of all live executors and tasks, rounded up
 	GPUs           int64          `json:"gpus"`
 	Exclusions     []AppExclusion `json:"exclusions"`
 	// Nodes are the URLs of the current members of the cluster. A client that runs for a long

@@ -39,7 +39,7 @@ type Cluster struct {
 // ClusterNode is a member of the cluster.
 type ClusterNode struct {
 	ID      string `json:"id"`
-	Raft    string `json:"raft"` // its host:port for the other nodes
+	Raft    string `json:"raft"` // the node's host:port for the other nodes
 	REST    string `json:"rest"` // the base URL of its REST API
 	WebUI   string `json:"webui,omitempty"`
 	Version string `json:"version,omitempty"`
@@ -50,7 +50,7 @@ type ClusterNode struct {
 	LastContact time.Time `json:"lastContact,omitzero"`
 	Problem     string    `json:"problem,omitempty"` // what is wrong with the node
 	Warning     string    `json:"warning,omitempty"` // a problem that needs attention although the node is healthy
-	Differs     bool      `json:"differs,omitempty"` // its state was found to differ from that of the others
+	Differs     bool      `json:"differs,omitempty"` // the node's state was found to differ from that of the others
 	// LacksFiles is the number of uploaded files that this node lacks and another one has.
 	LacksFiles int `json:"lacksFiles,omitempty"`
 	// CannotLead is why the node is not eligible to take over as the leader now. It does not affect Healthy, which is
@@ -212,7 +212,7 @@ type Event struct {
 	Change uint64    `json:"change"`          // the number of the change, which is the same on every node
 	Index  uint64    `json:"index,omitempty"` // the log index of the change
 	At     time.Time `json:"at,omitzero"`
-	ID     string    `json:"id,omitempty"` // of the driver, the node or the framework
+	ID     string    `json:"id,omitempty"` // ID of the driver, the node or the framework
 	Event  string    `json:"event,omitempty"`
 	From   string    `json:"from,omitempty"` // the state before the change
 	To     string    `json:"to,omitempty"`   // the state after the change

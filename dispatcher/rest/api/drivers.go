@@ -26,7 +26,7 @@ type Summary struct {
 	AttemptCount int        `json:"attemptCount"`
 	Retries      int        `json:"retries"` // consecutive failed attempts
 	NextRetryAt  *time.Time `json:"nextRetryAt,omitempty"`
-	AgentID      string     `json:"agentId,omitempty"` // of the latest attempt
+	AgentID      string     `json:"agentId,omitempty"` // agent of the latest attempt
 	AgentHost    string     `json:"agentHost,omitempty"`
 	TaskID       string     `json:"taskId,omitempty"`
 	TaskState    string     `json:"taskState,omitempty"` // the Mesos state in the latest status update
@@ -80,8 +80,8 @@ type Driver struct {
 
 // Cost is the resources that a job has occupied so far, over all of its attempts, whether or not it has used them.
 type Cost struct {
-	CoreHours float64 `json:"coreHours"` // of the driver, and of the executors that the nodes have launched
-	GiBHours  float64 `json:"gibHours"`  // likewise, for memory with its overhead
+	CoreHours float64 `json:"coreHours"` // core-hours of the driver, and of the executors that the nodes have launched
+	GiBHours  float64 `json:"gibHours"`  // GiB-hours of driver and executor memory, including overhead
 	// DriverCoreHours and DriverGiBHours are the driver's part.
 	DriverCoreHours float64 `json:"driverCoreHours"`
 	DriverGiBHours  float64 `json:"driverGibHours"`
@@ -124,7 +124,7 @@ type DryRun struct {
 
 // Resubmission is the response to a request to submit a driver again.
 type Resubmission struct {
-	ID       string   `json:"id"` // of the new driver
+	ID       string   `json:"id"` // ID of the new driver
 	Warnings []string `json:"warnings,omitempty"`
 	// Skipped means that nothing was submitted, because the driver had already been resubmitted as ID.
 	Skipped  bool `json:"skipped,omitempty"`
@@ -176,7 +176,7 @@ type DriverList struct {
 	// Change is the number of the last change included in the page.
 	// /v1/events?since= continues from there without a gap.
 	Change uint64 `json:"change"`
-	Counts Counts `json:"counts"` // of all drivers, regardless of the filter
+	Counts Counts `json:"counts"` // counts of all drivers, regardless of the filter
 }
 
 // Counts is the number of drivers by state.
@@ -189,8 +189,8 @@ type Counts struct {
 
 // Headers of a response with the output of a driver or an executor.
 const (
-	HeaderAttempt = "X-Ha-Dispatcher-Attempt" // of the driver, starting at 1
-	HeaderOffset  = "X-Ha-Dispatcher-Offset"  // of the first byte in its file
+	HeaderAttempt = "X-Ha-Dispatcher-Attempt" // the driver's attempt number, starting at 1
+	HeaderOffset  = "X-Ha-Dispatcher-Offset"  // offset of the first byte in its file
 	// HeaderIncomplete says why a raw response may lack output. It is a trailer if the body has already begun.
 	HeaderIncomplete = "X-Ha-Dispatcher-Incomplete"
 )

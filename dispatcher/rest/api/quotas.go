@@ -42,7 +42,7 @@ type Quota struct {
 	Running        uint32    `json:"running,omitempty"`        // the maximum number of launched drivers; 0: no limit
 	Cores          float64   `json:"cores,omitempty"`          // the maximum cores of these drivers; 0: no limit
 	TotalCores     float64   `json:"totalCores,omitempty"`     // the maximum cores of drivers, executors and tasks; 0: no limit
-	TotalMemoryMiB int64     `json:"totalMemoryMiB,omitempty"` // likewise, for memory
+	TotalMemoryMiB int64     `json:"totalMemoryMiB,omitempty"` // the maximum memory of drivers, executors and tasks; 0: no limit
 	Paused         bool      `json:"paused,omitempty"`         // no driver is launched
 	Note           string    `json:"note,omitempty"`           // why it is paused
 	ChangedBy      string    `json:"changedBy,omitempty"`
@@ -50,7 +50,7 @@ type Quota struct {
 
 	// The remaining fields apply only to a queue.
 	GuaranteedCores     float64   `json:"guaranteedCores,omitempty"`     // counted like TotalCores; 0: no guarantee
-	GuaranteedMemoryMiB int64     `json:"guaranteedMemoryMiB,omitempty"` // likewise, for memory
+	GuaranteedMemoryMiB int64     `json:"guaranteedMemoryMiB,omitempty"` // counted like TotalMemoryMiB; 0: no guarantee
 	AllowedUsers        *[]string `json:"allowedUsers,omitempty"`        // sorted; nil: the queue is open to everybody
 
 	// Firm means that other queues start drivers and first executors only outside the guarantee.
@@ -85,7 +85,7 @@ type Usage struct {
 	Running        int        `json:"running"`                // number of launched drivers
 	Cores          float64    `json:"cores"`                  // the cores of these drivers
 	TotalCores     float64    `json:"totalCores"`             // the cores of drivers, executors and tasks
-	TotalMemoryMiB int64      `json:"totalMemoryMiB"`         // likewise, for memory
+	TotalMemoryMiB int64      `json:"totalMemoryMiB"`         // the memory of drivers, executors and tasks
 	Waiting        int        `json:"waiting"`                // number of queued drivers
 	Held           int        `json:"held"`                   // how many of them Quota holds back
 	WaitingSince   *time.Time `json:"waitingSince,omitempty"` // since when the oldest of them has waited

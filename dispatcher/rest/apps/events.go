@@ -34,7 +34,8 @@ func (s *Service) Events(x Exchange) error {
 	}
 	x.Leave() // the stream has a slot of its own
 	// Tick several times per failover timeout, because each tick checks fractions of it.
-	st.Every = min(max(v.timeout/8, 50*time.Millisecond), 5*time.Second)
+	const minTick, maxTick = 50 * time.Millisecond, 5 * time.Second
+	st.Every = min(max(v.timeout/8, minTick), maxTick)
 	v.Tick(st)
 	if err = st.Flush(); err == nil {
 		err = st.Run(x.Context())
@@ -50,7 +51,7 @@ func (s *Service) Events(x Exchange) error {
 type appView struct {
 	svc          *Service
 	x            Exchange
-	id           string // of the application
+	id           string // the application's ID
 	sub          *subscription
 	isDriver     bool          // the reader is the driver
 	status       api.AppStatus // the latest status sent

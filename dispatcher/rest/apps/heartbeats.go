@@ -16,7 +16,7 @@ import (
 // background, because there may be no leader for a while, and then many are due at once.
 type heartbeats struct {
 	host   Host
-	ctx    context.Context // of the background commits; canceled by stop
+	ctx    context.Context // context of the background commits; canceled by stop
 	cancel context.CancelFunc
 
 	mu      sync.Mutex             // guards byApp, and orders the start of goroutines with stop

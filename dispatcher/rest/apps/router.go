@@ -39,7 +39,8 @@ func (r *router) subscribe(id string) *subscription {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.done == nil && !r.stopped {
-		r.done, r.next = make(chan struct{}), r.feed().Next()
+		r.done = make(chan struct{})
+		r.next = r.feed().Next()
 		go r.run(r.next)
 	}
 	s := &subscription{r: r, id: id, start: r.next, wake: make(chan struct{}, 1)}
@@ -124,7 +125,7 @@ func (r *router) wait() {
 // guards queue and lost.
 type subscription struct {
 	r     *router
-	id    string        // of the application
+	id    string        // the application's ID
 	start uint64        // the first change that the router passes on; earlier ones must be read from the feed
 	queue []fsm.Change  // changes that Since has yet to return
 	lost  bool          // changes were dropped; Since reports that once

@@ -217,7 +217,8 @@ func (s *Service) end(x Exchange, force bool) error {
 	if err != nil {
 		return err
 	}
-	r.Operator, r.Force = s.fromOperator(x, r), force
+	r.Operator = s.fromOperator(x, r)
+	r.Force = force
 	if force && !r.Operator {
 		return &fsm.RefusedError{Code: fsm.CodeForbidden, Message: "an application's own secret is not sufficient to force it to stop; " +
 			"ask an operator"}

@@ -79,7 +79,30 @@ func reportHealth(ctx context.Context, cl *client.Client, asJSON bool) error {
 		view.NotReady = "it does not serve reads"
 	}
 	h := view.Health()
-	problems, warnings := []string{}, append([]string{}, h.Warnings...) // not nil, so that JSON has [] instead of null
+	if h.NoMajority {
+		h.Outage += "; if that is impossible, see 'ha-dispatcher cluster recover --help'"
+	}
+	problems, warnings := healthFindings(cluster, h)
+	if !asJSON {
+		printHealth(cluster, h, problems, warnings)
+	} else if err := printHealthJSON(cluster, h, problems, warnings); err != nil {
+		return err
+	}
+
+	removed := cluster.Framework.State == string(fsm.FrameworkRemoved) // older nodes don't report RefusesDrivers
+	switch {
+	case h.Outage != "", cluster.Framework.RefusesDrivers, removed:
+		return cli.WithExitCode(cli.ExitUnavailable, errors.New("submissions are refused"))
+	case len(problems) > 0:
+		return cli.WithExitCode(cli.ExitFailed, nil) // the problems have been printed
+	}
+	return nil
+}
+
+// healthFindings returns a message for each problem and each warning of a cluster. Neither slice is nil, so that JSON
+// has [] instead of null.
+func healthFindings(cluster *api.Cluster, h nodeadmin.Health) (problems, warnings []string) {
+	problems, warnings = []string{}, append([]string{}, h.Warnings...)
 	for _, m := range h.Troubled {
 		if m.Healthy {
 			problems = append(problems, m.ID+": "+m.Trouble())
@@ -88,22 +111,18 @@ func reportHealth(ctx context.Context, cl *client.Client, asJSON bool) error {
 		}
 	}
 	// A server that has a problem has only outdated information about the other nodes' certificates.
-	if cluster.Problem != "" {
-		cluster.Certificates = nil
-	}
-	for _, cl := range cluster.Certificates {
-		switch {
-		case hasExpired(cl):
-			problems = append(problems, cl.Node+": "+cl.Warning)
-		case cl.Warning != "":
-			warnings = append(warnings, cl.Node+": "+cl.Warning)
+	if cluster.Problem == "" {
+		for _, cert := range cluster.Certificates {
+			switch {
+			case hasExpired(cert):
+				problems = append(problems, cert.Node+": "+cert.Warning)
+			case cert.Warning != "":
+				warnings = append(warnings, cert.Node+": "+cert.Warning)
+			}
 		}
 	}
 	for _, k := range cluster.ExpiringTokens {
 		warnings = append(warnings, tokenWarning(k))
-	}
-	if h.NoMajority {
-		h.Outage += "; if that is impossible, see 'ha-dispatcher cluster recover --help'"
 	}
 	if h.Outage != "" {
 		problems = append(problems, h.Outage)
@@ -112,50 +131,44 @@ func reportHealth(ctx context.Context, cl *client.Client, asJSON bool) error {
 		problems = append(problems, fmt.Sprintf("the framework is %s: %s",
 			cluster.Framework.State, cmp.Or(cluster.Framework.Problem, "the leader's log says why")))
 	}
+	return problems, warnings
+}
 
-	if asJSON {
-		report := map[string]any{
-			"leader": cluster.Leader, "framework": cluster.Framework,
-			"voters": h.Voters, "healthyVoters": h.HealthyVoters, "canLose": h.CanLose,
-			"problems": problems, "warnings": warnings,
-			"queueFull": cluster.QueueFull, "deadlocks": append([]api.Deadlock{}, cluster.Deadlocks...),
-		}
-		if len(cluster.Backups) > 0 {
-			report["backups"] = cluster.Backups
-		}
-		err = cli.PrintJSON(os.Stdout, report)
-	} else {
-		if cluster.Problem == "" {
-			fmt.Printf("leader %s, framework %s %s, %d of %d voters healthy, can lose %d\n",
-				cmp.Or(cluster.Leader, "unknown"), cluster.Framework.ID, cluster.Framework.State, h.HealthyVoters, h.Voters, h.CanLose)
-		}
-		for _, b := range cluster.Backups {
-			fmt.Println("latest backup:", cli.Plain(describeBackup(b)))
-		}
-		for _, p := range problems {
-			fmt.Println("problem:", p)
-		}
-		for _, w := range warnings {
-			fmt.Println("warning:", cli.Plain(w))
-		}
-		if cluster.QueueFull != "" {
-			fmt.Println("queue full:", cluster.QueueFull)
-		}
-		for _, d := range cluster.Deadlocks {
-			fmt.Println(cli.Plain(wording.Deadlock(d)))
-		}
+// printHealthJSON prints the report of 'cluster health --json'.
+func printHealthJSON(cluster *api.Cluster, h nodeadmin.Health, problems, warnings []string) error {
+	report := map[string]any{
+		"leader": cluster.Leader, "framework": cluster.Framework,
+		"voters": h.Voters, "healthyVoters": h.HealthyVoters, "canLose": h.CanLose,
+		"problems": problems, "warnings": warnings,
+		"queueFull": cluster.QueueFull, "deadlocks": append([]api.Deadlock{}, cluster.Deadlocks...),
 	}
+	if len(cluster.Backups) > 0 {
+		report["backups"] = cluster.Backups
+	}
+	return cli.PrintJSON(os.Stdout, report)
+}
 
-	switch {
-	case err != nil:
-		return err
-	case h.Outage != "", cluster.Framework.RefusesDrivers,
-		cluster.Framework.State == string(fsm.FrameworkRemoved): // older nodes don't report RefusesDrivers
-		return cli.WithExitCode(cli.ExitUnavailable, errors.New("submissions are refused"))
-	case len(problems) > 0:
-		return cli.WithExitCode(cli.ExitFailed, nil) // the problems have been printed
+// printHealth prints the report of 'cluster health' as text: a summary, and then a line for each finding.
+func printHealth(cluster *api.Cluster, h nodeadmin.Health, problems, warnings []string) {
+	if cluster.Problem == "" {
+		fmt.Printf("leader %s, framework %s %s, %d of %d voters healthy, can lose %d\n",
+			cmp.Or(cluster.Leader, "unknown"), cluster.Framework.ID, cluster.Framework.State, h.HealthyVoters, h.Voters, h.CanLose)
 	}
-	return nil
+	for _, b := range cluster.Backups {
+		fmt.Println("latest backup:", cli.Plain(describeBackup(b)))
+	}
+	for _, p := range problems {
+		fmt.Println("problem:", p)
+	}
+	for _, w := range warnings {
+		fmt.Println("warning:", cli.Plain(w))
+	}
+	if cluster.QueueFull != "" {
+		fmt.Println("queue full:", cluster.QueueFull)
+	}
+	for _, d := range cluster.Deadlocks {
+		fmt.Println(cli.Plain(wording.Deadlock(d)))
+	}
 }
 
 // servesReads reports whether any server can forward a read to a leader that has a quorum. Errors other than

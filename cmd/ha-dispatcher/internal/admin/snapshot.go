@@ -226,7 +226,7 @@ func prepareDrill(ctx context.Context, cl *client.Client) error {
 type backupSummary struct {
 	Cluster      string    `json:"cluster,omitempty"`
 	LastChange   time.Time `json:"last_change"`
-	Index        uint64    `json:"index"` // of the last log entry that the backup reflects
+	Index        uint64    `json:"index"` // the last log entry that the backup reflects
 	Version      uint32    `json:"version"`
 	Framework    string    `json:"framework,omitempty"`
 	Waiting      int       `json:"waiting"`

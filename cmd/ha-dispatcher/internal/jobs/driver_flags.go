@@ -69,10 +69,10 @@ func (f *DriverFlags) Register(fl *pflag.FlagSet) {
 	})
 	f.flags = fl
 	// Declare the flags in a separate set, so that the other flags of the command don't become optional.
-	own := pflag.NewFlagSet("", pflag.ContinueOnError)
-	f.declare(own)
-	own.VisitAll(func(flag *pflag.Flag) { cli.Optional(own, "--"+flag.Name) })
-	fl.AddFlagSet(own)
+	driverSet := pflag.NewFlagSet("", pflag.ContinueOnError)
+	f.declare(driverSet)
+	driverSet.VisitAll(func(flag *pflag.Flag) { cli.Optional(driverSet, "--"+flag.Name) })
+	fl.AddFlagSet(driverSet)
 	cli.NeverAValue(fl, "--command", "--conf", "--env", "--queue", "--max-run-time", "--max-queue-time", "--keep-for")
 	cli.NeverAValue(fl, "--jars", "--files", "--archives", "--py-files", "--packages")
 	cli.NotARequiredValue(fl, "--name", "--class", "--supervise", "--cores", "--driver-cores", "--memory", "--driver-memory")
@@ -319,9 +319,9 @@ func resolveResource(text string) (string, error) {
 // resolveNamedResource is like resolveResource, but allows a #NAME suffix, which names the file in the driver's
 // directory.
 func resolveNamedResource(text string) (string, error) {
-	file, name, named := strings.Cut(text, "#")
+	file, name, hasName := strings.Cut(text, "#")
 	file, err := resolveResource(file)
-	if err != nil || !named {
+	if err != nil || !hasName {
 		return file, err
 	}
 	return file + "#" + name, nil

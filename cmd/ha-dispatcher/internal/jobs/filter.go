@@ -106,7 +106,8 @@ func (f *filter) listWithCause(ctx context.Context, c *client.Client, cause stri
 		if err != nil {
 			return nil, err
 		}
-		if drivers = append(drivers, page.Drivers...); limit > 0 && len(drivers) >= limit {
+		drivers = append(drivers, page.Drivers...)
+		if limit > 0 && len(drivers) >= limit {
 			return drivers[:limit], nil
 		}
 		if o.Cursor = page.NextCursor; o.Cursor == "" {

@@ -160,7 +160,11 @@ func sampleLogs(ctx context.Context, cl *client.Client, id string, a *api.Attemp
 		tails = []int{*o.Tail}
 	}
 	for _, tail := range tails {
-		sample = &logtime.Sample{Launched: *cmp.Or(a.LaunchedAt, a.StartedAt), Written: *cmp.Or(a.EndedAt, new(time.Now()))}
+		launched := cmp.Or(a.LaunchedAt, a.StartedAt)
+		sample = &logtime.Sample{Launched: *launched, Written: time.Now()}
+		if a.EndedAt != nil {
+			sample.Written = *a.EndedAt
+		}
 		err = cl.Logs(ctx, sample, id, client.LogOptions{
 			Stderr: o.Stderr, Attempt: a.Number, Tail: &tail,
 			Modified: func(at time.Time) { sample.Written, sample.Exact = at, true },

@@ -39,12 +39,12 @@ func (s *selection) register(c *cobra.Command) {
 
 // check returns a usage error unless the user has either named drivers in words or set a filter, but not both.
 func (s *selection) check(c *cobra.Command, words []string) error {
-	switch named := len(words) > 0; {
-	case !named && s.isEmpty():
+	switch hasNames := len(words) > 0; {
+	case !hasNames && s.isEmpty():
 		return cli.UsageError("name the drivers to %s, or select them by %s\nSee '%s --help'", c.Name(), filterFlags, c.CommandPath())
-	case named && !s.isEmpty():
+	case hasNames && !s.isEmpty():
 		return cli.UsageError("name the drivers to %s, or select them by %s, but not both", c.Name(), filterFlags)
-	case !named && s.latest:
+	case !hasNames && s.latest:
 		return cli.UsageError("--latest needs a driver's name, because flags select all drivers that match")
 	}
 	return nil

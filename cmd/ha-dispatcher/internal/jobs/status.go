@@ -209,8 +209,17 @@ func printDriver(out *os.File, d *api.Driver) error {
 	if err := w.Flush(); err != nil || len(d.Attempts) == 0 {
 		return err
 	}
+	writeAttempts(w, d.Attempts)
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	return printFailure(out, d.Attempts)
+}
+
+// writeAttempts writes a header and a row for each attempt, with tabs between the cells.
+func writeAttempts(w io.Writer, attempts []api.Attempt) {
 	fmt.Fprintln(w, "\nATTEMPT\tTASK\tAGENT\tSTARTED\tENDED\tSTATUS")
-	for _, a := range d.Attempts {
+	for _, a := range attempts {
 		status := ""
 		if a.Status != nil {
 			status = a.Status.State
@@ -221,10 +230,6 @@ func printDriver(out *os.File, d *api.Driver) error {
 		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\n",
 			a.Number, a.TaskID, cmp.Or(a.AgentHost, a.AgentID), timeOfDay(a.StartedAt), timeOfDay(a.EndedAt), status)
 	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	return printFailure(out, d.Attempts)
 }
 
 // linkRows calls row for the addresses of the Spark UI and the History Server, if they are known.

@@ -122,6 +122,11 @@ func writeSchedule(w io.Writer, s *api.Schedule) {
 	row("changed", at(&s.ChangedAt)+" "+s.ChangedBy)
 	// This row must follow all local times, because local.zone knows only the zones of times that it has formatted.
 	row("local zone", local.zone()+", for the times above that name no zone")
+	submissionRows(row, s)
+}
+
+// submissionRows calls row for each part of the submission that the runs of a schedule share.
+func submissionRows(row func(name string, value any), s *api.Schedule) {
 	row("application", s.AppName)
 	command := sparkconf.DriverCommand.Name
 	row("command", s.Properties[command])

@@ -101,7 +101,8 @@ func listTimes(ctx context.Context, cl *client.Client, name string, p periodFlag
 		if err != nil {
 			return nil, err
 		}
-		if times = slices.Insert(times, 0, page.Times...); page.Earlier == nil {
+		times = slices.Insert(times, 0, page.Times...)
+		if page.Earlier == nil {
 			return times, nil
 		}
 		if p.from == "" {

@@ -133,12 +133,15 @@ func (f *updateFlags) buildUpdate(c *cobra.Command, words []string) (u api.Sched
 			return u, cli.EmptyFlagError(name)
 		}
 	}
+	resourceTwice := len(words) > 0 && fl.Changed("resource")
+	argsAfterDash, argsInFlags := len(words) > 1, len(f.args) > 0
+	argsTwice := (argsAfterDash && argsInFlags) || (f.noArgs && (argsAfterDash || argsInFlags))
 	switch {
 	case f.jitter < 0 || f.catchUp < 0:
 		return u, cli.UsageError("--jitter and --catch-up must not be negative")
 	case len(words) > 0 && strings.TrimSpace(words[0]) == "":
 		return u, cli.UsageError("the application after -- is empty. Is a variable unset?")
-	case len(words) > 0 && fl.Changed("resource"), len(words) > 1 && (f.noArgs || len(f.args) > 0), f.noArgs && len(f.args) > 0:
+	case resourceTwice, argsTwice:
 		return u, cli.UsageError("specify the application and its arguments only once")
 	}
 	u = api.ScheduleUpdate{

@@ -36,9 +36,11 @@ const maxGarbage = 128 << 20
 // larger heap, CPU time matters more than memory, so GOGC approaches 200. Once that would exceed maxGarbage, GOGC
 // declines to Go's default of 100.
 func gcPercent(live uint64) int {
-	live = max(live, 1<<20)                                    // live is 0 before the first collection
-	garbage := max(minGarbage, 2*live-min(2*live, minGarbage)) // the inner min prevents an underflow
-	return int(100 * min(garbage, max(maxGarbage, live)) / live)
+	live = max(live, 1<<20)                          // live is 0 before the first collection
+	proportional := 2*live - min(2*live, minGarbage) // the min prevents an underflow
+	ceiling := max(maxGarbage, live)
+	garbage := min(max(proportional, minGarbage), ceiling)
+	return int(100 * garbage / live)
 }
 
 // tuneGC adjusts GOGC to the live heap after each collection, unless the user has set the variable. To run after each

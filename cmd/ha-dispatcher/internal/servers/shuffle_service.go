@@ -79,7 +79,8 @@ func (f *shuffleFlags) config(c *cobra.Command) (shuffle.Config, error) {
 	if _, configured, err := net.SplitHostPort(cfg.Addr); err == nil && !c.Flags().Changed("port") {
 		port = configured
 	}
-	cfg.Addr, cfg.DataDir = net.JoinHostPort(f.host, port), f.dataDir
+	cfg.Addr = net.JoinHostPort(f.host, port)
+	cfg.DataDir = f.dataDir
 	if f.webuiPort >= 0 {
 		cfg.HTTPAddr = net.JoinHostPort(f.host, strconv.Itoa(f.webuiPort))
 	}

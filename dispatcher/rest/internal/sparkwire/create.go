@@ -243,7 +243,7 @@ var propertyRules = [...]struct {
 
 // ValidateProperties is the part of Validate that checks the properties.
 func ValidateProperties(p map[string]string) error {
-	if _, named := p[sparkconf.AppName.Name]; !named {
+	if _, hasName := p[sparkconf.AppName.Name]; !hasName {
 		return Malformed("%s'spark.app.name' is missing in message CreateSubmissionRequest.", validationFailed)
 	}
 	for i := range propertyRules {

@@ -226,7 +226,8 @@ func (r *Reader) sizes(ctx context.Context) (sizes []int64, err error) {
 		if _, size, err = r.readFile(ctx, file, math.MaxInt64); isReadFailure(err) {
 			return nil, err
 		}
-		if sizes = append(sizes, size); err == nil {
+		sizes = append(sizes, size)
+		if err == nil {
 			count = file + 1
 		}
 	}
@@ -270,7 +271,7 @@ func (r *Reader) missingStartWarning(ctx context.Context, rotated int) (string, 
 // Joined presents the rotated files and the current one as a single file, oldest first. It is based on the sizes that
 // the files had at one moment, and is valid only during the call of MoveTo's callback.
 type Joined struct {
-	Size    int64 // of all files together
+	Size    int64 // total size of all files
 	Current int64 // the offset at which the current file starts
 
 	r     *Reader

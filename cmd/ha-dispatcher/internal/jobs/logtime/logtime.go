@@ -44,7 +44,8 @@ type Sample struct {
 // Write implements io.Writer. It never fails.
 func (s *Sample) Write(p []byte) (int, error) {
 	for part := range bytes.Lines(p) {
-		if s.partial = append(s.partial, part...); part[len(part)-1] == '\n' {
+		s.partial = append(s.partial, part...)
+		if part[len(part)-1] == '\n' {
 			s.endLine()
 		}
 	}
@@ -109,7 +110,8 @@ func (f *Filter) Write(p []byte) (int, error) {
 			return n + rest, err
 		}
 		n += len(part)
-		if f.partial = append(f.partial, part...); part[len(part)-1] == '\n' {
+		f.partial = append(f.partial, part...)
+		if part[len(part)-1] == '\n' {
 			if err := f.Flush(); err != nil {
 				return n, err
 			}

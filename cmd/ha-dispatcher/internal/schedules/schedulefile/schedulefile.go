@@ -198,7 +198,7 @@ func (e *entry) schedule() (s api.NewSchedule, err error) {
 	if e.SparkProperties == nil {
 		e.SparkProperties = map[string]string{}
 	}
-	if _, named := e.SparkProperties[sparkconf.AppName.Name]; !named {
+	if _, hasName := e.SparkProperties[sparkconf.AppName.Name]; !hasName {
 		e.SparkProperties[sparkconf.AppName.Name] = e.Name
 	}
 	sparkconf.NormalizeSubmission(e.SparkProperties)
