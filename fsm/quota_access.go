@@ -1,0 +1,58 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+)
+
+// maxAllowedBytes limits the total length of the names of a queue's allowed users.
+const maxAllowedBytes = 64 << 10
+
+// invalidAllowedUsers returns what is wrong with a list of allowed users, or "".
+func invalidAllowedUsers(users []string) string {
+	size := 0
+	for _, user := range users {
+		size += len(user)
+		switch {
+		case strings.TrimSpace(user) == "":
+			return "the name of an allowed user is empty"
+		case user == AnyUser:
+			return "'*' is not the name of a user; an empty list opens the queue to everybody"
+		case size > maxAllowedBytes:
+			return fmt.Sprintf("the names of the allowed users can have %d bytes together; name fewer users, or open the queue",
+				maxAllowedBytes)
+		}
+	}
+	return ""
+}
+
+// checkAccess returns a refusal if the user may not use the queue, or else nil. It needs no gate, because no queue has
+// allowed users before commandset.QueueAccessSince. It relies on applySetQuota to keep AllowedUsers sorted.
+func (t *trees) checkAccess(queue, user string) *fsmpb.Result {
+	account := Account{Queue: cmp.Or(queue, defaultQueue)}
+	allowed := t.quotaOf(account).GetAllowedUsers()
+	switch _, found := slices.BinarySearch(allowed, user); {
+	case found || len(allowed) == 0:
+		return nil
+	case user == "":
+		return refuse(CodeForbidden,
+			"%s is restricted, so it cannot be used without credentials; use the token of an allowed user, or another queue", account)
+	default:
+		return refuse(CodeForbidden,
+			"user %s may not use %s; use another queue, or ask an operator for access ('ha-dispatcher queue allow')",
+			Clip(user, maxName), account)
+	}
+}
+
+// CheckAccess returns a *RefusedError with CodeForbidden if the user may not use the queue. An empty queue is the
+// default one, and an empty user is a client without credentials.
+func (v *View) CheckAccess(queue, user string) error {
+	if r := v.records.checkAccess(queue, user); r != nil {
+		return ResultError(r)
+	}
+	return nil
+}
