@@ -54,7 +54,7 @@ func (e *Engine) OwnershipErr() error {
 // otherOwnerError is how the owner check reports that the cluster must yield. It wraps scheduler.ErrGate, so that the
 // scheduler client ends instead of retrying, and leadership.runSession then calls yield.
 type otherOwnerError struct {
-	framework string // its ID
+	framework string // the ID of the framework that the other cluster owns
 	owner     incumbent
 }
 

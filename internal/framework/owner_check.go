@@ -95,11 +95,11 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 	}
 	next := self.nextOwnership(fw, inc)
 	o.lastRequest.Store(&subscribeRequest{ownership: next})
-	own := ownerLabels(self.cluster, next.Generation)
+	labels := ownerLabels(self.cluster, next.Generation)
 	if origin := o.cfg.origin(); origin != "" {
-		own = append(own, frameworklist.Label{Key: originLabel, Value: origin})
+		labels = append(labels, frameworklist.Label{Key: originLabel, Value: origin})
 	}
-	return own, nil
+	return labels, nil
 }
 
 // contender describes this cluster for the rules. An application also replaces the cluster that the dispatcher's

@@ -78,7 +78,7 @@ func (inc incumbent) String() string {
 
 // contender is this cluster, when it is about to subscribe.
 type contender struct {
-	cluster      string   // its ID; empty if the Log does not know it
+	cluster      string   // the cluster's ID; empty if the Log does not know it
 	commandSet   uint32   // the command set in use
 	predecessors []string // the clusters that it was recovered from, and that are believed to be lost
 	originals    []string // the clusters that it was recovered from, but that have kept serving

@@ -111,8 +111,8 @@ func (c Conf) List(key string) []string { return ParseList(c.m[key]) }
 // get returns the parsed value of the property key, or def if it is not set. If parse fails, get returns def and a
 // *ValueError, in which allowed describes the valid values.
 func get[T any](c Conf, key string, def T, allowed string, parse func(string) (T, bool)) (T, error) {
-	text, set := c.m[key]
-	if !set {
+	text, isSet := c.m[key]
+	if !isSet {
 		return def, nil
 	}
 	v, ok := parse(text)

@@ -14,8 +14,8 @@ import (
 
 // IsSet reports whether the property is set, even to an empty value.
 func (k *Key) IsSet(c Conf) bool {
-	_, set := c.m[k.Name]
-	return set
+	_, isSet := c.m[k.Name]
+	return isSet
 }
 
 // Raw returns the property's value as it was written, or "" if it is not set.
@@ -172,7 +172,7 @@ func (r *Reader) Int(p *Property[int64]) int64 {
 // must be from low to high.
 func (r *Reader) NamedInt(name string, def, low, high int64) int64 {
 	n, err := r.Conf.Int(name, def)
-	if value, set := r.Conf.Lookup(name); set && err == nil && (n < low || n > high) {
+	if value, isSet := r.Conf.Lookup(name); isSet && err == nil && (n < low || n > high) {
 		err = &ValueError{Key: name, Value: value, Allowed: fmt.Sprintf("%s from %d to %d", AllowedInt, low, high), OutOfRange: true}
 	}
 	r.Note(err)

@@ -51,14 +51,15 @@ func IgnoredByWorkers(name string, fineGrained bool) string {
 	matches := func(known string) bool {
 		return name == known || (strings.HasSuffix(known, ".") && strings.HasPrefix(name, known))
 	}
-	coarse, fine := slices.ContainsFunc(coarseWorkerProperties, matches), slices.ContainsFunc(fineWorkerProperties, matches)
+	coarseGrainedOnly := slices.ContainsFunc(coarseWorkerProperties, matches)
+	fineGrainedOnly := slices.ContainsFunc(fineWorkerProperties, matches)
 	reason := "this has no effect on a program's workers"
 	switch {
-	case slices.ContainsFunc(workerProperties, matches), coarse && !fineGrained, fine && fineGrained:
+	case slices.ContainsFunc(workerProperties, matches), coarseGrainedOnly && !fineGrained, fineGrainedOnly && fineGrained:
 		return ""
-	case coarse:
+	case coarseGrainedOnly:
 		reason = "this has no effect in fine-grained mode"
-	case fine:
+	case fineGrainedOnly:
 		reason = "this has no effect in coarse-grained mode"
 	}
 	for _, e := range programEquivalents {

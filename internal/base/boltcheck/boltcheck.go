@@ -31,11 +31,11 @@ import (
 //
 // Pages 0 and 1 are the meta pages, which transactions overwrite in turn.
 const (
-	headerSize   = 16 // of a page header; an element and a bucket header have the same size
+	headerSize   = 16 // the size of a page header; an element and a bucket header have the same size
 	branchPage   = 1  // page type
 	leafPage     = 2  // page type
 	bucketFlag   = 1  // set in a leaf element whose value is a bucket
-	metaSize     = 56 // of the meta fields that the checksum covers
+	metaSize     = 56 // the size of the meta fields that the checksum covers
 	freelistPage = 16 // type of the page that lists the free pages
 )
 

@@ -20,7 +20,7 @@ type Files struct {
 	Paths []string
 
 	lastCheck time.Time
-	lastHash  [sha256.Size]byte // of the contents or read errors of all files at lastCheck
+	lastHash  [sha256.Size]byte // the hash of the contents or read errors of all files at lastCheck
 
 	err      error    // see Err
 	rejected [][]byte // the contents that caused err

@@ -53,13 +53,14 @@ func (s *scanner) valueOf(from, to int, words bool) span {
 			return span{} // an exception and its message
 		}
 		term := endsAtBlank
+		inURLQuery := min(before.scheme, before.question) > max(before.blank, before.wordEnd)
 		switch {
 		case strings.TrimRight(line, " \t-\"'") == "" && text[value-1] == ' ' && text[value-2] == ':': // YAML
 			if end := yamlBlockEnd(text, from, value); end > 0 {
 				return span{value, end}
 			}
 			term = endsAtLine
-		case min(before.scheme, before.question) > max(before.blank, before.wordEnd): // in the query of a URL
+		case inURLQuery:
 			term = endsInURL
 		case words && before.blank <= before.wordEnd: // the word has no white space before the name
 			term = endsAtNext

@@ -12,6 +12,13 @@ import "encoding/binary"
 //	rule    its index in order of first appearance; the first time, also Cron and Timezone, each after its length
 //	step    a number of units, shifted left by two bits that hold the unit's index in stepUnits
 
+// The outcome and the flags in a time's head byte.
+const (
+	outcomeMask = 0b111
+	flagsShift  = 3
+	flagsMask   = 0b111 // after the shift
+)
+
 // The bits of a time's head byte that announce further fields.
 const (
 	newStep = 1 << 6 // the distance from the previous time has changed, and follows
@@ -76,7 +83,7 @@ func (r *Record) encode() []byte {
 	last, step := Time{rule: -1}, int64(0) // no rule has the index -1, so the first time always writes its rule
 	for _, t := range r.Times {
 		head := len(e.data)
-		e.data = append(e.data, byte(t.Outcome)|byte(t.Flags)<<3)
+		e.data = append(e.data, byte(t.Outcome)|byte(t.Flags)<<flagsShift)
 		if t.Ms-last.Ms != step {
 			step = t.Ms - last.Ms
 			e.data[head] |= newStep
@@ -131,7 +138,7 @@ func (d *decoder) rule() int32 {
 
 func (d *decoder) span() Span {
 	rule, from := d.rule(), d.step()
-	return Span{d.rules[rule], from, from + d.step(), from + d.step(), Outcome(d.number() & 7)}
+	return Span{d.rules[rule], from, from + d.step(), from + d.step(), Outcome(d.number() & outcomeMask)}
 }
 
 // Decode decodes what TrimAndEncode has returned. Empty or malformed data yields an empty record.
@@ -146,16 +153,20 @@ func Decode(data []byte) *Record {
 	var t Time
 	for step := int64(0); len(d.data) > 0; {
 		head := d.data[0]
-		if d.data = d.data[1:]; head&newStep != 0 {
+		d.data = d.data[1:]
+		if head&newStep != 0 {
 			step = d.step()
 		}
 		if head&newRule != 0 {
 			t.rule = d.rule()
 		}
-		t.Ms, t.Outcome, t.Flags = t.Ms+step, Outcome(head&7), Flags(head>>3&7)
+		t.Ms += step
+		t.Outcome = Outcome(head & outcomeMask)
+		t.Flags = Flags(head >> flagsShift & flagsMask)
 		r.Times = append(r.Times, t)
 	}
-	if r.rules = d.rules; d.malformed {
+	r.rules = d.rules
+	if d.malformed {
 		return &Record{}
 	}
 	return r

@@ -188,7 +188,8 @@ func (r *Record) EndPause(atMs int64) {
 func (r *Record) SplitPause(atMs int64, o Outcome) {
 	if rest := r.Pause; rest.FromMs != 0 && rest.Outcome != o {
 		r.EndPause(atMs)
-		rest.FromMs, rest.Outcome = max(rest.FromMs, atMs+1), o
+		rest.FromMs = max(rest.FromMs, atMs+1)
+		rest.Outcome = o
 		r.Pause = rest
 	}
 }

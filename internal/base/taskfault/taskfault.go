@@ -21,7 +21,7 @@ type Fault int
 const (
 	None           Fault = iota // the task is alive, has finished, or was killed
 	Task                        // the task itself: its command, its files, its limits or its worker
-	Infrastructure              // its agent, the master or the network
+	Infrastructure              // the task's agent, the master or the network
 	Refusal                     // the master or the agent does not accept the launch
 )
 

@@ -160,7 +160,7 @@ func First(path string) (string, error) {
 		return "", fmt.Errorf("token file %s contains no token; if the token starts with #, write it as NAME:TOKEN", path)
 	}
 	token := lines[0].Text
-	if _, after, named := strings.Cut(token, ":"); named {
+	if _, after, hasName := strings.Cut(token, ":"); hasName {
 		token = strings.TrimSpace(after)
 	}
 	if hasComment.MatchString(token) { // servers refuse it, too

@@ -14,7 +14,7 @@ const Prefix = "upload://"
 
 // Ref refers to an uploaded file.
 type Ref struct {
-	SHA256 string // of the contents, in lowercase hexadecimal
+	SHA256 string // the hash of the contents, in lowercase hexadecimal
 	Name   string // the file's name in the sandbox, not escaped
 	Alias  string // what follows "#", as written; may be empty
 }

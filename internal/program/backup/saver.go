@@ -76,7 +76,7 @@ type Source interface {
 // Status describes a node's backups.
 type Status struct {
 	Latest  time.Time // when the latest backup was begun; zero if there is none
-	File    string    // its path
+	File    string    // the path of the latest backup
 	Problem string    // what is wrong with the backups, or empty
 }
 
@@ -87,7 +87,7 @@ type Saver struct {
 
 	// Only the goroutine of loop uses these fields.
 	pruneErr   error  // from the latest attempt to delete old backups
-	mountPoint string // of the directory; empty for the root file system
+	mountPoint string // where the backup directory's file system is mounted; empty for the root file system
 
 	awaitsRestore atomic.Bool // there is nothing to save, so no backup is overdue
 
@@ -163,20 +163,20 @@ func (s *Saver) loop(ctx context.Context) {
 // saveIfDue saves a backup if one is due, and then deletes the old ones. It reads the directory each time, so it
 // notices if a backup has been deleted.
 func (s *Saver) saveIfDue(ctx context.Context) error {
-	own := series{s.source.Cluster(), s.cfg.NodeID}
-	if own.cluster == "" {
+	nodeSeries := series{s.source.Cluster(), s.cfg.NodeID}
+	if nodeSeries.cluster == "" {
 		return notReadyError{errors.New("the node has not joined a cluster yet, or the cluster has no id")}
 	}
 	if err := s.checkMounted(); err != nil {
 		return err
 	}
-	found, err := own.list(s.cfg.Dir)
+	found, err := nodeSeries.list(s.cfg.Dir)
 	if err != nil {
 		return err
 	}
 	partialErr := remove(s.cfg.Dir, found.partial)
 	latest := found.latest()
-	s.setLatest(own, latest)
+	s.setLatest(nodeSeries, latest)
 	if age := time.Since(latest.at); age < 0 || age >= s.cfg.Interval { // negative if the clock was set back
 		if err := s.source.Ready(ctx); err != nil {
 			return notReadyError{err}
@@ -185,12 +185,12 @@ func (s *Saver) saveIfDue(ctx context.Context) error {
 			return errAwaitsRestore
 		}
 		next := entry{latest.number + 1, time.Now().Truncate(time.Second)}
-		if err := s.write(ctx, filepath.Join(s.cfg.Dir, own.name(next))); err != nil {
+		if err := s.write(ctx, filepath.Join(s.cfg.Dir, nodeSeries.name(next))); err != nil {
 			return err
 		}
-		s.setLatest(own, next)
+		s.setLatest(nodeSeries, next)
 		s.cfg.Logger.Info("saved a backup", "file", s.Status().File)
-		s.pruneErr = s.prune(own, append(found.saved, next))
+		s.pruneErr = s.prune(nodeSeries, append(found.saved, next))
 	}
 	problem := ""
 	if err := cmp.Or(s.pruneErr, partialErr); err != nil {

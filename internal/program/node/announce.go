@@ -35,20 +35,20 @@ func (n *Node) description() *fsm.Node {
 		Id: n.cfg.ID, RaftAddr: cmp.Or(n.cfg.RaftAdvertise, n.cfg.RaftAddr), RestUrl: n.RESTURL(), WebuiUrl: n.WebURL(),
 		Version: n.cfg.Version, CommandVersion: n.cfg.reportedCommandSet(),
 	}
-	set := n.commandSet()
-	if set >= commandset.CertificatesSince {
+	commandSet := n.commandSet()
+	if commandSet >= commandset.CertificatesSince {
 		self.Certificates = n.tlsFiles.Certificates()
 	}
 	// Under an older command set, Apply would drop the following fields anyway. Leaving them out here makes the
 	// description change at the upgrade, so that the node announces them then.
-	if set >= commandset.UnusableFilesSince {
+	if commandSet >= commandset.UnusableFilesSince {
 		self.Warnings = append(n.unusableFiles(), n.cfg.holdWarnings()...)
-		self.Warnings = append(self.Warnings, n.userWarnings(set)...)
+		self.Warnings = append(self.Warnings, n.userWarnings(commandSet)...)
 	}
-	if set >= fsm.BootstrapSince {
+	if commandSet >= fsm.BootstrapSince {
 		self.PluginSha256 = pluginHash()
 	}
-	if set >= commandset.NodeStorageSince {
+	if commandSet >= commandset.NodeStorageSince {
 		self.Storage = n.storageOf(n.cfg.ID)
 	}
 	return self

@@ -190,13 +190,21 @@ func (c Config) WithRaft(r raftstore.Config) Config {
 			r.AdvertiseAddr = cmp.Or(r.AdvertiseAddr, p.Addr)
 		}
 	}
-	c.ID, c.DataDir, c.RaftAddr, c.RaftAdvertise = r.NodeID, r.DataDir, cmp.Or(r.BindAddr, r.AdvertiseAddr), r.AdvertiseAddr
+	c.ID = r.NodeID
+	c.DataDir = r.DataDir
+	c.RaftAddr = cmp.Or(r.BindAddr, r.AdvertiseAddr)
+	c.RaftAdvertise = r.AdvertiseAddr
 	if c.RaftAdvertise == c.RaftAddr {
 		c.RaftAdvertise = ""
 	}
-	c.Profile, c.RaftTLS, c.LogStore, c.EncryptionKeyFile = r.Profile, r.TLS, r.LogStore, r.EncryptionKeyFile
+	c.Profile = r.Profile
+	c.RaftTLS = r.TLS
+	c.LogStore = r.LogStore
+	c.EncryptionKeyFile = r.EncryptionKeyFile
 	c.SnapshotEntries, c.SnapshotInterval = r.SnapshotThreshold, r.SnapshotInterval
-	c.Logger, c.Transport, c.Hooks = r.Logger, r.Transport, r.Hooks
+	c.Logger = r.Logger
+	c.Transport = r.Transport
+	c.Hooks = r.Hooks
 	return c
 }
 
@@ -204,13 +212,23 @@ func (c Config) WithRaft(r raftstore.Config) Config {
 // c take precedence.
 func (c *Config) raftConfig() raftstore.Config {
 	rc := c.raft
-	rc.NodeID, rc.DataDir, rc.BindAddr, rc.AdvertiseAddr = c.ID, c.DataDir, c.RaftAddr, c.RaftAdvertise
-	rc.Profile, rc.TLS, rc.LogStore, rc.EncryptionKeyFile = c.Profile, c.RaftTLS, c.LogStore, c.EncryptionKeyFile
+	rc.NodeID = c.ID
+	rc.DataDir = c.DataDir
+	rc.BindAddr = c.RaftAddr
+	rc.AdvertiseAddr = c.RaftAdvertise
+	rc.Profile = c.Profile
+	rc.TLS = c.RaftTLS
+	rc.LogStore = c.LogStore
+	rc.EncryptionKeyFile = c.EncryptionKeyFile
 	rc.SnapshotThreshold, rc.SnapshotInterval = c.SnapshotEntries, c.SnapshotInterval
-	rc.Logger, rc.Registerer, rc.Transport, rc.Hooks = c.raftLogger, c.Registry, c.Transport, c.Hooks
+	rc.Logger = c.raftLogger
+	rc.Registerer = c.Registry
+	rc.Transport = c.Transport
+	rc.Hooks = c.Hooks
 	rc.Version = c.reportedCommandSet()
 	rc.MachineName, rc.MaxCommandBytes = MachineName, maxCommandBytes
-	rc.JoinHelp, rc.Peers = cmp.Or(rc.JoinHelp, joinHelp), nil
+	rc.JoinHelp = cmp.Or(rc.JoinHelp, joinHelp)
+	rc.Peers = nil
 	rc.Settings = c.sharedSettings()
 	maps.Copy(rc.Settings, c.raft.Settings)
 	for _, p := range c.Peers {
@@ -246,7 +264,10 @@ func (c *Config) dispatcherConfig() (dispatcher.Config, error) {
 	errs = append(errs, err)
 	dc.Launch.Bootstrap, err = sparkplugin.Bootstrap()
 	dc.Role = sparkconf.Role.Raw(c.Spark)
-	dc.Logger, dc.Registerer, dc.Failpoint, dc.NewMesos = c.Logger, c.metrics, c.Failpoint, c.NewMesos
+	dc.Logger = c.Logger
+	dc.Registerer = c.metrics
+	dc.Failpoint = c.Failpoint
+	dc.NewMesos = c.NewMesos
 	return dc, joinOnePerKey(append(errs, err))
 }
 

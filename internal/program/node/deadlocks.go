@@ -138,20 +138,23 @@ func (s *deadlockSearch) run(ctx context.Context, n *Node, after time.Duration) 
 
 // wantOf returns what an application waits for, or false if more room would not help it.
 func (n *Node) wantOf(a *fsm.App) (deadlock.Want, bool) {
-	s, set := n.host.Shortage(a)
-	if s == nil || s.Paused != nil || s.MaxCores || s.MaxGPUs {
+	shortage, settings := n.host.Shortage(a)
+	if shortage == nil || shortage.Paused != nil || shortage.MaxCores || shortage.MaxGPUs {
 		return deadlock.Want{}, false
 	}
-	w := &planner.Waiter{App: a, Executor: planner.Need{Constraints: set.Constraints}}
-	w.Executor.Size = room.Of(max(s.Needs.Cores, 1), s.Needs.MemMiB, s.Needs.GPUs)
-	w.Executor.Role = cmp.Or(cmp.Or(set.Framework.Roles...), "*")
+	w := &planner.Waiter{App: a, Executor: planner.Need{Constraints: settings.Constraints}}
+	w.Executor.Size = room.Of(max(shortage.Needs.Cores, 1), shortage.Needs.MemMiB, shortage.Needs.GPUs)
+	firstRole := cmp.Or(settings.Framework.Roles...)
+	w.Executor.Role = cmp.Or(firstRole, "*")
 	// An application at a limit asks for no offers, so it is unknown whether Mesos would withhold the agents with GPUs
 	// from it. Assume that it can use them.
-	w.Executor.AcceptsGPUs = set.Framework.GPUs || s.OverLimit != fsm.Usage{} ||
+	w.Executor.AcceptsGPUs = settings.Framework.GPUs || shortage.OverLimit != fsm.Usage{} ||
 		slices.ContainsFunc(a.Totals, func(t *fsm.ProfileTotal) bool { return t.Gpus > 0 })
 	// A fine-grained application needs room for an agent's executor and for one task.
 	if a.FineGrained {
-		w.Executor.Size, w.Task = room.Of(set.AgentExecutorCores, s.Needs.MemMiB, s.Needs.GPUs), room.Of(float64(set.TaskCPUs), 0, 0)
+		w.Executor.Size = room.Of(settings.AgentExecutorCores, shortage.Needs.MemMiB, shortage.Needs.GPUs)
+		w.Task = room.Of(float64(settings.TaskCPUs), 0, 0)
 	}
-	return deadlock.Want{Waiter: w, Finite: set.CoresMax > 0 || a.Total(s.Profile) < fsm.Unlimited}, true
+	finite := settings.CoresMax > 0 || a.Total(shortage.Profile) < fsm.Unlimited
+	return deadlock.Want{Waiter: w, Finite: finite}, true
 }

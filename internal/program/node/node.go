@@ -109,24 +109,12 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("pages: %w", err)
 	}
-	for _, port := range []struct {
-		ln       *net.Listener
-		addr     string
-		flag     string
-		optional bool
-	}{
-		{&n.restLn, cfg.RESTAddr, "--port", false},
-		{&n.sparkLn, cfg.SparkAddr, "--spark-port", true},
-		{&n.webLn, cfg.WebUIAddr, "--webui-port", false},
-		{&n.pprofLn, cfg.PprofAddr, "--pprof", true},
-	} {
-		if port.optional && port.addr == "" {
-			continue
-		}
-		if *port.ln, err = cfg.listen(port.addr, port.flag); err != nil {
-			return nil, err
-		}
-		undo = append(undo, func() { (*port.ln).Close() })
+	listeners, err := n.openPorts(&cfg)
+	for _, ln := range listeners {
+		undo = append(undo, func() { ln.Close() })
+	}
+	if err != nil {
+		return nil, err
 	}
 	if dispatcherCfg.NewMesos == nil {
 		dispatcherCfg.NewMesos = cfg.mesosFactory(n.WebURL())
@@ -139,7 +127,8 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if n.sandboxes, err = n.newSandboxReader(); err != nil {
 		return nil, fmt.Errorf("mesos: %w", err)
 	}
-	dispatcherCfg.ReadFile, dispatcherCfg.LiveTasks = n.sandboxes.Read, n.master().LiveTasks
+	dispatcherCfg.ReadFile = n.sandboxes.Read
+	dispatcherCfg.LiveTasks = n.master().LiveTasks
 	raftCfg := cfg.raftConfig()
 	raftCfg.Answer, raftCfg.Fit = n.answerQuery, n.checkEligibility
 	if cfg.Tune != nil {
@@ -166,17 +155,8 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	}
 
 	// Load the certificates, and open the uploaded files and the backups. All of these need the store.
-	n.tlsFiles, err = tlsfiles.Load(tlsfiles.Config{
-		REST: cfg.REST.TLS, Web: cfg.WebTLS, Raft: cfg.RaftTLS, Store: n.store, PublicHost: cfg.PublicHost, Logger: cfg.Logger,
-	})
-	if err != nil {
+	if err := n.loadCertificates(&cfg, webTLS); err != nil {
 		return nil, err
-	}
-	if n.tlsFiles.REST != nil && cfg.REST.GetCertificate == nil {
-		cfg.REST.GetCertificate = n.tlsFiles.REST.GetCertificate
-	}
-	if n.tlsFiles.Web != nil {
-		webTLS.GetCertificate = n.tlsFiles.Web.GetCertificate
 	}
 	if err := n.openUploads(raftCfg.DataDir, dispatcherCfg.Clock); err != nil {
 		return nil, err
@@ -229,6 +209,49 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	return n, nil
 }
 
+// openPorts opens the listeners of the HTTP servers. It returns those that it has opened even if it fails, so that the
+// caller can close them.
+func (n *Node) openPorts(cfg *Config) (opened []net.Listener, err error) {
+	for _, port := range []struct {
+		ln       *net.Listener
+		addr     string
+		flag     string
+		optional bool
+	}{
+		{&n.restLn, cfg.RESTAddr, "--port", false},
+		{&n.sparkLn, cfg.SparkAddr, "--spark-port", true},
+		{&n.webLn, cfg.WebUIAddr, "--webui-port", false},
+		{&n.pprofLn, cfg.PprofAddr, "--pprof", true},
+	} {
+		if port.optional && port.addr == "" {
+			continue
+		}
+		if *port.ln, err = cfg.listen(port.addr, port.flag); err != nil {
+			return opened, err
+		}
+		opened = append(opened, *port.ln)
+	}
+	return opened, nil
+}
+
+// loadCertificates loads the TLS files, and makes cfg.REST and webTLS take their certificates from them. The store must
+// be open.
+func (n *Node) loadCertificates(cfg *Config, webTLS *tls.Config) (err error) {
+	n.tlsFiles, err = tlsfiles.Load(tlsfiles.Config{
+		REST: cfg.REST.TLS, Web: cfg.WebTLS, Raft: cfg.RaftTLS, Store: n.store, PublicHost: cfg.PublicHost, Logger: cfg.Logger,
+	})
+	if err != nil {
+		return err
+	}
+	if n.tlsFiles.REST != nil && cfg.REST.GetCertificate == nil {
+		cfg.REST.GetCertificate = n.tlsFiles.REST.GetCertificate
+	}
+	if n.tlsFiles.Web != nil {
+		webTLS.GetCertificate = n.tlsFiles.Web.GetCertificate
+	}
+	return nil
+}
+
 // openServers creates the HTTP servers, which run starts later. webTLS is nil if the web UI uses plain HTTP.
 func (n *Node) openServers(restCfg rest.Config, conf *launch.DispatcherConf, webTLS *tls.Config) (err error) {
 	restCfg.SparkPlugin = sparkplugin.Jar // even without Backends: drivers launched by any leader download it
@@ -237,7 +260,8 @@ func (n *Node) openServers(restCfg rest.Config, conf *launch.DispatcherConf, web
 	restCfg.Queues = conf.Queues
 	restCfg.KillGracePeriod = conf.KillGracePeriod
 	restCfg.KeysByUser = func() bool { return n.commandSet() >= commandset.KeysByUserSince }
-	restCfg.HistoryServerURL, restCfg.FileModified = sparkconf.HistoryServerURL.Get(n.cfg.Spark), n.sandboxes.Modified
+	restCfg.HistoryServerURL = sparkconf.HistoryServerURL.Get(n.cfg.Spark)
+	restCfg.FileModified = n.sandboxes.Modified
 	if n.rest, err = rest.New(restCfg, restDispatcher{n.reporting(), n.store, n}, n.cfg.Logger, n.cfg.Registry); err != nil {
 		return err
 	}
@@ -264,7 +288,8 @@ func (n *Node) registerMetrics(queues map[string]float64) error {
 			return err
 		}
 	}
-	n.costs, n.preemptions = metrics.NewCosts(n.state), metrics.NewPreemptions(n.state, queues)
+	n.costs = metrics.NewCosts(n.state)
+	n.preemptions = metrics.NewPreemptions(n.state, queues)
 	if err := errors.Join(reg.Register(metrics.Deadlocks(n.deadlocks.all)), reg.Register(n.costs)); err != nil {
 		return err
 	}

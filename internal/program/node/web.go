@@ -71,7 +71,10 @@ func (c *Config) uiConfig() ui.Config {
 // newPages creates the pages of the web UI.
 func (n *Node) newPages(conf *launch.DispatcherConf) (*ui.Pages, error) {
 	cfg := n.cfg.uiConfig()
-	cfg.RESTURL, cfg.SparkURL, cfg.Actions, cfg.Agents = n.RESTURL(), n.SparkURL(), n.cfg.webActionsAllowed(), n.agents.Agents
+	cfg.RESTURL = n.RESTURL()
+	cfg.SparkURL = n.SparkURL()
+	cfg.Actions = n.cfg.webActionsAllowed()
+	cfg.Agents = n.agents.Agents
 	cfg.AppAndQueueActions = true
 	cfg.Queues = conf.Queues
 	cfg.KillGracePeriod = conf.KillGracePeriod

@@ -156,7 +156,7 @@ func fromStart(f io.ReaderAt) io.Reader { return io.NewSectionReader(f, 0, math.
 // description is what a backup says about itself, which can be read without verifying it.
 type description struct {
 	raftstore.ArchiveMeta
-	size int64 // of the file; 0 if there is none
+	size int64 // the file's size; 0 if there is none
 	// sealedWith is the ID of the missing key, if ArchiveMeta cannot be read without it.
 	sealedWith string
 }

@@ -120,7 +120,8 @@ func (v View) Health() (h Health) {
 		}
 	}
 	majority := h.Voters/2 + 1
-	h.CanLose, h.NoMajority = max(complete-majority, 0), h.HealthyVoters < majority
+	h.CanLose = max(complete-majority, 0)
+	h.NoMajority = h.HealthyVoters < majority
 	switch leader, listed := v.member(v.Leader); {
 	case h.NoMajority:
 		h.Outage = fmt.Sprintf("%d of the %d voters must be up and have their data", majority, h.Voters)

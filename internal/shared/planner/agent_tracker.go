@@ -14,6 +14,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// This file tracks the free room on the agents. Mesos never reports that directly, so AgentTracker combines three
+// sources: the offers to any of our frameworks, the master's list of agents (master.go), and the launches and ends of
+// our own work in the log.
+//
+// Offers and the log race. Mesos may offer the room of ended work before that end is committed, and the room must then
+// not be added a second time (Agent.earlyGain). An offer just after an end may have only a part of the free room, and
+// must not lower it (Agent.partialUntil).
+
 // AgentTracker remembers the free room on the agents. It learns that from offers and from the master, and follows the
 // launches and ends of our work in between. It is not safe for concurrent use, but the results of Snapshot are.
 type AgentTracker struct {
@@ -177,7 +185,8 @@ func (t *AgentTracker) recordEnd(id string, size room.Size, now time.Time) {
 			size, a.earlyGain = size.Excess(a.earlyGain), a.earlyGain.Excess(size)
 		}
 		a.addFree(size)
-		a.freeUntil, a.partialUntil = laterOf(a.freeUntil, t.now.Add(OfferTTL)), now.Add(offerRaceWindow)
+		a.freeUntil = laterOf(a.freeUntil, t.now.Add(OfferTTL))
+		a.partialUntil = now.Add(offerRaceWindow)
 		t.put(a)
 	}
 }

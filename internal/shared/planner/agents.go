@@ -10,13 +10,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
-// This file tracks the free room on the agents. Mesos never reports that directly, so AgentTracker combines three
-// sources: the offers to any of our frameworks, the master's list of agents (master.go), and the launches and ends of
-// our own work in the log.
-//
-// Offers and the log race. Mesos may offer the room of ended work before that end is committed, and the room must then
-// not be added a second time (Agent.earlyGain). An offer just after an end may have only a part of the free room, and
-// must not lower it (Agent.partialUntil).
+// This file describes one agent: its capacity and its free room, for each role. AgentTracker (agent_tracker.go) keeps
+// these descriptions up to date.
 
 const (
 	// OfferTTL is how long room counts as free after Mesos has offered it. If Mesos does not offer it again by then,
@@ -40,17 +35,17 @@ type OfferScope struct {
 type Agent struct {
 	ID, Host    string
 	Attributes  []mesos.Attribute
-	Resources   []mesos.Resource      // of its latest offer; nil if it has made none
-	Maintenance *mesos.Unavailability // its imminent or current maintenance; nil if there is none
+	Resources   []mesos.Resource      // the resources in the latest offer; nil if it has made none
+	Maintenance *mesos.Unavailability // imminent or current maintenance; nil if there is none
 	Seen        bool                  // it has made an offer, or the master has listed it; otherwise, it only runs our work
-	SeenAt      time.Time             // when that last happened
+	SeenAt      time.Time             // when the agent last made an offer or was listed
 
 	unreserved roleShare   // what any role can have
 	reserved   []roleShare // what each role with a reservation can have, including the unreserved room
 	ours       room.Size   // what our work holds; only kept until the agent is seen, as a lower bound for its capacity
 	freeUntil  time.Time   // until when its free room counts
 
-	unofferedSince time.Time // its latest offer, or the latest list in which it had nothing to offer
+	unofferedSince time.Time // the time of the latest offer, or of the latest list in which the agent had nothing to offer
 	withheld       room.Size // free room that Mesos does not offer, and that does not count; see withheld.go
 
 	// Offers race with the log; see offerRaceWindow. Until partialUntil, an offer cannot lower the free room. Until
@@ -170,6 +165,7 @@ func (a *Agent) recordGain(size room.Size, now time.Time) {
 	// If the room of skipped ends shows up now, the earlier gain was something else, and these ends explain this one.
 	size, a.skippedEnds = size.Excess(a.skippedEnds), room.Size{}
 	if a.Seen && size != (room.Size{}) {
-		a.earlyGain, a.earlyGainUntil = a.earlyGain.Plus(size), now.Add(offerRaceWindow)
+		a.earlyGain = a.earlyGain.Plus(size)
+		a.earlyGainUntil = now.Add(offerRaceWindow)
 	}
 }

@@ -154,7 +154,7 @@ func totalsOf(q *fsm.Quota) room.Size {
 }
 
 // claimedByOthers returns how much of the free room in one place a job must leave to other jobs, and one of their
-// claims. claims are those of that place. own is the job's claim, or nil, and used means that the job has launched
+// claims. claims are those of that place. ownClaim is the job's claim, or nil, and used means that the job has launched
 // something since the plan was made, which uses up its precedence.
 //
 // Claims that precede the job's own are kept in full. Those that follow it get only what is left after the earlier ones
@@ -163,21 +163,22 @@ func totalsOf(q *fsm.Quota) room.Size {
 //
 // For example, 6 cores are free, and the claims are A with 2, the job's own with 3, and B with 4. The job leaves 2 to A
 // and min(4, 6-2-3) = 1 to B, and so can take its 3.
-func claimedByOthers(own *Claim, used bool, free room.Size, claims []roomClaim) (kept room.Size, by *Claim) {
+func claimedByOthers(ownClaim *Claim, used bool, free room.Size, claims []roomClaim) (kept room.Size, by *Claim) {
 	var mine, later room.Size
 	seenOwn := false
-	if own != nil && !used && len(own.Rooms) > 0 {
-		mine = own.Rooms[len(own.Rooms)-1].Size
+	if ownClaim != nil && !used && len(ownClaim.Rooms) > 0 {
+		mine = ownClaim.Rooms[len(ownClaim.Rooms)-1].Size
 	}
+	isLaterSpeculative := func(c *Claim) bool { return mine != room.Size{} && c.rank > ownClaim.rank && c.isSpeculative() }
 	for _, c := range claims {
 		switch {
-		case c.claim == own && !used:
+		case c.claim == ownClaim && !used:
 			if !seenOwn {
 				mine, seenOwn = room.Size{}, true
 			}
 			mine = mine.Plus(c.size)
-		case c.claim == own:
-		case seenOwn, mine != room.Size{} && c.claim.rank > own.rank && c.claim.isSpeculative():
+		case c.claim == ownClaim:
+		case seenOwn, isLaterSpeculative(c.claim):
 			later, by = later.Plus(c.size), cmp.Or(by, c.claim)
 		default:
 			kept, by = kept.Plus(c.size), cmp.Or(by, c.claim)
@@ -201,11 +202,12 @@ func (p *Plan) ClaimOf(v *fsm.View, a *fsm.App) *Claim {
 // Allowance returns what an application may launch in the state v, which may be newer than the plan. role is that of
 // the application's OfferScope, and u must be as of v.
 func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, u Uncommitted) (out Allowance) {
-	claimed, own := p.claimIndex(), p.ClaimOf(v, a)
-	used := own != nil && own.numLaunched != a.NextNumber
+	claimed, ownClaim := p.claimIndex(), p.ClaimOf(v, a)
+	used := ownClaim != nil && ownClaim.numLaunched != a.NextNumber
 	addLimit := func(w Wait, claims []roomClaim) {
-		kept, by := claimedByOthers(own, used, totalsOf(w.Quota).Minus(room.OfUsage(w.Used)), claims)
-		w.claimed, w.BlockedBy = kept.Usage(), by
+		kept, by := claimedByOthers(ownClaim, used, totalsOf(w.Quota).Minus(room.OfUsage(w.Used)), claims)
+		w.claimed = kept.Usage()
+		w.BlockedBy = by
 		w.Used = w.Used.Plus(w.claimed)
 		if by != nil || w.Cause == AccountLimit { // Mesos enforces its own quotas, so those matter only for claims
 			out.Limits = append(out.Limits, w)
@@ -222,22 +224,23 @@ func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, u Uncommitted) (o
 	}
 	if len(claimed.agents) > 0 {
 		out.ClaimedOn = func(agent string, offered room.Size) (room.Size, *Claim) {
-			return claimedByOthers(own, used, offered, claimed.agents[agent])
+			return claimedByOthers(ownClaim, used, offered, claimed.agents[agent])
 		}
 	}
 	if p.planning.firmLimit == nil {
 		return out
 	}
 	var first room.Size
-	if own != nil && !used {
-		first = p.planning.firstExecutorMax[own.key()]
+	if ownClaim != nil && !used {
+		first = p.planning.firstExecutorMax[ownClaim.key()]
 	}
 	queue := fsm.Account{Queue: a.Owner.GetQueue()}
 	g := p.planning.guarantees[queue.Queue]
 	// Outside the other queues' firm guarantees, there is the room outside all of them, and the rest of this queue's own.
 	queueUsed := room.OfUsage(v.Usage(queue).Plus(u.usage[queue]))
 	outside := claimed.outsideFirm.Plus(g.firmSize.Excess(queueUsed))
-	out.MaxNonPreemptible, out.EqualSizes = p.maxNonPreemptibleFor(v, a, role, first, outside), !g.firm
+	out.MaxNonPreemptible = p.maxNonPreemptibleFor(v, a, role, first, outside)
+	out.EqualSizes = !g.firm
 	maxBorrowable := outside.Max(claimed.outsideFirm.Plus(first))
 	out.borrowable = func(agent string) (room.Size, bool) { return maxBorrowable, p.planning.isUnreclaimable(agent, role) }
 	return out

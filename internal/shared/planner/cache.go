@@ -37,7 +37,7 @@ func versionOf(v *fsm.View) stateVersion { return stateVersion{v.Index(), v.Next
 
 // driverList is a copy of a sorted list of drivers in the state, with a value that is derived from each.
 type driverList[T any] struct {
-	version       stateVersion // of the state that rows reflects
+	version       stateVersion // the version of the state that rows reflects
 	rows, scratch []row[T]     // scratch is a buffer for update
 }
 
@@ -77,14 +77,15 @@ func (m *driverList[T]) update(
 	})
 	m.rows = slices.Replace(m.rows, same, len(m.rows), tail...)
 	clear(tail)
-	m.version, m.scratch = versionOf(v), tail
+	m.version = versionOf(v)
+	m.scratch = tail
 	return same < len(old) || len(tail) > 0
 }
 
 // launchedDriver has what a plan needs to know about a launched driver, so that it need not read the record.
 type launchedDriver struct {
 	holding
-	executor       *Need  // its first executor; nil unless it gets its executors from the nodes
+	executor       *Need  // the first executor; nil unless the driver gets its executors from the nodes
 	task           string // the task ID of its current attempt
 	nominatedAgent string // see fsm.Attempt.ExecutorAgentID
 	seq            uint64
@@ -118,7 +119,8 @@ func (s *Snapshot) launchedDrivers() launchedDrivers {
 	c.activeMu.Lock()
 	defer c.activeMu.Unlock()
 	if l := &c.drivers; c.active.update(s.View, s.View.Active, func(a, b *fsm.Driver) bool { return a.ID < b.ID }, s.readDriver) {
-		l.all, l.withExecutors = make([]*launchedDriver, 0, len(c.active.rows)), make([]*launchedDriver, 0, len(l.withExecutors)+1)
+		l.all = make([]*launchedDriver, 0, len(c.active.rows))
+		l.withExecutors = make([]*launchedDriver, 0, len(l.withExecutors)+1)
 		for _, r := range c.active.rows {
 			if l.all = append(l.all, r.value); r.value.executor != nil {
 				l.withExecutors = append(l.withExecutors, r.value)

@@ -7,6 +7,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
+// This file narrows a search (search.go) down to the agents on which the end of work could make enough room. What one
+// search learns about an agent lets later searches of the same plan skip it.
+
 // infeasibleKey identifies the searches for which the same agents are too small.
 type infeasibleKey struct {
 	room.Size

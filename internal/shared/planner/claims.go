@@ -86,7 +86,8 @@ func (p *planning) addToClaim(j *job, o *option) {
 	if j.placements == nil {
 		j.option = *o
 	} else {
-		j.placements, j.reclaimed = append(j.placements, o.placements...), append(j.reclaimed, o.reclaimed...)
+		j.placements = append(j.placements, o.placements...)
+		j.reclaimed = append(j.reclaimed, o.reclaimed...)
 	}
 	p.reindexAll(o)
 }

@@ -20,7 +20,7 @@ import (
 // that adds the launch to the state. So a launch with a lower number is in the state, and any other is only in the
 // grant.
 type Grant struct {
-	Launches  []*fsmpb.ExecutorLaunch // of executors or fine-grained tasks, by ascending number
+	Launches  []*fsmpb.ExecutorLaunch // launches of executors or fine-grained tasks, by ascending number
 	Executors []*fsm.AgentExecutor    // the Mesos executors that those tasks start
 	// Tentative means that a fine-grained driver has yet to choose its tasks, and may use all of the room or none.
 	Tentative bool

@@ -197,7 +197,8 @@ func (e *enforcement) claimRequired(j *job) bool {
 	e.beginClaim(j, StageGuaranteed, prev)
 	j.SinceMs, j.firm = e.nowMs, e.guarantees[j.queue].firm
 	if prev != nil {
-		j.SinceMs, j.foreign = cmp.Or(prev.SinceMs, e.nowMs), slices.Clone(prev.foreign)
+		j.SinceMs = cmp.Or(prev.SinceMs, e.nowMs)
+		j.foreign = slices.Clone(prev.foreign)
 	}
 	// If another framework took the freed room, preemption stays suspended while it holds that. Afterward, the delay
 	// before preemption starts again.

@@ -177,7 +177,8 @@ func (h *holding) isLastExecutor() bool {
 // adds what the plan has placed for running jobs since, so that later jobs can wait for its end.
 func (p *planning) readHoldings() {
 	if p.heldByQueue == nil {
-		p.heldByQueue, p.holdings = make(map[string]room.Size), make([]*holding, 0, p.View.Counts().Active)
+		p.heldByQueue = make(map[string]room.Size)
+		p.holdings = make([]*holding, 0, p.View.Counts().Active)
 		for h := range holdingsIn(p.Snapshot) {
 			p.addHolding(h)
 		}

@@ -18,7 +18,7 @@ import (
 // valid. There are two sets of them, because the free room changes with every launch, and the rest rarely.
 type AgentSnapshot struct {
 	All         []*Agent   // sorted by ID; the indexes refer to positions in this list
-	DriverScope OfferScope // of the dispatcher's framework
+	DriverScope OfferScope // the scope of the dispatcher's framework
 	Inventory   func() *Inventory
 	FreeRoom    *FreeRoomIndex
 

@@ -20,7 +20,7 @@ const firstRequestTimeout = 2 * time.Minute
 type job struct {
 	*Claim // as far as it has been made
 	owner
-	queued      *fsm.Driver // its driver if that is not launched yet, and otherwise nil
+	queued      *fsm.Driver // the job's driver while it is not launched yet, and otherwise nil
 	priority    float64
 	seq         uint64 // the order in which it was accepted
 	waitStartMs int64  // when it began to wait, in log time
@@ -34,13 +34,13 @@ type job struct {
 	app        *fsm.App       // nil until it asks for executors
 	settings   *App           // the description of app
 	size       room.Size      // in a guaranteed queue, the total of the application's executors and claimed rooms
-	numOnAgent map[string]int // their number, by agent
+	numOnAgent map[string]int // how many executors and claimed rooms the job has on each agent
 
 	prevRooms        []Room     // the rooms of its previous claim that no launch of this plan has taken yet
 	option                      // all that it has claimed on the agents
 	limits           []*limit   // those under which it has claimed room
 	hasClaim         bool       // it is in planning.claimants
-	firm, mayPreempt bool       // its guarantee is firm; it has waited long enough to preempt
+	firm, mayPreempt bool       // the queue's guarantee is firm; the job has waited long enough to preempt
 	victims          []*holding // the executors that the plan preempts for it
 }
 
@@ -161,9 +161,15 @@ func (p *planning) runningJobs() (jobs []*job) {
 			j.nomination = prev.nomination
 		}
 	}
+	// Jobs in cluster mode, which are those with a driver ID, come before jobs in client mode.
+	modeRank := func(j *job) int {
+		if j.Driver != "" {
+			return 0
+		}
+		return 1
+	}
 	slices.SortStableFunc(jobs, func(a, b *job) int {
-		clusterModeFirst := min(len(b.Driver), 1) - min(len(a.Driver), 1) // only cluster mode has a driver ID
-		return cmp.Or(clusterModeFirst, cmp.Compare(a.waitStartMs, b.waitStartMs), cmp.Compare(a.seq, b.seq))
+		return cmp.Or(cmp.Compare(modeRank(a), modeRank(b)), cmp.Compare(a.waitStartMs, b.waitStartMs), cmp.Compare(a.seq, b.seq))
 	})
 	return jobs
 }
@@ -273,7 +279,8 @@ func missingLaunches(a *fsm.App, settings *App, live map[uint32]int64) (all laun
 		if len(a.AgentExecutors) > 0 {
 			task = Need{Constraints: task.Constraints}
 		}
-		task.Size, task.OfferScope = task.Plus(settings.Task), settings.OfferScope
+		task.Size = task.Plus(settings.Task)
+		task.OfferScope = settings.OfferScope
 		all = launchList{{launch{Need: task}, 1}}
 	case !a.FineGrained && !settings.Refused:
 		for _, t := range a.Totals {

@@ -269,7 +269,8 @@ func (p *planning) accept(j *job) {
 	driver := &j.placements[0]
 	offer := driver.agent.offer
 	offer.Drivers = append(offer.Drivers, j.queued)
-	offer.remaining, offer.ports = offer.remaining.Minus(driver.Size), append(offer.ports, driver.Ports...)
+	offer.remaining = offer.remaining.Minus(driver.Size)
+	offer.ports = append(offer.ports, driver.Ports...)
 	p.offers.remaining.Put(offer.pos, offer.remaining)
 	p.reindex(driver.agent)
 	p.numLaunched++
@@ -297,7 +298,9 @@ func (p *planning) claimQueued(j *job, exceeded *limit) {
 		return
 	}
 	if p.since(j.waitStartMs) < p.HoldAfter {
-		p.replanAt(max(j.waitStartMs+p.HoldAfter.Milliseconds(), p.nowMs+min(p.HoldAfter, claimReviewInterval).Milliseconds()))
+		mayClaimMs := j.waitStartMs + p.HoldAfter.Milliseconds()
+		nextReviewMs := p.nowMs + min(p.HoldAfter, claimReviewInterval).Milliseconds()
+		p.replanAt(max(mayClaimMs, nextReviewMs))
 		return
 	}
 	p.replanAt(p.nowMs + claimReviewInterval.Milliseconds())

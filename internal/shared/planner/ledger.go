@@ -21,14 +21,14 @@ import (
 // both free and held.
 type ledger struct {
 	agent *Agent // nil for a quota
-	pos   int    // of the agent in AgentSnapshot.All; -1 if it is not there
+	pos   int    // the agent's index in AgentSnapshot.All; -1 if it is not there
 	fresh bool   // the free room was seen recently enough to count; see OfferTTL
 	offer *offer // nil unless the dispatcher holds offers of the agent
 	quota *quota // nil for an agent
 
 	granted   room.Size // taken on an agent by grants that are not in the state yet; see Grant
 	assigned  room.Size // given away by the plan's launches and claims
-	ports     []uint64  // given away likewise
+	ports     []uint64  // the ports that the plan has given away
 	launching room.Size // the part of assigned that no claim stands for: drivers without one, and tentative grants
 	lent      room.Size // the part of assigned that plain drivers may take; see Rules.LendsToPlainDrivers
 
@@ -103,13 +103,15 @@ func (p *planning) ledgerOf(id string) *ledger {
 func (p *planning) quotasOf(role string) (all []*ledger) {
 	var leftover *ledger
 	role = cmp.Or(role, p.Role)
+	coversRole := func(r string) bool { return roleCovers(r, role) }
 	for _, led := range p.quotas {
 		switch q := led.quota; {
 		case !q.leftover && q.role == role:
 			all = append(all, led)
 		case !q.leftover:
-		case q.role == "" && !slices.ContainsFunc(p.Master.exclusiveRoles, func(r string) bool { return roleCovers(r, role) }),
-			q.appliesTo(role) && (leftover == nil || len(q.role) > len(leftover.quota.role)):
+		case q.role == "" && !slices.ContainsFunc(p.Master.exclusiveRoles, coversRole):
+			leftover = led
+		case q.appliesTo(role) && (leftover == nil || len(q.role) > len(leftover.quota.role)): // the most specific role wins
 			leftover = led
 		}
 	}

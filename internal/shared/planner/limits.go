@@ -179,9 +179,11 @@ func (p *planning) claimUnder(j *job, needs fsm.Usage, last *limit) {
 	// Widest first, because what counts outside a firm guarantee depends on the queue's claims before this one.
 	for _, l := range slices.Backward(limits) {
 		usage := p.usageUnder(l, j, needs)
-		l.claimed, l.claims = l.claimed.Plus(usage), append(l.claims, usageClaim{j, usage})
+		l.claimed = l.claimed.Plus(usage)
+		l.claims = append(l.claims, usageClaim{j, usage})
 	}
-	j.Usage, j.limits = j.Usage.Plus(needs), limits
+	j.Usage = j.Usage.Plus(needs)
+	j.limits = limits
 	p.version++
 	if !j.hasClaim {
 		j.hasClaim, p.claimants = true, append(p.claimants, j)

@@ -19,7 +19,7 @@ import (
 type Accept struct {
 	AgentID, Host  string
 	OfferIDs       []string
-	Resources      []mesos.Resource // of all those offers
+	Resources      []mesos.Resource // the resources of all offers in OfferIDs
 	Drivers        []*fsm.Driver
 	ExecutorAgents []string // for each driver, the agent with room for its first executor, or ""
 }
@@ -30,8 +30,8 @@ type offer struct {
 	attributes  []mesos.Attribute
 	maintenance *mesos.Unavailability
 
-	pos             int       // in offerSet.all
-	ledger          *ledger   // of its agent
+	pos             int       // the index in offerSet.all
+	ledger          *ledger   // the agent's ledger
 	size, remaining room.Size // before and after the drivers of the plan
 	ports           []uint64  // taken by those drivers
 }
@@ -54,7 +54,8 @@ func mergeOffers(offers []mesos.Offer) []*offer {
 	for i := range offers {
 		o := &offers[i]
 		if m := byID[o.AgentID.Value]; m != nil {
-			m.OfferIDs, m.Resources = append(m.OfferIDs, o.ID.Value), append(m.Resources, o.Resources...)
+			m.OfferIDs = append(m.OfferIDs, o.ID.Value)
+			m.Resources = append(m.Resources, o.Resources...)
 			continue
 		}
 		ids[i] = o.ID.Value

@@ -38,8 +38,8 @@ type Claim struct {
 	// LimitedBy is the account under whose limit the job lacks room, or zero.
 	LimitedBy fsm.Account
 
-	rank      int  // its index in Plan.Claims
-	dedicated bool // its first executor has dedicated room; see planning.dedicatedRoom
+	rank      int  // the claim's index in Plan.Claims
+	dedicated bool // the job's first executor has dedicated room; see planning.dedicatedRoom
 
 	nomination nomination
 
@@ -138,10 +138,10 @@ type planning struct {
 	isRound  bool  // the caller has passed a Round; otherwise, Round is an empty one
 
 	// The places in which room can be short.
-	ledgers       []*ledger      // of the agents, by position; each is nil until ledgerAt creates it
+	ledgers       []*ledger      // one for each agent, by position; each is nil until ledgerAt creates it
 	roomIndex     *index.Amounts // see maxRoom
 	offers        offerSet
-	quotas        []*ledger              // of the Mesos quotas
+	quotas        []*ledger              // one for each Mesos quota
 	accountLimits map[fsm.Account]*limit // see limitOf
 	ownerLimits   map[owner][]*limit     // see limitsOf
 	firmLimit     *limit                 // the room outside the firm guarantees; nil if no guarantee is firm

@@ -374,7 +374,9 @@ func (n *Need) isFeasibleOn(led *ledger) bool {
 func (s *search) sizeOn(led *ledger, l *launch) (room.Size, bool) {
 	a, j := led.agent, s.job
 	switch {
-	case a.Maintenance != nil, a.inactive, !a.isOfferedTo(l.OfferScope), j.app != nil && j.app.Excluded(a.ID, a.Host, s.nowMs) != nil:
+	case a.Maintenance != nil, a.inactive, !a.isOfferedTo(l.OfferScope):
+		return room.Size{}, false
+	case j.app != nil && j.app.Excluded(a.ID, a.Host, s.nowMs) != nil:
 		return room.Size{}, false
 	case s.level > reclaimNone && a.isWithheld(): // Mesos would not offer what becomes free there either
 		return room.Size{}, false

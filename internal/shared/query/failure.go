@@ -117,8 +117,9 @@ func LastFailure(d *fsm.Driver) string {
 // lastFailure implements LastFailure, and also returns the attempt that the text describes. If the text is the driver's
 // own Reason, that attempt is empty. It is nil if the driver has no failure to report.
 func lastFailure(d *fsm.Driver) (string, *fsm.Attempt) {
+	endedInFailure := d.State.Terminal() && d.State != fsm.DriverFinished && d.State != fsm.DriverKilled
 	switch {
-	case d.State == fsm.DriverRetrying, d.State.Terminal() && d.State != fsm.DriverFinished && d.State != fsm.DriverKilled:
+	case d.State == fsm.DriverRetrying, endedInFailure:
 		if a := d.Current(); isEndReported(a) && (d.Reason == "" || strings.HasSuffix(d.Reason, a.Last.Message)) {
 			return AttemptFailure(a), a
 		}

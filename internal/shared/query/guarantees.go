@@ -11,6 +11,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
+// This file explains to users what the guarantees of queues are doing: the room that is claimed under them, the
+// executors that are preempted for them, and why a guarantee cannot be met.
+
 // Guarantee describes what a queue's guarantee is doing for the waiting driver or application with this ID. It returns
 // "" if the job has no claim under a guarantee.
 func Guarantee(v *fsm.View, id string) string {
@@ -20,10 +23,15 @@ func Guarantee(v *fsm.View, id string) string {
 	}
 	c := v.Claims()[i]
 	guarantee := "the guarantee of " + fsm.Account{Queue: c.Queue}.String()
+	hasRoom := len(c.Rooms) > 0
+	roomIsFree := hasRoom && c.FreeMs != 0
+	hasPreempted := len(c.Others) > 0 // Others describes the places where executors were preempted for the claim
+	nothingInTheWay := c.Problem == "" && !hasPreempted
+	lostToOtherFramework := c.LostMs != 0
 	switch {
-	case c.FreeMs != 0 && len(c.Rooms) > 0, c.Problem == "" && len(c.Others) == 0: // its room is free, or nothing is in the way
+	case roomIsFree, nothingInTheWay:
 		return "room is claimed for it under " + guarantee
-	case len(c.Others) > 0 && len(c.Rooms) > 0 && c.LostMs == 0: // and no other framework has taken the room
+	case hasPreempted && hasRoom && !lostToOtherFramework:
 		return "executors were preempted for it under " + guarantee
 	}
 	return "nothing is preempted for it under " + guarantee + ", because " + c.Problem
@@ -38,7 +46,7 @@ func Preempted(v *fsm.View, appID string) string {
 		switch {
 		case e.PreemptedBy != "" && (latest == nil || e.KillClockMs >= latest.KillClockMs):
 			latest = e
-		case latest != nil && latest.State.Terminal() && latest.EndedMs < e.LaunchedMs: // it has been replaced
+		case latest != nil && latest.State.Terminal() && latest.EndedMs < e.LaunchedMs: // e has replaced the preempted executor
 			latest = nil
 		}
 		if e.Staying() {
@@ -88,9 +96,11 @@ func ExcessGuarantees(v *fsm.View, resources func() []api.AgentResource) string 
 	for _, r := range resources() {
 		switch {
 		case r.Name == "cpus" && sum.TotalCores > r.Total:
-			guaranteed, have = append(guaranteed, wording.Count(sum.TotalCores, "core")), append(have, wording.Count(r.Total, "core"))
+			guaranteed = append(guaranteed, wording.Count(sum.TotalCores, "core"))
+			have = append(have, wording.Count(r.Total, "core"))
 		case r.Name == "mem" && float64(sum.TotalMemMiB) > r.Total:
-			guaranteed, have = append(guaranteed, formatMemory(sum.TotalMemMiB)), append(have, formatMemory(int64(r.Total)))
+			guaranteed = append(guaranteed, formatMemory(sum.TotalMemMiB))
+			have = append(have, formatMemory(int64(r.Total)))
 		}
 	}
 	if len(have) == 0 {

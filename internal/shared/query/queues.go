@@ -11,7 +11,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-// defaultQueue is the name of the queue for drivers that name none. It always exists, and is never declared.
+// defaultQueue is the name of the queue for drivers that name none. It always exists, and is never declared. The
+// name is obtained by passing such a driver to Queue, so that only Queue spells it out.
 var defaultQueue = Queue(&fsm.Driver{})
 
 // isDeclared reports whether drivers can be submitted to the queue name. declared maps the configured queues to their
@@ -59,7 +60,7 @@ func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.Que
 	}
 	first := map[string]*fsm.Driver{} // by queue: the waiting driver that is first in launch order
 	v.Groups(func(d *fsm.Driver, _ int) bool {
-		if o := first[Queue(d)]; o == nil || cmp.Or(cmp.Compare(o.Priority, d.Priority), cmp.Compare(d.Seq, o.Seq)) < 0 {
+		if other := first[Queue(d)]; other == nil || launchesBefore(d, other) {
 			first[Queue(d)] = d
 		}
 		return true
@@ -71,7 +72,8 @@ func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.Que
 		entry(Queue(d), d.Priority).Retrying++
 		return true
 	})
-	if slices.ContainsFunc(usage, func(u api.Usage) bool { return u.User == "" && u.Running > 0 && all[u.Queue] == nil }) {
+	isUnlistedActiveQueue := func(u api.Usage) bool { return u.User == "" && u.Running > 0 && all[u.Queue] == nil }
+	if slices.ContainsFunc(usage, isUnlistedActiveQueue) {
 		v.Active(func(d *fsm.Driver) bool { // only its drivers know the priority of a queue that is no longer declared
 			entry(Queue(d), d.Priority)
 			return true
@@ -80,7 +82,10 @@ func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.Que
 	for i := range usage {
 		if u := &usage[i]; u.User == "" {
 			q := entry(u.Queue, 0)
-			q.Waiting, q.Launched, q.Limits, q.Usage = u.Waiting, u.Running, Limits(v.Quota(u.Queue, "")), new(*u)
+			q.Waiting = u.Waiting
+			q.Launched = u.Running
+			q.Limits = Limits(v.Quota(u.Queue, ""))
+			q.Usage = new(*u)
 		}
 	}
 	out := api.QueueList{Queues: []api.Queue{}}
@@ -92,6 +97,14 @@ func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.Que
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), strings.Compare(a.Name, b.Name))
 	})
 	return out
+}
+
+// launchesBefore reports whether a precedes b in launch order: by descending priority, and then in order of acceptance.
+func launchesBefore(a, b *fsm.Driver) bool {
+	if byPriority := cmp.Compare(a.Priority, b.Priority); byPriority != 0 {
+		return byPriority > 0
+	}
+	return a.Seq < b.Seq
 }
 
 // CountTowardMaxDrivers returns the number of drivers that count against spark.mesos.maxDrivers for all users together.

@@ -80,18 +80,18 @@ type pendingUploads struct {
 func (p *pendingUploads) admit(v *fsm.View, l Limits, f *fsm.File) (done func(), err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	sizes, own := map[string]int64{}, 0
+	sizes, numOfUser := map[string]int64{}, 0
 	for other := range p.files {
 		if other.User == f.User {
 			sizes[other.SHA256] = other.Size
-			own++
+			numOfUser++
 		}
 	}
 	sizes[f.SHA256] = f.Size
 	if err := l.check(v, f.User, sizes); err != nil {
 		return nil, err
 	}
-	if own >= maxPendingPerUser || len(p.files) >= maxPending {
+	if numOfUser >= maxPendingPerUser || len(p.files) >= maxPending {
 		return nil, fmt.Errorf("%w: too many uploads are in progress", ErrUnavailable)
 	}
 	if p.files == nil {

@@ -176,8 +176,8 @@ func (s *Store) Prune(ctx context.Context, user, key string) ([]fsm.File, error)
 // pruneInBatches implements Prune for command sets without fsm.NumberPruneFiles, which do not recognize a retry. It
 // asks to prune all of the user's files in v, and reports those that are gone afterwards.
 func (s *Store) pruneInBatches(ctx context.Context, v *fsm.View, user string) (deleted []fsm.File, err error) {
-	own := slices.DeleteFunc(slices.Collect(v.Files), func(f fsm.File) bool { return f.User != user })
-	for part := range slices.Chunk(own, updatesPerEntry) {
+	userFiles := slices.DeleteFunc(slices.Collect(v.Files), func(f fsm.File) bool { return f.User != user })
+	for part := range slices.Chunk(userFiles, updatesPerEntry) {
 		update := new(fsmpb.UpdateFiles)
 		for _, f := range part {
 			update.Prune = append(update.Prune, &fsmpb.File{Sha256: f.SHA256, User: user})
@@ -189,7 +189,7 @@ func (s *Store) pruneInBatches(ctx context.Context, v *fsm.View, user string) (d
 	if v, err = s.linearizedView(ctx); err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(own, func(f fsm.File) bool { _, kept := v.File(f.SHA256, user); return kept }), nil
+	return slices.DeleteFunc(userFiles, func(f fsm.File) bool { _, kept := v.File(f.SHA256, user); return kept }), nil
 }
 
 // Servers returns the URLs from which agents can fetch uploaded files, in the order of the members. It leaves out

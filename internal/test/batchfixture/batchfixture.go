@@ -48,7 +48,8 @@ func Build(t TB, dir string) string {
 		}
 		root, path := filepath.Dir(string(module)), filepath.Join(t.TempDir(), filepath.Base(dir))
 		cmd := fixture.Command(t.Context(), "go", "build", "-ldflags=-s -w", "-o", path, "./"+dir)
-		cmd.Dir, cmd.Env = root, append(os.Environ(), "GOWORK="+filepath.Join(root, "tools", "examples.work"))
+		cmd.Dir = root
+		cmd.Env = append(os.Environ(), "GOWORK="+filepath.Join(root, "tools", "examples.work"))
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return "", fmt.Errorf("%w\n%s", err, out)
 		}

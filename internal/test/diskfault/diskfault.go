@@ -40,7 +40,7 @@ type unsyncedWrite struct {
 	info          os.FileInfo
 	offset        int64
 	before, after []byte
-	lost          bool // its sync has failed
+	lost          bool // the sync of this write has failed
 }
 
 // disks is the set of watched directories. Its keys have the type *Disk.

@@ -58,7 +58,8 @@ func Require(t TB) *Agent {
 		"MESOS_CONTAINERIZERS=docker,mesos", "MESOS_DOCKER=" + program, "MESOS_DOCKER_SOCKET=" + socket,
 		"MESOS_DOCKER_KILL_ORPHANS=false", "MESOS_ALLOCATION_INTERVAL=50ms", "DOCKER_CONFIG=" + dir,
 	}})
-	a.framework, a.workDir = tasks.Subscribe(t, m.Addr()), m.WorkDir()
+	a.framework = tasks.Subscribe(t, m.Addr())
+	a.workDir = m.WorkDir()
 	return a
 }
 

@@ -36,7 +36,7 @@ type Call struct {
 	Refuse time.Duration
 	Offers []string // the offers that an ACCEPT uses
 	Tasks  []mesos.TaskInfo
-	UUID   []byte // of the status that is acknowledged
+	UUID   []byte // identifies the status that is acknowledged
 	At     time.Time
 }
 
@@ -135,7 +135,8 @@ func (m *Mesos) Events() <-chan scheduler.Event { return m.Stream }
 func (m *Mesos) Accept(_ context.Context, offers []string, tasks []mesos.TaskInfo, refuse time.Duration) error {
 	c := Call{Name: "ACCEPT", Refuse: refuse, Tasks: tasks, Offers: offers}
 	for i := range tasks {
-		c.IDs, c.Agent = append(c.IDs, tasks[i].TaskID.Value), tasks[i].AgentID.Value
+		c.IDs = append(c.IDs, tasks[i].TaskID.Value)
+		c.Agent = tasks[i].AgentID.Value
 	}
 	return m.record(c)
 }

@@ -29,8 +29,8 @@ var ErrNotSeparate = errors.New("realmesos: agents are separate processes only w
 // in a single process.
 type Options struct {
 	Agents     int    // default 1
-	Resources  string // of each agent, in Mesos' notation; default DefaultResources
-	Attributes string // of each agent, for example "rack:r1;zone:z"; default none
+	Resources  string // each agent's resources, in Mesos' notation; default DefaultResources
+	Attributes string // each agent's attributes, for example "rack:r1;zone:z"; default none
 
 	// Separate runs the master and every agent as separate processes.
 	Separate bool

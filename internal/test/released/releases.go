@@ -11,7 +11,7 @@ import (
 type Release struct {
 	Commit     string
 	CommandSet uint32
-	RaftPorts  [3]int         // of n1, n2 and n3 on 127.0.0.1
+	RaftPorts  [3]int         // the ports of n1, n2 and n3 on 127.0.0.1
 	Stopped    time.Time      // when its data was complete; zero if the data has no schedules
 	Queues     map[string]int // the priorities that its nodes declared
 	Folders    []string       // what its data has besides the dispatcher's; see [Folder]

@@ -49,7 +49,7 @@ func Scripts(t TB) (scripts []*Script) {
 
 const (
 	prompt = "$ "
-	indent = "  " // of output
+	indent = "  " // precedes each line of output
 )
 
 // readScript parses the script file at path.

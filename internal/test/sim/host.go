@@ -30,7 +30,7 @@ type Host struct {
 	stopCount     int              // how many faults keep the node down
 	retired       bool             // the host is gone for good, and its supervisor exits
 	leaving       bool             // the operator has asked for its removal
-	damaged       bool             // its files have been tampered with since the cluster was last healthy
+	damaged       bool             // the host's files have been tampered with since the cluster was last healthy
 	// intact means that the node has been a healthy member, and that its disk has lost nothing since.
 	intact     bool
 	dataLostAt time.Time // when the node last lost its data

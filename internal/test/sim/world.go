@@ -81,7 +81,7 @@ type Hardware struct {
 	Nodes       int           // the number of initial voters
 	Latency     time.Duration // a packet takes between this and twice as long
 	SyncTime    time.Duration // a sync takes between this and twice as long
-	SegmentSize int           // of the log's files, in bytes; 0 means the production size
+	SegmentSize int           // the size of the log's files, in bytes; 0 means the production size
 }
 
 // DefaultHardware is a cluster of three nodes in one data center.
@@ -100,7 +100,8 @@ func (tr Trial) run(t *testing.T, hardware Hardware, program func(*World) Progra
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(tr.Start))
 		w := &World{T: t, Net: simnet.New(tr.Seed, hardware.Latency), trial: tr, hardware: hardware, dir: t.TempDir(), trace: trace}
-		w.waiters, w.elections = make(map[*eventWaiter]bool), newElections()
+		w.waiters = make(map[*eventWaiter]bool)
+		w.elections = newElections()
 		w.ctx, w.cancel = context.WithCancel(context.Background())
 		defer w.shutdown()
 		w.Logf("%+v", hardware)

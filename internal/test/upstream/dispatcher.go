@@ -21,7 +21,7 @@ const startTimeout = 3 * time.Minute
 type Options struct {
 	Master    string // host:port of Mesos
 	ZooKeeper string // host:port, for its state
-	Dir       string // its directory in ZooKeeper
+	Dir       string // the dispatcher's directory in ZooKeeper
 	WorkDir   string // for its log and its configuration; must exist
 	// Conf are additional properties, for example "spark.mesos.maxDrivers=10".
 	Conf []string

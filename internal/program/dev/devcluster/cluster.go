@@ -37,8 +37,8 @@ type Options struct {
 	MesosURL   string
 	MesosPort  int    // port of the embedded Mesos; 0 selects a free one
 	Agents     int    // number of agents of the embedded Mesos; default 2
-	Resources  string // of each agent, in the syntax of Mesos' flag
-	Attributes string // likewise
+	Resources  string // each agent's resources, in the syntax of Mesos' flag
+	Attributes string // each agent's attributes, in the syntax of Mesos' flag
 
 	Conf           []string // KEY=VALUE for the nodes
 	PropertiesFile string   // passed to the nodes as --properties-file

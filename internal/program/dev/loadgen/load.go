@@ -83,7 +83,8 @@ func (l Load) Run(ctx context.Context, connect func(i int) Client) (map[string]*
 		}
 	}
 	for _, s := range all {
-		s.PerSecond, s.Latency = float64(s.OK)/took.Seconds(), latencyOf(s.latencies)
+		s.PerSecond = float64(s.OK) / took.Seconds()
+		s.Latency = latencyOf(s.latencies)
 	}
 	return all, took
 }

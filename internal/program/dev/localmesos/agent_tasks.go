@@ -29,7 +29,7 @@ type agentTask struct {
 	started, ended time.Time
 	pending        []*mesos.TaskStatus // unacknowledged updates, oldest first; see status_updates.go
 	retryTimer     *timer              // repeats the first pending update
-	orphan         bool                // its framework has been shut down, so it sends no updates
+	orphan         bool                // the framework has been shut down, so the task sends no updates
 
 	// For tasks of an executor:
 	queued   bool            // not delivered to the executor yet
@@ -38,7 +38,7 @@ type agentTask struct {
 	// For command tasks:
 	killed      bool                // by KILL, because its framework was removed, or after its time limit
 	expired     bool                // it was killed at its max_completion_time
-	interrupted bool                // its agent was stopped before its process had started
+	interrupted bool                // the agent was stopped before the task's process had started
 	killTimer   *timer              // sends SIGKILL at killAt
 	killAt      time.Time           // end of the grace period
 	forcedExit  *syscall.WaitStatus // set by EndTask; replaces the status of the process

@@ -33,7 +33,7 @@ type executor struct {
 	tasks              []*agentTask  // not ended or not acknowledged, in launch order
 	completed          []*agentTask  // ended and acknowledged, oldest first
 	pendingTermination *termination  // what its tasks will report, if the agent has killed it or could not launch it
-	orphan             bool          // its framework has been shut down
+	orphan             bool          // the executor's framework has been shut down
 	exitStatus         int           // as in wait(2), or unknownStatus
 	started            chan struct{} // closed once its pid is known
 

@@ -16,8 +16,8 @@ import (
 	execproto "github.com/mesos/mesos-go/api/v1/lib/executor"
 )
 
-// This file serves the v1 executor API of an agent. Its first half has the HTTP handlers, which take Mesos.mu. Its
-// second half has the methods of executor that carry out SUBSCRIBE and UPDATE, which expect mu to be held.
+// This file serves the v1 executor API of an agent. Its HTTP handlers take Mesos.mu, and pass the calls on to the
+// methods in executor_calls.go.
 
 // endpoint is the agent's port for executors. Each agent has its own, because an
 // executor knows only the host and port of its agent. It opens with the first
@@ -29,7 +29,7 @@ type endpoint struct {
 }
 
 // openEndpoint opens the agent's endpoint on the first call, and returns its address. The caller must not hold mu, and
-// must be counted in Mesos.wg, because the server's goroutine is added to that.
+// must be counted in Mesos.wg, because openEndpoint adds the server's goroutine to Mesos.wg.
 func (m *Mesos) openEndpoint(a *agent) (addr string, err error) {
 	a.endpoint.once.Do(func() { a.endpoint.addr, a.endpoint.err = m.serveAgent(a) })
 	return a.endpoint.addr, a.endpoint.err

@@ -9,6 +9,9 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
+// This file carries out an executor's SUBSCRIBE and UPDATE calls, which executor_api.go receives. Its methods expect
+// Mesos.mu to be held.
+
 // subscribe makes s the executor's stream (slave.cpp, Slave::subscribe). An executor that subscribes again, as after
 // its agent's restart, repeats the updates and the tasks that were not acknowledged. The agent processes those before
 // it delivers the queued tasks.

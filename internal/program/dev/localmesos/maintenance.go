@@ -18,7 +18,7 @@ import (
 
 // inverseOffer is the master's record of its requests that one framework vacate one agent.
 type inverseOffer struct {
-	id            string                        // of the outstanding inverse offer; empty if there is none
+	id            string                        // the ID of the outstanding inverse offer; empty if there is none
 	filteredUntil time.Time                     // no new one is sent before this time
 	status        *allocator.InverseOfferStatus // the framework's latest response; nil if there was none
 }

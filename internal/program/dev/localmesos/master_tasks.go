@@ -24,11 +24,11 @@ type task struct {
 	info           *mesos.TaskInfo // never modified
 	role           string
 	resources      mesos.Resources
-	holdsResources bool // its resources count as used
+	holdsResources bool // the task's resources count as used
 
 	state       mesos.TaskState        // the latest reported by the agent
-	updateState *mesos.TaskState       // of the latest update forwarded to the framework; nil if there was none
-	updateUUID  []byte                 // of that update
+	updateState *mesos.TaskState       // the state in the latest update forwarded to the framework; nil if there was none
+	updateUUID  []byte                 // the UUID of the latest update forwarded to the framework
 	statuses    []mesos.TaskStatus     // for the state endpoints; see record
 	container   *mesos.ContainerStatus // from the latest status that had one
 }

@@ -68,8 +68,8 @@ func (a *agent) startDraining(maxGrace *mesos.DurationInfo) {
 	}
 	for _, at := range a.tasks {
 		var policy *mesos.KillPolicy
-		own := at.info.KillPolicy.GetGracePeriod()
-		if maxGrace != nil && (own == nil || own.Nanoseconds > maxGrace.Nanoseconds) {
+		taskGrace := at.info.KillPolicy.GetGracePeriod()
+		if maxGrace != nil && (taskGrace == nil || taskGrace.Nanoseconds > maxGrace.Nanoseconds) {
 			policy = &mesos.KillPolicy{GracePeriod: maxGrace}
 		}
 		at.kill(policy)

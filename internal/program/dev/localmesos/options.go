@@ -38,8 +38,8 @@ type Options struct {
 	// Simulated makes tasks run without a process: they stay RUNNING until they are killed, so one machine can
 	// hold a hundred thousand of them.
 	Simulated bool
-	// Program runs in place of every process, and returns its exit code. With a Network in memory, that lets a Mesos run
-	// in virtual time. Optional.
+	// Program runs in place of every process, and returns its exit code. With an in-memory Network, this lets the
+	// whole cluster run in virtual time, because it then needs neither processes nor sockets. Optional.
 	Program func(*Process) int
 	// Network is where masters and agents listen, and agents download files. Default: TCP.
 	Network Network
@@ -104,7 +104,7 @@ const (
 	maxAgents             = 1000
 	maxSimulatedAgents    = 100_000
 	maxUpdateRetry        = 10 * time.Minute // the longest backoff of a status update
-	defaultRefuseDuration = 5 * time.Second  // of a filter without a valid refuse_seconds
+	defaultRefuseDuration = 5 * time.Second  // applies to a filter without a valid refuse_seconds
 	maxRefuseDuration     = 365 * 24 * time.Hour
 	maxCallBytes          = mesossize.MaxCall
 	maxStreamEvents       = 100_000 // a scheduler that lags further behind is disconnected

@@ -16,9 +16,9 @@ type TaskView struct {
 	FrameworkID string
 	AgentID     string
 	State       string // for example TASK_RUNNING; the latest, even if not acknowledged
-	Message     string // of the latest status
+	Message     string // the message of the latest status
 	Sandbox     string // absolute path; empty if the task never reached its agent
-	PID         int    // of its process or executor, which leads its own group; 0 before the start
+	PID         int    // the task's process or executor, which leads its own group; 0 before the start
 	Unacked     int    // number of unacknowledged updates
 	User        string // the Unix user that a real agent would run it as
 }
@@ -31,7 +31,7 @@ type ExecutorView struct {
 	State       string // REGISTERING, RUNNING, TERMINATING or TERMINATED
 	Connected   bool   // has a stream
 	Sandbox     string // absolute path
-	PID         int    // of its process, which leads a session; 0 before the start
+	PID         int    // the executor's process, which leads a session; 0 before the start
 	Tasks       int    // number of tasks that have not ended, or have unacknowledged updates
 }
 
@@ -125,7 +125,8 @@ func (at *agentTask) show(views map[taskKey]TaskView) {
 	}
 	if v.AgentID == at.agent.id {
 		v.Sandbox, v.PID = at.sandbox, at.pid
-		v.Unacked, v.User = len(at.pending), at.user
+		v.Unacked = len(at.pending)
+		v.User = at.user
 		views[key] = v
 	}
 }

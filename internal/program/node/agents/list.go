@@ -30,6 +30,8 @@ const (
 	maxCacheTime = 30 * time.Second
 	// refreshTimeout is how long a caller waits for a fresh response before it settles for a stale one.
 	refreshTimeout = time.Second
+	// defaultLimit is how many agents are listed if the query sets no limit.
+	defaultLimit = 100
 )
 
 // Config holds a List's data sources.
@@ -128,7 +130,9 @@ func (l *List) refresh() {
 	if fresh != nil {
 		l.cached = fresh
 	}
-	l.err, l.nextRefresh = err, now.Add(min(max(minCacheTime, cacheFactor*now.Sub(start)), maxCacheTime))
+	l.err = err
+	cacheTime := max(minCacheTime, cacheFactor*now.Sub(start))
+	l.nextRefresh = now.Add(min(cacheTime, maxCacheTime))
 	close(l.inFlight)
 	l.inFlight = nil
 }
@@ -144,7 +148,8 @@ type filter struct {
 
 // parseFilter parses the query parameters of List.Agents.
 func parseFilter(params url.Values) (f filter, err error) {
-	f.words, f.limit = strings.Fields(strings.ToLower(params.Get("q"))), 100
+	f.words = strings.Fields(strings.ToLower(params.Get("q")))
+	f.limit = defaultLimit
 	for _, list := range params["state"] {
 		for s := range strings.SplitSeq(list, ",") {
 			state := strings.ToUpper(strings.TrimSpace(s))
@@ -236,7 +241,10 @@ func addResources(total, more []api.AgentResource) []api.AgentResource {
 			continue
 		}
 		t := &total[i]
-		t.Total, t.Ours, t.Others, t.Free = t.Total+r.Total, t.Ours+r.Ours, t.Others+r.Others, t.Free+r.Free
+		t.Total += r.Total
+		t.Ours += r.Ours
+		t.Others += r.Others
+		t.Free += r.Free
 	}
 	return total
 }

@@ -34,9 +34,9 @@ func NewRegistry(shared *prometheus.Registry) *Registry {
 	if shared != nil {
 		return &Registry{Registry: shared}
 	}
-	own := prometheus.NewRegistry()
-	own.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	return &Registry{Registry: own, private: true}
+	private := prometheus.NewRegistry()
+	private.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	return &Registry{Registry: private, private: true}
 }
 
 // Register registers a collector. It must not be called concurrently with Gather.

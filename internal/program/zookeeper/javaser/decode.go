@@ -36,8 +36,8 @@ func (e *SyntaxError) Unwrap() error { return e.Err }
 
 // Limits restricts what Decode accepts. A zero field selects its default.
 type Limits struct {
-	Bytes  int // of the stream; default 16 MiB
-	Depth  int // of nested objects; default 200
+	Bytes  int // the length of the stream; default 16 MiB
+	Depth  int // how deeply objects are nested; default 200
 	Values int // objects, strings, fields and array items together; default 1,000,000
 }
 

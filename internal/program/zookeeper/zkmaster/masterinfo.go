@@ -51,7 +51,9 @@ func parseMasterInfo(name string, data []byte) (m masterInfo, err error) {
 	if err := info.Unmarshal(data); err != nil {
 		return m, err
 	}
-	m.PID, m.Hostname, m.Port = info.GetPID(), info.GetHostname(), int(info.GetPort())
+	m.PID = info.GetPID()
+	m.Hostname = info.GetHostname()
+	m.Port = int(info.GetPort())
 	if a := info.GetAddress(); a != nil {
 		m.Address.IP, m.Address.Hostname, m.Address.Port = a.GetIP(), a.GetHostname(), int(a.GetPort())
 	}

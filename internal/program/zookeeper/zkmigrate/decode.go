@@ -233,7 +233,10 @@ func decodeRetrying(n Node) (d api.ImportDriver, err error) {
 	r := desc.retry
 	d.State, d.Attempt = "RETRYING", uint32(r.retries-1)
 	d.TaskID = fsm.TaskID(d.ID, d.Attempt)
-	d.Retries, d.WaitSeconds, d.NotBeforeMs, d.Last = r.retries, r.waitSeconds, r.nextMs, r.last
+	d.Retries = r.retries
+	d.WaitSeconds = r.waitSeconds
+	d.NotBeforeMs = r.nextMs
+	d.Last = r.last
 	d.AgentID = r.last.AgentID
 	return d, checkName(n, d, err)
 }

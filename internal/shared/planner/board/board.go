@@ -68,7 +68,7 @@ type Board struct {
 	// the background work to stop.
 	leadMu   longlock.Mutex
 	numParts int             // how many parts of the program lead: the dispatcher, the host of applications, or both
-	runCtx   context.Context // of the background work; does not change while any part leads
+	runCtx   context.Context // the context of the background work; does not change while any part leads
 	stop     context.CancelFunc
 	work     sync.WaitGroup // the background loop
 
@@ -91,7 +91,7 @@ type Board struct {
 // leadership is what a board knows during one term. Board.mu guards it. Its times are in log time.
 type leadership struct {
 	writer  *framework.Writer
-	hosting context.Context // of the part that hosts applications; nil if there is none
+	hosting context.Context // the context of the part that hosts applications; nil if there is none
 
 	agents     *planner.AgentTracker
 	nextChange uint64       // the first change in the feed that agents does not reflect yet
@@ -108,7 +108,7 @@ type leadership struct {
 
 	// What has been decided, and may not be in the state yet.
 	grants       map[string]planner.Grant // by application
-	unclaimed    []*fsm.Driver            // of the current round; see planner.DriverDecisions.Unclaimed
+	unclaimed    []*fsm.Driver            // the current round's drivers without a claim; see planner.DriverDecisions.Unclaimed
 	pending      *planner.Uncommitted     // caches both as of the index pendingIndex; nil after either has changed
 	pendingIndex uint64
 	numRounds    uint64 // how many rounds have begun

@@ -22,7 +22,7 @@ const ReasonClaimed = "left to an application that has nothing running"
 // launch everything.
 type Member struct {
 	board   *Board
-	id      string      // of the application
+	id      string      // the application's ID
 	wake    func()      // see Join
 	refused func() bool // see Join
 	app     planner.App // does not change after Join
@@ -33,7 +33,7 @@ type Member struct {
 	waiting      bool            // the member is in Board.waiting
 	woken        bool            // revive was called since the last SetRequest
 	watched      map[string]bool // the agents that it has left to others since it was last revived; see WatchAgent
-	sharedAgents int             // its part of Board.sharedAgentsUsed
+	sharedAgents int             // this member's part of Board.sharedAgentsUsed
 
 	grantRound   uint64 // Board.numRounds at the time of its grant
 	awaitsMaster bool   // the master's response must wake it; see LaunchDelay
@@ -140,7 +140,8 @@ func (m *Member) SetRequest(req Request) Response {
 	}
 	m.setWaiting(m.numFitting < len(req.Sizes))
 	resp.Blocked = m.waiting && m.numFitting == 0
-	resp.Revive, m.woken = m.woken || (wasLimited && m.numFitting > fitBefore), false
+	resp.Revive = m.woken || (wasLimited && m.numFitting > fitBefore)
+	m.woken = false
 	return resp
 }
 

@@ -74,7 +74,8 @@ func (b *Board) signal() {
 func (b *Board) snapshot() planner.Snapshot {
 	s := b.baseSnapshot(b.syncedView())
 	b.agents.EndMaintenance(s.WallTime)
-	s.Agents, s.Master = b.agents.Snapshot(), b.master.latest
+	s.Agents = b.agents.Snapshot()
+	s.Master = b.master.latest
 	s.Uncommitted = b.uncommitted(s.View)
 	s.Cache = b.cache
 	if b.UnreconciledSeq != nil {
@@ -139,7 +140,8 @@ func (b *Board) commit(ctx context.Context) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	// Whether or not the write has succeeded, this plan is not tried again. The next one decides anew.
-	b.committedIndex, b.stale = max(b.State.View().Index(), plan.Index()+1), true
+	b.committedIndex = max(b.State.View().Index(), plan.Index()+1)
+	b.stale = true
 }
 
 // explanationCache is the latest plan for explanations, with the inputs that tell whether it is still current.

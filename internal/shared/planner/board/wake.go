@@ -81,8 +81,8 @@ func (b *Board) wakeMembers(changed bool) {
 		if len(m.request.Sizes) == 0 {
 			continue
 		}
-		switch own := b.plan.ClaimOf(v, m.request.App); {
-		case own != nil && own.Satisfied:
+		switch claim := b.plan.ClaimOf(v, m.request.App); {
+		case claim != nil && claim.Satisfied:
 			// Its room is free. It asks again after each plan, in case Mesos has offered that room to others.
 			m.revive()
 		case len(m.watched) > 0 && m.canUseWatchedAgent(v):

@@ -123,7 +123,9 @@ func (x *Attributes) build() {
 
 // buildIndex fills the column's indexes by type.
 func (col *column) buildIndex() {
-	col.indexed, col.texts, col.sets = true, make(map[string][]int), make(map[string][]cell)
+	col.indexed = true
+	col.texts = make(map[string][]int)
+	col.sets = make(map[string][]cell)
 	for _, c := range col.cells {
 		switch a := &c.attribute[0]; {
 		case a.Type == mesos.TEXT && a.Text != nil:

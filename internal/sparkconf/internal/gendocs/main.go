@@ -77,7 +77,8 @@ func writeRow(b *strings.Builder, k sparkconf.Key) {
 		kind = strings.Join(k.Choices, " \\| ")
 	}
 	if strings.Contains(k.Doc, "{default}") {
-		k.Doc, k.Default = strings.ReplaceAll(k.Doc, "{default}", k.Default), ""
+		k.Doc = strings.ReplaceAll(k.Doc, "{default}", k.Default)
+		k.Default = ""
 	}
 	fmt.Fprintf(b, "| `%s` | %s | %s |", k.Name, kind, codeSpan(k.Default))
 	if !k.Extension() {

@@ -53,7 +53,9 @@ func (b *batch) apply(c command) (int, error) {
 		}
 		delete(b.Live, u.ID)
 		j := b.Jobs[name]
-		j.State, j.Message, j.Output = u.State, u.Message, strings.ToValidUTF8(string(u.Data), "?")
+		j.State = u.State
+		j.Message = u.Message
+		j.Output = strings.ToValidUTF8(string(u.Data), "?")
 		switch {
 		case u.State == mesosutil.TaskFailed && j.Failures < 2:
 			j.Failures, b.Waiting[name] = j.Failures+1, true

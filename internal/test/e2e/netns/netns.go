@@ -21,7 +21,7 @@ const Name = "netns"
 // Network is a bridge with its hosts, numbered from 0.
 type Network struct {
 	bridge string
-	prefix string // of the addresses, for example 10.213.7.
+	prefix string // the prefix of the addresses, for example 10.213.7.
 	hosts  int
 	blocks atomic.Int32 // counts the calls of Block, to give each its own nftables table
 }
@@ -198,7 +198,7 @@ const (
 func (n *Network) Block(i int, which Connections) (unblock func() error, err error) {
 	hook, port, _ := strings.Cut(string(which), " ")
 	table := fmt.Sprintf("block%d", n.blocks.Add(1))
-	ports := "< 32768" // of servers; a new namespace uses those above for outgoing connections
+	ports := "< 32768" // the ports of servers; a new namespace uses those above for outgoing connections
 	if which == Outgoing {
 		ports = ">= 32768"
 	}

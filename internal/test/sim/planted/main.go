@@ -58,7 +58,7 @@ func main() {
 
 // bug is a planted bug: a patch that a simulation must detect.
 type bug struct {
-	path     string // of the patch file, relative to the repository's root
+	path     string // the patch file, relative to the repository's root
 	pkg      string // the package whose TestSimulation must detect the bug
 	patch    []byte
 	expected *regexp.Regexp // matches the failure that the bug must cause

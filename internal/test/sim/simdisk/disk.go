@@ -47,7 +47,7 @@ type Disk struct {
 	condition Condition
 	failNext  bool              // see FailNextSync
 	changed   chan struct{}     // closed and replaced when the condition or the mount changes
-	mount     *mount            // of the current process
+	mount     *mount            // the current process's mount
 	unmounts  []func()          // one for each mount so far; old mounts stay, so that calls on them fail
 	inodes    map[uint64]*inode // by the number of the real inode
 }

@@ -58,7 +58,7 @@ type conn struct {
 	lastHeard time.Time // when the peer last sent a packet or answered a probe
 
 	readDeadline, writeDeadline time.Time
-	closed                      bool  // its owner has closed it
+	closed                      bool  // the owner has closed this end
 	err                         error // why the kernel has aborted it
 }
 

@@ -37,7 +37,7 @@ type Network struct {
 	listeners  map[string]*listener // by address
 	conns      map[*conn]bool       // the ends of connections that their kernels still know
 	dialed     int                  // how many ports have been assigned to connections
-	opened     int                  // likewise for listeners, plus the network's own offset
+	opened     int                  // how many ports have been assigned to listeners, plus the network's own offset
 }
 
 // networkCount counts the networks of this process. Each starts its listeners at other ports, so that a test which
