@@ -43,7 +43,7 @@ type applier struct {
 	onConfig    func()                              // called after a change of members is committed, or a snapshot is restored
 	onCommit    func()                              // called when an entry is about to be applied
 	restores    atomic.Uint64                       // how often a snapshot or an archive has replaced the state
-	activity    atomic.Pointer[membership.Activity] // of the latest term that had any; see recordActivity
+	activity    atomic.Pointer[membership.Activity] // the activity of the latest term that had any; see recordActivity
 	// abortedSnapshots counts the snapshots that failed because of a restore or an unusable copy, and are worth repeating.
 	abortedSnapshots atomic.Uint64
 	// metadata is the cluster's replicated metadata, or nil until it has any. The value is replaced, never modified.

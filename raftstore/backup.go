@@ -153,8 +153,8 @@ func (ar *archiver) archiveWithoutDisk(ctx context.Context) (archiveSource, erro
 // stored on a majority, and any two majorities overlap. So it is enough that the logs of a majority end no later than what
 // this node has applied.
 func (ar *archiver) hasAllAcknowledged(ctx context.Context) bool {
-	own := ar.node.Position()
-	if ar.node.Raft.AppliedIndex() < own.Index || ar.membership.CheckAdmitted() != nil {
+	logEnd := ar.node.Position()
+	if ar.node.Raft.AppliedIndex() < logEnd.Index || ar.membership.CheckAdmitted() != nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, network.HandshakeTimeout)
@@ -168,7 +168,7 @@ func (ar *archiver) hasAllAcknowledged(ctx context.Context) bool {
 		}
 		reply, err := ar.peers.Call(ctx, raftnode.PeerOf(srv), "Position", wire.Request{})
 		// A node with an empty log may have lost its data. A failed call has index 0 too, so that check also covers err.
-		if err == nil && reply.Index > 0 && !own.Before(format.Position{Term: reply.Term, Index: reply.Index}) {
+		if err == nil && reply.Index > 0 && !logEnd.Before(format.Position{Term: reply.Term, Index: reply.Index}) {
 			agreeing++
 		}
 	}

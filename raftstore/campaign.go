@@ -13,11 +13,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
+// This file decides when a node campaigns, apart from raft's own timer. A node defers its candidacy if it would probably
+// stall as the leader. It starts an election early after it has stepped down, or when the leader has crashed.
+
 // defersCandidacy reports whether this node should let others campaign first, because it would probably stall as the
 // leader.
 func (su *succession) defersCandidacy() bool {
 	at := su.leader.steppedDownAt.Load()
-	return (at != nil && time.Since(*at) < election.DeferralHeartbeats*su.cfg.Profile.Heartbeat) || su.quorumLinksStalled()
+	recentlySteppedDown := at != nil && time.Since(*at) < election.DeferralHeartbeats*su.cfg.Profile.Heartbeat
+	return recentlySteppedDown || su.quorumLinksStalled()
 }
 
 // The reasons for which a node rejects a message of an election.
@@ -32,7 +36,7 @@ func (su *succession) electionObjection(request any) error {
 	if su.membership.Replaying() {
 		return errAbstains
 	}
-	if _, named := request.(*raft.TimeoutNowRequest); named && su.defersCandidacy() {
+	if _, isTimeoutNow := request.(*raft.TimeoutNowRequest); isTimeoutNow && su.defersCandidacy() {
 		return errDefers
 	}
 	return nil

@@ -101,17 +101,17 @@ func (cv *converter) convert(ctx context.Context) error {
 
 // formatWaiting returns Status.DataFormatWaiting. used is the cluster's current data format.
 func (cv *converter) formatWaiting(used uint32) string {
-	md := cv.applier.metadata.Load()
+	metadata := cv.applier.metadata.Load()
 	switch {
 	case cv.applier.typed == nil:
 	case used == format.DataFormat1:
 		if blockers, asked := cv.membership.FormatSwitchBlockers(); asked {
 			return cmp.Or(strings.Join(blockers, "; "), "all members ask for data format 2, but no leader has reached them all yet")
 		}
-	case md.EffectiveDataFormat() < used:
+	case metadata.EffectiveDataFormat() < used:
 		return cv.cfg.NodeID + " has yet to catch up"
-	case md.SwitchedAt > 0:
-		return strings.Join(cv.missingSnapshots(md.SwitchedAt), "; ")
+	case metadata.SwitchedAt > 0:
+		return strings.Join(cv.missingSnapshots(metadata.SwitchedAt), "; ")
 	}
 	return ""
 }
@@ -121,10 +121,10 @@ func (cv *converter) missingSnapshots(switchedAt uint64) (missing []string) {
 	for _, srv := range cv.node.Servers() {
 		id := string(srv.ID)
 		peer, _ := cv.liveness.Member(id)
-		switch own := id == cv.cfg.NodeID; {
-		case own && cv.conversion.completedAt.Load() == switchedAt:
+		switch isSelf := id == cv.cfg.NodeID; {
+		case isSelf && cv.conversion.completedAt.Load() == switchedAt:
 		case peer.Eligibility != nil && peer.Eligibility.Converted == switchedAt:
-		case own || peer.Up:
+		case isSelf || peer.Up:
 			missing = append(missing, id+" has yet to take a snapshot in data format 2")
 		default:
 			missing = append(missing, id+" does not respond and may lack a snapshot in data format 2, so start it or remove it")

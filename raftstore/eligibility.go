@@ -173,8 +173,10 @@ func (ec *eligibilityChecker) runChecks(ctx context.Context) *checkResult {
 		})
 	}
 	fault := g.Wait()
-	if err := cmp.Or(fault, cmp.Or(outages...)); err != nil {
-		result.reason, result.outage = strings.ReplaceAll(err.Error(), "\n", "; "), fault == nil
+	firstOutage := cmp.Or(outages...)
+	if err := cmp.Or(fault, firstOutage); err != nil {
+		result.reason = strings.ReplaceAll(err.Error(), "\n", "; ")
+		result.outage = fault == nil
 	}
 	result.passed = result.reason == "" && len(all) > 0
 	return result
@@ -231,7 +233,7 @@ func (ec *eligibilityChecker) ineligibleReason() string {
 	}
 	// For a permanent non-voter, only the log counts. A node that is about to get its vote is judged as a voter, because
 	// the others keep its report beyond the promotion.
-	if md := ec.applier.metadata.Load(); md != nil && !md.ShouldVote(ec.cfg.NodeID) {
+	if metadata := ec.applier.metadata.Load(); metadata != nil && !metadata.ShouldVote(ec.cfg.NodeID) {
 		return ""
 	}
 	if _, reason := ec.duties.yielded(); len(reason) > 0 {
@@ -360,7 +362,7 @@ func hashSettings(duty string, settings map[string]string) (out []wire.Setting) 
 // member sends a new report.
 type comparedSettings struct {
 	duties   *heldDuties
-	reports  map[string]*wire.Fitness // of the other members
+	reports  map[string]*wire.Fitness // the reports of the other members
 	minority map[string]string        // by member, the result of minoritySettings as one text
 }
 

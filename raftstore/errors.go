@@ -115,7 +115,7 @@ var (
 // or replicates anything from it. [Repair] lets the node fetch its data from the
 // others.
 type DamagedError struct {
-	Path string // of the file
+	Path string // the path of the file
 	What string // the damaged part
 	Err  error
 }
@@ -127,7 +127,7 @@ func (e *DamagedError) Unwrap() error { return e.Err }
 // KeyError reports data that is encrypted with a key that Config.EncryptionKeyFile doesn't have.
 // Nothing is damaged, and nothing has changed: add the key to read the data.
 type KeyError struct {
-	Path string // of the encrypted data; empty for an archive
+	Path string // the path of the encrypted data; empty for an archive
 	Key  string // id of the missing key
 	File string // Config.EncryptionKeyFile
 }

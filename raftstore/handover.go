@@ -20,7 +20,7 @@ import (
 )
 
 // A handover moves leadership to another voter without an election timeout. This file has three parts: the API, which
-// chooses a successor; the transfer itself; and the search for a better leader, which the progress checks in stepdown.go
+// chooses a successor; the transfer itself; and the search for a better leader, which the progress checks in progress.go
 // start.
 
 // succession decides when this node gives up its leadership, and to whom.
@@ -273,7 +273,7 @@ func (su *succession) awaitElection(to raftnode.Peer, term uint64, timeout time.
 // such handover raises the leader's count, so these can't go around in circles.
 //
 // A leader also hands over if its disk is much slower than those of a majority, because every commit waits for its own sync. That
-// can lower the count, and the work of leading can itself slow a disk down. So those handovers back off; see stepdown.go.
+// can lower the count, and the work of leading can itself slow a disk down. So those handovers back off; see progress.go.
 
 // votersWhere returns the ids of the other voters for which meets returns true.
 func (su *succession) votersWhere(meets func(*liveness.Member) bool) (ids []string) {
@@ -297,9 +297,9 @@ func (su *succession) reachableVoters() int {
 // fasterVoters returns the voters that have a much faster disk than this node, and can reach a majority. It returns nil
 // unless a majority has such disks, because commits would otherwise still wait for a slow one.
 func (su *succession) fasterVoters() []string {
-	own := su.storage.Log.Syncs.Median() // one slow sync is no reason to move
+	localSyncTime := su.storage.Log.Syncs.Median() // one slow sync is no reason to move
 	faster := func(peer *liveness.Member) bool {
-		return peer.CouldVote() && election.IsMuchSlower(own, peer.LastPoll.SyncTime)
+		return peer.CouldVote() && election.IsMuchSlower(localSyncTime, peer.LastPoll.SyncTime)
 	}
 	if len(su.votersWhere(faster)) < su.node.Quorum() {
 		return nil
@@ -370,7 +370,7 @@ func (su *succession) firstEligible(ctx context.Context, candidates []string) (s
 		err error
 	}
 	if su.defersCandidacy() {
-		return candidates[0], nil // their responses might not even arrive
+		return candidates[0], nil // the candidates' responses might not even arrive
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -18,9 +18,9 @@ import (
 type Info struct {
 	Cluster              string // id; empty if it has none yet
 	NodeID               string
-	FirstIndex           uint64 // of the log; 0 if empty
+	FirstIndex           uint64 // the index of the log's first entry; 0 if the log is empty
 	LastIndex            uint64 // 0 if the log is empty; the data then ends at SnapshotIndex
-	LastTerm             uint64 // of the last entry; the most up-to-date log has the highest term, then the highest index
+	LastTerm             uint64 // the last entry's term; the most up-to-date log has the highest term, then the highest index
 	SnapshotIndex        uint64 // newest snapshot; 0 if there is none
 	SnapshotTerm         uint64
 	SnapshotSize         int64 // bytes

@@ -7,16 +7,22 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 )
 
+// Heartbeats don't depend on commits, so raft would keep a leader that commits nothing, or commits slowly, or that the
+// other nodes' commands cannot reach. Each leader therefore checks once a second whether it should go on (progressWatch).
+// If it can still replicate, it hands over to a better node; see handover.go. Otherwise it steps down; see stepdown.go.
+
 const (
 	// handoverChecks is in how many consecutive checks another node must be the better leader before this one hands over.
 	// Nodes don't all notice a failure at the same time.
 	handoverChecks = 3
-	// probeChecks is added to that if some of the leader's links have stalled. The others then need time to probe their
-	// own.
+	// probeChecks is added to handoverChecks if some of the leader's links have stalled, because the other nodes then need
+	// time to probe their own links.
 	probeChecks = 2
 
 	// The limits of the pause between two attempts to give leadership away; see tryBeginAttempt.
 	minAttemptPause, maxAttemptPause = 10 * time.Second, 10 * time.Minute
+	// pausesUntilReset is how many times the current pause must pass without an attempt for the backoff to start over.
+	pausesUntilReset = 8
 )
 
 // progressWatch is what the progress checks remember from one to the next. Only the goroutine of watchProgress uses it.
@@ -27,9 +33,9 @@ type progressWatch struct {
 	worseChecks int       // consecutive checks in which another node was the better leader
 
 	// These describe the latest attempt to give leadership away.
-	pause       time.Duration // how long to wait after it
+	pause       time.Duration // how long to wait before the next attempt
 	attemptedAt time.Time
-	term        uint64 // in which it was made
+	term        uint64 // the term in which the attempt was made
 }
 
 // watchProgress runs the progress checks until the node closes.
@@ -59,8 +65,10 @@ func (w *progressWatch) checkCommits() (stalled bool) {
 	if w.leader.stall.Swap(&current) == nil {
 		w.log.Error("raftstore: this leader cannot commit anything", "why", current.reason)
 	}
-	// If probes have confirmed the fault, no pause is needed: this node's links no longer count, so a successor with the same
-	// fault finds no majority to step down for.
+	// If several nodes share the fault, leadership could bounce between them, which is why tryBeginAttempt imposes a pause.
+	// It cannot bounce back once probes have confirmed that this node's links to a majority have stalled. A leader steps
+	// down only for a voter that expects a majority, and expectedVotes counts no votes across stalled links. So a
+	// successor will not step down for this node, and the pause is skipped.
 	if w.shouldStepDown() && (w.quorumLinksStalled() || w.tryBeginAttempt()) {
 		w.stepDownAfterStall(view.Term, current.reason)
 	}
@@ -108,10 +116,11 @@ func (w *progressWatch) tryBeginAttempt() bool {
 	if waited < w.pause {
 		return false
 	}
-	if waited > 8*w.pause { // the latest attempt was long ago, so start over
+	if waited > pausesUntilReset*w.pause { // the latest attempt was long ago, so start over
 		w.pause = 0
 	}
-	w.pause, w.attemptedAt = min(max(2*w.pause, minAttemptPause), maxAttemptPause), time.Now()
+	w.pause = min(max(2*w.pause, minAttemptPause), maxAttemptPause)
+	w.attemptedAt = time.Now()
 	w.term = term
 	return true
 }

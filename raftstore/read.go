@@ -18,8 +18,8 @@ import (
 //  3. It has a majority accept a message that was sent after step 2. So no other leader had committed anything by then.
 //  4. The reading node waits until its own machine has applied the read index.
 //
-// Steps 1 to 3 are a round, which concurrent readers share, and which a follower asks the leader to run. The second half of
-// this file has the reads of a Replicated, which build on that.
+// Steps 1 to 3 are a round, which concurrent readers share, and which a follower asks the leader to run. The reads of a
+// Replicated build on this protocol; see replicated_read.go.
 
 // reader finds the index that a linearizable read must wait for.
 type reader struct{ *Store }

@@ -92,7 +92,8 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	a.onMetadata = func(md *format.Metadata) {
 		next := *md
 		if !repeated {
-			next.Cluster, next.InitialVoters = recoveredID(md.Cluster, peers), 0
+			next.Cluster = recoveredID(md.Cluster, peers)
+			next.InitialVoters = 0
 		}
 		for _, p := range peers {
 			next = *next.WithSuffrage(p.ID, true)
@@ -210,10 +211,10 @@ func newRecovery(a *applier, last uint64, alone bool) recovery {
 // followed the previous recovery.
 func (r recovery) Snapshot() (raft.FSMSnapshot, error) {
 	m, ok := r.machine.(Recoverer)
-	md := r.metadata.Load()
-	repeated := !r.alone && md != nil && md.RecoveredAt == r.last
-	if ok && md != nil {
-		next := *md
+	metadata := r.metadata.Load()
+	repeated := !r.alone && metadata != nil && metadata.RecoveredAt == r.last
+	if ok && metadata != nil {
+		next := *metadata
 		next.RecoveredAt = r.index
 		r.metadata.Store(&next)
 	}

@@ -18,9 +18,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-// A Replicated is a Store whose Machine is a typed.Machine, with a client session on top. This file opens one, and adapts
-// the machine. Its other subjects are writes (replicated_do.go), reads (read.go), watches (replicated_watch.go), kinds of
-// command (replicated_kinds.go), the checks of a program's types (replicated_program.go), and time (logtime.go).
+// A Replicated is a Store whose Machine is a typed.Machine, with a client session on top. This file opens one. Other files
+// have its machine (replicated_machine.go), writes (replicated_do.go), reads (replicated_read.go), watches
+// (replicated_watch.go), kinds of command (replicated_kinds.go), the checks of a program's types (replicated_program.go),
+// and time (logtime.go).
 
 // Replicated is a node with a replicated value of type S. Commands of type C change it, and have
 // results of type R. Its Store is for everything else, such as the members, or work that only the
@@ -38,9 +39,11 @@ type replicated struct {
 	machine *replicatedMachine
 	opened  time.Time
 	window  *proposal.Window // bounds the commands in progress
-	backlog backlog          // their space that is not freed yet
-	sender  *sender.Sender   // this node's client session
-	feed    feed.Feed        // the latest commands, for Watch
+	// backlog counts the window space of commands that have their responses, but that this node has yet to apply.
+	// drainBacklog returns that space to window as the node catches up.
+	backlog backlog
+	sender  *sender.Sender // this node's client session
+	feed    feed.Feed      // the latest commands, for Watch
 	// observedIndex is a committed log index that covers every command that was acknowledged before this node started, or
 	// by its Do. It is 0 until the node has heard from a leader.
 	observedIndex watermark
@@ -90,12 +93,14 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	if program.Timers != nil && cfg.Version < firstFeatureVersion {
 		return nil, fmt.Errorf("raftstore: a state with Timers needs a Config.Version of at least %d", firstFeatureVersion)
 	}
-	own := cfg.withDefaults()
-	own.Logger = own.Logger.With("node", cfg.NodeID)
-	warnAboutMapKeys(own.Logger, program)
+	resolved := cfg.withDefaults()
+	resolved.Logger = resolved.Logger.With("node", cfg.NodeID)
+	warnAboutMapKeys(resolved.Logger, program)
 	r := &replicated{opened: time.Now(), window: proposal.NewWindow()}
 	r.observedIndex.changed = make(chan struct{})
-	r.machine = newReplicatedMachine(own, program, &r.feed)
+	r.machine = newReplicatedMachine(resolved, program, &r.feed)
+	// Open gets the raw cfg, because it applies the defaults itself and must see what was left unset: only a zero
+	// DiskDeadline makes the deadline adaptive.
 	if r.Store, err = Open(ctx, cfg, r.machine); err != nil {
 		return nil, err
 	}
@@ -109,7 +114,7 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 		r.node.Background.Go(func() { _ = r.RunWhileLeader(r.node.Gate.Ctx, r.fireTimers) }) // only fails when the node stops
 	}
 	if len(program.Kinds) > 0 {
-		r.node.Background.Go(func() { _ = r.RunWhileLeader(r.node.Gate.Ctx, r.recordKinds) }) // likewise
+		r.node.Background.Go(func() { _ = r.RunWhileLeader(r.node.Gate.Ctx, r.recordKinds) }) // only fails when the node stops
 	}
 	return r, nil
 }
@@ -169,8 +174,8 @@ func (r *replicated) handle() nodeHandle {
 		Logger: r.log, Registerer: r.cfg.Registerer, ID: r.cfg.NodeID, Kinds: r.machine.program.Kinds,
 		SupportsKeys: r.cfg.Version >= firstFeatureVersion, HasTopics: hasTopics(r.machine.program), LatestKeyMark: r.machine.LatestKeyMark,
 		Cluster: func() string {
-			if md := r.applier.metadata.Load(); md != nil {
-				return md.Cluster
+			if metadata := r.applier.metadata.Load(); metadata != nil {
+				return metadata.Cluster
 			}
 			return ""
 		},
@@ -179,10 +184,12 @@ func (r *replicated) handle() nodeHandle {
 			if err := r.awaitKeys(ctx); err != nil {
 				return nil, err
 			}
-			md := &oneCommand[Command, any]{command: command.(Command)}
-			r.execute(ctx, md, 1, key)
-			return md.Result, md.Err
+			cmd := &oneCommand[Command, any]{command: command.(Command)}
+			r.execute(ctx, cmd, 1, key)
+			return cmd.Result, cmd.Err
 		},
+		// err must be a non-nil *CommandError, or CausesOf panics. It is declared as any because package inside cannot
+		// import this one.
 		CausesOf: func(err any) []string {
 			if causes := err.(*CommandError).causes; causes != nil {
 				return *causes

@@ -25,7 +25,7 @@ type replicatedMachine struct {
 	program        typed.Program
 	changes        *feed.Feed // nil offline and in a copy
 	programErr     error      // what MachineFor has found wrong with the program; nil in a node
-	offset         uint64     // of the external indexes; nodes may differ in it, so it must stay out of the state
+	offset         uint64     // external index minus raft's; may differ between nodes, so it must stay out of the state
 	applying       Entry      // the entry being applied, without its data; for the hooks
 	clock          LogClock
 	halt           func(error)  // stops the node, which then calls Apply no more

@@ -81,20 +81,20 @@ func (rs *restorer) restoreSnapshot(ctx context.Context, r io.Reader, trailer Tr
 	if err != nil {
 		return err
 	}
-	md := rs.applier.metadata.Load()
-	if md == nil || md.Version < rs.cfg.Version {
+	metadata := rs.applier.metadata.Load()
+	if metadata == nil || metadata.Version < rs.cfg.Version {
 		return fmt.Errorf("%w: some members run an earlier release; upgrade them first", ErrTooOld)
 	}
-	if meta.DataFormat > md.EffectiveDataFormat() {
+	if meta.DataFormat > metadata.EffectiveDataFormat() {
 		return fmt.Errorf("%w: the archive has data format %d, but the cluster has %d; restart all members with Config.DataFormat %[2]d first",
-			ErrWrongVersion, meta.DataFormat, md.EffectiveDataFormat())
+			ErrWrongVersion, meta.DataFormat, metadata.EffectiveDataFormat())
 	}
-	state, release, err := rs.prepare(archive, meta, md.Cluster)
+	state, release, err := rs.prepare(archive, meta, metadata.Cluster)
 	if err != nil {
 		return err
 	}
 	defer release()
-	return rs.replaceState(ctx, term, md.EffectiveDataFormat(), state, rs.offsetForRestore(ctx, meta))
+	return rs.replaceState(ctx, term, metadata.EffectiveDataFormat(), state, rs.offsetForRestore(ctx, meta))
 }
 
 // spoolArchive verifies an archive, and returns its state. Until the caller closes it, the state is in a temporary file in
@@ -227,8 +227,9 @@ func (w *chunkWriter) Write(p []byte) (int, error) {
 func (w *chunkWriter) flush() error {
 	term, err := w.store.node.Commit(w.ctx, raft.Log{Data: w.buf, Extensions: []byte{format.EntryRestoreChunk}})
 	w.buf = nil // don't reuse it, because the log cache keeps it
+	termChanged := err == nil && term != w.term
 	switch {
-	case err == nil && term != w.term, errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost):
+	case termChanged, errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost):
 		return w.store.node.NotLeaderError()
 	case errors.Is(err, raft.ErrRaftShutdown):
 		return ErrClosed
@@ -244,7 +245,7 @@ func (w *chunkWriter) flush() error {
 // chunkList is the applier's record of the chunks that a restore in progress has committed.
 type chunkList struct {
 	term    uint64
-	indexes []uint64 // of the chunks' entries, in order
+	indexes []uint64 // the log indexes of the chunks' entries, in order
 }
 
 // The reasons, other than a bad archive, for which a final entry leaves the state unchanged. All nodes find the same one.
@@ -288,8 +289,8 @@ func (a *applier) applyRestore(entry *raft.Log) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrBadSnapshot, err)
 	}
-	if md := a.metadata.Load(); md != nil {
-		next := *md
+	if metadata := a.metadata.Load(); metadata != nil {
+		next := *metadata
 		next.RestoredAt = entry.Index
 		a.metadata.Store(&next)
 	}
@@ -391,12 +392,12 @@ func (rs *restorer) offsetForRestore(ctx context.Context, archive ArchiveMeta) u
 // offsetForNoOp returns a new offset if the next no-op entry is the first after a recovery of several nodes, or else 0.
 // Those nodes could not skip indexes while they were stopped; see newRecovery.
 func (rs *restorer) offsetForNoOp(ctx context.Context) uint64 {
-	md := rs.applier.metadata.Load()
-	justRecovered := md != nil && md.RecoveredAt != 0 && md.RecoveredAt == rs.applier.applied.get()
+	metadata := rs.applier.metadata.Load()
+	justRecovered := metadata != nil && metadata.RecoveredAt != 0 && metadata.RecoveredAt == rs.applier.applied.get()
 	if rs.applier.typed == nil || !justRecovered || len(rs.node.Servers()) == 1 {
 		return 0
 	}
-	for i := md.RecoveredAt + 1; i <= rs.node.Raft.LastIndex(); i++ {
+	for i := metadata.RecoveredAt + 1; i <= rs.node.Raft.LastIndex(); i++ {
 		var entry raft.Log
 		if rs.storage.Log.GetLog(i, &entry) == nil && entry.Type == raft.LogCommand { // an earlier no-op entry has yet to be applied
 			return 0
@@ -408,15 +409,15 @@ func (rs *restorer) offsetForNoOp(ctx context.Context) uint64 {
 // offsetBeyond returns an offset that puts the external indexes far beyond both index and this node's own. It returns 0 if
 // a member would ignore the offset, because watchers could then no longer move between the members.
 func (rs *restorer) offsetBeyond(ctx context.Context, index uint64) uint64 {
-	md := rs.applier.metadata.Load()
-	if md.EffectiveDataFormat() == format.DataFormat1 && len(md.Offsets) == 0 {
+	metadata := rs.applier.metadata.Load()
+	if metadata.EffectiveDataFormat() == format.DataFormat1 && len(metadata.Offsets) == 0 {
 		if id := rs.memberWithoutOffsets(ctx); id != "" {
 			rs.log.Warn("raftstore: a member runs release 0.6.0 or earlier, so Watch cannot recognize the indexes of the old cluster; "+
 				"make all watchers read the state again", "member", id)
 			return 0
 		}
 	}
-	return md.Offset().Add + index - min(index, rs.AppliedIndex()) + format.RandomIndexGap()
+	return metadata.Offset().Add + index - min(index, rs.AppliedIndex()) + format.RandomIndexGap()
 }
 
 // memberWithoutOffsets returns a member that is known to ignore offsets, or "". Such a release reports no data formats in

@@ -53,7 +53,8 @@ func (ps *peerServer) hello(to string) liveness.Hello {
 	}
 	h.Encrypts = !ps.storage.Dir.Keys.Empty()
 	if ps.applier.typed != nil {
-		h.LogTimeMs, h.Features = ps.applier.typed.clock.knownMs(), ps.applier.typed.Features()
+		h.LogTimeMs = ps.applier.typed.clock.knownMs()
+		h.Features = ps.applier.typed.Features()
 		h.KindHashes = ps.applier.typed.KindHashes()
 	}
 	h.Formats = ps.membership.Formats()
@@ -158,10 +159,12 @@ func (svc *service) Admit(req *wire.Request, reply *wire.Reply) error {
 func (svc *service) Position(req *wire.Request, reply *wire.Reply) error {
 	p := svc.store.node.Position()
 	reply.Index, reply.Term = p.Index, p.Term
-	reply.Detail, reply.Reach = svc.store.reporter.problem(), svc.store.succession.reachableVoters()
+	reply.Detail = svc.store.reporter.problem()
+	reply.Reach = svc.store.succession.reachableVoters()
 	reply.ClockMs = svc.store.cfg.Clock().UnixMilli()
 	svc.store.election.FillReply(reply)
-	reply.Warning, reply.CannotLead = svc.store.reporter.warning(), svc.store.checker.ineligibleReason()
+	reply.Warning = svc.store.reporter.warning()
+	reply.CannotLead = svc.store.checker.ineligibleReason()
 	// req.Data is padding, with which the caller tests whether large messages get through in both directions.
 	reply.Data, reply.Stalled = req.Data, svc.store.succession.votersWhere((*liveness.Member).OutboundStalled)
 	reply.Backers = svc.store.succession.expectedVotes()

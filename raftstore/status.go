@@ -140,7 +140,7 @@ func (s *Store) Status() Status {
 	}
 	if err := s.membership.CheckAdmitted(); err != nil {
 		st.Waiting = err.Error()
-	} else if s.membership.Replaying() { // its list of members is from the past
+	} else if s.membership.Replaying() { // this node's list of members is from the past
 		st.Waiting = "it was admitted to the cluster, and is catching up"
 	}
 	for _, srv := range s.node.Servers() {
@@ -179,7 +179,8 @@ func (rp *reporter) role() Role {
 func (rp *reporter) member(srv raft.Server) Member {
 	m := Member{ID: string(srv.ID), Addr: string(srv.Address), Voter: srv.Suffrage == raft.Voter}
 	if m.ID == rp.cfg.NodeID {
-		m.LastContact, m.Version = time.Now(), rp.cfg.Version
+		m.LastContact = time.Now()
+		m.Version = rp.cfg.Version
 		m.Problem = cmp.Or(rp.problem(), rp.leaderlessProblem())
 		if err := rp.membership.CheckAdmitted(); err != nil {
 			m.Problem = err.Error()

@@ -14,13 +14,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 )
 
-// Heartbeats don't depend on commits, so raft would keep a leader that commits nothing, or commits slowly, or that the
-// other nodes' commands cannot reach. Each leader therefore checks once a second whether it should go on (progressWatch).
-// If it can still replicate, it hands over to a better node; see handover.go. Otherwise it steps down, which is the second
-// half of this file.
-
 // A handover needs a leader that can still write and replicate. One that cannot steps down instead, and then tells the
-// follower with the longest log to campaign, so that the cluster need not wait for a timer.
+// follower with the longest log to campaign, so that the cluster need not wait for a timer; see campaign.go.
 
 // onDiskFailure is called by the storage after each failed append. A leader steps down, and starts an election in the
 // background.
@@ -49,20 +44,25 @@ func (su *succession) onDiskFailure(err error) {
 	})
 }
 
-// shouldStepDown reports whether a stall may be this leader's fault. That takes two things: its appends to a majority keep
-// failing, and another voter could do better. Such a voter could either be elected without this node, or has the working
-// links to a majority that this node lacks.
+// shouldStepDown reports whether a stall may be this leader's fault: its appends to a majority keep failing, and another
+// voter could do better.
 func (su *succession) shouldStepDown() bool {
 	if su.canReplicateToMajority() {
 		return false
 	}
-	// A voter of the second kind needs this node's vote too. So the link between the two must work, and the voter must have
-	// this node's log.
-	winsWithOwnVote := func(peer *liveness.Member) bool {
-		behind := format.Position{Term: peer.LastPoll.Term, Index: peer.LastPoll.Index}.Before(su.node.Position())
-		return peer.CouldVote() && peer.FullyConnected() && !behind && peer.LastPoll.Backers+1 >= su.node.Quorum()
+	if len(su.electableVoters()) > 0 {
+		return true
 	}
-	return len(su.electableVoters()) > 0 || (su.quorumLinksStalled() && len(su.votersWhere(winsWithOwnVote)) > 0)
+	// No voter can win without this node. One that needs its vote is better only if this node's links are known to be at fault.
+	return su.quorumLinksStalled() && len(su.votersWhere(su.canWinWithOurVote)) > 0
+}
+
+// canWinWithOurVote reports whether peer would have a majority if this node voted for it too. To get that vote, peer needs
+// a working link to this node, and a log that is not behind this node's.
+func (su *succession) canWinWithOurVote(peer *liveness.Member) bool {
+	behind := format.Position{Term: peer.LastPoll.Term, Index: peer.LastPoll.Index}.Before(su.node.Position())
+	getsOurVote := peer.FullyConnected() && !behind
+	return peer.CouldVote() && getsOurVote && peer.LastPoll.Backers+1 >= su.node.Quorum()
 }
 
 // stepDownAfterStall ends a term in which commits have stalled, and starts an election. With the longest log, this node
@@ -112,8 +112,8 @@ func (su *succession) expectedVotes() int {
 // expectedVotes, because this node may not reach all the nodes that would vote for them.
 func (su *succession) electableVoters() []string {
 	couldVote := len(su.votersWhere((*liveness.Member).CouldVote)) // an estimate for release 0.7.0, which reports no count
-	couldWin := func(peer *liveness.Member) bool {
+	canWinWithoutUs := func(peer *liveness.Member) bool {
 		return peer.CouldVote() && cmp.Or(peer.LastPoll.Backers, couldVote) >= su.node.Quorum()
 	}
-	return su.votersWhere(couldWin)
+	return su.votersWhere(canWinWithoutUs)
 }

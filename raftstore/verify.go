@@ -156,7 +156,8 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 	}
 	for i, srv := range members {
 		m := &v.Members[i]
-		m.ID, m.Voter = string(srv.ID), srv.Suffrage == raft.Voter
+		m.ID = string(srv.ID)
+		m.Voter = srv.Suffrage == raft.Voter
 		wg.Go(func() {
 			switch sum, err := vf.askChecksum(ctx, raftnode.Peer{ID: m.ID, Addr: string(srv.Address)}, req); {
 			case err != nil:
@@ -197,7 +198,7 @@ func (vf *verifier) askChecksum(ctx context.Context, p raftnode.Peer, req wire.R
 	})
 	reply, err := vf.peers.Call(ctx, p, "Checksum", req)
 	switch {
-	case errors.As(err, new(rpc.ServerError)): // its release lacks the method
+	case errors.As(err, new(rpc.ServerError)): // the member's release lacks the method
 		return nil, errOtherRelease
 	case errors.Is(err, peerrpc.ErrPeerNotAdmitted):
 		return nil, errCatchingUp

@@ -32,7 +32,7 @@ type Machine interface {
 
 // Entry is a committed command of a Machine, which may modify it.
 type Entry struct {
-	Index   uint64 // of the log entry
+	Index   uint64 // the index of the log entry
 	TimeMs  int64  // the entry's log time, in Unix milliseconds
 	Version uint32 // the command set in use; see Host.Version
 	Command []byte // what was passed to Host.Wrap

@@ -39,7 +39,7 @@ type exchange struct {
 	caller   string // from Options.Caller
 	body     []byte // nil until it has been read
 	args     any    // a pointer to the decoded and checked arguments
-	cursor   string // of a watch's latest line; empty until the stream has begun
+	cursor   string // the cursor of a watch's latest line; empty until the stream has begun
 }
 
 // run authenticates, routes, decodes and checks the request, and then serves it. The caller is identified first, so

@@ -40,7 +40,7 @@ type Check[A any] = func(ctx context.Context, caller string, args *A) error
 // Route is a named endpoint for NewHandler to serve. Create one with Kind, Query or Watch.
 type Route struct {
 	name, typ string         // typ is httpwire.RouteKind, RouteQuery or RouteWatch
-	types     []reflect.Type // of its arguments, and of its results or events
+	types     []reflect.Type // the types of the route's arguments, and of its results or events
 	// checks runs the route's Checks in order. args is a pointer to the arguments.
 	checks func(ctx context.Context, caller string, args any) error
 	// validate returns an error if the route cannot work on the handler's node. NewHandler calls it once.

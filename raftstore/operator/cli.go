@@ -151,23 +151,23 @@ func (inv *invocation) run(ctx context.Context, args []string) error {
 
 // runSubcommand parses and checks the flags and arguments of cmd, and then runs it.
 func (inv *invocation) runSubcommand(ctx context.Context, cmd subcommand, args []string) error {
-	set := flag.NewFlagSet(cmd.name, flag.ContinueOnError)
-	set.SetOutput(io.Discard)
-	run := cmd.define(inv, set)
+	flagSet := flag.NewFlagSet(cmd.name, flag.ContinueOnError)
+	flagSet.SetOutput(io.Discard)
+	run := cmd.define(inv, flagSet)
 	usage := strings.TrimSpace(inv.Name + " " + cmd.name + " [flags] " + cmd.args)
-	args, err := parseAnywhere(set, args)
+	args, err := parseAnywhere(flagSet, args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
 		fmt.Fprintf(inv.out, "Usage: %s\n\n%s.\n\n", usage, cmd.summary)
-		set.SetOutput(inv.out)
-		set.PrintDefaults()
+		flagSet.SetOutput(inv.out)
+		flagSet.PrintDefaults()
 		return nil
 	case err != nil:
 		return nodeadmin.Usagef("%w; see '%s %s -h'", err, inv.Name, cmd.name)
 	case len(args) < cmd.minArgs || len(args) > cmd.maxArgs || slices.Contains(args, ""):
 		return nodeadmin.Usagef("usage: %s", usage)
 	}
-	if err := checkNotEmpty(set, func(string) bool { return true }); err != nil {
+	if err := checkNotEmpty(flagSet, func(string) bool { return true }); err != nil {
 		return err
 	}
 	return run(ctx, args)

@@ -47,9 +47,9 @@ func NewFlags(set *flag.FlagSet) *Flags {
 
 // add adds the flags that define declares to f.set, and records their names, to tell them from the program's own flags.
 func (f *Flags) add(define func(*flag.FlagSet)) {
-	own := flag.NewFlagSet("", flag.ContinueOnError)
-	define(own)
-	own.VisitAll(func(one *flag.Flag) {
+	defined := flag.NewFlagSet("", flag.ContinueOnError)
+	define(defined)
+	defined.VisitAll(func(one *flag.Flag) {
 		f.set.Var(one.Value, one.Name, one.Usage)
 		f.ownNames = append(f.ownNames, one.Name)
 	})

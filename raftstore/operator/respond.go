@@ -14,7 +14,7 @@ import (
 //	200  no error
 //	422  *CommandError: executed, and apply has returned the error
 //	400  ErrInvalidKey, ErrDataLoss: not executed, and a repetition would fail too
-//	413  ErrTooLarge: likewise
+//	413  ErrTooLarge: not executed, and a repetition would fail too
 //	410  ErrTooFarBehind: the watcher must read the state again
 //	503  ErrNoLeader, ErrClosed, ErrRemoved, ErrTooOld, or the context has ended: not executed; try again, also on another node
 //	504  ErrOutcomeUnknown: maybe executed; only a repetition with the same key is safe

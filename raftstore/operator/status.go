@@ -63,7 +63,8 @@ func statusOf(ctx context.Context, node *raftstore.Store) status {
 		DataFormat: st.DataFormat, DataFormatWaiting: st.DataFormatWaiting,
 	}
 	if notReady != nil {
-		out.NotReady, out.Outside = cmp.Or(st.Waiting, notReady.Error()), st.Waiting
+		out.NotReady = cmp.Or(st.Waiting, notReady.Error())
+		out.Outside = st.Waiting
 	}
 	out.addOwnWarning(replicaOf(node).KeyWarning(st.NodeID, st.Members))
 	return out
@@ -86,15 +87,15 @@ func membersOf(st raftstore.Status) []member {
 
 // addOwnProblem appends a problem to the entry of the node whose view this is.
 func (s *status) addOwnProblem(problem string) {
-	if own := s.self(); own != nil {
-		own.Problem = strings.TrimPrefix(own.Problem+"; "+problem, "; ")
+	if self := s.self(); self != nil {
+		self.Problem = strings.TrimPrefix(self.Problem+"; "+problem, "; ")
 	}
 }
 
 // addOwnWarning appends a warning to the entry of the node whose view this is.
 func (s *status) addOwnWarning(warning string) {
-	if own := s.self(); own != nil {
-		own.Warning = nodeadmin.JoinWarnings(own.Warning, warning)
+	if self := s.self(); self != nil {
+		self.Warning = nodeadmin.JoinWarnings(self.Warning, warning)
 	}
 }
 
@@ -122,15 +123,15 @@ func (s *status) addExpiry(node *raftstore.Store) {
 // addProblemOf merges in what another node's status says about that node itself, such as that it cannot read its token
 // file. If the warning in one status includes that in the other, only the longer is kept.
 func (s *status) addProblemOf(other *status) {
-	own := other.self()
+	reported := other.self()
 	i := slices.IndexFunc(s.Members, func(m member) bool { return m.ID == other.Node })
-	if own != nil && i >= 0 {
+	if reported != nil && i >= 0 {
 		m := &s.Members[i]
-		m.Problem = cmp.Or(m.Problem, own.Problem)
-		if strings.Contains(own.Warning, m.Warning) {
-			m.Warning = own.Warning
-		} else if !strings.Contains(m.Warning, own.Warning) {
-			m.Warning = nodeadmin.JoinWarnings(m.Warning, own.Warning)
+		m.Problem = cmp.Or(m.Problem, reported.Problem)
+		if strings.Contains(reported.Warning, m.Warning) {
+			m.Warning = reported.Warning
+		} else if !strings.Contains(m.Warning, reported.Warning) {
+			m.Warning = nodeadmin.JoinWarnings(m.Warning, reported.Warning)
 		}
 	}
 }

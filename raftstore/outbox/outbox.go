@@ -97,7 +97,8 @@ func (o *Outbox[M]) All() iter.Seq[Message[M]] {
 func (o *stored[M]) assignIDs(name string, origin typed.Origin, now time.Time) {
 	for _, r := range o.added {
 		o.StoredLast++
-		r.ID, r.AddedMs = idOf(name, origin, o.StoredLast), now.UnixMilli()
+		r.ID = idOf(name, origin, o.StoredLast)
+		r.AddedMs = now.UnixMilli()
 		o.StoredFirst = cmp.Or(o.StoredFirst, r.ID)
 		o.StoredMessages.Set(o.StoredLast, r)
 		if o.StoredQueues == nil {

@@ -50,7 +50,8 @@ func (w *worker) run(ctx context.Context) error {
 		return w.startError(fmt.Errorf("it is already running for %q on this node; for more deliveries, raise Concurrency", w.kind.Name))
 	}
 	defer w.node.Outboxes.Delete(w.kind)
-	w.metrics, w.warnings = newMetrics(w), rate.NewLimiter(1, 20) // one warning per second, in bursts of 20
+	w.metrics = newMetrics(w)
+	w.warnings = rate.NewLimiter(1, 20) // one warning per second, in bursts of 20
 	if registry := w.node.Registerer; registry != nil {
 		if err := registry.Register(w.metrics); err != nil {
 			return w.startError(err)

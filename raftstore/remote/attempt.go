@@ -122,7 +122,8 @@ func (a attempt) newRequest(ctx context.Context, r request, body io.Reader) (*ht
 	if r.method == http.MethodPost {
 		// Leave GetBody unset. With it, net/http would silently repeat a request that has an idempotency key, and the
 		// outcome "not executed" would only be true of the last repetition.
-		out.Body, out.ContentLength = io.NopCloser(body), int64(len(a.body))
+		out.Body = io.NopCloser(body)
+		out.ContentLength = int64(len(a.body))
 		out.Header.Set("Content-Type", "application/json")
 	}
 	return out, nil

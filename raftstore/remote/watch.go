@@ -61,7 +61,7 @@ const reconnectPause = 100 * time.Millisecond
 // stream is a call of a Watch. It reads lines of JSON from one node at a time, and resumes on another from its cursor.
 type stream struct {
 	call
-	cursor Cursor // of the latest line that next has consumed
+	cursor Cursor // the cursor of the latest line that next has consumed
 
 	in     *response     // nil while the stream is disconnected
 	lines  *json.Decoder // decodes in
@@ -111,7 +111,8 @@ func (s *stream) nextLine(ctx context.Context) (line httpwire.Line, f *httpwire.
 			return f
 		}
 		s.in.timeout = s.attemptTimeout + httpwire.WatchHeartbeatInterval // a quiet watch sends only heartbeats
-		s.lines, s.server = json.NewDecoder(s.in), a.server
+		s.lines = json.NewDecoder(s.in)
+		s.server = a.server
 		line, f = s.readLine()
 		return f
 	})

@@ -22,7 +22,7 @@ const (
 // step identifies a call of apply that must have the same outcome wherever it runs.
 type step struct {
 	release typed.Release // nodes that run different code may differ
-	index   uint64        // of the log entry
+	index   uint64        // the index of the log entry
 	ordinal int           // the command's position within that entry
 	entry   uint64        // a checksum of the command and its log time, because RecoverPeers reuses indexes
 }
@@ -47,7 +47,7 @@ type history struct {
 	mu      sync.Mutex
 	records map[subject]record
 	order   []subject // the keys of records, oldest first
-	size    int       // of all records, in the unit of historySize
+	size    int       // the size of all records, in the unit of historySize
 }
 
 // compare records value if it is the first for its subject, and otherwise describes how it differs from the first.

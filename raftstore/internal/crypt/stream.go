@@ -47,7 +47,7 @@ func (r *Keyring) Reader(in io.Reader) (io.Reader, error) {
 type File struct {
 	io.Reader
 	io.Closer
-	Size         int64 // of the plaintext, in bytes
+	Size         int64 // the size of the plaintext, in bytes
 	KeyIsCurrent bool  // the file is encrypted with the primary key, or there are no keys
 }
 

@@ -64,13 +64,13 @@ type Coordinator struct {
 	askedTerm    uint64        // the highest term in which another node has asked for this node's vote
 	failures     failures
 	waitingSince time.Time          // when the node began to wait for its turn; zero once it has campaigned or knows a leader
-	latencies    map[string]latency // of the other members, by ID
+	latencies    map[string]latency // the latencies of the other members, by ID
 }
 
 // attempt is one attempt to get a turn to campaign. Attempts are compared by pointer, so that the goroutine of one that
 // has been replaced cannot change the stage.
 type attempt struct {
-	term   uint64          // in which the node would campaign
+	term   uint64          // the term in which the node would campaign
 	ctx    context.Context // ends with the attempt
 	cancel context.CancelFunc
 }
@@ -174,7 +174,8 @@ func (c *Coordinator) FillReply(r *wire.Reply) {
 	r.SyncTime = c.cfg.SyncTime()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r.Stage, r.LedTerm = int(c.stage), c.ledTerm
+	r.Stage = int(c.stage)
+	r.LedTerm = c.ledTerm
 	if c.node.IsLeader() {
 		r.Stage = int(stageLeading)
 	}

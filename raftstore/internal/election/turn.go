@@ -97,7 +97,7 @@ func (c *Coordinator) localState() localState {
 
 // turn is what a node remembers from one survey to the next, while it waits for its turn.
 type turn struct {
-	id          string // of this node
+	id          string // this node's ID
 	wonPreVote  bool
 	began       time.Time
 	savingSince map[string]time.Time // when each other node was first seen in stageSaving

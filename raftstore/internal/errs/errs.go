@@ -57,7 +57,7 @@ var ErrNotYetFollowing = errors.New("this node does not follow the leader yet; t
 // DamagedError reports a file whose content is damaged, as opposed to one that cannot be read at the moment. Callers of
 // raftstore get it as a raftstore.DamagedError.
 type DamagedError struct {
-	Path string // of the file or directory
+	Path string // the path of the file or directory
 	What string // the damaged part, such as "log entry 7"
 	Err  error
 }
@@ -70,7 +70,7 @@ func (e *DamagedError) Unwrap() error { return e.Err }
 
 // KeyError reports a missing encryption key. Callers of raftstore get it as a raftstore.KeyError.
 type KeyError struct {
-	Path string // of the encrypted data; "" for an archive
+	Path string // the path of the encrypted data; "" for an archive
 	Key  string // the ID of the missing key
 	File string // the key file; "" if none was given
 }

@@ -109,7 +109,8 @@ func (f *Feed) Publish(e Entry) {
 		oldest := f.entries[0]
 		f.entries[0] = Entry{}
 		f.entries, f.floor = f.entries[1:], oldest.Index
-		f.commands, f.bytes = f.commands-len(oldest.Commands), f.bytes-oldest.size()
+		f.commands -= len(oldest.Commands)
+		f.bytes -= oldest.size()
 	}
 	f.deliverLocked(subject{all: true}, e)
 	for _, c := range e.Commands {

@@ -62,7 +62,7 @@ func decoded(v reflect.Value) reflect.Value {
 // typeInfo caches what this package needs to know about a type.
 type typeInfo struct {
 	class          class
-	fields         []field       // of a struct; only those that JSON stores
+	fields         []field       // the fields of a struct that JSON stores
 	zeroJSON       func() string // the JSON of the zero value; computed on first use
 	hasCollections func() bool   // see the function of that name; computed on first use
 }
@@ -70,7 +70,7 @@ type typeInfo struct {
 // field is a stored field of a struct.
 type field struct {
 	index    int
-	hash     uint64 // of its name in JSON, so renaming only the Go field changes no sum
+	hash     uint64 // the hash of the JSON name, so renaming only the Go field changes no sum
 	step     string // see Outline
 	promotes bool   // it is an embedded struct without a name in JSON
 }

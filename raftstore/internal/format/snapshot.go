@@ -39,7 +39,7 @@ type SnapshotHeader struct {
 }
 
 const (
-	formatOffset   = 7                  // of the byte with the format
+	formatOffset   = 7                  // the offset of the byte with the format
 	fixedHeaderLen = 8 + 8 + 8          // magic and format, index, term
 	metadataOffset = fixedHeaderLen + 4 // after the metadata's length
 	checksumLen    = 4
@@ -148,7 +148,7 @@ func OpenSnapshot(r io.Reader) (SnapshotHeader, io.Reader, error) {
 // trailingSum computes the checksum of a stream that ends with its own checksum. It holds back the latest four bytes,
 // because it cannot know whether more will follow.
 type trailingSum struct {
-	sum  uint32 // of everything before last
+	sum  uint32 // the checksum of everything before last
 	last []byte // the latest bytes, at most checksumLen
 }
 

@@ -30,7 +30,7 @@ type Node struct {
 	Registerer   prometheus.Registerer // may be nil
 	ID           string
 	Kinds        []*typed.Kind // the program's kinds of command
-	SupportsKeys bool          // its Config.Version allows idempotency keys
+	SupportsKeys bool          // the node's Config.Version allows idempotency keys
 	HasTopics    bool          // some commands or results are Watchable
 
 	// Cluster returns the ID of the cluster, or "" if the node has none yet.

@@ -19,7 +19,7 @@ type Order struct {
 	typ    reflect.Type
 	parts  []part
 	times  []uintptr // the offsets of the parts that are times
-	fields []field   // of a key that is a struct, for Prefix
+	fields []field   // the fields of a key that is a struct, for Prefix
 	err    error     // why typ cannot be a key, or nil
 }
 

@@ -18,7 +18,7 @@ import (
 type eligibilityReport struct {
 	asked            time.Time      // when the request for this report was sent; zero before the first response
 	ineligibleReason string         // "" if the member is eligible
-	committed        uint64         // its commit index; for an earlier release, its last index
+	committed        uint64         // the member's commit index; for an earlier release, its last index
 	catchUp          CatchUpTracker // only for an earlier release, which does not assess itself
 }
 
@@ -65,7 +65,8 @@ func (m *Monitor) recordEligibility(ctx context.Context, before *Member, asked t
 		next.committed = r.Fitness.Committed
 	} else {
 		m.trackLegacyCatchUp(ctx, before, r.Index, &next.catchUp)
-		next.ineligibleReason, next.committed = next.catchUp.Problem(), r.Index
+		next.ineligibleReason = next.catchUp.Problem()
+		next.committed = r.Index
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -33,8 +33,8 @@ type Hello struct {
 	Applied     uint64 `json:"applied"`            // the index of the latest entry that it has applied
 	Encrypts    bool   `json:"encrypts,omitempty"` // it has encryption keys; since release 0.7.0
 
-	Protocol        byte            `json:"protocol,omitempty"` // its network.ProtocolVersion
-	Cluster         string          `json:"cluster,omitempty"`  // its cluster's ID
+	Protocol        byte            `json:"protocol,omitempty"` // the sender's network.ProtocolVersion
+	Cluster         string          `json:"cluster,omitempty"`  // the ID of the sender's cluster
 	LostData        bool            `json:"forgot,omitempty"`   // it is not admitted; see membership/admission.go
 	Empty           bool            `json:"empty,omitempty"`    // it has never had any data
 	Bootstrapper    string          `json:"founder,omitempty"`  // the first node in its Config.Peers
@@ -42,23 +42,23 @@ type Hello struct {
 	Members         []string        `json:"members,omitempty"`  // the IDs in its latest configuration
 	IsLeader        bool            `json:"leads,omitempty"`
 	ClockMs         int64           `json:"clock,omitempty"`    // Unix time by its wall clock
-	LogTimeMs       int64           `json:"logTime,omitempty"`  // of a Replicated; the log lacks the time since its latest command
-	Features        []string        `json:"features,omitempty"` // of a Replicated; see typed.Feature
+	LogTimeMs       int64           `json:"logTime,omitempty"`  // a Replicated's log time, which advances between commands too
+	Features        []string        `json:"features,omitempty"` // the features that a Replicated supports; see typed.Feature
 	EmbeddedVersion uint32          `json:"embedded,omitempty"` // the command set of its embedded machine
-	KindHashes      []byte          `json:"kinds,omitempty"`    // of its commands; see typed.HasKind
+	KindHashes      []byte          `json:"kinds,omitempty"`    // the hashes of the sender's kinds of command; see typed.HasKind
 	AcceptsBatches  bool            `json:"batches,omitempty"`  // it accepts ProposeBatch; since release 0.6.0
 	Replaying       bool            `json:"behind,omitempty"`   // it has yet to receive the log up to its admission; since release 0.6.0
 
 	HasRecoveries bool `json:"recoveries,omitempty"` // it knows of a recovery; since release 0.7.0
 
-	Formats DataFormats `json:"formats,omitzero"` // of a Replicated; since release 0.7.0
+	Formats DataFormats `json:"formats,omitzero"` // the data formats of a Replicated; since release 0.7.0
 }
 
 // DataFormats is what a node says about data formats. It is zero if the node knows only data format 1.
 type DataFormats struct {
 	MaxSupported uint32 `json:"k,omitempty"` // the highest that it can read
-	Configured   uint32 `json:"w,omitempty"` // its raftstore.Config.DataFormat
-	Active       uint32 `json:"u,omitempty"` // its cluster's, as far as it knows
+	Configured   uint32 `json:"w,omitempty"` // the node's raftstore.Config.DataFormat
+	Active       uint32 `json:"u,omitempty"` // the cluster's format, as far as the node knows
 }
 
 const maxHelloBytes = 4096

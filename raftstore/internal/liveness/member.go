@@ -24,7 +24,7 @@ type Member struct {
 
 	// The state of the liveness connections.
 	Hello           Hello         // the latest one; zero before the first
-	liveIncarnation string        // of its process; "" if that is known to have died, and no new one has been seen
+	liveIncarnation string        // identifies the member's process; "" from its known death until a new one is seen
 	LastContact     time.Time     // when its latest hello or echo arrived
 	lastInbound     time.Time     // the latest activity on its connection to this node
 	Up              bool          // this node's connection to it is open
@@ -35,7 +35,7 @@ type Member struct {
 	// The results of echoes and polls.
 	behind         uint64     // how many entries it lacked of those that were committed a poll earlier
 	behindSince    time.Time  // when behind last rose from 0; zero while behind is 0
-	LastPoll       wire.Reply // its latest response to a poll
+	LastPoll       wire.Reply // the member's latest response to a poll
 	clock          clockReading
 	echoes         echoTracker
 	link           *peerrpc.Link // shared by all copies

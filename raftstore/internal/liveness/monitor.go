@@ -145,7 +145,7 @@ func (m *Monitor) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 // breaks, and dials again.
 func (m *Monitor) stayConnected(ctx context.Context, member *Member) {
 	backoff := retry.Exponential{Min: time.Millisecond, Max: MaxRedialBackoff}
-	var incarnation string // of the process that responded last
+	var incarnation string // identifies the process that responded last
 	var lost time.Time     // when the member was last found to be unreachable
 	for ctx.Err() == nil {
 		term := m.termLedBy(member.peer) // read before dialing, so that the result refers to this leader

@@ -36,7 +36,8 @@ func (m *Monitor) pollPosition(connected context.Context, member *Member, commit
 	m.recordEligibility(ctx, &before, asked, r)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	member.LastPoll, member.inboundStalled = r, slices.Contains(r.Stalled, m.node.ID)
+	member.LastPoll = r
+	member.inboundStalled = slices.Contains(r.Stalled, m.node.ID)
 	// Assume that the member has read its clock halfway through the round trip.
 	member.clock = readClock(r.ClockMs, asked.Add(responded.Sub(asked)/2))
 	switch {

@@ -30,8 +30,8 @@ func (m *Manager) Authorize(c network.Caller) error {
 		// longer log than the one that it started with, and it would conclude that it has lost data.
 		return fmt.Errorf("%w: it is starting", errs.ErrNotAdmitted)
 	}
-	own := m.dir.Info().Cluster
-	if c.Protocol < network.ProtocolVersion && own != "" {
+	localCluster := m.dir.Info().Cluster
+	if c.Protocol < network.ProtocolVersion && localCluster != "" {
 		return fmt.Errorf("%w: %s", errs.ErrTooOld, c.ID)
 	}
 	if err := m.CheckFormatOf(c.ID); err != nil {
@@ -41,8 +41,8 @@ func (m *Manager) Authorize(c network.Caller) error {
 	end := m.node.Position()
 	members := m.node.Servers()
 	known := slices.ContainsFunc(members, func(srv raft.Server) bool { return string(srv.ID) == c.ID })
-	switch same := own != "" && c.Cluster == own; {
-	case known, len(members) == 0 && c.Cluster == own: // a node that was just admitted gets its member list with the log
+	switch same := localCluster != "" && c.Cluster == localCluster; {
+	case known, len(members) == 0 && c.Cluster == localCluster: // a node that was just admitted gets its member list with the log
 		return nil
 	case same && m.Replaying(): // this node's member list is outdated
 		return nil

@@ -100,8 +100,9 @@ func (m *maintainer) maintainMember(ctx context.Context, meta *format.Metadata, 
 	if err != nil {
 		return true, nil // the member is down, which the liveness monitor reports
 	}
+	mustLoseVote := isVoter && (h.LostData || !shouldVote)
 	switch {
-	case isVoter && (h.LostData || !shouldVote), m.demoting[p.ID]:
+	case mustLoseVote, m.demoting[p.ID]:
 		if h.LostData {
 			m.node.Logger.Warn("raftstore: a member has lost data; demoting it until it has caught up", "member", p.ID)
 		}
@@ -112,7 +113,7 @@ func (m *maintainer) maintainMember(ctx context.Context, meta *format.Metadata, 
 			return err
 		})
 	case m.checkFormat(h) != nil:
-		return false, nil // its next hello triggers another pass
+		return false, nil // the member's next hello triggers another pass
 	case h.LostData:
 		delete(m.catchUpTargets, p.ID)
 		end := m.node.Position()
@@ -180,11 +181,11 @@ func (m *maintainer) nextMetadata(current *format.Metadata) (*format.Metadata, b
 		version = min(version, state.Hello.Version)
 	}
 	var next format.Metadata
-	switch own := m.dir.Info().Cluster; {
+	switch localCluster := m.dir.Info().Cluster; {
 	case current != nil:
 		next = *current
-	case own != "": // this node has bootstrapped the cluster
-		next = format.Metadata{Cluster: own, Version: m.MinVersion(), InitialVoters: len(m.cfg.Peers)}
+	case localCluster != "": // this node has bootstrapped the cluster
+		next = format.Metadata{Cluster: localCluster, Version: m.MinVersion(), InitialVoters: len(m.cfg.Peers)}
 	case allKnown: // the last member without support for metadata has been upgraded
 		next = format.Metadata{Cluster: format.NewClusterID(), Version: version}
 	default:

@@ -78,11 +78,11 @@ func (m *Manager) checkJoiner(ctx context.Context, p raftnode.Peer) (liveness.He
 	if err != nil {
 		return h, fmt.Errorf("raftstore: %s does not answer as a node at %s: %w", p.ID, p.Addr, err)
 	}
-	own := m.dir.Info().Cluster
+	localCluster := m.dir.Info().Cluster
 	switch {
 	case h.Protocol < network.ProtocolVersion || h.Version < m.MinVersion():
 		return h, fmt.Errorf("%w: %s runs an earlier release than this cluster", errs.ErrTooOld, p.ID)
-	case h.Cluster != own && (h.Cluster != "" || !h.LostData):
+	case h.Cluster != localCluster && (h.Cluster != "" || !h.LostData):
 		return h, fmt.Errorf("%w: %s is already a member of a different cluster", errs.ErrWrongCluster, p.ID)
 	}
 	if !h.Profile.Matches(m.cfg.Profile) {

@@ -60,7 +60,9 @@ func (m *Manager) ServeRecoveries(conn net.Conn, from string) {
 	}
 	// A report from another cluster counts as a foreign call if that cluster regards this node as one of its own.
 	heeds := r.ToLeftOut && m.isIdleBootstrapper()
-	if own := m.dir.Info().Cluster; r.Cluster != "" && r.Cluster != own && (r.ToMember || heeds || hasRecoveryOf(r.Recoveries, own)) {
+	localCluster := m.dir.Info().Cluster
+	isForeign := r.Cluster != "" && r.Cluster != localCluster
+	if isForeign && (r.ToMember || heeds || hasRecoveryOf(r.Recoveries, localCluster)) {
 		m.storeForeignCall(network.Caller{ID: from, Cluster: r.Cluster})
 	}
 	_ = m.sendReport(conn, report{IdleBootstrapper: heeds}) // the caller tries again

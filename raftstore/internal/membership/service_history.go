@@ -22,7 +22,7 @@ const resumedAfter = 5 * time.Second
 // Activity describes a sign that a cluster is in use: the first command of a term that was not housekeeping, or a
 // reinstatement.
 type Activity struct {
-	Term       uint64    // of the command's entry
+	Term       uint64    // the term of the command's entry
 	At         time.Time // when this node applied it
 	Reinstates bool      // an operator has chosen this cluster over its copies
 }
@@ -50,7 +50,7 @@ type serviceTracker struct {
 	slack       time.Duration // for this long, a leader may not know that it has lost its majority
 
 	periods      []storage.ServicePeriod // oldest first; at most storage.MaxServicePeriods
-	term         uint64                  // in which the last period began; 0 if it has ended, or is from an earlier process
+	term         uint64                  // the term of the last period; 0 if that period has ended or predates this process
 	seen         instant                 // when this process last saw a leader, which was in the last period
 	lastActivity *Activity               // the latest one that observeActivity has counted
 }

@@ -45,7 +45,7 @@ const (
 // Mux owns the node's only port and tracks every connection to and from it, so that closing the Mux leaves nothing
 // behind. It is safe for concurrent use once SetHandlers has been called.
 type Mux struct {
-	id        string // of this node
+	id        string // this node's ID
 	Addr      string // at which other nodes reach this one
 	connect   func(ctx context.Context, addr string) (net.Conn, error)
 	TLS       *TLSFiles // nil for plain connections

@@ -121,11 +121,11 @@ func (f *TLSFiles) checkPeers(roots *x509.CertPool, peers func() []PeerCertifica
 // that this node would drop out by using it. Members that don't respond are assumed to trust the issuer of the
 // certificate in use, and no other.
 func (f *TLSFiles) checkTrusted(offered *tls.Certificate, peers func() []PeerCertificate) error {
-	own := f.KeyPair()
-	if own == nil || offered.Leaf.Equal(own.Leaf) {
+	inUse := f.KeyPair()
+	if inUse == nil || offered.Leaf.Equal(inUse.Leaf) {
 		return nil
 	}
-	if f.isExpired() || filewatch.CheckValid(own.Certificate...) != nil { // the certificate in use does not work either
+	if f.isExpired() || filewatch.CheckValid(inUse.Certificate...) != nil { // the certificate in use does not work either
 		return nil
 	}
 	_, ca := f.Certificates()

@@ -43,7 +43,7 @@ type Link struct {
 
 	// Only the Observe methods use the remaining fields.
 	stopProbing context.CancelFunc
-	roundTrips  [2]time.Duration // of the latest two polls that got a response
+	roundTrips  [2]time.Duration // the durations of the latest two polls that got a response
 	conn        *connection      // the RPC connection at the previous poll, or nil
 	progress    uint64           // conn's counter at the previous poll
 	missed      int              // polls in a row that have timed out while conn made no progress
@@ -119,9 +119,9 @@ func (l *Link) startProbing(ctx context.Context, release context.CancelFunc, tim
 func (l *Link) probeIsLost(ctx context.Context, timeout time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	own := NewClient(l.Client.node, l.Client.mux, 0)
-	defer own.Close()
-	_, err := own.Call(ctx, l.Peer, "Position", wire.Request{Data: make([]byte, probeBytes)})
+	probeClient := NewClient(l.Client.node, l.Client.mux, 0)
+	defer probeClient.Close()
+	_, err := probeClient.Call(ctx, l.Peer, "Position", wire.Request{Data: make([]byte, probeBytes)})
 	// An error that comes before anything large is sent, such as a refusal, says nothing about the link. But TLS sends large packets too.
 	return errors.Is(err, errs.ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) || network.IsPacketLoss(err)
 }

@@ -17,7 +17,7 @@ func Serve(conn net.Conn, service func(*ServerConn) any) {
 	defer cancel()
 	srv := rpc.NewServer()
 	if err := srv.RegisterName("Store", service(&ServerConn{ctx: ctx, calls: make(map[uint64]runningCall)})); err != nil {
-		panic(err) // its methods have the wrong signatures
+		panic(err) // the service's methods have the wrong signatures
 	}
 	srv.ServeConn(&rpcConn{conn, cancel})
 }

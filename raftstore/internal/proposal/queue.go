@@ -124,7 +124,7 @@ type batch struct {
 type queuedGroup struct {
 	group      Group // nil once it is taken or withdrawn
 	size       Size  // at the time of Add
-	start, end int   // its range in batch.results; set by take
+	start, end int   // the group's range in batch.results; set by take
 }
 
 // NewQueue returns a queue that has at most maxInFlight batches in flight, or one more if that batch is full.

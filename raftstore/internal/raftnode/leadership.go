@@ -240,7 +240,8 @@ func (n *Node) ObserveHeartbeat(req *raft.AppendEntriesRequest) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if view := *l.View(); view.State == SteppingDown && req.Term > max(view.Term, view.successorTerm) {
-		view.successor, view.successorTerm = Peer{string(req.ID), string(req.Addr)}, req.Term
+		view.successor = Peer{string(req.ID), string(req.Addr)}
+		view.successorTerm = req.Term
 		l.view.Store(&view)
 		l.notifyLocked()
 	}

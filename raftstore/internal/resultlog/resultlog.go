@@ -67,15 +67,15 @@ func (l *Log) Compare(encoded []byte) (differ []uint64) {
 	if len(encoded) < recordSize {
 		return nil
 	}
-	own := l.after(binary.BigEndian.Uint64(encoded) - 1)
+	local := l.after(binary.BigEndian.Uint64(encoded) - 1)
 	// Both lists are sorted, so advance whichever is behind, or both if they are at the same index.
-	for len(own) > 0 && len(encoded) >= recordSize {
-		mine, other := own[0], record{binary.BigEndian.Uint64(encoded), binary.BigEndian.Uint64(encoded[8:])}
+	for len(local) > 0 && len(encoded) >= recordSize {
+		mine, other := local[0], record{binary.BigEndian.Uint64(encoded), binary.BigEndian.Uint64(encoded[8:])}
 		if mine.index == other.index && mine.sum != other.sum {
 			differ = append(differ, mine.index)
 		}
 		if mine.index <= other.index {
-			own = own[1:]
+			local = local[1:]
 		}
 		if other.index <= mine.index {
 			encoded = encoded[recordSize:]

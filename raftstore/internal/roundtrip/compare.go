@@ -37,7 +37,7 @@ type comparison struct {
 	shared  map[uintptr]bool // the starts of the spans that overlap
 	regions []region         // the references that start at those addresses
 	links   []Link           // what the copy needs in order to match the original
-	empty   map[string]Empty // its keys are the names of the fields that were empty and became nil
+	empty   map[string]Empty // keyed by the names of the fields that were empty and became nil
 }
 
 // reference identifies what a pointer, slice or map refers to.

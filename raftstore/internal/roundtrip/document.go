@@ -26,7 +26,7 @@ func (d document) parts() cursor { return cursor{rest: d[1:], object: d[0] == '{
 
 // cursor iterates over the members of an object, or the elements of an array.
 type cursor struct {
-	key, value document // of the current part; key is quoted, and is nil in an array
+	key, value document // the current part's key and value; key is quoted, and is nil in an array
 	rest       []byte
 	object     bool
 }

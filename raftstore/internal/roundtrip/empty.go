@@ -89,8 +89,8 @@ func walkEmpty(state reflect.Value, names map[string]Empty, visit func(string, r
 
 // wants reports whether f is a map or slice with one of the names.
 func (w *emptyWalk) wants(f field) bool {
-	_, named := w.names[f.name]
-	return named && !f.hidden && isCollection(f.typ)
+	_, isListed := w.names[f.name]
+	return isListed && !f.hidden && isCollection(f.typ)
 }
 
 // walk visits the wanted fields within v. It reports whether it has changed v itself, as opposed to something that v

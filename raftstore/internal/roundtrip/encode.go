@@ -222,16 +222,18 @@ const pieceSize = 256 << 10
 type Buffer struct {
 	full [][]byte // the blocks before last
 	last []byte
-	size int // of the whole content
+	size int // the length of the whole content
 }
 
 // Write appends p. It never fails.
 func (b *Buffer) Write(p []byte) (int, error) {
 	for piece := range slices.Chunk(p, pieceSize) {
 		if len(b.last) > 0 && len(b.last)+len(piece) > cap(b.last) {
-			b.full, b.last = append(b.full, b.last), make([]byte, 0, min(b.size, 4*pieceSize))
+			b.full = append(b.full, b.last)
+			b.last = make([]byte, 0, min(b.size, 4*pieceSize))
 		}
-		b.last, b.size = append(b.last, piece...), b.size+len(piece)
+		b.last = append(b.last, piece...)
+		b.size += len(piece)
 	}
 	return len(p), nil
 }

@@ -30,8 +30,8 @@ type fastCodec struct {
 	isTime  bool
 	isBytes bool
 	isText  bool       // decoded by its UnmarshalText method
-	bits    int        // of a number; otherwise 0
-	elem    *fastCodec // of a pointer, slice or Go map, or for the entries of an ordered map
+	bits    int        // the width of a number; otherwise 0
+	elem    *fastCodec // the codec for the elements of a pointer, slice or Go map, or for the entries of an ordered map
 	fields  []fastField
 }
 
@@ -363,7 +363,7 @@ func (s *fastCodec) decodeFields(data []byte, v reflect.Value) ([]byte, bool) {
 	for i := 0; ok && i < len(s.fields); i++ {
 		f := &s.fields[i]
 		member, separated := skip(data, separator)
-		if value, named := skip(member, f.key); separated && named {
+		if value, keyMatches := skip(member, f.key); separated && keyMatches {
 			data, ok = f.decode(value, v.FieldByIndex(f.index))
 			separator = ","
 		}

@@ -50,8 +50,8 @@ func (l Link) restoreError() error {
 type region struct {
 	span
 	decoded  uintptr      // the address at which its counterpart in the copy starts
-	capacity int          // of a slice
-	typ      reflect.Type // of the reference
+	capacity int          // the capacity of a slice
+	typ      reflect.Type // the type of the reference
 	at       *position    // the path of the reference; nil for the pointer to the whole state
 }
 
@@ -150,8 +150,9 @@ func linksTo(homes []*region, regions []region) ([]Link, error) {
 		}
 		r := &regions[i]
 		link := Link{At: r.at.path(), To: home.at.path(), Capacity: r.capacity}
+		aliasesHome := r.span == home.span && r.typ.ConvertibleTo(home.typ) && r.typ.Kind() == home.typ.Kind()
 		switch {
-		case r.span == home.span && r.typ.ConvertibleTo(home.typ) && r.typ.Kind() == home.typ.Kind() && home.at != nil:
+		case aliasesHome && home.at != nil:
 			equal = append(equal, link)
 		case r.end <= home.capacityEnd() && link.locateWithin(home, r):
 			inside = append(inside, link)

@@ -144,8 +144,11 @@ func (s *search) member(t reflect.Type, key string, stored, again map[string]any
 	}
 	// The member is not lost after all if the new JSON merely omits it, or if an unmarshal method has used it.
 	l, lost := errors.AsType[*lossError](err)
+	fieldIsAbsent := !found && inner != nil && !isMap
 	switch {
-	case !lost, !found && inner != nil && !isMap && s.isOmitted(inner, stored[key]):
+	case !lost:
+		return nil
+	case fieldIsAbsent && s.isOmitted(inner, stored[key]):
 		return nil
 	case len(l.at) == len(s.at) && !isRounded(stored[key], value) && s.isConverted(name, stored, key):
 		return nil

@@ -122,7 +122,8 @@ func (l Link) share(target, home reflect.Value) error {
 		// From this index on, the elements of old lie in the spare capacity of home. They were not stored as part of
 		// home, so they must be copied there.
 		beyond := min(max(home.Len()-l.Offset, 0), old.Len())
-		home = addressable(home).Slice3(l.Offset, end, max(end, min(l.Offset+l.Capacity, home.Cap())))
+		capacityEnd := min(l.Offset+l.Capacity, home.Cap())
+		home = addressable(home).Slice3(l.Offset, end, max(end, capacityEnd))
 		reflect.Copy(home.Slice(beyond, home.Len()), old.Slice(beyond, old.Len()))
 	case home.Kind() == reflect.Map && home.IsNil(): // omitempty has left out an empty map
 		home.Set(reflect.MakeMap(home.Type()))

@@ -126,24 +126,24 @@ func (s *renameSearch) part(step string, n nesting, stored any) {
 
 // fields matches the members of a stored object with the fields of the struct n.typ.
 func (s *renameSearch) fields(n nesting, stored map[string]any) {
-	own := ownMethodsOf(n.typ, stored)
+	methods := ownMethodsOf(n.typ, stored)
 	present := map[string]bool{}
 	hasUnknown := false
 	for _, key := range slices.Sorted(maps.Keys(stored)) {
 		if f, ok := lookup(n.typ, key); ok {
 			present[f.name] = true
 			s.part(key, nesting{f.name, f.typ}, stored[key])
-		} else if s.holdsValue(n.field, key, stored[key]) && !own.usesMember(key) {
+		} else if s.holdsValue(n.field, key, stored[key]) && !methods.usesMember(key) {
 			hasUnknown = true
 			s.unknown = slices.Concat(s.at, path{key})
 		}
 	}
 	for _, f := range members(n.typ) {
-		if !present[f.name] && !infoOf(f.typ).dropped && !s.wasLeftOut(n, f, hasUnknown) && !own.providesField(n.typ, f) {
+		if !present[f.name] && !infoOf(f.typ).dropped && !s.wasLeftOut(n, f, hasUnknown) && !methods.providesField(n.typ, f) {
 			s.missing = slices.Concat(s.at, path{f.name})
 		}
 	}
-	for name, value := range own.written { // the methods may use other names than the fields
+	for name, value := range methods.written { // the methods may use other names than the fields
 		_, isField := lookup(n.typ, name)
 		if _, isStored := stored[name]; !isField && !isStored && looksZero(value) {
 			s.missing = slices.Concat(s.at, path{name})

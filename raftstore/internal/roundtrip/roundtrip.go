@@ -54,7 +54,7 @@ type Notes struct {
 type Codec struct {
 	typ       reflect.Type
 	shape     string         // the type hash; see Notes.TypeHash
-	version   uint32         // of the program
+	version   uint32         // the program's version
 	plain     bool           // see isPlain
 	options   jsonv2.Options // for go-json-experiment; nil unless the type is ordinary
 	canStream bool
@@ -131,9 +131,9 @@ func (c Codec) EncodeMessage(v any) ([]byte, error) {
 	if err == nil && c.plain && !bytes.Contains(data, []byte(`\ufffd`)) && !bytes.Contains(data, []byte("\ufffd")) {
 		return data, nil
 	}
-	own := reflect.New(c.typ).Elem() // the checks call methods, which may change their receiver
-	own.Set(value)
-	return encodeMessage(own, data, err, c.warn)
+	scratch := reflect.New(c.typ).Elem() // the checks call methods, which may change their receiver
+	scratch.Set(value)
+	return encodeMessage(scratch, data, err, c.warn)
 }
 
 // encodeMessage is the slow path of EncodeMessage. data and err are what json.Marshal has returned for v, which must be

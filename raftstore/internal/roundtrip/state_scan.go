@@ -187,8 +187,8 @@ func (s *stateScanner) roundTripPart(v reflect.Value, byValue bool) bool {
 	if err != nil || found.warning != nil || len(found.links) > 0 {
 		return false
 	}
-	own := spanOf(v.Addr())
-	if i := slices.Index(found.spans, own); i >= 0 { // v itself lies within the span of its parent, which is no sharing
+	partSpan := spanOf(v.Addr())
+	if i := slices.Index(found.spans, partSpan); i >= 0 { // v itself lies within the span of its parent, which is no sharing
 		found.spans = slices.Delete(found.spans, i, i+1)
 	}
 	s.grow(len(found.spans))

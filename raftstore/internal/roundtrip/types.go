@@ -77,7 +77,8 @@ func newInfo(t reflect.Type) *typeInfo {
 		dropped: implements[dropper](t) && t.Size() == 0,
 	}
 	if t.Kind() == reflect.Struct {
-		info.time, info.fields = t.ConvertibleTo(timeType), fieldsOf(t)
+		info.time = t.ConvertibleTo(timeType)
+		info.fields = fieldsOf(t)
 		info.layout, _ = layoutOf(t)
 	}
 	if info.custom() {
@@ -332,7 +333,8 @@ func layoutOf(t reflect.Type, outer ...reflect.Type) (all []placedField, ok bool
 				return nil, false
 			}
 			for _, p := range promoted {
-				p.Index, p.optional = slices.Concat(f.Index, p.Index), p.optional || f.Type.Kind() == reflect.Pointer
+				p.Index = slices.Concat(f.Index, p.Index)
+				p.optional = p.optional || f.Type.Kind() == reflect.Pointer
 				all = append(all, p)
 			}
 		default:

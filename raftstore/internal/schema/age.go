@@ -14,7 +14,7 @@ import (
 // each side.
 type evidence struct {
 	oldOnly, oldMatched     int               // what only the old side has, and how much of that the type has too
-	laterOnly, laterMatched int               // likewise for the later side
+	laterOnly, laterMatched int               // what only the later side has, and how much of that the type has too
 	laterDropped            int               // how much of laterOnly the type declares as dropped
 	seen                    map[[3]*Type]bool // ends the recursion for recursive types
 }

@@ -152,10 +152,11 @@ func (p *pair) isRetyped() bool { return p.method != asDropped && (p.changed || 
 // differ in themselves either; see differ.
 func (p *planner) mayUse(c *choice, n *candidate) bool {
 	top, own := n.behindPointer(), c.all[0]
+	ownTypeFits := own.misplaced+own.retyped == 0 && own.foreign <= n.foreign
 	switch {
 	case top.method == asUnrelated, top.changed && !c.root:
 		return false
-	case c.inOld && !n.conversion.Nested && own.misplaced+own.retyped == 0 && own.foreign <= n.foreign:
+	case c.inOld && !n.conversion.Nested && ownTypeFits:
 		// Release 0.6.0 did not apply conversions inside the old type of another. In a program that was written for it,
 		// the outer conversion may already do this one's work.
 		return false

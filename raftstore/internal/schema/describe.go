@@ -73,7 +73,8 @@ func (d describer) describe(goType reflect.Type) *Ref {
 	}
 	t.Encodes, t.Decodes = encodes, decodes
 	if encodes {
-		t.Zero, t.Message = zeroOf(goType), messageIn(goType)
+		t.Zero = zeroOf(goType)
+		t.Message = messageIn(goType)
 	}
 	d.describeParts(t)
 	for _, c := range d.conversions {
@@ -113,7 +114,8 @@ func (d describer) describeParts(t *Type) {
 	case t.Kind == kindMap:
 		t.Key, t.Elem = d.describe(goType.Key()), d.describe(goType.Elem())
 	case t.Kind == kindArray:
-		t.Length, t.Elem = goType.Len(), d.describe(goType.Elem())
+		t.Length = goType.Len()
+		t.Elem = d.describe(goType.Elem())
 	case t.Kind == kindPointer, t.Kind == kindSlice:
 		t.Elem = d.describe(goType.Elem())
 	case t.Kind == kindStruct && !fingerprint.IsProtobuf(goType): // protobuf has its own rules for changes
@@ -172,13 +174,16 @@ func (d describer) describeFields(t *Type, from reflect.Type, base Member, outer
 		case f.Tag.Get("json") == "-":
 		case !f.IsExported() && !embeds:
 			if leadsToMembers(f.Type, map[reflect.Type]bool{}) || holdsArgumentOf(f.Type, from) {
-				m.Type, t.Hidden = d.describe(f.Type), append(t.Hidden, &m)
+				m.Type = d.describe(f.Type)
+				t.Hidden = append(t.Hidden, &m)
 			}
 		case !embeds || m.tagged:
-			m.Type, t.Members = d.describe(f.Type), append(t.Members, &m)
+			m.Type = d.describe(f.Type)
+			t.Members = append(t.Members, &m)
 			m.Quoted = slices.Contains(strings.Split(options, ","), "string") && canBeQuoted(inner)
 		case !slices.Contains(outer, inner):
-			m.Type, t.Embedded = d.describe(f.Type), append(t.Embedded, &m)
+			m.Type = d.describe(f.Type)
+			t.Embedded = append(t.Embedded, &m)
 			d.describeFields(t, inner, Member{Via: m.path(), Optional: m.Optional || inner != f.Type, index: m.index}, outer)
 		}
 	}

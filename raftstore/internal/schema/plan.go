@@ -218,6 +218,7 @@ func (p *planner) pair(key planKey) *pair {
 // methodFor returns the method for reading stored as own.
 func methodFor(stored, own *Type) method {
 	isObject := func(t *Type) bool { return t.Kind == kindStruct || t.Kind == kindMap }
+	isBase64 := func(t *Type) bool { return t.Kind == kindBytes && !t.Encodes }
 	switch {
 	case own.Kind == kindDropped, stored.Kind == kindDropped:
 		return asDropped
@@ -225,7 +226,7 @@ func methodFor(stored, own *Type) method {
 		return asPointer
 	case stored.label == own.label && slices.Contains([]string{"time.Time", "json.RawMessage", "interface {}"}, own.label):
 		return asIs
-	case (stored.Kind == kindBytes && !stored.Encodes) != (own.Kind == kindBytes && !own.Encodes) && !own.Decodes && !stored.isList():
+	case isBase64(stored) != isBase64(own) && !own.Decodes && !stored.isList():
 		return asUnrelated // base64 looks like any other text
 	case stored.isOpaque(), own.isOpaque():
 		return asChecked
@@ -275,7 +276,8 @@ func differ(stored, own *Type) bool {
 // returns the choice for a field.
 func (p *planner) pairFields(n *pair, inside func(stored, own *Ref) *choice) {
 	isDropped := func(m *Member) bool { return m.Type.Kind == kindDropped }
-	n.storedOnly, n.ownOnly = slices.DeleteFunc(slices.Clone(n.stored.Members), isDropped), slices.Clone(n.own.Members)
+	n.storedOnly = slices.DeleteFunc(slices.Clone(n.stored.Members), isDropped)
+	n.ownOnly = slices.Clone(n.own.Members)
 	// An embedded struct that has a conversion is read as a whole, and takes its members with it.
 	for _, own := range n.own.Embedded {
 		if stored := p.convertedFrom(own, n); stored != nil {

@@ -86,7 +86,7 @@ func (r *Reader) HasSameLayout(stored *Type) bool { return stored.layout() == r.
 // decoder follows a plan through one document. Its methods decode into addressable zero values.
 type decoder struct {
 	links    *roundtrip.Relinker
-	suspects []map[*Member]string // of the candidates around the current value
+	suspects []map[*Member]string // the suspects of the candidates around the current value
 	lenient  bool                 // tolerate lost values; see ReadResult
 	unset    *Member              // a field that was not stored; only recorded if lenient
 }

@@ -39,10 +39,10 @@ type Schema struct {
 type Type struct {
 	Name     string    `json:"name,omitempty"` // without its package and its type arguments
 	Kind     kind      `json:"kind"`
-	Length   int       `json:"length,omitempty"` // of an array
+	Length   int       `json:"length,omitempty"` // the length of an array
 	Key      *Ref      `json:"key,omitempty"`
 	Elem     *Ref      `json:"elem,omitempty"`
-	Members  []*Member `json:"members,omitempty"`  // of a struct, including promoted ones
+	Members  []*Member `json:"members,omitempty"`  // the fields of a struct, including promoted ones
 	Embedded []*Member `json:"embedded,omitempty"` // the structs whose members are promoted, outer ones first
 	// Hidden holds the unexported fields that lead to structs with members, or to type arguments. A type's own methods
 	// may store those.
@@ -54,7 +54,7 @@ type Type struct {
 	Message  string          `json:"message,omitempty"`  // the full name of the protobuf message that it wraps
 	Converts []*conversion   `json:"converts,omitempty"` // the release's conversions to this type
 
-	label   string       // its key in Schema.Types
+	label   string       // the type's key in Schema.Types
 	goType  reflect.Type // nil in a schema that was parsed
 	hash    string       // caches the result of layout
 	hashing sync.Once

@@ -143,14 +143,14 @@ func (c *choice) checkOtherUnit() {
 // checkUnknownScalar sets c.ambiguity if a stored scalar is neither the reader's named type nor the old type of a
 // conversion to it, but might stand for either.
 func (p *planner) checkUnknownScalar(c *choice) {
-	own := c.best()
-	if own.conversion != nil || !c.stored.isScalar() || !own.isRetyped() || own.own.isBuiltIn() {
+	chosen := c.best()
+	if chosen.conversion != nil || !c.stored.isScalar() || !chosen.isRetyped() || chosen.own.isBuiltIn() {
 		return
 	}
 	for _, n := range c.all[1:] {
 		if n.own.isScalar() && n.method != asUnrelated && !p.hadConverted(c.stored, n.conversion) {
 			c.ambiguity = &ambiguity{rejects: n.conversion.Nested, reason: fmt.Sprintf(
-				"is stored as %v, which may mean %v or %v: add a conversion from exactly that type", c.stored, n.own, own.own)}
+				"is stored as %v, which may mean %v or %v: add a conversion from exactly that type", c.stored, n.own, chosen.own)}
 		}
 	}
 }

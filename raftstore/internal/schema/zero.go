@@ -9,7 +9,7 @@ import (
 
 // This file interprets the zero values in stored JSON with the help of the writer's types. A zero value may be dropped
 // where a real one may not, and the JSON alone does not show which is which: "0" may be an unset decimal, and false
-// behind a pointer is a value. The second half of the file finds the collections that were empty rather than nil.
+// behind a pointer is a value.
 
 // isNull reports whether data is null, or was omitted.
 func isNull(data []byte) bool { return len(data) == 0 || string(data) == "null" }

@@ -152,7 +152,8 @@ func (d *delivery) begin() *attempt {
 	s := d.sender
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	d.lastAttemptAt, d.betweenAttempts = s.now(), false
+	d.lastAttemptAt = s.now()
+	d.betweenAttempts = false
 	return &attempt{delivery: d, startedAt: d.lastAttemptAt, finished: make(chan struct{})}
 }
 

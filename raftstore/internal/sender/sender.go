@@ -192,13 +192,13 @@ func (t Ticket) withdraw(ctxErr error) []Command {
 	b, s := t.batch, t.batch.sender
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := b.commands[t.start:t.end]
+	commands := b.commands[t.start:t.end]
 	// A batch that has ended has settled all commands, and releases their space itself.
 	if b.ended {
-		return own
+		return commands
 	}
-	for i := range own {
-		c := &own[i]
+	for i := range commands {
+		c := &commands[i]
 		if c.settled {
 			continue
 		}
@@ -217,7 +217,7 @@ func (t Ticket) withdraw(ctxErr error) []Command {
 		s.sequences.end(b.head.Sequence)
 		b.cancel()
 	}
-	return own
+	return commands
 }
 
 // reasonFor returns the error for a command whose caller's context has ended with ctxErr. It prefers the error of the

@@ -16,7 +16,7 @@ import (
 // reacts to a damaged file into errors.
 type ChecksumLog struct {
 	raft.LogStore
-	path string // of the log, for error messages
+	path string // the log's path, for error messages
 	// checksumsSupported reports whether every member understands checksums. Releases that don't would mistake an entry
 	// with extensions for a no-op entry, and skip its command.
 	checksumsSupported func() bool

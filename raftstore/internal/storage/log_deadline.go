@@ -24,7 +24,7 @@ import (
 //   - Until then, GetLog and LastIndex behave as if they did not exist (see hidden).
 type DeadlineLog struct {
 	raft.LogStore
-	Syncs     SyncTimes // of the log and the stable store
+	Syncs     SyncTimes // the recent sync times of the log and the stable store
 	kind      LogKind
 	hook      Hook
 	deadline  time.Duration // Config.DiskDeadline
@@ -70,7 +70,7 @@ func (r logRange) union(q logRange) logRange {
 // logWrite is one append or deletion.
 type logWrite struct {
 	op      WriteOp
-	indexes logRange // of an append; empty for a deletion
+	indexes logRange // the entries that an append writes; empty for a deletion
 	write   func() error
 	done    chan error // receives the result, if run executes the write
 	// The writer sets finished, and a caller that times out sets abandoned, both under DeadlineLog.mu. Whichever comes
@@ -156,7 +156,9 @@ func (d *DeadlineLog) recordAppend(start time.Time, size int, err error) error {
 	// the current median, unless it proves the median wrong: the syncs took at most the whole time, and at least what
 	// remains of it after the allowance for the data.
 	if size > smallAppend {
-		took = min(max(d.Syncs.Median()*time.Duration(d.syncsPerAppend()), took-ExtraTimeout(size)), took)
+		estimate := d.Syncs.Median() * time.Duration(d.syncsPerAppend())
+		atLeast := took - ExtraTimeout(size)
+		took = min(max(estimate, atLeast), took)
 	}
 	d.Syncs.record(took, d.syncsPerAppend())
 	return nil

@@ -53,8 +53,8 @@ type SnapshotStore struct {
 	// Unreadable receives an error when the latest snapshot is needed, but cannot be read. The receiver should take a
 	// new snapshot. An error is dropped if nobody is receiving.
 	Unreadable   chan error
-	latestID     atomic.Pointer[string]      // of the latest snapshot; nil if there is none
-	unreadableID atomic.Pointer[string]      // of the last snapshot that could not be read
+	latestID     atomic.Pointer[string]      // the ID of the latest snapshot; nil if there is none
+	unreadableID atomic.Pointer[string]      // the ID of the last snapshot that could not be read
 	prepareDir   func(format.Metadata) error // Dir.prepareForSnapshot
 
 	// namingMu serializes reserveID and refreshLatest, because a node can take a snapshot while it receives one.

@@ -75,7 +75,8 @@ func (s *StableStore) Set(key, val []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.rec
-	r.voteTerm, r.candidate = s.pendingVoteTerm, append([]byte(nil), val...)
+	r.voteTerm = s.pendingVoteTerm
+	r.candidate = append([]byte(nil), val...)
 	return s.write(r)
 }
 

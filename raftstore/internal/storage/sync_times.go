@@ -11,7 +11,7 @@ import (
 type SyncTimes struct {
 	mu     sync.Mutex
 	recent [5]time.Duration // a ring; the next sample goes to count % len(recent)
-	count  int              // of all samples so far
+	count  int              // the number of samples so far
 	last   time.Time        // when the latest sample was recorded
 }
 

@@ -177,7 +177,9 @@ func (f *segmentFile) eraseFrom(offset int64) error {
 	if err != nil {
 		return err
 	}
-	if _, err := durable.WriteAt(f.file, make([]byte, max(min(f.used, info.Size())-offset, 0)), offset); err != nil {
+	end := min(f.used, info.Size())
+	zeros := make([]byte, max(end-offset, 0))
+	if _, err := durable.WriteAt(f.file, zeros, offset); err != nil {
 		return err
 	}
 	return durable.SyncData(f.file)

@@ -100,7 +100,7 @@ const (
 // batchRun tracks the progress of a batch that is being applied.
 type batchRun struct {
 	*batch
-	index     uint64          // of the log entry
+	index     uint64          // the index of the log entry
 	next      int             // the position of the first command that has not been applied
 	responses *responseWriter // nil if nobody waits for them
 }
@@ -174,8 +174,8 @@ func (m *Machine) applyNext(run *batchRun, session *clientSession, c *logEntry, 
 	e.from.position = i
 	m.applyCommand(session, c, e)
 	// The sender has this release's types if its schema is ours. Even so, a cached result may be from another release.
-	own := run.TypeHash == m.types.commands.ID && e.response.TypeHash == m.Commands.resultsOf(c.Command).types.ID
-	run.responses.add(&e.response, own)
+	inSenderTypes := run.TypeHash == m.types.commands.ID && e.response.TypeHash == m.Commands.resultsOf(c.Command).types.ID
+	run.responses.add(&e.response, inSenderTypes)
 }
 
 // announceSchema records that later batches may leave out the schema with this ID. The least recently announced schemas

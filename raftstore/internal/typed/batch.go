@@ -147,10 +147,14 @@ func SchemaOf(data []byte) (id, schemaJSON []byte) {
 // head reads the head of a batch into b, and returns the number of commands. That number is capped by the length of the
 // input, so that a malformed batch cannot cause a huge allocation.
 func (f *fieldReader) head(b *batchHead) (count int) {
-	b.TypeHash, b.schemaJSON = string(f.text()), f.text()
-	b.SessionID, b.Sequence = string(f.text()), f.uvarint()
-	b.AckedBelow, b.SinceIndex = f.uvarint(), f.uvarint()
-	b.RetentionMs, b.MaxKeys = int64(f.uvarint()), int(f.uvarint())
+	b.TypeHash = string(f.text())
+	b.schemaJSON = f.text()
+	b.SessionID = string(f.text())
+	b.Sequence = f.uvarint()
+	b.AckedBelow = f.uvarint()
+	b.SinceIndex = f.uvarint()
+	b.RetentionMs = int64(f.uvarint())
+	b.MaxKeys = int(f.uvarint())
 	return int(min(f.uvarint(), uint64(len(f.rest))))
 }
 

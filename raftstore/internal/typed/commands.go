@@ -256,12 +256,12 @@ func (b *byKind) readWithoutKind(data []byte, notes roundtrip.Notes) (any, error
 }
 
 // bindTimerCommand connects the command of a timer from a snapshot to its kind, and converts its arguments if
-// necessary. typeHash is that of the snapshot's state, and own reports whether it is this release's.
-func (b *byKind) bindTimerCommand(command any, typeHash string, own bool) (err error) {
+// necessary. typeHash is that of the snapshot's state, and isCurrent reports whether it is this release's.
+func (b *byKind) bindTimerCommand(command any, typeHash string, isCurrent bool) (err error) {
 	c := contentOf(command)
 	// A command that has a kind already was created by a conversion of the state, and so has this release's types. Any
 	// other is decoded as a test, because the methods of a type may change while its hash stays the same.
-	if f := b.kinds[c.StoredKind]; f != nil && (own || c.kind != nil) {
+	if f := b.kinds[c.StoredKind]; f != nil && (isCurrent || c.kind != nil) {
 		if _, ok := f.args.DecodeMessage(c.StoredArgs); ok || c.kind != nil {
 			c.kind = f.Kind
 			return nil

@@ -27,7 +27,7 @@ type entryEffects struct {
 
 // execution holds the inputs and the response of one command.
 type execution struct {
-	index    uint64 // of the log entry
+	index    uint64 // the index of the log entry
 	now      Times
 	from     commandSource
 	command  any
@@ -121,7 +121,7 @@ func (m *Machine) callApply(e *execution) (any, error) {
 func (m *Machine) explainPanic(index uint64, timer *dueTimer) {
 	log := m.cfg.Logger.With("index", index)
 	see := fmt.Sprintf("log -data-dir %s -index %d", cmp.Or(m.cfg.DataDir, "DIR"), index)
-	if timer != nil { // its command is not in the log
+	if timer != nil { // a timer's command is not in the log
 		log = log.With("timer", timer.name)
 		see = fmt.Sprintf("state -data-dir %s -before %d", cmp.Or(m.cfg.DataDir, "DIR"), index)
 	}

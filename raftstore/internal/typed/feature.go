@@ -40,7 +40,8 @@ func (m *Machine) InUse(f Feature) bool { return slices.Contains(*m.inUse.Load()
 // because InUse reads the previous one without the lock.
 func (m *Machine) markInUse(f Feature) {
 	if !m.InUse(f) {
-		m.UsedFeatures, m.Fence = append(slices.Clip(m.UsedFeatures), f), "needs raftstore 0.5.0"
+		m.UsedFeatures = append(slices.Clip(m.UsedFeatures), f)
+		m.Fence = "needs raftstore 0.5.0"
 		m.inUse.Store(new(m.UsedFeatures))
 	}
 }

@@ -16,9 +16,9 @@ import (
 // runs, during which the state is locked.
 type ApplyCall struct {
 	Release Release
-	Index   uint64    // of the log entry
+	Index   uint64    // the index of the log entry
 	Entry   []byte    // the command as a JSON entry
-	Now     time.Time // its log time, if it has one
+	Now     time.Time // the entry's log time, if it has one
 	State   any       // points to the program's state
 	// RemoveTimer removes the timer that has fired, if any, so that Apply then changes only what the program changes.
 	// Calling it is optional.
@@ -37,8 +37,8 @@ type ApplyCall struct {
 // code.
 type Release struct {
 	version     uint32
-	types       [3]reflect.Type // of the state, the commands and the results
-	commands    string          // their type hash, which covers all kinds
+	types       [3]reflect.Type // the types of the state, the commands and the results
+	commands    string          // the commands' type hash, which covers all kinds
 	apply       uintptr         // Program.applyID
 	conversions int             // how many there are
 	marshaled   bool            // Config.VerifyMarshaled

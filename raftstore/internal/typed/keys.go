@@ -24,8 +24,8 @@ import (
 // apply the same ones.
 type Key struct {
 	Text            string `json:"text"`
-	CommandChecksum uint64 `json:"command"` // of the command's JSON
-	TypeHash        string `json:"shape"`   // of the command; "shape" is an older term
+	CommandChecksum uint64 `json:"command"` // the checksum of the command's JSON
+	TypeHash        string `json:"shape"`   // the command's type hash; "shape" is an older term
 	KeyLimits
 }
 

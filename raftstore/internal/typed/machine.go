@@ -40,7 +40,7 @@ type Machine struct {
 	// These belong to the apply goroutine.
 	current entryEffects
 	batch   batch  // the batch that is being applied; its slices are reused
-	origin  Origin // of the entry that is being applied
+	origin  Origin // the origin of the entry that is being applied
 
 	readers   readers
 	resultLog resultlog.Log

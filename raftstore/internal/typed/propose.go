@@ -23,7 +23,7 @@ type Draft struct {
 // format1Draft holds what a Draft needs in addition for data format 1.
 type format1Draft struct {
 	notes roundtrip.Notes
-	size  int // of the whole entry, if each number in its EntryHead has one digit
+	size  int // the size of the whole entry, if each number in its EntryHead has one digit
 }
 
 // Size returns the number of bytes that count toward raftstore.Config.MaxCommandBytes.

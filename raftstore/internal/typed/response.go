@@ -194,7 +194,7 @@ var schemaRequired = Response{NeedsSchema: true, Error: new("not executed, becau
 type responseWriter struct {
 	parts     [][]byte // the output that precedes out; see writeText
 	out       []byte
-	schemaIDs []string // of the schemas in schemas
+	schemaIDs []string // the IDs of the schemas in schemas
 	schemas   []byte   // those that foreign results refer to; they end the response
 }
 
@@ -207,11 +207,11 @@ func newResponseWriter(index uint64, count int) *responseWriter {
 	return &responseWriter{out: binary.AppendUvarint(append(make([]byte, 0, 16+12*count), batchMagic), index)}
 }
 
-// add appends the response to the next command. own reports whether its result is in the sender's own types.
-func (w *responseWriter) add(resp *Response, own bool) {
+// add appends the response to the next command. inSenderTypes reports whether its result is in the sender's own types.
+func (w *responseWriter) add(resp *Response, inSenderTypes bool) {
 	switch {
 	case w == nil:
-	case resp.isResult() && own:
+	case resp.isResult() && inSenderTypes:
 		w.writeText([]byte{tagOwnResult}, resp.Result)
 	case resp.isResult() && schema.IsID(resp.TypeHash):
 		w.writeText(appendText([]byte{tagForeignResult}, resp.TypeHash), resp.Result)

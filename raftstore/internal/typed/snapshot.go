@@ -28,7 +28,7 @@ type snapshot struct {
 	Value json.RawMessage `json:"value"` // the program's state
 	bookkeeping
 	Embedded []byte          `json:"embedded,omitempty"` // the state of the embedded machine
-	Notes    roundtrip.Notes `json:"notes,omitzero"`     // of Value
+	Notes    roundtrip.Notes `json:"notes,omitzero"`     // the notes that go with the JSON of Value
 
 	// These are set in data format 2 only. Release 0.6.0 tries to decode the string Fence2 as the number "time", and so
 	// fails instead of misreading the snapshot.
@@ -168,7 +168,8 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 		return nil, errors.New("it is from another program or release, and would only empty the state")
 	}
 	// These hold indexes of the other cluster's log, which mean nothing in this one.
-	stored.Sessions, stored.EvictionWatermark = make(map[string]*clientSession), 0
+	stored.Sessions = make(map[string]*clientSession)
+	stored.EvictionWatermark = 0
 	return m.reencodeSnapshot(stored, value)
 }
 

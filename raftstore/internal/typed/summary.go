@@ -57,7 +57,8 @@ func summarizeEntry(data []byte) CommandSummary {
 	case json.Unmarshal(entry, &raw) != nil || raw.SessionID == "":
 		d.Data = data
 	default:
-		d.Request, d.Command = raw.SessionID+"/"+strconv.FormatUint(raw.Sequence, 10), raw.Command
+		d.Request = raw.SessionID + "/" + strconv.FormatUint(raw.Sequence, 10)
+		d.Command = raw.Command
 	}
 	if e.Key != nil {
 		d.Key = e.Key.Text

@@ -90,7 +90,7 @@ type Reply struct {
 // Fitness is a node's report on its leader eligibility. The nodes compare their reports, to tell whether one could take
 // the place of another.
 type Fitness struct {
-	Committed uint64   // its commit index
+	Committed uint64   // the sender's commit index
 	Duties    []string // the names of the duties that it is set up for
 	Settings  []Setting
 	Notes     map[string]string // the texts that it shares with the other members, by topic
@@ -113,5 +113,5 @@ type Check struct {
 // Setting is a value that should be equal on all nodes, or on all that have a duty.
 type Setting struct {
 	Duty, Name string // Duty is "" for a setting of the node itself
-	Hash       uint32 // of the name and the value, which is not sent because it may be secret
+	Hash       uint32 // the hash of the name and the value, which is not sent because it may be secret
 }

@@ -30,7 +30,7 @@ type Log struct {
 	dir      *storage.Dir
 	stop     func(error) // stops the node, unless it is stopping already, and ends the calling goroutine
 	notifier *notifier   // shared with the Transport
-	pins     *pins       // likewise
+	pins     *pins       // shared with the Transport
 
 	disk       *storage.DeadlineLog            // the embedded LogStore, with its concrete type
 	writes     chan *raftnode.PendingWrite     // from storeAsync to Run

@@ -26,8 +26,8 @@ type Transport struct {
 	*raft.NetworkTransport
 	node           *raftnode.Node
 	cfg            Config
-	isLeaderInTerm func(term uint64) bool // of node; replaced in tests
-	commitIndex    func() uint64          // of raft; likewise
+	isLeaderInTerm func(term uint64) bool // asks node; tests replace it
+	commitIndex    func() uint64          // returns raft's commit index; tests replace it
 	inbox          chan raft.RPC          // from the Inbox to raft
 	notifier       *notifier
 	confirmations  *confirmations
