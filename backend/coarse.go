@@ -106,7 +106,7 @@ type Profile struct {
 
 // Totals is the requested number of executors.
 type Totals struct {
-	Executors int // of the default profile
+	Executors int // the number of executors of the default profile
 	Profiles  []Profile
 	// Hosts maps each host to the number of tasks of the default profile that prefer it.
 	Hosts map[string]int

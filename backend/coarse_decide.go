@@ -152,7 +152,8 @@ func newDecision(s Situation) *decision {
 	d := &decision{Situation: s, live: make(map[uint32]int64), taskSlots: make(map[profileHost]int64), nextNumber: s.App.NextNumber}
 	// Profiles that need GPUs go first, because the others could fill the agents that have some.
 	d.totals = slices.Clone(s.App.Totals)
-	slices.SortStableFunc(d.totals, func(a, b *fsm.ProfileTotal) int { return cmp.Compare(min(b.Gpus, 1), min(a.Gpus, 1)) })
+	gpuRank := func(t *fsm.ProfileTotal) int64 { return min(t.Gpus, 1) } // equal for all profiles with GPUs
+	slices.SortStableFunc(d.totals, func(a, b *fsm.ProfileTotal) int { return cmp.Compare(gpuRank(b), gpuRank(a)) })
 	for _, e := range s.Live {
 		if !s.Settings.replacesEarly(e) {
 			d.addExecutor(e.Profile, e.Host, e.Cores, e.GPUs)
@@ -225,7 +226,8 @@ func (d *decision) fit(c *candidate, p *fsm.ProfileTotal) (need, Reason) {
 			need.cores = min(need.cores, maxFirst(c.offer.AgentID.Value).MilliCores/1000)
 		}
 		if d.allowed.EqualSizes && d.smallestCores > 0 {
-			need.cores = min(need.cores, max(d.smallestCores, int64(settings.minExecutorUsage(p).TotalCores)))
+			equalSize := max(d.smallestCores, int64(settings.minExecutorUsage(p).TotalCores))
+			need.cores = min(need.cores, equalSize)
 		}
 	}
 	// An executor that asks for no particular number of GPUs takes all that are offered, up to spark.mesos.gpus.max.
@@ -236,7 +238,8 @@ func (d *decision) fit(c *candidate, p *fsm.ProfileTotal) (need, Reason) {
 	case need.gpus > 0 && settings.MaxGPUs > 0 && need.gpus+d.gpus > settings.MaxGPUs:
 		return need, ReasonMaxGPUs
 	case need.gpus == 0 && settings.ExecutorGPUs == 0:
-		need.gpus = min(max(0, settings.MaxGPUs-d.gpus), gpus)
+		allowedGPUs := max(0, settings.MaxGPUs-d.gpus)
+		need.gpus = min(allowedGPUs, gpus)
 	}
 	// notBefore is the end of the agent's backoff after launches that did not succeed there, or 0.
 	host, notBefore := c.offer.Hostname, d.App.NotBeforeMs(c.offer.AgentID.Value)
@@ -247,8 +250,9 @@ func (d *decision) fit(c *candidate, p *fsm.ProfileTotal) (need, Reason) {
 		return need, ReasonMaxCores
 	case !d.allowed.Allows(d.planned.Plus(settings.minExecutorUsage(p))):
 		return need, reasonOverLimit
-	case d.launched == 0 && !d.allowed.AllowsNonPreemptible(c.offer.AgentID.Value, settings.minExecutorUsage(p)),
-		!borrowable.Contains(room.OfUsage(settings.minExecutorUsage(p))):
+	case d.launched == 0 && !d.allowed.AllowsNonPreemptible(c.offer.AgentID.Value, settings.minExecutorUsage(p)):
+		return need, reasonFirm
+	case !borrowable.Contains(room.OfUsage(settings.minExecutorUsage(p))):
 		return need, reasonFirm
 	case need.lacksCustom(c.left):
 		return need, ReasonResources

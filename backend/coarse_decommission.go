@@ -9,9 +9,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// An executor must leave its agent when that is drained or goes down for maintenance, or when the executor is
-// preempted. With Spark's decommissioning, it first moves its data to other executors. That takes a replacement that
-// starts while the old executor still runs, and a grace period that is long enough.
+// An executor must leave its agent when the agent is drained or goes down for maintenance, or when the executor is
+// preempted. With Spark's decommissioning, the executor first moves its data to others. The move needs a replacement
+// that starts while the old executor still runs, and a grace period that is long enough.
 
 const (
 	// drainGrace is how long an executor on a drained agent has to move its data, unless the operator allows less.

@@ -30,7 +30,8 @@ type need struct {
 func (s *Settings) need(t *fsm.ProfileTotal) need {
 	n := need{cores: cmp.Or(t.Cores, s.ExecutorCores), mem: cmp.Or(t.MemMib, s.MemoryMiB), gpus: t.Gpus}
 	if t.Profile == 0 {
-		n.gpus, n.custom = cmp.Or(t.Gpus, s.ExecutorGPUs), s.customResources
+		n.gpus = cmp.Or(t.Gpus, s.ExecutorGPUs)
+		n.custom = s.customResources
 	} else {
 		n.custom, _ = parseAmounts(t.Resources) // CompleteTotals has checked it
 	}

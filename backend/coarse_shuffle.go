@@ -57,10 +57,10 @@ func (s *shuffleRegistrations) register(agentID, host, frameworkID string) {
 	s.agents[agentID] = true
 	addr := sparkconf.Host(host) + ":" + strconv.FormatInt(settings.ShufflePort, 10)
 	s.work.Go(func() {
-		const minBackoff = 100 * time.Millisecond
+		const minBackoff, backoffCeiling = 100 * time.Millisecond, 30 * time.Second
 		// Retry about as often as heartbeats are due, so that the service does not give the application up in between.
-		maxBackoff := min(max(settings.ShuffleHeartbeat, 2*minBackoff), 30*time.Second)
-		backoff := retry.Exponential{Min: minBackoff, Max: maxBackoff}
+		interval := max(settings.ShuffleHeartbeat, 2*minBackoff)
+		backoff := retry.Exponential{Min: minBackoff, Max: min(interval, backoffCeiling)}
 		for s.ctx.Err() == nil {
 			began := time.Now()
 			err := s.app.cfg.Shuffle.Register(s.ctx, addr, frameworkID, settings.ShuffleTimeout, settings.ShuffleHeartbeat)
@@ -100,10 +100,11 @@ func (s *Settings) withShuffleLocalDirs(env []mesos.Environment_Variable, appID 
 		return env
 	}
 	configured := cmp.Or(s.conf.Text(sparkconf.ExecutorEnv.Name+name, ""), sparkconf.LocalDir.Get(s.conf), sparkconf.LocalDir.Default)
-	dirs, own := strings.Split(configured, ","), "spark-"+appID+"-"+rand.Text()
+	dirs := strings.Split(configured, ",")
+	subdir := "spark-" + appID + "-" + rand.Text()
 	for i, dir := range dirs {
 		if dir = strings.TrimSpace(dir); path.IsAbs(dir) {
-			dirs[i] = path.Join(dir, own)
+			dirs[i] = path.Join(dir, subdir)
 		}
 	}
 	value := strings.Join(dirs, ",")

@@ -45,7 +45,7 @@ const JavaModuleOptions = "-XX:+IgnoreUnrecognizedVMOptions " +
 type ExecutorSpec struct {
 	AppID      string // the framework id, which is Spark's application id
 	ExecutorID string // the task id
-	Host       string // of the agent, as in the offer
+	Host       string // the agent's hostname, as in the offer
 	Cores      int64  // as reported to Spark, including extra cores
 	HeapMiB    int64  // 0: the application's
 	Profile    uint32 // 0: the default resource profile

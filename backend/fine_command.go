@@ -23,7 +23,7 @@ import (
 type AgentExecutorSpec struct {
 	AppID      string // the framework id, which is Spark's application id
 	ExecutorID string // the agent id
-	Host       string // of the agent, as in the offer
+	Host       string // the agent's hostname, as in the offer
 }
 
 // ExecutorBuilder describes the Mesos executor of an agent: its command, data and container. The

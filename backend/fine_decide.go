@@ -73,7 +73,7 @@ type finePlan struct {
 	exhaustsLimits bool     // the usable offers leave no room for another executor under the limits
 	memoryErr      error    // why tasks cannot ask for memory: a member's command set is too old
 
-	devicesErr error // likewise for GPUs and ports
+	devicesErr error // why tasks cannot ask for GPUs or ports: a member's command set is too old
 	gpusLeft   int   // how many more GPUs spark.mesos.gpus.max allows
 }
 
@@ -86,7 +86,8 @@ func mergeOffers(offers []mesos.Offer) []*agentOffers {
 	for i := range offers {
 		o := &offers[i]
 		if ao := byAgent[o.AgentID.Value]; ao != nil {
-			ao.offers, ao.left = append(ao.offers, o), append(ao.left, o.Resources...)
+			ao.offers = append(ao.offers, o)
+			ao.left = append(ao.left, o.Resources...)
 			continue
 		}
 		// Most agents make only one offer, which is stored without an allocation of its own. Both slices are clipped,

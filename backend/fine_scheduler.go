@@ -82,7 +82,7 @@ func (o WorkerOffer) Attribute(name string) (value string) {
 type TaskDescription struct {
 	ID         int64   // never used before; from 0 to MaxTaskID
 	Name       string  // for display; up to 4 KiB
-	ExecutorID string  // of a WorkerOffer of this call
+	ExecutorID string  // the ExecutorID of one of this call's WorkerOffers
 	CPUs       float64 // default: spark.task.cpus, or 1
 	// MemoryMiB is added to the executor's memory while the task runs. Default: none. All tasks on an agent
 	// share one container, so Mesos only enforces the sum.

@@ -205,9 +205,9 @@ func (app *application) sharedSettings() map[string]string {
 	all := map[string]string{"Context.User": app.cfg.Context.User}
 	for name, value := range app.cfg.Context.Conf {
 		// Skip the properties that describe the node itself, and those that have a check of their own.
-		own := strings.Contains(name, ".driver.") || name == sparkconf.Master.Name ||
+		exempt := strings.Contains(name, ".driver.") || name == sparkconf.Master.Name ||
 			name == sparkconf.PrincipalFile.Name || strings.HasPrefix(name, sparkconf.MesosSecret.Name)
-		if !own {
+		if !exempt {
 			all[name] = value
 		}
 	}

@@ -58,8 +58,9 @@ func (app *application) withdrawRequest() { app.member.Load().SetRequest(board.R
 
 // forPlanner describes the application.
 func (s *Settings) forPlanner() planner.App {
+	firstRole := cmp.Or(s.Framework.Roles...)
 	return planner.App{
-		OfferScope: planner.OfferScope{Role: cmp.Or(cmp.Or(s.Framework.Roles...), "*"), AcceptsGPUs: s.Framework.GPUs},
+		OfferScope: planner.OfferScope{Role: cmp.Or(firstRole, "*"), AcceptsGPUs: s.Framework.GPUs},
 		Executor:   s.smallestExecutor, MaxCores: s.CoresMax, MaxGPUs: s.MaxGPUs, Task: room.Of(float64(s.TaskCPUs), 0, 0),
 	}
 }

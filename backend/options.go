@@ -21,7 +21,7 @@ import (
 // programInfo is what a backend knows about the Program that it belongs to. A version here is the program's
 // raftstore.Config.Version, not a command set.
 type programInfo struct {
-	version          uint32        // of this node
+	version          uint32        // the program's version on this node
 	minVersion       func() uint32 // returns the lowest version among the members; nil without a Program
 	minVersionAtOpen uint32        // minVersion when this node was opened; 0 in coarse-grained mode
 	reportRunning    bool          // see Program.ReportRunning

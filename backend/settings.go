@@ -72,7 +72,7 @@ const MaxAgentFailures = 2
 // they never change.
 type Settings struct {
 	AppName, User string
-	DriverURL     string // of the CoarseGrainedScheduler endpoint
+	DriverURL     string // the URL of the CoarseGrainedScheduler endpoint
 
 	CoresMax      int64 // `spark.cores.max` as set; 0 if unset
 	MaxCores      int64 // CoresMax as a multiple of MinCores
@@ -103,7 +103,7 @@ type Settings struct {
 
 	// These apply only to fine-grained mode, and are zero otherwise.
 	TaskCPUs           int64   // rounded up: from Spark 4.3 on, it can be a fraction
-	AgentExecutorCores float64 // of the Mesos executor on each agent, in addition to those of its tasks
+	AgentExecutorCores float64 // cores for the Mesos executor on each agent, besides its tasks' cores
 	DefaultParallelism int64
 
 	Framework scheduler.Framework // ID is the one to register with, if set
@@ -115,11 +115,11 @@ type Settings struct {
 
 	context         Context
 	conf            sparkconf.Conf
-	labels          []mesos.Label // of each Mesos task
+	labels          []mesos.Label // set on each Mesos task
 	container       mesosutil.Container
 	secrets         mesosutil.SecretSettings
 	fetcherCache    bool     // Mesos may cache the files that it fetches
-	customResources []amount // of an executor of the default profile
+	customResources []amount // needed by an executor of the default profile
 	executorData    []byte   // the properties, encoded for Spark's own fine-grained executor
 }
 

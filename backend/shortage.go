@@ -26,7 +26,7 @@ func roomIn(r []mesos.Resource) Room {
 // Shortage says why an application does not get the executors that it wants.
 type Shortage struct {
 	Profile uint32
-	Needs   Room // of the next executor; Cores is 0 if it takes all of an agent's cores
+	Needs   Room // what the next executor needs; Cores is 0 if it takes all of an agent's cores
 	Paused  *fsm.Exclusion
 	// Resources are the custom resources that an executor also needs, in Mesos' notation:
 	// fpga:1;nic:2.
@@ -40,7 +40,7 @@ type Shortage struct {
 	// Agents counts the agents by the reason why their latest offer to this leader was not used.
 	// Agents with room count under the empty reason.
 	Agents  map[Reason]int
-	Largest Room // of the non-excluded agent with the most free cores, or GPUs if any are needed
+	Largest Room // the room on the non-excluded agent with the most free cores, or GPUs if any are needed
 	// Partial reports that Agents and Largest may leave out some agents, because the leader could not remember all.
 	Partial bool
 }

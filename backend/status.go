@@ -53,7 +53,8 @@ func (app *application) StatusIn(v *fsm.View) Status {
 	stuck := app.duty.Load().problem()
 	app.mu.Lock()
 	defer app.mu.Unlock()
-	out.HeldBack, out.Problem = maps.Clone(app.declineCounts), app.problem
+	out.HeldBack = maps.Clone(app.declineCounts)
+	out.Problem = app.problem
 	if stuck != nil {
 		out.Problem = stuck
 	}

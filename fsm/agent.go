@@ -157,7 +157,9 @@ func (t *txn) backOffAgent(e *Executor) {
 	if ranLong || t.logMs()-x.NotBeforeMs >= failureWindowMs+maxMs {
 		x.Failures = 0
 	}
-	x.NotBeforeMs = t.logMs() + min(int64(initialBackoffMs)<<min(x.Failures, 30), maxMs) // 30 keeps the shift from overflowing
+	const maxDoublings = 30 // keeps the shift from overflowing
+	backoffMs := int64(initialBackoffMs) << min(x.Failures, maxDoublings)
+	x.NotBeforeMs = t.logMs() + min(backoffMs, maxMs)
 	x.Failures++
 	x.FailedMs = t.clockMs
 	next := *a
@@ -248,7 +250,9 @@ func (t *txn) delayLaunches(e *Executor, initialMs, maxMs int64, coalesce bool) 
 		return
 	}
 	pending := x.NotBeforeMs
-	x.NotBeforeMs = t.logMs() + min(initialMs<<min(x.Drops, 10), maxMs) // 10 keeps the shift from overflowing
+	const maxDoublings = 10 // keeps the shift from overflowing
+	backoffMs := initialMs << min(x.Drops, maxDoublings)
+	x.NotBeforeMs = t.logMs() + min(backoffMs, maxMs)
 	if t.set >= commandset.FaultsSince {
 		x.NotBeforeMs = max(x.NotBeforeMs, pending)
 	}

@@ -35,7 +35,7 @@ type App struct {
 	MaxAgentFailures int32        // number of failures that exclude an agent; 0: never
 	ExcludeMs        int64        // how long an exclusion lasts; 0: permanently
 
-	NextNumber   uint64 // of the next executor; never reused
+	NextNumber   uint64 // the number of the next executor; never reused
 	NextEnd      uint64 // EndSeq of the next executor to end
 	Stopped      bool   // it launches nothing more; see also Over
 	StopReason   string

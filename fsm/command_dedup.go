@@ -37,7 +37,7 @@ type request struct {
 	keyed       bool  // it is in trees.keyed rather than trees.reqOrder
 	early       bool  // keyed, although it predates commandset.OriginsSince
 	clockMs     int64 // log time when it was added, if it is keyed
-	timeMs      int64 // of its command, since commandset.AnswersSince
+	timeMs      int64 // the command's timestamp, since commandset.AnswersSince
 }
 
 const (

@@ -95,7 +95,7 @@ const (
 	DriverFinished  DriverState = "FINISHED"  // TASK_FINISHED
 	DriverFailed    DriverState = "FAILED"    // TASK_FAILED
 	DriverKilled    DriverState = "KILLED"    // killed on request or by Mesos
-	DriverLost      DriverState = "LOST"      // its agent or its task is gone
+	DriverLost      DriverState = "LOST"      // the driver's agent or task is gone
 	DriverError     DriverState = "ERROR"     // Mesos or the dispatcher can't run it
 )
 
@@ -156,7 +156,7 @@ type RunKind string
 // The kinds of runs. The overlap rule skips and kills only regular runs, and only because of each other. All
 // kinds wait for each other, unless it is OverlapAllow.
 const (
-	RunRegular  RunKind = ""         // its time has come, or somebody has asked for a run now
+	RunRegular  RunKind = ""         // the scheduled time has come, or somebody has asked for a run now
 	RunBackfill RunKind = "backfill" // see Backfill
 	RunAgain    RunKind = "again"    // for the time of an earlier run, or for an uncertain time
 )
@@ -200,8 +200,8 @@ type Attempt struct {
 	LaunchedClockMs int64    `json:",omitempty"` // LaunchedMs in log time; 0 before command set 7
 	StartedClockMs  int64    `json:",omitempty"` // StartedMs in log time
 	Failure         *Failure `json:",omitempty"` // from stderr; nil if unknown
-	SecretHash      []byte   `json:",omitempty"` // of the credential for its application; nil if it has none
-	FetchHash       []byte   `json:",omitempty"` // of the token for its uploaded files; nil if it has none
+	SecretHash      []byte   `json:",omitempty"` // hash of the credential for the driver's application, or nil
+	FetchHash       []byte   `json:",omitempty"` // hash of the token for the driver's uploaded files, or nil
 	// Restored means that it was running during a restore, so it may have had applications that the state lacks.
 	Restored bool `json:",omitempty"`
 	// ExecutorAgentID is the agent that had room for its first executor at the launch, if any. A new leader keeps that room.

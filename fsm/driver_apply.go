@@ -253,7 +253,10 @@ func (d *Driver) Deadline() int64 {
 // launchLimit returns how long an agent may take to fetch a driver's files and start it: the shorter of
 // the limits that are set. This time doesn't count as run time.
 func launchLimit(l *TimeLimits) int64 {
-	return min(cmp.Or(l.RunMs, l.QueueMs), cmp.Or(l.QueueMs, l.RunMs))
+	if l.RunMs == 0 || l.QueueMs == 0 {
+		return cmp.Or(l.RunMs, l.QueueMs)
+	}
+	return min(l.RunMs, l.QueueMs)
 }
 
 // hasRetention reports whether the driver has its own retention time.

@@ -107,7 +107,9 @@ func (t *txn) eventOf(d *Driver, a *Attempt, st *Status) string {
 	// From here on, the state is one of those in TaskState.gone.
 	case t.lacksUser(st, a.StartedMs) && d.Drops >= maxUserDrops:
 		return t.retryOr(d, a, TaskFailed, EventFailed)
-	case a.StartedMs == 0 && neverStarted(st), t.set >= BootstrapSince && bootstrapFailed(st):
+	case a.StartedMs == 0 && neverStarted(st):
+		return EventDropped
+	case t.set >= BootstrapSince && bootstrapFailed(st):
 		return EventDropped
 	}
 	return t.retryOr(d, a, state, EventLost)
@@ -165,9 +167,9 @@ func init() {
 // copy of the driver, and must not touch it again once an Enter hook has stored it.
 type driverEvent struct {
 	name   string        // such as EventKill
-	taskID string        // of the attempt that the event concerns, if any
-	reason string        // of a kill or a rejection
-	launch *fsmpb.Launch // of EventLaunch
+	taskID string        // the task of the attempt that the event concerns, if any
+	reason string        // the reason for a kill or a rejection
+	launch *fsmpb.Launch // set for EventLaunch
 	status *Status       // if Mesos has reported the event
 
 	t      *txn
@@ -289,8 +291,9 @@ const (
 
 // recordDrop marks the attempt as dropped, and delays any next one a little. That does not count as a retry.
 func recordDrop(d *Driver, e driverEvent) {
-	// Capping the exponent keeps the shift from overflowing.
-	e.t.delayNextAttempt(d, min(int64(dropWaitMs)<<min(d.Drops, 10), dropWaitMaxMs))
+	const maxDoublings = 10 // keeps the shift from overflowing
+	waitMs := int64(dropWaitMs) << min(d.Drops, maxDoublings)
+	e.t.delayNextAttempt(d, min(waitMs, dropWaitMaxMs))
 	d.Drops++
 	a := *d.Current()
 	a.Dropped = true

@@ -9,7 +9,7 @@ import (
 )
 
 // This file records what the leader learns about the tasks of drivers: Mesos' status updates, and the causes of
-// failures. Its second half defines Mesos' task states, which executors use too.
+// failures.
 
 // applyRecordStatuses records a batch of status updates in order. Each has a result at the same index.
 func applyRecordStatuses(t *txn, c *fsmpb.RecordStatuses) *fsmpb.Result {

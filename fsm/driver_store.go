@@ -116,7 +116,8 @@ func (t *txn) makeRoomInHistory(d *Driver) {
 // once, oldest first: with a limit of 20, 25 finished drivers leave 19. It never deletes more than maxRecordsPerEntry.
 func (t *txn) trimHistory() {
 	if limit := int(t.scalars.policy.RetainedDrivers); t.records.finished.Len() >= limit {
-		t.forgetFinished(min(max(limit/10, 1), maxRecordsPerEntry))
+		tenth := max(limit/10, 1)
+		t.forgetFinished(min(tenth, maxRecordsPerEntry))
 	}
 }
 

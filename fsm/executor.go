@@ -23,7 +23,7 @@ type Executor struct {
 	AppID       string
 	Number      uint64 // unique within the application, and never reused
 	State       ExecutorState
-	Profile     uint32 // its resource profile; 0: the default one
+	Profile     uint32 // the executor's resource profile; 0: the default one
 	AgentID     string
 	Host        string
 	Cores       int64
@@ -39,7 +39,7 @@ type Executor struct {
 	Dropped     bool    // it never started
 	Reason      string  // why it ended or is being killed
 
-	Uploads bool `json:",omitempty"` // its agent fetches uploaded files from the nodes
+	Uploads bool `json:",omitempty"` // the executor's agent fetches uploaded files from the nodes
 
 	RunningClockMs int64 `json:",omitempty"` // RunningMs in log time
 	MaintenanceMs  int64 `json:",omitempty"` // when its agent will be taken down, in Unix time; 0: not announced

@@ -120,7 +120,7 @@ var executorMachine = newMachine(executorLifecycle, lifecycle.Hooks[ExecutorStat
 // copy of the executor.
 type executorEvent struct {
 	name   string
-	reason string  // of a kill
+	reason string  // the reason for a kill
 	status *Status // if Mesos has reported the event
 
 	t      *txn

@@ -25,13 +25,13 @@ const (
 // another node. The records that it points to are shared with the state, and must not be modified.
 type Change struct {
 	Number uint64
-	Index  uint64 // of the log entry that made the change
+	Index  uint64 // the index of the log entry that made the change
 	TimeMs int64  // that entry's timestamp, in Unix milliseconds
 	Kind   ChangeKind
-	ID     string // of the driver, the node or the framework
+	ID     string // identifies what has changed, such as a driver, a node or the framework
 	Event  string // such as EventLaunch
 	From   string // the state before the change, if the record has a lifecycle and existed
-	To     string // the state after the change, likewise
+	To     string // the state after the change, if the record has a lifecycle
 	TaskID string
 	Reason string
 	Driver *Driver // after the change; nil for other kinds

@@ -97,7 +97,8 @@ type frameworkEvent struct {
 // fireFramework fires the event of c on f, a copy of the framework of app or, if app is nil, of the dispatcher. It
 // returns nil or the refusal. f may be modified even after a refusal, and must then be discarded.
 func (t *txn) fireFramework(f *Framework, app *App, c *fsmpb.FrameworkEvent) *fsmpb.Result {
-	f.ID, f.Master = cmp.Or(c.FrameworkId, f.ID), cmp.Or(c.Master, f.Master)
+	f.ID = cmp.Or(c.FrameworkId, f.ID)
+	f.Master = cmp.Or(c.Master, f.Master)
 	return frameworkMachine.fire(f, c.Event, frameworkEvent{t: t, app: app, id: c.FrameworkId})
 }
 

@@ -77,7 +77,8 @@ func (t *txn) storeFramework(app *App, fw Framework, announce bool) {
 		next.Framework = fw
 		t.records.apps.Set(next.ID, &next)
 		change.Kind, change.ID = ChangeApp, app.ID
-		change.From, change.App = string(app.Framework.State), &next
+		change.From = string(app.Framework.State)
+		change.App = &next
 	}
 	if announce {
 		t.emit(change)

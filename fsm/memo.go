@@ -9,7 +9,7 @@ import (
 // the outcome of a deleted driver. It is immutable once it is in a table.
 type memo struct {
 	key, value string
-	seq        uint64 // its key in memos.byAge; snapshots keep only the order
+	seq        uint64 // the memo's key in memos.byAge; snapshots keep only the order
 	clockMs    int64  // log time when it was added
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
-// This file stores quotas, and checks launches and submissions against them. quota_account.go counts what each account
-// holds, and quota_backlog.go decides how many drivers may wait.
+// This file stores quotas, and checks launches against their limits. quota_account.go counts what each account holds,
+// quota_backlog.go decides how many drivers may wait, and quota_access.go decides who may use a queue.
 
 // Quota limits what a queue or a user can hold at once. The quota of a queue also has the queue's guarantee, and says
 // who may use the queue. It must not be changed.
@@ -66,21 +66,21 @@ func (t *trees) quotaOf(a Account) *Quota {
 	if t.quotas.Len() == 0 {
 		return nil
 	}
-	own, _ := t.quotas.Get(quotaKey(a.Queue, a.User))
-	if a.User == "" || hasLimits(own) {
-		return own
+	ownQuota, _ := t.quotas.Get(quotaKey(a.Queue, a.User))
+	if a.User == "" || hasLimits(ownQuota) {
+		return ownQuota
 	}
-	byDefault, found := t.quotas.Get(defaultQuotaKey)
+	defaultQuota, found := t.quotas.Get(defaultQuotaKey)
 	switch {
 	case !found:
-		return own
-	case own == nil:
-		return byDefault
+		return ownQuota
+	case ownQuota == nil:
+		return defaultQuota
 	}
 	// The user's own quota has no limits, only a pause. Combine that with the default limits.
-	both := proto.CloneOf(byDefault)
-	both.Paused, both.Note = own.Paused, own.Note
-	return both
+	combined := proto.CloneOf(defaultQuota)
+	combined.Paused, combined.Note = ownQuota.Paused, ownQuota.Note
+	return combined
 }
 
 // applySetQuota sets the quota of a queue or a user, or deletes it if it would have no effect. Lowering a limit kills
@@ -143,8 +143,8 @@ func sameQuota(a, b *Quota) bool {
 }
 
 // keepFields completes c.Quota with the fields of old that the command leaves alone. old may be nil. The limits and the
-// pause are kept if c.Keep selects them. The later fields are kept unless they are set or explicitly cleared, so that a
-// client that doesn't know them leaves them alone.
+// pause are kept if c.Keep selects them. The guarantee, Firm and AllowedUsers are kept unless they are set or explicitly
+// cleared, so that a client that doesn't know them leaves them alone.
 func keepFields(c *fsmpb.SetQuota, old *Quota) {
 	q, keep := c.Quota, c.Keep
 	if keep.GetRunning() {
@@ -259,12 +259,15 @@ func (u Usage) countFitting(q *Quota, each Usage, n int) (fit int, by Limit) {
 			}
 		}
 	}
-	// Cores are compared in whole thousandths, so that rounding errors cannot change the quotient. A tiny limit must
-	// not be rounded to 0, which would lift it.
+	// Cores are compared in whole thousandths, so that rounding errors cannot change the quotient.
 	milli := func(cores float64) float64 { return math.Round(cores * 1000) }
 	boundCores := func(name Limit, limit, used, size float64) {
 		if limit > 0 {
-			bound(name, max(milli(limit), min(limit, 0.5)), milli(used), milli(size))
+			// A tiny limit must not be rounded to 0, which would lift it, so it gets a positive floor. belowOneMilli
+			// keeps the floor under one thousandth of a core, so that it admits no launch and raises no other limit.
+			const belowOneMilli = 0.5
+			floor := min(limit, belowOneMilli)
+			bound(name, max(milli(limit), floor), milli(used), milli(size))
 		}
 	}
 	bound(LimitRunning, float64(q.Running), float64(u.Running), float64(each.Running))

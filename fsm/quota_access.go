@@ -9,6 +9,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 )
 
+// This file restricts a queue to the users in its Quota.AllowedUsers. A queue with an empty list is open to everybody.
+
 // maxAllowedBytes limits the total length of the names of a queue's allowed users.
 const maxAllowedBytes = 64 << 10
 

@@ -54,9 +54,9 @@ type AppOwner = fsmpb.AppOwner
 // thousandths, so that sums don't depend on their order.
 type Usage struct {
 	Running     int     // launched drivers
-	Cores       float64 // of these drivers
-	TotalCores  float64 // of these drivers, and of the executors and tasks that the nodes have launched
-	TotalMemMiB int64   // likewise
+	Cores       float64 // the cores of launched drivers
+	TotalCores  float64 // the cores of launched drivers, and of the executors and tasks that the nodes have launched
+	TotalMemMiB int64   // the memory of everything that TotalCores counts
 }
 
 // maxMemMiB bounds the memory that one record counts for, so that sums can't overflow.

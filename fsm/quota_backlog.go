@@ -13,7 +13,7 @@ import (
 // drivers use one shared allowance.
 //
 // countBacklog defines how the drivers are divided, by visiting every group. That is too slow to do for each submission, so
-// Apply keeps the same counts incrementally, in allowances. The treap at the end of the file serves those.
+// Apply keeps the same counts incrementally, in allowances. quota_treap.go has the ordered lists that it uses.
 
 // Backlog divides the queued drivers among the allowances, each of which is Policy.MaxDrivers.
 type Backlog struct {
@@ -149,7 +149,7 @@ func (t *txn) admission() (refusal *fsmpb.Result, byGroup bool) {
 // starts from scratch. Determinism therefore requires that its results after recount depend only on the records, and
 // not on the order of the writes that led to them.
 type allowances struct {
-	size   int // of each allowance: Policy.MaxDrivers
+	size   int // the size of each allowance: Policy.MaxDrivers
 	users  map[string]*userBacklog
 	queues map[string]*queueBacklog
 	held   int // the number of drivers that all accounts together hold back
@@ -183,19 +183,19 @@ type queueBacklog struct {
 	drivers   sizeTreap[groupKey]
 	schedules scheduleTreap
 
-	forQueue, forShared *Schedule // its current items in the treaps of allowances with these names
+	forQueue, forShared *Schedule // the queue's current items in allowances.forQueue and allowances.forShared
 }
 
 // groupBacklog is a group that has queued drivers, or for which schedules are blocked.
 type groupBacklog struct {
 	groupKey
-	parent  *queueBacklog // its queue
+	parent  *queueBacklog // the group's queue
 	each    Usage         // the room that each of its drivers requires
 	queued  int           // the number of its drivers
 	blocked *Schedule     // the first of its schedules to start a run; may be nil
 
 	passed          int       // how many of queued the user's quota lets through to parent.drivers
-	forUser, onward *Schedule // its current items in allowances.forUser and in parent.schedules
+	forUser, onward *Schedule // the group's current items in allowances.forUser and in parent.schedules
 }
 
 // maxIdleWrites is how many writes the allowances record without being used, beyond one for each group and blocked

@@ -14,7 +14,7 @@ type treapNode[K any] struct {
 	key         K
 	each        Usage
 	n           int
-	all         sizeSummary // of the subtree
+	all         sizeSummary // summarizes the whole subtree
 	priority    uint64      // at least that of its children
 	left, right *treapNode[K]
 }
@@ -30,10 +30,28 @@ type sizeSummary struct {
 func (s *sizeSummary) add(o *sizeSummary) {
 	s.n += o.n
 	s.sum = s.sum.Plus(o.sum)
-	s.minSize = Usage{min(s.minSize.Running, o.minSize.Running), min(s.minSize.Cores, o.minSize.Cores),
-		min(s.minSize.TotalCores, o.minSize.TotalCores), min(s.minSize.TotalMemMiB, o.minSize.TotalMemMiB)}
-	s.maxSize = Usage{max(s.maxSize.Running, o.maxSize.Running), max(s.maxSize.Cores, o.maxSize.Cores),
-		max(s.maxSize.TotalCores, o.maxSize.TotalCores), max(s.maxSize.TotalMemMiB, o.maxSize.TotalMemMiB)}
+	s.minSize = minUsage(s.minSize, o.minSize)
+	s.maxSize = maxUsage(s.maxSize, o.maxSize)
+}
+
+// minUsage returns the smaller of a and b in each field.
+func minUsage(a, b Usage) Usage {
+	return Usage{
+		Running:     min(a.Running, b.Running),
+		Cores:       min(a.Cores, b.Cores),
+		TotalCores:  min(a.TotalCores, b.TotalCores),
+		TotalMemMiB: min(a.TotalMemMiB, b.TotalMemMiB),
+	}
+}
+
+// maxUsage returns the larger of a and b in each field.
+func maxUsage(a, b Usage) Usage {
+	return Usage{
+		Running:     max(a.Running, b.Running),
+		Cores:       max(a.Cores, b.Cores),
+		TotalCores:  max(a.TotalCores, b.TotalCores),
+		TotalMemMiB: max(a.TotalMemMiB, b.TotalMemMiB),
+	}
 }
 
 // set adds or replaces an item, or removes it if n is 0.

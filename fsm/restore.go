@@ -148,7 +148,8 @@ func applyConfirmLaunches(t *txn, c *fsmpb.ConfirmLaunches) *fsmpb.Result {
 		if l.FrameworkId != "" && len(l.FrameworkId)+len(l.SecretHash) <= maxText {
 			a.FrameworkID, a.SecretHash = l.FrameworkId, l.SecretHash
 		}
-		next.Attempts, next.Unconfirmed = d.withAttempt(len(d.Attempts)-1, &a), false
+		next.Attempts = d.withAttempt(len(d.Attempts)-1, &a)
+		next.Unconfirmed = false
 		t.updateSilently(d, &next)
 	}
 	return ok()
@@ -160,7 +161,7 @@ func applyConfirmLaunches(t *txn, c *fsmpb.ConfirmLaunches) *fsmpb.Result {
 const (
 	minNumberGap       = 1 << 20 // skipped however young the state is
 	executorsPerSecond = 64      // the assumed rate at which an application uses executor numbers
-	tasksPerSecond     = 1 << 16 // likewise for the numbers of fine-grained tasks and of changes
+	tasksPerSecond     = 1 << 16 // the assumed rate for the numbers of fine-grained tasks and of changes
 	// Spark needs executor numbers to fit into 32 bits. So after fastGrowthSeconds, the gap grows by only one each
 	// second, and the guess never takes the next number beyond maxGuessedNumber.
 	fastGrowthSeconds = 90 * 24 * 60 * 60

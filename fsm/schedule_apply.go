@@ -193,7 +193,9 @@ func applyAdvanceSchedule(t *txn, c *fsmpb.AdvanceSchedule) *fsmpb.Result {
 		if c.NextMs <= s.HandledMs { // the clocks were far ahead, and somebody has reset the schedule
 			next.HandledMs = 0
 		}
-		next.HandledMs, next.Former = slices.Max(append([]int64{next.HandledMs, c.RunMs, c.MissedMs}, c.UncertainMs...)), nil
+		handledTimes := append([]int64{next.HandledMs, c.RunMs, c.MissedMs}, c.UncertainMs...)
+		next.HandledMs = slices.Max(handledTimes)
+		next.Former = nil
 		if s.Restored && run != 0 {
 			c.UncertainMs, run = append(c.UncertainMs, run), 0
 		}
@@ -272,7 +274,8 @@ func applyGiveSchedule(t *txn, c *fsmpb.GiveSchedule) *fsmpb.Result {
 		return r
 	}
 	next := *s
-	next.Driver, next.OwnerRevoked = cloneSubmission(s.Driver), false
+	next.Driver = cloneSubmission(s.Driver)
+	next.OwnerRevoked = false
 	next.Driver.User = c.Owner
 	t.storeRevision(&next, JournalScheduleGiven, c.User, scheduleChange(s, &next, ""))
 	return ok()

@@ -121,8 +121,10 @@ func (t *txn) requestBackfill(s *Schedule, c *fsmpb.RunSchedule) *fsmpb.Result {
 		return refuse(CodeConflict, "a backfill can have %d unfinished runs, and that of '%s' would have %d; ask for fewer times",
 			MaxRuns, s.Name, open+len(times))
 	}
-	b.User, b.Total = Clip(c.User, maxName), b.Total+uint32(len(times))
-	b.WaitingMs, b.FailedMs = slices.Concat(b.WaitingMs, times), without(b.FailedMs, times...)
+	b.User = Clip(c.User, maxName)
+	b.Total += uint32(len(times))
+	b.WaitingMs = slices.Concat(b.WaitingMs, times)
+	b.FailedMs = without(b.FailedMs, times...)
 	b.IgnorePause = b.IgnorePause || (c.IgnorePause && t.set >= commandset.IgnorePauseSince)
 	if c.Period && t.set >= commandset.PeriodBackfillSince {
 		b.useRule(s.rule(), times, t.records.outcomes(s, t.timeMs))

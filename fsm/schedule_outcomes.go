@@ -80,7 +80,8 @@ func (t *trees) outcomes(s *Schedule, nowMs int64) *scheduleoutcome.Record {
 	r.Dismiss(scheduleoutcome.Failing|scheduleoutcome.BackfillFailed, MaxTimeMs)
 	flag := func(ms int64, f scheduleoutcome.Flags) {
 		e := r.Put(ms, cmp.Or(r.Rule(ms), s.rule()))
-		e.Outcome, e.Flags = cmp.Or(e.Outcome, scheduleoutcome.Failed), e.Flags|f
+		e.Outcome = cmp.Or(e.Outcome, scheduleoutcome.Failed)
+		e.Flags |= f
 	}
 	for _, ms := range s.PendingMs() {
 		r.Put(ms, s.rule())
@@ -121,7 +122,8 @@ func (t *txn) updateOutcomes(s *Schedule, change func(*scheduleoutcome.Record)) 
 	s.setUncertain(r.Flagged(scheduleoutcome.Undecided, MaxRuns))
 	if s.Backfill != nil {
 		b := *s.Backfill
-		b.FailedMs, s.Backfill = r.Flagged(scheduleoutcome.BackfillFailed, MaxRuns), &b
+		b.FailedMs = r.Flagged(scheduleoutcome.BackfillFailed, MaxRuns)
+		s.Backfill = &b
 	}
 	s.FailedRun, s.FailedForMs = "", 0
 	for _, ms := range r.Flagged(scheduleoutcome.Failing, 1) {
@@ -209,7 +211,8 @@ func recordRevision(r *scheduleoutcome.Record, old, s *Schedule) {
 	atMs := cmp.Or(s.SinceMs, s.ChangedMs)
 	switch {
 	case s.Paused && !old.Paused:
-		r.Pause = s.pauseFrom(cmp.Or(old.NextMs, cmp.Or(old.SinceMs, old.ChangedMs)+1))
+		oldAtMs := cmp.Or(old.SinceMs, old.ChangedMs)
+		r.Pause = s.pauseFrom(cmp.Or(old.NextMs, oldAtMs+1))
 		if old.Restored {
 			r.Pause.Outcome = scheduleoutcome.Uncertain
 		}

@@ -77,13 +77,15 @@ func (t *txn) handleDueRun(name string, ms int64) {
 	}
 	// If only other kinds of runs have delayed the queued time, it stays due, and makes way for the new one.
 	if live.regular == 0 && live.extra > 0 && s.QueuedMs != 0 && len(s.DelayedMs) < MaxRuns {
-		next.DelayedMs, next.QueuedMs = append(slices.Clip(s.DelayedMs), s.QueuedMs), 0
+		next.DelayedMs = append(slices.Clip(s.DelayedMs), s.QueuedMs)
+		next.QueuedMs = 0
 	}
+	overlapForbidden := s.Overlap == OverlapForbid && (next.QueuedMs != 0 || live.regular > 0)
+	alreadyQueued := s.Overlap == OverlapQueue && next.QueuedMs != 0
+	tooManyWaiting := live.regular+len(s.WaitingMs) >= MaxRuns
+	tooManyDelayed := s.Overlap == OverlapAllow && live.regular+len(s.DelayedMs) >= MaxRuns
 	switch {
-	case s.Overlap == OverlapForbid && (next.QueuedMs != 0 || live.regular > 0),
-		s.Overlap == OverlapQueue && next.QueuedMs != 0,
-		live.regular+len(s.WaitingMs) >= MaxRuns,
-		s.Overlap == OverlapAllow && live.regular+len(s.DelayedMs) >= MaxRuns:
+	case overlapForbidden || alreadyQueued || tooManyWaiting || tooManyDelayed:
 		t.skip(&next, ms)
 	case s.Overlap == OverlapAllow && t.set >= commandset.ScheduleRunsSince:
 		next.DelayedMs = append(slices.Clip(next.DelayedMs), ms)
@@ -175,7 +177,8 @@ func (t *txn) startRuns(name string) (first string) {
 			t.updateOutcomes(&next, func(r *scheduleoutcome.Record) {
 				s.Backfill.recordRule(r, ms)
 				e := r.Put(ms, scheduleoutcome.Rule{})
-				e.Outcome, e.Flags = cmp.Or(e.Outcome, scheduleoutcome.Failed), e.Flags|scheduleoutcome.BackfillFailed
+				e.Outcome = cmp.Or(e.Outcome, scheduleoutcome.Failed)
+				e.Flags |= scheduleoutcome.BackfillFailed
 			})
 		case r.DriverId == "":
 			t.skipRefused(&next, ms)
@@ -438,7 +441,7 @@ func (t *txn) detach(d *Driver) {
 	next.Run.Detached, next.Run.Uncertain = true, d.Run.Uncertain && !d.State.Active()
 	next.TimeLimits = &TimeLimits{RunMs: d.TimeLimits.GetRunMs(), QueueMs: d.TimeLimits.GetQueueMs(), KeepMs: detachedKeepMs}
 	t.updateSilently(d, &next)
-	if next.Held() { // its turn would never come
+	if next.Held() { // the run's turn would never come
 		applyKillDriver(t, &fsmpb.KillDriver{DriverId: d.ID, Reason: "its schedule was deleted before it started"})
 	}
 }

@@ -125,22 +125,19 @@ func (s *State) Restore(r io.Reader) error {
 // readSnapshot builds a new State from a snapshot, and validates it. It stores the records with the same functions as
 // Apply, which rebuilds the indexes, the usage of accounts and the references to files. Errors wrap ErrSnapshot.
 func readSnapshot(r *checksumReader) (*State, error) {
-	fail := func(format string, args ...any) (*State, error) {
-		return nil, fmt.Errorf("%w: %s", ErrSnapshot, fmt.Sprintf(format, args...))
-	}
 	limits := protodelim.UnmarshalOptions{MaxSize: maxRecord}
 	var h fsmpb.Header
 	if err := limits.UnmarshalFrom(r, &h); err != nil {
-		return fail("header: %v", err)
+		return nil, snapshotErrorf("header: %v", err)
 	}
 	if h.Magic != snapshotMagic {
-		return fail("this is not an ha-dispatcher snapshot")
+		return nil, snapshotErrorf("this is not an ha-dispatcher snapshot")
 	}
 	if h.Version > SnapshotVersion {
-		return fail("version %d is newer than this program, which reads up to %d; upgrade it first", h.Version, SnapshotVersion)
+		return nil, snapshotErrorf("version %d is newer than this program, which reads up to %d; upgrade it first", h.Version, SnapshotVersion)
 	}
 	if reason := invalidHeader(&h); reason != "" {
-		return fail("header: %s", reason)
+		return nil, snapshotErrorf("header: %s", reason)
 	}
 	tx := &txn{State: New()}
 	tx.scalars = scalarsFromPB(&h)
@@ -155,11 +152,11 @@ func readSnapshot(r *checksumReader) (*State, error) {
 	for n := range h.Drivers + h.Requests + h.Nodes + h.Tokens + h.Events + h.Schedules + h.Quotas + h.Apps + h.Executors {
 		rec := new(fsmpb.Record)
 		if err := limits.UnmarshalFrom(r, rec); err != nil {
-			return fail("record %d: %v", n, err)
+			return nil, snapshotErrorf("record %d: %v", n, err)
 		}
 		if rec.Memos != nil {
 			if reason := tx.records.restoreMemos(rec.Memos); reason != "" {
-				return fail("record %d: %s", n, reason)
+				return nil, snapshotErrorf("record %d: %s", n, reason)
 			}
 			h.Requests-- // the header counts the batch's stand-in as a request
 			continue
@@ -167,72 +164,85 @@ func readSnapshot(r *checksumReader) (*State, error) {
 		if rec.Actual != nil { // the outer record is only a stand-in
 			rec = rec.Actual
 		}
-		switch k := rec.Kind.(type) {
-		case *fsmpb.Record_Driver, *fsmpb.Record_FurtherRun:
-			d := specs.driver(rec)
-			if d == nil {
-				return fail("record %d: the first run of its schedule is missing", n)
-			}
-			if _, taken := tx.records.driver(d.ID); taken {
-				return fail("driver %q is listed twice", d.ID)
-			}
-			tx.interner.internDriver(d)
-			if reason := invalidDriver(d, &tx.scalars); reason != "" {
-				return fail("driver %q: %s", d.ID, reason)
-			}
-			tx.indexDriver(d)
-		case *fsmpb.Record_Request:
-			if len(k.Request.Id) != len(RequestID{}) {
-				return fail("record %d: no request id", n)
-			}
-			q := requestFromPB(k.Request)
-			tx.indexRequest(q)
-			tx.scalars.nextReq = max(tx.scalars.nextReq, q.seq+1)
-		case *fsmpb.Record_Node:
-			tx.records.nodes.Set(k.Node.Id, k.Node)
-		case *fsmpb.Record_Token:
-			if reason := invalidToken(k.Token); reason != "" {
-				return fail("token %q: %s", k.Token.Name, reason)
-			}
-			tx.records.tokens.Set(string(k.Token.Hash), k.Token)
-		case *fsmpb.Record_Event:
-			tx.scalars.journal = append(tx.scalars.journal, k.Event)
-		case *fsmpb.Record_Schedule:
-			if reason := invalidSchedule(settingsOf(k.Schedule)); reason != "" {
-				return fail("schedule %q: %s", k.Schedule.Name, reason)
-			}
-			k.Schedule.Driver.Spec, _ = specs.share(k.Schedule.Name, k.Schedule.Driver.Spec)
-			tx.setSchedule(scheduleFromPB(k.Schedule))
-		case *fsmpb.Record_Quota:
-			if reason := invalidQuota(withoutTime(k.Quota)); reason != "" {
-				return fail("quota: %s", reason)
-			}
-			tx.records.quotas.Set(quotaKey(k.Quota.Queue, k.Quota.User), k.Quota)
-		case *fsmpb.Record_App:
-			a := appFromPB(k.App)
-			if reason := invalidAppRecord(a, &tx.scalars); reason != "" {
-				return fail("application %q: %s", a.ID, reason)
-			}
-			tx.records.apps.Set(a.ID, a)
-			tx.records.chargeAgentExecutors(a, a.AgentExecutors, 1)
-			tx.indexOrigin(a.Origin, originOfApp)
-		case *fsmpb.Record_Executor:
-			e := executorFromPB(k.Executor)
-			if reason := tx.records.invalidExecutor(e); reason != "" {
-				return fail("executor %d of %q: %s", e.Number, e.AppID, reason)
-			}
-			tx.indexExecutor(e)
-		default:
-			return fail("record %d has an unknown kind", n)
+		if err := tx.restoreRecord(n, rec, specs); err != nil {
+			return nil, err
 		}
 	}
 	if !r.hasValidTrailer() {
-		return fail("wrong checksum or trailing data")
+		return nil, snapshotErrorf("wrong checksum or trailing data")
 	}
 	if reason := tx.countMismatch(&h); reason != "" {
-		return fail("%s", reason)
+		return nil, snapshotErrorf("%s", reason)
 	}
 	return tx.State, nil
+}
+
+// restoreRecord validates and stores a record of a snapshot. n is the record's position, for error messages.
+func (t *txn) restoreRecord(n uint64, rec *fsmpb.Record, specs runSpecs) error {
+	switch k := rec.Kind.(type) {
+	case *fsmpb.Record_Driver, *fsmpb.Record_FurtherRun:
+		d := specs.driver(rec)
+		if d == nil {
+			return snapshotErrorf("record %d: the first run of its schedule is missing", n)
+		}
+		if _, taken := t.records.driver(d.ID); taken {
+			return snapshotErrorf("driver %q is listed twice", d.ID)
+		}
+		t.interner.internDriver(d)
+		if reason := invalidDriver(d, &t.scalars); reason != "" {
+			return snapshotErrorf("driver %q: %s", d.ID, reason)
+		}
+		t.indexDriver(d)
+	case *fsmpb.Record_Request:
+		if len(k.Request.Id) != len(RequestID{}) {
+			return snapshotErrorf("record %d: no request id", n)
+		}
+		q := requestFromPB(k.Request)
+		t.indexRequest(q)
+		t.scalars.nextReq = max(t.scalars.nextReq, q.seq+1)
+	case *fsmpb.Record_Node:
+		t.records.nodes.Set(k.Node.Id, k.Node)
+	case *fsmpb.Record_Token:
+		if reason := invalidToken(k.Token); reason != "" {
+			return snapshotErrorf("token %q: %s", k.Token.Name, reason)
+		}
+		t.records.tokens.Set(string(k.Token.Hash), k.Token)
+	case *fsmpb.Record_Event:
+		t.scalars.journal = append(t.scalars.journal, k.Event)
+	case *fsmpb.Record_Schedule:
+		if reason := invalidSchedule(settingsOf(k.Schedule)); reason != "" {
+			return snapshotErrorf("schedule %q: %s", k.Schedule.Name, reason)
+		}
+		k.Schedule.Driver.Spec, _ = specs.share(k.Schedule.Name, k.Schedule.Driver.Spec)
+		t.setSchedule(scheduleFromPB(k.Schedule))
+	case *fsmpb.Record_Quota:
+		if reason := invalidQuota(withoutTime(k.Quota)); reason != "" {
+			return snapshotErrorf("quota: %s", reason)
+		}
+		t.records.quotas.Set(quotaKey(k.Quota.Queue, k.Quota.User), k.Quota)
+	case *fsmpb.Record_App:
+		a := appFromPB(k.App)
+		if reason := invalidAppRecord(a, &t.scalars); reason != "" {
+			return snapshotErrorf("application %q: %s", a.ID, reason)
+		}
+		t.records.apps.Set(a.ID, a)
+		t.records.chargeAgentExecutors(a, a.AgentExecutors, 1)
+		t.indexOrigin(a.Origin, originOfApp)
+	case *fsmpb.Record_Executor:
+		e := executorFromPB(k.Executor)
+		if reason := t.records.invalidExecutor(e); reason != "" {
+			return snapshotErrorf("executor %d of %q: %s", e.Number, e.AppID, reason)
+		}
+		t.indexExecutor(e)
+	default:
+		return snapshotErrorf("record %d has an unknown kind", n)
+	}
+	return nil
+}
+
+// snapshotErrorf returns an error that wraps ErrSnapshot.
+func snapshotErrorf(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrSnapshot, fmt.Sprintf(format, args...))
 }
 
 // scalarsFromPB returns the scalars in a header. nextReq and the journal are restored from the records instead.

@@ -104,7 +104,7 @@ func (t *trees) writeMemos(out *recordWriter) {
 func (t *trees) restoreMemos(batch *fsmpb.Memos) string {
 	table := memoTable(batch.Table)
 	if table >= memoTables {
-		return "" // of a later release, whose backups the command line must accept
+		return "" // written by a later release, whose backups the command line must accept
 	}
 	var value proto.Message = new(fsmpb.Driver)
 	if table == requestAnswers {

@@ -51,7 +51,7 @@ type State struct {
 // scalars is the part of the state that is not kept in trees. A View copies it by value, so whatever its pointers and
 // slices refer to must be replaced rather than modified.
 type scalars struct {
-	index      uint64          // of the last entry applied
+	index      uint64          // the index of the last entry applied
 	timeMs     int64           // the latest wall-clock timestamp of any entry
 	clockMs    int64           // the latest log time; see State.ClockMs
 	set        uint32          // the highest command set of any entry; 0 while that is below 7

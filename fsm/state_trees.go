@@ -35,8 +35,8 @@ type trees struct {
 	deadlines orderedSet[*Driver]        // drivers that have a deadline, earliest first
 	quotas    watchedMap[string, *Quota] // see quotaKey
 
-	usage   watchedSet[accountUsage] // of the accounts that hold anything
-	groups  watchedSet[group]        // of the drivers in waiting
+	usage   watchedSet[accountUsage] // the usage of the accounts that hold anything
+	groups  watchedSet[group]        // the groups of the drivers in trees.waiting
 	grouped orderedSet[*Driver]      // like waiting, but by group first
 
 	blocked        orderedSet[*Schedule] // schedules that are Blocked, by the time of their next run
@@ -48,7 +48,7 @@ type trees struct {
 	ended     orderedMap[string, *Executor] // terminal, by application and EndSeq
 
 	files     orderedMap[string, File]      // see fileKey
-	fileUsage orderedMap[string, fileUsage] // of each user and of the cluster
+	fileUsage orderedMap[string, fileUsage] // the totals of each user and of the cluster
 
 	imports orderedMap[string, *fsmpb.ImportEntry] // by driver id
 

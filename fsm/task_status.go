@@ -4,6 +4,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 )
 
+// This file defines the states that Mesos reports for the tasks of drivers and executors, and what a status proves.
+
 // Status is the part of a TaskStatus that the state keeps. It is immutable.
 type Status = fsmpb.Status
 

@@ -137,7 +137,8 @@ func (c *conn) extendReadDeadline() error {
 	if c.deadline.Sub(now) > timeout-timeout/8 {
 		return nil
 	}
-	c.deadline, c.stallsAtDeadline = now.Add(timeout), c.s.clock.totalStalls()
+	c.deadline = now.Add(timeout)
+	c.stallsAtDeadline = c.s.clock.totalStalls()
 	return c.nc.SetReadDeadline(c.deadline)
 }
 
@@ -257,7 +258,7 @@ func (c *conn) handleFrame(f wire.Frame) error {
 	case wire.UploadStream:
 		err := unsupported("Cannot handle shuffle block merge")
 		c.failAndFlush(f.RequestID, err)
-		return hangUpError{err} // its raw bytes follow, but we do not read them
+		return hangUpError{err} // the frame's raw bytes follow, but we do not read them
 	}
 	return hangUpError{fmt.Errorf("%w: %s is not a request", wire.ErrMalformed, f.Type)}
 }

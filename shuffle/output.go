@@ -91,6 +91,8 @@ func (o *output) writeBlock(header []byte, b blocks.Block) error {
 	}
 	start := len(o.buf)
 	o.buf = append(o.buf, header...)
+	// The loop tolerates io.EOF, so it only terminates because Block.ReadAt reports a truncated file as
+	// io.ErrUnexpectedEOF. With io.EOF, it would repeat an empty read forever.
 	for off := int64(0); off < b.Len; {
 		free := o.buf[len(o.buf):writeBufferSize]
 		n, err := b.ReadAt(free[:min(int64(len(free)), b.Len-off)], off)

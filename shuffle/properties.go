@@ -185,8 +185,9 @@ func (p *properties) int(key *sparkconf.Property[int64]) int64 {
 // [minValue, maxValue] is invalid.
 func (p *properties) intBetween(key *sparkconf.Property[int64], minValue, maxValue int64) int64 {
 	n, err := key.Get(p.conf)
+	valid := err == nil && n >= minValue && n <= maxValue
 	switch {
-	case !key.IsSet(p.conf), err == nil && n >= minValue && n <= maxValue:
+	case !key.IsSet(p.conf) || valid:
 		return n
 	case minValue == math.MinInt64:
 		p.addProblem("%s is %q, must be a whole number", key.Name, key.Raw(p.conf))

@@ -81,9 +81,9 @@ func Replicate[S, C, R any](
 	return start(t, m, opts, func(
 		ctx context.Context, node raftstore.Config, master string,
 	) (out storetest.Process[*backend.Framework[S, C, R]], err error) {
-		own := cfg
-		own.Master, own.Dialer = master, m.Network()
-		if out.Inside, err = backend.Replicate(ctx, node, own, p); err == nil {
+		nodeCfg := cfg
+		nodeCfg.Master, nodeCfg.Dialer = master, m.Network()
+		if out.Inside, err = backend.Replicate(ctx, node, nodeCfg, p); err == nil {
 			out.Store, out.Close, out.Crash = out.Inside.Store, out.Inside.Close, out.Inside.Crash
 		}
 		return out, err

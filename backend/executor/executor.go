@@ -78,10 +78,10 @@ type Result struct {
 	Data    []byte          // for the scheduler
 }
 
-// engine is the state of one call to Run. Its loop is the only reader of the client's events, and must never block on a
+// executor is the state of one call to Run. Its loop is the only reader of the client's events, and must never block on a
 // task or an update: an update may be waiting for space that only an acknowledgment frees, and acknowledgments arrive
 // as events too. So each task runs, and sends its updates, on a goroutine of its own.
-type engine struct {
+type executor struct {
 	cfg    Config
 	runner Runner
 	client *agent.Client
@@ -116,26 +116,26 @@ func Run(ctx context.Context, cfg Config, runner Runner) error {
 	// The client outlives ctx, so that the last updates reach the agent.
 	clientCtx, stopClient := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopClient()
-	e := &engine{cfg: cfg, runner: runner, client: client, log: cfg.Logger, ctx: clientCtx, tasks: map[string]*Task{}}
+	e := &executor{cfg: cfg, runner: runner, client: client, log: cfg.Logger, ctx: clientCtx, tasks: map[string]*Task{}}
 	ended := make(chan error, 1)
 	go func() { ended <- client.Run(clientCtx) }()
-	done := e.loop(ctx, stopClient)
+	shutDown := e.loop(ctx, stopClient)
 	err = <-ended
 	// If the client has ended by itself, for example because the agent is lost, tasks may still be running.
 	e.stopTasks(cfg.KillGrace)
 	e.work.Wait()
 	switch {
-	case done && ctx.Err() != nil:
+	case shutDown && ctx.Err() != nil:
 		return ctx.Err()
-	case done && errors.Is(err, context.Canceled):
+	case shutDown && errors.Is(err, context.Canceled):
 		return nil
 	}
 	return err
 }
 
 // loop handles events until the client has ended. SHUTDOWN or the end of ctx starts a shutdown, after which loop stops
-// the client. done reports whether there was such a shutdown, in which case all tasks have ended.
-func (e *engine) loop(ctx context.Context, stopClient func()) (done bool) {
+// the client. shutDown reports whether there was such a shutdown, in which case all tasks have ended.
+func (e *executor) loop(ctx context.Context, stopClient func()) (shutDown bool) {
 	drained := make(chan struct{})
 	cancelled := ctx.Done()
 	shuttingDown := false
@@ -170,7 +170,7 @@ func (e *engine) loop(ctx context.Context, stopClient func()) (done bool) {
 }
 
 // handle handles one event from the agent, and reports whether the executor must shut down.
-func (e *engine) handle(ev agent.Event) (shutdown bool) {
+func (e *executor) handle(ev agent.Event) (mustShutDown bool) {
 	switch ev := ev.(type) {
 	case agent.Subscribed:
 		e.mu.Lock()
@@ -197,7 +197,7 @@ func (e *engine) handle(ev agent.Event) (shutdown bool) {
 // shutdown kills all tasks and waits for them. It then closes drained, once the agent has acknowledged all updates or
 // its grace period is nearly over. The agent destroys the executor after that period, so the tasks get 60% of it, and
 // the updates must be through at 90%.
-func (e *engine) shutdown(drained chan<- struct{}) {
+func (e *executor) shutdown(drained chan<- struct{}) {
 	defer close(drained)
 	period := e.cfg.Mesos.ShutdownGracePeriod
 	ctx, cancel := context.WithTimeout(e.ctx, period*9/10)
@@ -212,7 +212,7 @@ func (e *engine) shutdown(drained chan<- struct{}) {
 
 // stopTasks kills all tasks with a grace period of at most maxGrace, and keeps new ones from starting. It does not wait
 // for them.
-func (e *engine) stopTasks(maxGrace time.Duration) {
+func (e *executor) stopTasks(maxGrace time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.closing = true
@@ -223,7 +223,7 @@ func (e *engine) stopTasks(maxGrace time.Duration) {
 
 // launch starts a task on a new goroutine, which also sends its final update. A task that cannot be accepted gets a
 // final update at once. A repeated launch of a running task is ignored.
-func (e *engine) launch(info mesos.TaskInfo) {
+func (e *executor) launch(info mesos.TaskInfo) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	id := info.TaskID.Value
@@ -255,7 +255,7 @@ func (e *engine) launch(info mesos.TaskInfo) {
 }
 
 // kill stops a task. The first KILL is confirmed with TASK_KILLING, if the framework understands that state.
-func (e *engine) kill(ev agent.Kill) {
+func (e *executor) kill(ev agent.Kill) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	t := e.tasks[ev.TaskID]
@@ -271,12 +271,12 @@ func (e *engine) kill(ev agent.Kill) {
 // update passes a status to the client, which keeps it until the agent acknowledges it. It blocks while too many
 // updates are waiting. A status that is too large is sent without its data, so that the task still reaches a final
 // state.
-func (e *engine) update(s *mesos.TaskStatus) {
+func (e *executor) update(s *mesos.TaskStatus) {
 	err := e.client.Update(e.ctx, *s)
 	if errors.Is(err, agent.ErrStatusSize) {
 		s.Data, s.Message = nil, new(err.Error())
 		if s.GetState() == mesos.TASK_FINISHED {
-			s.State = mesos.TASK_FAILED.Enum() // its result is lost
+			s.State = mesos.TASK_FAILED.Enum() // the task's result is lost
 		}
 		err = e.client.Update(e.ctx, *s)
 	}

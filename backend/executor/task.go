@@ -25,13 +25,13 @@ type Task struct {
 	// Info is the scheduler's description. Do not modify it.
 	Info mesos.TaskInfo
 
-	engine          *engine
+	executor        *executor
 	ctx             context.Context // passed to the Runner; canceled when the task must end
 	cancel          context.CancelFunc
 	completionTimer *time.Timer // enforces max_completion_time; only run uses it
 
 	// sendMu orders the task's updates, and guards lastSent. It is held while an update waits for space in the client,
-	// so the engine's loop must never take it.
+	// so the executor's loop must never take it.
 	sendMu   longlock.Mutex
 	lastSent mesos.TaskState
 
@@ -46,8 +46,8 @@ type Task struct {
 	overdueClosed bool
 }
 
-func newTask(e *engine, info mesos.TaskInfo) *Task {
-	t := &Task{Info: info, engine: e, overdue: make(chan struct{})}
+func newTask(e *executor, info mesos.TaskInfo) *Task {
+	t := &Task{Info: info, executor: e, overdue: make(chan struct{})}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
 }
@@ -93,7 +93,7 @@ func (t *Task) Report(data []byte) {
 // The backends of package backend don't: use Report to reach them. Errors:
 // mesosutil.CallError.
 func (t *Task) Send(ctx context.Context, data []byte) error {
-	return t.engine.client.Message(ctx, data)
+	return t.executor.client.Message(ctx, data)
 }
 
 // sendStatus sends an update, unless it would take the task's state backward. Nothing follows a final state, which
@@ -111,7 +111,7 @@ func (t *Task) sendStatus(s *mesos.TaskStatus) {
 		}
 	}
 	t.lastSent = s.GetState()
-	t.engine.update(s)
+	t.executor.update(s)
 }
 
 // run sends TASK_STARTING, calls the Runner, and returns the final status for the caller to send. An expiry or a kill
@@ -158,11 +158,11 @@ func (r Result) failureMessage() string {
 func (t *Task) callRunner() (result Result) {
 	defer func() {
 		if p := recover(); p != nil {
-			t.engine.log.Error("runner panicked", "task", t.ID(), "panic", p, "stack", string(debug.Stack()))
+			t.executor.log.Error("runner panicked", "task", t.ID(), "panic", p, "stack", string(debug.Stack()))
 			result = Result{State: mesos.TASK_FAILED, Message: fmt.Sprintf("the runner panicked: %v", p)}
 		}
 	}()
-	return t.engine.runner.Run(t.ctx, t)
+	return t.executor.runner.Run(t.ctx, t)
 }
 
 // newStatus returns a status of the task, with the message made valid UTF-8 and truncated to maxMessageBytes.
@@ -185,7 +185,7 @@ func (t *Task) gracePeriod(policy *mesos.KillPolicy) time.Duration {
 			return max(0, time.Duration(p.GetGracePeriod().Nanoseconds))
 		}
 	}
-	return t.engine.cfg.KillGrace
+	return t.executor.cfg.KillGrace
 }
 
 // stop kills the task, or shortens its grace period if it has been killed before. It reports whether this was the first

@@ -56,7 +56,7 @@ func checkApplication(a *api.Application) error {
 		return invalid("driverUrl", "'driverUrl' is missing: executors register with the driver there")
 	case strings.ContainsFunc(a.User, func(r rune) bool { return r <= ' ' || r == ':' || r == '/' }):
 		return invalid("user", "'user' must not contain spaces, control characters, ':' or '/'")
-	case a.SparkVersion != "" && (a.SparkVersion[0] < '0' || a.SparkVersion[0] > '9' || !strings.Contains(a.SparkVersion, ".")):
+	case a.SparkVersion != "" && !looksLikeVersion(a.SparkVersion):
 		return invalid("sparkVersion", "'sparkVersion' must be a version such as 3.5.1")
 	case a.WebUIURL != "" && !validWebURL(a.WebUIURL):
 		return invalid("webUiUrl", "'webUiUrl' must be an http or https URL, without a user")
@@ -162,7 +162,7 @@ func sampleTask(s *completedSpec, settings *backend.Settings) (*mesos.TaskInfo, 
 		return nil, err
 	}
 	id, link := strings.Repeat("x", 100), strings.Repeat("x", 400)
-	if s.fine {
+	if s.fineGrained {
 		executor, err := settings.AgentExecutor(backend.AgentExecutorSpec{AppID: id, ExecutorID: id, Host: id})
 		return &mesos.TaskInfo{Executor: executor}, err
 	}
@@ -183,4 +183,9 @@ func checkHostTasks(hosts map[string]int) error {
 		}
 	}
 	return nil
+}
+
+// looksLikeVersion reports whether s starts with a digit and contains a dot. s must not be empty.
+func looksLikeVersion(s string) bool {
+	return s[0] >= '0' && s[0] <= '9' && strings.Contains(s, ".")
 }

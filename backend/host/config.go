@@ -90,7 +90,8 @@ type Config struct {
 
 	// Claims is dispatcher.Leader.Claims, through which applications and drivers leave room for each other. Optional.
 	Claims claim.Handle
-	// DriverTurns is dispatcher.Leader.Turns. It is only used without Claims, and only concerns limits. Optional.
+	// DriverTurns returns the queued drivers that are next in line under the limit of a queue or user, by ID, with the
+	// room that each needs under that limit. Set it to dispatcher.Leader.Turns. It is only used without Claims. Optional.
 	DriverTurns func() map[string]fsm.Usage
 	// Nodes returns the URLs of the current members of the cluster, for drivers that outlive the
 	// nodes that they know. Optional.
@@ -151,8 +152,8 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// unversionedSet is the command set of the last release that reported 1 for a program
-// without raftstore.Config.Version.
+// unversionedSet is the command set that is assumed for members that report no version. It is the set of the last
+// release in which a program without raftstore.Config.Version reported 1.
 const unversionedSet = 6
 
 // commandSetOf returns the command set that all members of the log support. Every release with a host supports more

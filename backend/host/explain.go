@@ -48,28 +48,31 @@ func (h *Host) placement(a *fsm.App) api.Placement {
 	if s == nil {
 		return api.Placement{}
 	}
-	largest := ""
-	if s.Largest != (backend.Room{}) {
-		largest = wording.Room(s.Largest.Cores, s.Largest.MemMiB, s.Largest.GPUs, s.Needs.GPUs > 0)
-	}
 	wait := h.board.WaitOf(a, s.OverLimit)
-	out := wording.Explain(s.Agents[""], heldBack(s, settings, wait.BlockedBy), largest)
-	if wait.Cause == planner.FirmGuarantee || (wait.Cause == planner.ClaimedRoom && s.Agents[reasonClaimed] > 0) {
-		out.Reason = wait.String() + "; " + out.Reason
+	overLimit := s.OverLimit != (fsm.Usage{})
+	if overLimit {
+		// An application at its limit gets no offers, so what is known of the agents may be old, and is left out.
+		limitReason := explainOverLimit(h.cfg.State.View(), a, s.OverLimit, e.tasks != nil, wait)
+		reasons := append(appObstacles(e.backend.Status(), s, settings), limitReason)
+		return api.Placement{Reason: strings.Join(reasons, "; ")}
 	}
-	if out.Agents == 0 {
-		out.Reason = wording.NoOffer(strings.Join(settings.Framework.Roles, ", "))
-	}
-	if s.Partial {
-		out.Reason += "; some agents may not be counted"
-	}
-	// An application at its limit gets no offers, so what is known of the agents may be old, and is left out.
-	if s.OverLimit != (fsm.Usage{}) {
-		out = api.Placement{Reason: explainOverLimit(h.cfg.State.View(), a, s.OverLimit, e.tasks != nil, wait)}
-	}
+
 	// Obstacles that concern the whole application come before what the agents lack.
+	out := explainAgents(s, settings, wait)
+	reasons := appObstacles(e.backend.Status(), s, settings)
+	// An application that has reached spark.cores.max asks for no offers, so their absence explains nothing.
+	if !s.MaxCores || out.Agents > 0 {
+		reasons = append(reasons, out.Reason)
+	}
+	out.Reason = strings.Join(reasons, "; ")
+	return out
+}
+
+// appObstacles lists what keeps an application from getting executors on any agent, other than the limits of its
+// queue and user.
+func appObstacles(st backend.Status, s *backend.Shortage, settings *backend.Settings) []string {
 	var reasons []string
-	if st := e.backend.Status(); !st.Subscribed {
+	if !st.Subscribed {
 		reasons = append(reasons, wording.NotSubscribed(st.Err))
 	}
 	if s.Paused != nil {
@@ -81,22 +84,38 @@ func (h *Host) placement(a *fsm.App) api.Placement {
 	if s.MaxGPUs {
 		reasons = append(reasons, fmt.Sprintf("spark.mesos.gpus.max=%d is reached", settings.MaxGPUs))
 	}
-	// An application that has reached spark.cores.max asks for no offers, so their absence explains nothing.
-	if !s.MaxCores || out.Agents > 0 || s.OverLimit != (fsm.Usage{}) {
-		reasons = append(reasons, out.Reason)
+	return reasons
+}
+
+// explainAgents says how many agents have room for an application's next executor, and what holds back the others.
+func explainAgents(s *backend.Shortage, settings *backend.Settings, wait planner.Wait) api.Placement {
+	largest := ""
+	if s.Largest != (backend.Room{}) {
+		largest = wording.Room(s.Largest.Cores, s.Largest.MemMiB, s.Largest.GPUs, s.Needs.GPUs > 0)
 	}
-	out.Reason = strings.Join(reasons, "; ")
+	withRoom := s.Agents[""] // the key is the reason for rejecting an agent, and is empty if the agent has room
+	out := wording.Explain(withRoom, heldBack(s, settings, wait.BlockedBy), largest)
+	yieldsToClaim := wait.Cause == planner.ClaimedRoom && s.Agents[reasonClaimed] > 0
+	switch {
+	case out.Agents == 0:
+		out.Reason = wording.NoOffer(strings.Join(settings.Framework.Roles, ", "))
+	case wait.Cause == planner.FirmGuarantee || yieldsToClaim:
+		out.Reason = wait.String() + "; " + out.Reason
+	}
+	if s.Partial {
+		out.Reason += "; some agents may not be counted"
+	}
 	return out
 }
 
 // explainOverLimit says which limit has no room for an application's next launch, which would add size to its accounts.
 // If no account's limit explains that, it returns the planner's reason, wait.
-func explainOverLimit(v *fsm.View, a *fsm.App, size fsm.Usage, fine bool, wait planner.Wait) string {
+func explainOverLimit(v *fsm.View, a *fsm.App, size fsm.Usage, fineGrained bool, wait planner.Wait) string {
 	what := "an executor"
 	switch {
-	case fine && size.TotalMemMiB > 0:
+	case fineGrained && size.TotalMemMiB > 0:
 		what = "a task with a new executor"
-	case fine:
+	case fineGrained:
 		what = "a task"
 	}
 	if reason := query.TooLarge(v, a.Accounts(), size, what); reason != "" {

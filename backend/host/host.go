@@ -194,12 +194,12 @@ func (h *Host) newBackend(s *completedSpec) (b appBackend, tasks *remoteTasks, e
 	if h.cfg.Tune != nil {
 		h.cfg.Tune(&cfg)
 	}
-	if s.fine {
+	if s.fineGrained {
 		cfg.ReviveEvery = cmp.Or(cfg.ReviveEvery, reviveEvery)
 		tasks = newRemoteTasks(cfg.State, cfg.AppID)
 		cfg.Scheduler, cfg.Context.TaskExecutor = tasks, h.cfg.TaskExecutor
-		tasks.fine, err = backend.NewFine(cfg)
-		b = tasks.fine
+		tasks.backend, err = backend.NewFine(cfg)
+		b = tasks.backend
 	} else {
 		b, err = backend.New(cfg)
 	}

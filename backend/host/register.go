@@ -60,7 +60,7 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 			return out, false, err
 		}
 	}
-	if set := h.cfg.CommandSet(); set < commandset.HostedAppsSince || (s.fine && set < commandset.HostedFineSince) {
+	if set := h.cfg.CommandSet(); set < commandset.HostedAppsSince || (s.fineGrained && set < commandset.HostedFineSince) {
 		return out, false, &fsm.RefusedError{Code: fsm.CodeNotReady, Message: h.cfg.tooOldMessage(set+1, "to host this application")}
 	}
 
@@ -84,7 +84,7 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 		FailoverTimeoutMs: s.failoverTimeout.Milliseconds(), MaxApps: uint32(h.cfg.MaxApplications),
 		Queue: h.cfg.queueFor(namedQueue),
 	}
-	if s.fine { // no executors are requested, and Spark itself excludes agents after failures
+	if s.fineGrained { // no executors are requested, and Spark itself excludes agents after failures
 		body.FineGrained, body.App.Totals, body.App.MaxAgentFailures = true, nil, 0
 	}
 	key := cmp.Or(r.Key, secret.Random()) // without a key of its own, the client cannot ask for the secret again

@@ -27,7 +27,7 @@ const ImageSparkHome = "/opt/spark"
 type completedSpec struct {
 	user            string                 // the OS user to store with the application; see user.go
 	failoverTimeout time.Duration          // how long the driver may be silent
-	fine            bool                   // in fine-grained mode
+	fineGrained     bool                   // in fine-grained mode
 	credentials     *mesosutil.Credentials // for Mesos; may be nil
 	backend         backend.Config         // without the fields that Host.newBackend sets
 }
@@ -48,7 +48,7 @@ func (c *Config) complete(a *api.Application) (*completedSpec, error) {
 			return nil, err
 		}
 	}
-	out := &completedSpec{user: cmp.Or(a.User, c.User), fine: !coarse}
+	out := &completedSpec{user: cmp.Or(a.User, c.User), fineGrained: !coarse}
 	if out.failoverTimeout, err = c.failoverTimeout(a, conf); err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (c *Config) checkCheckpoint(s *completedSpec) error {
 	key, conf := sparkconf.Checkpoint, sparkconf.New(s.backend.Context.Conf)
 	switch on, _ := key.Get(conf); {
 	case !on || !key.IsSet(conf):
-	case s.fine:
+	case s.fineGrained:
 		return invalidProperty(key.Name,
 			"Spark's fine-grained executors cannot reconnect to their agent; remove it, or set spark.mesos.coarse=true")
 	case c.CommandSet() < commandset.AgentRestartsSince:

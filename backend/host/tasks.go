@@ -93,10 +93,10 @@ func (h *Host) AnswerTasks(ctx context.Context, id string, a *api.TaskAnswer) (a
 		return receipt, err
 	}
 	if a.Revive {
-		tasks.fine.ReviveOffers()
+		tasks.backend.ReviveOffers()
 	}
-	tasks.fine.ShutDown(a.Shutdown...)
-	return receipt, tasks.fine.KillTasks(ctx, a.Kill...)
+	tasks.backend.ShutDown(a.Shutdown...)
+	return receipt, tasks.backend.KillTasks(ctx, a.Kill...)
 }
 
 // tasksOf returns the task scheduler of an application. It returns an error unless the application is in fine-grained
@@ -133,9 +133,9 @@ var errSessionEnded error = &fsm.RefusedError{Code: fsm.CodeConflict, Message: "
 // one session with the driver, which spans any number of streams. The backend calls the scheduler's methods from one
 // goroutine, while stream and handleAnswer run on those of the driver's requests.
 type remoteTasks struct {
-	fine  *backend.Fine
-	state *fsm.State
-	appID string
+	backend *backend.Fine
+	state   *fsm.State
+	appID   string
 
 	mu        sync.Mutex    // guards the fields below; never held during a write to the driver or a received callback
 	leading   bool          // the backend's Lead is running on this node
@@ -211,7 +211,8 @@ func (*remoteTasks) Error(string) {}
 func (r *remoteTasks) Adopt(a backend.Adoption) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.session, r.executors = uuid.NewString(), nil
+	r.session = uuid.NewString()
+	r.executors = nil
 	for _, e := range a.Executors {
 		r.executors = append(r.executors, e.ExecutorID)
 	}
@@ -371,7 +372,7 @@ func (r *remoteTasks) stream(ctx context.Context, c *api.TaskConnection, write w
 	// The driver comes from another session, and may have missed the end of some tasks. The backend reports those
 	// again.
 	if c.Session != session {
-		r.fine.Running(c.Running)
+		r.backend.Running(c.Running)
 	}
 	if err := write(first); err != nil {
 		return err

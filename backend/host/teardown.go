@@ -33,7 +33,7 @@ func (l *leadership) repeatTeardowns(ctx context.Context) {
 		subscribedMs = int64(-1) // the subscription of the dispatcher for which pending was collected
 		pending      []*fsm.App  // the applications that may still need a teardown
 		backoff      = retry.Backoff{Min: teardownCheckInterval, Max: maxTeardownPause}
-		due          time.Time // of the next attempt; a new subscription does not wait for it
+		due          time.Time // the time of the next attempt; a new subscription does not wait for it
 	)
 	for retry.Sleep(ctx, teardownCheckInterval) {
 		view := l.host.cfg.State.View()

@@ -21,8 +21,8 @@ type outbox struct {
 
 	// mu guards the fields below, and the mutable fields of each pendingUpdate.
 	mu     sync.Mutex
-	sent   *list.List               // of *outgoing
-	unsent *list.List               // of *pendingUpdate
+	sent   *list.List               // elements are *outgoing
+	unsent *list.List               // elements are *pendingUpdate
 	byUUID map[string]*list.Element // the elements of both lists
 	bytes  int                      // total size of the updates
 	closed bool                     // Client.Run has returned
@@ -33,7 +33,7 @@ type outbox struct {
 // pendingUpdate is a status update in the outbox. Its status and size never change.
 type pendingUpdate struct {
 	status        mesos.TaskStatus
-	size          int           // of the encoded status, in bytes
+	size          int           // the size of the encoded status, in bytes
 	queue         *list.List    // the list that contains the update: sent or unsent
 	retryAt       time.Time     // when to resend an update that was sent
 	retryInterval time.Duration // the delay that led to retryAt; doubles with each resend

@@ -28,7 +28,7 @@ const (
 	Recovering   State = "RECOVERING"  // a new master is waiting for it to re-register
 	Unreachable  State = "UNREACHABLE" // the master has lost contact with it, but it may return
 	Gone         State = "GONE"        // permanently removed by an operator
-	Down         State = "DOWN"        // its machine is under maintenance
+	Down         State = "DOWN"        // the agent's machine is under maintenance
 )
 
 // Agent is what a master knows about an agent.

@@ -63,7 +63,7 @@ const (
 type Status struct {
 	Subscribed  bool
 	FrameworkID string // "" until known
-	MasterURL   string // of the last subscription
+	MasterURL   string // the master of the last subscription
 	// Since is when Subscribed last changed.
 	Since time.Time
 	// Err is why there is no subscription. It is nil during a subscription and
@@ -173,7 +173,9 @@ func (c *Client) shouldStop(ctx context.Context, err error) (done bool, result e
 	c.mu.Unlock()
 	removalWanted := tornDown == teardownSent || frameworklist.IsForTeardown(ctx)
 	switch {
-	case tornDown == teardownDone, removalWanted && errors.Is(err, ErrFrameworkRemoved):
+	case tornDown == teardownDone:
+		return true, nil
+	case removalWanted && errors.Is(err, ErrFrameworkRemoved):
 		return true, nil
 	case ctx.Err() != nil:
 		return true, ctx.Err()

@@ -137,8 +137,9 @@ func (c Config) framework() (*mesos.FrameworkInfo, error) {
 	}
 	info := proto.Clone(c.Framework).(*mesos.FrameworkInfo)
 	principal := c.Credentials.Principal()
-	if own := info.GetPrincipal(); own != "" && principal != "" && own != principal {
-		return nil, fmt.Errorf("%w: the framework's principal %q does not match the credentials' principal %q", ErrConfig, own, principal)
+	if infoPrincipal := info.GetPrincipal(); infoPrincipal != "" && principal != "" && infoPrincipal != principal {
+		return nil, fmt.Errorf("%w: the framework's principal %q does not match the credentials' principal %q",
+			ErrConfig, infoPrincipal, principal)
 	}
 	if principal != "" {
 		info.Principal = &principal

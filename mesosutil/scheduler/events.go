@@ -49,7 +49,7 @@ type (
 	// consequences for tasks.
 	EventFailure struct {
 		AgentID, ExecutorID string
-		Status              *int // of the executor, as from waitpid(2), if known
+		Status              *int // the executor's exit status, as from waitpid(2), if known
 	}
 	// EventError is an error reported by the master. If it ends Run, Run
 	// returns it instead.

@@ -16,7 +16,7 @@ type Framework struct {
 	Name string // required
 	// Roles are the roles to receive offers for. An empty list means the default role "*".
 	Roles    []string
-	Hostname string // of the scheduler, for display; may be ""
+	Hostname string // the scheduler's hostname, for display; may be ""
 	WebUIURL string
 	// ID is the committed framework id; "" registers a new framework.
 	ID        string

@@ -21,7 +21,7 @@ import (
 const (
 	legacyKDF           = "PBKDF2WithHmacSHA1"
 	legacyMaxIterations = 100_000
-	legacySaltSize      = 16 // of the salt for the session key, in bytes
+	legacySaltSize      = 16 // the size of the salt for the session key, in bytes
 )
 
 // legacyChallenge is the client's only message. The client chooses the parameters of the key derivation and the cipher.

@@ -7,7 +7,7 @@ import "container/list"
 type lru[K comparable, V any] struct {
 	maxWeight int64
 	weight    int64               // sum of the entries' weights
-	order     list.List           // of *lruEntry, most recent first
+	order     list.List           // elements are *lruEntry, most recent first
 	entries   map[K]*list.Element // the elements of order, by key
 	onEvict   func(V)             // called for every value that leaves the cache, for whatever reason; may be nil
 }

@@ -44,7 +44,7 @@ type Store struct {
 	files   *lru[fileKey, *file]    // open index and data files; the cache holds one reference to each
 	roots   *lru[rootKey, *os.Root] // open local directories
 
-	hits, misses atomic.Int64 // of the index cache
+	hits, misses atomic.Int64 // count lookups in the index cache
 }
 
 // mapKey identifies the output of one map task. loc is compared by address, so a new registration of an executor never
@@ -71,7 +71,7 @@ type fileKey struct {
 // partition i extends from offset i to offset i+1. An index is immutable once it is loaded.
 type index struct {
 	path  string
-	stamp fileStamp // of the file when it was loaded
+	stamp fileStamp // the file's stamp when it was loaded
 	raw   []byte    // the file's contents; nil if they are too large for the cache
 	name  string    // the file's name without its directory
 }

@@ -29,7 +29,8 @@ func FromProperties(properties map[string]string) (*Registrar, error) {
 		cfg.Encrypt = r.Bool(sparkconf.SASLEncryption)
 		version, err := sparkconf.AuthEngineVersion.Get(r.Conf) // New checks its range
 		r.Note(err)
-		cfg.EngineVersion, cfg.Cipher = int(version), sparkconf.Cipher.Get(r.Conf)
+		cfg.EngineVersion = int(version)
+		cfg.Cipher = sparkconf.Cipher.Get(r.Conf)
 		cfg.Secret, err = lookupSecret(r.Conf)
 		r.Note(err)
 	}

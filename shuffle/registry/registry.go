@@ -46,8 +46,8 @@ type Config struct {
 
 // Limits and estimates for registrations, in bytes.
 const (
-	maxIDLen         = 512  // of an application's or an executor's ID
-	maxManagerLen    = 4096 // of the shuffle manager's class name
+	maxIDLen         = 512  // the maximum length of an application's or an executor's ID
+	maxManagerLen    = 4096 // the maximum length of the shuffle manager's class name
 	executorOverhead = 512  // maps, pointers and headers around an executor's strings; also charged for each application
 )
 

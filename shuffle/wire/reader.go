@@ -144,7 +144,8 @@ func (r *Reader) readLarge(length int64) (Frame, error) {
 	remaining := length - lengthSize
 	var p []byte
 	for remaining > 0 {
-		n := min(remaining, max(growStep, int64(len(p)))) // doubling keeps the cost of copying linear
+		step := max(growStep, int64(len(p))) // doubling keeps the cost of copying linear
+		n := min(remaining, step)
 		if r.budget != nil {
 			if !r.budget.Acquire(n) {
 				return Frame{}, newFrameError(p, fmt.Errorf("%w: %d of %d bytes read; try again later or send smaller requests",

@@ -30,7 +30,7 @@ const (
 // panics on a length of 2⁶³ or more.
 type RecordReader struct {
 	src     *bufio.Reader
-	maxSize int    // of one record, in bytes
+	maxSize int    // the maximum size of one record, in bytes
 	buf     []byte // reused from one record to the next
 }
 
@@ -60,7 +60,8 @@ func (r *RecordReader) readRecord(size int) ([]byte, error) {
 	record := r.buf[:0]
 	for len(record) < size {
 		have := len(record)
-		more := min(size-have, max(recordGrowthFactor*have, readBufferSize))
+		step := max(recordGrowthFactor*have, readBufferSize)
+		more := min(size-have, step)
 		record = slices.Grow(record, more)[:have+more]
 		if _, err := io.ReadFull(r.src, record[have:]); err != nil {
 			if errors.Is(err, io.EOF) {

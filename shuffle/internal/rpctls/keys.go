@@ -87,7 +87,8 @@ func chainOf(key crypto.Signer, all []*x509.Certificate) tls.Certificate {
 	})
 	for i >= 0 {
 		last := all[i]
-		pair.Leaf, pair.Certificate = cmp.Or(pair.Leaf, last), append(pair.Certificate, last.Raw)
+		pair.Leaf = cmp.Or(pair.Leaf, last)
+		pair.Certificate = append(pair.Certificate, last.Raw)
 		all = slices.DeleteFunc(all, last.Equal) // so that the loop ends at a self-signed certificate
 		i = slices.IndexFunc(all, func(c *x509.Certificate) bool { return last.CheckSignatureFrom(c) == nil })
 	}
