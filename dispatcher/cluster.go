@@ -32,7 +32,7 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 	if st.Waiting != "" { // this node cannot serve; without a leader, clients ask another one
 		out.Leader = ""
 	}
-	out.QueueFull = query.QueueFull(s.state.View())
+	out.QueueFull = query.ExplainQueueFull(s.state.View())
 	fw := s.state.Framework()
 	out.Framework = api.Framework{
 		ID: fw.ID, State: string(fw.State), Master: fw.Master,

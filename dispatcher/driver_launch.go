@@ -174,7 +174,7 @@ func (p *driverPolicy) buildTask(
 ) (mesos.TaskInfo, *fsmpb.Launch, error) {
 	svc := p.leader.svc
 	if len(d.Files) > 0 {
-		if reason := query.LostFile(svc.state.View(), d.User, d.Spec, d.Files); reason != "" {
+		if reason := query.DescribeLostFile(svc.state.View(), d.User, d.Spec, d.Files); reason != "" {
 			return mesos.TaskInfo{}, nil, errors.New(reason)
 		}
 	}

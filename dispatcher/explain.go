@@ -190,7 +190,7 @@ func (l *Leader) explainWait(d *fsm.Driver, e *explainer) (api.Placement, error)
 	if d.Run.Held || d.Run.Uncertain {
 		return api.Placement{Reason: explainHeldRun(e.view, d)}, nil
 	}
-	if reason := query.OfflineFile(e.view, d.User, d.Spec, d.Files); reason != "" {
+	if reason := query.DescribeOfflineFile(e.view, d.User, d.Spec, d.Files); reason != "" {
 		return api.Placement{Reason: reason}, nil
 	}
 	need, err := l.needs.get(d)

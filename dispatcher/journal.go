@@ -151,7 +151,7 @@ func nodeEvents(v *fsm.View, members []raftstore.Member, mismatches map[string]i
 // checks, so that the journal shows how long it stayed full. checks counts the consecutive checks that found it full,
 // and is updated.
 func queueEvents(v *fsm.View, checks *int) []*fsm.ClusterEvent {
-	message := query.QueueFull(v)
+	message := query.ExplainQueueFull(v)
 	if message == "" {
 		*checks = 0
 		return nil

@@ -118,11 +118,11 @@ func explainOverLimit(v *fsm.View, a *fsm.App, size fsm.Usage, fineGrained bool,
 	case fineGrained:
 		what = "a task"
 	}
-	if reason := query.TooLarge(v, a.Accounts(), size, what); reason != "" {
+	if reason := query.ExplainTooLarge(v, a.Accounts(), size, what); reason != "" {
 		return reason
 	}
 	for _, account := range a.Accounts() {
-		if reason := query.OverLimit(account, v.QuotaOf(account), v.Usage(account), size, what); reason != "" {
+		if reason := query.ExplainOverLimit(account, v.QuotaOf(account), v.Usage(account), size, what); reason != "" {
 			return reason
 		}
 	}

@@ -206,5 +206,5 @@ func (x *exchange) reasonWithLostFile(reason string, d *fsm.Driver) string {
 	if err != nil {
 		return reason
 	}
-	return cmp.Or(query.MissingFile(v, d.User, d.Spec, d.Files), reason)
+	return cmp.Or(query.DescribeMissingFile(v, d.User, d.Spec, d.Files), reason)
 }

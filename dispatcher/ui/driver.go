@@ -100,7 +100,7 @@ func (pr *pageRequest) driverPage() (any, error) {
 	if d.TimedOut {
 		body.Reason = restyle(body.Reason)
 	}
-	if missing := query.MissingFile(pr.view, d.User, d.Spec, d.Files); missing != "" && !d.State.Terminal() {
+	if missing := query.DescribeMissingFile(pr.view, d.User, d.Spec, d.Files); missing != "" && !d.State.Terminal() {
 		body.Reason = missing
 	}
 	if d.NotBeforeMs > pr.cfg.Clock().UnixMilli() {

@@ -88,7 +88,7 @@ func (pr *pageRequest) queuesPage() (any, error) {
 			about += ", " + restyle(setting)
 		}
 		if q.OutsideQueues != nil {
-			body.Outside = restyle(query.OutsideQueues(q.OutsideQueues))
+			body.Outside = restyle(query.DescribeOutsideQueues(q.OutsideQueues))
 		}
 		if q.GuaranteeProblem != "" {
 			about += "; " + restyle(q.GuaranteeProblem)

@@ -287,7 +287,9 @@ func TestEncryptedFilesSurviveANewKeyAndABackup(t *testing.T) {
 		restore := func(b []byte) {
 			c.Must(cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(b)))
 		}
-		lost := func() bool { return query.LostFile(c.Leader().State().View(), "", nil, []string{jobFile.hash()}) != "" }
+		lost := func() bool {
+			return query.DescribeLostFile(c.Leader().State().View(), "", nil, []string{jobFile.hash()}) != ""
+		}
 		restore(without.Bytes())
 		c.Until("the file is reported as lost", lost)
 		id, err := c.WaitReady().Inside().Service().RunSchedule(c.Ctx(), "leap", []time.Time{time.Now()}, dispatcher.Request{})

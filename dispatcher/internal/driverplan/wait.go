@@ -17,21 +17,21 @@ import (
 // This file words the reasons for a wait that do not lie with individual agents: the limits of a driver's queue and
 // user, Mesos' quotas, room that is kept for other jobs, and the drivers that are ahead in the queue.
 
-// TooLarge explains why a limit could never hold a driver, or returns "". withExecutor is the driver's usage together
+// ExplainTooLarge explains why a limit could never hold a driver, or returns "". withExecutor is the driver's usage together
 // with its first executor, if it needs one. A driver that could never get that executor is not launched, because it
 // would keep its part of the limit for ever.
 func TooLarge(v *fsm.View, d *fsm.Driver, withExecutor fsm.Usage) string {
-	if reason := query.TooLarge(v, d.Accounts(), d.Usage(), "the driver"); reason != "" || withExecutor == d.Usage() {
+	if reason := query.ExplainTooLarge(v, d.Accounts(), d.Usage(), "the driver"); reason != "" || withExecutor == d.Usage() {
 		return reason
 	}
-	return query.TooLarge(v, d.Accounts(), withExecutor, "with one executor, the driver")
+	return query.ExplainTooLarge(v, d.Accounts(), withExecutor, "with one executor, the driver")
 }
 
-// OverLimit describes the first limit that has no room for the driver itself, not counting its executors, or returns
+// ExplainOverLimit describes the first limit that has no room for the driver itself, not counting its executors, or returns
 // "".
 func OverLimit(v *fsm.View, d *fsm.Driver) string {
 	for _, a := range d.Accounts() {
-		if reason := query.OverLimit(a, v.QuotaOf(a), v.Usage(a), d.Usage(), "the driver"); reason != "" {
+		if reason := query.ExplainOverLimit(a, v.QuotaOf(a), v.Usage(a), d.Usage(), "the driver"); reason != "" {
 			return reason
 		}
 	}
@@ -50,7 +50,7 @@ func DescribeLimitWait(v *fsm.View, d *fsm.Driver, n *planner.DriverNeeds, wait 
 	} else if wait.Cause == planner.MesosQuota && wait.Needs.Running == 0 {
 		subject = "its first executor"
 	}
-	name, reason := wait.Account.String(), query.OverLimit(wait.Account, wait.Quota, wait.Used, wait.Needs, subject)
+	name, reason := wait.Account.String(), query.ExplainOverLimit(wait.Account, wait.Quota, wait.Used, wait.Needs, subject)
 	switch wait.Cause {
 	case planner.AccountLimit:
 		if reason := cmp.Or(TooLarge(v, d, withExecutor), OverLimit(v, d)); reason != "" {

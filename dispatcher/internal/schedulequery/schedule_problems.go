@@ -88,7 +88,7 @@ func frequentSkips(s *fsm.Schedule) (n int) {
 func hasProblems(v *fsm.View, s *fsm.Schedule) bool {
 	return s.Blocked || isDelayed(s) || frequentSkips(s) > 0 || Orphaned(s) || isQueueDenied(v, s) ||
 		len(Uncertain(s)) > 0 || len(FailedInBackfill(s)) > 0 || Failing(v, s) ||
-		query.MissingFile(v, s.Driver.GetUser(), s.Driver.GetSpec(), s.Driver.GetFiles()) != ""
+		query.DescribeMissingFile(v, s.Driver.GetUser(), s.Driver.GetSpec(), s.Driver.GetFiles()) != ""
 }
 
 // failedBeforeRestore reports whether a failure that still needs attention dates from before a restore or a recovery.
@@ -106,7 +106,7 @@ func failedBeforeRestore(v *fsm.View, s *fsm.Schedule) bool {
 // problems returns a message for everything about a schedule that needs attention, with the remedy where there is one.
 func problems(v *fsm.View, s *fsm.Schedule) (all []string) {
 	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
-	if reason := query.MissingFile(v, s.Driver.GetUser(), s.Driver.GetSpec(), s.Driver.GetFiles()); reason != "" {
+	if reason := query.DescribeMissingFile(v, s.Driver.GetUser(), s.Driver.GetSpec(), s.Driver.GetFiles()); reason != "" {
 		all = append(all, reason)
 	}
 	all = append(all, failureProblems(v, s)...)

@@ -77,7 +77,7 @@ func (s *Service) List(x Exchange) error {
 func (s *Service) Get(x Exchange) error {
 	return s.serveRead(x, func(v *fsm.View) (any, error) {
 		st, err := s.host.App(v, x.ID())
-		if err == nil && (st.MayLack() || query.Preempted(v, st.ID) != "") {
+		if err == nil && (st.MayLack() || query.DescribePreemption(v, st.ID) != "") {
 			st.Waiting = s.node.WaitingApp(x.Context(), st.ID)
 		}
 		return st, err

@@ -88,9 +88,9 @@ func (s reportingService) withDeadlock(p *api.Placement, matches func(api.Deadlo
 // withGuarantees prepends to the reason of p, which may be nil, what a guarantee does for the job and what the given
 // applications have lost to preemption. job is the ID of a driver or of an application.
 func withGuarantees(v *fsm.View, p *api.Placement, job string, apps ...string) *api.Placement {
-	reasons := []string{query.Guarantee(v, job)}
+	reasons := []string{query.DescribeGuarantee(v, job)}
 	for _, id := range apps {
-		reasons = append(reasons, query.Preempted(v, id))
+		reasons = append(reasons, query.DescribePreemption(v, id))
 	}
 	if reasons = slices.DeleteFunc(reasons, func(r string) bool { return r == "" }); len(reasons) == 0 {
 		return p

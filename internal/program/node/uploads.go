@@ -83,7 +83,7 @@ func (n *Node) addExecutorFiles(appID string, e *backend.ExecutorSpec) {
 		return
 	}
 	// The agent's token is derived from the application's secret, and the cluster must have all files and serve bundles.
-	if len(a.SecretHash) == 0 || n.commandSet() < commandset.BundlesSince || query.MissingFile(v, d.User, d.Spec, d.Files) != "" {
+	if len(a.SecretHash) == 0 || n.commandSet() < commandset.BundlesSince || query.DescribeMissingFile(v, d.User, d.Spec, d.Files) != "" {
 		return
 	}
 	desc, err := n.service.Description(d)

@@ -14,9 +14,9 @@ import (
 // This file explains to users what the guarantees of queues are doing: the room that is claimed under them, the
 // executors that are preempted for them, and why a guarantee cannot be met.
 
-// Guarantee describes what a queue's guarantee is doing for the waiting driver or application with this ID. It returns
+// DescribeGuarantee describes what a queue's guarantee is doing for the waiting driver or application with this ID. It returns
 // "" if the job has no claim under a guarantee.
-func Guarantee(v *fsm.View, id string) string {
+func DescribeGuarantee(v *fsm.View, id string) string {
 	i := slices.IndexFunc(v.Claims(), func(c *fsm.Claim) bool { return c.DriverId == id || c.AppId == id })
 	if i < 0 {
 		return ""
@@ -37,9 +37,9 @@ func Guarantee(v *fsm.View, id string) string {
 	return "nothing is preempted for it under " + guarantee + ", because " + c.Problem
 }
 
-// Preempted describes the latest preemption of one of an application's executors. It returns "" if there was none, if
+// DescribePreemption describes the latest preemption of one of an application's executors. It returns "" if there was none, if
 // the application has stopped, or if it no longer lacks executors of that resource profile.
-func Preempted(v *fsm.View, appID string) string {
+func DescribePreemption(v *fsm.View, appID string) string {
 	var latest *fsm.Executor
 	staying := make(map[uint32]int64) // the number of executors that stay, by resource profile
 	v.Executors(appID, func(e *fsm.Executor) bool {

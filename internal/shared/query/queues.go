@@ -33,8 +33,8 @@ func UndeclaredQueueWarning(name string, declared map[string]float64) string {
 		strings.Join(names, ", ")
 }
 
-// OutsideQueues describes in a sentence the resources that are held by applications without a queue.
-func OutsideQueues(o *api.OutsideQueues) string {
+// DescribeOutsideQueues describes in a sentence the resources that are held by applications without a queue.
+func DescribeOutsideQueues(o *api.OutsideQueues) string {
 	return "Outside the queues: " + wording.Count(o.TotalCores, "core") + " and " + formatMemory(o.TotalMemoryMiB) +
 		", held by " + wording.Count(float64(o.Applications), "application") + " in client mode."
 }
@@ -116,8 +116,8 @@ func CountTowardMaxDrivers(v *fsm.View) int {
 	return v.Backlog().Shared
 }
 
-// QueueFull explains why new drivers are being rejected, or returns "" if spark.mesos.maxDrivers has not been reached.
-func QueueFull(v *fsm.View) string {
+// ExplainQueueFull explains why new drivers are being rejected, or returns "" if spark.mesos.maxDrivers has not been reached.
+func ExplainQueueFull(v *fsm.View) string {
 	p := v.Policy()
 	if v.Counts().Limited(p) < int(p.MaxDrivers) { // a cheap upper bound, which avoids visiting each group
 		return ""

@@ -175,9 +175,9 @@ func QueueSettings(q *fsm.Quota) (all []string) {
 	return all
 }
 
-// OverLimit explains why the quota q keeps the account a, which holds used, from adding more. It returns "" if q allows
+// ExplainOverLimit explains why the quota q keeps the account a, which holds used, from adding more. It returns "" if q allows
 // that. what names the thing to be launched, such as "the driver".
-func OverLimit(a fsm.Account, q *fsm.Quota, used, more fsm.Usage, what string) string {
+func ExplainOverLimit(a fsm.Account, q *fsm.Quota, used, more fsm.Usage, what string) string {
 	switch used.Exceeds(q, more) {
 	case fsm.LimitPause:
 		return strings.TrimSuffix(a.String()+" is paused: "+Redact(q.Note), ": ")
@@ -194,9 +194,9 @@ func OverLimit(a fsm.Account, q *fsm.Quota, used, more fsm.Usage, what string) s
 	return ""
 }
 
-// TooLarge explains why a launch of this size exceeds a limit of one of its accounts even if nothing else runs, or
-// returns "". Pauses and limits on the number of drivers don't count. what is as for OverLimit.
-func TooLarge(v *fsm.View, accounts []fsm.Account, size fsm.Usage, what string) string {
+// ExplainTooLarge explains why a launch of this size exceeds a limit of one of its accounts even if nothing else runs, or
+// returns "". Pauses and limits on the number of drivers don't count. what is as for ExplainOverLimit.
+func ExplainTooLarge(v *fsm.View, accounts []fsm.Account, size fsm.Usage, what string) string {
 	size.Running = 0
 	for _, a := range accounts {
 		var needs, allowed string

@@ -33,9 +33,9 @@ func ExecutorFiles(v *fsm.View, d *fsm.Driver, conf sparkconf.Conf) fetch.Files 
 	})
 }
 
-// LostFile describes the first of a driver's or schedule's uploaded files that no node has, or returns "". user, spec
+// DescribeLostFile describes the first of a driver's or schedule's uploaded files that no node has, or returns "". user, spec
 // and hashes are the owner, the submission and the files of that driver or schedule.
-func LostFile(v *fsm.View, user string, spec []byte, hashes []string) string {
+func DescribeLostFile(v *fsm.View, user string, spec []byte, hashes []string) string {
 	for _, hash := range hashes {
 		if f, _ := v.File(hash, user); f.Lost {
 			return "no node has its uploaded file " + reference(spec, hash) +
@@ -45,8 +45,8 @@ func LostFile(v *fsm.View, user string, spec []byte, hashes []string) string {
 	return ""
 }
 
-// OfflineFile is like LostFile, for a file that only a node that is down may have. Launches wait for such a file.
-func OfflineFile(v *fsm.View, user string, spec []byte, hashes []string) string {
+// DescribeOfflineFile is like DescribeLostFile, for a file that only a node that is down may have. Launches wait for such a file.
+func DescribeOfflineFile(v *fsm.View, user string, spec []byte, hashes []string) string {
 	for _, hash := range hashes {
 		if f, _ := v.File(hash, user); f.Offline {
 			return "no reachable node has its uploaded file " + reference(spec, hash) +
@@ -56,9 +56,9 @@ func OfflineFile(v *fsm.View, user string, spec []byte, hashes []string) string 
 	return ""
 }
 
-// MissingFile returns the result of LostFile or, if that is empty, of OfflineFile.
-func MissingFile(v *fsm.View, user string, spec []byte, hashes []string) string {
-	return cmp.Or(LostFile(v, user, spec, hashes), OfflineFile(v, user, spec, hashes))
+// DescribeMissingFile returns the result of DescribeLostFile or, if that is empty, of DescribeOfflineFile.
+func DescribeMissingFile(v *fsm.View, user string, spec []byte, hashes []string) string {
+	return cmp.Or(DescribeLostFile(v, user, spec, hashes), DescribeOfflineFile(v, user, spec, hashes))
 }
 
 // WithFileName appends the name of an uploaded file of spec to a rejection message that mentions the file by its hash.

@@ -103,7 +103,7 @@ Applications can also run outside any queue. Their resources are printed on stan
 				err = printQueues(list.Queues)
 				for _, q := range list.Queues {
 					if q.OutsideQueues != nil {
-						fmt.Fprintln(os.Stderr, query.OutsideQueues(q.OutsideQueues))
+						fmt.Fprintln(os.Stderr, query.DescribeOutsideQueues(q.OutsideQueues))
 					}
 				}
 				return err
