@@ -27,7 +27,7 @@ import (
 const staleOfferAge = 30 * time.Second
 
 // Agents is a snapshot of the agents that says which of them could run a driver, and what the others lack.
-// Answers.About creates it. It is safe for concurrent use.
+// AgentCache.ForSnapshot creates it. It is safe for concurrent use.
 type Agents struct {
 	*planner.AgentSnapshot
 	byInventory func() *inventoryCache // lazy, because it needs the snapshot's Inventory

@@ -143,7 +143,7 @@ type groupKey struct {
 	memMiB, executorMemMiB int64
 }
 
-// groupState counts down to when a walk skips the rest of a group, like Cursor.Tries. tries is valid only during the
+// groupState counts down to when a walk skips the rest of a group, like Cursor.LookAheadLeft. tries is valid only during the
 // walk with the number walk.
 type groupState struct{ walk, tries int }
 

@@ -88,7 +88,7 @@ type NodeInfo struct {
 	Raft  string `json:"raft"`
 }
 
-// Start starts Mesos and the nodes. Unless Options.Awaiting is set, it waits until a leader is subscribed to Mesos.
+// Start starts Mesos and the nodes. Unless Options.AwaitMigration is set, it waits until a leader is subscribed to Mesos.
 // After an error, nothing is left running.
 func Start(ctx context.Context, opts Options) (_ *Cluster, err error) {
 	if err := opts.setDefaults(); err != nil {
