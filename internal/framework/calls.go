@@ -168,7 +168,7 @@ func (p *pendingCalls) onStatus(task string) {
 // It is sent at most maxUnknownKills times.
 func (p *pendingCalls) killUnknown(task, agentID string) {
 	if e := p.queue.get(task); e == nil || !e.value.kill {
-		p.queue.put(task, time.Time{}, pendingCall{agentID: agentID, kill: true, unknown: true, backoff: p.initialBackoff(true)})
+		p.queue.put(task, time.Time{}, pendingCall{agentID: agentID, kill: true, unknown: true, backoff: p.initialBackoff(true /* kill */)})
 	}
 }
 
@@ -267,7 +267,8 @@ func (p *pendingCalls) sendReconcile(ctx context.Context, tasks []scheduler.Task
 	if err == nil && p.masterRecovered && p.awaitsTaskList() {
 		err = m.Reconcile(ctx, []scheduler.Task{{TaskID: lastSentinel}})
 	}
-	if p.implicitDue = err != nil; p.implicitDue {
+	p.implicitDue = err != nil
+	if p.implicitDue {
 		p.session.WakeIn(cfg.ReconcileAgain)
 	}
 }
@@ -276,7 +277,7 @@ func (p *pendingCalls) sendReconcile(ctx context.Context, tasks []scheduler.Task
 // IsConclusive). It does so even if the task has ended in the log. agentID may be empty.
 func (s *Session) ReconcileUntilConclusive(task, agentID string) {
 	if p := &s.calls; p.awaited.get(task) == nil {
-		p.awaited.put(task, time.Time{}, pendingCall{agentID: agentID, backoff: p.initialBackoff(false)})
+		p.awaited.put(task, time.Time{}, pendingCall{agentID: agentID, backoff: p.initialBackoff(false /* kill */)})
 	}
 }
 
@@ -286,7 +287,8 @@ func (p *pendingCalls) popDueAwaited(now time.Time) (tasks []scheduler.Task) {
 	for _, entry := range p.awaited.popDue(now) {
 		call := entry.value
 		tasks = append(tasks, scheduler.Task{TaskID: entry.task, AgentID: call.agentID})
-		p.awaited.put(entry.task, now.Add(call.backoff), pendingCall{agentID: call.agentID, backoff: min(2*call.backoff, p.maxBackoff(false))})
+		nextBackoff := min(2*call.backoff, p.maxBackoff(false /* kill */))
+		p.awaited.put(entry.task, now.Add(call.backoff), pendingCall{agentID: call.agentID, backoff: nextBackoff})
 	}
 	if due, ok := p.awaited.nextDue(); ok {
 		p.session.WakeIn(due.Sub(now))

@@ -5,7 +5,7 @@
 // is a [Session]: one goroutine that wakes up when something happens and takes one step:
 //
 //	status updates                → log → ACKNOWLEDGE               updates.go, acks.go
-//	offers → policy → intents     → log → ACCEPT, DECLINE           offers.go
+//	offers → policy → intents     → log → ACCEPT, DECLINE           offers.go, launch.go
 //	tasks that must stop          → KILL, retried until they do     calls.go
 //	tasks with no recent status   → RECONCILE, retried likewise     calls.go
 //	a framework that has stopped  → TEARDOWN                        teardown.go

@@ -16,7 +16,7 @@ import (
 
 // This file probes Mesos for Eligibility, and interprets the results over time. A result of scheduler.Probe, called
 // found below, maps each configured master that has responded to the name of its leading master. That name is "" if a
-// proxy hides it.
+// proxy hides it. The frameworks of one node share their probes through probeCache.
 
 // probeHistory is what a node has learned from its probes. Eligibility.mu guards it.
 type probeHistory struct {

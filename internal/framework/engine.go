@@ -218,7 +218,8 @@ func (e *Engine) Wake() {
 func (e *Engine) setStatus(s Status) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if s.Since = e.status.Since; s.Subscribed != e.status.Subscribed || s.Leading != e.status.Leading {
+	s.Since = e.status.Since
+	if s.Subscribed != e.status.Subscribed || s.Leading != e.status.Leading {
 		s.Since = e.cfg.Clock()
 	}
 	e.status = s

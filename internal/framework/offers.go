@@ -2,27 +2,21 @@ package framework
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// This file keeps a session's offers, launches tasks on them, and controls their flow. Mesos has two ways to withhold
+// This file keeps a session's offers, and controls their flow; launch.go accepts them. Mesos has two ways to withhold
 // offers from a framework: a DECLINE or an ACCEPT installs a filter on the unused resources for a refusal duration, and
 // SUPPRESS stops all offers. REVIVE ends both. The session tracks which of them may apply, so that it sends REVIVE only
 // if that can bring new offers.
 
 // DefaultRefusal is the refusal duration that selects Mesos' default of 5 s.
 const DefaultRefusal time.Duration = -1
-
-// inverseOfferRefusal is how long Mesos waits before it repeats an inverse offer to a framework that still has tasks on
-// the agent.
-const inverseOfferRefusal = 2 * time.Minute
 
 // offerState tracks the offers that the framework holds, and what Mesos has been told about the rest. While one
 // framework holds an offer, no other is offered those resources, so a failed DECLINE is retried for as long as the
@@ -55,7 +49,8 @@ func (o *offerState) add(offers []mesos.Offer, now time.Time) {
 			offers[i].Unavailability = nil
 		}
 	}
-	if o.sweep(); len(o.held) == 0 {
+	o.sweep()
+	if len(o.held) == 0 {
 		o.held = slices.Clip(offers)
 	} else {
 		o.held = append(o.held, offers...)
@@ -69,7 +64,8 @@ func (o *offerState) remove(ids ...string) { o.removed = append(o.removed, ids..
 // readers.
 func (o *offerState) sweep() {
 	ids := o.removed
-	if o.removed = nil; len(ids) == 0 {
+	o.removed = nil
+	if len(ids) == 0 {
 		return
 	}
 	removed := make(map[string]struct{}, len(ids))
@@ -165,7 +161,8 @@ func (s *Session) updateOfferFlow(ctx context.Context, demand Demand) {
 	case DemandNone:
 		s.suppress(ctx, now)
 	case DemandLater:
-		o.idleSince, o.wantRevive = time.Time{}, false
+		o.idleSince = time.Time{}
+		o.wantRevive = false
 	case DemandNow:
 		o.idleSince = time.Time{}
 		s.revive(ctx, now)
@@ -190,7 +187,8 @@ func (s *Session) revive(ctx context.Context, now time.Time) {
 		return
 	}
 	cfg.Metrics.revives.Inc()
-	o.revivedAt, o.wantRevive = now, false
+	o.revivedAt = now
+	o.wantRevive = false
 	o.filtered, o.suppressed = false, false
 }
 
@@ -214,117 +212,4 @@ func (s *Session) suppress(ctx context.Context, now time.Time) {
 		return
 	}
 	o.suppressed = true
-}
-
-// respondToInverseOffers responds to inverse offers, with which Mesos announces maintenance. Those for imminent
-// maintenance are accepted if Policy.Drain says that the tasks will end in time, and all others are declined. If a call
-// is lost, Mesos asks again.
-func (s *Session) respondToInverseOffers(ctx context.Context) error {
-	if len(s.inverseOffers) == 0 {
-		return nil
-	}
-	var imminent, distant []string // IDs of the inverse offers, by how soon their maintenance starts
-	agents := make(map[string]time.Time)
-	for i := range s.inverseOffers {
-		o := &s.inverseOffers[i]
-		if mesosutil.InMaintenance(&o.Unavailability, s.engine.cfg.Clock()) {
-			imminent = append(imminent, o.OfferID.Value)
-			agents[o.AgentID.GetValue()] = mesosutil.MaintenanceStart(&o.Unavailability)
-		} else {
-			distant = append(distant, o.OfferID.Value)
-		}
-	}
-	s.inverseOffers = nil
-	send := func(respond func(context.Context, []string, time.Duration) error, ids []string) {
-		if len(ids) == 0 {
-			return
-		}
-		if err := respond(ctx, ids, inverseOfferRefusal); err != nil {
-			s.log.Debug("inverse offers were not answered; mesos will ask again", "error", err)
-		}
-	}
-	respond := s.mesos.DeclineInverse
-	if len(imminent) > 0 {
-		drained, err := s.policy.Drain(ctx, agents)
-		if err != nil {
-			return err
-		}
-		s.log.Info("agents are going down for maintenance", "agents", agents, "tasks_end_before", drained)
-		if drained {
-			respond = s.mesos.AcceptInverse
-		}
-	}
-	send(respond, imminent)
-	send(s.mesos.DeclineInverse, distant)
-	return nil
-}
-
-// Accept describes what to launch on a set of offers from one agent.
-type Accept struct {
-	OfferIDs      []string
-	AgentID, Host string
-	Tasks         []mesos.TaskInfo // intents already committed; if empty, the offers are declined
-	RefuseFor     time.Duration    // how long Mesos withholds the unused resources
-	More          bool             // more tasks would fit on the agent, but not in the call
-}
-
-// Launch sends one ACCEPT for each element of accepts. The caller must have committed the intents of all tasks, and
-// must return any error from Launch, which ends the session.
-//
-// If Mesos has certainly not acted on an ACCEPT, Launch commits its tasks as dropped, so that they can be launched
-// again. If the outcome is unknown, the call may still arrive, and launching again could start a task twice. Launch
-// then returns errFence. The next session subscribes, which makes Mesos reject the old call, and only then reconciles
-// the tasks.
-func (s *Session) Launch(ctx context.Context, accepts []Accept) error {
-	if err := s.engine.failpoint(ctx, FailIntentCommitted); err != nil {
-		return err
-	}
-	var dropped []*fsm.Status
-	for _, a := range accepts {
-		if len(a.Tasks) == 0 {
-			s.Decline(0, a.OfferIDs...)
-			continue
-		}
-		s.offers.remove(a.OfferIDs...)
-		if a.More { // an offer can be accepted only once, so ask for a new one for the rest
-			a.RefuseFor = 0
-			s.ResourcesFreed()
-		}
-		s.offers.filtered = s.offers.filtered || a.RefuseFor != 0
-		err := s.mesos.Accept(ctx, a.OfferIDs, a.Tasks, a.RefuseFor)
-		var call *mesosutil.CallError
-		switch {
-		case err == nil:
-			for i := range a.Tasks {
-				s.log.Log(ctx, s.engine.cfg.TaskLogLevel, "launched", "task", a.Tasks[i].TaskID.Value, "agent", a.AgentID, "host", a.Host)
-			}
-			continue
-		case ctx.Err() != nil:
-			// The code below would end the session too, with a fence or with a write that fails.
-			return ctx.Err()
-		case !errors.As(err, &call) || !call.NoEffect():
-			s.log.Warn("mesos may not have received a launch; resubscribing to be safe", "agent", a.AgentID, "error", err)
-			return errFence
-		}
-		s.log.Info("a launch was not accepted", "agent", a.AgentID, "error", err)
-		s.Decline(0, a.OfferIDs...) // Mesos may still count them as offered to us
-		for i := range a.Tasks {
-			dropped = append(dropped, s.droppedStatus(a.Tasks[i].TaskID.Value, a.AgentID, err))
-		}
-	}
-	if len(dropped) > 0 {
-		n, body := s.engine.cfg.Record.StatusCommand(dropped)
-		if err := s.Writer().Do(ctx, n, body); err != nil {
-			return err
-		}
-	}
-	return s.engine.failpoint(ctx, FailAccepted)
-}
-
-// droppedStatus returns the status that records a task whose ACCEPT had no effect.
-func (s *Session) droppedStatus(task, agentID string, reason error) *fsm.Status {
-	return &fsm.Status{
-		TaskId: task, State: int32(fsm.TaskDropped), AgentId: agentID, Message: fsm.Clip("not sent to Mesos: "+reason.Error(), maxStringBytes),
-		Timestamp: float64(s.engine.cfg.Clock().UnixMilli()) / 1000,
-	}
 }

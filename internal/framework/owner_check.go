@@ -82,10 +82,11 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 		self = o.contender(fw) // the log may have heard meanwhile that the other cluster has kept serving
 		inc, err = o.findIncumbent(ctx, m, self, fw)
 	}
+	if err != nil {
+		return nil, err
+	}
 	challenge := inc.connected && self.contests(fw, inc)
 	switch {
-	case err != nil:
-		return nil, err
 	case self.mustYield(fw, inc), challenge && o.challenged.Load():
 		// A predecessor that is connected again after a challenge is alive.
 		return nil, &otherOwnerError{fw.ID, inc}

@@ -134,9 +134,3 @@ func withOwnerGuard(ctx context.Context, log Log, id string) context.Context {
 		return nil, nil
 	})
 }
-
-// MayStillRun reports whether an ended executor may still be running on an agent that Mesos cannot reach.
-func MayStillRun(e *fsm.Executor) bool {
-	state := fsm.TaskState(e.Last.GetState())
-	return !e.Dropped && (state == fsm.TaskUnreachable || state == fsm.TaskLost || state == fsm.TaskUnknown)
-}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"time"
 
@@ -114,7 +113,8 @@ const (
 // outrun the results.
 func (s *Session) commitUpdates(ctx context.Context) error {
 	due := s.updates[:min(len(s.updates), updatesPerEntry)]
-	if s.updates = s.updates[len(due):]; len(s.updates) > 0 {
+	s.updates = s.updates[len(due):]
+	if len(s.updates) > 0 {
 		s.WakeIn(0)
 	}
 	for len(due) > 0 {
@@ -198,55 +198,4 @@ func (s *Session) onCommitted(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
 func (s *Session) AcknowledgeLater(st *mesos.TaskStatus) (acknowledge func()) {
 	s.deferredAck = st
 	return func() { s.acks.add(st) }
-}
-
-// reasonText returns the status's reason, or "" if it has none. GetReason would return the enum's first value.
-func reasonText(st *mesos.TaskStatus) string {
-	if st.Reason == nil {
-		return ""
-	}
-	return st.Reason.String()
-}
-
-// redactTaskInfo shortens the message of an agent whose ACLs refuse a task. That message quotes the whole task,
-// including its secrets, and would otherwise be logged and stored.
-func redactTaskInfo(st *mesos.TaskStatus) {
-	const refused = " is not authorized to launch task"
-	if who, _, found := strings.Cut(st.GetMessage(), refused); found && st.GetState() == mesos.TASK_ERROR {
-		st.Message = new(who + refused + " " + st.TaskID.Value + " on this agent")
-	}
-}
-
-// StatusOf converts a TaskStatus to its stored form. It makes the strings valid UTF-8, which Mesos does not
-// guarantee. Otherwise a status that cannot be encoded would end the session, and Mesos would resend it forever.
-func StatusOf(st *mesos.TaskStatus) *fsm.Status {
-	clip := func(s string) string { return fsm.Clip(s, maxStringBytes) }
-	out := &fsm.Status{
-		TaskId: clip(st.TaskID.Value), State: int32(st.GetState()), Message: clip(st.GetMessage()),
-		AgentId: clip(st.GetAgentID().GetValue()), ExecutorId: clip(st.GetExecutorID().GetValue()),
-		Timestamp: st.GetTimestamp(), Uuid: st.UUID,
-	}
-	if st.Source != nil {
-		out.HasSource, out.Source = true, int32(*st.Source)
-	}
-	if st.Reason != nil {
-		out.HasReason, out.Reason = true, int32(*st.Reason)
-	}
-	if st.Healthy != nil {
-		out.HasHealthy, out.Healthy = true, *st.Healthy
-	}
-	return out
-}
-
-// IsConclusive reports whether a status with this state and UUID is the last that is worth waiting for: either the
-// task's final update, or the master's report that it doesn't have the task or cannot reach it.
-//
-// A status without a UUID comes from the master and never has data. The master keeps a task until its final update is
-// acknowledged. So as long as the master responds to a reconciliation with a state in which executors end their tasks,
-// the agent is still going to resend that update.
-func IsConclusive(state mesos.TaskState, uuid []byte) bool {
-	if state == mesos.TASK_FINISHED || state == mesos.TASK_FAILED || state == mesos.TASK_KILLED {
-		return len(uuid) > 0
-	}
-	return !fsm.TaskState(state).Alive()
 }

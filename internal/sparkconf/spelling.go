@@ -20,8 +20,8 @@ import (
 //go:embed sparkkeys.txt
 var sparkKeys string
 
-// knownToSpark has the full names in sparkKeys, in the same order.
-var knownToSpark = func() []string {
+// sparkNames has the full names in sparkKeys, in the same order.
+var sparkNames = func() []string {
 	names := strings.Fields(sparkKeys)
 	for i, name := range names {
 		names[i] = "spark." + name
@@ -29,12 +29,13 @@ var knownToSpark = func() []string {
 	return names
 }()
 
-// isKnownToSpark is the set of the names in knownToSpark, and lowerCaseOfSpark has them in lower case, at the same
+// sparkNameSet is the set of the names in sparkNames, and sparkNamesLower has them in lower case, at the same
 // indexes.
-var isKnownToSpark, lowerCaseOfSpark = func() (set map[string]bool, lower []string) {
-	set = make(map[string]bool, len(knownToSpark))
-	for _, name := range knownToSpark {
-		set[name], lower = true, append(lower, strings.ToLower(name))
+var sparkNameSet, sparkNamesLower = func() (set map[string]bool, lower []string) {
+	set = make(map[string]bool, len(sparkNames))
+	for _, name := range sparkNames {
+		set[name] = true
+		lower = append(lower, strings.ToLower(name))
 	}
 	return set, lower
 }()
@@ -74,7 +75,8 @@ func Misspellings(conf Conf) (found []Misspelling) {
 // mayBeMisspelt reports whether name is worth a spell check: Spark does not know it, it is not in an open family, and
 // it is not overly long.
 func mayBeMisspelt(name string) bool {
-	return len(name) <= 100 && !isKnownToSpark[name] && !slices.ContainsFunc(openFamilies, func(f string) bool { return strings.HasPrefix(name, f) })
+	return len(name) <= 100 && !sparkNameSet[name] &&
+		!slices.ContainsFunc(openFamilies, func(f string) bool { return strings.HasPrefix(name, f) })
 }
 
 // mostSimilar returns the maxSpellChecks names that share the longest prefix with one of Spark's. names must have at
@@ -88,8 +90,8 @@ func mostSimilar(names []string) []string {
 	for i, name := range names {
 		all[i].name = name
 		// In a sorted list, the longest common prefix is that with one of the two neighbours.
-		at, _ := slices.BinarySearch(knownToSpark, name)
-		for _, neighbour := range knownToSpark[max(at-1, 0):min(at+1, len(knownToSpark))] {
+		at, _ := slices.BinarySearch(sparkNames, name)
+		for _, neighbour := range sparkNames[max(at-1, 0):min(at+1, len(sparkNames))] {
 			all[i].shared = max(all[i].shared, commonPrefixLen(name, neighbour))
 		}
 	}
@@ -126,9 +128,9 @@ var (
 func nearestOfSpark(name string) string {
 	near, fewest := "", maxEdits+1
 	name = strings.ToLower(name)
-	for i, known := range lowerCaseOfSpark {
+	for i, known := range sparkNamesLower {
 		if n := editDistance(name, known, fewest); n < fewest {
-			near, fewest = knownToSpark[i], n
+			near, fewest = sparkNames[i], n
 		}
 	}
 	if len(near) < len("spark.")+8 && fewest == 2 {

@@ -8,7 +8,7 @@ import (
 )
 
 func TestMisspeltPropertiesOfSparkAreFound(t *testing.T) {
-	if !slices.IsSorted(knownToSpark) {
+	if !slices.IsSorted(sparkNames) {
 		t.Fatal("sparkkeys.txt is not in order")
 	}
 	for name, want := range map[string]string{

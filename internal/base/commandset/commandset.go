@@ -7,6 +7,8 @@
 //
 // A new feature gets the value of fsm.CommandVersion, written as a number. Released values never
 // change. Whole commands are not listed here: each has its set in its row of the table in fsm/command.go.
+//
+// The package also has MaxTaskPorts, a limit that only a new command set may change.
 package commandset
 
 // Release 0.1.0.

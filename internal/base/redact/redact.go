@@ -42,7 +42,7 @@ func New(pattern *regexp.Regexp, known []string) Redactor {
 }
 
 // Text is like the function Text, with the Redactor's pattern and known secrets.
-func (r Redactor) Text(text string) string { return r.redact(text, false) }
+func (r Redactor) Text(text string) string { return r.redact(text, false /* words */) }
 
 // redact hides all secrets in text. words says whether text consists of words that are separated by wordEnd.
 func (r Redactor) redact(text string, words bool) string {
@@ -67,7 +67,7 @@ func (r Redactor) Words(words []string) []string {
 	if len(words) == 0 {
 		return []string{}
 	}
-	return strings.Split(r.redact(strings.Join(words, wordEnd), true), wordEnd)
+	return strings.Split(r.redact(strings.Join(words, wordEnd), true /* words */), wordEnd)
 }
 
 // Secrets returns what Redactor.Words hides, possibly more than once. For user:password in a URL, it returns the
@@ -85,7 +85,7 @@ func Secrets(pattern *regexp.Regexp, words []string) []string {
 
 // secretsIn returns the secrets in words that are separated by wordEnd.
 func secretsIn(pattern *regexp.Regexp, text string) (secrets []string) {
-	first, second := findInBothModes(pattern, text, true)
+	first, second := findInBothModes(pattern, text, true /* words */)
 	for _, s := range slices.Concat(mergeSpans(first), mergeSpans(second)) {
 		secret := text[s.from:s.to]
 		if strings.HasSuffix(text[:s.from], "://") {

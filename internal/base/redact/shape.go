@@ -73,11 +73,11 @@ var (
 		inCommand("-U", `smbclient`, `[\s\x00]*[^\s\x00%]+%`),
 		{markers: markers("-auth", "-credentials", "-login"), re: regexp.MustCompile(`--(?:[\w-]+-)?(?:auth|credentials|login)` + userPrefix)},
 		// Any program's -p, if it directly follows a user name.
-		{markers: markers(" -p", "\x00-p"), notPassword: notAfterP,
+		{markers: markers(" -p", "\x00-p"), notPassword: portOrPath,
 			re: regexp.MustCompile(`(?:^|[\s\x00])(?:-u|-U|--user|--username)[\s\x00=]+[^\s\x00-][^\s\x00]*[\s\x00]+-p[\s\x00]+`)},
 	}
-	// notAfterP matches what -p takes in other commands: ports and paths.
-	notAfterP = regexp.MustCompile(`^(?:[\d.:]+(?:/\w+)?(?:[\s\x00]|$)|[-/])`)
+	// portOrPath matches what -p takes in other commands: ports and paths.
+	portOrPath = regexp.MustCompile(`^(?:[\d.:]+(?:/\w+)?(?:[\s\x00]|$)|[-/])`)
 	// notAPassword is narrower, for programs that are known to take one: a container's ports, the rest of a URL, or a long option.
 	notAPassword = regexp.MustCompile(`^(?:[\d.:]+:\d+(?:/\w+)?(?:[\s\x00]|$)|//|--[a-z])`)
 	// otherProgram matches a command line whose -p belongs to a program that sshpass runs, or follows a container's name.
@@ -210,7 +210,7 @@ func findByShape(text string, bytes byteSet) (secrets []span) {
 func (s *shape) isFalsePositive(text string, match []int) bool {
 	line, value := text[max(0, match[0]-len("--name")):match[1]], text[match[1]:]
 	line = line[max(0, strings.LastIndex(line, "sshpass")):] // if sshpass runs sshpass, only the last one counts
-	return cmp.Or(s.notPassword, notAPassword).MatchString(value) || (notAfterP.MatchString(value) && otherProgram.MatchString(line))
+	return cmp.Or(s.notPassword, notAPassword).MatchString(value) || (portOrPath.MatchString(value) && otherProgram.MatchString(line))
 }
 
 // findInURLs returns the spans of user:password and of signatures in all URLs in text, which may be the tail of a URL,
@@ -282,22 +282,3 @@ func userinfoLen(rest string) int {
 
 // blanks is the same as [\s\x00].
 const blanks = " \t\n\f\r\x00"
-
-// byteSet is the set of ASCII characters in a text. Checking it is much faster than searching the text. Other
-// bytes are mapped to ASCII characters, which can only cause unnecessary searches.
-type byteSet [2]uint64
-
-// bytesOf returns the set of the bytes in text. Bit 6 of a byte selects the word, and the bits below it the position.
-func bytesOf(text string) byteSet {
-	var low, high uint64 // unlike an array, these stay in registers
-	for i := range len(text) {
-		upper := uint64(text[i] >> 6 & 1)
-		low |= (upper ^ 1) << (text[i] & 63)
-		high |= upper << (text[i] & 63)
-	}
-	return byteSet{low, high}
-}
-
-func (s byteSet) hasAll(of byteSet) bool { return of[0]&^s[0]|of[1]&^s[1] == 0 }
-
-func (s byteSet) hasAny(of byteSet) bool { return s[0]&of[0]|s[1]&of[1] != 0 }

@@ -108,7 +108,8 @@ type decoder struct {
 
 func (d *decoder) number() uint64 {
 	n, size := binary.Uvarint(d.data)
-	d.data, d.malformed = d.data[max(size, 0):], d.malformed || size <= 0
+	d.data = d.data[max(size, 0):]
+	d.malformed = d.malformed || size <= 0
 	return n
 }
 

@@ -60,7 +60,7 @@ const (
 // and the Fault None means that Mesos never sends the reason with that state. The other fields apply to all states.
 var reasons = map[int32]Cause{
 	0:  {Fault: Task},                                                    // COMMAND_EXECUTOR_FAILED
-	1:  {Fault: Task, ExecutorEnded: true},                               // EXECUTOR_TERMINATED; but see Rebooted
+	1:  {Fault: Task, ExecutorEnded: true},                               // EXECUTOR_TERMINATED; but see IsHostReboot
 	2:  {},                                                               // EXECUTOR_UNREGISTERED
 	3:  {},                                                               // FRAMEWORK_REMOVED
 	4:  {},                                                               // GC_ERROR
@@ -176,7 +176,7 @@ func ExplainUser(st *fsmpb.Status, host string) string {
 // Mesos has no reason code for that, so it is assumed of any failure that ends the executor, unless the container has
 // exceeded a limit.
 func MayBeAFailedFetch(st *fsmpb.Status) bool {
-	c := Of(st, false)
+	c := Of(st, false /* started */)
 	exceededLimit := c.Fault == Task && c.Explicit && st.GetReason() != reasonLaunchFailed
 	return st.GetState() == stateFailed && c.ExecutorEnded && !exceededLimit
 }

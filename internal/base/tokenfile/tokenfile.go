@@ -109,8 +109,8 @@ func (t *Tokens) use(raw [][]byte) error {
 // minTokenLen is the minimum length of a secret. It rules out guessable ones: 16 characters of base64 are 96 bits.
 const minTokenLen = 16
 
-// endsInComment matches a whole token with a comment after it. Otherwise, a # belongs to the token.
-var endsInComment = regexp.MustCompile(`^\S{16,}\s+#`)
+// serverTokenWithComment matches a whole token with a comment after it. Otherwise, a # belongs to the token.
+var serverTokenWithComment = regexp.MustCompile(`^\S{16,}\s+#`)
 
 // parse parses the content of a server's file. path is only used in errors.
 func parse(path string, raw []byte) (tokens []token, err error) {
@@ -125,7 +125,7 @@ func parse(path string, raw []byte) (tokens []token, err error) {
 		switch {
 		case !found || name == "" || len(secret) < minTokenLen:
 			return nil, wrap(line.Errorf("must be name:token, with a token of at least %d characters", minTokenLen))
-		case endsInComment.MatchString(secret):
+		case serverTokenWithComment.MatchString(secret):
 			return nil, wrap(line.Errorf("put the comment on a line of its own; here, it would belong to the token"))
 		}
 		tokens = append(tokens, token{name, sha256.Sum256([]byte(secret))})
@@ -139,8 +139,8 @@ func parse(path string, raw []byte) (tokens []token, err error) {
 // ErrEmpty is wrapped by the error of First if the file has nothing but white space.
 var ErrEmpty = errors.New("empty")
 
-// hasComment matches a client's token that is followed by a comment.
-var hasComment = regexp.MustCompile(`^\S+\s+#`)
+// clientTokenWithComment matches a client's token that is followed by a comment.
+var clientTokenWithComment = regexp.MustCompile(`^\S+\s+#`)
 
 // First returns the first token in the client's file at path. The file may contain just the token, or name:token lines
 // like a server's file.
@@ -163,7 +163,7 @@ func First(path string) (string, error) {
 	if _, after, hasName := strings.Cut(token, ":"); hasName {
 		token = strings.TrimSpace(after)
 	}
-	if hasComment.MatchString(token) { // servers refuse it, too
+	if clientTokenWithComment.MatchString(token) { // servers refuse it, too
 		return "", fmt.Errorf("token file %s, %w", path, lines[0].Errorf("put the comment after the token on a line of its own"))
 	}
 	return token, nil

@@ -113,18 +113,24 @@ func (t *AgentTracker) ObserveOffers(scope OfferScope, offers []mesos.Offer, now
 	for _, o := range mergeOffers(offers) {
 		a := t.edit(o.AgentID)
 		// While the master's list is current, an offer does not change the free room, unless it proves the list wrong.
-		listed := a.Seen && !a.inactive && !a.isWithheld() && now.Before(t.listedUntil)
+		listPrevails := a.Seen && !a.inactive && !a.isWithheld() && now.Before(t.listedUntil)
 		a.Host, a.Attributes = o.Host, o.attributes
-		a.Resources, a.Maintenance = o.Resources, o.maintenance
+		a.Resources = o.Resources
+		a.Maintenance = o.maintenance
 		a.hasGPUs = a.hasGPUs || room.OfResources(o.Resources).GPUs > 0
 		a.offeredToAll = a.offeredToAll || !scope.AcceptsGPUs
-		if before := a.maxShare().free; !listed {
-			a.applyOffer(scope.Role, a.ID == t.HeldAgent || now.Before(a.partialUntil))
+		if !listPrevails {
+			before := a.maxShare().free
+			partial := a.ID == t.HeldAgent || now.Before(a.partialUntil)
+			a.applyOffer(scope.Role, partial)
 			a.recordGain(a.maxShare().free.Excess(before), now)
 		}
 		a.Seen, a.SeenAt = true, now
-		a.inactive, a.freeUntil = false, laterOf(a.freeUntil, now.Add(OfferTTL))
-		a.unofferedSince, a.withheld = now, room.Size{}
+		a.freeUntil = laterOf(a.freeUntil, now.Add(OfferTTL))
+		// The offer proves that the agent is active, and that Mesos does not withhold it.
+		a.inactive = false
+		a.withheld = room.Size{}
+		a.unofferedSince = now
 		t.put(a)
 	}
 	if len(offers) > 0 {
@@ -146,7 +152,7 @@ func (t *AgentTracker) ObserveRemainder(id string, resources []mesos.Resource) {
 	if _, found := t.position(id); found {
 		a := t.edit(id)
 		a.Resources = resources
-		a.applyOffer("", false)
+		a.applyOffer("", false /* partial */)
 		t.put(a)
 	}
 }
@@ -268,6 +274,7 @@ func sameFreeRoom(a, b *Agent) bool {
 	return same
 }
 
+// laterOf returns the later of two times.
 func laterOf(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a

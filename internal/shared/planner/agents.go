@@ -110,7 +110,7 @@ func (a *Agent) Capacity(scope OfferScope) room.Size { return a.shareOf(scope).c
 // then be assumed to hold the reservation, because the state does not say which does. After a wrong guess, a victim's
 // replacement would take the same reservation, and be preempted in turn.
 func (a *Agent) reservesFor(role string) bool {
-	return len(a.reserved) > 0 && !a.unreserved.capacity.Contains(a.Capacity(OfferScope{role, true}))
+	return len(a.reserved) > 0 && !a.unreserved.capacity.Contains(a.Capacity(OfferScope{Role: role, AcceptsGPUs: true}))
 }
 
 // maxShare returns the most of each resource that any scope can have.

@@ -3,7 +3,6 @@ package planner
 import (
 	"cmp"
 	"math"
-	"slices"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
@@ -244,11 +243,4 @@ func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, u Uncommitted) (o
 	maxBorrowable := outside.Max(claimed.outsideFirm.Plus(first))
 	out.borrowable = func(agent string) (room.Size, bool) { return maxBorrowable, p.planning.isUnreclaimable(agent, role) }
 	return out
-}
-
-// HasSameClaims reports whether two plans keep the same room for the same jobs.
-func (p *Plan) HasSameClaims(other *Plan) bool {
-	return slices.EqualFunc(p.Claims, other.Claims, func(a, b *Claim) bool {
-		return a.key() == b.key() && a.Stage == b.Stage && a.Usage == b.Usage && a.Satisfied == b.Satisfied && slices.Equal(a.Rooms, b.Rooms)
-	})
 }

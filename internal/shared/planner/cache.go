@@ -122,7 +122,8 @@ func (s *Snapshot) launchedDrivers() launchedDrivers {
 		l.all = make([]*launchedDriver, 0, len(c.active.rows))
 		l.withExecutors = make([]*launchedDriver, 0, len(l.withExecutors)+1)
 		for _, r := range c.active.rows {
-			if l.all = append(l.all, r.value); r.value.executor != nil {
+			l.all = append(l.all, r.value)
+			if r.value.executor != nil {
 				l.withExecutors = append(l.withExecutors, r.value)
 			}
 		}
@@ -143,9 +144,9 @@ type groupKey struct {
 	memMiB, executorMemMiB int64
 }
 
-// groupState counts down to when a walk skips the rest of a group, like Cursor.LookAheadLeft. tries is valid only during the
-// walk with the number walk.
-type groupState struct{ walk, tries int }
+// groupState counts down to when a walk skips the rest of a group, like Cursor.LookAheadLeft. lookAheadLeft is valid
+// only during the walk with the number walk.
+type groupState struct{ walk, lookAheadLeft int }
 
 // classKey identifies a driverClass.
 type classKey struct {
@@ -178,10 +179,12 @@ func (c *Cache) classify(s *Snapshot, d *fsm.Driver) queuedDriver {
 	}
 	key := classKey{group: c.groups[g]}
 	needs, err := s.Driver(d)
-	if key.driver = needs.Driver.EquivalenceKey; needs.Executor != nil {
+	key.driver = needs.Driver.EquivalenceKey
+	if needs.Executor != nil {
 		key.executor, key.role = needs.Executor.EquivalenceKey, needs.Executor.Role
 	}
-	if key.invalid = err != nil; c.classes[key] == nil {
+	key.invalid = err != nil
+	if c.classes[key] == nil {
 		c.classes[key] = &driverClass{group: key.group}
 		if err == nil {
 			c.classes[key].needs = new(needs)
@@ -221,14 +224,14 @@ func (p *planning) walkClasses() (skipped int) {
 			if class.group.walk != c.walks {
 				*class.group = groupState{c.walks, MaxLookAhead}
 				if limited && p.isPaused(ownerOf(d).queue) {
-					class.group.tries = 0
+					class.group.lookAheadLeft = 0
 				}
 			}
 		}
 		if len(p.plannedDrivers) > 0 && p.plannedDrivers[d.ID] {
 			continue
 		}
-		if class == nil || class.group.tries == 0 {
+		if class == nil || class.group.lookAheadLeft == 0 {
 			if limited {
 				skipped++
 			}
@@ -250,9 +253,9 @@ func (p *planning) walkClasses() (skipped int) {
 		}
 		switch action {
 		case WalkSkipGroup:
-			class.group.tries = 0
+			class.group.lookAheadLeft = 0
 		case WalkLookAhead:
-			class.group.tries--
+			class.group.lookAheadLeft--
 		}
 	}
 	return skipped

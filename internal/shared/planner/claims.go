@@ -27,7 +27,8 @@ const (
 func (p *planning) beginClaim(j *job, stage Stage, prev *Claim) {
 	*j.Claim = Claim{Driver: j.Driver, App: j.App, Queue: j.Queue, numLaunched: j.numLaunched, nomination: j.nomination}
 	j.Stage, j.SinceMs = stage, j.waitStartMs
-	j.prevRooms, j.mayPreempt = nil, false
+	j.prevRooms = nil
+	j.mayPreempt = false
 	if prev == nil {
 		return
 	}
@@ -60,7 +61,7 @@ func (p *planning) hasForfeitedClaim(j *job) bool {
 // addToClaim adds an option to a job's claim, on the agents, under the Mesos quotas and under the job's limits. The
 // first option is that of the job's next launch, and decides whether the claim is Satisfied.
 func (p *planning) addToClaim(j *job, o *option) {
-	p.apply(o, 1)
+	p.apply(o)
 	if len(j.placements) == 0 {
 		j.Satisfied = len(o.reclaimed) == 0 && (&search{planning: p}).fitsAll(o.placements)
 		j.freeSinceMs = cmp.Or(j.freeSinceMs, p.nowMs)
@@ -79,7 +80,8 @@ func (p *planning) addToClaim(j *job, o *option) {
 		if p.firmLimit != nil && len(j.placements) == 0 && !r.Driver && !pl.dedicated {
 			p.firstExecutorMax[j.key()] = r.Size
 		}
-		j.Rooms, needs = append(j.Rooms, r), needs.Plus(usageOf(pl.launch))
+		j.Rooms = append(j.Rooms, r)
+		needs = needs.Plus(usageOf(pl.launch))
 		j.recordRoom(r)
 	}
 	p.claimUnder(j, needs, nil)
@@ -120,20 +122,6 @@ func (j *job) recordRoom(r Room) {
 	}
 }
 
-// reindexAll calls reindex for each agent that an option affects.
-func (p *planning) reindexAll(o *option) {
-	for i := range o.placements {
-		if led := o.placements[i].agent; led != nil {
-			p.reindex(led)
-		}
-	}
-	for _, h := range o.reclaimed {
-		for _, led := range h.ledgers {
-			p.reindex(led)
-		}
-	}
-}
-
 // growElastic enlarges the assigned placement of an elastic executor, which will take all free cores of its agent. It
 // adds one core at a time, as long as the agent, the quotas, the limits, the application's settings and the guarantee
 // allow.
@@ -146,9 +134,9 @@ func (p *planning) growElastic(j *job, pl *placement) {
 			(j.Stage == StageGuaranteed && !p.isWithinGuarantee(j, wider.Usage())) {
 			return
 		}
-		core.assign(1)
+		core.assign()
 		if !s.fits(&core) {
-			core.assign(-1)
+			core.unassign()
 			return
 		}
 		pl.Size = wider.Size

@@ -151,7 +151,7 @@ func (m *DeadlockModel) NextNeed(w *Waiter) (size room.Size, fits bool) {
 	l := launch{Need: w.Executor}
 	l.Size = w.Task
 	for _, x := range w.App.AgentExecutors { // a task needs no new executor there
-		if led := m.search.ledgerOf(x.AgentId); unknown || (led != nil && m.search.evaluate(led, &l, true).agent != nil) {
+		if led := m.search.ledgerOf(x.AgentId); unknown || (led != nil && m.search.evaluate(led, &l, true /* relaxed */).agent != nil) {
 			return l.Size, true
 		}
 	}
@@ -169,7 +169,7 @@ func (m *DeadlockModel) fits(l *launch) bool {
 	for i := range agents.All() {
 		led := m.search.ledgerAt(i)
 		matches := led.agent.Free(l.OfferScope).Contains(l.Size) && l.Constraints.Match(led.agent.Attributes)
-		if matches && m.search.evaluate(led, l, true).agent != nil {
+		if matches && m.search.evaluate(led, l, true /* relaxed */).agent != nil {
 			return true
 		}
 		agents.Remove(i)
@@ -206,7 +206,7 @@ func (a *Agent) withOnlyHeld(byRole map[string]room.Size) *Agent {
 	remaining := func(s roleShare) roleShare {
 		s.free = s.capacity
 		for role, held := range byRole {
-			theirs, common := a.shareOf(OfferScope{role, true}), a.unreserved.capacity
+			theirs, common := a.shareOf(OfferScope{Role: role, AcceptsGPUs: true}), a.unreserved.capacity
 			if roleCovers(s.role, theirs.role) || roleCovers(theirs.role, s.role) {
 				common = s.capacity
 			}

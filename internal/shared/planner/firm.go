@@ -34,7 +34,8 @@ func (p *planning) readFirmRoom() {
 		free := led.lastKnownFree(p.Agents.DriverScope)
 		// The agent has not been offered yet. Mesos may never offer it, and what is lent by mistake cannot be taken back.
 		if a.Resources == nil && free != (room.Size{}) {
-			free, p.out.WantsOffers = room.Size{}, true
+			free = room.Size{}
+			p.out.WantsOffers = true
 		}
 		if a.Maintenance == nil { // what other frameworks hold does not count
 			capacity = capacity.Plus(free.Plus(led.ours).Min(a.Capacity(p.Agents.DriverScope)))
@@ -65,11 +66,12 @@ func (p *planning) nonPreemptibleByQueue() map[string]room.Size {
 		if led := p.ledgerOf(h.agent); led != nil && h.kind != kindDriver {
 			key := [2]string{h.agent, h.role}
 			// The work is taken to fill its role's dedicated room first. Only the rest is the drivers' room.
-			dedicated := led.agent.Capacity(OfferScope{h.role, true}).Excess(led.agent.Capacity(p.Agents.DriverScope))
+			dedicated := led.agent.Capacity(OfferScope{Role: h.role, AcceptsGPUs: true}).Excess(led.agent.Capacity(p.Agents.DriverScope))
 			size = size.Excess(dedicated.Excess(onDedicated[key]))
 			onDedicated[key] = onDedicated[key].Plus(h.Size)
 		}
-		sizes[h.queue], served[h.job] = sizes[h.queue].Plus(size), served[h.job] || h.kind != kindDriver
+		sizes[h.queue] = sizes[h.queue].Plus(size)
+		served[h.job] = served[h.job] || h.kind != kindDriver
 	}
 	dedicatedJobs := make(map[string]bool)
 	for _, c := range p.PreviousJobs {
@@ -164,7 +166,7 @@ func (p *Plan) maxNonPreemptibleFor(v *fsm.View, a *fsm.App, role string, first,
 	agents := p.planning.Agents
 	return func(id string) room.Size {
 		if i, found := agents.Position(id); found {
-			return limit.Max(agents.All[i].Free(OfferScope{role, true}).Excess(agents.All[i].Free(agents.DriverScope)))
+			return limit.Max(agents.All[i].Free(OfferScope{Role: role, AcceptsGPUs: true}).Excess(agents.All[i].Free(agents.DriverScope)))
 		}
 		return limit
 	}

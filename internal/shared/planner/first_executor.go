@@ -21,17 +21,17 @@ type nomination struct {
 // rules out deadlocks.
 func (p *planning) planFirstExecutors(running []*job) {
 	// The only claimants so far are those of guarantees.
-	guaranteed := make(map[*ledger]bool)
+	guaranteedIn := make(map[*ledger]bool)
 	for _, j := range p.claimants {
 		for i := range j.placements {
 			for _, led := range j.placements[i].ledgers {
-				guaranteed[led] = true
+				guaranteedIn[led] = true
 			}
 		}
 	}
 	for _, j := range running {
 		if len(j.required) > 0 && !j.hasClaim && j.nomination.agent != "" && !p.LendsToPlainDrivers {
-			p.renewNomination(j, guaranteed)
+			p.renewNomination(j, guaranteedIn)
 		}
 	}
 	for _, j := range running {

@@ -37,7 +37,10 @@ type Uncommitted struct {
 // UncommittedIn returns the part of grants and drivers that the state v does not show yet. grants is by application,
 // and drivers is DriverDecisions.Unclaimed.
 func UncommittedIn(v *fsm.View, grants map[string]Grant, drivers []*fsm.Driver) Uncommitted {
-	u := Uncommitted{map[string]Grant{}, map[string]Grant{}, map[fsm.Account]fsm.Usage{}, map[fsm.Account]fsm.Usage{}}
+	u := Uncommitted{
+		final: map[string]Grant{}, tentative: map[string]Grant{},
+		finalUsage: map[fsm.Account]fsm.Usage{}, usage: map[fsm.Account]fsm.Usage{},
+	}
 	for id, g := range grants {
 		a, found := v.App(id)
 		if !found || g.IsCommitted(a) {
@@ -54,7 +57,7 @@ func UncommittedIn(v *fsm.View, grants map[string]Grant, drivers []*fsm.Driver) 
 		}
 	}
 	for _, d := range drivers {
-		if now, found := v.Driver(d.ID); found && now.NextAttempt == d.NextAttempt { // its launch has not been applied
+		if current, found := v.Driver(d.ID); found && current.NextAttempt == d.NextAttempt { // its launch has not been applied
 			addTo(u.usage, d.Accounts(), d.Usage())
 		}
 	}
@@ -170,13 +173,19 @@ func (p *planning) nonPreemptibleIn(g Grant, role string) (sum room.Size) {
 	return sum
 }
 
-// chargeTentative takes the tentative grants off the agents, the quotas and the limits if sign is 1, and gives them
-// back if sign is -1. A fine-grained application has such a grant while it shows its offers to its driver.
+// chargeTentative takes the tentative grants off the agents, the quotas and the limits. A fine-grained application
+// has such a grant while it shows its offers to its driver.
 //
 // Invariant: no launch counts on the room of a tentative grant, but the claims of guarantees and of running jobs ignore
 // the grant. They were made before it, so it leaves their room alone. If they moved out of its way, a driver that keeps
 // declining would restart their delays forever.
-func (p *planning) chargeTentative(sign int64) {
+func (p *planning) chargeTentative() { p.adjustTentative(1) }
+
+// unchargeTentative undoes chargeTentative.
+func (p *planning) unchargeTentative() { p.adjustTentative(-1) }
+
+// adjustTentative adds sign times the size of each tentative grant to what its agents, quotas and limits have in use.
+func (p *planning) adjustTentative(sign int64) {
 	for id, g := range p.Uncommitted.tentative {
 		a, _ := p.View.App(id)
 		byAgent, sum := make(map[string]room.Size), g.size()
@@ -208,8 +217,8 @@ func (p *planning) chargeTentative(sign int64) {
 // withTentative returns the result of test while the tentative grants are charged. It is for decisions to launch in the
 // stages in which they are not.
 func (p *planning) withTentative(test func() bool) bool {
-	p.chargeTentative(1)
-	defer p.chargeTentative(-1)
+	p.chargeTentative()
+	defer p.unchargeTentative()
 	return test()
 }
 

@@ -120,7 +120,7 @@ func (e *enforcement) planRequired(running []*job) {
 	}
 	claiming := make(map[string]bool)
 	for _, c := range e.View.Claims() {
-		if j := e.queuedUnderGuarantee(c.DriverId, true); j != nil && len(c.Rooms) > 0 && !claiming[j.Driver] {
+		if j := e.queuedUnderGuarantee(c.DriverId, true /* hasClaim */); j != nil && len(c.Rooms) > 0 && !claiming[j.Driver] {
 			claiming[j.Driver] = true
 			add(j)
 		}
@@ -144,7 +144,7 @@ func (e *enforcement) planQueued(claiming map[string]bool) {
 		return
 	}
 	visit := func(d *fsm.Driver) WalkAction {
-		j := e.queuedUnderGuarantee(d.ID, false)
+		j := e.queuedUnderGuarantee(d.ID, false /* hasClaim */)
 		switch {
 		case j == nil || claiming[d.ID]:
 			return WalkLookAhead
@@ -195,7 +195,8 @@ func (e *enforcement) committedTo(j *job) *Claim {
 func (e *enforcement) claimRequired(j *job) bool {
 	prev := e.committedTo(j)
 	e.beginClaim(j, StageGuaranteed, prev)
-	j.SinceMs, j.firm = e.nowMs, e.guarantees[j.queue].firm
+	j.SinceMs = e.nowMs
+	j.firm = e.guarantees[j.queue].firm
 	if prev != nil {
 		j.SinceMs = cmp.Or(prev.SinceMs, e.nowMs)
 		j.foreign = slices.Clone(prev.foreign)
@@ -247,8 +248,8 @@ func (e *enforcement) tryLaunch(j *job) bool {
 
 // roomOnOffer returns unclaimed room in which a driver can be launched now, or nil.
 func (e *enforcement) roomOnOffer(j *job) *option {
-	e.chargeTentative(1)
-	defer e.chargeTentative(-1)
+	e.chargeTentative()
+	defer e.unchargeTentative()
 	return (&search{planning: e.planning, job: j, needsOffer: true}).find(j.required)
 }
 
@@ -267,22 +268,24 @@ func (e *enforcement) launchElsewhere(j *job) {
 		return
 	}
 	old := j.option
-	e.apply(&old, -1)
+	e.unapply(&old)
 	e.reindexAll(&old)
 	o := e.roomOnOffer(j)
 	if o == nil {
-		o = &old
+		e.apply(&old)
+		e.reindexAll(&old)
+		return
 	}
-	e.apply(o, 1)
+	e.apply(o)
 	e.reindexAll(o)
-	if o != &old {
-		j.option, j.victims = *o, nil
-		j.Rooms, j.problem = j.Rooms[:0], ""
-		for i := range o.placements {
-			j.Rooms = append(j.Rooms, o.placements[i].toRoom())
-		}
-		e.accept(j)
+	j.option = *o
+	j.victims = nil
+	j.problem = ""
+	j.Rooms = j.Rooms[:0]
+	for i := range o.placements {
+		j.Rooms = append(j.Rooms, o.placements[i].toRoom())
 	}
+	e.accept(j)
 }
 
 // isCovered reports whether the guarantee, the limits of its queue and user, and its own settings allow a job these
@@ -318,14 +321,14 @@ func (e *enforcement) queueForGuarantee(j *job) {
 		return // the job waits for a limit, not for the guarantee
 	}
 	// Which work is recent depends on the job's whole wait, but SinceMs is the start of its delay before preemption.
-	since := j.SinceMs
+	delayStartMs := j.SinceMs
 	j.SinceMs = j.waitStartMs
 	queue := e.limitOf(fsm.Account{Queue: j.queue})
 	if e.wouldFitLimits(j) && e.wouldFitLimit(queue, g.AsLimit().Quota(), j, needs) {
 		g.nextInLine = needs
 		e.guarantees[j.queue] = g
 	}
-	j.SinceMs = since
+	j.SinceMs = delayStartMs
 }
 
 // claim claims room for launches that a job needs together, or sets the job's problem. It reports whether the job may
@@ -352,9 +355,9 @@ func (e *enforcement) claim(j *job, launches []launch) bool {
 // room of recent work. findRoom reports whether the job may claim more.
 func (e *enforcement) findRoom(j *job, launches []launch) bool {
 	e.readHoldings()
-	o, level := e.cheapestRoom(j, launches, false)
+	o, level := e.cheapestRoom(j, launches, false /* relaxed */)
 	if o == nil && slices.ContainsFunc(launches, func(l launch) bool { return l.Predicate != nil }) {
-		o, level = e.cheapestRoom(j, launches, true) // a victim may hold the port
+		o, level = e.cheapestRoom(j, launches, true /* relaxed */) // a victim may hold the port
 	}
 	if o != nil && level == reclaimTerminating {
 		e.addToClaim(j, o)

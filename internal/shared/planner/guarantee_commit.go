@@ -47,9 +47,9 @@ func (p *planning) decidesFor(app string) bool {
 // readCommitted fills e.committed and e.rank from the state. The claims for which this plan cannot decide stay as they
 // are, and get their room before any other job.
 func (e *enforcement) readCommitted(running []*job) {
-	waiting := make(map[string]*job, len(running))
+	runningByID := make(map[string]*job, len(running))
 	for _, j := range running {
-		waiting[j.Driver], waiting[j.key()] = j, j
+		runningByID[j.Driver], runningByID[j.key()] = j, j
 	}
 	for i, r := range e.View.Claims() {
 		c := &Claim{
@@ -63,13 +63,14 @@ func (e *enforcement) readCommitted(running []*job) {
 		if last := e.PreviousJobs[c.key()]; len(c.Rooms) == 0 && c.problem == "" && last != nil && last.Stage == StageGuaranteed {
 			c.Rooms = last.Rooms // there were too many to commit
 		}
-		if e.committed[[2]string{c.Driver, c.App}] = c; len(c.Rooms) > 0 {
+		e.committed[[2]string{c.Driver, c.App}] = c
+		if len(c.Rooms) > 0 {
 			e.rank[c] = i
 		}
 		if a, found := e.View.App(c.App); found && !a.FineGrained && e.withGrant(a).NextNumber != c.numLaunched {
 			c.Rooms = e.unusedRooms(c, a)
 		}
-		if j := waiting[c.key()]; e.keepsCommitted(c, j) {
+		if j := runningByID[c.key()]; e.keepsCommitted(c, j) {
 			e.unchanged = append(e.unchanged, r)
 			e.restoreClaim(c, j)
 		}
@@ -132,7 +133,7 @@ func (e *enforcement) restoreClaim(c *Claim, j *job) {
 			return // the driver has its executor
 		}
 	default:
-		j = e.queuedUnderGuarantee(c.Driver, true)
+		j = e.queuedUnderGuarantee(c.Driver, true /* hasClaim */)
 	}
 	if len(rooms) == 0 {
 		return
@@ -173,7 +174,7 @@ func (e *enforcement) unusedRooms(c *Claim, a *fsm.App) []Room {
 func (e *enforcement) claimRooms(j *job, rooms []Room) {
 	o := new(option)
 	for _, r := range rooms {
-		l := &launch{Need: Need{Size: r.Size, OfferScope: OfferScope{r.Role, true}}, driver: r.Driver}
+		l := &launch{Need: Need{Size: r.Size, OfferScope: OfferScope{Role: r.Role, AcceptsGPUs: true}}, driver: r.Driver}
 		if r.Driver && j.queued != nil {
 			l = &j.required[0]
 		}
@@ -182,46 +183,6 @@ func (e *enforcement) claimRooms(j *job, rooms []Room) {
 	if len(rooms) > 0 {
 		e.addToClaim(j, o)
 	}
-}
-
-// Claims don't bind other frameworks, and Mesos may offer freed room to them first. To preempt again would only
-// hand them more. So a claim records what they held at the time, and preemption stops while they hold more.
-
-// preempt makes victims of the reclaimed holdings of an option, and records what other frameworks hold in the option's
-// ledgers, unless that is recorded already.
-func (j *job) preempt(o *option) {
-	j.victims = append(j.victims, o.reclaimed...)
-	for i := range o.placements {
-		for _, led := range o.placements[i].ledgers {
-			r := led.foreignRecord()
-			if !slices.ContainsFunc(j.foreign, func(old *fsmpb.Room) bool { return old.AgentId == r.AgentId && old.Role == r.Role }) {
-				j.foreign = append(j.foreign, r)
-			}
-		}
-	}
-}
-
-// foreignRecord returns what other frameworks hold in a ledger, for Claim.foreign. It names the agent, or else the role
-// of the quota, which is "*" for a leftover quota.
-func (led *ledger) foreignRecord() *fsmpb.Room {
-	switch {
-	case led.agent != nil:
-		return roomToCommit(led.foreign(), led.agent.ID, "")
-	case led.quota.leftover:
-		return roomToCommit(led.foreign(), "", "*")
-	}
-	return roomToCommit(led.foreign(), "", led.quota.role)
-}
-
-// foreignGrew reports whether other frameworks hold more than they did where executors were preempted for a job.
-func (e *enforcement) foreignGrew(j *job) bool {
-	e.readHoldings()
-	return slices.ContainsFunc(j.foreign, func(r *fsmpb.Room) bool {
-		grew := func(led *ledger) bool {
-			return led != nil && led.foreignRecord().Role == r.Role && !sizeOfRoom(r).Contains(led.foreign())
-		}
-		return grew(e.ledgerOf(r.AgentId)) || (r.AgentId == "" && slices.ContainsFunc(e.quotas, grew))
-	})
 }
 
 // toCommit returns a job's claim in the form in which it is committed.
@@ -269,7 +230,8 @@ func (e *enforcement) buildCommand() {
 		if bytes > maxEntryBytes {
 			break
 		}
-		if out.Claims = append(out.Claims, c); len(j.victims) > 0 {
+		out.Claims = append(out.Claims, c)
+		if len(j.victims) > 0 {
 			out.Preemptions = append(out.Preemptions, preemption)
 		}
 	}
@@ -294,45 +256,4 @@ func sameClaims(a, b []*fsm.Claim) bool {
 // refOf returns the reference by which a command names an executor.
 func refOf(e *fsm.Executor) *fsmpb.ExecutorRef {
 	return &fsmpb.ExecutorRef{AppId: e.AppID, Number: e.Number}
-}
-
-// overdueVictims returns the preempted executors whose grace period is over, and which must be killed. It makes the
-// plan TimeDependent while any preempted executor is not being killed yet.
-func (p *planning) overdueVictims() (due []*fsmpb.ExecutorRef) {
-	if p.App == nil {
-		return nil
-	}
-	for a := range p.View.Apps {
-		exempt := p.exemptVictim(a)
-		p.View.Live(a.ID, func(e *fsm.Executor) bool {
-			if e.PreemptedBy != "" && e.State != fsm.ExecutorDraining {
-				p.out.TimeDependent = true
-				if e.KillClockMs <= p.nowMs && e != exempt {
-					due = append(due, refOf(e))
-				}
-			}
-			return !a.FineGrained // fine-grained tasks are never preempted
-		})
-	}
-	return due
-}
-
-// exemptVictim returns the preempted executor that outlives its deadline because its application has lost all other
-// executors, or nil. An application's last executor is never killed for a guarantee. Its notice stands, because Spark
-// cannot undo a decommissioning.
-func (s *Snapshot) exemptVictim(a *fsm.App) (last *fsm.Executor) {
-	s.View.Live(a.ID, func(e *fsm.Executor) bool {
-		switch {
-		case e.Preemptible():
-			last = nil
-			return false
-		case e.PreemptedBy != "" && e.State != fsm.ExecutorDraining && (last == nil || e.KillClockMs > last.KillClockMs):
-			last = e
-		}
-		return true
-	})
-	if last == nil || last.KillClockMs > s.Now.UnixMilli() {
-		return nil
-	}
-	return last
 }

@@ -84,7 +84,8 @@ func holdingsIn(s *Snapshot) iter.Seq[*holding] {
 		drivers := s.launchedDrivers().all
 		copies := make([]holding, len(drivers)) // the originals are shared with other plans
 		for i, d := range drivers {
-			if copies[i] = d.holding; !yield(&copies[i]) {
+			copies[i] = d.holding
+			if !yield(&copies[i]) {
 				return
 			}
 		}
@@ -236,7 +237,8 @@ func (p *planning) addHolding(h *holding) {
 			p.borrowers = append(p.borrowers, &borrower{seq: n})
 		}
 		h.borrower = p.borrowers[len(p.borrowers)-1]
-		h.borrower.executors, h.borrower.newestMs = append(h.borrower.executors, h), h.executor.LaunchedMs
+		h.borrower.executors = append(h.borrower.executors, h)
+		h.borrower.newestMs = h.executor.LaunchedMs
 	}
 	p.indexHolding(h)
 	p.tally(h, 1)

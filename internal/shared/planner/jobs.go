@@ -124,7 +124,7 @@ func (p *planning) isOversized(driver room.Size, executor *launch) bool {
 // executor. Those in cluster mode come first, because they were launched with room for it. The rest of the order is by
 // age. runningJobs also fills executorless and tentativeJobs, and counts the launched drivers.
 func (p *planning) runningJobs() (jobs []*job) {
-	// Both are by the task ID of the driver's attempt.
+	// Both maps are keyed by the task ID of the driver's attempt.
 	asked := make(map[string]bool)   // the driver has asked for executors
 	waiting := make(map[string]*job) // its application lacks its first executor
 	for a := range p.View.Apps {
@@ -216,7 +216,7 @@ func (p *planning) countJob(limits []*limit) {
 // appJob returns the job of an application, or nil if it needs no plan: it lacks nothing, or it has an executor and no
 // guarantee. served means that it has had an executor or has stopped, so that no room needs to be kept for its driver.
 func (p *planning) appJob(a *fsm.App) (j *job, served bool) {
-	served = a.Stopped || len(a.AgentExecutors) > 0 || !a.FineGrained && a.NextNumber > 0 && p.hasHadExecutor(a)
+	served = a.Stopped || len(a.AgentExecutors) > 0 || (!a.FineGrained && a.NextNumber > 0 && p.hasHadExecutor(a))
 	if a.Stopped || a.Excluded("*", "*", p.nowMs) != nil { // an exclusion of all agents leaves it nothing to claim
 		return nil, served
 	}

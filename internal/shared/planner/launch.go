@@ -4,8 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	mesos "github.com/mesos/mesos-go/api/v1/lib"
-
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
@@ -145,7 +143,8 @@ func (p *planning) atMaxLaunches() bool { return p.MaxLaunches > 0 && p.numLaunc
 func (p *planning) schedule(d *fsm.Driver, c *driverClass) WalkAction {
 	switch {
 	case p.atMaxLaunches():
-		p.out.More, p.out.MinNeed = true, MinNeed{}
+		p.out.More = true
+		p.out.MinNeed = MinNeed{} // the remaining drivers are not looked at, so no bound is known
 		return WalkStop
 	case p.plannedDrivers[d.ID]:
 		return WalkContinue
@@ -209,7 +208,7 @@ func (p *planning) tryQueued(j *job) (outcome, WalkAction) {
 		result = outcomeBlocked // the offers are cut down to the quota
 	}
 	if p.isOffered(&j.required[0].Need) {
-		if o := p.roomToLaunch(j, true); o != nil {
+		if o := p.roomToLaunch(j, true /* onOffer */); o != nil {
 			p.launch(j, o)
 			return outcomeLaunched, WalkContinue
 		}
@@ -229,8 +228,11 @@ func (p *planning) roomToLaunch(j *job, onOffer bool) *option {
 		return nil // other frameworks may hide how large the agents are, but only one driver at a time takes that chance
 	}
 	o := s.find(wanted)
-	if o != nil || len(wanted) == 1 || p.numJobs > 0 || slices.ContainsFunc(p.claimants, func(c *job) bool { return len(c.placements) > 0 }) {
+	if o != nil || len(wanted) == 1 {
 		return o
+	}
+	if p.numJobs > 0 || slices.ContainsFunc(p.claimants, func(c *job) bool { return len(c.placements) > 0 }) {
+		return nil // it is not the only job
 	}
 	// The only job cannot cause a deadlock, unless its driver takes the place of its own executor.
 	s.avoidAgent = p.Agents.Inventory().agentToAvoid(&wanted[0].Need, &wanted[1].Need)
@@ -242,7 +244,7 @@ func (p *planning) roomToLaunch(j *job, onOffer bool) *option {
 func (p *planning) launch(j *job, o *option) {
 	// A plain driver that had no claim gets none. It is charged to its ledgers and limits directly.
 	if len(j.required) == 1 && j.Stage == StageQueued && p.PreviousJobs[j.Driver] == nil {
-		p.apply(o, 1)
+		p.apply(o)
 		for _, led := range o.placements[0].ledgers {
 			led.launching = led.launching.Plus(o.placements[0].Size)
 		}
@@ -274,7 +276,7 @@ func (p *planning) accept(j *job) {
 	p.offers.remaining.Put(offer.pos, offer.remaining)
 	p.reindex(driver.agent)
 	p.numLaunched++
-	if len(j.placements) == 2 {
+	if j.hasExecutorPlacement() {
 		p.countJob(p.limitsOf(j.owner))
 		j.nomination.agent = j.placements[1].toRoom().Agent
 	}
@@ -283,12 +285,16 @@ func (p *planning) accept(j *job) {
 	if j.Stage == StageQueued {
 		j.Stage, j.SinceMs = StageRunning, p.nowMs
 		p.newlyPlaced = append(p.newlyPlaced, j)
-		if len(j.placements) == 2 {
+		if j.hasExecutorPlacement() {
 			p.lend(j)
 		}
 	}
-	j.Launched, j.freeSinceMs = true, 0
+	j.Launched = true
+	j.freeSinceMs = 0
 }
+
+// hasExecutorPlacement reports whether a job whose driver is being launched has room for its first executor too.
+func (j *job) hasExecutorPlacement() bool { return len(j.placements) == 2 }
 
 // claimQueued lets a queued job claim the room that it lacks, if it has waited for HoldAfter and no earlier queued job
 // claims room in the same place. exceeded is the limit under which it lacks room, or nil for the agents.
@@ -333,27 +339,4 @@ func (p *planning) mayRun(j *job) bool {
 		return false
 	}
 	return !slices.ContainsFunc(p.limitsOf(j.owner), func(l *limit) bool { return l.isTooSmall(usageOf(j.required...)) })
-}
-
-// MinNeed is a lower bound for what any waiting driver needs. With it, a full cluster doesn't have to search its whole
-// queue for each offer. The zero value is always valid.
-type MinNeed struct{ size room.Size }
-
-// noDriver is the bound while no driver is waiting.
-var noDriver = MinNeed{room.Size{MilliCores: room.Unlimited, MemMiB: room.Unlimited}}
-
-// With returns the bound after adding a waiting driver.
-func (m MinNeed) With(d *fsm.Driver) MinNeed { return MinNeed{m.size.Min(SizeOfDriver(d))} }
-
-// FitsNowhere reports whether the offers are certainly too small for every waiting driver. It compares the bound with
-// the largest amount of each resource that any agent offers.
-func (m MinNeed) FitsNowhere(offers []mesos.Offer) bool {
-	var largest room.Size
-	byAgent := make(map[string]room.Size)
-	for i := 0; i < len(offers) && !largest.Contains(m.size); i++ {
-		id := offers[i].AgentID.Value
-		byAgent[id] = byAgent[id].Plus(room.OfResources(offers[i].Resources))
-		largest = largest.Max(byAgent[id])
-	}
-	return !largest.Contains(m.size)
 }

@@ -186,7 +186,8 @@ func (p *planning) claimUnder(j *job, needs fsm.Usage, last *limit) {
 	j.limits = limits
 	p.version++
 	if !j.hasClaim {
-		j.hasClaim, p.claimants = true, append(p.claimants, j)
+		j.hasClaim = true
+		p.claimants = append(p.claimants, j)
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 //
 // The master's response is older than the state by an unknown time, so its totals cannot simply be compared with ours.
 // NewMasterState therefore takes our own work out of the response, and keeps only what other frameworks hold. A plan
-// then puts our work back in from its own, newer state.
+// then puts our work back in from its own, newer state, and AgentTracker.ObserveMaster does so for the agents.
 
 // MasterState is what the Mesos master has reported, as if we had launched nothing. It is immutable.
 type MasterState struct {
@@ -103,7 +103,7 @@ func NewMasterState(driverRole string, resp MasterResponse) *MasterState {
 				m.agents = append(m.agents, m.newAgent(listed, ours[listed.ID], resp.After.WallTime))
 			}
 		}
-		slices.SortFunc(m.agents, func(resp, b *Agent) int { return strings.Compare(resp.ID, b.ID) })
+		slices.SortFunc(m.agents, func(a, b *Agent) int { return strings.Compare(a.ID, b.ID) })
 		m.addLeftovers(&resp, ours)
 	}
 	return m
@@ -161,7 +161,7 @@ func (m *MasterState) newAgent(listed *operator.Agent, ours room.Size, wallTime 
 	}
 	slices.SortFunc(a.Attributes, func(x, y mesos.Attribute) int { return strings.Compare(x.Name, y.Name) })
 	for _, r := range listed.Resources {
-		a.hasGPUs = a.hasGPUs || r.Name == "gpus" && r.Total > 0
+		a.hasGPUs = a.hasGPUs || (r.Name == "gpus" && r.Total > 0)
 		if r.Role != "*" && !slices.ContainsFunc(a.reserved, func(s roleShare) bool { return s.role == r.Role }) {
 			a.reserved = append(a.reserved, shareOf(r.Role, r.Role))
 		}
@@ -197,7 +197,7 @@ func (m *MasterState) addLeftovers(resp *MasterResponse, ours map[string]room.Si
 		var headroom, own, allUnreserved, reserved, held room.Size
 		for _, r := range resp.Roles {
 			switch unmet := room.OfScalars(r.Guarantee, 0).Excess(room.OfScalars(r.Consumed, 0)); {
-			case strings.Contains(r.Name, "/"):
+			case strings.Contains(r.Name, "/"): // not a top-level role
 			case r.Name == role:
 				own = unmet
 			default:
@@ -277,6 +277,7 @@ func (t *AgentTracker) ObserveMaster(master *MasterState, s *Snapshot, until tim
 	}
 	t.now = laterOf(t.now, s.Now)
 	t.findWithheld(master, s, ours)
-	t.listedUntil, t.snapshot = until, nil
+	t.listedUntil = until
+	t.snapshot = nil
 	return true
 }

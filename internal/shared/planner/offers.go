@@ -63,7 +63,8 @@ func mergeOffers(offers []mesos.Offer) []*offer {
 		m.Accept = Accept{AgentID: o.AgentID.Value, Host: o.Hostname, OfferIDs: ids[i : i+1 : i+1], Resources: slices.Clip(o.Resources)}
 		m.attributes, m.maintenance = o.Attributes, o.Unavailability
 		m.pos = len(all)
-		all, byID[m.AgentID] = append(all, m), m
+		all = append(all, m)
+		byID[m.AgentID] = m
 	}
 	return all
 }
@@ -82,7 +83,8 @@ func (p *planning) readOffers() {
 	all := mergeOffers(p.Offers)
 	for _, o := range all {
 		o.size = room.OfResources(o.Resources)
-		o.remaining, o.ledger = o.size, p.ledgerOf(o.AgentID)
+		o.remaining = o.size
+		o.ledger = p.ledgerOf(o.AgentID)
 		if o.ledger == nil { // the agent has been lost since, or is beyond maxAgents
 			o.ledger = &ledger{agent: &Agent{ID: o.AgentID, Host: o.Host}, pos: -1}
 		}
@@ -132,7 +134,10 @@ type Hold struct {
 // nil.
 func (p *planning) holdOffers() *offer {
 	j := p.agentClaimant
-	if j == nil || len(j.placements[0].ledgers) > 1 { // under a Mesos quota, held offers would count toward it
+	if j == nil {
+		return nil
+	}
+	if underQuota := len(j.placements[0].ledgers) > 1; underQuota { // held offers would count toward the Mesos quota
 		return nil
 	}
 	p.out.Hold = p.Hold

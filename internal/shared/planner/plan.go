@@ -3,6 +3,7 @@ package planner
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -185,13 +186,14 @@ func Make(s Snapshot) *Plan {
 	p.scan = scanState{} // each stage has its own searchBudget
 	p.planFirstExecutors(running)
 	p.scan = scanState{}
-	p.chargeTentative(1) // queued drivers must not count on that room
+	p.chargeTentative() // queued drivers must not count on that room
 	p.planQueue()
 	p.decideOffers()
 	out := p.out
 	for i, j := range p.claimants {
 		j.rank = i
-		out.Claims, out.Jobs[j.key()] = append(out.Claims, j.Claim), j.Claim
+		out.Claims = append(out.Claims, j.Claim)
+		out.Jobs[j.key()] = j.Claim
 		out.WantsAgents = out.WantsAgents || !j.Satisfied
 	}
 	out.TimeDependent = out.TimeDependent || len(out.Jobs) > 0
@@ -216,11 +218,13 @@ func newPlanning(s *Snapshot) *planning {
 		guarantees: guaranteesIn(s.View), executorless: make(map[string]*job), plannedDrivers: make(map[string]bool),
 		tentativeJobs: make(map[string]*job),
 	}
-	if p.hasCache = s.Cache != nil; !p.hasCache {
+	p.hasCache = s.Cache != nil
+	if !p.hasCache {
 		s.Cache = new(Cache)
 	}
 	p.out = &Plan{DriverDecisions: DriverDecisions{MinNeed: noDriver}, Jobs: make(map[string]*Claim), planning: p}
-	if p.isRound = s.Round != nil; !p.isRound {
+	p.isRound = s.Round != nil
+	if !p.isRound {
 		s.Round = new(Round)
 	}
 	p.readOffers()
@@ -246,4 +250,11 @@ func (p *planning) replanAt(ms int64) {
 	if p.replanMs == 0 || ms < p.replanMs {
 		p.replanMs = ms
 	}
+}
+
+// HasSameClaims reports whether two plans keep the same room for the same jobs.
+func (p *Plan) HasSameClaims(other *Plan) bool {
+	return slices.EqualFunc(p.Claims, other.Claims, func(a, b *Claim) bool {
+		return a.key() == b.key() && a.Stage == b.Stage && a.Usage == b.Usage && a.Satisfied == b.Satisfied && slices.Equal(a.Rooms, b.Rooms)
+	})
 }

@@ -15,7 +15,7 @@ import (
 //
 // For each launch, bestAgent tries the agents of the job's previous claim, then the first agent with enough available
 // room, and last the agents on which work would have to end. makeRoom (victims.go) chooses that work. The result is an
-// option, which the caller may turn into a claim or a launch.
+// option (option.go), which the caller may turn into a claim or a launch.
 //
 // A search tries its choices out on the plan's own ledgers, not on a copy. It relies on two invariants:
 //
@@ -67,56 +67,6 @@ type search struct {
 	avoidAgent string // the ID of an agent that must not be used
 }
 
-// option is the result of a search: where its launches go, and which work must end before they fit.
-type option struct {
-	placements []placement // in the order of the launches
-	reclaimed  []*holding
-}
-
-// placement is a launch together with the place in which it has room.
-type placement struct {
-	launch
-	agent   *ledger   // nil if launch.agentsUnknown, or if the launch has room only under limits
-	ledgers []*ledger // that of its agent, if any, and then those of its quotas
-}
-
-// placeOn returns the placement of a launch on a given agent. It does not check that there is room.
-func (p *planning) placeOn(agent string, l *launch) placement {
-	led := p.ledgerOf(agent)
-	if led == nil { // the agent is full of other frameworks' work, or has not been seen yet
-		led = &ledger{agent: &Agent{ID: agent}, pos: -1}
-	}
-	pl := placement{launch: *l, ledgers: p.quotasOf(l.Role)}
-	pl.setAgent(led)
-	return pl
-}
-
-// setAgent puts a placement that has only its quotas on an agent.
-func (pl *placement) setAgent(led *ledger) {
-	pl.agent = led
-	if len(pl.ledgers) == 0 && led.self[0] != nil {
-		pl.ledgers = led.self[:]
-	} else {
-		pl.ledgers = slices.Insert(pl.ledgers, 0, led)
-	}
-}
-
-// assign gives the room and the ports of a placement away in all its ledgers if sign is 1, and takes them back if sign
-// is -1.
-func (pl *placement) assign(sign int64) {
-	for _, led := range pl.ledgers {
-		led.assigned = led.assigned.Plus(pl.Times(sign))
-	}
-	if led := pl.agent; led != nil && sign > 0 {
-		led.ports = append(led.ports, pl.Ports...)
-	} else if led != nil {
-		for _, port := range pl.Ports {
-			i := slices.Index(led.ports, port)
-			led.ports = slices.Delete(led.ports, i, i+1)
-		}
-	}
-}
-
 // fits reports whether all ledgers have room for a placement that is already assigned.
 func (s *search) fits(pl *placement) bool {
 	return !slices.ContainsFunc(pl.ledgers, func(led *ledger) bool {
@@ -158,7 +108,7 @@ func (s *search) find(launches []launch) *option {
 	// agents. So reprieve each victim without which a new search still places both.
 	recheck := *s
 	recheck.level = reclaimTerminating
-	defer s.reindexAll(&option{reclaimed: slices.Clone(best.reclaimed)})
+	chosen := slices.Clone(best.reclaimed) // reprieve modifies the original
 	s.reclaim(best.reclaimed...)
 	s.reindexAll(best)
 	best.reclaimed = s.reprieve(best.reclaimed, func() bool {
@@ -169,6 +119,7 @@ func (s *search) find(launches []launch) *option {
 		return o != nil
 	})
 	s.unreclaim(best.reclaimed...)
+	s.reindexHoldings(chosen)
 	return best
 }
 
@@ -191,14 +142,17 @@ func (s *search) placeInEitherOrder(launches []launch) *option {
 // placeInOrder places each launch on its best agent, given the launches before it. It returns nil if one has no room.
 func (s *search) placeInOrder(launches []launch) *option {
 	o := new(option)
-	vacated := new(option)
-	// o is applied piece by piece as it grows. On return, that is undone, and then the indexes are repaired.
-	defer s.reindexAll(vacated)
-	defer s.apply(o, -1)
+	var indexedVictims []*holding // the victims whose room the indexes show as available
+	// o is applied piece by piece as it grows. On return, the ledgers are restored first, because the indexes are
+	// derived from them.
+	defer func() {
+		s.unapply(o)
+		s.reindexHoldings(indexedVictims)
+	}()
 	for _, l := range launches {
 		if s.level.preempts() && len(o.reclaimed) > 0 { // what the victims leave may be enough for this launch too
-			vacated.reclaimed = slices.Clone(o.reclaimed)
-			s.reindexAll(vacated)
+			indexedVictims = slices.Clone(o.reclaimed)
+			s.reindexHoldings(indexedVictims)
 		}
 		pl := placement{launch: l, ledgers: s.quotasOf(l.Role)}
 		// The ledgers are only the quotas so far. If one of them is too small, no agent can help.
@@ -206,10 +160,13 @@ func (s *search) placeInOrder(launches []launch) *option {
 			return nil
 		}
 		if !l.agentsUnknown {
-			if pl.agent, pl.Size = s.bestAgent(&pl.launch, len(o.placements) == 0); pl.agent == nil {
+			isFirst := len(o.placements) == 0
+			agent, size := s.bestAgent(&pl.launch, isFirst)
+			if agent == nil {
 				return nil
 			}
-			pl.setAgent(pl.agent)
+			pl.Size = size
+			pl.setAgent(agent)
 		}
 		for _, led := range pl.ledgers {
 			reclaimed, ok := s.makeRoom(led, l.OfferScope, pl.Size)
@@ -218,21 +175,12 @@ func (s *search) placeInOrder(launches []launch) *option {
 				return nil
 			}
 		}
-		pl.assign(1)
+		pl.assign()
 		o.placements = append(o.placements, pl)
 	}
 	// Work that was reclaimed for one ledger may have made earlier choices for another unnecessary.
 	o.reclaimed = s.reprieve(o.reclaimed, func() bool { return s.fitsAll(o.placements) })
 	return o
-}
-
-// apply reclaims the holdings of an option and assigns its placements if sign is 1, and undoes that if sign is -1. It
-// does not update the indexes; see reindexAll.
-func (p *planning) apply(o *option, sign int64) {
-	p.setReclaimed(o.reclaimed, sign)
-	for i := range o.placements {
-		o.placements[i].assign(sign)
-	}
 }
 
 // candidate is a feasible agent for a launch, with the cost of using it. The zero value means that there is none.
@@ -317,7 +265,7 @@ func lackedUser(d *fsm.Driver, agentID string) bool {
 		if a.StartedMs != 0 {
 			break
 		}
-		if a.AgentID == agentID && taskfault.LacksUser(a.Last, false) {
+		if a.AgentID == agentID && taskfault.LacksUser(a.Last, false /* started */) {
 			return true
 		}
 	}
@@ -329,7 +277,7 @@ func (s *search) previousAgent(l *launch) candidate {
 	for _, r := range s.job.prevRooms {
 		if led := s.ledgerOf(r.Agent); led != nil && r.Driver == l.driver && l.Constraints.Match(led.agent.Attributes) {
 			// After a preemption, moving on for lack of a port would cost one victim after another.
-			if c := s.evaluate(led, l, s.relaxed || len(s.job.foreign) > 0); c.agent != nil {
+			if c := s.evaluate(led, l, s.relaxed || s.job.hasPreempted()); c.agent != nil {
 				return c
 			}
 		}
@@ -338,18 +286,15 @@ func (s *search) previousAgent(l *launch) candidate {
 }
 
 // bestCandidate compares up to maxCandidates agents on which work would have to end, and returns the best. best is the
-// best one so far, if any. With preemption, compareVictims decides. Otherwise, the agent wins that already has the
-// largest part of the launch available.
+// best one so far, if any.
 func (s *search) bestCandidate(l *launch, among index.Set, best candidate, isFirst bool) candidate {
 	numCompared := 0
 	for led := range s.candidateAgents(l, among, isFirst, &best) {
 		c := s.evaluate(led, l, s.relaxed)
-		switch {
-		case c.agent == nil:
+		if c.agent == nil {
 			continue
-		case best.agent == nil,
-			s.level.preempts() && compareVictims(c.reclaimed, best.reclaimed) < 0,
-			!s.level.preempts() && s.availableIn(led, l.OfferScope).Coverage(c.size) > s.availableIn(best.agent, l.OfferScope).Coverage(best.size):
+		}
+		if s.isBetter(c, best, l.OfferScope) {
 			best = c
 		}
 		numCompared++
@@ -358,6 +303,18 @@ func (s *search) bestCandidate(l *launch, among index.Set, best candidate, isFir
 		}
 	}
 	return best
+}
+
+// isBetter reports whether c is a better candidate than best, which may be zero. With preemption, compareVictims
+// decides. Otherwise, the agent wins that already has the larger part of the launch available.
+func (s *search) isBetter(c, best candidate, scope OfferScope) bool {
+	if best.agent == nil {
+		return true
+	}
+	if s.level.preempts() {
+		return compareVictims(c.reclaimed, best.reclaimed) < 0
+	}
+	return s.availableIn(c.agent, scope).Coverage(c.size) > s.availableIn(best.agent, scope).Coverage(best.size)
 }
 
 // isFeasibleOn reports whether an agent meets the requirements of a need besides its size and its constraints: the plan

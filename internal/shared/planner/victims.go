@@ -77,7 +77,8 @@ func (s *search) makeRoom(led *ledger, scope OfferScope, size room.Size) (reclai
 		for h := range holdings {
 			if s.canReclaim(h, scope) {
 				s.reclaim(h)
-				if reclaimed = append(reclaimed, h); enough() {
+				reclaimed = append(reclaimed, h)
+				if enough() {
 					return true
 				}
 			}
@@ -123,7 +124,7 @@ func (s *search) victimsIn(led *ledger, scope OfferScope) iter.Seq[*holding] {
 			return nil
 		}
 		for _, h := range led.holdings {
-			if s.canReclaim(h, scope) && (best == nil || cmp.Or(best.borrower.held.Compare(h.borrower.held), newestFirst(h, best)) < 0) {
+			if s.canReclaim(h, scope) && (best == nil || isBetterVictim(h, best)) {
 				best = h
 			}
 		}
@@ -133,6 +134,12 @@ func (s *search) victimsIn(led *ledger, scope OfferScope) iter.Seq[*holding] {
 		for h := next(); h != nil && yield(h); h = next() {
 		}
 	}
+}
+
+// isBetterVictim reports whether a is to be preempted before b: its application holds more or, if both hold the same,
+// a is newer.
+func isBetterVictim(a, b *holding) bool {
+	return cmp.Or(b.borrower.held.Compare(a.borrower.held), newestFirst(a, b)) < 0
 }
 
 // newestFirst orders the holdings of executors by descending launch time.

@@ -47,7 +47,7 @@ type Wait struct {
 // String describes a wait without its figures.
 func (w Wait) String() string {
 	var reason string
-	and := ", and "
+	separator := ", and "
 	switch w.Cause {
 	case FirmGuarantee:
 		reason = "too little room is left for drivers and first executors outside the firm guarantees of " + w.firmQueues
@@ -61,10 +61,10 @@ func (w Wait) String() string {
 	case AccountLimit:
 		reason = w.Account.String() + " is near its limit"
 	default:
-		reason, and = "the free room is claimed", ": "
+		reason, separator = "the free room is claimed", ": "
 	}
 	if w.BlockedBy != nil {
-		reason += and + "it is the turn of " + w.BlockedBy.String()
+		reason += separator + "it is the turn of " + w.BlockedBy.String()
 	}
 	return reason
 }
@@ -90,16 +90,16 @@ func (p *planning) withoutLaterClaims(j *job) (restore func()) {
 	if first < 0 {
 		return func() {}
 	}
-	later, limits := make(map[*job]bool), make(map[*limit]limit)
+	later, savedLimits := make(map[*job]bool), make(map[*limit]limit)
 	for _, c := range all[first:] {
 		later[c] = true
-		p.apply(&c.option, -1)
+		p.unapply(&c.option)
 		p.reindexAll(&c.option)
 		for _, l := range c.limits {
-			limits[l] = *l
+			savedLimits[l] = *l
 		}
 	}
-	for l := range limits {
+	for l := range savedLimits {
 		l.claims = slices.DeleteFunc(slices.Clone(l.claims), func(c usageClaim) bool {
 			if later[c.job] {
 				l.claimed = subtractUsage(l.claimed, c.usage)
@@ -111,10 +111,10 @@ func (p *planning) withoutLaterClaims(j *job) (restore func()) {
 	return func() {
 		p.claimants = all
 		for _, c := range all[first:] {
-			p.apply(&c.option, 1)
+			p.apply(&c.option)
 			p.reindexAll(&c.option)
 		}
-		for l, old := range limits {
+		for l, old := range savedLimits {
 			l.claims, l.claimed = old.claims, old.claimed
 		}
 	}
@@ -131,7 +131,7 @@ func (p *planning) waitOf(j *job) Wait {
 		w.findBlocker(l.claims)
 		return w
 	}
-	if p.roomToLaunch(j, false) != nil {
+	if p.roomToLaunch(j, false /* onOffer */) != nil {
 		return Wait{}
 	}
 	for _, led := range p.quotas {

@@ -2,14 +2,8 @@ package query
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
-	"maps"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
@@ -40,70 +34,11 @@ type DriverQuery struct {
 	rawCause string // Cause before NormalizeCause, which would disguise a secret that has digits
 }
 
-// ParseDriverQuery parses the URL parameters state, queue, user, label, cause, name, q, since, until, limit, why and
-// stuck. If the result's Stuck is not nil, the caller must fill it in.
-func ParseDriverQuery(v url.Values) (DriverQuery, error) {
-	q := DriverQuery{
-		Queue: v.Get("queue"), Name: v.Get("name"), User: v.Get("user"), Cause: NormalizeCause(v.Get("cause")),
-		Text: strings.TrimSpace(v.Get("q")), Limit: 100,
-	}
-	q.rawCause = v.Get("cause")
-	for _, list := range v["label"] {
-		q.Labels = append(q.Labels, splitLabels(list)...)
-	}
-	for _, list := range v["state"] {
-		for s := range strings.SplitSeq(list, ",") {
-			state := fsm.DriverState(strings.ToUpper(strings.TrimSpace(s)))
-			if !slices.Contains(fsm.DriverStates, state) {
-				return q, fmt.Errorf("unknown state '%.200s': use %s", state, strings.Trim(fmt.Sprint(fsm.DriverStates), "[]"))
-			}
-			q.States = append(q.States, state)
-		}
-	}
-	for name, ms := range map[string]*int64{"since": &q.SinceMs, "until": &q.UntilMs} {
-		var err error
-		if *ms, err = parseTime(v.Get(name)); err != nil {
-			return q, fmt.Errorf("%s must be a time such as 2026-01-31T12:00:00Z, or milliseconds since 1970", name)
-		}
-	}
-	if text := v.Get("limit"); text != "" {
-		n, err := strconv.Atoi(text)
-		if err != nil || n < 1 || n > 1000 {
-			return q, errors.New("limit must be a number from 1 to 1000")
-		}
-		q.Limit = n
-	}
-	stuck := false
-	for name, to := range map[string]*bool{"why": &q.Explain, "stuck": &stuck} {
-		var err error
-		if text := v.Get(name); text != "" {
-			if *to, err = strconv.ParseBool(text); err != nil {
-				return q, errors.New(name + " must be true or false")
-			}
-		}
-	}
-	if stuck {
-		q.Stuck = new(StuckCriteria)
-	}
-	return q, nil
-}
-
 // HasFilters reports whether q has any filter set.
 func (q DriverQuery) HasFilters() bool {
-	return len(q.States)+len(q.Labels) > 0 || q.Stuck != nil || q.Queue+q.Name+q.User+q.Cause+q.Text != "" ||
+	return len(q.States) > 0 || len(q.Labels) > 0 || q.Stuck != nil ||
+		q.Queue != "" || q.Name != "" || q.User != "" || q.Cause != "" || q.Text != "" ||
 		q.SinceMs != 0 || q.UntilMs != 0
-}
-
-// parseTime parses RFC 3339 or Unix milliseconds. It returns 0 for an empty string.
-func parseTime(text string) (int64, error) {
-	if text == "" {
-		return 0, nil
-	}
-	if ms, err := strconv.ParseInt(text, 10, 64); err == nil {
-		return ms, nil
-	}
-	t, err := time.Parse(time.RFC3339Nano, text)
-	return t.UnixMilli(), err
 }
 
 // scanBudget is the maximum number of drivers that a scan examines for one page. If few drivers match the filters, the
@@ -212,7 +147,8 @@ func (q DriverQuery) pageFromIndexes(v *fsm.View, indexes []driverSeq) Page {
 		index(func(d *fsm.Driver) bool {
 			p.Scanned++
 			if (q.Before == 0 || d.Seq < q.Before) && d.Seq > q.After && q.Matches(v, d) {
-				if p.Drivers = append(p.Drivers, d); len(p.Drivers) >= 2*keep {
+				p.Drivers = append(p.Drivers, d)
+				if len(p.Drivers) >= 2*keep {
 					sortAndTrim()
 				}
 			}
@@ -238,7 +174,8 @@ func (q DriverQuery) withCursors(p Page, next uint64) Page {
 		}
 		return p
 	}
-	if p.Older = next; q.Before > 0 {
+	p.Older = next
+	if q.Before > 0 {
 		p.Newer = q.Before - 1
 		if len(p.Drivers) > 0 {
 			p.Newer = p.Drivers[0].Seq
@@ -292,23 +229,3 @@ func (q DriverQuery) matchesMainClass(d *fsm.Driver) bool {
 
 // containsText reports whether s contains q.Text, which must be in lower case, ignoring the case of s.
 func (q DriverQuery) containsText(s string) bool { return strings.Contains(strings.ToLower(s), q.Text) }
-
-// CacheBuster is the parameter that HTTP libraries add to get past caches. It has no meaning.
-const CacheBuster = "_"
-
-// ParseParameters parses the query string of a URL strictly. It returns an error where url.URL.Query and url.Values.Get
-// would silently drop a value, because a list without its filter shows more than was meant. Only state, label and
-// CacheBuster may have several different values.
-func ParseParameters(raw string) (url.Values, error) {
-	all, err := url.ParseQuery(raw)
-	if err != nil {
-		return nil, errors.New("cannot parse the query: separate parameters with &, and write % as %25 and ; as %3B")
-	}
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		values, list := all[name], name == "state" || name == "label" || name == CacheBuster
-		if !list && slices.ContainsFunc(values, func(v string) bool { return v != values[0] }) {
-			return nil, fmt.Errorf("the parameter '%.200s' has several values: send only one", name)
-		}
-	}
-	return all, nil
-}

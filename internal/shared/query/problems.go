@@ -7,7 +7,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/specwire"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
@@ -40,7 +39,7 @@ type StuckCriteria struct {
 	KillGrace  time.Duration     // the grace period of the drivers that set none
 }
 
-// FindProblemDrivers returns the drivers that are failing or stuck at the time criteria.Ms.
+// FindProblemDrivers returns the drivers that are failing or stuck at the time criteria.NowMs.
 func FindProblemDrivers(v *fsm.View, criteria StuckCriteria) ProblemDrivers {
 	var problems ProblemDrivers
 	scan := func(part driverSeq, each func(*fsm.Driver) bool) {
@@ -165,13 +164,15 @@ func visitUnpaused(v *fsm.View, visit func(*fsm.Driver) bool) {
 	more := true
 	v.Groups(func(first *fsm.Driver, _ int) bool {
 		if !isPaused(v, first) {
-			turns, more = append(turns, first), visit(first)
+			turns = append(turns, first)
+			more = visit(first)
 		}
 		return more
 	})
 	for ; more && len(turns) > 0; turns = turns[1:] {
 		if d := v.NextInGroup(turns[0]); d != nil {
-			turns, more = append(turns, d), visit(d)
+			turns = append(turns, d)
+			more = visit(d)
 		}
 	}
 }
@@ -188,42 +189,4 @@ func countUnpaused(v *fsm.View) int {
 		})
 	}
 	return n
-}
-
-// missingUserWindow is for how long MissingUser reports a failed launch.
-const missingUserWindow = 15 * time.Minute
-
-// MissingUser returns a warning about the latest launch of a driver or an executor that has recently failed because its
-// agent lacks the task's Unix user, or "" if there is none. It examines a bounded number of records.
-func MissingUser(v *fsm.View, now time.Time) (warning string) {
-	latestMs := now.Add(-missingUserWindow).UnixMilli() // only a failure after this time is of interest
-	observe := func(st *fsm.Status, host string, startedMs, endedMs int64) {
-		if endedMs > latestMs && taskfault.LacksUser(st, startedMs != 0) {
-			latestMs = endedMs
-			warning = "a launch failed at " + time.UnixMilli(endedMs).UTC().Format("15:04:05 UTC") + ", because " + taskfault.ExplainUser(st, host)
-		}
-	}
-	for _, part := range []driverSeq{v.Finished, v.Retrying, v.Active, v.Waiting} {
-		budget := problemScanBudget
-		part(func(d *fsm.Driver) bool {
-			for _, a := range d.Attempts {
-				observe(a.Last, a.AgentHost, a.StartedMs, a.EndedMs)
-			}
-			budget--
-			return budget > 0 && (!d.State.Terminal() || d.FinishedMs > latestMs)
-		})
-	}
-	budget := problemScanBudget
-	v.Apps(func(a *fsm.App) bool {
-		if len(a.Exclusions) == 0 || (a.Stopped && a.StoppedMs < latestMs) { // it has no recent failures
-			return true
-		}
-		v.Executors(a.ID, func(e *fsm.Executor) bool {
-			observe(e.Last, e.Host, e.StartedMs, e.EndedMs)
-			budget--
-			return budget > 0
-		})
-		return budget > 0
-	})
-	return Redact(warning)
 }

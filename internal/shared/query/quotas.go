@@ -42,14 +42,14 @@ func toAPIQuota(q *fsm.Quota) api.Quota {
 // The queues come before the users, and each are sorted by name. The cost depends on the number of groups of queued
 // drivers, but not on their size; see fsm.View.Groups.
 func Usage(v *fsm.View) []api.Usage {
-	queues, users := tallies{}, tallies{}
+	byQueue, byUser := tallies{}, tallies{}
 	tallyOf := func(a fsm.Account) *tally {
 		if a.User != "" {
-			return users.get(a.User)
+			return byUser.get(a.User)
 		}
-		return queues.get(a.Queue)
+		return byQueue.get(a.Queue)
 	}
-	queues.get(defaultQueue)
+	byQueue.get(defaultQueue)
 	v.Quotas(func(q *fsm.Quota) bool {
 		tallyOf(fsm.Account{Queue: q.Queue, User: q.User})
 		return true
@@ -60,18 +60,18 @@ func Usage(v *fsm.View) []api.Usage {
 	})
 	v.Groups(func(first *fsm.Driver, size int) bool {
 		sinceMs := first.WaitingSince()
-		queues.get(Queue(first)).addWaiting(size, sinceMs)
+		byQueue.get(Queue(first)).addWaiting(size, sinceMs)
 		if first.User != "" {
-			users.get(first.User).addWaiting(size, sinceMs)
+			byUser.get(first.User).addWaiting(size, sinceMs)
 		}
 		return true
 	})
-	all := make([]api.Usage, 0, len(queues)+len(users))
-	for _, name := range slices.Sorted(maps.Keys(queues)) {
-		all = append(all, queues[name].usage(v, fsm.Account{Queue: name}))
+	all := make([]api.Usage, 0, len(byQueue)+len(byUser))
+	for _, name := range slices.Sorted(maps.Keys(byQueue)) {
+		all = append(all, byQueue[name].usage(v, fsm.Account{Queue: name}))
 	}
-	for _, name := range slices.Sorted(maps.Keys(users)) {
-		all = append(all, users[name].usage(v, fsm.Account{User: name}))
+	for _, name := range slices.Sorted(maps.Keys(byUser)) {
+		all = append(all, byUser[name].usage(v, fsm.Account{User: name}))
 	}
 	return all
 }

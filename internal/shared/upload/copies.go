@@ -80,10 +80,12 @@ func assess(files []fsm.File, nodes inventories) *health {
 	h := &health{warnings: map[string][]string{}, missing: map[string]int{}}
 	sizes, used := map[string]int64{}, map[string]bool{}
 	for _, f := range files {
-		sizes[f.SHA256], used[f.SHA256] = f.Size, used[f.SHA256] || f.References > 0
+		sizes[f.SHA256] = f.Size
+		used[f.SHA256] = used[f.SHA256] || f.References > 0
 	}
 	for hash, size := range sizes {
-		h.files, h.bytes = h.files+1, h.bytes+size
+		h.files++
+		h.bytes += size
 		if !nodes.anyHas(hash) {
 			if used[hash] {
 				h.lost++
@@ -136,9 +138,9 @@ func (s *Store) countCopies(ctx context.Context) (files []fsm.File, nodes invent
 	if ctx.Err() != nil { // the members have not had the time to respond
 		return nil, nil
 	}
-	now := s.cfg.State.View()
+	latest := s.cfg.State.View()
 	files = slices.DeleteFunc(files, func(f fsm.File) bool { // the nodes may be deleting a file whose record is gone
-		_, recorded := now.AnyFile(f.SHA256)
+		_, recorded := latest.AnyFile(f.SHA256)
 		return !recorded
 	})
 	h := assess(files, nodes)

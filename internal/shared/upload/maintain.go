@@ -28,9 +28,9 @@ const (
 // record. While there are no files, it contacts no other node.
 func (s *Store) Run(ctx context.Context) {
 	var wg sync.WaitGroup
-	var replaced <-chan struct{} // used only by the goroutine of sweep
+	var lastRestarted <-chan struct{} // used only by the goroutine of sweep
 	for _, pass := range []func(context.Context) error{
-		s.repair, s.scrub, s.audit, func(ctx context.Context) error { return s.sweep(ctx, &replaced) },
+		s.repair, s.scrub, s.audit, func(ctx context.Context) error { return s.sweep(ctx, &lastRestarted) },
 	} {
 		wg.Go(func() {
 			for ctx.Err() == nil {
@@ -99,10 +99,10 @@ func (s *Store) scrub(ctx context.Context) error {
 // sweep deletes this node's files that have no record. It never decides that on the local state alone, which may be
 // lagging.
 //
-// *replaced is the fsm.Feed.Restarted channel that the previous sweep saw. A different channel means that the node has
+// *lastRestarted is the fsm.Feed.Restarted channel that the previous sweep saw. A different channel means that the node has
 // just started or that a snapshot has replaced the state, as in a restore. All files are then retained for
 // restoreRetention.
-func (s *Store) sweep(ctx context.Context, replaced *<-chan struct{}) error {
+func (s *Store) sweep(ctx context.Context, lastRestarted *<-chan struct{}) error {
 	began := s.cfg.Clock()
 	all, err := s.disk.list()
 	if err != nil {
@@ -119,8 +119,8 @@ func (s *Store) sweep(ctx context.Context, replaced *<-chan struct{}) error {
 		}
 		garbage = unrecorded(v)
 	}
-	if current := s.cfg.State.Feed().Restarted(); current != *replaced {
-		*replaced = current
+	if current := s.cfg.State.Feed().Restarted(); current != *lastRestarted {
+		*lastRestarted = current
 		s.disk.retain(restoreRetention, all...)
 	}
 	return s.disk.remove(garbage, began)

@@ -41,22 +41,22 @@ const (
 
 // request is the first message on a connection. SHA256 and Size identify the file, except for opList.
 type request struct {
-	Op     string        `json:"op"`
-	SHA256 string        `json:"sha256,omitempty"`
-	Size   int64         `json:"size,omitempty"`
-	Hold   time.Duration `json:"hold,omitempty"` // how long the file may have to wait for its record
+	Op     string        `json:"op"`               // one of the op constants
+	SHA256 string        `json:"sha256,omitempty"` // in hexadecimal
+	Size   int64         `json:"size,omitempty"`   // in bytes
+	Hold   time.Duration `json:"hold,omitempty"`   // how long the file may have to wait for its record
 }
 
 // reply is the response to a request. NoRoom and Mismatch accompany Error, so that the caller can restore ErrNoSpace
 // and ErrMismatch.
 type reply struct {
-	Error    string `json:"error,omitempty"`
-	NoRoom   bool   `json:"noRoom,omitempty"`
-	Mismatch bool   `json:"mismatch,omitempty"`
+	Error    string `json:"error,omitempty"`    // empty on success
+	NoRoom   bool   `json:"noRoom,omitempty"`   // the member lacks disk space
+	Mismatch bool   `json:"mismatch,omitempty"` // the contents do not have the request's hash
 
 	// For opList.
-	Files   []string `json:"files,omitempty"`   // sorted
-	Room    int64    `json:"room,omitempty"`    // see disk.freeSpace
+	Files   []string `json:"files,omitempty"`   // the hashes of the member's readable files, sorted
+	Room    int64    `json:"room,omitempty"`    // free disk space in bytes; see disk.freeSpace
 	Warning string   `json:"warning,omitempty"` // see Store.ownWarning
 }
 

@@ -57,7 +57,8 @@ func (s *Store) Check(ctx context.Context, user string, sizes map[string]int64) 
 	missing, total := []string{}, int64(0)
 	for _, hash := range hashes {
 		if f, found := v.File(hash, user); !found || f.Lost || !nodes.hasMajority(func(n *inventory) bool { return n.has(hash) }) {
-			missing, total = append(missing, hash), total+sizes[hash]
+			missing = append(missing, hash)
+			total += sizes[hash]
 		}
 	}
 	// A member that has not responded is presumed to have space.

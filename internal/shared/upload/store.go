@@ -20,7 +20,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/hold"
@@ -137,59 +136,6 @@ func (s *Store) openOnMember(ctx context.Context, m raftstore.Member, f fsm.File
 		io.Reader
 		io.Closer
 	}{newVerifier(p, f.SHA256, f.Size), p}, nil
-}
-
-// Prune deletes the records of a user's files, except those of schedules and unfinished drivers, and returns the
-// deleted ones. The nodes remove their copies in the background. key is the idempotency key, and may be empty.
-func (s *Store) Prune(ctx context.Context, user, key string) ([]fsm.File, error) {
-	v, err := s.linearizedView(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if s.cfg.Log.MinVersion() < fsm.NumberPruneFiles.Since() {
-		return s.pruneInBatches(ctx, v, user)
-	}
-	ctx, cancel := context.WithTimeout(ctx, logTimeout)
-	defer cancel()
-	stamp := propose.Stamp(s.cfg.Clock(), "prune files", key)
-	// The files are gone when a retry arrives, so have the state keep their list. A retry finds it in FirstAnswer.
-	stamp.Answer = &fsmpb.Answer{Id: stamp.RequestID[:]}
-	r, err := propose.WithRetry(ctx, s.cfg.Log, fsm.NumberPruneFiles, stamp, &fsmpb.PruneFiles{User: user})
-	if err != nil {
-		return nil, err
-	}
-	if r.FirstAnswer != nil {
-		r.Files = r.FirstAnswer.Files
-	}
-	if fsm.Code(r.Code) == fsm.CodeOK && len(r.Files) == 0 {
-		return nil, &fsm.RefusedError{
-			Code: fsm.CodeConflict, Message: "an earlier request with this key deleted files, but their list is no longer kept; use a new key",
-		}
-	}
-	var deleted []fsm.File
-	for _, f := range r.Files {
-		deleted = append(deleted, fsm.File{SHA256: f.Sha256, User: user, Size: f.Size})
-	}
-	return deleted, fsm.ResultError(r)
-}
-
-// pruneInBatches implements Prune for command sets without fsm.NumberPruneFiles, which do not recognize a retry. It
-// asks to prune all of the user's files in v, and reports those that are gone afterwards.
-func (s *Store) pruneInBatches(ctx context.Context, v *fsm.View, user string) (deleted []fsm.File, err error) {
-	userFiles := slices.DeleteFunc(slices.Collect(v.Files), func(f fsm.File) bool { return f.User != user })
-	for part := range slices.Chunk(userFiles, updatesPerEntry) {
-		update := new(fsmpb.UpdateFiles)
-		for _, f := range part {
-			update.Prune = append(update.Prune, &fsmpb.File{Sha256: f.SHA256, User: user})
-		}
-		if err := s.propose(ctx, fsm.NumberUpdateFiles, update); err != nil {
-			return nil, err
-		}
-	}
-	if v, err = s.linearizedView(ctx); err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(userFiles, func(f fsm.File) bool { _, kept := v.File(f.SHA256, user); return kept }), nil
 }
 
 // Servers returns the URLs from which agents can fetch uploaded files, in the order of the members. It leaves out

@@ -162,7 +162,7 @@ func (b *Board) Lead(ctx context.Context, w *framework.Writer, hosts bool) (end 
 			b.hosting = ctx
 		}
 		b.mu.Unlock()
-		b.replan(nil, true)
+		b.replan(nil, true /* remind */)
 	})
 	b.numParts++
 	if b.numParts == 1 {

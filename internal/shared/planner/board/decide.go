@@ -75,7 +75,7 @@ func (b *Board) BeginRound(ctx context.Context, r planner.Round) (plan *planner.
 	b.pace(ctx, "rounds")
 	b.awaitMaster(ctx)
 	b.pace(ctx, "rounds")
-	b.step(func() { plan = b.replan(&r, true) })
+	b.step(func() { plan = b.replan(&r, true /* remind */) })
 	return plan
 }
 
@@ -108,7 +108,8 @@ func (m *Member) BeginGrant(a *fsm.App, choose func(planner.Allowance) planner.G
 		if len(g.Launches) > 0 && b.plan != nil {
 			// The next step may reuse this plan, which was made without the grant.
 			b.plan.Charge(m.app.Role, g)
-			b.grants[m.id], b.pending = g, nil
+			b.grants[m.id] = g
+			b.pending = nil
 			m.grantRound = b.numRounds
 		}
 	})
@@ -124,7 +125,8 @@ func (m *Member) NarrowGrant(g planner.Grant) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if _, found := b.grants[m.id]; found {
-		b.grants[m.id], b.pending = g, nil
+		b.grants[m.id] = g
+		b.pending = nil
 	}
 }
 
@@ -274,7 +276,7 @@ func (b *Board) replanWithinBudget() {
 	if credit < 0 || !b.isPlanDue() {
 		return
 	}
-	b.replan(nil, false)
+	b.replan(nil, false /* remind */)
 	cost := planCostFactor * time.Since(began)
 	balance := credit - cost // as of began
 	b.budgetZeroAt = began.Add(-balance)
@@ -284,7 +286,8 @@ func (b *Board) replanWithinBudget() {
 // with mu held.
 func (b *Board) setUnclaimed(drivers []*fsm.Driver) {
 	ended := len(b.unclaimed) > 0
-	b.unclaimed, b.pending = drivers, nil
+	b.unclaimed = drivers
+	b.pending = nil
 	if ended { // some of the previous ones may not have been launched, which frees room under their limits
 		b.wakeAllWaiting()
 	}

@@ -98,7 +98,8 @@ func (m *Member) LaunchDelay() time.Duration {
 func (b *Board) pollMaster() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	m, withAgents := &b.master, b.plan != nil && b.plan.WantsAgents
+	m := &b.master
+	withAgents := b.plan != nil && b.plan.WantsAgents
 	ttl := rolesTTL
 	switch {
 	case withAgents && !b.isListed() && !m.listFailed:
@@ -124,7 +125,8 @@ func (b *Board) pollMaster() {
 	case age > 2*rolesTTL:
 		m.waitUntil = now.Add(masterWait)
 	}
-	done, before := make(chan struct{}), b.baseSnapshot(b.State.View())
+	done := make(chan struct{})
+	before := b.baseSnapshot(b.State.View())
 	m.requestedAt, m.inFlight = now, done
 	// isListed counts only a list that was requested no earlier than connectedSince.
 	if b.connectedSince.IsZero() {
@@ -139,7 +141,8 @@ func (b *Board) pollMaster() {
 // fetchMaster makes one request to the master, and records the response. before is a snapshot from before the request,
 // and request is the value of masterPoll.inFlight that identifies it. It must be called without mu.
 func (b *Board) fetchMaster(ctx context.Context, before *planner.Snapshot, withAgents bool, request chan struct{}) {
-	client, resp := b.Master(), planner.MasterResponse{Before: before}
+	client := b.Master()
+	resp := planner.MasterResponse{Before: before}
 	var err, agentsErr error
 	if resp.Roles, err = client.Roles(ctx); errors.Is(err, operator.ErrNotFound) {
 		err = nil
@@ -169,7 +172,8 @@ func (b *Board) fetchMaster(ctx context.Context, before *planner.Snapshot, withA
 			member.wake()
 		}
 	}
-	m.inFlight, m.listFailed = nil, withAgents && len(resp.Agents) == 0
+	m.inFlight = nil
+	m.listFailed = withAgents && len(resp.Agents) == 0
 	forSize, forLatency := pausePerAgent*time.Duration(len(resp.Agents)), pauseFactor*now.Sub(m.requestedAt)
 	m.minPause = min(max(forSize, forLatency), maxPause)
 	if err == nil || m.latest == nil {

@@ -10,7 +10,8 @@ import (
 )
 
 // This file has the board's background loop, which keeps the plan current between rounds and grants, and commits the
-// claims and preemptions of guarantees. It also builds the snapshot from which every plan is made.
+// claims and preemptions of guarantees. It also builds the snapshot from which every plan is made, and makes the
+// separate plans that explain why drivers wait.
 
 const (
 	// planInterval is how often the background loop checks whether a plan is due, unless plans are slow.
@@ -43,7 +44,7 @@ func (b *Board) run(ctx context.Context) {
 		began := time.Now()
 		if b.isPlanDue() {
 			b.pollMaster()
-			b.step(func() { b.replan(nil, true) })
+			b.step(func() { b.replan(nil, true /* remind */) })
 		}
 		took := time.Since(began)
 		b.commit(ctx)

@@ -85,12 +85,16 @@ func FromConf(conf sparkconf.Conf) (files Files) {
 				continue
 			}
 			r, err := uploadref.Parse(entry)
+			if err != nil {
+				continue
+			}
 			if key == sparkconf.Files.Name {
 				r.Name = r.NameOrAlias()
 			}
-			if err == nil && !seen[r.Name] {
+			if !seen[r.Name] {
 				seen[r.Name] = true
-				files = append(files, File{r.Name, r.SHA256, key == sparkconf.Files.Name || key == sparkconf.URIs.Name})
+				isResource := key == sparkconf.Files.Name || key == sparkconf.URIs.Name
+				files = append(files, File{Name: r.Name, SHA256: r.SHA256, Resource: isResource})
 			}
 		}
 	}

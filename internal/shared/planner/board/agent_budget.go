@@ -1,0 +1,28 @@
+package board
+
+// Each application remembers agents, at about 200 bytes each, to explain why it lacks executors. A thousand
+// of them may lack some at once.
+const (
+	// AgentsPerMember is how many agents every member may remember.
+	AgentsPerMember = 256
+	// maxSharedAgents bounds what all members together remember beyond AgentsPerMember each.
+	maxSharedAgents = 100_000
+)
+
+// TryTrackAgents records that the member remembers this many agents in total, or returns false if that would exceed
+// maxSharedAgents. It always succeeds for fewer agents than before.
+func (m *Member) TryTrackAgents(agents int) bool {
+	if m == nil {
+		return true
+	}
+	b := m.board
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	more := max(agents-AgentsPerMember, 0) - m.sharedAgents
+	if b.sharedAgentsUsed+more > maxSharedAgents {
+		return false
+	}
+	b.sharedAgentsUsed += more
+	m.sharedAgents += more
+	return true
+}
