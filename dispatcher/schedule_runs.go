@@ -1,20 +1,13 @@
 package dispatcher
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/tidwall/btree"
-
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/schedulequery"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 )
 
@@ -207,111 +200,4 @@ func (u *unreconciledRuns) has(task string, now time.Time) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.tasks[task] && (u.until.IsZero() || now.Before(u.until))
-}
-
-// settleRestoredRuns ends the runs from a restored backup that Mesos turns out not to have. It waits until Mesos has
-// reported all tasks, so that the runs that are still there have been adopted. If the state is not from a backup and
-// nothing is unsettled, it returns, because a restore begins a new leadership.
-func (l *Leader) settleRestoredRuns(ctx context.Context, w *framework.Writer) {
-	feed, backoff := l.svc.state.Feed(), retry.Backoff{Min: runRetryDelay, Max: time.Second}
-	for ctx.Err() == nil {
-		seen, v := feed.Next(), l.svc.state.View()
-		unsettled := slices.DeleteFunc(allSchedules(v), func(s *fsm.Schedule) bool { return !isUnsettled(v, s) })
-		if len(unsettled) == 0 {
-			if !v.Framework().Restored {
-				return
-			}
-			backoff.Reset()
-			awaitChange(ctx, feed, seen, time.Hour, func(c *fsm.Change) bool { return awaitsAdoption(c.Driver) })
-			continue
-		}
-		if !backoff.Wait(ctx) || l.unreconciledSeq.Load() != 0 {
-			continue
-		}
-		for _, s := range unsettled {
-			if err := l.settleSchedule(ctx, w, s); err != nil {
-				break // the next round tries again
-			}
-		}
-	}
-}
-
-// settleSchedule ends the runs of a schedule that still await adoption. If some member is too old to do that in one
-// entry, it kills each of them instead.
-func (l *Leader) settleSchedule(ctx context.Context, w *framework.Writer, s *fsm.Schedule) error {
-	if l.svc.commandSet() >= commandset.OutcomesSince {
-		step := &fsmpb.AdvanceSchedule{Name: s.Name, ReconciledMs: l.svc.scheduleTime().UnixMilli()}
-		_, err := w.Write(ctx, fsm.NumberAdvanceSchedule, step)
-		return err
-	}
-	for _, id := range s.Runs {
-		if d, _ := l.svc.state.Driver(id); !awaitsAdoption(d) {
-			continue
-		}
-		if _, err := w.Write(ctx, fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: id, Reason: scheduleoutcome.UncertainReason}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// isUnsettled reports whether a schedule still needs settleSchedule after a restore: it was paused in the backup and
-// the times since then are still uncertain, or one of its runs awaits adoption.
-func isUnsettled(v *fsm.View, s *fsm.Schedule) bool {
-	uncertainPause := s.Restored && s.Paused && scheduleoutcome.Decode(s.Outcomes).Pause.Outcome == scheduleoutcome.Uncertain
-	return uncertainPause || slices.ContainsFunc(schedulequery.Runs(v, s), awaitsAdoption)
-}
-
-// awaitsAdoption reports whether d is a restored run that is held until Mesos says whether it has a task.
-func awaitsAdoption(d *fsm.Driver) bool { return d != nil && d.Run.Uncertain && d.Held() }
-
-// scheduleQueue is a priority queue of schedules, ordered by the time at which the leader must look at them next. It
-// has each schedule at most once. Only the goroutine of runSchedules uses it.
-type scheduleQueue struct {
-	// byTime is a btree.BTreeG. If that generic type were named here, every importer would compile it again.
-	byTime interface {
-		Set(queuedSchedule) (queuedSchedule, bool)
-		Delete(queuedSchedule) (queuedSchedule, bool)
-		Min() (queuedSchedule, bool)
-	}
-	byName map[string]int64 // the atMs of each schedule in byTime
-}
-
-// queuedSchedule is an entry of a scheduleQueue.
-type queuedSchedule struct {
-	atMs int64 // Unix milliseconds; 0: at once
-	name string
-}
-
-func newScheduleQueue() *scheduleQueue {
-	before := func(a, b queuedSchedule) bool {
-		return cmp.Or(cmp.Compare(a.atMs, b.atMs), cmp.Compare(a.name, b.name)) < 0
-	}
-	return &scheduleQueue{btree.NewBTreeGOptions(before, btree.Options{NoLocks: true}), make(map[string]int64)}
-}
-
-// put adds a schedule, or moves it to another time.
-func (q *scheduleQueue) put(name string, atMs int64) {
-	q.remove(name)
-	q.byName[name] = atMs
-	q.byTime.Set(queuedSchedule{atMs, name})
-}
-
-// putAll puts every schedule of v at the time of its next step.
-func (q *scheduleQueue) putAll(v *fsm.View) {
-	v.Schedules(func(s *fsm.Schedule) bool {
-		q.put(s.Name, nextCheckMs(s))
-		return true
-	})
-}
-
-func (q *scheduleQueue) remove(name string) {
-	q.byTime.Delete(queuedSchedule{q.byName[name], name})
-	delete(q.byName, name)
-}
-
-// first returns the schedule with the earliest time, without removing it.
-func (q *scheduleQueue) first() (name string, atMs int64, found bool) {
-	first, found := q.byTime.Min()
-	return first.name, first.atMs, found
 }

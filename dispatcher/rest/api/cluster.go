@@ -1,13 +1,8 @@
 package api
 
-import (
-	"fmt"
-	"strings"
-	"time"
-)
+import "time"
 
-// This file has the messages about the cluster itself: its status, the operators' changes to it, its journal, and the
-// stream of events.
+// This file has the messages about the cluster itself: its status, and the operators' changes to it.
 
 // Cluster is the status of the cluster as seen by the responding node. It is the response to GET /v1/cluster, and to a
 // ClusterChange.
@@ -139,84 +134,4 @@ type NodeChecksum struct {
 	Skipped  string `json:"skipped,omitempty"`  // why it was not compared
 	// Differs means that a majority has another state, or that there are several states and none has a majority.
 	Differs bool `json:"differs"`
-}
-
-// Journal is the response to GET /v1/cluster/events. It lists the cluster's recent events, latest first.
-type Journal struct {
-	Events []ClusterEvent `json:"events"`
-}
-
-// ClusterEvent is an entry of the journal. Events of the same kind in quick succession share one
-// entry, except for administrative changes.
-type ClusterEvent struct {
-	At      time.Time  `json:"at"`
-	Event   string     `json:"event"`             // such as "leader elected"
-	Node    string     `json:"node,omitempty"`    // the node concerned
-	Subject string     `json:"subject,omitempty"` // the latest driver, application or token concerned
-	User    string     `json:"user,omitempty"`    // who did it, if known
-	Message string     `json:"message,omitempty"`
-	Count   int        `json:"count"`            // how many events share this entry
-	Since   *time.Time `json:"since,omitempty"`  // the time of the first of them, if there are several
-	Change  string     `json:"change,omitempty"` // the new values, such as "running 3 (was 2)"
-}
-
-// String returns the event as a human-readable line, without its time and its Change.
-func (e *ClusterEvent) String() string { return e.line("") }
-
-// Detailed is like String, but includes Change.
-func (e *ClusterEvent) Detailed() string { return e.line(e.Change) }
-
-// line returns the event as a line, with change among its details unless that is empty.
-func (e *ClusterEvent) line(change string) string {
-	text := e.Event
-	if e.User != "" {
-		text += " by " + e.User
-	}
-	var about []string
-	for _, s := range []string{e.Node, e.Subject, e.Message, change} {
-		if s != "" {
-			about = append(about, s)
-		}
-	}
-	if len(about) > 0 {
-		text += ": " + strings.Join(about, ", ")
-	}
-	if e.Count > 1 {
-		text += fmt.Sprintf(" (latest of %d", e.Count)
-		if e.Since != nil && e.At.Sub(*e.Since) >= time.Second {
-			text += " within " + e.At.Sub(*e.Since).Round(time.Second).String()
-		}
-		text += ")"
-	}
-	return text
-}
-
-// The values of Event.Type.
-const (
-	EventDriver    = "driver"
-	EventFramework = "framework"
-	EventPolicy    = "policy"
-	EventNode      = "node"
-	EventApp       = "app"      // an application in client mode
-	EventExecutor  = "executor" // one of its executors
-	EventCluster   = "cluster"  // any other event of the Journal
-	EventSchedule  = "schedule" // a schedule was changed or became due
-	// EventReset means that changes were missed: read the lists again. The stream
-	// continues after the change in this event.
-	EventReset = "reset"
-)
-
-// Event is a change of the replicated state, as sent by GET /v1/events.
-type Event struct {
-	Type   string    `json:"type"`
-	Change uint64    `json:"change"`          // the number of the change, which is the same on every node
-	Index  uint64    `json:"index,omitempty"` // the log index of the change
-	At     time.Time `json:"at,omitzero"`
-	ID     string    `json:"id,omitempty"` // ID of the driver, the node or the framework
-	Event  string    `json:"event,omitempty"`
-	From   string    `json:"from,omitempty"` // the state before the change
-	To     string    `json:"to,omitempty"`   // the state after the change
-	TaskID string    `json:"taskId,omitempty"`
-	Reason string    `json:"reason,omitempty"`
-	Driver *Summary  `json:"driver,omitempty"` // after the change
 }

@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -232,35 +231,4 @@ func Encode(name string, event any) []byte {
 		data = []byte(`{}`)
 	}
 	return slices.Concat([]byte("event: "), []byte(name), []byte("\ndata: "), data, []byte("\n\n"))
-}
-
-// sharedChanges is how many changes a Shared remembers. It matches the length of fsm.Feed.
-const sharedChanges = 4096
-
-// EncodeCache caches the encodings of the latest changes, so that each is encoded once for all readers. The zero value is
-// ready for concurrent use.
-type EncodeCache[T any] struct {
-	mu     sync.Mutex                      // guards latest, but is not held while a change is encoded
-	latest [sharedChanges]*sharedChange[T] // a ring, indexed by the change's number
-}
-
-// sharedChange is one entry of a Shared. The first reader computes value, and concurrent readers wait for it.
-type sharedChange[T any] struct {
-	change fsm.Change // all of it is compared, because numbers can repeat after a restore
-	once   sync.Once
-	value  T
-}
-
-// Get returns the result of encode for c, and calls encode only if that result is not cached. Other readers share the
-// result, so the caller must not modify it.
-func (s *EncodeCache[T]) Get(c *fsm.Change, encode func(*fsm.Change) T) T {
-	s.mu.Lock()
-	slot := &s.latest[c.Number%sharedChanges]
-	if *slot == nil || (*slot).change != *c {
-		*slot = &sharedChange[T]{change: *c}
-	}
-	entry := *slot
-	s.mu.Unlock()
-	entry.once.Do(func() { entry.value = encode(c) })
-	return entry.value
 }

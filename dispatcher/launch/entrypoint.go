@@ -1,0 +1,55 @@
+package launch
+
+import (
+	"path"
+	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
+)
+
+// This file chooses the class that spark-submit starts: the job's main class, or the plug-in's wrapper around it.
+
+// runAndExit is the plug-in's class that calls a job's main method, and then ends the JVM.
+const runAndExit = "io.github.hadispatcher.spark.RunAndExit"
+
+// entryPoint returns the class that spark-submit starts, if any, and the shell words that precede the job's arguments.
+// Usually that is the job's main class. If the JVM is to exit when main returns, it is runAndExit, with the main class
+// as its first argument, or with the jar if the submission names no class.
+func (b *builder) entryPoint(f sparkForm) (class string, args []string) {
+	switch {
+	case !b.exitsWithMain() || !b.hasOwnPlugin() || b.hasSparksMain():
+		return b.desc.MainClass, nil
+	case b.desc.MainClass == "":
+		return runAndExit, []string{b.primaryResource(f)}
+	}
+	return runAndExit, []string{mesosutil.ShellWord(b.desc.MainClass)}
+}
+
+// exitsWithMain reports whether the submission, or else the driver defaults, ask for the JVM to exit when main returns.
+func (b *builder) exitsWithMain() bool {
+	value, set := b.submitted.Lookup(sparkconf.ExitOnMainExit.Name)
+	if !set {
+		value = b.conf.DriverDefaults[sparkconf.ExitOnMainExit.Name]
+	}
+	return strings.EqualFold(strings.TrimSpace(value), "true")
+}
+
+// hasOwnPlugin reports whether the driver is sure to download the plug-in of this release, which is so if all nodes
+// serve the same one. An older plug-in lacks runAndExit, and so does the one that a command contains.
+func (b *builder) hasOwnPlugin() bool {
+	if !b.conf.UsesPlugin(b.desc) || b.conf.PluginURI != "" {
+		return false
+	}
+	return len(b.placement.PluginHashes) == 1 && (b.bootstraps() || !b.writesPlugin())
+}
+
+// hasSparksMain reports whether spark-submit must choose or see the main class itself: the job is a script, or one of
+// the tools that spark-submit recognizes by their class.
+func (b *builder) hasSparksMain() bool {
+	switch path.Ext(mesosutil.URIFileName(b.desc.AppResource)) {
+	case ".py", ".R", ".r":
+		return true
+	}
+	return strings.HasPrefix(b.desc.MainClass, "org.apache.spark.sql.") || strings.HasPrefix(b.desc.MainClass, "org.apache.spark.repl.")
+}
