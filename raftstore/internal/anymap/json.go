@@ -1,12 +1,9 @@
 package anymap
 
 import (
-	"encoding"
 	"encoding/json"
 	"fmt"
 	"reflect"
-	"slices"
-	"sync"
 )
 
 // The JSON of an ordered map is an array of its entries, in the order of their keys. The zero map is null. Marshal and
@@ -76,121 +73,4 @@ func Unmarshal(data []byte, m reflect.Value) error {
 	}
 	m.Set(decoded)
 	return nil
-}
-
-// containsItself reports whether the ordered map m can be reached from its own values, so that its JSON would never
-// end. encoding/json cannot see a cycle that passes through a MarshalJSON method, and would overflow the stack.
-func containsItself(m reflect.Value) bool {
-	if !routeOf(Elem(m.Type())).reachesOrdered {
-		return false
-	}
-	s := cycleSearch{target: referenceTo(m), visited: map[reference]bool{}}
-	return s.findsInside(m)
-}
-
-// cycleSearch looks for the ordered map target among the values that encoding/json would visit.
-type cycleSearch struct {
-	target  reference
-	visited map[reference]bool
-}
-
-// reference identifies what a pointer, map or slice refers to.
-type reference struct {
-	typ     reflect.Type
-	address uintptr
-	length  int
-}
-
-func referenceTo(v reflect.Value) reference {
-	r := reference{typ: v.Type(), address: Pointer(v)}
-	if v.Kind() == reflect.Slice {
-		r.length = v.Len()
-	}
-	return r
-}
-
-// finds reports whether v is the target, or leads to it.
-func (s cycleSearch) finds(v reflect.Value) bool {
-	if !v.IsValid() || !routeOf(v.Type()).reachesOrdered {
-		return false
-	}
-	if kind := KindOf(v); kind == reflect.Pointer || kind == reflect.Map || kind == reflect.Slice {
-		r := referenceTo(v)
-		if r == s.target || s.visited[r] {
-			return r == s.target
-		}
-		s.visited[r] = true
-	}
-	return s.findsInside(v)
-}
-
-// findsInside reports whether a part of v leads to the target.
-func (s cycleSearch) findsInside(v reflect.Value) bool {
-	switch KindOf(v) {
-	case reflect.Pointer, reflect.Interface:
-		return s.finds(v.Elem())
-	case reflect.Struct:
-		return slices.ContainsFunc(routeOf(v.Type()).fields, func(i int) bool { return s.finds(v.Field(i)) })
-	}
-	for _, part := range All(v) {
-		if s.finds(part) {
-			return true
-		}
-	}
-	return false
-}
-
-// route says whether encoding/json can get from a type to an ordered map. It lets a cycleSearch skip most values.
-type route struct {
-	reachesOrdered bool
-	fields         []int // the indexes of a struct's fields that the search follows; see encodedFields
-}
-
-var routes sync.Map // reflect.Type → route
-
-// routeOf returns the cached route for t.
-func routeOf(t reflect.Type) route {
-	if r, ok := routes.Load(t); ok {
-		return r.(route)
-	}
-	r := route{leadsToOrdered(t, map[reflect.Type]bool{}), encodedFields(t)}
-	routes.Store(t, r)
-	return r
-}
-
-// leadsToOrdered reports whether encoding/json may meet an ordered map within a value of type t. An interface may hold
-// one.
-func leadsToOrdered(t reflect.Type, seen map[reflect.Type]bool) bool {
-	if IsOrdered(t) || t.Kind() == reflect.Interface {
-		return true
-	}
-	if seen[t] {
-		return false
-	}
-	seen[t] = true
-	switch t.Kind() {
-	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return !encodesItself(t) && leadsToOrdered(t.Elem(), seen)
-	}
-	return slices.ContainsFunc(encodedFields(t), func(i int) bool { return leadsToOrdered(t.Field(i).Type, seen) })
-}
-
-// encodedFields returns the indexes of the fields of a struct that JSON writes. If the struct has a marshal method,
-// only an embedded ordered map is known to be written.
-func encodedFields(t reflect.Type) (indexes []int) {
-	if t.Kind() != reflect.Struct {
-		return nil
-	}
-	for f := range t.Fields() {
-		stored := f.Tag.Get("json") != "-" && (f.IsExported() || f.Anonymous)
-		if stored && (!encodesItself(t) || (f.Anonymous && IsOrdered(f.Type))) {
-			indexes = append(indexes, f.Index[0])
-		}
-	}
-	return indexes
-}
-
-func encodesItself(t reflect.Type) bool {
-	p := reflect.PointerTo(t)
-	return p.Implements(reflect.TypeFor[json.Marshaler]()) || p.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 }

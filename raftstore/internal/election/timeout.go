@@ -27,6 +27,8 @@ const (
 	maxSync = 2 * time.Second
 	// maxDoublings limits how far failed elections raise the timeout.
 	maxDoublings = 3
+	// toleratedTerms is how many terms may begin without a leader before the elections count as failing.
+	toleratedTerms = 2
 	// latencyLifetime is how long a member's latency counts after its last response.
 	latencyLifetime = 10 * time.Second
 	// slowElection is how long an election may last before Problem reports it, even though it has not failed.
@@ -66,7 +68,8 @@ func (c *Coordinator) ObserveLatency(id string, r wire.Reply, took time.Duration
 // they count as no slower than slowSync or this node's own. The caller holds mu.
 func (c *Coordinator) slowest() latency {
 	maps.DeleteFunc(c.latencies, func(_ string, s latency) bool { return time.Since(s.observedAt) > latencyLifetime })
-	worst, fast := latency{sync: c.cfg.SyncTime()}, 1
+	worst := latency{sync: c.cfg.SyncTime()}
+	fast := 1 // the voters whose syncs are within syncCap, starting with this node
 	syncCap := max(worst.sync, slowSync)
 	for _, voter := range c.node.Voters() {
 		s, known := c.latencies[string(voter.ID)]
@@ -124,7 +127,7 @@ func (c *Coordinator) recordNewTerm() {
 	c.failures.terms++
 	c.adaptTimeout()
 	switch {
-	case c.failures.terms > 2:
+	case c.failures.terms > toleratedTerms:
 		c.node.Logger.Warn("raftstore: elections keep failing", "failed", c.failures.terms-1, "sync_times", c.syncTimes())
 	case c.cfg.SyncTime() > 2*slowSync:
 		c.node.Logger.Warn("raftstore: this disk is too slow for reliable elections", "sync_times", c.syncTimes())
@@ -136,7 +139,7 @@ func (c *Coordinator) Problem() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f := c.failures
-	if f.terms == 0 || (f.terms <= 2 && time.Since(f.since) < slowElection) {
+	if f.terms == 0 || (f.terms <= toleratedTerms && time.Since(f.since) < slowElection) {
 		return ""
 	}
 	return fmt.Sprintf("elections have found no leader since %s; a sync takes %s; if that is over %v, the disk is too slow, "+

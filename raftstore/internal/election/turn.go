@@ -91,7 +91,8 @@ func (c *Coordinator) localState() localState {
 	s := localState{log: c.node.Position(), majority: c.node.Quorum(), peerWriteTimeout: c.peerWriteTimeout(), defers: c.cfg.ShouldDefer()}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s.ledTerm, s.overdue = c.ledTerm, time.Since(c.waitingSince) > DeferralHeartbeats*c.cfg.HeartbeatTimeout+s.peerWriteTimeout
+	s.ledTerm = c.ledTerm
+	s.overdue = time.Since(c.waitingSince) > DeferralHeartbeats*c.cfg.HeartbeatTimeout+s.peerWriteTimeout
 	return s
 }
 

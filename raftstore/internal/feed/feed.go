@@ -104,11 +104,14 @@ func (f *Feed) Publish(e Entry) {
 	defer f.mu.Unlock()
 	e.Index += f.offset
 	f.head, f.publishedIndex = e.Index, e.Index
-	f.entries, f.commands, f.bytes = append(f.entries, e), f.commands+len(e.Commands), f.bytes+e.size()
+	f.entries = append(f.entries, e)
+	f.commands += len(e.Commands)
+	f.bytes += e.size()
 	for len(f.entries) > 1 && (f.commands > MaxCommands || f.bytes > MaxBytes) {
 		oldest := f.entries[0]
 		f.entries[0] = Entry{}
-		f.entries, f.floor = f.entries[1:], oldest.Index
+		f.entries = f.entries[1:]
+		f.floor = oldest.Index
 		f.commands -= len(oldest.Commands)
 		f.bytes -= oldest.size()
 	}
@@ -150,7 +153,8 @@ func (f *Feed) ResetTo(index uint64) {
 func (f *Feed) SetHead(index, offset uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.head = index + offset; offset != f.offset {
+	f.head = index + offset
+	if offset != f.offset {
 		f.offset = offset
 		f.resetLocked(f.head)
 	}
@@ -160,7 +164,8 @@ func (f *Feed) SetHead(index, offset uint64) {
 // history, because a recovered node can go back.
 func (f *Feed) resetLocked(index uint64) {
 	f.floor, f.head = index, index
-	f.entries, f.publishedIndex = nil, index
+	f.publishedIndex = index
+	f.entries = nil
 	f.commands, f.bytes = 0, 0
 	for _, watchers := range f.waiting {
 		for w := range watchers {
@@ -205,7 +210,8 @@ func (f *Feed) watch(after uint64, topics []string) *watcher {
 		close(w.next)
 		return w
 	}
-	for _, e := range f.entries[sort.Search(len(f.entries), func(i int) bool { return f.entries[i].Index > after }):] {
+	firstUnseen := sort.Search(len(f.entries), func(i int) bool { return f.entries[i].Index > after })
+	for _, e := range f.entries[firstUnseen:] {
 		if slices.ContainsFunc(e.Commands, func(c Command) bool { return c.MatchesTopics(topics) }) {
 			w.next <- e
 			return w
@@ -232,7 +238,8 @@ func (f *Feed) watch(after uint64, topics []string) *watcher {
 // removeLocked unregisters w, if it is registered.
 func (f *Feed) removeLocked(w *watcher) {
 	for _, s := range w.subjects {
-		if delete(f.waiting[s], w); len(f.waiting[s]) == 0 {
+		delete(f.waiting[s], w)
+		if len(f.waiting[s]) == 0 {
 			delete(f.waiting, s)
 		}
 	}

@@ -33,7 +33,7 @@ func SumUpTo(v any, limit int) (sum uint64, ok bool) { return Scope{}.SumUpTo(v,
 func (s Scope) SumUpTo(v any, limit int) (sum uint64, ok bool) {
 	w := hasher{scope: s, budget: limit}
 	sum = w.value(reflect.ValueOf(v))
-	return sum, w.budget >= 0
+	return sum, !w.gaveUp()
 }
 
 // Combine returns the checksum of an ordered pair.
@@ -62,16 +62,20 @@ const (
 type hasher struct {
 	scope Scope
 	// budget is how many more values may be visited. Once it is negative, the hasher has given up.
-	budget, depth int
+	budget int
+	depth  int // the nesting of the current value
 }
+
+func (w *hasher) giveUp()      { w.budget = -1 }
+func (w *hasher) gaveUp() bool { return w.budget < 0 }
 
 // value returns the checksum of v, according to the class of its type.
 func (w *hasher) value(v reflect.Value) (sum uint64) {
 	w.budget--
 	if w.depth > maxDepth {
-		w.budget = -1
+		w.giveUp()
 	}
-	if w.budget < 0 || !v.IsValid() {
+	if w.gaveUp() || !v.IsValid() {
 		return 0
 	}
 	w.depth++
@@ -96,7 +100,7 @@ func (w *hasher) value(v reflect.Value) (sum uint64) {
 		}
 	}
 	w.depth--
-	if w.budget < 0 {
+	if w.gaveUp() {
 		return 0
 	}
 	return sum
@@ -134,7 +138,7 @@ func (w *hasher) plain(v reflect.Value, info *typeInfo) (sum uint64) {
 
 func (w *hasher) text(s string) uint64 {
 	w.budget -= len(s) / bytesPerValue
-	if s == "" || w.budget < 0 {
+	if s == "" || w.gaveUp() {
 		return 0
 	}
 	return xxhash.Sum64String(s)
@@ -150,9 +154,9 @@ func (w *hasher) marshaled(v reflect.Value) uint64 {
 // withinBudget reports whether n more values can be visited. If not, the hasher gives up at once.
 func (w *hasher) withinBudget(n int) bool {
 	if n > w.budget {
-		w.budget = -1
+		w.giveUp()
 	}
-	return w.budget >= 0
+	return !w.gaveUp()
 }
 
 // entries returns the checksum of either kind of map.
@@ -162,7 +166,7 @@ func (w *hasher) entries(v reflect.Value) (sum uint64) {
 	}
 	anymap.Scan(v, func(key, value reflect.Value) bool {
 		sum += Combine(w.value(key), w.value(value))
-		return w.budget >= 0
+		return !w.gaveUp()
 	})
 	return sum
 }

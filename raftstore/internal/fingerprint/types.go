@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"encoding"
 	"encoding/json"
-	"iter"
-	"maps"
 	"math/big"
 	"reflect"
 	"slices"
@@ -18,8 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
-// This file decides by reflection how the values of each type are compared, and which fields of a struct count. It also
-// lets other packages walk through the same stored types.
+// This file decides by reflection how the values of each type are compared, and which fields of a struct count.
 
 // class says how the values of a type are compared.
 type class int
@@ -145,59 +142,4 @@ func IsProtobuf(t reflect.Type) bool {
 // implements reports whether a pointer to t implements I, which covers the methods with either receiver.
 func implements[I any](t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
-}
-
-// maxVisits limits at how many paths the fields of one struct are listed. Types that refer to each other can have
-// countless paths.
-const maxVisits = 64
-
-// WalkTypes yields t and the stored types within it, with paths such as Orders[].Total. It does not look inside types
-// with their own JSON or text methods. kinds has the types of the arguments that an Encoded may hold, by the name of
-// their kind.
-func WalkTypes(t reflect.Type, kinds map[string]reflect.Type) iter.Seq2[string, reflect.Type] {
-	return func(yield func(string, reflect.Type) bool) {
-		w := typeWalker{yield: yield, kinds: kinds, visits: map[reflect.Type]int{}}
-		w.visit("", t, nil)
-	}
-}
-
-// typeWalker holds the state of one WalkTypes.
-type typeWalker struct {
-	yield   func(string, reflect.Type) bool
-	kinds   map[string]reflect.Type
-	visits  map[reflect.Type]int
-	stopped bool // yield has returned false
-}
-
-// visit yields t and the types within it. outer lists the types that contain t, so that a recursive type is not entered
-// again.
-func (w *typeWalker) visit(path string, t reflect.Type, outer []reflect.Type) {
-	if w.stopped || slices.Contains(outer, t) {
-		return
-	}
-	w.stopped = !w.yield(cmp.Or(strings.TrimPrefix(path, "."), "the whole value"), t)
-	w.visits[t]++
-	outer = append(outer, t)
-	switch info, kind := infoOf(t), anymap.Kind(t); {
-	case info.class == encoded:
-		for _, name := range slices.Sorted(maps.Keys(w.kinds)) {
-			w.visit(path+"("+name+")", w.kinds[name], outer)
-		}
-	case info.class != plain:
-	case kind == reflect.Pointer:
-		w.visit(path, t.Elem(), outer)
-	case kind == reflect.Map:
-		w.visit(path+"[key]", anymap.Key(t), outer)
-		w.visit(path+"[]", anymap.Elem(t), outer)
-	case kind == reflect.Slice || kind == reflect.Array:
-		w.visit(path+"[]", t.Elem(), outer)
-	case w.visits[t] <= maxVisits:
-		for _, f := range info.fields {
-			if declared := t.Field(f.index); isInlined(declared) {
-				w.visit(path, declared.Type, outer)
-			} else {
-				w.visit(path+f.step, declared.Type, outer)
-			}
-		}
-	}
 }

@@ -45,17 +45,24 @@ const (
 	checksumLen    = 4
 )
 
+// The values of the byte at formatOffset.
+const (
+	snapshotFormat1 = 1 // without metadata and checksum
+	snapshotFormat2 = 2
+	snapshotFormat3 = 3 // like snapshotFormat2, for a state in data format 2
+)
+
 var snapshotMagic = [7]byte{'R', 'S', 'S', 'N', 'A', 'P', 0} // followed by the format
 
 // Encode returns the bytes that precede the state. It uses the metadata as it was read or first encoded, so that the
 // checksum stays valid.
 func (h *SnapshotHeader) Encode() []byte {
-	b := append(snapshotMagic[:len(snapshotMagic):len(snapshotMagic)], 1)
+	b := append(snapshotMagic[:len(snapshotMagic):len(snapshotMagic)], snapshotFormat1)
 	if h.Metadata != nil {
-		b[formatOffset] = 2
+		b[formatOffset] = snapshotFormat2
 	}
 	if h.Metadata.EffectiveDataFormat() >= DataFormat2 {
-		b[formatOffset] = 3
+		b[formatOffset] = snapshotFormat3
 	}
 	b = binary.BigEndian.AppendUint64(b, h.Index)
 	b = binary.BigEndian.AppendUint64(b, h.Term)
@@ -81,11 +88,11 @@ func ReadSnapshotHeader(r io.Reader) (h SnapshotHeader, err error) {
 	if _, err := io.ReadFull(r, fixed[:]); err != nil {
 		return h, fmt.Errorf("%w: short header: %w", errs.ErrBadSnapshot, err)
 	}
-	if [7]byte(fixed[:formatOffset]) != snapshotMagic || fixed[formatOffset] == 0 || fixed[formatOffset] > 3 {
+	if [7]byte(fixed[:formatOffset]) != snapshotMagic || fixed[formatOffset] == 0 || fixed[formatOffset] > snapshotFormat3 {
 		return h, fmt.Errorf("%w: snapshot header % x", errs.ErrWrongVersion, fixed[:8])
 	}
 	h.Index, h.Term = binary.BigEndian.Uint64(fixed[8:]), binary.BigEndian.Uint64(fixed[16:])
-	if fixed[formatOffset] == 1 {
+	if fixed[formatOffset] == snapshotFormat1 {
 		return h, nil
 	}
 	var n [4]byte
@@ -215,11 +222,12 @@ func (c *SnapshotChecker) Write(p []byte) (int, error) {
 		p = nil
 		switch need := c.headerLen(); {
 		case len(c.header) < need:
-		case c.header[formatOffset] == 1:
+		case c.header[formatOffset] == snapshotFormat1:
 			c.headerDone = true
 		default:
 			c.sum = &trailingSum{sum: crc32.Checksum(c.header[metadataOffset:need], Castagnoli)}
-			c.headerDone, p = true, c.header[need:]
+			c.headerDone = true
+			p = c.header[need:] // the start of the state
 		}
 	}
 	if c.sum != nil {
@@ -231,7 +239,7 @@ func (c *SnapshotChecker) Write(p []byte) (int, error) {
 // headerLen returns the length of the header, or a lower bound while the bytes that determine it have yet to arrive.
 func (c *SnapshotChecker) headerLen() int {
 	switch {
-	case len(c.header) < fixedHeaderLen || c.header[formatOffset] == 1:
+	case len(c.header) < fixedHeaderLen || c.header[formatOffset] == snapshotFormat1:
 		return fixedHeaderLen
 	case len(c.header) < metadataOffset:
 		return metadataOffset

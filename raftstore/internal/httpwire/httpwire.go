@@ -4,20 +4,15 @@
 package httpwire
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"net/http"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
 )
 
 // The names of the headers.
@@ -57,8 +52,8 @@ const WatchHeartbeatInterval = 2 * time.Second
 // Line is one line of JSON in the response to a watch. A line with only a cursor is a heartbeat, and one with a Failure
 // is the last.
 type Line struct {
-	Cursor string          `json:"cursor"`
-	Event  json.RawMessage `json:"event,omitempty"`
+	Cursor string          `json:"cursor"`          // where a watch continues after this line
+	Event  json.RawMessage `json:"event,omitempty"` // absent in a heartbeat
 	*Failure
 }
 
@@ -96,85 +91,3 @@ func CheckRouteName(name string) error {
 	}
 	return nil
 }
-
-// The outcomes, which say what has become of the command in one request. They appear in the OutcomeHeader and in a
-// Class.
-const (
-	Executed      = "executed"
-	NotExecuted   = "not executed"
-	MaybeExecuted = "unknown"
-)
-
-// Class is a class of failures. It determines the HTTP status, the outcome of the command, and the code by which
-// clients recognize the failure. Several classes may have the same code.
-type Class struct {
-	Status  int    `json:"-"`
-	Outcome string `json:"outcome"`
-	Code    string `json:"code"`
-}
-
-// The classes of failures.
-var (
-	InvalidRequest  = Class{http.StatusBadRequest, NotExecuted, "invalid-request"}
-	InvalidKey      = Class{http.StatusBadRequest, NotExecuted, "invalid-key"}
-	Unauthenticated = Class{http.StatusUnauthorized, NotExecuted, "denied"}
-	Denied          = Class{http.StatusForbidden, NotExecuted, "denied"}
-	NotFound        = Class{http.StatusNotFound, NotExecuted, "invalid-request"}
-	WrongMethod     = Class{http.StatusMethodNotAllowed, NotExecuted, "invalid-request"}
-	RequestTimeout  = Class{http.StatusRequestTimeout, NotExecuted, "unavailable"} // the request did not arrive in time
-	KeyForgotten    = Class{http.StatusConflict, MaybeExecuted, "key-forgotten"}   // an earlier attempt may have been executed
-	TooFarBehind    = Class{http.StatusGone, NotExecuted, "too-far-behind"}
-	TooLarge        = Class{http.StatusRequestEntityTooLarge, NotExecuted, "too-large"}
-	Rejected        = Class{http.StatusUnprocessableEntity, Executed, "rejected"} // apply has returned an error
-	ResultLost      = Class{http.StatusInternalServerError, Executed, "result-lost"}
-	Internal        = Class{http.StatusInternalServerError, MaybeExecuted, "internal"}
-	Unsupported     = Class{http.StatusNotImplemented, NotExecuted, "unsupported"}
-	Unavailable     = Class{http.StatusServiceUnavailable, NotExecuted, "unavailable"}
-	OutcomeUnknown  = Class{http.StatusGatewayTimeout, MaybeExecuted, "unknown"}
-)
-
-// ClassOf returns the class for an error of a node, other than a *raftstore.CommandError. An error may match several
-// cases, so those in which the command may have been executed come first.
-func ClassOf(err error) Class {
-	is := func(targets ...error) bool {
-		return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
-	}
-	switch {
-	case is(errs.ErrResultLost):
-		return ResultLost
-	case is(errs.ErrOutcomeUnknown):
-		return OutcomeUnknown
-	case is(errs.ErrKeyForgotten):
-		return KeyForgotten
-	case is(errs.ErrNoLeader, errs.ErrNotLeader, errs.ErrClosed, errs.ErrRemoved, errs.ErrNotAdmitted, errs.ErrTooOld),
-		is(context.DeadlineExceeded, context.Canceled):
-		return Unavailable
-	case is(errs.ErrInvalidKey):
-		return InvalidKey
-	case is(errs.ErrDataLoss):
-		return InvalidRequest
-	case is(errs.ErrTooLarge):
-		return TooLarge
-	case is(feed.ErrTooFarBehind):
-		return TooFarBehind
-	}
-	return Internal
-}
-
-// Failure is the body of a response that reports an error.
-type Failure struct {
-	Text string `json:"error"`
-	Class
-	Causes []string `json:"causes,omitempty"` // the texts of the errors that the program's own error wraps
-}
-
-// Error implements error.
-func (f *Failure) Error() string { return f.Text }
-
-// Errorf returns a failure of this class.
-func (c Class) Errorf(format string, args ...any) *Failure {
-	return &Failure{Text: fmt.Sprintf(format, args...), Class: c}
-}
-
-// FromError returns a failure of this class with the text of err.
-func (c Class) FromError(err error) *Failure { return &Failure{Text: err.Error(), Class: c} }

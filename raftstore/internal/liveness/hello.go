@@ -26,10 +26,10 @@ import (
 // Hello is a node's description of itself, sent when a liveness connection opens. Its JSON keys are part of the wire
 // protocol. A field is zero if the sender's release does not know it.
 type Hello struct {
-	ID          string `json:"id"`
-	Incarnation string `json:"incarnation"` // random, and new with each start of the node
-	Version     uint32 `json:"version"`     // the highest command set that it supports
-	Profile     Timers `json:"profile"`
+	ID          string `json:"id"`                 // the sender's node ID
+	Incarnation string `json:"incarnation"`        // random, and new with each start of the node
+	Version     uint32 `json:"version"`            // the highest command set that it supports
+	Profile     Timers `json:"profile"`            // its timers, which must match those of the other members
 	Applied     uint64 `json:"applied"`            // the index of the latest entry that it has applied
 	Encrypts    bool   `json:"encrypts,omitempty"` // it has encryption keys; since release 0.7.0
 
@@ -40,7 +40,7 @@ type Hello struct {
 	Bootstrapper    string          `json:"founder,omitempty"`  // the first node in its Config.Peers
 	CallerLog       format.Position `json:"remembers,omitzero"` // the latest log position that it knows of the calling node
 	Members         []string        `json:"members,omitempty"`  // the IDs in its latest configuration
-	IsLeader        bool            `json:"leads,omitempty"`
+	IsLeader        bool            `json:"leads,omitempty"`    // it believes that it is the leader
 	ClockMs         int64           `json:"clock,omitempty"`    // Unix time by its wall clock
 	LogTimeMs       int64           `json:"logTime,omitempty"`  // a Replicated's log time, which advances between commands too
 	Features        []string        `json:"features,omitempty"` // the features that a Replicated supports; see typed.Feature

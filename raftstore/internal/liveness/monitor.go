@@ -10,8 +10,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
@@ -231,7 +229,9 @@ func (m *Monitor) recordDial(member *Member, term uint64, h Hello, err error) {
 	if err == nil && problem != "" {
 		m.node.Logger.Error("raftstore: member uses different timers", "member", member.peer.ID, "problem", problem)
 	}
-	if err == nil && (h.Incarnation != known.Incarnation || h.LostData != known.LostData || h.Formats.Configured > h.Formats.Active) {
+	helloChanged := h.Incarnation != known.Incarnation || h.LostData != known.LostData
+	awaitsSwitch := h.Formats.Configured > h.Formats.Active
+	if err == nil && (helloChanged || awaitsSwitch) {
 		// The member may have lost data, run a different release, or be the last one that a switch of the data format
 		// waits for.
 		m.node.Leadership.Notify()
@@ -240,7 +240,11 @@ func (m *Monitor) recordDial(member *Member, term uint64, h Hello, err error) {
 	// also dead if nothing listens, and its raft has no connection to this node.
 	replaced := err == nil && h.Incarnation != incarnation && !h.IsLeader
 	refused := errors.Is(err, syscall.ECONNREFUSED) && !m.mux.HasRaftConn(member.peer.ID)
-	if incarnation != "" && (replaced || refused) && m.handleLeaderCrash(member.peer, term) && refused {
+	died := incarnation != "" && (replaced || refused)
+	if !died {
+		return
+	}
+	if handled := m.handleLeaderCrash(member.peer, term); handled && refused {
 		m.mu.Lock()
 		member.liveIncarnation = "" // a process dies only once, whatever refuses later dials
 		m.mu.Unlock()
@@ -288,12 +292,12 @@ func (m *Monitor) sendEchoes(ctx context.Context, member *Member, conn net.Conn)
 		}
 		m.mu.Lock()
 		member.LastContact = time.Now()
-		member.echoes.recordEnd(false)
+		member.echoes.recordResponse()
 		m.mu.Unlock()
 	}
 	m.mu.Lock()
 	member.Up = false
-	member.echoes.recordEnd(true)
+	member.echoes.recordBreak()
 	m.mu.Unlock()
 	quit()
 	conn.Close()
@@ -320,36 +324,4 @@ func (m *Monitor) Member(id string) (Member, bool) {
 		return Member{}, false
 	}
 	return *member, true
-}
-
-// The rest of this file is the crash detector. When a process dies, its connections break, and its port refuses the
-// next dial, or a new process responds there. Unlike silence, that is proof, so a follower that sees it happen to the
-// leader need not wait for raft's timer. The worst that a false alarm can cause is an unnecessary election, because
-// raft's voting rules still decide who wins.
-//
-// DESIGN.md defines what counts as proof, and recordDial collects it.
-
-// termLedBy returns the current term if p is its leader, this node is a voter that follows p, and the crash detector is
-// enabled. Otherwise, it returns 0.
-func (m *Monitor) termLedBy(p raftnode.Peer) uint64 {
-	term := m.node.Raft.CurrentTerm()
-	if m.cfg.OnLeaderCrash == nil || m.node.ReportedLeader() != p || m.node.Raft.State() != raft.Follower || !m.node.IsVoter(m.node.ID) {
-		return 0
-	}
-	return term
-}
-
-// handleLeaderCrash handles proof that p, which led in term, is dead. It calls Config.OnLeaderCrash in the background,
-// and reports whether it has done so. It never blocks.
-func (m *Monitor) handleLeaderCrash(p raftnode.Peer, term uint64) bool {
-	// A later term may begin after this check, but election.Coordinator.CampaignAfterCrash then does nothing.
-	if term == 0 || m.termLedBy(p) != term || !m.node.Gate.Enter() {
-		return false
-	}
-	m.node.Background.Go(func() {
-		defer m.node.Gate.Leave()
-		m.node.Logger.Warn("raftstore: the leader's process is dead", "leader", p.ID, "term", term)
-		m.cfg.OnLeaderCrash(term)
-	})
-	return true
 }

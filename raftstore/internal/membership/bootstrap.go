@@ -62,7 +62,8 @@ func (m *Manager) bootstrapWhenReady(tried func()) {
 		}
 		previous := m.bootstrapErr.Swap(&err)
 		// Log each reason only once in a row.
-		if err != nil && ctx.Err() == nil && (previous == nil || *previous == nil || (*previous).Error() != err.Error()) {
+		repeated := err != nil && previous != nil && *previous != nil && (*previous).Error() == err.Error()
+		if err != nil && ctx.Err() == nil && !repeated {
 			m.node.Logger.Warn("raftstore: cannot create a new cluster yet", "why", err)
 		}
 		if err == nil {

@@ -65,23 +65,24 @@ func (m *maintainer) maintainOnce(ctx context.Context) (again bool, err error) {
 	if err := m.updateMetadata(ctx); err != nil {
 		return true, err
 	}
-	c := m.cfg.Metadata()
-	if c == nil {
+	meta := m.cfg.Metadata()
+	if meta == nil {
 		return true, nil // the cluster gets metadata once its last member is upgraded
 	}
-	again = c.InitialVoters > 0
+	again = meta.InitialVoters > 0
 	// Connections are only authorized when they open, so close those of nodes that have been removed since, or that
 	// cannot read the current data format.
-	m.mux.Disconnect(func(c network.Connection) bool {
-		_, member := m.node.Server(c.From)
-		return c.From != "" && (!member || m.CheckFormatOf(c.From) != nil)
+	m.mux.Disconnect(func(meta network.Connection) bool {
+		_, member := m.node.Server(meta.From)
+		return meta.From != "" && (!member || m.CheckFormatOf(meta.From) != nil)
 	})
 	for _, srv := range m.node.Servers() {
 		if string(srv.ID) == m.node.ID {
 			continue
 		}
-		pending, e := m.maintainMember(ctx, c, srv)
-		again, err = again || pending, errors.Join(err, e)
+		pending, memberErr := m.maintainMember(ctx, meta, srv)
+		again = again || pending
+		err = errors.Join(err, memberErr)
 	}
 	return again, err
 }

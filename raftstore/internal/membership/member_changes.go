@@ -79,10 +79,11 @@ func (m *Manager) checkJoiner(ctx context.Context, p raftnode.Peer) (liveness.He
 		return h, fmt.Errorf("raftstore: %s does not answer as a node at %s: %w", p.ID, p.Addr, err)
 	}
 	localCluster := m.dir.Info().Cluster
+	isUnaffiliated := h.Cluster == "" && h.LostData // a node with data, but no ID, is in a cluster of an earlier release
 	switch {
 	case h.Protocol < network.ProtocolVersion || h.Version < m.MinVersion():
 		return h, fmt.Errorf("%w: %s runs an earlier release than this cluster", errs.ErrTooOld, p.ID)
-	case h.Cluster != localCluster && (h.Cluster != "" || !h.LostData):
+	case h.Cluster != localCluster && !isUnaffiliated:
 		return h, fmt.Errorf("%w: %s is already a member of a different cluster", errs.ErrWrongCluster, p.ID)
 	}
 	if !h.Profile.Matches(m.cfg.Profile) {

@@ -30,9 +30,9 @@ const maxReportBytes = 1 << 20
 
 // report is what each side of a network.KindRecoveries connection sends, the caller first.
 type report struct {
-	Cluster    string             `json:"cluster"` // the sender's cluster
-	Now        time.Time          `json:"now"`     // by the sender's clock, so that the receiver can turn the recoveries' times into ages
-	Recoveries []storage.Recovery `json:"recoveries"`
+	Cluster    string             `json:"cluster"`    // the sender's cluster
+	Now        time.Time          `json:"now"`        // by the sender's clock, so that the receiver can turn the recoveries' times into ages
+	Recoveries []storage.Recovery `json:"recoveries"` // all that the sender knows of
 
 	// ToMember means that the caller lists the other node as a member, at the address that it has dialed.
 	ToMember bool `json:"toMember,omitempty"`

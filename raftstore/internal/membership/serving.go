@@ -120,7 +120,8 @@ func (m *Manager) updateServingState() (wait bool, err error) {
 // recordProgress records, in the recoveries, that this node's cluster has had a leader, and that it has applied new
 // commands. The old cluster's nodes compare that with their own history. The caller holds serving.mu.
 func (m *Manager) recordProgress() {
-	s, activity := &m.serving, m.cfg.LatestActivity()
+	s := &m.serving
+	activity := m.cfg.LatestActivity()
 	for i, r := range s.recoveries {
 		if r.Started.IsZero() && s.service.isOngoing() {
 			s.recoveries[i].Started, s.unsaved = time.Now(), true
@@ -185,7 +186,8 @@ func (m *Manager) watchServingState() {
 func (m *Manager) persistLoop() {
 	for round := 1; retry.Sleep(m.node.Gate.Ctx, observeInterval/savesPerSync); round++ {
 		_, serves := m.lastLeaderContact()
-		atRisk, due := serves && slices.ContainsFunc(m.node.Servers(), m.isMissing), round%savesPerSync == 0
+		atRisk := serves && slices.ContainsFunc(m.node.Servers(), m.isMissing)
+		due := round%savesPerSync == 0
 		if atRisk || due {
 			m.saveServingState()
 		}

@@ -28,7 +28,8 @@ func (m *Manager) MinVersion() uint32 {
 	for _, srv := range m.node.Servers() {
 		if id := string(srv.ID); id != m.node.ID {
 			state, _ := m.monitor.Member(id)
-			lowest, anyLegacy = min(lowest, state.Hello.Version), anyLegacy || state.Hello.Protocol < network.ProtocolVersion
+			lowest = min(lowest, state.Hello.Version)
+			anyLegacy = anyLegacy || state.Hello.Protocol < network.ProtocolVersion
 		}
 	}
 	if !anyLegacy {

@@ -246,7 +246,8 @@ func (m *Mux) Disconnect(matches func(Connection) bool) {
 func (m *Mux) addUnidentified(c net.Conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.unidentified = append(m.unidentified, c); len(m.unidentified) > maxUnidentified {
+	m.unidentified = append(m.unidentified, c)
+	if len(m.unidentified) > maxUnidentified {
 		m.unidentified[0].Close()
 		m.unidentified = m.unidentified[1:]
 	}

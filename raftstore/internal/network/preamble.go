@@ -57,7 +57,8 @@ func (m *Mux) readPreamble(conn net.Conn) (net.Conn, byte, string, error) {
 	if _, err := io.ReadFull(conn, head[:]); err != nil {
 		return nil, 0, "", err
 	}
-	if m.serve[head[0]] == nil || head[1] < 1 || head[1] > format2Protocol {
+	kind, version := head[0], head[1]
+	if m.serve[kind] == nil || version < 1 || version > format2Protocol {
 		return nil, 0, "", fmt.Errorf("not a raftstore peer, or another protocol version (first bytes % x)", head)
 	}
 	from, err := readID(conn)
@@ -70,8 +71,8 @@ func (m *Mux) readPreamble(conn net.Conn) (net.Conn, byte, string, error) {
 	}
 	// Record the caller before it is authorized, so that Disconnect finds this connection if the caller is removed
 	// right afterward.
-	m.setCaller(raw, head[0], from)
-	c := Caller{Kind: head[0], Protocol: head[1], ID: from}
+	m.setCaller(raw, kind, from)
+	c := Caller{Kind: kind, Protocol: version, ID: from}
 	if c.Protocol > 1 {
 		if c.Cluster, err = readID(conn); err != nil {
 			return nil, 0, "", err
@@ -204,22 +205,4 @@ func readID(r io.Reader) (string, error) {
 		return "", errors.New("invalid node id in preamble")
 	}
 	return string(b), nil
-}
-
-// maxIDLen is the maximum length of an ID, in bytes.
-const maxIDLen = 63
-
-// ValidID reports whether id can name a node: it must consist of 1 to 63 ASCII letters, digits, dots, underscores and
-// hyphens.
-func ValidID(id string) bool {
-	if len(id) == 0 || len(id) > maxIDLen {
-		return false
-	}
-	for _, r := range id {
-		ok := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9') || r == '.' || r == '_' || r == '-'
-		if !ok {
-			return false
-		}
-	}
-	return true
 }

@@ -125,11 +125,14 @@ func (f *TLSFiles) setError(err error) {
 // postpones the certificate, it still adopts a CA file that suits the old one, because the other nodes may be about to
 // change their CA. peers is not called for the initial load.
 func (f *TLSFiles) load(contents [][]byte, peers CertificateExchangeFunc) error {
+	certPEM, keyPEM := contents[0], contents[1]
+	caPEM := contents[2]
 	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(contents[2]) {
+	if !roots.AppendCertsFromPEM(caPEM) {
 		return fmt.Errorf("raftstore: TLS CA: no certificate in %s", f.cfg.CAFile)
 	}
-	cert, err := tls.X509KeyPair(contents[0], contents[1])
+	cert, err := tls.X509KeyPair(certPEM, keyPEM)
+	// An unusable certificate is only reported at the end, because the CA file may still be adopted.
 	offered := f.KeyPair()
 	if err == nil {
 		offered = &cert
@@ -142,15 +145,15 @@ func (f *TLSFiles) load(contents [][]byte, peers CertificateExchangeFunc) error 
 	defer f.mu.Unlock()
 	f.next, f.nextRoots = nil, nil
 	if err == nil && f.cert != nil {
-		err = f.checkRenewal(&cert, roots, signer(&cert, contents[2]))
+		err = f.checkRenewal(&cert, roots, signer(&cert, caPEM))
 	}
 	waitErr := cmp.Or(peersErr, trustErr)
 	if err == nil && waitErr == nil {
-		f.set(&cert, roots, contents[2])
+		f.set(&cert, roots, caPEM)
 		return nil
 	}
 	if f.cert != nil && peersErr == nil && certs.CheckTrust(f.cert, roots) == nil {
-		f.set(f.cert, roots, contents[2])
+		f.set(f.cert, roots, caPEM)
 	}
 	if err != nil {
 		return fmt.Errorf("raftstore: TLS certificate: %w", err)

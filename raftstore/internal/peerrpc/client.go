@@ -56,9 +56,8 @@ func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, req w
 		req.Timeout = max(time.Until(d), time.Millisecond)
 	}
 	req.Call = c.lastCallID.Add(1)
-	// Any node can serve these methods. All others need the leader, so the call gives up once p is deposed.
-	toLeader := !slices.Contains([]string{"Position", "Admit", "Able", "Checksum", "Verified", "Results"}, method)
-	for range 2 { // a cached connection may turn out to be dead, so allow for one more
+	toLeader := needsLeader(method) // the call then gives up once p is deposed
+	for range 2 {                   // a cached connection may turn out to be dead, so allow for one more
 		pc, err := c.get(ctx, p, toLeader)
 		if err != nil {
 			return wire.Reply{}, unreachable(p, err)
@@ -79,6 +78,11 @@ func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, req w
 		return r, err
 	}
 	return wire.Reply{}, fmt.Errorf("%w: connection to %s at %s keeps breaking", errs.ErrNoLeader, p.ID, p.Addr)
+}
+
+// needsLeader reports whether only the leader can serve a method.
+func needsLeader(method string) bool {
+	return !slices.Contains([]string{"Position", "Admit", "Able", "Checksum", "Verified", "Results"}, method)
 }
 
 // closeReason returns why this node has closed its connection to p.

@@ -175,7 +175,8 @@ func (q *Queue) unlockAndSend() {
 		}
 		q.awaitsCallers = b.multiCaller != nil
 		ctx, cancel := context.WithCancel(context.Background())
-		b.cancel, q.sending = cancel, true
+		b.cancel = cancel
+		q.sending = true
 		q.unlock()
 
 		send(ctx, func(results [][]byte, err error) {
@@ -195,9 +196,11 @@ func (q *Queue) unlockAndSend() {
 // exceed maxInFlight. The disks and the network then work on it while the previous one is being applied. The caller holds
 // q.mu.
 func (q *Queue) ready() bool {
-	full := len(q.batches) > 1
-	return (len(q.batches) > 0 && q.inFlight < q.maxInFlight) || (full && q.inFlight == q.maxInFlight)
+	return (len(q.batches) > 0 && q.inFlight < q.maxInFlight) || (q.oldestIsFull() && q.inFlight == q.maxInFlight)
 }
+
+// oldestIsFull reports whether the oldest batch is full, which is why a second one was opened. The caller holds q.mu.
+func (q *Queue) oldestIsFull() bool { return len(q.batches) > 1 }
 
 // take collects the commands of the groups that have not been withdrawn, and records where each group's results will be.
 func (b *batch) take() [][]byte {
@@ -209,7 +212,8 @@ func (b *batch) take() [][]byte {
 			}
 			g.start = len(commands)
 			commands = append(commands, g.group.Take()...)
-			g.end, g.group = len(commands), nil
+			g.end = len(commands)
+			g.group = nil
 		}
 	}
 	return commands
@@ -225,7 +229,7 @@ func sendNothing(_ context.Context, finish func([][]byte, error)) { finish(nil, 
 // waits for the other's entry.
 func (q *Queue) finishBatch(ended *batch) {
 	q.mu.Lock()
-	if ended.multiCaller == nil || ended.err != nil || len(q.batches) > 1 {
+	if ended.multiCaller == nil || ended.err != nil || q.oldestIsFull() {
 		q.inFlight--
 		q.unlockAndSend()
 		return

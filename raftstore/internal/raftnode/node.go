@@ -100,3 +100,8 @@ func (n *Node) changeTimeouts(change func(*raft.ReloadableConfig)) {
 		n.Logger.Error("raftstore: could not set the timers; restart this node", "error", err)
 	}
 }
+
+// Header returns the header for a message to another node's raft.
+func (n *Node) Header() raft.RPCHeader {
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.ID), Addr: []byte(n.Addr)}
+}

@@ -63,7 +63,8 @@ func compareStates(original, decoded reflect.Value, references int) (*comparison
 		}
 	}
 	shared := overlapping(c.spans)
-	if c.shared = shared; len(shared) == 0 {
+	c.shared = shared
+	if len(shared) == 0 {
 		return c, nil
 	}
 	c = &comparison{spans: c.spans, shared: shared, regions: make([]region, 0, 2*len(shared))}
@@ -191,9 +192,14 @@ func (c *comparison) enter(a, b reflect.Value) bool {
 	if c.visited == nil {
 		c.visited = make(map[reference]bool)
 	}
-	before := len(c.visited)
-	c.visited[r] = true
-	return len(c.visited) > before
+	return addIfNew(c.visited, r)
+}
+
+// addIfNew adds r to set, and reports whether it was missing. It takes a single lookup, by watching the set's size.
+func addIfNew(set map[reference]bool, r reference) bool {
+	before := len(set)
+	set[r] = true
+	return len(set) > before
 }
 
 // structs compares the given fields of two addressable structs.
@@ -362,7 +368,10 @@ func (c *comparison) times(a, b time.Time) error {
 	}
 	if zone := a.Location(); zone != time.Local {
 		from, to := a.ZoneBounds()
-		if otherFrom, otherTo := b.ZoneBounds(); (!from.IsZero() || !to.IsZero()) && (!from.Equal(otherFrom) || !to.Equal(otherTo)) {
+		otherFrom, otherTo := b.ZoneBounds()
+		hasTransitions := !from.IsZero() || !to.IsZero()
+		sameBounds := from.Equal(otherFrom) && to.Equal(otherTo)
+		if hasTransitions && !sameBounds {
 			c.links = append(c.links, Link{At: c.here().path(), Zone: zone.String()})
 			return nil
 		}

@@ -162,22 +162,5 @@ func (g *cycleGuard) firstVisit(v reflect.Value) bool {
 	if g.visited == nil {
 		g.visited = make(map[reference]bool)
 	}
-	before := len(g.visited)
-	g.visited[referenceOf(v)] = true
-	return len(g.visited) > before
-}
-
-// IsEmpty reports whether the value that v points to has only zero values and empty collections. It looks inside no
-// collection, so it is quick even for a large state, for which commands may be waiting.
-func (Codec) IsEmpty(v any) bool { return isEmpty(reflect.ValueOf(v).Elem()) }
-
-func isEmpty(v reflect.Value) bool {
-	switch info := infoOf(v.Type()); {
-	case isCollection(anymap.JSONType(v.Type())):
-		return anymap.Len(v) == 0
-	case v.Kind() != reflect.Struct || info.encodes || info.time:
-		return v.IsZero()
-	default:
-		return !slices.ContainsFunc(info.fields, func(f field) bool { return !isEmpty(v.Field(f.index)) })
-	}
+	return addIfNew(g.visited, referenceOf(v))
 }

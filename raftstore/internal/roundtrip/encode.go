@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"io"
 	"reflect"
-	"runtime"
-	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
@@ -148,7 +146,8 @@ func (e *encoder) fields(v reflect.Value, depth int) {
 		}
 		// Let encoding/json write the field, in a struct of its own, so that it applies the options of the tag.
 		alone := reflect.New(reflect.StructOf([]reflect.StructField{{Name: f.Name, Type: f.Type, Tag: f.Tag}})).Elem()
-		if alone.Field(0).Set(part); part.CanAddr() {
+		alone.Field(0).Set(part)
+		if part.CanAddr() {
 			alone = alone.Addr()
 		}
 		if data := e.marshalMembers(alone); len(data) > 0 {
@@ -213,50 +212,10 @@ func countDown(v reflect.Value, n int) int {
 	return n
 }
 
-// pieceSize is the maximum number of bytes that are copied at once. A copy cannot be preempted, so a long one stalls
-// the garbage collector, and with it every goroutine of the program.
-const pieceSize = 256 << 10
-
-// Buffer collects a large document in blocks. Unlike a bytes.Buffer, it does not move its content as it grows. The zero
-// value is empty.
-type Buffer struct {
-	full [][]byte // the blocks before last
-	last []byte
-	size int // the length of the whole content
-}
-
-// Write appends p. It never fails.
-func (b *Buffer) Write(p []byte) (int, error) {
-	for piece := range slices.Chunk(p, pieceSize) {
-		if len(b.last) > 0 && len(b.last)+len(piece) > cap(b.last) {
-			b.full = append(b.full, b.last)
-			b.last = make([]byte, 0, min(b.size, 4*pieceSize))
-		}
-		b.last = append(b.last, piece...)
-		b.size += len(piece)
-	}
-	return len(p), nil
-}
-
-// Take returns the content, and empties the buffer.
-func (b *Buffer) Take() []byte {
-	all := b.last
-	if len(b.full) > 0 {
-		all = make([]byte, 0, b.size)
-		for i, block := range b.full {
-			all, b.full[i] = append(all, block...), nil
-			runtime.Gosched() // the loop spends too little time outside of copies to be preempted
-		}
-		all = append(all, b.last...)
-	}
-	*b = Buffer{}
-	return all
-}
-
 // encodeAgain encodes a value that was decoded from a document of size bytes, so that the two documents can be
 // compared.
 func encodeAgain(v reflect.Value, size int) (document, error) {
-	buffer := Buffer{last: make([]byte, 0, size+size/3)} // with room for new fields
+	buffer := Buffer{last: make([]byte, 0, size+size/3)} // the extra third is for new fields
 	if err := encode(&buffer, v); err != nil {
 		return nil, locateError(v.Elem(), err)
 	}

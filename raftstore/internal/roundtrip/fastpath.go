@@ -13,16 +13,14 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/go-json-experiment/json/jsontext"
-
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // Most commands and results have a simple type: one that consists of booleans, numbers, strings, bytes and times, in
 // structs and slices or behind pointers. For such small values, a JSON library spends more time on its setup than on
-// the value itself. So this file encodes and decodes their common forms by hand, exactly as encoding/json would. It
+// the value itself. So a fastCodec encodes and decodes their common forms by hand, exactly as encoding/json would. It
 // gives up at anything else, such as white space or members in another order, and the caller then falls back to a
-// library. encoding/json remains the definition of the format.
+// library. encoding/json remains the definition of the format. The decoding half is in fastpath_decode.go.
 
 // fastCodec encodes and decodes one simple type. It is immutable.
 type fastCodec struct {
@@ -131,12 +129,15 @@ func verbatimPrefix[T string | []byte](text T) int {
 	return len(text)
 }
 
+// scratchBuffer is a buffer in scratch. A value that outgrows it is encoded into newly allocated memory.
+type scratchBuffer = [4 << 10]byte
+
 // scratch pools the buffers in which values are encoded, so that the result can be allocated with its exact size.
-var scratch = sync.Pool{New: func() any { return new([4 << 10]byte) }}
+var scratch = sync.Pool{New: func() any { return new(scratchBuffer) }}
 
 // encode returns the JSON of v. ok is false unless v is certain to survive the round trip.
 func (s *fastCodec) encode(v reflect.Value) (data []byte, ok bool) {
-	buffer := scratch.Get().(*[4 << 10]byte)
+	buffer := scratch.Get().(*scratchBuffer)
 	defer scratch.Put(buffer)
 	data, ok = s.append(buffer[:0], v)
 	if cap(data) > len(buffer) { // data has outgrown the pooled buffer
@@ -247,190 +248,4 @@ func (s *fastCodec) appendElements(b []byte, v reflect.Value) (_ []byte, ok bool
 		}
 	}
 	return append(b, ']'), true
-}
-
-// decode reads a value in the form that append writes, and returns what follows it. v must be zero and addressable. If
-// ok is false, v may be partly filled.
-func (s *fastCodec) decode(data []byte, v reflect.Value) (rest []byte, ok bool) {
-	switch {
-	case s.isTime || s.isText:
-		text, rest, ok := cutVerbatim(data)
-		return rest, ok && v.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText(text) == nil
-	case s.kind == reflect.Struct:
-		return s.decodeFields(data, v)
-	case s.kind == reflect.String:
-		return decodeString(data, v)
-	case s.kind == reflect.Bool:
-		v.SetBool(hasPrefix(data, "true"))
-		return skip(data, strconv.FormatBool(v.Bool()))
-	case s.bits > 0:
-		return s.decodeNumber(data, v)
-	case hasPrefix(data, "null"):
-		return skip(data, "null")
-	case s.isBytes:
-		text, rest, ok := cutVerbatim(data)
-		decoded, err := fromBase64(text)
-		v.SetBytes(decoded)
-		return rest, ok && err == nil
-	case v.Kind() == reflect.Map: // a Go map
-		return s.decodeMembers(data, v)
-	case s.kind == reflect.Map: // an ordered map
-		return s.decodeEntries(data, v)
-	case s.kind == reflect.Pointer:
-		v.Set(reflect.New(v.Type().Elem()))
-		return s.elem.decode(data, v.Elem())
-	}
-	return s.decodeElements(data, v)
-}
-
-func hasPrefix(data []byte, prefix string) bool {
-	return len(data) >= len(prefix) && string(data[:len(prefix)]) == prefix
-}
-
-// skip is like bytes.CutPrefix, for a prefix that is a string.
-func skip(data []byte, prefix string) (rest []byte, found bool) {
-	if !hasPrefix(data, prefix) {
-		return data, false
-	}
-	return data[len(prefix):], true
-}
-
-// cutVerbatim reads a string that consists only of verbatim bytes, and returns it without its quotes.
-func cutVerbatim(data []byte) (text, rest []byte, ok bool) {
-	data, opened := skip(data, `"`)
-	n := verbatimPrefix(data)
-	rest, closed := skip(data[n:], `"`)
-	return data[:n], rest, opened && closed
-}
-
-func decodeString(data []byte, v reflect.Value) ([]byte, bool) {
-	if text, rest, ok := cutVerbatim(data); ok {
-		v.SetString(string(text))
-		return rest, true
-	}
-	for i := 1; i < len(data); i++ {
-		switch data[i] {
-		case '\\':
-			i++
-		case '"':
-			text, err := jsontext.AppendUnquote(nil, data[:i+1])
-			v.SetString(string(text))
-			return data[i+1:], err == nil
-		}
-	}
-	return nil, false
-}
-
-// decodeNumber reads a number that has no exponent.
-func (s *fastCodec) decodeNumber(data []byte, v reflect.Value) (rest []byte, ok bool) {
-	rest, _ = skip(data, "-")
-	if len(rest) > 1 && rest[0] == '0' && isDigit(rest[1]) { // JSON forbids leading zeros, but strconv accepts them
-		return nil, false
-	}
-	rest, ok = skipDigits(rest)
-	if ok && hasPrefix(rest, ".") {
-		rest, ok = skipDigits(rest[1:])
-	}
-	text := string(data[:len(data)-len(rest)])
-	switch {
-	case v.CanInt():
-		n, err := strconv.ParseInt(text, 10, s.bits)
-		v.SetInt(n)
-		return rest, ok && err == nil
-	case v.CanUint():
-		n, err := strconv.ParseUint(text, 10, s.bits)
-		v.SetUint(n)
-		return rest, ok && err == nil
-	}
-	n, err := strconv.ParseFloat(text, s.bits)
-	v.SetFloat(n)
-	return rest, ok && err == nil
-}
-
-func isDigit(b byte) bool { return '0' <= b && b <= '9' }
-
-func skipDigits(data []byte) (rest []byte, found bool) {
-	for rest = data; len(rest) > 0 && isDigit(rest[0]); {
-		rest = rest[1:]
-	}
-	return rest, len(rest) < len(data)
-}
-
-// decodeFields reads a struct. It expects the members in the order of the fields, but any of them may be missing.
-func (s *fastCodec) decodeFields(data []byte, v reflect.Value) ([]byte, bool) {
-	data, ok := skip(data, "{")
-	separator := ""
-	for i := 0; ok && i < len(s.fields); i++ {
-		f := &s.fields[i]
-		member, separated := skip(data, separator)
-		if value, keyMatches := skip(member, f.key); separated && keyMatches {
-			data, ok = f.decode(value, v.FieldByIndex(f.index))
-			separator = ","
-		}
-	}
-	data, closed := skip(data, "}")
-	return data, ok && closed
-}
-
-// decodeMembers reads a Go map with string keys.
-func (s *fastCodec) decodeMembers(data []byte, m reflect.Value) ([]byte, bool) {
-	anymap.Make(m)
-	if rest, empty := skip(data, "{}"); empty {
-		return rest, true
-	}
-	key, value := reflect.New(m.Type().Key()).Elem(), reflect.New(m.Type().Elem()).Elem()
-	data, ok := skip(data, "{")
-	for ok {
-		if data, ok = decodeString(data, key); !ok || !hasPrefix(data, ":") {
-			return nil, false
-		}
-		value.SetZero()
-		if data, ok = s.elem.decode(data[1:], value); !ok {
-			return nil, false
-		}
-		m.SetMapIndex(key, value)
-		data, ok = skip(data, ",")
-	}
-	data, closed := skip(data, "}")
-	return data, closed && m.Len() > 0
-}
-
-// decodeEntries reads an ordered map.
-func (s *fastCodec) decodeEntries(data []byte, m reflect.Value) ([]byte, bool) {
-	anymap.Make(m)
-	if rest, empty := skip(data, "[]"); empty {
-		return rest, true
-	}
-	t := anymap.JSONType(m.Type()).Elem()
-	data, ok := skip(data, "[")
-	for ok {
-		entry := reflect.New(t).Elem()
-		data, ok = s.elem.decode(data, entry)
-		if !ok || anymap.AddEntry(m, entry) != nil {
-			return nil, false
-		}
-		data, ok = skip(data, ",")
-	}
-	data, closed := skip(data, "]")
-	return data, closed && anymap.Len(m) > 0
-}
-
-// decodeElements reads a slice. It grows the slice as encoding/json does, because apply can observe the capacity
-// through append.
-func (s *fastCodec) decodeElements(data []byte, v reflect.Value) ([]byte, bool) {
-	if rest, empty := skip(data, "[]"); empty {
-		v.Set(reflect.MakeSlice(v.Type(), 0, 0))
-		return rest, true
-	}
-	data, ok := skip(data, "[")
-	for i := 0; ok; i++ {
-		v.Grow(1)
-		v.SetLen(i + 1)
-		if data, ok = s.elem.decode(data, v.Index(i)); !ok {
-			return nil, false
-		}
-		data, ok = skip(data, ",")
-	}
-	data, closed := skip(data, "]")
-	return data, closed && v.Len() > 0
 }

@@ -92,7 +92,8 @@ func overlapping(spans []span) map[uintptr]bool {
 			outer = s
 			continue
 		}
-		starts[outer.start], starts[s.start], outer.end = true, true, max(outer.end, s.end)
+		starts[outer.start], starts[s.start] = true, true
+		outer.end = max(outer.end, s.end)
 	}
 	return starts
 }
@@ -146,7 +147,8 @@ func linksTo(homes []*region, regions []region) ([]Link, error) {
 			continue
 		}
 		if home.capacity > 0 && !hasSize[home] {
-			hasSize[home], sized = true, append(sized, Link{At: home.at.path(), Capacity: home.capacity, Resize: true})
+			hasSize[home] = true
+			sized = append(sized, Link{At: home.at.path(), Capacity: home.capacity, Resize: true})
 		}
 		r := &regions[i]
 		link := Link{At: r.at.path(), To: home.at.path(), Capacity: r.capacity}
@@ -175,12 +177,14 @@ func (l *Link) locateWithin(home, r *region) bool {
 	}
 	// Descend through the types, with offset relative to the start of t. A pointer has arrived once t is its target at
 	// offset 0. A slice has arrived at the list that it is a part of.
-	for l.Address = r.typ.Kind() == reflect.Pointer; !l.Address || offset > 0 || t != r.typ.Elem(); {
+	l.Address = r.typ.Kind() == reflect.Pointer
+	for !l.Address || offset > 0 || t != r.typ.Elem() {
 		switch t.Kind() {
 		case reflect.Slice, reflect.Array:
 			t = t.Elem()
 			index := int(offset / t.Size())
-			if offset %= t.Size(); !l.Address && offset == 0 && t == r.typ.Elem() {
+			offset %= t.Size()
+			if !l.Address && offset == 0 && t == r.typ.Elem() {
 				l.Offset = index
 				return true
 			}
@@ -192,7 +196,9 @@ func (l *Link) locateWithin(home, r *region) bool {
 			if i < 0 {
 				return false
 			}
-			l.To, offset, t = append(l.To, fields[i].name), offset-t.Field(fields[i].index).Offset, fields[i].typ
+			l.To = append(l.To, fields[i].name)
+			offset -= t.Field(fields[i].index).Offset
+			t = fields[i].typ
 		default:
 			return false
 		}

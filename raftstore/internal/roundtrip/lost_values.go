@@ -126,7 +126,9 @@ func (s *search) objects(t reflect.Type, stored, again map[string]any) error {
 // member checks that the member key of the stored object has been kept. t is the type of the object, or nil.
 func (s *search) member(t reflect.Type, key string, stored, again map[string]any) (err error) {
 	defer s.enter(key)()
-	name, newKey, isMap := key, key, t != nil && t.Kind() == reflect.Map
+	isMap := t != nil && t.Kind() == reflect.Map
+	name := key   // the name of the field; empty in a map
+	newKey := key // the member's key in the new JSON
 	var inner reflect.Type
 	if isMap {
 		name, inner = "", t.Elem()
@@ -144,13 +146,15 @@ func (s *search) member(t reflect.Type, key string, stored, again map[string]any
 	}
 	// The member is not lost after all if the new JSON merely omits it, or if an unmarshal method has used it.
 	l, lost := errors.AsType[*lossError](err)
-	fieldIsAbsent := !found && inner != nil && !isMap
-	switch {
-	case !lost:
+	if !lost {
 		return nil
+	}
+	fieldIsAbsent := !found && inner != nil && !isMap
+	lostAsAWhole := len(l.at) == len(s.at) // as opposed to a part of the member
+	switch {
 	case fieldIsAbsent && s.isOmitted(inner, stored[key]):
 		return nil
-	case len(l.at) == len(s.at) && !isRounded(stored[key], value) && s.isConverted(name, stored, key):
+	case lostAsAWhole && !isRounded(stored[key], value) && s.isConverted(name, stored, key):
 		return nil
 	}
 	return err

@@ -75,7 +75,7 @@ func decodeEntry(d *jsontext.Decoder, entry reflect.Value, fast *fastCodec, opti
 // difference may change the order.
 func (s *stateScanner) orderedKey(key reflect.Value, info *typeInfo) bool {
 	if info.fast() != nil {
-		return s.value(key, info, false)
+		return s.value(key, info, viaPointer)
 	}
 	data, err := json.Marshal(key.Addr().Interface())
 	decoded := reflect.New(key.Type())

@@ -2,7 +2,6 @@ package roundtrip
 
 import (
 	"cmp"
-	"encoding"
 	"encoding/json"
 	"fmt"
 	"iter"
@@ -11,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
@@ -59,62 +57,6 @@ func lossAt(at path, format string, args ...any) error {
 	return &lossError{slices.Clone(at), fmt.Sprintf(format, args...)}
 }
 
-// keyText returns the key of a Go map as it appears in JSON, without quotes.
-func keyText(key reflect.Value) string {
-	if key.Kind() == reflect.String {
-		return key.String()
-	}
-	if m, ok := reflect.TypeAssert[encoding.TextMarshaler](key); ok && (key.Kind() != reflect.Pointer || !key.IsNil()) {
-		text, _ := m.MarshalText() // encoding/json reports the error
-		return string(text)
-	}
-	switch {
-	case key.CanInt():
-		return strconv.FormatInt(key.Int(), 10)
-	case key.CanUint():
-		return strconv.FormatUint(key.Uint(), 10)
-	}
-	return fmt.Sprint(key)
-}
-
-// fieldOf returns a field of an addressable struct, and gives access to it even if it is
-// unexported: types with their own encoding keep their data in such fields.
-func fieldOf(v reflect.Value, f field) reflect.Value {
-	v = v.Field(f.index)
-	if !v.CanSet() {
-		v = reflect.NewAt(f.typ, v.Addr().UnsafePointer()).Elem()
-	}
-	return v
-}
-
-// addressable returns v, or a copy of it that is addressable.
-func addressable(v reflect.Value) reflect.Value {
-	if v.CanAddr() {
-		return v
-	}
-	c := reflect.New(v.Type()).Elem()
-	c.Set(v)
-	return c
-}
-
-// mapEntry is an entry of either kind of map.
-type mapEntry struct {
-	text       string // the step to it; see stepTo
-	key, value reflect.Value
-}
-
-// sortedEntries returns the entries of a map in the order of its JSON, which is the same on every node.
-func sortedEntries(m reflect.Value) []mapEntry {
-	entries := make([]mapEntry, 0, anymap.Len(m))
-	for key, value := range anymap.All(m) {
-		entries = append(entries, mapEntry{stepTo(m, key), key, value})
-	}
-	if !anymap.IsOrdered(m.Type()) {
-		slices.SortFunc(entries, func(a, b mapEntry) int { return strings.Compare(a.text, b.text) })
-	}
-	return entries
-}
-
 // locateError turns an error of encoding/json into a lossError. Its path leads to the innermost part of v that cannot
 // be encoded and decoded on its own.
 func locateError(v reflect.Value, err error) error {
@@ -123,12 +65,15 @@ func locateError(v reflect.Value, err error) error {
 	visited := map[uintptr]bool{}
 	for found := true; found && len(at) < maxPathLength; {
 		for v.Kind() == reflect.Pointer && !v.IsNil() && !visited[v.Pointer()] {
-			visited[v.Pointer()], v = true, v.Elem()
+			visited[v.Pointer()] = true
+			v = v.Elem()
 		}
 		found = false
 		for step, part := range parts(addressable(v)) {
 			if failed := roundTripAlone(part); failed != nil {
-				at, v, err, found = append(at, step), part, failed, true
+				at = append(at, step)
+				v, err = part, failed
+				found = true
 				break
 			}
 		}
@@ -182,9 +127,12 @@ type pathStack struct{ steps []step }
 // step is an element of a pathStack.
 type step struct {
 	name  string
-	index int       // if not negative, the step is this index instead of name
+	index int       // the step is this index instead of name, unless it is noIndex
 	kept  *position // the position of this step; allocated on first use
 }
+
+// noIndex is the index of a step that is a name.
+const noIndex = -1
 
 // position is an immutable path, as a linked list from its last step to its first. nil is the empty path.
 type position struct {
@@ -192,7 +140,7 @@ type position struct {
 	step   string
 }
 
-func (t *pathStack) push(name string) { t.steps = append(t.steps, step{name: name, index: -1}) }
+func (t *pathStack) push(name string) { t.steps = append(t.steps, step{name: name, index: noIndex}) }
 func (t *pathStack) pushIndex(i int)  { t.steps = append(t.steps, step{index: i}) }
 func (t *pathStack) pop()             { t.steps = t.steps[:len(t.steps)-1] }
 func (t *pathStack) here() *position  { return t.keep(len(t.steps) - 1) }
@@ -204,7 +152,7 @@ func (t *pathStack) keep(i int) *position {
 	}
 	s := &t.steps[i]
 	if s.kept == nil {
-		if s.index >= 0 {
+		if s.index != noIndex {
 			s.name = strconv.Itoa(s.index)
 		}
 		s.kept = &position{t.keep(i - 1), s.name}
@@ -218,72 +166,4 @@ func (p *position) path() (steps path) {
 	}
 	slices.Reverse(steps)
 	return steps
-}
-
-// stepTo returns the step to the entry with this key in m. For either kind of map, that is the JSON of the key, without
-// the quotes of a string.
-func stepTo(m, key reflect.Value) string {
-	if m.Kind() == reflect.Map || hasPlainText(key.Type()) {
-		return keyText(key)
-	}
-	data, _ := json.Marshal(addressable(key).Addr().Interface()) // encoding the map reports the error
-	return stepOf(data)
-}
-
-// hasPlainText reports whether the step for a key of this type is its keyText even in an ordered map.
-func hasPlainText(key reflect.Type) bool { return !infoOf(key).custom() && isReadableKey(key) }
-
-// stepOf returns the step for the JSON of a key.
-func stepOf(key []byte) string {
-	if hasPrefix(key, `"`) {
-		return (&cursor{key: key}).name()
-	}
-	return string(key)
-}
-
-// keyAt is the inverse of stepTo.
-func keyAt(m reflect.Value, step string) (reflect.Value, bool) {
-	t := anymap.Key(m.Type())
-	if m.Kind() == reflect.Map || hasPlainText(t) {
-		return parseKey(t, step)
-	}
-	quoted, _ := json.Marshal(step) // can't fail: a string
-	// The step does not show whether the key's JSON was a string, so try both.
-	for _, data := range [][]byte{quoted, []byte(step)} {
-		if key := reflect.New(t); json.Unmarshal(data, key.Interface()) == nil {
-			return key.Elem(), true
-		}
-	}
-	return reflect.Value{}, false
-}
-
-// hasInvalidText reports whether a key has a string that is not valid UTF-8.
-func hasInvalidText(key reflect.Value) bool {
-	for _, part := range parts(addressable(key)) {
-		if hasInvalidText(part) {
-			return true
-		}
-	}
-	return key.Kind() == reflect.String && !utf8.ValidString(key.String())
-}
-
-// parseKey is the inverse of keyText.
-func parseKey(t reflect.Type, text string) (reflect.Value, bool) {
-	if t.Kind() == reflect.String {
-		return reflect.ValueOf(text).Convert(t), true
-	}
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil && !infoOf(t).custom() && reflect.ValueOf(n).CanConvert(t) {
-		return reflect.ValueOf(n).Convert(t), true
-	}
-	return unmarshalKey(t, text)
-}
-
-// unmarshalKey lets encoding/json decode text as the key of a Go map with keys of type t.
-func unmarshalKey(t reflect.Type, text string) (reflect.Value, bool) {
-	m := reflect.New(reflect.MapOf(t, reflect.TypeFor[bool]()))
-	data, err := json.Marshal(map[string]bool{text: true})
-	if err != nil || json.Unmarshal(data, m.Interface()) != nil {
-		return reflect.Value{}, false
-	}
-	return m.Elem().MapKeys()[0], true
 }

@@ -21,7 +21,8 @@ var (
 
 // relink applies links, in order, to the state that root points to.
 func relink(root reflect.Value, links []Link) error {
-	zones, moved := map[string]*time.Location{}, newRelocations(root.Elem(), links)
+	zones := map[string]*time.Location{}
+	moved := newRelocations(root.Elem(), links)
 	for _, l := range links {
 		err := visit(root.Elem(), moved.rewrite(l.At), func(target reflect.Value) error {
 			switch {
@@ -36,8 +37,11 @@ func relink(root reflect.Value, links []Link) error {
 			case l.Bytes != nil, l.Empty, l.New: // the field has another type now
 			case l.Resize:
 				return setCapacity(target, l.Capacity)
-			case visit(root.Elem(), moved.rewrite(l.To), func(home reflect.Value) error { return l.share(target, home) }) != nil:
-				return errNoSuchPath
+			default: // target shares memory with the value at l.To
+				share := func(home reflect.Value) error { return l.share(target, home) }
+				if visit(root.Elem(), moved.rewrite(l.To), share) != nil {
+					return errNoSuchPath
+				}
 			}
 			return nil
 		})

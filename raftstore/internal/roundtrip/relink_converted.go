@@ -131,10 +131,12 @@ func (p *Location) split() (within []Link, crossing []linkEnd) {
 		case l.done, inner[l] == 0:
 		case l.Resize || l.completesValue():
 			l.At = l.At[p.depth:]
-			within, l.done = append(within, l.Link), true
-		case inner[l] == 2:
+			within = append(within, l.Link)
+			l.done = true
+		case inner[l] == 2: // both of its ends
 			l.At, l.To = l.At[p.depth:], l.To[p.depth:]
-			within, l.done = append(within, l.Link), true
+			within = append(within, l.Link)
+			l.done = true
 		case len(*e.path) > p.depth:
 			crossing = append(crossing, e)
 		}

@@ -27,9 +27,12 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
+	"slices"
 	"sync"
 
 	jsonv2 "github.com/go-json-experiment/json"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // Notes accompany a document, and say what its JSON cannot. They are stored, so their keys cannot change.
@@ -191,22 +194,17 @@ func (c Codec) Copy(v any) (any, error) {
 	return c.Decode(data, c.Notes(v))
 }
 
-// Dropped is a field that accepts any value and discards it. Types that embed it behave the same way.
-type Dropped struct{}
+// IsEmpty reports whether the value that v points to has only zero values and empty collections. It looks inside no
+// collection, so it is quick even for a large state, for which commands may be waiting.
+func (Codec) IsEmpty(v any) bool { return isEmpty(reflect.ValueOf(v).Elem()) }
 
-// MarshalJSON returns null, which a field of any type reads as zero.
-func (Dropped) MarshalJSON() ([]byte, error) { return []byte("null"), nil }
-
-// UnmarshalJSON ignores the value.
-func (*Dropped) UnmarshalJSON([]byte) error { return nil }
-
-func (Dropped) dropped() {}
-
-// dropper is implemented by the types that embed Dropped.
-type dropper interface{ dropped() }
-
-var (
-	_ dropper          = Dropped{}
-	_ json.Marshaler   = Dropped{}
-	_ json.Unmarshaler = (*Dropped)(nil)
-)
+func isEmpty(v reflect.Value) bool {
+	switch info := infoOf(v.Type()); {
+	case isCollection(anymap.JSONType(v.Type())):
+		return anymap.Len(v) == 0
+	case v.Kind() != reflect.Struct || info.encodes || info.time:
+		return v.IsZero()
+	default:
+		return !slices.ContainsFunc(info.fields, func(f field) bool { return !isEmpty(v.Field(f.index)) })
+	}
+}

@@ -39,7 +39,9 @@ func (w *stateWriter) Write(p []byte) (int, error) {
 	if w.kept == nil {
 		return len(p), nil
 	}
-	w.references += min(bytes.Count(p, []byte("{"))+bytes.Count(p, []byte("[")), len(p)/16)
+	// Count one reference for each object or array. Brackets within strings count too, so the estimate is capped.
+	const minBytesPerReference = 16
+	w.references += min(bytes.Count(p, []byte("{"))+bytes.Count(p, []byte("[")), len(p)/minBytesPerReference)
 	return w.kept.Write(p)
 }
 

@@ -24,6 +24,12 @@ const (
 	maxPartBytes = 1 << 20
 )
 
+// The values of the parameter byValue, which says how encoding/json reaches a value.
+const (
+	viaPointer = false // it has the value's address, and so also calls methods with pointer receivers
+	viaCopy    = true  // it has only a copy, as in a Go map
+)
+
 // stateScanner proves that a state survives JSON, without a decoded copy of the whole state. Small parts whose types
 // are not transparent are encoded and compared one by one.
 //
@@ -42,7 +48,7 @@ func newStateScanner() *stateScanner { return &stateScanner{empty: map[string]Em
 func scanState(state reflect.Value) (empty map[string]Empty, ok bool) {
 	s := newStateScanner()
 	s.recordSpan(state)
-	if !s.value(state.Elem(), infoOf(state.Type().Elem()), false) {
+	if !s.value(state.Elem(), infoOf(state.Type().Elem()), viaPointer) {
 		return nil, false
 	}
 	return s.empty, len(overlapping(s.spans)) == 0
@@ -95,12 +101,12 @@ func (s *stateScanner) value(v reflect.Value, info *typeInfo, byValue bool) (ok 
 		ok = s.fields(v, info.fields, byValue)
 	case reflect.Pointer:
 		s.recordSpan(v)
-		ok = s.value(v.Elem(), infoOf(v.Type().Elem()), false)
+		ok = s.value(v.Elem(), infoOf(v.Type().Elem()), viaPointer)
 	case reflect.Map:
 		ok = anymap.IsNil(v) || s.entries(v)
 	case reflect.Slice:
 		s.recordSpan(v)
-		ok = s.elements(v, false)
+		ok = s.elements(v, viaPointer)
 	default:
 		ok = s.elements(v, byValue)
 	}
@@ -142,11 +148,13 @@ func (s *stateScanner) entries(m reflect.Value) bool {
 	s.recordSpan(m)
 	keys, values := infoOf(anymap.Key(m.Type())), infoOf(anymap.Elem(m.Type()))
 	if m.Kind() == reflect.Map {
-		return anymap.Scan(m, func(key, value reflect.Value) bool { return keySurvives(key, keys) && s.value(value, values, true) })
+		return anymap.Scan(m, func(key, value reflect.Value) bool { return keySurvives(key, keys) && s.value(value, values, viaCopy) })
 	}
 	s.depth++ // each entry is an object
 	defer func() { s.depth-- }()
-	return anymap.Scan(m, func(key, value reflect.Value) bool { return s.orderedKey(key, keys) && s.value(value, values, false) })
+	return anymap.Scan(m, func(key, value reflect.Value) bool {
+		return s.orderedKey(key, keys) && s.value(value, values, viaPointer)
+	})
 }
 
 // keySurvives reports whether the key of a Go map survives.
@@ -158,7 +166,7 @@ func keySurvives(key reflect.Value, info *typeInfo) bool {
 	alone := reflect.New(reflect.MapOf(key.Type(), reflect.TypeFor[bool]())).Elem()
 	alone.Set(reflect.MakeMap(alone.Type()))
 	alone.SetMapIndex(key, reflect.ValueOf(true))
-	return newStateScanner().roundTripPart(alone, false) // the spans of the temporary map must not count
+	return newStateScanner().roundTripPart(alone, viaPointer) // the spans of the temporary map must not count
 }
 
 // roundTripPart encodes and decodes the addressable value v on its own, and reports whether the copy is exact without

@@ -1,12 +1,10 @@
 package roundtrip
 
 import (
-	"cmp"
 	"encoding"
 	"encoding/json"
 	"net/url"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -16,7 +14,7 @@ import (
 )
 
 // This file works out by reflection how encoding/json treats a type. A struct has two views here. Its fields (see
-// field) are those that it declares, including the unexported ones. Its layout (see placedField) lists the members of
+// field) are those that it declares, including the unexported ones. Its layout (see layout.go) lists the members of
 // its JSON object, with those of embedded structs promoted.
 
 var (
@@ -149,7 +147,8 @@ func fieldsOf(t reflect.Type) (fields []field) {
 
 // isBinary reports whether JSON writes t as base64, or the innermost elements of t.
 func isBinary(t reflect.Type) bool {
-	for range 8 { // bounded, because a type can be its own element type
+	const maxNesting = 8 // a bound is needed, because a type can be its own element type
+	for range maxNesting {
 		if anymap.IsOrdered(t) {
 			t = anymap.Elem(t)
 			continue
@@ -191,24 +190,6 @@ func equalMethod(t reflect.Type) func(a, b reflect.Value) bool {
 		}
 		return m.Func.Call([]reflect.Value{a.Addr(), b})[0].Equal(same)
 	}
-}
-
-// members returns the fields that appear in the JSON object of a struct, including promoted ones, outer ones first.
-// Unlike layoutOf, it never gives up, but may include fields that others shadow.
-func members(t reflect.Type) (all []field) {
-	seen := map[reflect.Type]bool{t: true}
-	for queue := []reflect.Type{t}; len(queue) > 0; queue = queue[1:] {
-		for _, f := range infoOf(queue[0]).fields {
-			switch inner := indirect(f.typ); {
-			case f.hidden:
-			case !f.inline:
-				all = append(all, f)
-			case !seen[inner]:
-				seen[inner], queue = true, append(queue, inner)
-			}
-		}
-	}
-	return all
 }
 
 // mayContain reports whether a value of type t may have a matching field within it. An interface may hold anything, but
@@ -306,50 +287,22 @@ func mayHaveFields(t reflect.Type) bool {
 	return false
 }
 
-// placedField is a field as it appears in the JSON object of a struct. Its Index leads through embedded structs.
-type placedField struct {
-	reflect.StructField
-	key                 string // the name of the member
-	optional            bool   // it may be absent, because of its tag or an embedded pointer
-	omitEmpty, omitZero bool
+// fieldOf returns a field of an addressable struct, and gives access to it even if it is
+// unexported: types with their own encoding keep their data in such fields.
+func fieldOf(v reflect.Value, f field) reflect.Value {
+	v = v.Field(f.index)
+	if !v.CanSet() {
+		v = reflect.NewAt(f.typ, v.Addr().UnsafePointer()).Elem()
+	}
+	return v
 }
 
-// ordinaryKey matches the names of members that need no escaping, and that encoding/json takes from a tag as they are.
-var ordinaryKey = regexp.MustCompile(`^[\pL\w.-]+$`)
-
-// layoutOf returns the members that encoding/json writes for a struct, in order. ok is false where subtle rules apply,
-// such as for two fields with one name. outer lists the structs that embed t.
-func layoutOf(t reflect.Type, outer ...reflect.Type) (all []placedField, ok bool) {
-	if slices.Contains(outer, t) {
-		return nil, false
+// addressable returns v, or a copy of it that is addressable.
+func addressable(v reflect.Value) reflect.Value {
+	if v.CanAddr() {
+		return v
 	}
-	for f := range t.Fields() {
-		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-		switch embeds := f.Anonymous && indirect(f.Type).Kind() == reflect.Struct; {
-		case f.Tag.Get("json") == "-" || (!f.IsExported() && !embeds):
-		case embeds && name == "":
-			promoted, ok := layoutOf(indirect(f.Type), append(outer, t)...)
-			if !ok {
-				return nil, false
-			}
-			for _, p := range promoted {
-				p.Index = slices.Concat(f.Index, p.Index)
-				p.optional = p.optional || f.Type.Kind() == reflect.Pointer
-				all = append(all, p)
-			}
-		default:
-			all = append(all, placedField{
-				StructField: f, key: cmp.Or(name, f.Name), optional: strings.Contains(options, "omit"),
-				omitEmpty: strings.Contains(options, "omitempty"), omitZero: strings.Contains(options, "omitzero"),
-			})
-		}
-	}
-	seen := map[string]bool{}
-	for _, f := range all {
-		if seen[f.key] || !f.IsExported() || !ordinaryKey.MatchString(f.key) {
-			return nil, false
-		}
-		seen[f.key] = true
-	}
-	return all, true
+	c := reflect.New(v.Type()).Elem()
+	c.Set(v)
+	return c
 }

@@ -115,7 +115,9 @@ func (t *Type) isNamedAfter(other *Type) bool {
 func (p *planner) hadConverted(stored *Type, c *conversion) bool {
 	return slices.ContainsFunc(p.conversionsTo(stored, stored.target()), func(had *conversion) bool {
 		e := weighEvidence(c.From.Type, had.From.Type, stored)
-		return e.isOld() || (c.From.label == had.From.label && e.laterMatched == 0 && (e.laterOnly > 0 || e.oldOnly == 0))
+		sameLabel := c.From.label == had.From.label
+		onlyRemoved := e.laterOnly == 0 && e.oldOnly > 0 // the writer's conversion has added nothing
+		return e.isOld() || (sameLabel && e.laterMatched == 0 && !onlyRemoved)
 	})
 }
 

@@ -52,7 +52,7 @@ func (p *planner) choose(c *choice) {
 	for _, n := range c.all {
 		n.measure(c)
 	}
-	own := c.all[0]
+	own := c.unconverted()
 	others := slices.DeleteFunc(slices.Clone(c.all[1:]), func(n *candidate) bool { return !p.mayUse(c, n) })
 	slices.SortStableFunc(others, c.compare)
 	ahead := 0
@@ -74,7 +74,7 @@ func (c *choice) compare(a, b *candidate) int {
 func (c *choice) compareFit(a, b *candidate) int {
 	age := 0
 	if a.absent > 0 && b.absent > 0 { // the data is older than both, so it needs the earlier conversion
-		age = compareAge(a.own, b.own, c.all[0].own)
+		age = compareAge(a.own, b.own, c.unconverted().own)
 	}
 	return cmp.Or(a.misplaced-b.misplaced, a.outdated-b.outdated, a.retyped-b.retyped, a.foreign-b.foreign, age)
 }
@@ -151,7 +151,7 @@ func (p *pair) isRetyped() bool { return p.method != asDropped && (p.changed || 
 // unrelated to the stored one, or if the data has already been through it. Below the root, the two types must not
 // differ in themselves either; see differ.
 func (p *planner) mayUse(c *choice, n *candidate) bool {
-	top, own := n.behindPointer(), c.all[0]
+	top, own := n.behindPointer(), c.unconverted()
 	ownTypeFits := own.misplaced+own.retyped == 0 && own.foreign <= n.foreign
 	switch {
 	case top.method == asUnrelated, top.changed && !c.root:
@@ -168,17 +168,21 @@ func (p *planner) mayUse(c *choice, n *candidate) bool {
 // in DESIGN.md.
 func (n *candidate) beats(own *candidate) bool {
 	switch order := cmp.Or(n.misplaced-own.misplaced, n.outdated-own.outdated); {
-	case own.behindPointer().changed && !n.behindPointer().changed, own.behindPointer().method == asUnrelated:
+	case own.behindPointer().changed && !n.behindPointer().changed: // only the old type has the stored form at the top
 		return true
-	case order != 0:
+	case own.behindPointer().method == asUnrelated: // the reader's type could read nothing but zero
+		return true
+	case order != 0: // fewer misplaced members win, and then fewer outdated parts
 		return order < 0
-	case n.retyped < own.retyped, n.absent == 0 && own.absent > 0:
+	case n.retyped < own.retyped:
+		return true
+	case n.absent == 0 && own.absent > 0: // only the old type has all of its fields stored
 		return true
 	case n.retyped > own.retyped:
 		return false
 	case n.renamed < own.renamed:
 		return true
-	case n.absent > 0 && own.absent == 0:
+	case n.absent > 0 && own.absent == 0: // only the reader's type has all of its fields stored
 		return false
 	case n.conversions < own.conversions:
 		return true

@@ -2,7 +2,6 @@ package schema
 
 import (
 	"bytes"
-	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -31,6 +30,9 @@ type choice struct {
 
 func (c *choice) best() *candidate { return c.candidates[0] }
 
+// unconverted returns the candidate that reads the data directly as the reader's type.
+func (c *choice) unconverted() *candidate { return c.all[0] }
+
 // candidate is one way to read a stored value: directly as the reader's type, or as the old type of a conversion, which
 // is then applied.
 type candidate struct {
@@ -41,6 +43,9 @@ type candidate struct {
 	// nil stands for the whole value.
 	suspects map[*Member]string
 }
+
+// wholeValueSuspicion returns the reason why n would misread the value as a whole, or "".
+func (n *candidate) wholeValueSuspicion() string { return n.suspects[nil] }
 
 // ambiguity records that a conversion may be meant for a choice, but cannot be applied there; see suspect.go.
 type ambiguity struct {
@@ -86,6 +91,9 @@ const (
 	asList
 	asMap
 )
+
+// followsParts reports whether m decodes the parts of a value one by one, as the plan says.
+func (m method) followsParts() bool { return m > asChecked }
 
 // planner builds one plan.
 type planner struct {
@@ -185,7 +193,8 @@ func (p *planner) choice(key planKey) *choice {
 			c.all = append(c.all, &candidate{pair: old, conversion: conversion})
 		}
 	}
-	c.candidates, p.order = c.all[:1], append(p.order, c)
+	c.candidates = c.all[:1]
+	p.order = append(p.order, c)
 	return c
 }
 
@@ -233,7 +242,13 @@ func methodFor(stored, own *Type) method {
 	case stored.isList() && own.isList():
 		return asList
 	case stored.Kind == own.Kind:
-		return cmp.Or(map[kind]method{kindStruct: asStruct, kindMap: asMap, kindOrdered: asMap}[own.Kind], asIs)
+		switch own.Kind {
+		case kindStruct:
+			return asStruct
+		case kindMap, kindOrdered:
+			return asMap
+		}
+		return asIs
 	case isObject(stored) && isObject(own):
 		return asChecked
 	}
@@ -249,8 +264,8 @@ var precision = map[kind]int{
 // methodForNumbers returns asIs if own can hold every number of the kind stored, asChecked if it can hold only some,
 // and asUnrelated unless both are numbers.
 func methodForNumbers(stored, own kind) method {
-	// reach ranks a kind by its first letter: uint, int, float, and json.Number. Apart from precision, each can hold
-	// the values of those before it.
+	// reach ranks a kind by its first letter: "uint" < "int" < "float" < "number". Apart from precision, each can hold
+	// the values of the kinds before it.
 	reach := func(k kind) int { return strings.IndexByte("uifn", k[0]) }
 	switch {
 	case precision[stored] == 0 || precision[own] == 0:

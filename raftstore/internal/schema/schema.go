@@ -4,7 +4,7 @@
 // A writer stores a Schema with its data (describe.go). A reader with other types pairs the stored types with its own,
 // which yields a plan (plan.go). Where the program has conversions, the plan chooses among them (choose.go, age.go),
 // and marks the places where data would change its meaning (suspect.go). A Reader follows the plan through a document
-// (reader.go), and Check inspects it without any data (check.go).
+// (reader.go, decoder.go), and Check inspects it without any data (check.go).
 //
 // Throughout, "stored" refers to the writer's types, and "own" to the reader's. DESIGN.md has the rules.
 package schema
@@ -20,7 +20,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 )
 
@@ -130,7 +129,8 @@ func Parse(data []byte) (*Schema, error) {
 			return nil, errIncomplete
 		}
 		t.numberMembers()
-		t.label, refs = label, append(refs, t.parts()...)
+		t.label = label
+		refs = append(refs, t.parts()...)
 		for _, c := range t.Converts {
 			refs = append(refs, c.From)
 		}
@@ -228,45 +228,4 @@ type conversion struct {
 	Nested bool     `json:"nested,omitempty"`
 
 	convert func(old any) any // nil in a schema that was parsed
-}
-
-// layout returns a hash of the whole structure of t, which ignores the names of types and the order of members. Two
-// types with the same layout cannot be told apart by their data.
-func (t *Type) layout() string {
-	t.hashing.Do(func() { t.hash = t.hashLayout() })
-	return t.hash
-}
-
-// hashLayout computes the result of layout.
-func (t *Type) hashLayout() string {
-	// The type is unfolded into a tree of limited depth. So the hash of a recursive type is finite, and it does not
-	// matter which parts are the same Go type.
-	const levels = 24
-	type key struct {
-		*Type
-		depth int
-	}
-	known := map[key]string{}
-	var hash func(t *Type, depth int) string
-	hash = func(t *Type, depth int) string {
-		if sum, ok := known[key{t, depth}]; ok || depth == levels {
-			return sum
-		}
-		text := fmt.Appendf(nil, "%s %d %v %s %s", t.Kind, t.Length, t.Encodes, t.Zero, t.Message)
-		for _, part := range []*Ref{t.Key, t.Elem} {
-			if part != nil {
-				text = append(text, hash(part.Type, depth+1)...)
-			}
-		}
-		for _, m := range sortedByName(slices.Concat(t.Members, t.Hidden)) {
-			text = fmt.Appendf(text, ",%q %v %s", m.Name, m.Quoted, hash(m.Type.Type, depth+1))
-		}
-		known[key{t, depth}] = hashOf(text)
-		return known[key{t, depth}]
-	}
-	return hash(t, 0)
-}
-
-func sortedByName(members []*Member) []*Member {
-	return slices.SortedStableFunc(slices.Values(members), func(a, b *Member) int { return strings.Compare(a.Name, b.Name) })
 }

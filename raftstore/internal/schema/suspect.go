@@ -32,7 +32,7 @@ func (c *choice) suspectSkippedConversions() {
 // suspectLaterRelease keeps the reader's type from reading data that the writer has converted from that very type, as
 // happens after a rollback.
 func (c *choice) suspectLaterRelease() {
-	n := c.all[0]
+	n := c.unconverted()
 	if n.outdatedBy == nil {
 		return
 	}
@@ -132,7 +132,7 @@ func (c *choice) checkOtherUnit() {
 	n.walk(c, func(_ *choice, p *pair) {
 		for _, m := range p.members {
 			read := m.best().innermost()
-			if read.isRenamed() && !read.own.isBuiltIn() && !read.own.isNamedAfter(read.stored) && c.all[0].keeps[m.stored] {
+			if read.isRenamed() && !read.own.isBuiltIn() && !read.own.isNamedAfter(read.stored) && c.unconverted().keeps[m.stored] {
 				c.ambiguity = &ambiguity{rejects: n.conversion.Nested, reason: fmt.Sprintf(
 					"has %s as %v, but %v has it as %v: add a conversion from exactly the stored type", m.stored.Name, read.stored, n.own, read.own)}
 			}
@@ -167,6 +167,7 @@ func (c *choice) checkOpaque() {
 		}
 		needed := inner.best().conversion
 		c.ambiguity = &ambiguity{rejects: needed.Nested, reason: fmt.Sprintf(
-			"has its own JSON methods, so the conversion to %v cannot reach inside: add one for the whole %v", inner.all[0].own, c.best().own)}
+			"has its own JSON methods, so the conversion to %v cannot reach inside: add one for the whole %v",
+			inner.unconverted().own, c.best().own)}
 	})
 }

@@ -83,7 +83,8 @@ func (d *Dir) copyVotes(from *StableStore) (*StableStore, error) {
 // kind of store and back.
 func (d *Dir) reencrypt(files *LogFiles, log *slog.Logger) (*LogFiles, error) {
 	log.Info("raftstore: encrypting the log with the first key", "file", d.Keys.File)
-	kind, other := d.meta.Log, WAL
+	kind := d.meta.Log
+	other := WAL
 	if kind == WAL {
 		other = Bolt
 	}

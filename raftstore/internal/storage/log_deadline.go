@@ -55,13 +55,15 @@ type DeadlineLog struct {
 // logRange is an inclusive range of log indexes. It is empty if first is 0.
 type logRange struct{ first, last uint64 }
 
+func (r logRange) isEmpty() bool { return r.first == 0 }
+
 // union returns the smallest range that covers r and q. Failed appends all lie after raft's last entry, so the result
 // includes no entry that raft knows about.
 func (r logRange) union(q logRange) logRange {
-	if r.first == 0 {
+	if r.isEmpty() {
 		return q
 	}
-	if q.first == 0 {
+	if q.isEmpty() {
 		return r
 	}
 	return logRange{min(r.first, q.first), max(r.last, q.last)}
@@ -243,7 +245,7 @@ func (d *DeadlineLog) GetLog(index uint64, l *raft.Log) error {
 	d.mu.RLock()
 	h := d.hidden
 	d.mu.RUnlock()
-	if h.first != 0 && index >= h.first && index <= h.last {
+	if !h.isEmpty() && index >= h.first && index <= h.last {
 		return raft.ErrLogNotFound
 	}
 	return d.LogStore.GetLog(index, l)
@@ -254,7 +256,7 @@ func (d *DeadlineLog) LastIndex() (uint64, error) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	last, err := d.LogStore.LastIndex()
-	if d.hidden.first != 0 {
+	if !d.hidden.isEmpty() {
 		last = min(last, d.hidden.first-1)
 	}
 	return last, err
@@ -358,7 +360,7 @@ func (d *DeadlineLog) execute(w *logWrite) (waited bool, err error) {
 // about to run. writeSem must be held.
 func (d *DeadlineLog) eraseFailed(next *logWrite) error {
 	r := d.toErase
-	if r.first == 0 {
+	if r.isEmpty() {
 		return nil
 	}
 	err := d.hook.Run(WriteOp{Kind: "truncate"}, func() error { return d.LogStore.DeleteRange(r.first, r.last) })

@@ -16,7 +16,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -314,65 +313,4 @@ func readSnapshotMeta(dir string) (*raft.SnapshotMeta, error) {
 // checksumLine returns what meta.sum contains for a meta.json with this content.
 func checksumLine(content []byte) []byte {
 	return fmt.Appendf(nil, "%08x\n", crc32.Checksum(content, format.Castagnoli))
-}
-
-// LatestOnlyStore is the store as raft sees it: without the older snapshots. If raft could not restore the latest one,
-// it would fall back on an older one, and with an empty log it would not notice that entries are missing.
-type LatestOnlyStore struct{ *SnapshotStore }
-
-// OnlyLatest returns the store without its older snapshots.
-func (s *SnapshotStore) OnlyLatest() LatestOnlyStore { return LatestOnlyStore{s} }
-
-// unreadablePause is the delay before each further attempt to read a snapshot that has failed. raft would retry every
-// millisecond, and may read the whole file each time.
-const unreadablePause = 20 * time.Millisecond
-
-// List returns the latest snapshot, if there is one. It fails if that snapshot has disappeared while the node was running.
-func (s LatestOnlyStore) List() ([]*raft.SnapshotMeta, error) {
-	want := s.latestID.Load()
-	if unreadable := s.unreadableID.Load(); want != nil && unreadable != nil && *unreadable == *want {
-		time.Sleep(unreadablePause)
-	}
-	list, err := s.SnapshotStore.List()
-	if err == nil && want != nil && !slices.ContainsFunc(list, func(m *raft.SnapshotMeta) bool { return m.ID == *want }) {
-		err = errors.New("it is missing, or its description is damaged")
-	}
-	if err != nil && want != nil {
-		s.reportUnreadable(*want, err)
-		return nil, fmt.Errorf("snapshot %s: %w", *want, err)
-	}
-	return list[:min(len(list), 1)], err
-}
-
-// LatestIndex returns the index of the latest snapshot, or 0.
-func (s *SnapshotStore) LatestIndex() uint64 {
-	if id := s.latestID.Load(); id != nil {
-		return parseSnapshotID(*id).index
-	}
-	return 0
-}
-
-// refreshLatest updates latestID. It must be called after a snapshot has been added, and before older ones are removed,
-// or LatestOnlyStore.List would report the previous snapshot as missing.
-func (s *SnapshotStore) refreshLatest() {
-	s.namingMu.Lock()
-	defer s.namingMu.Unlock()
-	var latest *string
-	if ids, err := s.ids(); err == nil && len(ids) > 0 {
-		latest = &ids[0]
-	}
-	s.latestID.Store(latest)
-}
-
-// reportUnreadable asks for a new snapshot through Unreadable, unless a later snapshot has already replaced id. It
-// never blocks.
-func (s *SnapshotStore) reportUnreadable(id string, err error) {
-	if latest := s.latestID.Load(); latest == nil || *latest != id {
-		return
-	}
-	s.unreadableID.Store(&id)
-	select {
-	case s.Unreadable <- fmt.Errorf("%s: %w", filepath.Join(s.dir, id), err):
-	default:
-	}
 }

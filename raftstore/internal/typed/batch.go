@@ -16,8 +16,12 @@ import (
 const (
 	// batchMagic is the first byte of a batch, and of the response to one. No JSON starts with it.
 	batchMagic = 2
-	// stampEnd is the offset of the head, which follows the magic byte, the flags, the log time and the wall time.
-	stampEnd = 1 + 1 + 8 + 8
+
+	// The offsets of the parts of the stamp, which follows the magic byte.
+	flagsOffset    = 1
+	logTimeOffset  = flagsOffset + 1
+	wallTimeOffset = logTimeOffset + 8
+	stampEnd       = wallTimeOffset + 8 // the head starts here
 )
 
 // The flags in the second byte of a batch.
@@ -81,12 +85,13 @@ func (b *batchHead) encode(count int, command func(i int) *batched) []byte {
 		c := command(i)
 		out = binary.AppendUvarint(appendText(appendText(out, c.kind), c.key), uint64(len(c.data)))
 		if c.key != "" {
-			out[1] |= flagKeys
+			out[flagsOffset] |= flagKeys
 		}
 	}
 	separator := byte('[')
 	for i := range count {
-		out, separator = append(append(out, separator), command(i).data...), ','
+		out = append(append(out, separator), command(i).data...)
+		separator = ','
 	}
 	return append(out, ']')
 }
@@ -94,13 +99,13 @@ func (b *batchHead) encode(count int, command func(i int) *batched) []byte {
 // put writes s into the encoded batch in data.
 func (s stamp) put(data []byte) {
 	if s.Timers {
-		data[1] |= flagTimers
+		data[flagsOffset] |= flagTimers
 	}
 	if s.Init {
-		data[1] |= flagInit
+		data[flagsOffset] |= flagInit
 	}
-	binary.BigEndian.PutUint64(data[2:], uint64(s.TimeMs))
-	binary.BigEndian.PutUint64(data[10:], uint64(s.WallMs))
+	binary.BigEndian.PutUint64(data[logTimeOffset:], uint64(s.TimeMs))
+	binary.BigEndian.PutUint64(data[wallTimeOffset:], uint64(s.WallMs))
 }
 
 // fieldReader consumes the uvarints and length-prefixed texts of a batch or its response. Malformed input sets failed,
@@ -117,7 +122,11 @@ func (f *fieldReader) uvarint() uint64 {
 		return uint64(n)
 	}
 	n, size := binary.Uvarint(f.rest)
-	f.rest, f.failed = f.rest[max(size, 0):], f.failed || size <= 0
+	if size <= 0 { // the number is incomplete or too large
+		f.failed = true
+		return n
+	}
+	f.rest = f.rest[size:]
 	return n
 }
 
@@ -171,8 +180,8 @@ func parseBatch(data []byte) (b batch, ok bool) {
 // parse is parseBatch for an empty batch whose slices can be reused. IsBatch(data) must be true.
 func (b *batch) parse(data []byte) bool {
 	b.stamp = stamp{
-		Timers: data[1]&flagTimers != 0, Init: data[1]&flagInit != 0,
-		TimeMs: int64(binary.BigEndian.Uint64(data[2:])), WallMs: int64(binary.BigEndian.Uint64(data[10:])),
+		Timers: data[flagsOffset]&flagTimers != 0, Init: data[flagsOffset]&flagInit != 0,
+		TimeMs: int64(binary.BigEndian.Uint64(data[logTimeOffset:])), WallMs: int64(binary.BigEndian.Uint64(data[wallTimeOffset:])),
 	}
 	f := fieldReader{rest: data[stampEnd:]}
 	count := f.head(&b.batchHead)

@@ -14,8 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
 )
 
-// In data format 2, stored data names the schema of the types that wrote it. This file keeps track of those schemas,
-// and compares the schemas of several releases for storetest.CheckTypes.
+// In data format 2, stored data names the schema of the types that wrote it. This file keeps track of those schemas.
 
 // The names of the roots in a schema. In a program with kinds, rootCommand and rootResult are followed by a space and
 // the name of a kind.
@@ -101,7 +100,8 @@ func (c *catalog) root(id, name string) (*schema.Type, error) {
 // addSchemas turns s into a snapshot of data format 2, by adding the schemas of its state, of the announced commands,
 // and of the commands of its keys. The schemas of cached results are already among its hints.
 func (c *catalog) addSchemas(s *snapshot) {
-	s.Types, s.Fence2 = map[string]json.RawMessage{c.state.ID: c.state.JSON}, "needs raftstore 0.7.0"
+	s.Types = map[string]json.RawMessage{c.state.ID: c.state.JSON}
+	s.Fence2 = "needs raftstore 0.7.0"
 	add := func(id string) {
 		if s.Types[id] == nil && schema.IsID(id) {
 			s.Types[id] = c.find(id).JSON
@@ -128,72 +128,4 @@ func (c *catalog) learnFrom(s snapshot) error {
 		return errors.New("the snapshot lacks a description of types")
 	}
 	return nil
-}
-
-// CheckableProgram is what storetest.CheckTypes needs from the result of raftstore.MachineFor.
-type CheckableProgram interface {
-	// ProgramError returns the reason why raftstore.Replicate would reject the program, or nil.
-	ProgramError() error
-	// DescribeAll is Machine.DescribeAll.
-	DescribeAll(version uint32) *schema.Schema
-}
-
-// DescribeAll returns one schema for everything that the program stores.
-func (m *Machine) DescribeAll(version uint32) *schema.Schema {
-	roots := m.program.roots()
-	// In a program with kinds, a conversion to the command type reads the commands from before it had kinds.
-	if slices.ContainsFunc(m.cfg.Conversions, func(c Conversion) bool { return c.To == m.program.Command }) {
-		roots[rootCommand] = m.program.Command
-	}
-	return schema.Describe(version, roots, m.cfg.Conversions)
-}
-
-// CheckUpgrade returns the findings that would keep the release reader from reading the data of the release earlier.
-// predecessor is the release just before reader, and reader must also convert or drop whatever predecessor does.
-func CheckUpgrade(earlier, predecessor, reader *schema.Schema) []schema.Finding {
-	unknown := schema.Finding{Problem: "is not registered", Remedy: "keep registering or converting it, because the log may hold it"}
-	return checkRoots(earlier, reader, unknown, func(root, kind string, stored, own *schema.Type) []schema.Finding {
-		found := schema.Check(stored, own, kind, strings.HasPrefix(root, rootResult))
-		if before := predecessor.Roots[root]; len(found) == 0 && before != nil && predecessor != earlier {
-			return schema.CheckIntermediate(stored, before.Type, own, kind)
-		}
-		return found
-	})
-}
-
-// CheckRollback returns the limits within which the release earlier can read the states and commands of the release
-// later.
-func CheckRollback(later, earlier *schema.Schema) []schema.Finding {
-	unknown := schema.Finding{Problem: "must stay unused, because the previous release does not know it"}
-	return checkRoots(later, earlier, unknown, func(root, kind string, stored, own *schema.Type) []schema.Finding {
-		if strings.HasPrefix(root, rootResult) { // an unreadable result stops no node
-			return nil
-		}
-		return schema.CheckRollback(stored, own, kind)
-	})
-}
-
-// rootCheck compares the writer's type for a root (stored) with the reader's (own). kind is "" unless the root belongs
-// to one.
-type rootCheck func(root, kind string, stored, own *schema.Type) []schema.Finding
-
-// checkRoots calls check for each root that writer and reader share, and prefixes the paths of the findings with the
-// root's name. The roots are taken in reverse alphabetical order, which puts the state first. unknown is the finding
-// for a command that reader lacks.
-func checkRoots(writer, reader *schema.Schema, unknown schema.Finding, check rootCheck) (all []schema.Finding) {
-	for _, root := range slices.Backward(slices.Sorted(maps.Keys(writer.Roots))) {
-		var found []schema.Finding
-		what, kind, _ := strings.Cut(root, " ")
-		if stored := writer.Roots[root].Type; reader.Roots[root] != nil {
-			found = check(root, kind, stored, reader.Roots[root].Type)
-		} else if what == rootCommand && stored.String() != "raftstore.Command" {
-			// A root of that type holds no data of its own; DescribeAll only adds it for its conversions.
-			found = []schema.Finding{unknown}
-		}
-		for _, f := range found {
-			f.Path = root + f.Path
-			all = append(all, f)
-		}
-	}
-	return all
 }

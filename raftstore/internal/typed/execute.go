@@ -54,8 +54,9 @@ func (m *Machine) run(e *execution) (result any, err error) {
 	m.program.setTime(e.command, e.now)
 	// apply may change the command, so its topics are copied beforehand.
 	topics := TopicsOf(m.Commands.argument(e.command))
-	dropped := false
-	if apply := func() { result, err = m.callApply(e) }; m.program.Timers == nil || m.InUse(FeatureTimers) {
+	apply := func() { result, err = m.callApply(e) }
+	dropped := false // a timer that the command has set
+	if m.program.Timers == nil || m.InUse(FeatureTimers) {
 		apply()
 	} else {
 		dropped = m.withoutTimers(apply)
@@ -67,7 +68,8 @@ func (m *Machine) run(e *execution) (result any, err error) {
 		m.cfg.Logger.Error("raftstore: a command was executed, but "+timersTooEarly, "index", e.index)
 		e.response.LostReason = timersTooEarly
 	}
-	m.current.executed, m.current.sum = true, fingerprint.Combine(m.current.sum, sum)
+	m.current.executed = true
+	m.current.sum = fingerprint.Combine(m.current.sum, sum)
 	if m.cfg.Feed != nil {
 		m.publish(e, append(topics, TopicsOf(value)...))
 	}

@@ -16,7 +16,7 @@ import (
 
 // Instead of one command type, a program can register kinds: named functions with their own types of arguments and
 // results. Its command type is then raftstore.Command, which holds the name of a kind and encoded arguments. This file
-// defines kinds and such commands. commands.go reads and writes them for the machine.
+// defines kinds and such commands. kind_commands.go reads and writes them for the machine.
 
 const (
 	// maxKinds keeps the KindHashes that nodes exchange within the size of a liveness.Hello.

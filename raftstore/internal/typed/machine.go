@@ -138,7 +138,8 @@ func (m *Machine) install(value any, b bookkeeping) {
 	if b.Sessions == nil {
 		b.Sessions = make(map[string]*clientSession)
 	}
-	m.value, m.bookkeeping, m.current.replaced = value, b, true
+	m.value, m.bookkeeping = value, b
+	m.current.replaced = true
 	m.inUse.Store(new(b.UsedFeatures))
 	m.embeddedInUse.Store(b.EmbeddedVersion)
 	m.cfg.Clock.Reset(timeOfStamp(m.TimeMs))

@@ -91,6 +91,7 @@ func (m *Machine) Accept(data []byte) error {
 	} else if m.described.Load() && isFormat1Command(data) { // Apply will not execute it
 		return nil
 	}
+	// A JSON entry that starts with this release's type hash ("shape") is in this release's own types.
 	if rest, ok := bytes.CutPrefix(data, []byte(`{"shape":"`)); ok && bytes.HasPrefix(rest, []byte(m.Commands.TypeHash())) {
 		return nil
 	}
@@ -116,7 +117,7 @@ func (m *Machine) LacksSchema(data []byte) bool {
 // NeedsTime reports whether the leader must add the log time to an entry. Apart from programs that use the time
 // themselves, timers need it to fire, and idempotency keys to expire.
 func (m *Machine) NeedsTime(data []byte) bool {
-	return m.program.LogTime || isEnvelope(data) || (IsBatch(data) && data[1]&flagKeys != 0)
+	return m.program.LogTime || isEnvelope(data) || (IsBatch(data) && data[flagsOffset]&flagKeys != 0)
 }
 
 // Stamp adds the leader's stamp to an entry, and returns the result. It may overwrite data. timers reports whether all

@@ -58,7 +58,8 @@ func (r *readers) wake() {
 		return
 	}
 	delay := time.Duration(max(0, r.waiters.Load()-undelayedWaiters))*wakeDelayPerWaiter - time.Since(r.lastWake)
-	if r.delayed = delay > 0; !r.delayed {
+	r.delayed = delay > 0
+	if !r.delayed {
 		r.wakeLocked()
 		return
 	}

@@ -164,7 +164,7 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if !m.isOwnState(stored.Notes.TypeHash) && m.stateFormat.IsEmpty(value) && !m.stateFormat.IsEmpty(m.value) {
+	if !m.isCurrentStateType(stored.Notes.TypeHash) && m.stateFormat.IsEmpty(value) && !m.stateFormat.IsEmpty(m.value) {
 		return nil, errors.New("it is from another program or release, and would only empty the state")
 	}
 	// These hold indexes of the other cluster's log, which mean nothing in this one.
@@ -173,8 +173,8 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 	return m.reencodeSnapshot(stored, value)
 }
 
-// isOwnState reports whether typeHash identifies this release's state type, in either data format.
-func (m *Machine) isOwnState(typeHash string) bool {
+// isCurrentStateType reports whether typeHash identifies this release's state type, in either data format.
+func (m *Machine) isCurrentStateType(typeHash string) bool {
 	return typeHash == m.stateFormat.TypeHash() || typeHash == m.types.state.ID
 }
 
@@ -243,7 +243,7 @@ func (m *Machine) reencodeSnapshot(s snapshot, state any) ([]byte, error) {
 		return b.Take(), err
 	}
 	opening := plainOpening
-	if m.isOwnState(s.Notes.TypeHash) {
+	if m.isCurrentStateType(s.Notes.TypeHash) {
 		opening = openingFor(s.Notes.TypeHash)
 	}
 	err := s.write(&b, opening, func() (roundtrip.Notes, error) {

@@ -231,7 +231,8 @@ func (in *Inbox) Install(req *raft.InstallSnapshotRequest, data io.Reader) raft.
 	}
 	installed := in.Deliver(req, data)
 	if resp, ok := installed.Response.(*raft.InstallSnapshotResponse); ok && resp.Success {
-		in.base, in.conflictTerm = format.Position{Term: req.LastLogTerm, Index: req.LastLogIndex}, 0
+		in.base = format.Position{Term: req.LastLogTerm, Index: req.LastLogIndex}
+		in.conflictTerm = 0
 		in.rewind(req.RPCHeader) // raft has emptied its log, but still believes in the old end
 	}
 	return installed
@@ -362,8 +363,11 @@ func (in *Inbox) shedLoad() {
 		case <-in.stopped:
 			return
 		}
-		for more := before%2 == 1; more && in.steps.Load() == before; {
-			more = in.rejectNext()
+		wasBusy := before%2 == 1
+		for wasBusy && in.steps.Load() == before { // Run is still on the same message
+			if !in.rejectNext() {
+				break
+			}
 		}
 	}
 }
