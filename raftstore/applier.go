@@ -22,6 +22,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
+// This file has the applier, and the two ways in which other goroutines wait for its progress: a capture takes the state at
+// exactly one index, and a watermark wakes its waiters once an index or a term has been reached.
+
 // applier is raft's state machine: the thin layer between raft and the user's Machine. It unpacks log entries into
 // commands, handles raftstore's own entries, and tracks how far the log has been applied. Offline commands and the
 // rebuilder use appliers of their own.
@@ -88,7 +91,8 @@ func newApplier(m Machine, h Hooks, onConfig func()) *applier {
 	if a.typed, _ = m.(*replicatedMachine); a.typed != nil {
 		a.typed.halt = a.halt
 		// One call of Machine.Apply executes a whole batch, so only the machine can run the hook before each command.
-		a.typed.BeforeApply, a.hooks.BeforeApply = a.typed.hook(h.BeforeApply), nil
+		a.typed.BeforeApply = a.typed.hook(h.BeforeApply)
+		a.hooks.BeforeApply = nil
 	}
 	if c, ok := m.(CommandChecker); ok {
 		a.checkCommand = c.CheckCommand
@@ -189,7 +193,8 @@ func (a *applier) applyBatch(entry *raft.Log) [][]byte {
 			a.halt(fmt.Errorf("log entry %d: %w", a.externalIndex(entry.Index), errTruncatedList))
 			break
 		}
-		results, rest = append(results, a.applyCommand(entry, command)), more
+		results = append(results, a.applyCommand(entry, command))
+		rest = more
 	}
 	return results
 }
@@ -222,7 +227,8 @@ func (a *applier) setMetadata(md *format.Metadata) {
 // do.
 func (a *applier) advance(term, index uint64) {
 	offset := a.metadata.Load().Offset().Add
-	if offset != a.externalApplied.Load()-a.applied.get() { // the offset has changed
+	previousOffset := a.externalApplied.Load() - a.applied.get()
+	if offset != previousOffset {
 		a.machine.Apply(offsetNotice(index, offset))
 	}
 	if a.typed != nil {
@@ -283,7 +289,8 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 	}
 	// A snapshot between the chunks of a restore would let raft compact the earlier ones before the final entry reads them.
 	// Offline, an unfinished restore is dropped instead.
-	if a.restoreChunks.Load() != nil && a.stopping != nil {
+	online := a.stopping != nil
+	if a.restoreChunks.Load() != nil && online {
 		a.abortedSnapshots.Add(1)
 		return nil, errors.New("raftstore: cannot take a snapshot while a restore is in progress")
 	}
@@ -333,7 +340,8 @@ func (s *machineSnapshot) Persist(sink raft.SnapshotSink) error {
 	// Don't pace a snapshot of the rebuilder, which would keep the second copy of the state in memory for longer. Offline,
 	// there are no clients to make way for.
 	_, ofCopy := s.state.(lazySnapshot)
-	if s.stopping != nil && !ofCopy {
+	online := s.stopping != nil
+	if online && !ofCopy {
 		w = &pacedWriter{w: sink, stopping: s.stopping, since: time.Now()}
 	}
 	return format.WriteSnapshot(w, s.metadata, func(w io.Writer) error {
@@ -398,7 +406,9 @@ func (a *applier) hasUserData() bool {
 func (a *applier) recordActivity(e Entry) {
 	m, ok := a.machine.(commandset.Housekeeper)
 	reinstates := ok && m.IsReinstatement(e.Data)
-	if w := a.activity.Load(); reinstates || ((w == nil || w.Term < e.Term) && !a.isHousekeeping(e.Data)) {
+	latest := a.activity.Load()
+	noneInTerm := latest == nil || latest.Term < e.Term
+	if reinstates || (noneInTerm && !a.isHousekeeping(e.Data)) {
 		a.activity.Store(&membership.Activity{Term: e.Term, At: time.Now(), Reinstates: reinstates})
 	}
 }
@@ -489,47 +499,47 @@ type watermark struct {
 	changed chan struct{} // closed and replaced when value changes and somebody is waiting
 }
 
-func (p *watermark) get() uint64 { return p.value.Load() }
+func (w *watermark) get() uint64 { return w.value.Load() }
 
 // set moves the watermark to v. Calls must not overlap.
-func (p *watermark) set(v uint64) {
-	p.value.Store(v)
-	p.notify()
+func (w *watermark) set(v uint64) {
+	w.value.Store(v)
+	w.notify()
 }
 
 // raise moves the watermark up to v, unless it is already higher. It is safe for concurrent use.
-func (p *watermark) raise(v uint64) {
-	for old := p.get(); old < v && !p.value.CompareAndSwap(old, v); {
-		old = p.get()
+func (w *watermark) raise(v uint64) {
+	for old := w.get(); old < v && !w.value.CompareAndSwap(old, v); {
+		old = w.get()
 	}
-	p.notify()
+	w.notify()
 }
 
 // notify wakes the waiters, if there are any.
-func (p *watermark) notify() {
-	if p.waiters.Load() == 0 {
+func (w *watermark) notify() {
+	if w.waiters.Load() == 0 {
 		return
 	}
-	p.mu.Lock()
-	close(p.changed)
-	p.changed = make(chan struct{})
-	p.mu.Unlock()
+	w.mu.Lock()
+	close(w.changed)
+	w.changed = make(chan struct{})
+	w.mu.Unlock()
 }
 
 // wait returns nil once the watermark is at least v. It fails if ctx ends first, or with ErrClosed if closed, which may be
 // nil, is closed.
-func (p *watermark) wait(ctx context.Context, v uint64, closed <-chan struct{}) error {
-	if p.get() >= v {
+func (w *watermark) wait(ctx context.Context, v uint64, closed <-chan struct{}) error {
+	if w.get() >= v {
 		return nil
 	}
 	// Register before taking the channel, so that any later set sees this waiter.
-	p.waiters.Add(1)
-	defer p.waiters.Add(-1)
+	w.waiters.Add(1)
+	defer w.waiters.Add(-1)
 	for {
-		p.mu.Lock()
-		ch := p.changed
-		p.mu.Unlock()
-		if p.get() >= v {
+		w.mu.Lock()
+		ch := w.changed
+		w.mu.Unlock()
+		if w.get() >= v {
 			return nil
 		}
 		select {

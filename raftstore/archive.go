@@ -42,8 +42,8 @@ const maxArchiveMeta = 64 << 10
 type ArchiveMeta struct {
 	Machine string `json:"machine,omitempty"` // Config.MachineName
 	Index   uint64 `json:"index"`             // last entry included in the state
-	Term    uint64 `json:"term"`
-	Size    int64  `json:"size"` // bytes of state
+	Term    uint64 `json:"term"`              // the term of that entry
+	Size    int64  `json:"size"`              // bytes of state
 	// Cluster is the id of the cluster it was taken from, or empty if that had none.
 	Cluster string `json:"cluster,omitempty"`
 	// Version is the lowest Config.Version that supports everything in the state; 0
@@ -250,7 +250,9 @@ func readArchiveHead(in io.Reader) (meta ArchiveMeta, _ error) {
 	if _, err := io.ReadFull(in, head[:]); err != nil {
 		return meta, fmt.Errorf("%w: too short: %w", ErrBadSnapshot, err)
 	}
-	if [7]byte(head[:7]) != archiveMagic || head[7] == 0 || uint32(head[7]) > format.DataFormat2 {
+	magic := [7]byte(head[:7])
+	dataFormat := uint32(head[7])
+	if magic != archiveMagic || dataFormat == 0 || dataFormat > format.DataFormat2 {
 		return meta, fmt.Errorf("%w: not an archive of this version", ErrWrongVersion)
 	}
 	n := binary.BigEndian.Uint32(head[8:])

@@ -107,7 +107,10 @@ func (st *stopper) shutdown(ctx context.Context) error {
 	case <-time.After(shutdownTimeout + st.cfg.DiskDeadline):
 		st.log.Error("raftstore: raft is not stopping, probably because the disk is hung; its files stay open until it does")
 		st.metrics.unregister()
-		go func() { _, _ = <-down, st.storage.Close(shutdownTimeout) }()
+		go func() {
+			<-down
+			_ = st.storage.Close(shutdownTimeout) // nobody waits for the result
+		}()
 		return ErrDiskStalled
 	}
 	st.mux.Wait()

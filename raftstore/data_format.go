@@ -103,7 +103,7 @@ func (cv *converter) convert(ctx context.Context) error {
 func (cv *converter) formatWaiting(used uint32) string {
 	metadata := cv.applier.metadata.Load()
 	switch {
-	case cv.applier.typed == nil:
+	case cv.applier.typed == nil: // only a Replicated can switch
 	case used == format.DataFormat1:
 		if blockers, asked := cv.membership.FormatSwitchBlockers(); asked {
 			return cmp.Or(strings.Join(blockers, "; "), "all members ask for data format 2, but no leader has reached them all yet")
@@ -122,8 +122,8 @@ func (cv *converter) missingSnapshots(switchedAt uint64) (missing []string) {
 		id := string(srv.ID)
 		peer, _ := cv.liveness.Member(id)
 		switch isSelf := id == cv.cfg.NodeID; {
-		case isSelf && cv.conversion.completedAt.Load() == switchedAt:
-		case peer.Eligibility != nil && peer.Eligibility.Converted == switchedAt:
+		case isSelf && cv.conversion.completedAt.Load() == switchedAt: // this node has completed it
+		case peer.Eligibility != nil && peer.Eligibility.Converted == switchedAt: // the member reports that it has
 		case isSelf || peer.Up:
 			missing = append(missing, id+" has yet to take a snapshot in data format 2")
 		default:

@@ -54,9 +54,9 @@ func (d *Duty) done() bool { return d.Done != nil && d.Done() }
 // leadership to a voter that can do this duty and all of this node's other duties, also if it is elected later. That
 // ends when the duty is done, or when one of the same name is added.
 func (s *Store) AddDuty(d Duty) (resign func()) {
-	s.duties.set(&d, true)
+	s.duties.set(&d, dutyHeld)
 	return sync.OnceFunc(func() {
-		s.duties.set(&d, false)
+		s.duties.set(&d, dutyResigned)
 		if _, resigned := s.duties.list(); len(resigned) == 0 || !s.node.Gate.Enter() {
 			return
 		}
@@ -144,6 +144,12 @@ type heldDuties struct {
 	hasFit   bool    // at least one has Fit
 }
 
+// These name the argument held of duties.set.
+const (
+	dutyHeld     = true
+	dutyResigned = false
+)
+
 // set adds a duty or, if held is false, records that this node has resigned from it.
 func (ds *duties) set(d *Duty, held bool) {
 	ds.mu.Lock()
@@ -151,7 +157,8 @@ func (ds *duties) set(d *Duty, held bool) {
 	if ds.held == nil {
 		ds.held = make(map[*Duty]bool)
 	}
-	ds.held[d], ds.summary = held, nil
+	ds.held[d] = held
+	ds.summary = nil
 }
 
 // current returns the summary of the held duties. It returns the same pointer until they change.

@@ -3,11 +3,7 @@ package raftstore
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -27,8 +23,8 @@ import (
 // leader that looks for a successor has the candidates run these checks on demand. Each node also runs them regularly, and
 // reports the result to the members that poll it, for Member.CannotLead.
 //
-// That report, a wire.Fitness, also carries the node's notes and the hashes of its settings. They are handled at the end of
-// this file.
+// That report, a wire.Fitness, also carries the node's notes and the hashes of its settings. They are handled in
+// settings.go.
 
 // eligibilityChecker finds out whether this node could take over as the leader.
 type eligibilityChecker struct {
@@ -236,8 +232,8 @@ func (ec *eligibilityChecker) ineligibleReason() string {
 	if metadata := ec.applier.metadata.Load(); metadata != nil && !metadata.ShouldVote(ec.cfg.NodeID) {
 		return ""
 	}
-	if _, reason := ec.duties.yielded(); len(reason) > 0 {
-		return reason[0].Error()
+	if _, reasons := ec.duties.yielded(); len(reasons) > 0 {
+		return reasons[0].Error()
 	}
 	if latest := ec.latestCheck(); latest != nil {
 		return latest.reason
@@ -289,149 +285,4 @@ func (ec *eligibilityChecker) downgradeOutages(members []Member) {
 			m.warn(outage)
 		}
 	}
-}
-
-// SetNote tells the other members something about this process, without the log. A node's Config.Fit can then compare
-// its setup with theirs. Notes are sent every second, so keep them short. An empty note deletes the topic.
-func (s *Store) SetNote(topic, note string) {
-	s.notes.mu.Lock()
-	defer s.notes.mu.Unlock()
-	if s.notes.byTopic == nil {
-		s.notes.byTopic = make(map[string]string)
-	}
-	s.notes.byTopic[topic] = note
-	if note == "" {
-		delete(s.notes.byTopic, topic)
-	}
-}
-
-// Note is what another member has passed to SetNote.
-type Note struct {
-	Text string // empty if this process has received none
-	Down bool   // the member does not respond, so Text may be outdated
-}
-
-// Notes returns the latest note on a topic from each other voter, by id. CheckMembers fetches the current ones.
-func (s *Store) Notes(topic string) map[string]Note {
-	out := make(map[string]Note)
-	for _, srv := range s.node.Voters() {
-		id := string(srv.ID)
-		if peer, _ := s.liveness.Member(id); peer.Eligibility != nil {
-			out[id] = Note{Text: peer.Eligibility.Notes[topic], Down: !peer.Up}
-		} else if id != s.cfg.NodeID {
-			out[id] = Note{Down: !peer.Up}
-		}
-	}
-	return out
-}
-
-// notes holds this node's notes; see SetNote.
-type notes struct {
-	mu      sync.Mutex
-	byTopic map[string]string
-}
-
-// all returns a copy of the notes, by topic.
-func (n *notes) all() map[string]string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return maps.Clone(n.byTopic)
-}
-
-// settingsOf returns the hashed settings that should be equal on all nodes: some of raftstore's own, and Config.Settings.
-func settingsOf(c Config) []wire.Setting {
-	all := map[string]string{
-		"KeyRetention": c.KeyRetention.String(), "MaxKeys": fmt.Sprint(c.MaxKeys),
-		"MaxCommandBytes": fmt.Sprint(c.MaxCommandBytes), "MachineName": c.MachineName, "VerifyMarshaled": fmt.Sprint(c.VerifyMarshaled),
-	}
-	maps.Copy(all, c.Settings)
-	return hashSettings("", all)
-}
-
-// hashSettings returns a short hash of each setting, sorted by name. duty is empty for the node's own settings. The values
-// never leave this node, because any of them may be secret.
-func hashSettings(duty string, settings map[string]string) (out []wire.Setting) {
-	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		sum := sha256.Sum256([]byte(name + "=" + settings[name]))
-		out = append(out, wire.Setting{Duty: duty, Name: name, Hash: binary.BigEndian.Uint32(sum[:])})
-	}
-	return out
-}
-
-// comparedSettings caches a comparison of the members' settings. It is valid until this node's duties change, or another
-// member sends a new report.
-type comparedSettings struct {
-	duties   *heldDuties
-	reports  map[string]*wire.Fitness // the reports of the other members
-	minority map[string]string        // by member, the result of minoritySettings as one text
-}
-
-// warnAboutSettings adds a warning to each member that has a setting in which at least half of the reporting members differ
-// from it.
-func (rp *reporter) warnAboutSettings(members []Member) {
-	duties, reports := rp.duties.current(), make(map[string]*wire.Fitness)
-	for _, m := range members {
-		if peer, _ := rp.liveness.Member(m.ID); peer.Up && peer.Eligibility != nil {
-			reports[m.ID] = peer.Eligibility
-		}
-	}
-	c := rp.compared.Load()
-	if c == nil || c.duties != duties || !maps.Equal(c.reports, reports) {
-		c = &comparedSettings{duties: duties, reports: maps.Clone(reports), minority: make(map[string]string)}
-		reports[rp.cfg.NodeID] = rp.checker.report()
-		for id, report := range reports {
-			c.minority[id] = strings.Join(minoritySettings(report, reports), ", ")
-		}
-		rp.compared.Store(c)
-	}
-	for i, m := range members {
-		if names := c.minority[m.ID]; names != "" {
-			members[i].warn("it differs from other nodes in settings that should be equal: " + names)
-		}
-	}
-}
-
-// minoritySettings returns the names of the settings in which own differs from at least half of all reports, which include
-// own. The settings of a duty are only compared among the nodes that have that duty.
-func minoritySettings(own *wire.Fitness, all map[string]*wire.Fitness) (names []string) {
-	has := func(f *wire.Fitness, duty string) bool { return duty == "" || slices.Contains(f.Duties, duty) }
-	dissent := make(map[wire.Setting]int)
-	for _, other := range all {
-		for _, key := range differingSettings(own.Settings, other.Settings) {
-			if has(own, key.Duty) && has(other, key.Duty) {
-				dissent[key]++
-			}
-		}
-	}
-	for key, against := range dissent {
-		compared := 0
-		for _, f := range all {
-			if has(f, key.Duty) {
-				compared++
-			}
-		}
-		if 2*against >= compared {
-			names = append(names, strings.TrimSuffix(key.Name+" of "+key.Duty, " of ")) // just the name if there is no duty
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
-// differingSettings returns the settings that only one of a and b has, or that have different hashes in them. The results
-// have no Hash.
-func differingSettings(a, b []wire.Setting) []wire.Setting {
-	if slices.Equal(a, b) {
-		return nil
-	}
-	count, keys := make(map[wire.Setting]int), make(map[wire.Setting]bool)
-	for _, s := range slices.Concat(a, b) {
-		count[s]++
-	}
-	for s, n := range count {
-		if n == 1 {
-			keys[wire.Setting{Duty: s.Duty, Name: s.Name}] = true
-		}
-	}
-	return slices.Collect(maps.Keys(keys))
 }

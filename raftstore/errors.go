@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
+
+// This file has the package's errors, and Retry, which acts on what they say about a command's outcome.
 
 // The errors of this package, for errors.Is. Each comment says whether the
 // command may have been executed.
@@ -117,7 +121,7 @@ var (
 type DamagedError struct {
 	Path string // the path of the file
 	What string // the damaged part
-	Err  error
+	Err  error  // the underlying error
 }
 
 func (e *DamagedError) Error() string { return (*errs.DamagedError)(e).Error() }
@@ -150,6 +154,31 @@ func (e *NotLeaderError) Error() string {
 
 // Is makes errors.Is(err, ErrNotLeader) true.
 func (e *NotLeaderError) Is(target error) bool { return target == ErrNotLeader }
+
+// CommandError is returned by Do if the apply function returned an error. errors.Is matches that
+// error, and those that it wraps, by their texts. errors.As can't match them, and the command's result
+// is the zero value. If callers need details, return them as a result, without an error.
+type CommandError struct {
+	Text   string    // the text of the error that apply returned
+	causes *[]string // a pointer, so that the struct is comparable
+}
+
+func (e *CommandError) Error() string { return e.Text }
+
+// Is reports whether target has the text of the error, or of one that it wrapped. The command may
+// have run on another node, which has only sent the texts.
+func (e *CommandError) Is(target error) bool {
+	text := typed.ToValidUTF8(target.Error())
+	return text == e.Text || (e.causes != nil && slices.Contains(*e.causes, text))
+}
+
+// lostResult is an ErrResultLost whose value is the reason. It also matches ErrOutcomeUnknown.
+type lostResult string
+
+var _ interface{ Unwrap() []error } = lostResult("")
+
+func (e lostResult) Error() string { return ErrResultLost.Error() + ": " + string(e) }
+func (lostResult) Unwrap() []error { return []error{ErrResultLost, ErrOutcomeUnknown} }
 
 // exportError makes errors.As find a DamagedError or KeyError in *err. The internal packages cannot import this one, so
 // they return types of their own with the same fields. Every exported function that reads stored data defers exportError.
@@ -188,21 +217,21 @@ func (e *exportedError) As(target any) bool { return errors.As(e.exported, targe
 // otherwise, nothing was executed.
 func Retry(ctx context.Context, log interface{ WaitLeader(context.Context) error }, try func() error) error {
 	// Once an attempt may have been executed, no later error can prove that nothing was.
-	unknown := false
+	anyUnknown := false
 	backoff := retry.Exponential{Min: time.Millisecond, Max: 50 * time.Millisecond}
 	for {
 		err := try()
 		if err == nil {
 			return nil
 		}
-		lost := errors.Is(err, ErrOutcomeUnknown)
-		unknown = unknown || lost
-		if lost || errors.Is(err, ErrNoLeader) || errors.Is(err, ErrNotLeader) {
+		lastUnknown := errors.Is(err, ErrOutcomeUnknown)
+		anyUnknown = anyUnknown || lastUnknown
+		if lastUnknown || errors.Is(err, ErrNoLeader) || errors.Is(err, ErrNotLeader) {
 			if log.WaitLeader(ctx) == nil && backoff.Wait(ctx) { // the leader may have just changed
 				continue
 			}
 		}
-		if unknown && !lost {
+		if anyUnknown && !lastUnknown {
 			err = errors.Join(ErrOutcomeUnknown, err)
 		}
 		return err

@@ -11,17 +11,14 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// A handover moves leadership to another voter without an election timeout. This file has three parts: the API, which
-// chooses a successor; the transfer itself; and the search for a better leader, which the progress checks in progress.go
-// start.
+// A handover moves leadership to another voter without an election timeout. This file has the API, which chooses a
+// successor, and then the transfer itself. The handovers that a leader's own progress checks start are in progress.go.
 
 // succession decides when this node gives up its leadership, and to whom.
 type succession struct {
@@ -226,7 +223,8 @@ func (su *succession) eligibleVoters() []string {
 // transferTo rejects commands until a voter has the whole log, and then makes it campaign. If the transfer fails, the node
 // accepts commands again. The errors are raft's, for AwaitRequest to translate.
 func (su *succession) transferTo(to raft.Server) error {
-	term, timeout := su.node.Leadership.View().Term, min(su.election.Timeout(), maxTransferStep)
+	term := su.node.Leadership.View().Term
+	timeout := min(su.election.Timeout(), maxTransferStep)
 	abort, ok := su.node.BeginTransfer(term)
 	switch {
 	case ok:
@@ -265,130 +263,4 @@ func (su *succession) awaitElection(to raftnode.Peer, term uint64, timeout time.
 		return cmp.Or(context.Cause(ctx), raft.ErrRaftShutdown)
 	}
 	return nil
-}
-
-// A leader needs connections in both directions: outgoing ones carry the log, and incoming ones carry the
-// followers' commands. Raft only notices when outgoing ones break. So each node counts the voters that it is
-// connected to both ways, including itself, and the leader hands over to a node with a higher count. Every
-// such handover raises the leader's count, so these can't go around in circles.
-//
-// A leader also hands over if its disk is much slower than those of a majority, because every commit waits for its own sync. That
-// can lower the count, and the work of leading can itself slow a disk down. So those handovers back off; see progress.go.
-
-// votersWhere returns the ids of the other voters for which meets returns true.
-func (su *succession) votersWhere(meets func(*liveness.Member) bool) (ids []string) {
-	for _, srv := range su.node.Voters() {
-		if peer, other := su.liveness.Member(string(srv.ID)); other && meets(&peer) {
-			ids = append(ids, string(srv.ID))
-		}
-	}
-	return ids
-}
-
-// reachableVoters returns how many voters this node could serve as the leader, including itself.
-func (su *succession) reachableVoters() int {
-	n := len(su.votersWhere((*liveness.Member).FullyConnected))
-	if su.node.IsVoter(su.cfg.NodeID) {
-		n++
-	}
-	return n
-}
-
-// fasterVoters returns the voters that have a much faster disk than this node, and can reach a majority. It returns nil
-// unless a majority has such disks, because commits would otherwise still wait for a slow one.
-func (su *succession) fasterVoters() []string {
-	localSyncTime := su.storage.Log.Syncs.Median() // one slow sync is no reason to move
-	faster := func(peer *liveness.Member) bool {
-		return peer.CouldVote() && election.IsMuchSlower(localSyncTime, peer.LastPoll.SyncTime)
-	}
-	if len(su.votersWhere(faster)) < su.node.Quorum() {
-		return nil
-	}
-	return su.votersWhere(func(peer *liveness.Member) bool { return faster(peer) && peer.LastPoll.Reach >= su.node.Quorum() })
-}
-
-// betterConnectedVoters returns the voters that could serve more nodes than this one, unless their disks are much slower. If this
-// node's links to a majority lose large messages, disks don't matter, and any voter that could be elected without it is better too.
-func (su *succession) betterConnectedVoters() []string {
-	own, minReach := su.storage.Log.Syncs.Median(), max(su.reachableVoters()+1, su.node.Quorum())
-	stalls := su.quorumLinksStalled()
-	better := su.votersWhere(func(peer *liveness.Member) bool {
-		return peer.CouldVote() && peer.LastPoll.Reach >= minReach && (stalls || !election.IsMuchSlower(peer.LastPoll.SyncTime, own))
-	})
-	if !stalls {
-		return better
-	}
-	// The voters' reports may not get through either, so include those without one. A voter that is no better off rejects the handover.
-	unknown := su.votersWhere(func(peer *liveness.Member) bool { return peer.CouldVote() && !peer.PollIsFresh() })
-	return slices.Concat(better, su.electableVoters(), unknown)
-}
-
-// handOverToOneOf transfers leadership to one of the candidates, and reports whether it has. It does not if only this node
-// is eligible. description says what is better about the candidates, and completes the log message.
-func (su *succession) handOverToOneOf(candidates []string, description string) (done bool) {
-	// If the lock is taken, another such handover is running, or a restore, which needs this leader.
-	if len(candidates) == 0 || !su.leader.restoreLock.TryLock() {
-		return false
-	}
-	defer su.leader.restoreLock.Unlock()
-	if !su.node.Gate.Enter() {
-		return false
-	}
-	defer su.node.Gate.Leave()
-	ctx, cancel := context.WithTimeout(context.Background(), 3*eligibilityTimeout)
-	defer cancel()
-	to, err := su.firstEligible(ctx, su.leader.untried(candidates))
-	if err == nil {
-		err = su.transferLocal(ctx, to)
-	}
-	su.leader.failedTargets = append(su.leader.failedTargets, to)
-	if err == nil {
-		su.leader.failedTargets = nil
-	}
-	if err == nil || !su.leader.failedHandovers.SeenRecently(description) {
-		su.log.Warn("raftstore: handing leadership to a node "+description, "to", to, "error", err)
-	}
-	return err == nil
-}
-
-// untried returns the candidates to which no handover has failed yet, because such a handover may keep failing. Once all
-// have failed, it starts over. The caller holds restoreLock.
-func (l *leaderState) untried(candidates []string) []string {
-	left := slices.DeleteFunc(slices.Clone(candidates), func(id string) bool { return slices.Contains(l.failedTargets, id) })
-	if len(left) > 0 {
-		return left
-	}
-	l.failedTargets = slices.DeleteFunc(l.failedTargets, func(id string) bool { return slices.Contains(candidates, id) })
-	return candidates
-}
-
-// firstEligible asks all candidates at once, and returns the first to respond that it could do this node's duties. If this
-// node is not eligible either, any candidate will do.
-func (su *succession) firstEligible(ctx context.Context, candidates []string) (string, error) {
-	type response struct {
-		id  string
-		err error
-	}
-	if su.defersCandidacy() {
-		return candidates[0], nil // the candidates' responses might not even arrive
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	duties, responses := su.duties.names(), make(chan response, len(candidates))
-	for _, id := range candidates {
-		su.node.Background.Go(func() {
-			_, err := su.askEligible(ctx, raftnode.Peer{ID: id, Addr: su.node.AddrOf(id)}, duties)
-			responses <- response{id, err}
-		})
-	}
-	var last response
-	for range candidates {
-		if last = <-responses; last.err == nil {
-			return last.id, nil
-		}
-	}
-	if su.checker.checkEligible(ctx, duties) != nil {
-		return candidates[0], nil
-	}
-	return last.id, last.err
 }

@@ -72,7 +72,7 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 	if !s.IsLeader() {
 		return s.node.NotLeaderError()
 	}
-	_, err := s.reads.join(ctx, s, true)
+	_, err := s.reads.join(ctx, s, localOnly)
 	return err
 }
 

@@ -212,7 +212,8 @@ func useTimes(p *typed.Program, t reflect.Type) (set func(command any, at typed.
 			return nil, err
 		}
 		if takes {
-			*h.needed, set = true, setTimes
+			*h.needed = true
+			set = setTimes
 		}
 	}
 	return set, nil

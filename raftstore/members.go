@@ -74,9 +74,11 @@ func (s *Store) Remove(ctx context.Context, id string) error {
 	// harmless, and shows what became of the first request.
 	for retry.Sleep(ctx, 20*time.Millisecond) {
 		switch again := remove(); {
-		case again == nil, errors.Is(again, ErrUnknownMember), errors.Is(again, ErrRemoved) && id == s.cfg.NodeID:
+		case again == nil, errors.Is(again, ErrUnknownMember): // this request or an earlier one has removed the member
 			return nil
-		case errors.Is(again, ErrNoLeader), errors.Is(again, ErrNotLeader), errors.Is(again, ErrOutcomeUnknown):
+		case errors.Is(again, ErrRemoved) && id == s.cfg.NodeID: // this node has removed itself
+			return nil
+		case errors.Is(again, ErrNoLeader), errors.Is(again, ErrNotLeader), errors.Is(again, ErrOutcomeUnknown): // ask again
 		default:
 			return err
 		}

@@ -16,15 +16,15 @@ import (
 
 // Info describes the data directory of a stopped node.
 type Info struct {
-	Cluster              string // id; empty if it has none yet
-	NodeID               string
-	FirstIndex           uint64 // the index of the log's first entry; 0 if the log is empty
-	LastIndex            uint64 // 0 if the log is empty; the data then ends at SnapshotIndex
-	LastTerm             uint64 // the last entry's term; the most up-to-date log has the highest term, then the highest index
-	SnapshotIndex        uint64 // newest snapshot; 0 if there is none
-	SnapshotTerm         uint64
-	SnapshotSize         int64 // bytes
-	ConfigurationIndex   uint64
+	Cluster              string   // id; empty if it has none yet
+	NodeID               string   // the node that the directory belongs to
+	FirstIndex           uint64   // the index of the log's first entry; 0 if the log is empty
+	LastIndex            uint64   // 0 if the log is empty; the data then ends at SnapshotIndex
+	LastTerm             uint64   // the last entry's term; the most up-to-date log has the highest term, then the highest index
+	SnapshotIndex        uint64   // newest snapshot; 0 if there is none
+	SnapshotTerm         uint64   // the term of the newest snapshot
+	SnapshotSize         int64    // bytes
+	ConfigurationIndex   uint64   // the index of the entry that has set Members
 	Members              []Member // ID, Addr and Voter only
 	UncommittedUncertain bool     // entries after the snapshot may or may not be committed
 	// Version is the command version that the node needs. The machine of an older release would lose data.
@@ -70,7 +70,8 @@ func (o *offline) inspect() (info Info, err error) {
 	if err := o.fillSnapshot(&info); err != nil {
 		return info, err
 	}
-	if info.LastTerm = info.SnapshotTerm; info.LastIndex > 0 {
+	info.LastTerm = info.SnapshotTerm
+	if info.LastIndex > 0 {
 		var last raft.Log
 		if err := o.Files.Log.GetLog(info.LastIndex, &last); err != nil {
 			return info, fmt.Errorf("raftstore: log entry %d: %w", info.LastIndex, err)

@@ -130,7 +130,8 @@ func newStore(cfg Config, m Machine) *Store {
 		s.liveness.Refresh()
 		s.node.Leadership.Notify()
 	})
-	s.applier.stopping, s.applier.onHalt = s.node.Closing, s.stopper.fail
+	s.applier.stopping = s.node.Closing
+	s.applier.onHalt = s.stopper.fail
 	if s.applier.typed != nil {
 		s.applier.typed.attach(s)
 		if cfg.BackgroundSnapshots {
@@ -226,7 +227,7 @@ func (o *opener) connectParts(listening time.Time) {
 		MembersCommitted: o.raftLog.MembersCommitted,
 		RaiseTerm:        func(term uint64) error { return o.inbox.RaiseTerm(term) }, // a closure, because openRaft creates the inbox later
 		ConfirmLeader: func(ctx context.Context) error {
-			_, err := o.reads.join(ctx, o.Store, false)
+			_, err := o.reads.join(ctx, o.Store, mayForward)
 			return err
 		},
 		LatestActivity: o.applier.activity.Load, ListeningSince: listening,
@@ -299,7 +300,8 @@ func raftConfig(cfg Config, log *slog.Logger) *raft.Config {
 	c.MaxAppendEntries = max(1, min(c.MaxAppendEntries, maxReadAhead/cfg.MaxCommandBytes))
 	// Raft would only shut down a leader that removes itself, and a leader always hands over before it is removed.
 	c.ShutdownOnRemove = false
-	c.TrailingLogs, c.SnapshotThreshold = cfg.TrailingLogs, noSnapshotThreshold // see snapshots.go
+	c.TrailingLogs = cfg.TrailingLogs
+	c.SnapshotThreshold = noSnapshotThreshold // see snapshots.go
 	c.NoLegacyTelemetry = true
 	c.Logger = telemetry.RaftLogger(log)
 	return c

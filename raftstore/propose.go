@@ -57,18 +57,18 @@ type proposer struct {
 // executed and never will be. ErrOutcomeUnknown (which wraps the cause, for
 // example the ctx error) means that it may be.
 func (s *Store) Propose(ctx context.Context, data []byte) ([]byte, error) {
-	return s.proposer.propose(ctx, data, true)
+	return s.proposer.propose(ctx, data, mayForward)
 }
 
 // ProposeLocal is Propose for the leader only: other nodes return ErrNotLeader
 // instead of forwarding. Use it for a leader's own decisions, which must not end
 // up in the log as if its successor had made them.
 func (s *Store) ProposeLocal(ctx context.Context, data []byte) ([]byte, error) {
-	return s.proposer.propose(ctx, data, false)
+	return s.proposer.propose(ctx, data, localOnly)
 }
 
-// propose implements Propose and, if forward is false, ProposeLocal.
-func (pr *proposer) propose(ctx context.Context, data []byte, forward bool) ([]byte, error) {
+// propose implements Propose and, if local is true, ProposeLocal.
+func (pr *proposer) propose(ctx context.Context, data []byte, local bool) ([]byte, error) {
 	if !pr.node.Gate.Enter() {
 		return nil, ErrClosed
 	}
@@ -76,8 +76,9 @@ func (pr *proposer) propose(ctx context.Context, data []byte, forward bool) ([]b
 	if err := cmp.Or(pr.checkSize(data), ctx.Err()); err != nil {
 		return nil, err
 	}
-	start, isLeader := time.Now(), pr.IsLeader()
-	if !isLeader && !forward {
+	start := time.Now()
+	isLeader := pr.IsLeader()
+	if !isLeader && local {
 		return nil, pr.node.NotLeaderError()
 	}
 	result, err := singleResult(pr.route(ctx, proposal.Commands{data}, isLeader))

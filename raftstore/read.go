@@ -41,7 +41,7 @@ func (rd *reader) awaitCommitted(ctx context.Context) (uint64, error) {
 		return 0, ErrClosed
 	}
 	defer rd.node.Gate.Leave()
-	at, err := rd.reads.join(ctx, rd.Store, false)
+	at, err := rd.reads.join(ctx, rd.Store, mayForward)
 	if err != nil {
 		return 0, err
 	}
@@ -52,6 +52,12 @@ func (rd *reader) awaitCommitted(ctx context.Context) (uint64, error) {
 	}
 	return at.Index, rd.applier.applied.wait(ctx, at.Index, rd.node.Closing)
 }
+
+// These name the argument local of readRounds.join and proposer.propose.
+const (
+	mayForward = false // a follower passes the request on to the leader
+	localOnly  = true  // the request fails unless this node is the leader
+)
 
 // readRounds lets concurrent readers share a round. One round runs at a time, and the readers that arrive meanwhile all
 // join the next.

@@ -103,7 +103,8 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	}
 	_, transport := raft.NewInmemTransport("")
 	defer transport.Close()
-	r := newRecovery(a, max(info.LastIndex, info.SnapshotIndex), len(peers) == 1)
+	alone := len(peers) == 1
+	r := newRecovery(a, max(info.LastIndex, info.SnapshotIndex), alone)
 	snapshots := recoverySnapshots{o.Snapshots.OnlyLatest(), r.index}
 	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), r, o.Files.Log, o.Files.Stable, snapshots, transport, configurationOf(peers))
 	if err != nil {
@@ -162,7 +163,7 @@ func (o *offline) recordRecovery(old Info, peers []Peer) error {
 		for _, m := range old.Members {
 			r.Members[m.ID] = m.Addr
 		}
-		// For the same reason, the record of an earlier attempt knows the old cluster better than the directory does now.
+		// An interrupted attempt may have changed the members and indexes, so prefer what its record says about them.
 		for _, attempt := range list {
 			if attempt.OldCluster == r.OldCluster && attempt.Node == r.Node && !attempt.Void {
 				r.Members, r.Log = attempt.Members, attempt.Log

@@ -82,8 +82,8 @@ func (r *Replicated[S, C, R]) DoWithKey(ctx context.Context, key string, command
 
 // Outcome is what Do would have returned for a command of DoAll.
 type Outcome[R any] struct {
-	Result R
-	Err    error
+	Result R     // valid only if Err is nil
+	Err    error // see Do for what it says about the command
 }
 
 // DoAll executes many commands, much faster than a loop over Do. They are executed in the given order, each exactly
@@ -114,7 +114,7 @@ func (r *Replicated[S, C, R]) DoAll(ctx context.Context, commands []C) ([]Outcom
 // Thousands of callers may be blocked here, and the garbage collector scans the stack of each. That is why execute calls
 // Ticket.Wait itself, after sendChunk has returned, and keeps the stack shallow.
 func (r *replicated) execute(ctx context.Context, c commands, count int, key string) {
-	req := request{commands: c, count: count, key: key, resent: -1, chunkSize: firstChunk}
+	req := request{commands: c, count: count, key: key, resent: noneResent, chunkSize: firstChunk}
 	if r.machine.program.Timers != nil {
 		r.awaitFeature(ctx, typed.FeatureTimers)
 	}
@@ -143,8 +143,8 @@ func (r *replicated) sendChunk(ctx context.Context, req *request) (ticket sender
 	})
 	switch {
 	case err != nil:
-		// A failed Acquire has taken no space.
-		err, space = errs.ErrNotAccepted, 0
+		err = errs.ErrNotAccepted
+		space = 0 // a failed Acquire has taken none
 	case size.Commands == 0: // fill has rejected the first command
 		return ticket, false
 	case r.node.Gate.Ctx.Err() != nil:
@@ -214,7 +214,7 @@ func (r *replicated) newSender() *sender.Sender {
 // not report their log index. The responses are valid even if it fails.
 func (r *replicated) askForIndex(ctx context.Context) {
 	_ = Retry(ctx, r.Store, func() error {
-		at, err := r.reads.join(ctx, r.Store, false)
+		at, err := r.reads.join(ctx, r.Store, mayForward)
 		r.observedIndex.raise(at.Index)
 		return err
 	})
@@ -309,9 +309,12 @@ type request struct {
 	rejectedKinds map[string]error
 
 	next      int // position of the first command without an outcome
-	resent    int // position of the latest command that was resent under a new sequence number, or -1
+	resent    int // position of the latest command that was resent under a new sequence number, or noneResent
 	chunkSize int // maximum number of commands in the next chunk
 }
+
+// noneResent is request.resent until a command has been resent.
+const noneResent = -1
 
 // Every node caches the responses to a chunk until the next chunk arrives, and their size is not known in advance. So the
 // first chunk has only firstChunk commands. Each later one has at most chunkGrowth times as many as the last, and is sized
@@ -432,31 +435,6 @@ func (r *replicated) awaitApplied(index uint64) {
 		}
 	}
 }
-
-// CommandError is returned by Do if the apply function returned an error. errors.Is matches that
-// error, and those that it wraps, by their texts. errors.As can't match them, and the command's result
-// is the zero value. If callers need details, return them as a result, without an error.
-type CommandError struct {
-	Text   string
-	causes *[]string // a pointer, so that the struct is comparable
-}
-
-func (e *CommandError) Error() string { return e.Text }
-
-// Is reports whether target has the text of the error, or of one that it wrapped. The command may
-// have run on another node, which has only sent the texts.
-func (e *CommandError) Is(target error) bool {
-	text := typed.ToValidUTF8(target.Error())
-	return text == e.Text || (e.causes != nil && slices.Contains(*e.causes, text))
-}
-
-// lostResult is an ErrResultLost whose value is the reason. It also matches ErrOutcomeUnknown.
-type lostResult string
-
-var _ interface{ Unwrap() []error } = lostResult("")
-
-func (e lostResult) Error() string { return ErrResultLost.Error() + ": " + string(e) }
-func (lostResult) Unwrap() []error { return []error{ErrResultLost, ErrOutcomeUnknown} }
 
 // errorOf returns the error that a response from the state machine stands for, or nil if the command has succeeded.
 func errorOf(resp *typed.Response) error {

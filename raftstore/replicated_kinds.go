@@ -191,7 +191,8 @@ func (r *replicated) checkKind(ctx context.Context, name string) error {
 		p := raftnode.PeerOf(srv)
 		m, _ := r.liveness.Member(p.ID)
 		switch {
-		case p.ID == r.cfg.NodeID || typed.HasKind(m.Hello.KindHashes, name) || (recorded && !m.Up):
+		case p.ID == r.cfg.NodeID, typed.HasKind(m.Hello.KindHashes, name): // the member knows the kind
+		case recorded && !m.Up: // the log's record stands in for a member that is down
 		case m.Up:
 			return unknownKindError(p.ID, name)
 		default:

@@ -116,8 +116,9 @@ func (m *replicatedMachine) timerFailed(name, err string) {
 // Stamp implements Stamper. Besides the time, the stamp says whether all members support timers, and which command set of
 // the embedded machine they have, so that every node applies the entry alike.
 func (m *replicatedMachine) Stamp(data []byte, _ uint32) []byte {
-	if m.store == nil {
-		return m.Machine.Stamp(data, false, 0)
+	if m.store == nil { // without a node, nothing is known about the members
+		const timersEnabled, embeddedVersion = false, 0
+		return m.Machine.Stamp(data, timersEnabled, embeddedVersion)
 	}
 	timersEnabled := m.program.Timers != nil && m.store.versions.checkFeature(typed.FeatureTimers) == nil
 	return m.Machine.Stamp(data, timersEnabled, m.store.versions.embeddedVersion())
@@ -166,7 +167,8 @@ func (m *replicatedMachine) checksum(scope fingerprint.Scope) Snapshot {
 
 // PrepareRestore implements RestorePreparer.
 func (m *replicatedMachine) PrepareRestore(a ArchiveMeta, cluster string, state io.Reader) (Snapshot, error) {
-	return snapshotOf(m.Machine.PrepareRestore(a.Cluster == cluster, m.clock.knownMs(), state))
+	sameCluster := a.Cluster == cluster
+	return snapshotOf(m.Machine.PrepareRestore(sameCluster, m.clock.knownMs(), state))
 }
 
 // checksumSnapshot returns a Snapshot that writes just sum.

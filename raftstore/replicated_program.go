@@ -224,7 +224,8 @@ func checkAsWhole(p typed.Program, c typed.Conversion, several bool) error {
 			return fmt.Errorf("is for the kind %q, but there is none that takes or returns %v", name, c.To)
 		}
 	}
-	if len(c.Kinds) == 0 && (len(sharing) > 1 || c.Kinds != nil) {
+	calledForKinds := c.Kinds != nil // even without names, ForKinds leaves a slice that is not nil
+	if len(c.Kinds) == 0 && (len(sharing) > 1 || calledForKinds) {
 		return fmt.Errorf("returns %v, which the kinds %q share; name those that it is for with ForKinds", c.To, sharing)
 	}
 	return nil

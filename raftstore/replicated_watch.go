@@ -64,7 +64,8 @@ func (r *Replicated[S, C, R]) Watch(ctx context.Context, after uint64, topics ..
 				yield(Change[C, R]{Index: change.Index}, r.inner.stopCause(ctx, serving, err))
 				return
 			}
-			if index = change.Index; !yield(change, nil) {
+			index = change.Index
+			if !yield(change, nil) {
 				return
 			}
 		}

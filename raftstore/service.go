@@ -116,7 +116,7 @@ func (svc *service) ReadIndex(req *wire.Request, reply *wire.Reply) error {
 		if !svc.store.IsLeader() {
 			return svc.store.node.NotLeaderError()
 		}
-		at, err := svc.store.reads.join(ctx, svc.store, true)
+		at, err := svc.store.reads.join(ctx, svc.store, localOnly)
 		reply.Term, reply.Index = at.Term, at.Index
 		return err
 	})
@@ -143,7 +143,8 @@ func (svc *service) Transfer(req *wire.Request, reply *wire.Reply) error {
 func (svc *service) Admit(req *wire.Request, reply *wire.Reply) error {
 	end := format.Position{Term: req.Term, Index: req.Index}
 	err := svc.store.membership.Admit(membership.Admission{Cluster: req.Cluster, Version: req.Version, Log: end, DataFormat: req.DataFormat})
-	// A node that its own hold keeps out would wait forever, and only the leader's log would say why.
+	// Stop if the node is rejected while its own version is held back (versions.isHeld). It would otherwise wait forever,
+	// and only the leader's log would say why.
 	if errors.Is(err, ErrTooOld) && svc.store.versions.isHeld() {
 		svc.store.stopper.fail(err)
 	}
@@ -155,7 +156,7 @@ func (svc *service) Admit(req *wire.Request, reply *wire.Reply) error {
 
 // Position serves the other members' polls, and their questions before an election. It returns the durable end of this
 // node's log, its part in elections (see package election), its problems and warnings, its links to the other voters (see
-// handover.go), its wall-clock time, and its eligibility.
+// progress.go), its wall-clock time, and its eligibility.
 func (svc *service) Position(req *wire.Request, reply *wire.Reply) error {
 	p := svc.store.node.Position()
 	reply.Index, reply.Term = p.Index, p.Term
@@ -166,7 +167,8 @@ func (svc *service) Position(req *wire.Request, reply *wire.Reply) error {
 	reply.Warning = svc.store.reporter.warning()
 	reply.CannotLead = svc.store.checker.ineligibleReason()
 	// req.Data is padding, with which the caller tests whether large messages get through in both directions.
-	reply.Data, reply.Stalled = req.Data, svc.store.succession.votersWhere((*liveness.Member).OutboundStalled)
+	reply.Data = req.Data
+	reply.Stalled = svc.store.succession.votersWhere((*liveness.Member).OutboundStalled)
 	reply.Backers = svc.store.succession.expectedVotes()
 	if req.Fitness {
 		reply.Fitness = svc.store.checker.report()

@@ -16,7 +16,7 @@ import (
 // Get it from Store.Sidecar. It is safe for concurrent use.
 type Sidecar struct{ s *Store }
 
-// Sidecar returns the node's Sidecar. A node has only one, and that of a dispatcher's node is in use.
+// Sidecar returns the node's Sidecar. A node has only one, and on a dispatcher's node, the dispatcher already uses it.
 func (s *Store) Sidecar() Sidecar { return Sidecar{s} }
 
 // Handle sets the function that serves the connections that other members open with Dial. It fails if one is already set.

@@ -20,7 +20,8 @@ import (
 )
 
 // This file decides when the node takes a snapshot and compacts its log (compactor), and keeps snapshots from slowing down
-// commands (pacedWriter and rebuilder). The snapshot itself is taken by applier.Snapshot.
+// commands (pacedWriter and rebuilder). The snapshot itself is taken by applier.Snapshot. The compactor also checks
+// that the files in the data directory still exist.
 //
 // Raft goes by the number of entries to decide when to take a snapshot, and how much log to keep behind it. But an entry
 // can hold thousands of commands, so raft's own trigger is disabled, and the compactor counts commands and bytes instead.

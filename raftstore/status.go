@@ -21,6 +21,8 @@ import (
 // A node reports three levels of trouble for each member. A problem usually makes it unhealthy: it cannot do its part in
 // the cluster. Member.CannotLead only keeps it from taking over (see eligibility.go), and a warning merely needs attention.
 // Each node describes itself, and learns the others' descriptions by polling them; see service.Position.
+//
+// Status comes first in this file. The checks behind this node's own problems and warnings follow it.
 
 // reporter collects the problems and warnings for Status.
 type reporter struct {
@@ -32,9 +34,9 @@ type reporter struct {
 
 // Member is a member of the cluster as this node sees it.
 type Member struct {
-	ID    string
-	Addr  string
-	Voter bool
+	ID    string // its Config.NodeID
+	Addr  string // the address that the other nodes dial
+	Voter bool   // it counts toward a majority, and may lead
 	// Healthy means that it answered within the last seconds, is admitted, keeps up
 	// and can write its log and its snapshots. This node is not healthy either once it has
 	// been without a leader for five seconds.
@@ -59,6 +61,11 @@ type Member struct {
 	Warning string
 }
 
+// addProblem appends text to m.Problem.
+func (m *Member) addProblem(text string) {
+	m.Problem = strings.TrimPrefix(m.Problem+"; "+text, "; ")
+}
+
 // warn appends text to m.Warning.
 func (m *Member) warn(text string) {
 	m.Warning = strings.TrimPrefix(m.Warning+"; also, "+text, "; also, ")
@@ -78,19 +85,19 @@ const (
 // Status is one node's view of itself and the cluster. Nothing in it was
 // confirmed by other nodes.
 type Status struct {
-	NodeID      string
-	Role        Role
-	Ready       bool   // leading, and everything acknowledged earlier is applied here
-	Term        uint64 // current term
-	Commit      uint64 // highest index known to be committed
-	Applied     uint64 // highest index applied to the machine
-	LastIndex   uint64 // highest index in the local log
-	SnapshotAt  uint64 // index of the newest snapshot
-	Restores    uint64 // snapshots installed since start
-	LeaderID    string // "" if unknown
-	LeaderAddr  string
+	NodeID      string    // this node's Config.NodeID
+	Role        Role      // its role in Term
+	Ready       bool      // leading, and everything acknowledged earlier is applied here
+	Term        uint64    // current term
+	Commit      uint64    // highest index known to be committed
+	Applied     uint64    // highest index applied to the machine
+	LastIndex   uint64    // highest index in the local log
+	SnapshotAt  uint64    // index of the newest snapshot
+	Restores    uint64    // snapshots installed since start
+	LeaderID    string    // "" if unknown
+	LeaderAddr  string    // "" if unknown
 	LastContact time.Time // with the leader; zero if this node leads or has never heard from one
-	Members     []Member
+	Members     []Member  // the voters and non-voters that this node knows of
 	// Cluster is the cluster's id. It is empty if the node belongs to no cluster, or
 	// to one that an earlier release founded and that has no id yet.
 	Cluster string
@@ -146,7 +153,8 @@ func (s *Store) Status() Status {
 	for _, srv := range s.node.Servers() {
 		m := s.reporter.member(srv)
 		if finding := s.verifier.findings.problemOf(m.ID); finding != "" {
-			m.Differs, m.Problem = true, strings.TrimPrefix(m.Problem+"; "+finding, "; ")
+			m.Differs = true
+			m.addProblem(finding)
 		}
 		st.Members = append(st.Members, m)
 	}
@@ -185,12 +193,13 @@ func (rp *reporter) member(srv raft.Server) Member {
 		if err := rp.membership.CheckAdmitted(); err != nil {
 			m.Problem = err.Error()
 		}
-		m.Healthy, m.Warning = m.Problem == "", rp.warning()
+		m.Healthy = m.Problem == ""
+		m.Warning = rp.warning()
 		if m.Healthy {
 			m.CannotLead = rp.checker.ineligibleReason()
 		}
 		if problem := rp.election.Problem(); problem != "" { // the node stays healthy, because another node may be the cause
-			m.Problem = strings.TrimPrefix(m.Problem+"; "+problem, "; ")
+			m.addProblem(problem)
 		}
 		if !m.Voter && rp.membership.ShouldVote(m.ID) {
 			m.Problem = cmp.Or(m.Problem, liveness.ProblemJoining)
@@ -201,7 +210,8 @@ func (rp *reporter) member(srv raft.Server) Member {
 	if !ok {
 		return m
 	}
-	m.LastContact, m.Version = peer.LastContact, peer.Hello.Version
+	m.LastContact = peer.LastContact
+	m.Version = peer.Hello.Version
 	m.ClockAhead = peer.ClockAhead(rp.cfg.Clock())
 	m.Warning = peer.Warning
 	self := raftnode.Peer{ID: rp.node.ID, Addr: rp.node.AddrOf(rp.node.ID)}

@@ -39,8 +39,8 @@ type verifier struct {
 
 // Verification is a comparison of the members' states.
 type Verification struct {
-	Index   uint64 // the log index at which the states were compared
-	Members []MemberChecksum
+	Index   uint64           // the log index at which the states were compared
+	Members []MemberChecksum // one for each member, including those that were skipped
 	// SkippedFields names the stored fields of a Replicated that the checksums leave out, such as "Orders[].Total".
 	// To compare them too, set Config.VerifyMarshaled.
 	SkippedFields []string `json:",omitempty"`
@@ -48,8 +48,8 @@ type Verification struct {
 
 // MemberChecksum is one member's part in a Verification.
 type MemberChecksum struct {
-	ID       string
-	Voter    bool
+	ID       string // its Config.NodeID
+	Voter    bool   // only voters count toward a majority
 	Checksum string // the SHA-256 of its state, in hex; empty if it was skipped
 	Skipped  string // why it was not compared
 	// Differs means that a majority of the voters has another state, or that there are several states and
@@ -100,7 +100,8 @@ var (
 //
 // Errors: errors.ErrUnsupported unless the machine is Deterministic or a Replicated, and those of Linearize.
 func (s *Store) Verify(ctx context.Context) (Verification, error) {
-	return s.verifier.verify(ctx, false)
+	const routine = false
+	return s.verifier.verify(ctx, routine)
 }
 
 // verify implements Verify. If routine is true, the nodes of a large Replicated hash rebuilt copies instead of their live
@@ -117,8 +118,8 @@ func (vf *verifier) verify(ctx context.Context, routine bool) (Verification, err
 	defer cancel()
 	// A node cannot go back to an index that it has passed. So on a busy cluster, aim further and further ahead.
 	for ahead := uint64(0); ctx.Err() == nil; {
-		at, err := vf.reads.join(ctx, vf.Store, false)
-		if err != nil && ctx.Err() == nil {
+		at, err := vf.reads.join(ctx, vf.Store, mayForward)
+		if err != nil && ctx.Err() == nil { // if ctx has ended, compareAt fails too, and the loop ends with the cause
 			return Verification{}, err
 		}
 		v, err := vf.compareAt(ctx, format.Position{Term: at.Term, Index: at.Index + ahead}, routine)
@@ -162,7 +163,7 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 			switch sum, err := vf.askChecksum(ctx, raftnode.Peer{ID: m.ID, Addr: string(srv.Address)}, req); {
 			case err != nil:
 				m.Skipped = err.Error()
-			case len(sum) == 0:
+			case len(sum) == 0: // the member has passed the index
 				abort(errIndexPassed)
 			default:
 				m.Checksum = hex.EncodeToString(sum)
@@ -172,7 +173,7 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 	// If the cluster has gone quiet, the log may never reach an index that lies ahead.
 	vf.node.Background.Go(func() {
 		if retry.Sleep(ctx, quietTimeout) { // ask the leader, because this node may lag
-			if committed, err := vf.reads.join(ctx, vf.Store, false); err == nil && committed.Index < at.Index {
+			if committed, err := vf.reads.join(ctx, vf.Store, mayForward); err == nil && committed.Index < at.Index {
 				abort(errIndexNotReached)
 			}
 		}
@@ -350,7 +351,7 @@ func (vf *verifier) opaqueFields() (paths []string) {
 
 // majority returns the checksum that more than half of the voters have, or "", and how many different checksums there are.
 // Skipped voters count toward the total.
-func (v *Verification) majority() (checksum string, different int) {
+func (v *Verification) majority() (checksum string, distinct int) {
 	votes, voters := make(map[string]int), 0
 	for _, m := range v.Members {
 		vote := 0
@@ -372,9 +373,9 @@ func (v *Verification) majority() (checksum string, different int) {
 
 // markDiffering sets Differs for each member.
 func (v *Verification) markDiffering() {
-	agreed, different := v.majority()
+	agreed, distinct := v.majority()
 	for i, m := range v.Members {
-		v.Members[i].Differs = different > 1 && m.Checksum != "" && m.Checksum != agreed
+		v.Members[i].Differs = distinct > 1 && m.Checksum != "" && m.Checksum != agreed
 	}
 }
 
@@ -426,7 +427,8 @@ func (f *findings) record(v Verification, externalIndex uint64, log *slog.Logger
 		}
 	}
 	for _, m := range v.Members {
-		if gauge := f.metrics.differs.WithLabelValues(m.ID); problems[m.ID] != "" { // for the other members, this creates the series as 0
+		gauge := f.metrics.differs.WithLabelValues(m.ID) // creates the series as 0, also for a member without a problem
+		if problems[m.ID] != "" {
 			gauge.Set(1)
 		}
 	}
@@ -494,11 +496,13 @@ func (vf *verifier) compareResults() {
 		for _, srv := range vf.node.Servers() {
 			p := raftnode.PeerOf(srv)
 			m, _ := vf.liveness.Member(p.ID)
-			if p.ID == vf.cfg.NodeID || !m.Up || len(m.Hello.Features) == 0 || m.Hello.Version != vf.cfg.Version {
+			isReplicated := len(m.Hello.Features) > 0 // only a Replicated announces features
+			if p.ID == vf.cfg.NodeID || !m.Up || !isReplicated || m.Hello.Version != vf.cfg.Version {
 				continue
 			}
 			done := cmp.Or(members[p.ID], &comparedResults{})
-			if members[p.ID] = done; done.index < vf.applier.typed.ResultLog().Last() {
+			members[p.ID] = done
+			if done.index < vf.applier.typed.ResultLog().Last() {
 				wg.Go(func() { vf.compareResultsWith(ctx, p, done) })
 			}
 		}

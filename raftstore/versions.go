@@ -17,7 +17,7 @@ import (
 
 // During a rolling upgrade, a node must write only what every member can apply. This file answers what the cluster supports
 // so far: its data format, the command set of an embedded machine, and the features of a Replicated. Config.Version itself
-// is tracked by package membership.
+// is tracked by package membership. The end of the file has the functions for the dispatcher's command sets.
 
 // versions knows which command sets, data formats and features this node and the cluster have.
 type versions struct{ *Store }

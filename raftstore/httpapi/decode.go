@@ -26,7 +26,7 @@ var strictOptions = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportE
 
 // decode decodes body as the route's arguments, and returns a pointer to them.
 func (r *Route) decode(body []byte) (any, error) {
-	t := r.types[0]
+	t := r.argsType
 	if string(body) == "null" && (t.Kind() == reflect.Pointer || t.Kind() == reflect.Struct) {
 		return nil, errors.New("it must not be null")
 	}

@@ -39,8 +39,9 @@ type Check[A any] = func(ctx context.Context, caller string, args *A) error
 
 // Route is a named endpoint for NewHandler to serve. Create one with Kind, Query or Watch.
 type Route struct {
-	name, typ string         // typ is httpwire.RouteKind, RouteQuery or RouteWatch
-	types     []reflect.Type // the types of the route's arguments, and of its results or events
+	name, typ  string       // typ is httpwire.RouteKind, RouteQuery or RouteWatch
+	argsType   reflect.Type // the type of the route's arguments
+	resultType reflect.Type // the type of its results or events
 	// checks runs the route's Checks in order. args is a pointer to the arguments.
 	checks func(ctx context.Context, caller string, args any) error
 	// validate returns an error if the route cannot work on the handler's node. NewHandler calls it once.
@@ -54,7 +55,7 @@ type Route struct {
 // different types fit in one list.
 func newRoute[A, R any](name, typ string, checks []Check[A]) Route {
 	return Route{
-		name: name, typ: typ, types: []reflect.Type{reflect.TypeFor[A](), reflect.TypeFor[R]()},
+		name: name, typ: typ, argsType: reflect.TypeFor[A](), resultType: reflect.TypeFor[R](),
 		checks: func(ctx context.Context, caller string, args any) error {
 			for _, check := range checks {
 				if err := check(ctx, caller, args.(*A)); err != nil {
@@ -121,12 +122,12 @@ func (h *handler) add(r *Route) error {
 	if h.routes[r.name] != nil {
 		return errors.New("another route has that name")
 	}
-	for _, t := range r.types {
+	for _, t := range []reflect.Type{r.argsType, r.resultType} {
 		if field := roundtrip.FindUnexportedField(t); field != "" {
 			return fmt.Errorf(`JSON would leave out the field %s of %v; export it, or tag it json:"-"`, field, t)
 		}
 	}
-	if r.typ != httpwire.RouteKind && hasTimestamps(r.types[0]) {
+	if r.typ != httpwire.RouteKind && hasTimestamps(r.argsType) {
 		return errors.New("only commands get Timed or Dated, so a client could set them here; call time.Now or the node's Now instead")
 	}
 	h.routes[r.name] = r

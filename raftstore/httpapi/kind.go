@@ -78,12 +78,15 @@ func (x *exchange) storedKey(ctx context.Context) (string, error) {
 		return "", httpwire.InvalidKey.Errorf("the header %s must appear only once", httpwire.KeyHeader)
 	}
 	key, mark, err := httpwire.SplitKey(x.r.Header.Get(httpwire.KeyHeader))
+	if err != nil {
+		return "", err
+	}
 	if x.caller != "" {
 		scope := sha256.Sum256([]byte(x.caller))
 		key = scopePrefix + base64.RawURLEncoding.EncodeToString(scope[:15]) + ":" + key
 	}
-	if err != nil || mark == "" {
-		return key, err
+	if mark == "" {
+		return key, nil
 	}
 	at, ok := parsePosition(mark)
 	if !ok {

@@ -3,7 +3,6 @@ package operator
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -12,8 +11,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"text/tabwriter"
-	"unicode"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -192,32 +189,4 @@ func (inv *invocation) printSubcommands(to io.Writer) {
 		}
 	})
 	fmt.Fprintf(to, "\n'%s COMMAND -h' lists a command's flags.\n", inv.Name)
-}
-
-// printTable aligns the tab-separated columns that rows writes.
-func printTable(to io.Writer, rows func(io.Writer)) error {
-	w := tabwriter.NewWriter(to, 0, 8, 2, ' ', 0)
-	rows(w)
-	return w.Flush()
-}
-
-// show prints v as indented JSON if asJSON is set, and otherwise the table that rows writes.
-func (inv *invocation) show(asJSON bool, v any, rows func(io.Writer)) error {
-	if !asJSON {
-		return printTable(inv.out, rows)
-	}
-	e := json.NewEncoder(inv.out)
-	e.SetIndent("", "  ")
-	return e.Encode(v)
-}
-
-// printable replaces unprintable characters with spaces. It is for text from another machine, which must neither break
-// a line nor control the terminal.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, text)
 }

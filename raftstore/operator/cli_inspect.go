@@ -105,7 +105,7 @@ func (inv *invocation) state(set *flag.FlagSet) action {
 			if err != nil {
 				return err
 			}
-			log.Close()
+			log.Close() // the replay opens the directory again; find and externalIndex need no open files
 			// The machine sees external indexes, but -before may also be one of raft's own.
 			if index, ok := log.find(*before); ok {
 				*before = log.externalIndex(index)
@@ -117,7 +117,7 @@ func (inv *invocation) state(set *flag.FlagSet) action {
 			if err != nil {
 				return err
 			}
-			return inv.show(true, state, nil)
+			return inv.printJSON(state)
 		})
 	})
 }

@@ -153,7 +153,8 @@ func (inv *invocation) remove(set *flag.FlagSet) action {
 // transfer transfers leadership to the named node, or without an argument to any other voter.
 func (inv *invocation) transfer(set *flag.FlagSet) action {
 	return inv.changeAction(set, func(args []string) request {
-		return jsonRequest(http.MethodPost, "/cluster/leader", memberChange{ID: cmp.Or(args...)})
+		toID := cmp.Or(args...) // the only argument, or empty without one
+		return jsonRequest(http.MethodPost, "/cluster/leader", memberChange{ID: toID})
 	})
 }
 

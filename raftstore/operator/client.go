@@ -131,7 +131,7 @@ func (c *client) fetchStatus(ctx context.Context, server string) (*status, nodea
 // chooseServer returns the status of the server that is best suited for a request, although even that one may be unable
 // to serve. It adds to this status what the other servers report about themselves.
 func (c *client) chooseServer(ctx context.Context) (best nodeadmin.Response[*status], _ error) {
-	answers, err := nodeadmin.Choose(ctx, c.servers, c.fetchStatus)
+	responses, err := nodeadmin.Choose(ctx, c.servers, c.fetchStatus)
 	if failures, ok := errors.AsType[nodeadmin.NoResponseError](err); ok {
 		for _, err := range failures {
 			if exitCode(err) == exitFailed { // such as a wrong token, which waiting won't fix
@@ -143,10 +143,10 @@ func (c *client) chooseServer(ctx context.Context) (best nodeadmin.Response[*sta
 	if err != nil {
 		return best, err
 	}
-	for _, a := range answers[1:] {
-		answers[0].Reply.addProblemOf(a.Reply)
+	for _, other := range responses[1:] {
+		responses[0].Reply.addProblemOf(other.Reply)
 	}
-	return answers[0], nil
+	return responses[0], nil
 }
 
 // save writes a backup of the cluster to w, and verifies the checksum that the node appends to it.

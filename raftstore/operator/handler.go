@@ -178,9 +178,9 @@ func writeError(w http.ResponseWriter, err error) {
 
 // memberChange is the body of a request to add a member, or to make one the leader.
 type memberChange struct {
-	ID       string `json:"id,omitempty"`
-	Address  string `json:"address,omitempty"`
-	NonVoter bool   `json:"nonVoter,omitempty"`
+	ID       string `json:"id,omitempty"`       // the member; for a transfer, empty means any other voter
+	Address  string `json:"address,omitempty"`  // host:port of the new member's Raft port
+	NonVoter bool   `json:"nonVoter,omitempty"` // the new member gets no vote
 }
 
 // readChange decodes the body of a request. An empty body counts as {}.

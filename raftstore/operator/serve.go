@@ -19,7 +19,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/filewatch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -136,85 +135,4 @@ func (f *Flags) Handler(node *raftstore.Store) (http.Handler, error) {
 	}
 	metrics, _ := f.config.Registerer.(prometheus.Gatherer)
 	return NewHandler(node, HandlerConfig{TokenFile: f.tokenFile, Metrics: metrics, Logger: f.logger()})
-}
-
-// Join asks the members in -join to add the node to their cluster, and returns when it has a vote. It keeps trying while
-// they are unavailable, and fails if one of them refuses. It does nothing if the node already has a cluster's data, so
-// -join can stay among its flags, and a node that was removed doesn't come back by itself.
-func (f *Flags) Join(ctx context.Context, node *raftstore.Store) error {
-	switch {
-	case f.config == nil:
-		return errNoConfig
-	case node.Status().Cluster != "" || len(f.config.Peers) > 0:
-		return nil
-	case f.join == "":
-		f.logger().Warn("operator: this node has no data and neither -peers nor -join, so it waits for a member to add it")
-		return nil
-	}
-	c, err := f.newJoinClient(*f.config)
-	if err != nil {
-		return err
-	}
-	defer c.close()
-	self := memberChange{ID: f.config.NodeID, Address: f.config.AdvertiseAddr}
-	for {
-		attempt, cancel := context.WithTimeout(ctx, requestTimeout)
-		err := c.call(attempt, jsonRequest(http.MethodPost, "/cluster/members?"+keepVoteParameter, self))
-		cancel()
-		if err == nil {
-			f.logger().Info("operator: joined the cluster")
-			return nil
-		}
-		// Joining again is harmless, so an unknown outcome is retried too.
-		if exitCode(err) == exitFailed {
-			return fmt.Errorf("operator: cannot join: %w", err)
-		}
-		f.logger().Warn("operator: cannot join yet; trying again", "error", err)
-		if !retry.Sleep(ctx, time.Second) {
-			return ctx.Err()
-		}
-	}
-}
-
-// newJoinClient returns a client for the members in -join. It uses the node's own token file and CA.
-func (f *Flags) newJoinClient(cfg raftstore.Config) (*client, error) {
-	if f.tokenFile == "" {
-		return nil, errors.New("-join needs -token-file, whose first token the members must accept")
-	}
-	clientCfg := clientConfig{servers: f.join, tokenFile: f.tokenFile, insecure: f.insecure, wait: 10 * time.Second}
-	if cfg.TLS != nil {
-		clientCfg.caFile = cfg.TLS.CAFile
-	}
-	return clientCfg.newClient()
-}
-
-// logReserve is the space in bytes that backups leave free on the disk that holds the log.
-const logReserve = 2 << 30
-
-// SaveBackups saves the backups that the flags of WithBackups ask for, until ctx ends. Without -backup-dir, it returns at
-// once. A failed backup is a warning in the cluster's status. Call it once, and only if the program does not use Serve.
-func (f *Flags) SaveBackups(ctx context.Context, node *raftstore.Store) error {
-	if f.config == nil {
-		return errNoConfig
-	}
-	if f.backups.Dir == "" {
-		return nil
-	}
-	source := replicaOf(node)
-	saver := backup.New(backup.Config{
-		Options: f.backups, NodeID: f.config.NodeID, DataDir: f.config.DataDir, MinFree: logReserve, Logger: f.logger(),
-	}, source)
-	if err := saver.Register(prometheus.WrapRegistererWith(prometheus.Labels{"node": f.config.NodeID}, f.config.Registerer)); err != nil {
-		return fmt.Errorf("operator: the metrics of backups: %w", err)
-	}
-	node.Sidecar().Warn(func() string { return source.Problem(saver) })
-	saver.Run(ctx)
-	return nil
-}
-
-// replicaOf returns node as a source of backups. A member that has not said whether it encrypts counts as one without a
-// key. Otherwise, a dead node would stop all backups.
-func replicaOf(node *raftstore.Store) backup.Replica {
-	encrypts := func(id string) (yes, known bool) { return node.Sidecar().Encrypts(id), true }
-	return backup.Replica{Store: node, Encrypts: encrypts, Repair: repairAdvice}
 }

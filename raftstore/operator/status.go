@@ -19,16 +19,16 @@ import (
 // status is one node's view of the cluster, as GET /cluster/status returns it. The CLI of one release also reads that
 // of the others, so its JSON must stay compatible.
 type status struct {
-	Node    string         `json:"node"`
-	Cluster string         `json:"cluster"`
-	Role    raftstore.Role `json:"role"`
-	Leader  string         `json:"leader"`
+	Node    string         `json:"node"`    // the ID of the node whose view this is
+	Cluster string         `json:"cluster"` // the cluster's ID, or empty
+	Role    raftstore.Role `json:"role"`    // this node's role
+	Leader  string         `json:"leader"`  // the leader's ID, or empty if none is known
 	// NotReady is why this node cannot serve, or empty.
 	NotReady   string   `json:"notReady,omitempty"`
-	Term       uint64   `json:"term"`
-	Applied    uint64   `json:"applied"`
-	MinVersion uint32   `json:"minVersion"`
-	Members    []member `json:"members"`
+	Term       uint64   `json:"term"`       // the current term
+	Applied    uint64   `json:"applied"`    // the highest log index that this node has applied
+	MinVersion uint32   `json:"minVersion"` // the command version that all members support
+	Members    []member `json:"members"`    // the members as this node sees them
 	// Outside is why this node takes no part in a cluster, or empty.
 	Outside string `json:"outside,omitempty"`
 	// Checked means that the members were asked whether they could lead. Release 0.6.0 does not ask.
@@ -38,7 +38,7 @@ type status struct {
 	DataFormatWaiting string `json:"dataFormatWaiting,omitempty"`
 }
 
-// member is a raftstore.Member as it appears in a status.
+// member is a raftstore.Member as it appears in a status. See that type for the meaning of the fields.
 type member struct {
 	ID          string    `json:"id"`
 	Address     string    `json:"address"`

@@ -53,7 +53,8 @@ type record[M any] struct {
 type Message[M any] struct {
 	// ID is a UUID by which the receiver can recognize a repetition. It never changes, and no other message gets it, even after
 	// a restore or a recovery.
-	ID   string
+	ID string
+	// Key and Body are what was passed to Outbox.Add.
 	Key  string
 	Body M
 	// Added is the log time of the command that added the message.
@@ -112,7 +113,8 @@ func (o *stored[M]) assignIDs(name string, origin typed.Origin, now time.Time) {
 // dropNew discards the messages that have no ID yet, and reports whether there were any. Between two commands, these
 // can only come from code other than apply.
 func (o *stored[M]) dropNew() (dropped bool) {
-	dropped, o.added = len(o.added) > 0, nil
+	dropped = len(o.added) > 0
+	o.added = nil
 	return dropped
 }
 

@@ -1,12 +1,9 @@
 package outbox
 
 import (
-	"cmp"
 	"context"
 	"sync"
 	"time"
-
-	"github.com/tidwall/btree"
 )
 
 // maxBatch limits how many messages are scanned, and how many lanes are started, in one read of the state. Commands
@@ -198,7 +195,7 @@ func (s *scheduler) start(ctx context.Context, v view) {
 func (s *scheduler) next() (l *lane) {
 	mayRetry := s.retries.len() > 0 && s.retrying < max(1, s.Concurrency/2)
 	switch {
-	case s.running == s.Concurrency:
+	case s.running == s.Concurrency: // no delivery may start
 	case mayRetry && (len(s.fresh) == 0 || !s.retriedLast):
 		l = s.retries.pop()
 		s.retriedLast = true
@@ -249,38 +246,4 @@ func sendLane(ctx context.Context, l *lane, to chan<- *lane) {
 	case to <- l:
 	case <-ctx.Done():
 	}
-}
-
-// retryQueue holds the lanes whose retries are due. It alternates between two orders, because each has a flaw. In order
-// of arrival, a key that has failed once waits behind all those that keep failing. In order of penalty, which favors
-// the lowest and then the newest lane, a key that has failed often could wait forever.
-type retryQueue struct {
-	next, other *btree.BTreeG[*lane] // the same lanes in both orders; pop takes from next, and swaps the two
-	arrivals    int                  // counts the calls of push
-}
-
-func newRetryQueue() *retryQueue {
-	byPenalty := func(a, b *lane) bool {
-		return cmp.Or(cmp.Compare(a.penalty, b.penalty), cmp.Compare(b.serial, a.serial)) < 0
-	}
-	byArrival := func(a, b *lane) bool { return a.arrival < b.arrival }
-	return &retryQueue{next: btree.NewBTreeG(byPenalty), other: btree.NewBTreeG(byArrival)}
-}
-
-func (q *retryQueue) len() int { return q.next.Len() }
-
-// push adds a lane. Its penalty must not change while it is queued, because that is a key of the trees.
-func (q *retryQueue) push(l *lane) {
-	q.arrivals++
-	l.arrival = q.arrivals
-	q.next.Set(l)
-	q.other.Set(l)
-}
-
-// pop removes and returns the next lane. The queue must not be empty.
-func (q *retryQueue) pop() *lane {
-	l, _ := q.next.PopMin()
-	q.other.Delete(l)
-	q.next, q.other = q.other, q.next
-	return l
 }

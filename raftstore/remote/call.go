@@ -130,10 +130,14 @@ func (c *call) commonRejection(failures []*httpwire.Failure) *httpwire.Failure {
 			rejections = append(rejections, f)
 		}
 	}
-	if len(rejections) < len(failures) && (c.uncertain || 2*len(rejections) < len(failures)) {
+	all := len(rejections) == len(failures)
+	atLeastHalf := 2*len(rejections) >= len(failures)
+	if !all && (c.uncertain || !atLeastHalf) {
 		return nil
 	}
 	// Prefer TooFarBehind, on which the caller can act.
-	behind := slices.IndexFunc(rejections, func(f *httpwire.Failure) bool { return f.Code == httpwire.TooFarBehind.Code })
-	return rejections[max(behind, 0)]
+	if i := slices.IndexFunc(rejections, func(f *httpwire.Failure) bool { return f.Code == httpwire.TooFarBehind.Code }); i >= 0 {
+		return rejections[i]
+	}
+	return rejections[0]
 }

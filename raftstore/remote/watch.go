@@ -123,7 +123,8 @@ func (s *stream) nextLine(ctx context.Context) (line httpwire.Line, f *httpwire.
 // broken.
 func (s *stream) readLine() (line httpwire.Line, f *httpwire.Failure) {
 	err := s.lines.Decode(&line)
-	if f = line.Failure; err != nil || line.Cursor == "" {
+	f = line.Failure
+	if err != nil || line.Cursor == "" {
 		f = httpwire.Unavailable.Errorf("the stream has broken off: %v", cmp.Or(err, io.ErrUnexpectedEOF))
 	}
 	if f != nil {

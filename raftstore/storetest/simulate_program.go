@@ -16,8 +16,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-// simulated adapts a user's Simulation to sim.Program, for one run. This file has its nodes and faults, and
-// simulate_workload.go its clients and its final check.
+// simulated adapts a user's Simulation to sim.Program, for one run. This file has its nodes and faults,
+// simulate_workload.go its clients, and simulate_final_check.go its final check.
 type simulated[S, C, R any] struct {
 	*sim.World
 	user        Simulation[S, C, R]

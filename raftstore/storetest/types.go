@@ -59,9 +59,9 @@ func CheckTypes[S, C, R any](t TB, file string, cfg raftstore.Config, apply func
 
 // release is an element of the JSON list in the file of CheckTypes, which is ordered from oldest to newest.
 type release struct {
-	Number      int             `json:"release"`
-	Rollback    Rollback        `json:"rollback"`
-	Description json.RawMessage `json:"description"`
+	Number      int             `json:"release"`     // one more than that of the previous release, or 1
+	Rollback    Rollback        `json:"rollback"`    // from this release to the previous one
+	Description json.RawMessage `json:"description"` // the schema of the release's types
 
 	types *schema.Schema // parsed from Description
 }
@@ -84,7 +84,8 @@ func checkTypes(file string, version uint32, program typed.CheckableProgram) (Ro
 			"If no node or backup has the data of such a release, delete it from %s", strings.Join(problems, "\n\t"), file)
 	}
 	if n := len(releases); n > 0 {
-		current.Number, current.Rollback = releases[n-1].Number+1, rollbackTo(releases[n-1].types, types)
+		current.Number = releases[n-1].Number + 1
+		current.Rollback = rollbackTo(releases[n-1].types, types)
 	}
 	if recorded {
 		return current.Rollback, nil
@@ -105,7 +106,8 @@ func upgradeProblems(current *schema.Schema, releases []release) (problems []str
 		for _, f := range findings {
 			text := strings.TrimSuffix(f.Path+" "+f.Problem+"; "+f.Remedy, "; ")
 			if !seen[text] {
-				seen[text], problems = true, append(problems, fmt.Sprintf("release %d: %s", r.Number, text))
+				seen[text] = true
+				problems = append(problems, fmt.Sprintf("release %d: %s", r.Number, text))
 			}
 		}
 	}

@@ -1,0 +1,42 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// logReserve is the space in bytes that backups leave free on the disk that holds the log.
+const logReserve = 2 << 30
+
+// SaveBackups saves the backups that the flags of WithBackups ask for, until ctx ends. Without -backup-dir, it returns at
+// once. A failed backup is a warning in the cluster's status. Call it once, and only if the program does not use Serve.
+func (f *Flags) SaveBackups(ctx context.Context, node *raftstore.Store) error {
+	if f.config == nil {
+		return errNoConfig
+	}
+	if f.backups.Dir == "" {
+		return nil
+	}
+	source := replicaOf(node)
+	saver := backup.New(backup.Config{
+		Options: f.backups, NodeID: f.config.NodeID, DataDir: f.config.DataDir, MinFree: logReserve, Logger: f.logger(),
+	}, source)
+	if err := saver.Register(prometheus.WrapRegistererWith(prometheus.Labels{"node": f.config.NodeID}, f.config.Registerer)); err != nil {
+		return fmt.Errorf("operator: the metrics of backups: %w", err)
+	}
+	node.Sidecar().Warn(func() string { return source.Problem(saver) })
+	saver.Run(ctx)
+	return nil
+}
+
+// replicaOf returns node as a source of backups. A member that has not said whether it encrypts counts as one without a
+// key. Otherwise, a dead node would stop all backups.
+func replicaOf(node *raftstore.Store) backup.Replica {
+	encrypts := func(id string) (yes, known bool) { return node.Sidecar().Encrypts(id), true }
+	return backup.Replica{Store: node, Encrypts: encrypts, Repair: repairAdvice}
+}
