@@ -49,7 +49,8 @@ func (p *driverPolicy) launchBatch(ctx context.Context) error {
 	n := batchLen(p.last.Accepts)
 	batch := p.dropRescinded(p.last.Accepts[:n])
 	p.last.Accepts = p.last.Accepts[n:]
-	frameworkID, refuseFor := p.leader.svc.state.Framework().ID, acceptRefusal
+	frameworkID := p.leader.svc.state.Framework().ID
+	refuseFor := acceptRefusal
 	nodes := p.leader.svc.NodeURLs()
 	if p.last.More { // ask for the unused resources again right away
 		refuseFor = 0

@@ -74,7 +74,8 @@ func (s *Service) submit(
 	if err != nil {
 		return Receipt{}, err
 	}
-	cmd.User, cmd.Replace = req.User, opts.replace
+	cmd.User = req.User
+	cmd.Replace = opts.replace
 	cmd.Repeats, cmd.Once = opts.resubmitOf, opts.once
 	cmd.NamedRun, cmd.Supersede = opts.run, opts.supersede
 	// A restored or recovered cluster may turn out to be a copy, which would accept the driver but never run it.
@@ -91,7 +92,8 @@ func (s *Service) submit(
 		// Otherwise, one default would stop all submissions during an upgrade.
 		own, _ := limitsOf(d, nil)
 		if own.times == nil && errors.As(s.requireCommandSet(ctx, fsm.TimeLimitsSince, "time limits"), new(*fsm.RefusedError)) {
-			cmd.TimeLimits, warnings = nil, append(warnings, defaultLimitsIgnored)
+			cmd.TimeLimits = nil
+			warnings = append(warnings, defaultLimitsIgnored)
 		}
 	}
 	if err := s.requireGatedFields(ctx, cmd); err != nil {

@@ -14,11 +14,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 )
 
-// This file reads the output of drivers from their sandboxes, for clients and in order to diagnose failures.
+// This file finds the reasons why drivers have failed.
 //
-// After an attempt's failure is committed, the leader reads the end of its output, and commits the cause as a separate
+// After an attempt's failure is committed, the leader reads the end of its output, and commits the reason as a separate
 // command. Separate goroutines do this, so an unresponsive agent delays nothing else. The queue of failures is not
-// replicated, so a new leader searches the state for recent failures that have no cause yet.
+// replicated, so a new leader searches the state for recent failures that have no reason yet.
 
 const (
 	maxQueuedFailures   = 1024                   // the capacity of Leader.failedTasks
@@ -62,7 +62,7 @@ func (l *Leader) diagnoseMissedFailures(ctx context.Context, w *framework.Writer
 	}
 }
 
-// missedFailures returns the tasks that failed within maxFailureAge and have no cause on record. Their drivers may be
+// missedFailures returns the tasks that failed within maxFailureAge and have no reason on record. Their drivers may be
 // in any state, since a supervised driver is launched again. set is the command set in use.
 func missedFailures(v *fsm.View, set uint32) (tasks []string) {
 	since := v.TimeMs() - maxFailureAge.Milliseconds()
@@ -70,7 +70,7 @@ func missedFailures(v *fsm.View, set uint32) (tasks []string) {
 	collect := func(d *fsm.Driver) bool {
 		for _, a := range slices.Backward(d.Attempts) {
 			if dropsOldReasons && a.Failure != nil {
-				break // under this command set, only the latest attempts keep their causes
+				break // under this command set, only the latest attempts keep their reasons
 			}
 			if a.EndedMs >= since && isUndiagnosed(a) {
 				tasks = append(tasks, a.TaskID)
@@ -85,7 +85,7 @@ func missedFailures(v *fsm.View, set uint32) (tasks []string) {
 	return tasks
 }
 
-// isUndiagnosed reports whether an attempt has ended with TASK_FAILED and has no cause on record.
+// isUndiagnosed reports whether an attempt has ended with TASK_FAILED and has no reason on record.
 func isUndiagnosed(a *fsm.Attempt) bool {
 	return a.EndedMs != 0 && a.Last != nil && fsm.TaskState(a.Last.State) == fsm.TaskFailed && a.Failure == nil
 }
@@ -112,11 +112,11 @@ func (l *Leader) tryDiagnose(ctx context.Context, w *framework.Writer, task stri
 	}
 }
 
-// diagnoseFailure reads the end of a failed task's output, and commits the cause that package diagnose finds there. The
-// output is redacted first, because the cause is stored in the log. It does nothing if the task needs no diagnosis, so
+// diagnoseFailure reads the end of a failed task's output, and commits the reason that package diagnose finds there. The
+// output is redacted first, because the reason is stored in the log. It does nothing if the task needs no diagnosis, so
 // a task may be passed more than once.
 func (l *Leader) diagnoseFailure(ctx context.Context, w *framework.Writer, task string) error {
-	if l.svc.cfg.ReadFile == nil || l.svc.log.Status().MinVersion < fsm.NumberRecordFailure.Since() {
+	if l.svc.cfg.ReadFile == nil || l.svc.commandSet() < fsm.NumberRecordFailure.Since() {
 		return nil
 	}
 	d, found := l.svc.state.Driver(fsm.DriverOfTask(task))

@@ -301,7 +301,8 @@ func (s *Service) CompleteImport(ctx context.Context, frameworkID string) error 
 // ones would be lost.
 func (s *Service) AwaitsImport() error {
 	fw := s.state.Framework()
-	if fw.State != fsm.FrameworkNew || fw.ID == "" && !s.cfg.AwaitImport {
+	importExpected := fw.ID != "" || s.cfg.AwaitImport // the first imported driver sets the id
+	if fw.State != fsm.FrameworkNew || !importExpected {
 		return nil
 	}
 	return ErrImportOpen

@@ -89,13 +89,14 @@ func (s *Service) hasJournal() bool {
 // maintainJournal records this leader's election, changes in the nodes' health, and a full queue in the journal. It
 // checks every journalCheckInterval until ctx is done.
 func (l *Leader) maintainJournal(ctx context.Context, w *framework.Writer) {
-	mismatches, full := make(map[string]int), 0
+	mismatches := make(map[string]int) // see nodeEvents
+	checksWhileFull := 0               // see queueEvents
 	for more := true; more; more = retry.Sleep(ctx, journalCheckInterval) {
 		if !l.svc.hasJournal() {
 			continue
 		}
 		v, st := l.svc.state.View(), l.svc.log.Status()
-		events := slices.Concat(electionEvents(v, st.NodeID, w.Term), nodeEvents(v, st.Members, mismatches), queueEvents(v, &full))
+		events := slices.Concat(electionEvents(v, st.NodeID, w.Term), nodeEvents(v, st.Members, mismatches), queueEvents(v, &checksWhileFull))
 		for _, e := range events {
 			if w.Do(ctx, fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: e}) != nil {
 				break // the next check tries again
@@ -173,44 +174,4 @@ func recordedAsDown(v *fsm.View, id string) (down bool) {
 		return !down && e.What != fsm.JournalNodeHealthy && e.What != fsm.JournalNodeStarted
 	})
 	return down
-}
-
-// lostAgents collects the agents that Mesos reports as lost in one step of the engine's session, so that one pass over
-// the active drivers serves them all. The zero value is empty.
-type lostAgents struct {
-	view  *fsm.View         // from before that step's statuses, which end the agents' drivers; nil if empty
-	ids   []string          // in the order of the reports
-	names map[string]string // by id: the host, or the id if the host is unknown
-}
-
-// add records the loss of an agent. host may be empty.
-func (l *lostAgents) add(s *Service, id, host string) {
-	if l.view == nil {
-		l.view = s.state.View()
-		l.names = make(map[string]string)
-	}
-	if l.names[id] == "" {
-		l.ids, l.names[id] = append(l.ids, id), cmp.Or(host, id)
-	}
-}
-
-// flush writes the lost agents that ran drivers to the journal, and empties l. It leaves out the other agents, because
-// in some clouds they come and go all day.
-func (l *lostAgents) flush(s *Service) {
-	if l.view == nil {
-		return
-	}
-	busy := make(map[string]bool)
-	l.view.Active(func(d *fsm.Driver) bool {
-		if a := d.Current(); a != nil && l.names[a.AgentID] != "" {
-			busy[a.AgentID] = true
-		}
-		return len(busy) < len(l.ids)
-	})
-	for _, id := range l.ids {
-		if busy[id] {
-			s.Record(&fsm.ClusterEvent{What: fsm.JournalAgentLost, Subject: l.names[id]})
-		}
-	}
-	*l = lostAgents{}
 }

@@ -82,7 +82,8 @@ func NewLeader(s *Service) (*Leader, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.metrics, l.bootstrapChecks = m, make(chan struct{}, maxBootstrapChecks)
+	l.metrics = m
+	l.bootstrapChecks = make(chan struct{}, maxBootstrapChecks)
 	l.engine = framework.New(framework.Config{
 		Log: s.log, Feed: s.state.Feed(), Record: record{s}, Ready: l.prepareFramework, NewMesos: s.cfg.NewMesos,
 		CheckStatus: l.checkBootstrap, Timing: s.cfg.Timing, OnUnreachable: s.cfg.Unreachable,
@@ -114,7 +115,8 @@ func (l *Leader) lead(ctx context.Context, term uint64) error {
 		return fmt.Errorf("commit the policy: %w", err)
 	}
 	l.hold.Store(nil)
-	endBoard := l.board.Lead(ctx, w, false)
+	const hostsApplications = false
+	endBoard := l.board.Lead(ctx, w, hostsApplications)
 	// Treat all runs as unreconciled from the start. The engine reports a subscription a moment before
 	// driverPolicy.Subscribed resets them, and runSchedules must not trust their states in between.
 	l.unreconciledRuns.reset(l.svc.state.View(), time.Time{})

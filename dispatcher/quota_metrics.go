@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 
@@ -14,13 +15,13 @@ import (
 // maxAccountsInMetrics is how many queues, and how many users, have series of their own; see busiestAndRest.
 const maxAccountsInMetrics = 100
 
-// quotaMetrics is the prometheus.Collector for the usage and the limits of queues and users, and for the number of
-// drivers that the queue can still take, which depends on those limits. The values are read from the replicated state
-// at each scrape, so all nodes report the same.
+// quotaMetrics is the prometheus.Collector for the usage and the limits of queues and users. It also reports how many
+// more drivers the cluster accepts, because drivers that a limit holds back don't count toward the maximum. The values
+// are read from the replicated state at each scrape, so all nodes report the same.
 type quotaMetrics struct {
-	state  *fsm.State
-	room   *prometheus.Desc
-	gauges []quotaGauge
+	state       *fsm.State
+	driversLeft *prometheus.Desc // how many more drivers the cluster accepts
+	gauges      []quotaGauge
 }
 
 // quotaGauge is one metric, with a series for each queue and user.
@@ -31,7 +32,7 @@ type quotaGauge struct {
 
 func newQuotaMetrics(state *fsm.State) *quotaMetrics {
 	const mib = 1 << 20
-	m := &quotaMetrics{state: state, room: prometheus.NewDesc("ha_dispatcher_queue_room",
+	m := &quotaMetrics{state: state, driversLeft: prometheus.NewDesc("ha_dispatcher_queue_room",
 		"How many more drivers the cluster accepts before it reaches spark.mesos.maxDrivers. "+
 			"Drivers that are held back by a limit or a pause do not use up this room.", nil, nil)}
 	add := func(name, help string, value func(*api.Usage) float64) {
@@ -66,7 +67,7 @@ func newQuotaMetrics(state *fsm.State) *quotaMetrics {
 
 // Describe implements prometheus.Collector.
 func (m *quotaMetrics) Describe(out chan<- *prometheus.Desc) {
-	out <- m.room
+	out <- m.driversLeft
 	for _, g := range m.gauges {
 		out <- g.desc
 	}
@@ -75,18 +76,18 @@ func (m *quotaMetrics) Describe(out chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector. All series of a scrape come from one view of the state.
 func (m *quotaMetrics) Collect(out chan<- prometheus.Metric) {
 	v := m.state.View()
-	room := max(int(v.Policy().MaxDrivers)-query.CountTowardMaxDrivers(v), 0)
-	out <- prometheus.MustNewConstMetric(m.room, prometheus.GaugeValue, float64(room))
+	driversLeft := max(int(v.Policy().MaxDrivers)-query.CountTowardMaxDrivers(v), 0)
+	out <- prometheus.MustNewConstMetric(m.driversLeft, prometheus.GaugeValue, float64(driversLeft))
 	usage := query.Usage(v)
 	// Usage lists the queues before the users, and each entry has either a Queue or a User.
-	queues := sort.Search(len(usage), func(i int) bool { return usage[i].User != "" })
-	for kind, all := range map[string][]api.Usage{"queue": usage[:queues], "user": usage[queues:]} {
+	firstUser := sort.Search(len(usage), func(i int) bool { return usage[i].User != "" })
+	for kind, all := range map[string][]api.Usage{"queue": usage[:firstUser], "user": usage[firstUser:]} {
 		for _, u := range busiestAndRest(all) {
 			if u.Quota == nil {
 				u.Quota = new(api.Quota)
 			}
 			for _, g := range m.gauges {
-				out <- prometheus.MustNewConstMetric(g.desc, prometheus.GaugeValue, g.value(&u), kind, u.Queue+u.User)
+				out <- prometheus.MustNewConstMetric(g.desc, prometheus.GaugeValue, g.value(&u), kind, cmp.Or(u.Queue, u.User))
 			}
 		}
 	}

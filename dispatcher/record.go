@@ -52,7 +52,7 @@ func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
 			// ended.
 			st.Message = a.Last.Message
 			st.HasReason, st.Reason = a.Last.HasReason, a.Last.Reason
-		case a.StartedMs == 0 && (drained || (d.Drops < maxFailedStarts && r.interrupted(d, st))):
+		case a.StartedMs == 0 && (drained || (d.Drops < maxFailedStarts && r.wasInterrupted(d, st))):
 			// The driver has not started. A dropped launch returns to the queue without counting as a failure.
 			st.State = int32(fsm.TaskDropped)
 		}
@@ -63,9 +63,9 @@ func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
 	return fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: all}
 }
 
-// interrupted reports whether a task that has not been seen to start was lost before its process did, for a reason
+// wasInterrupted reports whether a task that has not been seen to start was lost before its process did, for a reason
 // that may be unrelated to the submission.
-func (r record) interrupted(d *fsm.Driver, st *fsm.Status) bool {
+func (r record) wasInterrupted(d *fsm.Driver, st *fsm.Status) bool {
 	switch {
 	case st.State != int32(fsm.TaskFailed):
 		return false

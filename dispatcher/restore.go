@@ -68,9 +68,11 @@ func runsUnconfirmed(d *fsm.Driver) bool { return d != nil && d.Unconfirmed && d
 // is unconfirmed. It keeps watching, because more tasks may be adopted later. If the state is not from a backup it
 // returns at once, since a restore begins a new leadership.
 func (l *Leader) confirmLaunches(ctx context.Context, w *framework.Writer) {
-	feed, backoff := l.svc.state.Feed(), retry.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.Second}
+	feed := l.svc.state.Feed()
+	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.Second}
 	for ctx.Err() == nil && l.svc.state.Framework().Restored {
-		seen, unconfirmed := feed.Next(), make(map[string]bool)
+		seen := feed.Next()
+		unconfirmed := make(map[string]bool)
 		for d := range l.svc.state.View().Active {
 			if runsUnconfirmed(d) {
 				unconfirmed[d.Current().TaskID] = true

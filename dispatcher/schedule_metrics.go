@@ -53,6 +53,7 @@ const maxSchedulesWithZeros = 1000
 
 func newScheduleMetrics(state *fsm.State) *scheduleMetrics {
 	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
+	const omitZeros, keepZeros = 0, math.MaxInt // values of scheduleFamily.keepZerosUpTo
 	m := &scheduleMetrics{state: state, succeeded: make(map[*fsm.Schedule]bool)}
 	add := func(name, help string, kind prometheus.ValueType, zerosUpTo int, value func(*fsm.View, *fsm.Schedule) float64) {
 		name = "ha_dispatcher_schedule_" + name
@@ -60,14 +61,14 @@ func newScheduleMetrics(state *fsm.State) *scheduleMetrics {
 		family := scheduleFamily{name: name, help: help, desc: desc, kind: kind, keepZerosUpTo: zerosUpTo, value: value}
 		m.families = append(m.families, family)
 	}
-	add("last_success_timestamp_seconds", "When the latest successful run of the schedule finished.", gauge, 0,
+	add("last_success_timestamp_seconds", "When the latest successful run of the schedule finished.", gauge, omitZeros,
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(s.SuccessMs) / 1000 })
-	add("last_missed_timestamp_seconds", "The latest scheduled time whose run was missed or skipped.", gauge, 0,
+	add("last_missed_timestamp_seconds", "The latest scheduled time whose run was missed or skipped.", gauge, omitZeros,
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(s.MissedMs) / 1000 })
-	add("missed_runs_total", "Runs missed because no node could start them.", counter, math.MaxInt,
+	add("missed_runs_total", "Runs missed because no node could start them.", counter, keepZeros,
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(s.Missed) })
 	add("skipped_runs_total", "Runs skipped because an earlier run was in progress, or because their queue refused them.",
-		counter, math.MaxInt,
+		counter, keepZeros,
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(s.Skipped) })
 	add("failed_runs_total", "Runs that failed, were lost or reached a time limit.", counter, maxSchedulesWithZeros,
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(s.Failures) })

@@ -20,7 +20,8 @@ import (
 // reported all tasks, so that the runs that are still there have been adopted. If the state is not from a backup and
 // nothing is unsettled, it returns, because a restore begins a new leadership.
 func (l *Leader) settleRestoredRuns(ctx context.Context, w *framework.Writer) {
-	feed, backoff := l.svc.state.Feed(), retry.Backoff{Min: runRetryDelay, Max: time.Second}
+	feed := l.svc.state.Feed()
+	backoff := retry.Backoff{Min: runRetryDelay, Max: time.Second}
 	for ctx.Err() == nil {
 		seen, v := feed.Next(), l.svc.state.View()
 		unsettled := slices.DeleteFunc(allSchedules(v), func(s *fsm.Schedule) bool { return !isUnsettled(v, s) })

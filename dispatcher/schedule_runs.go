@@ -27,7 +27,8 @@ const (
 // runSchedules starts runs when their time comes, until ctx is done. It keeps the schedules in a queue by the time of
 // their next step, and follows the feed, so it only looks at schedules that are due or have changed.
 func (l *Leader) runSchedules(ctx context.Context, w *framework.Writer) {
-	feed, due := l.svc.state.Feed(), newScheduleQueue()
+	feed := l.svc.state.Feed()
+	due := newScheduleQueue()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	seen := feed.Next()

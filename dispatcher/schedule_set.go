@@ -86,7 +86,8 @@ func (s *Service) draftSchedule(
 	if err != nil {
 		return nil, err
 	}
-	draft, pattern := &scheduleDraft{}, s.Redaction()
+	draft := &scheduleDraft{}
+	pattern := s.Redaction()
 	stored := new(launch.Description)
 	if old, found := v.Schedule(name); found {
 		draft.old = old
@@ -143,7 +144,7 @@ func (s *Service) draftSchedule(
 			return nil, err
 		}
 	}
-	if feature := draft.newFeature(); feature != "" {
+	if feature := draft.gatedFeature(); feature != "" {
 		if err := s.requireCommandSet(ctx, commandset.ScheduleRunsSince, feature); err != nil {
 			return nil, err
 		}
@@ -151,8 +152,8 @@ func (s *Service) draftSchedule(
 	return draft, s.requireGatedFields(ctx, cmd)
 }
 
-// newFeature names a feature of the schedule that needs commandset.ScheduleRunsSince, or returns "".
-func (d *scheduleDraft) newFeature() string {
+// gatedFeature names a feature of the schedule that needs commandset.ScheduleRunsSince, or returns "".
+func (d *scheduleDraft) gatedFeature() string {
 	switch {
 	case schedule.Extended(d.schedule.Cron):
 		return "L, W and # in a cron expression"

@@ -59,7 +59,8 @@ func nextStep(v *fsm.View, s *fsm.Schedule, now time.Time, set uint32) (*fsmpb.A
 		if uncertain {
 			step.UncertainMs = append(step.UncertainMs, latestTimes(times, firstMs, due.Next)...)
 		} else {
-			step.RunMs, step.Missed, step.MissedMs = optionalMs(due.Run), due.Missed, optionalMs(due.Last)
+			step.RunMs = msOrZero(due.Run)
+			step.Missed, step.MissedMs = due.Missed, msOrZero(due.Last)
 		}
 		return due.Next
 	}
@@ -75,13 +76,13 @@ func nextStep(v *fsm.View, s *fsm.Schedule, now time.Time, set uint32) (*fsmpb.A
 		if handled := time.UnixMilli(handledMs(v, s)); handled.After(from) && handled.Sub(now) < maxHandledAhead {
 			from = handled
 		}
-		step.NextMs = unixMs(times.After(from))
+		step.NextMs = msOrNever(times.After(from))
 		if !uncertain {
 			return step, nil
 		}
 	}
 	// A time is due only once its jitter has passed too.
-	step.NextMs = unixMs(handle(times, step.NextMs, now.Add(-jitterOf(s))))
+	step.NextMs = msOrNever(handle(times, step.NextMs, now.Add(-jitterOf(s))))
 	return step, nil
 }
 
@@ -129,11 +130,11 @@ func latestTimes(times *schedule.Times, firstMs int64, next time.Time) (all []in
 	return all
 }
 
-// unixMs converts t to Unix milliseconds. The zero time means never, and becomes fsm.MaxTimeMs.
-func unixMs(t time.Time) int64 { return cmp.Or(optionalMs(t), fsm.MaxTimeMs) }
+// msOrNever converts t to Unix milliseconds. The zero time means never, and becomes fsm.MaxTimeMs.
+func msOrNever(t time.Time) int64 { return cmp.Or(msOrZero(t), fsm.MaxTimeMs) }
 
-// optionalMs converts t to Unix milliseconds. The zero time means none, and becomes 0.
-func optionalMs(t time.Time) int64 {
+// msOrZero converts t to Unix milliseconds. The zero time means none, and becomes 0.
+func msOrZero(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
 	}

@@ -34,6 +34,7 @@ func (c *Client) Cluster(ctx context.Context) (*api.Cluster, error) {
 		if err := c.get(ctx, "/v1/cluster", next); err != nil {
 			return nil, err
 		}
+		// Keep the earlier response only if its node has no problem, and this one knows no leader either.
 		if out == nil || next.Leader != "" || out.Problem != "" {
 			out = next
 		}

@@ -126,9 +126,9 @@ func (c *Client) doSparkChange(ctx context.Context, r *request) (*api.Submission
 	}
 	if !reply.Success {
 		outcome := api.OutcomeNotExecuted
-		// The queue may have had room for an earlier attempt, whose response was lost. Only submissions have a body, so
-		// this does not apply to a kill.
-		if a.maybeExecuted && !a.repeated && r.body != nil {
+		isSubmission := r.body != nil // a kill has no body
+		// An earlier attempt, whose response was lost, may have been accepted before the queue was full.
+		if a.maybeExecuted && !a.repeated && isSubmission {
 			outcome = api.OutcomeUnknown
 		}
 		return reply, &APIError{Server: a.server, Status: http.StatusOK, Message: reply.Message, Outcome: outcome}

@@ -144,8 +144,8 @@ func (r *eventReader[T]) follow(ctx context.Context, server string) error {
 // recordStart records the number of the first change, which the server announces, so that the stream can be resumed
 // even if it breaks before its first event. It does nothing and returns false for an application's stream, which starts
 // with a snapshot that must be read completely first.
-func (r *eventReader[T]) recordStart(first string) (changes bool) {
-	if _, changes = any(r).(*eventReader[api.Event]); !changes {
+func (r *eventReader[T]) recordStart(first string) (isClusterStream bool) {
+	if _, isClusterStream = any(r).(*eventReader[api.Event]); !isClusterStream {
 		return false
 	}
 	if n, err := strconv.ParseUint(first, 10, 64); err == nil && n > 0 && r.lastID == FromNow {

@@ -112,19 +112,19 @@ func unavailable(ctx context.Context, err error) error {
 // That is so if a server has rejected the credentials, or if every server has failed for a reason that waiting doesn't
 // cure.
 func (fo *failover) permanentError(round []error) error {
-	serverSpecific := 0
+	numPermanent := 0
 	for _, err := range round {
 		var refused *APIError
 		if errors.As(err, &refused) && (refused.Status == http.StatusUnauthorized || refused.Status == http.StatusForbidden) {
 			return err // no other server has accepted the credentials either
 		}
 		if (refused != nil && fo.isServerSpecific(refused)) || fo.c.isMisdirected(err) {
-			serverSpecific++
+			numPermanent++
 		}
 	}
 	last := round[len(round)-1]
 	switch {
-	case serverSpecific < len(round):
+	case numPermanent < len(round):
 		return nil
 	case fo.c.isMisdirected(last):
 		return fmt.Errorf("%w: %w", ErrUnavailable, last)

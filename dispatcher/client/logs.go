@@ -138,7 +138,8 @@ func (l *logReader) startAttempt(number int) {
 
 // read copies the rest of one task's output, and resumes at the next server whenever a connection breaks.
 func (l *logReader) read(ctx context.Context) error {
-	fo, lastNotice := l.c.newFailover(), ""
+	fo := l.c.newFailover()
+	lastNotice := ""
 	if !l.opts.Follow {
 		// Status 504 means that the node cannot reach the task's agent. Give up once no node can.
 		fo.serverSpecific = append(fo.serverSpecific, http.StatusGatewayTimeout)

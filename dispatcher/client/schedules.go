@@ -167,13 +167,16 @@ func (c *Client) doScheduleChange(ctx context.Context, r *request, body, out any
 // scheduleBody returns the body of a request that sets a schedule, or compares it with the stored one.
 func scheduleBody(s api.NewSchedule) (any, error) {
 	submission, err := encodeCreate(s.Submission)
+	if err != nil {
+		return nil, err
+	}
 	// Nodes before 0.4.0 would store a redacted secret as it is. They reject keepSecrets, which they don't know, so it
 	// is set if the submission contains such a secret.
 	return struct {
 		api.ScheduleTimes
 		Submission  json.RawMessage `json:"submission"`
 		KeepSecrets bool            `json:"keepSecrets,omitempty"`
-	}{s.ScheduleTimes, submission, bytes.Contains(submission, []byte("*(redacted)"))}, err
+	}{s.ScheduleTimes, submission, bytes.Contains(submission, []byte("*(redacted)"))}, nil
 }
 
 // schedulePath returns the path of a schedule or, unless verb is empty, of the route with that name below it.

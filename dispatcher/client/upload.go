@@ -120,10 +120,13 @@ func addArchives(stored map[string]string, directories string) (string, error) {
 			"specify the archives again too")
 	}
 	added, err := uploadref.ParseLists(directories)
+	if err != nil {
+		return "", err
+	}
 	kept := slices.DeleteFunc(sparkconf.Archives.Get(sparkconf.View(stored)), func(entry string) bool {
 		return slices.ContainsFunc(added, func(r uploadref.Ref) bool { return strings.HasSuffix(entry, "#"+r.Alias) })
 	})
-	return strings.Join(append(kept, directories), ","), err
+	return strings.Join(append(kept, directories), ","), nil
 }
 
 // Files lists the files that the caller has uploaded.
@@ -186,7 +189,8 @@ func (c *Client) missingFiles(ctx context.Context, files ...*local.File) ([]*loc
 	var distinct []*local.File
 	for _, f := range files {
 		if id := (api.File{SHA256: f.SHA256, Size: f.Size}); !slices.Contains(check.Files, id) {
-			check.Files, distinct = append(check.Files, id), append(distinct, f)
+			check.Files = append(check.Files, id)
+			distinct = append(distinct, f)
 		}
 	}
 	body, err := json.Marshal(check)
@@ -198,8 +202,10 @@ func (c *Client) missingFiles(ctx context.Context, files ...*local.File) ([]*loc
 		return nil, err
 	}
 	var reply api.MissingFiles
-	err = a.decode(&reply)
-	return slices.DeleteFunc(distinct, func(f *local.File) bool { return !slices.Contains(reply.Missing, f.SHA256) }), err
+	if err := a.decode(&reply); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(distinct, func(f *local.File) bool { return !slices.Contains(reply.Missing, f.SHA256) }), nil
 }
 
 // checkSize rejects a large file that exceeds the limit per file, before time is spent on hashing it. It asks the
@@ -212,7 +218,7 @@ func (c *Client) checkSize(ctx context.Context, size int64) error {
 	}
 	_, err := c.missingFiles(ctx, &local.File{SHA256: strings.Repeat("0", 64), Size: size})
 	if refused, ok := errors.AsType[*APIError](err); ok && !strings.Contains(refused.Message, sparkconf.UploadMaxFileSize.Name) {
-		return nil // if that limit applies, the check with the real hash reports it
+		return nil // if any other limit is exceeded, the check with the real hash reports it
 	}
 	return err
 }
@@ -238,6 +244,7 @@ func (c *Client) putFile(ctx context.Context, f *local.File, report func(sent in
 			return err
 		}
 		if sent == f.Size { // perhaps only the response was lost
+			// missingFiles starts at the preferred server. Make that the next one, instead of the one that has just failed.
 			c.preferred.Store(int64(fo.index))
 			if missing, err := c.missingFiles(ctx, f); err != nil || len(missing) == 0 {
 				return err

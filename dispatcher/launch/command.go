@@ -15,7 +15,7 @@ import (
 )
 
 // This file assembles the shell command line that starts a driver; the package comment shows its shape. The parts come
-// from files.go, properties.go and plugin.go.
+// from files.go, properties.go, plugin.go and entrypoint.go.
 //
 // The helpers return shell text, and follow two conventions. A "word" is already quoted for the shell. A command that
 // runs before spark-submit is either empty or ends with its separator ("; " or " && "), so they can be concatenated.
@@ -128,11 +128,11 @@ func (b *builder) commandLine() (line, secrets string, err error) {
 	}
 	words = append(words, b.primaryResource(f))
 	words = append(words, firstArgs...)
-	if b.writesPlugin() {
-		f.setup += b.writePlugin(f)
+	if b.commandProvidesPlugin() {
+		f.setup += b.pluginSetupCommand(f)
 	}
 	f.setup += b.keepAgentConf(f, hasSecrets)
-	if supervisor != "" || b.writesPlugin() {
+	if supervisor != "" || b.commandProvidesPlugin() {
 		// With exec, no shell stays behind to die at SIGTERM, or to show the encoded plug-in in ps.
 		f.prefix += "exec " + supervisor
 	}
@@ -144,7 +144,10 @@ func (b *builder) commandLine() (line, secrets string, err error) {
 // file is missing, and unpack a shell command's archives.
 func (b *builder) preamble() (string, error) {
 	secrets, err := b.secrets()
-	return b.exports() + b.exportFrameworkID() + container.RequireSecretFiles(secrets) + b.unpackForCommand(), err
+	if err != nil {
+		return "", err
+	}
+	return b.exports() + b.exportFrameworkID() + container.RequireSecretFiles(secrets) + b.unpackForCommand(), nil
 }
 
 // options returns the options of spark-submit that precede the properties, as shell words. class is the main class, or

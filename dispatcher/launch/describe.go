@@ -259,7 +259,8 @@ func (d *Description) readPorts(conf sparkconf.Conf) error {
 		if listed[p] {
 			return &InvalidError{Key: KeyDriverPorts, Value: item, Reason: "this port is listed twice"}
 		}
-		d.Ports, listed[p] = append(d.Ports, p), true
+		listed[p] = true
+		d.Ports = append(d.Ports, p)
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ const runAndExit = "io.github.hadispatcher.spark.RunAndExit"
 // as its first argument, or with the jar if the submission names no class.
 func (b *builder) entryPoint(f sparkForm) (class string, args []string) {
 	switch {
-	case !b.exitsWithMain() || !b.hasOwnPlugin() || b.hasSparksMain():
+	case !b.exitsWithMain() || !b.getsCurrentPlugin() || b.sparkSubmitHandlesMain():
 		return b.desc.MainClass, nil
 	case b.desc.MainClass == "":
 		return runAndExit, []string{b.primaryResource(f)}
@@ -35,18 +35,18 @@ func (b *builder) exitsWithMain() bool {
 	return strings.EqualFold(strings.TrimSpace(value), "true")
 }
 
-// hasOwnPlugin reports whether the driver is sure to download the plug-in of this release, which is so if all nodes
+// getsCurrentPlugin reports whether the driver is sure to download the plug-in of this release, which is so if all nodes
 // serve the same one. An older plug-in lacks runAndExit, and so does the one that a command contains.
-func (b *builder) hasOwnPlugin() bool {
+func (b *builder) getsCurrentPlugin() bool {
 	if !b.conf.UsesPlugin(b.desc) || b.conf.PluginURI != "" {
 		return false
 	}
-	return len(b.placement.PluginHashes) == 1 && (b.bootstraps() || !b.writesPlugin())
+	return len(b.placement.PluginHashes) == 1 && (b.bootstraps() || !b.commandProvidesPlugin())
 }
 
-// hasSparksMain reports whether spark-submit must choose or see the main class itself: the job is a script, or one of
+// sparkSubmitHandlesMain reports whether spark-submit must choose or see the main class itself: the job is a script, or one of
 // the tools that spark-submit recognizes by their class.
-func (b *builder) hasSparksMain() bool {
+func (b *builder) sparkSubmitHandlesMain() bool {
 	switch path.Ext(mesosutil.URIFileName(b.desc.AppResource)) {
 	case ".py", ".R", ".r":
 		return true

@@ -36,9 +36,9 @@ func (d *DispatcherConf) UsesPlugin(desc *Description) bool {
 	return desc.Command == "" && strings.HasPrefix(cmp.Or(desc.Property(KeyDriverMaster), d.DriverMaster), PluginScheme)
 }
 
-// writesPlugin reports whether the task's command provides the plug-in, by downloading or containing it, so that the
-// driver can start even if a node is down. Otherwise, Mesos fetches it from a single URL.
-func (b *builder) writesPlugin() bool {
+// commandProvidesPlugin reports whether the task's command provides the plug-in, by downloading or containing it,
+// so that the driver can start even if a node is down. Otherwise, Mesos fetches it from a single URL.
+func (b *builder) commandProvidesPlugin() bool {
 	return b.conf.PluginURI == "" && (b.bootstraps() || len(b.conf.Plugin) > 0) && b.conf.UsesPlugin(b.desc)
 }
 
@@ -50,7 +50,7 @@ func (b *builder) bootstraps() bool {
 // pluginURI returns where the agent fetches the plug-in, or "" if it does not.
 func (b *builder) pluginURI() string {
 	switch {
-	case !b.conf.UsesPlugin(b.desc) || b.writesPlugin():
+	case !b.conf.UsesPlugin(b.desc) || b.commandProvidesPlugin():
 		return ""
 	case b.conf.PluginURI != "" || len(b.placement.Nodes) == 0:
 		return b.conf.PluginURI
@@ -71,10 +71,10 @@ func (d *DispatcherConf) FetchesPlugin(desc *Description) bool {
 // pluginDirectory is the shell variable with the directory to which the command writes the plug-in.
 const pluginDirectory = "ha_dispatcher_plugin"
 
-// writePlugin returns the command that downloads or decodes the plug-in into a file. The user of an image may be unable
+// pluginSetupCommand returns the command that downloads or decodes the plug-in into a file. The user of an image may be unable
 // to write to the sandbox, so it falls back to a temporary directory.
-func (b *builder) writePlugin(f sparkForm) string {
-	dir, file := "$"+pluginDirectory, b.pluginJar(f)[0]
+func (b *builder) pluginSetupCommand(f sparkForm) string {
+	dir, file := "$"+pluginDirectory, b.pluginJar(f)
 	var write string
 	if b.bootstraps() {
 		write = bootstrap.Download{
@@ -108,16 +108,16 @@ func (b *builder) pluginSources() (urls []string) {
 	return urls
 }
 
-// pluginJar returns the plug-in's entry of --jars, as a list of one shell word, or nil if the driver has no plug-in.
-func (b *builder) pluginJar(f sparkForm) []string {
-	if b.writesPlugin() {
-		return []string{"$" + pluginDirectory + "/" + path.Base(PluginPath)}
+// pluginJar returns the plug-in's entry of --jars, as a shell word, or "" if the driver has no plug-in.
+func (b *builder) pluginJar(f sparkForm) string {
+	if b.commandProvidesPlugin() {
+		return "$" + pluginDirectory + "/" + path.Base(PluginPath)
 	}
 	uri := b.pluginURI()
 	if uri == "" {
-		return nil
+		return ""
 	}
-	return []string{f.file(mesosutil.URIFileName(uri))}
+	return f.file(mesosutil.URIFileName(uri))
 }
 
 // nodesURL returns the master URL that lists these nodes. It leaves out "http://", but keeps any other scheme.

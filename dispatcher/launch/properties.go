@@ -28,8 +28,9 @@ func (b *builder) properties() (shown, hidden, expanded []KV) {
 		}
 		isSecret := func(key string) bool { return redact.Value(b.conf.Redaction, key, p.Value) != p.Value }
 		variable := placeholder.FindStringSubmatch(p.Value)
+		looksSecret := func() bool { return isSecret(p.Key) || (variable != nil && isSecret(variable[1])) }
 		switch {
-		case !b.hideSecrets || (!isSecret(p.Key) && (variable == nil || !isSecret(variable[1]))):
+		case !b.hideSecrets || !looksSecret():
 			shown = append(shown, p)
 		case variable != nil:
 			expanded = append(expanded, p)
@@ -201,7 +202,7 @@ func (b *builder) keepAgentConf(f sparkForm, hasSecrets bool) string {
 		s.Secrets = f.file(secretsFile)
 	}
 	if b.addsToAgentJars(f) {
-		s.Plugin = b.pluginJar(f)[0]
+		s.Plugin = b.pluginJar(f)
 	}
 	if s.Secrets == "" && s.Plugin == "" {
 		return ""
@@ -225,7 +226,7 @@ func (b *builder) secretsFileHead(f sparkForm) string {
 // addsToAgentJars reports whether the agent's spark.jars must be added to --jars, because the plug-in is the only
 // reason for that option. As in spark-submit, a submission's own list replaces the agent's, even if it is empty.
 func (b *builder) addsToAgentJars(f sparkForm) bool {
-	if !b.conf.KeepAgentSettings || b.pluginJar(f) == nil {
+	if !b.conf.KeepAgentSettings || b.pluginJar(f) == "" {
 		return false
 	}
 	fetched, others := b.splitList(sparkconf.Jars.Name)
@@ -234,11 +235,14 @@ func (b *builder) addsToAgentJars(f sparkForm) bool {
 
 // addedJars returns the part of --jars that does not come from the submission.
 func (b *builder) addedJars(f sparkForm) []string {
-	jars := b.pluginJar(f)
-	if b.addsToAgentJars(f) {
-		jars[0] += bootstrap.AgentJars
+	jar := b.pluginJar(f)
+	if jar == "" {
+		return nil
 	}
-	return jars
+	if b.addsToAgentJars(f) {
+		jar += bootstrap.AgentJars
+	}
+	return []string{jar}
 }
 
 // frameworkIDProperty returns the property with the driver's framework id, as a shell word.

@@ -119,7 +119,7 @@ func (b *builder) command(fits func(mesossize.ExecArg) bool) (*mesos.CommandInfo
 // plug-in from b.conf, so that the agent fetches it.
 func (b *builder) commandWithPlugin() (*mesos.CommandInfo, error) {
 	c, err := b.tryCommand()
-	if b.writesPlugin() && (err != nil || b.checkFits(c) != nil) {
+	if b.commandProvidesPlugin() && (err != nil || b.checkFits(c) != nil) {
 		b.conf.Plugin, b.conf.Bootstrap = nil, nil
 		return b.tryCommand()
 	}
@@ -160,18 +160,21 @@ func (b *builder) uris() ([]mesos.CommandInfo_URI, error) {
 	list = append(list, b.fetchedPyFiles()...)
 	list = append(list, b.executorURI(), b.pluginURI())
 	cache, err := sparkconf.FetcherCache.GetOr(b.submitted, b.conf.FetcherCache)
+	if err != nil {
+		return nil, asInvalid(err, sparkconf.FetcherCache.Name)
+	}
 	uris := mesosutil.FetchURIs(list, cache)
 	if len(uris) > 0 {
 		uris[0].Value = strings.TrimPrefix(uris[0].Value, "file:")
 	}
 	b.keepPyArchivesPacked(uris)
 	if b.desc.Command != "" {
-		return append(uris, b.listedURIs(cache)...), asInvalid(err, sparkconf.FetcherCache.Name)
+		return append(uris, b.listedURIs(cache)...), nil
 	}
 	if b.mayOverwriteApplication() {
 		uris[0].OutputFile = new(applicationCopy) // the application comes first
 	}
-	return b.keepArchiveCopies(append(uris, b.listedURIs(cache)...)), asInvalid(err, sparkconf.FetcherCache.Name)
+	return b.keepArchiveCopies(append(uris, b.listedURIs(cache)...)), nil
 }
 
 // isAppInContainer reports whether the application's file is already in the driver's container, and needs no fetching.

@@ -212,7 +212,8 @@ func (s *Situation) accept(a *planner.Accept) Accept {
 	for _, d := range a.Drivers {
 		n, _ := s.Need(d) // the planner has just called it without an error
 		if rest, used, fits := n.Carve(out.remaining, mesosutil.ReservedFirst); fits {
-			out.remaining, out.Launches = rest, append(out.Launches, Launch{d, used})
+			out.remaining = rest
+			out.Launches = append(out.Launches, Launch{d, used})
 		}
 	}
 	return out

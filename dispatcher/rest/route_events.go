@@ -74,7 +74,7 @@ func (x *exchange) firstChange(feed *fsm.Feed) (uint64, *failure) {
 	}
 	if !given {
 		next = feed.Next()
-	} else if first := oldestChange(feed); next == 1 && first < feed.Next() {
+	} else if first := oldestChange(feed); next == 1 && first < feed.Next() { // next is 1 for the position 0
 		next = first
 	}
 	return next, nil

@@ -36,6 +36,8 @@ const (
 	maxTailBytes = 16 << 20
 	// tailPageBytes is the size of each read in that search.
 	tailPageBytes = 64 << 10
+	// noTail is the logQuery.tail of a request that is not limited to the last lines.
+	noTail = -1
 )
 
 // logQuery selects a part of a task's output.
@@ -43,9 +45,12 @@ type logQuery struct {
 	file    string // stdout or stderr
 	attempt int    // the driver's attempt number, starting at 1; 0: the latest
 	offset  int64  // in bytes, within the current file
-	tail    int64  // lines from the end; -1: all
+	tail    int64  // lines from the end, or noTail
 	follow  bool   // keep sending new output until the task has ended
 }
+
+// hasTail reports whether only the last lines are requested.
+func (q logQuery) hasTail() bool { return q.tail >= 0 }
 
 // parseLogQuery parses the parameters of a request for output. extra names those that the route accepts in addition to
 // the common ones.
@@ -77,8 +82,8 @@ func parseLogQuery(v url.Values, extra ...string) (q logQuery, f *failure) {
 	}
 	q.attempt = int(parseInt("attempt", 1, 0))
 	q.offset = parseInt("offset", 0, 0)
-	q.tail = parseInt("tail", 0, -1)
-	if q.offset > 0 && q.tail >= 0 {
+	q.tail = parseInt("tail", 0, noTail)
+	if q.offset > 0 && q.hasTail() {
 		return q, badRequest("offset and tail are mutually exclusive")
 	}
 	if text := v.Get("follow"); text != "" {
@@ -258,7 +263,7 @@ func (l *logStream) seek(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if modified := l.x.srv.cfg.FileModified; modified != nil && l.chunks && l.query.tail >= 0 && !l.query.follow {
+	if modified := l.x.srv.cfg.FileModified; modified != nil && l.chunks && l.query.hasTail() && !l.query.follow {
 		first.ModifiedAt, _ = modified(ctx, l.reader.File) // clients can do without it
 	}
 	return l.send(first)
@@ -267,7 +272,7 @@ func (l *logStream) seek(ctx context.Context) error {
 // startOffset returns the offset in all at which the response starts, and a warning if that omits requested output.
 func (l *logStream) startOffset(ctx context.Context, all *tasklog.Joined) (start int64, gap string, err error) {
 	switch {
-	case l.query.tail >= 0:
+	case l.query.hasTail():
 		start, err = tailOffset(func(offset int64) ([]byte, int64, error) { return all.Read(ctx, offset) }, l.query.tail)
 		if start > 0 && all.Size-start >= maxTailBytes {
 			gap = fmt.Sprintf("earlier lines are left out: a tail goes back at most %d MiB", maxTailBytes>>20)

@@ -88,7 +88,7 @@ func (x *exchange) setQuota() {
 // checkQuotaChange checks that a change names either a queue or a user, and that its amounts are in range.
 func checkQuotaChange(c *api.QuotaChange) *failure {
 	switch {
-	case (c.Queue == "") == (c.User == ""), strings.TrimSpace(c.Queue+c.User) == "":
+	case (c.Queue == "") == (c.User == ""), strings.TrimSpace(cmp.Or(c.Queue, c.User)) == "":
 		return badRequest("set either 'queue' or 'user' to a name; the user '*' stands for each user who has no limit of their own")
 	case isNegative(c.Cores), isNegative(c.TotalCores), isNegative(c.TotalMemoryMiB):
 		return badRequest("'cores', 'totalCores' and 'totalMemoryMiB' must not be negative; 0 removes a limit")
@@ -124,7 +124,8 @@ func (a *authenticator) unknownUserWarnings(v *fsm.View, c *api.QuotaChange) (wa
 		known[name] = true
 	}
 	v.Tokens(func(t *fsm.Token) bool {
-		known[cmp.Or(t.User, t.Name)], userOfToken[t.Name] = true, t.User
+		known[cmp.Or(t.User, t.Name)] = true
+		userOfToken[t.Name] = t.User
 		return true
 	})
 	// Users who have drivers may authenticate with a certificate, or with a token in another node's file.

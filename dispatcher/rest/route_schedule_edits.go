@@ -88,7 +88,8 @@ func (x *exchange) diffSchedule() {
 		return
 	}
 	// A diff changes nothing, but it shows whether a secret differs, so anyone else could use it to guess secrets.
-	if !x.authorizeScheduleChange(x.target, true) {
+	const mayCreate = true
+	if !x.authorizeScheduleChange(x.target, mayCreate) {
 		return
 	}
 	diff, err := editor.DiffSchedule(x.r.Context(), x.target, when, msg.Submission)

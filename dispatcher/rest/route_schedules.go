@@ -163,7 +163,8 @@ func (x *exchange) setSchedule() {
 		return
 	}
 	request, ok := x.beginChange()
-	if !ok || !x.authorizeScheduleChange(x.target, true) {
+	const mayCreate = true
+	if !ok || !x.authorizeScheduleChange(x.target, mayCreate) {
 		return
 	}
 	warnings, err := schedules.SetSchedule(x.r.Context(), x.target, when, msg.Submission, revision, request)
@@ -282,7 +283,8 @@ func scheduleHandler[M any](change func(*exchange, Schedules, dispatcher.Request
 			x.fail(f)
 			return
 		}
-		if request, ok := x.beginChange(); ok && x.authorizeScheduleChange(x.target, false) {
+		const mayCreate = false
+		if request, ok := x.beginChange(); ok && x.authorizeScheduleChange(x.target, mayCreate) {
 			change(x, schedules, request, body)
 		}
 	}

@@ -74,11 +74,13 @@ func (x *exchange) checkFiles() {
 	u, unsupported := x.srv.service.uploader.get()
 	f := x.decodeBody(&c)
 	if len(c.Files) > maxCheckedFiles {
-		f, c.Files = badRequest("there are more than %d files; pack them into an archive", maxCheckedFiles), nil
+		f = badRequest("there are more than %d files; pack them into an archive", maxCheckedFiles)
+		c.Files = nil
 	}
 	sizes := make(map[string]int64)
 	for _, file := range c.Files {
-		f, sizes[file.SHA256] = cmp.Or(f, validateFile(file)), file.Size
+		f = cmp.Or(f, validateFile(file))
+		sizes[file.SHA256] = file.Size
 	}
 	if f = cmp.Or(f, unsupported, x.admit()); f != nil {
 		x.fail(f)

@@ -19,8 +19,8 @@ import (
 // for GET /v1/agents; the code here only presents the result.
 
 const (
-	// agentRows is how many agents a page shows. It is a string because it is passed as a query parameter.
-	agentRows = "50"
+	// agentsPerPage is how many agents a page shows. It is a string because it is passed as a query parameter.
+	agentsPerPage = "50"
 	// maxAgentTasks is how many drivers, and how many executors, are shown per agent.
 	maxAgentTasks = 100
 )
@@ -99,7 +99,7 @@ func (pr *pageRequest) agentsPage() (any, error) {
 	if len(params.Get("q")) > maxSearchBytes {
 		return nil, searchTooLong("agents", "All agents")
 	}
-	listParams := url.Values{"limit": {agentRows}}
+	listParams := url.Values{"limit": {agentsPerPage}}
 	for _, name := range []string{"q", "state", "excluded", "cursor"} {
 		listParams[name] = params[name]
 	}
@@ -111,7 +111,7 @@ func (pr *pageRequest) agentsPage() (any, error) {
 	body := agentsBody{
 		Query: params.Get("q"), Role: list.Role, AsOf: pr.timeAt(list.AsOf.UnixMilli()), Matching: list.Matching,
 		Alert:    pr.agentsAlert(&list),
-		Filtered: params.Get("q")+params.Get("state")+params.Get("excluded") != "",
+		Filtered: cmp.Or(params.Get("q"), params.Get("state"), params.Get("excluded")) != "",
 	}
 	for _, name := range []string{"state", "excluded"} {
 		if value := params.Get(name); value != "" {

@@ -86,7 +86,8 @@ func (pr *pageRequest) agentTotals() api.AgentList {
 
 // capacity returns the gauges for cores and memory, and one for GPUs if any agent has them.
 func (pr *pageRequest) capacity() (c capacity) {
-	list, holders := pr.agentTotals(), pr.consumers()
+	list := pr.agentTotals()
+	consumers := pr.consumers()
 	if list.Problem != "" {
 		c.AsOf = pr.timeAt(list.AsOf.UnixMilli())
 	}
@@ -97,7 +98,7 @@ func (pr *pageRequest) capacity() (c capacity) {
 		return api.AgentResource{Name: name}
 	}
 	var cores, mem []share
-	for _, h := range holders {
+	for _, h := range consumers {
 		h.value = h.TotalCores
 		cores = append(cores, h.share)
 		h.value = float64(h.TotalMemMiB)

@@ -66,7 +66,8 @@ func (p *Pages) serveLive(w http.ResponseWriter, r *http.Request) {
 	if !send(": open\n\n") {
 		return
 	}
-	health, lastSent := p.healthFingerprint(r), time.Now()
+	health := p.healthFingerprint(r)
+	lastSent := time.Now()
 	maxInterval := maxRefreshInterval
 	if r.URL.Query().Has("often") {
 		maxInterval = shortRefreshInterval

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"net/url"
 	"slices"
 	"strings"
@@ -13,8 +14,8 @@ import (
 // This file builds the page of queues and users. Both are accounts: each holds resources, and may have a quota that
 // limits them. So the page shows them in two tables of the same kind.
 
-// accountRows is how many queues, and how many users, the page shows.
-const accountRows = 100
+// maxAccountRows is how many queues, and how many users, the page shows.
+const maxAccountRows = 100
 
 // queuesBody is the body of the page of queues and users.
 type queuesBody struct {
@@ -74,7 +75,7 @@ func (pr *pageRequest) queuesPage() (any, error) {
 	}
 	text := strings.ToLower(body.Query)
 	add := func(to *accountTable, u *api.Usage, about string) {
-		if strings.Contains(strings.ToLower(u.Queue+u.User), text) {
+		if strings.Contains(strings.ToLower(cmp.Or(u.Queue, u.User)), text) {
 			to.Rows = append(to.Rows, pr.accountRow(u, about))
 		}
 	}
@@ -114,7 +115,7 @@ func (pr *pageRequest) queuesPage() (any, error) {
 func (pr *pageRequest) finishAccounts(a *accountTable, table string) {
 	a.Order = sortRows(pr, table, a.Rows, accountOrders, false)
 	a.Matching = len(a.Rows)
-	a.Rows = a.Rows[:min(len(a.Rows), accountRows)]
+	a.Rows = a.Rows[:min(len(a.Rows), maxAccountRows)]
 }
 
 // describeLimits says whether the limits in a user's quota are the user's own or the default for all users.
@@ -141,7 +142,7 @@ func (pr *pageRequest) accountRow(u *api.Usage, about string) accountRow {
 	}
 	link := pr.root() + "drivers?" + filter.Encode()
 	r := accountRow{
-		Name: u.Queue + u.User, About: about, Link: link, QueuedLink: link + "&state=QUEUED",
+		Name: cmp.Or(u.Queue, u.User), About: about, Link: link, QueuedLink: link + "&state=QUEUED",
 		Paused: q.Paused, Note: query.Redact(q.Note), Waiting: u.Waiting, Held: u.Held,
 		Meters: []meter{
 			newMeter("Drivers", float64(u.Running), float64(q.Running), formatNumber),

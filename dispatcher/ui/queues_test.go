@@ -54,7 +54,7 @@ func TestQueuesPageShowsUsageAgainstLimits(t *testing.T) {
 	assert.Contains(t, page, "limits of their own: 8 cores in total.")
 	assert.NotContains(t, page, "<i>", "<b>disks", "secret-operator")
 
-	for i := range accountRows {
+	for i := range maxAccountRows {
 		b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{User: fmt.Sprintf("a%03d", i), Running: 1}})
 	}
 	page = getOK(t, p, "/queues")

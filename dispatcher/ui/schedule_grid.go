@@ -157,7 +157,8 @@ func (pr *pageRequest) fillGrid(g *timeGrid, page api.ScheduleOutcomes) {
 	if g.minGap > time.Hour {
 		layout = time.DateOnly
 	}
-	g.From, g.To, g.Legend = times[0].Time.Format(layout), times[len(times)-1].Time.Format(layout), legendOf(times)
+	g.From, g.To = times[0].Time.Format(layout), times[len(times)-1].Time.Format(layout)
+	g.Legend = legendOf(times)
 }
 
 // gridGroup lays out times, which all have the same heading, as a list or as the calendar of their month.

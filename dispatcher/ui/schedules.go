@@ -23,9 +23,9 @@ import (
 // schedule_durations.go.
 
 const (
-	scheduleRows   = 50 // schedules on a page, by default
-	recentOutcomes = 10 // outcomes in the strip of a schedule's row
-	maxListedTimes = 20 // entries in a list of failed or uncertain times
+	schedulesPerPage = 50 // schedules on a page, by default
+	recentOutcomes   = 10 // outcomes in the strip of a schedule's row
+	maxListedTimes   = 20 // entries in a list of failed or uncertain times
 )
 
 // scheduleTable is a table of schedules, in their list or on the overview.
@@ -69,7 +69,7 @@ func (pr *pageRequest) schedulesPage() (any, error) {
 	if err != nil {
 		return nil, &pageError{Status: http.StatusBadRequest, Text: err.Error(), Link: "schedules", LinkTo: "All schedules"}
 	}
-	q.Limit = cmp.Or(q.Limit, scheduleRows)
+	q.Limit = cmp.Or(q.Limit, schedulesPerPage)
 	page := q.Find(pr.view)
 	body := schedulesBody{scheduleTable: pr.scheduleTable(page), Query: q.Text, Troubled: q.OnlyProblems, Any: pr.view.HasSchedules()}
 	body.Toggle = "schedules?" + url.Values{"q": {q.Text}, "problems": {strconv.FormatBool(!q.OnlyProblems)}}.Encode()
@@ -205,7 +205,9 @@ func (pr *pageRequest) schedulePage() (any, error) {
 // runTable returns the table of a schedule's runs. It shows the scheduled time of each run in place of its name.
 func (pr *pageRequest) runTable(runs []*fsm.Driver, zone *time.Location) rowTable {
 	table := pr.driverTable(runs)
-	table.Heads[2], table.Tags = "Scheduled for", nil
+	const nameColumn = 2
+	table.Heads[nameColumn] = "Scheduled for"
+	table.Tags = nil
 	for i, d := range runs {
 		table.Rows[i].Name = query.Time(d.Run.TimeMs).In(zone).Format(zonedFormat)
 		table.Rows[i].Since = pr.timeInZone(d.ChangedMs, zone)

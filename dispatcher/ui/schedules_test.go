@@ -84,7 +84,7 @@ func TestSchedulePagesShowProblems(t *testing.T) {
 
 func TestSchedulesArePagedAndSearched(t *testing.T) {
 	b := newBackend(t)
-	for i := range 2*scheduleRows + 1 {
+	for i := range 2*schedulesPerPage + 1 {
 		b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
 			Name: fmt.Sprintf("s%03d", i), Cron: "@daily", Overlap: fsm.OverlapForbid, Keep: 1, Driver: &fsmpb.SubmitDriver{Name: "job", Cores: 1, MemMib: 1},
 		}})

@@ -210,7 +210,8 @@ func byTimeLost(a, b candidate) int {
 // period.
 func newDriverBar(d *fsm.Driver, begin, end, now int64) driverBar {
 	db := driverBar{ID: d.ID, State: string(d.State)}
-	tr, took := newBarTrace(begin, end), [ranAndFailed + 1]int64{}
+	tr := newBarTrace(begin, end)
+	var took [ranAndFailed + 1]int64 // milliseconds, by activity
 	failures := 0
 	eachSpan(d, now, func(act activity, from, to int64) {
 		tr.add(act, from, to)

@@ -150,7 +150,9 @@ func singleTimes(v *fsm.View, s *fsm.Schedule, r *scheduleoutcome.Record) map[in
 			t.Outcome = api.TimeUncertain
 		case !d.State.Terminal():
 			t.Outcome = api.TimeWaiting
-		case t.DriverID != "", t.Outcome == api.TimeWaiting, t.Outcome == api.TimeSucceeded && d.State != fsm.DriverFinished:
+		case t.DriverID != "", t.Outcome == api.TimeWaiting: // another run stands for the time, or is about to
+			continue
+		case t.Outcome == api.TimeSucceeded && d.State != fsm.DriverFinished: // not the run that succeeded
 			continue
 		case t.Outcome == api.TimeFailed && d.State == fsm.DriverFinished: // it ran with an earlier expression
 			continue

@@ -29,18 +29,18 @@ var AgentStates = []string{
 
 // Agent is a Mesos agent, with the tasks that run on it.
 type Agent struct {
-	ID          string            `json:"id,omitempty"`      // empty for a machine that is down
-	Host        string            `json:"host,omitempty"`    // may be unknown for a lost agent
-	State       string            `json:"state"`             // one of AgentStates
-	Since       *time.Time        `json:"since,omitempty"`   // when it entered the state, if known
-	Version     string            `json:"version,omitempty"` // the agent's Mesos version
-	Attributes  map[string]string `json:"attributes,omitempty"`
-	Resources   []AgentResource   `json:"resources,omitempty"`
-	Reserved    []Reservation     `json:"reserved,omitempty"` // reservations for roles other than the dispatcher's
-	Maintenance *Maintenance      `json:"maintenance,omitempty"`
-	Exclusions  []HostExclusion   `json:"exclusions,omitempty"`
-	Drivers     []AgentTask       `json:"drivers,omitempty"`
-	Executors   []AgentTask       `json:"executors,omitempty"`
+	ID          string            `json:"id,omitempty"`          // empty for a machine that is down
+	Host        string            `json:"host,omitempty"`        // may be unknown for a lost agent
+	State       string            `json:"state"`                 // one of AgentStates
+	Since       *time.Time        `json:"since,omitempty"`       // when it entered the state, if known
+	Version     string            `json:"version,omitempty"`     // the agent's Mesos version
+	Attributes  map[string]string `json:"attributes,omitempty"`  // what constraints are matched against
+	Resources   []AgentResource   `json:"resources,omitempty"`   // its resources, and who uses them
+	Reserved    []Reservation     `json:"reserved,omitempty"`    // reservations for roles other than the dispatcher's
+	Maintenance *Maintenance      `json:"maintenance,omitempty"` // nil unless one is scheduled
+	Exclusions  []HostExclusion   `json:"exclusions,omitempty"`  // the applications that avoid it
+	Drivers     []AgentTask       `json:"drivers,omitempty"`     // this cluster's drivers on it
+	Executors   []AgentTask       `json:"executors,omitempty"`   // this cluster's executors on it
 }
 
 // AgentResource is the amount of a resource, such as cpus, mem and disk (in MiB), or gpus. Any part of
@@ -64,12 +64,12 @@ type Reservation struct {
 // Maintenance is the window during which a machine is taken down.
 type Maintenance struct {
 	Begin time.Time  `json:"begin"`
-	End   *time.Time `json:"end,omitempty"`
+	End   *time.Time `json:"end,omitempty"` // nil if the window has no end
 }
 
 // HostExclusion says which application gets no executors on an agent, and why.
 type HostExclusion struct {
-	App    string     `json:"app"`
+	App    string     `json:"app"`             // the application's id
 	Until  *time.Time `json:"until,omitempty"` // nil means permanently
 	Reason string     `json:"reason,omitempty"`
 }
@@ -77,9 +77,9 @@ type HostExclusion struct {
 // AgentTask is a driver, or an executor of an application, on an agent.
 type AgentTask struct {
 	App    string  `json:"app,omitempty"` // the application of an executor; empty for a driver
-	ID     string  `json:"id"`
+	ID     string  `json:"id"`            // the driver's or the executor's id
 	Name   string  `json:"name,omitempty"`
-	State  string  `json:"state"`
+	State  string  `json:"state"` // as in Summary or AppExecutor
 	Cores  float64 `json:"cores"`
 	MemMiB int64   `json:"memMiB"`
 }

@@ -48,20 +48,20 @@ const (
 
 // AppStatus is the current state of an application.
 type AppStatus struct {
-	ID            string `json:"id"`
+	ID            string `json:"id"`                      // see Application.ID
 	ApplicationID string `json:"applicationId,omitempty"` // Spark's id for the application, which is its Mesos framework id
-	Name          string `json:"name"`
-	State         string `json:"state"`                  // one of the App… constants
-	User          string `json:"user,omitempty"`         // system user of its executors
-	RegisteredBy  string `json:"registeredBy,omitempty"` // name of the client, if it was known
-	Queue         string `json:"queue,omitempty"`        // the queue of its driver or, in client mode, its own
-	Reason        string `json:"reason,omitempty"`       // why it was stopped
+	Name          string `json:"name"`                    // as registered
+	State         string `json:"state"`                   // one of the App… constants
+	User          string `json:"user,omitempty"`          // system user of its executors
+	RegisteredBy  string `json:"registeredBy,omitempty"`  // name of the client, if it was known
+	Queue         string `json:"queue,omitempty"`         // the queue of its driver or, in client mode, its own
+	Reason        string `json:"reason,omitempty"`        // why it was stopped
 	// Expired means that it was stopped because its driver was silent for too long. The driver
 	// may continue with a new application.
 	Expired      bool       `json:"expired,omitempty"`
-	RegisteredAt time.Time  `json:"registeredAt"`
-	StoppedAt    *time.Time `json:"stoppedAt,omitempty"`
-	HeardAt      time.Time  `json:"heardAt"` // when a heartbeat from its driver was last committed
+	RegisteredAt time.Time  `json:"registeredAt"`        // when it was registered
+	StoppedAt    *time.Time `json:"stoppedAt,omitempty"` // nil until it is stopped
+	HeardAt      time.Time  `json:"heardAt"`             // when a heartbeat from its driver was last committed
 	// FailoverTimeoutMs counts from the last heartbeat, which can be later than HeardAt.
 	FailoverTimeoutMs int64          `json:"failoverTimeoutMs"`
 	Totals            []ProfileTotal `json:"totals"`          // the requested executors, by resource profile
@@ -73,12 +73,12 @@ type AppStatus struct {
 	FineGrained bool `json:"fineGrained,omitempty"`
 	// AgentExecutors counts the executors that run these tasks: one on each agent in use.
 	AgentExecutors int            `json:"agentExecutors,omitempty"`
-	Live           int            `json:"live"` // executors that have not ended
-	Running        int            `json:"running"`
-	Draining       int            `json:"draining"`
-	Cores          int64          `json:"cores"` // cores of all live executors and tasks, rounded up
-	GPUs           int64          `json:"gpus"`
-	Exclusions     []AppExclusion `json:"exclusions"`
+	Live           int            `json:"live"`       // executors that have not ended
+	Running        int            `json:"running"`    // live executors that are running
+	Draining       int            `json:"draining"`   // live executors that are being killed
+	Cores          int64          `json:"cores"`      // cores of all live executors and tasks, rounded up
+	GPUs           int64          `json:"gpus"`       // GPUs of all live executors
+	Exclusions     []AppExclusion `json:"exclusions"` // where it gets no new executors
 	// Nodes are the URLs of the current members of the cluster. A client that runs for a long
 	// time needs them, because all nodes that it knows may be replaced. Lists and changes don't
 	// include them; the event stream repeats the snapshot of the application when they change.
@@ -147,13 +147,13 @@ type AppRegistration struct {
 // ProfileTotal is the requested number of executors with a resource profile. For
 // amounts that are zero, and always for profile 0, the application's values apply.
 type ProfileTotal struct {
-	Profile   uint32 `json:"profile"` // 0 is the default profile
-	Total     int64  `json:"total"`
-	Cores     int64  `json:"cores,omitempty"`
+	Profile   uint32 `json:"profile"`             // 0 is the default profile
+	Total     int64  `json:"total"`               // the number of executors, including those that it has
+	Cores     int64  `json:"cores,omitempty"`     // per executor
 	MemoryMiB int64  `json:"memoryMiB,omitempty"` // the size of the heap
 	// OverheadMiB is the container's memory in addition to the heap. 0 means the default for the heap's size.
 	OverheadMiB int64 `json:"overheadMiB,omitempty"`
-	GPUs        int64 `json:"gpus,omitempty"`
+	GPUs        int64 `json:"gpus,omitempty"` // per executor
 	// Resources are custom resources that agents advertise, in Mesos' notation: fpga:1;nic:2.
 	Resources string `json:"resources,omitempty"`
 }
@@ -179,10 +179,10 @@ type AppKill struct {
 // AppExclusion is a host on which an application gets no new executors. If failures are the reason, it names an agent
 // instead.
 type AppExclusion struct {
-	Host    string     `json:"host,omitempty"`
-	AgentID string     `json:"agentId,omitempty"`
-	Until   *time.Time `json:"until,omitempty"` // nil means permanently
-	Reason  string     `json:"reason,omitempty"`
+	Host    string     `json:"host,omitempty"`    // "*" means all hosts; see DriverAway
+	AgentID string     `json:"agentId,omitempty"` // set if failures are the reason
+	Until   *time.Time `json:"until,omitempty"`   // nil means permanently
+	Reason  string     `json:"reason,omitempty"`  // why it is excluded
 	// ByDriver means that the driver has excluded the host, or is away. A request to .../admit does not undo such an
 	// exclusion.
 	ByDriver bool `json:"byDriver,omitempty"`
@@ -190,16 +190,16 @@ type AppExclusion struct {
 
 // AppExclude is the body of POST .../exclude, and of .../admit, which undoes it.
 type AppExclude struct {
-	Host       string `json:"host"`
+	Host       string `json:"host"`                 // the agent's host name
 	DurationMs int64  `json:"durationMs,omitempty"` // 0 means permanently
-	Reason     string `json:"reason,omitempty"`
+	Reason     string `json:"reason,omitempty"`     // why it is excluded; not for admit
 }
 
 // AppReceipt confirms that a request has been committed by a majority, so it takes
 // effect even if a node fails.
 type AppReceipt struct {
-	ID        string `json:"id"`
-	Committed bool   `json:"committed"`
+	ID        string `json:"id"`        // the application's id
+	Committed bool   `json:"committed"` // always true
 }
 
 // AppList contains the registered applications, in the order of registration, and
@@ -210,18 +210,18 @@ type AppList struct {
 
 // AppExecutor describes one executor.
 type AppExecutor struct {
-	ID         string     `json:"id"` // Spark's executor id, which is the task id
-	State      string     `json:"state"`
-	Profile    uint32     `json:"profile"`
-	AgentID    string     `json:"agentId,omitempty"`
-	Host       string     `json:"host,omitempty"`
+	ID         string     `json:"id"`                // Spark's executor id, which is the task id
+	State      string     `json:"state"`             // the state in its lifecycle, such as RUNNING
+	Profile    uint32     `json:"profile"`           // its resource profile; 0 is the default
+	AgentID    string     `json:"agentId,omitempty"` // the agent that it was launched on
+	Host       string     `json:"host,omitempty"`    // the host of AgentID
 	Cores      int64      `json:"cores"`
 	MemMiB     int64      `json:"memMiB"` // the memory of the whole container
 	GPUs       int64      `json:"gpus,omitempty"`
-	LaunchedAt time.Time  `json:"launchedAt"`
-	RunningAt  *time.Time `json:"runningAt,omitempty"`
-	EndedAt    *time.Time `json:"endedAt,omitempty"`
-	Reason     string     `json:"reason,omitempty"`
+	LaunchedAt time.Time  `json:"launchedAt"`          // when its launch was committed
+	RunningAt  *time.Time `json:"runningAt,omitempty"` // nil until it has started
+	EndedAt    *time.Time `json:"endedAt,omitempty"`   // nil until it has ended
+	Reason     string     `json:"reason,omitempty"`    // why it ends or has ended
 	// ExitCode is set if the executor exited on its own. It is 128 plus the signal if a signal killed
 	// it, or -1 if Mesos does not report it.
 	ExitCode *int `json:"exitCode,omitempty"`
@@ -235,7 +235,7 @@ type AppExecutor struct {
 	// CausedByApp is true if the application caused the end, and not the cluster or a
 	// request. Spark then counts the tasks on the executor as failed.
 	CausedByApp bool        `json:"causedByApp,omitempty"`
-	Status      *TaskStatus `json:"status,omitempty"`
+	Status      *TaskStatus `json:"status,omitempty"` // the latest status update
 }
 
 // AppExecutors contains an application's live executors, and the latest ones that
@@ -256,11 +256,11 @@ const AppEventSnapshot = "snapshot"
 type AppEvent struct {
 	Type     string       `json:"type"` // "executor", "app" or "reset"
 	Change   uint64       `json:"change"`
-	At       time.Time    `json:"at,omitzero"`
-	Event    string       `json:"event,omitempty"`
-	From     string       `json:"from,omitempty"`
-	To       string       `json:"to,omitempty"`
-	Reason   string       `json:"reason,omitempty"`
+	At       time.Time    `json:"at,omitzero"`        // the time of the change
+	Event    string       `json:"event,omitempty"`    // what has happened, or AppEventSnapshot
+	From     string       `json:"from,omitempty"`     // the state before the change
+	To       string       `json:"to,omitempty"`       // the state after the change
+	Reason   string       `json:"reason,omitempty"`   // why it has happened, if known
 	Executor *AppExecutor `json:"executor,omitempty"` // after the change
 	App      *AppStatus   `json:"app,omitempty"`      // after the change
 }

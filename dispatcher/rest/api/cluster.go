@@ -9,16 +9,16 @@ import "time"
 type Cluster struct {
 	// ID is random. It is empty while some node runs a release without cluster ids.
 	ID           string        `json:"id,omitempty"`
-	Leader       string        `json:"leader"` // the leader's id, or empty if it is unknown
-	Term         uint64        `json:"term"`
-	CommitIndex  uint64        `json:"commitIndex"`
-	AppliedIndex uint64        `json:"appliedIndex"`
-	Nodes        []ClusterNode `json:"nodes"`
-	Framework    Framework     `json:"framework"`
-	QueueFull    string        `json:"queueFull,omitempty"` // why no more drivers are accepted at the moment
-	Problem      string        `json:"problem,omitempty"`   // why the responding node is not part of the cluster
-	Certificates []Certificate `json:"certificates,omitempty"`
-	Deadlocks    []Deadlock    `json:"deadlocks,omitempty"`
+	Leader       string        `json:"leader"`                 // the leader's id, or empty if it is unknown
+	Term         uint64        `json:"term"`                   // the current Raft term
+	CommitIndex  uint64        `json:"commitIndex"`            // the latest log index known to be committed
+	AppliedIndex uint64        `json:"appliedIndex"`           // the latest log index that the responding node has applied
+	Nodes        []ClusterNode `json:"nodes"`                  // the members
+	Framework    Framework     `json:"framework"`              // the registration with Mesos
+	QueueFull    string        `json:"queueFull,omitempty"`    // why no more drivers are accepted at the moment
+	Problem      string        `json:"problem,omitempty"`      // why the responding node is not part of the cluster
+	Certificates []Certificate `json:"certificates,omitempty"` // the nodes' certificate files
+	Deadlocks    []Deadlock    `json:"deadlocks,omitempty"`    // drivers that keep each other from getting executors
 	// Backups has an entry for each member that saves automatic backups.
 	Backups []Backup `json:"backups,omitempty"`
 	// ExpiringTokens are in the order in which they expire.
@@ -33,13 +33,13 @@ type Cluster struct {
 
 // ClusterNode is a member of the cluster.
 type ClusterNode struct {
-	ID      string `json:"id"`
-	Raft    string `json:"raft"` // the node's host:port for the other nodes
-	REST    string `json:"rest"` // the base URL of its REST API
-	WebUI   string `json:"webui,omitempty"`
-	Version string `json:"version,omitempty"`
-	Voter   bool   `json:"voter"`
-	Healthy bool   `json:"healthy"`
+	ID      string `json:"id"`                // unique in the cluster
+	Raft    string `json:"raft"`              // the node's host:port for the other nodes
+	REST    string `json:"rest"`              // the base URL of its REST API
+	WebUI   string `json:"webui,omitempty"`   // the URL of its web UI
+	Version string `json:"version,omitempty"` // the release that it runs
+	Voter   bool   `json:"voter"`             // it counts toward a majority
+	Healthy bool   `json:"healthy"`           // it works as a member of Raft; see Problem
 	// LastContact is when the responding node last heard from this one. It is omitted
 	// if it never has.
 	LastContact time.Time `json:"lastContact,omitzero"`
@@ -55,9 +55,9 @@ type ClusterNode struct {
 
 // Framework is the cluster's registration with Mesos.
 type Framework struct {
-	ID     string `json:"id,omitempty"`
-	State  string `json:"state"` // NEW, SUBSCRIBED, DISCONNECTED, TORN_DOWN, REMOVED
-	Master string `json:"master,omitempty"`
+	ID     string `json:"id,omitempty"`     // Mesos' framework id
+	State  string `json:"state"`            // NEW, SUBSCRIBED, DISCONNECTED, TORN_DOWN, REMOVED
+	Master string `json:"master,omitempty"` // the Mesos master of the latest subscription
 	// RefusesDrivers means that no driver can be submitted: Mesos has never responded or has removed
 	// the framework, or the cluster is retired.
 	RefusesDrivers bool `json:"refusesDrivers,omitempty"`
@@ -69,7 +69,7 @@ type Framework struct {
 
 // ImportSettings are the settings of the responding node that must suit the dispatcher that it takes over from.
 type ImportSettings struct {
-	Node string `json:"node"`
+	Node string `json:"node"` // the responding node's id
 	// Principal, Role and User are those with which the node subscribes to Mesos.
 	Principal string `json:"principal,omitempty"`
 	Role      string `json:"role"`
@@ -86,23 +86,23 @@ type Deadlock struct {
 	Applications []string `json:"applications,omitempty"` // in client mode
 	// Probable means that some of the drivers have executors, and so may only be slow.
 	Probable bool   `json:"probable,omitempty"`
-	Problem  string `json:"problem"`
-	Remedy   string `json:"remedy"`
+	Problem  string `json:"problem"` // the deadlock, in words
+	Remedy   string `json:"remedy"`  // what an operator can do about it
 }
 
 // Backup describes a node's latest automatic backup. Failures are reported in ClusterNode.Warning.
 type Backup struct {
-	Node            string    `json:"node"`
+	Node            string    `json:"node"`            // the node's id
 	Latest          time.Time `json:"latest,omitzero"` // zero if it has none
 	File            string    `json:"file,omitempty"`  // on the host of the node
-	IntervalSeconds int64     `json:"intervalSeconds"`
+	IntervalSeconds int64     `json:"intervalSeconds"` // the time between its backups
 }
 
 // Certificate describes a certificate file of a node, and when it expires.
 type Certificate struct {
-	Node    string    `json:"node"`
-	File    string    `json:"file"` // on the host of the node
-	Expires time.Time `json:"expires"`
+	Node    string    `json:"node"`    // the node's id
+	File    string    `json:"file"`    // on the host of the node
+	Expires time.Time `json:"expires"` // the end of its validity
 	// Warning says how to renew the certificate, if it expires soon or has expired.
 	Warning string `json:"warning,omitempty"`
 }
@@ -128,8 +128,8 @@ type Verification struct {
 
 // NodeChecksum is one node's part in a Verification.
 type NodeChecksum struct {
-	ID       string `json:"id"`
-	Voter    bool   `json:"voter"`
+	ID       string `json:"id"`                 // the node's id
+	Voter    bool   `json:"voter"`              // it counts toward a majority
 	Checksum string `json:"checksum,omitempty"` // the SHA-256 of its state, in hex
 	Skipped  string `json:"skipped,omitempty"`  // why it was not compared
 	// Differs means that a majority has another state, or that there are several states and none has a majority.

@@ -7,30 +7,30 @@ import (
 
 // Summary is a driver as shown in a list.
 type Summary struct {
-	ID          string     `json:"id"`
-	State       string     `json:"state"`      // QUEUED, LAUNCHING, RUNNING, KILLING, RETRYING, FINISHED, FAILED, KILLED, LOST, ERROR
-	SparkState  string     `json:"sparkState"` // QUEUED, RUNNING, RETRYING, FINISHED
-	Name        string     `json:"name"`
-	MainClass   string     `json:"mainClass,omitempty"`
-	Queue       string     `json:"queue,omitempty"`
-	Priority    float64    `json:"priority"`
-	Cores       float64    `json:"cores"`
-	MemMiB      int64      `json:"memMiB"`
-	Supervise   bool       `json:"supervise"`
-	User        string     `json:"user,omitempty"`
-	Labels      string     `json:"labels,omitempty"` // the labels of its task, as in spark.mesos.driver.labels
-	SubmittedAt time.Time  `json:"submittedAt"`
-	ChangedAt   time.Time  `json:"changedAt"`
-	FinishedAt  *time.Time `json:"finishedAt,omitempty"`
+	ID          string     `json:"id"`                   // the submission id
+	State       string     `json:"state"`                // QUEUED, LAUNCHING, RUNNING, KILLING, RETRYING, FINISHED, FAILED, KILLED, LOST, ERROR
+	SparkState  string     `json:"sparkState"`           // QUEUED, RUNNING, RETRYING, FINISHED
+	Name        string     `json:"name"`                 // the application's name
+	MainClass   string     `json:"mainClass,omitempty"`  // empty for Python and R
+	Queue       string     `json:"queue,omitempty"`      // the queue that it was submitted to
+	Priority    float64    `json:"priority"`             // that of its queue; the highest is served first
+	Cores       float64    `json:"cores"`                // of the driver itself, without executors
+	MemMiB      int64      `json:"memMiB"`               // the driver's heap plus overhead
+	Supervise   bool       `json:"supervise"`            // it is launched again after a failure
+	User        string     `json:"user,omitempty"`       // who submitted it, if known
+	Labels      string     `json:"labels,omitempty"`     // the labels of its task, as in spark.mesos.driver.labels
+	SubmittedAt time.Time  `json:"submittedAt"`          // when it was accepted
+	ChangedAt   time.Time  `json:"changedAt"`            // the time of its latest change
+	FinishedAt  *time.Time `json:"finishedAt,omitempty"` // nil until it has ended
 	// AttemptCount includes forgotten attempts.
 	AttemptCount int        `json:"attemptCount"`
-	Retries      int        `json:"retries"` // consecutive failed attempts
-	NextRetryAt  *time.Time `json:"nextRetryAt,omitempty"`
-	AgentID      string     `json:"agentId,omitempty"` // agent of the latest attempt
-	AgentHost    string     `json:"agentHost,omitempty"`
-	TaskID       string     `json:"taskId,omitempty"`
-	TaskState    string     `json:"taskState,omitempty"` // the Mesos state in the latest status update
-	Reason       string     `json:"reason,omitempty"`
+	Retries      int        `json:"retries"`               // consecutive failed attempts
+	NextRetryAt  *time.Time `json:"nextRetryAt,omitempty"` // the earliest time of its next attempt
+	AgentID      string     `json:"agentId,omitempty"`     // agent of the latest attempt
+	AgentHost    string     `json:"agentHost,omitempty"`   // the host of AgentID
+	TaskID       string     `json:"taskId,omitempty"`      // task of the latest attempt
+	TaskState    string     `json:"taskState,omitempty"`   // the Mesos state in the latest status update
+	Reason       string     `json:"reason,omitempty"`      // why it is in this state, in words
 	// Cause is the reason for the driver's latest failure, without the ids, hosts, numbers and times,
 	// so that similar failures have the same cause.
 	Cause string `json:"cause,omitempty"`
@@ -53,15 +53,15 @@ type Summary struct {
 // variables that look like secrets are redacted.
 type Driver struct {
 	Summary
-	AppResource       string            `json:"appResource,omitempty"`
-	AppArgs           []string          `json:"appArgs"`
-	Properties        map[string]string `json:"properties"`
-	Environment       map[string]string `json:"environment"`
-	MaxRetries        int               `json:"maxRetries"`  // 0: the cluster's policy applies
-	WaitSeconds       int               `json:"waitSeconds"` // the back-off after the latest retry
-	Attempts          []Attempt         `json:"attempts"`    // oldest first
-	AttemptsForgotten int               `json:"attemptsForgotten,omitempty"`
-	LastStatus        *TaskStatus       `json:"lastStatus,omitempty"`
+	AppResource       string            `json:"appResource,omitempty"`       // the application's jar or script
+	AppArgs           []string          `json:"appArgs"`                     // the application's arguments
+	Properties        map[string]string `json:"properties"`                  // the submitted Spark properties
+	Environment       map[string]string `json:"environment"`                 // the submitted environment variables
+	MaxRetries        int               `json:"maxRetries"`                  // 0: the cluster's policy applies
+	WaitSeconds       int               `json:"waitSeconds"`                 // the back-off after the latest retry
+	Attempts          []Attempt         `json:"attempts"`                    // oldest first
+	AttemptsForgotten int               `json:"attemptsForgotten,omitempty"` // how many attempts are no longer kept
+	LastStatus        *TaskStatus       `json:"lastStatus,omitempty"`        // the latest status update, if any
 	// MaxRunTimeMs and MaxQueueTimeMs are the time limits, from the submission or the defaults. 0 means no limit.
 	MaxRunTimeMs   int64 `json:"maxRunTimeMs,omitempty"`
 	MaxQueueTimeMs int64 `json:"maxQueueTimeMs,omitempty"`
@@ -111,21 +111,21 @@ type HeldBack struct {
 	// application also excluded, dropped (launches did not arrive) or locality (others are preferred).
 	Rule   string `json:"rule"`
 	Needs  string `json:"needs,omitempty"` // such as "rack:a" or "2 cpus free"
-	Agents int    `json:"agents"`
+	Agents int    `json:"agents"`          // how many agents fail the rule
 }
 
 // DryRun is the response to POST /v1/drivers/dry-run. It says what would happen to a submission.
 type DryRun struct {
-	Warnings  []string  `json:"warnings"`
-	Placement Placement `json:"placement"`
+	Warnings  []string  `json:"warnings"`  // those that the submission would get
+	Placement Placement `json:"placement"` // how well the agents fit the driver
 	// Replaces has the ids of the drivers that a replacement would kill. It is nil unless that was requested.
 	Replaces []string `json:"replaces,omitzero"`
 }
 
 // Resubmission is the response to a request to submit a driver again.
 type Resubmission struct {
-	ID       string   `json:"id"` // ID of the new driver
-	Warnings []string `json:"warnings,omitempty"`
+	ID       string   `json:"id"`                 // ID of the new driver
+	Warnings []string `json:"warnings,omitempty"` // as in SubmissionResponse
 	// Skipped means that nothing was submitted, because the driver had already been resubmitted as ID.
 	Skipped  bool `json:"skipped,omitempty"`
 	Repeated bool `json:"repeated,omitempty"` // the response is that of an earlier request; see SubmissionResponse
@@ -133,10 +133,10 @@ type Resubmission struct {
 
 // Attempt is one task of a driver.
 type Attempt struct {
-	Number      int         `json:"number"` // counted from 1
-	TaskID      string      `json:"taskId"`
-	AgentID     string      `json:"agentId,omitempty"`
-	AgentHost   string      `json:"agentHost,omitempty"`
+	Number      int         `json:"number"`                // counted from 1
+	TaskID      string      `json:"taskId"`                // the Mesos task
+	AgentID     string      `json:"agentId,omitempty"`     // the agent that it was launched on
+	AgentHost   string      `json:"agentHost,omitempty"`   // the host of AgentID
 	FrameworkID string      `json:"frameworkId,omitempty"` // the id that the driver itself registers with
 	LaunchedAt  *time.Time  `json:"launchedAt,omitempty"`  // when the intent was committed
 	StartedAt   *time.Time  `json:"startedAt,omitempty"`   // the time of the first status update
@@ -156,13 +156,13 @@ type Failure struct {
 
 // TaskStatus is a Mesos task status.
 type TaskStatus struct {
-	State   string     `json:"state"`
-	Message string     `json:"message,omitempty"`
-	Source  string     `json:"source,omitempty"`
-	Reason  string     `json:"reason,omitempty"`
-	AgentID string     `json:"agentId,omitempty"`
-	At      *time.Time `json:"at,omitempty"`
-	Healthy *bool      `json:"healthy,omitempty"`
+	State   string     `json:"state"`             // such as TASK_RUNNING
+	Message string     `json:"message,omitempty"` // Mesos' explanation, in words
+	Source  string     `json:"source,omitempty"`  // who sent it: the master, the agent or the executor
+	Reason  string     `json:"reason,omitempty"`  // the name of Mesos' reason code
+	AgentID string     `json:"agentId,omitempty"` // the agent of the task
+	At      *time.Time `json:"at,omitempty"`      // the timestamp of the update
+	Healthy *bool      `json:"healthy,omitempty"` // nil if the update has no result of a health check
 }
 
 // DriverList is one page of drivers, latest first.

@@ -12,7 +12,7 @@ type ImportRequest struct {
 	// cluster then subscribes to Mesos, launches drivers and accepts no more
 	// imports.
 	Complete bool           `json:"complete,omitempty"`
-	Drivers  []ImportDriver `json:"drivers,omitempty"`
+	Drivers  []ImportDriver `json:"drivers,omitempty"` // at most MaxImport
 	// LeftOut lists drivers that are not imported. It may only be set if ImportRecord.Supported is true.
 	LeftOut *ImportLeftOut `json:"leftOut,omitempty"`
 }
@@ -23,18 +23,18 @@ const MaxImport = 1000
 // ImportDriver is a driver in the state in which the other dispatcher left it.
 // Queued drivers are queued in the order in which they are imported.
 type ImportDriver struct {
-	ID          string           `json:"id"`
+	ID          string           `json:"id"`          // its submission id, which it keeps
 	SubmittedMs int64            `json:"submittedMs"` // Unix milliseconds
 	Submission  ImportSubmission `json:"submission"`
 	// Cores and MemoryMiB are the other dispatcher's values. They are used only for
 	// a running driver whose submission is not valid here.
 	Cores     float64 `json:"cores,omitempty"`
 	MemoryMiB int64   `json:"memoryMiB,omitempty"`
-	Supervise bool    `json:"supervise,omitempty"`
-	State     string  `json:"state"` // QUEUED, RUNNING or RETRYING
+	Supervise bool    `json:"supervise,omitempty"` // it is launched again after a failure
+	State     string  `json:"state"`               // QUEUED, RUNNING or RETRYING
 
 	// The following fields describe the latest attempt. Their times are in Unix milliseconds.
-	Attempt     uint32        `json:"attempt,omitempty"`
+	Attempt     uint32        `json:"attempt,omitempty"` // 0 for the first
 	TaskID      string        `json:"taskId,omitempty"`
 	AgentID     string        `json:"agentId,omitempty"`
 	FrameworkID string        `json:"frameworkId,omitempty"` // the id that the driver itself registers with
@@ -81,10 +81,10 @@ const (
 
 // ImportOutcome is the outcome for one driver.
 type ImportOutcome struct {
-	ID       string   `json:"id"`
-	Outcome  string   `json:"outcome"`          // ImportImported, ImportKnown or ImportRefused
-	Reason   string   `json:"reason,omitempty"` // why the driver was refused
-	Warnings []string `json:"warnings,omitempty"`
+	ID       string   `json:"id"`                 // the driver's id
+	Outcome  string   `json:"outcome"`            // ImportImported, ImportKnown or ImportRefused
+	Reason   string   `json:"reason,omitempty"`   // why the driver was refused
+	Warnings []string `json:"warnings,omitempty"` // such as properties that have no effect
 }
 
 // ImportResponse is the response to an ImportRequest, with its drivers in the

@@ -16,15 +16,15 @@ type Journal struct {
 // ClusterEvent is an entry of the journal. Events of the same kind in quick succession share one
 // entry, except for administrative changes.
 type ClusterEvent struct {
-	At      time.Time  `json:"at"`
+	At      time.Time  `json:"at"`                // when it happened; for several events, the latest
 	Event   string     `json:"event"`             // such as "leader elected"
 	Node    string     `json:"node,omitempty"`    // the node concerned
 	Subject string     `json:"subject,omitempty"` // the latest driver, application or token concerned
 	User    string     `json:"user,omitempty"`    // who did it, if known
-	Message string     `json:"message,omitempty"`
-	Count   int        `json:"count"`            // how many events share this entry
-	Since   *time.Time `json:"since,omitempty"`  // the time of the first of them, if there are several
-	Change  string     `json:"change,omitempty"` // the new values, such as "running 3 (was 2)"
+	Message string     `json:"message,omitempty"` // details, in words
+	Count   int        `json:"count"`             // how many events share this entry
+	Since   *time.Time `json:"since,omitempty"`   // the time of the first of them, if there are several
+	Change  string     `json:"change,omitempty"`  // the new values, such as "running 3 (was 2)"
 }
 
 // String returns the event as a human-readable line, without its time and its Change.

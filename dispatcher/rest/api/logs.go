@@ -23,10 +23,10 @@ const (
 
 // LogChunk is a piece of a task's output.
 type LogChunk struct {
-	Gap      string `json:"gap,omitempty"` // says that output may be missing before Data, and why
-	Data     []byte `json:"data,omitempty"`
-	Position string `json:"position"` // the opaque position after Data; see HeaderPosition
-	Offset   int64  `json:"offset"`   // after Data, in the current file; 0 if Data is from a rotated one
+	Gap      string `json:"gap,omitempty"`  // says that output may be missing before Data, and why
+	Data     []byte `json:"data,omitempty"` // the bytes of output; may be empty
+	Position string `json:"position"`       // the opaque position after Data; see HeaderPosition
+	Offset   int64  `json:"offset"`         // after Data, in the current file; 0 if Data is from a rotated one
 	// ModifiedAt is the time of the last write, by the agent's clock. Only the first chunk of a tail has it.
 	ModifiedAt time.Time `json:"modifiedAt,omitzero"`
 }

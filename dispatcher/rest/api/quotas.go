@@ -23,9 +23,9 @@ type Queue struct {
 
 // OutsideQueues sums up the resources of the applications in client mode that name no queue.
 type OutsideQueues struct {
-	Applications   int     `json:"applications"` // how many of them hold anything
-	TotalCores     float64 `json:"totalCores"`
-	TotalMemoryMiB int64   `json:"totalMemoryMiB"`
+	Applications   int     `json:"applications"`   // how many of them hold anything
+	TotalCores     float64 `json:"totalCores"`     // as in Usage
+	TotalMemoryMiB int64   `json:"totalMemoryMiB"` // as in Usage
 }
 
 // QueueList is the response to GET /v1/queues. It has the declared queues, and any others that have drivers or a quota,
@@ -45,8 +45,8 @@ type Quota struct {
 	TotalMemoryMiB int64     `json:"totalMemoryMiB,omitempty"` // the maximum memory of drivers, executors and tasks; 0: no limit
 	Paused         bool      `json:"paused,omitempty"`         // no driver is launched
 	Note           string    `json:"note,omitempty"`           // why it is paused
-	ChangedBy      string    `json:"changedBy,omitempty"`
-	ChangedAt      time.Time `json:"changedAt"`
+	ChangedBy      string    `json:"changedBy,omitempty"`      // who made the latest change
+	ChangedAt      time.Time `json:"changedAt"`                // the time of the latest change
 
 	// The remaining fields apply only to a queue.
 	GuaranteedCores     float64   `json:"guaranteedCores,omitempty"`     // counted like TotalCores; 0: no guarantee

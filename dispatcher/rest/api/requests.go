@@ -48,9 +48,9 @@ const (
 // ErrorResponse is Spark's ErrorResponse. Every failed request gets one, even on
 // routes that Spark doesn't have.
 type ErrorResponse struct {
-	Action                 string  `json:"action"`
-	HighestProtocolVersion string  `json:"highestProtocolVersion,omitempty"`
-	Message                string  `json:"message"`
-	Outcome                Outcome `json:"outcome,omitempty"`
-	ServerSparkVersion     string  `json:"serverSparkVersion"`
+	Action                 string  `json:"action"`                           // ActionError
+	HighestProtocolVersion string  `json:"highestProtocolVersion,omitempty"` // only with StatusUnknownProtocol
+	Message                string  `json:"message"`                          // what is wrong, in words
+	Outcome                Outcome `json:"outcome,omitempty"`                // whether a change may have been made
+	ServerSparkVersion     string  `json:"serverSparkVersion"`               // as in SubmissionResponse
 }

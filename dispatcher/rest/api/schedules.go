@@ -31,14 +31,14 @@ type NewSchedule struct {
 
 // Schedule describes a schedule: its settings, its next time, and how its runs have fared.
 type Schedule struct {
-	Name string `json:"name"`
+	Name string `json:"name"` // the {id} in its path
 	ScheduleTimes
-	Revision  string    `json:"revision"`       // to send in If-Match with a change
-	User      string    `json:"user,omitempty"` // the owner
-	ChangedBy string    `json:"changedBy,omitempty"`
-	ChangedAt time.Time `json:"changedAt"`
-	Paused    bool      `json:"paused"`
-	Note      string    `json:"note,omitempty"` // why it is paused
+	Revision  string    `json:"revision"`            // to send in If-Match with a change
+	User      string    `json:"user,omitempty"`      // the owner
+	ChangedBy string    `json:"changedBy,omitempty"` // who made the latest change
+	ChangedAt time.Time `json:"changedAt"`           // the time of the latest change
+	Paused    bool      `json:"paused"`              // it starts no regular runs
+	Note      string    `json:"note,omitempty"`      // why it is paused
 	// NextAt is the next scheduled time. It is missing if the schedule is paused, or new.
 	NextAt *time.Time `json:"nextAt,omitempty"`
 	// Waiting lists the times of runs that are due or were requested, but could not start yet.
@@ -56,10 +56,10 @@ type Schedule struct {
 	FailedRun string            `json:"failedRun,omitempty"`
 	Backfill  *BackfillProgress `json:"backfill,omitempty"` // the latest one
 
-	LastSuccessAt *time.Time `json:"lastSuccessAt,omitempty"`
-	Missed        uint64     `json:"missed"`  // runs that no node was able to start
-	Skipped       uint64     `json:"skipped"` // runs skipped because an earlier one was in progress or their queue refused them
-	LastMissedAt  *time.Time `json:"lastMissedAt,omitempty"`
+	LastSuccessAt *time.Time `json:"lastSuccessAt,omitempty"` // nil if no run has succeeded
+	Missed        uint64     `json:"missed"`                  // runs that no node was able to start
+	Skipped       uint64     `json:"skipped"`                 // runs skipped because of an earlier one in progress, or refused by their queue
+	LastMissedAt  *time.Time `json:"lastMissedAt,omitempty"`  // the latest missed or skipped time
 	// Refused counts those of Skipped that their queue refused, since the cluster has had command set 10.
 	Refused uint64 `json:"refused,omitempty"`
 	// DoubtfulAt is set after a restore. It is the time of a run that may have happened after the
@@ -67,9 +67,9 @@ type Schedule struct {
 	DoubtfulAt *time.Time `json:"doubtfulAt,omitempty"`
 	// Uncertain lists all such times, in order. DoubtfulAt is the last of them.
 	Uncertain []time.Time `json:"uncertain,omitempty"`
-	LatestRun *Summary    `json:"latestRun,omitempty"`
+	LatestRun *Summary    `json:"latestRun,omitempty"` // nil if no run is kept
 
-	AppName string `json:"appName,omitempty"`
+	AppName string `json:"appName,omitempty"` // the name of its drivers
 	// The remaining fields are set only in the response for a single schedule. Secrets are redacted.
 	AppResource string            `json:"appResource,omitempty"`
 	MainClass   string            `json:"mainClass,omitempty"`
@@ -90,11 +90,11 @@ type Schedule struct {
 // to Total.
 type BackfillProgress struct {
 	User      string `json:"user,omitempty"` // who made the latest request
-	Total     int    `json:"total"`
-	Succeeded int    `json:"succeeded"`
-	Failed    int    `json:"failed"` // including runs that were killed
-	Cancelled int    `json:"cancelled"`
-	Waiting   int    `json:"waiting"` // times that have no run yet
+	Total     int    `json:"total"`          // the times that were requested
+	Succeeded int    `json:"succeeded"`      // times whose run has finished successfully
+	Failed    int    `json:"failed"`         // including runs that were killed
+	Cancelled int    `json:"cancelled"`      // times that were dropped before their launch
+	Waiting   int    `json:"waiting"`        // times that have no run yet
 	// FailedTimes lists the times whose run failed, also in earlier backfills, until they are run again.
 	FailedTimes []time.Time `json:"failedTimes,omitempty"`
 	IgnorePause bool        `json:"ignorePause,omitempty"` // the backfill runs even while the schedule is paused
@@ -110,7 +110,7 @@ type ScheduleList struct {
 // ScheduleChange is the response to a change of a schedule.
 type ScheduleChange struct {
 	Schedule
-	Warnings []string `json:"warnings,omitempty"`
+	Warnings []string `json:"warnings,omitempty"` // about the submission or the times
 	Repeated bool     `json:"repeated,omitempty"` // the response is that of an earlier request; see SubmissionResponse
 }
 
@@ -121,8 +121,8 @@ type SchedulePause struct {
 
 // ScheduleBackfill requests a run for each scheduled time between From and To.
 type ScheduleBackfill struct {
-	From time.Time `json:"from,omitzero"`
-	To   time.Time `json:"to,omitzero"`
+	From time.Time `json:"from,omitzero"` // the start of the period, inclusive
+	To   time.Time `json:"to,omitzero"`   // the end of the period, inclusive
 	// Failed selects only the times whose run has failed, either in a backfill or recently. From and To are then
 	// optional.
 	Failed bool `json:"failed,omitempty"`
@@ -138,7 +138,7 @@ type ScheduledRuns struct {
 	// DriverID is the id of the first run. It is omitted if that run is waiting for an earlier one, or
 	// for room in the queue.
 	DriverID string      `json:"driverId,omitempty"`
-	Times    []time.Time `json:"times,omitempty"`
+	Times    []time.Time `json:"times,omitempty"` // the scheduled times concerned
 	// AlreadyRequested is how many of the times get no new run, because the backfill has an unfinished one.
 	AlreadyRequested int `json:"alreadyRequested,omitempty"`
 	// OlderFailures is how many failed times ScheduleBackfill.Failed has not selected. ScheduleBackfill.Missing selects
@@ -159,8 +159,8 @@ type ScheduledRuns struct {
 
 // DeletedSchedule is the response to the deletion of a schedule.
 type DeletedSchedule struct {
-	Name     string `json:"name"`
-	Deleted  bool   `json:"deleted"`
+	Name     string `json:"name"`               // the schedule's name
+	Deleted  bool   `json:"deleted"`            // always true
 	Repeated bool   `json:"repeated,omitempty"` // the response is that of an earlier request; see SubmissionResponse
 }
 
@@ -184,10 +184,10 @@ type ScheduleUpdate struct {
 
 // ScheduleDiff says what setting a schedule would change.
 type ScheduleDiff struct {
-	Name     string        `json:"name"`
+	Name     string        `json:"name"`               // the schedule's name
 	Revision string        `json:"revision,omitempty"` // the one that was compared; empty if the schedule is new
-	Changes  []FieldChange `json:"changes"`
-	Warnings []string      `json:"warnings,omitempty"`
+	Changes  []FieldChange `json:"changes"`            // sorted by field; empty if nothing would change
+	Warnings []string      `json:"warnings,omitempty"` // those that setting it would get
 }
 
 // FieldChange is the change of one setting. Secrets are redacted, so Old and New are equal if only a secret changes.
@@ -232,8 +232,8 @@ type TimeOutcome struct {
 
 // ScheduleOutcomes is the response to GET /v1/schedules/{id}/outcomes.
 type ScheduleOutcomes struct {
-	Timezone string        `json:"timezone"`
-	Times    []TimeOutcome `json:"times"` // oldest first
+	Timezone string        `json:"timezone"` // the schedule's zone
+	Times    []TimeOutcome `json:"times"`    // oldest first
 	// Earlier is the latest time of the period that the limit has left out, if any. Pass it as "to" to continue.
 	Earlier *time.Time `json:"earlier,omitempty"`
 }

@@ -22,25 +22,25 @@ const StatusUnknownProtocol = 468
 
 // CreateRequest is Spark's CreateSubmissionRequest, which submits a driver.
 type CreateRequest struct {
-	Action               string            `json:"action"` // ActionCreate
-	AppArgs              []string          `json:"appArgs"`
-	AppResource          string            `json:"appResource"` // the application's jar or script
-	ClientSparkVersion   string            `json:"clientSparkVersion"`
-	EnvironmentVariables map[string]string `json:"environmentVariables"`
-	MainClass            string            `json:"mainClass"` // empty for Python and R
-	SparkProperties      map[string]string `json:"sparkProperties"`
+	Action               string            `json:"action"`               // ActionCreate
+	AppArgs              []string          `json:"appArgs"`              // the application's arguments
+	AppResource          string            `json:"appResource"`          // the application's jar or script
+	ClientSparkVersion   string            `json:"clientSparkVersion"`   // such as 3.5.1
+	EnvironmentVariables map[string]string `json:"environmentVariables"` // for the driver
+	MainClass            string            `json:"mainClass"`            // empty for Python and R
+	SparkProperties      map[string]string `json:"sparkProperties"`      // must include spark.app.name
 }
 
 // SubmissionResponse is any response of Spark's protocol. Which fields are set
 // depends on Action.
 type SubmissionResponse struct {
-	Action             string   `json:"action"`
-	DriverState        string   `json:"driverState,omitempty"`
-	Message            string   `json:"message,omitempty"`
-	ServerSparkVersion string   `json:"serverSparkVersion"`
-	SubmissionID       string   `json:"submissionId,omitempty"`
-	Success            bool     `json:"success"`
-	UnknownFields      []string `json:"unknownFields,omitempty"`
+	Action             string   `json:"action"`                  // ActionCreateResponse and so on
+	DriverState        string   `json:"driverState,omitempty"`   // only in the response to a status request
+	Message            string   `json:"message,omitempty"`       // a refusal, warnings, or details of the status
+	ServerSparkVersion string   `json:"serverSparkVersion"`      // the version of Spark that the server reports
+	SubmissionID       string   `json:"submissionId,omitempty"`  // the driver's id
+	Success            bool     `json:"success"`                 // false for a refusal, although the HTTP status is 200
+	UnknownFields      []string `json:"unknownFields,omitempty"` // the request's keys that are unknown or repeated
 	// Warnings lists properties that are unknown or have no effect. Spark's own
 	// clients ignore this field.
 	Warnings []string `json:"warnings,omitempty"`

@@ -27,15 +27,15 @@ type TaskMessage struct {
 	App *AppStatus `json:"app,omitempty"`
 	// Offers are agents that can run tasks. The driver has to send a TaskAnswer at once.
 	Offers []TaskOffer `json:"offers,omitempty"`
-	Update *TaskUpdate `json:"update,omitempty"`
-	Lost   *TaskLoss   `json:"lost,omitempty"`
+	Update *TaskUpdate `json:"update,omitempty"` // a task's state has changed
+	Lost   *TaskLoss   `json:"lost,omitempty"`   // an executor has ended
 }
 
 // TaskOffer is an agent that can run tasks.
 type TaskOffer struct {
 	Agent string `json:"agent"` // the agent's id
-	Host  string `json:"host"`
-	Cores int    `json:"cores"`
+	Host  string `json:"host"`  // the agent's host name
+	Cores int    `json:"cores"` // the cores that tasks can use there
 }
 
 // TaskUpdate is a change in a task's state.
@@ -48,14 +48,14 @@ type TaskUpdate struct {
 
 // TaskLoss reports that the application's executor on an agent has ended.
 type TaskLoss struct {
-	Agent  string `json:"agent"`
-	Reason string `json:"reason,omitempty"`
+	Agent  string `json:"agent"`            // the agent's id
+	Reason string `json:"reason,omitempty"` // why the executor has ended
 }
 
 // TaskAnswer is the body of POST .../tasks/answer, with which the driver acknowledges messages, and launches and kills
 // tasks. It is safe to repeat.
 type TaskAnswer struct {
-	Session  string `json:"session"`
+	Session  string `json:"session"`            // from the stream's first TaskMessage
 	Received uint64 `json:"received,omitempty"` // the number of the latest message that the driver has processed
 	// Offers is the number of the message on whose offers Tasks are to be launched.
 	Offers uint64  `json:"offers,omitempty"`

@@ -8,11 +8,11 @@ const TokenPrefix = "token_"
 
 // Token describes a cluster token, without its secret.
 type Token struct {
-	Name string `json:"name"`
+	Name string `json:"name"` // identifies the token
 	Role string `json:"role"` // read, submit or operate
 	// User owns the drivers submitted with the token. Default: its name.
 	User      string     `json:"user"`
-	CreatedBy string     `json:"createdBy,omitempty"`
+	CreatedBy string     `json:"createdBy,omitempty"` // who created it, if known
 	CreatedAt time.Time  `json:"createdAt"`
 	ExpiresAt *time.Time `json:"expiresAt,omitempty"` // nil if it never expires
 }
@@ -20,7 +20,7 @@ type Token struct {
 // CreatedToken is the response to the creation of a token. Its secret cannot be retrieved again.
 type CreatedToken struct {
 	Name   string `json:"name"`
-	Secret string `json:"secret"`
+	Secret string `json:"secret"` // starts with TokenPrefix
 }
 
 // RevokedToken is the response to the revocation of a token.

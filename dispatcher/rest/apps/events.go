@@ -89,7 +89,8 @@ func (v *appView) begin(st *sse.Stream, c dispatcher.Consistency) error {
 	}
 	st.Next = view.NextChange()
 	_ = st.Open()
-	v.appendSnapshot(st, view, status, false)
+	const includeEnded = false
+	v.appendSnapshot(st, view, status, includeEnded)
 	return nil
 }
 
@@ -184,7 +185,8 @@ func (v *appView) Reset(st *sse.Stream) {
 		return
 	}
 	st.Append(sse.NoID, api.EventReset, api.AppEvent{Type: api.EventReset, Change: view.NextChange() - 1})
-	v.appendSnapshot(st, view, status, true)
+	const includeEnded = true
+	v.appendSnapshot(st, view, status, includeEnded)
 	v.endChecked, v.endedBy = false, 0
 }
 

@@ -25,8 +25,8 @@ type router struct {
 const (
 	// feedInterval is the minimum time between two reads of the feed: batches are cheaper.
 	feedInterval = 5 * time.Millisecond
-	// maxQueue is how many changes are queued for a stream with a slow reader. Beyond that, the stream is reset.
-	maxQueue = 4096
+	// maxQueuedChanges is how many changes are queued for a stream with a slow reader. Beyond that, the stream is reset.
+	maxQueuedChanges = 4096
 )
 
 func newRouter(feed func() *fsm.Feed) *router {
@@ -134,7 +134,7 @@ type subscription struct {
 
 // add queues a change, or drops the whole queue if it is full. The caller holds the router's lock.
 func (s *subscription) add(c *fsm.Change) {
-	if len(s.queue) == maxQueue {
+	if len(s.queue) == maxQueuedChanges {
 		s.markLost()
 		return
 	}

@@ -120,7 +120,7 @@ func TestAStreamThatIsTooSlowStartsAnew(t *testing.T) {
 	t.Cleanup(func() { r.stop(); r.wait() })
 	sub := r.subscribe("a")
 	next := state.Feed().Next()
-	for i := range maxQueue + 10 {
+	for i := range maxQueuedChanges + 10 {
 		state.setTotal("a", i)
 	}
 	wait.Until(t, "it is told", func() bool { _, lost, _ := sub.Since(next, 1); return lost })

@@ -211,7 +211,9 @@ func (r *Reader) readOldest(ctx context.Context, gap string) (Chunk, error) {
 				return Chunk{}, err
 			}
 		}
-		r.At, r.warned, c.Gap = next, r.warned || gap != "", gap
+		r.At = next
+		r.warned = r.warned || gap != ""
+		c.Gap = gap
 		return c, nil
 	}
 	return Chunk{}, errRotating
