@@ -17,12 +17,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
 // This file has the ways of submitting a driver: Submit, Replace, Resubmit and named runs. All of them end in
 // Service.submit, which proposes one SubmitDriver command. The receiving node validates the submission, but whatever
 // depends on other drivers, such as a full queue or an earlier run of the same name, is decided by the state machine
-// when it applies the command.
+// when it applies the command. gatedFields keeps out of the command what some member is too old for.
 
 // Receipt acknowledges a submission: a majority has it in its log.
 type Receipt struct {
@@ -297,4 +298,50 @@ var runDecisions = map[fsm.Code]api.RunDecision{
 	fsm.CodeAttached:       api.RunAttached,
 	fsm.CodeSucceeded:      api.RunSucceeded,
 	fsm.CodeKillingRunning: api.RunStopping,
+}
+
+// gatedField is a field of a SubmitDriver command that earlier command sets don't have. An older member would drop the
+// field, and its state would then differ from that of the others.
+type gatedField struct {
+	feature            string // the name in messages
+	since, importSince uint32 // the first command sets in which submissions and imports have the field
+	clear              func() // removes the field from the command
+}
+
+// gatedFields returns the gated fields that are set in c. While the cluster lacks a field's command set, a submission
+// with the field is refused, and an import drops the field.
+func gatedFields(c *fsmpb.SubmitDriver) (fields []gatedField) {
+	if len(c.Files) > 0 {
+		fields = append(fields, gatedField{"uploaded files", commandset.UploadsSince, commandset.UploadsSince, func() { c.Files = nil }})
+	}
+	if c.Replace {
+		fields = append(fields, gatedField{
+			"replacing drivers", commandset.ReplaceSince, commandset.ReplaceSince, func() { c.Replace = false },
+		})
+	}
+	if c.NamedRun != nil {
+		fields = append(fields, gatedField{"run names", commandset.NamedRunsSince, commandset.NamedRunsSince, func() { c.NamedRun = nil }})
+	}
+	if c.TimeLimits != nil {
+		fields = append(fields, gatedField{
+			"time limits", commandset.TimeLimitsSince, commandset.ImportedLimitsSince, func() { c.TimeLimits = nil },
+		})
+	}
+	return fields
+}
+
+// requireGatedFields refuses a submission with a field that some member would drop. If a task user is configured, it
+// also refuses every submission while some member, as the leader, would run the driver as the wrong user.
+func (s *Service) requireGatedFields(ctx context.Context, c *fsmpb.SubmitDriver) error {
+	if s.cfg.Launch.TaskUser != "" {
+		if err := s.requireCommandSet(ctx, commandset.TaskUserSince, sparkconf.TaskUser.Name); err != nil {
+			return err
+		}
+	}
+	for _, f := range gatedFields(c) {
+		if err := s.requireCommandSet(ctx, f.since, f.feature); err != nil {
+			return err
+		}
+	}
+	return nil
 }
