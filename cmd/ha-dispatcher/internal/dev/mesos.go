@@ -1,16 +1,13 @@
 package dev
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"os"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,9 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/address"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
 // newMesos returns the 'mesos' command, which runs the small Mesos of package localmesos. That Mesos runs tasks without
@@ -103,85 +98,4 @@ func runMesos(ctx context.Context, opts localmesos.Options, readyFile string) er
 	fmt.Printf("mesos master at %s, sandboxes in %s\nready\n", m.URL(), m.WorkDir())
 	<-ctx.Done()
 	return m.Close()
-}
-
-// readCredentials reads a file in one of the formats of mesos-master --credentials, and returns the secret of each
-// principal. It rejects a file that is open to all users of the host.
-func readCredentials(file string) (secrets map[string]string, err error) {
-	st, err := os.Stat(file)
-	if err != nil {
-		return nil, err
-	}
-	if st.Mode().Perm()&0o007 != 0 {
-		return nil, fmt.Errorf("every user of this host can use it: run 'chmod o= %s'", file)
-	}
-	raw, err := textfile.ReadRaw(file)
-	if err != nil {
-		return nil, err
-	}
-	list, err := parseCredentials(raw)
-	if err != nil {
-		return nil, err
-	}
-	secrets = make(map[string]string)
-	for _, c := range list {
-		if _, err := mesosutil.NewCredentials(c.Principal, c.Secret); err != nil {
-			return nil, fmt.Errorf("%s: %w", c.place, err)
-		}
-		if c.Secret == "" {
-			return nil, fmt.Errorf("%s has no secret", c.place)
-		}
-		secrets[c.Principal] = c.Secret
-	}
-	if len(secrets) == 0 {
-		return nil, errors.New("it names no principal")
-	}
-	return secrets, nil
-}
-
-// credential is an entry of a credentials file. The exported fields are decoded from JSON.
-type credential struct {
-	Principal, Secret string
-
-	place string // where the entry is in the file, for error messages
-}
-
-// parseCredentials parses a credentials file: either JSON, or lines of the form PRINCIPAL SECRET.
-func parseCredentials(raw []byte) (list []credential, err error) {
-	lines, err := textfile.Lines(raw)
-	if err != nil {
-		return nil, err
-	}
-	if len(lines) > 0 && strings.HasPrefix(lines[0].Text, "{") {
-		return parseJSONCredentials(lines)
-	}
-	for _, line := range lines {
-		words := strings.Fields(line.Text)
-		if len(words) != 2 {
-			return nil, line.Errorf("must be 'PRINCIPAL SECRET', or a comment on a line of its own")
-		}
-		list = append(list, credential{words[0], words[1], fmt.Sprint("line ", line.Number)})
-	}
-	return list, nil
-}
-
-// parseJSONCredentials parses the JSON form of a credentials file. It takes lines, so that a syntax error can name its
-// line in the original file.
-func parseJSONCredentials(lines []textfile.Line) ([]credential, error) {
-	var text []byte
-	for _, line := range lines {
-		text = append(text, line.Text+"\n"...)
-	}
-	var file struct{ Credentials []credential }
-	if err := json.Unmarshal(text, &file); err != nil { // don't wrap err, which may reveal part of a secret
-		const want = `must be JSON such as {"credentials": [{"principal": "NAME", "secret": "SECRET"}]}`
-		if syntax := new(json.SyntaxError); errors.As(err, &syntax) {
-			return nil, lines[bytes.Count(text[:max(syntax.Offset-1, 0)], []byte("\n"))].Errorf(want)
-		}
-		return nil, errors.New(want)
-	}
-	for i := range file.Credentials {
-		file.Credentials[i].place = fmt.Sprint("principal ", i+1)
-	}
-	return file.Credentials, nil
 }
