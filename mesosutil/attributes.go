@@ -7,6 +7,8 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
+// This file indexes and formats the attributes of an agent. constraints.go matches them against constraints.
+
 // AttributeMap indexes the attributes of an offer by name. If a name occurs
 // twice, the last one wins.
 func AttributeMap(attributes []mesos.Attribute) map[string]mesos.Attribute {

@@ -8,6 +8,9 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
+// This file parses the three list properties of a container: its volumes, its port mappings and its Docker parameters.
+// Each has a strict parser, which fails at the first malformed item, and a lenient one, which skips such items.
+
 // ParseVolumes parses the items of `spark.mesos.executor.docker.volumes` (split
 // with SplitList):
 //

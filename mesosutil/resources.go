@@ -9,6 +9,9 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/roles"
 )
 
+// This file has the arithmetic of a task's resources: summing and partitioning the scalar resources of an offer, the
+// roles for which they are reserved, and how much memory to request for a JVM. Port ranges are partitioned in ports.go.
+
 // Mesos stores scalar quantities as fixed-point numbers with three decimals
 // (`convertToFixed` in its resource code). Calculating in the same unit makes
 // 0.1+0.2 cpus equal to 0.3 cpus, so an exact fit is never missed.

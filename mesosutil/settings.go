@@ -7,7 +7,7 @@ import (
 )
 
 // This file has what the parsers of Spark properties in this package share: access to the properties, Spark's list
-// syntax, and ParseError.
+// syntax, and ParseError. It also has FrameworkIDKey, a property that needs no parser.
 
 // Lookup returns the value of a Spark property and whether it is set. Functions
 // that read several properties take a Lookup, so that they depend on no

@@ -139,5 +139,6 @@ func (s *Service) removeFromDisk(removal registry.Removal) error {
 	if executorDir == "" || s.registry.Claimed(registry.Removal{Dir: executorDir}) {
 		return blocks.RemoveDir(removal.Dir, removal.ID, s.cfg.AllowedDirs)
 	}
-	return blocks.RemoveExecutorDir(executorDir, removal.Dir, removal.ID, s.cfg.AllowedDirs, !s.registry.Known(removal.App))
+	appEnded := !s.registry.Known(removal.App)
+	return blocks.RemoveExecutorDir(executorDir, removal.Dir, removal.ID, s.cfg.AllowedDirs, appEnded)
 }

@@ -141,7 +141,7 @@ func (c *Config) validate() error {
 const maxLinks = 40
 
 // withResolvedSymlinks returns each of dirs both as it is written and with its symbolic links resolved, which is the
-// form in which Spark registers a directory.
+// form in which Spark registers a directory. New applies it to Config.AllowedDirs.
 func withResolvedSymlinks(dirs []string) (all []string) {
 	for _, dir := range dirs {
 		dir = filepath.Clean(dir)

@@ -59,7 +59,8 @@ func (e hangUpError) Unwrap() error { return e.reason }
 func (s *Service) newConn(nc net.Conn) *conn {
 	c := &conn{s: s, nc: nc, remote: nc.RemoteAddr().String(), streams: map[int64]*stream{},
 		out: newOutput(nc, s.cfg.IdleTimeout, s.cfg.SendfileBytes)}
-	c.source, c.stallsAtDeadline = stallTolerantConn{nc, c}, s.clock.totalStalls()
+	c.source = stallTolerantConn{nc, c}
+	c.stallsAtDeadline = s.clock.totalStalls()
 	// A budget calls drop on another connection's goroutine, so drop must use only the socket, and not c.
 	drop := func() {
 		s.metrics.refused.WithLabelValues("slow").Inc()
@@ -113,7 +114,8 @@ func (r stallTolerantConn) Read(p []byte) (int, error) {
 // socket, and Spark's own driver would never reconnect if the connection were closed.
 func (c *conn) extendDeadlineByStall() bool {
 	stall := c.s.clock.totalStalls() - c.stallsAtDeadline
-	c.deadline, c.stallsAtDeadline = c.deadline.Add(stall), c.stallsAtDeadline+stall
+	c.deadline = c.deadline.Add(stall)
+	c.stallsAtDeadline += stall
 	return stall > 0 && c.nc.SetReadDeadline(c.deadline) == nil
 }
 

@@ -11,6 +11,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
+// This file has the start of a connection that must authenticate. Package auth implements the handshakes; the code here
+// passes frames to it, and then switches the connection to the negotiated session.
+
 // maxHandshakes limits a peer's handshake attempts. More than one must be allowed, because a client with
 // spark.network.crypto.enabled falls back to SASL if its first attempt fails.
 const maxHandshakes = 3
@@ -50,7 +53,8 @@ func (c *conn) authenticate(f wire.Frame) error {
 func (c *conn) startSession(session *auth.Session) error {
 	c.s.metrics.auth.WithLabelValues(session.Mechanism, "ok").Inc()
 	c.s.log.Debug("connection authenticated", "remote", c.remote, "app", session.AppID, "mechanism", session.Mechanism)
-	c.handshake, c.appID = nil, session.AppID
+	c.handshake = nil
+	c.appID = session.AppID
 	c.in.SetMax(c.s.cfg.MaxRequestBytes)
 	if session.Channel == nil {
 		return nil
@@ -64,7 +68,7 @@ func (c *conn) startSession(session *auth.Session) error {
 	}
 	c.out.channel = session.Channel
 	// Bytes that c.in has read ahead are already encrypted, so they must pass through the channel too.
-	decrypting := &decryptingReader{c: c}
+	decrypting := &decryptingReader{}
 	ahead := c.in.Reset(decrypting)
 	decrypting.plain = session.Channel.Reader(io.MultiReader(bytes.NewReader(ahead), connReader{c}))
 	return nil
@@ -73,7 +77,6 @@ func (c *conn) startSession(session *auth.Session) error {
 // decryptingReader is the source of a conn's wire.Reader once encryption has started. It exists to break a cycle:
 // wire.Reader.Reset needs the new source, but plain can be built only from the bytes that Reset returns.
 type decryptingReader struct {
-	c     *conn
 	plain io.Reader
 }
 

@@ -247,7 +247,8 @@ func (c *conn) getLocalDirs(m wire.GetLocalDirs) (wire.Message, error) {
 		return nil, fmt.Errorf("java.lang.IllegalArgumentException: at most %d executors can be asked for at a time",
 			maxExecutorsPerRequest)
 	}
-	reply, size := wire.LocalDirs{ExecIDs: m.ExecIDs}, int64(0)
+	reply := wire.LocalDirs{ExecIDs: m.ExecIDs}
+	var size int64 // of the encoded directories, in bytes
 	for _, id := range m.ExecIDs {
 		e, err := c.lookupExecutor(m.AppID, id)
 		if err != nil {

@@ -23,6 +23,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registry"
 )
 
+// This file has the life cycle of a Service and its two listeners: one accepts Spark's clients, whose connections
+// conn.go serves, and the other serves /healthz and /metrics over HTTP.
+
 // Service is an external shuffle service. It listens after New and serves after
 // Serve. Its methods are safe for concurrent use.
 type Service struct {

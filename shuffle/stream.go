@@ -25,8 +25,8 @@ type stream struct {
 	app, exec string
 	next      int32 // index of the next chunk to fetch
 	total     int32 // number of chunks
-	// findBlock returns the block for the chunk with the index next.
-	findBlock   func(s *blocks.Store, e *registry.Executor) (blocks.Block, error)
+	// nextBlock returns the block for the chunk with the index next.
+	nextBlock   func(s *blocks.Store, e *registry.Executor) (blocks.Block, error)
 	memoryBytes int64 // memory charged to the stream budget
 	sentBytes   int64 // total size of the blocks so far, for the access log
 }
@@ -48,7 +48,7 @@ func newShuffleStream(m wire.FetchShuffleBlocks) (*stream, error) {
 			}
 		}
 		s.total = int32(len(m.MapIDs))
-		s.findBlock = func(store *blocks.Store, e *registry.Executor) (blocks.Block, error) {
+		s.nextBlock = func(store *blocks.Store, e *registry.Executor) (blocks.Block, error) {
 			i := s.next
 			return store.Shuffle(e.Location, m.ShuffleID, m.MapIDs[i], m.ReduceIDs[2*i], m.ReduceIDs[2*i+1])
 		}
@@ -56,7 +56,7 @@ func newShuffleStream(m wire.FetchShuffleBlocks) (*stream, error) {
 	}
 	s.total = int32(len(m.ReduceIDs))
 	mapIndex, end := -1, int32(0) // the chunks before end belong to the maps up to mapIndex
-	s.findBlock = func(store *blocks.Store, e *registry.Executor) (blocks.Block, error) {
+	s.nextBlock = func(store *blocks.Store, e *registry.Executor) (blocks.Block, error) {
 		for s.next >= end {
 			mapIndex++
 			end += m.ReduceCounts[mapIndex]
@@ -75,6 +75,7 @@ func newNamedStream(m wire.OpenBlocks) (*stream, error) {
 		return nil, fmt.Errorf("java.lang.IllegalArgumentException: OpenBlocks without blocks")
 	}
 	s := &stream{app: m.AppID, exec: m.ExecID, total: int32(n)}
+	// A StringList cannot be indexed, so this loop looks only at its first element.
 	for _, first := range m.BlockIDs.All() {
 		if blocks.IsRDD(first) {
 			return s, s.initRDDBlocks(m.BlockIDs)
@@ -98,7 +99,7 @@ func (s *stream) initShuffleBlocks(names wire.StringList) error {
 		ids = append(ids, id)
 	}
 	s.memoryBytes = streamOverhead + int64(cap(ids))*int64(unsafe.Sizeof(blocks.ShuffleID{}))
-	s.findBlock = func(store *blocks.Store, e *registry.Executor) (blocks.Block, error) {
+	s.nextBlock = func(store *blocks.Store, e *registry.Executor) (blocks.Block, error) {
 		id := ids[s.next]
 		return store.Shuffle(e.Location, id.Shuffle, id.Map, id.Reduce, id.Reduce+1)
 	}
@@ -116,7 +117,7 @@ func (s *stream) initRDDBlocks(names wire.StringList) error {
 		ids = append(ids, id)
 	}
 	s.memoryBytes = streamOverhead + int64(cap(ids))*int64(unsafe.Sizeof(blocks.RDDID{}))
-	s.findBlock = func(store *blocks.Store, e *registry.Executor) (blocks.Block, error) {
+	s.nextBlock = func(store *blocks.Store, e *registry.Executor) (blocks.Block, error) {
 		return store.RDD(e.Location, ids[s.next])
 	}
 	return nil
@@ -186,14 +187,14 @@ func (c *conn) nextChunk(id int64, index int32) (blocks.Block, error) {
 	return b, err
 }
 
-// findBlock returns the block for the next chunk of s. It looks the executor up each time, because the registration may
+// nextBlock returns the block for the next chunk of s. It looks the executor up each time, because the registration may
 // have been replaced or removed since the stream was opened.
 func (c *conn) findBlock(s *stream) (blocks.Block, error) {
 	e, ok := c.s.registry.Executor(s.app, s.exec)
 	if !ok {
 		return blocks.Block{}, notRegistered(s.app, s.exec)
 	}
-	b, err := s.findBlock(c.s.store, e)
+	b, err := s.nextBlock(c.s.store, e)
 	if err != nil {
 		return b, fmt.Errorf("java.lang.RuntimeException: %w", err)
 	}

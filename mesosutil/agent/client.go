@@ -116,6 +116,7 @@ func (c *Client) Run(ctx context.Context) error {
 		if s.subscribed {
 			lostAt = time.Now()
 		}
+		// With canceledCtx, flush does not wait: it returns nil only if the outbox is empty.
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -259,7 +260,7 @@ func (c *Client) postOnce(ctx context.Context, call *executor.Call) (*http.Respo
 	return c.http.Do(req)
 }
 
-// Event is one of the types below.
+// Event is what Client.Events delivers: one of the types below.
 type Event interface{ executorEvent() }
 
 type (

@@ -21,7 +21,7 @@ type outbox struct {
 
 	// mu guards the fields below, and the mutable fields of each pendingUpdate.
 	mu     sync.Mutex
-	sent   *list.List               // elements are *outgoing
+	sent   *list.List               // elements are *pendingUpdate
 	unsent *list.List               // elements are *pendingUpdate
 	byUUID map[string]*list.Element // the elements of both lists
 	bytes  int                      // total size of the updates
@@ -34,7 +34,7 @@ type outbox struct {
 type pendingUpdate struct {
 	status        mesos.TaskStatus
 	size          int           // the size of the encoded status, in bytes
-	queue         *list.List    // the list that contains the update: sent or unsent
+	list          *list.List    // the list that contains the update: sent or unsent
 	retryAt       time.Time     // when to resend an update that was sent
 	retryInterval time.Duration // the delay that led to retryAt; doubles with each resend
 }
@@ -55,7 +55,7 @@ func (o *outbox) add(ctx context.Context, s mesos.TaskStatus, size int) error {
 			o.mu.Unlock()
 			return ErrDone
 		case len(o.byUUID) == 0, len(o.byUUID) < o.maxCount && o.bytes+size <= o.maxBytes:
-			u := &pendingUpdate{status: s, size: size, queue: o.unsent}
+			u := &pendingUpdate{status: s, size: size, list: o.unsent}
 			o.byUUID[string(s.UUID)] = o.unsent.PushBack(u)
 			o.bytes += size
 			o.mu.Unlock()
@@ -87,7 +87,7 @@ func (o *outbox) acknowledge(uuid []byte) {
 	if e, ok := o.byUUID[string(uuid)]; ok {
 		u := e.Value.(*pendingUpdate)
 		delete(o.byUUID, string(uuid))
-		u.queue.Remove(e)
+		u.list.Remove(e)
 		o.bytes -= u.size
 		o.wakeWaiters()
 	}
@@ -119,7 +119,7 @@ func (o *outbox) takeForSubscribe(retryInterval time.Duration) (updates []execut
 // hold o.mu.
 func (o *outbox) markSent(e *list.Element, retryInterval time.Duration) {
 	u := o.unsent.Remove(e).(*pendingUpdate)
-	u.queue = o.sent
+	u.list = o.sent
 	u.retryAt, u.retryInterval = time.Now().Add(retryInterval), retryInterval
 	o.byUUID[string(u.status.UUID)] = o.sent.PushBack(u)
 }
@@ -152,7 +152,7 @@ func (o *outbox) markAccepted(u *pendingUpdate, retryInterval time.Duration) {
 	e, ok := o.byUUID[string(u.status.UUID)]
 	switch {
 	case !ok: // acknowledged meanwhile
-	case u.queue == o.unsent:
+	case u.list == o.unsent:
 		o.markSent(e, retryInterval)
 	default:
 		u.retryInterval = min(2*u.retryInterval, maxRetryInterval)

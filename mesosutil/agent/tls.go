@@ -77,7 +77,8 @@ func (c *Config) readTLS(get func(string) string) error {
 	tlsConfig.VerifyConnection = func(s tls.ConnectionState) error {
 		switch {
 		case tlsConfig.RootCAs != nil: // set by the program, which may also make connections of its own
-			return verifyChain(s.PeerCertificates, tlsConfig.RootCAs, cmp.Or(tlsConfig.ServerName, host), false)
+			const legacy = false // the program's own CAs never get the legacy scheme
+			return verifyChain(s.PeerCertificates, tlsConfig.RootCAs, cmp.Or(tlsConfig.ServerName, host), legacy)
 		case verifyAgent:
 			if err := verifyChain(s.PeerCertificates, roots, host, scheme != "openssl"); err != nil {
 				return fmt.Errorf("%w: %w; check it, and %sCA_FILE", errCertificate, err, sslPrefix)
@@ -85,7 +86,8 @@ func (c *Config) readTLS(get func(string) string) error {
 		}
 		return nil
 	}
-	c.TLS, c.unverified = tlsConfig, !verifyAgent
+	c.TLS = tlsConfig
+	c.unverified = !verifyAgent
 	return errors.Join(v.errs...)
 }
 
@@ -133,7 +135,8 @@ func (v *sslVariables) loadCAs() *x509.CertPool {
 	if file == "" && dir == "" {
 		return nil
 	}
-	pool, found := x509.NewCertPool(), false
+	pool := x509.NewCertPool()
+	found := false
 	if file != "" {
 		pem, err := textfile.Read(file)
 		if err != nil {

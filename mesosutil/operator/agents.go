@@ -220,7 +220,8 @@ func findOrAddResource(list *[]Resource, name, role string) *Resource {
 	return &(*list)[i]
 }
 
-// Attribute restores the type of an attribute from its text, as Mesos does when an agent starts.
+// Attribute restores the type of an agent's attribute from its text, as Mesos does when the agent starts: a number is a
+// SCALAR, text that starts with "[" is RANGES, and anything else is TEXT.
 func Attribute(name, text string) mesos.Attribute {
 	if number, err := strconv.ParseFloat(text, 64); err == nil {
 		return mesos.Attribute{Name: name, Type: mesos.SCALAR, Scalar: &mesos.Value_Scalar{Value: number}}

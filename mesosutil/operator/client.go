@@ -19,6 +19,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// This file has the Client, and its queries for roles and tasks. The query for agents is in agents.go.
+
 // ErrNotFound means that Mesos does not have what was asked for.
 var ErrNotFound = errors.New("not found")
 

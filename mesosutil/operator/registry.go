@@ -6,6 +6,8 @@ import (
 	"time"
 )
 
+// This file decodes the master's registry, from which Client.Agents learns about lost agents and maintenance.
+
 // registryJSON is what a master's registry says about agents that are not in /slaves, and about
 // maintenance.
 type registryJSON struct {
@@ -59,7 +61,8 @@ func (r *registryJSON) mergeInto(agents []Agent, machines map[string]machineID) 
 	}
 	planned := make(map[machineID]Window)
 	for _, m := range r.Machines.Machines {
-		w, host := Window{Begin: time.Unix(0, m.Info.Unavailability.Start.Nanoseconds)}, cmp.Or(m.Info.ID.Hostname, m.Info.ID.IP)
+		host := cmp.Or(m.Info.ID.Hostname, m.Info.ID.IP)
+		w := Window{Begin: time.Unix(0, m.Info.Unavailability.Start.Nanoseconds)}
 		if length := m.Info.Unavailability.Duration; length != nil {
 			w.End = w.Begin.Add(time.Duration(length.Nanoseconds))
 		}

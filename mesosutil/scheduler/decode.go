@@ -139,10 +139,11 @@ func (d *offerDecoder) decode(data []byte, o *mesos.Offer) bool {
 		case number == fieldOfferAttribute && o.Attributes == nil:
 			o.Attributes, rest = d.attributes.decode(data, number)
 			ok = o.Attributes != nil
-		case number == fieldOfferAllocation: // a second one would be merged into the shared one
-			ok = o.AllocationInfo == nil
+		case number == fieldOfferAllocation:
+			// Protobuf merges a second occurrence into the first, which is shared, so leave such an offer to Unmarshal.
+			isFirst := o.AllocationInfo == nil
 			o.AllocationInfo = d.allocation.decode(value)
-			ok = ok && o.AllocationInfo != nil
+			ok = isFirst && o.AllocationInfo != nil
 		default:
 			d.unshared = append(d.unshared, data[:len(data)-len(rest)]...)
 		}

@@ -231,7 +231,8 @@ func (c *Client) handleSubscribed(ctx context.Context, s *subscription, sub *sch
 	if err := c.checkGate(ctx); err != nil {
 		return 0, err
 	}
-	id, interval := sub.FrameworkID.Value, heartbeatInterval(sub.HeartbeatIntervalSeconds)
+	id := sub.FrameworkID.Value
+	interval := heartbeatInterval(sub.HeartbeatIntervalSeconds)
 	c.mu.Lock()
 	if c.frameworkID != "" && c.frameworkID != id {
 		c.mu.Unlock()
@@ -239,9 +240,11 @@ func (c *Client) handleSubscribed(ctx context.Context, s *subscription, sub *sch
 	}
 	resubscribed, tornDown := c.everSubscribed, c.tornDown
 	c.frameworkID = id
-	c.current, c.everSubscribed = s, true
+	c.current = s
+	c.everSubscribed = true
 	c.lastLeader = s.endpoint
-	c.lastErr, c.since = nil, time.Now()
+	c.lastErr = nil
+	c.since = time.Now()
 	c.updateGauges()
 	c.mu.Unlock()
 	c.metrics.subscriptions.WithLabelValues("subscribed").Inc()

@@ -7,6 +7,9 @@ import (
 	"io"
 )
 
+// This file has what the mechanisms share: the configuration, the Handshake that picks a mechanism by the first byte of
+// a message, and the encoding of the fields in those messages.
+
 // Secrets returns the shared secret of an application, and false if there is none. It must be
 // safe for concurrent use.
 type Secrets func(appID string) (secret string, ok bool)
@@ -70,6 +73,12 @@ type Channel interface {
 	// Reader decrypts the data from src. Call it only once.
 	Reader(src io.Reader) io.Reader
 }
+
+// The two ends of a Channel, as values for the server parameter of sessionKeys.channel and newSASLChannel.
+const (
+	serverEnd = true
+	clientEnd = false
+)
 
 // Error is a failed handshake step. Its text is sent to the peer and contains no secrets.
 type Error struct {

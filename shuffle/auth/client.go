@@ -59,7 +59,7 @@ func (c Client) runEngine(call func([]byte) ([]byte, error)) (Channel, error) {
 		return nil, err
 	}
 	keys := engineKeys(shared, append(bytes.Clone(challenge), raw...), c.EngineVersion)
-	return keys.channel(c.Cipher, false), nil
+	return keys.channel(c.Cipher, clientEnd), nil
 }
 
 // runSASL performs the DIGEST-MD5 exchange, which takes two round trips; see sasl.go. An empty message asks for the
@@ -94,5 +94,5 @@ func (c Client) runSASL(call func([]byte) ([]byte, error)) (Channel, error) {
 	if !c.Encrypt {
 		return nil, nil
 	}
-	return newSASLChannel(d.a1(), false, 0), nil
+	return newSASLChannel(d.a1(), clientEnd, 0), nil
 }

@@ -13,7 +13,8 @@ import (
 // This file implements the forward-secure handshake of Spark's AuthEngine. The client sends an ephemeral X25519 public
 // key as its challenge, and the server responds with one of its own. Each public key is encrypted under a key derived
 // from the application's secret, so only a peer that knows the secret can complete the exchange. Both sides then derive
-// the session keys from the X25519 shared secret and the transcript of the two messages.
+// the session keys from the X25519 shared secret and the transcript of the two messages. The file ends with the
+// wrappers for HKDF, AES and random bytes, which the rest of the package uses too.
 
 // Sizes of the fields of an authMessage, in bytes.
 const (
@@ -98,7 +99,7 @@ func (h *Handshake) receiveChallenge(body []byte) ([]byte, error) {
 	response := sealAuthMessage(m.appID, secret, challenge, private.PublicKey()).encode()
 	version := max(h.cfg.EngineVersion, 1)
 	keys := engineKeys(shared, append(challenge, response...), version)
-	h.session = &Session{AppID: m.appID, Mechanism: engineName(version), Channel: keys.channel(h.cfg.Cipher, true)}
+	h.session = &Session{AppID: m.appID, Mechanism: engineName(version), Channel: keys.channel(h.cfg.Cipher, serverEnd)}
 	return response, nil
 }
 

@@ -108,7 +108,7 @@ func (h *Handshake) receiveLegacy(body []byte) ([]byte, error) {
 		reply = appendField(reply, sealed)
 	}
 	h.session = &Session{AppID: m.appID, Mechanism: "engine-legacy",
-		Channel: sessionKeys{key: sessionKey, toServer: inIV, toClient: outIV}.channel(AESCTR, true)}
+		Channel: sessionKeys{key: sessionKey, toServer: inIV, toClient: outIV}.channel(AESCTR, serverEnd)}
 	return reply, nil
 }
 

@@ -42,7 +42,7 @@ type saslServer struct {
 func parseSASL(p []byte) (appID string, payload []byte, ok bool) {
 	f := fieldReader{p: p[1:], ok: true}
 	appID = string(f.bytes())
-	f.i32()
+	f.i32() // skip the payload's length
 	return appID, f.p, f.ok
 }
 
@@ -81,7 +81,7 @@ func (h *Handshake) receiveSASL(body []byte) ([]byte, error) {
 	h.session = &Session{AppID: s.appID, Mechanism: "sasl"}
 	if d.qop == qopConf {
 		h.session.Mechanism = "sasl-conf"
-		h.session.Channel = newSASLChannel(d.a1(), true, h.cfg.MaxEncryptedBlock)
+		h.session.Channel = newSASLChannel(d.a1(), serverEnd, h.cfg.MaxEncryptedBlock)
 	}
 	return []byte("rspauth=" + d.response("")), nil
 }
@@ -176,7 +176,8 @@ func parseDirectives(s string) (map[string]string, error) {
 		if _, duplicate := out[name]; duplicate {
 			return nil, fmt.Errorf("%s given twice", name)
 		}
-		out[name], s = value, rest
+		out[name] = value
+		s = rest
 	}
 	return out, nil
 }

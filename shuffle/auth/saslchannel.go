@@ -163,13 +163,15 @@ func (r *saslReader) openToken() error {
 	seq := binary.BigEndian.AppendUint32(nil, r.inSeq)
 	padded, mac := sealed[:len(sealed)-saslMACSize], sealed[len(sealed)-saslMACSize:]
 	pad := int(padded[len(padded)-1])
-	ok := pad >= 1 && pad <= des.BlockSize && pad <= len(padded)
-	if !ok {
+	padOK := pad >= 1 && pad <= des.BlockSize && pad <= len(padded)
+	if !padOK {
 		pad = 0 // continue, so that a bad pad takes as long as a bad MAC
 	}
 	msg := padded[:len(padded)-pad]
 	want := hmacMD5(r.inMACKey, seq, msg)[:saslMACSize]
-	if subtle.ConstantTimeCompare(mac, want) != 1 || !ok || trailer[0] != 0 || trailer[1] != 1 || string(trailer[2:]) != string(seq) {
+	macOK := subtle.ConstantTimeCompare(mac, want) == 1
+	trailerOK := trailer[0] == 0 && trailer[1] == 1 && string(trailer[2:]) == string(seq)
+	if !macOK || !padOK || !trailerOK {
 		return fmt.Errorf("%w: token %d", ErrTampered, r.inSeq)
 	}
 	r.inSeq++

@@ -26,7 +26,8 @@ func openDir(path string, allowed []string) (fd int, err error) {
 			err = fmt.Errorf("%.100q: %w", path, err)
 		}
 	}()
-	parts, links := strings.Split("/"+path, "/"), 0
+	parts := strings.Split("/"+path, "/") // the components that are still to be walked
+	links := 0                            // the number of links that were followed
 	// untrusted is the number of components that the executor controls: those below the last entry of allowed that
 	// contains path. They are always the last elements of parts.
 	untrusted := 0
@@ -53,14 +54,16 @@ func openDir(path string, allowed []string) (fd int, err error) {
 		// an error.
 		if target == "" || err != nil {
 			closeDir(fd)
-			if fd = next; err != nil {
+			fd = next
+			if err != nil {
 				return fd, err
 			}
 			continue
 		}
 		closeDir(next)
 		links++
-		if links > maxLinks || len(parts) < untrusted {
+		controlledByExecutor := len(parts) < untrusted
+		if links > maxLinks || controlledByExecutor {
 			return fd, fmt.Errorf("%w: %q is a symbolic link", ErrNotOurs, name)
 		}
 		parts = append(strings.Split(target, "/"), parts...)

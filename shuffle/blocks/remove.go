@@ -13,13 +13,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// maxErrors is how many errors Remove and removeEntries collect.
+const maxErrors = 10
+
 // Remove deletes an executor's named files. It returns how many it deleted, and the first ten errors, joined. It
 // rejects names that are not plain block names.
 func Remove(loc *Location, names []string) (removed int, err error) {
 	var errs []error
 	for _, name := range names {
 		if err := removeBlock(loc, name); err != nil {
-			if len(errs) < 10 {
+			if len(errs) < maxErrors {
 				errs = append(errs, fmt.Errorf("Failed to delete block: %.200q: %w", name, err))
 			}
 			continue
@@ -134,7 +137,7 @@ func removeEntries(root *os.Root, dir string, remove func(fs.DirEntry) error) er
 	for {
 		entries, err := d.ReadDir(1024)
 		for _, e := range entries {
-			if err := remove(e); err != nil && !errors.Is(err, fs.ErrNotExist) && len(errs) < 10 {
+			if err := remove(e); err != nil && !errors.Is(err, fs.ErrNotExist) && len(errs) < maxErrors {
 				errs = append(errs, err)
 			}
 		}

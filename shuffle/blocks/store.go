@@ -67,6 +67,9 @@ type fileKey struct {
 	isIndex bool // the index file rather than the data file
 }
 
+func (k mapKey) indexFile() fileKey { return fileKey{mapKey: k, isIndex: true} }
+func (k mapKey) dataFile() fileKey  { return fileKey{mapKey: k} }
+
 // index is a shuffle index file. The file is an array of big-endian 64-bit offsets into the data file, and reduce
 // partition i extends from offset i to offset i+1. An index is immutable once it is loaded.
 type index struct {
@@ -98,9 +101,9 @@ func NewStore(cfg Config) *Store {
 
 // Stats holds a Store's cumulative counters and its current size.
 type Stats struct {
-	IndexHits, IndexMisses int64
-	IndexBytes             int64
-	OpenFiles              int64
+	IndexHits, IndexMisses int64 // lookups in the index cache
+	IndexBytes             int64 // the size of the index cache
+	OpenFiles              int64 // index and data files that the cache keeps open
 }
 
 // Stats returns the current counters.
@@ -196,7 +199,7 @@ func (s *Store) getIndex(key mapKey) (*index, error) {
 		f.release()
 		return idx, nil
 	}
-	s.cacheFile(fileKey{key, true}, f)
+	s.cacheFile(key.indexFile(), f)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.indexes.put(key, idx, int64(len(idx.raw))+indexOverhead)
@@ -207,7 +210,7 @@ func (s *Store) getIndex(key mapKey) (*index, error) {
 // descriptor, which is three times as fast as using the path.
 func (s *Store) isIndexCurrent(key mapKey, idx *index) bool {
 	var st unix.Stat_t
-	if f := s.cachedFile(fileKey{key, true}); f != nil {
+	if f := s.cachedFile(key.indexFile()); f != nil {
 		err := f.stat(&st)
 		f.release()
 		if err == nil && st.Nlink > 0 { // without links, the file was deleted or replaced, so check the path
@@ -323,7 +326,7 @@ func (s *Store) getRoot(loc *Location, i int) (*os.Root, error) {
 // file.
 func (s *Store) getDataFile(key mapKey) (*file, int64, error) {
 	var st unix.Stat_t
-	if f := s.cachedFile(fileKey{key, false}); f != nil {
+	if f := s.cachedFile(key.dataFile()); f != nil {
 		if f.stat(&st) == nil && st.Nlink > 0 {
 			return f, st.Size, nil
 		}
@@ -334,10 +337,10 @@ func (s *Store) getDataFile(key mapKey) (*file, int64, error) {
 	if err != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.files.remove(fileKey{key, false})
+		s.files.remove(key.dataFile())
 		return nil, 0, fmt.Errorf("%w: %s", ErrNotFound, name)
 	}
 	f.refs.Add(1) // one for the caller, one for the cache
-	s.cacheFile(fileKey{key, false}, f)
+	s.cacheFile(key.dataFile(), f)
 	return f, st.Size, nil
 }

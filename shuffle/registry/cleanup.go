@@ -61,8 +61,10 @@ func (r *Registry) isExpired(a *app, now time.Time) bool {
 	// The last heartbeats before a crash may not have been saved, so the driver gets a grace period after Open to
 	// reconnect. The period also ends once the application is overdue by that much, so that repeated restarts cannot
 	// keep it forever.
-	overdue, grace := a.silence(now)-timeout, min(a.timeout, timeout/10)
-	return overdue > 0 && max(overdue, now.Sub(r.openedAt)) >= grace
+	overdue := a.silence(now) - timeout
+	grace := min(a.timeout, timeout/10)
+	graceIsOver := now.Sub(r.openedAt) >= grace || overdue >= grace
+	return overdue > 0 && graceIsOver
 }
 
 // canBeOrphaned reports whether Config.OrphanTimeout applies to a.

@@ -82,10 +82,10 @@ func openDatabase(path string) (*database, error) {
 		return d, nil
 	}
 	d.file = &file{path: path}
-	err := d.file.transact(false, d.read)
-	if errors.Is(err, errDamaged) {
+	err := d.file.transact(readOnly, d.read)
+	if errors.Is(err, errDamaged) { // transact has discarded the file, so the second read creates an empty one
 		clear(d.records)
-		err = d.file.transact(false, d.read)
+		err = d.file.transact(readOnly, d.read)
 	}
 	if err != nil && !errors.Is(err, errNoSpace) {
 		return nil, errors.Join(fmt.Errorf("registrations in %s: %w", path, err), d.file.close())
@@ -155,7 +155,8 @@ func (d *database) set(k key, raw []byte) {
 	if d.file == nil || bytes.Equal(d.records[k], raw) {
 		return
 	}
-	d.records[k], d.unsaved[k] = raw, true
+	d.records[k] = raw
+	d.unsaved[k] = true
 	if raw == nil {
 		delete(d.records, k)
 	}
@@ -168,7 +169,8 @@ type changes map[key][]byte
 
 // deletionOfApp returns the changes that delete an application's driver, silence and executors.
 func (d *database) deletionOfApp(app string) changes {
-	c, prefix := changes{{bucketDrivers, app}: nil, {bucketSilences, app}: nil}, executorKey(app, "")
+	c := changes{{bucketDrivers, app}: nil, {bucketSilences, app}: nil}
+	prefix := executorKey(app, "")
 	for k := range d.records {
 		if k.bucket == prefix.bucket && strings.HasPrefix(k.name, prefix.name) {
 			c[k] = nil
@@ -215,12 +217,12 @@ func (d *database) save() error {
 // commit writes the unsaved records in one transaction. If the file turns out to be damaged, it writes all records to a
 // new one. The error wraps ErrStorage.
 func (d *database) commit() error {
-	err := d.file.transact(true, d.write)
+	err := d.file.transact(readWrite, d.write)
 	if errors.Is(err, errDamaged) { // the file that replaces it needs every record
 		for k := range d.records {
 			d.unsaved[k] = true
 		}
-		err = d.file.transact(true, d.write)
+		err = d.file.transact(readWrite, d.write)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)

@@ -34,12 +34,18 @@ const lockTimeout = time.Second
 
 // file is a bbolt file that is opened, or created, when a transaction needs it. It is not safe for concurrent use.
 type file struct {
-	path     string
-	handle   *os.File  // the locked file, which db shares; nil while the file is not open
-	db       *bbolt.DB // nil while the file is not open
-	closed   bool      // close has been called, so the file is never opened again
-	setAside string    // the new path of the last damaged file; see Registry.SetAside
+	path      string
+	handle    *os.File  // the locked file, which db shares; nil while the file is not open
+	db        *bbolt.DB // nil while the file is not open
+	closed    bool      // close has been called, so the file is never opened again
+	asidePath string    // the new path of the last damaged file; see Registry.SetAside
 }
+
+// Values for the writable parameter of transact.
+const (
+	readOnly  = false
+	readWrite = true
+)
 
 // transact runs do in a transaction. If the error wraps errDamaged, the file has been discarded, and the next
 // transaction creates a new one. Losing the file is better than refusing to run, which would fail every application on
@@ -81,7 +87,7 @@ func (f *file) discard() error {
 		}
 		aside = f.path
 	}
-	f.setAside = aside
+	f.asidePath = aside
 	return nil
 }
 

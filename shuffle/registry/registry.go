@@ -49,6 +49,7 @@ const (
 	maxIDLen         = 512  // the maximum length of an application's or an executor's ID
 	maxManagerLen    = 4096 // the maximum length of the shuffle manager's class name
 	executorOverhead = 512  // maps, pointers and headers around an executor's strings; also charged for each application
+	dirOverhead      = 64   // charged for each local dir, in addition to its path
 )
 
 // Executor is a registered executor. It is immutable; the pointer stays the same
@@ -105,7 +106,8 @@ func Open(cfg Config) (*Registry, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.db, r.openedAt = db, r.now()
+	r.db = db
+	r.openedAt = r.now()
 	forEachRecord(db, bucketExecutors, r.restoreExecutor)
 	forEachRecord(db, bucketDrivers, r.restoreDriver)
 	forEachRecord(db, bucketRemovals, func(_ string, m Removal) { r.removals[m.Dir] = m })
@@ -127,7 +129,7 @@ func (r *Registry) SetAside() string {
 	if r.db.file == nil {
 		return ""
 	}
-	return r.db.file.setAside
+	return r.db.file.asidePath
 }
 
 // Save stores how long each application has been silent, so that the orphan timeout continues from there after a
@@ -220,7 +222,7 @@ func (r *Registry) getOrCreateApp(id string) *app {
 func (e *Executor) size() int64 {
 	n := executorOverhead + len(e.App) + len(e.ID) + len(e.ShuffleManager)
 	for _, d := range e.Location.Dirs {
-		n += len(d) + 64
+		n += len(d) + dirOverhead
 	}
 	return int64(n)
 }

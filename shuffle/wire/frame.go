@@ -67,7 +67,8 @@ type Frame struct {
 	Body       []byte      // ChunkFetchSuccess, RPCRequest, RPCResponse, OneWayMessage, MergedBlockMetaSuccess
 }
 
-// MergedBlock names the block that a MergedBlockMetaRequest asks about.
+// MergedBlock names the block that a MergedBlockMetaRequest asks about: a reduce partition of a shuffle that
+// push-based shuffle has merged.
 type MergedBlock struct {
 	AppID                        string
 	ShuffleID, MergeID, ReduceID int32

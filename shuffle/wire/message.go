@@ -48,7 +48,8 @@ func (t Tag) String() string {
 	return fmt.Sprintf("Tag(%d)", int8(t))
 }
 
-// Message is one of the message structs of this package.
+// Message is one of the message structs of this package. In all of them, AppID is the ID of a Spark application, and
+// ExecID that of the executor whose files the message is about.
 type Message interface {
 	// Tag returns the type of the message.
 	Tag() Tag
@@ -116,28 +117,28 @@ func decodeFields(d *decoder, tag Tag) Message {
 // 3.0 only for RDD blocks, unless spark.shuffle.useOldFetchProtocol is set).
 type OpenBlocks struct {
 	AppID, ExecID string
-	BlockIDs      StringList
+	BlockIDs      StringList // the names of the blocks, in the order of the stream's chunks
 }
 
 // RegisterExecutor registers where an executor keeps its files.
 type RegisterExecutor struct {
 	AppID, ExecID  string
-	LocalDirs      []string
-	SubDirs        int32 // subdirectories per local dir, Spark's default is 64
-	ShuffleManager string
+	LocalDirs      []string // absolute paths of the block manager's directories
+	SubDirs        int32    // subdirectories per local dir, Spark's default is 64
+	ShuffleManager string   // the class name of the executor's shuffle manager
 }
 
 // StreamHandle is the response to OpenBlocks and FetchShuffleBlocks.
 type StreamHandle struct {
-	StreamID  int64
-	NumChunks int32
+	StreamID  int64 // names the stream in requests for its chunks
+	NumChunks int32 // chunks are numbered from 0, and must be fetched in order
 }
 
 // RegisterDriver (Mesos) announces that the application's driver will send heartbeats, and sets their timeout in
 // milliseconds.
 type RegisterDriver struct {
 	AppID              string
-	HeartbeatTimeoutMs int64
+	HeartbeatTimeoutMs int64 // after this much silence, the service removes the application
 }
 
 // Heartbeat (Mesos) reports that the application's driver is alive. One-way.
@@ -146,10 +147,10 @@ type Heartbeat struct{ AppID string }
 // RemoveBlocks asks to delete files of an executor.
 type RemoveBlocks struct {
 	AppID, ExecID string
-	BlockIDs      []string
+	BlockIDs      []string // the names of the blocks, which are also those of their files
 }
 
-// BlocksRemoved is the response to RemoveBlocks.
+// BlocksRemoved is the response to RemoveBlocks. N is the number of files that were deleted.
 type BlocksRemoved struct{ N int32 }
 
 // FetchShuffleBlocks requests a stream of shuffle blocks by number. The blocks
@@ -158,11 +159,11 @@ type BlocksRemoved struct{ N int32 }
 // chunk.
 type FetchShuffleBlocks struct {
 	AppID, ExecID string
-	ShuffleID     int32
-	MapIDs        []int64
-	ReduceCounts  []int32
-	ReduceIDs     []int32
-	Batch         bool
+	ShuffleID     int32   // the shuffle to which all the blocks belong
+	MapIDs        []int64 // the map tasks that wrote the blocks
+	ReduceCounts  []int32 // parallel to MapIDs
+	ReduceIDs     []int32 // the reduce partitions of all maps, concatenated
+	Batch         bool    // each map has a range of partitions instead of a list
 }
 
 // NewFetchShuffleBlocks returns a request for the reduce ids reduces[i] of each map maps[i]. It flattens reduces into
@@ -189,13 +190,13 @@ type LocalDirs struct {
 }
 
 // DiagnoseCorruption asks why a block does not match the checksum that its
-// reader computed.
+// reader computed. ShuffleID, MapID and ReduceID identify the block.
 type DiagnoseCorruption struct {
 	AppID, ExecID string
 	ShuffleID     int32
 	MapID         int64
 	ReduceID      int32
-	Checksum      int64
+	Checksum      int64  // of the bytes that the reader has received
 	Algorithm     string // ADLER32, CRC32 or CRC32C
 }
 
@@ -204,11 +205,11 @@ type Cause int8
 
 // The causes, with their numbers on the wire.
 const (
-	CauseDisk Cause = iota
-	CauseNetwork
-	CauseUnknown
-	CauseChecksumPass
-	CauseUnsupportedAlgorithm
+	CauseDisk                 Cause = iota // the file does not match its writer's checksum
+	CauseNetwork                           // the file is intact, but the reader received something else
+	CauseUnknown                           // there is no checksum to compare with
+	CauseChecksumPass                      // all checksums agree
+	CauseUnsupportedAlgorithm              // the reader's algorithm is unknown
 )
 
 // CorruptionCause is the response to DiagnoseCorruption.
@@ -217,8 +218,8 @@ type CorruptionCause struct{ Cause Cause }
 // Unsupported is a message that Spark defines but an external service does not
 // support, because it is for push-based shuffle or for executors.
 type Unsupported struct {
-	Type   Tag
-	Fields []byte // aliases the body
+	Type   Tag    // the message's tag
+	Fields []byte // the undecoded bytes after the tag; aliases the body
 }
 
 // The methods below implement Message.

@@ -20,8 +20,8 @@ var (
 // FrameError describes a frame that was rejected before it was fully read. Type and RequestID are set if enough of
 // it had arrived. The stream can no longer be read, so respond and close the connection.
 type FrameError struct {
-	Err       error
-	Known     bool // Type and RequestID are valid
+	Err       error // why the frame was rejected
+	Known     bool  // Type and RequestID are valid
 	Type      FrameType
 	RequestID int64
 }

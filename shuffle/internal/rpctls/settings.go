@@ -175,10 +175,11 @@ func (s Settings) baseConfig(defaultProtocol string) (*tls.Config, error) {
 	// Go ignores CipherSuites for TLS 1.3. So if no listed suite belongs to that version, MaxVersion has to rule it
 	// out.
 	c.MaxVersion = cmp.Or(c.MaxVersion, tls.VersionTLS13)
-	var newest uint16
+	var newest uint16 // the newest TLS version of any accepted suite
 	for _, suite := range slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites()) {
 		if v := slices.Max(suite.SupportedVersions); slices.Contains(names, suite.Name) && v >= c.MinVersion && v <= c.MaxVersion {
-			c.CipherSuites, newest = append(c.CipherSuites, suite.ID), max(newest, v)
+			c.CipherSuites = append(c.CipherSuites, suite.ID)
+			newest = max(newest, v)
 		}
 	}
 	if newest == 0 {

@@ -96,8 +96,10 @@ func listAgents(ctx context.Context, c *client.Client, o client.AgentOptions, li
 		}
 		if limit > 0 {
 			limit -= len(page.Agents)
-			if limit <= 0 { // the last page has -limit agents too many
-				all.Agents, all.NextCursor = all.Agents[:len(all.Agents)+limit], page.NextCursor
+			if limit <= 0 {
+				excess := -limit // what the last page has beyond the limit
+				all.Agents = all.Agents[:len(all.Agents)-excess]
+				all.NextCursor = page.NextCursor
 				return all, nil
 			}
 		}

@@ -18,8 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// This file has the 'cluster' command, its subcommands 'members' and 'events', and the way in which all its subcommands
-// choose a server.
+// This file has the 'cluster' command, and its subcommands 'members' and 'events'.
 
 // newCluster returns the 'cluster' command, whose subcommands operate the nodes.
 func newCluster() *cobra.Command {

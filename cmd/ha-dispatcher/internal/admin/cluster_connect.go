@@ -15,6 +15,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
 
+// This file chooses the server that a subcommand of 'cluster' talks to.
+
 // withCluster is like cli.WithClient, for a command that must know which cluster it works on. It first asks all
 // servers, and fails if they belong to different clusters, as they can after a recovery. See chooseServers.
 func withCluster(ctx context.Context, cf *cli.ClientFlags, do func(*client.Client) error) error {

@@ -19,8 +19,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-// This file has the two checks of a running cluster, 'cluster health' and 'cluster verify'. Both report their result in
-// the exit code as well, so that scripts can wait for it.
+// This file has 'cluster health', which reports its result in the exit code as well, so that scripts can wait for it.
 
 // newHealth returns the 'cluster health' command.
 func newHealth() *cobra.Command {

@@ -22,15 +22,15 @@ import (
 
 // migrateFlags holds the flags of 'migrate'.
 type migrateFlags struct {
-	client      cli.ClientFlags
-	from, dir   string // --from-zookeeper and --zk-dir
-	mesos       migrateMesosFlags
-	quarantine  string
-	dryRun      bool
-	rollback    bool
-	force       bool
-	retire      bool
-	submissions string // --save-submissions
+	client         cli.ClientFlags
+	from, dir      string // --from-zookeeper and --zk-dir
+	mesos          migrateMesosFlags
+	quarantine     string
+	dryRun         bool
+	rollback       bool
+	force          bool
+	retire         bool
+	submissionsDir string // --save-submissions
 }
 
 // newMigrate returns the 'migrate' command.
@@ -70,7 +70,7 @@ To go back with --rollback, follow the steps in docs/migration.md. That retires 
 		"print the deletions for zkCli.sh that let the old dispatcher resume, and name what it won't know")
 	fl.BoolVar(&f.force, "force", false, "continue even if the old dispatcher seems to be running")
 	fl.BoolVar(&f.retire, "retire", false, "with --rollback, retire the cluster even if it is connected to Mesos")
-	fl.StringVar(&f.submissions, "save-submissions", "", "with --rollback, save the submissions that must be repeated in this directory")
+	fl.StringVar(&f.submissionsDir, "save-submissions", "", "with --rollback, save the submissions that must be repeated in this directory")
 	cli.Optional(fl, "--quarantine")
 	cli.NeverAValue(fl, "--from-zookeeper", "--zk-dir", "--quarantine", "--dry-run", "--force")
 	cli.GroupFlags(c, "The old dispatcher", "from-zookeeper", "zk-dir", "mesos", "conf", "properties-file")
@@ -84,7 +84,7 @@ func (f *migrateFlags) run(ctx context.Context) error {
 	if f.from == "" {
 		return cli.UsageError("--from-zookeeper is required: spark.deploy.zookeeper.url of the old dispatcher, with zk:// in front")
 	}
-	if (f.retire || f.submissions != "") && !f.rollback {
+	if (f.retire || f.submissionsDir != "") && !f.rollback {
 		return cli.UsageError("--retire and --save-submissions need --rollback")
 	}
 	source, err := zkmigrate.ParseSource(f.from, f.dir)
@@ -146,7 +146,8 @@ func progressTo(w io.Writer) func(step string, done, total int) {
 // that it can be piped. The notes for the operator go to standard error.
 func (f *migrateFlags) printRollback(ctx context.Context, o zkmigrate.Options, cl *client.Client) error {
 	o.MasterOf = f.masterOf
-	o.Retire, o.Submissions = f.retire, f.submissions
+	o.Retire = f.retire
+	o.Submissions = f.submissionsDir
 	r, err := zkmigrate.PlanRollback(ctx, o, cl)
 	if err != nil {
 		return err

@@ -155,11 +155,13 @@ func askMesos(ctx context.Context, m mesosutil.Master, credentials *mesosutil.Cr
 // takes its TLS settings from libprocess' environment variables.
 func mesosHTTP() (c *http.Client, scheme string, err error) {
 	tlsConfig, err := tlsfiles.ForMesos(os.LookupEnv, slog.Default())
+	if err != nil {
+		return nil, "", err
+	}
+	scheme = "http"
 	if tlsConfig != nil {
 		scheme = "https"
-	} else {
-		scheme = "http"
 	}
 	transport := &http.Transport{TLSClientConfig: mesostls.Compatible(tlsConfig), Proxy: http.ProxyFromEnvironment}
-	return &http.Client{Transport: transport}, scheme, err
+	return &http.Client{Transport: transport}, scheme, nil
 }

@@ -73,7 +73,8 @@ have data which the new one lacks, and prints that name.`,
 
 // newSnapshotInspect returns the 'cluster snapshot inspect' command, which needs no server.
 func newSnapshotInspect() *cobra.Command {
-	asJSON, keyFile := false, ""
+	var asJSON bool
+	var keyFile string
 	c := &cobra.Command{
 		Use:     "inspect FILE",
 		Short:   "Check a backup and show what it contains",
@@ -132,18 +133,18 @@ To prove a backup, follow 'Test a backup' in docs/runbooks.md.`,
 				return explain(err)
 			}
 			defer backup.Close()
-			// last names the point after which submissions are lost. A sealed backup is encrypted, and could not be
-			// read.
-			last := "the backup"
+			// lostAfter names the point after which submissions are lost. A sealed backup is encrypted, and could
+			// not be read.
+			lostAfter := "the backup"
 			if backup.Sealed {
 				fmt.Fprintf(os.Stderr, "%s is encrypted; use --%s to see what it contains\n", args[0], keyFileFlag)
 			} else {
 				summary.print(os.Stderr)
-				last = summary.LastChange.Format(time.DateTime)
+				lostAfter = summary.LastChange.Format(time.DateTime)
 			}
 			if !yes && !drill {
 				return cli.UsageError("this replaces the state of the whole cluster, and kills every driver submitted after %s; "+
-					"add --yes to continue", last)
+					"add --yes to continue", lostAfter)
 			}
 			if err := nodeadmin.CheckRereadable(args[0]); err != nil {
 				return err
@@ -214,7 +215,9 @@ func prepareDrill(ctx context.Context, cl *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if c.Problem != "" || c.Leader == "" || len(c.Nodes) > 1 || c.Framework.Master != "" || !c.Framework.RefusesDrivers {
+	singleWorkingNode := c.Problem == "" && c.Leader != "" && len(c.Nodes) <= 1
+	unused := c.Framework.Master == "" && c.Framework.RefusesDrivers
+	if !singleWorkingNode || !unused {
 		return errors.New(`--drill needs a single spare node that has never connected to Mesos; nothing has changed. ` +
 			`Check --server, and follow "Test a backup" in docs/runbooks.md`)
 	}

@@ -15,6 +15,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
+// This file has the 'user' command, and the table cells for usage, which 'user list' shares with 'queue list'.
+
 // newUser returns the 'user' command. Its subcommand 'limit' is in quota.go, because 'queue' has the same one.
 func newUser() *cobra.Command {
 	c := &cobra.Command{Use: "user", Short: "Show and limit what users hold"}
@@ -56,7 +58,8 @@ type quotaInUse struct {
 // quotasInUse joins the quotas in list with their usage. The quotas come first, followed by the users who have usage
 // but no quota of their own.
 func quotasInUse(list *api.QuotaList) []quotaInUse {
-	all, index := []quotaInUse{}, map[fsm.Account]int{}
+	all := []quotaInUse{}
+	index := map[fsm.Account]int{} // the position of each quota in all
 	for i, q := range list.Quotas {
 		all = append(all, quotaInUse{Quota: q, ChangedAt: q.ChangedAt})
 		index[fsm.Account{Queue: q.Queue, User: q.User}] = i

@@ -99,9 +99,12 @@ func (f *ClientFlags) Config() (client.Config, error) {
 		return client.Config{}, err
 	}
 	token, conf, err := f.Load()
+	if err != nil {
+		return client.Config{}, err
+	}
 	return client.Config{
 		Servers: f.Servers, RetryFor: f.timeout, Stale: f.stale, Token: token, TLS: conf, OnRepeated: f.recordRepeated,
-	}, err
+	}, nil
 }
 
 // recordRepeated is called when a server responds with the result of an earlier request that had the same idempotency

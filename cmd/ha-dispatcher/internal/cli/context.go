@@ -96,7 +96,8 @@ func contextText(flags *pflag.FlagSet) (text string, err error) {
 		} else if f.Value.Type() != "bool" { // every other flag names a file
 			path, absErr := filepath.Abs(value)
 			_, statErr := os.Stat(path)
-			value, err = path, errors.Join(err, absErr, statErr)
+			value = path
+			err = errors.Join(err, absErr, statErr)
 		}
 		text += fmt.Sprintf("%s = %q\n", f.Name, value)
 	})

@@ -8,6 +8,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
+// This file divides the flags and subcommands of a command into the titled groups of its help. A command declares its
+// groups by name, and they are stored in its annotations until the help is written.
+
 // Titles of the groups that commands don't declare themselves.
 const (
 	ConnectionFlags = "Connection flags" // the flags of every command that calls a server

@@ -13,6 +13,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/configfile"
 )
 
+// This file runs a command line, and turns mistakes in its flags, arguments and subcommands into usage errors that read
+// the same for all commands.
+
 // Run runs the command line args, prints its error to stderr, and returns its exit code. It calls newRoot twice, and
 // each call must return a new tree of commands.
 func Run(ctx context.Context, newRoot func() *cobra.Command, args []string, stderr io.Writer) int {
@@ -110,13 +113,13 @@ func enforceUsage(c *cobra.Command) {
 	} else if check := c.Args; check != nil {
 		c.Args = func(c *cobra.Command, args []string) error {
 			err := check(c, args)
-			blank := slices.IndexFunc(args, func(word string) bool { return strings.TrimSpace(word) == "" })
-			if _, passes := c.Annotations[passesArgumentsKey]; passes && blank > 0 {
-				blank = -1
+			firstBlank := slices.IndexFunc(args, func(word string) bool { return strings.TrimSpace(word) == "" })
+			if _, passes := c.Annotations[passesArgumentsKey]; passes && firstBlank > 0 {
+				firstBlank = -1 // the argument is for another program, so treat it as not blank
 			}
 			switch {
-			case err == nil && blank >= 0: // probably an unset variable, as in: kill "$ID"
-				return UsageError("argument %d is empty\nUsage: %s\nSee '%s --help'", blank+1, c.UseLine(), c.CommandPath())
+			case err == nil && firstBlank >= 0: // probably an unset variable, as in: kill "$ID"
+				return UsageError("argument %d is empty\nUsage: %s\nSee '%s --help'", firstBlank+1, c.UseLine(), c.CommandPath())
 			case err == nil:
 				return nil
 			case c.HasSubCommands() && len(args) == 1 && (args[0] == "list" || args[0] == "ls"):

@@ -12,6 +12,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// This file reads the file of 'mesos --credentials', which lists the principals that may use the small Mesos.
+
 // readCredentials reads a file in one of the formats of mesos-master --credentials, and returns the secret of each
 // principal. It rejects a file that is open to all users of the host.
 func readCredentials(file string) (secrets map[string]string, err error) {

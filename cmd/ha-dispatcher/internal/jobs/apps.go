@@ -238,7 +238,8 @@ func newAppEvents() *cobra.Command {
 
 // appEventLine formats an event as one line. If the event has no time, blanks keep the columns aligned.
 func appEventLine(e *api.AppEvent) string {
-	at, what := "            ", ""
+	at := "            "
+	what := ""
 	if !e.At.IsZero() {
 		at = e.At.Local().Format("15:04:05.000")
 	}

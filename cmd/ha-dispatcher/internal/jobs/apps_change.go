@@ -131,7 +131,8 @@ func newAppExclude() *cobra.Command {
 	var duration time.Duration
 	c := appCommand("exclude APP-ID HOST", "Stop launching executors on a host", cobra.ExactArgs(2),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
-			e.Host, e.DurationMs = args[1], duration.Milliseconds()
+			e.Host = args[1]
+			e.DurationMs = duration.Milliseconds()
 			if err := cl.ExcludeHost(ctx, args[0], e); err != nil {
 				return err
 			}

@@ -10,6 +10,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
+// This file turns the files that DriverFlags names, the application and its dependencies, into locations from which
+// agents can fetch them.
+
 // fileLists lists spark-submit's options for a driver's additional files and dependencies. The function resolve turns
 // one element of a list into the form that agents can fetch.
 var fileLists = []struct {

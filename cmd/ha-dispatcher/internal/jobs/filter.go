@@ -47,8 +47,8 @@ func (f *filter) register(fl *pflag.FlagSet) {
 	cli.NeverAValue(fl, "--state", "--queue", "--user", "--label", "--cause", "--since", "--search")
 }
 
-// filterFlags names the flags that select drivers, for error messages.
-const filterFlags = "--state, --queue, --user, --label, --cause, --since or --search"
+// filterFlagNames names the flags that select drivers, for error messages.
+const filterFlagNames = "--state, --queue, --user, --label, --cause, --since or --search"
 
 // isEmpty reports whether no filter is set, so that all drivers match.
 func (f *filter) isEmpty() bool {
@@ -88,7 +88,8 @@ func (f *filter) listDrivers(ctx context.Context, c *client.Client, limit int) (
 // listWithCause is like listDrivers, but uses cause exactly as given, in place of f.Cause.
 func (f *filter) listWithCause(ctx context.Context, c *client.Client, cause string, limit int) ([]api.Summary, error) {
 	o := f.ListOptions
-	o.Cause, o.Limit = cause, min(limit, maxPageSize)
+	o.Cause = cause
+	o.Limit = min(limit, maxPageSize)
 	isOther := func(state string) bool { return !slices.Contains(failedStates, strings.ToUpper(state)) }
 	// If --state names only failed states, it narrows --failed. If it names any other, it adds to --failed.
 	if f.failed && (len(o.States) == 0 || slices.ContainsFunc(o.States, isOther)) {

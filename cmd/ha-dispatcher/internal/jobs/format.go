@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// This file has the formatting that the output of several commands shares: rows for links and limits, times of day, and
+// the colors of driver states on a terminal.
+
 // linkRows calls row for the addresses of the Spark UI and the History Server, if they are known.
 func linkRows(row func(name string, value any), ui, history string) {
 	if ui != "" {

@@ -41,9 +41,9 @@ func (s *selection) register(c *cobra.Command) {
 func (s *selection) check(c *cobra.Command, words []string) error {
 	switch hasNames := len(words) > 0; {
 	case !hasNames && s.isEmpty():
-		return cli.UsageError("name the drivers to %s, or select them by %s\nSee '%s --help'", c.Name(), filterFlags, c.CommandPath())
+		return cli.UsageError("name the drivers to %s, or select them by %s\nSee '%s --help'", c.Name(), filterFlagNames, c.CommandPath())
 	case hasNames && !s.isEmpty():
-		return cli.UsageError("name the drivers to %s, or select them by %s, but not both", c.Name(), filterFlags)
+		return cli.UsageError("name the drivers to %s, or select them by %s, but not both", c.Name(), filterFlagNames)
 	case !hasNames && s.latest:
 		return cli.UsageError("--latest needs a driver's name, because flags select all drivers that match")
 	}
@@ -120,7 +120,8 @@ func (s *selection) selectByFilter(ctx context.Context, cl *client.Client, verb 
 	if s.yes || len(ids) == 0 {
 		return ids, nil
 	}
-	if err := printDrivers(os.Stderr, drivers[:min(len(drivers), maxDriversInPrompt)], false); err != nil {
+	const wide = false
+	if err := printDrivers(os.Stderr, drivers[:min(len(drivers), maxDriversInPrompt)], wide); err != nil {
 		return nil, err
 	}
 	if more := len(drivers) - maxDriversInPrompt; more > 0 {
@@ -137,7 +138,8 @@ func (s *selection) selectByFilter(ctx context.Context, cl *client.Client, verb 
 // interrupt count as no.
 func confirm(ctx context.Context, question string) bool {
 	fmt.Fprint(os.Stderr, question, " [y/N] ")
-	in, answers := bufio.NewReader(os.Stdin), make(chan string, 1)
+	in := bufio.NewReader(os.Stdin)
+	answers := make(chan string, 1)
 	// Read on another goroutine, because canceling ctx does not unblock the read.
 	go func() {
 		if line, err := in.ReadString('\n'); err == nil || (errors.Is(err, io.EOF) && line != "") {

@@ -119,10 +119,11 @@ write the real secret into it.`
   ha-dispatcher schedule apply schedules.json`
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the file and show what would change, without changing anything")
 	cli.NeverAValue(c.Flags(), "--dry-run")
-	flag := c.Flags().Bool("upload", false, "upload the local files that the schedules name; relative paths start at the directory of FILE")
+	uploadFlag := c.Flags().Bool("upload", false,
+		"upload the local files that the schedules name; relative paths start at the directory of FILE")
 	// Read --upload before a context can set it. A context's default must not apply here, because the paths in an
 	// export are on the agents.
-	c.PreRun = func(*cobra.Command, []string) { upload = *flag }
+	c.PreRun = func(*cobra.Command, []string) { upload = *uploadFlag }
 	c.ValidArgsFunction = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault)
 	return c
 }
@@ -235,7 +236,7 @@ func emptyDiffIfUnchanged(ctx context.Context, cl *client.Client, s *schedulefil
 // fields.
 func writeScheduleDiff(w io.Writer, d *api.ScheduleDiff, dryRun bool) {
 	what := "changed"
-	if d.Revision == "" {
+	if d.Revision == "" { // only a schedule that exists has a revision
 		what = "created"
 	}
 	switch {

@@ -98,14 +98,15 @@ func isInProgress(b *api.BackfillProgress) bool {
 // describeCancellation says what 'backfill --cancel' has done, given the schedule before and after. The text continues
 // a sentence that starts with the schedule's name.
 func describeCancellation(before, after *api.Schedule) string {
+	dropped := len(before.Waiting) - len(after.Waiting) // waiting runs of any kind
 	switch b := before.Backfill; {
-	case isInProgress(b) && len(before.Waiting)-b.Waiting > len(after.Waiting):
+	case isInProgress(b) && dropped > b.Waiting:
 		return "starts no more backfill runs; any that were launched continue; it has also dropped " +
-			wording.Count(float64(len(before.Waiting)-b.Waiting-len(after.Waiting)), "other waiting run")
+			wording.Count(float64(dropped-b.Waiting), "other waiting run")
 	case isInProgress(b):
 		return "starts no more backfill runs; any that were launched continue"
-	case len(before.Waiting) > len(after.Waiting): // an earlier release keeps its backfill in Waiting
-		return "has dropped " + wording.Count(float64(len(before.Waiting)-len(after.Waiting)), "waiting run")
+	case dropped > 0: // an earlier release keeps its backfill in Waiting
+		return "has dropped " + wording.Count(float64(dropped), "waiting run")
 	case b != nil && len(b.FailedTimes) > 0:
 		return "has no backfill in progress; dismissed " + wording.Count(float64(len(b.FailedTimes)), "failed time")
 	}
@@ -121,7 +122,8 @@ func (f *backfillFlags) start(ctx context.Context, cl *client.Client, name strin
 		return cli.UsageError("--missing needs a period; add --from and --to")
 	}
 	// Only --failed may omit the period, and then has to omit both ends.
-	from, to, err := f.parse(!f.failed || f.from != "" || f.to != "")
+	periodRequired := !f.failed || f.from != "" || f.to != ""
+	from, to, err := f.parse(periodRequired)
 	if err != nil {
 		return err
 	}
@@ -265,12 +267,14 @@ func knownOutcomes(ctx context.Context, cl *client.Client, name string, first, l
 // warnOfRepeats warns about work that a backfill may do a second time. times are those of the backfill, in order, and
 // earlier has the outcomes that the period had before.
 func warnOfRepeats(times []time.Time, earlier []api.TimeOutcome) {
-	repeated, latest := map[int]bool{}, 0 // indexes in times that have already succeeded, and the highest of them
-	var others []api.TimeOutcome          // times that have an outcome, but that the current cron expression does not yield
+	repeated := map[int]bool{}   // indexes in times that have already succeeded
+	latest := 0                  // the highest index in repeated
+	var others []api.TimeOutcome // times that have an outcome, but that the current cron expression does not yield
 	for _, t := range earlier {
 		switch i, requested := slices.BinarySearchFunc(times, t.Time, time.Time.Compare); {
 		case requested && t.Outcome == api.TimeSucceeded:
-			repeated[i], latest = true, max(latest, i)
+			repeated[i] = true
+			latest = max(latest, i)
 		case !requested && t.Outcome != api.TimeUnknown:
 			others = append(others, t)
 		}

@@ -12,6 +12,7 @@ import (
 )
 
 // periodFlags holds --from and --to, which select a period of a schedule's times. Each is a date or a time.
+// 'schedule times' and 'schedule backfill' share them.
 type periodFlags struct{ from, to string }
 
 func (p *periodFlags) register(c *cobra.Command) {

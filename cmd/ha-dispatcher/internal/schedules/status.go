@@ -20,6 +20,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
+// This file has 'schedule list' and 'schedule status', and the formatting of the times that they show.
+
 // newScheduleList returns the 'schedule list' command.
 func newScheduleList() *cobra.Command {
 	var cf cli.ClientFlags
@@ -31,7 +33,8 @@ func newScheduleList() *cobra.Command {
 			}
 			return cli.Show(asJSON, list.Schedules, func(w io.Writer) {
 				// Format the times before the header, which names the zones that they are in.
-				local, next := localTimeFormatter{}, make([]string, len(list.Schedules))
+				local := localTimeFormatter{}
+				next := make([]string, len(list.Schedules))
 				for i := range list.Schedules {
 					next[i] = local.nextRun(&list.Schedules[i])
 				}

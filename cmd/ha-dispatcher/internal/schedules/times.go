@@ -16,8 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-// This file has the subcommands that list the past and future times of a schedule, and the flags --from and --to, which
-// 'schedule times' shares with 'schedule backfill'.
+// This file has the subcommands that list the past and future times of a schedule.
 
 const (
 	numRecentTimes = 50      // the number of times that are listed without --from
@@ -75,7 +74,8 @@ To fill the gaps, use 'schedule backfill --missing'.`
 // only the latest numRecentTimes. The server returns the latest page first, so listTimes pages backward through the
 // period.
 func listTimes(ctx context.Context, cl *client.Client, name string, p periodFlags) ([]api.TimeOutcome, error) {
-	from, to, err := p.parse(false)
+	const periodRequired = false
+	from, to, err := p.parse(periodRequired)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,8 @@ func listTimes(ctx context.Context, cl *client.Client, name string, p periodFlag
 	if p.to != "" && last.Before(first) {
 		return nil, cli.UsageError("--from must not be after --to")
 	}
-	times, limit := []api.TimeOutcome{}, timesPerPage
+	times := []api.TimeOutcome{}
+	limit := timesPerPage
 	if p.from == "" {
 		limit = numRecentTimes
 	}

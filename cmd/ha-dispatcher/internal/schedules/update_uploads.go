@@ -17,6 +17,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
+// 'schedule update --upload' keeps the earlier uploads that the update does not replace. This file tells the user which
+// uploads the schedule has kept, and which it has lost.
+
 // scheduleUpload is an uploaded file that a schedule uses.
 type scheduleUpload struct {
 	uploadref.Ref

@@ -41,7 +41,8 @@ It starts nothing and does not read the node's data. So it cannot tell whether t
   ha-dispatcher config check common.conf --node-id n2 --host h2`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			f.configFile, f.out = args[0], c.ErrOrStderr()
+			f.configFile = args[0]
+			f.out = c.ErrOrStderr()
 			f.version = c.Root().Version
 			return f.check(c.Flags())
 		},
@@ -112,7 +113,8 @@ func checkCertificates(cfg node.Config) error {
 		if err != nil {
 			return
 		}
-		if err = accept(pair.Leaf); time.Now().After(pair.Leaf.NotAfter) {
+		err = accept(pair.Leaf)
+		if time.Now().After(pair.Leaf.NotAfter) { // expiry takes precedence over a wrong name
 			err = fmt.Errorf("expired on %s; 'ha-dispatcher tls create' renews certificates", pair.Leaf.NotAfter.Format(time.DateOnly))
 		}
 		if err != nil {

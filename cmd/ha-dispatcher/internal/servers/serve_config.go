@@ -142,7 +142,7 @@ func (f *serveFlags) applyReplication(cfg *node.Config, host string) (err error)
 	if f.snapshotEntriesFlag.Changed { // otherwise, the threshold grows with the state
 		cfg.SnapshotEntries = f.snapshotEntries
 	}
-	cfg.EncryptionKeyFile = f.encryptionKeys
+	cfg.EncryptionKeyFile = f.encryptionKeyFile
 	cfg.LogStore = raftstore.LogStore(f.logStore)
 	if cfg.LogStore != raftstore.WAL && cfg.LogStore != raftstore.Bolt {
 		return cli.UsageError("--log-store %q: must be wal or bolt", f.logStore)
@@ -173,7 +173,8 @@ func (f *serveFlags) applyReplication(cfg *node.Config, host string) (err error)
 		cfg.RaftAddr = net.JoinHostPort(host, strconv.Itoa(port))
 	}
 	raftHost, port, addrErr := net.SplitHostPort(cfg.RaftAddr)
-	if addrErr == nil && len(cfg.Peers) == 0 && cfg.RaftAdvertise == "" && address.IsUnspecified(raftHost) && port != "0" {
+	wellFormed := addrErr == nil // if not, the steps that need raftHost are skipped
+	if wellFormed && len(cfg.Peers) == 0 && cfg.RaftAdvertise == "" && address.IsUnspecified(raftHost) && port != "0" {
 		cfg.RaftAdvertise = net.JoinHostPort(cfg.PublicHost, port) // nobody can connect to 0.0.0.0
 	}
 	// Without --peers, the node bootstraps a cluster of its own.
@@ -182,7 +183,7 @@ func (f *serveFlags) applyReplication(cfg *node.Config, host string) (err error)
 	}
 
 	// Anyone who reaches the Raft port can write to the log, so beyond loopback it needs TLS or an explicit waiver.
-	exposed := addrErr == nil && !rest.IsLoopback(raftHost)
+	exposed := wellFormed && !rest.IsLoopback(raftHost)
 	if exposed && f.peers != "" && rest.IsLoopback(cfg.PublicHost) {
 		return cli.UsageError("other machines cannot reach this node as %s: set --public-host to the name of this host", cfg.PublicHost)
 	}
@@ -209,7 +210,7 @@ func (f *serveFlags) applyAccess(cfg *node.Config) error {
 	}
 	cfg.REST.TLS = rest.TLSConfig{CertFile: f.restCert, KeyFile: f.restKey, ClientCAFile: f.restCA}
 	cfg.REST.Auth = rest.AuthConfig{
-		TokenFile: f.authTokens, Reads: f.authReads, AllowUnauthenticated: f.allowUnauthenticated, AllowPlainHTTP: f.allowPlainHTTP,
+		TokenFile: f.tokenFile, Reads: f.authReads, AllowUnauthenticated: f.allowUnauthenticated, AllowPlainHTTP: f.allowPlainHTTP,
 	}
 	errs := []error{f.applyNames(cfg)}
 	networks := func(flag string, texts []string) []netip.Prefix {
@@ -219,7 +220,7 @@ func (f *serveFlags) applyAccess(cfg *node.Config) error {
 	}
 	cfg.REST.Auth.AllowedNetworks = networks("--allow-from", f.allowFrom)
 	cfg.REST.Auth.TrustedNetworks = networks("--trust-from", f.trustFrom)
-	if f.sparkPort != -1 {
+	if f.sparkPort != -1 { // -1 disables the port
 		host, _, _ := net.SplitHostPort(cfg.RESTAddr)
 		cfg.SparkAddr = net.JoinHostPort(host, strconv.Itoa(f.sparkPort))
 		errs = append(errs, checkPort("--spark-port", f.sparkPort))
@@ -236,7 +237,7 @@ func (f *serveFlags) applyAccess(cfg *node.Config) error {
 	if f.restCA != "" && f.restCert == "" {
 		errs = append(errs, cli.UsageError("--rest-client-ca needs --rest-cert and --rest-key: clients show certificates only over HTTPS"))
 	}
-	if f.authReads && f.authTokens == "" && f.restCA == "" {
+	if f.authReads && f.tokenFile == "" && f.restCA == "" {
 		errs = append(errs, cli.UsageError("--auth-reads needs --auth-tokens or --rest-client-ca"))
 	}
 	return cli.JoinErrors(errs...)
@@ -277,8 +278,8 @@ func bareHost(text string) (string, error) {
 	return text, nil
 }
 
-// publicHost returns the host name to advertise. That is given if it is not empty, and otherwise host, on which the
-// node listens. If host is a wildcard address, the machine's own name takes its place.
+// publicHost returns the host name to advertise. given is the name that the user has chosen, if any. The default is
+// host, on which the node listens, or the machine's own name if host is a wildcard address.
 func publicHost(given, host string) (string, error) {
 	if given == "" && !address.IsUnspecified(host) {
 		return host, nil

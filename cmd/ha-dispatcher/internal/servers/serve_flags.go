@@ -43,13 +43,13 @@ type serveFlags struct {
 	snapshotEntriesFlag       *pflag.Flag // tells whether snapshotEntries was set explicitly
 	snapshotInterval          time.Duration
 	raftCert, raftKey, raftCA string
-	encryptionKeys            string // the path of the key file
+	encryptionKeyFile         string // the path of the key file
 
 	// Access by clients.
 	publicHost                string
 	restCert, restKey, restCA string
 	webCert, webKey           string
-	authTokens                string // the path of the token file
+	tokenFile                 string // the path of the token file
 	authReads                 bool
 	allowUnauthenticated      bool
 	allowPlainHTTP            bool
@@ -95,7 +95,7 @@ func (f *serveFlags) register(c *cobra.Command) {
 	fl.StringVar(&f.raftCert, "raft-cert", "", "certificate that this node presents to the other nodes (PEM)")
 	fl.StringVar(&f.raftKey, "raft-key", "", "private key for --raft-cert")
 	fl.StringVar(&f.raftCA, "raft-ca", "", "CA of the other nodes' certificates (PEM)")
-	fl.StringVar(&f.encryptionKeys, nodeadmin.KeyFileFlag, "", "file of keys for the log, snapshots and backups, one per line; "+
+	fl.StringVar(&f.encryptionKeyFile, nodeadmin.KeyFileFlag, "", "file of keys for the log, snapshots and backups, one per line; "+
 		"the first is used to encrypt, and all to decrypt")
 	f.backups.register(fl)
 	fl.StringVar(&f.publicHost, "public-host", "",
@@ -108,7 +108,7 @@ func (f *serveFlags) register(c *cobra.Command) {
 	fl.StringVar(&f.restCA, "rest-client-ca", "", "CA of the client certificates to accept")
 	fl.StringSliceVar(&f.clientRoles, "rest-client-role", nil,
 		"role of a client certificate, as NAME=ROLE: read, submit or operate; '*' stands for all others (default *=operate)")
-	fl.StringVar(&f.authTokens, "auth-tokens", "",
+	fl.StringVar(&f.tokenFile, "auth-tokens", "",
 		"file of tokens, one name:token per line; clients use them as bearer tokens or for basic authentication")
 	fl.BoolVar(&f.authReads, "auth-reads", false, "also require authentication for reads, the web UI and metrics")
 	fl.BoolVar(&f.allowUnauthenticated, "allow-unauthenticated", false, "accept requests from other machines without authentication")

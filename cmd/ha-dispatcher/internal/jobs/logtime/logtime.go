@@ -57,7 +57,8 @@ func (s *Sample) endLine() {
 	s.total += len(s.partial)
 	if ts, found := parseTimestamp(s.partial, s.Written); found {
 		if ts != s.last {
-			s.last, s.total = ts, len(s.partial)
+			s.last = ts
+			s.total = len(s.partial) // counting restarts at this line
 		}
 		s.stamped = s.total
 	}
