@@ -52,7 +52,8 @@ func (c *Cluster) Arm(name string, a Action) *Failpoint {
 	}
 	c.failpoints.mu.Lock()
 	defer c.failpoints.mu.Unlock()
-	c.failpoints.armed, c.failpoints.all = append(c.failpoints.armed, fp), append(c.failpoints.all, fp)
+	c.failpoints.armed = append(c.failpoints.armed, fp)
+	c.failpoints.all = append(c.failpoints.all, fp)
 	return fp
 }
 

@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"os"
 	"slices"
@@ -156,61 +155,6 @@ func flattenErrors(all []error) []error {
 		}
 	}
 	return out
-}
-
-// defaultEffect is the effect that a property has if it is set as a driver default, that is, under the prefix
-// sparkconf.DriverDefaults.
-type defaultEffect int
-
-const (
-	defaultWorks     defaultEffect = iota // as if each submission had set it
-	defaultSparkOnly                      // Spark and the executors get it, but the driver's task is built without it
-	defaultIgnored                        // it has no effect
-)
-
-// effectOfDefault returns the effect of setting key as a driver default. Unless that is defaultWorks, advice tells the
-// operator what to do instead.
-func effectOfDefault(key string) (effect defaultEffect, advice string) {
-	const perSubmission = "set it in each submission, or in the clients' spark-defaults.conf"
-	switch key {
-	case sparkconf.MaxRunTime.Name, sparkconf.MaxQueueTime.Name, sparkconf.KeepFor.Name, sparkconf.DriverMaxRetries.Name, sparkconf.Queue.Name:
-		return defaultWorks, ""
-	case sparkconf.AppName.Name, sparkconf.Supervise.Name, sparkconf.DriverCores.Name, sparkconf.DriverMemory.Name,
-		sparkconf.DriverOverhead.Name, sparkconf.DriverOverheadFactor.Name:
-		return defaultIgnored, perSubmission
-	case sparkconf.Master.Name:
-		return defaultIgnored, "set " + sparkconf.DriverMaster.Name + " on the nodes"
-	case sparkconf.ExecutorURI.Name, sparkconf.ExecutorHome.Name, sparkconf.PyFiles.Name, sparkconf.DriverGPUAmount.Name:
-		return defaultSparkOnly, perSubmission
-	}
-	// For the remaining properties, the effect follows from which components read them.
-	k, known := sparkconf.FindKey(key)
-	if !known || !k.Readers.Has(sparkconf.Submission) {
-		return defaultWorks, ""
-	}
-	effect, advice = defaultIgnored, perSubmission
-	if k.Readers.Has(sparkconf.Application) {
-		effect = defaultSparkOnly
-	}
-	if k.Readers.Has(sparkconf.Dispatcher) {
-		advice = "set " + key + " on the nodes, without the prefix"
-	}
-	return effect, advice
-}
-
-// warnAboutDriverDefaults logs each driver default that has no effect, or only a partial one. Earlier releases accepted
-// such defaults, so they don't keep a node from starting.
-func (c *Config) warnAboutDriverDefaults() {
-	for _, key := range slices.Sorted(maps.Keys(sparkconf.DriverDefaults.Get(c.Spark))) {
-		name := sparkconf.DriverDefaults.Name + key
-		switch effect, advice := effectOfDefault(key); effect {
-		case defaultIgnored:
-			c.Logger.Warn("this property has no effect as a driver default", "key", name, "advice", "remove it, and "+advice)
-		case defaultSparkOnly:
-			c.Logger.Warn("this default is passed to Spark, but does not affect how the driver itself is launched", "key", name, "advice", "for that, "+advice)
-		case defaultWorks:
-		}
-	}
 }
 
 // Exposed returns a warning for each of the configuration's key and token files that every user of this host can read.

@@ -94,7 +94,8 @@ func (c *Config) newSchedulerClient(sc scheduler.Config) (*scheduler.Client, err
 
 // withConnection returns sc with the settings for reaching Mesos, and with the node's logger and registry.
 func (c *Config) withConnection(sc scheduler.Config) (_ scheduler.Config, err error) {
-	sc.Logger, sc.Registerer = c.Logger, c.Registry
+	sc.Logger = c.Logger
+	sc.Registerer = c.Registry
 	sc.Dialer = c.Network
 	if sc.TLS, err = c.mesosTLS(); err != nil {
 		return sc, err

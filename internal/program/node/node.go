@@ -2,26 +2,21 @@ package node
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
-	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/agents"
@@ -81,9 +76,6 @@ type Node struct {
 	closing     atomic.Bool            // Close or Crash has been called
 	closed      chan struct{}          // closed when the node has stopped
 }
-
-// ErrPortInUse means that another program is listening on one of this node's addresses.
-var ErrPortInUse = errors.New("port in use")
 
 // Start starts a node, and returns once it is serving. ctx applies only to the start. Use Ready to find out whether the
 // cluster has a leader and whether Mesos is responding.
@@ -209,73 +201,6 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	return n, nil
 }
 
-// openPorts opens the listeners of the HTTP servers. It returns those that it has opened even if it fails, so that the
-// caller can close them.
-func (n *Node) openPorts(cfg *Config) (opened []net.Listener, err error) {
-	for _, port := range []struct {
-		ln       *net.Listener
-		addr     string
-		flag     string
-		optional bool
-	}{
-		{&n.restLn, cfg.RESTAddr, "--port", false},
-		{&n.sparkLn, cfg.SparkAddr, "--spark-port", true},
-		{&n.webLn, cfg.WebUIAddr, "--webui-port", false},
-		{&n.pprofLn, cfg.PprofAddr, "--pprof", true},
-	} {
-		if port.optional && port.addr == "" {
-			continue
-		}
-		if *port.ln, err = cfg.listen(port.addr, port.flag); err != nil {
-			return opened, err
-		}
-		opened = append(opened, *port.ln)
-	}
-	return opened, nil
-}
-
-// loadCertificates loads the TLS files, and makes cfg.REST and webTLS take their certificates from them. The store must
-// be open.
-func (n *Node) loadCertificates(cfg *Config, webTLS *tls.Config) (err error) {
-	n.tlsFiles, err = tlsfiles.Load(tlsfiles.Config{
-		REST: cfg.REST.TLS, Web: cfg.WebTLS, Raft: cfg.RaftTLS, Store: n.store, PublicHost: cfg.PublicHost, Logger: cfg.Logger,
-	})
-	if err != nil {
-		return err
-	}
-	if n.tlsFiles.REST != nil && cfg.REST.GetCertificate == nil {
-		cfg.REST.GetCertificate = n.tlsFiles.REST.GetCertificate
-	}
-	if n.tlsFiles.Web != nil {
-		webTLS.GetCertificate = n.tlsFiles.Web.GetCertificate
-	}
-	return nil
-}
-
-// openServers creates the HTTP servers, which run starts later. webTLS is nil if the web UI uses plain HTTP.
-func (n *Node) openServers(restCfg rest.Config, conf *launch.DispatcherConf, webTLS *tls.Config) (err error) {
-	restCfg.SparkPlugin = sparkplugin.Jar // even without Backends: drivers launched by any leader download it
-	restCfg.Agents = n.agents.Agents
-	restCfg.Performer = n.service
-	restCfg.Queues = conf.Queues
-	restCfg.KillGracePeriod = conf.KillGracePeriod
-	restCfg.KeysByUser = func() bool { return n.commandSet() >= commandset.KeysByUserSince }
-	restCfg.HistoryServerURL = sparkconf.HistoryServerURL.Get(n.cfg.Spark)
-	restCfg.FileModified = n.sandboxes.Modified
-	if n.rest, err = rest.New(restCfg, restDispatcher{n.reporting(), n.store, n}, n.cfg.Logger, n.cfg.Registry); err != nil {
-		return err
-	}
-	pages, err := n.newPages(conf)
-	if err != nil {
-		return err
-	}
-	n.web = n.rest.Port(n.webHandler(pages))
-	n.web.TLSConfig = webTLS
-	n.web.RegisterOnShutdown(pages.Stop)
-	n.pprof = n.rest.Port(n.pprofHandler())
-	return nil
-}
-
 // registerMetrics registers the collectors of package metrics. queues has the priorities of the declared queues.
 func (n *Node) registerMetrics(queues map[string]float64) error {
 	reg, b := n.cfg.Registry, n.board()
@@ -295,22 +220,6 @@ func (n *Node) registerMetrics(queues map[string]float64) error {
 	}
 	guarantees := metrics.Guarantees{State: n.state, LogTime: n.logTime, Delay: b.PreemptAfter + b.PreemptGrace}
 	return errors.Join(reg.Register(guarantees), reg.Register(metrics.Claims{Board: b}), reg.Register(n.preemptions))
-}
-
-// listen opens a port. flag is the command-line flag that chooses the port, for the error message.
-func (c *Config) listen(addr, flag string) (ln net.Listener, err error) {
-	if c.Network != nil {
-		ln, err = c.Network.Listen(addr)
-	} else {
-		ln, err = net.Listen("tcp", addr)
-	}
-	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, fmt.Errorf("%w: %s: stop the other program or choose another port with %s", ErrPortInUse, addr, flag)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("listen on %s: %w", addr, err)
-	}
-	return ln, nil
 }
 
 // run starts the node's background workers and its HTTP servers. They run until Close or Crash.
@@ -371,21 +280,6 @@ func (n *Node) run() {
 	if n.pprofLn != nil {
 		n.workers.Go(func() error { return ignoreClosed(n.pprof.Serve(n.pprofLn)) })
 	}
-}
-
-func (n *Node) serveWeb() error {
-	if n.web.TLSConfig != nil {
-		return n.web.ServeTLS(n.webLn, "", "")
-	}
-	return n.web.Serve(n.webLn)
-}
-
-// ignoreClosed returns nil if err only says that a server was shut down.
-func ignoreClosed(err error) error {
-	if errors.Is(err, http.ErrServerClosed) || errors.Is(err, net.ErrClosed) {
-		return nil
-	}
-	return err
 }
 
 // Done returns a channel that is closed when the node has stopped for any reason; see Err.
@@ -461,42 +355,6 @@ func (n *Node) answerQuery(ctx context.Context, question []byte) ([]byte, error)
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-}
-
-// RESTURL returns the URL of the REST API, as clients reach it.
-func (n *Node) RESTURL() string { return n.publicURL(n.cfg.REST.TLS, n.restLn) }
-
-// SparkURL returns the URL of the dedicated spark-submit port, or "" if there is none.
-func (n *Node) SparkURL() string {
-	if n.sparkLn == nil {
-		return ""
-	}
-	return n.publicURL(rest.TLSConfig{}, n.sparkLn)
-}
-
-// WebURL returns the URL of the web UI.
-func (n *Node) WebURL() string { return n.publicURL(n.cfg.WebTLS, n.webLn) }
-
-// PprofURL returns the URL of Go's profiles, or "" without Config.PprofAddr.
-func (n *Node) PprofURL() string {
-	if n.pprofLn == nil {
-		return ""
-	}
-	return "http://" + n.pprofLn.Addr().String() + "/debug/pprof"
-}
-
-// publicURL returns the URL of a listener under Config.PublicHost. The port comes from the listener, because the
-// configured one may be 0.
-func (n *Node) publicURL(tlsCfg rest.TLSConfig, ln net.Listener) string {
-	scheme := "http"
-	if tlsCfg.CertFile != "" {
-		scheme = "https"
-	}
-	_, port, err := net.SplitHostPort(ln.Addr().String())
-	if err != nil {
-		return ""
-	}
-	return scheme + "://" + net.JoinHostPort(n.cfg.PublicHost, port)
 }
 
 // ID returns the node's ID.

@@ -5,13 +5,10 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/agents"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
@@ -20,7 +17,7 @@ import (
 )
 
 // This file adds what only the assembled node knows, such as deadlocks and the state of its backups, to the responses
-// of the REST API and the web UI. It also connects the list of agents to its sources.
+// of the REST API and the web UI.
 
 // reportingService wraps the dispatcher's service, and adds what only the node knows to its responses.
 type reportingService struct {
@@ -149,48 +146,4 @@ func (c *Config) importSettings() *api.ImportSettings {
 		Node: c.ID, Principal: credentials.Principal(), Role: cmp.Or(sparkconf.Role.Raw(c.Spark), "*"), User: c.User,
 		MaxDrivers: int64(policy.MaxDrivers), CountLaunched: policy.MaxDriversCountsLaunched,
 	}
-}
-
-// newAgents creates the list of agents. role is the dispatcher's Mesos role, and clock may be nil.
-func (n *Node) newAgents(role string, clock func() time.Time) *agents.List {
-	if clock == nil {
-		clock = time.Now
-	}
-	cfg := agents.Config{Fetch: n.master().Agents, View: n.state.View, Role: role, Clock: clock, GPUs: n.driverGPUs}
-	if n.host != nil {
-		cfg.Apps = n.excludingApps
-	}
-	return agents.New(cfg)
-}
-
-// excludingApps returns the hosted applications that exclude agents, in the order of their registration.
-func (n *Node) excludingApps(v *fsm.View) (list api.AppList) {
-	var apps []*fsm.App
-	v.Apps(func(a *fsm.App) bool {
-		if len(a.Exclusions) > 0 && !a.Over() {
-			apps = append(apps, a)
-		}
-		return true
-	})
-	slices.SortFunc(apps, func(a, b *fsm.App) int { return cmp.Compare(a.Seq, b.Seq) })
-	for _, a := range apps {
-		if status, err := n.host.App(v, a.ID); err == nil { // otherwise it is not hosted
-			list.Applications = append(list.Applications, status)
-		}
-	}
-	return list
-}
-
-// driverGPUs returns how many GPUs a driver has asked for, or 0 if its submission cannot be read. The driver's record
-// doesn't have that number.
-func (n *Node) driverGPUs(d *fsm.Driver) float64 {
-	desc, err := n.service.Description(d)
-	if err != nil {
-		return 0
-	}
-	need, err := placement.NeedOf(desc)
-	if err != nil {
-		return 0
-	}
-	return need.GPUs
 }

@@ -1,28 +1,16 @@
 package realmesos
 
 import (
-	"bytes"
-	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
-	"strconv"
-	"strings"
 	"syscall"
-	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 )
-
-// workEnv marks every process of a Mesos with its work directory. It works
-// because the agent passes variables that do not start with MESOS_ to its
-// executors.
-const workEnv = "HA_DISPATCHER_REALMESOS_WORK"
 
 // process is a program of Mesos that can be killed and restarted with the same
 // port and work directory.
@@ -116,66 +104,4 @@ func (p *process) logTail() string {
 	}
 	tail, _ := io.ReadAll(io.LimitReader(file, maxBytes))
 	return string(tail)
-}
-
-// killStragglers ends the executors and tasks of the Mesos with this work
-// directory. They run in their own sessions and may just be forking, so it
-// repeats until it finds none.
-func killStragglers(ctx context.Context, work string) error {
-	for {
-		left, err := stragglers(work)
-		if err != nil || len(left) == 0 {
-			return err
-		}
-		for _, pid := range left {
-			_ = syscall.Kill(pid, syscall.SIGKILL)
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("realmesos: processes %v do not end", left)
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
-}
-
-// stragglers returns the IDs of the live processes whose environment ties them to the Mesos with this work directory.
-func stragglers(work string) ([]int, error) {
-	entries, err := os.ReadDir("/proc")
-	if err != nil {
-		return nil, err
-	}
-	var found []int
-	for _, entry := range entries {
-		pid, err := strconv.Atoi(entry.Name())
-		if err != nil || pid == os.Getpid() {
-			continue
-		}
-		environ, err := os.ReadFile(filepath.Join("/proc", entry.Name(), "environ"))
-		if errors.Is(err, os.ErrPermission) {
-			continue // belongs to another user, so it is not ours
-		}
-		if belongs(environ, work) { // empty for a zombie
-			found = append(found, pid)
-		}
-	}
-	return found, nil
-}
-
-// belongs reports whether an environment, in the format of /proc, is from a
-// process of the Mesos with this work directory.
-func belongs(environ []byte, work string) bool {
-	for variable := range bytes.SplitSeq(environ, []byte{0}) {
-		key, value, _ := strings.Cut(string(variable), "=")
-		switch key {
-		case workEnv:
-			if value == work {
-				return true
-			}
-		case "MESOS_DIRECTORY", "MESOS_SANDBOX", "MESOS_WORK_DIR":
-			if value == work || strings.HasPrefix(value, work+"/") {
-				return true
-			}
-		}
-	}
-	return false
 }

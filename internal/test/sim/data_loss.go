@@ -139,7 +139,10 @@ func recoverCluster(inj Injection) {
 		h.replaceDisk()
 	}
 	for _, h := range inj.Hosts() {
-		h.locked(func() { h.initialVoters, inj.elections = nil, newElections() })
+		h.locked(func() {
+			h.initialVoters = nil
+			inj.elections = newElections()
+		})
 	}
 	var peers []raftstore.Peer
 	for _, h := range survivors {

@@ -172,7 +172,7 @@ func (p *Process) run() {
 			w.Failf("%s stopped for no good reason: %v", h, err)
 		}
 	}
-	w.whileQuiescent(func() { p.kill(false) })
+	w.whileQuiescent(func() { p.kill(Kill) })
 }
 
 // serve waits until the node is told to stop or stops by itself, and then closes or crashes it. It returns the node's
@@ -201,12 +201,12 @@ func isInjectedError(err error) bool {
 }
 
 // kill cuts the process off from its disk and the network. Its goroutines cannot be killed, so they run on without any
-// effect until they have ended. With powerOff, the disk also loses unsynced data, even if the process was already dead.
+// effect until they have ended. With PowerLoss, the disk also loses unsynced data, even if the process was already dead.
 // kill must be called within World.whileQuiescent.
-func (p *Process) kill(powerOff bool) {
+func (p *Process) kill(mode StopMode) {
 	h, wasDead := p.Host, p.dead.Swap(true)
 	switch {
-	case powerOff:
+	case mode == PowerLoss:
 		h.world.must(h.Disk.PowerOff())
 		h.checkVote()
 		p.Net.PowerOff()
@@ -243,7 +243,7 @@ func (w *World) Stop(mode StopMode, hosts ...*Host) (restart func()) {
 		if mode == Shutdown {
 			p.cancel()
 		} else {
-			w.whileQuiescent(func() { p.kill(mode == PowerLoss) })
+			w.whileQuiescent(func() { p.kill(mode) })
 		}
 	}
 	for _, p := range stopped {

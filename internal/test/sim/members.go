@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,9 +11,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// This file changes the cluster's members, and decides when the cluster is healthy. A change whose call has failed may
-// still take effect, so the world tracks every membership that the operator's calls can have led to. A cluster that
-// ends up with any other one fails the simulation.
+// This file changes the cluster's members. A change whose call has failed may still take effect, so the world tracks
+// every membership that the operator's calls can have led to. A cluster that ends up with any other one fails the
+// simulation; see health.go.
 
 // members maps the ID of each member to whether it has a vote.
 type members map[string]bool
@@ -122,7 +121,7 @@ func (w *World) AssignRole(via, h *Host, role Role) (err error) {
 			return p.Store.Remove(ctx, h.ID)
 		})
 	} else {
-		err = w.join(via, h, role == Voter)
+		err = w.join(via, h, role)
 		_, member := before[h.ID]
 		h.locked(func() { h.leaving = err != nil && !member }) // a new host that has failed to join may be retired
 	}
@@ -134,7 +133,9 @@ func (w *World) AssignRole(via, h *Host, role Role) (err error) {
 	return err
 }
 
-func (w *World) join(via, h *Host, voter bool) error {
+// join makes one attempt to add h as a Voter or a NonVoter, by a call to the node on via.
+func (w *World) join(via, h *Host, role Role) error {
+	voter := role == Voter
 	what := fmt.Sprintf("join %s (voter: %v)", h, voter)
 	return w.OperatorCall(via, what, changeTimeout, func(ctx context.Context, p *Process) error {
 		return p.Store.Join(ctx, h.Peer, voter)
@@ -194,105 +195,13 @@ func changeWhileDown(inj Injection) {
 func (w *World) joinWithRetries(via, h *Host) {
 	w.WaitFor(3*time.Minute, h.ID+" to join", func() error {
 		w.Sleep(time.Second / 2)
-		return w.join(via, h, true)
+		return w.join(via, h, Voter)
 	})
-}
-
-// healthyTimeout is how long a cluster without faults may take to become healthy.
-const healthyTimeout = time.Minute
-
-// AwaitHealthy waits until all members are healthy and agree on the membership. It then retires the hosts that are not
-// members, and makes this state the baseline for the checks of the next round.
-func (w *World) AwaitHealthy() {
-	status := w.awaitAgreement()
-	if len(w.possibleMembers()) > 1 && !w.Failed() {
-		// A change whose outcome is unknown may still arrive, or wait at the leader, and rightly be carried out.
-		w.Net.DropAbandoned()
-		w.Sleep(changeTimeout)
-		status = w.awaitAgreement()
-	}
-	if w.Failed() {
-		return
-	}
-	current := membersIn(status)
-	for _, h := range w.Hosts() {
-		if _, member := current[h.ID]; !member {
-			h.retire()
-		}
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	// The checks in elections.go depend on the wording of raft's log messages. Make sure that they still see elections.
-	if w.elections.leaders[status.Term] == nil {
-		w.Failf("the simulation has missed the election of term %d; have raft's messages changed?", status.Term)
-	}
-	w.lastHealthy, w.allowedMembers = status, []members{current}
-	for _, h := range w.hosts {
-		h.intact = true
-		h.leaving, h.damaged = false, false
-	}
-}
-
-// awaitAgreement waits until checkAgreement succeeds, and returns the leader's status.
-func (w *World) awaitAgreement() (status raftstore.Status) {
-	w.WaitFor(healthyTimeout, "the cluster to settle", func() (err error) {
-		status, err = w.checkAgreement()
-		return err
-	})
-	return status
-}
-
-// checkAgreement returns the leader's status, and an error that says why the cluster is not healthy yet, if it is not.
-func (w *World) checkAgreement() (st raftstore.Status, err error) {
-	leader := w.Leader()
-	if leader == nil {
-		return st, errors.New("there is no leader")
-	}
-	st = leader.Store.Status()
-	want := membersIn(st)
-	allowed := w.possibleMembers()
-	if !slices.ContainsFunc(allowed, func(m members) bool { return maps.Equal(m, want) }) {
-		return st, fmt.Errorf("the leader %s has the members %v, want one of %v", st.NodeID, want, allowed)
-	}
-	if w.Net.Stalled() {
-		return st, errors.New("a connection is stalled")
-	}
-	if !st.Ready {
-		return st, fmt.Errorf("the leader %s is not ready", st.NodeID)
-	}
-	for _, h := range w.Hosts() {
-		if _, member := want[h.ID]; member {
-			err = errors.Join(err, h.checkAgreement(st))
-		}
-	}
-	return st, err
-}
-
-// checkAgreement returns an error unless the node on h has the leader's members and term, and reports all members as
-// healthy.
-func (h *Host) checkAgreement(leader raftstore.Status) error {
-	p := h.Process()
-	if p == nil {
-		return fmt.Errorf("%s is down", h)
-	}
-	st := p.Store.Status()
-	if got, want := membersIn(st), membersIn(leader); !maps.Equal(got, want) {
-		return fmt.Errorf("%s has the members %v, but the leader %s has %v", h, got, leader.NodeID, want)
-	}
-	if st.Waiting != "" || st.Term != leader.Term {
-		return fmt.Errorf("%s is in term %d and waits: %q", h, st.Term, st.Waiting)
-	}
-	for _, m := range st.Members {
-		if !m.Healthy || m.Differs {
-			return fmt.Errorf("%s reports %s as unhealthy: %s", h, m.ID, m.Problem)
-		}
-	}
-	return nil
 }
 
 // haveMajorityWithout reports whether the voters that are not among the hosts are a majority.
 func (m members) haveMajorityWithout(hosts []*Host) bool {
-	margin := 0
+	margin := 0 // the remaining voters minus those among the hosts
 	for id, voter := range m {
 		switch {
 		case !voter:

@@ -55,7 +55,10 @@ func returnOldNodes(inj Injection) {
 	restartOld := inj.Stop(Pick(inj.RNG, Kill, PowerLoss), old...)
 	restart := inj.Stop(Kill, inj.Victim)
 	for _, h := range inj.Hosts() {
-		h.locked(func() { h.initialVoters, inj.elections = nil, newElections() })
+		h.locked(func() {
+			h.initialVoters = nil
+			inj.elections = newElections()
+		})
 	}
 	inj.retryOffline(inj.Victim, "recovery", func() error { return inj.program.Recover(inj.Victim, []raftstore.Peer{inj.Victim.Peer}) })
 	restart()
@@ -104,7 +107,8 @@ func restartAsSoleVoter(inj Injection) {
 func undoRepair(inj Injection) {
 	h := inj.Victim
 	defer inj.SleepThenHeal(inj.Stop(Pick(inj.RNG, Shutdown, Kill, PowerLoss), h))
-	dir, undone := h.DataDir(), false
+	dir := h.DataDir()
+	undone := false
 	earlier, _ := raftstore.SetAsideCopies(dir) // a concurrent crash can make it fail, which is handled below
 	var damaged bool
 	h.locked(func() { damaged, h.damaged = h.damaged, true }) // a power failure in between finds no votes

@@ -87,7 +87,8 @@ func (w *World) persistentRound(rng RNG) {
 	before := w.members()
 	after, first := w.startTransition(rng, &background)
 	var faulty []*Host
-	heal, expectFullSpeed := func() {}, true
+	heal := func() {}
+	expectFullSpeed := true
 	// A host is skipped if its fault would cost either the old or the new voters their majority.
 	for _, h := range []*Host{first, w.randomInjection(rng).Victim, w.randomInjection(rng).Victim} {
 		withHost := append(slices.Clone(faulty), h)
@@ -95,18 +96,22 @@ func (w *World) persistentRound(rng RNG) {
 			continue
 		}
 		// Only the first faulty host may get one of the partialCuts.
-		inj, fault := Injection{World: w, Victim: h, RNG: rng.Fork()}, Pick(rng, persistentFaults...)
+		inj := Injection{World: w, Victim: h, RNG: rng.Fork()}
+		fault := Pick(rng, persistentFaults...)
 		if len(faulty) == 0 {
-			fault, heal = Pick(rng, slices.Concat(persistentFaults, partialCuts)...), inj.limitLastMessages()
+			fault = Pick(rng, slices.Concat(persistentFaults, partialCuts)...)
+			heal = inj.limitLastMessages()
 		}
 		w.Logf("%s stays %s", h, fault.name)
 		expectFullSpeed = expectFullSpeed && fault.name != "jittery"
 		w.needsPadding.Store(w.needsPadding.Load() || strings.HasSuffix(fault.name, "large packets"))
-		faulty, heal = withHost, healBoth(heal, fault.inject(inj))
+		faulty = withHost
+		heal = healBoth(heal, fault.inject(inj))
 	}
 	if rng.OneIn(4) || (len(after) != len(before) && rng.OneIn(2)) {
 		w.Logf("the others restart, and so forget who has led")
-		w.Stop(Kill, w.Others(faulty...)...)()
+		restart := w.Stop(Kill, w.Others(faulty...)...)
+		restart()
 	}
 	for range Pick(rng, 0, 0, 1, 2, 4) {
 		rng := rng.Fork()
@@ -184,7 +189,7 @@ func (w *World) injectShortFault(rng RNG, faulty []*Host) {
 		h = Pick(rng, w.Others(faulty...)...)
 	}
 	inj := Injection{World: w, Victim: h, Duration: rng.LogUniform(20*time.Millisecond, 2*time.Second), RNG: rng}
-	inj.run(Pick(rng, "kill", w.pickFault(rng, false).Name, w.pickFault(rng, false).Name))
+	inj.run(Pick(rng, "kill", w.pickBasicFault(rng).Name, w.pickBasicFault(rng).Name))
 }
 
 // checkServingAtFullSpeed is like CheckServing, but requires the speed of healthy disks: three requests in a row must

@@ -17,6 +17,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
+// This file has the trace of a simulation, the log handler that feeds it with the nodes' messages, and the watchdog that
+// prints it if the simulation hangs.
+
 // fullTrace makes every simulation print all of its trace, even if it passes.
 var fullTrace = os.Getenv("SIM_TRACE") != ""
 
@@ -130,8 +133,10 @@ var ignoredMessages = regexp.MustCompile(
 		`asking for|(pre-)?voting for|pre-vote received|snapshot .* progress|found temporary|stream layer)`)
 
 func (logHandler) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelDebug }
-func (l logHandler) WithAttrs([]slog.Attr) slog.Handler         { return l }
-func (l logHandler) WithGroup(string) slog.Handler              { return l }
+
+func (l logHandler) WithAttrs([]slog.Attr) slog.Handler { return l }
+
+func (l logHandler) WithGroup(string) slog.Handler { return l }
 
 func (l logHandler) Handle(_ context.Context, r slog.Record) error {
 	if l.dead.Load() || ignoredMessages.MatchString(r.Message) {

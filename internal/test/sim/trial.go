@@ -2,18 +2,14 @@ package sim
 
 import (
 	"context"
-	"encoding/base64"
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 const (
@@ -82,17 +78,6 @@ func (tr Trial) Run(t *testing.T, program func(*World) Program) {
 		hardware.Nodes = 4
 	}
 	tr.run(t, hardware, program, (*World).runRounds)
-}
-
-// randomHardware returns the hardware for a seed. Small log segments make the nodes start new files often.
-func randomHardware(seed uint64) Hardware {
-	rng := NewRNG(seed, "setup")
-	return Hardware{
-		Nodes:       Pick(rng, 3, 3, 5),
-		Latency:     rng.LogUniform(50*time.Microsecond, 2*time.Millisecond),
-		SyncTime:    rng.LogUniform(100*time.Microsecond, 10*time.Millisecond),
-		SegmentSize: Pick(rng, 0, 8<<10, 64<<10),
-	}
 }
 
 // Inject injects the fault with the given name, and returns once it is healed. It does nothing after a failure.
@@ -176,6 +161,9 @@ func (w *World) pickFault(rng RNG, procedure bool) Fault {
 	return Pick(rng, slices.DeleteFunc(slices.Clone(w.catalog), func(f Fault) bool { return f.Procedure != procedure })...)
 }
 
+// pickBasicFault returns a random basic fault from the catalog.
+func (w *World) pickBasicFault(rng RNG) Fault { return w.pickFault(rng, false /* procedure */) }
+
 // randomInjection picks a duration and a victim for a fault. It favors the leader. It draws the same numbers whichever
 // node leads.
 func (w *World) randomInjection(rng RNG) Injection {
@@ -209,7 +197,7 @@ func (w *World) withConcurrentFaults(rng RNG, n int, primary func()) {
 // injectConcurrentFault injects one basic fault. Usually it waits for a critical event, and hits the host of that event
 // at once or a few syncs later. If ctx ends before the event, it injects nothing.
 func (w *World) injectConcurrentFault(ctx context.Context, rng RNG) {
-	fault := w.pickFault(rng, false)
+	fault := w.pickBasicFault(rng)
 	if rng.OneIn(4) {
 		w.Sleep(rng.LogUniform(time.Millisecond, 2*time.Second))
 		w.randomInjection(rng).run(fault.Name)
@@ -243,31 +231,4 @@ func (w *World) loseMinority(rng RNG) {
 	}
 	w.Sleep(time.Millisecond)
 	w.CheckServing(time.Duration(len(victims))*ServeTimeout, w.Others(victims...)...)
-}
-
-// RandomSettings lets the seed choose the nodes' clocks, log stores, snapshots and encryption. tune applies these
-// choices to a Config whose NodeID is set, and makes the same ones each time that node starts. keyFile is empty if
-// nothing is encrypted. A quarter of the seeds keep the default settings.
-func (w *World) RandomSettings() (tune func(*raftstore.Config), keyFile string) {
-	rng := w.NewRNG("settings")
-	if rng.OneIn(4) {
-		return func(*raftstore.Config) {}, ""
-	}
-	if rng.OneIn(4) {
-		keyFile = filepath.Join(w.T.TempDir(), "keys")
-		w.must(os.WriteFile(keyFile, base64.StdEncoding.AppendEncode(nil, make([]byte, 32)), 0o600))
-	}
-	trailing := Pick[uint64](rng, 1, 10, 100)
-	interval := Pick(rng, 0, 2*time.Second)
-	background := rng.OneIn(3)
-	w.Logf("trailing entries: %d, snapshot interval: %v, in the background: %v, keys: %v", trailing, interval, background, keyFile != "")
-	return func(cfg *raftstore.Config) {
-		nodeRNG := w.NewRNG("settings of " + cfg.NodeID)
-		ahead := time.Duration(nodeRNG.IntN(7200)-3600) * time.Second // up to an hour in either direction
-		cfg.Clock = func() time.Time { return time.Now().Add(ahead) }
-		cfg.LogStore = Pick(nodeRNG, raftstore.WAL, raftstore.WAL, raftstore.WAL, raftstore.Bolt)
-		cfg.TrailingLogs, cfg.EncryptionKeyFile = trailing, keyFile
-		cfg.SnapshotInterval, cfg.SnapshotThreshold = interval, 50
-		cfg.BackgroundSnapshots = background
-	}, keyFile
 }

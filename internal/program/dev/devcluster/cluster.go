@@ -59,7 +59,7 @@ type Options struct {
 type Cluster struct {
 	opts  Options
 	mesos *process   // nil if Mesos is not embedded
-	nodes []*process // including the reserve, in the order of info.Nodes
+	nodes []*process // including the spare nodes, in the order of info.Nodes
 	info  Info
 	probe *http.Client // for requests to the nodes
 
@@ -235,11 +235,11 @@ func (c *Cluster) planNodes() error {
 		id := fmt.Sprintf("n%d", k+1)
 		c.info.Nodes = append(c.info.Nodes, NodeInfo{
 			ID:    id,
-			REST:  scheme + net.JoinHostPort(host, ports[0]),
-			WebUI: scheme + net.JoinHostPort(host, ports[1]),
-			Raft:  net.JoinHostPort(host, ports[2]),
+			REST:  scheme + net.JoinHostPort(host, ports.rest),
+			WebUI: scheme + net.JoinHostPort(host, ports.webUI),
+			Raft:  net.JoinHostPort(host, ports.raft),
 		})
-		peers = append(peers, id+"="+net.JoinHostPort(host, ports[2]))
+		peers = append(peers, id+"="+net.JoinHostPort(host, ports.raft))
 	}
 	initialVoters := strings.Join(peers[:c.opts.Nodes], ",")
 	master := strings.TrimPrefix(strings.TrimPrefix(c.info.Mesos.URL, "http://"), "mesos://")
@@ -247,7 +247,7 @@ func (c *Cluster) planNodes() error {
 		host, prefix := c.place(k)
 		peerList := initialVoters
 		if k >= c.opts.Nodes {
-			peerList = "none" // a node of the reserve waits to be added
+			peerList = "none" // a spare node waits to be added
 		}
 		_, rest, _ := net.SplitHostPort(strings.TrimPrefix(n.REST, scheme))
 		_, web, _ := net.SplitHostPort(strings.TrimPrefix(n.WebUI, scheme))
@@ -276,19 +276,21 @@ func (c *Cluster) place(k int) (host string, prefix []string) {
 	return c.opts.Place(k)
 }
 
-// ports returns the REST, web UI and Raft ports of node k, in that order. It reserves free ports for those that the
-// options leave open.
-func (c *Cluster) ports(k int) ([3]string, error) {
-	var out [3]string
+// nodePorts are the ports of one node.
+type nodePorts struct{ rest, webUI, raft string }
+
+// ports returns the ports of node k. It reserves free ports for those that the options leave open.
+func (c *Cluster) ports(k int) (nodePorts, error) {
+	var out nodePorts
 	if c.opts.Port != 0 {
-		out[0] = strconv.Itoa(c.opts.Port + 10*k)
-		out[2] = strconv.Itoa(c.opts.Port + 10*k + 1)
+		out.rest = strconv.Itoa(c.opts.Port + 10*k)
+		out.raft = strconv.Itoa(c.opts.Port + 10*k + 1)
 	}
 	if c.opts.WebUIPort != 0 {
-		out[1] = strconv.Itoa(c.opts.WebUIPort + 10*k)
+		out.webUI = strconv.Itoa(c.opts.WebUIPort + 10*k)
 	}
-	for i := range out {
-		if out[i] != "" {
+	for _, field := range []*string{&out.rest, &out.webUI, &out.raft} {
+		if *field != "" {
 			continue
 		}
 		p, err := port.Reserve()
@@ -296,7 +298,7 @@ func (c *Cluster) ports(k int) ([3]string, error) {
 			return out, err
 		}
 		c.reserved = append(c.reserved, p)
-		out[i] = p.String()
+		*field = p.String()
 	}
 	return out, nil
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -162,6 +161,7 @@ func (c *client) do(ctx context.Context, methodAndPath, header string, body []by
 	if resp.Close || c.cfg.CloseConnections || c.body.Len() == maxReply {
 		c.Close()
 	}
+	// An error status takes precedence over a body that is not JSON, but statusError uses what can be decoded.
 	err = json.Unmarshal(c.body.Bytes(), &r)
 	if errorStatus = resp.StatusCode != http.StatusOK; errorStatus {
 		return r, statusError(resp.StatusCode, r, c.body.String())
@@ -210,15 +210,4 @@ func (c *client) Close() {
 		_ = c.conn.Close()
 		c.conn = nil
 	}
-}
-
-// queryWithRetries asks for the status of a submission up to 20 times, with growing pauses. A server that has no leader
-// yet fails the query, but has not lost anything.
-func (c *client) queryWithRetries(ctx context.Context, id string) (r response, err error) {
-	for attempt := range 20 {
-		if r, err = c.status(ctx, id); err == nil || !sleepUntil(ctx, time.Now().Add(time.Duration(attempt+1)*10*time.Millisecond)) {
-			break
-		}
-	}
-	return r, errors.Join(err, ctx.Err())
 }

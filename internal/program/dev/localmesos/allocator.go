@@ -26,14 +26,6 @@ type offer struct {
 	resources mesos.Resources
 }
 
-// filter withholds declined resources from a framework until it expires. It applies to one agent and one role, and to
-// any subset of the resources, so the framework gets an offer again as soon as more is free.
-type filter struct {
-	role      string
-	resources mesos.Resources
-	until     time.Time
-}
-
 // wakeAllocator requests a round of offers. It never blocks, and several requests may share one round.
 func (m *Mesos) wakeAllocator() {
 	select {
@@ -79,7 +71,7 @@ func (m *Mesos) allocate() {
 	newOffers := map[*framework][]mesos.Offer{}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for order := rand.Perm(len(m.agents)); m.leader >= 0; {
+	for order := rand.Perm(len(m.agents)); m.leader != noLeader; {
 		n := min(agentsPerLock, len(order))
 		m.offerAgents(order[:n], newOffers)
 		if order = order[n:]; len(order) == 0 {
@@ -117,7 +109,8 @@ func (m *Mesos) offerAgents(positions []int, newOffers map[*framework][]mesos.Of
 			}
 			if rs := m.offerable(free, a, c); rs != nil {
 				newOffers[c.framework] = append(newOffers[c.framework], m.makeOffer(a, c, rs))
-				free, sorted = free.Minus(rs...), false
+				free = free.Minus(rs...)
+				sorted = false
 			}
 		}
 	}
@@ -183,20 +176,6 @@ func (m *Mesos) offerable(free mesos.Resources, a *agent, c allocClient) mesos.R
 	return rs
 }
 
-// isFiltered reports whether a filter withholds rs from the framework. It also drops the agent's expired filters.
-func (f *framework) isFiltered(a *agent, role string, rs mesos.Resources) bool {
-	now := time.Now()
-	f.dropFilters(a, func(x filter) bool { return !x.until.After(now) })
-	return slices.ContainsFunc(f.filters[a], func(x filter) bool { return x.role == role && contains(x.resources, rs) })
-}
-
-// dropFilters removes the framework's filters on a for which drop returns true.
-func (f *framework) dropFilters(a *agent, drop func(filter) bool) {
-	if f.filters[a] = slices.DeleteFunc(f.filters[a], drop); len(f.filters[a]) == 0 {
-		delete(f.filters, a)
-	}
-}
-
 // makeOffer records an offer of rs to c, and returns it in the form that the framework expects. It does not send the
 // offer.
 func (m *Mesos) makeOffer(a *agent, c allocClient, rs mesos.Resources) mesos.Offer {
@@ -205,7 +184,7 @@ func (m *Mesos) makeOffer(a *agent, c allocClient, rs mesos.Resources) mesos.Off
 	m.master.nextOffer++
 	m.master.offers[o.id] = o
 	a.offered.Add(rs...)
-	c.framework.account(rs, 1)
+	c.framework.addToShare(rs)
 	out := mesos.Offer{
 		ID: mesos.OfferID{Value: o.id}, FrameworkID: mesos.FrameworkID{Value: c.framework.id},
 		AgentID: mesos.AgentID{Value: a.id}, Hostname: a.hostname, URL: a.url(),
@@ -218,10 +197,16 @@ func (m *Mesos) makeOffer(a *agent, c allocClient, rs mesos.Resources) mesos.Off
 	return out
 }
 
-// account adds rs to the resources that determine the framework's share if sign is 1, and subtracts them if it is -1.
-func (f *framework) account(rs mesos.Resources, sign float64) {
-	f.cpus += sign * scalarOf(rs, "cpus")
-	f.memory += sign * scalarOf(rs, "mem")
+// addToShare adds rs to the resources that determine the framework's share.
+func (f *framework) addToShare(rs mesos.Resources) {
+	f.cpus += scalarOf(rs, "cpus")
+	f.memory += scalarOf(rs, "mem")
+}
+
+// subtractFromShare undoes addToShare.
+func (f *framework) subtractFromShare(rs mesos.Resources) {
+	f.cpus -= scalarOf(rs, "cpus")
+	f.memory -= scalarOf(rs, "mem")
 }
 
 // removeOffer ends an offer and frees its resources, without notifying the
@@ -229,7 +214,7 @@ func (f *framework) account(rs mesos.Resources, sign float64) {
 func (m *Mesos) removeOffer(o *offer) {
 	delete(m.master.offers, o.id)
 	o.agent.offered.Subtract(o.resources...)
-	o.framework.account(o.resources, -1)
+	o.framework.subtractFromShare(o.resources)
 	m.wakeAllocator()
 }
 
@@ -246,87 +231,5 @@ func (m *Mesos) rescindAll(a *agent) {
 		if o.agent == a {
 			m.rescind(o)
 		}
-	}
-}
-
-// decline handles a DECLINE.
-func (m *Mesos) decline(f *framework, call *scheduler.Call_Decline) {
-	for _, id := range call.OfferIDs {
-		// A missing offer is not an error: it may have just been rescinded.
-		if o := m.master.offers[id.Value]; o != nil && o.framework == f {
-			m.removeOffer(o)
-			m.addFilter(f, o.agent, o.role, o.resources, call.Filters)
-		}
-	}
-}
-
-// addFilter installs the filter of a DECLINE, or that for the unused resources of an ACCEPT. It wakes the allocator
-// just after the filter has expired.
-func (m *Mesos) addFilter(f *framework, a *agent, role string, rs mesos.Resources, filters *mesos.Filters) {
-	d := refuseDuration(filters)
-	if d == 0 || len(rs) == 0 {
-		return
-	}
-	f.filters[a] = append(f.filters[a], filter{role, rs, time.Now().Add(d)})
-	m.after(d+time.Millisecond, m.wakeAllocator)
-}
-
-// refuseDuration returns how long a call's filters last. A missing, negative or NaN refuse_seconds means the default.
-func refuseDuration(filters *mesos.Filters) time.Duration {
-	if filters != nil && filters.RefuseSeconds != nil {
-		switch s := *filters.RefuseSeconds; {
-		case s >= maxRefuseDuration.Seconds():
-			return maxRefuseDuration
-		case s >= 0: // also false for NaN
-			return seconds(s)
-		}
-	}
-	return defaultRefuseDuration
-}
-
-// revive handles a REVIVE. It clears the filters and the suppression of the given roles, or of all roles if none are
-// given.
-func (m *Mesos) revive(f *framework, roles []string) {
-	if len(roles) == 0 {
-		roles = f.roles()
-	}
-	for _, role := range roles {
-		delete(f.suppressed, role)
-	}
-	m.clearFilters(f, roles)
-	m.wakeAllocator()
-}
-
-// clearFilters clears the framework's filters in these roles, and all of its inverse offer filters.
-func (m *Mesos) clearFilters(f *framework, roles []string) {
-	for a := range f.filters {
-		f.dropFilters(a, func(x filter) bool { return slices.Contains(roles, x.role) })
-	}
-	for _, a := range m.agents {
-		if o := a.inverseOffers[f.id]; o != nil {
-			o.filteredUntil = time.Time{}
-		}
-	}
-}
-
-// suppress handles a SUPPRESS. It stops offers in the given roles, or in all roles if none are given.
-func (m *Mesos) suppress(f *framework, roles []string) {
-	if len(roles) == 0 {
-		roles = f.roles()
-	}
-	for _, role := range roles {
-		f.suppressed[role] = true
-	}
-}
-
-// suppressOnly suppresses these roles, and revives the others that were suppressed.
-func (m *Mesos) suppressOnly(f *framework, roles []string) {
-	for role := range f.suppressed {
-		if !slices.Contains(roles, role) {
-			m.revive(f, []string{role})
-		}
-	}
-	if len(roles) > 0 {
-		m.suppress(f, roles)
 	}
 }

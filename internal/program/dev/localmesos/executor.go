@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"syscall"
 	"time"
 
@@ -82,12 +81,14 @@ func (a *agent) launchOnExecutor(f *framework, t *task, at *agentTask, newExecut
 	}
 	switch e.state {
 	case terminating, terminated:
-		a.dropTask(f, key, at, "Executor "+map[executorState]string{terminating: "terminating", terminated: "terminated"}[e.state])
+		stateName := map[executorState]string{terminating: "terminating", terminated: "terminated"}[e.state]
+		a.dropTask(f, key, at, "Executor "+stateName)
 		return
 	case registering, running:
 	}
 	at.container, at.executor = e.container, e
-	at.queued, at.received = true, map[string]bool{}
+	at.queued = true
+	at.received = map[string]bool{}
 	e.tasks = append(e.tasks, at)
 	if e.state == running {
 		e.deliver(at)
@@ -371,32 +372,4 @@ func (e *executor) remove() {
 		a.completeTask(at)
 	}
 	a.removeIdleFramework(e.frameworkID)
-}
-
-// durationUnits are the units of durations in stout, Mesos' utility library, smallest first.
-var durationUnits = []struct {
-	name string
-	size time.Duration
-}{
-	{"ns", time.Nanosecond}, {"us", time.Microsecond}, {"ms", time.Millisecond}, {"secs", time.Second},
-	{"mins", time.Minute}, {"hrs", time.Hour}, {"days", 24 * time.Hour}, {"weeks", 7 * 24 * time.Hour},
-}
-
-// formatDuration formats a duration as Mesos does (stout's duration.hpp), for messages and for an executor's
-// environment. It uses the largest unit that fits, or the next smaller one if the result would not be a whole number.
-func formatDuration(d time.Duration) string {
-	if d < 0 {
-		return "-" + formatDuration(-d)
-	}
-	unit := 0
-	for i, u := range durationUnits {
-		if d >= u.size {
-			unit = i
-		}
-	}
-	if unit > 0 && d%durationUnits[unit].size != 0 {
-		unit--
-	}
-	u := durationUnits[unit]
-	return strconv.FormatFloat(float64(d)/float64(u.size), 'g', 15, 64) + u.name
 }

@@ -12,7 +12,7 @@ import (
 
 // This file has the controls with which tests inject failures: hooks that lose, delay or repeat single messages, and
 // methods that break connections or end tasks. For failures of the master, see master.go, and for restarts of an agent,
-// agent.go.
+// agent_restart.go.
 
 // Action is what a hook in Faults wants to happen to a call or an event.
 type Action int

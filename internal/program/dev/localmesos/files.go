@@ -19,6 +19,9 @@ import (
 // maxReadLength is the most bytes that one read returns: 16 pages, as in Mesos.
 const maxReadLength = 16 * 4096
 
+// sizeOnly is the offset with which a client asks for a file's size instead of its data.
+const sizeOnly = -1
+
 // resolvePath converts the path in a request to one relative to the work directory. The path is either absolute, or
 // Mesos' virtual /frameworks/F/executors/E/runs/R/…. A virtual path does not name its agent, so resolvePath takes the
 // first agent that has the file.
@@ -58,7 +61,7 @@ func writeFileError(w http.ResponseWriter, err error) {
 // readFile serves GET /files/read, which responds with {"data": …, "offset": …}. An offset of -1, the default, requests
 // only the file's size, which is returned as the offset.
 func (m *Mesos) readFile(w http.ResponseWriter, r *http.Request) {
-	offset, err := queryInt(r, "offset", -1)
+	offset, err := queryInt(r, "offset", sizeOnly)
 	length := int64(maxReadLength)
 	if err == nil {
 		length, err = queryInt(r, "length", maxReadLength)
@@ -72,7 +75,7 @@ func (m *Mesos) readFile(w http.ResponseWriter, r *http.Request) {
 		writeFileError(w, err)
 		return
 	}
-	if offset == -1 {
+	if offset == sizeOnly {
 		offset = size
 	}
 	writeJSON(w, object{"data": string(data), "offset": offset})
@@ -129,7 +132,7 @@ func (m *Mesos) agentAPI(w http.ResponseWriter, r *http.Request) {
 }
 
 // fileContent returns up to length bytes of a file from offset on, and the size of the whole file. It returns no data
-// if offset is -1. A negative or excessive length means maxReadLength.
+// if offset is sizeOnly. A negative or excessive length means maxReadLength.
 func (m *Mesos) fileContent(path string, offset, length int64) (data []byte, size int64, err error) {
 	rel, err := m.resolvePath(path)
 	if err != nil {
@@ -147,7 +150,7 @@ func (m *Mesos) fileContent(path string, offset, length int64) (data []byte, siz
 	if info.IsDir() {
 		return nil, 0, httpError{http.StatusBadRequest, "Cannot read from a directory.\n"}
 	}
-	if offset == -1 || offset >= info.Size() {
+	if offset == sizeOnly || offset >= info.Size() {
 		return []byte{}, info.Size(), nil
 	}
 	if length < 0 || length > maxReadLength {

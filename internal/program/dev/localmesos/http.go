@@ -132,7 +132,7 @@ func (m *Mesos) redirect(w http.ResponseWriter, path string) {
 	m.mu.Lock()
 	leader := m.leader
 	m.mu.Unlock()
-	if leader < 0 {
+	if leader == noLeader {
 		writeText(w, http.StatusServiceUnavailable, "No leader elected")
 		return
 	}

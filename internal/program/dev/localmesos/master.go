@@ -10,7 +10,7 @@ import (
 )
 
 // The master's side of Mesos is split over four files. This one has its state and its election. The others are
-// master_frameworks.go, master_tasks.go and master_agents.go, and allocator.go makes the offers.
+// master_frameworks.go, master_tasks.go, master_agents.go and master_executors.go, and allocator.go makes the offers.
 
 // master is the state of the leading master. A failover discards it and creates a new one, which agents and frameworks
 // fill in again when they re-register. As in Mesos, only the registry survives, which lists agents but neither
@@ -30,7 +30,7 @@ type master struct {
 	nextFramework, nextOffer int // counters for new IDs
 }
 
-// elect makes server i the leader, with fresh state; i < 0 means that there is no leader. It cuts the streams of the
+// elect makes server i the leader, with fresh state; i may be noLeader. It cuts the streams of the
 // old master, and schedules the re-registration of every agent that can reach the new one. The caller holds mu.
 func (m *Mesos) elect(i int) {
 	old := m.master
@@ -104,7 +104,7 @@ func (m *Mesos) FailoverTo(ctx context.Context, addr string) error {
 func (m *Mesos) StopMaster() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.elect(-1)
+	m.elect(noLeader)
 }
 
 // newMasterID returns the ID of a newly elected master. It is the prefix of the framework, offer and agent IDs that

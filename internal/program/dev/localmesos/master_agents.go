@@ -1,24 +1,20 @@
 package localmesos
 
 import (
-	"slices"
-	"strings"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
-	execproto "github.com/mesos/mesos-go/api/v1/lib/executor"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// This file has the master's side of agents and their executors: it registers and removes agents, tracks which
-// executors hold resources, and forwards messages between schedulers and executors. All methods expect Mesos.mu to be
-// held.
+// This file has the master's side of agents: it registers and removes them, and updates the records of their tasks. All
+// methods expect Mesos.mu to be held.
 
 // reregister registers an agent with the leading master, whether for the first time or again. The master rebuilds its
 // records from what runs on the agent, and then passes on what the agent has missed: removed frameworks, kills and
 // draining. It does nothing if the agent cannot reach the master, is connected already, or is marked gone.
 func (m *Mesos) reregister(a *agent) {
-	if m.leader < 0 || a.partitioned || a.phase != agentUp || (a.registered && a.connected) || !m.master.gone[a.id].IsZero() {
+	if m.leader == noLeader || a.partitioned || a.phase != agentUp || (a.registered && a.connected) || !m.master.gone[a.id].IsZero() {
 		return
 	}
 	wasKnown := m.master.recovered[a.id] || a.registered
@@ -170,108 +166,4 @@ func (m *Mesos) disconnectFramework(a *agent, id string) {
 			m.removeExecutor(a, key)
 		}
 	}
-}
-
-// addExecutor adds an executor to those that the master knows, because the master has asked the agent to start it or
-// the agent has reported it. Its resources count as used until removeExecutor.
-func (m *Mesos) addExecutor(f *framework, a *agent, e *executor) {
-	a.knownExecutors[e.key()] = e
-	a.used.Add(e.resources...)
-	f.account(e.resources, 1)
-}
-
-// removeExecutor removes an executor from those that the master knows, if it is among them, and recovers its resources.
-func (m *Mesos) removeExecutor(a *agent, key executorKey) {
-	e := a.knownExecutors[key]
-	if e == nil {
-		return
-	}
-	delete(a.knownExecutors, key)
-	a.used.Subtract(e.resources...)
-	if f := m.master.frameworks[key.framework]; f != nil {
-		f.account(e.resources, -1)
-	}
-	m.wakeAllocator()
-}
-
-// recoverExecutors registers a re-registered agent's executors with the master, and removes those that have exited
-// in the meantime. Frameworks are not notified of these, because Mesos does not send that message reliably.
-func (m *Mesos) recoverExecutors(a *agent) {
-	for key, e := range a.knownExecutors {
-		if a.executors[key] != e || e.state == terminated {
-			m.removeExecutor(a, key)
-		}
-	}
-	for key, e := range a.executors {
-		if a.knownExecutors[key] == nil && e.state != terminated && !e.orphan && m.master.completed[key.framework] == nil {
-			m.addExecutor(m.recoverFramework(a, key.framework), a, e)
-		}
-	}
-}
-
-// executorExited handles the agent's message that an executor has ended. If the agent is disconnected, the message is
-// lost; see recoverExecutors.
-func (m *Mesos) executorExited(e *executor) {
-	a := e.agent
-	if !a.connected || a.knownExecutors[e.key()] != e {
-		return
-	}
-	m.removeExecutor(a, e.key())
-	if f := m.master.frameworks[e.frameworkID]; f != nil {
-		m.sendFailure(f, a, e.executorID, e.exitStatus)
-	}
-}
-
-// sendFailure notifies the framework that an executor has exited. status is as in wait(2).
-func (m *Mesos) sendFailure(f *framework, a *agent, executorID string, status int) {
-	code := int32(status)
-	m.sendEvent(f, &scheduler.Event{Type: scheduler.Event_FAILURE, Failure: &scheduler.Event_Failure{
-		AgentID: &mesos.AgentID{Value: a.id}, ExecutorID: &mesos.ExecutorID{Value: executorID}, Status: &code}})
-}
-
-// executorIDs returns the sorted IDs of the framework's executors that the master knows on this agent. Offers list
-// them.
-func (a *agent) executorIDs(frameworkID string) (ids []mesos.ExecutorID) {
-	for key := range a.knownExecutors {
-		if key.framework == frameworkID {
-			ids = append(ids, mesos.ExecutorID{Value: key.executor})
-		}
-	}
-	slices.SortFunc(ids, func(x, y mesos.ExecutorID) int { return strings.Compare(x.Value, y.Value) })
-	return ids
-}
-
-// shutdownExecutor forwards a scheduler's SHUTDOWN.
-func (m *Mesos) shutdownExecutor(f *framework, call *scheduler.Call_Shutdown) {
-	if e := m.executorAt(f, call.AgentID, call.ExecutorID); e != nil {
-		e.shutdown()
-	}
-}
-
-// schedulerMessage forwards a scheduler's MESSAGE to a running executor. Delivery is best effort, as in Mesos.
-func (m *Mesos) schedulerMessage(f *framework, call *scheduler.Call_Message) {
-	if e := m.executorAt(f, call.AgentID, call.ExecutorID); e != nil && e.state == running {
-		e.send(&execproto.Event{Type: execproto.Event_MESSAGE, Message: &execproto.Event_Message{Data: call.Data}})
-	}
-}
-
-// executorAt returns the executor that a scheduler's call addresses, or nil if there is none or its agent is not
-// connected.
-func (m *Mesos) executorAt(f *framework, agentID mesos.AgentID, executorID mesos.ExecutorID) *executor {
-	a := m.agent(agentID.Value)
-	if a == nil || !a.connected {
-		m.log.Info("call lost: the agent is not connected", "framework", f.id, "agent", agentID.Value)
-		return nil
-	}
-	return a.executors[executorKey{f.id, executorID.Value}]
-}
-
-// executorMessage forwards an executor's MESSAGE to its scheduler. Delivery is best effort, as in Mesos.
-func (m *Mesos) executorMessage(e *executor, data []byte) {
-	f := m.master.frameworks[e.frameworkID]
-	if f == nil || !e.agent.connected || e.orphan {
-		return
-	}
-	m.sendEvent(f, &scheduler.Event{Type: scheduler.Event_MESSAGE, Message: &scheduler.Event_Message{
-		AgentID: mesos.AgentID{Value: e.agent.id}, ExecutorID: mesos.ExecutorID{Value: e.executorID}, Data: data}})
 }

@@ -2,7 +2,6 @@ package localmesos
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -93,7 +92,8 @@ func (m *Mesos) subscribe(call *scheduler.Call_Subscribe, s *stream) *framework 
 	}
 	m.cancelTimer(f.failoverTimer)
 	f.info, f.stream = info, s
-	f.failoverTimer, f.recovered = nil, false
+	f.failoverTimer = nil
+	f.recovered = false
 	m.suppressOnly(f, call.SuppressedRoles)
 	m.updateAgents(f)
 	m.log.Info("framework subscribed", "framework", id, "name", info.Name)
@@ -185,7 +185,7 @@ func (m *Mesos) removeOffers(f *framework) {
 	}
 	for _, a := range m.agents {
 		if o := a.inverseOffers[f.id]; o != nil {
-			o.id = ""
+			o.id = "" // no longer outstanding
 		}
 	}
 }
@@ -267,9 +267,3 @@ func (m *Mesos) updateAgents(f *framework) {
 		}
 	}
 }
-
-// maxSeconds is the longest duration that Go and Mesos can represent, in seconds.
-const maxSeconds = math.MaxInt64 / 1e9
-
-// seconds converts one of Mesos' durations in seconds.
-func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }

@@ -150,7 +150,7 @@ func (m *Mesos) addTask(f *framework, t *task) {
 	if !isTerminal(t.state) {
 		t.holdsResources = true
 		t.agent.used.Add(t.resources...)
-		f.account(t.resources, 1)
+		f.addToShare(t.resources)
 	}
 }
 
@@ -159,7 +159,7 @@ func (m *Mesos) recoverResources(f *framework, t *task) {
 	if t.holdsResources {
 		t.holdsResources = false
 		t.agent.used.Subtract(t.resources...)
-		f.account(t.resources, -1)
+		f.subtractFromShare(t.resources)
 		m.wakeAllocator()
 	}
 }
@@ -307,10 +307,4 @@ func (m *Mesos) taskStatus(t *task, state mesos.TaskState, reason mesos.TaskStat
 // sendStatus sends a status to the framework as an UPDATE event.
 func (m *Mesos) sendStatus(f *framework, s *mesos.TaskStatus) {
 	m.sendEvent(f, &scheduler.Event{Type: scheduler.Event_UPDATE, Update: &scheduler.Event_Update{Status: *s}})
-}
-
-// timestamp returns t in Unix seconds, as a TaskStatus has it.
-func timestamp(t time.Time) *float64 {
-	s := float64(t.UnixNano()) / 1e9
-	return &s
 }

@@ -42,13 +42,16 @@ type Mesos struct {
 	mu         sync.Mutex
 	closed     bool
 	timers     map[*timer]struct{} // the pending ones; see after
-	leader     int                 // index into servers, -1 for none
+	leader     int                 // index into servers, or noLeader
 	master     *master             // the leader's state; a placeholder without a server while there is no leader
 	agents     []*agent            // fixed after Start
 	agentsByID map[string]*agent
 	heldEvents []heldEvent // delayed by Hold until Release
 	silent     bool        // set by Silence; new streams inherit it
 }
+
+// noLeader is the value of Mesos.leader while no master leads.
+const noLeader = -1
 
 // server is the HTTP server of one master, whether that leads or is a standby.
 type server struct {
@@ -246,46 +249,4 @@ func ForTest(t TB, opts Options) *Mesos {
 		}
 	})
 	return m
-}
-
-// timer is a pending call that Mesos.after has scheduled. It counts in Mesos.wg until it is done.
-type timer struct {
-	t    *time.Timer
-	done bool // it has fired or was canceled; guarded by Mesos.mu
-}
-
-// after runs f with mu held once d has passed, unless Close or cancelTimer comes first. Unlike with time.Timer, a
-// canceled call never runs, even if it is already waiting for mu. The caller holds mu.
-func (m *Mesos) after(d time.Duration, f func()) *timer {
-	t := &timer{}
-	if m.closed {
-		t.done = true
-		return t
-	}
-	m.timers[t] = struct{}{}
-	m.wg.Add(1)
-	t.t = time.AfterFunc(d, func() {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		if !t.done {
-			m.stopTimer(t)
-			f()
-		}
-	})
-	return t
-}
-
-// cancelTimer cancels t, which may be nil or done. The caller holds mu.
-func (m *Mesos) cancelTimer(t *timer) {
-	if t != nil && !t.done {
-		m.stopTimer(t)
-	}
-}
-
-// stopTimer marks a pending timer as done. It must be called exactly once for each, with mu held.
-func (m *Mesos) stopTimer(t *timer) {
-	t.done = true
-	t.t.Stop()
-	delete(m.timers, t)
-	m.wg.Done()
 }

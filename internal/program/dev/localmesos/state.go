@@ -27,14 +27,6 @@ func versionJSON() object {
 	return object{"version": mesosVersion, "build_user": "localmesos", "git_tag": mesosVersion}
 }
 
-// unixSeconds returns t in Unix seconds, or 0 for the zero time.
-func unixSeconds(t time.Time) float64 {
-	if t.IsZero() {
-		return 0
-	}
-	return float64(t.UnixNano()) / 1e9
-}
-
 // masterInfo describes the leading master, of which there must be one. The caller holds mu.
 func (m *Mesos) masterInfo() *mesos.MasterInfo {
 	s := m.master.server

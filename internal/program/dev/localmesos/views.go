@@ -149,10 +149,13 @@ func (m *Mesos) Frameworks() []FrameworkView {
 		offers[o.framework]++
 	}
 	var list []FrameworkView
-	for i, all := range []map[string]*framework{m.master.frameworks, m.master.completed} {
-		for _, f := range sortedFrameworks(all) {
+	for _, group := range []struct {
+		frameworks map[string]*framework
+		completed  bool
+	}{{frameworks: m.master.frameworks}, {frameworks: m.master.completed, completed: true}} {
+		for _, f := range sortedFrameworks(group.frameworks) {
 			list = append(list, FrameworkView{ID: f.id, Name: f.info.Name, Roles: slices.Clone(f.roles()),
-				Connected: f.stream != nil, Completed: i == 1, FailoverTimeout: seconds(f.info.GetFailoverTimeout()),
+				Connected: f.stream != nil, Completed: group.completed, FailoverTimeout: seconds(f.info.GetFailoverTimeout()),
 				Tasks: len(f.tasks), Offers: offers[f]})
 		}
 	}

@@ -66,7 +66,8 @@ func isLost(state string) bool { return state == api.AgentUnreachable || state =
 func (l *List) convert(reported []operator.Agent) []agent {
 	v := l.cfg.View()
 	now := l.cfg.Clock()
-	usages, cutoff := usageByAgent(v), now.Add(-lostRetention)
+	usages := usageByAgent(v)
+	cutoff := now.Add(-lostRetention)
 	hosts := l.findHosts(v, reported, usages)
 	out := make([]agent, 0, len(reported))
 	for i := range reported {

@@ -101,7 +101,8 @@ func (l *List) latest(ctx context.Context) (*listing, error) {
 	if l.inFlight == nil {
 		return l.cached, l.err
 	}
-	inFlight, timeout := l.inFlight, (<-chan time.Time)(nil)
+	inFlight := l.inFlight
+	var timeout <-chan time.Time
 	if l.cached != nil {
 		timeout = time.After(refreshTimeout)
 	}
@@ -191,11 +192,13 @@ func (l *List) Agents(ctx context.Context, params url.Values) (api.AgentList, er
 		out.Problem = query.Redact(problem.Error())
 	}
 	if all == nil {
-		all, out.FromLog = l.fromLog(view), true
+		all = l.fromLog(view)
+		out.FromLog = true
 	}
 	out.AsOf = all.at.UTC()
 	byAgent, byHost := l.exclusions(view)
-	lastKey, onPage := "", make(map[string]bool)
+	lastKey := ""
+	onPage := make(map[string]bool)
 	for i := range all.agents {
 		a := &all.agents[i]
 		if slices.ContainsFunc(f.words, func(word string) bool { return !strings.Contains(a.text, word) }) {
@@ -220,7 +223,8 @@ func (l *List) Agents(ctx context.Context, params url.Values) (api.AgentList, er
 			shown := a.Agent
 			shown.Exclusions = exclusions
 			onPage[a.ID] = true
-			out.Agents, lastKey = append(out.Agents, shown), a.key
+			out.Agents = append(out.Agents, shown)
+			lastKey = a.key
 		}
 	}
 	// Drivers and executors come from the current state, and are only collected for the agents on this page.

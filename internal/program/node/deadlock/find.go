@@ -31,7 +31,7 @@ func Find(v *fsm.View, stalled []Stalled, idle *planner.IdleCluster) (found []ap
 	reported := make(map[*party]bool)
 	certain := reduce(idle.DeadlockModel(v), slices.DeleteFunc(slices.Clone(all), isPartial))
 	for _, group := range certain.groups() {
-		found = append(found, certain.describe(group, false))
+		found = append(found, certain.describe(group, false /* probable */))
 		for _, p := range group {
 			reported[p] = true
 		}
@@ -44,14 +44,11 @@ func Find(v *fsm.View, stalled []Stalled, idle *planner.IdleCluster) (found []ap
 		group = slices.DeleteFunc(group, func(p *party) bool { return reported[p] })
 		// A probable deadlock needs at least two parties with executors, each of which may be waiting for the other's.
 		if len(slices.DeleteFunc(slices.Clone(group), isStarved)) > 1 {
-			found = append(found, probable.describe(group, true))
+			found = append(found, probable.describe(group, true /* probable */))
 		}
 	}
 	return found
 }
-
-func isPartial(p *party) bool { return p.Partial }
-func isStarved(p *party) bool { return !p.Partial }
 
 // reducedState is the cluster after all work that can end has ended. Its parties are those that still wait.
 type reducedState struct {
@@ -92,11 +89,13 @@ func (s *reducedState) groups() (groups [][]*party) {
 	index := make(map[cause]int)
 	for _, p := range s.parties {
 		c := p.cause()
-		if p.unschedulable || (c != cause{} && p.wait.Used == fsm.Usage{}) {
+		underUnusedLimit := c != cause{} && p.wait.Used == fsm.Usage{}
+		if p.unschedulable || underUnusedLimit {
 			continue
 		}
 		if _, known := index[c]; !known {
-			index[c], groups = len(groups), append(groups, nil)
+			index[c] = len(groups)
+			groups = append(groups, nil)
 		}
 		groups[index[c]] = append(groups[index[c]], p)
 	}
@@ -112,54 +111,4 @@ func (s *reducedState) unblocks(victim *party, group []*party) bool {
 		after := s.WaitOf(p.Waiter)
 		return p != victim && (after.Cause != p.wait.Cause || after.Account != p.wait.Account)
 	})
-}
-
-// party is a stalled application together with its driver.
-type party struct {
-	Stalled
-	driver *fsm.Driver // nil in client mode
-
-	// unschedulable means that the party's executor would fit on no agent even if the other parties were gone. Such a
-	// party holds its room forever, but is not deadlocked itself.
-	unschedulable bool
-	wait          planner.Wait // set by tryFinish
-}
-
-// cause identifies where room is missing: under a limit of an account, under the quota of a Mesos role or, if it is the
-// zero value, on the agents.
-type cause struct {
-	account fsm.Account
-	role    string
-	limit   fsm.Limit
-}
-
-func (p *party) cause() cause {
-	return cause{p.wait.Account, p.wait.Role, p.wait.Used.Exceeds(p.wait.Quota, p.wait.Needs)}
-}
-
-// partiesOf pairs the stalled applications with their drivers. It leaves out an application whose driver is ending or
-// has another application.
-func partiesOf(v *fsm.View, stalled []Stalled) (parties []*party) {
-	apps := make(map[string]int) // the number of running applications, by the task ID of their driver
-	v.Apps(func(a *fsm.App) bool {
-		if !a.Stopped {
-			apps[a.Owner.GetTaskId()]++
-		}
-		return true
-	})
-	for _, s := range stalled {
-		d, attempt := v.DriverOfFramework(s.App.Framework.ID)
-		if d == nil || (d.State == fsm.DriverRunning && attempt == d.Current() && apps[attempt.TaskID] <= 1) {
-			parties = append(parties, &party{Stalled: s, driver: d})
-		}
-	}
-	return parties
-}
-
-// String names the party in messages.
-func (p *party) String() string {
-	if p.driver != nil {
-		return p.driver.ID
-	}
-	return "application " + p.App.ID
 }

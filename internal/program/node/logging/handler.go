@@ -78,7 +78,10 @@ func (h *handler) appendRecord(b []byte, r *slog.Record) []byte {
 	}
 	end := "\n"
 	if h.json {
-		b, end = append(r.Time.AppendFormat(append(b, `{"time":"`...), time.RFC3339Nano), '"'), "}\n"
+		b = append(b, `{"time":"`...)
+		b = r.Time.AppendFormat(b, time.RFC3339Nano)
+		b = append(b, '"')
+		end = "}\n"
 	} else {
 		b = appendMilliseconds(append(b, "time="...), r.Time)
 	}

@@ -12,6 +12,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
 )
 
+// This file has the collectors for jobs that claim room: Guarantees reports on them by queue, and Claims by stage.
+
 // maxGuaranteedQueues is the maximum number of guaranteed queues that have series of their own.
 const maxGuaranteedQueues = 100
 
@@ -34,28 +36,6 @@ type Guarantees struct {
 	State   *fsm.State
 	LogTime func() time.Time // the clock of the claims' timestamps
 	Delay   time.Duration    // how long it takes to free room by preemption
-}
-
-var claims = prometheus.NewDesc("ha_dispatcher_claims",
-	"Jobs for which resources are being set aside: under a guarantee, for the first executor of a running job, or for a queued driver. "+
-		"Only the leader has any.",
-	[]string{"stage"}, nil)
-
-// Claims is a collector that counts the claims of the board's latest plan, by stage. Only the leader has any.
-type Claims struct{ Board *board.Board }
-
-// Describe implements prometheus.Collector.
-func (Claims) Describe(out chan<- *prometheus.Desc) { out <- claims }
-
-// Collect implements prometheus.Collector.
-func (m Claims) Collect(out chan<- prometheus.Metric) {
-	var count [planner.StageQueued + 1]float64
-	for _, c := range m.Board.Claims() {
-		count[c.Stage]++
-	}
-	for stage, n := range count {
-		out <- prometheus.MustNewConstMetric(claims, prometheus.GaugeValue, n, planner.Stage(stage).String())
-	}
 }
 
 // Describe implements prometheus.Collector.
@@ -102,7 +82,8 @@ func guaranteedQueues(v *fsm.View, now time.Time) (all []guaranteedQueue) {
 	for _, c := range v.Claims() {
 		if i, found := index[c.Queue]; found { // a claim can outlast its guarantee for a moment
 			d, _ := v.Driver(c.DriverId)
-			all[i].add(c, now, c.AppId == "" && d != nil && d.State.Active())
+			starting := c.AppId == "" && d != nil && d.State.Active()
+			all[i].add(c, now, starting)
 		}
 	}
 	return all
@@ -141,4 +122,26 @@ func capQueues(all []guaranteedQueue) []guaranteedQueue {
 		rest.wait = max(rest.wait, q.wait)
 	}
 	return append(all[:maxGuaranteedQueues], rest)
+}
+
+var claims = prometheus.NewDesc("ha_dispatcher_claims",
+	"Jobs for which resources are being set aside: under a guarantee, for the first executor of a running job, or for a queued driver. "+
+		"Only the leader has any.",
+	[]string{"stage"}, nil)
+
+// Claims is a collector that counts the claims of the board's latest plan, by stage. Only the leader has any.
+type Claims struct{ Board *board.Board }
+
+// Describe implements prometheus.Collector.
+func (Claims) Describe(out chan<- *prometheus.Desc) { out <- claims }
+
+// Collect implements prometheus.Collector.
+func (m Claims) Collect(out chan<- prometheus.Metric) {
+	var count [planner.StageQueued + 1]float64
+	for _, c := range m.Board.Claims() {
+		count[c.Stage]++
+	}
+	for stage, n := range count {
+		out <- prometheus.MustNewConstMetric(claims, prometheus.GaugeValue, n, planner.Stage(stage).String())
+	}
 }

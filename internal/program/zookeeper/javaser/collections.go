@@ -53,11 +53,11 @@ func sequence(v Value) ([]Value, error) {
 		case "scala.collection.immutable.Nil$":
 			return nil, nil
 		case "scala.collection.mutable.WrappedArray$ofRef":
-			return arrayField(v, "array", -1)
+			return arrayField(v, "array", wholeArray)
 		case "scala.collection.immutable.ArraySeq$ofRef": // 2.13
-			return arrayField(v, "unsafeArray", -1)
+			return arrayField(v, "unsafeArray", wholeArray)
 		case "scala.collection.mutable.ArraySeq$ofRef":
-			return arrayField(v, "array", -1)
+			return arrayField(v, "array", wholeArray)
 		case proxy213:
 			return proxyItems(v)
 		case "scala.collection.mutable.ArraySeq":
@@ -74,8 +74,11 @@ func sequence(v Value) ([]Value, error) {
 	return nil, typeError("a sequence", v)
 }
 
+// wholeArray is the length for arrayField that selects all items of the array, as any negative one does.
+const wholeArray = -1
+
 // arrayField returns the items of a collection's backing array, which is in the named field. length is the number of
-// items in use, or negative for all.
+// items in use, or wholeArray.
 func arrayField(o *Object, name string, length int) ([]Value, error) {
 	field, _ := o.Field(name)
 	a, isArray := field.(*Array)

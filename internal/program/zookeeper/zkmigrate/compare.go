@@ -180,7 +180,7 @@ func (c *comparison) resolveUncertain(ctx context.Context, target Target) error 
 		}
 	}
 	trial := new(Report)
-	if err := sendDrivers(ctx, target, p, true, trial, func(string, int, int) {}); err != nil {
+	if err := sendDrivers(ctx, target, p, true /* dryRun */, trial, func(string, int, int) {}); err != nil {
 		return err
 	}
 	for _, q := range trial.Quarantine {

@@ -22,92 +22,6 @@ const (
 	classRetry       = "org.apache.spark.scheduler.cluster.mesos.MesosClusterRetryState"
 )
 
-// object is a Java object of a class with known fields. Its accessors return no errors. Instead, the first field that
-// is missing or has the wrong type sets *err, which all objects of one node share. This lets a decoding function read
-// like the class that it decodes.
-type object struct {
-	*javaser.Object
-	err *error
-}
-
-// objectOf returns v as an object of the given class, or sets *err if it is not one.
-func objectOf(v javaser.Value, class string, err *error) object {
-	o, isObject := v.(*javaser.Object)
-	if *err == nil && (!isObject || o.Class.Name != class) {
-		*err = fmt.Errorf("expected an object of %s, found %s", class, javaser.ClassName(v))
-	}
-	if *err != nil {
-		o = nil
-	}
-	return object{o, err}
-}
-
-// get returns the value of the first of these fields that the class has. Some fields have different names in different
-// releases.
-func (o object) get(names ...string) javaser.Value {
-	for _, name := range names {
-		if v, found := o.Field(name); found {
-			return v
-		}
-	}
-	o.fail("", errors.New("there is no field "+strings.Join(names, " or ")))
-	return nil
-}
-
-// fail records err, if it is the first error. field may be empty.
-func (o object) fail(field string, err error) {
-	if *o.err != nil || err == nil {
-		return
-	}
-	if field != "" {
-		err = fmt.Errorf("field %s: %w", field, err)
-	}
-	*o.err = err
-}
-
-// field returns the value of a field that has a primitive type or is a string.
-func field[T any](o object, names ...string) T {
-	v := o.get(names...)
-	out, ok := v.(T)
-	if !ok {
-		o.fail(names[0], fmt.Errorf("its type is %s", javaser.ClassName(v)))
-	}
-	return out
-}
-
-// date returns a java.util.Date field in Unix milliseconds.
-func (o object) date(name string) int64 {
-	t, err := javaser.Time(o.get(name))
-	o.fail(name, err)
-	return t.UnixMilli()
-}
-
-func (o object) stringSlice(name string) []string {
-	out, err := javaser.StringSlice(o.get(name))
-	o.fail(name, err)
-	return out
-}
-
-func (o object) stringMap(names ...string) map[string]string {
-	out, err := javaser.StringMap(o.get(names...))
-	o.fail(names[0], err)
-	return out
-}
-
-// message returns the encoded protobuf message in a field.
-func (o object) message(class string, names ...string) []byte {
-	out, err := javaser.ProtobufBytes(o.get(names...), class)
-	o.fail(names[0], err)
-	return out
-}
-
-// option returns the value in a scala.Option field, or nil for None.
-func (o object) option(name string) javaser.Value {
-	v, _, err := javaser.Option(o.get(name))
-	o.fail(name, err)
-	return v
-}
-
 // retryState is the relevant part of a MesosClusterRetryState, which records the failures of a supervised driver.
 type retryState struct {
 	retries, waitSeconds int32
@@ -213,7 +127,10 @@ func decodeQueued(n Node) (d api.ImportDriver, err error) {
 	desc := decodeDescription(v, &err)
 	d = desc.driver
 	d.State = "QUEUED"
-	return d, checkName(n, d, err)
+	if err != nil {
+		return d, err
+	}
+	return d, checkName(n, d)
 }
 
 // decodeRetrying decodes a node of retryList. A driver with n failures in a row has had the attempts 0 to n-1.
@@ -231,14 +148,15 @@ func decodeRetrying(n Node) (d api.ImportDriver, err error) {
 		return d, err
 	}
 	r := desc.retry
-	d.State, d.Attempt = "RETRYING", uint32(r.retries-1)
+	d.State = "RETRYING"
+	d.Attempt = uint32(r.retries - 1)
 	d.TaskID = fsm.TaskID(d.ID, d.Attempt)
 	d.Retries = r.retries
 	d.WaitSeconds = r.waitSeconds
 	d.NotBeforeMs = r.nextMs
 	d.Last = r.last
 	d.AgentID = r.last.AgentID
-	return d, checkName(n, d, err)
+	return d, checkName(n, d)
 }
 
 // decodeLaunched decodes a node of launchedDrivers.
@@ -261,28 +179,26 @@ func decodeLaunched(n Node) (d api.ImportDriver, err error) {
 	if r := desc.retry; r != nil {
 		d.Retries, d.WaitSeconds = r.retries, r.waitSeconds
 	}
-	if d.Attempt, err = attemptOf(d.ID, d.TaskID, err); err != nil {
+	if err != nil {
 		return d, err
 	}
-	return d, checkName(n, d, err)
+	if d.Attempt, err = attemptOf(d.ID, d.TaskID); err != nil {
+		return d, err
+	}
+	return d, checkName(n, d)
 }
 
-// checkName returns err if that is not nil. Otherwise, it checks that a node's name is the ID of the driver that it
-// contains.
-func checkName(n Node, d api.ImportDriver, err error) error {
-	if err == nil && d.ID != n.ID {
+// checkName checks that a node's name is the ID of the driver that it contains.
+func checkName(n Node, d api.ImportDriver) error {
+	if d.ID != n.ID {
 		return fmt.Errorf("the node of %s contains driver %q", n.ID, d.ID)
 	}
-	return err
+	return nil
 }
 
 // attemptOf returns the number of the attempt in a driver's task ID, which is DRIVER for the first attempt and
-// DRIVER-retry-N for later ones. Before Spark 2.3, every attempt had the driver's ID. If err is not nil, attemptOf only
-// returns it.
-func attemptOf(driver, task string, err error) (uint32, error) {
-	if err != nil {
-		return 0, err
-	}
+// DRIVER-retry-N for later ones. Before Spark 2.3, every attempt had the driver's ID.
+func attemptOf(driver, task string) (uint32, error) {
 	if task == driver {
 		return 0, nil
 	}

@@ -191,7 +191,7 @@ func TestATreeWithoutAFrameworkIsRefused(t *testing.T) {
 
 func TestTheAttemptIsReadFromTheTask(t *testing.T) {
 	for task, want := range map[string]int{"d": 0, "d-retry-1": 1, "d-retry-17": 17, "d-retry-0": -1, "d-retry-": -1, "d-retry-x": -1, "e": -1, "e-retry-1": -1, "d-retry-99999999999": -1} {
-		got, err := attemptOf("d", task, nil)
+		got, err := attemptOf("d", task)
 		if (err == nil) != (want >= 0) || err == nil && int(got) != want {
 			t.Errorf("attemptOf(%q) = %d, %v; want %d (-1 means an error)", task, got, err, want)
 		}

@@ -14,9 +14,9 @@ import (
 
 // Report is the result of a migration. Its JSON form is the output of 'ha-dispatcher migrate --json'.
 type Report struct {
-	DryRun      bool   `json:"dryRun"`
-	FrameworkID string `json:"frameworkId"`
-	Drivers     int    `json:"drivers"` // found in ZooKeeper
+	DryRun      bool   `json:"dryRun"`      // as in Options
+	FrameworkID string `json:"frameworkId"` // the old dispatcher's
+	Drivers     int    `json:"drivers"`     // found in ZooKeeper
 	// Complete means that the cluster has taken over. Already means that it had done so before this run, which
 	// therefore changed nothing.
 	Complete bool `json:"complete"`
@@ -25,7 +25,7 @@ type Report struct {
 	// before this run.
 	Imported   []Line        `json:"imported"`
 	Known      []Line        `json:"known"`
-	Quarantine []Quarantined `json:"quarantine"`
+	Quarantine []Quarantined `json:"quarantine"` // the drivers that cannot be taken over
 	// Gone are drivers that are unknown to a cluster that took over earlier: they have since ended and been
 	// removed, or were left out at the time.
 	Gone []Line `json:"gone,omitempty"`
@@ -43,14 +43,14 @@ type Report struct {
 // Line describes one driver in a Report or a Rollback.
 type Line struct {
 	ID        string   `json:"id"`
-	State     string   `json:"state"`
-	Name      string   `json:"name"`
-	TaskID    string   `json:"taskId,omitempty"`
-	AgentID   string   `json:"agentId,omitempty"`
-	Retries   int32    `json:"retries,omitempty"`
-	Submitted string   `json:"submitted"`
-	Reason    string   `json:"reason,omitempty"`
-	Warnings  []string `json:"warnings,omitempty"`
+	State     string   `json:"state"`              // such as QUEUED; UNKNOWN if the driver cannot be decoded
+	Name      string   `json:"name"`               // the application's name
+	TaskID    string   `json:"taskId,omitempty"`   // the task of its latest launch
+	AgentID   string   `json:"agentId,omitempty"`  // the agent of that task
+	Retries   int32    `json:"retries,omitempty"`  // consecutive failures of a supervised driver
+	Submitted string   `json:"submitted"`          // the time of its submission, in RFC 3339
+	Reason    string   `json:"reason,omitempty"`   // explains why the driver is in its list
+	Warnings  []string `json:"warnings,omitempty"` // the cluster's warnings about importing it
 }
 
 // begin fills in what the plan says, before any driver has been sent.

@@ -178,7 +178,7 @@ func (n *Network) DropPackets(i int, addr string) error {
 	return ip("-n", n.namespace(i), "neigh", "replace", addr, "lladdr", unusedMAC, "dev", n.port(i)+"i", "nud", "permanent")
 }
 
-// Deliver undoes Lose.
+// Deliver undoes DropPackets.
 func (n *Network) Deliver(i int, addr string) error {
 	return ip("-n", n.namespace(i), "neigh", "del", addr, "dev", n.port(i)+"i")
 }

@@ -89,7 +89,7 @@ func (m *mount) Delegate(write func() error, synced ...string) error {
 	}
 	m.awaitSync(synced[0])
 	err := m.locked(func(d *Disk) error {
-		if err := d.syncError(true); err != nil {
+		if err := d.syncError(true /* needsSpace */); err != nil {
 			return err
 		}
 		_, statErr := os.Stat(synced[0])
@@ -98,7 +98,8 @@ func (m *mount) Delegate(write func() error, synced ...string) error {
 		}
 		// The write that creates a file is not atomic, so it stays unsynced until the second sync. The exception is a
 		// library that also syncs the directory, because it has moved a complete file into place.
-		if statErr != nil && len(synced) == 1 {
+		creates, syncsDir := statErr != nil, len(synced) > 1
+		if creates && !syncsDir {
 			return nil
 		}
 		return persist(d)
@@ -107,7 +108,7 @@ func (m *mount) Delegate(write func() error, synced ...string) error {
 		return err
 	}
 	m.awaitSync(synced[0])
-	return m.locked(func(d *Disk) error { return errors.Join(persist(d), d.syncError(false)) })
+	return m.locked(func(d *Disk) error { return errors.Join(persist(d), d.syncError(false /* needsSpace */)) })
 }
 
 // syncError returns the error with which the current sync fails, or nil. A full disk fails only a sync that needs

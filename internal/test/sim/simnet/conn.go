@@ -189,7 +189,8 @@ func (c *conn) resetTime() time.Duration {
 // sendPacket puts the first unsent packet in flight. After the end of the stream, the kernel forgets this end.
 func (c *conn) sendPacket() {
 	data := c.unsent[0]
-	c.unsent, c.backoff = c.unsent[1:], 0
+	c.unsent = c.unsent[1:]
+	c.backoff = 0
 	leaves := later(time.Now(), c.owner.frozenUntil)
 	c.peer.incoming = append(c.peer.incoming, packet{data, leaves.Add(c.net.delay(c.owner.host, c.peer.owner.host))})
 	c.peer.lastHeard = time.Now()
@@ -232,7 +233,8 @@ func (c *conn) keepAlive() {
 // abort makes the kernel forget this end without telling the peer. Further reads and writes fail with err.
 func (c *conn) abort(err error) {
 	delete(c.net.conns, c)
-	c.err, c.unsent = err, nil
+	c.err = err
+	c.unsent = nil
 	c.wake()
 }
 

@@ -1,0 +1,69 @@
+package metrics
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+)
+
+// The collectors in this file report what may need an operator although all members are healthy: certificates and tokens
+// that expire, and deadlocks.
+
+// Certificates is a collector for the expiry and renewal times of the certificates that the function returns.
+type Certificates func() []*fsm.Certificate
+
+var (
+	certificateExpiration = prometheus.NewDesc("ha_dispatcher_certificate_expiration_timestamp_seconds",
+		"When each of this node's certificates expires.", []string{"file"}, nil)
+	certificateRenewal = prometheus.NewDesc("ha_dispatcher_certificate_renewal_timestamp_seconds",
+		"When each of this node's certificates is due for renewal.", []string{"file"}, nil)
+)
+
+// Describe implements prometheus.Collector.
+func (Certificates) Describe(out chan<- *prometheus.Desc) {
+	out <- certificateExpiration
+	out <- certificateRenewal
+}
+
+// Collect implements prometheus.Collector.
+func (f Certificates) Collect(out chan<- prometheus.Metric) {
+	for _, c := range f() {
+		out <- prometheus.MustNewConstMetric(certificateExpiration, prometheus.GaugeValue, float64(c.ExpiresMs)/1000, c.File)
+		out <- prometheus.MustNewConstMetric(certificateRenewal, prometheus.GaugeValue, float64(c.RenewMs)/1000, c.File)
+	}
+}
+
+// ExpiringTokens is a collector for the number of tokens that the function returns. It omits their names, which only
+// operators may see.
+type ExpiringTokens func() []api.ExpiringToken
+
+var tokensExpiring = prometheus.NewDesc("ha_dispatcher_tokens_expiring",
+	"Tokens that are in use, and expire soon or have just expired.", nil, nil)
+
+// Describe implements prometheus.Collector.
+func (ExpiringTokens) Describe(out chan<- *prometheus.Desc) { out <- tokensExpiring }
+
+// Collect implements prometheus.Collector.
+func (f ExpiringTokens) Collect(out chan<- prometheus.Metric) {
+	out <- prometheus.MustNewConstMetric(tokensExpiring, prometheus.GaugeValue, float64(len(f())))
+}
+
+// Deadlocks is a collector for the number of drivers and applications in the deadlocks that the function returns.
+type Deadlocks func() []api.Deadlock
+
+var deadlockedDrivers = prometheus.NewDesc("ha_dispatcher_deadlocked_drivers",
+	"Deadlocked drivers and client-mode applications. The certainty is either certain or probable.", []string{"certainty"}, nil)
+
+// Describe implements prometheus.Collector.
+func (Deadlocks) Describe(out chan<- *prometheus.Desc) { out <- deadlockedDrivers }
+
+// Collect implements prometheus.Collector.
+func (f Deadlocks) Collect(out chan<- prometheus.Metric) {
+	count := make(map[bool]float64) // by whether it is only probable
+	for _, one := range f() {
+		count[one.Probable] += float64(len(one.Drivers) + len(one.Applications))
+	}
+	out <- prometheus.MustNewConstMetric(deadlockedDrivers, prometheus.GaugeValue, count[false], "certain")
+	out <- prometheus.MustNewConstMetric(deadlockedDrivers, prometheus.GaugeValue, count[true], "probable")
+}

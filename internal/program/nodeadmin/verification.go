@@ -1,0 +1,52 @@
+package nodeadmin
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// This file presents the result of a verification, in which the members compare the checksums of their states.
+
+// PrintVerification prints the members' checksums as a table, with tabs between the columns.
+func PrintVerification(w io.Writer, v raftstore.Verification) {
+	fmt.Fprintln(w, "ID\tINDEX\tCHECKSUM\tRESULT")
+	for _, m := range v.Members {
+		isAnother := func(o raftstore.MemberChecksum) bool { return o.ID != m.ID && o.Checksum != "" }
+		result := "ok"
+		switch {
+		case m.Differs:
+			result = "differs"
+		case m.Skipped != "":
+			result = "skipped: " + m.Skipped
+		case len(v.Members) > 1 && !slices.ContainsFunc(v.Members, isAnother):
+			result = "nothing to compare with"
+		}
+		fmt.Fprintf(w, "%s\t%d\t%.16s\t%s\n", m.ID, v.Index, cmp.Or(m.Checksum, "-"), result)
+	}
+}
+
+// CheckVerification returns an error unless all members were compared and agree. differs tells a mismatch from a member
+// that was skipped. repair is the advice that the error gives for a mismatch.
+func CheckVerification(v raftstore.Verification, repair string) (differs bool, err error) {
+	var different, skipped []string
+	for _, m := range v.Members {
+		if m.Differs {
+			different = append(different, m.ID)
+		} else if m.Skipped != "" {
+			skipped = append(skipped, m.ID)
+		}
+	}
+	switch {
+	case len(different) > 0:
+		return true, fmt.Errorf("the state differs on %s; %s", strings.Join(different, ", "), repair)
+	case len(skipped) > 0:
+		return false, fmt.Errorf("%s could not be compared; try again when all nodes are healthy and run the same release",
+			strings.Join(skipped, ", "))
+	}
+	return false, nil
+}

@@ -1,0 +1,90 @@
+package zkmigrate
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+)
+
+// This file has the requests with which an import sends the drivers to the cluster.
+
+// The limits of a batch, which keep it below the size limit of a request.
+const (
+	maxBatchDrivers = 500
+	maxBatchBytes   = 1 << 20
+)
+
+// sendDrivers imports the drivers of a plan in batches, or only has the cluster check them if dryRun is set. It records
+// each outcome in r.
+func sendDrivers(ctx context.Context, target Target, p *Plan, dryRun bool, r *Report, progress func(step string, done, total int)) error {
+	step := StepImport
+	if dryRun {
+		step = StepTry
+	}
+	for begin := 0; begin < len(p.Drivers); {
+		end, size := begin, 0
+		for end < len(p.Drivers) && end-begin < maxBatchDrivers {
+			raw, err := json.Marshal(p.Drivers[end])
+			if err != nil {
+				return fmt.Errorf("driver %s: %w", p.Drivers[end].ID, err)
+			}
+			size += len(raw)
+			if size > maxBatchBytes && end > begin { // a batch has at least one driver, however large
+				break
+			}
+			end++
+		}
+		batch := p.Drivers[begin:end]
+		reply, err := target.Import(ctx, api.ImportRequest{FrameworkID: p.FrameworkID, DryRun: dryRun, Drivers: batch})
+		if err != nil {
+			if !dryRun {
+				err = fmt.Errorf("the import is incomplete, with %d of %d drivers confirmed; run the same command again: %w", begin, len(p.Drivers), err)
+			}
+			return err
+		}
+		if len(reply.Drivers) != len(batch) {
+			return fmt.Errorf("the server returned results for %d of %d drivers", len(reply.Drivers), len(batch))
+		}
+		for i, o := range reply.Drivers {
+			r.add(&batch[i], o, dryRun)
+		}
+		begin = end
+		progress(step, end, len(p.Drivers))
+	}
+	if !dryRun && len(r.Refused) > 0 {
+		return fmt.Errorf("%w: %d drivers were refused although the dry run succeeded; the import is incomplete and can be repeated", ErrInUse, len(r.Refused))
+	}
+	return nil
+}
+
+// recordLeftOut completes the cluster's record of the import with the digests of the quarantined drivers. It sends at
+// least one request, because the last one tells the cluster that the record is whole.
+func recordLeftOut(ctx context.Context, target Target, frameworkID string, all []Quarantined) error {
+	for last := false; !last; {
+		batch := all[:min(len(all), maxBatchDrivers)]
+		all = all[len(batch):]
+		last = len(all) == 0
+		left := &api.ImportLeftOut{Digests: make(map[string]string), Last: last}
+		for _, q := range batch {
+			if len(q.ID) <= maxIDLength {
+				left.Digests[q.ID] = digest(q.Driver, q.Data)
+			}
+		}
+		if _, err := target.Import(ctx, api.ImportRequest{FrameworkID: frameworkID, LeftOut: left}); err != nil {
+			return fmt.Errorf("all drivers have arrived, but the import is not complete; run it again: %w", err)
+		}
+	}
+	return nil
+}
+
+// completeImport tells the cluster that all drivers have arrived, so that it subscribes to Mesos.
+func completeImport(ctx context.Context, target Target, frameworkID string, r *Report) error {
+	reply, err := target.Import(ctx, api.ImportRequest{FrameworkID: frameworkID, Complete: true})
+	if err != nil {
+		return fmt.Errorf("all drivers have arrived, but the import is not complete; run it again: %w", err)
+	}
+	r.Complete = reply.Complete
+	return nil
+}
