@@ -82,7 +82,10 @@ func (s *Settings) environment(e ExecutorSpec) ([]mesos.Environment_Variable, er
 		return nil, err
 	}
 	secrets, err := container.SecretVariables(s.container, s.secrets)
-	return append(append(out, s.secretVariables()...), secrets...), invalid(err, "")
+	if err != nil {
+		return nil, invalid(err, "")
+	}
+	return append(append(out, s.secretVariables()...), secrets...), nil
 }
 
 // startupSecrets lists the secrets that an executor needs to connect to its driver. If the property on is true, the

@@ -16,7 +16,8 @@ import (
 )
 
 // This file decides which executors to launch on which offers. It has no side effects: coarsePolicy collects the inputs
-// in a Situation, and commits and carries out the resulting Plan.
+// in a Situation, and commits and carries out the resulting Plan. The same counts of executors also yield the request
+// that the application makes to the planner.
 
 // Situation contains everything that a decision depends on.
 type Situation struct {
@@ -73,15 +74,15 @@ func Decide(s Situation) Plan {
 			continue
 		}
 		c := &candidates[i]
-		c.offer, c.left = o, o.Resources
-		c.left = s.allowed.Unclaimed(o.AgentID.Value, c.left)
+		c.offer = o
+		c.left = s.allowed.Unclaimed(o.AgentID.Value, o.Resources)
 		matched = append(matched, c)
 	}
 	// Give the hosts with data their executors first, and then spread the rest over all offers.
 	near := d.nearData(matched)
-	for d.round(near, true) {
+	for d.round(near, hostsWithData) {
 	}
-	for d.round(matched, false) {
+	for d.round(matched, allHosts) {
 	}
 	p.Launching = d.wantsAny()
 	if d.retryMs != 0 {
@@ -184,6 +185,12 @@ func (d *decision) firstShortProfile() *fsm.ProfileTotal {
 	return nil
 }
 
+// The values of the argument localOnly of round.
+const (
+	hostsWithData = true
+	allHosts      = false
+)
+
 // round places at most one executor on each candidate, and reports whether it placed any. With localOnly, it places an
 // executor only on a host that has data for tasks that the executors there cannot serve.
 func (d *decision) round(candidates []*candidate, localOnly bool) bool {
@@ -241,8 +248,9 @@ func (d *decision) fit(c *candidate, p *fsm.ProfileTotal) (need, Reason) {
 		allowedGPUs := max(0, settings.MaxGPUs-d.gpus)
 		need.gpus = min(allowedGPUs, gpus)
 	}
+	host := c.offer.Hostname
 	// notBefore is the end of the agent's backoff after launches that did not succeed there, or 0.
-	host, notBefore := c.offer.Hostname, d.App.NotBeforeMs(c.offer.AgentID.Value)
+	notBefore := d.App.NotBeforeMs(c.offer.AgentID.Value)
 	switch {
 	case d.MaxLaunches > 0 && d.launched >= d.MaxLaunches:
 		return need, ReasonBatch

@@ -5,15 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"strconv"
 	"sync/atomic"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
 // This file has the API of fine-grained mode. The leader's side starts in fine_policy.go, which follows a task from the
@@ -180,7 +177,7 @@ func (f *Fine) Shortage() *Shortage {
 	allowed := f.member.Load().Allowance(a)
 	if size := f.settings.taskSize(len(a.AgentExecutors) == 0); !allowed.Allows(size) {
 		out.OverLimit = size
-	} else if size = f.settings.taskSize(true); limited && !allowed.Allows(size) {
+	} else if size = f.settings.taskSize(withNewExecutor); limited && !allowed.Allows(size) {
 		out.OverLimit = size
 	}
 	return out
@@ -193,7 +190,8 @@ func (f *Fine) agentsWithoutExecutor(a *fsm.App) (found, limited bool) {
 	defer f.mu.Unlock()
 	for id, agent := range f.agents {
 		if a.OnAgent(id) == nil {
-			found, limited = true, limited || agent.reason == reasonOverLimit
+			found = true
+			limited = limited || agent.reason == reasonOverLimit
 		}
 	}
 	return found, limited
@@ -212,38 +210,4 @@ func unknownTask(err error) error {
 		return fmt.Errorf("%w: %w", ErrUnknownTask, err)
 	}
 	return err
-}
-
-// ParseFineSettings is like ParseSettings for an application in fine-grained mode.
-func ParseFineSettings(sc Context) (*Settings, error) { return parseSettings(sc, fineGrained) }
-
-// allowFractionalOffers lets the scheduler see offers of less than one core, unless its tasks need more than one by
-// default.
-func (s *Settings) allowFractionalOffers() {
-	if s.TaskCPUs == 1 {
-		s.minOfferCPUs = minCPUs
-	}
-}
-
-// readFine reads the properties that only fine-grained mode has, and overrides the settings that differ in this mode.
-func (r *settingsReader) readFine(s *Settings) {
-	if _, valid := taskCPUs(r.Conf); !valid {
-		r.reject(sparkconf.TaskCPUs.Name, fmt.Sprintf("must be a number from %g to %d", minCPUs, math.MaxInt32))
-	}
-	s.TaskCPUs = int64(math.Ceil(s.taskCPUs))
-	s.minOfferCPUs = float64(s.TaskCPUs)
-	s.DefaultParallelism = r.Int(sparkconf.DefaultParallelism)
-	s.AgentExecutorCores = r.Double(sparkconf.MesosExecutorCores)
-	if s.AgentExecutorCores < 0 || s.AgentExecutorCores > math.MaxInt32 {
-		r.reject(sparkconf.MesosExecutorCores.Name, fmt.Sprintf("must be a number from 0 to %d", math.MaxInt32))
-	}
-	s.Ports = container.WithHostPorts(nil, s.container) // as in Spark, the block manager's port need not be offered
-	s.ShutdownTimeout = 0                               // no executor has anything to clean up
-	conf := r.Conf.Map()
-	if conf[sparkconf.AppName.Name] == "" {
-		conf[sparkconf.AppName.Name] = s.AppName
-	}
-	if len(s.context.TaskExecutor) == 0 {
-		s.executorData = encodeJavaPairs(conf)
-	}
 }

@@ -94,7 +94,8 @@ func mergeOffers(offers []mesos.Offer) []*agentOffers {
 		// so that appending a second offer copies them.
 		pointers[i] = o
 		all[i] = agentOffers{agentID: o.AgentID.Value, host: o.Hostname, offers: pointers[i : i+1 : i+1], left: slices.Clip(o.Resources)}
-		out, byAgent[o.AgentID.Value] = append(out, &all[i]), &all[i]
+		out = append(out, &all[i])
+		byAgent[o.AgentID.Value] = &all[i]
 	}
 	return out
 }
@@ -147,11 +148,15 @@ func (ao *agentOffers) listsExecutor(executorID string) bool {
 	})
 }
 
+// lacksExecutor reports whether the next task on the agent must pay for an executor: the state has none there, and no
+// task of this plan starts one.
+func (ao *agentOffers) lacksExecutor() bool { return ao.executor == nil && ao.newExecutor == nil }
+
 // cpus returns the CPUs available for tasks: those offered, minus those of an executor that still has
 // to be started.
 func (ao *agentOffers) cpus(settings *Settings) float64 {
 	cpus := mesosutil.ScalarSum(ao.left, "cpus")
-	if ao.executor == nil && ao.newExecutor == nil {
+	if ao.lacksExecutor() {
 		cpus -= settings.AgentExecutorCores
 	}
 	return cpus
@@ -168,7 +173,7 @@ func (ao *agentOffers) coreShortage(settings *Settings) Reason {
 // memory is like cpus for memory, in whole MiB.
 func (ao *agentOffers) memory(settings *Settings) int64 {
 	mem := int64(mesosutil.ScalarSum(ao.left, "mem") + epsilon)
-	if ao.executor == nil && ao.newExecutor == nil {
+	if ao.lacksExecutor() {
 		mem -= settings.MemoryMiB
 	}
 	return max(0, mem)
@@ -185,10 +190,11 @@ func (p *finePlan) decline(ao *agentOffers, reason Reason, refuse *time.Duration
 func (p *finePlan) workerOffers(settings *Settings) []WorkerOffer {
 	out := make([]WorkerOffer, len(p.usable))
 	for i, ao := range p.usable {
+		cpus := math.Round(ao.cpus(settings)/minCPUs) / (1 / minCPUs) // rounded to the thousandths that Mesos counts
 		out[i] = WorkerOffer{
 			ExecutorID: ao.agentID, Host: ao.host, Cores: cmp.Or(ao.maxCores, int(math.Floor(ao.cpus(settings)+epsilon))),
 			MemoryMiB: ao.memory(settings), Attributes: mesosutil.AttributesText(ao.offers[0].Attributes),
-			CPUs: cmp.Or(float64(ao.maxCores), math.Round(ao.cpus(settings)/minCPUs)/(1/minCPUs)),
+			CPUs: cmp.Or(float64(ao.maxCores), cpus),
 			GPUs: min(ao.gpus, p.gpusLeft), Ports: portsText(ao.freePorts(settings)),
 		}
 	}
@@ -277,7 +283,7 @@ func (ao *agentOffers) place(settings *Settings, t TaskDescription, next uint64)
 		}
 	}
 	// The first task on an agent without an executor also pays for the executor.
-	if ao.executor == nil && ao.newExecutor == nil {
+	if ao.lacksExecutor() {
 		ao.newExecutor = append(ao.take("cpus", settings.AgentExecutorCores), ao.take("mem", float64(settings.MemoryMiB))...)
 		if rest, ports, err := mesosutil.PartitionPortResources(settings.Ports, ao.left); err == nil { // classifyOffers has checked them
 			ao.left, ao.newExecutor = rest, append(ao.newExecutor, ports...)
@@ -289,7 +295,8 @@ func (ao *agentOffers) place(settings *Settings, t TaskDescription, next uint64)
 		resources = append(resources, ao.take("mem", float64(t.MemoryMiB))...)
 	}
 	if t.GPUs > 0 { // no further task on the agent gets GPUs; see limitGPUs
-		resources, ao.gpus = append(resources, ao.take(mesosGPU, float64(t.GPUs))...), 0
+		resources = append(resources, ao.take(mesosGPU, float64(t.GPUs))...)
+		ao.gpus = 0
 	}
 	ao.tasks = append(ao.tasks, fineTask{t, append(resources, ao.takePorts(ports)...), ports})
 	return ""
@@ -305,7 +312,7 @@ func (ao *agentOffers) take(name string, amount float64) []mesos.Resource {
 // checkRoom returns an error if the application has no executor, and all offers of the plan are too small to start one.
 func (p *finePlan) checkRoom(a *fsm.App, settings *Settings) error {
 	hasOtherReason := func(d Decline) bool { return d.Reason != ReasonCores && d.Reason != ReasonMemory }
-	if len(a.AgentExecutors)+len(p.usable) > 0 || slices.ContainsFunc(p.declines, hasOtherReason) {
+	if len(a.AgentExecutors) > 0 || len(p.usable) > 0 || slices.ContainsFunc(p.declines, hasOtherReason) {
 		return nil
 	}
 	return fmt.Errorf(

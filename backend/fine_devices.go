@@ -32,7 +32,8 @@ func (f *finePolicy) limitGPUs(plan *finePlan) {
 	busy := make(map[string]bool)
 	f.fine.cfg.State.View().Live(f.fine.cfg.AppID, func(e *fsm.Executor) bool {
 		if e.GPUs > 0 {
-			left, busy[e.AgentID] = left-e.GPUs, true
+			left -= e.GPUs
+			busy[e.AgentID] = true
 		}
 		return true
 	})
@@ -72,7 +73,7 @@ func (p *finePlan) deviceProblem(settings *Settings, t TaskDescription) string {
 // yet to be started.
 func (ao *agentOffers) freePorts(settings *Settings) []mesos.Value_Range {
 	left := ao.left
-	if ao.executor == nil && ao.newExecutor == nil {
+	if ao.lacksExecutor() {
 		left, _, _ = mesosutil.PartitionPortResources(settings.Ports, left) // classifyOffers has checked that they are offered
 	}
 	return slices.SortedFunc(slices.Values(mesosutil.RangeValues(left, mesosutil.PortsResource)), func(a, b mesos.Value_Range) int {

@@ -23,22 +23,6 @@ import (
 // without an executor happened to be offered first.
 const spreadAfter = 2 * time.Second
 
-// taskSize returns the minimum that the scheduler must be offered for a task, including a new executor if newExecutor
-// is true.
-func (s *Settings) taskSize(newExecutor bool) fsm.Usage {
-	return s.sizeOf(int(s.TaskCPUs), newExecutor)
-}
-
-// sizeOf returns what tasks with this many cores count against a limit, including a new executor if newExecutor is
-// true.
-func (s *Settings) sizeOf(cores int, newExecutor bool) fsm.Usage {
-	size := fsm.UsageOf(float64(cores), 0)
-	if newExecutor {
-		size = size.Plus(fsm.UsageOf(s.AgentExecutorCores, s.MemoryMiB))
-	}
-	return size
-}
-
 // request returns what the application asks of the planner: room for one task with a new executor or, if it has
 // executors, for one task alone.
 func (f *finePolicy) request() board.Request {
@@ -46,9 +30,9 @@ func (f *finePolicy) request() board.Request {
 	if !found || a.Stopped || f.fine.member.Load() == nil {
 		return board.Request{}
 	}
-	req := board.Request{App: a, Sizes: []fsm.Usage{f.fine.settings.taskSize(true)}, Idle: true}
+	req := board.Request{App: a, Sizes: []fsm.Usage{f.fine.settings.taskSize(withNewExecutor)}, Idle: true}
 	if len(a.AgentExecutors) > 0 {
-		req.Sizes = append(req.Sizes, f.fine.settings.taskSize(false))
+		req.Sizes = append(req.Sizes, f.fine.settings.taskSize(tasksOnly))
 	}
 	f.fine.cfg.State.View().Live(a.ID, func(*fsm.Executor) bool {
 		req.Idle = false
@@ -89,7 +73,7 @@ func (p *finePlan) applyLimits(settings *Settings, limits planLimits) (sum fsm.U
 		}
 		// An executor is never preempted, so a firm guarantee may forbid it even where tasks could borrow the room.
 		if ao.executor == nil {
-			if executors = executors.Plus(settings.sizeOf(0, true)); !limits.allowed.AllowsNonPreemptible(ao.agentID, executors) {
+			if executors = executors.Plus(settings.sizeOf(0, withNewExecutor)); !limits.allowed.AllowsNonPreemptible(ao.agentID, executors) {
 				p.decline(ao, reasonFirm, &refuse)
 				return true
 			}
@@ -140,9 +124,9 @@ func (f *finePolicy) applyLimits(a *fsm.App, plan *finePlan, allowed planner.All
 	wait := f.spareSince.Add(spreadAfter).Sub(now)
 	spread := len(a.AgentExecutors) == 0 || wait <= 0
 	switch sum := plan.applyLimits(settings, planLimits{allowed, spread, f.unused}); {
-	case !allowed.Allows(settings.taskSize(true)): // no room for another executor, even without new tasks
+	case !allowed.Allows(settings.taskSize(withNewExecutor)): // no room for another executor, even without new tasks
 		f.spareSince = time.Time{}
-	case !allowed.Allows(sum.Plus(settings.taskSize(true))): // none if the scheduler uses these offers; see recordChoice
+	case !allowed.Allows(sum.Plus(settings.taskSize(withNewExecutor))): // none if the scheduler uses these offers; see recordChoice
 		plan.exhaustsLimits = true
 	case !spread && slices.ContainsFunc(plan.declines, func(d Decline) bool { return d.Reason == reasonOverLimit }):
 		// There is room, so ask for the declined agents again when executors may spread to them.
@@ -162,7 +146,8 @@ func (f *finePolicy) recordChoice(plan *finePlan, limited bool) {
 	for _, ao := range plan.usable {
 		delete(f.unused, ao.agentID)
 		if len(ao.tasks) == 0 {
-			f.unused[ao.agentID], allUsed = f.choices, false
+			f.unused[ao.agentID] = f.choices
+			allUsed = false
 		}
 	}
 	if allUsed && plan.exhaustsLimits { // the room under the limits was not spare after all

@@ -102,7 +102,8 @@ func (f *finePolicy) markLost(agentID, reason string, wait time.Duration) {
 	if !found {
 		return
 	}
-	x, due := a.OnAgent(agentID), f.fine.cfg.Clock().Add(wait)
+	x := a.OnAgent(agentID)
+	due := f.fine.cfg.Clock().Add(wait)
 	if x == nil {
 		return
 	}
@@ -159,6 +160,7 @@ func (f *finePolicy) observeStatus(st *mesos.TaskStatus, code fsm.Code) {
 	if st.Reason == nil || code != fsm.CodeOK {
 		return
 	}
+	const started = true // for taskfault.Of: judge the status as that of a task that has started
 	reason := st.GetMessage()
 	switch {
 	case *st.Reason == mesos.REASON_AGENT_DRAINING:
@@ -171,7 +173,7 @@ func (f *finePolicy) observeStatus(st *mesos.TaskStatus, code fsm.Code) {
 		if f.hasLiveTask(st.GetAgentID().GetValue(), func(e *fsm.Executor) bool { return e.StartedMs != 0 }) {
 			return
 		}
-	case !taskfault.Of(framework.StatusOf(st), true).ExecutorEnded:
+	case !taskfault.Of(framework.StatusOf(st), started).ExecutorEnded:
 		return
 	}
 	// A late status must not end an executor that has been started since.

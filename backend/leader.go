@@ -8,18 +8,16 @@ import (
 	"sync"
 
 	"github.com/google/uuid"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
 // This file connects an application to the engine (package internal/framework), which talks to Mesos while this node
-// leads. The engine reads and writes the state through a record, and leaves the choice of what to launch to a
-// coarsePolicy or a finePolicy. It runs each policy on a single goroutine, called the session's goroutine in this
+// leads. The engine reads and writes the state through a record (record.go), and leaves the choice of what to launch to
+// a coarsePolicy or a finePolicy. It runs each policy on a single goroutine, called the session's goroutine in this
 // package.
 //
 // The leader may die at any point, so Mesos hears of nothing that the next leader could not find in the log. The
@@ -48,7 +46,7 @@ func (app *application) Lead(ctx context.Context, term uint64) {
 	}
 	app.member.Store(board.Join(ctx, app.cfg.AppID, app.settings.forPlanner(), app.engine.Wake, refused))
 	app.engine.Run(ctx, term)
-	app.forgetAgent("")
+	app.forgetAgent(allAgents)
 	// Leaving only frees memory: the planner ignores a stopped application anyway, and each term begins with an empty
 	// board.
 	app.member.Swap(nil).Leave()
@@ -146,7 +144,8 @@ func (app *application) nothingRunning() bool {
 		return false
 	}
 	// NextEnd-1 executors have ended. Those that the loop does not find have been dropped from the state.
-	allEnded, forgotten := true, a.NextEnd-1
+	forgotten := a.NextEnd - 1
+	allEnded := true
 	var next uint64
 	v.Executors(a.ID, func(e *fsm.Executor) bool {
 		allEnded = e.State.Terminal() && !framework.MayStillRun(e)
@@ -180,87 +179,4 @@ func (app *application) isStopped() bool {
 // isOwnChange reports whether a change concerns this application or one of its executors.
 func (app *application) isOwnChange(ch *fsm.Change) bool {
 	return ch.ID == app.cfg.AppID && (ch.App != nil || ch.Executor != nil)
-}
-
-// record implements framework.Record for an application. The engine's tasks are the application's fsm.Executor records,
-// which stand for executors in coarse-grained mode and for tasks in fine-grained mode.
-type record struct {
-	state   *fsm.State
-	appID   string
-	fixedID bool // the properties prescribe the framework ID
-}
-
-// Framework returns the committed state of the framework, or the zero value if the application is not registered.
-func (r record) Framework() fsm.Framework {
-	if a, found := r.state.App(r.appID); found {
-		return a.Framework
-	}
-	return fsm.Framework{}
-}
-
-// Unused reports whether the framework ID may be replaced: it was chosen at random, and no subscription has been
-// committed for it.
-func (r record) Unused() bool { return !r.fixedID && r.Framework().State == fsm.FrameworkNew }
-
-// EventCommand returns the command that records an event of the application's framework.
-func (r record) EventCommand(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) {
-	return fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: r.appID, Event: e}
-}
-
-// StatusCommand returns the command that records status updates of the application's tasks.
-func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
-	return fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: r.appID, Statuses: all}
-}
-
-// Task returns the committed state of a task. An unknown task counts as ended.
-func (r record) Task(id string) framework.Task {
-	if e, found := r.state.Executor(r.appID, id); found {
-		return taskOf(e)
-	}
-	return framework.Task{ID: id}
-}
-
-// VisitLiveTasks visits the tasks that have not ended, until visit returns false.
-func (r record) VisitLiveTasks(visit func(framework.Task) bool) {
-	r.state.View().Live(r.appID, func(e *fsm.Executor) bool { return visit(taskOf(e)) })
-}
-
-// TaskOf returns the task that a change concerns, or false if it concerns none of this application's.
-func (r record) TaskOf(c *fsm.Change) (framework.Task, bool) {
-	if c.Executor == nil || c.ID != r.appID {
-		return framework.Task{}, false
-	}
-	t := taskOf(c.Executor)
-	t.JustLaunched = c.Event == fsm.EventLaunch
-	return t, true
-}
-
-// taskOf reduces an executor's state to what the engine must do about its Mesos task: keep it, kill it, or nothing.
-func taskOf(e *fsm.Executor) framework.Task {
-	t := framework.Task{ID: e.TaskID(), AgentID: e.AgentID}
-	switch {
-	case e.State == fsm.ExecutorDraining:
-		t.State = framework.TaskKilling
-	case !e.State.Terminal():
-		t.State = framework.TaskLive
-	}
-	return t
-}
-
-// taskState converts the state of an executor or a task to Spark's task state. One that is being killed counts as
-// running until it has ended.
-func taskState(s fsm.ExecutorState) mesosutil.SparkTaskState {
-	switch s {
-	case fsm.ExecutorLaunching, fsm.ExecutorStarting:
-		return mesosutil.TaskLaunching
-	case fsm.ExecutorRunning, fsm.ExecutorDraining:
-		return mesosutil.TaskRunning
-	case fsm.ExecutorFinished:
-		return mesosutil.TaskFinished
-	case fsm.ExecutorFailed:
-		return mesosutil.TaskFailed
-	case fsm.ExecutorKilled:
-		return mesosutil.TaskKilled
-	}
-	return mesosutil.TaskLost
 }

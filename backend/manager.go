@@ -118,9 +118,9 @@ var masterInURL = regexp.MustCompile(`mesos://(.*)`)
 // properties.
 func (m *MesosManager) CreateSchedulerBackend(sc Context, masterURL string, ts TaskScheduler) (SchedulerBackend, error) {
 	conf := sparkconf.New(sc.Conf)
-	encrypted, err := sparkconf.IOEncryption.Get(conf)
-	coarse, err2 := sparkconf.Coarse.Get(conf)
-	if err := errors.Join(invalid(err, ""), invalid(err2, "")); err != nil {
+	encrypted, encryptedErr := sparkconf.IOEncryption.Get(conf)
+	coarse, coarseErr := sparkconf.Coarse.Get(conf)
+	if err := errors.Join(invalid(encryptedErr, ""), invalid(coarseErr, "")); err != nil {
 		return nil, err
 	}
 	if encrypted && !coarse { // coarse-grained executors get the key from their driver

@@ -25,9 +25,9 @@ func roomIn(r []mesos.Resource) Room {
 
 // Shortage says why an application does not get the executors that it wants.
 type Shortage struct {
-	Profile uint32
-	Needs   Room // what the next executor needs; Cores is 0 if it takes all of an agent's cores
-	Paused  *fsm.Exclusion
+	Profile uint32         // the first resource profile that lacks executors; 0 is the default one
+	Needs   Room           // what the next executor needs; Cores is 0 if it takes all of an agent's cores
+	Paused  *fsm.Exclusion // the exclusion of AnyHost, if one is in force
 	// Resources are the custom resources that an executor also needs, in Mesos' notation:
 	// fpga:1;nic:2.
 	Resources string
@@ -85,12 +85,15 @@ func (app *application) rememberAgents(plan *Plan) {
 	}
 }
 
-// forgetAgent forgets the agent with this ID, or all agents if id is empty.
+// allAgents is the argument of forgetAgent that stands for every agent.
+const allAgents = ""
+
+// forgetAgent forgets the agent with this ID, or every agent if id is allAgents.
 func (app *application) forgetAgent(id string) {
 	app.mu.Lock()
 	defer app.mu.Unlock()
 	delete(app.agents, id)
-	if id == "" {
+	if id == allAgents {
 		app.agents, app.agentsPartial = make(map[string]agentSummary), false
 	}
 	app.member.Load().TryTrackAgents(len(app.agents)) // a lower count always succeeds
@@ -103,7 +106,7 @@ func (app *application) trimAgents() {
 	large := app.agentsPartial || len(app.agents) > maxAgentsWhenIdle
 	app.mu.Unlock()
 	if large {
-		app.forgetAgent("")
+		app.forgetAgent(allAgents)
 	}
 }
 
@@ -137,14 +140,20 @@ func (app *application) countAgents(out *Shortage, a *fsm.App, now time.Time) {
 		default:
 			out.Agents[agent.reason]++
 		}
-		gpus := 0
-		if out.Needs.GPUs > 0 {
-			gpus = cmp.Compare(agent.free.GPUs, out.Largest.GPUs)
-		}
-		if cmp.Or(gpus, cmp.Compare(agent.free.Cores, out.Largest.Cores), cmp.Compare(agent.free.MemMiB, out.Largest.MemMiB)) > 0 {
+		if agent.free.isLargerThan(out.Largest, out.Needs) {
 			out.Largest = agent.free
 		}
 	}
+}
+
+// isLargerThan ranks two amounts for an executor with these needs: by GPUs if it needs any, then by cores, and then by
+// memory.
+func (r Room) isLargerThan(other, needs Room) bool {
+	byGPUs := 0
+	if needs.GPUs > 0 {
+		byGPUs = cmp.Compare(r.GPUs, other.GPUs)
+	}
+	return cmp.Or(byGPUs, cmp.Compare(r.Cores, other.Cores), cmp.Compare(r.MemMiB, other.MemMiB)) > 0
 }
 
 // refreshAgent updates the summary of an agent whose offer was declined for a reason other than its room. The result

@@ -12,7 +12,8 @@ import (
 )
 
 // This file has what an application knows about the agents that it uses: which are excluded, where launches are delayed
-// after failures, and which executors must leave because their agent is going down.
+// after failures, which executors must leave because their agent is going down, and which agents have run an executor
+// (App.Agents).
 //
 // App.Exclusions has one entry for each agent or host with such a history. Despite its name, an entry excludes its
 // agent only if Excluded is set; otherwise it counts failures and holds a delay. The list is sorted for findExclusion,
@@ -68,11 +69,12 @@ func (t *txn) liftExclusions(a *App, c *fsmpb.ExcludeHost) *fsmpb.Result {
 // findExclusion returns the index of the entry for an agent or, if agentID is empty, for a host, and whether the entry
 // exists. If it does not, the index is where it belongs. Entries for hosts have no agent id, and so come first.
 func findExclusion(list []*Exclusion, agentID, host string) (int, bool) {
-	return slices.BinarySearchFunc(list, [2]string{agentID, host}, func(x *Exclusion, key [2]string) int {
-		if c := cmp.Compare(x.AgentId, key[0]); c != 0 || x.AgentId != "" {
+	type target struct{ agentID, host string }
+	return slices.BinarySearchFunc(list, target{agentID, host}, func(x *Exclusion, key target) int {
+		if c := cmp.Compare(x.AgentId, key.agentID); c != 0 || x.AgentId != "" {
 			return c
 		}
-		return cmp.Compare(x.Host, key[1])
+		return cmp.Compare(x.Host, key.host)
 	})
 }
 
@@ -126,11 +128,11 @@ func (t *txn) handleUnrequestedEnd(e *Executor) {
 	backsOff := a.Options.GetMaxBackoffMs() > 0
 	switch cause := taskfault.OfCommandSet(t.set, e.Last, e.StartedMs != 0); {
 	case cause.Fault == taskfault.Refusal:
-		t.delayLaunches(e, initialBackoffMs, refusalWaitMaxMs, true)
+		t.delayLaunches(e, initialBackoffMs, refusalWaitMaxMs, coalesceDelays)
 	// The infrastructure's fault is no failure, unless the agent is suspect and the application is coarse-grained.
 	case cause.Fault == taskfault.Infrastructure && (!cause.AgentSuspect || a.FineGrained):
 		if e.RunningMs == 0 { // it may happen to every launch, so avoid a tight loop
-			t.delayLaunches(e, dropWaitMs, dropWaitMaxMs, true)
+			t.delayLaunches(e, dropWaitMs, dropWaitMaxMs, coalesceDelays)
 		}
 	case backsOff:
 		// An executor that has finished is replaced like one that has failed, so it needs the delay too, unless it was
@@ -205,7 +207,8 @@ func (t *txn) countFailure(e *Executor) {
 	event := "failure"
 	x.Failures++
 	if !x.Excluded && x.Failures >= uint32(a.MaxAgentFailures) {
-		event, x.Excluded = "exclude", true
+		event = "exclude"
+		x.Excluded = true
 		x.Reason = fmt.Sprintf("%d executors failed on it", x.Failures)
 		if a.ExcludeMs > 0 {
 			x.UntilMs = t.logMs() + a.ExcludeMs
@@ -238,8 +241,12 @@ func (t *txn) failuresOn(a *App, e *Executor) *Exclusion {
 // failure.
 func (t *txn) countDrop(e *Executor) {
 	a, _ := t.records.apps.Get(e.AppID)
-	t.delayLaunches(e, dropWaitMs, dropWaitMaxMs, a.FineGrained) // the tasks of one ACCEPT are dropped together
+	coalesce := a.FineGrained // the tasks of one ACCEPT are dropped together
+	t.delayLaunches(e, dropWaitMs, dropWaitMaxMs, coalesce)
 }
+
+// coalesceDelays is the argument of delayLaunches that leaves a delay in progress as it is.
+const coalesceDelays = true
 
 // delayLaunches delays launches on an executor's agent. The delay starts at initialMs, and doubles with each call up to
 // maxMs, until forgetDrops resets it. With coalesce, a call during a delay does nothing.
@@ -345,8 +352,8 @@ func applyAnnounceMaintenance(t *txn, c *fsmpb.AnnounceMaintenance) *fsmpb.Resul
 	return r
 }
 
-// recordAgent adds the agent of a running executor to App.Agents. It emits no change. The absence of a log time serves
-// as its gate: such entries come from releases that don't know this field.
+// recordAgent adds the agent of a running executor to App.Agents. It emits no change. It does nothing for an entry
+// without a log time, because such an entry comes from a release that doesn't know App.Agents.
 func (t *txn) recordAgent(e *Executor) {
 	a, _ := t.records.apps.Get(e.AppID)
 	i, found := findAgent(a.Agents, e.AgentID)

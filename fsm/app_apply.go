@@ -108,7 +108,7 @@ func (t *txn) dropApp(a *App) {
 	for _, n := range numbers {
 		t.dropExecutor(a.ID, n)
 	}
-	t.records.chargeAgentExecutors(a, a.AgentExecutors, -1)
+	t.records.chargeAgentExecutors(a, a.AgentExecutors, removeCharge)
 	t.records.apps.Delete(a.ID)
 	t.moveCostToDriver(a)
 	t.keepOrigin(a.Origin, NumberHostApp, a.ID)

@@ -12,9 +12,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
-// This file defines the contract of the log: the table of commands, the encoding of an entry, the result codes, and the
-// limits on input. Entries are stored and replayed by later releases, so none of this may change for a command set that
-// has been released.
+// This file defines the contract of the log: the table of commands, the encoding of an entry, the result codes, the
+// limits on input, and the gates that are public. Entries are stored and replayed by later releases, so none of this
+// may change for a command set that has been released.
 
 // CommandVersion is the newest command set that this code supports. A leader must not write a command from a set that
 // some member doesn't support; see Number.Since. Set 5 has no new commands, but introduced the log entries that restore
@@ -306,6 +306,9 @@ const (
 	CodeForbidden       Code = 110 // the user may not use the queue
 )
 
+// firstRefusal is the lowest code that is a refusal.
+const firstRefusal Code = 100
+
 // codeNames has the names that Code.String returns.
 var codeNames = map[Code]string{
 	CodeOK: "ok", CodeKillingRunning: "killing_running", CodeKilledQueued: "killed_queued",
@@ -326,7 +329,7 @@ func (c Code) String() string {
 }
 
 // Refused reports whether the command was refused and so changed nothing.
-func (c Code) Refused() bool { return c >= 100 }
+func (c Code) Refused() bool { return c >= firstRefusal }
 
 // RefusedError is a refusal as an error.
 type RefusedError struct {

@@ -13,7 +13,8 @@ import (
 //   - Any other request of a deduplicated command is kept in one of two windows of limited size, one for requests with
 //     an idempotency key and one for the rest. An Origin moves there when its record is deleted.
 //
-// Both are part of snapshots, so every node recognizes the same requests.
+// Both are part of snapshots, so every node recognizes the same requests. So is a command's Answer, from which the
+// response to a repeated request is built if the first one has removed what the response describes; see keepAnswer.
 
 // Origin identifies the request that created a driver or an application. While the record
 // exists, the same request finds it again.
@@ -153,7 +154,8 @@ func (t *txn) cacheResponse(c *fsmpb.Command, r *fsmpb.Result) {
 
 // appendRequest adds a request as the newest in its window. It modifies q, which must not be stored yet.
 func (t *txn) appendRequest(q *request) {
-	q.seq, q.keyed = t.scalars.nextReq, q.fingerprint != 0 && t.set >= commandset.OriginsSince
+	q.seq = t.scalars.nextReq
+	q.keyed = q.fingerprint != 0 && t.set >= commandset.OriginsSince
 	t.scalars.nextReq++
 	if q.keyed {
 		q.clockMs = t.scalars.clockMs
@@ -200,7 +202,7 @@ func (t *txn) forgetRequests() {
 // commandset.OriginsSince, it is kept where a later set would have put it: as the Origin of the record that it created,
 // or in the keyed window. Other requests are left evicted.
 func (t *txn) upgradeRequest(q *request) {
-	origin := Origin{q.id, q.fingerprint, true}
+	origin := Origin{RequestID: q.id, Fingerprint: q.fingerprint, Early: true}
 	d, isDriver := t.records.driver(q.subject)
 	a, isApp := t.records.apps.Get(q.subject)
 	switch {

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
 // Driver is a submission and everything that has happened to it. It is immutable: every transition creates a new one,
@@ -253,11 +252,12 @@ const maxAttempts = 1000
 func (d *Driver) appendAttempt(a *Attempt) {
 	// Limiting the capacity makes append copy the slice, which earlier versions of the driver share.
 	d.Attempts = append(d.Attempts[:len(d.Attempts):len(d.Attempts)], a)
-	if n := len(d.Attempts); n > maxAttempts {
+	if len(d.Attempts) > maxAttempts { // drop the second attempt, so that the first one is kept
 		d.Attempts = append([]*Attempt{d.Attempts[0]}, d.Attempts[2:]...)
 		d.AttemptsForgotten++
 	}
-	d.NextAttempt, d.Unconfirmed = a.Number+1, a.Restored
+	d.NextAttempt = a.Number + 1
+	d.Unconfirmed = a.Restored
 	d.NotBeforeMs, d.DueMs = 0, 0
 	d.Reason = ""
 }
@@ -289,76 +289,6 @@ func newDriver(c *fsmpb.SubmitDriver, state DriverState, nowMs int64) *Driver {
 		Cores: c.Cores, MemMiB: c.MemMib, Supervise: c.Supervise, MaxRetries: c.MaxRetries,
 		ExecutorCores: c.ExecutorCores, ExecutorMemMiB: c.ExecutorMemMib,
 		Spec: c.Spec, Files: c.Files, User: c.User, SubmittedMs: cmp.Or(c.SubmittedMs, nowMs), ChangedMs: nowMs,
-	}
-}
-
-// Cost returns the resources that a driver's attempts have held until nowMs, multiplied by time, and the same for the
-// executors of its applications. It visits all applications.
-func (v *View) Cost(d *Driver, nowMs int64) (own, executors *fsmpb.Cost) {
-	own, executors = new(fsmpb.Cost), plusCost(d.Spent, nil)
-	for i, a := range d.Attempts {
-		endMs := a.EndedMs
-		switch {
-		case endMs != 0:
-		case i+1 < len(d.Attempts): // Mesos never reported its end
-			endMs = d.Attempts[i+1].LaunchedMs
-		case d.State.Active():
-			endMs = nowMs
-		default:
-			endMs = d.ChangedMs
-		}
-		if a.LaunchedMs != 0 {
-			own = plusHeld(own, d.Usage(), a.LaunchedMs, endMs)
-		}
-	}
-	v.Apps(func(a *App) bool {
-		if task := a.Owner.GetTaskId(); task == "" || DriverOfTask(task) != d.ID {
-			return true
-		}
-		executors = plusCost(executors, a.Spent)
-		for _, x := range a.AgentExecutors {
-			executors = plusHeld(executors, UsageOf(x.Cpus, x.MemMib), x.SinceMs, nowMs)
-		}
-		v.Live(a.ID, func(e *Executor) bool {
-			executors = plusHeld(executors, e.usage(), e.LaunchedMs, nowMs)
-			return true
-		})
-		return true
-	})
-	return own, executors
-}
-
-// plusHeld returns c plus the cost of holding u from fromMs to toMs. c may be nil.
-func plusHeld(c *fsmpb.Cost, u Usage, fromMs, toMs int64) *fsmpb.Cost {
-	ms := max(toMs-fromMs, 0) // the clocks of two leaders may differ
-	// Determinism: the float64 conversions keep the compiler from fusing a multiplication with the following addition.
-	// Only some processors do that, and they would round differently from the others.
-	return plusCost(c, &fsmpb.Cost{CoreMs: float64(u.TotalCores * float64(ms)), MibMs: float64(float64(u.TotalMemMiB) * float64(ms))})
-}
-
-// plusCost returns the sum as a new message. Either argument may be nil.
-func plusCost(c, other *fsmpb.Cost) *fsmpb.Cost {
-	return &fsmpb.Cost{CoreMs: c.GetCoreMs() + other.GetCoreMs(), MibMs: c.GetMibMs() + other.GetMibMs()}
-}
-
-// addCost adds the cost of an executor or a task that ends now to next, a modifiable copy of its application. The
-// executor has held u since sinceMs. Only applications with a driver in cluster mode keep their cost.
-func (t *txn) addCost(next *App, u Usage, sinceMs int64) {
-	if next.Owner.GetTaskId() != "" && t.set >= commandset.CostSince {
-		next.Spent = plusHeld(next.Spent, u, sinceMs, t.timeMs)
-	}
-}
-
-// moveCostToDriver adds the cost of an application that is being deleted to its driver, so that View.Cost still
-// includes it.
-func (t *txn) moveCostToDriver(a *App) {
-	if a.Spent == nil {
-		return
-	}
-	if d, found := t.records.driver(DriverOfTask(a.Owner.GetTaskId())); found {
-		next := *d
-		next.Spent = plusCost(d.Spent, a.Spent)
-		t.updateSilently(d, &next)
 	}
 }
 

@@ -75,7 +75,8 @@ func (t *txn) importDriver(c *fsmpb.ImportDriver) (Code, string) {
 		return CodeUnchanged, "" // it was killed and forgotten during the import
 	}
 	if fw.ID == "" {
-		if t.records.bySeq.Len() > 0 || t.scalars.nextFinish > 1 {
+		anyFinished := t.scalars.nextFinish > 1 // even if it has been deleted
+		if t.records.bySeq.Len() > 0 || anyFinished {
 			return CodeConflict, "drivers are taken over by a new cluster only, and this one has had drivers of its own"
 		}
 		t.scalars.framework.ID, t.scalars.framework.SinceMs = c.FrameworkId, t.timeMs

@@ -225,7 +225,8 @@ func (t *txn) releaseReplacement(ended *Driver) {
 	}
 	if oldest := t.records.job(ended.User, ended.Name, 1); len(oldest) > 0 && oldest[0].Replacing {
 		next := *oldest[0]
-		next.Replacing, next.WaitingMs, next.ChangedMs = false, t.clockMs, t.timeMs
+		next.Replacing = false
+		next.WaitingMs, next.ChangedMs = t.clockMs, t.timeMs
 		t.updateDriver(oldest[0], &next, Change{Event: EventRelease})
 	}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // This file stores drivers. It keeps their indexes consistent, limits the history of finished drivers, and keeps a
-// short outcome of each driver that is deleted.
+// short outcome of each driver that is deleted. To save memory, stored drivers share their equal strings (interner).
 //
 // Every driver is in trees.bySeq, and in exactly one of the indexes by state: waiting, retrying, active, endedRuns,
 // kept or finished. Some indexes are ordered by fields of the record, so an entry can only be found through the version
@@ -59,7 +59,7 @@ func (t *txn) indexDriver(d *Driver) {
 		t.records.retrying.Set(d)
 	case d.State.Active():
 		if _, replaced := t.records.active.Set(d.ID, d); !replaced {
-			t.records.charge(d.Accounts(), d.Usage(), 1)
+			t.records.charge(d.Accounts(), d.Usage(), addCharge)
 		}
 	case d.scheduled():
 		t.records.endedRuns.Set(d.FinishSeq, d)
@@ -89,7 +89,7 @@ func (t *txn) unindexDriver(d *Driver, next DriverState) {
 		t.records.retrying.Delete(d)
 	case d.State.Active() && !next.Active():
 		t.records.active.Delete(d.ID)
-		t.records.charge(d.Accounts(), d.Usage(), -1)
+		t.records.charge(d.Accounts(), d.Usage(), removeCharge)
 	}
 }
 

@@ -53,7 +53,8 @@ func applySetOwner(t *txn, c *fsmpb.SetOwner) *fsmpb.Result {
 		fw.Retired = app == nil
 		t.recordEvent(&ClusterEvent{What: JournalFrameworkYielded, Subject: c.AppId, Message: fw.Message})
 	}
-	t.storeFramework(app, fw, c.YieldTo != "")
+	announce := c.YieldTo != ""
+	t.storeFramework(app, fw, announce)
 	return ok()
 }
 
@@ -61,6 +62,9 @@ func applySetOwner(t *txn, c *fsmpb.SetOwner) *fsmpb.Result {
 func (f *Framework) subscribable() bool {
 	return f.ID != "" && f.State != FrameworkRemoved && f.State != FrameworkTornDown
 }
+
+// announceChange is the argument of storeFramework that makes it emit a change.
+const announceChange = true
 
 // storeFramework stores the framework of an application, or the dispatcher's if app is nil. With announce, it also
 // updates SinceMs and emits a change, which tells the leader and the clients.
@@ -105,7 +109,7 @@ func (t *txn) reclaimApps() bool {
 	for _, a := range yielded {
 		fw := a.Framework
 		fw.reclaim(owner(a))
-		t.storeFramework(a, fw, true)
+		t.storeFramework(a, fw, announceChange)
 	}
 	return len(yielded) > 0
 }
@@ -204,7 +208,7 @@ func applySetRetired(t *txn, c *fsmpb.SetRetired) *fsmpb.Result {
 	if c.Retired && unused {
 		fw.Message = drillReason
 	}
-	t.storeFramework(nil, fw, true)
+	t.storeFramework(nil, fw, announceChange)
 	return ok()
 }
 

@@ -73,7 +73,8 @@ func (t *txn) isLastExecutor(e *Executor) bool {
 func invalidEnforcement(c *fsmpb.EnforceGuarantees) string {
 	invalid := func(r *fsmpb.Room) bool { return !finite(r.Cores) || r.Cores < 0 || r.MemMib < 0 || r.Gpus < 0 }
 	for _, claim := range c.Claims {
-		if claim.Queue == "" || claim.DriverId+claim.AppId == "" || slices.ContainsFunc(claim.Rooms, invalid) {
+		namesJob := claim.DriverId != "" || claim.AppId != ""
+		if claim.Queue == "" || !namesJob || slices.ContainsFunc(claim.Rooms, invalid) {
 			return "a claim needs a queue, a job, and amounts that are not negative"
 		}
 	}
@@ -97,7 +98,7 @@ func (t *txn) isClaimValid(c *Claim) bool {
 		return found && !a.Stopped
 	}
 	d, found := t.records.driver(c.DriverId)
-	return found && (d.State == DriverQueued || d.State == DriverRetrying)
+	return found && d.awaitsLaunch()
 }
 
 // victimsFor returns the executors that refs names if all of them may be preempted for the claim c, or else nil. The
@@ -110,7 +111,8 @@ func (t *txn) victimsFor(refs []*fsmpb.ExecutorRef, c *Claim, kept keptByQueue) 
 		if !found || !e.Preemptible() || taken[e] {
 			return nil
 		}
-		victims, taken[e] = append(victims, e), true
+		victims = append(victims, e)
+		taken[e] = true
 	}
 	checked := make(map[string]bool) // queues whose guarantee allows the preemption
 	for _, e := range victims {
@@ -148,7 +150,7 @@ type keptByQueue map[string]Usage
 // subtract updates the cache after e, an executor of the queue, has been preempted.
 func (k keptByQueue) subtract(queue string, e *Executor) {
 	if u, counted := k[queue]; counted {
-		k[queue] = u.plus(e.usage(), -1)
+		k[queue] = u.minus(e.usage())
 	}
 }
 
@@ -165,7 +167,7 @@ func (t *txn) countKept(queue string) Usage {
 		if a.Owner.GetQueue() == queue {
 			t.records.liveOf(a.ID, func(e *Executor) bool {
 				if e.PreemptedBy != "" {
-					left = left.plus(e.usage(), -1)
+					left = left.minus(e.usage())
 				}
 				return true
 			})
@@ -188,7 +190,7 @@ func (t *txn) keepsGuarantee(queue string, victims []*Executor, kept keptByQueue
 	left := kept[queue]
 	for _, e := range victims {
 		if t.queueOfExecutor(e) == queue {
-			left = left.plus(e.usage(), -1)
+			left = left.minus(e.usage())
 		}
 	}
 	keepsCores := q.GuaranteedCores > 0 && left.TotalCores >= thousandths(q.GuaranteedCores)

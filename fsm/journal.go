@@ -1,12 +1,7 @@
 package fsm
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
@@ -103,7 +98,8 @@ func (t *txn) publishEvent(e *ClusterEvent) {
 // into it, and a full journal evicts one entry.
 func (t *txn) appendEvent(e *ClusterEvent) *ClusterEvent {
 	text := func(s string) string { return Clip(s, maxEventText) }
-	change, detailed := Clip(e.Change, maxChangeText), t.set >= commandset.JournalChangesSince
+	change := Clip(e.Change, maxChangeText)
+	detailed := t.set >= commandset.JournalChangesSince
 	e = &ClusterEvent{
 		What: text(e.What), Node: text(e.Node), Subject: text(e.Subject), User: text(e.User), Message: text(e.Message),
 		Count: 1, FirstMs: t.timeMs, LastMs: t.timeMs, ClockMs: t.logMs(),
@@ -115,8 +111,10 @@ func (t *txn) appendEvent(e *ClusterEvent) *ClusterEvent {
 	journal := make([]*ClusterEvent, 0, len(t.scalars.journal)+1)
 	for _, old := range t.scalars.journal {
 		similar := old.What == e.What && old.Node == e.Node && old.User == e.User && e.ClockMs-old.ClockMs < mergeWindowMs
-		if similar && (!detailed || (!isAdministrative(e) && !isAdministrative(old))) {
-			e.Count, e.FirstMs = e.Count+old.Count, old.FirstMs
+		keptApart := detailed && (isAdministrative(e) || isAdministrative(old))
+		if similar && !keptApart {
+			e.Count += old.Count
+			e.FirstMs = old.FirstMs
 		} else {
 			journal = append(journal, old)
 		}
@@ -126,6 +124,7 @@ func (t *txn) appendEvent(e *ClusterEvent) *ClusterEvent {
 		i := evictionIndex(journal)
 		journal = slices.Delete(journal, i, i+1)
 	}
+	// Before commandset.JournalChangesSince, a full journal always evicts its oldest entry.
 	t.scalars.journal = journal[max(len(journal)-maxJournal, 0):]
 	return e
 }
@@ -174,127 +173,4 @@ func (t *txn) recordFrameworkEvent(c *fsmpb.FrameworkEvent) {
 	case fw.State == FrameworkRemoved, fw.State == FrameworkTornDown:
 		t.recordEvent(&ClusterEvent{What: JournalFrameworkRemoved, Message: c.Message})
 	}
-}
-
-// The functions below build ClusterEvent.Change. Their texts are stored in the state, so rewording one needs a new
-// command set.
-
-// setting is a name and a value as the journal shows them. The value is empty if it is not set.
-type setting struct{ name, value string }
-
-// changedSettings describes the differences between before and after, which must list the same settings in the same order.
-func changedSettings(before, after []setting) (changes []string) {
-	for i, s := range after {
-		switch prev := before[i].value; prev {
-		case s.value:
-		case "":
-			changes = append(changes, s.name+" "+s.value)
-		default:
-			changes = append(changes, fmt.Sprintf("%s %s (was %s)", s.name, cmp.Or(s.value, "none"), prev))
-		}
-	}
-	return changes
-}
-
-// amountText formats a number with its unit. Like memoryText and durationText, it returns "" for 0, which means "not set".
-func amountText(n float64, unit string) string {
-	if n == 0 {
-		return ""
-	}
-	return strconv.FormatFloat(n, 'f', -1, 64) + unit
-}
-
-func memoryText(mib int64) string {
-	if mib%1024 == 0 {
-		return amountText(float64(mib/1024), " GiB")
-	}
-	return amountText(float64(mib), " MiB")
-}
-
-// durationText formats milliseconds as a time.Duration, or as a plain number if they would overflow one.
-func durationText(ms int64) string {
-	if d := time.Duration(ms) * time.Millisecond; ms != 0 && d.Milliseconds() == ms {
-		return d.String()
-	}
-	return amountText(float64(ms), "ms")
-}
-
-// quotaChange describes how q differs from old, which may be nil.
-func quotaChange(old, q *Quota) string {
-	settings := func(q *Quota) []setting {
-		return []setting{
-			{"running", amountText(float64(q.GetRunning()), "")}, {"cores", amountText(q.GetCores(), "")},
-			{"total cores", amountText(q.GetTotalCores(), "")}, {"total memory", memoryText(q.GetTotalMemMib())},
-			{"guaranteed cores", amountText(q.GetGuaranteedCores(), "")}, {"guaranteed memory", memoryText(q.GetGuaranteedMemMib())},
-		}
-	}
-	changes := changedSettings(settings(old), settings(q))
-	switch {
-	case q.Firm && !old.GetFirm():
-		changes = append(changes, "firm")
-	case !q.Firm && old.GetFirm():
-		changes = append(changes, "no longer firm")
-	}
-	switch {
-	case q.Paused && !old.GetPaused():
-		changes = append(changes, "paused")
-	case !q.Paused && old.GetPaused():
-		changes = append(changes, "resumed")
-	case q.Note != old.GetNote():
-		changes = append(changes, "note changed")
-	}
-	return strings.Join(append(changes, accessChanges(old.GetAllowedUsers(), q.AllowedUsers)...), ", ")
-}
-
-// accessChanges describes the change between two sorted lists of allowed users. It names only the users that differ,
-// because the lists can be long.
-func accessChanges(before, after []string) (changes []string) {
-	switch {
-	case slices.Equal(before, after):
-		return nil
-	case len(after) == 0:
-		return []string{"open to everybody"}
-	case len(before) == 0:
-		return []string{"restricted to " + strings.Join(after, " ")}
-	}
-	add := func(verb string, users, except []string) {
-		users = slices.DeleteFunc(slices.Clone(users), func(user string) bool {
-			_, found := slices.BinarySearch(except, user)
-			return found
-		})
-		if len(users) > 0 {
-			changes = append(changes, verb+strings.Join(users, " "))
-		}
-	}
-	add("now allows ", after, before)
-	add("no longer allows ", before, after)
-	return changes
-}
-
-// tokenChange describes a new token, apart from its name and role.
-func tokenChange(k *Token, validMs int64) string {
-	var changes []string
-	if k.User != "" && k.User != k.Name {
-		changes = append(changes, "user "+k.User)
-	}
-	if validMs > 0 {
-		changes = append(changes, "valid for "+durationText(validMs))
-	}
-	return strings.Join(changes, ", ")
-}
-
-// scheduleChange describes how s differs from old, which may be nil. This package cannot interpret the schedule's
-// submission, so the proposer describes any change to that in the argument submission.
-func scheduleChange(old, s *Schedule, submission string) string {
-	settings := func(s *Schedule) []setting {
-		return []setting{
-			{"cron", s.Cron}, {"time zone", s.Timezone}, {"overlap", s.Overlap}, {"catch-up", durationText(s.CatchUpMs)},
-			{"jitter", durationText(s.JitterMs)}, {"keep", amountText(float64(s.Keep), "")}, {"owner", s.Driver.GetUser()},
-		}
-	}
-	changes := changedSettings(settings(cmp.Or(old, &Schedule{})), settings(s))
-	if submission != "" || (old != nil && !slices.Equal(old.Driver.Spec, s.Driver.Spec)) {
-		changes = append(changes, cmp.Or(submission, "submission changed"))
-	}
-	return strings.Join(changes, ", ")
 }

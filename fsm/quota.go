@@ -12,7 +12,8 @@ import (
 )
 
 // This file stores quotas, and checks launches against their limits. quota_account.go counts what each account holds,
-// quota_backlog.go decides how many drivers may wait, and quota_access.go decides who may use a queue.
+// quota_group.go groups the queued drivers that quotas treat alike, quota_backlog.go decides how many drivers may wait,
+// and quota_access.go decides who may use a queue.
 
 // Quota limits what a queue or a user can hold at once. The quota of a queue also has the queue's guarantee, and says
 // who may use the queue. It must not be changed.

@@ -7,8 +7,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
-// This file decides whether the queue has room for another driver. Without quotas, Policy.MaxDrivers simply limits the
-// queued drivers. With quotas, the drivers that one account's limit or pause holds back must not fill the queue for
+// This file decides whether another driver may be queued. Without quotas, Policy.MaxDrivers simply limits the
+// queued drivers. With quotas, the drivers that one account's limit or pause holds back must not fill the backlog for
 // everybody else. So each account has an allowance of MaxDrivers for the drivers that it holds back, and all other
 // drivers use one shared allowance.
 //
@@ -120,7 +120,7 @@ func (t *txn) admit(k groupKey) *fsmpb.Result {
 }
 
 // admission makes the checks of admit that are the same for all groups. It returns a refusal if no driver can be queued. If
-// byGroup is set, the queue is full as a whole but there are quotas, so the allowance of the driver's group decides.
+// byGroup is set, the backlog is full as a whole but there are quotas, so the allowance of the driver's group decides.
 func (t *txn) admission() (refusal *fsmpb.Result, byGroup bool) {
 	switch fw, p := t.scalars.framework, t.scalars.policy; {
 	case fw.State == FrameworkRemoved || fw.State == FrameworkTornDown:
@@ -256,14 +256,16 @@ func (a *allowances) usageChanged(account Account) {
 // markUserStale queues u for the next recount. u is nil for a user with nothing to count.
 func (a *allowances) markUserStale(u *userBacklog) {
 	if u != nil && !u.stale {
-		u.stale, a.staleUsers = true, append(a.staleUsers, u)
+		u.stale = true
+		a.staleUsers = append(a.staleUsers, u)
 	}
 }
 
 // markQueueStale queues q for the next recount. q is nil for a queue with nothing to count.
 func (a *allowances) markQueueStale(q *queueBacklog) {
 	if q != nil && !q.stale {
-		q.stale, a.staleQueues = true, append(a.staleQueues, q)
+		q.stale = true
+		a.staleQueues = append(a.staleQueues, q)
 	}
 }
 
@@ -279,7 +281,8 @@ func (a *allowances) recount(t *trees) {
 	for _, q := range a.staleQueues {
 		a.recountQueue(t, q)
 	}
-	a.written, a.maxWritten = nil, maxIdleWrites+t.groups.Len()+t.blocked.Len()
+	a.written = nil
+	a.maxWritten = maxIdleWrites + t.groups.Len() + t.blocked.Len()
 	a.staleUsers, a.staleQueues = nil, nil
 }
 

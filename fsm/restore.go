@@ -10,12 +10,15 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 )
 
 // A restore from an archive, a move to a new cluster and a recovery all continue from a state that may be out of date.
 // Mesos and the clients have not gone back with it: tasks may be running that the state has never heard of, and numbers
 // may have been used that it considers free. Two functions deal with that. goBack runs once, before the old state is
-// replicated. continueFrom runs on every node, when the state from an archive replaces the current one.
+// replicated. continueFrom runs on every node, when the state from an archive replaces the current one. The leader
+// later resolves what goBack has marked as uncertain, once Mesos has reported its tasks: see applyConfirmLaunches and
+// settleRestore.
 
 // Present describes a cluster at the moment when it goes back to an earlier state. Every field may be zero.
 type Present struct {
@@ -173,7 +176,8 @@ func (s *State) skipExecutorNumbers(now Present) {
 	s.View().Apps(func(a *App) bool {
 		next, age := *a, s.ageAt(now)
 		if current, found := now.State.App(a.ID); found && current.NextNumber > 0 {
-			next.NextNumber, age = max(a.NextNumber, current.NextNumber), 0
+			next.NextNumber = max(a.NextNumber, current.NextNumber)
+			age = 0
 			next.FineGrained = a.FineGrained || (current.FineGrained && len(a.Totals) == 0 && a.NextNumber == 0)
 		}
 		switch {
@@ -202,4 +206,53 @@ func (s *State) ageAt(now Present) uint64 {
 		return 0
 	}
 	return uint64(max(now.Time.Sub(time.UnixMilli(s.scalars.timeMs)), 0) / time.Second)
+}
+
+// markSchedulesRestored is the step of goBack for schedules. Their pending runs may have happened since the old state,
+// so those times become uncertain instead of being started, and an operator decides about them. Schedule.Restored makes
+// applyAdvanceSchedule do the same with a run that is due in the leader's first step.
+func (s *State) markSchedulesRestored(now Present) {
+	t, v := &txn{State: s}, s.View()
+	var lastChangeMs int64 // the archive is no older than this
+	v.After(0, func(d *Driver) bool {
+		lastChangeMs = max(lastChangeMs, d.ChangedMs)
+		return true
+	})
+	for _, old := range v.allSchedules() {
+		next, pending := *old, old.PendingMs()
+		next.Restored, next.Blocked = true, false
+		if now.CommandSet >= commandset.RestoredFromSince {
+			next.RestoredFromMs = max(lastChangeMs, s.scalars.timeMs)
+		}
+		if old.Backfill != nil {
+			next.Backfill = old.Backfill.withoutWaiting()
+		}
+		next.setUncertain(latestTimes(old.uncertain(), pending...))
+		next.QueuedMs, next.WaitingMs, next.DelayedMs = 0, nil, nil
+		t.updateOutcomes(&next, func(r *scheduleoutcome.Record) {
+			for _, ms := range pending {
+				r.MarkUncertain(ms, scheduleoutcome.Rule{})
+				old.Backfill.recordRule(r, ms)
+			}
+			r.SplitPause(max(lastChangeMs, old.ChangedMs), scheduleoutcome.Uncertain) // it may have been resumed since
+		})
+		t.setSchedule(&next)
+	}
+}
+
+// settleRestore kills the uncertain runs of a schedule that still await a launch, once Mesos has reported all its tasks
+// at atMs. A run whose task is alive has been adopted by then. A pause in progress is certain again from atMs on.
+func (t *txn) settleRestore(s *Schedule, atMs int64) *fsmpb.Result {
+	if !validTime(atMs) {
+		return refuse(CodeMalformed, "the time is out of range")
+	}
+	next := *s
+	t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { r.SplitPause(atMs, scheduleoutcome.Paused) })
+	t.setSchedule(&next)
+	for _, id := range s.Runs {
+		if d, found := t.records.driver(id); found && d.Run.Uncertain && d.Held() {
+			applyKillDriver(t, &fsmpb.KillDriver{DriverId: id, Reason: scheduleoutcome.UncertainReason})
+		}
+	}
+	return ok()
 }

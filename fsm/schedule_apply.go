@@ -107,7 +107,8 @@ func applyPauseSchedule(t *txn, c *fsmpb.PauseSchedule) *fsmpb.Result {
 	next.Paused, next.Note = c.Paused, ""
 	what := JournalScheduleResumed
 	if c.Paused {
-		next.Note, what = clip(c.Note), JournalSchedulePaused
+		next.Note = clip(c.Note)
+		what = JournalSchedulePaused
 	}
 	if next.Paused == s.Paused && next.Note == s.Note && next.DoubtfulMs == 0 {
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
@@ -183,9 +184,12 @@ func applyAdvanceSchedule(t *txn, c *fsmpb.AdvanceSchedule) *fsmpb.Result {
 		c.NextMs < max(c.DueMs, 1) || c.NextMs <= max(c.RunMs, c.MissedMs):
 		return refuse(CodeMalformed, "times of a schedule are out of order")
 	}
-	next, run := *s, c.RunMs
-	next.NextMs, next.Restored = c.NextMs, false
-	next.Missed, next.MissedMs = next.Missed+c.Missed, max(next.MissedMs, c.MissedMs)
+	next := *s
+	run := c.RunMs // the time to run for; 0: none
+	next.NextMs = c.NextMs
+	next.Restored = false
+	next.Missed += c.Missed
+	next.MissedMs = max(next.MissedMs, c.MissedMs)
 	if t.set >= commandset.ScheduleRunsSince {
 		if slices.ContainsFunc(c.UncertainMs, func(ms int64) bool { return ms <= 0 || ms >= c.NextMs }) {
 			return refuse(CodeMalformed, "times of a schedule are out of order")
@@ -197,7 +201,8 @@ func applyAdvanceSchedule(t *txn, c *fsmpb.AdvanceSchedule) *fsmpb.Result {
 		next.HandledMs = slices.Max(handledTimes)
 		next.Former = nil
 		if s.Restored && run != 0 {
-			c.UncertainMs, run = append(c.UncertainMs, run), 0
+			c.UncertainMs = append(c.UncertainMs, run)
+			run = 0
 		}
 		next.setUncertain(latestTimes(s.uncertain(), c.UncertainMs...))
 	} else if s.Restored && run != 0 {
@@ -287,7 +292,8 @@ func (t *txn) flagSchedulesOf(k *Token) {
 	if t.set < commandset.ScheduleRunsSince {
 		return
 	}
-	user, revoked := cmp.Or(k.User, k.Name), true
+	user := cmp.Or(k.User, k.Name)
+	revoked := true
 	t.records.tokens.Scan(func(_ string, other *Token) bool {
 		revoked = cmp.Or(other.User, other.Name) != user || Expired(other, t.logMs())
 		return revoked

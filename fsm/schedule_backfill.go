@@ -70,7 +70,8 @@ func (b *Backfill) afterRun(d *Driver) *Backfill {
 // failure, so that the time can be requested again.
 func (b *Backfill) afterRefusal(ms int64) *Backfill {
 	next := *b
-	next.Failed, next.FailedMs = b.Failed+1, latestTimes(b.FailedMs, ms)
+	next.Failed++
+	next.FailedMs = latestTimes(b.FailedMs, ms)
 	return &next
 }
 
@@ -163,7 +164,8 @@ func applyCancelBackfill(t *txn, c *fsmpb.CancelBackfill) *fsmpb.Result {
 	case len(s.WaitingMs) > 0:
 	case s.Backfill != nil && len(s.Backfill.FailedMs) > 0:
 		b := *s.Backfill
-		b.FailedMs, next.Backfill = nil, &b
+		b.FailedMs = nil
+		next.Backfill = &b
 		t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { r.Dismiss(scheduleoutcome.BackfillFailed, MaxTimeMs) })
 	default:
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}

@@ -13,7 +13,7 @@ import (
 // the runs. Package scheduleoutcome defines the format. A single time has an entry. Many times with the same outcome,
 // as in an outage or a pause, form a span, because Apply cannot evaluate the expression to list them.
 //
-// All writes go through updateOutcomes. The end of the file has the parts of a restore that concern schedules.
+// All writes go through updateOutcomes.
 
 // rule returns the schedule's current expression and zone.
 func (s *Schedule) rule() scheduleoutcome.Rule {
@@ -227,53 +227,4 @@ func recordRevision(r *scheduleoutcome.Record, old, s *Schedule) {
 		r.EndPause(atMs)
 		r.Pause = s.pauseFrom(atMs + 1)
 	}
-}
-
-// markSchedulesRestored is the step of goBack for schedules. Their pending runs may have happened since the old state,
-// so those times become uncertain instead of being started, and an operator decides about them. Schedule.Restored makes
-// applyAdvanceSchedule do the same with a run that is due in the leader's first step.
-func (s *State) markSchedulesRestored(now Present) {
-	t, v := &txn{State: s}, s.View()
-	var lastChangeMs int64 // the archive is no older than this
-	v.After(0, func(d *Driver) bool {
-		lastChangeMs = max(lastChangeMs, d.ChangedMs)
-		return true
-	})
-	for _, old := range v.allSchedules() {
-		next, pending := *old, old.PendingMs()
-		next.Restored, next.Blocked = true, false
-		if now.CommandSet >= commandset.RestoredFromSince {
-			next.RestoredFromMs = max(lastChangeMs, s.scalars.timeMs)
-		}
-		if old.Backfill != nil {
-			next.Backfill = old.Backfill.withoutWaiting()
-		}
-		next.setUncertain(latestTimes(old.uncertain(), pending...))
-		next.QueuedMs, next.WaitingMs, next.DelayedMs = 0, nil, nil
-		t.updateOutcomes(&next, func(r *scheduleoutcome.Record) {
-			for _, ms := range pending {
-				r.MarkUncertain(ms, scheduleoutcome.Rule{})
-				old.Backfill.recordRule(r, ms)
-			}
-			r.SplitPause(max(lastChangeMs, old.ChangedMs), scheduleoutcome.Uncertain) // it may have been resumed since
-		})
-		t.setSchedule(&next)
-	}
-}
-
-// settleRestore kills the uncertain runs of a schedule that still await a launch, once Mesos has reported all its tasks
-// at atMs. A run whose task is alive has been adopted by then. A pause in progress is certain again from atMs on.
-func (t *txn) settleRestore(s *Schedule, atMs int64) *fsmpb.Result {
-	if !validTime(atMs) {
-		return refuse(CodeMalformed, "the time is out of range")
-	}
-	next := *s
-	t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { r.SplitPause(atMs, scheduleoutcome.Paused) })
-	t.setSchedule(&next)
-	for _, id := range s.Runs {
-		if d, found := t.records.driver(id); found && d.Run.Uncertain && d.Held() {
-			applyKillDriver(t, &fsmpb.KillDriver{DriverId: id, Reason: scheduleoutcome.UncertainReason})
-		}
-	}
-	return ok()
 }

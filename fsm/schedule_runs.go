@@ -14,10 +14,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 )
 
-// This file turns a schedule's pending times into drivers, and follows those runs to their end. A time becomes pending
-// when it is due (handleDueRun) or is requested, and waits in the Schedule until the overlap rule and the room in the
-// queue let startRuns submit it. Whatever may let a run start must call startRuns: a new pending time, the end of a
-// run, or a change of the schedule. For room in the queue, startBlockedRuns does that after every command.
+// This file turns a schedule's pending times into drivers, follows those runs to their end, and deletes old ones. A time
+// becomes pending when it is due (handleDueRun) or is requested, and waits in the Schedule until the overlap rule and
+// the limit on queued drivers (see admit) let startRuns submit it. Whatever may let a run start must call startRuns: a
+// new pending time, the end of a run, or a change of the schedule. For the schedules that only the limit holds up,
+// startBlockedRuns calls it after every command.
 //
 // Regular runs take precedence over reruns and backfills. A run of those kinds that is still waiting for its launch
 // gives way to a regular one: it is Held, and released again afterward.
@@ -112,7 +113,8 @@ func (t *txn) skip(s *Schedule, ms int64) {
 	if ms == 0 {
 		return
 	}
-	s.Skipped, s.MissedMs = s.Skipped+1, max(s.MissedMs, ms)
+	s.Skipped++
+	s.MissedMs = max(s.MissedMs, ms)
 	t.updateOutcomes(s, func(r *scheduleoutcome.Record) {
 		e := r.Put(ms, scheduleoutcome.Rule{})
 		e.Outcome = cmp.Or(e.Outcome, scheduleoutcome.Skipped)
@@ -127,9 +129,9 @@ func (t *txn) skipRefused(s *Schedule, ms int64) {
 	}
 }
 
-// startRuns starts pending runs, as far as the overlap rule and the room in the queue allow: first regular ones, then
-// reruns, then those of the backfill. It returns the id of the first driver that it has submitted, or "". If only room
-// is lacking, it marks the schedule as Blocked.
+// startRuns starts pending runs, as far as the overlap rule and the limit on queued drivers allow: first regular ones, then
+// reruns, then those of the backfill. It returns the id of the first driver that it has submitted, or "". If only the
+// limit is in the way, it marks the schedule as Blocked.
 //
 // Each iteration reads the schedule again and takes one step: it holds the runs that give way, releases a held run, or
 // submits a pending time.
@@ -194,7 +196,8 @@ func (t *txn) startRuns(name string) (first string) {
 // run for a launch.
 func (t *txn) setHeld(d *Driver, held bool) {
 	next := *d
-	next.Run.Held, next.WaitingMs, next.ChangedMs = held, t.clockMs, t.timeMs
+	next.Run.Held = held
+	next.WaitingMs, next.ChangedMs = t.clockMs, t.timeMs
 	if held {
 		t.updateSilently(d, &next)
 	} else {
@@ -205,7 +208,7 @@ func (t *txn) setHeld(d *Driver, held bool) {
 // EventRelease is the event of a change in which a driver stops being Held. Its state stays the same.
 const EventRelease = "release"
 
-// startBlockedRuns starts runs for which there was no room in the queue, earliest first, for at most maxRecordsPerEntry
+// startBlockedRuns starts runs that the limit on queued drivers has held up, earliest first, for at most maxRecordsPerEntry
 // schedules. A schedule whose allowance is still used up doesn't hold up the others.
 func (t *txn) startBlockedRuns() {
 	for n := 0; n < maxRecordsPerEntry && t.records.blocked.Len() > 0; n++ {
@@ -229,9 +232,9 @@ func (t *txn) firstUnblocked() (first *Schedule) {
 		return first
 	}
 	a := t.records.currentAllowances(int(t.scalars.policy.MaxDrivers))
-	candidates := []*Schedule{a.forUser.first(), a.forQueue.first(), nil}
+	candidates := []*Schedule{a.forUser.first(), a.forQueue.first()}
 	if a.shared(&t.records) < a.size {
-		candidates[2] = a.forShared.first()
+		candidates = append(candidates, a.forShared.first())
 	}
 	for _, s := range candidates {
 		if s != nil && (first == nil || startsBefore(s, first)) {
@@ -438,7 +441,8 @@ func (t *txn) detach(d *Driver) {
 		}
 		next.FinishedClockMs = t.clockMs
 	}
-	next.Run.Detached, next.Run.Uncertain = true, d.Run.Uncertain && !d.State.Active()
+	next.Run.Detached = true
+	next.Run.Uncertain = d.Run.Uncertain && !d.State.Active()
 	next.TimeLimits = &TimeLimits{RunMs: d.TimeLimits.GetRunMs(), QueueMs: d.TimeLimits.GetQueueMs(), KeepMs: detachedKeepMs}
 	t.updateSilently(d, &next)
 	if next.Held() { // the run's turn would never come

@@ -226,7 +226,7 @@ func (t *txn) restoreRecord(n uint64, rec *fsmpb.Record, specs runSpecs) error {
 			return snapshotErrorf("application %q: %s", a.ID, reason)
 		}
 		t.records.apps.Set(a.ID, a)
-		t.records.chargeAgentExecutors(a, a.AgentExecutors, 1)
+		t.records.chargeAgentExecutors(a, a.AgentExecutors, addCharge)
 		t.indexOrigin(a.Origin, originOfApp)
 	case *fsmpb.Record_Executor:
 		e := executorFromPB(k.Executor)
@@ -250,8 +250,11 @@ func scalarsFromPB(h *fsmpb.Header) scalars {
 	s := freshScalars()
 	s.index, s.timeMs, s.clockMs = h.Index, h.TimeMs, h.ClockMs
 	s.nextSeq, s.nextFinish, s.nextChange = h.NextSeq, h.NextFinishSeq, h.NextChange
-	s.nextAppSeq, s.fromArchive, s.set = max(h.NextAppSeq, 1), h.FromArchive, h.CommandSet
-	s.claims, s.importWhole = h.Claims, h.ImportWhole
+	s.nextAppSeq = max(h.NextAppSeq, 1)
+	s.fromArchive = h.FromArchive
+	s.set = h.CommandSet
+	s.claims = h.Claims
+	s.importWhole = h.ImportWhole
 	if h.Policy != nil {
 		s.policy = h.Policy
 	}

@@ -9,6 +9,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 )
 
+// This file has the B-trees that hold the state's records, the orders of their keys, and the thin wrappers through which
+// the rest of the package uses them.
+
 // trees holds the records and their indexes. The trees are copy-on-write: copying one is O(1), and a write copies only
 // the path that it touches. Only the nodes of a tree are copied, never the records that they point to, which is why
 // records must be immutable.

@@ -199,21 +199,21 @@ func (t *trees) anyFile(sha256 string) (first File, found bool) {
 // setFile adds or replaces a record, and keeps fileUsage up to date.
 func (t *trees) setFile(f File) {
 	if old, replaced := t.files.Set(fileKey(f.SHA256, f.User), f); replaced {
-		t.chargeFile(old, -1)
+		t.chargeFile(old, removeCharge)
 	}
-	t.chargeFile(f, 1)
+	t.chargeFile(f, addCharge)
 }
 
 func (t *trees) deleteFile(f File) {
 	t.files.Delete(fileKey(f.SHA256, f.User))
-	t.chargeFile(f, -1)
+	t.chargeFile(f, removeCharge)
 }
 
-// chargeFile adds f to the usage of its user and of the cluster, or subtracts it if sign is -1.
-func (t *trees) chargeFile(f File, sign int) {
+// chargeFile adds f to the usage of its user and of the cluster, or subtracts it, according to op.
+func (t *trees) chargeFile(f File, op chargeOp) {
 	for _, key := range []string{clusterUsageKey, userUsageKey(f.User)} {
 		u, _ := t.fileUsage.Get(key)
-		u = fileUsage{u.files + sign, u.bytes + int64(sign)*f.Size}
+		u = fileUsage{u.files + int(op), u.bytes + int64(op)*f.Size}
 		if u.files == 0 {
 			t.fileUsage.Delete(key)
 		} else {
@@ -240,7 +240,8 @@ func (t *txn) retainFiles(user string, hashes []string) {
 func (t *txn) releaseFiles(user string, hashes []string) {
 	for _, hash := range hashes {
 		if f, found := t.records.files.Get(fileKey(hash, user)); found {
-			f.References, f.UsedMs = f.References-1, t.logMs()
+			f.References--
+			f.UsedMs = t.logMs()
 			t.records.setFile(f)
 		}
 	}

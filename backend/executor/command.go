@@ -203,7 +203,7 @@ func (r Commands) environment(c Command, id, dir string, ports []int) []string {
 	return kept
 }
 
-// output returns up to limit bytes from the end of stdout, even if the command has removed that file.
+// output returns up to maxBytes bytes from the end of stdout, even if the command has removed that file.
 func (p *process) output(maxBytes int64) ([]byte, error) {
 	f, ok := p.cmd.Stdout.(*os.File)
 	if !ok || maxBytes <= 0 {

@@ -18,7 +18,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// The limits on the registration of an application.
+// This file validates what clients send: the registration of an application, and the values in later requests.
+
+// The limits on the registration of an application, and on the requests that change one.
 const (
 	// MinFailoverTimeout and MaxFailoverTimeout limit the failover timeout that an application may
 	// request.
@@ -164,12 +166,18 @@ func sampleTask(s *completedSpec, settings *backend.Settings) (*mesos.TaskInfo, 
 	id, link := strings.Repeat("x", 100), strings.Repeat("x", 400)
 	if s.fineGrained {
 		executor, err := settings.AgentExecutor(backend.AgentExecutorSpec{AppID: id, ExecutorID: id, Host: id})
-		return &mesos.TaskInfo{Executor: executor}, err
+		if err != nil {
+			return nil, err
+		}
+		return &mesos.TaskInfo{Executor: executor}, nil
 	}
 	command, err := settings.Command(backend.ExecutorSpec{
 		AppID: id, ExecutorID: "1000000", Host: id, AgentID: id, Logs: map[string]string{"stdout": link, "stderr": link, "sandbox": link},
 	})
-	return &mesos.TaskInfo{Command: command, Container: container.Info()}, err
+	if err != nil {
+		return nil, err
+	}
+	return &mesos.TaskInfo{Command: command, Container: container.Info()}, nil
 }
 
 // checkHostTasks validates a map from preferred hosts to their numbers of tasks.

@@ -24,7 +24,8 @@ func (h *Host) Explain(id string) (api.Placement, error) {
 	if !found || !a.Hosted() {
 		return api.Placement{}, ErrNotFound
 	}
-	p, redact := h.placement(a), h.redactor(a) // the explanation quotes the constraints and the role
+	p := h.placement(a)
+	redact := h.redactor(a) // the explanation quotes the constraints and the role
 	p.Reason = redact(p.Reason)
 	for i := range p.HeldBack {
 		p.HeldBack[i].Needs = redact(p.HeldBack[i].Needs)

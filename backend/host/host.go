@@ -110,7 +110,8 @@ func (h *Host) existingEntry(a *fsm.App) *entry {
 // sweep removes the entries of applications that have ended. It only does so when the number of entries has about
 // doubled, which keeps the cost per new entry constant. The caller must hold h.mu.
 func (h *Host) sweep() {
-	if len(h.entries) < 2*h.swept+64 {
+	const minGrowth = 64 // so that a host with few applications does not sweep for each new one
+	if len(h.entries) < 2*h.swept+minGrowth {
 		return
 	}
 	for id, e := range h.entries {

@@ -36,8 +36,9 @@ func (h *Host) lead(ctx context.Context, term uint64) error {
 	l := &leadership{
 		host: h, term: term, running: make(map[string]*entry), appsByAttempt: make(map[string]int), checkNow: make(chan struct{}, 1),
 	}
-	// The board starts to plan now, and the function that Lead returns ends that.
-	defer h.board.Lead(ctx, &framework.Writer{Log: h.cfg.Log, Term: term, Clock: h.cfg.Clock}, true)()
+	const asHost = true // rather than as the dispatcher
+	stopPlanning := h.board.Lead(ctx, &framework.Writer{Log: h.cfg.Log, Term: term, Clock: h.cfg.Clock}, asHost)
+	defer stopPlanning()
 	ctx = board.NewContext(ctx, h.board)
 	h.cfg.Logger.Info("hosting applications", "term", term)
 	l.work.Go(func() { l.follow(ctx) })

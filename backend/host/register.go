@@ -73,7 +73,8 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 	}
 	// The framework ID is committed with the registration, before Mesos hears of it, so that any leader can repeat the
 	// SUBSCRIBE.
-	settings, namedQueue := b.Settings(), sparkconf.AppQueue.Get(sparkconf.New(a.Properties))
+	settings := b.Settings()
+	namedQueue := sparkconf.AppQueue.Get(sparkconf.New(a.Properties))
 	body := &fsmpb.HostApp{
 		IdPrefix: "app-" + h.cfg.Clock().UTC().Format("20060102150405") + "-",
 		App: &fsmpb.RegisterApp{
@@ -92,7 +93,8 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 	if h.cfg.CommandSet() >= fsm.RegisteredBySince {
 		body.RegisteredBy = strings.ToValidUTF8(r.User, "\uFFFD")
 	}
-	res, err := h.commitRegistration(ctx, body, r, fingerprint, settings.Framework.ID != "")
+	namesID := settings.Framework.ID != ""
+	res, err := h.commitRegistration(ctx, body, r, fingerprint, namesID)
 	if err != nil {
 		return out, false, err
 	}

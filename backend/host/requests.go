@@ -81,7 +81,8 @@ func (h *Host) SetTotals(ctx context.Context, id string, want api.AppTotals, r a
 				return err
 			}
 		}
-		body.Excluded, body.KeepTotals = &fsmpb.Hosts{Names: want.ExcludedHosts}, want.Totals == nil
+		body.Excluded = &fsmpb.Hosts{Names: want.ExcludedHosts}
+		body.KeepTotals = want.Totals == nil
 	}
 	return h.proposeChange(ctx, "totals", id, r, fsm.NumberSetTotals, body)
 }
@@ -107,8 +108,8 @@ func (h *Host) Kill(ctx context.Context, id string, executors []string, r api.Re
 	if r.Operator {
 		reason = clearOperatorIfOwner(a, r).Requested("killed on request")
 	}
-	// An ID that is not a number is that of an agent.
-	if a.FineGrained && slices.ContainsFunc(executors, func(e string) bool { return strings.Trim(e, "0123456789") != "" }) {
+	isAgentID := func(e string) bool { return strings.Trim(e, "0123456789") != "" } // the ID of a task is a number
+	if a.FineGrained && slices.ContainsFunc(executors, isAgentID) {
 		if len(executors) > 1 {
 			return invalid("executors", "'executors': in fine-grained mode, name either tasks or one executor")
 		}
