@@ -187,7 +187,7 @@ func (c *conn) nextChunk(id int64, index int32) (blocks.Block, error) {
 	return b, err
 }
 
-// nextBlock returns the block for the next chunk of s. It looks the executor up each time, because the registration may
+// findBlock returns the block for the next chunk of s. It looks the executor up each time, because the registration may
 // have been replaced or removed since the stream was opened.
 func (c *conn) findBlock(s *stream) (blocks.Block, error) {
 	e, ok := c.s.registry.Executor(s.app, s.exec)
