@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -32,6 +31,7 @@ type SchedulerBackend interface {
 	// Stop ends the application and its executors.
 	Stop(ctx context.Context) error
 	ApplicationID() string
+	// SufficientResourcesRegistered reports whether the application has enough executors to begin scheduling tasks.
 	SufficientResourcesRegistered() bool
 }
 
@@ -91,8 +91,8 @@ type MesosManager struct {
 	// fine-grained mode.
 	NewTaskScheduler func(sc Context) (TaskScheduler, error)
 
-	mu   sync.Mutex // guards used
-	used int        // number of applications so far whose properties set a framework ID
+	mu              sync.Mutex // guards frameworkIDUses
+	frameworkIDUses int        // number of applications so far whose properties set a framework ID
 }
 
 var _ ClusterManager = (*MesosManager)(nil)
@@ -151,17 +151,15 @@ func (m *MesosManager) withUniqueFrameworkID(conf sparkconf.Conf) sparkconf.Conf
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	n := m.used
-	m.used++
+	n := m.frameworkIDUses
+	m.frameworkIDUses++
 	if n == 0 {
 		return conf
 	}
-	number := strconv.Itoa(n)
-	number = strings.Repeat("0", max(0, 4-len(number))) + number
-	return conf.With(map[string]string{mesosutil.FrameworkIDKey: id + "-" + number})
+	return conf.With(map[string]string{mesosutil.FrameworkIDKey: fmt.Sprintf("%s-%04d", id, n)})
 }
 
-// Initialize binds the task scheduler and the backend to each other.
+// Initialize gives the backend to the task scheduler.
 func (*MesosManager) Initialize(ts TaskScheduler, b SchedulerBackend) error {
 	if ts == nil || b == nil {
 		return &InvalidError{Key: "Initialize", Reason: "a task scheduler and a backend are needed"}

@@ -7,25 +7,26 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// collectors returns the metrics that only a Replicated has. name supplies the prefix and the labels that all metrics of
+// collectors returns the metrics that only a Replicated has. opts supplies the prefix and the labels that all metrics of
 // the store share. The values are computed when they are scraped, and never wait for the state.
-func (m *replicatedMachine) collectors(name func(n, help string) prometheus.Opts) []prometheus.Collector {
-	gauge := func(n, help string, value func() float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts(name(n, help)), value)
+func (m *replicatedMachine) collectors(opts func(name, help string) prometheus.Opts) []prometheus.Collector {
+	gauge := func(name, help string, value func() float64) prometheus.Collector {
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts(opts(name, help)), value)
 	}
-	counter := func(n, help string, value func() float64) prometheus.Collector {
-		return prometheus.NewCounterFunc(prometheus.CounterOpts(name(n, help)), value)
+	counter := func(name, help string, value func() float64) prometheus.Collector {
+		return prometheus.NewCounterFunc(prometheus.CounterOpts(opts(name, help)), value)
 	}
-	of := func(n *atomic.Int64) func() float64 { return func() float64 { return float64(n.Load()) } }
+	load := func(n *atomic.Int64) func() float64 { return func() float64 { return float64(n.Load()) } }
 	return []prometheus.Collector{
-		gauge("keys", "Idempotency keys that the node remembers.", of(&m.Stats.Keys)),
+		gauge("keys", "Idempotency keys that the node remembers.", load(&m.Stats.Keys)),
 		gauge("oldest_key_age_seconds", "Log time since the oldest of them was first used; 0 without keys.", m.oldestKeyAge),
-		counter("keys_dropped_total", "Keys that were forgotten before their retention had ended.", of(&m.Stats.DroppedKeys)),
-		gauge("timers", "Timers that are pending.", of(&m.Stats.Timers)),
+		counter("keys_dropped_total", "Keys that were forgotten before their retention had ended.", load(&m.Stats.DroppedKeys)),
+		gauge("timers", "Timers that are pending.", load(&m.Stats.Timers)),
 		gauge("timers_overdue_seconds", "Log time since the earliest of them should have fired; 0 if none is due.", m.timersOverdue),
-		counter("timers_fired_total", "Timers that have fired on this node, also while it replayed its log.", of(&m.Stats.FiredTimers)),
-		gauge("watchers", "Calls of Watch that are running.", of(&m.watchers)),
-		counter("watchers_behind_total", "Calls of Watch that ended because the node no longer had their next commands.", of(&m.watchersBehind)),
+		counter("timers_fired_total", "Timers that have fired on this node, also while it replayed its log.", load(&m.Stats.FiredTimers)),
+		gauge("watchers", "Calls of Watch that are running.", load(&m.watchers)),
+		counter("watchers_behind_total", "Calls of Watch that ended because the node no longer had their next commands.",
+			load(&m.watchersBehind)),
 	}
 }
 

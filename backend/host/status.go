@@ -115,21 +115,37 @@ func (h *Host) Event(c *fsm.Change) (api.AppEvent, bool) {
 
 // status returns the status of an application. Its executors are counted in v, which may be older or newer than a.
 func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
-	counts, problem := h.backendStatus(v, a)
-	redact := h.redactor(a)
+	current, problem := h.backendStatus(v, a)
+	redactText := h.redactor(a)
 	out := api.AppStatus{
-		ID: a.ID, ApplicationID: a.Framework.ID, Name: redact(a.Name), State: stateOf(a), User: h.cfg.runsAs(a.User),
-		RegisteredBy: redact(a.RegisteredBy), Reason: redact(a.StopReason), Expired: strings.HasPrefix(a.StopReason, expiredReasonPrefix),
-		RegisteredAt: query.Time(a.RegisteredMs), StoppedAt: query.OptionalTime(a.StoppedMs),
-		HeardAt: query.Time(a.HeardMs), FailoverTimeoutMs: a.FailoverTimeoutMs, FineGrained: a.FineGrained, Checkpoint: a.Checkpoint,
-		Totals: make([]api.ProfileTotal, 0, len(a.Totals)), Hosts: a.PreferredHosts(), Exclusions: h.exclusions(a, redact),
-		Live: counts.Live, Running: counts.Running, Draining: counts.Draining,
-		Cores: counts.Cores + wholeCores(counts.CPUs), GPUs: counts.GPUs,
-		AgentExecutors: len(counts.AgentExecutors), Queue: a.Owner.GetQueue(),
+		ID:                a.ID,
+		ApplicationID:     a.Framework.ID,
+		Name:              redactText(a.Name),
+		State:             stateOf(a),
+		User:              h.cfg.runsAs(a.User),
+		RegisteredBy:      redactText(a.RegisteredBy),
+		Reason:            redactText(a.StopReason),
+		Expired:           strings.HasPrefix(a.StopReason, expiredReasonPrefix),
+		RegisteredAt:      query.Time(a.RegisteredMs),
+		StoppedAt:         query.OptionalTime(a.StoppedMs),
+		HeardAt:           query.Time(a.HeardMs),
+		FailoverTimeoutMs: a.FailoverTimeoutMs,
+		FineGrained:       a.FineGrained,
+		Checkpoint:        a.Checkpoint,
+		Totals:            make([]api.ProfileTotal, 0, len(a.Totals)),
+		Hosts:             a.PreferredHosts(),
+		Exclusions:        h.exclusions(a, redactText),
+		Live:              current.Live,
+		Running:           current.Running,
+		Draining:          current.Draining,
+		Cores:             current.Cores + wholeCores(current.CPUs),
+		GPUs:              current.GPUs,
+		AgentExecutors:    len(current.AgentExecutors),
+		Queue:             a.Owner.GetQueue(),
 	}
 	out.WebUIURL, out.HistoryURL = query.AppLinks(a, h.cfg.HistoryServerURL)
 	// A URL with a secret in it would be useless once redacted, so leave it out.
-	if redact(out.WebUIURL) != out.WebUIURL {
+	if redactText(out.WebUIURL) != out.WebUIURL {
 		out.WebUIURL = ""
 	}
 	if d, _ := v.DriverOfFramework(a.Framework.ID); d != nil {
@@ -138,7 +154,7 @@ func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
 	// The driver's record may have been dropped from the state, but the application's owner still names its task.
 	if clientMode := out.DriverID == "" && a.Owner.GetTaskId() == ""; clientMode {
 		if warning := queueWarning(a); warning != "" {
-			out.Warnings = []string{redact(warning)}
+			out.Warnings = []string{redactText(warning)}
 		}
 	}
 	for _, t := range a.Totals {
@@ -156,14 +172,17 @@ func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
 			out.LeaderURL = node.RestUrl
 		}
 	}
-	if len(counts.HeldBack) > 0 {
-		out.HeldBack = make(map[string]uint64, len(counts.HeldBack))
-		for reason, n := range counts.HeldBack {
+	if len(current.HeldBack) > 0 {
+		out.HeldBack = make(map[string]uint64, len(current.HeldBack))
+		for reason, n := range current.HeldBack {
 			out.HeldBack[string(reason)] = n
 		}
 	}
-	if problem = cmp.Or(cannotEndError(a, problem), problem); problem != nil {
-		out.Problem = redact(problem.Error())
+	if err := cannotEndError(a, problem); err != nil {
+		problem = err
+	}
+	if problem != nil {
+		out.Problem = redactText(problem.Error())
 	}
 	return out
 }

@@ -47,7 +47,7 @@ func findLoss(v reflect.Value, stored document, notes Notes) (exact bool, err er
 	}
 	binary := func(f field) bool { return f.binary && !f.hidden }
 	if notes.TypeHash != "" && (len(notes.Binary) > 0 || mayContain(v.Type(), binary, true, map[reflect.Type]bool{})) {
-		if err := usageOf(v).misread(notes); err != nil {
+		if err := usageOf(v).checkBinaryFields(notes); err != nil {
 			return false, err
 		}
 	}

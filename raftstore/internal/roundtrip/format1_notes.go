@@ -23,7 +23,7 @@ type fieldUsage struct {
 
 func usageOf(v reflect.Value) *usage {
 	u := &usage{fields: make([]fieldUsage, 0, 16)}
-	u.holdsValue(v)
+	u.walk(v)
 	return u
 }
 
@@ -45,8 +45,8 @@ func (u *usage) notes() (n Notes) {
 	return n
 }
 
-// misread returns an error if text was read as base64, or base64 as text.
-func (u *usage) misread(written Notes) error {
+// checkBinaryFields returns an error if text was read as base64, or base64 as text.
+func (u *usage) checkBinaryFields(written Notes) error {
 	for _, f := range u.fields {
 		was := slices.ContainsFunc(written.Binary, func(name string) bool { return strings.EqualFold(name, f.name) })
 		if f.set && f.binary != was {
@@ -56,29 +56,30 @@ func (u *usage) misread(written Notes) error {
 	return nil
 }
 
-func (u *usage) holdsValue(v reflect.Value) bool {
+// walk records in u which fields within v hold a value, and reports whether v itself holds one.
+func (u *usage) walk(v reflect.Value) bool {
 	switch v.Kind() {
 	case reflect.Struct:
 		if anymap.IsOrdered(v.Type()) {
-			return u.holdsEntries(v)
+			return u.walkOrderedMap(v)
 		}
-		return u.structHoldsValue(v)
+		return u.walkStruct(v)
 	case reflect.Pointer, reflect.Interface:
 		if !v.IsNil() && u.firstVisit(v) {
-			u.holdsValue(v.Elem())
+			u.walk(v.Elem())
 		}
 		return !v.IsNil()
 	case reflect.Map:
 		if mayHaveFields(v.Type().Elem()) && u.firstVisit(v) {
 			for _, value := range v.Seq2() {
-				u.holdsValue(value)
+				u.walk(value)
 			}
 		}
 		return v.Len() > 0
 	case reflect.Slice, reflect.Array:
 		if mayHaveFields(v.Type().Elem()) {
 			for i := range v.Len() {
-				u.holdsValue(v.Index(i))
+				u.walk(v.Index(i))
 			}
 		}
 		return v.Len() > 0 && !v.IsZero()
@@ -86,18 +87,18 @@ func (u *usage) holdsValue(v reflect.Value) bool {
 	return !v.IsZero()
 }
 
-// holdsEntries treats the entries of an ordered map as the structs that a reader sees, so the fields of their keys count too.
-func (u *usage) holdsEntries(m reflect.Value) bool {
+// walkOrderedMap treats the entries of an ordered map as the structs that a reader sees, so the fields of their keys count too.
+func (u *usage) walkOrderedMap(m reflect.Value) bool {
 	if u.firstVisit(m) {
 		anymap.ScanEntries(m, func(entry reflect.Value) bool {
-			u.structHoldsValue(entry)
+			u.walkStruct(entry)
 			return true
 		})
 	}
 	return anymap.Len(m) > 0
 }
 
-func (u *usage) structHoldsValue(v reflect.Value) (holds bool) {
+func (u *usage) walkStruct(v reflect.Value) (holds bool) {
 	info := infoOf(v.Type())
 	if info.time {
 		return !v.IsZero()
@@ -112,7 +113,7 @@ func (u *usage) structHoldsValue(v reflect.Value) (holds bool) {
 			holds = holds || !v.Field(f.index).IsZero()
 			continue
 		}
-		set := u.holdsValue(v.Field(f.index))
+		set := u.walk(v.Field(f.index))
 		if holds = holds || set; !f.inline {
 			u.note(f, set)
 		}
