@@ -90,7 +90,7 @@ type Config struct {
 	// DataFormat chooses how a Replicated stores its data. Format 2 describes your types, which makes it safe to change them.
 	// Releases up to 0.6.0 of this package read only format 1, and a cluster never returns to it.
 	//
-	//   - 0: a new cluster gets format 2 if all its founders can read it. An existing one keeps its format.
+	//   - 0: a new cluster gets format 2 if all its initial voters can read it. An existing one keeps its format.
 	//   - 1: a new cluster gets format 1, and keeps it. In a cluster that has format 2, the node uses that, and warns.
 	//   - 2: like 0, but an existing cluster switches once all members are running with this value.
 	//
