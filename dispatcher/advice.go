@@ -29,7 +29,7 @@ type adviceCache struct {
 	mu      sync.Mutex // protects the fields below; not held while the leader is asked
 	entries map[adviceKey]cachedWarning
 	bytes   int  // the approximate size of the texts in entries
-	asking  bool // a submission is waiting for the leader
+	asking  bool // a call of advise is waiting for the leader
 }
 
 // adviceKey identifies a shape of driver. Most drivers need nothing but amounts, which are cheaper to compare, so shape
@@ -53,7 +53,7 @@ type cachedWarning struct {
 func (s *Service) advise(ctx context.Context, d *launch.Description, spec []byte) string {
 	r, err := d.Requirements()
 	if err != nil {
-		return "" // it will be rejected
+		return "" // the driver will be rejected when it is placed
 	}
 	key := adviceKey{amounts: r.Amounts()}
 	if len(r.Ports)+len(r.Constraints) > 0 {

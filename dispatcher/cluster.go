@@ -26,8 +26,13 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 	s.catchUp(ctx)
 	st := s.log.Status()
 	out := api.Cluster{
-		ID: st.Cluster, Leader: st.LeaderID, Term: st.Term, CommitIndex: st.Commit, AppliedIndex: st.Applied, Problem: st.Waiting,
-		Nodes: make([]api.ClusterNode, 0, len(st.Members)),
+		ID:           st.Cluster,
+		Leader:       st.LeaderID,
+		Term:         st.Term,
+		CommitIndex:  st.Commit,
+		AppliedIndex: st.Applied,
+		Problem:      st.Waiting,
+		Nodes:        make([]api.ClusterNode, 0, len(st.Members)),
 	}
 	if st.Waiting != "" { // this node cannot serve; without a leader, clients ask another one
 		out.Leader = ""
@@ -35,8 +40,10 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 	out.QueueFull = query.ExplainQueueFull(s.state.View())
 	fw := s.state.Framework()
 	out.Framework = api.Framework{
-		ID: fw.ID, State: string(fw.State), Master: fw.Master,
-		RefusesDrivers: s.unregistered() || fw.State == fsm.FrameworkRemoved || fw.State == fsm.FrameworkTornDown || fw.Retired,
+		ID:             fw.ID,
+		State:          string(fw.State),
+		Master:         fw.Master,
+		RefusesDrivers: s.isUnregistered() || fw.State == fsm.FrameworkRemoved || fw.State == fsm.FrameworkTornDown || fw.Retired,
 		Retired:        fw.Retired,
 	}
 	if fw.Message == frameworkid.OwnerCheckMessage {
@@ -50,10 +57,15 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 	}
 	for _, m := range st.Members {
 		n := api.ClusterNode{
-			ID: m.ID, Raft: m.Addr, Voter: m.Voter, Healthy: m.Healthy, LastContact: m.LastContact.UTC(),
-			Problem: m.Problem, Warning: clockSkewWarning(m.ClockAhead, st.NodeID),
+			ID:          m.ID,
+			Raft:        m.Addr,
+			Voter:       m.Voter,
+			Healthy:     m.Healthy,
+			LastContact: m.LastContact.UTC(),
+			Problem:     m.Problem,
+			Warning:     clockSkewWarning(m.ClockAhead, st.NodeID),
 		}
-		if m.Differs { // the member's state differs from that of the others
+		if m.Differs { // the member's state differs from the other members' state
 			n.Differs, n.Problem = true, m.Problem+"; "+wording.StateDiffersAdvice
 		}
 		n.CannotLead = m.CannotLead
@@ -94,11 +106,11 @@ func (s *Service) NodeURLs() (urls []string) {
 		if !found || n.RestUrl == "" {
 			continue
 		}
-		at := len(urls)
+		position := len(urls)
 		if m.ID == st.LeaderID {
-			at = 0
+			position = 0
 		}
-		urls = slices.Insert(urls, at, n.RestUrl)
+		urls = slices.Insert(urls, position, n.RestUrl)
 	}
 	return urls
 }
@@ -123,7 +135,7 @@ func (s *Service) ResetFramework(ctx context.Context) error {
 	return fsm.ResultError(r)
 }
 
-// retire performs a Retirement.
+// retire retires the cluster or, with r.Undo, reinstates it. It is refused until all members support that command.
 func (s *Service) retire(ctx context.Context, r Retirement) error {
 	err := s.requireCommandSet(ctx, fsm.NumberSetRetired.Since(), "a retirement")
 	if refused, ok := errors.AsType[*fsm.RefusedError](err); ok {

@@ -44,25 +44,25 @@ func limitsOf(d *launch.Description, defaults map[string]string) (limits driverL
 			}
 			key = sparkconf.DriverDefaults.Name + key
 		}
-		n, valid := parse(text)
-		if !valid {
+		n, ok := parse(text)
+		if !ok {
 			invalid = append(invalid, &launch.InvalidError{Key: key, Value: text, Reason: "must be " + expected})
 			return 0
 		}
 		return n
 	}
-	milliseconds := func(key *sparkconf.Property[time.Duration]) int64 {
+	readMillis := func(key *sparkconf.Property[time.Duration]) int64 {
 		return read(key.Name, "a time of up to a year, such as 90m or 7d", func(text string) (int64, bool) {
 			t, ok := key.Parse(text)
 			return t.Milliseconds(), ok && t >= 0 && t <= maxTimeLimit
 		})
 	}
 	limits.retries = int32(read(sparkconf.DriverMaxRetries.Name, retriesExpected, parseRetries))
-	run := milliseconds(sparkconf.MaxRunTime)
-	queue := milliseconds(sparkconf.MaxQueueTime)
-	keep := milliseconds(sparkconf.KeepFor)
-	if run+queue+keep > 0 {
-		limits.times = &fsm.TimeLimits{RunMs: run, QueueMs: queue, KeepMs: keep}
+	runMs := readMillis(sparkconf.MaxRunTime)
+	queueMs := readMillis(sparkconf.MaxQueueTime)
+	keepMs := readMillis(sparkconf.KeepFor)
+	if runMs+queueMs+keepMs > 0 {
+		limits.times = &fsm.TimeLimits{RunMs: runMs, QueueMs: queueMs, KeepMs: keepMs}
 	}
 	return limits, invalid
 }

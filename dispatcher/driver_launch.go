@@ -150,7 +150,7 @@ func (p *driverPolicy) dropRescinded(accepts []planner.Accept) []planner.Accept 
 	}
 	offers := p.session.Offers()
 	for i := range offers {
-		if _, used := held[offers[i].ID.Value]; used {
+		if _, wanted := held[offers[i].ID.Value]; wanted {
 			held[offers[i].ID.Value] = true
 		}
 	}
@@ -203,12 +203,21 @@ func (p *driverPolicy) buildTask(
 		appID += "-" + rand.Text()[:8]
 	}
 	intent := &fsmpb.Launch{
-		DriverId: d.ID, Attempt: d.NextAttempt, TaskId: taskID,
-		AgentId: a.AgentID, AgentHost: fsm.Clip(a.Host, maxHostBytes), FrameworkId: appID,
+		DriverId:    d.ID,
+		Attempt:     d.NextAttempt,
+		TaskId:      taskID,
+		AgentId:     a.AgentID,
+		AgentHost:   fsm.Clip(a.Host, maxHostBytes),
+		FrameworkId: appID,
 	}
 	place := launch.Placement{
-		TaskID: taskID, AgentID: a.AgentID, Hostname: a.Host, FrameworkID: intent.FrameworkId,
-		Attempt: int(intent.Attempt), Resources: resources, Nodes: nodes,
+		TaskID:      taskID,
+		AgentID:     a.AgentID,
+		Hostname:    a.Host,
+		FrameworkID: intent.FrameworkId,
+		Attempt:     int(intent.Attempt),
+		Resources:   resources,
+		Nodes:       nodes,
 	}
 	if svc.cfg.Launch.UsesPlugin(desc) && mayBootstrap(d) {
 		place.PluginHashes = svc.pluginHashes()

@@ -307,8 +307,8 @@ func (p *driverPolicy) declineMaintenance(offers []mesos.Offer) []mesos.Offer {
 		return offers
 	}
 	unusable := slices.DeleteFunc(slices.Clone(offers), func(o mesos.Offer) bool { return !inMaintenance(o) })
-	refuse := min(p.leader.svc.cfg.RejectOffer, maxMaintenanceRefusal)
-	p.declineFor(refuse, "agent goes down for maintenance", framework.OfferIDs(unusable))
+	refusalTimeout := min(p.leader.svc.cfg.RejectOffer, maxMaintenanceRefusal)
+	p.declineFor(refusalTimeout, "agent goes down for maintenance", framework.OfferIDs(unusable))
 	return p.session.Offers()
 }
 
@@ -388,7 +388,7 @@ func (p *driverPolicy) pollPlan() (stillPlanning bool) {
 
 // adoptPlan makes a plan the latest one, and declines the offers that it does not use.
 func (p *driverPolicy) adoptPlan(plan *planner.Plan) {
-	wasBlocked := p.last.NumBlocked
+	prevBlocked := p.last.NumBlocked
 	var claimants []string
 	for _, c := range plan.Claims {
 		if c.Driver != "" && c.Stage != planner.StageRunning && !c.Launched {
@@ -405,7 +405,7 @@ func (p *driverPolicy) adoptPlan(plan *planner.Plan) {
 		// A declined offer counts as room for executors only for OfferTTL, so have it renewed well before then.
 		p.session.ReviveIn(planner.OfferTTL / 3)
 	} else if p.last.NumUnplaced > 0 { // the agents on which they fit may not be among these offers
-		p.last.NumBlocked = min(wasBlocked, p.last.NumUnplaced)
+		p.last.NumBlocked = min(prevBlocked, p.last.NumUnplaced)
 	}
 	p.leader.hold.Store(new(plan.Hold))
 	p.setUnplaced(p.last.NumUnplaced)

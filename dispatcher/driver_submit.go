@@ -172,7 +172,8 @@ func (s *Service) submissionWith(d *launch.Description, limits driverLimits) (*f
 		Spec:       spec,
 		Files:      files,
 
-		ExecutorCores: executor.CPUs, ExecutorMemMib: int64(executor.MemMiB),
+		ExecutorCores:  executor.CPUs,
+		ExecutorMemMib: int64(executor.MemMiB),
 	}, nil
 }
 
@@ -301,7 +302,7 @@ var runDecisions = map[fsm.Code]api.RunDecision{
 }
 
 // gatedField is a field of a SubmitDriver command that earlier command sets don't have. An older member would drop the
-// field, and its state would then differ from that of the others.
+// field, and its state would then differ from the other members' state.
 type gatedField struct {
 	feature            string // the name in messages
 	since, importSince uint32 // the first command sets in which submissions and imports have the field

@@ -139,8 +139,13 @@ func (l *Leader) explain(ctx context.Context, d *fsm.Driver) (api.Placement, err
 		}
 		queue, priority := l.svc.queueOf(desc)
 		d = &fsm.Driver{
-			Seq: d.Seq, Spec: d.Spec, User: d.User, Queue: queue, Priority: priority,
-			Cores: desc.Cores, MemMiB: desc.MemoryMiB + desc.OverheadMiB,
+			Seq:      d.Seq,
+			Spec:     d.Spec,
+			User:     d.User,
+			Queue:    queue,
+			Priority: priority,
+			Cores:    desc.Cores,
+			MemMiB:   desc.MemoryMiB + desc.OverheadMiB,
 		}
 	}
 	e := l.newExplainer() // may wait for other requests

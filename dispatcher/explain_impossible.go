@@ -52,7 +52,7 @@ func (l *Leader) findImpossible(agents *driverplan.Agents, visit func(d *fsm.Dri
 	for _, d := range sampleOfQueue(v) {
 		need, err := l.needs.get(d)
 		if err != nil {
-			continue // it will be rejected
+			continue // the driver will be rejected when it is placed
 		}
 		never, tooLarge := agents.Never(agentNeed(need)), ""
 		if !never && v.HasQuotas() {

@@ -44,6 +44,7 @@ func appWithoutExecutor(v *fsm.View, attempt *fsm.Attempt) (id string) {
 			id = a.ID
 		}
 	}
+	// A single live executor rules the application out.
 	v.Live(id, func(*fsm.Executor) bool {
 		id = ""
 		return false

@@ -73,9 +73,15 @@ type Leader struct {
 // until Lead is called.
 func NewLeader(s *Service) (*Leader, error) {
 	l := &Leader{
-		svc: s, logger: s.cfg.Logger.With("part", "leader"), failedTasks: make(chan string, maxQueuedFailures),
-		needs: newNeedCache(s), unreconciledRuns: new(unreconciledRuns), searchFailures: make(chan struct{}, 1),
-		refresher: new(offerRefresher), agentCache: new(driverplan.AgentCache), queue: new(driverplan.Queue),
+		svc:              s,
+		logger:           s.cfg.Logger.With("part", "leader"),
+		failedTasks:      make(chan string, maxQueuedFailures),
+		needs:            newNeedCache(s),
+		unreconciledRuns: new(unreconciledRuns),
+		searchFailures:   make(chan struct{}, 1),
+		refresher:        new(offerRefresher),
+		agentCache:       new(driverplan.AgentCache),
+		queue:            new(driverplan.Queue),
 	}
 	l.board = l.newBoard()
 	m, err := newMetrics(s.cfg.Registerer, s.state, l.countImpossible)
@@ -85,11 +91,20 @@ func NewLeader(s *Service) (*Leader, error) {
 	l.metrics = m
 	l.bootstrapChecks = make(chan struct{}, maxBootstrapChecks)
 	l.engine = framework.New(framework.Config{
-		Log: s.log, Feed: s.state.Feed(), Record: record{s}, Ready: l.prepareFramework, NewMesos: s.cfg.NewMesos,
-		CheckStatus: l.checkBootstrap, Timing: s.cfg.Timing, OnUnreachable: s.cfg.Unreachable,
-		Clock: s.cfg.Clock, Logger: l.logger, Metrics: m.Metrics, Failpoint: s.cfg.Failpoint,
-		View:      s.state.View,
-		NewPolicy: func(session *framework.Session) framework.Policy { return newDriverPolicy(l, session) },
+		Log:           s.log,
+		Feed:          s.state.Feed(),
+		Record:        record{s},
+		Ready:         l.prepareFramework,
+		NewMesos:      s.cfg.NewMesos,
+		CheckStatus:   l.checkBootstrap,
+		Timing:        s.cfg.Timing,
+		OnUnreachable: s.cfg.Unreachable,
+		Clock:         s.cfg.Clock,
+		Logger:        l.logger,
+		Metrics:       m.Metrics,
+		Failpoint:     s.cfg.Failpoint,
+		View:          s.state.View,
+		NewPolicy:     func(session *framework.Session) framework.Policy { return newDriverPolicy(l, session) },
 	})
 	return l, nil
 }
@@ -105,7 +120,7 @@ func (l *Leader) Lead(ctx context.Context, term uint64) error {
 
 // lead runs one leadership in term. It returns when ctx is done and all of its goroutines have ended.
 func (l *Leader) lead(ctx context.Context, term uint64) error {
-	// Hold back all drivers that exist so far. Before visits the latest one first.
+	// Hold back all drivers that exist so far. View.Before visits the latest one first.
 	l.svc.state.View().Before(math.MaxUint64, func(d *fsm.Driver) bool {
 		l.unreconciledSeq.Store(d.Seq)
 		return false
@@ -222,8 +237,14 @@ func (l *Leader) newBoard() *board.Board {
 	rules.Role = cmp.Or(cfg.Role, rules.Role)
 	rules.HoldAfter, rules.HoldFor = cfg.HoldAfter, cfg.HoldFor
 	return board.New(board.Config{
-		Rules: rules, State: l.svc.state, Clock: cfg.Clock, LogTime: cfg.LogTime, Logger: l.logger,
-		Driver: l.needs.forPlanner, UnreconciledSeq: l.unreconciledSeq.Load, Master: cfg.Master,
+		Rules:           rules,
+		State:           l.svc.state,
+		Clock:           cfg.Clock,
+		LogTime:         cfg.LogTime,
+		Logger:          l.logger,
+		Driver:          l.needs.forPlanner,
+		UnreconciledSeq: l.unreconciledSeq.Load,
+		Master:          cfg.Master,
 		OnClaimsChanged: func() {
 			l.claimsChanged.Store(true)
 			l.engine.Wake()
@@ -234,15 +255,15 @@ func (l *Leader) newBoard() *board.Board {
 // Turns returns the queued drivers that are next in line under a limit, by id, with the room that each needs under that
 // limit. It is safe for concurrent use.
 func (l *Leader) Turns() map[string]fsm.Usage {
-	sizes := make(map[string]fsm.Usage)
+	turns := make(map[string]fsm.Usage)
 	v := l.svc.state.View()
-	limited := func(a fsm.Account) bool { return v.QuotaOf(a) != nil }
+	hasQuota := func(a fsm.Account) bool { return v.QuotaOf(a) != nil }
 	for _, c := range l.board.Claims() {
-		if d, found := v.Driver(c.Driver); found && c.Stage == planner.StageQueued && slices.ContainsFunc(d.Accounts(), limited) {
-			sizes[c.Driver] = c.Usage
+		if d, found := v.Driver(c.Driver); found && c.Stage == planner.StageQueued && slices.ContainsFunc(d.Accounts(), hasQuota) {
+			turns[c.Driver] = c.Usage
 		}
 	}
-	return sizes
+	return turns
 }
 
 // Claims returns the claims that drivers and hosted applications share. Pass it to host.Config.Claims.

@@ -30,7 +30,7 @@ func (l *Leader) refreshOffers(ctx context.Context) {
 	if !l.engine.Status().Subscribed {
 		return
 	}
-	arrived := l.refresher.request(l.svc.cfg.Clock())
+	arrived := l.refresher.requestOffers(l.svc.cfg.Clock())
 	if arrived == nil {
 		return
 	}
@@ -42,9 +42,9 @@ func (l *Leader) refreshOffers(ctx context.Context) {
 	}
 }
 
-// request asks for new offers, at most once per minRefreshInterval, and returns a channel that is closed when they
+// requestOffers asks for new offers, at most once per minRefreshInterval, and returns a channel that is closed when they
 // arrive. It returns nil if the offers for the latest request are still that recent.
-func (r *offerRefresher) request(now time.Time) <-chan struct{} {
+func (r *offerRefresher) requestOffers(now time.Time) <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if now.Sub(r.requestedAt).Abs() >= minRefreshInterval {

@@ -45,7 +45,7 @@ type Retirement struct {
 // is set, the error is a *fsm.RefusedError with CodeMalformed.
 func (s *Service) Perform(ctx context.Context, op Operation, req Request) (Receipt, error) {
 	switch {
-	case op.fieldsSet() != 1:
+	case op.fieldsSet() != 1: // refused below
 	case op.Backfill != nil:
 		id, err := s.backfill(ctx, *op.Backfill, req)
 		return Receipt{DriverID: id}, err

@@ -19,8 +19,8 @@ var ErrNoOutput = sandbox.ErrNotFound
 
 // FileOf locates a file of an attempt, such as its stdout. framework is the id of the dispatcher's
 // current framework.
-func FileOf(a *fsm.Attempt, framework, name string) sandbox.File {
-	return sandbox.File{FrameworkID: query.LaunchedBy(a, framework), AgentID: a.AgentID, TaskID: a.TaskID, Name: name}
+func FileOf(a *fsm.Attempt, frameworkID, name string) sandbox.File {
+	return sandbox.File{FrameworkID: query.LaunchedBy(a, frameworkID), AgentID: a.AgentID, TaskID: a.TaskID, Name: name}
 }
 
 // Output returns the contents of a task's file from offset on, at most 64 KiB, and the size of the file. Errors:

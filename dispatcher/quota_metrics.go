@@ -30,6 +30,7 @@ type quotaGauge struct {
 	value func(*api.Usage) float64 // the argument's Quota is never nil
 }
 
+// newQuotaMetrics returns the collector for the queues and users in state, with all of its gauges defined.
 func newQuotaMetrics(state *fsm.State) *quotaMetrics {
 	const mib = 1 << 20
 	m := &quotaMetrics{state: state, driversLeft: prometheus.NewDesc("ha_dispatcher_queue_room",

@@ -18,7 +18,7 @@ type record struct{ svc *Service }
 func (r record) Framework() fsm.Framework { return r.svc.state.Framework() }
 
 // Unused reports whether nothing has ever run under the framework's id.
-func (r record) Unused() bool { return r.svc.unregistered() }
+func (r record) Unused() bool { return r.svc.isUnregistered() }
 
 // EventCommand returns the command that records an event of the framework.
 func (record) EventCommand(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) {
@@ -80,6 +80,7 @@ func (r record) wasInterrupted(d *fsm.Driver, st *fsm.Status) bool {
 	return false
 }
 
+// hasReason reports whether Mesos has given this reason for st.
 func hasReason(st *fsm.Status, reason mesos.TaskStatus_Reason) bool {
 	return st.HasReason && st.Reason == int32(reason)
 }

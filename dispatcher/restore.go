@@ -102,7 +102,7 @@ func (l *Leader) confirmTasks(ctx context.Context, w *framework.Writer, unconfir
 	}
 	var launches []*fsmpb.Launch
 	for _, t := range tasks {
-		// Apply also ignores a task that is not the current attempt of an unconfirmed driver.
+		// The state machine also ignores a task that is not the current attempt of an unconfirmed driver.
 		if unconfirmed[t.ID] {
 			launches = append(launches, launchOf(frameworkID, t))
 		}

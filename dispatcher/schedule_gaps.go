@@ -21,20 +21,21 @@ func daysWithoutRun(old *fsm.Schedule, next *schedule.Times, now time.Time) (fir
 	if old == nil {
 		return "", ""
 	}
-	before, err := timesOf(old)
+	oldTimes, err := timesOf(old)
 	if err != nil {
 		return "", ""
 	}
 	// dropped is the old expression's next time, which will not run. passed and coming are the new expression's times
 	// on either side of now.
-	dropped := before.After(now)
+	dropped := oldTimes.After(now)
 	passed, coming := next.Before(now.Add(time.Millisecond)), next.After(now)
 	if dropped.IsZero() || passed.IsZero() {
 		return "", ""
 	}
-	periodOf := periodsOf(before.After(dropped).Sub(dropped), coming.Sub(passed))
+	periodOf := periodNamer(oldTimes.After(dropped).Sub(dropped), coming.Sub(passed))
 	period := periodOf(dropped)
-	inPeriod := func(ms int64) bool { return periodOf(time.UnixMilli(ms).In(before.Zone())) == period }
+	inPeriod := func(ms int64) bool { return periodOf(time.UnixMilli(ms).In(oldTimes.Zone())) == period }
+	// The period of the dropped time has a run if another of its times has been handled, is due, or has an outcome.
 	hasRun := inPeriod(old.HandledMs) || (old.NextMs <= now.UnixMilli() && inPeriod(old.NextMs)) ||
 		slices.ContainsFunc(scheduleoutcome.Decode(old.Outcomes).Times, func(t scheduleoutcome.Time) bool {
 			return !scheduleoutcome.IsExtraRun(t.Ms) && inPeriod(t.Ms)
@@ -46,9 +47,9 @@ func daysWithoutRun(old *fsm.Schedule, next *schedule.Times, now time.Time) (fir
 	return min(dropped.Format(time.DateOnly), last), last
 }
 
-// periodsOf returns a function that names the day, the week or the month of a time, whichever suits two expressions
+// periodNamer returns a function that names the day, the week or the month of a time, whichever suits two expressions
 // whose times are a and b apart. The names sort chronologically.
-func periodsOf(a, b time.Duration) func(time.Time) string {
+func periodNamer(a, b time.Duration) func(time.Time) string {
 	const day = 24 * time.Hour
 	between := func(lo, hi time.Duration) bool { return min(a, b) > lo && max(a, b) < hi }
 	switch {

@@ -51,6 +51,7 @@ type scheduleSeries struct {
 // keep a scrape small.
 const maxSchedulesWithZeros = 1000
 
+// newScheduleMetrics returns the collector for the schedules in state, with all of its families defined.
 func newScheduleMetrics(state *fsm.State) *scheduleMetrics {
 	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
 	const omitZeros, keepZeros = 0, math.MaxInt // values of scheduleFamily.keepZerosUpTo
@@ -75,7 +76,7 @@ func newScheduleMetrics(state *fsm.State) *scheduleMetrics {
 	add("failing", "1 while a run is being retried, or after a run outside a backfill has failed. "+
 		"A failure is cleared when a later regular run succeeds, or when every failed time has been repeated successfully.",
 		gauge, maxSchedulesWithZeros,
-		func(v *fsm.View, s *fsm.Schedule) float64 { return oneIf(m.failing(v, s)) })
+		func(v *fsm.View, s *fsm.Schedule) float64 { return oneIf(m.isFailing(v, s)) })
 	add("backfill_failed_times", "Scheduled times whose backfill run failed and has not been repeated.", gauge, maxSchedulesWithZeros,
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(len(schedulequery.FailedInBackfill(s))) })
 	add("uncertain_times", "Scheduled times that may or may not have run, because a restore or a recovery lost recent history.",
@@ -86,9 +87,9 @@ func newScheduleMetrics(state *fsm.State) *scheduleMetrics {
 	return m
 }
 
-// current returns the current state and its schedules, sorted by name. It also keeps m.succeeded from growing without
-// bound. m.mu must be held.
-func (m *scheduleMetrics) current() (*fsm.View, []*fsm.Schedule) {
+// beginScrape returns the current state and its schedules, sorted by name. It also keeps m.succeeded from growing
+// without bound. m.mu must be held.
+func (m *scheduleMetrics) beginScrape() (*fsm.View, []*fsm.Schedule) {
 	v := m.state.View()
 	all := allSchedules(v)
 	if len(m.succeeded) > 2*len(all) { // most entries are of records that have been replaced
@@ -97,8 +98,8 @@ func (m *scheduleMetrics) current() (*fsm.View, []*fsm.Schedule) {
 	return v, all
 }
 
-// failing is schedulequery.Failing with a cache for the usual case. m.mu must be held.
-func (m *scheduleMetrics) failing(v *fsm.View, s *fsm.Schedule) bool {
+// isFailing is schedulequery.Failing with a cache for the usual case. m.mu must be held.
+func (m *scheduleMetrics) isFailing(v *fsm.View, s *fsm.Schedule) bool {
 	if !m.succeeded[s] && schedulequery.Succeeded(v, s) {
 		m.succeeded[s] = true
 	}
@@ -116,7 +117,7 @@ func (m *scheduleMetrics) Describe(out chan<- *prometheus.Desc) {
 func (m *scheduleMetrics) Collect(out chan<- prometheus.Metric) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	v, all := m.current()
+	v, all := m.beginScrape()
 	for i := range m.families {
 		f := &m.families[i]
 		f.update(v, all)
@@ -131,7 +132,7 @@ func (m *scheduleMetrics) Collect(out chan<- prometheus.Metric) {
 func (m *scheduleMetrics) Gather() (families []*dto.MetricFamily, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	v, all := m.current()
+	v, all := m.beginScrape()
 	for i := range m.families {
 		f := &m.families[i]
 		f.update(v, all)

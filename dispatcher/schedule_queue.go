@@ -48,6 +48,7 @@ func (q *scheduleQueue) putAll(v *fsm.View) {
 	})
 }
 
+// remove takes a schedule out of the queue, if it is there.
 func (q *scheduleQueue) remove(name string) {
 	q.byTime.Delete(queuedSchedule{q.byName[name], name})
 	delete(q.byName, name)

@@ -33,9 +33,9 @@ func (l *Leader) runSchedules(ctx context.Context, w *framework.Writer) {
 	defer timer.Stop()
 	seen := feed.Next()
 	var buffer []fsm.Change
-	// follow puts changed schedules in the queue. It reports whether there were any, and returns a channel
+	// queueChanged puts changed schedules in the queue. It reports whether there were any, and returns a channel
 	// that is closed at the next change.
-	follow := func() (changed bool, wake <-chan struct{}) {
+	queueChanged := func() (changed bool, wake <-chan struct{}) {
 		changes, lost, wake := feed.SinceInto(buffer, seen, 0)
 		buffer = changes
 		seen += uint64(len(changes))
@@ -52,14 +52,14 @@ func (l *Leader) runSchedules(ctx context.Context, w *framework.Writer) {
 		return changed || lost, wake
 	}
 	due.putAll(l.svc.state.View())
-	// check is false after a wake-up by the feed, which is mostly about drivers. Unless a schedule has changed, the
+	// mustCheck is false after a wake-up by the feed, which is mostly about drivers. Unless a schedule has changed, the
 	// timer is then still right.
-	for check := true; ctx.Err() == nil; {
-		changed, wake := follow()
-		if check || changed {
+	for mustCheck := true; ctx.Err() == nil; {
+		changed, wake := queueChanged()
+		if mustCheck || changed {
 			wait := l.advanceFirst(ctx, w, due)
-			check = wait <= 0
-			if check {
+			mustCheck = wait <= 0
+			if mustCheck {
 				continue
 			}
 			timer.Reset(wait)
@@ -67,7 +67,7 @@ func (l *Leader) runSchedules(ctx context.Context, w *framework.Writer) {
 		select {
 		case <-wake:
 		case <-timer.C:
-			check = true
+			mustCheck = true
 		case <-ctx.Done():
 		}
 	}
@@ -98,31 +98,31 @@ func (l *Leader) advanceFirst(ctx context.Context, w *framework.Writer, due *sch
 // that time.
 func (l *Leader) advance(ctx context.Context, w *framework.Writer, s *fsm.Schedule) int64 {
 	now, v := l.svc.scheduleTime(), l.svc.state.View()
-	after := func(d time.Duration) int64 { return now.Add(d).UnixMilli() }
+	msFromNow := func(d time.Duration) int64 { return now.Add(d).UnixMilli() }
 	step, err := nextStep(v, s, now, l.svc.log.Status().MinVersion)
 	switch {
 	case err != nil: // another release has accepted an expression that this one cannot parse
 		l.logger.Error("cannot parse schedule", "schedule", s.Name, "error", err)
-		return after(scheduleCheckInterval)
+		return msFromNow(scheduleCheckInterval)
 	case step == nil:
-		return max(nextCheckMs(s), after(time.Millisecond))
+		return max(nextCheckMs(s), msFromNow(time.Millisecond))
 	case step.RunMs != 0 && l.mayHaveEnded(v, s):
-		return after(runRetryDelay)
+		return msFromNow(runRetryDelay)
 	case step.RunMs != 0 && l.svc.cfg.failpoint(ctx, FailRunDue) != nil:
-		return after(scheduleCheckInterval)
+		return msFromNow(scheduleCheckInterval)
 	}
 	r, err := w.Write(ctx, fsm.NumberAdvanceSchedule, step)
 	switch {
 	case err != nil:
 		l.logger.Warn("cannot advance schedule; retrying", "schedule", s.Name, "error", err)
-		return after(runRetryDelay)
+		return msFromNow(runRetryDelay)
 	case fsm.Code(r.Code).Refused(): // the schedule has changed meanwhile, which queues it again
 		l.logger.Debug("schedule was not advanced", "schedule", s.Name, "reason", r.Message)
-	case step.RunMs != 0 && l.svc.cfg.failpoint(ctx, FailRunCommitted) != nil:
+	case step.RunMs != 0 && l.svc.cfg.failpoint(ctx, FailRunCommitted) != nil: // a test has stopped the step here
 	case r.DriverId != "":
 		l.logger.Info("started a run", "schedule", s.Name, "driver", r.DriverId, "missed", step.Missed)
 	}
-	return after(scheduleCheckInterval)
+	return msFromNow(scheduleCheckInterval)
 }
 
 // mayHaveEnded reports whether the overlap rule would act on a run whose state may be out of date: an active regular
@@ -190,6 +190,7 @@ func (u *unreconciledRuns) reset(v *fsm.View, until time.Time) {
 	})
 }
 
+// markReconciled ends the wait for a task, because Mesos has reported its status.
 func (u *unreconciledRuns) markReconciled(task string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

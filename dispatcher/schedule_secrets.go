@@ -29,8 +29,12 @@ var maskPattern = regexp.MustCompile(`(?i)(?:\*|%2A)\\?(?:\(|%28)redacted\\?(?:\
 // submissionOf returns the submission that a description was made from.
 func submissionOf(d *launch.Description) launch.Submission {
 	return launch.Submission{
-		AppResource: d.AppResource, MainClass: d.MainClass, Args: d.Args, ClientSparkVersion: d.ClientSparkVersion,
-		Properties: launch.AsMap(d.Properties), Environment: launch.AsMap(d.Environment),
+		AppResource:        d.AppResource,
+		MainClass:          d.MainClass,
+		Args:               d.Args,
+		ClientSparkVersion: d.ClientSparkVersion,
+		Properties:         launch.AsMap(d.Properties),
+		Environment:        launch.AsMap(d.Environment),
 	}
 }
 
@@ -38,8 +42,11 @@ func submissionOf(d *launch.Description) launch.Submission {
 // The submission need not be valid.
 func textsOf(sub launch.Submission) *launch.Description {
 	return &launch.Description{
-		AppResource: sub.AppResource, Args: sub.Args, Properties: sortedPairs(sub.Properties), Environment: sortedPairs(sub.Environment),
-		Command: sparkconf.DriverCommand.Get(sparkconf.View(sub.Properties)),
+		AppResource: sub.AppResource,
+		Args:        sub.Args,
+		Properties:  sortedPairs(sub.Properties),
+		Environment: sortedPairs(sub.Environment),
+		Command:     sparkconf.DriverCommand.Get(sparkconf.View(sub.Properties)),
 	}
 }
 
@@ -186,14 +193,14 @@ func withStoredValues(pattern *regexp.Regexp, given, stored launch.Submission) (
 
 	// Check the result: redacting a restored value must yield the text that the client has sent. A value that was not
 	// restored is valid only if it is the stored one.
-	before, after := textsByField(given), textsByField(out)
-	shownAfter, was := textsByField(redacted(pattern, out)), textsByField(stored)
+	givenTexts, restoredTexts := textsByField(given), textsByField(out)
+	shownAfter, storedTexts := textsByField(redacted(pattern, out)), textsByField(stored)
 	for _, field := range masked {
-		unknown := shownAfter[field] != before[field]
-		if after[field] == before[field] {
-			unknown = before[field] != was[field] // earlier releases stored the mask itself
+		ambiguous := shownAfter[field] != givenTexts[field]
+		if restoredTexts[field] == givenTexts[field] {
+			ambiguous = givenTexts[field] != storedTexts[field] // earlier releases stored the mask itself
 		}
-		if unknown {
+		if ambiguous {
 			return given, &launch.InvalidError{Key: field,
 				Reason: "this has a redacted part, and it is not clear which stored value that stands for; " +
 					"write the real value, or leave the text exactly as 'ha-dispatcher schedule export' shows it"}
@@ -248,6 +255,8 @@ func withoutSecrets(pattern *regexp.Regexp, err error, sub launch.Submission) er
 	}
 	secrets := secretsOf(pattern, sub)
 	return &launch.InvalidError{
-		Key: e.Key, Value: redact.Value(pattern, e.Key, e.Value, secrets...), Reason: redact.Text(pattern, e.Reason, secrets...),
+		Key:    e.Key,
+		Value:  redact.Value(pattern, e.Key, e.Value, secrets...),
+		Reason: redact.Text(pattern, e.Reason, secrets...),
 	}
 }

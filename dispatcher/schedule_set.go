@@ -40,7 +40,10 @@ func (s *Service) SetSchedule(
 		return nil, err
 	}
 	cmd := &fsmpb.SetSchedule{
-		Revision: revision, AtMs: s.scheduleTime().UnixMilli(), Schedule: d.schedule, SubmissionChange: d.submissionChange(s.Redaction()),
+		Revision:         revision,
+		AtMs:             s.scheduleTime().UnixMilli(),
+		Schedule:         d.schedule,
+		SubmissionChange: d.submissionChange(s.Redaction()),
 	}
 	return d.warnings, s.writeKeyed(ctx, fsm.NumberSetSchedule, "set schedule "+name, req, cmd)
 }
@@ -126,8 +129,15 @@ func (s *Service) draftSchedule(
 	}
 	draft.sub = submissionOf(d)
 	draft.schedule = &fsmpb.Schedule{
-		Name: name, Cron: timing.Cron, Timezone: timing.Timezone, Overlap: timing.Overlap, Keep: uint32(timing.Keep), Driver: cmd, User: user,
-		CatchUpMs: max(timing.CatchUp, 0).Milliseconds(), JitterMs: timing.Jitter.Milliseconds(),
+		Name:      name,
+		Cron:      timing.Cron,
+		Timezone:  timing.Timezone,
+		Overlap:   timing.Overlap,
+		Keep:      uint32(timing.Keep),
+		Driver:    cmd,
+		User:      user,
+		CatchUpMs: max(timing.CatchUp, 0).Milliseconds(),
+		JitterMs:  timing.Jitter.Milliseconds(),
 	}
 	for _, w := range schedule.Warnings(timing.Cron) {
 		draft.warnings = append(draft.warnings, launch.Warning{Key: "cron", Text: w})
@@ -196,16 +206,21 @@ func (s *Service) trySchedule(c *fsmpb.Schedule) error {
 // values, so a changed secret is listed, but it returns only redacted names and values.
 func (d *scheduleDraft) changes(pattern *regexp.Regexp) []api.FieldChange {
 	secrets := secretsOf(pattern, d.sub, d.oldSub) // what is secret on one side is hidden on both
-	read := func(c *fsmpb.Schedule, sub launch.Submission) (values, shown map[string]string) {
+	flatten := func(c *fsmpb.Schedule, sub launch.Submission) (values, shown map[string]string) {
 		return settingsOf(c, sub, nil), settingsOf(c, redacted(pattern, sub), secrets)
 	}
 	var before, shownBefore map[string]string
 	if o := d.old; o != nil {
-		before, shownBefore = read(&fsmpb.Schedule{
-			Cron: o.Cron, Timezone: o.Timezone, Overlap: o.Overlap, CatchUpMs: o.CatchUpMs, JitterMs: o.JitterMs, Keep: o.Keep,
+		before, shownBefore = flatten(&fsmpb.Schedule{
+			Cron:      o.Cron,
+			Timezone:  o.Timezone,
+			Overlap:   o.Overlap,
+			CatchUpMs: o.CatchUpMs,
+			JitterMs:  o.JitterMs,
+			Keep:      o.Keep,
 		}, d.oldSub)
 	}
-	after, shownAfter := read(d.schedule, d.sub)
+	after, shownAfter := flatten(d.schedule, d.sub)
 	fields := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
 	slices.Sort(fields)
 	oldNames, newNames := shownFields(pattern, d.oldSub), shownFields(pattern, d.sub)
@@ -259,10 +274,10 @@ func settingsOf(c *fsmpb.Schedule, sub launch.Submission, secrets []string) map[
 		}
 		return redactor.Text(text)
 	}
-	duration := func(ms int64) string { return (time.Duration(ms) * time.Millisecond).String() }
+	formatMs := func(ms int64) string { return (time.Duration(ms) * time.Millisecond).String() }
 	out := map[string]string{
 		"cron": c.Cron, "timezone": c.Timezone, "overlap": c.Overlap,
-		"catchUp": duration(c.CatchUpMs), "jitter": duration(c.JitterMs), "keep": strconv.Itoa(int(c.Keep)),
+		"catchUp": formatMs(c.CatchUpMs), "jitter": formatMs(c.JitterMs), "keep": strconv.Itoa(int(c.Keep)),
 		"appResource": hide(sub.AppResource), "mainClass": hide(sub.MainClass), "clientSparkVersion": sub.ClientSparkVersion,
 	}
 	var args []string

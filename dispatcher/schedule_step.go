@@ -49,9 +49,9 @@ func nextStep(v *fsm.View, s *fsm.Schedule, now time.Time, set uint32) (*fsmpb.A
 	}
 	step := &fsmpb.AdvanceSchedule{Name: s.Name, Revision: s.Revision, DueMs: s.NextMs, NextMs: s.NextMs}
 	uncertain := s.Restored && set >= commandset.ScheduleRunsSince
-	// handle records in step what becomes of the times from firstMs up to until, and returns the first time after
+	// recordDue records in step what becomes of the times from firstMs up to until, and returns the first time after
 	// until.
-	handle := func(times *schedule.Times, firstMs int64, until time.Time) time.Time {
+	recordDue := func(times *schedule.Times, firstMs int64, until time.Time) time.Time {
 		// DueAt measures lateness from until, so deduct from the catch-up how much more than the jitter has passed
 		// since.
 		late := max(now.Sub(until)-jitterOf(s), 0)
@@ -69,7 +69,7 @@ func nextStep(v *fsm.View, s *fsm.Schedule, now time.Time, set uint32) (*fsmpb.A
 		from := startOf(s, now)
 		if f := s.Former; f != nil { // the previous expression may have had due times before the change
 			if former, err := schedule.Parse(f.Cron, f.Timezone); err == nil {
-				handle(former.Through(time.UnixMilli(f.NextMs)), f.NextMs, from)
+				recordDue(former.Through(time.UnixMilli(f.NextMs)), f.NextMs, from)
 			}
 		}
 		// Never go back before a time that has been handled, or it would run again.
@@ -82,7 +82,7 @@ func nextStep(v *fsm.View, s *fsm.Schedule, now time.Time, set uint32) (*fsmpb.A
 		}
 	}
 	// A time is due only once its jitter has passed too.
-	step.NextMs = msOrNever(handle(times, step.NextMs, now.Add(-jitterOf(s))))
+	step.NextMs = msOrNever(recordDue(times, step.NextMs, now.Add(-jitterOf(s))))
 	return step, nil
 }
 

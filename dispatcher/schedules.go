@@ -27,6 +27,7 @@ type ScheduleTimes struct {
 	Keep    int           // how many finished runs are kept; default 10
 }
 
+// withDefaults returns c with its unset optional fields filled in.
 func (c ScheduleTimes) withDefaults() ScheduleTimes {
 	if c.Timezone == "" {
 		c.Timezone = "UTC"
@@ -53,8 +54,8 @@ func (s *Service) PauseSchedule(ctx context.Context, name, note string, req Requ
 		if err != nil {
 			return err
 		}
-		if paused, found := v.Schedule(name); found {
-			note = s.redact(paused.Driver.Spec, note)
+		if current, found := v.Schedule(name); found {
+			note = s.redact(current.Driver.Spec, note)
 		}
 	}
 	// Release 0.3.0 cannot restore a schedule with the longest notes.
@@ -102,7 +103,7 @@ func (s *Service) BackfillIgnoringPause(ctx context.Context, name string, times 
 	return s.backfill(ctx, Backfill{Schedule: name, Times: times, IgnorePause: true}, req)
 }
 
-// backfill performs a Backfill.
+// backfill requests the runs that b describes. It returns the id of the first run's driver, or "" if that run has to wait.
 func (s *Service) backfill(ctx context.Context, b Backfill, req Request) (id string, err error) {
 	if b.IgnorePause {
 		if err := s.requireCommandSet(ctx, commandset.IgnorePauseSince, "a backfill that ignores a pause"); err != nil {

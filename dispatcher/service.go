@@ -39,8 +39,12 @@ type Service struct {
 func NewService(cfg Config, log Log, state *fsm.State) *Service {
 	cfg = cfg.withDefaults()
 	return &Service{
-		cfg: cfg, defaults: validDefaults(&cfg), log: log, state: state,
-		events: make(chan journalEvent, maxQueuedEvents), started: time.Now(),
+		cfg:      cfg,
+		defaults: validDefaults(&cfg),
+		log:      log,
+		state:    state,
+		events:   make(chan journalEvent, maxQueuedEvents),
+		started:  time.Now(),
 	}
 }
 
@@ -97,7 +101,7 @@ func (s *Service) Driver(ctx context.Context, id string, c Consistency) (*fsm.Dr
 	switch {
 	case found:
 		return d, nil
-	case s.unregistered():
+	case s.isUnregistered():
 		return nil, errNotReady()
 	}
 	return nil, ErrNotFound
@@ -188,24 +192,24 @@ func (s *Service) submittedBy(ctx context.Context, id, user string) bool {
 	return found && d.User == user
 }
 
-// unregistered reports whether this cluster has yet to subscribe to Mesos for the first time. Once its framework has
+// isUnregistered reports whether this cluster has yet to subscribe to Mesos for the first time. Once its framework has
 // left the state FrameworkNew, a cluster with drivers counts as registered even if it has no master on record: it has
 // imported the drivers, or is continuing after a reset.
-func (s *Service) unregistered() bool {
+func (s *Service) isUnregistered() bool {
 	fw := s.state.Framework()
 	return fw.State == fsm.FrameworkNew || (fw.Master == "" && s.state.View().Len() == 0)
 }
 
 // requireRegistered returns an error if the cluster is unregistered. It does not wait for a subscription.
 func (s *Service) requireRegistered(ctx context.Context) error {
-	if !s.unregistered() {
+	if !s.isUnregistered() {
 		return nil
 	}
 	// This node may just be lagging, so catch up before refusing.
 	if err := s.ensureConsistency(ctx, Linearizable); err != nil {
 		return err
 	}
-	if s.unregistered() {
+	if s.isUnregistered() {
 		return errNotReady()
 	}
 	return nil
@@ -227,7 +231,7 @@ func (s *Service) write(ctx context.Context, n fsm.Number, stamp fsm.Stamp, body
 		}
 	}
 	r, err := propose.WithRetry(ctx, s.log, n, stamp, body)
-	if r.GetMessage() == fsm.RetiredReason { // in command set 9, Apply knows no other reason
+	if r.GetMessage() == fsm.RetiredReason { // in command set 9, the state machine knows no other reason
 		r.Message = s.state.View().WhyRetired()
 	}
 	return r, err

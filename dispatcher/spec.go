@@ -29,22 +29,22 @@ import (
 func EncodeSpec(d *launch.Description) ([]byte, error) {
 	// The field numbers are those of specpb/spec.proto.
 	e := specEncoder{b: make([]byte, 0, specSize(d))}
-	e.text(1, d.Name)
-	e.text(2, d.AppResource)
-	e.text(3, d.MainClass)
+	e.appendText(1, d.Name)
+	e.appendText(2, d.AppResource)
+	e.appendText(3, d.MainClass)
 	for _, arg := range d.Args {
-		e.element(4, arg)
+		e.appendElement(4, arg)
 	}
-	e.pairs(5, d.Environment)
-	e.pairs(6, d.Properties)
-	e.text(7, d.ClientSparkVersion)
-	e.text(8, d.Command)
+	e.appendPairs(5, d.Environment)
+	e.appendPairs(6, d.Properties)
+	e.appendText(7, d.ClientSparkVersion)
+	e.appendText(8, d.Command)
 	if bits := math.Float64bits(d.Cores); bits != 0 {
 		e.b = protowire.AppendFixed64(protowire.AppendTag(e.b, 9, protowire.Fixed64Type), bits)
 	}
-	e.number(10, uint64(d.MemoryMiB))
-	e.number(11, uint64(d.OverheadMiB))
-	e.number(12, uint64(d.GPUs))
+	e.appendNumber(10, uint64(d.MemoryMiB))
+	e.appendNumber(11, uint64(d.OverheadMiB))
+	e.appendNumber(12, uint64(d.GPUs))
 	if len(d.Ports) > 0 {
 		var packed []byte
 		for _, port := range d.Ports {
@@ -52,10 +52,10 @@ func EncodeSpec(d *launch.Description) ([]byte, error) {
 		}
 		e.b = protowire.AppendBytes(protowire.AppendTag(e.b, 13, protowire.BytesType), packed)
 	}
-	e.number(14, protowire.EncodeBool(d.Supervise))
-	e.text(15, d.Queue)
-	e.text(16, d.Constraints)
-	e.number(17, protowire.EncodeBool(!d.IgnoreFiles && commandFilesOf(d) != commandFiles{}))
+	e.appendNumber(14, protowire.EncodeBool(d.Supervise))
+	e.appendText(15, d.Queue)
+	e.appendText(16, d.Constraints)
+	e.appendNumber(17, protowire.EncodeBool(!d.IgnoreFiles && commandFilesOf(d) != commandFiles{}))
 	if e.err != nil {
 		return nil, e.err
 	}
@@ -94,34 +94,34 @@ type specEncoder struct {
 	err error // for the first invalid string
 }
 
-// number appends a varint field, unless n is 0.
-func (e *specEncoder) number(field protowire.Number, n uint64) {
+// appendNumber appends a varint field, unless n is 0.
+func (e *specEncoder) appendNumber(field protowire.Number, n uint64) {
 	if n != 0 {
 		e.b = protowire.AppendVarint(protowire.AppendTag(e.b, field, protowire.VarintType), n)
 	}
 }
 
-// text appends a singular string field, unless it is empty.
-func (e *specEncoder) text(field protowire.Number, text string) {
+// appendText appends a singular string field, unless it is empty.
+func (e *specEncoder) appendText(field protowire.Number, text string) {
 	if text != "" {
-		e.element(field, text)
+		e.appendElement(field, text)
 	}
 }
 
-// element appends a string even if it is empty, as an element of a repeated field requires.
-func (e *specEncoder) element(field protowire.Number, text string) {
+// appendElement appends a string even if it is empty, as an element of a repeated field requires.
+func (e *specEncoder) appendElement(field protowire.Number, text string) {
 	if e.err == nil && !utf8.ValidString(text) {
 		e.err = fmt.Errorf("the submission contains a string that is not valid UTF-8: %q", text[:min(len(text), 40)])
 	}
 	e.b = protowire.AppendString(protowire.AppendTag(e.b, field, protowire.BytesType), text)
 }
 
-// pairs appends a repeated field of specpb.KeyValue messages.
-func (e *specEncoder) pairs(field protowire.Number, pairs []launch.KV) {
+// appendPairs appends a repeated field of specpb.KeyValue messages.
+func (e *specEncoder) appendPairs(field protowire.Number, pairs []launch.KV) {
 	for _, p := range pairs {
 		e.b = protowire.AppendVarint(protowire.AppendTag(e.b, field, protowire.BytesType), uint64(pairSize(p)))
-		e.text(1, p.Key)
-		e.text(2, p.Value)
+		e.appendText(1, p.Key)
+		e.appendText(2, p.Value)
 	}
 }
 
@@ -132,11 +132,22 @@ func DecodeSpec(data []byte) (*launch.Description, error) {
 		return nil, fmt.Errorf("specification cannot be decoded: %w", err)
 	}
 	d := &launch.Description{
-		Name: s.Name, AppResource: s.AppResource, MainClass: s.MainClass, Args: s.Args,
-		Environment: pairsFromPB(s.Environment), Properties: pairsFromPB(s.Properties),
-		ClientSparkVersion: s.ClientSparkVersion, Command: s.Command,
-		Cores: s.Cores, MemoryMiB: s.MemoryMib, OverheadMiB: s.OverheadMib, GPUs: s.Gpus, Ports: s.Ports,
-		Supervise: s.Supervise, Queue: s.Queue, Constraints: s.Constraints,
+		Name:               s.Name,
+		AppResource:        s.AppResource,
+		MainClass:          s.MainClass,
+		Args:               s.Args,
+		Environment:        pairsFromPB(s.Environment),
+		Properties:         pairsFromPB(s.Properties),
+		ClientSparkVersion: s.ClientSparkVersion,
+		Command:            s.Command,
+		Cores:              s.Cores,
+		MemoryMiB:          s.MemoryMib,
+		OverheadMiB:        s.OverheadMib,
+		GPUs:               s.Gpus,
+		Ports:              s.Ports,
+		Supervise:          s.Supervise,
+		Queue:              s.Queue,
+		Constraints:        s.Constraints,
 	}
 	// A command that lists files without FetchCommandFiles was stored by a release that ignored them.
 	d.IgnoreFiles = !s.FetchCommandFiles && commandFilesOf(d) != commandFiles{}

@@ -37,8 +37,8 @@ func uploadedFiles(d *launch.Description) (hashes []string, _ error) {
 // checkWithoutBundles refuses a driver with so many uploaded files that its task is small enough only if they come as
 // one bundle, while some member is too old to serve bundles. launch.Describe has assumed that bundles are available.
 func (s *Service) checkWithoutBundles(d *launch.Description) error {
-	uploads := func(p launch.KV) bool { return strings.Contains(p.Value, uploadref.Prefix) }
-	if !slices.ContainsFunc(d.Properties, uploads) || s.commandSet() >= commandset.BundlesSince {
+	hasUploadRef := func(p launch.KV) bool { return strings.Contains(p.Value, uploadref.Prefix) }
+	if !slices.ContainsFunc(d.Properties, hasUploadRef) || s.commandSet() >= commandset.BundlesSince {
 		return nil
 	}
 	if bundled, _ := fetch.FromConf(d.Conf()).Split(); len(bundled) == 0 {

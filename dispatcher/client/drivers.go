@@ -298,12 +298,12 @@ func (c *Client) lookup(ctx context.Context, id string) (d *api.Driver, server s
 func (c *Client) Poll(ctx context.Context, id string) iter.Seq2[*api.Driver, error] {
 	return func(yield func(*api.Driver, error) bool) {
 		began := time.Now()
-		var discovered time.Time
+		var discoveredAt time.Time
 		for {
 			d, server, err := c.lookup(ctx, id)
-			if err == nil && d.FinishedAt == nil && time.Since(discovered) > time.Minute {
+			if err == nil && d.FinishedAt == nil && time.Since(discoveredAt) > time.Minute {
 				c.discoverMembers(ctx, server)
-				discovered = time.Now()
+				discoveredAt = time.Now()
 			}
 			if ctx.Err() != nil || !yield(d, err) {
 				return

@@ -96,7 +96,7 @@ func parseAPIError(server string, resp *http.Response, body []byte) *APIError {
 	prefix := strings.Split(prefixOf(server), "/")
 	// A node's message about an unknown path quotes the first segment that it got. If that is a segment of the prefix,
 	// the proxy has not removed the prefix from there on.
-	kept := slices.IndexFunc(prefix, func(s string) bool { return s != "" && strings.Contains(e.Message, "'"+s+"'") })
+	firstKept := slices.IndexFunc(prefix, func(s string) bool { return s != "" && strings.Contains(e.Message, "'"+s+"'") })
 	switch {
 	case !isUnknownRoute(e) || !isCleanPath(resp.Request.URL.EscapedPath()):
 		// The node's message stands.
@@ -105,9 +105,9 @@ func parseAPIError(server string, resp *http.Response, body []byte) *APIError {
 		e.Message = "the prefix /" + prefixOf(server) +
 			" is probably wrong: leave /v1 out of the server's URL, because it is added to every request; " +
 			"if the proxy needs this prefix, upgrade the node"
-	case e.Status == api.StatusUnknownProtocol && kept >= 0:
+	case e.Status == api.StatusUnknownProtocol && firstKept >= 0:
 		e.kind = notFromNode
-		e.Message = "the node got the request with the prefix /" + strings.Join(prefix[kept:], "/") +
+		e.Message = "the node got the request with the prefix /" + strings.Join(prefix[firstKept:], "/") +
 			": have the proxy remove it, or leave it out of the server's URL"
 	default:
 		e.kind = noRoute

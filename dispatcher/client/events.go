@@ -51,10 +51,10 @@ type eventReader[T any] struct {
 	path string
 	// lastID is the id of the last event, after which a new connection resumes, or FromNow. Events without an id belong
 	// to a group that must be read again together.
-	lastID  uint64
-	yield   func(T) bool // passes an event to the caller; false ends the stream
-	served  bool         // the current connection has delivered something
-	missing int          // how many servers in a row lacked the changes after lastID
+	lastID        uint64
+	yield         func(T) bool // passes an event to the caller; false ends the stream
+	served        bool         // the current connection has delivered something
+	serversBehind int          // how many servers in a row lacked the changes after lastID
 }
 
 // errCallerStopped ends a connection after yield has returned false.
@@ -114,7 +114,7 @@ func (r *eventReader[T]) follow(ctx context.Context, server string) error {
 				r.c.discoverMembers(ctx, server)
 			}
 		case line == ":": // by the first heartbeat, the server has had time to catch up
-			r.missing = 0
+			r.serversBehind = 0
 		case name == "id":
 			id = value
 		case name == "event":
@@ -161,8 +161,8 @@ func (r *eventReader[T]) shouldTryAnotherServer() bool {
 	if r.lastID == FromNow {
 		return false
 	}
-	r.missing++
-	return 2*r.missing <= len(r.c.servers)
+	r.serversBehind++
+	return 2*r.serversBehind <= len(r.c.servers)
 }
 
 // deliver decodes a complete event, advances lastID and passes the event to the caller. An id without data only
@@ -175,7 +175,7 @@ func (r *eventReader[T]) deliver(id, data string) error {
 		}
 	}
 	if n, err := strconv.ParseUint(id, 10, 64); err == nil {
-		r.lastID, r.missing = n, 0
+		r.lastID, r.serversBehind = n, 0
 	}
 	if data != "" && !r.yield(e) {
 		return errCallerStopped

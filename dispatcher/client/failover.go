@@ -89,7 +89,7 @@ func (fo *failover) next(ctx context.Context, err error) error {
 	if fo.pause(ctx) {
 		return nil
 	}
-	return unavailable(ctx, errors.Join(round...))
+	return unavailableError(ctx, errors.Join(round...))
 }
 
 // pause waits before the next round. It returns false if ctx has ended or Config.RetryFor has passed.
@@ -97,8 +97,8 @@ func (fo *failover) pause(ctx context.Context) bool {
 	return ctx.Err() == nil && time.Since(fo.failingSince) <= fo.c.cfg.RetryFor && fo.backoff.Wait(ctx)
 }
 
-// unavailable returns the error of a call that gives up after err.
-func unavailable(ctx context.Context, err error) error {
+// unavailableError returns the error of a call that gives up after err.
+func unavailableError(ctx context.Context, err error) error {
 	if !errors.Is(err, ErrUnavailable) {
 		err = fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}

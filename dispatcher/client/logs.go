@@ -101,16 +101,16 @@ func (c *Client) ExecutorLogs(ctx context.Context, w io.Writer, app, executor st
 
 // logReader reads the output of successive tasks, each over any number of connections.
 type logReader struct {
-	c        *Client
-	w        io.Writer
-	path     string
-	opts     LogOptions
-	attempt  int    // the attempt being read, from 1; 0 for the latest one, or for an executor
-	position string // where to resume: the position of the latest chunk
-	offset   int64  // where to resume at a server that sends only raw bytes
-	written  int64  // bytes passed to w, which show whether a connection has made progress
-	begun    bool   // some server has found the task
-	stale    bool   // the next request may be served without a leader
+	c          *Client
+	w          io.Writer
+	path       string
+	opts       LogOptions
+	attempt    int    // the attempt being read, from 1; 0 for the latest one, or for an executor
+	position   string // where to resume: the position of the latest chunk
+	offset     int64  // where to resume at a server that sends only raw bytes
+	written    int64  // bytes passed to w, which show whether a connection has made progress
+	taskFound  bool   // some server has found the task
+	allowStale bool   // the next request may be served without a leader
 }
 
 // advanceAttempt moves on to the next attempt of d, which may not have started yet, and is read from its beginning. It
@@ -149,7 +149,7 @@ func (l *logReader) read(ctx context.Context) error {
 		err := l.copyFrom(ctx, fo.server())
 		if errors.Is(err, errNoOutput) || l.written > before {
 			fo.reset()
-			l.stale = false
+			l.allowStale = false
 		}
 		var refused *APIError
 		var writeErr *writeError
@@ -170,11 +170,11 @@ func (l *logReader) read(ctx context.Context) error {
 				lastNotice = refused.Message
 				l.opts.Notice(err)
 			}
-		case status == http.StatusNotFound && l.stale:
+		case status == http.StatusNotFound && l.allowStale:
 			// This node may be lagging. Hide the status from the failover, so that it tries another.
-			err, l.stale = errors.New(refused.Error()), false
+			err, l.allowStale = errors.New(refused.Error()), false
 		case status == http.StatusServiceUnavailable: // any node can find the output of a known task, even if none leads
-			l.stale = l.begun
+			l.allowStale = l.taskFound
 		}
 		if err := fo.next(ctx, err); err != nil {
 			return err
@@ -188,7 +188,7 @@ type writeError struct{ error }
 // requestPath returns the path and query that request the output from the reader's position.
 func (l *logReader) requestPath() string {
 	q := url.Values{"follow": {strconv.FormatBool(l.opts.Follow)}}
-	if l.stale {
+	if l.allowStale {
 		q.Set("consistency", "stale")
 	}
 	if l.opts.Stderr {
@@ -232,7 +232,7 @@ func (l *logReader) copyFrom(ctx context.Context, server string) error {
 	if err != nil {
 		return fmt.Errorf("%s: the response has an invalid offset or attempt header: %w", server, err)
 	}
-	l.begun = true
+	l.taskFound = true
 	if l.opts.Follow {
 		l.c.discoverMembers(ctx, server)
 	}

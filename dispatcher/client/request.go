@@ -92,8 +92,8 @@ func (c *Client) do(ctx context.Context, r *request) (*attempt, error) {
 // settles the question: it rejects the request itself, so an earlier attempt was rejected too.
 func withOutcome(err error, maybeExecuted bool) error {
 	var refused *APIError
-	final := errors.As(err, &refused) && (refused.Status == http.StatusBadRequest || refused.Status == http.StatusUnprocessableEntity)
-	if !maybeExecuted || final || errors.Is(err, ErrOutcomeUnknown) {
+	definitive := errors.As(err, &refused) && (refused.Status == http.StatusBadRequest || refused.Status == http.StatusUnprocessableEntity)
+	if !maybeExecuted || definitive || errors.Is(err, ErrOutcomeUnknown) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)

@@ -71,7 +71,7 @@ func (c *Client) transferSnapshot(ctx context.Context, method, path string, in i
 			}
 		}
 		if !fo.pause(ctx) {
-			return unavailable(ctx, err)
+			return unavailableError(ctx, err)
 		}
 	}
 }

@@ -308,6 +308,7 @@ type countingReader struct {
 	count atomic.Int64
 }
 
+// Read implements io.Reader.
 func (r *countingReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
 	r.count.Add(int64(n))

@@ -168,15 +168,15 @@ func findException(lines []string) int {
 func parseJavaTrace(lines []string) (reason string, shown []string) {
 	reason = exceptionAt(lines, uncaughtPrefix.ReplaceAllString(lines[0], ""))
 	root := ""
-	frames, message := 0, 0 // the lines seen so far of the current exception's stack and message
+	frames, messageLines := 0, 0 // the lines seen so far of the current exception's stack and message
 	for i, line := range lines {
 		text := strings.TrimSpace(line)
 		switch {
 		case strings.HasPrefix(text, causedBy):
 			root = exceptionAt(lines[i:], strings.TrimPrefix(text, causedBy))
-			frames, message = 0, 0
+			frames, messageLines = 0, 0
 		case text == driverStackHeading:
-			frames, message = 0, 0
+			frames, messageLines = 0, 0
 		case stackFrame.MatchString(line):
 			frames++
 			if frames > maxFrames {
@@ -187,8 +187,8 @@ func parseJavaTrace(lines []string) (reason string, shown []string) {
 		case frames > 0: // the trace has ended
 			return withCause(reason, root), shown
 		default:
-			message++
-			if message > maxMessageLines && line != reason && line != root {
+			messageLines++
+			if messageLines > maxMessageLines && line != reason && line != root {
 				continue
 			}
 		}

@@ -234,9 +234,9 @@ func (b *builder) supervisor() (string, error) {
 	if policy, err := b.killPolicy(); policy == nil || b.shortened {
 		return "", err
 	}
-	container, err := b.container()
+	containerInfo, err := b.container()
 	if err != nil {
 		return "", err
 	}
-	return bootstrap.Supervisor(container.Docker != nil) + " ", nil
+	return bootstrap.Supervisor(containerInfo.Docker != nil) + " ", nil
 }

@@ -41,28 +41,28 @@ func (d *Description) containerWarnings(conf sparkconf.Conf) (out []Warning) {
 	if err != nil {
 		return nil
 	}
-	warn := func(applies bool, key, text string) {
+	warnIf := func(applies bool, key, text string) {
 		if applies {
 			out = append(out, Warning{key, text})
 		}
 	}
 	info := c.Info()
 	noImage := "this has no effect without " + mesosutil.DockerImageKey
-	warn(c.Image == "" && len(c.Volumes) > 0, mesosutil.DockerVolumesKey, noImage)
+	warnIf(c.Image == "" && len(c.Volumes) > 0, mesosutil.DockerVolumesKey, noImage)
 	if info.Docker == nil { // the Mesos containerizer runs the driver
 		text := noImage
 		if c.Image != "" {
 			text = "this has no effect with " + mesosutil.ContainerizerKey + "=mesos"
 		}
-		warn(len(c.PortMappings) > 0, mesosutil.DockerPortMapsKey, text)
-		warn(len(c.Parameters) > 0, mesosutil.DockerParamsKey, text)
-		warn(len(c.NetworkLabels) > 0 && c.Network == "", mesosutil.NetworkLabelsKey,
+		warnIf(len(c.PortMappings) > 0, mesosutil.DockerPortMapsKey, text)
+		warnIf(len(c.Parameters) > 0, mesosutil.DockerParamsKey, text)
+		warnIf(len(c.NetworkLabels) > 0 && c.Network == "", mesosutil.NetworkLabelsKey,
 			"this has no effect without "+mesosutil.NetworkNameKey)
 		return out
 	}
-	warn(len(c.NetworkLabels) > 0, mesosutil.NetworkLabelsKey,
+	warnIf(len(c.NetworkLabels) > 0, mesosutil.NetworkLabelsKey,
 		"this has no effect with Docker; only the CNI networks of "+mesosutil.ContainerizerKey+"=mesos get labels")
-	warn(slices.ContainsFunc(c.Parameters, func(p mesos.Parameter) bool { return p.Key == "entrypoint" }), mesosutil.DockerParamsKey,
+	warnIf(slices.ContainsFunc(c.Parameters, func(p mesos.Parameter) bool { return p.Key == "entrypoint" }), mesosutil.DockerParamsKey,
 		"the entrypoint replaces /bin/sh, so it gets -c and a shell command as its arguments; unless it is a shell, remove it, "+
 			"and prepare the container in Spark's conf/spark-env.sh")
 	// The network can also be chosen with a Docker parameter. Name the property that has chosen it.
@@ -70,7 +70,7 @@ func (d *Description) containerWarnings(conf sparkconf.Conf) (out []Warning) {
 	if c.Network == "" {
 		network = mesosutil.DockerParamsKey
 	}
-	warn(d.Command == "" && info.Docker.GetNetwork() == mesos.ContainerInfo_DockerInfo_NONE, network,
+	warnIf(d.Command == "" && info.Docker.GetNetwork() == mesos.ContainerInfo_DockerInfo_NONE, network,
 		"with the Docker network 'none', the driver cannot reach its master or its executors; choose another network")
 	return out
 }

@@ -25,7 +25,7 @@ const (
 	MaxCommandLength = 120 << 10
 
 	minCores     = 0.01    // minimum accepted by Mesos
-	maxCores     = 1 << 20 // a sanity limit, like the next
+	maxCores     = 1 << 20 // a sanity limit, as is maxMemoryMiB
 	maxMemoryMiB = math.MaxInt32
 )
 
@@ -63,7 +63,7 @@ func Describe(defaults DispatcherConf, s Submission) (*Description, []Warning, e
 	}
 	// The steps check the rest, and fill in the fields of d that need parsing.
 	steps := []func(sparkconf.Conf) error{
-		d.checkNameAndResource, d.checkUploads, d.checkFiles, d.readNumbers, d.readMemory, checkClientNumbers, d.readPorts,
+		d.checkNameAndResource, d.checkUploads, d.checkFiles, d.readSuperviseAndAmounts, d.readMemory, checkClientNumbers, d.readPorts,
 	}
 	for _, step := range steps {
 		if err := step(conf); err != nil {
@@ -117,9 +117,12 @@ var agentsSparkWarning = Warning{sparkconf.ExecutorHome.Name,
 // worstCasePlacement stands in for the real placement in a trial build. It is a generous allowance for what a placement
 // adds to a task's size: ids, secrets, and the URLs of five nodes.
 var worstCasePlacement = Placement{
-	FrameworkID: strings.Repeat("x", 128), Secret: strings.Repeat("x", 128),
-	Nodes:      slices.Repeat([]string{"https://" + strings.Repeat("x", 64)}, 5),
-	FileServer: "https://" + strings.Repeat("x", 64), FileToken: strings.Repeat("x", 128), FileBundles: true,
+	FrameworkID: strings.Repeat("x", 128),
+	Secret:      strings.Repeat("x", 128),
+	Nodes:       slices.Repeat([]string{"https://" + strings.Repeat("x", 64)}, 5),
+	FileServer:  "https://" + strings.Repeat("x", 64),
+	FileToken:   strings.Repeat("x", 128),
+	FileBundles: true,
 }
 
 // trialBuild builds the driver's task with worstCasePlacement, which detects everything that can go wrong at a launch.
@@ -164,8 +167,8 @@ func (d *Description) checkNameAndResource(conf sparkconf.Conf) error {
 	return nil
 }
 
-// readNumbers sets d.Supervise, d.Cores and d.GPUs from the properties.
-func (d *Description) readNumbers(conf sparkconf.Conf) (err error) {
+// readSuperviseAndAmounts sets d.Supervise, d.Cores and d.GPUs from the properties.
+func (d *Description) readSuperviseAndAmounts(conf sparkconf.Conf) (err error) {
 	if d.Supervise, err = sparkconf.Supervise.Get(conf); err != nil {
 		return err
 	}
@@ -193,11 +196,11 @@ func (d *Description) readNumbers(conf sparkconf.Conf) (err error) {
 // readMemory sets d.MemoryMiB and d.OverheadMiB from the properties. The task gets the heap plus the overhead, and the
 // JVM only the heap.
 func (d *Description) readMemory(conf sparkconf.Conf) error {
-	bytes, err := sparkconf.DriverMemory.Get(conf)
+	heapBytes, err := sparkconf.DriverMemory.Get(conf)
 	if err != nil {
 		return err
 	}
-	d.MemoryMiB = sparkconf.MiB(bytes)
+	d.MemoryMiB = sparkconf.MiB(heapBytes)
 	if d.MemoryMiB < 1 || d.MemoryMiB > maxMemoryMiB {
 		return &InvalidError{Key: sparkconf.DriverMemory.Name, Value: sparkconf.DriverMemory.Raw(conf),
 			Reason: "expected at least 1m and at most 2047t; a number without a unit is in bytes"}
@@ -229,12 +232,12 @@ func explicitOverhead(conf sparkconf.Conf) (*int64, error) {
 	if !key.IsSet(conf) {
 		return nil, nil
 	}
-	bytes, err := key.Get(conf)
-	if err != nil || sparkconf.MiB(bytes) > maxMemoryMiB {
+	overheadBytes, err := key.Get(conf)
+	if err != nil || sparkconf.MiB(overheadBytes) > maxMemoryMiB {
 		return nil, &InvalidError{Key: key.Name, Value: key.Raw(conf),
 			Reason: "expected a whole number of MiB, or a size with a unit such as 1g"}
 	}
-	v := sparkconf.MiB(bytes)
+	v := sparkconf.MiB(overheadBytes)
 	return &v, nil
 }
 

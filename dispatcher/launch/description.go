@@ -103,19 +103,24 @@ func (d *Description) Display(pattern *regexp.Regexp) Display {
 	redactor := redact.New(pattern, secrets)
 	// Keys are redacted too if they repeat a secret, but not for one that is an ordinary word: the password "driver"
 	// must not mask a part of spark.driver.memory.
-	keys := redact.New(nil, slices.DeleteFunc(secrets, ordinaryKeyPart.MatchString))
+	keyRedactor := redact.New(nil, slices.DeleteFunc(secrets, ordinaryKeyPart.MatchString))
 	text, words := redactor.Text, redactor.Words
-	pairs := func(in []KV) []KV {
+	redactPairs := func(in []KV) []KV {
 		out := make([]KV, 0, len(in))
 		for _, p := range in {
-			out = append(out, KV{keys.TextIfKnown(p.Key), redactor.Value(p.Key, p.Value)})
+			out = append(out, KV{keyRedactor.TextIfKnown(p.Key), redactor.Value(p.Key, p.Value)})
 		}
 		return out
 	}
 	return Display{
-		AppResource: text(d.AppResource), Command: text(d.Command),
-		Args: words(d.Args), ClassPath: words(d.ClassPath()), JavaOptions: d.javaOptions(words), LibraryPath: words(d.LibraryPath()),
-		Properties: pairs(d.Properties), Environment: pairs(d.Environment),
+		AppResource: text(d.AppResource),
+		Command:     text(d.Command),
+		Args:        words(d.Args),
+		ClassPath:   words(d.ClassPath()),
+		JavaOptions: d.javaOptions(words),
+		LibraryPath: words(d.LibraryPath()),
+		Properties:  redactPairs(d.Properties),
+		Environment: redactPairs(d.Environment),
 	}
 }
 
@@ -133,13 +138,13 @@ const minKnownSecretLen = redact.MinKnownSecretLen
 // Secrets returns the values that Display hides, the longest first, so that they can also be
 // redacted in what the driver prints.
 func (d *Description) Secrets(pattern *regexp.Regexp) (secrets []string) {
-	inField := func(words []string) []string { return redact.Secrets(pattern, words) }
-	inProperties := d.javaOptions(inField)
-	found := slices.Concat(inField(d.Args), inProperties, inField([]string{d.AppResource}))
+	secretsIn := func(words []string) []string { return redact.Secrets(pattern, words) }
+	inProperties := d.javaOptions(secretsIn)
+	found := slices.Concat(secretsIn(d.Args), inProperties, secretsIn([]string{d.AppResource}))
 	for _, p := range d.Environment {
-		found = append(found, inField([]string{p.Key + "=" + p.Value})...)
+		found = append(found, secretsIn([]string{p.Key + "=" + p.Value})...)
 	}
-	found = append(found, inField(splitWords(d.Command))...)
+	found = append(found, secretsIn(splitWords(d.Command))...)
 	// Drop duplicates, and values that are too common or too short to be recognized elsewhere.
 	skipped := map[string]bool{"true": true, "false": true}
 	for _, secret := range found {
@@ -189,23 +194,23 @@ func (d *Description) WithoutSecrets(pattern *regexp.Regexp, text string) string
 func (d *Description) partsRepeatedIn(shown string) *Description {
 	ngrams := redact.NewNGramFilter(shown)
 	defer ngrams.Release(shown)
-	related := func(text string) bool { return redact.MayContainSecret(ngrams, text) }
+	mayShareSecret := func(text string) bool { return redact.MayContainSecret(ngrams, text) }
 	out := &Description{Command: d.Command}
-	if slices.ContainsFunc(d.Args, related) {
+	if slices.ContainsFunc(d.Args, mayShareSecret) {
 		out.Args = d.Args // one argument can make the next a secret
 	}
-	if related(d.AppResource) {
+	if mayShareSecret(d.AppResource) {
 		out.AppResource = d.AppResource
 	}
 	for _, p := range d.Properties {
 		// Java options are unquoted before their secrets are extracted, so the filter cannot judge those with quotes.
-		unquoted := p.Key == sparkconf.DriverJavaOptions.Name || p.Key == sparkconf.DriverDefaultJavaOptions.Name
-		if related(p.Key) || related(p.Value) || (unquoted && strings.ContainsAny(p.Value, `'"`)) {
+		isJavaOptions := p.Key == sparkconf.DriverJavaOptions.Name || p.Key == sparkconf.DriverDefaultJavaOptions.Name
+		if mayShareSecret(p.Key) || mayShareSecret(p.Value) || (isJavaOptions && strings.ContainsAny(p.Value, `'"`)) {
 			out.Properties = append(out.Properties, p)
 		}
 	}
 	for _, p := range d.Environment {
-		if related(p.Key) || related(p.Value) {
+		if mayShareSecret(p.Key) || mayShareSecret(p.Value) {
 			out.Environment = append(out.Environment, p)
 		}
 	}
@@ -222,10 +227,10 @@ func splitPath(text string) []string {
 // unclosed quote extends to the end.
 func splitWords(text string) []string {
 	var (
-		words []string
-		word  strings.Builder
-		open  bool // a word has begun, possibly an empty quoted one
-		quote byte
+		words  []string
+		word   strings.Builder
+		inWord bool // a word has begun, possibly an empty quoted one
+		quote  byte
 	)
 	for i := 0; i < len(text); i++ {
 		c := text[i]
@@ -238,24 +243,25 @@ func splitWords(text string) []string {
 		case quote != 0:
 			word.WriteByte(c)
 		case c == '\'' || c == '"':
-			quote, open = c, true
+			quote, inWord = c, true
 		case c == ' ' || c == '\t' || c == '\n':
-			if open {
+			if inWord {
 				words = append(words, word.String())
 				word.Reset()
-				open = false
+				inWord = false
 			}
 		default:
 			word.WriteByte(c)
-			open = true
+			inWord = true
 		}
 	}
-	if open {
+	if inWord {
 		words = append(words, word.String())
 	}
 	return words
 }
 
+// sortedKV returns the entries of m, sorted by key.
 func sortedKV(m map[string]string) []KV {
 	out := make([]KV, 0, len(m))
 	for k, v := range m {

@@ -39,7 +39,7 @@ const archiveDirectory = ".spark-archives/"
 // listedFile is an entry of one of the fileLists.
 type listedFile struct {
 	uri  string
-	name string // in the driver's directory
+	name string // the file's name in the driver's working directory
 }
 
 // splitList splits the list in the property key into the entries that the agent fetches and those that Spark fetches

@@ -64,8 +64,8 @@ func (b *builder) unpackPyFiles(f sparkForm) string {
 			tars += " " + mesosutil.ShellWord(name)
 		}
 	}
-	// each returns a shell loop that runs command for each of the names.
-	each := func(names, command string) string {
+	// shellLoop returns a shell loop that runs command for each of the names.
+	shellLoop := func(names, command string) string {
 		if names == "" {
 			return ""
 		}
@@ -73,9 +73,9 @@ func (b *builder) unpackPyFiles(f sparkForm) string {
 	}
 	file := f.sandbox + `/"$ha_dispatcher_file"`
 	python := " -I -c " + mesosutil.ShellWord(unzipInPython) + " " + file + " " + f.sandbox
-	return each(zips, "{ LC_ALL=C.UTF-8 unzip -qn "+file+" -d "+f.sandbox+" || python3"+python+"; } </dev/null >/dev/null 2>&1"+
+	return shellLoop(zips, "{ LC_ALL=C.UTF-8 unzip -qn "+file+" -d "+f.sandbox+" || python3"+python+"; } </dev/null >/dev/null 2>&1"+
 		` || echo "Not all of $ha_dispatcher_file could be unpacked into the sandbox" >&2`) +
-		each(tars, "tar -xkf "+file+" -C "+f.sandbox+" 2>/dev/null") // tar fails if it keeps an existing file
+		shellLoop(tars, "tar -xkf "+file+" -C "+f.sandbox+" 2>/dev/null") // tar fails if it keeps an existing file
 }
 
 // pyFiles returns the value of --py-files as a shell word, or "" if there are no Python files.

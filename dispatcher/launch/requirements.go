@@ -88,17 +88,20 @@ func (r Requirements) List() []Requirement {
 			Met: func(a *Agent) bool { return one.Match(a.Attributes) },
 		})
 	}
-	amount := func(rule, needs string, wanted Amounts) {
+	addAmount := func(rule, needs string, wanted Amounts) {
 		if wanted != (Amounts{}) {
 			list = append(list, Requirement{
-				Rule: rule, Needs: needs + " free", Passing: true, Amounts: wanted,
-				Met: func(a *Agent) bool { return a.Free.Hold(wanted) },
+				Rule:    rule,
+				Needs:   needs + " free",
+				Passing: true,
+				Amounts: wanted,
+				Met:     func(a *Agent) bool { return a.Free.Hold(wanted) },
 			})
 		}
 	}
-	amount("gpus", wording.Count(r.GPUs, "gpu"), Amounts{GPUs: r.GPUs})
-	amount("cpus", wording.Count(r.CPUs, "cpu"), Amounts{CPUs: r.CPUs})
-	amount("mem", wording.Memory(r.MemMiB), Amounts{MemMiB: r.MemMiB})
+	addAmount("gpus", wording.Count(r.GPUs, "gpu"), Amounts{GPUs: r.GPUs})
+	addAmount("cpus", wording.Count(r.CPUs, "cpu"), Amounts{CPUs: r.CPUs})
+	addAmount("mem", wording.Memory(r.MemMiB), Amounts{MemMiB: r.MemMiB})
 	return append(list, r.Others()...)
 }
 
@@ -107,8 +110,10 @@ func (r Requirements) List() []Requirement {
 func (r Requirements) Others() (list []Requirement) {
 	if ports := r.Ports; len(ports) > 0 {
 		list = append(list, Requirement{
-			Rule: "ports", Needs: "the ports " + strings.Trim(fmt.Sprint(ports), "[]") + " free", Passing: true,
-			Met: func(a *Agent) bool { return hasPorts(ports, a.Resources) },
+			Rule:    "ports",
+			Needs:   "the ports " + strings.Trim(fmt.Sprint(ports), "[]") + " free",
+			Passing: true,
+			Met:     func(a *Agent) bool { return hasPorts(ports, a.Resources) },
 		})
 	}
 	return list

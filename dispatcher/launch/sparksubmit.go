@@ -51,7 +51,7 @@ func unwrapSparkSubmit(s Submission) (Submission, error) {
 	if s.MainClass != sparkSubmitClass {
 		return s, nil
 	}
-	sent := s.AppResource
+	sentResource := s.AppResource
 	properties := make(map[string]string) // not maps.Clone, because the options need a map even if the caller has none
 	maps.Copy(properties, s.Properties)
 	s.MainClass, s.Properties = "", properties
@@ -60,13 +60,13 @@ func unwrapSparkSubmit(s Submission) (Submission, error) {
 		return s, err
 	}
 	s.Args = words
-	if len(words) == 0 || (sent != "" && !isApplication(words[0])) {
+	if len(words) == 0 || (sentResource != "" && !isApplication(words[0])) {
 		return s, nil // all arguments belong to the application
 	}
 	// The script is sent twice, as the resource and as an argument. The resource is what
 	// agents can fetch: the argument may be relative to the directory of the driver.
 	s.Args = words[1:]
-	if mesosutil.URIFileName(words[0]) == mesosutil.URIFileName(sent) {
+	if mesosutil.URIFileName(words[0]) == mesosutil.URIFileName(sentResource) {
 		return s, nil
 	}
 	if !path.IsAbs(words[0]) && !strings.Contains(words[0], ":") {
@@ -75,15 +75,15 @@ func unwrapSparkSubmit(s Submission) (Submission, error) {
 	}
 	// The argument names another file, which is the real application. The resource becomes one of its dependencies.
 	s.AppResource = words[0]
-	if sent != "" {
+	if sentResource != "" {
 		key := sparkconf.Files.Name
-		switch path.Ext(mesosutil.URIFileName(sent)) {
+		switch path.Ext(mesosutil.URIFileName(sentResource)) {
 		case ".jar":
 			key = sparkconf.Jars.Name // where Spark's master puts it on the class path
 		case ".py", ".zip", ".egg":
 			key = sparkconf.PyFiles.Name
 		}
-		s.Properties[key] = strings.Join(append(sparkconf.View(s.Properties).List(key), sent), ",")
+		s.Properties[key] = strings.Join(append(sparkconf.View(s.Properties).List(key), sentResource), ",")
 	}
 	return s, nil
 }

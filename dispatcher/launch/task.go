@@ -21,7 +21,7 @@ type Placement struct {
 	Attempt     int              // the attempt's number; successive attempts fetch the plug-in from different nodes
 	Resources   []mesos.Resource // already taken from the offer
 	Nodes       []string         // URLs of the dispatcher's nodes, for drivers that get executors from them
-	Secret      string           // with which such a driver registers its application
+	Secret      string           // the credential with which a driver that uses Nodes registers its application
 	// PluginHashes are the SHA-256 hashes, in hex, of the plug-ins that Nodes serve; nil unless all are known.
 	PluginHashes []string
 	// FileServer is the URL of the node from which the agent fetches uploaded files, and FileToken entitles it to.
@@ -54,6 +54,7 @@ func Task(conf DispatcherConf, d *Description, p Placement) (mesos.TaskInfo, err
 	return task, err
 }
 
+// newBuilder returns the builder for an attempt of d at p. submitted holds the properties of d.
 func newBuilder(conf DispatcherConf, d *Description, submitted sparkconf.Conf, p Placement) *builder {
 	return &builder{conf: conf.withDefaults(), desc: d.withoutUploadedURIs(), placement: p, submitted: submitted}
 }
@@ -69,7 +70,7 @@ func (b *builder) build(fits func(mesossize.ExecArg) bool) (mesos.TaskInfo, erro
 	if err != nil {
 		return mesos.TaskInfo{}, err
 	}
-	container, err := b.container()
+	containerInfo, err := b.container()
 	if err != nil {
 		return mesos.TaskInfo{}, err
 	}
@@ -92,7 +93,7 @@ func (b *builder) build(fits func(mesossize.ExecArg) bool) (mesos.TaskInfo, erro
 		AgentID:    mesos.AgentID{Value: b.placement.AgentID},
 		Resources:  b.placement.Resources,
 		Command:    command,
-		Container:  container,
+		Container:  containerInfo,
 		Labels:     &mesos.Labels{Labels: labels},
 		KillPolicy: killPolicy,
 	}, nil
@@ -252,11 +253,11 @@ func (b *builder) checkFits(c *mesos.CommandInfo) error {
 // checkSize returns an *InvalidError if c is too large to start. fits judges the largest argument that the agent would
 // pass to a process. In addition, the command line and each variable must be within MaxCommandLength.
 func (b *builder) checkSize(c *mesos.CommandInfo, fits func(mesossize.ExecArg) bool) error {
-	container, err := b.container()
+	containerInfo, err := b.container()
 	if err != nil {
 		return err
 	}
-	if t := mesossize.LargestExecArg(&mesos.TaskInfo{Command: c, Container: container}); !fits(t) {
+	if t := mesossize.LargestExecArg(&mesos.TaskInfo{Command: c, Container: containerInfo}); !fits(t) {
 		return b.tooLarge(t.Largest, t.Problem())
 	}
 	longest := mesossize.Part{Kind: mesossize.CommandLine, Size: len(c.GetValue())}

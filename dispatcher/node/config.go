@@ -94,16 +94,24 @@ func (c Config) complete() (node.Config, error) {
 		"and then call a client's Join")
 	registry, _ := c.Raft.Registerer.(*prometheus.Registry)
 	return node.Config{
-		Master: strings.TrimPrefix(c.Master, "mesos://"), Spark: sparkconf.New(c.Properties), Backends: true,
-		RESTAddr: c.RESTAddr, WebUIAddr: c.WebAddr, SparkAddr: c.SparkAddr, PublicHost: c.PublicHost,
-		REST: rest.Config{TLS: c.TLS, Auth: c.Auth}, WebTLS: c.TLS,
-		Version: version(), Registry: registry, Network: c.Network,
+		Master:     strings.TrimPrefix(c.Master, "mesos://"),
+		Spark:      sparkconf.New(c.Properties),
+		Backends:   true,
+		RESTAddr:   c.RESTAddr,
+		WebUIAddr:  c.WebAddr,
+		SparkAddr:  c.SparkAddr,
+		PublicHost: c.PublicHost,
+		REST:       rest.Config{TLS: c.TLS, Auth: c.Auth},
+		WebTLS:     c.TLS,
+		Version:    version(),
+		Registry:   registry,
+		Network:    c.Network,
 	}.WithRaft(c.Raft), nil
 }
 
 // completePublicHost gives c.PublicHost its default, and checks it. listening is the host of RESTAddr.
-func (c *Config) completePublicHost(listening string) (err error) {
-	c.PublicHost = strings.Trim(cmp.Or(c.PublicHost, os.Getenv("SPARK_PUBLIC_DNS"), listening), "[]")
+func (c *Config) completePublicHost(listenHost string) (err error) {
+	c.PublicHost = strings.Trim(cmp.Or(c.PublicHost, os.Getenv("SPARK_PUBLIC_DNS"), listenHost), "[]")
 	if isWildcard(c.PublicHost) {
 		if c.PublicHost, err = os.Hostname(); err != nil {
 			return fmt.Errorf("node: set Config.PublicHost, because this machine's name is unknown: %w", err)

@@ -51,6 +51,7 @@ func NewExplainer(s Situation, turns map[fsm.Account]*fsm.Driver) *Explainer {
 		snapshot.NextInLine[d.ID] = d.Usage()
 	}
 	e := &Explainer{s, agents, turns, agents, sync.OnceValue(func() *planner.Plan { return planner.Make(snapshot) })}
+	// If s.Roles has added to what is known of the agents, explain from that extended snapshot.
 	if snapshot.Agents != agents.agents.AgentSnapshot {
 		e.known = &Known{new(driverplan.AgentCache).ForSnapshot(snapshot.Agents)}
 	}

@@ -82,8 +82,8 @@ func (t *Times) Before(until time.Time) time.Time {
 		t = t.Through(until)
 	}
 	// Search forward from ever earlier starting points, until a time before until turns up.
-	const longest = 16 * 365 * 24 * time.Hour
-	for window := time.Minute; window < longest; window *= 2 {
+	const maxWindow = 16 * 365 * 24 * time.Hour
+	for window := time.Minute; window < maxWindow; window *= 2 {
 		if at := t.After(until.Add(-window)); !at.IsZero() && at.Before(until) {
 			return t.latest(at, until.Add(-time.Millisecond))
 		}

@@ -30,9 +30,9 @@ const staleOfferAge = 30 * time.Second
 // AgentCache.ForSnapshot creates it. It is safe for concurrent use.
 type Agents struct {
 	*planner.AgentSnapshot
-	byInventory func() *inventoryCache // lazy, because it needs the snapshot's Inventory
-	byFreeRoom  *freeRoomCache
-	oldest      func() []time.Time // the result of oldestOffers, computed on first use
+	byInventory   func() *inventoryCache // lazy, because it needs the snapshot's Inventory
+	byFreeRoom    *freeRoomCache
+	oldestByBlock func() []time.Time // the result of oldestOffers, computed on first use
 }
 
 // inventoryCache has the results, by shape, that launches and ordinary offers don't change.
@@ -66,8 +66,8 @@ func (c *AgentCache) ForSnapshot(snapshot *planner.AgentSnapshot) *Agents {
 	}
 	c.latest = &Agents{
 		AgentSnapshot: snapshot, byFreeRoom: new(freeRoomCache),
-		byInventory: sync.OnceValue(func() *inventoryCache { return c.cacheFor(snapshot.Inventory()) }),
-		oldest:      sync.OnceValue(func() []time.Time { return oldestOffers(snapshot.All) }),
+		byInventory:   sync.OnceValue(func() *inventoryCache { return c.cacheFor(snapshot.Inventory()) }),
+		oldestByBlock: sync.OnceValue(func() []time.Time { return oldestOffers(snapshot.All) }),
 	}
 	if last != nil && last.FreeRoom == snapshot.FreeRoom {
 		c.latest.byFreeRoom = last.byFreeRoom
@@ -75,7 +75,7 @@ func (c *AgentCache) ForSnapshot(snapshot *planner.AgentSnapshot) *Agents {
 	return c.latest
 }
 
-// cacheFor returns the cache for an inventory. Only that of the latest inventory is kept.
+// cacheFor returns the cache for an inventory. Only the latest inventory's cache is kept.
 func (c *AgentCache) cacheFor(inv *planner.Inventory) *inventoryCache {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -151,10 +151,11 @@ func (a *Agents) explanationOf(n Need, hold planner.Hold) *explanation {
 	})
 }
 
-// oldestOffer returns the time of the oldest offer of these agents, or limit if that is earlier.
+// oldestOffer returns the time of the oldest offer of these agents, or limit if that is earlier. It skips the blocks
+// of agents whose oldest offer cannot lower the result.
 func (a *Agents) oldestOffer(agents index.Set, limit time.Time) time.Time {
 	for b, word := range agents {
-		if word == 0 || !a.oldest()[b].Before(limit) {
+		if word == 0 || !a.oldestByBlock()[b].Before(limit) {
 			continue
 		}
 		for i := range agents[b : b+1].All() {
@@ -166,7 +167,7 @@ func (a *Agents) oldestOffer(agents index.Set, limit time.Time) time.Time {
 	return limit
 }
 
-// explain computes the explanation for a need.
+// explain computes the explanation for a need, without consulting the cache of explanations; see explanationOf.
 func (a *Agents) explain(n Need, hold planner.Hold) *explanation {
 	inv, never := a.Inventory(), a.Never(n)
 	var f agentFilter

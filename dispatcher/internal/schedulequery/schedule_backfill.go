@@ -22,6 +22,7 @@ func FailedBetween(v *fsm.View, s *fsm.Schedule, fromMs, toMs int64) (selected [
 	r := scheduleoutcome.Decode(v.Outcomes(s, s.ChangedMs))
 	all := singleTimes(v, s, r)
 	selected = slices.DeleteFunc(recentFailures(s, Runs(v, s)), func(ms int64) bool {
+		// Drop the times outside the period, the uncertain ones, and those that have succeeded without a flagged failure.
 		o := all[ms].Outcome
 		return ms < fromMs || ms > toMs || o == api.TimeUncertain || (o == api.TimeSucceeded && r.Get(ms).Flags == 0)
 	})

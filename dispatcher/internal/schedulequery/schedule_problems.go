@@ -67,8 +67,8 @@ func isQueueDenied(v *fsm.View, s *fsm.Schedule) bool {
 // Skipping is a problem if it affects at least minFrequentSkips of a schedule's last skipWindow times.
 const minFrequentSkips, skipWindow = 3, 10
 
-// frequentSkips returns how many of the last skipWindow times were skipped, if that is a problem, and otherwise 0.
-func frequentSkips(s *fsm.Schedule) (n int) {
+// countFrequentSkips returns how many of the last skipWindow times were skipped, if that is a problem, and otherwise 0.
+func countFrequentSkips(s *fsm.Schedule) (n int) {
 	if s.Skipped < minFrequentSkips { // the usual case needs no decoding
 		return 0
 	}
@@ -86,7 +86,7 @@ func frequentSkips(s *fsm.Schedule) (n int) {
 
 // hasProblems reports whether a schedule has problems, without the cost of describing them.
 func hasProblems(v *fsm.View, s *fsm.Schedule) bool {
-	return s.Blocked || isDelayed(s) || frequentSkips(s) > 0 || Orphaned(s) || isQueueDenied(v, s) ||
+	return s.Blocked || isDelayed(s) || countFrequentSkips(s) > 0 || Orphaned(s) || isQueueDenied(v, s) ||
 		len(Uncertain(s)) > 0 || len(FailedInBackfill(s)) > 0 || Failing(v, s) ||
 		query.DescribeMissingFile(v, s.Driver.GetUser(), s.Driver.GetSpec(), s.Driver.GetFiles()) != ""
 }
@@ -124,7 +124,7 @@ func problems(v *fsm.View, s *fsm.Schedule) (all []string) {
 	if isQueueDenied(v, s) {
 		add(wording.QueueDeniedProblem + "; allow the owner with 'ha-dispatcher queue allow', " +
 			"give it to another user with 'ha-dispatcher schedule give', or change its queue")
-	} else if n := frequentSkips(s); n > 0 {
+	} else if n := countFrequentSkips(s); n > 0 {
 		advice := "run it less often, or change its overlap rule"
 		if s.Refused > 0 {
 			advice += ", unless they are those that its queue refused"
@@ -180,6 +180,7 @@ func failureProblems(v *fsm.View, s *fsm.Schedule) (all []string) {
 	return all
 }
 
+// formatUTC formats Unix milliseconds as a date and a time in UTC, for a message.
 func formatUTC(ms int64) string { return query.Time(ms).Format(time.DateTime) + " UTC" }
 
 // failedRun returns the id and the scheduled time of the latest failed run that no success has made up for. ms is 0 if
