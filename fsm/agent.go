@@ -150,7 +150,7 @@ func (t *txn) handleUnrequestedEnd(e *Executor) {
 // it. The series starts over if the executor had run for that maximum, or if the last delay ended long ago.
 func (t *txn) backOffAgent(e *Executor) {
 	a, _ := t.records.apps.Get(e.AppID)
-	x := t.failuresOn(a, e)
+	x := t.copyAgentEntry(a, e)
 	if x == nil || e.AgentID == "" || x.NotBeforeMs > t.logMs() {
 		return
 	}
@@ -196,7 +196,7 @@ func (t *txn) countFailure(e *Executor) {
 	if e.RunningClockMs > 0 && t.clockMs-e.RunningClockMs >= failureWindowMs {
 		return
 	}
-	x := t.failuresOn(a, e)
+	x := t.copyAgentEntry(a, e)
 	if x == nil {
 		return
 	}
@@ -220,9 +220,9 @@ func (t *txn) countFailure(e *Executor) {
 	t.setApp(&next, event, x.Reason)
 }
 
-// failuresOn returns a modifiable copy of the entry for e's agent, or a blank entry if there is none or it has expired.
+// copyAgentEntry returns a modifiable copy of the entry for e's agent, or a blank entry if there is none or it has expired.
 // The caller stores it with withExclusion. It returns nil if the agent has no entry and the list is full.
-func (t *txn) failuresOn(a *App, e *Executor) *Exclusion {
+func (t *txn) copyAgentEntry(a *App, e *Executor) *Exclusion {
 	x := &Exclusion{AgentId: e.AgentID, Host: e.Host}
 	i, found := findExclusion(a.Exclusions, e.AgentID, "")
 	switch {
@@ -252,16 +252,16 @@ const coalesceDelays = true
 // maxMs, until forgetDrops resets it. With coalesce, a call during a delay does nothing.
 func (t *txn) delayLaunches(e *Executor, initialMs, maxMs int64, coalesce bool) {
 	a, _ := t.records.apps.Get(e.AppID)
-	x := t.failuresOn(a, e)
+	x := t.copyAgentEntry(a, e)
 	if x == nil || e.AgentID == "" || (coalesce && x.NotBeforeMs > t.logMs()) {
 		return
 	}
-	pending := x.NotBeforeMs
-	const maxDoublings = 10 // keeps the shift from overflowing
+	previousMs := x.NotBeforeMs // from FaultsSince on, a new delay never shortens this one
+	const maxDoublings = 10     // keeps the shift from overflowing
 	backoffMs := initialMs << min(x.Drops, maxDoublings)
 	x.NotBeforeMs = t.logMs() + min(backoffMs, maxMs)
 	if t.set >= commandset.FaultsSince {
-		x.NotBeforeMs = max(x.NotBeforeMs, pending)
+		x.NotBeforeMs = max(x.NotBeforeMs, previousMs)
 	}
 	x.Drops++
 	next := *a
@@ -277,7 +277,7 @@ func (t *txn) forgetDrops(e *Executor) {
 	if !found || a.Exclusions[i].Drops == 0 {
 		return
 	}
-	x := t.failuresOn(a, e)
+	x := t.copyAgentEntry(a, e)
 	x.Drops, x.NotBeforeMs = 0, 0
 	next := *a
 	next.Exclusions = t.withExclusion(a.Exclusions, x)

@@ -184,11 +184,11 @@ const (
 	maxName       = 255    // bytes in a host name, agent id or framework id
 )
 
-// invalidApp returns why an application can't be registered, or "" if it can.
-func invalidApp(c *fsmpb.RegisterApp) string {
+// validateApp returns why an application can't be registered, or "" if it can.
+func validateApp(c *fsmpb.RegisterApp) string {
 	switch {
-	case invalidDriverID(c.AppId) != "":
-		return "application: " + invalidDriverID(c.AppId)
+	case validateDriverID(c.AppId) != "":
+		return "application: " + validateDriverID(c.AppId)
 	case len(c.Name)+len(c.User) > maxText, len(c.FrameworkId) > maxName:
 		return "name, user or framework id of the application are too long"
 	case c.MaxAgentFailures < 0:
@@ -196,11 +196,11 @@ func invalidApp(c *fsmpb.RegisterApp) string {
 	case !validTime(c.ExcludeMs):
 		return "time for which an agent is excluded is out of range"
 	}
-	return invalidTotals(c.Totals)
+	return validateTotals(c.Totals)
 }
 
-// invalidTotals returns what is wrong with the requested totals or with any of the lists of hosts, or "" if all are valid.
-func invalidTotals(totals []*ProfileTotal, hosts ...[]string) string {
+// validateTotals returns what is wrong with the requested totals or with any of the lists of hosts, or "" if all are valid.
+func validateTotals(totals []*ProfileTotal, hosts ...[]string) string {
 	if len(totals) > maxProfiles {
 		return fmt.Sprintf("more than %d resource profiles", maxProfiles)
 	}
@@ -228,11 +228,11 @@ func invalidTotals(totals []*ProfileTotal, hosts ...[]string) string {
 		}
 		profiles = append(profiles, p.Profile)
 	}
-	for _, set := range append(hosts, preferred) {
-		if len(set) > maxHosts {
+	for _, names := range append(hosts, preferred) {
+		if len(names) > maxHosts {
 			return fmt.Sprintf("more than %d preferred or excluded hosts", maxHosts)
 		}
-		if slices.ContainsFunc(set, func(h string) bool { return h == "" || len(h) > maxName }) {
+		if slices.ContainsFunc(names, func(h string) bool { return h == "" || len(h) > maxName }) {
 			return fmt.Sprintf("the name of a host is empty or longer than %d bytes", maxName)
 		}
 	}
@@ -256,6 +256,7 @@ func appToPB(a *App) *fsmpb.App {
 	}
 }
 
+// appFromPB is the inverse of appToPB.
 func appFromPB(p *fsmpb.App) *App {
 	return &App{
 		ID: p.Id, Seq: p.Seq, Name: p.Name, Spec: p.Spec, User: p.User,

@@ -22,7 +22,7 @@ import (
 // applyRegisterApp registers an application, or updates the settings of one that is registered and not stopped. An
 // update leaves the totals and App.Checkpoint as they are.
 func applyRegisterApp(t *txn, c *fsmpb.RegisterApp) *fsmpb.Result {
-	if reason := invalidApp(c); reason != "" {
+	if reason := validateApp(c); reason != "" {
 		return refuse(CodeMalformed, "%s", reason)
 	}
 	old, found := t.records.apps.Get(c.AppId)
@@ -66,12 +66,19 @@ func (t *txn) registerNewApp(c *fsmpb.RegisterApp) *fsmpb.Result {
 // appOf builds the record of a new application. It stores nothing, so the caller may modify the record before calling addApp.
 func (t *txn) appOf(c *fsmpb.RegisterApp) *App {
 	return &App{
-		ID: c.AppId, Seq: t.scalars.nextAppSeq, Name: c.Name, Spec: c.Spec, User: c.User,
-		Framework: Framework{State: FrameworkNew, ID: c.FrameworkId},
-		Totals:    sortedTotals(c.Totals), TotalsMs: t.timeMs,
-		MaxAgentFailures: c.MaxAgentFailures, ExcludeMs: c.ExcludeMs,
-		NextEnd: 1, RegisteredMs: t.timeMs,
-		Checkpoint: c.Checkpoint && t.set >= commandset.AgentRestartsSince,
+		ID:               c.AppId,
+		Seq:              t.scalars.nextAppSeq,
+		Name:             c.Name,
+		Spec:             c.Spec,
+		User:             c.User,
+		Framework:        Framework{State: FrameworkNew, ID: c.FrameworkId},
+		Totals:           sortedTotals(c.Totals),
+		TotalsMs:         t.timeMs,
+		MaxAgentFailures: c.MaxAgentFailures,
+		ExcludeMs:        c.ExcludeMs,
+		NextEnd:          1,
+		RegisteredMs:     t.timeMs,
+		Checkpoint:       c.Checkpoint && t.set >= commandset.AgentRestartsSince,
 	}
 }
 
@@ -169,15 +176,22 @@ func applyAppFrameworkEvent(t *txn, c *fsmpb.AppFrameworkEvent) *fsmpb.Result {
 		next.AgentExecutors = nil
 	}
 	t.records.apps.Set(next.ID, &next)
-	t.emit(Change{Kind: ChangeApp, ID: a.ID, Event: e.Event, From: string(prev.State), To: string(fw.State),
-		Reason: fw.Message, App: &next})
+	t.emit(Change{
+		Kind:   ChangeApp,
+		ID:     a.ID,
+		Event:  e.Event,
+		From:   string(prev.State),
+		To:     string(fw.State),
+		Reason: fw.Message,
+		App:    &next,
+	})
 	return &fsmpb.Result{AppId: a.ID}
 }
 
 // applySetTotals replaces the requested totals and preferred hosts of a coarse-grained application, the hosts that its
 // driver excludes, or both. Lowering a total kills no executor.
 func applySetTotals(t *txn, c *fsmpb.SetTotals) *fsmpb.Result {
-	if reason := invalidTotals(c.Totals, c.Hosts, c.GetExcluded().GetNames()); reason != "" {
+	if reason := validateTotals(c.Totals, c.Hosts, c.GetExcluded().GetNames()); reason != "" {
 		return refuse(CodeMalformed, "%s", reason)
 	}
 	a, r := t.activeApp(c.AppId)
@@ -278,7 +292,7 @@ func applyHostApp(t *txn, c *fsmpb.HostApp) *fsmpb.Result {
 	if driver, _ := t.records.driverOfFramework(c.App.FrameworkId); driver != nil || t.set < commandset.QueueAccessSince {
 		c.Queue = ""
 	}
-	if reason := invalidHosted(c); reason != "" {
+	if reason := validateHostedApp(c); reason != "" {
 		return refuse(CodeMalformed, "%s", reason)
 	}
 	if old, found := t.records.apps.Get(c.App.AppId); found {
@@ -307,8 +321,8 @@ func applyHostApp(t *txn, c *fsmpb.HostApp) *fsmpb.Result {
 	return &fsmpb.Result{AppId: a.ID}
 }
 
-// invalidHosted returns why an application can't be hosted, or "" if it can.
-func invalidHosted(c *fsmpb.HostApp) string {
+// validateHostedApp returns why an application can't be hosted, or "" if it can.
+func validateHostedApp(c *fsmpb.HostApp) string {
 	switch {
 	case c.FailoverTimeoutMs <= 0 || !validTime(c.FailoverTimeoutMs):
 		return "failover timeout of the application is out of range"
@@ -319,7 +333,7 @@ func invalidHosted(c *fsmpb.HostApp) string {
 	case len(c.App.Spec) > maxSpec:
 		return fmt.Sprintf("specification of the application is longer than %d bytes", maxSpec)
 	}
-	return invalidApp(c.App)
+	return validateApp(c.App)
 }
 
 // freeAppID returns the prefix with the next registration number, skipping ids
@@ -375,20 +389,20 @@ func (t *txn) countLiveHosted() (live int) {
 // forgetHosted deletes the oldest hosted applications that have ended, until the retention limits leave room
 // for one more.
 func (t *txn) forgetHosted() {
-	var over []*App
+	var ended []*App
 	size := 0
 	t.records.apps.Scan(func(_ string, a *App) bool {
 		if a.Hosted() && a.Over() {
-			over = append(over, a)
+			ended = append(ended, a)
 			size += len(a.Spec)
 		}
 		return true
 	})
-	slices.SortFunc(over, func(a, b *App) int { return cmp.Compare(a.Seq, b.Seq) })
-	for len(over) >= retainedApps || size > retainedAppBytes {
-		size -= len(over[0].Spec)
-		t.dropApp(over[0])
-		over = over[1:]
+	slices.SortFunc(ended, func(a, b *App) int { return cmp.Compare(a.Seq, b.Seq) })
+	for len(ended) >= retainedApps || size > retainedAppBytes {
+		size -= len(ended[0].Spec)
+		t.dropApp(ended[0])
+		ended = ended[1:]
 	}
 }
 

@@ -30,7 +30,7 @@ func applySetPolicy(t *txn, c *fsmpb.Policy) *fsmpb.Result {
 	if proto.Equal(c, t.scalars.policy) {
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
 	}
-	if reason := invalidPolicy(c); reason != "" {
+	if reason := validatePolicy(c); reason != "" {
 		return refuse(CodeMalformed, "%s", reason)
 	}
 	t.scalars.policy = c
@@ -45,8 +45,8 @@ func applySetPolicy(t *txn, c *fsmpb.Policy) *fsmpb.Result {
 const retryStates uint32 = 1<<TaskFailed | 1<<TaskKilled | 1<<TaskLost | 1<<TaskError | 1<<TaskDropped |
 	1<<TaskUnreachable | 1<<TaskGone | 1<<TaskGoneByOperator | 1<<TaskUnknown
 
-// invalidPolicy returns what is wrong with a policy, or "" if it is valid.
-func invalidPolicy(p *Policy) string {
+// validatePolicy returns what is wrong with a policy, or "" if it is valid.
+func validatePolicy(p *Policy) string {
 	switch {
 	case p.DedupWindow < 1:
 		return "policy without a dedup window"

@@ -99,8 +99,8 @@ const (
 // handler decodes and applies the body of a command. Each entry gets a newly decoded message, so apply may modify the
 // message and keep parts of it in the state.
 type handler struct {
-	body  func([]byte) (proto.Message, bool)
-	apply func(*txn, proto.Message) *fsmpb.Result
+	decode func([]byte) (proto.Message, bool) // false if the body is malformed
+	apply  func(*txn, proto.Message) *fsmpb.Result
 }
 
 // handlerOf adapts a function for one type of message to a handler. P is the pointer type *M, which lets the handler
@@ -110,7 +110,7 @@ func handlerOf[M any, P interface {
 	proto.Message
 }](apply func(*txn, P) *fsmpb.Result) handler {
 	return handler{
-		body: func(data []byte) (proto.Message, bool) {
+		decode: func(data []byte) (proto.Message, bool) {
 			m := P(new(M))
 			return m, unmarshalOptions.Unmarshal(data, m) == nil
 		},
@@ -175,7 +175,7 @@ var commands = map[Number]command{
 
 // Name returns the command's name, for logs and metrics.
 func (n Number) Name() string {
-	if c, ok := commands[n]; ok {
+	if c, known := commands[n]; known {
 		return c.name
 	}
 	return fmt.Sprintf("unknown command %d", uint32(n))
@@ -322,7 +322,7 @@ var codeNames = map[Code]string{
 
 // String returns the code's name, such as "queue_full".
 func (c Code) String() string {
-	if n, ok := codeNames[c]; ok {
+	if n, known := codeNames[c]; known {
 		return n
 	}
 	return fmt.Sprintf("code_%d", uint32(c))

@@ -13,8 +13,8 @@ import (
 //   - Any other request of a deduplicated command is kept in one of two windows of limited size, one for requests with
 //     an idempotency key and one for the rest. An Origin moves there when its record is deleted.
 //
-// Both are part of snapshots, so every node recognizes the same requests. So is a command's Answer, from which the
-// response to a repeated request is built if the first one has removed what the response describes; see keepAnswer.
+// Both are part of snapshots, so every node recognizes the same requests. Snapshots also contain a command's Answer, from
+// which the response to a repeated request is built if the first one has removed what it describes; see keepAnswer.
 
 // Origin identifies the request that created a driver or an application. While the record
 // exists, the same request finds it again.
@@ -121,8 +121,12 @@ func (t *txn) indexOrigin(o Origin, seq uint64) {
 // request returns the cached response that the origin stands for. subject is the id of the record that it created.
 func (o Origin) request(n Number, subject string) *request {
 	return &request{
-		id: o.RequestID, number: n, fingerprint: o.Fingerprint, subject: subject,
-		keyed: o.Fingerprint != 0, early: o.Early,
+		id:          o.RequestID,
+		number:      n,
+		fingerprint: o.Fingerprint,
+		subject:     subject,
+		keyed:       o.Fingerprint != 0,
+		early:       o.Early,
 	}
 }
 
@@ -135,8 +139,12 @@ func (t *txn) cacheResponse(c *fsmpb.Command, r *fsmpb.Result) {
 		return // temporary refusals may be retried
 	}
 	q := &request{
-		id: RequestID(c.RequestId), number: Number(c.Number), fingerprint: c.Fingerprint,
-		code: Code(r.Code), subject: r.DriverId, message: r.Message,
+		id:          RequestID(c.RequestId),
+		number:      Number(c.Number),
+		fingerprint: c.Fingerprint,
+		code:        Code(r.Code),
+		subject:     r.DriverId,
+		message:     r.Message,
 	}
 	if t.set >= commandset.AnswersSince {
 		q.timeMs = c.TimeMs
@@ -253,6 +261,7 @@ func (t *txn) keepAnswer(a *fsmpb.Answer, r *fsmpb.Result) {
 	}
 }
 
+// originToPB returns nil for the zero Origin, so that snapshots omit it.
 func originToPB(o Origin) *fsmpb.Origin {
 	if o == (Origin{}) {
 		return nil

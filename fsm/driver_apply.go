@@ -55,7 +55,7 @@ func (t *txn) acceptSubmission(c *fsmpb.SubmitDriver, run Run) (*Driver, *fsmpb.
 	if r := t.admit(groupOf(c)); r != nil {
 		return nil, r
 	}
-	if reason := invalidSubmission(c); reason != "" {
+	if reason := validateSubmission(c); reason != "" {
 		return nil, refuse(CodeMalformed, "%s", reason)
 	}
 	id, seq := c.DriverId, t.scalars.nextSeq
@@ -108,13 +108,13 @@ func (t *txn) newDriverID(prefix string) (id string, seq uint64) {
 	}
 }
 
-// invalidSubmission returns why a submission can't be accepted, or "" if it can.
-func invalidSubmission(c *fsmpb.SubmitDriver) string {
+// validateSubmission returns why a submission can't be accepted, or "" if it can.
+func validateSubmission(c *fsmpb.SubmitDriver) string {
 	switch {
-	case c.DriverId != "" && invalidDriverID(c.DriverId) != "":
-		return invalidDriverID(c.DriverId)
-	case c.DriverId == "" && invalidDriverID(c.IdPrefix+"0") != "":
-		return invalidDriverID(c.IdPrefix + "0")
+	case c.DriverId != "" && validateDriverID(c.DriverId) != "":
+		return validateDriverID(c.DriverId)
+	case c.DriverId == "" && validateDriverID(c.IdPrefix+"0") != "":
+		return validateDriverID(c.IdPrefix + "0")
 	case !finite(c.Priority):
 		return "priority is not a finite number"
 	case !finite(c.Cores) || c.Cores < 0:
@@ -131,16 +131,16 @@ func invalidSubmission(c *fsmpb.SubmitDriver) string {
 	return ""
 }
 
-// invalidDriverID returns what is wrong with an id, or "" if it is valid. The id becomes part of task ids and
+// validateDriverID returns what is wrong with an id, or "" if it is valid. The id becomes part of task ids and
 // sandbox paths, so it must not contain characters that Mesos rejects in a task id.
-func invalidDriverID(id string) string {
-	bad := func(r rune) bool { return r <= ' ' || r == 0x7f || r == '/' || r == '\\' }
+func validateDriverID(id string) string {
+	isForbidden := func(r rune) bool { return r <= ' ' || r == 0x7f || r == '/' || r == '\\' }
 	switch {
 	case len(id) == 0 || len(id) > maxDriverID:
 		return "driver id is empty or too long"
 	case id == "." || id == "..":
 		return "driver id is a path"
-	case strings.ContainsFunc(id, bad):
+	case strings.ContainsFunc(id, isForbidden):
 		return "driver id holds a space, a slash or a control character"
 	case strings.Contains(id, retrySuffix):
 		return "driver id holds " + retrySuffix + ", which marks the later attempts of another driver"

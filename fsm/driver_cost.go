@@ -50,7 +50,10 @@ func plusHeld(c *fsmpb.Cost, u Usage, fromMs, toMs int64) *fsmpb.Cost {
 	ms := max(toMs-fromMs, 0) // the clocks of two leaders may differ
 	// Determinism: the float64 conversions keep the compiler from fusing a multiplication with the following addition.
 	// Only some processors do that, and they would round differently from the others.
-	return plusCost(c, &fsmpb.Cost{CoreMs: float64(u.TotalCores * float64(ms)), MibMs: float64(float64(u.TotalMemMiB) * float64(ms))})
+	return plusCost(c, &fsmpb.Cost{
+		CoreMs: float64(u.TotalCores * float64(ms)),
+		MibMs:  float64(float64(u.TotalMemMiB) * float64(ms)),
+	})
 }
 
 // plusCost returns the sum as a new message. Either argument may be nil.

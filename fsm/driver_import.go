@@ -53,7 +53,7 @@ func applyImportDrivers(t *txn, c *fsmpb.ImportDrivers) *fsmpb.Result {
 // Imports are possible only until the framework first subscribes. After that, a driver that is unknown here may have
 // finished and been forgotten, and importing it would run it again.
 func (t *txn) importDriver(c *fsmpb.ImportDriver) (Code, string) {
-	if reason := invalidImport(c); reason != "" {
+	if reason := validateImport(c); reason != "" {
 		return CodeMalformed, reason
 	}
 	if t.set >= commandset.ImportRecordSince && len(c.Digest) > maxImportDigest {
@@ -89,15 +89,15 @@ func (t *txn) importDriver(c *fsmpb.ImportDriver) (Code, string) {
 	return CodeOK, ""
 }
 
-// invalidImport returns the reason why a driver can't be imported, or "" if it can.
-func invalidImport(c *fsmpb.ImportDriver) string {
+// validateImport returns the reason why a driver can't be imported, or "" if it can.
+func validateImport(c *fsmpb.ImportDriver) string {
 	switch {
 	case c.FrameworkId == "" || len(c.FrameworkId) > maxText:
 		return "import without a framework id, or with one that is too long"
 	case c.Driver.GetDriverId() == "":
 		return "import without a driver id"
-	case invalidSubmission(c.Driver) != "":
-		return invalidSubmission(c.Driver)
+	case validateSubmission(c.Driver) != "":
+		return validateSubmission(c.Driver)
 	}
 	switch DriverState(c.State) {
 	case DriverQueued:
@@ -125,7 +125,7 @@ func invalidImport(c *fsmpb.ImportDriver) string {
 	return ""
 }
 
-// importedDriver builds the record of an imported driver from a command that invalidImport has accepted. It stores nothing.
+// importedDriver builds the record of an imported driver from a command that validateImport has accepted. It stores nothing.
 func (t *txn) importedDriver(c *fsmpb.ImportDriver) *Driver {
 	d := newDriver(c.Driver, DriverState(c.State), t.timeMs)
 	d.ID, d.Seq = c.Driver.DriverId, t.scalars.nextSeq
@@ -163,8 +163,13 @@ func (t *txn) importedDriver(c *fsmpb.ImportDriver) *Driver {
 // have run, and only a supervised driver may run again.
 func (t *txn) importedAttempt(c *fsmpb.ImportDriver, d *Driver) *Attempt {
 	a := &Attempt{
-		Number: c.Attempt, TaskID: c.TaskId, AgentID: c.AgentId, AgentHost: c.AgentHost,
-		FrameworkID: c.AppId, LaunchedMs: c.LaunchedMs, Last: c.Last,
+		Number:      c.Attempt,
+		TaskID:      c.TaskId,
+		AgentID:     c.AgentId,
+		AgentHost:   c.AgentHost,
+		FrameworkID: c.AppId,
+		LaunchedMs:  c.LaunchedMs,
+		Last:        c.Last,
 	}
 	a.LaunchedMs = cmp.Or(a.LaunchedMs, d.SubmittedMs)
 	if a.Last != nil {

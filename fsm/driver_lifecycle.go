@@ -222,8 +222,8 @@ func checkLaunch(_ Driver, e driverEvent) error {
 
 // checkAdoption allows only a live task that was launched after the restored backup was made.
 func checkAdoption(d Driver, e driverEvent) error {
-	n, valid := attemptOfTask(d.ID, e.taskID)
-	if !e.t.scalars.framework.Restored || !TaskState(e.status.State).Alive() || !valid || n < d.NextAttempt {
+	n, isAttempt := attemptOfTask(d.ID, e.taskID)
+	if !e.t.scalars.framework.Restored || !TaskState(e.status.State).Alive() || !isAttempt || n < d.NextAttempt {
 		return veto(CodeConflict, "task %s is not a later attempt", e.taskID)
 	}
 	return nil
@@ -231,7 +231,7 @@ func checkAdoption(d Driver, e driverEvent) error {
 
 // attemptOfTask is the inverse of TaskID. taskID must begin with driverID. valid is false if TaskID would not have
 // produced taskID, or if the number exceeds maxImportedAttempt.
-func attemptOfTask(driverID, taskID string) (number uint32, valid bool) {
+func attemptOfTask(driverID, taskID string) (number uint32, ok bool) {
 	n, err := strconv.ParseUint("0"+strings.TrimPrefix(taskID[len(driverID):], retrySuffix), 10, 32) // "0" for the first attempt
 	return uint32(n), err == nil && TaskID(driverID, uint32(n)) == taskID && n <= maxImportedAttempt
 }
@@ -246,8 +246,14 @@ func stopWaiting(d *Driver, _ driverEvent) {
 func beginAttempt(d *Driver, e driverEvent) {
 	t, l := e.t, e.launch
 	a := &Attempt{
-		Number: l.Attempt, TaskID: l.TaskId, AgentID: l.AgentId, AgentHost: l.AgentHost,
-		FrameworkID: l.FrameworkId, LaunchedMs: t.timeMs, SecretHash: l.SecretHash, FetchHash: l.FetchHash,
+		Number:      l.Attempt,
+		TaskID:      l.TaskId,
+		AgentID:     l.AgentId,
+		AgentHost:   l.AgentHost,
+		FrameworkID: l.FrameworkId,
+		LaunchedMs:  t.timeMs,
+		SecretHash:  l.SecretHash,
+		FetchHash:   l.FetchHash,
 	}
 	if t.set >= commandset.SharingSince {
 		a.LaunchedClockMs = t.clockMs
@@ -422,8 +428,8 @@ func (t *txn) retryable(d *Driver, state TaskState) bool {
 	if !d.Supervise || d.State == DriverKilling {
 		return false
 	}
-	if on := t.scalars.policy.RetryOn; on != 0 { // a mask with one bit for each TaskState
-		return on&(1<<uint(state)) != 0
+	if mask := t.scalars.policy.RetryOn; mask != 0 { // a mask with one bit for each TaskState
+		return mask&(1<<uint(state)) != 0
 	}
 	return state == TaskFailed || state.gone()
 }
@@ -437,10 +443,10 @@ func (t *txn) retriesExhausted(d *Driver, a *Attempt) bool {
 // ranLongEnough reports whether an attempt ran for Policy.BackoffResetMs, after which earlier failures no longer count.
 // It measures in log time, unless the entry or the attempt predates that.
 func (t *txn) ranLongEnough(a *Attempt) bool {
-	reset := t.scalars.policy.BackoffResetMs
-	ran := t.timeMs - a.StartedMs
+	resetMs := t.scalars.policy.BackoffResetMs
+	ranMs := t.timeMs - a.StartedMs
 	if t.clockMs > 0 && a.StartedClockMs > 0 {
-		ran = t.clockMs - a.StartedClockMs
+		ranMs = t.clockMs - a.StartedClockMs
 	}
-	return reset > 0 && a.StartedMs > 0 && ran >= reset
+	return resetMs > 0 && a.StartedMs > 0 && ranMs >= resetMs
 }

@@ -212,7 +212,7 @@ func (t *txn) checkReplacement(old []*Driver, d *Driver) *fsmpb.Result {
 	for _, a := range d.Accounts() {
 		if limit := (Usage{}).Exceeds(t.records.quotaOf(a), d.requiredRoom()); limit != "" {
 			return refuse(CodeConflict, "%s was not replaced, because %s would keep the new driver from starting; "+
-				"ask an operator to lift it, or change the submission", old[i].ID, limit.of(a))
+				"ask an operator to lift it, or change the submission", old[i].ID, limit.describe(a))
 		}
 	}
 	return nil

@@ -131,9 +131,18 @@ func (t *txn) launchExecutor(appID string, l *fsmpb.ExecutorLaunch, live map[uin
 	next.NextNumber++
 	t.records.apps.Set(next.ID, &next)
 	e := &Executor{
-		AppID: a.ID, Number: l.Number, State: ExecutorLaunching, Profile: l.Profile,
-		AgentID: l.AgentId, Host: l.Host, Cores: l.Cores, MemMiB: l.MemMib, GPUs: l.Gpus,
-		FrameworkID: a.Framework.ID, LaunchedMs: t.timeMs, Uploads: l.Uploads && t.set >= commandset.BundlesSince,
+		AppID:       a.ID,
+		Number:      l.Number,
+		State:       ExecutorLaunching,
+		Profile:     l.Profile,
+		AgentID:     l.AgentId,
+		Host:        l.Host,
+		Cores:       l.Cores,
+		MemMiB:      l.MemMib,
+		GPUs:        l.Gpus,
+		FrameworkID: a.Framework.ID,
+		LaunchedMs:  t.timeMs,
+		Uploads:     l.Uploads && t.set >= commandset.BundlesSince,
 	}
 	t.indexExecutor(e)
 	t.emitExecutorChange(e, EventLaunch, "")
@@ -150,9 +159,9 @@ func applyKillExecutors(t *txn, c *fsmpb.KillExecutors) *fsmpb.Result {
 	}
 	var kill []*Executor
 	for _, id := range c.TaskIds {
-		n, valid := executorNumber(id)
+		n, wellFormed := executorNumber(id)
 		switch e, found := t.records.executors.Get(executorKey(a.ID, n)); {
-		case !valid || (!found && n >= a.NextNumber):
+		case !wellFormed || (!found && n >= a.NextNumber):
 			return refuse(CodeNotFound, "application %s never had an executor %s; no executor is killed", a.ID, clip(id))
 		case found && !e.State.Terminal():
 			kill = append(kill, e)
@@ -194,10 +203,10 @@ func (t *txn) recordExecutorStatus(appID string, st *Status) *fsmpb.StatusResult
 	}
 	st.Message = clip(st.Message)
 	a, _ := t.records.apps.Get(appID)
-	n, valid := executorNumber(st.TaskId)
+	n, wellFormed := executorNumber(st.TaskId)
 	e, found := t.records.executors.Get(executorKey(appID, n))
 	switch {
-	case !valid || (!found && n >= a.NextNumber):
+	case !wellFormed || (!found && n >= a.NextNumber):
 		return &fsmpb.StatusResult{Code: uint32(CodeUnknownTask), Kill: state.Alive()}
 	case !found: // it has ended and been deleted
 		return &fsmpb.StatusResult{Code: uint32(CodeStale), Kill: state.Alive()}
@@ -305,8 +314,14 @@ func (t *txn) unindexLive(key string) {
 // emitExecutorChange emits a change for the stored executor e. from is its previous state, or "" at its launch.
 func (t *txn) emitExecutorChange(e *Executor, event string, from ExecutorState) {
 	t.emit(Change{
-		Kind: ChangeExecutor, ID: e.AppID, Event: event, From: string(from), To: string(e.State),
-		TaskID: e.TaskID(), Reason: e.Reason, Executor: e,
+		Kind:     ChangeExecutor,
+		ID:       e.AppID,
+		Event:    event,
+		From:     string(from),
+		To:       string(e.State),
+		TaskID:   e.TaskID(),
+		Reason:   e.Reason,
+		Executor: e,
 	})
 }
 
@@ -332,18 +347,21 @@ func executorKey(appID string, number uint64) string {
 	return fmt.Sprintf("%s/%020d", appID, number)
 }
 
+// executor finds an application's executor by its task id. A malformed id is not found.
 func (t *trees) executor(appID, taskID string) (*Executor, bool) {
-	n, valid := executorNumber(taskID)
-	if !valid {
+	n, wellFormed := executorNumber(taskID)
+	if !wellFormed {
 		return nil, false
 	}
 	return t.executors.Get(executorKey(appID, n))
 }
 
+// executorsOf visits all of an application's executors that are still kept, by number.
 func (t *trees) executorsOf(appID string, visit func(*Executor) bool) {
 	scanApp(t.executors.Ascend, appID, visit)
 }
 
+// liveOf visits an application's executors that have not ended, by number. visit must not store executors.
 func (t *trees) liveOf(appID string, visit func(*Executor) bool) {
 	scanApp(t.live.Ascend, appID, visit)
 }
@@ -353,6 +371,8 @@ func scanApp(ascend func(string, func(string, *Executor) bool), appID string, vi
 	ascend(executorKey(appID, 0), func(_ string, e *Executor) bool { return e.AppID == appID && visit(e) })
 }
 
+// executorToPB converts an executor for a snapshot. It and executorFromPB must copy every field, or a node that
+// restores a snapshot would differ from one that applied the log.
 func executorToPB(e *Executor) *fsmpb.Executor {
 	return &fsmpb.Executor{
 		AppId: e.AppID, Number: e.Number, State: string(e.State), Profile: e.Profile,

@@ -64,9 +64,9 @@ func (t *txn) hasHadExecutors(a *App) bool {
 // also adds the AgentExecutor. The application chooses the numbers of its tasks, which may have gaps but must ascend.
 func (t *txn) launchTask(c *fsmpb.LaunchTasks, l *fsmpb.ExecutorLaunch) *fsmpb.Result {
 	a, _ := t.records.apps.Get(c.AppId)
-	var mem int64
+	var memMiB int64
 	if t.set >= commandset.TaskMemorySince {
-		mem = l.MemMib
+		memMiB = l.MemMib
 	}
 	switch {
 	case l.Number < a.NextNumber:
@@ -77,22 +77,31 @@ func (t *txn) launchTask(c *fsmpb.LaunchTasks, l *fsmpb.ExecutorLaunch) *fsmpb.R
 		return refuse(CodeMalformed, "names in the launch of %d are missing, or longer than %d bytes", l.Number, maxText)
 	case !finite(l.Cpus) || l.Cpus < 0 || l.Cpus > maxCPUs:
 		return refuse(CodeMalformed, "cpus of task %d are out of range", l.Number)
-	case mem < 0 || mem > maxTaskMemMiB:
+	case memMiB < 0 || memMiB > maxTaskMemMiB:
 		return refuse(CodeMalformed, "memory of task %d is out of range", l.Number)
 	}
 	next := *a
 	next.NextNumber = l.Number + 1
 	next.FineGrained = true
-	started, refused := t.executorFor(a, c, l)
+	newExecutor, refused := t.executorFor(a, c, l)
 	if refused != nil {
 		return refused
 	}
-	if r := t.checkLimits(a.Accounts(), UsageOf(l.Cpus, mem).Plus(UsageOf(started.GetCpus(), started.GetMemMib()))); r != nil {
+	if r := t.checkLimits(a.Accounts(), UsageOf(l.Cpus, memMiB).Plus(UsageOf(newExecutor.GetCpus(), newExecutor.GetMemMib()))); r != nil {
 		return r
 	}
 	e := &Executor{
-		AppID: a.ID, Number: l.Number, State: ExecutorLaunching, AgentID: l.AgentId, Host: l.Host,
-		FrameworkID: a.Framework.ID, LaunchedMs: t.timeMs, CPUs: l.Cpus, MemMiB: mem, Name: l.Name, First: l.Executor,
+		AppID:       a.ID,
+		Number:      l.Number,
+		State:       ExecutorLaunching,
+		AgentID:     l.AgentId,
+		Host:        l.Host,
+		FrameworkID: a.Framework.ID,
+		LaunchedMs:  t.timeMs,
+		CPUs:        l.Cpus,
+		MemMiB:      memMiB,
+		Name:        l.Name,
+		First:       l.Executor,
 	}
 	if t.set >= commandset.ProgramsSince {
 		e.Key = clip(l.Key)
@@ -108,13 +117,13 @@ func (t *txn) launchTask(c *fsmpb.LaunchTasks, l *fsmpb.ExecutorLaunch) *fsmpb.R
 	if t.observe(e) != nil {
 		return refuse(CodeConflict, "the program has refused the launch of task %d", l.Number)
 	}
-	if started != nil {
-		t.records.chargeAgentExecutors(a, []*AgentExecutor{started}, addCharge)
+	if newExecutor != nil {
+		t.records.chargeAgentExecutors(a, []*AgentExecutor{newExecutor}, addCharge)
 		i, _ := findAgentExecutor(a.AgentExecutors, l.AgentId)
-		next.AgentExecutors = slices.Insert(slices.Clone(a.AgentExecutors), i, started)
+		next.AgentExecutors = slices.Insert(slices.Clone(a.AgentExecutors), i, newExecutor)
 	}
 	t.records.apps.Set(next.ID, &next)
-	if started != nil {
+	if newExecutor != nil {
 		t.emit(Change{Kind: ChangeApp, ID: a.ID, Event: EventExecutorAdded, TaskID: l.AgentId, App: &next})
 	}
 	t.indexExecutor(e)
@@ -165,8 +174,15 @@ func (t *txn) executorFor(a *App, c *fsmpb.LaunchTasks, l *fsmpb.ExecutorLaunch)
 		return nil, refuse(CodeQueueFull, "application %s has %d executors already", a.ID, maxAgentExecutors)
 	}
 	return &AgentExecutor{
-		AgentId: l.AgentId, Host: l.Host, First: l.Number, Cpus: x.Cpus, MemMib: x.MemMib,
-		SinceMs: t.timeMs, FrameworkId: a.Framework.ID, Resources: x.Resources, Fingerprint: x.Fingerprint,
+		AgentId:     l.AgentId,
+		Host:        l.Host,
+		First:       l.Number,
+		Cpus:        x.Cpus,
+		MemMib:      x.MemMib,
+		SinceMs:     t.timeMs,
+		FrameworkId: a.Framework.ID,
+		Resources:   x.Resources,
+		Fingerprint: x.Fingerprint,
 	}, nil
 }
 

@@ -135,7 +135,7 @@ func checkExecutors(t fataler, v *View) {
 			}
 			return true
 		})
-		if why := invalidAgentExecutors(a); why != "" {
+		if why := validateAgentExecutors(a); why != "" {
 			t.Fatalf("application %s is invalid: %s", a.ID, why)
 		}
 		if uint64(ended) > a.retentionLimit() {

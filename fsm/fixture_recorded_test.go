@@ -68,7 +68,7 @@ func describeLog(steps [][]byte) string {
 			continue
 		}
 		row := commands[Number(c.Number)]
-		body, _ := row.body(c.Body)
+		body, _ := row.decode(c.Body)
 		fmt.Fprintf(&text, "set %d, request %x, log time %d: %s %.400v\n", c.CommandSet, c.RequestId, c.ClockMs, row.name, body)
 	}
 	return text.String()

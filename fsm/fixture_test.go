@@ -163,7 +163,7 @@ func TestCommandsAreEncodedAsInAReleasedLog(t *testing.T) {
 		}
 		stamp := Stamp{RequestID: RequestID(c.RequestId), TimeMs: c.TimeMs, Fingerprint: c.Fingerprint}
 		copy(stamp.FormerID[:], c.FormerId)
-		body, _ := commands[Number(c.Number)].body(c.Body)
+		body, _ := commands[Number(c.Number)].decode(c.Body)
 		got, err := Encode(Number(c.Number), stamp, body)
 		if got = StampClock(got, c.ClockMs, c.CommandSet); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("entry %d: got %x, %v\nwant %x", i+1, got, err, want)

@@ -46,7 +46,11 @@ func applySetOwner(t *txn, c *fsmpb.SetOwner) *fsmpb.Result {
 	case fw.Owner.YieldedTo != "":
 		return refuse(CodeConflict, "%s", fw.Message)
 	}
-	fw.Owner = Ownership{Generation: max(fw.Owner.Generation, c.Generation), Replaces: clip(c.Replaces), YieldedTo: clip(c.YieldTo)}
+	fw.Owner = Ownership{
+		Generation: max(fw.Owner.Generation, c.Generation),
+		Replaces:   clip(c.Replaces),
+		YieldedTo:  clip(c.YieldTo),
+	}
 	if c.YieldTo != "" {
 		fw.markDisconnected(clip(c.Message))
 		// An application yields alone. Its framework id can come from a user, who must not be able to retire the cluster.
@@ -98,17 +102,17 @@ func (f *Framework) reclaim(from string) {
 // reclaimApps undoes the yielding of applications, and reports whether there were any. If the whole cluster has
 // yielded, all its applications count as having yielded to the same cluster.
 func (t *txn) reclaimApps() bool {
-	owner := func(a *App) string { return cmp.Or(a.Framework.Owner.YieldedTo, t.scalars.framework.Owner.YieldedTo) }
+	yieldedTo := func(a *App) string { return cmp.Or(a.Framework.Owner.YieldedTo, t.scalars.framework.Owner.YieldedTo) }
 	var yielded []*App
 	t.records.apps.Scan(func(_ string, a *App) bool {
-		if a.Framework.subscribable() && owner(a) != "" {
+		if a.Framework.subscribable() && yieldedTo(a) != "" {
 			yielded = append(yielded, a)
 		}
 		return true
 	})
 	for _, a := range yielded {
 		fw := a.Framework
-		fw.reclaim(owner(a))
+		fw.reclaim(yieldedTo(a))
 		t.storeFramework(a, fw, announceChange)
 	}
 	return len(yielded) > 0

@@ -33,7 +33,7 @@ func (e *Executor) Preemptible() bool {
 // applyEnforceGuarantees replaces all claims, gives notice to the victims of each preemption that is still justified,
 // and kills the preempted executors whose grace period has ended. A preemption is applied whole or not at all.
 func applyEnforceGuarantees(t *txn, c *fsmpb.EnforceGuarantees) *fsmpb.Result {
-	if reason := invalidEnforcement(c); reason != "" {
+	if reason := validateEnforcement(c); reason != "" {
 		return refuse(CodeMalformed, "%s", reason)
 	}
 	t.scalars.claims = c.Claims
@@ -68,13 +68,13 @@ func (t *txn) isLastExecutor(e *Executor) bool {
 	return last
 }
 
-// invalidEnforcement returns what is wrong with the command, or "" if it is valid. Every Preemption.Claim of a valid
+// validateEnforcement returns what is wrong with the command, or "" if it is valid. Every Preemption.Claim of a valid
 // command is an index into its claims.
-func invalidEnforcement(c *fsmpb.EnforceGuarantees) string {
-	invalid := func(r *fsmpb.Room) bool { return !finite(r.Cores) || r.Cores < 0 || r.MemMib < 0 || r.Gpus < 0 }
+func validateEnforcement(c *fsmpb.EnforceGuarantees) string {
+	isInvalidRoom := func(r *fsmpb.Room) bool { return !finite(r.Cores) || r.Cores < 0 || r.MemMib < 0 || r.Gpus < 0 }
 	for _, claim := range c.Claims {
 		namesJob := claim.DriverId != "" || claim.AppId != ""
-		if claim.Queue == "" || !namesJob || slices.ContainsFunc(claim.Rooms, invalid) {
+		if claim.Queue == "" || !namesJob || slices.ContainsFunc(claim.Rooms, isInvalidRoom) {
 			return "a claim needs a queue, a job, and amounts that are not negative"
 		}
 	}
@@ -105,27 +105,27 @@ func (t *txn) isClaimValid(c *Claim) bool {
 // leader has checked that too, but executors may have ended since. Each victim must belong to a hosted, coarse-grained
 // application that keeps another executor. Its queue must keep its own guarantee, unless the claim's queue outranks it.
 func (t *txn) victimsFor(refs []*fsmpb.ExecutorRef, c *Claim, kept keptByQueue) (victims []*Executor) {
-	taken := make(map[*Executor]bool)
+	isVictim := make(map[*Executor]bool)
 	for _, ref := range refs {
 		e, found := t.records.live.Get(executorKey(ref.AppId, ref.Number))
-		if !found || !e.Preemptible() || taken[e] {
+		if !found || !e.Preemptible() || isVictim[e] {
 			return nil
 		}
 		victims = append(victims, e)
-		taken[e] = true
+		isVictim[e] = true
 	}
 	checked := make(map[string]bool) // queues whose guarantee allows the preemption
 	for _, e := range victims {
 		a, _ := t.records.apps.Get(e.AppID)
 		// Look for an executor that the application keeps. One that has been told of maintenance is no substitute for a
 		// victim that would have stayed.
-		last := true
+		keepsNone := true
 		t.records.liveOf(a.ID, func(other *Executor) bool {
-			last = taken[other] || !other.Preemptible() || (e.Staying() && !other.Staying())
-			return last
+			keepsNone = isVictim[other] || !other.Preemptible() || (e.Staying() && !other.Staying())
+			return keepsNone
 		})
 		queue := a.Owner.GetQueue()
-		if last || !a.Hosted() || a.FineGrained {
+		if keepsNone || !a.Hosted() || a.FineGrained {
 			return nil
 		}
 		if !checked[queue] && !t.outranks(c.Queue, queue) && !t.keepsGuarantee(queue, victims, kept) {
@@ -139,9 +139,9 @@ func (t *txn) victimsFor(refs []*fsmpb.ExecutorRef, c *Claim, kept keptByQueue) 
 // outranks reports whether queue may take executors that are within the guarantee of other. That is so if only queue's
 // guarantee is firm.
 func (t *txn) outranks(queue, other string) bool {
-	firm := func(name string) bool { return t.records.quotaOf(Account{Queue: name}).GetFirm() }
+	isFirm := func(name string) bool { return t.records.quotaOf(Account{Queue: name}).GetFirm() }
 	// Below this command set, Apply also drops Firm from every quota that is set.
-	return t.set >= commandset.FirmSince && firm(queue) && !firm(other)
+	return t.set >= commandset.FirmSince && isFirm(queue) && !isFirm(other)
 }
 
 // keptByQueue caches the results of countKept during one entry, because counting visits all executors of a queue.

@@ -97,12 +97,19 @@ func (t *txn) publishEvent(e *ClusterEvent) {
 // appendEvent adds a clipped copy of an event to the journal, and returns that entry. Recent similar entries are merged
 // into it, and a full journal evicts one entry.
 func (t *txn) appendEvent(e *ClusterEvent) *ClusterEvent {
-	text := func(s string) string { return Clip(s, maxEventText) }
+	clipText := func(s string) string { return Clip(s, maxEventText) }
 	change := Clip(e.Change, maxChangeText)
 	detailed := t.set >= commandset.JournalChangesSince
 	e = &ClusterEvent{
-		What: text(e.What), Node: text(e.Node), Subject: text(e.Subject), User: text(e.User), Message: text(e.Message),
-		Count: 1, FirstMs: t.timeMs, LastMs: t.timeMs, ClockMs: t.logMs(),
+		What:    clipText(e.What),
+		Node:    clipText(e.Node),
+		Subject: clipText(e.Subject),
+		User:    clipText(e.User),
+		Message: clipText(e.Message),
+		Count:   1,
+		FirstMs: t.timeMs,
+		LastMs:  t.timeMs,
+		ClockMs: t.logMs(),
 	}
 	if detailed {
 		e.Change = change

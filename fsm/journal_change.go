@@ -37,6 +37,7 @@ func amountText(n float64, unit string) string {
 	return strconv.FormatFloat(n, 'f', -1, 64) + unit
 }
 
+// memoryText formats an amount of memory in GiB if that is a whole number, and otherwise in MiB.
 func memoryText(mib int64) string {
 	if mib%1024 == 0 {
 		return amountText(float64(mib/1024), " GiB")
@@ -56,9 +57,12 @@ func durationText(ms int64) string {
 func quotaChange(old, q *Quota) string {
 	settings := func(q *Quota) []setting {
 		return []setting{
-			{"running", amountText(float64(q.GetRunning()), "")}, {"cores", amountText(q.GetCores(), "")},
-			{"total cores", amountText(q.GetTotalCores(), "")}, {"total memory", memoryText(q.GetTotalMemMib())},
-			{"guaranteed cores", amountText(q.GetGuaranteedCores(), "")}, {"guaranteed memory", memoryText(q.GetGuaranteedMemMib())},
+			{"running", amountText(float64(q.GetRunning()), "")},
+			{"cores", amountText(q.GetCores(), "")},
+			{"total cores", amountText(q.GetTotalCores(), "")},
+			{"total memory", memoryText(q.GetTotalMemMib())},
+			{"guaranteed cores", amountText(q.GetGuaranteedCores(), "")},
+			{"guaranteed memory", memoryText(q.GetGuaranteedMemMib())},
 		}
 	}
 	changes := changedSettings(settings(old), settings(q))
@@ -121,8 +125,13 @@ func tokenChange(k *Token, validMs int64) string {
 func scheduleChange(old, s *Schedule, submission string) string {
 	settings := func(s *Schedule) []setting {
 		return []setting{
-			{"cron", s.Cron}, {"time zone", s.Timezone}, {"overlap", s.Overlap}, {"catch-up", durationText(s.CatchUpMs)},
-			{"jitter", durationText(s.JitterMs)}, {"keep", amountText(float64(s.Keep), "")}, {"owner", s.Driver.GetUser()},
+			{"cron", s.Cron},
+			{"time zone", s.Timezone},
+			{"overlap", s.Overlap},
+			{"catch-up", durationText(s.CatchUpMs)},
+			{"jitter", durationText(s.JitterMs)},
+			{"keep", amountText(float64(s.Keep), "")},
+			{"owner", s.Driver.GetUser()},
 		}
 	}
 	changes := changedSettings(settings(cmp.Or(old, &Schedule{})), settings(s))

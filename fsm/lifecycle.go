@@ -104,7 +104,7 @@ func (m machine[S, R, A]) fire(record *R, event string, arg A) *fsmpb.Result {
 	if guard := m.guards[event]; guard != nil && errors.Is(err, lifecycle.ErrIllegalTransition) {
 		err = errors.Join(guard(*record, arg), err)
 	}
-	if refused, ok := errors.AsType[*RefusedError](err); ok {
+	if refused, isVeto := errors.AsType[*RefusedError](err); isVeto {
 		return refuse(refused.Code, "%s", refused.Message)
 	}
 	return refuse(CodeIllegal, "%v", err)

@@ -200,7 +200,7 @@ func (m *trial) check(before, after *View, r *fsmpb.Result, changes []Change) {
 	m.hadQuotas = m.hadQuotas || after.HasQuotas()
 	accepted := !Code(r.Code).Refused() && !r.RepeatedRequest
 	if row, known := commands[m.number]; known {
-		body, _ := row.body(nil)
+		body, _ := row.decode(nil)
 		frequent := m.number >= NumberSetSchedule && m.number < NumberRegisterApp // the others are rare here, and may be refused
 		m.reach(row.name, proto.MessageName(body) == proto.MessageName(m.body) && (accepted || !frequent))
 	}

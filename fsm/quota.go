@@ -102,7 +102,7 @@ func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
 	if q != nil && t.set < commandset.FirmSince {
 		q.Firm, c.ClearFirm = false, false
 	}
-	if reason := invalidQuota(q); reason != "" {
+	if reason := validateQuota(q); reason != "" {
 		return refuse(CodeMalformed, "%s", reason)
 	}
 	key := quotaKey(q.Queue, q.User)
@@ -205,8 +205,8 @@ func withoutTime(q *Quota) *Quota {
 	return clone
 }
 
-// invalidQuota returns what is wrong with a quota, or "" if it is valid.
-func invalidQuota(q *Quota) string {
+// validateQuota returns what is wrong with a quota, or "" if it is valid.
+func validateQuota(q *Quota) string {
 	switch {
 	case q == nil || (q.Queue == "") == (q.User == ""):
 		return "a quota is for a queue or for a user"
@@ -221,7 +221,7 @@ func invalidQuota(q *Quota) string {
 	case q.User != "" && hasQueueSettings(q):
 		return "only a queue can have a guarantee or allowed users"
 	}
-	return invalidAllowedUsers(q.AllowedUsers)
+	return validateAllowedUsers(q.AllowedUsers)
 }
 
 // Limit names a part of a Quota.
@@ -245,7 +245,7 @@ func (u Usage) Exceeds(q *Quota, more Usage) Limit {
 
 // countFitting returns how many of n launches of the size each fit within q on top of u, and the limit that stops the
 // others. q may be nil.
-func (u Usage) countFitting(q *Quota, each Usage, n int) (fit int, by Limit) {
+func (u Usage) countFitting(q *Quota, each Usage, n int) (fit int, limitedBy Limit) {
 	if q == nil {
 		return n, ""
 	}
@@ -256,7 +256,7 @@ func (u Usage) countFitting(q *Quota, each Usage, n int) (fit int, by Limit) {
 	bound := func(name Limit, limit, used, size float64) {
 		if limit > 0 && size > 0 {
 			if maxFit := math.Floor(max(limit-used, 0) / size); maxFit < float64(n) {
-				n, by = int(maxFit), name
+				n, limitedBy = int(maxFit), name
 			}
 		}
 	}
@@ -275,7 +275,7 @@ func (u Usage) countFitting(q *Quota, each Usage, n int) (fit int, by Limit) {
 	boundCores(LimitCores, q.Cores, u.Cores, each.Cores)
 	boundCores(LimitTotalCores, q.TotalCores, u.TotalCores, each.TotalCores)
 	bound(LimitTotalMemory, float64(q.TotalMemMib), float64(u.TotalMemMiB), float64(each.TotalMemMiB))
-	return n, by
+	return n, limitedBy
 }
 
 // checkLimits returns the refusal of a launch that adds more to these accounts and would exceed a limit, or else nil.
@@ -287,14 +287,14 @@ func (t *txn) checkLimits(accounts []Account, more Usage) *fsmpb.Result {
 	}
 	for _, a := range accounts {
 		if limit := t.records.usageOf(a).Exceeds(t.records.quotaOf(a), more); limit != "" {
-			return refuse(CodeConflict, "held back by %s", limit.of(a))
+			return refuse(CodeConflict, "held back by %s", limit.describe(a))
 		}
 	}
 	return nil
 }
 
-// of describes an account's limit, for messages.
-func (l Limit) of(a Account) string {
+// describe names the limit l of the account a, for messages.
+func (l Limit) describe(a Account) string {
 	if l == LimitPause {
 		return "the pause of " + a.String()
 	}

@@ -14,8 +14,8 @@ import (
 // maxAllowedBytes limits the total length of the names of a queue's allowed users.
 const maxAllowedBytes = 64 << 10
 
-// invalidAllowedUsers returns what is wrong with a list of allowed users, or "".
-func invalidAllowedUsers(users []string) string {
+// validateAllowedUsers returns what is wrong with a list of allowed users, or "".
+func validateAllowedUsers(users []string) string {
 	size := 0
 	for _, user := range users {
 		size += len(user)

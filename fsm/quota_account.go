@@ -130,6 +130,7 @@ func accountBefore(a, b accountUsage) bool {
 	return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Queue, b.Queue)) < 0
 }
 
+// usageOf returns what an account holds, which is zero if it has no entry.
 func (t *trees) usageOf(a Account) Usage {
 	found, _ := t.usage.Get(accountUsage{Account: a})
 	return found.Usage
@@ -174,7 +175,7 @@ func (t *trees) driverOfFramework(id string) (*Driver, *Attempt) {
 			continue
 		}
 		for _, a := range d.Attempts {
-			if _, ok := frameworkid.Number(a.FrameworkID, id); ok {
+			if _, belongs := frameworkid.Number(a.FrameworkID, id); belongs {
 				return d, a
 			}
 		}

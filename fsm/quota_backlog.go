@@ -26,7 +26,7 @@ type Backlog struct {
 // Backlog returns how the allowances are used. The result must not be changed. With quotas, the first call
 // visits each group; see Groups.
 func (v *View) Backlog() Backlog {
-	v.countBacklog.Do(func() { v.backlog = v.records.countBacklog() })
+	v.backlogOnce.Do(func() { v.backlog = v.records.countBacklog() })
 	return v.backlog
 }
 
@@ -38,7 +38,7 @@ func (t *trees) countBacklog() Backlog {
 		return b
 	}
 	queues, users := map[string]*limitedAccount{}, map[string]*limitedAccount{}
-	find := func(known map[string]*limitedAccount, name string, account Account) *limitedAccount {
+	accountIn := func(known map[string]*limitedAccount, name string, account Account) *limitedAccount {
 		a := known[name]
 		if a == nil {
 			a = new(t.limitedAccount(account))
@@ -55,9 +55,9 @@ func (t *trees) countBacklog() Backlog {
 	}
 	t.groups.Scan(func(g group) bool {
 		each, n := g.pivot().requiredRoom(), g.size
-		queue := find(queues, g.queue, Account{Queue: g.queue})
+		queue := accountIn(queues, g.queue, Account{Queue: g.queue})
 		if !queue.paused() {
-			n = take(find(users, g.user, Account{User: g.user}), each, n)
+			n = take(accountIn(users, g.user, Account{User: g.user}), each, n)
 		}
 		take(queue, each, n)
 		return true
@@ -103,25 +103,25 @@ const queueFull = "Already reached maximum submission size"
 
 // admit returns a refusal if one more driver of the group k cannot be queued now, or else nil.
 func (t *txn) admit(k groupKey) *fsmpb.Result {
-	refusal, byGroup := t.admission()
+	refusal, byGroup := t.checkBacklog()
 	if !byGroup {
 		return refusal
 	}
 	a := t.records.currentAllowances(int(t.scalars.policy.MaxDrivers))
-	switch used, by, limit := a.allowanceOf(&t.records, k); {
-	case used < a.size:
+	switch queued, heldBy, limit := a.allowanceOf(&t.records, k); {
+	case queued < a.size:
 		return nil
 	case limit == "":
 		return refuse(CodeQueueFull, queueFull)
 	default:
 		return refuse(CodeQueueFull, "%s: %s holds back %d drivers, which is all that spark.mesos.maxDrivers allows; "+
-			"submit again later, kill some of them, or ask an operator to lift it", queueFull, limit.of(by), used)
+			"submit again later, kill some of them, or ask an operator to lift it", queueFull, limit.describe(heldBy), queued)
 	}
 }
 
-// admission makes the checks of admit that are the same for all groups. It returns a refusal if no driver can be queued. If
+// checkBacklog makes the checks of admit that are the same for all groups. It returns a refusal if no driver can be queued. If
 // byGroup is set, the backlog is full as a whole but there are quotas, so the allowance of the driver's group decides.
-func (t *txn) admission() (refusal *fsmpb.Result, byGroup bool) {
+func (t *txn) checkBacklog() (refusal *fsmpb.Result, byGroup bool) {
 	switch fw, p := t.scalars.framework, t.scalars.policy; {
 	case fw.State == FrameworkRemoved || fw.State == FrameworkTornDown:
 		return refuse(CodeNotReady, "Scheduler is not ready to take requests: the framework is %s; "+
@@ -393,7 +393,7 @@ func (a *allowances) account(t *trees, account Account) limitedAccount {
 
 // allowanceOf returns how many drivers use the allowance that one more driver of a group would count against.
 // Unless that is the shared one, it also returns the account and the limit that would hold the driver back.
-func (a *allowances) allowanceOf(t *trees, k groupKey) (used int, by Account, limit Limit) {
+func (a *allowances) allowanceOf(t *trees, k groupKey) (queued int, heldBy Account, limit Limit) {
 	need, queue := k.pivot().requiredRoom(), a.account(t, Account{Queue: k.queue})
 	if !queue.paused() {
 		user := a.account(t, Account{User: k.user})

@@ -200,7 +200,7 @@ func countedAdmission(v *View) func(groupKey) string {
 				return ""
 			default:
 				return fmt.Sprintf("%s: %s holds back %d drivers, which is all that spark.mesos.maxDrivers allows; "+
-					"submit again later, kill some of them, or ask an operator to lift it", queueFull, limit.of(a), b.Held[a])
+					"submit again later, kill some of them, or ask an operator to lift it", queueFull, limit.describe(a), b.Held[a])
 			}
 		}
 		if b.Shared < int(p.MaxDrivers) {

@@ -44,8 +44,13 @@ func groupOf(c *fsmpb.SubmitDriver) groupKey {
 // pivot returns a dummy driver with the group's accounts and size, which is ordered before all drivers of the group.
 func (k groupKey) pivot() *Driver {
 	return &Driver{
-		Queue: k.queue, User: k.user, Cores: k.cores, MemMiB: k.memMiB, Priority: math.Inf(1),
-		ExecutorCores: k.executor.TotalCores, ExecutorMemMiB: k.executor.TotalMemMiB,
+		Queue:          k.queue,
+		User:           k.user,
+		Cores:          k.cores,
+		MemMiB:         k.memMiB,
+		Priority:       math.Inf(1),
+		ExecutorCores:  k.executor.TotalCores,
+		ExecutorMemMiB: k.executor.TotalMemMiB,
 	}
 }
 
@@ -138,6 +143,7 @@ func (v *View) UnpausedGroups(visit func(first *Driver, size int) bool) {
 // NextInGroup returns the queued driver of the same group that follows d in launch order, or nil.
 func (v *View) NextInGroup(d *Driver) *Driver { return v.records.nextInGroup(d) }
 
+// nextInGroup implements View.NextInGroup. d itself need not be queued any more.
 func (t *trees) nextInGroup(d *Driver) (next *Driver) {
 	t.grouped.Ascend(d, func(o *Driver) bool {
 		if o.Seq == d.Seq {

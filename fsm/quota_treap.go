@@ -14,7 +14,7 @@ type treapNode[K any] struct {
 	key         K
 	each        Usage
 	n           int
-	all         sizeSummary // summarizes the whole subtree
+	summary     sizeSummary // summarizes the whole subtree
 	priority    uint64      // at least that of its children
 	left, right *treapNode[K]
 }
@@ -117,12 +117,12 @@ func (x *treapNode[K]) join(y *treapNode[K]) *treapNode[K] {
 
 // updateSummary recomputes the summary of x from its own item and the summaries of its children, and returns x.
 func (x *treapNode[K]) updateSummary() *treapNode[K] {
-	x.all = sizeSummary{x.n, Usage{}.plus(x.each, x.n), x.each, x.each}
+	x.summary = sizeSummary{x.n, Usage{}.plus(x.each, x.n), x.each, x.each}
 	if x.left != nil {
-		x.all.add(&x.left.all)
+		x.summary.add(&x.left.summary)
 	}
 	if x.right != nil {
-		x.all.add(&x.right.all)
+		x.summary.add(&x.right.summary)
 	}
 	return x
 }
@@ -132,10 +132,10 @@ func (x *treapNode[K]) fill(a *limitedAccount) (visited int) {
 	switch {
 	case x == nil:
 		return 0
-	case a.limitFor(x.all.sum) == "": // all of them fit
-		a.usage = a.usage.Plus(x.all.sum)
-	case a.limitFor(x.all.minSize) != "": // none of them fits
-		a.held += x.all.n
+	case a.limitFor(x.summary.sum) == "": // all of them fit
+		a.usage = a.usage.Plus(x.summary.sum)
+	case a.limitFor(x.summary.minSize) != "": // none of them fits
+		a.held += x.summary.n
 	default:
 		visited = x.left.fill(a)
 		a.take(x.each, x.n)
@@ -147,7 +147,7 @@ func (x *treapNode[K]) fill(a *limitedAccount) (visited int) {
 // first returns the key of the subtree's first item whose size is wanted. wanted gets the bounds of some sizes, and
 // reports whether any size between them is wanted, so that first can skip whole subtrees.
 func (x *treapNode[K]) first(wanted func(minSize, maxSize Usage) bool) (key K, found bool) {
-	if x == nil || !wanted(x.all.minSize, x.all.maxSize) {
+	if x == nil || !wanted(x.summary.minSize, x.summary.maxSize) {
 		return key, false
 	}
 	if key, found = x.left.first(wanted); found {

@@ -26,7 +26,8 @@ type Present struct {
 	State *View
 	// Time is the wall-clock time.
 	Time time.Time
-	// ClockMs is the log time to continue with, if the earlier state is from the same cluster. Any other keeps its own.
+	// ClockMs is the log time to continue with, if the earlier state is from the same cluster. If it is 0, that state
+	// keeps its own log time.
 	ClockMs int64
 	// CommandSet is the set that all members have, if State doesn't show it.
 	CommandSet uint32
@@ -61,7 +62,7 @@ func (s *State) Recover(now time.Time) {
 }
 
 // goBack prepares a state that may be old for continuing from it. It marks the records that may have changed since as
-// uncertain, and advances counters past the values that may have been used. own is the state that the cluster has now,
+// uncertain, and advances counters past the values that may have been used. current is the state that the cluster has now,
 // or nil. The caller must have exclusive access to s.
 //
 // Every way of going back in time must call goBack, and every kind of record that mirrors something outside the state
@@ -70,7 +71,7 @@ func (s *State) Recover(now time.Time) {
 // goBack is not part of Apply. The nodes get its result as a snapshot, so it may use the wall clock, and a change to it needs
 // no gate. The exception is setting a new field, which an older member would drop from that snapshot; now.CommandSet gates
 // those. Records are still immutable here, because the steps iterate over Views of s while they write to s.
-func (s *State) goBack(now Present, own *View) {
+func (s *State) goBack(now Present, current *View) {
 	now.State = cmp.Or(now.State, New().View())
 	now.CommandSet = max(now.CommandSet, now.State.scalars.set, s.scalars.set)
 	s.scalars.clockMs = max(s.scalars.clockMs, now.ClockMs)
@@ -82,7 +83,7 @@ func (s *State) goBack(now Present, own *View) {
 	s.markDriversUnconfirmed()
 	s.forgetNodeStorage()
 	if now.CommandSet >= commandset.OwnersSince {
-		s.markOwnershipPending(cmp.Or(own, now.State))
+		s.markOwnershipPending(cmp.Or(current, now.State))
 	}
 }
 

@@ -147,10 +147,10 @@ func (v *View) allSchedules() (out []*Schedule) {
 	return out
 }
 
-// invalidSchedule returns what is wrong with a schedule's settings, or "" if they are valid.
-func invalidSchedule(s *fsmpb.Schedule) string {
-	const good = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
-	bad := func(r rune) bool { return !strings.ContainsRune(good, r) }
+// validateSchedule returns what is wrong with a schedule's settings, or "" if they are valid.
+func validateSchedule(s *fsmpb.Schedule) string {
+	const nameChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
+	bad := func(r rune) bool { return !strings.ContainsRune(nameChars, r) }
 	switch {
 	case s == nil || s.Driver == nil:
 		return "no schedule, or none that says what to submit"
@@ -168,10 +168,10 @@ func invalidSchedule(s *fsmpb.Schedule) string {
 	case s.Driver.DriverId != "":
 		return "the driver of a schedule has an id"
 	}
-	return invalidSubmission(withRunID(s.Driver, s.Name, MaxTimeMs))
+	return validateSubmission(withRunID(s.Driver, s.Name, MaxTimeMs))
 }
 
-// settingsOf returns the part of a stored schedule that invalidSchedule checked when it was set. Restore checks only
+// settingsOf returns the part of a stored schedule that validateSchedule checked when it was set. Restore checks only
 // that part, because a note or a user that was added later may have taken the texts beyond their limit.
 func settingsOf(s *fsmpb.Schedule) *fsmpb.Schedule {
 	return &fsmpb.Schedule{
@@ -271,6 +271,7 @@ func scheduleToPB(s *Schedule) *fsmpb.Schedule {
 	}
 }
 
+// scheduleFromPB is the inverse of scheduleToPB.
 func scheduleFromPB(p *fsmpb.Schedule) *Schedule {
 	return &Schedule{
 		Name: p.Name, Cron: p.Cron, Timezone: p.Timezone, Overlap: p.Overlap,

@@ -17,14 +17,14 @@ import (
 // applySetSchedule creates a schedule, or changes its settings. A change must name the revision that the client has read, so
 // that concurrent edits cannot overwrite each other. Setting the same values again succeeds whatever the revision.
 func applySetSchedule(t *txn, c *fsmpb.SetSchedule) *fsmpb.Result {
-	if reason := invalidSchedule(c.Schedule); reason != "" {
+	if reason := validateSchedule(c.Schedule); reason != "" {
 		return refuse(CodeMalformed, "%s", reason)
 	}
 	want := scheduleFromPB(c.Schedule)
 	// Earlier sets refuse a name that would put retrySuffix into the ids of its runs. Later ones rely on withRunID to
 	// escape it.
 	if t.set < commandset.ScheduleRunsSince && strings.Contains(want.Name+"-", retrySuffix) {
-		return refuse(CodeMalformed, "%s", invalidDriverID(want.Name+"-"))
+		return refuse(CodeMalformed, "%s", validateDriverID(want.Name+"-"))
 	}
 	next := Schedule{}
 	old, found := t.records.schedules.Get(want.Name)
@@ -119,7 +119,7 @@ func applyPauseSchedule(t *txn, c *fsmpb.PauseSchedule) *fsmpb.Result {
 		if live := t.liveRuns(s); live.regular == 0 && live.extra > 0 && s.QueuedMs != 0 {
 			next.DelayedMs = append(slices.Clip(s.DelayedMs), s.QueuedMs)
 		} else {
-			t.skip(&next, s.QueuedMs)
+			t.skipRun(&next, s.QueuedMs)
 		}
 		next.QueuedMs, next.Former = 0, nil
 	}
@@ -152,14 +152,14 @@ func applyDeleteSchedule(t *txn, c *fsmpb.DeleteSchedule) *fsmpb.Result {
 		return refuse(CodeConflict, "the schedule '%s' was changed since revision %d; read it again", s.Name, c.Revision)
 	}
 	// Storing the schedule as not Blocked removes it from the indexes of blocked schedules.
-	last := *s
-	last.Blocked = false
-	t.setSchedule(&last)
+	unblocked := *s
+	unblocked.Blocked = false
+	t.setSchedule(&unblocked)
 	t.records.schedules.Delete(s.Name)
 	t.releaseFiles(s.Driver.User, s.Driver.Files)
 	for _, id := range s.Runs {
 		if d, found := t.records.driver(id); found {
-			t.detach(d)
+			t.detachRun(d)
 		}
 	}
 	t.appendEvent(&ClusterEvent{What: JournalScheduleDeleted, Subject: s.Name, User: c.User})
@@ -185,7 +185,7 @@ func applyAdvanceSchedule(t *txn, c *fsmpb.AdvanceSchedule) *fsmpb.Result {
 		return refuse(CodeMalformed, "times of a schedule are out of order")
 	}
 	next := *s
-	run := c.RunMs // the time to run for; 0: none
+	runMs := c.RunMs // the time to run for; 0: none
 	next.NextMs = c.NextMs
 	next.Restored = false
 	next.Missed += c.Missed
@@ -200,21 +200,21 @@ func applyAdvanceSchedule(t *txn, c *fsmpb.AdvanceSchedule) *fsmpb.Result {
 		handledTimes := append([]int64{next.HandledMs, c.RunMs, c.MissedMs}, c.UncertainMs...)
 		next.HandledMs = slices.Max(handledTimes)
 		next.Former = nil
-		if s.Restored && run != 0 {
-			c.UncertainMs = append(c.UncertainMs, run)
-			run = 0
+		if s.Restored && runMs != 0 {
+			c.UncertainMs = append(c.UncertainMs, runMs)
+			runMs = 0
 		}
 		next.setUncertain(latestTimes(s.uncertain(), c.UncertainMs...))
-	} else if s.Restored && run != 0 {
-		next.DoubtfulMs, run = run, 0
+	} else if s.Restored && runMs != 0 {
+		next.DoubtfulMs, runMs = runMs, 0
 	}
 	t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { recordAdvance(r, s, c) })
 	t.setSchedule(&next)
 	if c.Missed > 0 {
 		t.appendEvent(&ClusterEvent{What: JournalRunsMissed, Subject: s.Name})
 	}
-	if run != 0 {
-		t.handleDueRun(s.Name, run)
+	if runMs != 0 {
+		t.handleDueRun(s.Name, runMs)
 	}
 	t.emit(Change{Kind: ChangeSchedule, ID: s.Name, Event: "advance"})
 	return &fsmpb.Result{DriverId: t.startRuns(s.Name)}

@@ -86,6 +86,7 @@ func (v *View) Unrequested(s *Schedule, timesMs []int64) []int64 {
 	return v.records.unrequested(s, timesMs)
 }
 
+// unrequested implements View.Unrequested.
 func (t *trees) unrequested(s *Schedule, timesMs []int64) []int64 {
 	var requested []int64
 	if s.Backfill != nil {
@@ -110,17 +111,17 @@ func (t *txn) requestBackfill(s *Schedule, c *fsmpb.RunSchedule) *fsmpb.Result {
 		b.FailedMs = s.Backfill.FailedMs
 	}
 	times := t.records.unrequested(s, c.TimesMs)
-	missing := c.Missing && t.set >= commandset.OutcomesSince
-	if missing { // some may have run since they were selected
+	onlyMissing := c.Missing && t.set >= commandset.OutcomesSince
+	if onlyMissing { // some may have run since they were selected
 		r := t.records.outcomes(s, t.timeMs)
 		times = slices.DeleteFunc(times, func(ms int64) bool {
 			o, _ := r.Lookup(ms)
 			return !o.Missing()
 		})
 	}
-	if open := int(b.Total - b.Succeeded - b.Failed - b.Cancelled); open+len(times) > MaxRuns {
+	if unfinished := int(b.Total - b.Succeeded - b.Failed - b.Cancelled); unfinished+len(times) > MaxRuns {
 		return refuse(CodeConflict, "a backfill can have %d unfinished runs, and that of '%s' would have %d; ask for fewer times",
-			MaxRuns, s.Name, open+len(times))
+			MaxRuns, s.Name, unfinished+len(times))
 	}
 	b.User = Clip(c.User, maxName)
 	b.Total += uint32(len(times))
@@ -136,7 +137,7 @@ func (t *txn) requestBackfill(s *Schedule, c *fsmpb.RunSchedule) *fsmpb.Result {
 	t.updateOutcomes(&next, func(r *scheduleoutcome.Record) {
 		for _, ms := range times {
 			rule := s.rule()
-			if missing { // it may come from an earlier expression
+			if onlyMissing { // it may come from an earlier expression
 				_, rule = r.Lookup(ms)
 			}
 			r.Put(ms, rule).Flags &^= scheduleoutcome.BackfillFailed | scheduleoutcome.Undecided

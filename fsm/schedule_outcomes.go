@@ -57,7 +57,11 @@ func (t *trees) outcomes(s *Schedule, nowMs int64) *scheduleoutcome.Record {
 	if s.Paused && !s.Restored && s.SinceMs != 0 { // no regular run or backfill has started since
 		firstMs = s.SinceMs + 1
 	}
-	r := &scheduleoutcome.Record{Forgotten: scheduleoutcome.Span{Rule: s.rule(), ToMs: firstMs - 1, PhaseMs: cmp.Or(s.NextMs, s.PhaseMs)}}
+	r := &scheduleoutcome.Record{Forgotten: scheduleoutcome.Span{
+		Rule:    s.rule(),
+		ToMs:    firstMs - 1,
+		PhaseMs: cmp.Or(s.NextMs, s.PhaseMs),
+	}}
 	if s.Paused {
 		r.Pause = s.pauseFrom(firstMs)
 	}
@@ -78,7 +82,7 @@ func (t *trees) outcomes(s *Schedule, nowMs int64) *scheduleoutcome.Record {
 	}
 	// Some of those failures may have been dismissed. The summary fields say which are left, so take the flags from them.
 	r.Dismiss(scheduleoutcome.Failing|scheduleoutcome.BackfillFailed, MaxTimeMs)
-	flag := func(ms int64, f scheduleoutcome.Flags) {
+	flagFailure := func(ms int64, f scheduleoutcome.Flags) {
 		e := r.Put(ms, cmp.Or(r.Rule(ms), s.rule()))
 		e.Outcome = cmp.Or(e.Outcome, scheduleoutcome.Failed)
 		e.Flags |= f
@@ -90,11 +94,11 @@ func (t *trees) outcomes(s *Schedule, nowMs int64) *scheduleoutcome.Record {
 		r.MarkUncertain(ms, s.rule())
 	}
 	if s.FailedRun != "" {
-		flag(s.FailedForMs, scheduleoutcome.Failing)
+		flagFailure(s.FailedForMs, scheduleoutcome.Failing)
 	}
 	if s.Backfill != nil {
 		for _, ms := range s.Backfill.FailedMs {
-			flag(ms, scheduleoutcome.BackfillFailed)
+			flagFailure(ms, scheduleoutcome.BackfillFailed)
 		}
 	}
 	return r
@@ -203,7 +207,12 @@ func recordAdvance(r *scheduleoutcome.Record, s *Schedule, c *fsmpb.AdvanceSched
 
 // pauseFrom returns the open span of a pause that begins at ms, or after the last handled time if that is later.
 func (s *Schedule) pauseFrom(ms int64) scheduleoutcome.Span {
-	return scheduleoutcome.Span{Rule: s.rule(), FromMs: max(ms, s.HandledMs+1), PhaseMs: s.PhaseMs, Outcome: scheduleoutcome.Paused}
+	return scheduleoutcome.Span{
+		Rule:    s.rule(),
+		FromMs:  max(ms, s.HandledMs+1),
+		PhaseMs: s.PhaseMs,
+		Outcome: scheduleoutcome.Paused,
+	}
 }
 
 // recordRevision begins or ends the span of a pause, according to a user's change from old to s.

@@ -29,10 +29,10 @@ import (
 
 // liveRuns describes a schedule's runs that have not ended.
 type liveRuns struct {
-	regular int       // the number of kind RunRegular
-	extra   int       // the number of the other kinds, without those in held
+	regular int       // the number of runs of the kind RunRegular
+	extra   int       // the number of reruns and backfill runs that are not held
 	held    []*Driver // see Run.Held
-	queued  []*Driver // those counted in extra that can give way
+	queued  []*Driver // the runs counted in extra that can give way; see canGiveWay
 	// backfillQueued means that a run of the backfill has not been launched yet. The next one isn't submitted
 	// until then, so that a backfill neither fills the queue nor gets far ahead of a regular run.
 	backfillQueued bool
@@ -87,14 +87,14 @@ func (t *txn) handleDueRun(name string, ms int64) {
 	tooManyDelayed := s.Overlap == OverlapAllow && live.regular+len(s.DelayedMs) >= MaxRuns
 	switch {
 	case overlapForbidden || alreadyQueued || tooManyWaiting || tooManyDelayed:
-		t.skip(&next, ms)
+		t.skipRun(&next, ms)
 	case s.Overlap == OverlapAllow && t.set >= commandset.ScheduleRunsSince:
 		next.DelayedMs = append(slices.Clip(next.DelayedMs), ms)
 	case s.Overlap == OverlapAllow:
 		next.WaitingMs = append(slices.Clip(s.WaitingMs), ms)
 	default:
 		// Only one time is queued, so the new one displaces any earlier one.
-		t.skip(&next, next.QueuedMs)
+		t.skipRun(&next, next.QueuedMs)
 		next.QueuedMs = ms
 	}
 	t.setSchedule(&next)
@@ -108,8 +108,8 @@ func (t *txn) handleDueRun(name string, ms int64) {
 	}
 }
 
-// skip counts the run at ms as skipped in s, a modifiable copy. It does nothing if ms is 0.
-func (t *txn) skip(s *Schedule, ms int64) {
+// skipRun counts the run at ms as skipped in s, a modifiable copy. It does nothing if ms is 0.
+func (t *txn) skipRun(s *Schedule, ms int64) {
 	if ms == 0 {
 		return
 	}
@@ -123,7 +123,7 @@ func (t *txn) skip(s *Schedule, ms int64) {
 
 // skipRefused counts the run at ms as skipped because its queue has refused it.
 func (t *txn) skipRefused(s *Schedule, ms int64) {
-	t.skip(s, ms)
+	t.skipRun(s, ms)
 	if t.set >= commandset.RefusedRunsSince {
 		s.Refused++
 	}
@@ -135,14 +135,14 @@ func (t *txn) skipRefused(s *Schedule, ms int64) {
 //
 // Each iteration reads the schedule again and takes one step: it holds the runs that give way, releases a held run, or
 // submits a pending time.
-func (t *txn) startRuns(name string) (first string) {
+func (t *txn) startRuns(name string) (firstID string) {
 	// Runs give way at most once, or the loop might not end. Once they are held, the regular run may count against
 	// another allowance and find that full, which releases them again.
 	gaveWay := false
 	for {
 		s, found := t.records.schedules.Get(name)
 		if !found {
-			return first
+			return firstID
 		}
 		next, live := *s, t.liveRuns(s)
 		noOverlap := s.Overlap == OverlapAllow || live.regular+live.extra == 0
@@ -168,7 +168,7 @@ func (t *txn) startRuns(name string) (first string) {
 			if next.Blocked != s.Blocked {
 				t.setSchedule(&next)
 			}
-			return first
+			return firstID
 		}
 		next.dropFirstWaiting()
 		// One request can start several runs, but an Origin must identify a single record.
@@ -186,7 +186,7 @@ func (t *txn) startRuns(name string) (first string) {
 			t.skipRefused(&next, ms)
 		default:
 			next.Runs = append(slices.Clip(s.Runs), r.DriverId)
-			first = cmp.Or(first, r.DriverId)
+			firstID = cmp.Or(firstID, r.DriverId)
 		}
 		t.setSchedule(&next)
 	}
@@ -223,7 +223,7 @@ func (t *txn) startBlockedRuns() {
 // firstUnblocked returns the blocked schedule with the earliest pending run among those whose run admit would accept
 // now, or nil.
 func (t *txn) firstUnblocked() (first *Schedule) {
-	refusal, byGroup := t.admission()
+	refusal, byGroup := t.checkBacklog()
 	if refusal != nil {
 		return nil
 	}
@@ -424,9 +424,9 @@ func (t *txn) forgetRuns(name string) {
 // detachedKeepMs is how long the runs of a deleted schedule are kept after their end or the deletion.
 const detachedKeepMs = 7 * dayMs
 
-// detach turns a run of a deleted schedule into an ordinary driver. It gets its own retention time, so that
+// detachRun turns a run of a deleted schedule into an ordinary driver. It gets its own retention time, so that
 // it doesn't push other people's drivers out of the history.
-func (t *txn) detach(d *Driver) {
+func (t *txn) detachRun(d *Driver) {
 	next := *d
 	t.records.endedRuns.Delete(d.FinishSeq)
 	if t.set < commandset.ScheduleRunsSince {

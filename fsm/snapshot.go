@@ -58,19 +58,32 @@ func (v *View) write(w io.Writer) error {
 	out := recordWriter{w: w}
 	imports, _ := v.ImportRecord()
 	out.put(&fsmpb.Header{
-		Magic: snapshotMagic, Version: SnapshotVersion, Index: v.scalars.index,
-		NextSeq: v.scalars.nextSeq, NextFinishSeq: v.scalars.nextFinish, NextChange: v.scalars.nextChange,
-		TimeMs: v.scalars.timeMs, ClockMs: v.scalars.clockMs,
-		Policy: v.scalars.policy, Framework: frameworkToPB(v.scalars.framework),
-		Drivers:   uint64(v.records.bySeq.Len()),
-		Requests:  uint64(v.records.reqOrder.Len() + v.records.keyed.Len() + v.records.memoRecords()),
-		Nodes:     uint64(v.records.nodes.Len()),
-		Tokens:    uint64(v.records.tokens.Len()),
-		Events:    uint64(len(v.scalars.journal)),
-		Schedules: uint64(v.records.schedules.Len()), Quotas: uint64(v.records.quotas.Len()),
-		Apps: uint64(v.records.apps.Len()), Executors: uint64(v.records.executors.Len()), NextAppSeq: v.scalars.nextAppSeq,
-		FromArchive: v.scalars.fromArchive, CommandSet: v.scalars.set, Files: filesToPB(v), Claims: v.scalars.claims,
-		Imports: imports, ImportWhole: v.scalars.importWhole,
+		Magic:         snapshotMagic,
+		Version:       SnapshotVersion,
+		Index:         v.scalars.index,
+		NextSeq:       v.scalars.nextSeq,
+		NextFinishSeq: v.scalars.nextFinish,
+		NextChange:    v.scalars.nextChange,
+		TimeMs:        v.scalars.timeMs,
+		ClockMs:       v.scalars.clockMs,
+		Policy:        v.scalars.policy,
+		Framework:     frameworkToPB(v.scalars.framework),
+		Drivers:       uint64(v.records.bySeq.Len()),
+		Requests:      uint64(v.records.reqOrder.Len() + v.records.keyed.Len() + v.records.memoRecords()),
+		Nodes:         uint64(v.records.nodes.Len()),
+		Tokens:        uint64(v.records.tokens.Len()),
+		Events:        uint64(len(v.scalars.journal)),
+		Schedules:     uint64(v.records.schedules.Len()),
+		Quotas:        uint64(v.records.quotas.Len()),
+		Apps:          uint64(v.records.apps.Len()),
+		Executors:     uint64(v.records.executors.Len()),
+		NextAppSeq:    v.scalars.nextAppSeq,
+		FromArchive:   v.scalars.fromArchive,
+		CommandSet:    v.scalars.set,
+		Files:         filesToPB(v),
+		Claims:        v.scalars.claims,
+		Imports:       imports,
+		ImportWhole:   v.scalars.importWhole,
 	})
 	specs := make(runSpecs)
 	v.records.bySeq.Scan(func(_ uint64, d *Driver) bool {
@@ -112,7 +125,7 @@ func (s *State) Restore(r io.Reader) error {
 	if restored.scalars.fromArchive {
 		restored.scalars.continueFrom(&s.scalars)
 	}
-	retired := s.scalars.framework.Retired
+	retired := s.scalars.framework.Retired // before the restore
 	s.records, s.scalars = restored.records, restored.scalars
 	s.requests, s.origins = restored.requests, restored.origins
 	s.interner = restored.interner
@@ -136,7 +149,7 @@ func readSnapshot(r *checksumReader) (*State, error) {
 	if h.Version > SnapshotVersion {
 		return nil, snapshotErrorf("version %d is newer than this program, which reads up to %d; upgrade it first", h.Version, SnapshotVersion)
 	}
-	if reason := invalidHeader(&h); reason != "" {
+	if reason := validateHeader(&h); reason != "" {
 		return nil, snapshotErrorf("header: %s", reason)
 	}
 	tx := &txn{State: New()}
@@ -168,10 +181,10 @@ func readSnapshot(r *checksumReader) (*State, error) {
 			return nil, err
 		}
 	}
-	if !r.hasValidTrailer() {
+	if !r.readTrailer() {
 		return nil, snapshotErrorf("wrong checksum or trailing data")
 	}
-	if reason := tx.countMismatch(&h); reason != "" {
+	if reason := tx.validateCounts(&h); reason != "" {
 		return nil, snapshotErrorf("%s", reason)
 	}
 	return tx.State, nil
@@ -189,7 +202,7 @@ func (t *txn) restoreRecord(n uint64, rec *fsmpb.Record, specs runSpecs) error {
 			return snapshotErrorf("driver %q is listed twice", d.ID)
 		}
 		t.interner.internDriver(d)
-		if reason := invalidDriver(d, &t.scalars); reason != "" {
+		if reason := validateDriverRecord(d, &t.scalars); reason != "" {
 			return snapshotErrorf("driver %q: %s", d.ID, reason)
 		}
 		t.indexDriver(d)
@@ -203,26 +216,26 @@ func (t *txn) restoreRecord(n uint64, rec *fsmpb.Record, specs runSpecs) error {
 	case *fsmpb.Record_Node:
 		t.records.nodes.Set(k.Node.Id, k.Node)
 	case *fsmpb.Record_Token:
-		if reason := invalidToken(k.Token); reason != "" {
+		if reason := validateToken(k.Token); reason != "" {
 			return snapshotErrorf("token %q: %s", k.Token.Name, reason)
 		}
 		t.records.tokens.Set(string(k.Token.Hash), k.Token)
 	case *fsmpb.Record_Event:
 		t.scalars.journal = append(t.scalars.journal, k.Event)
 	case *fsmpb.Record_Schedule:
-		if reason := invalidSchedule(settingsOf(k.Schedule)); reason != "" {
+		if reason := validateSchedule(settingsOf(k.Schedule)); reason != "" {
 			return snapshotErrorf("schedule %q: %s", k.Schedule.Name, reason)
 		}
 		k.Schedule.Driver.Spec, _ = specs.share(k.Schedule.Name, k.Schedule.Driver.Spec)
 		t.setSchedule(scheduleFromPB(k.Schedule))
 	case *fsmpb.Record_Quota:
-		if reason := invalidQuota(withoutTime(k.Quota)); reason != "" {
+		if reason := validateQuota(withoutTime(k.Quota)); reason != "" {
 			return snapshotErrorf("quota: %s", reason)
 		}
 		t.records.quotas.Set(quotaKey(k.Quota.Queue, k.Quota.User), k.Quota)
 	case *fsmpb.Record_App:
 		a := appFromPB(k.App)
-		if reason := invalidAppRecord(a, &t.scalars); reason != "" {
+		if reason := validateAppRecord(a, &t.scalars); reason != "" {
 			return snapshotErrorf("application %q: %s", a.ID, reason)
 		}
 		t.records.apps.Set(a.ID, a)
@@ -230,7 +243,7 @@ func (t *txn) restoreRecord(n uint64, rec *fsmpb.Record, specs runSpecs) error {
 		t.indexOrigin(a.Origin, originOfApp)
 	case *fsmpb.Record_Executor:
 		e := executorFromPB(k.Executor)
-		if reason := t.records.invalidExecutor(e); reason != "" {
+		if reason := t.records.validateExecutorRecord(e); reason != "" {
 			return snapshotErrorf("executor %d of %q: %s", e.Number, e.AppID, reason)
 		}
 		t.indexExecutor(e)
@@ -264,13 +277,13 @@ func scalarsFromPB(h *fsmpb.Header) scalars {
 	return s
 }
 
-// invalidHeader returns what is wrong with a snapshot's header, or "" if it is valid.
-func invalidHeader(h *fsmpb.Header) string {
+// validateHeader returns what is wrong with a snapshot's header, or "" if it is valid.
+func validateHeader(h *fsmpb.Header) string {
 	if h.Version < 1 || h.NextSeq < 1 || h.NextFinishSeq < 1 || h.NextChange < 1 {
 		return "a counter is missing"
 	}
-	if h.Policy != nil && invalidPolicy(h.Policy) != "" {
-		return invalidPolicy(h.Policy)
+	if h.Policy != nil && validatePolicy(h.Policy) != "" {
+		return validatePolicy(h.Policy)
 	}
 	if f := h.Framework; f != nil && !FrameworkState(f.State).known() {
 		return "unknown state of the framework " + f.State
@@ -278,9 +291,9 @@ func invalidHeader(h *fsmpb.Header) string {
 	return ""
 }
 
-// countMismatch returns how the restored records differ from the header's counts, or "" if they match. That also
+// validateCounts returns how the restored records differ from the header's counts, or "" if they match. That also
 // detects duplicate keys, which overwrite each other, and a driver that is not in exactly one index by state.
-func (s *State) countMismatch(h *fsmpb.Header) string {
+func (s *State) validateCounts(h *fsmpb.Header) string {
 	t := &s.records
 	c := t.counts()
 	drivers := t.bySeq.Len()
@@ -308,9 +321,9 @@ func (s *State) countMismatch(h *fsmpb.Header) string {
 	return ""
 }
 
-// invalidDriver returns why a driver in a snapshot is invalid or inconsistent with the counters in s, or ""
+// validateDriverRecord returns why a driver in a snapshot is invalid or inconsistent with the counters in s, or ""
 // if it is valid.
-func invalidDriver(d *Driver, s *scalars) string {
+func validateDriverRecord(d *Driver, s *scalars) string {
 	switch {
 	case d.ID == "" || d.Seq == 0 || d.Seq >= s.nextSeq:
 		return "its ID is invalid, or its sequence number is out of range"
@@ -326,15 +339,15 @@ func invalidDriver(d *Driver, s *scalars) string {
 	return ""
 }
 
-// invalidAppRecord returns why an application in a snapshot is invalid or inconsistent with the counters in
+// validateAppRecord returns why an application in a snapshot is invalid or inconsistent with the counters in
 // s, or "" if it is valid.
-func invalidAppRecord(a *App, s *scalars) string {
+func validateAppRecord(a *App, s *scalars) string {
 	if !a.Framework.State.known() {
 		return "unknown state of its framework " + string(a.Framework.State)
 	}
 	switch {
-	case invalidDriverID(a.ID) != "":
-		return invalidDriverID(a.ID)
+	case validateDriverID(a.ID) != "":
+		return validateDriverID(a.ID)
 	case a.Seq == 0 || a.Seq >= s.nextAppSeq:
 		return "its sequence number is out of range"
 	case a.NextEnd == 0 || a.MaxAgentFailures < 0 || !validTime(a.ExcludeMs) || !validTime(a.Options.GetMaxBackoffMs()):
@@ -352,15 +365,15 @@ func invalidAppRecord(a *App, s *scalars) string {
 			return "agents are out of order"
 		}
 	}
-	if reason := invalidAgentExecutors(a); reason != "" {
+	if reason := validateAgentExecutors(a); reason != "" {
 		return reason
 	}
-	return invalidTotals(a.Totals, a.Hosts, a.ExcludedHosts)
+	return validateTotals(a.Totals, a.Hosts, a.ExcludedHosts)
 }
 
-// invalidAgentExecutors returns what is wrong with the Mesos executors of an application in a snapshot, or "" if they
+// validateAgentExecutors returns what is wrong with the Mesos executors of an application in a snapshot, or "" if they
 // are valid.
-func invalidAgentExecutors(a *App) string {
+func validateAgentExecutors(a *App) string {
 	for i, x := range a.AgentExecutors {
 		switch at, found := findAgentExecutor(a.AgentExecutors, x.AgentId); {
 		case !found || at != i:
@@ -372,9 +385,9 @@ func invalidAgentExecutors(a *App) string {
 	return ""
 }
 
-// invalidExecutor returns why an executor in a snapshot is invalid or inconsistent with its application, or
+// validateExecutorRecord returns why an executor in a snapshot is invalid or inconsistent with its application, or
 // "" if it is valid. Applications are restored before executors.
-func (t *trees) invalidExecutor(e *Executor) string {
+func (t *trees) validateExecutorRecord(e *Executor) string {
 	a, found := t.apps.Get(e.AppID)
 	switch {
 	case !found:
@@ -487,9 +500,9 @@ func (s *checksumWriter) Write(p []byte) (int, error) {
 // checksumReader computes the checksum of the bytes read from r. It wraps the buffer rather than the source, so that
 // bytes that were only read ahead are not included.
 type checksumReader struct {
-	r   *bufio.Reader
-	crc uint32
-	one [1]byte // scratch space, so that ReadByte doesn't allocate
+	r       *bufio.Reader
+	crc     uint32
+	scratch [1]byte // so that ReadByte doesn't allocate
 }
 
 func (s *checksumReader) Read(p []byte) (int, error) {
@@ -501,14 +514,14 @@ func (s *checksumReader) Read(p []byte) (int, error) {
 func (s *checksumReader) ReadByte() (byte, error) {
 	b, err := s.r.ReadByte()
 	if err == nil {
-		s.one[0] = b
-		s.crc = crc32.Update(s.crc, castagnoli, s.one[:])
+		s.scratch[0] = b
+		s.crc = crc32.Update(s.crc, castagnoli, s.scratch[:])
 	}
 	return b, err
 }
 
-// hasValidTrailer reads the rest of the snapshot, and reports whether that is exactly the checksum of what was read before.
-func (s *checksumReader) hasValidTrailer() bool {
+// readTrailer reads the rest of the snapshot, and reports whether that is exactly the checksum of what was read before.
+func (s *checksumReader) readTrailer() bool {
 	want := s.crc
 	var sum [4]byte
 	if _, err := io.ReadFull(s.r, sum[:]); err != nil || binary.BigEndian.Uint32(sum[:]) != want {

@@ -19,26 +19,31 @@ import (
 // kind, which 0.3.0 accepts and counts. readSnapshot unwraps it. Stand-ins for schedules and quotas are written only from
 // commandset.PortableArchivesSince on, because a member of an earlier set would take them for the real records.
 
-// portableText is the size in bytes that 0.3.0 allows for the texts of a schedule, and for an encoded quota with its
+// maxPortableText is the size in bytes that 0.3.0 allows for the texts of a schedule, and for an encoded quota with its
 // unknown fields.
-const portableText = 4 << 10
+const maxPortableText = 4 << 10
 
 // portableRecords builds the records of one snapshot that may need a stand-in.
 type portableRecords struct {
-	v     *View
-	names int // the number in the last name that unusedName has tried
+	v          *View
+	lastNumber int // the number in the last name that unusedName has tried
 }
 
 // schedule returns the record of s. It needs a stand-in if its texts are too long for 0.3.0, or if its name would put
 // retrySuffix into the ids of its runs.
 func (p *portableRecords) schedule(s *Schedule) *fsmpb.Record {
 	rec := &fsmpb.Record{Kind: &fsmpb.Record_Schedule{Schedule: scheduleToPB(s)}}
-	accepted := !strings.Contains(s.Name+"-", retrySuffix) && len(s.Cron)+len(s.Timezone)+len(s.User)+len(s.Note) <= portableText
+	accepted := !strings.Contains(s.Name+"-", retrySuffix) && len(s.Cron)+len(s.Timezone)+len(s.User)+len(s.Note) <= maxPortableText
 	if accepted || p.v.scalars.set < commandset.PortableArchivesSince {
 		return rec
 	}
 	standIn := &fsmpb.Schedule{
-		Name: p.unusedName(), Cron: "@yearly", Overlap: OverlapForbid, Keep: 1, Paused: true, Driver: &fsmpb.SubmitDriver{},
+		Name:    p.unusedName(),
+		Cron:    "@yearly",
+		Overlap: OverlapForbid,
+		Keep:    1,
+		Paused:  true,
+		Driver:  &fsmpb.SubmitDriver{},
 	}
 	return &fsmpb.Record{Kind: &fsmpb.Record_Schedule{Schedule: standIn}, Actual: rec}
 }
@@ -46,7 +51,7 @@ func (p *portableRecords) schedule(s *Schedule) *fsmpb.Record {
 // quota returns the record of q. It needs a stand-in if it is too large for 0.3.0, for example with many allowed users.
 func (p *portableRecords) quota(q *Quota) *fsmpb.Record {
 	rec := &fsmpb.Record{Kind: &fsmpb.Record_Quota{Quota: q}}
-	if proto.Size(q) <= portableText || p.v.scalars.set < commandset.PortableArchivesSince {
+	if proto.Size(q) <= maxPortableText || p.v.scalars.set < commandset.PortableArchivesSince {
 		return rec
 	}
 	return &fsmpb.Record{Kind: &fsmpb.Record_Quota{Quota: &Quota{Queue: p.unusedName()}}, Actual: rec}
@@ -55,8 +60,8 @@ func (p *portableRecords) quota(q *Quota) *fsmpb.Record {
 // unusedName returns a name that no schedule, quota or other stand-in has, because 0.3.0 refuses duplicates.
 func (p *portableRecords) unusedName() string {
 	for {
-		p.names++
-		name := "stand-in-" + strconv.Itoa(p.names)
+		p.lastNumber++
+		name := "stand-in-" + strconv.Itoa(p.lastNumber)
 		if _, taken := p.v.Schedule(name); !taken && p.v.Quota(name, "") == nil {
 			return name
 		}

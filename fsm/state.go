@@ -113,9 +113,9 @@ func (s *State) ApplyObserved(index uint64, data []byte, observe func(e *Executo
 func (s *State) apply(index uint64, data []byte, o observer) []byte {
 	s.mu.Lock()
 	t := &txn{State: s, index: index, changes: s.changes[:0], observer: o}
-	retired := s.scalars.framework.Retired
+	wasRetired := s.scalars.framework.Retired
 	r := t.run(data)
-	s.notifyRetirement(retired)
+	s.notifyRetirement(wasRetired)
 	s.scalars.index = index
 	// Publish under the lock, so that a reader who takes a View finds all of its changes in the feed.
 	s.feed.publish(t.changes)
@@ -193,8 +193,8 @@ func (t *txn) run(data []byte) *fsmpb.Result {
 	if r := t.cachedResponse(c); r != nil {
 		return r
 	}
-	body, ok := row.body(c.Body)
-	if !ok {
+	body, decoded := row.decode(c.Body)
+	if !decoded {
 		return refuse(CodeMalformed, "%s cannot be decoded", row.name)
 	}
 	t.timeMs = c.TimeMs
@@ -292,8 +292,8 @@ type View struct {
 	records trees
 	scalars scalars
 
-	countBacklog sync.Once
-	backlog      Backlog // computed by the first call of Backlog
+	backlogOnce sync.Once
+	backlog     Backlog // computed by the first call of Backlog
 }
 
 // View returns the current state.
@@ -342,26 +342,26 @@ func (v *View) Active(visit func(*Driver) bool) {
 // Finished visits the terminal drivers, latest first.
 func (v *View) Finished(visit func(*Driver) bool) {
 	// Terminal drivers are in three trees, each keyed by FinishSeq. Merge them from their ends.
-	all := []btree.MapIter[uint64, *Driver]{
+	iters := []btree.MapIter[uint64, *Driver]{
 		asMap(v.records.finished).Iter(), asMap(v.records.kept).Iter(), asMap(v.records.endedRuns).Iter(),
 	}
 	// Drop the empty trees. DeleteFunc passes copies of the iterators, so the loop below must position the originals.
-	all = slices.DeleteFunc(all, func(i btree.MapIter[uint64, *Driver]) bool { return !i.Last() })
-	for i := range all {
-		all[i].Last()
+	iters = slices.DeleteFunc(iters, func(i btree.MapIter[uint64, *Driver]) bool { return !i.Last() })
+	for i := range iters {
+		iters[i].Last()
 	}
-	for len(all) > 0 {
+	for len(iters) > 0 {
 		latest := 0
-		for i := range all {
-			if all[i].Key() > all[latest].Key() {
+		for i := range iters {
+			if iters[i].Key() > iters[latest].Key() {
 				latest = i
 			}
 		}
-		if !visit(all[latest].Value()) {
+		if !visit(iters[latest].Value()) {
 			return
 		}
-		if !all[latest].Prev() {
-			all = slices.Delete(all, latest, latest+1)
+		if !iters[latest].Prev() {
+			iters = slices.Delete(iters, latest, latest+1)
 		}
 	}
 }

@@ -109,21 +109,40 @@ func newTrees() trees {
 	}
 }
 
-// copy returns an O(1) copy that later writes to t don't affect. It modifies t's trees, so the caller needs exclusive access.
+// copy returns an O(1) copy that later writes to t don't affect. It marks the nodes of t's trees as shared, which is a
+// write, so the caller needs exclusive access.
 func (t *trees) copy() trees {
 	return trees{
-		bySeq: asMap(t.bySeq).IsoCopy(), foreign: asMap(t.foreign).IsoCopy(), waiting: asSet(t.waiting).IsoCopy(),
-		retrying: asSet(t.retrying).IsoCopy(), active: asMap(t.active).IsoCopy(), finished: asMap(t.finished).IsoCopy(),
-		reqOrder: asMap(t.reqOrder).IsoCopy(), keyed: asMap(t.keyed).IsoCopy(),
-		nodes: asMap(t.nodes).IsoCopy(), tokens: asMap(t.tokens).IsoCopy(),
-		schedules: asMap(t.schedules).IsoCopy(), endedRuns: asMap(t.endedRuns).IsoCopy(),
-		blocked: asSet(t.blocked).IsoCopy(), blockedGrouped: copyWatched(t.blockedGrouped),
-		kept: asMap(t.kept).IsoCopy(), deadlines: asSet(t.deadlines).IsoCopy(), quotas: watchMap(asMap(t.quotas.orderedMap).IsoCopy()),
-		usage: copyWatched(t.usage), groups: copyWatched(t.groups), grouped: asSet(t.grouped).IsoCopy(), jobs: asSet(t.jobs).IsoCopy(),
-		files: asMap(t.files).IsoCopy(), fileUsage: asMap(t.fileUsage).IsoCopy(), imports: asMap(t.imports).IsoCopy(),
-		memos: copyMemos(t.memos), namedRuns: asMap(t.namedRuns).IsoCopy(),
-		apps: asMap(t.apps).IsoCopy(), executors: asMap(t.executors).IsoCopy(),
-		live: asMap(t.live).IsoCopy(), ended: asMap(t.ended).IsoCopy(),
+		bySeq:          asMap(t.bySeq).IsoCopy(),
+		foreign:        asMap(t.foreign).IsoCopy(),
+		waiting:        asSet(t.waiting).IsoCopy(),
+		retrying:       asSet(t.retrying).IsoCopy(),
+		active:         asMap(t.active).IsoCopy(),
+		finished:       asMap(t.finished).IsoCopy(),
+		reqOrder:       asMap(t.reqOrder).IsoCopy(),
+		keyed:          asMap(t.keyed).IsoCopy(),
+		nodes:          asMap(t.nodes).IsoCopy(),
+		tokens:         asMap(t.tokens).IsoCopy(),
+		schedules:      asMap(t.schedules).IsoCopy(),
+		endedRuns:      asMap(t.endedRuns).IsoCopy(),
+		blocked:        asSet(t.blocked).IsoCopy(),
+		blockedGrouped: copyWatched(t.blockedGrouped),
+		kept:           asMap(t.kept).IsoCopy(),
+		deadlines:      asSet(t.deadlines).IsoCopy(),
+		quotas:         watchMap(asMap(t.quotas.orderedMap).IsoCopy()),
+		usage:          copyWatched(t.usage),
+		groups:         copyWatched(t.groups),
+		grouped:        asSet(t.grouped).IsoCopy(),
+		jobs:           asSet(t.jobs).IsoCopy(),
+		files:          asMap(t.files).IsoCopy(),
+		fileUsage:      asMap(t.fileUsage).IsoCopy(),
+		imports:        asMap(t.imports).IsoCopy(),
+		memos:          copyMemos(t.memos),
+		namedRuns:      asMap(t.namedRuns).IsoCopy(),
+		apps:           asMap(t.apps).IsoCopy(),
+		executors:      asMap(t.executors).IsoCopy(),
+		live:           asMap(t.live).IsoCopy(),
+		ended:          asMap(t.ended).IsoCopy(),
 	}
 }
 
@@ -138,12 +157,12 @@ func (t *trees) driver(id string) (*Driver, bool) {
 
 // trailingNumber returns the decimal number at the end of an id, or 0 if there is none.
 func trailingNumber(id string) (n uint64) {
-	digits := len(id)
-	for digits > 0 && id[digits-1] >= '0' && id[digits-1] <= '9' {
-		digits--
+	start := len(id)
+	for start > 0 && id[start-1] >= '0' && id[start-1] <= '9' {
+		start--
 	}
-	if digits < len(id) { // ParseUint would allocate an error for an empty string
-		n, _ = strconv.ParseUint(id[digits:], 10, 64)
+	if start < len(id) { // ParseUint would allocate an error for an empty string
+		n, _ = strconv.ParseUint(id[start:], 10, 64)
 	}
 	return n
 }

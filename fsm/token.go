@@ -41,12 +41,17 @@ func applyCreateToken(t *txn, c *fsmpb.CreateToken) *fsmpb.Result {
 		return refuse(CodeMalformed, "no token, or its time is out of range")
 	}
 	k := &Token{
-		Name: c.Token.Name, Role: c.Token.Role, User: c.Token.User, Hash: c.Token.Hash, Creator: c.Token.Creator, CreatedMs: t.timeMs,
+		Name:      c.Token.Name,
+		Role:      c.Token.Role,
+		User:      c.Token.User,
+		Hash:      c.Token.Hash,
+		Creator:   c.Token.Creator,
+		CreatedMs: t.timeMs,
 	}
 	if c.ValidMs > 0 {
 		k.ExpiresMs = t.logMs() + c.ValidMs
 	}
-	if reason := invalidToken(k); reason != "" {
+	if reason := validateToken(k); reason != "" {
 		return refuse(CodeMalformed, "%s", reason)
 	}
 	// This deletes expired tokens even if the command is then refused.
@@ -63,7 +68,11 @@ func applyCreateToken(t *txn, c *fsmpb.CreateToken) *fsmpb.Result {
 	t.records.tokens.Set(string(k.Hash), k)
 	t.flagSchedulesOf(k)
 	t.publishEvent(&ClusterEvent{
-		What: JournalTokenCreated, Subject: k.Name, User: k.Creator, Message: "role " + k.Role, Change: tokenChange(k, c.ValidMs),
+		What:    JournalTokenCreated,
+		Subject: k.Name,
+		User:    k.Creator,
+		Message: "role " + k.Role,
+		Change:  tokenChange(k, c.ValidMs),
 	})
 	return ok()
 }
@@ -117,13 +126,14 @@ func (t *txn) forgetExpiredTokens() {
 	}
 }
 
-// invalidToken returns what is wrong with a token, or "" if it is valid.
-func invalidToken(k *Token) string {
-	bad := func(r rune) bool { return r <= ' ' || r == 0x7f }
+// validateToken returns what is wrong with a token, or "" if it is valid.
+func validateToken(k *Token) string {
+	isForbidden := func(r rune) bool { return r <= ' ' || r == 0x7f }
 	switch _, err := ParseRole(k.Role); {
 	case k.Name == "" || len(k.Name)+len(k.User)+len(k.Creator) > maxName:
 		return fmt.Sprintf("the name of a token must not be empty, and all its names together not longer than %d bytes", maxName)
-	case strings.ContainsAny(k.Name, ":/") || strings.ContainsFunc(k.Name+k.User, bad): // in Basic authentication, a colon ends the name
+	// In Basic authentication, a colon ends the name.
+	case strings.ContainsAny(k.Name, ":/") || strings.ContainsFunc(k.Name+k.User, isForbidden):
 		return "names must not contain spaces, and the token's name neither ':' nor '/'"
 	case err != nil:
 		return err.Error()
@@ -143,6 +153,7 @@ const (
 	RoleOperate Role = "operate" // also do everything else
 )
 
+// roles lists the roles from the weakest to the strongest. Includes relies on that order.
 var roles = []Role{RoleRead, RoleSubmit, RoleOperate}
 
 // ParseRole returns the role with this name.

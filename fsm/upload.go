@@ -112,11 +112,11 @@ func applyPruneFiles(t *txn, c *fsmpb.PruneFiles) *fsmpb.Result {
 	return r
 }
 
-// pruneFiles deletes those of the given records that only finished drivers refer to, if any do, and returns them. It
-// also removes their hashes from those drivers, so that restoring a snapshot does not bring the records back.
+// pruneFiles deletes each of the given records that no schedule and no unfinished driver refers to, and returns the
+// deleted ones. It also removes their hashes from finished drivers, so that restoring a snapshot does not bring them back.
 func (t *txn) pruneFiles(files []*fsmpb.File) (pruned []*fsmpb.File) {
 	var finished []*Driver
-	references := make(map[string]int) // by finished drivers
+	references := make(map[string]int) // by fileKey: the number of references from finished drivers
 	t.records.bySeq.Scan(func(_ uint64, d *Driver) bool {
 		if len(d.Files) > 0 && d.State.Terminal() {
 			finished = append(finished, d)
@@ -136,10 +136,10 @@ func (t *txn) pruneFiles(files []*fsmpb.File) (pruned []*fsmpb.File) {
 		}
 	}
 	for _, d := range finished {
-		gone := func(hash string) bool { return deleted[fileKey(hash, d.User)] }
-		if slices.ContainsFunc(d.Files, gone) {
+		isDeleted := func(hash string) bool { return deleted[fileKey(hash, d.User)] }
+		if slices.ContainsFunc(d.Files, isDeleted) {
 			next := *d
-			next.Files = slices.DeleteFunc(slices.Clone(d.Files), gone)
+			next.Files = slices.DeleteFunc(slices.Clone(d.Files), isDeleted)
 			if len(next.Files) == 0 {
 				next.Files = nil // as it would be after a snapshot is restored
 			}
@@ -204,6 +204,7 @@ func (t *trees) setFile(f File) {
 	t.chargeFile(f, addCharge)
 }
 
+// deleteFile deletes the stored record f, and keeps fileUsage up to date.
 func (t *trees) deleteFile(f File) {
 	t.files.Delete(fileKey(f.SHA256, f.User))
 	t.chargeFile(f, removeCharge)

@@ -143,7 +143,7 @@ func (m *Machine[S, E, R, A]) newRunner() *runner[R, A] {
 	for i, a := range t.arrows {
 		events[i] = looplab.EventDesc{Name: strconv.Itoa(a.on), Src: []string{strconv.Itoa(a.from)}, Dst: strconv.Itoa(a.to)}
 	}
-	act := func() {
+	runAction := func() {
 		if action := m.hooks.Actions[t.events[r.arrow.on]]; action != nil {
 			action(r.record, r.arg)
 		}
@@ -164,14 +164,14 @@ func (m *Machine[S, E, R, A]) newRunner() *runner[R, A] {
 		"enter_state": func(context.Context, *looplab.Event) {
 			state := t.states[r.arrow.to]
 			*m.hooks.State(r.record) = state
-			act()
+			runAction()
 			if enter := m.hooks.Enter[state]; enter != nil {
 				enter(r.record, r.arg)
 			}
 		},
 		"after_event": func(context.Context, *looplab.Event) {
 			if r.arrow.from == r.arrow.to { // looplab/fsm has not called enter_state
-				act()
+				runAction()
 			}
 		},
 	})

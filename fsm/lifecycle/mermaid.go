@@ -46,7 +46,7 @@ func mermaidIDs(names []string) []string {
 	for _, name := range names {
 		taken[name] = true
 	}
-	ids, last := slices.Clone(names), 0
+	ids, lastNumber := slices.Clone(names), 0
 	for i, name := range names {
 		oneWord := !strings.ContainsFunc(name, func(r rune) bool { return r > unicode.MaxASCII || r == ' ' || r == '-' })
 		if oneWord && mermaidLabel(name) == name && !slices.Contains(mermaidReserved, strings.ToLower(name)) {
@@ -54,8 +54,8 @@ func mermaidIDs(names []string) []string {
 		}
 		// ids[i] starts as the state's own name, which is taken, so the loop runs at least once.
 		for taken[ids[i]] {
-			last++
-			ids[i] = "s" + strconv.Itoa(last)
+			lastNumber++
+			ids[i] = "s" + strconv.Itoa(lastNumber)
 		}
 	}
 	return ids

@@ -46,7 +46,7 @@ func (m Machine) Stamp(data []byte, version uint32) []byte {
 	}
 	var c fsmpb.Command
 	if proto.Unmarshal(data, &c) != nil || c.TimeMs == 0 {
-		return data // Apply will reject it
+		return data // fsm.State.Apply will refuse it as malformed
 	}
 	return fsm.StampClock(data, c.TimeMs, version)
 }
@@ -82,9 +82,9 @@ func (m Machine) Recover(now time.Time) error {
 // accepts archives of this cluster or of its framework. A cluster that has had no drivers or applications yet accepts
 // any archive. For other archives, the error wraps raftstore.ErrWrongCluster.
 func (m Machine) PrepareRestore(a raftstore.ArchiveMeta, cluster string, state io.Reader) (raftstore.Snapshot, error) {
-	now := m.State.View()
-	present := fsm.Present{State: now, Time: m.Clock.wall()}
-	// Log time must not go back within one cluster. That of another cluster is unrelated to this one's.
+	current := m.State.View()
+	present := fsm.Present{State: current, Time: m.Clock.wall()}
+	// Log time must not go back within one cluster. An archive from another cluster keeps its own, unrelated log time.
 	if m.Clock != nil && a.Cluster == cluster && m.State.ClockMs() != 0 {
 		present.ClockMs = m.Clock.Now().UnixMilli()
 	}
@@ -92,16 +92,17 @@ func (m Machine) PrepareRestore(a raftstore.ArchiveMeta, cluster string, state i
 	if err != nil {
 		return nil, err
 	}
-	used := now.Len() > 0
-	now.Apps(func(*fsm.App) bool { used = true; return false })
-	if used && a.Cluster != cluster && restored.Framework().ID != now.Framework().ID {
+	// The cluster has work of its own if it has any driver or application.
+	hasWork := current.Len() > 0
+	current.Apps(func(*fsm.App) bool { hasWork = true; return false })
+	if hasWork && a.Cluster != cluster && restored.Framework().ID != current.Framework().ID {
 		return nil, fmt.Errorf("%w: the archive is from cluster %s, but this one has drivers or applications of its own; "+
 			"restore it into a new cluster. Before you empty this one's data directories, kill its drivers and stop its applications, "+
 			"or they will keep running in an abandoned framework", raftstore.ErrWrongCluster, cmp.Or(a.Cluster, "without an id"))
 	}
 	// Restoring an archive with another framework tears down the current one. Refuse that while a framework that this
 	// cluster has itself inherited from a restore still has active drivers.
-	if fw := now.Framework(); fw.Restored && !fw.Retired && fw.ID != restored.Framework().ID && now.Counts().Active > 0 {
+	if fw := current.Framework(); fw.Restored && !fw.Retired && fw.ID != restored.Framework().ID && current.Counts().Active > 0 {
 		return nil, fmt.Errorf("%w: the archive has another Mesos framework, so restoring it would kill all running drivers; "+
 			"check that it is the right file, and kill them first if it is", raftstore.ErrWrongCluster)
 	}

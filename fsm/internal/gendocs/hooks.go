@@ -74,7 +74,7 @@ func (s *source) hooksIn(file string) (hooks []hook) {
 			continue
 		}
 		name, ok := field.Key.(*ast.Ident)
-		if !ok || kinds[name.Name] == "" {
+		if !ok || hookKinds[name.Name] == "" {
 			continue
 		}
 		for _, element := range field.Value.(*ast.CompositeLit).Elts {

@@ -41,8 +41,8 @@ stays the same, only the guard and the action run. All of these are functions th
 run in Apply, on every node. None of them calls Mesos: the leader does that afterward.
 `
 
-// about has the introduction of each lifecycle's section, by the lifecycle's name.
-var about = map[string]string{
+// introductions has the introduction of each lifecycle's section, by the lifecycle's name.
+var introductions = map[string]string{
 	"driver": `
 A driver represents one submission. It stays QUEUED until an offer fits. The leader
 commits its intent to launch the driver (LAUNCHING) before it calls Mesos. A
@@ -82,8 +82,8 @@ of its requested total, an executor with the next number replaces it.
 `,
 }
 
-// kinds has the document's words for the fields of lifecycle.Hooks.
-var kinds = map[string]string{"Guards": "guard", "Leave": "exit", "Actions": "action", "Enter": "entry"}
+// hookKinds has the document's words for the fields of lifecycle.Hooks.
+var hookKinds = map[string]string{"Guards": "guard", "Leave": "exit", "Actions": "action", "Enter": "entry"}
 
 // document returns the text of the page. It must run in this package's directory, as it does under go generate and go
 // test. The hooks of a lifecycle must be bound in the file of package fsm that is named NAME_lifecycle.go. Each hook's
@@ -98,14 +98,14 @@ func document() (string, error) {
 	for _, l := range fsm.Lifecycles() {
 		file := l.Name() + "_lifecycle.go"
 		hooks := src.hooksIn(file)
-		fmt.Fprintf(&b, "\n## %s%s\n%s\n", strings.ToUpper(l.Name()[:1]), l.Name()[1:], about[l.Name()])
+		fmt.Fprintf(&b, "\n## %s%s\n%s\n", strings.ToUpper(l.Name()[:1]), l.Name()[1:], introductions[l.Name()])
 		fmt.Fprintf(&b, "```mermaid\n%s```\n\n", diagram(l, hooks))
 		table(&b, l)
 		fmt.Fprintf(&b, "\n| function in [%s](../fsm/%[1]s) | kind | what it does |\n|---|---|---|\n", file)
 		listed := map[string]bool{}
 		for _, h := range hooks {
 			if !listed[h.function] {
-				fmt.Fprintf(&b, "| `%s` | %s | It %s |\n", h.function, kinds[h.field], src.comments[h.function])
+				fmt.Fprintf(&b, "| `%s` | %s | It %s |\n", h.function, hookKinds[h.field], src.comments[h.function])
 			}
 			listed[h.function] = true
 		}
@@ -124,7 +124,7 @@ func diagram(l *fsm.Lifecycle, hooks []hook) string {
 		case "Actions":
 			labels[h.on] += " / " + h.function
 		default:
-			descriptions[h.on] += fmt.Sprintf("    %s: %s / %s\n", h.on, kinds[h.field], h.function)
+			descriptions[h.on] += fmt.Sprintf("    %s: %s / %s\n", h.on, hookKinds[h.field], h.function)
 		}
 	}
 	text := l.Mermaid()

@@ -66,7 +66,7 @@ type checker struct {
 	pageSize  uint64 // in bytes
 	pageCount uint64 // number of pages, including free ones
 	freelist  uint64 // number of the freelist page, or math.MaxUint64 if the file has none
-	used      []bool // by page number: whether the walk has found a reference to the page
+	claimed   []bool // by page number: whether the walk has found a reference to the page
 	pending   []pendingPage
 }
 
@@ -161,7 +161,7 @@ func Recover(f func() error) (err error) {
 
 // readMeta initializes the checker from the meta page of the latest transaction, and returns the number of the root
 // page. It panics if either meta page is damaged, because bbolt would silently fall back to the previous transaction.
-func (b *checker) readMeta() (page uint64) {
+func (b *checker) readMeta() (root uint64) {
 	b.pageSize = uint64(native.Uint32(b.data[headerSize+metaPageSizeOffset:]))
 	latest := uint64(0)
 	for i := range uint64(2) {
@@ -172,14 +172,14 @@ func (b *checker) readMeta() (page uint64) {
 			panic(errChecksum)
 		}
 		if transaction := native.Uint64(meta[metaTxOffset:]); transaction >= latest {
-			latest, page = transaction, native.Uint64(meta[metaRootOffset:])
+			latest, root = transaction, native.Uint64(meta[metaRootOffset:])
 			b.freelist = native.Uint64(meta[metaFreelistOffset:])
 			b.pageCount = native.Uint64(meta[metaPageCountOffset:])
-			b.used = make([]bool, min(b.pageCount, uint64(len(b.data))/b.pageSize))
+			b.claimed = make([]bool, min(b.pageCount, uint64(len(b.data))/b.pageSize))
 		}
 	}
-	b.used[0], b.used[1] = true, true
-	return page
+	b.claimed[0], b.claimed[1] = true, true
+	return root
 }
 
 // enqueue claims a page and queues it for checkPage. min and limit are as in pendingPage.
@@ -192,11 +192,11 @@ func (b *checker) enqueue(number uint64, min, limit []byte) {
 func (b *checker) claim(number uint64) []byte {
 	page := b.data[number*b.pageSize:]
 	end := number + 1 + uint64(native.Uint32(page[overflowOffset:]))
-	for i := range b.used[number:end] {
-		if b.used[number:][i] {
+	for i := range b.claimed[number:end] {
+		if b.claimed[number:][i] {
 			panic(errPages)
 		}
-		b.used[number:][i] = true
+		b.claimed[number:][i] = true
 	}
 	if native.Uint64(page) != number {
 		panic(errPages)
@@ -221,7 +221,7 @@ func (b *checker) checkFreelist() {
 	previous := uint64(1) // the meta pages are never free
 	for i := range count {
 		number := native.Uint64(numbers[8*i:])
-		if number <= previous || number >= b.pageCount || (number < uint64(len(b.used)) && b.used[number]) {
+		if number <= previous || number >= b.pageCount || (number < uint64(len(b.claimed)) && b.claimed[number]) {
 			panic(errPages)
 		}
 		previous = number
@@ -271,11 +271,11 @@ func (b *checker) checkPage(p pendingPage) {
 		if native.Uint32(element)&bucketFlag == 0 {
 			continue
 		}
-		if first := native.Uint64(value); first != 0 {
+		if rootPage := native.Uint64(value); rootPage != 0 {
 			if len(value) != headerSize {
 				panic(errPages)
 			}
-			b.enqueue(first, nil, nil)
+			b.enqueue(rootPage, nil, nil)
 		} else { // an inline bucket, whose page follows its header
 			b.pending = append(b.pending, pendingPage{value[headerSize:], nil, nil})
 		}

@@ -2,8 +2,8 @@
 // the commands and the behavior that a release supports; see "Command sets" in docs/architecture.md.
 //
 // A feature stays off until every member of the cluster supports its set, because older nodes would compute a
-// different state. Code that proposes a command compares these constants with the cluster's set, and Apply compares
-// them with the set that is stamped on the entry.
+// different state. Code that proposes a command compares these constants with the cluster's set, and fsm.State.Apply
+// compares them with the set that is stamped on the entry.
 //
 // A new feature gets the value of fsm.CommandVersion, written as a number. Released values never
 // change. Whole commands are not listed here: each has its set in its row of the table in fsm/command.go.
@@ -152,6 +152,6 @@ const (
 	RejectedLaunchSince = 11
 )
 
-// MaxTaskPorts is the maximum number of ports that Apply accepts for a fine-grained task. Nodes with different limits
-// would compute different states, so a change needs a new command set.
+// MaxTaskPorts is the maximum number of ports that package fsm accepts for a fine-grained task. Nodes with different
+// limits would compute different states, so a change needs a new command set.
 const MaxTaskPorts = 64

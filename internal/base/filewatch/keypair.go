@@ -49,7 +49,7 @@ type KeyPair struct {
 // LoadKeyPair reads a certificate and its key. Later changes that cannot be used are reported to log.
 func LoadKeyPair(certFile, keyFile string, log *slog.Logger) (*KeyPair, error) {
 	k := &KeyPair{files: Files{Paths: []string{certFile, keyFile}}, log: log}
-	_, err := k.files.Reload(k.use)
+	_, err := k.files.Reload(k.install)
 	return k, err
 }
 
@@ -82,14 +82,14 @@ func (k *KeyPair) reload() {
 			return
 		}
 	}
-	if _, err := k.files.Reload(k.use); err != nil {
+	if _, err := k.files.Reload(k.install); err != nil {
 		k.log.Error("cannot use the changed certificate; keeping the old one", "file", k.files.Paths[0], "err", err)
 	}
 }
 
-// use is the callback for Files.Reload. It installs the certificate and the key in contents. A replacement is checked
+// install is the callback for Files.Reload. It installs the certificate and the key in contents. A replacement is checked
 // against the certificate in use, while the first certificate only has to match its key.
-func (k *KeyPair) use(contents [][]byte) error {
+func (k *KeyPair) install(contents [][]byte) error {
 	pair, err := tls.X509KeyPair(contents[0], contents[1])
 	if err == nil && k.pair != nil {
 		err = cmp.Or(certs.CheckRenewal(k.pair.Leaf, pair.Leaf), CheckValid(pair.Certificate...))

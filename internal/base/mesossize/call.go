@@ -27,7 +27,7 @@ func Task(task *mesos.TaskInfo) int { return task.Size() + itemOverhead }
 // Limit can still be sent, in a call of its own.
 type Budget struct {
 	Limit int // in bytes
-	used  int
+	used  int // the bytes that Take has reserved
 }
 
 // Take reserves size bytes if they fit, and reports whether they did.

@@ -107,9 +107,9 @@ func LargestExecArg(task *mesos.TaskInfo) ExecArg {
 // commandExecutorArg measures --launch_info, the argument with which Mesos' command executor starts the task. It has
 // two copies of the environment: the task's own, and one in which the secrets are resolved.
 func commandExecutorArg(c *mesos.CommandInfo) ExecArg {
-	last := make(map[string]int) // in the second copy, a repeated name occurs once
+	lastIndex := make(map[string]int) // each name's last index; in the second copy, a repeated name occurs once
 	for i, v := range c.GetEnvironment().GetVariables() {
-		last[v.Name] = i
+		lastIndex[v.Name] = i
 	}
 	uris := Part{Kind: URIs}
 	for i := range c.URIs {
@@ -121,7 +121,7 @@ func commandExecutorArg(c *mesos.CommandInfo) ExecArg {
 			if v.Secret != nil {
 				n = unresolvedSize(v)
 			}
-			if last[v.Name] == i {
+			if lastIndex[v.Name] == i {
 				n += resolvedSize(v)
 			}
 			return n
@@ -182,16 +182,16 @@ func dockerArg(c *mesos.CommandInfo) ExecArg {
 // measureJSON measures a JSON argument that consists of the fixed text frame, the environment variables of c, and
 // parts. size returns the contribution of the variable at an index.
 func measureJSON(frame string, c *mesos.CommandInfo, size func(int, *mesos.Environment_Variable) int, parts ...Part) ExecArg {
-	all, largestVar := Part{Kind: Environment}, Part{Kind: Variable}
+	environment, largestVar := Part{Kind: Environment}, Part{Kind: Variable}
 	variables := c.GetEnvironment().GetVariables()
 	for i := range variables {
 		n := size(i, &variables[i])
-		all.Size += n
+		environment.Size += n
 		if n > largestVar.Size {
 			largestVar.Name, largestVar.Size = variables[i].Name, n
 		}
 	}
-	arg := ExecArg{Size: len(frame) + all.Size, Largest: all, overhead: AgentOverhead}
+	arg := ExecArg{Size: len(frame) + environment.Size, Largest: environment, overhead: AgentOverhead}
 	for _, p := range parts {
 		arg.Size += p.Size
 		if p.Size > arg.Largest.Size {
@@ -199,7 +199,7 @@ func measureJSON(frame string, c *mesos.CommandInfo, size func(int, *mesos.Envir
 		}
 	}
 	// Blame a single variable if it takes more than a quarter of the environment.
-	if arg.Largest.Kind == Environment && largestVar.Size > all.Size/4 {
+	if arg.Largest.Kind == Environment && largestVar.Size > environment.Size/4 {
 		arg.Largest = largestVar
 	}
 	return arg
@@ -222,18 +222,18 @@ func commandLine(c *mesos.CommandInfo) Part {
 
 // uriSize returns the size of u in a JSON list. Mesos writes the fields that are set or have a default.
 func uriSize(u *mesos.CommandInfo_URI) int {
-	flag := func(name string, value bool) int {
+	flagSize := func(name string, value bool) int {
 		if value {
 			return len(name) + len(`"":true,`)
 		}
 		return len(name) + len(`"":false,`)
 	}
-	n := len(`{"value":""},`) + escapedLen(u.Value, 1) + flag("extract", u.GetExtract())
+	n := len(`{"value":""},`) + escapedLen(u.Value, 1) + flagSize("extract", u.GetExtract())
 	if u.Cache != nil {
-		n += flag("cache", *u.Cache)
+		n += flagSize("cache", *u.Cache)
 	}
 	if u.Executable != nil {
-		n += flag("executable", *u.Executable)
+		n += flagSize("executable", *u.Executable)
 	}
 	if u.OutputFile != nil {
 		n += len(`"output_file":"",`) + escapedLen(*u.OutputFile, 1)

@@ -5,7 +5,7 @@ import "crypto/tls"
 
 // Compatible returns a copy of c that can connect to Mesos, or nil if c is nil. By default, Mesos is limited to cipher
 // suites that Go does not enable. So unless c lists its own suites, the copy enables two of those in addition to Go's
-// defaults. Go ignores the order of the list, and still prefers its own.
+// defaults. Go ignores the order of the list, and still prefers its default suites.
 func Compatible(c *tls.Config) *tls.Config {
 	c = c.Clone()
 	if c == nil || c.CipherSuites != nil {

@@ -50,11 +50,11 @@ func Resolve(from, to End, zone *time.Location, now time.Time) (first, last time
 func startOfDay(date time.Time, zone *time.Location) time.Time {
 	// Every zone is less than a day from UTC. So search the seconds from a day before date to a day after it for the
 	// first one whose local time has reached the date.
-	const day = 24 * 60 * 60
-	at := func(i int) time.Time { return time.Unix(date.Unix()-day+int64(i), 0).In(zone) }
-	return at(sort.Search(2*day, func(i int) bool {
-		_, offset := at(i).Zone()
-		return i+offset >= day
+	const secondsPerDay = 24 * 60 * 60
+	timeAt := func(i int) time.Time { return time.Unix(date.Unix()-secondsPerDay+int64(i), 0).In(zone) }
+	return timeAt(sort.Search(2*secondsPerDay, func(i int) bool {
+		_, offset := timeAt(i).Zone()
+		return i+offset >= secondsPerDay
 	}))
 }
 

@@ -28,14 +28,14 @@ func hold(number int) (fd int, err error) {
 // firstEphemeral returns the first port that the kernel uses for outgoing connections, or Linux's default if the
 // setting cannot be read.
 func firstEphemeral() int {
-	const usual = 32768
+	const linuxDefault = 32768
 	raw, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range")
 	if err != nil {
-		return usual
+		return linuxDefault
 	}
 	first, _, _ := bytes.Cut(bytes.TrimSpace(raw), []byte("\t"))
 	if n, err := strconv.Atoi(string(first)); err == nil {
 		return n
 	}
-	return usual
+	return linuxDefault
 }

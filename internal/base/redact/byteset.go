@@ -15,8 +15,8 @@ func bytesOf(text string) byteSet {
 	return byteSet{low, high}
 }
 
-// hasAll reports whether s has every byte that of has.
-func (s byteSet) hasAll(of byteSet) bool { return of[0]&^s[0]|of[1]&^s[1] == 0 }
+// hasAll reports whether s has every byte that other has.
+func (s byteSet) hasAll(other byteSet) bool { return other[0]&^s[0]|other[1]&^s[1] == 0 }
 
-// hasAny reports whether s and of have a byte in common.
-func (s byteSet) hasAny(of byteSet) bool { return s[0]&of[0]|s[1]&of[1] != 0 }
+// hasAny reports whether s and other have a byte in common.
+func (s byteSet) hasAny(other byteSet) bool { return s[0]&other[0]|s[1]&other[1] != 0 }

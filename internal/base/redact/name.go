@@ -22,12 +22,12 @@ var (
 		`_(?:file|path|dir|ur[il]|type|provider|class|exception|error|ttl|timeout|enabled|length|limit|stdin)_$`)
 	// className matches a Java class with its package.
 	className = regexp.MustCompile(`^(?:[\w$]+\.)+[A-Z][\w$]*$`)
-	// harmless matches values that are never secret, whatever their name, and placeholders for variables.
-	harmless = regexp.MustCompile(`(?i)^(?:true|false|null|none|nil|yes|no|\{\{\w+\}\}|` + regexp.QuoteMeta(Mask) + `)$`)
-	// variable matches a reference to a shell variable.
-	variable = regexp.MustCompile(`^\$(?:\{\w+\}|\w+)$`)
-	// number matches a value that begins with a number.
-	number = regexp.MustCompile(`^[\d.]+(?:[,\s].*)?$`)
+	// harmlessValue matches values that are never secret, whatever their name, and placeholders for variables.
+	harmlessValue = regexp.MustCompile(`(?i)^(?:true|false|null|none|nil|yes|no|\{\{\w+\}\}|` + regexp.QuoteMeta(Mask) + `)$`)
+	// shellVariable matches a reference to a shell variable.
+	shellVariable = regexp.MustCompile(`^\$(?:\{\w+\}|\w+)$`)
+	// numericValue matches a value that begins with a number.
+	numericValue = regexp.MustCompile(`^[\d.]+(?:[,\s].*)?$`)
 )
 
 // isSecretName reports whether a name in free text refers to a secret. With DefaultPattern, it is stricter than
@@ -103,6 +103,7 @@ func nameWords(name string) string {
 	return string(out)
 }
 
+// isNameByte reports whether c can be part of the name of a property, a variable or an option.
 func isNameByte(c byte) bool {
 	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '-' || c == '.'
 }
@@ -151,8 +152,8 @@ func findByName(pattern *regexp.Regexp, text string, words bool, mode parseMode)
 
 // isHarmless reports whether value may be shown although it follows the name of a secret.
 func isHarmless(pattern *regexp.Regexp, name, value string) bool {
-	return harmless.MatchString(value) ||
-		(variable.MatchString(value) && isSecretName(pattern, value)) || // $DB_PASSWORD
-		(strings.Contains(strings.ToLower(name), "tokens") && number.MatchString(value)) || // --max-tokens 512
+	return harmlessValue.MatchString(value) ||
+		(shellVariable.MatchString(value) && isSecretName(pattern, value)) || // $DB_PASSWORD
+		(strings.Contains(strings.ToLower(name), "tokens") && numericValue.MatchString(value)) || // --max-tokens 512
 		(strings.HasSuffix(name, "PWD") && len(name) <= len("OLDPWD") && strings.HasPrefix(value, "/")) // a shell's working directory
 }

@@ -85,8 +85,8 @@ func Secrets(pattern *regexp.Regexp, words []string) []string {
 
 // secretsIn returns the secrets in words that are separated by wordEnd.
 func secretsIn(pattern *regexp.Regexp, text string) (secrets []string) {
-	first, second := findInBothModes(pattern, text, true /* words */)
-	for _, s := range slices.Concat(mergeSpans(first), mergeSpans(second)) {
+	valueMode, nameMode := findInBothModes(pattern, text, true /* words */)
+	for _, s := range slices.Concat(mergeSpans(valueMode), mergeSpans(nameMode)) {
 		secret := text[s.from:s.to]
 		if strings.HasSuffix(text[:s.from], "://") {
 			_, secret, _ = strings.Cut(secret, ":")
@@ -141,18 +141,18 @@ func isOff(pattern *regexp.Regexp) bool { return pattern == nil || pattern.Strin
 // find returns the spans of the secrets in text, in any order and possibly overlapping. words says whether text
 // consists of words that are separated by wordEnd.
 func find(pattern *regexp.Regexp, text string, words bool) []span {
-	first, second := findInBothModes(pattern, text, words)
-	return append(first, second...)
+	valueMode, nameMode := findInBothModes(pattern, text, words)
+	return append(valueMode, nameMode...)
 }
 
 // findInBothModes returns the secrets that are found with asValue, and those that are found with asName. The modes
 // differ only after a secret's name and white space, so the second search is often skipped.
-func findInBothModes(pattern *regexp.Regexp, text string, words bool) (first, second []span) {
-	first = findInMode(pattern, text, words, asValue)
-	if len(first) == 0 || !strings.ContainsAny(text, blanks) {
-		return first, nil
+func findInBothModes(pattern *regexp.Regexp, text string, words bool) (valueMode, nameMode []span) {
+	valueMode = findInMode(pattern, text, words, asValue)
+	if len(valueMode) == 0 || !strings.ContainsAny(text, blanks) {
+		return valueMode, nil
 	}
-	return first, findInMode(pattern, text, words, asName)
+	return valueMode, findInMode(pattern, text, words, asName)
 }
 
 // findInMode runs all searches except that for known secrets, with one parseMode.
@@ -212,7 +212,7 @@ func findWholeWords(pattern *regexp.Regexp, text string, found []span) (secrets 
 		if ruledOut || !pattern.MatchString(word) {
 			continue
 		}
-		if pattern != DefaultPattern || (!onlyName.MatchString(word) && !variable.MatchString(word)) {
+		if pattern != DefaultPattern || (!onlyName.MatchString(word) && !shellVariable.MatchString(word)) {
 			secrets = append(secrets, span{from, to})
 		}
 	}

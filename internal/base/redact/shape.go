@@ -14,8 +14,8 @@ var (
 	// signature matches query parameters that grant access to anyone who has them, as in pre-signed
 	// links (S3, GCS, Azure).
 	signature = regexp.MustCompile(`(?i)^(?:[?&]|&amp;)(?:sig|key|auth|[\w.-]*(?:signature|credential|secret|passw|token|api[_-]?key|access[._-]?key)[\w.-]*)=`)
-	// port matches what may follow a host.
-	port = regexp.MustCompile(`^\d*(?:[/?#,\s"'\x00]|$)`)
+	// portSuffix matches what may follow a host.
+	portSuffix = regexp.MustCompile(`^\d*(?:[/?#,\s"'\x00]|$)`)
 	// tokenAsUser matches a token that is used as the user name in a URL.
 	tokenAsUser = regexp.MustCompile(`^\w*\d[\w-]{19,}$|^[\w-]{19,}\d\w*$`)
 	// tokens match JSON Web Tokens, AWS access key IDs, and the tokens with a well-known prefix. The capture group is
@@ -106,6 +106,7 @@ type marker struct {
 	bytes byteSet
 }
 
+// markers returns a marker for each of the texts.
 func markers(texts ...string) (out []marker) {
 	for _, text := range texts {
 		out = append(out, marker{text, bytesOf(text)})
@@ -274,7 +275,7 @@ func userinfoLen(rest string) int {
 	// The authority has no @. If its colon belongs to neither an IPv6 address nor a port, a password has ended it
 	// early.
 	colon := strings.IndexByte(host, ':')
-	if colon < 0 || host[0] == '[' || port.MatchString(rest[colon+1:]) {
+	if colon < 0 || host[0] == '[' || portSuffix.MatchString(rest[colon+1:]) {
 		return 0
 	}
 	return max(0, strings.IndexByte(rest, '@'))

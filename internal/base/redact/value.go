@@ -93,13 +93,13 @@ func (s *scanner) valueOf(from, to int, words bool) span {
 
 // yamlBlockEnd returns the end of a YAML block scalar that starts at i with | or >, or 0 if there is none. name is the
 // index of the block's key. The block consists of the following lines that are blank or indented more than the key.
-func yamlBlockEnd(text string, name, i int) (end int) {
+func yamlBlockEnd(text string, keyStart, i int) (end int) {
 	text = text[:i+len(strings.SplitN(text[i:], wordEnd, 2)[0])]
 	first, _, more := strings.Cut(text[i:], "\n")
 	if !more || strings.Trim(first, "|>+-0123456789 \t\r") != "" || strings.IndexAny(first, "|>") != 0 {
 		return 0
 	}
-	indent := name - strings.LastIndexAny(text[:name], "\n\x00") - 1
+	indent := keyStart - strings.LastIndexAny(text[:keyStart], "\n\x00") - 1
 	end = i + len(first)
 	for line := range strings.Lines(text[end+1:]) {
 		if strings.TrimSpace(line) != "" && len(line)-len(strings.TrimLeft(line, " \t")) <= indent {

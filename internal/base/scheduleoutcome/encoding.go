@@ -38,6 +38,7 @@ type encoder struct {
 	rules []Rule // the rules written so far, by index
 }
 
+// put appends each number as a uvarint. A negative number is written in two's complement.
 func (e *encoder) put(numbers ...int64) {
 	for _, n := range numbers {
 		e.data = binary.AppendUvarint(e.data, uint64(n))
@@ -106,6 +107,7 @@ type decoder struct {
 	malformed bool
 }
 
+// number reads a uvarint.
 func (d *decoder) number() uint64 {
 	n, size := binary.Uvarint(d.data)
 	d.data = d.data[max(size, 0):]
@@ -113,11 +115,13 @@ func (d *decoder) number() uint64 {
 	return n
 }
 
+// step reads what putStep has written, and returns it in milliseconds.
 func (d *decoder) step() int64 {
 	n := int64(d.number())
 	return n >> 2 * stepUnits[n&3]
 }
 
+// text reads a string that is preceded by its length.
 func (d *decoder) text() (text string) {
 	n := d.number()
 	if n > uint64(len(d.data)) {
@@ -137,6 +141,7 @@ func (d *decoder) rule() int32 {
 	return int32(len(d.rules) - 1)
 }
 
+// span reads a Span. Its ToMs and PhaseMs are stored relative to FromMs. The order of the calls is that of the format.
 func (d *decoder) span() Span {
 	rule, from := d.rule(), d.step()
 	return Span{d.rules[rule], from, from + d.step(), from + d.step(), Outcome(d.number() & outcomeMask)}

@@ -29,6 +29,7 @@ const (
 	Uncertain
 )
 
+// String returns the outcome's name in lower case.
 func (o Outcome) String() string {
 	return [...]string{"unknown", "succeeded", "failed", "killed", "skipped", "missed", "paused", "uncertain"}[o]
 }

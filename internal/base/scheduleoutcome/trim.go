@@ -18,8 +18,8 @@ const (
 )
 
 // TrimAndEncode drops times and spans from r until its encoding fits into MaxBytes, and returns the encoding. pending
-// has the sorted times that are waiting for their runs, which will need the rule. Apply stores the result, so all nodes
-// must drop the same entries.
+// has the sorted times that are waiting for their runs, which will need their entries' rules. The result is part of the
+// replicated state, so all nodes must drop the same entries.
 //
 // The oldest entries go first, except for those that the current rank spares. The rank rises only when nothing else is left to drop.
 func (r *Record) TrimAndEncode(pending []int64) []byte {
@@ -27,11 +27,12 @@ func (r *Record) TrimAndEncode(pending []int64) []byte {
 	for rank := spareImportant; len(data) > MaxBytes; data = r.encode() {
 		// Drop several times before encoding again: one for every 8 bytes of excess.
 		batch, i := 1+(len(data)-MaxBytes)/8, 0
-		left, firstRecent := batch, len(r.Times)-recentTimes
+		toDrop, firstRecent := batch, len(r.Times)-recentTimes
 		r.Times = slices.DeleteFunc(r.Times, func(t Time) bool {
+			// i is the position of t, counted from 1.
 			i++
 			afterOldestSpan := len(r.Spans) > 0 && r.Spans[0].ToMs < t.Ms // that span has to go first
-			if left == 0 || afterOldestSpan {
+			if toDrop == 0 || afterOldestSpan {
 				return false
 			}
 			_, isPending := slices.BinarySearch(pending, t.Ms)
@@ -39,14 +40,14 @@ func (r *Record) TrimAndEncode(pending []int64) []byte {
 			if (rank <= sparePending && isPending) || (rank == spareImportant && important) {
 				return false
 			}
-			left--
+			toDrop--
 			if t.Outcome != Unknown {
 				r.forget(Span{Rule: r.rules[t.rule], ToMs: t.Ms, PhaseMs: t.Ms})
 			}
 			return true
 		})
 		switch {
-		case left < batch: // some times were dropped, which may be enough
+		case toDrop < batch: // some times were dropped, which may be enough
 		case len(r.Spans) > 0:
 			r.forget(r.Spans[0])
 			r.Spans = r.Spans[1:]

@@ -22,13 +22,13 @@ const (
 // Field numbers of KeyValue.
 const keyField, valueField = 1, 2
 
-// MasterProperty is the name of the property with Spark's master URL. It is spelled out here, because Apply uses it and
-// must not depend on package sparkconf.
+// MasterProperty is the name of the property with Spark's master URL. It is spelled out here, because package fsm uses it
+// through ForOutcome, and must not depend on package sparkconf.
 const MasterProperty = "spark.master"
 
 // ForOutcome returns the minimal spec that is kept in a driver's outcome. It records only whether the master began with
-// spark://, because such a client expects other names of states; otherwise, it is nil. Apply stores the result, so it
-// must never change.
+// spark://, because such a client expects other names of states; otherwise, it is nil. The result is part of the
+// replicated state, so its encoding must never change.
 func ForOutcome(spec []byte) []byte {
 	const standalone = "spark://"
 	if master, _ := Property(spec, MasterProperty); !bytes.HasPrefix(master, []byte(standalone)) {

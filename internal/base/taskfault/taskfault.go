@@ -2,7 +2,8 @@
 // this decision, so that retries, the exclusion of agents, Spark's count of failures, a program's events and all
 // explanations agree.
 //
-// The rules follow master.cpp and slave.cpp of Mesos 1.11. Apply depends on them, so a change needs a new command set.
+// The rules follow master.cpp and slave.cpp of Mesos 1.11. fsm.State.Apply depends on them, so a change needs a new
+// command set.
 package taskfault
 
 import (
@@ -100,8 +101,8 @@ var reasons = map[int32]Cause{
 // been started.
 func Of(st *fsmpb.Status, started bool) Cause { return OfCommandSet(math.MaxUint32, st, started) }
 
-// OfCommandSet is like Of, but follows the rules of the given command set. Apply must use it, with the set of the
-// entry, so that every release computes the same state from that entry.
+// OfCommandSet is like Of, but follows the rules of the given command set. Package fsm must use it, with the set of
+// the log entry, so that every release computes the same state from that entry.
 func OfCommandSet(set uint32, st *fsmpb.Status, started bool) Cause {
 	var c Cause
 	if st.GetHasReason() {
@@ -164,8 +165,8 @@ func LacksUser(st *fsmpb.Status, started bool) bool {
 // chownFailed precedes the user and the error in the message of a status for which LacksUser is true.
 const chownFailed = "Failed to chown directory to "
 
-// ExplainUser rewords the message of a status for which LacksUser is true. Apply stores the result, so the wording must
-// be the same on all nodes.
+// ExplainUser rewords the message of a status for which LacksUser is true. The result is part of the replicated state,
+// so the wording must be the same on all nodes.
 func ExplainUser(st *fsmpb.Status, host string) string {
 	_, userAndError, _ := strings.Cut(st.Message, chownFailed)
 	return "the agent on " + host + " cannot run tasks as the user " + userAndError +

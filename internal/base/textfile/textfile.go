@@ -123,4 +123,5 @@ func Lines(raw []byte) ([]Line, error) {
 	return lines, nil
 }
 
+// isInvisible reports whether r is white space or a byte order mark.
 func isInvisible(r rune) bool { return unicode.IsSpace(r) || r == byteOrderMark }

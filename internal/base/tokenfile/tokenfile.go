@@ -86,15 +86,15 @@ func (t *Tokens) current() ([]token, error) {
 // refresh reloads the file if it has changed, and returns each error once. The caller must hold t.mu, unless t is not
 // shared yet.
 func (t *Tokens) refresh() error {
-	_, err := t.file.Reload(t.use)
+	_, err := t.file.Reload(t.install)
 	if errors.As(err, new(*fs.PathError)) {
 		return fmt.Errorf("token file: %w", err)
 	}
 	return err
 }
 
-// use is the callback for filewatch.Files.Reload. It replaces the tokens only if the whole file is valid.
-func (t *Tokens) use(raw [][]byte) error {
+// install is the callback for filewatch.Files.Reload. It replaces the tokens only if the whole file is valid.
+func (t *Tokens) install(raw [][]byte) error {
 	tokens, err := parse(t.file.Paths[0], raw[0])
 	if err != nil {
 		return err
@@ -159,12 +159,12 @@ func First(path string) (string, error) {
 	if len(lines) == 0 {
 		return "", fmt.Errorf("token file %s contains no token; if the token starts with #, write it as NAME:TOKEN", path)
 	}
-	token := lines[0].Text
-	if _, after, hasName := strings.Cut(token, ":"); hasName {
-		token = strings.TrimSpace(after)
+	secret := lines[0].Text
+	if _, after, hasName := strings.Cut(secret, ":"); hasName {
+		secret = strings.TrimSpace(after)
 	}
-	if clientTokenWithComment.MatchString(token) { // servers refuse it, too
+	if clientTokenWithComment.MatchString(secret) { // servers refuse it, too
 		return "", fmt.Errorf("token file %s, %w", path, lines[0].Errorf("put the comment after the token on a line of its own"))
 	}
-	return token, nil
+	return secret, nil
 }

@@ -114,9 +114,9 @@ func scale(decimal string, unit int64) (int64, error) {
 
 // FormatSize formats a number of bytes, such as "12 B" or "1.5 GiB".
 func FormatSize(bytes int64) string {
-	n, names := float64(bytes), []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	for n >= 1024 && len(names) > 1 {
-		n, names = n/1024, names[1:]
+	n, unitNames := float64(bytes), []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	for n >= 1024 && len(unitNames) > 1 {
+		n, unitNames = n/1024, unitNames[1:]
 	}
-	return strings.TrimSuffix(strconv.FormatFloat(n, 'f', 1, 64), ".0") + " " + names[0]
+	return strings.TrimSuffix(strconv.FormatFloat(n, 'f', 1, 64), ".0") + " " + unitNames[0]
 }
