@@ -39,8 +39,8 @@ type applier struct {
 	hooks           Hooks
 	applied         watermark     // raft's index of the last entry that the state includes
 	externalApplied atomic.Uint64 // applied as users see it; see externalIndex
-	// appliedTerm is the term of that entry. It is set after applied, so whoever has waited for a term also sees an index
-	// of it.
+	// appliedTerm is the term of that entry. It is set after applied, so a goroutine that has waited for a term also
+	// sees an index from that term.
 	appliedTerm watermark
 	counts      appliedCounts
 	onConfig    func()                              // called after a change of members is committed, or a snapshot is restored
@@ -51,10 +51,10 @@ type applier struct {
 	abortedSnapshots atomic.Uint64
 	// metadata is the cluster's replicated metadata, or nil until it has any. The value is replaced, never modified.
 	// onMetadata is called with the metadata from each metadata entry or snapshot.
-	metadata   atomic.Pointer[format.Metadata]
-	onMetadata func(*format.Metadata)
-	stopping   <-chan struct{}      // aborts a running snapshot; nil unless this is a running node's applier
-	snapshot   *workaround.Snapshot // the latest; only Snapshot and Restore use it
+	metadata       atomic.Pointer[format.Metadata]
+	onMetadata     func(*format.Metadata)
+	stopping       <-chan struct{}      // aborts a running snapshot; nil unless this is a running node's applier
+	latestSnapshot *workaround.Snapshot // only Snapshot and Restore use it
 	// checkCommand returns an error for a command that this release cannot execute; see CommandChecker.
 	checkCommand func(data []byte) error
 	// halted is the reason why this node could not apply an entry or a snapshot, or nil. Once it is set, the node applies
@@ -79,12 +79,19 @@ type applier struct {
 
 var _ raft.ConfigurationStore = (*applier)(nil)
 
-// appliedCounts counts what has been applied since the node started. The compactor goes by it.
+// appliedCounts counts what has been applied since the node started. The compactor uses these counts to decide when a
+// snapshot is due.
 type appliedCounts struct{ entries, commands, bytes atomic.Uint64 }
 
 // newApplier returns an applier for an empty machine. The caller must set its log, and may replace its callbacks.
 func newApplier(m Machine, h Hooks, onConfig func()) *applier {
-	a := &applier{machine: m, hooks: h, inUse: make(chan struct{}, 1), onConfig: onConfig, onMetadata: func(*format.Metadata) {}}
+	a := &applier{
+		machine:    m,
+		hooks:      h,
+		inUse:      make(chan struct{}, 1),
+		onConfig:   onConfig,
+		onMetadata: func(*format.Metadata) {},
+	}
 	a.checkCommand = func([]byte) error { return nil }
 	a.onHalt = func(error) {}
 	a.onCommit = func() {}
@@ -294,12 +301,12 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 		a.abortedSnapshots.Add(1)
 		return nil, errors.New("raftstore: cannot take a snapshot while a restore is in progress")
 	}
-	s, err := a.snapshotState()
+	state, err := a.snapshotState()
 	if err != nil {
 		return nil, err
 	}
-	a.snapshot = workaround.NewSnapshot(&machineSnapshot{state: s, metadata: a.metadata.Load(), stopping: a.stopping})
-	return a.snapshot, nil
+	a.latestSnapshot = workaround.NewSnapshot(&machineSnapshot{state: state, metadata: a.metadata.Load(), stopping: a.stopping})
+	return a.latestSnapshot, nil
 }
 
 // snapshotState captures the machine's state: through the rebuilder if there is one and its latest copy was usable, or else
@@ -339,9 +346,9 @@ func (s *machineSnapshot) Persist(sink raft.SnapshotSink) error {
 	var w io.Writer = sink
 	// Don't pace a snapshot of the rebuilder, which would keep the second copy of the state in memory for longer. Offline,
 	// there are no clients to make way for.
-	_, ofCopy := s.state.(lazySnapshot)
+	_, fromRebuilder := s.state.(lazySnapshot)
 	online := s.stopping != nil
-	if online && !ofCopy {
+	if online && !fromRebuilder {
 		w = &pacedWriter{w: sink, stopping: s.stopping, since: time.Now()}
 	}
 	return format.WriteSnapshot(w, s.metadata, func(w io.Writer) error {
@@ -377,8 +384,8 @@ func (a *applier) Restore(rc io.ReadCloser) error {
 	}
 	a.restoreChunks.Store(nil)
 	a.restores.Add(1)
-	if a.snapshot != nil {
-		a.abortedSnapshots.Add(a.snapshot.AbortOrWait())
+	if a.latestSnapshot != nil {
+		a.abortedSnapshots.Add(a.latestSnapshot.AbortOrWait())
 	}
 	a.advance(header.Term, header.Index)
 	a.onConfig()

@@ -95,22 +95,22 @@ func WriteArchive(w io.Writer, meta ArchiveMeta, state io.WriterTo) error {
 }
 
 // writeArchive writes an unencrypted archive up to its checksum. state must write exactly meta.Size bytes.
-func writeArchive(w io.Writer, meta ArchiveMeta, state func(io.Writer) error) error {
+func writeArchive(w io.Writer, meta ArchiveMeta, writeState func(io.Writer) error) error {
 	if meta.DataFormat > format.DataFormat2 {
 		return fmt.Errorf("%w: DataFormat %d; use that of the archive which the state is from", ErrWrongVersion, meta.DataFormat)
 	}
-	b, err := json.Marshal(meta)
+	description, err := json.Marshal(meta)
 	if err != nil {
 		return err
 	}
 	sum := sha256.New()
 	out := io.MultiWriter(w, sum)
 	head := append(archiveMagic[:], byte(max(meta.DataFormat, format.DataFormat1)))
-	head = binary.BigEndian.AppendUint32(head, uint32(len(b)))
-	if _, err := out.Write(append(head, b...)); err != nil { // in one piece, for labeledWriter
+	head = binary.BigEndian.AppendUint32(head, uint32(len(description)))
+	if _, err := out.Write(append(head, description...)); err != nil { // in one piece, for labeledWriter
 		return err
 	}
-	if err := state(out); err != nil {
+	if err := writeState(out); err != nil {
 		return fmt.Errorf("raftstore: save snapshot: %w", err)
 	}
 	_, err = w.Write(sum.Sum(nil))
@@ -139,13 +139,13 @@ func writeSnapshot(w io.Writer, out ArchiveMeta, meta *raft.SnapshotMeta, state 
 // key tell whether one archive may replace another. The first Write must be exactly the head.
 type labeledWriter struct {
 	keys *crypt.Keyring
-	to   io.Writer
-	out  io.WriteCloser // encrypts into to; nil until the first Write
+	dst  io.Writer
+	out  io.WriteCloser // encrypts into dst; nil until the first Write
 }
 
 func (w *labeledWriter) Write(p []byte) (_ int, err error) {
 	if w.out == nil {
-		if w.out, err = w.keys.LabeledWriter(w.to, p); err != nil {
+		if w.out, err = w.keys.LabeledWriter(w.dst, p); err != nil {
 			return 0, err
 		}
 	}
@@ -233,7 +233,7 @@ func readArchive(r io.Reader, state io.Writer, machine string) (ArchiveMeta, err
 	if machine != "" && meta.Machine != "" && machine != meta.Machine {
 		return meta, fmt.Errorf("%w: it is from machine %q, not %q", ErrBadSnapshot, meta.Machine, machine)
 	}
-	out := &errTrackingWriter{to: state}
+	out := &errTrackingWriter{dst: state}
 	_, err = io.CopyN(out, in, meta.Size)
 	switch {
 	case out.err != nil: // a full disk says nothing about the archive
@@ -255,15 +255,15 @@ func readArchiveHead(in io.Reader) (meta ArchiveMeta, _ error) {
 	if magic != archiveMagic || dataFormat == 0 || dataFormat > format.DataFormat2 {
 		return meta, fmt.Errorf("%w: not an archive of this version", ErrWrongVersion)
 	}
-	n := binary.BigEndian.Uint32(head[8:])
-	if n > maxArchiveMeta {
-		return meta, fmt.Errorf("%w: description of %d bytes", ErrBadSnapshot, n)
+	length := binary.BigEndian.Uint32(head[8:])
+	if length > maxArchiveMeta {
+		return meta, fmt.Errorf("%w: description of %d bytes", ErrBadSnapshot, length)
 	}
-	b := make([]byte, n)
-	if _, err := io.ReadFull(in, b); err != nil {
+	description := make([]byte, length)
+	if _, err := io.ReadFull(in, description); err != nil {
 		return meta, fmt.Errorf("%w: truncated: %w", ErrBadSnapshot, err)
 	}
-	if err := json.Unmarshal(b, &meta); err != nil || meta.Size < 0 {
+	if err := json.Unmarshal(description, &meta); err != nil || meta.Size < 0 {
 		return meta, fmt.Errorf("%w: description unreadable", ErrBadSnapshot)
 	}
 	return meta, nil
@@ -284,12 +284,12 @@ func verifyChecksum(r io.Reader, sum hash.Hash) error {
 // errTrackingWriter remembers the error of its latest write, so that the caller of io.Copy can tell it from an error in
 // reading.
 type errTrackingWriter struct {
-	to  io.Writer
+	dst io.Writer
 	err error
 }
 
 func (w *errTrackingWriter) Write(p []byte) (n int, _ error) {
-	n, w.err = w.to.Write(p)
+	n, w.err = w.dst.Write(p)
 	return n, w.err
 }
 

@@ -55,7 +55,7 @@ func (ar *archiver) saveSnapshot(ctx context.Context, w io.Writer, describe Arch
 	if err != nil {
 		return err
 	}
-	out := &labeledWriter{keys: ar.storage.Dir.Keys, to: cancelableWriter{ctx, w}}
+	out := &labeledWriter{keys: ar.storage.Dir.Keys, dst: cancelableWriter{ctx, w}}
 	if err := archive.write(out, contents); err != nil {
 		return err
 	}
@@ -110,12 +110,12 @@ func (ar *archiver) openArchive(ctx context.Context) (archiveSource, error) {
 // by a restore, or because the rebuilder's copy was unusable.
 func (ar *archiver) takeSnapshot(ctx context.Context) (string, error) {
 	for {
-		aborted, applied := ar.applier.abortedSnapshots.Load(), ar.applier.applied.get()
+		abortedBefore, applied := ar.applier.abortedSnapshots.Load(), ar.applier.applied.get()
 		err := ar.node.AwaitRequest(ctx, func() error { return ar.node.WaitFuture(ar.node.Raft.Snapshot()) })
 		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			break
 		}
-		if ctx.Err() != nil || ar.applier.abortedSnapshots.Load() == aborted {
+		if ctx.Err() != nil || ar.applier.abortedSnapshots.Load() == abortedBefore {
 			return "", ar.applier.snapshotCause(err)
 		}
 		if ar.applier.restoreChunks.Load() != nil { // until the restore ends, every snapshot is refused
@@ -124,14 +124,14 @@ func (ar *archiver) takeSnapshot(ctx context.Context) (string, error) {
 			}
 		}
 	}
-	list, err := ar.storage.Snapshots.List()
+	snapshots, err := ar.storage.Snapshots.List()
 	if err != nil {
 		return "", fmt.Errorf("raftstore: list snapshots: %w", err)
 	}
-	if len(list) == 0 {
+	if len(snapshots) == 0 {
 		return "", errors.New("raftstore: nothing to save yet")
 	}
-	return list[0].ID, nil
+	return snapshots[0].ID, nil
 }
 
 // archiveTimeout is how long the transfer of a state between members may take.
@@ -167,7 +167,7 @@ func (ar *archiver) hasAllAcknowledged(ctx context.Context) bool {
 			continue
 		}
 		reply, err := ar.peers.Call(ctx, raftnode.PeerOf(srv), "Position", wire.Request{})
-		// A node with an empty log may have lost its data. A failed call has index 0 too, so that check also covers err.
+		// A node with an empty log may have lost its data, so it does not count.
 		if err == nil && reply.Index > 0 && !logEnd.Before(format.Position{Term: reply.Term, Index: reply.Index}) {
 			agreeing++
 		}

@@ -64,16 +64,16 @@ func (cw *certWatcher) peerCertificates(offered *tls.Certificate) []network.Peer
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	members := cw.Status().Members
-	all := make([]network.PeerCertificate, len(members))
+	peers := make([]network.PeerCertificate, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
-		all[i] = network.PeerCertificate{ID: m.ID, Voter: m.Voter}
+		peers[i] = network.PeerCertificate{ID: m.ID, Voter: m.Voter}
 		if m.ID != cw.cfg.NodeID {
-			wg.Go(func() { all[i].Chain, all[i].Trusts = cw.mux.ExchangeCertificates(ctx, m.ID, m.Addr, offered) })
+			wg.Go(func() { peers[i].Chain, peers[i].Trusts = cw.mux.ExchangeCertificates(ctx, m.ID, m.Addr, offered) })
 		}
 	}
 	wg.Wait()
-	return all
+	return peers
 }
 
 // Certificates returns the certificate that this node presents to the others, and the CA of

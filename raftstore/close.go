@@ -47,9 +47,9 @@ func (s *Store) Close(ctx context.Context) error {
 func (s *Store) Crash() {
 	s.exit.crashed.Store(true)
 	s.mux.Close() // first, so that running calls cannot send their responses
-	done, cancel := context.WithCancel(context.Background())
+	canceled, cancel := context.WithCancel(context.Background())
 	cancel()
-	s.Close(done)
+	s.Close(canceled)
 }
 
 // Failed returns a channel that is closed when the node stops by itself. Err then
@@ -99,16 +99,16 @@ func (st *stopper) shutdown(ctx context.Context) error {
 	st.mux.Close()
 	st.transport.CloseStreams()
 	st.peers.Close()
-	down := make(chan error, 1)
-	go func() { down <- shutdown.Error() }()
+	raftStopped := make(chan error, 1)
+	go func() { raftStopped <- shutdown.Error() }()
 	var err error
 	select {
-	case err = <-down:
+	case err = <-raftStopped:
 	case <-time.After(shutdownTimeout + st.cfg.DiskDeadline):
 		st.log.Error("raftstore: raft is not stopping, probably because the disk is hung; its files stay open until it does")
 		st.metrics.unregister()
 		go func() {
-			<-down
+			<-raftStopped
 			_ = st.storage.Close(shutdownTimeout) // nobody waits for the result
 		}()
 		return ErrDiskStalled

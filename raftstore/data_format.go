@@ -72,11 +72,11 @@ func (cv *converter) convertAfterSwitch() {
 // convert makes sure that neither this node nor a new member replays the entries before the switch. It does nothing if
 // there was no switch, or if this node has completed it.
 func (cv *converter) convert(ctx context.Context) error {
-	at := cv.applier.metadata.Load().SwitchedAt
-	if at == 0 || at == cv.conversion.completedAt.Load() {
+	switchedAt := cv.applier.metadata.Load().SwitchedAt
+	if switchedAt == 0 || switchedAt == cv.conversion.completedAt.Load() {
 		return nil
 	}
-	if cv.storage.Snapshots.LatestIndex() < at {
+	if cv.storage.Snapshots.LatestIndex() < switchedAt {
 		if !cv.node.Gate.Enter() {
 			return ErrClosed
 		}
@@ -85,7 +85,7 @@ func (cv *converter) convert(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		cv.log.Info("raftstore: switched to data format 2, and took a snapshot", "index", cv.applier.externalIndex(at))
+		cv.log.Info("raftstore: switched to data format 2, and took a snapshot", "index", cv.applier.externalIndex(switchedAt))
 	}
 	// Delete entry 1, so that a leader sends an empty node its snapshot instead of the log. The other entries stay for
 	// followers that lag.
@@ -94,21 +94,21 @@ func (cv *converter) convert(ctx context.Context) error {
 		err = cv.storage.Log.DeleteRange(1, 1)
 	}
 	if err == nil {
-		cv.conversion.completedAt.Store(at)
+		cv.conversion.completedAt.Store(switchedAt)
 	}
 	return err
 }
 
-// formatWaiting returns Status.DataFormatWaiting. used is the cluster's current data format.
-func (cv *converter) formatWaiting(used uint32) string {
+// formatWaiting returns Status.DataFormatWaiting. clusterFormat is the cluster's current data format.
+func (cv *converter) formatWaiting(clusterFormat uint32) string {
 	metadata := cv.applier.metadata.Load()
 	switch {
 	case cv.applier.typed == nil: // only a Replicated can switch
-	case used == format.DataFormat1:
+	case clusterFormat == format.DataFormat1:
 		if blockers, asked := cv.membership.FormatSwitchBlockers(); asked {
 			return cmp.Or(strings.Join(blockers, "; "), "all members ask for data format 2, but no leader has reached them all yet")
 		}
-	case metadata.EffectiveDataFormat() < used:
+	case metadata.EffectiveDataFormat() < clusterFormat:
 		return cv.cfg.NodeID + " has yet to catch up"
 	case metadata.SwitchedAt > 0:
 		return strings.Join(cv.missingSnapshots(metadata.SwitchedAt), "; ")

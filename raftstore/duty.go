@@ -57,7 +57,7 @@ func (s *Store) AddDuty(d Duty) (resign func()) {
 	s.duties.set(&d, dutyHeld)
 	return sync.OnceFunc(func() {
 		s.duties.set(&d, dutyResigned)
-		if _, resigned := s.duties.list(); len(resigned) == 0 || !s.node.Gate.Enter() {
+		if _, resigned := s.duties.pruneAndList(); len(resigned) == 0 || !s.node.Gate.Enter() {
 			return
 		}
 		defer s.node.Gate.Leave()
@@ -113,7 +113,7 @@ func (su *succession) handOverFor(ctx context.Context, duties []string) error {
 // around in circles.
 func (su *succession) watchResigned() {
 	for ctx := su.node.Gate.Ctx; retry.Sleep(ctx, resignedCheckInterval); {
-		_, resigned := su.duties.list()
+		_, resigned := su.duties.pruneAndList()
 		for _, d := range resigned {
 			switch err := su.handOverFor(ctx, append(su.duties.names(), d.Name)); {
 			case err == nil:
@@ -140,7 +140,7 @@ type duties struct {
 type heldDuties struct {
 	names    []string
 	settings []wire.Setting
-	watched  []*Duty // those with Fit or Yielded; the functions of any other are only called for a handover
+	watched  []*Duty // the duties with Fit or Yielded; the others are checked only for a handover
 	hasFit   bool    // at least one has Fit
 }
 
@@ -192,9 +192,9 @@ func (h *heldDuties) unfinished() []*Duty {
 	return slices.DeleteFunc(slices.Clone(h.watched), (*Duty).done)
 }
 
-// list returns the held and the resigned duties that are not done, by name. It forgets each resigned duty that is done, or
-// that a held one of the same name has replaced.
-func (ds *duties) list() (held, resigned map[string]*Duty) {
+// pruneAndList returns the held and the resigned duties that are not done, by name. It also forgets each resigned duty
+// that is done, or that a held one of the same name has replaced.
+func (ds *duties) pruneAndList() (held, resigned map[string]*Duty) {
 	ds.mu.Lock()
 	all := maps.Clone(ds.held)
 	ds.mu.Unlock()
@@ -220,13 +220,13 @@ func (ds *duties) list() (held, resigned map[string]*Duty) {
 
 // names returns the sorted names of the duties that a successor has to take over.
 func (ds *duties) names() []string {
-	held, _ := ds.list()
+	held, _ := ds.pruneAndList()
 	return slices.Sorted(maps.Keys(held))
 }
 
 // check returns nil if this node holds all the named duties, and Able and Fit succeed for each.
 func (ds *duties) check(ctx context.Context, names []string) error {
-	held, _ := ds.list()
+	held, _ := ds.pruneAndList()
 	for _, name := range names {
 		if held[name] == nil {
 			return fmt.Errorf("it does not run %s", name)

@@ -35,7 +35,7 @@ type eligibilityChecker struct {
 const (
 	// The regular checks pause for checkInterval after a success, and for recheckInterval after a failure.
 	checkInterval, recheckInterval = 10 * time.Second, 2 * time.Second
-	// maxCheckAge is for how long CheckMembers accepts the previous result. It limits the load that clients can cause.
+	// maxCheckAge is the age up to which CheckMembers reuses the previous result. It limits the load that clients can cause.
 	maxCheckAge = time.Second
 	// checkTimeout is how long CheckMembers waits for the checks. A node may use half of it to catch up.
 	checkTimeout = 500 * time.Millisecond
@@ -52,7 +52,7 @@ type eligibilityState struct {
 
 	mu         sync.Mutex // guards the fields below
 	catchUp    liveness.CatchUpTracker
-	leaderConn <-chan struct{} // identifies the connection to the leader during which catchUp has observed
+	leaderConn <-chan struct{} // identifies the connection to the leader; catchUp starts over with each new one
 }
 
 // checkResult is the outcome of one run of the program's checks.
@@ -69,22 +69,22 @@ type checkResult struct {
 func (s *Store) CheckMembers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout*3/2)
 	defer cancel()
-	check, endCheck := context.WithTimeout(ctx, checkTimeout)
-	defer endCheck()
-	var all sync.WaitGroup
+	checkCtx, cancelCheck := context.WithTimeout(ctx, checkTimeout)
+	defer cancelCheck()
+	var wg sync.WaitGroup
 	for _, srv := range s.node.Servers() {
 		p := raftnode.PeerOf(srv)
 		if peer, _ := s.liveness.Member(p.ID); peer.Up {
-			all.Go(func() {
-				_, _ = s.peers.Call(check, p, "Able", wire.Request{Fitness: true}) // the poll below fetches the result
+			wg.Go(func() {
+				_, _ = s.peers.Call(checkCtx, p, "Able", wire.Request{Fitness: true}) // the poll below fetches the result
 				s.liveness.RefreshEligibility(ctx, p.ID)
 			})
 		}
 	}
 	if s.node.Gate.Ctx.Err() == nil {
-		all.Go(func() { s.checker.checkSelf(check, maxCheckAge, maxCheckAge) })
+		wg.Go(func() { s.checker.checkSelf(checkCtx, maxCheckAge, maxCheckAge) })
 	}
-	waitFor(ctx, shutdownTimeout, &all) // the program's functions may ignore their context
+	waitFor(ctx, shutdownTimeout, &wg) // the program's functions may ignore their context
 }
 
 // Able serves a leader's question whether this node could lead with req.Duties, and fails if it could not. With
@@ -154,12 +154,12 @@ func (ec *eligibilityChecker) runChecks(ctx context.Context) *checkResult {
 	ctx, cancel := context.WithTimeout(ctx, eligibilityTimeout)
 	defer cancel()
 	result := &checkResult{at: time.Now(), duties: ec.duties.current()}
-	all := append(result.duties.unfinished(), &Duty{Fit: ec.cfg.Fit})
-	all = slices.DeleteFunc(all, func(d *Duty) bool { return d.Fit == nil })
-	outages := make([]error, len(all))
+	checks := append(result.duties.unfinished(), &Duty{Fit: ec.cfg.Fit})
+	checks = slices.DeleteFunc(checks, func(d *Duty) bool { return d.Fit == nil })
+	outages := make([]error, len(checks))
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentChecks)
-	for i, d := range all {
+	for i, d := range checks {
 		g.Go(func() error {
 			err := d.Fit(ctx)
 			if errors.Is(err, ErrOutage) {
@@ -174,7 +174,7 @@ func (ec *eligibilityChecker) runChecks(ctx context.Context) *checkResult {
 		result.reason = strings.ReplaceAll(err.Error(), "\n", "; ")
 		result.outage = fault == nil
 	}
-	result.passed = result.reason == "" && len(all) > 0
+	result.passed = result.reason == "" && len(checks) > 0
 	return result
 }
 
@@ -187,7 +187,7 @@ func (ec *eligibilityChecker) latestCheck() *checkResult {
 }
 
 // lagProblem describes how this node lags behind the log. It returns "" if this process has applied what was committed, and
-// keeps up.
+// keeps up. Each call also records the current progress in state.catchUp.
 func (ec *eligibilityChecker) lagProblem() string {
 	// A follower's own commit index ends with the entries that it has received, so it needs the leader's.
 	id := ec.LeaderID()
@@ -248,9 +248,15 @@ func (ec *eligibilityChecker) ineligibleReason() string {
 func (ec *eligibilityChecker) report() *wire.Fitness {
 	duties := ec.duties.current()
 	return &wire.Fitness{
-		AppliedTerm: ec.applier.appliedTerm.get(), Applied: ec.applier.applied.get(), Offset: ec.applier.metadata.Load().Offset().Add,
-		Committed: ec.node.Raft.CommitIndex(), Duties: duties.names, Settings: slices.Concat(ec.settings, duties.settings),
-		Notes: ec.notes.all(), Check: ec.describeCheck(), Converted: ec.converter.conversion.completedAt.Load(),
+		AppliedTerm: ec.applier.appliedTerm.get(),
+		Applied:     ec.applier.applied.get(),
+		Offset:      ec.applier.metadata.Load().Offset().Add,
+		Committed:   ec.node.Raft.CommitIndex(),
+		Duties:      duties.names,
+		Settings:    slices.Concat(ec.settings, duties.settings),
+		Notes:       ec.notes.all(),
+		Check:       ec.describeCheck(),
+		Converted:   ec.converter.conversion.completedAt.Load(),
 	}
 }
 

@@ -13,8 +13,8 @@ import (
 
 // The sizes of the first chunks of DoAll, if their results are small.
 const (
-	FirstChunk  = firstChunk
-	SecondChunk = firstChunk * chunkGrowth
+	FirstChunk  = firstChunkSize
+	SecondChunk = firstChunkSize * chunkGrowth
 )
 
 // Calls returns the number of running calls on a node.

@@ -44,7 +44,7 @@ func (s *Store) HandOver(ctx context.Context) error {
 
 // handOver transfers leadership to the first other voter for which suitable returns nil. If there is none, it returns
 // ErrNoneAble with each voter's reason.
-func (su *succession) handOver(ctx context.Context, suitable func(raftnode.Peer) error) error {
+func (su *succession) handOver(ctx context.Context, checkSuitable func(raftnode.Peer) error) error {
 	if !su.IsLeader() { // the loop checks this again before it transfers anything
 		return su.node.NotLeaderError()
 	}
@@ -54,7 +54,7 @@ func (su *succession) handOver(ctx context.Context, suitable func(raftnode.Peer)
 		if p.ID == su.cfg.NodeID {
 			continue
 		}
-		err := suitable(p)
+		err := checkSuitable(p)
 		if !su.IsLeader() { // Transfer would depose the next leader
 			return su.node.NotLeaderError()
 		}
@@ -99,8 +99,8 @@ func (s *Store) Transfer(ctx context.Context, toID string) error {
 
 // leadershipMoved reports whether the old leader, from, has been replaced by toID, or by any node if toID is empty.
 func (su *succession) leadershipMoved(from, toID string) bool {
-	now := su.LeaderID()
-	return from != "" && now != "" && now != from && (toID == "" || now == toID)
+	current := su.LeaderID()
+	return from != "" && current != "" && current != from && (toID == "" || current == toID)
 }
 
 // transferLocal implements Transfer on the leader. It never forwards.
@@ -131,13 +131,14 @@ func (su *succession) transferLocal(ctx context.Context, toID string) error {
 // rejecting them after it has failed (https://github.com/hashicorp/raft/issues/696).
 
 const (
-	// maxTransferStep limits how long each of steps 2 and 3 rejects commands. They take at most an election timeout, but
-	// that grows with the slowest disk, which may be neither the leader's nor its successor's.
-	maxTransferStep = 5 * time.Second
+	// maxTransferStepTimeout limits how long each of steps 2 and 3 rejects commands. They take at most an election
+	// timeout, but that grows with the slowest disk, which may be neither the leader's nor its successor's.
+	maxTransferStepTimeout = 5 * time.Second
 	// transferPollInterval is how often step 2 looks at the successor's log.
 	transferPollInterval = 200 * time.Microsecond
 )
 
+// errTransferTimeout means that step 2 or step 3 of a transfer has taken too long.
 var errTransferTimeout = errors.New("leadership transfer timeout")
 
 // transferAway transfers leadership to the voter toID, or to any other voter if toID is empty.
@@ -207,10 +208,10 @@ func (su *succession) eligibleVoters() []string {
 		}
 		eligible = append(eligible, m.ID)
 		peer, _ := su.liveness.Member(m.ID)
-		lacks := func(d *Duty) bool {
+		lacksDuty := func(d *Duty) bool {
 			return peer.Eligibility == nil || !slices.Contains(peer.Eligibility.Duties, d.Name)
 		}
-		if !slices.ContainsFunc(duties, lacks) {
+		if !slices.ContainsFunc(duties, lacksDuty) {
 			withAllDuties = append(withAllDuties, m.ID)
 		}
 	}
@@ -224,7 +225,7 @@ func (su *succession) eligibleVoters() []string {
 // accepts commands again. The errors are raft's, for AwaitRequest to translate.
 func (su *succession) transferTo(to raft.Server) error {
 	term := su.node.Leadership.View().Term
-	timeout := min(su.election.Timeout(), maxTransferStep)
+	timeout := min(su.election.Timeout(), maxTransferStepTimeout)
 	abort, ok := su.node.BeginTransfer(term)
 	switch {
 	case ok:
@@ -232,6 +233,7 @@ func (su *succession) transferTo(to raft.Server) error {
 	case su.IsLeader():
 		return raft.ErrLeadershipTransferInProgress
 	}
+	// If ok is false here, this node no longer leads, and the loop is skipped.
 	for began := time.Now(); ok && su.node.IsLeaderInTerm(term); time.Sleep(transferPollInterval) {
 		// Commands in flight may have yet to reach the log, so wait for them. But give up on that after half the time,
 		// because they may also be waiting for a state machine that hangs.

@@ -221,7 +221,7 @@ func useTimes(p *typed.Program, t reflect.Type) (set func(command any, at typed.
 
 // takesTime reports whether commands of type t embed holder, such as Timed, whose method is in the interface setter. It
 // returns an error if t contains holder in a place where the time would never be set. which names the time for that error.
-func takesTime(t, holder, setter reflect.Type, which string) (bool, error) {
+func takesTime(t, holder, setter reflect.Type, timeName string) (bool, error) {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
@@ -230,7 +230,7 @@ func takesTime(t, holder, setter reflect.Type, which string) (bool, error) {
 	}
 	if containsType(t, func(t reflect.Type) bool { return t == holder }, map[reflect.Type]bool{}) {
 		return false, fmt.Errorf("raftstore: %v would never get the %s: the command must be a struct that itself embeds %v, "+
-			"not a pointer to it", t, which, holder)
+			"not a pointer to it", t, timeName, holder)
 	}
 	return false, nil
 }

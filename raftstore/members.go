@@ -73,12 +73,12 @@ func (s *Store) Remove(ctx context.Context, id string) error {
 	// A leader that is being removed may not be able to respond. Asking again is
 	// harmless, and shows what became of the first request.
 	for retry.Sleep(ctx, 20*time.Millisecond) {
-		switch again := remove(); {
-		case again == nil, errors.Is(again, ErrUnknownMember): // this request or an earlier one has removed the member
+		switch retryErr := remove(); {
+		case retryErr == nil, errors.Is(retryErr, ErrUnknownMember): // this request or an earlier one has removed the member
 			return nil
-		case errors.Is(again, ErrRemoved) && id == s.cfg.NodeID: // this node has removed itself
+		case errors.Is(retryErr, ErrRemoved) && id == s.cfg.NodeID: // this node has removed itself
 			return nil
-		case errors.Is(again, ErrNoLeader), errors.Is(again, ErrNotLeader), errors.Is(again, ErrOutcomeUnknown): // ask again
+		case errors.Is(retryErr, ErrNoLeader), errors.Is(retryErr, ErrNotLeader), errors.Is(retryErr, ErrOutcomeUnknown): // ask again
 		default:
 			return err
 		}

@@ -28,23 +28,34 @@ type metrics struct {
 // newMetrics creates the metrics of s, and registers them with cfg.Registerer if there is one. If that fails, none stays
 // registered.
 func newMetrics(cfg Config, s *Store) (*metrics, error) {
-	name := func(n, help string) prometheus.Opts {
-		return prometheus.Opts{Namespace: "ha_dispatcher", Subsystem: "raftstore", Name: n, Help: help,
-			ConstLabels: prometheus.Labels{"node": cfg.NodeID}}
+	opts := func(n, help string) prometheus.Opts {
+		return prometheus.Opts{
+			Namespace:   "ha_dispatcher",
+			Subsystem:   "raftstore",
+			Name:        n,
+			Help:        help,
+			ConstLabels: prometheus.Labels{"node": cfg.NodeID},
+		}
 	}
 	histogram := func(n, help string) prometheus.Histogram {
-		o := name(n, help)
-		return prometheus.NewHistogram(prometheus.HistogramOpts{Namespace: o.Namespace, Subsystem: o.Subsystem,
-			Name: o.Name, Help: o.Help, ConstLabels: o.ConstLabels, Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16)}) // 0.1 ms to 3.3 s
+		o := opts(n, help)
+		return prometheus.NewHistogram(prometheus.HistogramOpts{
+			Namespace:   o.Namespace,
+			Subsystem:   o.Subsystem,
+			Name:        o.Name,
+			Help:        o.Help,
+			ConstLabels: o.ConstLabels,
+			Buckets:     prometheus.ExponentialBuckets(0.0001, 2, 16), // 0.1 ms to 3.3 s
+		})
 	}
 	counter := func(n, help string) prometheus.Counter {
-		return prometheus.NewCounter(prometheus.CounterOpts(name(n, help)))
+		return prometheus.NewCounter(prometheus.CounterOpts(opts(n, help)))
 	}
 	gauge := func(n, help string, f func() float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts(name(n, help)), f)
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts(opts(n, help)), f)
 	}
 	m := &metrics{
-		proposals: prometheus.NewCounterVec(prometheus.CounterOpts(name("proposals_total",
+		proposals: prometheus.NewCounterVec(prometheus.CounterOpts(opts("proposals_total",
 			"Commands that this node proposed for the log. The outcome is ok, refused or unknown. "+
 				"The way is local if this node was the leader, or else forwarded.")), []string{"outcome", "way"}),
 		proposeTime: histogram("propose_seconds", "Time from proposing a command on this node to getting its result or an error."),
@@ -53,12 +64,12 @@ func newMetrics(cfg Config, s *Store) (*metrics, error) {
 		readRounds:  counter("read_rounds_total", "Leadership checks for linearizable reads; many reads share one."),
 		terms:       counter("leaderships_total", "Times this node became leader."),
 		takeovers:   counter("crash_takeovers_total", "Elections that this node started early because the leader's process had died."),
-		differs: prometheus.NewGaugeVec(prometheus.GaugeOpts(name("state_differs",
+		differs: prometheus.NewGaugeVec(prometheus.GaugeOpts(opts("state_differs",
 			"1 for a member whose state was found to differ from that of the others.")), []string{"member"}),
-		mismatches: prometheus.NewCounterVec(prometheus.CounterOpts(name("result_mismatches_total",
+		mismatches: prometheus.NewCounterVec(prometheus.CounterOpts(opts("result_mismatches_total",
 			"Log entries whose results differed between this node and the member. If the member is this node, it counts differences "+
 				"from a replay of its own log. Only programs that use raftstore.Replicate make these checks.")), []string{"member"}),
-		verified: prometheus.NewGauge(prometheus.GaugeOpts(name("verified_timestamp_seconds",
+		verified: prometheus.NewGauge(prometheus.GaugeOpts(opts("verified_timestamp_seconds",
 			"When the states of all members were last compared; 0 if not since this node started."))),
 		unregister: func() {},
 	}
@@ -66,7 +77,7 @@ func newMetrics(cfg Config, s *Store) (*metrics, error) {
 	if cfg.Registerer == nil {
 		return m, nil
 	}
-	all := []prometheus.Collector{
+	collectors := []prometheus.Collector{
 		m.proposals, m.proposeTime, m.diskWrite, m.diskStalls, m.readRounds, m.terms, m.takeovers, m.differs, m.mismatches, m.verified,
 		gauge("applied_index", "Last log index applied to the state machine.", func() float64 { return float64(s.AppliedIndex()) }),
 		gauge("commit_stalled_seconds", "How long this leader has been unable to commit what it has written; 0 if all is well.", func() float64 {
@@ -83,24 +94,25 @@ func newMetrics(cfg Config, s *Store) (*metrics, error) {
 		}),
 	}
 	if s.applier.typed != nil {
-		all = append(all, s.applier.typed.collectors(name)...)
+		collectors = append(collectors, s.applier.typed.collectors(opts)...)
 	}
-	for i, c := range all {
+	for i, c := range collectors {
 		if err := cfg.Registerer.Register(c); err != nil {
-			unregisterAll(cfg.Registerer, all[:i])
+			unregisterAll(cfg.Registerer, collectors[:i])
 			return nil, fmt.Errorf("raftstore: register metrics: %w", err)
 		}
 	}
 	if err := telemetry.RegisterRaftMetrics(cfg.Registerer); err != nil {
-		unregisterAll(cfg.Registerer, all)
+		unregisterAll(cfg.Registerer, collectors)
 		return nil, err
 	}
-	m.unregister = func() { unregisterAll(cfg.Registerer, all) }
+	m.unregister = func() { unregisterAll(cfg.Registerer, collectors) }
 	return m, nil
 }
 
-func unregisterAll(r prometheus.Registerer, cs []prometheus.Collector) {
-	for _, c := range cs {
+// unregisterAll removes the collectors from r.
+func unregisterAll(r prometheus.Registerer, collectors []prometheus.Collector) {
+	for _, c := range collectors {
 		r.Unregister(c)
 	}
 }

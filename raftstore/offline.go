@@ -130,7 +130,7 @@ func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer
 		return err
 	}
 	defer o.Close()
-	out := &labeledWriter{keys: o.Dir.Keys, to: w}
+	out := &labeledWriter{keys: o.Dir.Keys, dst: w}
 	if err := o.export(machineName, m, out); err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer
 func (o *offline) export(machineName string, m Machine, w io.Writer) error {
 	a := newApplier(m, Hooks{}, func() {})
 	a.log = o.Files.Log
-	meta, err := o.replay(a)
+	last, err := o.replay(a)
 	if err != nil {
 		return err
 	}
@@ -150,24 +150,25 @@ func (o *offline) export(machineName string, m Machine, w io.Writer) error {
 		return err
 	}
 	defer snap.Release()
-	out := ArchiveMeta{Machine: machineName, Index: meta.Index, Term: meta.Term}
-	out.setCluster(a.metadata.Load())
-	return writeCounted(w, out, snap, func() (Snapshot, error) { return a.machine.Snapshot() })
+	archiveMeta := ArchiveMeta{Machine: machineName, Index: last.Index, Term: last.Term}
+	archiveMeta.setCluster(a.metadata.Load())
+	return writeCounted(w, archiveMeta, snap, func() (Snapshot, error) { return a.machine.Snapshot() })
 }
 
 // writeCounted writes an archive of a state whose size is not known yet. The size precedes the state, and a Snapshot can be
-// written only once. So first is written only to count its bytes, and again must return another snapshot of the same state.
-func writeCounted(w io.Writer, out ArchiveMeta, first Snapshot, again func() (Snapshot, error)) (err error) {
-	out.Size, err = first.WriteTo(io.Discard)
+// written only once. So first is written only to count its bytes, and retake must return another snapshot of the same
+// state.
+func writeCounted(w io.Writer, meta ArchiveMeta, first Snapshot, retake func() (Snapshot, error)) (err error) {
+	meta.Size, err = first.WriteTo(io.Discard)
 	if err != nil {
 		return err
 	}
-	snap, err := again()
+	snap, err := retake()
 	if err != nil {
 		return err
 	}
 	defer snap.Release()
-	return WriteArchive(w, out, snap)
+	return WriteArchive(w, meta, snap)
 }
 
 // replay restores the newest snapshot into a, and applies all later entries. Only Index and Term are set in the result,

@@ -100,8 +100,8 @@ func (rs *restorer) alignOffsets() {
 }
 
 // highestOffset compares this node's offset with those of the members that have applied the position since. If they differ,
-// it returns the offset for all to take: the highest, or one beyond that if two members have different offsets that are not
-// 0.
+// it returns the offset for all to take. That is normally the highest. If two members have different nonzero offsets, it is
+// a new offset far beyond both.
 func (rs *restorer) highestOffset(since format.Position) (highest uint64, differ bool) {
 	highest = rs.applier.metadata.Load().Offset().Add
 	for _, srv := range rs.node.Servers() {

@@ -78,13 +78,13 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 	if err = o.openNetwork(); err != nil {
 		return nil, err
 	}
-	listening := time.Now()
+	listeningSince := time.Now()
 	undo = append(undo, func() { s.mux.Close(); s.mux.Wait() })
 	if s.storage, err = storage.Open(o.storageConfig(keys)); err != nil {
 		return nil, err
 	}
 	undo = append(undo, func() { s.storage.Close(time.Second) })
-	o.connectParts(listening)
+	o.connectParts(listeningSince)
 	undo = append(undo, func() { s.transport.Close() })
 	if err = o.openRaft(); err != nil {
 		return nil, err
@@ -103,8 +103,11 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 // create.
 func newStore(cfg Config, m Machine) *Store {
 	s := &Store{
-		cfg: cfg, log: cfg.Logger.With("node", cfg.NodeID), incarnation: newIncarnation(), settings: settingsOf(cfg),
-		exit: exitState{ended: make(chan struct{}), failed: make(chan struct{})},
+		cfg:         cfg,
+		log:         cfg.Logger.With("node", cfg.NodeID),
+		incarnation: newIncarnation(),
+		settings:    settingsOf(cfg),
+		exit:        exitState{ended: make(chan struct{}), failed: make(chan struct{})},
 	}
 	s.proposer = proposer{Store: s}
 	s.archiver = archiver{Store: s}
@@ -167,7 +170,12 @@ func (o *opener) openNetwork() (err error) {
 		return fmt.Errorf("raftstore: listen on %s: %w", o.cfg.BindAddr, err)
 	}
 	o.mux = network.NewMux(network.Config{
-		NodeID: o.cfg.NodeID, Listener: ln, AdvertiseAddr: o.cfg.AdvertiseAddr, Dial: o.cfg.Transport.Dial, TLS: files, Logger: o.cfg.Logger,
+		NodeID:        o.cfg.NodeID,
+		Listener:      ln,
+		AdvertiseAddr: o.cfg.AdvertiseAddr,
+		Dial:          o.cfg.Transport.Dial,
+		TLS:           files,
+		Logger:        o.cfg.Logger,
 	})
 	o.node.Addr, o.cfg.AdvertiseAddr = o.mux.Addr, o.mux.Addr
 	if o.cfg.TLS == nil && !onlyLocal(o.cfg) {
@@ -181,11 +189,22 @@ func (o *opener) openNetwork() (err error) {
 // the node.
 func (o *opener) storageConfig(keys *crypt.Keyring) storage.Config {
 	c := storage.Config{
-		DataDir: o.cfg.DataDir, NodeID: o.cfg.NodeID, Version: o.cfg.Version, Keys: keys, LogStore: storage.LogKind(o.cfg.LogStore),
-		SnapshotRetain: o.cfg.SnapshotRetain, DiskDeadline: o.cfg.DiskDeadline, AdaptiveDeadline: o.adaptiveDeadline, Logger: o.log,
-		Format3Since: format3Since(o.applier.machine), VersionOf: o.versions.commandSetOf,
-		OnAppend: func(took time.Duration) { o.metrics.diskWrite.Observe(took.Seconds()) },
-		OnStall:  o.metrics.diskStalls.Inc, OnFailure: o.succession.onDiskFailure, OnDamage: o.stopper.failAndExit, OnGone: o.stopper.fail,
+		DataDir:          o.cfg.DataDir,
+		NodeID:           o.cfg.NodeID,
+		Version:          o.cfg.Version,
+		Keys:             keys,
+		LogStore:         storage.LogKind(o.cfg.LogStore),
+		SnapshotRetain:   o.cfg.SnapshotRetain,
+		DiskDeadline:     o.cfg.DiskDeadline,
+		AdaptiveDeadline: o.adaptiveDeadline,
+		Logger:           o.log,
+		Format3Since:     format3Since(o.applier.machine),
+		VersionOf:        o.versions.commandSetOf,
+		OnAppend:         func(took time.Duration) { o.metrics.diskWrite.Observe(took.Seconds()) },
+		OnStall:          o.metrics.diskStalls.Inc,
+		OnFailure:        o.succession.onDiskFailure,
+		OnDamage:         o.stopper.failAndExit,
+		OnGone:           o.stopper.fail,
 	}
 	if hook := o.cfg.Hooks.Disk; hook != nil {
 		c.Hook = func(op storage.WriteOp, write func() error) error { return hook(DiskOp(op), write) }
@@ -194,35 +213,52 @@ func (o *opener) storageConfig(keys *crypt.Keyring) storage.Config {
 }
 
 // connectParts creates the parts that need the port or the files, and connects them to each other. The internal packages
-// cannot reach the Store, so each gets functions for what it needs from the others. listening is when the port was opened.
-func (o *opener) connectParts(listening time.Time) {
+// cannot reach the Store, so each gets functions for what it needs from the others. listeningSince is when the port was
+// opened.
+func (o *opener) connectParts(listeningSince time.Time) {
 	profile := liveness.Timers(o.cfg.Profile)
 	o.peers = peerrpc.NewClient(o.node, o.mux, profile.Heartbeat)
 
 	o.election = election.New(o.node, o.peers, election.Config{
-		HeartbeatTimeout: profile.Heartbeat, ElectionTimeout: profile.Election, SyncTime: o.storage.Log.Syncs.Expected,
-		ShouldDefer: o.succession.defersCandidacy,
+		HeartbeatTimeout: profile.Heartbeat,
+		ElectionTimeout:  profile.Election,
+		SyncTime:         o.storage.Log.Syncs.Expected,
+		ShouldDefer:      o.succession.defersCandidacy,
 	})
 
-	monitor := liveness.Config{
-		Profile: profile, Hello: o.server.hello, OnHello: o.server.observeHello, OnPoll: o.election.ObserveLatency,
+	monitorCfg := liveness.Config{
+		Profile:        profile,
+		Hello:          o.server.hello,
+		OnHello:        o.server.observeHello,
+		OnPoll:         o.election.ObserveLatency,
 		AppendsFailing: func(id string) bool { return o.IsLeader() && o.transport.LastSendFailed(raft.ServerID(id)) },
 	}
 	if !o.cfg.DisableCrashDetector {
-		monitor.OnLeaderCrash = o.succession.campaignAfterCrash
+		monitorCfg.OnLeaderCrash = o.succession.campaignAfterCrash
 	}
-	o.liveness = liveness.NewMonitor(o.node, o.mux, o.peers, monitor)
+	o.liveness = liveness.NewMonitor(o.node, o.mux, o.peers, monitorCfg)
 
 	o.transport = workaround.NewTransport(o.node, workaround.Config{
-		Stream: o.mux.StreamLayer(), Log: o.storage.Log, Snapshots: o.storage.Snapshots.OnlyLatest(), MaxCommandBytes: o.cfg.MaxCommandBytes,
-		Timeout: max(10*profile.Heartbeat, 2*time.Second), Lease: profile.Lease, CommitTimeout: o.cfg.CommitTimeout,
-		OnAck: o.liveness.Positions.Record, PositionOf: o.liveness.Positions.Of,
-		Reconnected: o.liveness.Reconnected, Disconnect: o.mux.DisconnectRaft,
+		Stream:          o.mux.StreamLayer(),
+		Log:             o.storage.Log,
+		Snapshots:       o.storage.Snapshots.OnlyLatest(),
+		MaxCommandBytes: o.cfg.MaxCommandBytes,
+		Timeout:         max(10*profile.Heartbeat, 2*time.Second),
+		Lease:           profile.Lease,
+		CommitTimeout:   o.cfg.CommitTimeout,
+		OnAck:           o.liveness.Positions.Record,
+		PositionOf:      o.liveness.Positions.Of,
+		Reconnected:     o.liveness.Reconnected,
+		Disconnect:      o.mux.DisconnectRaft,
 	})
 	o.applier.onCommit = o.proposer.announceCommit
 	o.raftLog = workaround.NewLog(o.transport, o.storage, o.stopper.failAndExit)
-	members := membership.Config{
-		Profile: profile, Version: o.cfg.Version, JoinHelp: o.cfg.JoinHelp, Metadata: o.applier.metadata.Load, Applied: o.applier.applied.get,
+	membershipCfg := membership.Config{
+		Profile:          profile,
+		Version:          o.cfg.Version,
+		JoinHelp:         o.cfg.JoinHelp,
+		Metadata:         o.applier.metadata.Load,
+		Applied:          o.applier.applied.get,
 		Formats:          o.converter.ownFormats(),
 		MembersCommitted: o.raftLog.MembersCommitted,
 		RaiseTerm:        func(term uint64) error { return o.inbox.RaiseTerm(term) }, // a closure, because openRaft creates the inbox later
@@ -230,21 +266,31 @@ func (o *opener) connectParts(listening time.Time) {
 			_, err := o.reads.join(ctx, o.Store, mayForward)
 			return err
 		},
-		LatestActivity: o.applier.activity.Load, ListeningSince: listening,
-		HasUserData: o.applier.hasUserData, Stop: o.stopper.fail, EphemeralPort: strings.HasSuffix(o.cfg.BindAddr, ":0"),
+		LatestActivity: o.applier.activity.Load,
+		ListeningSince: listeningSince,
+		HasUserData:    o.applier.hasUserData,
+		Stop:           o.stopper.fail,
+		EphemeralPort:  strings.HasSuffix(o.cfg.BindAddr, ":0"),
 	}
 	for _, p := range o.cfg.Peers {
 		// Only the peer of a single-node cluster may omit its address.
-		members.Peers = append(members.Peers, raftnode.Peer{ID: p.ID, Addr: cmp.Or(p.Addr, o.node.Addr)})
+		membershipCfg.Peers = append(membershipCfg.Peers, raftnode.Peer{ID: p.ID, Addr: cmp.Or(p.Addr, o.node.Addr)})
 	}
-	o.membership = membership.NewManager(o.node, o.storage, o.mux, o.peers, o.liveness, members)
+	o.membership = membership.NewManager(o.node, o.storage, o.mux, o.peers, o.liveness, membershipCfg)
 
 	o.mux.SetHandlers(network.Handlers{
-		RPC: o.server.serveRPC, Liveness: o.liveness.Serve, Sidecar: o.Sidecar().serve, Archive: o.archiver.serveArchive,
-		MemberAt: o.node.MemberAt, Authorize: o.membership.Authorize, OnRemoved: o.membership.RecordRemoval,
-		Recoveries: o.membership.ServeRecoveries, OnForeignCall: o.membership.RecordForeignCall, OnForeignResponse: o.membership.AskForRecoveries,
-		DataFormat: o.versions.dataFormat,
-		Self:       func() (string, format.Position) { return o.storage.Dir.Info().Cluster, o.membership.MemberUntil() },
+		RPC:               o.server.serveRPC,
+		Liveness:          o.liveness.Serve,
+		Sidecar:           o.Sidecar().serve,
+		Archive:           o.archiver.serveArchive,
+		MemberAt:          o.node.MemberAt,
+		Authorize:         o.membership.Authorize,
+		OnRemoved:         o.membership.RecordRemoval,
+		Recoveries:        o.membership.ServeRecoveries,
+		OnForeignCall:     o.membership.RecordForeignCall,
+		OnForeignResponse: o.membership.AskForRecoveries,
+		DataFormat:        o.versions.dataFormat,
+		Self:              func() (string, format.Position) { return o.storage.Dir.Info().Cluster, o.membership.MemberUntil() },
 	})
 	o.applier.log = o.storage.Log
 }
@@ -256,14 +302,19 @@ func (o *opener) openRaft() (err error) {
 	conf.HeartbeatTimeout, conf.ElectionTimeout = membership.DisabledTimeout, membership.DisabledTimeout
 	defer func() { // turns the panic of failAndExit into an error
 		recovered := recover()
-		switch u, ok := recovered.(startupError); {
+		switch startupErr, ok := recovered.(startupError); {
 		case ok:
-			err = u.error
+			err = startupErr.error
 		case recovered != nil:
 			panic(recovered)
 		}
 	}()
-	stable := election.StableStore{StableStore: o.storage.Files.Stable, Disk: o.storage, Coordinator: o.election, Stop: o.stopper.failAndExit}
+	stable := election.StableStore{
+		StableStore: o.storage.Files.Stable,
+		Disk:        o.storage,
+		Coordinator: o.election,
+		Stop:        o.stopper.failAndExit,
+	}
 	transport := election.Transport{Transport: o.transport, Coordinator: o.election}
 	end, err := o.raftLog.LastPosition()
 	if err != nil {

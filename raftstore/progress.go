@@ -17,15 +17,15 @@ import (
 // down; see stepdown.go.
 
 const (
-	// handoverChecks is in how many consecutive checks another node must be the better leader before this one hands over.
-	// Nodes don't all notice a failure at the same time.
+	// handoverChecks is the number of consecutive checks that must find a better leader before this node hands over. One
+	// check is not enough, because the nodes don't all notice a failure at the same time.
 	handoverChecks = 3
 	// probeChecks is added to handoverChecks if some of the leader's links have stalled, because the other nodes then need
 	// time to probe their own links.
 	probeChecks = 2
 
 	// The limits of the pause between two attempts to give leadership away; see tryBeginAttempt.
-	minAttemptPause, maxAttemptPause = 10 * time.Second, 10 * time.Minute
+	minAttemptDelay, maxAttemptDelay = 10 * time.Second, 10 * time.Minute
 	// pausesUntilReset is how many times the current pause must pass without an attempt for the backoff to start over.
 	pausesUntilReset = 8
 )
@@ -34,18 +34,18 @@ const (
 type progressWatch struct {
 	*succession
 	committed   uint64    // the commit index at the latest check
-	since       time.Time // when the commit index last moved, or nothing was waiting for it
+	progressAt  time.Time // when the commit index last moved, or nothing was waiting for it
 	worseChecks int       // consecutive checks in which another node was the better leader
 
 	// These describe the latest attempt to give leadership away.
-	pause       time.Duration // how long to wait before the next attempt
-	attemptedAt time.Time
-	term        uint64 // the term in which the attempt was made
+	attemptDelay time.Duration // how long to wait before the next attempt
+	attemptedAt  time.Time
+	attemptTerm  uint64 // the term in which the attempt was made
 }
 
 // watchProgress runs the progress checks until the node closes.
 func (su *succession) watchProgress() {
-	w := progressWatch{succession: su, since: time.Now()}
+	w := progressWatch{succession: su, progressAt: time.Now()}
 	for retry.Sleep(su.node.Gate.Ctx, liveness.EchoInterval) {
 		if !w.checkCommits() {
 			w.checkForBetterLeader()
@@ -58,15 +58,15 @@ func (su *succession) watchProgress() {
 func (w *progressWatch) checkCommits() (stalled bool) {
 	view, committed := w.node.Leadership.View(), w.node.Raft.CommitIndex()
 	if !view.State.Leads() || committed != w.committed || committed >= w.node.Raft.LastIndex() {
-		w.committed, w.since = committed, time.Now()
+		w.committed, w.progressAt = committed, time.Now()
 		if w.leader.stall.Swap(nil) != nil {
 			w.log.Info("raftstore: commits are no longer stalled")
 		}
 	}
-	if time.Since(w.since) <= liveness.SilenceTimeout {
+	if time.Since(w.progressAt) <= liveness.SilenceTimeout {
 		return false
 	}
-	current := stall{w.since, w.reporter.describeUncommitted(committed + 1)}
+	current := stall{w.progressAt, w.reporter.describeUncommitted(committed + 1)}
 	if w.leader.stall.Swap(&current) == nil {
 		w.log.Error("raftstore: this leader cannot commit anything", "why", current.reason)
 	}
@@ -115,18 +115,18 @@ func (w *progressWatch) checkForBetterLeader() {
 // An attempt that has left this node the leader of the same term may be repeated at once.
 func (w *progressWatch) tryBeginAttempt() bool {
 	term, waited := w.node.Leadership.View().Term, time.Since(w.attemptedAt)
-	if term == w.term {
+	if term == w.attemptTerm {
 		return true
 	}
-	if waited < w.pause {
+	if waited < w.attemptDelay {
 		return false
 	}
-	if waited > pausesUntilReset*w.pause { // the latest attempt was long ago, so start over
-		w.pause = 0
+	if waited > pausesUntilReset*w.attemptDelay { // the latest attempt was long ago, so start over
+		w.attemptDelay = 0
 	}
-	w.pause = min(max(2*w.pause, minAttemptPause), maxAttemptPause)
+	w.attemptDelay = min(max(2*w.attemptDelay, minAttemptDelay), maxAttemptDelay)
 	w.attemptedAt = time.Now()
-	w.term = term
+	w.attemptTerm = term
 	return true
 }
 
@@ -138,10 +138,10 @@ func (w *progressWatch) tryBeginAttempt() bool {
 // A leader also hands over if its disk is much slower than those of a majority, because every commit waits for its own sync. That
 // can lower the count, and the work of leading can itself slow a disk down. So those handovers back off; see tryBeginAttempt.
 
-// votersWhere returns the ids of the other voters for which meets returns true.
-func (su *succession) votersWhere(meets func(*liveness.Member) bool) (ids []string) {
+// votersWhere returns the ids of the other voters for which matches returns true.
+func (su *succession) votersWhere(matches func(*liveness.Member) bool) (ids []string) {
 	for _, srv := range su.node.Voters() {
-		if peer, other := su.liveness.Member(string(srv.ID)); other && meets(&peer) {
+		if peer, other := su.liveness.Member(string(srv.ID)); other && matches(&peer) {
 			ids = append(ids, string(srv.ID))
 		}
 	}
@@ -175,12 +175,12 @@ func (su *succession) fasterVoters() []string {
 func (su *succession) betterConnectedVoters() []string {
 	localSyncTime := su.storage.Log.Syncs.Median()
 	minReach := max(su.reachableVoters()+1, su.node.Quorum())
-	stalls := su.quorumLinksStalled()
+	linksStalled := su.quorumLinksStalled()
 	better := su.votersWhere(func(peer *liveness.Member) bool {
-		diskWillDo := stalls || !election.IsMuchSlower(peer.LastPoll.SyncTime, localSyncTime)
-		return peer.CouldVote() && peer.LastPoll.Reach >= minReach && diskWillDo
+		diskAcceptable := linksStalled || !election.IsMuchSlower(peer.LastPoll.SyncTime, localSyncTime)
+		return peer.CouldVote() && peer.LastPoll.Reach >= minReach && diskAcceptable
 	})
-	if !stalls {
+	if !linksStalled {
 		return better
 	}
 	// The voters' reports may not get through either, so include those without one. A voter that is no better off rejects the handover.

@@ -413,10 +413,10 @@ func (pr *proposer) checkSize(command []byte) error {
 	return pr.checkLength(len(command))
 }
 
-// checkLength returns ErrTooLarge if a command of this many bytes exceeds the size limit.
-func (pr *proposer) checkLength(bytes int) error {
-	if limit := min(pr.cfg.MaxCommandBytes, maxEntryBytes); bytes > limit {
-		return fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, bytes, limit)
+// checkLength returns ErrTooLarge if a command of size bytes exceeds the size limit.
+func (pr *proposer) checkLength(size int) error {
+	if limit := min(pr.cfg.MaxCommandBytes, maxEntryBytes); size > limit {
+		return fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, size, limit)
 	}
 	return nil
 }

@@ -77,18 +77,18 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 			return err
 		}
 	}
-	var skipped uint64
+	var skippedTerms uint64
 	if len(peers) > 1 {
-		skipped = recoveryTerms
+		skippedTerms = recoveryTerms
 	}
-	if err := o.Files.Stable.SkipTerms(info.LastTerm, skipped); err != nil {
+	if err := o.Files.Stable.SkipTerms(info.LastTerm, skippedTerms); err != nil {
 		return fmt.Errorf("raftstore: recover: %w", err)
 	}
 	a := newApplier(m, Hooks{}, func() {})
 	a.log = o.Files.Log
-	id := ""
-	// Rewrite all metadata that the replay meets, so that the snapshot describes the new cluster. id gets that cluster's
-	// id.
+	clusterID := ""
+	// Rewrite all metadata that the replay meets, so that the snapshot describes the new cluster. The callback also keeps
+	// that cluster's id in clusterID, for the update of the directory below.
 	a.onMetadata = func(md *format.Metadata) {
 		next := *md
 		if !repeated {
@@ -98,7 +98,7 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 		for _, p := range peers {
 			next = *next.WithSuffrage(p.ID, true)
 		}
-		id = next.Cluster
+		clusterID = next.Cluster
 		a.metadata.Store(&next)
 	}
 	_, transport := raft.NewInmemTransport("")
@@ -112,7 +112,7 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	}
 	// The directory takes the new id last, when the snapshot that belongs to it is complete.
 	return o.Dir.Update(func(m *storage.NodeInfo) {
-		m.Cluster = id
+		m.Cluster = clusterID
 		m.BecomeMember()
 	})
 }
@@ -144,10 +144,10 @@ func recoveredID(old string, peers []Peer) string {
 // isRepeatedRecovery reports whether an earlier recovery has already set exactly these members, and there are several. The
 // cluster then keeps its id, so that it does not matter how often each of them is recovered.
 func isRepeatedRecovery(info Info, peers []Peer) bool {
-	same := len(info.Members) == len(peers) && !slices.ContainsFunc(info.Members, func(m Member) bool {
+	sameMembers := len(info.Members) == len(peers) && !slices.ContainsFunc(info.Members, func(m Member) bool {
 		return !m.Voter || !slices.Contains(peers, Peer{m.ID, m.Addr})
 	})
-	return same && len(peers) > 1 && info.ConfigurationIndex == 1 // the index that raft.RecoverCluster writes
+	return sameMembers && len(peers) > 1 && info.ConfigurationIndex == 1 // the index that raft.RecoverCluster writes
 }
 
 // recordRecovery stores in the directory which cluster and members the recovery leaves behind, so that the new cluster can
@@ -155,26 +155,30 @@ func isRepeatedRecovery(info Info, peers []Peer) bool {
 // replaced the members and skipped indexes.
 func (o *offline) recordRecovery(old Info, peers []Peer) error {
 	r := storage.Recovery{
-		ID: rand.Text(), Node: old.NodeID, OldCluster: old.Cluster, At: time.Now(), Members: make(map[string]string),
-		Log: format.Position{Term: old.LastTerm, Index: max(old.LastIndex, old.SnapshotIndex)},
+		ID:         rand.Text(),
+		Node:       old.NodeID,
+		OldCluster: old.Cluster,
+		At:         time.Now(),
+		Members:    make(map[string]string),
+		Log:        format.Position{Term: old.LastTerm, Index: max(old.LastIndex, old.SnapshotIndex)},
 	}
 	return o.Dir.Update(func(info *storage.NodeInfo) {
-		list := info.Recoveries()
+		recoveries := info.Recoveries()
 		for _, m := range old.Members {
 			r.Members[m.ID] = m.Addr
 		}
 		// An interrupted attempt may have changed the members and indexes, so prefer what its record says about them.
-		for _, attempt := range list {
+		for _, attempt := range recoveries {
 			if attempt.OldCluster == r.OldCluster && attempt.Node == r.Node && !attempt.Void {
 				r.Members, r.Log = attempt.Members, attempt.Log
 			}
 		}
 		r.Moved = countMoved(r.Members, peers) > 1
-		list = slices.DeleteFunc(list, func(other storage.Recovery) bool { return other.OldCluster == r.OldCluster })
+		recoveries = slices.DeleteFunc(recoveries, func(other storage.Recovery) bool { return other.OldCluster == r.OldCluster })
 		if _, member := r.Members[r.Node]; member && r.OldCluster != "" {
-			list = append(list, r)
+			recoveries = append(recoveries, r)
 		}
-		info.SetRecoveries(list)
+		info.SetRecoveries(recoveries)
 	})
 }
 
@@ -242,6 +246,7 @@ func (r recovery) takeSnapshot() (raft.FSMSnapshot, error) {
 // fails.
 type releasingSnapshot struct{ raft.FSMSnapshot }
 
+// Persist writes the snapshot and releases it. It cancels the sink if the write fails.
 func (s releasingSnapshot) Persist(sink raft.SnapshotSink) error {
 	defer s.Release()
 	if err := s.FSMSnapshot.Persist(sink); err != nil {
@@ -256,6 +261,7 @@ type recoverySnapshots struct {
 	index uint64
 }
 
+// Create implements raft.SnapshotStore, with s.index in place of the index that raft passes.
 func (s recoverySnapshots) Create(version raft.SnapshotVersion, _, term uint64, members raft.Configuration,
 	membersIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	return s.SnapshotStore.Create(version, s.index, term, members, membersIndex, trans)

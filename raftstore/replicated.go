@@ -36,9 +36,9 @@ type Replicated[S, C, R any] struct {
 // and not for each program's types.
 type replicated struct {
 	*Store
-	machine *replicatedMachine
-	opened  time.Time
-	window  *proposal.Window // bounds the commands in progress
+	machine  *replicatedMachine
+	openedAt time.Time
+	window   *proposal.Window // bounds the commands in progress
 	// backlog counts the window space of commands that have their responses, but that this node has yet to apply.
 	// drainBacklog returns that space to window as the node catches up.
 	backlog backlog
@@ -96,7 +96,7 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	resolved := cfg.withDefaults()
 	resolved.Logger = resolved.Logger.With("node", cfg.NodeID)
 	warnAboutMapKeys(resolved.Logger, program)
-	r := &replicated{opened: time.Now(), window: proposal.NewWindow()}
+	r := &replicated{openedAt: time.Now(), window: proposal.NewWindow()}
 	r.observedIndex.changed = make(chan struct{})
 	r.machine = newReplicatedMachine(resolved, program, &r.feed)
 	// Open gets the raw cfg, because it applies the defaults itself and must see what was left unset: only a zero
@@ -171,8 +171,13 @@ type (
 // handle returns this node's nodeHandle.
 func (r *replicated) handle() nodeHandle {
 	return inside.Wrap(&inside.Node{
-		Logger: r.log, Registerer: r.cfg.Registerer, ID: r.cfg.NodeID, Kinds: r.machine.program.Kinds,
-		SupportsKeys: r.cfg.Version >= firstFeatureVersion, HasTopics: hasTopics(r.machine.program), LatestKeyMark: r.machine.LatestKeyMark,
+		Logger:        r.log,
+		Registerer:    r.cfg.Registerer,
+		ID:            r.cfg.NodeID,
+		Kinds:         r.machine.program.Kinds,
+		SupportsKeys:  r.cfg.Version >= firstFeatureVersion,
+		HasTopics:     hasTopics(r.machine.program),
+		LatestKeyMark: r.machine.LatestKeyMark,
 		Cluster: func() string {
 			if metadata := r.applier.metadata.Load(); metadata != nil {
 				return metadata.Cluster

@@ -114,7 +114,7 @@ func (r *Replicated[S, C, R]) DoAll(ctx context.Context, commands []C) ([]Outcom
 // Thousands of callers may be blocked here, and the garbage collector scans the stack of each. That is why execute calls
 // Ticket.Wait itself, after sendChunk has returned, and keeps the stack shallow.
 func (r *replicated) execute(ctx context.Context, c commands, count int, key string) {
-	req := request{commands: c, count: count, key: key, resent: noneResent, chunkSize: firstChunk}
+	req := request{commands: c, count: count, key: key, resent: noneResent, chunkSize: firstChunkSize}
 	if r.machine.program.Timers != nil {
 		r.awaitFeature(ctx, typed.FeatureTimers)
 	}
@@ -317,28 +317,28 @@ type request struct {
 const noneResent = -1
 
 // Every node caches the responses to a chunk until the next chunk arrives, and their size is not known in advance. So the
-// first chunk has only firstChunk commands. Each later one has at most chunkGrowth times as many as the last, and is sized
+// first chunk has only firstChunkSize commands. Each later one has at most chunkGrowth times as many as the last, and is sized
 // to return at most chunkResponseBytes.
 const (
-	firstChunk         = 128
+	firstChunkSize     = 128
 	chunkGrowth        = 4
 	chunkResponseBytes = 4 << 20
 )
 
 // resize chooses the size of the next chunk from the average size of the responses to the latest one.
 func (req *request) resize(chunk []sender.Command) {
-	bytes := 0
+	responseBytes := 0
 	for i := range chunk {
-		bytes += len(chunk[i].Response)
+		responseBytes += len(chunk[i].Response)
 	}
-	fitting := chunkResponseBytes / (bytes/len(chunk) + 1)
+	fitting := chunkResponseBytes / (responseBytes/len(chunk) + 1)
 	req.chunkSize = max(1, min(fitting, chunkGrowth*len(chunk), proposal.MaxCommands))
 }
 
 // settle records err, which may be nil, as the outcome of the next command, and moves past that command.
 func (req *request) settle(err error) {
-	_, _, into := req.at(req.next)
-	*into = err
+	_, _, errSlot := req.at(req.next)
+	*errSlot = err
 	req.next++
 }
 
@@ -461,13 +461,13 @@ func errorOf(resp *typed.Response) error {
 	return nil
 }
 
-// decodeResult returns failure if that is not nil. Otherwise, it decodes the command's result into the zero value that into
-// points to. The command has been executed by then, so a decoding error is an ErrResultLost.
-func (r *replicated) decodeResult(command any, resp *typed.Response, failure error, into any) error {
+// decodeResult returns failure if that is not nil. Otherwise, it decodes the command's result into the zero value that
+// dst points to. The command has been executed by then, so a decoding error is an ErrResultLost.
+func (r *replicated) decodeResult(command any, resp *typed.Response, failure error, dst any) error {
 	if failure != nil {
 		return failure
 	}
-	if err := r.machine.DecodeResult(command, resp, into); err != nil {
+	if err := r.machine.DecodeResult(command, resp, dst); err != nil {
 		return lostResult(err.Error())
 	}
 	return nil

@@ -32,11 +32,11 @@ func (m *replicatedMachine) collectors(opts func(name, help string) prometheus.O
 
 // oldestKeyAge returns the seconds of log time since the oldest idempotency key was first used, or 0 if there is none.
 func (m *replicatedMachine) oldestKeyAge() float64 {
-	usedMs := m.Stats.OldestKeyMs.Load()
-	if usedMs == 0 {
+	firstUsedMs := m.Stats.OldestKeyMs.Load()
+	if firstUsedMs == 0 {
 		return 0
 	}
-	return m.secondsSince(time.UnixMilli(usedMs))
+	return m.secondsSince(time.UnixMilli(firstUsedMs))
 }
 
 // timersOverdue returns the seconds of log time since the earliest timer became due, or 0 if none is due.

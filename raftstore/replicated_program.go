@@ -144,7 +144,7 @@ func checkOrderedMaps(t reflect.Type) error {
 // warnAboutMapKeys logs a warning for each map whose keys JSON cannot store. That is not an error, because the program
 // works as long as it stores no such map.
 func warnAboutMapKeys(log *slog.Logger, p typed.Program) {
-	check := func(what string, t reflect.Type) {
+	warnAbout := func(what string, t reflect.Type) {
 		for path, part := range fingerprint.WalkTypes(t, nil) {
 			if part.Kind() == reflect.Map && !fingerprint.IsOpaque(part) && !isJSONKey(part.Key()) {
 				log.Warn("raftstore: JSON cannot store the keys of a map, so a snapshot, command or result that contains it will be refused; "+
@@ -153,12 +153,12 @@ func warnAboutMapKeys(log *slog.Logger, p typed.Program) {
 			}
 		}
 	}
-	check("state", p.State)
-	check("command", p.Command)
-	check("result", p.Result)
+	warnAbout("state", p.State)
+	warnAbout("command", p.Command)
+	warnAbout("result", p.Result)
 	for _, k := range p.Kinds {
-		check("command "+k.Name, k.Args)
-		check("result of "+k.Name, k.Result)
+		warnAbout("command "+k.Name, k.Args)
+		warnAbout("result of "+k.Name, k.Result)
 	}
 }
 
@@ -173,12 +173,12 @@ func isJSONKey(t reflect.Type) bool {
 
 // conversionsFor returns the conversions of a program, without the deprecated options among them. It also returns an error
 // for the first conversion that would never apply, or that might apply to a kind that it is not meant for.
-func conversionsFor(p typed.Program, conversions []Conversion) (all []typed.Conversion, first error) {
-	var old []reflect.Type
+func conversionsFor(p typed.Program, conversions []Conversion) (all []typed.Conversion, firstErr error) {
+	var oldTypes []reflect.Type
 	conversionsTo := map[reflect.Type]int{}
 	for _, c := range conversions {
 		if c.typed.From != nil {
-			old = append(old, c.typed.From)
+			oldTypes = append(oldTypes, c.typed.From)
 			conversionsTo[c.typed.To]++
 		}
 	}
@@ -189,22 +189,22 @@ func conversionsFor(p typed.Program, conversions []Conversion) (all []typed.Conv
 		// A conversion that does not fit a whole value is still valid if its type occurs inside one.
 		err := checkAsWhole(p, c.typed, conversionsTo[c.typed.To] > 1)
 		c.typed.Nested = err != nil
-		if c.typed.Nested && occursInside(p, c.typed, old) {
+		if c.typed.Nested && occursInside(p, c.typed, oldTypes) {
 			err = nil
 		}
 		if err != nil {
-			first = cmp.Or(first, fmt.Errorf("raftstore: Conversions[%d] %w", i, err))
+			firstErr = cmp.Or(firstErr, fmt.Errorf("raftstore: Conversions[%d] %w", i, err))
 		}
 		if c.typed.From != nil {
 			all = append(all, c.typed)
 		}
 	}
-	return all, first
+	return all, firstErr
 }
 
-// checkAsWhole returns an error unless c is a valid conversion of whole states, commands, arguments or results. several
-// means that other conversions return the same type.
-func checkAsWhole(p typed.Program, c typed.Conversion, several bool) error {
+// checkAsWhole returns an error unless c is a valid conversion of whole states, commands, arguments or results.
+// targetShared means that other conversions return the same type.
+func checkAsWhole(p typed.Program, c typed.Conversion, targetShared bool) error {
 	if !slices.Contains(p.Types(), c.To) && c.Kinds == nil {
 		return fmt.Errorf("returns %v, but must return the state type %v or the command type %v, the type of a result or of a kind's "+
 			"arguments, or a type within those; conversions are not chained", c.To, p.State, p.Command)
@@ -215,7 +215,7 @@ func checkAsWhole(p typed.Program, c typed.Conversion, several bool) error {
 		if k.Args == c.To || k.Result == c.To {
 			using = append(using, k.Name)
 		}
-		if k.Args == c.To || (several && k.Result == c.To) {
+		if k.Args == c.To || (targetShared && k.Result == c.To) {
 			sharing = append(sharing, k.Name)
 		}
 	}
@@ -246,7 +246,8 @@ func occursInside(p typed.Program, c typed.Conversion, old []reflect.Type) bool 
 }
 
 // checkOutboxes returns an error unless each outbox in the state is registered exactly once. Otherwise, its messages would
-// get no ids. It matches the two by their addresses in a new state, which Setup must not add messages to.
+// get no ids. It matches the outbox fields with their registrations by their addresses in a new state. It also checks
+// that Setup adds no messages to that state.
 func checkOutboxes(p typed.Program) error {
 	state := reflect.New(p.State)
 	paths := map[uintptr]string{}

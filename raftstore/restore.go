@@ -207,6 +207,7 @@ type chunkWriter struct {
 	count int // chunks that have been applied
 }
 
+// Write buffers p, and commits each chunk that it completes. The caller must call flush for the remainder.
 func (w *chunkWriter) Write(p []byte) (int, error) {
 	n := len(p)
 	for len(w.buf)+len(p) >= restoreChunkSize {
@@ -304,6 +305,7 @@ type chunkReader struct {
 	err       error // from reading the log, as opposed to an error of the machine
 }
 
+// Read reads from the current chunk, and loads the next one from the log when that is used up.
 func (r *chunkReader) Read(p []byte) (int, error) {
 	for r.chunk.Len() == 0 {
 		if len(r.remaining) == 0 {

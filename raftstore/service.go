@@ -22,8 +22,8 @@ import (
 // peerrpc. All calls share one request type and one reply type. The reply carries an error code, so that the caller gets an
 // error that errors.Is still recognizes.
 //
-// This file has both ends of the general calls. The methods of service that belong to one subject are in that subject's
-// file, such as Propose in propose.go.
+// This file has both ends of the calls that have no file of their own. The methods of service that belong to one subject
+// are in that subject's file, such as Propose in propose.go.
 
 // peerServer serves the connections of other nodes.
 type peerServer struct{ *Store }
@@ -40,10 +40,20 @@ func (ps *peerServer) serveRPC(conn net.Conn, _ string) {
 func (ps *peerServer) hello(to string) liveness.Hello {
 	info := ps.storage.Dir.Info()
 	h := liveness.Hello{
-		ID: ps.cfg.NodeID, Incarnation: ps.incarnation, Version: ps.cfg.Version, Profile: liveness.Timers(ps.cfg.Profile).WithLegacyLease(),
-		Protocol: network.ProtocolVersion, Cluster: info.Cluster, CallerLog: ps.liveness.Positions.Of(to), IsLeader: ps.IsLeader(),
-		LostData: info.Status() != storage.StatusMember, Replaying: ps.membership.Replaying(), Applied: ps.applier.applied.get(),
-		ClockMs: ps.cfg.Clock().UnixMilli(), EmbeddedVersion: ps.versions.ownEmbeddedVersion(), AcceptsBatches: true,
+		ID:              ps.cfg.NodeID,
+		Incarnation:     ps.incarnation,
+		Version:         ps.cfg.Version,
+		Profile:         liveness.Timers(ps.cfg.Profile).WithLegacyLease(),
+		Protocol:        network.ProtocolVersion,
+		Cluster:         info.Cluster,
+		CallerLog:       ps.liveness.Positions.Of(to),
+		IsLeader:        ps.IsLeader(),
+		LostData:        info.Status() != storage.StatusMember,
+		Replaying:       ps.membership.Replaying(),
+		Applied:         ps.applier.applied.get(),
+		ClockMs:         ps.cfg.Clock().UnixMilli(),
+		EmbeddedVersion: ps.versions.ownEmbeddedVersion(),
+		AcceptsBatches:  true,
 	}
 	if len(ps.cfg.Peers) > 0 {
 		h.Bootstrapper = ps.cfg.Peers[0].ID

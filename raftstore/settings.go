@@ -66,8 +66,11 @@ func (n *notes) all() map[string]string {
 // settingsOf returns the hashed settings that should be equal on all nodes: some of raftstore's own, and Config.Settings.
 func settingsOf(c Config) []wire.Setting {
 	all := map[string]string{
-		"KeyRetention": c.KeyRetention.String(), "MaxKeys": fmt.Sprint(c.MaxKeys),
-		"MaxCommandBytes": fmt.Sprint(c.MaxCommandBytes), "MachineName": c.MachineName, "VerifyMarshaled": fmt.Sprint(c.VerifyMarshaled),
+		"KeyRetention":    c.KeyRetention.String(),
+		"MaxKeys":         fmt.Sprint(c.MaxKeys),
+		"MaxCommandBytes": fmt.Sprint(c.MaxCommandBytes),
+		"MachineName":     c.MachineName,
+		"VerifyMarshaled": fmt.Sprint(c.VerifyMarshaled),
 	}
 	maps.Copy(all, c.Settings)
 	return hashSettings("", all)
@@ -91,8 +94,8 @@ type comparedSettings struct {
 	minority map[string]string        // by member, the result of minoritySettings as one text
 }
 
-// warnAboutSettings adds a warning to each member that has a setting in which at least half of the reporting members differ
-// from it.
+// warnAboutSettings adds a warning to each member whose value of a setting differs from that of at least half of the
+// reporting members.
 func (rp *reporter) warnAboutSettings(members []Member) {
 	duties := rp.duties.current()
 	reports := make(map[string]*wire.Fitness)
@@ -120,11 +123,11 @@ func (rp *reporter) warnAboutSettings(members []Member) {
 // minoritySettings returns the names of the settings in which own differs from at least half of all reports, which include
 // own. The settings of a duty are only compared among the nodes that have that duty.
 func minoritySettings(own *wire.Fitness, all map[string]*wire.Fitness) (names []string) {
-	has := func(f *wire.Fitness, duty string) bool { return duty == "" || slices.Contains(f.Duties, duty) }
+	hasDuty := func(f *wire.Fitness, duty string) bool { return duty == "" || slices.Contains(f.Duties, duty) }
 	dissent := make(map[wire.Setting]int)
 	for _, other := range all {
 		for _, key := range differingSettings(own.Settings, other.Settings) {
-			if has(own, key.Duty) && has(other, key.Duty) {
+			if hasDuty(own, key.Duty) && hasDuty(other, key.Duty) {
 				dissent[key]++
 			}
 		}
@@ -132,7 +135,7 @@ func minoritySettings(own *wire.Fitness, all map[string]*wire.Fitness) (names []
 	for key, against := range dissent {
 		compared := 0
 		for _, f := range all {
-			if has(f, key.Duty) {
+			if hasDuty(f, key.Duty) {
 				compared++
 			}
 		}

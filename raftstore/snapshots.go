@@ -23,7 +23,7 @@ import (
 // commands (pacedWriter and rebuilder). The snapshot itself is taken by applier.Snapshot. The compactor also checks
 // that the files in the data directory still exist.
 //
-// Raft goes by the number of entries to decide when to take a snapshot, and how much log to keep behind it. But an entry
+// Raft uses the number of entries to decide when to take a snapshot, and how much log to keep behind it. But an entry
 // can hold thousands of commands, so raft's own trigger is disabled, and the compactor counts commands and bytes instead.
 
 // compactor keeps the data directory in order: it takes snapshots, and checks that the files are in place.
@@ -45,19 +45,19 @@ const (
 func (co *compactor) compact() {
 	counts := &co.applier.counts
 	var entries, commands, bytes uint64 // the counts at the last snapshot
-	var replaced time.Time              // when an unreadable snapshot last called for a new one
+	var replacedAt time.Time            // when an unreadable snapshot last called for a new one
 	for {
-		wait := co.cfg.SnapshotInterval + rand.N(co.cfg.SnapshotInterval) // jitter, so that nodes don't all snapshot at once
+		delay := co.cfg.SnapshotInterval + rand.N(co.cfg.SnapshotInterval) // jitter, so that nodes don't all snapshot at once
 		select {
-		case <-time.After(wait):
+		case <-time.After(delay):
 			if !snapshotDue(counts.commands.Load()-commands, counts.bytes.Load()-bytes, co.cfg.SnapshotThreshold, co.latestSnapshotSize) {
 				continue
 			}
 		case err := <-co.storage.Snapshots.Unreadable: // a follower that needs the snapshot could never catch up
-			if time.Since(replaced) < time.Second { // the disk may refuse the new one too
+			if time.Since(replacedAt) < time.Second { // the disk may refuse the new one too
 				continue
 			}
-			replaced = time.Now()
+			replacedAt = time.Now()
 			co.log.Error("raftstore: the latest snapshot cannot be read; taking a new one; check the disk", "error", err)
 		case <-co.node.Stopped:
 			return
@@ -87,15 +87,15 @@ func (co *compactor) compact() {
 }
 
 // snapshotDue reports whether this many commands and bytes of log since the latest snapshot call for a new one. threshold
-// is Config.SnapshotThreshold. latest returns the size of the latest snapshot, and is called only if that matters.
-func snapshotDue(commands, bytes, threshold uint64, latest func() uint64) bool {
+// is Config.SnapshotThreshold. latestSize returns the size of the latest snapshot, and is called only if that matters.
+func snapshotDue(commands, bytes, threshold uint64, latestSize func() uint64) bool {
 	if commands < cmp.Or(threshold, minSnapshotCommands) && bytes < maxTrailingBytes {
 		return false
 	}
 	if threshold != 0 {
 		return true
 	}
-	size := latest()
+	size := latestSize()
 	return commands >= max(minSnapshotCommands, size/bytesPerCommand) || bytes >= max(maxTrailingBytes, size)
 }
 
@@ -190,12 +190,12 @@ func (lazySnapshot) Release()                             {}
 func (b *rebuilder) snapshot() Snapshot {
 	a := b.store.applier
 	index, restores := a.applied.get(), a.restores.Load()
-	agrees := a.typed.Sample(quickChecksumValues)
+	matchesLive := a.typed.Sample(quickChecksumValues)
 	ctx := b.store.node.Gate.Ctx
 	return b.detach(ctx, func(w io.Writer) (n int64, err error) {
 		var copyErr error
 		if buildErr := b.withCopy(ctx, index, func(rebuilt *replicatedMachine) {
-			if copyErr = b.compare(rebuilt, index, agrees); copyErr == nil {
+			if copyErr = b.checkCopy(rebuilt, index, matchesLive); copyErr == nil {
 				n, err = rebuilt.WriteSnapshot(w)
 			}
 		}); buildErr != nil {
@@ -224,27 +224,27 @@ func (b *rebuilder) snapshot() Snapshot {
 // is busy decoding. Raft's shutdown waits for a running snapshot.
 func (b *rebuilder) detach(ctx context.Context, write lazySnapshot) lazySnapshot {
 	return func(w io.Writer) (int64, error) {
-		out, in := io.Pipe()
-		defer out.Close()
-		defer context.AfterFunc(ctx, func() { in.CloseWithError(ErrClosed) })()
+		pipeReader, pipeWriter := io.Pipe()
+		defer pipeReader.Close()
+		defer context.AfterFunc(ctx, func() { pipeWriter.CloseWithError(ErrClosed) })()
 		b.store.node.Background.Go(func() {
-			_, err := write(in)
-			in.CloseWithError(err)
+			_, err := write(pipeWriter)
+			pipeWriter.CloseWithError(err)
 		})
-		return io.Copy(w, out)
+		return io.Copy(w, pipeReader)
 	}
 }
 
-// compare returns an error if the rebuilt copy is not what clients have seen, either in its latest results or in its state.
-// agrees compares a state with a sample of the live one at index.
-func (b *rebuilder) compare(rebuilt *replicatedMachine, index uint64, agrees func(any) bool) error {
+// checkCopy returns an error if the rebuilt copy is not what clients have seen, either in its latest results or in its state.
+// matchesLive compares a state with a sample of the live one at index.
+func (b *rebuilder) checkCopy(rebuilt *replicatedMachine, index uint64, matchesLive func(any) bool) error {
 	mismatches := b.store.metrics.mismatches.WithLabelValues(b.store.cfg.NodeID)
 	if differ := b.store.applier.typed.ResultLog().Compare(rebuilt.ResultLog().Encode(0)); len(differ) > 0 {
 		mismatches.Add(float64(len(differ)))
 		return fmt.Errorf("the command at log index %d had a different result when it was replayed; %s",
 			b.store.applier.externalIndex(differ[0]), determinismAdvice)
 	}
-	if !agrees(rebuilt.State()) {
+	if !matchesLive(rebuilt.State()) {
 		mismatches.Inc()
 		return fmt.Errorf("the state at log index %d was different when the log was replayed; %s",
 			b.store.applier.externalIndex(index), determinismAdvice)

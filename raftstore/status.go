@@ -27,7 +27,7 @@ import (
 // reporter collects the problems and warnings for Status.
 type reporter struct {
 	*Store
-	leaderLost      atomic.Pointer[time.Time] // when this node lost its leader; nil while one is known
+	leaderLostAt    atomic.Pointer[time.Time] // when this node lost its leader; nil while one is known
 	setAside        atomic.Pointer[string]    // the warning about data that a repair has kept, or nil
 	raftLimitations []string                  // set once by checkRaft
 }
@@ -123,10 +123,17 @@ func (s *Store) Status() Status {
 	leader := s.node.ReportedLeader()
 	ep, _, _ := s.node.Leadership.Watch()
 	st := Status{
-		NodeID: s.cfg.NodeID, Role: s.reporter.role(), Ready: ep != nil,
-		Term: s.node.Raft.CurrentTerm(), Commit: s.node.Raft.CommitIndex(), Applied: s.applier.applied.get(),
-		LastIndex: s.node.Position().Index, SnapshotAt: s.storage.Snapshots.LatestIndex(), Restores: s.applier.restores.Load(),
-		LeaderID: leader.ID, LeaderAddr: leader.Addr,
+		NodeID:     s.cfg.NodeID,
+		Role:       s.reporter.role(),
+		Ready:      ep != nil,
+		Term:       s.node.Raft.CurrentTerm(),
+		Commit:     s.node.Raft.CommitIndex(),
+		Applied:    s.applier.applied.get(),
+		LastIndex:  s.node.Position().Index,
+		SnapshotAt: s.storage.Snapshots.LatestIndex(),
+		Restores:   s.applier.restores.Load(),
+		LeaderID:   leader.ID,
+		LeaderAddr: leader.Addr,
 	}
 	s.applier.metadata.Load().ToExternalIndexes(&st.Commit, &st.Applied, &st.LastIndex, &st.SnapshotAt)
 	if st.Role != Leader {
@@ -252,18 +259,18 @@ func (rp *reporter) removalErr() error {
 // leaderlessTimeout is how long a node may be without a leader and still call itself healthy. It outlasts an election.
 const leaderlessTimeout = 5 * time.Second
 
-// observeLeader updates leaderLost. watchLeadership calls it after each change.
+// observeLeader updates leaderLostAt. watchLeadership calls it after each change.
 func (rp *reporter) observeLeader() {
 	if rp.LeaderID() != "" {
-		rp.leaderLost.Store(nil)
-	} else if rp.leaderLost.Load() == nil {
-		rp.leaderLost.Store(new(time.Now()))
+		rp.leaderLostAt.Store(nil)
+	} else if rp.leaderLostAt.Load() == nil {
+		rp.leaderLostAt.Store(new(time.Now()))
 	}
 }
 
 // leaderlessProblem returns a problem if this node has been without a leader for leaderlessTimeout, or else "".
 func (rp *reporter) leaderlessProblem() string {
-	lost := rp.leaderLost.Load()
+	lost := rp.leaderLostAt.Load()
 	if lost == nil || time.Since(*lost) < leaderlessTimeout || rp.LeaderID() != "" {
 		return ""
 	}
@@ -272,30 +279,30 @@ func (rp *reporter) leaderlessProblem() string {
 
 // warning returns this node's Member.Warning. Every other member asks for it once a second, so it must not block.
 func (rp *reporter) warning() string {
-	var all []string
+	var warnings []string
 	if warn := rp.sidecarWarning.Load(); warn != nil {
 		if text := (*warn)(); text != "" {
-			all = append(all, text)
+			warnings = append(warnings, text)
 		}
 	}
 	if text := rp.setAside.Load(); text != nil {
-		all = append(all, *text)
+		warnings = append(warnings, *text)
 	}
 	if w := rp.membership.Warning(); w != "" {
-		all = append(all, w)
+		warnings = append(warnings, w)
 	}
 	if w := rp.converter.formatWarning(); w != "" {
-		all = append(all, w)
+		warnings = append(warnings, w)
 	}
-	all = append(all, rp.raftWarnings()...)
-	return strings.Join(all, "; also, ")
+	warnings = append(warnings, rp.raftWarnings()...)
+	return strings.Join(warnings, "; also, ")
 }
 
 // raftWarnings describes what does not work because the program was built with another version of hashicorp/raft, or
 // because raft's metrics don't reach this package.
 func (rp *reporter) raftWarnings() (warnings []string) {
-	for _, loss := range rp.raftLimitations {
-		warnings = append(warnings, "with this version of hashicorp/raft, "+loss+"; build the program with v1.7.3")
+	for _, limitation := range rp.raftLimitations {
+		warnings = append(warnings, "with this version of hashicorp/raft, "+limitation+"; build the program with v1.7.3")
 	}
 	if lost := telemetry.LostRaftMetrics(); lost != "" && rp.cfg.Registerer != nil {
 		warnings = append(warnings, lost)
@@ -338,19 +345,19 @@ type stall struct {
 
 // describeUncommitted describes the entry at index, and names the voters that have not stored it.
 func (rp *reporter) describeUncommitted(index uint64) string {
-	var lack []string
+	var missingOn []string
 	if rp.node.Position().Index < index {
-		lack = append(lack, rp.cfg.NodeID)
+		missingOn = append(missingOn, rp.cfg.NodeID)
 	}
 	for _, v := range rp.node.Voters() {
 		if id := string(v.ID); id != rp.cfg.NodeID && rp.liveness.Positions.Of(id).Index < index {
-			lack = append(lack, id)
+			missingOn = append(missingOn, id)
 		}
 	}
 	var entry raft.Log
 	_ = rp.raftLog.GetLog(index, &entry) // on error, only the reported size is wrong
 	sizeKiB := (len(entry.Data) + 1023) >> 10
-	return fmt.Sprintf("entry %d (%d KiB) is not stored on %s yet", rp.applier.externalIndex(index), sizeKiB, strings.Join(lack, ", "))
+	return fmt.Sprintf("entry %d (%d KiB) is not stored on %s yet", rp.applier.externalIndex(index), sizeKiB, strings.Join(missingOn, ", "))
 }
 
 // watchApply records a stall when the applier has work, but makes no progress for liveness.SilenceTimeout. If a reader is
@@ -359,6 +366,8 @@ func (rp *reporter) describeUncommitted(index uint64) string {
 func (rp *reporter) watchApply() {
 	const maxTicks = int(liveness.SilenceTimeout / liveness.EchoInterval)
 	a := rp.applier
+	// last is the latest value of a.progress. ticks counts the checks that have found the applier stuck at that value, and
+	// since is when that count began.
 	last, ticks, since := uint64(0), 0, time.Now()
 	for ctx := rp.node.Gate.Ctx; retry.Sleep(ctx, liveness.EchoInterval); {
 		reading := a.typed != nil && a.typed.HasReaders()

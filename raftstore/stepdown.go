@@ -21,13 +21,13 @@ import (
 // background.
 func (su *succession) onDiskFailure(err error) {
 	term := su.node.Leadership.View().Term
-	led := su.node.StepDown(term, err)
+	wasLeader := su.node.StepDown(term, err)
 	level := slog.LevelError
 	if su.diskErrors.SeenRecently("") { // don't flood the log: the leader keeps sending, and Status reports it
 		level = slog.LevelDebug
 	}
-	su.log.Log(context.Background(), level, "raftstore: write to the raft log failed", "leader", led, "error", err)
-	if !led || !su.node.Gate.Enter() {
+	su.log.Log(context.Background(), level, "raftstore: write to the raft log failed", "leader", wasLeader, "error", err)
+	if !wasLeader || !su.node.Gate.Enter() {
 		return
 	}
 	end := su.node.Position()
@@ -92,8 +92,8 @@ func (su *succession) canReplicateToMajority() bool {
 	for _, srv := range su.node.Voters() { // including this node, for which nothing fails
 		peer, _ := su.liveness.Member(string(srv.ID))
 		// One failure is enough if a probe confirms it. That is known sooner if large commands make the timeouts long.
-		confirmed := su.transport.LastSendFailed(srv.ID) && peer.OutboundStalled()
-		if !confirmed && !su.transport.CannotReplicate(srv.ID) {
+		failureConfirmed := su.transport.LastSendFailed(srv.ID) && peer.OutboundStalled()
+		if !failureConfirmed && !su.transport.CannotReplicate(srv.ID) {
 			reached++
 		}
 	}

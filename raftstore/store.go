@@ -61,8 +61,8 @@ type Store struct {
 	duties   duties                           // what this node does whenever it leads
 	notes    notes                            // see SetNote
 	settings []wire.Setting                   // hashes of the settings that should be equal on all nodes
-	compared atomic.Pointer[comparedSettings] // caches their comparison
-	exit     exitState
+	compared atomic.Pointer[comparedSettings] // caches the comparison of the members' settings
+	exit     exitState                        // how far the node has got in stopping
 
 	sidecar        atomic.Pointer[func(net.Conn)] // see Sidecar.Handle
 	sidecarWarning atomic.Pointer[func() string]  // see Sidecar.Warn

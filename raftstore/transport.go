@@ -68,10 +68,10 @@ func (n *MemNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if l == nil {
 		return nil, refused
 	}
-	here, there := newMemPipe(memAddr("client"), memAddr(addr))
+	clientEnd, serverEnd := newMemPipe(memAddr("client"), memAddr(addr))
 	select {
-	case l.conns <- there:
-		return here, nil
+	case l.conns <- serverEnd:
+		return clientEnd, nil
 	case <-l.closed:
 		return nil, refused
 	case <-ctx.Done():

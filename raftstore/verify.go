@@ -71,6 +71,7 @@ const (
 	verifyRestFactor = 20
 )
 
+// errNotDeterministic is the error of Verify for a machine whose states cannot be compared.
 var errNotDeterministic = fmt.Errorf("raftstore: the machine does not implement Deterministic: %w", errors.ErrUnsupported)
 
 // The reasons for which verify starts over with another index.
@@ -147,7 +148,11 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 	v := Verification{Index: at.Index, Members: make([]MemberChecksum, len(members))}
 	var wg sync.WaitGroup
 	req := wire.Request{
-		Index: at.Index, Term: at.Term, Version: vf.versions.releaseVersion(), Embedded: vf.versions.ownEmbeddedVersion(), Routine: routine,
+		Index:    at.Index,
+		Term:     at.Term,
+		Version:  vf.versions.releaseVersion(),
+		Embedded: vf.versions.ownEmbeddedVersion(),
+		Routine:  routine,
 	}
 	req.Flat = vf.versions.dataFormat() >= format.DataFormat2 // release 0.6.0 would ignore it
 	if opaque := vf.opaqueFields(); vf.cfg.VerifyMarshaled {
@@ -297,7 +302,7 @@ func (vf *verifier) verifyRegularly() {
 		return
 	}
 	_ = vf.RunWhileLeader(vf.node.Gate.Ctx, func(ctx context.Context, _ uint64) error { // only fails when the node stops
-		var last time.Time
+		var lastEndedAt time.Time
 		var took time.Duration
 		for retry.Sleep(ctx, min(vf.cfg.VerifyInterval, time.Second)) {
 			routine := !vf.findings.anyDiffers() // only the live states can show that a difference is gone
@@ -308,11 +313,11 @@ func (vf *verifier) verifyRegularly() {
 			if !vf.findings.allAgree() { // so that a repair shows soon, and restarted nodes learn of a difference
 				interval = min(interval, reverifyInterval)
 			}
-			if began := time.Now(); began.Sub(last) >= max(interval, verifyRestFactor*took) {
-				round, cancel := context.WithTimeout(ctx, verifyTimeout)
-				_, _ = vf.verify(round, routine) // a metric shows if it keeps failing
+			if began := time.Now(); began.Sub(lastEndedAt) >= max(interval, verifyRestFactor*took) {
+				roundCtx, cancel := context.WithTimeout(ctx, verifyTimeout)
+				_, _ = vf.verify(roundCtx, routine) // a metric shows if it keeps failing
 				cancel()
-				last, took = time.Now(), time.Since(began)
+				lastEndedAt, took = time.Now(), time.Since(began)
 			}
 			vf.handOverIfDifferent(ctx)
 		}
@@ -483,8 +488,8 @@ const (
 
 // comparedResults is how far this node has compared its results with those of another member.
 type comparedResults struct {
-	index  uint64    // the results up to here have been compared
-	warned time.Time // when a mismatch was last logged
+	index    uint64    // the results up to here have been compared
+	warnedAt time.Time // when a mismatch was last logged
 }
 
 // compareResults compares checksums of the results of a Replicated with those of the other members that have the same
@@ -500,30 +505,30 @@ func (vf *verifier) compareResults() {
 			if p.ID == vf.cfg.NodeID || !m.Up || !isReplicated || m.Hello.Version != vf.cfg.Version {
 				continue
 			}
-			done := cmp.Or(members[p.ID], &comparedResults{})
-			members[p.ID] = done
-			if done.index < vf.applier.typed.ResultLog().Last() {
-				wg.Go(func() { vf.compareResultsWith(ctx, p, done) })
+			compared := cmp.Or(members[p.ID], &comparedResults{})
+			members[p.ID] = compared
+			if compared.index < vf.applier.typed.ResultLog().Last() {
+				wg.Go(func() { vf.compareResultsWith(ctx, p, compared) })
 			}
 		}
 		wg.Wait()
 	}
 }
 
-// compareResultsWith fetches a member's checksums after done.index, and compares those of the entries that both nodes have
+// compareResultsWith fetches a member's checksums after compared.index, and compares those of the entries that both nodes have
 // applied.
-func (vf *verifier) compareResultsWith(ctx context.Context, p raftnode.Peer, done *comparedResults) {
+func (vf *verifier) compareResultsWith(ctx context.Context, p raftnode.Peer, compared *comparedResults) {
 	ctx, cancel := context.WithTimeout(ctx, liveness.SilenceTimeout)
 	defer cancel()
-	reply, err := vf.peers.Call(ctx, p, "Results", wire.Request{Index: done.index, Version: vf.cfg.Version})
+	reply, err := vf.peers.Call(ctx, p, "Results", wire.Request{Index: compared.index, Version: vf.cfg.Version})
 	if err != nil {
 		return // the next round asks again
 	}
-	done.index = max(done.index, min(reply.Index, vf.applier.applied.get()))
-	differ := slices.DeleteFunc(vf.applier.typed.ResultLog().Compare(reply.Data), func(index uint64) bool { return index > done.index })
+	compared.index = max(compared.index, min(reply.Index, vf.applier.applied.get()))
+	differ := slices.DeleteFunc(vf.applier.typed.ResultLog().Compare(reply.Data), func(index uint64) bool { return index > compared.index })
 	vf.metrics.mismatches.WithLabelValues(p.ID).Add(float64(len(differ)))
-	if len(differ) > 0 && time.Since(done.warned) >= mismatchWarnInterval {
-		done.warned = time.Now()
+	if len(differ) > 0 && time.Since(compared.warnedAt) >= mismatchWarnInterval {
+		compared.warnedAt = time.Now()
 		vf.log.Warn("raftstore: a command had different results on this node and on another member; "+determinismAdvice,
 			"member", p.ID, "index", vf.applier.externalIndex(differ[0]), "entries", len(differ))
 	}

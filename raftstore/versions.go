@@ -15,7 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-// During a rolling upgrade, a node must write only what every member can apply. This file answers what the cluster supports
+// During a rolling upgrade, a node must write only what every member can apply. This file determines what the cluster supports
 // so far: its data format, the command set of an embedded machine, and the features of a Replicated. Config.Version itself
 // is tracked by package membership. The end of the file has the functions for the dispatcher's command sets.
 
@@ -36,9 +36,9 @@ func (v *versions) ownEmbeddedVersion() (known uint32) {
 // embeddedVersion implements embedded.Host.Version. It returns the lowest command set among the members' embedded machines,
 // but never less than the highest in the log: a node without that one stops there anyway.
 func (v *versions) embeddedVersion() uint32 {
-	lowest, used := v.applier.typed.EmbeddedVersions()
-	if lowest == used {
-		return used
+	lowest, highestInLog := v.applier.typed.EmbeddedVersions()
+	if lowest == highestInLog {
+		return highestInLog
 	}
 	for _, srv := range v.node.Servers() {
 		if id := string(srv.ID); id != v.cfg.NodeID {
@@ -46,7 +46,7 @@ func (v *versions) embeddedVersion() uint32 {
 			lowest = min(lowest, m.Hello.EmbeddedVersion)
 		}
 	}
-	return max(lowest, used)
+	return max(lowest, highestInLog)
 }
 
 // firstFeatureVersion is the lowest Config.Version at which a Replicated may use timers and keys. A lower one has never
@@ -76,22 +76,22 @@ func (v *versions) checkFeature(f typed.Feature) error {
 	return nil
 }
 
-// upgradeSettleTime is how long the members may take to find each other and to record a higher version.
-const upgradeSettleTime = 5 * time.Second
+// upgradeSettleTimeout is how long the members may take to find each other and to record a higher version.
+const upgradeSettleTimeout = 5 * time.Second
 
-// awaitFeature waits up to upgradeSettleTime if all members may just have been upgraded, but MinVersion does not show it
+// awaitFeature waits up to upgradeSettleTimeout if all members may just have been upgraded, but MinVersion does not show it
 // yet. It returns at once if a member is known to hold the version back. The caller must still check the feature.
 func (r *replicated) awaitFeature(ctx context.Context, f typed.Feature) {
 	holdsBack := func(srv raft.Server) bool {
 		m, _ := r.liveness.Member(string(srv.ID))
 		older := m.Up && m.Hello.Version < r.cfg.Version
-		missing := !m.Up && time.Since(r.opened) > upgradeSettleTime
+		missing := !m.Up && time.Since(r.openedAt) > upgradeSettleTimeout
 		return string(srv.ID) != r.cfg.NodeID && (older || missing)
 	}
-	const pause = 10 * time.Millisecond
-	for range upgradeSettleTime / pause {
+	const pollInterval = 10 * time.Millisecond
+	for range upgradeSettleTimeout / pollInterval {
 		ready := r.machine.InUse(f) || r.MinVersion() >= r.cfg.Version
-		if ready || slices.ContainsFunc(r.node.Servers(), holdsBack) || !retry.Sleep(ctx, pause) {
+		if ready || slices.ContainsFunc(r.node.Servers(), holdsBack) || !retry.Sleep(ctx, pollInterval) {
 			return
 		}
 	}

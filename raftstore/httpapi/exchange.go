@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	// defaultWait is how long a request waits for the cluster unless its header says otherwise, and maxWait limits that
-	// header.
-	defaultWait = 10 * time.Second
-	maxWait     = time.Minute
+	// defaultWaitTimeout is how long a request waits for the cluster unless its header says otherwise, and
+	// maxWaitTimeout limits the value of that header.
+	defaultWaitTimeout = 10 * time.Second
+	maxWaitTimeout     = time.Minute
 	// transferTimeout is how long a client may take to send its body, or to accept a line of a watch.
 	transferTimeout = 30 * time.Second
 )
@@ -83,11 +83,11 @@ func serverOf(ctx context.Context) *http.Server {
 
 // setDeadline sets x.deadline from the request's timeout header.
 func (x *exchange) setDeadline() error {
-	wait, err := time.ParseDuration(cmp.Or(x.r.Header.Get(httpwire.TimeoutHeader), defaultWait.String()))
+	wait, err := time.ParseDuration(cmp.Or(x.r.Header.Get(httpwire.TimeoutHeader), defaultWaitTimeout.String()))
 	if err != nil || wait <= 0 {
 		return httpwire.InvalidRequest.Errorf("the header %s must be a duration, such as 5s", httpwire.TimeoutHeader)
 	}
-	x.deadline = time.Now().Add(min(wait, maxWait))
+	x.deadline = time.Now().Add(min(wait, maxWaitTimeout))
 	return nil
 }
 
@@ -140,14 +140,14 @@ func (x *exchange) checkMethodAndURL() error {
 
 // readBody reads the body into x.body, without a byte order mark. An empty body counts as {}.
 func (x *exchange) readBody() error {
-	tooLarge := func(limit int64) error { return httpwire.TooLarge.Errorf("the body must have at most %d bytes", limit) }
+	tooLargeError := func(limit int64) error { return httpwire.TooLarge.Errorf("the body must have at most %d bytes", limit) }
 	if x.r.ContentLength > x.MaxBodyBytes {
-		return tooLarge(x.MaxBodyBytes)
+		return tooLargeError(x.MaxBodyBytes)
 	}
 	began := time.Now()
 	body, err := io.ReadAll(http.MaxBytesReader(x.w, x.r.Body, x.MaxBodyBytes))
 	if e, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return tooLarge(e.Limit)
+		return tooLargeError(e.Limit)
 	}
 	if err != nil {
 		return httpwire.RequestTimeout.Errorf("the body did not arrive: %v", err)
@@ -167,7 +167,7 @@ func (x *exchange) checkedArgs() (any, error) {
 	if err != nil {
 		return nil, httpwire.InvalidRequest.Errorf("the body is not valid for %q: %.500s", x.route.name, err)
 	}
-	if err := x.route.checks(x.r.Context(), x.caller, args); err != nil {
+	if err := x.route.runChecks(x.r.Context(), x.caller, args); err != nil {
 		return nil, accessFailure(httpwire.Denied, err)
 	}
 	return args, nil

@@ -42,8 +42,8 @@ type Route struct {
 	name, typ  string       // typ is httpwire.RouteKind, RouteQuery or RouteWatch
 	argsType   reflect.Type // the type of the route's arguments
 	resultType reflect.Type // the type of its results or events
-	// checks runs the route's Checks in order. args is a pointer to the arguments.
-	checks func(ctx context.Context, caller string, args any) error
+	// runChecks runs the route's Checks in order. args is a pointer to the arguments.
+	runChecks func(ctx context.Context, caller string, args any) error
 	// validate returns an error if the route cannot work on the handler's node. NewHandler calls it once.
 	validate func(*handler) error
 	// serve handles a request whose arguments have been decoded and checked. If it returns an error, the handler
@@ -55,8 +55,11 @@ type Route struct {
 // different types fit in one list.
 func newRoute[A, R any](name, typ string, checks []Check[A]) Route {
 	return Route{
-		name: name, typ: typ, argsType: reflect.TypeFor[A](), resultType: reflect.TypeFor[R](),
-		checks: func(ctx context.Context, caller string, args any) error {
+		name:       name,
+		typ:        typ,
+		argsType:   reflect.TypeFor[A](),
+		resultType: reflect.TypeFor[R](),
+		runChecks: func(ctx context.Context, caller string, args any) error {
 			for _, check := range checks {
 				if err := check(ctx, caller, args.(*A)); err != nil {
 					return err
@@ -74,11 +77,11 @@ type change = raftstore.Change[raftstore.Command, any]
 // state through functions.
 type handler struct {
 	Options
-	node   *inside.Node
-	state  reflect.Type // the program's state type
-	read   func(ctx context.Context, read func(state any)) (index uint64, err error)
-	watch  func(ctx context.Context, after uint64, topics ...string) iter.Seq2[change, error]
-	routes map[string]*Route // by name; not changed after NewHandler
+	node      *inside.Node
+	stateType reflect.Type // the program's state type
+	read      func(ctx context.Context, read func(state any)) (index uint64, err error)
+	watch     func(ctx context.Context, after uint64, topics ...string) iter.Seq2[change, error]
+	routes    map[string]*Route // by name; not changed after NewHandler
 
 	shutdowns sync.Map // by *http.Server; see untilShutdown
 }
@@ -86,7 +89,7 @@ type handler struct {
 // NewHandler returns a handler that serves these routes, and nothing else. It returns an error if one of them could not work,
 // such as a Kind on a node whose Config.Version is too low for idempotency keys.
 func NewHandler[S any](node *raftstore.Node[S], opts Options, routes ...Route) (http.Handler, error) {
-	h := &handler{Options: opts, node: inside.Unwrap(node), state: reflect.TypeFor[S](), watch: node.WatchWithLeader}
+	h := &handler{Options: opts, node: inside.Unwrap(node), stateType: reflect.TypeFor[S](), watch: node.WatchWithLeader}
 	h.read = func(ctx context.Context, read func(state any)) (uint64, error) {
 		return node.ReadWithIndex(ctx, func(s *S) { read(s) })
 	}

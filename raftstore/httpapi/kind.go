@@ -88,20 +88,20 @@ func (x *exchange) storedKey(ctx context.Context) (string, error) {
 	if mark == "" {
 		return key, nil
 	}
-	at, ok := parsePosition(mark)
+	markPosition, ok := parsePosition(mark)
 	if !ok {
 		return "", httpwire.ErrInvalidKeyMark
 	}
 	// This node may only be lagging, so bring it up to date before judging the mark.
-	if _, ok := x.node.LatestKeyMark(); !ok || at.cluster != x.lineage() {
+	if _, ok := x.node.LatestKeyMark(); !ok || markPosition.cluster != x.lineage() {
 		if err := x.awaitKeyMarks(ctx); err != nil {
 			return "", err
 		}
 	}
-	if at.cluster != x.lineage() {
+	if markPosition.cluster != x.lineage() {
 		return typed.OtherClusterKeyMark.AppendTo(key), nil
 	}
-	return typed.KeyMark{Generation: at.major, KeyCount: at.minor}.AppendTo(key), nil
+	return typed.KeyMark{Generation: markPosition.major, KeyCount: markPosition.minor}.AppendTo(key), nil
 }
 
 // scopePrefix starts the stored keys of callers with a name. No header can contain it, so an anonymous caller cannot

@@ -28,8 +28,9 @@ func parsePosition(text string) (p position, ok bool) {
 	return position{parts[0], major, minor}, majorErr == nil && minorErr == nil
 }
 
-// cursor is a point in a watch. It follows all events up to the log index after, and as many events of the next entry
-// as events says. One entry can yield several events, and a stream may break between them.
+// cursor is a point in a watch. One log entry can yield several events, and a stream may break between them, so an
+// index alone is not enough. The client has all events up to and including the log index cursor.after, and the first
+// cursor.events events of the next entry.
 type cursor struct{ after, events uint64 }
 
 // formatCursor returns the text of a cursor for clients.

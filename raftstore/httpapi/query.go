@@ -14,13 +14,13 @@ import (
 func Query[S, A, R any](name remote.Query[A, R], query func(*S, A) (R, error), checks ...Check[A]) Route {
 	r := newRoute[A, R](string(name), httpwire.RouteQuery, checks)
 	r.validate = func(h *handler) error {
-		if query == nil || h.state != reflect.TypeFor[S]() {
-			return fmt.Errorf("it needs a function that takes a *%v", h.state)
+		if query == nil || h.stateType != reflect.TypeFor[S]() {
+			return fmt.Errorf("it needs a function that takes a *%v", h.stateType)
 		}
 		return nil
 	}
 	r.serve = func(x *exchange) error {
-		return x.query(func(state any) (any, error) {
+		return x.serveQuery(func(state any) (any, error) {
 			result, err := query(state.(*S), *x.args.(*A))
 			return &result, err
 		})
@@ -28,10 +28,10 @@ func Query[S, A, R any](name remote.Query[A, R], query func(*S, A) (R, error), c
 	return r
 }
 
-// query calls query within a linearizable read, and responds with its result. It encodes the result during the read,
+// serveQuery calls query within a linearizable read, and responds with its result. It encodes the result during the read,
 // because that may share memory with the state. The response has the cursor of that state even if query fails, so that
 // a client can watch for a record that does not exist yet.
-func (x *exchange) query(query func(state any) (any, error)) error {
+func (x *exchange) serveQuery(query func(state any) (any, error)) error {
 	ctx, cancel := x.clusterContext()
 	defer cancel()
 	var data []byte

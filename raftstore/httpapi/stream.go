@@ -42,16 +42,16 @@ func (s *stream) run() error {
 	}
 	ctx, cancel := s.untilShutdown(s.r.Context())
 	defer cancel()
-	checked := time.Now()
+	checkedAt := time.Now()
 	for period := firstHeartbeatDelay; ; period = httpwire.WatchHeartbeatInterval {
 		if err := s.follow(ctx, period); err != nil {
 			return err
 		}
-		if time.Since(checked) >= recheckInterval {
+		if time.Since(checkedAt) >= recheckInterval {
 			if err := s.recheck(); err != nil {
 				return err
 			}
-			checked = time.Now()
+			checkedAt = time.Now()
 		}
 	}
 }
@@ -60,7 +60,7 @@ func (s *stream) run() error {
 // a linearizable read, so that a node which lags or is cut off does not accept the watch.
 func (s *stream) findStart() (err error) {
 	parameters := s.r.URL.Query()
-	given, hasCursor := parsePosition(parameters.Get(httpwire.AfterParameter))
+	requested, hasCursor := parsePosition(parameters.Get(httpwire.AfterParameter))
 	if !hasCursor && parameters.Has(httpwire.AfterParameter) {
 		return httpwire.InvalidRequest.Errorf("the cursor is not valid; use one from a watch, or a query's header %s", httpwire.CursorHeader)
 	}
@@ -72,11 +72,11 @@ func (s *stream) findStart() (err error) {
 	if !hasCursor {
 		return nil
 	}
-	if given.cluster != s.node.Cluster() {
+	if requested.cluster != s.node.Cluster() {
 		return httpwire.TooFarBehind.Errorf("the cursor is from cluster %.64q, but this is %q; %s",
-			given.cluster, s.node.Cluster(), readAgainAdvice)
+			requested.cluster, s.node.Cluster(), readAgainAdvice)
 	}
-	s.at = cursor{after: given.major, events: given.minor}
+	s.at = cursor{after: requested.major, events: requested.minor}
 	return nil
 }
 

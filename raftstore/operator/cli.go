@@ -40,9 +40,14 @@ type CLI struct {
 // NewCLI returns the command line for a program that passes this apply function to raftstore.Replicate. base has the
 // program's own settings, as for Flags.Config.
 func NewCLI[S, C, R any](name string, base raftstore.Config, apply func(*S, C) (R, error)) *CLI {
-	return &CLI{Name: name, MachineName: base.MachineName, Version: base.Version, Machine: func() raftstore.Machine {
-		return raftstore.MachineFor(base, apply)
-	}}
+	return &CLI{
+		Name:        name,
+		MachineName: base.MachineName,
+		Version:     base.Version,
+		Machine: func() raftstore.Machine {
+			return raftstore.MachineFor(base, apply)
+		},
+	}
 }
 
 // The exit codes of CLI.Run, other than 0.
@@ -181,6 +186,7 @@ func parseAnywhere(set *flag.FlagSet, rest []string) (args []string, err error) 
 	}
 }
 
+// printSubcommands prints the top-level help, with a line for each subcommand.
 func (inv *invocation) printSubcommands(to io.Writer) {
 	fmt.Fprintf(to, "Usage: %s COMMAND [flags]\n\n", inv.Name)
 	_ = printTable(to, func(w io.Writer) {

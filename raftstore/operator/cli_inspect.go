@@ -28,10 +28,10 @@ import (
 
 // log prints the commands in a stopped node's log.
 func (inv *invocation) log(set *flag.FlagSet) action {
-	only := set.Uint64("index", 0, "print only the commands in the log entry with this `index`")
+	onlyIndex := set.Uint64("index", 0, "print only the commands in the log entry with this `index`")
 	return inv.offlineAction(set, func(node *nodeadmin.Stopped) error {
 		return node.Inspect(func(info raftstore.Info) error {
-			return printLog(inv.out, node, info, *only)
+			return printLog(inv.out, node, info, *onlyIndex)
 		})
 	})
 }
@@ -43,31 +43,31 @@ type logLine struct {
 	typed.CommandSummary
 }
 
-// printLog prints the commands in the log entry with the index only, or in all entries if only is 0.
-func printLog(to io.Writer, node *nodeadmin.Stopped, info raftstore.Info, only uint64) (err error) {
+// printLog prints the commands in the log entry at onlyIndex, or in all entries if onlyIndex is 0.
+func printLog(to io.Writer, node *nodeadmin.Stopped, info raftstore.Info, onlyIndex uint64) (err error) {
 	log, err := openLog(node)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
 	first, last := log.first, log.last
-	if only != 0 {
-		index, ok := log.find(only)
+	if onlyIndex != 0 {
+		index, ok := log.find(onlyIndex)
 		if !ok {
-			return fmt.Errorf("this node's log has the entries %d to %d, but not %d", info.FirstIndex, info.LastIndex, only)
+			return fmt.Errorf("this node's log has the entries %d to %d, but not %d", info.FirstIndex, info.LastIndex, onlyIndex)
 		}
 		first, last = index, index
 	}
 	out := bufio.NewWriter(to)
 	defer func() { err = cmp.Or(err, out.Flush()) }()
-	lines := json.NewEncoder(out)
+	encoder := json.NewEncoder(out)
 	for index := max(first, 1); index <= last; index++ {
 		var entry raft.Log
 		if err := log.Files.Log.GetLog(index, &entry); err != nil {
 			return fmt.Errorf("log entry %d: %w", log.externalIndex(index), err)
 		}
-		for _, d := range summarizeEntry(&entry) {
-			if err := lines.Encode(logLine{log.externalIndex(index), entry.Term, d}); err != nil {
+		for _, summary := range summarizeEntry(&entry) {
+			if err := encoder.Encode(logLine{log.externalIndex(index), entry.Term, summary}); err != nil {
 				return err
 			}
 		}
@@ -77,22 +77,22 @@ func printLog(to io.Writer, node *nodeadmin.Stopped, info raftstore.Info, only u
 
 // summarizeEntry returns a summary of each command in a log entry. Entries that don't change the program's state have
 // none.
-func summarizeEntry(entry *raft.Log) (all []typed.CommandSummary) {
+func summarizeEntry(entry *raft.Log) (summaries []typed.CommandSummary) {
 	if entry.Type != raft.LogCommand {
 		return nil
 	}
 	switch format.EntryKind(entry) {
 	case format.EntryCommand:
-		all = append(all, typed.Summarize(entry.Data)...)
+		summaries = append(summaries, typed.Summarize(entry.Data)...)
 	case format.EntryProposalBatch:
 		commands, _ := proposal.DecodeList(entry.Data) // reading the entry has verified its checksum
 		for _, command := range commands {
-			all = append(all, typed.Summarize(command)...)
+			summaries = append(summaries, typed.Summarize(command)...)
 		}
 	case format.EntryRestore:
-		all = append(all, typed.CommandSummary{Type: "restore"})
+		summaries = append(summaries, typed.CommandSummary{Type: "restore"})
 	}
-	return all
+	return summaries
 }
 
 // state prints the state of a stopped node, by replaying its log on its latest snapshot. With -before, it stops at that
@@ -122,8 +122,8 @@ func (inv *invocation) state(set *flag.FlagSet) action {
 	})
 }
 
-// replayMachine wraps a program's machine for raftstore.ExportSnapshot. It ignores the log from the index before on,
-// and captures the resulting snapshot instead of letting it be written to an archive.
+// replayMachine wraps a program's machine for raftstore.ExportSnapshot. It ignores all entries from a given index
+// on, and captures the resulting snapshot instead of letting it be written to an archive.
 type replayMachine struct {
 	raftstore.Machine
 	before   uint64 // the external index of the first entry to ignore

@@ -31,7 +31,7 @@ func (inv *invocation) stoppedFlags(set *flag.FlagSet) *nodeadmin.Stopped {
 func (inv *invocation) offlineAction(set *flag.FlagSet, run func(*nodeadmin.Stopped) error) action {
 	node := inv.stoppedFlags(set)
 	return func(context.Context, []string) error {
-		if err := required("data-dir", node.DataDir); err != nil {
+		if err := checkRequired("data-dir", node.DataDir); err != nil {
 			return err
 		}
 		return run(node)
@@ -41,13 +41,13 @@ func (inv *invocation) offlineAction(set *flag.FlagSet, run func(*nodeadmin.Stop
 // recover turns a stopped node into a new cluster. Without -yes, it only reports how far the node's log goes, so that
 // the operator can choose the best survivor.
 func (inv *invocation) recover(set *flag.FlagSet) action {
-	list := set.String("peers", "", "the new members, usually only this node: `id=host:port,...`")
+	peerList := set.String("peers", "", "the new members, usually only this node: `id=host:port,...`")
 	yes := set.Bool("yes", false, "confirm that the other nodes are lost for good, or stopped")
 	return inv.offlineAction(set, func(node *nodeadmin.Stopped) error {
-		if err := required("peers", *list); err != nil {
+		if err := checkRequired("peers", *peerList); err != nil {
 			return err
 		}
-		peers, err := parsePeers(*list)
+		peers, err := parsePeers(*peerList)
 		if err != nil {
 			return err
 		}
@@ -61,7 +61,7 @@ func (inv *invocation) recover(set *flag.FlagSet) action {
 		if err := node.Recover(peers); err != nil {
 			return err
 		}
-		fmt.Fprintf(inv.out, "%s: the members are now %s\n", node.DataDir, *list)
+		fmt.Fprintf(inv.out, "%s: the members are now %s\n", node.DataDir, *peerList)
 		return nil
 	})
 }
@@ -70,7 +70,7 @@ func (inv *invocation) recover(set *flag.FlagSet) action {
 func (inv *invocation) repair(set *flag.FlagSet) action {
 	dataDir := set.String("data-dir", "", "data `directory` of the stopped node")
 	return func(_ context.Context, args []string) error {
-		if err := required("data-dir", *dataDir); err != nil {
+		if err := checkRequired("data-dir", *dataDir); err != nil {
 			return err
 		}
 		return nodeadmin.Repair(inv.out, inv.messages, *dataDir, args[0])
@@ -93,11 +93,11 @@ func (inv *invocation) certs(set *flag.FlagSet) action {
 	dir := set.String("dir", "certs", "`directory` for the files; keep its ca.key secret, and do not copy it to the nodes")
 	days := set.Int("days", 365, "`number` of days until the nodes' certificates expire")
 	return func(_ context.Context, args []string) error {
-		valid, err := nodeadmin.Validity(*days)
-		if err = cmp.Or(required("dir", *dir), err); err != nil {
+		validity, err := nodeadmin.Validity(*days)
+		if err = cmp.Or(checkRequired("dir", *dir), err); err != nil {
 			return err
 		}
-		if err := nodeadmin.CreateCertificates(inv.out, *dir, args, valid); err != nil {
+		if err := nodeadmin.CreateCertificates(inv.out, *dir, args, validity); err != nil {
 			return err
 		}
 		fmt.Fprintln(inv.out, "\nCopy the files of each node to its host, for -tls-key node.key -tls-cert node.pem -tls-ca ca.pem.")

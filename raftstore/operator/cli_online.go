@@ -30,10 +30,10 @@ func onlineAction(set *flag.FlagSet, wait time.Duration, run func(ctx context.Co
 	set.StringVar(&cfg.tokenFile, "token-file", "", "`file` with a token of the nodes; if it has several, the first is used")
 	set.StringVar(&cfg.caFile, "tls-ca", "", "`file` with the CA of the nodes' certificates (default: those of the system)")
 	set.BoolVar(&cfg.insecure, "insecure", false, "allow plain HTTP to other machines")
-	set.DurationVar(&cfg.wait, "wait", wait, "how long to wait until the cluster is available; for status, until it is healthy")
+	set.DurationVar(&cfg.waitTimeout, "wait", wait, "how long to wait until the cluster is available; for status, until it is healthy")
 	timeout := set.Duration("timeout", requestTimeout, "how long the whole command may take")
 	return func(ctx context.Context, args []string) error {
-		if err := cmp.Or(required("server", cfg.servers), required("token-file", cfg.tokenFile)); err != nil {
+		if err := cmp.Or(checkRequired("server", cfg.servers), checkRequired("token-file", cfg.tokenFile)); err != nil {
 			return err
 		}
 		if *timeout <= 0 {
@@ -41,7 +41,7 @@ func onlineAction(set *flag.FlagSet, wait time.Duration, run func(ctx context.Co
 		}
 		// The default timeout must not cut a longer -wait short.
 		if !isSet(set, "timeout") {
-			*timeout = max(*timeout, cfg.wait)
+			*timeout = max(*timeout, cfg.waitTimeout)
 		}
 		c, err := cfg.newClient()
 		if err != nil {
@@ -77,8 +77,8 @@ func runUnlessBlocked(ctx context.Context, run func() error) error {
 }
 
 const (
-	// defaultWait is the default of -wait for most subcommands. It is long enough for an election.
-	defaultWait = nodeadmin.ElectionTimeout
+	// defaultWaitTimeout is the default of -wait for most subcommands. It is long enough for an election.
+	defaultWaitTimeout = nodeadmin.ElectionTimeout
 	// requestTimeout is the default of -timeout. It is enough to copy a state that fills a machine's memory.
 	requestTimeout = 10 * time.Minute
 )
@@ -115,7 +115,7 @@ func (inv *invocation) status(set *flag.FlagSet) action {
 
 // changeAction returns an action that sends the request from newRequest, and then prints the members.
 func (inv *invocation) changeAction(set *flag.FlagSet, newRequest func(args []string) request) action {
-	return onlineAction(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
+	return onlineAction(set, defaultWaitTimeout, func(ctx context.Context, c *client, args []string) error {
 		var st status
 		req := newRequest(args)
 		req.read = func(r io.Reader) error {
@@ -164,7 +164,7 @@ const repairAdvice = "fix the program, and then restore a backup from a node tha
 // verify has the members compare their states, and prints their checksums.
 func (inv *invocation) verify(set *flag.FlagSet) action {
 	asJSON := set.Bool("json", false, "print JSON")
-	return onlineAction(set, defaultWait, func(ctx context.Context, c *client, _ []string) error {
+	return onlineAction(set, defaultWaitTimeout, func(ctx context.Context, c *client, _ []string) error {
 		var v raftstore.Verification
 		if err := c.call(ctx, request{method: http.MethodPost, path: "/cluster/verify", readOnly: true, read: decodeInto(&v)}); err != nil {
 			return err
@@ -187,7 +187,7 @@ func (inv *invocation) verify(set *flag.FlagSet) action {
 // backup saves a backup from the running cluster, or with -data-dir from a stopped node.
 func (inv *invocation) backup(set *flag.FlagSet) action {
 	node := inv.stoppedFlags(set)
-	fromCluster := onlineAction(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
+	fromCluster := onlineAction(set, defaultWaitTimeout, func(ctx context.Context, c *client, args []string) error {
 		return node.Save(args[0], func(w io.Writer) error { return c.save(ctx, w) })
 	})
 	return func(ctx context.Context, args []string) error {
@@ -208,7 +208,7 @@ func (inv *invocation) restore(set *flag.FlagSet) action {
 	discard := set.Bool(nodeadmin.DiscardFlag, false, nodeadmin.DiscardHelp)
 	files := inv.files()
 	set.StringVar(&files.KeyFile, nodeadmin.KeyFileFlag, "", "`file` with the backup's key, if the nodes don't have it")
-	return onlineAction(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
+	return onlineAction(set, defaultWaitTimeout, func(ctx context.Context, c *client, args []string) error {
 		if err := nodeadmin.CheckRereadable(args[0]); err != nil {
 			return nodeadmin.Usagef("%w", err)
 		}

@@ -10,17 +10,17 @@ import (
 
 // This file formats the output of the subcommands.
 
-// printTable aligns the tab-separated columns that rows writes.
-func printTable(to io.Writer, rows func(io.Writer)) error {
+// printTable aligns the tab-separated columns that writeRows writes.
+func printTable(to io.Writer, writeRows func(io.Writer)) error {
 	w := tabwriter.NewWriter(to, 0, 8, 2, ' ', 0)
-	rows(w)
+	writeRows(w)
 	return w.Flush()
 }
 
-// show prints v as indented JSON if asJSON is set, and otherwise the table that rows writes.
-func (inv *invocation) show(asJSON bool, v any, rows func(io.Writer)) error {
+// show prints v as indented JSON if asJSON is set, and otherwise the table that writeRows writes.
+func (inv *invocation) show(asJSON bool, v any, writeRows func(io.Writer)) error {
 	if !asJSON {
-		return printTable(inv.out, rows)
+		return printTable(inv.out, writeRows)
 	}
 	return inv.printJSON(v)
 }

@@ -30,17 +30,17 @@ type clientConfig struct {
 	servers           string        // URLs, separated by commas
 	tokenFile, caFile string        // caFile is optional
 	insecure          bool          // allow plain HTTP to hosts other than loopback
-	wait              time.Duration // how long to wait for a node that can serve a request
+	waitTimeout       time.Duration // how long to wait for a node that can serve a request
 }
 
 // client calls the routes of NewHandler, for the CLI and for Flags.Join. Before each request, it asks all servers for
 // their status and chooses the best one. Its errors carry exit codes, which tell whether a request may have been
 // executed.
 type client struct {
-	servers []string // base URLs, without a trailing slash
-	token   string
-	wait    time.Duration // see clientConfig
-	http    *http.Client
+	servers     []string // base URLs, without a trailing slash
+	token       string
+	waitTimeout time.Duration // see clientConfig
+	http        *http.Client
 }
 
 // responseTimeout is how long a node may take to accept a connection, and to respond to a request for its status.
@@ -48,7 +48,7 @@ const responseTimeout = 5 * time.Second
 
 // newClient checks the settings, and reads the token and the CA. The client follows no redirects.
 func (cfg clientConfig) newClient() (c *client, err error) {
-	c = &client{wait: cfg.wait}
+	c = &client{waitTimeout: cfg.waitTimeout}
 	for server := range strings.SplitSeq(cfg.servers, ",") {
 		server = strings.TrimSuffix(strings.TrimSpace(server), "/")
 		if err := cfg.checkServer(server); err != nil {
@@ -60,15 +60,19 @@ func (cfg clientConfig) newClient() (c *client, err error) {
 		return nil, err
 	}
 	transport := &http.Transport{
-		DialContext: (&net.Dialer{Timeout: responseTimeout}).DialContext, TLSHandshakeTimeout: responseTimeout,
-		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12},
+		DialContext:         (&net.Dialer{Timeout: responseTimeout}).DialContext,
+		TLSHandshakeTimeout: responseTimeout,
+		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS12},
 	}
 	if cfg.caFile != "" {
 		if transport.TLSClientConfig.RootCAs, err = readCA(cfg.caFile); err != nil {
 			return nil, err
 		}
 	}
-	c.http = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	c.http = &http.Client{
+		Transport:     transport,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
 	return c, nil
 }
 
@@ -84,6 +88,7 @@ func (cfg clientConfig) checkServer(server string) error {
 	return nil
 }
 
+// readCA returns a pool with the certificates in the PEM file of -tls-ca.
 func readCA(path string) (*x509.CertPool, error) {
 	pem, err := textfile.Read(path)
 	if err != nil {
@@ -106,6 +111,7 @@ type request struct {
 	read         func(io.Reader) error     // gets the body of a successful response; may be nil
 }
 
+// jsonRequest returns a request that sends body as JSON.
 func jsonRequest(method, path string, body any) request {
 	data, _ := json.Marshal(body) // can't fail: strings and booleans
 	return request{method: method, path: path, body: func() (io.Reader, error) { return bytes.NewReader(data), nil }}
@@ -174,13 +180,13 @@ func (c *client) call(ctx context.Context, req request) error {
 	})
 }
 
-// retryWhile calls try until it succeeds, its error is not transient, c.wait has passed, or ctx ends. It returns the
-// last error.
+// retryWhile calls try until it succeeds, its error is not transient, c.waitTimeout has passed, or ctx ends. It returns
+// the last error.
 func (c *client) retryWhile(ctx context.Context, isTransient func(error) bool, try func() error) error {
-	const pause = 200 * time.Millisecond
-	for deadline := time.Now().Add(c.wait); ; {
+	const retryDelay = 200 * time.Millisecond
+	for deadline := time.Now().Add(c.waitTimeout); ; {
 		err := try()
-		if err == nil || !isTransient(err) || time.Now().After(deadline) || !retry.Sleep(ctx, pause) {
+		if err == nil || !isTransient(err) || time.Now().After(deadline) || !retry.Sleep(ctx, retryDelay) {
 			return err
 		}
 	}
@@ -252,22 +258,22 @@ func unknownOutcome(err error) error {
 	return exitError{exitUnknown, fmt.Errorf("%w; the request may have been executed, so check before you repeat it", err)}
 }
 
-// responseError turns a response with a status other than 200 into an error with the right exit code. changes means
+// responseError turns a response with a status other than 200 into an error with the right exit code. mutates means
 // that the request was not read-only.
-func responseError(server string, response *http.Response, changes bool) error {
+func responseError(server string, response *http.Response, mutates bool) error {
 	body, _ := io.ReadAll(io.LimitReader(response.Body, 64<<10))
-	var f errorBody
+	var failure errorBody
 	// A body that is not an errorBody is from a proxy or from another program. After a server error from those, the
 	// request may still have reached the node.
-	if json.Unmarshal(body, &f) != nil || f.Outcome == "" {
-		f = errorBody{fmt.Sprintf("%s: %.200s", response.Status, bytes.TrimSpace(body)), notExecuted}
+	if json.Unmarshal(body, &failure) != nil || failure.Outcome == "" {
+		failure = errorBody{fmt.Sprintf("%s: %.200s", response.Status, bytes.TrimSpace(body)), notExecuted}
 		if response.StatusCode >= http.StatusInternalServerError {
-			f.Outcome = unknown
+			failure.Outcome = unknown
 		}
 	}
-	err := fmt.Errorf("%s: %s", server, printable(f.Error))
+	err := fmt.Errorf("%s: %s", server, printable(failure.Error))
 	switch {
-	case f.Outcome == unknown && changes:
+	case failure.Outcome == unknown && mutates:
 		return unknownOutcome(err)
 	case response.StatusCode >= http.StatusInternalServerError:
 		return exitError{exitUnavailable, err}

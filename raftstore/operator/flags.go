@@ -49,12 +49,13 @@ func NewFlags(set *flag.FlagSet) *Flags {
 func (f *Flags) add(define func(*flag.FlagSet)) {
 	defined := flag.NewFlagSet("", flag.ContinueOnError)
 	define(defined)
-	defined.VisitAll(func(one *flag.Flag) {
-		f.set.Var(one.Value, one.Name, one.Usage)
-		f.ownNames = append(f.ownNames, one.Name)
+	defined.VisitAll(func(fl *flag.Flag) {
+		f.set.Var(fl.Value, fl.Name, fl.Usage)
+		f.ownNames = append(f.ownNames, fl.Name)
 	})
 }
 
+// isOwn reports whether this package, rather than the program, has defined the named flag.
 func (f *Flags) isOwn(name string) bool { return slices.Contains(f.ownNames, name) }
 
 // define declares the flags that every node has.
@@ -75,13 +76,13 @@ func (f *Flags) define(set *flag.FlagSet) {
 	set.BoolVar(&f.insecure, "insecure", false, "allow addresses other than loopback without TLS")
 }
 
-// checkNotEmpty returns a usage error for each flag that was given an empty value, among those for which checked
+// checkNotEmpty returns a usage error for each flag that was given an empty value, among those for which include
 // returns true. Such a value usually comes from a shell variable that is not set, and would silently turn something
 // off, such as TLS.
-func checkNotEmpty(set *flag.FlagSet, checked func(name string) bool) error {
+func checkNotEmpty(set *flag.FlagSet, include func(name string) bool) error {
 	var problems []error
 	set.Visit(func(f *flag.Flag) {
-		if checked(f.Name) && f.Value.String() == "" {
+		if include(f.Name) && f.Value.String() == "" {
 			problems = append(problems, nodeadmin.Usagef("-%s is empty; give it a value, or leave it out", f.Name))
 		}
 	})
@@ -101,7 +102,7 @@ func (f *Flags) Config(base raftstore.Config) (raftstore.Config, error) {
 	if cfg.Registerer == nil {
 		cfg.Registerer = prometheus.NewRegistry()
 	}
-	problems := []error{required("node-id", cfg.NodeID), required("data-dir", cfg.DataDir), f.setProfile(&cfg), f.setTLS(&cfg)}
+	problems := []error{checkRequired("node-id", cfg.NodeID), checkRequired("data-dir", cfg.DataDir), f.setProfile(&cfg), f.setTLS(&cfg)}
 	problems = append(problems, f.setAddresses(&cfg), f.checkAccess(cfg), f.setBackups(cfg), checkNotEmpty(f.set, f.isOwn))
 	err := errors.Join(problems...)
 	if err == nil {
@@ -114,14 +115,15 @@ func (f *Flags) Config(base raftstore.Config) (raftstore.Config, error) {
 	return cfg, nil
 }
 
-// required returns a usage error if value, which is that of the named flag, is empty.
-func required(name, value string) error {
+// checkRequired returns a usage error if value, which is that of the named flag, is empty.
+func checkRequired(name, value string) error {
 	if value == "" {
 		return nodeadmin.Usagef("-%s is required", name)
 	}
 	return nil
 }
 
+// setProfile sets cfg.Profile if -profile was given.
 func (f *Flags) setProfile(cfg *raftstore.Config) (err error) {
 	if f.profile != "" {
 		cfg.Profile, err = raftstore.ParseProfile(f.profile)
@@ -129,6 +131,7 @@ func (f *Flags) setProfile(cfg *raftstore.Config) (err error) {
 	return err
 }
 
+// setTLS sets cfg.TLS from the three TLS flags, which must be given together or not at all.
 func (f *Flags) setTLS(cfg *raftstore.Config) error {
 	switch {
 	case f.tls == raftstore.TLSConfig{}:
@@ -164,7 +167,7 @@ func (f *Flags) setAddresses(cfg *raftstore.Config) (err error) {
 		return errors.New("-peers is required for a new cluster, and -raft-addr with -join for a new member")
 	case !address.HasPort(cfg.BindAddr):
 		return fmt.Errorf("-raft-addr %s: must be host:port", cfg.BindAddr)
-	case !isReachable(cfg.AdvertiseAddr):
+	case !isDialableAddr(cfg.AdvertiseAddr):
 		return fmt.Errorf("the other nodes cannot connect to %s; set -raft-advertise to this node's host:port", cfg.AdvertiseAddr)
 	}
 	return nil
@@ -174,7 +177,7 @@ func (f *Flags) setAddresses(cfg *raftstore.Config) (err error) {
 func parsePeers(text string) (peers []raftstore.Peer, err error) {
 	for item := range strings.SplitSeq(text, ",") {
 		id, addr, _ := strings.Cut(strings.TrimSpace(item), "=")
-		if id == "" || !isReachable(addr) {
+		if id == "" || !isDialableAddr(addr) {
 			return nil, nodeadmin.Usagef("-peers %q: must be id=host:port, with an address that the other nodes can connect to", item)
 		}
 		peers = append(peers, raftstore.Peer{ID: id, Addr: addr})
@@ -182,9 +185,9 @@ func parsePeers(text string) (peers []raftstore.Peer, err error) {
 	return peers, nil
 }
 
-// isReachable reports whether addr names one host and one port, so that other nodes could connect to it. It does not
-// try to connect.
-func isReachable(addr string) bool {
+// isDialableAddr reports whether addr names one host and one port, so that other nodes could connect to it. It
+// does not try to connect.
+func isDialableAddr(addr string) bool {
 	return address.HasPort(addr) && nodeadmin.CheckAddress(addr) == nil
 }
 

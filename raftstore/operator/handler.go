@@ -131,6 +131,7 @@ func (h *handler) status(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, st)
 }
 
+// members serves GET /cluster/members.
 func (h *handler) members(w http.ResponseWriter, _ *http.Request) {
 	writeJSON(w, http.StatusOK, membersOf(h.node.Status()))
 }
@@ -185,11 +186,11 @@ type memberChange struct {
 
 // readChange decodes the body of a request. An empty body counts as {}.
 func readChange(r *http.Request) (c memberChange, err error) {
-	const limit = 4 << 10
-	d := json.NewDecoder(io.LimitReader(r.Body, limit))
+	const maxBodyBytes = 4 << 10
+	d := json.NewDecoder(io.LimitReader(r.Body, maxBodyBytes))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&c); err != nil && !errors.Is(err, io.EOF) {
-		return c, nodeadmin.Usagef("the body must be a JSON object of at most %d bytes: %w", limit, err)
+		return c, nodeadmin.Usagef("the body must be a JSON object of at most %d bytes: %w", maxBodyBytes, err)
 	}
 	return c, nil
 }
@@ -198,23 +199,28 @@ func readChange(r *http.Request) (c memberChange, err error) {
 // release 0.6.0 rejects a body with an unknown field.
 const keepVoteParameter = "keepVote"
 
+// join makes the change for POST /cluster/members; see handler.change.
 func (h *handler) join(r *http.Request) (string, error) {
 	c, err := readChange(r)
 	if err != nil {
 		return "", err
 	}
-	if c.ID == "" || !isReachable(c.Address) {
+	if c.ID == "" || !isDialableAddr(c.Address) {
 		return c.ID, nodeadmin.Usagef("a member needs an id, and the host:port at which the others reach its Raft port")
 	}
 	return c.ID, nodeadmin.Join(r.Context(), h.node, nodeadmin.Joiner{
-		Peer: raftstore.Peer{ID: c.ID, Addr: c.Address}, NonVoter: c.NonVoter, KeepVote: r.URL.Query().Has(keepVoteParameter),
+		Peer:     raftstore.Peer{ID: c.ID, Addr: c.Address},
+		NonVoter: c.NonVoter,
+		KeepVote: r.URL.Query().Has(keepVoteParameter),
 	})
 }
 
+// remove makes the change for DELETE /cluster/members/{id}.
 func (h *handler) remove(r *http.Request) (string, error) {
 	return r.PathValue("id"), h.node.Remove(r.Context(), r.PathValue("id"))
 }
 
+// transfer makes the change for POST /cluster/leader.
 func (h *handler) transfer(r *http.Request) (string, error) {
 	c, err := readChange(r)
 	if err != nil {
@@ -223,6 +229,7 @@ func (h *handler) transfer(r *http.Request) (string, error) {
 	return c.ID, nodeadmin.Transfer(r.Context(), h.node, c.ID)
 }
 
+// verify serves POST /cluster/verify. A difference between the states is part of the result, not an error.
 func (h *handler) verify(w http.ResponseWriter, r *http.Request) {
 	v, err := h.node.Verify(r.Context())
 	if err != nil {
@@ -269,10 +276,12 @@ func (a *archiveWriter) Write(p []byte) (int, error) {
 	return a.w.Write(p)
 }
 
+// restore makes the change for POST /cluster/restore, whose body is the archive.
 func (h *handler) restore(r *http.Request) (string, error) {
 	return "", h.node.RestoreSnapshot(r.Context(), r.Body)
 }
 
+// reinstate makes the change for POST /cluster/reinstate.
 func (h *handler) reinstate(r *http.Request) (string, error) {
 	return "", h.node.Reinstate(r.Context())
 }

@@ -31,8 +31,8 @@ func (f *Flags) Join(ctx context.Context, node *raftstore.Store) error {
 	defer c.close()
 	self := memberChange{ID: f.config.NodeID, Address: f.config.AdvertiseAddr}
 	for {
-		attempt, cancel := context.WithTimeout(ctx, requestTimeout)
-		err := c.call(attempt, jsonRequest(http.MethodPost, "/cluster/members?"+keepVoteParameter, self))
+		attemptCtx, cancel := context.WithTimeout(ctx, requestTimeout)
+		err := c.call(attemptCtx, jsonRequest(http.MethodPost, "/cluster/members?"+keepVoteParameter, self))
 		cancel()
 		if err == nil {
 			f.logger().Info("operator: joined the cluster")
@@ -54,7 +54,7 @@ func (f *Flags) newJoinClient(cfg raftstore.Config) (*client, error) {
 	if f.tokenFile == "" {
 		return nil, errors.New("-join needs -token-file, whose first token the members must accept")
 	}
-	clientCfg := clientConfig{servers: f.join, tokenFile: f.tokenFile, insecure: f.insecure, wait: 10 * time.Second}
+	clientCfg := clientConfig{servers: f.join, tokenFile: f.tokenFile, insecure: f.insecure, waitTimeout: 10 * time.Second}
 	if cfg.TLS != nil {
 		clientCfg.caFile = cfg.TLS.CAFile
 	}

@@ -25,6 +25,7 @@ import (
 // drainTimeout is how long running requests may take to end when a node stops.
 const drainTimeout = 5 * time.Second
 
+// errNoConfig is returned by the methods of Flags that need the result of Flags.Config.
 var errNoConfig = errors.New("operator: call Flags.Config first")
 
 // Serve listens on -http-addr, with TLS if the node has a certificate. It serves the routes of NewHandler, and passes all
@@ -48,9 +49,9 @@ func (f *Flags) Serve(ctx context.Context, node *raftstore.Store, api http.Handl
 	}
 	f.logger().Info("operator: serving", "http", listener.Addr().String(), "tls", server.TLSConfig != nil, "raft", f.config.AdvertiseAddr)
 	// Requests must outlive ctx, so that they can finish while the server drains.
-	requests, endRequests := context.WithCancel(context.WithoutCancel(ctx))
+	requestCtx, endRequests := context.WithCancel(context.WithoutCancel(ctx))
 	defer endRequests()
-	server.BaseContext = func(net.Listener) context.Context { return requests }
+	server.BaseContext = func(net.Listener) context.Context { return requestCtx }
 	failed := make(chan error, 3) // one slot for each goroutine that may send, so that none blocks
 	var saving sync.WaitGroup
 	defer saving.Wait()
@@ -75,9 +76,9 @@ func (f *Flags) Serve(ctx context.Context, node *raftstore.Store, api http.Handl
 	stop() // so that a second signal ends the process at once
 	defer time.AfterFunc(drainTimeout, endRequests).Stop()
 	// The extra second lets the handlers respond after their contexts have ended.
-	draining, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout+time.Second)
+	drainCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout+time.Second)
 	defer cancel()
-	if server.Shutdown(draining) != nil {
+	if server.Shutdown(drainCtx) != nil {
 		_ = server.Close() // it only reports errors of the listener, which is closed already
 	}
 	return err
@@ -110,8 +111,10 @@ func (f *Flags) newServer(node *raftstore.Store, api http.Handler) (*http.Server
 		routes.Handle("/", api)
 	}
 	server := &http.Server{
-		Handler: routes, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
-		ErrorLog: slog.NewLogLogger(f.logger().Handler(), slog.LevelWarn),
+		Handler:           routes,
+		ReadHeaderTimeout: 10 * time.Second,
+		IdleTimeout:       2 * time.Minute,
+		ErrorLog:          slog.NewLogLogger(f.logger().Handler(), slog.LevelWarn),
 	}
 	if files := f.config.TLS; files != nil {
 		pair, err := filewatch.LoadKeyPair(files.CertFile, files.KeyFile, f.logger())
@@ -123,6 +126,7 @@ func (f *Flags) newServer(node *raftstore.Store, api http.Handler) (*http.Server
 	return server, nil
 }
 
+// logger returns the node's logger. Flags.Config must have succeeded.
 func (f *Flags) logger() *slog.Logger {
 	return cmp.Or(f.config.Logger, slog.Default()).With("node", f.config.NodeID)
 }

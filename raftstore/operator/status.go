@@ -16,8 +16,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// status is one node's view of the cluster, as GET /cluster/status returns it. The CLI of one release also reads that
-// of the others, so its JSON must stay compatible.
+// status is one node's view of the cluster, as GET /cluster/status returns it. The CLI and the nodes may run
+// different releases, so the JSON must stay compatible.
 type status struct {
 	Node    string         `json:"node"`    // the ID of the node whose view this is
 	Cluster string         `json:"cluster"` // the cluster's ID, or empty
@@ -58,9 +58,17 @@ func statusOf(ctx context.Context, node *raftstore.Store) status {
 	node.CheckMembers(ctx)
 	st := node.Status()
 	out := status{
-		Node: st.NodeID, Cluster: st.Cluster, Role: st.Role, Leader: st.LeaderID,
-		Term: st.Term, Applied: st.Applied, MinVersion: st.MinVersion, Members: membersOf(st), Checked: true,
-		DataFormat: st.DataFormat, DataFormatWaiting: st.DataFormatWaiting,
+		Node:              st.NodeID,
+		Cluster:           st.Cluster,
+		Role:              st.Role,
+		Leader:            st.LeaderID,
+		Term:              st.Term,
+		Applied:           st.Applied,
+		MinVersion:        st.MinVersion,
+		Members:           membersOf(st),
+		Checked:           true,
+		DataFormat:        st.DataFormat,
+		DataFormatWaiting: st.DataFormatWaiting,
 	}
 	if notReady != nil {
 		out.NotReady = cmp.Or(st.Waiting, notReady.Error())
@@ -121,7 +129,7 @@ func (s *status) addExpiry(node *raftstore.Store) {
 }
 
 // addProblemOf merges in what another node's status says about that node itself, such as that it cannot read its token
-// file. If the warning in one status includes that in the other, only the longer is kept.
+// file. If one of the two warnings contains the other, only the longer is kept.
 func (s *status) addProblemOf(other *status) {
 	reported := other.self()
 	i := slices.IndexFunc(s.Members, func(m member) bool { return m.ID == other.Node })
@@ -146,13 +154,25 @@ func (s *status) self() *member {
 
 // view translates the status for package nodeadmin. The members keep their order.
 func (s *status) view() nodeadmin.View {
-	v := nodeadmin.View{Node: s.Node, Cluster: s.Cluster, Leader: s.Leader, Outside: s.Outside, NotReady: s.NotReady, Checked: s.Checked}
+	v := nodeadmin.View{
+		Node:     s.Node,
+		Cluster:  s.Cluster,
+		Leader:   s.Leader,
+		Outside:  s.Outside,
+		NotReady: s.NotReady,
+		Checked:  s.Checked,
+	}
 	if s.Role == raftstore.Stopped || s.Cluster == "" {
 		v.Outside = s.NotReady
 	}
 	for _, m := range s.Members {
 		v.Members = append(v.Members, nodeadmin.Member{Member: raftstore.Member{
-			ID: m.ID, Voter: m.Voter, Healthy: m.Healthy, Problem: m.Problem, CannotLead: m.CannotLead, Warning: m.Warning,
+			ID:         m.ID,
+			Voter:      m.Voter,
+			Healthy:    m.Healthy,
+			Problem:    m.Problem,
+			CannotLead: m.CannotLead,
+			Warning:    m.Warning,
 		}})
 	}
 	return v

@@ -21,13 +21,13 @@ type metrics struct {
 // newMetrics returns the metrics of w. They have labels for the node and the outbox, so that several workers can share
 // a registry.
 func newMetrics(w *worker) *metrics {
-	name := func(name, help string) prometheus.Opts {
+	opts := func(opts, help string) prometheus.Opts {
 		labels := prometheus.Labels{"node": w.node.ID, "outbox": w.kind.Name}
-		return prometheus.Opts{Name: "ha_dispatcher_raftstore_outbox_" + name, Help: help, ConstLabels: labels}
+		return prometheus.Opts{Name: "ha_dispatcher_raftstore_outbox_" + opts, Help: help, ConstLabels: labels}
 	}
-	gauge := func(n, help string) prometheus.Gauge { return prometheus.NewGauge(prometheus.GaugeOpts(name(n, help))) }
+	gauge := func(n, help string) prometheus.Gauge { return prometheus.NewGauge(prometheus.GaugeOpts(opts(n, help))) }
 	counter := func(n, help string) prometheus.Counter {
-		return prometheus.NewCounter(prometheus.CounterOpts(name(n, help)))
+		return prometheus.NewCounter(prometheus.CounterOpts(opts(n, help)))
 	}
 	return &metrics{
 		worker:    w,
@@ -39,6 +39,7 @@ func newMetrics(w *worker) *metrics {
 	}
 }
 
+// all lists the metrics for Describe and Collect.
 func (m *metrics) all() []prometheus.Metric {
 	return []prometheus.Metric{m.messages, m.oldest, m.failing, m.delivered, m.failures}
 }

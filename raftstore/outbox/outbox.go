@@ -63,6 +63,7 @@ type Message[M any] struct {
 	Attempt int
 }
 
+// message converts r to the form that the program sees. The result shares its body with r.
 func (r record[M]) message() Message[M] {
 	return Message[M]{ID: r.ID, Key: r.Key, Body: r.Body, Added: time.UnixMilli(r.AddedMs).UTC()}
 }

@@ -14,6 +14,7 @@ type retryQueue struct {
 	arrivals    int                  // counts the calls of push
 }
 
+// newRetryQueue returns an empty queue, whose first pop takes the order of penalty.
 func newRetryQueue() *retryQueue {
 	byPenalty := func(a, b *lane) bool {
 		return cmp.Or(cmp.Compare(a.penalty, b.penalty), cmp.Compare(b.serial, a.serial)) < 0

@@ -23,11 +23,11 @@ type scheduler struct {
 	fresh             []*lane          // the ready lanes without a penalty, oldest first
 	retries           *retryQueue      // the ready lanes with a penalty
 	running, retrying int              // deliveries in progress, and how many of them are retries
-	retriedLast       bool             // next has most recently chosen a retry
+	retriedLast       bool             // the latest lane that popLane returned was a retry
 	lanesCreated      int              // for lane.serial
 
 	added     chan struct{}  // signals that there may be more to scan or start
-	done, due chan *lane     // lanes whose delivery has ended, and whose backoff has
+	done, due chan *lane     // done gets a lane when its delivery ends, and due when its backoff ends
 	tasks     sync.WaitGroup // the deliveries and watchMessages
 }
 
@@ -35,12 +35,12 @@ type scheduler struct {
 // order.
 type lane struct {
 	key          string
-	id           string      // the ID of the message that was tried last
+	messageID    string      // the ID of the message that was tried last
 	failures     int         // how often that message has failed in this epoch
 	err          error       // the result of the latest attempt
 	backoffTimer *time.Timer // sends the lane to scheduler.due
 
-	arrival int // the order in which it has entered the retryQueue
+	arrival int // the lane's place in the retryQueue's order of arrival
 	serial  int // higher for a lane that was created later
 	// penalty is failures, plus one if the message has probably failed on an earlier leader. A lane with a penalty
 	// counts as a retry.
@@ -49,7 +49,13 @@ type lane struct {
 
 // lead runs a scheduler until ctx ends with the node's leadership. It returns once all deliveries have returned.
 func (w *worker) lead(ctx context.Context, _ uint64) error {
-	s := &scheduler{worker: w, lanes: map[string]*lane{}, added: make(chan struct{}, 1), done: make(chan *lane), due: make(chan *lane)}
+	s := &scheduler{
+		worker: w,
+		lanes:  map[string]*lane{},
+		added:  make(chan struct{}, 1),
+		done:   make(chan *lane),
+		due:    make(chan *lane),
+	}
 	s.retries = newRetryQueue()
 	ctx, cancel := context.WithCancel(ctx)
 	defer s.stop()
@@ -70,7 +76,7 @@ func (w *worker) lead(ctx context.Context, _ uint64) error {
 		// node has committed, so a delivered message is not started again.
 		err := w.wait(ctx, func(v view) bool {
 			s.scan(v)
-			s.start(ctx, v)
+			s.startDeliveries(ctx, v)
 			return true
 		})
 		if err != nil {
@@ -152,7 +158,7 @@ func (s *scheduler) addLane(first header) {
 	s.lanesCreated++
 	l := &lane{key: first.key, serial: s.lanesCreated}
 	s.lanes[l.key] = l
-	if s.now().Sub(first.added) > s.Timeout {
+	if s.now().Sub(first.addedAt) > s.Timeout {
 		l.penalty = 1
 		s.retries.push(l)
 	} else {
@@ -160,24 +166,24 @@ func (s *scheduler) addLane(first header) {
 	}
 }
 
-// start starts as many deliveries as Concurrency allows, and drops the lanes whose keys have no messages left.
-func (s *scheduler) start(ctx context.Context, v view) {
+// startDeliveries starts as many deliveries as Concurrency allows, and drops the lanes whose keys have no messages left.
+func (s *scheduler) startDeliveries(ctx context.Context, v view) {
 	for range maxBatch {
-		l := s.next()
+		l := s.popLane()
 		if l == nil || ctx.Err() != nil {
 			return
 		}
 		d, ok := v.first(l.key)
-		// The failures belong to one message. That may be gone although it failed here, if an earlier leader has
-		// committed it.
-		if l.id != "" && d.id != l.id {
+		// The failures belong to one message. That message may be gone although its delivery failed here, if an
+		// earlier leader's receipt for it has been committed.
+		if l.messageID != "" && d.id != l.messageID {
 			s.clearFailures(l)
 		}
 		if !ok {
 			delete(s.lanes, l.key)
 			continue
 		}
-		l.id = d.id
+		l.messageID = d.id
 		s.running++
 		if l.penalty > 0 {
 			s.retrying++
@@ -190,9 +196,9 @@ func (s *scheduler) start(ctx context.Context, v view) {
 	s.wake()
 }
 
-// next removes the next lane to run from its queue, or returns nil if none may start. It alternates between retries and
+// popLane removes the next lane to run from its queue, or returns nil if none may start. It alternates between retries and
 // fresh lanes. Retries may all hang until their timeout, so they never get more than half of Concurrency.
-func (s *scheduler) next() (l *lane) {
+func (s *scheduler) popLane() (l *lane) {
 	mayRetry := s.retries.len() > 0 && s.retrying < max(1, s.Concurrency/2)
 	switch {
 	case s.running == s.Concurrency: // no delivery may start
@@ -228,7 +234,7 @@ func (s *scheduler) finish(ctx context.Context, l *lane) {
 	l.failures++
 	l.penalty++
 	s.metrics.failures.Inc()
-	s.warn("outbox: a delivery failed, and will be repeated", "key", l.key, "id", l.id, "attempt", l.failures, "error", l.err)
+	s.warn("outbox: a delivery failed, and will be repeated", "key", l.key, "id", l.messageID, "attempt", l.failures, "error", l.err)
 	l.backoffTimer = time.AfterFunc(s.backoff(l.failures), func() { sendLane(ctx, l, s.due) })
 }
 

@@ -30,9 +30,9 @@ type position struct {
 
 // header is a message without its body.
 type header struct {
-	number uint64
-	key    string
-	added  time.Time
+	number  uint64
+	key     string
+	addedAt time.Time
 }
 
 // delivery is a copy of a message, bound to the program's function that delivers it. Unlike a view, it stays valid
@@ -61,6 +61,7 @@ func (v typedView[M, R]) after(number uint64) iter.Seq[header] {
 	}
 }
 
+// first copies the body at once, because the delivery runs after the read of the state has ended.
 func (v typedView[M, R]) first(key string) (delivery, bool) {
 	queue := v.StoredQueues[key]
 	if len(queue) == 0 {

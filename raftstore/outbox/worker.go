@@ -32,12 +32,12 @@ type worker struct {
 	do        func(context.Context, raftstore.Command) (any, error)
 	now       func() time.Time
 
-	metrics  *metrics
-	warnings *rate.Limiter // limits the log, because a receiver that is down fails every key
+	metrics     *metrics
+	warnLimiter *rate.Limiter // limits the log, because a receiver that is down fails every key
 }
 
-// run checks that the outbox can be delivered on this node and is not yet, and then delivers it whenever the node
-// leads.
+// run checks that the outbox is registered with this node and has no other worker, and then delivers its messages
+// whenever the node leads.
 func (w *worker) run(ctx context.Context) error {
 	if err := w.setDefaults(); err != nil {
 		return w.startError(err)
@@ -50,7 +50,7 @@ func (w *worker) run(ctx context.Context) error {
 	}
 	defer w.node.Outboxes.Delete(w.kind)
 	w.metrics = newMetrics(w)
-	w.warnings = rate.NewLimiter(1, 20) // one warning per second, in bursts of 20
+	w.warnLimiter = rate.NewLimiter(1, 20) // one warning per second, in bursts of 20
 	if registry := w.node.Registerer; registry != nil {
 		if err := registry.Register(w.metrics); err != nil {
 			return w.startError(err)
@@ -131,7 +131,7 @@ func (w *worker) commit(ctx context.Context, receipt raftstore.Command) error {
 
 // warn logs a warning, unless there have been too many recently.
 func (w *worker) warn(message string, args ...any) {
-	if w.warnings.Allow() {
+	if w.warnLimiter.Allow() {
 		w.node.Logger.With("outbox", w.kind.Name).Warn(message, args...)
 	}
 }

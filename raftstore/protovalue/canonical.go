@@ -33,9 +33,9 @@ const (
 // unmarshalOptions has an empty registry, so extensions are unknown fields regardless of what the program links.
 var unmarshalOptions = proto.UnmarshalOptions{AllowPartial: true, Resolver: new(protoregistry.Types)}
 
-// canonical turns any encoding of a message of type t into the one that is stored. It fails if the encoding is not
+// canonicalize turns any encoding of a message of type t into the one that is stored. It fails if the encoding is not
 // compatible with t.
-func canonical(t protoreflect.MessageType, wire []byte) ([]byte, error) {
+func canonicalize(t protoreflect.MessageType, wire []byte) ([]byte, error) {
 	if err := checkCompatible(t.Descriptor(), wire, 0); err != nil {
 		return nil, err
 	}

@@ -38,7 +38,7 @@ func store(t *testing.T, typ protoreflect.MessageType, text string) []byte {
 	assert.NoError(t, prototext.Unmarshal([]byte(text), m))
 	wire, err := proto.Marshal(m)
 	assert.NoError(t, err)
-	wire, err = canonical(typ, wire)
+	wire, err = canonicalize(typ, wire)
 	assert.NoError(t, err)
 	assert.NoError(t, proto.Unmarshal(wire, again))
 	if !proto.Equal(m, again) {
@@ -84,7 +84,7 @@ func TestAnotherReleaseWritesTheSameBytes(t *testing.T) {
 	writer := declare(t, field("a", 1, "INT32 oneof_index:0")+field("b", 2, "STRING"+repeated)+field("c", 3, "INT32")+`oneof_decl{name:"o"}`)
 	want := store(t, writer, `a:0 b:["y","x"] c:-5`)
 	for _, fields := range []string{"", field("renamed", 3, "INT32"), field("c", 3, "INT64") + field("added", 4, "BOOL")} {
-		if got, err := canonical(declare(t, fields), want); err != nil || !bytes.Equal(got, want) {
+		if got, err := canonicalize(declare(t, fields), want); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%s: got %x and %v, want %x", fields, got, err, want)
 		}
 	}
@@ -98,7 +98,7 @@ func TestAValueThatNoLongerFitsIsRefused(t *testing.T) {
 		field("x", 1, "STRING"), field("x", 1, "INT32"), field("x", 1, "BOOL"), field("x", 2, "UINT32"+repeated), field("x", 3, "STRING"),
 		field("a", 1, "INT64 oneof_index:0") + field("x", 4, "BOOL oneof_index:0") + `oneof_decl{name:"o"}`,
 	} {
-		if _, err := canonical(declare(t, inner+fields), wire); err == nil || !strings.Contains(err.Error(), "M.x cannot hold") {
+		if _, err := canonicalize(declare(t, inner+fields), wire); err == nil || !strings.Contains(err.Error(), "M.x cannot hold") {
 			t.Errorf("%s: got %v, want an error that names the field", fields, err)
 		}
 	}
@@ -116,7 +116,7 @@ func TestAMapKeepsItsOrderInAReleaseThatLacksIt(t *testing.T) {
 		sent, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 		assert.NoError(t, err)
 		want := store(t, typ, text)
-		if got, err := canonical(declare(t, ""), sent); err != nil || !bytes.Equal(got, want) {
+		if got, err := canonicalize(declare(t, ""), sent); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%s: got %x and %v, want %x", key, got, err, want)
 		}
 	}

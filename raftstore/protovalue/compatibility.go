@@ -49,7 +49,7 @@ func checkCompatible(message protoreflect.MessageDescriptor, wire []byte, depth 
 	return nil
 }
 
-// checkValue checks one value of the field f, which has the wire type typ and follows its tag in value.
+// checkValue checks one value of the field f, of the wire type typ. value has the bytes that follow the tag.
 func checkValue(f protoreflect.FieldDescriptor, typ protowire.Type, value []byte, depth int) error {
 	if packed := typ == protowire.BytesType && isPackable(f); typ != wireType(f) && !packed {
 		return incompatibleError(f)

@@ -104,7 +104,7 @@ func (m *Message[M]) UnmarshalJSON(data []byte) error {
 func (m *Message[M]) set(wire []byte) error {
 	t, err := generatedType(reflect.TypeFor[M]())
 	if err == nil {
-		wire, err = canonical(t, wire)
+		wire, err = canonicalize(t, wire)
 	}
 	if err != nil {
 		return fmt.Errorf("protovalue: %w", err)

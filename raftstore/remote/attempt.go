@@ -43,65 +43,65 @@ var errSilent = errors.New("the node does not respond")
 func (a attempt) open(ctx context.Context, r request) (*response, *httpwire.Failure) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	body := &revocableBody{rest: a.body}
-	out, err := a.newRequest(ctx, r, body)
+	httpReq, err := a.newRequest(ctx, r, body)
 	if err != nil {
 		cancel(nil)
 		return nil, httpwire.InvalidRequest.FromError(err)
 	}
 	// The watchdog limits the wait for the header here, and later each read of the body.
 	watchdog := time.AfterFunc(a.timeout, func() { cancel(errSilent) })
-	in, err := a.http.Do(out) //nolint:bodyclose // the response closes it
+	httpResp, err := a.http.Do(httpReq) //nolint:bodyclose // the response closes it
 	watchdog.Stop()
 	if err != nil {
 		cancel(nil)
 		return nil, a.transportFailure(err, body.revoke())
 	}
-	opened := &response{header: in.Header, body: in.Body, watchdog: watchdog, timeout: a.timeout, cancel: cancel}
-	if mark := in.Header.Get(httpwire.KeyMarkHeader); mark != "" {
+	opened := &response{header: httpResp.Header, body: httpResp.Body, watchdog: watchdog, timeout: a.timeout, cancel: cancel}
+	if mark := httpResp.Header.Get(httpwire.KeyMarkHeader); mark != "" {
 		a.keyMark.Store(&keyMark{mark, time.Now()})
 	}
-	a.readCursor = Cursor(in.Header.Get(httpwire.CursorHeader))
+	a.readCursor = Cursor(httpResp.Header.Get(httpwire.CursorHeader))
 	// Only package httpapi sets the outcome header. Any other response is from middleware or a proxy, even with status
 	// 200.
-	fromHTTPAPI := in.Header.Get(httpwire.OutcomeHeader) != ""
-	if fromHTTPAPI && in.StatusCode == http.StatusOK {
+	fromHTTPAPI := httpResp.Header.Get(httpwire.OutcomeHeader) != ""
+	if fromHTTPAPI && httpResp.StatusCode == http.StatusOK {
 		return opened, nil
 	}
 	defer opened.close()
-	if in.StatusCode == http.StatusTooManyRequests {
-		seconds, _ := strconv.Atoi(in.Header.Get("Retry-After")) // it is optional
+	if httpResp.StatusCode == http.StatusTooManyRequests {
+		seconds, _ := strconv.Atoi(httpResp.Header.Get("Retry-After")) // it is optional
 		a.retryAfter = time.Duration(min(max(seconds, 1), maxRetryAfterSeconds)) * time.Second
 	}
 	if !fromHTTPAPI {
 		text, _ := io.ReadAll(io.LimitReader(opened, 200)) // the status is enough
-		return nil, foreignClass(in.StatusCode).Errorf("%s %s got status %d and %q, which is not from package httpapi",
-			r.method, out.URL, in.StatusCode, bytes.TrimSpace(text))
+		return nil, foreignClass(httpResp.StatusCode).Errorf("%s %s got status %d and %q, which is not from package httpapi",
+			r.method, httpReq.URL, httpResp.StatusCode, bytes.TrimSpace(text))
 	}
 	// Without its complete body, a failure does not say whether the request was executed.
 	var f httpwire.Failure
 	if data, err := io.ReadAll(opened); err != nil || json.Unmarshal(data, &f) != nil || f.Code == "" {
-		return nil, httpwire.OutcomeUnknown.Errorf("the response with status %d is incomplete", in.StatusCode)
+		return nil, httpwire.OutcomeUnknown.Errorf("the response with status %d is incomplete", httpResp.StatusCode)
 	}
 	return nil, &f
 }
 
 // fetch is like open, but reads the whole response, which must be JSON.
 func (a attempt) fetch(ctx context.Context, r request) (http.Header, []byte, *httpwire.Failure) {
-	in, f := a.open(ctx, r)
+	resp, f := a.open(ctx, r)
 	if f != nil {
 		return nil, nil, f
 	}
-	defer in.close()
-	data, err := io.ReadAll(in)
+	defer resp.close()
+	data, err := io.ReadAll(resp)
 	if err != nil || !json.Valid(data) {
 		return nil, nil, httpwire.OutcomeUnknown.Errorf("the response is incomplete: %v", cmp.Or(err, io.ErrUnexpectedEOF))
 	}
-	return in.header, data, nil
+	return resp.header, data, nil
 }
 
 // newRequest builds the HTTP request. Its timeout header asks the node to give up a little before the attempt does.
 func (a attempt) newRequest(ctx context.Context, r request, body io.Reader) (*http.Request, error) {
-	out, err := http.NewRequestWithContext(ctx, r.method, a.servers[a.server]+"/"+a.name, nil)
+	httpReq, err := http.NewRequestWithContext(ctx, r.method, a.servers[a.server]+"/"+a.name, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -109,24 +109,24 @@ func (a attempt) newRequest(ctx context.Context, r request, body io.Reader) (*ht
 	if !a.deadline.IsZero() {
 		wait = min(wait, time.Until(a.deadline))
 	}
-	out.URL.RawQuery = r.query
-	out.Header = a.header.Clone()
-	out.Header.Set(httpwire.RouteHeader, a.route)
-	out.Header.Set(httpwire.TimeoutHeader, fmt.Sprintf("%dms", max(wait.Milliseconds(), 1)))
+	httpReq.URL.RawQuery = r.query
+	httpReq.Header = a.header.Clone()
+	httpReq.Header.Set(httpwire.RouteHeader, a.route)
+	httpReq.Header.Set(httpwire.TimeoutHeader, fmt.Sprintf("%dms", max(wait.Milliseconds(), 1)))
 	if a.route == httpwire.RouteWatch { // a proxy that compresses the stream may hold lines back
-		out.Header.Set("Accept-Encoding", "identity")
+		httpReq.Header.Set("Accept-Encoding", "identity")
 	}
 	if r.key != "" {
-		out.Header.Set(httpwire.KeyHeader, r.key)
+		httpReq.Header.Set(httpwire.KeyHeader, r.key)
 	}
 	if r.method == http.MethodPost {
 		// Leave GetBody unset. With it, net/http would silently repeat a request that has an idempotency key, and the
 		// outcome "not executed" would only be true of the last repetition.
-		out.Body = io.NopCloser(body)
-		out.ContentLength = int64(len(a.body))
-		out.Header.Set("Content-Type", "application/json")
+		httpReq.Body = io.NopCloser(body)
+		httpReq.ContentLength = int64(len(a.body))
+		httpReq.Header.Set("Content-Type", "application/json")
 	}
-	return out, nil
+	return httpReq, nil
 }
 
 // transportFailure classifies the error of a request that got no response. sent means that the transport has read the

@@ -81,7 +81,12 @@ func (c *call) retry(ctx context.Context, try func(attempt) *httpwire.Failure) *
 	for first := int(c.current.Load()); attemptsCtx.Err() == nil; backoff.Wait(attemptsCtx) {
 		for i := 0; i < len(c.servers) && attemptsCtx.Err() == nil; i++ {
 			server := (first + i) % len(c.servers)
-			f := try(attempt{call: c, server: server, timeout: c.attemptTimeout << min(backoff.Attempt, maxDoublings), deadline: deadline})
+			f := try(attempt{
+				call:     c,
+				server:   server,
+				timeout:  c.attemptTimeout << min(backoff.Attempt, maxDoublings),
+				deadline: deadline,
+			})
 			if f == nil || isFinal(f) {
 				return f
 			}
@@ -130,9 +135,9 @@ func (c *call) commonRejection(failures []*httpwire.Failure) *httpwire.Failure {
 			rejections = append(rejections, f)
 		}
 	}
-	all := len(rejections) == len(failures)
+	allRejected := len(rejections) == len(failures)
 	atLeastHalf := 2*len(rejections) >= len(failures)
-	if !all && (c.uncertain || !atLeastHalf) {
+	if !allRejected && (c.uncertain || !atLeastHalf) {
 		return nil
 	}
 	// Prefer TooFarBehind, on which the caller can act.

@@ -130,7 +130,7 @@ func (c *command) try(ctx context.Context, a attempt, result any) (f *httpwire.F
 		}
 		return nil
 	}
-	// No earlier attempt, of this call or of another, can have executed the command with this mark.
+	// isFirst means that no earlier attempt, of this call or of another, can have executed the command with this mark.
 	isFirst := !c.markGiven && !c.uncertain
 	if isFirst && f.Code == httpwire.KeyForgotten.Code { // the key was new, so only its mark was too old
 		f = httpwire.Unavailable.Errorf("the cluster forgets idempotency keys faster than a request arrives; raise its Config.MaxKeys")

@@ -54,30 +54,30 @@ func (w Watch[A, E]) Watch(ctx context.Context, c *Client, after Cursor, args A)
 	}
 }
 
-// reconnectPause is the longest random pause before a watch reconnects. It spreads out the watchers of a node that has
+// maxReconnectDelay is the longest random pause before a watch reconnects. It spreads out the watchers of a node that has
 // failed.
-const reconnectPause = 100 * time.Millisecond
+const maxReconnectDelay = 100 * time.Millisecond
 
 // stream is a call of a Watch. It reads lines of JSON from one node at a time, and resumes on another from its cursor.
 type stream struct {
 	call
 	cursor Cursor // the cursor of the latest line that next has consumed
 
-	in     *response     // nil while the stream is disconnected
-	lines  *json.Decoder // decodes in
-	server int           // the index of the server that in is from
+	resp   *response     // nil while the stream is disconnected
+	lines  *json.Decoder // decodes the body of resp
+	server int           // the index of the server that has sent resp
 }
 
-// next decodes the next event into into, and advances the cursor past it. It skips heartbeats, which only advance the
+// next decodes the next event into dst, and advances the cursor past it. It skips heartbeats, which only advance the
 // cursor.
-func (s *stream) next(ctx context.Context, into any) error {
+func (s *stream) next(ctx context.Context, dst any) error {
 	for {
 		line, f := s.nextLine(ctx)
 		if f != nil {
 			return errorOf(f, s.ctxErr)
 		}
 		if line.Event != nil {
-			if err := json.Unmarshal(line.Event, into); err != nil {
+			if err := json.Unmarshal(line.Event, dst); err != nil {
 				return decodeError(s.name, err)
 			}
 		}
@@ -91,11 +91,11 @@ func (s *stream) next(ctx context.Context, into any) error {
 // nextLine returns the next line, and reconnects after any failure of the stream. It need not tell permanent failures
 // from others there: a permanent one recurs before the first line of the new stream, where retry classifies it.
 func (s *stream) nextLine(ctx context.Context) (line httpwire.Line, f *httpwire.Failure) {
-	if s.in != nil && ctx.Err() == nil {
+	if s.resp != nil && ctx.Err() == nil {
 		if line, f = s.readLine(); f == nil {
 			return line, nil
 		}
-		if retry.Sleep(ctx, rand.N(reconnectPause)) {
+		if retry.Sleep(ctx, rand.N(maxReconnectDelay)) {
 			s.skipServer(s.server)
 		}
 	}
@@ -107,11 +107,11 @@ func (s *stream) nextLine(ctx context.Context) (line httpwire.Line, f *httpwire.
 		if s.cursor != "" {
 			query.Set(httpwire.AfterParameter, string(s.cursor))
 		}
-		if s.in, f = a.open(ctx, request{method: http.MethodPost, query: query.Encode()}); f != nil {
+		if s.resp, f = a.open(ctx, request{method: http.MethodPost, query: query.Encode()}); f != nil {
 			return f
 		}
-		s.in.timeout = s.attemptTimeout + httpwire.WatchHeartbeatInterval // a quiet watch sends only heartbeats
-		s.lines = json.NewDecoder(s.in)
+		s.resp.timeout = s.attemptTimeout + httpwire.WatchHeartbeatInterval // a quiet watch sends only heartbeats
+		s.lines = json.NewDecoder(s.resp)
 		s.server = a.server
 		line, f = s.readLine()
 		return f
@@ -135,8 +135,8 @@ func (s *stream) readLine() (line httpwire.Line, f *httpwire.Failure) {
 
 // disconnect closes the current connection, if there is one.
 func (s *stream) disconnect() {
-	if s.in != nil {
-		s.in.close()
-		s.in = nil
+	if s.resp != nil {
+		s.resp.close()
+		s.resp = nil
 	}
 }

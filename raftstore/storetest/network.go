@@ -34,7 +34,13 @@ type link struct{ from, to string }
 
 // NewNetwork returns a network on top of base. A Cluster already has one.
 func NewNetwork(base raftstore.Transport) *Network {
-	return &Network{base: base, cut: map[link]bool{}, shut: map[link]bool{}, isolated: map[string]bool{}, conns: map[*conn]struct{}{}}
+	return &Network{
+		base:     base,
+		cut:      map[link]bool{},
+		shut:     map[link]bool{},
+		isolated: map[string]bool{},
+		conns:    map[*conn]struct{}{},
+	}
 }
 
 // Node returns the raftstore.Config.Transport for the node that advertises addr.
@@ -82,21 +88,21 @@ func (n *Network) Heal() {
 	clear(n.shut)
 	clear(n.isolated)
 	n.mu.Unlock()
-	n.closeWhere(func(c *conn) bool { return c.lost.Load() })
+	n.closeWhere(func(c *conn) bool { return c.droppedBytes.Load() })
 }
 
 // closeWhere closes the open connections for which match returns true. It closes them after releasing n.mu, which
 // conn.Close needs.
 func (n *Network) closeWhere(match func(*conn) bool) {
 	n.mu.Lock()
-	var hit []*conn
+	var matched []*conn
 	for c := range n.conns {
 		if match(c) {
-			hit = append(hit, c)
+			matched = append(matched, c)
 		}
 	}
 	n.mu.Unlock()
-	for _, c := range hit {
+	for _, c := range matched {
 		c.Close()
 	}
 }
@@ -147,7 +153,7 @@ type conn struct {
 	net.Conn
 	net          *Network
 	out          link         // the direction of writes
-	lost         atomic.Bool  // bytes were dropped, so the stream is unusable
+	droppedBytes atomic.Bool  // bytes were dropped, so the stream is unusable
 	readDeadline atomic.Value // time.Time
 }
 
@@ -155,13 +161,13 @@ type conn struct {
 func (c *conn) Read(p []byte) (int, error) {
 	for {
 		n, err := c.Conn.Read(p)
-		if err == nil && (c.lost.Load() || c.net.isBlocked(c.out, c.out.reverse())) {
-			c.lost.Store(true)
+		if err == nil && (c.droppedBytes.Load() || c.net.isBlocked(c.out, c.out.reverse())) {
+			c.droppedBytes.Store(true)
 			continue // dropped; deadlines still work
 		}
 		if err != nil && c.isSilenced(err) {
 			// The other end was closed, but that can't get through the cut.
-			c.lost.Store(true)
+			c.droppedBytes.Store(true)
 			err = cmp.Or(c.waitHealed(), err)
 		}
 		return n, err
@@ -187,11 +193,13 @@ func (c *conn) waitHealed() error {
 	return nil
 }
 
+// SetDeadline also records the read deadline, which waitHealed must honor.
 func (c *conn) SetDeadline(t time.Time) error {
 	c.readDeadline.Store(t)
 	return c.Conn.SetDeadline(t)
 }
 
+// SetReadDeadline also records the deadline, which waitHealed must honor.
 func (c *conn) SetReadDeadline(t time.Time) error {
 	c.readDeadline.Store(t)
 	return c.Conn.SetReadDeadline(t)
@@ -207,16 +215,17 @@ func (c *conn) isClosed() bool {
 
 // Write discards p if the outgoing direction is blocked, and still reports success.
 func (c *conn) Write(p []byte) (int, error) {
-	if c.lost.Load() || c.net.isBlocked(c.out, c.out) {
+	if c.droppedBytes.Load() || c.net.isBlocked(c.out, c.out) {
 		if c.isClosed() {
 			return 0, net.ErrClosed
 		}
-		c.lost.Store(true)
+		c.droppedBytes.Store(true)
 		return len(p), nil
 	}
 	return c.Conn.Write(p)
 }
 
+// Close closes the connection, and removes it from Network.conns.
 func (c *conn) Close() error {
 	c.net.mu.Lock()
 	delete(c.net.conns, c)

@@ -43,6 +43,7 @@ func (n *Node[T]) Inside() T { return n.process().Inside }
 // raftstore.ErrClosed.
 func (n *Node[T]) Store() *raftstore.Store { return n.process().Store }
 
+// process returns the running process, or the most recent one if the node is down.
 func (n *Node[T]) process() Process[T] {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -62,7 +63,7 @@ func (n *Node[T]) Start() {
 	}
 	p, err := n.c.open(n.c.Ctx(), n.c.config(n))
 	// A process that has crashed with a hung disk releases its files only when its write returns.
-	for end := time.Now().Add(5 * time.Second); errors.Is(err, raftstore.ErrLocked) && time.Now().Before(end); {
+	for deadline := time.Now().Add(5 * time.Second); errors.Is(err, raftstore.ErrLocked) && time.Now().Before(deadline); {
 		time.Sleep(pollInterval)
 		p, err = n.c.open(n.c.Ctx(), n.c.config(n))
 	}
@@ -105,9 +106,9 @@ func (n *Node[T]) Stop() {
 func (n *Node[T]) markDown() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	was := n.up
+	wasUp := n.up
 	n.up = false
-	return was
+	return wasUp
 }
 
 // Lead hands leadership to the node and waits until it leads.

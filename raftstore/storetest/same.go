@@ -66,8 +66,8 @@ func (n *Node[T]) snapshot(ctx context.Context, keyFile string, state *bytes.Buf
 // its backend's state count, since the rest has error texts and notes on the node's release. If they differ, detail is
 // a suffix for the failure message, which names the field if possible.
 func compareSnapshots(a, b []byte) (same bool, detail string) {
-	a, backendA := valueIn(a)
-	b, backendB := valueIn(b)
+	a, backendA := extractValue(a)
+	b, backendB := extractValue(b)
 	if bytes.Equal(a, b) {
 		return backendA == backendB, ": in the backend's state"
 	}
@@ -80,9 +80,9 @@ func compareSnapshots(a, b []byte) (same bool, detail string) {
 	return false, detail
 }
 
-// valueIn returns the program's value as normalized JSON, and its backend's state, if snapshot is that of a Replicated.
+// extractValue returns the program's value as normalized JSON, and its backend's state, if snapshot is that of a Replicated.
 // It returns any other snapshot unchanged.
-func valueIn(snapshot []byte) (value []byte, backend string) {
+func extractValue(snapshot []byte) (value []byte, backend string) {
 	if !bytes.HasPrefix(snapshot, []byte(`{"shape":`)) || !bytes.Contains(snapshot, []byte(`,"notes":{"shape":`)) {
 		return snapshot, ""
 	}

@@ -40,7 +40,7 @@ type determinismCheck struct {
 
 	checkMu sync.Mutex // held during a check; guards rng and earlier
 	rng     sim.RNG
-	earlier [16]func() // repeat a random sample of earlier commands; see perturbGlobals
+	earlier [16]func() // each repeats a randomly kept earlier command; see perturbGlobals
 
 	// mu guards the fields below, which the user's apply function reaches from any goroutine.
 	mu sync.Mutex
@@ -66,27 +66,27 @@ func (c *determinismCheck) check(in *inspector, e execution, call typed.ApplyCal
 	c.checkMu.Lock()
 	defer c.checkMu.Unlock()
 	later := time.Now().UTC().Add(time.Duration(c.rng.Int64N(int64(horizon))))
-	on := func(date time.Time) dryRun { return c.dryRun(in, e, call, date) }
-	first := on(firstDate)
+	runOn := func(date time.Time) dryRun { return c.dryRun(in, e, call, date) }
+	first := runOn(firstDate)
 	slot := &c.earlier[c.rng.IntN(len(c.earlier))]
 	perturbGlobals(*slot)
 	*slot = first.repeat
-	second := on(later)
+	second := runOn(later)
 	const layout = "Monday, 2006-01-02 15:04"
-	byDate := differenceOf(e, first, second, firstDate.Format(layout), later.Format(layout))
-	if byDate == "" {
+	dateDiff := differenceOf(e, first, second, firstDate.Format(layout), later.Format(layout))
+	if dateDiff == "" {
 		return
 	}
 	for range repetitions {
-		byChance := cmp.Or(
-			differenceOf(e, first, on(firstDate), "one call", "another"),
-			differenceOf(e, second, on(later), "one call", "another"))
-		if byChance != "" {
-			in.failCommand(e, byChance, chanceAdvice)
+		chanceDiff := cmp.Or(
+			differenceOf(e, first, runOn(firstDate), "one call", "another"),
+			differenceOf(e, second, runOn(later), "one call", "another"))
+		if chanceDiff != "" {
+			in.failCommand(e, chanceDiff, chanceAdvice)
 			return
 		}
 	}
-	in.failCommand(e, byDate, clockAdvice)
+	in.failCommand(e, dateDiff, clockAdvice)
 }
 
 // perturbGlobals repeats an earlier command, if there is one, on a discarded state. That changes any global variables

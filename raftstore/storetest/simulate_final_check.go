@@ -16,12 +16,12 @@ import (
 // remaining timers.
 
 const (
-	// minCommands is the least number of commands in a run. FinalCheck sends more if the faults were too short for that
+	// minCommands is the minimum number of commands in a run. FinalCheck sends more if the faults were too short for that
 	// many.
 	minCommands = 100
 	// eventuallyTimeout is how long Simulation.Eventually may fail. It allows for several long backoffs.
 	eventuallyTimeout = 10 * time.Minute
-	// maxJump is the last jump of the clocks. The jumps double, and so add up to just over a year.
+	// maxJump is the longest jump of the clocks. The jumps double, and so add up to just over a year.
 	maxJump = time.Second << 24
 	// maxCommandsPerJump ends the jumps once one of them causes more commands. A timer with a fixed rate would
 	// otherwise fire millions of times.

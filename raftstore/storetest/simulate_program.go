@@ -29,7 +29,7 @@ type simulated[S, C, R any] struct {
 	clockOffset atomic.Int64        // the time.Duration by which the nodes' clocks have jumped
 
 	callbackMu longlock.Mutex // held during the user's callbacks; guards the fields below
-	commands   sim.RNG        // for Simulation.Generate
+	commandRNG sim.RNG        // for Simulation.Generate
 	outcomes   *tally         // shared by all runs
 }
 
@@ -42,7 +42,7 @@ type era struct {
 
 // newSimulated returns the program for the world w, and calls Simulation.Begin.
 func newSimulated[S, C, R any](user Simulation[S, C, R], w *sim.World, calendar *sim.Calendar, outcomes *tally) sim.Program {
-	s := &simulated[S, C, R]{World: w, user: user, commands: w.NewRNG("commands"), outcomes: outcomes}
+	s := &simulated[S, C, R]{World: w, user: user, commandRNG: w.NewRNG("commands"), outcomes: outcomes}
 	s.determinism = &determinismCheck{calendar: calendar, rng: w.NewRNG("rehearsals")}
 	s.tune, s.keyFile = w.RandomSettings()
 	s.era.Store(new(era))
@@ -153,10 +153,15 @@ const (
 
 // newInspectHook returns the raftstore.Hooks.Inspect for a new process of a node.
 func (s *simulated[S, C, R]) newInspectHook(node string) func(any) {
-	era := s.era.Load()
+	currentEra := s.era.Load()
 	in := &inspector{
-		node: node, history: &era.history, claim: era.check.claim, opts: &Options{CheckErrors: s.user.CheckErrors},
-		reloads: node == reloadingNode, advice: nodesAdvice, fail: func(message string) { s.Failf("%s", message) },
+		node:    node,
+		history: &currentEra.history,
+		claim:   currentEra.check.claim,
+		opts:    &Options{CheckErrors: s.user.CheckErrors},
+		reloads: node == reloadingNode,
+		advice:  nodesAdvice,
+		fail:    func(message string) { s.Failf("%s", message) },
 	}
 	in.checkDeterminism = func(e execution, call typed.ApplyCall) {
 		s.executed.Add(1)

@@ -40,7 +40,7 @@ func (s *simulated[S, C, R]) Probe(ctx context.Context, p *sim.Process) error {
 func (s *simulated[S, C, R]) send(ctx context.Context, p *sim.Process) error {
 	var command C
 	_, err := s.nodeOf(p).ReadStale(ctx, func(state *S) {
-		s.runCallback("Generate", func() { command = s.user.Generate(s.commands.Rand, state) })
+		s.runCallback("Generate", func() { command = s.user.Generate(s.commandRNG.Rand, state) })
 	})
 	if err != nil || s.Failed() {
 		return err
@@ -77,6 +77,7 @@ type errorCount struct {
 	example string // formatted for tally.String
 }
 
+// add counts the outcome of one command. interrupted means that a fault or a timeout has cut the call short.
 func (t *tally) add(command any, err error, interrupted bool) {
 	switch {
 	case err == nil:

@@ -45,14 +45,14 @@ func (c *Cluster[T]) Try(what string, try func(ctx context.Context) error) {
 	defer cancel()
 	began := time.Now()
 	for err := try(ctx); err != nil; err = try(ctx) {
-		pause := pollInterval
+		delay := pollInterval
 		if c.opts.Loopback != nil { // in virtual time, waiting costs nothing but the checks
-			pause = max(pollInterval, time.Since(began)/50)
+			delay = max(pollInterval, time.Since(began)/50)
 		}
 		select {
 		case <-ctx.Done():
 			c.t.Fatal(fmt.Sprintf("waited %v for %s: %v", Patience, what, err))
-		case <-time.After(pause):
+		case <-time.After(delay):
 		}
 	}
 }
