@@ -72,19 +72,19 @@ type application struct {
 	work   sync.WaitGroup     // the goroutines that Close waits for
 }
 
-// init completes an application. cfg must have its defaults. policy creates the mode's policy for each session of the
-// engine.
-func (app *application) init(cfg Config, settings *Settings, policy func(*framework.Session) framework.Policy) error {
-	m, err := framework.NewMetrics(cfg.Registerer, "backend")
+// init completes an application. cfg must have its defaults. newPolicy creates the mode's policy for each session of
+// the engine.
+func (app *application) init(cfg Config, settings *Settings, newPolicy func(*framework.Session) framework.Policy) error {
+	metrics, err := framework.NewMetrics(cfg.Registerer, "backend")
 	if err != nil {
 		return err
 	}
 	app.cfg = cfg
 	app.settings = settings
-	app.metrics = m
+	app.metrics = metrics
 	app.created = cfg.Clock()
 	app.declineCounts = make(map[Reason]uint64)
-	app.engine = app.newEngine(policy)
+	app.engine = app.newEngine(newPolicy)
 	return nil
 }
 
@@ -94,7 +94,7 @@ func (app *application) Settings() *Settings { return app.settings }
 // start implements Start for both modes. It commits the registration, and then waits until the leader, whichever node
 // that is, has subscribed to Mesos. It starts two goroutines that run until Close: one calls follow, and the other
 // calls Lead whenever this node is the leader.
-func (app *application) start(ctx context.Context, follow func(context.Context), register *fsmpb.RegisterApp) error {
+func (app *application) start(ctx context.Context, follow func(context.Context), registration *fsmpb.RegisterApp) error {
 	if err := app.checkCheckpoint(ctx); err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (app *application) start(ctx context.Context, follow func(context.Context),
 
 	app.atStart.known = make(chan struct{})
 	app.work.Go(func() { follow(runCtx) })
-	registerErr := app.register(ctx, register)
+	registerErr := app.register(ctx, registration)
 	// A stopped application may still need a leader to tear its framework down, so this node goes on to lead despite
 	// ErrStopped.
 	if registerErr != nil && !errors.Is(registerErr, ErrStopped) {
@@ -202,15 +202,15 @@ func (app *application) StartAgain(ctx context.Context) error {
 	}
 	// The event names the removed framework, so the state machine rejects it if another node has replaced that
 	// framework first. That is as good as success, so only other errors are returned.
-	old := a.Framework.ID
+	removedID := a.Framework.ID
 	r, err := app.propose(ctx, fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
-		AppId: a.ID, Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkReset, FrameworkId: old},
+		AppId: a.ID, Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkReset, FrameworkId: removedID},
 	})
 	if code := fsm.Code(r.GetCode()); err != nil && code != fsm.CodeIllegal && code != fsm.CodeFrameworkID {
 		return err
 	}
 	return app.await(ctx, func(a *fsm.App) (bool, error) {
-		if a.Framework.ID == old {
+		if a.Framework.ID == removedID {
 			return false, nil
 		}
 		return registeredWithMesos(a)

@@ -51,9 +51,14 @@ func (c *Coarse) Start(ctx context.Context) error {
 	// Take the view before the registration is committed, so that follow misses no change.
 	before := c.cfg.State.View()
 	return c.start(ctx, func(ctx context.Context) { c.follow(ctx, before) }, &fsmpb.RegisterApp{
-		AppId: c.cfg.AppID, Name: c.settings.AppName, User: c.settings.User, FrameworkId: c.settings.Framework.ID,
-		MaxAgentFailures: MaxAgentFailures, ExcludeMs: c.settings.ExcludeFor.Milliseconds(),
-		Totals: []*fsm.ProfileTotal{{Total: c.settings.InitialTotal}}, Checkpoint: c.settings.Framework.Checkpoint,
+		AppId:            c.cfg.AppID,
+		Name:             c.settings.AppName,
+		User:             c.settings.User,
+		FrameworkId:      c.settings.Framework.ID,
+		MaxAgentFailures: MaxAgentFailures,
+		ExcludeMs:        c.settings.ExcludeFor.Milliseconds(),
+		Totals:           []*fsm.ProfileTotal{{Total: c.settings.InitialTotal}},
+		Checkpoint:       c.settings.Framework.Checkpoint,
 	})
 }
 
@@ -133,22 +138,24 @@ func (c *Coarse) Shortage() *Shortage {
 	}
 	now := c.cfg.LogTime()
 	d := newDecision(Situation{App: a, Settings: c.settings, Live: liveExecutors(v, a.ID)})
-	wanted := d.firstShortProfile()
-	if wanted == nil {
+	profile := d.firstShortProfile()
+	if profile == nil {
 		return nil
 	}
-	need := c.settings.need(wanted)
+	required := c.settings.need(profile)
 	out := &Shortage{
-		Profile: wanted.Profile, Paused: a.Excluded(AnyHost, AnyHost, now.UnixMilli()), Agents: make(map[Reason]int),
-		Needs:    Room{float64(need.cores), float64(need.mem), float64(need.gpus)},
-		MaxCores: d.cores+max(need.cores, 1) > c.settings.MaxCores,
-		MaxGPUs:  need.gpus > 0 && c.settings.MaxGPUs > 0 && d.gpus+need.gpus > c.settings.MaxGPUs,
+		Profile:  profile.Profile,
+		Paused:   a.Excluded(AnyHost, AnyHost, now.UnixMilli()),
+		Agents:   make(map[Reason]int),
+		Needs:    Room{float64(required.cores), float64(required.memMiB), float64(required.gpus)},
+		MaxCores: d.cores+max(required.cores, 1) > c.settings.MaxCores,
+		MaxGPUs:  required.gpus > 0 && c.settings.MaxGPUs > 0 && d.gpus+required.gpus > c.settings.MaxGPUs,
 	}
-	if size := c.settings.minExecutorUsage(wanted); !c.member.Load().Allowance(a).Allows(size) {
+	if size := c.settings.minExecutorUsage(profile); !c.member.Load().Allowance(a).Allows(size) {
 		out.OverLimit = size
 	}
-	for _, r := range need.custom {
-		out.Resources += fmt.Sprintf(";%s:%d", r.name, r.n)
+	for _, r := range required.custom {
+		out.Resources += fmt.Sprintf(";%s:%d", r.name, r.quantity)
 	}
 	out.Resources = strings.TrimPrefix(out.Resources, ";")
 	c.countAgents(out, a, now)

@@ -30,13 +30,13 @@ func (s *Settings) command(e ExecutorSpec, prepare func(home string) string) (*m
 	if err != nil {
 		return nil, err
 	}
-	value, uris, err := s.sparkClassCommand(prepare, e.Prepare)
+	commandLine, uris, err := s.sparkClassCommand(prepare, e.Prepare)
 	if err != nil {
 		return nil, err
 	}
-	value += s.arguments(e)
+	commandLine += s.arguments(e)
 	return &mesos.CommandInfo{
-		Value: &value, URIs: slices.Concat(uris, mesosutil.FetchURIs(sparkconf.URIs.Get(s.conf), s.fetcherCache), e.URIs),
+		Value: &commandLine, URIs: slices.Concat(uris, mesosutil.FetchURIs(sparkconf.URIs.Get(s.conf), s.fetcherCache), e.URIs),
 		Environment: &mesos.Environment{Variables: s.withShuffleLocalDirs(variables, e.AppID)},
 	}, nil
 }
@@ -54,18 +54,18 @@ func (s *Settings) prepareArchive(home string) string {
 // arguments returns the arguments of executorClass, with a leading space. Their order and the host name depend on the
 // version of Spark.
 func (s *Settings) arguments(e ExecutorSpec) string {
-	esc := mesosutil.ShellEscape
-	cores := " --cores " + strconv.FormatInt(e.Cores, 10)
+	escape := mesosutil.ShellEscape
+	coresFlag := " --cores " + strconv.FormatInt(e.Cores, 10)
 	namedNetwork := len(s.container.Info().NetworkInfos) > 0
-	line := " --driver-url " + esc(s.DriverURL) + " --executor-id " + esc(e.ExecutorID)
+	line := " --driver-url " + escape(s.DriverURL) + " --executor-id " + escape(e.ExecutorID)
 	if strings.HasPrefix(s.context.SparkVersion, "2.") {
 		host := sparkconf.Host(e.Host)
 		if namedNetwork { // the container has an address of its own
 			host = "0.0.0.0"
 		}
-		return line + " --hostname " + mesosutil.ShellWord(host) + cores + " --app-id " + esc(e.AppID)
+		return line + " --hostname " + mesosutil.ShellWord(host) + coresFlag + " --app-id " + escape(e.AppID)
 	}
-	line += cores + " --app-id " + esc(e.AppID)
+	line += coresFlag + " --app-id " + escape(e.AppID)
 	if !namedNetwork { // on a named network, the agent's host name is not the container's (SPARK-28778)
 		line += " --hostname " + mesosutil.ShellWord(sparkconf.Host(e.Host))
 	}
@@ -77,15 +77,15 @@ func (s *Settings) arguments(e ExecutorSpec) string {
 
 // environment returns all environment variables of an executor, including its secrets.
 func (s *Settings) environment(e ExecutorSpec) ([]mesos.Environment_Variable, error) {
-	out, err := s.plainVariables(e)
+	variables, err := s.plainVariables(e)
 	if err != nil {
 		return nil, err
 	}
 	secrets, err := container.SecretVariables(s.container, s.secrets)
 	if err != nil {
-		return nil, invalid(err, "")
+		return nil, toInvalidError(err, "")
 	}
-	return append(append(out, s.secretVariables()...), secrets...), nil
+	return append(append(variables, s.secretVariables()...), secrets...), nil
 }
 
 // startupSecrets lists the secrets that an executor needs to connect to its driver. If the property on is true, the
@@ -115,8 +115,14 @@ func (s *Settings) secretVariables() (out []mesos.Environment_Variable) {
 func (s *Settings) taskInfo(l *Launch, accept *Accept, fw *fsm.Framework, build CommandBuilder) (mesos.TaskInfo, error) {
 	id := strconv.FormatUint(l.Number, 10)
 	spec := ExecutorSpec{
-		AppID: fw.ID, ExecutorID: id, Host: accept.Host, Cores: l.Cores + s.ExtraCores, HeapMiB: l.HeapMiB, Profile: l.Profile,
-		AgentID: accept.AgentID, Logs: s.logLinks(sandbox.File{FrameworkID: fw.ID, AgentID: accept.AgentID, TaskID: id}, accept.AgentURL),
+		AppID:      fw.ID,
+		ExecutorID: id,
+		Host:       accept.Host,
+		Cores:      l.Cores + s.ExtraCores,
+		HeapMiB:    l.HeapMiB,
+		Profile:    l.Profile,
+		AgentID:    accept.AgentID,
+		Logs:       s.logLinks(sandbox.File{FrameworkID: fw.ID, AgentID: accept.AgentID, TaskID: id}, accept.AgentURL),
 	}
 	command, err := build(spec)
 	if err != nil {
@@ -127,8 +133,13 @@ func (s *Settings) taskInfo(l *Launch, accept *Accept, fw *fsm.Framework, build 
 		return mesos.TaskInfo{}, err
 	}
 	return mesos.TaskInfo{
-		Name: s.AppName + " " + id, TaskID: mesos.TaskID{Value: id}, AgentID: mesos.AgentID{Value: accept.AgentID},
-		Resources: l.Resources, Command: s.asTaskUser(command), Container: info, Labels: &mesos.Labels{Labels: s.labels},
+		Name:       s.AppName + " " + id,
+		TaskID:     mesos.TaskID{Value: id},
+		AgentID:    mesos.AgentID{Value: accept.AgentID},
+		Resources:  l.Resources,
+		Command:    s.asTaskUser(command),
+		Container:  info,
+		Labels:     &mesos.Labels{Labels: s.labels},
 		KillPolicy: s.killPolicy(),
 	}, nil
 }
@@ -137,8 +148,8 @@ func (s *Settings) taskInfo(l *Launch, accept *Accept, fw *fsm.Framework, build 
 // is known.
 func (s *Settings) logLinks(f sandbox.File, agent *mesos.URL) map[string]string {
 	links := make(map[string]string)
-	if page := sparkconf.ProxyBaseURL.Get(s.conf); page != "" {
-		links["sandbox"] = f.Page(page)
+	if uiURL := sparkconf.ProxyBaseURL.Get(s.conf); uiURL != "" {
+		links["sandbox"] = f.Page(uiURL)
 	}
 	if agent != nil {
 		for _, f.Name = range logFiles {

@@ -93,8 +93,13 @@ func Decide(s Situation) Plan {
 		switch {
 		case len(c.launches) > 0:
 			p.Accepts = append(p.Accepts, Accept{
-				OfferID: c.offer.ID.Value, AgentID: c.offer.AgentID.Value, Host: c.offer.Hostname, AgentURL: c.offer.URL,
-				Launches: c.launches, reason: c.reason, left: c.left,
+				OfferID:  c.offer.ID.Value,
+				AgentID:  c.offer.AgentID.Value,
+				Host:     c.offer.Hostname,
+				AgentURL: c.offer.URL,
+				Launches: c.launches,
+				reason:   c.reason,
+				left:     c.left,
 			})
 		case d.cores >= s.Settings.MaxCores:
 			p.decline(c.offer, ReasonMaxCores, &s.Settings.Refuse.ReachedMaxCores)
@@ -110,6 +115,7 @@ func (p *Plan) decline(o *mesos.Offer, reason Reason, refuse *time.Duration) {
 	p.Declines = append(p.Declines, Decline{o.ID.Value, reason, refuse, o})
 }
 
+// declineAll declines all offers for the same reason, with Mesos' default refusal.
 func (p *Plan) declineAll(offers []mesos.Offer, reason Reason) {
 	for i := range offers {
 		p.decline(&offers[i], reason, nil)
@@ -151,7 +157,7 @@ func (d *decision) retryBy(ms int64) {
 // replacements can start.
 func newDecision(s Situation) *decision {
 	d := &decision{Situation: s, live: make(map[uint32]int64), taskSlots: make(map[profileHost]int64), nextNumber: s.App.NextNumber}
-	// Profiles that need GPUs go first, because the others could fill the agents that have some.
+	// Profiles that need GPUs go first, because the others could fill the agents with GPUs.
 	d.totals = slices.Clone(s.App.Totals)
 	gpuRank := func(t *fsm.ProfileTotal) int64 { return min(t.Gpus, 1) } // equal for all profiles with GPUs
 	slices.SortStableFunc(d.totals, func(a, b *fsm.ProfileTotal) int { return cmp.Compare(gpuRank(b), gpuRank(a)) })
@@ -212,9 +218,9 @@ func (d *decision) round(candidates []*candidate, localOnly bool) bool {
 
 // tryLaunch plans an executor of a profile on an offer and returns "", or returns why it cannot.
 func (d *decision) tryLaunch(c *candidate, p *fsm.ProfileTotal) Reason {
-	need, reason := d.fit(c, p)
+	required, reason := d.fit(c, p)
 	if reason == "" {
-		d.launch(c, p, &need)
+		d.launch(c, p, &required)
 	}
 	return reason
 }
@@ -223,91 +229,91 @@ func (d *decision) tryLaunch(c *candidate, p *fsm.ProfileTotal) Reason {
 // launched there, and otherwise names the first check that fails.
 func (d *decision) fit(c *candidate, p *fsm.ProfileTotal) (need, Reason) {
 	settings := d.Settings
-	offered := int64(math.Floor(mesosutil.ScalarSum(c.left, "cpus")))
-	need := settings.need(p)
+	offeredCores := int64(math.Floor(mesosutil.ScalarSum(c.left, "cpus")))
+	required := settings.need(p)
 	borrowable := d.allowed.MaxBorrowable(c.offer.AgentID.Value, c.left, d.planned)
 	// An executor without a fixed size takes all offered cores that spark.cores.max and the planner allow.
-	if need.cores == 0 {
-		need.cores = min(offered, settings.MaxCores-d.cores, d.allowed.MaxCores(d.planned), borrowable.MilliCores/1000)
-		if maxFirst := d.allowed.MaxNonPreemptible; maxFirst != nil && d.launched == 0 {
-			need.cores = min(need.cores, maxFirst(c.offer.AgentID.Value).MilliCores/1000)
+	if required.cores == 0 {
+		required.cores = min(offeredCores, settings.MaxCores-d.cores, d.allowed.MaxCores(d.planned), borrowable.MilliCores/1000)
+		if maxNonPreemptible := d.allowed.MaxNonPreemptible; maxNonPreemptible != nil && d.launched == 0 {
+			required.cores = min(required.cores, maxNonPreemptible(c.offer.AgentID.Value).MilliCores/1000)
 		}
 		if d.allowed.EqualSizes && d.smallestCores > 0 {
 			equalSize := max(d.smallestCores, int64(settings.minExecutorUsage(p).TotalCores))
-			need.cores = min(need.cores, equalSize)
+			required.cores = min(required.cores, equalSize)
 		}
 	}
 	// An executor that asks for no particular number of GPUs takes all that are offered, up to spark.mesos.gpus.max.
-	gpus := int64(math.Floor(mesosutil.ScalarSum(c.left, mesosGPU)))
+	offeredGPUs := int64(math.Floor(mesosutil.ScalarSum(c.left, mesosGPU)))
 	switch {
-	case need.gpus > gpus:
-		return need, ReasonGPUs
-	case need.gpus > 0 && settings.MaxGPUs > 0 && need.gpus+d.gpus > settings.MaxGPUs:
-		return need, ReasonMaxGPUs
-	case need.gpus == 0 && settings.ExecutorGPUs == 0:
+	case required.gpus > offeredGPUs:
+		return required, ReasonGPUs
+	case required.gpus > 0 && settings.MaxGPUs > 0 && required.gpus+d.gpus > settings.MaxGPUs:
+		return required, ReasonMaxGPUs
+	case required.gpus == 0 && settings.ExecutorGPUs == 0:
 		allowedGPUs := max(0, settings.MaxGPUs-d.gpus)
-		need.gpus = min(allowedGPUs, gpus)
+		required.gpus = min(allowedGPUs, offeredGPUs)
 	}
 	host := c.offer.Hostname
 	// notBefore is the end of the agent's backoff after launches that did not succeed there, or 0.
 	notBefore := d.App.NotBeforeMs(c.offer.AgentID.Value)
 	switch {
 	case d.MaxLaunches > 0 && d.launched >= d.MaxLaunches:
-		return need, ReasonBatch
-	case d.cores >= settings.MaxCores || (need.cores > 0 && need.cores+d.cores > settings.MaxCores):
-		return need, ReasonMaxCores
+		return required, ReasonBatch
+	case d.cores >= settings.MaxCores || (required.cores > 0 && required.cores+d.cores > settings.MaxCores):
+		return required, ReasonMaxCores
 	case !d.allowed.Allows(d.planned.Plus(settings.minExecutorUsage(p))):
-		return need, reasonOverLimit
+		return required, reasonOverLimit
 	case d.launched == 0 && !d.allowed.AllowsNonPreemptible(c.offer.AgentID.Value, settings.minExecutorUsage(p)):
-		return need, reasonFirm
+		return required, reasonFirm
 	case !borrowable.Contains(room.OfUsage(settings.minExecutorUsage(p))):
-		return need, reasonFirm
-	case need.lacksCustom(c.left):
-		return need, ReasonResources
-	case need.cores <= 0 || need.cores > offered:
-		return need, ReasonCores
-	case float64(need.mem) > mesosutil.ScalarSum(c.left, "mem"):
-		return need, ReasonMemory
+		return required, reasonFirm
+	case required.lacksCustom(c.left):
+		return required, ReasonResources
+	case required.cores <= 0 || required.cores > offeredCores:
+		return required, ReasonCores
+	case float64(required.memMiB) > mesosutil.ScalarSum(c.left, "mem"):
+		return required, ReasonMemory
 	case exclusionOf(d.App, c.offer.AgentID.Value, host, d.Now.UnixMilli()) != nil:
-		return need, ReasonExcluded
+		return required, ReasonExcluded
 	case c.offer.Unavailability != nil:
-		return need, ReasonMaintenance
+		return required, ReasonMaintenance
 	case notBefore != 0 && notBefore > d.Now.UnixMilli():
 		d.retryBy(notBefore)
-		return need, ReasonDropped
+		return required, ReasonDropped
 	case len(settings.Ports) > 0 && !mesosutil.CheckPorts(settings.Ports, mesosutil.RangeValues(c.left, mesosutil.PortsResource)):
-		return need, ReasonPorts
+		return required, ReasonPorts
 	case !d.localityAllows(p, host):
-		return need, ReasonLocality
+		return required, ReasonLocality
 	}
-	return need, ""
+	return required, ""
 }
 
 // launch plans an executor on an offer that fit has accepted, and takes its resources out of the offer.
 func (d *decision) launch(c *candidate, p *fsm.ProfileTotal, n *need) {
-	l := Launch{Number: d.nextNumber, Profile: p.Profile, Cores: n.cores, MemMiB: n.mem, HeapMiB: p.HeapMib, GPUs: n.gpus}
+	l := Launch{Number: d.nextNumber, Profile: p.Profile, Cores: n.cores, MemMiB: n.memMiB, HeapMiB: p.HeapMib, GPUs: n.gpus}
 	l.Resources = c.take(l.Resources, "cpus", n.cores)
-	l.Resources = c.take(l.Resources, "mem", n.mem)
+	l.Resources = c.take(l.Resources, "mem", n.memMiB)
 	if rest, used, err := mesosutil.PartitionPortResources(d.Settings.Ports, c.left); err == nil {
 		c.left, l.Resources = rest, append(l.Resources, used...)
 	}
 	l.Resources = c.take(l.Resources, mesosGPU, n.gpus)
 	for _, r := range n.custom {
-		l.Resources = c.take(l.Resources, r.name, r.n)
+		l.Resources = c.take(l.Resources, r.name, r.quantity)
 	}
 	c.launches = append(c.launches, l)
 	d.nextNumber++
 	d.launched++
-	d.planned = d.planned.Plus(fsm.UsageOf(float64(n.cores), n.mem))
+	d.planned = d.planned.Plus(fsm.UsageOf(float64(n.cores), n.memMiB))
 	d.addExecutor(p.Profile, c.offer.Hostname, n.cores, n.gpus)
 }
 
-// take removes an amount of a scalar resource from what is left of the offer, reserved resources first, and appends it
-// to to.
-func (c *candidate) take(to []mesos.Resource, name string, amount int64) []mesos.Resource {
+// take removes an amount of a scalar resource from what is left of the offer, reserved resources first, and returns
+// taken with that amount appended.
+func (c *candidate) take(taken []mesos.Resource, name string, amount int64) []mesos.Resource {
 	rest, used := mesosutil.PartitionResources(c.left, name, float64(amount), mesosutil.ReservedFirst)
 	c.left = rest
-	return append(to, used...)
+	return append(taken, used...)
 }
 
 // reasonGivenClaims returns the reason to report for an offer that lacked room after other jobs' claims were taken out
@@ -324,13 +330,13 @@ func (d *decision) reasonGivenClaims(c *candidate) Reason {
 	}
 	free := room.OfResources(c.left).Plus(claimed).Min(room.OfResources(c.offer.Resources))
 	for _, t := range d.totals {
-		switch n, _ := d.Settings.smallestExecutor(t); {
+		switch smallest, _ := d.Settings.smallestExecutor(t); {
 		case d.live[t.Profile] >= t.Total:
-		case free.Contains(n.Size):
+		case free.Contains(smallest.Size):
 			return reasonClaimed
-		case free.GPUs < n.GPUs:
+		case free.GPUs < smallest.GPUs:
 			reason = ReasonGPUs
-		case free.MilliCores < n.MilliCores:
+		case free.MilliCores < smallest.MilliCores:
 			reason = ReasonCores
 		default:
 			reason = ReasonMemory
@@ -340,7 +346,7 @@ func (d *decision) reasonGivenClaims(c *candidate) Reason {
 }
 
 // request returns what the application asks of the planner: the minimum size of an executor for each profile that lacks
-// some. It has no sizes if the application could not launch anyway.
+// executors. The request has no sizes if the application could not launch anyway.
 func (d *decision) request() board.Request {
 	req := board.Request{App: d.App, Idle: len(d.Live) == 0}
 	if d.App.Stopped || d.cores >= d.Settings.MaxCores || d.App.Excluded(AnyHost, AnyHost, d.Now.UnixMilli()) != nil {

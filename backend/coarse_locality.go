@@ -14,9 +14,9 @@ import (
 // With dynamic allocation, Spark tells the backend which hosts have the data of its pending tasks. Executors go to
 // those hosts first. Other hosts are used only once spark.locality.wait has passed.
 
-// localityWaits caps the total wait for preferred hosts, as a multiple of `spark.locality.wait`. A cap is
+// maxLocalityWaits caps the total wait for preferred hosts, as a multiple of `spark.locality.wait`. A cap is
 // needed because each request for executors restarts the wait.
-const localityWaits = 3
+const maxLocalityWaits = 3
 
 // profileHost identifies the executors of one profile on one host.
 type profileHost struct {
@@ -42,8 +42,8 @@ func (d *decision) unservedTasks(p *fsm.ProfileTotal, host string) int64 {
 
 // nearData returns the candidates on hosts that have unserved tasks, starting with the host that has the most.
 func (d *decision) nearData(candidates []*candidate) []*candidate {
-	preferred := func(p *fsm.ProfileTotal) bool { return len(p.Hosts) > 0 }
-	if !d.Settings.DynamicAllocation || (len(d.App.Hosts) == 0 && !slices.ContainsFunc(d.App.Totals, preferred)) {
+	hasPreferredHosts := func(p *fsm.ProfileTotal) bool { return len(p.Hosts) > 0 }
+	if !d.Settings.DynamicAllocation || (len(d.App.Hosts) == 0 && !slices.ContainsFunc(d.App.Totals, hasPreferredHosts)) {
 		return nil
 	}
 	unserved := make(map[*candidate]int64)
@@ -65,18 +65,18 @@ func (d *decision) localityAllows(p *fsm.ProfileTotal, host string) bool {
 	if !d.Settings.DynamicAllocation || len(p.Hosts)+len(d.App.Hosts) == 0 || d.unservedTasks(p, host) > 0 {
 		return true
 	}
-	end := d.localitySince.Add(d.Settings.LocalityWait)
+	deadline := d.localitySince.Add(d.Settings.LocalityWait)
 	// Count from the latest request for executors if the state has its time, so that a new leader continues the wait.
-	if began := d.App.TotalsClockMs; began != 0 {
-		end = time.UnixMilli(began).Add(d.Settings.LocalityWait)
-		if last := d.localitySince.Add(localityWaits * d.Settings.LocalityWait); last.Before(end) {
-			end = last
+	if requestedMs := d.App.TotalsClockMs; requestedMs != 0 {
+		deadline = time.UnixMilli(requestedMs).Add(d.Settings.LocalityWait)
+		if latestEnd := d.localitySince.Add(maxLocalityWaits * d.Settings.LocalityWait); latestEnd.Before(deadline) {
+			deadline = latestEnd
 		}
 	}
-	if !d.Now.Before(end) {
+	if !d.Now.Before(deadline) {
 		return true
 	}
-	d.retryBy(end.UnixMilli() + 1)
+	d.retryBy(deadline.UnixMilli() + 1)
 	return false
 }
 

@@ -27,9 +27,9 @@ import (
 // entry.
 const launchesPerStep = 256
 
-// waitForGPUs is how long to wait for an offer with GPUs before resubscribing to ask for them. Some masters send such
-// offers to every framework, which makes that unnecessary.
-const waitForGPUs = time.Second
+// gpuOfferTimeout is how long to wait for an offer with GPUs before resubscribing to ask for them. Some masters send
+// such offers to every framework, which makes that unnecessary.
+const gpuOfferTimeout = time.Second
 
 // coarsePolicy is the framework.Policy of coarse-grained mode. It lasts for one session of the engine, and only the
 // session's goroutine uses it, so it has no lock.
@@ -163,9 +163,14 @@ func (p *coarsePolicy) Place(ctx context.Context) (framework.Demand, error) {
 		return framework.DemandNone, nil
 	}
 	sit := Situation{
-		App: a, Settings: p.app.settings, Offers: p.session.Offers(), Now: p.app.cfg.LogTime(),
-		Launching: p.launching, LocalitySince: p.localitySince, MaxLaunches: launchesPerStep,
-		Live: liveExecutors(p.app.cfg.State.View(), a.ID),
+		App:           a,
+		Settings:      p.app.settings,
+		Offers:        p.session.Offers(),
+		Now:           p.app.cfg.LogTime(),
+		Launching:     p.launching,
+		LocalitySince: p.localitySince,
+		MaxLaunches:   launchesPerStep,
+		Live:          liveExecutors(p.app.cfg.State.View(), a.ID),
 	}
 	d := newDecision(sit)
 	resp := p.app.requestRoom(p.session, d.request())
@@ -189,11 +194,12 @@ func (p *coarsePolicy) Place(ctx context.Context) (framework.Demand, error) {
 	return framework.DemandNow, p.resubscribeForGPUs(d)
 }
 
-// resubscribeForGPUs returns framework.ErrResubscribe if a resource profile has lacked GPUs for waitForGPUs, and the
-// subscription does not ask for them. That ends the session, and the next one subscribes with the capability for GPUs.
+// resubscribeForGPUs returns framework.ErrResubscribe if a resource profile has lacked GPUs for gpuOfferTimeout, and
+// the subscription does not ask for them. That ends the session, and the next one subscribes with the capability for
+// GPUs.
 func (p *coarsePolicy) resubscribeForGPUs(d *decision) error {
-	needed := func(t *fsm.ProfileTotal) bool { return t.Gpus > 0 && d.live[t.Profile] < t.Total }
-	if p.largest.GPUs > 0 || p.app.subscribedForGPUs() || !slices.ContainsFunc(d.totals, needed) {
+	lacksGPUExecutors := func(t *fsm.ProfileTotal) bool { return t.Gpus > 0 && d.live[t.Profile] < t.Total }
+	if p.largest.GPUs > 0 || p.app.subscribedForGPUs() || !slices.ContainsFunc(d.totals, lacksGPUExecutors) {
 		p.noGPUsSince = time.Time{}
 		return nil
 	}
@@ -201,11 +207,11 @@ func (p *coarsePolicy) resubscribeForGPUs(d *decision) error {
 	if p.noGPUsSince.IsZero() {
 		p.noGPUsSince = now
 	}
-	left := p.noGPUsSince.Add(waitForGPUs).Sub(now)
-	if left <= 0 {
+	remaining := p.noGPUsSince.Add(gpuOfferTimeout).Sub(now)
+	if remaining <= 0 {
 		return framework.ErrResubscribe
 	}
-	p.session.WakeIn(left)
+	p.session.WakeIn(remaining)
 	return nil
 }
 
@@ -270,12 +276,18 @@ func (p *coarsePolicy) updateStatus(a *fsm.App, live []*fsm.Executor, plan Plan)
 		if n, _ := settings.smallestExecutor(t); p.app.member.Load().KnowsAgentFor(n) {
 			continue
 		}
-		need, largest := settings.need(t), p.largest
-		need.cores = max(need.cores, 1)
-		if t.Total > 0 && (float64(need.cores) > largest.Cores || float64(need.mem) > largest.MemMiB || float64(need.gpus) > largest.GPUs) {
+		required, largest := settings.need(t), p.largest
+		required.cores = max(required.cores, 1)
+		if t.Total > 0 && (float64(required.cores) > largest.Cores ||
+			float64(required.memMiB) > largest.MemMiB || float64(required.gpus) > largest.GPUs) {
 			p.app.setProblem(&OversizedError{
-				Profile: t.Profile, Cores: need.cores, MemMiB: need.mem, GPUs: need.gpus,
-				LargestCores: largest.Cores, LargestMemMiB: largest.MemMiB, LargestGPUs: largest.GPUs,
+				Profile:       t.Profile,
+				Cores:         required.cores,
+				MemMiB:        required.memMiB,
+				GPUs:          required.gpus,
+				LargestCores:  largest.Cores,
+				LargestMemMiB: largest.MemMiB,
+				LargestGPUs:   largest.GPUs,
 			})
 			return
 		}
@@ -306,12 +318,16 @@ func (p *coarsePolicy) launch(ctx context.Context, a *fsm.App, plan Plan) error 
 	// the commit, and wait for the next offer.
 	accepts := make([]framework.Accept, len(plan.Accepts))
 	for i := range plan.Accepts {
-		acc, n := &plan.Accepts[i], countFitting(tasks[i], mesossize.MaxBatch)
+		accept, fitting := &plan.Accepts[i], countFitting(tasks[i], mesossize.MaxBatch)
 		accepts[i] = framework.Accept{
-			OfferIDs: []string{acc.OfferID}, AgentID: acc.AgentID, Host: acc.Host, Tasks: tasks[i][:n],
-			RefuseFor: framework.DefaultRefusal, More: n < len(tasks[i]),
+			OfferIDs:  []string{accept.OfferID},
+			AgentID:   accept.AgentID,
+			Host:      accept.Host,
+			Tasks:     tasks[i][:fitting],
+			RefuseFor: framework.DefaultRefusal,
+			More:      fitting < len(tasks[i]),
 		}
-		acc.Launches = acc.Launches[:n]
+		accept.Launches = accept.Launches[:fitting]
 		slices.Reverse(accepts[i].Tasks) // Spark puts each new task in front
 	}
 	committed, err := p.commitIntents(ctx, a, plan, uploads)
@@ -348,7 +364,13 @@ func (p *Plan) intents() (all []*fsmpb.ExecutorLaunch) {
 	for _, acc := range p.Accepts {
 		for _, l := range acc.Launches {
 			all = append(all, &fsmpb.ExecutorLaunch{
-				Number: l.Number, Profile: l.Profile, AgentId: acc.AgentID, Host: acc.Host, Cores: l.Cores, MemMib: l.MemMiB, Gpus: l.GPUs,
+				Number:  l.Number,
+				Profile: l.Profile,
+				AgentId: acc.AgentID,
+				Host:    acc.Host,
+				Cores:   l.Cores,
+				MemMib:  l.MemMiB,
+				Gpus:    l.GPUs,
 			})
 		}
 	}

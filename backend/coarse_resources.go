@@ -14,21 +14,21 @@ import (
 
 // amount is how much of a custom scalar resource an executor needs.
 type amount struct {
-	name string
-	n    int64
+	name     string
+	quantity int64
 }
 
 // need is what one executor takes from an offer.
 type need struct {
-	cores, mem int64 // mem is in MiB; 0 cores means all that the offer has
-	gpus       int64
-	custom     []amount // resources other than cores, memory, GPUs and ports
+	cores, memMiB int64 // 0 cores means all that the offer has
+	gpus          int64
+	custom        []amount // resources other than cores, memory, GPUs and ports
 }
 
 // need returns what an executor of a resource profile needs. Cores and memory default to the application's. GPUs and
 // custom resources do so only for the default profile.
 func (s *Settings) need(t *fsm.ProfileTotal) need {
-	n := need{cores: cmp.Or(t.Cores, s.ExecutorCores), mem: cmp.Or(t.MemMib, s.MemoryMiB), gpus: t.Gpus}
+	n := need{cores: cmp.Or(t.Cores, s.ExecutorCores), memMiB: cmp.Or(t.MemMib, s.MemoryMiB), gpus: t.Gpus}
 	if t.Profile == 0 {
 		n.gpus = cmp.Or(t.Gpus, s.ExecutorGPUs)
 		n.custom = s.customResources
@@ -41,7 +41,7 @@ func (s *Settings) need(t *fsm.ProfileTotal) need {
 // lacksCustom reports whether resources has too little of one of the custom resources in n.
 func (n *need) lacksCustom(resources []mesos.Resource) bool {
 	for _, r := range n.custom {
-		if mesosutil.ScalarSum(resources, r.name) < float64(r.n) {
+		if mesosutil.ScalarSum(resources, r.name) < float64(r.quantity) {
 			return true
 		}
 	}
@@ -81,5 +81,5 @@ func isCustomResource(name string) bool {
 // of cores can shrink to those of a single task.
 func (s *Settings) minExecutorUsage(t *fsm.ProfileTotal) fsm.Usage {
 	n := s.need(t)
-	return fsm.UsageOf(cmp.Or(float64(n.cores), math.Ceil(s.taskCPUs), 1), n.mem)
+	return fsm.UsageOf(cmp.Or(float64(n.cores), math.Ceil(s.taskCPUs), 1), n.memMiB)
 }

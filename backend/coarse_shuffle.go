@@ -35,7 +35,7 @@ type ShuffleRegistrar interface {
 // It belongs to a coarsePolicy, so its methods are never called concurrently.
 type shuffleRegistrations struct {
 	app    *application
-	ctx    context.Context // ends with close
+	ctx    context.Context // canceled by the method close
 	cancel context.CancelFunc
 	agents map[string]bool // IDs of the agents whose registration has been started
 	work   sync.WaitGroup

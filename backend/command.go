@@ -68,7 +68,7 @@ const executorClass = "org.apache.spark.executor.CoarseGrainedExecutorBackend"
 
 // sparkClassCommand returns the command that starts executorClass, without its arguments, and the Spark package to
 // fetch, if any. preStart has shell commands that run just before the JVM starts. If there are none and Spark is
-// installed on the agent, those from prepare run instead. The two exclude each other because preStart may change the
+// installed on the agent, prepare's commands run instead. The two exclude each other because preStart may change the
 // class path, which a class data archive from prepare would then not match.
 func (s *Settings) sparkClassCommand(prepare func(home string) string, preStart string) (string, []mesos.CommandInfo_URI, error) {
 	line, uris, err := s.packageCommand(preStart, replaceShell, executorClass, s.fetcherCache)
@@ -86,21 +86,21 @@ func (s *Settings) sparkClassCommand(prepare func(home string) string, preStart 
 		return "", nil, &InvalidError{Key: sparkconf.ExecutorHome.Name, Value: home, Reason: "the path must not contain double quotes, " +
 			"backticks or $(...)"}
 	}
-	leave, base := s.leaveReadOnlyDir(home)
+	leaveDir, base := s.leaveReadOnlyDir(home)
 	script = `"` + base + script[1:] // insert base after the opening quote
 	if preStart == "" {
 		preStart = prepare(home)
 	}
-	return s.preamble() + leave + preStart + s.libraryPath() + " " + replaceShell + script + " " + executorClass, nil, nil
+	return s.preamble() + leaveDir + preStart + s.libraryPath() + " " + replaceShell + script + " " + executorClass, nil, nil
 }
 
 // noArchive is the prepare argument of sparkClassCommand that adds no commands; compare Settings.prepareArchive.
 func noArchive(string) string { return "" }
 
 // packageCommand returns the command that starts class from a Spark package, and the package to fetch. Both are empty
-// if no package is configured. preStart has shell commands that run just before the class, start is replaceShell or
-// empty, and cache lets Mesos cache the package.
-func (s *Settings) packageCommand(preStart, start, class string, cache bool) (string, []mesos.CommandInfo_URI, error) {
+// if no package is configured. preStart has shell commands that run just before the class, execPrefix is replaceShell
+// or empty, and cache lets Mesos cache the package.
+func (s *Settings) packageCommand(preStart, execPrefix, class string, cache bool) (string, []mesos.CommandInfo_URI, error) {
 	uri := strings.TrimSpace(sparkconf.ExecutorURI.GetOr(s.conf, s.context.ExecutorURI))
 	if uri == "" {
 		return "", nil, nil
@@ -109,13 +109,13 @@ func (s *Settings) packageCommand(preStart, start, class string, cache bool) (st
 		return "", nil, &InvalidError{Key: sparkconf.ExecutorURI.Name, Value: uri, Reason: "cannot derive the Spark directory from the " +
 			"package's file name; use a name such as spark-3.5.1.tgz"}
 	}
-	leave, base := s.leaveReadOnlyDir(".")
+	leaveDir, base := s.leaveReadOnlyDir(".")
 	script := "./bin/spark-class"
 	if base != "" {
 		script = `"` + base + script + `"`
 	}
-	line := s.preamble() + s.enterSandbox() + mesosutil.EnterPackage(uri) + "; " + leave + preStart +
-		s.libraryPath() + " " + start + script + " " + class
+	line := s.preamble() + s.enterSandbox() + mesosutil.EnterPackage(uri) + "; " + leaveDir + preStart +
+		s.libraryPath() + " " + execPrefix + script + " " + class
 	return line, mesosutil.FetchURIs([]string{uri}, cache), nil
 }
 
@@ -171,8 +171,8 @@ func (s *Settings) leaveReadOnlyDir(home string) (commands, base string) {
 func (s *Settings) plainVariables(e ExecutorSpec) ([]mesos.Environment_Variable, error) {
 	var out []mesos.Environment_Variable
 	add := func(name, value string) { out = append(out, mesos.Environment_Variable{Name: name, Value: &value}) }
-	if path, set := s.conf.Lookup(sparkconf.ExecutorClassPath.Name); set {
-		add("SPARK_EXECUTOR_CLASSPATH", path)
+	if classPath, set := s.conf.Lookup(sparkconf.ExecutorClassPath.Name); set {
+		add("SPARK_EXECUTOR_CLASSPATH", classPath)
 	}
 	options := strings.NewReplacer("{{APP_ID}}", e.AppID, "{{EXECUTOR_ID}}", e.ExecutorID).Replace(s.javaOptions())
 	add("SPARK_EXECUTOR_OPTS", strings.TrimSpace(strings.Join(append(s.startupOptions(), options), " ")))
@@ -232,9 +232,9 @@ var startupPrefixes = []string{"spark.auth", "spark.rpc", "spark.network", "spar
 // because any user of an agent can read command lines.
 func (s *Settings) startupOptions() (options []string) {
 	for key, value := range s.conf.All() {
-		starts := func(prefix string) bool { return strings.HasPrefix(key, prefix) }
+		keyHasPrefix := func(prefix string) bool { return strings.HasPrefix(key, prefix) }
 		isSecret := strings.HasPrefix(key, sparkconf.AuthSecret.Name) || strings.Contains(key, "Password")
-		if slices.ContainsFunc(startupPrefixes, starts) && !isSecret {
+		if slices.ContainsFunc(startupPrefixes, keyHasPrefix) && !isSecret {
 			options = append(options, quoteOption("-D"+key+"="+value))
 		}
 	}
@@ -264,7 +264,7 @@ func (s *Settings) asTaskUser(command *mesos.CommandInfo) *mesos.CommandInfo {
 func (s *Settings) containerInfo() (*mesos.ContainerInfo, error) {
 	volumes, err := s.secrets.Volumes()
 	if err != nil {
-		return nil, invalid(err, "")
+		return nil, toInvalidError(err, "")
 	}
 	info := s.container.Info()
 	info.Volumes = append(info.Volumes, volumes...)

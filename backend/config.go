@@ -162,7 +162,7 @@ func (c Config) withDefaults(m mode) (Config, *Settings, error) {
 		}
 		c.Context.User = current.Username
 	}
-	given := c.Context.Conf // keep the user's properties, because parse adds those for a Worker's size
+	userConf := c.Context.Conf // keep the user's properties, because parse adds those for a Worker's size
 	settings, err := c.parse(m)
 	if err != nil {
 		return c, nil, err
@@ -191,7 +191,7 @@ func (c Config) withDefaults(m mode) (Config, *Settings, error) {
 	}
 	c.Logger = cmp.Or(c.Logger, slog.Default()).With("app", c.AppID)
 	if c.Worker != nil {
-		for _, r := range c.Worker.remarks(sparkconf.View(given), m) {
+		for _, r := range c.Worker.remarks(sparkconf.View(userConf), m) {
 			c.Logger.Warn("property " + r.Key + ": " + r.Text)
 		}
 	}
@@ -264,8 +264,8 @@ func (c *Config) parse(m mode) (*Settings, error) {
 }
 
 // newClient is the default of Config.NewMesos.
-func (c *Config) newClient(framework scheduler.Framework, gate func(context.Context) error) (Mesos, error) {
-	clientCfg, err := c.clientConfig(framework, gate)
+func (c *Config) newClient(fw scheduler.Framework, gate func(context.Context) error) (Mesos, error) {
+	clientCfg, err := c.clientConfig(fw, gate)
 	if err != nil {
 		return nil, err
 	}
@@ -274,14 +274,21 @@ func (c *Config) newClient(framework scheduler.Framework, gate func(context.Cont
 
 // clientConfig returns the configuration of the default scheduler client. The client subscribes with offers suppressed,
 // so it gets none until the policy has a demand.
-func (c *Config) clientConfig(framework scheduler.Framework, gate func(context.Context) error) (scheduler.Config, error) {
-	info, err := framework.Info()
+func (c *Config) clientConfig(fw scheduler.Framework, gate func(context.Context) error) (scheduler.Config, error) {
+	info, err := fw.Info()
 	if err != nil {
 		return scheduler.Config{}, err
 	}
 	clientCfg := scheduler.Config{
-		Master: c.Master, Framework: info, Suppressed: true, Credentials: c.Credentials, Gate: gate,
-		Logger: c.Logger, Registerer: c.Registerer, ReadOnlyOffers: true, Dialer: c.Dialer,
+		Master:         c.Master,
+		Framework:      info,
+		Suppressed:     true,
+		Credentials:    c.Credentials,
+		Gate:           gate,
+		Logger:         c.Logger,
+		Registerer:     c.Registerer,
+		ReadOnlyOffers: true,
+		Dialer:         c.Dialer,
 	}
 	if c.TuneMesos != nil {
 		c.TuneMesos(&clientCfg)

@@ -61,28 +61,32 @@ func (e *InvalidError) Error() string {
 	return fmt.Sprintf("%s=%s: %s", e.Key, e.Value, e.Reason)
 }
 
-// invalid converts a parser's error to an *InvalidError, which names key unless the error names a property itself. It
-// returns nil for nil.
-func invalid(err error, key string) error {
+// toInvalidError converts a parser's error to an *InvalidError, which names key unless the error names a property
+// itself. It returns nil for nil.
+func toInvalidError(err error, key string) error {
 	if err == nil { // return before the variables below are allocated, which errors.As moves to the heap
 		return nil
 	}
-	var value *sparkconf.ValueError
-	var parse *mesosutil.ParseError
-	var already *InvalidError
+	var valueErr *sparkconf.ValueError
+	var parseErr *mesosutil.ParseError
+	var invalidErr *InvalidError
 	switch {
-	case errors.As(err, &already):
-		return already
-	case errors.As(err, &value):
-		if value.OutOfRange {
-			return &InvalidError{Key: value.Key, Value: value.Value, Reason: "must be " + value.Allowed}
+	case errors.As(err, &invalidErr):
+		return invalidErr
+	case errors.As(err, &valueErr):
+		if valueErr.OutOfRange {
+			return &InvalidError{Key: valueErr.Key, Value: valueErr.Value, Reason: "must be " + valueErr.Allowed}
 		}
-		return &InvalidError{Key: value.Key, Reason: value.Error()}
-	case errors.As(err, &parse):
-		if parse.Key != "" {
-			key = parse.Key
+		return &InvalidError{Key: valueErr.Key, Reason: valueErr.Error()}
+	case errors.As(err, &parseErr):
+		if parseErr.Key != "" {
+			key = parseErr.Key
 		}
-		return &InvalidError{Key: key, Value: parse.Item, Reason: (&mesosutil.ParseError{Kind: parse.Kind, Reason: parse.Reason}).Error()}
+		return &InvalidError{
+			Key:    key,
+			Value:  parseErr.Item,
+			Reason: (&mesosutil.ParseError{Kind: parseErr.Kind, Reason: parseErr.Reason}).Error(),
+		}
 	}
 	return &InvalidError{Key: key, Reason: err.Error()}
 }

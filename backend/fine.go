@@ -83,8 +83,11 @@ func (f *Fine) Start(ctx context.Context) error {
 	}
 	before := f.cfg.State.View()
 	err := f.start(ctx, func(ctx context.Context) { f.followChanges(ctx, before, f.notifyRemoved) }, &fsmpb.RegisterApp{
-		AppId: f.cfg.AppID, Name: f.settings.AppName, User: f.settings.User, FrameworkId: f.settings.Framework.ID,
-		Checkpoint: f.settings.Framework.Checkpoint,
+		AppId:       f.cfg.AppID,
+		Name:        f.settings.AppName,
+		User:        f.settings.User,
+		FrameworkId: f.settings.Framework.ID,
+		Checkpoint:  f.settings.Framework.Checkpoint,
 	})
 	if a, found := f.current(); err == nil && found && len(a.Totals) > 0 {
 		return ErrOtherMode
@@ -103,22 +106,22 @@ func (f *Fine) KillTask(ctx context.Context, id int64) error {
 	if id < 0 {
 		return fmt.Errorf("%w: %d", ErrUnknownTask, id)
 	}
-	return unknownTask(f.kill(ctx, strconv.FormatInt(id, 10)))
+	return wrapUnknownTask(f.kill(ctx, strconv.FormatInt(id, 10)))
 }
 
 // KillTasks is like KillTask for several tasks, but skips those that are not in the log. If a task's
 // launch is not committed yet, kill it again later.
 func (f *Fine) KillTasks(ctx context.Context, ids ...int64) error {
-	var known []string
+	var liveIDs []string
 	for _, id := range ids {
 		if e, found := f.cfg.State.Executor(f.cfg.AppID, strconv.FormatInt(id, 10)); found && taskOf(e).State == framework.TaskLive {
-			known = append(known, e.TaskID())
+			liveIDs = append(liveIDs, e.TaskID())
 		}
 	}
-	if len(known) == 0 {
+	if len(liveIDs) == 0 {
 		return nil
 	}
-	return unknownTask(f.kill(ctx, known...))
+	return wrapUnknownTask(f.kill(ctx, liveIDs...))
 }
 
 // Running reports which tasks the scheduler believes to be running, for example after it has lost its
@@ -204,8 +207,8 @@ func (f *Fine) rejectTask(t TaskDescription, err *TaskError) {
 	f.scheduler.TaskRefused(t, err)
 }
 
-// unknownTask adds ErrUnknownTask to an ErrUnknownExecutor, because the state machine stores tasks as executors.
-func unknownTask(err error) error {
+// wrapUnknownTask adds ErrUnknownTask to an ErrUnknownExecutor, because the state machine stores tasks as executors.
+func wrapUnknownTask(err error) error {
 	if errors.Is(err, ErrUnknownExecutor) {
 		return fmt.Errorf("%w: %w", ErrUnknownTask, err)
 	}

@@ -34,15 +34,15 @@ func (f *finePolicy) limitToBatch(offers []WorkerOffer) []WorkerOffer {
 
 // limitAccepts removes the tasks from the plan that don't fit into their agent's ACCEPT, and reports them as lost. It
 // also sets f.batchCores for the next step. offers corresponds to plan.usable.
-func (f *finePolicy) limitAccepts(plan *finePlan, infos map[string]executorDescription, offers []WorkerOffer) {
+func (f *finePolicy) limitAccepts(plan *finePlan, descriptions map[string]executorDescription, offers []WorkerOffer) {
 	shown := f.limitToBatch(offers)
 	f.batchCores = 0
 	for i, ao := range plan.usable {
 		if len(ao.tasks) == 0 {
 			continue
 		}
-		tasks := ao.taskInfos(infos[ao.agentID].info, f.fine.settings.labels)
-		if cores := batchCores(ao.tasks, tasks); f.batchCores == 0 || cores < f.batchCores {
+		tasks := ao.taskInfos(descriptions[ao.agentID].info, f.fine.settings.labels)
+		if cores := coresPerBatch(ao.tasks, tasks); f.batchCores == 0 || cores < f.batchCores {
 			f.batchCores = cores
 		}
 		n := countFitting(tasks, maxFineAccept)
@@ -53,14 +53,14 @@ func (f *finePolicy) limitAccepts(plan *finePlan, infos map[string]executorDescr
 				Message: "not launched: the tasks for this agent are too large for one call to Mesos",
 			})
 		}
-		ao.more = n < len(tasks) || shown[i].Cores < offers[i].Cores
+		ao.overflowsCall = n < len(tasks) || shown[i].Cores < offers[i].Cores
 		ao.tasks = ao.tasks[:n]
 	}
 }
 
-// batchCores returns how many cores tasks like these use when they fill a call of mesossize.MaxBatch, but at least
+// coresPerBatch returns how many cores tasks like these use when they fill a call of mesossize.MaxBatch, but at least
 // enough for the largest of them.
-func batchCores(tasks []fineTask, infos []mesos.TaskInfo) int {
+func coresPerBatch(tasks []fineTask, infos []mesos.TaskInfo) int {
 	var size, cpus, maxCPUs float64
 	for i, t := range tasks {
 		size += float64(mesossize.Task(&infos[i]))

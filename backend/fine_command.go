@@ -49,23 +49,23 @@ func (s *Settings) AgentExecutor(e AgentExecutorSpec) (*mesos.ExecutorInfo, erro
 	}
 	secrets, err := container.SecretVariables(s.container, s.secrets)
 	if err != nil {
-		return nil, invalid(err, "")
+		return nil, toInvalidError(err, "")
 	}
 	info, err := s.containerInfo()
 	if err != nil {
 		return nil, err
 	}
-	line := s.fineCommandLine
+	buildCommandLine := s.fineCommandLine
 	if len(s.context.TaskExecutor) > 0 {
-		line = s.taskExecutorLine
+		buildCommandLine = s.taskExecutorLine
 	}
-	value, uris, err := line()
+	commandLine, uris, err := buildCommandLine()
 	if err != nil {
 		return nil, err
 	}
 	return &mesos.ExecutorInfo{
 		Command: &mesos.CommandInfo{
-			Value: &value, URIs: append(uris, mesosutil.FetchURIs(sparkconf.URIs.Get(s.conf), noFetcherCache)...),
+			Value: &commandLine, URIs: append(uris, mesosutil.FetchURIs(sparkconf.URIs.Get(s.conf), noFetcherCache)...),
 			Environment: &mesos.Environment{Variables: append(variables, secrets...)},
 		},
 		Data: s.executorData, Container: info,
@@ -80,8 +80,8 @@ func (s *Settings) fineCommandLine() (string, []mesos.CommandInfo_URI, error) {
 			Key: sparkconf.ExecutorHome.Name, Reason: "Executor Spark home `spark.mesos.executor.home` is not set!",
 		}
 	}
-	const preStart, start = "", "" // no commands precede the JVM, and it does not replace the shell
-	line, uris, err := s.packageCommand(preStart, start, fineExecutorClass, noFetcherCache)
+	const preStart, execPrefix = "", "" // no commands precede the JVM, and it does not replace the shell
+	line, uris, err := s.packageCommand(preStart, execPrefix, fineExecutorClass, noFetcherCache)
 	if line != "" || err != nil {
 		return line, uris, err
 	}
@@ -90,8 +90,8 @@ func (s *Settings) fineCommandLine() (string, []mesos.CommandInfo_URI, error) {
 		return "", nil, &InvalidError{Key: sparkconf.ExecutorHome.Name, Value: home, Reason: "the path is passed to a shell unquoted, " +
 			"so it must not contain spaces or shell metacharacters"}
 	}
-	leave, base := s.leaveReadOnlyDir(home)
-	return s.preamble() + leave + s.libraryPath() + " " + base + script + " " + fineExecutorClass, nil, nil
+	leaveDir, base := s.leaveReadOnlyDir(home)
+	return s.preamble() + leaveDir + s.libraryPath() + " " + base + script + " " + fineExecutorClass, nil, nil
 }
 
 // taskExecutorLine returns the command that runs Context.TaskExecutor, and the Spark package to fetch, if any. The
@@ -100,14 +100,14 @@ func (s *Settings) fineCommandLine() (string, []mesos.CommandInfo_URI, error) {
 // so TaskExecutorClass is passed as the last JVM option.
 func (s *Settings) taskExecutorLine() (string, []mesos.CommandInfo_URI, error) {
 	const jar = `"$dir/ha-dispatcher-executor.jar"`
-	start := `dir=$PWD; [ -w "$dir" ] || dir=$(mktemp -d); ` + mesosutil.WriteFile(s.context.TaskExecutor, jar) + " && " +
+	installJar := `dir=$PWD; [ -w "$dir" ] || dir=$(mktemp -d); ` + mesosutil.WriteFile(s.context.TaskExecutor, jar) + " && " +
 		"export SPARK_EXECUTOR_CLASSPATH=" + jar + `"${SPARK_EXECUTOR_CLASSPATH:+:$SPARK_EXECUTOR_CLASSPATH}" ` +
 		fmt.Sprintf(`SPARK_EXECUTOR_OPTS="$SPARK_EXECUTOR_OPTS -XX:MaxHeapSize=%dm %s" && `, s.HeapMiB, TaskExecutorClass)
 	line, uris, err := s.sparkClassCommand(noArchive, "")
 	if err != nil {
 		return "", nil, err
 	}
-	return start + line, uris, nil
+	return installJar + line, uris, nil
 }
 
 // agentExecutor returns the ExecutorInfo that each task on an agent carries, and its fingerprint. The fingerprint

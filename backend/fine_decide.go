@@ -41,7 +41,7 @@ type agentOffers struct {
 	running       bool               // the offers say that Mesos runs an executor of this framework on the agent
 	newExecutor   []mesos.Resource   // resources of the executor to start; set with the first task
 	tasks         []fineTask         // in the order of their IDs
-	more          bool               // more tasks would fit on the agent, but not in the call to Mesos
+	overflowsCall bool               // more tasks would fit on the agent, but not in the call to Mesos
 	maxCores      int                // the cores that the planner lets the scheduler see; 0: all
 
 	gpus       int          // how many GPUs the next task may have
@@ -192,10 +192,14 @@ func (p *finePlan) workerOffers(settings *Settings) []WorkerOffer {
 	for i, ao := range p.usable {
 		cpus := math.Round(ao.cpus(settings)/minCPUs) / (1 / minCPUs) // rounded to the thousandths that Mesos counts
 		out[i] = WorkerOffer{
-			ExecutorID: ao.agentID, Host: ao.host, Cores: cmp.Or(ao.maxCores, int(math.Floor(ao.cpus(settings)+epsilon))),
-			MemoryMiB: ao.memory(settings), Attributes: mesosutil.AttributesText(ao.offers[0].Attributes),
-			CPUs: cmp.Or(float64(ao.maxCores), cpus),
-			GPUs: min(ao.gpus, p.gpusLeft), Ports: portsText(ao.freePorts(settings)),
+			ExecutorID: ao.agentID,
+			Host:       ao.host,
+			Cores:      cmp.Or(ao.maxCores, int(math.Floor(ao.cpus(settings)+epsilon))),
+			MemoryMiB:  ao.memory(settings),
+			Attributes: mesosutil.AttributesText(ao.offers[0].Attributes),
+			CPUs:       cmp.Or(float64(ao.maxCores), cpus),
+			GPUs:       min(ao.gpus, p.gpusLeft),
+			Ports:      portsText(ao.freePorts(settings)),
 		}
 	}
 	return out
@@ -208,8 +212,8 @@ type rejection struct {
 }
 
 // assign places tasks on the agents that they name, and returns those that it cannot place. It goes in the order of the
-// IDs, because the state machine only accepts ascending ones. next is the lowest ID that has not been used.
-func (p *finePlan) assign(settings *Settings, tasks []TaskDescription, next uint64) (rejected []rejection) {
+// IDs, because the state machine only accepts ascending ones. nextID is the lowest unused ID.
+func (p *finePlan) assign(settings *Settings, tasks []TaskDescription, nextID uint64) (rejected []rejection) {
 	if len(tasks) == 0 {
 		return nil
 	}
@@ -236,26 +240,26 @@ func (p *finePlan) assign(settings *Settings, tasks []TaskDescription, next uint
 		}
 		reason := p.deviceProblem(settings, t)
 		if reason == "" {
-			reason = usable[t.ExecutorID].place(settings, t, next)
+			reason = usable[t.ExecutorID].place(settings, t, nextID)
 		}
 		if reason != "" {
 			rejected = append(rejected, rejection{t, &TaskError{t.ID, reason}})
 			continue
 		}
 		p.gpusLeft -= t.GPUs
-		next = uint64(t.ID) + 1
+		nextID = uint64(t.ID) + 1
 	}
 	return rejected
 }
 
 // place puts a task on the agent and returns "", or returns why it cannot and changes nothing. ao is nil if the agent
 // that the task names is not usable.
-func (ao *agentOffers) place(settings *Settings, t TaskDescription, next uint64) string {
+func (ao *agentOffers) place(settings *Settings, t TaskDescription, nextID uint64) string {
 	switch {
 	case t.ID < 0 || t.ID > MaxTaskID:
 		return fmt.Sprintf("its id must lie between 0 and %d", int64(MaxTaskID))
-	case uint64(t.ID) < next:
-		return fmt.Sprintf("task ids must increase; use an id of at least %d", next)
+	case uint64(t.ID) < nextID:
+		return fmt.Sprintf("task ids must increase; use an id of at least %d", nextID)
 	case len(t.Name) > maxMessageBytes:
 		return fmt.Sprintf("its name is longer than %d bytes", maxMessageBytes)
 	case len(t.Data) > MaxTaskData:

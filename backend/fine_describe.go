@@ -21,8 +21,8 @@ type executorDescription struct {
 // executorKey identifies a running executor by its agent and its first task. The zero value stands for a new executor
 // on any agent.
 type executorKey struct {
-	agent string
-	first uint64
+	agentID   string
+	firstTask uint64
 }
 
 // executorKey returns the key of the agent's executor in finePolicy.checked.
@@ -50,7 +50,7 @@ func (f *finePolicy) followRelease(a *fsm.App) {
 // all agents or on none. So unless the program has its own Config.Executor, each executor is checked only once, and
 // later descriptions are left to describeChosen.
 func (f *finePolicy) describeExecutors(a *fsm.App, plan *finePlan, problem *error) map[string]executorDescription {
-	infos := make(map[string]executorDescription)
+	descriptions := make(map[string]executorDescription)
 	plan.usable = slices.DeleteFunc(plan.usable, func(ao *agentOffers) bool {
 		if f.checked[ao.executorKey()] {
 			return false
@@ -75,7 +75,7 @@ func (f *finePolicy) describeExecutors(a *fsm.App, plan *finePlan, problem *erro
 			plan.decline(ao, ReasonOther, nil)
 			return true
 		}
-		infos[ao.agentID] = desc
+		descriptions[ao.agentID] = desc
 		if !f.fine.customExecutor {
 			if len(f.checked) >= maxAgents {
 				clear(f.checked)
@@ -84,14 +84,14 @@ func (f *finePolicy) describeExecutors(a *fsm.App, plan *finePlan, problem *erro
 		}
 		return false
 	})
-	return infos
+	return descriptions
 }
 
-// describeChosen adds the descriptions that infos lacks for the agents that have been given tasks.
-func (f *finePolicy) describeChosen(a *fsm.App, plan *finePlan, infos map[string]executorDescription) (err error) {
+// describeChosen adds the missing entries to descriptions for the agents that have been given tasks.
+func (f *finePolicy) describeChosen(a *fsm.App, plan *finePlan, descriptions map[string]executorDescription) (err error) {
 	for _, ao := range plan.usable {
-		if _, found := infos[ao.agentID]; len(ao.tasks) > 0 && !found {
-			if infos[ao.agentID], err = f.describeAgent(a, ao); err != nil {
+		if _, found := descriptions[ao.agentID]; len(ao.tasks) > 0 && !found {
+			if descriptions[ao.agentID], err = f.describeAgent(a, ao); err != nil {
 				return err
 			}
 		}

@@ -25,21 +25,21 @@ import (
 // necessarily that task's, so only one task at a time can have some. The Docker containerizer cannot add GPUs to a
 // running container at all.
 func (f *finePolicy) limitGPUs(plan *finePlan) {
-	left := f.fine.settings.MaxGPUs
-	if left <= 0 || f.fine.settings.usesDocker() {
+	gpusLeft := f.fine.settings.MaxGPUs
+	if gpusLeft <= 0 || f.fine.settings.usesDocker() {
 		return
 	}
-	busy := make(map[string]bool)
+	hasGPUTask := make(map[string]bool)
 	f.fine.cfg.State.View().Live(f.fine.cfg.AppID, func(e *fsm.Executor) bool {
 		if e.GPUs > 0 {
-			left -= e.GPUs
-			busy[e.AgentID] = true
+			gpusLeft -= e.GPUs
+			hasGPUTask[e.AgentID] = true
 		}
 		return true
 	})
-	plan.gpusLeft = int(max(left, 0))
+	plan.gpusLeft = int(max(gpusLeft, 0))
 	for _, ao := range plan.usable {
-		if !busy[ao.agentID] {
+		if !hasGPUTask[ao.agentID] {
 			ao.gpus = int(mesosutil.ScalarSum(ao.left, mesosGPU))
 		}
 	}

@@ -18,10 +18,10 @@ import (
 // may fill every offer that it sees. So the offers are cut down before it is asked, until even tasks that use all of
 // them stay within what the application is allowed.
 
-// spreadAfter is how long room under a limit must stay unused before it may go to a further executor. Executors outlive
+// spreadDelay is how long room under a limit must stay unused before it may go to a further executor. Executors outlive
 // their tasks, so without this delay they would take more and more of the limit away from tasks, whenever an agent
 // without an executor happened to be offered first.
-const spreadAfter = 2 * time.Second
+const spreadDelay = 2 * time.Second
 
 // request returns what the application asks of the planner: room for one task with a new executor or, if it has
 // executors, for one task alone.
@@ -112,7 +112,7 @@ func (p *finePlan) applyLimits(settings *Settings, limits planLimits) (sum fsm.U
 }
 
 // applyLimits applies the limits and the claims of other jobs to a plan, and keeps track of how long there has been
-// spare room for another executor; see spreadAfter.
+// spare room for another executor; see spreadDelay.
 func (f *finePolicy) applyLimits(a *fsm.App, plan *finePlan, allowed planner.Allowance, now time.Time) {
 	settings := f.fine.settings
 	if len(allowed.Limits) == 0 && allowed.ClaimedOn == nil && allowed.MaxNonPreemptible == nil {
@@ -121,7 +121,7 @@ func (f *finePolicy) applyLimits(a *fsm.App, plan *finePlan, allowed planner.All
 	if f.spareSince.IsZero() {
 		f.spareSince = now
 	}
-	wait := f.spareSince.Add(spreadAfter).Sub(now)
+	wait := f.spareSince.Add(spreadDelay).Sub(now)
 	spread := len(a.AgentExecutors) == 0 || wait <= 0
 	switch sum := plan.applyLimits(settings, planLimits{allowed, spread, f.unused}); {
 	case !allowed.Allows(settings.taskSize(withNewExecutor)): // no room for another executor, even without new tasks

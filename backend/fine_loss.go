@@ -31,9 +31,9 @@ import (
 // executorLoss is an executor that is gone or must be shut down, and whose end is not committed yet. The commit waits
 // for the final status of each task, because a task that finished before the loss still has a result to deliver.
 type executorLoss struct {
-	first  uint64 // fsm.AgentExecutor.First, which tells the executor from its successors
-	reason string
-	due    time.Time // when the remaining tasks count as lost, but see awaitTasks
+	firstTask uint64 // fsm.AgentExecutor.First, which tells the executor from its successors
+	reason    string
+	deadline  time.Time // when the remaining tasks count as lost, but see awaitTasks
 	// planned means that the executor still works. It stays for Config.LossWait after its last task, so that the driver
 	// can fetch that task's result.
 	planned bool
@@ -45,6 +45,7 @@ type unresponsiveAgents struct {
 	ids []string
 }
 
+// add queues agents for the next call to take.
 func (s *unresponsiveAgents) add(ids []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,16 +61,16 @@ func (s *unresponsiveAgents) take() []string {
 	return ids
 }
 
-// shutdownWait is how long to wait for the tasks of an unresponsive executor. Mesos gives it 5 s to
+// executorShutdownTimeout is how long to wait for the tasks of an unresponsive executor. Mesos gives it 5 s to
 // exit.
-const shutdownWait = 20 * time.Second
+const executorShutdownTimeout = 20 * time.Second
 
 // endUnresponsive shuts down the executors that Fine.ShutDown has named. It marks one as lost only if Mesos has
 // received the call. Otherwise, the scheduler must repeat its request.
 func (f *finePolicy) endUnresponsive(ctx context.Context, a *fsm.App) {
 	for _, agent := range f.fine.unresponsive.take() {
 		if a.OnAgent(agent) != nil && f.shutDown(ctx, agent) {
-			f.markLost(agent, "it did not respond to the driver", shutdownWait)
+			f.markLost(agent, "it did not respond to the driver", executorShutdownTimeout)
 		}
 	}
 }
@@ -94,25 +95,25 @@ func (f *finePolicy) shutDownOrphans(ctx context.Context) {
 	f.orphans = nil
 }
 
-// markLost records that the executor on an agent is to be given up once its tasks have ended, or after wait at the
-// latest. If the loss is already known, markLost can only bring its deadline forward. It does nothing if the agent has
-// no executor.
-func (f *finePolicy) markLost(agentID, reason string, wait time.Duration) {
+// markLost records that the executor on an agent is to be given up once its tasks have ended, or after timeout at
+// the latest. If the loss is already known, markLost can only bring its deadline forward. It does nothing if the agent
+// has no executor.
+func (f *finePolicy) markLost(agentID, reason string, timeout time.Duration) {
 	a, found := f.fine.current()
 	if !found {
 		return
 	}
-	x := a.OnAgent(agentID)
-	due := f.fine.cfg.Clock().Add(wait)
-	if x == nil {
+	executor := a.OnAgent(agentID)
+	deadline := f.fine.cfg.Clock().Add(timeout)
+	if executor == nil {
 		return
 	}
-	if l := f.losses[agentID]; l == nil {
-		f.losses[agentID] = &executorLoss{first: x.First, reason: reason, due: due}
-	} else if due.Before(l.due) {
-		l.due = due
+	if loss := f.losses[agentID]; loss == nil {
+		f.losses[agentID] = &executorLoss{firstTask: executor.First, reason: reason, deadline: deadline}
+	} else if deadline.Before(loss.deadline) {
+		loss.deadline = deadline
 	}
-	f.session.WakeIn(wait)
+	f.session.WakeIn(timeout)
 }
 
 // Drain marks the executors on these agents as lost, so that they get no new tasks, and end once their running tasks
@@ -170,19 +171,19 @@ func (f *finePolicy) observeStatus(st *mesos.TaskStatus, code fsm.Code) {
 	case *st.Reason == mesos.REASON_TASK_INVALID:
 		// If a task is running there, the executor is alive and only this task is invalid. Otherwise, the executor in
 		// the state is gone or has been replaced.
-		if f.hasLiveTask(st.GetAgentID().GetValue(), func(e *fsm.Executor) bool { return e.StartedMs != 0 }) {
+		if f.hasLiveTask(st.GetAgentID().GetValue(), func(task *fsm.Executor) bool { return task.StartedMs != 0 }) {
 			return
 		}
 	case !taskfault.Of(framework.StatusOf(st), started).ExecutorEnded:
 		return
 	}
 	// A late status must not end an executor that has been started since.
-	e, found := f.fine.cfg.State.Executor(f.fine.cfg.AppID, st.TaskID.Value)
+	task, found := f.fine.cfg.State.Executor(f.fine.cfg.AppID, st.TaskID.Value)
 	if a, known := f.fine.current(); found && known {
 		// This check is a safeguard: the state machine ends an executor's tasks together with it, so a late status also
 		// has CodeStale.
-		if x := a.OnAgent(e.AgentID); x != nil && x.First == e.First {
-			f.markLost(e.AgentID, reason, f.fine.cfg.LossWait)
+		if executor := a.OnAgent(task.AgentID); executor != nil && executor.First == task.First {
+			f.markLost(task.AgentID, reason, f.fine.cfg.LossWait)
 		}
 	}
 }
@@ -199,9 +200,9 @@ func (f *finePolicy) hasLiveTask(agentID string, match func(*fsm.Executor) bool)
 // anyTask is the argument of hasLiveTask that matches every task.
 func anyTask(*fsm.Executor) bool { return true }
 
-// awaitTasks shuts down the executor on an agent, and reconciles its tasks until Mesos has reported the end of each. It
-// replaces giving the tasks up when results go into the log, where a task's end is final. The agent may be holding a
-// result behind an earlier, unacknowledged update, which no reconciliation reveals.
+// awaitTasks shuts down the executor on an agent, and reconciles its tasks until Mesos has reported the end of each. If
+// results go into the log, a task's end is final, so the tasks must not be given up as lost at a deadline. The agent
+// may be holding a result behind an earlier, unacknowledged update, which no reconciliation reveals.
 func (f *finePolicy) awaitTasks(ctx context.Context, agentID string) {
 	f.shutDown(ctx, agentID)
 	f.fine.cfg.State.View().Live(f.fine.cfg.AppID, func(e *fsm.Executor) bool {
@@ -220,29 +221,29 @@ func (f *finePolicy) commitLosses(ctx context.Context, now time.Time) error {
 		return nil
 	}
 	f.endUnresponsive(ctx, a)
-	for agent, l := range f.losses {
+	for agent, loss := range f.losses {
 		// Drop the loss of an executor that has ended or been replaced meanwhile. The state machine would ignore its
 		// end anyway.
-		if x := a.OnAgent(agent); x == nil || x.First != l.first {
+		if executor := a.OnAgent(agent); executor == nil || executor.First != loss.firstTask {
 			delete(f.losses, agent)
 			continue
 		}
 		busy := f.hasLiveTask(agent, anyTask)
 		// After its last task, a draining executor stays only for LossWait.
-		if l.planned && !busy {
-			f.markLost(agent, l.reason, f.fine.cfg.LossWait)
+		if loss.planned && !busy {
+			f.markLost(agent, loss.reason, f.fine.cfg.LossWait)
 		}
 		// A Program's tasks are not given up at the deadline; see awaitTasks.
-		if busy && f.fine.maxResultBytes > 0 && !now.Before(l.due) {
+		if busy && f.fine.maxResultBytes > 0 && !now.Before(loss.deadline) {
 			f.awaitTasks(ctx, agent)
-			l.due = now.Add(shutdownWait)
+			loss.deadline = now.Add(executorShutdownTimeout)
 		}
-		if now.Before(l.due) && (busy || l.planned) {
-			f.session.WakeIn(l.due.Sub(now))
+		if now.Before(loss.deadline) && (busy || loss.planned) {
+			f.session.WakeIn(loss.deadline.Sub(now))
 			continue
 		}
 		r, err := f.session.Writer().Write(ctx, fsm.NumberEndAgentExecutor, &fsmpb.EndAgentExecutor{
-			AppId: a.ID, AgentId: agent, First: l.first, Reason: fsm.Clip(l.reason, maxMessageBytes),
+			AppId: a.ID, AgentId: agent, First: loss.firstTask, Reason: fsm.Clip(loss.reason, maxMessageBytes),
 		})
 		if err == nil {
 			err = fsm.ResultError(r)

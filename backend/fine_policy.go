@@ -51,8 +51,11 @@ type finePolicy struct {
 
 func newFinePolicy(f *Fine, s *framework.Session) *finePolicy {
 	return &finePolicy{
-		fine: f, session: s,
-		losses: make(map[string]*executorLoss), unused: make(map[string]uint64), checked: make(map[executorKey]bool),
+		fine:    f,
+		session: s,
+		losses:  make(map[string]*executorLoss),
+		unused:  make(map[string]uint64),
+		checked: make(map[executorKey]bool),
 	}
 }
 
@@ -73,7 +76,7 @@ func (f *finePolicy) Subscribed(context.Context) error {
 }
 
 // Rescan revives offers, and reports the ends that were among the changes that the session has missed. Before the first
-// subscription, it leaves the latter to Subscribed.
+// subscription, it leaves those reports to Subscribed.
 func (f *finePolicy) Rescan() {
 	f.session.Revive()
 	if f.adopted {
@@ -101,9 +104,9 @@ func (f *finePolicy) executorEnded(agent, reason string) {
 // StatusCommitted passes a status on to the task scheduler. The status is committed but not acknowledged yet, so if
 // this leader dies first, Mesos resends it to the next one, together with the task's result.
 func (f *finePolicy) StatusCommitted(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
-	id, valid := taskNumber(st.TaskID.Value)
+	id, isNumber := parseTaskID(st.TaskID.Value)
 	code := fsm.Code(res.Code)
-	if !valid || code == fsm.CodeUnknownTask || code.Refused() {
+	if !isNumber || code == fsm.CodeUnknownTask || code.Refused() {
 		f.fine.cfg.Logger.Warn("received a status update for a task that is unknown to this "+
 			"application", "task", fsm.Clip(st.TaskID.Value, maxMessageBytes))
 		return
@@ -136,7 +139,7 @@ func (f *finePolicy) Changed(_ context.Context, c *fsm.Change) error {
 }
 
 const (
-	// fineRefusal is how long Mesos is asked to withhold unused resources. It is short, because tasks are.
+	// fineRefusal is how long Mesos is asked to withhold unused resources. It is short because tasks end quickly.
 	fineRefusal = time.Second
 	// tasksPerEntry is the maximum number of tasks that one log entry launches or kills.
 	tasksPerEntry = 1000
@@ -202,7 +205,7 @@ func (f *finePolicy) useOffers(ctx context.Context, offers []mesos.Offer, now ti
 	}
 	f.checkExecutors(ctx, &plan)
 	f.followRelease(a)
-	infos := f.describeExecutors(a, &plan, &problem)
+	descriptions := f.describeExecutors(a, &plan, &problem)
 	if problem == nil && (f.fine.customExecutor || f.fine.cfg.Worker != nil) { // Spark's users get this from the Shortage
 		problem = plan.checkRoom(a, f.fine.settings)
 	}
@@ -233,11 +236,11 @@ func (f *finePolicy) useOffers(ctx context.Context, offers []mesos.Offer, now ti
 			f.fine.rejectTask(r.task, r.err)
 		}
 		f.recordChoice(&plan, len(allowed.Limits) > 0)
-		if err := f.describeChosen(a, &plan, infos); err != nil {
+		if err := f.describeChosen(a, &plan, descriptions); err != nil {
 			return err
 		}
-		f.limitAccepts(&plan, infos, workerOffers)
-		if err := f.launch(ctx, a, &plan, infos, workerOffers); err != nil {
+		f.limitAccepts(&plan, descriptions, workerOffers)
+		if err := f.launch(ctx, a, &plan, descriptions, workerOffers); err != nil {
 			return err
 		}
 	}
@@ -273,9 +276,9 @@ func (f *finePolicy) checkExecutors(ctx context.Context, plan *finePlan) {
 // launch commits the intents of the plan's tasks, and then sends ACCEPT for those that the state machine has accepted.
 // It declines the agents that have no task. workerOffers corresponds to plan.usable.
 func (f *finePolicy) launch(
-	ctx context.Context, a *fsm.App, plan *finePlan, infos map[string]executorDescription, workerOffers []WorkerOffer,
+	ctx context.Context, a *fsm.App, plan *finePlan, descriptions map[string]executorDescription, workerOffers []WorkerOffer,
 ) error {
-	committed, err := f.commitIntents(ctx, a, plan, infos)
+	committed, err := f.commitIntents(ctx, a, plan, descriptions)
 	if err != nil {
 		return err
 	}
@@ -285,7 +288,7 @@ func (f *finePolicy) launch(
 			plan.decline(ao, cmp.Or(ao.coreShortage(f.fine.settings), ReasonNoTask), nil)
 			continue
 		}
-		tasks := committedTasks(ao.taskInfos(infos[ao.agentID].info, f.fine.settings.labels), committed)
+		tasks := committedTasks(ao.taskInfos(descriptions[ao.agentID].info, f.fine.settings.labels), committed)
 		// Only a Program's tasks have keys. It might choose the same work and reject its launch again and again, so the
 		// agent is refused for a moment.
 		if len(tasks) == 0 && ao.tasks[0].Key != "" {
@@ -299,8 +302,12 @@ func (f *finePolicy) launch(
 			AgentID: ao.agentID, Host: ao.host, left: ao.left, reason: ao.coreShortage(f.fine.settings),
 		})
 		accepts = append(accepts, framework.Accept{
-			OfferIDs: ao.offerIDs(), AgentID: ao.agentID, Host: ao.host, Tasks: tasks,
-			RefuseFor: fineRefusal, More: ao.more,
+			OfferIDs:  ao.offerIDs(),
+			AgentID:   ao.agentID,
+			Host:      ao.host,
+			Tasks:     tasks,
+			RefuseFor: fineRefusal,
+			More:      ao.overflowsCall,
 		})
 	}
 	if len(accepts) == 0 {
@@ -317,8 +324,13 @@ func (ao *agentOffers) taskInfos(executor *mesos.ExecutorInfo, labels []mesos.La
 	out := make([]mesos.TaskInfo, len(ao.tasks))
 	for i, t := range ao.tasks {
 		out[i] = mesos.TaskInfo{
-			Name: t.Name, TaskID: mesos.TaskID{Value: strconv.FormatInt(t.ID, 10)}, AgentID: mesos.AgentID{Value: ao.agentID},
-			Resources: t.resources, Executor: executor, Data: t.Data, Labels: &mesos.Labels{Labels: labels},
+			Name:      t.Name,
+			TaskID:    mesos.TaskID{Value: strconv.FormatInt(t.ID, 10)},
+			AgentID:   mesos.AgentID{Value: ao.agentID},
+			Resources: t.resources,
+			Executor:  executor,
+			Data:      t.Data,
+			Labels:    &mesos.Labels{Labels: labels},
 		}
 	}
 	return out
@@ -327,7 +339,7 @@ func (ao *agentOffers) taskInfos(executor *mesos.ExecutorInfo, labels []mesos.La
 // commitIntents commits the intents of all tasks of the plan, in as many entries as they need, and returns the IDs of
 // the tasks that may be launched. A new executor is committed in the same entry as its first task.
 func (f *finePolicy) commitIntents(
-	ctx context.Context, a *fsm.App, plan *finePlan, infos map[string]executorDescription,
+	ctx context.Context, a *fsm.App, plan *finePlan, descriptions map[string]executorDescription,
 ) (map[string]bool, error) {
 	var launches []*fsmpb.ExecutorLaunch
 	executors := make(map[uint64]*fsm.AgentExecutor) // by the task that starts them
@@ -335,17 +347,21 @@ func (f *finePolicy) commitIntents(
 		if len(ao.tasks) == 0 {
 			continue
 		}
-		first := uint64(ao.tasks[0].ID)
+		firstTask := uint64(ao.tasks[0].ID)
 		if ao.executor != nil {
-			first = ao.executor.First
+			firstTask = ao.executor.First
 		} else {
 			resources, err := encodeResources(ao.newExecutor)
 			if err != nil {
 				return nil, err
 			}
-			executors[first] = &fsm.AgentExecutor{
-				AgentId: ao.agentID, First: first, Cpus: f.fine.settings.AgentExecutorCores, MemMib: f.fine.settings.MemoryMiB,
-				Resources: resources, Fingerprint: infos[ao.agentID].fingerprint,
+			executors[firstTask] = &fsm.AgentExecutor{
+				AgentId:     ao.agentID,
+				First:       firstTask,
+				Cpus:        f.fine.settings.AgentExecutorCores,
+				MemMib:      f.fine.settings.MemoryMiB,
+				Resources:   resources,
+				Fingerprint: descriptions[ao.agentID].fingerprint,
 			}
 		}
 		for _, t := range ao.tasks {
@@ -353,8 +369,16 @@ func (f *finePolicy) commitIntents(
 			// the open tasks with the state, and reports those that were never launched.
 			f.fine.reporter.openLaunched(t.ID)
 			launches = append(launches, &fsmpb.ExecutorLaunch{
-				Number: uint64(t.ID), AgentId: ao.agentID, Host: ao.host, Cpus: t.CPUs, MemMib: t.MemoryMiB, Name: t.Name, Executor: first,
-				Key: fsm.Clip(t.Key, MaxTaskKey), Gpus: int64(t.GPUs), Ports: t.ports,
+				Number:   uint64(t.ID),
+				AgentId:  ao.agentID,
+				Host:     ao.host,
+				Cpus:     t.CPUs,
+				MemMib:   t.MemoryMiB,
+				Name:     t.Name,
+				Executor: firstTask,
+				Key:      fsm.Clip(t.Key, MaxTaskKey),
+				Gpus:     int64(t.GPUs),
+				Ports:    t.ports,
 			})
 		}
 	}

@@ -16,13 +16,13 @@ import (
 type programScheduler[S any] struct {
 	TaskScheduler // Config.Scheduler
 
-	schedule func(*S, []WorkerOffer) []TaskDescription  // Program.Schedule
-	hasTasks func(*S) bool                              // Program.HasTasks
-	wait     func(context.Context, func(*S) bool) error // raftstore.Replicated.Wait
-	openCtx  context.Context                            // ends when the framework is closed
-	fine     *Fine
-	nextID   int64         // for the next task; only the session's goroutine uses it
-	idle     chan struct{} // tells reviveWhenBusy that HasTasks has returned false
+	schedule     func(*S, []WorkerOffer) []TaskDescription  // Program.Schedule
+	hasTasks     func(*S) bool                              // Program.HasTasks
+	waitForState func(context.Context, func(*S) bool) error // raftstore.Replicated.Wait
+	openCtx      context.Context                            // ends when the framework is closed
+	fine         *Fine
+	nextID       int64         // for the next task; only the session's goroutine uses it
+	idle         chan struct{} // tells reviveWhenBusy that HasTasks has returned false
 }
 
 var _ AsyncScheduler = (*programScheduler[int])(nil)
@@ -51,7 +51,7 @@ func (s *programScheduler[S]) HasTasks() (has bool) {
 // leads. After each request it waits until HasTasks has found the program idle, because the policy keeps asking for
 // offers until then.
 func (s *programScheduler[S]) reviveWhenBusy(ctx context.Context) {
-	for s.wait(ctx, s.hasTasks) == nil {
+	for s.waitForState(ctx, s.hasTasks) == nil {
 		s.fine.ReviveOffers()
 		select {
 		case <-s.idle:
@@ -63,7 +63,7 @@ func (s *programScheduler[S]) reviveWhenBusy(ctx context.Context) {
 
 // ResourceOffers calls Program.Schedule, and numbers the tasks that it chooses. It rejects a task whose key is invalid
 // or belongs to a live task, so that the same work never runs twice at a time.
-func (s *programScheduler[S]) ResourceOffers(ctx context.Context, offers []WorkerOffer) (valid []TaskDescription) {
+func (s *programScheduler[S]) ResourceOffers(ctx context.Context, offers []WorkerOffer) (accepted []TaskDescription) {
 	var tasks []TaskDescription
 	shown := slices.Clone(offers)
 	// Offers with a whole core come first, because many programs give their next task to the first offer.
@@ -75,12 +75,12 @@ func (s *programScheduler[S]) ResourceOffers(ctx context.Context, offers []Worke
 			tasks[i].Ports = slices.Clone(tasks[i].Ports)
 		}
 	})
-	live := make(map[string]bool)
+	liveKeys := make(map[string]bool)
 	s.fine.cfg.State.View().Live(s.fine.cfg.AppID, func(e *fsm.Executor) bool {
-		live[e.Key] = true
+		liveKeys[e.Key] = true
 		return len(tasks) > 0 // without new tasks, it only matters whether any is live
 	})
-	if len(tasks)+len(live) == 0 {
+	if len(tasks)+len(liveKeys) == 0 {
 		s.fine.setProblemIfNone(noneChosenError(offers))
 	}
 	for _, t := range tasks {
@@ -89,18 +89,18 @@ func (s *programScheduler[S]) ResourceOffers(ctx context.Context, offers []Worke
 		switch {
 		case t.Key == "" || len(t.Key) > MaxTaskKey || !utf8.ValidString(t.Key):
 			s.fine.rejectTask(t, &TaskError{t.ID, fmt.Sprintf("its Key must be 1 to %d bytes of UTF-8", MaxTaskKey)})
-		case live[t.Key]:
+		case liveKeys[t.Key]:
 			s.fine.rejectTask(t, &TaskError{t.ID, "a live task has the same Key; record launches in Apply, and choose each key only once"})
 		default:
-			live[t.Key], valid = true, append(valid, t)
+			liveKeys[t.Key], accepted = true, append(accepted, t)
 		}
 	}
-	return valid
+	return accepted
 }
 
 // read calls use with this node's state, unless ctx ends or the node stops.
 func (s *programScheduler[S]) read(ctx context.Context, use func(*S)) {
-	_ = s.wait(ctx, func(state *S) bool { use(state); return true })
+	_ = s.waitForState(ctx, func(state *S) bool { use(state); return true })
 }
 
 // TaskRefused shows the error in Status.Problem, because the program gets no event for a task that was never launched.
@@ -110,8 +110,12 @@ func (s *programScheduler[S]) TaskRefused(t TaskDescription, err error) {
 
 // StatusUpdateAsync confirms an update at once: the update is committed, so the program has its event.
 func (*programScheduler[S]) StatusUpdateAsync(_ TaskUpdate, received func()) { received() }
-func (*programScheduler[S]) StatusUpdate(TaskUpdate)                         {}
-func (*programScheduler[S]) ExecutorAdded(_, _ string, _ int)                {}
+
+// StatusUpdate does nothing, because the backend calls StatusUpdateAsync instead.
+func (*programScheduler[S]) StatusUpdate(TaskUpdate) {}
+
+// ExecutorAdded does nothing, because a Program has events only for tasks.
+func (*programScheduler[S]) ExecutorAdded(_, _ string, _ int) {}
 
 // noneChosenError returns the problem to show when Schedule has chosen no task for these offers. It wraps
 // errNoneChosen.

@@ -59,8 +59,8 @@ type reporter struct {
 	claimed     []int64 // task IDs from claimRunning, not open yet
 }
 
-func newReporter(app *application, scheduler FineScheduler, async AsyncScheduler) *reporter {
-	r := &reporter{app: app, scheduler: scheduler, async: async}
+func newReporter(app *application, ts FineScheduler, async AsyncScheduler) *reporter {
+	r := &reporter{app: app, scheduler: ts, async: async}
 	r.reset()
 	return r
 }
@@ -83,16 +83,16 @@ func (r *reporter) adopt(v *fsm.View, a *fsm.App) {
 		r.reset()
 	}
 	r.leadership = r.app.leadershipCount()
-	ad := adoptionOf(v, a)
-	for _, t := range ad.Live {
+	adoption := adoptionOf(v, a)
+	for _, t := range adoption.Live {
 		r.reopen(t.ID)
 	}
 	clear(r.executors)
-	for _, x := range ad.Executors {
+	for _, x := range adoption.Executors {
 		r.executors[x.ExecutorID] = true
 	}
-	r.app.cfg.Logger.Info("adopting tasks", "live", len(ad.Live), "executors", len(ad.Executors))
-	r.scheduler.Adopt(ad)
+	r.app.cfg.Logger.Info("adopting tasks", "live", len(adoption.Live), "executors", len(adoption.Executors))
+	r.scheduler.Adopt(adoption)
 }
 
 // openLaunched opens a task that the scheduler has chosen to launch. From then on, the scheduler is owed a report of
@@ -133,7 +133,11 @@ func (r *reporter) openClaimed() []int64 {
 // finePolicy.StatusCommitted, because it may defer the acknowledgment.
 func (r *reporter) reportStatus(s *framework.Session, id int64, st *mesos.TaskStatus) {
 	up := TaskUpdate{
-		ID: id, ExecutorID: st.GetAgentID().GetValue(), State: mesosutil.SparkState(st.GetState()), Data: st.Data, Message: st.GetMessage(),
+		ID:         id,
+		ExecutorID: st.GetAgentID().GetValue(),
+		State:      mesosutil.SparkState(st.GetState()),
+		Data:       st.Data,
+		Message:    st.GetMessage(),
 	}
 	switch {
 	case len(st.UUID) == 0: // from the master, such as the response to a reconciliation; it has no result

@@ -148,9 +148,9 @@ type TaskError struct {
 // Error returns the task's ID and the reason.
 func (e *TaskError) Error() string { return fmt.Sprintf("task %d: %s", e.TaskID, e.Reason) }
 
-// taskNumber parses a Mesos task ID in the format that this package writes, a decimal number without a sign or leading
+// parseTaskID parses a Mesos task ID in the format that this package writes, a decimal number without a sign or leading
 // zeros. It returns false for any other ID, whereas Spark's backend stops the driver on one that is not a number.
-func taskNumber(id string) (int64, bool) {
+func parseTaskID(id string) (int64, bool) {
 	n, err := strconv.ParseInt(id, 10, 64)
 	return n, err == nil && n >= 0 && strconv.FormatInt(n, 10) == id
 }

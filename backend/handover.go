@@ -59,8 +59,13 @@ func (app *application) addDuty() (resign func()) {
 	name := "backend " + app.cfg.AppID
 	d := &duty{app: app, eligibility: app.newEligibility(name)}
 	declared := raftstore.Duty{
-		Name: name, Able: d.reach, Done: d.isDone, Stuck: d.onStuckClosed,
-		Settings: app.sharedSettings(), Yielded: app.ownershipErr, Reinstate: app.reinstate,
+		Name:      name,
+		Able:      d.reach,
+		Done:      d.isDone,
+		Stuck:     d.onStuckClosed,
+		Settings:  app.sharedSettings(),
+		Yielded:   app.ownershipErr,
+		Reinstate: app.reinstate,
 	}
 	// Without an Eligibility, the node can only guess whether it could subscribe. The guess is declared as Able rather
 	// than as Fit, so that it cannot fail a health check.
@@ -70,8 +75,11 @@ func (app *application) addDuty() (resign func()) {
 		declared.Able, declared.Fit = nil, check
 	}
 	d.handover = framework.Handover{
-		Check: check, Transfer: log.HandOverDuties, StatusSince: func() time.Time { return app.engine.Status().Since },
-		NoSuccessorMessage: "this node cannot reach mesos, but remains the leader because no other can take over", Logger: app.cfg.Logger,
+		Check:              check,
+		Transfer:           log.HandOverDuties,
+		StatusSince:        func() time.Time { return app.engine.Status().Since },
+		NoSuccessorMessage: "this node cannot reach mesos, but remains the leader because no other can take over",
+		Logger:             app.cfg.Logger,
 	}
 	app.duty.Store(d)
 	release := log.AddDuty(declared)
@@ -110,9 +118,9 @@ func (d *duty) reach(ctx context.Context) (err error) {
 	client := app.client
 	app.mu.Unlock()
 	if client == nil && !app.customMesos {
-		f := app.settings.Framework
-		f.ID = a.Framework.ID
-		if client, err = app.cfg.NewMesos(f, app.cfg.Log.VerifyLeader); err != nil {
+		fw := app.settings.Framework
+		fw.ID = a.Framework.ID
+		if client, err = app.cfg.NewMesos(fw, app.cfg.Log.VerifyLeader); err != nil {
 			return err
 		}
 	}
@@ -167,20 +175,24 @@ func (app *application) newEligibility(topic string) *framework.Eligibility {
 	if !ok || app.customMesos {
 		return nil
 	}
-	state := func() (fw fsm.Framework) {
+	committedFramework := func() (fw fsm.Framework) {
 		if a, found := app.current(); found {
 			fw = a.Framework
 		}
 		return fw
 	}
-	f := &framework.Eligibility{
-		Peers: peers, Topic: topic, Master: app.cfg.Master, Framework: state, Status: app.engine.Status,
+	eligibility := &framework.Eligibility{
+		Peers:     peers,
+		Topic:     topic,
+		Master:    app.cfg.Master,
+		Framework: committedFramework,
+		Status:    app.engine.Status,
 		ClientConfig: sync.OnceValues(func() (scheduler.Config, error) {
 			return app.cfg.clientConfig(app.settings.Framework, app.cfg.Log.VerifyLeader)
 		}),
 	}
-	f.Announce()
-	return f
+	eligibility.Announce()
+	return eligibility
 }
 
 // gate returns the function that a scheduler client calls before it subscribes. That function keeps this node from
@@ -202,17 +214,17 @@ func (app *application) watchEligibility(ctx context.Context) {
 
 // sharedSettings returns the settings that should be equal on all nodes, for the log to compare.
 func (app *application) sharedSettings() map[string]string {
-	all := map[string]string{"Context.User": app.cfg.Context.User}
+	shared := map[string]string{"Context.User": app.cfg.Context.User}
 	for name, value := range app.cfg.Context.Conf {
 		// Skip the properties that describe the node itself, and those that have a check of their own.
 		exempt := strings.Contains(name, ".driver.") || name == sparkconf.Master.Name ||
 			name == sparkconf.PrincipalFile.Name || strings.HasPrefix(name, sparkconf.MesosSecret.Name)
 		if !exempt {
-			all[name] = value
+			shared[name] = value
 		}
 	}
-	all[sparkconf.Principal.Name] = app.cfg.Credentials.Principal()
-	return all
+	shared[sparkconf.Principal.Name] = app.cfg.Credentials.Principal()
+	return shared
 }
 
 // ErrOtherOwner is in Status.Problem while the cluster stays away from its framework, because a copy of the cluster owns

@@ -39,12 +39,12 @@ func (app *application) Lead(ctx context.Context, term uint64) {
 	var work sync.WaitGroup
 	work.Go(func() { app.watchEligibility(ctx) })
 	work.Go(func() { app.renewTokens(ctx) })
-	// The board calls refused with its mutex held, so refused must not take app.mu.
-	refused := func() bool {
+	// The board calls isRefused with its mutex held, so isRefused must not take app.mu.
+	isRefused := func() bool {
 		err := app.engine.Status().Err
 		return framework.IsSubscriptionRefused(err) || errors.Is(err, ErrOtherOwner)
 	}
-	app.member.Store(board.Join(ctx, app.cfg.AppID, app.settings.forPlanner(), app.engine.Wake, refused))
+	app.member.Store(board.Join(ctx, app.cfg.AppID, app.settings.forPlanner(), app.engine.Wake, isRefused))
 	app.engine.Run(ctx, term)
 	app.forgetAgent(allAgents)
 	// Leaving only frees memory: the planner ignores a stopped application anyway, and each term begins with an empty
@@ -55,7 +55,7 @@ func (app *application) Lead(ctx context.Context, term uint64) {
 }
 
 // newEngine returns the engine that runs the application's framework. It is idle until Lead runs it.
-func (app *application) newEngine(policy func(*framework.Session) framework.Policy) *framework.Engine {
+func (app *application) newEngine(newPolicy func(*framework.Session) framework.Policy) *framework.Engine {
 	return framework.New(framework.Config{
 		Log:            app.cfg.Log,
 		Feed:           app.cfg.Feed,
@@ -66,7 +66,7 @@ func (app *application) newEngine(policy func(*framework.Session) framework.Poli
 		View:           app.cfg.State.View,
 		Ready:          app.ensureFrameworkID,
 		NewMesos:       app.newSessionClient,
-		NewPolicy:      policy,
+		NewPolicy:      newPolicy,
 		MaxResultBytes: app.maxResultBytes,
 		AwaitFailures:  true,
 		Stopped:        app.isStopped,
@@ -87,16 +87,16 @@ func (app *application) newEngine(policy func(*framework.Session) framework.Poli
 
 // newSessionClient creates the scheduler client for one session of the engine, and keeps it for duty.reach.
 func (app *application) newSessionClient(id string, gate func(context.Context) error) (framework.Mesos, error) {
-	f := app.settings.Framework
-	f.ID, f.Checkpoint = id, app.recordedCheckpoint()
-	f.GPUs = f.GPUs || app.wantsGPUs()
-	client, err := app.cfg.NewMesos(f, app.gate(gate))
+	fw := app.settings.Framework
+	fw.ID, fw.Checkpoint = id, app.recordedCheckpoint()
+	fw.GPUs = fw.GPUs || app.wantsGPUs()
+	client, err := app.cfg.NewMesos(fw, app.gate(gate))
 	if err != nil {
 		return nil, err
 	}
 	app.mu.Lock()
 	defer app.mu.Unlock()
-	app.client, app.acceptsGPUs = client, f.GPUs
+	app.client, app.acceptsGPUs = client, fw.GPUs
 	return client, nil
 }
 
@@ -130,7 +130,12 @@ func (app *application) origin() string {
 // registrationOf returns a command that registers an application again without changing it.
 func registrationOf(a *fsm.App) *fsmpb.RegisterApp {
 	return &fsmpb.RegisterApp{
-		AppId: a.ID, Name: a.Name, Spec: a.Spec, User: a.User, MaxAgentFailures: a.MaxAgentFailures, ExcludeMs: a.ExcludeMs,
+		AppId:            a.ID,
+		Name:             a.Name,
+		Spec:             a.Spec,
+		User:             a.User,
+		MaxAgentFailures: a.MaxAgentFailures,
+		ExcludeMs:        a.ExcludeMs,
 	}
 }
 
@@ -146,15 +151,15 @@ func (app *application) nothingRunning() bool {
 	// NextEnd-1 executors have ended. Those that the loop does not find have been dropped from the state.
 	forgotten := a.NextEnd - 1
 	allEnded := true
-	var next uint64
+	var nextNumber uint64
 	v.Executors(a.ID, func(e *fsm.Executor) bool {
 		allEnded = e.State.Terminal() && !framework.MayStillRun(e)
 		forgotten--
-		next = max(next, e.Number+1)
+		nextNumber = max(nextNumber, e.Number+1)
 		return allEnded
 	})
 	// A restore skips executor numbers, because executors may have been launched under them after the backup was made.
-	return allEnded && forgotten == 0 && next == a.NextNumber
+	return allEnded && forgotten == 0 && nextNumber == a.NextNumber
 }
 
 // wantsGPUs reports whether a resource profile needs GPUs. Mesos offers agents with GPUs only to frameworks that ask
@@ -171,6 +176,7 @@ func (app *application) subscribedForGPUs() bool {
 	return app.acceptsGPUs
 }
 
+// isStopped is the engine's Config.Stopped. It reports whether this node's state has the application as stopped.
 func (app *application) isStopped() bool {
 	a, found := app.current()
 	return found && a.Stopped

@@ -14,7 +14,7 @@ import (
 )
 
 // Hosted applications share a cluster with each other and with drivers, under limits and guarantees. The planner's
-// board decides who gets room. This file has an application's side of that: it tells the board what the application
+// board decides who gets room. This file has the application's side: it tells the board what the application
 // wants, and leaves alone the room that others have claimed. An application that is not hosted has a nil board.Member,
 // which allows everything.
 
@@ -56,12 +56,16 @@ func (app *application) mustAwaitMaster(s *framework.Session) bool {
 // withdrawRequest tells the board that the application wants no room.
 func (app *application) withdrawRequest() { app.member.Load().SetRequest(board.Request{}) }
 
-// forPlanner describes the application.
+// forPlanner returns what the planner must know of the application: which offers it gets, the sizes of its executors
+// and tasks, and its own limits.
 func (s *Settings) forPlanner() planner.App {
 	firstRole := cmp.Or(s.Framework.Roles...)
 	return planner.App{
 		OfferScope: planner.OfferScope{Role: cmp.Or(firstRole, "*"), AcceptsGPUs: s.Framework.GPUs},
-		Executor:   s.smallestExecutor, MaxCores: s.CoresMax, MaxGPUs: s.MaxGPUs, Task: room.Of(float64(s.TaskCPUs), 0, 0),
+		Executor:   s.smallestExecutor,
+		MaxCores:   s.CoresMax,
+		MaxGPUs:    s.MaxGPUs,
+		Task:       room.Of(float64(s.TaskCPUs), 0, 0),
 	}
 }
 

@@ -120,7 +120,7 @@ func (m *MesosManager) CreateSchedulerBackend(sc Context, masterURL string, ts T
 	conf := sparkconf.New(sc.Conf)
 	encrypted, encryptedErr := sparkconf.IOEncryption.Get(conf)
 	coarse, coarseErr := sparkconf.Coarse.Get(conf)
-	if err := errors.Join(invalid(encryptedErr, ""), invalid(coarseErr, "")); err != nil {
+	if err := errors.Join(toInvalidError(encryptedErr, ""), toInvalidError(coarseErr, "")); err != nil {
 		return nil, err
 	}
 	if encrypted && !coarse { // coarse-grained executors get the key from their driver

@@ -81,7 +81,7 @@ type Decline struct {
 	offer *mesos.Offer
 }
 
-// Spark's names of resources are those of Mesos, but for GPUs.
+// Spark's names of resources are those of Mesos, except for GPUs.
 const (
 	sparkGPU = "gpu"
 	mesosGPU = "gpus"

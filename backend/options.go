@@ -41,7 +41,7 @@ func (app *application) workerRelease(a *fsm.App) uint32 {
 	return max(app.program.minVersion(), first) - first
 }
 
-// options returns this node's choices that the state machine has to know.
+// options returns this node's Worker.MaxBackoff and Program.ReportRunning, which the state machine has to know.
 func (app *application) options() (maxBackoffMs int64, reportRunning bool) {
 	if w := app.cfg.Worker; w != nil {
 		maxBackoffMs = w.MaxBackoff.Milliseconds()
@@ -51,12 +51,12 @@ func (app *application) options() (maxBackoffMs int64, reportRunning bool) {
 
 // checkOptions returns ErrOldMember if this node has options that the log cannot record.
 func (app *application) checkOptions(ctx context.Context) error {
-	never := func() bool { return false }
-	switch backoff, running := app.options(); {
-	case backoff > 0:
-		return app.awaitCommandSet(ctx, commandset.AppOptionsSince, "Worker.MaxBackoff", never)
-	case running:
-		return app.awaitCommandSet(ctx, commandset.AppOptionsSince, "Program.ReportRunning", never)
+	neverExempt := func() bool { return false }
+	switch maxBackoffMs, reportRunning := app.options(); {
+	case maxBackoffMs > 0:
+		return app.awaitCommandSet(ctx, commandset.AppOptionsSince, "Worker.MaxBackoff", neverExempt)
+	case reportRunning:
+		return app.awaitCommandSet(ctx, commandset.AppOptionsSince, "Program.ReportRunning", neverExempt)
 	}
 	return nil
 }
@@ -65,38 +65,39 @@ func (app *application) checkOptions(ctx context.Context) error {
 // until the last member has the new version, because the earlier release would not expect the options' effects.
 func (app *application) commitOptions(ctx context.Context, w *framework.Writer) error {
 	a, found := app.current()
-	backoff, running := app.options()
+	maxBackoffMs, reportRunning := app.options()
 	if !found || a.Stopped {
 		return nil
 	}
-	first := cmp.Or(a.Options.GetFirstRelease(), app.program.minVersionAtOpen)
-	switch have := a.Options; {
-	case backoff == have.GetMaxBackoffMs() && running == have.GetReportRunning() && first == have.GetFirstRelease():
+	firstRelease := cmp.Or(a.Options.GetFirstRelease(), app.program.minVersionAtOpen)
+	switch committed := a.Options; {
+	case maxBackoffMs == committed.GetMaxBackoffMs() && reportRunning == committed.GetReportRunning() &&
+		firstRelease == committed.GetFirstRelease():
 		return nil
 	case app.program.isUpgrading() || app.requireCommandSet(commandset.AppOptionsSince) != nil:
 		return nil
 	}
 	register := registrationOf(a)
-	register.Options = &fsmpb.AppOptions{MaxBackoffMs: backoff, ReportRunning: running, FirstRelease: first}
+	register.Options = &fsmpb.AppOptions{MaxBackoffMs: maxBackoffMs, ReportRunning: reportRunning, FirstRelease: firstRelease}
 	_, err := w.Write(ctx, fsm.NumberRegisterApp, register) // the state machine rejects it only if the application has just been stopped
 	return err
 }
 
-// awaitCommandSet returns nil once all members support the command set that an option needs, or exempt returns true. It
-// returns ErrOldMember only after Config.RequestWait, because a node that has just joined or been upgraded learns the
-// cluster's set a little later.
-func (app *application) awaitCommandSet(ctx context.Context, set uint32, option string, exempt func() bool) error {
+// awaitCommandSet returns nil once all members support the command set that an option needs, or isExempt returns true.
+// It returns ErrOldMember only after Config.RequestWait, because a node that has just joined or been upgraded learns
+// the cluster's set a little later.
+func (app *application) awaitCommandSet(ctx context.Context, set uint32, option string, isExempt func() bool) error {
 	const pollInterval = 20 * time.Millisecond
 	for waited := time.Duration(0); ; waited += pollInterval {
-		tooOld := app.requireCommandSet(set)
-		if tooOld == nil || exempt() {
+		tooOldErr := app.requireCommandSet(set)
+		if tooOldErr == nil || isExempt() {
 			return nil
 		}
 		if err := app.cfg.Log.WaitLeader(ctx); err != nil {
 			return err
 		}
 		if waited >= app.cfg.RequestWait {
-			return fmt.Errorf("%s: %w", option, tooOld)
+			return fmt.Errorf("%s: %w", option, tooOldErr)
 		}
 		if !retry.Sleep(ctx, pollInterval) {
 			return ctx.Err()

@@ -31,9 +31,9 @@ func (app *application) setProblemIfNone(err error) {
 	}
 }
 
-// startFailureShownFor is how long after the end of its backoff a refused launch is still reported as a problem. It
+// startFailureRetention is how long after the end of its backoff a refused launch is still reported as a problem. It
 // also applies to an executor that failed to start, if executors work on other agents.
-const startFailureShownFor = time.Minute
+const startFailureRetention = time.Minute
 
 var (
 	errNoneChosen  = errors.New("Program.HasTasks reports work, but Schedule chose no task for the latest offers; check that an agent has the resources and attributes that it looks for")
@@ -75,7 +75,7 @@ func (app *application) explainProblem(v *fsm.View, problem error) error {
 		return problem
 	}
 	now := app.cfg.LogTime()
-	if e := latestRefusal(v, a); e != nil && now.Add(-startFailureShownFor).UnixMilli() < a.NotBeforeMs(e.AgentID) {
+	if e := latestRefusal(v, a); e != nil && now.Add(-startFailureRetention).UnixMilli() < a.NotBeforeMs(e.AgentID) {
 		if taskfault.LacksUser(e.Last, e.StartedMs != 0) {
 			return errors.New(taskfault.ExplainUser(e.Last, e.Host))
 		}
@@ -107,8 +107,8 @@ func (app *application) explainProblem(v *fsm.View, problem error) error {
 // failureText says why an executor has ended, and what to do about it.
 func (app *application) failureText(e *fsm.Executor) string {
 	program := "its command"
-	if p := app.cfg.Worker; p != nil {
-		program = p.Args[0]
+	if worker := app.cfg.Worker; worker != nil {
+		program = worker.Args[0]
 	}
 	return fmt.Sprintf("%s; check that %s can run on that agent, and read stderr in the executor's sandbox",
 		strings.TrimSpace(cmp.Or(e.Last.GetMessage(), e.Reason, "Mesos gave no reason")), program)
@@ -133,21 +133,21 @@ func latestFailedStart(v *fsm.View, a *fsm.App, now time.Time) (latest *fsm.Exec
 		return nil // the end of an executor counts as a drop, so there is nothing to find
 	}
 	failed := make(map[string]*fsm.Executor) // by agent
-	othersWork := false
+	anyExecutorWorks := false
 	v.Executors(a.ID, func(e *fsm.Executor) bool {
 		switch {
 		case e.StartedMs != 0 || e.State == fsm.ExecutorFinished:
 			delete(failed, e.AgentID)
 			x := a.OnAgent(e.AgentID)
-			othersWork = othersWork || (x != nil && x.First == e.First)
+			anyExecutorWorks = anyExecutorWorks || (x != nil && x.First == e.First)
 		case e.Number == e.First && endedWithExecutor(e):
 			failed[e.AgentID] = e
 		}
 		return true
 	})
 	for agent, e := range failed {
-		recent := now.Add(-startFailureShownFor).UnixMilli() < a.NotBeforeMs(agent)
-		if (recent || !othersWork) && (latest == nil || e.Number > latest.Number) {
+		recent := now.Add(-startFailureRetention).UnixMilli() < a.NotBeforeMs(agent)
+		if (recent || !anyExecutorWorks) && (latest == nil || e.Number > latest.Number) {
 			latest = e
 		}
 	}

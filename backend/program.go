@@ -132,7 +132,7 @@ func Replicate[S, C, R any](ctx context.Context, node raftstore.Config, cfg Conf
 	cfg.State, cfg.Log, cfg.LogTime = m.state, f.log, r.Now
 	if err := f.newBackend(openCtx, cfg, p, node.Version); err != nil {
 		cancel()
-		if bad, ok := errors.AsType[*InvalidError](err); ok && bad.Key == sparkconf.ExecutorHome.Name {
+		if invalidErr, ok := errors.AsType[*InvalidError](err); ok && invalidErr.Key == sparkconf.ExecutorHome.Name {
 			err = fmt.Errorf(
 				"backend: set Config.Worker to the executable that runs on the agents; Spark's executor cannot be used: %w", err)
 		}
@@ -169,13 +169,17 @@ func (f *Framework[S, C, R]) newBackend(openCtx context.Context, cfg Config, p P
 	if p.Schedule == nil {
 		if f.Coarse, err = New(cfg); err == nil {
 			f.app = &f.Coarse.application
-			f.describeProgram(p, version)
+			f.setProgramInfo(p, version)
 		}
 		return err
 	}
 	s := &programScheduler[S]{
-		TaskScheduler: cfg.Scheduler, schedule: p.Schedule, hasTasks: p.HasTasks,
-		wait: f.Wait, openCtx: openCtx, idle: make(chan struct{}, 1),
+		TaskScheduler: cfg.Scheduler,
+		schedule:      p.Schedule,
+		hasTasks:      p.HasTasks,
+		waitForState:  f.Wait,
+		openCtx:       openCtx,
+		idle:          make(chan struct{}, 1),
 	}
 	if s.TaskScheduler == nil {
 		s.TaskScheduler = noScheduler{}
@@ -183,7 +187,7 @@ func (f *Framework[S, C, R]) newBackend(openCtx context.Context, cfg Config, p P
 	cfg.Scheduler = s
 	if f.Fine, err = newFine(cfg, MaxTaskResult); err == nil {
 		f.app, s.fine = &f.Fine.application, f.Fine
-		f.describeProgram(p, version)
+		f.setProgramInfo(p, version)
 		f.app.program.minVersionAtOpen = max(minVersion, 1)
 		f.app.settings.allowFractionalOffers()
 		f.whileLeader(openCtx, s.reviveWhenBusy)
@@ -192,8 +196,8 @@ func (f *Framework[S, C, R]) newBackend(openCtx context.Context, cfg Config, p P
 	return err
 }
 
-// describeProgram tells the backend about the program that it belongs to.
-func (f *Framework[S, C, R]) describeProgram(p Program[S, C, R], version uint32) {
+// setProgramInfo tells the backend the version and the options of the program that it belongs to.
+func (f *Framework[S, C, R]) setProgramInfo(p Program[S, C, R], version uint32) {
 	f.app.program = programInfo{version: version, minVersion: f.MinVersion, reportRunning: p.ReportRunning}
 }
 
@@ -222,19 +226,20 @@ func (f *Framework[S, C, R]) commitFirstRelease(ctx context.Context) {
 // killUnwanted commits a kill for each live task that Program.Kill lists, until ctx ends. It runs on the leader. A task
 // whose kill is committed is no longer framework.TaskLive, so it is not killed twice even if the program keeps listing
 // it.
-func (f *Framework[S, C, R]) killUnwanted(ctx context.Context, unwanted func(*S) []int64) {
+func (f *Framework[S, C, R]) killUnwanted(ctx context.Context, listUnwanted func(*S) []int64) {
 	var live []string
-	anyLive := func(state *S) bool {
+	// collectLive sets live to the unwanted tasks that still need a kill, and reports whether there are any.
+	collectLive := func(state *S) bool {
 		live = nil
 		tasks := record{state: f.app.cfg.State, appID: f.app.cfg.AppID}
-		for _, id := range unwanted(state) {
+		for _, id := range listUnwanted(state) {
 			if t := tasks.Task(strconv.FormatInt(id, 10)); t.State == framework.TaskLive {
 				live = append(live, t.ID)
 			}
 		}
 		return len(live) > 0
 	}
-	for ctx.Err() == nil && f.Wait(ctx, anyLive) == nil {
+	for ctx.Err() == nil && f.Wait(ctx, collectLive) == nil {
 		_, term, _ := f.Leader()
 		w := framework.Writer{Log: f.log, Term: term, Clock: f.app.cfg.Clock}
 		if w.Do(ctx, fsm.NumberKillExecutors, f.app.killCommand(live[:min(len(live), tasksPerEntry)])) != nil {

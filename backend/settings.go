@@ -146,7 +146,7 @@ func ParseSettings(sc Context) (*Settings, error) {
 
 // checkContainer returns an *InvalidError if the container and the secrets could not work together on an agent.
 func (s *Settings) checkContainer() error {
-	return invalid(container.Check(s.container, s.secrets), "")
+	return toInvalidError(container.Check(s.container, s.secrets), "")
 }
 
 // parseSettings reads the properties of an application that runs Spark's executors, and checks that their command can
@@ -164,7 +164,7 @@ func parseSettings(sc Context, m mode) (*Settings, error) {
 		_, err = s.command(ExecutorSpec{AppID: "app", ExecutorID: "0", Host: "host", Cores: 1}, noArchive)
 	}
 	if err != nil {
-		return nil, errors.Join(invalid(err, "command"))
+		return nil, errors.Join(toInvalidError(err, "command"))
 	}
 	return s, nil
 }
@@ -210,13 +210,13 @@ func newSettingsReader(conf sparkconf.Conf) *settingsReader {
 func (r *settingsReader) err() error {
 	errs := make([]error, len(r.Errors))
 	for i, err := range r.Errors {
-		errs[i] = invalid(err, "")
+		errs[i] = toInvalidError(err, "")
 	}
 	return errors.Join(errs...)
 }
 
 // record adds a parser's error, unless that is nil. The error is attributed to key unless it names a property itself.
-func (r *settingsReader) record(err error, key string) { r.Note(invalid(err, key)) }
+func (r *settingsReader) record(err error, key string) { r.Note(toInvalidError(err, key)) }
 
 // reject adds an error for the value of a property.
 func (r *settingsReader) reject(key, reason string) {
@@ -240,8 +240,8 @@ func (r *settingsReader) readCores(s *Settings) {
 
 // readMemory reads an executor's heap size, and computes the memory of its container.
 func (r *settingsReader) readMemory(s *Settings) {
-	bytes, err := sparkconf.ExecutorMemory.Get(r.Conf)
-	s.HeapMiB = sparkconf.MiB(bytes)
+	heapBytes, err := sparkconf.ExecutorMemory.Get(r.Conf)
+	s.HeapMiB = sparkconf.MiB(heapBytes)
 	if err != nil || s.HeapMiB < 1 || s.HeapMiB > math.MaxInt32 {
 		r.reject(sparkconf.ExecutorMemory.Name, "must be a memory size of at least 1 MiB, such as 2g")
 		return
@@ -249,17 +249,17 @@ func (r *settingsReader) readMemory(s *Settings) {
 	s.MemoryMiB = r.containerMiB(s.HeapMiB)
 }
 
-// containerMiB returns the memory of an executor's container: its heap, in MiB, plus the overhead.
-func (r *settingsReader) containerMiB(heap int64) int64 {
+// containerMiB returns the memory of an executor's container: heapMiB plus the overhead.
+func (r *settingsReader) containerMiB(heapMiB int64) int64 {
 	factor := r.Double(sparkconf.ExecutorOverheadFactor)
 	if factor <= 0 || factor > 1e6 {
 		r.reject(sparkconf.ExecutorOverheadFactor.Name, "must be a number above 0")
 	}
-	var explicit *int64
+	var overheadMiB *int64
 	if sparkconf.MesosExecutorOverhead.IsSet(r.Conf) {
-		explicit = new(r.Int(sparkconf.MesosExecutorOverhead))
+		overheadMiB = new(r.Int(sparkconf.MesosExecutorOverhead))
 	}
-	return mesosutil.ContainerMemoryMiB(heap, explicit, factor)
+	return mesosutil.ContainerMemoryMiB(heapMiB, overheadMiB, factor)
 }
 
 // readScheduling reads how many executors the application starts with, and how long it waits for them to be placed, to
@@ -321,9 +321,9 @@ func (r *settingsReader) readDriver(s *Settings) string {
 		return host
 	}
 	s.DriverURL = s.context.DriverURL
-	named, err := driverHost(s.DriverURL)
+	urlHost, err := driverHost(s.DriverURL)
 	r.record(err, "DriverURL")
-	return cmp.Or(host, named)
+	return cmp.Or(host, urlHost)
 }
 
 // driverHost returns the host in a driver's URL. It accepts the URLs that Spark's executors accept
@@ -335,8 +335,8 @@ func driverHost(text string) (string, error) {
 		return "", &InvalidError{Key: "DriverURL", Reason: form}
 	}
 	port, err := strconv.ParseUint(u.Port(), 10, 16)
-	_, password := u.User.Password()
-	if err != nil || port == 0 || u.Scheme != "spark" || u.Hostname() == "" || u.User.Username() == "" || password ||
+	_, hasPassword := u.User.Password()
+	if err != nil || port == 0 || u.Scheme != "spark" || u.Hostname() == "" || u.User.Username() == "" || hasPassword ||
 		u.Path != "" || u.RawQuery != "" || u.Fragment != "" {
 		return "", &InvalidError{Key: "DriverURL", Reason: form}
 	}
@@ -346,16 +346,19 @@ func driverHost(text string) (string, error) {
 // readFramework reads the driver's address, and what the application tells Mesos when it subscribes.
 func (r *settingsReader) readFramework(s *Settings) {
 	host := r.readDriver(s)
-	failover, err := sparkconf.DriverFailoverTimeout.GetOr(r.Conf, DefaultFailoverTimeout.Seconds())
+	failoverSeconds, err := sparkconf.DriverFailoverTimeout.GetOr(r.Conf, DefaultFailoverTimeout.Seconds())
 	r.Note(err)
-	if failover < 0 || failover > 1e9 {
+	if failoverSeconds < 0 || failoverSeconds > 1e9 {
 		r.reject(sparkconf.DriverFailoverTimeout.Name, "must be a number of seconds from 0 to 1000000000")
 	}
 	s.Framework = scheduler.Framework{
-		User: s.User, Name: s.AppName, Hostname: cmp.Or(s.context.PublicHost, host),
+		User:            s.User,
+		Name:            s.AppName,
+		Hostname:        cmp.Or(s.context.PublicHost, host),
 		WebUIURL:        sparkconf.DriverWebUIURL.GetOr(r.Conf, s.context.WebUIURL),
 		ID:              sparkconf.FrameworkID.Get(r.Conf),
-		FailoverTimeout: time.Duration(failover * float64(time.Second)), GPUs: s.MaxGPUs > 0 || s.ExecutorGPUs > 0,
+		FailoverTimeout: time.Duration(failoverSeconds * float64(time.Second)),
+		GPUs:            s.MaxGPUs > 0 || s.ExecutorGPUs > 0,
 	}
 	if role := sparkconf.Role.Raw(r.Conf); role != "" {
 		role, err := mesosutil.ResolveRole(role)

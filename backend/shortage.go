@@ -67,7 +67,7 @@ func (app *application) rememberAgents(plan *Plan) {
 	app.mu.Lock()
 	defer app.mu.Unlock()
 	full := false
-	record := func(id string, a agentSummary) {
+	remember := func(id string, a agentSummary) {
 		if _, known := app.agents[id]; !known {
 			full = full || len(app.agents) >= maxAgents || !app.member.Load().TryTrackAgents(len(app.agents)+1)
 			if full {
@@ -78,10 +78,10 @@ func (app *application) rememberAgents(plan *Plan) {
 		app.agents[id] = a
 	}
 	for i := range plan.Accepts {
-		record(plan.Accepts[i].AgentID, agentSummary{plan.Accepts[i].Host, plan.Accepts[i].reason, roomIn(plan.Accepts[i].left)})
+		remember(plan.Accepts[i].AgentID, agentSummary{plan.Accepts[i].Host, plan.Accepts[i].reason, roomIn(plan.Accepts[i].left)})
 	}
 	for _, d := range plan.Declines {
-		record(d.offer.AgentID.Value, agentSummary{d.offer.Hostname, d.Reason, roomIn(d.offer.Resources)})
+		remember(d.offer.AgentID.Value, agentSummary{d.offer.Hostname, d.Reason, roomIn(d.offer.Resources)})
 	}
 }
 
@@ -103,9 +103,9 @@ func (app *application) forgetAgent(id string) {
 // when the application needs more.
 func (app *application) trimAgents() {
 	app.mu.Lock()
-	large := app.agentsPartial || len(app.agents) > maxAgentsWhenIdle
+	tooMany := app.agentsPartial || len(app.agents) > maxAgentsWhenIdle
 	app.mu.Unlock()
-	if large {
+	if tooMany {
 		app.forgetAgent(allAgents)
 	}
 }

@@ -44,24 +44,24 @@ func (app *application) Status() Status { return app.StatusIn(app.cfg.State.View
 // StatusIn is like Status, but for the given view.
 func (app *application) StatusIn(v *fsm.View) Status {
 	out := StatusOf(v, app.cfg.AppID)
-	stuck := app.duty.Load().problem()
+	dutyErr := app.duty.Load().problem()
 	app.mu.Lock()
 	defer app.mu.Unlock()
 	out.HeldBack = maps.Clone(app.declineCounts)
 	out.Problem = app.problem
-	if stuck != nil {
-		out.Problem = stuck
+	if dutyErr != nil {
+		out.Problem = dutyErr
 	}
-	lead := app.engine.Status()
-	out.LeaderStatus = LeaderStatus{lead.Leading, lead.Subscribed, lead.Err}
+	engineStatus := app.engine.Status()
+	out.LeaderStatus = LeaderStatus{engineStatus.Leading, engineStatus.Subscribed, engineStatus.Err}
 	// An application that cannot run at all takes precedence. Failures of executors matter only while nothing is wrong
 	// with the subscription.
 	if err := cmp.Or(app.lifecycleProblem(v), app.ownershipErr()); err != nil {
 		out.Problem = err
-	} else if lead.Err == nil {
+	} else if engineStatus.Err == nil {
 		out.Problem = app.explainProblem(v, out.Problem)
-	} else if app.cfg.Worker != nil && framework.IsSubscriptionRefused(lead.Err) {
-		out.Problem = lead.Err
+	} else if app.cfg.Worker != nil && framework.IsSubscriptionRefused(engineStatus.Err) {
+		out.Problem = engineStatus.Err
 	}
 	return out
 }

@@ -42,7 +42,7 @@ func (app *application) renewTokens(ctx context.Context) {
 // spark.security.credentials.renewalRatio of their lifetime has passed or, after a failure, in
 // spark.security.credentials.retryWait.
 func (app *application) obtainTokens(ctx context.Context) (wait time.Duration, again bool) {
-	retryWait := max(app.settings.TokenRetry, time.Millisecond)
+	retryDelay := max(app.settings.TokenRetry, time.Millisecond)
 	tokens, err := app.cfg.Tokens.Obtain(ctx)
 	if err == nil && app.cfg.ShareTokens != nil {
 		err = app.cfg.ShareTokens(ctx, tokens.Data)
@@ -51,14 +51,14 @@ func (app *application) obtainTokens(ctx context.Context) (wait time.Duration, a
 	case ctx.Err() != nil:
 		return 0, false
 	case err != nil:
-		app.cfg.Logger.Warn("delegation tokens were not renewed", "error", err, "next_try_in", retryWait)
-		return retryWait, true
+		app.cfg.Logger.Warn("delegation tokens were not renewed", "error", err, "next_try_in", retryDelay)
+		return retryDelay, true
 	case tokens.Expires.IsZero():
 		app.cfg.Logger.Info("delegation tokens were obtained; they are not renewed")
 		return 0, false
 	}
-	life := tokens.Expires.Sub(tokens.Issued)
-	next := tokens.Issued.Add(time.Duration(float64(life) * app.settings.TokenRatio))
-	app.cfg.Logger.Info("delegation tokens were obtained", "expire", tokens.Expires, "renewed_at", next)
-	return max(next.Sub(app.cfg.Clock()), time.Millisecond), true
+	lifetime := tokens.Expires.Sub(tokens.Issued)
+	renewAt := tokens.Issued.Add(time.Duration(float64(lifetime) * app.settings.TokenRatio))
+	app.cfg.Logger.Info("delegation tokens were obtained", "expire", tokens.Expires, "renewed_at", renewAt)
+	return max(renewAt.Sub(app.cfg.Clock()), time.Millisecond), true
 }

@@ -80,19 +80,19 @@ func (w *Worker) check(m mode) error {
 func (w *Worker) properties(conf map[string]string, m mode) map[string]string {
 	out := make(map[string]string)
 	maps.Copy(out, conf)
-	set := func(key string, override bool, value string) {
+	setProperty := func(key string, override bool, value string) {
 		if override || out[key] == "" {
 			out[key] = value
 		}
 	}
-	cores, cpus := sparkconf.MesosExecutorCores.Name, workerFineCPUs
+	coresKey, defaultCPUs := sparkconf.MesosExecutorCores.Name, workerFineCPUs
 	if m == coarseGrained {
-		cores, cpus = sparkconf.ExecutorCores.Name, 1
-		set(sparkconf.ExecutorInstances.Name, false, "0")
+		coresKey, defaultCPUs = sparkconf.ExecutorCores.Name, 1
+		setProperty(sparkconf.ExecutorInstances.Name, false, "0")
 	}
-	set(cores, w.CPUs != 0, strconv.FormatFloat(cmp.Or(w.CPUs, cpus), 'f', -1, 64))
-	set(sparkconf.ExecutorMemory.Name, w.MemoryMiB != 0, fmt.Sprintf("%dm", cmp.Or(w.MemoryMiB, workerMemoryMiB)))
-	set(sparkconf.MesosExecutorOverhead.Name, w.MemoryMiB != 0, "0") // Spark's default overhead is meant for a JVM
+	setProperty(coresKey, w.CPUs != 0, strconv.FormatFloat(cmp.Or(w.CPUs, defaultCPUs), 'f', -1, 64))
+	setProperty(sparkconf.ExecutorMemory.Name, w.MemoryMiB != 0, fmt.Sprintf("%dm", cmp.Or(w.MemoryMiB, workerMemoryMiB)))
+	setProperty(sparkconf.MesosExecutorOverhead.Name, w.MemoryMiB != 0, "0") // Spark's default overhead is meant for a JVM
 	return out
 }
 
@@ -121,7 +121,7 @@ func (w *Worker) files(s *Settings) (program string, uris []mesos.CommandInfo_UR
 func (w *Worker) builders(s *Settings) (CommandBuilder, ExecutorBuilder, error) {
 	secrets, err := container.SecretVariables(s.container, s.secrets)
 	if err != nil {
-		return nil, nil, invalid(err, "")
+		return nil, nil, toInvalidError(err, "")
 	}
 	info, err := s.containerInfo()
 	if err != nil {
@@ -140,7 +140,10 @@ func (w *Worker) builders(s *Settings) (CommandBuilder, ExecutorBuilder, error) 
 			variables = append(variables, mesos.Environment_Variable{Name: name, Value: new(values[name])})
 		}
 		return &mesos.CommandInfo{
-			Shell: new(false), Value: &program, Arguments: args, URIs: slices.Clone(uris),
+			Shell:       new(false),
+			Value:       &program,
+			Arguments:   args,
+			URIs:        slices.Clone(uris),
 			Environment: &mesos.Environment{Variables: append(variables, secrets...)},
 		}
 	}

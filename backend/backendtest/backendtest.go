@@ -55,16 +55,22 @@ func Start[B interface {
 			return storetest.Process[B]{}, err
 		}
 		app, err := create(backend.Config{
-			State: state, Log: store, LogTime: clock.Now, Master: master, Dialer: m.Network(), Logger: cfg.Logger,
+			State:   state,
+			Log:     store,
+			LogTime: clock.Now,
+			Master:  master,
+			Dialer:  m.Network(),
+			Logger:  cfg.Logger,
 		})
 		if err != nil {
 			store.Crash()
 			return storetest.Process[B]{}, err
 		}
 		return storetest.Process[B]{
-			Inside: app, Store: store,
-			Close: func(ctx context.Context) error { app.Close(); return store.Close(ctx) },
-			Crash: func() { store.Crash(); app.Close() },
+			Inside: app,
+			Store:  store,
+			Close:  func(ctx context.Context) error { app.Close(); return store.Close(ctx) },
+			Crash:  func() { store.Crash(); app.Close() },
 		}, nil
 	})
 }
@@ -97,7 +103,7 @@ func start[B interface{ Start(context.Context) error }](t storetest.TB, m *mesos
 	open func(ctx context.Context, cfg raftstore.Config, master string) (storetest.Process[B], error)) *storetest.Cluster[B] {
 	t.Helper()
 	opts.TCP, opts.Loopback = true, m.Network()
-	var started sync.Map // the result of each backend's Start, by node id
+	var startResults sync.Map // the result of each backend's Start, by node id
 	openAndStart := func(ctx context.Context, cfg raftstore.Config, master string) (storetest.Process[B], error) {
 		p, err := open(ctx, cfg, master)
 		if err != nil {
@@ -105,19 +111,20 @@ func start[B interface{ Start(context.Context) error }](t storetest.TB, m *mesos
 		}
 		// A backend's Start waits for a leader, which may need nodes that are opened after this one, so it runs in the
 		// background. Closing or crashing the node cancels it first.
-		starting, cancel := context.WithCancel(context.Background())
+		startCtx, cancel := context.WithCancel(context.Background())
 		var work sync.WaitGroup
-		work.Go(func() { started.Store(cfg.NodeID, p.Inside.Start(starting)) })
+		work.Go(func() { startResults.Store(cfg.NodeID, p.Inside.Start(startCtx)) })
 		return storetest.Process[B]{
-			Inside: p.Inside, Store: p.Store,
-			Close: func(ctx context.Context) error { cancel(); work.Wait(); return p.Close(ctx) },
-			Crash: func() { cancel(); work.Wait(); p.Crash() },
+			Inside: p.Inside,
+			Store:  p.Store,
+			Close:  func(ctx context.Context) error { cancel(); work.Wait(); return p.Close(ctx) },
+			Crash:  func() { cancel(); work.Wait(); p.Crash() },
 		}, nil
 	}
 	c := storetest.Start(t, mesosproxy.Opener(m.Addr(), openAndStart), opts)
 	for _, n := range c.Nodes {
 		c.Until("the application to register with Mesos", func() bool {
-			err, returned := started.Load(n.ID)
+			err, returned := startResults.Load(n.ID)
 			if err != nil {
 				t.Fatal("start the backend of "+n.ID+": ", err)
 			}

@@ -107,11 +107,11 @@ type Commands struct {
 func (r Commands) Run(ctx context.Context, t *Task) Result {
 	c, err := ParseCommand(t.Info.Data)
 	if err != nil {
-		return failed(err)
+		return failedResult(err)
 	}
 	p, err := r.prepare(c, t.ID(), t.Ports())
 	if err != nil {
-		return failed(err)
+		return failedResult(err)
 	}
 	defer p.close()
 	// Linux ties the parent-death signal to the thread that started the child,
@@ -119,7 +119,7 @@ func (r Commands) Run(ctx context.Context, t *Task) Result {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if err := p.cmd.Start(); err != nil {
-		return failed(fmt.Errorf("starting the command: %w", err))
+		return failedResult(fmt.Errorf("starting the command: %w", err))
 	}
 	exited := make(chan struct{})
 	guardDone := make(chan bool, 1)
@@ -135,12 +135,13 @@ func (r Commands) Run(ctx context.Context, t *Task) Result {
 	_ = p.cmd.Wait()
 	result := p.result(timedOut, c)
 	if result.Data, err = p.output(int64(r.MaxOutput)); err != nil {
-		return failed(fmt.Errorf("%s, but its output cannot be read: %w", result.Message, err))
+		return failedResult(fmt.Errorf("%s, but its output cannot be read: %w", result.Message, err))
 	}
 	return result
 }
 
-func failed(err error) Result { return Result{State: mesos.TASK_FAILED, Message: err.Error()} }
+// failedResult returns the Result of a task that has failed with err.
+func failedResult(err error) Result { return Result{State: mesos.TASK_FAILED, Message: err.Error()} }
 
 // process is the operating system's process for one task. It leads a process group, which includes its children.
 type process struct {
@@ -183,24 +184,24 @@ func (r Commands) prepare(c Command, id string, ports []int) (*process, error) {
 // environment returns the environment of a command: the base environment without the executor's token, then the task's
 // ID, directory and ports, and then the command's own variables. Of variables with the same name, the last one counts.
 func (r Commands) environment(c Command, id, dir string, ports []int) []string {
-	env := r.Env
-	if env == nil {
-		env = os.Environ()
+	base := r.Env
+	if base == nil {
+		base = os.Environ()
 	}
-	kept := make([]string, 0, len(env)+len(c.Env)+2)
-	for _, v := range env {
+	variables := make([]string, 0, len(base)+len(c.Env)+2)
+	for _, v := range base {
 		if !strings.HasPrefix(v, tokenEnv+"=") {
-			kept = append(kept, v)
+			variables = append(variables, v)
 		}
 	}
-	kept = append(kept, "MESOS_TASK_ID="+id, "PWD="+dir)
+	variables = append(variables, "MESOS_TASK_ID="+id, "PWD="+dir)
 	for i, port := range ports[:min(len(ports), maxPortVariables)] {
-		kept = append(kept, fmt.Sprintf("PORT%d=%d", i, port))
+		variables = append(variables, fmt.Sprintf("PORT%d=%d", i, port))
 	}
 	for name, value := range c.Env {
-		kept = append(kept, name+"="+value)
+		variables = append(variables, name+"="+value)
 	}
-	return kept
+	return variables
 }
 
 // output returns up to maxBytes bytes from the end of stdout, even if the command has removed that file.
@@ -270,8 +271,8 @@ func (p *process) result(timedOut bool, c Command) Result {
 	status, _ := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
 	message := fmt.Sprintf("Command exited with status %d", status.ExitStatus())
 	if status.Signaled() {
-		name := status.Signal().String()
-		message = "Command terminated with signal " + strings.ToUpper(name[:1]) + name[1:]
+		signalName := status.Signal().String()
+		message = "Command terminated with signal " + strings.ToUpper(signalName[:1]) + signalName[1:]
 	}
 	switch {
 	case timedOut:

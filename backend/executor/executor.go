@@ -117,10 +117,10 @@ func Run(ctx context.Context, cfg Config, runner Runner) error {
 	clientCtx, stopClient := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopClient()
 	e := &executor{cfg: cfg, runner: runner, client: client, log: cfg.Logger, ctx: clientCtx, tasks: map[string]*Task{}}
-	ended := make(chan error, 1)
-	go func() { ended <- client.Run(clientCtx) }()
+	clientDone := make(chan error, 1)
+	go func() { clientDone <- client.Run(clientCtx) }()
 	shutDown := e.loop(ctx, stopClient)
-	err = <-ended
+	err = <-clientDone
 	// If the client has ended by itself, for example because the agent is lost, tasks may still be running.
 	e.stopTasks(cfg.KillGrace)
 	e.work.Wait()
@@ -134,12 +134,12 @@ func Run(ctx context.Context, cfg Config, runner Runner) error {
 }
 
 // loop handles events until the client has ended. SHUTDOWN or the end of ctx starts a shutdown, after which loop stops
-// the client. shutDown reports whether there was such a shutdown, in which case all tasks have ended.
-func (e *executor) loop(ctx context.Context, stopClient func()) (shutDown bool) {
+// the client. wasShutDown reports whether there was such a shutdown, in which case all tasks have ended.
+func (e *executor) loop(ctx context.Context, stopClient func()) (wasShutDown bool) {
 	drained := make(chan struct{})
 	cancelled := ctx.Done()
 	shuttingDown := false
-	shutdown := func() {
+	beginShutdown := func() {
 		if !shuttingDown {
 			shuttingDown = true
 			go e.shutdown(drained)
@@ -155,11 +155,11 @@ func (e *executor) loop(ctx context.Context, stopClient func()) (shutDown bool) 
 				return shuttingDown
 			}
 			if e.handle(ev) {
-				shutdown()
+				beginShutdown()
 			}
 		case <-cancelled:
 			cancelled = nil // a nil channel is not selected again
-			shutdown()
+			beginShutdown()
 		case <-drained:
 			stopClient()
 			for range e.client.Events() { // until it is closed
@@ -199,11 +199,11 @@ func (e *executor) handle(ev agent.Event) (mustShutDown bool) {
 // the updates must be through at 90%.
 func (e *executor) shutdown(drained chan<- struct{}) {
 	defer close(drained)
-	period := e.cfg.Mesos.ShutdownGracePeriod
-	ctx, cancel := context.WithTimeout(e.ctx, period*9/10)
+	gracePeriod := e.cfg.Mesos.ShutdownGracePeriod
+	ctx, cancel := context.WithTimeout(e.ctx, gracePeriod*9/10)
 	defer cancel()
 	e.log.Info("shutting down")
-	e.stopTasks(period * 6 / 10)
+	e.stopTasks(gracePeriod * 6 / 10)
 	e.work.Wait()
 	if err := e.client.Flush(ctx); err != nil && !errors.Is(err, agent.ErrDone) {
 		e.log.Warn("the agent has not acknowledged all updates", "err", err)

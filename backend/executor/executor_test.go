@@ -23,12 +23,12 @@ import (
 )
 
 const (
-	starting = mesos.TASK_STARTING
-	running  = mesos.TASK_RUNNING
-	killing  = mesos.TASK_KILLING
-	finished = mesos.TASK_FINISHED
-	failed   = mesos.TASK_FAILED
-	killed   = mesos.TASK_KILLED
+	starting     = mesos.TASK_STARTING
+	running      = mesos.TASK_RUNNING
+	killing      = mesos.TASK_KILLING
+	finished     = mesos.TASK_FINISHED
+	failedResult = mesos.TASK_FAILED
+	killed       = mesos.TASK_KILLED
 )
 
 func TestCommandsRunAndReportTheirOutcome(t *testing.T) {
@@ -55,12 +55,12 @@ func TestCommandsRunAndReportTheirOutcome(t *testing.T) {
 		"timeout": {executor.Command{Shell: "sleep 1000", Timeout: "50ms"}, "timed out after 50ms: Command terminated with signal Terminated"},
 	} {
 		s.launch(id, c.data)
-		wantText(t, s.WaitStates(id, starting, running, failed), c.text)
+		wantText(t, s.WaitStates(id, starting, running, failedResult), c.text)
 	}
 	s.launch("nothing", executor.Command{Argv: []string{"/no/such/program"}})
-	wantText(t, s.WaitStates("nothing", starting, failed), "no such file")
+	wantText(t, s.WaitStates("nothing", starting, failedResult), "no such file")
 	s.launch("nonsense", "run this")
-	wantText(t, s.WaitStates("nonsense", starting, failed), executor.ErrCommand.Error())
+	wantText(t, s.WaitStates("nonsense", starting, failedResult), executor.ErrCommand.Error())
 	if len(m.Executors()) != 1 {
 		t.Errorf("executors = %v, want one for all commands", m.Executors())
 	}
@@ -88,7 +88,7 @@ func TestCommandsAreKilled(t *testing.T) {
 	s.launch("limited", executor.Command{Shell: "sleep 1000"}, func(i *mesos.TaskInfo) {
 		i.MaxCompletionTime = &mesos.DurationInfo{Nanoseconds: int64(50 * time.Millisecond)}
 	})
-	if st := s.WaitStates("limited", starting, running, failed); st.GetReason() != mesos.REASON_MAX_COMPLETION_TIME_REACHED {
+	if st := s.WaitStates("limited", starting, running, failedResult); st.GetReason() != mesos.REASON_MAX_COMPLETION_TIME_REACHED {
 		t.Errorf("status of the task with a time limit = %v, want REASON_MAX_COMPLETION_TIME_REACHED", st)
 	}
 }
@@ -97,9 +97,9 @@ func TestRunnersReportProgressResultsAndPanics(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	s := schedule(t, m.Addr(), "words")
 	s.launch("panic", "panic")
-	wantText(t, s.WaitStates("panic", starting, failed), "the runner panicked: on purpose")
+	wantText(t, s.WaitStates("panic", starting, failedResult), "the runner panicked: on purpose")
 	s.launch("stateless", "stateless")
-	wantText(t, s.WaitStates("stateless", starting, failed), "Result has no State")
+	wantText(t, s.WaitStates("stateless", starting, failedResult), "Result has no State")
 	s.launch("report", "report")
 	s.WaitStates("report", starting, running)
 	if st := s.WaitStates("report", running); string(st.Data) != "half" {
@@ -109,7 +109,7 @@ func TestRunnersReportProgressResultsAndPanics(t *testing.T) {
 		t.Errorf(`data of the final update = %q, want "all"`, st.Data)
 	}
 	s.launch("large", "large")
-	wantText(t, s.WaitStates("large", starting, running, failed), "task status too large")
+	wantText(t, s.WaitStates("large", starting, running, failedResult), "task status too large")
 	s.launch("send", "send")
 	if got := tasks.Next[scheduler.EventMessage](s.Framework); string(got.Data) != "hello from send" {
 		t.Errorf(`framework message = %q, want "hello from send"`, got.Data)
@@ -119,7 +119,7 @@ func TestRunnersReportProgressResultsAndPanics(t *testing.T) {
 		s.WaitStates(id, starting, running)
 	}
 	s.launch("4", "wait")
-	wantText(t, s.WaitStates("4", failed), "the executor has reached its limit of 3 tasks")
+	wantText(t, s.WaitStates("4", failedResult), "the executor has reached its limit of 3 tasks")
 	s.KillTask("2", time.Minute)
 	wantText(t, s.WaitState("2", killed), "asked to end") // TASK_KILLING may come too late
 }
@@ -192,7 +192,7 @@ func TestNothingIsLostWhenTheAgentRestarts(t *testing.T) {
 		}
 		want := finished
 		if round > 0 {
-			want = failed
+			want = failedResult
 		}
 		wantText(t, s.WaitState(id, want), fmt.Sprintf("Command exited with status %d", round))
 	}
@@ -216,7 +216,7 @@ func TestTasksEndWhenTheAgentDoesNotReturn(t *testing.T) {
 	if err := m.StartAgent(s.Agent); err != nil {
 		t.Fatal(err)
 	}
-	s.WaitState("a", failed)
+	s.WaitState("a", failedResult)
 }
 
 // written waits until a file contains a process id.

@@ -36,9 +36,9 @@ const (
 	maxExclusion   = 366 * 24 * time.Hour
 )
 
-// nodeFiles are the properties that name files on the driver's host. They are rejected, because a backend would read
-// those files from a node's disk instead.
-var nodeFiles = []string{
+// localFileProperties are the properties that name files on the driver's host. They are rejected, because a backend
+// would read those files from a node's disk instead.
+var localFileProperties = []string{
 	mesosutil.CredentialsPrincipalFileKey, mesosutil.CredentialsSecretFileKey,
 	sparkconf.AuthSecretFile.Name, sparkconf.AuthSecretDriverFile.Name,
 }
@@ -46,9 +46,9 @@ var nodeFiles = []string{
 // checkApplication validates the fields of a registration that do not depend on the node's configuration.
 // Config.complete and the backend check the rest. The error is an *InvalidError.
 func checkApplication(a *api.Application) error {
-	ms := a.FailoverTimeoutMs
+	timeoutMs := a.FailoverTimeoutMs
 	switch {
-	case a.ID != "" && !validID(a.ID):
+	case a.ID != "" && !isValidID(a.ID):
 		return invalid("id", "'id' must have 1 to 200 letters, digits, '.', '_' or '-', and start with a letter or digit")
 	case strings.Contains(a.ID, "-retry-"):
 		return invalid("id", "'id' must not contain '-retry-', which marks the later attempts of a driver")
@@ -60,9 +60,9 @@ func checkApplication(a *api.Application) error {
 		return invalid("user", "'user' must not contain spaces, control characters, ':' or '/'")
 	case a.SparkVersion != "" && !looksLikeVersion(a.SparkVersion):
 		return invalid("sparkVersion", "'sparkVersion' must be a version such as 3.5.1")
-	case a.WebUIURL != "" && !validWebURL(a.WebUIURL):
+	case a.WebUIURL != "" && !isValidWebURL(a.WebUIURL):
 		return invalid("webUiUrl", "'webUiUrl' must be an http or https URL, without a user")
-	case ms != 0 && (ms < MinFailoverTimeout.Milliseconds() || ms > MaxFailoverTimeout.Milliseconds()):
+	case timeoutMs != 0 && (timeoutMs < MinFailoverTimeout.Milliseconds() || timeoutMs > MaxFailoverTimeout.Milliseconds()):
 		return invalid("failoverTimeoutMs", "'failoverTimeoutMs' must be 0 for the default, or between %d and %d",
 			MinFailoverTimeout.Milliseconds(), MaxFailoverTimeout.Milliseconds())
 	}
@@ -80,16 +80,16 @@ func checkApplication(a *api.Application) error {
 	return checkProperties(a.Properties)
 }
 
-// validID reports whether id has 1 to 200 letters, digits, '.', '_' or '-', and starts with a letter or a digit.
-func validID(id string) bool {
+// isValidID reports whether id has 1 to 200 letters, digits, '.', '_' or '-', and starts with a letter or a digit.
+func isValidID(id string) bool {
 	if id == "" || len(id) > 200 || strings.ContainsRune("._-", rune(id[0])) {
 		return false
 	}
 	return strings.Trim(id, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-") == ""
 }
 
-// validWebURL reports whether text is an http or https URL with a host and without credentials.
-func validWebURL(text string) bool {
+// isValidWebURL reports whether text is an http or https URL with a host and without credentials.
+func isValidWebURL(text string) bool {
 	u, err := url.Parse(text)
 	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && u.User == nil
 }
@@ -131,7 +131,7 @@ func checkProperties(properties map[string]string) error {
 		}
 	}
 	conf := sparkconf.New(properties)
-	for _, key := range nodeFiles {
+	for _, key := range localFileProperties {
 		if _, set := conf.Lookup(key); set {
 			return invalidProperty(key, "names a file that the nodes of the cluster do not have; give the value itself")
 		}
@@ -172,7 +172,11 @@ func sampleTask(s *completedSpec, settings *backend.Settings) (*mesos.TaskInfo, 
 		return &mesos.TaskInfo{Executor: executor}, nil
 	}
 	command, err := settings.Command(backend.ExecutorSpec{
-		AppID: id, ExecutorID: "1000000", Host: id, AgentID: id, Logs: map[string]string{"stdout": link, "stderr": link, "sandbox": link},
+		AppID:      id,
+		ExecutorID: "1000000",
+		Host:       id,
+		AgentID:    id,
+		Logs:       map[string]string{"stdout": link, "stderr": link, "sandbox": link},
 	})
 	if err != nil {
 		return nil, err

@@ -182,15 +182,21 @@ func (c *Config) tooOldMessage(set uint32, purpose string) string {
 
 // newClient is the default of Config.NewMesos.
 func (c *Config) newClient(
-	framework scheduler.Framework, credentials *mesosutil.Credentials, gate func(context.Context) error,
+	fw scheduler.Framework, credentials *mesosutil.Credentials, gate func(context.Context) error,
 ) (backend.Mesos, error) {
-	info, err := framework.Info()
+	info, err := fw.Info()
 	if err != nil {
 		return nil, err
 	}
 	return scheduler.New(scheduler.Config{
-		Master: c.Master, Framework: info, Suppressed: true, Credentials: credentials, Gate: gate,
-		Logger: c.Logger, Registerer: c.Registerer, ReadOnlyOffers: true,
+		Master:         c.Master,
+		Framework:      info,
+		Suppressed:     true,
+		Credentials:    credentials,
+		Gate:           gate,
+		Logger:         c.Logger,
+		Registerer:     c.Registerer,
+		ReadOnlyOffers: true,
 	})
 }
 
@@ -203,6 +209,11 @@ func (c *Config) newBoard() *board.Board {
 	rules := board.DefaultRules()
 	rules.Role = cmp.Or(c.Role, rules.Role)
 	return board.New(board.Config{
-		Rules: rules, State: c.State, Clock: c.Clock, LogTime: c.LogTime, Logger: c.Logger, NextInLine: c.DriverTurns,
+		Rules:      rules,
+		State:      c.State,
+		Clock:      c.Clock,
+		LogTime:    c.LogTime,
+		Logger:     c.Logger,
+		NextInLine: c.DriverTurns,
 	})
 }

@@ -30,15 +30,15 @@ const expiredReasonPrefix = "its driver was not heard of for "
 
 // silence is how long this leader has not heard from a driver.
 type silence struct {
-	heard   uint64 // fsm.App.Heard when the silence began
-	elapsed time.Duration
+	heartbeats uint64 // fsm.App.Heard when the silence began
+	elapsed    time.Duration
 }
 
 // watchDrivers stops the applications whose drivers have timed out or ended. It runs on its own goroutine until ctx
 // ends.
 func (l *leadership) watchDrivers(ctx context.Context) {
 	silences := make(map[string]silence)
-	last := l.host.cfg.Clock()
+	lastCheck := l.host.cfg.Clock()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for interval := time.Duration(0); ; {
@@ -51,16 +51,16 @@ func (l *leadership) watchDrivers(ctx context.Context) {
 		now := l.host.cfg.Clock()
 		// Count at most two intervals. If more has passed, the leader itself was stalled, and that must not count
 		// against the drivers.
-		passed := min(max(now.Sub(last), 0), 2*interval)
-		last = now
-		due, shortest := l.checkHeartbeats(silences, passed)
-		for _, a := range due {
+		elapsed := min(max(now.Sub(lastCheck), 0), 2*interval)
+		lastCheck = now
+		timedOut, minTimeout := l.checkHeartbeats(silences, elapsed)
+		for _, a := range timedOut {
 			l.expire(ctx, a)
 		}
 		for _, a := range l.orphans() {
 			_ = l.host.Stop(ctx, a.ID, "its driver has ended", api.Request{}) // retried with the next check
 		}
-		interval = min(shortest/checksPerTimeout, maxCheckInterval)
+		interval = min(minTimeout/checksPerTimeout, maxCheckInterval)
 		timer.Reset(interval)
 	}
 }
@@ -86,10 +86,10 @@ func (l *leadership) leavesOrphans(d *fsm.Driver) bool {
 }
 
 // checkHeartbeats updates silences, which is keyed by application ID: it restarts the silence of each driver that has
-// been heard, and adds passed to the others. It returns the applications that have timed out, and the shortest failover
-// timeout among all that are not stopped.
-func (l *leadership) checkHeartbeats(silences map[string]silence, passed time.Duration) (due []*fsm.App, shortest time.Duration) {
-	shortest = checksPerTimeout * maxCheckInterval
+// been heard, and adds elapsed to the others. It returns the applications that have timed out, and the shortest
+// failover timeout among all that are not stopped.
+func (l *leadership) checkHeartbeats(silences map[string]silence, elapsed time.Duration) (timedOut []*fsm.App, minTimeout time.Duration) {
+	minTimeout = checksPerTimeout * maxCheckInterval
 	active := make(map[string]bool)
 	l.host.cfg.State.View().Apps(func(a *fsm.App) bool {
 		if !a.Hosted() || a.Stopped {
@@ -97,18 +97,18 @@ func (l *leadership) checkHeartbeats(silences map[string]silence, passed time.Du
 		}
 		active[a.ID] = true
 		timeout := time.Duration(a.FailoverTimeoutMs) * time.Millisecond
-		shortest = min(shortest, timeout)
+		minTimeout = min(minTimeout, timeout)
 		s, known := silences[a.ID]
-		if !known || s.heard != a.Heard {
-			silences[a.ID] = silence{heard: a.Heard}
+		if !known || s.heartbeats != a.Heard {
+			silences[a.ID] = silence{heartbeats: a.Heard}
 			return true
 		}
-		s.elapsed += passed
+		s.elapsed += elapsed
 		silences[a.ID] = s
 		// A node commits at most one heartbeat per CommitInterval, so the driver may have been heard that much later
 		// than the state shows.
 		if s.elapsed >= timeout+heartbeat.CommitInterval(timeout) {
-			due = append(due, a)
+			timedOut = append(timedOut, a)
 		}
 		return true
 	})
@@ -117,7 +117,7 @@ func (l *leadership) checkHeartbeats(silences map[string]silence, passed time.Du
 			delete(silences, id)
 		}
 	}
-	return due, shortest
+	return timedOut, minTimeout
 }
 
 // orphans returns the applications that are not stopped although their driver, which ran in cluster mode, has ended.

@@ -48,11 +48,11 @@ func invalidFrom(err error, field string) error {
 	}
 	out := &InvalidError{}
 	for _, e := range flatten(err) {
-		one := toInvalidError(e, field)
+		converted := toInvalidError(e, field)
 		if out.Field == "" {
-			*out = *one
+			*out = *converted
 		} else {
-			out.Message += "; " + one.Message
+			out.Message += "; " + converted.Message
 		}
 	}
 	return out
@@ -73,17 +73,17 @@ func flatten(err error) (all []error) {
 // toInvalidError converts a single error for invalidFrom. It redacts the value of a secret property.
 func toInvalidError(err error, field string) *InvalidError {
 	var hostErr *InvalidError
-	var property *backend.InvalidError
-	var value *sparkconf.ValueError
+	var backendErr *backend.InvalidError
+	var valueErr *sparkconf.ValueError
 	switch {
 	case errors.As(err, &hostErr):
 		return hostErr
-	case errors.As(err, &value):
-		return invalidProperty(value.Key, strings.TrimPrefix(value.Error(), "property "+value.Key+" "))
-	case errors.As(err, &property):
-		key, reason := cmp.Or(property.Key, field), property.Reason
-		if property.Value != "" {
-			reason = fmt.Sprintf("%q: %s", redact.Value(redact.DefaultPattern, property.Key, property.Value), reason)
+	case errors.As(err, &valueErr):
+		return invalidProperty(valueErr.Key, strings.TrimPrefix(valueErr.Error(), "property "+valueErr.Key+" "))
+	case errors.As(err, &backendErr):
+		key, reason := cmp.Or(backendErr.Key, field), backendErr.Reason
+		if backendErr.Value != "" {
+			reason = fmt.Sprintf("%q: %s", redact.Value(redact.DefaultPattern, backendErr.Key, backendErr.Value), reason)
 		}
 		if name := requestFields[key]; name != "" {
 			return &InvalidError{name, "'" + name + "': " + reason}

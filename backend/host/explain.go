@@ -25,10 +25,10 @@ func (h *Host) Explain(id string) (api.Placement, error) {
 		return api.Placement{}, ErrNotFound
 	}
 	p := h.placement(a)
-	redact := h.redactor(a) // the explanation quotes the constraints and the role
-	p.Reason = redact(p.Reason)
+	redactText := h.redactor(a) // the explanation quotes the constraints and the role
+	p.Reason = redactText(p.Reason)
 	for i := range p.HeldBack {
-		p.HeldBack[i].Needs = redact(p.HeldBack[i].Needs)
+		p.HeldBack[i].Needs = redactText(p.HeldBack[i].Needs)
 	}
 	return p, nil
 }
@@ -45,24 +45,24 @@ func (h *Host) placement(a *fsm.App) api.Placement {
 	case e.err != nil:
 		return api.Placement{Reason: e.err.Error()}
 	}
-	s, settings := e.backend.Shortage(), e.backend.Settings()
-	if s == nil {
+	shortage, settings := e.backend.Shortage(), e.backend.Settings()
+	if shortage == nil {
 		return api.Placement{}
 	}
-	wait := h.board.WaitOf(a, s.OverLimit)
-	overLimit := s.OverLimit != (fsm.Usage{})
+	wait := h.board.WaitOf(a, shortage.OverLimit)
+	overLimit := shortage.OverLimit != (fsm.Usage{})
 	if overLimit {
 		// An application at its limit gets no offers, so what is known of the agents may be old, and is left out.
-		limitReason := explainOverLimit(h.cfg.State.View(), a, s.OverLimit, e.tasks != nil, wait)
-		reasons := append(appObstacles(e.backend.Status(), s, settings), limitReason)
+		limitReason := explainOverLimit(h.cfg.State.View(), a, shortage.OverLimit, e.tasks != nil, wait)
+		reasons := append(appObstacles(e.backend.Status(), shortage, settings), limitReason)
 		return api.Placement{Reason: strings.Join(reasons, "; ")}
 	}
 
 	// Obstacles that concern the whole application come before what the agents lack.
-	out := explainAgents(s, settings, wait)
-	reasons := appObstacles(e.backend.Status(), s, settings)
+	out := explainAgents(shortage, settings, wait)
+	reasons := appObstacles(e.backend.Status(), shortage, settings)
 	// An application that has reached spark.cores.max asks for no offers, so their absence explains nothing.
-	if !s.MaxCores || out.Agents > 0 {
+	if !shortage.MaxCores || out.Agents > 0 {
 		reasons = append(reasons, out.Reason)
 	}
 	out.Reason = strings.Join(reasons, "; ")
@@ -130,12 +130,12 @@ func explainOverLimit(v *fsm.View, a *fsm.App, size fsm.Usage, fineGrained bool,
 	return wait.String()
 }
 
-// heldBack counts the agents that each rule rejects, in the order in which the rules apply. claim is the one that
-// blocks the application, or nil.
-func heldBack(s *backend.Shortage, settings *backend.Settings, claim *planner.Claim) (out []api.HeldBack) {
+// heldBack counts the agents that each rule rejects, in the order in which the rules apply. blocker is the claim
+// that blocks the application, or nil.
+func heldBack(s *backend.Shortage, settings *backend.Settings, blocker *planner.Claim) (out []api.HeldBack) {
 	claimant := "another job"
-	if claim != nil {
-		claimant = claim.Name()
+	if blocker != nil {
+		claimant = blocker.Name()
 	}
 	for _, r := range []struct {
 		reason      backend.Reason

@@ -23,9 +23,9 @@ type Host struct {
 	metrics        *metrics
 	subscribeSlots chan struct{} // the backend.Config.Turns that all applications share
 
-	mu      sync.Mutex        // guards the fields below; taken after leadership.mu
-	entries map[string]*entry // by application ID; created on first use
-	swept   int               // len(entries) after the latest sweep
+	mu             sync.Mutex        // guards the fields below; taken after leadership.mu
+	entries        map[string]*entry // by application ID; created on first use
+	sizeAfterSweep int               // len(entries) after the latest sweep
 }
 
 // entry holds this node's backend for one application. Followers have entries too, because a request is validated
@@ -56,9 +56,9 @@ const (
 	// maxConcurrentSubscriptions is how many applications subscribe to Mesos at the same time, so that they don't
 	// overload a new leader.
 	maxConcurrentSubscriptions = 16
-	// reviveEvery is the minimum time between two REVIVE calls in fine-grained mode. Each call brings back the cores of
-	// the tasks that have ended, so this limits the number of short tasks per second.
-	reviveEvery = 20 * time.Millisecond
+	// fineReviveInterval is the minimum time between two REVIVE calls in fine-grained mode. Each call brings back the
+	// cores of the tasks that have ended, so this limits the number of short tasks per second.
+	fineReviveInterval = 20 * time.Millisecond
 )
 
 // New checks the configuration and returns a host.
@@ -111,7 +111,7 @@ func (h *Host) existingEntry(a *fsm.App) *entry {
 // doubled, which keeps the cost per new entry constant. The caller must hold h.mu.
 func (h *Host) sweep() {
 	const minGrowth = 64 // so that a host with few applications does not sweep for each new one
-	if len(h.entries) < 2*h.swept+minGrowth {
+	if len(h.entries) < 2*h.sizeAfterSweep+minGrowth {
 		return
 	}
 	for id, e := range h.entries {
@@ -119,7 +119,7 @@ func (h *Host) sweep() {
 			delete(h.entries, id)
 		}
 	}
-	h.swept = len(h.entries)
+	h.sizeAfterSweep = len(h.entries)
 }
 
 // forget removes the entry of an application, unless its ID belongs to a newer application by now.
@@ -148,7 +148,10 @@ func (h *Host) initEntry(a *fsm.App, e *entry) error {
 // credentials, and placeholders for the required fields. spec is nil if the stored one cannot be decoded.
 func teardownSpec(a *fsm.App, spec *api.Application) *api.Application {
 	out := &api.Application{
-		ID: a.ID, Name: cmp.Or(a.Name, a.ID), DriverURL: "spark://CoarseGrainedScheduler@stopped:1", SparkHome: "/",
+		ID:         a.ID,
+		Name:       cmp.Or(a.Name, a.ID),
+		DriverURL:  "spark://CoarseGrainedScheduler@stopped:1",
+		SparkHome:  "/",
 		Properties: make(map[string]string),
 	}
 	if spec != nil {
@@ -196,7 +199,7 @@ func (h *Host) newBackend(s *completedSpec) (b appBackend, tasks *remoteTasks, e
 		h.cfg.Tune(&cfg)
 	}
 	if s.fineGrained {
-		cfg.ReviveEvery = cmp.Or(cfg.ReviveEvery, reviveEvery)
+		cfg.ReviveEvery = cmp.Or(cfg.ReviveEvery, fineReviveInterval)
 		tasks = newRemoteTasks(cfg.State, cfg.AppID)
 		cfg.Scheduler, cfg.Context.TaskExecutor = tasks, h.cfg.TaskExecutor
 		tasks.backend, err = backend.NewFine(cfg)

@@ -34,7 +34,11 @@ type leadership struct {
 // lead runs the applications until ctx ends, and returns once all of their backends have stopped.
 func (h *Host) lead(ctx context.Context, term uint64) error {
 	l := &leadership{
-		host: h, term: term, running: make(map[string]*entry), appsByAttempt: make(map[string]int), checkNow: make(chan struct{}, 1),
+		host:          h,
+		term:          term,
+		running:       make(map[string]*entry),
+		appsByAttempt: make(map[string]int),
+		checkNow:      make(chan struct{}, 1),
 	}
 	const asHost = true // rather than as the dispatcher
 	stopPlanning := h.board.Lead(ctx, &framework.Writer{Log: h.cfg.Log, Term: term, Clock: h.cfg.Clock}, asHost)
@@ -127,11 +131,11 @@ func (l *leadership) start(ctx context.Context, a *fsm.App) {
 		l.work.Go(func() { l.stopDisallowed(ctx, a) })
 	}
 	l.running[a.ID] = e
-	var task string // task ID of the attempt of its driver, if that runs in cluster mode
+	var attemptID string // task ID of the attempt of its driver, if that runs in cluster mode
 	if _, attempt := l.host.cfg.State.View().DriverOfFramework(a.Framework.ID); attempt != nil {
-		task = attempt.TaskID
+		attemptID = attempt.TaskID
 	}
-	l.appsByAttempt[task]++
+	l.appsByAttempt[attemptID]++
 	l.wakeDriverWatch()
 	l.work.Go(func() {
 		if e.tasks != nil {
@@ -141,9 +145,9 @@ func (l *leadership) start(ctx context.Context, a *fsm.App) {
 		e.backend.Lead(ctx, l.term)
 		l.mu.Lock()
 		delete(l.running, a.ID)
-		l.appsByAttempt[task]--
-		if l.appsByAttempt[task] == 0 {
-			delete(l.appsByAttempt, task)
+		l.appsByAttempt[attemptID]--
+		if l.appsByAttempt[attemptID] == 0 {
+			delete(l.appsByAttempt, attemptID)
 		}
 		l.mu.Unlock()
 		if ctx.Err() == nil {

@@ -78,12 +78,19 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 	body := &fsmpb.HostApp{
 		IdPrefix: "app-" + h.cfg.Clock().UTC().Format("20060102150405") + "-",
 		App: &fsmpb.RegisterApp{
-			AppId: a.ID, Name: a.Name, Spec: spec, User: s.user, FrameworkId: cmp.Or(settings.Framework.ID, uuid.NewString()),
-			MaxAgentFailures: backend.MaxAgentFailures, ExcludeMs: settings.ExcludeFor.Milliseconds(),
-			Totals: []*fsm.ProfileTotal{{Total: settings.InitialTotal}}, Checkpoint: settings.Framework.Checkpoint,
+			AppId:            a.ID,
+			Name:             a.Name,
+			Spec:             spec,
+			User:             s.user,
+			FrameworkId:      cmp.Or(settings.Framework.ID, uuid.NewString()),
+			MaxAgentFailures: backend.MaxAgentFailures,
+			ExcludeMs:        settings.ExcludeFor.Milliseconds(),
+			Totals:           []*fsm.ProfileTotal{{Total: settings.InitialTotal}},
+			Checkpoint:       settings.Framework.Checkpoint,
 		},
-		FailoverTimeoutMs: s.failoverTimeout.Milliseconds(), MaxApps: uint32(h.cfg.MaxApplications),
-		Queue: h.cfg.queueFor(namedQueue),
+		FailoverTimeoutMs: s.failoverTimeout.Milliseconds(),
+		MaxApps:           uint32(h.cfg.MaxApplications),
+		Queue:             h.cfg.queueFor(namedQueue),
 	}
 	if s.fineGrained { // no executors are requested, and Spark itself excludes agents after failures
 		body.FineGrained, body.App.Totals, body.App.MaxAgentFailures = true, nil, 0
@@ -93,8 +100,8 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 	if h.cfg.CommandSet() >= fsm.RegisteredBySince {
 		body.RegisteredBy = strings.ToValidUTF8(r.User, "\uFFFD")
 	}
-	namesID := settings.Framework.ID != ""
-	res, err := h.commitRegistration(ctx, body, r, fingerprint, namesID)
+	hasFrameworkID := settings.Framework.ID != ""
+	res, err := h.commitRegistration(ctx, body, r, fingerprint, hasFrameworkID)
 	if err != nil {
 		return out, false, err
 	}
@@ -119,16 +126,16 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 	return out, known, nil
 }
 
-// commitRegistration commits a registration. fingerprint identifies the content of the client's request, and namesID
-// tells whether that request names a framework ID. If the ID belongs to a driver in cluster mode, the application gets
-// a variant that no other application of that driver has had, because Mesos would refuse a used one.
+// commitRegistration commits a registration. fingerprint identifies the content of the client's request, and
+// hasFrameworkID tells whether that request names a framework ID. If the ID belongs to a driver in cluster mode, the
+// application gets a variant that no other application of that driver has had, because Mesos would refuse a used one.
 func (h *Host) commitRegistration(
-	ctx context.Context, c *fsmpb.HostApp, r api.Request, fingerprint uint64, namesID bool,
+	ctx context.Context, c *fsmpb.HostApp, r api.Request, fingerprint uint64, hasFrameworkID bool,
 ) (*fsmpb.Result, error) {
 	wanted := c.App.FrameworkId
-	for try, kind := 1, "register"; ; try++ {
+	for attempt, kind := 1, "register"; ; attempt++ {
 		ofDriver := false
-		if namesID {
+		if hasFrameworkID {
 			if err := h.Linearize(ctx); err != nil {
 				return nil, err
 			}
@@ -138,7 +145,7 @@ func (h *Host) commitRegistration(
 			if err := query.CheckFrameworkConfirmed(v, wanted); err != nil {
 				return nil, err
 			}
-			c.App.FrameworkId, ofDriver = unusedFramework(v, wanted)
+			c.App.FrameworkId, ofDriver = unusedFrameworkID(v, wanted)
 		}
 		if _, stored := h.cfg.State.App(c.App.AppId); !ofDriver && !stored {
 			if err := h.cfg.checkQueue(c.Queue); err != nil {
@@ -148,12 +155,12 @@ func (h *Host) commitRegistration(
 		stamp := h.stamp(kind, r)
 		stamp.Fingerprint = fingerprint
 		res, err := h.propose(ctx, fsm.NumberHostApp, stamp, c)
-		if err != nil || !ofDriver || fsm.Code(res.Code) != fsm.CodeFrameworkID || try == maxRegisterTries {
+		if err != nil || !ofDriver || fsm.Code(res.Code) != fsm.CodeFrameworkID || attempt == maxRegisterTries {
 			return res, err
 		}
 		// Another process of the driver has taken the ID first. The state remembers the rejection under the request ID,
 		// so the retry needs a new one.
-		kind = "register " + strconv.Itoa(try)
+		kind = "register " + strconv.Itoa(attempt)
 	}
 }
 
@@ -161,10 +168,10 @@ func (h *Host) commitRegistration(
 // succeeded, so this many concurrent registrations of one driver are guaranteed to succeed.
 const maxRegisterTries = 64
 
-// unusedFramework returns the framework ID for an application that asks for wanted, and whether that belongs to an
+// unusedFrameworkID returns the framework ID for an application that asks for wanted, and whether that belongs to an
 // attempt of a driver. If so, the result is the attempt's ID with a number that none of its applications has used.
 // Otherwise it is wanted.
-func unusedFramework(v *fsm.View, wanted string) (id string, ofDriver bool) {
+func unusedFrameworkID(v *fsm.View, wanted string) (id string, ofDriver bool) {
 	_, attempt := v.DriverOfFramework(wanted)
 	if attempt == nil {
 		return wanted, false
@@ -175,8 +182,8 @@ func unusedFramework(v *fsm.View, wanted string) (id string, ofDriver bool) {
 	}
 	number, _ := frameworkid.Number(attempt.FrameworkID, wanted)
 	for _, a := range query.Applications(v, attempt) {
-		used, _ := frameworkid.Number(attempt.FrameworkID, a.Framework.ID)
-		number = max(number, used+1)
+		usedNumber, _ := frameworkid.Number(attempt.FrameworkID, a.Framework.ID)
+		number = max(number, usedNumber+1)
 	}
 	return frameworkid.Numbered(attempt.FrameworkID, number), true
 }

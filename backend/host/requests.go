@@ -50,7 +50,12 @@ func (h *Host) SetTotals(ctx context.Context, id string, want api.AppTotals, r a
 	body := &fsmpb.SetTotals{AppId: id}
 	for _, p := range want.Totals {
 		t := &fsm.ProfileTotal{
-			Profile: p.Profile, Total: p.Total, Cores: p.Cores, HeapMib: p.MemoryMiB, Gpus: p.GPUs, Resources: p.Resources,
+			Profile:   p.Profile,
+			Total:     p.Total,
+			Cores:     p.Cores,
+			HeapMib:   p.MemoryMiB,
+			Gpus:      p.GPUs,
+			Resources: p.Resources,
 		}
 		if p.OverheadMiB != 0 {
 			t.MemMib = p.MemoryMiB + p.OverheadMiB
@@ -185,19 +190,19 @@ func (h *Host) Stop(ctx context.Context, id, reason string, r api.Request) error
 	if err != nil {
 		return err
 	}
-	kind, what := "stop", "stopped on request"
+	kind, action := "stop", "stopped on request"
 	if r.Force {
 		if h.cfg.CommandSet() < commandset.ForcedStopSince {
 			return &fsm.RefusedError{Code: fsm.CodeConflict, Message: h.cfg.tooOldMessage(commandset.ForcedStopSince, "to force a stop")}
 		}
-		kind, what = "force", "forced to end on request"
+		kind, action = "force", "forced to end on request"
 	}
 	r = clearOperatorIfOwner(a, r)
-	switch who := r.Requested(what); {
+	switch defaultReason := r.Requested(action); {
 	case reason == "":
-		reason = who
+		reason = defaultReason
 	case r.Force || (r.Operator && r.User != ""):
-		reason += "; " + who
+		reason += "; " + defaultReason
 	}
 	return h.proposeChange(ctx, kind, id, r, fsm.NumberStopApp, &fsmpb.StopApp{AppId: id, Reason: reason, Force: r.Force})
 }

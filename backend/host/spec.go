@@ -67,8 +67,13 @@ func (c *Config) complete(a *api.Application) (*completedSpec, error) {
 		home = ImageSparkHome
 	}
 	out.backend.Context = backend.Context{
-		AppName: query.Redact(c.secretsIn(a.Properties).TextIfKnown(a.Name)), User: out.user, SparkHome: home, SparkVersion: a.SparkVersion,
-		WebUIURL: a.WebUIURL, DriverURL: a.DriverURL, Conf: props,
+		AppName:      query.Redact(c.secretsIn(a.Properties).TextIfKnown(a.Name)),
+		User:         out.user,
+		SparkHome:    home,
+		SparkVersion: a.SparkVersion,
+		WebUIURL:     a.WebUIURL,
+		DriverURL:    a.DriverURL,
+		Conf:         props,
 	}
 	if on, _ := sparkconf.ShuffleService.Get(conf); on && c.Shuffle != nil {
 		if out.backend.Shuffle, err = c.Shuffle(props); err != nil {
@@ -134,8 +139,8 @@ func (c *Config) failoverTimeout(a *api.Application, conf sparkconf.Conf) (time.
 // credentials returns the Mesos credentials in an application's properties, or else the cluster's. It ignores the
 // environment, which is the node's and not the driver's.
 func (c *Config) credentials(conf sparkconf.Conf) (*mesosutil.Credentials, error) {
-	none := func(string) (string, bool) { return "", false }
-	own, err := mesosutil.CredentialsFrom(conf.Lookup, none)
+	emptyEnv := func(string) (string, bool) { return "", false }
+	own, err := mesosutil.CredentialsFrom(conf.Lookup, emptyEnv)
 	if err != nil || own != nil {
 		return own, err
 	}

@@ -79,13 +79,18 @@ func (h *Host) Executors(v *fsm.View, id string) (api.AppExecutors, error) {
 	out := api.AppExecutors{Executors: []api.AppExecutor{}, Change: v.NextChange() - 1}
 	for _, x := range a.AgentExecutors {
 		out.AgentExecutors = append(out.AgentExecutors, api.AppExecutor{
-			ID: x.AgentId, State: string(fsm.ExecutorRunning), AgentID: x.AgentId, Host: x.Host,
-			Cores: wholeCores(x.Cpus), MemMiB: x.MemMib, LaunchedAt: query.Time(x.SinceMs),
+			ID:         x.AgentId,
+			State:      string(fsm.ExecutorRunning),
+			AgentID:    x.AgentId,
+			Host:       x.Host,
+			Cores:      wholeCores(x.Cpus),
+			MemMiB:     x.MemMib,
+			LaunchedAt: query.Time(x.SinceMs),
 		})
 	}
-	redact := h.redactor(a)
+	redactText := h.redactor(a)
 	v.Executors(id, func(e *fsm.Executor) bool {
-		out.Executors = append(out.Executors, apiExecutor(e, redact))
+		out.Executors = append(out.Executors, apiExecutor(e, redactText))
 		return true
 	})
 	return out, nil
@@ -98,11 +103,11 @@ func (h *Host) Event(c *fsm.Change) (api.AppEvent, bool) {
 	if c.Executor != nil {
 		app, _ = h.cfg.State.App(c.Executor.AppID)
 	}
-	redact := h.redactor(app)
-	out := api.AppEvent{Change: c.Number, At: query.Time(c.TimeMs), Event: c.Event, From: c.From, To: c.To, Reason: redact(c.Reason)}
+	redactText := h.redactor(app)
+	out := api.AppEvent{Change: c.Number, At: query.Time(c.TimeMs), Event: c.Event, From: c.From, To: c.To, Reason: redactText(c.Reason)}
 	switch {
 	case c.Executor != nil:
-		e := apiExecutor(c.Executor, redact)
+		e := apiExecutor(c.Executor, redactText)
 		out.Type, out.Executor = api.EventExecutor, &e
 	case c.App != nil && c.App.Hosted():
 		st := h.status(h.cfg.State.View(), c.App)
@@ -115,7 +120,7 @@ func (h *Host) Event(c *fsm.Change) (api.AppEvent, bool) {
 
 // status returns the status of an application. Its executors are counted in v, which may be older or newer than a.
 func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
-	current, problem := h.backendStatus(v, a)
+	backendStatus, problem := h.backendStatus(v, a)
 	redactText := h.redactor(a)
 	out := api.AppStatus{
 		ID:                a.ID,
@@ -135,12 +140,12 @@ func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
 		Totals:            make([]api.ProfileTotal, 0, len(a.Totals)),
 		Hosts:             a.PreferredHosts(),
 		Exclusions:        h.exclusions(a, redactText),
-		Live:              current.Live,
-		Running:           current.Running,
-		Draining:          current.Draining,
-		Cores:             current.Cores + wholeCores(current.CPUs),
-		GPUs:              current.GPUs,
-		AgentExecutors:    len(current.AgentExecutors),
+		Live:              backendStatus.Live,
+		Running:           backendStatus.Running,
+		Draining:          backendStatus.Draining,
+		Cores:             backendStatus.Cores + wholeCores(backendStatus.CPUs),
+		GPUs:              backendStatus.GPUs,
+		AgentExecutors:    len(backendStatus.AgentExecutors),
 		Queue:             a.Owner.GetQueue(),
 	}
 	out.WebUIURL, out.HistoryURL = query.AppLinks(a, h.cfg.HistoryServerURL)
@@ -159,7 +164,12 @@ func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
 	}
 	for _, t := range a.Totals {
 		total := api.ProfileTotal{
-			Profile: t.Profile, Total: t.Total, Cores: t.Cores, MemoryMiB: t.HeapMib, GPUs: t.Gpus, Resources: t.Resources,
+			Profile:   t.Profile,
+			Total:     t.Total,
+			Cores:     t.Cores,
+			MemoryMiB: t.HeapMib,
+			GPUs:      t.Gpus,
+			Resources: t.Resources,
 		}
 		if t.HeapMib > 0 {
 			total.OverheadMiB = t.MemMib - t.HeapMib
@@ -172,9 +182,9 @@ func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
 			out.LeaderURL = node.RestUrl
 		}
 	}
-	if len(current.HeldBack) > 0 {
-		out.HeldBack = make(map[string]uint64, len(current.HeldBack))
-		for reason, n := range current.HeldBack {
+	if len(backendStatus.HeldBack) > 0 {
+		out.HeldBack = make(map[string]uint64, len(backendStatus.HeldBack))
+		for reason, n := range backendStatus.HeldBack {
 			out.HeldBack[string(reason)] = n
 		}
 	}
@@ -218,10 +228,10 @@ func (h *Host) backendStatus(v *fsm.View, a *fsm.App) (backend.Status, error) {
 
 // exclusions returns the exclusions that are in force. Their expiry is stored in log time, and is converted to this
 // node's clock.
-func (h *Host) exclusions(a *fsm.App, redact func(string) string) []api.AppExclusion {
+func (h *Host) exclusions(a *fsm.App, redactText func(string) string) []api.AppExclusion {
 	out := []api.AppExclusion{}
 	now := h.cfg.LogTime()
-	ahead := h.cfg.Clock().Sub(now)
+	clockOffset := h.cfg.Clock().Sub(now)
 	for _, x := range a.Exclusions {
 		expired := x.UntilMs != 0 && x.UntilMs <= now.UnixMilli()
 		if !x.Excluded || expired {
@@ -229,10 +239,14 @@ func (h *Host) exclusions(a *fsm.App, redact func(string) string) []api.AppExclu
 		}
 		until := query.OptionalTime(x.UntilMs)
 		if until != nil {
-			*until = until.Add(ahead).Truncate(time.Millisecond)
+			*until = until.Add(clockOffset).Truncate(time.Millisecond)
 		}
 		shown := api.AppExclusion{
-			Host: x.Host, AgentID: x.AgentId, Until: until, Reason: redact(x.Reason), ByDriver: x.Reason == api.DriverAway,
+			Host:     x.Host,
+			AgentID:  x.AgentId,
+			Until:    until,
+			Reason:   redactText(x.Reason),
+			ByDriver: x.Reason == api.DriverAway,
 		}
 		if x.AgentId == backend.AnyHost {
 			shown.Host, shown.AgentID = backend.AnyHost, ""
@@ -250,18 +264,30 @@ func (h *Host) exclusions(a *fsm.App, redact func(string) string) []api.AppExclu
 func wholeCores(cpus float64) int64 { return int64(math.Ceil(cpus - 1e-6)) }
 
 // apiExecutor converts an executor, or a task in fine-grained mode, to its form in the API.
-func apiExecutor(e *fsm.Executor, redact func(string) string) api.AppExecutor {
+func apiExecutor(e *fsm.Executor, redactText func(string) string) api.AppExecutor {
 	out := api.AppExecutor{
-		ID: e.TaskID(), State: string(e.State), Profile: e.Profile, AgentID: e.AgentID, Host: e.Host,
-		Cores: e.Cores + wholeCores(e.CPUs), MemMiB: e.MemMiB, GPUs: e.GPUs,
-		LaunchedAt: query.Time(e.LaunchedMs), RunningAt: query.OptionalTime(e.RunningMs), EndedAt: query.OptionalTime(e.EndedMs),
-		Reason: redact(e.Reason), Status: query.Status(e.Last), MaintenanceAt: query.OptionalTime(e.MaintenanceMs),
-		LeaveReason: redact(e.LeaveReason), LeaveBy: query.OptionalTime(e.LeaveByMs), PreemptedBy: e.PreemptedBy,
+		ID:            e.TaskID(),
+		State:         string(e.State),
+		Profile:       e.Profile,
+		AgentID:       e.AgentID,
+		Host:          e.Host,
+		Cores:         e.Cores + wholeCores(e.CPUs),
+		MemMiB:        e.MemMiB,
+		GPUs:          e.GPUs,
+		LaunchedAt:    query.Time(e.LaunchedMs),
+		RunningAt:     query.OptionalTime(e.RunningMs),
+		EndedAt:       query.OptionalTime(e.EndedMs),
+		Reason:        redactText(e.Reason),
+		Status:        query.Status(e.Last),
+		MaintenanceAt: query.OptionalTime(e.MaintenanceMs),
+		LeaveReason:   redactText(e.LeaveReason),
+		LeaveBy:       query.OptionalTime(e.LeaveByMs),
+		PreemptedBy:   e.PreemptedBy,
 	}
 	if out.Status != nil {
-		out.Status.Message = redact(out.Status.Message)
+		out.Status.Message = redactText(out.Status.Message)
 	}
-	if exit, failed := backend.ExitOf(e); failed {
+	if exit, exited := backend.ExitOf(e); exited {
 		out.ExitCode, out.CausedByApp = &exit.Code, exit.CausedByApp
 		if exit.Meaning != "" {
 			out.Reason += ": " + exit.Meaning

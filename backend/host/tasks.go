@@ -137,15 +137,15 @@ type remoteTasks struct {
 	state   *fsm.State
 	appID   string
 
-	mu        sync.Mutex    // guards the fields below; never held during a write to the driver or a received callback
-	leading   bool          // the backend's Lead is running on this node
-	session   string        // a random ID; empty until the backend has called Adopt
-	executors []string      // the agents that had an executor when the session began
-	messages  []message     // not confirmed by the driver yet, by ascending number
-	last      uint64        // the number of the latest message
-	wake      chan struct{} // closed and replaced when the session or the messages change
-	streams   int           // number of open streams
-	waiting   bool          // the driver has tasks to launch
+	mu           sync.Mutex    // guards the fields below; never held during a write to the driver or a received callback
+	leading      bool          // the backend's Lead is running on this node
+	session      string        // a random ID; empty until the backend has called Adopt
+	executors    []string      // the agents that had an executor when the session began
+	messages     []message     // not confirmed by the driver yet, by ascending number
+	lastNumber   uint64        // the number of the latest message
+	wake         chan struct{} // closed and replaced when the session or the messages change
+	streams      int           // number of open streams
+	tasksWaiting bool          // the driver has tasks to launch
 
 	// pendingOffer is the number of the message whose offers ResourceOffers is waiting on, or 0. Whoever resets it
 	// decides the outcome: handleAnswer by sending the tasks on response, or ResourceOffers by giving up. So tasks are
@@ -186,7 +186,7 @@ func (r *remoteTasks) setLeading(leading bool) {
 	r.session = ""
 	r.messages = nil
 	r.pendingOffer = 0
-	r.waiting = false
+	r.tasksWaiting = false
 	r.signal()
 }
 
@@ -194,15 +194,18 @@ func (r *remoteTasks) setLeading(leading bool) {
 func (r *remoteTasks) push(m api.TaskMessage, received func()) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.last++
-	m.Number = r.last
+	r.lastNumber++
+	m.Number = r.lastNumber
 	r.messages = append(r.messages, message{m, received})
 	r.signal()
 	return m.Number
 }
 
+// Initialize does nothing, because Host.newBackend sets r.backend.
 func (*remoteTasks) Initialize(backend.SchedulerBackend) {}
-func (*remoteTasks) ExecutorAdded(_, _ string, _ int)    {}
+
+// ExecutorAdded does nothing, because the stream has no message for a new executor.
+func (*remoteTasks) ExecutorAdded(_, _ string, _ int) {}
 
 // Error does nothing: the driver learns of the error from the application's state.
 func (*remoteTasks) Error(string) {}
@@ -263,7 +266,7 @@ func (r *remoteTasks) TaskRefused(t backend.TaskDescription, err error) {
 func (r *remoteTasks) HasTasks() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.waiting && r.streams > 0
+	return r.tasksWaiting && r.streams > 0
 }
 
 // ResourceOffers forwards offers to the driver, and waits up to offerResponseTimeout for its tasks. After that it
@@ -276,7 +279,7 @@ func (r *remoteTasks) ResourceOffers(ctx context.Context, offers []backend.Worke
 	response := make(chan []backend.TaskDescription, 1)
 	r.mu.Lock()
 	// Only this goroutine pushes messages, so the offers get the next number.
-	r.response, r.pendingOffer = response, r.last+1
+	r.response, r.pendingOffer = response, r.lastNumber+1
 	r.mu.Unlock()
 	number := r.push(m, nil)
 	timer := time.NewTimer(offerResponseTimeout)
@@ -292,7 +295,7 @@ func (r *remoteTasks) ResourceOffers(ctx context.Context, offers []backend.Worke
 	if r.pendingOffer != number { // handleAnswer has just sent the response
 		return <-response
 	}
-	r.pendingOffer, r.waiting = 0, false // leave offers to others until the driver responds again
+	r.pendingOffer, r.tasksWaiting = 0, false // leave offers to others until the driver responds again
 	r.messages = slices.DeleteFunc(r.messages, func(m message) bool { return m.Number == number })
 	return nil
 }
@@ -315,7 +318,7 @@ func (r *remoteTasks) handleAnswer(a *api.TaskAnswer) (receipt api.TaskReceipt, 
 	}
 	confirmed := r.messages[:n]
 	r.messages = r.messages[n:]
-	r.waiting = a.Waiting
+	r.tasksWaiting = a.Waiting
 	switch a.Offers {
 	case 0: // the request responds to no offers
 	case r.pendingOffer:
@@ -335,6 +338,7 @@ func (r *remoteTasks) handleAnswer(a *api.TaskAnswer) (receipt api.TaskReceipt, 
 	return receipt, nil
 }
 
+// taskDescriptions converts the tasks in a driver's response to the backend's type.
 func taskDescriptions(tasks []api.Task) []backend.TaskDescription {
 	out := make([]backend.TaskDescription, len(tasks))
 	for i, t := range tasks {
@@ -362,7 +366,7 @@ func (r *remoteTasks) stream(ctx context.Context, c *api.TaskConnection, write w
 		return raftstore.ErrNotLeader
 	}
 	r.streams++
-	first := api.TaskMessage{Session: session, Executors: r.executors}
+	greeting := api.TaskMessage{Session: session, Executors: r.executors}
 	r.mu.Unlock()
 	defer func() {
 		r.mu.Lock()
@@ -374,7 +378,7 @@ func (r *remoteTasks) stream(ctx context.Context, c *api.TaskConnection, write w
 	if c.Session != session {
 		r.backend.Running(c.Running)
 	}
-	if err := write(first); err != nil {
+	if err := write(greeting); err != nil {
 		return err
 	}
 	for next := uint64(0); ; {
@@ -389,7 +393,7 @@ func (r *remoteTasks) stream(ctx context.Context, c *api.TaskConnection, write w
 				batch = append(batch, m.TaskMessage)
 			}
 		}
-		next = r.last + 1
+		next = r.lastNumber + 1
 		wake := r.wake
 		r.mu.Unlock()
 		if len(batch) > 0 {

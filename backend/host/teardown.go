@@ -15,8 +15,8 @@ const (
 	// teardownCheckInterval is how often the leader looks for a new subscription of the dispatcher, which may mean a
 	// new master. By the first check, a node that is set up for the wrong Mesos no longer shows a subscription.
 	teardownCheckInterval = 20 * time.Second
-	// maxTeardownPause is the longest pause before failed teardowns are retried.
-	maxTeardownPause = time.Hour
+	// maxTeardownBackoff is the longest pause before failed teardowns are retried.
+	maxTeardownBackoff = time.Hour
 	// teardownTimeout limits one attempt to tear a framework down.
 	teardownTimeout = time.Minute
 )
@@ -32,8 +32,8 @@ func (l *leadership) repeatTeardowns(ctx context.Context) {
 	var (
 		subscribedMs = int64(-1) // the subscription of the dispatcher for which pending was collected
 		pending      []*fsm.App  // the applications that may still need a teardown
-		backoff      = retry.Backoff{Min: teardownCheckInterval, Max: maxTeardownPause}
-		due          time.Time // the time of the next attempt; a new subscription does not wait for it
+		backoff      = retry.Backoff{Min: teardownCheckInterval, Max: maxTeardownBackoff}
+		nextAttempt  time.Time // the time of the next attempt; a new subscription does not wait for it
 	)
 	for retry.Sleep(ctx, teardownCheckInterval) {
 		view := l.host.cfg.State.View()
@@ -44,11 +44,11 @@ func (l *leadership) repeatTeardowns(ctx context.Context) {
 		if dispatcher.SinceMs != subscribedMs {
 			subscribedMs, pending = dispatcher.SinceMs, slices.Collect(view.Apps)
 			backoff.Reset()
-		} else if time.Now().Before(due) {
+		} else if time.Now().Before(nextAttempt) {
 			continue
 		}
 		pending = slices.DeleteFunc(pending, func(a *fsm.App) bool { return !needsAnotherTeardown(view, a) || l.repeatTeardown(ctx, a) })
-		due = time.Now().Add(backoff.Next())
+		nextAttempt = time.Now().Add(backoff.Next())
 	}
 }
 
@@ -74,15 +74,15 @@ func (l *leadership) tearDown(ctx context.Context, a *fsm.App) error {
 	if err := l.host.initEntry(a, e); err != nil {
 		return err
 	}
-	f := e.backend.Settings().Framework
-	f.ID, f.Checkpoint = a.Framework.ID, a.Checkpoint
+	fw := e.backend.Settings().Framework
+	fw.ID, fw.Checkpoint = a.Framework.ID, a.Checkpoint
 	// The gate runs before each SUBSCRIBE. Subscribing would displace a live framework with the same ID, so it checks
 	// again that there is none.
-	client, err := e.newMesos(f, func(ctx context.Context) error {
+	client, err := e.newMesos(fw, func(ctx context.Context) error {
 		if err := cfg.Log.VerifyLeader(ctx); err != nil {
 			return err
 		}
-		if frameworkInUse(cfg.State.View(), f.ID) { // an application may have registered with its id meanwhile
+		if frameworkInUse(cfg.State.View(), fw.ID) { // an application may have registered with its id meanwhile
 			abort(errFrameworkInUse)
 			return errFrameworkInUse
 		}
@@ -91,7 +91,7 @@ func (l *leadership) tearDown(ctx context.Context, a *fsm.App) error {
 	if err != nil {
 		return err
 	}
-	return framework.TearDown(ctx, cfg.Log, client, f.ID)
+	return framework.TearDown(ctx, cfg.Log, client, fw.ID)
 }
 
 // needsAnotherTeardown reports whether an application's framework was torn down although Mesos had not reported the end

@@ -33,14 +33,14 @@ const (
 // Driver returns a gzip-compressed jar with only the classes that a driver needs. Compressing the jar
 // as a whole makes it smaller than Jar, because its classes have much in common.
 func Driver() ([]byte, error) {
-	jar, err := driver()
+	jar, err := buildDriver()
 	return bytes.Clone(jar), err
 }
 
-// driver, taskExecutor and bootstrap build their jar on first use. The exported functions return copies, which callers
-// may modify.
-var driver = sync.OnceValues(func() ([]byte, error) {
-	return gzipped(func(class string) bool {
+// buildDriver, buildTaskExecutor and buildBootstrap build their jar on first use. The exported functions return copies,
+// which callers may modify.
+var buildDriver = sync.OnceValues(func() ([]byte, error) {
+	return gzippedJar(func(class string) bool {
 		return !strings.HasPrefix(class, executorClasses) && !strings.HasPrefix(class, bootstrapClasses) && class != runAndExitClass
 	})
 })
@@ -48,30 +48,30 @@ var driver = sync.OnceValues(func() ([]byte, error) {
 // TaskExecutor returns a jar with the executor for fine-grained mode, in the same form; see
 // backend.Context.
 func TaskExecutor() ([]byte, error) {
-	jar, err := taskExecutor()
+	jar, err := buildTaskExecutor()
 	return bytes.Clone(jar), err
 }
 
-var taskExecutor = sync.OnceValues(func() ([]byte, error) {
-	return gzipped(func(class string) bool { return strings.HasPrefix(class, executorClasses) })
+var buildTaskExecutor = sync.OnceValues(func() ([]byte, error) {
+	return gzippedJar(func(class string) bool { return strings.HasPrefix(class, executorClasses) })
 })
 
 // Bootstrap returns a jar of a few kilobytes with the program that downloads Jar from the nodes; see
 // launch.DispatcherConf.
 func Bootstrap() ([]byte, error) {
-	jar, err := bootstrap()
+	jar, err := buildBootstrap()
 	return bytes.Clone(jar), err
 }
 
-var bootstrap = sync.OnceValues(func() ([]byte, error) {
+var buildBootstrap = sync.OnceValues(func() ([]byte, error) {
 	var data bytes.Buffer
 	err := repack(&data, zip.Deflate, func(class string) bool { return strings.HasPrefix(class, bootstrapClasses) })
 	return data.Bytes(), err
 })
 
-// gzipped returns a jar with the files of Jar that keep accepts. The files are stored uncompressed, and the jar is
+// gzippedJar returns a jar with the files of Jar that keep accepts. The files are stored uncompressed, and the jar is
 // compressed as a whole.
-func gzipped(keep func(name string) bool) ([]byte, error) {
+func gzippedJar(keep func(name string) bool) ([]byte, error) {
 	var data bytes.Buffer
 	compressed, err := gzip.NewWriterLevel(&data, gzip.BestCompression)
 	if err != nil {

@@ -47,33 +47,33 @@ func newAckSender(ctx context.Context, m Mesos, log *slog.Logger) *ackSender {
 // add schedules the acknowledgment of an update, which must be committed. It does nothing if the same acknowledgment is
 // still queued, or if the session has ended. It never blocks.
 func (a *ackSender) add(st *mesos.TaskStatus) {
-	k := ack{st.GetAgentID().GetValue(), st.TaskID.Value, string(st.UUID)}
+	pending := ack{st.GetAgentID().GetValue(), st.TaskID.Value, string(st.UUID)}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
-	case a.ctx.Err() != nil, a.queued[k]:
+	case a.ctx.Err() != nil, a.queued[pending]:
 	case a.workers < maxConcurrentAcks:
 		a.workers++
-		go a.send(k)
+		go a.runWorker(pending)
 	default:
-		a.queue, a.queued[k] = append(a.queue, k), true
+		a.queue, a.queued[pending] = append(a.queue, pending), true
 	}
 }
 
-// send is the body of a worker. It sends k, and then works through the queue until that is empty.
-func (a *ackSender) send(k ack) {
+// runWorker is the body of a worker. It sends current, and then works through the queue until that is empty.
+func (a *ackSender) runWorker(current ack) {
 	for more := true; more; {
-		err := a.mesos.Acknowledge(a.ctx, k.agent, k.task, []byte(k.uuid))
+		err := a.mesos.Acknowledge(a.ctx, current.agent, current.task, []byte(current.uuid))
 		if err != nil {
-			a.log.Debug("status was not acknowledged; mesos will repeat it", "task", k.task, "error", err)
+			a.log.Debug("status was not acknowledged; mesos will repeat it", "task", current.task, "error", err)
 		}
-		k, more = a.next(err)
+		current, more = a.dequeue(err)
 	}
 }
 
-// next returns the acknowledgment that a worker should send after a call that returned err. If more is false, the
+// dequeue returns the acknowledgment that a worker should send after a call that returned err. If more is false, the
 // worker is no longer counted and must exit.
-func (a *ackSender) next(err error) (k ack, more bool) {
+func (a *ackSender) dequeue(err error) (next ack, more bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	defer a.progress.Broadcast()
@@ -86,9 +86,9 @@ func (a *ackSender) next(err error) (k ack, more bool) {
 		a.workers--
 		return ack{}, false
 	}
-	k, a.queue = a.queue[0], a.queue[1:]
-	delete(a.queued, k)
-	return k, true
+	next, a.queue = a.queue[0], a.queue[1:]
+	delete(a.queued, next)
+	return next, true
 }
 
 // awaitCapacity waits until the queue is shorter than maxAckBacklog. This is the session's backpressure: Mesos offers a

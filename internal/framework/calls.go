@@ -28,7 +28,8 @@ const (
 	// maxUnknownKills limits how many times KILL is sent for a task that is not in the state, because there is no
 	// reliable way to learn that such a task has ended.
 	maxUnknownKills = 8
-	// firstSentinel and lastSentinel are IDs of tasks that do not exist. They are reconciled to learn how far Mesos is.
+	// firstSentinel and lastSentinel are IDs of tasks that do not exist. They are reconciled to learn whether Mesos has
+	// reported all tasks.
 	//
 	// A new Mesos master does not respond for an unknown task until every agent has re-registered or been marked
 	// unreachable, so a status for firstSentinel means that Mesos knows every task. Until then, a returning agent may
@@ -250,7 +251,7 @@ func (p *pendingCalls) sendReconcile(ctx context.Context, tasks []scheduler.Task
 		n := min(len(tasks), tasksPerReconcile)
 		if err := m.Reconcile(ctx, tasks[:n]); err != nil {
 			p.session.log.Debug("reconcile was not sent; retrying", "error", err)
-			break // all of them become due again
+			break // the remaining tasks become due again after their backoff
 		}
 		tasks = tasks[n:]
 	}

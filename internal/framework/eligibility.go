@@ -191,16 +191,16 @@ func (e *Eligibility) candidate(name string, masters ...string) candidate {
 // checkCandidate returns nil if this node may subscribe at c, and otherwise the reason. If the nodes' setups don't
 // settle that, it first asks the master of the framework's latest subscription who leads its Mesos.
 func (e *Eligibility) checkCandidate(ctx context.Context, cs clusterSetup, c candidate) error {
-	url := e.Framework().Master
-	last := candidate{via: addresses(url)}
-	if url != "" && !cs.majoritySupports(c) && !cs.majorityOpposes(c) && !cs.isSameMesos(c, last) {
+	lastURL := e.Framework().Master
+	last := candidate{via: addresses(lastURL)}
+	if lastURL != "" && !cs.majoritySupports(c) && !cs.majorityOpposes(c) && !cs.isSameMesos(c, last) {
 		cfg, err := e.ClientConfig()
 		if err != nil {
 			return err
 		}
 		probeCtx, cancel := context.WithTimeout(ctx, lastMasterTimeout)
 		defer cancel()
-		found, _ := e.probeMesos(probeCtx, scheduler.Config{Master: url, TLS: cfg.TLS, Dialer: cfg.Dialer}) // only the name matters
+		found, _ := e.probeMesos(probeCtx, scheduler.Config{Master: lastURL, TLS: cfg.TLS, Dialer: cfg.Dialer}) // only the name matters
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -217,8 +217,8 @@ func (e *Eligibility) checkCandidate(ctx context.Context, cs clusterSetup, c can
 // that of a leader that Mesos has accepted.
 func (e *Eligibility) checkRefusal() error {
 	cs, status := e.clusterSetup(), e.Status()
-	id := e.Peers.LeaderID()
-	leader, accepted := cs.others[id]
+	leaderID := e.Peers.LeaderID()
+	leader, accepted := cs.others[leaderID]
 	accepted = accepted && e.Framework().State == fsm.FrameworkSubscribed && leader.supports(cs.own.candidate())
 
 	e.mu.Lock()
@@ -228,7 +228,7 @@ func (e *Eligibility) checkRefusal() error {
 		e.refusal = nil
 	case accepted && leader.Principal != cs.own.Principal:
 		return fmt.Errorf("its Mesos principal is %q, but the framework's is %q, and Mesos allows no change; give it the principal of %s",
-			cs.own.Principal, leader.Principal, id)
+			cs.own.Principal, leader.Principal, leaderID)
 	case IsSubscriptionRefused(status.Err) && 1+cs.count(cs.own.subscribesLike) == cs.voters:
 		return fmt.Errorf("%w; %w", status.Err, errAllNodesRefused)
 	case IsSubscriptionRefused(status.Err):
@@ -250,8 +250,8 @@ func (e *Eligibility) Gate(next func(context.Context) error) func(context.Contex
 // checkTarget returns nil if this node may subscribe at the master that the scheduler client has chosen, which ctx
 // names. In case of doubt, it has all nodes probe again, and gives them electionNoticeTimeout to agree.
 func (e *Eligibility) checkTarget(ctx context.Context) error {
-	target, found := frameworklist.TargetOf(ctx)
-	if !found { // the gate is called again after Mesos has accepted the subscription
+	target, hasTarget := frameworklist.TargetOf(ctx)
+	if !hasTarget { // the gate is called again after Mesos has accepted the subscription
 		return nil
 	}
 	name, err := target.Leader()

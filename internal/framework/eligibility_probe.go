@@ -96,10 +96,10 @@ var probeCache sync.Map
 
 // probeResult is an entry of probeCache.
 type probeResult struct {
-	mu      longlock.Mutex // guards the other fields; held during the probe, so that other callers wait for its result
-	valid   bool           // leaders and err may be shared
-	leaders map[string]string
-	err     error
+	mu        longlock.Mutex // guards the other fields; held during the probe, so that other callers wait for its result
+	shareable bool           // leaders and err may be shared
+	leaders   map[string]string
+	err       error
 }
 
 // cachedProbe calls probe, unless a call with an equal key is in progress or has ended within probeCacheTTL. It then
@@ -116,9 +116,9 @@ func cachedProbe(ctx context.Context, key any, probe func() (map[string]string, 
 		}
 	}
 	defer result.mu.Unlock()
-	if !result.valid {
+	if !result.shareable {
 		result.leaders, result.err = probe()
-		result.valid = ctx.Err() == nil // the next caller's context may allow more time
+		result.shareable = ctx.Err() == nil // the next caller's context may allow more time
 		time.AfterFunc(probeCacheTTL, func() { probeCache.CompareAndDelete(key, result) })
 	}
 	return result.leaders, result.err

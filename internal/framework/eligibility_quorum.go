@@ -64,18 +64,18 @@ func (s nodeSetup) supports(c candidate) bool {
 		return s.Leader == c.name
 	}
 	// One of the two names is unknown or may be out of date, so look for an address that both sides have.
-	known := addresses(s.Master)
+	nodeAddrs := addresses(s.Master)
 	if s.Leader != "" {
-		known = append(known, s.Leader)
+		nodeAddrs = append(nodeAddrs, s.Leader)
 	}
-	same := []string{c.name, c.followed}
+	candidateAddrs := []string{c.name, c.followed}
 	for _, addr := range c.via {
 		// A DNS name can mean another host on each node, so it only counts if there are no masters to compare.
 		if _, err := netip.ParseAddrPort(addr); err == nil || s.Leader == "" || c.name == "" {
-			same = append(same, addr)
+			candidateAddrs = append(candidateAddrs, addr)
 		}
 	}
-	return !s.Mixed && overlap(known, same)
+	return !s.Mixed && overlap(nodeAddrs, candidateAddrs)
 }
 
 // opposes reports whether the node has found a master, and c is not known to belong to the same Mesos. A node that has
@@ -131,8 +131,8 @@ func (cs clusterSetup) majoritySupports(c candidate) bool {
 // majorityFound reports whether a majority that includes this node has found c itself, by name. That is stronger than
 // majoritySupports.
 func (cs clusterSetup) majorityFound(c candidate) bool {
-	found := func(s nodeSetup) bool { return c.name != "" && s.Leader == c.name }
-	return found(cs.own) && 1+cs.count(found) > cs.voters/2
+	hasFound := func(s nodeSetup) bool { return c.name != "" && s.Leader == c.name }
+	return hasFound(cs.own) && 1+cs.count(hasFound) > cs.voters/2
 }
 
 // othersHaveMajority reports whether the other nodes that use the Mesos of s are a majority without this node.

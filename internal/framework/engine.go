@@ -225,6 +225,7 @@ func (e *Engine) setStatus(s Status) {
 	e.status = s
 }
 
+// setMesos records the current session's client for Status. m is nil between sessions.
 func (e *Engine) setMesos(m Mesos) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

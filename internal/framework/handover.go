@@ -48,7 +48,7 @@ func (h *Handover) Try(ctx context.Context, reason error) bool {
 		return false
 	}
 	defer h.running.Store(false)
-	outage := h.StatusSince()
+	outageSince := h.StatusSince()
 	probeCtx, cancelProbe := context.WithTimeout(ctx, probeTimeout)
 	defer cancelProbe()
 	// Another leader would not help if this node can subscribe after all, or if Mesos would refuse every node.
@@ -62,7 +62,7 @@ func (h *Handover) Try(ctx context.Context, reason error) bool {
 	case err == nil:
 		h.Logger.Warn("handed leadership to a node that can reach mesos", "error", reason)
 	case errors.Is(err, raftstore.ErrNoneAble) && ctx.Err() == nil:
-		h.recordNoSuccessor(ctx, outage, err)
+		h.recordNoSuccessor(ctx, outageSince, err)
 	}
 	return err == nil
 }

@@ -44,7 +44,7 @@ func (s *Session) Launch(ctx context.Context, accepts []Accept) error {
 		}
 		s.offers.filtered = s.offers.filtered || a.RefuseFor != 0
 		err := s.mesos.Accept(ctx, a.OfferIDs, a.Tasks, a.RefuseFor)
-		var call *mesosutil.CallError
+		var callErr *mesosutil.CallError
 		switch {
 		case err == nil:
 			for i := range a.Tasks {
@@ -54,7 +54,7 @@ func (s *Session) Launch(ctx context.Context, accepts []Accept) error {
 		case ctx.Err() != nil:
 			// The code below would end the session too, with a fence or with a write that fails.
 			return ctx.Err()
-		case !errors.As(err, &call) || !call.NoEffect():
+		case !errors.As(err, &callErr) || !callErr.NoEffect():
 			s.log.Warn("mesos may not have received a launch; resubscribing to be safe", "agent", a.AgentID, "error", err)
 			return errFence
 		}
@@ -76,7 +76,10 @@ func (s *Session) Launch(ctx context.Context, accepts []Accept) error {
 // droppedStatus returns the status that records a task whose ACCEPT had no effect.
 func (s *Session) droppedStatus(task, agentID string, reason error) *fsm.Status {
 	return &fsm.Status{
-		TaskId: task, State: int32(fsm.TaskDropped), AgentId: agentID, Message: fsm.Clip("not sent to Mesos: "+reason.Error(), maxStringBytes),
+		TaskId:    task,
+		State:     int32(fsm.TaskDropped),
+		AgentId:   agentID,
+		Message:   fsm.Clip("not sent to Mesos: "+reason.Error(), maxStringBytes),
 		Timestamp: float64(s.engine.cfg.Clock().UnixMilli()) / 1000,
 	}
 }

@@ -23,28 +23,33 @@ type Metrics struct {
 // NewMetrics registers a subsystem's metrics with reg, which may be nil. It reuses any that are already
 // registered.
 func NewMetrics(reg prometheus.Registerer, subsystem string) (*Metrics, error) {
-	opts := func(name, help string) prometheus.CounterOpts {
+	counterOpts := func(name, help string) prometheus.CounterOpts {
 		return prometheus.CounterOpts{Namespace: "ha_dispatcher", Subsystem: subsystem, Name: name, Help: help}
 	}
-	seconds := func(name, help string) prometheus.Histogram {
+	newLatencyHistogram := func(name, help string) prometheus.Histogram {
 		// The buckets double from 250 µs to about 2 s.
 		return prometheus.NewHistogram(prometheus.HistogramOpts{
-			Namespace: "ha_dispatcher", Subsystem: subsystem, Name: name, Help: help, Buckets: prometheus.ExponentialBuckets(0.00025, 2, 14),
+			Namespace: "ha_dispatcher",
+			Subsystem: subsystem,
+			Name:      name,
+			Help:      help,
+			Buckets:   prometheus.ExponentialBuckets(0.00025, 2, 14),
 		})
 	}
 	m := &Metrics{
-		offers:     prometheus.NewCounter(opts("offers_received_total", "Offers received from Mesos.")),
-		revives:    prometheus.NewCounter(opts("offers_revived_total", "Requests to Mesos to resume its offers (REVIVE calls).")),
-		kills:      prometheus.NewCounter(opts("kills_sent_total", "Requests to Mesos to kill a task (KILL calls), including repeats.")),
-		reconciled: prometheus.NewCounter(opts("reconciled_tasks_total", "Tasks whose current state was requested from Mesos.")),
-		statuses: prometheus.NewCounterVec(opts("statuses_total",
+		offers:     prometheus.NewCounter(counterOpts("offers_received_total", "Offers received from Mesos.")),
+		revives:    prometheus.NewCounter(counterOpts("offers_revived_total", "Requests to Mesos to resume its offers (REVIVE calls).")),
+		kills:      prometheus.NewCounter(counterOpts("kills_sent_total", "Requests to Mesos to kill a task (KILL calls), including repeats.")),
+		reconciled: prometheus.NewCounter(counterOpts("reconciled_tasks_total", "Tasks whose current state was requested from Mesos.")),
+		statuses: prometheus.NewCounterVec(counterOpts("statuses_total",
 			"Task status updates committed to the Raft log, by Mesos state and by the outcome of applying them, such as ok or duplicate."),
 			[]string{"state", "outcome"}),
-		Launches: prometheus.NewCounter(opts("launches_total", "Decisions to launch a task that were committed to the Raft log.")),
-		Declines: prometheus.NewCounterVec(opts("offers_declined_total", "Offers declined, by reason."), []string{"reason"}),
+		Launches: prometheus.NewCounter(counterOpts("launches_total", "Decisions to launch a task that were committed to the Raft log.")),
+		Declines: prometheus.NewCounterVec(counterOpts("offers_declined_total", "Offers declined, by reason."), []string{"reason"}),
 
-		statusSeconds: seconds("status_commit_seconds", "Time to commit a batch of task status updates to the Raft log."),
-		IntentSeconds: seconds("intent_commit_seconds", "Time to commit a batch of launches to the Raft log, before they are sent to Mesos."),
+		statusSeconds: newLatencyHistogram("status_commit_seconds", "Time to commit a batch of task status updates to the Raft log."),
+		IntentSeconds: newLatencyHistogram("intent_commit_seconds",
+			"Time to commit a batch of launches to the Raft log, before they are sent to Mesos."),
 	}
 	if reg == nil {
 		return m, nil
@@ -58,9 +63,9 @@ func NewMetrics(reg prometheus.Registerer, subsystem string) (*Metrics, error) {
 // register registers *c with reg. If an equal collector is already registered, register stores that one in *c instead.
 func register[C prometheus.Collector](reg prometheus.Registerer, c *C) error {
 	err := reg.Register(*c)
-	var existing prometheus.AlreadyRegisteredError
-	if errors.As(err, &existing) {
-		*c, err = existing.ExistingCollector.(C), nil
+	var registeredErr prometheus.AlreadyRegisteredError
+	if errors.As(err, &registeredErr) {
+		*c, err = registeredErr.ExistingCollector.(C), nil
 	}
 	return err
 }

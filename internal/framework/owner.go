@@ -75,8 +75,11 @@ func (l *leadership) yield(ctx context.Context, other *otherOwnerError) {
 	case self.storesOwnership():
 		// For the dispatcher's framework, this command also retires the cluster.
 		l.writeWithRetry(ctx, fsm.NumberSetOwner, &fsmpb.SetOwner{
-			AppId: cfg.AppID, FrameworkId: other.framework, Generation: other.owner.generation,
-			YieldTo: other.owner.cluster, Message: other.advice(),
+			AppId:       cfg.AppID,
+			FrameworkId: other.framework,
+			Generation:  other.owner.generation,
+			YieldTo:     other.owner.cluster,
+			Message:     other.advice(),
 		})
 	case cfg.AppID == "" && self.commandSet >= fsm.NumberSetRetired.Since():
 		// Retiring keeps all nodes away too. The journal keeps the owner's ID for ownerCheck.formerlyYieldedTo.
@@ -107,15 +110,15 @@ func (l *leadership) checkReady(ctx context.Context) error {
 	if err := e.cfg.Ready(ctx, l.writer); err != nil {
 		return err
 	}
-	yielded := e.OwnershipErr()
+	ownershipErr := e.OwnershipErr()
 	switch {
-	case yielded == nil:
+	case ownershipErr == nil:
 		return nil
 	case e.isStopped(): // send no TEARDOWN, which would kill the owner's tasks
 		return cmp.Or(l.commitEnd(ctx, fsm.FrameworkTearDown, ""), ErrFrameworkEnded)
 	}
-	l.commitDisconnect(ctx, yielded)
-	return &BlockedError{Err: yielded}
+	l.commitDisconnect(ctx, ownershipErr)
+	return &BlockedError{Err: ownershipErr}
 }
 
 // AwaitOwnerCheck waits while a restored or recovered cluster may still turn out to be a copy. It reports whether the

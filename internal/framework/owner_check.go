@@ -125,9 +125,9 @@ func (o *ownerCheck) isInProgress(reason error) bool {
 // that may be a copy should not accept at the first failure.
 func (o *ownerCheck) withRetries(m frameworklist.Master) frameworklist.Master {
 	call := m.Call
-	m.Call = func(ctx context.Context, master, path string, body []byte, into any) error {
+	m.Call = func(ctx context.Context, master, path string, body []byte, response any) error {
 		for {
-			err := call(ctx, master, path, body, into)
+			err := call(ctx, master, path, body, response)
 			if !errors.Is(err, frameworklist.ErrTemporarilyHidden) {
 				return err
 			}
@@ -181,7 +181,7 @@ func (o *ownerCheck) findIncumbent(ctx context.Context, m frameworklist.Master, 
 	case o.cfg.AppID == "":
 		slices.Reverse(sources)
 	case !fw.Owner.Pending && (fw.State == fsm.FrameworkNew || o.cfg.parent().ID != ""):
-		sources = sources[:1]
+		sources = sources[:1] // only the details
 	}
 	found, err := frameworklist.Find(ctx, fw.ID, sources...)
 	if err != nil {
@@ -208,12 +208,12 @@ func (o *ownerCheck) findIncumbent(ctx context.Context, m frameworklist.Master, 
 // checkLastMaster asks the last master, and returns an error if another cluster is connected there, or if tasks are
 // still running there. A last master that does not respond is taken to be gone.
 func (o *ownerCheck) checkLastMaster(ctx context.Context, m frameworklist.Master, self contender, fw fsm.Framework) error {
-	live := false
+	hasLiveTasks := false
 	o.cfg.Record.VisitLiveTasks(func(Task) bool {
-		live = true
+		hasLiveTasks = true
 		return false
 	})
-	if !live && !fw.Owner.Pending {
+	if !hasLiveTasks && !fw.Owner.Pending {
 		return nil
 	}
 	timeout := lastMasterTimeout

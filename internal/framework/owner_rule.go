@@ -34,9 +34,9 @@ const (
 	challengeLabel  = "ha-dispatcher.challenger" // marks a challenge: the connection is not that of the labeled cluster
 )
 
-// clusterID matches a well-formed cluster ID. Labels come from outside, and their text ends up in logs and in the
-// state.
-var clusterID = regexp.MustCompile(`^[\w-]{1,64}$`)
+// clusterIDPattern matches a well-formed cluster ID. Labels come from outside, and their text ends up in logs and in
+// the state.
+var clusterIDPattern = regexp.MustCompile(`^[\w-]{1,64}$`)
 
 // incumbent is the cluster that has subscribed as a framework last, according to the framework's labels. It is zero
 // if there are no such labels.
@@ -52,7 +52,7 @@ type incumbent struct {
 func incumbentOf(f frameworklist.Framework) incumbent {
 	// 63 bits, so that raising the generation cannot overflow.
 	generation, err := strconv.ParseUint(f.Label(generationLabel), 10, 63)
-	if err != nil || !clusterID.MatchString(f.Label(clusterLabel)) {
+	if err != nil || !clusterIDPattern.MatchString(f.Label(clusterLabel)) {
 		return incumbent{}
 	}
 	inc := incumbent{cluster: f.Label(clusterLabel), generation: generation, host: fsm.Clip(f.Hostname, 255)}
@@ -92,8 +92,8 @@ func (c contender) storesOwnership() bool { return c.commandSet >= commandset.Ow
 // generation to compare with. The other cluster may still be at work. So the owner check waits for a disconnected
 // incumbent to return, and challenges a connected one unless mustYield has decided already.
 func (c contender) contests(fw fsm.Framework, inc incumbent) bool {
-	other := inc.cluster != "" && inc.cluster != c.cluster && !slices.Contains(c.replaces, inc.cluster)
-	return other && (raisesGeneration(fw) || !c.storesOwnership())
+	isOtherCluster := inc.cluster != "" && inc.cluster != c.cluster && !slices.Contains(c.replaces, inc.cluster)
+	return isOtherCluster && (raisesGeneration(fw) || !c.storesOwnership())
 }
 
 // mustYield reports whether the cluster has to leave a framework to the incumbent.

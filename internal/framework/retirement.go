@@ -15,21 +15,21 @@ func UnlessRetired(state *fsm.State, task LeaderTask) LeaderTask {
 	return func(ctx context.Context, term uint64) error {
 		for ctx.Err() == nil {
 			retired, changed := state.Retirement()
-			// period lasts until the cluster is next retired or reinstated.
-			period, cancel := context.WithCancel(ctx)
+			// periodCtx lasts until the cluster is next retired or reinstated.
+			periodCtx, cancel := context.WithCancel(ctx)
 			go func() {
 				defer cancel()
 				select {
 				case <-changed:
-				case <-period.Done():
+				case <-periodCtx.Done():
 				}
 			}()
 			if retired {
-				<-period.Done()
+				<-periodCtx.Done()
 				continue
 			}
-			err := task(period, term)
-			interrupted := period.Err() != nil && ctx.Err() == nil
+			err := task(periodCtx, term)
+			interrupted := periodCtx.Err() != nil && ctx.Err() == nil
 			cancel()
 			if !interrupted {
 				return err

@@ -43,7 +43,7 @@ type leadership struct {
 	writer      *Writer
 	owner       *ownerCheck
 	releaseSlot func()    // returns the slot of Config.SubscribeSlots; may be called repeatedly
-	takeovers   int       // consecutive takeovers by another scheduler; see shouldResubscribe
+	takeovers   int       // consecutive takeovers by another scheduler; see recordTakeover
 	stoppedAt   time.Time // when this leader noticed that the framework has stopped
 }
 
@@ -129,7 +129,7 @@ func (l *leadership) runSession(ctx context.Context) {
 		// The session was ended by this node, not by Mesos, so the next one need not wait for long.
 		retry.Sleep(ctx, 10*time.Millisecond)
 		return
-	case errors.Is(err, scheduler.ErrFailedOver) && l.shouldResubscribe(e.cfg.Clock().Sub(began)) && e.cfg.Log.VerifyLeader(ctx) == nil:
+	case errors.Is(err, scheduler.ErrFailedOver) && l.recordTakeover(e.cfg.Clock().Sub(began)) && e.cfg.Log.VerifyLeader(ctx) == nil:
 		log.Warn("another scheduler has taken over the framework; taking it back, unless another cluster owns it")
 	case isLogError(err):
 		// The next session rereads the state. If leadership was lost, ctx is about to be canceled.
@@ -151,15 +151,15 @@ func (l *leadership) runSession(ctx context.Context) {
 // further, as soon as the framework has stopped and has nothing to tear down.
 func (l *leadership) awaitRetry(ctx context.Context, err error) (ended bool) {
 	e := l.engine
-	pause, cancel := context.WithTimeout(ctx, e.cfg.Resubscribe)
+	pauseCtx, cancel := context.WithTimeout(ctx, e.cfg.Resubscribe)
 	defer cancel()
-	for pause.Err() == nil {
+	for pauseCtx.Err() == nil {
 		next := e.cfg.Feed.Next()
 		// A framework that Mesos refuses cannot send TEARDOWN, so it ends without one if nothing is running.
 		if e.needsNoTeardown() || (IsSubscriptionRefused(err) && e.isStopped() && e.cfg.NothingRunning != nil && e.cfg.NothingRunning()) {
 			return true
 		}
-		e.awaitChange(pause, next)
+		e.awaitChange(pauseCtx, next)
 	}
 	return false
 }
@@ -200,12 +200,12 @@ func (l *leadership) subscribe(ctx context.Context) error {
 	return newSession(l, m).run(ctx)
 }
 
-// shouldResubscribe counts a takeover by another scheduler after a session that lasted this long, and reports whether
+// recordTakeover counts a takeover by another scheduler after a session of this duration, and reports whether
 // to resubscribe immediately. The cause may be a deposed leader that subscribed late, which its own gate will stop. An
-// unrelated scheduler does not stop, so after a few short sessions shouldResubscribe returns false, and the long pause
+// unrelated scheduler does not stop, so after a few short sessions recordTakeover returns false, and the long pause
 // keeps the two from constantly displacing each other.
-func (l *leadership) shouldResubscribe(lasted time.Duration) bool {
-	if lasted >= l.engine.cfg.Resubscribe {
+func (l *leadership) recordTakeover(sessionDuration time.Duration) bool {
+	if sessionDuration >= l.engine.cfg.Resubscribe {
 		l.takeovers = 0
 	}
 	l.takeovers++
@@ -228,7 +228,7 @@ func (l *leadership) commitDisconnect(ctx context.Context, reason error) {
 	// Submissions wait while the state says that the owner is being checked, and must not wait for a Mesos that is
 	// down.
 	checkAbandoned := fw.Message == frameworkid.OwnerCheckMessage && !l.owner.isInProgress(reason)
-	// In any other state, Apply would refuse the event or only replace its message.
+	// In any other state, the state machine would refuse the event or only replace its message.
 	if fw.State != fsm.FrameworkSubscribed && !checkAbandoned {
 		return
 	}

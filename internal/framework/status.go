@@ -15,9 +15,13 @@ import (
 func StatusOf(st *mesos.TaskStatus) *fsm.Status {
 	clip := func(s string) string { return fsm.Clip(s, maxStringBytes) }
 	out := &fsm.Status{
-		TaskId: clip(st.TaskID.Value), State: int32(st.GetState()), Message: clip(st.GetMessage()),
-		AgentId: clip(st.GetAgentID().GetValue()), ExecutorId: clip(st.GetExecutorID().GetValue()),
-		Timestamp: st.GetTimestamp(), Uuid: st.UUID,
+		TaskId:     clip(st.TaskID.Value),
+		State:      int32(st.GetState()),
+		Message:    clip(st.GetMessage()),
+		AgentId:    clip(st.GetAgentID().GetValue()),
+		ExecutorId: clip(st.GetExecutorID().GetValue()),
+		Timestamp:  st.GetTimestamp(),
+		Uuid:       st.UUID,
 	}
 	if st.Source != nil {
 		out.HasSource, out.Source = true, int32(*st.Source)
@@ -56,8 +60,8 @@ func reasonText(st *mesos.TaskStatus) string {
 // including its secrets, and would otherwise be logged and stored.
 func redactTaskInfo(st *mesos.TaskStatus) {
 	const refused = " is not authorized to launch task"
-	if who, _, found := strings.Cut(st.GetMessage(), refused); found && st.GetState() == mesos.TASK_ERROR {
-		st.Message = new(who + refused + " " + st.TaskID.Value + " on this agent")
+	if prefix, _, found := strings.Cut(st.GetMessage(), refused); found && st.GetState() == mesos.TASK_ERROR {
+		st.Message = new(prefix + refused + " " + st.TaskID.Value + " on this agent")
 	}
 }
 

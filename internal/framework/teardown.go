@@ -27,19 +27,19 @@ func (s *Session) tearDownIfStopped(ctx context.Context) {
 		s.lead.stoppedAt = now
 	}
 	remaining := s.lead.stoppedAt.Add(s.engine.cfg.StopTimeout).Sub(now)
-	live := 0
+	liveTasks := 0
 	s.engine.cfg.Record.VisitLiveTasks(func(Task) bool {
-		live++
+		liveTasks++
 		return remaining <= 0 // before the timeout, one live task is enough to know; only the warning needs their number
 	})
-	if live > 0 && remaining > 0 {
+	if liveTasks > 0 && remaining > 0 {
 		s.WakeIn(remaining)
 		return
 	}
 	err := s.mesos.Teardown(ctx)
 	s.tornDown = err == nil
-	if live > 0 && s.tornDown {
-		s.log.Warn("tearing the framework down before all of its tasks have ended; they may leave files on their agents", "tasks", live)
+	if liveTasks > 0 && s.tornDown {
+		s.log.Warn("tearing the framework down before all of its tasks have ended; they may leave files on their agents", "tasks", liveTasks)
 	}
 	if err != nil && ctx.Err() == nil {
 		s.log.Warn("the framework was not torn down; retrying", "error", err)
@@ -72,7 +72,7 @@ func (l *leadership) commitEnd(ctx context.Context, event, message string) error
 	}
 	record := l.engine.cfg.Record
 	fw, unused := record.Framework(), record.Unused()
-	// An operator has forced the end already, and Apply would refuse a second one.
+	// An operator has forced the end already, and the state machine would refuse a second one.
 	if fw.State == fsm.FrameworkTornDown {
 		return nil
 	}
@@ -94,8 +94,8 @@ func (l *leadership) commitEnd(ctx context.Context, event, message string) error
 func TearDown(ctx context.Context, log Log, m Mesos, id string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	ended := make(chan error, 1)
-	go func() { ended <- m.Run(frameworklist.ForTeardown(withOwnerGuard(ctx, log, id))) }()
+	clientDone := make(chan error, 1)
+	go func() { clientDone <- m.Run(frameworklist.ForTeardown(withOwnerGuard(ctx, log, id))) }()
 	for events := m.Events(); ; {
 		select {
 		case event, open := <-events:
@@ -107,7 +107,7 @@ func TearDown(ctx context.Context, log Log, m Mesos, id string) error {
 			if !open {
 				events = nil
 			}
-		case err := <-ended: // the end of Run counts, because a program's own client may never close its events
+		case err := <-clientDone: // the end of Run counts, because a program's own client may never close its events
 			if errors.Is(err, scheduler.ErrFrameworkRemoved) || errors.Is(err, ErrOtherOwner) {
 				return nil
 			}

@@ -112,17 +112,17 @@ const (
 // another step for the rest. A step reads about as many events (eventsPerStep). If it committed fewer, launches would
 // outrun the results.
 func (s *Session) commitUpdates(ctx context.Context) error {
-	due := s.updates[:min(len(s.updates), updatesPerEntry)]
-	s.updates = s.updates[len(due):]
+	pending := s.updates[:min(len(s.updates), updatesPerEntry)]
+	s.updates = s.updates[len(pending):]
 	if len(s.updates) > 0 {
 		s.WakeIn(0)
 	}
-	for len(due) > 0 {
-		n := BatchLen(due, len(due), func(u update) int { return proto.Size(u.stored) })
-		if err := s.commitBatch(ctx, due[:n]); err != nil {
+	for len(pending) > 0 {
+		n := BatchLen(pending, len(pending), func(u update) int { return proto.Size(u.stored) })
+		if err := s.commitBatch(ctx, pending[:n]); err != nil {
 			return err
 		}
-		due = due[n:]
+		pending = pending[n:]
 	}
 	return nil
 }
@@ -131,7 +131,7 @@ func (s *Session) commitUpdates(ctx context.Context) error {
 //
 // Invariant: an update is acknowledged only after it is committed. Mesos stops resending an acknowledged update, so the
 // opposite order would lose it if the leader died in between. In this order, the next leader at worst commits the
-// update again, which Apply recognizes as a duplicate.
+// update again, which the state machine recognizes as a duplicate.
 func (s *Session) commitBatch(ctx context.Context, batch []update) error {
 	s.acks.awaitCapacity()
 	if err := s.engine.failpoint(ctx, FailStatusReceived); err != nil {
@@ -149,7 +149,7 @@ func (s *Session) commitBatch(ctx context.Context, batch []update) error {
 		// The updates stay unacknowledged, so Mesos resends them to the next leader.
 		return fmt.Errorf("commit statuses: %w", err)
 	}
-	if len(r.Statuses) != n { // such as when Apply has rejected the whole command
+	if len(r.Statuses) != n { // such as when the state machine has rejected the whole command
 		return errors.Join(fmt.Errorf("commit %d statuses: there are %d results", n, len(r.Statuses)), fsm.ResultError(r))
 	}
 	s.engine.cfg.Metrics.statusSeconds.Observe(time.Since(began).Seconds())
@@ -162,8 +162,8 @@ func (s *Session) commitBatch(ctx context.Context, batch []update) error {
 	return nil
 }
 
-// onCommitted acts on Apply's result for a committed status: it tells the policy, queues the acknowledgment, and
-// updates the task's pending call.
+// onCommitted acts on the state machine's result for a committed status: it tells the policy, queues the
+// acknowledgment, and updates the task's pending call.
 func (s *Session) onCommitted(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
 	task, agent, code := st.TaskID.Value, st.GetAgentID().GetValue(), fsm.Code(res.Code)
 	s.engine.cfg.Metrics.statuses.WithLabelValues(st.GetState().String(), code.String()).Inc()
