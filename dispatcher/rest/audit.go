@@ -120,7 +120,7 @@ const detailUnconfirmed = "unconfirmed: the request ended before its outcome was
 // recordInJournal adds the route's event to the journal, if the request has succeeded or is marked with
 // detailUnconfirmed. A driver's actions on its own application are not recorded.
 func (x *exchange) recordInJournal() {
-	a, unsupported := x.srv.service.admin.get()
+	admin, unsupported := x.srv.service.admin.get()
 	failed := x.auditOutcome() != outcomeDone && x.journalDetail != detailUnconfirmed
 	if unsupported != nil || x.route.journalEvent == "" || failed || secret.IsOfApp(bearerToken(x.r)) {
 		return
@@ -131,7 +131,7 @@ func (x *exchange) recordInJournal() {
 	} else {
 		e.Subject = x.target
 	}
-	a.Record(e)
+	admin.Record(e)
 }
 
 // outcomeTokenIgnored is the outcome of a request that continues as if it had no token. Its status is not known yet.

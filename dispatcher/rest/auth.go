@@ -60,7 +60,7 @@ func (s *Server) TokenFileError() error {
 type caller struct {
 	user       string   // owns the drivers that it submits; empty without credentials
 	role       fsm.Role // empty without credentials, unless they are not needed
-	authMethod string   // the authentication method, for the audit log
+	authMethod string   // how the caller was authenticated, for the audit log; see also authApplication
 }
 
 // check authenticates the request, stores its sender in x.caller, and returns nil if the route allows that sender.
@@ -76,8 +76,8 @@ func (a *authenticator) check(x *exchange) *failure {
 			message: "Requests from this network address are not allowed.",
 		}
 	}
-	needed := x.requiredRole()
-	if needed == rolePublic {
+	requiredRole := x.requiredRole()
+	if requiredRole == rolePublic {
 		return nil
 	}
 	if a.required {
@@ -92,17 +92,17 @@ func (a *authenticator) check(x *exchange) *failure {
 	if f != nil {
 		return f
 	}
-	anonymousRead := needed == fsm.RoleRead && !cfg.Reads && !x.route.private
+	anonymousRead := requiredRole == fsm.RoleRead && !cfg.Reads && !x.route.private
 	switch {
 	case !a.required:
 		x.role = fsm.RoleOperate
 		return nil
-	case x.role.Includes(needed), anonymousRead:
+	case x.role.Includes(requiredRole), anonymousRead:
 		return nil
 	case x.role != "":
 		return &failure{
 			status: http.StatusForbidden, outcome: notExecuted,
-			message: fmt.Sprintf("This needs the role '%s', but '%s' has the role '%s'.", needed, x.user, x.role),
+			message: fmt.Sprintf("This needs the role '%s', but '%s' has the role '%s'.", requiredRole, x.user, x.role),
 		}
 	case x.route.spark && x.fromTrustedNetwork(): // spark-submit cannot send credentials
 		x.role, x.authMethod = fsm.RoleSubmit, "network"
@@ -263,10 +263,10 @@ func (x *exchange) unauthorized() *failure {
 // example, the token may have been revoked since the response began. The check runs on a new exchange, so that it
 // doesn't change x.
 func (x *exchange) reauthenticate() *failure {
-	again := &exchange{srv: x.srv, w: x.w, r: x.r, route: x.route, target: x.target, executorID: x.executorID}
-	f := x.srv.auth.check(again)
+	recheck := &exchange{srv: x.srv, w: x.w, r: x.r, route: x.route, target: x.target, executorID: x.executorID}
+	f := x.srv.auth.check(recheck)
 	if f != nil {
-		again.auditToken(f)
+		recheck.auditToken(f)
 	}
 	return f
 }

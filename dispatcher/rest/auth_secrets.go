@@ -83,7 +83,7 @@ func (x *exchange) viewSatisfying(suffices func(*fsm.View) bool) (*fsm.View, *fa
 	return v, nil
 }
 
-// currentView returns a linearizable view, in the manner of viewSatisfying.
+// currentView returns a linearizable view, and holds a slot of Limits.MaxInFlight while it waits for the leader.
 func (x *exchange) currentView() (*fsm.View, *failure) {
 	return x.viewSatisfying(func(*fsm.View) bool { return false })
 }
@@ -94,9 +94,9 @@ func (x *exchange) currentView() (*fsm.View, *failure) {
 // previous owner.
 func (x *exchange) checkFramework(a *api.Application) *failure {
 	id := a.Properties[sparkconf.FrameworkID.Name]
-	_, ownFramework := frameworkid.Number(x.frameworkID, id)
+	_, isOwnFramework := frameworkid.Number(x.frameworkID, id)
 	isDriver := x.frameworkID != ""
-	if ownFramework || (!isDriver && (id == "" || x.role.Includes(fsm.RoleOperate))) {
+	if isOwnFramework || (!isDriver && (id == "" || x.role.Includes(fsm.RoleOperate))) {
 		return nil
 	}
 	f := &failure{status: http.StatusForbidden, outcome: notExecuted}
@@ -104,12 +104,12 @@ func (x *exchange) checkFramework(a *api.Application) *failure {
 		f.message = "This driver can only register its own applications, with " + sparkconf.FrameworkID.Name + "=" + x.frameworkID + "."
 		return f
 	}
-	owns := func(v *fsm.View) bool {
+	ownsFramework := func(v *fsm.View) bool {
 		d, attempt := v.DriverOfFramework(id)
 		return d != nil && d.State.Active() && d.User == x.user && d.Current() == attempt
 	}
-	v, viewFailure := x.viewSatisfying(owns)
-	if viewFailure != nil || owns(v) {
+	v, viewFailure := x.viewSatisfying(ownsFramework)
+	if viewFailure != nil || ownsFramework(v) {
 		return viewFailure
 	}
 	if err := query.CheckFrameworkConfirmed(v, id); err != nil {

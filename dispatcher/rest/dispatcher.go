@@ -135,8 +135,8 @@ func newService(d Dispatcher, p Performer) *service {
 }
 
 // These interfaces describe methods of dispatcher.Service that the exported interfaces lack. Other programs implement
-// them, so they cannot change. Don't add to this list: a further change or option is a field of dispatcher.Operation;
-// see Performer.
+// the exported ones, so those cannot grow. Don't add to this list either: a further change or option is a field of
+// dispatcher.Operation; see Performer.
 type (
 	propertyReader interface {
 		// Property reads one property without decoding the whole submission.

@@ -143,22 +143,22 @@ func notImplemented(message string) *failure {
 	return &failure{status: http.StatusNotImplemented, message: message, outcome: notExecuted}
 }
 
-// classify returns the error response for err. write says whether the request may change state. A write must never look
+// classify returns the error response for err. isWrite says whether the request may change state. A write must never look
 // unexecuted if it may have been executed, so any error that is not known to be harmless has an unknown outcome.
-func classify(err error, write bool) *failure {
+func classify(err error, isWrite bool) *failure {
 	var (
-		known     *failure
-		plain     *routing.Error
-		refused   *fsm.RefusedError
-		invalid   *launch.InvalidError
-		malformed *sparkwire.MalformedError
-		notOwner  *notOwnerError
+		failed     *failure
+		routingErr *routing.Error
+		refused    *fsm.RefusedError
+		invalid    *launch.InvalidError
+		malformed  *sparkwire.MalformedError
+		notOwner   *notOwnerError
 	)
 	switch {
-	case errors.As(err, &known):
-		return known
-	case errors.As(err, &plain):
-		return &failure{status: plain.Status, message: plain.Message}
+	case errors.As(err, &failed):
+		return failed
+	case errors.As(err, &routingErr):
+		return &failure{status: routingErr.Status, message: routingErr.Message}
 	case errors.As(err, &malformed):
 		return &failure{status: http.StatusBadRequest, message: malformedPrefix + query.Redact(malformed.Error())}
 	case errors.As(err, &invalid):
@@ -174,7 +174,7 @@ func classify(err error, write bool) *failure {
 			status: http.StatusRequestEntityTooLarge, outcome: notExecuted,
 			message: "The submission is too large for the replicated log.",
 		}
-	case !write:
+	case !isWrite:
 		return classifyRead(err)
 	}
 	return classifyWrite(err)

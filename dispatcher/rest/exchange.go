@@ -198,13 +198,13 @@ var replyPool = sync.Pool{New: func() any { b := make([]byte, 0, 1024); return &
 // replySpark sends a response in Spark's format. It writes the action, and build writes the other fields, in
 // alphabetical order.
 func (x *exchange) replySpark(status int, action string, build func(*sparkwire.Response)) {
-	p := replyPool.Get().(*[]byte)
-	resp := sparkwire.NewResponse((*p)[:0], action)
+	pooled := replyPool.Get().(*[]byte)
+	resp := sparkwire.NewResponse((*pooled)[:0], action)
 	build(&resp)
-	*p = resp.End()
-	x.reply(status, *p)
-	if cap(*p) <= maxPooledBuffer {
-		replyPool.Put(p)
+	*pooled = resp.End()
+	x.reply(status, *pooled)
+	if cap(*pooled) <= maxPooledBuffer {
+		replyPool.Put(pooled)
 	}
 }
 

@@ -79,7 +79,7 @@ func TestANodeThatLagsBehindRecognizesARepeatedRequest(t *testing.T) {
 	if got := submit(); got != http.StatusOK || n.state.View().Len() != 1 {
 		t.Errorf("got status %d, %d drivers, want 200 and 1", got, n.state.View().Len())
 	}
-	if held := s.inFlight.count(); held != 0 {
+	if held := s.inFlight.inUse(); held != 0 {
 		t.Errorf("%d requests hold a slot, want none", held)
 	}
 }

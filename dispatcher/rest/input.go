@@ -43,39 +43,39 @@ func (x *exchange) readBody() (body []byte, release func(), f *failure) {
 		// The first read writes "100 Continue", and the previous response's deadline may have passed.
 		x.setWriteDeadline()
 	}
-	p := bodyPool.Get().(*[]byte)
-	b := (*p)[:0]
+	pooled := bodyPool.Get().(*[]byte)
+	buf := (*pooled)[:0]
 	client, reserved := x.requester(), 0
 	release = func() {
 		if reserved > 0 {
 			x.srv.bodyMemory.release(client, reserved)
 		}
-		if cap(b) <= maxPooledBuffer {
-			*p = b[:0]
-			bodyPool.Put(p)
+		if cap(buf) <= maxPooledBuffer {
+			*pooled = buf[:0]
+			bodyPool.Put(pooled)
 		}
 	}
 	for {
-		if len(b) == cap(b) {
-			grown := max(2*cap(b), 4<<10)
-			if growth := grown - cap(b); grown > maxPooledBuffer {
+		if len(buf) == cap(buf) {
+			grown := max(2*cap(buf), 4<<10)
+			if growth := grown - cap(buf); grown > maxPooledBuffer {
 				if !x.srv.bodyMemory.tryAcquire(client, growth) {
 					release()
 					return nil, nil, tryAgain("too many large requests at once")
 				}
 				reserved += growth
 			}
-			b = append(make([]byte, 0, grown), b...)
+			buf = append(make([]byte, 0, grown), buf...)
 		}
-		n, err := x.r.Body.Read(b[len(b):cap(b)])
-		b = b[:len(b)+n]
-		if int64(len(b)) > limit {
+		n, err := x.r.Body.Read(buf[len(buf):cap(buf)])
+		buf = buf[:len(buf)+n]
+		if int64(len(buf)) > limit {
 			release()
 			return nil, nil, bodyTooLarge(limit)
 		}
 		if errors.Is(err, io.EOF) {
 			x.bodyRead = true
-			return sparkwire.PlainText(b), release, nil
+			return sparkwire.PlainText(buf), release, nil
 		}
 		if err != nil {
 			release()
@@ -160,6 +160,7 @@ type streamReader struct {
 	remaining int64 // how many more bytes are accepted
 }
 
+// Read reads from the body, and fails once remaining is used up. The last successful read may exceed that limit.
 func (r *streamReader) Read(p []byte) (int, error) {
 	if r.remaining <= 0 {
 		return 0, errors.New("the archive is too large")

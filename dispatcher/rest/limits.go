@@ -61,21 +61,21 @@ func (l *fairLimiter) add(r requester, n int) {
 	}
 }
 
-// count returns how many slots are taken.
-func (l *fairLimiter) count() int {
+// inUse returns how many slots are taken.
+func (l *fairLimiter) inUse() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.taken
 }
 
-// acquireStream takes a slot of l for a streaming response, or fails with status 429. what names such streams in the
+// acquireStream takes a slot of l for a streaming response, or fails with status 429. streamKind names such streams in the
 // error message. Unless it fails, the caller must call release when the stream has ended.
-func (x *exchange) acquireStream(l *fairLimiter, what string) (release func(), f *failure) {
+func (x *exchange) acquireStream(l *fairLimiter, streamKind string) (release func(), f *failure) {
 	r := x.requester()
 	if !l.tryAcquire(r, 1) {
 		return nil, &failure{
 			status: http.StatusTooManyRequests, outcome: notExecuted, retryAfter: "5",
-			message: "Too many " + what + " are open at this node, in total or for this client: close some, or try again shortly.",
+			message: "Too many " + streamKind + " are open at this node, in total or for this client: close some, or try again shortly.",
 		}
 	}
 	return func() { l.release(r, 1) }, nil

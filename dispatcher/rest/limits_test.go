@@ -45,8 +45,8 @@ func TestNoClientLocksOutTheOthers(t *testing.T) {
 	for range greedy {
 		q.release(requester{kind: "address", name: "10.0.0.1"}, 1)
 	}
-	if q.count() != 0 || len(q.byClient) != 0 {
-		t.Errorf("got %d slots taken by %v, want none", q.count(), q.byClient)
+	if q.inUse() != 0 || len(q.byClient) != 0 {
+		t.Errorf("got %d slots taken by %v, want none", q.inUse(), q.byClient)
 	}
 }
 

@@ -44,15 +44,15 @@ func newMetrics(s *Server, reg prometheus.Registerer) (*metrics, error) {
 	collectors := []prometheus.Collector{
 		m.requests, latency,
 		gauge("ha_dispatcher_rest_in_flight_requests", "Requests being processed.",
-			func() float64 { return float64(s.inFlight.count()) }),
+			func() float64 { return float64(s.inFlight.inUse()) }),
 		gauge("ha_dispatcher_rest_event_streams", "Open connections that follow the cluster's events.",
-			func() float64 { return float64(s.eventStreams.count()) }),
+			func() float64 { return float64(s.eventStreams.inUse()) }),
 		gauge("ha_dispatcher_rest_app_streams", "Open connections that follow the events of a single application.",
-			func() float64 { return float64(s.appStreams.count()) }),
+			func() float64 { return float64(s.appStreams.inUse()) }),
 		gauge("ha_dispatcher_rest_log_streams", "Open connections that read the output of a driver or an executor.",
-			func() float64 { return float64(s.logStreams.count()) }),
+			func() float64 { return float64(s.logStreams.inUse()) }),
 		gauge("ha_dispatcher_rest_live_pages", "Open pages of the web UI that receive live updates.",
-			func() float64 { return float64(s.livePages.count()) }),
+			func() float64 { return float64(s.livePages.inUse()) }),
 	}
 	if reg == nil {
 		return m, nil

@@ -16,7 +16,7 @@ import (
 // pagesRoute stands in for a route in requests behind GuardReads and GuardLivePages, which are not in the route table.
 var pagesRoute = &route{name: "pages", role: fsm.RoleRead}
 
-// loginRoute does the same for Login. It is private, so that it asks for credentials even where reads need none.
+// loginRoute stands in for a route in Login. It is private, so that it asks for credentials even where reads need none.
 var loginRoute = &route{name: "login", role: fsm.RoleRead, private: true}
 
 // Login returns a handler that asks for credentials, even if reads do not require them, and then
@@ -75,7 +75,7 @@ func (s *Server) guard(rt *route, next func(*exchange) *failure) http.Handler {
 			f = next(x)
 		}
 		if f != nil {
-			f.outcome = ""
+			f.outcome = "" // only the responses to writes have an outcome
 			x.fail(f)
 		}
 	})
@@ -107,6 +107,7 @@ func (w *portWriter) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
+// setWriteDeadline ignores the error, which only means that the ResponseWriter has no connection.
 func (w *portWriter) setWriteDeadline() {
 	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(w.timeout))
 }

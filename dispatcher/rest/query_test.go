@@ -65,7 +65,7 @@ func TestEmptyPartsOfAWriteAreRefused(t *testing.T) {
 	}
 	for _, values := range [][]string{{""}, {`""`}, {"1", "2"}} {
 		x := &exchange{r: &http.Request{Header: http.Header{"If-Match": values}}}
-		if _, f := x.revision(); f == nil || f.status != 400 {
+		if _, f := x.ifMatchRevision(); f == nil || f.status != 400 {
 			t.Errorf("If-Match %q: got %+v, want status 400", values, f)
 		}
 	}

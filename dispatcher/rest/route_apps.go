@@ -38,8 +38,17 @@ func (n appNode) Mount(routes []routing.Route[apps.Exchange]) {
 			methods[method] = n.srv.appHandler(handle)
 		}
 		n.srv.appRoutes = append(n.srv.appRoutes, &route{
-			name: r.Name, path: r.Path, role: r.Role, readable: r.Readable, private: r.Private,
-			stream: r.Stream, large: r.Large, noAudit: r.NoAudit, journalEvent: r.Event, methods: methods, parameters: r.Parameters,
+			name:         r.Name,
+			path:         r.Path,
+			role:         r.Role,
+			readable:     r.Readable,
+			private:      r.Private,
+			stream:       r.Stream,
+			large:        r.Large,
+			noAudit:      r.NoAudit,
+			journalEvent: r.Event,
+			methods:      methods,
+			parameters:   r.Parameters,
 		})
 	}
 }
@@ -120,6 +129,7 @@ func (a appExchange) Position() (next uint64, given bool, err error) {
 	return next, given, err
 }
 
+// Stream takes a slot of Limits.MaxAppStreams. The function that it returns releases the slot.
 func (a appExchange) Stream(changes sse.Source, v sse.View) (*sse.Stream, func(), error) {
 	release, f := a.x.acquireStream(a.x.srv.appStreams, "event streams of applications")
 	return a.x.newEventStream(changes, v), release, f.asError()
@@ -164,8 +174,8 @@ func (x *exchange) failApp(err error) {
 
 // classifyApp is like classify, for a request about an application. Some refusals have other statuses here: for
 // example, a stopped application is gone (410). The response to a write always has an outcome.
-func classifyApp(err error, write bool) *failure {
-	f := classify(err, write)
+func classifyApp(err error, isWrite bool) *failure {
+	f := classify(err, isWrite)
 	switch {
 	case isRefusal(err, fsm.CodeNotFound):
 		f = noSuchApp()
@@ -180,7 +190,7 @@ func classifyApp(err error, write bool) *failure {
 			"handed over, so it may have been carried out. Send it again with the same Idempotency-Key, or look at " +
 			"/v1/apps before sending it again."
 	}
-	if write && f.outcome == "" {
+	if isWrite && f.outcome == "" {
 		f.outcome = notExecuted
 	}
 	return f

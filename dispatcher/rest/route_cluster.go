@@ -119,19 +119,19 @@ func (x *exchange) listAgents() {
 
 // verify handles POST /v1/cluster/verify. It changes nothing, so its errors are classified as those of a read.
 func (x *exchange) verify() {
-	v, f := x.srv.service.verifier.get()
+	verifier, f := x.srv.service.verifier.get()
 	if f != nil {
 		x.fail(f)
 		return
 	}
 	ctx, cancel := context.WithTimeout(x.r.Context(), api.ClusterChangeLimit)
 	defer cancel()
-	out, err := v.Verify(ctx)
+	verification, err := verifier.Verify(ctx)
 	if err != nil {
 		x.fail(classify(err, false))
 		return
 	}
-	x.replyJSON(out)
+	x.replyJSON(verification)
 }
 
 // join handles POST /v1/cluster/join.

@@ -105,8 +105,10 @@ func (x *exchange) redactor() query.Redactor {
 // driverList converts a page of drivers, taken from v, to its API form.
 func (x *exchange) driverList(v *fsm.View, p query.Page) api.DriverList {
 	list := api.DriverList{
-		Drivers: make([]api.Summary, 0, len(p.Drivers)), Index: v.Index(), Change: v.NextChange() - 1,
-		Counts: api.Counts(v.Counts()),
+		Drivers: make([]api.Summary, 0, len(p.Drivers)),
+		Index:   v.Index(),
+		Change:  v.NextChange() - 1,
+		Counts:  api.Counts(v.Counts()),
 	}
 	for _, d := range p.Drivers {
 		list.Drivers = append(list.Drivers, query.Summary(d, x.redactor()))
@@ -145,7 +147,7 @@ func (x *exchange) getDriver() {
 	}
 	d, err := x.srv.service.Driver(x.r.Context(), x.target, consistency)
 	if errors.Is(err, dispatcher.ErrNotFound) && x.r.URL.Query().Get("outcome") == "true" {
-		if d, err = x.outcomeOf(x.target); err == nil {
+		if d, err = x.deletedDriverOutcome(x.target); err == nil {
 			x.replyJSON(query.Outcome(d))
 			return
 		}
@@ -163,10 +165,10 @@ func (x *exchange) getDriver() {
 		x.failWith(err)
 		return
 	}
-	shown := desc.Display(x.srv.service.Redaction())
+	redacted := desc.Display(x.srv.service.Redaction())
 	out := query.Driver(d, x.redactor())
-	out.AppResource, out.AppArgs = shown.AppResource, shown.Args
-	out.Properties, out.Environment = launch.AsMap(shown.Properties), launch.AsMap(shown.Environment)
+	out.AppResource, out.AppArgs = redacted.AppResource, redacted.Args
+	out.Properties, out.Environment = launch.AsMap(redacted.Properties), launch.AsMap(redacted.Environment)
 	// The links and the cost need more of the state. Even a stale view is at least as new as d.
 	if v, err := x.srv.service.View(x.r.Context(), dispatcher.Stale); err == nil {
 		out.WebUIURL, out.HistoryURL = query.DriverLinks(v, d, desc.Property, x.srv.cfg.HistoryServerURL)
@@ -183,9 +185,9 @@ func (x *exchange) getDriver() {
 	x.replyJSON(out)
 }
 
-// outcomeOf returns the outcome that the state keeps for a while after it has deleted a driver's record, or
+// deletedDriverOutcome returns the outcome that the state keeps for a while after it has deleted a driver's record, or
 // dispatcher.ErrNotFound. Callers use it after a read that has not found the record.
-func (x *exchange) outcomeOf(id string) (*fsm.Driver, error) {
+func (x *exchange) deletedDriverOutcome(id string) (*fsm.Driver, error) {
 	v, err := x.srv.service.View(x.r.Context(), dispatcher.Stale) // at least as new as the state that lacked the record
 	if err != nil {
 		return nil, err

@@ -23,10 +23,10 @@ var eventTypes = map[fsm.ChangeKind]string{
 }
 
 // A write to a connection costs more than the events in it. So the more readers there are, the longer each one collects
-// events between writes: pausePerReader for each other reader, up to maxPause.
+// events between writes: batchDelayPerReader for each other reader, up to maxBatchDelay.
 const (
-	pausePerReader = 500 * time.Microsecond
-	maxPause       = 50 * time.Millisecond
+	batchDelayPerReader = 500 * time.Microsecond
+	maxBatchDelay       = 50 * time.Millisecond
 )
 
 // streamEvents handles GET /v1/events with a stream of server-sent events. An event's
@@ -47,7 +47,9 @@ func (x *exchange) streamEvents() {
 	}
 	st := x.newEventStream(feed, clusterView{x.srv.service, &x.srv.encodedEvents})
 	st.Next = next
-	st.Pause = func() time.Duration { return min(time.Duration(x.srv.eventStreams.count()-1)*pausePerReader, maxPause) }
+	st.Pause = func() time.Duration {
+		return min(time.Duration(x.srv.eventStreams.inUse()-1)*batchDelayPerReader, maxBatchDelay)
+	}
 	if st.Open() == nil {
 		_ = st.Run(x.r.Context()) // an error means that the reader is gone
 	}
@@ -60,7 +62,8 @@ func (x *exchange) newEventStream(changes sse.Source, v sse.View) *sse.Stream {
 		ResponseWriter: x.w,
 		BeforeWrite:    func() { x.status = http.StatusOK; x.setWriteDeadline() },
 		Allowed:        func() bool { return x.reauthenticate() == nil },
-		Heartbeat:      x.srv.cfg.Limits.EventHeartbeat, Stopping: x.srv.stopping,
+		Heartbeat:      x.srv.cfg.Limits.EventHeartbeat,
+		Stopping:       x.srv.stopping,
 	}
 	return &sse.Stream{Response: response, Feed: changes, View: v}
 }
@@ -125,8 +128,16 @@ func (v clusterView) Beat(st *sse.Stream) {
 // eventOf converts a change to its API form, with secrets redacted.
 func eventOf(c *fsm.Change, r query.Redactor) api.Event {
 	e := api.Event{
-		Type: eventTypes[c.Kind], Change: c.Number, Index: c.Index, At: query.Time(c.TimeMs), ID: c.ID,
-		Event: c.Event, From: c.From, To: c.To, TaskID: c.TaskID, Reason: query.Redact(c.Reason),
+		Type:   eventTypes[c.Kind],
+		Change: c.Number,
+		Index:  c.Index,
+		At:     query.Time(c.TimeMs),
+		ID:     c.ID,
+		Event:  c.Event,
+		From:   c.From,
+		To:     c.To,
+		TaskID: c.TaskID,
+		Reason: query.Redact(c.Reason),
 	}
 	if c.Driver != nil {
 		s := query.Summary(c.Driver, r)

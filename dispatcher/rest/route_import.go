@@ -58,9 +58,9 @@ func (x *exchange) importDrivers() {
 		return
 	}
 	out := api.ImportResponse{FrameworkID: req.FrameworkID, Drivers: make([]api.ImportOutcome, 0, len(req.Drivers))}
-	refused := false
+	anyRefused := false
 	for _, o := range outcomes {
-		refused = refused || o.Err != nil
+		anyRefused = anyRefused || o.Err != nil
 		out.Drivers = append(out.Drivers, importOutcome(o))
 	}
 	if recorder != nil && !req.DryRun {
@@ -69,7 +69,7 @@ func (x *exchange) importDrivers() {
 			return
 		}
 	}
-	if req.Complete && !req.DryRun && !refused {
+	if req.Complete && !req.DryRun && !anyRefused {
 		if err := importer.CompleteImport(x.r.Context(), req.FrameworkID); err != nil {
 			x.failImport(err, len(drivers) > 0 || recorder != nil)
 			return
@@ -142,15 +142,26 @@ func (x *exchange) readImport() (*api.ImportRequest, *failure) {
 // importedDriver converts a driver from its API form to the one that the Importer takes.
 func importedDriver(d *api.ImportDriver) dispatcher.ImportedDriver {
 	out := dispatcher.ImportedDriver{
-		ID: d.ID, SubmittedMs: d.SubmittedMs,
+		ID:          d.ID,
+		SubmittedMs: d.SubmittedMs,
 		Submission: launch.Submission{
 			AppResource: d.Submission.AppResource, MainClass: d.Submission.MainClass, Args: d.Submission.AppArgs,
 			Properties: d.Submission.SparkProperties, Environment: d.Submission.EnvironmentVariables,
 			ClientSparkVersion: d.Submission.ClientSparkVersion,
 		},
-		Cores: d.Cores, MemoryMiB: d.MemoryMiB, Supervise: d.Supervise, State: fsm.DriverState(d.State),
-		Attempt: d.Attempt, TaskID: d.TaskID, AgentID: d.AgentID, FrameworkID: d.FrameworkID, LaunchedMs: d.LaunchedMs,
-		Retries: d.Retries, WaitSeconds: d.WaitSeconds, NotBeforeMs: d.NotBeforeMs, Digest: d.Digest,
+		Cores:       d.Cores,
+		MemoryMiB:   d.MemoryMiB,
+		Supervise:   d.Supervise,
+		State:       fsm.DriverState(d.State),
+		Attempt:     d.Attempt,
+		TaskID:      d.TaskID,
+		AgentID:     d.AgentID,
+		FrameworkID: d.FrameworkID,
+		LaunchedMs:  d.LaunchedMs,
+		Retries:     d.Retries,
+		WaitSeconds: d.WaitSeconds,
+		NotBeforeMs: d.NotBeforeMs,
+		Digest:      d.Digest,
 	}
 	if l := d.Last; l != nil {
 		out.Last = &fsm.Status{

@@ -117,7 +117,7 @@ func (x *exchange) serveLogs(find func(*logStream, *fsm.View) (routing.Task, *fa
 	}
 	defer release()
 	l := &logStream{x: x, query: q, offset: q.offset, find: find, reader: tasklog.Reader{Read: x.srv.service.Output}}
-	l.chunks = strings.Contains(x.r.Header.Get("Accept"), api.LogChunksType)
+	l.chunked = strings.Contains(x.r.Header.Get("Accept"), api.LogChunksType)
 	if text := x.r.Header.Get(api.HeaderPosition); text != "" {
 		if l.reader.At, l.positioned = tasklog.ParsePosition(text); !l.positioned {
 			x.fail(badRequest("%s must be a position from an earlier log chunk, not '%s'", api.HeaderPosition, wording.Truncate(text)))
@@ -138,7 +138,7 @@ type logStream struct {
 	query      logQuery
 	find       func(*logStream, *fsm.View) (routing.Task, *failure) // looks up the task, again in each new view
 	reader     tasklog.Reader
-	chunks     bool  // the response consists of api.LogChunk instead of raw bytes
+	chunked    bool  // the response consists of api.LogChunk instead of raw bytes
 	positioned bool  // the reader has been moved to where the response starts
 	offset     int64 // where the response starts in the current file, for api.HeaderOffset
 	begun      bool  // the header has been sent, so it is too late for an error response
@@ -242,7 +242,7 @@ func (l *logStream) copyOutput(ctx context.Context, file sandbox.File) error {
 			return err
 		}
 		remaining -= int64(len(c.Data))
-		if l.reader.At.File == 0 {
+		if l.reader.At.File == 0 { // the reader has reached the current file
 			remaining = min(remaining, c.Remaining)
 		} else if f := l.x.reauthenticate(); f != nil { // a slow client may never reach the current file
 			return errors.New(f.message)
@@ -263,7 +263,7 @@ func (l *logStream) seek(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if modified := l.x.srv.cfg.FileModified; modified != nil && l.chunks && l.query.hasTail() && !l.query.follow {
+	if modified := l.x.srv.cfg.FileModified; modified != nil && l.chunked && l.query.hasTail() && !l.query.follow {
 		first.ModifiedAt, _ = modified(ctx, l.reader.File) // clients can do without it
 	}
 	return l.send(first)
@@ -282,7 +282,7 @@ func (l *logStream) startOffset(ctx context.Context, all *tasklog.Joined) (start
 	case l.query.offset > 0:
 		start = all.Current + l.query.offset
 	}
-	if !l.chunks && start < all.Current { // a raw response is resumed by its offset in the current file
+	if !l.chunked && start < all.Current { // a raw response is resumed by its offset in the current file
 		start, gap = all.Current, "earlier output is in rotated files; accept "+api.LogChunksType+" to get it"
 	}
 	return start, gap, err
@@ -292,7 +292,7 @@ func (l *logStream) startOffset(ctx context.Context, all *tasklog.Joined) (start
 // it goes into a header, or a trailer if the body has begun.
 func (l *logStream) send(c api.LogChunk) error {
 	l.x.setWriteDeadline()
-	if l.chunks {
+	if l.chunked {
 		c.Position = l.reader.At.String()
 		if l.reader.At.File == 0 {
 			c.Offset = l.reader.At.Offset
@@ -324,7 +324,7 @@ func (l *logStream) begin() {
 	x := l.x
 	h := x.w.Header()
 	h.Set("Content-Type", "text/plain; charset=utf-8")
-	if l.chunks {
+	if l.chunked {
 		h.Set("Content-Type", api.LogChunksType)
 	}
 	h.Set("X-Content-Type-Options", "nosniff") // tasks may write HTML
@@ -354,23 +354,23 @@ func tailOffset(read func(offset int64) (data []byte, size int64, err error), li
 	if err != nil || lines == 0 {
 		return size, err
 	}
-	at := size
-	for at > 0 && size-at < maxTailBytes {
-		begin := max(0, at-tailPageBytes)
-		data, _, err := read(begin)
+	pageEnd := size
+	for pageEnd > 0 && size-pageEnd < maxTailBytes {
+		pageStart := max(0, pageEnd-tailPageBytes)
+		data, _, err := read(pageStart)
 		if err != nil {
 			return 0, err
 		}
-		data = data[:min(int64(len(data)), at-begin)]
-		if at == size {
+		data = data[:min(int64(len(data)), pageEnd-pageStart)]
+		if pageEnd == size {
 			data = bytes.TrimSuffix(data, []byte("\n")) // a final newline does not start another line
 		}
 		for i := bytes.LastIndexByte(data, '\n'); i >= 0; i = bytes.LastIndexByte(data[:i], '\n') {
 			if lines--; lines == 0 {
-				return begin + int64(i) + 1, nil
+				return pageStart + int64(i) + 1, nil
 			}
 		}
-		at = begin
+		pageEnd = pageStart
 	}
-	return at, nil
+	return pageEnd, nil
 }

@@ -119,13 +119,13 @@ func (a *authenticator) unknownUserWarnings(v *fsm.View, c *api.QuotaChange) (wa
 	if c.AllowedUsers != nil && a.required { // without authentication, setQuota warns once about the whole list
 		names = append(names, *c.AllowedUsers...)
 	}
-	known, userOfToken := map[string]bool{}, map[string]string{}
+	known, userByTokenName := map[string]bool{}, map[string]string{}
 	for _, name := range a.tokens.Names() {
 		known[name] = true
 	}
 	v.Tokens(func(t *fsm.Token) bool {
 		known[cmp.Or(t.User, t.Name)] = true
-		userOfToken[t.Name] = t.User
+		userByTokenName[t.Name] = t.User
 		return true
 	})
 	// Users who have drivers may authenticate with a certificate, or with a token in another node's file.
@@ -140,8 +140,8 @@ func (a *authenticator) unknownUserWarnings(v *fsm.View, c *api.QuotaChange) (wa
 		switch {
 		case !a.required:
 			advice = "this node requires no credentials, so drivers have no user; start the nodes with --auth-tokens"
-		case userOfToken[name] != "":
-			advice = fmt.Sprintf("the token with that name belongs to %q", userOfToken[name])
+		case userByTokenName[name] != "":
+			advice = fmt.Sprintf("the token with that name belongs to %q", userByTokenName[name])
 		case a.cfg.TLS.ClientCAFile != "" && a.cfg.Auth.callerByCertificate(name).role != "":
 			advice = "check the spelling, unless it is the name in a client certificate"
 		}

@@ -45,8 +45,12 @@ func scheduleEditRoutes() []*route {
 // timesOfSchedule returns the settings that determine when s runs, in their API form.
 func timesOfSchedule(s *fsm.Schedule) api.ScheduleTimes {
 	return api.ScheduleTimes{
-		Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap,
-		CatchUpMs: new(s.CatchUpMs), JitterMs: s.JitterMs, Keep: int(s.Keep),
+		Cron:      s.Cron,
+		Timezone:  s.Timezone,
+		Overlap:   s.Overlap,
+		CatchUpMs: new(s.CatchUpMs),
+		JitterMs:  s.JitterMs,
+		Keep:      int(s.Keep),
 	}
 }
 
@@ -57,18 +61,22 @@ func (x *exchange) getScheduleDefinition() {
 	if !ok {
 		return
 	}
-	d, err := x.srv.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
+	desc, err := x.srv.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
 	if err != nil {
 		x.failWith(err)
 		return
 	}
 	pattern := x.srv.service.Redaction()
-	shown := d.Display(pattern)
+	shown := desc.Display(pattern)
 	x.w.Header().Set("ETag", strconv.Quote(strconv.FormatUint(s.Revision, 10)))
 	x.replyJSON(api.NewSchedule{ScheduleTimes: timesOfSchedule(s), Submission: api.CreateRequest{
-		Action: api.ActionCreate, ClientSparkVersion: d.WithoutSecrets(pattern, d.ClientSparkVersion),
-		AppResource: shown.AppResource, MainClass: query.Redact(d.WithoutSecrets(pattern, d.MainClass)),
-		AppArgs: shown.Args, SparkProperties: launch.AsMap(shown.Properties), EnvironmentVariables: launch.AsMap(shown.Environment),
+		Action:               api.ActionCreate,
+		ClientSparkVersion:   desc.WithoutSecrets(pattern, desc.ClientSparkVersion),
+		AppResource:          shown.AppResource,
+		MainClass:            query.Redact(desc.WithoutSecrets(pattern, desc.MainClass)),
+		AppArgs:              shown.Args,
+		SparkProperties:      launch.AsMap(shown.Properties),
+		EnvironmentVariables: launch.AsMap(shown.Environment),
 	}})
 }
 
@@ -107,12 +115,12 @@ const maxUpdateAttempts = 50
 // read-modify-write with a compare-and-swap on the schedule's revision. After a conflict it starts over, unless the
 // client has named a revision in If-Match.
 func (x *exchange) updateSchedule(schedules Schedules, r dispatcher.Request, u *api.ScheduleUpdate) {
-	ifMatch, f := x.revision()
+	ifMatch, f := x.ifMatchRevision()
 	if f != nil {
 		x.fail(f)
 		return
 	}
-	key := r.Key
+	baseKey := r.Key
 	for attempt := 1; ; attempt++ {
 		out, err := x.tryUpdate(schedules, r, u, ifMatch)
 		switch {
@@ -122,10 +130,10 @@ func (x *exchange) updateSchedule(schedules Schedules, r dispatcher.Request, u *
 		case !isRefusal(err, fsm.CodeConflict) || ifMatch != 0 || attempt == maxUpdateAttempts:
 			x.failChange(err)
 			return
-		case key != "":
+		case baseKey != "":
 			// The state machine remembers the conflict under the key, so each attempt needs a new one. A retry by the
 			// client goes through the same keys, and so arrives at the remembered success.
-			r.Key = key + "\x00" + strconv.Itoa(attempt)
+			r.Key = baseKey + "\x00" + strconv.Itoa(attempt)
 		}
 	}
 }
@@ -150,11 +158,11 @@ func (x *exchange) tryUpdate(
 	if f != nil {
 		return out, f
 	}
-	d, err := x.srv.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
+	desc, err := x.srv.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
 	if err != nil {
 		return out, err
 	}
-	sub, updateWarnings, err := updatedSubmission(d, u)
+	sub, updateWarnings, err := updatedSubmission(desc, u)
 	if err != nil {
 		return out, err
 	}
@@ -178,8 +186,12 @@ func valueOr[T any](given *T, old T) T {
 // select the defaults.
 func updatedTimes(t api.ScheduleTimes, u *api.ScheduleUpdate) (dispatcher.ScheduleTimes, *failure) {
 	t = api.ScheduleTimes{
-		Cron: valueOr(u.Cron, t.Cron), Timezone: valueOr(u.Timezone, t.Timezone), Overlap: valueOr(u.Overlap, t.Overlap),
-		CatchUpMs: cmp.Or(u.CatchUpMs, t.CatchUpMs), JitterMs: valueOr(u.JitterMs, t.JitterMs), Keep: valueOr(u.Keep, t.Keep),
+		Cron:      valueOr(u.Cron, t.Cron),
+		Timezone:  valueOr(u.Timezone, t.Timezone),
+		Overlap:   valueOr(u.Overlap, t.Overlap),
+		CatchUpMs: cmp.Or(u.CatchUpMs, t.CatchUpMs),
+		JitterMs:  valueOr(u.JitterMs, t.JitterMs),
+		Keep:      valueOr(u.Keep, t.Keep),
 	}
 	if t.Timezone == "" || t.Overlap == "" || t.Keep == 0 {
 		return dispatcher.ScheduleTimes{}, badRequest("'timezone' and 'overlap' must not be empty, and 'keep' must be at least 1")
@@ -187,17 +199,17 @@ func updatedTimes(t api.ScheduleTimes, u *api.ScheduleUpdate) (dispatcher.Schedu
 	return convertScheduleTimes(t)
 }
 
-// updatedSubmission applies u to the stored submission d, and validates the result. It warns about each key that u
+// updatedSubmission applies u to the stored submission desc, and validates the result. It warns about each key that u
 // removes although it is not set.
-func updatedSubmission(d *launch.Description, u *api.ScheduleUpdate) (sub launch.Submission, warnings []string, err error) {
+func updatedSubmission(desc *launch.Description, u *api.ScheduleUpdate) (sub launch.Submission, warnings []string, err error) {
 	merge := func(old []launch.KV, changes map[string]*string) map[string]string {
 		out := launch.AsMap(old)
 		for _, key := range slices.Sorted(maps.Keys(changes)) {
-			_, had := out[key]
+			_, wasSet := out[key]
 			switch value := changes[key]; {
 			case value != nil:
 				out[key] = *value
-			case had:
+			case wasSet:
 				delete(out, key)
 			default:
 				warnings = append(warnings, wording.Truncate(query.Redact(key))+": not set, so there is nothing to remove")
@@ -206,19 +218,22 @@ func updatedSubmission(d *launch.Description, u *api.ScheduleUpdate) (sub launch
 		return out
 	}
 	sub = launch.Submission{
-		AppResource: valueOr(u.AppResource, d.AppResource), MainClass: valueOr(u.MainClass, d.MainClass), Args: valueOr(u.AppArgs, d.Args),
-		Properties: merge(d.Properties, u.SparkProperties), Environment: merge(d.Environment, u.EnvironmentVariables),
-		ClientSparkVersion: d.ClientSparkVersion,
+		AppResource:        valueOr(u.AppResource, desc.AppResource),
+		MainClass:          valueOr(u.MainClass, desc.MainClass),
+		Args:               valueOr(u.AppArgs, desc.Args),
+		Properties:         merge(desc.Properties, u.SparkProperties),
+		Environment:        merge(desc.Environment, u.EnvironmentVariables),
+		ClientSparkVersion: desc.ClientSparkVersion,
 	}
 	// A name that was derived from the shell command follows that command, unless the update sets a name itself.
 	_, setsName := u.SparkProperties[launch.KeyAppName]
 	name, command := sub.Properties[launch.KeyAppName], sub.Properties[launch.KeyCommand]
-	if !setsName && command != "" && command != d.Command &&
-		(name == d.Command || name == sparkconf.NameOfCommand(d.Command)) {
+	if !setsName && command != "" && command != desc.Command &&
+		(name == desc.Command || name == sparkconf.NameOfCommand(desc.Command)) {
 		sub.Properties[launch.KeyAppName] = sparkconf.NameOfCommand(command)
 	}
 	// An update must not combine a shell command with an application. A schedule that already has both can still be updated.
-	hadBoth := d.Command != "" && (d.AppResource != "" || len(d.Args) > 0)
+	hadBoth := desc.Command != "" && (desc.AppResource != "" || len(desc.Args) > 0)
 	if !hadBoth && sub.Properties[launch.KeyCommand] != "" && (sub.AppResource != "" || len(sub.Args) > 0) {
 		return sub, nil, badRequest(
 			"a schedule runs either a shell command or an application with arguments; to switch between them, use 'ha-dispatcher schedule set'")

@@ -83,8 +83,8 @@ func (x *exchange) listScheduleOutcomes() {
 // uncertain whether earlier times have run, the run is for the latest of those, unless the query has now=true.
 func (x *exchange) runSchedule(schedules Schedules, r dispatcher.Request, _ *struct{}) {
 	parameters := x.r.URL.Query()
-	now := parameters.Get("now")
-	if parameters.Has("now") && now != "true" && now != "false" {
+	nowParam := parameters.Get("now")
+	if parameters.Has("now") && nowParam != "true" && nowParam != "false" {
 		x.fail(badRequest("now must be true or false"))
 		return
 	}
@@ -95,7 +95,7 @@ func (x *exchange) runSchedule(schedules Schedules, r dispatcher.Request, _ *str
 	var out api.ScheduledRuns
 	var err error
 	zone, _ := zoneOf(s) // only for display
-	if runs, unsupported := x.srv.service.runController.get(); unsupported == nil && s.DoubtfulMs != 0 && now != "true" {
+	if runs, unsupported := x.srv.service.runController.get(); unsupported == nil && s.DoubtfulMs != 0 && nowParam != "true" {
 		out.Times = []time.Time{time.UnixMilli(s.DoubtfulMs).In(zone)}
 		out.DriverID, err = runs.RunUncertain(x.r.Context(), s.Name, out.Times[0], r)
 	} else {
@@ -158,8 +158,8 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, r
 	x.cacheResponse(draft)
 	// Each option of a backfill has its own optional interface, which the Dispatcher may lack. Backfill.Period needs
 	// the Performer, and is dropped without it.
-	missing, missingUnsupported := x.srv.service.missingBackfiller.get()
-	paused, pausedUnsupported := x.srv.service.pausedBackfiller.get()
+	missingRunner, missingUnsupported := x.srv.service.missingBackfiller.get()
+	pausedRunner, pausedUnsupported := x.srv.service.pausedBackfiller.get()
 	op := dispatcher.Operation{
 		Backfill: &dispatcher.Backfill{Schedule: s.Name, Times: times, IgnorePause: req.IgnorePause, Period: selected.wholePeriod},
 	}
@@ -169,7 +169,7 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, r
 		x.fail(missingUnsupported)
 		return
 	case req.Missing:
-		out.DriverID, err = missing.BackfillMissing(ctx, s.Name, times, req.IgnorePause, r)
+		out.DriverID, err = missingRunner.BackfillMissing(ctx, s.Name, times, req.IgnorePause, r)
 	case preferPerformer && x.srv.service.supports(op):
 		var receipt dispatcher.Receipt
 		receipt, err = x.srv.service.performer.Perform(ctx, op, r)
@@ -178,7 +178,7 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, r
 		x.fail(pausedUnsupported)
 		return
 	case req.IgnorePause:
-		out.DriverID, err = paused.BackfillIgnoringPause(ctx, s.Name, times, r)
+		out.DriverID, err = pausedRunner.BackfillIgnoringPause(ctx, s.Name, times, r)
 	default:
 		out.DriverID, err = schedules.RunSchedule(ctx, s.Name, times, r)
 	}

@@ -151,7 +151,7 @@ func (x *exchange) setSchedule() {
 	schedules, f := x.srv.service.schedules.get()
 	var revision uint64
 	if f == nil {
-		revision, f = x.revision()
+		revision, f = x.ifMatchRevision()
 	}
 	var when dispatcher.ScheduleTimes
 	var msg *sparkwire.CreateRequest
@@ -182,17 +182,17 @@ func (x *exchange) setSchedule() {
 // readNewSchedule reads and validates a body in the form of api.NewSchedule. The submission is decoded like one of
 // Spark's protocol, except that unknown fields are an error.
 func (x *exchange) readNewSchedule() (when dispatcher.ScheduleTimes, msg *sparkwire.CreateRequest, f *failure) {
-	var c struct {
+	var body struct {
 		api.ScheduleTimes
 		Submission json.RawMessage `json:"submission"`
 		// KeepSecrets has no effect here. Clients set it if the submission has redacted secrets, so that an older node,
 		// which would store them as they are, rejects the request for its unknown field.
 		KeepSecrets bool `json:"keepSecrets"`
 	}
-	if f = x.decodeBody(&c); f != nil {
+	if f = x.decodeBody(&body); f != nil {
 		return when, nil, f
 	}
-	msg, err := sparkwire.DecodeCreate(c.Submission)
+	msg, err := sparkwire.DecodeCreate(body.Submission)
 	if err == nil {
 		err = msg.Validate()
 	}
@@ -202,7 +202,7 @@ func (x *exchange) readNewSchedule() (when dispatcher.ScheduleTimes, msg *sparkw
 	if err != nil {
 		return when, nil, classify(err, true)
 	}
-	when, f = convertScheduleTimes(c.ScheduleTimes)
+	when, f = convertScheduleTimes(body.ScheduleTimes)
 	return when, msg, f
 }
 
@@ -226,8 +226,8 @@ func convertScheduleTimes(c api.ScheduleTimes) (when dispatcher.ScheduleTimes, f
 	return when, nil
 }
 
-// revision returns the revision in the If-Match header, or 0 if there is no such header.
-func (x *exchange) revision() (uint64, *failure) {
+// ifMatchRevision returns the revision in the If-Match header, or 0 if there is no such header.
+func (x *exchange) ifMatchRevision() (uint64, *failure) {
 	values := x.r.Header.Values("If-Match")
 	if len(values) == 0 {
 		return 0, nil
@@ -241,7 +241,7 @@ func (x *exchange) revision() (uint64, *failure) {
 
 // deleteSchedule handles DELETE /v1/schedules/{id}.
 func (x *exchange) deleteSchedule(s Schedules, r dispatcher.Request, _ *struct{}) {
-	revision, f := x.revision()
+	revision, f := x.ifMatchRevision()
 	if f != nil {
 		x.fail(f)
 		return
@@ -301,7 +301,7 @@ func (x *exchange) authorizeScheduleChange(name string, mayCreate bool) bool {
 	}
 	s, found := v.Schedule(name)
 	switch {
-	case !found && x.tryReplay():
+	case !found && x.tryReplay(): // a retry, such as of the request that deleted the schedule
 	case !found && !mayCreate:
 		x.fail(noSchedule(name))
 	case found && x.checkScheduleOwner(s) != nil:

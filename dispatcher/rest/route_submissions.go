@@ -30,12 +30,12 @@ func (x *exchange) create() { x.createWith(x.srv.service.Submit) }
 // is a separate path, because an older node would ignore a parameter or a property, and start the new driver beside the
 // old one.
 func (x *exchange) replace() {
-	service, f := x.srv.service.replacer.get()
+	impl, f := x.srv.service.replacer.get()
 	if f != nil {
 		x.fail(f)
 		return
 	}
-	x.createWith(service.Replace)
+	x.createWith(impl.Replace)
 }
 
 // submitRun handles POST /v1/runs, which submits a driver for a named run unless the run is live or has succeeded. Like
@@ -280,7 +280,7 @@ func (x *exchange) checkDriverOwner(id string) error {
 	}
 	d, err := x.srv.service.Driver(x.r.Context(), id, dispatcher.Linearizable)
 	if errors.Is(err, dispatcher.ErrNotFound) {
-		if ended, err := x.outcomeOf(id); err == nil && ended.User == x.user {
+		if ended, err := x.deletedDriverOutcome(id); err == nil && ended.User == x.user {
 			return nil // the record was deleted, but the request may be a retry
 		}
 	}
@@ -316,7 +316,7 @@ func (x *exchange) getSubmissionStatus() {
 	}
 	d, err := x.srv.service.Driver(x.r.Context(), x.target, consistency)
 	if errors.Is(err, dispatcher.ErrNotFound) {
-		d, err = x.outcomeOf(x.target)
+		d, err = x.deletedDriverOutcome(x.target)
 	}
 	if refused := inBandRefusal(err); refused != nil && refused.Code == fsm.CodeNotReady {
 		x.replyStatus("", notReadyText, false)

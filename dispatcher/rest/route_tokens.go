@@ -52,8 +52,12 @@ func (x *exchange) listTokens() {
 // describeToken converts a token to its API form. A token without a user acts as the user of its own name.
 func describeToken(t *fsm.Token) api.Token {
 	return api.Token{
-		Name: t.Name, Role: t.Role, User: cmp.Or(t.User, t.Name), CreatedBy: t.Creator,
-		CreatedAt: query.Time(t.CreatedMs), ExpiresAt: query.OptionalTime(t.ExpiresMs),
+		Name:      t.Name,
+		Role:      t.Role,
+		User:      cmp.Or(t.User, t.Name),
+		CreatedBy: t.Creator,
+		CreatedAt: query.Time(t.CreatedMs),
+		ExpiresAt: query.OptionalTime(t.ExpiresMs),
 	}
 }
 
@@ -116,7 +120,7 @@ func (x *exchange) revokeToken() {
 		return
 	}
 	if cached := x.trace.Result.GetFirstAnswer(); cached != nil {
-		user = string(cached.Draft)
+		user = string(cached.Draft) // this is a retry, so the token was already gone when it was looked up
 	}
 	x.replyJSON(x.describeRevocation(before, user))
 }

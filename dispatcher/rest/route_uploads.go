@@ -223,9 +223,9 @@ func (x *exchange) failUpload(err error) {
 // stderr, so the token is valid only until the task starts. A wrong token and a wrong file get the same response.
 func (x *exchange) fetchFile() {
 	token := x.r.URL.Query().Get("token")
-	_, ofDriver := secret.FetcherTask(token)
-	_, _, ofExecutor := secret.FetcherExecutor(token)
-	if ofDriver || ofExecutor {
+	_, isDriverToken := secret.FetcherTask(token)
+	_, _, isExecutorToken := secret.FetcherExecutor(token)
+	if isDriverToken || isExecutorToken {
 		// Only a current view knows whether the token has expired.
 		v, f := x.currentView()
 		if f != nil {
@@ -303,7 +303,7 @@ func (x *exchange) trySendBundle(files fetch.Files) bool {
 	x.w.Header().Set("X-Content-Type-Options", "nosniff")
 	x.w.Header().Set("Cache-Control", "no-store")
 	w := &streamWriter{x: x}
-	_, err := w.Write(nil)
+	_, err := w.Write(nil) // begins the response, even for HEAD
 	if err == nil && x.r.Method != http.MethodHead {
 		open := func(hash string) (io.ReadCloser, int64, error) { return u.Uploads().Open(x.r.Context(), hash) }
 		err = fetch.WriteBundle(w, bundled, open)

@@ -233,11 +233,11 @@ func (r *route) matchAPIPath(rest, tail string, takesID bool) (id, executor stri
 	if !takesID {
 		return "", "", rest == ""
 	}
-	tail, last, takesExecutor := strings.Cut(tail, "{executor}")
+	tail, afterExecutor, takesExecutor := strings.Cut(tail, "{executor}")
 	if takesExecutor {
-		rest, ok = strings.CutSuffix(rest, last)
-		at := strings.LastIndexByte(rest, '/') + 1
-		if rest, executor = rest[:at], rest[at:]; !ok || executor == "" {
+		rest, ok = strings.CutSuffix(rest, afterExecutor)
+		executorStart := strings.LastIndexByte(rest, '/') + 1
+		if rest, executor = rest[:executorStart], rest[executorStart:]; !ok || executor == "" {
 			return "", "", false
 		}
 	}

@@ -104,18 +104,20 @@ func (s *Server) newHTTPServer(h http.Handler) *http.Server {
 	l := s.cfg.Limits
 	return &http.Server{
 		Handler:           h,
-		ReadHeaderTimeout: l.ReadHeaderTimeout, ReadTimeout: l.ReadTimeout,
-		WriteTimeout: 0, // set per response, since a submission may first wait for a leader
-		IdleTimeout:  l.IdleTimeout, MaxHeaderBytes: l.MaxHeaderBytes,
-		HTTP2:     &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
-		ConnState: s.conns.onStateChange,
-		ErrorLog:  slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
+		ReadHeaderTimeout: l.ReadHeaderTimeout,
+		ReadTimeout:       l.ReadTimeout,
+		WriteTimeout:      0, // set per response, since a submission may first wait for a leader
+		IdleTimeout:       l.IdleTimeout,
+		MaxHeaderBytes:    l.MaxHeaderBytes,
+		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxHTTP2Streams},
+		ConnState:         s.conns.onStateChange,
+		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 	}
 }
 
-// maxStreams is the maximum number of requests at once on an HTTP/2 connection. It is enough for a
+// maxHTTP2Streams is the maximum number of requests at once on an HTTP/2 connection. It is enough for a
 // browser with many open pages.
-const maxStreams = 32
+const maxHTTP2Streams = 32
 
 // Serve handles requests on ln until Shutdown or Close, and then returns nil. It
 // closes ln. If TLS is configured, it serves HTTPS.
@@ -145,10 +147,10 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.stopStreams()
 	defer s.access.close()
 	defer s.apps.Wait()
-	var both errgroup.Group
-	both.Go(func() error { return s.httpServer.Shutdown(ctx) })
-	both.Go(func() error { return s.sparkServer.Shutdown(ctx) })
-	return both.Wait()
+	var group errgroup.Group
+	group.Go(func() error { return s.httpServer.Shutdown(ctx) })
+	group.Go(func() error { return s.sparkServer.Shutdown(ctx) })
+	return group.Wait()
 }
 
 // Close closes all connections.

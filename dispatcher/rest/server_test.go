@@ -81,7 +81,7 @@ func TestBodiesAreLimited(t *testing.T) {
 	if r.StatusCode != http.StatusRequestEntityTooLarge {
 		t.Errorf("chunked: got status %d, want 413", r.StatusCode)
 	}
-	if got := s.bodyMemory.count(); got != 0 {
+	if got := s.bodyMemory.inUse(); got != 0 {
 		t.Errorf("%d bytes of body memory are not given back", got)
 	}
 }
@@ -152,8 +152,8 @@ func TestBodyMemoryIsLimitedAndReleased(t *testing.T) {
 	if w := do(s, "POST", "/v1/submissions/create", strings.Repeat(" ", 200<<10)+minimal); w.Code != 503 {
 		t.Errorf("got %d %s, want 503", w.Code, w.Body)
 	}
-	if w := do(s, "POST", "/v1/submissions/create", minimal); w.Code != 200 || s.bodyMemory.count() != 0 {
-		t.Errorf("afterwards: got status %d, %d bytes held, want 200 and 0", w.Code, s.bodyMemory.count())
+	if w := do(s, "POST", "/v1/submissions/create", minimal); w.Code != 200 || s.bodyMemory.inUse() != 0 {
+		t.Errorf("afterwards: got status %d, %d bytes held, want 200 and 0", w.Code, s.bodyMemory.inUse())
 	}
 }
 
@@ -171,7 +171,7 @@ func TestConcurrentRequestsAreLimited(t *testing.T) {
 			replies <- code
 		}()
 	}
-	eventually(t, "both wait", func() bool { return s.inFlight.count() == 2 })
+	eventually(t, "both wait", func() bool { return s.inFlight.inUse() == 2 })
 	code, text := post(t, addr, minimal)
 	if code != 503 || !strings.Contains(text, "not_executed") {
 		t.Errorf("the third: got %d %s, want 503 with %q", code, text, "not_executed")
@@ -182,7 +182,7 @@ func TestConcurrentRequestsAreLimited(t *testing.T) {
 			t.Errorf("got status %d, want 200", code)
 		}
 	}
-	eventually(t, "slots are given back", func() bool { return s.inFlight.count() == 0 })
+	eventually(t, "slots are given back", func() bool { return s.inFlight.inUse() == 0 })
 }
 
 func TestARequestWithSeveralStepsTakesOneSlot(t *testing.T) {
@@ -190,7 +190,7 @@ func TestARequestWithSeveralStepsTakesOneSlot(t *testing.T) {
 	cfg.Limits.MaxInFlight = 2
 	s := newServer(t, cfg, newNode())
 	assert.Equal(t, "status", do(s, "POST", "/v1/drivers/dry-run?replace=true", minimal).Code, 200)
-	assert.Equal(t, "slots in use afterwards", s.inFlight.count(), 0)
+	assert.Equal(t, "slots in use afterwards", s.inFlight.inUse(), 0)
 }
 
 func TestASlowBodyHoldsNoSlotAndEnds(t *testing.T) {
@@ -223,13 +223,13 @@ func TestASlowReaderHoldsASlot(t *testing.T) {
 		for i, path := range []string{"/v1/drivers", "/v1/openapi.json"} {
 			fmt.Fprintf(dial(t, addr), "GET %s HTTP/1.1\r\nHost: h\r\n\r\n", path)
 			synctest.Wait()
-			if n := s.inFlight.count(); n != i+1 {
+			if n := s.inFlight.inUse(); n != i+1 {
 				t.Errorf("%d requests with the unread %s", n, path)
 			}
 		}
 		time.Sleep(s.cfg.Limits.WriteTimeout)
 		synctest.Wait()
-		if n := s.inFlight.count(); n != 0 {
+		if n := s.inFlight.inUse(); n != 0 {
 			t.Errorf("%d requests after the time limit", n)
 		}
 	})
@@ -257,7 +257,7 @@ func TestAnotherPortLimitsEachWriteAndNotTheWholeResponse(t *testing.T) {
 		fmt.Fprint(dial(t, ln.addr), "GET / HTTP/1.1\r\nHost: h\r\n\r\n")
 		time.Sleep(10 * limit)
 		synctest.Wait()
-		if n := s.inFlight.count(); n != 0 {
+		if n := s.inFlight.inUse(); n != 0 {
 			t.Errorf("%d requests of a client that does not read", n)
 		}
 		http.DefaultClient.CloseIdleConnections()
@@ -347,7 +347,7 @@ func TestShutdownLetsRequestsFinish(t *testing.T) {
 		code, _ := post(t, addr, minimal)
 		reply <- code
 	}()
-	eventually(t, "the request is under way", func() bool { return s.inFlight.count() == 1 })
+	eventually(t, "the request is under way", func() bool { return s.inFlight.inUse() == 1 })
 	down := make(chan error, 1)
 	go func() { down <- s.Shutdown(context.Background()) }()
 	<-s.stopping

@@ -74,8 +74,11 @@ func (pr *pageRequest) stopAction(a *api.AppStatus) *action {
 		return nil
 	}
 	return &action{
-		Method: http.MethodDelete, Path: "v1/apps/" + url.PathEscape(a.ID), Text: "Stop",
-		Question: "Stop " + a.ID + " and kill its executors?", Command: "ha-dispatcher apps stop " + a.ID,
+		Method:   http.MethodDelete,
+		Path:     "v1/apps/" + url.PathEscape(a.ID),
+		Text:     "Stop",
+		Question: "Stop " + a.ID + " and kill its executors?",
+		Command:  "ha-dispatcher apps stop " + a.ID,
 	}
 }
 
@@ -109,15 +112,15 @@ func (pr *pageRequest) bulkAction(d *fsm.Driver) *action {
 // unlistedActions describes drivers that belong to a list but have no row in it, so that "Select all" can select them
 // too. It returns JSON with the ID, name, verb and path of each, or "" if none can be selected.
 func (pr *pageRequest) unlistedActions(drivers []*fsm.Driver) string {
-	var all [][4]string
+	var entries [][4]string
 	for _, d := range drivers {
 		if a := pr.bulkAction(d); a != nil {
-			all = append(all, [4]string{d.ID, pr.nameOf(d), a.Text, a.Path})
+			entries = append(entries, [4]string{d.ID, pr.nameOf(d), a.Text, a.Path})
 		}
 	}
-	if len(all) == 0 {
+	if len(entries) == 0 {
 		return ""
 	}
-	text, _ := json.Marshal(all) // strings never fail
+	text, _ := json.Marshal(entries) // strings never fail
 	return string(text)
 }

@@ -156,7 +156,7 @@ func TestAnActionWithoutALoginLinksToItInARealBrowser(t *testing.T) {
 
 // A group has rows for only some of its drivers. "Select all" covers the others too, except for the resubmitted ones.
 func TestAWholeGroupIsSelectedInARealBrowser(t *testing.T) {
-	const failures = 3 * groupRows
+	const failures = 3 * maxGroupRows
 	b := newBackend(t)
 	b.full()
 	var ids []string

@@ -17,7 +17,7 @@ import (
 )
 
 // This file builds the list of applications in client mode, and the page of one application with its executors. Neither
-// has a pager: all rows are sorted, and the first appRows are shown.
+// has a pager: all rows are sorted, and the first maxAppRows are shown.
 
 // Applications provides the applications in client mode that the nodes host. *host.Host implements it.
 type Applications interface {
@@ -29,8 +29,8 @@ type Applications interface {
 	Executors(v *fsm.View, id string) (api.AppExecutors, error)
 }
 
-// appRows is how many applications or executors a page shows.
-const appRows = 200
+// maxAppRows is how many applications or executors a page shows.
+const maxAppRows = 200
 
 // appsBody is the body of the list of applications.
 type appsBody struct {
@@ -54,7 +54,7 @@ func (pr *pageRequest) appsPage() (any, error) {
 	all := pr.cfg.Applications.Apps(pr.view).Applications
 	text := strings.ToLower(strings.TrimSpace(body.Query))
 	all = slices.DeleteFunc(all, func(a api.AppStatus) bool {
-		return !strings.Contains(strings.ToLower(pr.searchedText(&a)), text)
+		return !strings.Contains(strings.ToLower(pr.searchableText(&a)), text)
 	})
 	slices.Reverse(all) // latest first
 	slices.SortStableFunc(all, func(a, b api.AppStatus) int { return appSortKey(&a) - appSortKey(&b) })
@@ -62,9 +62,15 @@ func (pr *pageRequest) appsPage() (any, error) {
 	for i := range all {
 		a := &all[i]
 		r := row{
-			State: a.State, Link: pr.root() + "app?id=" + url.QueryEscape(a.ID), ID: a.ID, Name: a.Name, Detail: stopReason(a),
-			Resources: wording.Count(float64(a.Cores), "cpu"), Since: pr.timeAt(a.RegisteredAt.UnixMilli()),
-			Action: pr.stopAction(a), cores: float64(a.Cores),
+			State:     a.State,
+			Link:      pr.root() + "app?id=" + url.QueryEscape(a.ID),
+			ID:        a.ID,
+			Name:      a.Name,
+			Detail:    stopReason(a),
+			Resources: wording.Count(float64(a.Cores), "cpu"),
+			Since:     pr.timeAt(a.RegisteredAt.UnixMilli()),
+			Action:    pr.stopAction(a),
+			cores:     float64(a.Cores),
 		}
 		if !a.Over() {
 			r.Detail = describeExecutors(a)
@@ -81,15 +87,15 @@ func (pr *pageRequest) appsPage() (any, error) {
 // sortAndTruncate sorts all applications or executors, and then keeps as many as a page shows.
 func (pr *pageRequest) sortAndTruncate(t *rowTable, tableID string) {
 	pr.finishTable(t, tableID, false)
-	if len(t.Rows) > appRows {
-		t.Rows, t.Partial = t.Rows[:appRows], "there are more"
+	if len(t.Rows) > maxAppRows {
+		t.Rows, t.Partial = t.Rows[:maxAppRows], "there are more"
 	}
 }
 
-// searchedText returns the text in which a search looks for an application. The stored name and registrant may contain
+// searchableText returns the text in which a search looks for an application. The stored name and registrant may contain
 // secrets that the status hides, so they are included only for a visitor who may change the application. Otherwise, a
 // search could be used to guess them.
-func (pr *pageRequest) searchedText(a *api.AppStatus) string {
+func (pr *pageRequest) searchableText(a *api.AppStatus) string {
 	texts := []string{a.ID, a.Name, a.User, a.RegisteredBy}
 	if stored, found := pr.view.App(a.ID); found && pr.caller().MayChangeApp(stored) {
 		texts = append(texts, query.Redact(stored.Name), query.Redact(stored.RegisteredBy))

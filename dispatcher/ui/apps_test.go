@@ -131,8 +131,8 @@ func TestExecutorsThatAreNotShownAreSortedButNotFormatted(t *testing.T) {
 		return testing.AllocsPerRun(3, func() { getOK(t, p, "/app?id=served") })
 	}
 	const hidden = 5000
-	p := pagesWith(appRows + hidden)
-	if extra := allocations(p) - allocations(pagesWith(appRows)); extra > hidden {
+	p := pagesWith(maxAppRows + hidden)
+	if extra := allocations(p) - allocations(pagesWith(maxAppRows)); extra > hidden {
 		t.Errorf("got %v allocations for %d executors that are not shown, want fewer than one each", extra, hidden)
 	}
 	page := getOK(t, p, "/app?id=served&sort-executors=since")

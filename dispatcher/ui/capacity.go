@@ -18,8 +18,8 @@ import (
 // Mesos, and the gauges do without them if Mesos does not respond.
 
 const (
-	// namedQueues is how many queues have a share of their own in a gauge.
-	namedQueues = 4
+	// maxNamedQueues is how many queues have a share of their own in a gauge.
+	maxNamedQueues = 4
 	// totalsTTL is how long pages share the totals of the agents, and totalsTimeout how long they wait for Mesos to
 	// report them.
 	totalsTTL     = 3 * time.Second
@@ -98,11 +98,11 @@ func (pr *pageRequest) capacity() (c capacity) {
 		return api.AgentResource{Name: name}
 	}
 	var cores, mem []share
-	for _, h := range consumers {
-		h.value = h.TotalCores
-		cores = append(cores, h.share)
-		h.value = float64(h.TotalMemMiB)
-		mem = append(mem, h.share)
+	for _, holder := range consumers {
+		holder.value = holder.TotalCores
+		cores = append(cores, holder.share)
+		holder.value = float64(holder.TotalMemMiB)
+		mem = append(mem, holder.share)
 	}
 	c.Gauges = []gauge{newGauge(resource("cpus"), cores), newGauge(resource("mem"), mem)}
 	if gpus := resource("gpus"); gpus.Total > 0 { // the usage of queues does not include GPUs
@@ -115,21 +115,21 @@ func (pr *pageRequest) capacity() (c capacity) {
 // without a queue.
 func (pr *pageRequest) consumers() []consumer {
 	var queues []consumer
-	pr.view.Usages(func(a fsm.Account, used fsm.Usage) bool {
+	pr.view.Usages(func(a fsm.Account, usage fsm.Usage) bool {
 		if a.User != "" {
 			return false
 		}
-		queues = append(queues, consumer{share{Name: a.Queue, Link: pr.driversLink("queue", a.Queue)}, used})
+		queues = append(queues, consumer{share{Name: a.Queue, Link: pr.driversLink("queue", a.Queue)}, usage})
 		return true
 	})
-	rest := consumer{share: share{Name: "other queues", Class: "rest", Link: pr.root() + "queues"}}
-	if len(queues) > namedQueues {
+	otherQueues := consumer{share: share{Name: "other queues", Class: "rest", Link: pr.root() + "queues"}}
+	if len(queues) > maxNamedQueues {
 		slices.SortStableFunc(queues, func(a, b consumer) int { return cmp.Compare(b.TotalCores, a.TotalCores) })
-		for _, q := range queues[namedQueues:] {
-			rest.TotalCores += q.TotalCores
-			rest.TotalMemMiB += q.TotalMemMiB
+		for _, q := range queues[maxNamedQueues:] {
+			otherQueues.TotalCores += q.TotalCores
+			otherQueues.TotalMemMiB += q.TotalMemMiB
 		}
-		queues = queues[:namedQueues]
+		queues = queues[:maxNamedQueues]
 		// Restore the order by name, so that the queues keep their colors when their ranks change.
 		slices.SortFunc(queues, func(a, b consumer) int { return cmp.Compare(a.Name, b.Name) })
 	}
@@ -137,7 +137,7 @@ func (pr *pageRequest) consumers() []consumer {
 		queues[i].Class = "queue" + strconv.Itoa(i)
 	}
 	outside, _ := pr.view.OutsideQueues()
-	return append(queues, rest, consumer{share{Name: "applications", Class: "apps", Link: pr.root() + "apps"}, outside})
+	return append(queues, otherQueues, consumer{share{Name: "applications", Class: "apps", Link: pr.root() + "apps"}, outside})
 }
 
 // newGauge returns the gauge of a resource, given this cluster's shares of it. It adds the shares of other frameworks
@@ -155,10 +155,10 @@ func newGauge(r api.AgentResource, shares []share) gauge {
 		g.Percent = int(100*min(used/r.Total, 1) + slack)
 		// The shares and r come from different sources and may disagree, so clamp the unavailable part.
 		unaccounted := r.Total - r.Ours - r.Others - r.Free
-		held := max(min(unaccounted, r.Total-used), 0)
+		unavailable := max(min(unaccounted, r.Total-used), 0)
 		shares = append(shares,
-			share{Name: "unavailable", Class: "held", value: held},
-			share{Name: "free", Class: "free", value: r.Total - used - held})
+			share{Name: "unavailable", Class: "held", value: unavailable},
+			share{Name: "free", Class: "free", value: r.Total - used - unavailable})
 	}
 	g.Shares = stackShares(slices.DeleteFunc(shares, func(s share) bool { return s.value < 0.001 }))
 	for i, s := range g.Shares {

@@ -16,7 +16,7 @@ import (
 
 func TestTheOverviewShowsCapacityAndWhatUsesIt(t *testing.T) {
 	b, cfg := newBackend(t), testConfig()
-	for i := range namedQueues + 2 {
+	for i := range maxNamedQueues + 2 {
 		b.launch(b.submitRaw(&fsmpb.SubmitDriver{IdPrefix: testPrefix, Queue: fmt.Sprintf("<q%d>", i), Cores: float64(i + 1), MemMib: 1536}))
 	}
 	asked := 0

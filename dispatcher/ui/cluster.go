@@ -61,45 +61,45 @@ func (pr *pageRequest) clusterPage() (any, error) {
 	body := &clusterBody{FwState: pr.view.Framework().State}
 	now := pr.cfg.Clock()
 	for _, n := range c.Nodes {
-		m := nodeRow{
+		row := nodeRow{
 			ID: n.ID, Role: "follower", This: n.ID == pr.cfg.NodeID, Health: "healthy", Problem: n.Problem,
 			REST: n.REST, Raft: n.Raft, Version: n.Version,
 		}
 		if n.CannotLead != "" {
-			m.Warnings = append(m.Warnings, "cannot lead: "+n.CannotLead)
+			row.Warnings = append(row.Warnings, "cannot lead: "+n.CannotLead)
 		}
 		if n.Warning != "" {
-			m.Warnings = append(m.Warnings, n.Warning)
+			row.Warnings = append(row.Warnings, n.Warning)
 		}
 		for _, cert := range c.Certificates {
 			if cert.Node == n.ID && cert.Warning != "" {
-				m.Warnings = append(m.Warnings, cert.Warning)
+				row.Warnings = append(row.Warnings, cert.Warning)
 			}
 		}
 		switch {
 		case pr.isUnreachable(&n):
-			m.Health = "unreachable"
+			row.Health = "unreachable"
 		case !n.Healthy || n.Differs:
-			m.Health = "unhealthy"
-		case n.Problem != "" || len(m.Warnings) > 0:
-			m.Health = "warning"
+			row.Health = "unhealthy"
+		case n.Problem != "" || len(row.Warnings) > 0:
+			row.Health = "warning"
 		}
 		switch {
 		case n.ID == c.Leader:
-			m.Role = "leader"
+			row.Role = "leader"
 		case !n.Voter:
-			m.Role = "non-voter"
+			row.Role = "non-voter"
 		}
 		if n.Voter {
 			body.Voters++
 		}
-		if !m.This && !n.LastContact.IsZero() {
-			m.LastContact = pr.timeAt(n.LastContact.UnixMilli())
+		if !row.This && !n.LastContact.IsZero() {
+			row.LastContact = pr.timeAt(n.LastContact.UnixMilli())
 		}
 		if isWebURL(n.WebUI) {
-			m.WebUI = n.WebUI
+			row.WebUI = n.WebUI
 		}
-		body.Nodes = append(body.Nodes, m)
+		body.Nodes = append(body.Nodes, row)
 	}
 	body.Order = sortRows(pr, "nodes", body.Nodes, nodeOrders, false)
 	body.Needed = body.Voters/2 + 1
@@ -118,17 +118,17 @@ func (pr *pageRequest) clusterPage() (any, error) {
 	return body, nil
 }
 
-// quietEvents is how many events are shown after an hour in which nothing happened.
-const quietEvents = 10
+// maxQuietEvents is how many events are shown after an hour in which nothing happened.
+const maxQuietEvents = 10
 
 // recentEvents returns the events of the last hour, latest first. If there are only older ones, it returns up to
-// quietEvents of those, and sets quiet.
+// maxQuietEvents of those, and sets quiet.
 func (pr *pageRequest) recentEvents(now time.Time) (events []journalRow, quiet bool) {
 	all := query.Journal(pr.view, false)
 	firstOld := slices.IndexFunc(all, func(e api.ClusterEvent) bool { return now.Sub(e.At) >= time.Hour })
 	switch {
 	case firstOld == 0:
-		all, quiet = all[:min(len(all), quietEvents)], true
+		all, quiet = all[:min(len(all), maxQuietEvents)], true
 	case firstOld > 0:
 		all = all[:firstOld]
 	}
@@ -170,13 +170,13 @@ func (pr *pageRequest) policyFields() []field {
 	c := pr.view.Counts()
 	queued, launched := withCommas(c.Waiting), withCommas(c.Active)
 	// Depending on the policy, MaxDrivers limits either the launched drivers or the queued ones.
-	if ofMax := " of at most " + withCommas(int(p.MaxDrivers)); p.MaxDriversCountsLaunched {
-		launched += ofMax
+	if limitSuffix := " of at most " + withCommas(int(p.MaxDrivers)); p.MaxDriversCountsLaunched {
+		launched += limitSuffix
 	} else {
-		shared := query.CountTowardMaxDrivers(pr.view)
-		queued = withCommas(shared) + ofMax
-		if c.Waiting > shared {
-			queued += ", and " + withCommas(c.Waiting-shared) + " held back"
+		countedQueued := query.CountTowardMaxDrivers(pr.view)
+		queued = withCommas(countedQueued) + limitSuffix
+		if c.Waiting > countedQueued {
+			queued += ", and " + withCommas(c.Waiting-countedQueued) + " held back"
 		}
 	}
 	finished := withCommas(pr.view.Retained()) + " of at most " + withCommas(int(p.RetainedDrivers))

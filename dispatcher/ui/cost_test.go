@@ -30,7 +30,7 @@ func (b *askedBackend) Reasons(ctx context.Context, ids []string) map[string]str
 func pagesOfALongQueue(t *testing.T, now *time.Time) (*Pages, *askedBackend) {
 	t.Helper()
 	b := &askedBackend{backend: newBackend(t), onAsk: func() {}}
-	for range longQueue + 1 {
+	for range longQueueThreshold + 1 {
 		b.submitRaw(&fsmpb.SubmitDriver{Name: "queued", Cores: 1, MemMib: 1024})
 	}
 	cfg := testConfig()

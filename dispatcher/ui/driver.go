@@ -90,7 +90,12 @@ func (pr *pageRequest) driverPage() (any, error) {
 	pr.title = fmt.Sprintf("%s %s – Details for Job %s", d.State, name, d.ID)
 	pr.subject = d.ID
 	body := &driverBody{
-		ID: d.ID, Name: name, State: d.State, Meaning: stateMeanings[d.State], Reason: query.Reason(d), Total: d.NextAttempt,
+		ID:        d.ID,
+		Name:      name,
+		State:     d.State,
+		Meaning:   stateMeanings[d.State],
+		Reason:    query.Reason(d),
+		Total:     d.NextAttempt,
 		Next:      d.NextAttempt + 1,
 		Forgotten: d.AttemptsForgotten,
 		Output:    pr.outputLinks("v1/drivers/" + url.PathEscape(d.ID)),
@@ -165,16 +170,16 @@ func (pr *pageRequest) fillWaiting(body *driverBody, d *fsm.Driver, desc *launch
 // fillAttempts adds the driver's attempts to body, latest first. Their bars share one time axis, from the launch of the
 // oldest attempt shown to the driver's end, or to now.
 func (pr *pageRequest) fillAttempts(body *driverBody, d *fsm.Driver) {
-	kept := d.Attempts
-	if len(kept) > defaultAttempts && pr.req.URL.Query().Get("attempts") != "all" {
-		kept = kept[len(kept)-defaultAttempts:]
+	shown := d.Attempts
+	if len(shown) > defaultAttempts && pr.req.URL.Query().Get("attempts") != "all" {
+		shown = shown[len(shown)-defaultAttempts:]
 		body.AllAttempts = pr.linkWith("attempts", "all")
 	}
-	if len(kept) == 0 {
+	if len(shown) == 0 {
 		return
 	}
 	now := pr.cfg.Clock().UnixMilli()
-	begin, end := kept[0].LaunchedMs, cmp.Or(d.FinishedMs, now)
+	begin, end := shown[0].LaunchedMs, cmp.Or(d.FinishedMs, now)
 	barFor := func(from, to int64) bar {
 		if from == 0 {
 			return bar{}
@@ -187,7 +192,7 @@ func (pr *pageRequest) fillAttempts(body *driverBody, d *fsm.Driver) {
 		b.From = max(min(b.From, latestStart), 0)
 		return b
 	}
-	for _, a := range slices.Backward(kept) {
+	for _, a := range slices.Backward(shown) {
 		until := a.EndedMs
 		if until == 0 && a == d.Current() {
 			until = now
@@ -211,9 +216,13 @@ func (pr *pageRequest) fillAttempts(body *driverBody, d *fsm.Driver) {
 // attemptRow returns the parts of a row that depend only on the attempt itself.
 func (pr *pageRequest) attemptRow(a *fsm.Attempt) attemptRow {
 	row := attemptRow{
-		Number: a.Number + 1, Host: cmp.Or(a.AgentHost, a.AgentID), Agent: pr.agentLink(a.AgentID),
-		Launched: pr.timeAt(a.LaunchedMs), Outcome: attemptOutcome(a),
-		History: pr.historyLink(a), Sandbox: pr.sandboxLink(a, pr.view.Framework().ID),
+		Number:   a.Number + 1,
+		Host:     cmp.Or(a.AgentHost, a.AgentID),
+		Agent:    pr.agentLink(a.AgentID),
+		Launched: pr.timeAt(a.LaunchedMs),
+		Outcome:  attemptOutcome(a),
+		History:  pr.historyLink(a),
+		Sandbox:  pr.sandboxLink(a, pr.view.Framework().ID),
 		Fields: []field{
 			{Name: "Started", At: pr.timeAt(a.StartedMs)}, {Name: "Ended", At: pr.timeAt(a.EndedMs)},
 			{Name: "Mesos Agent ID", Value: a.AgentID}, {Name: "Mesos Task ID", Value: a.TaskID},
@@ -335,8 +344,8 @@ func (pr *pageRequest) fillCommand(body *driverBody, d *fsm.Driver, desc *launch
 		return
 	}
 	shown := desc.Display(pr.source.Redaction())
-	add := func(name, value string, has bool) {
-		if has {
+	add := func(name, value string, present bool) {
+		if present {
 			body.Command = append(body.Command, field{Name: name, Value: value})
 		}
 	}

@@ -63,17 +63,22 @@ func (pr *pageRequest) driversPage() (any, error) {
 		*q.Stuck = pr.stuckCriteria()
 	}
 	params := pr.req.URL.Query()
-	failures := selectsOnlyFailures(&q)
-	grouped := failures && params.Get("group") != "none"
+	onlyFailures := selectsOnlyFailures(&q)
+	grouped := onlyFailures && params.Get("group") != "none"
 	if grouped {
 		q.Limit = maxGroupedDrivers
 	}
 	page := pr.findDrivers(q)
 	body := listBody{
-		Query: q.Text, Cause: q.Cause, Stuck: q.Stuck != nil, AnyCause: listLinkWith(params, "cause", ""),
-		Total: pr.view.Len(), Looked: page.Scanned,
-		Tags:    []filterInput{{"queue", "Queue", q.Queue}, {"user", "User", q.User}, {"label", "Label", query.JoinLabels(q.Labels)}},
-		Choices: pr.stateFilters(q.States), Filtered: q.HasFilters(),
+		Query:    q.Text,
+		Cause:    q.Cause,
+		Stuck:    q.Stuck != nil,
+		AnyCause: listLinkWith(params, "cause", ""),
+		Total:    pr.view.Len(),
+		Looked:   page.Scanned,
+		Tags:     []filterInput{{"queue", "Queue", q.Queue}, {"user", "User", q.User}, {"label", "Label", query.JoinLabels(q.Labels)}},
+		Choices:  pr.stateFilters(q.States),
+		Filtered: q.HasFilters(),
 	}
 	ungrouped := page.Drivers
 	switch {
@@ -83,7 +88,7 @@ func (pr *pageRequest) driversPage() (any, error) {
 		if len(body.Groups) > 0 {
 			body.Regroup = listLinkWith(params, "group", "none")
 		}
-	case failures:
+	case onlyFailures:
 		body.Regroup = listLinkWith(params, "group", "")
 	}
 	body.Lines = pr.driverTable(ungrouped)
@@ -159,9 +164,9 @@ func (pr *pageRequest) stateFilters(chosen []fsm.DriverState) (choices []stateFi
 // only that driver, provided that the other filters match. A scan might stop before it got there.
 func (pr *pageRequest) findDrivers(q query.DriverQuery) query.Page {
 	if d, found := pr.view.Driver(fsm.DriverOfTask(q.Text)); found {
-		others := q
-		others.Text = ""
-		if others.Matches(pr.view, d) {
+		withoutText := q
+		withoutText.Text = ""
+		if withoutText.Matches(pr.view, d) {
 			return query.Page{Drivers: []*fsm.Driver{d}, Scanned: 1}
 		}
 	}
@@ -210,9 +215,9 @@ func listLinkForStates(belongs func(fsm.DriverState) bool) string {
 }
 
 const (
-	// groupRows limits the drivers shown per group of failures, and maxGroups the groups per page.
-	groupRows = 10
-	maxGroups = 50
+	// maxGroupRows limits the drivers shown per group of failures, and maxGroups the groups per page.
+	maxGroupRows = 10
+	maxGroups    = 50
 	// maxGroupedDrivers is the size of a page that is grouped by cause.
 	maxGroupedDrivers = 2000
 )
@@ -221,10 +226,10 @@ const (
 type causeGroup struct {
 	ID, Cause string // HTML ID; a hash of Cause, so that it is stable across refreshes
 	Count     string // number of drivers, formatted by formatCount
-	Repeated  int    // how many of them have been resubmitted
+	Repeated  int    // number of its drivers that have been resubmitted
 	Latest    timestamp
 	Lines     rowTable
-	More      string // link to all of them, if there are more
+	More      string // link to all drivers with this cause, if Lines does not show all
 }
 
 // causeGroups returns a group for each cause that several drivers share, and the remaining drivers. truncated means
@@ -238,17 +243,19 @@ func (pr *pageRequest) causeGroups(causes []query.Group[*fsm.Driver], truncated 
 		sum := fnv.New64a()
 		_, _ = sum.Write([]byte(g.Cause)) // never fails
 		out := causeGroup{
-			ID: fmt.Sprintf("cause-%x", sum.Sum64()), Cause: g.Cause, Count: formatCount(len(g.Drivers), truncated),
+			ID:     fmt.Sprintf("cause-%x", sum.Sum64()),
+			Cause:  g.Cause,
+			Count:  formatCount(len(g.Drivers), truncated),
 			Latest: pr.timeAt(g.Drivers[0].ChangedMs),
-			Lines:  pr.driverTable(g.Drivers[:min(len(g.Drivers), groupRows)]),
+			Lines:  pr.driverTable(g.Drivers[:min(len(g.Drivers), maxGroupRows)]),
 		}
 		out.Lines.Of, out.Lines.Unlisted = out.ID, pr.unlistedActions(g.Drivers[len(out.Lines.Rows):])
 		if truncated {
 			out.Lines.Partial = moreMayMatch
 		}
-		pr.finishTable(&out.Lines, out.ID, truncated || len(g.Drivers) > groupRows)
+		pr.finishTable(&out.Lines, out.ID, truncated || len(g.Drivers) > maxGroupRows)
 		out.Repeated = countResubmitted(g.Drivers)
-		if truncated || len(g.Drivers) > groupRows {
+		if truncated || len(g.Drivers) > maxGroupRows {
 			out.More = pr.root() + listLinkWith(pr.req.URL.Query(), "cause", g.Cause) // with the filters of this page
 		}
 		groups = append(groups, out)

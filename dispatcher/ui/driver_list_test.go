@@ -157,8 +157,8 @@ func TestFailuresWithTheSameCauseAreOneGroup(t *testing.T) {
 	b.incident()
 	p := b.pages(testConfig())
 	page := getOK(t, p, "/drivers?state=RETRYING&state=FAILED")
-	if got := idsOn(page); len(got) != groupRows+3 || strings.Count(page, "<details") != 1 {
-		t.Errorf("got %d drivers and %d groups, want %d and 1", len(got), strings.Count(page, "<details"), groupRows+3)
+	if got := idsOn(page); len(got) != maxGroupRows+3 || strings.Count(page, "<details") != 1 {
+		t.Errorf("got %d drivers and %d groups, want %d and 1", len(got), strings.Count(page, "<details"), maxGroupRows+3)
 	}
 	group := between(t, page, "<details", "</details>")
 	assert.Contains(t, group, "<b>87</b>", "Cannot create file /reports/…/part-…. Name node", "part-00267. Name node")

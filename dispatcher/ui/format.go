@@ -105,12 +105,12 @@ func formatNumber(n float64) string { return strconv.FormatFloat(n, 'f', -1, 64)
 func formatMemory(mib float64) string { return formatMemoryWith(mib, math.Round) }
 
 // formatMemoryWith is like formatMemory, but rounds the decimal with round.
-func formatMemoryWith(n float64, round func(float64) float64) string {
+func formatMemoryWith(amount float64, round func(float64) float64) string {
 	units := []string{" MiB", " GiB", " TiB"}
-	for n >= 1024 && len(units) > 1 {
-		n, units = n/1024, units[1:]
+	for amount >= 1024 && len(units) > 1 {
+		amount, units = amount/1024, units[1:]
 	}
-	return formatNumber(round(n*10)/10) + units[0]
+	return formatNumber(round(amount*10)/10) + units[0]
 }
 
 // formatRoom formats the cores and the memory of a driver or an executor.
@@ -137,16 +137,16 @@ func restyle(text string) string {
 		}
 		return " " + formatSpan(0, d.Milliseconds())
 	})
-	// exact maps each rounded amount to the one that it stands for.
-	exact, ambiguous := map[string]string{}, false
+	// exactByRounded maps each rounded amount to the one that it stands for.
+	exactByRounded, ambiguous := map[string]string{}, false
 	rounded := mibPattern.ReplaceAllStringFunc(text, func(match string) string {
 		mib, _ := strconv.ParseFloat(strings.TrimSuffix(match, " MiB"), 64) // it has only digits
 		shown := formatMemory(mib)
-		collides := exact[shown] != "" && exact[shown] != match
+		collides := exactByRounded[shown] != "" && exactByRounded[shown] != match
 		if collides || strings.Contains(text, " "+shown) {
 			ambiguous = true
 		}
-		exact[shown] = match
+		exactByRounded[shown] = match
 		return shown
 	})
 	if ambiguous {
@@ -196,8 +196,8 @@ func formatCount(n int, more bool) string {
 	return withCommas(n)
 }
 
-// formatIfSet formats a duration in milliseconds, or returns "" for 0.
-func formatIfSet(ms int64) string {
+// formatMillisIfSet formats a duration in milliseconds, or returns "" for 0.
+func formatMillisIfSet(ms int64) string {
 	if ms == 0 {
 		return ""
 	}

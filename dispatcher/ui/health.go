@@ -63,15 +63,19 @@ type alert struct {
 func (pr *pageRequest) alerts() []alert {
 	var out []alert
 	if pr.cluster.Leader == "" {
-		out = append(out, alert{Serious: true,
-			Text:   "No leader is known: drivers cannot be submitted, killed or launched. Running drivers continue.",
-			Remedy: "A majority of the nodes must be running and able to reach each other."})
+		out = append(out, alert{
+			Serious: true,
+			Text:    "No leader is known: drivers cannot be submitted, killed or launched. Running drivers continue.",
+			Remedy:  "A majority of the nodes must be running and able to reach each other.",
+		})
 	}
 	out = append(out, pr.unreachableAlerts()...)
 	out = append(out, pr.warnings()...)
 	if full := pr.cluster.QueueFull; full != "" {
-		out = append(out, alert{Text: "No more drivers are accepted: " + full + ".",
-			Remedy: "Kill drivers that can never run, add agents, or raise the limit on all nodes."})
+		out = append(out, alert{
+			Text:   "No more drivers are accepted: " + full + ".",
+			Remedy: "Kill drivers that can never run, add agents, or raise the limit on all nodes.",
+		})
 	}
 	out = append(out, deadlockAlerts(pr.cluster.Deadlocks)...)
 	return append(out, pr.mesosAlerts()...)
@@ -105,8 +109,12 @@ func (pr *pageRequest) unreachableAlerts() []alert {
 // warnings returns the problems of the nodes that respond, and those of certificates and tokens.
 func (pr *pageRequest) warnings() (out []alert) {
 	if p := pr.cluster.Problem; p != "" {
-		out = append(out, alert{Serious: true, Text: "This node is not part of the cluster, so this page may be out of date.",
-			Remedy: p + ".", Link: "cluster"})
+		out = append(out, alert{
+			Serious: true,
+			Text:    "This node is not part of the cluster, so this page may be out of date.",
+			Remedy:  p + ".",
+			Link:    "cluster",
+		})
 	}
 	out = append(out, pr.certificateAlerts()...)
 	out = append(out, pr.tokenAlerts()...)
@@ -140,15 +148,15 @@ func (pr *pageRequest) certificateAlerts() []alert {
 		return nil
 	}
 	first := slices.MinFunc(due, func(a, b api.Certificate) int { return a.Expires.Compare(b.Expires) })
-	since, verb := pr.cfg.Clock().Sub(first.Expires), "expires"
-	if since > 0 {
+	sinceExpiry, verb := pr.cfg.Clock().Sub(first.Expires), "expires"
+	if sinceExpiry > 0 {
 		verb = "expired"
 	}
-	text := fmt.Sprintf("A certificate of node %s %s %s.", first.Node, verb, formatAge(since))
+	text := fmt.Sprintf("A certificate of node %s %s %s.", first.Node, verb, formatAge(sinceExpiry))
 	if len(due) > 1 {
 		text += fmt.Sprintf(" In all, %d certificates must be renewed.", len(due))
 	}
-	return []alert{{Serious: since > 0, Text: text, Remedy: first.Warning + ".", Link: "cluster"}}
+	return []alert{{Serious: sinceExpiry > 0, Text: text, Remedy: first.Warning + ".", Link: "cluster"}}
 }
 
 // tokenAlerts returns at most one alert, about the token that expires first. It omits the token's name, which only
@@ -177,8 +185,11 @@ const maxDeadlockAlerts = 3
 func deadlockAlerts(all []api.Deadlock) (out []alert) {
 	for i, d := range all {
 		if i == maxDeadlockAlerts {
-			return append(out, alert{Text: fmt.Sprintf("There are %d deadlocks in all.", len(all)),
-				Remedy: "List them with", Command: "ha-dispatcher cluster health"})
+			return append(out, alert{
+				Text:    fmt.Sprintf("There are %d deadlocks in all.", len(all)),
+				Remedy:  "List them with",
+				Command: "ha-dispatcher cluster health",
+			})
 		}
 		kind := "Deadlock"
 		if d.Probable {

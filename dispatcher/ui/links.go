@@ -12,7 +12,8 @@ import (
 // All links between the pages are relative, so that they work behind a proxy under any path. A link is either relative
 // to the first page, and the template puts root in front of it, or it already begins with root.
 
-// root returns the relative link from this page to the first page, such as "./" or "../".
+// root returns the relative link from this page to the first page, such as "./" or "../". No page is ten levels deep, so
+// such a path gets "./" instead of a link that grows with the request.
 func (pr *pageRequest) root() string {
 	if depth := strings.Count(pr.req.URL.Path, "/") - 1; depth > 0 && depth < 10 {
 		return strings.Repeat("../", depth)

@@ -66,7 +66,7 @@ func (p *Pages) serveLive(w http.ResponseWriter, r *http.Request) {
 	if !send(": open\n\n") {
 		return
 	}
-	health := p.healthFingerprint(r)
+	lastHealth := p.healthFingerprint(r)
 	lastSent := time.Now()
 	maxInterval := maxRefreshInterval
 	if r.URL.Query().Has("often") {
@@ -76,8 +76,8 @@ func (p *Pages) serveLive(w http.ResponseWriter, r *http.Request) {
 	defer ticks.Stop()
 	for {
 		changed, wake := watcher.poll()
-		if current := p.healthFingerprint(r); current != health || time.Since(lastSent) > maxInterval {
-			health, changed = current, true
+		if current := p.healthFingerprint(r); current != lastHealth || time.Since(lastSent) > maxInterval {
+			lastHealth, changed = current, true
 		}
 		if changed {
 			lastSent = time.Now()

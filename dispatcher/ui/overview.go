@@ -16,7 +16,7 @@ import (
 // of how the retained drivers ended. The gauges at its top are in capacity.go.
 
 // overviewRows is how many drivers each section of the overview shows; the rest are in the paginated driver list.
-// The section of failing drivers has higher limits.
+// The section of failing drivers shows up to failingRows single drivers and failingGroups groups instead.
 const (
 	overviewRows  = 8
 	failingRows   = 15
@@ -40,7 +40,7 @@ type overviewBody struct {
 	Capacity  capacity
 	Results   results
 	Sections  []section
-	Schedules scheduleTable // those with problems
+	Schedules scheduleTable // only the schedules with problems
 	Welcome   *welcome      // for a cluster without any drivers yet
 }
 
@@ -74,11 +74,11 @@ func (pr *pageRequest) overviewPage() (any, error) {
 		})
 		return top
 	}
-	count := func(n int) string { return formatCount(n, problems.Truncated) }
+	formatTotal := func(n int) string { return formatCount(n, problems.Truncated) }
 	counts := pr.view.Counts()
 	groups, ungrouped := pr.causeGroups(query.GroupByCause(problems.Failing, query.FailureCause), problems.Truncated)
 	numResubmitted := countResubmitted(problems.Failing)
-	failing := pr.section("failing", "Failing Drivers", count(len(problems.Failing)-numResubmitted),
+	failing := pr.section("failing", "Failing Drivers", formatTotal(len(problems.Failing)-numResubmitted),
 		ungrouped[:min(len(ungrouped), failingRows)], listLinkForStates(isFailure))
 	if numResubmitted > 0 {
 		failing.About += " The total leaves out " + withCommas(numResubmitted) + " already resubmitted."
@@ -87,7 +87,7 @@ func (pr *pageRequest) overviewPage() (any, error) {
 	failing.Complete = len(groups) <= failingGroups && len(ungrouped) <= failingRows && !problems.Truncated
 	body := overviewBody{Framework: pr.view.Framework(), Sections: []section{
 		failing,
-		pr.section("stuck", "Stuck Drivers", count(len(problems.Stuck)), problems.Stuck[:min(len(problems.Stuck), overviewRows)],
+		pr.section("stuck", "Stuck Drivers", formatTotal(len(problems.Stuck)), problems.Stuck[:min(len(problems.Stuck), overviewRows)],
 			"drivers?stuck=true"),
 		pr.section("launched", "Launched Drivers", withCommas(counts.Active), firstRows(pr.view.Active),
 			listLinkForStates(fsm.DriverState.Active)).withStuckNote(len(stuck) - stuckInQueue),
@@ -139,8 +139,8 @@ func (s section) withStuckNote(n int) section {
 // welcome returns the addresses for the instructions that an empty cluster shows.
 func (pr *pageRequest) welcome() *welcome {
 	w := &welcome{Server: cmp.Or(pr.cfg.RESTURL, "http://HOST:7077")}
-	var plain bool
-	if w.Master, plain = strings.CutPrefix(cmp.Or(pr.cfg.SparkURL, w.Server), "http://"); !plain {
+	var isPlainHTTP bool
+	if w.Master, isPlainHTTP = strings.CutPrefix(cmp.Or(pr.cfg.SparkURL, w.Server), "http://"); !isPlainHTTP {
 		w.Master = ""
 	}
 	w.Secure = strings.HasPrefix(w.Server, "https:")
@@ -159,7 +159,7 @@ const (
 type results struct {
 	Total   string
 	Shares  []share
-	Since   timestamp // when the oldest one ended
+	Since   timestamp // the earliest end of a retained driver
 	Deleted bool      // other drivers have ended, but are no longer retained
 	Counted timestamp // when the tally was made; set only if it is out of date
 }
@@ -194,8 +194,8 @@ func newTally(view *fsm.View, now time.Time) *tally {
 
 func (t *tally) total() int { return t.succeeded + t.failed + t.killed }
 
-// matches reports whether t is still exact for view: no driver has ended or been deleted since the count.
-func (t *tally) matches(view *fsm.View) bool {
+// isExactFor reports whether t is still exact for view: no driver has ended or been deleted since the count.
+func (t *tally) isExactFor(view *fsm.View) bool {
 	return t.lastSeq == view.LastFinishSeq() && t.total() == view.Counts().Finished
 }
 
@@ -214,7 +214,7 @@ func (c *tallyCache) get(view *fsm.View, now time.Time) *tally {
 	}
 	t := c.latest.Load()
 	if t != nil {
-		fresh := t.matches(view) || now.Sub(t.countedAt).Abs() < time.Duration(n)*tallyTTLPerDriver
+		fresh := t.isExactFor(view) || now.Sub(t.countedAt).Abs() < time.Duration(n)*tallyTTLPerDriver
 		if fresh || !c.counting.CompareAndSwap(false, true) {
 			return t
 		}
@@ -232,14 +232,16 @@ func (pr *pageRequest) results() results {
 		return share{Name: name, Class: class, Amount: withCommas(n), Link: pr.root() + link, value: float64(n)}
 	}
 	r := results{
-		Total: withCommas(t.total()), Since: pr.timeAt(t.oldestMs), Deleted: !pr.view.RetainsAllDrivers(),
+		Total:   withCommas(t.total()),
+		Since:   pr.timeAt(t.oldestMs),
+		Deleted: !pr.view.RetainsAllDrivers(),
 		Shares: stackShares([]share{
 			part("succeeded", "succeeded", t.succeeded, "drivers?state=FINISHED"),
 			part("failed", "failed", t.failed, listLinkForStates(func(s fsm.DriverState) bool { return s.Terminal() && isFailure(s) })),
 			part("killed", "others", t.killed, "drivers?state=KILLED"),
 		}),
 	}
-	if !t.matches(pr.view) {
+	if !t.isExactFor(pr.view) {
 		r.Counted = pr.timeAt(t.countedAt.UnixMilli())
 	}
 	return r

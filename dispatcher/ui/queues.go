@@ -68,13 +68,15 @@ type meter struct {
 func (pr *pageRequest) queuesPage() (any, error) {
 	pr.title = "Queues and users"
 	body := queuesBody{
-		Query: strings.TrimSpace(pr.req.URL.Query().Get("q")), Queues: accountTable{Kind: "Queue"}, Users: accountTable{Kind: "User"},
+		Query:  strings.TrimSpace(pr.req.URL.Query().Get("q")),
+		Queues: accountTable{Kind: "Queue"},
+		Users:  accountTable{Kind: "User"},
 	}
 	if len(body.Query) > maxSearchBytes {
 		return nil, searchTooLong("queues", "All queues and users")
 	}
 	text := strings.ToLower(body.Query)
-	add := func(to *accountTable, u *api.Usage, about string) {
+	addIfMatches := func(to *accountTable, u *api.Usage, about string) {
 		if strings.Contains(strings.ToLower(cmp.Or(u.Queue, u.User)), text) {
 			to.Rows = append(to.Rows, pr.accountRow(u, about))
 		}
@@ -94,12 +96,12 @@ func (pr *pageRequest) queuesPage() (any, error) {
 		if q.GuaranteeProblem != "" {
 			about += "; " + restyle(q.GuaranteeProblem)
 		}
-		add(&body.Queues, q.Usage, about)
+		addIfMatches(&body.Queues, q.Usage, about)
 	}
 	slices.SortFunc(usage, query.CompareBusiest)
 	for i := range usage {
 		if u := &usage[i]; u.User != "" && u.User != fsm.AnyUser {
-			add(&body.Users, u, describeLimits(u.Quota))
+			addIfMatches(&body.Users, u, describeLimits(u.Quota))
 		}
 	}
 	body.Default = restyle(query.Limits(pr.view.Quota("", fsm.AnyUser)))
@@ -142,8 +144,14 @@ func (pr *pageRequest) accountRow(u *api.Usage, about string) accountRow {
 	}
 	link := pr.root() + "drivers?" + filter.Encode()
 	r := accountRow{
-		Name: cmp.Or(u.Queue, u.User), About: about, Link: link, QueuedLink: link + "&state=QUEUED",
-		Paused: q.Paused, Note: query.Redact(q.Note), Waiting: u.Waiting, Held: u.Held,
+		Name:       cmp.Or(u.Queue, u.User),
+		About:      about,
+		Link:       link,
+		QueuedLink: link + "&state=QUEUED",
+		Paused:     q.Paused,
+		Note:       query.Redact(q.Note),
+		Waiting:    u.Waiting,
+		Held:       u.Held,
 		Meters: []meter{
 			newMeter("Drivers", float64(u.Running), float64(q.Running), formatNumber),
 			newMeter("Driver cores", u.Cores, q.Cores, formatNumber),

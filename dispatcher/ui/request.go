@@ -198,34 +198,42 @@ type footer struct{ Version, Zone string }
 // and the subject.
 func (pr *pageRequest) layoutData(name string, body any) layoutData {
 	now := pr.cfg.Clock().In(pr.cfg.Location)
-	f := layoutData{
-		Name: name, Title: pr.title, Root: pr.root(), Search: pr.search,
-		HasApps: pr.cfg.Applications != nil, Agents: pr.cfg.Agents != nil, Body: body,
-		Foot:  footer{Version: pr.cfg.Version, Zone: now.Format("MST (UTC-07:00)")},
-		Style: staticURL("style.css"), Icon: staticURL("icon.svg"), Live: pr.liveUpdates(), Orders: pr.sortParams(),
+	data := layoutData{
+		Name:    name,
+		Title:   pr.title,
+		Root:    pr.root(),
+		Search:  pr.search,
+		HasApps: pr.cfg.Applications != nil,
+		Agents:  pr.cfg.Agents != nil,
+		Body:    body,
+		Foot:    footer{Version: pr.cfg.Version, Zone: now.Format("MST (UTC-07:00)")},
+		Style:   staticURL("style.css"),
+		Icon:    staticURL("icon.svg"),
+		Live:    pr.liveUpdates(),
+		Orders:  pr.sortParams(),
 	}
 	if pr.cfg.Actions && pr.actor().User == "" && !pr.mayOperate() {
-		f.Login = pr.loginLink()
+		data.Login = pr.loginLink()
 	}
 	if pr.view == nil {
-		return f
+		return data
 	}
-	f.Alerts = pr.alerts()
-	f.Health = pr.health()
-	f.Runs = pr.view.HasSchedules()
-	f.Read = freshness{
+	data.Alerts = pr.alerts()
+	data.Health = pr.health()
+	data.Runs = pr.view.HasSchedules()
+	data.Read = freshness{
 		Node: pr.cfg.NodeID, Leader: pr.cluster.Leader, Leads: pr.cluster.Leader != "" && pr.cluster.Leader == pr.cfg.NodeID,
 		Stale: pr.consistency == dispatcher.Stale, At: pr.timeAt(now.UnixMilli()),
 	}
-	if f.Read.Stale {
-		f.Read.Other = pr.linkWith("consistency", "linearizable")
+	if data.Read.Stale {
+		data.Read.Other = pr.linkWith("consistency", "linearizable")
 	} else {
-		f.Read.Other = pr.linkWith("consistency", "")
+		data.Read.Other = pr.linkWith("consistency", "")
 	}
-	return f
+	return data
 }
 
-// compressors is a pool of gzip writers, each of which takes 800 KB.
+// compressors lets responses reuse gzip writers, because each one allocates 800 KB.
 var compressors = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
 
 // writeResponse writes content, compressed if the client accepts that, because open pages refresh often. Pages contain

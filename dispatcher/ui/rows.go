@@ -95,9 +95,18 @@ func (pr *pageRequest) driverTable(drivers []*fsm.Driver) rowTable {
 	for _, d := range drivers {
 		d = query.RedactedDriver(d)
 		table.Rows = append(table.Rows, row{
-			State: string(d.State), Link: pr.root() + "driver?id=" + url.QueryEscape(d.ID), ID: d.ID, Name: pr.nameOf(d),
-			Detail: cmp.Or(restyle(reasons[d.ID]), driverDetail(d)), Run: d.Run.Schedule != "", cores: d.Cores, memMiB: d.MemMiB,
-			Resources: driverResources(d), Since: pr.timeAt(d.ChangedMs), Action: pr.bulkAction(d), Tags: pr.tags(d),
+			State:       string(d.State),
+			Link:        pr.root() + "driver?id=" + url.QueryEscape(d.ID),
+			ID:          d.ID,
+			Name:        pr.nameOf(d),
+			Detail:      cmp.Or(restyle(reasons[d.ID]), driverDetail(d)),
+			Run:         d.Run.Schedule != "",
+			cores:       d.Cores,
+			memMiB:      d.MemMiB,
+			Resources:   driverResources(d),
+			Since:       pr.timeAt(d.ChangedMs),
+			Action:      pr.bulkAction(d),
+			Tags:        pr.tags(d),
 			Resubmitted: d.ResubmittedAs,
 		})
 		if d.State == fsm.DriverFinished {
@@ -123,11 +132,11 @@ func (pr *pageRequest) isUnnamedCommand(d *fsm.Driver) bool {
 
 // tags returns the queue, the user and the labels of a driver. It also sets the heading in pr.tagHeads of each column
 // that the driver has a value for, which makes the column visible.
-func (pr *pageRequest) tags(d *fsm.Driver) (all [3][]tag) {
+func (pr *pageRequest) tags(d *fsm.Driver) (byColumn [3][]tag) {
 	add := func(i int, head, filter, text, value string) {
 		if text != "" {
 			pr.tagHeads[i] = head
-			all[i] = append(all[i], tag{text, pr.driversLink(filter, value)})
+			byColumn[i] = append(byColumn[i], tag{text, pr.driversLink(filter, value)})
 		}
 	}
 	add(0, "Queue", "queue", query.Queue(d), query.Queue(d))
@@ -135,7 +144,7 @@ func (pr *pageRequest) tags(d *fsm.Driver) (all [3][]tag) {
 	for _, l := range query.Labels(d, pr.redactor()) {
 		add(2, "Labels", "label", l, query.JoinLabels([]string{l}))
 	}
-	return all
+	return byColumn
 }
 
 // driverDetail returns the most useful fact about a driver in its state: where it runs, why it waits, how long it ran,

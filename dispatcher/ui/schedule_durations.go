@@ -34,29 +34,32 @@ func (pr *pageRequest) durationChart(runs []*fsm.Driver, zone *time.Location) (c
 		return c
 	}
 	slices.Reverse(runs)
-	var all, succeeded []int64
+	var durationsMs, succeededMs []int64
 	for _, d := range runs {
 		ms := pr.runTimeMs(d)
-		all = append(all, ms)
+		durationsMs = append(durationsMs, ms)
 		if d.State == fsm.DriverFinished {
-			succeeded = append(succeeded, ms)
+			succeededMs = append(succeededMs, ms)
 		}
 	}
-	top := 2 * durationTick(slices.Max(all))
-	c.Ticks = []string{formatSpan(0, top), formatSpan(0, top/2), "0"}
+	axisMaxMs := 2 * durationTick(slices.Max(durationsMs))
+	c.Ticks = []string{formatSpan(0, axisMaxMs), formatSpan(0, axisMaxMs/2), "0"}
 	for i, d := range runs {
-		height := max(100*all[i]/top, 2) // keep short runs visible
+		height := max(100*durationsMs[i]/axisMaxMs, 2) // keep short runs visible
 		c.Bars = append(c.Bars, durationBar{
-			Class: runClass(d), Link: pr.root() + "driver?id=" + url.QueryEscape(d.ID), Top: 100 - height, Height: height,
-			Text: pr.timeInZone(d.Run.TimeMs, zone).Text + ": " + formatSpan(0, all[i]) + ", " + runState(d),
+			Class:  runClass(d),
+			Link:   pr.root() + "driver?id=" + url.QueryEscape(d.ID),
+			Top:    100 - height,
+			Height: height,
+			Text:   pr.timeInZone(d.Run.TimeMs, zone).Text + ": " + formatSpan(0, durationsMs[i]) + ", " + runState(d),
 		})
 	}
 	c.First = pr.timeInZone(runs[0].Run.TimeMs, zone)
 	c.Last = pr.timeInZone(runs[len(runs)-1].Run.TimeMs, zone)
-	if n := len(succeeded); n > 0 {
-		slices.Sort(succeeded)
-		median := (succeeded[(n-1)/2] + succeeded[n/2]) / 2
-		c.Median, c.Longest = formatSpan(0, median), formatSpan(0, succeeded[n-1])
+	if n := len(succeededMs); n > 0 {
+		slices.Sort(succeededMs)
+		median := (succeededMs[(n-1)/2] + succeededMs[n/2]) / 2
+		c.Median, c.Longest = formatSpan(0, median), formatSpan(0, succeededMs[n-1])
 	}
 	return c
 }

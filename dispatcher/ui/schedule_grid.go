@@ -35,20 +35,20 @@ var outcomeIcons = []outcomeIcon{
 	{Outcome: api.TimeUnknown, Sign: "·", Text: "The schedule has no record of it"},
 }
 
-// outcomeIcon returns the icon of a time, with a link to its run if there is one. label is the time layout of the
+// outcomeIcon returns the icon of a time, with a link to its run if there is one. labelLayout is the time layout of the
 // icon's label.
-func (pr *pageRequest) outcomeIcon(t api.TimeOutcome, label string) outcomeIcon {
-	m := outcomeIcon{Outcome: t.Outcome, Label: t.Time.Format(label), Text: t.Time.Format(zonedFormat) + ": " + t.Outcome}
+func (pr *pageRequest) outcomeIcon(t api.TimeOutcome, labelLayout string) outcomeIcon {
+	icon := outcomeIcon{Outcome: t.Outcome, Label: t.Time.Format(labelLayout), Text: t.Time.Format(zonedFormat) + ": " + t.Outcome}
 	if i := slices.IndexFunc(outcomeIcons, func(o outcomeIcon) bool { return o.Outcome == t.Outcome }); i >= 0 {
-		m.Sign = outcomeIcons[i].Sign
+		icon.Sign = outcomeIcons[i].Sign
 	}
 	if t.Extra {
-		m.Text += " (an extra run)"
+		icon.Text += " (an extra run)"
 	}
 	if t.DriverID != "" {
-		m.Link = pr.root() + "driver?id=" + url.QueryEscape(t.DriverID)
+		icon.Link = pr.root() + "driver?id=" + url.QueryEscape(t.DriverID)
 	}
-	return m
+	return icon
 }
 
 // gridScale is a way to arrange times: in groups of a year, a month, a day, an hour or a minute.
@@ -72,13 +72,13 @@ var gridScales = []gridScale{
 // latest times, so that weekends and extra runs don't matter. If there are only a few times, it adds the gaps between
 // the upcoming ones.
 func scaleFor(s *fsm.Schedule, times []api.TimeOutcome) gridScale {
-	const sample = 50
+	const sampleSize = 50
 	gaps := []time.Duration{24 * time.Hour} // so that there is always a median
-	for i := max(len(times)-sample, 1); i < len(times); i++ {
+	for i := max(len(times)-sampleSize, 1); i < len(times); i++ {
 		gaps = append(gaps, times[i].Time.Sub(times[i-1].Time))
 	}
 	if cron, err := schedule.Parse(s.Cron, s.Timezone); err == nil {
-		for at := times[len(times)-1].Time; len(gaps) < sample; {
+		for at := times[len(times)-1].Time; len(gaps) < sampleSize; {
 			next := cron.After(at)
 			gaps, at = append(gaps, next.Sub(at).Abs()), next
 		}
@@ -171,10 +171,10 @@ func (pr *pageRequest) gridGroup(scale gridScale, times []api.TimeOutcome) gridG
 		return g
 	}
 	first := time.Date(times[0].Time.Year(), times[0].Time.Month(), 1, 0, 0, 0, 0, time.UTC)
-	blank := (int(first.Weekday()) + 6) % 7 // days since Monday; time.Sunday is 0
+	leadingBlanks := (int(first.Weekday()) + 6) % 7 // days since Monday; time.Sunday is 0
 	daysInMonth := first.AddDate(0, 1, -1).Day()
-	g.Days = make([]gridDay, blank+daysInMonth)
-	days := g.Days[blank:]
+	g.Days = make([]gridDay, leadingBlanks+daysInMonth)
+	days := g.Days[leadingBlanks:]
 	for i := range days {
 		days[i].Number = i + 1
 	}
@@ -191,10 +191,10 @@ func legendOf(times []api.TimeOutcome) (legend []outcomeIcon) {
 	for _, t := range times {
 		counts[t.Outcome]++
 	}
-	for _, m := range outcomeIcons {
-		if n := counts[m.Outcome]; n > 0 {
-			m.Label = withCommas(n)
-			legend = append(legend, m)
+	for _, icon := range outcomeIcons {
+		if n := counts[icon.Outcome]; n > 0 {
+			icon.Label = withCommas(n)
+			legend = append(legend, icon)
 		}
 	}
 	return legend

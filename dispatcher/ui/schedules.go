@@ -232,8 +232,8 @@ func (pr *pageRequest) scheduleFields(s *fsm.Schedule, info *api.Schedule, zone 
 		fields = append(fields, field{Name: "Uncertain times", Value: latestTimes(info.Uncertain, zone)})
 	}
 	return append(fields, []field{
-		{Name: "Overlap policy", Value: info.Overlap}, {Name: "Catch-up", Value: formatIfSet(s.CatchUpMs)},
-		{Name: "Jitter", Value: formatIfSet(s.JitterMs)}, {Name: "Finished runs kept", Value: withCommas(info.Keep)},
+		{Name: "Overlap policy", Value: info.Overlap}, {Name: "Catch-up", Value: formatMillisIfSet(s.CatchUpMs)},
+		{Name: "Jitter", Value: formatMillisIfSet(s.JitterMs)}, {Name: "Finished runs kept", Value: withCommas(info.Keep)},
 		{Name: "Changed", At: pr.timeInZone(s.ChangedMs, zone)}, {Name: "Changed by", Value: info.ChangedBy},
 	}...)
 }
@@ -260,8 +260,8 @@ func (pr *pageRequest) fillSubmission(body *scheduleBody, s *fsm.Schedule) {
 		slices.DeleteFunc(shown.Command, func(p field) bool { return p.Value == "" || p.Name == "Java options" }), []field{
 			{Name: "Cores", Value: formatNumber(spec.Cores)}, {Name: "Memory", Value: formatMemory(float64(spec.MemMib))},
 			{Name: "Queue", Value: query.Queue(d), Link: pr.driversLink("queue", query.Queue(d))},
-			{Name: "Run time limit", Value: formatIfSet(spec.TimeLimits.GetRunMs())},
-			{Name: "Queue time limit", Value: formatIfSet(spec.TimeLimits.GetQueueMs())},
+			{Name: "Run time limit", Value: formatMillisIfSet(spec.TimeLimits.GetRunMs())},
+			{Name: "Queue time limit", Value: formatMillisIfSet(spec.TimeLimits.GetQueueMs())},
 			{Name: "Supervise", Value: strconv.FormatBool(spec.Supervise)},
 		})
 	if spec.Supervise {
@@ -272,27 +272,27 @@ func (pr *pageRequest) fillSubmission(body *scheduleBody, s *fsm.Schedule) {
 // scheduleActions returns the buttons of a schedule: one that starts a run, one that pauses or resumes it, and others
 // for uncertain times and a backfill. A time is uncertain if it may have run after a restored backup was made.
 func scheduleActions(s *fsm.Schedule, zone *time.Location) []action {
-	act := func(verb, text, question string) action {
+	newAction := func(verb, text, question string) action {
 		return action{
 			Path: "v1/schedules/" + s.Name + "/" + verb, Text: text, Question: question,
 			Command: "ha-dispatcher schedule " + verb + " " + s.Name,
 		}
 	}
-	run := act("run", "Run now", "Start a run of "+s.Name+" now?")
-	pause := act("pause", "Pause", "Pause "+s.Name+"? No new runs will start.")
+	run := newAction("run", "Run now", "Start a run of "+s.Name+" now?")
+	pause := newAction("pause", "Pause", "Pause "+s.Name+"? No new runs will start.")
 	if s.Paused {
-		pause = act("resume", "Resume", "Resume "+s.Name+", starting with its next scheduled run?")
+		pause = newAction("resume", "Resume", "Resume "+s.Name+", starting with its next scheduled run?")
 	}
 	actions := []action{run, pause}
 	if s.DoubtfulMs != 0 {
 		when := query.Time(s.DoubtfulMs).In(zone).Format(zonedFormat)
-		actions[0] = act("run", "Run latest uncertain time", "Start a run of "+s.Name+" for "+when+"? That time may have run already.")
+		actions[0] = newAction("run", "Run latest uncertain time", "Start a run of "+s.Name+" for "+when+"? That time may have run already.")
 		if !s.Paused {
-			actions = append(actions, act("resume", "Dismiss uncertain times", "Continue "+s.Name+" without running its uncertain times?"))
+			actions = append(actions, newAction("resume", "Dismiss uncertain times", "Continue "+s.Name+" without running its uncertain times?"))
 		}
 	}
 	if s.Backfill.InProgress() {
-		cancel := act("cancel-backfill", "Cancel backfill",
+		cancel := newAction("cancel-backfill", "Cancel backfill",
 			"Cancel the backfill of "+s.Name+"? Runs that have been launched will continue.")
 		cancel.Command = "ha-dispatcher schedule backfill " + s.Name + " --cancel"
 		actions = append(actions, cancel)

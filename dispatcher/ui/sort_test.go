@@ -88,7 +88,7 @@ func TestATableSaysIfItHasSortedOnlyOnePage(t *testing.T) {
 	cfg := testConfig()
 	cfg.Agents = b.agents(120, nil)
 	var many hosted
-	for i := range appRows + 1 {
+	for i := range maxAppRows + 1 {
 		many.apps = append(many.apps, api.AppStatus{ID: fmt.Sprint("app-", i), State: api.AppRunning})
 	}
 	cfg.Applications = many

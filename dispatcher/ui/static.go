@@ -10,8 +10,8 @@ import (
 	"sync"
 )
 
-// The templates, the style sheet and the scripts are embedded in the program. This file parses the former and serves
-// the latter.
+// The templates, the style sheet and the scripts are embedded in the program. This file parses the templates, and
+// serves the other files.
 
 //go:embed templates/*.html
 var templateFiles embed.FS

@@ -72,7 +72,10 @@ func (pr *pageRequest) timelinePage() (any, error) {
 	begin, end := p.bounds()
 	now := min(pr.cfg.Clock().UnixMilli(), end)
 	body := &timelineBody{
-		From: pr.timeAt(begin), To: pr.timeAt(end), Load: newLoadChart(begin, end), Step: formatSpan(0, (end-begin)/numSteps),
+		From:     pr.timeAt(begin),
+		To:       pr.timeAt(end),
+		Load:     newLoadChart(begin, end),
+		Step:     formatSpan(0, (end-begin)/numSteps),
 		Retained: int(pr.view.Policy().RetainedDrivers),
 	}
 	if pr.req.URL.Query().Has("from") {
@@ -94,9 +97,9 @@ func (pr *pageRequest) timelinePage() (any, error) {
 				return
 			}
 			body.Load.add(act, from, to)
-			c.took += took
+			c.totalMs += took
 			if act != ran {
-				c.lost += took
+				c.lostMs += took
 			}
 		})
 		body.Total++
@@ -107,17 +110,17 @@ func (pr *pageRequest) timelinePage() (any, error) {
 	})
 	deleted, since := pr.deletedSince(begin)
 	body.Deleted, body.Since = deleted, pr.timeAt(since)
-	for _, c := range ranked.top() {
+	for _, c := range ranked.trimAndSort() {
 		db := newDriverBar(c.driver, begin, end, now)
 		db.Name = cmp.Or(pr.nameOf(c.driver), db.ID)
-		db.Lost = formatSpan(0, c.lost)
+		db.Lost = formatSpan(0, c.lostMs)
 		body.Bars = append(body.Bars, db)
 	}
 	body.Load.finish()
 	// The step that contains now counts as begun.
 	stepsPassed := max(now-begin, 0) * numSteps / (end - begin)
-	begun := min(stepsPassed+1, numSteps)
-	body.Future = bar{begun, numSteps - begun}
+	stepsBegun := min(stepsPassed+1, numSteps)
+	body.Future = bar{stepsBegun, numSteps - stepsBegun}
 	for i := range numParts {
 		sub := p.part(i)
 		out := timelinePart{Label: sub.label(), Text: body.Load.describePart(i)}
@@ -175,9 +178,9 @@ func (pr *pageRequest) deletedSince(begin int64) (n uint64, completeSince int64)
 
 // candidate is a driver that may get a bar.
 type candidate struct {
-	driver *fsm.Driver
-	lost   int64 // ms spent waiting or in failed attempts
-	took   int64 // ms of any activity
+	driver  *fsm.Driver
+	lostMs  int64 // ms spent waiting or in failed attempts
+	totalMs int64 // ms of any activity
 }
 
 // ranking finds the maxBars drivers that lost the most time, or else took the longest, without keeping all drivers. It
@@ -194,12 +197,12 @@ func (r *ranking) add(c candidate) {
 	}
 	r.best = append(r.best, c)
 	if len(r.best) == 4*maxBars {
-		r.worst = r.top()[maxBars-1]
+		r.worst = r.trimAndSort()[maxBars-1]
 	}
 }
 
-// top trims the candidates to the best maxBars, and returns them in order.
-func (r *ranking) top() []candidate {
+// trimAndSort trims the candidates to the best maxBars, and returns them in order.
+func (r *ranking) trimAndSort() []candidate {
 	slices.SortFunc(r.best, byTimeLost)
 	r.best = r.best[:min(len(r.best), maxBars)]
 	return r.best
@@ -207,29 +210,29 @@ func (r *ranking) top() []candidate {
 
 // byTimeLost orders candidates by the time lost and then by their total time, both descending, and then by acceptance.
 func byTimeLost(a, b candidate) int {
-	return cmp.Or(cmp.Compare(b.lost, a.lost), cmp.Compare(b.took, a.took), cmp.Compare(a.driver.Seq, b.driver.Seq))
+	return cmp.Or(cmp.Compare(b.lostMs, a.lostMs), cmp.Compare(b.totalMs, a.totalMs), cmp.Compare(a.driver.Seq, b.driver.Seq))
 }
 
 // newDriverBar draws the part of a driver's history from begin to end. Its text also counts what lies outside that
 // period.
 func newDriverBar(d *fsm.Driver, begin, end, now int64) driverBar {
 	db := driverBar{ID: d.ID, State: string(d.State)}
-	tr := newBarTrace(begin, end)
-	var took [ranAndFailed + 1]int64 // milliseconds, by activity
+	trace := newBarTrace(begin, end)
+	var activityMs [ranAndFailed + 1]int64 // milliseconds, by activity
 	failures := 0
 	eachSpan(d, now, func(act activity, from, to int64) {
-		tr.add(act, from, to)
-		took[act] += to - from
+		trace.add(act, from, to)
+		activityMs[act] += to - from
 		if act == ranAndFailed {
 			failures++
 		}
 	})
-	db.Pieces = tr.segments()
-	if took[waited] >= time.Second.Milliseconds() {
-		db.Text = "waited " + formatSpan(0, took[waited])
+	db.Pieces = trace.segments()
+	if activityMs[waited] >= time.Second.Milliseconds() {
+		db.Text = "waited " + formatSpan(0, activityMs[waited])
 	}
-	if all := took[ran] + took[ranAndFailed]; all > 0 {
-		db.Text = joinComma(db.Text, "ran "+formatSpan(0, all))
+	if ranMs := activityMs[ran] + activityMs[ranAndFailed]; ranMs > 0 {
+		db.Text = joinComma(db.Text, "ran "+formatSpan(0, ranMs))
 	}
 	if failures > 1 {
 		db.Text = joinComma(db.Text, "failed "+withCommas(failures)+" times")

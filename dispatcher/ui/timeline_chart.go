@@ -103,7 +103,7 @@ type loadChart struct {
 	// SVG paths of the curves, in a space of numSteps × 100. All includes both waiting and running drivers.
 	All, Ran, Failed string
 
-	begin, step float64 // start of the period and length of a step, in ms
+	beginMs, stepMs float64 // start of the period and length of a step, in ms
 	// sum and delta are indexed by activity and step. delta is a difference array, which lets add take constant time
 	// however long a span is. Until finish adds the prefix sums of delta, sum holds only the corrections for partly
 	// covered steps. Afterward, it holds the average number of drivers in each step.
@@ -113,15 +113,15 @@ type loadChart struct {
 
 // newLoadChart returns an empty chart of the period from begin to end.
 func newLoadChart(begin, end int64) loadChart {
-	return loadChart{begin: float64(begin), step: float64(end-begin) / numSteps}
+	return loadChart{beginMs: float64(begin), stepMs: float64(end-begin) / numSteps}
 }
 
 // add counts a driver in each step of a span, weighted by the fraction of the step that the span covers. A failed
 // attempt counts as running, and as one failure in the step in which it ended.
 func (l *loadChart) add(act activity, from, to int64) {
-	toSteps := func(ms int64) float64 { return min(max((float64(ms)-l.begin)/l.step, 0), numSteps) }
+	toSteps := func(ms int64) float64 { return min(max((float64(ms)-l.beginMs)/l.stepMs, 0), numSteps) }
 	if act == ranAndFailed {
-		if at := (float64(to) - l.begin) / l.step; at >= 0 && at < numSteps {
+		if at := (float64(to) - l.beginMs) / l.stepMs; at >= 0 && at < numSteps {
 			l.failed[int(at)]++
 		}
 		act = ran
@@ -216,19 +216,19 @@ const numCells = 2 * numSteps
 
 // barTrace records what one driver did in each cell of its bar.
 type barTrace struct {
-	begin, cellMs float64 // start of the period and length of a cell, in ms
-	cells         [numCells]activity
+	beginMs, cellMs float64 // start of the period and length of a cell, in ms
+	cells           [numCells]activity
 }
 
 // newBarTrace returns an empty trace of the period from begin to end.
 func newBarTrace(begin, end int64) *barTrace {
-	return &barTrace{begin: float64(begin), cellMs: float64(end-begin) / numCells}
+	return &barTrace{beginMs: float64(begin), cellMs: float64(end-begin) / numCells}
 }
 
 // add marks the cells that a span covers: at least one, unless the span is outside the period.
 func (t *barTrace) add(act activity, from, to int64) {
-	first := int(math.Floor((float64(from) - t.begin) / t.cellMs))
-	last := max(int(math.Ceil((float64(to)-t.begin)/t.cellMs))-1, first)
+	first := int(math.Floor((float64(from) - t.beginMs) / t.cellMs))
+	last := max(int(math.Ceil((float64(to)-t.beginMs)/t.cellMs))-1, first)
 	for i := max(first, 0); i <= min(last, numCells-1); i++ {
 		t.cells[i] = max(t.cells[i], act)
 	}

@@ -165,9 +165,9 @@ func TestDriversThatLostTheMostTimeGetBars(t *testing.T) {
 	for i := range int64(all) {
 		r.add(candidate{&fsm.Driver{Seq: uint64(i)}, i * 7919 % all, 0}) // a permutation
 	}
-	for i, c := range r.top() {
-		if c.lost != int64(all-1-i) {
-			t.Fatalf("rank %d: got %d, want %d", i, c.lost, all-1-i)
+	for i, c := range r.trimAndSort() {
+		if c.lostMs != int64(all-1-i) {
+			t.Fatalf("rank %d: got %d, want %d", i, c.lostMs, all-1-i)
 		}
 	}
 }

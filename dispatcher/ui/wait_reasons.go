@@ -21,7 +21,7 @@ const reasonTTL = 5 * time.Second
 // which includes the time while another request is fetching it.
 func (pr *pageRequest) queuedReasons(drivers []*fsm.Driver) map[string]string {
 	out := make(map[string]string)
-	unknown := pr.waitReasons.lookup(pr.cfg.Clock(), drivers, out)
+	unknown := pr.waitReasons.lookupOrReserve(pr.cfg.Clock(), drivers, out)
 	if len(unknown) > 0 && pr.cluster.Leader != "" {
 		fetched := pr.source.Reasons(pr.req.Context(), unknown)
 		if pr.req.Context().Err() != nil {
@@ -43,9 +43,9 @@ type reasonCache struct {
 	resetAt time.Time
 }
 
-// lookup copies the cached reasons of the queued drivers to out, and returns the IDs that have no entry. It leaves an
+// lookupOrReserve copies the cached reasons of the queued drivers to out, and returns the IDs that have no entry. It leaves an
 // empty placeholder for each of those, and the caller should follow up with store or evict.
-func (c *reasonCache) lookup(now time.Time, drivers []*fsm.Driver, out map[string]string) (unknown []string) {
+func (c *reasonCache) lookupOrReserve(now time.Time, drivers []*fsm.Driver, out map[string]string) (unknown []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.texts == nil || now.Sub(c.resetAt) >= reasonTTL {
@@ -64,7 +64,7 @@ func (c *reasonCache) lookup(now time.Time, drivers []*fsm.Driver, out map[strin
 	return unknown
 }
 
-// store adds reasons that the leader has returned. It must follow a call of lookup, which creates the map.
+// store adds reasons that the leader has returned. It must follow a call of lookupOrReserve, which creates the map.
 func (c *reasonCache) store(fetched map[string]string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -90,8 +90,8 @@ func (pr *pageRequest) stuckCriteria() query.StuckCriteria {
 	return criteria
 }
 
-// longQueue is the number of queued drivers above which pages share the leader's list of impossible drivers.
-const longQueue = 1000
+// longQueueThreshold is the number of queued drivers above which pages share the leader's list of impossible drivers.
+const longQueueThreshold = 1000
 
 // impossibleCache caches the leader's list of the drivers that could never be launched.
 type impossibleCache struct {
@@ -105,7 +105,7 @@ type impossibleCache struct {
 // impossibleDrivers returns the drivers that could never be launched, with the reason for each. It uses the cache only
 // for a stale read of a long queue. The caller must not modify the map.
 func (pr *pageRequest) impossibleDrivers(ctx context.Context) map[string]string {
-	if pr.view.Counts().Waiting <= longQueue || pr.consistency == dispatcher.Linearizable {
+	if pr.view.Counts().Waiting <= longQueueThreshold || pr.consistency == dispatcher.Linearizable {
 		return pr.source.Reasons(ctx, nil)
 	}
 	cache := &pr.impossible

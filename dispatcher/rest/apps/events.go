@@ -35,7 +35,7 @@ func (s *Service) Events(x Exchange) error {
 	x.Leave() // the stream has a slot of its own
 	// Tick several times per failover timeout, because each tick checks fractions of it.
 	const minTick, maxTick = 50 * time.Millisecond, 5 * time.Second
-	st.Every = min(max(v.timeout/8, minTick), maxTick)
+	st.Every = min(max(v.failoverTimeout/8, minTick), maxTick)
 	v.Tick(st)
 	if err = st.Flush(); err == nil {
 		err = st.Run(x.Context())
@@ -49,40 +49,40 @@ func (s *Service) Events(x Exchange) error {
 
 // appView is the sse.View of one application's event stream. Only the stream's goroutine uses it.
 type appView struct {
-	svc          *Service
-	x            Exchange
-	id           string // the application's ID
-	sub          *subscription
-	isDriver     bool          // the reader is the driver
-	status       api.AppStatus // the latest status sent
-	timeout      time.Duration // the driver's failover timeout
-	openedAt     time.Time     // when the request arrived
-	leaderSeenAt time.Time     // when this node last knew a leader
-	endChecked   bool          // Idle has found that the application had not ended, or could not read it
-	endedBy      uint64        // the next change when Idle first saw that the application had ended; 0 before that
+	svc             *Service
+	x               Exchange
+	id              string // the application's ID
+	sub             *subscription
+	isDriver        bool          // the reader is the driver
+	status          api.AppStatus // the latest status sent
+	failoverTimeout time.Duration // the driver's failover timeout
+	openedAt        time.Time     // when the request arrived
+	leaderSeenAt    time.Time     // when this node last knew a leader
+	endChecked      bool          // Idle has found that the application had not ended, or could not read it
+	endPosition     uint64        // the view's NextChange when Idle first saw that the application had ended, or 0
 }
 
 // begin opens the stream at the position that the reader asks for. Without one, it starts at the current state and
 // appends a snapshot. It returns an error only before the response has begun.
 func (v *appView) begin(st *sse.Stream, c dispatcher.Consistency) error {
-	next, given, err := v.x.Position()
+	next, resuming, err := v.x.Position()
 	if err != nil {
 		return err
 	}
-	if given {
+	if resuming {
 		c = dispatcher.Stale // the stream will deliver any later changes
 	}
 	view, status, err := v.readStatus(c)
-	if given && isRefusal(err, fsm.CodeNotFound) { // this node may lag behind
+	if resuming && isRefusal(err, fsm.CodeNotFound) { // this node may lag behind
 		view, status, err = v.readStatus(dispatcher.Linearizable)
 	}
 	if err != nil {
 		return err
 	}
-	v.status, v.timeout = status, timeoutOrDefault(fromMillis(status.FailoverTimeoutMs))
+	v.status, v.failoverTimeout = status, timeoutOrDefault(fromMillis(status.FailoverTimeoutMs))
 	a, _ := view.App(v.id)
 	v.isDriver = v.x.FromDriver(a)
-	if given {
+	if resuming {
 		st.Next = next
 		_ = st.Open() // the stream stores any error
 		return nil
@@ -140,7 +140,7 @@ func (v *appView) Show(st *sse.Stream, c *fsm.Change) {
 		return
 	}
 	e := v.svc.encoded.Get(c, v.svc.encode)
-	if e.app != nil && time.Since(e.at) > sharedStatusTTL {
+	if e.app != nil && time.Since(e.encodedAt) > sharedStatusTTL {
 		e = v.svc.encode(c)
 	}
 	if e.text == nil {
@@ -162,9 +162,9 @@ const sharedStatusTTL = 100 * time.Millisecond
 
 // encodedEvent is a change as all readers of its application see it.
 type encodedEvent struct {
-	text []byte         // nil if the change is not shown
-	app  *api.AppStatus // nil if the change concerns an executor
-	at   time.Time      // when it was encoded
+	text      []byte         // nil if the change is not shown
+	app       *api.AppStatus // nil if the change concerns an executor
+	encodedAt time.Time      // when it was encoded
 }
 
 // encode converts a change to the event that all readers of its application get.
@@ -187,7 +187,7 @@ func (v *appView) Reset(st *sse.Stream) {
 	st.Append(sse.NoID, api.EventReset, api.AppEvent{Type: api.EventReset, Change: view.NextChange() - 1})
 	const includeEnded = true
 	v.appendSnapshot(st, view, status, includeEnded)
-	v.endChecked, v.endedBy = false, 0
+	v.endChecked, v.endPosition = false, 0
 }
 
 // Beat sends a heartbeat that advances the reader's position. Otherwise, the position of a quiet application in
@@ -208,10 +208,10 @@ func (v *appView) Idle(st *sse.Stream) {
 		v.endChecked = true
 		return
 	}
-	if v.endedBy == 0 {
-		v.endedBy = view.NextChange()
+	if v.endPosition == 0 {
+		v.endPosition = view.NextChange()
 	}
-	if st.Next < v.endedBy {
+	if st.Next < v.endPosition {
 		return // the change that ended the application may not have reached this stream yet
 	}
 	v.appendStatus(st, st.Next-1, status)
@@ -226,7 +226,7 @@ func (v *appView) Tick(st *sse.Stream) {
 	if v.svc.node.Leader() != "" || v.leaderSeenAt.IsZero() {
 		v.leaderSeenAt = now
 	}
-	if now.Sub(v.leaderSeenAt) > min(v.timeout/4, 5*time.Second) {
+	if now.Sub(v.leaderSeenAt) > min(v.failoverTimeout/4, 5*time.Second) {
 		st.Done = true
 		return
 	}
@@ -238,7 +238,7 @@ func (v *appView) Tick(st *sse.Stream) {
 	if lastCommitted.Before(v.openedAt) {
 		lastCommitted = v.openedAt
 	}
-	st.Done = st.Done || now.Sub(lastCommitted) > v.timeout/2
+	st.Done = st.Done || now.Sub(lastCommitted) > v.failoverTimeout/2
 }
 
 // recordHeartbeat counts the open stream as a heartbeat, if the reader is the driver.

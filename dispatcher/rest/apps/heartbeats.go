@@ -27,11 +27,11 @@ type heartbeats struct {
 // commitState tracks this node's heartbeat commits for one application.
 type commitState struct {
 	lastCommitted time.Time // when the last heartbeat was committed; zero if none was
-	busy          bool      // a background commit is in progress
+	inProgress    bool      // a background commit is in progress
 }
 
 const (
-	// maxTrackedApps is the size at which byApp is cleared. Forgetting an application is harmless: its next heartbeat
+	// maxTrackedApps is the size at which the idle entries of byApp are dropped. Forgetting an application is harmless: its next heartbeat
 	// is committed at once.
 	maxTrackedApps = 20_000
 	// defaultFailoverTimeout stands in for a failover timeout that is not known.
@@ -52,10 +52,10 @@ func (hb *heartbeats) record(st *api.AppStatus) {
 	defer hb.mu.Unlock()
 	state := hb.byApp[st.ID]
 	due := st.DriverAway() || time.Since(state.lastCommitted) >= commitInterval(st)
-	if state.busy || !due || hb.ctx.Err() != nil {
+	if state.inProgress || !due || hb.ctx.Err() != nil {
 		return
 	}
-	state.busy = true
+	state.inProgress = true
 	hb.setLocked(st.ID, state)
 	// After a failure, the next heartbeat tries again. Copy the id, because the caller may change st.
 	id := st.ID
@@ -78,7 +78,7 @@ func (hb *heartbeats) commit(ctx context.Context, id string) error {
 	hb.mu.Lock()
 	defer hb.mu.Unlock()
 	state := hb.byApp[id]
-	state.busy = false
+	state.inProgress = false
 	var refused *fsm.RefusedError
 	if err == nil || errors.As(err, &refused) { // even a refusal means that the log was reached
 		state.lastCommitted = time.Now()
@@ -91,9 +91,9 @@ func (hb *heartbeats) commit(ctx context.Context, id string) error {
 // which is the only way that ended applications leave it. The caller holds mu.
 func (hb *heartbeats) setLocked(id string, state commitState) {
 	if _, known := hb.byApp[id]; !known && len(hb.byApp) >= maxTrackedApps {
-		for other, o := range hb.byApp {
-			if !o.busy {
-				delete(hb.byApp, other)
+		for otherID, otherState := range hb.byApp {
+			if !otherState.inProgress {
+				delete(hb.byApp, otherID)
 			}
 		}
 	}

@@ -14,7 +14,7 @@ import (
 // and a Node gives access to the replicated state.
 
 // Host hosts applications. *host.Host of package backend/host implements it. All methods may be called
-// concurrently. As for drivers, api.Request.Key makes a request safe to repeat.
+// concurrently. As in requests about drivers, api.Request.Key makes a request safe to repeat.
 //
 // As with rest.Dispatcher, an error is a *fsm.RefusedError or comes from the log. fsm.CodeMalformed
 // means that the request is invalid, fsm.CodeTerminated that the application is stopped, and
@@ -51,7 +51,7 @@ type Host interface {
 // authentication, limits and encoding with drivers in cluster mode. The request is authenticated before a handler gets
 // it. A handler either responds or returns an error, which the server converts to a response.
 type Exchange interface {
-	// Context and Query return those of the HTTP request.
+	// Context and Query return the context and the query parameters of the HTTP request.
 	Context() context.Context
 	Query() url.Values
 	// ID returns the id of the application in the path.

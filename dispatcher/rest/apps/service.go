@@ -132,8 +132,8 @@ func (s *Service) Register(x Exchange) error {
 	return nil
 }
 
-// maxWait is the longest that a registration may wait for Mesos.
-const maxWait = time.Minute
+// maxRegistrationWait is the longest that a registration may wait for Mesos.
+const maxRegistrationWait = time.Minute
 
 // parseWait parses the parameter wait of a registration. An empty text means no waiting.
 func parseWait(text string) (time.Duration, error) {
@@ -141,8 +141,8 @@ func parseWait(text string) (time.Duration, error) {
 		return 0, nil
 	}
 	d, err := time.ParseDuration(text)
-	if err != nil || d < 0 || d > maxWait {
-		return 0, malformed("wait must be a duration between 0s and " + maxWait.String() + ", such as 10s")
+	if err != nil || d < 0 || d > maxRegistrationWait {
+		return 0, malformedError("wait must be a duration between 0s and " + maxRegistrationWait.String() + ", such as 10s")
 	}
 	return d, nil
 }
@@ -208,10 +208,10 @@ func (s *Service) forceEnd(x Exchange) error { return s.end(x, true) }
 // end stops the application in the path. One that is already stopped is not an error. With force, the application ends
 // without waiting for Mesos, which its own driver may not request.
 func (s *Service) end(x Exchange, force bool) error {
-	const maxReason = 1024
+	const maxReasonBytes = 1024
 	reason := strings.ToValidUTF8(x.Query().Get("reason"), "\uFFFD")
-	if len(reason) > maxReason {
-		return malformed("reason is longer than 1024 bytes")
+	if len(reason) > maxReasonBytes {
+		return malformedError("reason is longer than 1024 bytes")
 	}
 	r, err := x.BeginChange()
 	if err != nil {
@@ -253,7 +253,7 @@ func (s *Service) SetTotals(x Exchange) error {
 	return s.serveChange(x, &t, func(r api.Request) error {
 		// Totals may be omitted only by a request that sets nothing but the excluded hosts.
 		if t.Totals == nil && (t.ExcludedHosts == nil || t.Hosts != nil || t.ProfileHosts != nil) {
-			return malformed("'totals' is missing; use an empty list to request no executors")
+			return malformedError("'totals' is missing; use an empty list to request no executors")
 		}
 		return s.host.SetTotals(x.Context(), x.ID(), t, r)
 	})
@@ -297,7 +297,7 @@ func (s *Service) Admit(x Exchange) error {
 	var e api.AppExclude
 	return s.serveChange(x, &e, func(r api.Request) error {
 		if e.DurationMs != 0 || e.Reason != "" {
-			return malformed("admitting a host takes no duration or reason; send only 'host'")
+			return malformedError("admitting a host takes no duration or reason; send only 'host'")
 		}
 		x.SetDetail(e.Host)
 		return s.host.Admit(x.Context(), x.ID(), e.Host, r)
@@ -353,8 +353,8 @@ func (s *Service) Heartbeat(x Exchange) error {
 	return nil
 }
 
-// malformed returns the error for an invalid request, which the server sends with status 400.
-func malformed(message string) error {
+// malformedError returns the error for an invalid request, which the server sends with status 400.
+func malformedError(message string) error {
 	return &fsm.RefusedError{Code: fsm.CodeMalformed, Message: message}
 }
 

@@ -41,7 +41,7 @@ type Server[X any] interface {
 	Redaction() *regexp.Regexp
 }
 
-// Exchange is what a request to that server offers in addition to apps.Exchange.
+// Exchange is what a request to a Server offers in addition to apps.Exchange.
 type Exchange interface {
 	// Executor returns the ID of the executor in the path.
 	Executor() string

@@ -62,7 +62,7 @@ func DecodeCreate(data []byte) (*CreateRequest, error) {
 	}
 	m := &CreateRequest{}
 	var seen fieldSet
-	err := s.object(func(key string) error {
+	err := s.readObject(func(key string) error {
 		f := fieldsByName[key]
 		if f == 0 {
 			m.Unknown = append(m.Unknown, key)
@@ -97,7 +97,7 @@ func (m *CreateRequest) readField(s scanner, key string, f fieldSet, first bool)
 			return s.skip()
 		}
 	}
-	v, wrongKind, err := s.scalar()
+	v, wrongKind, err := s.readScalar()
 	switch {
 	case err != nil:
 		return err
@@ -137,8 +137,8 @@ func (m *CreateRequest) readArgs(s scanner) error {
 		return Malformed("field 'appArgs' must be an array of strings")
 	}
 	args := []string{}
-	err := s.array(func() error {
-		v, wrongKind, err := s.scalar()
+	err := s.readArray(func() error {
+		v, wrongKind, err := s.readScalar()
 		if wrongKind != "" && err == nil {
 			return Malformed("element %d of 'appArgs' must be a string, not %s", len(args), wrongKind)
 		}
@@ -162,8 +162,8 @@ func (m *CreateRequest) readMap(s scanner, name string, f fieldSet, into *map[st
 		return Malformed("field '%s' must be an object whose values are strings", name)
 	}
 	values := make(map[string]string)
-	err := s.object(func(key string) error {
-		v, wrongKind, err := s.scalar()
+	err := s.readObject(func(key string) error {
+		v, wrongKind, err := s.readScalar()
 		switch {
 		case err != nil:
 			return err

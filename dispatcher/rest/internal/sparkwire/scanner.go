@@ -29,7 +29,7 @@ func Malformed(format string, args ...any) error {
 // U+FFFD, because the replicated log accepts only valid UTF-8.
 type scanner struct {
 	*jsontext.Decoder
-	text string // a copy of the input, which most of the strings that it returns share
+	text string // a copy of the input; most strings that readToken returns are slices of it
 }
 
 // newScanner returns a scanner for data. It copies data, so the strings that it returns stay valid when the caller
@@ -41,9 +41,9 @@ func newScanner(data []byte) scanner {
 // lenientOptions make the decoder accept repeated keys and invalid UTF-8, which it would otherwise reject.
 var lenientOptions = []jsontext.Options{jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)}
 
-// token reads a token and returns its text. A string that needs no unescaping or repair is sliced from s.text, which
+// readToken reads a token and returns its text. A string that needs no unescaping or repair is sliced from s.text, which
 // saves an allocation.
-func (s scanner) token() (string, error) {
+func (s scanner) readToken() (string, error) {
 	from := s.InputOffset()
 	token, err := s.ReadToken()
 	if err != nil {
@@ -60,13 +60,13 @@ func (s scanner) token() (string, error) {
 
 // syntaxError converts an error of the decoder to a *MalformedError. It returns nil for nil.
 func syntaxError(err error) error {
-	switch s, syntactic := errors.AsType[*jsontext.SyntacticError](err); {
+	switch syntaxErr, syntactic := errors.AsType[*jsontext.SyntacticError](err); {
 	case err == nil:
 		return nil
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return Malformed("unexpected end of the JSON text")
 	case syntactic:
-		return Malformed("invalid JSON at byte %d: %v", s.ByteOffset, s.Err)
+		return Malformed("invalid JSON at byte %d: %v", syntaxErr.ByteOffset, syntaxErr.Err)
 	}
 	return Malformed("invalid JSON: %v", err)
 }
@@ -74,10 +74,10 @@ func syntaxError(err error) error {
 // skip reads and discards the next value.
 func (s scanner) skip() error { return syntaxError(s.SkipValue()) }
 
-// object reads an object, and calls member with each key. member must read or skip the value.
-func (s scanner) object(member func(key string) error) error {
-	return s.array(func() error {
-		key, err := s.token()
+// readObject reads an object, and calls member with each key. member must read or skip the value.
+func (s scanner) readObject(member func(key string) error) error {
+	return s.readArray(func() error {
+		key, err := s.readToken()
 		if err != nil {
 			return err
 		}
@@ -85,9 +85,9 @@ func (s scanner) object(member func(key string) error) error {
 	})
 }
 
-// array reads an array, and calls element for each element, which it must read or skip. The caller has checked the
-// opening delimiter. Either closing delimiter ends the loop, so that object can use it too.
-func (s scanner) array(element func() error) error {
+// readArray reads an array, and calls element for each element, which it must read or skip. The caller has checked the
+// opening delimiter. Either closing delimiter ends the loop, so that readObject can use it too.
+func (s scanner) readArray(element func() error) error {
 	_, err := s.ReadToken()
 	for err == nil {
 		if k := s.PeekKind(); k == jsontext.KindEndObject || k == jsontext.KindEndArray {
@@ -101,10 +101,10 @@ func (s scanner) array(element func() error) error {
 	return syntaxError(err)
 }
 
-// scalar reads a value as Spark's server does where it expects a string: numbers and booleans are converted to their
+// readScalar reads a value as Spark's server does where it expects a string: numbers and booleans are converted to their
 // text. Any other value is skipped, and wrongKind describes it for an error message: "an object", "an array" or
 // kindNull.
-func (s scanner) scalar() (text, wrongKind string, err error) {
+func (s scanner) readScalar() (text, wrongKind string, err error) {
 	switch s.PeekKind() {
 	case jsontext.KindBeginObject:
 		return "", "an object", s.skip()
@@ -113,11 +113,11 @@ func (s scanner) scalar() (text, wrongKind string, err error) {
 	case jsontext.KindNull:
 		return "", kindNull, s.skip()
 	}
-	text, err = s.token()
+	text, err = s.readToken()
 	return text, "", err
 }
 
-// kindNull is how scalar describes a JSON null.
+// kindNull is how readScalar describes a JSON null.
 const kindNull = "null"
 
 // PlainText returns the text of a body in UTF-8 without a byte order mark. Editors on

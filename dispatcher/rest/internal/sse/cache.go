@@ -6,18 +6,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// sharedChanges is how many changes an EncodeCache remembers. It matches the length of fsm.Feed.
-const sharedChanges = 4096
+// cacheSize is how many changes an EncodeCache remembers. It matches the length of fsm.Feed.
+const cacheSize = 4096
 
 // EncodeCache caches the encodings of the latest changes, so that each is encoded once for all readers. The zero value is
 // ready for concurrent use.
 type EncodeCache[T any] struct {
-	mu     sync.Mutex                      // guards latest, but is not held while a change is encoded
-	latest [sharedChanges]*sharedChange[T] // a ring, indexed by the change's number
+	mu     sync.Mutex                // guards latest, but is not held while a change is encoded
+	latest [cacheSize]*cacheEntry[T] // a ring, indexed by the change's number
 }
 
-// sharedChange is one entry of an EncodeCache. The first reader computes value, and concurrent readers wait for it.
-type sharedChange[T any] struct {
+// cacheEntry is one entry of an EncodeCache. The first reader computes value, and concurrent readers wait for it.
+type cacheEntry[T any] struct {
 	change fsm.Change // all of it is compared, because numbers can repeat after a restore
 	once   sync.Once
 	value  T
@@ -27,9 +27,9 @@ type sharedChange[T any] struct {
 // result, so the caller must not modify it.
 func (s *EncodeCache[T]) Get(c *fsm.Change, encode func(*fsm.Change) T) T {
 	s.mu.Lock()
-	slot := &s.latest[c.Number%sharedChanges]
+	slot := &s.latest[c.Number%cacheSize]
 	if *slot == nil || (*slot).change != *c {
-		*slot = &sharedChange[T]{change: *c}
+		*slot = &cacheEntry[T]{change: *c}
 	}
 	entry := *slot
 	s.mu.Unlock()

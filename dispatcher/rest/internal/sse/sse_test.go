@@ -34,7 +34,7 @@ func TestEachChangeIsEncodedOnceForAllReaders(t *testing.T) {
 		t.Errorf("100 changes were encoded %d times", n)
 	}
 	read(1, "after a restore")
-	read(2+sharedChanges, "2")
+	read(2+cacheSize, "2")
 	read(2, "2")
 	if n := calls.Load(); n != 103 {
 		t.Errorf("3 other changes were encoded %d times", n-100)

@@ -36,18 +36,18 @@ var errRotating = errors.New("it is rotated faster than it can be read")
 
 // Position is a place in the output that stays valid across rotations. The zero value is the start.
 type Position struct {
-	File   int    // the file's number when it was last seen; 0 is the current file
-	Offset int64  // in that file
-	sum    uint32 // the CRC-32 of up to overlap bytes before Offset, which identifies the file
+	File     int    // the file's number when it was last seen; 0 is the current file
+	Offset   int64  // in that file
+	checksum uint32 // the CRC-32 of up to overlap bytes before Offset, which identifies the file
 }
 
 // String returns the position in the form in which clients get it and send it back.
-func (p Position) String() string { return fmt.Sprintf("%d-%d-%x", p.File, p.Offset, p.sum) }
+func (p Position) String() string { return fmt.Sprintf("%d-%d-%x", p.File, p.Offset, p.checksum) }
 
 // ParsePosition is the inverse of Position.String. The text comes from a client, so it accepts only the canonical form,
 // with numbers that are in range.
 func ParsePosition(text string) (p Position, ok bool) {
-	_, err := fmt.Sscanf(text, "%d-%d-%x", &p.File, &p.Offset, &p.sum)
+	_, err := fmt.Sscanf(text, "%d-%d-%x", &p.File, &p.Offset, &p.checksum)
 	return p, err == nil && p.String() == text && p.File >= 0 && p.File <= maxFiles && p.Offset >= 0
 }
 
@@ -124,7 +124,7 @@ func (r *Reader) lostMessage() string {
 // isReadFailure reports whether err is an error other than that a file does not exist.
 func isReadFailure(err error) bool { return err != nil && !errors.Is(err, sandbox.ErrNotFound) }
 
-// readSibling reads the file whose name is that of the current file plus suffix.
+// readSibling reads the file whose name is the current file's name plus suffix.
 func (r *Reader) readSibling(ctx context.Context, suffix string, offset int64) ([]byte, int64, error) {
 	f := r.File
 	f.Name += suffix
@@ -144,15 +144,16 @@ func (r *Reader) readFile(ctx context.Context, number int, offset int64) ([]byte
 func (r *Reader) readAt(ctx context.Context, p Position) (c Chunk, next Position, same bool, err error) {
 	overlapLen := min(p.Offset, overlap)
 	data, size, err := r.readFile(ctx, p.File, p.Offset-overlapLen)
-	if err != nil || int64(len(data)) < overlapLen || crc32.ChecksumIEEE(data[:overlapLen]) != p.sum {
+	if err != nil || int64(len(data)) < overlapLen || crc32.ChecksumIEEE(data[:overlapLen]) != p.checksum {
 		return c, p, false, err
 	}
 	next = positionAfter(p.File, p.Offset-overlapLen, data)
 	return Chunk{Data: data[overlapLen:], Remaining: size - next.Offset}, next, true, nil
 }
 
-// resume finds the file that r.At refers to, which rotations may have given a higher number, and reads on in it. One
-// number can be missing during a rotation, so the search ends after two missing files in a row.
+// resume finds the file that r.At refers to, which rotations may have given a higher number, reads the next chunk from
+// it, and advances r.At. One number can be missing during a rotation, so the search ends after two missing files in a
+// row.
 func (r *Reader) resume(ctx context.Context) (c Chunk, found bool, err error) {
 	for p, missing := r.At, 0; missing < 2 && p.File <= maxFiles; p.File++ {
 		c, next, same, err := r.readAt(ctx, p)
@@ -193,7 +194,7 @@ func (r *Reader) readSuccessor(ctx context.Context, file int) (c Chunk, next Pos
 // known to be lost.
 func (r *Reader) readOldest(ctx context.Context, gap string) (Chunk, error) {
 	for range maxTries {
-		sizes, err := r.sizes(ctx)
+		sizes, err := r.fileSizes(ctx)
 		if err != nil {
 			return Chunk{}, err
 		}
@@ -219,9 +220,9 @@ func (r *Reader) readOldest(ctx context.Context, gap string) (Chunk, error) {
 	return Chunk{}, errRotating
 }
 
-// sizes returns the sizes of the files, indexed by number, up to the oldest one that exists. Like resume, it looks past
+// fileSizes returns the sizes of the files, indexed by number, up to the oldest one that exists. Like resume, it looks past
 // one missing number, whose size is 0. It returns sandbox.ErrNotFound if there are no files.
-func (r *Reader) sizes(ctx context.Context) (sizes []int64, err error) {
+func (r *Reader) fileSizes(ctx context.Context) (sizes []int64, err error) {
 	count := 0
 	for file := 0; file < count+2 && file <= maxFiles; file++ {
 		var size int64
@@ -245,12 +246,12 @@ var (
 	removalDirective = regexp.MustCompile(`(?m)^\s*(compress|maxage)\b`)
 )
 
-// missingStartWarning returns a warning unless the oldest file is known to be the task's first. rotated is the number
+// missingStartWarning returns a warning unless the oldest file is known to be the task's first. numRotated is the number
 // of rotated files. If there are none, it looks for traces of an earlier rotation. Otherwise, nothing is missing if
 // logrotate's configuration keeps more files than there are, and neither compresses nor expires them.
-func (r *Reader) missingStartWarning(ctx context.Context, rotated int) (string, error) {
+func (r *Reader) missingStartWarning(ctx context.Context, numRotated int) (string, error) {
 	warning := "earlier output may be missing: " + r.File.Name + " was rotated; look for compressed or renamed files in the sandbox"
-	if rotated == 0 {
+	if numRotated == 0 {
 		for _, trace := range []string{".logrotate.state", ".1.gz"} {
 			if _, _, err := r.readSibling(ctx, trace, math.MaxInt64); !errors.Is(err, sandbox.ErrNotFound) {
 				return warning, err
@@ -263,7 +264,7 @@ func (r *Reader) missingStartWarning(ctx context.Context, rotated int) (string, 
 		return "", err
 	}
 	if m := rotateDirective.FindSubmatch(conf); m != nil && !removalDirective.Match(conf) {
-		if kept, _ := strconv.Atoi(string(m[1])); rotated < min(kept, maxFiles) {
+		if kept, _ := strconv.Atoi(string(m[1])); numRotated < min(kept, maxFiles) {
 			return "", nil
 		}
 	}
@@ -337,7 +338,7 @@ func (r *Reader) MoveTo(ctx context.Context, choose func(*Joined) (int64, error)
 // tryMove is one attempt of MoveTo. It records the end of the output before it calls choose, and afterward checks that
 // this end is still in the same file. If not, it returns errRotating.
 func (r *Reader) tryMove(ctx context.Context, choose func(*Joined) (int64, error)) error {
-	sizes, err := r.sizes(ctx)
+	sizes, err := r.fileSizes(ctx)
 	if err != nil {
 		return err
 	}
@@ -358,7 +359,7 @@ func (r *Reader) tryMove(ctx context.Context, choose func(*Joined) (int64, error
 		return err
 	}
 	if len(sizes) > 1 { // logrotate renames the older files first, which the check of the end would miss
-		if now, err := r.sizes(ctx); err != nil || !slices.Equal(now[1:], sizes[1:]) {
+		if latestSizes, err := r.fileSizes(ctx); err != nil || !slices.Equal(latestSizes[1:], sizes[1:]) {
 			return cmp.Or(err, errRotating)
 		}
 	}
