@@ -31,7 +31,7 @@ type Report struct {
 func Check(conf Conf, readers Readers) (r Report) {
 	defer r.sort()
 	for name, value := range conf.m {
-		if old, ok := FindReplacement(name); ok && old.Readers&readers != 0 {
+		if replacement, ok := FindReplacement(name); ok && replacement.Readers&readers != 0 {
 			r.Replaced = append(r.Replaced, name)
 			continue
 		}
@@ -54,6 +54,7 @@ func Check(conf Conf, readers Readers) (r Report) {
 	return r
 }
 
+// sort sorts each list of the report by key.
 func (r *Report) sort() {
 	slices.SortFunc(r.Wrong, func(a, b *ValueError) int { return strings.Compare(a.Key, b.Key) })
 	for _, names := range [][]string{r.Unknown, r.Unread, r.Replaced} {
@@ -87,15 +88,15 @@ func (r Report) Remarks() []Remark {
 	for i, name := range r.Unknown {
 		hint := "check the spelling"
 		if i < maxSuggestions {
-			if near := Nearest(name, wholeKeys); near != "" {
-				hint = "did you mean " + near + "?"
+			if suggestion := Nearest(name, exactKeyNames); suggestion != "" {
+				hint = "did you mean " + suggestion + "?"
 			}
 		}
 		out = append(out, Remark{name, "unknown property; " + hint})
 	}
 	for _, name := range r.Replaced {
-		old, _ := FindReplacement(name)
-		out = append(out, Remark{name, "this has no effect: " + old.Instead})
+		replacement, _ := FindReplacement(name)
+		out = append(out, Remark{name, "this has no effect: " + replacement.Instead})
 	}
 	return out
 }
@@ -134,6 +135,7 @@ func (k Key) accepts(value string) bool {
 	return true
 }
 
+// satisfiesMin reports whether v is at least k.Min, if there is a minimum.
 func (k Key) satisfiesMin(v float64) bool { return k.Min == nil || v >= *k.Min }
 
 // TimeUnit returns the unit of plain numbers in a TypeTime property. The default is a second.

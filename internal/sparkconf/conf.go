@@ -111,13 +111,13 @@ func (c Conf) List(key string) []string { return ParseList(c.m[key]) }
 // get returns the parsed value of the property key, or def if it is not set. If parse fails, get returns def and a
 // *ValueError, in which allowed describes the valid values.
 func get[T any](c Conf, key string, def T, allowed string, parse func(string) (T, bool)) (T, error) {
-	text, isSet := c.m[key]
+	raw, isSet := c.m[key]
 	if !isSet {
 		return def, nil
 	}
-	v, ok := parse(text)
+	v, ok := parse(raw)
 	if !ok {
-		return def, &ValueError{Key: key, Value: text, Allowed: allowed}
+		return def, &ValueError{Key: key, Value: raw, Allowed: allowed}
 	}
 	return v, nil
 }

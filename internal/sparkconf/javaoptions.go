@@ -31,20 +31,20 @@ func JavaProperties(options string) (map[string]string, error) {
 	return out, nil
 }
 
-// splitOptions splits text into words by the rules that JavaProperties describes, and removes the quotes and escapes.
-func splitOptions(text string) ([]string, error) {
+// splitOptions splits options into words by the rules that JavaProperties describes, and removes the quotes and escapes.
+func splitOptions(options string) ([]string, error) {
 	var (
 		words  []string
 		word   strings.Builder
 		inWord bool // a word has begun, possibly an empty quoted one
 		quote  byte // the quote that is open, or 0
 	)
-	for i := 0; i < len(text); i++ {
-		c := text[i]
+	for i := 0; i < len(options); i++ {
+		c := options[i]
 		switch {
-		case c == '\\' && quote != '\'' && i+1 < len(text):
+		case c == '\\' && quote != '\'' && i+1 < len(options):
 			i++
-			word.WriteByte(text[i])
+			word.WriteByte(options[i])
 			inWord = true
 		case quote == c && quote != 0:
 			quote = 0

@@ -31,8 +31,8 @@ const (
 	WebUI                           // the dispatcher's pages
 )
 
-// Has reports whether r includes all of r2.
-func (r Readers) Has(r2 Readers) bool { return r&r2 == r2 }
+// Has reports whether r includes all readers in other.
+func (r Readers) Has(other Readers) bool { return r&other == other }
 
 // String lists the readers, separated by commas.
 func (r Readers) String() string {
@@ -66,7 +66,7 @@ type Key struct {
 	Choices []string
 	Since   string // the Spark release that added it; "-" if Spark does not declare it; "ext" for an extension
 	Readers Readers
-	// Doc describes the property in docs/configuration.md. If it contains "{default}", the default is
+	// Doc describes the property in the generated reference. If it contains "{default}", the default is
 	// shown there instead of in its own column.
 	Doc string
 }
@@ -114,13 +114,13 @@ func init() {
 }
 
 // splitTable splits the rows of a table into single keys and families, whose names end with a dot.
-func splitTable[R any](table []R, name func(R) string) (exact map[string]R, prefixes []R) {
+func splitTable[R any](table []R, nameOf func(R) string) (exact map[string]R, prefixes []R) {
 	exact = make(map[string]R, len(table))
 	for _, row := range table {
-		if strings.HasSuffix(name(row), ".") {
+		if strings.HasSuffix(nameOf(row), ".") {
 			prefixes = append(prefixes, row)
 		} else {
-			exact[name(row)] = row
+			exact[nameOf(row)] = row
 		}
 	}
 	return exact, prefixes

@@ -52,7 +52,7 @@ func ParseProperties(r io.Reader) (map[string]string, error) {
 	out := make(map[string]string)
 	lines := strings.Split(string(textfile.Normalize(data)), "\n")
 	for i := 0; i < len(lines); i++ {
-		first := i + 1
+		firstLine := i + 1
 		entry := strings.TrimLeft(lines[i], propertyBlanks)
 		if entry == "" || entry[0] == '#' || entry[0] == '!' {
 			continue
@@ -67,7 +67,7 @@ func ParseProperties(r io.Reader) (map[string]string, error) {
 		}
 		key, value, err := parseEntry(entry)
 		if err != nil {
-			return nil, &SyntaxError{Line: first, Reason: err.Error()}
+			return nil, &SyntaxError{Line: firstLine, Reason: err.Error()}
 		}
 		if strings.HasPrefix(key, "spark.") {
 			out[key] = strings.TrimSpace(value)

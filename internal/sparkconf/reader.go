@@ -44,7 +44,12 @@ func (r *Reader) Int(p *Property[int64]) int64 {
 func (r *Reader) NamedInt(name string, def, low, high int64) int64 {
 	n, err := r.Conf.Int(name, def)
 	if value, isSet := r.Conf.Lookup(name); isSet && err == nil && (n < low || n > high) {
-		err = &ValueError{Key: name, Value: value, Allowed: fmt.Sprintf("%s from %d to %d", AllowedInt, low, high), OutOfRange: true}
+		err = &ValueError{
+			Key:        name,
+			Value:      value,
+			Allowed:    fmt.Sprintf("%s from %d to %d", AllowedInt, low, high),
+			OutOfRange: true,
+		}
 	}
 	r.Note(err)
 	return n

@@ -14,13 +14,13 @@ const RedactionKey = "spark.redaction.regex"
 // it. Unlike Java's regular expressions, Go's have no look-around or back-references, so a pattern that uses them is
 // rejected with a *ValueError.
 func Redaction(conf Conf) (*regexp.Regexp, error) {
-	text, ok := conf.Lookup(RedactionKey)
+	pattern, ok := conf.Lookup(RedactionKey)
 	if !ok {
 		return redact.DefaultPattern, nil
 	}
-	re, err := regexp.Compile(text)
+	re, err := regexp.Compile(pattern)
 	if err != nil {
-		return nil, &ValueError{Key: RedactionKey, Value: text, Allowed: "a regular expression: " + err.Error()}
+		return nil, &ValueError{Key: RedactionKey, Value: pattern, Allowed: "a regular expression: " + err.Error()}
 	}
 	return re, nil
 }

@@ -4,7 +4,7 @@ import "strings"
 
 // Users bring configurations from older releases of Spark, from Spark's own dispatcher, and from YARN and Kubernetes.
 // Some of their properties would be silently ignored here. The tables in this file let Check warn about them, and say
-// what to use instead. docs/configuration.md lists them too.
+// what to use instead.
 
 // Replacement explains what to use instead of a property, with any prefix, that
 // has no effect or a different one.
@@ -32,6 +32,7 @@ func FindReplacement(name string) (Replacement, bool) {
 	return Replacement{}, false
 }
 
+// exactReplacements and prefixReplacements index replacedTable: the single keys by name, and the families in order.
 var exactReplacements, prefixReplacements = splitTable(replacedTable, func(r Replacement) string { return r.Key })
 
 // driverReaders are the readers that see the properties of a driver.

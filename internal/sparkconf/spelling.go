@@ -86,19 +86,19 @@ func mostSimilar(names []string) []string {
 		name   string
 		shared int
 	}
-	all := make([]candidate, len(names))
+	candidates := make([]candidate, len(names))
 	for i, name := range names {
-		all[i].name = name
+		candidates[i].name = name
 		// In a sorted list, the longest common prefix is that with one of the two neighbours.
 		at, _ := slices.BinarySearch(sparkNames, name)
 		for _, neighbour := range sparkNames[max(at-1, 0):min(at+1, len(sparkNames))] {
-			all[i].shared = max(all[i].shared, commonPrefixLen(name, neighbour))
+			candidates[i].shared = max(candidates[i].shared, commonPrefixLen(name, neighbour))
 		}
 	}
-	slices.SortFunc(all, func(a, b candidate) int { return cmp.Or(b.shared-a.shared, strings.Compare(a.name, b.name)) })
+	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Or(b.shared-a.shared, strings.Compare(a.name, b.name)) })
 	best := make([]string, maxSpellChecks)
 	for i := range best {
-		best[i] = all[i].name
+		best[i] = candidates[i].name
 	}
 	return best
 }
@@ -126,14 +126,14 @@ var (
 
 // nearestOfSpark returns the property of Spark that name was most likely meant to be, or "". It ignores case.
 func nearestOfSpark(name string) string {
-	near, fewest := "", maxEdits+1
+	near, fewestEdits := "", maxEdits+1
 	name = strings.ToLower(name)
 	for i, known := range sparkNamesLower {
-		if n := editDistance(name, known, fewest); n < fewest {
-			near, fewest = sparkNames[i], n
+		if n := editDistance(name, known, fewestEdits); n < fewestEdits {
+			near, fewestEdits = sparkNames[i], n
 		}
 	}
-	if len(near) < len("spark.")+8 && fewest == 2 {
+	if len(near) < len("spark.")+8 && fewestEdits == 2 {
 		return "" // two edits can turn a short name into a different word
 	}
 	return near
@@ -167,18 +167,18 @@ const maxEdits = 2
 // Nearest returns the first of the known names that has the smallest edit distance from name, ignoring case. It returns
 // "" if none is within maxEdits.
 func Nearest(name string, known iter.Seq[string]) string {
-	best, fewest := "", maxEdits+1
+	best, fewestEdits := "", maxEdits+1
 	name = strings.ToLower(name)
 	for k := range known {
-		if n := editDistance(name, strings.ToLower(k), fewest); n < fewest {
-			best, fewest = k, n
+		if n := editDistance(name, strings.ToLower(k), fewestEdits); n < fewestEdits {
+			best, fewestEdits = k, n
 		}
 	}
 	return best
 }
 
-// wholeKeys yields the names of the `spark.mesos.*` keys, except those of families.
-func wholeKeys(yield func(string) bool) {
+// exactKeyNames yields the names of the `spark.mesos.*` keys, except those of families.
+func exactKeyNames(yield func(string) bool) {
 	for _, k := range keyTable {
 		if !k.Prefix() && !yield(k.Name) {
 			return
@@ -193,19 +193,19 @@ func editDistance(a, b string, limit int) int {
 	if len(a)-len(b) >= limit || len(b)-len(a) >= limit {
 		return limit
 	}
-	same := commonPrefixLen(a, b)
-	if a, b = a[same:], b[same:]; a == "" || b == "" {
+	prefixLen := commonPrefixLen(a, b)
+	if a, b = a[prefixLen:], b[prefixLen:]; a == "" || b == "" {
 		return len(a) + len(b)
 	}
 	// Try a replacement, a deletion, an insertion and a swap. The best result so far is the limit for the next.
-	rest := limit - 1
-	rest = editDistance(a[1:], b[1:], rest)
-	rest = editDistance(a[1:], b, rest)
-	rest = editDistance(a, b[1:], rest)
+	restEdits := limit - 1
+	restEdits = editDistance(a[1:], b[1:], restEdits)
+	restEdits = editDistance(a[1:], b, restEdits)
+	restEdits = editDistance(a, b[1:], restEdits)
 	if len(a) > 1 && len(b) > 1 && a[0] == b[1] && a[1] == b[0] {
-		rest = editDistance(a[2:], b[2:], rest)
+		restEdits = editDistance(a[2:], b[2:], restEdits)
 	}
-	return 1 + rest
+	return 1 + restEdits
 }
 
 // commonPrefixLen returns the number of bytes at the start of a and b that are the same.

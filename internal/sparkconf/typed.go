@@ -90,22 +90,28 @@ func text(k Key) *Text {
 	return &Text{declare(k, TypeText)}
 }
 
+// list declares a property of TypeList.
 func list(k Key) *List { return &List{declare(k, TypeList)} }
 
 // family declares a family of properties. k.Type must be set to the type of its members.
 func family(k Key) *Family { return &Family{declare(k, k.Type)} }
 
+// boolean declares a property of TypeBool.
 func boolean(k Key) *Property[bool] { return property(k, TypeBool, AllowedBool, ParseBool) }
 
+// integer declares a property of TypeInt.
 func integer(k Key) *Property[int64] { return property(k, TypeInt, AllowedInt, ParseInt) }
 
+// double declares a property of TypeDouble.
 func double(k Key) *Property[float64] { return property(k, TypeDouble, AllowedDouble, ParseDouble) }
 
+// duration declares a property of TypeTime, whose plain numbers are in k.TimeUnit.
 func duration(k Key) *Property[time.Duration] {
 	unit := k.TimeUnit()
 	return property(k, TypeTime, AllowedTime, func(s string) (time.Duration, bool) { return ParseTime(s, unit) })
 }
 
+// memory declares a property of TypeMemory, whose plain numbers are in k.Unit, or else in bytes.
 func memory(k Key) *Property[int64] {
 	unit := cmp.Or(k.Unit, "b")
 	return property(k, TypeMemory, AllowedMemory, func(s string) (int64, bool) { return ParseMemoryUnit(s, unit) })

@@ -49,14 +49,14 @@ var memoryUnits = map[string]uint{
 // Units are binary (1k = 1024) and may be upper case; the default is bytes.
 // Surrounding whitespace is ignored; fractions, signs and sizes beyond the
 // range of int64 are refused.
-func ParseMemory(text string) (bytes int64, ok bool) {
-	return ParseMemoryUnit(text, "b")
+func ParseMemory(value string) (bytes int64, ok bool) {
+	return ParseMemoryUnit(value, "b")
 }
 
 // ParseMemoryUnit is ParseMemory with a different unit for plain numbers. It
 // panics if unit is not one of the grammar's units.
-func ParseMemoryUnit(text, unit string) (bytes int64, ok bool) {
-	n, suffix, ok := cutNumber(text)
+func ParseMemoryUnit(value, unit string) (bytes int64, ok bool) {
+	n, suffix, ok := cutNumber(value)
 	if !ok {
 		return 0, false
 	}
@@ -90,8 +90,8 @@ var timeUnits = map[string]time.Duration{
 // Units may be upper case. Surrounding whitespace is ignored; fractions, signs
 // and durations beyond the range of time.Duration (292 years) are refused.
 // (Spark also reads negative numbers, which no property allows.)
-func ParseTime(text string, unit time.Duration) (d time.Duration, ok bool) {
-	n, suffix, ok := cutNumber(text)
+func ParseTime(value string, unit time.Duration) (d time.Duration, ok bool) {
+	n, suffix, ok := cutNumber(value)
 	if !ok {
 		return 0, false
 	}
@@ -108,21 +108,21 @@ func ParseTime(text string, unit time.Duration) (d time.Duration, ok bool) {
 
 // cutNumber splits "12kb" into 12 and "kb"; it returns the suffix in lower
 // case.
-func cutNumber(text string) (n int64, suffix string, ok bool) {
-	text = strings.ToLower(strings.TrimSpace(text))
+func cutNumber(value string) (n int64, suffix string, ok bool) {
+	value = strings.ToLower(strings.TrimSpace(value))
 	i := 0
-	for i < len(text) && '0' <= text[i] && text[i] <= '9' {
+	for i < len(value) && '0' <= value[i] && value[i] <= '9' {
 		i++
 	}
-	n, err := strconv.ParseInt(text[:i], 10, 64)
-	return n, text[i:], err == nil
+	n, err := strconv.ParseInt(value[:i], 10, 64)
+	return n, value[i:], err == nil
 }
 
 // ParseList splits at commas, trims each item and drops blank ones. It returns
 // nil if none are left.
-func ParseList(text string) []string {
+func ParseList(value string) []string {
 	var out []string
-	for item := range strings.SplitSeq(text, ",") {
+	for item := range strings.SplitSeq(value, ",") {
 		if item = strings.TrimSpace(item); item != "" {
 			out = append(out, item)
 		}
@@ -132,8 +132,8 @@ func ParseList(text string) []string {
 
 // ParseBool parses "true" or "false", in any case and with surrounding
 // whitespace.
-func ParseBool(text string) (v, ok bool) {
-	switch strings.ToLower(strings.TrimSpace(text)) {
+func ParseBool(value string) (v, ok bool) {
+	switch strings.ToLower(strings.TrimSpace(value)) {
 	case "true":
 		return true, true
 	case "false":
@@ -143,23 +143,23 @@ func ParseBool(text string) (v, ok bool) {
 }
 
 // ParseInt parses a whole decimal number with an optional sign.
-func ParseInt(text string) (n int64, ok bool) {
-	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
+func ParseInt(value string) (n int64, ok bool) {
+	n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
 	return n, err == nil
 }
 
 // ParseDouble parses a number like Java: decimal or hexadecimal (0x1p3), with
 // an optional exponent and an optional suffix d or f. It refuses infinities,
 // NaN and numbers too large for a double, which no property allows.
-func ParseDouble(text string) (v float64, ok bool) {
-	text = strings.TrimSpace(text)
-	if strings.Contains(text, "_") { // valid in Go, not in Java
+func ParseDouble(value string) (v float64, ok bool) {
+	value = strings.TrimSpace(value)
+	if strings.Contains(value, "_") { // valid in Go, not in Java
 		return 0, false
 	}
-	if text != "" && strings.IndexByte("dDfF", text[len(text)-1]) >= 0 {
-		text = text[:len(text)-1]
+	if value != "" && strings.IndexByte("dDfF", value[len(value)-1]) >= 0 {
+		value = value[:len(value)-1]
 	}
-	v, err := strconv.ParseFloat(text, 64)
+	v, err := strconv.ParseFloat(value, 64)
 	if err != nil || math.IsInf(v, 0) || math.IsNaN(v) {
 		return 0, false
 	}

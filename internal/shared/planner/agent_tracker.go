@@ -204,14 +204,14 @@ func (t *AgentTracker) EndMaintenance(now time.Time) {
 	}
 	for _, a := range t.agents {
 		if a.Maintenance != nil && !mesosutil.InMaintenance(a.Maintenance, now) {
-			back := *a
-			back.Maintenance = nil
-			t.put(&back)
+			updated := *a
+			updated.Maintenance = nil
+			t.put(&updated)
 		}
 	}
 }
 
-// Forget forgets an agent, and returns its host if that was known.
+// Forget removes an agent from the tracker, and returns its host if that was known.
 func (t *AgentTracker) Forget(id string) (host string) {
 	i, found := t.position(id)
 	if !found {

@@ -138,20 +138,24 @@ func (a *Agent) addFree(size room.Size) {
 // applyOffer sets the free room from a.Resources, which were offered to a role. If the offer is partial, more may be
 // free, so it can only raise the free room.
 func (a *Agent) applyOffer(role string, partial bool) {
-	set := func(s *roleShare, free room.Size) {
+	setFree := func(s *roleShare, free room.Size) {
 		if partial {
 			free = free.Max(s.free)
 		}
 		s.free, s.capacity = free, s.capacity.Max(free.Plus(a.ours))
 		s.deficit = room.Size{}
 	}
-	all := room.OfResources(a.Resources)
-	unreserved := all.Minus(room.OfReserved(a.Resources))
-	set(&a.unreserved, unreserved)
+	offered := room.OfResources(a.Resources)
+	unreserved := offered.Minus(room.OfReserved(a.Resources))
+	setFree(&a.unreserved, unreserved)
 	if i := slices.IndexFunc(a.reserved, func(s roleShare) bool { return s.role == role }); i >= 0 {
-		set(&a.reserved[i], all)
-	} else if all != unreserved {
-		a.reserved = append(a.reserved, roleShare{role: role, free: all, capacity: a.unreserved.capacity.Max(all.Plus(a.ours))})
+		setFree(&a.reserved[i], offered)
+	} else if offered != unreserved {
+		a.reserved = append(a.reserved, roleShare{
+			role:     role,
+			free:     offered,
+			capacity: a.unreserved.capacity.Max(offered.Plus(a.ours)),
+		})
 	}
 	a.ours = room.Size{}
 }

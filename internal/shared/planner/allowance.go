@@ -91,16 +91,16 @@ func (a Allowance) ClaimedByOthers(agent string, offered []mesos.Resource) (room
 
 // Unclaimed returns the resources of an agent without those that are left to other jobs.
 func (a Allowance) Unclaimed(agent string, resources []mesos.Resource) []mesos.Resource {
-	without := func(name string, claimed float64) {
+	deduct := func(name string, claimed float64) {
 		if claimed > 0 {
 			claimed = min(claimed, mesosutil.ScalarSum(resources, name))
 			resources, _ = mesosutil.PartitionResources(resources, name, claimed, mesosutil.ReservedFirst)
 		}
 	}
 	kept, _ := a.ClaimedByOthers(agent, resources)
-	without("cpus", kept.Cores())
-	without("mem", float64(kept.MemMiB))
-	without("gpus", float64(kept.GPUs))
+	deduct("cpus", kept.Cores())
+	deduct("mem", float64(kept.MemMiB))
+	deduct("gpus", float64(kept.GPUs))
 	return resources
 }
 
@@ -121,7 +121,11 @@ type roomClaim struct {
 
 // indexClaims builds the claimIndex of a finished plan.
 func (p *planning) indexClaims() *claimIndex {
-	c := &claimIndex{agents: make(map[string][]roomClaim), accounts: make(map[fsm.Account][]roomClaim), quotas: make(map[*ledger][]roomClaim)}
+	c := &claimIndex{
+		agents:   make(map[string][]roomClaim),
+		accounts: make(map[fsm.Account][]roomClaim),
+		quotas:   make(map[*ledger][]roomClaim),
+	}
 	for _, j := range p.claimants {
 		for _, l := range j.limits {
 			c.accounts[l.account] = append(c.accounts[l.account], roomClaim{j.Claim, room.OfUsage(j.Usage)})
@@ -153,8 +157,8 @@ func totalsOf(q *fsm.Quota) room.Size {
 }
 
 // claimedByOthers returns how much of the free room in one place a job must leave to other jobs, and one of their
-// claims. claims are those of that place. ownClaim is the job's claim, or nil, and used means that the job has launched
-// something since the plan was made, which uses up its precedence.
+// claims. claims are those of that place. ownClaim is the job's claim, or nil, and launchedSince means that the job has
+// launched something since the plan was made, which uses up its precedence.
 //
 // Claims that precede the job's own are kept in full. Those that follow it get only what is left after the earlier ones
 // and the job's own amount. In a place where the job has no claim, it still goes before later claims that are
@@ -162,29 +166,29 @@ func totalsOf(q *fsm.Quota) room.Size {
 //
 // For example, 6 cores are free, and the claims are A with 2, the job's own with 3, and B with 4. The job leaves 2 to A
 // and min(4, 6-2-3) = 1 to B, and so can take its 3.
-func claimedByOthers(ownClaim *Claim, used bool, free room.Size, claims []roomClaim) (kept room.Size, by *Claim) {
-	var mine, later room.Size
+func claimedByOthers(ownClaim *Claim, launchedSince bool, free room.Size, claims []roomClaim) (kept room.Size, by *Claim) {
+	var ownSize, laterSize room.Size
 	seenOwn := false
-	if ownClaim != nil && !used && len(ownClaim.Rooms) > 0 {
-		mine = ownClaim.Rooms[len(ownClaim.Rooms)-1].Size
+	if ownClaim != nil && !launchedSince && len(ownClaim.Rooms) > 0 {
+		ownSize = ownClaim.Rooms[len(ownClaim.Rooms)-1].Size
 	}
-	isLaterSpeculative := func(c *Claim) bool { return mine != room.Size{} && c.rank > ownClaim.rank && c.isSpeculative() }
+	isLaterSpeculative := func(c *Claim) bool { return ownSize != room.Size{} && c.rank > ownClaim.rank && c.isSpeculative() }
 	for _, c := range claims {
 		switch {
-		case c.claim == ownClaim && !used:
+		case c.claim == ownClaim && !launchedSince:
 			if !seenOwn {
-				mine, seenOwn = room.Size{}, true
+				ownSize, seenOwn = room.Size{}, true
 			}
-			mine = mine.Plus(c.size)
-		case c.claim == ownClaim:
+			ownSize = ownSize.Plus(c.size)
+		case c.claim == ownClaim: // the job's own claim is used up, and is not kept from it
 		case seenOwn, isLaterSpeculative(c.claim):
-			later, by = later.Plus(c.size), cmp.Or(by, c.claim)
+			laterSize, by = laterSize.Plus(c.size), cmp.Or(by, c.claim)
 		default:
 			kept, by = kept.Plus(c.size), cmp.Or(by, c.claim)
 		}
 	}
-	leftForLater := free.Excess(kept.Plus(mine))
-	return kept.Plus(later.Min(leftForLater)), by
+	leftForLater := free.Excess(kept.Plus(ownSize))
+	return kept.Plus(laterSize.Min(leftForLater)), by
 }
 
 // isSpeculative reports whether a claim only waits for work to end: its room is not free, and neither a guarantee nor a
@@ -202,9 +206,9 @@ func (p *Plan) ClaimOf(v *fsm.View, a *fsm.App) *Claim {
 // the application's OfferScope, and u must be as of v.
 func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, u Uncommitted) (out Allowance) {
 	claimed, ownClaim := p.claimIndex(), p.ClaimOf(v, a)
-	used := ownClaim != nil && ownClaim.numLaunched != a.NextNumber
+	launchedSince := ownClaim != nil && ownClaim.numLaunched != a.NextNumber
 	addLimit := func(w Wait, claims []roomClaim) {
-		kept, by := claimedByOthers(ownClaim, used, totalsOf(w.Quota).Minus(room.OfUsage(w.Used)), claims)
+		kept, by := claimedByOthers(ownClaim, launchedSince, totalsOf(w.Quota).Minus(room.OfUsage(w.Used)), claims)
 		w.claimed = kept.Usage()
 		w.BlockedBy = by
 		w.Used = w.Used.Plus(w.claimed)
@@ -223,24 +227,25 @@ func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, u Uncommitted) (o
 	}
 	if len(claimed.agents) > 0 {
 		out.ClaimedOn = func(agent string, offered room.Size) (room.Size, *Claim) {
-			return claimedByOthers(ownClaim, used, offered, claimed.agents[agent])
+			return claimedByOthers(ownClaim, launchedSince, offered, claimed.agents[agent])
 		}
 	}
 	if p.planning.firmLimit == nil {
 		return out
 	}
-	var first room.Size
-	if ownClaim != nil && !used {
-		first = p.planning.firstExecutorMax[ownClaim.key()]
+	// The rest applies the firm guarantees; see firm.go.
+	var firstExecutorMax room.Size
+	if ownClaim != nil && !launchedSince {
+		firstExecutorMax = p.planning.firstExecutorMax[ownClaim.key()]
 	}
 	queue := fsm.Account{Queue: a.Owner.GetQueue()}
 	g := p.planning.guarantees[queue.Queue]
 	// Outside the other queues' firm guarantees, there is the room outside all of them, and the rest of this queue's own.
 	queueUsed := room.OfUsage(v.Usage(queue).Plus(u.usage[queue]))
 	outside := claimed.outsideFirm.Plus(g.firmSize.Excess(queueUsed))
-	out.MaxNonPreemptible = p.maxNonPreemptibleFor(v, a, role, first, outside)
+	out.MaxNonPreemptible = p.maxNonPreemptibleFor(v, a, role, firstExecutorMax, outside)
 	out.EqualSizes = !g.firm
-	maxBorrowable := outside.Max(claimed.outsideFirm.Plus(first))
+	maxBorrowable := outside.Max(claimed.outsideFirm.Plus(firstExecutorMax))
 	out.borrowable = func(agent string) (room.Size, bool) { return maxBorrowable, p.planning.isUnreclaimable(agent, role) }
 	return out
 }

@@ -33,6 +33,7 @@ type Cache struct {
 // stateVersion identifies a state.
 type stateVersion struct{ index, nextChange uint64 }
 
+// versionOf returns the version of the state that v shows.
 func versionOf(v *fsm.View) stateVersion { return stateVersion{v.Index(), v.NextChange()} }
 
 // driverList is a copy of a sorted list of drivers in the state, with a value that is derived from each.
@@ -48,20 +49,20 @@ type row[T any] struct {
 }
 
 // update makes the list equal to the drivers that scan visits, which must be in the order of less, and reports whether
-// it has changed. It merges the two lists, and calls add only for the drivers that are new or have changed.
+// it has changed. It merges the two lists, and calls derive only for the drivers that are new or have changed.
 func (m *driverList[T]) update(
-	v *fsm.View, scan iter.Seq[*fsm.Driver], less func(a, b *fsm.Driver) bool, add func(*fsm.Driver) T,
+	v *fsm.View, scan iter.Seq[*fsm.Driver], less func(a, b *fsm.Driver) bool, derive func(*fsm.Driver) T,
 ) (changed bool) {
 	if m.version == versionOf(v) {
 		return false
 	}
-	// old[:same] is the unchanged prefix, which stays in place. tail collects the rows that follow it.
+	// old[:prefixLen] is the unchanged prefix, which stays in place. tail collects the rows that follow it.
 	old, tail := m.rows, m.scratch[:0]
-	next, same := 0, 0 // next is the first old row that is not merged yet
+	next, prefixLen := 0, 0 // next is the first old row that is not merged yet
 	scan(func(d *fsm.Driver) bool {
-		if next == same && len(tail) == 0 && next < len(old) && old[next].driver == d {
+		if next == prefixLen && len(tail) == 0 && next < len(old) && old[next].driver == d {
 			next++
-			same++
+			prefixLen++
 			return true
 		}
 		for next < len(old) && old[next].driver != d && !less(d, old[next].driver) {
@@ -71,15 +72,15 @@ func (m *driverList[T]) update(
 			tail = append(tail, old[next])
 			next++
 		} else {
-			tail = append(tail, row[T]{d, add(d)})
+			tail = append(tail, row[T]{d, derive(d)})
 		}
 		return true
 	})
-	m.rows = slices.Replace(m.rows, same, len(m.rows), tail...)
+	m.rows = slices.Replace(m.rows, prefixLen, len(m.rows), tail...)
 	clear(tail)
 	m.version = versionOf(v)
 	m.scratch = tail
-	return same < len(old) || len(tail) > 0
+	return prefixLen < len(old) || len(tail) > 0
 }
 
 // launchedDriver has what a plan needs to know about a launched driver, so that it need not read the record.
@@ -99,8 +100,19 @@ type launchedDrivers struct{ all, withExecutors []*launchedDriver }
 // readDriver derives a launchedDriver from the record of an active driver.
 func (s *Snapshot) readDriver(d *fsm.Driver) *launchedDriver {
 	a := d.Current()
-	ld := &launchedDriver{task: a.TaskID, nominatedAgent: a.ExecutorAgentID, seq: d.Seq, killing: d.State == fsm.DriverKilling}
-	ld.holding = holding{Size: SizeOfDriver(d), owner: ownerOf(d), job: d.ID, agent: a.AgentID, host: a.AgentHost}
+	ld := &launchedDriver{
+		task:           a.TaskID,
+		nominatedAgent: a.ExecutorAgentID,
+		seq:            d.Seq,
+		killing:        d.State == fsm.DriverKilling,
+	}
+	ld.holding = holding{
+		Size:  SizeOfDriver(d),
+		owner: ownerOf(d),
+		job:   d.ID,
+		agent: a.AgentID,
+		host:  a.AgentHost,
+	}
 	ld.sinceMs = s.logTime(a.LaunchedClockMs, a.LaunchedMs)
 	if s.Driver != nil {
 		if n, err := s.Driver(d); err == nil {
@@ -216,14 +228,14 @@ func (p *planning) walkClasses() (skipped int) {
 		c.classes, c.groups = make(map[classKey]*driverClass), make(map[groupKey]*groupState)
 	}
 	c.queue.update(p.View, p.View.Waiting, LaunchesBefore, func(d *fsm.Driver) queuedDriver { return c.classify(p.Snapshot, d) })
-	limited := p.View.HasQuotas()
+	hasLimits := p.View.HasQuotas()
 	for _, entry := range c.queue.rows {
 		d, class := entry.driver, entry.value.class
 		if class != nil && class.walk != c.walks {
 			class.walk, class.outcome = c.walks, outcomeLaunched // an outcome that is never reused
 			if class.group.walk != c.walks {
 				*class.group = groupState{c.walks, MaxLookAhead}
-				if limited && p.isPaused(ownerOf(d).queue) {
+				if hasLimits && p.isPaused(ownerOf(d).queue) {
 					class.group.lookAheadLeft = 0
 				}
 			}
@@ -232,7 +244,7 @@ func (p *planning) walkClasses() (skipped int) {
 			continue
 		}
 		if class == nil || class.group.lookAheadLeft == 0 {
-			if limited {
+			if hasLimits {
 				skipped++
 			}
 			continue
@@ -241,12 +253,12 @@ func (p *planning) walkClasses() (skipped int) {
 			continue
 		}
 		// Offers only shrink during a plan. So without limits, a driver that fitted none stands for its class for good.
-		current := class.version == p.version || (class.outcome == outcomeNoRoom && !limited)
+		outcomeIsCurrent := class.version == p.version || (class.outcome == outcomeNoRoom && !hasLimits)
 		noOlder := class.sinceMs <= entry.value.sinceMs
 		due := entry.value.sinceMs <= p.nowMs && (p.UnreconciledSeq == 0 || d.Seq > p.UnreconciledSeq)
 		retryFirst := len(p.retries) > 0 && LaunchesBefore(p.retries[0], d)
 		action := class.action
-		if class.outcome != outcomeLaunched && current && noOlder && due && !retryFirst && !p.atMaxLaunches() {
+		if class.outcome != outcomeLaunched && outcomeIsCurrent && noOlder && due && !retryFirst && !p.atMaxLaunches() {
 			p.countOutcome(class.outcome)
 		} else {
 			action = p.visit(d, class)

@@ -25,7 +25,13 @@ const (
 // beginClaim resets a job's claim for a stage. It carries over the agents and the timer of unused room from prev, the
 // job's previous claim, which may be nil.
 func (p *planning) beginClaim(j *job, stage Stage, prev *Claim) {
-	*j.Claim = Claim{Driver: j.Driver, App: j.App, Queue: j.Queue, numLaunched: j.numLaunched, nomination: j.nomination}
+	*j.Claim = Claim{
+		Driver:      j.Driver,
+		App:         j.App,
+		Queue:       j.Queue,
+		numLaunched: j.numLaunched,
+		nomination:  j.nomination,
+	}
 	j.Stage, j.SinceMs = stage, j.waitStartMs
 	j.prevRooms = nil
 	j.mayPreempt = false
@@ -126,17 +132,17 @@ func (j *job) recordRoom(r Room) {
 // adds one core at a time, as long as the agent, the quotas, the limits, the application's settings and the guarantee
 // allow.
 func (p *planning) growElastic(j *job, pl *placement) {
-	core := placement{launch: launch{Need: Need{Size: room.Size{MilliCores: 1000}, OfferScope: pl.OfferScope}}, ledgers: pl.ledgers}
+	oneCore := placement{launch: launch{Need: Need{Size: room.Size{MilliCores: 1000}, OfferScope: pl.OfferScope}}, ledgers: pl.ledgers}
 	s := search{planning: p, level: reclaimTerminating}
 	for pl.agent != nil {
-		wider := launch{Need: Need{Size: pl.Plus(core.Size)}}
+		wider := launch{Need: Need{Size: pl.Plus(oneCore.Size)}}
 		if p.exceededLimit(j, wider.Usage()) != nil || !j.settings.allows(j.size.Plus(wider.Size)) ||
 			(j.Stage == StageGuaranteed && !p.isWithinGuarantee(j, wider.Usage())) {
 			return
 		}
-		core.assign()
-		if !s.fits(&core) {
-			core.unassign()
+		oneCore.assign()
+		if !s.fits(&oneCore) {
+			oneCore.unassign()
 			return
 		}
 		pl.Size = wider.Size

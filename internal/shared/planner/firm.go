@@ -55,7 +55,7 @@ func (p *planning) readFirmRoom() {
 // nonPreemptibleByQueue returns how much of the drivers' room each queue holds with work that is never preempted. It
 // includes the first executors that launched drivers have yet to get.
 func (p *planning) nonPreemptibleByQueue() map[string]room.Size {
-	sizes, served := make(map[string]room.Size), make(map[string]bool)
+	sizes, hasExecutorWork := make(map[string]room.Size), make(map[string]bool)
 	onDedicated := make(map[[2]string]room.Size) // how much has been counted so far, by agent and role
 	for _, h := range p.holdings {
 		// Work that may be on its role's reservation is not preempted for other roles either; see search.canReclaim.
@@ -71,7 +71,7 @@ func (p *planning) nonPreemptibleByQueue() map[string]room.Size {
 			onDedicated[key] = onDedicated[key].Plus(h.Size)
 		}
 		sizes[h.queue] = sizes[h.queue].Plus(size)
-		served[h.job] = served[h.job] || h.kind != kindDriver
+		hasExecutorWork[h.job] = hasExecutorWork[h.job] || h.kind != kindDriver
 	}
 	dedicatedJobs := make(map[string]bool)
 	for _, c := range p.PreviousJobs {
@@ -79,7 +79,7 @@ func (p *planning) nonPreemptibleByQueue() map[string]room.Size {
 	}
 	for _, d := range p.launchedDrivers().withExecutors {
 		// The driver was launched with room for an executor, and may ask for that at any time.
-		if !served[d.job] && !dedicatedJobs[d.job] {
+		if !hasExecutorWork[d.job] && !dedicatedJobs[d.job] {
 			sizes[d.queue] = sizes[d.queue].Plus(d.executor.Size)
 		}
 	}
@@ -152,23 +152,25 @@ func (p *planning) outsideGuarantee(j *job, needs fsm.Usage) fsm.Usage {
 	return size.Usage()
 }
 
-// maxNonPreemptibleFor returns Allowance.MaxNonPreemptible for an application. first is what the plan allows its first
-// executor, and outside is the room outside the other queues' firm guarantees. A first executor must be in the plan, or
-// several applications could take the same room. An agent's dedicated room is allowed in any case.
-func (p *Plan) maxNonPreemptibleFor(v *fsm.View, a *fsm.App, role string, first, outside room.Size) func(agent string) room.Size {
-	limit := first
+// maxNonPreemptibleFor returns Allowance.MaxNonPreemptible for an application. firstExecutorMax is what the plan allows
+// its first executor, and outside is the room outside the other queues' firm guarantees. A first executor must be in the
+// plan, or several applications could take the same room. An agent's dedicated room is allowed in any case.
+func (p *Plan) maxNonPreemptibleFor(
+	v *fsm.View, a *fsm.App, role string, firstExecutorMax, outside room.Size,
+) func(agent string) room.Size {
+	allowed := firstExecutorMax
 	switch {
 	case len(a.AgentExecutors) > 0: // further Mesos executors of fine-grained tasks
-		limit = outside
+		allowed = outside
 	case hasExecutor(v, a): // further coarse-grained executors can be preempted
 		return nil
 	}
 	agents := p.planning.Agents
 	return func(id string) room.Size {
 		if i, found := agents.Position(id); found {
-			return limit.Max(agents.All[i].Free(OfferScope{Role: role, AcceptsGPUs: true}).Excess(agents.All[i].Free(agents.DriverScope)))
+			return allowed.Max(agents.All[i].Free(OfferScope{Role: role, AcceptsGPUs: true}).Excess(agents.All[i].Free(agents.DriverScope)))
 		}
-		return limit
+		return allowed
 	}
 }
 
@@ -185,12 +187,12 @@ func hasExecutor(v *fsm.View, a *fsm.App) (found bool) {
 // whose free room the application has not been allowed, and enough reports whether a size would be of use to it.
 func (p *Plan) FirmWait(a *fsm.App, allowed Allowance, agents []string, enough func(room.Size) bool) Wait {
 	w := Wait{Cause: FirmGuarantee, firmQueues: p.planning.firmQueues()}
-	isOutside := func(agent string) bool {
+	needsNewExecutor := func(agent string) bool {
 		return len(a.AgentExecutors) > 0 && a.OnAgent(agent) == nil && allowed.MaxNonPreemptible != nil
 	}
 	isNotLent := func(agent string) bool { return !enough(allowed.MaxBorrowable(agent, nil, fsm.Usage{})) }
 	switch c := p.Jobs[a.ID]; {
-	case c != nil && c.problem == problemFirm, slices.ContainsFunc(agents, isOutside):
+	case c != nil && c.problem == problemFirm, slices.ContainsFunc(agents, needsNewExecutor):
 	case slices.ContainsFunc(agents, isNotLent):
 		w.notLent = true
 	default:

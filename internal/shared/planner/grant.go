@@ -16,9 +16,9 @@ import (
 // Grant is what an application has decided to launch. Until the state shows those launches, plans treat them as if it
 // did.
 //
-// Invariant: a launch is counted exactly once. Apply raises App.NextNumber beyond the launch's number in the same entry
-// that adds the launch to the state. So a launch with a lower number is in the state, and any other is only in the
-// grant.
+// Invariant: a launch is counted exactly once. The state machine raises App.NextNumber beyond the launch's number in
+// the same entry that adds the launch to the state. So a launch whose number is below NextNumber is in the state, and
+// any other is only in the grant.
 type Grant struct {
 	Launches  []*fsmpb.ExecutorLaunch // launches of executors or fine-grained tasks, by ascending number
 	Executors []*fsm.AgentExecutor    // the Mesos executors that those tasks start
@@ -38,8 +38,10 @@ type Uncommitted struct {
 // and drivers is DriverDecisions.Unclaimed.
 func UncommittedIn(v *fsm.View, grants map[string]Grant, drivers []*fsm.Driver) Uncommitted {
 	u := Uncommitted{
-		final: map[string]Grant{}, tentative: map[string]Grant{},
-		finalUsage: map[fsm.Account]fsm.Usage{}, usage: map[fsm.Account]fsm.Usage{},
+		final:      map[string]Grant{},
+		tentative:  map[string]Grant{},
+		finalUsage: map[fsm.Account]fsm.Usage{},
+		usage:      map[fsm.Account]fsm.Usage{},
 	}
 	for id, g := range grants {
 		a, found := v.App(id)
@@ -101,8 +103,15 @@ func (g Grant) rooms(yield func(string, room.Size) bool) {
 // recordOf returns the record that a launch will add to the state, with only the fields that plans read.
 func recordOf(l *fsmpb.ExecutorLaunch) *fsm.Executor {
 	return &fsm.Executor{
-		Number: l.Number, State: fsm.ExecutorLaunching, Profile: l.Profile, AgentID: l.AgentId, Host: l.Host,
-		Cores: l.Cores, CPUs: l.Cpus, MemMiB: l.MemMib, GPUs: l.Gpus,
+		Number:  l.Number,
+		State:   fsm.ExecutorLaunching,
+		Profile: l.Profile,
+		AgentID: l.AgentId,
+		Host:    l.Host,
+		Cores:   l.Cores,
+		CPUs:    l.Cpus,
+		MemMiB:  l.MemMib,
+		GPUs:    l.Gpus,
 	}
 }
 
@@ -214,12 +223,12 @@ func (p *planning) adjustTentative(sign int64) {
 	}
 }
 
-// withTentative returns the result of test while the tentative grants are charged. It is for decisions to launch in the
-// stages in which they are not.
-func (p *planning) withTentative(test func() bool) bool {
+// withTentative returns the result of predicate while the tentative grants are charged. It is for decisions to launch
+// in the stages before StageQueued, which otherwise ignore those grants.
+func (p *planning) withTentative(predicate func() bool) bool {
 	p.chargeTentative()
 	defer p.unchargeTentative()
-	return test()
+	return predicate()
 }
 
 // addTentativeNonPreemptible adds to each queue the work of tentative grants that could not be preempted. An

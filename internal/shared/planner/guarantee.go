@@ -35,18 +35,18 @@ type guarantee struct {
 
 // guaranteesIn returns the guarantees of a state, by queue.
 func guaranteesIn(v *fsm.View) map[string]guarantee {
-	all := make(map[string]guarantee)
+	byQueue := make(map[string]guarantee)
 	v.Quotas(func(q *fsm.Quota) bool {
 		if size := room.Of(q.GuaranteedCores, float64(q.GuaranteedMemMib), 0); size != (room.Size{}) {
 			g := guarantee{Size: size, firm: q.Firm}
 			if g.firm {
 				g.firmSize = size.Min(totalsOf(q))
 			}
-			all[q.Queue] = g
+			byQueue[q.Queue] = g
 		}
 		return q.User == "" // the quotas of queues come before those of users
 	})
-	return all
+	return byQueue
 }
 
 // HasGuarantees reports whether any queue has a guarantee.
@@ -65,7 +65,12 @@ type enforcement struct {
 // planGuarantees lets the jobs within a guarantee claim room, and sets Plan.Enforce. All jobs get their required
 // launches before any gets an extra one.
 func (p *planning) planGuarantees(running []*job) {
-	e := &enforcement{planning: p, committed: make(map[[2]string]*Claim), rank: make(map[*Claim]int), suspended: make(map[string]bool)}
+	e := &enforcement{
+		planning:  p,
+		committed: make(map[[2]string]*Claim),
+		rank:      make(map[*Claim]int),
+		suspended: make(map[string]bool),
+	}
 	if len(p.guarantees) > 0 {
 		e.readCommitted(running)
 		p.out.WantsAgents = p.out.WantsAgents || e.anyJobWaits(running)
@@ -91,14 +96,14 @@ func (p *planning) planGuarantees(running []*job) {
 
 // anyJobWaits reports whether a job of a guaranteed queue may lack room. It errs on the side of true.
 func (e *enforcement) anyJobWaits(running []*job) bool {
-	guaranteed := func(queue string) bool { return e.guarantees[queue] != guarantee{} }
+	isGuaranteed := func(queue string) bool { return e.guarantees[queue] != guarantee{} }
 	for first := range e.View.UnpausedGroups {
-		if guaranteed(ownerOf(first).queue) {
+		if isGuaranteed(ownerOf(first).queue) {
 			return true
 		}
 	}
 	return e.View.Counts().Retrying > 0 || len(e.View.Claims()) > 0 ||
-		slices.ContainsFunc(running, func(j *job) bool { return guaranteed(j.queue) })
+		slices.ContainsFunc(running, func(j *job) bool { return isGuaranteed(j.queue) })
 }
 
 // planRequired claims the required launches of each job in a guaranteed queue. The jobs whose committed claims have
@@ -219,15 +224,15 @@ func (e *enforcement) claimRequired(j *job) bool {
 		e.entitled = append(e.entitled, j)
 		return true
 	}
-	started := e.claim(j, j.required)
-	if started || j.problem != "" {
+	mayClaimMore := e.claim(j, j.required)
+	if mayClaimMore || j.problem != "" {
 		e.entitled = append(e.entitled, j)
 	}
 	if j.queued != nil && j.hasClaim {
 		e.plannedDrivers[j.Driver] = true
 		e.launchOnClaim(j)
 	}
-	return started
+	return mayClaimMore
 }
 
 // mayLaunch reports whether this plan may launch a job's driver at all.
@@ -312,8 +317,8 @@ func (p *planning) isWithinGuarantee(j *job, more fsm.Usage) bool {
 // forever. Each queue has one such job at most.
 func (e *enforcement) queueForGuarantee(j *job) {
 	g, needs := e.guarantees[j.queue], usageOf(j.required...)
-	waits := j.queued == nil || (e.HoldAfter > 0 && e.since(j.waitStartMs) >= e.HoldAfter)
-	if !waits || len(j.required) == 0 || j.hasClaim || g.nextInLine != (fsm.Usage{}) ||
+	mayClaim := j.queued == nil || (e.HoldAfter > 0 && e.since(j.waitStartMs) >= e.HoldAfter)
+	if !mayClaim || len(j.required) == 0 || j.hasClaim || g.nextInLine != (fsm.Usage{}) ||
 		slices.ContainsFunc(j.required, func(l launch) bool { return !e.Agents.Inventory().mayFit(&l.Need) }) {
 		return
 	}

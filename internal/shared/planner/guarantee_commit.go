@@ -32,7 +32,13 @@ func sizeOfRoom(r *fsmpb.Room) room.Size { return room.Of(r.Cores, float64(r.Mem
 
 // roomToCommit returns a room in the form in which it is committed.
 func roomToCommit(s room.Size, agent, role string) *fsmpb.Room {
-	return &fsmpb.Room{AgentId: agent, Role: role, Cores: s.Cores(), MemMib: s.MemMiB, Gpus: s.GPUs}
+	return &fsmpb.Room{
+		AgentId: agent,
+		Role:    role,
+		Cores:   s.Cores(),
+		MemMib:  s.MemMiB,
+		Gpus:    s.GPUs,
+	}
 }
 
 // decidesFor reports whether this planner decides for the job with this application ID, which is empty until the job
@@ -53,8 +59,15 @@ func (e *enforcement) readCommitted(running []*job) {
 	}
 	for i, r := range e.View.Claims() {
 		c := &Claim{
-			Driver: r.DriverId, App: r.AppId, Queue: r.Queue, SinceMs: r.SinceMs, numLaunched: r.Launches,
-			freeSinceMs: r.FreeMs, problem: r.Problem, foreign: r.Others, lostMs: r.LostMs,
+			Driver:      r.DriverId,
+			App:         r.AppId,
+			Queue:       r.Queue,
+			SinceMs:     r.SinceMs,
+			numLaunched: r.Launches,
+			freeSinceMs: r.FreeMs,
+			problem:     r.Problem,
+			foreign:     r.Others,
+			lostMs:      r.LostMs,
 		}
 		for _, stored := range r.Rooms {
 			c.Rooms = append(c.Rooms, Room{sizeOfRoom(stored), stored.AgentId, e.RoleOf(stored.Role), stored.Driver})
@@ -127,7 +140,7 @@ func (e *enforcement) restoreClaim(c *Claim, j *job) {
 	switch {
 	case hasApp:
 		j = cmp.Or(j, &job{Claim: new(*c), owner: owner{a.Owner.GetQueue(), a.Owner.GetUser()}})
-	case hasDriver && d.State.Active():
+	case hasDriver && d.State.Active(): // a launched driver keeps its own room only until it has started
 		rooms = slices.DeleteFunc(slices.Clone(rooms), func(r Room) bool { return r.Driver && d.Current().StartedMs != 0 })
 		if j == nil && e.Driver != nil {
 			return // the driver has its executor
@@ -155,7 +168,7 @@ func (e *enforcement) restoreClaim(c *Claim, j *job) {
 // unusedRooms returns the rooms of a claim, less one for each executor that the application has launched since. That is
 // a room on the executor's agent if there is one, and otherwise the last room.
 func (e *enforcement) unusedRooms(c *Claim, a *fsm.App) []Room {
-	rooms, elsewhere := slices.Clone(c.Rooms), 0
+	rooms, numElsewhere := slices.Clone(c.Rooms), 0
 	e.visitLive(a.ID, func(x *fsm.Executor) bool {
 		if x.Number < c.numLaunched {
 			return true
@@ -163,11 +176,11 @@ func (e *enforcement) unusedRooms(c *Claim, a *fsm.App) []Room {
 		if i := slices.IndexFunc(rooms, func(r Room) bool { return r.Agent == x.AgentID }); i >= 0 {
 			rooms = slices.Delete(rooms, i, i+1)
 		} else {
-			elsewhere++
+			numElsewhere++
 		}
 		return true
 	})
-	return rooms[:max(len(rooms)-elsewhere, 0)]
+	return rooms[:max(len(rooms)-numElsewhere, 0)]
 }
 
 // claimRooms claims exactly these rooms for a job, whether or not they are free.
@@ -188,8 +201,14 @@ func (e *enforcement) claimRooms(j *job, rooms []Room) {
 // toCommit returns a job's claim in the form in which it is committed.
 func (e *enforcement) toCommit(j *job, withRooms bool) *fsm.Claim {
 	c := &fsm.Claim{
-		Queue: j.queue, DriverId: j.Driver, AppId: j.App, SinceMs: j.SinceMs, Launches: j.numLaunched,
-		FreeMs: j.freeSinceMs, Problem: j.problem, LostMs: j.lostMs,
+		Queue:    j.queue,
+		DriverId: j.Driver,
+		AppId:    j.App,
+		SinceMs:  j.SinceMs,
+		Launches: j.numLaunched,
+		FreeMs:   j.freeSinceMs,
+		Problem:  j.problem,
+		LostMs:   j.lostMs,
 	}
 	agents := make(map[string]bool)
 	for _, r := range j.Rooms {
@@ -213,12 +232,12 @@ func (e *enforcement) toCommit(j *job, withRooms bool) *fsm.Claim {
 func (e *enforcement) buildCommand() {
 	out := &fsmpb.EnforceGuarantees{GraceMs: e.PreemptGrace.Milliseconds(), Claims: e.unchanged}
 	out.Overdue = e.overdueVictims()
-	problems, bytes := make(map[string]int), proto.Size(out)
+	problemsByQueue, commandBytes := make(map[string]int), proto.Size(out)
 	for _, j := range e.entitled {
-		c := e.toCommit(j, bytes < maxBytesWithRooms)
+		c := e.toCommit(j, commandBytes < maxBytesWithRooms)
 		if !j.hasClaim && len(c.Others) == 0 && c.FreeMs == 0 {
-			problems[c.Queue]++
-			if c.Problem == "" || problems[c.Queue] > maxProblemsPerQueue {
+			problemsByQueue[c.Queue]++
+			if c.Problem == "" || problemsByQueue[c.Queue] > maxProblemsPerQueue {
 				continue
 			}
 		}
@@ -226,8 +245,8 @@ func (e *enforcement) buildCommand() {
 		for _, h := range j.victims {
 			preemption.Executors = append(preemption.Executors, refOf(h.executor))
 		}
-		bytes += proto.Size(c) + proto.Size(preemption) + 8 // 8 for the tags and lengths of the two
-		if bytes > maxEntryBytes {
+		commandBytes += proto.Size(c) + proto.Size(preemption) + 8 // 8 for the tags and lengths of the two
+		if commandBytes > maxEntryBytes {
 			break
 		}
 		out.Claims = append(out.Claims, c)

@@ -190,13 +190,21 @@ func (p *planning) readHoldings() {
 	}
 	for _, j := range p.newlyPlaced {
 		for i := range j.placements {
-			s := &j.placements[i]
-			h := &holding{Size: s.Size, owner: j.owner, kind: kindExecutor, job: j.Name(), role: s.Role, ledgers: s.ledgers, nonPreemptible: true}
-			if s.driver {
+			pl := &j.placements[i]
+			h := &holding{
+				Size:           pl.Size,
+				owner:          j.owner,
+				kind:           kindExecutor,
+				job:            j.Name(),
+				role:           pl.Role,
+				ledgers:        pl.ledgers,
+				nonPreemptible: true,
+			}
+			if pl.driver {
 				h.kind = kindDriver
 			}
 			h.sinceMs = j.SinceMs
-			h.onReservation = s.agent != nil && s.agent.agent.reservesFor(h.role)
+			h.onReservation = pl.agent != nil && pl.agent.agent.reservesFor(h.role)
 			p.indexHolding(h)
 		}
 	}
@@ -211,12 +219,12 @@ func (p *planning) addHolding(h *holding) {
 			h.ledgers = append(h.ledgers, q)
 		}
 	}
-	if a := p.ledgerOf(h.agent); a != nil {
-		h.onReservation = a.agent.reservesFor(h.role)
+	if agentLedger := p.ledgerOf(h.agent); agentLedger != nil {
+		h.onReservation = agentLedger.agent.reservesFor(h.role)
 		if h.ledgers == nil {
-			h.ledgers = a.self[:]
+			h.ledgers = agentLedger.self[:]
 		} else {
-			h.ledgers = append(h.ledgers, a)
+			h.ledgers = append(h.ledgers, agentLedger)
 		}
 	}
 	for _, led := range h.ledgers {
@@ -274,14 +282,14 @@ func (p *planning) tally(h *holding, sign int64) {
 }
 
 // reclaim makes the plan count on the end of holdings, which must not be reclaimed yet.
-func (p *planning) reclaim(all ...*holding) { p.setReclaimed(all, 1) }
+func (p *planning) reclaim(holdings ...*holding) { p.setReclaimed(holdings, 1) }
 
 // unreclaim undoes reclaim.
-func (p *planning) unreclaim(all ...*holding) { p.setReclaimed(all, -1) }
+func (p *planning) unreclaim(holdings ...*holding) { p.setReclaimed(holdings, -1) }
 
 // setReclaimed is reclaim if sign is 1, and unreclaim if sign is -1.
-func (p *planning) setReclaimed(all []*holding, sign int64) {
-	for _, h := range all {
+func (p *planning) setReclaimed(holdings []*holding, sign int64) {
+	for _, h := range holdings {
 		h.reclaimed = sign > 0
 		p.tally(h, -sign)
 		for _, led := range h.ledgers {

@@ -82,7 +82,14 @@ func (j *job) holdsNothing() bool {
 
 // queuedJob returns the job of a queued driver.
 func (p *planning) queuedJob(d *fsm.Driver, n *DriverNeeds) *job {
-	j := &job{owner: ownerOf(d), queued: d, priority: d.Priority, seq: d.Seq, waitStartMs: d.WaitingSince(), requesting: d.Due() <= p.nowMs}
+	j := &job{
+		owner:       ownerOf(d),
+		queued:      d,
+		priority:    d.Priority,
+		seq:         d.Seq,
+		waitStartMs: d.WaitingSince(),
+		requesting:  d.Due() <= p.nowMs,
+	}
 	j.Claim = &Claim{Driver: d.ID, Queue: j.queue}
 	j.required = append(make([]launch, 0, 2), launch{Need: n.Driver, driver: true})
 	j.required[0].OfferScope = p.Agents.DriverScope
@@ -186,8 +193,8 @@ func (p *planning) launchedJob(d *launchedDriver, asked bool, waiting *job) *job
 		return nil
 	}
 	limits := p.limitsOf(d.owner)
-	both := usageOf(launch{Need: Need{Size: d.Size}, driver: true}, executor)
-	if slices.ContainsFunc(limits, func(l *limit) bool { return l.isTooSmall(both) }) {
+	driverAndExecutor := usageOf(launch{Need: Need{Size: d.Size}, driver: true}, executor)
+	if slices.ContainsFunc(limits, func(l *limit) bool { return l.isTooSmall(driverAndExecutor) }) {
 		return nil
 	}
 	p.countJob(limits)
@@ -202,7 +209,13 @@ func (p *planning) launchedJob(d *launchedDriver, asked bool, waiting *job) *job
 	}
 	p.replanAt(d.sinceMs + firstRequestTimeout.Milliseconds())
 	claim := &Claim{Driver: d.job, Queue: d.queue, nomination: nomination{agent: d.nominatedAgent}}
-	return &job{Claim: claim, owner: d.owner, seq: d.seq, waitStartMs: d.sinceMs, required: []launch{executor}}
+	return &job{
+		Claim:       claim,
+		owner:       d.owner,
+		seq:         d.seq,
+		waitStartMs: d.sinceMs,
+		required:    []launch{executor},
+	}
 }
 
 // countJob counts a launched driver that gets its executors from the nodes, in the plan and under its limits.
@@ -240,14 +253,21 @@ func (p *planning) appJob(a *fsm.App) (j *job, served bool) {
 		return nil, served
 	}
 	settings := p.describe(a)
-	more := missingLaunches(a, settings, live)
-	if len(more) == 0 {
+	missing := missingLaunches(a, settings, live)
+	if len(missing) == 0 {
 		return nil, served
 	}
 	j = &job{
-		Claim: &Claim{Driver: driverOf(p.View, a), App: a.ID, Queue: a.Owner.GetQueue(), numLaunched: a.NextNumber},
-		owner: owner{a.Owner.GetQueue(), a.Owner.GetUser()}, seq: a.Seq, waitStartMs: p.nowMs,
-		extra: more, requesting: true, app: a, settings: settings, size: size, numOnAgent: onAgent,
+		Claim:       &Claim{Driver: driverOf(p.View, a), App: a.ID, Queue: a.Owner.GetQueue(), numLaunched: a.NextNumber},
+		owner:       owner{a.Owner.GetQueue(), a.Owner.GetUser()},
+		seq:         a.Seq,
+		waitStartMs: p.nowMs,
+		extra:       missing,
+		requesting:  true,
+		app:         a,
+		settings:    settings,
+		size:        size,
+		numOnAgent:  onAgent,
 	}
 	if !served && !a.FineGrained {
 		j.waitStartMs = p.logTime(a.TotalsClockMs, max(a.TotalsMs, a.RegisteredMs))
@@ -270,7 +290,7 @@ func (p *planning) hasHadExecutor(a *fsm.App) (found bool) {
 
 // missingLaunches returns what an application has asked for and does not have. live counts its executors by profile.
 // Only a fine-grained driver knows how many tasks it has, so the result then has one task at most.
-func missingLaunches(a *fsm.App, settings *App, live map[uint32]int64) (all launchList) {
+func missingLaunches(a *fsm.App, settings *App, live map[uint32]int64) (missing launchList) {
 	switch {
 	case settings == nil:
 	case a.FineGrained && settings.HasTasks:
@@ -281,19 +301,19 @@ func missingLaunches(a *fsm.App, settings *App, live map[uint32]int64) (all laun
 		}
 		task.Size = task.Plus(settings.Task)
 		task.OfferScope = settings.OfferScope
-		all = launchList{{launch{Need: task}, 1}}
+		missing = launchList{{launch{Need: task}, 1}}
 	case !a.FineGrained && !settings.Refused:
 		for _, t := range a.Totals {
 			if n := t.Total - live[t.Profile]; n > 0 {
 				executor, elastic := settings.Executor(t)
 				executor.OfferScope = settings.OfferScope
 				if settings.allows(executor.Size) {
-					all = append(all, launchCount{launch{Need: executor, elastic: elastic}, n})
+					missing = append(missing, launchCount{launch{Need: executor, elastic: elastic}, n})
 				}
 			}
 		}
 	}
-	return all
+	return missing
 }
 
 // allows reports whether the application's own settings let its executors be this large in total. a may be nil.

@@ -19,8 +19,8 @@ const (
 	// claimReviewInterval is how often a round is due for a driver that may claim room, even if nothing changes. Work
 	// grows too old to wait for as time passes, and offers stop counting after OfferTTL.
 	claimReviewInterval = OfferTTL * 2 / 3
-	// recheckFilesMs is how soon a driver that waits for an uploaded file is considered again.
-	recheckFilesMs = 2000
+	// fileRecheckIntervalMs is how soon a driver that waits for an uploaded file is considered again.
+	fileRecheckIntervalMs = 2000
 )
 
 // outcome is what becomes of a queued driver in a plan.
@@ -117,7 +117,7 @@ func (p *planning) dueRetries() (due []*fsm.Driver) {
 
 // visit schedules a queued driver if it is due. A retry keeps its original place in the launch order, so the retries
 // that precede the driver are scheduled first.
-func (p *planning) visit(d *fsm.Driver, c *driverClass) WalkAction {
+func (p *planning) visit(d *fsm.Driver, class *driverClass) WalkAction {
 	for len(p.retries) > 0 && LaunchesBefore(p.retries[0], d) {
 		if p.schedule(p.retries[0], new(driverClass)) == WalkStop {
 			return WalkStop
@@ -132,15 +132,15 @@ func (p *planning) visit(d *fsm.Driver, c *driverClass) WalkAction {
 		p.out.MinNeed = p.out.MinNeed.With(d)
 		return WalkContinue
 	}
-	return p.schedule(d, c)
+	return p.schedule(d, class)
 }
 
 // atMaxLaunches reports whether the plan may launch no more drivers.
 func (p *planning) atMaxLaunches() bool { return p.MaxLaunches > 0 && p.numLaunched >= p.MaxLaunches }
 
-// schedule launches a due driver, rejects it, or counts it as waiting. It records the outcome in c, the driver's class,
+// schedule launches a due driver, rejects it, or counts it as waiting. It records the outcome in the driver's class,
 // so that walkClasses can reuse it. A caller without classes passes a new one.
-func (p *planning) schedule(d *fsm.Driver, c *driverClass) WalkAction {
+func (p *planning) schedule(d *fsm.Driver, class *driverClass) WalkAction {
 	switch {
 	case p.atMaxLaunches():
 		p.out.More = true
@@ -149,27 +149,27 @@ func (p *planning) schedule(d *fsm.Driver, c *driverClass) WalkAction {
 	case p.plannedDrivers[d.ID]:
 		return WalkContinue
 	case p.awaitsFile(d):
-		p.replanAt(p.nowMs + recheckFilesMs)
+		p.replanAt(p.nowMs + fileRecheckIntervalMs)
 		return WalkContinue
-	case c.needs == nil:
+	case class.needs == nil:
 		needs, err := p.Driver(d)
 		if err != nil {
 			p.out.Rejects = append(p.out.Rejects, Reject{d.ID, err.Error()})
 			return WalkContinue
 		}
-		c.needs = &needs
+		class.needs = &needs
 	}
-	c.version, c.sinceMs = p.version, d.WaitingSince()
-	c.outcome, c.action = outcomeNoRoom, WalkContinue
+	class.version, class.sinceMs = p.version, d.WaitingSince()
+	class.outcome, class.action = outcomeNoRoom, WalkContinue
 	// If no agent meets the driver's constraints, and no limit could hold it back first, that is the outcome already.
-	if p.View.HasQuotas() || p.Agents.Inventory().mayMatch(&c.needs.Driver) {
-		c.outcome, c.action = p.tryQueued(p.queuedJob(d, c.needs))
+	if p.View.HasQuotas() || p.Agents.Inventory().mayMatch(&class.needs.Driver) {
+		class.outcome, class.action = p.tryQueued(p.queuedJob(d, class.needs))
 	}
-	if c.outcome == outcomeNoRoom || c.outcome == outcomeBlocked {
+	if class.outcome == outcomeNoRoom || class.outcome == outcomeBlocked {
 		p.out.MinNeed = p.out.MinNeed.With(d)
 	}
-	p.countOutcome(c.outcome)
-	return c.action
+	p.countOutcome(class.outcome)
+	return class.action
 }
 
 // countOutcome adds a driver that is not launched to the counters of the plan.

@@ -100,14 +100,14 @@ func (p *planning) ledgerOf(id string) *ledger {
 // quotasOf returns the ledgers of the Mesos quotas that limit the launches of a role: the role's own quota, and the
 // most specific leftover quota that applies to it. Mesos counts the work of a nested role toward the quota of its
 // parent, but does not limit it by that. An empty role is that of the drivers.
-func (p *planning) quotasOf(role string) (all []*ledger) {
+func (p *planning) quotasOf(role string) (ledgers []*ledger) {
 	var leftover *ledger
 	role = cmp.Or(role, p.Role)
 	coversRole := func(r string) bool { return roleCovers(r, role) }
 	for _, led := range p.quotas {
 		switch q := led.quota; {
 		case !q.leftover && q.role == role:
-			all = append(all, led)
+			ledgers = append(ledgers, led)
 		case !q.leftover:
 		case q.role == "" && !slices.ContainsFunc(p.Master.exclusiveRoles, coversRole):
 			leftover = led
@@ -116,9 +116,9 @@ func (p *planning) quotasOf(role string) (all []*ledger) {
 		}
 	}
 	if leftover != nil {
-		all = append(all, leftover)
+		ledgers = append(ledgers, leftover)
 	}
-	return all
+	return ledgers
 }
 
 // reindex updates maxRoom and offerSet.unclaimed after a change to an agent's ledger. A search that calls it for a

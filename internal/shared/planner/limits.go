@@ -49,13 +49,13 @@ func (p *planning) limitsOf(o owner) []*limit {
 	if !p.View.HasQuotas() {
 		return nil
 	}
-	all, found := p.ownerLimits[o]
+	limits, found := p.ownerLimits[o]
 	if !found {
-		all = []*limit{p.limitOf(fsm.Account{User: o.user}), p.limitOf(fsm.Account{Queue: o.queue}), p.firmLimit}
-		all = slices.DeleteFunc(all, func(l *limit) bool { return l == nil })
-		p.ownerLimits[o] = all
+		limits = []*limit{p.limitOf(fsm.Account{User: o.user}), p.limitOf(fsm.Account{Queue: o.queue}), p.firmLimit}
+		limits = slices.DeleteFunc(limits, func(l *limit) bool { return l == nil })
+		p.ownerLimits[o] = limits
 	}
-	return all
+	return limits
 }
 
 // isPaused reports whether an operator has paused a queue.
@@ -78,7 +78,12 @@ func usageOf(launches ...launch) (sum fsm.Usage) {
 
 // subtractUsage returns a - b.
 func subtractUsage(a, b fsm.Usage) fsm.Usage {
-	return a.Plus(fsm.Usage{Running: -b.Running, Cores: -b.Cores, TotalCores: -b.TotalCores, TotalMemMiB: -b.TotalMemMiB})
+	return a.Plus(fsm.Usage{
+		Running:     -b.Running,
+		Cores:       -b.Cores,
+		TotalCores:  -b.TotalCores,
+		TotalMemMiB: -b.TotalMemMiB,
+	})
 }
 
 // usageUnder returns how much of what a job needs counts toward a limit. For an account, that is all of it.

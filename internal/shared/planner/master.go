@@ -94,7 +94,11 @@ func NewMasterState(driverRole string, resp MasterResponse) *MasterState {
 			}
 		}
 		foreign = foreign.Plus(resp.StrandedReservations(&r))
-		m.quotas = append(m.quotas, quota{role: r.Name, limit: room.OfScalars(r.Limit, room.Unlimited), foreign: foreign})
+		m.quotas = append(m.quotas, quota{
+			role:    r.Name,
+			limit:   room.OfScalars(r.Limit, room.Unlimited),
+			foreign: foreign,
+		})
 	}
 	if len(resp.Agents) > 0 {
 		ours := resp.maxHeld(func(h *holding) string { return h.agent })
@@ -155,7 +159,13 @@ func (m *MasterState) newAgent(listed *operator.Agent, ours room.Size, wallTime 
 		free, total, used := freeOn(listed, role)
 		return roleShare{role: key, free: free.Plus(ours.Min(used)), capacity: total}
 	}
-	a := &Agent{ID: listed.ID, Host: listed.Host, Seen: true, unreserved: shareOf("", "*"), inactive: listed.State != operator.Active}
+	a := &Agent{
+		ID:         listed.ID,
+		Host:       listed.Host,
+		Seen:       true,
+		unreserved: shareOf("", "*"),
+		inactive:   listed.State != operator.Active,
+	}
 	for name, value := range listed.Attributes {
 		a.Attributes = append(a.Attributes, operator.Attribute(name, fmt.Sprint(value)))
 	}
@@ -194,12 +204,12 @@ func (m *MasterState) addLeftovers(resp *MasterResponse, ours map[string]room.Si
 		roles = append(roles, role, role+"/")
 	}
 	for _, role := range roles {
-		var headroom, own, allUnreserved, reserved, held room.Size
+		var headroom, ownUnmet, allUnreserved, reserved, held room.Size
 		for _, r := range resp.Roles {
 			switch unmet := room.OfScalars(r.Guarantee, 0).Excess(room.OfScalars(r.Consumed, 0)); {
 			case strings.Contains(r.Name, "/"): // not a top-level role
 			case r.Name == role:
-				own = unmet
+				ownUnmet = unmet
 			default:
 				headroom = headroom.Plus(unmet)
 			}
@@ -214,8 +224,8 @@ func (m *MasterState) addLeftovers(resp *MasterResponse, ours map[string]room.Si
 			held = held.Plus(ours[resp.Agents[i].ID].Min(used))
 		}
 		left := allUnreserved.Minus(headroom)
-		if own.Plus(reserved) != (room.Size{}) { // a role gets these even if the guarantees exceed the cluster
-			left = left.Max(own.Min(allUnreserved)).Plus(reserved)
+		if ownUnmet.Plus(reserved) != (room.Size{}) { // a role gets these even if the guarantees exceed the cluster
+			left = left.Max(ownUnmet.Min(allUnreserved)).Plus(reserved)
 		}
 		m.quotas = append(m.quotas, quota{role: role, limit: restrictTo(left.Plus(held), headroom), leftover: true})
 	}
@@ -223,14 +233,16 @@ func (m *MasterState) addLeftovers(resp *MasterResponse, ours map[string]room.Si
 
 // restrictTo returns limit for the resources of which mask has any, and room.Unlimited for the others.
 func restrictTo(limit, mask room.Size) room.Size {
-	keep := func(n, masked int64) int64 {
+	restrict := func(n, masked int64) int64 {
 		if masked == 0 {
 			return room.Unlimited
 		}
 		return n
 	}
 	return room.Size{
-		MilliCores: keep(limit.MilliCores, mask.MilliCores), MemMiB: keep(limit.MemMiB, mask.MemMiB), GPUs: keep(limit.GPUs, mask.GPUs),
+		MilliCores: restrict(limit.MilliCores, mask.MilliCores),
+		MemMiB:     restrict(limit.MemMiB, mask.MemMiB),
+		GPUs:       restrict(limit.GPUs, mask.GPUs),
 	}
 }
 

@@ -53,18 +53,23 @@ func mergeOffers(offers []mesos.Offer) []*offer {
 	storage, ids := make([]offer, len(offers)), make([]string, len(offers)) // saves two allocations for each offer
 	for i := range offers {
 		o := &offers[i]
-		if m := byID[o.AgentID.Value]; m != nil {
-			m.OfferIDs = append(m.OfferIDs, o.ID.Value)
-			m.Resources = append(m.Resources, o.Resources...)
+		if merged := byID[o.AgentID.Value]; merged != nil {
+			merged.OfferIDs = append(merged.OfferIDs, o.ID.Value)
+			merged.Resources = append(merged.Resources, o.Resources...)
 			continue
 		}
 		ids[i] = o.ID.Value
-		m := &storage[i]
-		m.Accept = Accept{AgentID: o.AgentID.Value, Host: o.Hostname, OfferIDs: ids[i : i+1 : i+1], Resources: slices.Clip(o.Resources)}
-		m.attributes, m.maintenance = o.Attributes, o.Unavailability
-		m.pos = len(all)
-		all = append(all, m)
-		byID[m.AgentID] = m
+		merged := &storage[i]
+		merged.Accept = Accept{
+			AgentID:   o.AgentID.Value,
+			Host:      o.Hostname,
+			OfferIDs:  ids[i : i+1 : i+1],
+			Resources: slices.Clip(o.Resources),
+		}
+		merged.attributes, merged.maintenance = o.Attributes, o.Unavailability
+		merged.pos = len(all)
+		all = append(all, merged)
+		byID[merged.AgentID] = merged
 	}
 	return all
 }

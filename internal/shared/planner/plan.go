@@ -119,7 +119,7 @@ type DriverDecisions struct {
 	ReplanAt     time.Time // when to plan again, in log time; zero if only after a change
 	More         bool      // the plan has stopped at MaxLaunches, so unused offers are kept for the next round
 	NumUnplaced  int       // due drivers that did not fit
-	NumBlocked   int       // those of them that wait for room for executors, for a claim or for a Mesos quota
+	NumBlocked   int       // unplaced drivers that wait for room for executors, for a claim or for a Mesos quota
 	NumOverLimit int       // due drivers that a limit holds back
 	MinNeed      MinNeed
 }
@@ -175,7 +175,7 @@ type planning struct {
 	retries          []*fsm.Driver        // retrying drivers that are due and not visited yet, in launch order
 }
 
-// Make plans for all work in one pass over the jobs. docs/sharing.md states the rule.
+// Make plans for all work in one pass over the jobs.
 //
 // Invariant: what a job launches or claims is gone for all later jobs. So the order of the calls below is the order of
 // precedence.
@@ -213,10 +213,16 @@ func Make(s Snapshot) *Plan {
 // they are nil.
 func newPlanning(s *Snapshot) *planning {
 	p := &planning{
-		Snapshot: s, nowMs: s.Now.UnixMilli(), ledgers: make([]*ledger, len(s.Agents.All)),
-		accountLimits: make(map[fsm.Account]*limit), ownerLimits: make(map[owner][]*limit), infeasible: make(map[infeasibleKey]index.Set),
-		guarantees: guaranteesIn(s.View), executorless: make(map[string]*job), plannedDrivers: make(map[string]bool),
-		tentativeJobs: make(map[string]*job),
+		Snapshot:       s,
+		nowMs:          s.Now.UnixMilli(),
+		ledgers:        make([]*ledger, len(s.Agents.All)),
+		accountLimits:  make(map[fsm.Account]*limit),
+		ownerLimits:    make(map[owner][]*limit),
+		infeasible:     make(map[infeasibleKey]index.Set),
+		guarantees:     guaranteesIn(s.View),
+		executorless:   make(map[string]*job),
+		plannedDrivers: make(map[string]bool),
+		tentativeJobs:  make(map[string]*job),
 	}
 	p.hasCache = s.Cache != nil
 	if !p.hasCache {

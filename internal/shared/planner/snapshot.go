@@ -1,6 +1,6 @@
 // Package planner decides who gets room: drivers, executors and fine-grained tasks, in cluster and client mode.
 // [Make] turns a [Snapshot] into a [Plan]. It is a pure function, which reads no clock and does no I/O. Package board
-// runs it on the leader. DESIGN.md explains how it works, and docs/sharing.md states the rule that it follows.
+// runs it on the leader. DESIGN.md explains how it works.
 package planner
 
 import (

@@ -61,8 +61,8 @@ func (s *search) expectsEnd(h *holding) bool {
 // leaves of the other resource protects nothing.
 func (p *planning) isBorrowed(h *holding) bool {
 	g, found := p.guarantees[h.queue]
-	rest, full := p.heldByQueue[h.queue].Minus(h.Size), g.AsLimit()
-	return !found || rest.MilliCores >= full.MilliCores || rest.MemMiB >= full.MemMiB
+	rest, guaranteed := p.heldByQueue[h.queue].Minus(h.Size), g.AsLimit()
+	return !found || rest.MilliCores >= guaranteed.MilliCores || rest.MemMiB >= guaranteed.MemMiB
 }
 
 // makeRoom reclaims holdings until a ledger has room of this size, and returns them. They stay reclaimed, so the caller

@@ -82,16 +82,16 @@ func (p *Plan) WaitOf(d *fsm.Driver, n *DriverNeeds) Wait {
 // withoutLaterClaims takes back the claims that don't bind a queued job: its own, and all that follow in the order of
 // precedence. The caller must call restore, and must hold Plan.mu until then.
 func (p *planning) withoutLaterClaims(j *job) (restore func()) {
-	all := p.claimants
-	first := slices.IndexFunc(all, func(c *job) bool {
+	claimants := p.claimants
+	firstLater := slices.IndexFunc(claimants, func(c *job) bool {
 		isOwn := c.Driver == j.Driver && j.Driver != ""
 		return isOwn || (c.Stage == StageQueued && !LaunchesBefore(c.queued, j.queued))
 	})
-	if first < 0 {
+	if firstLater < 0 {
 		return func() {}
 	}
 	later, savedLimits := make(map[*job]bool), make(map[*limit]limit)
-	for _, c := range all[first:] {
+	for _, c := range claimants[firstLater:] {
 		later[c] = true
 		p.unapply(&c.option)
 		p.reindexAll(&c.option)
@@ -107,10 +107,10 @@ func (p *planning) withoutLaterClaims(j *job) (restore func()) {
 			return later[c.job]
 		})
 	}
-	p.claimants = all[:first]
+	p.claimants = claimants[:firstLater]
 	return func() {
-		p.claimants = all
-		for _, c := range all[first:] {
+		p.claimants = claimants
+		for _, c := range claimants[firstLater:] {
 			p.apply(&c.option)
 			p.reindexAll(&c.option)
 		}
@@ -124,7 +124,13 @@ func (p *planning) withoutLaterClaims(j *job) (restore func()) {
 // quotas, and then the agents.
 func (p *planning) waitOf(j *job) Wait {
 	if l, needs := p.exceededLimitForLaunch(j); l != nil {
-		w := Wait{Cause: AccountLimit, Account: l.account, Quota: l.quota, Used: l.used, Needs: needs}
+		w := Wait{
+			Cause:   AccountLimit,
+			Account: l.account,
+			Quota:   l.quota,
+			Used:    l.used,
+			Needs:   needs,
+		}
 		if l == p.firmLimit {
 			w.Cause, w.firmQueues = FirmGuarantee, p.firmQueues()
 		}

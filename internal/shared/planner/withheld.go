@@ -54,12 +54,12 @@ func (t *AgentTracker) observeNewJob(c *fsm.Change) {
 
 // observeRequest takes an offer as proof that its framework wants offers. It records a request only while a list is
 // current, which tells what else was free.
-func (t *AgentTracker) observeRequest(framework string, scope OfferScope) {
+func (t *AgentTracker) observeRequest(frameworkID string, scope OfferScope) {
 	if _, found := t.pending[scope]; found || t.pending == nil || !t.now.Before(t.listedUntil) {
 		return
 	}
 	r := offerRequest{OfferScope: scope, at: t.now}
-	if framework == t.newestID {
+	if frameworkID == t.newestID {
 		r.revivedAt = t.newestAt.Add(-offerRaceWindow) // a later offer may have been refused again
 	}
 	t.pending[scope] = r
@@ -88,7 +88,12 @@ func (t *AgentTracker) takeRequests(s *Snapshot) (due []offerRequest) {
 		i, found := t.position(c.nomination.agent)
 		if found && len(c.Rooms) > 0 && t.agents[i].Resources == nil && s.isLongFree(c.freeSinceMs) {
 			r := c.Rooms[len(c.Rooms)-1]
-			due = append(due, offerRequest{OfferScope: OfferScope{r.Role, r.GPUs > 0}, at: s.Now, size: r.Size, agent: r.Agent})
+			due = append(due, offerRequest{
+				OfferScope: OfferScope{r.Role, r.GPUs > 0},
+				at:         s.Now,
+				size:       r.Size,
+				agent:      r.Agent,
+			})
 		}
 	}
 	return due

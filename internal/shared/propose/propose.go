@@ -38,35 +38,36 @@ func WithRetry(ctx context.Context, log Log, n fsm.Number, s fsm.Stamp, body pro
 	if err != nil {
 		return nil, err
 	}
-	var r *fsmpb.Result
+	var result *fsmpb.Result
 	maybeApplied := false // an earlier attempt may have been executed, or may still be
 	err = raftstore.Retry(ctx, log, func() error {
 		out, err := log.Propose(ctx, data)
 		maybeApplied = maybeApplied || errors.Is(err, raftstore.ErrOutcomeUnknown)
 		if err == nil {
-			r, err = fsm.DecodeResult(out)
+			result, err = fsm.DecodeResult(out)
 		}
 		return err
 	})
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", n.Name(), err)
-	case maybeApplied && isTransientRejection(r):
+	case maybeApplied && isTransientRejection(result):
 		// This rejection is not final for the request ID, so it says nothing about an attempt that is still in flight.
 		return nil, fmt.Errorf("%s: %w: an earlier attempt may still succeed, and this one was refused: %s",
-			n.Name(), raftstore.ErrOutcomeUnknown, r.Message)
+			n.Name(), raftstore.ErrOutcomeUnknown, result.Message)
 	}
-	if maybeApplied && r.FirstTimeMs == s.TimeMs {
+	if maybeApplied && result.FirstTimeMs == s.TimeMs {
 		// The first copy of the request has this call's timestamp, so the repetition was this function's and not the client's.
-		r.RepeatedRequest = false
+		result.RepeatedRequest = false
 	}
 	if traced {
-		trace.Result = r
+		trace.Result = result
 	}
-	return r, nil
+	return result, nil
 }
 
-// isTransientRejection reports whether r is a rejection that Apply does not remember, so the same request may succeed later.
+// isTransientRejection reports whether r is a rejection that the state machine does not remember, so the same
+// request may succeed later.
 func isTransientRejection(r *fsmpb.Result) bool {
 	code := fsm.Code(r.Code)
 	return code == fsm.CodeNotReady || code == fsm.CodeQueueFull || code == fsm.CodeForbidden
@@ -108,6 +109,7 @@ type Trace struct {
 	Result *fsmpb.Result
 }
 
+// traceKey is the context key of WithTrace.
 type traceKey struct{}
 
 // WithTrace returns a context that makes WithRetry use t. A Trace is for one command at a time.

@@ -34,6 +34,7 @@ func (c Caller) actsFor(owner string) bool {
 	return c.Role.Includes(fsm.RoleOperate) || (c.Role.Includes(fsm.RoleSubmit) && c.User == owner)
 }
 
+// callerKey is the context key of WithCaller.
 type callerKey struct{}
 
 // WithCaller returns a context that carries c.

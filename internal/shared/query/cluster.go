@@ -16,7 +16,7 @@ import (
 
 // Certificates converts the certificates that the node n has announced to their API form. A certificate that is due for
 // renewal at now gets a warning, which names the host in addr, or the node's ID if addr is malformed.
-func Certificates(n *fsm.Node, addr string, now time.Time) (all []api.Certificate) {
+func Certificates(n *fsm.Node, addr string, now time.Time) (certificates []api.Certificate) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		host = n.Id
@@ -29,28 +29,28 @@ func Certificates(n *fsm.Node, addr string, now time.Time) (all []api.Certificat
 			}
 			out.Warning = fmt.Sprintf("%s on %s %s on %s: %s", c.File, host, verb, out.Expires.Format("2006-01-02 15:04 UTC"), c.Remedy)
 		}
-		all = append(all, out)
+		certificates = append(certificates, out)
 	}
-	return all
+	return certificates
 }
 
 // NodeWarning joins the warnings that n has announced itself with observed, which is the caller's warning about n and
 // may be empty.
 func NodeWarning(n *fsm.Node, observed string) string {
-	all := slices.Clone(n.Warnings)
+	warnings := slices.Clone(n.Warnings)
 	if observed != "" {
-		all = append(all, observed)
+		warnings = append(warnings, observed)
 	}
-	return strings.Join(all, "; also, ")
+	return strings.Join(warnings, "; also, ")
 }
 
-// Journal returns the cluster's events, newest first. Unless operator is set, it hides the details of the events that
+// Journal returns the cluster's events, newest first. Unless isOperator is set, it hides the details of the events that
 // concern tokens.
-func Journal(v *fsm.View, operator bool) []api.ClusterEvent {
+func Journal(v *fsm.View, isOperator bool) []api.ClusterEvent {
 	events := []api.ClusterEvent{}
 	v.Journal(func(e *fsm.ClusterEvent) bool {
 		out := toAPIEvent(e)
-		if !operator && strings.HasPrefix(e.What, "token ") {
+		if !isOperator && strings.HasPrefix(e.What, "token ") {
 			out.Subject, out.Change = "", "" // the change names the token's user, which may be another token's name
 		}
 		events = append(events, out)
@@ -62,8 +62,14 @@ func Journal(v *fsm.View, operator bool) []api.ClusterEvent {
 // toAPIEvent converts a journal entry, which stands for Count occurrences of an event between FirstMs and LastMs.
 func toAPIEvent(e *fsm.ClusterEvent) api.ClusterEvent {
 	out := api.ClusterEvent{
-		At: Time(e.LastMs), Event: e.What, Node: e.Node, Subject: Redact(e.Subject), User: e.User,
-		Message: Redact(e.Message), Count: int(e.Count), Change: Redact(e.Change),
+		At:      Time(e.LastMs),
+		Event:   e.What,
+		Node:    e.Node,
+		Subject: Redact(e.Subject),
+		User:    e.User,
+		Message: Redact(e.Message),
+		Count:   int(e.Count),
+		Change:  Redact(e.Change),
 	}
 	if e.Count > 1 {
 		out.Since = OptionalTime(e.FirstMs)

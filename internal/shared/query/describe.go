@@ -17,14 +17,32 @@ import (
 func Summary(d *fsm.Driver, r Redactor) api.Summary {
 	d = RedactedDriver(d)
 	s := api.Summary{
-		ID: d.ID, State: string(d.State), SparkState: d.State.Spark(), Name: d.Name, MainClass: d.MainClass,
-		Queue: d.Queue, Priority: d.Priority, Cores: d.Cores, MemMiB: d.MemMiB, Supervise: d.Supervise, User: d.User,
-		Labels:      JoinLabels(Labels(d, r)),
-		SubmittedAt: Time(d.SubmittedMs), ChangedAt: Time(d.ChangedMs), FinishedAt: OptionalTime(d.FinishedMs),
-		AttemptCount: int(d.NextAttempt), Retries: int(d.Retries), NextRetryAt: OptionalTime(d.NotBeforeMs),
-		Reason: Reason(d), Cause: FailureCause(d), ScheduledFor: OptionalTime(d.Run.TimeMs), RunKind: string(d.Run.Kind),
+		ID:             d.ID,
+		State:          string(d.State),
+		SparkState:     d.State.Spark(),
+		Name:           d.Name,
+		MainClass:      d.MainClass,
+		Queue:          d.Queue,
+		Priority:       d.Priority,
+		Cores:          d.Cores,
+		MemMiB:         d.MemMiB,
+		Supervise:      d.Supervise,
+		User:           d.User,
+		Labels:         JoinLabels(Labels(d, r)),
+		SubmittedAt:    Time(d.SubmittedMs),
+		ChangedAt:      Time(d.ChangedMs),
+		FinishedAt:     OptionalTime(d.FinishedMs),
+		AttemptCount:   int(d.NextAttempt),
+		Retries:        int(d.Retries),
+		NextRetryAt:    OptionalTime(d.NotBeforeMs),
+		Reason:         Reason(d),
+		Cause:          FailureCause(d),
+		ScheduledFor:   OptionalTime(d.Run.TimeMs),
+		RunKind:        string(d.Run.Kind),
 		Held:           d.Run.Held && !d.State.Terminal(),
-		ResubmissionOf: d.ResubmissionOf, ResubmittedAs: d.ResubmittedAs, Replacing: d.Replacing,
+		ResubmissionOf: d.ResubmissionOf,
+		ResubmittedAs:  d.ResubmittedAs,
+		Replacing:      d.Replacing,
 	}
 	if !d.Run.Detached {
 		s.Schedule = d.Run.Schedule
@@ -42,10 +60,14 @@ func Summary(d *fsm.Driver, r Redactor) api.Summary {
 // caller decodes from d.Spec. r is as for Summary.
 func Driver(d *fsm.Driver, r Redactor) api.Driver {
 	out := api.Driver{
-		Summary: Summary(d, r), MaxRetries: int(d.MaxRetries), WaitSeconds: int(d.WaitSeconds),
-		Attempts: make([]api.Attempt, 0, len(d.Attempts)), AttemptsForgotten: int(d.AttemptsForgotten),
-		MaxRunTimeMs: d.TimeLimits.GetRunMs(), MaxQueueTimeMs: d.TimeLimits.GetQueueMs(),
-		LastStatus: Status(d.LastStatus()),
+		Summary:           Summary(d, r),
+		MaxRetries:        int(d.MaxRetries),
+		WaitSeconds:       int(d.WaitSeconds),
+		Attempts:          make([]api.Attempt, 0, len(d.Attempts)),
+		AttemptsForgotten: int(d.AttemptsForgotten),
+		MaxRunTimeMs:      d.TimeLimits.GetRunMs(),
+		MaxQueueTimeMs:    d.TimeLimits.GetQueueMs(),
+		LastStatus:        Status(d.LastStatus()),
 	}
 	for _, a := range d.Attempts {
 		reason := ""
@@ -53,9 +75,18 @@ func Driver(d *fsm.Driver, r Redactor) api.Driver {
 			reason = Redact(describeEnd(a))
 		}
 		out.Attempts = append(out.Attempts, api.Attempt{
-			Number: int(a.Number) + 1, TaskID: a.TaskID, AgentID: a.AgentID, AgentHost: a.AgentHost,
-			FrameworkID: a.FrameworkID, LaunchedAt: OptionalTime(a.LaunchedMs), StartedAt: OptionalTime(a.StartedMs),
-			EndedAt: OptionalTime(a.EndedMs), Dropped: a.Dropped, Reason: reason, Status: Status(a.Last), Failure: toAPIFailure(a.Failure),
+			Number:      int(a.Number) + 1,
+			TaskID:      a.TaskID,
+			AgentID:     a.AgentID,
+			AgentHost:   a.AgentHost,
+			FrameworkID: a.FrameworkID,
+			LaunchedAt:  OptionalTime(a.LaunchedMs),
+			StartedAt:   OptionalTime(a.StartedMs),
+			EndedAt:     OptionalTime(a.EndedMs),
+			Dropped:     a.Dropped,
+			Reason:      reason,
+			Status:      Status(a.Last),
+			Failure:     toAPIFailure(a.Failure),
 		})
 	}
 	return out
@@ -65,8 +96,13 @@ func Driver(d *fsm.Driver, r Redactor) api.Driver {
 // lists and maps are empty rather than nil, so that they are not encoded as null.
 func Outcome(d *fsm.Driver) api.Driver {
 	return api.Driver{
-		Summary: Summary(d, nil), Forgotten: true, AttemptsForgotten: int(d.NextAttempt),
-		AppArgs: []string{}, Properties: map[string]string{}, Environment: map[string]string{}, Attempts: []api.Attempt{},
+		Summary:           Summary(d, nil),
+		Forgotten:         true,
+		AttemptsForgotten: int(d.NextAttempt),
+		AppArgs:           []string{},
+		Properties:        map[string]string{},
+		Environment:       map[string]string{},
+		Attempts:          []api.Attempt{},
 	}
 }
 
@@ -84,7 +120,9 @@ func Status(st *fsm.Status) *api.TaskStatus {
 		return nil
 	}
 	out := &api.TaskStatus{
-		State: mesos.TaskState(st.State).String(), Message: Redact(st.Message), AgentID: st.AgentId,
+		State:   mesos.TaskState(st.State).String(),
+		Message: Redact(st.Message),
+		AgentID: st.AgentId,
 	}
 	const year10000 = 253402300800 // in Unix seconds; a time.Time from then on cannot be encoded as JSON
 	if st.Timestamp > 0 && st.Timestamp < year10000 {
@@ -105,12 +143,14 @@ func Status(st *fsm.Status) *api.TaskStatus {
 // Cost returns the cores and the memory that a driver and its executors have held until now, multiplied by time. The
 // values are rounded to six decimal places.
 func Cost(v *fsm.View, d *fsm.Driver, now time.Time) *api.Cost {
-	const hourMs, gibMiB = 3_600_000, 1024 // milliseconds per hour, and MiB per GiB
+	const msPerHour, mibPerGiB = 3_600_000, 1024
 	round := func(x float64) float64 { return math.Round(x*1e6) / 1e6 }
-	own, executors := v.Cost(d, now.UnixMilli())
+	driver, executors := v.Cost(d, now.UnixMilli())
 	return &api.Cost{
-		CoreHours: round((own.CoreMs + executors.CoreMs) / hourMs), GiBHours: round((own.MibMs + executors.MibMs) / hourMs / gibMiB),
-		DriverCoreHours: round(own.CoreMs / hourMs), DriverGiBHours: round(own.MibMs / hourMs / gibMiB),
+		CoreHours:       round((driver.CoreMs + executors.CoreMs) / msPerHour),
+		GiBHours:        round((driver.MibMs + executors.MibMs) / msPerHour / mibPerGiB),
+		DriverCoreHours: round(driver.CoreMs / msPerHour),
+		DriverGiBHours:  round(driver.MibMs / msPerHour / mibPerGiB),
 	}
 }
 

@@ -92,20 +92,20 @@ func ExcessGuarantees(v *fsm.View, resources func() []api.AgentResource) string 
 	if sum == (fsm.Usage{}) {
 		return ""
 	}
-	var guaranteed, have []string
+	var guaranteed, available []string
 	for _, r := range resources() {
 		switch {
 		case r.Name == "cpus" && sum.TotalCores > r.Total:
 			guaranteed = append(guaranteed, wording.Count(sum.TotalCores, "core"))
-			have = append(have, wording.Count(r.Total, "core"))
+			available = append(available, wording.Count(r.Total, "core"))
 		case r.Name == "mem" && float64(sum.TotalMemMiB) > r.Total:
 			guaranteed = append(guaranteed, formatMemory(sum.TotalMemMiB))
-			have = append(have, formatMemory(int64(r.Total)))
+			available = append(available, formatMemory(int64(r.Total)))
 		}
 	}
-	if len(have) == 0 {
+	if len(available) == 0 {
 		return ""
 	}
 	return fmt.Sprintf("the guarantees exceed the cluster: they add up to %s, and the active agents have %s; lower them or add agents",
-		strings.Join(guaranteed, " and "), strings.Join(have, " and "))
+		strings.Join(guaranteed, " and "), strings.Join(available, " and "))
 }

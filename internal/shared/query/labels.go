@@ -44,10 +44,10 @@ func unredactedLabelsIn(value string) (labels []string) {
 
 // splitLabels splits the labels of a filter, which use the same syntax as LabelsKey.
 func splitLabels(list string) (labels []string) {
-	const comma = "\x00" // stands in for an escaped comma during the split
-	for l := range strings.SplitSeq(strings.ReplaceAll(list, `\,`, comma), ",") {
+	const escapedComma = "\x00" // stands in for an escaped comma during the split
+	for l := range strings.SplitSeq(strings.ReplaceAll(list, `\,`, escapedComma), ",") {
 		if l = strings.TrimSpace(l); l != "" {
-			labels = append(labels, strings.NewReplacer(comma, ",", `\:`, ":").Replace(l))
+			labels = append(labels, strings.NewReplacer(escapedComma, ",", `\:`, ":").Replace(l))
 		}
 	}
 	return labels

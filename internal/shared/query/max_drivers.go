@@ -24,9 +24,9 @@ func ExplainQueueFull(v *fsm.View) string {
 	if n < int(p.MaxDrivers) {
 		return ""
 	}
-	what := "waiting"
+	countedState := "waiting"
 	if p.MaxDriversCountsLaunched {
-		what = "launched"
+		countedState = "launched"
 	}
-	return wording.Count(float64(n), "driver") + " " + what + ", the most that spark.mesos.maxDrivers allows"
+	return wording.Count(float64(n), "driver") + " " + countedState + ", the most that spark.mesos.maxDrivers allows"
 }

@@ -20,13 +20,14 @@ func MissingUser(v *fsm.View, now time.Time) (warning string) {
 			warning = "a launch failed at " + time.UnixMilli(endedMs).UTC().Format("15:04:05 UTC") + ", because " + taskfault.ExplainUser(st, host)
 		}
 	}
-	for _, part := range []driverSeq{v.Finished, v.Retrying, v.Active, v.Waiting} {
+	for _, index := range []driverSeq{v.Finished, v.Retrying, v.Active, v.Waiting} {
 		budget := problemScanBudget
-		part(func(d *fsm.Driver) bool {
+		index(func(d *fsm.Driver) bool {
 			for _, a := range d.Attempts {
 				observe(a.Last, a.AgentHost, a.StartedMs, a.EndedMs)
 			}
 			budget--
+			// Finished drivers come latest first, so stop at the first one that is too old.
 			return budget > 0 && (!d.State.Terminal() || d.FinishedMs > latestMs)
 		})
 	}

@@ -19,7 +19,7 @@ func NormalizeCause(text string) string {
 	var previous, gap string
 	var masked bool
 	for text != "" {
-		end := runLength(text, true /* word */)
+		end := runLength(text, true /* alphanumeric */)
 		word := text[:end]
 		text = text[end:]
 		shown := word
@@ -34,7 +34,7 @@ func NormalizeCause(text string) string {
 			out.WriteString(gap)
 			out.WriteString(shown)
 		}
-		end = runLength(text, false /* word */)
+		end = runLength(text, false /* alphanumeric */)
 		previous, gap = word, text[:end]
 		masked = shown == placeholder
 		text = text[end:]
@@ -42,11 +42,12 @@ func NormalizeCause(text string) string {
 	return out.String() + gap
 }
 
-// runLength returns the length of the leading run of ASCII letters and digits in text or, if word is false, of other
-// bytes.
-func runLength(text string, word bool) int {
+// runLength returns the length of the leading run of ASCII letters and digits in text or, if alphanumeric is false,
+// of other bytes.
+func runLength(text string, alphanumeric bool) int {
 	for i := range len(text) {
-		if lower := text[i] | 0x20; ((lower >= 'a' && lower <= 'z') || isDigit(text[i])) != word {
+		// Setting the bit 0x20 converts an ASCII letter to lower case.
+		if lower := text[i] | 0x20; ((lower >= 'a' && lower <= 'z') || isDigit(text[i])) != alphanumeric {
 			return i
 		}
 	}
@@ -55,6 +56,7 @@ func runLength(text string, word bool) int {
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
+// isHex reports whether word is not empty, and has only hexadecimal digits.
 func isHex(word string) bool {
 	return word != "" && strings.Trim(word, "0123456789abcdefABCDEF") == ""
 }
@@ -62,14 +64,14 @@ func isHex(word string) bool {
 // maskDigits masks a word that contains digits. A word that looks like a number, a hash or an ID is replaced
 // completely. Otherwise, only trailing digits are, as in node12, so that names such as s3a and Py4JJavaError survive.
 func maskDigits(word string) string {
-	groups := 0 // runs of digits
+	digitRuns := 0
 	for i := range len(word) {
 		if isDigit(word[i]) && (i == 0 || !isDigit(word[i-1])) {
-			groups++
+			digitRuns++
 		}
 	}
 	switch {
-	case isDigit(word[0]), groups > 2, len(word) >= 6 && isHex(word):
+	case isDigit(word[0]), digitRuns > 2, len(word) >= 6 && isHex(word):
 		return placeholder
 	case isDigit(word[len(word)-1]):
 		return strings.TrimRight(word, "0123456789") + placeholder

@@ -20,25 +20,29 @@ const CacheBuster = "_"
 // would silently drop a value, because a list without its filter shows more than was meant. Only state, label and
 // CacheBuster may have several different values.
 func ParseParameters(raw string) (url.Values, error) {
-	all, err := url.ParseQuery(raw)
+	parameters, err := url.ParseQuery(raw)
 	if err != nil {
 		return nil, errors.New("cannot parse the query: separate parameters with &, and write % as %25 and ; as %3B")
 	}
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		values, list := all[name], name == "state" || name == "label" || name == CacheBuster
-		if !list && slices.ContainsFunc(values, func(v string) bool { return v != values[0] }) {
+	for _, name := range slices.Sorted(maps.Keys(parameters)) {
+		values, repeatable := parameters[name], name == "state" || name == "label" || name == CacheBuster
+		if !repeatable && slices.ContainsFunc(values, func(v string) bool { return v != values[0] }) {
 			return nil, fmt.Errorf("the parameter '%.200s' has several values: send only one", name)
 		}
 	}
-	return all, nil
+	return parameters, nil
 }
 
 // ParseDriverQuery parses the URL parameters state, queue, user, label, cause, name, q, since, until, limit, why and
 // stuck. If the result's Stuck is not nil, the caller must fill it in.
 func ParseDriverQuery(v url.Values) (DriverQuery, error) {
 	q := DriverQuery{
-		Queue: v.Get("queue"), Name: v.Get("name"), User: v.Get("user"), Cause: NormalizeCause(v.Get("cause")),
-		Text: strings.TrimSpace(v.Get("q")), Limit: 100,
+		Queue: v.Get("queue"),
+		Name:  v.Get("name"),
+		User:  v.Get("user"),
+		Cause: NormalizeCause(v.Get("cause")),
+		Text:  strings.TrimSpace(v.Get("q")),
+		Limit: 100,
 	}
 	q.rawCause = v.Get("cause")
 	for _, list := range v["label"] {
@@ -67,10 +71,10 @@ func ParseDriverQuery(v url.Values) (DriverQuery, error) {
 		q.Limit = n
 	}
 	stuck := false
-	for name, to := range map[string]*bool{"why": &q.Explain, "stuck": &stuck} {
+	for name, target := range map[string]*bool{"why": &q.Explain, "stuck": &stuck} {
 		var err error
 		if text := v.Get(name); text != "" {
-			if *to, err = strconv.ParseBool(text); err != nil {
+			if *target, err = strconv.ParseBool(text); err != nil {
 				return q, errors.New(name + " must be true or false")
 			}
 		}

@@ -42,7 +42,7 @@ type StuckCriteria struct {
 // FindProblemDrivers returns the drivers that are failing or stuck at the time criteria.NowMs.
 func FindProblemDrivers(v *fsm.View, criteria StuckCriteria) ProblemDrivers {
 	var problems ProblemDrivers
-	scan := func(part driverSeq, each func(*fsm.Driver) bool) {
+	scan := func(part driverSeq, visit func(*fsm.Driver) bool) {
 		scanned := 0
 		part(func(d *fsm.Driver) bool {
 			scanned++
@@ -50,7 +50,7 @@ func FindProblemDrivers(v *fsm.View, criteria StuckCriteria) ProblemDrivers {
 				problems.Truncated = true
 				return false
 			}
-			return each(d)
+			return visit(d)
 		})
 	}
 	scan(v.Retrying, func(d *fsm.Driver) bool {
@@ -91,12 +91,12 @@ func FindProblemDrivers(v *fsm.View, criteria StuckCriteria) ProblemDrivers {
 			overdue = append(overdue, d)
 		}
 	}
-	problems.Stuck = slices.Concat(oldestFirst(impossible), oldestFirst(overdue))
+	problems.Stuck = slices.Concat(sortOldestFirst(impossible), sortOldestFirst(overdue))
 	return problems
 }
 
-// oldestFirst sorts drivers in place by the time of their last change, and returns them.
-func oldestFirst(all []*fsm.Driver) []*fsm.Driver {
+// sortOldestFirst sorts drivers in place by the time of their last change, and returns them.
+func sortOldestFirst(all []*fsm.Driver) []*fsm.Driver {
 	slices.SortFunc(all, func(a, b *fsm.Driver) int {
 		return cmp.Or(cmp.Compare(a.ChangedMs, b.ChangedMs), cmp.Compare(a.Seq, b.Seq))
 	})
@@ -160,18 +160,18 @@ func visitUnpaused(v *fsm.View, visit func(*fsm.Driver) bool) {
 		v.Waiting(visit)
 		return
 	}
-	var turns []*fsm.Driver // the last visited driver of each group
+	var cursors []*fsm.Driver // the last visited driver of each group
 	more := true
 	v.Groups(func(first *fsm.Driver, _ int) bool {
 		if !isPaused(v, first) {
-			turns = append(turns, first)
+			cursors = append(cursors, first)
 			more = visit(first)
 		}
 		return more
 	})
-	for ; more && len(turns) > 0; turns = turns[1:] {
-		if d := v.NextInGroup(turns[0]); d != nil {
-			turns = append(turns, d)
+	for ; more && len(cursors) > 0; cursors = cursors[1:] {
+		if d := v.NextInGroup(cursors[0]); d != nil {
+			cursors = append(cursors, d)
 			more = visit(d)
 		}
 	}

@@ -43,45 +43,54 @@ func DescribeOutsideQueues(o *api.OutsideQueues) string {
 // one, and usage is the result of Usage. A queue that is not declared is included if it still has drivers or appears in
 // usage.
 func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.QueueList {
-	all := map[string]*api.Queue{}
-	// entry returns the description of a queue. It adds one if necessary, so the first call determines the priority.
-	entry := func(name string, priority float64) *api.Queue {
-		if all[name] == nil {
-			all[name] = &api.Queue{Name: name, Priority: priority, Undeclared: !isDeclared(name, declared), Usage: &api.Usage{Queue: name}}
+	byName := map[string]*api.Queue{}
+	// getOrAdd returns the description of a queue. The first call for a queue adds it, and determines its priority.
+	getOrAdd := func(name string, priority float64) *api.Queue {
+		if byName[name] == nil {
+			byName[name] = &api.Queue{
+				Name:       name,
+				Priority:   priority,
+				Undeclared: !isDeclared(name, declared),
+				Usage:      &api.Usage{Queue: name},
+			}
 		}
-		return all[name]
+		return byName[name]
 	}
-	entry(defaultQueue, 0)
+	getOrAdd(defaultQueue, 0)
 	if held, apps := v.OutsideQueues(); apps > 0 {
-		all[defaultQueue].OutsideQueues = &api.OutsideQueues{Applications: apps, TotalCores: held.TotalCores, TotalMemoryMiB: held.TotalMemMiB}
+		byName[defaultQueue].OutsideQueues = &api.OutsideQueues{
+			Applications:   apps,
+			TotalCores:     held.TotalCores,
+			TotalMemoryMiB: held.TotalMemMiB,
+		}
 	}
 	for name, priority := range declared {
-		entry(name, priority)
+		getOrAdd(name, priority)
 	}
-	first := map[string]*fsm.Driver{} // by queue: the waiting driver that is first in launch order
+	firstWaiting := map[string]*fsm.Driver{} // by queue: the waiting driver that is first in launch order
 	v.Groups(func(d *fsm.Driver, _ int) bool {
-		if other := first[Queue(d)]; other == nil || launchesBefore(d, other) {
-			first[Queue(d)] = d
+		if other := firstWaiting[Queue(d)]; other == nil || launchesBefore(d, other) {
+			firstWaiting[Queue(d)] = d
 		}
 		return true
 	})
-	for name, d := range first {
-		entry(name, d.Priority).WaitingSince = OptionalTime(d.WaitingSince())
+	for name, d := range firstWaiting {
+		getOrAdd(name, d.Priority).WaitingSince = OptionalTime(d.WaitingSince())
 	}
 	v.Retrying(func(d *fsm.Driver) bool {
-		entry(Queue(d), d.Priority).Retrying++
+		getOrAdd(Queue(d), d.Priority).Retrying++
 		return true
 	})
-	isUnlistedActiveQueue := func(u api.Usage) bool { return u.User == "" && u.Running > 0 && all[u.Queue] == nil }
+	isUnlistedActiveQueue := func(u api.Usage) bool { return u.User == "" && u.Running > 0 && byName[u.Queue] == nil }
 	if slices.ContainsFunc(usage, isUnlistedActiveQueue) {
 		v.Active(func(d *fsm.Driver) bool { // only its drivers know the priority of a queue that is no longer declared
-			entry(Queue(d), d.Priority)
+			getOrAdd(Queue(d), d.Priority)
 			return true
 		})
 	}
 	for i := range usage {
 		if u := &usage[i]; u.User == "" {
-			q := entry(u.Queue, 0)
+			q := getOrAdd(u.Queue, 0)
 			q.Waiting = u.Waiting
 			q.Launched = u.Running
 			q.Limits = Limits(v.Quota(u.Queue, ""))
@@ -89,7 +98,7 @@ func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.Que
 		}
 	}
 	out := api.QueueList{Queues: []api.Queue{}}
-	for _, q := range all {
+	for _, q := range byName {
 		q.GuaranteeProblem = GuaranteeProblem(v, q.Name)
 		out.Queues = append(out.Queues, *q)
 	}

@@ -28,9 +28,19 @@ func Quotas(v *fsm.View) api.QuotaList {
 // toAPIQuota converts q, and redacts its note.
 func toAPIQuota(q *fsm.Quota) api.Quota {
 	out := api.Quota{
-		Queue: q.Queue, User: q.User, Running: q.Running, Cores: q.Cores, TotalCores: q.TotalCores, TotalMemoryMiB: q.TotalMemMib,
-		Paused: q.Paused, Note: Redact(q.Note), ChangedBy: q.ChangedBy, ChangedAt: Time(q.ChangedMs),
-		GuaranteedCores: q.GuaranteedCores, GuaranteedMemoryMiB: q.GuaranteedMemMib, Firm: q.Firm,
+		Queue:               q.Queue,
+		User:                q.User,
+		Running:             q.Running,
+		Cores:               q.Cores,
+		TotalCores:          q.TotalCores,
+		TotalMemoryMiB:      q.TotalMemMib,
+		Paused:              q.Paused,
+		Note:                Redact(q.Note),
+		ChangedBy:           q.ChangedBy,
+		ChangedAt:           Time(q.ChangedMs),
+		GuaranteedCores:     q.GuaranteedCores,
+		GuaranteedMemoryMiB: q.GuaranteedMemMib,
+		Firm:                q.Firm,
 	}
 	if len(q.AllowedUsers) > 0 {
 		out.AllowedUsers = new(slices.Clone(q.AllowedUsers))
@@ -39,7 +49,7 @@ func toAPIQuota(q *fsm.Quota) api.Quota {
 }
 
 // Usage describes the default queue, and each queue and user that holds resources, has queued drivers or has a quota.
-// The queues come before the users, and each are sorted by name. The cost depends on the number of groups of queued
+// The queues come before the users, and both are sorted by name. The cost depends on the number of groups of queued
 // drivers, but not on their size; see fsm.View.Groups.
 func Usage(v *fsm.View) []api.Usage {
 	byQueue, byUser := tallies{}, tallies{}
@@ -107,8 +117,13 @@ func (t *tally) addWaiting(n int, sinceMs int64) {
 // usage converts t, the tally of the account a, to its API form, and adds the account's quota.
 func (t *tally) usage(v *fsm.View, a fsm.Account) api.Usage {
 	u := api.Usage{
-		Queue: a.Queue, User: a.User, Waiting: t.waiting,
-		Running: t.used.Running, Cores: t.used.Cores, TotalCores: t.used.TotalCores, TotalMemoryMiB: t.used.TotalMemMiB,
+		Queue:          a.Queue,
+		User:           a.User,
+		Waiting:        t.waiting,
+		Running:        t.used.Running,
+		Cores:          t.used.Cores,
+		TotalCores:     t.used.TotalCores,
+		TotalMemoryMiB: t.used.TotalMemMiB,
 	}
 	if t.waiting > 0 {
 		u.WaitingSince = new(Time(t.sinceMs))
@@ -123,56 +138,56 @@ func (t *tally) usage(v *fsm.View, a fsm.Account) api.Usage {
 // a limit come first, then the paused ones, then those with the most cores and the most queued drivers. Ties are broken
 // by name.
 func CompareBusiest(a, b api.Usage) int {
-	paused := func(u *api.Usage) int {
+	pausedRank := func(u *api.Usage) int {
 		if u.Quota != nil && u.Quota.Paused {
 			return 1
 		}
 		return 0
 	}
-	return cmp.Or(b.Held-a.Held, paused(&b)-paused(&a), cmp.Compare(b.TotalCores, a.TotalCores), b.Waiting-a.Waiting,
+	return cmp.Or(b.Held-a.Held, pausedRank(&b)-pausedRank(&a), cmp.Compare(b.TotalCores, a.TotalCores), b.Waiting-a.Waiting,
 		cmp.Compare(a.User, b.User), cmp.Compare(a.Queue, b.Queue))
 }
 
 // Limits describes a quota in words, as a comma-separated list that includes its QueueSettings. q may be nil.
 func Limits(q *fsm.Quota) string {
-	var all []string
+	var phrases []string
 	if q.GetPaused() {
-		all = append(all, strings.TrimSuffix("paused: "+Redact(q.Note), ": "))
+		phrases = append(phrases, strings.TrimSuffix("paused: "+Redact(q.Note), ": "))
 	}
 	if n := q.GetRunning(); n > 0 {
-		all = append(all, wording.Count(float64(n), "driver"))
+		phrases = append(phrases, wording.Count(float64(n), "driver"))
 	}
 	if n := q.GetCores(); n > 0 {
-		all = append(all, wording.Count(n, "core"))
+		phrases = append(phrases, wording.Count(n, "core"))
 	}
 	if n := q.GetTotalCores(); n > 0 {
-		all = append(all, wording.Count(n, "core")+" in total")
+		phrases = append(phrases, wording.Count(n, "core")+" in total")
 	}
 	if n := q.GetTotalMemMib(); n > 0 {
-		all = append(all, formatMemory(n)+" in total")
+		phrases = append(phrases, formatMemory(n)+" in total")
 	}
-	return strings.Join(append(all, QueueSettings(q)...), ", ")
+	return strings.Join(append(phrases, QueueSettings(q)...), ", ")
 }
 
 // QueueSettings returns phrases that describe a queue's guarantee, and who may use the queue. q may be nil.
-func QueueSettings(q *fsm.Quota) (all []string) {
+func QueueSettings(q *fsm.Quota) (phrases []string) {
 	guaranteed := " guaranteed"
 	if q.GetFirm() {
 		guaranteed = " firmly guaranteed"
 	}
 	if n := q.GetGuaranteedCores(); n > 0 {
-		all = append(all, wording.Count(n, "core")+guaranteed)
+		phrases = append(phrases, wording.Count(n, "core")+guaranteed)
 	}
 	if n := q.GetGuaranteedMemMib(); n > 0 {
-		all = append(all, formatMemory(n)+guaranteed)
+		phrases = append(phrases, formatMemory(n)+guaranteed)
 	}
 	const maxNamed = 5 // more users are only counted
 	if users := q.GetAllowedUsers(); len(users) > maxNamed {
-		all = append(all, "only for "+wording.Count(float64(len(users)), "user"))
+		phrases = append(phrases, "only for "+wording.Count(float64(len(users)), "user"))
 	} else if len(users) > 0 {
-		all = append(all, "only for "+strings.Join(users, ", "))
+		phrases = append(phrases, "only for "+strings.Join(users, ", "))
 	}
-	return all
+	return phrases
 }
 
 // ExplainOverLimit explains why the quota q keeps the account a, which holds used, from adding more. It returns "" if q allows
@@ -217,4 +232,5 @@ func ExplainTooLarge(v *fsm.View, accounts []fsm.Account, size fsm.Usage, what s
 	return ""
 }
 
+// formatMemory is wording.Memory for a whole number of MiB.
 func formatMemory(mib int64) string { return wording.Memory(float64(mib)) }

@@ -38,7 +38,7 @@ func ExecutorFiles(v *fsm.View, d *fsm.Driver, conf sparkconf.Conf) fetch.Files 
 func DescribeLostFile(v *fsm.View, user string, spec []byte, hashes []string) string {
 	for _, hash := range hashes {
 		if f, _ := v.File(hash, user); f.Lost {
-			return "no node has its uploaded file " + reference(spec, hash) +
+			return "no node has its uploaded file " + referenceTo(spec, hash) +
 				", as happens after restoring a backup without files; send it again with --upload"
 		}
 	}
@@ -49,7 +49,7 @@ func DescribeLostFile(v *fsm.View, user string, spec []byte, hashes []string) st
 func DescribeOfflineFile(v *fsm.View, user string, spec []byte, hashes []string) string {
 	for _, hash := range hashes {
 		if f, _ := v.File(hash, user); f.Offline {
-			return "no reachable node has its uploaded file " + reference(spec, hash) +
+			return "no reachable node has its uploaded file " + referenceTo(spec, hash) +
 				"; start the nodes that are down, or send it again with --upload"
 		}
 	}
@@ -67,7 +67,7 @@ func WithFileName(refusal string, spec []byte) string {
 	if !strings.Contains(refusal, uploadref.Prefix) {
 		return refusal
 	}
-	for _, r := range references(spec) {
+	for _, r := range referencesIn(spec) {
 		if strings.Contains(refusal, uploadref.Prefix+r.SHA256) {
 			return refusal + ". Its name is " + Redact(r.Name)
 		}
@@ -83,7 +83,7 @@ func FileNames(v *fsm.View, user string) map[string]string {
 		if !slices.ContainsFunc(hashes, func(hash string) bool { return names[hash] == "" }) {
 			return // all have names, so don't decode the submission
 		}
-		for _, r := range references(spec) {
+		for _, r := range referencesIn(spec) {
 			names[r.SHA256] = cmp.Or(names[r.SHA256], r.Name)
 		}
 	}
@@ -102,10 +102,10 @@ func FileNames(v *fsm.View, user string) map[string]string {
 	return names
 }
 
-// reference returns the upload:// reference with which spec refers to the file with this hash, or one without a name if
+// referenceTo returns the upload:// reference with which spec refers to the file with this hash, or one without a name if
 // it has none.
-func reference(spec []byte, hash string) string {
-	for _, r := range references(spec) {
+func referenceTo(spec []byte, hash string) string {
+	for _, r := range referencesIn(spec) {
 		if r.SHA256 == hash {
 			return uploadref.Ref{SHA256: hash, Name: r.Name}.String()
 		}
@@ -113,8 +113,8 @@ func reference(spec []byte, hash string) string {
 	return uploadref.Prefix + hash
 }
 
-// references returns the references to uploaded files in the encoded submission spec, or nil if spec is malformed.
-func references(spec []byte) []uploadref.Ref {
+// referencesIn returns the references to uploaded files in the encoded submission spec, or nil if spec is malformed.
+func referencesIn(spec []byte) []uploadref.Ref {
 	var d specpb.Spec
 	if proto.Unmarshal(spec, &d) != nil {
 		return nil

@@ -22,20 +22,21 @@ const (
 	endEntry     = "end"
 )
 
-// BackupContents counts the distinct files in v that a backup includes, and those that it omits. included says which
-// are which.
+// BackupContents counts the distinct files in v that a backup includes, and those that it omits. included reports
+// whether the backup has a file.
 func BackupContents(v *fsm.View, included func(fsm.File) bool) raftstore.ArchiveContents {
-	c, previous := raftstore.ArchiveContents{Counted: true}, ""
+	c, previousHash := raftstore.ArchiveContents{Counted: true}, ""
 	for f := range v.Files {
 		switch {
-		case f.SHA256 == previous: // another user's record of the same file
+		case f.SHA256 == previousHash: // another user's record of the same file
 		case included(f):
 			c.Files++
 		default:
 			c.Omitted++
+			// Each omitted file sets one of 64 bits, which its hash selects.
 			c.OmittedBits |= 1 << (crc32.ChecksumIEEE([]byte(f.SHA256)) % 64)
 		}
-		previous = f.SHA256
+		previousHash = f.SHA256
 	}
 	return c
 }
@@ -98,29 +99,29 @@ func (s *Store) saveFile(ctx context.Context, out *tar.Writer, state *fsm.State,
 }
 
 // RestoreTrailer returns a trailer reader that stores each of a backup's files on a majority. It runs before the state
-// is replaced, so the restored records never refer to files that have yet to arrive. It calls accepted with the size of
+// is replaced, so the restored records never refer to files that have yet to arrive. It calls onFile with the size of
 // each file before it reads the file.
-func (s *Store) RestoreTrailer(ctx context.Context, accepted func(size int64)) raftstore.TrailerReader {
+func (s *Store) RestoreTrailer(ctx context.Context, onFile func(size int64)) raftstore.TrailerReader {
 	return readTrailer(func(h *tar.Header, r io.Reader) error {
-		accepted(h.Size)
+		onFile(h.Size)
 		return s.replicate(ctx, request{opRestore, h.Name, h.Size, restoreRetention}, r)
 	})
 }
 
 // VerifyTrailer returns a trailer reader that verifies a backup's files against their hashes, without storing them. It
-// calls found with the hash of each file before it reads the file.
-func VerifyTrailer(found func(hash string)) raftstore.TrailerReader {
+// calls onFile with the hash of each file before it reads the file.
+func VerifyTrailer(onFile func(hash string)) raftstore.TrailerReader {
 	return readTrailer(func(h *tar.Header, r io.Reader) error {
-		found(h.Name)
+		onFile(h.Name)
 		_, err := io.Copy(io.Discard, newVerifier(r, h.Name, h.Size))
 		return err
 	})
 }
 
-// readTrailer returns a trailer reader that calls each for every file. Data that is empty or does not begin like
+// readTrailer returns a trailer reader that calls visit for every file. Data that is empty or does not begin like
 // trailerMagic is not an error, but means that the backup has no files. A part of the magic alone counts as a truncated
 // trailer.
-func readTrailer(each func(*tar.Header, io.Reader) error) raftstore.TrailerReader {
+func readTrailer(visit func(*tar.Header, io.Reader) error) raftstore.TrailerReader {
 	return func(r io.Reader) error {
 		magic, err := io.ReadAll(io.LimitReader(r, int64(len(trailerMagic))))
 		if err != nil || len(magic) == 0 || !bytes.HasPrefix([]byte(trailerMagic), magic) {
@@ -136,7 +137,7 @@ func readTrailer(each func(*tar.Header, io.Reader) error) raftstore.TrailerReade
 			case !uploadref.ValidSHA256(h.Name):
 				return fmt.Errorf("the backup's uploaded files are damaged: %q is not a hash", h.Name)
 			}
-			if err := each(h, in); err != nil {
+			if err := visit(h, in); err != nil {
 				return fmt.Errorf("the backup's uploaded file %s: %w", h.Name, err)
 			}
 		}

@@ -25,6 +25,7 @@ type inventory struct {
 	responded bool
 }
 
+// has reports whether the member has listed the file with this hash.
 func (n *inventory) has(hash string) bool {
 	_, found := slices.BinarySearch(n.Files, hash)
 	return found
@@ -38,6 +39,7 @@ func (all inventories) hasMajority(agrees func(*inventory) bool) bool {
 	return hasMajority(all, func(n *inventory) (bool, bool) { return n.Voter, agrees(n) })
 }
 
+// anyHas reports whether any member has listed the file with this hash.
 func (all inventories) anyHas(hash string) bool {
 	return slices.ContainsFunc(all, func(n *inventory) bool { return n.has(hash) })
 }
@@ -75,19 +77,19 @@ type health struct {
 	basis                        string              // see Store.countBasis
 }
 
-// assess computes the health from the records of the files and the members' inventories.
-func assess(files []fsm.File, nodes inventories) *health {
+// assessHealth computes the health from the records of the files and the members' inventories.
+func assessHealth(files []fsm.File, nodes inventories) *health {
 	h := &health{warnings: map[string][]string{}, missing: map[string]int{}}
-	sizes, used := map[string]int64{}, map[string]bool{}
+	sizes, inUse := map[string]int64{}, map[string]bool{}
 	for _, f := range files {
 		sizes[f.SHA256] = f.Size
-		used[f.SHA256] = used[f.SHA256] || f.References > 0
+		inUse[f.SHA256] = inUse[f.SHA256] || f.References > 0
 	}
 	for hash, size := range sizes {
 		h.files++
 		h.bytes += size
 		if !nodes.anyHas(hash) {
-			if used[hash] {
+			if inUse[hash] {
 				h.lost++
 			}
 			continue
@@ -143,7 +145,7 @@ func (s *Store) countCopies(ctx context.Context) (files []fsm.File, nodes invent
 		_, recorded := latest.AnyFile(f.SHA256)
 		return !recorded
 	})
-	h := assess(files, nodes)
+	h := assessHealth(files, nodes)
 	h.basis = basis
 	s.health.Store(h)
 	return files, nodes
@@ -267,4 +269,5 @@ func (s *Store) RegisterMetrics(r prometheus.Registerer) error {
 	return nil
 }
 
+// formatFileCount returns a phrase such as "2 uploaded files".
 func formatFileCount(files int) string { return wording.Count(float64(files), "uploaded file") }

@@ -73,7 +73,7 @@ func TestHealthCountsOnlyCopiesThatCanBeReadNow(t *testing.T) {
 func TestAMemberThatCannotListItsFilesIsNotTakenToHaveThem(t *testing.T) {
 	silent := &inventory{Member: raftstore.Member{ID: "n2", Healthy: true}}
 	s := &Store{cfg: Config{NodeID: "n1"}}
-	s.health.Store(assess([]fsm.File{{SHA256: "hash", References: 1}}, inventories{silent}))
+	s.health.Store(assessHealth([]fsm.File{{SHA256: "hash", References: 1}}, inventories{silent}))
 	if h := s.health.Load(); h.missing["n2"] != 1 || !strings.Contains(fmt.Sprint(s.Warnings("n1")), "no copy") {
 		t.Errorf("got %+v and the warnings %q, want a lacking member and a missing file", h, s.Warnings("n1"))
 	}

@@ -58,8 +58,15 @@ type disk struct {
 // and marks the files that are not encrypted with the current key as outdated.
 func openDisk(cfg Config, keys keyring) (*disk, error) {
 	d := &disk{
-		dir: cfg.Dir, keys: keys, minFree: cfg.Limits.MinFree, now: cfg.Clock, logger: cfg.Logger,
-		incoming: map[*incoming]int64{}, retainedUntil: map[string]time.Time{}, outdated: map[string]bool{}, unreadable: map[string]bool{},
+		dir:           cfg.Dir,
+		keys:          keys,
+		minFree:       cfg.Limits.MinFree,
+		now:           cfg.Clock,
+		logger:        cfg.Logger,
+		incoming:      map[*incoming]int64{},
+		retainedUntil: map[string]time.Time{},
+		outdated:      map[string]bool{},
+		unreadable:    map[string]bool{},
 	}
 	entries, err := d.entries()
 	for _, e := range entries {
@@ -101,11 +108,13 @@ func (d *disk) list() (hashes []string, err error) {
 	return hashes, err
 }
 
+// has reports whether the directory has a file with this hash. It does not verify the contents.
 func (d *disk) has(hash string) bool {
 	_, err := os.Stat(d.path(hash))
 	return err == nil
 }
 
+// isUnreadable reports whether a file is marked as having caused an I/O error.
 func (d *disk) isUnreadable(hash string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -130,6 +139,7 @@ func (d *disk) needsRepair(hash string) bool {
 	return d.outdated[hash] || d.unreadable[hash] || !d.has(hash)
 }
 
+// countOutdated returns the number of files that are not encrypted with the current key.
 func (d *disk) countOutdated() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -200,8 +210,8 @@ func (d *disk) open(hash string, size int64) (io.ReadCloser, error) {
 	return f, nil
 }
 
-// check verifies a file by reading it to its end. As with open, a damaged copy is deleted.
-func (d *disk) check(ctx context.Context, hash string, size int64) error {
+// verify checks a file against hash and size by reading it to its end. As with open, a damaged copy is deleted.
+func (d *disk) verify(ctx context.Context, hash string, size int64) error {
 	r, err := d.open(hash, size)
 	if err != nil {
 		return err
@@ -248,14 +258,14 @@ func (f *localFile) handleReadError(err error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	onDisk, statErr := os.Stat(path)
-	current := statErr == nil && os.SameFile(onDisk, f.info)
+	isSameCopy := statErr == nil && os.SameFile(onDisk, f.info)
 	if errors.As(err, new(*fs.PathError)) || errors.As(err, new(*raftstore.KeyError)) {
-		if errno, ok := errors.AsType[syscall.Errno](err); ok && !errno.Temporary() && current {
+		if errno, ok := errors.AsType[syscall.Errno](err); ok && !errno.Temporary() && isSameCopy {
 			d.unreadable[hash] = true
 		}
 		return err
 	}
-	if current {
+	if isSameCopy {
 		d.forget(hash)
 		d.logger.Error("an uploaded file is damaged, and will be fetched from another node",
 			"path", path, "error", errors.Join(err, os.Remove(path)))

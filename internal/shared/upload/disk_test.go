@@ -111,9 +111,9 @@ func TestOnlyACopyThatIsKnownToBeWrongIsDeleted(t *testing.T) {
 	assert.NoError(t, d.add("hello", 0))
 	for _, cause := range []error{&raftstore.KeyError{}, &fs.PathError{Err: syscall.EIO}} {
 		d.keys = noKeys{cause}
-		assert.ErrorIs(t, "reading", d.check(t.Context(), hash, 5), cause)
+		assert.ErrorIs(t, "reading", d.verify(t.Context(), hash, 5), cause)
 		d.keys = noKeys{}
-		err := d.check(t.Context(), hash, 5)
+		err := d.verify(t.Context(), hash, 5)
 		if err != nil {
 			t.Fatalf("after a passing %T: the check: got the error %v, want none", cause, err)
 		}
@@ -129,7 +129,7 @@ func TestOnlyACopyThatIsKnownToBeWrongIsDeleted(t *testing.T) {
 	if got, err := io.ReadAll(r); len(got) == 5 || !errors.Is(err, ErrMismatch) {
 		t.Errorf("read %q, %v; want a mismatch before the last byte", got, err)
 	}
-	assert.ErrorIs(t, "the copy that has replaced it meanwhile", d.check(t.Context(), hash, 5), nil)
+	assert.ErrorIs(t, "the copy that has replaced it meanwhile", d.verify(t.Context(), hash, 5), nil)
 }
 
 func TestAFileStaysUntilItsLongestHoldEnds(t *testing.T) {

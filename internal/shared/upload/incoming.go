@@ -13,6 +13,7 @@ import (
 )
 
 const (
+	// bufferSize is how many bytes of a file are copied at a time.
 	bufferSize = 256 << 10
 	// maxUnsyncedBytes is how much of a file is written between two syncs. It is small because the log's next sync, on
 	// the same disk, may have to wait for these bytes.

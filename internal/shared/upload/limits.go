@@ -19,14 +19,16 @@ type Limits struct {
 // LimitsOf reads the limits from a node's properties.
 func LimitsOf(conf sparkconf.Conf) (Limits, error) {
 	var errs []error
-	get := func(p *sparkconf.Property[int64]) int64 {
+	readLimit := func(p *sparkconf.Property[int64]) int64 {
 		bytes, err := p.Get(conf)
 		errs = append(errs, err)
 		return min(bytes, 1<<48) // sums of sizes must not overflow
 	}
 	l := Limits{
-		File: get(sparkconf.UploadMaxFileSize), User: get(sparkconf.UploadMaxPerUser),
-		Cluster: get(sparkconf.UploadMaxTotal), MinFree: get(sparkconf.UploadMinFreeDisk),
+		File:    readLimit(sparkconf.UploadMaxFileSize),
+		User:    readLimit(sparkconf.UploadMaxPerUser),
+		Cluster: readLimit(sparkconf.UploadMaxTotal),
+		MinFree: readLimit(sparkconf.UploadMinFreeDisk),
 	}
 	return l, errors.Join(errs...)
 }

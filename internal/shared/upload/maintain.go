@@ -47,14 +47,14 @@ func (s *Store) Run(ctx context.Context) {
 
 // repair fetches the files that this node lacks or cannot read, and rewrites those that are not encrypted with the
 // current key. It goes on after an error, and returns the first one.
-func (s *Store) repair(ctx context.Context) (first error) {
+func (s *Store) repair(ctx context.Context) (firstErr error) {
 	for _, f := range distinctFiles(s.cfg.State.View()) {
 		if ctx.Err() == nil && s.disk.needsRepair(f.SHA256) {
-			first = cmp.Or(first, s.fetch(ctx, f))
+			firstErr = cmp.Or(firstErr, s.fetch(ctx, f))
 		}
 	}
-	s.repairErr.Store(new(first))
-	return first
+	s.repairErr.Store(new(firstErr))
+	return firstErr
 }
 
 // fetch writes a new local copy of f. The source may be this node's old copy, which is how a file is encrypted again.
@@ -86,7 +86,7 @@ func (s *Store) scrub(ctx context.Context) error {
 	for _, hash := range hashes {
 		if f, found := s.cfg.State.View().AnyFile(hash); found && !f.Lost && ctx.Err() == nil {
 			began := time.Now()
-			if err := s.disk.check(ctx, hash, f.Size); err != nil && ctx.Err() == nil {
+			if err := s.disk.verify(ctx, hash, f.Size); err != nil && ctx.Err() == nil {
 				s.cfg.Logger.Warn("cannot verify an uploaded file", "sha256", hash, "error", err)
 			}
 			retry.Sleep(ctx, 9*time.Since(began)) // use a tenth of the disk's time, and leave the rest to the log
@@ -104,15 +104,15 @@ func (s *Store) scrub(ctx context.Context) error {
 // restoreRetention.
 func (s *Store) sweep(ctx context.Context, lastRestarted *<-chan struct{}) error {
 	began := s.cfg.Clock()
-	all, err := s.disk.list()
+	stored, err := s.disk.list()
 	if err != nil {
 		return err
 	}
 	unrecorded := func(v *fsm.View) []string {
-		return slices.DeleteFunc(slices.Clone(all), func(hash string) bool { _, found := v.AnyFile(hash); return found })
+		return slices.DeleteFunc(slices.Clone(stored), func(hash string) bool { _, found := v.AnyFile(hash); return found })
 	}
 	var garbage []string
-	if len(all) > 0 && len(unrecorded(s.cfg.State.View())) > 0 { // only then is a linearizable read worth its cost
+	if len(stored) > 0 && len(unrecorded(s.cfg.State.View())) > 0 { // only then is a linearizable read worth its cost
 		v, err := s.linearizedView(ctx)
 		if err != nil {
 			return err
@@ -121,7 +121,7 @@ func (s *Store) sweep(ctx context.Context, lastRestarted *<-chan struct{}) error
 	}
 	if current := s.cfg.State.Feed().Restarted(); current != *lastRestarted {
 		*lastRestarted = current
-		s.disk.retain(restoreRetention, all...)
+		s.disk.retain(restoreRetention, stored...)
 	}
 	return s.disk.remove(garbage, began)
 }
@@ -137,21 +137,21 @@ func (s *Store) audit(ctx context.Context) error {
 		return nil
 	}
 	// Disks can be wiped, so any node that doesn't respond may have the last copy.
-	complete := !slices.ContainsFunc(nodes, func(n *inventory) bool { return !n.responded })
+	allResponded := !slices.ContainsFunc(nodes, func(n *inventory) bool { return !n.responded })
 	now := s.cfg.LogTime().UnixMilli()
-	for part := range slices.Chunk(files, updatesPerEntry) {
+	for batch := range slices.Chunk(files, updatesPerEntry) {
 		update := new(fsmpb.UpdateFiles)
-		for _, f := range part {
-			p := &fsmpb.File{Sha256: f.SHA256, User: f.User, UsedMs: f.UsedMs}
+		for _, f := range batch {
+			record := &fsmpb.File{Sha256: f.SHA256, User: f.User, UsedMs: f.UsedMs}
 			if !nodes.anyHas(f.SHA256) {
-				p.Lost = complete || f.Lost
-				p.Offline = !p.Lost
+				record.Lost = allResponded || f.Lost
+				record.Offline = !record.Lost
 			}
 			switch {
 			case f.Expired(now):
-				update.Expire = append(update.Expire, p)
-			case p.Lost != f.Lost || p.Offline != f.Offline:
-				update.Mark = append(update.Mark, p)
+				update.Expire = append(update.Expire, record)
+			case record.Lost != f.Lost || record.Offline != f.Offline:
+				update.Mark = append(update.Mark, record)
 			}
 		}
 		if len(update.Expire)+len(update.Mark) > 0 {

@@ -68,16 +68,19 @@ type peer struct {
 	detach  func() bool // stops the caller's context from closing conn; nil on the serving side
 }
 
+// Read implements io.Reader. It fails if nothing arrives within p.timeout.
 func (p *peer) Read(b []byte) (int, error) {
 	_ = p.conn.SetReadDeadline(time.Now().Add(p.timeout)) // fails only if Read does
 	return p.conn.Read(b)
 }
 
+// Write implements io.Writer. It fails unless b is written within p.timeout.
 func (p *peer) Write(b []byte) (int, error) {
 	_ = p.conn.SetWriteDeadline(time.Now().Add(p.timeout)) // fails only if Write does
 	return p.conn.Write(b)
 }
 
+// Close closes the connection. Only the calling side may use it, because the serving side has no detach.
 func (p *peer) Close() error {
 	p.detach()
 	return p.conn.Close()
@@ -130,13 +133,13 @@ func (p *peer) awaitReply() (r reply, err error) {
 
 // call sends a request to the member m, which may be this node, and reads the first reply. On success, the caller must
 // close p, which is also closed when ctx is done.
-func (s *Store) call(ctx context.Context, m raftstore.Member, q request) (p *peer, r reply, err error) {
+func (s *Store) call(ctx context.Context, m raftstore.Member, req request) (p *peer, r reply, err error) {
 	conn, err := s.dial(ctx, m)
 	if err != nil {
 		return nil, r, err
 	}
 	p = &peer{conn, callTimeout, context.AfterFunc(ctx, func() { conn.Close() })}
-	if err = p.send(q); err == nil {
+	if err = p.send(req); err == nil {
 		r, err = p.awaitReply()
 	}
 	if err != nil {
@@ -151,9 +154,9 @@ func (s *Store) call(ctx context.Context, m raftstore.Member, q request) (p *pee
 // not cost a timeout for every file.
 func (s *Store) dial(ctx context.Context, m raftstore.Member) (net.Conn, error) {
 	if m.ID == s.cfg.NodeID {
-		here, there := net.Pipe()
-		go s.serve(there)
-		return here, nil
+		client, server := net.Pipe()
+		go s.serve(server)
+		return client, nil
 	}
 	if !m.Healthy && !m.LastContact.IsZero() && time.Since(m.LastContact) > 2*callTimeout {
 		return nil, errors.New("it does not respond")
@@ -168,21 +171,21 @@ func (s *Store) dial(ctx context.Context, m raftstore.Member) (net.Conn, error) 
 func (s *Store) serve(conn net.Conn) {
 	defer conn.Close()
 	p := &peer{conn: conn, timeout: relayTimeout}
-	var q request
-	err := p.receive(&q)
-	switch valid := uploadref.ValidSHA256(q.SHA256) && q.Size >= 0; {
+	var req request
+	err := p.receive(&req)
+	switch namesValidFile := uploadref.ValidSHA256(req.SHA256) && req.Size >= 0; {
 	case err != nil:
-	case q.Op == opList:
+	case req.Op == opList:
 		err = s.serveList(p)
-	case q.Op == opGet && valid:
-		err = s.serveGet(p, q)
-	case (q.Op == opPut || q.Op == opRestore) && valid:
-		err = s.servePut(p, q)
+	case req.Op == opGet && namesValidFile:
+		err = s.serveGet(p, req)
+	case (req.Op == opPut || req.Op == opRestore) && namesValidFile:
+		err = s.servePut(p, req)
 	default:
-		err = p.sendOutcome(fmt.Errorf("invalid request %q", q.Op))
+		err = p.sendOutcome(fmt.Errorf("invalid request %q", req.Op))
 	}
 	if err != nil {
-		s.cfg.Logger.Debug("a member's request for uploaded files failed", "op", q.Op, "sha256", q.SHA256, "error", err)
+		s.cfg.Logger.Debug("a member's request for uploaded files failed", "op", req.Op, "sha256", req.SHA256, "error", err)
 	}
 }
 
@@ -197,11 +200,11 @@ func (s *Store) serveList(p *peer) error {
 }
 
 // serveGet sends this node's copy of a file. If the copy turns out to be damaged, the stream ends early.
-func (s *Store) serveGet(p *peer, q request) error {
-	if s.disk.isUnreadable(q.SHA256) {
+func (s *Store) serveGet(p *peer, req request) error {
+	if s.disk.isUnreadable(req.SHA256) {
 		return p.sendOutcome(errors.New("it cannot read its copy"))
 	}
-	r, err := s.disk.open(q.SHA256, q.Size)
+	r, err := s.disk.open(req.SHA256, req.Size)
 	if err != nil {
 		return p.sendOutcome(err)
 	}
@@ -214,10 +217,10 @@ func (s *Store) serveGet(p *peer, q request) error {
 
 // servePut reserves space, accepts the request, and stores the contents that follow. Its second reply reports whether
 // they are durable.
-func (s *Store) servePut(p *peer, q request) error {
-	in, err := s.disk.reserve(q.SHA256, q.Size)
-	if errors.Is(err, ErrNoSpace) && q.Op == opRestore && s.disk.has(q.SHA256) {
-		return s.keepCopy(p, q)
+func (s *Store) servePut(p *peer, req request) error {
+	in, err := s.disk.reserve(req.SHA256, req.Size)
+	if errors.Is(err, ErrNoSpace) && req.Op == opRestore && s.disk.has(req.SHA256) {
+		return s.keepCopy(p, req)
 	}
 	if err != nil {
 		return p.sendOutcome(err)
@@ -226,20 +229,20 @@ func (s *Store) servePut(p *peer, q request) error {
 	if err := p.sendOutcome(nil); err != nil {
 		return err
 	}
-	return p.sendOutcome(in.store(p, q.Hold))
+	return p.sendOutcome(in.store(p, req.Hold))
 }
 
 // keepCopy serves an opRestore for a file that this node already has, but has no space to write again. It discards the
 // contents that it receives, and verifies and retains its own copy instead.
-func (s *Store) keepCopy(p *peer, q request) error {
-	s.disk.retain(q.Hold, q.SHA256)
+func (s *Store) keepCopy(p *peer, req request) error {
+	s.disk.retain(req.Hold, req.SHA256)
 	if err := p.sendOutcome(nil); err != nil {
 		return err
 	}
-	// Verify the received contents first, because a wrong q.Size would make this node's copy look damaged, and delete
+	// Verify the received contents first, because a wrong req.Size would make this node's copy look damaged, and delete
 	// it.
-	if _, err := io.Copy(io.Discard, newVerifier(p, q.SHA256, q.Size)); err != nil {
+	if _, err := io.Copy(io.Discard, newVerifier(p, req.SHA256, req.Size)); err != nil {
 		return p.sendOutcome(err)
 	}
-	return p.sendOutcome(s.disk.check(context.Background(), q.SHA256, q.Size))
+	return p.sendOutcome(s.disk.verify(context.Background(), req.SHA256, req.Size))
 }

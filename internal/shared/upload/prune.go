@@ -33,7 +33,8 @@ func (s *Store) Prune(ctx context.Context, user, key string) ([]fsm.File, error)
 	}
 	if fsm.Code(r.Code) == fsm.CodeOK && len(r.Files) == 0 {
 		return nil, &fsm.RefusedError{
-			Code: fsm.CodeConflict, Message: "an earlier request with this key deleted files, but their list is no longer kept; use a new key",
+			Code:    fsm.CodeConflict,
+			Message: "an earlier request with this key deleted files, but their list is no longer kept; use a new key",
 		}
 	}
 	var deleted []fsm.File
@@ -47,9 +48,9 @@ func (s *Store) Prune(ctx context.Context, user, key string) ([]fsm.File, error)
 // asks to prune all of the user's files in v, and reports those that are gone afterwards.
 func (s *Store) pruneInBatches(ctx context.Context, v *fsm.View, user string) (deleted []fsm.File, err error) {
 	userFiles := slices.DeleteFunc(slices.Collect(v.Files), func(f fsm.File) bool { return f.User != user })
-	for part := range slices.Chunk(userFiles, updatesPerEntry) {
+	for batch := range slices.Chunk(userFiles, updatesPerEntry) {
 		update := new(fsmpb.UpdateFiles)
-		for _, f := range part {
+		for _, f := range batch {
 			update.Prune = append(update.Prune, &fsmpb.File{Sha256: f.SHA256, User: user})
 		}
 		if err := s.propose(ctx, fsm.NumberUpdateFiles, update); err != nil {

@@ -90,9 +90,11 @@ func (s *Store) Put(ctx context.Context, user, hash string, size int64, r io.Rea
 	if err := s.replicate(ctx, request{opPut, hash, size, uploadRetention}, r); err != nil {
 		return err
 	}
-	// Apply checks the limits again, because uploads on other nodes may have used them up since.
+	// The state machine checks the limits again, because uploads on other nodes may have used them up since.
 	return explainLimit(s.propose(ctx, fsm.NumberAddFile, &fsmpb.AddFile{
-		File: &fsmpb.File{Sha256: hash, User: user, Size: size}, UserLimit: s.cfg.Limits.User, ClusterLimit: s.cfg.Limits.Cluster,
+		File:         &fsmpb.File{Sha256: hash, User: user, Size: size},
+		UserLimit:    s.cfg.Limits.User,
+		ClusterLimit: s.cfg.Limits.Cluster,
 	}))
 }
 
@@ -111,19 +113,19 @@ type fanOut struct {
 	targets []*target
 }
 
-// replicate streams q.Size bytes from r to all members, including this node. It returns nil if a majority of the voters
+// replicate streams req.Size bytes from r to all members, including this node. It returns nil if a majority of the voters
 // has verified and synced the file. After the last byte, it waits for all remaining members, but for at most
 // stallTimeout.
-func (s *Store) replicate(ctx context.Context, q request, r io.Reader) error {
+func (s *Store) replicate(ctx context.Context, req request, r io.Reader) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // closes the connections
-	out := &fanOut{size: q.Size}
+	out := &fanOut{size: req.Size}
 	var connecting sync.WaitGroup
 	for _, m := range s.cfg.Log.Status().Members {
 		t := &target{Member: m, result: make(chan error, 1)}
 		out.targets = append(out.targets, t)
 		connecting.Go(func() {
-			if t.peer, _, t.err = s.call(ctx, m, q); t.err == nil {
+			if t.peer, _, t.err = s.call(ctx, m, req); t.err == nil {
 				go t.awaitResult()
 			}
 		})
@@ -132,12 +134,12 @@ func (s *Store) replicate(ctx context.Context, q request, r io.Reader) error {
 	if err := out.err(); err != nil {
 		return err
 	}
-	n, err := io.CopyBuffer(out, io.LimitReader(r, q.Size), make([]byte, bufferSize))
+	n, err := io.CopyBuffer(out, io.LimitReader(r, req.Size), make([]byte, bufferSize))
 	if err := out.err(); err != nil {
 		return err
 	}
-	if n < q.Size {
-		return fmt.Errorf("%w: the transfer ended after %d of %d bytes: %w", ErrUnavailable, n, q.Size, cmp.Or(err, io.ErrUnexpectedEOF))
+	if n < req.Size {
+		return fmt.Errorf("%w: the transfer ended after %d of %d bytes: %w", ErrUnavailable, n, req.Size, cmp.Or(err, io.ErrUnexpectedEOF))
 	}
 	defer time.AfterFunc(stallTimeout, cancel).Stop()
 	for _, t := range out.targets {
@@ -195,16 +197,17 @@ func (f *fanOut) err() error {
 	return fmt.Errorf("%w: a majority is needed (%s)", ErrUnavailable, strings.Join(reasons, "; "))
 }
 
-// hasMajority reports whether more than half of the voters among members agree. Non-voters don't count.
-func hasMajority[M any](members []M, ask func(M) (voter, agrees bool)) bool {
-	lead := 0 // the voters that agree, minus those that don't
+// hasMajority reports whether more than half of the voters among members agree. voteOf tells whether a member
+// is a voter, and whether it agrees. Non-voters don't count.
+func hasMajority[M any](members []M, voteOf func(M) (voter, agrees bool)) bool {
+	margin := 0 // the voters that agree, minus those that don't
 	for _, m := range members {
-		switch voter, agrees := ask(m); {
+		switch voter, agrees := voteOf(m); {
 		case voter && agrees:
-			lead++
+			margin++
 		case voter:
-			lead--
+			margin--
 		}
 	}
-	return lead > 0
+	return margin > 0
 }

@@ -17,8 +17,9 @@ type verifier struct {
 	sum  hash.Hash
 }
 
-func newVerifier(r io.Reader, hash string, size int64) *verifier {
-	return &verifier{r: r, want: hash, left: size, sum: sha256.New()}
+// newVerifier returns a reader for the next size bytes of r, whose SHA-256 in hexadecimal must be wantHash.
+func newVerifier(r io.Reader, wantHash string, size int64) *verifier {
+	return &verifier{r: r, want: wantHash, left: size, sum: sha256.New()}
 }
 
 // Read implements io.Reader. It fails with io.ErrUnexpectedEOF if the file is too short, and with ErrMismatch if the

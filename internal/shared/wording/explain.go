@@ -26,7 +26,9 @@ const (
 // rulePhrases completes "N agents are ..." for some rules. The other rules are described by what the remaining agents
 // have.
 var rulePhrases = map[string]string{
-	RuleHold: "held for ", RuleExcluded: "excluded", RuleDropped: "tried again later, because launches did not arrive",
+	RuleHold:     "held for ",
+	RuleExcluded: "excluded",
+	RuleDropped:  "tried again later, because launches did not arrive",
 	RuleLocality: "not preferred, and used later",
 }
 
@@ -49,10 +51,10 @@ func Explain(fits int, heldBack []api.HeldBack, largest string) api.Placement {
 	for _, h := range heldBack {
 		before := remaining
 		remaining -= h.Agents
-		switch text := rulePhrases[h.Rule]; {
+		switch phrase := rulePhrases[h.Rule]; {
 		case h.Rule == RuleOffer: // see withoutOffer
-		case text != "":
-			clauses = append(clauses, Count(float64(h.Agents), "agent")+" "+verb(h.Agents, "is", "are")+" "+text+h.Needs)
+		case phrase != "":
+			clauses = append(clauses, Count(float64(h.Agents), "agent")+" "+verb(h.Agents, "is", "are")+" "+phrase+h.Needs)
 			subject = "the others"
 		case before == out.Agents: // no agent has been held back yet
 			clauses = append(clauses, fmt.Sprintf("%d of %d agents %s %s", remaining, before, verb(remaining, "has", "have"), h.Needs))

@@ -14,7 +14,7 @@ import (
 
 // Truncate shortens text from a request, without splitting a character, so that a response can quote it.
 func Truncate(text string) string {
-	const maxBytes = 200 // bytes
+	const maxBytes = 200
 	if len(text) <= maxBytes {
 		return text
 	}
@@ -50,17 +50,17 @@ func Room(cpus, mem, gpus float64, needsGPUs bool) string {
 // Backfill describes the progress of a backfill. paused says whether its schedule is paused.
 func Backfill(b *api.BackfillProgress, paused bool) string {
 	text := fmt.Sprintf("%d of %d succeeded", b.Succeeded, b.Total)
-	add := func(n int, what string) {
+	appendCount := func(n int, label string) {
 		if n > 0 {
-			text += fmt.Sprintf(", %d %s", n, what)
+			text += fmt.Sprintf(", %d %s", n, label)
 		}
 	}
-	open := b.Total - b.Succeeded - b.Failed - b.Cancelled
-	add(b.Failed, "failed")
-	add(b.Cancelled, "cancelled")
-	add(open-b.Waiting, "in progress")
-	add(b.Waiting, "waiting")
-	if paused && !b.IgnorePause && open > 0 {
+	unfinished := b.Total - b.Succeeded - b.Failed - b.Cancelled
+	appendCount(b.Failed, "failed")
+	appendCount(b.Cancelled, "cancelled")
+	appendCount(unfinished-b.Waiting, "in progress")
+	appendCount(b.Waiting, "waiting")
+	if paused && !b.IgnorePause && unfinished > 0 {
 		text += "; held until the schedule is resumed"
 	}
 	if b.User != "" {
@@ -106,5 +106,5 @@ func Deadlock(d api.Deadlock) string {
 	return text
 }
 
-// StateDiffersAdvice tells an operator what to do about a node whose replicated state differs from that of the others.
+// StateDiffersAdvice tells an operator what to do about a node whose replicated state differs from the other nodes' state.
 const StateDiffersAdvice = `follow the runbook "Repair a node whose state differs"`

@@ -1,7 +1,7 @@
 package board
 
 // Each application remembers agents, at about 200 bytes each, to explain why it lacks executors. A thousand
-// of them may lack some at once.
+// applications may lack executors at once, so the total is bounded.
 const (
 	// AgentsPerMember is how many agents every member may remember.
 	AgentsPerMember = 256
@@ -18,11 +18,11 @@ func (m *Member) TryTrackAgents(agents int) bool {
 	b := m.board
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	more := max(agents-AgentsPerMember, 0) - m.sharedAgents
-	if b.sharedAgentsUsed+more > maxSharedAgents {
+	additional := max(agents-AgentsPerMember, 0) - m.sharedAgents
+	if b.sharedAgentsUsed+additional > maxSharedAgents {
 		return false
 	}
-	b.sharedAgentsUsed += more
-	m.sharedAgents += more
+	b.sharedAgentsUsed += additional
+	m.sharedAgents += additional
 	return true
 }

@@ -52,8 +52,11 @@ type Config struct {
 // DefaultRules returns the rules of a leader without settings.
 func DefaultRules() planner.Rules {
 	return planner.Rules{
-		Role: "*", HoldAfter: sparkconf.HoldAfter.DefaultValue(), HoldFor: sparkconf.HoldFor.DefaultValue(),
-		PreemptAfter: sparkconf.PreemptAfter.DefaultValue(), PreemptGrace: sparkconf.PreemptGrace.DefaultValue(),
+		Role:         "*",
+		HoldAfter:    sparkconf.HoldAfter.DefaultValue(),
+		HoldFor:      sparkconf.HoldFor.DefaultValue(),
+		PreemptAfter: sparkconf.PreemptAfter.DefaultValue(),
+		PreemptGrace: sparkconf.PreemptGrace.DefaultValue(),
 	}
 }
 
@@ -109,7 +112,7 @@ type leadership struct {
 	// What has been decided, and may not be in the state yet.
 	grants       map[string]planner.Grant // by application
 	unclaimed    []*fsm.Driver            // the current round's drivers without a claim; see planner.DriverDecisions.Unclaimed
-	pending      *planner.Uncommitted     // caches both as of the index pendingIndex; nil after either has changed
+	pending      *planner.Uncommitted     // caches grants and unclaimed as of pendingIndex; nil after either has changed
 	pendingIndex uint64
 	numRounds    uint64 // how many rounds have begun
 
@@ -136,9 +139,13 @@ func (b *Board) pace(ctx context.Context, who string) {
 func (b *Board) reset(w *framework.Writer) {
 	v := b.State.View()
 	b.leadership = leadership{
-		writer: w, agents: planner.NewAgentTracker(v, b.driverScope()), nextChange: v.NextChange(), cache: new(planner.Cache),
-		grants:  make(map[string]planner.Grant),
-		members: make(map[string]*Member), waiting: make(map[fsm.Account]map[*Member]bool),
+		writer:     w,
+		agents:     planner.NewAgentTracker(v, b.driverScope()),
+		nextChange: v.NextChange(),
+		cache:      new(planner.Cache),
+		grants:     make(map[string]planner.Grant),
+		members:    make(map[string]*Member),
+		waiting:    make(map[fsm.Account]map[*Member]bool),
 	}
 }
 

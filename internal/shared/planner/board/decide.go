@@ -174,10 +174,10 @@ func (b *Board) replan(round *planner.Round, remind bool) *planner.Plan {
 		nextInLine = b.NextInLine()
 	}
 	b.mu.Lock()
-	last := b.plan
-	if round == nil && last != nil && b.LogTime().Before(b.roundDeadline) {
+	previous := b.plan
+	if round == nil && previous != nil && b.LogTime().Before(b.roundDeadline) {
 		b.mu.Unlock()
-		return last
+		return previous
 	}
 	// The offers of an offer hold may be old, but the dispatcher still has them, so their room must not expire.
 	if round != nil && round.Hold.AgentID != "" {
@@ -206,11 +206,11 @@ func (b *Board) replan(round *planner.Round, remind bool) *planner.Plan {
 	if round != nil {
 		b.recordRound(plan)
 	}
-	changed := last == nil || !plan.HasSameClaims(last) || plan.WantsOffers != last.WantsOffers
+	changed := previous == nil || !plan.HasSameClaims(previous) || plan.WantsOffers != previous.WantsOffers
 	if changed || remind {
 		b.wakeMembers(changed)
 	}
-	if changed && round == nil && last != nil {
+	if changed && round == nil && previous != nil {
 		b.notifyClaimsChanged()
 	}
 	// Wake the background loop to commit plan.Enforce, or to fetch the agents before the next round needs them.
@@ -285,10 +285,10 @@ func (b *Board) replanWithinBudget() {
 // setUnclaimed replaces the drivers of the current round that count toward a limit without a claim. It must be called
 // with mu held.
 func (b *Board) setUnclaimed(drivers []*fsm.Driver) {
-	ended := len(b.unclaimed) > 0
+	hadUnclaimed := len(b.unclaimed) > 0
 	b.unclaimed = drivers
 	b.pending = nil
-	if ended { // some of the previous ones may not have been launched, which frees room under their limits
+	if hadUnclaimed { // some of the previous ones may not have been launched, which frees room under their limits
 		b.wakeAllWaiting()
 	}
 }

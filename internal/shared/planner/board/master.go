@@ -33,13 +33,13 @@ const (
 
 // How long launches wait for a request that is in flight. Normally they don't, and use the previous response.
 const (
-	// masterWait applies if the previous request is more than twice rolesTTL old.
-	masterWait = 500 * time.Millisecond
-	// firstMasterWait applies to the first request of a leadership.
-	firstMasterWait = 2 * time.Second
-	// inheritedMasterWait replaces it if the leader has inherited launched drivers that lack their first executor.
-	// Only the master knows the quotas under which those need room.
-	inheritedMasterWait = planner.OfferTTL
+	// masterWaitTimeout applies if the previous request is more than twice rolesTTL old.
+	masterWaitTimeout = 500 * time.Millisecond
+	// firstMasterTimeout applies to the first request of a leadership.
+	firstMasterTimeout = 2 * time.Second
+	// inheritedMasterTimeout replaces firstMasterTimeout if the leader has inherited launched drivers that lack their
+	// first executor. Only the master knows the quotas under which those executors need room.
+	inheritedMasterTimeout = planner.OfferTTL
 )
 
 // masterPoll is the state of a leader's requests to the Mesos master. Board.mu guards it.
@@ -98,36 +98,36 @@ func (m *Member) LaunchDelay() time.Duration {
 func (b *Board) pollMaster() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	m := &b.master
+	poll := &b.master
 	withAgents := b.plan != nil && b.plan.WantsAgents
 	ttl := rolesTTL
 	switch {
-	case withAgents && !b.isListed() && !m.listFailed:
+	case withAgents && !b.isListed() && !poll.listFailed:
 		ttl = 0
-	case m.latest.HasQuotas():
+	case poll.latest.HasQuotas():
 		ttl = quotasTTL
 	case withAgents:
 		ttl = agentsTTL
 	}
 	now := b.LogTime()
-	age := now.Sub(m.requestedAt)
-	if b.Master == nil || m.inFlight != nil || age < max(ttl, m.minPause) {
+	age := now.Sub(poll.requestedAt)
+	if b.Master == nil || poll.inFlight != nil || age < max(ttl, poll.minPause) {
 		return
 	}
 	if b.connectedSince.IsZero() && !isConnected(b.State.View()) {
 		return
 	}
 	switch {
-	case m.latest == nil && b.plan != nil && b.plan.HasPendingFirstExecutors():
-		m.waitUntil = now.Add(inheritedMasterWait)
-	case m.latest == nil:
-		m.waitUntil = now.Add(firstMasterWait)
+	case poll.latest == nil && b.plan != nil && b.plan.HasPendingFirstExecutors():
+		poll.waitUntil = now.Add(inheritedMasterTimeout)
+	case poll.latest == nil:
+		poll.waitUntil = now.Add(firstMasterTimeout)
 	case age > 2*rolesTTL:
-		m.waitUntil = now.Add(masterWait)
+		poll.waitUntil = now.Add(masterWaitTimeout)
 	}
 	done := make(chan struct{})
 	before := b.baseSnapshot(b.State.View())
-	m.requestedAt, m.inFlight = now, done
+	poll.requestedAt, poll.inFlight = now, done
 	// isListed counts only a list that was requested no earlier than connectedSince.
 	if b.connectedSince.IsZero() {
 		b.connectedSince = now
@@ -162,8 +162,8 @@ func (b *Board) fetchMaster(ctx context.Context, before *planner.Snapshot, withA
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	m, now := &b.master, b.LogTime()
-	if m.inFlight != request { // another term has begun
+	poll, now := &b.master, b.LogTime()
+	if poll.inFlight != request { // another term has begun
 		return
 	}
 	for _, member := range b.members {
@@ -172,26 +172,26 @@ func (b *Board) fetchMaster(ctx context.Context, before *planner.Snapshot, withA
 			member.wake()
 		}
 	}
-	m.inFlight = nil
-	m.listFailed = withAgents && len(resp.Agents) == 0
-	forSize, forLatency := pausePerAgent*time.Duration(len(resp.Agents)), pauseFactor*now.Sub(m.requestedAt)
-	m.minPause = min(max(forSize, forLatency), maxPause)
-	if err == nil || m.latest == nil {
-		m.latest = state
+	poll.inFlight = nil
+	poll.listFailed = withAgents && len(resp.Agents) == 0
+	forSize, forLatency := pausePerAgent*time.Duration(len(resp.Agents)), pauseFactor*now.Sub(poll.requestedAt)
+	poll.minPause = min(max(forSize, forLatency), maxPause)
+	if err == nil || poll.latest == nil {
+		poll.latest = state
 	}
 	if len(resp.Agents) > 0 {
 		s := b.baseSnapshot(b.syncedView())
 		s.App = nil // describe would take mu again, and roles don't matter here
 		// The list counts for three polling intervals, so that it does not expire while the next one is on its way.
-		m.listedAt, m.listedUntil = m.requestedAt, now.Add(3*max(agentsTTL, m.minPause))
-		b.agents.ObserveMaster(state, &s, m.listedUntil)
+		poll.listedAt, poll.listedUntil = poll.requestedAt, now.Add(3*max(agentsTTL, poll.minPause))
+		b.agents.ObserveMaster(state, &s, poll.listedUntil)
 		b.stale = b.stale || withAgents
 		b.signal()
 	} else {
 		err = errors.Join(err, agentsErr)
 	}
-	if err != nil && ctx.Err() == nil && !m.warned {
-		m.warned = true
+	if err != nil && ctx.Err() == nil && !poll.warned {
+		poll.warned = true
 		b.Logger.Warn("cannot read the roles or the agents from mesos; planning from offers alone, which don't show quotas", "error", err)
 	}
 }

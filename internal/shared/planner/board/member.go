@@ -72,7 +72,13 @@ func Join(ctx context.Context, id string, app planner.App, wake func(), refused 
 		return nil
 	}
 	app.Role = b.RoleOf(app.Role)
-	m := &Member{board: b, id: id, app: app, wake: wake, refused: refused}
+	m := &Member{
+		board:   b,
+		id:      id,
+		app:     app,
+		wake:    wake,
+		refused: refused,
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.members[id] = m
@@ -214,21 +220,21 @@ func (m *Member) blockingClaims() map[string]*planner.Claim {
 	if b.plan == nil || len(m.request.Sizes) == 0 {
 		return nil
 	}
-	all, allowed := make(map[string]*planner.Claim), m.allowance(b.syncedView(), m.request.App)
-	check := func(agent string) {
+	claimByAgent, allowed := make(map[string]*planner.Claim), m.allowance(b.syncedView(), m.request.App)
+	addIfBlocked := func(agent string) {
 		if free, unclaimed, by := m.freeOn(agent, allowed); by != nil && m.wantsAnyOf(free) && !m.wantsAnyOf(unclaimed) {
-			all[agent] = by
+			claimByAgent[agent] = by
 		}
 	}
 	for _, c := range b.plan.Claims {
 		for _, r := range c.Rooms {
-			check(r.Agent)
+			addIfBlocked(r.Agent)
 		}
 	}
 	for agent := range m.watched { // a guaranteed driver's own room is also kept while it is launching
-		check(agent)
+		addIfBlocked(agent)
 	}
-	return all
+	return claimByAgent
 }
 
 // freeOn returns the room that is free for the member on an agent, what claims and the dispatcher's offer hold leave of

@@ -119,18 +119,18 @@ func (m *Member) setWaiting(waiting bool) {
 		return
 	}
 	m.waiting = waiting
-	all := m.board.waiting
+	byAccount := m.board.waiting
 	for _, a := range m.request.App.Accounts() {
 		if waiting {
-			if all[a] == nil {
-				all[a] = make(map[*Member]bool)
+			if byAccount[a] == nil {
+				byAccount[a] = make(map[*Member]bool)
 			}
-			all[a][m] = true
+			byAccount[a][m] = true
 			continue
 		}
-		delete(all[a], m)
-		if len(all[a]) == 0 {
-			delete(all, a)
+		delete(byAccount[a], m)
+		if len(byAccount[a]) == 0 {
+			delete(byAccount, a)
 		}
 	}
 }

@@ -17,11 +17,11 @@ type Amounts struct {
 	blockMin, blockMax []room.Size // by block
 }
 
-// NewAmounts returns an index of n agents. of returns the size at a position, and is called once for each.
-func NewAmounts(n int, of func(int) room.Size) *Amounts {
+// NewAmounts returns an index of n agents. sizeAt returns the size at a position, and is called once for each.
+func NewAmounts(n int, sizeAt func(int) room.Size) *Amounts {
 	x := &Amounts{make([]room.Size, n), make([]room.Size, NumBlocks(n)), make([]room.Size, NumBlocks(n))}
 	for i := range x.sizes {
-		x.sizes[i] = of(i)
+		x.sizes[i] = sizeAt(i)
 	}
 	for b := range x.blockMax {
 		x.updateBounds(b)
@@ -105,15 +105,15 @@ func (x *Amounts) AtLeast(among Set, wanted room.Size) Set {
 // Maximal returns the Pareto front of the sizes in among: those that no other one exceeds in some resource and matches
 // in the rest. Equal sizes appear once.
 func (x *Amounts) Maximal(among Set) (largest []room.Size) {
-	covered := func(a room.Size) bool {
+	isDominated := func(a room.Size) bool {
 		return slices.ContainsFunc(largest, func(l room.Size) bool { return dominates(l, a) })
 	}
 	for b, word := range among {
-		if word == 0 || covered(x.blockMax[b]) {
+		if word == 0 || isDominated(x.blockMax[b]) {
 			continue
 		}
 		for ; word != 0; word &= word - 1 {
-			if a := x.sizes[lowestPosition(b, word)]; !covered(a) {
+			if a := x.sizes[lowestPosition(b, word)]; !isDominated(a) {
 				largest = append(slices.DeleteFunc(largest, func(l room.Size) bool { return dominates(a, l) }), a)
 			}
 		}

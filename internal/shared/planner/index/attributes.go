@@ -58,9 +58,9 @@ type span struct {
 	begin, end uint64
 }
 
-// NewAttributes returns an index of n agents. of returns the attributes at a position, which must not change.
-func NewAttributes(n int, of func(int) []mesos.Attribute) *Attributes {
-	return &Attributes{n: n, attributesOf: of, all: FirstN(n)}
+// NewAttributes returns an index of n agents. attributesAt returns the attributes at a position, which must not change.
+func NewAttributes(n int, attributesAt func(int) []mesos.Attribute) *Attributes {
+	return &Attributes{n: n, attributesOf: attributesAt, all: FirstN(n)}
 }
 
 // Matching returns the agents that meet all constraints. The caller must not change the set.

@@ -135,11 +135,11 @@ func (s Size) Quota() *fsm.Quota {
 // OfScalars returns the size of amounts by resource name, as Mesos reports them for a role. A resource that is missing
 // gets the value absent, such as 0 or Unlimited.
 func OfScalars(amounts map[string]float64, absent int64) Size {
-	of := func(name string) Size {
+	sizeOf := func(name string) Size {
 		if amount, found := amounts[name]; found {
 			return OfScalar(name, amount)
 		}
 		return Size{absent, absent, absent}
 	}
-	return Size{of("cpus").MilliCores, of("mem").MemMiB, of("gpus").GPUs}
+	return Size{sizeOf("cpus").MilliCores, sizeOf("mem").MemMiB, sizeOf("gpus").GPUs}
 }

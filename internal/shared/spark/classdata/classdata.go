@@ -44,12 +44,16 @@ func PrepareExecutor(home string) string {
 	return prepare(mesosutil.ShellWord(home), "SPARK_EXECUTOR_OPTS", `mkdir "$hour"`, executorScript)
 }
 
-// prepare fills in the script. home is a shell word for Spark's directory, and options names the environment
-// variable that holds the JVM's options. first is a command that succeeds only for the first JVM to try, and write
-// is the commands that make that JVM write an archive.
-func prepare(home, options, first, write string) string {
+// prepare fills in the script. home is a shell word for Spark's directory, and optionsVariable names the environment
+// variable that holds the JVM's options. claimCommand succeeds only for the first JVM to try, and writeScript has
+// the commands that make that JVM write an archive.
+func prepare(home, optionsVariable, claimCommand, writeScript string) string {
 	return strings.NewReplacer(
-		"@HOME@", home, "@OPTIONS@", options, "@CONCERNS@", OptionPattern, "@FIRST@", first, "@WRITE@", withoutComments(write),
+		"@HOME@", home,
+		"@OPTIONS@", optionsVariable,
+		"@CONCERNS@", OptionPattern,
+		"@FIRST@", claimCommand,
+		"@WRITE@", withoutComments(writeScript),
 	).Replace(withoutComments(sharedScript))
 }
 

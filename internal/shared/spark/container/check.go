@@ -51,7 +51,12 @@ func checkVolumes(volumes []mesos.Volume) error {
 			seen[target] = true
 			continue
 		}
-		return &mesosutil.ParseError{Key: mesosutil.DockerVolumesKey, Kind: "volume", Item: v.ContainerPath, Reason: reason}
+		return &mesosutil.ParseError{
+			Key:    mesosutil.DockerVolumesKey,
+			Kind:   "volume",
+			Item:   v.ContainerPath,
+			Reason: reason,
+		}
 	}
 	return nil
 }
@@ -70,7 +75,12 @@ func checkParameters(docker *mesos.ContainerInfo_DockerInfo) error {
 			}
 		}
 		if reason != "" {
-			return &mesosutil.ParseError{Key: mesosutil.DockerParamsKey, Kind: "parameter", Item: p.Key + "=" + p.Value, Reason: reason}
+			return &mesosutil.ParseError{
+				Key:    mesosutil.DockerParamsKey,
+				Kind:   "parameter",
+				Item:   p.Key + "=" + p.Value,
+				Reason: reason,
+			}
 		}
 	}
 	return nil
@@ -80,7 +90,7 @@ func checkParameters(docker *mesos.ContainerInfo_DockerInfo) error {
 // protocol.
 func checkPorts(mappings []mesosutil.PortMapping, docker *mesos.ContainerInfo_DockerInfo) error {
 	for i, m := range mappings {
-		same := func(o mesosutil.PortMapping) bool {
+		hasSameHostPort := func(o mesosutil.PortMapping) bool {
 			return o.HostPort == m.HostPort && o.GetProtocol() == m.GetProtocol()
 		}
 		var reason string
@@ -88,13 +98,16 @@ func checkPorts(mappings []mesosutil.PortMapping, docker *mesos.ContainerInfo_Do
 		case !canPublishPorts(docker):
 			reason = "only a container with a network of its own can publish ports; remove the mapping, or set " +
 				mesosutil.NetworkNameKey + " to bridge or to one of your Docker networks"
-		case m.HostPort != 0 && slices.ContainsFunc(mappings[:i], same):
+		case m.HostPort != 0 && slices.ContainsFunc(mappings[:i], hasSameHostPort):
 			reason = "two mappings have this host port; change one"
 		default:
 			continue
 		}
 		return &mesosutil.ParseError{
-			Key: mesosutil.DockerPortMapsKey, Kind: "port mapping", Item: fmt.Sprintf("%d:%d", m.HostPort, m.ContainerPort), Reason: reason,
+			Key:    mesosutil.DockerPortMapsKey,
+			Kind:   "port mapping",
+			Item:   fmt.Sprintf("%d:%d", m.HostPort, m.ContainerPort),
+			Reason: reason,
 		}
 	}
 	return nil
@@ -106,11 +119,17 @@ func checkDockerSecrets(s mesosutil.SecretSettings) error {
 	const useMesos = mesosutil.ContainerizerKey + "=mesos"
 	switch {
 	case len(s.Filenames) > 0:
-		return &mesosutil.ParseError{Key: s.Prefix + "filenames", Kind: "secret",
-			Reason: "the Docker containerizer does not support file-based secrets; use " + s.Prefix + "envkeys, or set " + useMesos}
+		return &mesosutil.ParseError{
+			Key:    s.Prefix + "filenames",
+			Kind:   "secret",
+			Reason: "the Docker containerizer does not support file-based secrets; use " + s.Prefix + "envkeys, or set " + useMesos,
+		}
 	case len(s.Names) > 0 && len(s.EnvKeys) > 0:
-		return &mesosutil.ParseError{Key: s.Prefix + "names", Kind: "secret",
-			Reason: "the Docker containerizer does not support reference secrets; use " + s.Prefix + "values, or set " + useMesos}
+		return &mesosutil.ParseError{
+			Key:    s.Prefix + "names",
+			Kind:   "secret",
+			Reason: "the Docker containerizer does not support reference secrets; use " + s.Prefix + "values, or set " + useMesos,
+		}
 	}
 	return nil
 }

@@ -1,6 +1,6 @@
 // Package container covers what Mesos' containerizers need beyond a valid ContainerInfo, for both drivers and
 // executors: which settings they would reject or ignore, which resources a container takes, and what its command
-// must prepare. It is pure.
+// must prepare. Its functions do no I/O.
 package container
 
 import (
@@ -52,7 +52,8 @@ func SecretVariables(c mesosutil.Container, secrets mesosutil.SecretSettings) ([
 // cannot write to it, $MESOS_SANDBOX becomes a temporary directory with links to the fetched files.
 func WritableSandbox(containerizer string) string {
 	var advice string
-	if containerizer != mesosutil.MesosContainerizer { // Spark does not start under a user that has no name
+	// The advice includes /etc/passwd, because Spark does not start under a user that has no name.
+	if containerizer != mesosutil.MesosContainerizer {
 		advice = "; if they are needed, add user=UID, with the owner of the sandbox, to " + mesosutil.DockerParamsKey +
 			" and, unless the image knows that user, /etc/passwd:/etc/passwd:ro to " + mesosutil.DockerVolumesKey
 	}

@@ -60,8 +60,8 @@ func OfExecutorFetcher(key []byte, appID, executorID string) string {
 // FetcherExecutor returns the application and the executor in a token from OfExecutorFetcher. It does not verify the
 // token.
 func FetcherExecutor(text string) (appID, executorID string, ok bool) {
-	both, _ := subjectOf(executorFetchPrefix, text)
-	return strings.Cut(both, "/")
+	subject, _ := subjectOf(executorFetchPrefix, text)
+	return strings.Cut(subject, "/")
 }
 
 // subjectOf returns the subject of a secret that has the form prefix + subject + "." + proof. The subject may contain

@@ -27,8 +27,8 @@ var listProperties = []string{sparkconf.Jars.Name, sparkconf.PyFiles.Name, spark
 // application is used in place of a property's name for the application resource, which is not in any list.
 const application = "application"
 
-// scheme matches the scheme of a URI, with its colon.
-var scheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*:`)
+// schemePattern matches the scheme of a URI, with its colon.
+var schemePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*:`)
 
 // Set collects the local files of one submission. Call Rewrite to fill it, and Close after the upload.
 type Set struct {
@@ -165,14 +165,14 @@ func (s *Set) add(ctx context.Context, list, path, alias string) (target, refere
 // split returns the local path in an entry of a list, and the alias that follows its #. The path is empty unless the
 // entry is a path or a file: URI. In the name of an existing file, # and : have no special meaning.
 func (s *Set) split(list, entry string) (path, alias string) {
-	isFile := func() bool { return !strings.Contains(entry, ":/") && exists(s.resolve(entry)) }
-	if !isFile() && (list == sparkconf.Files.Name || list == sparkconf.Archives.Name) {
+	entryExists := func() bool { return !strings.Contains(entry, ":/") && exists(s.resolve(entry)) }
+	if !entryExists() && (list == sparkconf.Files.Name || list == sparkconf.Archives.Name) {
 		entry, alias, _ = strings.Cut(entry, "#")
 	}
-	if isFile() {
+	if entryExists() {
 		return entry, alias
 	}
-	switch prefix := scheme.FindString(entry); strings.ToLower(prefix) {
+	switch prefix := schemePattern.FindString(entry); strings.ToLower(prefix) {
 	case "":
 		return entry, alias
 	case "file:":
@@ -205,9 +205,11 @@ func ExistingPaths(resource string, properties map[string]string) (paths []strin
 	return paths
 }
 
+// exists reports whether path can be examined with os.Stat, which follows symbolic links.
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
 }
 
+// errNotAFile is the error for a path that cannot be uploaded, such as a device or a socket.
 var errNotAFile = errors.New("it is neither a regular file nor a directory")

@@ -41,18 +41,18 @@ in the dispatcher's own configuration, in a submission, in an application's sche
 // document returns the whole document in Markdown: the introduction, and the tables of Spark's keys, of the extensions,
 // and of the replaced keys.
 func document() string {
-	var spark, extensions strings.Builder
+	var sparkRows, extensionRows strings.Builder
 	for _, k := range sparkconf.Keys() {
-		b := &spark
+		b := &sparkRows
 		if k.Extension() {
-			b = &extensions
+			b = &extensionRows
 		}
 		writeRow(b, k)
 	}
-	const head = "\n| key | type | default | read by | meaning |\n|---|---|---|---|---|\n"
+	const extensionHeader = "\n| key | type | default | read by | meaning |\n|---|---|---|---|---|\n"
 	return introduction + "\n## Spark's keys\n\nThe \"since\" column gives the Spark release that added the key, according to Spark 3.5.1.\n" +
-		"\n| key | type | default | since | read by | meaning |\n|---|---|---|---|---|---|\n" + spark.String() +
-		"\n## Keys added by ha-dispatcher\n" + head + extensions.String() + replacedSection()
+		"\n| key | type | default | since | read by | meaning |\n|---|---|---|---|---|---|\n" + sparkRows.String() +
+		"\n## Keys added by ha-dispatcher\n" + extensionHeader + extensionRows.String() + replacedSection()
 }
 
 // replacedSection returns the section on the keys that were renamed or have no effect.
