@@ -72,23 +72,23 @@ func (r *Keyring) Open(path string) (*File, error) {
 // decryptFile returns the plaintext of f. Unlike Reader, it uses random access, which reveals the plaintext's size in
 // advance.
 func (r *Keyring) decryptFile(f *os.File) (*File, error) {
-	st, err := f.Stat()
+	info, err := f.Stat()
 	if err != nil {
 		return nil, err
 	}
 	var content io.ReaderAt = f
-	size, current := st.Size(), r.Empty()
+	size, keyIsCurrent := info.Size(), r.Empty()
 	start := make([]byte, len(ageMagic))
 	if _, err := f.ReadAt(start, 0); err == nil && string(start) == ageMagic {
-		o := &identity{Keyring: r}
-		if content, size, err = age.DecryptReaderAt(f, size, o); err != nil {
+		fileIdentity := &identity{Keyring: r}
+		if content, size, err = age.DecryptReaderAt(f, size, fileIdentity); err != nil {
 			return nil, err
 		}
-		current = o.usedPrimary
+		keyIsCurrent = fileIdentity.usedPrimary
 	}
 	// age decrypts 64 KiB at a time, however little is read.
 	buf := bufio.NewReaderSize(io.NewSectionReader(content, 0, size), 64<<10)
-	return &File{buf, f, size, current}, nil
+	return &File{buf, f, size, keyIsCurrent}, nil
 }
 
 // Wrap implements age.Recipient. It encrypts the file key with the primary key, so the Keyring must not be empty.
@@ -104,13 +104,13 @@ type identity struct {
 }
 
 // Unwrap implements age.Identity. It decrypts the file key in the stanza that Keyring.Wrap has written.
-func (o *identity) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
+func (id *identity) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 	for _, s := range stanzas {
 		if s.Type != ageRecipient || len(s.Args) != 1 {
 			continue
 		}
-		o.usedPrimary = o.IsPrimary(s.Args[0])
-		return o.Decrypt(s.Args[0], s.Body, []byte(ageRecipient))
+		id.usedPrimary = id.IsPrimary(s.Args[0])
+		return id.Decrypt(s.Args[0], s.Body, []byte(ageRecipient))
 	}
 	return nil, age.ErrIncorrectIdentity
 }
@@ -134,13 +134,15 @@ func ReadLabel(in io.Reader) []byte {
 // ageLabel is the type of a stanza that holds a label instead of a key. Readers skip stanzas that they don't know.
 const ageLabel = "raftstore-label"
 
-// label is an age.Recipient that writes such a stanza, and an age.Identity that reads it.
+// label is an age.Recipient that writes a stanza of the type ageLabel, and an age.Identity that reads it.
 type label struct{ text []byte }
 
+// Wrap implements age.Recipient. It ignores the file key, and stores the label's text unencrypted.
 func (l *label) Wrap([]byte) ([]*age.Stanza, error) {
 	return []*age.Stanza{{Type: ageLabel, Body: l.text}}, nil
 }
 
+// Unwrap implements age.Identity. It copies the text of the stanza into l, and always fails, because it finds no key.
 func (l *label) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 	for _, s := range stanzas {
 		if s.Type == ageLabel {

@@ -104,6 +104,7 @@ func (c *Coordinator) Observe(event any) {
 	}
 }
 
+// stopCampaigning is endAttempt for a caller that does not hold mu.
 func (c *Coordinator) stopCampaigning() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

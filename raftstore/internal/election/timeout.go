@@ -21,23 +21,23 @@ const (
 	syncsPerElection      = 10
 	roundTripsPerElection = 6
 
-	// slowSync is the longest sync with which elections are meant to work.
-	slowSync = 200 * time.Millisecond
-	// maxSync keeps a disk that has hung once from delaying later elections for as long.
-	maxSync = 2 * time.Second
+	// slowSyncTime is the longest sync with which elections are meant to work.
+	slowSyncTime = 200 * time.Millisecond
+	// maxSyncTime keeps a disk that has hung once from delaying later elections for as long.
+	maxSyncTime = 2 * time.Second
 	// maxDoublings limits how far failed elections raise the timeout.
 	maxDoublings = 3
 	// toleratedTerms is how many terms may begin without a leader before the elections count as failing.
 	toleratedTerms = 2
 	// latencyLifetime is how long a member's latency counts after its last response.
 	latencyLifetime = 10 * time.Second
-	// slowElection is how long an election may last before Problem reports it, even though it has not failed.
-	slowElection = 5 * time.Second
+	// slowElectionThreshold is how long an election may last before Problem reports it, even though it has not failed.
+	slowElectionThreshold = 5 * time.Second
 )
 
 // latency is how long a member's disk and link take.
 type latency struct {
-	sync       time.Duration // as the member reports it; 0 for releases before 0.6.0
+	syncTime   time.Duration // as the member reports it; 0 for releases before 0.6.0
 	roundTrip  time.Duration // the shorter of the latest two calls, so that one pause doesn't count
 	lastCall   time.Duration // the duration of the latest call
 	observedAt time.Time
@@ -50,45 +50,47 @@ type failures struct {
 	since time.Time // when the first of them began
 }
 
-// ObserveLatency records the latency of the member id, from its response r to a Position call that took this long. It
-// then adapts the election timeout.
+// ObserveLatency records the latency of the member id, from its response r to a Position call and the duration of
+// that call. It then adapts the election timeout.
 func (c *Coordinator) ObserveLatency(id string, r wire.Reply, took time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := latency{sync: r.SyncTime, roundTrip: took, lastCall: took, observedAt: time.Now()}
+	sample := latency{syncTime: r.SyncTime, roundTrip: took, lastCall: took, observedAt: time.Now()}
 	if earlier, known := c.latencies[id]; known {
-		s.roundTrip = min(took, earlier.lastCall)
+		sample.roundTrip = min(took, earlier.lastCall)
 	}
-	c.latencies[id] = s
+	c.latencies[id] = sample
 	c.adaptTimeout()
 }
 
 // slowest returns the longest sync and the longest round trip among this node and the voters that have responded
 // recently. One slow disk should not delay every election. So if this node can form a majority without the slow disks,
-// they count as no slower than slowSync or this node's own. The caller holds mu.
+// they count as no slower than slowSyncTime or this node's own. The caller holds mu.
 func (c *Coordinator) slowest() latency {
 	maps.DeleteFunc(c.latencies, func(_ string, s latency) bool { return time.Since(s.observedAt) > latencyLifetime })
-	worst := latency{sync: c.cfg.SyncTime()}
-	fast := 1 // the voters whose syncs are within syncCap, starting with this node
-	syncCap := max(worst.sync, slowSync)
+	worst := latency{syncTime: c.cfg.SyncTime()}
+	fastVoters := 1 // the voters whose syncs are within syncCap, starting with this node
+	syncCap := max(worst.syncTime, slowSyncTime)
 	for _, voter := range c.node.Voters() {
 		s, known := c.latencies[string(voter.ID)]
-		worst.sync = max(worst.sync, s.sync)
+		worst.syncTime = max(worst.syncTime, s.syncTime)
 		worst.roundTrip = max(worst.roundTrip, s.roundTrip)
-		if known && s.sync <= syncCap {
-			fast++
+		if known && s.syncTime <= syncCap {
+			fastVoters++
 		}
 	}
-	if fast >= c.node.Quorum() {
-		worst.sync = min(worst.sync, syncCap)
+	if fastVoters >= c.node.Quorum() {
+		worst.syncTime = min(worst.syncTime, syncCap)
 	}
-	worst.sync = min(worst.sync, maxSync)
+	worst.syncTime = min(worst.syncTime, maxSyncTime)
 	return worst
 }
 
-// IsMuchSlower reports whether a disk with the sync time sync is too slow for a leader, given that one with the sync time
-// other is available.
-func IsMuchSlower(sync, other time.Duration) bool { return sync > slowSync && sync > 4*other }
+// IsMuchSlower reports whether a disk whose syncs take syncTime is too slow for a leader, given that a disk whose
+// syncs take otherSyncTime is available.
+func IsMuchSlower(syncTime, otherSyncTime time.Duration) bool {
+	return syncTime > slowSyncTime && syncTime > 4*otherSyncTime
+}
 
 // Timeout returns the current election timeout. It is never shorter than Config.ElectionTimeout.
 func (c *Coordinator) Timeout() time.Duration {
@@ -100,7 +102,7 @@ func (c *Coordinator) Timeout() time.Duration {
 // timeout is Timeout for a caller that holds mu.
 func (c *Coordinator) timeout() time.Duration {
 	s := c.slowest()
-	needed := c.cfg.ElectionTimeout/2 + syncsPerElection*s.sync + roundTripsPerElection*s.roundTrip
+	needed := c.cfg.ElectionTimeout/2 + syncsPerElection*s.syncTime + roundTripsPerElection*s.roundTrip
 	doublings := min(max(c.failures.terms-1, 0), maxDoublings)
 	return max(c.cfg.ElectionTimeout<<doublings, needed)
 }
@@ -113,7 +115,7 @@ func (c *Coordinator) adaptTimeout() { c.node.SetMinElectionTimeout(c.timeout())
 func (c *Coordinator) peerWriteTimeout() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.cfg.HeartbeatTimeout/5 + 4*min(c.cfg.SyncTime(), maxSync) + c.slowest().roundTrip
+	return c.cfg.HeartbeatTimeout/5 + 4*min(c.cfg.SyncTime(), maxSyncTime) + c.slowest().roundTrip
 }
 
 // recordNewTerm is called after a new term has been saved. It counts the term towards the backoff of the election
@@ -129,7 +131,7 @@ func (c *Coordinator) recordNewTerm() {
 	switch {
 	case c.failures.terms > toleratedTerms:
 		c.node.Logger.Warn("raftstore: elections keep failing", "failed", c.failures.terms-1, "sync_times", c.syncTimes())
-	case c.cfg.SyncTime() > 2*slowSync:
+	case c.cfg.SyncTime() > 2*slowSyncTime:
 		c.node.Logger.Warn("raftstore: this disk is too slow for reliable elections", "sync_times", c.syncTimes())
 	}
 }
@@ -139,11 +141,11 @@ func (c *Coordinator) Problem() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f := c.failures
-	if f.terms == 0 || (f.terms <= toleratedTerms && time.Since(f.since) < slowElection) {
+	if f.terms == 0 || (f.terms <= toleratedTerms && time.Since(f.since) < slowElectionThreshold) {
 		return ""
 	}
 	return fmt.Sprintf("elections have found no leader since %s; a sync takes %s; if that is over %v, the disk is too slow, "+
-		"and otherwise check the network and the load", f.since.UTC().Format("15:04:05 UTC"), c.syncTimes(), slowSync)
+		"and otherwise check the network and the load", f.since.UTC().Format("15:04:05 UTC"), c.syncTimes(), slowSyncTime)
 }
 
 // syncTimes lists how long a sync takes on each node that has said so. The caller holds mu.
@@ -153,7 +155,7 @@ func (c *Coordinator) syncTimes() string {
 	}
 	times := []string{describe(c.node.ID, c.cfg.SyncTime())}
 	for _, id := range slices.Sorted(maps.Keys(c.latencies)) {
-		if sync := c.latencies[id].sync; sync > 0 {
+		if sync := c.latencies[id].syncTime; sync > 0 {
 			times = append(times, describe(id, sync))
 		}
 	}

@@ -40,7 +40,7 @@ func (t Transport) RequestPreVote(
 	id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
 	c := t.Coordinator
-	round := c.roundOf(req)
+	round := c.findOrStartRound(req)
 	if round == nil { // resp stays empty, which raft takes as a denial
 		return nil
 	}
@@ -75,9 +75,9 @@ func (c *Coordinator) awaitGrantCounts(round *preVoteRound) bool {
 	return round.hasTurn
 }
 
-// roundOf returns the round to which req belongs. The first call for a request starts a new round, and a new attempt.
+// findOrStartRound returns the round to which req belongs. The first call for a request starts a new round, and a new attempt.
 // It returns nil if raft has moved on, or if this node is a majority by itself.
-func (c *Coordinator) roundOf(req *raft.RequestPreVoteRequest) *preVoteRound {
+func (c *Coordinator) findOrStartRound(req *raft.RequestPreVoteRequest) *preVoteRound {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.round != nil && c.round.request == req {
@@ -86,7 +86,12 @@ func (c *Coordinator) roundOf(req *raft.RequestPreVoteRequest) *preVoteRound {
 	if c.node.Raft.State() != raft.Candidate || c.node.Raft.CurrentTerm() >= req.Term || c.node.Quorum() < 2 {
 		return nil
 	}
-	c.round = &preVoteRound{request: req, attempt: c.beginAttempt(req.Term), majority: c.node.Quorum(), decided: make(chan struct{})}
+	c.round = &preVoteRound{
+		request:  req,
+		attempt:  c.beginAttempt(req.Term),
+		majority: c.node.Quorum(),
+		decided:  make(chan struct{}),
+	}
 	return c.round
 }
 

@@ -87,8 +87,14 @@ type localState struct {
 	overdue          bool // it has waited for long enough, over all of its attempts; see DeferralHeartbeats
 }
 
+// localState collects this node's inputs to turn.next. It takes mu.
 func (c *Coordinator) localState() localState {
-	s := localState{log: c.node.Position(), majority: c.node.Quorum(), peerWriteTimeout: c.peerWriteTimeout(), defers: c.cfg.ShouldDefer()}
+	s := localState{
+		log:              c.node.Position(),
+		majority:         c.node.Quorum(),
+		peerWriteTimeout: c.peerWriteTimeout(),
+		defers:           c.cfg.ShouldDefer(),
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.ledTerm = c.ledTerm

@@ -49,6 +49,7 @@ func AddChecksum(l *raft.Log) {
 	l.Extensions = binary.BigEndian.AppendUint32([]byte{kind}, checksum(l, kind))
 }
 
+// checksum returns the CRC-32 of an entry's header and data.
 func checksum(l *raft.Log, kind byte) uint32 {
 	return crc32.Update(crc32.Checksum(EntryHeader(l, kind), Castagnoli), Castagnoli, l.Data)
 }

@@ -35,7 +35,7 @@ import (
 type SnapshotHeader struct {
 	Index, Term uint64
 	Metadata    *Metadata // nil in format 1
-	raw         []byte    // the encoded metadata
+	rawMetadata []byte    // the encoded metadata
 }
 
 const (
@@ -67,7 +67,7 @@ func (h *SnapshotHeader) Encode() []byte {
 	b = binary.BigEndian.AppendUint64(b, h.Index)
 	b = binary.BigEndian.AppendUint64(b, h.Term)
 	if h.Metadata != nil {
-		b = append(binary.BigEndian.AppendUint32(b, uint32(len(h.raw))), h.raw...)
+		b = append(binary.BigEndian.AppendUint32(b, uint32(len(h.rawMetadata))), h.rawMetadata...)
 	}
 	return b
 }
@@ -95,19 +95,19 @@ func ReadSnapshotHeader(r io.Reader) (h SnapshotHeader, err error) {
 	if fixed[formatOffset] == snapshotFormat1 {
 		return h, nil
 	}
-	var n [4]byte
-	if _, err := io.ReadFull(r, n[:]); err != nil {
+	var length [4]byte
+	if _, err := io.ReadFull(r, length[:]); err != nil {
 		return h, fmt.Errorf("%w: short header: %w", errs.ErrBadSnapshot, err)
 	}
-	size := binary.BigEndian.Uint32(n[:])
+	size := binary.BigEndian.Uint32(length[:])
 	if size > maxMetadataBytes {
 		return h, fmt.Errorf("%w: metadata of %d bytes", errs.ErrBadSnapshot, size)
 	}
-	h.raw = make([]byte, size)
-	if _, err := io.ReadFull(r, h.raw); err != nil {
+	h.rawMetadata = make([]byte, size)
+	if _, err := io.ReadFull(r, h.rawMetadata); err != nil {
 		return h, fmt.Errorf("%w: short metadata: %w", errs.ErrBadSnapshot, err)
 	}
-	h.Metadata, err = DecodeMetadata(h.raw)
+	h.Metadata, err = DecodeMetadata(h.rawMetadata)
 	return h, err
 }
 
@@ -115,7 +115,7 @@ func ReadSnapshotHeader(r io.Reader) (h SnapshotHeader, err error) {
 func WriteSnapshot(w io.Writer, meta *Metadata, write func(io.Writer) error) error {
 	h := SnapshotHeader{Metadata: meta}
 	if meta != nil {
-		h.raw, _ = json.Marshal(meta) // can't fail: strings and numbers
+		h.rawMetadata, _ = json.Marshal(meta) // can't fail: strings and numbers
 	}
 	if _, err := w.Write(h.Encode()); err != nil {
 		return err
@@ -123,7 +123,7 @@ func WriteSnapshot(w io.Writer, meta *Metadata, write func(io.Writer) error) err
 	if meta == nil {
 		return write(w)
 	}
-	sum := summingWriter{w: w, sum: crc32.Checksum(h.raw, Castagnoli)}
+	sum := summingWriter{w: w, sum: crc32.Checksum(h.rawMetadata, Castagnoli)}
 	if err := write(&sum); err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func OpenSnapshot(r io.Reader) (SnapshotHeader, io.Reader, error) {
 	if err != nil || h.Metadata == nil {
 		return h, r, err
 	}
-	return h, &stateReader{r: bufio.NewReaderSize(r, 64<<10), sum: trailingSum{sum: crc32.Checksum(h.raw, Castagnoli)}}, nil
+	return h, &stateReader{r: bufio.NewReaderSize(r, 64<<10), sum: trailingSum{sum: crc32.Checksum(h.rawMetadata, Castagnoli)}}, nil
 }
 
 // trailingSum computes the checksum of a stream that ends with its own checksum. It holds back the latest four bytes,
@@ -220,14 +220,14 @@ func (c *SnapshotChecker) Write(p []byte) (int, error) {
 	if !c.headerDone {
 		c.header = append(c.header, p...)
 		p = nil
-		switch need := c.headerLen(); {
-		case len(c.header) < need:
+		switch headerLen := c.headerLen(); {
+		case len(c.header) < headerLen:
 		case c.header[formatOffset] == snapshotFormat1:
 			c.headerDone = true
 		default:
-			c.sum = &trailingSum{sum: crc32.Checksum(c.header[metadataOffset:need], Castagnoli)}
+			c.sum = &trailingSum{sum: crc32.Checksum(c.header[metadataOffset:headerLen], Castagnoli)}
 			c.headerDone = true
-			p = c.header[need:] // the start of the state
+			p = c.header[headerLen:] // the start of the state
 		}
 	}
 	if c.sum != nil {

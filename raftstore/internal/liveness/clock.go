@@ -12,9 +12,9 @@ type clockReading struct {
 }
 
 // readClock returns the reading for a member's Unix time in milliseconds, which is 0 if the member has reported none.
-func readClock(theirMs int64, at time.Time) (r clockReading) {
-	if theirMs != 0 {
-		r = clockReading{time.UnixMilli(theirMs), at}
+func readClock(reportedMs int64, at time.Time) (r clockReading) {
+	if reportedMs != 0 {
+		r = clockReading{time.UnixMilli(reportedMs), at}
 	}
 	return r
 }

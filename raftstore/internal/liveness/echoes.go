@@ -12,12 +12,13 @@ type echoTracker struct {
 }
 
 const (
-	// lateEcho is longer than a normal round trip, even on a busy machine or over a long distance.
-	lateEcho = time.Second
+	// lateEchoThreshold is longer than a normal round trip, even on a busy machine or over a long distance.
+	lateEchoThreshold = time.Second
 	// flappingWindow is the period within which three gaps count as flapping.
 	flappingWindow = 30 * time.Second
 )
 
+// recordSent records that an echo was sent. Only the oldest outstanding echo is timed.
 func (e *echoTracker) recordSent() {
 	if e.outstandingSince.IsZero() {
 		e.outstandingSince = time.Now()
@@ -26,7 +27,7 @@ func (e *echoTracker) recordSent() {
 
 // recordResponse records the response to an echo, which counts as a gap if it is late.
 func (e *echoTracker) recordResponse() {
-	if !e.outstandingSince.IsZero() && time.Since(e.outstandingSince) > lateEcho {
+	if !e.outstandingSince.IsZero() && time.Since(e.outstandingSince) > lateEchoThreshold {
 		e.recordGap()
 	}
 	e.outstandingSince = time.Time{}
@@ -40,6 +41,7 @@ func (e *echoTracker) recordBreak() {
 	e.outstandingSince = time.Time{}
 }
 
+// recordGap records a gap that ends now, and forgets the oldest one.
 func (e *echoTracker) recordGap() { e.gaps = [...]time.Time{time.Now(), e.gaps[0], e.gaps[1]} }
 
 // isFlapping reports whether there were three gaps within flappingWindow.

@@ -16,7 +16,7 @@ import (
 // eligibilityReport is what a member has said about itself on the current liveness connection. It is reset with each
 // new connection, because the previous one may have led to another process.
 type eligibilityReport struct {
-	asked            time.Time      // when the request for this report was sent; zero before the first response
+	askedAt          time.Time      // when the request for this report was sent; zero before the first response
 	ineligibleReason string         // "" if the member is eligible
 	committed        uint64         // the member's commit index; for an earlier release, its last index
 	catchUp          CatchUpTracker // only for an earlier release, which does not assess itself
@@ -24,7 +24,7 @@ type eligibilityReport struct {
 
 // IneligibleReason returns why the member could not take over as the leader, or "" if it could.
 func (m *Member) IneligibleReason() string {
-	if m.report.asked.IsZero() {
+	if m.report.askedAt.IsZero() {
 		return "it has yet to report whether it has caught up"
 	}
 	return m.report.ineligibleReason
@@ -36,7 +36,7 @@ func (m *Member) CommitIndex() (index uint64, ok bool) {
 	if !m.Up {
 		return 0, m.dialFailed || !m.LastContact.IsZero()
 	}
-	return m.report.committed, !m.report.asked.IsZero()
+	return m.report.committed, !m.report.askedAt.IsZero()
 }
 
 // ConnectionToken returns a value that changes whenever this node connects to the member. It is only meant to be compared.
@@ -60,7 +60,7 @@ func (m *Monitor) RefreshEligibility(ctx context.Context, id string) {
 // recordEligibility records the eligibility in the response r. asked is when the request was sent, and before is a copy
 // of the member from that time.
 func (m *Monitor) recordEligibility(ctx context.Context, before *Member, asked time.Time, r wire.Reply) {
-	next := eligibilityReport{asked: asked, ineligibleReason: r.CannotLead, catchUp: before.report.catchUp}
+	next := eligibilityReport{askedAt: asked, ineligibleReason: r.CannotLead, catchUp: before.report.catchUp}
 	if r.Fitness != nil {
 		next.committed = r.Fitness.Committed
 	} else {
@@ -71,7 +71,7 @@ func (m *Monitor) recordEligibility(ctx context.Context, before *Member, asked t
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	// Drop the response if the member has reconnected since, or if a later request has overtaken it.
-	if member := m.members[before.peer.ID]; member != nil && member.reconnected == before.reconnected && !asked.Before(member.report.asked) {
+	if member := m.members[before.peer.ID]; member != nil && member.reconnected == before.reconnected && !asked.Before(member.report.askedAt) {
 		member.report, member.Eligibility = next, r.Fitness
 		member.Warning = r.Warning
 	}

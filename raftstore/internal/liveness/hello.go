@@ -61,6 +61,7 @@ type DataFormats struct {
 	Active       uint32 `json:"u,omitempty"` // the cluster's format, as far as the node knows
 }
 
+// maxHelloBytes is the size of the largest encoded Hello that a node accepts.
 const maxHelloBytes = 4096
 
 // RenewHello makes the other nodes reconnect, and thereby get this node's current hello and certificate.
@@ -76,7 +77,7 @@ func (m *Monitor) RenewHello() {
 func (m *Monitor) Serve(conn net.Conn, from string) {
 	m.mu.Lock()
 	// Take the context before building the hello, so that a change in between closes this connection too.
-	valid := m.helloValid
+	helloValid := m.helloValid
 	m.mu.Unlock()
 	b, err := json.Marshal(m.cfg.Hello(from))
 	if err != nil {
@@ -85,7 +86,7 @@ func (m *Monitor) Serve(conn net.Conn, from string) {
 	if _, err := conn.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(b))), b...)); err != nil {
 		return
 	}
-	defer context.AfterFunc(valid, func() { conn.Close() })()
+	defer context.AfterFunc(helloValid, func() { conn.Close() })()
 	var echo [1]byte
 	for {
 		m.recordIncoming(from)
@@ -111,9 +112,9 @@ func (m *Monitor) connect(ctx context.Context, p raftnode.Peer) (net.Conn, Hello
 	}
 	conn.SetReadDeadline(deadline)
 	defer context.AfterFunc(ctx, func() { conn.SetReadDeadline(time.Now()) })()
-	var n [2]byte
-	if _, err = io.ReadFull(conn, n[:]); err == nil {
-		b := make([]byte, binary.BigEndian.Uint16(n[:]))
+	var length [2]byte
+	if _, err = io.ReadFull(conn, length[:]); err == nil {
+		b := make([]byte, binary.BigEndian.Uint16(length[:]))
 		if len(b) > maxHelloBytes {
 			err = errors.New("the peer's handshake message is too long")
 		} else if _, err = io.ReadFull(conn, b); err == nil {

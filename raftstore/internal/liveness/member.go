@@ -62,7 +62,7 @@ func (m *Member) OutboundStalled() bool { return m.link.Stalled() }
 func (m *Member) CouldVote() bool { return m.Up && !m.Hello.LostData && m.LastPoll.Detail == "" }
 
 // PollIsFresh reports whether the member has recently responded to a poll, so that LastPoll is current.
-func (m *Member) PollIsFresh() bool { return time.Since(m.report.asked) < SilenceTimeout }
+func (m *Member) PollIsFresh() bool { return time.Since(m.report.askedAt) < SilenceTimeout }
 
 // CannotWrite reports whether the member has said that it cannot write its log.
 func (m *Member) CannotWrite() bool {

@@ -40,7 +40,7 @@ type Monitor struct {
 	peers *peerrpc.Client
 	cfg   Config
 
-	Positions LogPositions
+	Positions LogPositions  // how far the other nodes' logs are known to reach
 	changed   chan struct{} // wakes Run; see Refresh
 
 	// mu guards the fields below, and the mutable fields of each Member in members.
@@ -132,10 +132,15 @@ func (m *Monitor) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 		if m.members[id] != nil {
 			continue
 		}
-		cctx, cancel := context.WithCancel(ctx)
-		member := &Member{peer: p, cancel: cancel, reconnected: make(chan struct{}), link: &peerrpc.Link{Client: m.peers, Peer: p}}
+		memberCtx, cancel := context.WithCancel(ctx)
+		member := &Member{
+			peer:        p,
+			cancel:      cancel,
+			reconnected: make(chan struct{}),
+			link:        &peerrpc.Link{Client: m.peers, Peer: p},
+		}
 		m.members[id] = member
-		wg.Go(func() { m.stayConnected(cctx, member) })
+		wg.Go(func() { m.stayConnected(memberCtx, member) })
 	}
 }
 
@@ -144,12 +149,12 @@ func (m *Monitor) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 func (m *Monitor) stayConnected(ctx context.Context, member *Member) {
 	backoff := retry.Exponential{Min: time.Millisecond, Max: MaxRedialBackoff}
 	var incarnation string // identifies the process that responded last
-	var lost time.Time     // when the member was last found to be unreachable
+	var lostAt time.Time   // when the member was last found to be unreachable
 	for ctx.Err() == nil {
 		term := m.termLedBy(member.peer) // read before dialing, so that the result refers to this leader
-		dialed := time.Now()
-		dctx, cancel := context.WithTimeout(ctx, network.HandshakeTimeout)
-		conn, h, err := m.connect(dctx, member.peer)
+		dialedAt := time.Now()
+		dialCtx, cancel := context.WithTimeout(ctx, network.HandshakeTimeout)
+		conn, h, err := m.connect(dialCtx, member.peer)
 		cancel()
 		if ctx.Err() != nil {
 			if conn != nil {
@@ -158,17 +163,17 @@ func (m *Monitor) stayConnected(ctx context.Context, member *Member) {
 			return
 		}
 		if err == nil && incarnation != "" && h.Incarnation != incarnation {
-			m.disconnect(member, lost) // after a reboot, connections to the old process stall as they do after a silence
+			m.disconnect(member, lostAt) // after a reboot, connections to the old process stall as they do after a silence
 		}
 		m.recordDial(member, term, h, err)
 		if err == nil {
 			backoff.Reset()
 			incarnation = h.Incarnation
 			m.disconnectIfSilent(member, m.sendEchoes(ctx, member, conn))
-			lost = time.Now()
+			lostAt = time.Now()
 			continue // redial at once to find out whether the process is still alive
 		}
-		lost = dialed
+		lostAt = dialedAt
 		m.disconnectIfSilent(member, err)
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			backoff.Shorten(MaxRefusedBackoff)
@@ -202,7 +207,7 @@ func (m *Monitor) Reconnected(id string) <-chan struct{} {
 // has crashed. term is the term in which the member led when the dial began, or 0.
 func (m *Monitor) recordDial(member *Member, term uint64, h Hello, err error) {
 	m.mu.Lock()
-	known, incarnation := member.Hello, member.liveIncarnation
+	previousHello, incarnation := member.Hello, member.liveIncarnation
 	member.problem = ""
 	if err != nil {
 		member.Up, member.problem = false, err.Error()
@@ -229,7 +234,7 @@ func (m *Monitor) recordDial(member *Member, term uint64, h Hello, err error) {
 	if err == nil && problem != "" {
 		m.node.Logger.Error("raftstore: member uses different timers", "member", member.peer.ID, "problem", problem)
 	}
-	helloChanged := h.Incarnation != known.Incarnation || h.LostData != known.LostData
+	helloChanged := h.Incarnation != previousHello.Incarnation || h.LostData != previousHello.LostData
 	awaitsSwitch := h.Formats.Configured > h.Formats.Active
 	if err == nil && (helloChanged || awaitsSwitch) {
 		// The member may have lost data, run a different release, or be the last one that a switch of the data format
@@ -256,7 +261,7 @@ func (m *Monitor) recordDial(member *Member, term uint64, h Hello, err error) {
 func (m *Monitor) sendEchoes(ctx context.Context, member *Member, conn net.Conn) (err error) {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	ctx, quit := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		m.peers.Connect(ctx, member.peer) // so that the calls after a leader's crash need not dial
@@ -299,7 +304,7 @@ func (m *Monitor) sendEchoes(ctx context.Context, member *Member, conn net.Conn)
 	member.Up = false
 	member.echoes.recordBreak()
 	m.mu.Unlock()
-	quit()
+	cancel()
 	conn.Close()
 	wg.Wait()
 	return err

@@ -51,7 +51,7 @@ func (m *Monitor) pollPosition(connected context.Context, member *Member, commit
 	}
 }
 
-// checkLink passes the outcome of a poll on to the member's peerrpc.Link, and says whether the link should be probed.
+// checkLink passes the outcome of a poll on to the member's peerrpc.Link, and tells it whether to probe the link.
 //
 // The link is suspect if appends fail on it, or if the member is at either end of another link that has stalled. If the
 // member is at fault, all links to it are affected, and the node that happens to notice that first must not seem worse

@@ -139,8 +139,8 @@ func (m *Manager) MemberUntil() format.Position {
 }
 
 // detectRollback records a loss of data if this node's files, or another member, show that it once had a longer log
-// than own. That happens when an old copy of its disk is restored. Members that don't respond in time are skipped.
-func (m *Manager) detectRollback(ctx context.Context, own format.Position, members []raft.Server) error {
+// than ownEnd. That happens when an old copy of its disk is restored. Members that don't respond in time are skipped.
+func (m *Manager) detectRollback(ctx context.Context, ownEnd format.Position, members []raft.Server) error {
 	if m.dir.Info().LostTail {
 		if len(members) > 1 { // nobody could admit a sole member again, so it carries on
 			return m.dir.RecordDataLoss(m.node.Logger, "its log lacks entries that were synced, as in a copy of a running node; "+
@@ -152,13 +152,13 @@ func (m *Manager) detectRollback(ctx context.Context, own format.Position, membe
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.probeTimeout())
 	defer cancel()
-	// The others may rightly remember a later position than own, from before an admission or a truncation.
-	explained := m.MemberUntil().Max(m.dir.Info().MaxTruncated)
+	// The others may rightly remember a later position than ownEnd, from before an admission or a truncation.
+	latestKnown := m.MemberUntil().Max(m.dir.Info().MaxTruncated)
 	for id, h := range m.monitor.ProbeAll(ctx, members) {
-		if explained.Before(h.CallerLog) {
+		if latestKnown.Before(h.CallerLog) {
 			return m.dir.RecordDataLoss(m.node.Logger, fmt.Sprintf("its log ends at entry %d of term %d, but %s has seen it reach entry %d "+
 				"of term %d",
-				own.Index, own.Term, id, h.CallerLog.Index, h.CallerLog.Term))
+				ownEnd.Index, ownEnd.Term, id, h.CallerLog.Index, h.CallerLog.Term))
 		}
 	}
 	return nil

@@ -40,18 +40,18 @@ func (m *Manager) Authorize(c network.Caller) error {
 	// Read the position first, so that members includes every node that had joined up to there.
 	end := m.node.Position()
 	members := m.node.Servers()
-	known := slices.ContainsFunc(members, func(srv raft.Server) bool { return string(srv.ID) == c.ID })
-	switch same := localCluster != "" && c.Cluster == localCluster; {
-	case known, len(members) == 0 && c.Cluster == localCluster: // a node that was just admitted gets its member list with the log
+	isMember := slices.ContainsFunc(members, func(srv raft.Server) bool { return string(srv.ID) == c.ID })
+	switch sameCluster := localCluster != "" && c.Cluster == localCluster; {
+	case isMember, len(members) == 0 && c.Cluster == localCluster: // a node that was just admitted gets its member list with the log
 		return nil
-	case same && m.Replaying(): // this node's member list is outdated
+	case sameCluster && m.Replaying(): // this node's member list is outdated
 		return nil
-	case same && (end.Before(c.Log) || !m.cfg.MembersCommitted()):
+	case sameCluster && (end.Before(c.Log) || !m.cfg.MembersCommitted()):
 		// The caller may have joined while this node was down, or its removal may yet be undone.
 		if listed, denied := m.lookUpMembership(c); listed || (!denied && end.Before(c.Log)) {
 			return nil
 		}
-	case same && c.Log != format.Position{}: // this node's log is at least as long, and its members are committed
+	case sameCluster && c.Log != format.Position{}: // this node's log is at least as long, and its members are committed
 		return fmt.Errorf("%w: %s is no longer a member", errs.ErrRemoved, c.ID)
 	}
 	return fmt.Errorf("%w: %q is not a member of this cluster", errs.ErrUntrusted, c.ID)

@@ -25,23 +25,24 @@ import (
 // A bootstrap may fail at any point. Until the first entry is in the log, the node starts over. After that, it
 // continues from the log.
 
+// bootstrapRetryInterval is the pause between two attempts to bootstrap.
 const bootstrapRetryInterval = 100 * time.Millisecond
 
 // startBootstrap begins to bootstrap in the background. If this node is the only peer, it also waits for the first
 // attempt, because callers count on a single node to lead right after its start.
 func (m *Manager) startBootstrap(ctx context.Context) {
-	ctx, tried := context.WithTimeout(ctx, m.bootstrapDelay()+m.probeTimeout()) // the disk may hang
-	defer tried()
-	m.node.Background.Go(func() { m.bootstrapWhenReady(tried) })
+	ctx, stopWaiting := context.WithTimeout(ctx, m.bootstrapDelay()+m.probeTimeout()) // the disk may hang
+	defer stopWaiting()
+	m.node.Background.Go(func() { m.bootstrapWhenReady(stopWaiting) })
 	if len(m.cfg.Peers) == 1 {
 		<-ctx.Done()
 	}
 }
 
 // bootstrapWhenReady keeps trying to bootstrap the cluster until this node is a member, or stops. The node may also
-// become a member by being admitted to an existing cluster. tried is called after each attempt.
-func (m *Manager) bootstrapWhenReady(tried func()) {
-	defer tried()
+// become a member by being admitted to an existing cluster. onAttempt is called after each attempt.
+func (m *Manager) bootstrapWhenReady(onAttempt func()) {
+	defer onAttempt()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() {
@@ -69,7 +70,7 @@ func (m *Manager) bootstrapWhenReady(tried func()) {
 		if err == nil {
 			m.awaitLeading(ctx)
 		}
-		tried()
+		onAttempt()
 		retry.Sleep(ctx, bootstrapRetryInterval)
 	}
 }
@@ -150,7 +151,8 @@ func (m *Manager) bootstrap(ctx context.Context, params bootstrapParams) error {
 	}
 	m.node.Logger.Info("raftstore: founded a cluster", "cluster", m.dir.Info().Cluster, "nodes", len(m.cfg.Peers))
 	// The others are non-voters in a configuration that is committed, because this node is its only voter. So they can
-	// be admitted right away. The leader admits any node that misses this call.
+	// be admitted right away. The leader admits any node that misses this call. The call names only command set 1,
+	// and each node learns the real one from the metadata.
 	var calls sync.WaitGroup
 	for _, p := range m.cfg.Peers {
 		if p.ID != m.node.ID {

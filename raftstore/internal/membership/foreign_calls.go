@@ -87,6 +87,7 @@ func (m *Manager) checkNoForeignCall() error {
 	return nil
 }
 
+// howToRejoin is the advice in the errors of a node that another cluster counts as its member.
 const howToRejoin = "to rejoin that cluster, stop this node, move its whole data directory away (a repair is not enough) and start it again"
 
 // checkNotAccidentalBootstrap returns an error if this node has bootstrapped a cluster alone, has no user data yet, and

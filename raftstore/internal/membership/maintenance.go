@@ -27,7 +27,7 @@ const maintainInterval = 50 * time.Millisecond
 // MaintainMembers runs on the leader until the epoch ends. It keeps the metadata up to date, demotes and admits members
 // that have lost data, and promotes those that have caught up.
 func (m *Manager) MaintainMembers(ep *raftnode.Epoch) {
-	mt := maintainer{Manager: m, since: time.Now(), catchUpTargets: make(map[string]uint64), demoting: make(map[string]bool)}
+	mt := maintainer{Manager: m, startedAt: time.Now(), catchUpTargets: make(map[string]uint64), demoting: make(map[string]bool)}
 	for ep.Ctx.Err() == nil {
 		_, _, changed := m.node.Leadership.Watch()
 		again, err := mt.maintainOnce(ep.Ctx)
@@ -50,7 +50,7 @@ func (m *Manager) MaintainMembers(ep *raftnode.Epoch) {
 // maintainer is the state of MaintainMembers during one epoch.
 type maintainer struct {
 	*Manager
-	since time.Time // when MaintainMembers began
+	startedAt time.Time // when MaintainMembers began
 	// catchUpTargets has the index that each non-voter must apply before it is promoted: the leader's applied index
 	// when it first considered the promotion. The target is fixed, because under load no follower has applied
 	// everything.
@@ -93,8 +93,8 @@ func (m *maintainer) maintainOnce(ctx context.Context) (again bool, err error) {
 func (m *maintainer) maintainMember(ctx context.Context, meta *format.Metadata, srv raft.Server) (again bool, err error) {
 	p := raftnode.PeerOf(srv)
 	isVoter, shouldVote := srv.Suffrage == raft.Voter, meta.ShouldVote(p.ID)
-	known, _ := m.monitor.Member(p.ID)
-	if isVoter && shouldVote && !known.Hello.LostData {
+	state, _ := m.monitor.Member(p.ID)
+	if isVoter && shouldVote && !state.Hello.LostData {
 		return false, nil
 	}
 	h, err := m.monitor.Probe(ctx, p) // the last hello may be outdated
@@ -138,11 +138,11 @@ func (m *maintainer) maintainMember(ctx context.Context, meta *format.Metadata, 
 }
 
 // changeIfCurrent runs change while it holds changeMu, unless the metadata or the member's configuration differs from
-// meta and was, on which the decision was based.
-func (m *maintainer) changeIfCurrent(meta *format.Metadata, was raft.Server, change func() error) error {
+// meta and expected, on which the decision was based.
+func (m *maintainer) changeIfCurrent(meta *format.Metadata, expected raft.Server, change func() error) error {
 	m.changeMu.Lock()
 	defer m.changeMu.Unlock()
-	if current, _ := m.node.Server(string(was.ID)); current != was || m.cfg.Metadata() != meta {
+	if current, _ := m.node.Server(string(expected.ID)); current != expected || m.cfg.Metadata() != meta {
 		return nil // the next pass decides again
 	}
 	return change()
@@ -203,7 +203,7 @@ func (m *maintainer) nextMetadata(current *format.Metadata) (*format.Metadata, b
 	// on.
 	if n := len(m.node.Voters()); next.InitialVoters > 0 {
 		allVote := n >= next.InitialVoters && m.votersAreUpToDate()
-		if allVote || (n > next.InitialVoters/2 && time.Since(m.since) > initialVotersTimeout) {
+		if allVote || (n > next.InitialVoters/2 && time.Since(m.startedAt) > initialVotersTimeout) {
 			next.InitialVoters = 0
 		}
 	}

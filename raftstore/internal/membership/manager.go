@@ -83,8 +83,14 @@ func NewManager(
 	node *raftnode.Node, disk *storage.Storage, mux *network.Mux, peers *peerrpc.Client, monitor *liveness.Monitor, cfg Config,
 ) *Manager {
 	m := &Manager{
-		node: node, dir: disk.Dir, stable: disk.Files.Stable, history: disk.ServiceHistory,
-		mux: mux, peers: peers, monitor: monitor, cfg: cfg,
+		node:    node,
+		dir:     disk.Dir,
+		stable:  disk.Files.Stable,
+		history: disk.ServiceHistory,
+		mux:     mux,
+		peers:   peers,
+		monitor: monitor,
+		cfg:     cfg,
 	}
 	m.startIndex, _ = disk.Log.LastIndex() // raft reads it next, and reports an error
 	m.serving.init(cfg.Profile, disk)
@@ -128,8 +134,8 @@ func (m *Manager) Start(ctx context.Context) error {
 }
 
 // probeTimeout returns how long to wait for other nodes to describe themselves. A probe takes up to five round trips,
-// so a profile for distant nodes gets longer. The cap matters because a node that is down can delay every start by this
-// long.
+// so the timeout grows with the profile's heartbeat timeout. The cap matters because a node that is down can delay
+// every start by the whole timeout.
 func (m *Manager) probeTimeout() time.Duration {
 	return min(max(2*m.cfg.Profile.Heartbeat, time.Second), 2*time.Second)
 }

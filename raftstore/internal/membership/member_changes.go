@@ -123,17 +123,17 @@ func (m *Manager) CheckMajorityWithout(ctx context.Context, id string) error {
 			failing = append(failing, string(srv.ID))
 		}
 	}
-	enough := func() bool { return len(others)-len(failing) > len(others)/2 }
-	if enough() {
+	haveMajority := func() bool { return len(others)-len(failing) > len(others)/2 }
+	if haveMajority() {
 		return nil
 	}
-	probes, cancel := context.WithTimeout(ctx, m.probeTimeout())
+	probeCtx, cancel := context.WithTimeout(ctx, m.probeTimeout())
 	defer cancel()
-	for other, h := range m.monitor.ProbeAll(probes, others) {
-		if known, _ := m.monitor.Member(other); !h.LostData && !known.CannotWrite() {
+	for other, h := range m.monitor.ProbeAll(probeCtx, others) {
+		if state, _ := m.monitor.Member(other); !h.LostData && !state.CannotWrite() {
 			failing = slices.DeleteFunc(failing, func(f string) bool { return f == other })
 		}
-		if enough() {
+		if haveMajority() {
 			return nil
 		}
 	}

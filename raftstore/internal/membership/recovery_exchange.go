@@ -59,13 +59,13 @@ func (m *Manager) ServeRecoveries(conn net.Conn, from string) {
 		return
 	}
 	// A report from another cluster counts as a foreign call if that cluster regards this node as one of its own.
-	heeds := r.ToLeftOut && m.isIdleBootstrapper()
+	holdsBack := r.ToLeftOut && m.isIdleBootstrapper()
 	localCluster := m.dir.Info().Cluster
 	isForeign := r.Cluster != "" && r.Cluster != localCluster
-	if isForeign && (r.ToMember || heeds || hasRecoveryOf(r.Recoveries, localCluster)) {
+	if isForeign && (r.ToMember || holdsBack || hasRecoveryOf(r.Recoveries, localCluster)) {
 		m.storeForeignCall(network.Caller{ID: from, Cluster: r.Cluster})
 	}
-	_ = m.sendReport(conn, report{IdleBootstrapper: heeds}) // the caller tries again
+	_ = m.sendReport(conn, report{IdleBootstrapper: holdsBack}) // the caller tries again
 }
 
 // hasRecoveryOf reports whether one of the recoveries was made of the given cluster.
@@ -135,13 +135,13 @@ func (m *Manager) merge(from report) (changed bool) {
 	defer s.mu.Unlock()
 	for _, r := range from.Recoveries {
 		i := slices.IndexFunc(s.recoveries, func(known storage.Recovery) bool { return known.ID == r.ID })
-		concerns := info.Cluster != "" && (r.OldCluster == info.Cluster || from.Cluster == info.Cluster)
+		concernsCluster := info.Cluster != "" && (r.OldCluster == info.Cluster || from.Cluster == info.Cluster)
 		switch {
 		case i >= 0 && r.Void && !s.recoveries[i].Void:
 			m.voidRecovery(i, "another node knows that the cluster goes on")
 		case i >= 0 && r.HadActivity && !s.recoveries[i].HadActivity:
 			s.recoveries[i].HadActivity = true
-		case i < 0 && concerns && (canEvaluate || !m.isPending(r)):
+		case i < 0 && concernsCluster && (canEvaluate || !m.isPending(r)):
 			// StoppedAt and the times are the sender's own. Keep each time's age, but date it by this node's clock.
 			r.StoppedAt = 0
 			r.At = time.Now().Add(-max(from.Now.Sub(r.At), 0))
@@ -195,8 +195,8 @@ func (m *Manager) startDueExchanges() {
 const (
 	announceInterval = 250 * time.Millisecond
 	announceDuration = 30 * 24 * time.Hour // counted from the recovery
-	// maxAnnouncePause limits the backoff while an unrelated node has the address.
-	maxAnnouncePause = time.Minute
+	// maxAnnounceInterval limits the backoff while an unrelated node has the address.
+	maxAnnounceInterval = time.Minute
 )
 
 // announce keeps exchanging reports with p for as long as p is left behind, or until this node stops.
@@ -207,7 +207,7 @@ func (m *Manager) announce(p raftnode.Peer) {
 		unrelated := resp.Cluster != "" && !resp.IdleBootstrapper && !hasRecoveryOf(m.Recoveries(), resp.Cluster)
 		switch {
 		case unrelated, errors.Is(err, errs.ErrRefused), errors.Is(err, errs.ErrUntrusted):
-			pause = min(2*pause, maxAnnouncePause)
+			pause = min(2*pause, maxAnnounceInterval)
 		case errors.As(err, new(*net.DNSError)):
 			pause = announceInterval
 		default: // a sole bootstrapper, or a cluster with no member missing, listens only briefly after its start

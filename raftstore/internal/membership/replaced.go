@@ -34,7 +34,7 @@ func (m *Manager) pendingRecoveries() []storage.Recovery {
 }
 
 // evaluateRecoveries voids the pending recoveries for which this node knows a reason. It returns errs.ErrReplaced if
-// one of the others has replaced the cluster. A recovery stays undecided while the cluster may yet prove that it was
+// a remaining one has replaced the cluster. A recovery stays undecided while the cluster may yet prove that it was
 // serving at the time. The caller holds serving.mu.
 func (m *Manager) evaluateRecoveries() (err error) {
 	s := &m.serving
@@ -74,6 +74,7 @@ func (m *Manager) Reinstate() {
 	m.saveServingState()
 }
 
+// reasonKeptServing is the logged reason for voiding a recovery that the old cluster has outlasted.
 const reasonKeptServing = "the cluster has kept serving"
 
 // voidRecovery marks the recovery at index i as void. The caller holds serving.mu.
@@ -122,14 +123,14 @@ func (m *Manager) resolveRecoveries() {
 // leader, and there has been no outage since before a recovery, the cluster has kept serving.
 func (m *Manager) voidIfLeaderConfirmed(ctx context.Context) {
 	// The confirmation proves nothing about a recovery that this node hears of after it has begun.
-	known := len(m.Recoveries())
+	knownCount := len(m.Recoveries())
 	if _, err := m.updateServingState(); err != nil || m.cfg.ConfirmLeader(ctx) != nil {
 		return
 	}
 	s := &m.serving
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i, r := range s.recoveries[:known] {
+	for i, r := range s.recoveries[:knownCount] {
 		if m.isPending(r) && s.service.mayOutlast(r.At) {
 			m.voidRecovery(i, reasonKeptServing)
 		}

@@ -40,7 +40,9 @@ type servingState struct {
 func (s *servingState) init(timers liveness.Timers, disk *storage.Storage) {
 	s.changed = make(chan struct{}, 1)
 	s.service = serviceTracker{
-		outageAfter: observeInterval + 10*timers.Election, slack: 2 * timers.Lease, periods: slices.Clone(disk.ServiceHistory.Previous),
+		outageAfter: observeInterval + 10*timers.Election,
+		slack:       2 * timers.Lease,
+		periods:     slices.Clone(disk.ServiceHistory.Previous),
 	}
 	s.recoveries = disk.Dir.Info().Recoveries()
 }
@@ -89,8 +91,8 @@ func (m *Manager) AwaitMayServe(ctx context.Context) bool {
 	return true
 }
 
-// updateServingState brings the servingState up to date, and decides whether the node may serve. It may not if err is
-// set. Otherwise, wait means that it is too early to tell.
+// updateServingState brings the servingState up to date, and decides whether the node may serve. An error means that
+// it must not. Without an error, wait means that it is too early to tell.
 func (m *Manager) updateServingState() (wait bool, err error) {
 	s := &m.serving
 	s.mu.Lock()
@@ -185,8 +187,8 @@ func (m *Manager) watchServingState() {
 // more often, and synced.
 func (m *Manager) persistLoop() {
 	for round := 1; retry.Sleep(m.node.Gate.Ctx, observeInterval/savesPerSync); round++ {
-		_, serves := m.lastLeaderContact()
-		atRisk := serves && slices.ContainsFunc(m.node.Servers(), m.isMissing)
+		_, hasLeader := m.lastLeaderContact()
+		atRisk := hasLeader && slices.ContainsFunc(m.node.Servers(), m.isMissing)
 		due := round%savesPerSync == 0
 		if atRisk || due {
 			m.saveServingState()

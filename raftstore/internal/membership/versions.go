@@ -146,9 +146,9 @@ func (m *Manager) CheckFormatOf(id string) error {
 
 // checkFormat returns errs.ErrTooOld if the node that has sent h cannot read the cluster's data format.
 func (m *Manager) checkFormat(h liveness.Hello) error {
-	if used := m.DataFormat(); used > max(h.Formats.MaxSupported, format.DataFormat1) {
+	if clusterFormat := m.DataFormat(); clusterFormat > max(h.Formats.MaxSupported, format.DataFormat1) {
 		return fmt.Errorf("%w: %s cannot read data format %d; start it with a program that uses Replicate of release 0.7.0 or later",
-			errs.ErrTooOld, h.ID, used)
+			errs.ErrTooOld, h.ID, clusterFormat)
 	}
 	return nil
 }

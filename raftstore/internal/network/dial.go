@@ -28,8 +28,8 @@ func (m *Mux) Dial(ctx context.Context, kind byte, addr, target string) (net.Con
 	if kind == KindRaft && m.handlers.DataFormat != nil && m.handlers.DataFormat() >= format.DataFormat2 {
 		return m.dialVersion(ctx, format2Protocol, kind, addr, target)
 	}
-	until, old := m.version1Until.Load(addr)
-	if !old || time.Now().After(until.(time.Time)) {
+	until, isVersion1 := m.version1Until.Load(addr)
+	if !isVersion1 || time.Now().After(until.(time.Time)) {
 		conn, err := m.dialVersion(ctx, ProtocolVersion, kind, addr, target)
 		if cluster, _ := m.handlers.Self(); !errors.Is(err, ErrNoResponse) || cluster != "" {
 			return conn, err
@@ -72,9 +72,9 @@ const redialInterval = 500 * time.Millisecond
 func (m *Mux) connectWithRedial(ctx context.Context, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	repeated := make(chan net.Conn, 1)
+	redialed := make(chan net.Conn, 1)
 	timer := time.AfterFunc(redialInterval, func() {
-		repeated <- m.redial(ctx, addr)
+		redialed <- m.redial(ctx, addr)
 		cancel()
 	})
 	conn, err := m.connect(ctx, addr)
@@ -83,7 +83,7 @@ func (m *Mux) connectWithRedial(ctx context.Context, addr string) (net.Conn, err
 	}
 	cancel()
 	// redial has started, so wait for it. If both have connected, keep only one of the connections.
-	other := <-repeated
+	other := <-redialed
 	if other == nil {
 		return conn, err
 	}
@@ -96,13 +96,13 @@ func (m *Mux) connectWithRedial(ctx context.Context, addr string) (net.Conn, err
 // redial starts a dial every redialInterval until one succeeds. It returns nil if ctx ends first.
 func (m *Mux) redial(ctx context.Context, addr string) net.Conn {
 	for ctx.Err() == nil {
-		attempt, cancel := context.WithTimeout(ctx, redialInterval)
-		conn, err := m.connect(attempt, addr)
+		attemptCtx, cancel := context.WithTimeout(ctx, redialInterval)
+		conn, err := m.connect(attemptCtx, addr)
 		if err == nil {
 			cancel()
 			return conn
 		}
-		<-attempt.Done()
+		<-attemptCtx.Done()
 		cancel()
 	}
 	return nil

@@ -104,9 +104,18 @@ type Handlers struct {
 func NewMux(cfg Config) *Mux {
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &Mux{
-		id: cfg.NodeID, Addr: cfg.AdvertiseAddr, connect: cfg.Dial, TLS: cfg.TLS, log: cfg.Logger, ln: cfg.Listener,
-		raftConns: make(chan net.Conn), ctx: ctx, cancel: cancel, closed: ctx.Done(),
-		conns: map[net.Conn]Connection{}, raftConnCounts: map[string]int{},
+		id:             cfg.NodeID,
+		Addr:           cfg.AdvertiseAddr,
+		connect:        cfg.Dial,
+		TLS:            cfg.TLS,
+		log:            cfg.Logger,
+		ln:             cfg.Listener,
+		raftConns:      make(chan net.Conn),
+		ctx:            ctx,
+		cancel:         cancel,
+		closed:         ctx.Done(),
+		conns:          map[net.Conn]Connection{},
+		raftConnCounts: map[string]int{},
 	}
 	if m.Addr == "" {
 		m.Addr = m.ln.Addr().String()
@@ -118,7 +127,11 @@ func NewMux(cfg Config) *Mux {
 func (m *Mux) SetHandlers(h Handlers) {
 	m.handlers = h
 	m.serve = map[byte]func(net.Conn, string){
-		KindRaft: m.handOverToRaft, KindRPC: h.RPC, KindLiveness: h.Liveness, KindSidecar: h.Sidecar, KindArchive: h.Archive,
+		KindRaft:       m.handOverToRaft,
+		KindRPC:        h.RPC,
+		KindLiveness:   h.Liveness,
+		KindSidecar:    h.Sidecar,
+		KindArchive:    h.Archive,
 		KindRecoveries: h.Recoveries,
 	}
 }
@@ -181,9 +194,9 @@ func (m *Mux) serveConn(raw net.Conn) {
 		return
 	}
 	raw.SetDeadline(time.Time{})
-	tc := &muxConn{Conn: conn, done: make(chan struct{})}
-	m.serve[kind](tc, from)
-	tc.Close()
+	established := &muxConn{Conn: conn, done: make(chan struct{})}
+	m.serve[kind](established, from)
+	established.Close()
 }
 
 // withoutPorts returns an error's text without the addresses that a net.OpError adds, so that it is the same for every

@@ -101,13 +101,13 @@ func (m *Mux) checkCaller(conn net.Conn, c Caller, target string) error {
 	if c.Kind == KindRecoveries {
 		return nil
 	}
-	own, _ := m.handlers.Self()
-	foreign := c.Cluster != "" && c.Cluster != own
+	localCluster, _ := m.handlers.Self()
+	foreign := c.Cluster != "" && c.Cluster != localCluster
 	if foreign && target != "" && m.handlers.OnForeignCall != nil {
 		m.handlers.OnForeignCall(c)
 	}
-	if foreign && own != "" {
-		return fmt.Errorf("%w: %s belongs to cluster %s, and %s to %s", errs.ErrWrongCluster, m.id, own, c.ID, c.Cluster)
+	if foreign && localCluster != "" {
+		return fmt.Errorf("%w: %s belongs to cluster %s, and %s to %s", errs.ErrWrongCluster, m.id, localCluster, c.ID, c.Cluster)
 	}
 	return m.handlers.Authorize(c)
 }
@@ -139,14 +139,14 @@ func (m *Mux) sendPreamble(ctx context.Context, conn net.Conn, version, kind byt
 		}
 		conn = tc
 	}
-	pre := append([]byte{kind, version, byte(len(m.id))}, m.id...)
-	pre = append(append(pre, byte(len(target))), target...)
+	preamble := append([]byte{kind, version, byte(len(m.id))}, m.id...)
+	preamble = append(append(preamble, byte(len(target))), target...)
 	if version > 1 {
-		cluster, log := m.handlers.Self()
-		pre = append(append(pre, byte(len(cluster))), cluster...)
-		pre = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(pre, log.Term), log.Index)
+		cluster, logEnd := m.handlers.Self()
+		preamble = append(append(preamble, byte(len(cluster))), cluster...)
+		preamble = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(preamble, logEnd.Term), logEnd.Index)
 	}
-	if _, err := conn.Write(pre); err != nil {
+	if _, err := conn.Write(preamble); err != nil {
 		return nil, err
 	}
 	if version > 1 {

@@ -42,15 +42,17 @@ type TLSFiles struct {
 	nextRoots *x509.CertPool
 
 	// Only Refresh uses these.
-	files   filewatch.Files
-	refused error // why the new files can't be used, until that is reported
+	files         filewatch.Files
+	unreportedErr error // why the new files can't be used, until that is reported
 }
 
 // NewTLSFiles reads the files of node id. The initial certificate may name another node, because nobody
 // checks it in a single-node cluster. A reloaded certificate must name this node.
 func NewTLSFiles(cfg TLSPaths, id string) (*TLSFiles, error) {
 	f := &TLSFiles{
-		cfg: cfg, host: func() string { return "" }, files: filewatch.Files{Paths: []string{cfg.CertFile, cfg.KeyFile, cfg.CAFile}},
+		cfg:   cfg,
+		host:  func() string { return "" },
+		files: filewatch.Files{Paths: []string{cfg.CertFile, cfg.KeyFile, cfg.CAFile}},
 	}
 	contents, err := f.files.Changed()
 	if err != nil {
@@ -89,12 +91,12 @@ func (f *TLSFiles) RequireHost(host func() string) {
 // are still the same at the next call, and only once.
 func (f *TLSFiles) Refresh(peers CertificateExchangeFunc) (renewed bool, err error) {
 	renewed, err = f.files.Reload(func(contents [][]byte) error { return f.load(contents, peers) })
-	if !renewed && err == nil {
-		err, f.refused = f.refused, nil
+	if !renewed && err == nil { // the files are unchanged, so report the error that the previous call has held back
+		err, f.unreportedErr = f.unreportedErr, nil
 		f.setError(f.files.Err())
 		return false, err
 	}
-	f.refused = err
+	f.unreportedErr = err
 	if renewed {
 		f.setError(nil)
 	}
@@ -241,14 +243,15 @@ func (f *TLSFiles) clientConfig(target string) *tls.Config {
 
 // verifyServer returns errs.ErrUntrusted unless the peer's certificate chains up to roots, and names the node target.
 func verifyServer(cs tls.ConnectionState, roots *x509.CertPool, target string) error {
-	inter := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, c := range cs.PeerCertificates[1:] {
-		inter.AddCert(c)
+		intermediates.AddCert(c)
 	}
 	leaf := cs.PeerCertificates[0]
 	_, err := leaf.Verify(x509.VerifyOptions{
-		Roots: roots, Intermediates: inter,
-		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+		Roots:         roots,
+		Intermediates: intermediates,
+		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	})
 	if err != nil {
 		return fmt.Errorf("%w: %w", errs.ErrUntrusted, err)

@@ -88,20 +88,20 @@ func (f *TLSFiles) Rejects(p PeerCertificate) bool {
 // majority. A minority cannot block the change, or a stolen key could keep its own CA trusted. peers returns all
 // members, including this node.
 func (f *TLSFiles) checkPeers(roots *x509.CertPool, peers func() []PeerCertificate) error {
-	own, old := f.current()
-	if own == nil || roots.Equal(old) {
+	inUse, oldRoots := f.current()
+	if inUse == nil || roots.Equal(oldRoots) {
 		return nil
 	}
 	// Normally, only a member that the old CAs trust can hold up the change. But if this node is leaving its own CA, a
 	// member that neither set trusts counts too, because it may be waiting to change to a third one.
-	leavesOldCA := certs.CheckTrust(own, old) == nil && certs.CheckTrust(own, roots) != nil
-	var rejected string
+	leavesOldCA := certs.CheckTrust(inUse, oldRoots) == nil && certs.CheckTrust(inUse, roots) != nil
+	var rejectedID string
 	var voters, reachableVoters int
 	for _, p := range peers() {
 		responded := len(p.Chain) > 0
 		reachable := p.ID == f.id || (responded && p.trustedBy(roots))
-		if responded && !reachable && (leavesOldCA || p.trustedBy(old)) {
-			rejected = p.ID
+		if responded && !reachable && (leavesOldCA || p.trustedBy(oldRoots)) {
+			rejectedID = p.ID
 		}
 		if p.Voter {
 			voters++
@@ -110,11 +110,11 @@ func (f *TLSFiles) checkPeers(roots *x509.CertPool, peers func() []PeerCertifica
 			}
 		}
 	}
-	if rejected == "" || reachableVoters > voters/2 {
+	if rejectedID == "" || reachableVoters > voters/2 {
 		return nil
 	}
 	return fmt.Errorf("raftstore: the changed %s rejects the certificate of node %s, so this node could not reach a majority; "+
-		"%w", f.cfg.CAFile, rejected, filewatch.ErrTryAgain)
+		"%w", f.cfg.CAFile, rejectedID, filewatch.ErrTryAgain)
 }
 
 // checkTrusted returns an error that wraps filewatch.ErrTryAgain if no majority trusts the certificate offered yet, so

@@ -21,11 +21,11 @@ import (
 // Client makes calls to other nodes. It opens one connection to each on demand, which all calls share. It is safe for
 // concurrent use.
 type Client struct {
-	node       *raftnode.Node
-	mux        *network.Mux
-	grace      time.Duration // how long to keep waiting for the response of a deposed leader
-	lastCallID atomic.Uint64 // the latest wire.Request.Call
-	dialing    sync.Map      // a *longlock.Mutex for each raftnode.Peer, so that its callers share one dial
+	node           *raftnode.Node
+	mux            *network.Mux
+	deposedTimeout time.Duration // how long to keep waiting for the response of a deposed leader
+	lastCallID     atomic.Uint64 // the latest wire.Request.Call
+	dialing        sync.Map      // a *longlock.Mutex for each raftnode.Peer, so that its callers share one dial
 
 	mu    sync.Mutex             // guards conns, and the closed flag of each connection
 	conns map[string]*connection // by node ID; nil after Close
@@ -43,7 +43,7 @@ type connection struct {
 
 // NewClient returns a client without connections. heartbeat is the profile's heartbeat timeout.
 func NewClient(node *raftnode.Node, mux *network.Mux, heartbeat time.Duration) *Client {
-	return &Client{node: node, mux: mux, grace: heartbeat / 4, conns: map[string]*connection{}}
+	return &Client{node: node, mux: mux, deposedTimeout: heartbeat / 4, conns: map[string]*connection{}}
 }
 
 // Call calls a method on p, and waits for the response. If ctx ends first, p is told to cancel the call.
@@ -58,7 +58,7 @@ func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, req w
 	req.Call = c.lastCallID.Add(1)
 	toLeader := needsLeader(method) // the call then gives up once p is deposed
 	for range 2 {                   // a cached connection may turn out to be dead, so allow for one more
-		pc, err := c.get(ctx, p, toLeader)
+		pc, err := c.getOrDial(ctx, p, toLeader)
 		if err != nil {
 			return wire.Reply{}, unreachable(p, err)
 		}
@@ -80,7 +80,7 @@ func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, req w
 	return wire.Reply{}, fmt.Errorf("%w: connection to %s at %s keeps breaking", errs.ErrNoLeader, p.ID, p.Addr)
 }
 
-// needsLeader reports whether only the leader can serve a method.
+// needsLeader reports whether only the leader can serve a method. The list has the methods that any member serves.
 func needsLeader(method string) bool {
 	return !slices.Contains([]string{"Position", "Admit", "Able", "Checksum", "Verified", "Results"}, method)
 }
@@ -108,7 +108,7 @@ func (c *Client) await(ctx context.Context, p raftnode.Peer, toLeader bool, resp
 	for {
 		_, _, changed := c.node.Leadership.Watch()
 		if toLeader && deposed == nil && c.node.Deposed(p.ID) {
-			t := time.NewTimer(c.grace)
+			t := time.NewTimer(c.deposedTimeout)
 			defer t.Stop()
 			deposed = t.C
 		}
@@ -139,12 +139,12 @@ func (c *Client) result(from raftnode.Peer, done *rpc.Call) (wire.Reply, error) 
 }
 
 // Connect opens the connection to p ahead of an urgent call. If that fails, the call reports it.
-func (c *Client) Connect(ctx context.Context, p raftnode.Peer) { _, _ = c.get(ctx, p, false) }
+func (c *Client) Connect(ctx context.Context, p raftnode.Peer) { _, _ = c.getOrDial(ctx, p, false) }
 
 // ConnectToLeader opens the connection to the leader p, unless it is already open. Like a call that was not sent, it
 // fails with errs.ErrNoLeader.
 func (c *Client) ConnectToLeader(ctx context.Context, p raftnode.Peer) error {
-	if _, err := c.get(ctx, p, true); err != nil {
+	if _, err := c.getOrDial(ctx, p, true); err != nil {
 		return unreachable(p, err)
 	}
 	return nil
@@ -155,8 +155,8 @@ func unreachable(p raftnode.Peer, err error) error {
 	return fmt.Errorf("%w: cannot reach %s at %s: %w", errs.ErrNoLeader, p.ID, p.Addr, err)
 }
 
-// get returns the connection to p, and dials if there is none. If toLeader is set, it gives up once p is deposed.
-func (c *Client) get(ctx context.Context, p raftnode.Peer, toLeader bool) (*connection, error) {
+// getOrDial returns the connection to p, and dials if there is none. If toLeader is set, it gives up once p is deposed.
+func (c *Client) getOrDial(ctx context.Context, p raftnode.Peer, toLeader bool) (*connection, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -225,7 +225,7 @@ func (c *Client) drop(id string, pc *connection) {
 	}
 }
 
-// isClosed reports whether c, which owns the connection, has closed it.
+// isClosed reports whether c, which owns the connection, has closed it. It takes c.mu, which guards the flag.
 func (pc *connection) isClosed(c *Client) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -37,11 +37,20 @@ const (
 
 // codeErrors maps codes to the sentinel errors that they stand for.
 var codeErrors = map[int]error{
-	codeNoLeader: errs.ErrNoLeader, codeClosed: errs.ErrClosed, codeTooLarge: errs.ErrTooLarge,
-	codeTimersDiffer: errs.ErrTimersDiffer, codeWrongNode: errs.ErrWrongNode, codeDiskStalled: errs.ErrDiskStalled,
-	codeUnknownMember: errs.ErrUnknownMember, codeDeadline: context.DeadlineExceeded,
-	codeWrongCluster: errs.ErrWrongCluster, codeTooOld: errs.ErrTooOld, codeNotAdmitted: errs.ErrNotAdmitted,
-	codeNotTransferred: errs.ErrNotTransferred, codeDataLoss: errs.ErrDataLoss, codeCannotBatch: errs.ErrCannotBatch,
+	codeNoLeader:       errs.ErrNoLeader,
+	codeClosed:         errs.ErrClosed,
+	codeTooLarge:       errs.ErrTooLarge,
+	codeTimersDiffer:   errs.ErrTimersDiffer,
+	codeWrongNode:      errs.ErrWrongNode,
+	codeDiskStalled:    errs.ErrDiskStalled,
+	codeUnknownMember:  errs.ErrUnknownMember,
+	codeDeadline:       context.DeadlineExceeded,
+	codeWrongCluster:   errs.ErrWrongCluster,
+	codeTooOld:         errs.ErrTooOld,
+	codeNotAdmitted:    errs.ErrNotAdmitted,
+	codeNotTransferred: errs.ErrNotTransferred,
+	codeDataLoss:       errs.ErrDataLoss,
+	codeCannotBatch:    errs.ErrCannotBatch,
 }
 
 // SetNotLeader puts a raftstore.NotLeaderError into a reply, together with the leader to redirect to.
@@ -61,9 +70,9 @@ func SetError(r *wire.Reply, err error) {
 	if errors.Is(err, errs.ErrRemoved) { // the caller has not been removed, and only needs another leader
 		r.Code = codeNoLeader
 	}
-	for c, e := range codeErrors {
-		if errors.Is(err, e) && (r.Code == codeFailed || c < r.Code) { // the lowest code wins, whatever the map's order
-			r.Code = c
+	for code, sentinel := range codeErrors {
+		if errors.Is(err, sentinel) && (r.Code == codeFailed || code < r.Code) { // the lowest code wins, whatever the map's order
+			r.Code = code
 		}
 	}
 }

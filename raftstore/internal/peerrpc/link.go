@@ -46,7 +46,7 @@ type Link struct {
 	roundTrips  [2]time.Duration // the durations of the latest two polls that got a response
 	conn        *connection      // the RPC connection at the previous poll, or nil
 	progress    uint64           // conn's counter at the previous poll
-	missed      int              // polls in a row that have timed out while conn made no progress
+	missedPolls int              // polls in a row that have timed out while conn made no progress
 }
 
 // Stalled reports whether large messages are known not to get through. l may be nil.
@@ -66,7 +66,7 @@ func (l *Link) ObserveRoundTrip(took time.Duration) {
 // ObserveSilence must be called instead of ObservePoll if not even the echo has returned. It stops any probing, because
 // nothing can be said about large messages while small ones are lost too.
 func (l *Link) ObserveSilence() {
-	l.missed = 0
+	l.missedPolls = 0
 	if l.stopProbing != nil {
 		l.stopProbing()
 	}
@@ -83,19 +83,19 @@ func (l *Link) ObservePoll(ctx context.Context, timedOut, suspect bool) {
 		progress = conn.progress.Load()
 	}
 	suspect = suspect || (l.conn != nil && l.conn != conn) // some firewalls reset a connection instead of dropping packets
-	l.missed++
+	l.missedPolls++
 	if !timedOut || progress != l.progress {
-		l.missed = 0
+		l.missedPolls = 0
 	}
 	l.conn, l.progress = conn, progress
-	if l.missed == stalledPolls {
-		l.missed, suspect = 0, true
+	if l.missedPolls == stalledPolls {
+		l.missedPolls, suspect = 0, true
 		l.Client.mux.Disconnect(func(c network.Connection) bool { return c.To == l.Peer.ID && c.Kind == network.KindRPC })
 	}
-	allowed := probeBaseTimeout + probeRoundTrips*min(l.roundTrips[0], l.roundTrips[1]) // one pause does not count
-	if suspect && l.probeDeadline.CompareAndSwap(nil, new(time.Now().Add(allowed))) {
+	probeTimeout := probeBaseTimeout + probeRoundTrips*min(l.roundTrips[0], l.roundTrips[1]) // one pause does not count
+	if suspect && l.probeDeadline.CompareAndSwap(nil, new(time.Now().Add(probeTimeout))) {
 		ctx, l.stopProbing = context.WithCancel(ctx)
-		l.startProbing(ctx, l.stopProbing, max(allowed, network.HandshakeTimeout))
+		l.startProbing(ctx, l.stopProbing, max(probeTimeout, network.HandshakeTimeout))
 	}
 }
 

@@ -34,7 +34,7 @@ type ServerConn struct {
 func (s *ServerConn) Handle(req *wire.Request, f func(context.Context) error) error {
 	ctx := s.ctx
 	if req.Call != 0 { // earlier releases don't cancel calls
-		ctx = s.call(req.Call).ctx
+		ctx = s.findOrAddCall(req.Call).ctx
 		defer s.end(req.Call)
 	}
 	if req.Timeout > 0 {
@@ -58,14 +58,14 @@ const cancellationLifetime = 10 * time.Second
 // Cancel is the RPC method that cancels the call req.Call, whose caller has given up. net/rpc runs each call in its own
 // goroutine, so that call may not have started yet, or may have ended.
 func (s *ServerConn) Cancel(req *wire.Request, _ *wire.Reply) error {
-	s.call(req.Call).cancel()
+	s.findOrAddCall(req.Call).cancel()
 	time.AfterFunc(cancellationLifetime, func() { s.end(req.Call) })
 	return nil
 }
 
-// call returns the entry for a call, and creates it if necessary. Handle and Cancel both use it, so their order does
+// findOrAddCall returns the entry for a call, and creates it if necessary. Handle and Cancel both use it, so their order does
 // not matter.
-func (s *ServerConn) call(id uint64) runningCall {
+func (s *ServerConn) findOrAddCall(id uint64) runningCall {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c, ok := s.calls[id]

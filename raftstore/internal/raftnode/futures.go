@@ -19,7 +19,7 @@ import (
 // enqueueTimeout bounds how long an entry or a change of members waits for raft to accept it.
 const enqueueTimeout = 10 * time.Second
 
-// maxQueuedFutures is the capacity of Node.futures. Enqueue does not block beyond it either.
+// maxQueuedFutures is the capacity of Node.futures. If that channel is full, Enqueue sends from another goroutine.
 const maxQueuedFutures = 1024
 
 // queuedFuture is an entry that was passed to raft, and whose outcome RunFutureLoop has yet to deliver.
@@ -44,16 +44,16 @@ func (n *Node) Enqueue(entry raft.Log, callback func(result any, err error)) {
 		callback(nil, raft.ErrNotLeader)
 		return
 	}
-	p := queuedFuture{view, n.Raft.ApplyLog(entry, enqueueTimeout), callback}
+	queued := queuedFuture{view, n.Raft.ApplyLog(entry, enqueueTimeout), callback}
 	select {
-	case n.futures <- p:
+	case n.futures <- queued:
 	default:
 		n.Gate.Reenter()
 		// The channel is full. Blocking could deadlock, because the caller may be a callback, and thus the channel's only
 		// reader.
 		go func() {
 			defer n.Gate.Leave()
-			n.futures <- p
+			n.futures <- queued
 		}()
 	}
 }
@@ -61,22 +61,22 @@ func (n *Node) Enqueue(entry raft.Log, callback func(result any, err error)) {
 // RunFutureLoop waits for the futures of Enqueue and calls their callbacks, until CloseFutures. Futures complete in log
 // order, so one goroutine is enough for all of them.
 func (n *Node) RunFutureLoop() {
-	for p := range n.futures {
-		err := waitUntil(p.future, p.view.abandoned)
+	for queued := range n.futures {
+		err := waitUntil(queued.future, queued.view.abandoned)
 		// A future also reports ErrRaftShutdown if it was abandoned because the node stepped down. Prefer the real cause,
 		// such as a disk error, if the view still has it.
 		if errors.Is(err, raft.ErrRaftShutdown) || errors.Is(err, raft.ErrLeadershipLost) {
 			err = raft.ErrLeadershipLost
-			if current := n.Leadership.View(); current.Term == p.view.Term || current.State == Closed {
+			if current := n.Leadership.View(); current.Term == queued.view.Term || current.State == Closed {
 				err = cmp.Or(current.Cause, err)
 			}
 		}
 		if err != nil {
-			p.callback(nil, err)
-		} else if _, halted := p.future.Response().(NotApplied); halted {
-			p.callback(nil, raft.ErrRaftShutdown)
+			queued.callback(nil, err)
+		} else if _, halted := queued.future.Response().(NotApplied); halted {
+			queued.callback(nil, raft.ErrRaftShutdown)
 		} else {
-			p.callback(p.future.Response(), nil)
+			queued.callback(queued.future.Response(), nil)
 		}
 	}
 }

@@ -85,6 +85,7 @@ type Epoch struct {
 	confirmed atomic.Bool     // an entry of the epoch is committed, and applied on this node
 }
 
+// newEpoch returns an unconfirmed epoch whose gate is open.
 func newEpoch() *Epoch {
 	ep := new(Epoch)
 	ep.Tasks.init()

@@ -32,13 +32,13 @@ func (n *Node) Server(id string) (raft.Server, bool) {
 }
 
 // Voters returns the members that have a vote.
-func (n *Node) Voters() (out []raft.Server) {
+func (n *Node) Voters() (voters []raft.Server) {
 	for _, srv := range n.Servers() {
 		if srv.Suffrage == raft.Voter {
-			out = append(out, srv)
+			voters = append(voters, srv)
 		}
 	}
-	return out
+	return voters
 }
 
 // Quorum returns how many voters make a majority.
@@ -93,10 +93,10 @@ func (n *Node) Remove(ctx context.Context, id string) error {
 	return n.changeMembers(ctx, func() raft.Future { return n.Raft.RemoveServer(raft.ServerID(id), 0, enqueueTimeout) })
 }
 
-// changeMembers submits a change of members to raft, and waits until it is committed. epoch is the context of the epoch in
+// changeMembers submits a change of members to raft, and waits until it is committed. epochCtx is the context of the epoch in
 // which the leader decided on the change, so a decision from an epoch that has ended is not submitted.
-func (n *Node) changeMembers(epoch context.Context, request func() raft.Future) error {
-	if epoch.Err() != nil {
+func (n *Node) changeMembers(epochCtx context.Context, request func() raft.Future) error {
+	if epochCtx.Err() != nil {
 		return n.NotLeaderError()
 	}
 	if n.Leadership.View().State == Transferring {
@@ -104,7 +104,7 @@ func (n *Node) changeMembers(epoch context.Context, request func() raft.Future) 
 	}
 	// Submit on this goroutine. In the background, the request could reach raft after a later decision.
 	future := request()
-	err := n.AwaitRequest(epoch, func() error { return n.WaitFuture(future) })
+	err := n.AwaitRequest(epochCtx, func() error { return n.WaitFuture(future) })
 	if errors.Is(err, context.Canceled) { // the epoch has ended, not the context of the user's call
 		return errs.OutcomeUnknown(raft.ErrLeadershipLost)
 	}

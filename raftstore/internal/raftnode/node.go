@@ -37,9 +37,12 @@ type Node struct {
 // New returns a node whose Addr and Raft the caller has yet to set.
 func New(id string, log *slog.Logger, newNotLeaderError func(leader Peer) error) *Node {
 	n := &Node{
-		ID: id, Logger: log, NewNotLeaderError: newNotLeaderError,
-		Closing: make(chan struct{}), Stopped: make(chan struct{}),
-		futures: make(chan queuedFuture, maxQueuedFutures),
+		ID:                id,
+		Logger:            log,
+		NewNotLeaderError: newNotLeaderError,
+		Closing:           make(chan struct{}),
+		Stopped:           make(chan struct{}),
+		futures:           make(chan queuedFuture, maxQueuedFutures),
 	}
 	n.position.Store(new(positions))
 	n.Gate.init()
@@ -47,7 +50,7 @@ func New(id string, log *slog.Logger, newNotLeaderError func(leader Peer) error)
 	return n
 }
 
-// positions has the end of the log after the latest durable append, and before it.
+// positions has the end of the log after the latest durable append, and the end before that append; see Position.
 type positions struct{ latest, previous format.Position }
 
 // Position returns the durable end of this node's log, or the position of its snapshot if that is later. Unlike raft's

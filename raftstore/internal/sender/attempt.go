@@ -38,23 +38,23 @@ type span struct{ start, count int }
 func (d *delivery) run(ctx context.Context) error {
 	s := d.sender
 	for {
-		var last error
+		var attemptErr error
 		err := s.cfg.Retry(ctx, func() error {
-			last = d.try(ctx)
-			return last
+			attemptErr = d.try(ctx)
+			return attemptErr
 		})
 		switch {
-		case last == nil:
+		case attemptErr == nil:
 			return nil
-		case errors.Is(last, errNeedsSchema):
+		case errors.Is(attemptErr, errNeedsSchema):
 			// Only data format 2 has schemas.
 			s.usesFormat2.Store(true)
 			s.schemaAnnounced.Store(false)
 			retry.Sleep(ctx, schemaRetryDelay)
-		case errors.Is(last, errs.ErrCannotBatch) && d.part.count != 1:
-			return last
+		case errors.Is(attemptErr, errs.ErrCannotBatch) && d.part.count != 1:
+			return attemptErr
 		default:
-			return d.giveUp(err, last)
+			return d.giveUp(err, attemptErr)
 		}
 	}
 }
@@ -66,7 +66,7 @@ func (d *delivery) try(ctx context.Context) error {
 	isLeader := s.cfg.IsLeader()
 	results, err := s.cfg.Propose(ctx, a, isLeader)
 	// There are no results if all commands were withdrawn before Take.
-	if err = cmp.Or(a.tooLarge, err); err == nil && len(results) > 0 {
+	if err = cmp.Or(a.sizeErr, err); err == nil && len(results) > 0 {
 		results, err = a.decodeResponses(results)
 	}
 	waits := a.end(results, err)
@@ -79,21 +79,21 @@ func (d *delivery) try(ctx context.Context) error {
 	return err
 }
 
-// giveUp fails the unsettled commands with err, the error of Config.Retry. last is the error of the last attempt. It
-// returns nil if later commands of the same call may still be sent, because the leader has rejected just one command that
+// giveUp fails the unsettled commands with err, the error of Config.Retry. attemptErr is the error of the last attempt.
+// giveUp returns nil if later commands of the same call may still be sent, because the leader has rejected just one command that
 // no attempt can have executed.
-func (d *delivery) giveUp(err, last error) (stop error) {
-	refused := isRejection(last) && d.Size().Commands == 1
+func (d *delivery) giveUp(err, attemptErr error) (stopErr error) {
+	rejected := isRejection(attemptErr) && d.Size().Commands == 1
 	d.sender.mu.Lock()
 	defer d.sender.mu.Unlock()
 	for _, c := range d.pending {
-		c.Rejected = refused && !c.MaybeExecuted
+		c.Rejected = rejected && !c.MaybeExecuted
 		c.fail(err)
 		if !c.Rejected {
-			stop = c.Err
+			stopErr = c.Err
 		}
 	}
-	return stop
+	return stopErr
 }
 
 // needsReencoding reports whether an attempt only has to be repeated in another form: in smaller parts, or with the schema.
@@ -144,7 +144,7 @@ type attempt struct {
 	count      int    // number of commands in spans
 	format1    bool   // they were encoded in data format 1
 	withSchema bool   // the first envelope includes the schema
-	tooLarge   error  // if set, an envelope exceeded the size limit, and nothing was sent
+	sizeErr    error  // if set, an envelope exceeded the size limit, and nothing was sent
 }
 
 // begin starts an attempt.
@@ -167,12 +167,12 @@ func (a *attempt) Take() (entries [][]byte) {
 	a.format1 = s.usesFormat1()
 	a.withSchema = !a.format1 && !s.schemaAnnounced.Load()
 	a.findSpans()
-	for i, span := range a.spans {
-		entry := a.encode(span, a.withSchema && i == 0)
+	for i, part := range a.spans {
+		entry := a.encode(part, a.withSchema && i == 0)
 		// Each command has passed the size check on its own, but the envelope adds to it.
-		if a.tooLarge = s.cfg.CheckSize(entry); a.tooLarge != nil {
+		if a.sizeErr = s.cfg.CheckSize(entry); a.sizeErr != nil {
 			if a.count > 1 {
-				a.tooLarge = errs.ErrCannotBatch
+				a.sizeErr = errs.ErrCannotBatch
 			}
 			return nil
 		}
@@ -189,7 +189,7 @@ func (a *attempt) Take() (entries [][]byte) {
 // envelope.
 func (a *attempt) findSpans() {
 	a.spans, a.count = nil, 0
-	end := -1
+	end := -1 // the position that would continue the last span; none does at first
 	for i := range a.pending {
 		if i != end || a.format1 {
 			a.spans = append(a.spans, span{start: i})
@@ -201,14 +201,14 @@ func (a *attempt) findSpans() {
 }
 
 // encode returns the envelope for a span. A command's sequence number is that of the batch plus its position.
-func (a *attempt) encode(span span, withSchema bool) []byte {
-	cfg, commands := &a.sender.cfg, a.commands[span.start:]
+func (a *attempt) encode(part span, withSchema bool) []byte {
+	cfg, commands := &a.sender.cfg, a.commands[part.start:]
 	head := a.head
-	head.Sequence += uint64(span.start)
+	head.Sequence += uint64(part.start)
 	if a.format1 {
 		return commands[0].draft.EncodeFormat1(head, cfg.KeyLimits)
 	}
-	return cfg.Machine.EncodeBatch(head, cfg.KeyLimits, withSchema, span.count, func(i int) *typed.Draft { return &commands[i].draft })
+	return cfg.Machine.EncodeBatch(head, cfg.KeyLimits, withSchema, part.count, func(i int) *typed.Draft { return &commands[i].draft })
 }
 
 // decodeResponses turns the results of Config.Propose, one for each span, into one response for each command. It also
@@ -218,8 +218,8 @@ func (a *attempt) decodeResponses(results [][]byte) (responses [][]byte, err err
 	var index uint64
 	if responses = results; !a.format1 {
 		responses = make([][]byte, 0, a.count)
-		for i, span := range a.spans {
-			if responses, index, err = s.cfg.Machine.AppendResponses(responses, results[i], span.count); err != nil {
+		for i, part := range a.spans {
+			if responses, index, err = s.cfg.Machine.AppendResponses(responses, results[i], part.count); err != nil {
 				return nil, errs.OutcomeUnknown(err)
 			}
 		}
@@ -268,13 +268,13 @@ func (a *attempt) end(responses [][]byte, err error) (waits []time.Duration) {
 
 // settleCommands gives each command that was sent its response, unless its caller has withdrawn it since.
 func (a *attempt) settleCommands(responses [][]byte) {
-	for _, span := range a.spans {
-		for i := range span.count {
-			if c := &a.commands[span.start+i]; !c.settled {
+	for _, part := range a.spans {
+		for i := range part.count {
+			if c := &a.commands[part.start+i]; !c.settled {
 				c.settle(responses[i], nil)
 			}
 		}
-		responses = responses[span.count:]
+		responses = responses[part.count:]
 	}
 }
 

@@ -46,7 +46,7 @@ func (b *batch) run(ctx context.Context) {
 	if errors.Is(whole.run(ctx), errs.ErrCannotBatch) { // any other error is already stored in the commands
 		b.split(ctx)
 	} else {
-		defer close(b.done)
+		defer close(b.done) // wake the callers last, once the sequence numbers and the space are free
 	}
 	s := b.sender
 	s.mu.Lock()

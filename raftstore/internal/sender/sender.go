@@ -57,7 +57,7 @@ type Config struct {
 type Sender struct {
 	cfg             Config
 	sessionID       string      // random; identifies the session in the log
-	started         time.Time   // the origin of now
+	started         time.Time   // when the session began; see Sender.now
 	work            chan func() // hands a batch to Run, if that is idle
 	usesFormat2     atomic.Bool // the cluster is known to have data format 2
 	schemaAnnounced atomic.Bool // the log is believed to have the schema of this node's types
@@ -111,12 +111,17 @@ func (s *Sender) Add(drafts []typed.Draft, size proposal.Size, space int64) Tick
 
 // openBatch replaces the open batch with an empty one, and starts its goroutine; see batch.run. The caller holds s.mu, so
 // it can add its commands before that goroutine looks at them.
-func (s *Sender) openBatch(commands int) {
+func (s *Sender) openBatch(minCapacity int) {
 	if s.open != nil {
 		s.open.stopGrowing()
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s.open = &batch{sender: s, commands: make([]Command, 0, max(commands, s.lastSize)), cancel: cancel, done: make(chan struct{})}
+	s.open = &batch{
+		sender:   s,
+		commands: make([]Command, 0, max(minCapacity, s.lastSize)),
+		cancel:   cancel,
+		done:     make(chan struct{}),
+	}
 	b := s.open
 	run := func() { b.run(ctx) }
 	select {

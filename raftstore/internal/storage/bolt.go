@@ -118,7 +118,7 @@ type boltCommitter struct {
 	synced bool // the meta pages are known to be on the disk
 }
 
-// boltMetaBytes is the length of a prefix that covers both meta pages at any page size.
+// boltMetaBytes is the length of a prefix that covers both meta pages, at any page size up to 64 KiB.
 const boltMetaBytes = 2 * 64 << 10
 
 // ensureSynced rewrites and syncs the meta pages, unless they are known to be durable.

@@ -63,7 +63,7 @@ func OpenDir(path, id string, keys *crypt.Keyring) (*Dir, error) {
 	// An interrupted restore leaves a copy of the whole state behind, secrets included.
 	leftovers, _ := filepath.Glob(filepath.Join(path, RestoreFilePattern))
 	for _, file := range leftovers {
-		if filepath.Base(file) != serviceHistoryFile {
+		if filepath.Base(file) != serviceHistoryFile { // its name matches the pattern too, for the sake of earlier releases
 			_ = os.Remove(file) // harmless if it stays
 		}
 	}

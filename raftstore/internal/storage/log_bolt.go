@@ -22,7 +22,7 @@ func openBoltLog(path string) (closableLog, error) {
 		return nil, err
 	}
 	if _, err := b.Get(fileIDKey); err != nil {
-		_ = b.Set(fileIDKey, binary.BigEndian.AppendUint64(nil, rand.Uint64())) // a full disk costs the watermark
+		_ = b.Set(fileIDKey, binary.BigEndian.AppendUint64(nil, rand.Uint64())) // on failure, the log gets no watermark
 	}
 	l := &boltLog{b, recordFile[boltWatermark]{path: path + boltWatermarkSuffix}}
 	l.updateWatermark()

@@ -106,8 +106,8 @@ func (d *Dir) dropOtherLogs() (err error) {
 	return err
 }
 
-// copyBatch is how many entries are copied at a time.
-const copyBatch = 256
+// copyBatchSize is how many entries are copied at a time.
+const copyBatchSize = 256
 
 // copyLog appends all entries of from to the empty log to, and adds checksums to those that lack one. It logs its
 // progress once a second.
@@ -120,22 +120,22 @@ func copyLog(to, from *ChecksumLog, log *slog.Logger) error {
 	if err != nil || last == 0 {
 		return err
 	}
-	logged := time.Now()
-	for at := first; at <= last; at += copyBatch {
-		var batch []*raft.Log
-		for i := at; i <= min(at+copyBatch-1, last); i++ {
+	lastLogged := time.Now()
+	for at := first; at <= last; at += copyBatchSize {
+		var entries []*raft.Log
+		for i := at; i <= min(at+copyBatchSize-1, last); i++ {
 			l := new(raft.Log)
 			if err := from.GetLog(i, l); err != nil {
 				return err
 			}
 			format.AddChecksum(l)
-			batch = append(batch, l)
+			entries = append(entries, l)
 		}
-		if err := to.StoreLogs(batch); err != nil {
+		if err := to.StoreLogs(entries); err != nil {
 			return err
 		}
-		if time.Since(logged) > time.Second {
-			logged = time.Now()
+		if time.Since(lastLogged) > time.Second {
+			lastLogged = time.Now()
 			log.Info("raftstore: copying the log into another store", "entry", at, "of", last)
 		}
 	}

@@ -27,11 +27,11 @@ type DeadlineLog struct {
 	Syncs     SyncTimes // the recent sync times of the log and the stable store
 	kind      LogKind
 	hook      Hook
-	deadline  time.Duration // Config.DiskDeadline
-	adaptive  bool          // the deadline grows with Syncs
-	onAppend  func(time.Duration)
-	onStall   func()
-	onFailure func(err error) // called before the error is returned to raft
+	deadline  time.Duration       // Config.DiskDeadline
+	adaptive  bool                // the deadline grows with Syncs
+	onAppend  func(time.Duration) // Config.OnAppend
+	onStall   func()              // Config.OnStall
+	onFailure func(err error)     // called before the error is returned to raft
 
 	// writeSem is a semaphore that is held during each write, so that the lower layers have one writer at a time. It is
 	// released by the caller of the write, or by run if the caller has abandoned the write.
@@ -83,9 +83,18 @@ type logWrite struct {
 // newDeadlineLog wraps inner and starts the writer goroutine, which runs until close is called.
 func newDeadlineLog(inner raft.LogStore, cfg Config) *DeadlineLog {
 	d := &DeadlineLog{
-		LogStore: inner, kind: cfg.LogStore, hook: cfg.Hook, deadline: cfg.DiskDeadline, adaptive: cfg.AdaptiveDeadline,
-		onAppend: cfg.OnAppend, onStall: cfg.OnStall, onFailure: cfg.OnFailure,
-		writeSem: make(chan struct{}, 1), writes: make(chan *logWrite), closing: make(chan struct{}), closed: make(chan struct{}),
+		LogStore:  inner,
+		kind:      cfg.LogStore,
+		hook:      cfg.Hook,
+		deadline:  cfg.DiskDeadline,
+		adaptive:  cfg.AdaptiveDeadline,
+		onAppend:  cfg.OnAppend,
+		onStall:   cfg.OnStall,
+		onFailure: cfg.OnFailure,
+		writeSem:  make(chan struct{}, 1),
+		writes:    make(chan *logWrite),
+		closing:   make(chan struct{}),
+		closed:    make(chan struct{}),
 	}
 	go d.run()
 	return d
@@ -184,6 +193,7 @@ func (d *DeadlineLog) currentDeadline() time.Duration {
 	return max(d.deadline, syncsPerDeadline*min(d.Syncs.Expected(), maxAdaptiveSync))
 }
 
+// syncsPerAppend returns how many syncs an ordinary append takes in this kind of log.
 func (d *DeadlineLog) syncsPerAppend() int {
 	if d.kind == Bolt {
 		return boltSyncs
@@ -243,9 +253,9 @@ func (d *DeadlineLog) writeBlocking(w *logWrite) error {
 // GetLog reads an entry. It returns raft.ErrLogNotFound for the entries of failed appends.
 func (d *DeadlineLog) GetLog(index uint64, l *raft.Log) error {
 	d.mu.RLock()
-	h := d.hidden
+	hidden := d.hidden
 	d.mu.RUnlock()
-	if !h.isEmpty() && index >= h.first && index <= h.last {
+	if !hidden.isEmpty() && index >= hidden.first && index <= hidden.last {
 		return raft.ErrLogNotFound
 	}
 	return d.LogStore.GetLog(index, l)

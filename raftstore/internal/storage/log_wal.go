@@ -143,7 +143,7 @@ func (w *walLog) cleanUpAfterCrash(dir string) error {
 		return err
 	}
 	tail := found.tail()
-	if err := resync(filepath.Join(dir, segment.FileName(*tail)), found.used); err != nil {
+	if err := resync(filepath.Join(dir, segment.FileName(*tail)), found.dataEnd); err != nil {
 		return err
 	}
 	// The usual case: the tail is not sealed, and appends continue after its last complete write.
@@ -208,6 +208,7 @@ func (s *walSteps) awaitRotation() {
 	}
 }
 
+// endRotation releases the callers of awaitRotation. It does nothing if no rotation is running.
 func (s *walSteps) endRotation() {
 	if done := s.rotation.Swap(nil); done != nil {
 		close(*done)

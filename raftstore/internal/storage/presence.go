@@ -33,11 +33,11 @@ func (f *neededFile) isGone() bool {
 	if f.isUnchanged() {
 		return false
 	}
-	now, err := os.Stat(f.path)
+	current, err := os.Stat(f.path)
 	if err != nil {
 		return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ESTALE)
 	}
-	return f.info != nil && !os.SameFile(f.info, now)
+	return f.info != nil && !os.SameFile(f.info, current)
 }
 
 // neededFiles is a set of files that the next start must find. It is safe for concurrent use, and its zero value is empty.
@@ -58,17 +58,18 @@ func (n *neededFiles) add(path string) *neededFile {
 // addTail is like add, for the file to which the log appends from now on.
 func (n *neededFiles) addTail(path string) { n.tail.Store(n.add(path)) }
 
+// put adds or replaces the entry for path, and returns it. info may be nil; see neededFile.
 func (n *neededFiles) put(path string, info fs.FileInfo) *neededFile {
-	f := &neededFile{absolute(path), info}
+	f := &neededFile{absolutePath(path), info}
 	n.byPath.Store(f.path, f)
 	return f
 }
 
 // forget removes a path from the set. It must be called before the node deletes the file, or a concurrent check would fail.
-func (n *neededFiles) forget(path string) { n.byPath.Delete(absolute(path)) }
+func (n *neededFiles) forget(path string) { n.byPath.Delete(absolutePath(path)) }
 
-// absolute returns a form of path that stays valid if the program changes its working directory.
-func absolute(path string) string {
+// absolutePath returns a form of path that stays valid if the program changes its working directory.
+func absolutePath(path string) string {
 	if dir, err := os.Getwd(); err == nil && !filepath.IsAbs(path) {
 		return dir + string(filepath.Separator) + path // filepath.Join would resolve ".." without regard to links
 	}
@@ -129,6 +130,7 @@ func (p *presenceChecker) checkAfterAppend() error {
 	return p.checkAll()
 }
 
+// check returns the error of an earlier failure, or else fails if f is missing. f may be nil.
 func (p *presenceChecker) check(f *neededFile) error {
 	if err := p.failure.Load(); err != nil {
 		return *err

@@ -12,10 +12,11 @@ import (
 // timestamps. Since Linux 6.13, asking for them makes the next write update them exactly, so that each append would
 // have to write the inode too.
 func (f *neededFile) isUnchanged() bool {
-	var now unix.Statx_t
-	if f.info == nil || unix.Statx(unix.AT_FDCWD, f.path, 0, unix.STATX_INO, &now) != nil {
+	var current unix.Statx_t
+	if f.info == nil || unix.Statx(unix.AT_FDCWD, f.path, 0, unix.STATX_INO, &current) != nil {
 		return false
 	}
-	was, ok := f.info.Sys().(*syscall.Stat_t)
-	return ok && now.Ino == was.Ino && unix.Mkdev(now.Dev_major, now.Dev_minor) == uint64(was.Dev) //nolint:unconvert // its type varies
+	original, ok := f.info.Sys().(*syscall.Stat_t)
+	return ok && current.Ino == original.Ino &&
+		unix.Mkdev(current.Dev_major, current.Dev_minor) == uint64(original.Dev) //nolint:unconvert // its type varies
 }

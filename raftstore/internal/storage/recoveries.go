@@ -61,7 +61,7 @@ func (n NodeInfo) isStoppedByRecovery(lastIndex uint64) bool {
 // VoidRecoveries makes the stopped node in the directory path ignore all past recoveries of its cluster. It voids those
 // that the node knows of, and covers the others by recording that the cluster has served until now. It reports whether
 // there was a known recovery to void.
-func VoidRecoveries(path string) (replaced bool, _ error) {
+func VoidRecoveries(path string) (voided bool, _ error) {
 	d, err := OpenDir(path, "", &crypt.Keyring{})
 	if err != nil {
 		return false, err
@@ -76,10 +76,10 @@ func VoidRecoveries(path string) (replaced bool, _ error) {
 		list := m.Recoveries()
 		for i, r := range list {
 			if !r.Void && r.OldCluster == m.Cluster {
-				list[i].Void, replaced = true, true
+				list[i].Void, voided = true, true
 			}
 		}
 		m.SetRecoveries(list)
 	})
-	return replaced, err
+	return voided, err
 }

@@ -57,6 +57,7 @@ func SetAsideCopies(path string) (copies []string, err error) {
 	return copies, err
 }
 
+// copyNumber returns the number in the name of the copy at path.
 func copyNumber(path string) int {
 	n, _ := strconv.Atoi(strings.TrimPrefix(filepath.Base(path), copyPrefix)) // 0 if an operator has renamed or packed it
 	return n
@@ -273,6 +274,6 @@ func releaseTrailingZeros(path string) error {
 	if err != nil {
 		return err
 	}
-	used := len(bytes.TrimRight(data, "\x00"))
-	return punchHole(f, int64(used), int64(len(data)-used))
+	dataEnd := len(bytes.TrimRight(data, "\x00"))
+	return punchHole(f, int64(dataEnd), int64(len(data)-dataEnd))
 }

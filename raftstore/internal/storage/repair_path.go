@@ -72,10 +72,11 @@ func realPath(path string) (string, error) {
 
 // isForeign reports whether a directory entry would be out of place on a new disk, or among the remains of a node.
 func isForeign(e os.DirEntry) bool {
-	usual := append(slices.Concat(dataNames...), "lost+found", "files") // "files" holds the dispatcher's uploads
-	return !strings.HasPrefix(e.Name(), ".") && !strings.HasPrefix(e.Name(), copyPrefix) && !slices.Contains(usual, e.Name())
+	expectedNames := append(slices.Concat(dataNames...), "lost+found", "files") // "files" holds the dispatcher's uploads
+	return !strings.HasPrefix(e.Name(), ".") && !strings.HasPrefix(e.Name(), copyPrefix) && !slices.Contains(expectedNames, e.Name())
 }
 
+// hasEntry reports whether dir contains anything of that name, even a dangling link.
 func hasEntry(dir, name string) bool {
 	_, err := os.Lstat(filepath.Join(dir, name))
 	return err == nil

@@ -104,8 +104,8 @@ func (s *ServiceHistory) Save(periods []ServicePeriod) {
 	if s.closed || s.dir.presence.failure.Load() != nil {
 		return
 	}
-	found, ok := readRecord[serviceRecord](s.file.path)
-	if ok && s.written != nil && found != *s.written {
+	stored, ok := readRecord[serviceRecord](s.file.path)
+	if ok && s.written != nil && stored != *s.written {
 		_ = s.dir.presence.fail(s.file.path) // it stops the node
 		return
 	}

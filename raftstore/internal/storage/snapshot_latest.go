@@ -20,23 +20,23 @@ type LatestOnlyStore struct{ *SnapshotStore }
 // OnlyLatest returns the store without its older snapshots.
 func (s *SnapshotStore) OnlyLatest() LatestOnlyStore { return LatestOnlyStore{s} }
 
-// unreadablePause is the delay before each further attempt to read a snapshot that has failed. raft would retry every
+// unreadableRetryDelay is the delay before each further attempt to read a snapshot that has failed. raft would retry every
 // millisecond, and may read the whole file each time.
-const unreadablePause = 20 * time.Millisecond
+const unreadableRetryDelay = 20 * time.Millisecond
 
 // List returns the latest snapshot, if there is one. It fails if that snapshot has disappeared while the node was running.
 func (s LatestOnlyStore) List() ([]*raft.SnapshotMeta, error) {
-	want := s.latestID.Load()
-	if unreadable := s.unreadableID.Load(); want != nil && unreadable != nil && *unreadable == *want {
-		time.Sleep(unreadablePause)
+	latestID := s.latestID.Load()
+	if unreadable := s.unreadableID.Load(); latestID != nil && unreadable != nil && *unreadable == *latestID {
+		time.Sleep(unreadableRetryDelay)
 	}
 	list, err := s.SnapshotStore.List()
-	if err == nil && want != nil && !slices.ContainsFunc(list, func(m *raft.SnapshotMeta) bool { return m.ID == *want }) {
+	if err == nil && latestID != nil && !slices.ContainsFunc(list, func(m *raft.SnapshotMeta) bool { return m.ID == *latestID }) {
 		err = errors.New("it is missing, or its description is damaged")
 	}
-	if err != nil && want != nil {
-		s.reportUnreadable(*want, err)
-		return nil, fmt.Errorf("snapshot %s: %w", *want, err)
+	if err != nil && latestID != nil {
+		s.reportUnreadable(*latestID, err)
+		return nil, fmt.Errorf("snapshot %s: %w", *latestID, err)
 	}
 	return list[:min(len(list), 1)], err
 }

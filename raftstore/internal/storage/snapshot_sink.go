@@ -106,6 +106,7 @@ func (s *snapshotSink) Write(p []byte) (int, error) {
 	return n, s.sync()
 }
 
+// sync syncs the state's file. After one failure, it keeps returning that error.
 func (s *snapshotSink) sync() error {
 	s.unsynced = 0
 	if s.syncErr == nil {

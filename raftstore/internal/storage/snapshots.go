@@ -73,8 +73,13 @@ func (d *Dir) OpenSnapshots(cfg Config) (*SnapshotStore, error) {
 	// permissions are up to that user.
 	_ = os.Chmod(filepath.Join(d.Path, snapshotsDir), 0o700)
 	s := &SnapshotStore{
-		SnapshotStore: fss, dir: filepath.Join(d.Path, snapshotsDir), hook: cfg.Hook, keys: d.Keys,
-		retrier: &d.Retrier, retain: cfg.SnapshotRetain, log: cfg.Logger,
+		SnapshotStore: fss,
+		dir:           filepath.Join(d.Path, snapshotsDir),
+		hook:          cfg.Hook,
+		keys:          d.Keys,
+		retrier:       &d.Retrier,
+		retain:        cfg.SnapshotRetain,
+		log:           cfg.Logger,
 	}
 	s.prepareDir = d.prepareForSnapshot
 	s.Unreadable = make(chan error)
@@ -150,7 +155,7 @@ func parseSnapshotID(name string) (id snapshotID) {
 
 func (id snapshotID) String() string { return fmt.Sprintf("%d-%d-%d", id.term, id.index, id.millis) }
 
-// Open verifies a snapshot and returns its plaintext, with its position filled in in the header. If the latest snapshot
+// Open verifies a snapshot and returns its plaintext, whose header has the snapshot's position. If the latest snapshot
 // cannot be read, that is also reported on Unreadable.
 func (s *SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, state, err := s.open(id)
@@ -304,7 +309,7 @@ func readSnapshotMeta(dir string) (*raft.SnapshotMeta, error) {
 	if err := json.Unmarshal(content, meta); err != nil {
 		return nil, err
 	}
-	if name := parseSnapshotID(filepath.Base(dir)); meta.ID != name.String() || meta.Term != name.term || meta.Index != name.index {
+	if id := parseSnapshotID(filepath.Base(dir)); meta.ID != id.String() || meta.Term != id.term || meta.Index != id.index {
 		return nil, errors.New("its description does not match its name")
 	}
 	return meta, nil

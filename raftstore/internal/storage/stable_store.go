@@ -193,13 +193,18 @@ func (d *Dir) openVotes(rec voteRecord) (*StableStore, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &StableStore{rec: rec, closeFile: b.Close, save: func(r voteRecord) error { return b.Set(voteKey, encodeVote(r)) }}, nil
+	return &StableStore{
+		rec:       rec,
+		closeFile: b.Close,
+		save:      func(r voteRecord) error { return b.Set(voteKey, encodeVote(r)) },
+	}, nil
 }
 
 // voteHeaderLen is the length of the fixed part of an encoded voteRecord: a checksum of the rest, the term, and the
 // term of the vote. The candidate follows.
 const voteHeaderLen = 4 + 8 + 8
 
+// encodeVote returns the value that votes.db stores for r; see voteHeaderLen.
 func encodeVote(r voteRecord) []byte {
 	b := make([]byte, voteHeaderLen, voteHeaderLen+len(r.candidate))
 	binary.BigEndian.PutUint64(b[4:], r.term)
@@ -209,6 +214,7 @@ func encodeVote(r voteRecord) []byte {
 	return b
 }
 
+// decodeVote reverses encodeVote. The candidate shares the memory of b.
 func decodeVote(b []byte) (voteRecord, error) {
 	if len(b) < voteHeaderLen || binary.BigEndian.Uint32(b) != crc32.Checksum(b[4:], format.Castagnoli) {
 		return voteRecord{}, errs.ErrChecksum

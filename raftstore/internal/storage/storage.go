@@ -182,6 +182,7 @@ func (s *Storage) Close(timeout time.Duration) error {
 	return errs.ErrDiskStalled
 }
 
+// closeFiles closes whatever Open has opened so far, and then unlocks the directory.
 func (s *Storage) closeFiles() error {
 	defer s.Dir.Close()
 	if s.ServiceHistory != nil {

@@ -19,7 +19,7 @@ type SyncTimes struct {
 // indefinitely.
 const outlierLifetime = 30 * time.Second
 
-// record adds a sample from a small write that took this long, and consisted of this many syncs.
+// record adds a sample from a small write. took is the duration of the whole write, and syncs is its number of syncs.
 func (s *SyncTimes) record(took time.Duration, syncs int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -46,8 +46,8 @@ func (s *SyncTimes) Expected() time.Duration {
 func (s *SyncTimes) Median() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := s.recent // a copy
-	known := all[:min(max(s.count, 1), len(all))]
-	slices.Sort(known)
-	return known[len(known)/2]
+	ring := s.recent // a copy
+	samples := ring[:min(max(s.count, 1), len(ring))]
+	slices.Sort(samples)
+	return samples[len(samples)/2]
 }

@@ -28,7 +28,7 @@ type walContents struct {
 	watermark   walWatermark
 	lastBatch   batch  // the last complete write
 	nextIndex   uint64 // the index that follows the last complete entry
-	used        int64  // the file has only zeros from this offset on
+	dataEnd     int64  // the file has only zeros from this offset on
 	tailMissing bool   // the tail is listed, but a crash has prevented the creation of its file
 
 	lostSegment bool // the watermark belongs to a later segment, so the list is outdated
@@ -96,16 +96,16 @@ func readSegmentList(dir string) (list types.PersistentState, err error) {
 func checkSegmentList(list types.PersistentState, files map[uint64]uint64) error {
 	var nextID uint64
 	for i, s := range list.Segments {
-		valid := s.ID >= nextID && s.BaseIndex > 0 && s.MinIndex >= s.BaseIndex
+		consistent := s.ID >= nextID && s.BaseIndex > 0 && s.MinIndex >= s.BaseIndex
 		if i > 0 {
-			valid = valid && s.MinIndex == s.BaseIndex && s.BaseIndex == list.Segments[i-1].MaxIndex+1
+			consistent = consistent && s.MinIndex == s.BaseIndex && s.BaseIndex == list.Segments[i-1].MaxIndex+1
 		}
 		if i < len(list.Segments)-1 {
-			valid = valid && !s.SealTime.IsZero() && s.MinIndex <= s.MaxIndex
+			consistent = consistent && !s.SealTime.IsZero() && s.MinIndex <= s.MaxIndex
 		} else {
-			valid = valid && s.SealTime.IsZero() && s.MaxIndex == 0
+			consistent = consistent && s.SealTime.IsZero() && s.MaxIndex == 0
 		}
-		if base, exists := files[s.ID]; !valid || (exists && base != s.BaseIndex) {
+		if base, exists := files[s.ID]; !consistent || (exists && base != s.BaseIndex) {
 			return fmt.Errorf("its record of %s is wrong", segment.FileName(s))
 		}
 		nextID = s.ID + 1
@@ -127,7 +127,7 @@ func (c *walContents) checkTail(path string) error {
 	tail := c.tail()
 	watermark, hasWatermark := readRecord[walWatermark](filepath.Join(filepath.Dir(path), walWatermarkFile))
 	c.lostSegment = hasWatermark && watermark.Segment > tail.ID
-	hasWatermark = hasWatermark && watermark.Segment == tail.ID // that of another segment says nothing about this one
+	hasWatermark = hasWatermark && watermark.Segment == tail.ID // another segment's watermark says nothing about the tail
 	if !hasWatermark {
 		watermark = walWatermark{Segment: tail.ID}
 	}
@@ -138,7 +138,7 @@ func (c *walContents) checkTail(path string) error {
 		return err
 	}
 	c.watermark = watermark
-	c.used = int64(len(data))
+	c.dataEnd = int64(len(data))
 	c.nextIndex = tail.BaseIndex
 	for b, ok := data.batchAt(0); ok; b, ok = data.batchAt(b.end) {
 		c.lastBatch = b
@@ -151,7 +151,7 @@ func (c *walContents) checkTail(path string) error {
 	}
 	// Each write is synced before the next begins. So a complete batch after the unreadable bytes proves that they were
 	// synced, and have been damaged since.
-	for at := max(end, watermark.AmbiguousUntil); at < c.used; at += frameHeaderLen {
+	for at := max(end, watermark.AmbiguousUntil); at < c.dataEnd; at += frameHeaderLen {
 		if !data[end:].mayStartBatch(at-end, c.nextIndex) {
 			continue
 		}
@@ -159,6 +159,7 @@ func (c *walContents) checkTail(path string) error {
 			return fmt.Errorf("it is unreadable from entry %d at offset %d, but continues at offset %d", c.nextIndex, end, at)
 		}
 	}
+	// A compaction may have moved the start of the log into the tail. The entry at that start must then exist.
 	if tail.MinIndex > tail.BaseIndex && tail.MinIndex >= c.nextIndex {
 		return fmt.Errorf("it lacks entry %d, with which the log starts", tail.MinIndex)
 	}
@@ -175,7 +176,7 @@ func (c *walContents) checkWatermark(path string, data frames) error {
 		return nil
 	}
 	errTruncated := fmt.Errorf("it is unreadable from entry %d at offset %d, but was written up to offset %d", c.nextIndex, end, watermark.End)
-	if c.used > end {
+	if c.dataEnd > end {
 		return errTruncated
 	}
 	// Only zeros follow the last complete write. Damage leaves such a clean end only at the start of a sector, or by

@@ -18,7 +18,7 @@ import (
 // zeroStep is how many bytes of zeros are written ahead of a segment's data at a time; see segmentFile.zeroAhead.
 const zeroStep = 256 << 10
 
-// zeros is never modified.
+// zeros is a shared block of zero bytes, to write and to compare with. It is never modified.
 var zeros [zeroStep]byte
 
 // walFiles is the file system that raft-wal runs on. It supplies a segmentFile for each tail, and keeps the watermark
@@ -93,7 +93,7 @@ func (w *walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 	}
 	w.opened = append(w.opened, file)
 	w.needed.addTail(file.Name())
-	f := &segmentFile{file: file, steps: w.steps, watermark: w.watermark, used: w.found.used}
+	f := &segmentFile{file: file, steps: w.steps, watermark: w.watermark, dataEnd: w.found.dataEnd}
 	f.end.Store(w.found.lastBatch.end)
 	return f, nil
 }
@@ -107,15 +107,15 @@ func (w *walFiles) Delete(dir, name string) error {
 // segmentFile is the file of the segment to which raft-wal appends. It allows one writer, and concurrent readers.
 //
 // WriteAt syncs each write at once, so that the write and its sync fail, and are retried, together. Retrying a sync
-// alone would not be safe; see resync. The invariant is end <= used: the bytes before end are complete, durable writes,
-// and those between end and used are the remains of a failed one.
+// alone would not be safe; see resync. The invariant is end <= dataEnd: the bytes before end are complete, durable writes,
+// and those between end and dataEnd are the remains of a failed one.
 type segmentFile struct {
 	file        *os.File
 	steps       *walSteps
 	watermark   *watermarkWriter
 	end         atomic.Int64 // the offset after the last complete write
 	size        int64        // how many bytes this process has preallocated
-	used        int64        // the file has only zeros from this offset on
+	dataEnd     int64        // the file has only zeros from this offset on
 	zeroedUntil int64        // the offset up to which zeroAhead has written zeros
 }
 
@@ -152,7 +152,7 @@ func (f *segmentFile) append(p []byte, offset int64) error {
 	if err := f.eraseFrom(offset); err != nil {
 		return err
 	}
-	f.used = offset + int64(len(p))
+	f.dataEnd = offset + int64(len(p))
 	if _, err := durable.WriteAt(f.file, p, offset); err != nil {
 		return err
 	}
@@ -162,24 +162,24 @@ func (f *segmentFile) append(p []byte, offset int64) error {
 	if err := durable.SyncData(f.file); err != nil {
 		return err
 	}
-	f.end.Store(f.used)
-	f.watermark.afterSync(offset, f.used)
+	f.end.Store(f.dataEnd)
+	f.watermark.afterSync(offset, f.dataEnd)
 	return nil
 }
 
 // eraseFrom durably zeroes what a failed or interrupted append has left from offset on. If those bytes remained behind
 // a shorter append, raft-wal could take them for entries at the next start.
 func (f *segmentFile) eraseFrom(offset int64) error {
-	if f.used <= offset {
+	if f.dataEnd <= offset {
 		return nil
 	}
 	info, err := f.file.Stat()
 	if err != nil {
 		return err
 	}
-	end := min(f.used, info.Size())
-	zeros := make([]byte, max(end-offset, 0))
-	if _, err := durable.WriteAt(f.file, zeros, offset); err != nil {
+	end := min(f.dataEnd, info.Size())
+	blank := make([]byte, max(end-offset, 0))
+	if _, err := durable.WriteAt(f.file, blank, offset); err != nil {
 		return err
 	}
 	return durable.SyncData(f.file)
@@ -189,8 +189,8 @@ func (f *segmentFile) eraseFrom(offset int64) error {
 // to a preallocated block changes the file's metadata, which a sync then has to write as well. The file's contents stay
 // the same, because preallocated space also reads as zeros.
 func (f *segmentFile) zeroAhead() {
-	if f.used > f.zeroedUntil && f.used < f.size {
-		n, _ := durable.WriteAt(f.file, zeros[:min(zeroStep, f.size-f.used)], f.used) // the data doesn't depend on it
-		f.zeroedUntil = f.used + int64(n)
+	if f.dataEnd > f.zeroedUntil && f.dataEnd < f.size {
+		n, _ := durable.WriteAt(f.file, zeros[:min(zeroStep, f.size-f.dataEnd)], f.dataEnd) // the data doesn't depend on it
+		f.zeroedUntil = f.dataEnd + int64(n)
 	}
 }

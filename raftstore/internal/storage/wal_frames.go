@@ -40,11 +40,11 @@ func readFrames(path string) (frames, error) {
 		return nil, err
 	}
 	defer f.Close()
-	used, err := endOfData(f)
+	dataEnd, err := endOfData(f)
 	if err != nil {
 		return nil, err
 	}
-	data := make(frames, padded(used))
+	data := make(frames, padded(dataEnd))
 	n, err := f.ReadAt(data, 0)
 	if errors.Is(err, io.EOF) {
 		err = nil

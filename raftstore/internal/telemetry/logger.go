@@ -105,25 +105,25 @@ func isHarmless(args []any) bool {
 // or without a quorum causes the same message over and over, which would bury everything else. It is safe for
 // concurrent use, and its zero value is ready to use.
 type RecentMessages struct {
-	mu    sync.Mutex
-	texts map[string]time.Time
+	mu       sync.Mutex
+	lastSeen map[string]time.Time
 }
 
 const (
-	// repeatAfter is how long a message must be absent before it is logged again. raft waits up to 10 s
+	// repeatInterval is how long a message must be absent before it is logged again. raft waits up to 10 s
 	// between attempts to reach a node.
-	repeatAfter = time.Minute
-	maxRecent   = 1000 // when this many are remembered, all are forgotten
+	repeatInterval = time.Minute
+	maxRecent      = 1000 // when this many are remembered, all are forgotten
 )
 
-// SeenRecently records text, and reports whether it already occurred within repeatAfter.
+// SeenRecently records text, and reports whether it already occurred within repeatInterval.
 func (r *RecentMessages) SeenRecently(text string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	last, found := r.texts[text]
-	if r.texts == nil || len(r.texts) >= maxRecent {
-		r.texts = make(map[string]time.Time)
+	last, found := r.lastSeen[text]
+	if r.lastSeen == nil || len(r.lastSeen) >= maxRecent {
+		r.lastSeen = make(map[string]time.Time)
 	}
-	r.texts[text] = time.Now()
-	return found && time.Since(last) < repeatAfter
+	r.lastSeen[text] = time.Now()
+	return found && time.Since(last) < repeatInterval
 }

@@ -117,16 +117,16 @@ func (*raftSink) EmitKey([]string, float32) {}
 
 // Describe implements prometheus.Collector. It sends a single description, which is enough to prevent double
 // registration. The real metrics are known only once raft uses them.
-func (*raftSink) Describe(all chan<- *prometheus.Desc) {
-	all <- prometheus.NewDesc("ha_dispatcher_raft", "metrics of hashicorp/raft", nil, nil)
+func (*raftSink) Describe(descs chan<- *prometheus.Desc) {
+	descs <- prometheus.NewDesc("ha_dispatcher_raft", "metrics of hashicorp/raft", nil, nil)
 }
 
 // Collect implements prometheus.Collector. It sends all metrics that raft has recorded.
-func (s *raftSink) Collect(all chan<- prometheus.Metric) {
+func (s *raftSink) Collect(metrics chan<- prometheus.Metric) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for _, m := range s.metrics {
-		all <- m
+		metrics <- m
 	}
 }
 
@@ -161,16 +161,16 @@ func installSink(bypassed bool) (*raftSink, error) {
 	sink := &raftSink{metrics: make(map[string]prometheus.Metric)}
 	cfg := gometrics.DefaultConfig("")
 	cfg.EnableHostname, cfg.EnableRuntimeMetrics = false, false
-	ours, err := gometrics.NewGlobal(cfg, sink)
-	reaches := func() bool { return gometrics.Default() == ours }
+	installed, err := gometrics.NewGlobal(cfg, sink)
+	reaches := func() bool { return gometrics.Default() == installed }
 	if err == nil && bypassed {
-		oursDirect := any(ours) // with the build tag, both sinks are the same
+		installedDirect := any(installed) // with the build tag, both sinks are the same
 		// go-metrics starts with a zero Config, which drops every metric.
 		if reflect.ValueOf(direct.Default().Config).IsZero() {
 			onlyRaft := &direct.Config{TimerGranularity: cfg.TimerGranularity, AllowedPrefixes: []string{"raft."}}
-			oursDirect, err = direct.NewGlobal(onlyRaft, directSink{sink})
+			installedDirect, err = direct.NewGlobal(onlyRaft, directSink{sink})
 		}
-		reaches = func() bool { return direct.Default() == oursDirect }
+		reaches = func() bool { return direct.Default() == installedDirect }
 	}
 	reachesSink.Store(&reaches)
 	return sink, err
@@ -191,6 +191,7 @@ func (d directSink) AddSampleWithLabels(key []string, v float32, l []direct.Labe
 	d.raftSink.AddSampleWithLabels(key, v, compatLabels(l))
 }
 
+// compatLabels converts labels of hashicorp/go-metrics to those of package compat.
 func compatLabels(labels []direct.Label) []gometrics.Label {
 	converted := make([]gometrics.Label, len(labels))
 	for i, l := range labels {

@@ -19,8 +19,8 @@ import (
 // After each failed append or snapshot, raft doubles a pause, up to ten seconds, and nothing can cut that pause short. So
 // raft is not told of failures. The transport retries the message itself for as long as the follower needs it.
 
-// maxPause is the longest pause of retrySend between two attempts.
-const maxPause = 500 * time.Millisecond
+// maxRetryDelay is the longest pause of retrySend between two attempts.
+const maxRetryDelay = 500 * time.Millisecond
 
 // maxAppendEntries is raft's default limit on the entries in a message.
 const maxAppendEntries = 64
@@ -76,7 +76,7 @@ func (t Transport) prepare(to follower, req *raft.AppendEntriesRequest) (err err
 		}
 	}
 	t.withholdMemberChange(to, req)
-	t.fill(to, req)
+	t.addCommittedEntries(to, req)
 	return nil
 }
 
@@ -92,7 +92,8 @@ func (t Transport) withholdMemberChange(to follower, req *raft.AppendEntriesRequ
 		}
 		for {
 			_, _, changed := t.node.Leadership.Watch()
-			// An entry of an earlier term may be followed by the node's promotion. One of this term is the latest, if it is not committed.
+			// If the entry is from an earlier term, a later one may have promoted the follower again. An uncommitted entry
+			// of this term is always the latest change of members.
 			promoted := e.Term < to.term && t.node.IsVoter(string(to.id))
 			maySend := promoted || e.Index <= t.commitIndex()
 			if maySend || !t.isLeaderInTerm(to.term) || t.node.WaitChange(context.Background(), changed) != nil {
@@ -102,10 +103,10 @@ func (t Transport) withholdMemberChange(to follower, req *raft.AppendEntriesRequ
 	}
 }
 
-// fill adds committed entries to an append for a follower that is catching up. If commands may be large, raft is configured
-// to read only a few entries at a time, however small they are, and each message costs the follower a sync. Raft continues
-// after the last entry in req, so it takes the added ones into account.
-func (t Transport) fill(to follower, req *raft.AppendEntriesRequest) {
+// addCommittedEntries adds committed entries to an append for a follower that is catching up. If commands may be large,
+// raft is configured to read only a few entries at a time, however small they are, and each message costs the follower a
+// sync. Raft continues after the last entry in req, so it takes the added ones into account.
+func (t Transport) addCommittedEntries(to follower, req *raft.AppendEntriesRequest) {
 	entries, size := req.Entries, 0
 	for _, entry := range entries {
 		size += len(entry.Data)
@@ -210,7 +211,7 @@ func (t Transport) awaitOwnCopy(index uint64) error {
 // retrySend calls send, with a backoff, until it returns true or this node no longer replicates to the follower. Meanwhile,
 // the follower is listed in t.failing.
 func (t Transport) retrySend(to follower, send func() (done bool)) {
-	backoff := retry.Exponential{Min: 10 * time.Millisecond, Max: maxPause}
+	backoff := retry.Exponential{Min: 10 * time.Millisecond, Max: maxRetryDelay}
 	for !send() && t.replicatesTo(to) {
 		t.recordFailure(to.id)
 		t.pause(to, backoff.Next())
@@ -253,8 +254,8 @@ func (t Transport) LastSendFailed(id raft.ServerID) bool {
 // large append that is making progress does not fail, because the timeout applies to each chunk. Nor does a single
 // connection reset count, because its failures all happen at the same moment.
 func (t Transport) CannotReplicate(id raft.ServerID) bool {
-	found, _ := t.failing.Load(id)
-	series, _ := found.(failures)
+	value, _ := t.failing.Load(id)
+	series, _ := value.(failures)
 	// The series is current unless more time has passed than one more attempt could take.
 	return series.last.Sub(series.first) >= t.cfg.Timeout && time.Since(series.last) < 2*t.cfg.Timeout+t.cfg.storeTime()
 }

@@ -38,7 +38,9 @@ type confirmation struct{ term, round uint64 }
 
 func newConfirmations() *confirmations {
 	return &confirmations{
-		latest: make(map[raft.ServerID]confirmation), triggers: make(map[follower]chan struct{}), changed: make(chan struct{}, 1),
+		latest:   make(map[raft.ServerID]confirmation),
+		triggers: make(map[follower]chan struct{}),
+		changed:  make(chan struct{}, 1),
 	}
 }
 
@@ -127,6 +129,7 @@ func (c *confirmations) current() uint64 {
 	return c.round
 }
 
+// removeTrigger forgets a follower's trigger when its sendHeartbeats returns.
 func (c *confirmations) removeTrigger(to follower) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

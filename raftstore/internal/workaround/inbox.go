@@ -48,21 +48,26 @@ type Inbox struct {
 // NewInbox returns the inbox of a node whose raft has just started from the snapshot at base.
 func NewInbox(t Transport, log *Log, snapshots *storage.SnapshotStore, base format.Position) *Inbox {
 	return &Inbox{
-		raft: t.node.Raft, log: log, snapshots: snapshots, transport: t, stopped: t.node.Stopped, base: base,
-		commits: make(chan raft.RPC, 1),
+		raft:      t.node.Raft,
+		log:       log,
+		snapshots: snapshots,
+		transport: t,
+		stopped:   t.node.Stopped,
+		base:      base,
+		commits:   make(chan raft.RPC, 1),
 	}
 }
 
-// Run delivers messages to raft, one at a time, until the node stops. It calls objection for each request for a vote, for a
-// pre-vote or to campaign, and rejects the request if that returns an error.
-func (in *Inbox) Run(objection func(command any) error) {
+// Run delivers messages to raft, one at a time, until the node stops. It calls checkElectionRequest for each RequestVote,
+// RequestPreVote and TimeoutNow, and rejects the request if that returns an error.
+func (in *Inbox) Run(checkElectionRequest func(command any) error) {
 	in.transport.node.Background.Go(in.shedLoad)
 	for {
 		select {
 		case rpc := <-in.transport.NetworkTransport.Consumer():
-			in.receive(rpc, objection)
+			in.receive(rpc, checkElectionRequest)
 		case rpc := <-in.commits:
-			in.receive(rpc, objection)
+			in.receive(rpc, checkElectionRequest)
 		case <-in.stopped:
 			return
 		}
@@ -70,7 +75,7 @@ func (in *Inbox) Run(objection func(command any) error) {
 }
 
 // receive handles one message for Run.
-func (in *Inbox) receive(rpc raft.RPC, objection func(command any) error) {
+func (in *Inbox) receive(rpc raft.RPC, checkElectionRequest func(command any) error) {
 	in.steps.Add(1)
 	defer in.steps.Add(1)
 	switch req := rpc.Command.(type) {
@@ -86,7 +91,7 @@ func (in *Inbox) receive(rpc raft.RPC, objection func(command any) error) {
 		}
 		return
 	case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest, *raft.TimeoutNowRequest:
-		if err := objection(rpc.Command); err != nil {
+		if err := checkElectionRequest(rpc.Command); err != nil {
 			rpc.Respond(nil, err)
 			return
 		}
@@ -302,14 +307,14 @@ func CheckRaftInternals(r *raft.Raft) (limitations []string) {
 	return limitations
 }
 
-// voterID returns the candidate's id as raft should see it in a request for a vote. log is the end of the candidate's log.
+// voterID returns the candidate's id as raft should see it in a request for a vote. logEnd is the end of the candidate's log.
 //
 // Raft rejects a candidate that has no vote in this node's list of members. If this node has missed the candidate's
 // promotion, neither of the two could ever win. Raft uses the id for nothing else, so a candidate with a later log borrows
 // the id of a voter.
-func (in *Inbox) voterID(candidate []byte, log format.Position) []byte {
+func (in *Inbox) voterID(candidate []byte, logEnd format.Position) []byte {
 	node := in.transport.node
-	if voters := node.Voters(); len(voters) > 0 && node.Position().Before(log) {
+	if voters := node.Voters(); len(voters) > 0 && node.Position().Before(logEnd) {
 		return []byte(voters[0].ID)
 	}
 	return candidate
@@ -323,8 +328,11 @@ func (in *Inbox) ObserveCommit(leader raftnode.Peer, at format.Position) {
 		return
 	}
 	req := &raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.ID), Addr: []byte(leader.Addr)},
-		Term:      at.Term, PrevLogTerm: at.Term, PrevLogEntry: at.Index, LeaderCommitIndex: at.Index,
+		RPCHeader:         raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.ID), Addr: []byte(leader.Addr)},
+		Term:              at.Term,
+		PrevLogTerm:       at.Term,
+		PrevLogEntry:      at.Index,
+		LeaderCommitIndex: at.Index,
 	}
 	select {
 	case in.commits <- raft.RPC{Command: req, RespChan: make(chan raft.RPCResponse, 1)}:

@@ -46,8 +46,15 @@ var _ raft.MonotonicLogStore = (*Log)(nil)
 // NewLog wraps a node's log. stop is called with errors that raft could not handle, and must not return.
 func NewLog(t Transport, disk *storage.Storage, stop func(error)) *Log {
 	l := &Log{
-		LogStore: disk.Log, node: t.node, dir: disk.Dir, stop: stop, notifier: t.notifier, pins: t.pins,
-		disk: disk.Log, writes: make(chan *raftnode.PendingWrite, 1), positionOf: t.cfg.PositionOf,
+		LogStore:   disk.Log,
+		node:       t.node,
+		dir:        disk.Dir,
+		stop:       stop,
+		notifier:   t.notifier,
+		pins:       t.pins,
+		disk:       disk.Log,
+		writes:     make(chan *raftnode.PendingWrite, 1),
+		positionOf: t.cfg.PositionOf,
 	}
 	last, _ := l.LastIndex() // raft reports the error
 	l.lastMemberChange.Store(last)
@@ -137,7 +144,7 @@ func (l *Log) canStoreAsync(entries []*raft.Log) bool {
 }
 
 // followersHaveQuorum reports whether the other voters that have stored an entry of this term make a majority without this
-// node. A pending write is retried for ever, so a full disk blocks its node, and that must not happen to one leader after
+// node. A pending write is retried forever, so a full disk blocks its node, and that must not happen to one leader after
 // another. So only a leader that the others could do without may have one. With two voters, neither can do without the
 // other, so the rule would protect nothing, and it is enough that the other one has written.
 func (l *Log) followersHaveQuorum(term uint64) bool {
@@ -210,15 +217,15 @@ func (l *Log) mustStore(what string, entries []*raft.Log) {
 
 // recordMemberChanges updates lastMemberChange, and reports whether one of the entries changes the members. It must be
 // called before they are appended.
-func (l *Log) recordMemberChanges(entries []*raft.Log) (found bool) {
+func (l *Log) recordMemberChanges(entries []*raft.Log) (changesMembers bool) {
 	latest := min(l.lastMemberChange.Load(), entries[0].Index-1) // later entries have been deleted
 	for _, e := range entries {
 		if e.Type == raft.LogConfiguration {
-			latest, found = e.Index, true
+			latest, changesMembers = e.Index, true
 		}
 	}
 	l.lastMemberChange.Store(latest)
-	return found
+	return changesMembers
 }
 
 // MembersCommitted reports whether raft's latest list of members is known to be committed. Raft's API does not tell.

@@ -22,8 +22,12 @@ func (t Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAdd
 		return nil, err
 	}
 	p := &pipeline{
-		AppendPipeline: inner, transport: t, id: id, addr: target,
-		responses: make(chan raft.AppendFuture, responseBuffer), closed: make(chan struct{}),
+		AppendPipeline: inner,
+		transport:      t,
+		id:             id,
+		addr:           target,
+		responses:      make(chan raft.AppendFuture, responseBuffer),
+		closed:         make(chan struct{}),
 	}
 	go p.forwardResponses()
 	return p, nil
@@ -39,8 +43,8 @@ type pipeline struct {
 	transport Transport
 	id        raft.ServerID
 	addr      raft.ServerAddress
-	responses chan raft.AppendFuture // that buffer
-	closed    chan struct{}
+	responses chan raft.AppendFuture // from forwardResponses to raft; holds responseBuffer
+	closed    chan struct{}          // closed by Close
 	closeOnce sync.Once
 
 	inFlight   atomic.Int32 // appends that were sent and have no response yet
@@ -112,9 +116,9 @@ func (p *pipeline) Close() error {
 // without a message.
 const RaftCommitTimeout = time.Millisecond
 
-// maxIdlePause limits how much a follower's idle period adds to the pause between two empty appends. Heartbeats are not
+// maxIdleDelay limits how much a follower's idle period adds to the pause between two empty appends. Heartbeats are not
 // affected.
-const maxIdlePause = time.Second
+const maxIdleDelay = time.Second
 
 // notifier wakes the held appends when the log or the commit index changes, and tracks which followers are idle. The
 // Transport and the Log share one.
@@ -205,7 +209,7 @@ func (p *pipeline) holdEmptyAppend(req *raft.AppendEntriesRequest) (needed bool)
 	for {
 		end, idleFor, changed := t.notifier.watch(p.id, began)
 		req.LeaderCommitIndex = min(t.commitIndex(), req.PrevLogEntry)
-		remaining := pause + min(idleFor, maxIdlePause) - time.Since(began)
+		remaining := pause + min(idleFor, maxIdleDelay) - time.Since(began)
 		switch {
 		case !t.isLeaderInTerm(req.Term) || end > req.PrevLogEntry:
 			return false

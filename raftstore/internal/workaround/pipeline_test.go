@@ -47,10 +47,10 @@ func TestEmptyAppendsPauseOnlyWhileAFollowerHasNothingToLearn(t *testing.T) {
 				t.Errorf("%d appends once everything is committed, want 5 to 15", got)
 			}
 			began := time.Now()
-			time.AfterFunc(maxIdlePause/2, func() { c.event(trans) })
+			time.AfterFunc(maxIdleDelay/2, func() { c.event(trans) })
 			offer()
-			if held, sent := time.Since(began), appends.Load(); held != maxIdlePause/2 || sent != c.sent {
-				t.Errorf("%s after %v: raft waited %v and sent %d appends, want %d", name, maxIdlePause/2, held, sent, c.sent)
+			if held, sent := time.Since(began), appends.Load(); held != maxIdleDelay/2 || sent != c.sent {
+				t.Errorf("%s after %v: raft waited %v and sent %d appends, want %d", name, maxIdleDelay/2, held, sent, c.sent)
 			}
 		})
 	}

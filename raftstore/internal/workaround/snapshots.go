@@ -15,10 +15,10 @@ import (
 // later one.
 
 // A follower that cannot store a snapshot says so only after it has received all of it. So the pause before the next
-// attempt grows with the snapshot's size: a second for each resendBytesPerSecond, up to maxResendPause.
+// attempt grows with the snapshot's size: a second for each resendBytesPerSecond, up to maxResendDelay.
 const (
 	resendBytesPerSecond = 8 << 20
-	maxResendPause       = 10 * time.Second
+	maxResendDelay       = 10 * time.Second
 )
 
 // InstallSnapshot implements raft.Transport. It retries until the follower has this snapshot or a later one, or until this
@@ -29,9 +29,9 @@ func (t Transport) InstallSnapshot(
 	to := follower{id, target, req.Term}
 	t.retrySend(to, func() bool {
 		// Raft's reader can be used only once. Later attempts open the latest snapshot themselves.
-		first := data
+		firstReader := data
 		data = nil
-		if file, ok := first.(io.Closer); ok {
+		if file, ok := firstReader.(io.Closer); ok {
 			defer file.Close() // raft would keep it open, and its space in use, until the follower is back
 		}
 		// Reading a snapshot is expensive, so first make sure that the follower is there, and still needs it.
@@ -44,9 +44,9 @@ func (t Transport) InstallSnapshot(
 		if resp.Success || resp.Term > req.Term {
 			return true
 		}
-		if first == nil {
+		if firstReader == nil {
 			err = t.sendLatestSnapshot(to, *req, resp)
-		} else if err = t.sendSnapshot(to, req, resp, first); err != nil {
+		} else if err = t.sendSnapshot(to, req, resp, firstReader); err != nil {
 			t.node.Logger.Warn("raftstore: could not send a snapshot; trying again", "member", id, "error", err)
 		}
 		return err == nil && resp.Success
@@ -83,7 +83,7 @@ func (t Transport) sendSnapshot(to follower, req *raft.InstallSnapshotRequest, r
 	err := t.NetworkTransport.InstallSnapshot(to.id, to.addr, req, resp, data)
 	release(resp.Success)
 	if refused := !resp.Success && resp.Term == req.Term; refused {
-		t.pause(to, min(time.Duration(req.Size/resendBytesPerSecond)*time.Second, maxResendPause))
+		t.pause(to, min(time.Duration(req.Size/resendBytesPerSecond)*time.Second, maxResendDelay))
 	}
 	return err
 }
@@ -94,16 +94,16 @@ type pins struct {
 	indexes sync.Map // a set of *uint64, each a snapshot's last index; pointers keep equal indexes apart
 }
 
-// maxPinned is how long an installation may keep its pin, so that a follower that hangs cannot fill the leader's disk. Raft
+// pinTimeout is how long an installation may keep its pin, so that a follower that hangs cannot fill the leader's disk. Raft
 // would wait for hours if the snapshot is large.
-const maxPinned = 5 * time.Minute
+const pinTimeout = 5 * time.Minute
 
 // pin protects the entries from index on until release is called. After a successful installation, they stay for as long
 // again as it took, so that the follower can fetch them.
 func (p *pins) pin(index uint64) (release func(installed bool)) {
 	began := time.Now()
 	p.indexes.Store(&index, nil)
-	unpin := time.AfterFunc(maxPinned, func() { p.indexes.Delete(&index) })
+	unpin := time.AfterFunc(pinTimeout, func() { p.indexes.Delete(&index) })
 	return func(installed bool) {
 		if installed {
 			unpin.Reset(time.Since(began))

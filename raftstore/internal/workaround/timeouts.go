@@ -33,8 +33,10 @@ func (c *chunkedConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
+// SetDeadline only affects reads; see SetWriteDeadline.
 func (c *chunkedConn) SetDeadline(t time.Time) error { return c.SetReadDeadline(t) }
 
+// SetWriteDeadline ignores raft's deadline, because Write sets one for each chunk.
 func (c *chunkedConn) SetWriteDeadline(time.Time) error { return nil }
 
 // SetReadDeadline turns raft's deadline into a timeout, which starts anew with each Read.

@@ -37,7 +37,7 @@ type Config struct {
 	Stream          raft.StreamLayer
 	Log             raft.LogStore // the storage's log, which has no stubs
 	Snapshots       raft.SnapshotStore
-	Timeout, Lease  time.Duration // for each chunk of a message; the leader's lease
+	Timeout, Lease  time.Duration // Timeout applies to each chunk of a message, and Lease is the leader's lease
 	CommitTimeout   time.Duration // raftstore's Config.CommitTimeout, not raft's
 	MaxCommandBytes int
 
@@ -59,14 +59,23 @@ func (c Config) storeTime() time.Duration {
 // NewTransport returns a node's transport.
 func NewTransport(node *raftnode.Node, cfg Config) Transport {
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: chunkedStream{cfg.Stream, cfg.storeTime()}, MaxPool: maxPool, Timeout: cfg.Timeout,
-		Logger: telemetry.RaftLogger(node.Logger), MsgpackUseNewTimeFormat: true,
+		Stream:                  chunkedStream{cfg.Stream, cfg.storeTime()},
+		MaxPool:                 maxPool,
+		Timeout:                 cfg.Timeout,
+		Logger:                  telemetry.RaftLogger(node.Logger),
+		MsgpackUseNewTimeFormat: true,
 	})
 	return Transport{
-		NetworkTransport: inner, node: node, cfg: cfg, isLeaderInTerm: node.IsLeaderInTerm, inbox: make(chan raft.RPC),
-		commitIndex:   func() uint64 { return node.Raft.CommitIndex() },
-		notifier:      &notifier{maxSilence: cfg.Lease / 2, idle: map[raft.ServerID]idlePeriod{}},
-		confirmations: newConfirmations(), pins: new(pins), failing: new(sync.Map),
+		NetworkTransport: inner,
+		node:             node,
+		cfg:              cfg,
+		isLeaderInTerm:   node.IsLeaderInTerm,
+		inbox:            make(chan raft.RPC),
+		commitIndex:      func() uint64 { return node.Raft.CommitIndex() },
+		notifier:         &notifier{maxSilence: cfg.Lease / 2, idle: map[raft.ServerID]idlePeriod{}},
+		confirmations:    newConfirmations(),
+		pins:             new(pins),
+		failing:          new(sync.Map),
 	}
 }
 
