@@ -122,6 +122,7 @@ func encodedFields(t reflect.Type) (indexes []int) {
 	return indexes
 }
 
+// encodesItself reports whether t has a JSON or text marshal method, with either receiver.
 func encodesItself(t reflect.Type) bool {
 	p := reflect.PointerTo(t)
 	return p.Implements(reflect.TypeFor[json.Marshaler]()) || p.Implements(reflect.TypeFor[encoding.TextMarshaler]())

@@ -60,10 +60,11 @@ func NewCluster(t *testing.T, opts storetest.Options) *Cluster {
 // Steady returns opts with timers that outlast a pause of the test process, so that the leader changes only if the test
 // makes it. opts.Tune can still choose other timers.
 func Steady(opts storetest.Options) storetest.Options {
-	const long = 3 * time.Second
-	return withProfile(raftstore.Profile{Name: "steady", Heartbeat: long, Election: long, Lease: long}, opts)
+	const timeout = 3 * time.Second
+	return withProfile(raftstore.Profile{Name: "steady", Heartbeat: timeout, Election: timeout, Lease: timeout}, opts)
 }
 
+// withProfile returns opts with p as the default timers.
 func withProfile(p raftstore.Profile, opts storetest.Options) storetest.Options {
 	return withDefault(func(cfg *raftstore.Config) { cfg.Profile = p }, opts)
 }

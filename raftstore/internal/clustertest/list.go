@@ -76,13 +76,13 @@ func (l *List) PrepareRestore(_ raftstore.ArchiveMeta, _ string, r io.Reader) (r
 // readList decodes what listSnapshot.WriteTo has written.
 func readList(r io.Reader) (cmds [][]byte, err error) {
 	for {
-		var n [4]byte
-		if _, err := io.ReadFull(r, n[:]); err == io.EOF {
+		var header [4]byte
+		if _, err := io.ReadFull(r, header[:]); err == io.EOF {
 			return cmds, nil
 		} else if err != nil {
 			return nil, err
 		}
-		b := make([]byte, binary.BigEndian.Uint32(n[:]))
+		b := make([]byte, binary.BigEndian.Uint32(header[:]))
 		if _, err := io.ReadFull(r, b); err != nil {
 			return nil, err
 		}

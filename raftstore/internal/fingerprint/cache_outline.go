@@ -21,9 +21,9 @@ import (
 // of lists, empty entries, rounding errors, the structure of trees, and the inside of other modules' types.
 type cacheOutliner struct {
 	statePkg string                // the import path of the state's package
-	ignored  []string              // names of fields
+	ignored  []string              // the names of the caches to leave out
 	isStored map[reflect.Type]bool // the types that the state has outside its caches
-	outlines map[reference]Outline // those that are done or in progress
+	outlines map[reference]Outline // the outlines that are done or in progress; see referredTo
 	isSealed map[reflect.Type]bool // whether a struct is only outlined by its size; see fields
 }
 
@@ -44,8 +44,11 @@ func referenceTo(v reflect.Value) reference {
 
 func newCacheOutliner(state reflect.Type, ignored []string) *cacheOutliner {
 	c := &cacheOutliner{
-		statePkg: state.PkgPath(), ignored: ignored,
-		isStored: map[reflect.Type]bool{}, outlines: map[reference]Outline{}, isSealed: map[reflect.Type]bool{},
+		statePkg: state.PkgPath(),
+		ignored:  ignored,
+		isStored: map[reflect.Type]bool{},
+		outlines: map[reference]Outline{},
+		isSealed: map[reflect.Type]bool{},
 	}
 	addTypesWithin(state, c.isStored, func(_ reflect.Type, f reflect.StructField) bool { return isCache(f) })
 	c.isStored[state] = true

@@ -153,7 +153,7 @@ func Diff(a, b Outline) *Difference {
 	if a.text != b.text && !a.float.isNear(b.float) && !decodeAlike(a.marshaled, b.marshaled) {
 		return &Difference{a.step, a.String(), b.String()}
 	}
-	has := func(o Outline, step string) bool {
+	hasStep := func(o Outline, step string) bool {
 		return slices.ContainsFunc(o.parts, func(p Outline) bool { return p.step == step })
 	}
 	for i := range max(len(a.parts), len(b.parts)) {
@@ -161,7 +161,7 @@ func Diff(a, b Outline) *Difference {
 		switch {
 		case i < min(len(a.parts), len(b.parts)) && a.parts[i].step == b.parts[i].step:
 			d = Diff(a.parts[i], b.parts[i])
-		case i >= len(b.parts) || (i < len(a.parts) && !has(b, a.parts[i].step)):
+		case i >= len(b.parts) || (i < len(a.parts) && !hasStep(b, a.parts[i].step)):
 			d = &Difference{a.parts[i].step, a.parts[i].String(), "missing"}
 		default:
 			d = &Difference{b.parts[i].step, "missing", b.parts[i].String()}

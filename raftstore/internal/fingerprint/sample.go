@@ -85,18 +85,18 @@ func eachPart(v reflect.Value, visit func(part) bool) {
 	if infoOf(v.Type()).class != plain {
 		return
 	}
-	by := func(find func(reflect.Value) reflect.Value) bool { return visit(part{find(v), find}) }
+	visitPart := func(find func(reflect.Value) reflect.Value) bool { return visit(part{find(v), find}) }
 	switch anymap.KindOf(v) {
 	case reflect.Pointer, reflect.Interface:
-		by(reflect.Value.Elem)
+		visitPart(reflect.Value.Elem)
 	case reflect.Struct:
 		for _, f := range infoOf(v.Type()).fields {
-			by(func(v reflect.Value) reflect.Value { return v.Field(f.index) })
+			visitPart(func(v reflect.Value) reflect.Value { return v.Field(f.index) })
 		}
 	case reflect.Slice, reflect.Array:
 		first := rand.N(v.Len())
 		for i := range v.Len() {
-			if !by(func(v reflect.Value) reflect.Value { return v.Index((first + i) % v.Len()) }) {
+			if !visitPart(func(v reflect.Value) reflect.Value { return v.Index((first + i) % v.Len()) }) {
 				return
 			}
 		}

@@ -136,6 +136,7 @@ func (w *hasher) plain(v reflect.Value, info *typeInfo) (sum uint64) {
 	return sum
 }
 
+// text returns the checksum of s, and charges its length to the budget.
 func (w *hasher) text(s string) uint64 {
 	w.budget -= len(s) / bytesPerValue
 	if s == "" || w.gaveUp() {
@@ -151,8 +152,9 @@ func (w *hasher) marshaled(v reflect.Value) uint64 {
 	return w.text(text)
 }
 
-// withinBudget reports whether n more values can be visited. If not, the hasher gives up at once.
-func (w *hasher) withinBudget(n int) bool {
+// requireBudget makes the hasher give up at once unless n more values can be visited. It returns false if the hasher
+// has given up.
+func (w *hasher) requireBudget(n int) bool {
 	if n > w.budget {
 		w.giveUp()
 	}
@@ -161,7 +163,7 @@ func (w *hasher) withinBudget(n int) bool {
 
 // entries returns the checksum of either kind of map.
 func (w *hasher) entries(v reflect.Value) (sum uint64) {
-	if n := anymap.Len(v); n == 0 || !w.withinBudget(2*n) {
+	if n := anymap.Len(v); n == 0 || !w.requireBudget(2*n) {
 		return 0
 	}
 	anymap.Scan(v, func(key, value reflect.Value) bool {
@@ -181,7 +183,7 @@ func (w *hasher) elements(v reflect.Value) (sum uint64) {
 		}
 		sum = mix(uint64(v.Len()))
 	}
-	for i := 0; i < v.Len() && w.withinBudget(v.Len()-i); i++ {
+	for i := 0; i < v.Len() && w.requireBudget(v.Len()-i); i++ {
 		if s := w.value(v.Index(i)); s != 0 {
 			sum += Combine(uint64(i), s)
 		}

@@ -79,7 +79,10 @@ func infoOf(t reflect.Type) *typeInfo {
 	if info, ok := infos.Load(t); ok {
 		return info.(*typeInfo)
 	}
-	info := &typeInfo{class: classOf(t), zeroJSON: sync.OnceValue(func() string { return marshal(reflect.Zero(t)) })}
+	info := &typeInfo{
+		class:    classOf(t),
+		zeroJSON: sync.OnceValue(func() string { return marshal(reflect.Zero(t)) }),
+	}
 	info.hasCollections = sync.OnceValue(func() bool { return hasCollections(t) })
 	if t.Kind() == reflect.Struct {
 		for f := range t.Fields() {

@@ -29,8 +29,8 @@ func WalkTypes(t reflect.Type, kinds map[string]reflect.Type) iter.Seq2[string, 
 type typeWalker struct {
 	yield   func(string, reflect.Type) bool
 	kinds   map[string]reflect.Type
-	visits  map[reflect.Type]int
-	stopped bool // yield has returned false
+	visits  map[reflect.Type]int // how often each type has been yielded; see maxVisits
+	stopped bool                 // yield has returned false
 }
 
 // visit yields t and the types within it. outer lists the types that contain t, so that a recursive type is not entered

@@ -63,7 +63,7 @@ func (l *Log) Encode(after uint64) []byte {
 
 // Compare takes the result of another Log's Encode, and returns the indexes at which the two logs have different
 // checksums. Entries that only one of them has are ignored.
-func (l *Log) Compare(encoded []byte) (differ []uint64) {
+func (l *Log) Compare(encoded []byte) (mismatches []uint64) {
 	if len(encoded) < recordSize {
 		return nil
 	}
@@ -72,7 +72,7 @@ func (l *Log) Compare(encoded []byte) (differ []uint64) {
 	for len(local) > 0 && len(encoded) >= recordSize {
 		mine, other := local[0], record{binary.BigEndian.Uint64(encoded), binary.BigEndian.Uint64(encoded[8:])}
 		if mine.index == other.index && mine.sum != other.sum {
-			differ = append(differ, mine.index)
+			mismatches = append(mismatches, mine.index)
 		}
 		if mine.index <= other.index {
 			local = local[1:]
@@ -81,5 +81,5 @@ func (l *Log) Compare(encoded []byte) (differ []uint64) {
 			encoded = encoded[recordSize:]
 		}
 	}
-	return differ
+	return mismatches
 }

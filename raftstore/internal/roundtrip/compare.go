@@ -218,6 +218,7 @@ func (c *comparison) structs(a, b reflect.Value, fields []field) error {
 	return nil
 }
 
+// pointers compares two pointers, and what they refer to unless that has been compared already.
 func (c *comparison) pointers(a, b reflect.Value) error {
 	switch {
 	case b.IsNil() && pointsToZeroMap(a):
@@ -245,13 +246,13 @@ func (c *comparison) lists(a, b reflect.Value) error {
 	}
 	for i := range a.Len() {
 		c.pushIndex(i)
-		tolerated := c.tolerated
+		toleratedBefore := c.tolerated
 		if err := c.values(a.Index(i), b.Index(i)); err != nil {
 			return err
 		}
 		// If the element differs, an enclosing type's method may have reordered the list, so that links would lead to
 		// the wrong elements.
-		mayMislink := c.tolerated > tolerated && len(c.regions)+len(c.links) > 0 && c.enclosing > 0
+		mayMislink := c.tolerated > toleratedBefore && len(c.regions)+len(c.links) > 0 && c.enclosing > 0
 		if mayMislink && !sameJSON(a.Index(i).Interface(), b.Index(i).Interface()) {
 			return c.changedError()
 		}

@@ -121,7 +121,7 @@ func (c Codec) DecodeMember(data []byte) (v any, ok bool) {
 // unmarshal returns what encoding/json would for a document that was written with this type hash. The faster decoders
 // are only used for the codec's own hash.
 func (c Codec) unmarshal(data []byte, typeHash string) (any, error) {
-	if c.options != nil && typeHash == c.shape {
+	if c.options != nil && typeHash == c.typeHash {
 		if v, ok := c.DecodeMessage(data); ok {
 			return v, nil
 		}

@@ -96,13 +96,13 @@ func (d document) extends(old document) bool {
 	if d[0] != old[0] || !d.isComposite() {
 		return bytes.Equal(d, old)
 	}
-	now := d.parts()
-	for before := old.parts(); before.next(); {
-		if !now.seek(before.key) || (!bytes.Equal(now.value, before.value) && !now.value.extends(before.value)) {
+	newParts := d.parts()
+	for oldParts := old.parts(); oldParts.next(); {
+		if !newParts.seek(oldParts.key) || (!bytes.Equal(newParts.value, oldParts.value) && !newParts.value.extends(oldParts.value)) {
 			return false
 		}
 	}
-	return now.object || !now.next() // an array must not have additional elements
+	return newParts.object || !newParts.next() // an array must not have additional elements
 }
 
 // equals reports whether two documents are equal, apart from formatting and the order of members.

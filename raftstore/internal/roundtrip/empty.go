@@ -101,8 +101,8 @@ func (w *emptyWalk) walk(v reflect.Value) (changed bool) {
 		return false
 	}
 	if infoOf(v.Type()).custom() {
-		w.custom++
-		defer func() { w.custom-- }()
+		w.customDepth++
+		defer func() { w.customDepth-- }()
 	}
 	switch anymap.KindOf(v) {
 	case reflect.Struct:
@@ -128,6 +128,7 @@ func (w *emptyWalk) walk(v reflect.Value) (changed bool) {
 	return changed
 }
 
+// walkFields is walk for an addressable struct.
 func (w *emptyWalk) walkFields(v reflect.Value) (changed bool) {
 	fields, known := w.fields[v.Type()]
 	if !known {
@@ -150,13 +151,13 @@ func (w *emptyWalk) walkFields(v reflect.Value) (changed bool) {
 // cycleGuard keeps a walk through a value from following a cycle forever. encoding/json rejects cycles, so a storable
 // value can only have them within types that encode themselves. Only there are references remembered.
 type cycleGuard struct {
-	visited map[reference]bool
-	custom  int // how many types with their own encoding enclose the current value
+	visited     map[reference]bool
+	customDepth int // how many types with their own encoding enclose the current value
 }
 
 // firstVisit reports whether the walk should follow the reference v.
 func (g *cycleGuard) firstVisit(v reflect.Value) bool {
-	if g.custom == 0 || v.Kind() == reflect.Interface {
+	if g.customDepth == 0 || v.Kind() == reflect.Interface {
 		return true
 	}
 	if g.visited == nil {

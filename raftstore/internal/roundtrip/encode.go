@@ -38,6 +38,7 @@ func encode(to io.Writer, v reflect.Value) error {
 	return e.err
 }
 
+// flush passes the pending output on to e.to, unless there has been an error.
 func (e *encoder) flush() {
 	if e.err == nil {
 		_, e.err = e.pending.WriteTo(e.to)
@@ -111,11 +112,11 @@ func (e *encoder) marshalMembers(v reflect.Value) (data []byte) {
 func (e *encoder) entries(m reflect.Value, depth int) {
 	t := m.Type().Key()
 	zero := reflect.Zero(t)
-	plain := t.Kind() == reflect.String || ((zero.CanInt() || zero.CanUint()) && !infoOf(t).encodes)
+	hasPlainKeys := t.Kind() == reflect.String || ((zero.CanInt() || zero.CanUint()) && !infoOf(t).encodes)
 	entries := sortedEntries(m)
 	for i := 0; i < len(entries) && e.err == nil; i++ {
 		e.writeSeparator(i, '{')
-		if plain {
+		if hasPlainKeys {
 			e.whole(reflect.ValueOf(&entries[i].text))
 		} else {
 			// Let encoding/json write the key, in a map with only that entry.

@@ -162,9 +162,9 @@ func (s *fastCodec) append(b []byte, v reflect.Value) (_ []byte, ok bool) {
 	case v.CanUint():
 		return strconv.AppendUint(b, v.Uint(), 10), true
 	case v.CanFloat():
-		size := math.Abs(v.Float())
-		// Outside of this range, encoding/json may write an exponent.
-		return strconv.AppendFloat(b, v.Float(), 'f', -1, s.bits), size == 0 || (1e-5 < size && size < 1e20)
+		magnitude := math.Abs(v.Float())
+		// Outside of the range below, encoding/json may write an exponent.
+		return strconv.AppendFloat(b, v.Float(), 'f', -1, s.bits), magnitude == 0 || (1e-5 < magnitude && magnitude < 1e20)
 	case anymap.IsNil(v):
 		return append(b, "null"...), true
 	case s.isBytes:
@@ -178,12 +178,14 @@ func (s *fastCodec) append(b []byte, v reflect.Value) (_ []byte, ok bool) {
 	return s.appendElements(b, v)
 }
 
+// appendTime appends t as a JSON string. It returns false if RFC 3339 cannot represent t.
 func appendTime(b []byte, t time.Time) ([]byte, bool) {
 	b, err := t.AppendText(append(b, '"'))
 	_, offset := t.Zone()
 	return append(b, '"'), err == nil && offset%60 == 0 // RFC 3339 has only whole minutes in an offset
 }
 
+// appendString appends text as a JSON string. It returns false for invalid UTF-8, which would not survive.
 func appendString(b []byte, text string) ([]byte, bool) {
 	if verbatimPrefix(text) == len(text) {
 		b = append(append(b, '"'), text...)

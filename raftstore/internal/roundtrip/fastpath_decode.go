@@ -68,6 +68,7 @@ func cutVerbatim(data []byte) (text, rest []byte, ok bool) {
 	return data[:n], rest, opened && closed
 }
 
+// decodeString reads a string into v. One with other than verbatim bytes is left to jsontext to unquote and validate.
 func decodeString(data []byte, v reflect.Value) ([]byte, bool) {
 	if text, rest, ok := cutVerbatim(data); ok {
 		v.SetString(string(text))

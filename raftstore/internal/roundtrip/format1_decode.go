@@ -11,6 +11,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
+// This file decodes a document whose type is known only by its hash. It finds out whether a value was lost, and whether
+// the codec's type may be the one that wrote the document, by which package typed picks a conversion.
+
 // DecodeExact is like Decode. It also reports whether the document appears to have been written from
 // exactly this type: it has no extra or missing members.
 func (c Codec) DecodeExact(data []byte, notes Notes) (v any, exact bool, err error) {
@@ -18,10 +21,11 @@ func (c Codec) DecodeExact(data []byte, notes Notes) (v any, exact bool, err err
 	v, err = c.unmarshal(data, notes.TypeHash)
 	switch mismatch := errors.As(err, new(*json.UnmarshalTypeError)); {
 	case mismatch && notes.TypeHash == "": // readers that predate notes also reject this document
-		_, lost := findLoss(reflect.ValueOf(v), data, notes)
-		err = cmp.Or(lost, err)
-	case mismatch, err == nil && notes.TypeHash != c.shape: // Unmarshal skips a value of the wrong type, which may have been zero
-		exact, err = findLoss(reflect.ValueOf(v), data, notes)
+		_, lossErr := checkNoLoss(reflect.ValueOf(v), data, notes)
+		err = cmp.Or(lossErr, err)
+	case mismatch, err == nil && notes.TypeHash != c.typeHash:
+		// Unmarshal skips a value of the wrong type and goes on. That is no loss if the value was zero.
+		exact, err = checkNoLoss(reflect.ValueOf(v), data, notes)
 	}
 	if err == nil {
 		err = notes.Restore(v)
@@ -29,29 +33,29 @@ func (c Codec) DecodeExact(data []byte, notes Notes) (v any, exact bool, err err
 	if err != nil {
 		return v, false, err
 	}
-	return v, exact || notes.TypeHash == c.shape, nil
+	return v, exact || notes.TypeHash == c.typeHash, nil
 }
 
 // MayBeExact is a quick test that returns false only if DecodeExact would. data must be valid JSON, or empty.
 func (c Codec) MayBeExact(data []byte, notes Notes) bool {
 	data = bytes.TrimSpace(data)
-	return notes.TypeHash == c.shape || (len(data) > 0 && mayWrite(c.typ, data))
+	return notes.TypeHash == c.typeHash || (len(data) > 0 && mayWrite(c.typ, data))
 }
 
-// findLoss re-encodes the value that v points to, and compares the result with the stored document
-// that it was decoded from. exact reports whether the two are the same.
-func findLoss(v reflect.Value, stored document, notes Notes) (exact bool, err error) {
+// checkNoLoss returns an error if the value that v points to lacks a non-zero value of stored, the document that it was
+// decoded from. It finds out by encoding the value again. exact reports whether the two documents are the same.
+func checkNoLoss(v reflect.Value, stored document, notes Notes) (exact bool, err error) {
 	again, err := encodeAgain(v, len(stored))
 	if err != nil {
 		return false, err
 	}
-	binary := func(f field) bool { return f.binary && !f.hidden }
-	if notes.TypeHash != "" && (len(notes.Binary) > 0 || mayContain(v.Type(), binary, true, map[reflect.Type]bool{})) {
+	isStoredBinary := func(f field) bool { return f.binary && !f.hidden }
+	if notes.TypeHash != "" && (len(notes.Binary) > 0 || mayContain(v.Type(), isStoredBinary, true, map[reflect.Type]bool{})) {
 		if err := usageOf(v).checkBinaryFields(notes); err != nil {
 			return false, err
 		}
 	}
-	if again.extends(stored) && len(again) > len(stored) {
+	if again.extends(stored) && len(again) > len(stored) { // the reader's type only adds to what was stored
 		return false, nil
 	}
 	if again.equals(stored) {
@@ -61,13 +65,14 @@ func findLoss(v reflect.Value, stored document, notes Notes) (exact bool, err er
 	return false, s.documents(v.Type(), "", stored, again)
 }
 
-// mayWrite returns false if no value of type t has this JSON. It looks only at the start of each collection.
+// mayWrite reports whether a value of type t may have data as its JSON. It looks only at the start of each collection,
+// and returns true when in doubt. data must not be empty.
 func mayWrite(t reflect.Type, data document) bool {
-	const samples = 16
+	const maxElements = 16
 	t = anymap.JSONType(indirect(t))
 	info, kind := infoOf(t), t.Kind()
 	switch {
-	case info.encodes || kind == reflect.Interface || kind == reflect.Pointer || data[0] == 'n':
+	case info.encodes || kind == reflect.Interface || kind == reflect.Pointer || data[0] == 'n': // only null starts with n
 		return true
 	case (data[0] == '{') != (kind == reflect.Struct || kind == reflect.Map):
 		return false
@@ -78,7 +83,7 @@ func mayWrite(t reflect.Type, data document) bool {
 	case !mayHaveFields(t):
 		return false
 	}
-	for c, n := data.parts(), 0; n < samples && c.next(); n++ {
+	for c, n := data.parts(), 0; n < maxElements && c.next(); n++ {
 		if !mayWrite(t.Elem(), c.value) {
 			return false
 		}
@@ -86,6 +91,8 @@ func mayWrite(t reflect.Type, data document) bool {
 	return true
 }
 
+// mayWriteFields is mayWrite for a struct with this layout. Each member of data must fit a field, and each field that
+// is not optional must be present.
 func mayWriteFields(layout []placedField, data document) bool {
 	found := map[string]bool{}
 	for c := data.parts(); c.next(); {

@@ -8,6 +8,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
+// In data format 1, a reader has no schema that tells which JSON stands for a zero value, or for bytes. This file
+// computes the notes that say so instead: Notes.Zero, Notes.Set and Notes.Binary.
+
 // usage records, for each field name, whether the field holds a value anywhere in a document. Names are
 // enough: if two fields share a name, a reader errs on the side of reporting a loss.
 type usage struct {
@@ -15,18 +18,22 @@ type usage struct {
 	cycleGuard
 }
 
+// fieldUsage sums up all fields with one name in a document.
 type fieldUsage struct {
 	name                string
-	set, binary         bool
-	looksSet, looksZero bool // its JSON may look set when it is zero, or zero when it is set
+	set, binary         bool // one of them holds a value; one of them holds bytes
+	looksSet, looksZero bool // see field.mayLookSet and field.mayLookZero
 }
 
+// usageOf returns the usage of all fields within v.
 func usageOf(v reflect.Value) *usage {
 	u := &usage{fields: make([]fieldUsage, 0, 16)}
 	u.walk(v)
 	return u
 }
 
+// notes lists the fields whose JSON would mislead a reader, and those that hold bytes. The lists are sorted, so they
+// don't depend on the order of a map.
 func (u *usage) notes() (n Notes) {
 	for _, f := range u.fields {
 		switch {
@@ -45,11 +52,12 @@ func (u *usage) notes() (n Notes) {
 	return n
 }
 
-// checkBinaryFields returns an error if text was read as base64, or base64 as text.
+// checkBinaryFields returns an error if text was read as base64, or base64 as text. u is the usage of the decoded
+// value, and written holds the writer's notes.
 func (u *usage) checkBinaryFields(written Notes) error {
 	for _, f := range u.fields {
-		was := slices.ContainsFunc(written.Binary, func(name string) bool { return strings.EqualFold(name, f.name) })
-		if f.set && f.binary != was {
+		wasBinary := slices.ContainsFunc(written.Binary, func(name string) bool { return strings.EqualFold(name, f.name) })
+		if f.set && f.binary != wasBinary {
 			return lossAt(path{f.name}, "has changed between []byte and another type")
 		}
 	}
@@ -98,30 +106,32 @@ func (u *usage) walkOrderedMap(m reflect.Value) bool {
 	return anymap.Len(m) > 0
 }
 
-func (u *usage) walkStruct(v reflect.Value) (holds bool) {
+// walkStruct is walk for a struct. Unexported fields count toward the result, but are not recorded.
+func (u *usage) walkStruct(v reflect.Value) (holdsValue bool) {
 	info := infoOf(v.Type())
 	if info.time {
 		return !v.IsZero()
 	}
 	if info.encodes {
-		holds = !v.IsZero() // its method may write any field
-		u.custom++
-		defer func() { u.custom-- }()
+		holdsValue = !v.IsZero() // its method may write any field
+		u.customDepth++
+		defer func() { u.customDepth-- }()
 	}
 	for _, f := range info.fields {
 		if f.hidden {
-			holds = holds || !v.Field(f.index).IsZero()
+			holdsValue = holdsValue || !v.Field(f.index).IsZero()
 			continue
 		}
 		set := u.walk(v.Field(f.index))
-		if holds = holds || set; !f.inline {
-			u.note(f, set)
+		if holdsValue = holdsValue || set; !f.inline {
+			u.record(f, set)
 		}
 	}
-	return holds
+	return holdsValue
 }
 
-func (u *usage) note(f field, set bool) {
+// record merges one occurrence of f into the entry for its name. set reports whether that occurrence holds a value.
+func (u *usage) record(f field, set bool) {
 	i := slices.IndexFunc(u.fields, func(known fieldUsage) bool { return known.name == f.name })
 	if i < 0 {
 		i, u.fields = len(u.fields), append(u.fields, fieldUsage{name: f.name})

@@ -136,7 +136,7 @@ func missingLinks(regions []region) ([]Link, error) {
 	return linksTo(homes, regions)
 }
 
-// linksTo returns a link for each region that has a home. homes[i] is that of regions[i], or nil. The links are ordered
+// linksTo returns a link for each region that has a home. homes[i] is the home of regions[i], or nil. The links are ordered
 // so that none moves the home of an earlier one: first those that resize a home, then those that equal their home, and
 // then those that lead inside it.
 func linksTo(homes []*region, regions []region) ([]Link, error) {

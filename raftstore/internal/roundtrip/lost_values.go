@@ -72,8 +72,8 @@ func (s *search) fields(t reflect.Type, stored document, again map[string]docume
 // the caller parses both documents to make sure, and to find the path.
 func (s *search) keepsParts(element reflect.Type, stored, again document) bool {
 	defer s.enter("0")() // the step stands for any part, since errors are discarded
-	for before, now := stored.parts(), again.parts(); before.next(); {
-		if !now.seek(before.key) || s.documents(element, "", before.value, now.value) != nil {
+	for storedParts, newParts := stored.parts(), again.parts(); storedParts.next(); {
+		if !newParts.seek(storedParts.key) || s.documents(element, "", storedParts.value, newParts.value) != nil {
 			return false
 		}
 	}

@@ -70,9 +70,9 @@ func locateError(v reflect.Value, err error) error {
 		}
 		found = false
 		for step, part := range parts(addressable(v)) {
-			if failed := roundTripAlone(part); failed != nil {
+			if partErr := roundTripAlone(part); partErr != nil {
 				at = append(at, step)
-				v, err = part, failed
+				v, err = part, partErr
 				found = true
 				break
 			}

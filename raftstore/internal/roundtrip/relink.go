@@ -193,7 +193,7 @@ func visitField(v reflect.Value, to path, change func(reflect.Value) error) erro
 		return visit(fieldOf(v, fields[i]), to[1:], change)
 	}
 	for _, f := range fields {
-		if _, has := lookup(indirect(f.typ), to[0]); has && f.inline {
+		if _, hasField := lookup(indirect(f.typ), to[0]); hasField && f.inline {
 			return visit(fieldOf(v, f), to, change)
 		}
 	}

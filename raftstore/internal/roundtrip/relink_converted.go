@@ -116,11 +116,11 @@ func (p *Location) split() (within []Link, crossing []linkEnd) {
 	if p == nil {
 		return nil, nil
 	}
-	inner := map[*pendingLink]int{} // how many of its ends lie within p
+	endsInside := map[*pendingLink]int{} // how many of its ends lie within p
 	ends := p.pendingEnds()
 	for _, e := range ends {
 		if len(*e.path) > p.depth || e.link.completesValue() {
-			inner[e.link]++
+			endsInside[e.link]++
 		} else {
 			e.link.converted = true
 		}
@@ -128,12 +128,12 @@ func (p *Location) split() (within []Link, crossing []linkEnd) {
 	for _, e := range ends { // in the order of the links, which relink relies on
 		l := e.link
 		switch {
-		case l.done, inner[l] == 0:
+		case l.done, endsInside[l] == 0:
 		case l.Resize || l.completesValue():
 			l.At = l.At[p.depth:]
 			within = append(within, l.Link)
 			l.done = true
-		case inner[l] == 2: // both of its ends
+		case endsInside[l] == 2: // both of its ends
 			l.At, l.To = l.At[p.depth:], l.To[p.depth:]
 			within = append(within, l.Link)
 			l.done = true

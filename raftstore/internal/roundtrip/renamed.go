@@ -151,7 +151,7 @@ func (s *renameSearch) fields(n nesting, stored map[string]any) {
 	}
 }
 
-// walk reports whether a member may have been written from a field that was not zero.
+// holdsValue reports whether a member may have been written from a field that was not zero.
 func (s *renameSearch) holdsValue(parent, name string, stored any) bool {
 	return !looksZero(stored) || (stored != nil && s.writer.has(hintMayLookZero, parent, name))
 }

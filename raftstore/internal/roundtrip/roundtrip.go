@@ -12,7 +12,7 @@
 // Where a value might not survive, the writer decodes what it has encoded and compares the two values (compare.go). A
 // reader with the types of another release goes by the writer's schema; see package schema. Where the schema cannot
 // tell, the reader encodes what it has decoded and compares the two documents (lost_values.go). The files format1*.go
-// are for data without a schema. They are frozen, and use the older term "shape" for a type hash.
+// are for data without a schema. Their behavior is frozen.
 //
 // Types fall into overlapping classes, each of which saves some of this work:
 //
@@ -56,11 +56,11 @@ type Notes struct {
 // concurrent use.
 type Codec struct {
 	typ       reflect.Type
-	shape     string         // the type hash; see Notes.TypeHash
-	version   uint32         // the program's version
-	plain     bool           // see isPlain
-	options   jsonv2.Options // for go-json-experiment; nil unless the type is ordinary
-	canStream bool
+	typeHash  string                 // see Notes.TypeHash
+	version   uint32                 // the program's version
+	plain     bool                   // see isPlain
+	options   jsonv2.Options         // for go-json-experiment; nil unless the type is ordinary
+	canStream bool                   // see CanStream
 	fast      *fastCodec             // nil unless the type is simple
 	noNotes   bool                   // no value needs notes other than the type hash
 	warn      func(difference error) // see WithWarning; the argument may be nil
@@ -68,7 +68,7 @@ type Codec struct {
 
 // NewCodec returns the codec for a type in one version of a program.
 func NewCodec(t reflect.Type, version uint32) Codec {
-	c := Codec{typ: t, shape: shapeOf(t, version), version: version, warn: func(error) {}}
+	c := Codec{typ: t, typeHash: typeHashOf(t, version), version: version, warn: func(error) {}}
 	c.plain = isPlain(t, map[reflect.Type]bool{})
 	c.fast = fastCodecOf(t)
 	c.noNotes = !mayHaveNotes(t, map[reflect.Type]bool{})
@@ -97,22 +97,22 @@ func (c Codec) WithWarning(warn func(field string)) Codec {
 }
 
 // TypeHash returns what the codec writes to Notes.TypeHash.
-func (c Codec) TypeHash() string { return c.shape }
+func (c Codec) TypeHash() string { return c.typeHash }
 
 // WithSchemaID returns a codec for data format 2, whose type hash is the ID of a schema. It writes no Notes.Zero,
 // Notes.Set or Notes.Binary, because the schema tells the reader as much.
 func (c Codec) WithSchemaID(id string) Codec {
-	c.shape, c.noNotes = id, true
+	c.typeHash, c.noNotes = id, true
 	return c
 }
 
 // Notes returns the notes for the message that v points to.
 func (c Codec) Notes(v any) Notes {
 	if c.noNotes {
-		return Notes{TypeHash: c.shape}
+		return Notes{TypeHash: c.typeHash}
 	}
 	notes := usageOf(reflect.ValueOf(v).Elem()).notes()
-	notes.TypeHash = c.shape
+	notes.TypeHash = c.typeHash
 	return notes
 }
 
@@ -151,7 +151,7 @@ func encodeMessage(v reflect.Value, data []byte, err error, warn func(error)) ([
 	}
 	// Some methods, such as MarshalJSON of big.Int, are only called through a pointer. So try again with one, and take
 	// that document if it does better.
-	if other, failed := json.Marshal(v.Addr().Interface()); failed == nil {
+	if other, marshalErr := json.Marshal(v.Addr().Interface()); marshalErr == nil {
 		if second := (&comparison{message: true}); second.check(v, other) == nil && (err != nil || second.warning == nil) {
 			c, data, err = second, other, nil
 		}

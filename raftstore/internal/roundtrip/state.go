@@ -28,7 +28,7 @@ func IsLoss(err error) bool { return errors.As(err, new(*lossError)) }
 type stateWriter struct {
 	to         io.Writer
 	kept       *Buffer // nil unless a copy is needed
-	references int     // an estimate of how many the state has, for compareStates
+	references int     // the estimated number of references in the state, for compareStates
 	err        error
 }
 
@@ -86,7 +86,7 @@ func (c Codec) writeAndCompare(to io.Writer, original reflect.Value) (Notes, err
 	if ExceedsDepth(data, maxStateDepth) {
 		return Notes{}, tooDeepError(data)
 	}
-	copied, err := c.unmarshal(data, c.shape)
+	copied, err := c.unmarshal(data, c.typeHash)
 	if err != nil {
 		return Notes{}, locateError(original.Elem(), err)
 	}

@@ -146,14 +146,16 @@ func (s *stateScanner) elements(list reflect.Value, byValue bool) bool {
 // entries is value for either kind of map.
 func (s *stateScanner) entries(m reflect.Value) bool {
 	s.recordSpan(m)
-	keys, values := infoOf(anymap.Key(m.Type())), infoOf(anymap.Elem(m.Type()))
+	keyInfo, valueInfo := infoOf(anymap.Key(m.Type())), infoOf(anymap.Elem(m.Type()))
 	if m.Kind() == reflect.Map {
-		return anymap.Scan(m, func(key, value reflect.Value) bool { return keySurvives(key, keys) && s.value(value, values, viaCopy) })
+		return anymap.Scan(m, func(key, value reflect.Value) bool {
+			return keySurvives(key, keyInfo) && s.value(value, valueInfo, viaCopy)
+		})
 	}
 	s.depth++ // each entry is an object
 	defer func() { s.depth-- }()
 	return anymap.Scan(m, func(key, value reflect.Value) bool {
-		return s.orderedKey(key, keys) && s.value(value, values, viaPointer)
+		return s.orderedKey(key, keyInfo) && s.value(value, valueInfo, viaPointer)
 	})
 }
 
@@ -191,17 +193,17 @@ func (s *stateScanner) roundTripPart(v reflect.Value, byValue bool) bool {
 	if isFlat(v.Type()) && v.Equal(decoded.Elem()) {
 		return true
 	}
-	found, err := compareStates(v.Addr(), decoded, 0)
-	if err != nil || found.warning != nil || len(found.links) > 0 {
+	compared, err := compareStates(v.Addr(), decoded, 0)
+	if err != nil || compared.warning != nil || len(compared.links) > 0 {
 		return false
 	}
 	partSpan := spanOf(v.Addr())
-	if i := slices.Index(found.spans, partSpan); i >= 0 { // v itself lies within the span of its parent, which is no sharing
-		found.spans = slices.Delete(found.spans, i, i+1)
+	if i := slices.Index(compared.spans, partSpan); i >= 0 { // v itself lies within the span of its parent, which is no sharing
+		compared.spans = slices.Delete(compared.spans, i, i+1)
 	}
-	s.grow(len(found.spans))
-	s.spans = appendMerged(s.spans, found.spans) // overlaps within the part are harmless, because the copy has them too
-	maps.Copy(s.empty, found.empty)
+	s.grow(len(compared.spans))
+	s.spans = appendMerged(s.spans, compared.spans) // overlaps within the part are harmless, because the copy has them too
+	maps.Copy(s.empty, compared.empty)
 	return true
 }
 

@@ -54,17 +54,17 @@ func isPromoted(t reflect.Type, name string) bool {
 // tolerate runs compare for a part of a trusted type, and turns a difference into a warning. Paths into a part that
 // differs may lead elsewhere in the copy, so the regions and links that were found in it are discarded.
 func (c *comparison) tolerate(compare func() error) {
-	steps := len(c.steps)
-	regions, links := len(c.regions), len(c.links)
+	stepCount := len(c.steps)
+	regionCount, linkCount := len(c.regions), len(c.links)
 	err := compare()
 	if err == nil {
 		return
 	}
-	for _, r := range c.regions[regions:] {
+	for _, r := range c.regions[regionCount:] {
 		delete(c.visited, r.reference())
 	}
-	c.steps = c.steps[:steps]
-	c.regions, c.links = c.regions[:regions], c.links[:links]
+	c.steps = c.steps[:stepCount]
+	c.regions, c.links = c.regions[:regionCount], c.links[:linkCount]
 	c.warning = cmp.Or(c.warning, err)
 	c.tolerated++
 }
@@ -75,7 +75,8 @@ func (c *comparison) custom(a, b reflect.Value, info *typeInfo) error {
 	c.enclosing++
 	defer func() { c.enclosing-- }()
 	switch {
-	case c.strict || !info.trusted || (info.needsAddress && c.byValue): // the last: its marshal method was not called
+	case c.strict || !info.trusted || (info.needsAddress && c.byValue):
+		// Without an address, encoding/json has not called the marshal method, so the type's author has decided nothing.
 		return c.contents(a, b, info)
 	case a.Kind() == reflect.Struct && info.equal == nil && !info.time:
 		a, b = addressable(a), addressable(b)

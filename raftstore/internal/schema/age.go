@@ -32,9 +32,9 @@ func (e *evidence) isOld() bool {
 	return e.oldMatched > e.laterMatched || (e.oldOnly == 0 && e.laterOnly > 0 && e.laterMatched+e.laterDropped == 0)
 }
 
-// tally counts one difference in all, and also in shared if the type has it.
-func tally(all, shared *int, has bool) {
-	*all++
+// tally counts one difference in total, and also in shared if the type has it.
+func tally(total, shared *int, has bool) {
+	*total++
 	if has {
 		*shared++
 	}
@@ -113,9 +113,9 @@ func (t *Type) isNamedAfter(other *Type) bool {
 // hadConverted reports whether the writer of stored already had the conversion c, or one from a type that is later than
 // c's old type. The data is then too new for c.
 func (p *planner) hadConverted(stored *Type, c *conversion) bool {
-	return slices.ContainsFunc(p.conversionsTo(stored, stored.target()), func(had *conversion) bool {
-		e := weighEvidence(c.From.Type, had.From.Type, stored)
-		sameLabel := c.From.label == had.From.label
+	return slices.ContainsFunc(p.conversionsTo(stored, stored.target()), func(writerConv *conversion) bool {
+		e := weighEvidence(c.From.Type, writerConv.From.Type, stored)
+		sameLabel := c.From.label == writerConv.From.label
 		onlyRemoved := e.laterOnly == 0 && e.oldOnly > 0 // the writer's conversion has added nothing
 		return e.isOld() || (sameLabel && e.laterMatched == 0 && !onlyRemoved)
 	})
@@ -124,15 +124,15 @@ func (p *planner) hadConverted(stored *Type, c *conversion) bool {
 // outdatedBy returns a conversion that the writer had, and on whose old side the reader's type own stands, or nil. If
 // there is one, the data is newer than the reader, as after a rollback.
 func (p *planner) outdatedBy(stored, own *Type) *conversion {
-	for _, had := range p.conversionsTo(stored, stored.target()) {
-		e := weighEvidence(own, had.From.Type, stored)
+	for _, writerConv := range p.conversionsTo(stored, stored.target()) {
+		e := weighEvidence(own, writerConv.From.Type, stored)
 		// A reader that has the same conversion stands on its later side, whatever has changed since. But the name of
 		// an old type may have been used again for another, so the label alone does not always prove that.
-		hasIt := func(c *conversion) bool {
-			return c.From.label == had.From.label && (e.oldMatched == 0 || c.From.layout() == had.From.layout())
+		isSameConversion := func(c *conversion) bool {
+			return c.From.label == writerConv.From.label && (e.oldMatched == 0 || c.From.layout() == writerConv.From.layout())
 		}
-		if e.isOld() && !slices.ContainsFunc(p.conversionsTo(own, own.target()), hasIt) {
-			return had
+		if e.isOld() && !slices.ContainsFunc(p.conversionsTo(own, own.target()), isSameConversion) {
+			return writerConv
 		}
 	}
 	return nil

@@ -31,7 +31,7 @@ func Check(stored, reader *Type, kind string, isResult bool) []Finding {
 type checker struct {
 	treatment
 	seen     map[*choice]bool
-	suspects map[*Member]string // those of all candidates that it has entered
+	suspects map[*Member]string // the suspects of all candidates that the checker has entered
 	findings []Finding
 	unset    []string // the paths of the fields that were not stored
 }
@@ -40,7 +40,8 @@ type checker struct {
 func check(plan *choice) *checker {
 	k := &checker{
 		treatment: treatment{map[*Type][]*choice{}, map[*choice]string{}, map[*Member]string{}, map[*Member]bool{}},
-		seen:      map[*choice]bool{}, suspects: map[*Member]string{},
+		seen:      map[*choice]bool{},
+		suspects:  map[*Member]string{},
 	}
 	k.choice(plan, "")
 	return k
@@ -68,8 +69,9 @@ func (k *checker) choice(c *choice, path string) {
 		k.add(Finding{Path: path, Problem: n.wholeValueSuspicion(), Always: true})
 	case n.mayNotFit():
 		k.add(Finding{
-			Path: path, Problem: fmt.Sprintf("is stored as %s, which may not fit %s", n.stored.withKind(), n.own.withKind()),
-			Remedy: "add a raftstore.Convert for that type or for the struct around it",
+			Path:    path,
+			Problem: fmt.Sprintf("is stored as %s, which may not fit %s", n.stored.withKind(), n.own.withKind()),
+			Remedy:  "add a raftstore.Convert for that type or for the struct around it",
 		})
 	default:
 		k.pair(n.pair, path, c.inOld || n.conversion != nil)
@@ -140,8 +142,10 @@ func (k *checker) key(p *pair, path string) {
 	}
 	if ordered && p.key.best().reordersFields() {
 		k.add(Finding{
-			Path: path, Problem: "has its fields in another order, which changes the order of the entries and what Prefix matches",
-			Remedy: "keep their order, or rename the map's field and add a raftstore.Convert from the old struct around it", Always: true,
+			Path:    path,
+			Problem: "has its fields in another order, which changes the order of the entries and what Prefix matches",
+			Remedy:  "keep their order, or rename the map's field and add a raftstore.Convert from the old struct around it",
+			Always:  true,
 		})
 	}
 }

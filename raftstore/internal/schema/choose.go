@@ -65,7 +65,7 @@ func (p *planner) choose(c *choice) {
 	p.checkUnknownScalar(c)
 }
 
-// compare orders two conversions, the better one first.
+// compare orders two candidates that have conversions, the better one first.
 func (c *choice) compare(a, b *candidate) int {
 	return cmp.Or(c.compareFit(a, b), a.absent-b.absent, a.conversions-b.conversions, a.renamed-b.renamed, a.dropped-b.dropped)
 }

@@ -164,9 +164,9 @@ func (d *decoder) whole(p *pair, v value, into reflect.Value) (err error) {
 // mayLeaveUnset reports whether decoding may leave a field unset. It returns false only if the types show that the
 // writer had all fields.
 func (p *pair) mayLeaveUnset() bool {
-	may := len(p.stored.Members) == 0
-	p.walk(nil, func(_ *choice, inner *pair) { may = may || len(inner.ownOnly) > 0 })
-	return may
+	mayBeUnset := len(p.stored.Members) == 0
+	p.walk(nil, func(_ *choice, inner *pair) { mayBeUnset = mayBeUnset || len(inner.ownOnly) > 0 })
+	return mayBeUnset
 }
 
 // recordUnset remembers a field of p that was not stored, for ReadResult.
@@ -303,6 +303,7 @@ type object struct {
 	location *roundtrip.Location
 }
 
+// objectOf splits v, a struct of the type stored, into its members. It ignores those that the type does not have.
 func objectOf(stored *Type, v value) object {
 	o := object{stored: stored, parts: make([][]byte, len(stored.Members)), location: v.location}
 	for name, data := range roundtrip.Children(v.data) {

@@ -29,16 +29,16 @@ func locateEmpty(stored *Type, data []byte, notes roundtrip.Notes) roundtrip.Not
 // mayReorder reports whether the reader may meet values in another order than the writer did. That can happen after a
 // conversion, and in an ordered map, which sorts by the reader's key type.
 func (p *pair) mayReorder() bool {
-	may := p.converts
-	p.walk(nil, func(_ *choice, inner *pair) { may = may || inner.own.Kind == kindOrdered })
-	return may
+	reorders := p.converts
+	p.walk(nil, func(_ *choice, inner *pair) { reorders = reorders || inner.own.Kind == kindOrdered })
+	return reorders
 }
 
 // emptySearch walks through a stored document in the order in which the writer walked through its state to set the bits
 // of roundtrip.Empty.
 type emptySearch struct {
 	bits   map[string]roundtrip.Empty // by field name
-	counts map[string]int             // how many collections without elements it has met, by field name
+	counts map[string]int             // the number of collections without elements so far, by field name
 	sorted map[*Type][]*Member        // a cache of each struct's members in alphabetical order
 	links  []roundtrip.Link
 }

@@ -9,7 +9,7 @@ import (
 // layout returns a hash of the whole structure of t, which ignores the names of types and the order of members. Two
 // types with the same layout cannot be told apart by their data.
 func (t *Type) layout() string {
-	t.hashing.Do(func() { t.hash = t.hashLayout() })
+	t.hashOnce.Do(func() { t.hash = t.hashLayout() })
 	return t.hash
 }
 
@@ -17,7 +17,7 @@ func (t *Type) layout() string {
 func (t *Type) hashLayout() string {
 	// The type is unfolded into a tree of limited depth. So the hash of a recursive type is finite, and it does not
 	// matter which parts are the same Go type.
-	const levels = 24
+	const maxDepth = 24
 	type key struct {
 		*Type
 		depth int
@@ -25,7 +25,7 @@ func (t *Type) hashLayout() string {
 	known := map[key]string{}
 	var hash func(t *Type, depth int) string
 	hash = func(t *Type, depth int) string {
-		if sum, ok := known[key{t, depth}]; ok || depth == levels {
+		if sum, ok := known[key{t, depth}]; ok || depth == maxDepth {
 			return sum
 		}
 		text := fmt.Appendf(nil, "%s %d %v %s %s", t.Kind, t.Length, t.Encodes, t.Zero, t.Message)

@@ -264,13 +264,13 @@ var precision = map[kind]int{
 // methodForNumbers returns asIs if own can hold every number of the kind stored, asChecked if it can hold only some,
 // and asUnrelated unless both are numbers.
 func methodForNumbers(stored, own kind) method {
-	// reach ranks a kind by its first letter: "uint" < "int" < "float" < "number". Apart from precision, each can hold
+	// rank orders the kinds by their first letter: "uint" < "int" < "float" < "number". Apart from precision, each can hold
 	// the values of the kinds before it.
-	reach := func(k kind) int { return strings.IndexByte("uifn", k[0]) }
+	rank := func(k kind) int { return strings.IndexByte("uifn", k[0]) }
 	switch {
 	case precision[stored] == 0 || precision[own] == 0:
 		return asUnrelated
-	case precision[stored] <= precision[own] && reach(stored) <= reach(own):
+	case precision[stored] <= precision[own] && rank(stored) <= rank(own):
 		return asIs
 	}
 	return asChecked
@@ -351,7 +351,8 @@ func (p *planner) typesLike(stored, own *Type) (types []*Type) {
 			types = append(types, c.From.Type)
 		}
 	}
-	if had := p.outdatedBy(stored, own); had != nil && slices.ContainsFunc(own.target().Members, had.From.target().hasMember) {
+	if writerConv := p.outdatedBy(stored, own); writerConv != nil &&
+		slices.ContainsFunc(own.target().Members, writerConv.From.target().hasMember) {
 		types = append(types, stored)
 	}
 	return types

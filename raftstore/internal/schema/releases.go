@@ -19,36 +19,39 @@ type treatment struct {
 // CheckIntermediate returns the places where the release intermediate converts or drops stored data, but reader takes
 // that data as it is. A node's state would then depend on whether it has skipped the intermediate release.
 func CheckIntermediate(stored, intermediate, reader *Type, kind string) (findings []Finding) {
-	before, now := check(newPlan(stored, intermediate, kind)), check(newPlan(stored, reader, kind))
-	for c, path := range before.converted {
-		if readings := now.readings[c.stored]; len(readings) > 0 && !slices.ContainsFunc(readings, c.isRepeatedBy) {
+	byIntermediate, byReader := check(newPlan(stored, intermediate, kind)), check(newPlan(stored, reader, kind))
+	for c, path := range byIntermediate.converted {
+		if readings := byReader.readings[c.stored]; len(readings) > 0 && !slices.ContainsFunc(readings, c.isRepeatedBy) {
 			findings = append(findings, Finding{
-				Path: path, Problem: "was converted by a later release, but would now miss that conversion",
-				Remedy: fmt.Sprintf("keep a raftstore.Convert to today's type from %v, exactly as that release had it", c.stored),
+				Path:    path,
+				Problem: "was converted by a later release, but would now miss that conversion",
+				Remedy:  fmt.Sprintf("keep a raftstore.Convert to today's type from %v, exactly as that release had it", c.stored),
 			})
 		}
 	}
-	for m, path := range before.dropped {
-		if now.kept[m] {
+	for m, path := range byIntermediate.dropped {
+		if byReader.kept[m] {
 			findings = append(findings, Finding{
-				Path: path, Problem: "was dropped by a later release, but its old values would now return", Remedy: "give the new field another name",
+				Path:    path,
+				Problem: "was dropped by a later release, but its old values would now return",
+				Remedy:  "give the new field another name",
 			})
 		}
 	}
 	return sortedByPath(findings)
 }
 
-// isRepeatedBy reports whether the conversion that c applies in an intermediate release still takes effect in now, a
-// later release's choice for the same stored type. It does if now drops the value, or still treats the stored type as
+// isRepeatedBy reports whether the conversion that c applies in an intermediate release still takes effect in later, a
+// later release's choice for the same stored type. It does if later drops the value, or still treats the stored type as
 // one from before that conversion.
-func (c *choice) isRepeatedBy(now *choice) bool {
-	n := now.best()
+func (c *choice) isRepeatedBy(later *choice) bool {
+	n := later.best()
 	convertsExactly := n.conversion != nil && n.misplaced+n.retyped+n.absent+n.foreign == 0
 	if n.method == asDropped || convertsExactly {
 		return true
 	}
-	if was := c.best(); n.conversion != nil && (n.own.Name == "" || n.own.Name != was.own.Name) {
-		if !n.isLike(was) || weighEvidence(n.own, was.own, n.own).laterOnly > 0 { // another conversion has taken its place
+	if earlier := c.best(); n.conversion != nil && (n.own.Name == "" || n.own.Name != earlier.own.Name) {
+		if !n.isLike(earlier) || weighEvidence(n.own, earlier.own, n.own).laterOnly > 0 { // another conversion has taken its place
 			return false
 		}
 	}
@@ -114,9 +117,9 @@ func CheckRollback(later, earlier *Type, kind string) []Finding {
 
 // onlyRemoves reports whether the reader's type differs from the stored one only in lacking members.
 func (c *choice) onlyRemoves() bool {
-	only := c.unconverted().conversions == 0
-	c.unconverted().walk(c, func(_ *choice, p *pair) { only = only && len(p.ownOnly) == 0 && !p.isRetyped() })
-	return only
+	removesOnly := c.unconverted().conversions == 0
+	c.unconverted().walk(c, func(_ *choice, p *pair) { removesOnly = removesOnly && len(p.ownOnly) == 0 && !p.isRetyped() })
+	return removesOnly
 }
 
 func sortedByPath(findings []Finding) []Finding {

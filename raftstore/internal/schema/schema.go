@@ -53,10 +53,10 @@ type Type struct {
 	Message  string          `json:"message,omitempty"`  // the full name of the protobuf message that it wraps
 	Converts []*conversion   `json:"converts,omitempty"` // the release's conversions to this type
 
-	label   string       // the type's key in Schema.Types
-	goType  reflect.Type // nil in a schema that was parsed
-	hash    string       // caches the result of layout
-	hashing sync.Once
+	label    string       // the type's key in Schema.Types
+	goType   reflect.Type // nil in a schema that was parsed
+	hash     string       // caches the result of layout
+	hashOnce sync.Once
 }
 
 // kind is the kind of a Type: one of the constants below, or the name of a scalar reflect.Kind, such as "int32". It is
@@ -110,6 +110,7 @@ const idBytes = 12
 // IsID reports whether typeHash is the ID of a schema, as opposed to a type hash of data format 1, which is shorter.
 func IsID(typeHash string) bool { return len(typeHash) == 2*idBytes }
 
+// hashOf returns the first idBytes of the SHA-256 hash of data, in hexadecimal.
 func hashOf(data []byte) string {
 	sum := sha256.Sum256(data)
 	return hex.EncodeToString(sum[:idBytes])
@@ -153,6 +154,7 @@ func (t *Type) numberMembers() {
 	}
 }
 
+// fields returns all fields that the schema records for a struct: its members, and its embedded and hidden fields.
 func (t *Type) fields() []*Member { return slices.Concat(t.Members, t.Embedded, t.Hidden) }
 
 // parts returns the types directly within t.

@@ -70,13 +70,13 @@ func (n *candidate) suspect(c *choice, reason string, matters func(m *Member, re
 	if n.suspects == nil {
 		n.suspects = map[*Member]string{}
 	}
-	offer := func(m *Member, retyped bool) {
+	consider := func(m *Member, retyped bool) {
 		if matters(m, retyped) {
 			n.suspects[m] = reason
 		}
 	}
 	if n.innermost().isRetyped() {
-		offer(nil, true)
+		consider(nil, true)
 	}
 	n.walk(c, func(_ *choice, p *pair) {
 		dropped := slices.Clone(p.storedOnly)
@@ -84,12 +84,12 @@ func (n *candidate) suspect(c *choice, reason string, matters func(m *Member, re
 			if m.best().method == asDropped {
 				dropped = append(dropped, m.stored)
 			} else if m.best().innermost().isRetyped() {
-				offer(m.stored, true)
+				consider(m.stored, true)
 			}
 		}
 		for _, m := range dropped {
 			if len(p.ownOnly) > 0 {
-				offer(m, false)
+				consider(m, false)
 			}
 		}
 	})
@@ -133,8 +133,11 @@ func (c *choice) checkOtherUnit() {
 		for _, m := range p.members {
 			read := m.best().innermost()
 			if read.isRenamed() && !read.own.isBuiltIn() && !read.own.isNamedAfter(read.stored) && c.unconverted().keeps[m.stored] {
-				c.ambiguity = &ambiguity{rejects: n.conversion.Nested, reason: fmt.Sprintf(
-					"has %s as %v, but %v has it as %v: add a conversion from exactly the stored type", m.stored.Name, read.stored, n.own, read.own)}
+				c.ambiguity = &ambiguity{
+					rejects: n.conversion.Nested,
+					reason: fmt.Sprintf(
+						"has %s as %v, but %v has it as %v: add a conversion from exactly the stored type", m.stored.Name, read.stored, n.own, read.own),
+				}
 			}
 		}
 	})
@@ -149,8 +152,11 @@ func (p *planner) checkUnknownScalar(c *choice) {
 	}
 	for _, n := range c.all[1:] {
 		if n.own.isScalar() && n.method != asUnrelated && !p.hadConverted(c.stored, n.conversion) {
-			c.ambiguity = &ambiguity{rejects: n.conversion.Nested, reason: fmt.Sprintf(
-				"is stored as %v, which may mean %v or %v: add a conversion from exactly that type", c.stored, n.own, chosen.own)}
+			c.ambiguity = &ambiguity{
+				rejects: n.conversion.Nested,
+				reason: fmt.Sprintf(
+					"is stored as %v, which may mean %v or %v: add a conversion from exactly that type", c.stored, n.own, chosen.own),
+			}
 		}
 	}
 }
@@ -166,8 +172,11 @@ func (c *choice) checkOpaque() {
 			return
 		}
 		needed := inner.best().conversion
-		c.ambiguity = &ambiguity{rejects: needed.Nested, reason: fmt.Sprintf(
-			"has its own JSON methods, so the conversion to %v cannot reach inside: add one for the whole %v",
-			inner.unconverted().own, c.best().own)}
+		c.ambiguity = &ambiguity{
+			rejects: needed.Nested,
+			reason: fmt.Sprintf(
+				"has its own JSON methods, so the conversion to %v cannot reach inside: add one for the whole %v",
+				inner.unconverted().own, c.best().own),
+		}
 	})
 }

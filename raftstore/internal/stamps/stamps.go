@@ -30,11 +30,11 @@ var (
 
 // Set stores the log time and the wall-clock time in the Timed and the Dated that command embeds, if any. command must
 // be a pointer.
-func Set(command any, log, wall time.Time) {
+func Set(command any, logTime, wallTime time.Time) {
 	if t, ok := command.(HasTimed); ok {
-		t.setLogTime(log)
+		t.setLogTime(logTime)
 	}
 	if d, ok := command.(HasDated); ok {
-		d.setWallTime(wall)
+		d.setWallTime(wallTime)
 	}
 }

@@ -44,7 +44,7 @@ func (m *Machine) applyJSON(index uint64, data []byte) (out []byte, isCommand bo
 	var resp Response
 	// A command in format 1 that is committed after the switch is not executed, because its types would have to be
 	// guessed. The response makes its sender repeat it in a batch.
-	if m.described.Load() && isFormat1Command(data) {
+	if m.usesFormat2.Load() && isFormat1Command(data) {
 		resp = schemaRequired
 		resp.Index = index
 		return resp.encode(), false, nil
@@ -111,7 +111,7 @@ func (m *Machine) applyBatch(index uint64, data []byte, b *batch) ([]byte, error
 	// Whether a batch is executed must be decided by replicated state. So a schema that is not announced counts as
 	// missing, even if this process happens to have it in its catalog. The cluster may also be in format 1 still: after
 	// a recovery, the sender may know of a switch that the new leader has yet to repeat.
-	if !m.described.Load() || (len(b.schemaJSON) == 0 && !slices.Contains(m.AnnouncedSchemas, b.TypeHash)) {
+	if !m.usesFormat2.Load() || (len(b.schemaJSON) == 0 && !slices.Contains(m.AnnouncedSchemas, b.TypeHash)) {
 		return NeedsSchemaResponse(index, data), nil
 	}
 	m.BeforeApply.call(commandSource{batch: b})

@@ -180,8 +180,10 @@ func parseBatch(data []byte) (b batch, ok bool) {
 // parse is parseBatch for an empty batch whose slices can be reused. IsBatch(data) must be true.
 func (b *batch) parse(data []byte) bool {
 	b.stamp = stamp{
-		Timers: data[flagsOffset]&flagTimers != 0, Init: data[flagsOffset]&flagInit != 0,
-		TimeMs: int64(binary.BigEndian.Uint64(data[logTimeOffset:])), WallMs: int64(binary.BigEndian.Uint64(data[wallTimeOffset:])),
+		Timers: data[flagsOffset]&flagTimers != 0,
+		Init:   data[flagsOffset]&flagInit != 0,
+		TimeMs: int64(binary.BigEndian.Uint64(data[logTimeOffset:])),
+		WallMs: int64(binary.BigEndian.Uint64(data[wallTimeOffset:])),
 	}
 	f := fieldReader{rest: data[stampEnd:]}
 	count := f.head(&b.batchHead)
@@ -233,7 +235,12 @@ func (b *batch) keyOf(i int) (key *Key, body []byte) {
 	}
 	body = append(make([]byte, 0, len(commandMember)+joinedSize(c.kind, c.data)), commandMember...)
 	body = appendKind(body, c.kind, c.data)
-	return &Key{Text: c.key, CommandChecksum: xxhash.Sum64(body[len(commandMember):]), TypeHash: b.TypeHash, KeyLimits: b.KeyLimits}, body
+	return &Key{
+		Text:            c.key,
+		CommandChecksum: xxhash.Sum64(body[len(commandMember):]),
+		TypeHash:        b.TypeHash,
+		KeyLimits:       b.KeyLimits,
+	}, body
 }
 
 // unknownTypeHash replaces the schema ID in entries that are handed to hooks and tools. Another machine that is given
@@ -246,7 +253,7 @@ func (b *batch) asJSONEntry(i int, typeHash string) []byte {
 	head.Sequence += uint64(i)
 	c := b.commands[i]
 	c.key, _ = cutKeyMark(c.key)
-	return b.appendTo(encodeAlone(head, c, b.KeyLimits, roundtrip.Notes{TypeHash: typeHash}))
+	return b.appendTo(encodeJSONEntry(head, c, b.KeyLimits, roundtrip.Notes{TypeHash: typeHash}))
 }
 
 // decodeBatch learns the schema that b includes, if any, and sets b.decoded. It fails with errs.ErrDataLoss if this

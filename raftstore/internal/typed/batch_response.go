@@ -24,9 +24,9 @@ var schemaRequired = Response{NeedsSchema: true, Error: new("not executed, becau
 // responseWriter builds the response to a batch. A nil responseWriter discards what is added to it.
 type responseWriter struct {
 	parts     [][]byte // the output that precedes out; see writeText
-	out       []byte
+	out       []byte   // the end of the output so far
 	schemaIDs []string // the IDs of the schemas in schemas
-	schemas   []byte   // those that foreign results refer to; they end the response
+	schemas   []byte   // the encoded schemas of the foreign results, which end the response
 }
 
 // largeResultBytes is the size from which a result is not appended to the growing buffer, but copied only once, by

@@ -86,7 +86,7 @@ func (s *summing) want(data []byte, want string) {
 
 func (s *summing) restarted(version uint32) *summing {
 	next := newSumming(s.t, version)
-	next.described.Store(false)
+	next.usesFormat2.Store(false)
 	data, err := s.Snapshot()
 	if err = cmp.Or(err, next.Restore(bytes.NewReader(data))); err != nil {
 		s.t.Fatal(err)
@@ -103,7 +103,7 @@ func TestBatchesMayOverlap(t *testing.T) {
 
 func TestARetryMayCrossTheSwitch(t *testing.T) {
 	s := newSumming(t, 1)
-	s.described.Store(false)
+	s.usesFormat2.Store(false)
 	entry := func(n uint64) []byte { return s.inFormat1("w", n, "", new(5)) }
 	s.apply(entry(1))
 	s.want(s.announcing(s.single("w", 2, "", "5")), "?")

@@ -44,6 +44,6 @@ func BenchmarkShortcuts(b *testing.B) {
 	run("commands/by=library", 1, func() { assert.Must(0, jsonv2.Unmarshal(list, new(make([]order, 0, count)))) })
 	run("envelopes/by=hand", count, func() { m.scanEntry(entry) })
 	run("envelopes/by=library", count, func() { assert.Must(m.parse(entry)) })
-	run("answers/by=hand", count, func() { scanAnswer(answer.encode()) })
+	run("answers/by=hand", count, func() { scanResponse(answer.encode()) })
 	run("answers/by=library", count, func() { assert.Must(0, json.Unmarshal(assert.Must(json.Marshal(answer)), new(Response))) })
 }

@@ -37,12 +37,12 @@ type catalog struct {
 }
 
 func newCatalog(p Program, cfg Config) *catalog {
-	ofState, ofCommands := p.roots(), p.roots()
-	delete(ofCommands, rootState)
-	maps.DeleteFunc(ofState, func(name string, _ reflect.Type) bool {
+	stateRoots, commandRoots := p.roots(), p.roots()
+	delete(commandRoots, rootState)
+	maps.DeleteFunc(stateRoots, func(name string, _ reflect.Type) bool {
 		return name != rootState && (p.Timers == nil || !strings.HasPrefix(name, rootCommand+" "))
 	})
-	c := &catalog{state: cfg.describe(ofState), commands: cfg.describe(ofCommands)}
+	c := &catalog{state: cfg.describe(stateRoots), commands: cfg.describe(commandRoots)}
 	c.byID.Store(c.state.ID, c.state)
 	c.byID.Store(c.commands.ID, c.commands)
 	return c

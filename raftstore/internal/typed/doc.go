@@ -12,6 +12,6 @@
 //
 // DESIGN.md explains the rules, and FORMAT.md describes the two data formats. In format 1, a type hash identifies the
 // Go types that wrote a value. In format 2, the ID of a schema (see package schema) takes its place, so the fields and
-// parameters that are called TypeHash or typeHash hold either. The files format1*.go are frozen, and keep older terms:
-// "shape" for type hash, "description" for schema, "answer" for response, and "writer" for client session.
+// parameters that are called TypeHash or typeHash hold either. The behavior of the files format1*.go is frozen.
+// The stored JSON keeps older terms: "shape" for type hash, "answer" for response, and "writer" for client session.
 package typed

@@ -55,16 +55,16 @@ func (m *Machine) run(e *execution) (result any, err error) {
 	// apply may change the command, so its topics are copied beforehand.
 	topics := TopicsOf(m.Commands.argument(e.command))
 	apply := func() { result, err = m.callApply(e) }
-	dropped := false // a timer that the command has set
+	droppedTimer := false // the command has set a timer before all members support timers
 	if m.program.Timers == nil || m.InUse(FeatureTimers) {
 		apply()
 	} else {
-		dropped = m.withoutTimers(apply)
+		droppedTimer = m.withoutTimers(apply)
 	}
 	value := m.setResponse(e, result, err)
 	// The checksum is computed from the value, because equal results may have different JSON.
-	sum, _ := fingerprint.Scope{Flat: m.described.Load()}.SumUpTo(value, math.MaxInt)
-	if dropped {
+	sum, _ := fingerprint.Scope{Flat: m.usesFormat2.Load()}.SumUpTo(value, math.MaxInt)
+	if droppedTimer {
 		m.cfg.Logger.Error("raftstore: a command was executed, but "+timersTooEarly, "index", e.index)
 		e.response.LostReason = timersTooEarly
 	}
@@ -94,8 +94,12 @@ func (m *Machine) publish(e *execution, topics []string) {
 	}
 	if c.CommandMeta == nil {
 		c.CommandMeta = &feed.CommandMeta{
-			SchemaID: schemaID, Kind: kind, ResultTypeHash: e.response.TypeHash,
-			LogTime: e.now.Log, WallTime: e.now.Wall, Topics: topics,
+			SchemaID:       schemaID,
+			Kind:           kind,
+			ResultTypeHash: e.response.TypeHash,
+			LogTime:        e.now.Log,
+			WallTime:       e.now.Wall,
+			Topics:         topics,
 		}
 		if !e.response.isResult() {
 			c.Err = m.cfg.ErrorOf(new(e.response))
@@ -122,14 +126,14 @@ func (m *Machine) callApply(e *execution) (any, error) {
 // came from one.
 func (m *Machine) explainPanic(index uint64, timer *dueTimer) {
 	log := m.cfg.Logger.With("index", index)
-	see := fmt.Sprintf("log -data-dir %s -index %d", cmp.Or(m.cfg.DataDir, "DIR"), index)
+	cliArgs := fmt.Sprintf("log -data-dir %s -index %d", cmp.Or(m.cfg.DataDir, "DIR"), index)
 	if timer != nil { // a timer's command is not in the log
 		log = log.With("timer", timer.name)
-		see = fmt.Sprintf("state -data-dir %s -before %d", cmp.Or(m.cfg.DataDir, "DIR"), index)
+		cliArgs = fmt.Sprintf("state -data-dir %s -before %d", cmp.Or(m.cfg.DataDir, "DIR"), index)
 	}
 	log.Error("raftstore: apply panicked; it will do so on every node and at every start, " +
 		"until a release of the program handles this command, for example by returning an error. " +
-		"To see the command, run this with the program's command line from package raftstore/operator: " + see)
+		"To see the command, run this with the program's command line from package raftstore/operator: " + cliArgs)
 }
 
 // setResponse sets e.response from what apply has returned, and returns the value that nodes compare. That value is nil
@@ -145,7 +149,7 @@ func (m *Machine) setResponse(e *execution, result any, err error) (value any) {
 		e.response = Response{LostReason: lost, Error: &lost}
 		return result
 	}
-	m.Commands.resultsOf(e.command).encode(&e.response, value, m.described.Load())
+	m.Commands.resultsOf(e.command).encode(&e.response, value, m.usesFormat2.Load())
 	return value
 }
 

@@ -6,39 +6,44 @@ import (
 	"strconv"
 )
 
-// An answer with nothing but a result and an index is written and read by hand, because every command has one.
+// The members of a successful Response in data format 1, in the order in which they are written. Almost every command
+// has such a response, so it is encoded and decoded by hand, for speed. They match the tags of Response.
 const (
-	shapeMember  = `{"shape":`
-	hintsMember  = `,"hints":`
-	resultMember = `,"result":`
-	indexMember  = `,"index":`
+	typeHashMember = `{"shape":`
+	hintsMember    = `,"hints":`
+	resultMember   = `,"result":`
+	indexMember    = `,"index":`
 )
 
-func (a *Response) encode() []byte {
-	if a.TypeHash == "" || !a.isResult() || a.Index == 0 {
-		b, _ := json.Marshal(*a) // can't fail: its parts are valid
+// encode returns the JSON of r. Anything but an intact result with a type hash and an index is left to encoding/json.
+func (r *Response) encode() []byte {
+	if r.TypeHash == "" || !r.isResult() || r.Index == 0 {
+		b, _ := json.Marshal(*r) // can't fail: its parts are valid
 		return b
 	}
-	b := make([]byte, 0, len(a.Result)+len(a.Hints)+64)
-	b = append(append(b, shapeMember+`"`...), a.TypeHash...)
+	b := make([]byte, 0, len(r.Result)+len(r.Hints)+64)
+	b = append(append(b, typeHashMember+`"`...), r.TypeHash...)
 	b = append(b, '"')
-	if a.Hints != nil {
-		b = append(append(b, hintsMember...), a.Hints...)
+	if r.Hints != nil {
+		b = append(append(b, hintsMember...), r.Hints...)
 	}
-	b = append(append(b, resultMember...), a.Result...)
-	b = strconv.AppendUint(append(b, indexMember...), a.Index, 10)
+	b = append(append(b, resultMember...), r.Result...)
+	b = strconv.AppendUint(append(b, indexMember...), r.Index, 10)
 	return append(b, '}')
 }
 
-func scanAnswer(data []byte) (a Response, ok bool) {
+// scanResponse is the fast path for decoding what Response.encode has written by hand. If ok is false, the caller must
+// use encoding/json. The response shares the memory of data.
+func scanResponse(data []byte) (resp Response, ok bool) {
 	rest, closed := bytes.CutSuffix(data, []byte("}"))
 	rest, index := cutLastNumber(rest, indexMember)
 	s := scanner{rest: rest}
-	a.TypeHash = s.text(shapeMember)
+	resp.TypeHash = s.text(typeHashMember)
 	if s.skip(hintsMember) {
-		a.Hints = s.upTo(resultMember)
+		resp.Hints = s.upTo(resultMember)
 	}
 	s.expect(resultMember)
-	a.Result, a.Index = s.rest, uint64(index)
-	return a, closed && index != 0 && !s.failed && !bytes.Contains(a.Result, []byte(`,"lost":`))
+	// The result is not parsed: it is whatever is left. A LostReason would follow it, and so needs the slow path.
+	resp.Result, resp.Index = s.rest, uint64(index)
+	return resp, closed && index != 0 && !s.failed && !bytes.Contains(resp.Result, []byte(`,"lost":`))
 }

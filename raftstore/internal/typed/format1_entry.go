@@ -13,9 +13,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
+// This file writes the JSON entries of data format 1, and has the slow path for reading their commands; format1_scan.go
+// has the fast one. Released nodes read these entries, so the bytes must not change.
+
+// commandMember precedes the command, which is the last member of an entry until the leader stamps it.
 const commandMember = `,"command":`
 
-func encodeAlone(h EntryHead, c batched, limits KeyLimits, notes roundtrip.Notes) []byte {
+// encodeJSONEntry returns the JSON entry for one command, in an envelope if it has an idempotency key.
+func encodeJSONEntry(h EntryHead, c batched, limits KeyLimits, notes roundtrip.Notes) []byte {
 	command := joinKind(c.kind, c.data)
 	if c.key != "" {
 		return Key{Text: c.key, TypeHash: notes.TypeHash, KeyLimits: limits}.EncodeEntry(h, notes, command)
@@ -23,7 +28,8 @@ func encodeAlone(h EntryHead, c batched, limits KeyLimits, notes roundtrip.Notes
 	return EncodeEntry(h, notes, command)
 }
 
-// appendTo adds the stamp to the JSON object of an entry.
+// appendTo adds the members of s to the end of data, the JSON object of an entry. It overwrites the closing brace of
+// data. scanner.closing relies on the order of the members.
 func (s stamp) appendTo(data []byte) []byte {
 	if data = data[:len(data)-1]; s.Timers {
 		data = append(data, `,"timers":true`...)
@@ -43,7 +49,8 @@ func (s stamp) appendTo(data []byte) []byte {
 	return append(data, '}')
 }
 
-// rawEntry is an entry whose command may have been encoded from another release's type.
+// rawEntry is an entry whose command is still encoded, because it may be from another release's type. Zero, Set and
+// Binary are the fields of the same names in roundtrip.Notes.
 type rawEntry struct {
 	EntryHead
 	Command json.RawMessage `json:"command"`
@@ -56,11 +63,14 @@ func (e *rawEntry) notes() roundtrip.Notes {
 	return roundtrip.Notes{TypeHash: e.TypeHash, Zero: e.Zero, Set: e.Set, Binary: e.Binary}
 }
 
-// EncodeEntry appends the parts by hand, because encoding/json would parse the command again.
+// EncodeEntry returns the unstamped JSON entry for an encoded command without an idempotency key. It joins the parts by
+// hand, because encoding/json would parse the command again.
 func EncodeEntry(h EntryHead, notes roundtrip.Notes, command []byte) []byte {
 	return appendEntry(make([]byte, 0, entryOverhead+len(command)), h, notes, command)
 }
 
+// appendEntry appends what EncodeEntry returns to b. The type hash is taken from notes, not from h. Neither it nor the
+// session ID may need escaping.
 func appendEntry(b []byte, h EntryHead, notes roundtrip.Notes, command []byte) []byte {
 	b = append(append(b, `{"shape":"`...), notes.TypeHash...)
 	b = append(append(b, `","writer":"`...), h.SessionID...)
@@ -70,6 +80,7 @@ func appendEntry(b []byte, h EntryHead, notes roundtrip.Notes, command []byte) [
 	return append(appendBody(b, notes, command), '}')
 }
 
+// appendBody appends the members for a command and its notes, each with a leading comma; see usedKey.Body.
 func appendBody(b []byte, notes roundtrip.Notes, command []byte) []byte {
 	b = appendNames(b, `,"zero":`, notes.Zero)
 	b = appendNames(b, `,"set":`, notes.Set)
@@ -77,6 +88,7 @@ func appendBody(b []byte, notes roundtrip.Notes, command []byte) []byte {
 	return append(append(b, commandMember...), command...)
 }
 
+// appendNames appends a member whose value is a list of field names, unless that list is empty.
 func appendNames(b []byte, member string, names []string) []byte {
 	if len(names) == 0 {
 		return b
@@ -87,7 +99,8 @@ func appendNames(b []byte, member string, names []string) []byte {
 
 var keyCodec = roundtrip.NewCodec(reflect.TypeFor[Key](), 0)
 
-// EncodeEntry returns the entry for a command with this key.
+// EncodeEntry returns the entry for a command with this key: an envelope that holds the key, with the checksum of the
+// command, and the plain entry.
 func (k Key) EncodeEntry(h EntryHead, notes roundtrip.Notes, command []byte) []byte {
 	k.CommandChecksum = xxhash.Sum64(command)
 	key, _ := keyCodec.EncodeMessage(&k) // can't fail: valid strings and numbers
@@ -97,6 +110,8 @@ func (k Key) EncodeEntry(h EntryHead, notes roundtrip.Notes, command []byte) []b
 	return append(b, '}')
 }
 
+// parseCommand decodes an entry without an envelope, and converts its command to this release's types. If hasKey is
+// set, it also fills in c.body. An error either wraps errs.ErrDataLoss or is errNotACommand.
 func (m *Machine) parseCommand(data []byte, hasKey bool) (c logEntry, err error) {
 	var raw rawEntry
 	if json.Unmarshal(data, &raw) != nil || raw.SessionID == "" {
@@ -116,7 +131,7 @@ func (m *Machine) parseCommand(data []byte, hasKey bool) (c logEntry, err error)
 	return c, nil
 }
 
-// isFormat1Command reports whether EncodeFormat1 has written an entry.
+// isFormat1Command reports whether data starts like an entry from Draft.EncodeFormat1, with or without a key.
 func isFormat1Command(data []byte) bool {
 	if rest, ok := bytes.CutPrefix(data, []byte(envelopePrefix)); ok {
 		return bytes.HasPrefix(rest, []byte(`"key":`))

@@ -6,40 +6,45 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// switchFormat applies a FormatSwitchEntry.
+// Idempotency keys outlive the switch from data format 1 to format 2. This file converts the commands and results that
+// are kept with them, so that later releases need not guess their types.
+
+// switchFormat applies a FormatSwitchEntry. Only the first one has an effect.
 func (m *Machine) switchFormat() {
-	if m.described.Load() {
+	if m.usesFormat2.Load() {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.describeKeys(&m.bookkeeping)
-	m.described.Store(true)
+	m.upgradeKeys(&m.bookkeeping)
+	m.usesFormat2.Store(true)
 }
 
-// describeKeys brings the commands and results of keys into this release's types and format 2, because they outlive the switch.
-// What it cannot read stays as it is.
-func (m *Machine) describeKeys(b *bookkeeping) {
+// upgradeKeys converts the commands and cached results of the keys in b to this release's types and to format 2. A
+// command or result that cannot be read stays as it is.
+func (m *Machine) upgradeKeys(b *bookkeeping) {
 	for _, used := range b.Keys {
 		command, err := m.commandOfKey(used)
 		if err == nil {
-			m.describeCommand(used, command)
+			m.upgradeKeyCommand(used, command)
 		}
 		if used.CachedResponse == nil {
 			continue
 		}
-		a := b.recall(*used.CachedResponse)
-		if f := m.resultsFor(command, a.TypeHash); f != nil && a.Error == nil && a.LostReason == "" {
-			if result := f.New(); f.decode(&a, result) == nil {
-				f.encode(&a, result, true)
-				used.CachedResponse = new(b.store(a))
+		resp := b.recall(*used.CachedResponse)
+		if f := m.resultFormatFor(command, resp.TypeHash); f != nil && resp.Error == nil && resp.LostReason == "" {
+			if result := f.New(); f.decode(&resp, result) == nil {
+				f.encode(&resp, result, true)
+				used.CachedResponse = new(b.store(resp))
 			}
 		}
 	}
-	b.keyTable = keyTable{Keys: b.Keys} // their sizes have changed
+	b.keyTable = keyTable{Keys: b.Keys} // the sizes have changed, so make indexKeys count them again
 }
 
-func (m *Machine) describeCommand(used *usedKey, command any) {
+// upgradeKeyCommand labels the command of a key with the ID of this release's schema. command is its decoded form,
+// which is encoded again if other types had written it. If that fails, the key is left unchanged.
+func (m *Machine) upgradeKeyCommand(used *usedKey, command any) {
 	if used.TypeHash != m.Commands.TypeHash() {
 		data, err := m.Commands.canonical(command)
 		if err != nil {
@@ -50,14 +55,15 @@ func (m *Machine) describeCommand(used *usedKey, command any) {
 	used.TypeHash = m.types.commands.ID
 }
 
-// resultsFor returns the format for a result of that shape, or nil if that is unknown. command is nil if it was displaced.
-func (m *Machine) resultsFor(command any, shape string) *resultFormat {
+// resultFormatFor returns the format of the cached result of command, or nil if that is unknown. command is nil if it
+// was evicted or is unreadable. In a program with kinds, the format is then found by the result's type hash.
+func (m *Machine) resultFormatFor(command any, typeHash string) *resultFormat {
 	b, hasKinds := m.Commands.(*byKind)
 	if !hasKinds || command != nil {
 		return m.Commands.resultsOf(command)
 	}
 	for _, k := range m.program.Kinds {
-		if f := b.kinds[k.Name].results; f.TypeHash() == shape {
+		if f := b.kinds[k.Name].results; f.TypeHash() == typeHash {
 			return f
 		}
 	}

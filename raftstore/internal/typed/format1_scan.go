@@ -13,14 +13,15 @@ import (
 // this file reads those by hand, if they look exactly as this package writes them. Anything else goes to Machine.parse,
 // which defines what an entry means.
 
-// scanEntry decodes an entry whose command has this release's shape.
+// scanEntry decodes an entry whose command has this release's type hash. If ok is false, the caller must use
+// Machine.parse.
 func (m *Machine) scanEntry(data []byte) (c logEntry, ok bool) {
 	s := scanner{rest: data}
 	c.stamp = s.closing()
 	if s.skip(envelopePrefix) {
 		c.key = s.key(m.Commands.TypeHash())
 		s.expect(`,"entry":`)
-		s.closing()
+		s.closing() // the brace of the inner entry
 	}
 	s.expect(`{"shape":"`)
 	s.expect(m.Commands.TypeHash())
@@ -32,7 +33,7 @@ func (m *Machine) scanEntry(data []byte) (c logEntry, ok bool) {
 	if c.key != nil {
 		c.body = bytes.Clone(s.rest)
 	}
-	s.upTo(commandMember)
+	s.upTo(commandMember) // the notes, which a reader with the same types does not need
 	s.expect(commandMember)
 	if s.failed || c.SessionID == "" || roundtrip.ExceedsDepth(data, roundtrip.MaxDepth) {
 		return c, false
@@ -41,12 +42,14 @@ func (m *Machine) scanEntry(data []byte) (c logEntry, ok bool) {
 	return c, ok
 }
 
-// scanner consumes an entry from both ends.
+// scanner consumes JSON from both ends. Unexpected input sets failed, which stays set, so a caller only needs to check
+// it at the end. A parameter called member is all the text before a value, such as `,"since":`.
 type scanner struct {
 	rest   []byte
 	failed bool
 }
 
+// skip consumes prefix if the input starts with it, and reports whether it did.
 func (s *scanner) skip(prefix string) bool {
 	found := len(s.rest) >= len(prefix) && string(s.rest[:len(prefix)]) == prefix
 	if found {
@@ -55,7 +58,8 @@ func (s *scanner) skip(prefix string) bool {
 	return found
 }
 
-func (s *scanner) skipLast(suffix string) bool {
+// skipSuffix is like skip, but for the end of the input.
+func (s *scanner) skipSuffix(suffix string) bool {
 	start := len(s.rest) - len(suffix)
 	found := start >= 0 && string(s.rest[start:]) == suffix
 	if found {
@@ -64,6 +68,7 @@ func (s *scanner) skipLast(suffix string) bool {
 	return found
 }
 
+// expect consumes prefix, or else sets s.failed.
 func (s *scanner) expect(prefix string) {
 	if !s.skip(prefix) {
 		s.failed = true
@@ -82,6 +87,7 @@ func (s *scanner) text(member string) string {
 	return string(text)
 }
 
+// number reads a member whose value is an unsigned integer.
 func (s *scanner) number(member string) uint64 {
 	s.expect(member)
 	end := 0
@@ -98,22 +104,28 @@ func (s *scanner) number(member string) uint64 {
 
 func isDigit(b byte) bool { return '0' <= b && b <= '9' }
 
-// key reads a key for a command of this shape.
-func (s *scanner) key(shape string) *Key {
+// key reads the idempotency key in an envelope, which must be for a command with this type hash.
+func (s *scanner) key(typeHash string) *Key {
 	text := s.text(`"key":{"text":`)
-	command := s.number(`,"command":`)
+	checksum := s.number(`,"command":`)
 	s.expect(`,"shape":"`)
-	s.expect(shape)
+	s.expect(typeHash)
 	retention := s.number(`","retention":`)
 	maxKeys := s.number(`,"max":`)
 	s.expect("}")
 	if retention > math.MaxInt64 || maxKeys > math.MaxInt {
 		s.failed = true
 	}
-	return &Key{Text: text, CommandChecksum: command, TypeHash: shape, KeyLimits: KeyLimits{int64(retention), int(maxKeys)}}
+	return &Key{
+		Text:            text,
+		CommandChecksum: checksum,
+		TypeHash:        typeHash,
+		KeyLimits:       KeyLimits{int64(retention), int(maxKeys)},
+	}
 }
 
-// upTo reads lists of names, up to a member. Quotes within the names are escaped, so they cannot be mistaken for it.
+// upTo consumes and returns the input before member, or nothing if member does not occur. It is used to pass over lists
+// of field names. Quotes within those are escaped, so a name cannot be mistaken for member.
 func (s *scanner) upTo(member string) (skipped []byte) {
 	if i := bytes.Index(s.rest, []byte(member)); i > 0 {
 		skipped, s.rest = s.rest[:i], s.rest[i:]
@@ -121,15 +133,16 @@ func (s *scanner) upTo(member string) (skipped []byte) {
 	return skipped
 }
 
-// closing reads the end of an object, and the stamp before it. No JSON value ends like one of the stamp's members.
+// closing consumes the closing brace of an object, and the stamp before it, in the reverse order of stamp.appendTo. No
+// JSON value ends like a member of the stamp, so a part of the command cannot be mistaken for one.
 func (s *scanner) closing() (found stamp) {
-	if !s.skipLast("}") {
+	if !s.skipSuffix("}") {
 		s.failed = true
 	}
 	s.rest, found.TimeMs = cutLastNumber(s.rest, `,"time":`)
 	s.rest, found.WallMs = cutLastNumber(s.rest, `,"wall":`)
-	found.Init = s.skipLast(`,"init":true`)
-	found.Timers = s.skipLast(`,"timers":true`)
+	found.Init = s.skipSuffix(`,"init":true`)
+	found.Timers = s.skipSuffix(`,"timers":true`)
 	return found
 }
 
@@ -140,7 +153,7 @@ func cutLastNumber(data []byte, member string) ([]byte, int64) {
 		start--
 	}
 	s := scanner{rest: data[:start]}
-	if !s.skipLast(member) {
+	if !s.skipSuffix(member) {
 		return data, 0
 	}
 	n, err := strconv.ParseInt(string(data[start:]), 10, 64)

@@ -36,12 +36,12 @@ type ApplyCall struct {
 // Release identifies a release of a program. It is comparable, so that an inspector can tell which nodes run the same
 // code.
 type Release struct {
-	version     uint32
-	types       [3]reflect.Type // the types of the state, the commands and the results
-	commands    string          // the commands' type hash, which covers all kinds
-	apply       uintptr         // Program.applyID
-	conversions int             // how many there are
-	marshaled   bool            // Config.VerifyMarshaled
+	version         uint32
+	types           [3]reflect.Type // the types of the state, the commands and the results
+	commands        string          // the commands' type hash, which covers all kinds
+	apply           uintptr         // Program.applyID
+	conversionCount int             // how many there are
+	marshaled       bool            // Config.VerifyMarshaled
 }
 
 // Scope returns how much of a state the release compares between nodes.
@@ -53,8 +53,19 @@ func (m *Machine) inspect(e execution) Response {
 	e.response = errorResponse(errors.New("apply panicked")) // run replaces it if apply returns
 	types := [3]reflect.Type{m.program.State, m.program.Command, m.program.Result}
 	m.cfg.Inspect(ApplyCall{
-		Release: Release{m.cfg.Version, types, m.Commands.TypeHash(), m.program.applyID, len(m.cfg.Conversions), m.cfg.VerifyMarshaled},
-		Index:   e.index, Entry: entry, Now: e.now.Log, State: m.value, Reload: m.reload,
+		Release: Release{
+			m.cfg.Version,
+			types,
+			m.Commands.TypeHash(),
+			m.program.applyID,
+			len(m.cfg.Conversions),
+			m.cfg.VerifyMarshaled,
+		},
+		Index:  e.index,
+		Entry:  entry,
+		Now:    e.now.Log,
+		State:  m.value,
+		Reload: m.reload,
 		DryRun: func() (any, any, error) { return m.dryRun(entry, e.now, timer) },
 		RemoveTimer: func() {
 			if timer != nil {
@@ -71,8 +82,8 @@ func (m *Machine) inspect(e execution) Response {
 
 // dryRun implements ApplyCall.DryRun.
 func (m *Machine) dryRun(entry []byte, now Times, timer *dueTimer) (applied, restarted any, err error) {
-	defer func(serving any) { m.value = serving }(m.value) // reload replaces m.value
-	copied, decodeErr := m.decode(entry)                   // apply may change its command, so it gets a copy
+	defer func(live any) { m.value = live }(m.value) // restore the real state, which reload replaces
+	copied, decodeErr := m.decode(entry)             // apply may change its command, so it gets a copy
 	applied, reloadErr := m.reload()
 	if decodeErr == nil && reloadErr == nil { // otherwise, this call of apply is not to blame
 		if timer != nil {

@@ -37,7 +37,7 @@ type keyTable struct {
 // keyBudget tracks the total size of either the responses or the bodies in a keyTable.
 type keyBudget struct {
 	bytes   int
-	evicted int // this many of the oldest keys are known to have lost theirs
+	evicted int // this many of the oldest keys are known to have no response, or no body
 }
 
 // findKey returns the key with this text, or nil.

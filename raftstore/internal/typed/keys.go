@@ -47,13 +47,17 @@ func (m *Machine) withKey(c *logEntry, execute func() Response) Response {
 	if c.keyMark != nil && !m.hasKeysSince(*c.keyMark) {
 		return Response{KeyForgotten: true}
 	}
-	if m.described.Load() {
+	if m.usesFormat2.Load() {
 		m.KeyMark.KeyCount++
 	}
 	resp := execute()
 	m.addKey(&usedKey{
-		Text: c.key.Text, CommandChecksum: c.key.CommandChecksum, TypeHash: c.key.TypeHash, TimeMs: m.TimeMs,
-		CachedResponse: new(m.store(resp)), Body: c.body,
+		Text:            c.key.Text,
+		CommandChecksum: c.key.CommandChecksum,
+		TypeHash:        c.key.TypeHash,
+		TimeMs:          m.TimeMs,
+		CachedResponse:  new(m.store(resp)),
+		Body:            c.body,
 	})
 	for len(m.Keys) > c.key.MaxKeys {
 		m.recordDroppedKey(c.key, m.TimeMs-m.Keys[0].TimeMs)
@@ -173,7 +177,9 @@ func (b *bookkeeping) hasKeysSince(mark KeyMark) bool {
 
 // LatestKeyMark returns the mark of the state that this node has applied, and false in data format 1. It never waits
 // for the state.
-func (m *Machine) LatestKeyMark() (KeyMark, bool) { return *m.latestKeyMark.Load(), m.described.Load() }
+func (m *Machine) LatestKeyMark() (KeyMark, bool) {
+	return *m.latestKeyMark.Load(), m.usesFormat2.Load()
+}
 
 // publishKeyMark updates what LatestKeyMark returns. The caller holds mu.
 func (m *Machine) publishKeyMark() {

@@ -42,7 +42,9 @@ func newByKind(program Program, cfg Config, types *catalog) *byKind {
 	var typeHashes []string
 	for _, k := range program.Kinds {
 		f := &kindFormat{
-			Kind: k, args: newFormat(k.Args, rootCommand+" "+k.Name, k.Name, cfg, types), results: newResultFormat(k.Result, k.Name, cfg, types),
+			Kind:    k,
+			args:    newFormat(k.Args, rootCommand+" "+k.Name, k.Name, cfg, types),
+			results: newResultFormat(k.Result, k.Name, cfg, types),
 		}
 		b.kinds[k.Name] = f
 		typeHashes = append(typeHashes, k.Name+":"+f.args.TypeHash())
@@ -149,7 +151,13 @@ func (b *byKind) decodeOwnBatched(name string, encoded []byte) (any, bool) {
 		return nil, false
 	}
 	encoded = bytes.Clone(encoded) // apply may keep the command in a timer
-	return b.wrap(Command{StoredKind: f.Name, StoredArgs: encoded, kind: f.Kind, args: args, lacksNotes: true}), true
+	return b.wrap(Command{
+		StoredKind: f.Name,
+		StoredArgs: encoded,
+		kind:       f.Kind,
+		args:       args,
+		lacksNotes: true,
+	}), true
 }
 
 func (b *byKind) read(data []byte, notes roundtrip.Notes) (any, error) {
@@ -216,11 +224,11 @@ func (b *byKind) result(command, returned any) (any, bool) {
 	if f == nil || (value.IsValid() && !value.Type().AssignableTo(f.Result)) {
 		return nil, false
 	}
-	typed := reflect.New(f.Result)
+	resultPtr := reflect.New(f.Result)
 	if value.IsValid() {
-		typed.Elem().Set(value)
+		resultPtr.Elem().Set(value)
 	}
-	return typed.Interface(), true
+	return resultPtr.Interface(), true
 }
 
 // bindTimers calls bindTimerCommand for each timer in a state that was loaded from a snapshot with this type hash. It

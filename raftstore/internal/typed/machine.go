@@ -48,7 +48,7 @@ type Machine struct {
 
 	// These can be read without waiting for mu.
 	inUse         atomic.Pointer[[]Feature] // bookkeeping.UsedFeatures
-	described     atomic.Bool               // the cluster has switched to data format 2
+	usesFormat2   atomic.Bool               // the cluster has switched to data format 2
 	embeddedInUse atomic.Uint32             // bookkeeping.EmbeddedVersion
 	latestKeyMark atomic.Pointer[KeyMark]   // bookkeeping.KeyMark
 }
@@ -93,8 +93,13 @@ type Clock interface {
 func NewMachine(cfg Config, program Program) *Machine {
 	types := newCatalog(program, cfg)
 	m := &Machine{
-		program: program, cfg: cfg, types: types, stateFormat: newFormat(program.State, rootState, "", cfg, types),
-		mu: newStateLock(), readers: readers{checkSlot: semaphore.NewWeighted(1)}, alarm: alarm{changed: make(chan struct{}, 1)},
+		program:     program,
+		cfg:         cfg,
+		types:       types,
+		stateFormat: newFormat(program.State, rootState, "", cfg, types),
+		mu:          newStateLock(),
+		readers:     readers{checkSlot: semaphore.NewWeighted(1)},
+		alarm:       alarm{changed: make(chan struct{}, 1)},
 	}
 	if len(program.Kinds) == 0 {
 		m.Commands = uniformCommands{newFormat(program.Command, rootCommand, "", cfg, types), newResultFormat(program.Result, "", cfg, types)}
@@ -117,7 +122,11 @@ func (m *Machine) CloneEmpty(clock Clock) *Machine {
 	if program.Embedded != nil {
 		program.Embedded = program.Embedded.Empty()
 	}
-	clone := NewMachine(Config{Logger: slog.New(slog.DiscardHandler), Clock: clock, DiscardsResponses: func() bool { return true }}, program)
+	clone := NewMachine(Config{
+		Logger:            slog.New(slog.DiscardHandler),
+		Clock:             clock,
+		DiscardsResponses: func() bool { return true },
+	}, program)
 	clone.types = m.types
 	clone.stateFormat = m.stateFormat
 	clone.Commands = m.Commands

@@ -19,7 +19,7 @@ type Program struct {
 	Timers   func(state any) AnyTimers   // finds the timers in a state
 	Embedded embedded.Machine            // the state machine of a backend; see embedded.go
 	Kinds    []*Kind                     // empty unless commands embed a Command
-	Outboxes []*Outbox                   // those of the Kinds
+	Outboxes []*Outbox                   // the outboxes that belong to the Kinds
 
 	LogTime, WallTime bool // which times the leader adds to entries
 
@@ -55,7 +55,9 @@ func (p *Program) setTime(command any, at Times) {
 // ProgramOf returns the program that executes its commands with apply.
 func ProgramOf[S, C, R any](apply func(*S, C) (R, error)) Program {
 	return Program{
-		State: reflect.TypeFor[S](), Command: reflect.TypeFor[C](), Result: reflect.TypeFor[R](),
+		State:   reflect.TypeFor[S](),
+		Command: reflect.TypeFor[C](),
+		Result:  reflect.TypeFor[R](),
 		applyID: reflect.ValueOf(apply).Pointer(),
 		apply: func(state, command any) (any, error) {
 			result, err := apply(state.(*S), *command.(*C))

@@ -59,13 +59,13 @@ func isTooDeep(command []byte, hasKey bool) bool {
 // PrepareFormat1 adds what EncodeFormat1 needs to d, which Encode has filled with the same command.
 func (m *Machine) PrepareFormat1(d *Draft, command any, sessionID string, limits KeyLimits) {
 	notes := m.Commands.notes(command)
-	envelope := encodeAlone(EntryHead{SessionID: sessionID}, batched{kind: d.kind, key: d.key}, limits, notes)
-	d.format1 = &format1Draft{notes: notes, size: len(envelope) + len(d.data)}
+	emptyEntry := encodeJSONEntry(EntryHead{SessionID: sessionID}, batched{kind: d.kind, key: d.key}, limits, notes)
+	d.format1 = &format1Draft{notes: notes, size: len(emptyEntry) + len(d.data)}
 }
 
 // EncodeFormat1 returns the JSON entry for the command. PrepareFormat1 must have been called.
 func (d *Draft) EncodeFormat1(h EntryHead, limits KeyLimits) []byte {
-	return encodeAlone(h, d.batched, limits, d.format1.notes)
+	return encodeJSONEntry(h, d.batched, limits, d.format1.notes)
 }
 
 // EncodeBatch returns a batch of count commands, whose sequence numbers start at h.Sequence. draft returns the command
@@ -88,7 +88,7 @@ func (m *Machine) Accept(data []byte) error {
 		if id, _ := SchemaOf(data); string(id) == m.types.commands.ID {
 			return nil
 		}
-	} else if m.described.Load() && isFormat1Command(data) { // Apply will not execute it
+	} else if m.usesFormat2.Load() && isFormat1Command(data) { // Apply will not execute it
 		return nil
 	}
 	// A JSON entry that starts with this release's type hash ("shape") is in this release's own types.

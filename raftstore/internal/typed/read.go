@@ -22,8 +22,8 @@ const (
 	// first undelayedWaiters.
 	wakeDelayPerWaiter = 25 * time.Microsecond
 	undelayedWaiters   = 8
-	// firstCheckGrace is how long a Wait whose context has already ended still tries to check its condition once.
-	firstCheckGrace = 100 * time.Millisecond
+	// firstCheckTimeout is how long a Wait whose context has already ended still tries to check its condition once.
+	firstCheckTimeout = 100 * time.Millisecond
 )
 
 // readers tracks the program's functions that look at the state, and wakes those that wait for a change.
@@ -93,9 +93,9 @@ func (m *Machine) Wait(ctx context.Context, fulfilled func(state any) bool) erro
 	defer m.readers.waiters.Add(-1)
 	changed, err := m.checkCondition(ctx, fulfilled)
 	if err != nil {
-		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), firstCheckGrace)
+		graceCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), firstCheckTimeout)
 		defer cancel()
-		changed, err = m.checkCondition(grace, fulfilled)
+		changed, err = m.checkCondition(graceCtx, fulfilled)
 	}
 	for err == nil {
 		if changed == nil {

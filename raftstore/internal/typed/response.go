@@ -51,7 +51,7 @@ func (r *Response) Decode(data []byte) error {
 
 // decodeJSON decodes a response that is a JSON object.
 func (r *Response) decodeJSON(data []byte) error {
-	if scanned, ok := scanAnswer(data); ok {
+	if scanned, ok := scanResponse(data); ok {
 		*r = scanned
 		return nil
 	}

@@ -35,11 +35,11 @@ func (c cachedResponse) response() Response {
 
 // search returns the position of the first run that ends after seq, or the number of runs if there is none.
 func (rc *responseCache) search(seq uint64) int {
-	all := *rc
-	if len(all) == 0 || all[len(all)-1].end() <= seq { // the usual case: a new command
-		return len(all)
+	runs := *rc
+	if len(runs) == 0 || runs[len(runs)-1].end() <= seq { // the usual case: a new command
+		return len(runs)
 	}
-	return sort.Search(len(all), func(i int) bool { return all[i].end() > seq })
+	return sort.Search(len(runs), func(i int) bool { return runs[i].end() > seq })
 }
 
 // find returns the cached response for seq, or nil.

@@ -94,7 +94,7 @@ func (m *Machine) Restore(from io.Reader) error {
 			return err
 		}
 	}
-	m.described.Store(stored.Types != nil)
+	m.usesFormat2.Store(stored.Types != nil)
 	m.install(value, stored.bookkeeping)
 	return nil
 }
@@ -127,7 +127,7 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 	if err != nil || stored.Value == nil || stored.Sessions == nil {
 		return nil, errors.New("it is not from a program that uses Replicate")
 	}
-	if stored.Types != nil && !m.described.Load() {
+	if stored.Types != nil && !m.usesFormat2.Load() {
 		return nil, errors.New("it has data format 2; set Config.DataFormat to 2 on all nodes first")
 	}
 	if err = m.types.learnFrom(stored); err == nil && stored.Embedded != nil {
@@ -139,7 +139,7 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 	if err != nil {
 		return nil, err
 	}
-	if m.described.Load() {
+	if m.usesFormat2.Load() {
 		// The archive lacks the keys that were used after it was made, so no existing key mark may remain valid.
 		stored.KeyMark.Generation = rand.Uint64()
 	}
@@ -181,7 +181,7 @@ func (m *Machine) isCurrentStateType(typeHash string) bool {
 // Recover implements raftstore.Recoverer. The recovered log may lack the newest idempotency keys, so it invalidates the
 // existing key marks.
 func (m *Machine) Recover(now time.Time) error {
-	if m.described.Load() {
+	if m.usesFormat2.Load() {
 		m.KeyMark.Generation++
 	}
 	if m.program.Embedded != nil {
@@ -201,7 +201,7 @@ func openingFor(typeHash string) string { return `{"shape":"` + typeHash + `","v
 
 // stateCodec returns the codec that writes the state in the cluster's data format.
 func (m *Machine) stateCodec() roundtrip.Codec {
-	if m.described.Load() {
+	if m.usesFormat2.Load() {
 		return m.stateFormat.WithSchemaID(m.types.state.ID)
 	}
 	return m.stateFormat.Codec
@@ -237,8 +237,8 @@ func (s snapshot) write(w io.Writer, opening string, writeValue func() (roundtri
 // uses format 2. state is the decoded form of s.Value.
 func (m *Machine) reencodeSnapshot(s snapshot, state any) ([]byte, error) {
 	var b roundtrip.Buffer
-	if s.Types == nil && m.described.Load() {
-		m.describeKeys(&s.bookkeeping)
+	if s.Types == nil && m.usesFormat2.Load() {
+		m.upgradeKeys(&s.bookkeeping)
 		err := m.encodeSnapshot(&b, s, state)
 		return b.Take(), err
 	}

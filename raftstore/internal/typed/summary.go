@@ -46,27 +46,27 @@ func summarizeEntry(data []byte) CommandSummary {
 	if isEnvelope(data) && json.Unmarshal(data, &e) == nil {
 		entry = e.Entry
 	}
-	d := CommandSummary{Type: "command"}
+	summary := CommandSummary{Type: "command"}
 	switch {
 	case e.Fire:
-		d.Type = "timers"
+		summary.Type = "timers"
 	case e.Kinds != nil:
-		d.Type, d.Kinds = "kinds", e.Kinds
+		summary.Type, summary.Kinds = "kinds", e.Kinds
 	case e.Embedded != nil:
-		d.Type, d.Data = "backend", e.Embedded
+		summary.Type, summary.Data = "backend", e.Embedded
 	case json.Unmarshal(entry, &raw) != nil || raw.SessionID == "":
-		d.Data = data
+		summary.Data = data
 	default:
-		d.Request = raw.SessionID + "/" + strconv.FormatUint(raw.Sequence, 10)
-		d.Command = raw.Command
+		summary.Request = raw.SessionID + "/" + strconv.FormatUint(raw.Sequence, 10)
+		summary.Command = raw.Command
 	}
 	if e.Key != nil {
-		d.Key = e.Key.Text
+		summary.Key = e.Key.Text
 	}
 	// The stamp is on the envelope if there is one, and otherwise on the entry itself. The other has zeros.
-	d.LogTime = timeOfStamp(max(e.TimeMs, raw.TimeMs))
-	d.WallTime = timeOfStamp(max(e.WallMs, raw.WallMs))
-	return d
+	summary.LogTime = timeOfStamp(max(e.TimeMs, raw.TimeMs))
+	summary.WallTime = timeOfStamp(max(e.WallMs, raw.WallMs))
+	return summary
 }
 
 // ExtractState returns the JSON of the program's state in a snapshot.

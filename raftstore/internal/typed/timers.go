@@ -75,7 +75,9 @@ type AnyTimers interface {
 	command(name string) any
 	// remove cancels a timer, and reports whether it existed.
 	remove(name string) bool
+	// names returns a new set of the names of all pending timers.
 	names() map[string]bool
+	// count returns the number of pending timers.
 	count() int
 	// all yields a pointer to a copy of each timer's command, in no particular order.
 	all(yield func(name string, command any) bool)
