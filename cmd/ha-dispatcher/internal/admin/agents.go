@@ -25,7 +25,7 @@ const maxAgentsPerPage = 1000
 // newAgents returns the 'agents' command.
 func newAgents() *cobra.Command {
 	var cf cli.ClientFlags
-	var o client.AgentOptions
+	var options client.AgentOptions
 	var limit int
 	var output string
 	c := &cobra.Command{
@@ -50,12 +50,12 @@ reserved for other roles do not count as free.`,
 				return cli.UsageError("--output %s: must be wide; --json prints everything", output)
 			}
 			return cli.WithClient(&cf, func(cl *client.Client) error {
-				list, err := listAgents(c.Context(), cl, o, limit)
+				list, err := listAgents(c.Context(), cl, options, limit)
 				if err != nil {
 					return err
 				}
 				if list.Problem != "" {
-					fmt.Fprintln(os.Stderr, cli.Plain(agentsProblem(list)))
+					fmt.Fprintln(os.Stderr, cli.Plain(describeAgentsProblem(list)))
 				}
 				return cli.Show(cf.JSON, list, func(w io.Writer) { writeAgents(w, list, output == "wide") })
 			})
@@ -64,9 +64,9 @@ reserved for other roles do not count as free.`,
 
 	cf.Register(c)
 	fl := c.Flags()
-	fl.StringSliceVar(&o.States, "state", nil, "only agents in these states, such as DRAINING,UNREACHABLE")
-	fl.StringVar(&o.Text, "search", "", "only agents with these words in their host, id or attributes (rack:b)")
-	fl.BoolVar(&o.Excluded, "excluded", false, "only agents that an application excludes")
+	fl.StringSliceVar(&options.States, "state", nil, "only agents in these states, such as DRAINING,UNREACHABLE")
+	fl.StringVar(&options.Text, "search", "", "only agents with these words in their host, id or attributes (rack:b)")
+	fl.BoolVar(&options.Excluded, "excluded", false, "only agents that an application excludes")
 	fl.IntVar(&limit, "limit", 100, "maximum number to list; 0 lists all")
 	fl.StringVarP(&output, "output", "o", "", "'wide' also shows ids, attributes, and tasks")
 	_ = c.RegisterFlagCompletionFunc("search", func(c *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
@@ -110,8 +110,8 @@ func listAgents(ctx context.Context, c *client.Client, o client.AgentOptions, li
 	}
 }
 
-// agentsProblem explains why list is incomplete, and what it is based on instead.
-func agentsProblem(list *api.AgentList) string {
+// describeAgentsProblem explains why list is incomplete, and what it is based on instead.
+func describeAgentsProblem(list *api.AgentList) string {
 	text := "incomplete information from Mesos: " + list.Problem + "; "
 	if list.FromLog {
 		return text + "only agents with running tasks are shown, based on the cluster's log"
@@ -140,7 +140,7 @@ func writeAgents(w io.Writer, list *api.AgentList, wide bool) {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s", cli.Plain(name), a.State, resourceCells(a.Resources),
 			len(a.Drivers)+len(a.Executors), cli.Plain(agentNotes(a)))
 		if wide {
-			fmt.Fprintf(w, "\t%s\t%s\t%s", cli.Plain(agentAttributes(a)), cmp.Or(a.ID, "-"), tasksOn(a))
+			fmt.Fprintf(w, "\t%s\t%s\t%s", cli.Plain(agentAttributes(a)), cmp.Or(a.ID, "-"), agentTasks(a))
 		}
 		fmt.Fprintln(w)
 	}
@@ -149,19 +149,19 @@ func writeAgents(w io.Writer, list *api.AgentList, wide bool) {
 
 // resourceCells formats the table's six resource cells: what is free, the total, and what other frameworks use, first
 // for cpus and then for mem.
-func resourceCells(all []api.AgentResource) string {
-	var columns []string
+func resourceCells(resources []api.AgentResource) string {
+	var cells []string
 	for _, name := range []string{"cpus", "mem"} {
-		i := slices.IndexFunc(all, func(r api.AgentResource) bool { return r.Name == name })
+		i := slices.IndexFunc(resources, func(r api.AgentResource) bool { return r.Name == name })
 		if i < 0 {
-			columns = append(columns, "-", "-", "-")
+			cells = append(cells, "-", "-", "-")
 			continue
 		}
-		for _, n := range []float64{all[i].Free, all[i].Total, all[i].Others} {
-			columns = append(columns, fmt.Sprintf("%.10g", n))
+		for _, n := range []float64{resources[i].Free, resources[i].Total, resources[i].Others} {
+			cells = append(cells, fmt.Sprintf("%.10g", n))
 		}
 	}
-	return strings.Join(columns, "\t")
+	return strings.Join(cells, "\t")
 }
 
 // agentNotes returns the NOTES cell of an agent: its reservations, GPUs, maintenance and exclusions, and since when it
@@ -198,8 +198,8 @@ func agentAttributes(a *api.Agent) string {
 	return cmp.Or(strings.Join(out, ";"), "-")
 }
 
-// tasksOn lists the IDs of the drivers and executors on an agent, or returns "-". An executor appears as APP/ID.
-func tasksOn(a *api.Agent) string {
+// agentTasks lists the IDs of the drivers and executors on an agent, or returns "-". An executor appears as APP/ID.
+func agentTasks(a *api.Agent) string {
 	var out []string
 	for _, t := range slices.Concat(a.Drivers, a.Executors) {
 		if t.App != "" {

@@ -35,7 +35,7 @@ func newCluster() *cobra.Command {
 // instead of asking a server.
 func newMembers() *cobra.Command {
 	var cf cli.ClientFlags
-	var offline, keyFile string
+	var offlineDir, keyFile string
 	c := &cobra.Command{
 		Use:   "members",
 		Short: "List the nodes",
@@ -45,25 +45,25 @@ func newMembers() *cobra.Command {
   ha-dispatcher cluster members --offline /var/lib/ha-dispatcher`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if offline != "" {
+			if offlineDir != "" {
 				show := func(info raftstore.Info) error { return printOffline(info, cf.JSON) }
-				return explain(stoppedNode(c, offline, keyFile).Inspect(show))
+				return explainAdminError(stoppedNode(c, offlineDir, keyFile).Inspect(show))
 			}
 			return withCluster(c.Context(), &cf, func(cl *client.Client) error {
-				out, err := cl.Cluster(c.Context())
+				cluster, err := cl.Cluster(c.Context())
 				if err != nil {
 					return err
 				}
 				if cf.JSON {
-					return cli.PrintJSON(os.Stdout, out)
+					return cli.PrintJSON(os.Stdout, cluster)
 				}
-				return printMembers(out)
+				return printMembers(cluster)
 			})
 		},
 	}
 
 	cf.Register(c)
-	c.Flags().StringVar(&offline, "offline", "", "read the data directory of this stopped node instead of asking a server")
+	c.Flags().StringVar(&offlineDir, "offline", "", "read the data directory of this stopped node instead of asking a server")
 	registerKeyFile(c, &keyFile)
 	return cli.Lenient(c)
 }

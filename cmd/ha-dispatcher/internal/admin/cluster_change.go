@@ -125,23 +125,23 @@ its failover timeout.`,
 	return c
 }
 
-// changeCommand returns a command that calls do, and then prints the members of the cluster that do returns. flags
-// declares the command's own flags, and may be nil.
-func changeCommand(use, short, long string, args cobra.PositionalArgs, flags func(*cobra.Command),
-	do func(context.Context, *client.Client, []string) (*api.Cluster, error)) *cobra.Command {
+// changeCommand returns a command that calls change, and then prints the members of the resulting cluster.
+// registerFlags declares the command's own flags, and may be nil.
+func changeCommand(use, short, long string, args cobra.PositionalArgs, registerFlags func(*cobra.Command),
+	change func(context.Context, *client.Client, []string) (*api.Cluster, error)) *cobra.Command {
 	c := clusterCommand(use, short, args, func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
-		out, err := do(ctx, cl, args)
+		cluster, err := change(ctx, cl, args)
 		if err != nil {
 			return err
 		}
 		if asJSON {
-			return cli.PrintJSON(os.Stdout, out)
+			return cli.PrintJSON(os.Stdout, cluster)
 		}
-		return printMembers(out)
+		return printMembers(cluster)
 	})
 	c.Long = long
-	if flags != nil {
-		flags(c)
+	if registerFlags != nil {
+		registerFlags(c)
 	}
 	return c
 }

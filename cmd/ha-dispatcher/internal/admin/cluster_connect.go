@@ -38,9 +38,14 @@ func withCluster(ctx context.Context, cf *cli.ClientFlags, do func(*client.Clien
 // clusterCommand is like cli.ClientCommand, but connects with withCluster.
 func clusterCommand(use, short string, args cobra.PositionalArgs, do cli.Action) *cobra.Command {
 	var cf cli.ClientFlags
-	c := &cobra.Command{Use: use, Short: short, Args: args, RunE: func(c *cobra.Command, args []string) error {
-		return withCluster(c.Context(), &cf, func(cl *client.Client) error { return do(c.Context(), cl, args, cf.JSON) })
-	}}
+	c := &cobra.Command{
+		Use:   use,
+		Short: short,
+		Args:  args,
+		RunE: func(c *cobra.Command, args []string) error {
+			return withCluster(c.Context(), &cf, func(cl *client.Client) error { return do(c.Context(), cl, args, cf.JSON) })
+		},
+	}
 	cf.Register(c)
 	return c
 }
@@ -48,18 +53,18 @@ func clusterCommand(use, short string, args cobra.PositionalArgs, do cli.Action)
 // chooseServers returns the servers of cfg in the order in which to try them, with the best suited first. It fails if
 // those that respond belong to several clusters. A single server is returned without being asked.
 func chooseServers(ctx context.Context, cfg client.Config) (servers []string, _ error) {
-	all, err := cli.NewClient(cfg)
+	allServersClient, err := cli.NewClient(cfg)
 	if err != nil || len(cfg.Servers) == 1 {
 		return cfg.Servers, err
 	}
-	defer all.Close()
+	defer allServersClient.Close()
 	ask := func(ctx context.Context, server string) (*api.Cluster, nodeadmin.View, error) {
 		return fetchCluster(ctx, cfg, server)
 	}
 	responses, err := nodeadmin.Choose(ctx, cfg.Servers, ask)
 	if errors.As(err, new(nodeadmin.NoResponseError)) {
 		// No server has responded. Let the client retry until one does, or explain why that is of no use.
-		if _, err := all.Cluster(ctx); err != nil {
+		if _, err := allServersClient.Cluster(ctx); err != nil {
 			return nil, err
 		}
 		responses, err = nodeadmin.Choose(ctx, cfg.Servers, ask)
@@ -70,8 +75,8 @@ func chooseServers(ctx context.Context, cfg client.Config) (servers []string, _ 
 	if err != nil {
 		return nil, err
 	}
-	for _, a := range responses {
-		servers = append(servers, a.Server)
+	for _, response := range responses {
+		servers = append(servers, response.Server)
 	}
 	// A server that has not responded may belong to any cluster, so use it only if none of the others can serve.
 	for _, server := range cfg.Servers {

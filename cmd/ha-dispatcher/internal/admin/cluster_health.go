@@ -78,20 +78,20 @@ func reportHealth(ctx context.Context, cl *client.Client, asJSON bool) error {
 	if !served {
 		view.NotReady = "it does not serve reads"
 	}
-	h := view.Health()
-	if h.NoMajority {
-		h.Outage += "; if that is impossible, see 'ha-dispatcher cluster recover --help'"
+	health := view.Health()
+	if health.NoMajority {
+		health.Outage += "; if that is impossible, see 'ha-dispatcher cluster recover --help'"
 	}
-	problems, warnings := healthFindings(cluster, h)
+	problems, warnings := healthFindings(cluster, health)
 	if !asJSON {
-		printHealth(cluster, h, problems, warnings)
-	} else if err := printHealthJSON(cluster, h, problems, warnings); err != nil {
+		printHealth(cluster, health, problems, warnings)
+	} else if err := printHealthJSON(cluster, health, problems, warnings); err != nil {
 		return err
 	}
 
 	removed := cluster.Framework.State == string(fsm.FrameworkRemoved) // older nodes don't report RefusesDrivers
 	switch {
-	case h.Outage != "", cluster.Framework.RefusesDrivers, removed:
+	case health.Outage != "", cluster.Framework.RefusesDrivers, removed:
 		return cli.WithExitCode(cli.ExitUnavailable, errors.New("submissions are refused"))
 	case len(problems) > 0:
 		return cli.WithExitCode(cli.ExitFailed, nil) // the problems have been printed
@@ -101,13 +101,13 @@ func reportHealth(ctx context.Context, cl *client.Client, asJSON bool) error {
 
 // healthFindings returns a message for each problem and each warning of a cluster. Neither slice is nil, so that JSON
 // has [] instead of null.
-func healthFindings(cluster *api.Cluster, h nodeadmin.Health) (problems, warnings []string) {
-	problems, warnings = []string{}, append([]string{}, h.Warnings...)
-	for _, m := range h.Troubled {
+func healthFindings(cluster *api.Cluster, health nodeadmin.Health) (problems, warnings []string) {
+	problems, warnings = []string{}, append([]string{}, health.Warnings...)
+	for _, m := range health.Troubled {
 		if m.Healthy {
 			problems = append(problems, m.ID+": "+m.Trouble())
 		} else {
-			problems = append(problems, fmt.Sprintf("%s is not healthy: %s%s", m.ID, cmp.Or(m.Problem, "no response"), lastContact(m)))
+			problems = append(problems, fmt.Sprintf("%s is not healthy: %s%s", m.ID, cmp.Or(m.Problem, "no response"), lastContactSuffix(m)))
 		}
 	}
 	// A server that has a problem has only outdated information about the other nodes' certificates.
@@ -121,11 +121,11 @@ func healthFindings(cluster *api.Cluster, h nodeadmin.Health) (problems, warning
 			}
 		}
 	}
-	for _, k := range cluster.ExpiringTokens {
-		warnings = append(warnings, tokenWarning(k))
+	for _, token := range cluster.ExpiringTokens {
+		warnings = append(warnings, tokenWarning(token))
 	}
-	if h.Outage != "" {
-		problems = append(problems, h.Outage)
+	if health.Outage != "" {
+		problems = append(problems, health.Outage)
 	}
 	if cluster.Framework.State != "SUBSCRIBED" && cluster.Leader != "" && cluster.Problem == "" {
 		problems = append(problems, fmt.Sprintf("the framework is %s: %s",
@@ -137,10 +137,15 @@ func healthFindings(cluster *api.Cluster, h nodeadmin.Health) (problems, warning
 // printHealthJSON prints the report of 'cluster health --json'.
 func printHealthJSON(cluster *api.Cluster, h nodeadmin.Health, problems, warnings []string) error {
 	report := map[string]any{
-		"leader": cluster.Leader, "framework": cluster.Framework,
-		"voters": h.Voters, "healthyVoters": h.HealthyVoters, "canLose": h.CanLose,
-		"problems": problems, "warnings": warnings,
-		"queueFull": cluster.QueueFull, "deadlocks": append([]api.Deadlock{}, cluster.Deadlocks...),
+		"leader":        cluster.Leader,
+		"framework":     cluster.Framework,
+		"voters":        h.Voters,
+		"healthyVoters": h.HealthyVoters,
+		"canLose":       h.CanLose,
+		"problems":      problems,
+		"warnings":      warnings,
+		"queueFull":     cluster.QueueFull,
+		"deadlocks":     append([]api.Deadlock{}, cluster.Deadlocks...),
 	}
 	if len(cluster.Backups) > 0 {
 		report["backups"] = cluster.Backups
@@ -180,8 +185,8 @@ func servesReads(ctx context.Context, cl *client.Client) bool {
 	return !errors.Is(err, client.ErrUnavailable)
 }
 
-// lastContact returns a suffix that says when a member was last heard from, or "" if that is unknown.
-func lastContact(n nodeadmin.Member) string {
+// lastContactSuffix returns a suffix that says when a member was last heard from, or "" if that is unknown.
+func lastContactSuffix(n nodeadmin.Member) string {
 	if n.LastContact.IsZero() {
 		return ""
 	}
@@ -198,17 +203,17 @@ func describeBackup(b api.Backup) string {
 
 // tokenWarning says when a token that is in use expires, and what to do about it. The server names the token only to
 // operators.
-func tokenWarning(k api.ExpiringToken) string {
+func tokenWarning(token api.ExpiringToken) string {
 	when := "expires on "
-	if k.Expired {
+	if token.Expired {
 		when = "expired on "
 	}
-	when += k.Expires.UTC().Format("2006-01-02 15:04 UTC")
-	if k.Name == "" {
+	when += token.Expires.UTC().Format("2006-01-02 15:04 UTC")
+	if token.Name == "" {
 		return "a token that is in use " + when + "; run this command with the operate role to see which"
 	}
 	return fmt.Sprintf("token %s is in use and %s: give its clients a new one from 'ha-dispatcher token create', and then revoke it",
-		k.Name, when)
+		token.Name, when)
 }
 
 // newVerify returns the 'cluster verify' command.
@@ -241,6 +246,7 @@ The leader also runs this check regularly, and 'cluster health' reports what any
 	return c
 }
 
+// printVerification writes the result of 'cluster verify' as text.
 func printVerification(w io.Writer, v *api.Verification) {
 	nodeadmin.PrintVerification(w, verificationOf(v))
 }
@@ -250,7 +256,10 @@ func verificationOf(v *api.Verification) raftstore.Verification {
 	out := raftstore.Verification{Index: v.Index}
 	for _, n := range v.Nodes {
 		out.Members = append(out.Members, raftstore.MemberChecksum{
-			ID: n.ID, Checksum: n.Checksum, Skipped: cli.Plain(n.Skipped), Differs: n.Differs,
+			ID:       n.ID,
+			Checksum: n.Checksum,
+			Skipped:  cli.Plain(n.Skipped),
+			Differs:  n.Differs,
 		})
 	}
 	return out

@@ -82,20 +82,20 @@ Requests that were never acknowledged may take effect. Follow 'Recover from quor
   ha-dispatcher cluster join n3 host3:7177`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			list, err := cli.ParsePeers(peers)
+			parsedPeers, err := cli.ParsePeers(peers)
 			if err != nil {
 				return err
 			}
-			if dataDir == "" || len(list) == 0 || !yes {
+			if dataDir == "" || len(parsedPeers) == 0 || !yes {
 				return cli.UsageError("--offline, --peers and --yes are required")
 			}
 			var members []raftstore.Peer
-			for _, p := range list {
+			for _, p := range parsedPeers {
 				warnAboutAddress(c.ErrOrStderr(), p.Raft)
 				members = append(members, raftstore.Peer{ID: p.ID, Addr: p.Raft})
 			}
 			if err := stoppedNode(c, dataDir, keyFile).Recover(members); err != nil {
-				return explain(err)
+				return explainAdminError(err)
 			}
 			fmt.Printf("%s: the members are now %s\n", dataDir, strings.ReplaceAll(peers, ",", ", "))
 			fmt.Fprintln(c.ErrOrStderr(), "once the node runs, follow 'After going back in time' in docs/runbooks.md")
@@ -165,6 +165,7 @@ func describeLog(info raftstore.Info) string {
 		info.NodeID, max(info.LastIndex, info.SnapshotIndex), info.LastTerm, info.FirstIndex, info.SnapshotIndex, info.SnapshotSize)
 }
 
+// keyFileFlag is the name of --encryption-key-file, without the dashes.
 const keyFileFlag = nodeadmin.KeyFileFlag
 
 // registerKeyFile adds --encryption-key-file to a command that reads a node's data or a backup.

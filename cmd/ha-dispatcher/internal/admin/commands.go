@@ -26,5 +26,5 @@ func withUsageCode(err error) error {
 	return err
 }
 
-// explain adds a hint about a missing encryption key, and an exit code, to an error of package nodeadmin.
-func explain(err error) error { return withUsageCode(nodeadmin.WithKeyAdvice(err)) }
+// explainAdminError adds a hint about a missing encryption key, and an exit code, to an error of package nodeadmin.
+func explainAdminError(err error) error { return withUsageCode(nodeadmin.WithKeyAdvice(err)) }

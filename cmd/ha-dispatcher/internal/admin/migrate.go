@@ -22,15 +22,15 @@ import (
 
 // migrateFlags holds the flags of 'migrate'.
 type migrateFlags struct {
-	client         cli.ClientFlags
-	from, dir      string // --from-zookeeper and --zk-dir
-	mesos          migrateMesosFlags
-	quarantine     string
-	dryRun         bool
-	rollback       bool
-	force          bool
-	retire         bool
-	submissionsDir string // --save-submissions
+	client                     cli.ClientFlags
+	zooKeeperURL, zooKeeperDir string // --from-zookeeper and --zk-dir
+	mesos                      migrateMesosFlags
+	quarantineFile             string
+	dryRun                     bool
+	rollback                   bool
+	force                      bool
+	retire                     bool
+	submissionsDir             string // --save-submissions
 }
 
 // newMigrate returns the 'migrate' command.
@@ -59,11 +59,11 @@ To go back with --rollback, follow the steps in docs/migration.md. That retires 
 
 	f.client.Register(c)
 	fl := c.Flags()
-	fl.StringVar(&f.from, "from-zookeeper", "",
+	fl.StringVar(&f.zooKeeperURL, "from-zookeeper", "",
 		"zk://[USER:PASSWORD@]HOST:PORT[,…][/CHROOT] of the old dispatcher (spark.deploy.zookeeper.url)")
-	fl.StringVar(&f.dir, "zk-dir", zkmigrate.DefaultDir, "directory in ZooKeeper (spark.deploy.zookeeper.dir)")
+	fl.StringVar(&f.zooKeeperDir, "zk-dir", zkmigrate.DefaultDir, "directory in ZooKeeper (spark.deploy.zookeeper.dir)")
 	f.mesos.register(fl)
-	fl.StringVar(&f.quarantine, "quarantine", "",
+	fl.StringVar(&f.quarantineFile, "quarantine", "",
 		"skip drivers that cannot be migrated, and save them to this file (JSON; may contain secrets)")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "change nothing")
 	fl.BoolVar(&f.rollback, "rollback", false,
@@ -81,17 +81,23 @@ To go back with --rollback, follow the steps in docs/migration.md. That retires 
 
 // run validates the flags, and performs the migration or the rollback.
 func (f *migrateFlags) run(ctx context.Context) error {
-	if f.from == "" {
+	if f.zooKeeperURL == "" {
 		return cli.UsageError("--from-zookeeper is required: spark.deploy.zookeeper.url of the old dispatcher, with zk:// in front")
 	}
 	if (f.retire || f.submissionsDir != "") && !f.rollback {
 		return cli.UsageError("--retire and --save-submissions need --rollback")
 	}
-	source, err := zkmigrate.ParseSource(f.from, f.dir)
+	source, err := zkmigrate.ParseSource(f.zooKeeperURL, f.zooKeeperDir)
 	if err != nil {
 		return cli.UsageError("--from-zookeeper: %v", err)
 	}
-	o := zkmigrate.Options{Source: source, DryRun: f.dryRun, Force: f.force, Quarantine: f.quarantine, Progress: progressTo(os.Stderr)}
+	o := zkmigrate.Options{
+		Source:     source,
+		DryRun:     f.dryRun,
+		Force:      f.force,
+		Quarantine: f.quarantineFile,
+		Progress:   progressTo(os.Stderr),
+	}
 	if o.Mesos, err = f.mesos.frameworkLookup(); err != nil {
 		return err
 	}
@@ -128,11 +134,11 @@ func (f *migrateFlags) run(ctx context.Context) error {
 // progressTo returns a function for zkmigrate.Options.Progress that writes to w at most once a second, so a short step
 // prints nothing. A call with done == 0 announces a wait, and is always printed.
 func progressTo(w io.Writer) func(step string, done, total int) {
-	var current string
+	var currentStep string
 	var lastPrinted time.Time
 	return func(step string, done, total int) {
-		if done > 0 && step != current {
-			current, lastPrinted = step, time.Now()
+		if done > 0 && step != currentStep {
+			currentStep, lastPrinted = step, time.Now()
 		}
 		if done > 0 && time.Since(lastPrinted) < time.Second {
 			return

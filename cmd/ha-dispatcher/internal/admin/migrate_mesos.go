@@ -75,16 +75,16 @@ func (f *migrateMesosFlags) frameworkLookup() (func(context.Context, string) (zk
 // node that awaits the migration does not contact Mesos, so it would notice a typo only afterward.
 func (f *migrateMesosFlags) masterCaveats(configured string) []zkmigrate.Caveat {
 	address, _ := cutCredentials(f.master)
-	asked, err := mesosutil.ParseMaster(address)
+	flagMaster, err := mesosutil.ParseMaster(address)
 	if err != nil {
 		return nil
 	}
-	used, err := mesosutil.ParseMaster(configured)
-	if err != nil || !used.ZooKeeper || !asked.ZooKeeper || used.Path == asked.Path {
+	nodeMaster, err := mesosutil.ParseMaster(configured)
+	if err != nil || !nodeMaster.ZooKeeper || !flagMaster.ZooKeeper || nodeMaster.Path == flagMaster.Path {
 		return nil // only ZooKeeper paths are comparable, because different hosts can lead to the same Mesos
 	}
 	return []zkmigrate.Caveat{{Kind: "master", Message: fmt.Sprintf("--mesos is %s, but a node's --master is %s, "+
-		"so it may not find Mesos; use the old dispatcher's --master on every node", asked, used)}}
+		"so it may not find Mesos; use the old dispatcher's --master on every node", flagMaster, nodeMaster)}}
 }
 
 // credentials finds the credentials for Mesos as 'serve' does. The properties in inURL, which come from cutCredentials,
@@ -125,7 +125,7 @@ func cutCredentials(master string) (address string, properties map[string]string
 // askMesos asks the master m about a framework. If m is a ZooKeeper URL, it first finds the leading master there.
 func askMesos(ctx context.Context, m mesosutil.Master, credentials *mesosutil.Credentials,
 	frameworkID string) (zkmigrate.Framework, error) {
-	c, scheme, err := mesosHTTP()
+	c, scheme, err := newMesosHTTPClient()
 	if err != nil {
 		return zkmigrate.Framework{}, err
 	}
@@ -138,22 +138,22 @@ func askMesos(ctx context.Context, m mesosutil.Master, credentials *mesosutil.Cr
 		hosts[i] = scheme + "://" + h
 	}
 	if m.ZooKeeper {
-		d, err := zkmaster.New(m, zkmaster.Options{HTTPS: scheme == "https"})
+		detector, err := zkmaster.New(m, zkmaster.Options{HTTPS: scheme == "https"})
 		if err != nil {
 			return zkmigrate.Framework{}, err
 		}
 		ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 		defer cancel()
-		if hosts, err = d.Leader(ctx); err != nil {
+		if hosts, err = detector.Leader(ctx); err != nil {
 			return zkmigrate.Framework{}, err
 		}
 	}
 	return zkmigrate.AskMesos(c, credentials, hosts...)(ctx, frameworkID)
 }
 
-// mesosHTTP returns an HTTP client for Mesos, and the scheme for masters whose address has none. Like the nodes, it
+// newMesosHTTPClient returns an HTTP client for Mesos, and the scheme for masters whose address has none. Like the nodes, it
 // takes its TLS settings from libprocess' environment variables.
-func mesosHTTP() (c *http.Client, scheme string, err error) {
+func newMesosHTTPClient() (c *http.Client, scheme string, err error) {
 	tlsConfig, err := tlsfiles.ForMesos(os.LookupEnv, slog.Default())
 	if err != nil {
 		return nil, "", err

@@ -87,7 +87,7 @@ func TestMigrateSpeaksMesosDefaultCiphers(t *testing.T) {
 	defer master.Close()
 	t.Setenv("LIBPROCESS_SSL_ENABLED", "1")
 	t.Setenv("LIBPROCESS_SSL_VERIFY_CERT", "0")
-	c, _, err := mesosHTTP()
+	c, _, err := newMesosHTTPClient()
 	if err != nil {
 		t.Fatal(err)
 	}

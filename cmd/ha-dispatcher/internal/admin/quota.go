@@ -129,10 +129,10 @@ func (f *limitFlags) quotaChange(c *cobra.Command) (q api.QuotaChange, err error
 			return q, cli.UsageError("--%s %g: must be a number such as 8 or 0.5; 0 removes the limit", name, n)
 		}
 	}
-	if q.TotalMemoryMiB, err = memoryLimit(c, "total-memory", f.totalMemory); err != nil {
+	if q.TotalMemoryMiB, err = parseMemoryLimit(c, "total-memory", f.totalMemory); err != nil {
 		return q, err
 	}
-	if q.GuaranteedMemoryMiB, err = memoryLimit(c, "guaranteed-memory", f.guaranteedMemory); err != nil {
+	if q.GuaranteedMemoryMiB, err = parseMemoryLimit(c, "guaranteed-memory", f.guaranteedMemory); err != nil {
 		return q, err
 	}
 	if q == (api.QuotaChange{}) {
@@ -142,9 +142,9 @@ func (f *limitFlags) quotaChange(c *cobra.Command) (q api.QuotaChange, err error
 	return q, nil
 }
 
-// memoryLimit parses value, the size that was given for flag, and returns it in MiB. It returns nil if the flag was not
+// parseMemoryLimit parses value, the size that was given for flag, and returns it in MiB. It returns nil if the flag was not
 // given. A size below 1 MiB is an error, because it would become 0, which removes the limit.
-func memoryLimit(c *cobra.Command, flag, value string) (mib *int64, _ error) {
+func parseMemoryLimit(c *cobra.Command, flag, value string) (mib *int64, _ error) {
 	if c.Flags().Changed(flag) {
 		size, err := units.ParseSize(value)
 		if errors.Is(err, units.ErrRange) {
@@ -162,7 +162,7 @@ func memoryLimit(c *cobra.Command, flag, value string) (mib *int64, _ error) {
 // setQuota sends a change, and prints the quotas in the response.
 func setQuota(ctx context.Context, cl *client.Client, q api.QuotaChange, asJSON bool) error {
 	list, err := cl.SetQuota(ctx, q)
-	// An earlier release rejects newer fields, and only its message tells that from other errors.
+	// An earlier release rejects newer fields. Only the message distinguishes this rejection from other errors.
 	if err != nil && strings.Contains(err.Error(), "unknown field") {
 		return fmt.Errorf("%w; that node runs an earlier release: upgrade all nodes first", err)
 	}
@@ -176,13 +176,13 @@ func setQuota(ctx context.Context, cl *client.Client, q api.QuotaChange, asJSON 
 // writeQuotas writes a table of limits. A second table follows for the queues that have a guarantee or a list of
 // allowed users.
 func writeQuotas(w io.Writer, quotas []api.Quota) {
-	limit := func(n float64) string {
+	formatLimit := func(n float64) string {
 		if n == 0 {
 			return "-"
 		}
 		return fmt.Sprint(n)
 	}
-	memory := func(mib int64) string {
+	formatMemory := func(mib int64) string {
 		if mib == 0 {
 			return "-"
 		}
@@ -198,10 +198,10 @@ func writeQuotas(w io.Writer, quotas []api.Quota) {
 		if q.Paused {
 			paused = "yes"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", kind, cli.Plain(name), limit(float64(q.Running)), limit(q.Cores), paused,
-			limit(q.TotalCores), memory(q.TotalMemoryMiB), cli.Plain(q.Note))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", kind, cli.Plain(name), formatLimit(float64(q.Running)), formatLimit(q.Cores), paused,
+			formatLimit(q.TotalCores), formatMemory(q.TotalMemoryMiB), cli.Plain(q.Note))
 	}
-	head := "\nQUEUE\tGUARANTEED CORES\tGUARANTEED MEMORY\tALLOWED USERS\n" // written with the first row, if any
+	pendingHeader := "\nQUEUE\tGUARANTEED CORES\tGUARANTEED MEMORY\tALLOWED USERS\n" // written with the first row, if any
 	for _, q := range quotas {
 		users := "everybody"
 		if q.AllowedUsers != nil {
@@ -209,15 +209,15 @@ func writeQuotas(w io.Writer, quotas []api.Quota) {
 		} else if q.GuaranteedCores == 0 && q.GuaranteedMemoryMiB == 0 {
 			continue
 		}
-		guaranteed := func(amount string) string {
+		markIfFirm := func(amount string) string {
 			if q.Firm && amount != "-" {
 				return amount + " (firm)"
 			}
 			return amount
 		}
-		fmt.Fprintf(w, "%s%s\t%s\t%s\t%s\n", head, cli.Plain(q.Queue),
-			guaranteed(limit(q.GuaranteedCores)), guaranteed(memory(q.GuaranteedMemoryMiB)), cli.Plain(users))
-		head = ""
+		fmt.Fprintf(w, "%s%s\t%s\t%s\t%s\n", pendingHeader, cli.Plain(q.Queue),
+			markIfFirm(formatLimit(q.GuaranteedCores)), markIfFirm(formatMemory(q.GuaranteedMemoryMiB)), cli.Plain(users))
+		pendingHeader = ""
 	}
 }
 

@@ -29,7 +29,7 @@ func newSnapshot() *cobra.Command {
 // node instead of asking a server.
 func newSnapshotSave() *cobra.Command {
 	var cf cli.ClientFlags
-	var offline, keyFile string
+	var offlineDir, keyFile string
 	var withFiles bool
 	c := &cobra.Command{
 		Use:   "save FILE",
@@ -42,16 +42,16 @@ have data which the new one lacks, and prints that name.`,
 		Example: "  ha-dispatcher cluster snapshot save backup.snap --with-files",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			if offline != "" && withFiles {
+			if offlineDir != "" && withFiles {
 				return cli.UsageError("--with-files needs a running cluster; " +
 					"with --offline, copy the directory 'files' from the data directory instead")
 			}
-			if offline != "" {
-				return explain(stoppedNode(c, offline, keyFile).Backup(args[0]))
+			if offlineDir != "" {
+				return explainAdminError(stoppedNode(c, offlineDir, keyFile).Backup(args[0]))
 			}
 			files := backupFiles(c, keyFile)
 			files.WithFiles = withFiles
-			return explain(files.Save(args[0], func(w io.Writer) error {
+			return explainAdminError(files.Save(args[0], func(w io.Writer) error {
 				return withCluster(c.Context(), &cf, func(cl *client.Client) error {
 					if withFiles {
 						return cl.SaveSnapshotWithFiles(c.Context(), w)
@@ -64,7 +64,7 @@ have data which the new one lacks, and prints that name.`,
 
 	cf.RegisterWithoutJSON(c)
 	c.Flags().BoolVar(&withFiles, "with-files", false, "include the uploaded files")
-	c.Flags().StringVar(&offline, "offline", "", "read the data directory of this stopped node instead of asking a server")
+	c.Flags().StringVar(&offlineDir, "offline", "", "read the data directory of this stopped node instead of asking a server")
 	cli.Optional(c.Flags(), "--offline")
 	cli.NeverAValue(c.Flags(), "--offline")
 	registerKeyFile(c, &keyFile)
@@ -89,7 +89,7 @@ func newSnapshotInspect() *cobra.Command {
 			summary := new(backupSummary)
 			switch err := summary.read(f, keyFile); {
 			case err != nil:
-				return explain(fmt.Errorf("%s: %w", args[0], err))
+				return explainAdminError(fmt.Errorf("%s: %w", args[0], err))
 			case asJSON:
 				return cli.PrintJSON(os.Stdout, summary)
 			}
@@ -130,7 +130,7 @@ To prove a backup, follow 'Test a backup' in docs/runbooks.md.`,
 			summary := new(backupSummary)
 			backup, err := backupFiles(c, keyFile).Open(args[0], summary.read)
 			if err != nil {
-				return explain(err)
+				return explainAdminError(err)
 			}
 			defer backup.Close()
 			// lostAfter names the point after which submissions are lost. A sealed backup is encrypted, and could
@@ -183,6 +183,7 @@ func restore(ctx context.Context, cl *client.Client, b *nodeadmin.Backup, discar
 	err = b.Restore(nodeadmin.Target{
 		Discard: discard,
 		Save:    func(w io.Writer) error { return cl.SaveSnapshot(ctx, w) },
+		// A conflict means that the cluster has refused the backup, so its state is certainly unchanged.
 		Send: func() (bool, error) {
 			err := cl.RestoreSnapshot(ctx, in)
 			return errors.Is(err, client.ErrConflict), err
@@ -243,20 +244,31 @@ type backupSummary struct {
 
 // read reads a whole backup from f, which checks its integrity, and fills in s.
 func (s *backupSummary) read(f io.Reader, keyFile string) error {
-	meta, v, err := node.ReadBackup(f, keyFile)
+	meta, state, err := node.ReadBackup(f, keyFile)
 	if err != nil {
 		return err
 	}
-	n := v.Counts()
+	driverCounts := state.Counts()
 	*s = backupSummary{
-		Cluster: meta.Cluster, LastChange: time.UnixMilli(v.TimeMs()), Index: meta.Index, Version: max(meta.Version, 1),
-		Framework: v.Framework().ID, Waiting: n.Waiting, Running: n.Active, Retrying: n.Retrying, Finished: n.Finished,
+		Cluster:    meta.Cluster,
+		LastChange: time.UnixMilli(state.TimeMs()),
+		Index:      meta.Index,
+		Version:    max(meta.Version, 1),
+		Framework:  state.Framework().ID,
+		Waiting:    driverCounts.Waiting,
+		Running:    driverCounts.Active,
+		Retrying:   driverCounts.Retrying,
+		Finished:   driverCounts.Finished,
 	}
-	v.Apps(func(*fsm.App) bool { s.Applications++; return true })
+	state.Apps(func(*fsm.App) bool {
+		s.Applications++
+		return true
+	})
 	s.Files, s.FilesOmitted = meta.Contents.Files, meta.Contents.Omitted
 	return nil
 }
 
+// print writes s as aligned text. The line about uploads appears only if the cluster had any.
 func (s *backupSummary) print(w io.Writer) {
 	fmt.Fprintf(w, "cluster       %s\nlast change   %s (log entry %d)\nframework     %s\n",
 		cmp.Or(s.Cluster, "-"), s.LastChange.Format(time.DateTime), s.Index, cmp.Or(s.Framework, "-"))

@@ -28,11 +28,11 @@ To renew certificates or to add nodes, run the command again with the same --dir
   scp certs/n1/* h1:/etc/ha-dispatcher`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			valid, err := nodeadmin.Validity(days)
+			validity, err := nodeadmin.Validity(days)
 			if err != nil {
 				return withUsageCode(err)
 			}
-			return createCertificates(dir, args, valid)
+			return createCertificates(dir, args, validity)
 		},
 	}
 	create.Flags().StringVar(&dir, "dir", "certs", "directory for the files; keep its ca.key secret, and do not copy it to the nodes")
@@ -43,9 +43,9 @@ To renew certificates or to add nodes, run the command again with the same --dir
 }
 
 // createCertificates issues a key and a certificate in dir for each of nodes, which have the form NODE=HOST[,HOST...],
-// and prints how to use them. valid is the lifetime of the certificates. A CA is created only if dir has none.
-func createCertificates(dir string, nodes []string, valid time.Duration) error {
-	if err := nodeadmin.CreateCertificates(os.Stdout, dir, nodes, valid); err != nil {
+// and prints how to use them. The certificates expire after validity. A CA is created only if dir has none.
+func createCertificates(dir string, nodes []string, validity time.Duration) error {
+	if err := nodeadmin.CreateCertificates(os.Stdout, dir, nodes, validity); err != nil {
 		return withUsageCode(err)
 	}
 	fmt.Println("\nCopy the files of each node to its host, for 'serve --raft-key node.key --raft-cert node.pem --raft-ca ca.pem',\n" +

@@ -20,7 +20,8 @@ import (
 // Those in the file of 'serve --auth-tokens' are separate.
 func newToken() *cobra.Command {
 	c := &cobra.Command{
-		Use: "token", Short: "Create and revoke tokens for clients",
+		Use:   "token",
+		Short: "Create and revoke tokens for clients",
 		Long: `Manages the tokens that clients authenticate with. A token is valid on all nodes.
 
 You need the operate role to list, create or revoke tokens.
@@ -35,16 +36,16 @@ first token, or if all are lost, authenticate with a token from the 'serve --aut
 // be used as a token file.
 func newTokenCreate() *cobra.Command {
 	var t api.NewToken
-	var days int
+	var validDays int
 	c := cli.ClientCommand("create NAME --role ROLE", "Create a token, and print its secret once", cobra.ExactArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
 			if _, err := fsm.ParseRole(t.Role); err != nil {
 				return cli.UsageError("--role: %v", err)
 			}
-			if days < 0 || days > maxTokenDays {
-				return cli.UsageError("--days %d: must be from 0 to %d", days, maxTokenDays)
+			if validDays < 0 || validDays > maxTokenDays {
+				return cli.UsageError("--days %d: must be from 0 to %d", validDays, maxTokenDays)
 			}
-			t.Name, t.DurationMs = args[0], (time.Duration(days) * 24 * time.Hour).Milliseconds()
+			t.Name, t.DurationMs = args[0], (time.Duration(validDays) * 24 * time.Hour).Milliseconds()
 			secret, err := cl.CreateToken(ctx, t)
 			if err != nil {
 				return err
@@ -72,7 +73,7 @@ The role says what the token allows:
 	fl.StringVar(&t.Role, "role", "", "what the token allows: read, submit or operate (required)")
 	fl.StringVar(&t.User, "user", "",
 		"user that the token belongs to; tokens of the same user can kill each other's drivers (default: NAME)")
-	fl.IntVar(&days, "days", 0, "number of days until the token expires; 0 means never")
+	fl.IntVar(&validDays, "days", 0, "number of days until the token expires; 0 means never")
 	cli.Optional(fl, "--user") // an empty value means the default, which is the token's name
 	cli.NeverAValue(fl, "--role", "--user", "--days")
 	return c

@@ -77,25 +77,25 @@ func quotasInUse(list *api.QuotaList) []quotaInUse {
 // writeUsers writes a table of what each user holds, and whether the user's own limits or the default ones apply. The
 // header is written with the first row, so that nothing appears if there are no users.
 func writeUsers(w io.Writer, usage []api.Usage) {
-	head := "\nUSER\tWAITING\tLAUNCHED\tWAITS SINCE\t" + usageColumns + "\tLIMITS\n"
+	pendingHeader := "\nUSER\tWAITING\tLAUNCHED\tWAITS SINCE\t" + usageColumns + "\tLIMITS\n"
 	for _, u := range usage {
 		if u.User == "" || u.User == fsm.AnyUser {
 			continue
 		}
-		var running uint32
-		source := "-"
+		var runningLimit uint32
+		limitsSource := "-"
 		if q := u.Quota; q != nil {
-			running, source = q.Running, "own"
+			runningLimit, limitsSource = q.Running, "own"
 			if q.User == fsm.AnyUser {
-				source = "default"
+				limitsSource = "default"
 			}
 			if q.Paused {
-				source += ", paused"
+				limitsSource += ", paused"
 			}
 		}
-		fmt.Fprintf(w, "%s%s\t%d\t%s\t%s\t%s\t%s\n", head, cli.Plain(u.User), u.Waiting,
-			outOf(float64(u.Running), float64(running)), optionalTime(u.WaitingSince), usageCells(&u), source)
-		head = ""
+		fmt.Fprintf(w, "%s%s\t%d\t%s\t%s\t%s\t%s\n", pendingHeader, cli.Plain(u.User), u.Waiting,
+			outOf(float64(u.Running), float64(runningLimit)), optionalTime(u.WaitingSince), usageCells(&u), limitsSource)
+		pendingHeader = ""
 	}
 }
 
@@ -119,11 +119,11 @@ func usageCells(u *api.Usage) string {
 }
 
 // outOf formats an amount and its limit as "3 of 8", or as "3" if limit is 0.
-func outOf(used, limit float64) string {
+func outOf(amount, limit float64) string {
 	if limit == 0 {
-		return fmt.Sprint(used)
+		return fmt.Sprint(amount)
 	}
-	return fmt.Sprint(used, " of ", limit)
+	return fmt.Sprint(amount, " of ", limit)
 }
 
 // optionalTime formats t as a local date and time, or as "-" if t is nil.

@@ -24,9 +24,9 @@ type ClientFlags struct {
 	JSON    bool           // whether to print JSON
 	Flags   *pflag.FlagSet // all flags of the command
 
-	timeout time.Duration // --timeout
-	stale   bool          // --stale
-	context string        // --context
+	timeout     time.Duration // --timeout
+	stale       bool          // --stale
+	contextName string        // --context
 
 	// repeated is set by the client's OnRepeated callback. It needs no lock, because no command makes changes concurrently.
 	repeated bool
@@ -37,12 +37,12 @@ type ClientFlags struct {
 func (f *ClientFlags) RegisterWithoutJSON(c *cobra.Command) {
 	f.registerConnection(c)
 	f.Flags = c.Flags()
-	f.Flags.StringVar(&f.context, "context", os.Getenv("HA_DISPATCHER_CONTEXT"), "use this cluster; 'ha-dispatcher context' lists them")
+	f.Flags.StringVar(&f.contextName, "context", os.Getenv("HA_DISPATCHER_CONTEXT"), "use this cluster; 'ha-dispatcher context' lists them")
 	f.Flags.DurationVar(&f.timeout, "timeout", 30*time.Second, "how long to keep retrying; one attempt can take up to 15s")
 	NeverAValue(f.Flags, "--context", "--timeout")
-	declareGroup(c, connectionFlagKey, ConnectionFlags, []string{"server", "context", "token-file", "ca", "cert", "key", "timeout"})
+	declareGroup(c, connectionGroupKey, ConnectionFlags, []string{"server", "context", "token-file", "ca", "cert", "key", "timeout"})
 	_ = c.RegisterFlagCompletionFunc("context", func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		names, _ := contexts()
+		names, _ := readContexts()
 		return names, cobra.ShellCompDirectiveNoFileComp
 	})
 	f.completeIDs(c)
@@ -103,7 +103,12 @@ func (f *ClientFlags) Config() (client.Config, error) {
 		return client.Config{}, err
 	}
 	return client.Config{
-		Servers: f.Servers, RetryFor: f.timeout, Stale: f.stale, Token: token, TLS: conf, OnRepeated: f.recordRepeated,
+		Servers:    f.Servers,
+		RetryFor:   f.timeout,
+		Stale:      f.stale,
+		Token:      token,
+		TLS:        conf,
+		OnRepeated: f.recordRepeated,
 	}, nil
 }
 

@@ -21,14 +21,14 @@ const completionTimeout = 2 * time.Second
 // completeIDs lets the shell complete the IDs that c takes as arguments. The placeholder in c.Use says which kind they
 // are.
 func (f *ClientFlags) completeIDs(c *cobra.Command) {
-	var ids func(ctx context.Context, c *client.Client, word string) []string
+	var fetchIDs func(ctx context.Context, c *client.Client, word string) []string
 	switch {
 	case strings.Contains(c.Use, "DRIVER-ID"):
-		ids = driverIDs
+		fetchIDs = driverIDs
 	case strings.Contains(c.Use, "APP-ID"):
-		ids = appIDs
+		fetchIDs = appIDs
 	case strings.Contains(c.Use, "NODE-ID"):
-		ids = nodeIDs
+		fetchIDs = nodeIDs
 	default:
 		return
 	}
@@ -37,7 +37,7 @@ func (f *ClientFlags) completeIDs(c *cobra.Command) {
 		if len(args) > 0 && !variadic {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return f.Complete(c, func(ctx context.Context, cl *client.Client) []string { return ids(ctx, cl, word) })
+		return f.Complete(c, func(ctx context.Context, cl *client.Client) []string { return fetchIDs(ctx, cl, word) })
 	}
 }
 
@@ -129,10 +129,10 @@ func completeFlags(c *cobra.Command, known map[string][]string) {
 // has a completion, so a command can override flagChoices.
 func CompleteWords(c *cobra.Command, flag string, words []string) {
 	_ = c.RegisterFlagCompletionFunc(flag, func(_ *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
-		done := word[:strings.LastIndex(word, ",")+1] // the earlier items of a comma-separated list
+		earlierItems := word[:strings.LastIndex(word, ",")+1] // the earlier items of a comma-separated list
 		out := slices.Clone(words)
 		for i := range out {
-			out[i] = done + out[i]
+			out[i] = earlierItems + out[i]
 		}
 		return out, cobra.ShellCompDirectiveNoFileComp
 	})

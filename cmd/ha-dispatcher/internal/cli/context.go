@@ -37,12 +37,12 @@ $HA_DISPATCHER_SERVERS, commands ignore the default.`,
 		RunE: func(*cobra.Command, []string) error { return listContexts() },
 	}
 	use := contextCommand("use NAME", "Use this cluster by default", func(name, path string) error {
-		return durable.WriteFile(currentFile(path), []byte(name+"\n"), 0o600)
+		return durable.WriteFile(defaultContextFile(path), []byte(name+"\n"), 0o600)
 	})
 	use.Example = "  ha-dispatcher context use prod"
 	remove := contextCommand("remove NAME", "Remove a named cluster", func(name, path string) error {
-		if _, current := contexts(); current == name {
-			if err := os.Remove(currentFile(path)); err != nil {
+		if _, current := readContexts(); current == name {
+			if err := os.Remove(defaultContextFile(path)); err != nil {
 				return err
 			}
 		}
@@ -108,7 +108,9 @@ func contextText(flags *pflag.FlagSet) (text string, err error) {
 // that context.
 func contextCommand(use, short string, do func(name, path string) error) *cobra.Command {
 	return &cobra.Command{
-		Use: use, Short: short, Args: cobra.ExactArgs(1),
+		Use:   use,
+		Short: short,
+		Args:  cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			path, err := contextPath(args[0])
 			if err != nil {
@@ -120,7 +122,7 @@ func contextCommand(use, short string, do func(name, path string) error) *cobra.
 			return do(args[0], path)
 		},
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-			names, _ := contexts()
+			names, _ := readContexts()
 			return names, cobra.ShellCompDirectiveNoFileComp
 		},
 	}
@@ -140,14 +142,14 @@ func contextPath(name string) (string, error) {
 	return filepath.Join(dir, "ha-dispatcher", "contexts", name), err
 }
 
-// currentFile returns the file that names the default context, given the path of any context.
-func currentFile(path string) string {
+// defaultContextFile returns the file that names the default context, given the path of any context.
+func defaultContextFile(path string) string {
 	return filepath.Join(filepath.Dir(filepath.Dir(path)), "current")
 }
 
-// contexts returns the names of all contexts, and the name of the default one. Files that are missing or unreadable
+// readContexts returns the names of all contexts, and the name of the default one. Files that are missing or unreadable
 // count as empty.
-func contexts() (names []string, current string) {
+func readContexts() (names []string, current string) {
 	anyContext, err := contextPath("any")
 	if err != nil {
 		return nil, "" // no home directory
@@ -158,7 +160,7 @@ func contexts() (names []string, current string) {
 			names = append(names, f.Name())
 		}
 	}
-	raw, _ := textfile.ReadRaw(currentFile(anyContext))
+	raw, _ := textfile.ReadRaw(defaultContextFile(anyContext))
 	if lines, _ := textfile.Lines(raw); len(lines) > 0 {
 		return names, lines[0].Text
 	}
@@ -167,7 +169,7 @@ func contexts() (names []string, current string) {
 
 // listContexts prints the contexts with their servers, and marks the default.
 func listContexts() error {
-	names, current := contexts()
+	names, current := readContexts()
 	w := NewTable(os.Stdout)
 	fmt.Fprintln(w, " \tNAME\tSERVERS")
 	for _, name := range names {
@@ -178,7 +180,7 @@ func listContexts() error {
 		// Read the context as a command would, into flags of its own.
 		var f ClientFlags
 		f.RegisterWithoutJSON(new(cobra.Command))
-		f.context = name
+		f.contextName = name
 		if err := f.UseContext(); err != nil {
 			return err
 		}
@@ -187,14 +189,14 @@ func listContexts() error {
 	return w.Flush()
 }
 
-// UseContext fills in the flags that the command line has not set from the selected context. That is the one of
-// --context, or else the default one, unless --server or $HA_DISPATCHER_SERVERS names the servers.
+// UseContext fills in the flags that the command line has not set from the context that --context names.
+// Without --context, it uses the default context, unless --server or $HA_DISPATCHER_SERVERS names the servers.
 //
 // Config calls UseContext, so a command has to call it only if it reads the flags before it connects.
 func (f *ClientFlags) UseContext() error {
-	name := f.context
+	name := f.contextName
 	if name == "" {
-		if _, name = contexts(); name == "" || f.Flags.Changed("server") || os.Getenv("HA_DISPATCHER_SERVERS") != "" {
+		if _, name = readContexts(); name == "" || f.Flags.Changed("server") || os.Getenv("HA_DISPATCHER_SERVERS") != "" {
 			return nil
 		}
 	}

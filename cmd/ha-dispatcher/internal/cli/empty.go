@@ -55,15 +55,15 @@ func NotARequiredValue(fl *pflag.FlagSet, words ...string) { annotate(fl, notReq
 // cluster. It returns a usage error for a value that the declarations refuse, and warns on stderr about any other
 // swallowed flag.
 //
-// It reads the arguments as they were typed, because parsing drops empty lists and overwritten values. That leaves root
-// unfit for running the command.
+// It reads the arguments as they were typed, because parsing drops empty lists and overwritten values. Doing so changes the
+// flag sets under root, so root must not be used to run the command afterward.
 func CheckFlagValues(root *cobra.Command, args []string, stderr io.Writer) error {
 	c, args, err := root.Find(args)
 	if err != nil || c.DisableFlagParsing {
 		return nil // running the command reports an unknown one
 	}
 	declareHelpFlag(c)
-	if err := refuseFlagValues(c, args); err != nil {
+	if err := checkGivenValues(c, args); err != nil {
 		return err
 	}
 	WarnOfSwallowedFlags(c.Flags(), args, stderr)
@@ -103,9 +103,9 @@ func hasFlag(given []givenFlag, name string) bool {
 	return slices.ContainsFunc(given, func(f givenFlag) bool { return f.Name == name })
 }
 
-// refuseFlagValues returns a usage error for the first flag value in args that the declarations of c refuse. A value
+// checkGivenValues returns a usage error for the first flag value in args that the declarations of c refuse. A value
 // that looks like a flag is accepted if the user has joined it to its own flag with =.
-func refuseFlagValues(c *cobra.Command, args []string) error {
+func checkGivenValues(c *cobra.Command, args []string) error {
 	if isLenient(c) {
 		return nil
 	}
@@ -182,18 +182,19 @@ func hasEmptyPart(f *pflag.Flag, value string) bool {
 	if f.Value.Type() != "stringSlice" {
 		return false
 	}
-	blank := func(text string) bool { return strings.TrimSpace(strings.ReplaceAll(text, `"`, "")) == "" } // lists are CSV
+	isBlank := func(text string) bool { return strings.TrimSpace(strings.ReplaceAll(text, `"`, "")) == "" } // lists are CSV
 	// An escaped comma does not separate elements.
 	elements := strings.Split(strings.ReplaceAll(value, `\,`, "_"), ",")
 	return slices.ContainsFunc(elements, func(element string) bool {
-		key, rest, paired := strings.Cut(element, ":")
-		if !paired {
-			key, rest, paired = strings.Cut(element, "=")
+		key, rest, isPair := strings.Cut(element, ":")
+		if !isPair {
+			key, rest, isPair = strings.Cut(element, "=")
 		}
-		return blank(element) || (f.Name == "label" && paired && (blank(key) || blank(rest)))
+		return isBlank(element) || (f.Name == "label" && isPair && (isBlank(key) || isBlank(rest)))
 	})
 }
 
+// annotateCommand marks c with key. Only the presence of the key matters, so its value is empty.
 func annotateCommand(c *cobra.Command, key string) {
 	if c.Annotations == nil {
 		c.Annotations = map[string]string{}
@@ -213,13 +214,16 @@ func annotate(fl *pflag.FlagSet, key string, words []string) {
 	}
 }
 
+// isLenient reports whether c was declared with Lenient.
 func isLenient(c *cobra.Command) bool {
 	_, found := c.Annotations[lenientKey]
 	return found
 }
 
+// isOptional reports whether f was declared with Optional.
 func isOptional(f *pflag.Flag) bool { return len(f.Annotations[optionalKey]) > 0 }
 
+// takesFlags reports whether f was declared with MayTakeFlags.
 func takesFlags(f *pflag.Flag) bool { return len(f.Annotations[takesFlagsKey]) > 0 }
 
 // refusesAsValue reports whether f must not take word as its value, because word is -- or a flag that is declared with

@@ -63,7 +63,7 @@ func JoinErrors(errs ...error) error {
 // Explain adds advice and an exit code to an error of package client. An error that already has an exit code keeps it.
 // Explain returns nil if err is nil.
 func Explain(err error) error {
-	if text := advice(err); text != "" {
+	if text := adviceFor(err); text != "" {
 		err = fmt.Errorf("%w\n%s", err, text)
 	}
 	switch {
@@ -83,14 +83,14 @@ func IsNotFound(err error) bool {
 	return errors.Is(err, client.ErrNotFound) && !errors.Is(err, client.ErrNotOffered)
 }
 
-// adviseCA is the advice for errors that suggest a missing --ca.
-const adviseCA = "pass the servers' CA with --ca FILE, such as ca.pem of 'ha-dispatcher tls create'"
+// missingCAAdvice is the advice for errors that suggest a missing --ca.
+const missingCAAdvice = "pass the servers' CA with --ca FILE, such as ca.pem of 'ha-dispatcher tls create'"
 
 // remedies maps fragments of the servers' error messages to advice. A message should contain at most one of them,
-// because advice tries them in no particular order.
+// because adviceFor tries them in no particular order.
 var remedies = map[string]string{
 	"Authentication is required":      "pass your token with --token-file FILE",
-	"HTTP request to an HTTPS server": adviseCA,
+	"HTTP request to an HTTPS server": missingCAAdvice,
 	"maximum submission size":         "wait until the queue is shorter ('ha-dispatcher list --state QUEUED'), or raise spark.mesos.maxDrivers on the nodes",
 	"Scheduler is not ready":          "'ha-dispatcher cluster health' says why",
 	"No application has this id":      "'ha-dispatcher apps' lists them",
@@ -99,8 +99,8 @@ var remedies = map[string]string{
 	"consistency=stale":               "'list', 'status', 'logs' and 'apps' work without a leader if you add --stale",
 }
 
-// advice returns a hint on how to fix a client error, or "".
-func advice(err error) string {
+// adviceFor returns a hint on how to fix a client error, or "".
+func adviceFor(err error) string {
 	var apiErr *client.APIError
 	if errors.As(err, &apiErr) {
 		if strings.Contains(apiErr.Message, "maximum submission size: ") { // a queue's or user's limit, whose name follows
@@ -114,7 +114,7 @@ func advice(err error) string {
 	}
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return adviseCA
+		return missingCAAdvice
 	case errors.As(err, new(x509.HostnameError)):
 		return "use a name in the certificate, or add this one with 'ha-dispatcher tls create NODE=HOST,HOST'"
 	case errors.Is(err, http.ErrSchemeMismatch):

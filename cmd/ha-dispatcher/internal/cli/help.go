@@ -16,7 +16,7 @@ import (
 // into groups. The man pages and docs/commands.md are generated through the exported functions here and in
 // help_groups.go, so all three agree.
 
-// installHelp makes all commands under root use this layout of the help. It also describes the commands that Cobra
+// installHelp makes all commands under root use this file's help layout. It also describes the commands that Cobra
 // adds, 'help' and 'completion'.
 func installHelp(root *cobra.Command) {
 	root.SetHelpFunc(func(c *cobra.Command, _ []string) {
@@ -52,13 +52,13 @@ func describeCompletion(c *cobra.Command) {
 		"fish":       "ha-dispatcher completion fish | source",
 		"powershell": "ha-dispatcher completion powershell | Out-String | Invoke-Expression",
 	}
-	needs := map[string]string{
+	prerequisites := map[string]string{
 		"bash": " It needs the bash-completion package.",
 		"zsh":  " Run 'autoload -U compinit; compinit' before you load it.",
 	}
 	for _, shell := range c.Commands() {
 		shell.Short = "Print the completion script for " + shell.Name()
-		shell.Long = "Prints the completion script for " + shell.Name() + "." + needs[shell.Name()]
+		shell.Long = "Prints the completion script for " + shell.Name() + "." + prerequisites[shell.Name()]
 		shell.Example = "  # Add this to your shell's startup file to have it in every session\n  " + examples[shell.Name()]
 	}
 }
@@ -127,12 +127,12 @@ func writeGroups[T any](b *strings.Builder, groups []Group[T], width int, descri
 		b.WriteString("\n" + group.Title + ":\n")
 		for _, member := range group.Members {
 			name, text := describe(member)
-			first := fmt.Sprintf("  %-*s  ", column-margins, name)
-			if textWidth(first) > column {
+			firstPrefix := fmt.Sprintf("  %-*s  ", column-margins, name)
+			if textWidth(firstPrefix) > column {
 				b.WriteString("  " + name + "\n")
-				first = indent
+				firstPrefix = indent
 			}
-			b.WriteString(wrap(first, indent, text, width))
+			b.WriteString(wrap(firstPrefix, indent, text, width))
 		}
 	}
 }

@@ -21,9 +21,9 @@ const (
 // Keys of the command annotations that store the groups. Each annotation has one line for each group, with its title
 // and the names of its members, separated by tabs.
 const (
-	flagGroupsKey     = "flag groups"
-	commandGroupsKey  = "command groups"
-	connectionFlagKey = "connection flags"
+	flagGroupsKey      = "flag groups"
+	commandGroupsKey   = "command groups"
+	connectionGroupKey = "connection flags"
 )
 
 // Group is a section of the help: flags or subcommands under a title.
@@ -59,9 +59,9 @@ func FlagGroups(c *cobra.Command) []Group[*pflag.Flag] {
 			rest = append(rest, f)
 		}
 	})
-	name := func(f *pflag.Flag) string { return f.Name }
-	connection, rest := takeGroups(c.Annotations[connectionFlagKey], rest, name)
-	groups, rest := takeGroups(c.Annotations[flagGroupsKey], rest, name)
+	nameOf := func(f *pflag.Flag) string { return f.Name }
+	connection, rest := takeGroups(c.Annotations[connectionGroupKey], rest, nameOf)
+	groups, rest := takeGroups(c.Annotations[flagGroupsKey], rest, nameOf)
 	return append(withRest(groups, rest, "Flags", OtherFlags), connection...)
 }
 

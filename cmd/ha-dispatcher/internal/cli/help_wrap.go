@@ -35,11 +35,11 @@ func helpWidth() int {
 // textWidth returns the number of columns that text occupies, assuming one for each rune.
 func textWidth(text string) int { return utf8.RuneCountInString(text) }
 
-// wrap breaks text between its words into lines of at most width columns. The first line starts with first, and the
-// others with indent. A word that is too long is not broken.
-func wrap(first, indent, text string, width int) string {
+// wrap breaks text between its words into lines of at most width columns. The first line starts with firstPrefix,
+// and the others with indent. A word that is too long is not broken.
+func wrap(firstPrefix, indent, text string, width int) string {
 	var b strings.Builder
-	line := first
+	line := firstPrefix
 	for i, word := range strings.Fields(text) {
 		switch {
 		case i == 0:

@@ -49,7 +49,7 @@ func Plain(text string) string {
 		return text
 	}
 	quoted := strconv.Quote(text)
-	// Quote has also added quotation marks, and escaped those and backslashes. Undo that.
+	// Remove the quotation marks that Quote has added, and undo its escaping of quotation marks and backslashes.
 	return strings.NewReplacer(`\"`, `"`, `\\`, `\`).Replace(quoted[1 : len(quoted)-1])
 }
 

@@ -110,9 +110,9 @@ func enforceUsage(c *cobra.Command) {
 			}
 			return unknownCommandError(c, args[0])
 		}
-	} else if check := c.Args; check != nil {
+	} else if checkArgs := c.Args; checkArgs != nil {
 		c.Args = func(c *cobra.Command, args []string) error {
-			err := check(c, args)
+			err := checkArgs(c, args)
 			firstBlank := slices.IndexFunc(args, func(word string) bool { return strings.TrimSpace(word) == "" })
 			if _, passes := c.Annotations[passesArgumentsKey]; passes && firstBlank > 0 {
 				firstBlank = -1 // the argument is for another program, so treat it as not blank
@@ -142,8 +142,8 @@ func enforceUsage(c *cobra.Command) {
 func argCountMessage(c *cobra.Command, args []string) string {
 	use, _, _ := strings.Cut(c.Use, " [")
 	use, _, _ = strings.Cut(use, " --")
-	if want := strings.Fields(use)[1:]; len(args) < len(want) {
-		return want[len(args)] + " is missing"
+	if required := strings.Fields(use)[1:]; len(args) < len(required) {
+		return required[len(args)] + " is missing"
 	}
 	return fmt.Sprintf("unexpected argument %q", args[len(args)-1])
 }

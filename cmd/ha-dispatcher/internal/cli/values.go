@@ -24,6 +24,7 @@ type normalizedValue struct {
 	normalize func(string) (string, error)
 }
 
+// Set implements pflag.Value.
 func (v *normalizedValue) Set(text string) error {
 	text, err := v.normalize(text)
 	if err != nil {

@@ -170,6 +170,7 @@ func (f *benchFlags) configureConnection() (err error) {
 	return nil
 }
 
+// print writes the report to standard output, as a table or, with --json, as JSON.
 func (f *benchFlags) print(r *loadgen.Report) error {
 	if !f.json {
 		return r.WriteTable(os.Stdout)

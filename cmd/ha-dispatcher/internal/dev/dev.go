@@ -22,7 +22,7 @@ const noBackends = "--backends=false"
 
 // newDev returns the 'dev' command, which runs a cluster and a small Mesos as child processes.
 func newDev() *cobra.Command {
-	var o devcluster.Options
+	var options devcluster.Options
 	var backends bool
 	c := &cobra.Command{
 		Use:   "dev",
@@ -44,42 +44,42 @@ Spark drivers get their executors from the nodes, unless you set spark.mesos.dis
 			// master is the Spark master of the submitted drivers. Without backends, they run their tasks themselves.
 			master := "spark+mesos://"
 			if !backends {
-				o.NodeArgs = append(o.NodeArgs, noBackends)
+				options.NodeArgs = append(options.NodeArgs, noBackends)
 				master = "local[2]"
 			}
 			// Use the longer timeouts. All nodes share one disk, so replacing a slow leader would gain nothing.
-			o.NodeArgs = append(o.NodeArgs, "--profile", "wan")
+			options.NodeArgs = append(options.NodeArgs, "--profile", "wan")
 			// Leave the master alone for a real Mesos, which may come with libmesos. The default goes first, so that
 			// the user's --conf overrides it.
-			if o.MesosURL == "" && o.PropertiesFile == "" {
-				o.Conf = append([]string{sparkconf.DriverMaster.Name + "=" + master}, o.Conf...)
+			if options.MesosURL == "" && options.PropertiesFile == "" {
+				options.Conf = append([]string{sparkconf.DriverMaster.Name + "=" + master}, options.Conf...)
 			}
-			temporary := o.DataDir == ""
+			temporary := options.DataDir == ""
 			if temporary {
 				dir, err := os.MkdirTemp("", "ha-dispatcher-dev-")
 				if err != nil {
 					return err
 				}
 				defer os.RemoveAll(dir)
-				o.DataDir = dir
+				options.DataDir = dir
 			}
-			return runDev(c.Context(), o)
+			return runDev(c.Context(), options)
 		},
 	}
 
 	fl := c.Flags()
-	fl.IntVar(&o.Nodes, "nodes", 3, "number of nodes")
-	fl.IntVar(&o.Agents, "agents", 2, "number of agents in the small Mesos")
-	fl.IntVar(&o.Port, "port", 7077, "REST port of the first node, which uses the next port for Raft; each additional node adds 10")
-	fl.IntVar(&o.WebUIPort, "webui-port", 8081, "web UI port of the first node; each additional node adds 10")
-	fl.StringVar(&o.DataDir, "data-dir", "", "directory for all data (default: a temporary one, removed at the end)")
-	fl.StringVar(&o.MesosURL, "mesos", "", "URL of a Mesos to use instead of the small one")
-	fl.IntVar(&o.MesosPort, "mesos-port", 0, "port of the small Mesos; 0 picks a free one")
-	fl.StringVar(&o.Resources, "resources", "", "resources of each agent, such as 'cpus:4;mem:4096'")
-	fl.StringVar(&o.Attributes, "attributes", "", "attributes of each agent, such as 'rack:a'")
-	fl.StringArrayVar(&o.Conf, "conf", nil, "property KEY=VALUE for the nodes")
+	fl.IntVar(&options.Nodes, "nodes", 3, "number of nodes")
+	fl.IntVar(&options.Agents, "agents", 2, "number of agents in the small Mesos")
+	fl.IntVar(&options.Port, "port", 7077, "REST port of the first node, which uses the next port for Raft; each additional node adds 10")
+	fl.IntVar(&options.WebUIPort, "webui-port", 8081, "web UI port of the first node; each additional node adds 10")
+	fl.StringVar(&options.DataDir, "data-dir", "", "directory for all data (default: a temporary one, removed at the end)")
+	fl.StringVar(&options.MesosURL, "mesos", "", "URL of a Mesos to use instead of the small one")
+	fl.IntVar(&options.MesosPort, "mesos-port", 0, "port of the small Mesos; 0 picks a free one")
+	fl.StringVar(&options.Resources, "resources", "", "resources of each agent, such as 'cpus:4;mem:4096'")
+	fl.StringVar(&options.Attributes, "attributes", "", "attributes of each agent, such as 'rack:a'")
+	fl.StringArrayVar(&options.Conf, "conf", nil, "property KEY=VALUE for the nodes")
 	fl.BoolVar(&backends, "backends", true, "run executors for applications in client or cluster mode")
-	fl.StringVar(&o.PropertiesFile, "properties-file", "", "file of spark.* properties for the nodes")
+	fl.StringVar(&options.PropertiesFile, "properties-file", "", "file of spark.* properties for the nodes")
 	cli.GroupFlags(c, "Nodes", "nodes", "port", "webui-port", "data-dir", "conf", "properties-file", "backends")
 	cli.GroupFlags(c, "Mesos", "agents", "resources", "attributes", "mesos-port", "mesos")
 	return cli.Lenient(c)

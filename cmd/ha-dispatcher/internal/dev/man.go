@@ -34,7 +34,7 @@ func writeManuals(dir string, c *cobra.Command) error {
 	if c.Hidden || c.Name() == "help" {
 		return nil
 	}
-	err := os.WriteFile(filepath.Join(dir, manualName(c)+".1"), []byte(manual(c)), 0o644)
+	err := os.WriteFile(filepath.Join(dir, manualName(c)+".1"), []byte(renderManual(c)), 0o644)
 	for _, sub := range c.Commands() {
 		err = errors.Join(err, writeManuals(dir, sub))
 	}
@@ -44,8 +44,8 @@ func writeManuals(dir string, c *cobra.Command) error {
 // manualName returns the name of the page of c, such as ha-dispatcher-cluster-join.
 func manualName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
 
-// manual returns the page of c in roff.
-func manual(c *cobra.Command) string {
+// renderManual returns the page of c in roff.
+func renderManual(c *cobra.Command) string {
 	c.InitDefaultHelpFlag()
 	var b strings.Builder
 	fmt.Fprintf(&b, ".TH %s 1 \"\" \"ha-dispatcher %s\"\n", strings.ToUpper(manualName(c)), escapeRoff(c.Root().Version))

@@ -35,10 +35,10 @@ func readCredentials(file string) (secrets map[string]string, err error) {
 	secrets = make(map[string]string)
 	for _, c := range list {
 		if _, err := mesosutil.NewCredentials(c.Principal, c.Secret); err != nil {
-			return nil, fmt.Errorf("%s: %w", c.place, err)
+			return nil, fmt.Errorf("%s: %w", c.position, err)
 		}
 		if c.Secret == "" {
-			return nil, fmt.Errorf("%s has no secret", c.place)
+			return nil, fmt.Errorf("%s has no secret", c.position)
 		}
 		secrets[c.Principal] = c.Secret
 	}
@@ -52,7 +52,7 @@ func readCredentials(file string) (secrets map[string]string, err error) {
 type credential struct {
 	Principal, Secret string
 
-	place string // where the entry is in the file, for error messages
+	position string // where the entry is in the file, for error messages
 }
 
 // parseCredentials parses a credentials file: either JSON, or lines of the form PRINCIPAL SECRET.
@@ -90,7 +90,7 @@ func parseJSONCredentials(lines []textfile.Line) ([]credential, error) {
 		return nil, errors.New(want)
 	}
 	for i := range file.Credentials {
-		file.Credentials[i].place = fmt.Sprint("principal ", i+1)
+		file.Credentials[i].position = fmt.Sprint("principal ", i+1)
 	}
 	return file.Credentials, nil
 }

@@ -153,12 +153,12 @@ func writeApp(w io.Writer, a *api.AppStatus) {
 	if a.Waiting != nil {
 		row("waiting", a.Waiting.Reason)
 	}
-	counts := fmt.Sprintf("%d running, %d draining, %d live", a.Running, a.Draining, a.Live)
+	countsText := fmt.Sprintf("%d running, %d draining, %d live", a.Running, a.Draining, a.Live)
 	if a.FineGrained {
 		row("executors", fmt.Sprintf("%d, one on each agent that it uses", a.AgentExecutors))
-		row("tasks", counts)
+		row("tasks", countsText)
 	} else {
-		row("executors", counts+"; "+formatWanted(a)+" wanted")
+		row("executors", countsText+"; "+formatWanted(a)+" wanted")
 	}
 	row("cores, gpus", fmt.Sprintf("%d, %d", a.Cores, a.GPUs))
 	row("registered", a.RegisteredAt.Local().Format(time.DateTime))
@@ -179,11 +179,11 @@ func writeApp(w io.Writer, a *api.AppStatus) {
 		if x.Until != nil {
 			until = "until " + x.Until.Local().Format(time.DateTime)
 		}
-		by := "excluded"
+		label := "excluded"
 		if x.ByDriver {
-			by = "excluded by driver"
+			label = "excluded by driver"
 		}
-		row(by, strings.TrimSpace(x.Host+" "+x.AgentID)+" "+until+": "+x.Reason)
+		row(label, strings.TrimSpace(x.Host+" "+x.AgentID)+" "+until+": "+x.Reason)
 	}
 }
 
@@ -238,16 +238,16 @@ func newAppEvents() *cobra.Command {
 
 // appEventLine formats an event as one line. If the event has no time, blanks keep the columns aligned.
 func appEventLine(e *api.AppEvent) string {
-	at := "            "
-	what := ""
+	timeText := "            "
+	subject := ""
 	if !e.At.IsZero() {
-		at = e.At.Local().Format("15:04:05.000")
+		timeText = e.At.Local().Format("15:04:05.000")
 	}
 	switch {
 	case e.Executor != nil:
-		what = fmt.Sprintf("%s on %s  %s", e.Executor.ID, e.Executor.Host, e.Executor.State)
+		subject = fmt.Sprintf("%s on %s  %s", e.Executor.ID, e.Executor.Host, e.Executor.State)
 	case e.App != nil:
-		what = fmt.Sprintf("%s  %s", e.App.ID, e.App.State)
+		subject = fmt.Sprintf("%s  %s", e.App.ID, e.App.State)
 	}
-	return strings.TrimRight(fmt.Sprintf("%s  %-9s %-10s %s  %s", at, e.Type, e.Event, what, cli.Plain(e.Reason)), " ")
+	return strings.TrimRight(fmt.Sprintf("%s  %-9s %-10s %s  %s", timeText, e.Type, e.Event, subject, cli.Plain(e.Reason)), " ")
 }

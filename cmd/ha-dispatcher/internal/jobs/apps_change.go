@@ -70,12 +70,13 @@ func newAppScale() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			t := api.AppTotals{Totals: withTotal(a.Totals, profile, n), Hosts: make(map[string]int)}
-			// The request replaces the preferred hosts along with the totals, so send the current ones again.
+			request := api.AppTotals{Totals: withTotal(a.Totals, profile, n), Hosts: make(map[string]int)}
+			// The request replaces the preferred hosts along with the totals, so send the current ones again. The
+			// status has only their names, so each gets the same weight.
 			for _, host := range a.Hosts {
-				t.Hosts[host] = 1
+				request.Hosts[host] = 1
 			}
-			if err := cl.SetAppTotals(ctx, args[0], t); err != nil {
+			if err := cl.SetAppTotals(ctx, args[0], request); err != nil {
 				return err
 			}
 			return printCommitted(asJSON, args[0], fmt.Sprintf("%d executors of profile %d requested", n, profile))
@@ -127,20 +128,20 @@ func newAppKill() *cobra.Command {
 
 // newAppExclude returns the 'apps exclude' command.
 func newAppExclude() *cobra.Command {
-	var e api.AppExclude
+	var exclusion api.AppExclude
 	var duration time.Duration
 	c := appCommand("exclude APP-ID HOST", "Stop launching executors on a host", cobra.ExactArgs(2),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
-			e.Host = args[1]
-			e.DurationMs = duration.Milliseconds()
-			if err := cl.ExcludeHost(ctx, args[0], e); err != nil {
+			exclusion.Host = args[1]
+			exclusion.DurationMs = duration.Milliseconds()
+			if err := cl.ExcludeHost(ctx, args[0], exclusion); err != nil {
 				return err
 			}
-			return printCommitted(asJSON, args[0], "will launch no more executors on "+e.Host)
+			return printCommitted(asJSON, args[0], "will launch no more executors on "+exclusion.Host)
 		})
 	c.Example = "  ha-dispatcher apps exclude nightly-7f3a agent-17 --for 2h --reason 'slow disk'"
 	c.Flags().DurationVar(&duration, "for", 0, "how long to exclude the host; 0 means indefinitely")
-	c.Flags().StringVar(&e.Reason, "reason", "", "reason to show in the application's status and events (default: who excluded it)")
+	c.Flags().StringVar(&exclusion.Reason, "reason", "", "reason to show in the application's status and events (default: who excluded it)")
 	cli.Optional(c.Flags(), "--reason")
 	cli.NeverAValue(c.Flags(), "--for")
 	cli.NotARequiredValue(c.Flags(), "--reason")

@@ -195,25 +195,25 @@ func (f *DriverFlags) PropertyChanges(c *cobra.Command) (map[string]*string, err
 // overrides --conf, which overrides the properties files.
 //
 // emptied lists the properties whose flags were given with an empty value.
-func (f *DriverFlags) properties(c *cobra.Command) (out map[string]string, emptied []string, err error) {
+func (f *DriverFlags) properties(c *cobra.Command) (result map[string]string, emptied []string, err error) {
 	if err := f.spark.check(f.flags); err != nil {
 		return nil, nil, err
 	}
-	if out, err = f.spark.readFiles(c); err != nil {
+	if result, err = f.spark.readFiles(c); err != nil {
 		return nil, nil, err
 	}
 	if f.command != "" {
-		delete(out, sparkconf.DriverCommand.Name)
+		delete(result, sparkconf.DriverCommand.Name)
 	}
 	fromConf, err := f.confProperties()
 	if err != nil {
 		return nil, nil, err
 	}
-	maps.Copy(out, fromConf)
-	sparkconf.NormalizeSubmission(out)
+	maps.Copy(result, fromConf)
+	sparkconf.NormalizeSubmission(result)
 	set := func(flag, key, value string) {
 		if value != "" {
-			out[key] = value
+			result[key] = value
 		} else if f.flags.Changed(flag) {
 			emptied = append(emptied, key)
 		}
@@ -223,7 +223,7 @@ func (f *DriverFlags) properties(c *cobra.Command) (out map[string]string, empti
 		// Without the dedicated flag, resolve the paths that a properties file lists. A list from --conf is sent as it
 		// is.
 		if _, verbatim := fromConf[list.property]; !verbatim && len(files) == 0 {
-			files = sparkconf.View(out).List(list.property)
+			files = sparkconf.View(result).List(list.property)
 		}
 		for j := range files {
 			if files[j], err = f.locate(list.resolve, files[j]); err != nil {
@@ -236,12 +236,12 @@ func (f *DriverFlags) properties(c *cobra.Command) (out map[string]string, empti
 		set(text.flag, text.property, sparkconf.Normalize(text.property, f.flags.Lookup(text.flag).Value.String()))
 	}
 	if f.flags.Changed("cores") {
-		out[sparkconf.DriverCores.Name] = strconv.FormatFloat(f.cores, 'f', -1, 64)
+		result[sparkconf.DriverCores.Name] = strconv.FormatFloat(f.cores, 'f', -1, 64)
 	}
 	if f.supervise {
-		out[sparkconf.Supervise.Name] = "true"
+		result[sparkconf.Supervise.Name] = "true"
 	}
-	return out, emptied, checkExecutors(f.flags, sparkconf.View(out))
+	return result, emptied, checkExecutors(f.flags, sparkconf.View(result))
 }
 
 // confProperties returns the properties that --conf and --env set.
@@ -250,7 +250,10 @@ func (f *DriverFlags) confProperties() (map[string]string, error) {
 	for _, option := range []struct {
 		flag, form, prefix string
 		pairs              []string
-	}{{"--conf", "KEY=VALUE", "", f.conf}, {"--env", "NAME=VALUE", sparkconf.DriverEnv.Name, f.env}} {
+	}{
+		{"--conf", "KEY=VALUE", "", f.conf},
+		{"--env", "NAME=VALUE", sparkconf.DriverEnv.Name, f.env},
+	} {
 		for _, text := range option.pairs {
 			key, value, err := splitKeyValue(option.flag, text, option.form)
 			if err != nil {

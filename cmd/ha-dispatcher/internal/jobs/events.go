@@ -25,7 +25,7 @@ func newEvents() *cobra.Command {
 
 With DRIVER-ID, it starts with that driver's past events, and stops when the driver has ended. The cluster remembers
 only its latest 4096 events.
-` + aboutDriverIDs,
+` + driverIDHelp,
 		Example: `  # Watch the whole cluster
   ha-dispatcher events
 
@@ -84,16 +84,16 @@ func printDriverEvents(ctx context.Context, cl *client.Client, find finder, word
 		return err
 	}
 	ended := d.FinishedAt != nil
-	last := uint64(math.MaxUint64) // number of the last event to read
+	lastChange := uint64(math.MaxUint64) // number of the last event to read
 	if ended {
 		list, err := cl.List(ctx, client.ListOptions{Limit: 1})
 		if err != nil {
 			return err
 		}
-		last = list.Change
+		lastChange = list.Change
 	}
-	shown := 0
-	if since < last {
+	numShown := 0
+	if since < lastChange {
 		err = streamEvents(ctx, cl, since, func(e *api.Event) (bool, error) {
 			switch {
 			case e.Type == api.EventReset:
@@ -101,14 +101,14 @@ func printDriverEvents(ctx context.Context, cl *client.Client, find finder, word
 				d, err := cl.Get(ctx, id)
 				return err == nil && d.FinishedAt == nil, err
 			case e.ID != id:
-				return e.Change < last, nil
+				return e.Change < lastChange, nil
 			}
-			shown++
+			numShown++
 			endsDriver := e.Driver != nil && e.Driver.FinishedAt != nil
-			return e.Change < last && (ended || !endsDriver), printEvent(e, asJSON)
+			return e.Change < lastChange && (ended || !endsDriver), printEvent(e, asJSON)
 		})
 	}
-	if err == nil && shown == 0 && ended {
+	if err == nil && numShown == 0 && ended {
 		if since > 0 {
 			return fmt.Errorf("%s has ended, and the servers have none of its events after number %d: leave out --since to see all",
 				id, since)

@@ -22,7 +22,7 @@ func newFiles() *cobra.Command {
 
 // newFilesList returns the 'files list' command.
 func newFilesList() *cobra.Command {
-	var names bool
+	var showNames bool
 	c := cli.ClientCommand("list", "List your uploaded files", cobra.NoArgs,
 		func(ctx context.Context, cl *client.Client, _ []string, asJSON bool) error {
 			list, err := cl.Files(ctx)
@@ -32,7 +32,7 @@ func newFilesList() *cobra.Command {
 			return cli.Show(asJSON, list.Files, func(w io.Writer) {
 				// The NAME column appears only with --names, because scripts parse the default columns.
 				nameCell := func(name string) string {
-					if !names {
+					if !showNames {
 						return ""
 					}
 					return "\t" + cli.Plain(name)
@@ -45,7 +45,7 @@ func newFilesList() *cobra.Command {
 			})
 		})
 	c.Example = "  ha-dispatcher files list --names"
-	c.Flags().BoolVar(&names, "names", false, "also show what your schedules and drivers call each file")
+	c.Flags().BoolVar(&showNames, "names", false, "also show what your schedules and drivers call each file")
 	return c
 }
 

@@ -36,6 +36,7 @@ var failedStates = []string{"FAILED", "LOST", "ERROR"}
 // failedUsage is the help text of --failed.
 const failedUsage = "only drivers that have failed: FAILED, LOST or ERROR. --state picks among these, or adds other states"
 
+// register declares the filter flags in fl, except for --failed and --stuck.
 func (f *filter) register(fl *pflag.FlagSet) {
 	fl.StringSliceVar(&f.States, "state", nil, "only drivers in these states, such as RUNNING,QUEUED")
 	fl.StringVar(&f.Queue, "queue", "", "only drivers in this queue")
@@ -76,6 +77,7 @@ func (f *filter) listDrivers(ctx context.Context, c *client.Client, limit int) (
 	// A single space is either a gap that the script has squeezed, or part of another cause, as in "failed 404". Take
 	// the number for a count only if that many drivers with the shorter cause have been resubmitted.
 	if gap == " " && count > 0 {
+		// Count among all drivers with this cause, regardless of the other filters in f.
 		all, err := new(filter).listWithCause(ctx, c, cause, 0)
 		resubmitted := slices.DeleteFunc(all, func(d api.Summary) bool { return d.ResubmittedAs == "" })
 		if err != nil || len(resubmitted) < count {
@@ -90,9 +92,9 @@ func (f *filter) listWithCause(ctx context.Context, c *client.Client, cause stri
 	o := f.ListOptions
 	o.Cause = cause
 	o.Limit = min(limit, maxPageSize)
-	isOther := func(state string) bool { return !slices.Contains(failedStates, strings.ToUpper(state)) }
+	isNotFailedState := func(state string) bool { return !slices.Contains(failedStates, strings.ToUpper(state)) }
 	// If --state names only failed states, it narrows --failed. If it names any other, it adds to --failed.
-	if f.failed && (len(o.States) == 0 || slices.ContainsFunc(o.States, isOther)) {
+	if f.failed && (len(o.States) == 0 || slices.ContainsFunc(o.States, isNotFailedState)) {
 		o.States = append(o.States, failedStates...)
 	}
 	if f.since > 0 {

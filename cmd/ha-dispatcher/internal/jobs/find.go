@@ -14,8 +14,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-// aboutDriverIDs is the paragraph of help that explains what commands accept as DRIVER-ID.
-const aboutDriverIDs = `
+// driverIDHelp is the paragraph of help that explains what commands accept as DRIVER-ID.
+const driverIDHelp = `
 You can name a driver by its id, the start of its id, or its name. If several drivers match, add --latest to pick the
 one that was submitted last.`
 
@@ -77,18 +77,18 @@ func (f finder) resolve(ctx context.Context, c *client.Client, word string) (str
 	return found[0], nil
 }
 
-// idTime matches the end of a driver's ID: a hyphen, the time, and a number. The time has a T in IDs that start with
+// idTimeSuffix matches the end of a driver's ID: a hyphen, the time, and a number. The time has a T in IDs that start with
 // the name of a schedule, and only digits in others, such as driver-20261217093000-0042.
-var idTime = regexp.MustCompile(`-\d{8}T?\d{6}Z?-\d+$`)
+var idTimeSuffix = regexp.MustCompile(`-\d{8}T?\d{6}Z?-\d+$`)
 
 // isTooShort reports whether prefix, a prefix of the ID of d, is more likely a mistake than an abbreviation. Examples
 // are "driver-$UNSET", or the name of a schedule with which another schedule's name begins. A prefix is long enough if
 // it includes a part of the time, or is the name of the driver's schedule, with or without the hyphen.
 func isTooShort(prefix string, d api.Summary) bool {
-	at := idTime.FindStringIndex(d.ID)
-	if at == nil || len(prefix) > at[0]+1 || prefix == d.Schedule {
+	timeSpan := idTimeSuffix.FindStringIndex(d.ID)
+	if timeSpan == nil || len(prefix) > timeSpan[0]+1 || prefix == d.Schedule {
 		return false
 	}
-	namedAfterSchedule := strings.Contains(d.ID[at[0]:], "T")
-	return !namedAfterSchedule || len(prefix) <= at[0]
+	namedAfterSchedule := strings.Contains(d.ID[timeSpan[0]:], "T")
+	return !namedAfterSchedule || len(prefix) <= timeSpan[0]
 }

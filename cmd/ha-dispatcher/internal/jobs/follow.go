@@ -34,7 +34,8 @@ type outputFollower struct {
 //
 // signalCtx is canceled by a signal. It is the same as ctx, except with --kill-on-signal, where ctx outlives the signal
 // so that the last output of the killed driver is still printed.
-func (f *outputFollower) follow(ctx, signalCtx context.Context, config func() (client.Config, error), w *waiter) (interrupted bool) {
+func (f *outputFollower) follow(ctx, signalCtx context.Context, config func() (client.Config, error),
+	w *waiter) (interrupted bool) {
 	ctx, stop := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -80,15 +81,15 @@ func (f *outputFollower) print(ctx context.Context, cfg client.Config) error {
 		return err
 	}
 	defer c.Close()
-	logs := func(to io.Writer, stderr bool) error {
+	copyLogs := func(to io.Writer, stderr bool) error {
 		return c.Logs(ctx, to, f.id, client.LogOptions{Follow: true, Stderr: stderr, Notice: printNotice})
 	}
 	var stderrDone sync.WaitGroup
 	var stderrErr error
 	if f.errOut != nil {
-		stderrDone.Go(func() { stderrErr = logs(f.errOut, true) })
+		stderrDone.Go(func() { stderrErr = copyLogs(f.errOut, true) })
 	}
-	err = logs(f.out, false)
+	err = copyLogs(f.out, false)
 	stderrDone.Wait()
 	return cmp.Or(err, stderrErr)
 }

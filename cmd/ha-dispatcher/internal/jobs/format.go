@@ -44,9 +44,15 @@ func timeOfDay(t *time.Time) string {
 // stateColors maps driver states to ANSI color codes. All codes have the same length, because tabwriter counts escape
 // sequences toward the width of a cell.
 var stateColors = map[string]string{
-	"RUNNING": "36", "FINISHED": "32",
-	"QUEUED": "33", "LAUNCHING": "33", "RETRYING": "33", "KILLING": "33",
-	"FAILED": "31", "LOST": "31", "ERROR": "31",
+	"RUNNING":   "36", // cyan
+	"FINISHED":  "32", // green
+	"QUEUED":    "33", // yellow
+	"LAUNCHING": "33",
+	"RETRYING":  "33",
+	"KILLING":   "33",
+	"FAILED":    "31", // red
+	"LOST":      "31",
+	"ERROR":     "31",
 }
 
 // normalColor is the ANSI code of the terminal's default color.

@@ -26,7 +26,7 @@ func newKill() *cobra.Command {
 		Short: "Kill drivers",
 		Long: `Kills drivers, whether they are waiting or running. Name them, or select them with filters. With filters, the command asks
 before it kills anything.
-` + aboutDriverIDs + `
+` + driverIDHelp + `
 
 With --json, it prints one line for each driver that was killed.`,
 		Example: `  ha-dispatcher kill driver-20261217093000-0042
@@ -42,9 +42,9 @@ With --json, it prints one line for each driver that was killed.`,
 				return err
 			}
 			return cli.WithClient(&cf, func(cl *client.Client) error {
-				active := func(d api.Summary) bool { return d.FinishedAt == nil }
+				isActive := func(d api.Summary) bool { return d.FinishedAt == nil }
 				var killed []string
-				err := sel.forEach(c.Context(), cl, words, "kill", active, func(id string) error {
+				err := sel.forEach(c.Context(), cl, words, "kill", isActive, func(id string) error {
 					reply, err := cl.Kill(c.Context(), id, client.NewKey())
 					// With --wait, the user only wants the driver to be gone, so it may have ended already.
 					if err != nil && (!wait || !endedBeforeKill(c.Context(), cl, id, err)) {

@@ -24,9 +24,10 @@ func newList() *cobra.Command {
 	var quiet, group bool
 	var output string
 	c := &cobra.Command{
-		Use:     "list",
-		Aliases: []string{"ls", "ps"}, SuggestFor: []string{"get"},
-		Short: "List drivers, latest first",
+		Use:        "list",
+		Aliases:    []string{"ls", "ps"},
+		SuggestFor: []string{"get"},
+		Short:      "List drivers, latest first",
 		Example: `  ha-dispatcher list --state RUNNING,QUEUED
   ha-dispatcher list --user ann --label team:etl -o wide
 
@@ -99,21 +100,21 @@ func newList() *cobra.Command {
 func printDrivers(out *os.File, drivers []api.Summary, wide bool) error {
 	w := cli.NewTable(out)
 	colorize := stateColorizer(out)
-	header, submitted := "NAME", "01-02 15:04"
+	trailingHeaders, timeLayout := "NAME", "01-02 15:04"
 	// Names go near the end, because tabwriter counts a wide character as one column, which shifts the cells after it.
 	if wide {
-		header, submitted = "AGENT\tQUEUE\tUSER\tCORES\tMIB\tNAME\tLABELS\tREASON", time.DateTime
+		trailingHeaders, timeLayout = "AGENT\tQUEUE\tUSER\tCORES\tMIB\tNAME\tLABELS\tREASON", time.DateTime
 	}
 	// The heading gets color codes too, so that it is padded like the cells below it.
-	fmt.Fprintln(w, "ID\t"+colorize("STATE")+"\tSUBMITTED\tATTEMPTS\t"+header)
+	fmt.Fprintln(w, "ID\t"+colorize("STATE")+"\tSUBMITTED\tATTEMPTS\t"+trailingHeaders)
 	for _, d := range drivers {
-		rest := cli.Plain(d.Name)
+		trailingCells := cli.Plain(d.Name)
 		if wide {
-			rest = fmt.Sprintf("%s\t%s\t%s\t%g\t%d\t%s\t%s\t%s",
+			trailingCells = fmt.Sprintf("%s\t%s\t%s\t%g\t%d\t%s\t%s\t%s",
 				cmp.Or(d.AgentHost, d.AgentID), cli.Plain(d.Queue), cli.Plain(d.User), d.Cores, d.MemMiB,
-				rest, cli.Plain(d.Labels), cli.Plain(cli.FirstLine(d.Reason)))
+				trailingCells, cli.Plain(d.Labels), cli.Plain(cli.FirstLine(d.Reason)))
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", d.ID, colorize(d.State), d.SubmittedAt.Local().Format(submitted), d.AttemptCount, rest)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", d.ID, colorize(d.State), d.SubmittedAt.Local().Format(timeLayout), d.AttemptCount, trailingCells)
 	}
 	return w.Flush()
 }

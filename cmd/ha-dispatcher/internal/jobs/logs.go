@@ -22,6 +22,7 @@ type logFlags struct {
 	tail int // --tail, which becomes LogOptions.Tail only if the flag is given
 }
 
+// register declares the flags on c. followUsage is the help text of --follow, which differs between the commands.
 func (f *logFlags) register(c *cobra.Command, followUsage string) {
 	fl := c.Flags()
 	fl.BoolVar(&f.Stderr, "stderr", false, "print stderr instead of stdout")
@@ -53,7 +54,7 @@ func newLogs() *cobra.Command {
 		Short: "Print the output of a driver",
 		Long: `Prints what a driver wrote to stdout or stderr, byte for byte. The output is available until Mesos deletes the driver's
 sandbox.
-` + aboutDriverIDs,
+` + driverIDHelp,
 		Example: `  # Print the last 100 lines, and keep printing
   ha-dispatcher logs -n 100 -f driver-20261217093000-0042
 
@@ -96,13 +97,13 @@ sandbox.
 // printDriverLogs prints the output of the driver that word identifies. It first tries word as an ID, and resolves it
 // as a name or prefix only if that finds nothing. since is the value of --since, or 0 to print everything.
 func printDriverLogs(ctx context.Context, cl *client.Client, find finder, word string, since time.Duration, o client.LogOptions) error {
-	logs := func(id string) error {
+	printLogs := func(id string) error {
 		if since > 0 {
 			return printLogsSince(ctx, cl, id, time.Now().Add(-since), o)
 		}
 		return cl.Logs(ctx, os.Stdout, id, o)
 	}
-	err := logs(word)
+	err := printLogs(word)
 	if !cli.IsNotFound(err) {
 		return err
 	}
@@ -111,7 +112,7 @@ func printDriverLogs(ctx context.Context, cl *client.Client, find finder, word s
 	if findErr != nil || id == word {
 		return cmp.Or(findErr, err)
 	}
-	return logs(id)
+	return printLogs(id)
 }
 
 // printLogsSince prints a driver's output from the time since on. Mesos does not record when each line was written, so
@@ -122,22 +123,22 @@ func printLogsSince(ctx context.Context, cl *client.Client, id string, since tim
 		return err
 	}
 	// Find the attempt of --attempt, or else the latest.
-	var a api.Attempt
-	for _, other := range d.Attempts {
-		if o.Attempt == 0 || o.Attempt == other.Number {
-			a = other
+	var attempt api.Attempt
+	for _, candidate := range d.Attempts {
+		if o.Attempt == 0 || o.Attempt == candidate.Number {
+			attempt = candidate
 		}
 	}
 	// All output is too old, and there is no later attempt to follow.
-	if a.EndedAt != nil && a.EndedAt.Before(since) && (!o.Follow || d.FinishedAt != nil) {
+	if attempt.EndedAt != nil && attempt.EndedAt.Before(since) && (!o.Follow || d.FinishedAt != nil) {
 		return nil
 	}
 	// All output is recent enough if the attempt started after since, or has yet to start.
-	started := cmp.Or(a.StartedAt, a.LaunchedAt)
+	started := cmp.Or(attempt.StartedAt, attempt.LaunchedAt)
 	if started == nil || started.After(since) {
 		return cl.Logs(ctx, os.Stdout, id, o)
 	}
-	sample, err := sampleLogs(ctx, cl, id, &a, o)
+	sample, err := sampleLogs(ctx, cl, id, &attempt, o)
 	if err != nil && !o.Follow {
 		return err
 	}
@@ -166,7 +167,9 @@ func sampleLogs(ctx context.Context, cl *client.Client, id string, a *api.Attemp
 			sample.Written = *a.EndedAt
 		}
 		err = cl.Logs(ctx, sample, id, client.LogOptions{
-			Stderr: o.Stderr, Attempt: a.Number, Tail: &tail,
+			Stderr:   o.Stderr,
+			Attempt:  a.Number,
+			Tail:     &tail,
 			Modified: func(at time.Time) { sample.Written, sample.Exact = at, true },
 		})
 		if err != nil || sample.End() {

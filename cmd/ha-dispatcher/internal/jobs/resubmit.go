@@ -26,7 +26,7 @@ func newResubmit() *cobra.Command {
 	var cf cli.ClientFlags
 	sel := selection{oldestFirst: true}
 	var wf waitFlags
-	var key string
+	var key string // --idempotency-key
 	var again bool
 	c := &cobra.Command{
 		Use:   "resubmit [DRIVER-ID…]",
@@ -46,7 +46,7 @@ succeeded. Add --failed to prevent that.
 
 To repeat jobs that have been resubmitted already, add --again. Each job still runs only once: if the filters match both A
 and B, only B is resubmitted.
-` + aboutDriverIDs,
+` + driverIDHelp,
 		Example: `  ha-dispatcher resubmit driver-20261217093000-0042
 
   # Run the latest driver named nightly again, and wait for it
@@ -68,7 +68,7 @@ and B, only B is resubmitted.
 				if len(words) == 0 && !again {
 					resubmit = cl.ResubmitOnce
 				}
-				var skipped []string
+				var skipped []string // the IDs of the selected drivers whose job had been resubmitted already
 				sel.narrow = func(drivers []api.Summary) (pending []api.Summary, err error) {
 					if again {
 						return latestPerJob(c.Context(), cl, drivers)
@@ -76,11 +76,11 @@ and B, only B is resubmitted.
 					pending, skipped, err = sel.splitRepeats(c.Context(), cl, drivers, key != "")
 					return pending, err
 				}
-				started := map[string]bool{}
+				started := map[string]bool{} // the IDs of the new drivers
 				key := cmp.Or(key, client.NewKey())
 				var reports []func() error // these wait for a driver, so they run only after all are submitted
-				ended := func(d api.Summary) bool { return d.FinishedAt != nil }
-				err := sel.forEach(c.Context(), cl, words, "resubmit", ended, func(id string) error {
+				isEnded := func(d api.Summary) bool { return d.FinishedAt != nil }
+				err := sel.forEach(c.Context(), cl, words, "resubmit", isEnded, func(id string) error {
 					// Each resubmission is a request of its own, and needs its own idempotency key.
 					driverKey := key
 					if len(words) != 1 {
@@ -95,7 +95,12 @@ and B, only B is resubmitted.
 						return nil
 					}
 					started[reply.ID] = true
-					rcpt := receipt{id: reply.ID, warnings: reply.Warnings, reply: reply, Repeated: reply.Repeated}
+					rcpt := receipt{
+						id:       reply.ID,
+						warnings: reply.Warnings,
+						reply:    reply,
+						Repeated: reply.Repeated,
+					}
 					report := func() error { return wf.report(c.Context(), cl, &cf, rcpt) }
 					if wf.wait || wf.follow {
 						reports = append(reports, report)
@@ -199,16 +204,16 @@ func (f *filter) splitRepeats(ctx context.Context, cl *client.Client, drivers []
 	selected := idSet(drivers)
 	for _, d := range drivers {
 		// With a key, the command may be a retry. Only the server can tell, and it then returns the same IDs as before.
-		done := d.ResubmittedAs != "" && !hasKey
-		if !done && d.ResubmissionOf != "" && d.State == "FINISHED" {
-			done = f.failed || selected[d.ResubmissionOf]
-			if !done {
-				if done, err = f.originalWasEvicted(ctx, cl, d); err != nil {
+		skip := d.ResubmittedAs != "" && !hasKey
+		if !skip && d.ResubmissionOf != "" && d.State == "FINISHED" {
+			skip = f.failed || selected[d.ResubmissionOf]
+			if !skip {
+				if skip, err = f.originalWasEvicted(ctx, cl, d); err != nil {
 					return nil, nil, fmt.Errorf("look up the original of %s: %w", d.ID, err)
 				}
 			}
 		}
-		if done {
+		if skip {
 			skipped = append(skipped, d.ID)
 		} else {
 			pending = append(pending, d)

@@ -29,8 +29,9 @@ type selection struct {
 	narrow func([]api.Summary) ([]api.Summary, error)
 }
 
+// register declares the filter flags, --latest and --yes on c.
 func (s *selection) register(c *cobra.Command) {
-	s.strict = true
+	s.strict = true // a vague prefix must not select a driver to change
 	s.filter.register(c.Flags())
 	s.finder.register(c.Flags())
 	c.Flags().BoolVarP(&s.yes, "yes", "y", false, "do not ask for confirmation")
@@ -66,12 +67,12 @@ func (s *selection) forEach(ctx context.Context, cl *client.Client, words []stri
 		find = func(_ context.Context, _ *client.Client, id string) (string, error) { return id, nil }
 	}
 	var errs []error
-	changed := false
+	anyChanged := false
 	for _, word := range words {
 		id, err := find(ctx, cl, word)
 		if err == nil {
 			if err = do(id); err == nil {
-				changed = true
+				anyChanged = true
 				continue
 			}
 			err = fmt.Errorf("%s: %w", id, err)
@@ -79,7 +80,7 @@ func (s *selection) forEach(ctx context.Context, cl *client.Client, words []stri
 		errs = append(errs, err)
 	}
 	err := errors.Join(errs...)
-	if changed && errors.Is(err, client.ErrUnavailable) {
+	if anyChanged && errors.Is(err, client.ErrUnavailable) {
 		// Some drivers were changed, but cli.ExitUnavailable would say that nothing was done.
 		return cli.WithExitCode(cli.ExitUnknown, err)
 	}

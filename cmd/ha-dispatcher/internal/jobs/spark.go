@@ -159,8 +159,8 @@ func cacheForSpark(extension string, data []byte) (string, error) {
 	return path, durable.WriteFile(path, data, 0o600)
 }
 
-// setMaster is a shell command that gives MASTER a default without exporting it, as spark_startup.bash does for bash.
-const setMaster = `: "${MASTER=$HA_DISPATCHER_SPARK_MASTER}"; `
+// defaultMasterCommand is a shell command that gives MASTER a default without exporting it, as spark_startup.bash does for bash.
+const defaultMasterCommand = `: "${MASTER=$HA_DISPATCHER_SPARK_MASTER}"; `
 
 // plainShebang matches the #! line of an sh script. The second group has the options, which may only be -e, -u and -x.
 var plainShebang = regexp.MustCompile(`^#! *(/bin/sh|/usr/bin/sh|/usr/bin/env +sh)( +-[eux]+)? *\n$`)
@@ -177,17 +177,17 @@ func withMaster(program string, args []string) (string, []string) {
 	}
 	switch {
 	case len(args) > 2 && args[1] == "-c":
-		return program, slices.Concat(args[:2], []string{setMaster + args[2]}, args[3:])
+		return program, slices.Concat(args[:2], []string{defaultMasterCommand + args[2]}, args[3:])
 	case len(args) > 1 && readFirstLine(args[1]) != "":
 		return program, slices.Concat(args[:1], sourceArgs(args[1], args[2:]))
 	}
 	return program, args
 }
 
-// sourceArgs returns the arguments that make sh run setMaster and then source script. The script sees the same $0 and
+// sourceArgs returns the arguments that make sh run defaultMasterCommand and then source script. The script sees the same $0 and
 // arguments as if it had been run directly.
 func sourceArgs(script string, args []string) []string {
-	return append([]string{"-c", setMaster + ". " + mesosutil.ShellWord(absoluteIfSet(script)), script}, args...)
+	return append([]string{"-c", defaultMasterCommand + ". " + mesosutil.ShellWord(absoluteIfSet(script)), script}, args...)
 }
 
 // readFirstLine returns the first line of a file, or its beginning if the line is long. It returns "" unless path is a

@@ -33,7 +33,7 @@ func newStatus() *cobra.Command {
 		Short: "Show the state, settings and attempts of drivers",
 		Long: `Shows a driver's state, its settings and all of its attempts. Use it to find out why a driver is waiting or has failed.
 Passwords are hidden. For up to a week after a driver's record is deleted, its full id still shows how it ended.
-` + aboutDriverIDs,
+` + driverIDHelp,
 		Example: `  ha-dispatcher status driver-20261217093000-0042
 
   # Watch the latest driver named nightly until it ends
@@ -80,7 +80,7 @@ Passwords are hidden. For up to a week after a driver's record is deleted, its f
 // returns an error unless all have succeeded.
 func awaitStatuses(ctx context.Context, cl *client.Client, cf *cli.ClientFlags, find finder, words []string, cost bool) error {
 	w := newWaiter(cl, cf)
-	w.firstContact = true
+	w.awaitingFirstContact = true
 	ids := make([]string, len(words))
 	// Resolve all names before waiting for any driver, because a name may later refer to a newer driver.
 	for i, word := range words {
@@ -121,10 +121,10 @@ type statusOptions struct{ watch, cost, asJSON bool }
 // until the driver has ended and the reason is final.
 func showStatus(ctx context.Context, cl *client.Client, id string, opts statusOptions) error {
 	watch, asJSON := opts.watch, opts.asJSON
-	var last []byte // the JSON of the version that was printed last
+	var lastPrinted []byte // the JSON of the version that was printed last
 	for {
 		d, err := cl.Lookup(ctx, id)
-		if last != nil && ctx.Err() != nil {
+		if lastPrinted != nil && ctx.Err() != nil {
 			return nil // interrupted by the user
 		}
 		if err != nil {
@@ -138,13 +138,13 @@ func showStatus(ctx context.Context, cl *client.Client, id string, opts statusOp
 				d.Cost = nil
 			}
 		}
-		if current, _ := json.Marshal(compared); !bytes.Equal(current, last) {
+		if current, _ := json.Marshal(compared); !bytes.Equal(current, lastPrinted) {
 			if watch && !asJSON && isTerminal(os.Stdout) {
 				fmt.Print("\x1b[H\x1b[2J") // clear the screen
-			} else if last != nil && !asJSON {
+			} else if lastPrinted != nil && !asJSON {
 				fmt.Println()
 			}
-			last = current
+			lastPrinted = current
 			switch {
 			case !asJSON:
 				err = printDriver(os.Stdout, d)
@@ -234,10 +234,12 @@ func writeAttempts(w io.Writer, attempts []api.Attempt) {
 
 // submissionRows calls row for each part of a driver's submission, using spark-submit's terms.
 func submissionRows(row func(name string, value any), d *api.Driver) {
-	command := sparkconf.DriverCommand.Name
+	commandKey := sparkconf.DriverCommand.Name
 	for _, f := range []struct{ name, value string }{
-		{"command", d.Properties[command]}, {"application", d.AppResource},
-		{"main class", d.MainClass}, {"arguments", shellJoin(d.AppArgs)},
+		{"command", d.Properties[commandKey]},
+		{"application", d.AppResource},
+		{"main class", d.MainClass},
+		{"arguments", shellJoin(d.AppArgs)},
 	} {
 		if f.value != "" {
 			row(f.name, f.value)
@@ -246,9 +248,12 @@ func submissionRows(row func(name string, value any), d *api.Driver) {
 	for _, list := range []struct {
 		name   string
 		values map[string]string
-	}{{"property", d.Properties}, {"environment", d.Environment}} {
+	}{
+		{"property", d.Properties},
+		{"environment", d.Environment},
+	} {
 		for _, key := range slices.Sorted(maps.Keys(list.values)) {
-			if key != command {
+			if key != commandKey {
 				row(list.name, key+"="+list.values[key])
 			}
 		}

@@ -157,7 +157,13 @@ func (f *submitFlags) submit(ctx context.Context, c *client.Client, cf *cli.Clie
 	case api.RunSucceeded:
 		fmt.Fprintf(os.Stderr, "this run has already succeeded as %s; to repeat it, change --run-generation\n", reply.SubmissionID)
 	}
-	rcpt := receipt{id: reply.SubmissionID, warnings: reply.Warnings, reply: reply, Repeated: reply.Repeated, Run: reply.Run}
+	rcpt := receipt{
+		id:       reply.SubmissionID,
+		warnings: reply.Warnings,
+		reply:    reply,
+		Repeated: reply.Repeated,
+		Run:      reply.Run,
+	}
 	return f.report(ctx, c, cf, rcpt)
 }
 
@@ -196,11 +202,11 @@ func (f *submitFlags) sendWithKey(ctx context.Context, c *client.Client, r api.C
 // printDryRun has the cluster validate r without submitting it. It prints where the driver could run and, if replace is
 // set, which drivers the submission would stop.
 func printDryRun(ctx context.Context, c *client.Client, r api.CreateRequest, replace, asJSON bool) error {
-	check := c.DryRun
+	dryRun := c.DryRun
 	if replace {
-		check = c.DryRunReplace
+		dryRun = c.DryRunReplace
 	}
-	out, err := check(ctx, r)
+	out, err := dryRun(ctx, r)
 	if err != nil {
 		return err
 	}

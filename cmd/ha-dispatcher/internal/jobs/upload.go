@@ -70,11 +70,13 @@ func (f *DriverFlags) warnOfLocalFiles(c *cobra.Command, resource string, proper
 	if len(paths) == 0 || f.flags.Changed("upload") {
 		return
 	}
-	what := cli.Plain(paths[0])
+	description := cli.Plain(paths[0])
 	if len(paths) > 1 {
-		what += " and " + wording.Count(float64(len(paths)-1), "other file")
+		description += " and " + wording.Count(float64(len(paths)-1), "other file")
 	}
-	c.PrintErrf("warning: the agents will look for %s on their own disks; add --upload to send your copy, or --upload=false if they have one\n", what)
+	c.PrintErrf(
+		"warning: the agents will look for %s on their own disks; add --upload to send your copy, or --upload=false if they have one\n",
+		description)
 }
 
 // warnOfUnlistedFile warns if a shell command mentions a file in the working directory, but the submission lists no
@@ -102,7 +104,11 @@ type UploadMeter struct {
 // NewUploadMeter returns a meter that prints to the standard error of c.
 func NewUploadMeter(c *cobra.Command, dryRun bool) *UploadMeter {
 	file, ok := c.ErrOrStderr().(*os.File)
-	return &UploadMeter{out: c.ErrOrStderr(), dryRun: dryRun, terminal: ok && isTerminal(file) && os.Getenv("TERM") != "dumb"}
+	return &UploadMeter{
+		out:      c.ErrOrStderr(),
+		dryRun:   dryRun,
+		terminal: ok && isTerminal(file) && os.Getenv("TERM") != "dumb",
+	}
 }
 
 // Show prints the progress of one file. It is meant for client.UploadOptions.Progress.

@@ -28,6 +28,7 @@ type waitFlags struct {
 	killOnSignal         bool // only 'submit' has this flag
 }
 
+// register declares the flags in fl, except for --kill-on-signal, which submitFlags declares.
 func (f *waitFlags) register(fl *pflag.FlagSet) {
 	fl.BoolVar(&f.wait, "wait", false, waitUsage)
 	fl.BoolVarP(&f.follow, "follow", "f", false, "like --wait, and also print the driver's output")

@@ -25,10 +25,10 @@ type waiter struct {
 	progress     progressPrinter
 	silent       bool // don't announce outages
 
-	// firstContact is set while no request of this command has succeeded. An error that suggests a wrong --server
+	// awaitingFirstContact is set while no request of this command has succeeded. An error that suggests a wrong --server
 	// or --ca then ends the wait.
-	firstContact bool
-	inOutage     bool // the current outage has been announced
+	awaitingFirstContact bool
+	outageAnnounced      bool // the current outage has been announced
 }
 
 // newWaiter returns a waiter that prints progress to standard error, unless --json is set.
@@ -40,17 +40,18 @@ func newWaiter(c *client.Client, cf *cli.ClientFlags) *waiter {
 	return w
 }
 
-// shouldRetry reports whether to repeat a request that returned err, which may be nil. It announces each outage once.
-func (w *waiter) shouldRetry(err error) bool {
+// observeResult records the result of a request, and reports whether to repeat the request. err may be nil. It
+// announces each outage once.
+func (w *waiter) observeResult(err error) bool {
 	if err == nil {
-		w.firstContact, w.inOutage = false, false
+		w.awaitingFirstContact, w.outageAnnounced = false, false
 		return false
 	}
-	if !w.retryForever || !isOutage(err) || (w.firstContact && isMisconfiguration(err)) {
+	if !w.retryForever || !isOutage(err) || (w.awaitingFirstContact && isMisconfiguration(err)) {
 		return false
 	}
-	if !w.inOutage && !w.silent {
-		w.inOutage = true
+	if !w.outageAnnounced && !w.silent {
+		w.outageAnnounced = true
 		fmt.Fprintln(os.Stderr, "still waiting, until the cluster is back:", cli.Plain(cli.FirstLine(err.Error())))
 	}
 	return true
@@ -69,10 +70,10 @@ func isMisconfiguration(err error) bool {
 	return (ok && dnsErr.IsNotFound) || errors.As(err, new(*tls.CertificateVerificationError)) || errors.Is(err, http.ErrSchemeMismatch)
 }
 
-// withRetry calls request, and repeats it once a second for as long as shouldRetry allows and ctx is not done.
+// withRetry calls request, and repeats it once a second for as long as observeResult allows and ctx is not done.
 func (w *waiter) withRetry(ctx context.Context, request func() error) error {
 	for {
-		if err := request(); ctx.Err() != nil || !w.shouldRetry(err) {
+		if err := request(); ctx.Err() != nil || !w.observeResult(err) {
 			return err
 		}
 		retry.Sleep(ctx, time.Second)
@@ -83,7 +84,7 @@ func (w *waiter) withRetry(ctx context.Context, request func() error) error {
 // state.
 func (w *waiter) awaitEnd(ctx context.Context, id string) (*api.Driver, error) {
 	for d, err := range w.client.Poll(ctx, id) {
-		if w.shouldRetry(err) {
+		if w.observeResult(err) {
 			continue
 		}
 		if err != nil || d.FinishedAt != nil {

@@ -30,8 +30,8 @@ import (
 func newScheduleExport() *cobra.Command {
 	c := cli.ClientCommand("export [NAME…]", "Print schedules as a file for 'schedule apply'", cobra.ArbitraryArgs,
 		func(ctx context.Context, cl *client.Client, names []string, _ bool) error {
-			all := len(names) == 0
-			if all {
+			exportAll := len(names) == 0
+			if exportAll {
 				list, err := cl.Schedules(ctx)
 				if err != nil {
 					return err
@@ -44,7 +44,7 @@ func newScheduleExport() *cobra.Command {
 			var schedules []schedulefile.Schedule
 			for _, name := range slices.Compact(names) {
 				s, err := cl.ScheduleDefinition(ctx, name)
-				if all && cli.IsNotFound(err) { // deleted in the meantime
+				if exportAll && cli.IsNotFound(err) { // deleted in the meantime
 					continue
 				}
 				if err != nil {
@@ -146,7 +146,7 @@ func uploadForSchedules(ctx context.Context, c *cobra.Command, cl *client.Client
 // checkReferences returns an error if a new schedule refers to a file that the user has not uploaded to this cluster,
 // as happens with an export from another cluster. diffs[i] belongs to schedules[i].
 func checkReferences(ctx context.Context, cl *client.Client, schedules []schedulefile.Schedule, diffs []*api.ScheduleDiff) error {
-	uploaded := sync.OnceValues(func() (*api.FileList, error) { return cl.Files(ctx) })
+	listUploads := sync.OnceValues(func() (*api.FileList, error) { return cl.Files(ctx) })
 	var problems []error
 	for i, s := range schedules {
 		if diffs[i].Revision != "" { // the schedule exists, and its files may be another user's
@@ -155,11 +155,11 @@ func checkReferences(ctx context.Context, cl *client.Client, schedules []schedul
 		lists := append(slices.Sorted(maps.Values(s.Submission.SparkProperties)), s.Submission.AppResource)
 		refs, _ := uploadref.ParseLists(lists...) // diffSchedules has had the server validate the references
 		for _, r := range refs {
-			own, err := uploaded()
+			ownUploads, err := listUploads()
 			if err != nil {
 				return err
 			}
-			if !slices.ContainsFunc(own.Files, func(f api.StoredFile) bool { return f.SHA256 == r.SHA256 }) {
+			if !slices.ContainsFunc(ownUploads.Files, func(f api.StoredFile) bool { return f.SHA256 == r.SHA256 }) {
 				problems = append(problems, fmt.Errorf("%s: %s: you have not uploaded this version of %s to this cluster; replace its reference with its path, and add --upload",
 					s.Position, cli.Plain(s.Name), cli.Plain(r.Name)))
 			}
@@ -235,17 +235,17 @@ func emptyDiffIfUnchanged(ctx context.Context, cl *client.Client, s *schedulefil
 // writeScheduleDiff writes whether a schedule is created, changed or unchanged. In a dry run, it also lists the changed
 // fields.
 func writeScheduleDiff(w io.Writer, d *api.ScheduleDiff, dryRun bool) {
-	what := "changed"
+	verb := "changed"
 	if d.Revision == "" { // only a schedule that exists has a revision
-		what = "created"
+		verb = "created"
 	}
 	switch {
 	case len(d.Changes) == 0:
 		fmt.Fprintln(w, d.Name, "is unchanged")
 	case !dryRun:
-		fmt.Fprintln(w, d.Name, "is", what)
+		fmt.Fprintln(w, d.Name, "is", verb)
 	default:
-		fmt.Fprintln(w, d.Name, "would be", what)
+		fmt.Fprintln(w, d.Name, "would be", verb)
 		for _, c := range d.Changes {
 			// Two different values look the same only if the server has redacted them.
 			if c.Old != nil && c.New != nil && *c.Old == *c.New {

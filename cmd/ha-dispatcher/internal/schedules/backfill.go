@@ -18,7 +18,7 @@ import (
 )
 
 // A backfill runs a schedule for the scheduled times of a period. The nodes choose the times and start the runs. Most
-// of this file explains their response to the user: which times will run, which of them may repeat work, and which were
+// of this file explains the nodes' response to the user: which times will run, which of them may repeat work, and which were
 // left out. Those messages go to standard error, so that standard output has only the result.
 
 // backfillFlags holds the flags of 'schedule backfill'.
@@ -132,7 +132,7 @@ func (f *backfillFlags) start(ctx context.Context, cl *client.Client, name strin
 		return err
 	}
 	// Resolve dates on the client, because older nodes accept only times.
-	first, last, cut, err := resolvePeriod(s, from, to, time.Now())
+	first, last, cutAtNow, err := resolvePeriod(s, from, to, time.Now())
 	if err != nil {
 		return err
 	}
@@ -144,18 +144,23 @@ func (f *backfillFlags) start(ctx context.Context, cl *client.Client, name strin
 		}
 	}
 	out, err := cl.Backfill(ctx, name, api.ScheduleBackfill{
-		From: first, To: last, Failed: f.failed, Missing: f.missing, DryRun: f.dryRun, IgnorePause: f.ignorePause,
+		From:        first,
+		To:          last,
+		Failed:      f.failed,
+		Missing:     f.missing,
+		DryRun:      f.dryRun,
+		IgnorePause: f.ignorePause,
 	})
 	if err != nil {
 		return err
 	}
-	f.report(out, s, cut)
+	f.report(out, s, cutAtNow)
 	warnOfRepeats(out.Times, earlier)
-	if old := out.BeforeRestore; len(old) > 0 {
+	if beforeRestore := out.BeforeRestore; len(beforeRestore) > 0 {
 		fmt.Fprintf(os.Stderr,
 			"warning: for %s, up to %s, the outcome is from before a restore or a recovery, and that work may have been "+
 				"made up since. Check its output; --cancel drops the runs that have not been launched\n",
-			wording.Count(float64(len(old)), "time"), old[len(old)-1].Format(time.RFC3339))
+			wording.Count(float64(len(beforeRestore)), "time"), beforeRestore[len(beforeRestore)-1].Format(time.RFC3339))
 	}
 	// Print this last. Otherwise, the times of a dry run would seem to continue the list of those left out.
 	defer reportLeftOut(out, name)
@@ -169,14 +174,14 @@ func (f *backfillFlags) start(ctx context.Context, cl *client.Client, name strin
 	})
 }
 
-// report prints to standard error what a backfill of s does, and what may surprise the user about it. cut means that
-// the period was cut off at the current time.
-func (f *backfillFlags) report(out *api.ScheduledRuns, s *api.Schedule, cut bool) {
+// report prints to standard error what a backfill of s does, and what may surprise the user about it. cutAtNow means
+// that the period was cut off at the current time.
+func (f *backfillFlags) report(out *api.ScheduledRuns, s *api.Schedule, cutAtNow bool) {
 	fmt.Fprintln(os.Stderr, f.summary(out, s.Name))
 	if len(out.Times) == 0 && !out.Retried {
 		return
 	}
-	if cut {
+	if cutAtNow {
 		fmt.Fprintln(os.Stderr, "times that have not come yet are left to their regular runs")
 	}
 	if slices.ContainsFunc(out.Times, time.Now().Before) {
@@ -225,7 +230,7 @@ func reportLeftOut(out *api.ScheduledRuns, name string) {
 		fmt.Fprintf(os.Stderr, "%s %s; see 'ha-dispatcher schedule times %s', and use --missing with --from and --to\n",
 			wording.Count(float64(n), "older failure"), verb, name)
 	}
-	list := func(noun string, times []time.Time) {
+	printTimes := func(noun string, times []time.Time) {
 		if len(times) == 0 {
 			return
 		}
@@ -239,14 +244,14 @@ func reportLeftOut(out *api.ScheduledRuns, name string) {
 		fmt.Fprintf(os.Stderr, "leaving out %s that may have run already; a backfill without --missing runs them:\n  %s\n",
 			wording.Count(float64(len(times)), noun), strings.Join(lines, "\n  "))
 	}
-	list("uncertain time", out.Uncertain)
-	list("unknown time", out.Unknown)
+	printTimes("uncertain time", out.Uncertain)
+	printTimes("unknown time", out.Unknown)
 }
 
 // knownOutcomes returns the outcomes of the scheduled times from first to last. Older nodes keep no record of outcomes,
 // so if the request fails, the successful runs that the schedule retains stand in for that record.
 func knownOutcomes(ctx context.Context, cl *client.Client, name string, first, last time.Time) (times []api.TimeOutcome, err error) {
-	// Without a short timeout, the client would keep waiting for a node that is down, in case that one is newer.
+	// Without a short timeout, the client would keep waiting for a node that is down, in case it keeps outcomes.
 	shortCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if page, err := cl.ScheduleOutcomes(shortCtx, name, first, last, timesPerPage); err == nil {

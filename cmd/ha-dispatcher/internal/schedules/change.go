@@ -35,7 +35,7 @@ The new owner can change what the schedule runs, and so can use its secrets.`
 // newSchedulePause returns the 'schedule pause' command.
 func newSchedulePause() *cobra.Command {
 	var note string
-	c := scheduleChange("pause NAME", "Skip the regular runs until the schedule is resumed",
+	c := scheduleChangeCommand("pause NAME", "Skip the regular runs until the schedule is resumed",
 		func(ctx context.Context, cl *client.Client, name string) (*api.ScheduleChange, error) {
 			return cl.PauseSchedule(ctx, name, note)
 		}, "%s is paused")
@@ -48,7 +48,7 @@ func newSchedulePause() *cobra.Command {
 
 // newScheduleResume returns the 'schedule resume' command.
 func newScheduleResume() *cobra.Command {
-	c := scheduleChange("resume NAME", "Resume a schedule at its next scheduled time",
+	c := scheduleChangeCommand("resume NAME", "Resume a schedule at its next scheduled time",
 		func(ctx context.Context, cl *client.Client, name string) (*api.ScheduleChange, error) {
 			return cl.ResumeSchedule(ctx, name)
 		}, "%s is resumed")
@@ -56,9 +56,9 @@ func newScheduleResume() *cobra.Command {
 	return c
 }
 
-// scheduleChange returns a command that calls change for the schedule that its argument names. doneFormat is the
+// scheduleChangeCommand returns a command that calls change for the schedule that its argument names. doneFormat is the
 // confirmation to print, with %s for that name.
-func scheduleChange(use, short string, change func(context.Context, *client.Client, string) (*api.ScheduleChange, error),
+func scheduleChangeCommand(use, short string, change func(context.Context, *client.Client, string) (*api.ScheduleChange, error),
 	doneFormat string) *cobra.Command {
 	return cli.ClientCommand(use, short, cobra.ExactArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {

@@ -35,16 +35,16 @@ func (p *periodFlags) parse(required bool) (from, to period.End, err error) {
 	return from, to, err
 }
 
-// resolvePeriod returns the first and last moment of a period, reading dates in the time zone of s. cut reports whether
-// the period was cut off at now; see period.Resolve. A zone that this machine does not know is an error only if the
-// period has a date.
-func resolvePeriod(s *api.Schedule, from, to period.End, now time.Time) (first, last time.Time, cut bool, err error) {
+// resolvePeriod returns the first and last moment of a period, reading dates in the time zone of s. cutAtNow reports
+// whether the period was cut off at now; see period.Resolve. A zone that this machine does not know is an error only
+// if the period has a date.
+func resolvePeriod(s *api.Schedule, from, to period.End, now time.Time) (first, last time.Time, cutAtNow bool, err error) {
 	zone, err := time.LoadLocation(s.Timezone)
 	if err != nil && (from.Date || to.Date) {
 		return first, last, false, fmt.Errorf("%w; give times with an offset instead of dates", err)
 	}
-	first, last, cut = period.Resolve(from, to, zone, now)
-	return first, last, cut, nil
+	first, last, cutAtNow = period.Resolve(from, to, zone, now)
+	return first, last, cutAtNow, nil
 }
 
 // parseDateOrTime parses text, the value of flag, as a date or a time. A time without an offset is in the local time

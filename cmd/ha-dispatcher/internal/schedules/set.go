@@ -23,8 +23,8 @@ func newScheduleSet() *cobra.Command {
 	var c *cobra.Command // declared first, because the action refers to it
 	c = cf.Command("set NAME --cron EXPRESSION [flags] -- SUBMIT-ARGUMENTS", "Create or change a schedule", cobra.MinimumNArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) (err error) {
-			var d jobs.DriverFlags
-			if s.Submission, err = d.Parse(c, args[1:]); err != nil {
+			var driverFlags jobs.DriverFlags
+			if s.Submission, err = driverFlags.Parse(c, args[1:]); err != nil {
 				return err
 			}
 			if jitter < 0 || catchUp < 0 {
@@ -36,9 +36,9 @@ func newScheduleSet() *cobra.Command {
 			if s.Overlap == "" {
 				c.PrintErrln("warning: --overlap is empty, so the schedule uses forbid. Is a variable unset?")
 			}
-			ms := catchUp.Milliseconds()
-			s.CatchUpMs, s.JitterMs = &ms, jitter.Milliseconds()
-			if s.Submission, err = d.WithUploads(ctx, c, cl, s.Submission, false); err != nil {
+			catchUpMs := catchUp.Milliseconds()
+			s.CatchUpMs, s.JitterMs = &catchUpMs, jitter.Milliseconds()
+			if s.Submission, err = driverFlags.WithUploads(ctx, c, cl, s.Submission, false); err != nil {
 				return err
 			}
 			// SetSchedule needs the current revision, or none for a new schedule. It fails if the schedule changes in

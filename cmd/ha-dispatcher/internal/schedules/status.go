@@ -78,7 +78,7 @@ func writeSchedule(w io.Writer, s *api.Schedule) {
 		}
 	}
 	local := localTimeFormatter{}
-	at := func(t *time.Time) string {
+	formatLocal := func(t *time.Time) string {
 		if t == nil {
 			return ""
 		}
@@ -94,35 +94,35 @@ func writeSchedule(w io.Writer, s *api.Schedule) {
 	if len(s.Problems) == 0 { // an earlier release sends only Problem
 		row("problem", s.Problem)
 	}
-	times := func(name string, list []time.Time) {
+	timeRows := func(name string, list []time.Time) {
 		for _, t := range list {
 			row(name, formatInScheduleZone(s, t))
 		}
 	}
-	times("uncertain time", s.Uncertain)
+	timeRows("uncertain time", s.Uncertain)
 	if b := s.Backfill; b != nil {
 		row("backfill", wording.Backfill(b, s.Paused))
-		times("failed in backfill", b.FailedTimes)
+		timeRows("failed in backfill", b.FailedTimes)
 	}
 	for _, t := range s.Waiting {
-		row("waiting run", at(&t))
+		row("waiting run", formatLocal(&t))
 	}
 	if r := s.LatestRun; r != nil {
 		row("latest run", r.ID+" "+r.State)
 	}
-	row("last success", at(s.LastSuccessAt))
+	row("last success", formatLocal(s.LastSuccessAt))
 	if s.Failures > 0 {
 		row("failed runs", s.Failures)
 	}
 	row("latest failure", s.FailedRun)
 	row("runs not started", wording.NotStarted(s))
-	row("latest not started", at(s.LastMissedAt))
+	row("latest not started", formatLocal(s.LastMissedAt))
 	row("overlap", s.Overlap)
 	row("catch-up, jitter", fmt.Sprintf("%v, %v",
 		time.Duration(*s.CatchUpMs)*time.Millisecond, time.Duration(s.JitterMs)*time.Millisecond))
 	row("keeps", fmt.Sprintf("%d finished runs", s.Keep))
 	row("user", s.User)
-	row("changed", at(&s.ChangedAt)+" "+s.ChangedBy)
+	row("changed", formatLocal(&s.ChangedAt)+" "+s.ChangedBy)
 	// This row must follow all local times, because local.zone knows only the zones of times that it has formatted.
 	row("local zone", local.zone()+", for the times above that name no zone")
 	submissionRows(row, s)
@@ -131,8 +131,8 @@ func writeSchedule(w io.Writer, s *api.Schedule) {
 // submissionRows calls row for each part of the submission that the runs of a schedule share.
 func submissionRows(row func(name string, value any), s *api.Schedule) {
 	row("application", s.AppName)
-	command := sparkconf.DriverCommand.Name
-	row("command", s.Properties[command])
+	commandKey := sparkconf.DriverCommand.Name
+	row("command", s.Properties[commandKey])
 	row("resource", s.AppResource)
 	row("main class", s.MainClass)
 	for _, arg := range s.AppArgs {
@@ -145,7 +145,7 @@ func submissionRows(row func(name string, value any), s *api.Schedule) {
 	}
 	jobs.LimitRows(row, s.MaxRetries, s.MaxRunTimeMs, s.MaxQueueTimeMs)
 	for _, key := range slices.Sorted(maps.Keys(s.Properties)) {
-		if key != command {
+		if key != commandKey {
 			row("property", key+"="+s.Properties[key])
 		}
 	}

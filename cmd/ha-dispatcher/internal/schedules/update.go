@@ -238,18 +238,18 @@ func printEarlierUploads(c *cobra.Command, before, after []scheduleUpload, reque
 	var kept, removed []string
 	for _, old := range before {
 		name := old.NameOrAlias()
-		// repeated means that the update names the file, or its property, again.
-		_, repeated := requested.SparkProperties[old.key]
-		repeated = repeated || (old.key == "" && requested.AppResource != nil)
+		// namedAgain means that the update names the file, or its property, again.
+		_, namedAgain := requested.SparkProperties[old.key]
+		namedAgain = namedAgain || (old.key == "" && requested.AppResource != nil)
 		// A directory in --files is stored among the archives, so look for its name as well.
 		if files := requested.SparkProperties[sparkconf.Files.Name]; files != nil {
-			listed := func(entry string) bool { return filepath.Base(entry) == name || strings.HasSuffix(entry, "#"+name) }
-			repeated = repeated || slices.ContainsFunc(sparkconf.ParseList(*files), listed)
+			namesFile := func(entry string) bool { return filepath.Base(entry) == name || strings.HasSuffix(entry, "#"+name) }
+			namedAgain = namedAgain || slices.ContainsFunc(sparkconf.ParseList(*files), namesFile)
 		}
 		switch {
 		case !slices.ContainsFunc(after, func(u scheduleUpload) bool { return u.NameOrAlias() == name }):
 			removed = append(removed, cli.Plain(name))
-		case !repeated && slices.Contains(after, old):
+		case !namedAgain && slices.Contains(after, old):
 			kept = append(kept, cli.Plain(name))
 		}
 	}

@@ -26,8 +26,9 @@ func newConfig() *cobra.Command {
 	c := &cobra.Command{Use: "config", Short: "Check the configuration file of a node"}
 	var f serveFlags
 	check := &cobra.Command{
-		Use: "check FILE [flags of serve]", DisableFlagsInUseLine: true,
-		Short: "Report what is wrong with a configuration file",
+		Use:                   "check FILE [flags of serve]",
+		DisableFlagsInUseLine: true,
+		Short:                 "Report what is wrong with a configuration file",
 		Long: `Checks a configuration file before you start a node with it. It reports settings that would prevent 'serve --config FILE'
 from starting, and certificates that others would reject.
 
@@ -57,7 +58,7 @@ It starts nothing and does not read the node's data. So it cannot tell whether t
 // check builds the configuration as 'serve' would, and then checks the files and directories that it names, without
 // starting a node. Warnings go to f.out, and don't make the check fail.
 func (f *serveFlags) check(flags *pflag.FlagSet) error {
-	file, err := f.readFile(flags)
+	file, err := f.applyConfigFile(flags)
 	if err != nil {
 		return err
 	}
@@ -108,12 +109,13 @@ func checkWritable(flag, dir, existing string) error {
 // expired or have the wrong name. It skips unreadable files, which node.Config.Check reports.
 func checkCertificates(cfg node.Config) error {
 	var errs []error
-	check := func(flag, certFile, keyFile string, accept func(leaf *x509.Certificate) error) {
+	// checkPair adds to errs if a certificate has expired, or if checkName rejects it.
+	checkPair := func(flag, certFile, keyFile string, checkName func(leaf *x509.Certificate) error) {
 		pair, err := textfile.LoadKeyPair(certFile, keyFile)
 		if err != nil {
 			return
 		}
-		err = accept(pair.Leaf)
+		err = checkName(pair.Leaf)
 		if time.Now().After(pair.Leaf.NotAfter) { // expiry takes precedence over a wrong name
 			err = fmt.Errorf("expired on %s; 'ha-dispatcher tls create' renews certificates", pair.Leaf.NotAfter.Format(time.DateOnly))
 		}
@@ -122,16 +124,16 @@ func checkCertificates(cfg node.Config) error {
 		}
 	}
 	if files := cfg.RaftTLS; files != nil {
-		check("--raft-cert", files.CertFile, files.KeyFile, func(leaf *x509.Certificate) error {
+		checkPair("--raft-cert", files.CertFile, files.KeyFile, func(leaf *x509.Certificate) error {
 			if leaf.Subject.CommonName != cfg.ID && !slices.Contains(leaf.DNSNames, cfg.ID) {
 				return fmt.Errorf("is for node %s, not for %s", leaf.Subject.CommonName, cfg.ID)
 			}
 			return nil
 		})
 	}
-	ofHost := func(leaf *x509.Certificate) error { return leaf.VerifyHostname(cfg.PublicHost) }
-	check("--rest-cert", cfg.REST.TLS.CertFile, cfg.REST.TLS.KeyFile, ofHost)
-	check("--webui-cert", cfg.WebTLS.CertFile, cfg.WebTLS.KeyFile, ofHost)
+	checkHostName := func(leaf *x509.Certificate) error { return leaf.VerifyHostname(cfg.PublicHost) }
+	checkPair("--rest-cert", cfg.REST.TLS.CertFile, cfg.REST.TLS.KeyFile, checkHostName)
+	checkPair("--webui-cert", cfg.WebTLS.CertFile, cfg.WebTLS.KeyFile, checkHostName)
 	return errors.Join(errs...)
 }
 

@@ -50,15 +50,15 @@ func tuneGC() {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
-	current := 0
+	currentPercent := 0
 	var afterGC func(*[16]byte)
 	afterGC = func(sentinel *[16]byte) {
 		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 		metrics.Read(live)
 		// Ignore changes of up to 10%, because SetGCPercent stops the world.
-		if want := gcPercent(live[0].Value.Uint64()); want < current*9/10 || want > current*11/10 {
-			current = want
-			debug.SetGCPercent(want)
+		if wantPercent := gcPercent(live[0].Value.Uint64()); wantPercent < currentPercent*9/10 || wantPercent > currentPercent*11/10 {
+			currentPercent = wantPercent
+			debug.SetGCPercent(wantPercent)
 		}
 		runtime.SetFinalizer(sentinel, afterGC) // rearm: the next collection finalizes it again
 	}

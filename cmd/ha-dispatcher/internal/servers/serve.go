@@ -48,7 +48,7 @@ For three nodes on three hosts, give each its own --node-id, and all of them the
 			return nil
 		},
 		RunE: func(c *cobra.Command, _ []string) error {
-			file, err := f.readFile(c.Flags())
+			file, err := f.applyConfigFile(c.Flags())
 			if err != nil {
 				return err
 			}

@@ -29,8 +29,8 @@ import (
 // This file turns the flags of 'serve' into a node.Config. The checks go on after a mistake where they can, so that one
 // attempt shows the operator several mistakes. node.Config.Check does the checks that need more than the flags.
 
-// readFile applies the file of --config to flags. It returns nil if --config is not set.
-func (f *serveFlags) readFile(flags *pflag.FlagSet) (*configfile.File, error) {
+// applyConfigFile applies the file of --config to flags. It returns nil if --config is not set.
+func (f *serveFlags) applyConfigFile(flags *pflag.FlagSet) (*configfile.File, error) {
 	if f.configFile == "" {
 		return nil, nil
 	}
@@ -65,16 +65,22 @@ func (f *serveFlags) config() (node.Config, error) {
 	if f.logFormat != "text" && f.logFormat != "json" {
 		errs = append(errs, cli.UsageError("--log-format %s: must be text or json", f.logFormat))
 	}
-	spark, path, err := f.properties.Load()
+	sparkConf, propertiesPath, err := f.properties.Load()
 	errs = append(errs, err)
 	cfg := node.Config{
-		ID: f.nodeID, DataDir: f.dataDir, RaftAddr: f.raftAddr, RaftAdvertise: f.raftAdvertise,
-		RESTAddr:   net.JoinHostPort(host, strconv.Itoa(f.port)),
-		WebUIAddr:  net.JoinHostPort(host, strconv.Itoa(f.webuiPort)),
-		PublicHost: public,
-		Master:     strings.TrimPrefix(f.master, "mesos://"),
-		Name:       f.name, Spark: spark, Version: f.version, Backends: f.backends,
-		Logger: f.logger(),
+		ID:            f.nodeID,
+		DataDir:       f.dataDir,
+		RaftAddr:      f.raftAddr,
+		RaftAdvertise: f.raftAdvertise,
+		RESTAddr:      net.JoinHostPort(host, strconv.Itoa(f.port)),
+		WebUIAddr:     net.JoinHostPort(host, strconv.Itoa(f.webuiPort)),
+		PublicHost:    public,
+		Master:        strings.TrimPrefix(f.master, "mesos://"),
+		Name:          f.name,
+		Spark:         sparkConf,
+		Version:       f.version,
+		Backends:      f.backends,
+		Logger:        f.logger(),
 	}
 	// --pprof is either a boolean, which serves profiles on the port of the web UI, or an address of its own.
 	if onWebPort, err := strconv.ParseBool(f.pprof); err == nil {
@@ -87,7 +93,7 @@ func (f *serveFlags) config() (node.Config, error) {
 		return cfg, err
 	}
 	if f.verbose {
-		f.printSettings(spark, path)
+		f.printSettings(sparkConf, propertiesPath)
 	}
 	return cfg, nil
 }
@@ -116,10 +122,10 @@ func (f *serveFlags) logger() *slog.Logger {
 }
 
 // printSettings prints the settings for --verbose in the format of Spark's dispatcher, with secrets redacted.
-// properties is the path of the properties file.
-func (f *serveFlags) printSettings(conf sparkconf.Conf, properties string) {
+// propertiesPath is the file that conf was read from, if any.
+func (f *serveFlags) printSettings(conf sparkconf.Conf, propertiesPath string) {
 	fmt.Fprintf(f.out, "Using host: %s\nUsing port: %d\nUsing webUiPort: %d\nFramework Name: %s\nUsing properties file: %s\nSpark Config properties set:\n",
-		f.host, f.port, f.webuiPort, f.name, properties)
+		f.host, f.port, f.webuiPort, f.name, propertiesPath)
 	redaction, err := sparkconf.Redaction(conf)
 	if err != nil { // the node will reject the invalid pattern at startup
 		redaction = redact.DefaultPattern
@@ -152,14 +158,14 @@ func (f *serveFlags) applyReplication(cfg *node.Config, host string) (err error)
 	}
 
 	// The Raft address is --raft-addr, or else this node's entry in --peers, or else the REST port plus 100.
-	listed := len(cfg.Peers) == 0
+	selfListed := len(cfg.Peers) == 0
 	for _, p := range cfg.Peers {
 		if p.ID == f.nodeID {
-			listed = true
+			selfListed = true
 			cfg.RaftAddr = cmp.Or(cfg.RaftAddr, p.Raft)
 		}
 	}
-	if !listed {
+	if !selfListed {
 		return cli.UsageError("--peers does not list this node, --node-id %s", f.nodeID)
 	}
 	if cfg.RaftAddr == "" {
@@ -205,21 +211,25 @@ func (f *serveFlags) applyReplication(cfg *node.Config, host string) (err error)
 // mistakes in their flags. cfg.RESTAddr must be set.
 func (f *serveFlags) applyAccess(cfg *node.Config) error {
 	cfg.WebTLS = rest.TLSConfig{CertFile: f.webCert, KeyFile: f.webKey}
-	if f.webCert != "" {
-		cfg.WebTLS.ClientCAFile = f.restCA
+	if f.webCert != "" { // over HTTPS, the web UI accepts the same client certificates as the REST port
+		cfg.WebTLS.ClientCAFile = f.restClientCA
 	}
-	cfg.REST.TLS = rest.TLSConfig{CertFile: f.restCert, KeyFile: f.restKey, ClientCAFile: f.restCA}
+	cfg.REST.TLS = rest.TLSConfig{CertFile: f.restCert, KeyFile: f.restKey, ClientCAFile: f.restClientCA}
 	cfg.REST.Auth = rest.AuthConfig{
-		TokenFile: f.tokenFile, Reads: f.authReads, AllowUnauthenticated: f.allowUnauthenticated, AllowPlainHTTP: f.allowPlainHTTP,
+		TokenFile:            f.tokenFile,
+		Reads:                f.authReads,
+		AllowUnauthenticated: f.allowUnauthenticated,
+		AllowPlainHTTP:       f.allowPlainHTTP,
 	}
 	errs := []error{f.applyNames(cfg)}
-	networks := func(flag string, texts []string) []netip.Prefix {
+	// parseOrRecord parses the networks of a flag, and adds any error to errs.
+	parseOrRecord := func(flag string, texts []string) []netip.Prefix {
 		list, err := parseNetworks(flag, texts)
 		errs = append(errs, err)
 		return list
 	}
-	cfg.REST.Auth.AllowedNetworks = networks("--allow-from", f.allowFrom)
-	cfg.REST.Auth.TrustedNetworks = networks("--trust-from", f.trustFrom)
+	cfg.REST.Auth.AllowedNetworks = parseOrRecord("--allow-from", f.allowFrom)
+	cfg.REST.Auth.TrustedNetworks = parseOrRecord("--trust-from", f.trustFrom)
 	if f.sparkPort != -1 { // -1 disables the port
 		host, _, _ := net.SplitHostPort(cfg.RESTAddr)
 		cfg.SparkAddr = net.JoinHostPort(host, strconv.Itoa(f.sparkPort))
@@ -234,10 +244,10 @@ func (f *serveFlags) applyAccess(cfg *node.Config) error {
 	if (f.webCert == "") != (f.webKey == "") {
 		errs = append(errs, cli.UsageError("--webui-cert and --webui-key must be set together"))
 	}
-	if f.restCA != "" && f.restCert == "" {
+	if f.restClientCA != "" && f.restCert == "" {
 		errs = append(errs, cli.UsageError("--rest-client-ca needs --rest-cert and --rest-key: clients show certificates only over HTTPS"))
 	}
-	if f.authReads && f.tokenFile == "" && f.restCA == "" {
+	if f.authReads && f.tokenFile == "" && f.restClientCA == "" {
 		errs = append(errs, cli.UsageError("--auth-reads needs --auth-tokens or --rest-client-ca"))
 	}
 	return cli.JoinErrors(errs...)
@@ -315,6 +325,7 @@ func parseNetworks(flag string, texts []string) ([]netip.Prefix, error) {
 	return out, nil
 }
 
+// checkPort returns a usage error unless port, the value of flag, is a TCP port or 0.
 func checkPort(flag string, port int) error {
 	if port < 0 || port > 65535 {
 		return cli.UsageError("%s %d: must be a port from 0 to 65535", flag, port)

@@ -46,15 +46,15 @@ type serveFlags struct {
 	encryptionKeyFile         string // the path of the key file
 
 	// Access by clients.
-	publicHost                string
-	restCert, restKey, restCA string
-	webCert, webKey           string
-	tokenFile                 string // the path of the token file
-	authReads                 bool
-	allowUnauthenticated      bool
-	allowPlainHTTP            bool
-	allowFrom, trustFrom      []string
-	allowHosts, clientRoles   []string
+	publicHost                      string
+	restCert, restKey, restClientCA string
+	webCert, webKey                 string
+	tokenFile                       string // the path of the token file
+	authReads                       bool
+	allowUnauthenticated            bool
+	allowPlainHTTP                  bool
+	allowFrom, trustFrom            []string
+	allowHosts, clientRoles         []string
 
 	// Monitoring and features.
 	logFormat, readyFile string
@@ -105,7 +105,7 @@ func (f *serveFlags) register(c *cobra.Command) {
 	fl.StringVar(&f.webKey, "webui-key", "", "private key for --webui-cert")
 	fl.StringVar(&f.restCert, "rest-cert", "", "certificate of the REST port (PEM); enables HTTPS")
 	fl.StringVar(&f.restKey, "rest-key", "", "private key for --rest-cert")
-	fl.StringVar(&f.restCA, "rest-client-ca", "", "CA of the client certificates to accept")
+	fl.StringVar(&f.restClientCA, "rest-client-ca", "", "CA of the client certificates to accept")
 	fl.StringSliceVar(&f.clientRoles, "rest-client-role", nil,
 		"role of a client certificate, as NAME=ROLE: read, submit or operate; '*' stands for all others (default *=operate)")
 	fl.StringVar(&f.tokenFile, "auth-tokens", "",

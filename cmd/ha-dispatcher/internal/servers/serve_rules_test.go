@@ -34,7 +34,7 @@ func serveConfig(t *testing.T, args ...string) (node.Config, string, error) {
 	c.ResetFlags()
 	f.register(c)
 	assert.NoError(t, c.ParseFlags(args))
-	if _, err := f.readFile(c.Flags()); err != nil {
+	if _, err := f.applyConfigFile(c.Flags()); err != nil {
 		return node.Config{}, "", err
 	}
 	cfg, err := f.config()

@@ -22,7 +22,7 @@ type shuffleFlags struct {
 	host, dataDir, logFormat, readyFile string
 	port, webuiPort                     int
 	verbose, allowUnauthenticated       bool
-	conf                                cli.PropertyFlags
+	properties                          cli.PropertyFlags
 }
 
 // newShuffleService returns the 'shuffle-service' command, which runs the server of package shuffle on an agent's host.
@@ -54,8 +54,8 @@ func (f *shuffleFlags) register(c *cobra.Command) {
 	fl.IntVar(&f.port, "port", 7337, "port for executors and drivers; overrides spark.shuffle.service.port; 0 picks a free one")
 	fl.IntVar(&f.webuiPort, "webui-port", 7338, "port of /healthz and /metrics; 0 picks a free one, -1 disables them")
 	fl.StringVar(&f.dataDir, "data-dir", "ha-dispatcher-shuffle", "directory where registrations are stored")
-	fl.StringVar(&f.conf.File, "properties-file", "", propertiesUsage)
-	fl.StringArrayVar(&f.conf.Conf, "conf", nil, confUsage)
+	fl.StringVar(&f.properties.File, "properties-file", "", propertiesUsage)
+	fl.StringArrayVar(&f.properties.Conf, "conf", nil, confUsage)
 	fl.StringVar(&f.logFormat, "log-format", "text", "log format: text or json")
 	fl.StringVar(&f.readyFile, "ready-file", "", "when the service is up, write its addresses to this file (JSON)")
 	fl.BoolVar(&f.verbose, "verbose", false, "enable verbose logging")
@@ -66,7 +66,7 @@ func (f *shuffleFlags) register(c *cobra.Command) {
 // config returns the service's configuration, from the Spark properties and the flags of c. It logs a warning if the
 // service would be open to other machines.
 func (f *shuffleFlags) config(c *cobra.Command) (shuffle.Config, error) {
-	props, _, err := f.conf.Load()
+	props, _, err := f.properties.Load()
 	if err != nil {
 		return shuffle.Config{}, err
 	}

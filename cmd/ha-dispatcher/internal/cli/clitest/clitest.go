@@ -44,15 +44,15 @@ func Capture(t *testing.T, newRoot func() *cobra.Command, args ...string) (code 
 	os.Stdout = w
 	defer func() { os.Stdout = stdout }()
 	// Drain the pipe while the command runs, so that the command cannot block on a full pipe.
-	read := make(chan string, 1)
+	captured := make(chan string, 1)
 	go func() {
 		raw, _ := io.ReadAll(r)
-		read <- string(raw)
+		captured <- string(raw)
 	}()
 	var stderr strings.Builder
 	code = cli.Run(context.Background(), newRoot, args, &stderr)
 	w.Close()
-	output = <-read
+	output = <-captured
 	r.Close()
 	return code, output + stderr.String()
 }

@@ -21,9 +21,9 @@ import (
 
 // File records where a file has set each flag, so that Annotate can point later errors to the right line.
 type File struct {
-	path  string
-	lines map[string]int // the line on which each key first appears
-	paths map[string]int // the line on which each value that is an absolute path first appears
+	path      string
+	keyLines  map[string]int // the line on which each key first appears
+	pathLines map[string]int // the line on which each value that is an absolute path first appears
 }
 
 // Apply sets the flags that are in the file at path, but not on the command line. For repeatable flags such as --conf,
@@ -40,7 +40,7 @@ func Apply(path string, flags *pflag.FlagSet, known *cobra.Command) (*File, erro
 	if err != nil {
 		return nil, fmt.Errorf("configuration file %s, %w", path, err)
 	}
-	f := &File{path: path, lines: make(map[string]int), paths: make(map[string]int)}
+	f := &File{path: path, keyLines: make(map[string]int), pathLines: make(map[string]int)}
 	values := make(map[string][]string)
 	var keys []string // in the order of the file
 	var problems []error
@@ -53,12 +53,12 @@ func Apply(path string, flags *pflag.FlagSet, known *cobra.Command) (*File, erro
 		switch {
 		case err != nil:
 			reject(line.Number, "%w", err)
-		case flag == nil || notInFile[key]:
+		case flag == nil || commandLineOnly[key]:
 			reject(line.Number, "unknown key %q%s", key, suggestion(key, known))
-		case f.lines[key] > 0 && !isList(flag):
-			reject(line.Number, "%s is already set in line %d", key, f.lines[key])
-		case f.lines[key] == 0:
-			f.lines[key] = line.Number
+		case f.keyLines[key] > 0 && !isList(flag):
+			reject(line.Number, "%s is already set in line %d", key, f.keyLines[key])
+		case f.keyLines[key] == 0:
+			f.keyLines[key] = line.Number
 			keys = append(keys, key)
 			fallthrough
 		default:
@@ -66,8 +66,8 @@ func Apply(path string, flags *pflag.FlagSet, known *cobra.Command) (*File, erro
 				reject(line.Number, "%s = %s: %s", key, value, ExplainValueError(err))
 			}
 			values[key] = append(values[key], value)
-			if _, found := f.paths[value]; !found && filepath.IsAbs(value) {
-				f.paths[value] = line.Number
+			if _, found := f.pathLines[value]; !found && filepath.IsAbs(value) {
+				f.pathLines[value] = line.Number
 			}
 		}
 	}
@@ -82,8 +82,8 @@ func Apply(path string, flags *pflag.FlagSet, known *cobra.Command) (*File, erro
 	return f, nil
 }
 
-// notInFile lists the flags that only make sense on the command line.
-var notInFile = map[string]bool{"help": true, "config": true}
+// commandLineOnly lists the flags that only make sense on the command line.
+var commandLineOnly = map[string]bool{"help": true, "config": true}
 
 // setFlag gives a flag the values from the file. If the command line has set the flag, it keeps its value, except that
 // a string array gets the file's values in front of its own.
@@ -109,8 +109,8 @@ func setFlag(flags *pflag.FlagSet, key string, values []string) error {
 
 // isList reports whether a flag may be given more than once.
 func isList(f *pflag.Flag) bool {
-	_, list := f.Value.(pflag.SliceValue)
-	return list
+	_, ok := f.Value.(pflag.SliceValue)
+	return ok
 }
 
 // parseSetting splits a line into its key and its unquoted value. Its errors never quote the value, which may be
@@ -154,8 +154,8 @@ func unquote(text string) (plain string, ok bool) {
 	return plain, err == nil
 }
 
-// flagName matches a flag in an error message, and captures its name.
-var flagName = regexp.MustCompile(`--([a-z-]+)`)
+// flagPattern matches a flag in an error message, and captures its name.
+var flagPattern = regexp.MustCompile(`--([a-z-]+)`)
 
 // Annotate prefixes each line of an error message with the position in the file of the flag or path that the line
 // mentions. Other lines stay unchanged.
@@ -172,10 +172,10 @@ func (f *File) Annotate(message string) string {
 // lineOf returns the number of the line that sets the first flag that text mentions, or else of the first line with a
 // path that text mentions. It returns 0 if there is none.
 func (f *File) lineOf(text string) (line int) {
-	if m := flagName.FindStringSubmatch(text); m != nil && f.lines[m[1]] > 0 {
-		return f.lines[m[1]]
+	if m := flagPattern.FindStringSubmatch(text); m != nil && f.keyLines[m[1]] > 0 {
+		return f.keyLines[m[1]]
 	}
-	for path, at := range f.paths {
+	for path, at := range f.pathLines {
 		if strings.Contains(text, path) && (line == 0 || at < line) {
 			line = at
 		}
@@ -189,7 +189,7 @@ func suggestion(key string, known *cobra.Command) string {
 	if near == "" && strings.HasPrefix(key, "spark.") && known.Flags().Lookup("conf") != nil {
 		return fmt.Sprintf("; write a property as 'conf = %s=VALUE'", key)
 	}
-	if near == "" || notInFile[near] {
+	if near == "" || commandLineOnly[near] {
 		return fmt.Sprintf("; 'ha-dispatcher %s --help' lists the names", known.CommandPath())
 	}
 	return fmt.Sprintf("; did you mean %q?", near)

@@ -36,9 +36,9 @@ type Sample struct {
 	partial []byte    // the current line, until its newline arrives
 	last    timestamp // the timestamp of the last line that has one
 
-	// stamped and total count bytes from the start of the first line with the timestamp last. stamped counts to
-	// the end of the last such line, and total to the end of the sample.
-	stamped, total int
+	// Both counts start at the first line whose timestamp equals the field last. stampedBytes counts to the end
+	// of the last such line, and totalBytes to the end of the sample.
+	stampedBytes, totalBytes int
 }
 
 // Write implements io.Writer. It never fails.
@@ -54,13 +54,13 @@ func (s *Sample) Write(p []byte) (int, error) {
 
 // endLine accounts for the line in s.partial, and starts a new line.
 func (s *Sample) endLine() {
-	s.total += len(s.partial)
+	s.totalBytes += len(s.partial)
 	if ts, found := parseTimestamp(s.partial, s.Written); found {
 		if ts != s.last {
 			s.last = ts
-			s.total = len(s.partial) // counting restarts at this line
+			s.totalBytes = len(s.partial) // counting restarts at this line
 		}
-		s.stamped = s.total
+		s.stampedBytes = s.totalBytes
 	}
 	s.partial = s.partial[:0]
 }
@@ -68,7 +68,7 @@ func (s *Sample) endLine() {
 // End completes the sample, and reports whether it has a timestamp.
 func (s *Sample) End() bool {
 	s.endLine()
-	return s.stamped > 0
+	return s.stampedBytes > 0
 }
 
 // Filter is an io.Writer that drops the lines before a given time. Once one line is recent enough, all later lines pass
@@ -86,7 +86,7 @@ type Filter struct {
 	partial     []byte            // the current line, until its newline arrives
 	dropped     bool              // at least one line has been dropped
 	zones       map[int]zoneRange // by index in formats
-	seen        int               // bytes since the first line with the sample's last timestamp, like Sample.total
+	seenBytes   int               // bytes since the first line with the sample's last timestamp, like Sample.totalBytes
 }
 
 // zoneRange is the range of offsets from UTC that the timestamps of one format may have.
@@ -95,8 +95,15 @@ type zoneRange struct{ west, east time.Duration }
 // NewFilter returns a filter that writes the lines from the time since on to w. sample must have received the end of
 // the same output. The filter calls warn whenever it has to guess.
 func NewFilter(w io.Writer, since time.Time, sample *Sample, warn func(string)) *Filter {
-	f := &Filter{w: w, since: since, sample: sample, warn: warn, passThrough: !sample.End(), zones: map[int]zoneRange{}}
-	if f.passThrough && sample.total > 0 {
+	f := &Filter{
+		w:           w,
+		since:       since,
+		sample:      sample,
+		warn:        warn,
+		passThrough: !sample.End(),
+		zones:       map[int]zoneRange{},
+	}
+	if f.passThrough && sample.totalBytes > 0 {
 		warn("the lines have no timestamps, so all are printed; --tail prints the last ones")
 	}
 	return f
@@ -129,7 +136,7 @@ func (f *Filter) Flush() error {
 	if len(line) == 0 {
 		return nil
 	}
-	f.passThrough = f.startsOutput(line)
+	f.passThrough = f.observeLine(line)
 	if !f.passThrough {
 		f.dropped = true
 		return nil
@@ -138,24 +145,24 @@ func (f *Filter) Flush() error {
 	return err
 }
 
-// startsOutput reports whether line is the first one to print. It must be called for each line in order, because it
-// advances f.seen.
-func (f *Filter) startsOutput(line []byte) bool {
+// observeLine advances f.seenBytes past line, and reports whether line is the first one to print. It warns if that is
+// a guess. It must be called for each line in order.
+func (f *Filter) observeLine(line []byte) bool {
 	s := f.sample
 	ts, found := parseTimestamp(line, s.Written)
-	if f.seen > 0 || (found && ts == s.last) {
-		f.seen += len(line)
+	if f.seenBytes > 0 || (found && ts == s.last) {
+		f.seenBytes += len(line)
 	}
 	switch {
-	case f.seen > s.total: // the line was written after the sample was taken
+	case f.seenBytes > s.totalBytes: // the line was written after the sample was taken
 		return true
-	case f.seen > s.stamped && !s.Written.Before(f.since): // the line follows the last timestamp
+	case f.seenBytes > s.stampedBytes && !s.Written.Before(f.since): // the line follows the last timestamp
 		f.warn("the last lines have no timestamps, so some of them may be older than --since")
 		return true
 	case !found:
 		return false
 	}
-	first := len(f.zones) == 0
+	isFirstTimestamp := len(f.zones) == 0
 	zone := f.zoneOf(ts)
 	if ts.in(zone.west).Before(f.since) {
 		return false
@@ -163,7 +170,7 @@ func (f *Filter) startsOutput(line []byte) bool {
 	if ts.in(zone.east).Before(f.since) {
 		f.warn("the time zone of the timestamps is uncertain, so some lines may be older than --since")
 	}
-	if first && f.dropped {
+	if isFirstTimestamp && f.dropped {
 		f.warn("the lines before the first timestamp are left out; omit --since to see them")
 	}
 	return true
@@ -187,7 +194,7 @@ func (f *Filter) zoneOf(ts timestamp) zoneRange {
 	case ts.format != s.last.format && zone.east >= westernmost:
 		// The western bound comes from another format, which may use another zone, as Mesos and a container can.
 		zone.west = min(zone.west, zone.east)
-	case s.Exact && s.stamped == s.total:
+	case s.Exact && s.stampedBytes == s.totalBytes:
 		// The last line has a timestamp and its time of writing is known, which determines the zone.
 		zone.east = zone.west
 	}
@@ -216,8 +223,8 @@ func (s timestamp) in(offset time.Duration) time.Time {
 }
 
 // formats lists the timestamp formats that can start a log line: Spark's, ISO 8601 as Python and most others write it,
-// and Mesos'. The groups of each pattern are the date, the time and the zone, and date is the layout of the first
-// group.
+// and Mesos'. The groups of each pattern are the date, the time and the zone, and date is the layout of the
+// first group.
 var formats = []struct {
 	pattern *regexp.Regexp
 	date    string

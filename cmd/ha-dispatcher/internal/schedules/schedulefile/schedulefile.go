@@ -35,13 +35,13 @@ type Schedule struct {
 // be secret.
 func Parse(path string, data []byte) ([]Schedule, error) {
 	data = textfile.Normalize(data)
-	line, counted := 1, 0
+	line, countedTo := 1, 0
 	// position formats a byte offset as PATH:LINE:COLUMN, after skipping to the next token. It counts lines
 	// incrementally, so the offsets must not decrease from one call to the next.
 	position := func(offset int64) string {
 		at := min(int(offset), len(data))
 		at = len(data) - len(bytes.TrimLeft(data[at:], " \t\r\n,"))
-		line, counted = line+bytes.Count(data[counted:at], []byte("\n")), at
+		line, countedTo = line+bytes.Count(data[countedTo:at], []byte("\n")), at
 		return fmt.Sprintf("%s:%d:%d", path, line, 1+utf8.RuneCount(data[bytes.LastIndexByte(data[:at], '\n')+1:at]))
 	}
 	// The two custom unmarshalers only observe: one records where each entry starts, and one rejects null for a string.
@@ -72,7 +72,7 @@ func Parse(path string, data []byte) ([]Schedule, error) {
 	definedAt := map[string]string{} // the position of each name
 	for i, e := range file.Schedules {
 		s := Schedule{Name: e.Name, Position: position(offsets[i])}
-		if s.NewSchedule, err = e.schedule(); err != nil {
+		if s.NewSchedule, err = e.toRequest(); err != nil {
 			problems = append(problems, fmt.Errorf("%s: %w", s.Position, err))
 		} else if at, repeated := definedAt[e.Name]; repeated {
 			problems = append(problems, fmt.Errorf("%s: the schedule %q is already defined at %s",
@@ -88,21 +88,21 @@ func Parse(path string, data []byte) ([]Schedule, error) {
 // describeJSONError returns the byte offset of a decoding error, and a description for the user. The description
 // mentions only keys, because a value may be secret.
 func describeJSONError(err error) (offset int64, reason string) {
-	key := func(p jsontext.Pointer) string {
+	keyOf := func(p jsontext.Pointer) string {
 		return wording.Truncate(redact.Text(redact.DefaultPattern, p.LastToken()))
 	}
 	var syntax *jsontext.SyntacticError
 	var semantic *json.SemanticError
 	switch {
 	case errors.As(err, &syntax) && errors.Is(err, jsontext.ErrDuplicateName):
-		return syntax.ByteOffset, fmt.Sprintf("duplicate key %q", key(syntax.JSONPointer))
+		return syntax.ByteOffset, fmt.Sprintf("duplicate key %q", keyOf(syntax.JSONPointer))
 	case syntax != nil && errors.Is(err, io.ErrUnexpectedEOF):
 		return syntax.ByteOffset, "the file is empty or incomplete"
 	case syntax != nil:
 		return syntax.ByteOffset, "this is not valid JSON in UTF-8; look for a missing or extra comma, quote or bracket, or a comment"
 	case errors.As(err, &semantic) && errors.Is(err, json.ErrUnknownName):
 		return semantic.ByteOffset, fmt.Sprintf("unknown key %q; 'ha-dispatcher schedule apply --help' lists the keys",
-			key(semantic.JSONPointer))
+			keyOf(semantic.JSONPointer))
 	case semantic != nil && semantic.GoType != nil && semantic.JSONPointer != "":
 		kinds := map[reflect.Kind]string{
 			reflect.String: "a string in double quotes", reflect.Int: "a whole number", reflect.Slice: "a list",
@@ -112,7 +112,7 @@ func describeJSONError(err error) (offset int64, reason string) {
 			wanted = wanted.Elem()
 		}
 		return semantic.ByteOffset, fmt.Sprintf("the value of %q must be %s",
-			key(semantic.JSONPointer), cmp.Or(kinds[wanted.Kind()], "an object"))
+			keyOf(semantic.JSONPointer), cmp.Or(kinds[wanted.Kind()], "an object"))
 	}
 	return 0, `the file must be a JSON object with the key "schedules"`
 }
@@ -164,9 +164,18 @@ type entry struct {
 func entryOf(name string, s *api.NewSchedule) entry {
 	sub := s.Submission
 	e := entry{
-		Name: name, Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, Jitter: shortDuration(s.JitterMs), Keep: &s.Keep,
-		AppResource: sub.AppResource, MainClass: sub.MainClass, AppArgs: sub.AppArgs,
-		SparkProperties: sub.SparkProperties, EnvironmentVariables: sub.EnvironmentVariables, ClientSparkVersion: sub.ClientSparkVersion,
+		Name:                 name,
+		Cron:                 s.Cron,
+		Timezone:             s.Timezone,
+		Overlap:              s.Overlap,
+		Jitter:               shortDuration(s.JitterMs),
+		Keep:                 &s.Keep,
+		AppResource:          sub.AppResource,
+		MainClass:            sub.MainClass,
+		AppArgs:              sub.AppArgs,
+		SparkProperties:      sub.SparkProperties,
+		EnvironmentVariables: sub.EnvironmentVariables,
+		ClientSparkVersion:   sub.ClientSparkVersion,
 	}
 	if s.CatchUpMs != nil {
 		e.CatchUp = shortDuration(*s.CatchUpMs)
@@ -174,9 +183,9 @@ func entryOf(name string, s *api.NewSchedule) entry {
 	return e
 }
 
-// schedule validates e and converts it to a request. If e does not name the application, the schedule's name is used.
+// toRequest validates e and converts it to a request. If e does not name the application, the schedule's name is used.
 // The server checks the rest, such as the cron expression.
-func (e *entry) schedule() (s api.NewSchedule, err error) {
+func (e *entry) toRequest() (s api.NewSchedule, err error) {
 	catchUp, catchUpErr := units.ParseDuration(cmp.Or(e.CatchUp, "24h"))
 	jitter, jitterErr := units.ParseDuration(cmp.Or(e.Jitter, "0s"))
 	switch {
@@ -190,7 +199,11 @@ func (e *entry) schedule() (s api.NewSchedule, err error) {
 		return s, errors.New(`"keep" must be at least 1`)
 	}
 	s.ScheduleTimes = api.ScheduleTimes{
-		Cron: e.Cron, Timezone: e.Timezone, Overlap: e.Overlap, CatchUpMs: new(catchUp.Milliseconds()), JitterMs: jitter.Milliseconds(),
+		Cron:      e.Cron,
+		Timezone:  e.Timezone,
+		Overlap:   e.Overlap,
+		CatchUpMs: new(catchUp.Milliseconds()),
+		JitterMs:  jitter.Milliseconds(),
 	}
 	if e.Keep != nil {
 		s.Keep = *e.Keep
@@ -203,8 +216,12 @@ func (e *entry) schedule() (s api.NewSchedule, err error) {
 	}
 	sparkconf.NormalizeSubmission(e.SparkProperties)
 	s.Submission = api.CreateRequest{
-		AppResource: e.AppResource, MainClass: e.MainClass, AppArgs: e.AppArgs,
-		SparkProperties: e.SparkProperties, EnvironmentVariables: e.EnvironmentVariables, ClientSparkVersion: e.ClientSparkVersion,
+		AppResource:          e.AppResource,
+		MainClass:            e.MainClass,
+		AppArgs:              e.AppArgs,
+		SparkProperties:      e.SparkProperties,
+		EnvironmentVariables: e.EnvironmentVariables,
+		ClientSparkVersion:   e.ClientSparkVersion,
 	}
 	return s, nil
 }
