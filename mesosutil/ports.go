@@ -91,6 +91,7 @@ func PartitionPortResources(wanted []uint64, resources []mesos.Resource) (remain
 	return kept, used, nil
 }
 
+// isPorts reports whether r is a ports resource whose Ranges are set.
 func isPorts(r *mesos.Resource) bool { return r.Name == PortsResource && r.Ranges != nil }
 
 // indexOfPort returns the index of the first ports entry that contains p, or -1.

@@ -162,6 +162,7 @@ func orderOfUse(resources []mesos.Resource, order PartitionOrder) []int {
 	return idx
 }
 
+// isScalar reports whether r has the type SCALAR and a value.
 func isScalar(r *mesos.Resource) bool {
 	return r.Scalar != nil && r.GetType() == mesos.SCALAR
 }

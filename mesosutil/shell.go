@@ -103,22 +103,22 @@ func isSafeInDoubleQuotes(inner string) bool {
 func isVariableStart(s string) bool {
 	if s[0] == '{' {
 		name, _, ok := strings.Cut(s[1:], "}")
-		return ok && isName(name)
+		return ok && isVariableName(name)
 	}
-	return isNameByte(s[0])
+	return isVariableNameByte(s[0])
 }
 
-// isName reports whether s is not empty, and has only characters that the name of a shell variable may contain.
-func isName(s string) bool {
+// isVariableName reports whether s is not empty, and has only characters that the name of a shell variable may contain.
+func isVariableName(s string) bool {
 	for i := 0; i < len(s); i++ {
-		if !isNameByte(s[i]) {
+		if !isVariableNameByte(s[i]) {
 			return false
 		}
 	}
 	return s != ""
 }
 
-func isNameByte(c byte) bool {
+func isVariableNameByte(c byte) bool {
 	return c == '_' || ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9')
 }
 

@@ -89,8 +89,8 @@ func isScheme(s string) bool {
 // fileName implements URIFileName.
 func (u parsedURI) fileName() string {
 	path := u.path
-	if host, found := strings.CutPrefix(path, "//"); found && u.scheme != "" {
-		_, path, _ = strings.Cut(host, "/")
+	if hostAndPath, found := strings.CutPrefix(path, "//"); found && u.scheme != "" {
+		_, path, _ = strings.Cut(hostAndPath, "/")
 	}
 	path = strings.TrimRight(path, "/")
 	name := path[strings.LastIndexByte(path, '/')+1:]

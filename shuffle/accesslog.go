@@ -13,11 +13,11 @@ import (
 // accessLog logs a sample of the RPCs and fully fetched streams. It also logs failures, with a rate limit so that
 // neither a busy service nor a hostile client can fill the disk. It is safe for concurrent use.
 type accessLog struct {
-	log     *slog.Logger
-	every   int64         // one in this many requests is logged; 0 logs none
-	seen    atomic.Int64  // RPCs and streams so far
-	limiter *rate.Limiter // limits the rate of logged failures
-	dropped atomic.Int64  // failures suppressed since the last one that was logged
+	log         *slog.Logger
+	sampleEvery int64         // one in this many requests is logged; 0 logs none
+	seen        atomic.Int64  // RPCs and streams so far
+	limiter     *rate.Limiter // limits the rate of logged failures
+	dropped     atomic.Int64  // failures suppressed since the last one that was logged
 }
 
 // Limits on the logging of failures.
@@ -28,11 +28,11 @@ const (
 )
 
 func newAccessLog(log *slog.Logger, every int) *accessLog {
-	return &accessLog{log: log, every: int64(every), limiter: rate.NewLimiter(failuresPerSecond, failureBurst)}
+	return &accessLog{log: log, sampleEvery: int64(every), limiter: rate.NewLimiter(failuresPerSecond, failureBurst)}
 }
 
 // sample counts a request, and reports whether it is to be logged.
-func (a *accessLog) sample() bool { return a.every > 0 && a.seen.Add(1)%a.every == 0 }
+func (a *accessLog) sample() bool { return a.sampleEvery > 0 && a.seen.Add(1)%a.sampleEvery == 0 }
 
 // logRPC logs a handled RPC if it is sampled.
 func (a *accessLog) logRPC(c *conn, m wire.Message, took time.Duration, err error) {

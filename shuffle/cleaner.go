@@ -14,23 +14,23 @@ import (
 // directories. The pending removals are stored in the database, so the deletion continues after a restart.
 
 // runCleaner does the service's periodic work until ctx is done. At startup and after each tick of either ticker, it
-// removes the applications whose driver has gone silent, and saves the registry. Every CleanerInterval, it has failed
-// deletions retried, and every blocks.SweepInterval, it makes the store close unused files.
+// removes the applications whose driver has gone silent, and saves the registry. Every CleanerInterval, it wakes
+// deleteDirs to retry failed deletions, and every blocks.SweepInterval, it makes the store close unused files.
 func (s *Service) runCleaner(ctx context.Context) {
 	expire := time.NewTicker(s.cfg.CleanerInterval)
 	defer expire.Stop()
 	sweep := time.NewTicker(blocks.SweepInterval)
 	defer sweep.Stop()
-	reported := s.registry.SetAside() // openRegistry has logged this one
+	lastLoggedAside := s.registry.SetAside() // openRegistry has already logged a database that was damaged at startup
 	for {
 		s.removeExpired()
 		if err := s.registry.Save(); err != nil {
 			s.log.Error("the database cannot be written, so new executors are refused; check the data directory's disk", "err", err)
 		}
-		if aside := s.registry.SetAside(); aside != reported {
+		if aside := s.registry.SetAside(); aside != lastLoggedAside {
 			s.log.Error("the database of registrations is damaged and was renamed or emptied; a new one is written from memory",
 				"file", aside)
-			reported = aside
+			lastLoggedAside = aside
 		}
 		select {
 		case <-expire.C:

@@ -70,12 +70,12 @@ func (c *listeningClock) totalStalls() time.Duration {
 // suspend stops the clock for a period in which the process runs, but may be unable to receive heartbeats. The caller
 // must call resume exactly once. Suspensions may overlap, and the clock continues when the last has ended.
 func (c *listeningClock) suspend() (resume func()) {
-	add := func(n int) {
+	addSuspensions := func(n int) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.advance()
 		c.suspensions += n
 	}
-	add(1)
-	return func() { add(-1) }
+	addSuspensions(1)
+	return func() { addSuspensions(-1) }
 }

@@ -57,8 +57,13 @@ func (e hangUpError) Unwrap() error { return e.reason }
 // newConn returns a conn for the accepted socket nc. If authentication is on, the peer has Config.AuthTimeout from now
 // to complete its handshake.
 func (s *Service) newConn(nc net.Conn) *conn {
-	c := &conn{s: s, nc: nc, remote: nc.RemoteAddr().String(), streams: map[int64]*stream{},
-		out: newOutput(nc, s.cfg.IdleTimeout, s.cfg.SendfileBytes)}
+	c := &conn{
+		s:       s,
+		nc:      nc,
+		remote:  nc.RemoteAddr().String(),
+		streams: map[int64]*stream{},
+		out:     newOutput(nc, s.cfg.IdleTimeout, s.cfg.SendfileBytes),
+	}
 	c.source = stallTolerantConn{nc, c}
 	c.stallsAtDeadline = s.clock.totalStalls()
 	// A budget calls drop on another connection's goroutine, so drop must use only the socket, and not c.
@@ -211,14 +216,14 @@ func (c *conn) linger() {
 	if half, ok := c.nc.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite() // an error means that the connection is broken anyway
 	}
-	c.nc.SetReadDeadline(time.Now().Add(lingerTime))
+	c.nc.SetReadDeadline(time.Now().Add(lingerTimeout))
 	_, _ = io.CopyN(io.Discard, c.nc, lingerBytes)
 }
 
 // Limits on how long linger waits, and on how much input it discards.
 const (
-	lingerTime  = time.Second
-	lingerBytes = 1 << 20
+	lingerTimeout = time.Second
+	lingerBytes   = 1 << 20
 )
 
 // refusalLabel returns the "reason" label under which the metric refused_total counts a rejected frame.
@@ -247,9 +252,9 @@ func (c *conn) handleFrame(f wire.Frame) error {
 	case wire.OneWayMessage:
 		return c.handleOneWay(f.Body)
 	case wire.MergedBlockMetaRequest:
-		return c.sendFailure(f.RequestID, unsupported("Cannot handle shuffle block merge"))
+		return c.sendFailure(f.RequestID, unsupportedError("Cannot handle shuffle block merge"))
 	case wire.UploadStream:
-		err := unsupported("Cannot handle shuffle block merge")
+		err := unsupportedError("Cannot handle shuffle block merge")
 		c.failAndFlush(f.RequestID, err)
 		return hangUpError{err} // the frame's raw bytes follow, but we do not read them
 	}

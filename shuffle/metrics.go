@@ -39,49 +39,52 @@ func newMetrics(s *Service) *metrics {
 	counter := func(name, help string) prometheus.Counter {
 		return prometheus.NewCounter(prometheus.CounterOpts(opts(name, help)))
 	}
-	vec := func(name, help string, labels ...string) *prometheus.CounterVec {
+	counterVec := func(name, help string, labels ...string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts(opts(name, help)), labels)
 	}
 	m := &metrics{
 		registry:    prometheus.NewRegistry(),
 		blocks:      counter("blocks_served_total", "Blocks sent to clients."),
 		bytes:       counter("block_bytes_total", "Bytes of blocks sent to clients."),
-		requests:    vec("requests_total", "RPCs by message and outcome.", "message", "outcome"),
-		failures:    vec("failures_total", "Requests that failed, by kind.", "kind"),
-		refused:     vec("refused_total", "Requests and connections refused to protect the service, by reason.", "reason"),
-		auth:        vec("auth_total", "Authentication attempts, by mechanism and outcome.", "mechanism", "outcome"),
-		transports:  vec("transports_total", "Connections accepted while TLS is enabled, by transport: tls or plain.", "transport"),
-		cleanups:    vec("cleanup_dirs_total", "Attempts to delete a local directory of a removed application, by outcome.", "outcome"),
+		requests:    counterVec("requests_total", "RPCs by message and outcome.", "message", "outcome"),
+		failures:    counterVec("failures_total", "Requests that failed, by kind.", "kind"),
+		refused:     counterVec("refused_total", "Requests and connections refused to protect the service, by reason.", "reason"),
+		auth:        counterVec("auth_total", "Authentication attempts, by mechanism and outcome.", "mechanism", "outcome"),
+		transports:  counterVec("transports_total", "Connections accepted while TLS is enabled, by transport: tls or plain.", "transport"),
+		cleanups:    counterVec("cleanup_dirs_total", "Attempts to delete a local directory of a removed application, by outcome.", "outcome"),
 		heartbeats:  counter("heartbeats_total", "Heartbeats received from known drivers."),
 		expired:     counter("expired_apps_total", "Applications removed because they stopped sending heartbeats."),
 		openStreams: prometheus.NewGauge(prometheus.GaugeOpts(opts("open_streams", "Streams not completely fetched yet."))),
 		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Namespace: metricsNamespace, Subsystem: metricsSubsystem,
-			Name: "request_seconds", Help: "Time to handle an RPC.", Buckets: prometheus.ExponentialBuckets(50e-6, 4, 9),
+			Namespace: metricsNamespace,
+			Subsystem: metricsSubsystem,
+			Name:      "request_seconds",
+			Help:      "Time to handle an RPC.",
+			Buckets:   prometheus.ExponentialBuckets(50e-6, 4, 9),
 		}, []string{"message"}),
 	}
 	m.registry.MustRegister(m.blocks, m.bytes, m.requests, m.latency, m.failures, m.refused, m.auth, m.transports, m.cleanups, m.heartbeats,
 		m.expired, m.openStreams, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	gauge := func(name, help string, read func() int64) {
+	registerGauge := func(name, help string, read func() int64) {
 		value := func() float64 { return float64(read()) }
 		m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts(opts(name, help)), value))
 	}
-	gauge("connections", "Open connections.", func() int64 { return int64(s.connCount()) })
-	gauge("registered_apps", "Known applications.", func() int64 { n, _ := s.registry.Counts(); return int64(n) })
-	gauge("registered_executors", "Known executors.", func() int64 { _, n := s.registry.Counts(); return int64(n) })
-	gauge("pending_removals", "Directories waiting to be deleted.", func() int64 { return int64(len(s.registry.Pending())) })
-	gauge("chunks_in_flight", "Blocks being sent.", s.chunksInFlight.Load)
-	gauge("request_memory_bytes", "Memory of large requests and open streams.", func() int64 {
+	registerGauge("connections", "Open connections.", func() int64 { return int64(s.connCount()) })
+	registerGauge("registered_apps", "Known applications.", func() int64 { n, _ := s.registry.Counts(); return int64(n) })
+	registerGauge("registered_executors", "Known executors.", func() int64 { _, n := s.registry.Counts(); return int64(n) })
+	registerGauge("pending_removals", "Directories waiting to be deleted.", func() int64 { return int64(len(s.registry.Pending())) })
+	registerGauge("chunks_in_flight", "Blocks being sent.", s.chunksInFlight.Load)
+	registerGauge("request_memory_bytes", "Memory of large requests and open streams.", func() int64 {
 		return s.frameBudget.inUse() + s.streamBudget.inUse()
 	})
-	gauge("index_cache_bytes", "Size of the index cache.", func() int64 { return s.store.Stats().IndexBytes })
-	count := func(name, help string, read func() int64) {
+	registerGauge("index_cache_bytes", "Size of the index cache.", func() int64 { return s.store.Stats().IndexBytes })
+	registerCounter := func(name, help string, read func() int64) {
 		value := func() float64 { return float64(read()) }
 		m.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts(opts(name, help)), value))
 	}
-	count("index_cache_hits_total", "Lookups answered by the index cache.", func() int64 { return s.store.Stats().IndexHits })
-	count("index_cache_misses_total", "Lookups that read an index file.", func() int64 { return s.store.Stats().IndexMisses })
-	gauge("open_files", "Shuffle files kept open.", func() int64 { return s.store.Stats().OpenFiles })
+	registerCounter("index_cache_hits_total", "Lookups answered by the index cache.", func() int64 { return s.store.Stats().IndexHits })
+	registerCounter("index_cache_misses_total", "Lookups that read an index file.", func() int64 { return s.store.Stats().IndexMisses })
+	registerGauge("open_files", "Shuffle files kept open.", func() int64 { return s.store.Stats().OpenFiles })
 	return m
 }
 

@@ -43,6 +43,7 @@ type output struct {
 	buf         []byte                 // the queued bytes; backed by pooled, unless a large frame has outgrown that
 }
 
+// newOutput returns an output for nc that gives each write up to timeout. sendfileMin is capped at maxBufferedBlock.
 func newOutput(nc net.Conn, timeout time.Duration, sendfileMin int64) *output {
 	o := &output{nc: nc, timeout: timeout, sendfileMin: min(sendfileMin, maxBufferedBlock)}
 	if tcp, ok := nc.(*net.TCPConn); ok {

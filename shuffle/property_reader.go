@@ -29,10 +29,12 @@ func newProperties(values map[string]string) *properties {
 	return &properties{conf: sparkconf.View(trimmed)}
 }
 
+// addProblem records an invalid setting, which makes FromProperties fail.
 func (p *properties) addProblem(format string, args ...any) {
 	p.problems = append(p.problems, fmt.Sprintf(format, args...))
 }
 
+// warn records a suspicious setting for Config.Warnings.
 func (p *properties) warn(format string, args ...any) {
 	p.warnings = append(p.warnings, fmt.Sprintf(format, args...))
 }
@@ -56,9 +58,9 @@ func (p *properties) int(key *sparkconf.Property[int64]) int64 {
 // [minValue, maxValue] is invalid.
 func (p *properties) intBetween(key *sparkconf.Property[int64], minValue, maxValue int64) int64 {
 	n, err := key.Get(p.conf)
-	valid := err == nil && n >= minValue && n <= maxValue
+	inRange := err == nil && n >= minValue && n <= maxValue
 	switch {
-	case !key.IsSet(p.conf) || valid:
+	case !key.IsSet(p.conf) || inRange:
 		return n
 	case minValue == math.MinInt64:
 		p.addProblem("%s is %q, must be a whole number", key.Name, key.Raw(p.conf))

@@ -15,8 +15,8 @@ import (
 // is sent to the client. Where Spark would send a Java stack trace, the text has only the class of exception that Spark
 // would throw, and the message.
 
-// unsupported returns the error for a request that this service does not implement.
-func unsupported(text string) error {
+// unsupportedError returns the error for a request that this service does not implement.
+func unsupportedError(text string) error {
 	return errors.New("java.lang.UnsupportedOperationException: " + text)
 }
 
@@ -112,11 +112,11 @@ func (c *conn) handleMessage(m wire.Message) (wire.Message, error) {
 	}
 	switch m.Tag() {
 	case wire.TagFinalizeShuffleMerge, wire.TagFetchShuffleBlockChunks, wire.TagPushBlockStream:
-		return nil, unsupported("Cannot handle shuffle block merge")
+		return nil, unsupportedError("Cannot handle shuffle block merge")
 	case wire.TagRemoveShuffleMerge:
-		return nil, unsupported("Cannot handle merged shuffle remove")
+		return nil, unsupportedError("Cannot handle merged shuffle remove")
 	}
-	return nil, unsupported("Unexpected message: " + m.Tag().String())
+	return nil, unsupportedError("Unexpected message: " + m.Tag().String())
 }
 
 // authorize returns an error if the connection has authenticated as an application other than app. Unlike Spark's
@@ -217,14 +217,14 @@ func (c *conn) lookupExecutor(app, exec string) (*registry.Executor, error) {
 	}
 	e, ok := c.s.registry.Executor(app, exec)
 	if !ok {
-		return nil, notRegistered(app, exec)
+		return nil, notRegisteredError(app, exec)
 	}
 	e.Touch(c.s.cfg.Now())
 	return e, nil
 }
 
-// removeBlocks deletes an executor's blocks, and replies with their number. A block that cannot be deleted is logged,
-// but does not fail the request.
+// removeBlocks deletes an executor's blocks, and replies with how many it deleted. A block that cannot be deleted is
+// logged, but does not fail the request.
 func (c *conn) removeBlocks(m wire.RemoveBlocks) (wire.Message, error) {
 	e, err := c.lookupExecutor(m.AppID, m.ExecID)
 	if err != nil {

@@ -71,7 +71,12 @@ func New(cfg Config) (*Service, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	s := &Service{cfg: cfg, log: cmp.Or(cfg.Log, slog.Default()), conns: map[net.Conn]struct{}{}, removalsReady: make(chan struct{}, 1)}
+	s := &Service{
+		cfg:           cfg,
+		log:           cmp.Or(cfg.Log, slog.Default()),
+		conns:         map[net.Conn]struct{}{},
+		removalsReady: make(chan struct{}, 1),
+	}
 	s.clock = newListeningClock()
 	if s.cfg.Now == nil {
 		s.cfg.Now = s.clock.now
@@ -104,8 +109,15 @@ func (s *Service) openRegistry() (err error) {
 	if s.cfg.DataDir != "" {
 		path = filepath.Join(s.cfg.DataDir, registrationsFile)
 	}
-	s.registry, err = registry.Open(registry.Config{Path: path, OrphanTimeout: s.cfg.OrphanTimeout, DeferFailedWrites: true,
-		OrphanUnregistered: s.cfg.OrphanUnregistered, AllowedDirs: s.cfg.AllowedDirs, MaxBytes: s.cfg.RegistrationBytes, Now: s.cfg.Now})
+	s.registry, err = registry.Open(registry.Config{
+		Path:               path,
+		OrphanTimeout:      s.cfg.OrphanTimeout,
+		DeferFailedWrites:  true,
+		OrphanUnregistered: s.cfg.OrphanUnregistered,
+		AllowedDirs:        s.cfg.AllowedDirs,
+		MaxBytes:           s.cfg.RegistrationBytes,
+		Now:                s.cfg.Now,
+	})
 	if err != nil {
 		return err
 	}
@@ -248,14 +260,14 @@ func (s *Service) setBuffers(nc net.Conn) error {
 	if !ok {
 		return nil
 	}
-	var in, out error
+	var receiveErr, sendErr error
 	if s.cfg.ReceiveBuffer > 0 {
-		in = tcp.SetReadBuffer(s.cfg.ReceiveBuffer)
+		receiveErr = tcp.SetReadBuffer(s.cfg.ReceiveBuffer)
 	}
 	if s.cfg.SendBuffer > 0 {
-		out = tcp.SetWriteBuffer(s.cfg.SendBuffer)
+		sendErr = tcp.SetWriteBuffer(s.cfg.SendBuffer)
 	}
-	return errors.Join(in, out)
+	return errors.Join(receiveErr, sendErr)
 }
 
 // track adds nc to the open connections. It returns false if the service is stopping or is at MaxConnections. While the
@@ -316,14 +328,25 @@ func (s *Service) serveHealth(w http.ResponseWriter, _ *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_ = json.NewEncoder(w).Encode(map[string]any{"status": status, "addr": s.Addr().String(),
-		"apps": apps, "executors": executors, "connections": s.connCount()})
+	_ = json.NewEncoder(w).Encode(map[string]any{
+		"status":      status,
+		"addr":        s.Addr().String(),
+		"apps":        apps,
+		"executors":   executors,
+		"connections": s.connCount(),
+	})
 }
 
 // serveHTTP serves Handler on s.httpListener until ctx is done or the listener is closed.
 func (s *Service) serveHTTP(ctx context.Context) error {
-	server := &http.Server{Handler: s.Handler(), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second,
-		WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10}
+	server := &http.Server{
+		Handler:           s.Handler(),
+		ReadHeaderTimeout: 5 * time.Second,
+		ReadTimeout:       10 * time.Second,
+		WriteTimeout:      30 * time.Second,
+		IdleTimeout:       time.Minute,
+		MaxHeaderBytes:    16 << 10,
+	}
 	defer context.AfterFunc(ctx, func() { server.Close() })()
 	return server.Serve(s.httpListener)
 }

@@ -38,8 +38,11 @@ const streamOverhead = 256
 // needs only a cursor into them, because chunks are fetched in order. A batch fetch has one chunk for each map, which
 // covers a range of reduce partitions. Any other has one chunk for each reduce ID.
 func newShuffleStream(m wire.FetchShuffleBlocks) (*stream, error) {
-	s := &stream{app: m.AppID, exec: m.ExecID,
-		memoryBytes: streamOverhead + int64(8*cap(m.MapIDs)+4*cap(m.ReduceCounts)+4*cap(m.ReduceIDs))}
+	s := &stream{
+		app:         m.AppID,
+		exec:        m.ExecID,
+		memoryBytes: streamOverhead + int64(8*cap(m.MapIDs)+4*cap(m.ReduceCounts)+4*cap(m.ReduceIDs)),
+	}
 	if m.Batch {
 		for i, n := range m.ReduceCounts {
 			if n != 2 {
@@ -192,7 +195,7 @@ func (c *conn) nextChunk(id int64, index int32) (blocks.Block, error) {
 func (c *conn) findBlock(s *stream) (blocks.Block, error) {
 	e, ok := c.s.registry.Executor(s.app, s.exec)
 	if !ok {
-		return blocks.Block{}, notRegistered(s.app, s.exec)
+		return blocks.Block{}, notRegisteredError(s.app, s.exec)
 	}
 	b, err := s.nextBlock(c.s.store, e)
 	if err != nil {
@@ -209,8 +212,8 @@ func (c *conn) findBlock(s *stream) (blocks.Block, error) {
 // clock for every chunk would add 5% to the cost of a small one.
 const touchEvery = 64
 
-// notRegistered returns the error for an unknown executor, in Spark's words.
-func notRegistered(app, exec string) error {
+// notRegisteredError returns the error for an unknown executor, in Spark's words.
+func notRegisteredError(app, exec string) error {
 	return fmt.Errorf("java.lang.RuntimeException: Executor is not registered (appId=%s, execId=%s)", app, exec)
 }
 
@@ -274,10 +277,10 @@ const maxStreamName = 64
 
 // parseStreamName parses the name in a StreamRequest, which has the form "<stream ID>_<chunk index>".
 func parseStreamName(name string) (id int64, index int32, err error) {
-	stream, chunk, ok := strings.Cut(name, "_")
-	id, err1 := strconv.ParseInt(stream, 10, 64)
-	n, err2 := strconv.ParseInt(chunk, 10, 32)
-	if !ok || err1 != nil || err2 != nil || len(name) > maxStreamName {
+	idText, indexText, ok := strings.Cut(name, "_")
+	id, idErr := strconv.ParseInt(idText, 10, 64)
+	n, indexErr := strconv.ParseInt(indexText, 10, 32)
+	if !ok || idErr != nil || indexErr != nil || len(name) > maxStreamName {
 		return 0, 0, fmt.Errorf("java.lang.IllegalArgumentException: Stream '%.64s' was not found.", name)
 	}
 	return id, int32(n), nil

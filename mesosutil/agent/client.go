@@ -81,10 +81,13 @@ func New(cfg Config) (*Client, error) {
 		endpoint += "/" + cfg.AgentProcess
 	}
 	return &Client{
-		cfg: cfg, http: transport, endpoint: endpoint + executorPath,
-		log:    cfg.Logger.With("component", "executor", "executor", cfg.ExecutorID),
-		events: make(chan Event, 64), unackedTasks: map[string]mesos.TaskInfo{},
-		outbox: newOutbox(cfg.MaxUnacknowledged, cfg.MaxUnacknowledgedBytes),
+		cfg:          cfg,
+		http:         transport,
+		endpoint:     endpoint + executorPath,
+		log:          cfg.Logger.With("component", "executor", "executor", cfg.ExecutorID),
+		events:       make(chan Event, 64),
+		unackedTasks: map[string]mesos.TaskInfo{},
+		outbox:       newOutbox(cfg.MaxUnacknowledged, cfg.MaxUnacknowledgedBytes),
 	}, nil
 }
 
@@ -160,7 +163,7 @@ func (c *Client) deliver(ctx context.Context, ev Event) bool {
 }
 
 // Update queues a status for delivery to the agent. It blocks only while too
-// many are waiting. It fills in the UUID, source, executor and agent, and the
+// many updates are unacknowledged. It fills in the UUID, source, executor and agent, and the
 // timestamp if it is missing. Errors: ErrStatusSize, ErrDone, or ctx.Err().
 func (c *Client) Update(ctx context.Context, s mesos.TaskStatus) error {
 	id := uuid.New()
@@ -230,12 +233,14 @@ func (c *Client) post(ctx context.Context, call *executor.Call) (*http.Response,
 		return c.postOnce(ctx, call)
 	}
 	c.downgraded.Store(false)
-	var noTLS atomic.Bool
+	var agentLacksTLS atomic.Bool
 	resp, err := c.postOnce(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		// An invalid certificate must not cause a downgrade, which would send the token in the clear.
-		TLSHandshakeDone: func(_ tls.ConnectionState, err error) { noTLS.Store(err != nil && !errors.Is(err, errCertificate)) },
+		TLSHandshakeDone: func(_ tls.ConnectionState, err error) {
+			agentLacksTLS.Store(err != nil && !errors.Is(err, errCertificate))
+		},
 	}), call)
-	if err == nil || !noTLS.Load() {
+	if err == nil || !agentLacksTLS.Load() {
 		return resp, err
 	}
 	c.log.Warn("the agent does not support TLS, falling back to plain HTTP", "err", err)

@@ -77,15 +77,15 @@ type Config struct {
 func ConfigFromEnv(get func(string) string) (Config, error) {
 	// The two helpers below collect their complaints in problems, so that one error can list them all.
 	var problems []string
-	required := func(name string) string {
+	requiredText := func(name string) string {
 		value := get(name)
 		if value == "" {
 			problems = append(problems, name+" is not set")
 		}
 		return value
 	}
-	duration := func(name string) time.Duration {
-		text := required(name)
+	requiredDuration := func(name string) time.Duration {
+		text := requiredText(name)
 		if text == "" {
 			return 0
 		}
@@ -96,11 +96,11 @@ func ConfigFromEnv(get func(string) string) (Config, error) {
 		return d
 	}
 	c := Config{
-		FrameworkID:         required("MESOS_FRAMEWORK_ID"),
-		ExecutorID:          required("MESOS_EXECUTOR_ID"),
-		AgentEndpoint:       required("MESOS_AGENT_ENDPOINT"),
-		Sandbox:             required("MESOS_SANDBOX"),
-		ShutdownGracePeriod: duration("MESOS_EXECUTOR_SHUTDOWN_GRACE_PERIOD"),
+		FrameworkID:         requiredText("MESOS_FRAMEWORK_ID"),
+		ExecutorID:          requiredText("MESOS_EXECUTOR_ID"),
+		AgentEndpoint:       requiredText("MESOS_AGENT_ENDPOINT"),
+		Sandbox:             requiredText("MESOS_SANDBOX"),
+		ShutdownGracePeriod: requiredDuration("MESOS_EXECUTOR_SHUTDOWN_GRACE_PERIOD"),
 		Token:               get("MESOS_EXECUTOR_AUTHENTICATION_TOKEN"),
 	}
 	if process, _, found := strings.Cut(get("MESOS_SLAVE_PID"), "@"); found {
@@ -113,8 +113,8 @@ func ConfigFromEnv(get func(string) string) (Config, error) {
 		}
 	}
 	if c.Checkpoint {
-		c.RecoveryTimeout = duration("MESOS_RECOVERY_TIMEOUT")
-		c.SubscriptionBackoffMax = duration("MESOS_SUBSCRIPTION_BACKOFF_MAX")
+		c.RecoveryTimeout = requiredDuration("MESOS_RECOVERY_TIMEOUT")
+		c.SubscriptionBackoffMax = requiredDuration("MESOS_SUBSCRIPTION_BACKOFF_MAX")
 	}
 	if len(problems) > 0 {
 		return Config{}, fmt.Errorf("%w: %s: a Mesos agent sets these when it starts an executor", ErrConfig, strings.Join(problems, "; "))

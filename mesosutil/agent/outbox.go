@@ -40,8 +40,15 @@ type pendingUpdate struct {
 }
 
 func newOutbox(maxCount, maxBytes int) *outbox {
-	return &outbox{maxCount: maxCount, maxBytes: maxBytes, sent: list.New(), unsent: list.New(),
-		byUUID: map[string]*list.Element{}, wake: make(chan struct{}, 1), freed: make(chan struct{})}
+	return &outbox{
+		maxCount: maxCount,
+		maxBytes: maxBytes,
+		sent:     list.New(),
+		unsent:   list.New(),
+		byUUID:   map[string]*list.Element{},
+		wake:     make(chan struct{}, 1),
+		freed:    make(chan struct{}),
+	}
 }
 
 // add queues an update of the given encoded size, and waits while the outbox is full. An empty outbox accepts an update

@@ -43,8 +43,8 @@ func (s *subscription) run(ctx context.Context) error {
 	// This timeout applies until SUBSCRIBED. After that, the agent may be
 	// silent for half an hour, and only TCP keep-alives show whether it is
 	// alive.
-	timeout := time.AfterFunc(c.cfg.CallTimeout, func() { s.cancel(errNoResponse) })
-	defer timeout.Stop()
+	subscribeTimer := time.AfterFunc(c.cfg.CallTimeout, func() { s.cancel(errNoResponse) })
+	defer subscribeTimer.Stop()
 	resp, err := c.post(s.ctx, c.subscribeCall())
 	if err != nil {
 		return s.cause(err)
@@ -65,7 +65,7 @@ func (s *subscription) run(ctx context.Context) error {
 			return s.cause(err)
 		}
 		if ev.Type == executor.Event_SUBSCRIBED && ev.Subscribed != nil && !s.subscribed {
-			timeout.Stop()
+			subscribeTimer.Stop()
 		}
 		if err := s.handleEvent(ev); err != nil {
 			return err

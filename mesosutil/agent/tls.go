@@ -35,9 +35,9 @@ type sslVariables struct {
 // text returns the value of the variable whose name is sslPrefix followed by name.
 func (v *sslVariables) text(name string) string { return v.get(sslPrefix + name) }
 
-// flag reports whether any of the named variables is true. It records an error for each that is set but is not a
+// anyTrue reports whether any of the named variables is true. It records an error for each that is set but is not a
 // boolean.
-func (v *sslVariables) flag(names ...string) (on bool) {
+func (v *sslVariables) anyTrue(names ...string) (on bool) {
 	for _, name := range names {
 		if text := v.text(name); text != "" {
 			value, err := strconv.ParseBool(text)
@@ -54,23 +54,26 @@ func (v *sslVariables) flag(names ...string) (on bool) {
 // disabled. The error lists every malformed variable. Tls.java in the plug-in follows the same rules.
 func (c *Config) readTLS(get func(string) string) error {
 	v := &sslVariables{get: get}
-	if !v.flag("ENABLED") {
+	if !v.anyTrue("ENABLED") {
 		return errors.Join(v.errs...)
 	}
-	certRequired := v.flag("REQUIRE_CERT", "REQUIRE_CLIENT_CERT")
+	certRequired := v.anyTrue("REQUIRE_CERT", "REQUIRE_CLIENT_CERT")
 	scheme := v.text("HOSTNAME_VALIDATION_SCHEME")
 	if scheme != "" && scheme != "legacy" && scheme != "openssl" {
 		v.errs = append(v.errs, fmt.Errorf("%sHOSTNAME_VALIDATION_SCHEME is %q: must be legacy or openssl", sslPrefix, scheme))
 	}
-	c.allowDowngrade = v.flag("SUPPORT_DOWNGRADE")
+	c.allowDowngrade = v.anyTrue("SUPPORT_DOWNGRADE")
 	// Go's own verification supports neither common names nor reverse DNS lookups, so it is turned off, and
 	// VerifyConnection takes its place.
 	tlsConfig := &tls.Config{
-		MinVersion: tls.VersionTLS12, InsecureSkipVerify: true, Certificates: v.loadKeyPair(certRequired), ClientCAs: envConfigMarker,
+		MinVersion:         tls.VersionTLS12,
+		InsecureSkipVerify: true,
+		Certificates:       v.loadKeyPair(certRequired),
+		ClientCAs:          envConfigMarker,
 	}
 	host, _, _ := net.SplitHostPort(c.AgentEndpoint)
 	var roots *x509.CertPool
-	verifyAgent := v.flag("VERIFY_CERT", "VERIFY_SERVER_CERT") || certRequired
+	verifyAgent := v.anyTrue("VERIFY_CERT", "VERIFY_SERVER_CERT") || certRequired
 	if verifyAgent {
 		roots = v.loadCAs()
 	}
@@ -114,11 +117,11 @@ func (c Config) withCallerRootCAs() Config {
 // loadKeyPair returns the executor's client certificate, or nil if it has none. It records an error if the files cannot
 // be loaded, but tolerates a lack of permission unless a certificate is required.
 func (v *sslVariables) loadKeyPair(required bool) []tls.Certificate {
-	cert, key := v.text("CERT_FILE"), v.text("KEY_FILE")
-	if cert == "" && key == "" {
+	certFile, keyFile := v.text("CERT_FILE"), v.text("KEY_FILE")
+	if certFile == "" && keyFile == "" {
 		return nil
 	}
-	pair, err := textfile.LoadKeyPair(cert, key)
+	pair, err := textfile.LoadKeyPair(certFile, keyFile)
 	if err == nil {
 		return []tls.Certificate{pair}
 	}

@@ -167,13 +167,13 @@ func (a *agentJSON) toAgent() Agent {
 // first fill their own reservations, which are hidden too.
 func (a *agentJSON) addHiddenUse(visible []Resource) {
 	for name, sum := range a.UsedSums {
-		used, _ := sum.(float64)
+		usedSum, _ := sum.(float64)
 		total, known := a.TotalSums[name].(float64)
 		if !known {
 			continue
 		}
 		// excess is what is free according to visible, minus what is free according to the sums.
-		excess := used - total
+		excess := usedSum - total
 		for _, r := range visible {
 			if r.Name == name {
 				excess += r.Total - r.Used

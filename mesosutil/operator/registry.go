@@ -11,7 +11,7 @@ import (
 // registryJSON is what a master's registry says about agents that are not in /slaves, and about
 // maintenance.
 type registryJSON struct {
-	Master            *struct{}
+	Master            *struct{} // nil if the master that responded is not the leader
 	Unreachable, Gone struct{ Slaves []lostAgentJSON }
 	Machines          struct {
 		Machines []struct {
@@ -52,8 +52,8 @@ func (r *registryJSON) mergeInto(agents []Agent, machines map[string]machineID) 
 	for i := range agents {
 		listed[agents[i].ID] = true
 	}
-	for state, all := range map[State][]lostAgentJSON{Unreachable: r.Unreachable.Slaves, Gone: r.Gone.Slaves} {
-		for _, lost := range all {
+	for state, lostAgents := range map[State][]lostAgentJSON{Unreachable: r.Unreachable.Slaves, Gone: r.Gone.Slaves} {
+		for _, lost := range lostAgents {
 			if !listed[lost.ID.Value] {
 				agents = append(agents, Agent{ID: lost.ID.Value, State: state, Since: lost.Timestamp.time()})
 			}

@@ -99,7 +99,7 @@ func (r *Reader) Modified(ctx context.Context, f File) (time.Time, error) {
 			} `json:"file_infos"`
 		} `json:"list_files"`
 	}
-	if err := r.withAgent(ctx, f.AgentID, func(agent string) error { return r.operator().Call(ctx, agent, call, &reply) }); err != nil {
+	if err := r.withAgent(ctx, f.AgentID, func(agent string) error { return r.operatorClient().Call(ctx, agent, call, &reply) }); err != nil {
 		return time.Time{}, fmt.Errorf("agent %s: %w", f.AgentID, err)
 	}
 	for _, info := range reply.ListFiles.FileInfos {
@@ -139,19 +139,19 @@ func (r *Reader) cachedURL(id string) string {
 	return r.agentURLs[id]
 }
 
-// cacheURL caches agent as the URL of the agent with the given ID. An empty URL invalidates the entry. A full cache is
+// cacheURL caches agentURL for the agent with the given ID. An empty URL invalidates the entry. A full cache is
 // emptied.
-func (r *Reader) cacheURL(id, agent string) {
+func (r *Reader) cacheURL(id, agentURL string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.agentURLs == nil || len(r.agentURLs) >= maxCachedAgents {
 		r.agentURLs = make(map[string]string)
 	}
-	r.agentURLs[id] = agent
+	r.agentURLs[id] = agentURL
 }
 
-// readPage sends one READ_FILE call to the API at the URL agent. It returns the data and the size of the file.
-func (r *Reader) readPage(ctx context.Context, agent string, f File, offset int64) ([]byte, int64, error) {
+// readPage sends one READ_FILE call to the API at agentURL. It returns the data and the size of the file.
+func (r *Reader) readPage(ctx context.Context, agentURL string, f File, offset int64) ([]byte, int64, error) {
 	type readFile struct {
 		Path   string `json:"path"`
 		Offset int64  `json:"offset"`
@@ -170,7 +170,7 @@ func (r *Reader) readPage(ctx context.Context, agent string, f File, offset int6
 			Data []byte // base64, so that no byte is lost
 		} `json:"read_file"`
 	}
-	if err := r.operator().Call(ctx, agent, call, &reply); err != nil {
+	if err := r.operatorClient().Call(ctx, agentURL, call, &reply); err != nil {
 		return nil, 0, fmt.Errorf("agent %s: %w", f.AgentID, err)
 	}
 	return reply.ReadFile.Data, reply.ReadFile.Size, nil
@@ -181,11 +181,11 @@ func (r *Reader) resolveAgent(ctx context.Context, id string) (string, error) {
 	var reply struct {
 		Slaves []struct{ ID, PID, Hostname string }
 	}
-	master, err := r.operator().Leader()
+	master, err := r.operatorClient().Leader()
 	if err != nil {
 		return "", err
 	}
-	if err := r.operator().Call(ctx, master+"/slaves?"+url.Values{"slave_id": {id}}.Encode(), nil, &reply); err != nil {
+	if err := r.operatorClient().Call(ctx, master+"/slaves?"+url.Values{"slave_id": {id}}.Encode(), nil, &reply); err != nil {
 		return "", fmt.Errorf("the Mesos master: %w", err)
 	}
 	for _, a := range reply.Slaves {
@@ -207,7 +207,7 @@ func (r *Reader) resolveAgent(ctx context.Context, id string) (string, error) {
 	return "", fmt.Errorf("agent %s is not registered with Mesos: %w", id, ErrNotFound)
 }
 
-// operator returns a client for masters and agents.
-func (r *Reader) operator() *operator.Client {
+// operatorClient returns a client for masters and agents.
+func (r *Reader) operatorClient() *operator.Client {
 	return &operator.Client{Master: r.Master, HTTP: r.Client, Credentials: r.Credentials}
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/internal/wire"
 )
 
-// maxRefuse is the longest offer filter that Mesos accepts.
-const maxRefuse = 365 * 24 * time.Hour
+// maxRefuseDuration is the longest offer filter that Mesos accepts.
+const maxRefuseDuration = 365 * 24 * time.Hour
 
 // Task names a task to reconcile. AgentID may be "" if unknown; with it, Mesos
 // can answer for a task whose agent is still re-registering.
@@ -28,7 +28,7 @@ type Task struct{ TaskID, AgentID string }
 
 // Every call waits until the master has accepted it (HTTP 202). That means only
 // that it is valid; results arrive as events. A failed call returns a
-// *CallError. Sequential calls arrive in order, concurrent ones in any order.
+// *mesosutil.CallError. Sequential calls arrive in order, concurrent ones in any order.
 // Lists of more than 4 MiB are split into several calls, except the tasks of an
 // ACCEPT. A call of more than 64 MiB is not sent, and fails with ErrCallRejected.
 
@@ -49,6 +49,7 @@ func (c *Client) Accept(ctx context.Context, offerIDs []string, tasks []mesos.Ta
 // offers are still held.
 func (c *Client) AcceptOperations(ctx context.Context, offerIDs []string, operations []mesos.Offer_Operation, refuse time.Duration) error {
 	call := calls.Accept(calls.OfferOperations(operations).WithOffers(toOfferIDs(offerIDs)...)).With(refuseFilter(refuse))
+	// The function rejects the call unless there is at least one offer and all are still held.
 	s, err := c.beginCall(func(s *subscription) string {
 		if len(offerIDs) == 0 {
 			return "no offers given"
@@ -194,15 +195,15 @@ func (c *Client) Teardown(ctx context.Context) error {
 		return err
 	}
 	err = c.finishCall(ctx, s, call, nil)
-	var failed *mesosutil.CallError
+	var callErr *mesosutil.CallError
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case err == nil:
-		c.tornDown = teardownDone
+		c.teardown = teardownDone
 		s.cancel(errTornDown)
-	case errors.As(err, &failed) && !failed.NoEffect():
-		c.tornDown = teardownSent
+	case errors.As(err, &callErr) && !callErr.NoEffect():
+		c.teardown = teardownSent
 	}
 	return err
 }
@@ -227,12 +228,12 @@ func (c *Client) beginCall(findStale func(*subscription) string, offerIDs []stri
 		return nil, c.rejectCall(call, mesosutil.ErrNotSubscribed, "")
 	}
 	if findStale != nil {
-		if id := findStale(s); id != "" {
-			return nil, c.rejectCall(call, mesosutil.ErrStaleOffer, id)
+		if detail := findStale(s); detail != "" {
+			return nil, c.rejectCall(call, mesosutil.ErrStaleOffer, detail)
 		}
 	}
-	for _, id := range offerIDs {
-		s.offers[id] = offerInCall
+	for _, detail := range offerIDs {
+		s.offers[detail] = offerInCall
 	}
 	call.FrameworkID = &mesos.FrameworkID{Value: c.frameworkID}
 	c.inFlight.Add(1)
@@ -328,11 +329,11 @@ func toOfferIDs(ids []string) []mesos.OfferID {
 	return out
 }
 
-// refuseFilter returns the option that makes Mesos withhold unused resources for d, or for maxRefuse if that is
+// refuseFilter returns the option that makes Mesos withhold unused resources for d, or for maxRefuseDuration if that is
 // shorter. A negative d sets no filter, so Mesos' default applies.
 func refuseFilter(d time.Duration) scheduler.CallOpt {
 	if d < 0 {
 		return func(*scheduler.Call) {}
 	}
-	return calls.RefuseSeconds(min(d, maxRefuse))
+	return calls.RefuseSeconds(min(d, maxRefuseDuration))
 }

@@ -40,7 +40,7 @@ func TestCallsAreEncodedAsMesosExpects(t *testing.T) {
 			&scheduler.Call{Type: scheduler.Call_ACCEPT, Accept: &scheduler.Call_Accept{OfferIDs: ids, Operations: launch}}},
 		"accept nothing": {func(d *running) error { return d.Accept(bg, []string{"o"}, nil, 0) },
 			&scheduler.Call{Type: scheduler.Call_DECLINE, Decline: &scheduler.Call_Decline{OfferIDs: ids, Filters: seconds(0)}}},
-		"decline for longer than Mesos allows": {func(d *running) error { return d.Decline(bg, []string{"o"}, 10*maxRefuse) },
+		"decline for longer than Mesos allows": {func(d *running) error { return d.Decline(bg, []string{"o"}, 10*maxRefuseDuration) },
 			&scheduler.Call{Type: scheduler.Call_DECLINE, Decline: &scheduler.Call_Decline{OfferIDs: ids, Filters: seconds(31536000)}}},
 		"decline an offer that is not held": {func(d *running) error { return d.Decline(bg, []string{"x"}, 0) }, nil},
 		"kill": {func(d *running) error { return d.Kill(bg, "t", "", nil) },

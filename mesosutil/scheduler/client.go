@@ -43,7 +43,7 @@ type Client struct {
 	current        *subscription // nil when not subscribed
 	gauges         gaugeShare    // this client's contribution to the shared gauges
 	everSubscribed bool          // some subscription has succeeded
-	tornDown       teardownState
+	teardown       teardownState
 	lastLeader     string    // endpoint of the last subscription
 	lastErr        error     // reported as Status.Err
 	since          time.Time // reported as Status.Since
@@ -78,30 +78,37 @@ func New(cfg Config) (*Client, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	info, err := cfg.framework()
+	info, err := cfg.frameworkInfo()
 	if err != nil {
 		return nil, err
 	}
-	detector, scheme, err := cfg.detector()
+	detector, scheme, err := cfg.newDetector()
 	if err != nil {
 		return nil, err
 	}
 	transport, err := wire.New(wire.Options{
-		Timeout: cfg.CallTimeout, TLS: cfg.TLS, Dialer: cfg.Dialer, Codec: cfg.Codec, Credentials: cfg.Credentials,
+		Timeout:     cfg.CallTimeout,
+		TLS:         cfg.TLS,
+		Dialer:      cfg.Dialer,
+		Codec:       cfg.Codec,
+		Credentials: cfg.Credentials,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	metrics, err := newMetrics(cfg.Registerer)
+	clientMetrics, err := newMetrics(cfg.Registerer)
 	if err != nil {
 		return nil, fmt.Errorf("%w: metrics: %w", ErrConfig, err)
 	}
 	c := &Client{
-		cfg: cfg, framework: info, detector: detector, metrics: metrics,
-		masters: &masterClient{transport, scheme, cfg.Credentials.Secret() != ""},
-		log:     cfg.Logger.With("component", "mesos"),
-		events:  make(chan Event, cfg.Buffer),
-		since:   time.Now(),
+		cfg:       cfg,
+		framework: info,
+		detector:  detector,
+		metrics:   clientMetrics,
+		masters:   &masterClient{transport, scheme, cfg.Credentials.Secret() != ""},
+		log:       cfg.Logger.With("component", "mesos"),
+		events:    make(chan Event, cfg.Buffer),
+		since:     time.Now(),
 	}
 	if info.ID != nil {
 		c.frameworkID = info.ID.Value
@@ -119,8 +126,11 @@ func (c *Client) Status() Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return Status{
-		Subscribed: c.activeSubscription() != nil, FrameworkID: c.frameworkID,
-		MasterURL: baseURL(c.lastLeader), Since: c.since, Err: c.lastErr,
+		Subscribed:  c.activeSubscription() != nil,
+		FrameworkID: c.frameworkID,
+		MasterURL:   baseURL(c.lastLeader),
+		Since:       c.since,
+		Err:         c.lastErr,
 	}
 }
 
@@ -169,11 +179,11 @@ func (c *Client) shouldStop(ctx context.Context, err error) (done bool, result e
 	c.teardownMu.Lock() // wait for a concurrent Teardown, whose outcome decides the result
 	defer c.teardownMu.Unlock()
 	c.mu.Lock()
-	tornDown := c.tornDown
+	teardown := c.teardown
 	c.mu.Unlock()
-	removalWanted := tornDown == teardownSent || frameworklist.IsForTeardown(ctx)
+	removalWanted := teardown == teardownSent || frameworklist.IsForTeardown(ctx)
 	switch {
-	case tornDown == teardownDone:
+	case teardown == teardownDone:
 		return true, nil
 	case removalWanted && errors.Is(err, ErrFrameworkRemoved):
 		return true, nil
@@ -262,7 +272,7 @@ func (c *Client) checkGate(ctx context.Context) error {
 // outage leads to a retry rather than to ErrGate.
 func (c *Client) checkGateAt(ctx context.Context, chosen, endpoint string) error {
 	var probeErr error
-	leader := func() (name string, _ error) {
+	findLeader := func() (name string, _ error) {
 		probeCtx, cancel := context.WithTimeoutCause(ctx, c.cfg.CallTimeout, errNoResponse)
 		defer cancel()
 		if name = c.masters.leaderAddr(probeCtx, endpoint); name != "" {
@@ -274,7 +284,7 @@ func (c *Client) checkGateAt(ctx context.Context, chosen, endpoint string) error
 		}
 		return name, probeErr
 	}
-	err := c.checkGate(frameworklist.WithTarget(ctx, frameworklist.Target{URL: baseURL(chosen), Leader: leader}))
+	err := c.checkGate(frameworklist.WithTarget(ctx, frameworklist.Target{URL: baseURL(chosen), Leader: findLeader}))
 	if probeErr != nil {
 		return probeErr
 	}

@@ -89,7 +89,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// validate checks the ranges of the numeric settings, after withDefaults. The methods detector and framework check the
+// validate checks the ranges of the numeric settings, after withDefaults. newDetector and frameworkInfo check the
 // other settings.
 func (c Config) validate() error {
 	switch {
@@ -107,8 +107,8 @@ func (c Config) validate() error {
 	return nil
 }
 
-// detector returns the master detector and the masters' default URL scheme.
-func (c Config) detector() (mesosutil.MasterDetector, string, error) {
+// newDetector returns the master detector and the masters' default URL scheme.
+func (c Config) newDetector() (mesosutil.MasterDetector, string, error) {
 	scheme := "http"
 	if c.TLS != nil {
 		scheme = "https"
@@ -129,9 +129,9 @@ func (c Config) detector() (mesosutil.MasterDetector, string, error) {
 	return staticMasters(m.Hosts), cmp.Or(m.Scheme, scheme), nil
 }
 
-// framework copies the FrameworkInfo and sets its principal, because Mesos
+// frameworkInfo copies the FrameworkInfo and sets its principal, because Mesos
 // rejects a principal that differs from the authenticated one.
-func (c Config) framework() (*mesos.FrameworkInfo, error) {
+func (c Config) frameworkInfo() (*mesos.FrameworkInfo, error) {
 	if c.Framework == nil || c.Framework.Name == "" {
 		return nil, fmt.Errorf("%w: a Framework with a name is required", ErrConfig)
 	}

@@ -18,8 +18,7 @@ import (
 
 // Before each attempt to subscribe, the client runs the frameworklist.Hook in Run's context, if there is one. The hook
 // may read what the master knows about frameworks, and returns labels to subscribe with. The engine uses this to find
-// out which cluster owns a framework; see "Who owns a framework" in docs/architecture.md. This file runs the hook, and
-// implements its reads.
+// out which cluster owns a framework. This file runs the hook, and implements its reads.
 
 // maxListBytes limits the master's list of frameworks, which includes their offers.
 const maxListBytes = 256 << 20

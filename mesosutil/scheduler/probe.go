@@ -24,7 +24,7 @@ func (c *Client) Reach(ctx context.Context) error { return Reach(ctx, c.cfg) }
 // Reach returns nil if any configured Mesos master responds, whatever the response. It
 // uses only Master, Detector, TLS and Dialer.
 func Reach(ctx context.Context, c Config) error {
-	detector, scheme, err := c.detector()
+	detector, scheme, err := c.newDetector()
 	if err != nil {
 		return err
 	}
@@ -33,10 +33,12 @@ func Reach(ctx context.Context, c Config) error {
 		return fmt.Errorf("find the mesos masters: %w", err)
 	}
 	client := http.Client{Transport: &http.Transport{
-		DialContext: dial.ContextFunc(c.Dialer, net.Dialer{}), TLSClientConfig: mesostls.Compatible(c.TLS),
-		DisableKeepAlives: true, ForceAttemptHTTP2: c.TLS == nil,
+		DialContext:       dial.ContextFunc(c.Dialer, net.Dialer{}),
+		TLSClientConfig:   mesostls.Compatible(c.TLS),
+		DisableKeepAlives: true,
+		ForceAttemptHTTP2: c.TLS == nil,
 	}}
-	urls := masterClient{scheme: scheme}
+	urls := masterClient{scheme: scheme} // only builds URLs, so it needs no transport
 	var failures []error
 	for _, m := range addrs {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, baseURL(urls.endpoint(m))+"/health", nil)
@@ -64,7 +66,7 @@ const probeGracePeriod = 200 * time.Millisecond
 // mesosutil.ErrUnauthorized.
 func Probe(ctx context.Context, c Config) (leaders map[string]string, _ error) {
 	c = c.withDefaults()
-	detector, scheme, err := c.detector()
+	detector, scheme, err := c.newDetector()
 	if err != nil {
 		return nil, err
 	}
@@ -81,11 +83,11 @@ func Probe(ctx context.Context, c Config) (leaders map[string]string, _ error) {
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	names, failures := make([]string, len(addrs)), make([]error, len(addrs))
+	leaderAddrs, failures := make([]string, len(addrs)), make([]error, len(addrs))
 	var probes sync.WaitGroup
 	for i, master := range addrs {
 		probes.Go(func() {
-			names[i], failures[i] = m.probe(ctx, m.endpoint(master), c.Credentials)
+			leaderAddrs[i], failures[i] = m.probe(ctx, m.endpoint(master), c.Credentials)
 			if isFromLeader(failures[i]) {
 				time.AfterFunc(probeGracePeriod, cancel)
 			}
@@ -97,7 +99,7 @@ func Probe(ctx context.Context, c Config) (leaders map[string]string, _ error) {
 	// Iterate backward, so that err ends up as the result of the first master that led to a leading one.
 	for i, master := range slices.Backward(addrs) {
 		if isFromLeader(failures[i]) {
-			leaders[master], err = names[i], failures[i]
+			leaders[master], err = leaderAddrs[i], failures[i]
 		}
 	}
 	return leaders, err

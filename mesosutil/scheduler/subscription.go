@@ -24,9 +24,9 @@ import (
 // goroutine of Client.Run.
 
 const (
-	maxRedirects     = 5
-	defaultHeartbeat = 15 * time.Second // Mesos' DEFAULT_HEARTBEAT_INTERVAL, for a master that announces none
-	maxHeartbeat     = time.Hour        // caps the interval that a master announces
+	maxRedirects             = 5                // redirects that one request follows on its way to the leading master
+	defaultHeartbeatInterval = 15 * time.Second // Mesos' DEFAULT_HEARTBEAT_INTERVAL, for a master that announces none
+	maxHeartbeatInterval     = time.Hour        // caps the interval that a master announces
 )
 
 // Causes with which a subscription's context is canceled.
@@ -238,7 +238,7 @@ func (c *Client) handleSubscribed(ctx context.Context, s *subscription, sub *sch
 		c.mu.Unlock()
 		return 0, fmt.Errorf("%w: the master returned id %s instead of %s", ErrFrameworkRemoved, id, c.frameworkID)
 	}
-	resubscribed, tornDown := c.everSubscribed, c.tornDown
+	resubscribed, teardown := c.everSubscribed, c.teardown
 	c.frameworkID = id
 	c.current = s
 	c.everSubscribed = true
@@ -249,12 +249,15 @@ func (c *Client) handleSubscribed(ctx context.Context, s *subscription, sub *sch
 	c.mu.Unlock()
 	c.metrics.subscriptions.WithLabelValues("subscribed").Inc()
 	c.log.Debug("subscribed to Mesos", "framework", id, "master", baseURL(s.endpoint), "again", resubscribed)
-	if tornDown == teardownSent { // the call was lost, or the master has forgotten the framework since
+	if teardown == teardownSent { // the call was lost, or the master has forgotten the framework since
 		return 0, c.Teardown(ctx)
 	}
 	event := EventSubscribed{
-		FrameworkID: id, Master: sub.MasterInfo, MasterURL: baseURL(s.endpoint),
-		HeartbeatInterval: interval, Resubscribed: resubscribed,
+		FrameworkID:       id,
+		Master:            sub.MasterInfo,
+		MasterURL:         baseURL(s.endpoint),
+		HeartbeatInterval: interval,
+		Resubscribed:      resubscribed,
 	}
 	if !c.deliver(s.ctx, event) {
 		return 0, s.cause(nil)
@@ -271,13 +274,13 @@ func (c *Client) watchHeartbeats(s *subscription) {
 }
 
 // heartbeatInterval converts the interval that the master has announced to a duration between a millisecond and
-// maxHeartbeat. It returns defaultHeartbeat if seconds is missing, NaN or not positive.
+// maxHeartbeatInterval. It returns defaultHeartbeatInterval if seconds is missing, NaN or not positive.
 func heartbeatInterval(seconds *float64) time.Duration {
 	if seconds == nil || !(*seconds > 0) {
-		return defaultHeartbeat
+		return defaultHeartbeatInterval
 	}
-	if *seconds > maxHeartbeat.Seconds() {
-		return maxHeartbeat
+	if *seconds > maxHeartbeatInterval.Seconds() {
+		return maxHeartbeatInterval
 	}
 	return max(time.Duration(*seconds*float64(time.Second)), time.Millisecond)
 }

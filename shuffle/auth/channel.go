@@ -55,9 +55,9 @@ type gcmChannel struct {
 // headerLen returns the size of a message's header: the headerLen byte itself, the salt and the nonce prefix.
 func (c *gcmChannel) headerLen() int { return 1 + len(c.key) + gcmPrefixSize }
 
-// messageKey returns the cipher for one message. Its key depends on the message's total length, which authenticates
+// messageCipher returns the cipher for one message. Its key depends on the message's total length, which authenticates
 // that field.
-func (c *gcmChannel) messageKey(salt []byte, total uint64) cipher.AEAD {
+func (c *gcmChannel) messageCipher(salt []byte, total uint64) cipher.AEAD {
 	info := binary.BigEndian.AppendUint64(nil, total)
 	return mustGCM(deriveKey(c.key, salt, string(info), len(c.key)))
 }
@@ -66,11 +66,11 @@ func (c *gcmChannel) messageKey(salt []byte, total uint64) cipher.AEAD {
 func (c *gcmChannel) Seal(p []byte) []byte {
 	segments := max(1, (len(p)+gcmSegmentSize-1)/gcmSegmentSize)
 	total := uint64(8 + c.headerLen() + len(p) + segments*gcmTagSize)
-	salt := randomBytes(len(c.key) + gcmPrefixSize) // the salt, followed by the nonce prefix
+	saltAndPrefix := randomBytes(len(c.key) + gcmPrefixSize) // the salt, followed by the nonce prefix
 	out := binary.BigEndian.AppendUint64(c.out[:0], total)
-	out = append(append(out, byte(c.headerLen())), salt...)
-	aead := c.messageKey(salt[:len(c.key)], total)
-	nonce := append([]byte(nil), salt[len(c.key):]...)
+	out = append(append(out, byte(c.headerLen())), saltAndPrefix...)
+	aead := c.messageCipher(saltAndPrefix[:len(c.key)], total)
+	nonce := append([]byte(nil), saltAndPrefix[len(c.key):]...)
 	nonce = append(nonce, make([]byte, 5)...) // space for segmentIndex and isLast
 	for i := range segments {
 		n := min(gcmSegmentSize, len(p))
@@ -152,7 +152,7 @@ func (r *gcmReader) readHeader() error {
 	if total > maxGCMMessage || r.remaining < gcmTagSize || int(head[8]) != r.c.headerLen() {
 		return fmt.Errorf("%w: message of %d bytes with a header of %d", ErrTampered, total, head[8])
 	}
-	r.aead = r.c.messageKey(head[9:9+len(r.c.key)], total)
+	r.aead = r.c.messageCipher(head[9:9+len(r.c.key)], total)
 	copy(r.nonce[:], head[9+len(r.c.key):])
 	r.segment = 0
 	return nil

@@ -68,6 +68,7 @@ func (m authMessage) open(secret string, transcript []byte) (*ecdh.PublicKey, er
 // sealAuthMessage returns a message that carries pub, encrypted with a fresh salt and nonce. It is the inverse of open.
 func sealAuthMessage(appID, secret string, transcript []byte, pub *ecdh.PublicKey) authMessage {
 	m := authMessage{appID: appID, salt: randomBytes(saltSize), ciphertext: randomBytes(nonceSize)}
+	// So far, m.ciphertext holds only the nonce. Seal uses it as such, and appends the sealed key to it.
 	m.ciphertext = m.aead(secret, transcript).Seal(m.ciphertext, m.ciphertext, pub.Bytes(), m.additionalData(transcript))
 	return m
 }
@@ -132,10 +133,10 @@ func engineKeys(shared, transcript []byte, version int) sessionKeys {
 	return k
 }
 
-// channel returns the server's or the client's end of the encrypted connection. name is the cipher, and anything but
+// channel returns the server's or the client's end of the encrypted connection. Any cipherName but
 // AESGCM selects AES-CTR.
-func (k sessionKeys) channel(name string, server bool) Channel {
-	if name == AESGCM {
+func (k sessionKeys) channel(cipherName string, server bool) Channel {
+	if cipherName == AESGCM {
 		return &gcmChannel{key: k.key}
 	}
 	in, out := k.toServer, k.toClient

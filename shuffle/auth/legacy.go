@@ -38,8 +38,15 @@ type legacyChallenge struct {
 // parseLegacyChallenge parses a message whose tag p[0] the caller has checked.
 func parseLegacyChallenge(p []byte) (m legacyChallenge, ok bool) {
 	f := fieldReader{p: p[1:], ok: true}
-	m = legacyChallenge{appID: string(f.bytes()), kdf: string(f.bytes()), iterations: f.i32(),
-		cipher: string(f.bytes()), keyBits: f.i32(), nonce: f.bytes(), challenge: f.bytes()}
+	m = legacyChallenge{
+		appID:      string(f.bytes()),
+		kdf:        string(f.bytes()),
+		iterations: f.i32(),
+		cipher:     string(f.bytes()),
+		keyBits:    f.i32(),
+		nonce:      f.bytes(),
+		challenge:  f.bytes(),
+	}
 	return m, f.ok && len(f.p) == 0
 }
 
@@ -107,8 +114,11 @@ func (h *Handshake) receiveLegacy(body []byte) ([]byte, error) {
 		out.XORKeyStream(sealed, part)
 		reply = appendField(reply, sealed)
 	}
-	h.session = &Session{AppID: m.appID, Mechanism: "engine-legacy",
-		Channel: sessionKeys{key: sessionKey, toServer: inIV, toClient: outIV}.channel(AESCTR, serverEnd)}
+	h.session = &Session{
+		AppID:     m.appID,
+		Mechanism: "engine-legacy",
+		Channel:   sessionKeys{key: sessionKey, toServer: inIV, toClient: outIV}.channel(AESCTR, serverEnd),
+	}
 	return reply, nil
 }
 

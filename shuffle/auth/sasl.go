@@ -31,10 +31,10 @@ const (
 
 // saslServer holds a handshake's state between its first and second messages.
 type saslServer struct {
-	appID  string
-	secret string
-	known  bool // the application has a secret; if not, the second message fails as with a wrong one
-	nonce  string
+	appID     string
+	secret    string
+	hasSecret bool // the application has a secret; if not, the second message fails as with a wrong one
+	nonce     string
 }
 
 // parseSASL unwraps Spark's SaslMessage, whose tag p[0] the caller has checked. It returns the application ID, which
@@ -61,7 +61,7 @@ func (h *Handshake) receiveSASL(body []byte) ([]byte, error) {
 	}
 	if h.sasl == nil || len(payload) == 0 {
 		h.sasl = &saslServer{appID: appID, nonce: base64.StdEncoding.EncodeToString(randomBytes(saslNonceSize))}
-		h.sasl.secret, h.sasl.known = h.cfg.Secrets(appID)
+		h.sasl.secret, h.sasl.hasSecret = h.cfg.Secrets(appID)
 		return []byte(h.saslChallenge()), nil
 	}
 	s := h.sasl
@@ -74,8 +74,8 @@ func (h *Handshake) receiveSASL(body []byte) ([]byte, error) {
 		return nil, err
 	}
 	d := digest{secret: s.secret, nonce: s.nonce, cnonce: directives["cnonce"], qop: directives["qop"]}
-	proven := subtle.ConstantTimeCompare([]byte(d.response("AUTHENTICATE")), []byte(directives["response"])) == 1
-	if !proven || !s.known || directives["nonce"] != s.nonce || appID != s.appID {
+	digestMatches := subtle.ConstantTimeCompare([]byte(d.response("AUTHENTICATE")), []byte(directives["response"])) == 1
+	if !digestMatches || !s.hasSecret || directives["nonce"] != s.nonce || appID != s.appID {
 		return nil, errUnauthenticated
 	}
 	h.session = &Session{AppID: s.appID, Mechanism: "sasl"}

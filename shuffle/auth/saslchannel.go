@@ -34,18 +34,18 @@ type saslChannel struct {
 	dec       cipher.BlockMode
 	outMACKey []byte
 	inMACKey  []byte
-	outSeq    uint32 // sequence number of the next token to send
-	inSeq     uint32 // sequence number of the next token to receive
-	out       []byte // reused for the result of Seal
-	in, plain []byte // the current incoming token, and its plaintext that Read has not returned yet
-	src       io.Reader
+	outSeq    uint32    // sequence number of the next token to send
+	inSeq     uint32    // sequence number of the next token to receive
+	out       []byte    // reused for the result of Seal
+	in, plain []byte    // the current incoming token, and its plaintext that Read has not returned yet
+	src       io.Reader // the encrypted input; set by Reader
 }
 
 // newSASLChannel returns the server's or the client's end of a channel. It derives the keys for each direction from a1,
 // which is H(A1), and the magic constants of RFC 2831. A maxBlock of 0 selects defaultSASLBlock.
 func newSASLChannel(a1 [md5.Size]byte, server bool, maxBlock int) *saslChannel {
 	maxBlock = cmp.Or(maxBlock, defaultSASLBlock)
-	key := func(magic string) []byte {
+	keyFromMagic := func(magic string) []byte {
 		h := md5.Sum(append(a1[:], magic...))
 		return h[:]
 	}
@@ -54,10 +54,10 @@ func newSASLChannel(a1 [md5.Size]byte, server bool, maxBlock int) *saslChannel {
 	if !server {
 		in, out = out, in
 	}
-	c := &saslChannel{maxBlock: maxBlock, inMACKey: key(fmt.Sprintf(sign, in)), outMACKey: key(fmt.Sprintf(sign, out))}
-	block, iv := tripleDES(key(fmt.Sprintf(seal, in)))
+	c := &saslChannel{maxBlock: maxBlock, inMACKey: keyFromMagic(fmt.Sprintf(sign, in)), outMACKey: keyFromMagic(fmt.Sprintf(sign, out))}
+	block, iv := tripleDES(keyFromMagic(fmt.Sprintf(seal, in)))
 	c.dec = cipher.NewCBCDecrypter(block, iv)
-	block, iv = tripleDES(key(fmt.Sprintf(seal, out)))
+	block, iv = tripleDES(keyFromMagic(fmt.Sprintf(seal, out)))
 	c.enc = cipher.NewCBCEncrypter(block, iv)
 	return c
 }
@@ -105,8 +105,8 @@ func (c *saslChannel) appendToken(msg []byte) {
 	c.outSeq++
 	// There are 1 to 8 bytes of padding, each of which holds their number.
 	pad := des.BlockSize - (len(msg)+saslMACSize)%des.BlockSize
-	sealed := len(msg) + pad + saslMACSize
-	c.out = binary.BigEndian.AppendUint64(c.out, uint64(8+sealed+saslTrailerSize))
+	sealedLen := len(msg) + pad + saslMACSize
+	c.out = binary.BigEndian.AppendUint64(c.out, uint64(8+sealedLen+saslTrailerSize))
 	start := len(c.out)
 	c.out = append(c.out, msg...)
 	for range pad {
@@ -114,7 +114,7 @@ func (c *saslChannel) appendToken(msg []byte) {
 	}
 	c.out = append(c.out, hmacMD5(c.outMACKey, seq, msg)[:saslMACSize]...)
 	c.enc.CryptBlocks(c.out[start:], c.out[start:])
-	c.out = append(append(c.out, 0, 1), seq...)
+	c.out = append(append(c.out, 0, 1), seq...) // the trailer: message type 0x0001, and the sequence number
 }
 
 // Reader implements Channel.

@@ -96,7 +96,8 @@ func removeUnregistered(parent int, execDirName string) error {
 		return err
 	}
 	defer root.Close()
-	owner := func(name string) int64 {
+	// ownerOf returns the user ID that owns the named directory, or -1 if there is no such directory.
+	ownerOf := func(name string) int64 {
 		info, err := root.Lstat(name)
 		if err != nil || !info.IsDir() {
 			return -1
@@ -109,7 +110,7 @@ func removeUnregistered(parent int, execDirName string) error {
 		samePrefix := len(name) == len(execDirName) && name[:prefixLen] == execDirName[:prefixLen]
 		// A "-" in the suffix would mean another application, whose ID merely starts with this one's.
 		sameApp := samePrefix && !strings.Contains(name[prefixLen:], "-")
-		if name == execDirName || !sameApp || owner(name) != owner(execDirName) {
+		if name == execDirName || !sameApp || ownerOf(name) != ownerOf(execDirName) {
 			return nil
 		}
 		return root.RemoveAll(name)

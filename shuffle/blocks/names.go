@@ -36,10 +36,10 @@ func ParseShuffle(id []byte) (ShuffleID, error) {
 	if !ok {
 		return ShuffleID{}, fmt.Errorf("%w: Unexpected block id format: %.100q", ErrBadName, id)
 	}
-	shuffle, rest, ok1 := cutNumber(rest)
-	mapID, rest, ok2 := cutNumber(rest)
-	reduce, rest, ok3 := cutNumber(rest)
-	if !ok1 || !ok2 || !ok3 || len(rest) > 0 {
+	shuffle, rest, shuffleOK := cutNumber(rest)
+	mapID, rest, mapOK := cutNumber(rest)
+	reduce, rest, reduceOK := cutNumber(rest)
+	if !shuffleOK || !mapOK || !reduceOK || len(rest) > 0 {
 		return ShuffleID{}, fmt.Errorf("%w: Unexpected shuffle block id format: %.100q", ErrBadName, id)
 	}
 	return ShuffleID{Shuffle: shuffle, Map: int64(mapID), Reduce: reduce}, nil
@@ -48,9 +48,9 @@ func ParseShuffle(id []byte) (ShuffleID, error) {
 // ParseRDD parses the id of a cached partition. Errors wrap ErrBadName.
 func ParseRDD(id []byte) (RDDID, error) {
 	rest, _ := bytes.CutPrefix(id, []byte("rdd_"))
-	rdd, rest, ok1 := cutNumber(rest)
-	split, rest, ok2 := cutNumber(rest)
-	if !IsRDD(id) || !ok1 || !ok2 || len(rest) > 0 {
+	rdd, rest, rddOK := cutNumber(rest)
+	split, rest, splitOK := cutNumber(rest)
+	if !IsRDD(id) || !rddOK || !splitOK || len(rest) > 0 {
 		return RDDID{}, fmt.Errorf("%w: Unexpected block id format: %.100q", ErrBadName, id)
 	}
 	return RDDID{rdd, split}, nil

@@ -95,6 +95,7 @@ func NewStore(cfg Config) *Store {
 	s := &Store{cfg: cfg}
 	s.indexes = newLRU[mapKey, *index](cfg.IndexCacheBytes, nil)
 	s.files = newLRU[fileKey](int64(cfg.OpenFiles), (*file).release)
+	// An executor has far fewer directories than files, so this cache is smaller, but it holds at least one.
 	s.roots = newLRU[rootKey](int64(cfg.OpenFiles/8+1), func(r *os.Root) { r.Close() })
 	return s
 }
@@ -131,13 +132,13 @@ func (s *Store) Forget(loc *Location) {
 // Sweep closes cached files that have been deleted, which would still occupy disk space, and those that have not been
 // used since the previous sweep. It also closes all cached directories.
 func (s *Store) Sweep() {
-	now := s.sweeps.Add(1)
+	thisSweep := s.sweeps.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.roots.removeIf(func(rootKey, *os.Root) bool { return true })
 	s.files.removeIf(func(_ fileKey, f *file) bool {
 		var st unix.Stat_t
-		return f.lastUsed.Load() < now-1 || f.stat(&st) != nil || st.Nlink == 0
+		return f.lastUsed.Load() < thisSweep-1 || f.stat(&st) != nil || st.Nlink == 0
 	})
 }
 

@@ -184,13 +184,13 @@ func (r *Registry) Known(appID string) bool {
 
 // Claimed reports whether a directory that is scheduled for deletion has been registered again, or an ancestor or
 // descendant of it has. If so, it must not be deleted.
-func (r *Registry) Claimed(m Removal) bool {
+func (r *Registry) Claimed(removal Removal) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	for _, a := range r.apps {
 		for _, e := range a.executors {
 			for _, d := range e.Location.Dirs {
-				if blocks.Within(d, m.Dir) || blocks.Within(m.Dir, d) {
+				if blocks.Within(d, removal.Dir) || blocks.Within(removal.Dir, d) {
 					return true
 				}
 			}
@@ -212,15 +212,15 @@ func (r *Registry) Pending() []Removal {
 	return out
 }
 
-// Done removes m from the pending removals, after the caller has deleted its directory or decided to keep it.
-func (r *Registry) Done(m Removal) error {
+// Done drops a pending removal, after the caller has deleted its directory or decided to keep it.
+func (r *Registry) Done(removal Removal) error {
 	r.writeMu.Lock()
 	defer r.writeMu.Unlock()
-	if err := r.storeOrDefer(changes{{bucketRemovals, m.Dir}: nil}); err != nil {
+	if err := r.storeOrDefer(changes{{bucketRemovals, removal.Dir}: nil}); err != nil {
 		return err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.removals, m.Dir)
+	delete(r.removals, removal.Dir)
 	return nil
 }

@@ -133,8 +133,8 @@ func checkVersion(v []byte) error {
 		ErrVersion, v, formatVersion)
 }
 
-// forEachRecord calls f for the records in a bucket. It skips any that it cannot parse, because one executor's bad record is no
-// reason to reject the rest.
+// forEachRecord calls f for the records in a bucket. It skips any that it cannot parse, because one
+// executor's bad record is no reason to reject the rest.
 func forEachRecord[T any](d *database, bucket string, f func(name string, record T)) {
 	for k, raw := range d.records {
 		var record T
@@ -162,6 +162,7 @@ func (d *database) set(k key, raw []byte) {
 	}
 }
 
+// delete removes a record in memory; the next save removes it from the file.
 func (d *database) delete(k key) { d.set(k, nil) }
 
 // changes maps keys to their new values. As in set, a nil value deletes the record.

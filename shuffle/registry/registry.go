@@ -182,7 +182,7 @@ func (r *Registry) Close() error {
 // restoreExecutor adds an executor from the database during Open. name is the name in its executorKey. A record that is
 // no longer valid is skipped.
 func (r *Registry) restoreExecutor(name string, rec executorRecord) {
-	app, id, ok := strings.Cut(name, "\x00")
+	appID, id, ok := strings.Cut(name, "\x00")
 	if !ok {
 		return
 	}
@@ -192,7 +192,7 @@ func (r *Registry) restoreExecutor(name string, rec executorRecord) {
 	}
 	// Use the IDs from the time of the registration: a directory that has been replaced since is not the executor's.
 	copy(loc.IDs, rec.DirIDs)
-	r.putExecutor(&Executor{App: app, ID: id, Location: loc, ShuffleManager: rec.ShuffleManager})
+	r.putExecutor(&Executor{App: appID, ID: id, Location: loc, ShuffleManager: rec.ShuffleManager})
 }
 
 // restoreDriver adds a driver from the database during Open. It leaves heardFromDriver unset, so the heartbeat timeout
@@ -316,7 +316,7 @@ func (r *Registry) isTakenByOtherApp(loc *blocks.Location, appID string) bool {
 	return false
 }
 
-// Executor returns a registration.
+// Executor returns the registration of an application's executor, or false if there is none.
 func (r *Registry) Executor(appID, execID string) (*Executor, bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -349,7 +349,7 @@ func (r *Registry) RegisterDriver(appID string, timeoutMs int64) (known bool, er
 			ErrFull, r.cfg.MaxBytes)
 	}
 	c := changes{{bucketDrivers, appID}: encode(driverRecord{TimeoutMs: timeoutMs}), {bucketSilences, appID}: nil}
-	if err := r.storeOrDefer(c); err != nil { // a driver that is refused sends no heartbeats
+	if err := r.storeOrDefer(c); err != nil { // deferred if possible, because a refused driver sends no heartbeats
 		return false, err
 	}
 	r.mu.Lock()

@@ -85,8 +85,13 @@ func decodeFields(d *decoder, tag Tag) Message {
 	case TagOpenBlocks:
 		return OpenBlocks{AppID: d.string("app id"), ExecID: d.string("executor id"), BlockIDs: d.stringList("block ids")}
 	case TagRegisterExecutor:
-		return RegisterExecutor{AppID: d.string("app id"), ExecID: d.string("executor id"), LocalDirs: d.strings("local dirs"),
-			SubDirs: d.i32("sub-directories"), ShuffleManager: d.string("shuffle manager")}
+		return RegisterExecutor{
+			AppID:          d.string("app id"),
+			ExecID:         d.string("executor id"),
+			LocalDirs:      d.strings("local dirs"),
+			SubDirs:        d.i32("sub-directories"),
+			ShuffleManager: d.string("shuffle manager"),
+		}
 	case TagStreamHandle:
 		return StreamHandle{StreamID: d.i64("stream id"), NumChunks: d.i32("chunks")}
 	case TagRegisterDriver:
@@ -104,8 +109,15 @@ func decodeFields(d *decoder, tag Tag) Message {
 	case TagLocalDirs:
 		return decodeLocalDirs(d)
 	case TagDiagnoseCorruption:
-		return DiagnoseCorruption{AppID: d.string("app id"), ExecID: d.string("executor id"), ShuffleID: d.i32("shuffle"),
-			MapID: d.i64("map"), ReduceID: d.i32("reduce"), Checksum: d.i64("checksum"), Algorithm: d.string("algorithm")}
+		return DiagnoseCorruption{
+			AppID:     d.string("app id"),
+			ExecID:    d.string("executor id"),
+			ShuffleID: d.i32("shuffle"),
+			MapID:     d.i64("map"),
+			ReduceID:  d.i32("reduce"),
+			Checksum:  d.i64("checksum"),
+			Algorithm: d.string("algorithm"),
+		}
 	case TagCorruptionCause:
 		return CorruptionCause{Cause: Cause(d.i8("cause"))}
 	}
@@ -280,18 +292,22 @@ func (m Unsupported) append(p []byte) []byte     { return append(p, m.Fields...)
 // decodeFetchShuffleBlocks decodes a FetchShuffleBlocks message. On the wire, each map has its own array of reduce IDs.
 // They are decoded into one slice, so that the number of allocations does not grow with the number of maps.
 func decodeFetchShuffleBlocks(d *decoder) FetchShuffleBlocks {
-	m := FetchShuffleBlocks{AppID: d.string("app id"), ExecID: d.string("executor id"),
-		ShuffleID: d.i32("shuffle"), MapIDs: d.i64s("map ids")}
-	lists := d.count(4, "reduce id lists")
-	if d.err == nil && lists != len(m.MapIDs) {
-		d.fail("%d map ids but %d reduce id lists", len(m.MapIDs), lists)
+	m := FetchShuffleBlocks{
+		AppID:     d.string("app id"),
+		ExecID:    d.string("executor id"),
+		ShuffleID: d.i32("shuffle"),
+		MapIDs:    d.i64s("map ids"),
+	}
+	listCount := d.count(4, "reduce id lists")
+	if d.err == nil && listCount != len(m.MapIDs) {
+		d.fail("%d map ids but %d reduce id lists", len(m.MapIDs), listCount)
 	}
 	if d.err != nil {
 		return m
 	}
-	m.ReduceCounts = make([]int32, 0, lists)
-	m.ReduceIDs = make([]int32, 0, (len(d.p)-4*lists)/4) // exact if the frame is well-formed
-	for i := 0; i < lists && d.err == nil; i++ {
+	m.ReduceCounts = make([]int32, 0, listCount)
+	m.ReduceIDs = make([]int32, 0, (len(d.p)-4*listCount)/4) // exact if the frame is well-formed
+	for i := 0; i < listCount && d.err == nil; i++ {
 		n := d.count(4, "reduce ids")
 		m.ReduceIDs = d.appendI32s(m.ReduceIDs, n, "reduce ids")
 		m.ReduceCounts = append(m.ReduceCounts, int32(n))

@@ -29,7 +29,7 @@ type FrameError struct {
 // Error returns the text of e.Err.
 func (e *FrameError) Error() string { return e.Err.Error() }
 
-// Unwrap returns the reason.
+// Unwrap returns e.Err.
 func (e *FrameError) Unwrap() error { return e.Err }
 
 // Budget provides memory for frames that do not fit into a reader's own buffer. All

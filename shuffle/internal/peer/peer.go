@@ -223,6 +223,6 @@ func (c *Client) SkipChunk() (int64, error) {
 // Buffered returns the number of bytes after the last frame that can be read without blocking. It invalidates the
 // last frame.
 func (c *Client) Buffered() int {
-	c.frames.Raw()
+	c.frames.Raw() // release the last frame, so that its bytes are not counted
 	return c.buf.Buffered()
 }

@@ -78,7 +78,7 @@ func (s *socket) Write(p []byte) (int, error) {
 	if s.batch != nil {
 		return s.batch.Write(p)
 	}
-	return len(p), s.send(bytes.Clone(p))
+	return len(p), s.send(bytes.Clone(p)) // send may overwrite its argument, which Write must not do to p
 }
 
 // startBatch makes Write collect records until flush is called.

@@ -40,9 +40,9 @@ func (s Settings) hasPEMPair() bool {
 	return s.get(sparkconf.SSLPrivateKey.Name) != "" && s.get(sparkconf.SSLCertChain.Name) != ""
 }
 
-// keyPair loads the service's private key and its certificate chain, from privateKey and certChain if both are set, and
+// loadKeyPair loads the service's private key and its certificate chain, from privateKey and certChain if both are set, and
 // otherwise from the key store. If the password for that source is not set, spark.ssl.rpc.keyPassword is used.
-func (s Settings) keyPair() (tls.Certificate, error) {
+func (s Settings) loadKeyPair() (tls.Certificate, error) {
 	keyProp, chainProp := sparkconf.SSLKeyStore.Name, sparkconf.SSLKeyStore.Name
 	passwordProp := sparkconf.SSLKeyStorePassword.Name
 	switch {
@@ -76,28 +76,28 @@ func (s Settings) keyPair() (tls.Certificate, error) {
 	return pair, nil
 }
 
-// chainOf builds the certificate chain for key out of all: the key's own certificate, followed by each issuer in turn.
+// chainOf builds the certificate chain for key from candidates: the key's own certificate, followed by each issuer in turn.
 // A store has no order, and may hold unrelated certificates. The result has no Leaf if no certificate matches key.
-// chainOf overwrites the elements of all.
-func chainOf(key crypto.Signer, all []*x509.Certificate) tls.Certificate {
+// chainOf overwrites the elements of candidates.
+func chainOf(key crypto.Signer, candidates []*x509.Certificate) tls.Certificate {
 	pair := tls.Certificate{PrivateKey: key}
-	i := slices.IndexFunc(all, func(c *x509.Certificate) bool {
+	i := slices.IndexFunc(candidates, func(c *x509.Certificate) bool {
 		public, ok := c.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
 		return ok && public.Equal(key.Public())
 	})
 	for i >= 0 {
-		last := all[i]
+		last := candidates[i]
 		pair.Leaf = cmp.Or(pair.Leaf, last)
 		pair.Certificate = append(pair.Certificate, last.Raw)
-		all = slices.DeleteFunc(all, last.Equal) // so that the loop ends at a self-signed certificate
-		i = slices.IndexFunc(all, func(c *x509.Certificate) bool { return last.CheckSignatureFrom(c) == nil })
+		candidates = slices.DeleteFunc(candidates, last.Equal) // so that the loop ends at a self-signed certificate
+		i = slices.IndexFunc(candidates, func(c *x509.Certificate) bool { return last.CheckSignatureFrom(c) == nil })
 	}
 	return pair
 }
 
-// roots loads the certificates that a client trusts, or returns nil if none are configured. They come from trustStore,
+// loadRoots loads the certificates that a client trusts, or returns nil if none are configured. They come from trustStore,
 // or from certChain if there is no trust store or if hasPEMPair is true.
-func (s Settings) roots() ([]*x509.Certificate, error) {
+func (s Settings) loadRoots() ([]*x509.Certificate, error) {
 	pathProp := sparkconf.SSLTrustStore.Name
 	if s.hasPEMPair() || s.get(pathProp) == "" {
 		pathProp = sparkconf.SSLCertChain.Name

@@ -95,7 +95,7 @@ func (s Settings) Server() (*tls.Config, error) {
 	if c == nil {
 		return nil, err
 	}
-	pair, err := s.keyPair()
+	pair, err := s.loadKeyPair()
 	if err != nil {
 		return nil, err
 	}
@@ -112,8 +112,8 @@ func (s Settings) Client() (*tls.Config, error) {
 	if c == nil {
 		return nil, err
 	}
-	c.InsecureSkipVerify = true
-	roots, err := s.roots()
+	c.InsecureSkipVerify = true // Go would also check the host name; VerifyConnection checks the chain instead
+	roots, err := s.loadRoots()
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +129,7 @@ func (s Settings) Client() (*tls.Config, error) {
 		}
 		// Reload the trusted certificates, because a node, unlike a driver, runs long enough to see them renewed. After
 		// an error, keep the old ones: the file may be half written.
-		if roots, err := s.roots(); err == nil {
+		if roots, err := s.loadRoots(); err == nil {
 			trusted.Store(&roots)
 		}
 		return verifyChain(state.PeerCertificates, *trusted.Load())
