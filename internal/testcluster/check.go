@@ -13,7 +13,7 @@ import (
 // This file checks the replicated state against two independent records: the History of what the clients were told, and
 // the Journal of what has run.
 
-// CheckConsistent checks that all running nodes have byte-identical states, that their own comparison agrees, and that
+// CheckConsistent checks that all running nodes have byte-identical states, that Store.Verify finds no difference, and that
 // Check passes.
 func (c *Cluster) CheckConsistent() {
 	c.t.Helper()
@@ -46,19 +46,19 @@ func (c *Cluster) checkSubmissions(v *fsm.View) error {
 		drivers[d.Name] = append(drivers[d.Name], d)
 		return true
 	})
-	for key, k := range c.History.byKey() {
-		for id := range k.ids {
+	for key, summary := range c.History.byKey() {
+		for id := range summary.ids {
 			if _, found := v.Driver(id); !found {
 				errs = append(errs, fmt.Errorf("%s: acknowledged as %s, but lost", key, id))
 			}
 		}
-		minDrivers, maxDrivers := len(k.ids), len(k.ids)+k.unknown
-		if k.idempotent {
+		minDrivers, maxDrivers := len(summary.ids), len(summary.ids)+summary.unknown
+		if summary.idempotent {
 			maxDrivers = min(maxDrivers, 1)
 		}
 		if n := len(drivers[key]); n < minDrivers || n > maxDrivers {
 			errs = append(errs, fmt.Errorf("%s: %d drivers, of %d requests with %d ids acknowledged and %d outcomes unknown (keyed: %v)",
-				key, n, k.requests, len(k.ids), k.unknown, k.idempotent))
+				key, n, summary.requests, len(summary.ids), summary.unknown, summary.idempotent))
 		}
 	}
 	return errors.Join(errs...)

@@ -75,7 +75,13 @@ func InVirtualTime(t *testing.T, test func(t *testing.T)) {
 // New starts Mesos and all nodes, and stops them at the end of the test. It does not wait for a leader.
 func New(t storetest.TB, opts Options) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, opts: opts, History: &History{}, Journal: NewJournal(), Loopback: raftstore.TCP{}}
+	c := &Cluster{
+		t:        t,
+		opts:     opts,
+		History:  &History{},
+		Journal:  NewJournal(),
+		Loopback: raftstore.TCP{},
+	}
 	master, network := opts.Master, storetest.Options{TCP: true}
 	if master == "" {
 		c.startMesos()
@@ -155,8 +161,8 @@ func (c *Cluster) Nodes() []*Node { return c.nodes }
 func (c *Cluster) Running() []*Node { return c.Others(nil) }
 
 // Others returns the running nodes except for the given one, which may be nil.
-func (c *Cluster) Others(one *Node) []*Node {
-	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *Node) bool { return n == one || !n.Up() })
+func (c *Cluster) Others(except *Node) []*Node {
+	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *Node) bool { return n == except || !n.Up() })
 }
 
 // Leader waits for a leader, which need not be subscribed to Mesos.

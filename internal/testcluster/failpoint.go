@@ -21,19 +21,19 @@ type Failpoint struct {
 	reached chan struct{} // closed when a node arrives
 	crashed chan struct{} // with ActionCrash, closed when that node is down
 	release chan struct{} // closed by Release
-	once    sync.Once
-	node    *Node // the node that has arrived; set before reached is closed
+	once    sync.Once     // guards the closing of release
+	node    *Node         // the node that has arrived; set before reached is closed
 }
 
 // triggered reports whether a node has reached the failpoint and, with
 // ActionCrash, is down.
 func (fp *Failpoint) triggered() bool {
-	triggered := fp.reached
+	signal := fp.reached
 	if fp.action == ActionCrash {
-		triggered = fp.crashed
+		signal = fp.crashed
 	}
 	select {
-	case <-triggered:
+	case <-signal:
 		return true
 	default:
 		return false
@@ -47,8 +47,11 @@ func (fp *Failpoint) Release() { fp.once.Do(func() { close(fp.release) }) }
 // name with "app-".
 func (c *Cluster) Arm(name string, a Action) *Failpoint {
 	fp := &Failpoint{
-		name: name, action: a,
-		reached: make(chan struct{}), crashed: make(chan struct{}), release: make(chan struct{}),
+		name:    name,
+		action:  a,
+		reached: make(chan struct{}),
+		crashed: make(chan struct{}),
+		release: make(chan struct{}),
 	}
 	c.failpoints.mu.Lock()
 	defer c.failpoints.mu.Unlock()

@@ -42,18 +42,18 @@ type keySummary struct {
 func (h *History) byKey() map[string]*keySummary {
 	out := make(map[string]*keySummary)
 	for _, r := range h.Records() {
-		k := out[r.Key]
-		if k == nil {
-			k = &keySummary{ids: make(map[string]bool)}
-			out[r.Key] = k
+		summary := out[r.Key]
+		if summary == nil {
+			summary = &keySummary{ids: make(map[string]bool)}
+			out[r.Key] = summary
 		}
-		k.requests++
-		k.idempotent = k.idempotent || r.IdempotencyKey != ""
+		summary.requests++
+		summary.idempotent = summary.idempotent || r.IdempotencyKey != ""
 		switch r.Outcome {
 		case Acked:
-			k.ids[r.SubmissionID] = true
+			summary.ids[r.SubmissionID] = true
 		case Unknown:
-			k.unknown++
+			summary.unknown++
 		}
 	}
 	return out

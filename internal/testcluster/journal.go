@@ -19,11 +19,11 @@ type Program func(p *localmesos.Process, args []string) int
 // of a driver. That record is independent of the replicated state, so Cluster.Check can compare the two. A Journal is
 // safe for concurrent use.
 type Journal struct {
-	mu       sync.Mutex
-	programs map[string]Program // by the name of the executable
-	runs     []*Run             // in start order
-	ends     map[string]int     // the exit codes from End, by key or task ID
-	changed  chan struct{}      // closed and replaced by each call of End
+	mu        sync.Mutex
+	programs  map[string]Program // by the name of the executable
+	runs      []*Run             // in start order
+	exitCodes map[string]int     // the exit codes from End, by key or task ID
+	changed   chan struct{}      // closed and replaced by each call of End
 }
 
 // Run is one process of a driver.
@@ -38,7 +38,7 @@ type Run struct {
 
 // NewJournal returns a journal with the programs true, false, sleep and run-until. sleep runs until it is killed.
 func NewJournal() *Journal {
-	j := &Journal{ends: make(map[string]int), changed: make(chan struct{})}
+	j := &Journal{exitCodes: make(map[string]int), changed: make(chan struct{})}
 	j.programs = map[string]Program{
 		"true":      func(*localmesos.Process, []string) int { return 0 },
 		"false":     func(*localmesos.Process, []string) int { return 1 },
@@ -137,7 +137,7 @@ func (j *Journal) exitCode(names []string) (int, <-chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, name := range names {
-		if code, ended := j.ends[name]; ended {
+		if code, ended := j.exitCodes[name]; ended {
 			return code, nil
 		}
 	}
@@ -148,7 +148,7 @@ func (j *Journal) exitCode(names []string) (int, <-chan struct{}) {
 func (j *Journal) End(keyOrTask string, code int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.ends[keyOrTask] = code
+	j.exitCodes[keyOrTask] = code
 	close(j.changed)
 	j.changed = make(chan struct{})
 }

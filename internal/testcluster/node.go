@@ -32,14 +32,19 @@ func (n *Node) open(ctx context.Context, cfg raftstore.Config) (storetest.Proces
 	if n.Configure != nil {
 		n.Configure(&config)
 	}
-	run, err := node.Start(ctx, config)
+	started, err := node.Start(ctx, config)
 	if err != nil {
 		return storetest.Process[*node.Node]{}, err
 	}
-	return storetest.Process[*node.Node]{Inside: run, Store: run.Store(), Close: run.Close, Crash: func() {
-		n.mesos.Drop()
-		run.Crash()
-	}}, nil
+	return storetest.Process[*node.Node]{
+		Inside: started,
+		Store:  started.Store(),
+		Close:  started.Close,
+		Crash: func() {
+			n.mesos.Drop()
+			started.Crash()
+		},
+	}, nil
 }
 
 // config returns the configuration of the dispatcher node around the Raft configuration cfg. It has the hooks for
@@ -57,10 +62,19 @@ func (n *Node) config(cfg raftstore.Config) node.Config {
 		user = n.c.opts.User()
 	}
 	return node.Config{
-		RESTAddr: "127.0.0.1:0", WebUIAddr: "127.0.0.1:0", Master: n.mesos.Addr(), Name: "testcluster",
-		Spark: sparkconf.New(conf), Env: func(string) (string, bool) { return "", false }, Version: "test", User: user,
+		RESTAddr:  "127.0.0.1:0",
+		WebUIAddr: "127.0.0.1:0",
+		Master:    n.mesos.Addr(),
+		Name:      "testcluster",
+		Spark:     sparkconf.New(conf),
+		Env:       func(string) (string, bool) { return "", false },
+		Version:   "test",
+		User:      user,
 		Failpoint: func(ctx context.Context, name string) error { return n.c.failpoints.reach(ctx, n, name) },
-		Tune:      n.c.opts.Tune, Backends: n.c.opts.Backends, TuneHost: n.tuneHost, Network: n.c.Loopback,
+		Tune:      n.c.opts.Tune,
+		Backends:  n.c.opts.Backends,
+		TuneHost:  n.tuneHost,
+		Network:   n.c.Loopback,
 	}.WithRaft(cfg)
 }
 

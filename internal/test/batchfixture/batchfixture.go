@@ -42,11 +42,11 @@ const Example = "examples/library/batch"
 func Build(t TB, dir string) string {
 	t.Helper()
 	return fixture.Require(t, func() (string, error) {
-		module, err := fixture.Command(t.Context(), "go", "env", "GOMOD").Output()
+		goMod, err := fixture.Command(t.Context(), "go", "env", "GOMOD").Output()
 		if err != nil {
 			return "", err
 		}
-		root, path := filepath.Dir(string(module)), filepath.Join(t.TempDir(), filepath.Base(dir))
+		root, path := filepath.Dir(string(goMod)), filepath.Join(t.TempDir(), filepath.Base(dir))
 		cmd := fixture.Command(t.Context(), "go", "build", "-ldflags=-s -w", "-o", path, "./"+dir)
 		cmd.Dir = root
 		cmd.Env = append(os.Environ(), "GOWORK="+filepath.Join(root, "tools", "examples.work"))
@@ -75,7 +75,12 @@ type Cluster struct {
 // Start starts the nodes, and waits until they serve clients.
 func Start(t TB, program, master string, args ...string) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, dir: t.TempDir(), program: program, args: append([]string{"-master", master, "-peers", Peers(t)}, args...)}
+	c := &Cluster{
+		t:       t,
+		dir:     t.TempDir(),
+		program: program,
+		args:    append([]string{"-master", master, "-peers", Peers(t)}, args...),
+	}
 	for i := range c.addrs {
 		c.addrs[i] = port.Addr(t)
 	}
@@ -119,7 +124,7 @@ func (c *Cluster) Kill(nodes ...int) {
 		_ = c.nodes[i].Process.Kill() // it may have ended with the test's context
 	}
 	for _, i := range nodes {
-		_ = c.nodes[i].Wait() // it was killed
+		_ = c.nodes[i].Wait() // the error only reports the kill
 		c.nodes[i] = nil
 	}
 }
@@ -132,22 +137,22 @@ func (c *Cluster) PIDs() (all []int) {
 	return all
 }
 
-// leading matches the log line of a node that has become the leader, and captures the term.
-var leading = regexp.MustCompile(`raftstore: leading .*term=(\d+)`)
+// leadingLine matches the log line of a node that has become the leader, and captures the term.
+var leadingLine = regexp.MustCompile(`raftstore: leading .*term=(\d+)`)
 
 // Leader returns the node that has won the latest election, according to what the nodes have logged.
 func (c *Cluster) Leader() (leader int) {
 	c.t.Helper()
-	latest := 0
+	latestTerm := 0
 	for i := range c.nodes {
-		for _, match := range leading.FindAllStringSubmatch(c.log(i), -1) {
-			if term, _ := strconv.Atoi(match[1]); term > latest {
-				leader, latest = i, term
+		for _, match := range leadingLine.FindAllStringSubmatch(c.log(i), -1) {
+			if term, _ := strconv.Atoi(match[1]); term > latestTerm {
+				leader, latestTerm = i, term
 			}
 		}
 	}
-	if latest == 0 {
-		c.t.Fatalf("no node has logged %q", leading)
+	if latestTerm == 0 {
+		c.t.Fatalf("no node has logged %q", leadingLine)
 	}
 	return leader
 }
@@ -195,13 +200,13 @@ func (c *Cluster) request(node int, method string, body []byte) (response []byte
 		}
 		req, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+c.addrs[node]+"/jobs", bytes.NewReader(body))
 		c.must(err)
-		r, err := client.Do(req)
+		resp, err := client.Do(req)
 		if err != nil {
 			return false
 		}
-		defer r.Body.Close()
-		response, err = io.ReadAll(r.Body)
-		return err == nil && r.StatusCode == http.StatusOK
+		defer resp.Body.Close()
+		response, err = io.ReadAll(resp.Body)
+		return err == nil && resp.StatusCode == http.StatusOK
 	})
 	return response
 }

@@ -38,8 +38,8 @@ func (j *sparkJobs) submit(ctx context.Context) ([]string, error) {
 	return ids, g.Wait()
 }
 
-// submitted extracts the driver's ID from the output of spark-submit.
-var submitted = regexp.MustCompile(`"submissionId" : "(driver-[^"]+)"`)
+// submissionIDPattern extracts the driver's ID from the output of spark-submit.
+var submissionIDPattern = regexp.MustCompile(`"submissionId" : "(driver-[^"]+)"`)
 
 // submitOne submits the named job to the node at address, and returns the ID of its driver.
 func (j *sparkJobs) submitOne(ctx context.Context, address, job string) (string, error) {
@@ -54,7 +54,7 @@ func (j *sparkJobs) submitOne(ctx context.Context, address, job string) (string,
 	}
 	args = append(args, j.spark.AppJar(), "4", "0", j.scenario.journalFile(job), marker, j.scenario.releaseFile())
 	out, err := j.spark.Submit(ctx, args...)
-	found := submitted.FindStringSubmatch(out)
+	found := submissionIDPattern.FindStringSubmatch(out)
 	if err != nil || found == nil {
 		return "", fmt.Errorf("spark-submit of the %s driver: %w\n%s", job, err, out)
 	}
@@ -112,8 +112,10 @@ func lineWith(text, part string) string {
 // submit submits a shell command and returns the id of its driver.
 func (s *scenario) submit(ctx context.Context, name, command string, supervise bool) (string, error) {
 	r, err := s.client.Submit(ctx, api.CreateRequest{SparkProperties: map[string]string{
-		"spark.app.name": name, "spark.mesos.dispatcher.command": command, "spark.driver.memory": "256m",
-		"spark.driver.supervise": strconv.FormatBool(supervise),
+		"spark.app.name":                 name,
+		"spark.mesos.dispatcher.command": command,
+		"spark.driver.memory":            "256m",
+		"spark.driver.supervise":         strconv.FormatBool(supervise),
 	}}, client.NewKey())
 	if err != nil {
 		return "", err

@@ -54,7 +54,7 @@ func (s *scenario) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	before, err := s.waitAllRun(ctx, ids)
+	pidsBefore, err := s.waitAllRun(ctx, ids)
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func (s *scenario) run(ctx context.Context) error {
 	if err := s.waitAllFinish(ctx, ids); err != nil {
 		return err
 	}
-	return s.check(ctx, ids, before)
+	return s.check(ctx, ids, pidsBefore)
 }
 
 // waitAllRun waits until every driver is running, the supervised one in its second attempt. It returns their process
@@ -81,7 +81,7 @@ func (s *scenario) waitAllRun(ctx context.Context, ids []string) (map[string]int
 			if err != nil {
 				return err.Error(), false, nil
 			}
-			starts := s.journal(id, "start")
+			starts := s.journalPIDs(id, "start")
 			if d.State != "RUNNING" || len(starts) < len(d.Attempts) || (d.Supervise && len(d.Attempts) < 2) {
 				if d.State == "FINISHED" || d.State == "FAILED" || d.State == "ERROR" {
 					return "", false, fmt.Errorf("%s is %s too early: %s", id, d.State, d.Reason)
@@ -100,27 +100,27 @@ func (s *scenario) waitAllRun(ctx context.Context, ids []string) (map[string]int
 
 // killLeader kills the leader with SIGKILL, and prints how soon the cluster accepts the next submission.
 func (s *scenario) killLeader(ctx context.Context) error {
-	old, err := s.cluster.WaitReady(ctx)
+	oldLeader, err := s.cluster.WaitReady(ctx)
 	if err != nil {
 		return err
 	}
 	info := s.cluster.Info()
-	s.step("kill -9 of the leader %s, pid %d", info.Nodes[old].ID, info.Nodes[old].PID)
-	killed := time.Now()
-	if err := s.cluster.Kill(old); err != nil {
+	s.step("kill -9 of the leader %s, pid %d", info.Nodes[oldLeader].ID, info.Nodes[oldLeader].PID)
+	killedAt := time.Now()
+	if err := s.cluster.Kill(oldLeader); err != nil {
 		return err
 	}
 	id, err := s.submit(ctx, "first driver after the kill", "echo accepted after the failover", false)
 	if err != nil {
 		return fmt.Errorf("submit after the kill: %w", err)
 	}
-	accepted := time.Since(killed)
+	acceptDelay := time.Since(killedAt)
 	leader, err := s.cluster.WaitReady(ctx)
 	if err != nil {
 		return err
 	}
 	s.step("%s leads now: the next submission was accepted %d ms after the kill (%s), Mesos subscribed within %d ms",
-		info.Nodes[leader].ID, accepted.Milliseconds(), id, time.Since(killed).Milliseconds())
+		info.Nodes[leader].ID, acceptDelay.Milliseconds(), id, time.Since(killedAt).Milliseconds())
 	return nil
 }
 
@@ -147,7 +147,7 @@ func (s *scenario) waitAllFinish(ctx context.Context, ids []string) error {
 
 // check compares the drivers' journals with the dispatcher's data. Each attempt must have started exactly once, and the
 // process that finished must be the one that ran before the failover, whose ID is in before.
-func (s *scenario) check(ctx context.Context, ids []string, before map[string]int) error {
+func (s *scenario) check(ctx context.Context, ids []string, pidsBefore map[string]int) error {
 	s.step("all FINISHED; checking that each attempt was started once, and which process ended")
 	var errs []error
 	for _, id := range ids {
@@ -155,10 +155,11 @@ func (s *scenario) check(ctx context.Context, ids []string, before map[string]in
 		if err != nil {
 			return err
 		}
-		starts, ends := s.journal(id, "start"), s.journal(id, "end")
+		starts, ends := s.journalPIDs(id, "start"), s.journalPIDs(id, "end")
 		attempts := len(d.Attempts)
-		if len(starts) != attempts || len(ends) != 1 || ends[0] != before[id] {
-			errs = append(errs, fmt.Errorf("%s: %d attempts, %d starts, ended as process %v, was %d", id, attempts, len(starts), ends, before[id]))
+		if len(starts) != attempts || len(ends) != 1 || ends[0] != pidsBefore[id] {
+			errs = append(errs, fmt.Errorf("%s: %d attempts, %d starts, ended as process %v, was %d",
+				id, attempts, len(starts), ends, pidsBefore[id]))
 		}
 		var out bytes.Buffer
 		err = s.client.Logs(ctx, &out, id, client.LogOptions{})
@@ -166,7 +167,7 @@ func (s *scenario) check(ctx context.Context, ids []string, before map[string]in
 		if err != nil || line == "" {
 			errs = append(errs, fmt.Errorf("%s: no output of its work: %v %q", id, err, &out)) //nolint:errorlint // err may be nil
 		}
-		s.detail("%s  %s  attempts %d, started %d times, process %d → %v  %q", id, d.State, attempts, len(starts), before[id], ends, line)
+		s.detail("%s  %s  attempts %d, started %d times, process %d → %v  %q", id, d.State, attempts, len(starts), pidsBefore[id], ends, line)
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
@@ -178,15 +179,15 @@ func (s *scenario) check(ctx context.Context, ids []string, before map[string]in
 // waitUntil polls ready until it returns true or an error. ready also describes the current state, which is printed
 // when it changes, at most every three seconds.
 func (s *scenario) waitUntil(ctx context.Context, what string, ready func() (string, bool, error)) error {
-	said, last := time.Now(), ""
+	printedAt, printedState := time.Now(), ""
 	for {
 		state, ok, err := ready()
 		if ok || err != nil {
 			return err
 		}
-		if state != last && time.Since(said) > 3*time.Second {
+		if state != printedState && time.Since(printedAt) > 3*time.Second {
 			s.step("… %s", state)
-			said, last = time.Now(), state
+			printedAt, printedState = time.Now(), state
 		}
 		select {
 		case <-ctx.Done():
@@ -203,8 +204,8 @@ func (s *scenario) journalFile(job string) string { return filepath.Join(s.dir, 
 // releaseFile is the file for which the drivers wait before they end.
 func (s *scenario) releaseFile() string { return filepath.Join(s.dir, "released") }
 
-// journal returns the process IDs in a driver's journal lines of the given kind, such as "start" or "end".
-func (s *scenario) journal(id, kind string) []int {
+// journalPIDs returns the process IDs in a driver's journal lines of the given kind, such as "start" or "end".
+func (s *scenario) journalPIDs(id, kind string) []int {
 	raw, err := os.ReadFile(filepath.Join(s.dir, "journal-of-"+id))
 	if err != nil {
 		return nil

@@ -30,7 +30,7 @@ type Disk struct {
 	mu       sync.Mutex // guards the fields below
 	plan     []Fault    // the outcomes of the next calls
 	fallback Fault      // the outcome once plan is used up
-	failures []string
+	failures []string   // what the next call of Failures returns
 	unsynced []*unsyncedWrite
 }
 
@@ -73,10 +73,10 @@ func (d *Disk) Plan(next ...Fault) { d.set(next, Works) }
 // Break is like Plan, but all later calls fail.
 func (d *Disk) Break(next ...Fault) { d.set(next, Fails) }
 
-func (d *Disk) set(next []Fault, then Fault) {
+func (d *Disk) set(next []Fault, fallback Fault) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.plan, d.fallback = next, then
+	d.plan, d.fallback = next, fallback
 }
 
 // Failures describes the system calls that have failed since the previous call to Failures.
@@ -92,19 +92,19 @@ func (d *Disk) Failures() []string {
 func (d *Disk) LosePower() (err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, c := range slices.Backward(d.unsynced) {
-		err = errors.Join(err, c.put(c.before), c.file.Close())
+	for _, w := range slices.Backward(d.unsynced) {
+		err = errors.Join(err, w.put(w.before), w.file.Close())
 	}
 	d.unsynced = nil
 	return err
 }
 
-// put writes data at the offset of c. It avoids WriteAt, which would be intercepted.
-func (c *unsyncedWrite) put(data []byte) error {
-	if _, err := c.file.Seek(c.offset, io.SeekStart); err != nil {
+// put writes data at the offset of w. It avoids WriteAt, which would be intercepted.
+func (w *unsyncedWrite) put(data []byte) error {
+	if _, err := w.file.Seek(w.offset, io.SeekStart); err != nil {
 		return err
 	}
-	_, err := c.file.Write(data)
+	_, err := w.file.Write(data)
 	return err
 }
 
@@ -117,9 +117,9 @@ type call struct {
 	data   []byte
 }
 
-// allows takes the next fault of the plan, updates the unsynced writes accordingly, and reports whether the kernel may
+// admit takes the next fault of the plan, updates the unsynced writes accordingly, and reports whether the kernel may
 // execute c.
-func (d *Disk) allows(c call) bool {
+func (d *Disk) admit(c call) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	fault := d.fallback
@@ -161,15 +161,15 @@ func (d *Disk) write(c call, torn bool) {
 // If it fails, they are marked as lost, and no later sync makes them durable.
 func (d *Disk) sync(c call, works bool) {
 	info, _ := os.Stat(c.handle)
-	var left []*unsyncedWrite
+	var remaining []*unsyncedWrite
 	for _, w := range d.unsynced {
 		if same := os.SameFile(w.info, info); !same || w.lost || !works {
 			w.lost = w.lost || same
-			left = append(left, w)
+			remaining = append(remaining, w)
 			continue
 		}
 		// w is durable. Where it overlaps an earlier lost write, undoing that write must leave w's data in place.
-		for _, lost := range left {
+		for _, lost := range remaining {
 			from, to := max(w.offset, lost.offset), min(w.offset+int64(len(w.after)), lost.offset+int64(len(lost.before)))
 			if from < to && os.SameFile(lost.info, info) {
 				copy(lost.before[from-lost.offset:to-lost.offset], w.after[from-w.offset:])
@@ -177,5 +177,5 @@ func (d *Disk) sync(c call, works bool) {
 		}
 		_ = w.file.Close()
 	}
-	d.unsynced = left
+	d.unsynced = remaining
 }

@@ -58,8 +58,13 @@ func RequireOwnProcess(t *testing.T) bool {
 
 // intercepted maps the numbers of the intercepted system calls to the values of call.name.
 var intercepted = map[uint32]string{
-	unix.SYS_PWRITE64: "write", unix.SYS_FSYNC: "sync", unix.SYS_FDATASYNC: "sync",
-	unix.SYS_FALLOCATE: "allocation", unix.SYS_FTRUNCATE: "resizing", unix.SYS_UNLINKAT: "removal", unix.SYS_RENAMEAT: "renaming",
+	unix.SYS_PWRITE64:  "write",
+	unix.SYS_FSYNC:     "sync",
+	unix.SYS_FDATASYNC: "sync",
+	unix.SYS_FALLOCATE: "allocation",
+	unix.SYS_FTRUNCATE: "resizing",
+	unix.SYS_UNLINKAT:  "removal",
+	unix.SYS_RENAMEAT:  "renaming",
 }
 
 // intercept installs a seccomp filter on all threads, which suspends each intercepted system call until supervise has
@@ -121,7 +126,7 @@ func supervise(listener uintptr, memory *os.File) {
 			panic(errno)
 		}
 		r := response{id: n.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
-		if !n.allowed(memory) {
+		if !n.admit(memory) {
 			r = response{id: n.id, errno: -int32(unix.EIO)}
 		}
 		for errno = unix.EINTR; errors.Is(errno, unix.EINTR); {
@@ -130,9 +135,9 @@ func supervise(listener uintptr, memory *os.File) {
 	}
 }
 
-// allowed reports whether the system call may proceed. Calls outside the watched directories always may. memory is
+// admit reports whether the system call may proceed. Calls outside the watched directories always may. memory is
 // /proc/self/mem, from which the arguments that are pointers are read.
-func (n *notification) allowed(memory *os.File) bool {
+func (n *notification) admit(memory *os.File) bool {
 	c := call{name: intercepted[n.number], handle: fmt.Sprint("/proc/self/fd/", n.args[0])}
 	c.path, _ = os.Readlink(c.handle)
 	if int32(n.args[0]) == unix.AT_FDCWD { // the call has a path instead of a file
@@ -150,5 +155,5 @@ func (n *notification) allowed(memory *os.File) bool {
 			panic(err)
 		}
 	}
-	return d.allows(c)
+	return d.admit(c)
 }

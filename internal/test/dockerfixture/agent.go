@@ -30,7 +30,7 @@ type Agent struct {
 	daemon    daemon
 	framework *tasks.Framework
 	workDir   string
-	launched  int
+	launched  int // counts the calls of Create, to give each task its own ID
 }
 
 // Require starts an agent for the duration of a test; see fixture.Require.
@@ -66,7 +66,12 @@ func Require(t TB) *Agent {
 // The real Mesos fixture lacks mesos-docker-executor, which starts the containers of command tasks. The agent uses
 // the same code to start executors' containers, so a command task is launched as an executor instead.
 func (a *Agent) Create(task mesos.TaskInfo) (*Container, error) {
-	executor := mesos.ExecutorInfo{Type: mesos.ExecutorInfo_CUSTOM, Command: task.Command, Container: task.Container, Resources: task.Resources}
+	executor := mesos.ExecutorInfo{
+		Type:      mesos.ExecutorInfo_CUSTOM,
+		Command:   task.Command,
+		Container: task.Container,
+		Resources: task.Resources,
+	}
 	if task.Executor != nil {
 		executor = *task.Executor
 	}

@@ -28,7 +28,13 @@ type Image struct {
 func NewImage(t tasks.T, writable bool) *Image {
 	t.Helper()
 	root, err := os.MkdirTemp("", "image-")
-	i := &Image{WorkDir: filepath.Join(root, "work dir"), Sandbox: filepath.Join(root, "sandbox"), t: t, root: root, writable: writable}
+	i := &Image{
+		WorkDir:  filepath.Join(root, "work dir"),
+		Sandbox:  filepath.Join(root, "sandbox"),
+		t:        t,
+		root:     root,
+		writable: writable,
+	}
 	i.must(err)
 	t.Cleanup(func() {
 		i.chmod(root, 0o700)

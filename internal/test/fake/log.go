@@ -30,13 +30,13 @@ type Log struct {
 
 	mu      sync.Mutex // guards the fields below, and serializes commands
 	members []string
-	index   uint64
-	before  func(context.Context) error
-	after   func() error
-	deposed bool
+	index   uint64                      // the index of the latest command
+	before  func(context.Context) error // see Intercept
+	after   func() error                // see Intercept
+	deposed bool                        // see Depose
 }
 
-// The backends look for this method.
+// The backends and package framework rely on the Status method.
 var _ interface{ Status() raftstore.Status } = (*Log)(nil)
 
 // Intercept injects failures: before and after are called around each command, and their errors are returned.
@@ -163,15 +163,15 @@ func (l *Log) WithoutFeed(change func()) {
 	synctest.Wait()
 	defer synctest.Wait()
 	l.mu.Lock()
-	shown := l.State
+	original := l.State
 	l.State = fsm.New()
-	copyState(l.State, shown)
+	copyState(l.State, original)
 	l.mu.Unlock()
 	change()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	copyState(shown, l.State)
-	l.State = shown
+	copyState(original, l.State)
+	l.State = original
 }
 
 // BeforeNext calls f before the next command, which fails with f's error. f may write commands that overtake it.

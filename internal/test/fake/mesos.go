@@ -22,10 +22,10 @@ type Mesos struct {
 	// AwaitsAgents imitates a newly elected master that does not know all tasks yet; see Reconcile.
 	AwaitsAgents bool
 
-	mu    sync.Mutex // guards the fields below
-	react func(Call) error
-	calls []Call
-	read  int // the number of calls that Next has consumed
+	mu       sync.Mutex       // guards the fields below
+	react    func(Call) error // see React
+	calls    []Call
+	consumed int // the number of calls that Next has consumed
 }
 
 // Call is a recorded call to Mesos. Fields that do not apply to the call are zero.
@@ -33,8 +33,8 @@ type Call struct {
 	Name   string   // as in Mesos; ACCEPT_INVERSE, DECLINE_INVERSE
 	IDs    []string // IDs of the tasks, offers or executors concerned
 	Agent  string
-	Refuse time.Duration
-	Offers []string // the offers that an ACCEPT uses
+	Refuse time.Duration // how long Mesos is asked not to repeat the offers
+	Offers []string      // the offers that an ACCEPT uses
 	Tasks  []mesos.TaskInfo
 	UUID   []byte // identifies the status that is acknowledged
 	At     time.Time
@@ -42,7 +42,13 @@ type Call struct {
 
 // NewMesos returns the client of one subscription.
 func NewMesos(f scheduler.Framework, gate func(context.Context) error) *Mesos {
-	return &Mesos{Framework: f, Gate: gate, Stream: make(chan scheduler.Event, 256), End: make(chan error, 1), Ended: make(chan struct{})}
+	return &Mesos{
+		Framework: f,
+		Gate:      gate,
+		Stream:    make(chan scheduler.Event, 256),
+		End:       make(chan error, 1),
+		Ended:     make(chan struct{}),
+	}
 }
 
 // Subscribe completes the subscription.
@@ -56,7 +62,12 @@ func (m *Mesos) Offer(offers ...mesos.Offer) { m.Stream <- scheduler.EventOffers
 // Update sends a status update, after applying the change functions to it, and returns the status. The UUID is derived
 // from the task and the state, so repeating an update looks like a retransmission.
 func (m *Mesos) Update(task, agent string, state mesos.TaskState, change ...func(*mesos.TaskStatus)) mesos.TaskStatus {
-	st := mesos.TaskStatus{TaskID: mesos.TaskID{Value: task}, AgentID: &mesos.AgentID{Value: agent}, State: &state, UUID: []byte(task + state.String())}
+	st := mesos.TaskStatus{
+		TaskID:  mesos.TaskID{Value: task},
+		AgentID: &mesos.AgentID{Value: agent},
+		State:   &state,
+		UUID:    []byte(task + state.String()),
+	}
 	for _, c := range change {
 		c(&st)
 	}
@@ -89,9 +100,9 @@ func (m *Mesos) Calls(name string) (out []Call) {
 func (m *Mesos) Next(names ...string) (c Call, found bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for m.read < len(m.calls) {
-		c = m.calls[m.read]
-		m.read++
+	for m.consumed < len(m.calls) {
+		c = m.calls[m.consumed]
+		m.consumed++
 		if slices.Contains(names, c.Name) {
 			return c, true
 		}

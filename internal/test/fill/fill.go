@@ -38,7 +38,7 @@ func Reads[R, Out any](t T, record func() *R, convert func(*R) Out, except strin
 	t.Helper()
 	base := convert(record())
 	var ignored []string
-	variants(record, func(path string, r *R) {
+	forEachVariant(record, func(path string, r *R) {
 		if equal(base, convert(r)) {
 			ignored = append(ignored, path)
 		}
@@ -63,16 +63,16 @@ func Written[R any](t T, result *R, except string) {
 func RoundTrip[R any](t T, storeAndLoad func(*R) *R, except string) {
 	t.Helper()
 	var lost []string
-	check := func(want, got *R) {
-		have := values(got)
-		for path, v := range values(want) {
+	recordLost := func(want, got *R) {
+		have := leafValues(got)
+		for path, v := range leafValues(want) {
 			if !reflect.DeepEqual(v, have[path]) {
 				lost = append(lost, path)
 			}
 		}
 	}
-	check(New[R](), storeAndLoad(New[R]()))
-	variants(New[R], func(_ string, r *R) { check(r, storeAndLoad(r)) })
+	recordLost(New[R](), storeAndLoad(New[R]()))
+	forEachVariant(New[R], func(_ string, r *R) { recordLost(r, storeAndLoad(r)) })
 	slices.Sort(lost)
 	report(t, reflect.TypeFor[R](), "lost", slices.Compact(lost), except)
 }
@@ -93,8 +93,8 @@ func report(t T, record reflect.Type, problem string, paths []string, except str
 	}
 }
 
-// variants calls visit once for each field, with a record in which only that field is changed.
-func variants[R any](record func() *R, visit func(path string, r *R)) {
+// forEachVariant calls visit once for each field, with a record in which only that field is changed.
+func forEachVariant[R any](record func() *R, visit func(path string, r *R)) {
 	var paths []string
 	walk(reflect.ValueOf(record()), "", false, func(path string, _ reflect.Value) { paths = append(paths, path) })
 	for _, changed := range paths {
@@ -108,9 +108,9 @@ func variants[R any](record func() *R, visit func(path string, r *R)) {
 	}
 }
 
-// values returns the values of a record's leaf fields by path. A path that leads through a slice has a value for each
+// leafValues returns the values of a record's leaf fields by path. A path that leads through a slice has a value for each
 // element.
-func values(record any) map[string][]any {
+func leafValues(record any) map[string][]any {
 	all := map[string][]any{}
 	walk(reflect.ValueOf(record), "", false, func(path string, v reflect.Value) { all[path] = append(all[path], v.Interface()) })
 	return all
@@ -118,23 +118,23 @@ func values(record any) map[string][]any {
 
 // equal reports whether a and b have equal leaf fields. Unlike reflect.DeepEqual, it ignores the internal state of
 // protobuf messages.
-func equal[R any](a, b R) bool { return reflect.DeepEqual(values(&a), values(&b)) }
+func equal[R any](a, b R) bool { return reflect.DeepEqual(leafValues(&a), leafValues(&b)) }
 
 // walk calls visit for each leaf field that is reachable from v. Nil pointers and empty slices count as leaves, unless
 // grow is set, in which case walk gives them an element and descends into it. Unexported fields are passed as settable
 // values, except those of protobuf messages, which are skipped.
 func walk(v reflect.Value, path string, grow bool, visit func(string, reflect.Value)) {
-	list := v.Kind() == reflect.Slice && v.Type().Elem().Kind() != reflect.Uint8
+	isList := v.Kind() == reflect.Slice && v.Type().Elem().Kind() != reflect.Uint8
 	switch {
 	case grow && v.Kind() == reflect.Pointer && v.IsNil():
 		v.Set(reflect.New(v.Type().Elem()))
-	case grow && list:
+	case grow && isList:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
 	}
 	switch {
 	case v.Kind() == reflect.Pointer && !v.IsNil():
 		walk(v.Elem(), path, grow, visit)
-	case list && v.Len() > 0:
+	case isList && v.Len() > 0:
 		for i := range v.Len() {
 			walk(v.Index(i), path, grow, visit)
 		}

@@ -24,16 +24,32 @@ var impurePackages = []string{
 
 // impureFunctions maps the impure functions and variables of otherwise pure packages to what makes them impure.
 var impureFunctions = map[string]string{
-	"time.Now": "the clock", "time.Since": "the clock", "time.Until": "the clock",
-	"time.Sleep": "the clock", "time.After": "the clock", "time.AfterFunc": "the clock",
-	"time.Tick": "the clock", "time.NewTimer": "the clock", "time.NewTicker": "the clock",
-	"time.LoadLocation": "a file", "time.Local": "the machine's time zone",
-	"context.WithTimeout": "the clock", "context.WithDeadline": "the clock", "context.AfterFunc": "a goroutine",
-	"fmt.Print": "I/O", "fmt.Println": "I/O", "fmt.Printf": "I/O",
-	"fmt.Scan": "I/O", "fmt.Scanln": "I/O", "fmt.Scanf": "I/O",
+	"time.Now":              "the clock",
+	"time.Since":            "the clock",
+	"time.Until":            "the clock",
+	"time.Sleep":            "the clock",
+	"time.After":            "the clock",
+	"time.AfterFunc":        "the clock",
+	"time.Tick":             "the clock",
+	"time.NewTimer":         "the clock",
+	"time.NewTicker":        "the clock",
+	"time.LoadLocation":     "a file",
+	"time.Local":            "the machine's time zone",
+	"context.WithTimeout":   "the clock",
+	"context.WithDeadline":  "the clock",
+	"context.AfterFunc":     "a goroutine",
+	"fmt.Print":             "I/O",
+	"fmt.Println":           "I/O",
+	"fmt.Printf":            "I/O",
+	"fmt.Scan":              "I/O",
+	"fmt.Scanln":            "I/O",
+	"fmt.Scanf":             "I/O",
 	"hash/maphash.MakeSeed": "randomness",
-	"maps.Keys":             "map order", "maps.Values": "map order", "maps.All": "map order",
-	"runtime.GOMAXPROCS": "the machine", "runtime.NumCPU": "the machine",
+	"maps.Keys":             "map order",
+	"maps.Values":           "map order",
+	"maps.All":              "map order",
+	"runtime.GOMAXPROCS":    "the machine",
+	"runtime.NumCPU":        "the machine",
 }
 
 // Impurities lists everything in the package's files, except tests, that could
@@ -123,16 +139,16 @@ func (w *purityWalk) visit(node ast.Node) bool {
 		w.report(n, "selects at random what is ready")
 	case *ast.RangeStmt:
 		if _, isMap := w.info.TypeOf(n.X).Underlying().(*types.Map); isMap {
-			w.mapOrder(n)
+			w.checkMapOrder(n)
 		}
 	case *ast.SelectorExpr:
-		w.selector(n)
+		w.checkSelector(n)
 	}
 	return true
 }
 
-// selector reports n if it refers to one of impureFunctions.
-func (w *purityWalk) selector(n *ast.SelectorExpr) {
+// checkSelector reports n if it refers to one of impureFunctions.
+func (w *purityWalk) checkSelector(n *ast.SelectorExpr) {
 	object := w.info.Uses[n.Sel]
 	if object == nil || object.Pkg() == nil || object.Parent() != object.Pkg().Scope() {
 		return // a method or field
@@ -140,14 +156,14 @@ func (w *purityWalk) selector(n *ast.SelectorExpr) {
 	switch what := impureFunctions[object.Pkg().Path()+"."+object.Name()]; what {
 	case "":
 	case "map order":
-		w.mapOrder(n)
+		w.checkMapOrder(n)
 	default:
 		w.report(n, "uses %s.%s: %s", object.Pkg().Name(), object.Name(), what)
 	}
 }
 
-// mapOrder reports an iteration in map order, unless an OrderedMark allows it.
-func (w *purityWalk) mapOrder(n ast.Node) {
+// checkMapOrder reports an iteration in map order, unless an OrderedMark allows it.
+func (w *purityWalk) checkMapOrder(n ast.Node) {
 	if !w.ordered[w.fset.Position(n.Pos()).Line] {
 		w.report(n, "iterates over a map: sort the keys, or explain why the order does not matter: %s why", OrderedMark)
 	}

@@ -15,9 +15,9 @@ type Mode int
 
 // The modes.
 const (
-	Open   Mode = iota // forward them
-	Refuse             // break them, and refuse new ones
-	Silent             // keep them open, but delay their data
+	Open   Mode = iota // forward connections
+	Refuse             // break existing connections, and refuse new ones
+	Silent             // keep connections open, but delay their data
 )
 
 // Proxy forwards the connections between one node and Mesos.
@@ -28,12 +28,12 @@ type Proxy struct {
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 
-	mu      sync.Mutex // guards the fields below
-	mode    Mode
-	changed chan struct{} // closed and replaced when the mode is set or connections are dropped
-	closed  bool
-	held    int // connections with delayed data
-	conns   map[net.Conn]struct{}
+	mu           sync.Mutex // guards the fields below
+	mode         Mode
+	changed      chan struct{} // closed and replaced when the mode is set or connections are dropped
+	closed       bool
+	delayedConns int // connections with delayed data
+	conns        map[net.Conn]struct{}
 }
 
 // New listens on the network's loopback address, and connects to target.
@@ -42,7 +42,13 @@ func New(target string, network raftstore.Transport) (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Proxy{ln: ln, network: network, target: target, changed: make(chan struct{}), conns: make(map[net.Conn]struct{})}
+	p := &Proxy{
+		ln:      ln,
+		network: network,
+		target:  target,
+		changed: make(chan struct{}),
+		conns:   make(map[net.Conn]struct{}),
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel
 	p.wg.Go(func() { p.accept(ctx) })
@@ -118,16 +124,16 @@ func (p *Proxy) copy(from, to net.Conn) {
 func (p *Proxy) waitUntilOpen(c net.Conn, n int) bool {
 	for counted := false; ; {
 		p.mu.Lock()
-		_, kept := p.conns[c]
+		_, tracked := p.conns[c]
 		mode, changed := p.mode, p.changed
-		if wait := kept && mode == Silent && n > 0; wait && !counted {
-			p.held++
+		if delaying := tracked && mode == Silent && n > 0; delaying && !counted {
+			p.delayedConns++
 			counted = true
-		} else if !wait && counted {
-			p.held--
+		} else if !delaying && counted {
+			p.delayedConns--
 		}
 		p.mu.Unlock()
-		if !kept || mode == Refuse {
+		if !tracked || mode == Refuse {
 			return false
 		}
 		if mode == Open {
@@ -138,10 +144,10 @@ func (p *Proxy) waitUntilOpen(c net.Conn, n int) bool {
 }
 
 // closeConns closes connections and stops tracking them.
-func (p *Proxy) closeConns(pair ...net.Conn) {
+func (p *Proxy) closeConns(conns ...net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, c := range pair {
+	for _, c := range conns {
 		delete(p.conns, c)
 		c.Close()
 	}
@@ -190,7 +196,7 @@ func (p *Proxy) Close() {
 func (p *Proxy) DelayedConns() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.held
+	return p.delayedConns
 }
 
 // Opener puts Mesos on the network of a storetest cluster that uses real or simulated TCP. It gives each process the address

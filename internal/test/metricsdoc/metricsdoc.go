@@ -68,8 +68,8 @@ func Check(t *testing.T, path string, part Part, reg *prometheus.Registry) {
 	}
 }
 
-// description matches Desc.String, which is the only way to read a Desc.
-var description = regexp.MustCompile(
+// descPattern matches Desc.String, which is the only way to read a Desc.
+var descPattern = regexp.MustCompile(
 	`^Desc\{fqName: "(\w+)", help: ("(?:[^"\\]|\\.)*"), unit: "\w*", constLabels: \{(.*)\}, variableLabels: \{(.*)\}\}$`)
 
 // labelValue matches the value of a constant label in Desc.String.
@@ -82,9 +82,9 @@ func (p Part) metrics(t *testing.T, reg *prometheus.Registry) (all []metric) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	scraped := make(map[string]string)
+	scrapedTypes := make(map[string]string)
 	for _, f := range families {
-		scraped[f.GetName()] = strings.ToLower(f.GetType().String())
+		scrapedTypes[f.GetName()] = strings.ToLower(f.GetType().String())
 	}
 	descs := make(chan *prometheus.Desc)
 	go func() {
@@ -93,21 +93,21 @@ func (p Part) metrics(t *testing.T, reg *prometheus.Registry) (all []metric) {
 	}()
 	byName := make(map[string]metric)
 	for d := range descs {
-		m := description.FindStringSubmatch(d.String())
-		if m == nil {
+		match := descPattern.FindStringSubmatch(d.String())
+		if match == nil {
 			t.Errorf("cannot parse %s", d)
 			continue
 		}
-		name := m[1]
+		name := match[1]
 		if !strings.HasPrefix(name, prefix) || slices.Contains(p.Omit, name) {
 			continue
 		}
-		kind := cmp.Or(scraped[name], p.Types[name], typeByName(name))
+		kind := cmp.Or(scrapedTypes[name], p.Types[name], typeByName(name))
 		if kind == "" {
 			t.Errorf("%s has no series, so its type is unknown: add it to Types", name)
 		}
-		help, _ := strconv.Unquote(m[2]) // it was written with %q
-		labels := strings.FieldsFunc(labelValue.ReplaceAllString(m[3], "")+","+m[4], func(r rune) bool { return r == ',' })
+		help, _ := strconv.Unquote(match[2]) // it was written with %q
+		labels := strings.FieldsFunc(labelValue.ReplaceAllString(match[3], "")+","+match[4], func(r rune) bool { return r == ',' })
 		for i, l := range labels {
 			labels[i] = "`" + l + "`"
 		}
@@ -157,9 +157,9 @@ func (p Part) render(t *testing.T, all []metric) string {
 func (p Part) subjectOf(name string) (title string) {
 	longest := 0
 	for _, s := range p.Subjects {
-		for _, own := range s.Prefixes {
-			if strings.HasPrefix(name, prefix+own) && len(own) > longest {
-				title, longest = s.Title, len(own)
+		for _, subjectPrefix := range s.Prefixes {
+			if strings.HasPrefix(name, prefix+subjectPrefix) && len(subjectPrefix) > longest {
+				title, longest = s.Title, len(subjectPrefix)
 			}
 		}
 	}

@@ -71,7 +71,7 @@ func TestLeftoverProcessesAreRecognizedByTheirEnvironment(t *testing.T) {
 		"other variable":     {"PWD=/w/x\x00", false},
 		"zombie":             {"", false},
 	} {
-		if got := belongs([]byte(tc.environ), "/w/x"); got != tc.want {
+		if got := belongsToMesos([]byte(tc.environ), "/w/x"); got != tc.want {
 			t.Errorf("%s: belongs = %t, want %t", rule, got, tc.want)
 		}
 	}

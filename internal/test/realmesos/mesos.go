@@ -61,14 +61,14 @@ type AgentOptions struct {
 // Mesos is a running master with its agents. Its methods are not safe for
 // concurrent use, except Addr, URL and WorkDir.
 type Mesos struct {
-	work      string
-	keepWork  bool
-	master    *process // the whole Mesos, if agents is empty
-	agents    []*process
-	reader    *url.Userinfo
-	standby   *process // nil without Options.Standby
-	numAgents int      // number of agents
-	client    http.Client
+	workDir     string   // see WorkDir
+	keepWorkDir bool     // the caller has provided the directory, so Close keeps it
+	master      *process // the whole Mesos, if agents is empty
+	agents      []*process
+	reader      *url.Userinfo
+	standby     *process // nil without Options.Standby
+	numAgents   int      // also counts the agents that run inside the master's process
+	client      http.Client
 }
 
 const (
@@ -102,9 +102,9 @@ func (p *Programs) start(ctx context.Context, options Options) (*Mesos, error) {
 	if err == nil && options.Standby {
 		m.standby, err = m.newProcess(p, "standby", "standby", options.Env, AgentOptions{}, m.Addr())
 	}
-	for _, process := range m.processes() {
+	for _, proc := range m.processes() {
 		if err == nil {
-			err = process.start()
+			err = proc.start()
 		}
 	}
 	if err == nil {
@@ -119,39 +119,39 @@ func (p *Programs) start(ctx context.Context, options Options) (*Mesos, error) {
 // makeWorkDir creates the given work directory, which Close keeps, or a temporary one if given is empty.
 func (m *Mesos) makeWorkDir(given string) (err error) {
 	if given == "" {
-		m.work, err = os.MkdirTemp("", "realmesos-")
+		m.workDir, err = os.MkdirTemp("", "realmesos-")
 		return err
 	}
-	m.keepWork = true
-	if m.work, err = filepath.Abs(given); err != nil {
+	m.keepWorkDir = true
+	if m.workDir, err = filepath.Abs(given); err != nil {
 		return err
 	}
-	return os.MkdirAll(m.work, 0o755)
+	return os.MkdirAll(m.workDir, 0o755)
 }
 
 // layOut prepares the processes of the master and the agents, without starting them.
 func (m *Mesos) layOut(p *Programs, options Options) (err error) {
-	all := AgentOptions{Resources: options.Resources, Attributes: options.Attributes}
+	defaults := AgentOptions{Resources: options.Resources, Attributes: options.Attributes}
 	if !options.Separate {
 		if len(options.PerAgent) > 0 {
 			return fmt.Errorf("Options.PerAgent: %w", ErrNotSeparate)
 		}
-		m.master, err = m.newProcess(p, "local", "local", options.Env, all, "")
+		m.master, err = m.newProcess(p, "local", "local", options.Env, defaults, "")
 		return err
 	}
-	if m.master, err = m.newProcess(p, "master", "master", options.Env, all, ""); err != nil {
+	if m.master, err = m.newProcess(p, "master", "master", options.Env, defaults, ""); err != nil {
 		return err
 	}
 	for i := range m.numAgents {
-		own := all
+		agentOptions := defaults
 		if i < len(options.PerAgent) {
-			own.Resources = cmp.Or(options.PerAgent[i].Resources, all.Resources)
-			own.Attributes = cmp.Or(options.PerAgent[i].Attributes, all.Attributes)
-			own.Hostname = options.PerAgent[i].Hostname
-			own.Env = options.PerAgent[i].Env
+			agentOptions.Resources = cmp.Or(options.PerAgent[i].Resources, defaults.Resources)
+			agentOptions.Attributes = cmp.Or(options.PerAgent[i].Attributes, defaults.Attributes)
+			agentOptions.Hostname = options.PerAgent[i].Hostname
+			agentOptions.Env = options.PerAgent[i].Env
 		}
 		name := "agent-" + strconv.Itoa(i)
-		agent, err := m.newProcess(p, "agent", name, slices.Concat(options.Env, own.Env), own, m.Addr())
+		agent, err := m.newProcess(p, "agent", name, slices.Concat(options.Env, agentOptions.Env), agentOptions, m.Addr())
 		if err != nil {
 			return err
 		}
@@ -167,14 +167,14 @@ func (m *Mesos) newProcess(p *Programs, role, name string, env []string, agent A
 	if err != nil {
 		return nil, err
 	}
-	work := filepath.Join(m.work, name)
+	work := filepath.Join(m.workDir, name)
 	if err := os.MkdirAll(work, 0o755); err != nil {
 		return nil, err
 	}
 	settings := []string{
 		"LIBPROCESS_IP=127.0.0.1", "LIBPROCESS_PORT=" + reserved.String(),
 		"LIBPROCESS_SSL_ENABLED=false", "LIBPROCESS_NUM_WORKER_THREADS=8",
-		workEnv + "=" + m.work,
+		workEnv + "=" + m.workDir,
 		"MESOS_WORK_DIR=" + work,
 		"MESOS_NUM_SLAVES=" + strconv.Itoa(m.numAgents),
 		"MESOS_HOSTNAME=" + cmp.Or(agent.Hostname, "127.0.0.1"),
@@ -199,10 +199,10 @@ func (m *Mesos) newProcess(p *Programs, role, name string, env []string, agent A
 		settings = append(settings, "MESOS_MASTER="+master)
 	}
 	return &process{
-		role: role,
-		path: p.program(role),
-		port: reserved,
-		log:  filepath.Join(m.work, name+".log"),
+		role:    role,
+		path:    p.program(role),
+		port:    reserved,
+		logPath: filepath.Join(m.workDir, name+".log"),
 		// For repeated names, the last value wins.
 		env: slices.Concat(os.Environ(), settings, env),
 	}, nil
@@ -227,7 +227,7 @@ func (m *Mesos) StandbyURL() string { return "http://" + m.standby.addr() }
 
 // WorkDir returns the directory of the registry, the sandboxes and the logs:
 // local.log, or master.log, agent-0.log, agent-1.log and so on.
-func (m *Mesos) WorkDir() string { return m.work }
+func (m *Mesos) WorkDir() string { return m.workDir }
 
 // KillMaster kills the master with SIGKILL. Without Separate, this kills all of
 // Mesos, except executors of frameworks that checkpoint.
@@ -280,6 +280,7 @@ func (m *Mesos) signalAgent(i int, signal syscall.Signal) error {
 	return syscall.Kill(agent.pid, signal)
 }
 
+// agent returns the process of agent i, or ErrNotSeparate if the agents have no processes of their own.
 func (m *Mesos) agent(i int) (*process, error) {
 	if len(m.agents) == 0 {
 		return nil, ErrNotSeparate
@@ -293,15 +294,15 @@ func (m *Mesos) agent(i int) (*process, error) {
 // Close kills the master, agents, executors and tasks, and removes the work
 // directory unless the caller provided it. It may be called repeatedly.
 func (m *Mesos) Close() error {
-	for _, process := range m.processes() {
-		process.kill()
-		process.port.Release()
+	for _, proc := range m.processes() {
+		proc.kill()
+		proc.port.Release()
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	err := killStragglers(ctx, m.work)
-	if !m.keepWork {
-		err = errors.Join(err, os.RemoveAll(m.work))
+	err := killStragglers(ctx, m.workDir)
+	if !m.keepWorkDir {
+		err = errors.Join(err, os.RemoveAll(m.workDir))
 	}
 	return err
 }

@@ -15,14 +15,14 @@ import (
 // process is a program of Mesos that can be killed and restarted with the same
 // port and work directory.
 type process struct {
-	role string // master, agent or local
-	path string
-	env  []string
-	port *port.Port
-	log  string // file, appended to
+	role    string // master, standby, agent or local
+	path    string
+	env     []string
+	port    *port.Port
+	logPath string // file, appended to
 
 	shouldRun  bool // started, and not ended by kill
-	paused     bool
+	paused     bool // suspended by PauseAgent
 	pid        int
 	done       chan struct{} // closed when the process has been reaped; nil before the first start
 	exitStatus string        // how it ended; set before done is closed
@@ -35,7 +35,7 @@ func (p *process) start() error {
 	if p.running() {
 		return fmt.Errorf("realmesos: the %s is already running", p.role)
 	}
-	log, err := os.OpenFile(p.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	log, err := os.OpenFile(p.logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (p *process) addr() string { return p.port.Addr() }
 // logTail returns the last lines of the log, for error messages.
 func (p *process) logTail() string {
 	const maxBytes = 2000
-	file, err := os.Open(p.log)
+	file, err := os.Open(p.logPath)
 	if err != nil {
 		return err.Error()
 	}

@@ -14,8 +14,8 @@ import (
 // errExited means that a process ended by itself while it was starting.
 var errExited = errors.New("exited")
 
-// waitActive waits until the master lists all agents as active, and separate
-// agents also know it. This is necessary because the master still lists an
+// waitActive waits until the master lists all agents as active, and each separate
+// agent reports itself as registered. The latter is necessary because the master still lists an
 // agent that has just been killed, under the id with which it will return.
 func (m *Mesos) waitActive(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
@@ -28,9 +28,9 @@ func (m *Mesos) waitActive(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		for _, process := range m.processes() {
-			if process.shouldRun && !process.running() {
-				return fmt.Errorf("realmesos: the %s %w (%s); its log ends:\n%s", process.role, errExited, process.exitStatus, process.logTail())
+		for _, proc := range m.processes() {
+			if proc.shouldRun && !proc.running() {
+				return fmt.Errorf("realmesos: the %s %w (%s); its log ends:\n%s", proc.role, errExited, proc.exitStatus, proc.logTail())
 			}
 		}
 		select {
@@ -45,6 +45,7 @@ func (m *Mesos) waitActive(ctx context.Context) error {
 // checkActive returns nil if all agents that should be running are registered and active, and the standby master
 // responds. Otherwise, the error says what is still missing.
 func (m *Mesos) checkActive(ctx context.Context) error {
+	// Agents inside the master's process are all expected. Separate ones are expected unless killed or paused.
 	want := m.numAgents
 	if len(m.agents) > 0 {
 		want = 0

@@ -56,16 +56,16 @@ func stragglers(work string) ([]int, error) {
 		if errors.Is(err, os.ErrPermission) {
 			continue // belongs to another user, so it is not ours
 		}
-		if belongs(environ, work) { // empty for a zombie
+		if belongsToMesos(environ, work) { // empty for a zombie
 			found = append(found, pid)
 		}
 	}
 	return found, nil
 }
 
-// belongs reports whether an environment, in the format of /proc, is from a
+// belongsToMesos reports whether an environment, in the format of /proc, is from a
 // process of the Mesos with this work directory.
-func belongs(environ []byte, work string) bool {
+func belongsToMesos(environ []byte, work string) bool {
 	for variable := range bytes.SplitSeq(environ, []byte{0}) {
 		key, value, _ := strings.Cut(string(variable), "=")
 		switch key {

@@ -27,7 +27,7 @@ type TB interface {
 // Updating reports whether UPDATE_RELEASED is set, which makes tests record what they otherwise compare with.
 func Updating() bool { return os.Getenv("UPDATE_RELEASED") != "" }
 
-// Keeps fails the test for each line in testdata/NAME that is missing from today, because scripts and dashboards
+// Keeps fails the test for each line in testdata/NAME that is missing from current, because scripts and dashboards
 // outside this repository rely on these names. With UPDATE_RELEASED=1 in the environment, it rewrites the file
 // instead; do that after each release.
 func Keeps(t TB, name string, current []string) {

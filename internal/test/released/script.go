@@ -55,12 +55,12 @@ func readScript(path string) (*Script, error) {
 		return nil, err
 	}
 	s := &Script{Name: strings.TrimSuffix(filepath.Base(path), ".txt"), path: path}
-	number, comment := 0, ""
+	lineNumber, comment := 0, ""
 	for line := range strings.Lines(string(text)) {
-		number++
+		lineNumber++
 		switch {
 		case strings.HasPrefix(line, prompt):
-			s.steps = append(s.steps, step{line: number, comment: comment, command: strings.TrimSpace(line[len(prompt):])})
+			s.steps = append(s.steps, step{line: lineNumber, comment: comment, command: strings.TrimSpace(line[len(prompt):])})
 			comment = ""
 		case strings.HasPrefix(line, indent) && len(s.steps) > 0:
 			s.steps[len(s.steps)-1].output += comment + line[len(indent):] // empty lines are not indented
@@ -68,7 +68,7 @@ func readScript(path string) (*Script, error) {
 		case line == "\n" || line[0] == '#':
 			comment += line
 		default:
-			return nil, fmt.Errorf("%s:%d: want a command after %q, its indented output, or a comment", path, number, prompt)
+			return nil, fmt.Errorf("%s:%d: want a command after %q, its indented output, or a comment", path, lineNumber, prompt)
 		}
 	}
 	return s, nil

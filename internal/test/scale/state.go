@@ -57,11 +57,15 @@ const startMs = 1_790_000_000_000
 // queued ones. It is fully deterministic: even the UUIDs of statuses come from a
 // fixed seed.
 func State(d Drivers) (*fsm.State, error) {
-	b := &builder{state: fsm.New(), now: startMs, random: rand.New(rand.NewPCG(1, 2))}
+	b := &builder{state: fsm.New(), nowMs: startMs, random: rand.New(rand.NewPCG(1, 2))}
 	policy := fsm.DefaultPolicy()
 	policy.MaxDrivers, policy.RetainedDrivers = 10_000_000, 10_000_000
 	b.apply(fsm.NumberSetPolicy, policy)
-	b.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: FrameworkID, Master: "http://127.0.0.1:5050"})
+	b.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{
+		Event:       fsm.FrameworkSubscribe,
+		FrameworkId: FrameworkID,
+		Master:      "http://127.0.0.1:5050",
+	})
 	plain := b.submission(nil)
 	for i := range d.Finished {
 		b.finish(b.apply(fsm.NumberSubmitDriver, plain).DriverId, i)
@@ -77,10 +81,10 @@ func State(d Drivers) (*fsm.State, error) {
 		b.apply(fsm.NumberSubmitDriver, shapes[i%len(shapes)])
 	}
 	for i := range d.Schedules {
-		b.schedule(i, i*24*60/d.Schedules, plain)
+		b.addSchedule(i, i*24*60/d.Schedules, plain)
 	}
 	for i := range d.Applications {
-		b.application(i, cmp.Or(d.FailoverTimeout, 24*time.Hour))
+		b.addApplication(i, cmp.Or(d.FailoverTimeout, 24*time.Hour))
 	}
 	return b.state, b.err
 }
@@ -93,10 +97,13 @@ func (b *builder) submission(shape map[string]string) *fsmpb.SubmitDriver {
 	return sub
 }
 
+// submission builds the command for builder.submission. shape holds further Spark properties, and may be nil.
 func submission(shape map[string]string) (*fsmpb.SubmitDriver, error) {
 	props := map[string]string{
-		"spark.app.name": "nightly-report", "spark.jars": "file:///srv/jobs/reports-assembly-1.4.2.jar",
-		"spark.master": "mesos://dispatcher.example.org:7077", "spark.submit.deployMode": "cluster",
+		"spark.app.name":          "nightly-report",
+		"spark.jars":              "file:///srv/jobs/reports-assembly-1.4.2.jar",
+		"spark.master":            "mesos://dispatcher.example.org:7077",
+		"spark.submit.deployMode": "cluster",
 	}
 	for i := len(props); i < 8; i++ {
 		props[fmt.Sprintf("spark.example.key%03d", i)] = fmt.Sprintf("a-value-%04d", i)
@@ -107,9 +114,12 @@ func submission(shape map[string]string) (*fsmpb.SubmitDriver, error) {
 		return nil, err
 	}
 	desc, _, err := launch.Describe(conf, launch.Submission{
-		AppResource: "file:///srv/jobs/reports-assembly-1.4.2.jar", MainClass: "org.example.reports.Nightly",
-		Args: []string{"--day", "2026-11-22"}, Properties: props,
-		Environment: map[string]string{"SPARK_ENV_LOADED": "1"}, ClientSparkVersion: "3.5.1",
+		AppResource:        "file:///srv/jobs/reports-assembly-1.4.2.jar",
+		MainClass:          "org.example.reports.Nightly",
+		Args:               []string{"--day", "2026-11-22"},
+		Properties:         props,
+		Environment:        map[string]string{"SPARK_ENV_LOADED": "1"},
+		ClientSparkVersion: "3.5.1",
 	})
 	if err != nil {
 		return nil, err
@@ -119,8 +129,14 @@ func submission(shape map[string]string) (*fsmpb.SubmitDriver, error) {
 		return nil, err
 	}
 	return &fsmpb.SubmitDriver{
-		IdPrefix: "driver-20260921145320-", Name: desc.Name, MainClass: desc.MainClass, Queue: desc.Queue,
-		Cores: desc.Cores, MemMib: desc.MemoryMiB + desc.OverheadMiB, Spec: spec, User: "reports",
+		IdPrefix:  "driver-20260921145320-",
+		Name:      desc.Name,
+		MainClass: desc.MainClass,
+		Queue:     desc.Queue,
+		Cores:     desc.Cores,
+		MemMib:    desc.MemoryMiB + desc.OverheadMiB,
+		Spec:      spec,
+		User:      "reports",
 	}, nil
 }
 
@@ -129,7 +145,7 @@ func submission(shape map[string]string) (*fsmpb.SubmitDriver, error) {
 type builder struct {
 	state  *fsm.State
 	random *rand.Rand
-	now    int64 // in Unix milliseconds
+	nowMs  int64 // in Unix milliseconds
 	index  uint64
 	err    error // the first error
 }
@@ -138,8 +154,8 @@ type builder struct {
 // empty result.
 func (b *builder) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
 	b.index++
-	b.now += 10
-	stamp := fsm.Stamp{TimeMs: b.now}
+	b.nowMs += 10
+	stamp := fsm.Stamp{TimeMs: b.nowMs}
 	binary.BigEndian.PutUint64(stamp.RequestID[:], b.random.Uint64())
 	binary.BigEndian.PutUint64(stamp.RequestID[8:], b.index)
 	entry, err := fsm.Encode(n, stamp, body)
@@ -159,18 +175,28 @@ func (b *builder) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
 	return r
 }
 
-// finish runs a queued driver to completion in a single attempt.
+// finish runs a queued driver to completion in a single attempt. i selects the agent.
 func (b *builder) finish(id string, i int) {
 	agent, host := fmt.Sprint("scale-S", i%2000), fmt.Sprintf("agent-%04d.example.org", i%2000)
 	b.apply(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
-		DriverId: id, TaskId: id, AgentId: agent, AgentHost: host, FrameworkId: FrameworkID + "-" + id,
+		DriverId:    id,
+		TaskId:      id,
+		AgentId:     agent,
+		AgentHost:   host,
+		FrameworkId: FrameworkID + "-" + id,
 	}}})
 	for _, state := range []fsm.TaskState{fsm.TaskRunning, fsm.TaskFinished} {
 		uuid := binary.BigEndian.AppendUint64(nil, b.random.Uint64())
 		b.apply(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{
-			TaskId: id, State: int32(state), AgentId: agent, ExecutorId: id,
-			Uuid: binary.BigEndian.AppendUint64(uuid, b.random.Uint64()), Timestamp: float64(b.now) / 1000,
-			HasSource: true, Source: 2, Message: "Command exited with status 0",
+			TaskId:     id,
+			State:      int32(state),
+			AgentId:    agent,
+			ExecutorId: id,
+			Uuid:       binary.BigEndian.AppendUint64(uuid, b.random.Uint64()),
+			Timestamp:  float64(b.nowMs) / 1000,
+			HasSource:  true,
+			Source:     2,
+			Message:    "Command exited with status 0",
 		}}})
 	}
 }
@@ -181,33 +207,49 @@ func ScheduleName(i int) string { return fmt.Sprintf("report-%05d", i) }
 // AppID returns the id of application number i.
 func AppID(i int) string { return fmt.Sprintf("app-notebook-%04d", i) }
 
-// schedule adds a schedule that runs at a minute of each day.
-func (b *builder) schedule(i, minute int, driver *fsmpb.SubmitDriver) {
+// addSchedule adds a schedule that runs at a minute of each day.
+func (b *builder) addSchedule(i, minute int, driver *fsmpb.SubmitDriver) {
 	b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
-		Name: ScheduleName(i), Cron: fmt.Sprintf("%d %d * * *", minute%60, minute/60), Timezone: "UTC",
-		Overlap: fsm.OverlapForbid, Keep: 10, Driver: driver, User: "reports",
+		Name:     ScheduleName(i),
+		Cron:     fmt.Sprintf("%d %d * * *", minute%60, minute/60),
+		Timezone: "UTC",
+		Overlap:  fsm.OverlapForbid,
+		Keep:     10,
+		Driver:   driver,
+		User:     "reports",
 	}})
 }
 
 // Executors is the number of executors that each application wants. Each needs [Cores] and [MemMiB].
 const Executors = 2
 
-// application registers hosted application number i, with the given failover timeout.
-func (b *builder) application(i int, timeout time.Duration) {
-	me, err := user.Current() // nodes stop applications whose executors would run as anyone else
+// addApplication registers hosted application number i, with the given failover timeout.
+func (b *builder) addApplication(i int, timeout time.Duration) {
+	currentUser, err := user.Current() // nodes stop applications whose executors would run as anyone else
 	if err != nil {
 		b.err = cmp.Or(b.err, err)
 		return
 	}
 	name := fmt.Sprintf("notebook-%04d", i)
 	spec, err := json.Marshal(api.Application{
-		Name: name, DriverURL: "spark://CoarseGrainedScheduler@127.0.0.1:7078", SparkVersion: "3.5.1", SparkHome: "/opt/spark",
-		Properties: map[string]string{"spark.executor.cores": fmt.Sprint(Cores), "spark.cores.max": fmt.Sprint(Executors * Cores)},
+		Name:         name,
+		DriverURL:    "spark://CoarseGrainedScheduler@127.0.0.1:7078",
+		SparkVersion: "3.5.1",
+		SparkHome:    "/opt/spark",
+		Properties:   map[string]string{"spark.executor.cores": fmt.Sprint(Cores), "spark.cores.max": fmt.Sprint(Executors * Cores)},
 	})
 	b.err = cmp.Or(b.err, err)
-	b.apply(fsm.NumberHostApp, &fsmpb.HostApp{FailoverTimeoutMs: timeout.Milliseconds(), App: &fsmpb.RegisterApp{
-		AppId: AppID(i), Name: name, User: me.Username, Spec: spec, FrameworkId: "scale-" + name, Totals: []*fsm.ProfileTotal{{Total: Executors}},
-	}})
+	b.apply(fsm.NumberHostApp, &fsmpb.HostApp{
+		FailoverTimeoutMs: timeout.Milliseconds(),
+		App: &fsmpb.RegisterApp{
+			AppId:       AppID(i),
+			Name:        name,
+			User:        currentUser.Username,
+			Spec:        spec,
+			FrameworkId: "scale-" + name,
+			Totals:      []*fsm.ProfileTotal{{Total: Executors}},
+		},
+	})
 }
 
 // Archive writes the state as an archive that a cluster can restore.
@@ -218,6 +260,9 @@ func Archive(w io.Writer, s *fsm.State) error {
 		return err
 	}
 	return raftstore.WriteArchive(w, raftstore.ArchiveMeta{
-		Machine: "ha-dispatcher", Index: view.Index(), Term: 1, Size: size,
+		Machine: "ha-dispatcher",
+		Index:   view.Index(),
+		Term:    1,
+		Size:    size,
 	}, view)
 }

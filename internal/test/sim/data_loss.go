@@ -21,7 +21,7 @@ import (
 // earlier votes.
 func (h *Host) recordDataLoss() {
 	w := h.world
-	h.locked(func() {
+	h.withLock(func() {
 		h.intact, h.dataLostAt = false, time.Now()
 		delete(w.elections.voted, h)
 		w.elections.lostTerm[h] = w.lastHealthy.Term
@@ -41,7 +41,7 @@ func (h *Host) SaveLogCopy(file string) (rollBack func()) {
 	h.world.must(err)
 	return func() {
 		h.recordDataLoss()
-		h.locked(func() { h.damaged = true })
+		h.withLock(func() { h.damaged = true })
 		h.world.must(os.WriteFile(filepath.Join(h.DataDir(), file), data, 0o600))
 	}
 }
@@ -92,7 +92,7 @@ func corruptSector(inj Injection) {
 	h := inj.Victim
 	defer inj.SleepThenHeal(inj.Stop(Pick(inj.RNG, Shutdown, Kill), h))
 	suffix := Pick(inj.RNG, ".wal", ".wal", ".db", "")
-	h.locked(func() { h.damaged = true })
+	h.withLock(func() { h.damaged = true })
 	description, err := h.Disk.CorruptSector(func(path string) bool { return strings.HasSuffix(path, suffix) })
 	inj.must(err)
 	inj.Logf("%s has %s", h, cmp.Or(description, "no sector to damage"))
@@ -101,7 +101,7 @@ func corruptSector(inj Injection) {
 // repairIfDamaged reports whether err is the DamagedError of a node whose files a fault has damaged. If so, it first
 // repairs the node, as the error advises.
 func (h *Host) repairIfDamaged(err error) (damaged bool) {
-	h.locked(func() { damaged = h.damaged })
+	h.withLock(func() { damaged = h.damaged })
 	if !damaged || !errors.As(err, new(*raftstore.DamagedError)) {
 		return false
 	}
@@ -139,7 +139,7 @@ func recoverCluster(inj Injection) {
 		h.replaceDisk()
 	}
 	for _, h := range inj.Hosts() {
-		h.locked(func() {
+		h.withLock(func() {
 			h.initialVoters = nil
 			inj.elections = newElections()
 		})

@@ -40,7 +40,7 @@ func (p *Process) checkMessage(message string, values map[string]slog.Value) {
 		p.checkAdmission()
 	case "raftstore: this node has lost data; it stays out of the cluster until a leader admits it again":
 		var damaged bool
-		h.locked(func() { damaged = h.damaged })
+		h.withLock(func() { damaged = h.damaged })
 		if damaged && strings.Contains(values["why"].String(), "votes are missing") { // a flipped bit can rename the vote's key
 			h.recordDataLoss()
 		}
@@ -64,21 +64,21 @@ func (w *World) checkWinner(h *Host, term uint64) {
 const maxVoteAge = 3 * time.Second
 
 // checkVoter is called when a candidate counts the vote of the node with this ID, or with term 0 its pre-vote. It
-// checks that the voter is not still catching up after a loss of data, and records the vote for checkVote.
+// checks that the voter is not still catching up after a loss of data, and records the vote for checkVoteDurable.
 func (w *World) checkVoter(id string, term uint64) {
 	for _, h := range w.Hosts() {
 		if h.ID != id {
 			continue
 		}
 		var mayBeOld bool // the vote may have been cast before the host lost its data
-		h.locked(func() { mayBeOld = time.Since(h.dataLostAt) < maxVoteAge })
+		h.withLock(func() { mayBeOld = time.Since(h.dataLostAt) < maxVoteAge })
 		if mayBeOld {
 			return
 		}
 		if p := h.Process(); p != nil && strings.Contains(p.Store.Status().Waiting, "catching up") {
 			w.Failf("%s takes part in an election before it has caught up", h)
 		}
-		h.locked(func() { w.elections.voted[h] = max(w.elections.voted[h], term) })
+		h.withLock(func() { w.elections.voted[h] = max(w.elections.voted[h], term) })
 	}
 }
 
@@ -90,19 +90,19 @@ func (p *Process) checkAdmission() {
 	}
 	h, w := p.Host, p.Host.world
 	_, term, _ := p.Store.Leader()
-	h.locked(func() {
+	h.withLock(func() {
 		if lost := w.elections.lostTerm[h]; term < lost {
 			w.Failf("%s was admitted in term %d, but had reached term %d before it lost its data", h, term, lost)
 		}
 	})
 }
 
-// checkVote checks, after a power failure, that the host's latest counted vote is on its disk. A node that forgets its
+// checkVoteDurable checks, after a power failure, that the host's latest counted vote is on its disk. A node that forgets its
 // vote could vote twice in one term.
-func (h *Host) checkVote() {
+func (h *Host) checkVoteDurable() {
 	var voted uint64
 	var damaged bool
-	h.locked(func() { voted, damaged = h.world.elections.voted[h], h.damaged })
+	h.withLock(func() { voted, damaged = h.world.elections.voted[h], h.damaged })
 	if voted == 0 || damaged {
 		return
 	}

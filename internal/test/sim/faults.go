@@ -180,10 +180,12 @@ func (h *Host) fillLog() (heal func()) {
 	return func() { h.logFull.Store(false) }
 }
 
+// slowDisk adds a random latency to the syncs of the victim's disk.
 func slowDisk(inj Injection) {
 	inj.SleepThenHeal(inj.Victim.slowDown(inj.RNG.LogUniform(10*time.Millisecond, 400*time.Millisecond)))
 }
 
+// transfer asks the victim for a leadership transfer, either to any node or to a random other one.
 func transfer(inj Injection) {
 	inj.transfer(inj.Victim, Pick(inj.RNG, "", inj.pickOtherHost().ID), inj.Duration)
 }

@@ -64,10 +64,10 @@ func (w *World) checkAgreement() (st raftstore.Status, err error) {
 		return st, errors.New("there is no leader")
 	}
 	st = leader.Store.Status()
-	want := membersIn(st)
+	leaderMembers := membersIn(st)
 	allowed := w.possibleMembers()
-	if !slices.ContainsFunc(allowed, func(m members) bool { return maps.Equal(m, want) }) {
-		return st, fmt.Errorf("the leader %s has the members %v, want one of %v", st.NodeID, want, allowed)
+	if !slices.ContainsFunc(allowed, func(m members) bool { return maps.Equal(m, leaderMembers) }) {
+		return st, fmt.Errorf("the leader %s has the members %v, want one of %v", st.NodeID, leaderMembers, allowed)
 	}
 	if w.Net.Stalled() {
 		return st, errors.New("a connection is stalled")
@@ -76,7 +76,7 @@ func (w *World) checkAgreement() (st raftstore.Status, err error) {
 		return st, fmt.Errorf("the leader %s is not ready", st.NodeID)
 	}
 	for _, h := range w.Hosts() {
-		if _, member := want[h.ID]; member {
+		if _, member := leaderMembers[h.ID]; member {
 			err = errors.Join(err, h.checkAgreement(st))
 		}
 	}

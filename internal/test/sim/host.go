@@ -66,8 +66,9 @@ func (w *World) addHost(initialVoters []raftstore.Peer) *Host {
 	h := &Host{Peer: peerNumber(w.hostsAdded), world: w, initialVoters: initialVoters}
 	var err error
 	h.Disk, err = simdisk.New(filepath.Join(w.dir, h.ID), simdisk.Options{
-		Seed: w.NewRNG(h.ID).Uint64(), SegmentSize: w.hardware.SegmentSize,
-		OnSync: func(path string) { w.Emit(h, "sync "+path) },
+		Seed:        w.NewRNG(h.ID).Uint64(),
+		SegmentSize: w.hardware.SegmentSize,
+		OnSync:      func(path string) { w.Emit(h, "sync "+path) },
 	})
 	w.must(err)
 	h.Disk.UpdateCondition(func(c *simdisk.Condition) { c.Latency = w.hardware.SyncTime })
@@ -82,8 +83,8 @@ func (h *Host) String() string { return h.ID }
 // DataDir returns the node's data directory. The path changes with each crash; see simdisk.Disk.Dir.
 func (h *Host) DataDir() string { return filepath.Join(h.Disk.Dir(), "data") }
 
-// locked calls f with World.mu held.
-func (h *Host) locked(f func()) {
+// withLock calls f with World.mu held.
+func (h *Host) withLock(f func()) {
 	h.world.mu.Lock()
 	defer h.world.mu.Unlock()
 	f()
@@ -91,7 +92,7 @@ func (h *Host) locked(f func()) {
 
 // Process returns the host's current process, or nil if its node is down, still opening, or stopping.
 func (h *Host) Process() (p *Process) {
-	h.locked(func() { p = h.process })
+	h.withLock(func() { p = h.process })
 	if p == nil || !p.opened.Load() || p.Stopping() {
 		return nil
 	}
@@ -100,13 +101,13 @@ func (h *Host) Process() (p *Process) {
 
 // Leaving reports whether the operator has asked for the host's removal.
 func (h *Host) Leaving() (leaving bool) {
-	h.locked(func() { leaving = h.leaving })
+	h.withLock(func() { leaving = h.leaving })
 	return leaving
 }
 
 // Intact reports whether the node has been a healthy member, and has lost no data since.
 func (h *Host) Intact() (intact bool) {
-	h.locked(func() { intact = h.intact })
+	h.withLock(func() { intact = h.intact })
 	return intact
 }
 
@@ -148,8 +149,14 @@ func (h *Host) spawn() (p *Process, retired bool) {
 func (p *Process) run() {
 	defer close(p.done)
 	h, w := p.Host, p.Host.world
-	cfg := raftstore.Config{NodeID: h.ID, DataDir: h.DataDir(), AdvertiseAddr: h.Addr, Transport: p.Net, Logger: slog.New(logHandler{p})}
-	h.locked(func() { cfg.Peers = h.initialVoters })
+	cfg := raftstore.Config{
+		NodeID:        h.ID,
+		DataDir:       h.DataDir(),
+		AdvertiseAddr: h.Addr,
+		Transport:     p.Net,
+		Logger:        slog.New(logHandler{p}),
+	}
+	h.withLock(func() { cfg.Peers = h.initialVoters })
 	cfg.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {
 		w.Emit(h, "write "+op.Kind)
 		if op.Kind == "append" && h.logFull.Load() {
@@ -208,7 +215,7 @@ func (p *Process) kill(mode StopMode) {
 	switch {
 	case mode == PowerLoss:
 		h.world.must(h.Disk.PowerOff())
-		h.checkVote()
+		h.checkVoteDurable()
 		p.Net.PowerOff()
 	case !wasDead:
 		h.world.must(h.Disk.Kill())
@@ -232,7 +239,7 @@ const (
 func (w *World) Stop(mode StopMode, hosts ...*Host) (restart func()) {
 	var stopped []*Process
 	for _, h := range hosts {
-		h.locked(func() {
+		h.withLock(func() {
 			h.stopCount++
 			if h.process != nil {
 				stopped = append(stopped, h.process)
@@ -255,7 +262,7 @@ func (w *World) Stop(mode StopMode, hosts ...*Host) (restart func()) {
 	}
 	return func() {
 		for _, h := range hosts {
-			h.locked(func() { h.stopCount-- })
+			h.withLock(func() { h.stopCount-- })
 		}
 	}
 }
@@ -264,7 +271,7 @@ func (w *World) Stop(mode StopMode, hosts ...*Host) (restart func()) {
 func (h *Host) retire() {
 	w := h.world
 	w.Stop(Kill, h)
-	h.locked(func() {
+	h.withLock(func() {
 		h.retired = true
 		w.hosts = slices.DeleteFunc(w.hosts, func(other *Host) bool { return other == h })
 	})

@@ -59,8 +59,8 @@ func (w *World) members() members {
 
 // nonVoters returns the hosts that had no vote when the cluster was last healthy.
 func (w *World) nonVoters() []*Host {
-	known := w.members()
-	return slices.DeleteFunc(w.Hosts(), func(h *Host) bool { return known[h.ID] })
+	isVoter := w.members()
+	return slices.DeleteFunc(w.Hosts(), func(h *Host) bool { return isVoter[h.ID] })
 }
 
 // Role is a host's part in the cluster.
@@ -116,14 +116,14 @@ const changeTimeout = 5 * time.Second
 func (w *World) AssignRole(via, h *Host, role Role) (err error) {
 	before := w.members()
 	if role == Removed {
-		h.locked(func() { h.leaving = true })
+		h.withLock(func() { h.leaving = true })
 		err = w.OperatorCall(via, "remove "+h.ID, changeTimeout, func(ctx context.Context, p *Process) error {
 			return p.Store.Remove(ctx, h.ID)
 		})
 	} else {
 		err = w.join(via, h, role)
 		_, member := before[h.ID]
-		h.locked(func() { h.leaving = err != nil && !member }) // a new host that has failed to join may be retired
+		h.withLock(func() { h.leaving = err != nil && !member }) // a new host that has failed to join may be retired
 	}
 	if err == nil {
 		w.allowMembers(before.with(h, role))
@@ -199,8 +199,8 @@ func (w *World) joinWithRetries(via, h *Host) {
 	})
 }
 
-// haveMajorityWithout reports whether the voters that are not among the hosts are a majority.
-func (m members) haveMajorityWithout(hosts []*Host) bool {
+// hasMajorityWithout reports whether the voters that are not among the hosts are a majority.
+func (m members) hasMajorityWithout(hosts []*Host) bool {
 	margin := 0 // the remaining voters minus those among the hosts
 	for id, voter := range m {
 		switch {

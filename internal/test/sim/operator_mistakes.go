@@ -18,11 +18,11 @@ var operatorMistakes = []Fault{
 }
 
 // expectStop allows the host's node to stop with err. A nil err withdraws the permission.
-func (h *Host) expectStop(err error) { h.locked(func() { h.expectedErr = err }) }
+func (h *Host) expectStop(err error) { h.withLock(func() { h.expectedErr = err }) }
 
 // isExpectedError reports whether expectStop has allowed err.
 func (h *Host) isExpectedError(err error) (expected bool) {
-	h.locked(func() { expected = errors.Is(err, h.expectedErr) })
+	h.withLock(func() { expected = errors.Is(err, h.expectedErr) })
 	return expected
 }
 
@@ -33,8 +33,8 @@ func deleteFiles(inj Injection) {
 	if p == nil {
 		return
 	}
-	h.locked(func() { h.stopCount++ })
-	defer h.locked(func() { h.stopCount-- })
+	h.withLock(func() { h.stopCount++ })
+	defer h.withLock(func() { h.stopCount-- })
 	h.expectStop(raftstore.ErrDataDirGone)
 	defer h.expectStop(nil)
 	h.recordDataLoss()
@@ -55,7 +55,7 @@ func returnOldNodes(inj Injection) {
 	restartOld := inj.Stop(Pick(inj.RNG, Kill, PowerLoss), old...)
 	restart := inj.Stop(Kill, inj.Victim)
 	for _, h := range inj.Hosts() {
-		h.locked(func() {
+		h.withLock(func() {
 			h.initialVoters = nil
 			inj.elections = newElections()
 		})
@@ -94,12 +94,12 @@ func restartAsSoleVoter(inj Injection) {
 	h := inj.Victim
 	restart := inj.Stop(Kill, h)
 	h.replaceDisk()
-	h.locked(func() { h.initialVoters = []raftstore.Peer{h.Peer} })
+	h.withLock(func() { h.initialVoters = []raftstore.Peer{h.Peer} })
 	inj.SleepThenHeal(restart)
 	if inj.AwaitEventOn(h, "founded a cluster", 2*time.Second) {
 		inj.Failf("%s has founded a second cluster", h)
 	}
-	h.locked(func() { h.initialVoters = nil })
+	h.withLock(func() { h.initialVoters = nil })
 }
 
 // undoRepair repairs a healthy node by mistake, and moves the data that the repair has set aside back into place. The
@@ -111,8 +111,8 @@ func undoRepair(inj Injection) {
 	undone := false
 	earlier, _ := raftstore.SetAsideCopies(dir) // a concurrent crash can make it fail, which is handled below
 	var damaged bool
-	h.locked(func() { damaged, h.damaged = h.damaged, true }) // a power failure in between finds no votes
-	defer h.locked(func() { h.damaged = damaged })
+	h.withLock(func() { damaged, h.damaged = h.damaged, true }) // a power failure in between finds no votes
+	defer h.withLock(func() { h.damaged = damaged })
 	inj.retryOffline(h, "mistaken repair", func() error { return raftstore.Repair(h.DataDir(), h.ID) })
 	inj.whileQuiescent(func() {
 		if dir != h.DataDir() { // unlike a real disk, the simulated one can lose both names of a file that is being moved

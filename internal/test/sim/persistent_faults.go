@@ -92,7 +92,7 @@ func (w *World) persistentRound(rng RNG) {
 	// A host is skipped if its fault would cost either the old or the new voters their majority.
 	for _, h := range []*Host{first, w.randomInjection(rng).Victim, w.randomInjection(rng).Victim} {
 		withHost := append(slices.Clone(faulty), h)
-		if slices.Contains(faulty, h) || !before.haveMajorityWithout(withHost) || !after.haveMajorityWithout(withHost) {
+		if slices.Contains(faulty, h) || !before.hasMajorityWithout(withHost) || !after.hasMajorityWithout(withHost) {
 			continue
 		}
 		// Only the first faulty host may get one of the partialCuts.

@@ -40,8 +40,8 @@ func (w *World) RandomSettings() (tune func(*raftstore.Config), keyFile string) 
 	w.Logf("trailing entries: %d, snapshot interval: %v, in the background: %v, keys: %v", trailing, interval, background, keyFile != "")
 	return func(cfg *raftstore.Config) {
 		nodeRNG := w.NewRNG("settings of " + cfg.NodeID)
-		ahead := time.Duration(nodeRNG.IntN(7200)-3600) * time.Second // up to an hour in either direction
-		cfg.Clock = func() time.Time { return time.Now().Add(ahead) }
+		clockOffset := time.Duration(nodeRNG.IntN(7200)-3600) * time.Second // up to an hour in either direction
+		cfg.Clock = func() time.Time { return time.Now().Add(clockOffset) }
 		cfg.LogStore = Pick(nodeRNG, raftstore.WAL, raftstore.WAL, raftstore.WAL, raftstore.Bolt)
 		cfg.TrailingLogs = trailing
 		cfg.EncryptionKeyFile = keyFile

@@ -67,6 +67,7 @@ func (w *World) LatestMessage(prefix string) string {
 	return ""
 }
 
+// close makes add drop all further lines.
 func (t *trace) close() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

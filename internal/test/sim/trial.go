@@ -137,16 +137,16 @@ func (w *World) transientRound(rng RNG) {
 	fault := w.pickFault(rng, rng.OneIn(2))
 	inj := w.randomInjection(rng.Fork())
 	// extra is the number of concurrent faults.
-	extra := Pick(rng, 0, 1, 2, 4)
+	concurrentFaults := Pick(rng, 0, 1, 2, 4)
 	if fault.Exclusive {
-		extra = 0
+		concurrentFaults = 0
 	}
-	if extra == 0 && rng.OneIn(3) { // long enough for any backoff to reach its limit
+	if concurrentFaults == 0 && rng.OneIn(3) { // long enough for any backoff to reach its limit
 		inj.Duration = rng.LogUniform(10*time.Second, 40*time.Second)
 	}
-	w.withConcurrentFaults(rng, extra, func() { inj.run(fault.Name) })
+	w.withConcurrentFaults(rng, concurrentFaults, func() { inj.run(fault.Name) })
 	timeout := ServeTimeout
-	if extra > 0 {
+	if concurrentFaults > 0 {
 		timeout = compoundServeTimeout
 	}
 	w.CheckServing(max(timeout, time.Duration(w.serveTimeout.Swap(0))), slices.DeleteFunc(w.Hosts(), (*Host).Leaving)...)

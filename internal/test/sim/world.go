@@ -97,7 +97,14 @@ func (tr Trial) run(t *testing.T, hardware Hardware, program func(*World) Progra
 	defer trace.watchForHangs()()
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(tr.Start))
-		w := &World{T: t, Net: simnet.New(tr.Seed, hardware.Latency), trial: tr, hardware: hardware, dir: t.TempDir(), trace: trace}
+		w := &World{
+			T:        t,
+			Net:      simnet.New(tr.Seed, hardware.Latency),
+			trial:    tr,
+			hardware: hardware,
+			dir:      t.TempDir(),
+			trace:    trace,
+		}
 		w.waiters = make(map[*eventWaiter]bool)
 		w.elections = newElections()
 		w.ctx, w.cancel = context.WithCancel(context.Background())
@@ -107,9 +114,9 @@ func (tr Trial) run(t *testing.T, hardware Hardware, program func(*World) Progra
 		w.catalog = slices.Concat(basicFaults, procedures, operatorMistakes, w.program.Faults())
 		w.catalog = slices.DeleteFunc(w.catalog, func(f Fault) bool { return f.LosesData && tr.NoDataLoss })
 		w.bootstrap()
-		clients, stopClients := context.WithCancel(w.ctx)
+		clientsCtx, stopClients := context.WithCancel(w.ctx)
 		var working sync.WaitGroup
-		working.Go(func() { w.program.RunWorkload(clients) })
+		working.Go(func() { w.program.RunWorkload(clientsCtx) })
 		script(w)
 		stopClients()
 		working.Wait()

@@ -24,8 +24,8 @@ const minJDK = 17
 //go:embed src/hadispatcher/SparkPi.java
 var appSource []byte
 
-// supported matches the versions of Spark that Find accepts.
-var supported = regexp.MustCompile(`^(3\.5|4\.\d+)\.\d+$`)
+// supportedVersion matches the versions of Spark that Find accepts.
+var supportedVersion = regexp.MustCompile(`^(3\.5|4\.\d+)\.\d+$`)
 
 // Find returns the given version of Spark (3.5 or later) from the cache, downloading and compiling it first if
 // necessary. Concurrent callers, even in other processes, wait for the one that does so.
@@ -35,7 +35,7 @@ func Find(ctx context.Context, version string) (*Spark, error) {
 
 // FindWithProgress is like Find, and calls report with a line about each step that takes time.
 func FindWithProgress(ctx context.Context, version string, report func(string)) (*Spark, error) {
-	if !supported.MatchString(version) {
+	if !supportedVersion.MatchString(version) {
 		return nil, fmt.Errorf("sparkfixture: unknown version %q: want one from 3.5.0 on, such as %s", version, Version4)
 	}
 	javaHome, err := findJDK(ctx, version)
@@ -77,13 +77,14 @@ func ifMissing(path string, provide func() error) error {
 	return err
 }
 
+// javaHomeLine and javacVersion extract the JDK's home and major version from the output of javac.
 var javaHomeLine = regexp.MustCompile(`(?m)^\s*java\.home = (.+?)\s*$`)
 var javacVersion = regexp.MustCompile(`javac (\d+)`)
 
 // findJDK returns the home directory of the JDK in JAVA_HOME or, if that is unset, of the javac in PATH. version is the
 // version of Spark, which names the fixture in errors.
 func findJDK(ctx context.Context, version string) (string, error) {
-	missing := func(what string) error {
+	unavailableJDK := func(what string) error {
 		return unavailable(version, what, fmt.Sprintf(
 			"install a JDK %d (Debian: apt-get install openjdk-%d-jdk-headless)", minJDK, minJDK))
 	}
@@ -93,14 +94,14 @@ func findJDK(ctx context.Context, version string) (string, error) {
 	}
 	output, err := exec.CommandContext(ctx, javac, "-version").CombinedOutput()
 	if err != nil {
-		return "", missing(fmt.Sprintf("no JDK (%v)", err))
+		return "", unavailableJDK(fmt.Sprintf("no JDK (%v)", err))
 	}
 	match := javacVersion.FindSubmatch(output)
 	if match == nil {
-		return "", missing(fmt.Sprintf("cannot determine the version of %s: %q", javac, output))
+		return "", unavailableJDK(fmt.Sprintf("cannot determine the version of %s: %q", javac, output))
 	}
 	if major, _ := strconv.Atoi(string(match[1])); major < minJDK {
-		return "", missing(fmt.Sprintf("the JDK is version %d", major))
+		return "", unavailableJDK(fmt.Sprintf("the JDK is version %d", major))
 	}
 	if home := os.Getenv("JAVA_HOME"); home != "" {
 		return home, nil
@@ -108,7 +109,7 @@ func findJDK(ctx context.Context, version string) (string, error) {
 	// A javac in PATH may be a shim, so its location does not help.
 	output, err = exec.CommandContext(ctx, javac, "-J-XshowSettings:properties", "-version").CombinedOutput()
 	if match = javaHomeLine.FindSubmatch(output); err != nil || match == nil {
-		return "", missing(fmt.Sprintf("cannot determine the home of %s (%v)", javac, err))
+		return "", unavailableJDK(fmt.Sprintf("cannot determine the home of %s (%v)", javac, err))
 	}
 	return string(match[1]), nil
 }

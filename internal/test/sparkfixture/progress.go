@@ -20,7 +20,7 @@ func watchDownload(dir string, report func(string)) (stop func()) {
 	watcher.Go(func() {
 		var reported int64
 		for retry.Sleep(ctx, progressInterval) {
-			if megabytes := largestFile(dir) / 1e6; megabytes > reported {
+			if megabytes := largestFileSize(dir) / 1e6; megabytes > reported {
 				reported = megabytes
 				report(fmt.Sprintf("%d MB downloaded", megabytes))
 			}
@@ -32,8 +32,8 @@ func watchDownload(dir string, report func(string)) (stop func()) {
 	}
 }
 
-// largestFile returns the size of the largest file below dir. That is the archive, wherever pip keeps it.
-func largestFile(dir string) (size int64) {
+// largestFileSize returns the size of the largest file below dir. That is the archive, wherever pip keeps it.
+func largestFileSize(dir string) (size int64) {
 	_ = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return fs.SkipDir // pip has removed it meanwhile

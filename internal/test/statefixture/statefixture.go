@@ -13,7 +13,7 @@ import (
 // Node is a state to which commands are applied.
 type Node struct {
 	State *fsm.State
-	index uint64
+	index uint64 // the log index of the latest command
 }
 
 // New returns a node whose framework is subscribed.

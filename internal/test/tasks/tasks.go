@@ -30,10 +30,10 @@ type Framework struct {
 	*scheduler.Client
 	Agent string // the latest task's agent
 
-	t        T
-	offers   []mesos.Offer
-	failures []scheduler.EventFailure
-	last     map[string]mesos.TaskStatus // the latest status, by task ID
+	t          T
+	offers     []mesos.Offer               // received, and not used or declined yet
+	failures   []scheduler.EventFailure    // received, and not returned by Failure yet
+	lastStatus map[string]mesos.TaskStatus // the latest status, by task ID
 }
 
 // Subscribe starts a framework that ends with the test.
@@ -43,7 +43,7 @@ func Subscribe(t T, master string) *Framework {
 	if err != nil {
 		t.Fatalf("describe the framework: %v", err)
 	}
-	f := &Framework{t: t, last: make(map[string]mesos.TaskStatus)}
+	f := &Framework{t: t, lastStatus: make(map[string]mesos.TaskStatus)}
 	if f.Client, err = scheduler.New(scheduler.Config{Master: master, Framework: info, Logger: slog.New(slog.DiscardHandler)}); err != nil {
 		t.Fatalf("create the scheduler client: %v", err)
 	}
@@ -52,7 +52,7 @@ func Subscribe(t T, master string) *Framework {
 	go func() { defer close(done); _ = f.Run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
-		for range f.Events() {
+		for range f.Events() { // drain the events until the client closes the channel
 		}
 		<-done
 	})
@@ -75,7 +75,7 @@ func Next[E scheduler.Event](f *Framework) E {
 			}
 		case <-timeout:
 			var want E
-			f.t.Fatalf("no %T; the tasks were last seen as %v", want, f.last)
+			f.t.Fatalf("no %T; the tasks were last seen as %v", want, f.lastStatus)
 		}
 	}
 }
@@ -92,7 +92,7 @@ func (f *Framework) observe(ev scheduler.Event) {
 		f.failures = append(f.failures, ev)
 	case scheduler.EventUpdate:
 		st := ev.Status
-		f.last[st.TaskID.Value] = st
+		f.lastStatus[st.TaskID.Value] = st
 		if st.UUID != nil {
 			if err := f.Acknowledge(context.Background(), st.AgentID.GetValue(), st.TaskID.Value, st.UUID); err != nil {
 				f.t.Errorf("acknowledge an update of task %s: %v", st.TaskID.Value, err)
@@ -160,7 +160,10 @@ func Executor(id string, argv []string, env ...string) *mesos.ExecutorInfo {
 		c.Environment.Variables = append(c.Environment.Variables, mesos.Environment_Variable{Name: env[i], Value: &env[i+1]})
 	}
 	return &mesos.ExecutorInfo{
-		Type: mesos.ExecutorInfo_CUSTOM, ExecutorID: mesos.ExecutorID{Value: id}, Resources: minimalResources(), Command: c,
+		Type:       mesos.ExecutorInfo_CUSTOM,
+		ExecutorID: mesos.ExecutorID{Value: id},
+		Resources:  minimalResources(),
+		Command:    c,
 	}
 }
 
@@ -178,7 +181,7 @@ func JSON(v any) []byte {
 func (f *Framework) WaitStates(id string, want ...mesos.TaskState) (st mesos.TaskStatus) {
 	f.t.Helper()
 	for len(want) > 0 {
-		previous := f.last[id].UUID
+		previous := f.lastStatus[id].UUID
 		st = Next[scheduler.EventUpdate](f).Status
 		repeated := len(previous) > 0 && bytes.Equal(st.UUID, previous) // its acknowledgement was slow
 		if st.TaskID.Value != id || repeated {
@@ -197,7 +200,7 @@ func (f *Framework) WaitStates(id string, want ...mesos.TaskState) (st mesos.Tas
 func (f *Framework) WaitState(id string, want mesos.TaskState) mesos.TaskStatus {
 	f.t.Helper()
 	for {
-		st, seen := f.last[id]
+		st, seen := f.lastStatus[id]
 		switch state := st.GetState(); {
 		case seen && state == want:
 			return st

@@ -30,9 +30,9 @@ type Options struct {
 // Dispatcher is a running dispatcher. Its methods are not safe for concurrent
 // use.
 type Dispatcher struct {
-	url, log string
-	cmd      *exec.Cmd
-	exited   chan struct{}
+	url, logPath string
+	cmd          *exec.Cmd
+	exited       chan struct{} // closed when cmd has exited
 }
 
 // Start runs a dispatcher, and returns when it has registered with Mesos and
@@ -43,28 +43,33 @@ func Start(ctx context.Context, o Options) (*Dispatcher, error) {
 	if err != nil {
 		return nil, err
 	}
-	rest, err := port.Reserve()
+	restPort, err := port.Reserve()
 	if err != nil {
 		return nil, err
 	}
-	defer rest.Release() // by then, the dispatcher listens on it
-	web, err := port.Reserve()
+	defer restPort.Release() // when Start succeeds, the dispatcher is listening on the port
+	webPort, err := port.Reserve()
 	if err != nil {
 		return nil, err
 	}
-	defer web.Release()
-	args := []string{"org.apache.spark.deploy.mesos.MesosClusterDispatcher", "--host", "127.0.0.1", "--port", rest.String(),
-		"--webui-port", web.String(), "--master", "mesos://" + o.Master, "--name", "old"}
-	java := "-Dspark.deploy.recoveryMode=ZOOKEEPER -Dspark.deploy.zookeeper.url=" + o.ZooKeeper + " -Dspark.deploy.zookeeper.dir=" + o.Dir
+	defer webPort.Release()
+	args := []string{"org.apache.spark.deploy.mesos.MesosClusterDispatcher", "--host", "127.0.0.1", "--port", restPort.String(),
+		"--webui-port", webPort.String(), "--master", "mesos://" + o.Master, "--name", "old"}
+	javaOpts := "-Dspark.deploy.recoveryMode=ZOOKEEPER -Dspark.deploy.zookeeper.url=" + o.ZooKeeper + " -Dspark.deploy.zookeeper.dir=" + o.Dir
 	for _, c := range o.Conf {
-		java += " -D" + c
+		javaOpts += " -D" + c
 	}
 	cmd := exec.Command(filepath.Join(p.spark.Home(), "bin", "spark-class"), args...)
 	cmd.Dir = o.WorkDir
 	cmd.Env = append(p.mesosEnv(), "SPARK_LOCAL_HOSTNAME=127.0.0.1", "SPARK_CONF_DIR="+o.WorkDir, "SPARK_DAEMON_MEMORY=512m",
-		"SPARK_DAEMON_JAVA_OPTS="+java)
+		"SPARK_DAEMON_JAVA_OPTS="+javaOpts)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	d := &Dispatcher{url: "http://" + rest.Addr(), log: filepath.Join(o.WorkDir, "dispatcher.log"), cmd: cmd, exited: make(chan struct{})}
+	d := &Dispatcher{
+		url:     "http://" + restPort.Addr(),
+		logPath: filepath.Join(o.WorkDir, "dispatcher.log"),
+		cmd:     cmd,
+		exited:  make(chan struct{}),
+	}
 	if err := d.run(ctx); err != nil {
 		return nil, err
 	}
@@ -73,7 +78,7 @@ func Start(ctx context.Context, o Options) (*Dispatcher, error) {
 
 // run starts the process and waits until it serves requests. If it does not, run kills the process.
 func (d *Dispatcher) run(ctx context.Context) error {
-	log, err := os.OpenFile(d.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	log, err := os.OpenFile(d.logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
 	}
@@ -106,10 +111,10 @@ func (d *Dispatcher) waitReady(ctx context.Context) error {
 		}
 		select {
 		case <-d.exited:
-			text, _ := os.ReadFile(d.log)
+			text, _ := os.ReadFile(d.logPath)
 			return fmt.Errorf("upstream: the dispatcher ended: %s", text[max(0, len(text)-2000):])
 		case <-ctx.Done():
-			text, _ := os.ReadFile(d.log)
+			text, _ := os.ReadFile(d.logPath)
 			return fmt.Errorf("upstream: the dispatcher does not respond: %w: %s", ctx.Err(), text[max(0, len(text)-2000):])
 		case <-time.After(100 * time.Millisecond):
 		}
@@ -123,7 +128,7 @@ func (d *Dispatcher) URL() string { return d.url }
 func (d *Dispatcher) PID() int { return d.cmd.Process.Pid }
 
 // Log returns the path of the dispatcher's log file.
-func (d *Dispatcher) Log() string { return d.log }
+func (d *Dispatcher) Log() string { return d.logPath }
 
 // Stop stops the dispatcher with SIGTERM, as stop-mesos-dispatcher.sh does. Drivers keep running.
 func (d *Dispatcher) Stop() { d.terminate(syscall.SIGTERM) }

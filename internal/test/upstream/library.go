@@ -20,7 +20,7 @@ import (
 )
 
 //go:embed source/mesosjava.cpp
-var source []byte
+var bindingSource []byte
 
 //go:embed source/MesosExecutorDriver.java
 var executorSource []byte
@@ -50,7 +50,7 @@ func build(ctx context.Context) (*components, error) {
 		}
 	}
 	// The library contains the path of libmesos, so the hash includes it.
-	sum := sha256.Sum256(slices.Concat(source, executorSource, []byte(mesos.Dir())))
+	sum := sha256.Sum256(slices.Concat(bindingSource, executorSource, []byte(mesos.Dir())))
 	dir, err := fixture.CacheDir("upstream-" + hex.EncodeToString(sum[:6]))
 	if err != nil {
 		return nil, err
@@ -95,20 +95,20 @@ func (p *components) compile(ctx context.Context, dir, libmesos string) error {
 	if err := p.compileExecutor(ctx, scratch); err != nil {
 		return err
 	}
-	code, made := filepath.Join(scratch, "mesosjava.cpp"), filepath.Join(scratch, "libmesosjava.so")
-	if err := os.WriteFile(code, source, 0o644); err != nil {
+	code, builtLibrary := filepath.Join(scratch, "mesosjava.cpp"), filepath.Join(scratch, "libmesosjava.so")
+	if err := os.WriteFile(code, bindingSource, 0o644); err != nil {
 		return err
 	}
 	include := filepath.Join(p.javaHome, "include")
 	cmd := fixture.Command(ctx, "g++", "-O1", "-std=c++17", "-Wall", "-pthread", "-fPIC", "-shared",
-		"-I"+include, "-I"+filepath.Join(include, "linux"), "-o", made, code,
+		"-I"+include, "-I"+filepath.Join(include, "linux"), "-o", builtLibrary, code,
 		"-L"+libmesos, "-l:libmesos.so", "-l:libpython2.7-stub.so",
 		"-Wl,--disable-new-dtags", "-Wl,-rpath,"+libmesos, "-Wl,-rpath-link,"+libmesos)
 	if err := run(cmd); err != nil {
 		return err
 	}
 	// The library gets its final name only when it is complete.
-	return os.Rename(made, p.library)
+	return os.Rename(builtLibrary, p.library)
 }
 
 // compileExecutor compiles the MesosExecutorDriver class that fine-grained executors need, and writes a

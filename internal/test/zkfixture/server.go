@@ -28,7 +28,7 @@ const JarsEnv = "HA_DISPATCHER_ZOOKEEPER_JARS"
 const (
 	debianJars   = "/usr/share/java"
 	startTimeout = 60 * time.Second
-	tick         = 100 * time.Millisecond
+	tickInterval = 100 * time.Millisecond // ZooKeeper's tickTime
 )
 
 // jars are the jars that the server may need. Only ZooKeeper's own are required,
@@ -115,7 +115,7 @@ clientPortAddress=127.0.0.1
 clientPort=%s
 admin.enableServer=false
 4lw.commands.whitelist=*
-`, tick.Milliseconds(), filepath.Join(s.dir, "data"), s.port)
+`, tickInterval.Milliseconds(), filepath.Join(s.dir, "data"), s.port)
 	return os.WriteFile(s.configPath(), []byte(text), 0o644)
 }
 
@@ -187,8 +187,8 @@ func (s *Server) isServing() bool {
 	if _, err := conn.Write([]byte("srvr")); err != nil {
 		return false
 	}
-	answer, _ := io.ReadAll(conn)
-	return strings.Contains(string(answer), "Mode:")
+	response, _ := io.ReadAll(conn)
+	return strings.Contains(string(response), "Mode:")
 }
 
 // Addr returns the host:port for clients.

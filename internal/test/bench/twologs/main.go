@@ -29,31 +29,40 @@ func main() {
 	ctx := context.Background()
 	if flag.Parse(); flag.Arg(0) == "worker" {
 		cfg, err := agent.ConfigFromEnv(os.Getenv)
-		check(err)
-		check(executor.Run(ctx, executor.Config{Mesos: cfg}, executor.Commands{Dir: cfg.Sandbox, MaxOutput: backend.MaxTaskResult}))
+		exitOnError(err)
+		exitOnError(executor.Run(ctx, executor.Config{Mesos: cfg}, executor.Commands{Dir: cfg.Sandbox, MaxOutput: backend.MaxTaskResult}))
 		return
 	}
 	node, err := raftstore.Replicate(ctx, raftstore.Config{
-		NodeID: *id, DataDir: *id + "-jobs", Peers: parsePeers(*peers), BackgroundSnapshots: true,
+		NodeID:              *id,
+		DataDir:             *id + "-jobs",
+		Peers:               parsePeers(*peers),
+		BackgroundSnapshots: true,
 	}, (*batch).apply)
-	check(err)
+	exitOnError(err)
 	state := fsm.New()
 	store, err := raftstore.Open(ctx, raftstore.Config{
-		NodeID: *id, DataDir: *id + "-backend", Peers: parsePeers(*backendPeers), Version: fsm.CommandVersion,
+		NodeID:  *id,
+		DataDir: *id + "-backend",
+		Peers:   parsePeers(*backendPeers),
+		Version: fsm.CommandVersion,
 	}, replica.Machine{State: state})
-	check(err)
+	exitOnError(err)
 	s := &scheduler{node: node, idle: make(chan struct{}, 1), ended: make(chan struct{}, 1)}
 	self, err := os.Executable() // the agents need it at the same path
-	check(err)
-	fine, err := backend.NewFine(backend.Config{
-		State: state, Log: store, Scheduler: s,
-		Master: *master, Worker: &backend.Worker{Args: []string{self, "worker"}},
-		Context: backend.Context{AppName: "batch", Conf: map[string]string{"spark.mesos.executor.checkpoint": "true"}},
+	exitOnError(err)
+	fineBackend, err := backend.NewFine(backend.Config{
+		State:     state,
+		Log:       store,
+		Scheduler: s,
+		Master:    *master,
+		Worker:    &backend.Worker{Args: []string{self, "worker"}},
+		Context:   backend.Context{AppName: "batch", Conf: map[string]string{"spark.mesos.executor.checkpoint": "true"}},
 	})
-	check(err)
-	check(fine.Start(ctx))
+	exitOnError(err)
+	exitOnError(fineBackend.Start(ctx))
 	go s.commitEnds()
-	go s.reviveWhenBusy(ctx, fine)
+	go s.reviveWhenBusy(ctx, fineBackend)
 	serve(*listen, node)
 }
 
@@ -75,7 +84,7 @@ func serve(addr string, node *raftstore.Replicated[batch, command, int]) {
 			_ = json.NewEncoder(w).Encode(jobs) // the client may be gone
 		}
 	})
-	check(http.ListenAndServe(addr, nil))
+	exitOnError(http.ListenAndServe(addr, nil))
 }
 
 // parsePeers parses a comma-separated list of id=host:port.
@@ -87,8 +96,8 @@ func parsePeers(list string) (peers []raftstore.Peer) {
 	return peers
 }
 
-// check exits the process if err is not nil.
-func check(err error) {
+// exitOnError exits the process if err is not nil.
+func exitOnError(err error) {
 	if err != nil {
 		log.Fatal(err)
 	}

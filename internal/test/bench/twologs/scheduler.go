@@ -19,13 +19,13 @@ import (
 // committed in batches, and jobs are read from the local replica. If a commit fails, the process exits.
 type scheduler struct {
 	node   *raftstore.Replicated[batch, command, int]
-	nextID int64
+	nextID int64         // the ID of the next task to launch
 	idle   chan struct{} // has a value after HasTasks has returned false
 	ended  chan struct{} // has a value after ends has grown
 
 	mu       sync.Mutex           // guards the fields below
 	ends     []backend.TaskUpdate // terminal updates that are not committed yet
-	received []func()             // the callbacks of ends
+	received []func()             // for each element of ends, the callback to call after its commit
 }
 
 var _ backend.AsyncScheduler = (*scheduler)(nil)
@@ -34,7 +34,7 @@ var _ backend.AsyncScheduler = (*scheduler)(nil)
 // backend's log is reported as lost, so that its job runs again.
 func (s *scheduler) Adopt(a backend.Adoption) {
 	var lost map[int64]string
-	check(s.node.Read(context.Background(), func(b *batch) { lost, s.nextID = maps.Clone(b.Live), max(a.NextTaskID, b.NextID) }))
+	exitOnError(s.node.Read(context.Background(), func(b *batch) { lost, s.nextID = maps.Clone(b.Live), max(a.NextTaskID, b.NextID) }))
 	for _, t := range slices.Concat(a.Live, a.Ended) {
 		delete(lost, t.ID)
 	}
@@ -65,7 +65,8 @@ func (s *scheduler) ResourceOffers(_ context.Context, offers []backend.WorkerOff
 	})
 	if len(launch) > 0 {
 		s.commit(command{Launch: launch})
-		check(s.node.Wait(context.Background(), func(b *batch) bool { return b.NextID >= s.nextID })) // this node may be a follower there
+		// This node may be a follower in the jobs' log, so its replica can lag behind the commit.
+		exitOnError(s.node.Wait(context.Background(), func(b *batch) bool { return b.NextID >= s.nextID }))
 	}
 	return tasks
 }
@@ -112,7 +113,7 @@ func (s *scheduler) HasTasks() (has bool) {
 // own goroutine.
 func (s *scheduler) reviveWhenBusy(ctx context.Context, fine *backend.Fine) {
 	for range s.idle {
-		check(s.node.Wait(ctx, func(b *batch) bool { return len(b.Waiting) > 0 }))
+		exitOnError(s.node.Wait(ctx, func(b *batch) bool { return len(b.Waiting) > 0 }))
 		fine.ReviveOffers()
 	}
 }
@@ -130,12 +131,13 @@ func (*scheduler) Error(message string)                { log.Fatal(message) }
 
 // read calls use with the local replica's state, which may be stale.
 func (s *scheduler) read(use func(*batch)) {
-	check(s.node.Wait(context.Background(), func(b *batch) bool { use(b); return true }))
+	exitOnError(s.node.Wait(context.Background(), func(b *batch) bool { use(b); return true }))
 }
 
+// commit writes c to the jobs' log, and exits the process if that fails.
 func (s *scheduler) commit(c command) {
 	_, err := s.node.Do(context.Background(), c)
-	check(err)
+	exitOnError(err)
 }
 
 // signal wakes the receiver of c without blocking. c must have a buffer.

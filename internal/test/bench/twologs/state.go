@@ -17,15 +17,15 @@ type job struct {
 // batch is the replicated state in the jobs' log.
 type batch struct {
 	Jobs    map[string]job
-	Waiting map[string]bool
+	Waiting map[string]bool  // the names of the jobs that need a task
 	Live    map[int64]string // job names by task ID
-	NextID  int64
+	NextID  int64            // one more than the highest task ID launched so far
 }
 
 // command is an entry of the jobs' log. It adds jobs, or records that tasks were launched or have ended.
 type command struct {
 	Add    map[string]string    `json:",omitempty"` // scripts by job name
-	Launch map[int64]string     `json:",omitempty"`
+	Launch map[int64]string     `json:",omitempty"` // job names by task ID
 	End    []backend.TaskUpdate `json:",omitempty"`
 }
 

@@ -42,9 +42,9 @@ type throttledConn struct {
 	rate *atomic.Int64
 }
 
-func (l throttledConn) Read(p []byte) (int, error) {
-	n, err := l.Conn.Read(p)
-	if rate := l.rate.Load(); rate > 0 {
+func (c throttledConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if rate := c.rate.Load(); rate > 0 {
 		time.Sleep(time.Duration(n) * time.Second / time.Duration(rate))
 	}
 	return n, err
@@ -75,17 +75,17 @@ func (f *Forwarder) accept() {
 // serve connects c to the target, and copies data in both directions until either side ends.
 func (f *Forwarder) serve(c net.Conn) {
 	defer func() { _ = c.Close() }()
-	up, err := net.Dial("tcp", f.target)
+	upstream, err := net.Dial("tcp", f.target)
 	if err != nil {
 		return
 	}
-	defer func() { _ = up.Close() }()
-	if !f.track(c) || !f.track(up) {
+	defer func() { _ = upstream.Close() }()
+	if !f.track(c) || !f.track(upstream) {
 		return
 	}
-	defer f.untrack(c, up)
-	f.wg.Go(func() { pipe(up, throttledConn{c, &f.rate}) })
-	pipe(c, up)
+	defer f.untrack(c, upstream)
+	f.wg.Go(func() { pipe(upstream, throttledConn{c, &f.rate}) })
+	pipe(c, upstream)
 }
 
 // pipe copies data until one side ends, and then closes both.

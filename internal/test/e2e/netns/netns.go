@@ -153,7 +153,7 @@ func (n *Network) Gateway() string { return n.prefix + "1" }
 func (n *Network) Prefix() string { return n.prefix + "0/24" }
 
 // Second returns another address of this machine. A host may lose its
-// connection to one of them and keep the other.
+// connection to either Gateway or Second, and keep the other.
 func (n *Network) Second() string { return n.prefix + "2" }
 
 // Addr returns the address of host i.
@@ -196,11 +196,11 @@ const (
 // outgoing ones, until unblock is called. The other connections keep working, as with a firewall that blocks only
 // one direction.
 func (n *Network) Block(i int, which Connections) (unblock func() error, err error) {
-	hook, port, _ := strings.Cut(string(which), " ")
+	hook, portMatch, _ := strings.Cut(string(which), " ")
 	table := fmt.Sprintf("block%d", n.blocks.Add(1))
-	ports := "< 32768" // the ports of servers; a new namespace uses those above for outgoing connections
+	portRange := "< 32768" // the ports of servers; a new namespace uses those above for outgoing connections
 	if which == Outgoing {
-		ports = ">= 32768"
+		portRange = ">= 32768"
 	}
 	nft := func(rules string) error {
 		words := append(n.Command(i), "nft", rules)
@@ -210,7 +210,7 @@ func (n *Network) Block(i int, which Connections) (unblock func() error, err err
 		return nil
 	}
 	return func() error { return nft("delete table ip " + table) },
-		nft(fmt.Sprintf("table ip %s { chain c { type filter hook %s priority 0; %s %s drop; }; }", table, hook, port, ports))
+		nft(fmt.Sprintf("table ip %s { chain c { type filter hook %s priority 0; %s %s drop; }; }", table, hook, portMatch, portRange))
 }
 
 // Close removes the network. Processes in it keep their open connections.

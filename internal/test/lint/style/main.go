@@ -36,12 +36,12 @@ func check(dir, commit string) ([]finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	now, err := workingFiles(dir)
+	current, err := workingFiles(dir)
 	if err != nil {
 		return nil, err
 	}
 	var all []finding
-	for _, file := range now {
+	for _, file := range current {
 		found, err := inspect(file)
 		if err != nil {
 			return nil, err

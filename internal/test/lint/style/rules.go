@@ -28,8 +28,8 @@ func (f finding) String() string {
 
 // inspect applies the rules to every line of a file, unless it is generated.
 func inspect(file source) ([]finding, error) {
-	positions := token.NewFileSet()
-	tree, err := parser.ParseFile(positions, file.path, file.text, parser.ParseComments|parser.SkipObjectResolution)
+	fset := token.NewFileSet()
+	tree, err := parser.ParseFile(fset, file.path, file.text, parser.ParseComments|parser.SkipObjectResolution)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func inspect(file source) ([]finding, error) {
 	problems := make(map[int][]string)
 	for node := range ast.Preorder(tree) {
 		if at, problem := problemOf(node); problem != "" {
-			line := positions.PositionFor(at, false).Line
+			line := fset.PositionFor(at, false).Line
 			problems[line] = append(problems[line], problem)
 		}
 	}

@@ -20,11 +20,11 @@ func (d *Disk) CrashStates() (all []fstest.MapFS, err error) {
 	}
 	// The first pass keeps no change, and counts how many there are.
 	for changes := 0; len(all) <= changes; {
-		s := crashState{disk: d, files: make(fstest.MapFS), kept: len(all)}
+		s := crashState{disk: d, files: make(fstest.MapFS), keptChange: len(all)}
 		if err := s.addDir(root, ".", true /* inPlace */); err != nil {
 			return nil, err
 		}
-		if s.kept == 0 {
+		if s.keptChange == 0 {
 			changes = s.changes
 		}
 		all = append(all, s.files)
@@ -34,10 +34,10 @@ func (d *Disk) CrashStates() (all []fstest.MapFS, err error) {
 
 // crashState collects the files of one state for CrashStates.
 type crashState struct {
-	disk    *Disk
-	files   fstest.MapFS
-	changes int // how many unsynced changes to directories have been visited so far
-	kept    int // the number of the change that survives, counting from 1; 0 for none
+	disk       *Disk
+	files      fstest.MapFS
+	changes    int // how many unsynced changes to directories have been visited so far
+	keptChange int // the number of the change that survives, counting from 1; 0 for none
 }
 
 // addDir adds the surviving contents of dir under path. inPlace is false if dir has been renamed or removed.
@@ -52,7 +52,7 @@ func (s *crashState) addDir(dir *inode, path string, inPlace bool) (err error) {
 		node := dir.names[name]
 		if node != current[name] {
 			s.changes++
-			if s.changes == s.kept {
+			if s.changes == s.keptChange {
 				node = current[name]
 			}
 		}

@@ -54,7 +54,12 @@ type Disk struct {
 
 // New returns an empty disk that keeps its files in base.
 func New(base string, opts Options) (*Disk, error) {
-	d := &Disk{base: base, opts: opts, rng: rand.New(rand.NewPCG(opts.Seed, 0)), changed: make(chan struct{})}
+	d := &Disk{
+		base:    base,
+		opts:    opts,
+		rng:     rand.New(rand.NewPCG(opts.Seed, 0)),
+		changed: make(chan struct{}),
+	}
 	d.inodes = make(map[uint64]*inode)
 	d.remount()
 	return d, os.MkdirAll(d.mount.dir, 0o700)
@@ -152,6 +157,7 @@ func (d *Disk) Flush() error {
 	return d.flush()
 }
 
+// flush implements Flush. The caller must hold d.mu.
 func (d *Disk) flush() error {
 	return filepath.WalkDir(d.mount.dir, func(path string, _ fs.DirEntry, err error) error {
 		return errors.Join(err, d.persist(path))

@@ -69,7 +69,7 @@ func (m *mount) Sync(f *os.File) error {
 		if err != nil {
 			return err
 		}
-		if err := d.syncError(!node.isDir); err != nil {
+		if err := d.takeSyncError(!node.isDir); err != nil {
 			node.dropDirty()
 			return &fs.PathError{Op: "sync", Path: f.Name(), Err: err}
 		}
@@ -89,7 +89,7 @@ func (m *mount) Delegate(write func() error, synced ...string) error {
 	}
 	m.awaitSync(synced[0])
 	err := m.locked(func(d *Disk) error {
-		if err := d.syncError(true /* needsSpace */); err != nil {
+		if err := d.takeSyncError(true /* needsSpace */); err != nil {
 			return err
 		}
 		_, statErr := os.Stat(synced[0])
@@ -108,12 +108,12 @@ func (m *mount) Delegate(write func() error, synced ...string) error {
 		return err
 	}
 	m.awaitSync(synced[0])
-	return m.locked(func(d *Disk) error { return errors.Join(persist(d), d.syncError(false /* needsSpace */)) })
+	return m.locked(func(d *Disk) error { return errors.Join(persist(d), d.takeSyncError(false /* needsSpace */)) })
 }
 
-// syncError returns the error with which the current sync fails, or nil. A full disk fails only a sync that needs
+// takeSyncError returns the error with which the current sync fails, or nil. A full disk fails only a sync that needs
 // space.
-func (d *Disk) syncError(needsSpace bool) error {
+func (d *Disk) takeSyncError(needsSpace bool) error {
 	switch {
 	case d.failNext:
 		d.failNext = false

@@ -17,8 +17,8 @@ type powerLoss struct {
 	total bool // all unsynced changes are lost, instead of each with a probability of one half
 }
 
-// isLost decides whether one unsynced change is lost.
-func (p powerLoss) isLost() bool { return p.total || p.disk.rng.IntN(2) == 0 }
+// drawLoss decides whether one unsynced change is lost.
+func (p powerLoss) drawLoss() bool { return p.total || p.disk.rng.IntN(2) == 0 }
 
 // copyDir copies what survives of dir to the new directory to. path is where dir is now, or "" if it has been renamed
 // or removed, in which case only its synced entries count.
@@ -34,7 +34,7 @@ func (p powerLoss) copyDir(dir *inode, path, to string) (err error) {
 	}
 	for _, name := range allNames(current, dir.names) {
 		node, from := current[name], ""
-		if node != dir.names[name] && p.isLost() {
+		if node != dir.names[name] && p.drawLoss() {
 			node = dir.names[name]
 		} else if path != "" {
 			from = filepath.Join(path, name)
@@ -65,7 +65,7 @@ func (p powerLoss) copyFile(node *inode, to string) error {
 	if err != nil {
 		return err
 	}
-	if size > node.size && p.isLost() {
+	if size > node.size && p.drawLoss() {
 		size = node.size + p.disk.rng.Int64N(size-node.size)
 	}
 	out, err := os.Create(to)
@@ -101,9 +101,9 @@ func (p powerLoss) loseSectors(node *inode, block []byte, offset int64) {
 	for data := range slices.Chunk(block, sectorSize) {
 		s, dirty := node.sectors[offset]
 		switch {
-		case dirty && (s.dropped || p.isLost()):
+		case dirty && (s.dropped || p.drawLoss()):
 			copy(data, s.stored)
-		case offset >= node.size && p.isLost():
+		case offset >= node.size && p.drawLoss():
 			clear(data)
 		}
 		offset += sectorSize

@@ -51,7 +51,7 @@ type conn struct {
 
 	unsent  [][]byte      // packets to send, in order; nil is the end of the stream
 	unread  int           // bytes written here that the peer has yet to read
-	waiting bool          // transmit must not send, because a timer is pending
+	paused  bool          // transmit must not send, because a timer is pending
 	backoff time.Duration // the latest pause before a retransmission; 0 after a successful send
 
 	incoming  []packet  // in order of sending, which is also the order of delivery
@@ -59,7 +59,7 @@ type conn struct {
 
 	readDeadline, writeDeadline time.Time
 	closed                      bool  // the owner has closed this end
-	err                         error // why the kernel has aborted it
+	err                         error // why the kernel has aborted this end, or nil
 }
 
 // newConn registers one end of a connection with the network. The caller must hold Network.mu, and set peer.
@@ -158,14 +158,14 @@ func (c *conn) Write(p []byte) (int, error) {
 // knows at once whether the link would lose it, and if so keeps it for a retransmission.
 func (c *conn) transmit() {
 	from, to := c.owner.host, c.peer.owner.host
-	for len(c.unsent) > 0 && !c.waiting {
-		known := c.net.conns[c.peer]
+	for len(c.unsent) > 0 && !c.paused {
+		peerKnown := c.net.conns[c.peer]
 		fits := len(c.unsent[0]) <= MTU || c.net.links[[2]string{from, to}].MTUBlackholes == 0
 		switch {
-		case fits && known && c.net.canSend(from, to):
+		case fits && peerKnown && c.net.canSend(from, to):
 			c.sendPacket()
-		case fits && !known && c.net.canConnect(from, to): // the peer's kernel responds with a reset
-			c.waiting = true
+		case fits && !peerKnown && c.net.canConnect(from, to): // the peer's kernel responds with a reset
+			c.paused = true
 			c.after(c.resetTime(), func() { c.abort(syscall.ECONNRESET) })
 		case c.backoff > maxRetransmitTimeout:
 			c.abort(syscall.ETIMEDOUT)
@@ -204,9 +204,9 @@ func (c *conn) sendPacket() {
 
 // pause suspends transmit for d.
 func (c *conn) pause(d time.Duration) {
-	c.waiting = true
+	c.paused = true
 	c.after(d, func() {
-		c.waiting = false
+		c.paused = false
 		c.transmit()
 	})
 }

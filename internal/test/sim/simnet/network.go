@@ -30,26 +30,30 @@ type Link struct {
 type Network struct {
 	latency time.Duration
 
-	mu         sync.Mutex // guards the fields below, and all processes, listeners and connections
-	rng        *rand.Rand
-	links      map[[2]string]Link   // by source and destination host
-	poweredOff map[string]bool      // by host
-	listeners  map[string]*listener // by address
-	conns      map[*conn]bool       // the ends of connections that their kernels still know
-	dialed     int                  // how many ports have been assigned to connections
-	opened     int                  // how many ports have been assigned to listeners, plus the network's own offset
+	mu              sync.Mutex // guards the fields below, and all processes, listeners and connections
+	rng             *rand.Rand
+	links           map[[2]string]Link   // by source and destination host
+	poweredOff      map[string]bool      // by host
+	listeners       map[string]*listener // by address
+	conns           map[*conn]bool       // the ends of connections that their kernels still know
+	dialPortCount   int                  // how many ports have been assigned to connections
+	listenPortCount int                  // how many ports have been assigned to listeners, plus the network's own offset
 }
 
 // networkCount counts the networks of this process. Each starts its listeners at other ports, so that a test which
 // mixes up two networks gets no connection.
 var networkCount atomic.Int32
 
-// New returns a network in which a packet takes between latency and twice that.
+// New returns a network in which a packet takes between latency and twice that. seed determines the delays.
 func New(seed uint64, latency time.Duration) *Network {
 	return &Network{
-		latency: latency, rng: rand.New(rand.NewPCG(seed, 0)), links: make(map[[2]string]Link),
-		poweredOff: make(map[string]bool), listeners: make(map[string]*listener), conns: make(map[*conn]bool),
-		opened: 64 * int(networkCount.Add(1)),
+		latency:         latency,
+		rng:             rand.New(rand.NewPCG(seed, 0)),
+		links:           make(map[[2]string]Link),
+		poweredOff:      make(map[string]bool),
+		listeners:       make(map[string]*listener),
+		conns:           make(map[*conn]bool),
+		listenPortCount: 64 * int(networkCount.Add(1)),
 	}
 }
 

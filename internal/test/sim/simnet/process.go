@@ -89,7 +89,7 @@ func (p *Process) Listen(addr string) (net.Listener, error) {
 	if port == "0" || port == "" {
 		// These ports are above Linux's ephemeral range, so a client that uses the real network by mistake reaches no
 		// other test.
-		l.addr = nextAddress(p.host, 61000, 4535, &p.net.opened)
+		l.addr = nextAddress(p.host, 61000, 4535, &p.net.listenPortCount)
 	}
 	switch {
 	case p.dead:
@@ -144,7 +144,7 @@ func (p *Process) connect(host, addr string) (*conn, error) {
 		return nil, syscall.ECONNREFUSED
 	}
 	// The dialer gets a port from Linux's ephemeral range.
-	here, there := newConn(p, nextAddress(p.host, 32768, 16384, &n.dialed)), newConn(l.owner, l.addr)
+	here, there := newConn(p, nextAddress(p.host, 32768, 16384, &n.dialPortCount)), newConn(l.owner, l.addr)
 	here.peer, there.peer = there, here
 	l.backlog = append(l.backlog, there)
 	l.wake()
