@@ -18,6 +18,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 )
 
+// timeLayout is the format of TIME in a backup's name.
+//
 // The name of a backup has the form backup-TIME-CLUSTER-NODE-NUMBER-CHECKSUM.snap, where CLUSTER is the first eight
 // characters of the cluster's ID.
 
@@ -99,11 +101,11 @@ func (l listing) latest() entry {
 
 // remove deletes as many of the named files in dir as it can, and returns the first error. A missing file is not an
 // error.
-func remove(dir string, names []string) (first error) {
+func remove(dir string, names []string) (firstErr error) {
 	for _, name := range names {
-		if err := os.Remove(filepath.Join(dir, name)); first == nil && !errors.Is(err, fs.ErrNotExist) {
-			first = err
+		if err := os.Remove(filepath.Join(dir, name)); firstErr == nil && !errors.Is(err, fs.ErrNotExist) {
+			firstErr = err
 		}
 	}
-	return first
+	return firstErr
 }

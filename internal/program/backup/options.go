@@ -57,8 +57,8 @@ func (o Options) Resolve(dataDir string, isSet func(flag string) bool) (Options,
 		errs = append(errs, fmt.Errorf("--backup-keep %d: must be at least 1", o.Keep))
 	}
 	dir, dirErr := filepath.Abs(o.Dir)
-	data, dataErr := filepath.Abs(dataDir)
-	if below, err := filepath.Rel(data, dir); err == nil && filepath.IsLocal(below) {
+	absDataDir, dataErr := filepath.Abs(dataDir)
+	if relative, err := filepath.Rel(absDataDir, dir); err == nil && filepath.IsLocal(relative) {
 		errs = append(errs, fmt.Errorf("--backup-dir %s: must be outside the data directory, which is emptied before a restore", o.Dir))
 	}
 	if urlScheme.MatchString(o.Dir) {

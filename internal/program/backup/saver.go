@@ -31,8 +31,9 @@ const (
 	notReadyGrace = 5 * time.Second
 	// stopTimeout is how long Run waits for an interrupted backup to delete its temporary file.
 	stopTimeout = time.Second
-	// An attempt is reported as stuck once it has taken a whole interval, clamped to minStuck and maxStuck.
-	minStuck, maxStuck = 10 * time.Second, 10 * time.Minute
+	// An attempt is reported as stuck once it has taken a whole interval, clamped to minStuckTimeout and
+	// maxStuckTimeout.
+	minStuckTimeout, maxStuckTimeout = 10 * time.Second, 10 * time.Minute
 )
 
 // errAwaitsRestore keeps an empty cluster from saving backups in a directory that has those of another cluster. The
@@ -107,7 +108,7 @@ func (s *Saver) Status() Status {
 	if err := s.cfg.CheckLocal(); err != nil {
 		status.Problem = cmp.Or(status.Problem, err.Error())
 	}
-	if timeout := min(max(s.cfg.Interval, minStuck), maxStuck); !s.busySince.IsZero() && time.Since(s.busySince) > timeout {
+	if timeout := min(max(s.cfg.Interval, minStuckTimeout), maxStuckTimeout); !s.busySince.IsZero() && time.Since(s.busySince) > timeout {
 		status.Problem = fmt.Sprintf("its backup has taken more than %s; check that %s responds", timeout, s.cfg.Dir)
 	}
 	return status
@@ -201,15 +202,15 @@ func (s *Saver) saveIfDue(ctx context.Context) error {
 }
 
 // prune deletes all but the latest Options.Keep backups. It continues after an error, and returns the first one.
-func (s *Saver) prune(own series, saved []entry) (first error) {
+func (s *Saver) prune(nodeSeries series, saved []entry) (firstErr error) {
 	var paths []string
 	for _, e := range saved {
-		paths = append(paths, filepath.Join(s.cfg.Dir, own.name(e)))
+		paths = append(paths, filepath.Join(s.cfg.Dir, nodeSeries.name(e)))
 	}
 	for i := range len(paths) - s.cfg.Keep {
-		first = cmp.Or(first, s.deleteOrSetAside(paths[i], paths[i+1:]))
+		firstErr = cmp.Or(firstErr, s.deleteOrSetAside(paths[i], paths[i+1:]))
 	}
-	return first
+	return firstErr
 }
 
 // deleteOrSetAside deletes a backup, or sets it aside if the later ones lack some of its data.
@@ -228,18 +229,20 @@ func (s *Saver) deleteOrSetAside(path string, later []string) error {
 	return err
 }
 
+// setBusy records when the running attempt began. The zero time means that none is running.
 func (s *Saver) setBusy(since time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.busySince = since
 }
 
-func (s *Saver) setLatest(own series, e entry) {
+// setLatest records e as the latest backup in the status. The zero entry means that there is none.
+func (s *Saver) setLatest(nodeSeries series, e entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.status.Latest, s.status.File = e.at, ""
 	if !e.at.IsZero() {
-		s.status.File = filepath.Join(s.cfg.Dir, own.name(e))
+		s.status.File = filepath.Join(s.cfg.Dir, nodeSeries.name(e))
 	}
 }
 

@@ -16,8 +16,10 @@ import (
 // Program describes the dispatcher to package nodeadmin.
 func Program() nodeadmin.Program {
 	return nodeadmin.Program{
-		MachineName: MachineName, Version: fsm.CommandVersion,
-		Machine: func() raftstore.Machine { return EmptyMachine() }, Trailer: upload.VerifyTrailer(func(string) {}),
+		MachineName: MachineName,
+		Version:     fsm.CommandVersion,
+		Machine:     func() raftstore.Machine { return EmptyMachine() },
+		Trailer:     upload.VerifyTrailer(func(string) {}),
 		Contents: func(archive io.Reader, keyFile string) (raftstore.ArchiveContents, error) {
 			meta, _, err := ReadBackup(archive, keyFile)
 			return meta.Contents, err
@@ -31,17 +33,17 @@ func ReadBackup(archive io.Reader, keyFile string) (raftstore.ArchiveMeta, *fsm.
 	// The archive's reader writes the state, but State.Restore reads it, so a pipe connects the two. Each side closes
 	// its end with its error, which unblocks the other.
 	r, w := io.Pipe()
-	state, read := fsm.New(), make(chan error, 1)
+	state, restoreErr := fsm.New(), make(chan error, 1)
 	go func() {
 		err := state.Restore(r)
 		r.CloseWithError(err)
-		read <- err
+		restoreErr <- err
 	}()
 	files := map[string]bool{} // the hashes of the uploaded files in the archive
 	trailer := upload.VerifyTrailer(func(hash string) { files[hash] = true })
 	meta, err := raftstore.ReadArchiveWithTrailer(archive, w, MachineName, keyFile, trailer)
 	w.CloseWithError(err)
-	if err := cmp.Or(err, <-read); err != nil {
+	if err := cmp.Or(err, <-restoreErr); err != nil {
 		return meta, nil, err
 	}
 	v := state.View()
@@ -57,10 +59,18 @@ func ViewOf(c *api.Cluster) nodeadmin.View {
 		v.NotReady = "it knows no leader"
 	}
 	for _, n := range c.Nodes {
-		v.Members = append(v.Members, nodeadmin.Member{Incomplete: n.LacksFiles > 0, Member: raftstore.Member{
-			ID: n.ID, Voter: n.Voter, Healthy: n.Healthy, LastContact: n.LastContact,
-			Problem: n.Problem, CannotLead: n.CannotLead, Warning: n.Warning,
-		}})
+		v.Members = append(v.Members, nodeadmin.Member{
+			Incomplete: n.LacksFiles > 0,
+			Member: raftstore.Member{
+				ID:          n.ID,
+				Voter:       n.Voter,
+				Healthy:     n.Healthy,
+				LastContact: n.LastContact,
+				Problem:     n.Problem,
+				CannotLead:  n.CannotLead,
+				Warning:     n.Warning,
+			},
+		})
 	}
 	return v
 }

@@ -32,15 +32,19 @@ var pluginHash = sync.OnceValue(func() []byte {
 // description returns this node's description, limited to the fields that the cluster's command set supports.
 func (n *Node) description() *fsm.Node {
 	self := &fsm.Node{
-		Id: n.cfg.ID, RaftAddr: cmp.Or(n.cfg.RaftAdvertise, n.cfg.RaftAddr), RestUrl: n.RESTURL(), WebuiUrl: n.WebURL(),
-		Version: n.cfg.Version, CommandVersion: n.cfg.reportedCommandSet(),
+		Id:             n.cfg.ID,
+		RaftAddr:       cmp.Or(n.cfg.RaftAdvertise, n.cfg.RaftAddr),
+		RestUrl:        n.RESTURL(),
+		WebuiUrl:       n.WebURL(),
+		Version:        n.cfg.Version,
+		CommandVersion: n.cfg.reportedCommandSet(),
 	}
 	commandSet := n.commandSet()
 	if commandSet >= commandset.CertificatesSince {
 		self.Certificates = n.tlsFiles.Certificates()
 	}
-	// Under an older command set, Apply would drop the following fields anyway. Leaving them out here makes the
-	// description change at the upgrade, so that the node announces them then.
+	// Under an older command set, the state machine would drop the following fields anyway. Leaving them out here
+	// makes the description change at the upgrade, so that the node announces them then.
 	if commandSet >= commandset.UnusableFilesSince {
 		self.Warnings = append(n.unusableFiles(), n.cfg.holdWarnings()...)
 		self.Warnings = append(self.Warnings, n.userWarnings(commandSet)...)
@@ -58,10 +62,10 @@ func (n *Node) description() *fsm.Node {
 // reload.
 func (n *Node) unusableFiles() (all []string) {
 	seen := map[string]bool{}
-	add := func(file, kept string, err error) {
+	add := func(file, fallback string, err error) {
 		if err != nil && !seen[file] {
 			seen[file] = true
-			all = append(all, strings.ToValidUTF8(fmt.Sprintf("it cannot reload %s, and keeps %s: %v", file, kept, err), "?"))
+			all = append(all, strings.ToValidUTF8(fmt.Sprintf("it cannot reload %s, and keeps %s: %v", file, fallback, err), "?"))
 		}
 	}
 	for file, err := range n.tlsFiles.ReloadErrors {

@@ -26,7 +26,7 @@ func (c Config) Check() error {
 	if completed := c.masterDetector != nil; completed && dc.NewMesos == nil {
 		err = errors.Join(err, checkMesosSettings(c.mesosFactory("")))
 	}
-	if err != nil { // it may name the properties below already
+	if err != nil { // stop here, because the checks below could report the same properties again
 		return err
 	}
 	_, _, err = c.preemptionDelays()

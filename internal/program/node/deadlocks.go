@@ -20,9 +20,9 @@ import (
 // Every node caches the latest report for its API, its web UI and its metrics.
 
 const (
-	// deadlockAfter is how long applications must have waited before they can count as deadlocked. deadlockChecks is
+	// deadlockDelay is how long applications must have waited before they can count as deadlocked. deadlockChecks is
 	// the number of searches in that time.
-	deadlockAfter  = 30 * time.Second
+	deadlockDelay  = 30 * time.Second
 	deadlockChecks = 10
 	// maxAgentListAge is how long a search keeps using the last list of agents while the master returns none.
 	maxAgentListAge = time.Minute
@@ -58,7 +58,7 @@ func (d *deadlockCache) marshal() ([]byte, error) { return json.Marshal(deadlock
 // applications, reports no deadlocks.
 func (n *Node) watchDeadlocks(ctx context.Context) {
 	var search deadlockSearch
-	for ; ctx.Err() == nil; retry.Sleep(ctx, deadlockAfter/deadlockChecks) {
+	for ; ctx.Err() == nil; retry.Sleep(ctx, deadlockDelay/deadlockChecks) {
 		var report deadlockReport
 		switch st := n.leader.Status(); {
 		case !st.Leading:
@@ -68,7 +68,7 @@ func (n *Node) watchDeadlocks(ctx context.Context) {
 			if !st.Since.Equal(search.subscribedAt) {
 				search = deadlockSearch{subscribedAt: st.Since}
 			}
-			report.Deadlocks = search.run(ctx, n, deadlockAfter)
+			report.Deadlocks = search.run(ctx, n, deadlockDelay)
 			n.logDeadlocks(report.Deadlocks)
 		}
 		n.deadlocks.latest.Store(&report)
@@ -117,15 +117,15 @@ type deadlockSearch struct {
 	listedAt     time.Time            // when it last listed any
 }
 
-// run returns the deadlocks among the applications that have been stalled for at least after.
-func (s *deadlockSearch) run(ctx context.Context, n *Node, after time.Duration) []api.Deadlock {
+// run returns the deadlocks among the applications that have been stalled for at least minWait.
+func (s *deadlockSearch) run(ctx context.Context, n *Node, minWait time.Duration) []api.Deadlock {
 	v, now := n.state.View(), n.logTime()
-	stalled := s.watch.Stalled(v, now, after, n.wantOf)
+	stalled := s.watch.Stalled(v, now, minWait, n.wantOf)
 	if len(stalled) == 0 {
 		return nil
 	}
 	// Listing the agents is expensive for the master, and their capacities rarely change.
-	if s.idle == nil || now.Sub(s.requestedAt) >= after {
+	if s.idle == nil || now.Sub(s.requestedAt) >= minWait {
 		s.requestedAt = now
 		if idle, listed := n.board().FetchIdleCluster(ctx); listed {
 			s.idle, s.listedAt = idle, now

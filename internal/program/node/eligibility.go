@@ -12,7 +12,7 @@ import (
 )
 
 // This file connects the node to the rules of leader eligibility in package framework. A leader that cannot use Mesos
-// hands over to a node that can; see "A leader that cannot do its job" in docs/architecture.md.
+// hands over to a node that can.
 
 // startEligibility sets n.eligibility, and publishes this node's Mesos setup so that the other nodes can compare it
 // with theirs.
@@ -21,8 +21,12 @@ func (n *Node) startEligibility() {
 		return
 	}
 	n.eligibility = &framework.Eligibility{
-		Peers: n.store, Topic: "mesos", Master: n.cfg.Master, ClientConfig: n.cfg.probeConfig,
-		Framework: n.state.Framework, Status: n.LeaderStatus,
+		Peers:        n.store,
+		Topic:        "mesos",
+		Master:       n.cfg.Master,
+		ClientConfig: n.cfg.probeConfig,
+		Framework:    n.state.Framework,
+		Status:       n.LeaderStatus,
 	}
 	n.eligibility.Announce()
 }

@@ -23,7 +23,7 @@ import (
 // newHost creates the host of client-mode applications. queues has the priorities of the declared queues.
 func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host.Host, error) {
 	c := &n.cfg
-	failover, maxApps, err := c.appLimits()
+	failoverTimeout, maxApps, err := c.appLimits()
 	if err != nil {
 		return nil, err
 	}
@@ -37,11 +37,21 @@ func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host
 	}
 	home, _ := c.env("SPARK_HOME")
 	hostCfg := host.Config{
-		State: n.state, Log: n.store, Clock: clock, LogTime: n.logTime, Queues: queues,
-		User: c.User, Users: sparkconf.AppUsers.Get(c.Spark), Role: sparkconf.Role.Raw(c.Spark),
-		SparkHome: sparkconf.ExecutorHome.GetOr(c.Spark, home), HistoryServerURL: sparkconf.HistoryServerURL.Get(c.Spark),
-		FailoverTimeout: failover, MaxApplications: int(maxApps), CommandSet: n.commandSet,
-		DefaultQueue: c.appQueue(queues), TaskUser: sparkconf.TaskUser.Get(c.Spark),
+		State:            n.state,
+		Log:              n.store,
+		Clock:            clock,
+		LogTime:          n.logTime,
+		Queues:           queues,
+		User:             c.User,
+		Users:            sparkconf.AppUsers.Get(c.Spark),
+		Role:             sparkconf.Role.Raw(c.Spark),
+		SparkHome:        sparkconf.ExecutorHome.GetOr(c.Spark, home),
+		HistoryServerURL: sparkconf.HistoryServerURL.Get(c.Spark),
+		FailoverTimeout:  failoverTimeout,
+		MaxApplications:  int(maxApps),
+		CommandSet:       n.commandSet,
+		DefaultQueue:     c.appQueue(queues),
+		TaskUser:         sparkconf.TaskUser.Get(c.Spark),
 		Shuffle: func(properties map[string]string) (backend.ShuffleRegistrar, error) {
 			r, err := registrar.FromProperties(properties)
 			if err != nil {
@@ -49,8 +59,12 @@ func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host
 			}
 			return r.WithTLS(shuffleTLS), nil
 		},
-		TaskExecutor: executor, Nodes: n.service.NodeURLs, Claims: n.leader.Claims(), Redaction: n.service.Redaction(),
-		Logger: c.Logger.With("part", "host"), Registerer: c.Registry,
+		TaskExecutor: executor,
+		Nodes:        n.service.NodeURLs,
+		Claims:       n.leader.Claims(),
+		Redaction:    n.service.Redaction(),
+		Logger:       c.Logger.With("part", "host"),
+		Registerer:   c.Registry,
 	}
 	hostCfg.NewMesos = func(f scheduler.Framework, creds *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {
 		return c.appMesos(f, creds, n.gate(gate))
@@ -95,13 +109,21 @@ func smallestExecutor(properties map[string]string) (launch.Requirements, bool) 
 	}
 	// The driver supplies the rest of the context later. Placeholders will do, because those values don't affect sizes.
 	s, err := parse(backend.Context{
-		AppName: "-", User: "-", SparkHome: "/", DriverURL: "spark://CoarseGrainedScheduler@driver:1", Conf: properties,
+		AppName:   "-",
+		User:      "-",
+		SparkHome: "/",
+		DriverURL: "spark://CoarseGrainedScheduler@driver:1",
+		Conf:      properties,
 	})
 	if err != nil {
 		return launch.Requirements{}, false
 	}
 	r := launch.Requirements{
-		CPUs: float64(s.MinCores), MemMiB: float64(s.MemoryMiB), GPUs: float64(s.ExecutorGPUs), Ports: s.Ports, Constraints: s.Constraints,
+		CPUs:        float64(s.MinCores),
+		MemMiB:      float64(s.MemoryMiB),
+		GPUs:        float64(s.ExecutorGPUs),
+		Ports:       s.Ports,
+		Constraints: s.Constraints,
 	}
 	if !coarse {
 		r.CPUs = s.AgentExecutorCores + float64(s.TaskCPUs)
@@ -110,12 +132,12 @@ func smallestExecutor(properties map[string]string) (launch.Requirements, bool) 
 }
 
 // appLimits returns how long an application's driver may be silent, and how many applications may be active.
-func (c *Config) appLimits() (failover time.Duration, maxApps int64, err error) {
-	failover, err = sparkconf.AppFailoverTimeout.Get(c.Spark)
+func (c *Config) appLimits() (failoverTimeout time.Duration, maxApps int64, err error) {
+	failoverTimeout, err = sparkconf.AppFailoverTimeout.Get(c.Spark)
 	maxApps, maxAppsErr := sparkconf.MaxApps.Get(c.Spark)
 	err = errors.Join(err, maxAppsErr)
-	if err == nil && (failover < host.MinFailoverTimeout || failover > host.MaxFailoverTimeout) {
+	if err == nil && (failoverTimeout < host.MinFailoverTimeout || failoverTimeout > host.MaxFailoverTimeout) {
 		err = fmt.Errorf("%s must be between %v and %v", sparkconf.AppFailoverTimeout.Name, host.MinFailoverTimeout, host.MaxFailoverTimeout)
 	}
-	return failover, maxApps, err
+	return failoverTimeout, maxApps, err
 }

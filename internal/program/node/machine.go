@@ -39,15 +39,15 @@ func (m Machine) HasWork() bool { return hasWork(m.State.View()) }
 // hasWork reports whether users have ever used the cluster, as far as the state shows. Unlike hasUserRecords, it also
 // counts uploaded files and drivers that have been forgotten.
 func hasWork(v *fsm.View) bool {
-	used := hasUserRecords(v) || !v.RetainsAllDrivers()
-	v.Files(func(fsm.File) bool { used = true; return false })
-	return used
+	found := hasUserRecords(v) || !v.RetainsAllDrivers()
+	v.Files(func(fsm.File) bool { found = true; return false })
+	return found
 }
 
 // hasUserRecords reports whether the state has a driver, quota, schedule, application or token.
 func hasUserRecords(v *fsm.View) bool {
-	used := v.Len() > 0 || v.HasQuotas() || v.HasSchedules()
-	v.Apps(func(*fsm.App) bool { used = true; return false })
-	v.Tokens(func(*fsm.Token) bool { used = true; return false })
-	return used
+	found := v.Len() > 0 || v.HasQuotas() || v.HasSchedules()
+	v.Apps(func(*fsm.App) bool { found = true; return false })
+	v.Tokens(func(*fsm.Token) bool { found = true; return false })
+	return found
 }

@@ -159,8 +159,11 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 
 	// Assemble the dispatcher, and the host of client-mode applications.
 	n.handover = framework.Handover{
-		Check: n.checkEligibility, Transfer: n.store.HandOver, StatusSince: func() time.Time { return n.leader.Status().Since },
-		NoSuccessorMessage: "no node can reach mesos; this one remains the leader", Logger: cfg.Logger,
+		Check:              n.checkEligibility,
+		Transfer:           n.store.HandOver,
+		StatusSince:        func() time.Time { return n.leader.Status().Since },
+		NoSuccessorMessage: "no node can reach mesos; this one remains the leader",
+		Logger:             cfg.Logger,
 	}
 	dispatcherCfg.Master = n.master
 	dispatcherCfg.Unreachable = n.transferLeadership
@@ -345,13 +348,13 @@ func (n *Node) Crash() {
 
 // answerQuery is the node's raftstore.Config.Answer: it responds to the queries that other nodes send to the leader. A
 // query that arrives during Start waits until the node is assembled.
-func (n *Node) answerQuery(ctx context.Context, question []byte) ([]byte, error) {
+func (n *Node) answerQuery(ctx context.Context, request []byte) ([]byte, error) {
 	select {
 	case <-n.assembled:
-		if string(question) == deadlocksQuery {
+		if string(request) == deadlocksQuery {
 			return n.deadlocks.marshal()
 		}
-		return n.leader.Answer(ctx, question)
+		return n.leader.Answer(ctx, request)
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

@@ -42,12 +42,12 @@ func (c *Config) checkTaskUser() error {
 }
 
 // userWarnings returns a warning if the task user cannot take effect yet, or if the framework has another user in Mesos
-// than this node's. set is the cluster's command set.
-func (n *Node) userWarnings(set uint32) []string {
+// than this node's. commandSet is the cluster's command set.
+func (n *Node) userWarnings(commandSet uint32) []string {
 	key := sparkconf.TaskUser
 	isSet, frameworkUser := key.IsSet(n.cfg.Spark), n.frameworkUser.Load()
 	switch {
-	case isSet && set < commandset.TaskUserSince:
+	case isSet && commandSet < commandset.TaskUserSince:
 		return []string{"it refuses new jobs, because another node is too old for " + key.Name +
 			" or has a hold; finish the upgrade and end any hold, or remove the property until then"}
 	case !isSet && frameworkUser != nil && *frameworkUser != n.cfg.User:

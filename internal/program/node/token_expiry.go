@@ -58,6 +58,7 @@ type tokenUse struct {
 
 func newTokenUse() *tokenUse { return &tokenUse{added: make(chan struct{}, 1)} }
 
+// add records that the token with this hash was accepted, and wakes recordTokenUse. It never blocks.
 func (u *tokenUse) add(hash []byte) {
 	u.hashes.Store(string(hash), nil)
 	select {

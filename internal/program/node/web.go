@@ -21,8 +21,8 @@ func (n *Node) webHandler(pages http.Handler) http.Handler {
 		fmt.Fprintln(w, "ok")
 	})
 	mux.HandleFunc("GET /readyz", n.serveReady)
-	guarded := func(pattern string, h http.Handler) { mux.Handle(pattern, n.rest.GuardReads(h)) }
-	guarded("GET /metrics", n.cfg.metrics.Handler())
+	handleGuarded := func(pattern string, h http.Handler) { mux.Handle(pattern, n.rest.GuardReads(h)) }
+	handleGuarded("GET /metrics", n.cfg.metrics.Handler())
 	mux.Handle("GET /v1/drivers/{id}/logs", n.rest) // the UI shows logs, and browsers need the same origin
 	mux.Handle("GET /v1/apps/{id}/executors/{executor}/logs", n.rest)
 	mux.Handle("GET /login", n.rest.Login())
@@ -37,7 +37,7 @@ func (n *Node) webHandler(pages http.Handler) http.Handler {
 		mux.Handle("GET /debug/pprof/", n.pprofHandler())
 	}
 	mux.Handle("GET /live", n.rest.GuardLivePages(pages))
-	guarded("/", pages)
+	handleGuarded("/", pages)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case !strings.Contains(r.URL.EscapedPath(), "//"):
@@ -63,8 +63,11 @@ func (c *Config) webActionsAllowed() bool {
 // uiConfig returns the part of the web UI's configuration that is known before the node starts.
 func (c *Config) uiConfig() ui.Config {
 	return ui.Config{
-		NodeID: c.ID, Version: c.Version, Logger: c.Logger,
-		HistoryServerURL: sparkconf.HistoryServerURL.Get(c.Spark), ProxyBaseURL: sparkconf.ProxyBaseURL.Get(c.Spark),
+		NodeID:           c.ID,
+		Version:          c.Version,
+		Logger:           c.Logger,
+		HistoryServerURL: sparkconf.HistoryServerURL.Get(c.Spark),
+		ProxyBaseURL:     sparkconf.ProxyBaseURL.Get(c.Spark),
 	}
 }
 

@@ -38,7 +38,7 @@ func Validity(days int) (time.Duration, error) {
 
 // CreateCertificates issues a key and a certificate for each argument of the form NODE=HOST[,HOST...], writes them to
 // the subdirectory NODE of dir, and lists them on out. It uses the CA in dir, or creates one there.
-func CreateCertificates(out io.Writer, dir string, args []string, valid time.Duration) error {
+func CreateCertificates(out io.Writer, dir string, args []string, validity time.Duration) error {
 	nodes, err := parseNodes(args)
 	if err != nil {
 		return err
@@ -52,7 +52,7 @@ func CreateCertificates(out io.Writer, dir string, args []string, valid time.Dur
 	if err != nil {
 		return err
 	}
-	until := time.Now().Add(valid)
+	until := time.Now().Add(validity)
 	if end := ca.Certificate().NotAfter; until.After(end) {
 		return fmt.Errorf("the CA in %s expires on %s, before the certificates would; "+
 			"use fewer --days, or another --dir for a new CA (docs/runbooks.md, Change the CA)", dir, end.Format(time.DateOnly))
@@ -183,8 +183,8 @@ func newCA(out io.Writer, dir, file string) (*certs.Authority, error) {
 }
 
 // writePair writes the key to file.key with the given mode, and the certificate to file.pem.
-func writePair(file string, p certs.Pair, mode os.FileMode) error {
-	return errors.Join(durable.WriteFile(file+".key", p.Key, mode), durable.WriteFile(file+".pem", p.Certificate, 0o644))
+func writePair(file string, p certs.Pair, keyMode os.FileMode) error {
+	return errors.Join(durable.WriteFile(file+".key", p.Key, keyMode), durable.WriteFile(file+".pem", p.Certificate, 0o644))
 }
 
 // renewBefore is how long before its expiry a certificate should be renewed. A certificate that is valid for less than

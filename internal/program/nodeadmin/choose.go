@@ -31,7 +31,7 @@ func Choose[T any](ctx context.Context, servers []string, ask func(context.Conte
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	startTimeout := sync.OnceFunc(func() { time.AfterFunc(stragglerTimeout, cancel) })
-	answers, failures := make([]Response[T], len(servers)), make(NoResponseError, len(servers))
+	responses, failures := make([]Response[T], len(servers)), make(NoResponseError, len(servers))
 	var wg sync.WaitGroup
 	for i, server := range servers {
 		wg.Go(func() {
@@ -40,22 +40,22 @@ func Choose[T any](ctx context.Context, servers []string, ask func(context.Conte
 				failures[i] = err
 				return
 			}
-			answers[i] = Response[T]{view, server, reply}
+			responses[i] = Response[T]{view, server, reply}
 			if view.CanServe() {
 				startTimeout()
 			}
 		})
 	}
 	wg.Wait()
-	answers = slices.DeleteFunc(answers, func(a Response[T]) bool { return a.Server == "" })
-	if len(answers) == 0 {
+	responses = slices.DeleteFunc(responses, func(a Response[T]) bool { return a.Server == "" })
+	if len(responses) == 0 {
 		return nil, failures
 	}
-	if err := checkOneCluster(answers); err != nil {
+	if err := checkOneCluster(responses); err != nil {
 		return nil, err
 	}
-	slices.SortStableFunc(answers, func(a, b Response[T]) int { return b.rank() - a.rank() })
-	return answers, nil
+	slices.SortStableFunc(responses, func(a, b Response[T]) int { return b.rank() - a.rank() })
+	return responses, nil
 }
 
 // rank says how well the server is suited to a request; higher is better. Among the servers that can serve, it prefers
@@ -78,9 +78,9 @@ func (v View) rank() int {
 
 // checkOneCluster returns an error if the responses name more than one cluster. It ignores nodes that wait to be added
 // or were removed, because they execute no requests.
-func checkOneCluster[T any](answers []Response[T]) error {
+func checkOneCluster[T any](responses []Response[T]) error {
 	var first Response[T]
-	for _, a := range answers {
+	for _, a := range responses {
 		switch {
 		case a.Cluster == "", a.Outside != "":
 		case first.Cluster == "":
@@ -96,10 +96,10 @@ func checkOneCluster[T any](answers []Response[T]) error {
 }
 
 // describe names the server, its cluster and the members, for an error message.
-func (a Response[T]) describe() string {
-	ids := make([]string, len(a.Members))
-	for i, m := range a.Members {
+func (r Response[T]) describe() string {
+	ids := make([]string, len(r.Members))
+	for i, m := range r.Members {
 		ids[i] = m.ID
 	}
-	return fmt.Sprintf("%s is in %q with the members %q", a.Server, a.Cluster, ids)
+	return fmt.Sprintf("%s is in %q with the members %q", r.Server, r.Cluster, ids)
 }

@@ -65,9 +65,9 @@ func (m Member) Trouble() string {
 // warningSeparator separates the warnings in the result of JoinWarnings. WarnsOfMember splits at it.
 const warningSeparator = "; also, "
 
-// JoinWarnings combines a member's warnings into one text, and skips the empty ones. It may modify all.
-func JoinWarnings(all ...string) string {
-	return strings.Join(slices.DeleteFunc(all, func(w string) bool { return w == "" }), warningSeparator)
+// JoinWarnings combines a member's warnings into one text, and skips the empty ones. It may modify the slice that it is given.
+func JoinWarnings(warnings ...string) string {
+	return strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), warningSeparator)
 }
 
 // WarnsOfMember reports whether the result of JoinWarnings has a warning about the member itself, rather than only
@@ -80,8 +80,9 @@ func WarnsOfMember(warnings string) bool {
 
 // Health is the verdict on a cluster.
 type Health struct {
-	// CanLose is how many more voters can fail while a majority still has all data. These counts ignore leader
-	// eligibility, because runbooks wait for them even while no node could do the leader's work.
+	// Voters counts the members with a vote, and HealthyVoters the healthy ones among them. CanLose is how many more
+	// voters can fail while a majority still has all data. These counts ignore leader eligibility,
+	// because runbooks wait for them even while no node could do the leader's work.
 	Voters, HealthyVoters, CanLose int
 	// Outage is the reason why the cluster accepts no changes, or empty.
 	Outage string

@@ -104,10 +104,10 @@ func Transfer(ctx context.Context, node *raftstore.Store, to string) error {
 // leaderWaiter waits for a leader for at most ElectionTimeout, for example between the attempts of raftstore.Retry.
 type leaderWaiter struct{ node *raftstore.Store }
 
-func (b leaderWaiter) WaitLeader(ctx context.Context) error {
+func (w leaderWaiter) WaitLeader(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, ElectionTimeout)
 	defer cancel()
-	return b.node.WaitLeader(ctx)
+	return w.node.WaitLeader(ctx)
 }
 
 // awaitStatus polls node's status until done returns true, so that the response to a request shows the change that it

@@ -26,9 +26,9 @@ type Stopped struct {
 // Inspect calls use with a description of the data directory. It fails if the node is running, or the directory cannot
 // be read.
 func (n Stopped) Inspect(use func(raftstore.Info) error) error {
-	return n.open(func(info raftstore.Info, unreadable error) error {
-		if unreadable != nil {
-			return unreadable
+	return n.open(func(info raftstore.Info, inspectErr error) error {
+		if inspectErr != nil {
+			return inspectErr
 		}
 		return use(info)
 	})
@@ -36,7 +36,7 @@ func (n Stopped) Inspect(use func(raftstore.Info) error) error {
 
 // open inspects the data directory, and calls use even if that has failed, unless the node is running. Afterward, it
 // restores the ownership of the directory's files.
-func (n Stopped) open(use func(_ raftstore.Info, unreadable error) error) error {
+func (n Stopped) open(use func(_ raftstore.Info, inspectErr error) error) error {
 	info, err := raftstore.Inspect(n.DataDir, n.KeyFile)
 	if errors.Is(err, raftstore.ErrLocked) {
 		return fmt.Errorf("%w; stop the node first", err)

@@ -16,22 +16,22 @@ import (
 func PrintVerification(w io.Writer, v raftstore.Verification) {
 	fmt.Fprintln(w, "ID\tINDEX\tCHECKSUM\tRESULT")
 	for _, m := range v.Members {
-		isAnother := func(o raftstore.MemberChecksum) bool { return o.ID != m.ID && o.Checksum != "" }
+		isComparedPeer := func(o raftstore.MemberChecksum) bool { return o.ID != m.ID && o.Checksum != "" }
 		result := "ok"
 		switch {
 		case m.Differs:
 			result = "differs"
 		case m.Skipped != "":
 			result = "skipped: " + m.Skipped
-		case len(v.Members) > 1 && !slices.ContainsFunc(v.Members, isAnother):
+		case len(v.Members) > 1 && !slices.ContainsFunc(v.Members, isComparedPeer):
 			result = "nothing to compare with"
 		}
 		fmt.Fprintf(w, "%s\t%d\t%.16s\t%s\n", m.ID, v.Index, cmp.Or(m.Checksum, "-"), result)
 	}
 }
 
-// CheckVerification returns an error unless all members were compared and agree. differs tells a mismatch from a member
-// that was skipped. repair is the advice that the error gives for a mismatch.
+// CheckVerification returns an error unless all members were compared and agree. differs is true for a mismatch, and
+// false if members were only skipped. repair is the advice that the error gives for a mismatch.
 func CheckVerification(v raftstore.Verification, repair string) (differs bool, err error) {
 	var different, skipped []string
 	for _, m := range v.Members {

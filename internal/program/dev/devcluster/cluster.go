@@ -159,11 +159,11 @@ func (c *Cluster) startMesos(ctx context.Context) error {
 		c.info.Mesos.URL = c.opts.MesosURL
 		return nil
 	}
-	ready := c.readyFile("mesos")
-	os.Remove(ready) // an earlier run may have left one
+	readyPath := c.readyFile("mesos")
+	os.Remove(readyPath) // an earlier run may have left one
 	args := []string{
 		c.opts.Binary, "mesos", "--host", "127.0.0.1", "--port", strconv.Itoa(c.opts.MesosPort),
-		"--agents", strconv.Itoa(c.opts.Agents), "--work-dir", filepath.Join(c.opts.DataDir, "mesos"), "--ready-file", ready,
+		"--agents", strconv.Itoa(c.opts.Agents), "--work-dir", filepath.Join(c.opts.DataDir, "mesos"), "--ready-file", readyPath,
 	}
 	if c.opts.Resources != "" {
 		args = append(args, "--resources", c.opts.Resources)
@@ -175,7 +175,7 @@ func (c *Cluster) startMesos(ctx context.Context) error {
 	if err := c.mesos.start(); err != nil {
 		return err
 	}
-	if err := c.awaitReadyFile(ctx, c.mesos, ready, &c.info.Mesos); err != nil {
+	if err := c.awaitReadyFile(ctx, c.mesos, readyPath, &c.info.Mesos); err != nil {
 		return err
 	}
 	c.info.Mesos.PID = c.mesos.pid()
@@ -219,7 +219,7 @@ func logTail(path string) string {
 }
 
 // planNodes chooses the addresses of all nodes and builds their command lines, but starts nothing. Every initial voter
-// is told the addresses of all others, so these must be known before the first one starts.
+// is told the addresses of all others, so the addresses must be known before the first one starts.
 func (c *Cluster) planNodes() error {
 	var peers []string
 	scheme := "http://"
@@ -249,11 +249,11 @@ func (c *Cluster) planNodes() error {
 		if k >= c.opts.Nodes {
 			peerList = "none" // a spare node waits to be added
 		}
-		_, rest, _ := net.SplitHostPort(strings.TrimPrefix(n.REST, scheme))
-		_, web, _ := net.SplitHostPort(strings.TrimPrefix(n.WebUI, scheme))
+		_, restPort, _ := net.SplitHostPort(strings.TrimPrefix(n.REST, scheme))
+		_, webPort, _ := net.SplitHostPort(strings.TrimPrefix(n.WebUI, scheme))
 		args := append(slices.Clone(prefix), []string{
 			c.opts.Binary, "serve", "--node-id", n.ID, "--data-dir", filepath.Join(c.opts.DataDir, n.ID),
-			"--host", strings.TrimSuffix(net.JoinHostPort(host, ""), ":"), "--port", rest, "--webui-port", web,
+			"--host", strings.TrimSuffix(net.JoinHostPort(host, ""), ":"), "--port", restPort, "--webui-port", webPort,
 			"--master", "mesos://" + master, "--peers", peerList, "--raft-addr", n.Raft, "--ready-file", c.readyFile(n.ID),
 		}...)
 		for _, kv := range c.opts.Conf {

@@ -11,7 +11,7 @@ import (
 
 // StartNode starts node i, or restarts it with its data. It does not wait for the node; see WaitServing.
 func (c *Cluster) StartNode(i int) error {
-	os.Remove(c.readyFile(c.nodes[i].name)) // so that WaitServing does not see that of the previous start
+	os.Remove(c.readyFile(c.nodes[i].name)) // so that WaitServing does not see the previous start's ready file
 	if err := c.nodes[i].start(); err != nil {
 		return err
 	}

@@ -92,11 +92,11 @@ func (c *Cluster) Leader(ctx context.Context) (int, error) {
 }
 
 // newProbeClient returns an HTTP client for probing the nodes. It never reuses connections, so that a stale one cannot
-// make a killed node look alive. ca is the file of the CA to trust, or empty.
-func newProbeClient(ca string) (*http.Client, error) {
+// make a killed node look alive. caFile is the file of the CA to trust, or empty.
+func newProbeClient(caFile string) (*http.Client, error) {
 	transport := &http.Transport{DisableKeepAlives: true}
-	if ca != "" {
-		pem, err := textfile.ReadRaw(ca)
+	if caFile != "" {
+		pem, err := textfile.ReadRaw(caFile)
 		if err != nil {
 			return nil, err
 		}

@@ -39,7 +39,12 @@ type client struct {
 // newClient returns client number i, which has not connected yet. Each client has its own random stream; stream 1
 // belongs to Load.schedule.
 func (c *Config) newClient(i int) *client {
-	return &client{cfg: c, server: i % len(c.urls), random: rand.New(rand.NewPCG(c.Seed, uint64(i)+2)), states: make(map[string]int)}
+	return &client{
+		cfg:    c,
+		server: i % len(c.urls),
+		random: rand.New(rand.NewPCG(c.Seed, uint64(i)+2)),
+		states: make(map[string]int),
+	}
 }
 
 // response has the fields of Spark's responses that matter here.
@@ -108,8 +113,8 @@ func (c *client) status(ctx context.Context, id string) (response, error) {
 	return c.do(ctx, methodAndPath, "", nil)
 }
 
-// pauseAfterFailure keeps the clients of a dead server from spinning and starving the others of CPU.
-const pauseAfterFailure = 2 * time.Millisecond
+// failureDelay keeps the clients of a dead server from spinning and starving the others of CPU.
+const failureDelay = 2 * time.Millisecond
 
 // do sends a request and reads the response. header has additional header lines, each ending in CRLF. If the server
 // responds with an error status, the client stays with it. After any other failure, the client disconnects, and sends
@@ -122,7 +127,7 @@ func (c *client) do(ctx context.Context, methodAndPath, header string, body []by
 				c.Close()
 				c.server = (c.server + 1) % len(c.cfg.urls)
 			}
-			sleepUntil(ctx, time.Now().Add(pauseAfterFailure))
+			sleepUntil(ctx, time.Now().Add(failureDelay))
 		}
 	}()
 	if c.conn == nil {

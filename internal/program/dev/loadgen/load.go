@@ -70,7 +70,7 @@ func (l Load) Run(ctx context.Context, connect func(i int) Client) (map[string]*
 		})
 	}
 	clients.Wait()
-	took := time.Since(start)
+	elapsed := time.Since(start)
 	all := make(map[string]*Stats)
 	for _, clientStats := range results {
 		for kind, s := range clientStats {
@@ -81,15 +81,15 @@ func (l Load) Run(ctx context.Context, connect func(i int) Client) (map[string]*
 		}
 	}
 	for _, s := range all {
-		s.PerSecond = float64(s.OK) / took.Seconds()
+		s.PerSecond = float64(s.OK) / elapsed.Seconds()
 		s.Latency = latencyOf(s.latencies)
 	}
-	return all, took
+	return all, elapsed
 }
 
-// schedule returns a function that yields the due time of each successive request, starting after next. All clients
-// share the function. Without a rate, every request is due at once.
-func (l Load) schedule(next time.Time) func() time.Time {
+// schedule returns a function that yields the due time of each successive request, starting after the given time.
+// All clients share the function. Without a rate, every request is due at once.
+func (l Load) schedule(due time.Time) func() time.Time {
 	if l.Rate == 0 {
 		return time.Now
 	}
@@ -99,8 +99,8 @@ func (l Load) schedule(next time.Time) func() time.Time {
 		mu.Lock()
 		defer mu.Unlock()
 		// The gaps of a Poisson process are exponentially distributed.
-		next = next.Add(time.Duration(random.ExpFloat64() / l.Rate * float64(time.Second)))
-		return next
+		due = due.Add(time.Duration(random.ExpFloat64() / l.Rate * float64(time.Second)))
+		return due
 	}
 }
 

@@ -18,14 +18,21 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		return nil, err
 	}
 	var clients []*client
-	stats, took := cfg.Run(ctx, func(i int) Client {
+	stats, elapsed := cfg.Run(ctx, func(i int) Client {
 		clients = append(clients, cfg.newClient(i))
 		return clients[i]
 	})
 	r := &Report{
-		Mode: cfg.Mode, Servers: cfg.Servers, Clients: cfg.Clients, KeepAlive: !cfg.CloseConnections, Rate: cfg.Rate,
-		Properties: cfg.Properties, Seconds: took.Seconds(), Submit: stats[string(Submit)], Status: stats[string(Status)],
-		States: make(map[string]int),
+		Mode:       cfg.Mode,
+		Servers:    cfg.Servers,
+		Clients:    cfg.Clients,
+		KeepAlive:  !cfg.CloseConnections,
+		Rate:       cfg.Rate,
+		Properties: cfg.Properties,
+		Seconds:    elapsed.Seconds(),
+		Submit:     stats[string(Submit)],
+		Status:     stats[string(Status)],
+		States:     make(map[string]int),
 	}
 	for _, c := range clients {
 		r.IDs = append(r.IDs, c.ids...)
@@ -89,12 +96,12 @@ func (r *Report) WriteTable(w io.Writer) error {
 		fmt.Fprintf(w, "\nstates: %s\n", formatCounts(r.States))
 	}
 	if v := r.Verified; v != nil {
-		lost := "lost"
+		lostLabel := "lost"
 		if v.MayBeForgotten() {
-			lost = "lost or forgotten"
+			lostLabel = "lost or forgotten"
 		}
 		fmt.Fprintf(w, "\nof %d acknowledged: %d known (%s), %d %s, %d not answered, %d duplicate ids\n",
-			v.Acknowledged, v.Known, formatCounts(v.States), v.Lost, lost, v.Failed, v.Duplicates)
+			v.Acknowledged, v.Known, formatCounts(v.States), v.Lost, lostLabel, v.Failed, v.Duplicates)
 	}
 	return nil
 }

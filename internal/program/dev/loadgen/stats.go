@@ -34,10 +34,10 @@ type Latency struct {
 }
 
 // add records the outcome of one request.
-func (s *Stats) add(took time.Duration, err error) {
+func (s *Stats) add(latency time.Duration, err error) {
 	if err == nil {
 		s.OK++
-		s.latencies = append(s.latencies, took)
+		s.latencies = append(s.latencies, latency)
 		return
 	}
 	if errors.As(err, new(Refused)) {
@@ -75,7 +75,11 @@ func latencyOf(samples []time.Duration) Latency {
 		sum += d
 	}
 	return Latency{
-		Mean: ms(sum / time.Duration(len(samples))), P50: percentile(0.5), P90: percentile(0.9), P99: percentile(0.99),
-		P999: percentile(0.999), Max: ms(samples[len(samples)-1]),
+		Mean: ms(sum / time.Duration(len(samples))),
+		P50:  percentile(0.5),
+		P90:  percentile(0.9),
+		P99:  percentile(0.99),
+		P999: percentile(0.999),
+		Max:  ms(samples[len(samples)-1]),
 	}
 }

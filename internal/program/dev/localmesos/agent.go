@@ -52,7 +52,8 @@ type agent struct {
 	inverseOffers  map[string]*inverseOffer // by framework ID
 }
 
-// The IDs of tasks and executors are unique only within their framework.
+// taskKey and executorKey include the ID of the framework, because the IDs of tasks and executors are unique only
+// within their framework.
 type (
 	taskKey     struct{ framework, task string }
 	executorKey struct{ framework, executor string }
@@ -73,10 +74,16 @@ func (m *Mesos) addAgent(i int) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	a := &agent{
-		m: m, id: fmt.Sprintf("%s-S%d", m.master.id, i), number: i + 1, hostname: hostname,
-		total: total, attributes: attributes,
-		tasks: map[taskKey]*agentTask{}, executors: map[executorKey]*executor{},
-		knownExecutors: map[executorKey]*executor{}, frameworks: map[string]*mesos.FrameworkInfo{},
+		m:              m,
+		id:             fmt.Sprintf("%s-S%d", m.master.id, i),
+		number:         i + 1,
+		hostname:       hostname,
+		total:          total,
+		attributes:     attributes,
+		tasks:          map[taskKey]*agentTask{},
+		executors:      map[executorKey]*executor{},
+		knownExecutors: map[executorKey]*executor{},
+		frameworks:     map[string]*mesos.FrameworkInfo{},
 	}
 	m.agents = append(m.agents, a)
 	m.agentsByID[a.id] = a
@@ -153,8 +160,8 @@ func taskUser(f *framework, t *mesos.TaskInfo) string {
 
 // lacksUser reports whether user is among the agent's AgentOptions.MissingUsers.
 func (a *agent) lacksUser(user string) bool {
-	all := a.m.opts.AgentOptions
-	return a.number <= len(all) && slices.Contains(all[a.number-1].MissingUsers, user)
+	agentOpts := a.m.opts.AgentOptions
+	return a.number <= len(agentOpts) && slices.Contains(agentOpts[a.number-1].MissingUsers, user)
 }
 
 // dropForMissingUser ends a task whose user the agent lacks, with the message of a real agent that cannot create the

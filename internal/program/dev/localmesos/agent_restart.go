@@ -24,7 +24,7 @@ const (
 // others are killed, and their tasks become TASK_LOST with REASON_AGENT_DISCONNECTED.
 func (m *Mesos) StopAgent(id string) error {
 	var err error
-	notFound := m.withAgent(id, func(a *agent) {
+	lookupErr := m.withAgent(id, func(a *agent) {
 		if a.phase == agentDown {
 			err = fmt.Errorf("localmesos: agent %q is already stopped", id)
 			return
@@ -53,8 +53,8 @@ func (m *Mesos) StopAgent(id string) error {
 			}
 		}
 	})
-	if notFound != nil {
-		return notFound
+	if lookupErr != nil {
+		return lookupErr
 	}
 	return err
 }
@@ -67,7 +67,7 @@ func (m *Mesos) StopAgent(id string) error {
 // executors are back.
 func (m *Mesos) StartAgent(id string) error {
 	var err error
-	notFound := m.withAgent(id, func(a *agent) {
+	lookupErr := m.withAgent(id, func(a *agent) {
 		if a.phase != agentDown {
 			err = fmt.Errorf("localmesos: agent %q is not stopped", id)
 			return
@@ -83,8 +83,8 @@ func (m *Mesos) StartAgent(id string) error {
 		})
 		a.maybeFinishRecovery()
 	})
-	if notFound != nil {
-		return notFound
+	if lookupErr != nil {
+		return lookupErr
 	}
 	return err
 }
@@ -137,7 +137,7 @@ func (a *agent) finishRecovery() {
 
 // expireLostExecutors kills executors that did not reconnect to their restarted agent.
 func (a *agent) expireLostExecutors() {
-	state := func(e *executor) mesos.TaskState {
+	lostState := func(e *executor) mesos.TaskState {
 		if (&framework{info: a.frameworks[e.frameworkID]}).partitionAware() {
 			return mesos.TASK_GONE
 		}
@@ -145,7 +145,7 @@ func (a *agent) expireLostExecutors() {
 	}
 	for _, e := range a.executors {
 		if e.state == registering {
-			e.expire(termination{state(e), mesos.REASON_EXECUTOR_REREGISTRATION_TIMEOUT,
+			e.expire(termination{lostState(e), mesos.REASON_EXECUTOR_REREGISTRATION_TIMEOUT,
 				"Executor did not reregister within " + formatDuration(a.m.opts.ExecutorReregistrationTimeout)})
 		}
 	}

@@ -131,8 +131,12 @@ func (m *Mesos) prepareTask(ctx context.Context, at *agentTask) bool {
 // one.
 func (m *Mesos) execute(at *agentTask) {
 	m.mu.Lock()
-	extra := map[string]string{"MESOS_TASK_ID": at.id(), "MESOS_AGENT_ID": at.agent.id,
-		"MESOS_CONTAINER_ID": at.containerID, "MESOS_ALLOCATION_ROLE": at.role}
+	extra := map[string]string{
+		"MESOS_TASK_ID":         at.id(),
+		"MESOS_AGENT_ID":        at.agent.id,
+		"MESOS_CONTAINER_ID":    at.containerID,
+		"MESOS_ALLOCATION_ROLE": at.role,
+	}
 	if at.agent.frameworks[at.frameworkID].GetCheckpoint() {
 		extra["MESOS_CHECKPOINT"] = "1"
 	}
@@ -204,11 +208,11 @@ func (at *agentTask) finish(state mesos.TaskState, source mesos.TaskStatus_Sourc
 // armCompletionTimer returns a timer that kills the task at its max_completion_time, or nil if it has none. The caller
 // holds mu.
 func (m *Mesos) armCompletionTimer(at *agentTask) *timer {
-	limit := at.info.GetMaxCompletionTime()
-	if limit == nil {
+	timeout := at.info.GetMaxCompletionTime()
+	if timeout == nil {
 		return nil
 	}
-	return m.after(time.Duration(limit.Nanoseconds), func() {
+	return m.after(time.Duration(timeout.Nanoseconds), func() {
 		if !at.exited && !at.killed {
 			at.killed, at.expired = true, true
 			at.signal(syscall.SIGKILL)
@@ -225,7 +229,7 @@ func describeExit(s syscall.WaitStatus) string {
 	return fmt.Sprintf("Command exited with status %d", s.ExitStatus())
 }
 
-// kill forwards a kill to the task's executor. For a command task, it sends SIGTERM to all of its processes, and
+// kill forwards a KILL to the task's executor. For a command task, it sends SIGTERM to all of its processes, and
 // SIGKILL after a grace period. The period is that of policy, or else of the task, or else of the options. A second
 // kill can only shorten it.
 func (at *agentTask) kill(policy *mesos.KillPolicy) {
@@ -244,8 +248,8 @@ func (at *agentTask) kill(policy *mesos.KillPolicy) {
 		}
 	}
 	deadline := time.Now().Add(grace)
-	first := !at.killed
-	if first || deadline.Before(at.killAt) {
+	firstKill := !at.killed
+	if firstKill || deadline.Before(at.killAt) {
 		at.killAt = deadline
 	}
 	at.killed = true
@@ -253,7 +257,7 @@ func (at *agentTask) kill(policy *mesos.KillPolicy) {
 		at.cancel() // the task's goroutine sees killed, and sends the update
 		return
 	}
-	if first {
+	if firstKill {
 		at.terminate()
 	} else {
 		at.armSIGKILL()

@@ -157,9 +157,15 @@ func (c *container) processSpec(command *mesos.CommandInfo, extra map[string]str
 func (c *container) addMesosEnv(env map[string]string) {
 	a := c.agent
 	for name, value := range map[string]string{
-		"MESOS_SANDBOX": c.sandbox, "MESOS_DIRECTORY": c.sandbox,
-		"MESOS_EXECUTOR_ID": c.executorID, "MESOS_FRAMEWORK_ID": c.frameworkID, "MESOS_SLAVE_ID": a.id,
-		"MESOS_SLAVE_PID": a.pid(), "MESOS_AGENT_ENDPOINT": a.m.servers[0].addr, "MESOS_CHECKPOINT": "0", "PWD": c.sandbox,
+		"MESOS_SANDBOX":        c.sandbox,
+		"MESOS_DIRECTORY":      c.sandbox,
+		"MESOS_EXECUTOR_ID":    c.executorID,
+		"MESOS_FRAMEWORK_ID":   c.frameworkID,
+		"MESOS_SLAVE_ID":       a.id,
+		"MESOS_SLAVE_PID":      a.pid(),
+		"MESOS_AGENT_ENDPOINT": a.m.servers[0].addr,
+		"MESOS_CHECKPOINT":     "0",
+		"PWD":                  c.sandbox,
 	} {
 		env[name] = value
 	}
@@ -183,9 +189,9 @@ func variableValue(v mesos.Environment_Variable) (string, error) {
 	return value, nil
 }
 
-// lookPath finds a program as execvp would in the task's environment: dir is the working directory, and path the value
+// lookPath finds a program as execvp would in the task's environment: dir is the working directory, and searchPath the value
 // of PATH.
-func lookPath(name, dir, path string) (string, error) {
+func lookPath(name, dir, searchPath string) (string, error) {
 	if name == "" {
 		return "", fmt.Errorf("command has no value")
 	}
@@ -195,13 +201,13 @@ func lookPath(name, dir, path string) (string, error) {
 	if strings.Contains(name, "/") {
 		return filepath.Join(dir, name), nil
 	}
-	for _, p := range filepath.SplitList(path) {
+	for _, p := range filepath.SplitList(searchPath) {
 		candidate := filepath.Join(p, name)
 		if info, err := os.Stat(candidate); err == nil && !info.IsDir() && info.Mode()&0o111 != 0 {
 			return candidate, nil
 		}
 	}
-	return "", fmt.Errorf("%q was not found in PATH %s", name, path)
+	return "", fmt.Errorf("%q was not found in PATH %s", name, searchPath)
 }
 
 // taskBaseEnv returns the part of this process's environment that tasks

@@ -24,7 +24,7 @@ type executor struct {
 	*container
 	info      *mesos.ExecutorInfo
 	resources mesos.Resources
-	token     string // required in its calls, if not empty
+	token     string // the bearer token that the executor's calls must have; empty without authentication
 
 	state              executorState
 	stream             *stream       // nil unless subscribed
@@ -113,8 +113,12 @@ func (f *framework) droppedState() mesos.TaskState {
 // newExecutor creates the executor that a task names, registers it with the master, and launches it.
 func (a *agent) newExecutor(f *framework, t *task) *executor {
 	rs, _ := fromFramework(t.info.Executor.Resources) // valid, checked by validateResources
-	e := &executor{container: a.newContainer(f.id, t.info.Executor.ExecutorID.Value, t.role),
-		info: t.info.Executor, resources: rs, started: make(chan struct{})}
+	e := &executor{
+		container: a.newContainer(f.id, t.info.Executor.ExecutorID.Value, t.role),
+		info:      t.info.Executor,
+		resources: rs,
+		started:   make(chan struct{}),
+	}
 	if a.m.opts.AuthenticateExecutors {
 		e.token = uuid.NewString()
 	}
@@ -298,10 +302,10 @@ func (e *executor) destroy() {
 	e.signal(syscall.SIGKILL)
 }
 
-// expire destroys an executor that did not subscribe in time. Its tasks will get the status t.
-func (e *executor) expire(t termination) {
-	e.agent.m.log.Info("executor did not subscribe", "executor", e.executorID, "reason", t.reason)
-	e.state, e.pendingTermination = terminating, &t
+// expire destroys an executor that did not subscribe in time. Its tasks will get outcome as their status.
+func (e *executor) expire(outcome termination) {
+	e.agent.m.log.Info("executor did not subscribe", "executor", e.executorID, "reason", outcome.reason)
+	e.state, e.pendingTermination = terminating, &outcome
 	e.destroy()
 }
 

@@ -72,12 +72,20 @@ func (e *executor) hasHadTasks() bool {
 	return e.everSentTask || slices.ContainsFunc(e.tasks, func(at *agentTask) bool { return !isTerminal(at.state) })
 }
 
+// subscribedEvent returns the SUBSCRIBED event, which describes the executor, its framework and its agent.
 func (e *executor) subscribedEvent() *execproto.Event {
 	a, port := e.agent, address(e.agent.m.servers[0].addr).Port
 	return &execproto.Event{Type: execproto.Event_SUBSCRIBED, Subscribed: &execproto.Event_Subscribed{
-		ExecutorInfo: *e.info, FrameworkInfo: *a.frameworks[e.frameworkID], ContainerID: &mesos.ContainerID{Value: e.containerID},
-		AgentInfo: mesos.AgentInfo{ID: &mesos.AgentID{Value: a.id}, Hostname: a.hostname, Port: &port,
-			Resources: a.total, Attributes: a.attributes},
+		ExecutorInfo:  *e.info,
+		FrameworkInfo: *a.frameworks[e.frameworkID],
+		ContainerID:   &mesos.ContainerID{Value: e.containerID},
+		AgentInfo: mesos.AgentInfo{
+			ID:         &mesos.AgentID{Value: a.id},
+			Hostname:   a.hostname,
+			Port:       &port,
+			Resources:  a.total,
+			Attributes: a.attributes,
+		},
 	}}
 }
 

@@ -133,8 +133,8 @@ func (m *Mesos) agentAPI(w http.ResponseWriter, r *http.Request) {
 
 // fileContent returns up to length bytes of a file from offset on, and the size of the whole file. It returns no data
 // if offset is sizeOnly. A negative or excessive length means maxReadLength.
-func (m *Mesos) fileContent(path string, offset, length int64) (data []byte, size int64, err error) {
-	rel, err := m.resolvePath(path)
+func (m *Mesos) fileContent(requestPath string, offset, length int64) (data []byte, size int64, err error) {
+	rel, err := m.resolvePath(requestPath)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -180,8 +180,15 @@ func queryInt(r *http.Request, name string, fallback int64) (int64, error) {
 // browseFiles serves GET /files/browse, which lists a directory.
 func (m *Mesos) browseFiles(w http.ResponseWriter, r *http.Request) {
 	list, err := m.listFiles(r.URL.Query().Get("path"), func(path string, info fs.FileInfo) object {
-		return object{"path": path, "size": info.Size(), "nlink": 1,
-			"mode": info.Mode().String(), "mtime": unixSeconds(info.ModTime()), "uid": "", "gid": ""}
+		return object{
+			"path":  path,
+			"size":  info.Size(),
+			"nlink": 1,
+			"mode":  info.Mode().String(),
+			"mtime": unixSeconds(info.ModTime()),
+			"uid":   "",
+			"gid":   "",
+		}
 	})
 	if err != nil {
 		writeFileError(w, err)

@@ -19,7 +19,7 @@ type filter struct {
 	until     time.Time
 }
 
-// isFiltered reports whether a filter withholds rs from the framework. It also drops the agent's expired filters.
+// isFiltered reports whether a filter withholds rs from the framework. As a side effect, it drops the agent's expired filters.
 func (f *framework) isFiltered(a *agent, role string, rs mesos.Resources) bool {
 	now := time.Now()
 	f.dropFilters(a, func(x filter) bool { return !x.until.After(now) })

@@ -30,12 +30,12 @@ func (m *Mesos) newServer(i int, addr string) *server {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/api/v1/scheduler", m.leaderOnly(i, "/api/v1/scheduler", m.schedulerAPI))
 	mux.HandleFunc("/master/api/v1/scheduler", m.leaderOnly(i, "/master/api/v1/scheduler", m.schedulerAPI))
-	for path, state := range map[string]func() any{
+	for path, document := range map[string]func() any{
 		"state": m.stateJSON, "slaves": m.slavesJSON, "tasks": m.tasksJSON,
 		"maintenance/status": m.maintenanceStatus,
 	} {
 		for _, prefix := range []string{"/", "/master/"} {
-			h := m.leaderOnly(i, prefix+path, func(w http.ResponseWriter, r *http.Request) { writeJSON(w, state()) })
+			h := m.leaderOnly(i, prefix+path, func(w http.ResponseWriter, r *http.Request) { writeJSON(w, document()) })
 			mux.HandleFunc("GET "+prefix+path, h)
 			mux.HandleFunc("GET "+prefix+path+".json", h)
 		}
@@ -196,9 +196,9 @@ func (m *Mesos) checkMethod(w http.ResponseWriter, r *http.Request) error {
 		"405 Method Not Allowed. Expecting one of { 'POST' }, but received '%s'.", r.Method)}
 }
 
-// decodeCall decodes the call in a request, as protobuf or JSON. If probe is not nil, it is called with the body of a
+// decodeCall decodes the call in a request, as protobuf or JSON. If checkJSON is not nil, it is called with the body of a
 // JSON call for further checks, and its error is returned.
-func decodeCall(w http.ResponseWriter, r *http.Request, call proto.Message, probe func([]byte) error) error {
+func decodeCall(w http.ResponseWriter, r *http.Request, call proto.Message, checkJSON func([]byte) error) error {
 	contentType := r.Header.Get("Content-Type")
 	switch encoding.MediaType(contentType) {
 	case codecs.MediaTypeJSON, codecs.MediaTypeProtobuf:
@@ -228,8 +228,8 @@ func decodeCall(w http.ResponseWriter, r *http.Request, call proto.Message, prob
 	if err := json.Unmarshal(body, call); err != nil {
 		return badRequest("Failed to convert JSON into Call protobuf: %v", err)
 	}
-	if probe != nil {
-		return probe(body)
+	if checkJSON != nil {
+		return checkJSON(body)
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// The master's side of Mesos is split over four files. This one has its state and its election. The others are
+// The master's side of Mesos is split over five files. This one has its state and its election. The others are
 // master_frameworks.go, master_tasks.go, master_agents.go and master_executors.go, and allocator.go makes the offers.
 
 // master is the state of the leading master. A failover discards it and creates a new one, which agents and frameworks
@@ -36,10 +36,14 @@ func (m *Mesos) elect(i int) {
 	old := m.master
 	m.leader = i
 	m.master = &master{
-		id: newMasterID(), elected: time.Now(),
-		frameworks: map[string]*framework{}, completed: map[string]*framework{},
-		offers: map[string]*offer{}, recovered: map[string]bool{},
-		unreachable: map[string]time.Time{}, gone: map[string]time.Time{},
+		id:          newMasterID(),
+		elected:     time.Now(),
+		frameworks:  map[string]*framework{},
+		completed:   map[string]*framework{},
+		offers:      map[string]*offer{},
+		recovered:   map[string]bool{},
+		unreachable: map[string]time.Time{},
+		gone:        map[string]time.Time{},
 	}
 	m.heldEvents = nil
 	if i >= 0 {

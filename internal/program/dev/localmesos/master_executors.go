@@ -35,7 +35,7 @@ func (m *Mesos) removeExecutor(a *agent, key executorKey) {
 }
 
 // recoverExecutors registers a re-registered agent's executors with the master, and removes those that have exited
-// in the meantime. Frameworks are not notified of these, because Mesos does not send that message reliably.
+// in the meantime. Frameworks are not notified of such exits, because Mesos does not send that message reliably.
 func (m *Mesos) recoverExecutors(a *agent) {
 	for key, e := range a.knownExecutors {
 		if a.executors[key] != e || e.state == terminated {
@@ -66,7 +66,10 @@ func (m *Mesos) executorExited(e *executor) {
 func (m *Mesos) sendFailure(f *framework, a *agent, executorID string, status int) {
 	code := int32(status)
 	m.sendEvent(f, &scheduler.Event{Type: scheduler.Event_FAILURE, Failure: &scheduler.Event_Failure{
-		AgentID: &mesos.AgentID{Value: a.id}, ExecutorID: &mesos.ExecutorID{Value: executorID}, Status: &code}})
+		AgentID:    &mesos.AgentID{Value: a.id},
+		ExecutorID: &mesos.ExecutorID{Value: executorID},
+		Status:     &code,
+	}})
 }
 
 // executorIDs returns the sorted IDs of the framework's executors that the master knows on this agent. Offers list
@@ -113,5 +116,8 @@ func (m *Mesos) executorMessage(e *executor, data []byte) {
 		return
 	}
 	m.sendEvent(f, &scheduler.Event{Type: scheduler.Event_MESSAGE, Message: &scheduler.Event_Message{
-		AgentID: mesos.AgentID{Value: e.agent.id}, ExecutorID: mesos.ExecutorID{Value: e.executorID}, Data: data}})
+		AgentID:    mesos.AgentID{Value: e.agent.id},
+		ExecutorID: mesos.ExecutorID{Value: e.executorID},
+		Data:       data,
+	}})
 }

@@ -50,8 +50,15 @@ func (f *framework) roles() []string {
 }
 
 func newFramework(id string, info *mesos.FrameworkInfo) *framework {
-	return &framework{id: id, info: info, registered: time.Now(), suppressed: map[string]bool{}, filters: map[*agent][]filter{},
-		tasks: map[string]*task{}, unreachable: map[string]*task{}}
+	return &framework{
+		id:          id,
+		info:        info,
+		registered:  time.Now(),
+		suppressed:  map[string]bool{},
+		filters:     map[*agent][]filter{},
+		tasks:       map[string]*task{},
+		unreachable: map[string]*task{},
+	}
 }
 
 // subscribe handles a SUBSCRIBE, and makes s the framework's stream. If another scheduler is still connected, that one
@@ -128,10 +135,14 @@ func errorEvent(message string) *scheduler.Event {
 	return &scheduler.Event{Type: scheduler.Event_ERROR, Error: &scheduler.Event_Error{Message: message}}
 }
 
+// subscribedEvent returns the SUBSCRIBED event for the framework with this ID.
 func (m *Mesos) subscribedEvent(id string) *scheduler.Event {
-	seconds := m.opts.HeartbeatInterval.Seconds()
+	heartbeatSeconds := m.opts.HeartbeatInterval.Seconds()
 	return &scheduler.Event{Type: scheduler.Event_SUBSCRIBED, Subscribed: &scheduler.Event_Subscribed{
-		FrameworkID: &mesos.FrameworkID{Value: id}, HeartbeatIntervalSeconds: &seconds, MasterInfo: m.masterInfo()}}
+		FrameworkID:              &mesos.FrameworkID{Value: id},
+		HeartbeatIntervalSeconds: &heartbeatSeconds,
+		MasterInfo:               m.masterInfo(),
+	}}
 }
 
 // sendEvent puts an event on the stream of a framework, subject to Faults.Event. If the framework is disconnected, the

@@ -129,15 +129,15 @@ type taskResources struct {
 }
 
 // all returns the sum of the task's and the executor's resources.
-func (d taskResources) all() (all mesos.Resources) {
-	all.Add(d.task...)
-	all.Add(d.executor...)
+func (r taskResources) all() (all mesos.Resources) {
+	all.Add(r.task...)
+	all.Add(r.executor...)
 	return all
 }
 
 // launch adds a valid task to the master's records, and passes it to the agent.
-func (m *Mesos) launch(f *framework, a *agent, role string, info *mesos.TaskInfo, d taskResources) {
-	t := &task{frameworkID: f.id, agent: a, info: info, role: role, resources: d.task, state: mesos.TASK_STAGING}
+func (m *Mesos) launch(f *framework, a *agent, role string, info *mesos.TaskInfo, needed taskResources) {
+	t := &task{frameworkID: f.id, agent: a, info: info, role: role, resources: needed.task, state: mesos.TASK_STAGING}
 	newExecutor := info.Executor != nil && a.knownExecutors[executorKey{f.id, info.Executor.ExecutorID.Value}] == nil
 	m.addTask(f, t)
 	m.log.Info("launching task", "task", t.id(), "framework", f.id, "agent", a.id)
@@ -208,8 +208,8 @@ func (m *Mesos) reconcile(f *framework, call *scheduler.Call_Reconcile) {
 		}
 		return
 	}
-	for _, want := range call.Tasks {
-		id, agentID := want.TaskID.Value, want.GetAgentID().GetValue()
+	for _, requested := range call.Tasks {
+		id, agentID := requested.TaskID.Value, requested.GetAgentID().GetValue()
 		if t := f.tasks[id]; t != nil {
 			m.sendStatus(f, m.latestStatus(t))
 		} else if s := m.unknownTaskStatus(f, id, agentID); s != nil {
@@ -286,8 +286,12 @@ func isTerminal(s mesos.TaskState) bool {
 // is sent once and needs no acknowledgement.
 func newMasterStatus(taskID, agentID string, state mesos.TaskState, reason mesos.TaskStatus_Reason, message string) *mesos.TaskStatus {
 	s := &mesos.TaskStatus{
-		TaskID: mesos.TaskID{Value: taskID}, State: &state, Reason: &reason, Message: &message,
-		Source: mesos.SOURCE_MASTER.Enum(), Timestamp: timestamp(time.Now()),
+		TaskID:    mesos.TaskID{Value: taskID},
+		State:     &state,
+		Reason:    &reason,
+		Message:   &message,
+		Source:    mesos.SOURCE_MASTER.Enum(),
+		Timestamp: timestamp(time.Now()),
 	}
 	if agentID != "" {
 		s.AgentID = &mesos.AgentID{Value: agentID}

@@ -64,7 +64,7 @@ func (a *agent) startDraining(maxGrace *mesos.DurationInfo) {
 	a.draining, a.drainingAt = true, time.Now()
 	a.m.rescindAll(a)
 	if !a.connected {
-		return // it is told when it re-registers
+		return // reregister calls startDraining again
 	}
 	for _, at := range a.tasks {
 		var policy *mesos.KillPolicy

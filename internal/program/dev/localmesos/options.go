@@ -139,7 +139,7 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	for _, d := range []struct {
 		field *time.Duration
-		value time.Duration
+		value time.Duration // the default
 	}{
 		{&o.HeartbeatInterval, 15 * time.Second},
 		{&o.AllocationInterval, 20 * time.Millisecond},

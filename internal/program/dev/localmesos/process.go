@@ -96,7 +96,8 @@ done
 func startSpawner() (*spawner, error) {
 	s := &spawner{
 		marker:   fmt.Sprintf("%d-%d", os.Getpid(), time.Now().UnixNano()),
-		requests: make(chan startRequest), done: make(chan struct{}),
+		requests: make(chan startRequest),
+		done:     make(chan struct{}),
 	}
 	s.guard = exec.Command("/bin/sh", "-c", guardScript, s.marker)
 	s.guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that ^C does not reach it
@@ -155,8 +156,15 @@ func (s *spawner) startHere(spec processSpec) (*osProcess, error) {
 		files[i] = f
 	}
 	cmd, err := startRetryingBusy(func() *exec.Cmd {
-		return &exec.Cmd{Path: spec.path, Args: spec.args, Env: append(slices.Clip(spec.env), markerEnv+"="+s.marker), Dir: spec.dir,
-			Stdout: files[0], Stderr: files[1], SysProcAttr: taskProcAttr()}
+		return &exec.Cmd{
+			Path:        spec.path,
+			Args:        spec.args,
+			Env:         append(slices.Clip(spec.env), markerEnv+"="+s.marker),
+			Dir:         spec.dir,
+			Stdout:      files[0],
+			Stderr:      files[1],
+			SysProcAttr: taskProcAttr(),
+		}
 	})
 	if err != nil {
 		return nil, err
@@ -170,13 +178,13 @@ func (s *spawner) startHere(spec processSpec) (*osProcess, error) {
 // another goroutine is forking may still have it open for writing for a moment (golang.org/issue/22315).
 // Each attempt calls newCmd, because an exec.Cmd cannot be started twice.
 func startRetryingBusy(newCmd func() *exec.Cmd) (*exec.Cmd, error) {
-	for wait := time.Millisecond; ; wait *= 2 {
+	for delay := time.Millisecond; ; delay *= 2 {
 		cmd := newCmd()
 		err := cmd.Start()
-		if !errors.Is(err, syscall.ETXTBSY) || wait > 100*time.Millisecond {
+		if !errors.Is(err, syscall.ETXTBSY) || delay > 100*time.Millisecond {
 			return cmd, err
 		}
-		time.Sleep(wait)
+		time.Sleep(delay)
 	}
 }
 
@@ -206,7 +214,7 @@ func (p *osProcess) signal(sig syscall.Signal) {
 // been killed.
 func (p *osProcess) wait() syscall.WaitStatus {
 	awaitExit(p.cmd)
-	// On Linux, it has not been reaped yet, so the ids of the group and session
+	// On Linux, the process has not been reaped yet, so the IDs of the group and session
 	// cannot have been reused.
 	p.signal(syscall.SIGKILL)
 	p.mu.Lock()

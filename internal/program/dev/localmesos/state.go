@@ -33,8 +33,15 @@ func (m *Mesos) masterInfo() *mesos.MasterInfo {
 	a := address(s.addr)
 	port, pid := uint32(a.Port), "master@"+s.addr
 	v := mesosVersion
-	info := &mesos.MasterInfo{ID: m.master.id, Port: &port, PID: &pid, Hostname: a.Hostname, Version: &v, Address: &a,
-		Capabilities: []mesos.MasterInfo_Capability{{Type: mesos.MasterInfo_Capability_AGENT_UPDATE}}}
+	info := &mesos.MasterInfo{
+		ID:           m.master.id,
+		Port:         &port,
+		PID:          &pid,
+		Hostname:     a.Hostname,
+		Version:      &v,
+		Address:      &a,
+		Capabilities: []mesos.MasterInfo_Capability{{Type: mesos.MasterInfo_Capability_AGENT_UPDATE}},
+	}
 	if ip := net.ParseIP(a.GetHostname()).To4(); ip != nil {
 		// The number is in network byte order, read as little-endian.
 		info.IP = uint32(ip[0]) | uint32(ip[1])<<8 | uint32(ip[2])<<16 | uint32(ip[3])<<24
@@ -62,12 +69,19 @@ func (m *Mesos) stateJSON() any {
 		}
 	}
 	for k, v := range (object{
-		"version": mesosVersion, "id": m.master.id, "pid": "master@" + s.addr, "hostname": host,
-		"leader":      "master@" + s.addr,
-		"leader_info": object{"id": m.master.id, "pid": "master@" + s.addr, "port": address(s.addr).Port, "hostname": host},
-		"start_time":  unixSeconds(m.started), "elected_time": unixSeconds(m.master.elected),
-		"activated_slaves": active, "unreachable_slaves": len(m.master.unreachable),
-		"deactivated_slaves": deactivated, "flags": object{"work_dir": m.workDir}, "orphan_tasks": []any{},
+		"version":            mesosVersion,
+		"id":                 m.master.id,
+		"pid":                "master@" + s.addr,
+		"hostname":           host,
+		"leader":             "master@" + s.addr,
+		"leader_info":        object{"id": m.master.id, "pid": "master@" + s.addr, "port": address(s.addr).Port, "hostname": host},
+		"start_time":         unixSeconds(m.started),
+		"elected_time":       unixSeconds(m.master.elected),
+		"activated_slaves":   active,
+		"unreachable_slaves": len(m.master.unreachable),
+		"deactivated_slaves": deactivated,
+		"flags":              object{"work_dir": m.workDir},
+		"orphan_tasks":       []any{},
 	}) {
 		doc[k] = v
 	}
@@ -141,6 +155,7 @@ func frameworkList(all map[string]*framework, id string) []object {
 	return list
 }
 
+// sortedFrameworks returns the frameworks in order of their IDs.
 func sortedFrameworks(all map[string]*framework) []*framework {
 	list := make([]*framework, 0, len(all))
 	for _, f := range all {
@@ -171,21 +186,35 @@ func (f *framework) json() object {
 		completed = append(completed, t.json())
 	}
 	return object{
-		"id": f.id, "name": f.info.Name, "user": f.info.User, "principal": f.info.GetPrincipal(),
-		"hostname": f.info.GetHostname(), "webui_url": f.info.GetWebUiURL(), "labels": f.info.Labels.GetLabels(),
-		"active": f.stream != nil, "connected": f.stream != nil, "recovered": f.recovered,
-		"failover_timeout": f.info.GetFailoverTimeout(), "checkpoint": f.info.GetCheckpoint(),
-		"registered_time": unixSeconds(f.registered), "reregistered_time": unixSeconds(f.reregistered),
+		"id":                f.id,
+		"name":              f.info.Name,
+		"user":              f.info.User,
+		"principal":         f.info.GetPrincipal(),
+		"hostname":          f.info.GetHostname(),
+		"webui_url":         f.info.GetWebUiURL(),
+		"labels":            f.info.Labels.GetLabels(),
+		"active":            f.stream != nil,
+		"connected":         f.stream != nil,
+		"recovered":         f.recovered,
+		"failover_timeout":  f.info.GetFailoverTimeout(),
+		"checkpoint":        f.info.GetCheckpoint(),
+		"registered_time":   unixSeconds(f.registered),
+		"reregistered_time": unixSeconds(f.reregistered),
 		"unregistered_time": unixSeconds(f.unregistered),
-		"roles":             f.roles(), "capabilities": capabilities, "used_resources": resourcesJSON(used), "resources": resourcesJSON(used),
-		"tasks": sortByID(tasks), "unreachable_tasks": sortByID(unreachable), "completed_tasks": completed,
+		"roles":             f.roles(),
+		"capabilities":      capabilities,
+		"used_resources":    resourcesJSON(used),
+		"resources":         resourcesJSON(used),
+		"tasks":             sortByID(tasks),
+		"unreachable_tasks": sortByID(unreachable),
+		"completed_tasks":   completed,
 	}
 }
 
 // sortByID sorts objects in place by their member "id", and returns them.
-func sortByID(tasks []object) []object {
-	slices.SortFunc(tasks, func(x, y object) int { return strings.Compare(x["id"].(string), y["id"].(string)) })
-	return tasks
+func sortByID(objects []object) []object {
+	slices.SortFunc(objects, func(x, y object) int { return strings.Compare(x["id"].(string), y["id"].(string)) })
+	return objects
 }
 
 // json describes a task as the master knows it.
@@ -208,8 +237,16 @@ func (t *task) json() object {
 		labels = append(labels, object{"key": l.Key, "value": l.GetValue()})
 	}
 	return object{
-		"id": t.id(), "name": t.info.Name, "framework_id": t.frameworkID, "executor_id": executor, "slave_id": t.agent.id,
-		"state": t.state.String(), "role": t.role, "resources": resourcesJSON(t.resources), "statuses": statuses, "labels": labels,
+		"id":           t.id(),
+		"name":         t.info.Name,
+		"framework_id": t.frameworkID,
+		"executor_id":  executor,
+		"slave_id":     t.agent.id,
+		"state":        t.state.String(),
+		"role":         t.role,
+		"resources":    resourcesJSON(t.resources),
+		"statuses":     statuses,
+		"labels":       labels,
 	}
 }
 

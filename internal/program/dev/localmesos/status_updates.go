@@ -17,9 +17,15 @@ import (
 func (at *agentTask) report(state mesos.TaskState, source mesos.TaskStatus_Source, reason *mesos.TaskStatus_Reason, message string) {
 	id := uuid.New()
 	s := &mesos.TaskStatus{
-		TaskID: at.info.TaskID, State: &state, Source: &source, Reason: reason,
-		AgentID: &mesos.AgentID{Value: at.agent.id}, ExecutorID: &mesos.ExecutorID{Value: at.executorID},
-		Timestamp: timestamp(time.Now()), UUID: id[:], ContainerStatus: at.containerStatus(),
+		TaskID:          at.info.TaskID,
+		State:           &state,
+		Source:          &source,
+		Reason:          reason,
+		AgentID:         &mesos.AgentID{Value: at.agent.id},
+		ExecutorID:      &mesos.ExecutorID{Value: at.executorID},
+		Timestamp:       timestamp(time.Now()),
+		UUID:            id[:],
+		ContainerStatus: at.containerStatus(),
 	}
 	if message != "" {
 		s.Message = &message
@@ -104,15 +110,15 @@ func (at *agentTask) recoverIfTerminal(t *task) {
 
 // acknowledge removes the task's first pending update if it has this UUID, and sends the next. After the terminal
 // update, the task is completed. An acknowledgment of any other update is a duplicate, and is ignored.
-func (a *agent) acknowledge(frameworkID, taskID string, id []byte) {
+func (a *agent) acknowledge(frameworkID, taskID string, updateUUID []byte) {
 	at := a.tasks[taskKey{frameworkID, taskID}]
-	if at == nil || len(at.pending) == 0 || !bytes.Equal(at.pending[0].UUID, id) {
+	if at == nil || len(at.pending) == 0 || !bytes.Equal(at.pending[0].UUID, updateUUID) {
 		return
 	}
-	done := isTerminal(at.pending[0].GetState())
+	isLast := isTerminal(at.pending[0].GetState())
 	at.pending = at.pending[1:]
 	a.m.cancelTimer(at.retryTimer)
-	if done {
+	if isLast {
 		a.completeTask(at)
 		return
 	}

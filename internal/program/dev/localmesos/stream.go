@@ -47,8 +47,12 @@ const (
 
 // newStream returns the stream of a scheduler, with a new stream ID.
 func newStream(media encoding.MediaType) *stream {
-	return &stream{id: uuid.NewString(), media: media, wake: make(chan struct{}, 1),
-		heartbeat: &scheduler.Event{Type: scheduler.Event_HEARTBEAT}}
+	return &stream{
+		id:        uuid.NewString(),
+		media:     media,
+		wake:      make(chan struct{}, 1),
+		heartbeat: &scheduler.Event{Type: scheduler.Event_HEARTBEAT},
+	}
 }
 
 // newExecutorStream returns the stream of an executor.
@@ -92,6 +96,7 @@ func (s *stream) finish() {
 // cut breaks the stream at once, as a network failure would. Queued events are lost.
 func (s *stream) cut() { s.update(func() { s.state = streamBroken }) }
 
+// setSilent holds back all events and heartbeats, or resumes them.
 func (s *stream) setSilent(on bool) { s.update(func() { s.silent = on }) }
 
 func (s *stream) isSilent() bool {
@@ -121,7 +126,7 @@ func (s *stream) take() ([]event, streamState) {
 
 // serve writes events and heartbeats as RecordIO until the stream ends or the client disconnects. If the stream was
 // cut, it panics with http.ErrAbortHandler, so that the client sees a broken connection rather than a clean close.
-func (s *stream) serve(w http.ResponseWriter, clientGone <-chan struct{}, heartbeat time.Duration) {
+func (s *stream) serve(w http.ResponseWriter, clientGone <-chan struct{}, heartbeatInterval time.Duration) {
 	w.Header().Set("Content-Type", string(s.media))
 	if s.id != "" {
 		w.Header().Set("Mesos-Stream-Id", s.id)
@@ -129,7 +134,7 @@ func (s *stream) serve(w http.ResponseWriter, clientGone <-chan struct{}, heartb
 	w.WriteHeader(http.StatusOK)
 	flush := http.NewResponseController(w).Flush
 	records := recordio.NewWriter(w)
-	ticker := time.NewTicker(heartbeat)
+	ticker := time.NewTicker(heartbeatInterval)
 	defer ticker.Stop()
 	for {
 		queue, state := s.take()

@@ -86,15 +86,15 @@ func missingField(c *scheduler.Call) string {
 // validateFramework checks the roles, the ID and the failover timeout of a FrameworkInfo. It rejects the ID of a
 // framework that this master has removed.
 func (m *Mesos) validateFramework(info *mesos.FrameworkInfo) error {
-	multi := slices.ContainsFunc(info.Capabilities, func(c mesos.FrameworkInfo_Capability) bool {
+	multiRole := slices.ContainsFunc(info.Capabilities, func(c mesos.FrameworkInfo_Capability) bool {
 		return c.Type == mesos.FrameworkInfo_Capability_MULTI_ROLE
 	})
 	switch {
-	case multi && info.Role != nil:
+	case multiRole && info.Role != nil:
 		return fmt.Errorf("'FrameworkInfo.role' must not be set when the framework is MULTI_ROLE capable")
-	case !multi && len(info.Roles) > 0:
+	case !multiRole && len(info.Roles) > 0:
 		return fmt.Errorf("'FrameworkInfo.roles' must not be set when the framework is not MULTI_ROLE capable")
-	case !multi:
+	case !multiRole:
 		if err := validateRole(info.GetRole()); err != nil {
 			return fmt.Errorf("'FrameworkInfo.role' is not a valid role: %w", err)
 		}
@@ -302,31 +302,31 @@ func sameExecutor(x, y *mesos.ExecutorInfo) bool {
 // returns both amounts in this package's format.
 func (m *Mesos) validateResources(
 	f *framework, a *agent, role string, info *mesos.TaskInfo, offered mesos.Resources,
-) (d taskResources, err error) {
+) (needed taskResources, err error) {
 	all := slices.Concat(info.Resources, info.GetExecutor().GetResources())
-	if d.task, err = fromFramework(info.Resources); err != nil {
-		return d, err
+	if needed.task, err = fromFramework(info.Resources); err != nil {
+		return needed, err
 	}
 	if e := info.Executor; e != nil {
-		if d.executor, err = fromFramework(e.Resources); err != nil {
-			return d, fmt.Errorf("Executor uses invalid resources: %w", err)
+		if needed.executor, err = fromFramework(e.Resources); err != nil {
+			return needed, fmt.Errorf("Executor uses invalid resources: %w", err)
 		}
 		if a.knownExecutors[executorKey{f.id, e.ExecutorID.Value}] != nil {
-			d.executor = nil
+			needed.executor = nil
 		}
 	}
 	for i := range all {
 		if r := all[i].GetAllocationInfo().GetRole(); r != "" && r != role {
-			return d, fmt.Errorf(
+			return needed, fmt.Errorf(
 				"Invalid task resources: The resources have multiple allocation roles ('%s' and '%s') but only one allocation role is allowed",
 				r, role)
 		}
 	}
-	if !contains(offered, d.all()) {
-		return d, fmt.Errorf("Total resources %s required by task and its executor is more than available %s",
-			formatResources(d.all(), role), formatResources(offered, role))
+	if !contains(offered, needed.all()) {
+		return needed, fmt.Errorf("Total resources %s required by task and its executor is more than available %s",
+			formatResources(needed.all(), role), formatResources(offered, role))
 	}
-	return d, nil
+	return needed, nil
 }
 
 // validateExecutorCall mirrors Mesos' common::validation::validateExecutorCall.

@@ -45,8 +45,16 @@ func (m *Mesos) Executors() (list []ExecutorView) {
 			return strings.Compare(x.executorID+"\x00"+x.frameworkID, y.executorID+"\x00"+y.frameworkID)
 		})
 		for _, e := range slices.Concat(current, a.completedExecutors) {
-			list = append(list, ExecutorView{ID: e.executorID, FrameworkID: e.frameworkID, AgentID: a.id, State: e.state.String(),
-				Connected: e.stream != nil, Sandbox: e.sandbox, PID: e.pid, Tasks: len(e.tasks)})
+			list = append(list, ExecutorView{
+				ID:          e.executorID,
+				FrameworkID: e.frameworkID,
+				AgentID:     a.id,
+				State:       e.state.String(),
+				Connected:   e.stream != nil,
+				Sandbox:     e.sandbox,
+				PID:         e.pid,
+				Tasks:       len(e.tasks),
+			})
 		}
 	}
 	return list
@@ -94,15 +102,15 @@ func (m *Mesos) Tasks() []TaskView {
 	}
 	for _, a := range m.agents {
 		for _, at := range a.completedTasks {
-			at.show(views)
+			at.addToViews(views)
 		}
 		for _, e := range slices.Concat(a.completedExecutors, slices.Collect(maps.Values(a.executors))) {
 			for _, at := range e.completed {
-				at.show(views)
+				at.addToViews(views)
 			}
 		}
 		for _, at := range a.tasks {
-			at.show(views)
+			at.addToViews(views)
 		}
 	}
 	list := make([]TaskView, 0, len(views))
@@ -115,9 +123,9 @@ func (m *Mesos) Tasks() []TaskView {
 	return list
 }
 
-// show adds what the agent knows about the task to its view, and creates the view if the master does not know the task.
+// addToViews adds what the agent knows about the task to its view, and creates the view if the master does not know the task.
 // It leaves alone the view of a task with the same ID on another agent.
-func (at *agentTask) show(views map[taskKey]TaskView) {
+func (at *agentTask) addToViews(views map[taskKey]TaskView) {
 	key := taskKey{at.frameworkID, at.id()}
 	v, ok := views[key]
 	if !ok {
@@ -154,9 +162,16 @@ func (m *Mesos) Frameworks() []FrameworkView {
 		completed  bool
 	}{{frameworks: m.master.frameworks}, {frameworks: m.master.completed, completed: true}} {
 		for _, f := range sortedFrameworks(group.frameworks) {
-			list = append(list, FrameworkView{ID: f.id, Name: f.info.Name, Roles: slices.Clone(f.roles()),
-				Connected: f.stream != nil, Completed: group.completed, FailoverTimeout: seconds(f.info.GetFailoverTimeout()),
-				Tasks: len(f.tasks), Offers: offers[f]})
+			list = append(list, FrameworkView{
+				ID:              f.id,
+				Name:            f.info.Name,
+				Roles:           slices.Clone(f.roles()),
+				Connected:       f.stream != nil,
+				Completed:       group.completed,
+				FailoverTimeout: seconds(f.info.GetFailoverTimeout()),
+				Tasks:           len(f.tasks),
+				Offers:          offers[f],
+			})
 		}
 	}
 	return list
@@ -168,8 +183,15 @@ func (m *Mesos) Agents() []AgentView {
 	defer m.mu.Unlock()
 	list := make([]AgentView, 0, len(m.agents))
 	for _, a := range m.agents {
-		list = append(list, AgentView{ID: a.id, Hostname: a.hostname, Registered: a.registered, Connected: a.connected,
-			Unreachable: !m.master.unreachable[a.id].IsZero(), Gone: !m.master.gone[a.id].IsZero(), Tasks: len(a.tasks)})
+		list = append(list, AgentView{
+			ID:          a.id,
+			Hostname:    a.hostname,
+			Registered:  a.registered,
+			Connected:   a.connected,
+			Unreachable: !m.master.unreachable[a.id].IsZero(),
+			Gone:        !m.master.gone[a.id].IsZero(),
+			Tasks:       len(a.tasks),
+		})
 	}
 	return list
 }

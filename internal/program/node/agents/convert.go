@@ -71,25 +71,25 @@ func (l *List) convert(reported []operator.Agent) []agent {
 	hosts := l.findHosts(v, reported, usages)
 	out := make([]agent, 0, len(reported))
 	for i := range reported {
-		s := &reported[i]
-		a := api.Agent{ID: s.ID, Host: cmp.Or(s.Host, hosts[s.ID]), State: string(s.State), Version: s.Version}
-		if isLost(a.State) && s.Since.Before(cutoff) && usages[s.ID] == nil {
+		source := &reported[i]
+		a := api.Agent{ID: source.ID, Host: cmp.Or(source.Host, hosts[source.ID]), State: string(source.State), Version: source.Version}
+		if isLost(a.State) && source.Since.Before(cutoff) && usages[source.ID] == nil {
 			continue
 		}
-		if !s.Since.IsZero() {
-			a.Since = new(s.Since.UTC())
+		if !source.Since.IsZero() {
+			a.Since = new(source.Since.UTC())
 		}
-		setMaintenance(&a, s.Maintenance, now)
-		for name, value := range s.Attributes {
+		setMaintenance(&a, source.Maintenance, now)
+		for name, value := range source.Attributes {
 			if a.Attributes == nil {
-				a.Attributes = make(map[string]string, len(s.Attributes))
+				a.Attributes = make(map[string]string, len(source.Attributes))
 			}
 			if number, ok := value.(float64); ok {
 				value = strconv.FormatFloat(number, 'f', -1, 64)
 			}
 			a.Attributes[name] = fmt.Sprint(value)
 		}
-		l.setResources(&a, s.Resources, s.Refined, usages[s.ID])
+		l.setResources(&a, source.Resources, source.Refined, usages[source.ID])
 		out = append(out, newAgent(a))
 	}
 	slices.SortFunc(out, func(a, b agent) int { return cmp.Compare(a.key, b.key) })
@@ -126,7 +126,7 @@ func (l *List) findHosts(v *fsm.View, reported []operator.Agent, usages map[stri
 	if len(hosts) == 0 {
 		return nil
 	}
-	learn := func(id, host string) {
+	recordHost := func(id, host string) {
 		if old, wanted := hosts[id]; wanted && old == "" {
 			hosts[id] = host
 		}
@@ -136,22 +136,22 @@ func (l *List) findHosts(v *fsm.View, reported []operator.Agent, usages map[stri
 	l.mu.Unlock()
 	if cached != nil {
 		for i := range cached.agents {
-			learn(cached.agents[i].ID, cached.agents[i].Host)
+			recordHost(cached.agents[i].ID, cached.agents[i].Host)
 		}
 	}
-	for id, o := range usages {
-		learn(id, o.host)
+	for id, u := range usages {
+		recordHost(id, u.host)
 	}
 	v.Apps(func(a *fsm.App) bool {
-		for _, on := range a.Agents {
-			learn(on.Id, on.Host)
+		for _, appAgent := range a.Agents {
+			recordHost(appAgent.Id, appAgent.Host)
 		}
 		return true
 	})
 	remaining := maxDriversSearched
 	v.Before(math.MaxUint64, func(d *fsm.Driver) bool {
 		for _, a := range d.Attempts {
-			learn(a.AgentID, a.AgentHost)
+			recordHost(a.AgentID, a.AgentHost)
 		}
 		remaining--
 		return remaining > 0

@@ -185,11 +185,11 @@ func (l *List) Agents(ctx context.Context, params url.Values) (api.AgentList, er
 	if err != nil {
 		return api.AgentList{}, err
 	}
-	all, problem := l.latest(ctx)
+	all, fetchErr := l.latest(ctx)
 	view := l.cfg.View()
 	out := api.AgentList{Agents: []api.Agent{}, Role: l.cfg.Role, States: make(map[string]int), Resources: []api.AgentResource{}}
-	if problem != nil {
-		out.Problem = query.Redact(problem.Error())
+	if fetchErr != nil {
+		out.Problem = query.Redact(fetchErr.Error())
 	}
 	if all == nil {
 		all = l.fromLog(view)
@@ -260,8 +260,8 @@ func (l *List) fromLog(v *fsm.View) *listing {
 	if fw := v.Framework(); fw.State != fsm.FrameworkSubscribed && fw.SinceMs > 0 {
 		out.at = query.Time(fw.SinceMs) // the list has not been updated since then
 	}
-	for id, o := range usageByAgent(v) {
-		out.agents = append(out.agents, newAgent(api.Agent{ID: id, Host: o.host, State: api.AgentUnknown}))
+	for id, u := range usageByAgent(v) {
+		out.agents = append(out.agents, newAgent(api.Agent{ID: id, Host: u.host, State: api.AgentUnknown}))
 	}
 	slices.SortFunc(out.agents, func(a, b agent) int { return strings.Compare(a.key, b.key) })
 	return out

@@ -32,10 +32,10 @@ func usageByAgent(v *fsm.View) map[string]*usage {
 	return usageOfAgents(v, func(string) bool { return true })
 }
 
-// usageOfAgents is like usageByAgent, but only for the agents whose ID is wanted.
-func usageOfAgents(v *fsm.View, wanted func(agent string) bool) map[string]*usage {
+// usageOfAgents is like usageByAgent, but only for the agents for whose ID isWanted returns true.
+func usageOfAgents(v *fsm.View, isWanted func(agent string) bool) map[string]*usage {
 	all := make(map[string]*usage)
-	on := func(agent, host string) *usage {
+	usageOf := func(agent, host string) *usage {
 		u := all[agent]
 		if u == nil {
 			u = &usage{host: host, used: make(map[string]float64)}
@@ -45,31 +45,36 @@ func usageOfAgents(v *fsm.View, wanted func(agent string) bool) map[string]*usag
 	}
 	v.Active(func(d *fsm.Driver) bool {
 		a := d.Current()
-		if !wanted(a.AgentID) {
+		if !isWanted(a.AgentID) {
 			return true
 		}
-		u := on(a.AgentID, a.AgentHost)
+		u := usageOf(a.AgentID, a.AgentHost)
 		u.drivers = append(u.drivers, d)
 		u.addResources(d.Cores, float64(d.MemMiB), 0) // the state does not record a driver's GPUs
 		return true
 	})
 	v.Apps(func(a *fsm.App) bool {
 		for _, e := range a.AgentExecutors { // those of fine-grained mode
-			if !wanted(e.AgentId) {
+			if !isWanted(e.AgentId) {
 				continue
 			}
 			task := api.AgentTask{App: a.ID, ID: e.AgentId, State: string(fsm.ExecutorRunning), Cores: e.Cpus, MemMiB: e.MemMib}
-			on(e.AgentId, e.Host).addExecutor(task, 0)
+			usageOf(e.AgentId, e.Host).addExecutor(task, 0)
 		}
 		v.Live(a.ID, func(e *fsm.Executor) bool {
-			if !wanted(e.AgentID) {
+			if !isWanted(e.AgentID) {
 				return true
 			}
 			cores := float64(e.Cores) + e.CPUs // covers both executors and fine-grained tasks
 			task := api.AgentTask{
-				App: a.ID, ID: e.TaskID(), Name: query.Redact(e.Name), State: string(e.State), Cores: cores, MemMiB: e.MemMiB,
+				App:    a.ID,
+				ID:     e.TaskID(),
+				Name:   query.Redact(e.Name),
+				State:  string(e.State),
+				Cores:  cores,
+				MemMiB: e.MemMiB,
 			}
-			on(e.AgentID, e.Host).addExecutor(task, e.GPUs)
+			usageOf(e.AgentID, e.Host).addExecutor(task, e.GPUs)
 			return true
 		})
 		return true

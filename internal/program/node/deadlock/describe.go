@@ -30,26 +30,26 @@ func (s *reducedState) describe(group []*party, probable bool) api.Deadlock {
 			d.Applications = append(d.Applications, p.App.ID)
 		}
 	}
-	where, grow := "on the agents", "add agents"
+	where, growAdvice := "on the agents", "add agents"
 	if c := group[0].cause(); c.role != "" {
 		where = fmt.Sprintf("under the quota of Mesos role '%s'", c.role)
-		grow = "raise the quota to at least " + sufficientLimit(group)
+		growAdvice = "raise the quota to at least " + sufficientLimit(group)
 	} else if c != (cause{}) {
 		where = fmt.Sprintf("under the --%s limit of %s", c.limit, c.account)
-		grow = "raise the limit to at least " + sufficientLimit(group)
+		growAdvice = "raise the limit to at least " + sufficientLimit(group)
 	}
 	victim := s.chooseVictim(group)
 	switch {
 	case len(group) == 1 && victim == group[0]:
 		d.Problem = fmt.Sprintf("%s waits for an executor, but leaves no room for it %s", victim, where)
-		d.Remedy = fmt.Sprintf("%s, or %s and ask for less", grow, endAction(victim))
+		d.Remedy = fmt.Sprintf("%s, or %s and ask for less", growAdvice, endAction(victim))
 	case probable:
 		d.Problem = fmt.Sprintf("%s for more executors, as in a barrier stage, but waiting applications hold the room for them %s",
 			waitClause(group), where)
-		d.Remedy = fmt.Sprintf("if they make no progress, %s first, or %s", endAction(victim), grow)
+		d.Remedy = fmt.Sprintf("if they make no progress, %s first, or %s", endAction(victim), growAdvice)
 	default:
 		d.Problem = fmt.Sprintf("%s for executors, but waiting drivers hold the room for them %s", waitClause(group), where)
-		d.Remedy = fmt.Sprintf("%s first, or %s", endAction(victim), grow)
+		d.Remedy = fmt.Sprintf("%s first, or %s", endAction(victim), growAdvice)
 	}
 	return d
 }

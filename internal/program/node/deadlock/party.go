@@ -16,7 +16,10 @@ type party struct {
 	wait          planner.Wait // set by tryFinish
 }
 
+// isPartial reports whether p has some of its executors.
 func isPartial(p *party) bool { return p.Partial }
+
+// isStarved reports whether p has no executors.
 
 func isStarved(p *party) bool { return !p.Partial }
 
@@ -28,6 +31,7 @@ type cause struct {
 	limit   fsm.Limit
 }
 
+// cause returns where the room that p waits for is missing. tryFinish must have set p.wait.
 func (p *party) cause() cause {
 	return cause{p.wait.Account, p.wait.Role, p.wait.Used.Exceeds(p.wait.Quota, p.wait.Needs)}
 }

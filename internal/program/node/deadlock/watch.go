@@ -45,10 +45,10 @@ type progress struct{ seq, launched, ended uint64 }
 
 func progressOf(a *fsm.App) progress { return progress{a.Seq, a.NextNumber, a.NextEnd} }
 
-// Stalled returns the applications that have waited for at least after. It only observes the waits when it is called,
-// so call it several times within that time. want returns what an application waits for, or false if more room would
+// Stalled returns the applications that have waited for at least minWait. It only observes the waits when it is called,
+// so call it several times within that time. wantOf returns what an application waits for, or false if more room would
 // not help it.
-func (w *Watch) Stalled(v *fsm.View, now time.Time, after time.Duration, want func(*fsm.App) (Want, bool)) (stalled []Stalled) {
+func (w *Watch) Stalled(v *fsm.View, now time.Time, minWait time.Duration, wantOf func(*fsm.App) (Want, bool)) (stalled []Stalled) {
 	// Rebuild the map, which forgets the applications that no longer wait.
 	waits := make(map[string]wait)
 	v.Apps(func(a *fsm.App) bool {
@@ -61,14 +61,14 @@ func (w *Watch) Stalled(v *fsm.View, now time.Time, after time.Duration, want fu
 			current = wait{progressOf(a), now}
 		}
 		waited := now.Sub(current.since)
-		// Most applications end here, which saves the cost of calling want.
-		if partial && waited < probableFactor*after {
+		// Most applications take this branch, which saves the cost of calling wantOf.
+		if partial && waited < probableFactor*minWait {
 			waits[a.ID] = current
 			return true
 		}
-		if wanted, ok := want(a); ok && (wanted.Finite || !partial) {
+		if wanted, ok := wantOf(a); ok && (wanted.Finite || !partial) {
 			waits[a.ID] = current
-			if waited >= after {
+			if waited >= minWait {
 				stalled = append(stalled, Stalled{wanted, partial})
 			}
 		}

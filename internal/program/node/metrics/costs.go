@@ -31,11 +31,12 @@ type Costs struct {
 	state *fsm.State
 
 	mu     sync.Mutex // guards the fields below
-	held   *fsm.View  // the latest sample; nil on a follower
+	sample *fsm.View  // the latest sample; nil on a follower
 	since  time.Time  // the time up to which totals is complete
 	totals map[fsm.Account]cost
 }
 
+// cost is what one account has held, integrated over time.
 type cost struct{ coreSeconds, byteSeconds float64 }
 
 // NewCosts returns counters that start at zero.
@@ -67,18 +68,18 @@ func (m *Costs) advance(v *fsm.View) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.accumulate()
-	m.held = v
+	m.sample = v
 }
 
-// accumulate adds the cost of m.held since m.since to the totals. The caller must hold m.mu.
+// accumulate adds the cost of m.sample since m.since to the totals. The caller must hold m.mu.
 func (m *Costs) accumulate() {
 	now := time.Now()
 	seconds := now.Sub(m.since).Seconds()
 	m.since = now
-	if m.held == nil {
+	if m.sample == nil {
 		return
 	}
-	m.held.Usages(func(a fsm.Account, u fsm.Usage) bool {
+	m.sample.Usages(func(a fsm.Account, u fsm.Usage) bool {
 		sum := m.totals[a]
 		m.totals[a] = cost{sum.coreSeconds + u.TotalCores*seconds, sum.byteSeconds + float64(u.TotalMemMiB)*(1<<20)*seconds}
 		return true

@@ -107,7 +107,7 @@ func (q *guaranteedQueue) add(c *fsm.Claim, now time.Time, starting bool) {
 }
 
 // capQueues bounds the number of series. It keeps the maxGuaranteedQueues queues that have waited longest, so that
-// alerts can name them, and combines the others under the empty name. It may reorder and overwrite all.
+// alerts can name them, and combines the others under the empty name. It may modify its argument.
 func capQueues(all []guaranteedQueue) []guaranteedQueue {
 	if len(all) <= maxGuaranteedQueues {
 		return all

@@ -61,8 +61,8 @@ func (Deadlocks) Describe(out chan<- *prometheus.Desc) { out <- deadlockedDriver
 // Collect implements prometheus.Collector.
 func (f Deadlocks) Collect(out chan<- prometheus.Metric) {
 	count := make(map[bool]float64) // by whether it is only probable
-	for _, one := range f() {
-		count[one.Probable] += float64(len(one.Drivers) + len(one.Applications))
+	for _, deadlock := range f() {
+		count[deadlock.Probable] += float64(len(deadlock.Drivers) + len(deadlock.Applications))
 	}
 	out <- prometheus.MustNewConstMetric(deadlockedDrivers, prometheus.GaugeValue, count[false], "certain")
 	out <- prometheus.MustNewConstMetric(deadlockedDrivers, prometheus.GaugeValue, count[true], "probable")

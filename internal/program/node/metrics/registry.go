@@ -2,7 +2,7 @@
 // node can measure. The store, the dispatcher and the other parts of a node register their own metrics.
 //
 // Most collectors compute their values during a scrape. [Costs] and [Preemptions] count instead, and only while their
-// Lead method runs, so the counters of all nodes can be added up. docs/metrics.md lists every metric.
+// Lead method runs, so the counters of all nodes can be added up.
 package metrics
 
 import (

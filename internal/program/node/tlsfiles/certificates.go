@@ -32,22 +32,33 @@ type certificateSource struct {
 func (s *Set) certificateSources() (all []certificateSource) {
 	if files := s.cfg.Raft; files != nil {
 		store := s.cfg.Store
-		all = append(all, certificateSource{file: files.CertFile, reloadErr: store.CertificatesError, current: func() *x509.Certificate {
-			return nodeadmin.FirstToExpire(store.Sidecar().Certificate())
-		}})
-		all = append(all, certificateSource{file: files.CAFile, current: func() *x509.Certificate {
-			_, ca := store.Certificates()
-			return ca
-		}})
+		all = append(all, certificateSource{
+			file:      files.CertFile,
+			reloadErr: store.CertificatesError,
+			current: func() *x509.Certificate {
+				return nodeadmin.FirstToExpire(store.Sidecar().Certificate())
+			},
+		})
+		all = append(all, certificateSource{
+			file: files.CAFile,
+			current: func() *x509.Certificate {
+				_, ca := store.Certificates()
+				return ca
+			},
+		})
 	}
 	for _, port := range []struct {
 		rest.TLSConfig
 		pair *filewatch.KeyPair
 	}{{s.cfg.REST, s.REST}, {s.cfg.Web, s.Web}} {
 		if port.pair != nil {
-			all = append(all, certificateSource{file: port.CertFile, reloadErr: port.pair.Err, current: func() *x509.Certificate {
-				return nodeadmin.FirstToExpire(port.pair.Current())
-			}})
+			all = append(all, certificateSource{
+				file:      port.CertFile,
+				reloadErr: port.pair.Err,
+				current: func() *x509.Certificate {
+					return nodeadmin.FirstToExpire(port.pair.Current())
+				},
+			})
 		}
 		if content, err := textfile.Read(port.ClientCAFile); err == nil {
 			ca := clientCA(content, time.Now())
@@ -60,9 +71,9 @@ func (s *Set) certificateSources() (all []certificateSource) {
 
 // clientCA returns the CA in a PEM file that expires next, or nil if the file has none. It returns an expired CA only
 // if all have expired, because otherwise no client depends on that CA any more.
-func clientCA(file []byte, now time.Time) *x509.Certificate {
+func clientCA(pemData []byte, now time.Time) *x509.Certificate {
 	var all []*x509.Certificate
-	for block, more := pem.Decode(file); block != nil; block, more = pem.Decode(more) {
+	for block, more := pem.Decode(pemData); block != nil; block, more = pem.Decode(more) {
 		if c, err := x509.ParseCertificate(block.Bytes); err == nil {
 			all = append(all, c)
 		}
@@ -93,7 +104,10 @@ func (s *Set) Certificates() (all []*fsm.Certificate) {
 			advice += "; then remove the old CA from this file, and restart the node"
 		}
 		all = append(all, &fsm.Certificate{
-			File: file, RenewMs: nodeadmin.Renewal(c).UnixMilli(), ExpiresMs: c.NotAfter.UnixMilli(), Remedy: advice,
+			File:      file,
+			RenewMs:   nodeadmin.Renewal(c).UnixMilli(),
+			ExpiresMs: c.NotAfter.UnixMilli(),
+			Remedy:    advice,
 		})
 	}
 	return all

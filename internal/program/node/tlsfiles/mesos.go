@@ -21,17 +21,17 @@ const (
 )
 
 // ForMesos returns the TLS configuration for connections to Mesos, or nil if TLS is off. It reads the same environment
-// variables as libmesos, through env, so that the settings of Spark's dispatcher carry over. Unlike libmesos, it
+// variables as libmesos, through lookupEnv, so that the settings of Spark's dispatcher carry over. Unlike libmesos, it
 // verifies the master's certificate by default, and logs a warning if that is disabled.
-func ForMesos(env func(string) (string, bool), logger *slog.Logger) (*tls.Config, error) {
-	if on, err := boolVar(env, envSSLEnabled, false); err != nil || !on {
+func ForMesos(lookupEnv func(string) (string, bool), logger *slog.Logger) (*tls.Config, error) {
+	if on, err := boolVar(lookupEnv, envSSLEnabled, false); err != nil || !on {
 		return nil, err
 	}
-	verify, err := boolVar(env, envSSLVerify, true)
+	verify, err := boolVar(lookupEnv, envSSLVerify, true)
 	if err != nil {
 		return nil, err
 	}
-	verifyServer, err := boolVar(env, envSSLVerifyServer, true)
+	verifyServer, err := boolVar(lookupEnv, envSSLVerifyServer, true)
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func ForMesos(env func(string) (string, bool), logger *slog.Logger) (*tls.Config
 	if !verify || !verifyServer {
 		logger.Warn("the certificate of the Mesos master is not verified", "variable", envSSLVerify)
 	}
-	if file, _ := env(envSSLCA); file != "" {
+	if file, _ := lookupEnv(envSSLCA); file != "" {
 		pem, err := textfile.Read(file)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", envSSLCA, err)
@@ -50,8 +50,8 @@ func ForMesos(env func(string) (string, bool), logger *slog.Logger) (*tls.Config
 			return nil, fmt.Errorf("%s: no certificate in %s", envSSLCA, file)
 		}
 	}
-	cert, _ := env(envSSLCert)
-	key, _ := env(envSSLKey)
+	cert, _ := lookupEnv(envSSLCert)
+	key, _ := lookupEnv(envSSLKey)
 	if cert == "" && key == "" {
 		return conf, nil
 	}
@@ -64,8 +64,8 @@ func ForMesos(env func(string) (string, bool), logger *slog.Logger) (*tls.Config
 }
 
 // boolVar parses a boolean environment variable as libprocess does. It returns def if the variable is unset or empty.
-func boolVar(env func(string) (string, bool), name string, def bool) (bool, error) {
-	text, _ := env(name)
+func boolVar(lookupEnv func(string) (string, bool), name string, def bool) (bool, error) {
+	text, _ := lookupEnv(name)
 	switch strings.ToLower(text) {
 	case "":
 		return def, nil

@@ -25,13 +25,13 @@ func decodeUTF(raw []byte) (string, bool) {
 			b.WriteRune(unit)
 			continue
 		}
-		low, m := rune(0), 0
+		low, lowLen := rune(0), 0
 		if i < len(raw) {
-			low, m = codeUnit(raw[i:])
+			low, lowLen = codeUnit(raw[i:])
 		}
-		if r := utf16.DecodeRune(unit, low); m > 0 && r != utf8.RuneError {
+		if r := utf16.DecodeRune(unit, low); lowLen > 0 && r != utf8.RuneError {
 			b.WriteRune(r)
-			i += m
+			i += lowLen
 			continue
 		}
 		b.WriteRune(utf8.RuneError)

@@ -34,8 +34,8 @@ type Config struct {
 }
 
 const (
-	// stagger is the time over which race spreads its attempts, so that a healthy ensemble usually sees only one.
-	stagger = 500 * time.Millisecond
+	// staggerPeriod is the time over which race spreads its attempts, so that a healthy ensemble usually sees only one.
+	staggerPeriod = 500 * time.Millisecond
 	// redialDelay is the time between two attempts at the same server.
 	redialDelay = time.Second
 )
@@ -68,7 +68,7 @@ func race(ctx context.Context, targets []string, open func(context.Context, stri
 	failures := make([]string, len(targets))
 	var wg sync.WaitGroup
 	for turn, i := range rand.Perm(len(targets)) {
-		if turn > 0 && !retry.Sleep(ctx, stagger/time.Duration(len(targets))) {
+		if turn > 0 && !retry.Sleep(ctx, staggerPeriod/time.Duration(len(targets))) {
 			break
 		}
 		wg.Go(func() {

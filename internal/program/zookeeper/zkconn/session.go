@@ -97,6 +97,7 @@ type link struct {
 	gotReply bool          // the first byte from the server has been checked
 }
 
+// Init, Len and Connected implement zk.HostProvider, for a list of one server.
 func (*link) Init([]string) error { return nil }
 func (*link) Len() int            { return 1 }
 func (*link) Connected()          {}
@@ -133,9 +134,9 @@ func (l *link) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write never fails. It closes a broken connection, and leaves it to Read to report that. The library completes a
-// request that it cannot write twice, and a third time if it is closing, which overfills the request's channel and
-// blocks its loop forever.
+// Write never fails. It closes a broken connection, and leaves it to Read to report that. If the library cannot
+// write a request, it completes the request twice, and a third time if it is closing, which overfills the request's
+// channel and blocks its loop forever.
 func (l *link) Write(p []byte) (int, error) {
 	if _, err := l.Conn.Write(p); err != nil {
 		l.Close()

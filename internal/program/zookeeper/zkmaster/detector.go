@@ -74,7 +74,8 @@ func New(m mesosutil.Master, o Options) (*Detector, error) {
 	}
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	d := &Detector{
-		path: m.Path, log: o.Logger,
+		path: m.Path,
+		log:  o.Logger,
 		conn: zkconn.Config{Servers: m.Hosts, Session: o.Session, Logger: o.Logger},
 	}
 	d.conn.User, d.conn.Password = m.Auth()
@@ -185,7 +186,7 @@ func (d *Detector) publish(w *watch, leader string, err error) {
 // ZooKeeper cannot be read.
 func (d *Detector) follow(ctx context.Context, w *watch) error {
 	for {
-		if worked, err := d.followSession(ctx, w); !worked || !errors.Is(err, zkconn.ErrLost) {
+		if didRead, err := d.followSession(ctx, w); !didRead || !errors.Is(err, zkconn.ErrLost) {
 			return err
 		}
 		select {
@@ -196,9 +197,9 @@ func (d *Detector) follow(ctx context.Context, w *watch) error {
 	}
 }
 
-// followSession follows the election with one session, until an error occurs. worked reports whether it has read the
+// followSession follows the election with one session, until an error occurs. didRead reports whether it has read the
 // election at least once.
-func (d *Detector) followSession(ctx context.Context, w *watch) (worked bool, err error) {
+func (d *Detector) followSession(ctx context.Context, w *watch) (didRead bool, err error) {
 	conn, err := zkconn.Dial(ctx, d.conn)
 	if err != nil {
 		return false, err
@@ -207,9 +208,9 @@ func (d *Detector) followSession(ctx context.Context, w *watch) (worked bool, er
 	for {
 		leader, changed, err := d.readLeader(conn)
 		if err != nil && !errors.Is(err, ErrNoMaster) {
-			return worked, err
+			return didRead, err
 		}
-		worked = true
+		didRead = true
 		d.publish(w, leader, err)
 		<-changed // also fires when the session ends, which fails the next read
 	}

@@ -61,12 +61,12 @@ func strayTaskCaveats(f *Framework, p *Plan) (all []Caveat) {
 	if f == nil {
 		return nil
 	}
-	known := make(map[string]bool, len(p.Drivers))
+	isMigratedTask := make(map[string]bool, len(p.Drivers))
 	for _, d := range p.Drivers {
-		known[d.TaskID] = d.State != "QUEUED" && d.State != "RETRYING"
+		isMigratedTask[d.TaskID] = d.State != "QUEUED" && d.State != "RETRYING"
 	}
 	for _, t := range f.Tasks {
-		if !known[t.ID] && slices.Contains([]string{"TASK_STAGING", "TASK_STARTING", "TASK_RUNNING"}, t.State) {
+		if !isMigratedTask[t.ID] && slices.Contains([]string{"TASK_STAGING", "TASK_STARTING", "TASK_RUNNING"}, t.State) {
 			all = append(all, caveat("task", "the task %s belongs to no migrated driver, so the cluster kills it when it takes over. "+
 				"To avoid this, let it finish before you migrate", printable(t.ID)))
 		}
@@ -77,12 +77,12 @@ func strayTaskCaveats(f *Framework, p *Plan) (all []Caveat) {
 // futureLaunches returns the drivers that the cluster may launch: those that are waiting, and running ones that are
 // supervised. It omits those of which the cluster has warned that they cannot be launched again.
 func futureLaunches(p *Plan, taken []Line) (drivers []api.ImportDriver) {
-	valid := make(map[string]bool, len(taken))
+	launchable := make(map[string]bool, len(taken))
 	for _, l := range taken {
-		valid[l.ID] = !slices.ContainsFunc(l.Warnings, func(w string) bool { return strings.Contains(w, "cannot be launched again") })
+		launchable[l.ID] = !slices.ContainsFunc(l.Warnings, func(w string) bool { return strings.Contains(w, "cannot be launched again") })
 	}
 	for _, d := range p.Drivers {
-		if valid[d.ID] && (d.State != string(fsm.DriverRunning) || d.Supervise) {
+		if launchable[d.ID] && (d.State != string(fsm.DriverRunning) || d.Supervise) {
 			drivers = append(drivers, d)
 		}
 	}
@@ -92,11 +92,11 @@ func futureLaunches(p *Plan, taken []Line) (drivers []api.ImportDriver) {
 // requestedHeap returns the heap in MiB that a driver has asked for, which is what the nodes give it, or 0 if the
 // property is invalid.
 func requestedHeap(d api.ImportDriver) int64 {
-	bytes, err := sparkconf.DriverMemory.Get(sparkconf.View(d.Submission.SparkProperties))
+	heapBytes, err := sparkconf.DriverMemory.Get(sparkconf.View(d.Submission.SparkProperties))
 	if err != nil {
 		return 0
 	}
-	return sparkconf.MiB(bytes)
+	return sparkconf.MiB(heapBytes)
 }
 
 // storedBySpark2 reports whether a driver shows that the old dispatcher was Spark 2's. The tree doesn't name a release,
@@ -114,9 +114,12 @@ func (r *Report) addChanges(kind string, d api.ImportDriver, changes []string) {
 	if len(changes) > maxListed {
 		changes = append(changes[:maxListed], fmt.Sprintf("and %d more", len(changes)-maxListed))
 	}
-	r.Caveats = append(r.Caveats, Caveat{Kind: kind, DriverID: d.ID,
+	r.Caveats = append(r.Caveats, Caveat{
+		Kind:     kind,
+		DriverID: d.ID,
 		Message: fmt.Sprintf("%s gets different %s at its next launch: %s. If that matters, kill it and submit a corrected one",
-			d.ID, kind, strings.Join(changes, "; "))})
+			d.ID, kind, strings.Join(changes, "; ")),
+	})
 }
 
 // changedArguments describes each argument that the driver will receive differently. change is escapedChange or
@@ -207,17 +210,17 @@ func frameworkCaveats(f *Framework, node *api.ImportSettings) (all []Caveat) {
 			"which has %s, %s and %s",
 			describeSetting("principal", f.Principal), describeSetting("role", f.Roles...), describeSetting("user", f.User))}
 	}
-	compare := func(kind string, theirs []string, ours, advice string) {
+	warnIfDifferent := func(kind string, theirs []string, ours, advice string) {
 		if !slices.Equal(theirs, []string{ours}) {
 			all = append(all, caveat(kind, "the framework has %s, but node %s has %s. %s",
 				describeSetting(kind, theirs...), node.Node, describeSetting(kind, ours), advice))
 		}
 	}
-	compare("principal", []string{f.Principal}, node.Principal,
+	warnIfDifferent("principal", []string{f.Principal}, node.Principal,
 		"Mesos does not let a framework change it; use the old dispatcher's "+sparkconf.Principal.Name+" on every node")
-	compare("role", f.Roles, node.Role,
+	warnIfDifferent("role", f.Roles, node.Role,
 		"Drivers will get only the reservations and quota of the nodes' role; check "+sparkconf.Role.Name+" on every node")
-	compare("user", []string{f.User}, node.User,
+	warnIfDifferent("user", []string{f.User}, node.User,
 		"Mesos does not let a framework change it; run every node as the framework's user")
 	return all
 }

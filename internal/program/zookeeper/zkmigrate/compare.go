@@ -70,7 +70,12 @@ type comparison struct {
 
 // compare reads the cluster and compares it with a plan. It returns ErrInUse if the cluster has another framework.
 func compare(ctx context.Context, target Target, p *Plan) (*comparison, error) {
-	c := &comparison{plan: p, recorded: map[string]api.ImportEntry{}, stored: map[string]*storedDriver{}, known: map[string]api.Summary{}}
+	c := &comparison{
+		plan:     p,
+		recorded: map[string]api.ImportEntry{},
+		stored:   map[string]*storedDriver{},
+		known:    map[string]api.Summary{},
+	}
 	if err := c.readCluster(ctx, target); err != nil {
 		return nil, err
 	}
@@ -262,18 +267,18 @@ func (c *comparison) check(r *Report) error {
 	if len(r.Differences) == 0 {
 		return nil
 	}
-	what := printable(r.Differences[0].ID)
+	driverIDs := printable(r.Differences[0].ID)
 	if more := len(r.Differences) - 1; more > 0 {
-		what += fmt.Sprintf(" and %d more", more)
+		driverIDs += fmt.Sprintf(" and %d more", more)
 	}
 	const startOver = "stop all nodes, empty their data directories, start them and run migrate again"
 	if !c.takenOver() {
 		return fmt.Errorf("%w (%s): the old dispatcher has run in between, so continuing could run drivers twice. "+
-			"To start over, keep it stopped, %s", ErrDiverged, what, startOver)
+			"To start over, keep it stopped, %s", ErrDiverged, driverIDs, startOver)
 	}
 	return fmt.Errorf("%w (%s): the old dispatcher may have been restarted. Stop it for good. The cluster does not run added drivers: "+
 		"submit them again and delete their entries. Check the others with 'ha-dispatcher status'. If you have rolled back, start over instead: %s",
-		ErrDiverged, what, startOver)
+		ErrDiverged, driverIDs, startOver)
 }
 
 // maxIDLength is the length of the longest driver ID that a cluster imports or records.

@@ -36,6 +36,7 @@ type description struct {
 	retry  *retryState      // nil if the driver has never failed
 }
 
+// decode decodes the data of a node, within the default limits.
 func decode(data []byte) (javaser.Value, error) { return javaser.Decode(data, javaser.Limits{}) }
 
 // decodeFrameworkID decodes the node scheduler/frameworkId.
@@ -105,9 +106,12 @@ func decodeRetryState(v javaser.Value, err *error) *retryState {
 // not acknowledged again, but its UUID identifies duplicates.
 func statusOf(s *mesos.TaskStatus) *api.ImportStatus {
 	out := &api.ImportStatus{
-		State: int32(s.GetState()), Message: strings.ToValidUTF8(s.GetMessage(), "\uFFFD"),
-		AgentID: s.GetAgentID().GetValue(), ExecutorID: s.GetExecutorID().GetValue(),
-		Timestamp: s.GetTimestamp(), UUID: s.UUID,
+		State:      int32(s.GetState()),
+		Message:    strings.ToValidUTF8(s.GetMessage(), "\uFFFD"),
+		AgentID:    s.GetAgentID().GetValue(),
+		ExecutorID: s.GetExecutorID().GetValue(),
+		Timestamp:  s.GetTimestamp(),
+		UUID:       s.UUID,
 	}
 	if s.Source != nil {
 		out.Source = new(int32(*s.Source))
@@ -202,9 +206,9 @@ func attemptOf(driver, task string) (uint32, error) {
 	if task == driver {
 		return 0, nil
 	}
-	suffix, ofDriver := strings.CutPrefix(task, driver+"-retry-")
+	suffix, hasPrefix := strings.CutPrefix(task, driver+"-retry-")
 	n, parseErr := strconv.ParseUint(suffix, 10, 20)
-	if !ofDriver || parseErr != nil || n == 0 {
+	if !hasPrefix || parseErr != nil || n == 0 {
 		return 0, fmt.Errorf("task id %q does not belong to an attempt of driver %s", task, driver)
 	}
 	return uint32(n), nil

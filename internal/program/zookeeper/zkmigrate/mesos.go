@@ -47,12 +47,12 @@ type Task struct {
 // host:port or a URL, and a standby master redirects to the leader. credentials may be nil. If all masters fail and one
 // has rejected the credentials, only that error is returned.
 func AskMesos(client *http.Client, credentials *mesosutil.Credentials, masters ...string) func(context.Context, string) (Framework, error) {
-	following := *client
-	following.CheckRedirect = keepCredentials
+	redirectingClient := *client
+	redirectingClient.CheckRedirect = keepCredentials
 	return func(ctx context.Context, frameworkID string) (Framework, error) {
 		errs := []error{errors.New("no Mesos master responded")}
 		for _, m := range masters {
-			f, err := askMaster(ctx, &following, credentials, m, frameworkID)
+			f, err := askMaster(ctx, &redirectingClient, credentials, m, frameworkID)
 			if err == nil {
 				return f, nil
 			}
@@ -132,10 +132,10 @@ func findFramework(body io.Reader, id string) (Framework, error) {
 	if err := json.NewDecoder(body).Decode(&state); err != nil {
 		return Framework{}, fmt.Errorf("GET /master/frameworks: %w", err)
 	}
-	wanted := func(e entry) bool { return e.ID == id }
-	i := slices.IndexFunc(state.Frameworks, wanted)
+	hasID := func(e entry) bool { return e.ID == id }
+	i := slices.IndexFunc(state.Frameworks, hasID)
 	if i < 0 {
-		return Framework{Removed: slices.ContainsFunc(state.Completed, wanted)}, nil
+		return Framework{Removed: slices.ContainsFunc(state.Completed, hasID)}, nil
 	}
 	e := state.Frameworks[i]
 	if len(e.Roles) == 0 {
@@ -146,6 +146,11 @@ func findFramework(body io.Reader, id string) (Framework, error) {
 		connected = *e.Connected
 	}
 	return Framework{
-		Listed: true, Connected: connected, Principal: e.Principal, User: e.User, Roles: e.Roles, Tasks: e.Tasks,
+		Listed:    true,
+		Connected: connected,
+		Principal: e.Principal,
+		User:      e.User,
+		Roles:     e.Roles,
+		Tasks:     e.Tasks,
 	}, nil
 }

@@ -67,8 +67,15 @@ func (r *Report) begin(p *Plan) {
 // follows.
 func (r *Report) add(d *api.ImportDriver, o api.ImportOutcome, dryRun bool) {
 	line := Line{
-		ID: d.ID, State: d.State, Name: d.Submission.SparkProperties[sparkconf.AppName.Name], TaskID: d.TaskID, AgentID: d.AgentID,
-		Retries: d.Retries, Submitted: formatMillis(d.SubmittedMs), Reason: o.Reason, Warnings: o.Warnings,
+		ID:        d.ID,
+		State:     d.State,
+		Name:      d.Submission.SparkProperties[sparkconf.AppName.Name],
+		TaskID:    d.TaskID,
+		AgentID:   d.AgentID,
+		Retries:   d.Retries,
+		Submitted: formatMillis(d.SubmittedMs),
+		Reason:    o.Reason,
+		Warnings:  o.Warnings,
 	}
 	if d.State == "QUEUED" || d.State == "RETRYING" {
 		line.TaskID, line.AgentID = "", ""
@@ -96,7 +103,7 @@ func (r *Report) WriteText(w io.Writer) error {
 	if r.DryRun {
 		verb = "would be taken over"
 	}
-	list := func(title string, lines []Line) {
+	writeList := func(title string, lines []Line) {
 		if len(lines) == 0 {
 			return
 		}
@@ -117,10 +124,10 @@ func (r *Report) WriteText(w io.Writer) error {
 			}
 		}
 	}
-	list(verb, r.Imported)
-	list("already there", r.Known)
-	list("unknown to the cluster: ended and forgotten, or left out", r.Gone)
-	list("refused", r.Refused)
+	writeList(verb, r.Imported)
+	writeList("already there", r.Known)
+	writeList("unknown to the cluster: ended and forgotten, or left out", r.Gone)
+	writeList("refused", r.Refused)
 	if len(r.Differences) > 0 {
 		fmt.Fprintf(&b, "\ndifferent in ZooKeeper since the import: %d\n", len(r.Differences))
 		for _, d := range r.Differences {

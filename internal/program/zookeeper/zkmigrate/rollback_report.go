@@ -83,7 +83,7 @@ func zkCliWord(path string) (word string, ok bool) {
 // WriteNotes prints everything but the commands, for humans.
 func (r *Rollback) WriteNotes(w io.Writer) error {
 	var b strings.Builder
-	list := func(title string, lines []string) {
+	writeList := func(title string, lines []string) {
 		if len(lines) > 0 {
 			fmt.Fprintf(&b, "\n%s: %d\n  %s\n", title, len(lines), strings.Join(lines, "\n  "))
 		}
@@ -93,13 +93,13 @@ func (r *Rollback) WriteNotes(w io.Writer) error {
 		for _, d := range r.Deletions {
 			entries = append(entries, printable(d.Path)+": "+d.Reason)
 		}
-		list("entries that would be deleted", entries)
+		writeList("entries that would be deleted", entries)
 	}
-	list("drivers that the old dispatcher will launch", linesOf(r.Launches))
-	list("drivers that the old dispatcher won't know", linesOf(r.Unknown))
-	list("submissions to repeat", r.Saved)
-	list("schedules that will no longer run", r.Schedules)
-	list("applications that depend on the nodes for executors", r.Applications)
+	writeList("drivers that the old dispatcher will launch", linesOf(r.Launches))
+	writeList("drivers that the old dispatcher won't know", linesOf(r.Unknown))
+	writeList("submissions to repeat", r.Saved)
+	writeList("schedules that will no longer run", r.Schedules)
+	writeList("applications that depend on the nodes for executors", r.Applications)
 	for _, text := range r.Warnings {
 		fmt.Fprintf(&b, "\nwarning: %s\n", text)
 	}

@@ -61,18 +61,18 @@ func sendDrivers(ctx context.Context, target Target, p *Plan, dryRun bool, r *Re
 
 // recordLeftOut completes the cluster's record of the import with the digests of the quarantined drivers. It sends at
 // least one request, because the last one tells the cluster that the record is whole.
-func recordLeftOut(ctx context.Context, target Target, frameworkID string, all []Quarantined) error {
+func recordLeftOut(ctx context.Context, target Target, frameworkID string, remaining []Quarantined) error {
 	for last := false; !last; {
-		batch := all[:min(len(all), maxBatchDrivers)]
-		all = all[len(batch):]
-		last = len(all) == 0
-		left := &api.ImportLeftOut{Digests: make(map[string]string), Last: last}
+		batch := remaining[:min(len(remaining), maxBatchDrivers)]
+		remaining = remaining[len(batch):]
+		last = len(remaining) == 0
+		record := &api.ImportLeftOut{Digests: make(map[string]string), Last: last}
 		for _, q := range batch {
 			if len(q.ID) <= maxIDLength {
-				left.Digests[q.ID] = digest(q.Driver, q.Data)
+				record.Digests[q.ID] = digest(q.Driver, q.Data)
 			}
 		}
-		if _, err := target.Import(ctx, api.ImportRequest{FrameworkID: frameworkID, LeftOut: left}); err != nil {
+		if _, err := target.Import(ctx, api.ImportRequest{FrameworkID: frameworkID, LeftOut: record}); err != nil {
 			return fmt.Errorf("all drivers have arrived, but the import is not complete; run it again: %w", err)
 		}
 	}

@@ -99,22 +99,23 @@ func readTree(ctx context.Context, s Source, progress func(done, total int)) (*T
 	})
 }
 
-// rereadTree is like readTree, but returns before, without fetching the drivers, if the lists show that nothing has
+// rereadTree is like readTree, but returns previous, without fetching the drivers, if the lists show that nothing has
 // been written since. That is enough because Spark's dispatcher only ever creates and deletes nodes. A difference in
 // the lists' versions proves nothing, because servers of older ZooKeeper releases can disagree on them, so the tree is
 // then read in full.
-func rereadTree(ctx context.Context, s Source, before *Tree, progress func(done, total int)) (*Tree, error) {
-	now, err := zkconn.Read(ctx, s.config(), func(conn *zkconn.Conn) (*Tree, error) { return listTree(conn, s) })
+func rereadTree(ctx context.Context, s Source, previous *Tree, progress func(done, total int)) (*Tree, error) {
+	listed, err := zkconn.Read(ctx, s.config(), func(conn *zkconn.Conn) (*Tree, error) { return listTree(conn, s) })
 	if err != nil {
 		return nil, err
 	}
-	if now.listVersions != before.listVersions || now.Len() != before.Len() || now.FrameworkID.Version != before.FrameworkID.Version {
+	if listed.listVersions != previous.listVersions || listed.Len() != previous.Len() ||
+		listed.FrameworkID.Version != previous.FrameworkID.Version {
 		return readTree(ctx, s, progress)
 	}
-	if before.Len() > 0 {
-		progress(before.Len(), before.Len())
+	if previous.Len() > 0 {
+		progress(previous.Len(), previous.Len())
 	}
-	return before, nil
+	return previous, nil
 }
 
 func (s Source) config() zkconn.Config {
