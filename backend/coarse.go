@@ -51,14 +51,9 @@ func (c *Coarse) Start(ctx context.Context) error {
 	// Take the view before the registration is committed, so that follow misses no change.
 	before := c.cfg.State.View()
 	return c.start(ctx, func(ctx context.Context) { c.follow(ctx, before) }, &fsmpb.RegisterApp{
-		AppId:            c.cfg.AppID,
-		Name:             c.settings.AppName,
-		User:             c.settings.User,
-		FrameworkId:      c.settings.Framework.ID,
-		MaxAgentFailures: MaxAgentFailures,
-		ExcludeMs:        c.settings.ExcludeFor.Milliseconds(),
-		Totals:           []*fsm.ProfileTotal{{Total: c.settings.InitialTotal}},
-		Checkpoint:       c.settings.Framework.Checkpoint,
+		AppId: c.cfg.AppID, Name: c.settings.AppName, User: c.settings.User, FrameworkId: c.settings.Framework.ID,
+		MaxAgentFailures: MaxAgentFailures, ExcludeMs: c.settings.ExcludeFor.Milliseconds(),
+		Totals: []*fsm.ProfileTotal{{Total: c.settings.InitialTotal}}, Checkpoint: c.settings.Framework.Checkpoint,
 	})
 }
 
@@ -144,9 +139,7 @@ func (c *Coarse) Shortage() *Shortage {
 	}
 	required := c.settings.need(profile)
 	out := &Shortage{
-		Profile:  profile.Profile,
-		Paused:   a.Excluded(AnyHost, AnyHost, now.UnixMilli()),
-		Agents:   make(map[Reason]int),
+		Profile: profile.Profile, Paused: a.Excluded(AnyHost, AnyHost, now.UnixMilli()), Agents: make(map[Reason]int),
 		Needs:    Room{float64(required.cores), float64(required.memMiB), float64(required.gpus)},
 		MaxCores: d.cores+max(required.cores, 1) > c.settings.MaxCores,
 		MaxGPUs:  required.gpus > 0 && c.settings.MaxGPUs > 0 && d.gpus+required.gpus > c.settings.MaxGPUs,

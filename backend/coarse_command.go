@@ -115,14 +115,8 @@ func (s *Settings) secretVariables() (out []mesos.Environment_Variable) {
 func (s *Settings) taskInfo(l *Launch, accept *Accept, fw *fsm.Framework, build CommandBuilder) (mesos.TaskInfo, error) {
 	id := strconv.FormatUint(l.Number, 10)
 	spec := ExecutorSpec{
-		AppID:      fw.ID,
-		ExecutorID: id,
-		Host:       accept.Host,
-		Cores:      l.Cores + s.ExtraCores,
-		HeapMiB:    l.HeapMiB,
-		Profile:    l.Profile,
-		AgentID:    accept.AgentID,
-		Logs:       s.logLinks(sandbox.File{FrameworkID: fw.ID, AgentID: accept.AgentID, TaskID: id}, accept.AgentURL),
+		AppID: fw.ID, ExecutorID: id, Host: accept.Host, Cores: l.Cores + s.ExtraCores, HeapMiB: l.HeapMiB, Profile: l.Profile,
+		AgentID: accept.AgentID, Logs: s.logLinks(sandbox.File{FrameworkID: fw.ID, AgentID: accept.AgentID, TaskID: id}, accept.AgentURL),
 	}
 	command, err := build(spec)
 	if err != nil {
@@ -133,13 +127,8 @@ func (s *Settings) taskInfo(l *Launch, accept *Accept, fw *fsm.Framework, build 
 		return mesos.TaskInfo{}, err
 	}
 	return mesos.TaskInfo{
-		Name:       s.AppName + " " + id,
-		TaskID:     mesos.TaskID{Value: id},
-		AgentID:    mesos.AgentID{Value: accept.AgentID},
-		Resources:  l.Resources,
-		Command:    s.asTaskUser(command),
-		Container:  info,
-		Labels:     &mesos.Labels{Labels: s.labels},
+		Name: s.AppName + " " + id, TaskID: mesos.TaskID{Value: id}, AgentID: mesos.AgentID{Value: accept.AgentID},
+		Resources: l.Resources, Command: s.asTaskUser(command), Container: info, Labels: &mesos.Labels{Labels: s.labels},
 		KillPolicy: s.killPolicy(),
 	}, nil
 }

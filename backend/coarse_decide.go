@@ -93,13 +93,8 @@ func Decide(s Situation) Plan {
 		switch {
 		case len(c.launches) > 0:
 			p.Accepts = append(p.Accepts, Accept{
-				OfferID:  c.offer.ID.Value,
-				AgentID:  c.offer.AgentID.Value,
-				Host:     c.offer.Hostname,
-				AgentURL: c.offer.URL,
-				Launches: c.launches,
-				reason:   c.reason,
-				left:     c.left,
+				OfferID: c.offer.ID.Value, AgentID: c.offer.AgentID.Value, Host: c.offer.Hostname, AgentURL: c.offer.URL,
+				Launches: c.launches, reason: c.reason, left: c.left,
 			})
 		case d.cores >= s.Settings.MaxCores:
 			p.decline(c.offer, ReasonMaxCores, &s.Settings.Refuse.ReachedMaxCores)

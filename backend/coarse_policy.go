@@ -163,14 +163,9 @@ func (p *coarsePolicy) Place(ctx context.Context) (framework.Demand, error) {
 		return framework.DemandNone, nil
 	}
 	sit := Situation{
-		App:           a,
-		Settings:      p.app.settings,
-		Offers:        p.session.Offers(),
-		Now:           p.app.cfg.LogTime(),
-		Launching:     p.launching,
-		LocalitySince: p.localitySince,
-		MaxLaunches:   launchesPerStep,
-		Live:          liveExecutors(p.app.cfg.State.View(), a.ID),
+		App: a, Settings: p.app.settings, Offers: p.session.Offers(), Now: p.app.cfg.LogTime(),
+		Launching: p.launching, LocalitySince: p.localitySince, MaxLaunches: launchesPerStep,
+		Live: liveExecutors(p.app.cfg.State.View(), a.ID),
 	}
 	d := newDecision(sit)
 	resp := p.app.requestRoom(p.session, d.request())
@@ -281,13 +276,8 @@ func (p *coarsePolicy) updateStatus(a *fsm.App, live []*fsm.Executor, plan Plan)
 		if t.Total > 0 && (float64(required.cores) > largest.Cores ||
 			float64(required.memMiB) > largest.MemMiB || float64(required.gpus) > largest.GPUs) {
 			p.app.setProblem(&OversizedError{
-				Profile:       t.Profile,
-				Cores:         required.cores,
-				MemMiB:        required.memMiB,
-				GPUs:          required.gpus,
-				LargestCores:  largest.Cores,
-				LargestMemMiB: largest.MemMiB,
-				LargestGPUs:   largest.GPUs,
+				Profile: t.Profile, Cores: required.cores, MemMiB: required.memMiB, GPUs: required.gpus,
+				LargestCores: largest.Cores, LargestMemMiB: largest.MemMiB, LargestGPUs: largest.GPUs,
 			})
 			return
 		}
@@ -320,12 +310,8 @@ func (p *coarsePolicy) launch(ctx context.Context, a *fsm.App, plan Plan) error 
 	for i := range plan.Accepts {
 		accept, fitting := &plan.Accepts[i], countFitting(tasks[i], mesossize.MaxBatch)
 		accepts[i] = framework.Accept{
-			OfferIDs:  []string{accept.OfferID},
-			AgentID:   accept.AgentID,
-			Host:      accept.Host,
-			Tasks:     tasks[i][:fitting],
-			RefuseFor: framework.DefaultRefusal,
-			More:      fitting < len(tasks[i]),
+			OfferIDs: []string{accept.OfferID}, AgentID: accept.AgentID, Host: accept.Host, Tasks: tasks[i][:fitting],
+			RefuseFor: framework.DefaultRefusal, More: fitting < len(tasks[i]),
 		}
 		accept.Launches = accept.Launches[:fitting]
 		slices.Reverse(accepts[i].Tasks) // Spark puts each new task in front
@@ -364,13 +350,8 @@ func (p *Plan) intents() (all []*fsmpb.ExecutorLaunch) {
 	for _, acc := range p.Accepts {
 		for _, l := range acc.Launches {
 			all = append(all, &fsmpb.ExecutorLaunch{
-				Number:  l.Number,
-				Profile: l.Profile,
-				AgentId: acc.AgentID,
-				Host:    acc.Host,
-				Cores:   l.Cores,
-				MemMib:  l.MemMiB,
-				Gpus:    l.GPUs,
+				Number: l.Number, Profile: l.Profile, AgentId: acc.AgentID, Host: acc.Host, Cores: l.Cores, MemMib: l.MemMiB,
+				Gpus: l.GPUs,
 			})
 		}
 	}

@@ -85,13 +85,8 @@ func (s *Settings) ProfileTotals(want Totals) ([]*fsm.ProfileTotal, error) {
 			return nil, &InvalidError{Key: "Profile.ID", Reason: "0 is the default profile; set Totals.Executors"}
 		}
 		t := &fsm.ProfileTotal{
-			Profile:   p.ID,
-			Total:     int64(p.Total),
-			Cores:     int64(p.Cores),
-			HeapMib:   p.HeapMiB,
-			Gpus:      int64(p.GPUs),
-			Resources: p.Resources,
-			Hosts:     PreferredHosts(want.ProfileHosts[p.ID]),
+			Profile: p.ID, Total: int64(p.Total), Cores: int64(p.Cores), HeapMib: p.HeapMiB, Gpus: int64(p.GPUs), Resources: p.Resources,
+			Hosts: PreferredHosts(want.ProfileHosts[p.ID]),
 		}
 		if p.OverheadMiB > 0 {
 			t.MemMib = p.HeapMiB + p.OverheadMiB

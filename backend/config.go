@@ -280,15 +280,8 @@ func (c *Config) clientConfig(fw scheduler.Framework, gate func(context.Context)
 		return scheduler.Config{}, err
 	}
 	clientCfg := scheduler.Config{
-		Master:         c.Master,
-		Framework:      info,
-		Suppressed:     true,
-		Credentials:    c.Credentials,
-		Gate:           gate,
-		Logger:         c.Logger,
-		Registerer:     c.Registerer,
-		ReadOnlyOffers: true,
-		Dialer:         c.Dialer,
+		Master: c.Master, Framework: info, Suppressed: true, Credentials: c.Credentials, Gate: gate,
+		Logger: c.Logger, Registerer: c.Registerer, ReadOnlyOffers: true, Dialer: c.Dialer,
 	}
 	if c.TuneMesos != nil {
 		c.TuneMesos(&clientCfg)

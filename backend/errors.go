@@ -83,9 +83,7 @@ func toInvalidError(err error, key string) error {
 			key = parseErr.Key
 		}
 		return &InvalidError{
-			Key:    key,
-			Value:  parseErr.Item,
-			Reason: (&mesosutil.ParseError{Kind: parseErr.Kind, Reason: parseErr.Reason}).Error(),
+			Key: key, Value: parseErr.Item, Reason: (&mesosutil.ParseError{Kind: parseErr.Kind, Reason: parseErr.Reason}).Error(),
 		}
 	}
 	return &InvalidError{Key: key, Reason: err.Error()}

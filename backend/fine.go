@@ -83,11 +83,8 @@ func (f *Fine) Start(ctx context.Context) error {
 	}
 	before := f.cfg.State.View()
 	err := f.start(ctx, func(ctx context.Context) { f.followChanges(ctx, before, f.notifyRemoved) }, &fsmpb.RegisterApp{
-		AppId:       f.cfg.AppID,
-		Name:        f.settings.AppName,
-		User:        f.settings.User,
-		FrameworkId: f.settings.Framework.ID,
-		Checkpoint:  f.settings.Framework.Checkpoint,
+		AppId: f.cfg.AppID, Name: f.settings.AppName, User: f.settings.User, FrameworkId: f.settings.Framework.ID,
+		Checkpoint: f.settings.Framework.Checkpoint,
 	})
 	if a, found := f.current(); err == nil && found && len(a.Totals) > 0 {
 		return ErrOtherMode

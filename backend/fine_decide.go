@@ -192,14 +192,10 @@ func (p *finePlan) workerOffers(settings *Settings) []WorkerOffer {
 	for i, ao := range p.usable {
 		cpus := math.Round(ao.cpus(settings)/minCPUs) / (1 / minCPUs) // rounded to the thousandths that Mesos counts
 		out[i] = WorkerOffer{
-			ExecutorID: ao.agentID,
-			Host:       ao.host,
-			Cores:      cmp.Or(ao.maxCores, int(math.Floor(ao.cpus(settings)+epsilon))),
-			MemoryMiB:  ao.memory(settings),
-			Attributes: mesosutil.AttributesText(ao.offers[0].Attributes),
-			CPUs:       cmp.Or(float64(ao.maxCores), cpus),
-			GPUs:       min(ao.gpus, p.gpusLeft),
-			Ports:      portsText(ao.freePorts(settings)),
+			ExecutorID: ao.agentID, Host: ao.host, Cores: cmp.Or(ao.maxCores, int(math.Floor(ao.cpus(settings)+epsilon))),
+			MemoryMiB: ao.memory(settings), Attributes: mesosutil.AttributesText(ao.offers[0].Attributes),
+			CPUs: cmp.Or(float64(ao.maxCores), cpus),
+			GPUs: min(ao.gpus, p.gpusLeft), Ports: portsText(ao.freePorts(settings)),
 		}
 	}
 	return out

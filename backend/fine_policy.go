@@ -51,11 +51,8 @@ type finePolicy struct {
 
 func newFinePolicy(f *Fine, s *framework.Session) *finePolicy {
 	return &finePolicy{
-		fine:    f,
-		session: s,
-		losses:  make(map[string]*executorLoss),
-		unused:  make(map[string]uint64),
-		checked: make(map[executorKey]bool),
+		fine: f, session: s,
+		losses: make(map[string]*executorLoss), unused: make(map[string]uint64), checked: make(map[executorKey]bool),
 	}
 }
 
@@ -302,12 +299,8 @@ func (f *finePolicy) launch(
 			AgentID: ao.agentID, Host: ao.host, left: ao.left, reason: ao.coreShortage(f.fine.settings),
 		})
 		accepts = append(accepts, framework.Accept{
-			OfferIDs:  ao.offerIDs(),
-			AgentID:   ao.agentID,
-			Host:      ao.host,
-			Tasks:     tasks,
-			RefuseFor: fineRefusal,
-			More:      ao.overflowsCall,
+			OfferIDs: ao.offerIDs(), AgentID: ao.agentID, Host: ao.host, Tasks: tasks,
+			RefuseFor: fineRefusal, More: ao.overflowsCall,
 		})
 	}
 	if len(accepts) == 0 {
@@ -324,13 +317,8 @@ func (ao *agentOffers) taskInfos(executor *mesos.ExecutorInfo, labels []mesos.La
 	out := make([]mesos.TaskInfo, len(ao.tasks))
 	for i, t := range ao.tasks {
 		out[i] = mesos.TaskInfo{
-			Name:      t.Name,
-			TaskID:    mesos.TaskID{Value: strconv.FormatInt(t.ID, 10)},
-			AgentID:   mesos.AgentID{Value: ao.agentID},
-			Resources: t.resources,
-			Executor:  executor,
-			Data:      t.Data,
-			Labels:    &mesos.Labels{Labels: labels},
+			Name: t.Name, TaskID: mesos.TaskID{Value: strconv.FormatInt(t.ID, 10)}, AgentID: mesos.AgentID{Value: ao.agentID},
+			Resources: t.resources, Executor: executor, Data: t.Data, Labels: &mesos.Labels{Labels: labels},
 		}
 	}
 	return out
@@ -356,12 +344,8 @@ func (f *finePolicy) commitIntents(
 				return nil, err
 			}
 			executors[firstTask] = &fsm.AgentExecutor{
-				AgentId:     ao.agentID,
-				First:       firstTask,
-				Cpus:        f.fine.settings.AgentExecutorCores,
-				MemMib:      f.fine.settings.MemoryMiB,
-				Resources:   resources,
-				Fingerprint: descriptions[ao.agentID].fingerprint,
+				AgentId: ao.agentID, First: firstTask, Cpus: f.fine.settings.AgentExecutorCores, MemMib: f.fine.settings.MemoryMiB,
+				Resources: resources, Fingerprint: descriptions[ao.agentID].fingerprint,
 			}
 		}
 		for _, t := range ao.tasks {
@@ -369,16 +353,9 @@ func (f *finePolicy) commitIntents(
 			// the open tasks with the state, and reports those that were never launched.
 			f.fine.reporter.openLaunched(t.ID)
 			launches = append(launches, &fsmpb.ExecutorLaunch{
-				Number:   uint64(t.ID),
-				AgentId:  ao.agentID,
-				Host:     ao.host,
-				Cpus:     t.CPUs,
-				MemMib:   t.MemoryMiB,
-				Name:     t.Name,
+				Number: uint64(t.ID), AgentId: ao.agentID, Host: ao.host, Cpus: t.CPUs, MemMib: t.MemoryMiB, Name: t.Name,
 				Executor: firstTask,
-				Key:      fsm.Clip(t.Key, MaxTaskKey),
-				Gpus:     int64(t.GPUs),
-				Ports:    t.ports,
+				Key:      fsm.Clip(t.Key, MaxTaskKey), Gpus: int64(t.GPUs), Ports: t.ports,
 			})
 		}
 	}

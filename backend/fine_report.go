@@ -133,11 +133,8 @@ func (r *reporter) openClaimed() []int64 {
 // finePolicy.StatusCommitted, because it may defer the acknowledgment.
 func (r *reporter) reportStatus(s *framework.Session, id int64, st *mesos.TaskStatus) {
 	up := TaskUpdate{
-		ID:         id,
-		ExecutorID: st.GetAgentID().GetValue(),
-		State:      mesosutil.SparkState(st.GetState()),
-		Data:       st.Data,
-		Message:    st.GetMessage(),
+		ID: id, ExecutorID: st.GetAgentID().GetValue(), State: mesosutil.SparkState(st.GetState()), Data: st.Data,
+		Message: st.GetMessage(),
 	}
 	switch {
 	case len(st.UUID) == 0: // from the master, such as the response to a reconciliation; it has no result

@@ -59,13 +59,8 @@ func (app *application) addDuty() (resign func()) {
 	name := "backend " + app.cfg.AppID
 	d := &duty{app: app, eligibility: app.newEligibility(name)}
 	declared := raftstore.Duty{
-		Name:      name,
-		Able:      d.reach,
-		Done:      d.isDone,
-		Stuck:     d.onStuckClosed,
-		Settings:  app.sharedSettings(),
-		Yielded:   app.ownershipErr,
-		Reinstate: app.reinstate,
+		Name: name, Able: d.reach, Done: d.isDone, Stuck: d.onStuckClosed,
+		Settings: app.sharedSettings(), Yielded: app.ownershipErr, Reinstate: app.reinstate,
 	}
 	// Without an Eligibility, the node can only guess whether it could subscribe. The guess is declared as Able rather
 	// than as Fit, so that it cannot fail a health check.
@@ -75,11 +70,8 @@ func (app *application) addDuty() (resign func()) {
 		declared.Able, declared.Fit = nil, check
 	}
 	d.handover = framework.Handover{
-		Check:              check,
-		Transfer:           log.HandOverDuties,
-		StatusSince:        func() time.Time { return app.engine.Status().Since },
-		NoSuccessorMessage: "this node cannot reach mesos, but remains the leader because no other can take over",
-		Logger:             app.cfg.Logger,
+		Check: check, Transfer: log.HandOverDuties, StatusSince: func() time.Time { return app.engine.Status().Since },
+		NoSuccessorMessage: "this node cannot reach mesos, but remains the leader because no other can take over", Logger: app.cfg.Logger,
 	}
 	app.duty.Store(d)
 	release := log.AddDuty(declared)
@@ -182,11 +174,7 @@ func (app *application) newEligibility(topic string) *framework.Eligibility {
 		return fw
 	}
 	eligibility := &framework.Eligibility{
-		Peers:     peers,
-		Topic:     topic,
-		Master:    app.cfg.Master,
-		Framework: committedFramework,
-		Status:    app.engine.Status,
+		Peers: peers, Topic: topic, Master: app.cfg.Master, Framework: committedFramework, Status: app.engine.Status,
 		ClientConfig: sync.OnceValues(func() (scheduler.Config, error) {
 			return app.cfg.clientConfig(app.settings.Framework, app.cfg.Log.VerifyLeader)
 		}),

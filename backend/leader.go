@@ -130,12 +130,7 @@ func (app *application) origin() string {
 // registrationOf returns a command that registers an application again without changing it.
 func registrationOf(a *fsm.App) *fsmpb.RegisterApp {
 	return &fsmpb.RegisterApp{
-		AppId:            a.ID,
-		Name:             a.Name,
-		Spec:             a.Spec,
-		User:             a.User,
-		MaxAgentFailures: a.MaxAgentFailures,
-		ExcludeMs:        a.ExcludeMs,
+		AppId: a.ID, Name: a.Name, Spec: a.Spec, User: a.User, MaxAgentFailures: a.MaxAgentFailures, ExcludeMs: a.ExcludeMs,
 	}
 }
 

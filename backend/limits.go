@@ -62,10 +62,7 @@ func (s *Settings) forPlanner() planner.App {
 	firstRole := cmp.Or(s.Framework.Roles...)
 	return planner.App{
 		OfferScope: planner.OfferScope{Role: cmp.Or(firstRole, "*"), AcceptsGPUs: s.Framework.GPUs},
-		Executor:   s.smallestExecutor,
-		MaxCores:   s.CoresMax,
-		MaxGPUs:    s.MaxGPUs,
-		Task:       room.Of(float64(s.TaskCPUs), 0, 0),
+		Executor:   s.smallestExecutor, MaxCores: s.CoresMax, MaxGPUs: s.MaxGPUs, Task: room.Of(float64(s.TaskCPUs), 0, 0),
 	}
 }
 

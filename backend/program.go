@@ -174,12 +174,8 @@ func (f *Framework[S, C, R]) newBackend(openCtx context.Context, cfg Config, p P
 		return err
 	}
 	s := &programScheduler[S]{
-		TaskScheduler: cfg.Scheduler,
-		schedule:      p.Schedule,
-		hasTasks:      p.HasTasks,
-		waitForState:  f.Wait,
-		openCtx:       openCtx,
-		idle:          make(chan struct{}, 1),
+		TaskScheduler: cfg.Scheduler, schedule: p.Schedule, hasTasks: p.HasTasks,
+		waitForState: f.Wait, openCtx: openCtx, idle: make(chan struct{}, 1),
 	}
 	if s.TaskScheduler == nil {
 		s.TaskScheduler = noScheduler{}

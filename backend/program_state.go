@@ -50,14 +50,8 @@ func (m *embeddedState[C]) Apply(e embedded.Entry, execute func(command any) err
 	return m.state.ApplyObserved(e.Index, command, func(task *fsm.Executor, result []byte) error {
 		// Programs may store the event in their state, so a new field needs a new command set.
 		event := TaskEvent{
-			ID:      int64(task.Number),
-			Key:     task.Key,
-			State:   taskState(task.State),
-			AgentID: task.AgentID,
-			Host:    task.Host,
-			Result:  result,
-			Message: task.Reason,
-			Ports:   portsOfTask(task),
+			ID: int64(task.Number), Key: task.Key, State: taskState(task.State), AgentID: task.AgentID, Host: task.Host,
+			Result: result, Message: task.Reason, Ports: portsOfTask(task),
 			Refused: task.State == fsm.ExecutorFailed && wasRefused(task), // before FaultsSince, a refused task is lost
 		}
 		err := execute(new(m.onTask(event)))

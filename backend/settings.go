@@ -352,13 +352,10 @@ func (r *settingsReader) readFramework(s *Settings) {
 		r.reject(sparkconf.DriverFailoverTimeout.Name, "must be a number of seconds from 0 to 1000000000")
 	}
 	s.Framework = scheduler.Framework{
-		User:            s.User,
-		Name:            s.AppName,
-		Hostname:        cmp.Or(s.context.PublicHost, host),
+		User: s.User, Name: s.AppName, Hostname: cmp.Or(s.context.PublicHost, host),
 		WebUIURL:        sparkconf.DriverWebUIURL.GetOr(r.Conf, s.context.WebUIURL),
 		ID:              sparkconf.FrameworkID.Get(r.Conf),
-		FailoverTimeout: time.Duration(failoverSeconds * float64(time.Second)),
-		GPUs:            s.MaxGPUs > 0 || s.ExecutorGPUs > 0,
+		FailoverTimeout: time.Duration(failoverSeconds * float64(time.Second)), GPUs: s.MaxGPUs > 0 || s.ExecutorGPUs > 0,
 	}
 	if role := sparkconf.Role.Raw(r.Conf); role != "" {
 		role, err := mesosutil.ResolveRole(role)

@@ -140,10 +140,7 @@ func (w *Worker) builders(s *Settings) (CommandBuilder, ExecutorBuilder, error) 
 			variables = append(variables, mesos.Environment_Variable{Name: name, Value: new(values[name])})
 		}
 		return &mesos.CommandInfo{
-			Shell:       new(false),
-			Value:       &program,
-			Arguments:   args,
-			URIs:        slices.Clone(uris),
+			Shell: new(false), Value: &program, Arguments: args, URIs: slices.Clone(uris),
 			Environment: &mesos.Environment{Variables: append(variables, secrets...)},
 		}
 	}

@@ -26,13 +26,8 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 	s.catchUp(ctx)
 	st := s.log.Status()
 	out := api.Cluster{
-		ID:           st.Cluster,
-		Leader:       st.LeaderID,
-		Term:         st.Term,
-		CommitIndex:  st.Commit,
-		AppliedIndex: st.Applied,
-		Problem:      st.Waiting,
-		Nodes:        make([]api.ClusterNode, 0, len(st.Members)),
+		ID: st.Cluster, Leader: st.LeaderID, Term: st.Term, CommitIndex: st.Commit, AppliedIndex: st.Applied, Problem: st.Waiting,
+		Nodes: make([]api.ClusterNode, 0, len(st.Members)),
 	}
 	if st.Waiting != "" { // this node cannot serve; without a leader, clients ask another one
 		out.Leader = ""
@@ -40,9 +35,7 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 	out.QueueFull = query.ExplainQueueFull(s.state.View())
 	fw := s.state.Framework()
 	out.Framework = api.Framework{
-		ID:             fw.ID,
-		State:          string(fw.State),
-		Master:         fw.Master,
+		ID: fw.ID, State: string(fw.State), Master: fw.Master,
 		RefusesDrivers: s.isUnregistered() || fw.State == fsm.FrameworkRemoved || fw.State == fsm.FrameworkTornDown || fw.Retired,
 		Retired:        fw.Retired,
 	}
@@ -57,13 +50,8 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 	}
 	for _, m := range st.Members {
 		n := api.ClusterNode{
-			ID:          m.ID,
-			Raft:        m.Addr,
-			Voter:       m.Voter,
-			Healthy:     m.Healthy,
-			LastContact: m.LastContact.UTC(),
-			Problem:     m.Problem,
-			Warning:     clockSkewWarning(m.ClockAhead, st.NodeID),
+			ID: m.ID, Raft: m.Addr, Voter: m.Voter, Healthy: m.Healthy, LastContact: m.LastContact.UTC(),
+			Problem: m.Problem, Warning: clockSkewWarning(m.ClockAhead, st.NodeID),
 		}
 		if m.Differs { // the member's state differs from the other members' state
 			n.Differs, n.Problem = true, m.Problem+"; "+wording.StateDiffersAdvice

@@ -203,21 +203,12 @@ func (p *driverPolicy) buildTask(
 		appID += "-" + rand.Text()[:8]
 	}
 	intent := &fsmpb.Launch{
-		DriverId:    d.ID,
-		Attempt:     d.NextAttempt,
-		TaskId:      taskID,
-		AgentId:     a.AgentID,
-		AgentHost:   fsm.Clip(a.Host, maxHostBytes),
-		FrameworkId: appID,
+		DriverId: d.ID, Attempt: d.NextAttempt, TaskId: taskID,
+		AgentId: a.AgentID, AgentHost: fsm.Clip(a.Host, maxHostBytes), FrameworkId: appID,
 	}
 	place := launch.Placement{
-		TaskID:      taskID,
-		AgentID:     a.AgentID,
-		Hostname:    a.Host,
-		FrameworkID: intent.FrameworkId,
-		Attempt:     int(intent.Attempt),
-		Resources:   resources,
-		Nodes:       nodes,
+		TaskID: taskID, AgentID: a.AgentID, Hostname: a.Host, FrameworkID: intent.FrameworkId,
+		Attempt: int(intent.Attempt), Resources: resources, Nodes: nodes,
 	}
 	if svc.cfg.Launch.UsesPlugin(desc) && mayBootstrap(d) {
 		place.PluginHashes = svc.pluginHashes()

@@ -172,8 +172,7 @@ func (s *Service) submissionWith(d *launch.Description, limits driverLimits) (*f
 		Spec:       spec,
 		Files:      files,
 
-		ExecutorCores:  executor.CPUs,
-		ExecutorMemMib: int64(executor.MemMiB),
+		ExecutorCores: executor.CPUs, ExecutorMemMib: int64(executor.MemMiB),
 	}, nil
 }
 

@@ -139,13 +139,8 @@ func (l *Leader) explain(ctx context.Context, d *fsm.Driver) (api.Placement, err
 		}
 		queue, priority := l.svc.queueOf(desc)
 		d = &fsm.Driver{
-			Seq:      d.Seq,
-			Spec:     d.Spec,
-			User:     d.User,
-			Queue:    queue,
-			Priority: priority,
-			Cores:    desc.Cores,
-			MemMiB:   desc.MemoryMiB + desc.OverheadMiB,
+			Seq: d.Seq, Spec: d.Spec, User: d.User, Queue: queue, Priority: priority,
+			Cores: desc.Cores, MemMiB: desc.MemoryMiB + desc.OverheadMiB,
 		}
 	}
 	e := l.newExplainer() // may wait for other requests

@@ -244,19 +244,9 @@ func (s *Service) importCommand(frameworkID string, in ImportedDriver) (*fsmpb.I
 	submission.IdPrefix, submission.DriverId = "", in.ID
 	submission.SubmittedMs, submission.Supervise = in.SubmittedMs, in.Supervise
 	return &fsmpb.ImportDriver{
-		FrameworkId: frameworkID,
-		Driver:      submission,
-		State:       string(in.State),
-		Attempt:     in.Attempt,
-		TaskId:      in.TaskID,
-		AgentId:     in.AgentID,
-		AppId:       in.FrameworkID,
-		LaunchedMs:  in.LaunchedMs,
-		Retries:     in.Retries,
-		WaitS:       in.WaitSeconds,
-		NotBeforeMs: in.NotBeforeMs,
-		Last:        in.Last,
-		Digest:      in.Digest,
+		FrameworkId: frameworkID, Driver: submission, State: string(in.State),
+		Attempt: in.Attempt, TaskId: in.TaskID, AgentId: in.AgentID, AppId: in.FrameworkID, LaunchedMs: in.LaunchedMs,
+		Retries: in.Retries, WaitS: in.WaitSeconds, NotBeforeMs: in.NotBeforeMs, Last: in.Last, Digest: in.Digest,
 	}, warnings, nil
 }
 
@@ -265,17 +255,10 @@ func (s *Service) importCommand(frameworkID string, in ImportedDriver) (*fsmpb.I
 func describeUnchecked(in ImportedDriver) *launch.Description {
 	s := in.Submission
 	d := &launch.Description{
-		Name:               s.Properties[launch.KeyAppName],
-		AppResource:        s.AppResource,
-		MainClass:          s.MainClass,
-		Args:               s.Args,
-		Environment:        sortedPairs(s.Environment),
-		Properties:         sortedPairs(s.Properties),
-		ClientSparkVersion: s.ClientSparkVersion,
-		Cores:              in.Cores,
-		MemoryMiB:          in.MemoryMiB,
-		Supervise:          in.Supervise,
-		Queue:              launch.DefaultQueue,
+		Name: s.Properties[launch.KeyAppName], AppResource: s.AppResource, MainClass: s.MainClass, Args: s.Args,
+		Environment: sortedPairs(s.Environment), Properties: sortedPairs(s.Properties),
+		ClientSparkVersion: s.ClientSparkVersion, Cores: in.Cores, MemoryMiB: in.MemoryMiB,
+		Supervise: in.Supervise, Queue: launch.DefaultQueue,
 	}
 	if !(d.Cores >= 0) || math.IsInf(d.Cores, 0) { // the negation also catches NaN
 		d.Cores = 1
@@ -309,9 +292,7 @@ func (s *Service) CompleteImport(ctx context.Context, frameworkID string) error 
 	}
 	// As after a crash, nobody holds this subscription until the leader subscribes.
 	return s.writeUnkeyed(ctx, fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{
-		Event:       fsm.FrameworkSubscribe,
-		FrameworkId: frameworkID,
-		Message:     "taken over from another dispatcher",
+		Event: fsm.FrameworkSubscribe, FrameworkId: frameworkID, Message: "taken over from another dispatcher",
 	})
 }
 
@@ -335,10 +316,8 @@ func (s *Service) ImportRecord(ctx context.Context) (*api.ImportRecord, error) {
 	}
 	entries, whole := v.ImportRecord()
 	out := &api.ImportRecord{
-		Supported:         s.commandSet() >= commandset.ImportRecordSince,
-		Whole:             whole,
-		RetainsAllDrivers: v.RetainsAllDrivers(),
-		Entries:           make([]api.ImportEntry, len(entries)),
+		Supported: s.commandSet() >= commandset.ImportRecordSince, Whole: whole, RetainsAllDrivers: v.RetainsAllDrivers(),
+		Entries: make([]api.ImportEntry, len(entries)),
 	}
 	for i, e := range entries {
 		out.Entries[i] = api.ImportEntry{ID: e.Id, State: e.State, Attempt: e.Attempt, Digest: e.Digest, LeftOut: e.LeftOut}

@@ -73,15 +73,9 @@ type Leader struct {
 // until Lead is called.
 func NewLeader(s *Service) (*Leader, error) {
 	l := &Leader{
-		svc:              s,
-		logger:           s.cfg.Logger.With("part", "leader"),
-		failedTasks:      make(chan string, maxQueuedFailures),
-		needs:            newNeedCache(s),
-		unreconciledRuns: new(unreconciledRuns),
-		searchFailures:   make(chan struct{}, 1),
-		refresher:        new(offerRefresher),
-		agentCache:       new(driverplan.AgentCache),
-		queue:            new(driverplan.Queue),
+		svc: s, logger: s.cfg.Logger.With("part", "leader"), failedTasks: make(chan string, maxQueuedFailures),
+		needs: newNeedCache(s), unreconciledRuns: new(unreconciledRuns), searchFailures: make(chan struct{}, 1),
+		refresher: new(offerRefresher), agentCache: new(driverplan.AgentCache), queue: new(driverplan.Queue),
 	}
 	l.board = l.newBoard()
 	m, err := newMetrics(s.cfg.Registerer, s.state, l.countImpossible)
@@ -91,20 +85,11 @@ func NewLeader(s *Service) (*Leader, error) {
 	l.metrics = m
 	l.bootstrapChecks = make(chan struct{}, maxBootstrapChecks)
 	l.engine = framework.New(framework.Config{
-		Log:           s.log,
-		Feed:          s.state.Feed(),
-		Record:        record{s},
-		Ready:         l.prepareFramework,
-		NewMesos:      s.cfg.NewMesos,
-		CheckStatus:   l.checkBootstrap,
-		Timing:        s.cfg.Timing,
-		OnUnreachable: s.cfg.Unreachable,
-		Clock:         s.cfg.Clock,
-		Logger:        l.logger,
-		Metrics:       m.Metrics,
-		Failpoint:     s.cfg.Failpoint,
-		View:          s.state.View,
-		NewPolicy:     func(session *framework.Session) framework.Policy { return newDriverPolicy(l, session) },
+		Log: s.log, Feed: s.state.Feed(), Record: record{s}, Ready: l.prepareFramework, NewMesos: s.cfg.NewMesos,
+		CheckStatus: l.checkBootstrap, Timing: s.cfg.Timing, OnUnreachable: s.cfg.Unreachable,
+		Clock: s.cfg.Clock, Logger: l.logger, Metrics: m.Metrics, Failpoint: s.cfg.Failpoint,
+		View:      s.state.View,
+		NewPolicy: func(session *framework.Session) framework.Policy { return newDriverPolicy(l, session) },
 	})
 	return l, nil
 }
@@ -237,14 +222,8 @@ func (l *Leader) newBoard() *board.Board {
 	rules.Role = cmp.Or(cfg.Role, rules.Role)
 	rules.HoldAfter, rules.HoldFor = cfg.HoldAfter, cfg.HoldFor
 	return board.New(board.Config{
-		Rules:           rules,
-		State:           l.svc.state,
-		Clock:           cfg.Clock,
-		LogTime:         cfg.LogTime,
-		Logger:          l.logger,
-		Driver:          l.needs.forPlanner,
-		UnreconciledSeq: l.unreconciledSeq.Load,
-		Master:          cfg.Master,
+		Rules: rules, State: l.svc.state, Clock: cfg.Clock, LogTime: cfg.LogTime, Logger: l.logger,
+		Driver: l.needs.forPlanner, UnreconciledSeq: l.unreconciledSeq.Load, Master: cfg.Master,
 		OnClaimsChanged: func() {
 			l.claimsChanged.Store(true)
 			l.engine.Wake()

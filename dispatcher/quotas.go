@@ -44,8 +44,7 @@ func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) 
 		TotalMemMib: !copyIfSet(&next.TotalMemMib, c.TotalMemoryMiB),
 	}
 	cmd := &fsmpb.SetQuota{
-		Quota:                 next,
-		Keep:                  keep,
+		Quota: next, Keep: keep,
 		ClearAllowedUsers:     copyIfSet(&next.AllowedUsers, c.AllowedUsers),
 		ClearFirm:             copyIfSet(&next.Firm, c.Firm),
 		ClearGuaranteedCores:  copyIfSet(&next.GuaranteedCores, c.GuaranteedCores),

@@ -29,12 +29,8 @@ var maskPattern = regexp.MustCompile(`(?i)(?:\*|%2A)\\?(?:\(|%28)redacted\\?(?:\
 // submissionOf returns the submission that a description was made from.
 func submissionOf(d *launch.Description) launch.Submission {
 	return launch.Submission{
-		AppResource:        d.AppResource,
-		MainClass:          d.MainClass,
-		Args:               d.Args,
-		ClientSparkVersion: d.ClientSparkVersion,
-		Properties:         launch.AsMap(d.Properties),
-		Environment:        launch.AsMap(d.Environment),
+		AppResource: d.AppResource, MainClass: d.MainClass, Args: d.Args, ClientSparkVersion: d.ClientSparkVersion,
+		Properties: launch.AsMap(d.Properties), Environment: launch.AsMap(d.Environment),
 	}
 }
 
@@ -42,11 +38,8 @@ func submissionOf(d *launch.Description) launch.Submission {
 // The submission need not be valid.
 func textsOf(sub launch.Submission) *launch.Description {
 	return &launch.Description{
-		AppResource: sub.AppResource,
-		Args:        sub.Args,
-		Properties:  sortedPairs(sub.Properties),
-		Environment: sortedPairs(sub.Environment),
-		Command:     sparkconf.DriverCommand.Get(sparkconf.View(sub.Properties)),
+		AppResource: sub.AppResource, Args: sub.Args, Properties: sortedPairs(sub.Properties), Environment: sortedPairs(sub.Environment),
+		Command: sparkconf.DriverCommand.Get(sparkconf.View(sub.Properties)),
 	}
 }
 
@@ -255,8 +248,6 @@ func withoutSecrets(pattern *regexp.Regexp, err error, sub launch.Submission) er
 	}
 	secrets := secretsOf(pattern, sub)
 	return &launch.InvalidError{
-		Key:    e.Key,
-		Value:  redact.Value(pattern, e.Key, e.Value, secrets...),
-		Reason: redact.Text(pattern, e.Reason, secrets...),
+		Key: e.Key, Value: redact.Value(pattern, e.Key, e.Value, secrets...), Reason: redact.Text(pattern, e.Reason, secrets...),
 	}
 }

@@ -40,10 +40,7 @@ func (s *Service) SetSchedule(
 		return nil, err
 	}
 	cmd := &fsmpb.SetSchedule{
-		Revision:         revision,
-		AtMs:             s.scheduleTime().UnixMilli(),
-		Schedule:         d.schedule,
-		SubmissionChange: d.submissionChange(s.Redaction()),
+		Revision: revision, AtMs: s.scheduleTime().UnixMilli(), Schedule: d.schedule, SubmissionChange: d.submissionChange(s.Redaction()),
 	}
 	return d.warnings, s.writeKeyed(ctx, fsm.NumberSetSchedule, "set schedule "+name, req, cmd)
 }
@@ -129,15 +126,9 @@ func (s *Service) draftSchedule(
 	}
 	draft.sub = submissionOf(d)
 	draft.schedule = &fsmpb.Schedule{
-		Name:      name,
-		Cron:      timing.Cron,
-		Timezone:  timing.Timezone,
-		Overlap:   timing.Overlap,
-		Keep:      uint32(timing.Keep),
-		Driver:    cmd,
+		Name: name, Cron: timing.Cron, Timezone: timing.Timezone, Overlap: timing.Overlap, Keep: uint32(timing.Keep), Driver: cmd,
 		User:      user,
-		CatchUpMs: max(timing.CatchUp, 0).Milliseconds(),
-		JitterMs:  timing.Jitter.Milliseconds(),
+		CatchUpMs: max(timing.CatchUp, 0).Milliseconds(), JitterMs: timing.Jitter.Milliseconds(),
 	}
 	for _, w := range schedule.Warnings(timing.Cron) {
 		draft.warnings = append(draft.warnings, launch.Warning{Key: "cron", Text: w})
@@ -212,12 +203,7 @@ func (d *scheduleDraft) changes(pattern *regexp.Regexp) []api.FieldChange {
 	var before, shownBefore map[string]string
 	if o := d.old; o != nil {
 		before, shownBefore = flatten(&fsmpb.Schedule{
-			Cron:      o.Cron,
-			Timezone:  o.Timezone,
-			Overlap:   o.Overlap,
-			CatchUpMs: o.CatchUpMs,
-			JitterMs:  o.JitterMs,
-			Keep:      o.Keep,
+			Cron: o.Cron, Timezone: o.Timezone, Overlap: o.Overlap, CatchUpMs: o.CatchUpMs, JitterMs: o.JitterMs, Keep: o.Keep,
 		}, d.oldSub)
 	}
 	after, shownAfter := flatten(d.schedule, d.sub)

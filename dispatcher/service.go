@@ -39,12 +39,8 @@ type Service struct {
 func NewService(cfg Config, log Log, state *fsm.State) *Service {
 	cfg = cfg.withDefaults()
 	return &Service{
-		cfg:      cfg,
-		defaults: validDefaults(&cfg),
-		log:      log,
-		state:    state,
-		events:   make(chan journalEvent, maxQueuedEvents),
-		started:  time.Now(),
+		cfg: cfg, defaults: validDefaults(&cfg), log: log, state: state,
+		events: make(chan journalEvent, maxQueuedEvents), started: time.Now(),
 	}
 }
 

@@ -132,22 +132,11 @@ func DecodeSpec(data []byte) (*launch.Description, error) {
 		return nil, fmt.Errorf("specification cannot be decoded: %w", err)
 	}
 	d := &launch.Description{
-		Name:               s.Name,
-		AppResource:        s.AppResource,
-		MainClass:          s.MainClass,
-		Args:               s.Args,
-		Environment:        pairsFromPB(s.Environment),
-		Properties:         pairsFromPB(s.Properties),
-		ClientSparkVersion: s.ClientSparkVersion,
-		Command:            s.Command,
-		Cores:              s.Cores,
-		MemoryMiB:          s.MemoryMib,
-		OverheadMiB:        s.OverheadMib,
-		GPUs:               s.Gpus,
-		Ports:              s.Ports,
-		Supervise:          s.Supervise,
-		Queue:              s.Queue,
-		Constraints:        s.Constraints,
+		Name: s.Name, AppResource: s.AppResource, MainClass: s.MainClass, Args: s.Args,
+		Environment: pairsFromPB(s.Environment), Properties: pairsFromPB(s.Properties),
+		ClientSparkVersion: s.ClientSparkVersion, Command: s.Command,
+		Cores: s.Cores, MemoryMiB: s.MemoryMib, OverheadMiB: s.OverheadMib, GPUs: s.Gpus, Ports: s.Ports,
+		Supervise: s.Supervise, Queue: s.Queue, Constraints: s.Constraints,
 	}
 	// A command that lists files without FetchCommandFiles was stored by a release that ignored them.
 	d.IgnoreFiles = !s.FetchCommandFiles && commandFilesOf(d) != commandFiles{}

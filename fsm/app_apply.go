@@ -66,19 +66,12 @@ func (t *txn) registerNewApp(c *fsmpb.RegisterApp) *fsmpb.Result {
 // appOf builds the record of a new application. It stores nothing, so the caller may modify the record before calling addApp.
 func (t *txn) appOf(c *fsmpb.RegisterApp) *App {
 	return &App{
-		ID:               c.AppId,
-		Seq:              t.scalars.nextAppSeq,
-		Name:             c.Name,
-		Spec:             c.Spec,
-		User:             c.User,
-		Framework:        Framework{State: FrameworkNew, ID: c.FrameworkId},
-		Totals:           sortedTotals(c.Totals),
-		TotalsMs:         t.timeMs,
-		MaxAgentFailures: c.MaxAgentFailures,
-		ExcludeMs:        c.ExcludeMs,
-		NextEnd:          1,
-		RegisteredMs:     t.timeMs,
-		Checkpoint:       c.Checkpoint && t.set >= commandset.AgentRestartsSince,
+		ID: c.AppId, Seq: t.scalars.nextAppSeq, Name: c.Name, Spec: c.Spec, User: c.User,
+		Framework: Framework{State: FrameworkNew, ID: c.FrameworkId},
+		Totals:    sortedTotals(c.Totals), TotalsMs: t.timeMs,
+		MaxAgentFailures: c.MaxAgentFailures, ExcludeMs: c.ExcludeMs,
+		NextEnd: 1, RegisteredMs: t.timeMs,
+		Checkpoint: c.Checkpoint && t.set >= commandset.AgentRestartsSince,
 	}
 }
 
@@ -177,13 +170,8 @@ func applyAppFrameworkEvent(t *txn, c *fsmpb.AppFrameworkEvent) *fsmpb.Result {
 	}
 	t.records.apps.Set(next.ID, &next)
 	t.emit(Change{
-		Kind:   ChangeApp,
-		ID:     a.ID,
-		Event:  e.Event,
-		From:   string(prev.State),
-		To:     string(fw.State),
-		Reason: fw.Message,
-		App:    &next,
+		Kind: ChangeApp, ID: a.ID, Event: e.Event, From: string(prev.State), To: string(fw.State),
+		Reason: fw.Message, App: &next,
 	})
 	return &fsmpb.Result{AppId: a.ID}
 }

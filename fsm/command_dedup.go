@@ -121,12 +121,8 @@ func (t *txn) indexOrigin(o Origin, seq uint64) {
 // request returns the cached response that the origin stands for. subject is the id of the record that it created.
 func (o Origin) request(n Number, subject string) *request {
 	return &request{
-		id:          o.RequestID,
-		number:      n,
-		fingerprint: o.Fingerprint,
-		subject:     subject,
-		keyed:       o.Fingerprint != 0,
-		early:       o.Early,
+		id: o.RequestID, number: n, fingerprint: o.Fingerprint, subject: subject,
+		keyed: o.Fingerprint != 0, early: o.Early,
 	}
 }
 
@@ -139,12 +135,8 @@ func (t *txn) cacheResponse(c *fsmpb.Command, r *fsmpb.Result) {
 		return // temporary refusals may be retried
 	}
 	q := &request{
-		id:          RequestID(c.RequestId),
-		number:      Number(c.Number),
-		fingerprint: c.Fingerprint,
-		code:        Code(r.Code),
-		subject:     r.DriverId,
-		message:     r.Message,
+		id: RequestID(c.RequestId), number: Number(c.Number), fingerprint: c.Fingerprint,
+		code: Code(r.Code), subject: r.DriverId, message: r.Message,
 	}
 	if t.set >= commandset.AnswersSince {
 		q.timeMs = c.TimeMs

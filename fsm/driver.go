@@ -285,22 +285,10 @@ func DriverOfTask(taskID string) string {
 // newDriver returns a driver with the fields that submissions and imports have in common.
 func newDriver(c *fsmpb.SubmitDriver, state DriverState, nowMs int64) *Driver {
 	return &Driver{
-		State:          state,
-		Name:           c.Name,
-		MainClass:      c.MainClass,
-		Queue:          c.Queue,
-		Priority:       c.Priority,
-		Cores:          c.Cores,
-		MemMiB:         c.MemMib,
-		Supervise:      c.Supervise,
-		MaxRetries:     c.MaxRetries,
-		ExecutorCores:  c.ExecutorCores,
-		ExecutorMemMiB: c.ExecutorMemMib,
-		Spec:           c.Spec,
-		Files:          c.Files,
-		User:           c.User,
-		SubmittedMs:    cmp.Or(c.SubmittedMs, nowMs),
-		ChangedMs:      nowMs,
+		State: state, Name: c.Name, MainClass: c.MainClass, Queue: c.Queue, Priority: c.Priority,
+		Cores: c.Cores, MemMiB: c.MemMib, Supervise: c.Supervise, MaxRetries: c.MaxRetries,
+		ExecutorCores: c.ExecutorCores, ExecutorMemMiB: c.ExecutorMemMib,
+		Spec: c.Spec, Files: c.Files, User: c.User, SubmittedMs: cmp.Or(c.SubmittedMs, nowMs), ChangedMs: nowMs,
 	}
 }
 

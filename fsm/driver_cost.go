@@ -51,8 +51,7 @@ func plusHeld(c *fsmpb.Cost, u Usage, fromMs, toMs int64) *fsmpb.Cost {
 	// Determinism: the float64 conversions keep the compiler from fusing a multiplication with the following addition.
 	// Only some processors do that, and they would round differently from the others.
 	return plusCost(c, &fsmpb.Cost{
-		CoreMs: float64(u.TotalCores * float64(ms)),
-		MibMs:  float64(float64(u.TotalMemMiB) * float64(ms)),
+		CoreMs: float64(u.TotalCores * float64(ms)), MibMs: float64(float64(u.TotalMemMiB) * float64(ms)),
 	})
 }
 

@@ -163,13 +163,8 @@ func (t *txn) importedDriver(c *fsmpb.ImportDriver) *Driver {
 // have run, and only a supervised driver may run again.
 func (t *txn) importedAttempt(c *fsmpb.ImportDriver, d *Driver) *Attempt {
 	a := &Attempt{
-		Number:      c.Attempt,
-		TaskID:      c.TaskId,
-		AgentID:     c.AgentId,
-		AgentHost:   c.AgentHost,
-		FrameworkID: c.AppId,
-		LaunchedMs:  c.LaunchedMs,
-		Last:        c.Last,
+		Number: c.Attempt, TaskID: c.TaskId, AgentID: c.AgentId, AgentHost: c.AgentHost,
+		FrameworkID: c.AppId, LaunchedMs: c.LaunchedMs, Last: c.Last,
 	}
 	a.LaunchedMs = cmp.Or(a.LaunchedMs, d.SubmittedMs)
 	if a.Last != nil {

@@ -246,14 +246,8 @@ func stopWaiting(d *Driver, _ driverEvent) {
 func beginAttempt(d *Driver, e driverEvent) {
 	t, l := e.t, e.launch
 	a := &Attempt{
-		Number:      l.Attempt,
-		TaskID:      l.TaskId,
-		AgentID:     l.AgentId,
-		AgentHost:   l.AgentHost,
-		FrameworkID: l.FrameworkId,
-		LaunchedMs:  t.timeMs,
-		SecretHash:  l.SecretHash,
-		FetchHash:   l.FetchHash,
+		Number: l.Attempt, TaskID: l.TaskId, AgentID: l.AgentId, AgentHost: l.AgentHost,
+		FrameworkID: l.FrameworkId, LaunchedMs: t.timeMs, SecretHash: l.SecretHash, FetchHash: l.FetchHash,
 	}
 	if t.set >= commandset.SharingSince {
 		a.LaunchedClockMs = t.clockMs

@@ -171,15 +171,8 @@ func (t *trees) outcome(id string) (*Driver, bool) {
 // might not be recognized and redacted.
 func (t *txn) keepOutcome(d *Driver) {
 	p := &fsmpb.Driver{
-		Seq:         d.Seq,
-		State:       string(d.State),
-		User:        d.User,
-		Reason:      d.Reason,
-		NextAttempt: d.NextAttempt,
-		SubmittedMs: d.SubmittedMs,
-		FinishedMs:  d.FinishedMs,
-		NamedRun:    d.NamedRun,
-		Spec:        specwire.ForOutcome(d.Spec),
+		Seq: d.Seq, State: string(d.State), User: d.User, Reason: d.Reason, NextAttempt: d.NextAttempt,
+		SubmittedMs: d.SubmittedMs, FinishedMs: d.FinishedMs, NamedRun: d.NamedRun, Spec: specwire.ForOutcome(d.Spec),
 	}
 	if a := d.Current(); a != nil && a.Last != nil {
 		p.Attempts = []*fsmpb.Attempt{outcomeOfAttempt(a)}

@@ -131,18 +131,9 @@ func (t *txn) launchExecutor(appID string, l *fsmpb.ExecutorLaunch, live map[uin
 	next.NextNumber++
 	t.records.apps.Set(next.ID, &next)
 	e := &Executor{
-		AppID:       a.ID,
-		Number:      l.Number,
-		State:       ExecutorLaunching,
-		Profile:     l.Profile,
-		AgentID:     l.AgentId,
-		Host:        l.Host,
-		Cores:       l.Cores,
-		MemMiB:      l.MemMib,
-		GPUs:        l.Gpus,
-		FrameworkID: a.Framework.ID,
-		LaunchedMs:  t.timeMs,
-		Uploads:     l.Uploads && t.set >= commandset.BundlesSince,
+		AppID: a.ID, Number: l.Number, State: ExecutorLaunching, Profile: l.Profile,
+		AgentID: l.AgentId, Host: l.Host, Cores: l.Cores, MemMiB: l.MemMib, GPUs: l.Gpus,
+		FrameworkID: a.Framework.ID, LaunchedMs: t.timeMs, Uploads: l.Uploads && t.set >= commandset.BundlesSince,
 	}
 	t.indexExecutor(e)
 	t.emitExecutorChange(e, EventLaunch, "")
@@ -314,14 +305,8 @@ func (t *txn) unindexLive(key string) {
 // emitExecutorChange emits a change for the stored executor e. from is its previous state, or "" at its launch.
 func (t *txn) emitExecutorChange(e *Executor, event string, from ExecutorState) {
 	t.emit(Change{
-		Kind:     ChangeExecutor,
-		ID:       e.AppID,
-		Event:    event,
-		From:     string(from),
-		To:       string(e.State),
-		TaskID:   e.TaskID(),
-		Reason:   e.Reason,
-		Executor: e,
+		Kind: ChangeExecutor, ID: e.AppID, Event: event, From: string(from), To: string(e.State),
+		TaskID: e.TaskID(), Reason: e.Reason, Executor: e,
 	})
 }
 

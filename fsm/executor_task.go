@@ -91,17 +91,8 @@ func (t *txn) launchTask(c *fsmpb.LaunchTasks, l *fsmpb.ExecutorLaunch) *fsmpb.R
 		return r
 	}
 	e := &Executor{
-		AppID:       a.ID,
-		Number:      l.Number,
-		State:       ExecutorLaunching,
-		AgentID:     l.AgentId,
-		Host:        l.Host,
-		FrameworkID: a.Framework.ID,
-		LaunchedMs:  t.timeMs,
-		CPUs:        l.Cpus,
-		MemMiB:      memMiB,
-		Name:        l.Name,
-		First:       l.Executor,
+		AppID: a.ID, Number: l.Number, State: ExecutorLaunching, AgentID: l.AgentId, Host: l.Host,
+		FrameworkID: a.Framework.ID, LaunchedMs: t.timeMs, CPUs: l.Cpus, MemMiB: memMiB, Name: l.Name, First: l.Executor,
 	}
 	if t.set >= commandset.ProgramsSince {
 		e.Key = clip(l.Key)
@@ -174,15 +165,8 @@ func (t *txn) executorFor(a *App, c *fsmpb.LaunchTasks, l *fsmpb.ExecutorLaunch)
 		return nil, refuse(CodeQueueFull, "application %s has %d executors already", a.ID, maxAgentExecutors)
 	}
 	return &AgentExecutor{
-		AgentId:     l.AgentId,
-		Host:        l.Host,
-		First:       l.Number,
-		Cpus:        x.Cpus,
-		MemMib:      x.MemMib,
-		SinceMs:     t.timeMs,
-		FrameworkId: a.Framework.ID,
-		Resources:   x.Resources,
-		Fingerprint: x.Fingerprint,
+		AgentId: l.AgentId, Host: l.Host, First: l.Number, Cpus: x.Cpus, MemMib: x.MemMib,
+		SinceMs: t.timeMs, FrameworkId: a.Framework.ID, Resources: x.Resources, Fingerprint: x.Fingerprint,
 	}, nil
 }
 

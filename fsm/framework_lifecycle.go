@@ -161,12 +161,7 @@ func applyFrameworkEvent(t *txn, c *fsmpb.FrameworkEvent) *fsmpb.Result {
 		fw.SinceMs = t.timeMs
 		t.scalars.framework = fw
 		t.emit(Change{
-			Kind:   ChangeFramework,
-			ID:     fw.ID,
-			Event:  c.Event,
-			From:   string(prevState),
-			To:     string(fw.State),
-			Reason: c.Message,
+			Kind: ChangeFramework, ID: fw.ID, Event: c.Event, From: string(prevState), To: string(fw.State), Reason: c.Message,
 		})
 		t.recordFrameworkEvent(c)
 		return ok()
@@ -197,28 +192,15 @@ func (t *txn) abandonActive(frameworkID string) {
 
 func frameworkToPB(f Framework) *fsmpb.Framework {
 	return &fsmpb.Framework{
-		State:    string(f.State),
-		Id:       f.ID,
-		Master:   f.Master,
-		Message:  f.Message,
-		SinceMs:  f.SinceMs,
-		Restored: f.Restored,
-		Former:   f.Former,
-		Retired:  f.Retired,
-		Owner:    ownershipToPB(f.Owner),
+		State: string(f.State), Id: f.ID, Master: f.Master, Message: f.Message, SinceMs: f.SinceMs, Restored: f.Restored,
+		Former:  f.Former,
+		Retired: f.Retired, Owner: ownershipToPB(f.Owner),
 	}
 }
 
 func frameworkFromPB(p *fsmpb.Framework) Framework {
 	return Framework{
-		State:    FrameworkState(p.GetState()),
-		ID:       p.GetId(),
-		Master:   p.GetMaster(),
-		Message:  p.GetMessage(),
-		SinceMs:  p.GetSinceMs(),
-		Restored: p.GetRestored(),
-		Former:   p.GetFormer(),
-		Retired:  p.GetRetired(),
-		Owner:    ownershipFromPB(p.GetOwner()),
+		State: FrameworkState(p.GetState()), ID: p.GetId(), Master: p.GetMaster(), Message: p.GetMessage(), SinceMs: p.GetSinceMs(),
+		Restored: p.GetRestored(), Former: p.GetFormer(), Retired: p.GetRetired(), Owner: ownershipFromPB(p.GetOwner()),
 	}
 }

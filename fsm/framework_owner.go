@@ -47,9 +47,7 @@ func applySetOwner(t *txn, c *fsmpb.SetOwner) *fsmpb.Result {
 		return refuse(CodeConflict, "%s", fw.Message)
 	}
 	fw.Owner = Ownership{
-		Generation: max(fw.Owner.Generation, c.Generation),
-		Replaces:   clip(c.Replaces),
-		YieldedTo:  clip(c.YieldTo),
+		Generation: max(fw.Owner.Generation, c.Generation), Replaces: clip(c.Replaces), YieldedTo: clip(c.YieldTo),
 	}
 	if c.YieldTo != "" {
 		fw.markDisconnected(clip(c.Message))

@@ -101,15 +101,9 @@ func (t *txn) appendEvent(e *ClusterEvent) *ClusterEvent {
 	change := Clip(e.Change, maxChangeText)
 	detailed := t.set >= commandset.JournalChangesSince
 	e = &ClusterEvent{
-		What:    clipText(e.What),
-		Node:    clipText(e.Node),
-		Subject: clipText(e.Subject),
-		User:    clipText(e.User),
+		What: clipText(e.What), Node: clipText(e.Node), Subject: clipText(e.Subject), User: clipText(e.User),
 		Message: clipText(e.Message),
-		Count:   1,
-		FirstMs: t.timeMs,
-		LastMs:  t.timeMs,
-		ClockMs: t.logMs(),
+		Count:   1, FirstMs: t.timeMs, LastMs: t.timeMs, ClockMs: t.logMs(),
 	}
 	if detailed {
 		e.Change = change

@@ -57,12 +57,9 @@ func durationText(ms int64) string {
 func quotaChange(old, q *Quota) string {
 	settings := func(q *Quota) []setting {
 		return []setting{
-			{"running", amountText(float64(q.GetRunning()), "")},
-			{"cores", amountText(q.GetCores(), "")},
-			{"total cores", amountText(q.GetTotalCores(), "")},
-			{"total memory", memoryText(q.GetTotalMemMib())},
-			{"guaranteed cores", amountText(q.GetGuaranteedCores(), "")},
-			{"guaranteed memory", memoryText(q.GetGuaranteedMemMib())},
+			{"running", amountText(float64(q.GetRunning()), "")}, {"cores", amountText(q.GetCores(), "")},
+			{"total cores", amountText(q.GetTotalCores(), "")}, {"total memory", memoryText(q.GetTotalMemMib())},
+			{"guaranteed cores", amountText(q.GetGuaranteedCores(), "")}, {"guaranteed memory", memoryText(q.GetGuaranteedMemMib())},
 		}
 	}
 	changes := changedSettings(settings(old), settings(q))
@@ -125,13 +122,8 @@ func tokenChange(k *Token, validMs int64) string {
 func scheduleChange(old, s *Schedule, submission string) string {
 	settings := func(s *Schedule) []setting {
 		return []setting{
-			{"cron", s.Cron},
-			{"time zone", s.Timezone},
-			{"overlap", s.Overlap},
-			{"catch-up", durationText(s.CatchUpMs)},
-			{"jitter", durationText(s.JitterMs)},
-			{"keep", amountText(float64(s.Keep), "")},
-			{"owner", s.Driver.GetUser()},
+			{"cron", s.Cron}, {"time zone", s.Timezone}, {"overlap", s.Overlap}, {"catch-up", durationText(s.CatchUpMs)},
+			{"jitter", durationText(s.JitterMs)}, {"keep", amountText(float64(s.Keep), "")}, {"owner", s.Driver.GetUser()},
 		}
 	}
 	changes := changedSettings(settings(cmp.Or(old, &Schedule{})), settings(s))

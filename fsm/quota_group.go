@@ -44,13 +44,8 @@ func groupOf(c *fsmpb.SubmitDriver) groupKey {
 // pivot returns a dummy driver with the group's accounts and size, which is ordered before all drivers of the group.
 func (k groupKey) pivot() *Driver {
 	return &Driver{
-		Queue:          k.queue,
-		User:           k.user,
-		Cores:          k.cores,
-		MemMiB:         k.memMiB,
-		Priority:       math.Inf(1),
-		ExecutorCores:  k.executor.TotalCores,
-		ExecutorMemMiB: k.executor.TotalMemMiB,
+		Queue: k.queue, User: k.user, Cores: k.cores, MemMiB: k.memMiB, Priority: math.Inf(1),
+		ExecutorCores: k.executor.TotalCores, ExecutorMemMiB: k.executor.TotalMemMiB,
 	}
 }
 

@@ -58,9 +58,7 @@ func (t *trees) outcomes(s *Schedule, nowMs int64) *scheduleoutcome.Record {
 		firstMs = s.SinceMs + 1
 	}
 	r := &scheduleoutcome.Record{Forgotten: scheduleoutcome.Span{
-		Rule:    s.rule(),
-		ToMs:    firstMs - 1,
-		PhaseMs: cmp.Or(s.NextMs, s.PhaseMs),
+		Rule: s.rule(), ToMs: firstMs - 1, PhaseMs: cmp.Or(s.NextMs, s.PhaseMs),
 	}}
 	if s.Paused {
 		r.Pause = s.pauseFrom(firstMs)
@@ -208,10 +206,7 @@ func recordAdvance(r *scheduleoutcome.Record, s *Schedule, c *fsmpb.AdvanceSched
 // pauseFrom returns the open span of a pause that begins at ms, or after the last handled time if that is later.
 func (s *Schedule) pauseFrom(ms int64) scheduleoutcome.Span {
 	return scheduleoutcome.Span{
-		Rule:    s.rule(),
-		FromMs:  max(ms, s.HandledMs+1),
-		PhaseMs: s.PhaseMs,
-		Outcome: scheduleoutcome.Paused,
+		Rule: s.rule(), FromMs: max(ms, s.HandledMs+1), PhaseMs: s.PhaseMs, Outcome: scheduleoutcome.Paused,
 	}
 }
 

@@ -38,12 +38,7 @@ func (p *portableRecords) schedule(s *Schedule) *fsmpb.Record {
 		return rec
 	}
 	standIn := &fsmpb.Schedule{
-		Name:    p.unusedName(),
-		Cron:    "@yearly",
-		Overlap: OverlapForbid,
-		Keep:    1,
-		Paused:  true,
-		Driver:  &fsmpb.SubmitDriver{},
+		Name: p.unusedName(), Cron: "@yearly", Overlap: OverlapForbid, Keep: 1, Paused: true, Driver: &fsmpb.SubmitDriver{},
 	}
 	return &fsmpb.Record{Kind: &fsmpb.Record_Schedule{Schedule: standIn}, Actual: rec}
 }

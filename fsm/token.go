@@ -41,12 +41,7 @@ func applyCreateToken(t *txn, c *fsmpb.CreateToken) *fsmpb.Result {
 		return refuse(CodeMalformed, "no token, or its time is out of range")
 	}
 	k := &Token{
-		Name:      c.Token.Name,
-		Role:      c.Token.Role,
-		User:      c.Token.User,
-		Hash:      c.Token.Hash,
-		Creator:   c.Token.Creator,
-		CreatedMs: t.timeMs,
+		Name: c.Token.Name, Role: c.Token.Role, User: c.Token.User, Hash: c.Token.Hash, Creator: c.Token.Creator, CreatedMs: t.timeMs,
 	}
 	if c.ValidMs > 0 {
 		k.ExpiresMs = t.logMs() + c.ValidMs
@@ -68,11 +63,7 @@ func applyCreateToken(t *txn, c *fsmpb.CreateToken) *fsmpb.Result {
 	t.records.tokens.Set(string(k.Hash), k)
 	t.flagSchedulesOf(k)
 	t.publishEvent(&ClusterEvent{
-		What:    JournalTokenCreated,
-		Subject: k.Name,
-		User:    k.Creator,
-		Message: "role " + k.Role,
-		Change:  tokenChange(k, c.ValidMs),
+		What: JournalTokenCreated, Subject: k.Name, User: k.Creator, Message: "role " + k.Role, Change: tokenChange(k, c.ValidMs),
 	})
 	return ok()
 }

@@ -86,11 +86,7 @@ type appliedCounts struct{ entries, commands, bytes atomic.Uint64 }
 // newApplier returns an applier for an empty machine. The caller must set its log, and may replace its callbacks.
 func newApplier(m Machine, h Hooks, onConfig func()) *applier {
 	a := &applier{
-		machine:    m,
-		hooks:      h,
-		inUse:      make(chan struct{}, 1),
-		onConfig:   onConfig,
-		onMetadata: func(*format.Metadata) {},
+		machine: m, hooks: h, inUse: make(chan struct{}, 1), onConfig: onConfig, onMetadata: func(*format.Metadata) {},
 	}
 	a.checkCommand = func([]byte) error { return nil }
 	a.onHalt = func(error) {}

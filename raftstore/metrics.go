@@ -30,22 +30,16 @@ type metrics struct {
 func newMetrics(cfg Config, s *Store) (*metrics, error) {
 	opts := func(n, help string) prometheus.Opts {
 		return prometheus.Opts{
-			Namespace:   "ha_dispatcher",
-			Subsystem:   "raftstore",
-			Name:        n,
-			Help:        help,
+			Namespace: "ha_dispatcher", Subsystem: "raftstore", Name: n, Help: help,
 			ConstLabels: prometheus.Labels{"node": cfg.NodeID},
 		}
 	}
 	histogram := func(n, help string) prometheus.Histogram {
 		o := opts(n, help)
 		return prometheus.NewHistogram(prometheus.HistogramOpts{
-			Namespace:   o.Namespace,
-			Subsystem:   o.Subsystem,
-			Name:        o.Name,
-			Help:        o.Help,
-			ConstLabels: o.ConstLabels,
-			Buckets:     prometheus.ExponentialBuckets(0.0001, 2, 16), // 0.1 ms to 3.3 s
+			Namespace: o.Namespace, Subsystem: o.Subsystem,
+			Name: o.Name, Help: o.Help, ConstLabels: o.ConstLabels,
+			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16), // 0.1 ms to 3.3 s
 		})
 	}
 	counter := func(n, help string) prometheus.Counter {

@@ -103,11 +103,8 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 // create.
 func newStore(cfg Config, m Machine) *Store {
 	s := &Store{
-		cfg:         cfg,
-		log:         cfg.Logger.With("node", cfg.NodeID),
-		incarnation: newIncarnation(),
-		settings:    settingsOf(cfg),
-		exit:        exitState{ended: make(chan struct{}), failed: make(chan struct{})},
+		cfg: cfg, log: cfg.Logger.With("node", cfg.NodeID), incarnation: newIncarnation(), settings: settingsOf(cfg),
+		exit: exitState{ended: make(chan struct{}), failed: make(chan struct{})},
 	}
 	s.proposer = proposer{Store: s}
 	s.archiver = archiver{Store: s}
@@ -170,12 +167,8 @@ func (o *opener) openNetwork() (err error) {
 		return fmt.Errorf("raftstore: listen on %s: %w", o.cfg.BindAddr, err)
 	}
 	o.mux = network.NewMux(network.Config{
-		NodeID:        o.cfg.NodeID,
-		Listener:      ln,
-		AdvertiseAddr: o.cfg.AdvertiseAddr,
-		Dial:          o.cfg.Transport.Dial,
-		TLS:           files,
-		Logger:        o.cfg.Logger,
+		NodeID: o.cfg.NodeID, Listener: ln, AdvertiseAddr: o.cfg.AdvertiseAddr, Dial: o.cfg.Transport.Dial, TLS: files,
+		Logger: o.cfg.Logger,
 	})
 	o.node.Addr, o.cfg.AdvertiseAddr = o.mux.Addr, o.mux.Addr
 	if o.cfg.TLS == nil && !onlyLocal(o.cfg) {
@@ -189,22 +182,11 @@ func (o *opener) openNetwork() (err error) {
 // the node.
 func (o *opener) storageConfig(keys *crypt.Keyring) storage.Config {
 	c := storage.Config{
-		DataDir:          o.cfg.DataDir,
-		NodeID:           o.cfg.NodeID,
-		Version:          o.cfg.Version,
-		Keys:             keys,
-		LogStore:         storage.LogKind(o.cfg.LogStore),
-		SnapshotRetain:   o.cfg.SnapshotRetain,
-		DiskDeadline:     o.cfg.DiskDeadline,
-		AdaptiveDeadline: o.adaptiveDeadline,
-		Logger:           o.log,
-		Format3Since:     format3Since(o.applier.machine),
-		VersionOf:        o.versions.commandSetOf,
-		OnAppend:         func(took time.Duration) { o.metrics.diskWrite.Observe(took.Seconds()) },
-		OnStall:          o.metrics.diskStalls.Inc,
-		OnFailure:        o.succession.onDiskFailure,
-		OnDamage:         o.stopper.failAndExit,
-		OnGone:           o.stopper.fail,
+		DataDir: o.cfg.DataDir, NodeID: o.cfg.NodeID, Version: o.cfg.Version, Keys: keys, LogStore: storage.LogKind(o.cfg.LogStore),
+		SnapshotRetain: o.cfg.SnapshotRetain, DiskDeadline: o.cfg.DiskDeadline, AdaptiveDeadline: o.adaptiveDeadline, Logger: o.log,
+		Format3Since: format3Since(o.applier.machine), VersionOf: o.versions.commandSetOf,
+		OnAppend: func(took time.Duration) { o.metrics.diskWrite.Observe(took.Seconds()) },
+		OnStall:  o.metrics.diskStalls.Inc, OnFailure: o.succession.onDiskFailure, OnDamage: o.stopper.failAndExit, OnGone: o.stopper.fail,
 	}
 	if hook := o.cfg.Hooks.Disk; hook != nil {
 		c.Hook = func(op storage.WriteOp, write func() error) error { return hook(DiskOp(op), write) }
@@ -220,17 +202,12 @@ func (o *opener) connectParts(listeningSince time.Time) {
 	o.peers = peerrpc.NewClient(o.node, o.mux, profile.Heartbeat)
 
 	o.election = election.New(o.node, o.peers, election.Config{
-		HeartbeatTimeout: profile.Heartbeat,
-		ElectionTimeout:  profile.Election,
-		SyncTime:         o.storage.Log.Syncs.Expected,
-		ShouldDefer:      o.succession.defersCandidacy,
+		HeartbeatTimeout: profile.Heartbeat, ElectionTimeout: profile.Election, SyncTime: o.storage.Log.Syncs.Expected,
+		ShouldDefer: o.succession.defersCandidacy,
 	})
 
 	monitorCfg := liveness.Config{
-		Profile:        profile,
-		Hello:          o.server.hello,
-		OnHello:        o.server.observeHello,
-		OnPoll:         o.election.ObserveLatency,
+		Profile: profile, Hello: o.server.hello, OnHello: o.server.observeHello, OnPoll: o.election.ObserveLatency,
 		AppendsFailing: func(id string) bool { return o.IsLeader() && o.transport.LastSendFailed(raft.ServerID(id)) },
 	}
 	if !o.cfg.DisableCrashDetector {
@@ -239,25 +216,16 @@ func (o *opener) connectParts(listeningSince time.Time) {
 	o.liveness = liveness.NewMonitor(o.node, o.mux, o.peers, monitorCfg)
 
 	o.transport = workaround.NewTransport(o.node, workaround.Config{
-		Stream:          o.mux.StreamLayer(),
-		Log:             o.storage.Log,
-		Snapshots:       o.storage.Snapshots.OnlyLatest(),
+		Stream: o.mux.StreamLayer(), Log: o.storage.Log, Snapshots: o.storage.Snapshots.OnlyLatest(),
 		MaxCommandBytes: o.cfg.MaxCommandBytes,
-		Timeout:         max(10*profile.Heartbeat, 2*time.Second),
-		Lease:           profile.Lease,
-		CommitTimeout:   o.cfg.CommitTimeout,
-		OnAck:           o.liveness.Positions.Record,
-		PositionOf:      o.liveness.Positions.Of,
-		Reconnected:     o.liveness.Reconnected,
-		Disconnect:      o.mux.DisconnectRaft,
+		Timeout:         max(10*profile.Heartbeat, 2*time.Second), Lease: profile.Lease, CommitTimeout: o.cfg.CommitTimeout,
+		OnAck: o.liveness.Positions.Record, PositionOf: o.liveness.Positions.Of,
+		Reconnected: o.liveness.Reconnected, Disconnect: o.mux.DisconnectRaft,
 	})
 	o.applier.onCommit = o.proposer.announceCommit
 	o.raftLog = workaround.NewLog(o.transport, o.storage, o.stopper.failAndExit)
 	membershipCfg := membership.Config{
-		Profile:          profile,
-		Version:          o.cfg.Version,
-		JoinHelp:         o.cfg.JoinHelp,
-		Metadata:         o.applier.metadata.Load,
+		Profile: profile, Version: o.cfg.Version, JoinHelp: o.cfg.JoinHelp, Metadata: o.applier.metadata.Load,
 		Applied:          o.applier.applied.get,
 		Formats:          o.converter.ownFormats(),
 		MembersCommitted: o.raftLog.MembersCommitted,
@@ -266,11 +234,8 @@ func (o *opener) connectParts(listeningSince time.Time) {
 			_, err := o.reads.join(ctx, o.Store, mayForward)
 			return err
 		},
-		LatestActivity: o.applier.activity.Load,
-		ListeningSince: listeningSince,
-		HasUserData:    o.applier.hasUserData,
-		Stop:           o.stopper.fail,
-		EphemeralPort:  strings.HasSuffix(o.cfg.BindAddr, ":0"),
+		LatestActivity: o.applier.activity.Load, ListeningSince: listeningSince,
+		HasUserData: o.applier.hasUserData, Stop: o.stopper.fail, EphemeralPort: strings.HasSuffix(o.cfg.BindAddr, ":0"),
 	}
 	for _, p := range o.cfg.Peers {
 		// Only the peer of a single-node cluster may omit its address.
@@ -279,15 +244,9 @@ func (o *opener) connectParts(listeningSince time.Time) {
 	o.membership = membership.NewManager(o.node, o.storage, o.mux, o.peers, o.liveness, membershipCfg)
 
 	o.mux.SetHandlers(network.Handlers{
-		RPC:               o.server.serveRPC,
-		Liveness:          o.liveness.Serve,
-		Sidecar:           o.Sidecar().serve,
-		Archive:           o.archiver.serveArchive,
-		MemberAt:          o.node.MemberAt,
-		Authorize:         o.membership.Authorize,
-		OnRemoved:         o.membership.RecordRemoval,
-		Recoveries:        o.membership.ServeRecoveries,
-		OnForeignCall:     o.membership.RecordForeignCall,
+		RPC: o.server.serveRPC, Liveness: o.liveness.Serve, Sidecar: o.Sidecar().serve, Archive: o.archiver.serveArchive,
+		MemberAt: o.node.MemberAt, Authorize: o.membership.Authorize, OnRemoved: o.membership.RecordRemoval,
+		Recoveries: o.membership.ServeRecoveries, OnForeignCall: o.membership.RecordForeignCall,
 		OnForeignResponse: o.membership.AskForRecoveries,
 		DataFormat:        o.versions.dataFormat,
 		Self:              func() (string, format.Position) { return o.storage.Dir.Info().Cluster, o.membership.MemberUntil() },
@@ -310,10 +269,7 @@ func (o *opener) openRaft() (err error) {
 		}
 	}()
 	stable := election.StableStore{
-		StableStore: o.storage.Files.Stable,
-		Disk:        o.storage,
-		Coordinator: o.election,
-		Stop:        o.stopper.failAndExit,
+		StableStore: o.storage.Files.Stable, Disk: o.storage, Coordinator: o.election, Stop: o.stopper.failAndExit,
 	}
 	transport := election.Transport{Transport: o.transport, Coordinator: o.election}
 	end, err := o.raftLog.LastPosition()

@@ -155,12 +155,8 @@ func isRepeatedRecovery(info Info, peers []Peer) bool {
 // replaced the members and skipped indexes.
 func (o *offline) recordRecovery(old Info, peers []Peer) error {
 	r := storage.Recovery{
-		ID:         rand.Text(),
-		Node:       old.NodeID,
-		OldCluster: old.Cluster,
-		At:         time.Now(),
-		Members:    make(map[string]string),
-		Log:        format.Position{Term: old.LastTerm, Index: max(old.LastIndex, old.SnapshotIndex)},
+		ID: rand.Text(), Node: old.NodeID, OldCluster: old.Cluster, At: time.Now(), Members: make(map[string]string),
+		Log: format.Position{Term: old.LastTerm, Index: max(old.LastIndex, old.SnapshotIndex)},
 	}
 	return o.Dir.Update(func(info *storage.NodeInfo) {
 		recoveries := info.Recoveries()

@@ -171,12 +171,8 @@ type (
 // handle returns this node's nodeHandle.
 func (r *replicated) handle() nodeHandle {
 	return inside.Wrap(&inside.Node{
-		Logger:        r.log,
-		Registerer:    r.cfg.Registerer,
-		ID:            r.cfg.NodeID,
-		Kinds:         r.machine.program.Kinds,
-		SupportsKeys:  r.cfg.Version >= firstFeatureVersion,
-		HasTopics:     hasTopics(r.machine.program),
+		Logger: r.log, Registerer: r.cfg.Registerer, ID: r.cfg.NodeID, Kinds: r.machine.program.Kinds,
+		SupportsKeys: r.cfg.Version >= firstFeatureVersion, HasTopics: hasTopics(r.machine.program),
 		LatestKeyMark: r.machine.LatestKeyMark,
 		Cluster: func() string {
 			if metadata := r.applier.metadata.Load(); metadata != nil {

@@ -58,15 +58,8 @@ func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed)
 	m := &replicatedMachine{program: program, changes: changes, clock: LogClock{Clock: cfg.Clock}}
 	m.halt = func(err error) { panic(err) } // until newApplier replaces it
 	inner := typed.Config{
-		Version:           cfg.Version,
-		Logger:            cmp.Or(cfg.Logger, slog.Default()),
-		Clock:             &m.clock,
-		WallClock:         m.clock.local,
-		DataDir:           cfg.DataDir,
-		Offline:           changes == nil,
-		TimerFailed:       m.timerFailed,
-		Feed:              changes,
-		ErrorOf:           errorOf,
+		Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock, WallClock: m.clock.local, DataDir: cfg.DataDir,
+		Offline: changes == nil, TimerFailed: m.timerFailed, Feed: changes, ErrorOf: errorOf,
 		VerifyMarshaled:   cfg.VerifyMarshaled,
 		DiscardsResponses: func() bool { return m.store != nil && m.store.proposer.entriesInFlight.Load() == 0 },
 	}

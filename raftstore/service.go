@@ -40,20 +40,11 @@ func (ps *peerServer) serveRPC(conn net.Conn, _ string) {
 func (ps *peerServer) hello(to string) liveness.Hello {
 	info := ps.storage.Dir.Info()
 	h := liveness.Hello{
-		ID:              ps.cfg.NodeID,
-		Incarnation:     ps.incarnation,
-		Version:         ps.cfg.Version,
-		Profile:         liveness.Timers(ps.cfg.Profile).WithLegacyLease(),
-		Protocol:        network.ProtocolVersion,
-		Cluster:         info.Cluster,
-		CallerLog:       ps.liveness.Positions.Of(to),
-		IsLeader:        ps.IsLeader(),
-		LostData:        info.Status() != storage.StatusMember,
-		Replaying:       ps.membership.Replaying(),
-		Applied:         ps.applier.applied.get(),
-		ClockMs:         ps.cfg.Clock().UnixMilli(),
-		EmbeddedVersion: ps.versions.ownEmbeddedVersion(),
-		AcceptsBatches:  true,
+		ID: ps.cfg.NodeID, Incarnation: ps.incarnation, Version: ps.cfg.Version,
+		Profile:  liveness.Timers(ps.cfg.Profile).WithLegacyLease(),
+		Protocol: network.ProtocolVersion, Cluster: info.Cluster, CallerLog: ps.liveness.Positions.Of(to), IsLeader: ps.IsLeader(),
+		LostData: info.Status() != storage.StatusMember, Replaying: ps.membership.Replaying(), Applied: ps.applier.applied.get(),
+		ClockMs: ps.cfg.Clock().UnixMilli(), EmbeddedVersion: ps.versions.ownEmbeddedVersion(), AcceptsBatches: true,
 	}
 	if len(ps.cfg.Peers) > 0 {
 		h.Bootstrapper = ps.cfg.Peers[0].ID

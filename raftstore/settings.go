@@ -66,11 +66,8 @@ func (n *notes) all() map[string]string {
 // settingsOf returns the hashed settings that should be equal on all nodes: some of raftstore's own, and Config.Settings.
 func settingsOf(c Config) []wire.Setting {
 	all := map[string]string{
-		"KeyRetention":    c.KeyRetention.String(),
-		"MaxKeys":         fmt.Sprint(c.MaxKeys),
-		"MaxCommandBytes": fmt.Sprint(c.MaxCommandBytes),
-		"MachineName":     c.MachineName,
-		"VerifyMarshaled": fmt.Sprint(c.VerifyMarshaled),
+		"KeyRetention": c.KeyRetention.String(), "MaxKeys": fmt.Sprint(c.MaxKeys),
+		"MaxCommandBytes": fmt.Sprint(c.MaxCommandBytes), "MachineName": c.MachineName, "VerifyMarshaled": fmt.Sprint(c.VerifyMarshaled),
 	}
 	maps.Copy(all, c.Settings)
 	return hashSettings("", all)

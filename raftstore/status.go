@@ -123,17 +123,10 @@ func (s *Store) Status() Status {
 	leader := s.node.ReportedLeader()
 	ep, _, _ := s.node.Leadership.Watch()
 	st := Status{
-		NodeID:     s.cfg.NodeID,
-		Role:       s.reporter.role(),
-		Ready:      ep != nil,
-		Term:       s.node.Raft.CurrentTerm(),
-		Commit:     s.node.Raft.CommitIndex(),
-		Applied:    s.applier.applied.get(),
-		LastIndex:  s.node.Position().Index,
-		SnapshotAt: s.storage.Snapshots.LatestIndex(),
-		Restores:   s.applier.restores.Load(),
-		LeaderID:   leader.ID,
-		LeaderAddr: leader.Addr,
+		NodeID: s.cfg.NodeID, Role: s.reporter.role(), Ready: ep != nil,
+		Term: s.node.Raft.CurrentTerm(), Commit: s.node.Raft.CommitIndex(), Applied: s.applier.applied.get(),
+		LastIndex: s.node.Position().Index, SnapshotAt: s.storage.Snapshots.LatestIndex(), Restores: s.applier.restores.Load(),
+		LeaderID: leader.ID, LeaderAddr: leader.Addr,
 	}
 	s.applier.metadata.Load().ToExternalIndexes(&st.Commit, &st.Applied, &st.LastIndex, &st.SnapshotAt)
 	if st.Role != Leader {

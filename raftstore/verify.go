@@ -148,11 +148,8 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 	v := Verification{Index: at.Index, Members: make([]MemberChecksum, len(members))}
 	var wg sync.WaitGroup
 	req := wire.Request{
-		Index:    at.Index,
-		Term:     at.Term,
-		Version:  vf.versions.releaseVersion(),
-		Embedded: vf.versions.ownEmbeddedVersion(),
-		Routine:  routine,
+		Index: at.Index, Term: at.Term, Version: vf.versions.releaseVersion(), Embedded: vf.versions.ownEmbeddedVersion(),
+		Routine: routine,
 	}
 	req.Flat = vf.versions.dataFormat() >= format.DataFormat2 // release 0.6.0 would ignore it
 	if opaque := vf.opaqueFields(); vf.cfg.VerifyMarshaled {

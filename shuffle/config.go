@@ -118,15 +118,9 @@ func (c *Config) validate() error {
 		name string
 		n    int64
 	}{
-		{"AuthTimeout", int64(c.AuthTimeout)},
-		{"IdleTimeout", int64(c.IdleTimeout)},
-		{"CleanerInterval", int64(c.CleanerInterval)},
-		{"OpenFiles", int64(c.OpenFiles)},
-		{"MaxConnections", int64(c.MaxConnections)},
-		{"MaxRequestBytes", c.MaxRequestBytes},
-		{"MaxOpenChunks", c.MaxOpenChunks},
-		{"MemoryBytes", c.MemoryBytes},
-		{"RegistrationBytes", c.RegistrationBytes},
+		{"AuthTimeout", int64(c.AuthTimeout)}, {"IdleTimeout", int64(c.IdleTimeout)}, {"CleanerInterval", int64(c.CleanerInterval)},
+		{"OpenFiles", int64(c.OpenFiles)}, {"MaxConnections", int64(c.MaxConnections)}, {"MaxRequestBytes", c.MaxRequestBytes},
+		{"MaxOpenChunks", c.MaxOpenChunks}, {"MemoryBytes", c.MemoryBytes}, {"RegistrationBytes", c.RegistrationBytes},
 	} {
 		if v.n <= 0 {
 			return fmt.Errorf("%w: %s is %d, must be positive", ErrConfig, v.name, v.n)

@@ -58,11 +58,8 @@ func (e hangUpError) Unwrap() error { return e.reason }
 // to complete its handshake.
 func (s *Service) newConn(nc net.Conn) *conn {
 	c := &conn{
-		s:       s,
-		nc:      nc,
-		remote:  nc.RemoteAddr().String(),
-		streams: map[int64]*stream{},
-		out:     newOutput(nc, s.cfg.IdleTimeout, s.cfg.SendfileBytes),
+		s: s, nc: nc, remote: nc.RemoteAddr().String(), streams: map[int64]*stream{},
+		out: newOutput(nc, s.cfg.IdleTimeout, s.cfg.SendfileBytes),
 	}
 	c.source = stallTolerantConn{nc, c}
 	c.stallsAtDeadline = s.clock.totalStalls()

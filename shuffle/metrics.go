@@ -56,11 +56,8 @@ func newMetrics(s *Service) *metrics {
 		expired:     counter("expired_apps_total", "Applications removed because they stopped sending heartbeats."),
 		openStreams: prometheus.NewGauge(prometheus.GaugeOpts(opts("open_streams", "Streams not completely fetched yet."))),
 		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Namespace: metricsNamespace,
-			Subsystem: metricsSubsystem,
-			Name:      "request_seconds",
-			Help:      "Time to handle an RPC.",
-			Buckets:   prometheus.ExponentialBuckets(50e-6, 4, 9),
+			Namespace: metricsNamespace, Subsystem: metricsSubsystem,
+			Name: "request_seconds", Help: "Time to handle an RPC.", Buckets: prometheus.ExponentialBuckets(50e-6, 4, 9),
 		}, []string{"message"}),
 	}
 	m.registry.MustRegister(m.blocks, m.bytes, m.requests, m.latency, m.failures, m.refused, m.auth, m.transports, m.cleanups, m.heartbeats,

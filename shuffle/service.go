@@ -72,10 +72,7 @@ func New(cfg Config) (*Service, error) {
 		return nil, err
 	}
 	s := &Service{
-		cfg:           cfg,
-		log:           cmp.Or(cfg.Log, slog.Default()),
-		conns:         map[net.Conn]struct{}{},
-		removalsReady: make(chan struct{}, 1),
+		cfg: cfg, log: cmp.Or(cfg.Log, slog.Default()), conns: map[net.Conn]struct{}{}, removalsReady: make(chan struct{}, 1),
 	}
 	s.clock = newListeningClock()
 	if s.cfg.Now == nil {
@@ -110,13 +107,8 @@ func (s *Service) openRegistry() (err error) {
 		path = filepath.Join(s.cfg.DataDir, registrationsFile)
 	}
 	s.registry, err = registry.Open(registry.Config{
-		Path:               path,
-		OrphanTimeout:      s.cfg.OrphanTimeout,
-		DeferFailedWrites:  true,
-		OrphanUnregistered: s.cfg.OrphanUnregistered,
-		AllowedDirs:        s.cfg.AllowedDirs,
-		MaxBytes:           s.cfg.RegistrationBytes,
-		Now:                s.cfg.Now,
+		Path: path, OrphanTimeout: s.cfg.OrphanTimeout, DeferFailedWrites: true,
+		OrphanUnregistered: s.cfg.OrphanUnregistered, AllowedDirs: s.cfg.AllowedDirs, MaxBytes: s.cfg.RegistrationBytes, Now: s.cfg.Now,
 	})
 	if err != nil {
 		return err
@@ -329,23 +321,16 @@ func (s *Service) serveHealth(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	_ = json.NewEncoder(w).Encode(map[string]any{
-		"status":      status,
-		"addr":        s.Addr().String(),
-		"apps":        apps,
-		"executors":   executors,
-		"connections": s.connCount(),
+		"status": status, "addr": s.Addr().String(),
+		"apps": apps, "executors": executors, "connections": s.connCount(),
 	})
 }
 
 // serveHTTP serves Handler on s.httpListener until ctx is done or the listener is closed.
 func (s *Service) serveHTTP(ctx context.Context) error {
 	server := &http.Server{
-		Handler:           s.Handler(),
-		ReadHeaderTimeout: 5 * time.Second,
-		ReadTimeout:       10 * time.Second,
-		WriteTimeout:      30 * time.Second,
-		IdleTimeout:       time.Minute,
-		MaxHeaderBytes:    16 << 10,
+		Handler: s.Handler(), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second,
+		WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
 	}
 	defer context.AfterFunc(ctx, func() { server.Close() })()
 	return server.Serve(s.httpListener)

@@ -39,8 +39,7 @@ const streamOverhead = 256
 // covers a range of reduce partitions. Any other has one chunk for each reduce ID.
 func newShuffleStream(m wire.FetchShuffleBlocks) (*stream, error) {
 	s := &stream{
-		app:         m.AppID,
-		exec:        m.ExecID,
+		app: m.AppID, exec: m.ExecID,
 		memoryBytes: streamOverhead + int64(8*cap(m.MapIDs)+4*cap(m.ReduceCounts)+4*cap(m.ReduceIDs)),
 	}
 	if m.Batch {

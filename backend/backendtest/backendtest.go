@@ -55,22 +55,16 @@ func Start[B interface {
 			return storetest.Process[B]{}, err
 		}
 		app, err := create(backend.Config{
-			State:   state,
-			Log:     store,
-			LogTime: clock.Now,
-			Master:  master,
-			Dialer:  m.Network(),
-			Logger:  cfg.Logger,
+			State: state, Log: store, LogTime: clock.Now, Master: master, Dialer: m.Network(), Logger: cfg.Logger,
 		})
 		if err != nil {
 			store.Crash()
 			return storetest.Process[B]{}, err
 		}
 		return storetest.Process[B]{
-			Inside: app,
-			Store:  store,
-			Close:  func(ctx context.Context) error { app.Close(); return store.Close(ctx) },
-			Crash:  func() { store.Crash(); app.Close() },
+			Inside: app, Store: store,
+			Close: func(ctx context.Context) error { app.Close(); return store.Close(ctx) },
+			Crash: func() { store.Crash(); app.Close() },
 		}, nil
 	})
 }
@@ -115,10 +109,9 @@ func start[B interface{ Start(context.Context) error }](t storetest.TB, m *mesos
 		var work sync.WaitGroup
 		work.Go(func() { startResults.Store(cfg.NodeID, p.Inside.Start(startCtx)) })
 		return storetest.Process[B]{
-			Inside: p.Inside,
-			Store:  p.Store,
-			Close:  func(ctx context.Context) error { cancel(); work.Wait(); return p.Close(ctx) },
-			Crash:  func() { cancel(); work.Wait(); p.Crash() },
+			Inside: p.Inside, Store: p.Store,
+			Close: func(ctx context.Context) error { cancel(); work.Wait(); return p.Close(ctx) },
+			Crash: func() { cancel(); work.Wait(); p.Crash() },
 		}, nil
 	}
 	c := storetest.Start(t, mesosproxy.Opener(m.Addr(), openAndStart), opts)

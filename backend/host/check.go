@@ -172,11 +172,7 @@ func sampleTask(s *completedSpec, settings *backend.Settings) (*mesos.TaskInfo, 
 		return &mesos.TaskInfo{Executor: executor}, nil
 	}
 	command, err := settings.Command(backend.ExecutorSpec{
-		AppID:      id,
-		ExecutorID: "1000000",
-		Host:       id,
-		AgentID:    id,
-		Logs:       map[string]string{"stdout": link, "stderr": link, "sandbox": link},
+		AppID: id, ExecutorID: "1000000", Host: id, AgentID: id, Logs: map[string]string{"stdout": link, "stderr": link, "sandbox": link},
 	})
 	if err != nil {
 		return nil, err

@@ -189,14 +189,8 @@ func (c *Config) newClient(
 		return nil, err
 	}
 	return scheduler.New(scheduler.Config{
-		Master:         c.Master,
-		Framework:      info,
-		Suppressed:     true,
-		Credentials:    credentials,
-		Gate:           gate,
-		Logger:         c.Logger,
-		Registerer:     c.Registerer,
-		ReadOnlyOffers: true,
+		Master: c.Master, Framework: info, Suppressed: true, Credentials: credentials, Gate: gate,
+		Logger: c.Logger, Registerer: c.Registerer, ReadOnlyOffers: true,
 	})
 }
 
@@ -209,11 +203,6 @@ func (c *Config) newBoard() *board.Board {
 	rules := board.DefaultRules()
 	rules.Role = cmp.Or(c.Role, rules.Role)
 	return board.New(board.Config{
-		Rules:      rules,
-		State:      c.State,
-		Clock:      c.Clock,
-		LogTime:    c.LogTime,
-		Logger:     c.Logger,
-		NextInLine: c.DriverTurns,
+		Rules: rules, State: c.State, Clock: c.Clock, LogTime: c.LogTime, Logger: c.Logger, NextInLine: c.DriverTurns,
 	})
 }

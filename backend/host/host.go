@@ -148,10 +148,7 @@ func (h *Host) initEntry(a *fsm.App, e *entry) error {
 // credentials, and placeholders for the required fields. spec is nil if the stored one cannot be decoded.
 func teardownSpec(a *fsm.App, spec *api.Application) *api.Application {
 	out := &api.Application{
-		ID:         a.ID,
-		Name:       cmp.Or(a.Name, a.ID),
-		DriverURL:  "spark://CoarseGrainedScheduler@stopped:1",
-		SparkHome:  "/",
+		ID: a.ID, Name: cmp.Or(a.Name, a.ID), DriverURL: "spark://CoarseGrainedScheduler@stopped:1", SparkHome: "/",
 		Properties: make(map[string]string),
 	}
 	if spec != nil {

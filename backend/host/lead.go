@@ -34,11 +34,7 @@ type leadership struct {
 // lead runs the applications until ctx ends, and returns once all of their backends have stopped.
 func (h *Host) lead(ctx context.Context, term uint64) error {
 	l := &leadership{
-		host:          h,
-		term:          term,
-		running:       make(map[string]*entry),
-		appsByAttempt: make(map[string]int),
-		checkNow:      make(chan struct{}, 1),
+		host: h, term: term, running: make(map[string]*entry), appsByAttempt: make(map[string]int), checkNow: make(chan struct{}, 1),
 	}
 	const asHost = true // rather than as the dispatcher
 	stopPlanning := h.board.Lead(ctx, &framework.Writer{Log: h.cfg.Log, Term: term, Clock: h.cfg.Clock}, asHost)

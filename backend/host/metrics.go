@@ -16,10 +16,8 @@ type metrics struct{ expired prometheus.Counter }
 // newMetrics creates a host's metrics, and registers them unless reg is nil.
 func newMetrics(reg prometheus.Registerer, state *fsm.State) (*metrics, error) {
 	m := &metrics{expired: prometheus.NewCounter(prometheus.CounterOpts{
-		Namespace: "ha_dispatcher",
-		Subsystem: "host",
-		Name:      "applications_expired_total",
-		Help:      "Applications that this node ended because their drivers were out of contact for too long.",
+		Namespace: "ha_dispatcher", Subsystem: "host", Name: "applications_expired_total",
+		Help: "Applications that this node ended because their drivers were out of contact for too long.",
 	})}
 	if reg == nil {
 		return m, nil

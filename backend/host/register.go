@@ -78,19 +78,12 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 	body := &fsmpb.HostApp{
 		IdPrefix: "app-" + h.cfg.Clock().UTC().Format("20060102150405") + "-",
 		App: &fsmpb.RegisterApp{
-			AppId:            a.ID,
-			Name:             a.Name,
-			Spec:             spec,
-			User:             s.user,
-			FrameworkId:      cmp.Or(settings.Framework.ID, uuid.NewString()),
-			MaxAgentFailures: backend.MaxAgentFailures,
-			ExcludeMs:        settings.ExcludeFor.Milliseconds(),
-			Totals:           []*fsm.ProfileTotal{{Total: settings.InitialTotal}},
-			Checkpoint:       settings.Framework.Checkpoint,
+			AppId: a.ID, Name: a.Name, Spec: spec, User: s.user, FrameworkId: cmp.Or(settings.Framework.ID, uuid.NewString()),
+			MaxAgentFailures: backend.MaxAgentFailures, ExcludeMs: settings.ExcludeFor.Milliseconds(),
+			Totals: []*fsm.ProfileTotal{{Total: settings.InitialTotal}}, Checkpoint: settings.Framework.Checkpoint,
 		},
-		FailoverTimeoutMs: s.failoverTimeout.Milliseconds(),
-		MaxApps:           uint32(h.cfg.MaxApplications),
-		Queue:             h.cfg.queueFor(namedQueue),
+		FailoverTimeoutMs: s.failoverTimeout.Milliseconds(), MaxApps: uint32(h.cfg.MaxApplications),
+		Queue: h.cfg.queueFor(namedQueue),
 	}
 	if s.fineGrained { // no executors are requested, and Spark itself excludes agents after failures
 		body.FineGrained, body.App.Totals, body.App.MaxAgentFailures = true, nil, 0

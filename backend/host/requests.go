@@ -50,12 +50,7 @@ func (h *Host) SetTotals(ctx context.Context, id string, want api.AppTotals, r a
 	body := &fsmpb.SetTotals{AppId: id}
 	for _, p := range want.Totals {
 		t := &fsm.ProfileTotal{
-			Profile:   p.Profile,
-			Total:     p.Total,
-			Cores:     p.Cores,
-			HeapMib:   p.MemoryMiB,
-			Gpus:      p.GPUs,
-			Resources: p.Resources,
+			Profile: p.Profile, Total: p.Total, Cores: p.Cores, HeapMib: p.MemoryMiB, Gpus: p.GPUs, Resources: p.Resources,
 		}
 		if p.OverheadMiB != 0 {
 			t.MemMib = p.MemoryMiB + p.OverheadMiB

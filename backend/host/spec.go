@@ -67,13 +67,9 @@ func (c *Config) complete(a *api.Application) (*completedSpec, error) {
 		home = ImageSparkHome
 	}
 	out.backend.Context = backend.Context{
-		AppName:      query.Redact(c.secretsIn(a.Properties).TextIfKnown(a.Name)),
-		User:         out.user,
-		SparkHome:    home,
+		AppName: query.Redact(c.secretsIn(a.Properties).TextIfKnown(a.Name)), User: out.user, SparkHome: home,
 		SparkVersion: a.SparkVersion,
-		WebUIURL:     a.WebUIURL,
-		DriverURL:    a.DriverURL,
-		Conf:         props,
+		WebUIURL:     a.WebUIURL, DriverURL: a.DriverURL, Conf: props,
 	}
 	if on, _ := sparkconf.ShuffleService.Get(conf); on && c.Shuffle != nil {
 		if out.backend.Shuffle, err = c.Shuffle(props); err != nil {

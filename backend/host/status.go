@@ -79,13 +79,8 @@ func (h *Host) Executors(v *fsm.View, id string) (api.AppExecutors, error) {
 	out := api.AppExecutors{Executors: []api.AppExecutor{}, Change: v.NextChange() - 1}
 	for _, x := range a.AgentExecutors {
 		out.AgentExecutors = append(out.AgentExecutors, api.AppExecutor{
-			ID:         x.AgentId,
-			State:      string(fsm.ExecutorRunning),
-			AgentID:    x.AgentId,
-			Host:       x.Host,
-			Cores:      wholeCores(x.Cpus),
-			MemMiB:     x.MemMib,
-			LaunchedAt: query.Time(x.SinceMs),
+			ID: x.AgentId, State: string(fsm.ExecutorRunning), AgentID: x.AgentId, Host: x.Host,
+			Cores: wholeCores(x.Cpus), MemMiB: x.MemMib, LaunchedAt: query.Time(x.SinceMs),
 		})
 	}
 	redactText := h.redactor(a)
@@ -164,12 +159,7 @@ func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
 	}
 	for _, t := range a.Totals {
 		total := api.ProfileTotal{
-			Profile:   t.Profile,
-			Total:     t.Total,
-			Cores:     t.Cores,
-			MemoryMiB: t.HeapMib,
-			GPUs:      t.Gpus,
-			Resources: t.Resources,
+			Profile: t.Profile, Total: t.Total, Cores: t.Cores, MemoryMiB: t.HeapMib, GPUs: t.Gpus, Resources: t.Resources,
 		}
 		if t.HeapMib > 0 {
 			total.OverheadMiB = t.MemMib - t.HeapMib
@@ -242,11 +232,7 @@ func (h *Host) exclusions(a *fsm.App, redactText func(string) string) []api.AppE
 			*until = until.Add(clockOffset).Truncate(time.Millisecond)
 		}
 		shown := api.AppExclusion{
-			Host:     x.Host,
-			AgentID:  x.AgentId,
-			Until:    until,
-			Reason:   redactText(x.Reason),
-			ByDriver: x.Reason == api.DriverAway,
+			Host: x.Host, AgentID: x.AgentId, Until: until, Reason: redactText(x.Reason), ByDriver: x.Reason == api.DriverAway,
 		}
 		if x.AgentId == backend.AnyHost {
 			shown.Host, shown.AgentID = backend.AnyHost, ""
@@ -266,23 +252,11 @@ func wholeCores(cpus float64) int64 { return int64(math.Ceil(cpus - 1e-6)) }
 // apiExecutor converts an executor, or a task in fine-grained mode, to its form in the API.
 func apiExecutor(e *fsm.Executor, redactText func(string) string) api.AppExecutor {
 	out := api.AppExecutor{
-		ID:            e.TaskID(),
-		State:         string(e.State),
-		Profile:       e.Profile,
-		AgentID:       e.AgentID,
-		Host:          e.Host,
-		Cores:         e.Cores + wholeCores(e.CPUs),
-		MemMiB:        e.MemMiB,
-		GPUs:          e.GPUs,
-		LaunchedAt:    query.Time(e.LaunchedMs),
-		RunningAt:     query.OptionalTime(e.RunningMs),
-		EndedAt:       query.OptionalTime(e.EndedMs),
-		Reason:        redactText(e.Reason),
-		Status:        query.Status(e.Last),
-		MaintenanceAt: query.OptionalTime(e.MaintenanceMs),
-		LeaveReason:   redactText(e.LeaveReason),
-		LeaveBy:       query.OptionalTime(e.LeaveByMs),
-		PreemptedBy:   e.PreemptedBy,
+		ID: e.TaskID(), State: string(e.State), Profile: e.Profile, AgentID: e.AgentID, Host: e.Host,
+		Cores: e.Cores + wholeCores(e.CPUs), MemMiB: e.MemMiB, GPUs: e.GPUs,
+		LaunchedAt: query.Time(e.LaunchedMs), RunningAt: query.OptionalTime(e.RunningMs), EndedAt: query.OptionalTime(e.EndedMs),
+		Reason: redactText(e.Reason), Status: query.Status(e.Last), MaintenanceAt: query.OptionalTime(e.MaintenanceMs),
+		LeaveReason: redactText(e.LeaveReason), LeaveBy: query.OptionalTime(e.LeaveByMs), PreemptedBy: e.PreemptedBy,
 	}
 	if out.Status != nil {
 		out.Status.Message = redactText(out.Status.Message)

@@ -54,10 +54,7 @@ func newVersion() *cobra.Command {
 		RunE: func(*cobra.Command, []string) error {
 			if asJSON {
 				return cli.PrintJSON(os.Stdout, map[string]any{
-					"version":  version,
-					"go":       runtime.Version(),
-					"commands": fsm.CommandVersion,
-					"snapshot": fsm.SnapshotVersion,
+					"version": version, "go": runtime.Version(), "commands": fsm.CommandVersion, "snapshot": fsm.SnapshotVersion,
 				})
 			}
 			fmt.Printf("ha-dispatcher %s (%s; command set %d, snapshot format %d)\n",

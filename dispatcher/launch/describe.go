@@ -117,12 +117,9 @@ var agentsSparkWarning = Warning{sparkconf.ExecutorHome.Name,
 // worstCasePlacement stands in for the real placement in a trial build. It is a generous allowance for what a placement
 // adds to a task's size: ids, secrets, and the URLs of five nodes.
 var worstCasePlacement = Placement{
-	FrameworkID: strings.Repeat("x", 128),
-	Secret:      strings.Repeat("x", 128),
-	Nodes:       slices.Repeat([]string{"https://" + strings.Repeat("x", 64)}, 5),
-	FileServer:  "https://" + strings.Repeat("x", 64),
-	FileToken:   strings.Repeat("x", 128),
-	FileBundles: true,
+	FrameworkID: strings.Repeat("x", 128), Secret: strings.Repeat("x", 128),
+	Nodes:      slices.Repeat([]string{"https://" + strings.Repeat("x", 64)}, 5),
+	FileServer: "https://" + strings.Repeat("x", 64), FileToken: strings.Repeat("x", 128), FileBundles: true,
 }
 
 // trialBuild builds the driver's task with worstCasePlacement, which detects everything that can go wrong at a launch.

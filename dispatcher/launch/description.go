@@ -113,14 +113,9 @@ func (d *Description) Display(pattern *regexp.Regexp) Display {
 		return out
 	}
 	return Display{
-		AppResource: text(d.AppResource),
-		Command:     text(d.Command),
-		Args:        words(d.Args),
-		ClassPath:   words(d.ClassPath()),
-		JavaOptions: d.javaOptions(words),
-		LibraryPath: words(d.LibraryPath()),
-		Properties:  redactPairs(d.Properties),
-		Environment: redactPairs(d.Environment),
+		AppResource: text(d.AppResource), Command: text(d.Command),
+		Args: words(d.Args), ClassPath: words(d.ClassPath()), JavaOptions: d.javaOptions(words), LibraryPath: words(d.LibraryPath()),
+		Properties: redactPairs(d.Properties), Environment: redactPairs(d.Environment),
 	}
 }
 

@@ -78,13 +78,8 @@ func (b *builder) pluginSetupCommand(f sparkForm) string {
 	var write string
 	if b.bootstraps() {
 		write = bootstrap.Download{
-			Jar:         b.conf.Bootstrap,
-			Directory:   dir,
-			File:        file,
-			SparkSubmit: f.executable,
-			URLs:        b.pluginSources(),
-			Hashes:      b.placement.PluginHashes,
-			RetryFor:    bootstrap.RetryFor,
+			Jar: b.conf.Bootstrap, Directory: dir, File: file, SparkSubmit: f.executable,
+			URLs: b.pluginSources(), Hashes: b.placement.PluginHashes, RetryFor: bootstrap.RetryFor,
 		}.Command()
 	} else {
 		write = mesosutil.WriteFile(b.conf.Plugin, file)

@@ -91,11 +91,8 @@ func (r Requirements) List() []Requirement {
 	addAmount := func(rule, needs string, wanted Amounts) {
 		if wanted != (Amounts{}) {
 			list = append(list, Requirement{
-				Rule:    rule,
-				Needs:   needs + " free",
-				Passing: true,
-				Amounts: wanted,
-				Met:     func(a *Agent) bool { return a.Free.Hold(wanted) },
+				Rule: rule, Needs: needs + " free", Passing: true, Amounts: wanted,
+				Met: func(a *Agent) bool { return a.Free.Hold(wanted) },
 			})
 		}
 	}
@@ -110,10 +107,8 @@ func (r Requirements) List() []Requirement {
 func (r Requirements) Others() (list []Requirement) {
 	if ports := r.Ports; len(ports) > 0 {
 		list = append(list, Requirement{
-			Rule:    "ports",
-			Needs:   "the ports " + strings.Trim(fmt.Sprint(ports), "[]") + " free",
-			Passing: true,
-			Met:     func(a *Agent) bool { return hasPorts(ports, a.Resources) },
+			Rule: "ports", Needs: "the ports " + strings.Trim(fmt.Sprint(ports), "[]") + " free", Passing: true,
+			Met: func(a *Agent) bool { return hasPorts(ports, a.Resources) },
 		})
 	}
 	return list

@@ -94,18 +94,10 @@ func (c Config) complete() (node.Config, error) {
 		"and then call a client's Join")
 	registry, _ := c.Raft.Registerer.(*prometheus.Registry)
 	return node.Config{
-		Master:     strings.TrimPrefix(c.Master, "mesos://"),
-		Spark:      sparkconf.New(c.Properties),
-		Backends:   true,
-		RESTAddr:   c.RESTAddr,
-		WebUIAddr:  c.WebAddr,
-		SparkAddr:  c.SparkAddr,
-		PublicHost: c.PublicHost,
-		REST:       rest.Config{TLS: c.TLS, Auth: c.Auth},
-		WebTLS:     c.TLS,
-		Version:    version(),
-		Registry:   registry,
-		Network:    c.Network,
+		Master: strings.TrimPrefix(c.Master, "mesos://"), Spark: sparkconf.New(c.Properties), Backends: true,
+		RESTAddr: c.RESTAddr, WebUIAddr: c.WebAddr, SparkAddr: c.SparkAddr, PublicHost: c.PublicHost,
+		REST: rest.Config{TLS: c.TLS, Auth: c.Auth}, WebTLS: c.TLS,
+		Version: version(), Registry: registry, Network: c.Network,
 	}.WithRaft(c.Raft), nil
 }
 

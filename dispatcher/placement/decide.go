@@ -131,21 +131,12 @@ type Reject struct {
 func Decide(s Situation) Plan {
 	snapshot := s.snapshot(s.known())
 	snapshot.Round = &planner.Round{
-		Offers:      s.Offers,
-		MaxLaunches: s.MaxLaunches,
-		Hold:        planner.Hold(s.Hold),
-		RotateHolds: s.Clock.IsZero() && s.Roles == nil,
+		Offers: s.Offers, MaxLaunches: s.MaxLaunches, Hold: planner.Hold(s.Hold), RotateHolds: s.Clock.IsZero() && s.Roles == nil,
 	}
 	p := planner.Make(snapshot)
 	out := Plan{
-		Declines:  p.Declines,
-		Wake:      p.ReplanAt,
-		Unplaced:  p.NumUnplaced,
-		OverQuota: p.NumOverLimit,
-		Reserved:  p.NumBlocked,
-		More:      p.More,
-		Least:     Least{p.MinNeed},
-		Hold:      Hold(p.Hold),
+		Declines: p.Declines, Wake: p.ReplanAt, Unplaced: p.NumUnplaced, OverQuota: p.NumOverLimit, Reserved: p.NumBlocked,
+		More: p.More, Least: Least{p.MinNeed}, Hold: Hold(p.Hold),
 	}
 	for i := range p.Accepts {
 		out.Accepts = append(out.Accepts, s.accept(&p.Accepts[i]))
@@ -182,14 +173,10 @@ func (s *Situation) known() *Known {
 // about them, without modifying known.
 func (s *Situation) snapshot(known *Known) planner.Snapshot {
 	out := planner.Snapshot{
-		Rules:           planner.Rules{HoldAfter: s.HoldAfter, HoldFor: s.HoldFor, LendsToPlainDrivers: true},
-		View:            s.View,
-		Now:             s.Now,
-		WallTime:        s.Clock,
-		Agents:          known.agents.AgentSnapshot,
-		Driver:          plannerNeeds(s.Need),
-		UnreconciledSeq: s.Unreconciled,
-		PreviousJobs:    claim.In(s.Claims),
+		Rules: planner.Rules{HoldAfter: s.HoldAfter, HoldFor: s.HoldFor, LendsToPlainDrivers: true},
+		View:  s.View, Now: s.Now, WallTime: s.Clock,
+		Agents: known.agents.AgentSnapshot, Driver: plannerNeeds(s.Need), UnreconciledSeq: s.Unreconciled,
+		PreviousJobs: claim.In(s.Claims),
 	}
 	if out.WallTime.IsZero() {
 		out.WallTime = s.Now

@@ -38,17 +38,8 @@ func (n appNode) Mount(routes []routing.Route[apps.Exchange]) {
 			methods[method] = n.srv.appHandler(handle)
 		}
 		n.srv.appRoutes = append(n.srv.appRoutes, &route{
-			name:         r.Name,
-			path:         r.Path,
-			role:         r.Role,
-			readable:     r.Readable,
-			private:      r.Private,
-			stream:       r.Stream,
-			large:        r.Large,
-			noAudit:      r.NoAudit,
-			journalEvent: r.Event,
-			methods:      methods,
-			parameters:   r.Parameters,
+			name: r.Name, path: r.Path, role: r.Role, readable: r.Readable, private: r.Private,
+			stream: r.Stream, large: r.Large, noAudit: r.NoAudit, journalEvent: r.Event, methods: methods, parameters: r.Parameters,
 		})
 	}
 }

@@ -105,10 +105,8 @@ func (x *exchange) redactor() query.Redactor {
 // driverList converts a page of drivers, taken from v, to its API form.
 func (x *exchange) driverList(v *fsm.View, p query.Page) api.DriverList {
 	list := api.DriverList{
-		Drivers: make([]api.Summary, 0, len(p.Drivers)),
-		Index:   v.Index(),
-		Change:  v.NextChange() - 1,
-		Counts:  api.Counts(v.Counts()),
+		Drivers: make([]api.Summary, 0, len(p.Drivers)), Index: v.Index(), Change: v.NextChange() - 1,
+		Counts: api.Counts(v.Counts()),
 	}
 	for _, d := range p.Drivers {
 		list.Drivers = append(list.Drivers, query.Summary(d, x.redactor()))

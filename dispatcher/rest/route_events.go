@@ -62,8 +62,7 @@ func (x *exchange) newEventStream(changes sse.Source, v sse.View) *sse.Stream {
 		ResponseWriter: x.w,
 		BeforeWrite:    func() { x.status = http.StatusOK; x.setWriteDeadline() },
 		Allowed:        func() bool { return x.reauthenticate() == nil },
-		Heartbeat:      x.srv.cfg.Limits.EventHeartbeat,
-		Stopping:       x.srv.stopping,
+		Heartbeat:      x.srv.cfg.Limits.EventHeartbeat, Stopping: x.srv.stopping,
 	}
 	return &sse.Stream{Response: response, Feed: changes, View: v}
 }
@@ -128,16 +127,8 @@ func (v clusterView) Beat(st *sse.Stream) {
 // eventOf converts a change to its API form, with secrets redacted.
 func eventOf(c *fsm.Change, r query.Redactor) api.Event {
 	e := api.Event{
-		Type:   eventTypes[c.Kind],
-		Change: c.Number,
-		Index:  c.Index,
-		At:     query.Time(c.TimeMs),
-		ID:     c.ID,
-		Event:  c.Event,
-		From:   c.From,
-		To:     c.To,
-		TaskID: c.TaskID,
-		Reason: query.Redact(c.Reason),
+		Type: eventTypes[c.Kind], Change: c.Number, Index: c.Index, At: query.Time(c.TimeMs), ID: c.ID,
+		Event: c.Event, From: c.From, To: c.To, TaskID: c.TaskID, Reason: query.Redact(c.Reason),
 	}
 	if c.Driver != nil {
 		s := query.Summary(c.Driver, r)

@@ -142,26 +142,15 @@ func (x *exchange) readImport() (*api.ImportRequest, *failure) {
 // importedDriver converts a driver from its API form to the one that the Importer takes.
 func importedDriver(d *api.ImportDriver) dispatcher.ImportedDriver {
 	out := dispatcher.ImportedDriver{
-		ID:          d.ID,
-		SubmittedMs: d.SubmittedMs,
+		ID: d.ID, SubmittedMs: d.SubmittedMs,
 		Submission: launch.Submission{
 			AppResource: d.Submission.AppResource, MainClass: d.Submission.MainClass, Args: d.Submission.AppArgs,
 			Properties: d.Submission.SparkProperties, Environment: d.Submission.EnvironmentVariables,
 			ClientSparkVersion: d.Submission.ClientSparkVersion,
 		},
-		Cores:       d.Cores,
-		MemoryMiB:   d.MemoryMiB,
-		Supervise:   d.Supervise,
-		State:       fsm.DriverState(d.State),
-		Attempt:     d.Attempt,
-		TaskID:      d.TaskID,
-		AgentID:     d.AgentID,
-		FrameworkID: d.FrameworkID,
-		LaunchedMs:  d.LaunchedMs,
-		Retries:     d.Retries,
-		WaitSeconds: d.WaitSeconds,
-		NotBeforeMs: d.NotBeforeMs,
-		Digest:      d.Digest,
+		Cores: d.Cores, MemoryMiB: d.MemoryMiB, Supervise: d.Supervise, State: fsm.DriverState(d.State),
+		Attempt: d.Attempt, TaskID: d.TaskID, AgentID: d.AgentID, FrameworkID: d.FrameworkID, LaunchedMs: d.LaunchedMs,
+		Retries: d.Retries, WaitSeconds: d.WaitSeconds, NotBeforeMs: d.NotBeforeMs, Digest: d.Digest,
 	}
 	if l := d.Last; l != nil {
 		out.Last = &fsm.Status{

@@ -45,12 +45,8 @@ func scheduleEditRoutes() []*route {
 // timesOfSchedule returns the settings that determine when s runs, in their API form.
 func timesOfSchedule(s *fsm.Schedule) api.ScheduleTimes {
 	return api.ScheduleTimes{
-		Cron:      s.Cron,
-		Timezone:  s.Timezone,
-		Overlap:   s.Overlap,
-		CatchUpMs: new(s.CatchUpMs),
-		JitterMs:  s.JitterMs,
-		Keep:      int(s.Keep),
+		Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap,
+		CatchUpMs: new(s.CatchUpMs), JitterMs: s.JitterMs, Keep: int(s.Keep),
 	}
 }
 
@@ -70,13 +66,9 @@ func (x *exchange) getScheduleDefinition() {
 	shown := desc.Display(pattern)
 	x.w.Header().Set("ETag", strconv.Quote(strconv.FormatUint(s.Revision, 10)))
 	x.replyJSON(api.NewSchedule{ScheduleTimes: timesOfSchedule(s), Submission: api.CreateRequest{
-		Action:               api.ActionCreate,
-		ClientSparkVersion:   desc.WithoutSecrets(pattern, desc.ClientSparkVersion),
-		AppResource:          shown.AppResource,
-		MainClass:            query.Redact(desc.WithoutSecrets(pattern, desc.MainClass)),
-		AppArgs:              shown.Args,
-		SparkProperties:      launch.AsMap(shown.Properties),
-		EnvironmentVariables: launch.AsMap(shown.Environment),
+		Action: api.ActionCreate, ClientSparkVersion: desc.WithoutSecrets(pattern, desc.ClientSparkVersion),
+		AppResource: shown.AppResource, MainClass: query.Redact(desc.WithoutSecrets(pattern, desc.MainClass)),
+		AppArgs: shown.Args, SparkProperties: launch.AsMap(shown.Properties), EnvironmentVariables: launch.AsMap(shown.Environment),
 	}})
 }
 
@@ -186,12 +178,8 @@ func valueOr[T any](given *T, old T) T {
 // select the defaults.
 func updatedTimes(t api.ScheduleTimes, u *api.ScheduleUpdate) (dispatcher.ScheduleTimes, *failure) {
 	t = api.ScheduleTimes{
-		Cron:      valueOr(u.Cron, t.Cron),
-		Timezone:  valueOr(u.Timezone, t.Timezone),
-		Overlap:   valueOr(u.Overlap, t.Overlap),
-		CatchUpMs: cmp.Or(u.CatchUpMs, t.CatchUpMs),
-		JitterMs:  valueOr(u.JitterMs, t.JitterMs),
-		Keep:      valueOr(u.Keep, t.Keep),
+		Cron: valueOr(u.Cron, t.Cron), Timezone: valueOr(u.Timezone, t.Timezone), Overlap: valueOr(u.Overlap, t.Overlap),
+		CatchUpMs: cmp.Or(u.CatchUpMs, t.CatchUpMs), JitterMs: valueOr(u.JitterMs, t.JitterMs), Keep: valueOr(u.Keep, t.Keep),
 	}
 	if t.Timezone == "" || t.Overlap == "" || t.Keep == 0 {
 		return dispatcher.ScheduleTimes{}, badRequest("'timezone' and 'overlap' must not be empty, and 'keep' must be at least 1")
@@ -218,11 +206,9 @@ func updatedSubmission(desc *launch.Description, u *api.ScheduleUpdate) (sub lau
 		return out
 	}
 	sub = launch.Submission{
-		AppResource:        valueOr(u.AppResource, desc.AppResource),
-		MainClass:          valueOr(u.MainClass, desc.MainClass),
-		Args:               valueOr(u.AppArgs, desc.Args),
-		Properties:         merge(desc.Properties, u.SparkProperties),
-		Environment:        merge(desc.Environment, u.EnvironmentVariables),
+		AppResource: valueOr(u.AppResource, desc.AppResource), MainClass: valueOr(u.MainClass, desc.MainClass),
+		Args:       valueOr(u.AppArgs, desc.Args),
+		Properties: merge(desc.Properties, u.SparkProperties), Environment: merge(desc.Environment, u.EnvironmentVariables),
 		ClientSparkVersion: desc.ClientSparkVersion,
 	}
 	// A name that was derived from the shell command follows that command, unless the update sets a name itself.

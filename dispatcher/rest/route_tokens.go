@@ -52,12 +52,8 @@ func (x *exchange) listTokens() {
 // describeToken converts a token to its API form. A token without a user acts as the user of its own name.
 func describeToken(t *fsm.Token) api.Token {
 	return api.Token{
-		Name:      t.Name,
-		Role:      t.Role,
-		User:      cmp.Or(t.User, t.Name),
-		CreatedBy: t.Creator,
-		CreatedAt: query.Time(t.CreatedMs),
-		ExpiresAt: query.OptionalTime(t.ExpiresMs),
+		Name: t.Name, Role: t.Role, User: cmp.Or(t.User, t.Name), CreatedBy: t.Creator,
+		CreatedAt: query.Time(t.CreatedMs), ExpiresAt: query.OptionalTime(t.ExpiresMs),
 	}
 }
 

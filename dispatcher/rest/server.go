@@ -104,14 +104,12 @@ func (s *Server) newHTTPServer(h http.Handler) *http.Server {
 	l := s.cfg.Limits
 	return &http.Server{
 		Handler:           h,
-		ReadHeaderTimeout: l.ReadHeaderTimeout,
-		ReadTimeout:       l.ReadTimeout,
-		WriteTimeout:      0, // set per response, since a submission may first wait for a leader
-		IdleTimeout:       l.IdleTimeout,
-		MaxHeaderBytes:    l.MaxHeaderBytes,
-		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxHTTP2Streams},
-		ConnState:         s.conns.onStateChange,
-		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
+		ReadHeaderTimeout: l.ReadHeaderTimeout, ReadTimeout: l.ReadTimeout,
+		WriteTimeout: 0, // set per response, since a submission may first wait for a leader
+		IdleTimeout:  l.IdleTimeout, MaxHeaderBytes: l.MaxHeaderBytes,
+		HTTP2:     &http.HTTP2Config{MaxConcurrentStreams: maxHTTP2Streams},
+		ConnState: s.conns.onStateChange,
+		ErrorLog:  slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 	}
 }
 

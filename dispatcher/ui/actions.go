@@ -74,11 +74,8 @@ func (pr *pageRequest) stopAction(a *api.AppStatus) *action {
 		return nil
 	}
 	return &action{
-		Method:   http.MethodDelete,
-		Path:     "v1/apps/" + url.PathEscape(a.ID),
-		Text:     "Stop",
-		Question: "Stop " + a.ID + " and kill its executors?",
-		Command:  "ha-dispatcher apps stop " + a.ID,
+		Method: http.MethodDelete, Path: "v1/apps/" + url.PathEscape(a.ID), Text: "Stop",
+		Question: "Stop " + a.ID + " and kill its executors?", Command: "ha-dispatcher apps stop " + a.ID,
 	}
 }
 

@@ -109,10 +109,7 @@ func (pr *pageRequest) agentsPage() (any, error) {
 			Link: "agents", LinkTo: "All agents"}
 	}
 	body := agentsBody{
-		Query:    params.Get("q"),
-		Role:     list.Role,
-		AsOf:     pr.timeAt(list.AsOf.UnixMilli()),
-		Matching: list.Matching,
+		Query: params.Get("q"), Role: list.Role, AsOf: pr.timeAt(list.AsOf.UnixMilli()), Matching: list.Matching,
 		Alert:    pr.agentsAlert(&list),
 		Filtered: cmp.Or(params.Get("q"), params.Get("state"), params.Get("excluded")) != "",
 	}
@@ -260,9 +257,8 @@ func (pr *pageRequest) taskLink(t *api.AgentTask) taskLink {
 		return taskLink{Text: cmp.Or(name, t.ID), URL: pr.root() + "driver?id=" + url.QueryEscape(t.ID), State: t.State}
 	}
 	return taskLink{
-		Text:  t.App + " / " + t.ID,
-		State: t.State,
-		URL:   pr.root() + "app?" + url.Values{"id": {t.App}, "executor": {t.ID}}.Encode() + "#output",
+		Text: t.App + " / " + t.ID, State: t.State,
+		URL: pr.root() + "app?" + url.Values{"id": {t.App}, "executor": {t.ID}}.Encode() + "#output",
 	}
 }
 

@@ -62,15 +62,9 @@ func (pr *pageRequest) appsPage() (any, error) {
 	for i := range all {
 		a := &all[i]
 		r := row{
-			State:     a.State,
-			Link:      pr.root() + "app?id=" + url.QueryEscape(a.ID),
-			ID:        a.ID,
-			Name:      a.Name,
-			Detail:    stopReason(a),
-			Resources: wording.Count(float64(a.Cores), "cpu"),
-			Since:     pr.timeAt(a.RegisteredAt.UnixMilli()),
-			Action:    pr.stopAction(a),
-			cores:     float64(a.Cores),
+			State: a.State, Link: pr.root() + "app?id=" + url.QueryEscape(a.ID), ID: a.ID, Name: a.Name, Detail: stopReason(a),
+			Resources: wording.Count(float64(a.Cores), "cpu"), Since: pr.timeAt(a.RegisteredAt.UnixMilli()),
+			Action: pr.stopAction(a), cores: float64(a.Cores),
 		}
 		if !a.Over() {
 			r.Detail = describeExecutors(a)

@@ -90,12 +90,7 @@ func (pr *pageRequest) driverPage() (any, error) {
 	pr.title = fmt.Sprintf("%s %s – Details for Job %s", d.State, name, d.ID)
 	pr.subject = d.ID
 	body := &driverBody{
-		ID:        d.ID,
-		Name:      name,
-		State:     d.State,
-		Meaning:   stateMeanings[d.State],
-		Reason:    query.Reason(d),
-		Total:     d.NextAttempt,
+		ID: d.ID, Name: name, State: d.State, Meaning: stateMeanings[d.State], Reason: query.Reason(d), Total: d.NextAttempt,
 		Next:      d.NextAttempt + 1,
 		Forgotten: d.AttemptsForgotten,
 		Output:    pr.outputLinks("v1/drivers/" + url.PathEscape(d.ID)),
@@ -216,13 +211,9 @@ func (pr *pageRequest) fillAttempts(body *driverBody, d *fsm.Driver) {
 // attemptRow returns the parts of a row that depend only on the attempt itself.
 func (pr *pageRequest) attemptRow(a *fsm.Attempt) attemptRow {
 	row := attemptRow{
-		Number:   a.Number + 1,
-		Host:     cmp.Or(a.AgentHost, a.AgentID),
-		Agent:    pr.agentLink(a.AgentID),
-		Launched: pr.timeAt(a.LaunchedMs),
-		Outcome:  attemptOutcome(a),
-		History:  pr.historyLink(a),
-		Sandbox:  pr.sandboxLink(a, pr.view.Framework().ID),
+		Number: a.Number + 1, Host: cmp.Or(a.AgentHost, a.AgentID), Agent: pr.agentLink(a.AgentID),
+		Launched: pr.timeAt(a.LaunchedMs), Outcome: attemptOutcome(a),
+		History: pr.historyLink(a), Sandbox: pr.sandboxLink(a, pr.view.Framework().ID),
 		Fields: []field{
 			{Name: "Started", At: pr.timeAt(a.StartedMs)}, {Name: "Ended", At: pr.timeAt(a.EndedMs)},
 			{Name: "Mesos Agent ID", Value: a.AgentID}, {Name: "Mesos Task ID", Value: a.TaskID},

@@ -70,15 +70,10 @@ func (pr *pageRequest) driversPage() (any, error) {
 	}
 	page := pr.findDrivers(q)
 	body := listBody{
-		Query:    q.Text,
-		Cause:    q.Cause,
-		Stuck:    q.Stuck != nil,
-		AnyCause: listLinkWith(params, "cause", ""),
-		Total:    pr.view.Len(),
-		Looked:   page.Scanned,
-		Tags:     []filterInput{{"queue", "Queue", q.Queue}, {"user", "User", q.User}, {"label", "Label", query.JoinLabels(q.Labels)}},
-		Choices:  pr.stateFilters(q.States),
-		Filtered: q.HasFilters(),
+		Query: q.Text, Cause: q.Cause, Stuck: q.Stuck != nil, AnyCause: listLinkWith(params, "cause", ""),
+		Total: pr.view.Len(), Looked: page.Scanned,
+		Tags:    []filterInput{{"queue", "Queue", q.Queue}, {"user", "User", q.User}, {"label", "Label", query.JoinLabels(q.Labels)}},
+		Choices: pr.stateFilters(q.States), Filtered: q.HasFilters(),
 	}
 	ungrouped := page.Drivers
 	switch {
@@ -243,9 +238,7 @@ func (pr *pageRequest) causeGroups(causes []query.Group[*fsm.Driver], truncated 
 		sum := fnv.New64a()
 		_, _ = sum.Write([]byte(g.Cause)) // never fails
 		out := causeGroup{
-			ID:     fmt.Sprintf("cause-%x", sum.Sum64()),
-			Cause:  g.Cause,
-			Count:  formatCount(len(g.Drivers), truncated),
+			ID: fmt.Sprintf("cause-%x", sum.Sum64()), Cause: g.Cause, Count: formatCount(len(g.Drivers), truncated),
 			Latest: pr.timeAt(g.Drivers[0].ChangedMs),
 			Lines:  pr.driverTable(g.Drivers[:min(len(g.Drivers), maxGroupRows)]),
 		}

@@ -110,10 +110,8 @@ func (pr *pageRequest) unreachableAlerts() []alert {
 func (pr *pageRequest) warnings() (out []alert) {
 	if p := pr.cluster.Problem; p != "" {
 		out = append(out, alert{
-			Serious: true,
-			Text:    "This node is not part of the cluster, so this page may be out of date.",
-			Remedy:  p + ".",
-			Link:    "cluster",
+			Serious: true, Text: "This node is not part of the cluster, so this page may be out of date.",
+			Remedy: p + ".", Link: "cluster",
 		})
 	}
 	out = append(out, pr.certificateAlerts()...)
@@ -186,9 +184,8 @@ func deadlockAlerts(all []api.Deadlock) (out []alert) {
 	for i, d := range all {
 		if i == maxDeadlockAlerts {
 			return append(out, alert{
-				Text:    fmt.Sprintf("There are %d deadlocks in all.", len(all)),
-				Remedy:  "List them with",
-				Command: "ha-dispatcher cluster health",
+				Text:   fmt.Sprintf("There are %d deadlocks in all.", len(all)),
+				Remedy: "List them with", Command: "ha-dispatcher cluster health",
 			})
 		}
 		kind := "Deadlock"

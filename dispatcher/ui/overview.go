@@ -232,9 +232,7 @@ func (pr *pageRequest) results() results {
 		return share{Name: name, Class: class, Amount: withCommas(n), Link: pr.root() + link, value: float64(n)}
 	}
 	r := results{
-		Total:   withCommas(t.total()),
-		Since:   pr.timeAt(t.oldestMs),
-		Deleted: !pr.view.RetainsAllDrivers(),
+		Total: withCommas(t.total()), Since: pr.timeAt(t.oldestMs), Deleted: !pr.view.RetainsAllDrivers(),
 		Shares: stackShares([]share{
 			part("succeeded", "succeeded", t.succeeded, "drivers?state=FINISHED"),
 			part("failed", "failed", t.failed, listLinkForStates(func(s fsm.DriverState) bool { return s.Terminal() && isFailure(s) })),

@@ -68,9 +68,7 @@ type meter struct {
 func (pr *pageRequest) queuesPage() (any, error) {
 	pr.title = "Queues and users"
 	body := queuesBody{
-		Query:  strings.TrimSpace(pr.req.URL.Query().Get("q")),
-		Queues: accountTable{Kind: "Queue"},
-		Users:  accountTable{Kind: "User"},
+		Query: strings.TrimSpace(pr.req.URL.Query().Get("q")), Queues: accountTable{Kind: "Queue"}, Users: accountTable{Kind: "User"},
 	}
 	if len(body.Query) > maxSearchBytes {
 		return nil, searchTooLong("queues", "All queues and users")
@@ -144,14 +142,8 @@ func (pr *pageRequest) accountRow(u *api.Usage, about string) accountRow {
 	}
 	link := pr.root() + "drivers?" + filter.Encode()
 	r := accountRow{
-		Name:       cmp.Or(u.Queue, u.User),
-		About:      about,
-		Link:       link,
-		QueuedLink: link + "&state=QUEUED",
-		Paused:     q.Paused,
-		Note:       query.Redact(q.Note),
-		Waiting:    u.Waiting,
-		Held:       u.Held,
+		Name: cmp.Or(u.Queue, u.User), About: about, Link: link, QueuedLink: link + "&state=QUEUED",
+		Paused: q.Paused, Note: query.Redact(q.Note), Waiting: u.Waiting, Held: u.Held,
 		Meters: []meter{
 			newMeter("Drivers", float64(u.Running), float64(q.Running), formatNumber),
 			newMeter("Driver cores", u.Cores, q.Cores, formatNumber),

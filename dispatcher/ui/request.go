@@ -199,18 +199,10 @@ type footer struct{ Version, Zone string }
 func (pr *pageRequest) layoutData(name string, body any) layoutData {
 	now := pr.cfg.Clock().In(pr.cfg.Location)
 	data := layoutData{
-		Name:    name,
-		Title:   pr.title,
-		Root:    pr.root(),
-		Search:  pr.search,
-		HasApps: pr.cfg.Applications != nil,
-		Agents:  pr.cfg.Agents != nil,
-		Body:    body,
-		Foot:    footer{Version: pr.cfg.Version, Zone: now.Format("MST (UTC-07:00)")},
-		Style:   staticURL("style.css"),
-		Icon:    staticURL("icon.svg"),
-		Live:    pr.liveUpdates(),
-		Orders:  pr.sortParams(),
+		Name: name, Title: pr.title, Root: pr.root(), Search: pr.search,
+		HasApps: pr.cfg.Applications != nil, Agents: pr.cfg.Agents != nil, Body: body,
+		Foot:  footer{Version: pr.cfg.Version, Zone: now.Format("MST (UTC-07:00)")},
+		Style: staticURL("style.css"), Icon: staticURL("icon.svg"), Live: pr.liveUpdates(), Orders: pr.sortParams(),
 	}
 	if pr.cfg.Actions && pr.actor().User == "" && !pr.mayOperate() {
 		data.Login = pr.loginLink()

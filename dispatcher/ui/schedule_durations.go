@@ -47,11 +47,8 @@ func (pr *pageRequest) durationChart(runs []*fsm.Driver, zone *time.Location) (c
 	for i, d := range runs {
 		height := max(100*durationsMs[i]/axisMaxMs, 2) // keep short runs visible
 		c.Bars = append(c.Bars, durationBar{
-			Class:  runClass(d),
-			Link:   pr.root() + "driver?id=" + url.QueryEscape(d.ID),
-			Top:    100 - height,
-			Height: height,
-			Text:   pr.timeInZone(d.Run.TimeMs, zone).Text + ": " + formatSpan(0, durationsMs[i]) + ", " + runState(d),
+			Class: runClass(d), Link: pr.root() + "driver?id=" + url.QueryEscape(d.ID), Top: 100 - height, Height: height,
+			Text: pr.timeInZone(d.Run.TimeMs, zone).Text + ": " + formatSpan(0, durationsMs[i]) + ", " + runState(d),
 		})
 	}
 	c.First = pr.timeInZone(runs[0].Run.TimeMs, zone)

@@ -72,10 +72,7 @@ func (pr *pageRequest) timelinePage() (any, error) {
 	begin, end := p.bounds()
 	now := min(pr.cfg.Clock().UnixMilli(), end)
 	body := &timelineBody{
-		From:     pr.timeAt(begin),
-		To:       pr.timeAt(end),
-		Load:     newLoadChart(begin, end),
-		Step:     formatSpan(0, (end-begin)/numSteps),
+		From: pr.timeAt(begin), To: pr.timeAt(end), Load: newLoadChart(begin, end), Step: formatSpan(0, (end-begin)/numSteps),
 		Retained: int(pr.view.Policy().RetainedDrivers),
 	}
 	if pr.req.URL.Query().Has("from") {

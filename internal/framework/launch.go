@@ -76,9 +76,7 @@ func (s *Session) Launch(ctx context.Context, accepts []Accept) error {
 // droppedStatus returns the status that records a task whose ACCEPT had no effect.
 func (s *Session) droppedStatus(task, agentID string, reason error) *fsm.Status {
 	return &fsm.Status{
-		TaskId:    task,
-		State:     int32(fsm.TaskDropped),
-		AgentId:   agentID,
+		TaskId: task, State: int32(fsm.TaskDropped), AgentId: agentID,
 		Message:   fsm.Clip("not sent to Mesos: "+reason.Error(), maxStringBytes),
 		Timestamp: float64(s.engine.cfg.Clock().UnixMilli()) / 1000,
 	}

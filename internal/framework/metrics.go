@@ -29,11 +29,8 @@ func NewMetrics(reg prometheus.Registerer, subsystem string) (*Metrics, error) {
 	newLatencyHistogram := func(name, help string) prometheus.Histogram {
 		// The buckets double from 250 µs to about 2 s.
 		return prometheus.NewHistogram(prometheus.HistogramOpts{
-			Namespace: "ha_dispatcher",
-			Subsystem: subsystem,
-			Name:      name,
-			Help:      help,
-			Buckets:   prometheus.ExponentialBuckets(0.00025, 2, 14),
+			Namespace: "ha_dispatcher", Subsystem: subsystem, Name: name, Help: help,
+			Buckets: prometheus.ExponentialBuckets(0.00025, 2, 14),
 		})
 	}
 	m := &Metrics{

@@ -75,11 +75,8 @@ func (l *leadership) yield(ctx context.Context, other *otherOwnerError) {
 	case self.storesOwnership():
 		// For the dispatcher's framework, this command also retires the cluster.
 		l.writeWithRetry(ctx, fsm.NumberSetOwner, &fsmpb.SetOwner{
-			AppId:       cfg.AppID,
-			FrameworkId: other.framework,
-			Generation:  other.owner.generation,
-			YieldTo:     other.owner.cluster,
-			Message:     other.advice(),
+			AppId: cfg.AppID, FrameworkId: other.framework, Generation: other.owner.generation,
+			YieldTo: other.owner.cluster, Message: other.advice(),
 		})
 	case cfg.AppID == "" && self.commandSet >= fsm.NumberSetRetired.Since():
 		// Retiring keeps all nodes away too. The journal keeps the owner's ID for ownerCheck.formerlyYieldedTo.

@@ -69,13 +69,9 @@ type Session struct {
 func newSession(l *leadership, m Mesos) *Session {
 	e := l.engine
 	s := &Session{
-		engine:            e,
-		lead:              l,
-		mesos:             m,
-		log:               e.cfg.Logger,
-		nextChange:        e.cfg.Feed.Next(),
-		subscribeDeadline: e.cfg.Clock().Add(subscribeTimeout),
-		checks:            statusChecks{waiting: make(map[string][]update), done: make(chan string)},
+		engine: e, lead: l, mesos: m, log: e.cfg.Logger,
+		nextChange: e.cfg.Feed.Next(), subscribeDeadline: e.cfg.Clock().Add(subscribeTimeout),
+		checks: statusChecks{waiting: make(map[string][]update), done: make(chan string)},
 	}
 	s.calls = newPendingCalls(s)
 	s.policy = e.cfg.NewPolicy(s)

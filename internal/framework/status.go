@@ -15,13 +15,9 @@ import (
 func StatusOf(st *mesos.TaskStatus) *fsm.Status {
 	clip := func(s string) string { return fsm.Clip(s, maxStringBytes) }
 	out := &fsm.Status{
-		TaskId:     clip(st.TaskID.Value),
-		State:      int32(st.GetState()),
-		Message:    clip(st.GetMessage()),
-		AgentId:    clip(st.GetAgentID().GetValue()),
-		ExecutorId: clip(st.GetExecutorID().GetValue()),
-		Timestamp:  st.GetTimestamp(),
-		Uuid:       st.UUID,
+		TaskId: clip(st.TaskID.Value), State: int32(st.GetState()), Message: clip(st.GetMessage()),
+		AgentId: clip(st.GetAgentID().GetValue()), ExecutorId: clip(st.GetExecutorID().GetValue()),
+		Timestamp: st.GetTimestamp(), Uuid: st.UUID,
 	}
 	if st.Source != nil {
 		out.HasSource, out.Source = true, int32(*st.Source)

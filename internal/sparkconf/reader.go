@@ -45,10 +45,7 @@ func (r *Reader) NamedInt(name string, def, low, high int64) int64 {
 	n, err := r.Conf.Int(name, def)
 	if value, isSet := r.Conf.Lookup(name); isSet && err == nil && (n < low || n > high) {
 		err = &ValueError{
-			Key:        name,
-			Value:      value,
-			Allowed:    fmt.Sprintf("%s from %d to %d", AllowedInt, low, high),
-			OutOfRange: true,
+			Key: name, Value: value, Allowed: fmt.Sprintf("%s from %d to %d", AllowedInt, low, high), OutOfRange: true,
 		}
 	}
 	r.Note(err)

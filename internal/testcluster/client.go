@@ -46,20 +46,14 @@ type Response struct {
 // Submit makes one attempt to submit a driver to the node, and records it in Cluster.History.
 func (n *Node) Submit(ctx context.Context, s Submission) Response {
 	props := map[string]string{
-		"spark.app.name":                    s.Key,
-		"spark.mesos.dispatcher.command":    s.Command,
-		"spark.driver.supervise":            fmt.Sprint(s.Supervise),
-		"spark.driver.cores":                "0.1",
-		"spark.driver.memory":               "32m",
+		"spark.app.name": s.Key, "spark.mesos.dispatcher.command": s.Command,
+		"spark.driver.supervise": fmt.Sprint(s.Supervise), "spark.driver.cores": "0.1", "spark.driver.memory": "32m",
 		"spark.mesos.driver.memoryOverhead": "0",
 	}
 	maps.Copy(props, s.Conf)
 	body, err := json.Marshal(api.CreateRequest{
-		Action:               api.ActionCreate,
-		AppArgs:              []string{},
-		ClientSparkVersion:   "3.5.1",
-		EnvironmentVariables: map[string]string{},
-		SparkProperties:      props,
+		Action: api.ActionCreate, AppArgs: []string{}, ClientSparkVersion: "3.5.1",
+		EnvironmentVariables: map[string]string{}, SparkProperties: props,
 	})
 	if err != nil {
 		return Response{Outcome: Refused, Err: err}

@@ -76,11 +76,7 @@ func InVirtualTime(t *testing.T, test func(t *testing.T)) {
 func New(t storetest.TB, opts Options) *Cluster {
 	t.Helper()
 	c := &Cluster{
-		t:        t,
-		opts:     opts,
-		History:  &History{},
-		Journal:  NewJournal(),
-		Loopback: raftstore.TCP{},
+		t: t, opts: opts, History: &History{}, Journal: NewJournal(), Loopback: raftstore.TCP{},
 	}
 	master, network := opts.Master, storetest.Options{TCP: true}
 	if master == "" {

@@ -47,11 +47,8 @@ func (fp *Failpoint) Release() { fp.once.Do(func() { close(fp.release) }) }
 // name with "app-".
 func (c *Cluster) Arm(name string, a Action) *Failpoint {
 	fp := &Failpoint{
-		name:    name,
-		action:  a,
-		reached: make(chan struct{}),
-		crashed: make(chan struct{}),
-		release: make(chan struct{}),
+		name: name, action: a,
+		reached: make(chan struct{}), crashed: make(chan struct{}), release: make(chan struct{}),
 	}
 	c.failpoints.mu.Lock()
 	defer c.failpoints.mu.Unlock()

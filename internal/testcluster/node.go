@@ -37,9 +37,7 @@ func (n *Node) open(ctx context.Context, cfg raftstore.Config) (storetest.Proces
 		return storetest.Process[*node.Node]{}, err
 	}
 	return storetest.Process[*node.Node]{
-		Inside: started,
-		Store:  started.Store(),
-		Close:  started.Close,
+		Inside: started, Store: started.Store(), Close: started.Close,
 		Crash: func() {
 			n.mesos.Drop()
 			started.Crash()
@@ -62,19 +60,10 @@ func (n *Node) config(cfg raftstore.Config) node.Config {
 		user = n.c.opts.User()
 	}
 	return node.Config{
-		RESTAddr:  "127.0.0.1:0",
-		WebUIAddr: "127.0.0.1:0",
-		Master:    n.mesos.Addr(),
-		Name:      "testcluster",
-		Spark:     sparkconf.New(conf),
-		Env:       func(string) (string, bool) { return "", false },
-		Version:   "test",
-		User:      user,
+		RESTAddr: "127.0.0.1:0", WebUIAddr: "127.0.0.1:0", Master: n.mesos.Addr(), Name: "testcluster",
+		Spark: sparkconf.New(conf), Env: func(string) (string, bool) { return "", false }, Version: "test", User: user,
 		Failpoint: func(ctx context.Context, name string) error { return n.c.failpoints.reach(ctx, n, name) },
-		Tune:      n.c.opts.Tune,
-		Backends:  n.c.opts.Backends,
-		TuneHost:  n.tuneHost,
-		Network:   n.c.Loopback,
+		Tune:      n.c.opts.Tune, Backends: n.c.opts.Backends, TuneHost: n.tuneHost, Network: n.c.Loopback,
 	}.WithRaft(cfg)
 }
 

@@ -81,13 +81,10 @@ func New(cfg Config) (*Client, error) {
 		endpoint += "/" + cfg.AgentProcess
 	}
 	return &Client{
-		cfg:          cfg,
-		http:         transport,
-		endpoint:     endpoint + executorPath,
-		log:          cfg.Logger.With("component", "executor", "executor", cfg.ExecutorID),
-		events:       make(chan Event, 64),
-		unackedTasks: map[string]mesos.TaskInfo{},
-		outbox:       newOutbox(cfg.MaxUnacknowledged, cfg.MaxUnacknowledgedBytes),
+		cfg: cfg, http: transport, endpoint: endpoint + executorPath,
+		log:    cfg.Logger.With("component", "executor", "executor", cfg.ExecutorID),
+		events: make(chan Event, 64), unackedTasks: map[string]mesos.TaskInfo{},
+		outbox: newOutbox(cfg.MaxUnacknowledged, cfg.MaxUnacknowledgedBytes),
 	}, nil
 }
 

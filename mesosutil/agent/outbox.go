@@ -41,13 +41,8 @@ type pendingUpdate struct {
 
 func newOutbox(maxCount, maxBytes int) *outbox {
 	return &outbox{
-		maxCount: maxCount,
-		maxBytes: maxBytes,
-		sent:     list.New(),
-		unsent:   list.New(),
-		byUUID:   map[string]*list.Element{},
-		wake:     make(chan struct{}, 1),
-		freed:    make(chan struct{}),
+		maxCount: maxCount, maxBytes: maxBytes, sent: list.New(), unsent: list.New(),
+		byUUID: map[string]*list.Element{}, wake: make(chan struct{}, 1), freed: make(chan struct{}),
 	}
 }
 

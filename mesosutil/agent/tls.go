@@ -66,10 +66,7 @@ func (c *Config) readTLS(get func(string) string) error {
 	// Go's own verification supports neither common names nor reverse DNS lookups, so it is turned off, and
 	// VerifyConnection takes its place.
 	tlsConfig := &tls.Config{
-		MinVersion:         tls.VersionTLS12,
-		InsecureSkipVerify: true,
-		Certificates:       v.loadKeyPair(certRequired),
-		ClientCAs:          envConfigMarker,
+		MinVersion: tls.VersionTLS12, InsecureSkipVerify: true, Certificates: v.loadKeyPair(certRequired), ClientCAs: envConfigMarker,
 	}
 	host, _, _ := net.SplitHostPort(c.AgentEndpoint)
 	var roots *x509.CertPool

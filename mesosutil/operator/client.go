@@ -134,12 +134,8 @@ func (c *Client) Roles(ctx context.Context) ([]Role, error) {
 			r.Quota.Limit[name] = max(limit, r.Reserved[name])
 		}
 		roles[i] = Role{
-			Name:      r.Name,
-			Limit:     r.Quota.Limit,
-			Allocated: r.Allocated,
-			Exclusive: len(r.Reserved)+len(r.Quota.Guarantee) > 0,
-			Guarantee: r.Quota.Guarantee,
-			Consumed:  r.Quota.Consumed,
+			Name: r.Name, Limit: r.Quota.Limit, Allocated: r.Allocated, Exclusive: len(r.Reserved)+len(r.Quota.Guarantee) > 0,
+			Guarantee: r.Quota.Guarantee, Consumed: r.Quota.Consumed,
 		}
 	}
 	return roles, nil

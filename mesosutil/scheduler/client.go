@@ -87,11 +87,7 @@ func New(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	transport, err := wire.New(wire.Options{
-		Timeout:     cfg.CallTimeout,
-		TLS:         cfg.TLS,
-		Dialer:      cfg.Dialer,
-		Codec:       cfg.Codec,
-		Credentials: cfg.Credentials,
+		Timeout: cfg.CallTimeout, TLS: cfg.TLS, Dialer: cfg.Dialer, Codec: cfg.Codec, Credentials: cfg.Credentials,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
@@ -101,14 +97,11 @@ func New(cfg Config) (*Client, error) {
 		return nil, fmt.Errorf("%w: metrics: %w", ErrConfig, err)
 	}
 	c := &Client{
-		cfg:       cfg,
-		framework: info,
-		detector:  detector,
-		metrics:   clientMetrics,
-		masters:   &masterClient{transport, scheme, cfg.Credentials.Secret() != ""},
-		log:       cfg.Logger.With("component", "mesos"),
-		events:    make(chan Event, cfg.Buffer),
-		since:     time.Now(),
+		cfg: cfg, framework: info, detector: detector, metrics: clientMetrics,
+		masters: &masterClient{transport, scheme, cfg.Credentials.Secret() != ""},
+		log:     cfg.Logger.With("component", "mesos"),
+		events:  make(chan Event, cfg.Buffer),
+		since:   time.Now(),
 	}
 	if info.ID != nil {
 		c.frameworkID = info.ID.Value
@@ -126,11 +119,8 @@ func (c *Client) Status() Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return Status{
-		Subscribed:  c.activeSubscription() != nil,
-		FrameworkID: c.frameworkID,
-		MasterURL:   baseURL(c.lastLeader),
-		Since:       c.since,
-		Err:         c.lastErr,
+		Subscribed: c.activeSubscription() != nil, FrameworkID: c.frameworkID,
+		MasterURL: baseURL(c.lastLeader), Since: c.since, Err: c.lastErr,
 	}
 }
 

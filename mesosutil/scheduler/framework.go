@@ -53,15 +53,10 @@ func (f Framework) Info() (*mesos.FrameworkInfo, error) {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	info := &mesos.FrameworkInfo{
-		User:            f.User,
-		Name:            f.Name,
-		Roles:           roleNames,
-		FailoverTimeout: new(f.FailoverTimeout.Seconds()),
-		Checkpoint:      new(f.Checkpoint),
-		Hostname:        stringOrNil(f.Hostname),
-		WebUiURL:        stringOrNil(f.WebUIURL),
-		Principal:       stringOrNil(f.Principal),
-		Capabilities:    f.capabilities(),
+		User: f.User, Name: f.Name, Roles: roleNames,
+		FailoverTimeout: new(f.FailoverTimeout.Seconds()), Checkpoint: new(f.Checkpoint),
+		Hostname: stringOrNil(f.Hostname), WebUiURL: stringOrNil(f.WebUIURL), Principal: stringOrNil(f.Principal),
+		Capabilities: f.capabilities(),
 	}
 	if f.ID != "" {
 		info.ID = &mesos.FrameworkID{Value: f.ID}

@@ -33,10 +33,8 @@ func Reach(ctx context.Context, c Config) error {
 		return fmt.Errorf("find the mesos masters: %w", err)
 	}
 	client := http.Client{Transport: &http.Transport{
-		DialContext:       dial.ContextFunc(c.Dialer, net.Dialer{}),
-		TLSClientConfig:   mesostls.Compatible(c.TLS),
-		DisableKeepAlives: true,
-		ForceAttemptHTTP2: c.TLS == nil,
+		DialContext: dial.ContextFunc(c.Dialer, net.Dialer{}), TLSClientConfig: mesostls.Compatible(c.TLS),
+		DisableKeepAlives: true, ForceAttemptHTTP2: c.TLS == nil,
 	}}
 	urls := masterClient{scheme: scheme} // only builds URLs, so it needs no transport
 	var failures []error

@@ -253,11 +253,8 @@ func (c *Client) handleSubscribed(ctx context.Context, s *subscription, sub *sch
 		return 0, c.Teardown(ctx)
 	}
 	event := EventSubscribed{
-		FrameworkID:       id,
-		Master:            sub.MasterInfo,
-		MasterURL:         baseURL(s.endpoint),
-		HeartbeatInterval: interval,
-		Resubscribed:      resubscribed,
+		FrameworkID: id, Master: sub.MasterInfo, MasterURL: baseURL(s.endpoint),
+		HeartbeatInterval: interval, Resubscribed: resubscribed,
 	}
 	if !c.deliver(s.ctx, event) {
 		return 0, s.cause(nil)

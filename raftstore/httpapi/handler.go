@@ -55,10 +55,7 @@ type Route struct {
 // different types fit in one list.
 func newRoute[A, R any](name, typ string, checks []Check[A]) Route {
 	return Route{
-		name:       name,
-		typ:        typ,
-		argsType:   reflect.TypeFor[A](),
-		resultType: reflect.TypeFor[R](),
+		name: name, typ: typ, argsType: reflect.TypeFor[A](), resultType: reflect.TypeFor[R](),
 		runChecks: func(ctx context.Context, caller string, args any) error {
 			for _, check := range checks {
 				if err := check(ctx, caller, args.(*A)); err != nil {

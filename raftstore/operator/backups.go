@@ -24,11 +24,7 @@ func (f *Flags) SaveBackups(ctx context.Context, node *raftstore.Store) error {
 	}
 	source := replicaOf(node)
 	saver := backup.New(backup.Config{
-		Options: f.backups,
-		NodeID:  f.config.NodeID,
-		DataDir: f.config.DataDir,
-		MinFree: logReserve,
-		Logger:  f.logger(),
+		Options: f.backups, NodeID: f.config.NodeID, DataDir: f.config.DataDir, MinFree: logReserve, Logger: f.logger(),
 	}, source)
 	if err := saver.Register(prometheus.WrapRegistererWith(prometheus.Labels{"node": f.config.NodeID}, f.config.Registerer)); err != nil {
 		return fmt.Errorf("operator: the metrics of backups: %w", err)

@@ -41,9 +41,7 @@ type CLI struct {
 // program's own settings, as for Flags.Config.
 func NewCLI[S, C, R any](name string, base raftstore.Config, apply func(*S, C) (R, error)) *CLI {
 	return &CLI{
-		Name:        name,
-		MachineName: base.MachineName,
-		Version:     base.Version,
+		Name: name, MachineName: base.MachineName, Version: base.Version,
 		Machine: func() raftstore.Machine {
 			return raftstore.MachineFor(base, apply)
 		},

@@ -60,9 +60,8 @@ func (cfg clientConfig) newClient() (c *client, err error) {
 		return nil, err
 	}
 	transport := &http.Transport{
-		DialContext:         (&net.Dialer{Timeout: responseTimeout}).DialContext,
-		TLSHandshakeTimeout: responseTimeout,
-		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS12},
+		DialContext: (&net.Dialer{Timeout: responseTimeout}).DialContext, TLSHandshakeTimeout: responseTimeout,
+		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12},
 	}
 	if cfg.caFile != "" {
 		if transport.TLSClientConfig.RootCAs, err = readCA(cfg.caFile); err != nil {
@@ -70,8 +69,7 @@ func (cfg clientConfig) newClient() (c *client, err error) {
 		}
 	}
 	c.http = &http.Client{
-		Transport:     transport,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return c, nil
 }

@@ -209,9 +209,7 @@ func (h *handler) join(r *http.Request) (string, error) {
 		return c.ID, nodeadmin.Usagef("a member needs an id, and the host:port at which the others reach its Raft port")
 	}
 	return c.ID, nodeadmin.Join(r.Context(), h.node, nodeadmin.Joiner{
-		Peer:     raftstore.Peer{ID: c.ID, Addr: c.Address},
-		NonVoter: c.NonVoter,
-		KeepVote: r.URL.Query().Has(keepVoteParameter),
+		Peer: raftstore.Peer{ID: c.ID, Addr: c.Address}, NonVoter: c.NonVoter, KeepVote: r.URL.Query().Has(keepVoteParameter),
 	})
 }
 

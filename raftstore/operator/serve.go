@@ -111,10 +111,8 @@ func (f *Flags) newServer(node *raftstore.Store, api http.Handler) (*http.Server
 		routes.Handle("/", api)
 	}
 	server := &http.Server{
-		Handler:           routes,
-		ReadHeaderTimeout: 10 * time.Second,
-		IdleTimeout:       2 * time.Minute,
-		ErrorLog:          slog.NewLogLogger(f.logger().Handler(), slog.LevelWarn),
+		Handler: routes, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		ErrorLog: slog.NewLogLogger(f.logger().Handler(), slog.LevelWarn),
 	}
 	if files := f.config.TLS; files != nil {
 		pair, err := filewatch.LoadKeyPair(files.CertFile, files.KeyFile, f.logger())

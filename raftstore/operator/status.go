@@ -58,17 +58,9 @@ func statusOf(ctx context.Context, node *raftstore.Store) status {
 	node.CheckMembers(ctx)
 	st := node.Status()
 	out := status{
-		Node:              st.NodeID,
-		Cluster:           st.Cluster,
-		Role:              st.Role,
-		Leader:            st.LeaderID,
-		Term:              st.Term,
-		Applied:           st.Applied,
-		MinVersion:        st.MinVersion,
-		Members:           membersOf(st),
-		Checked:           true,
-		DataFormat:        st.DataFormat,
-		DataFormatWaiting: st.DataFormatWaiting,
+		Node: st.NodeID, Cluster: st.Cluster, Role: st.Role, Leader: st.LeaderID,
+		Term: st.Term, Applied: st.Applied, MinVersion: st.MinVersion, Members: membersOf(st), Checked: true,
+		DataFormat: st.DataFormat, DataFormatWaiting: st.DataFormatWaiting,
 	}
 	if notReady != nil {
 		out.NotReady = cmp.Or(st.Waiting, notReady.Error())
@@ -155,24 +147,14 @@ func (s *status) self() *member {
 // view translates the status for package nodeadmin. The members keep their order.
 func (s *status) view() nodeadmin.View {
 	v := nodeadmin.View{
-		Node:     s.Node,
-		Cluster:  s.Cluster,
-		Leader:   s.Leader,
-		Outside:  s.Outside,
-		NotReady: s.NotReady,
-		Checked:  s.Checked,
+		Node: s.Node, Cluster: s.Cluster, Leader: s.Leader, Outside: s.Outside, NotReady: s.NotReady, Checked: s.Checked,
 	}
 	if s.Role == raftstore.Stopped || s.Cluster == "" {
 		v.Outside = s.NotReady
 	}
 	for _, m := range s.Members {
 		v.Members = append(v.Members, nodeadmin.Member{Member: raftstore.Member{
-			ID:         m.ID,
-			Voter:      m.Voter,
-			Healthy:    m.Healthy,
-			Problem:    m.Problem,
-			CannotLead: m.CannotLead,
-			Warning:    m.Warning,
+			ID: m.ID, Voter: m.Voter, Healthy: m.Healthy, Problem: m.Problem, CannotLead: m.CannotLead, Warning: m.Warning,
 		}})
 	}
 	return v

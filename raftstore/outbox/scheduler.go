@@ -50,11 +50,7 @@ type lane struct {
 // lead runs a scheduler until ctx ends with the node's leadership. It returns once all deliveries have returned.
 func (w *worker) lead(ctx context.Context, _ uint64) error {
 	s := &scheduler{
-		worker: w,
-		lanes:  map[string]*lane{},
-		added:  make(chan struct{}, 1),
-		done:   make(chan *lane),
-		due:    make(chan *lane),
+		worker: w, lanes: map[string]*lane{}, added: make(chan struct{}, 1), done: make(chan *lane), due: make(chan *lane),
 	}
 	s.retries = newRetryQueue()
 	ctx, cancel := context.WithCancel(ctx)

@@ -82,10 +82,7 @@ func (c *call) retry(ctx context.Context, try func(attempt) *httpwire.Failure) *
 		for i := 0; i < len(c.servers) && attemptsCtx.Err() == nil; i++ {
 			server := (first + i) % len(c.servers)
 			f := try(attempt{
-				call:     c,
-				server:   server,
-				timeout:  c.attemptTimeout << min(backoff.Attempt, maxDoublings),
-				deadline: deadline,
+				call: c, server: server, timeout: c.attemptTimeout << min(backoff.Attempt, maxDoublings), deadline: deadline,
 			})
 			if f == nil || isFinal(f) {
 				return f

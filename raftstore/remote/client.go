@@ -54,9 +54,7 @@ func NewClient(cfg Config) (*Client, error) {
 		return nil, errors.New("remote: Config.CAFile has no effect on Config.HTTPClient; set the CA in its transport instead")
 	}
 	c := &Client{
-		header:         http.Header{},
-		ownsTransport:  cfg.HTTPClient == nil,
-		attemptTimeout: cmp.Or(cfg.AttemptTimeout, 3*time.Second),
+		header: http.Header{}, ownsTransport: cfg.HTTPClient == nil, attemptTimeout: cmp.Or(cfg.AttemptTimeout, 3*time.Second),
 	}
 	for name, values := range cfg.Header {
 		if strings.ContainsAny(name, ": ") || strings.ContainsAny(name+strings.Join(values, ""), "\r\n\x00") {
@@ -95,12 +93,9 @@ func isBaseURL(text string) bool {
 // an attempt that times out closes its connection. With HTTP/2, later attempts would share the dead connection.
 func newTransport(caFile string) (*http.Transport, error) {
 	t := &http.Transport{
-		Proxy:               http.ProxyFromEnvironment,
-		DialContext:         (&net.Dialer{Timeout: defaultTimeout}).DialContext,
-		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS12},
-		TLSHandshakeTimeout: defaultTimeout,
-		MaxIdleConnsPerHost: 1024,
-		IdleConnTimeout:     90 * time.Second,
+		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: defaultTimeout}).DialContext,
+		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12}, TLSHandshakeTimeout: defaultTimeout,
+		MaxIdleConnsPerHost: 1024, IdleConnTimeout: 90 * time.Second,
 	}
 	if caFile == "" {
 		return t, nil

@@ -47,16 +47,10 @@ var (
 
 // sentinels maps the code of a httpwire.Failure to the error of this package that it matches.
 var sentinels = map[string]error{
-	httpwire.Rejected.Code:       ErrRejected,
-	httpwire.OutcomeUnknown.Code: ErrOutcomeUnknown,
-	httpwire.ResultLost.Code:     ErrResultLost,
-	httpwire.KeyForgotten.Code:   ErrKeyForgotten,
-	httpwire.Unavailable.Code:    ErrUnavailable,
-	httpwire.Denied.Code:         ErrDenied,
-	httpwire.InvalidRequest.Code: ErrInvalidRequest,
-	httpwire.InvalidKey.Code:     ErrInvalidKey,
-	httpwire.TooLarge.Code:       ErrTooLarge,
-	httpwire.TooFarBehind.Code:   ErrTooFarBehind,
+	httpwire.Rejected.Code: ErrRejected, httpwire.OutcomeUnknown.Code: ErrOutcomeUnknown,
+	httpwire.ResultLost.Code: ErrResultLost, httpwire.KeyForgotten.Code: ErrKeyForgotten,
+	httpwire.Unavailable.Code: ErrUnavailable, httpwire.Denied.Code: ErrDenied, httpwire.InvalidRequest.Code: ErrInvalidRequest,
+	httpwire.InvalidKey.Code: ErrInvalidKey, httpwire.TooLarge.Code: ErrTooLarge, httpwire.TooFarBehind.Code: ErrTooFarBehind,
 }
 
 // Error is the type of all errors of a Kind, a Query or a Watch. errors.Is matches the errors of this package, and that of a

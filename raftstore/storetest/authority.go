@@ -45,9 +45,7 @@ func (a *Authority) Issue(dir, nodeID string) *raftstore.TLSConfig {
 	a.must(err)
 	a.must(os.MkdirAll(dir, 0o700))
 	files := &raftstore.TLSConfig{
-		CertFile: filepath.Join(dir, "node.pem"),
-		KeyFile:  filepath.Join(dir, "node.key"),
-		CAFile:   filepath.Join(dir, "ca.pem"),
+		CertFile: filepath.Join(dir, "node.pem"), KeyFile: filepath.Join(dir, "node.key"), CAFile: filepath.Join(dir, "ca.pem"),
 	}
 	for path, content := range map[string][]byte{files.CertFile: node.Certificate, files.KeyFile: node.Key, files.CAFile: a.ca.PEM()} {
 		a.must(os.WriteFile(path, content, 0o600))

@@ -158,16 +158,10 @@ func (c *Cluster[T]) newNode() *Node[T] {
 // checks of this package come in.
 func (c *Cluster[T]) config(n *Node[T]) raftstore.Config {
 	cfg := raftstore.Config{
-		NodeID:        n.ID,
-		DataDir:       n.Dir,
-		AdvertiseAddr: n.Addr,
-		Profile:       raftstore.WAN,
-		Logger:        logger,
-		Transport:     c.Network.Node(n.Addr),
+		NodeID: n.ID, DataDir: n.Dir, AdvertiseAddr: n.Addr, Profile: raftstore.WAN, Logger: logger,
+		Transport: c.Network.Node(n.Addr),
 		Hooks: raftstore.Hooks{
-			Disk:       n.Disk.write,
-			AfterApply: c.check.hook(c.t, n.ID),
-			Inspect:    n.inspector.inspect,
+			Disk: n.Disk.write, AfterApply: c.check.hook(c.t, n.ID), Inspect: n.inspector.inspect,
 		},
 	}
 	if slices.Contains(c.peers, raftstore.Peer{ID: n.ID, Addr: n.Addr}) {

@@ -67,10 +67,7 @@ type execution struct {
 // newInspector returns the inspector for the node with this ID and number, counting from 1.
 func (c *Cluster[T]) newInspector(node string, number int) *inspector {
 	in := &inspector{
-		node:    node,
-		history: &c.history,
-		advice:  applyAdvice,
-		fail:    func(message string) { c.check.fail(c.t, message) },
+		node: node, history: &c.history, advice: applyAdvice, fail: func(message string) { c.check.fail(c.t, message) },
 	}
 	in.opts = &c.opts
 	in.claim = c.check.claim

@@ -35,11 +35,7 @@ type link struct{ from, to string }
 // NewNetwork returns a network on top of base. A Cluster already has one.
 func NewNetwork(base raftstore.Transport) *Network {
 	return &Network{
-		base:     base,
-		cut:      map[link]bool{},
-		shut:     map[link]bool{},
-		isolated: map[string]bool{},
-		conns:    map[*conn]struct{}{},
+		base: base, cut: map[link]bool{}, shut: map[link]bool{}, isolated: map[string]bool{}, conns: map[*conn]struct{}{},
 	}
 }
 

@@ -76,11 +76,8 @@ func Simulate[S, C, R any](t *testing.T, s Simulation[S, C, R]) {
 	for i := range uint64(cmp.Or(s.Runs, defaultRuns)) {
 		seed := cmp.Or(s.Seed, 1) + i
 		trial := sim.Trial{
-			Seed:        seed,
-			Start:       firstDate.AddDate(0, 6, 0),
-			NoDataLoss:  s.NoDataLoss,
-			Rounds:      roundsPerRun,
-			FinalFaults: []string{"blackout", "recovery", "restore"},
+			Seed: seed, Start: firstDate.AddDate(0, 6, 0), NoDataLoss: s.NoDataLoss,
+			Rounds: roundsPerRun, FinalFaults: []string{"blackout", "recovery", "restore"},
 		}
 		failure := runTrial(t, trial, func(w *sim.World) sim.Program { return newSimulated(s, w, calendar, &outcomes) })
 		if failure != "" {

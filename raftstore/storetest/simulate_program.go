@@ -155,13 +155,8 @@ const (
 func (s *simulated[S, C, R]) newInspectHook(node string) func(any) {
 	currentEra := s.era.Load()
 	in := &inspector{
-		node:    node,
-		history: &currentEra.history,
-		claim:   currentEra.check.claim,
-		opts:    &Options{CheckErrors: s.user.CheckErrors},
-		reloads: node == reloadingNode,
-		advice:  nodesAdvice,
-		fail:    func(message string) { s.Failf("%s", message) },
+		node: node, history: &currentEra.history, claim: currentEra.check.claim, opts: &Options{CheckErrors: s.user.CheckErrors},
+		reloads: node == reloadingNode, advice: nodesAdvice, fail: func(message string) { s.Failf("%s", message) },
 	}
 	in.checkDeterminism = func(e execution, call typed.ApplyCall) {
 		s.executed.Add(1)

@@ -39,13 +39,8 @@ type legacyChallenge struct {
 func parseLegacyChallenge(p []byte) (m legacyChallenge, ok bool) {
 	f := fieldReader{p: p[1:], ok: true}
 	m = legacyChallenge{
-		appID:      string(f.bytes()),
-		kdf:        string(f.bytes()),
-		iterations: f.i32(),
-		cipher:     string(f.bytes()),
-		keyBits:    f.i32(),
-		nonce:      f.bytes(),
-		challenge:  f.bytes(),
+		appID: string(f.bytes()), kdf: string(f.bytes()), iterations: f.i32(),
+		cipher: string(f.bytes()), keyBits: f.i32(), nonce: f.bytes(), challenge: f.bytes(),
 	}
 	return m, f.ok && len(f.p) == 0
 }
@@ -115,9 +110,8 @@ func (h *Handshake) receiveLegacy(body []byte) ([]byte, error) {
 		reply = appendField(reply, sealed)
 	}
 	h.session = &Session{
-		AppID:     m.appID,
-		Mechanism: "engine-legacy",
-		Channel:   sessionKeys{key: sessionKey, toServer: inIV, toClient: outIV}.channel(AESCTR, serverEnd),
+		AppID: m.appID, Mechanism: "engine-legacy",
+		Channel: sessionKeys{key: sessionKey, toServer: inIV, toClient: outIV}.channel(AESCTR, serverEnd),
 	}
 	return reply, nil
 }

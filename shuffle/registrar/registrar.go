@@ -56,9 +56,8 @@ type Registrar struct {
 func New(cfg Config) (*Registrar, error) {
 	// Reuse the server's validation for the cipher and the engine version. It insists on Secrets, so pass a stub.
 	authConfig := auth.Config{
-		Secrets:       func(string) (string, bool) { return "", false },
-		Cipher:        cfg.Cipher,
-		EngineVersion: cfg.EngineVersion,
+		Secrets: func(string) (string, bool) { return "", false },
+		Cipher:  cfg.Cipher, EngineVersion: cfg.EngineVersion,
 	}
 	if err := authConfig.Validate(); err != nil {
 		return nil, err
@@ -116,12 +115,8 @@ func (r *Registrar) connect(ctx context.Context, addr, appID string) (*peer.Clie
 		return r.dial(ctx, addr, nil)
 	}
 	handshake := &auth.Client{
-		AppID:         appID,
-		Secret:        r.cfg.Secret,
-		Engine:        r.cfg.Crypto,
-		EngineVersion: r.cfg.EngineVersion,
-		Cipher:        r.cfg.Cipher,
-		Encrypt:       r.cfg.Encrypt,
+		AppID: appID, Secret: r.cfg.Secret, Engine: r.cfg.Crypto,
+		EngineVersion: r.cfg.EngineVersion, Cipher: r.cfg.Cipher, Encrypt: r.cfg.Encrypt,
 	}
 	c, err := r.dial(ctx, addr, handshake)
 	if err == nil || !handshake.Engine || !r.cfg.SASLFallback || !errors.Is(err, ErrRefused) {

@@ -165,10 +165,8 @@ func (f *file) open() (err error) {
 		return err
 	}
 	f.db, err = bbolt.Open(f.path, 0o600, &bbolt.Options{
-		NoFreelistSync:  true,
-		FreelistType:    bbolt.FreelistMapType,
-		InitialMmapSize: size,
-		OpenFile:        func(string, int, os.FileMode) (*os.File, error) { return f.handle, nil },
+		NoFreelistSync: true, FreelistType: bbolt.FreelistMapType, InitialMmapSize: size,
+		OpenFile: func(string, int, os.FileMode) (*os.File, error) { return f.handle, nil },
 	})
 	if err != nil && size == 0 {
 		_ = os.Remove(f.path) // half a file would look damaged

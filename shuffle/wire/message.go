@@ -86,11 +86,8 @@ func decodeFields(d *decoder, tag Tag) Message {
 		return OpenBlocks{AppID: d.string("app id"), ExecID: d.string("executor id"), BlockIDs: d.stringList("block ids")}
 	case TagRegisterExecutor:
 		return RegisterExecutor{
-			AppID:          d.string("app id"),
-			ExecID:         d.string("executor id"),
-			LocalDirs:      d.strings("local dirs"),
-			SubDirs:        d.i32("sub-directories"),
-			ShuffleManager: d.string("shuffle manager"),
+			AppID: d.string("app id"), ExecID: d.string("executor id"), LocalDirs: d.strings("local dirs"),
+			SubDirs: d.i32("sub-directories"), ShuffleManager: d.string("shuffle manager"),
 		}
 	case TagStreamHandle:
 		return StreamHandle{StreamID: d.i64("stream id"), NumChunks: d.i32("chunks")}
@@ -110,13 +107,8 @@ func decodeFields(d *decoder, tag Tag) Message {
 		return decodeLocalDirs(d)
 	case TagDiagnoseCorruption:
 		return DiagnoseCorruption{
-			AppID:     d.string("app id"),
-			ExecID:    d.string("executor id"),
-			ShuffleID: d.i32("shuffle"),
-			MapID:     d.i64("map"),
-			ReduceID:  d.i32("reduce"),
-			Checksum:  d.i64("checksum"),
-			Algorithm: d.string("algorithm"),
+			AppID: d.string("app id"), ExecID: d.string("executor id"), ShuffleID: d.i32("shuffle"),
+			MapID: d.i64("map"), ReduceID: d.i32("reduce"), Checksum: d.i64("checksum"), Algorithm: d.string("algorithm"),
 		}
 	case TagCorruptionCause:
 		return CorruptionCause{Cause: Cause(d.i8("cause"))}
@@ -293,10 +285,8 @@ func (m Unsupported) append(p []byte) []byte     { return append(p, m.Fields...)
 // They are decoded into one slice, so that the number of allocations does not grow with the number of maps.
 func decodeFetchShuffleBlocks(d *decoder) FetchShuffleBlocks {
 	m := FetchShuffleBlocks{
-		AppID:     d.string("app id"),
-		ExecID:    d.string("executor id"),
-		ShuffleID: d.i32("shuffle"),
-		MapIDs:    d.i64s("map ids"),
+		AppID: d.string("app id"), ExecID: d.string("executor id"),
+		ShuffleID: d.i32("shuffle"), MapIDs: d.i64s("map ids"),
 	}
 	listCount := d.count(4, "reduce id lists")
 	if d.err == nil && listCount != len(m.MapIDs) {

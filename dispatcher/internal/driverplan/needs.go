@@ -26,10 +26,7 @@ func sizeOf(a launch.Amounts) room.Size { return room.Of(a.CPUs, a.MemMiB, a.GPU
 // Requirements that the planner has no index for become its Predicate.
 func (n Need) ForPlanner(role string) planner.Need {
 	out := planner.Need{
-		Size:           sizeOf(n.Amounts()),
-		OfferScope:     planner.OfferScope{Role: role},
-		Constraints:    n.Constraints,
-		Ports:          n.Ports,
+		Size: sizeOf(n.Amounts()), OfferScope: planner.OfferScope{Role: role}, Constraints: n.Constraints, Ports: n.Ports,
 		EquivalenceKey: n.Shape,
 	}
 	if others := n.Others(); len(others) > 0 {

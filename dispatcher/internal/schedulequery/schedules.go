@@ -18,48 +18,24 @@ import (
 // of the submission.
 func Schedule(v *fsm.View, s *fsm.Schedule, r query.Redactor) api.Schedule {
 	out := api.Schedule{
-		Name:      s.Name,
-		Revision:  strconv.FormatUint(s.Revision, 10),
-		User:      s.Driver.User,
-		ChangedBy: s.User,
-		ChangedAt: query.Time(s.ChangedMs),
+		Name: s.Name, Revision: strconv.FormatUint(s.Revision, 10), User: s.Driver.User,
+		ChangedBy: s.User, ChangedAt: query.Time(s.ChangedMs),
 		ScheduleTimes: api.ScheduleTimes{
-			Cron:      s.Cron,
-			Timezone:  s.Timezone,
-			Overlap:   s.Overlap,
-			CatchUpMs: &s.CatchUpMs,
-			JitterMs:  s.JitterMs,
-			Keep:      int(s.Keep),
+			Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, CatchUpMs: &s.CatchUpMs, JitterMs: s.JitterMs, Keep: int(s.Keep),
 		},
-		Paused:        s.Paused,
-		Note:          query.Redact(r.Redact(s.Driver.Spec, s.Note)),
-		NextAt:        query.OptionalTime(s.NextMs),
-		LastSuccessAt: query.OptionalTime(s.SuccessMs),
-		Missed:        s.Missed,
-		Skipped:       s.Skipped,
-		Refused:       s.Refused,
-		LastMissedAt:  query.OptionalTime(s.MissedMs),
-		DoubtfulAt:    query.OptionalTime(s.DoubtfulMs),
-		AppName:       query.Redact(s.Driver.Name),
-		Failures:      s.Failures,
-		OwnerRevoked:  s.OwnerRevoked,
-		Uncertain:     nonZeroTimes(Uncertain(s)),
-		Waiting:       nonZeroTimes(slices.Concat(s.DelayedMs, []int64{s.QueuedMs}, s.WaitingMs)),
-		Problems:      problems(v, s),
+		Paused: s.Paused, Note: query.Redact(r.Redact(s.Driver.Spec, s.Note)), NextAt: query.OptionalTime(s.NextMs),
+		LastSuccessAt: query.OptionalTime(s.SuccessMs), Missed: s.Missed, Skipped: s.Skipped, Refused: s.Refused,
+		LastMissedAt: query.OptionalTime(s.MissedMs), DoubtfulAt: query.OptionalTime(s.DoubtfulMs),
+		AppName: query.Redact(s.Driver.Name), Failures: s.Failures, OwnerRevoked: s.OwnerRevoked, Uncertain: nonZeroTimes(Uncertain(s)),
+		Waiting: nonZeroTimes(slices.Concat(s.DelayedMs, []int64{s.QueuedMs}, s.WaitingMs)), Problems: problems(v, s),
 	}
 	out.Problem = strings.Join(out.Problems, "; also, ")
 	out.FailedRun, _ = failedRun(v, s)
 	if b := s.Backfill; b != nil {
 		out.Waiting = append(out.Waiting, nonZeroTimes(b.WaitingMs)...)
 		out.Backfill = &api.BackfillProgress{
-			User:        b.User,
-			Total:       int(b.Total),
-			Succeeded:   int(b.Succeeded),
-			Failed:      int(b.Failed),
-			Cancelled:   int(b.Cancelled),
-			Waiting:     len(b.WaitingMs),
-			FailedTimes: nonZeroTimes(b.FailedMs),
-			IgnorePause: b.IgnorePause,
+			User: b.User, Total: int(b.Total), Succeeded: int(b.Succeeded), Failed: int(b.Failed), Cancelled: int(b.Cancelled),
+			Waiting: len(b.WaitingMs), FailedTimes: nonZeroTimes(b.FailedMs), IgnorePause: b.IgnorePause,
 		}
 	}
 	for _, d := range LatestRuns(v, s, 1) {

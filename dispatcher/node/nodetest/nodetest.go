@@ -57,16 +57,8 @@ func Start(t storetest.TB, m *mesostest.Mesos, cfg node.Config, opts storetest.O
 			addrs.Store(raft.NodeID, addr)
 		}
 		n, err := node.Start(ctx, node.Config{
-			Raft:       raft,
-			Join:       len(raft.Peers) == 0,
-			Master:     master,
-			Properties: cfg.Properties,
-			TLS:        cfg.TLS,
-			Auth:       cfg.Auth,
-			RESTAddr:   addr.(string),
-			WebAddr:    "127.0.0.1:0",
-			PublicHost: "127.0.0.1",
-			Network:    m.Network(),
+			Raft: raft, Join: len(raft.Peers) == 0, Master: master, Properties: cfg.Properties, TLS: cfg.TLS, Auth: cfg.Auth,
+			RESTAddr: addr.(string), WebAddr: "127.0.0.1:0", PublicHost: "127.0.0.1", Network: m.Network(),
 		})
 		if err != nil {
 			return storetest.Process[*node.Node]{}, err

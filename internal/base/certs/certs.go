@@ -30,11 +30,8 @@ const authorityName = "ha-dispatcher CA"
 // to issue certificates, and keep its key secret.
 func NewAuthority(until time.Time) (Pair, error) {
 	return sign(&x509.Certificate{
-		Subject:               pkix.Name{CommonName: authorityName},
-		NotAfter:              until,
-		IsCA:                  true,
-		BasicConstraintsValid: true,
-		KeyUsage:              x509.KeyUsageCertSign,
+		Subject: pkix.Name{CommonName: authorityName}, NotAfter: until,
+		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	}, nil)
 }
 
@@ -59,11 +56,9 @@ func encodePEM(kind string, der []byte) []byte {
 func (a *Authority) Issue(nodeID string, hosts []string, until time.Time) (Pair, error) {
 	// NodeOf relies on the two names and the two addresses that precede the hosts.
 	c := &x509.Certificate{
-		Subject:     pkix.Name{CommonName: nodeID},
-		DNSNames:    []string{nodeID, "localhost"},
+		Subject: pkix.Name{CommonName: nodeID}, DNSNames: []string{nodeID, "localhost"},
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback},
-		NotAfter:    until,
-		KeyUsage:    x509.KeyUsageDigitalSignature,
+		NotAfter:    until, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	for _, h := range hosts {

@@ -79,12 +79,8 @@ func (m Master) first(ctx context.Context, wanted func(Framework) bool) (Framewo
 	err := m.Call(ctx, m.URL, "/api/v1", []byte(`{"type":"GET_FRAMEWORKS"}`), &reply)
 	for _, f := range reply.List.Frameworks {
 		listed := Framework{
-			ID:        f.Info.ID.Value,
-			User:      f.Info.User,
-			Hostname:  f.Info.Hostname,
-			Labels:    f.Info.Labels.Labels,
-			Connected: f.Connected,
-			Recovered: f.Recovered,
+			ID: f.Info.ID.Value, User: f.Info.User, Hostname: f.Info.Hostname, Labels: f.Info.Labels.Labels,
+			Connected: f.Connected, Recovered: f.Recovered,
 		}
 		if wanted(listed) {
 			return listed, err

@@ -16,10 +16,8 @@ import (
 // Program describes the dispatcher to package nodeadmin.
 func Program() nodeadmin.Program {
 	return nodeadmin.Program{
-		MachineName: MachineName,
-		Version:     fsm.CommandVersion,
-		Machine:     func() raftstore.Machine { return EmptyMachine() },
-		Trailer:     upload.VerifyTrailer(func(string) {}),
+		MachineName: MachineName, Version: fsm.CommandVersion,
+		Machine: func() raftstore.Machine { return EmptyMachine() }, Trailer: upload.VerifyTrailer(func(string) {}),
 		Contents: func(archive io.Reader, keyFile string) (raftstore.ArchiveContents, error) {
 			meta, _, err := ReadBackup(archive, keyFile)
 			return meta.Contents, err
@@ -62,13 +60,8 @@ func ViewOf(c *api.Cluster) nodeadmin.View {
 		v.Members = append(v.Members, nodeadmin.Member{
 			Incomplete: n.LacksFiles > 0,
 			Member: raftstore.Member{
-				ID:          n.ID,
-				Voter:       n.Voter,
-				Healthy:     n.Healthy,
-				LastContact: n.LastContact,
-				Problem:     n.Problem,
-				CannotLead:  n.CannotLead,
-				Warning:     n.Warning,
+				ID: n.ID, Voter: n.Voter, Healthy: n.Healthy, LastContact: n.LastContact,
+				Problem: n.Problem, CannotLead: n.CannotLead, Warning: n.Warning,
 			},
 		})
 	}

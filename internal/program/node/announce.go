@@ -32,12 +32,8 @@ var pluginHash = sync.OnceValue(func() []byte {
 // description returns this node's description, limited to the fields that the cluster's command set supports.
 func (n *Node) description() *fsm.Node {
 	self := &fsm.Node{
-		Id:             n.cfg.ID,
-		RaftAddr:       cmp.Or(n.cfg.RaftAdvertise, n.cfg.RaftAddr),
-		RestUrl:        n.RESTURL(),
-		WebuiUrl:       n.WebURL(),
-		Version:        n.cfg.Version,
-		CommandVersion: n.cfg.reportedCommandSet(),
+		Id: n.cfg.ID, RaftAddr: cmp.Or(n.cfg.RaftAdvertise, n.cfg.RaftAddr), RestUrl: n.RESTURL(), WebuiUrl: n.WebURL(),
+		Version: n.cfg.Version, CommandVersion: n.cfg.reportedCommandSet(),
 	}
 	commandSet := n.commandSet()
 	if commandSet >= commandset.CertificatesSince {

@@ -24,12 +24,7 @@ func (n *Node) openBackups(rc raftstore.Config) error {
 	}
 	n.encrypts = rc.EncryptionKeyFile != ""
 	n.backups = backup.New(backup.Config{
-		Options: n.cfg.Backup,
-		NodeID:  n.cfg.ID,
-		DataDir: rc.DataDir,
-		MinFree: limits.MinFree,
-		Logger:  n.cfg.Logger,
-		Program: Program(),
+		Options: n.cfg.Backup, NodeID: n.cfg.ID, DataDir: rc.DataDir, MinFree: limits.MinFree, Logger: n.cfg.Logger, Program: Program(),
 		KeyFile: rc.EncryptionKeyFile,
 	}, backupSource{n.backupReplica(), n})
 	return n.backups.Register(n.cfg.Registry)
@@ -39,9 +34,7 @@ func (n *Node) openBackups(rc raftstore.Config) error {
 // announced descriptions.
 func (n *Node) backupReplica() backup.Replica {
 	return backup.Replica{
-		Store:   n.store,
-		Program: Program(),
-		Repair:  "follow 'Repair a node whose state differs' in docs/runbooks.md",
+		Store: n.store, Program: Program(), Repair: "follow 'Repair a node whose state differs' in docs/runbooks.md",
 		Encrypts: func(id string) (yes, known bool) {
 			storage := n.storageOf(id)
 			return storage.GetEncrypted(), storage != nil
@@ -86,11 +79,8 @@ func (n *Node) storageOf(id string) *fsmpb.NodeStorage {
 	status := n.backups.Status()
 	status.Problem = n.backupReplica().Problem(n.backups)
 	return &fsmpb.NodeStorage{
-		Encrypted:        n.encrypts,
-		BackupIntervalMs: n.cfg.Backup.Interval.Milliseconds(),
-		BackupMs:         max(0, status.Latest.UnixMilli()),
-		BackupFile:       strings.ToValidUTF8(status.File, "?"),
-		BackupProblem:    strings.ToValidUTF8(status.Problem, "?"),
+		Encrypted: n.encrypts, BackupIntervalMs: n.cfg.Backup.Interval.Milliseconds(), BackupMs: max(0, status.Latest.UnixMilli()),
+		BackupFile: strings.ToValidUTF8(status.File, "?"), BackupProblem: strings.ToValidUTF8(status.Problem, "?"),
 	}
 }
 

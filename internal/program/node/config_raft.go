@@ -101,13 +101,9 @@ var perNodeProperties = []string{
 func (c *Config) sharedSettings() map[string]string {
 	auth := c.REST.Auth
 	settings := map[string]string{
-		"--name":                           c.Name,
-		"the Unix user":                    c.User,
-		"--backends":                       fmt.Sprint(c.Backends),
-		"--auth-tokens":                    fmt.Sprint(auth.TokenFile != ""),
-		"--auth-reads":                     fmt.Sprint(auth.Reads),
-		"--allow-from":                     joinSorted(auth.AllowedNetworks),
-		"--trust-from":                     joinSorted(auth.TrustedNetworks),
+		"--name": c.Name, "the Unix user": c.User, "--backends": fmt.Sprint(c.Backends),
+		"--auth-tokens": fmt.Sprint(auth.TokenFile != ""), "--auth-reads": fmt.Sprint(auth.Reads),
+		"--allow-from": joinSorted(auth.AllowedNetworks), "--trust-from": joinSorted(auth.TrustedNetworks),
 		"the roles of client certificates": fmt.Sprint(auth.CertificateRoles),
 	}
 	for name, value := range c.Spark.All() {

@@ -21,12 +21,8 @@ func (n *Node) startEligibility() {
 		return
 	}
 	n.eligibility = &framework.Eligibility{
-		Peers:        n.store,
-		Topic:        "mesos",
-		Master:       n.cfg.Master,
-		ClientConfig: n.cfg.probeConfig,
-		Framework:    n.state.Framework,
-		Status:       n.LeaderStatus,
+		Peers: n.store, Topic: "mesos", Master: n.cfg.Master, ClientConfig: n.cfg.probeConfig,
+		Framework: n.state.Framework, Status: n.LeaderStatus,
 	}
 	n.eligibility.Announce()
 }

@@ -37,21 +37,11 @@ func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host
 	}
 	home, _ := c.env("SPARK_HOME")
 	hostCfg := host.Config{
-		State:            n.state,
-		Log:              n.store,
-		Clock:            clock,
-		LogTime:          n.logTime,
-		Queues:           queues,
-		User:             c.User,
-		Users:            sparkconf.AppUsers.Get(c.Spark),
-		Role:             sparkconf.Role.Raw(c.Spark),
-		SparkHome:        sparkconf.ExecutorHome.GetOr(c.Spark, home),
-		HistoryServerURL: sparkconf.HistoryServerURL.Get(c.Spark),
-		FailoverTimeout:  failoverTimeout,
-		MaxApplications:  int(maxApps),
-		CommandSet:       n.commandSet,
-		DefaultQueue:     c.appQueue(queues),
-		TaskUser:         sparkconf.TaskUser.Get(c.Spark),
+		State: n.state, Log: n.store, Clock: clock, LogTime: n.logTime, Queues: queues,
+		User: c.User, Users: sparkconf.AppUsers.Get(c.Spark), Role: sparkconf.Role.Raw(c.Spark),
+		SparkHome: sparkconf.ExecutorHome.GetOr(c.Spark, home), HistoryServerURL: sparkconf.HistoryServerURL.Get(c.Spark),
+		FailoverTimeout: failoverTimeout, MaxApplications: int(maxApps), CommandSet: n.commandSet,
+		DefaultQueue: c.appQueue(queues), TaskUser: sparkconf.TaskUser.Get(c.Spark),
 		Shuffle: func(properties map[string]string) (backend.ShuffleRegistrar, error) {
 			r, err := registrar.FromProperties(properties)
 			if err != nil {
@@ -59,12 +49,8 @@ func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host
 			}
 			return r.WithTLS(shuffleTLS), nil
 		},
-		TaskExecutor: executor,
-		Nodes:        n.service.NodeURLs,
-		Claims:       n.leader.Claims(),
-		Redaction:    n.service.Redaction(),
-		Logger:       c.Logger.With("part", "host"),
-		Registerer:   c.Registry,
+		TaskExecutor: executor, Nodes: n.service.NodeURLs, Claims: n.leader.Claims(), Redaction: n.service.Redaction(),
+		Logger: c.Logger.With("part", "host"), Registerer: c.Registry,
 	}
 	hostCfg.NewMesos = func(f scheduler.Framework, creds *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {
 		return c.appMesos(f, creds, n.gate(gate))
@@ -109,20 +95,13 @@ func smallestExecutor(properties map[string]string) (launch.Requirements, bool) 
 	}
 	// The driver supplies the rest of the context later. Placeholders will do, because those values don't affect sizes.
 	s, err := parse(backend.Context{
-		AppName:   "-",
-		User:      "-",
-		SparkHome: "/",
-		DriverURL: "spark://CoarseGrainedScheduler@driver:1",
-		Conf:      properties,
+		AppName: "-", User: "-", SparkHome: "/", DriverURL: "spark://CoarseGrainedScheduler@driver:1", Conf: properties,
 	})
 	if err != nil {
 		return launch.Requirements{}, false
 	}
 	r := launch.Requirements{
-		CPUs:        float64(s.MinCores),
-		MemMiB:      float64(s.MemoryMiB),
-		GPUs:        float64(s.ExecutorGPUs),
-		Ports:       s.Ports,
+		CPUs: float64(s.MinCores), MemMiB: float64(s.MemoryMiB), GPUs: float64(s.ExecutorGPUs), Ports: s.Ports,
 		Constraints: s.Constraints,
 	}
 	if !coarse {

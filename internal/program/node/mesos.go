@@ -53,14 +53,8 @@ func (c *Config) framework(id, webURL string) (scheduler.Framework, error) {
 		return scheduler.Framework{}, err
 	}
 	f := scheduler.Framework{
-		User:            c.User,
-		Name:            c.Name,
-		Hostname:        c.PublicHost,
-		WebUIURL:        sparkconf.DispatcherWebUIURL.GetOr(c.Spark, webURL),
-		ID:              id,
-		Checkpoint:      true,
-		FailoverTimeout: failoverTimeout,
-		GPUs:            gpus > 0,
+		User: c.User, Name: c.Name, Hostname: c.PublicHost, WebUIURL: sparkconf.DispatcherWebUIURL.GetOr(c.Spark, webURL),
+		ID: id, Checkpoint: true, FailoverTimeout: failoverTimeout, GPUs: gpus > 0,
 	}
 	if role := sparkconf.Role.Raw(c.Spark); role != "" {
 		f.Roles = []string{role}
@@ -172,10 +166,8 @@ func (n *Node) newSandboxReader() (*sandbox.Reader, error) {
 		Credentials: credentials,
 		// Limit idle connections: requests may go to any of thousands of agents, and to some of them constantly.
 		Client: &http.Client{Transport: &http.Transport{
-			DialContext:       dial.ContextFunc(n.cfg.Network, net.Dialer{}),
-			TLSClientConfig:   mesostls.Compatible(tlsCfg),
-			MaxIdleConns:      100,
-			IdleConnTimeout:   5 * time.Second,
+			DialContext:     dial.ContextFunc(n.cfg.Network, net.Dialer{}),
+			TLSClientConfig: mesostls.Compatible(tlsCfg), MaxIdleConns: 100, IdleConnTimeout: 5 * time.Second,
 			ForceAttemptHTTP2: tlsCfg == nil,
 		}},
 	}, nil

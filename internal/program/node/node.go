@@ -159,11 +159,8 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 
 	// Assemble the dispatcher, and the host of client-mode applications.
 	n.handover = framework.Handover{
-		Check:              n.checkEligibility,
-		Transfer:           n.store.HandOver,
-		StatusSince:        func() time.Time { return n.leader.Status().Since },
-		NoSuccessorMessage: "no node can reach mesos; this one remains the leader",
-		Logger:             cfg.Logger,
+		Check: n.checkEligibility, Transfer: n.store.HandOver, StatusSince: func() time.Time { return n.leader.Status().Since },
+		NoSuccessorMessage: "no node can reach mesos; this one remains the leader", Logger: cfg.Logger,
 	}
 	dispatcherCfg.Master = n.master
 	dispatcherCfg.Unreachable = n.transferLeadership

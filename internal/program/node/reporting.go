@@ -143,11 +143,7 @@ func (c *Config) importSettings() *api.ImportSettings {
 		return nil
 	}
 	return &api.ImportSettings{
-		Node:          c.ID,
-		Principal:     credentials.Principal(),
-		Role:          cmp.Or(sparkconf.Role.Raw(c.Spark), "*"),
-		User:          c.User,
-		MaxDrivers:    int64(policy.MaxDrivers),
-		CountLaunched: policy.MaxDriversCountsLaunched,
+		Node: c.ID, Principal: credentials.Principal(), Role: cmp.Or(sparkconf.Role.Raw(c.Spark), "*"), User: c.User,
+		MaxDrivers: int64(policy.MaxDrivers), CountLaunched: policy.MaxDriversCountsLaunched,
 	}
 }

@@ -66,12 +66,7 @@ func (c *Config) listen(addr, flag string) (ln net.Listener, err error) {
 // be open.
 func (n *Node) loadCertificates(cfg *Config, webTLS *tls.Config) (err error) {
 	n.tlsFiles, err = tlsfiles.Load(tlsfiles.Config{
-		REST:       cfg.REST.TLS,
-		Web:        cfg.WebTLS,
-		Raft:       cfg.RaftTLS,
-		Store:      n.store,
-		PublicHost: cfg.PublicHost,
-		Logger:     cfg.Logger,
+		REST: cfg.REST.TLS, Web: cfg.WebTLS, Raft: cfg.RaftTLS, Store: n.store, PublicHost: cfg.PublicHost, Logger: cfg.Logger,
 	})
 	if err != nil {
 		return err

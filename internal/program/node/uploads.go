@@ -36,14 +36,8 @@ func (n *Node) openUploads(dataDir string, clock func() time.Time) error {
 		clock = time.Now
 	}
 	n.uploads, err = upload.New(upload.Config{
-		NodeID:  n.cfg.ID,
-		Dir:     filepath.Join(dataDir, UploadsDir),
-		Limits:  limits,
-		Log:     n.store,
-		State:   n.state,
-		Logger:  n.cfg.Logger,
-		Clock:   clock,
-		LogTime: n.logTime,
+		NodeID: n.cfg.ID, Dir: filepath.Join(dataDir, UploadsDir), Limits: limits,
+		Log: n.store, State: n.state, Logger: n.cfg.Logger, Clock: clock, LogTime: n.logTime,
 	})
 	if err != nil {
 		return err

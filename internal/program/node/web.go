@@ -63,11 +63,8 @@ func (c *Config) webActionsAllowed() bool {
 // uiConfig returns the part of the web UI's configuration that is known before the node starts.
 func (c *Config) uiConfig() ui.Config {
 	return ui.Config{
-		NodeID:           c.ID,
-		Version:          c.Version,
-		Logger:           c.Logger,
-		HistoryServerURL: sparkconf.HistoryServerURL.Get(c.Spark),
-		ProxyBaseURL:     sparkconf.ProxyBaseURL.Get(c.Spark),
+		NodeID: c.ID, Version: c.Version, Logger: c.Logger,
+		HistoryServerURL: sparkconf.HistoryServerURL.Get(c.Spark), ProxyBaseURL: sparkconf.ProxyBaseURL.Get(c.Spark),
 	}
 }
 

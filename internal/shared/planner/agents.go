@@ -152,9 +152,7 @@ func (a *Agent) applyOffer(role string, partial bool) {
 		setFree(&a.reserved[i], offered)
 	} else if offered != unreserved {
 		a.reserved = append(a.reserved, roleShare{
-			role:     role,
-			free:     offered,
-			capacity: a.unreserved.capacity.Max(offered.Plus(a.ours)),
+			role: role, free: offered, capacity: a.unreserved.capacity.Max(offered.Plus(a.ours)),
 		})
 	}
 	a.ours = room.Size{}

@@ -122,9 +122,7 @@ type roomClaim struct {
 // indexClaims builds the claimIndex of a finished plan.
 func (p *planning) indexClaims() *claimIndex {
 	c := &claimIndex{
-		agents:   make(map[string][]roomClaim),
-		accounts: make(map[fsm.Account][]roomClaim),
-		quotas:   make(map[*ledger][]roomClaim),
+		agents: make(map[string][]roomClaim), accounts: make(map[fsm.Account][]roomClaim), quotas: make(map[*ledger][]roomClaim),
 	}
 	for _, j := range p.claimants {
 		for _, l := range j.limits {

@@ -101,17 +101,10 @@ type launchedDrivers struct{ all, withExecutors []*launchedDriver }
 func (s *Snapshot) readDriver(d *fsm.Driver) *launchedDriver {
 	a := d.Current()
 	ld := &launchedDriver{
-		task:           a.TaskID,
-		nominatedAgent: a.ExecutorAgentID,
-		seq:            d.Seq,
-		killing:        d.State == fsm.DriverKilling,
+		task: a.TaskID, nominatedAgent: a.ExecutorAgentID, seq: d.Seq, killing: d.State == fsm.DriverKilling,
 	}
 	ld.holding = holding{
-		Size:  SizeOfDriver(d),
-		owner: ownerOf(d),
-		job:   d.ID,
-		agent: a.AgentID,
-		host:  a.AgentHost,
+		Size: SizeOfDriver(d), owner: ownerOf(d), job: d.ID, agent: a.AgentID, host: a.AgentHost,
 	}
 	ld.sinceMs = s.logTime(a.LaunchedClockMs, a.LaunchedMs)
 	if s.Driver != nil {

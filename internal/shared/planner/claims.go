@@ -26,11 +26,7 @@ const (
 // job's previous claim, which may be nil.
 func (p *planning) beginClaim(j *job, stage Stage, prev *Claim) {
 	*j.Claim = Claim{
-		Driver:      j.Driver,
-		App:         j.App,
-		Queue:       j.Queue,
-		numLaunched: j.numLaunched,
-		nomination:  j.nomination,
+		Driver: j.Driver, App: j.App, Queue: j.Queue, numLaunched: j.numLaunched, nomination: j.nomination,
 	}
 	j.Stage, j.SinceMs = stage, j.waitStartMs
 	j.prevRooms = nil

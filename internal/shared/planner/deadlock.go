@@ -37,13 +37,7 @@ func NewIdleCluster(s Snapshot, resp MasterResponse) *IdleCluster {
 	// Only configured quotas remain. Leftover quotas depend on what is running now.
 	limits := &MasterState{quotas: slices.DeleteFunc(master.quotas, func(q quota) bool { return q.leftover })}
 	return &IdleCluster{Snapshot{
-		Rules:          s.Rules,
-		Now:            s.Now,
-		WallTime:       s.WallTime,
-		Driver:         s.Driver,
-		Agents:         idle.Snapshot(),
-		Master:         limits,
-		IgnoreOfferTTL: true,
+		Rules: s.Rules, Now: s.Now, WallTime: s.WallTime, Driver: s.Driver, Agents: idle.Snapshot(), Master: limits, IgnoreOfferTTL: true,
 	}}
 }
 
@@ -83,9 +77,7 @@ func (c *IdleCluster) DeadlockModel(v *fsm.View) *DeadlockModel {
 	m := &DeadlockModel{
 		search:     search{planning: p, job: new(job)}, // a job without exclusions, because those expire
 		candidates: make(map[waiterShape]index.Set),
-		byJob:      make(map[string][]*holding),
-		onAgent:    make(map[*ledger]map[string]room.Size),
-		used:       make(map[fsm.Account]room.Size),
+		byJob:      make(map[string][]*holding), onAgent: make(map[*ledger]map[string]room.Size), used: make(map[fsm.Account]room.Size),
 	}
 	for h := range holdingsIn(&snapshot) {
 		if !h.terminating {
@@ -190,10 +182,7 @@ func (m *DeadlockModel) WaitOf(w *Waiter) Wait {
 	var limits []Wait
 	for _, a := range w.App.Accounts() {
 		limits = append(limits, Wait{
-			Cause:   AccountLimit,
-			Account: a,
-			Quota:   m.search.View.QuotaOf(a),
-			Used:    m.used[a].Usage(),
+			Cause: AccountLimit, Account: a, Quota: m.search.View.QuotaOf(a), Used: m.used[a].Usage(),
 		})
 	}
 	for _, led := range m.search.quotasOf(w.Executor.Role) {

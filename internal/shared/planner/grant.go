@@ -38,10 +38,8 @@ type Uncommitted struct {
 // and drivers is DriverDecisions.Unclaimed.
 func UncommittedIn(v *fsm.View, grants map[string]Grant, drivers []*fsm.Driver) Uncommitted {
 	u := Uncommitted{
-		final:      map[string]Grant{},
-		tentative:  map[string]Grant{},
-		finalUsage: map[fsm.Account]fsm.Usage{},
-		usage:      map[fsm.Account]fsm.Usage{},
+		final: map[string]Grant{}, tentative: map[string]Grant{},
+		finalUsage: map[fsm.Account]fsm.Usage{}, usage: map[fsm.Account]fsm.Usage{},
 	}
 	for id, g := range grants {
 		a, found := v.App(id)
@@ -103,15 +101,8 @@ func (g Grant) rooms(yield func(string, room.Size) bool) {
 // recordOf returns the record that a launch will add to the state, with only the fields that plans read.
 func recordOf(l *fsmpb.ExecutorLaunch) *fsm.Executor {
 	return &fsm.Executor{
-		Number:  l.Number,
-		State:   fsm.ExecutorLaunching,
-		Profile: l.Profile,
-		AgentID: l.AgentId,
-		Host:    l.Host,
-		Cores:   l.Cores,
-		CPUs:    l.Cpus,
-		MemMiB:  l.MemMib,
-		GPUs:    l.Gpus,
+		Number: l.Number, State: fsm.ExecutorLaunching, Profile: l.Profile, AgentID: l.AgentId, Host: l.Host,
+		Cores: l.Cores, CPUs: l.Cpus, MemMiB: l.MemMib, GPUs: l.Gpus,
 	}
 }
 

@@ -66,10 +66,7 @@ type enforcement struct {
 // launches before any gets an extra one.
 func (p *planning) planGuarantees(running []*job) {
 	e := &enforcement{
-		planning:  p,
-		committed: make(map[[2]string]*Claim),
-		rank:      make(map[*Claim]int),
-		suspended: make(map[string]bool),
+		planning: p, committed: make(map[[2]string]*Claim), rank: make(map[*Claim]int), suspended: make(map[string]bool),
 	}
 	if len(p.guarantees) > 0 {
 		e.readCommitted(running)

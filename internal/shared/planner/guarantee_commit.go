@@ -33,11 +33,7 @@ func sizeOfRoom(r *fsmpb.Room) room.Size { return room.Of(r.Cores, float64(r.Mem
 // roomToCommit returns a room in the form in which it is committed.
 func roomToCommit(s room.Size, agent, role string) *fsmpb.Room {
 	return &fsmpb.Room{
-		AgentId: agent,
-		Role:    role,
-		Cores:   s.Cores(),
-		MemMib:  s.MemMiB,
-		Gpus:    s.GPUs,
+		AgentId: agent, Role: role, Cores: s.Cores(), MemMib: s.MemMiB, Gpus: s.GPUs,
 	}
 }
 
@@ -59,15 +55,8 @@ func (e *enforcement) readCommitted(running []*job) {
 	}
 	for i, r := range e.View.Claims() {
 		c := &Claim{
-			Driver:      r.DriverId,
-			App:         r.AppId,
-			Queue:       r.Queue,
-			SinceMs:     r.SinceMs,
-			numLaunched: r.Launches,
-			freeSinceMs: r.FreeMs,
-			problem:     r.Problem,
-			foreign:     r.Others,
-			lostMs:      r.LostMs,
+			Driver: r.DriverId, App: r.AppId, Queue: r.Queue, SinceMs: r.SinceMs, numLaunched: r.Launches,
+			freeSinceMs: r.FreeMs, problem: r.Problem, foreign: r.Others, lostMs: r.LostMs,
 		}
 		for _, stored := range r.Rooms {
 			c.Rooms = append(c.Rooms, Room{sizeOfRoom(stored), stored.AgentId, e.RoleOf(stored.Role), stored.Driver})
@@ -201,14 +190,8 @@ func (e *enforcement) claimRooms(j *job, rooms []Room) {
 // toCommit returns a job's claim in the form in which it is committed.
 func (e *enforcement) toCommit(j *job, withRooms bool) *fsm.Claim {
 	c := &fsm.Claim{
-		Queue:    j.queue,
-		DriverId: j.Driver,
-		AppId:    j.App,
-		SinceMs:  j.SinceMs,
-		Launches: j.numLaunched,
-		FreeMs:   j.freeSinceMs,
-		Problem:  j.problem,
-		LostMs:   j.lostMs,
+		Queue: j.queue, DriverId: j.Driver, AppId: j.App, SinceMs: j.SinceMs, Launches: j.numLaunched,
+		FreeMs: j.freeSinceMs, Problem: j.problem, LostMs: j.lostMs,
 	}
 	agents := make(map[string]bool)
 	for _, r := range j.Rooms {

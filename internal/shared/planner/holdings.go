@@ -192,12 +192,7 @@ func (p *planning) readHoldings() {
 		for i := range j.placements {
 			pl := &j.placements[i]
 			h := &holding{
-				Size:           pl.Size,
-				owner:          j.owner,
-				kind:           kindExecutor,
-				job:            j.Name(),
-				role:           pl.Role,
-				ledgers:        pl.ledgers,
+				Size: pl.Size, owner: j.owner, kind: kindExecutor, job: j.Name(), role: pl.Role, ledgers: pl.ledgers,
 				nonPreemptible: true,
 			}
 			if pl.driver {

@@ -76,8 +76,7 @@ func newInventory(agents []*Agent, drivers OfferScope) *Inventory {
 		positions[a.ID] = i
 	}
 	return &Inventory{
-		agents:        agents,
-		positions:     positions,
+		agents: agents, positions: positions,
 		Attributes:    index.NewAttributes(len(agents), func(i int) []mesos.Attribute { return agents[i].Attributes }),
 		Capacities:    index.NewAmounts(len(agents), func(i int) room.Size { return agents[i].Capacity(drivers) }),
 		maxCapacities: index.NewAmounts(len(agents), func(i int) room.Size { return agents[i].maxShare().capacity }),

@@ -83,12 +83,7 @@ func (j *job) holdsNothing() bool {
 // queuedJob returns the job of a queued driver.
 func (p *planning) queuedJob(d *fsm.Driver, n *DriverNeeds) *job {
 	j := &job{
-		owner:       ownerOf(d),
-		queued:      d,
-		priority:    d.Priority,
-		seq:         d.Seq,
-		waitStartMs: d.WaitingSince(),
-		requesting:  d.Due() <= p.nowMs,
+		owner: ownerOf(d), queued: d, priority: d.Priority, seq: d.Seq, waitStartMs: d.WaitingSince(), requesting: d.Due() <= p.nowMs,
 	}
 	j.Claim = &Claim{Driver: d.ID, Queue: j.queue}
 	j.required = append(make([]launch, 0, 2), launch{Need: n.Driver, driver: true})
@@ -210,11 +205,7 @@ func (p *planning) launchedJob(d *launchedDriver, asked bool, waiting *job) *job
 	p.replanAt(d.sinceMs + firstRequestTimeout.Milliseconds())
 	claim := &Claim{Driver: d.job, Queue: d.queue, nomination: nomination{agent: d.nominatedAgent}}
 	return &job{
-		Claim:       claim,
-		owner:       d.owner,
-		seq:         d.seq,
-		waitStartMs: d.sinceMs,
-		required:    []launch{executor},
+		Claim: claim, owner: d.owner, seq: d.seq, waitStartMs: d.sinceMs, required: []launch{executor},
 	}
 }
 
@@ -258,16 +249,9 @@ func (p *planning) appJob(a *fsm.App) (j *job, served bool) {
 		return nil, served
 	}
 	j = &job{
-		Claim:       &Claim{Driver: driverOf(p.View, a), App: a.ID, Queue: a.Owner.GetQueue(), numLaunched: a.NextNumber},
-		owner:       owner{a.Owner.GetQueue(), a.Owner.GetUser()},
-		seq:         a.Seq,
-		waitStartMs: p.nowMs,
-		extra:       missing,
-		requesting:  true,
-		app:         a,
-		settings:    settings,
-		size:        size,
-		numOnAgent:  onAgent,
+		Claim: &Claim{Driver: driverOf(p.View, a), App: a.ID, Queue: a.Owner.GetQueue(), numLaunched: a.NextNumber},
+		owner: owner{a.Owner.GetQueue(), a.Owner.GetUser()}, seq: a.Seq, waitStartMs: p.nowMs,
+		extra: missing, requesting: true, app: a, settings: settings, size: size, numOnAgent: onAgent,
 	}
 	if !served && !a.FineGrained {
 		j.waitStartMs = p.logTime(a.TotalsClockMs, max(a.TotalsMs, a.RegisteredMs))

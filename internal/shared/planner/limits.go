@@ -79,10 +79,7 @@ func usageOf(launches ...launch) (sum fsm.Usage) {
 // subtractUsage returns a - b.
 func subtractUsage(a, b fsm.Usage) fsm.Usage {
 	return a.Plus(fsm.Usage{
-		Running:     -b.Running,
-		Cores:       -b.Cores,
-		TotalCores:  -b.TotalCores,
-		TotalMemMiB: -b.TotalMemMiB,
+		Running: -b.Running, Cores: -b.Cores, TotalCores: -b.TotalCores, TotalMemMiB: -b.TotalMemMiB,
 	})
 }
 

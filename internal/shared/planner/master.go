@@ -95,9 +95,7 @@ func NewMasterState(driverRole string, resp MasterResponse) *MasterState {
 		}
 		foreign = foreign.Plus(resp.StrandedReservations(&r))
 		m.quotas = append(m.quotas, quota{
-			role:    r.Name,
-			limit:   room.OfScalars(r.Limit, room.Unlimited),
-			foreign: foreign,
+			role: r.Name, limit: room.OfScalars(r.Limit, room.Unlimited), foreign: foreign,
 		})
 	}
 	if len(resp.Agents) > 0 {
@@ -160,11 +158,7 @@ func (m *MasterState) newAgent(listed *operator.Agent, ours room.Size, wallTime 
 		return roleShare{role: key, free: free.Plus(ours.Min(used)), capacity: total}
 	}
 	a := &Agent{
-		ID:         listed.ID,
-		Host:       listed.Host,
-		Seen:       true,
-		unreserved: shareOf("", "*"),
-		inactive:   listed.State != operator.Active,
+		ID: listed.ID, Host: listed.Host, Seen: true, unreserved: shareOf("", "*"), inactive: listed.State != operator.Active,
 	}
 	for name, value := range listed.Attributes {
 		a.Attributes = append(a.Attributes, operator.Attribute(name, fmt.Sprint(value)))
@@ -240,9 +234,8 @@ func restrictTo(limit, mask room.Size) room.Size {
 		return n
 	}
 	return room.Size{
-		MilliCores: restrict(limit.MilliCores, mask.MilliCores),
-		MemMiB:     restrict(limit.MemMiB, mask.MemMiB),
-		GPUs:       restrict(limit.GPUs, mask.GPUs),
+		MilliCores: restrict(limit.MilliCores, mask.MilliCores), MemMiB: restrict(limit.MemMiB, mask.MemMiB),
+		GPUs: restrict(limit.GPUs, mask.GPUs),
 	}
 }
 

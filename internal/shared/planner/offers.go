@@ -61,10 +61,7 @@ func mergeOffers(offers []mesos.Offer) []*offer {
 		ids[i] = o.ID.Value
 		merged := &storage[i]
 		merged.Accept = Accept{
-			AgentID:   o.AgentID.Value,
-			Host:      o.Hostname,
-			OfferIDs:  ids[i : i+1 : i+1],
-			Resources: slices.Clip(o.Resources),
+			AgentID: o.AgentID.Value, Host: o.Hostname, OfferIDs: ids[i : i+1 : i+1], Resources: slices.Clip(o.Resources),
 		}
 		merged.attributes, merged.maintenance = o.Attributes, o.Unavailability
 		merged.pos = len(all)

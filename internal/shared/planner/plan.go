@@ -213,16 +213,10 @@ func Make(s Snapshot) *Plan {
 // they are nil.
 func newPlanning(s *Snapshot) *planning {
 	p := &planning{
-		Snapshot:       s,
-		nowMs:          s.Now.UnixMilli(),
-		ledgers:        make([]*ledger, len(s.Agents.All)),
-		accountLimits:  make(map[fsm.Account]*limit),
-		ownerLimits:    make(map[owner][]*limit),
-		infeasible:     make(map[infeasibleKey]index.Set),
-		guarantees:     guaranteesIn(s.View),
-		executorless:   make(map[string]*job),
-		plannedDrivers: make(map[string]bool),
-		tentativeJobs:  make(map[string]*job),
+		Snapshot: s, nowMs: s.Now.UnixMilli(), ledgers: make([]*ledger, len(s.Agents.All)),
+		accountLimits: make(map[fsm.Account]*limit), ownerLimits: make(map[owner][]*limit), infeasible: make(map[infeasibleKey]index.Set),
+		guarantees: guaranteesIn(s.View), executorless: make(map[string]*job), plannedDrivers: make(map[string]bool),
+		tentativeJobs: make(map[string]*job),
 	}
 	p.hasCache = s.Cache != nil
 	if !p.hasCache {

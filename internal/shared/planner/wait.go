@@ -125,11 +125,7 @@ func (p *planning) withoutLaterClaims(j *job) (restore func()) {
 func (p *planning) waitOf(j *job) Wait {
 	if l, needs := p.exceededLimitForLaunch(j); l != nil {
 		w := Wait{
-			Cause:   AccountLimit,
-			Account: l.account,
-			Quota:   l.quota,
-			Used:    l.used,
-			Needs:   needs,
+			Cause: AccountLimit, Account: l.account, Quota: l.quota, Used: l.used, Needs: needs,
 		}
 		if l == p.firmLimit {
 			w.Cause, w.firmQueues = FirmGuarantee, p.firmQueues()

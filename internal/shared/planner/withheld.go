@@ -89,10 +89,7 @@ func (t *AgentTracker) takeRequests(s *Snapshot) (due []offerRequest) {
 		if found && len(c.Rooms) > 0 && t.agents[i].Resources == nil && s.isLongFree(c.freeSinceMs) {
 			r := c.Rooms[len(c.Rooms)-1]
 			due = append(due, offerRequest{
-				OfferScope: OfferScope{r.Role, r.GPUs > 0},
-				at:         s.Now,
-				size:       r.Size,
-				agent:      r.Agent,
+				OfferScope: OfferScope{r.Role, r.GPUs > 0}, at: s.Now, size: r.Size, agent: r.Agent,
 			})
 		}
 	}

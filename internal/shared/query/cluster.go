@@ -62,14 +62,8 @@ func Journal(v *fsm.View, isOperator bool) []api.ClusterEvent {
 // toAPIEvent converts a journal entry, which stands for Count occurrences of an event between FirstMs and LastMs.
 func toAPIEvent(e *fsm.ClusterEvent) api.ClusterEvent {
 	out := api.ClusterEvent{
-		At:      Time(e.LastMs),
-		Event:   e.What,
-		Node:    e.Node,
-		Subject: Redact(e.Subject),
-		User:    e.User,
-		Message: Redact(e.Message),
-		Count:   int(e.Count),
-		Change:  Redact(e.Change),
+		At: Time(e.LastMs), Event: e.What, Node: e.Node, Subject: Redact(e.Subject), User: e.User,
+		Message: Redact(e.Message), Count: int(e.Count), Change: Redact(e.Change),
 	}
 	if e.Count > 1 {
 		out.Since = OptionalTime(e.FirstMs)

@@ -17,32 +17,14 @@ import (
 func Summary(d *fsm.Driver, r Redactor) api.Summary {
 	d = RedactedDriver(d)
 	s := api.Summary{
-		ID:             d.ID,
-		State:          string(d.State),
-		SparkState:     d.State.Spark(),
-		Name:           d.Name,
-		MainClass:      d.MainClass,
-		Queue:          d.Queue,
-		Priority:       d.Priority,
-		Cores:          d.Cores,
-		MemMiB:         d.MemMiB,
-		Supervise:      d.Supervise,
-		User:           d.User,
-		Labels:         JoinLabels(Labels(d, r)),
-		SubmittedAt:    Time(d.SubmittedMs),
-		ChangedAt:      Time(d.ChangedMs),
-		FinishedAt:     OptionalTime(d.FinishedMs),
-		AttemptCount:   int(d.NextAttempt),
-		Retries:        int(d.Retries),
-		NextRetryAt:    OptionalTime(d.NotBeforeMs),
-		Reason:         Reason(d),
-		Cause:          FailureCause(d),
-		ScheduledFor:   OptionalTime(d.Run.TimeMs),
-		RunKind:        string(d.Run.Kind),
+		ID: d.ID, State: string(d.State), SparkState: d.State.Spark(), Name: d.Name, MainClass: d.MainClass,
+		Queue: d.Queue, Priority: d.Priority, Cores: d.Cores, MemMiB: d.MemMiB, Supervise: d.Supervise, User: d.User,
+		Labels:      JoinLabels(Labels(d, r)),
+		SubmittedAt: Time(d.SubmittedMs), ChangedAt: Time(d.ChangedMs), FinishedAt: OptionalTime(d.FinishedMs),
+		AttemptCount: int(d.NextAttempt), Retries: int(d.Retries), NextRetryAt: OptionalTime(d.NotBeforeMs),
+		Reason: Reason(d), Cause: FailureCause(d), ScheduledFor: OptionalTime(d.Run.TimeMs), RunKind: string(d.Run.Kind),
 		Held:           d.Run.Held && !d.State.Terminal(),
-		ResubmissionOf: d.ResubmissionOf,
-		ResubmittedAs:  d.ResubmittedAs,
-		Replacing:      d.Replacing,
+		ResubmissionOf: d.ResubmissionOf, ResubmittedAs: d.ResubmittedAs, Replacing: d.Replacing,
 	}
 	if !d.Run.Detached {
 		s.Schedule = d.Run.Schedule
@@ -60,14 +42,10 @@ func Summary(d *fsm.Driver, r Redactor) api.Summary {
 // caller decodes from d.Spec. r is as for Summary.
 func Driver(d *fsm.Driver, r Redactor) api.Driver {
 	out := api.Driver{
-		Summary:           Summary(d, r),
-		MaxRetries:        int(d.MaxRetries),
-		WaitSeconds:       int(d.WaitSeconds),
-		Attempts:          make([]api.Attempt, 0, len(d.Attempts)),
-		AttemptsForgotten: int(d.AttemptsForgotten),
-		MaxRunTimeMs:      d.TimeLimits.GetRunMs(),
-		MaxQueueTimeMs:    d.TimeLimits.GetQueueMs(),
-		LastStatus:        Status(d.LastStatus()),
+		Summary: Summary(d, r), MaxRetries: int(d.MaxRetries), WaitSeconds: int(d.WaitSeconds),
+		Attempts: make([]api.Attempt, 0, len(d.Attempts)), AttemptsForgotten: int(d.AttemptsForgotten),
+		MaxRunTimeMs: d.TimeLimits.GetRunMs(), MaxQueueTimeMs: d.TimeLimits.GetQueueMs(),
+		LastStatus: Status(d.LastStatus()),
 	}
 	for _, a := range d.Attempts {
 		reason := ""
@@ -75,18 +53,10 @@ func Driver(d *fsm.Driver, r Redactor) api.Driver {
 			reason = Redact(describeEnd(a))
 		}
 		out.Attempts = append(out.Attempts, api.Attempt{
-			Number:      int(a.Number) + 1,
-			TaskID:      a.TaskID,
-			AgentID:     a.AgentID,
-			AgentHost:   a.AgentHost,
-			FrameworkID: a.FrameworkID,
-			LaunchedAt:  OptionalTime(a.LaunchedMs),
-			StartedAt:   OptionalTime(a.StartedMs),
-			EndedAt:     OptionalTime(a.EndedMs),
-			Dropped:     a.Dropped,
-			Reason:      reason,
-			Status:      Status(a.Last),
-			Failure:     toAPIFailure(a.Failure),
+			Number: int(a.Number) + 1, TaskID: a.TaskID, AgentID: a.AgentID, AgentHost: a.AgentHost,
+			FrameworkID: a.FrameworkID, LaunchedAt: OptionalTime(a.LaunchedMs), StartedAt: OptionalTime(a.StartedMs),
+			EndedAt: OptionalTime(a.EndedMs), Dropped: a.Dropped, Reason: reason, Status: Status(a.Last),
+			Failure: toAPIFailure(a.Failure),
 		})
 	}
 	return out
@@ -96,13 +66,8 @@ func Driver(d *fsm.Driver, r Redactor) api.Driver {
 // lists and maps are empty rather than nil, so that they are not encoded as null.
 func Outcome(d *fsm.Driver) api.Driver {
 	return api.Driver{
-		Summary:           Summary(d, nil),
-		Forgotten:         true,
-		AttemptsForgotten: int(d.NextAttempt),
-		AppArgs:           []string{},
-		Properties:        map[string]string{},
-		Environment:       map[string]string{},
-		Attempts:          []api.Attempt{},
+		Summary: Summary(d, nil), Forgotten: true, AttemptsForgotten: int(d.NextAttempt),
+		AppArgs: []string{}, Properties: map[string]string{}, Environment: map[string]string{}, Attempts: []api.Attempt{},
 	}
 }
 
@@ -120,9 +85,7 @@ func Status(st *fsm.Status) *api.TaskStatus {
 		return nil
 	}
 	out := &api.TaskStatus{
-		State:   mesos.TaskState(st.State).String(),
-		Message: Redact(st.Message),
-		AgentID: st.AgentId,
+		State: mesos.TaskState(st.State).String(), Message: Redact(st.Message), AgentID: st.AgentId,
 	}
 	const year10000 = 253402300800 // in Unix seconds; a time.Time from then on cannot be encoded as JSON
 	if st.Timestamp > 0 && st.Timestamp < year10000 {
@@ -149,8 +112,7 @@ func Cost(v *fsm.View, d *fsm.Driver, now time.Time) *api.Cost {
 	return &api.Cost{
 		CoreHours:       round((driver.CoreMs + executors.CoreMs) / msPerHour),
 		GiBHours:        round((driver.MibMs + executors.MibMs) / msPerHour / mibPerGiB),
-		DriverCoreHours: round(driver.CoreMs / msPerHour),
-		DriverGiBHours:  round(driver.MibMs / msPerHour / mibPerGiB),
+		DriverCoreHours: round(driver.CoreMs / msPerHour), DriverGiBHours: round(driver.MibMs / msPerHour / mibPerGiB),
 	}
 }
 

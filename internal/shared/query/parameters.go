@@ -37,12 +37,8 @@ func ParseParameters(raw string) (url.Values, error) {
 // stuck. If the result's Stuck is not nil, the caller must fill it in.
 func ParseDriverQuery(v url.Values) (DriverQuery, error) {
 	q := DriverQuery{
-		Queue: v.Get("queue"),
-		Name:  v.Get("name"),
-		User:  v.Get("user"),
-		Cause: NormalizeCause(v.Get("cause")),
-		Text:  strings.TrimSpace(v.Get("q")),
-		Limit: 100,
+		Queue: v.Get("queue"), Name: v.Get("name"), User: v.Get("user"), Cause: NormalizeCause(v.Get("cause")),
+		Text: strings.TrimSpace(v.Get("q")), Limit: 100,
 	}
 	q.rawCause = v.Get("cause")
 	for _, list := range v["label"] {

@@ -48,10 +48,7 @@ func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.Que
 	getOrAdd := func(name string, priority float64) *api.Queue {
 		if byName[name] == nil {
 			byName[name] = &api.Queue{
-				Name:       name,
-				Priority:   priority,
-				Undeclared: !isDeclared(name, declared),
-				Usage:      &api.Usage{Queue: name},
+				Name: name, Priority: priority, Undeclared: !isDeclared(name, declared), Usage: &api.Usage{Queue: name},
 			}
 		}
 		return byName[name]
@@ -59,9 +56,7 @@ func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.Que
 	getOrAdd(defaultQueue, 0)
 	if held, apps := v.OutsideQueues(); apps > 0 {
 		byName[defaultQueue].OutsideQueues = &api.OutsideQueues{
-			Applications:   apps,
-			TotalCores:     held.TotalCores,
-			TotalMemoryMiB: held.TotalMemMiB,
+			Applications: apps, TotalCores: held.TotalCores, TotalMemoryMiB: held.TotalMemMiB,
 		}
 	}
 	for name, priority := range declared {

@@ -28,19 +28,9 @@ func Quotas(v *fsm.View) api.QuotaList {
 // toAPIQuota converts q, and redacts its note.
 func toAPIQuota(q *fsm.Quota) api.Quota {
 	out := api.Quota{
-		Queue:               q.Queue,
-		User:                q.User,
-		Running:             q.Running,
-		Cores:               q.Cores,
-		TotalCores:          q.TotalCores,
-		TotalMemoryMiB:      q.TotalMemMib,
-		Paused:              q.Paused,
-		Note:                Redact(q.Note),
-		ChangedBy:           q.ChangedBy,
-		ChangedAt:           Time(q.ChangedMs),
-		GuaranteedCores:     q.GuaranteedCores,
-		GuaranteedMemoryMiB: q.GuaranteedMemMib,
-		Firm:                q.Firm,
+		Queue: q.Queue, User: q.User, Running: q.Running, Cores: q.Cores, TotalCores: q.TotalCores, TotalMemoryMiB: q.TotalMemMib,
+		Paused: q.Paused, Note: Redact(q.Note), ChangedBy: q.ChangedBy, ChangedAt: Time(q.ChangedMs),
+		GuaranteedCores: q.GuaranteedCores, GuaranteedMemoryMiB: q.GuaranteedMemMib, Firm: q.Firm,
 	}
 	if len(q.AllowedUsers) > 0 {
 		out.AllowedUsers = new(slices.Clone(q.AllowedUsers))
@@ -117,13 +107,8 @@ func (t *tally) addWaiting(n int, sinceMs int64) {
 // usage converts t, the tally of the account a, to its API form, and adds the account's quota.
 func (t *tally) usage(v *fsm.View, a fsm.Account) api.Usage {
 	u := api.Usage{
-		Queue:          a.Queue,
-		User:           a.User,
-		Waiting:        t.waiting,
-		Running:        t.used.Running,
-		Cores:          t.used.Cores,
-		TotalCores:     t.used.TotalCores,
-		TotalMemoryMiB: t.used.TotalMemMiB,
+		Queue: a.Queue, User: a.User, Waiting: t.waiting,
+		Running: t.used.Running, Cores: t.used.Cores, TotalCores: t.used.TotalCores, TotalMemoryMiB: t.used.TotalMemMiB,
 	}
 	if t.waiting > 0 {
 		u.WaitingSince = new(Time(t.sinceMs))

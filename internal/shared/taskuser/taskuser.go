@@ -30,9 +30,7 @@ func CheckContainer(conf mesosutil.Lookup) error {
 		return err
 	}
 	return &mesosutil.ParseError{
-		Key:    mesosutil.ContainerizerKey,
-		Kind:   "containerizer",
-		Item:   mesosutil.DockerContainerizer,
+		Key: mesosutil.ContainerizerKey, Kind: "containerizer", Item: mesosutil.DockerContainerizer,
 		Reason: "it would ignore this cluster's " + sparkconf.TaskUser.Name + "; run the image with " + mesosutil.ContainerizerKey + "=mesos",
 	}
 }

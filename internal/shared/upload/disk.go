@@ -58,15 +58,9 @@ type disk struct {
 // and marks the files that are not encrypted with the current key as outdated.
 func openDisk(cfg Config, keys keyring) (*disk, error) {
 	d := &disk{
-		dir:           cfg.Dir,
-		keys:          keys,
-		minFree:       cfg.Limits.MinFree,
-		now:           cfg.Clock,
-		logger:        cfg.Logger,
-		incoming:      map[*incoming]int64{},
-		retainedUntil: map[string]time.Time{},
-		outdated:      map[string]bool{},
-		unreadable:    map[string]bool{},
+		dir: cfg.Dir, keys: keys, minFree: cfg.Limits.MinFree, now: cfg.Clock, logger: cfg.Logger,
+		incoming: map[*incoming]int64{}, retainedUntil: map[string]time.Time{}, outdated: map[string]bool{},
+		unreadable: map[string]bool{},
 	}
 	entries, err := d.entries()
 	for _, e := range entries {

@@ -25,10 +25,8 @@ func LimitsOf(conf sparkconf.Conf) (Limits, error) {
 		return min(bytes, 1<<48) // sums of sizes must not overflow
 	}
 	l := Limits{
-		File:    readLimit(sparkconf.UploadMaxFileSize),
-		User:    readLimit(sparkconf.UploadMaxPerUser),
-		Cluster: readLimit(sparkconf.UploadMaxTotal),
-		MinFree: readLimit(sparkconf.UploadMinFreeDisk),
+		File: readLimit(sparkconf.UploadMaxFileSize), User: readLimit(sparkconf.UploadMaxPerUser),
+		Cluster: readLimit(sparkconf.UploadMaxTotal), MinFree: readLimit(sparkconf.UploadMinFreeDisk),
 	}
 	return l, errors.Join(errs...)
 }

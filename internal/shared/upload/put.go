@@ -92,9 +92,7 @@ func (s *Store) Put(ctx context.Context, user, hash string, size int64, r io.Rea
 	}
 	// The state machine checks the limits again, because uploads on other nodes may have used them up since.
 	return explainLimit(s.propose(ctx, fsm.NumberAddFile, &fsmpb.AddFile{
-		File:         &fsmpb.File{Sha256: hash, User: user, Size: size},
-		UserLimit:    s.cfg.Limits.User,
-		ClusterLimit: s.cfg.Limits.Cluster,
+		File: &fsmpb.File{Sha256: hash, User: user, Size: size}, UserLimit: s.cfg.Limits.User, ClusterLimit: s.cfg.Limits.Cluster,
 	}))
 }
 

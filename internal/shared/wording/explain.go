@@ -26,9 +26,7 @@ const (
 // rulePhrases completes "N agents are ..." for some rules. The other rules are described by what the remaining agents
 // have.
 var rulePhrases = map[string]string{
-	RuleHold:     "held for ",
-	RuleExcluded: "excluded",
-	RuleDropped:  "tried again later, because launches did not arrive",
+	RuleHold: "held for ", RuleExcluded: "excluded", RuleDropped: "tried again later, because launches did not arrive",
 	RuleLocality: "not preferred, and used later",
 }
 

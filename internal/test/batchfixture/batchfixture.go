@@ -76,10 +76,7 @@ type Cluster struct {
 func Start(t TB, program, master string, args ...string) *Cluster {
 	t.Helper()
 	c := &Cluster{
-		t:       t,
-		dir:     t.TempDir(),
-		program: program,
-		args:    append([]string{"-master", master, "-peers", Peers(t)}, args...),
+		t: t, dir: t.TempDir(), program: program, args: append([]string{"-master", master, "-peers", Peers(t)}, args...),
 	}
 	for i := range c.addrs {
 		c.addrs[i] = port.Addr(t)

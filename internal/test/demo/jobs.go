@@ -112,10 +112,8 @@ func lineWith(text, part string) string {
 // submit submits a shell command and returns the id of its driver.
 func (s *scenario) submit(ctx context.Context, name, command string, supervise bool) (string, error) {
 	r, err := s.client.Submit(ctx, api.CreateRequest{SparkProperties: map[string]string{
-		"spark.app.name":                 name,
-		"spark.mesos.dispatcher.command": command,
-		"spark.driver.memory":            "256m",
-		"spark.driver.supervise":         strconv.FormatBool(supervise),
+		"spark.app.name": name, "spark.mesos.dispatcher.command": command, "spark.driver.memory": "256m",
+		"spark.driver.supervise": strconv.FormatBool(supervise),
 	}}, client.NewKey())
 	if err != nil {
 		return "", err

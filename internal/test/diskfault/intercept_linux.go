@@ -58,13 +58,8 @@ func RequireOwnProcess(t *testing.T) bool {
 
 // intercepted maps the numbers of the intercepted system calls to the values of call.name.
 var intercepted = map[uint32]string{
-	unix.SYS_PWRITE64:  "write",
-	unix.SYS_FSYNC:     "sync",
-	unix.SYS_FDATASYNC: "sync",
-	unix.SYS_FALLOCATE: "allocation",
-	unix.SYS_FTRUNCATE: "resizing",
-	unix.SYS_UNLINKAT:  "removal",
-	unix.SYS_RENAMEAT:  "renaming",
+	unix.SYS_PWRITE64: "write", unix.SYS_FSYNC: "sync", unix.SYS_FDATASYNC: "sync",
+	unix.SYS_FALLOCATE: "allocation", unix.SYS_FTRUNCATE: "resizing", unix.SYS_UNLINKAT: "removal", unix.SYS_RENAMEAT: "renaming",
 }
 
 // intercept installs a seccomp filter on all threads, which suspends each intercepted system call until supervise has

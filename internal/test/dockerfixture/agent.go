@@ -67,10 +67,7 @@ func Require(t TB) *Agent {
 // the same code to start executors' containers, so a command task is launched as an executor instead.
 func (a *Agent) Create(task mesos.TaskInfo) (*Container, error) {
 	executor := mesos.ExecutorInfo{
-		Type:      mesos.ExecutorInfo_CUSTOM,
-		Command:   task.Command,
-		Container: task.Container,
-		Resources: task.Resources,
+		Type: mesos.ExecutorInfo_CUSTOM, Command: task.Command, Container: task.Container, Resources: task.Resources,
 	}
 	if task.Executor != nil {
 		executor = *task.Executor

@@ -43,9 +43,7 @@ func clientPath(ctx context.Context) (string, error) {
 	cmd.Dir = scratch
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", &fixture.UnavailableError{
-			Name:    Name,
-			Missing: fmt.Sprintf("Debian's package docker.io (%v: %s)", err, out),
-			Remedy:  "use Debian 12, as root",
+			Name: Name, Missing: fmt.Sprintf("Debian's package docker.io (%v: %s)", err, out), Remedy: "use Debian 12, as root",
 		}
 	}
 	return program, os.Rename(filepath.Join(scratch, "usr/bin/docker"), program)

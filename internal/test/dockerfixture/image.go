@@ -29,11 +29,7 @@ func NewImage(t tasks.T, writable bool) *Image {
 	t.Helper()
 	root, err := os.MkdirTemp("", "image-")
 	i := &Image{
-		WorkDir:  filepath.Join(root, "work dir"),
-		Sandbox:  filepath.Join(root, "sandbox"),
-		t:        t,
-		root:     root,
-		writable: writable,
+		WorkDir: filepath.Join(root, "work dir"), Sandbox: filepath.Join(root, "sandbox"), t: t, root: root, writable: writable,
 	}
 	i.must(err)
 	t.Cleanup(func() {

@@ -43,11 +43,7 @@ type Call struct {
 // NewMesos returns the client of one subscription.
 func NewMesos(f scheduler.Framework, gate func(context.Context) error) *Mesos {
 	return &Mesos{
-		Framework: f,
-		Gate:      gate,
-		Stream:    make(chan scheduler.Event, 256),
-		End:       make(chan error, 1),
-		Ended:     make(chan struct{}),
+		Framework: f, Gate: gate, Stream: make(chan scheduler.Event, 256), End: make(chan error, 1), Ended: make(chan struct{}),
 	}
 }
 
@@ -63,10 +59,7 @@ func (m *Mesos) Offer(offers ...mesos.Offer) { m.Stream <- scheduler.EventOffers
 // from the task and the state, so repeating an update looks like a retransmission.
 func (m *Mesos) Update(task, agent string, state mesos.TaskState, change ...func(*mesos.TaskStatus)) mesos.TaskStatus {
 	st := mesos.TaskStatus{
-		TaskID:  mesos.TaskID{Value: task},
-		AgentID: &mesos.AgentID{Value: agent},
-		State:   &state,
-		UUID:    []byte(task + state.String()),
+		TaskID: mesos.TaskID{Value: task}, AgentID: &mesos.AgentID{Value: agent}, State: &state, UUID: []byte(task + state.String()),
 	}
 	for _, c := range change {
 		c(&st)

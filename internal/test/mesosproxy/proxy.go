@@ -43,11 +43,7 @@ func New(target string, network raftstore.Transport) (*Proxy, error) {
 		return nil, err
 	}
 	p := &Proxy{
-		ln:      ln,
-		network: network,
-		target:  target,
-		changed: make(chan struct{}),
-		conns:   make(map[net.Conn]struct{}),
+		ln: ln, network: network, target: target, changed: make(chan struct{}), conns: make(map[net.Conn]struct{}),
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel

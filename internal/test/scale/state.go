@@ -62,9 +62,7 @@ func State(d Drivers) (*fsm.State, error) {
 	policy.MaxDrivers, policy.RetainedDrivers = 10_000_000, 10_000_000
 	b.apply(fsm.NumberSetPolicy, policy)
 	b.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{
-		Event:       fsm.FrameworkSubscribe,
-		FrameworkId: FrameworkID,
-		Master:      "http://127.0.0.1:5050",
+		Event: fsm.FrameworkSubscribe, FrameworkId: FrameworkID, Master: "http://127.0.0.1:5050",
 	})
 	plain := b.submission(nil)
 	for i := range d.Finished {
@@ -100,10 +98,8 @@ func (b *builder) submission(shape map[string]string) *fsmpb.SubmitDriver {
 // submission builds the command for builder.submission. shape holds further Spark properties, and may be nil.
 func submission(shape map[string]string) (*fsmpb.SubmitDriver, error) {
 	props := map[string]string{
-		"spark.app.name":          "nightly-report",
-		"spark.jars":              "file:///srv/jobs/reports-assembly-1.4.2.jar",
-		"spark.master":            "mesos://dispatcher.example.org:7077",
-		"spark.submit.deployMode": "cluster",
+		"spark.app.name": "nightly-report", "spark.jars": "file:///srv/jobs/reports-assembly-1.4.2.jar",
+		"spark.master": "mesos://dispatcher.example.org:7077", "spark.submit.deployMode": "cluster",
 	}
 	for i := len(props); i < 8; i++ {
 		props[fmt.Sprintf("spark.example.key%03d", i)] = fmt.Sprintf("a-value-%04d", i)
@@ -114,12 +110,9 @@ func submission(shape map[string]string) (*fsmpb.SubmitDriver, error) {
 		return nil, err
 	}
 	desc, _, err := launch.Describe(conf, launch.Submission{
-		AppResource:        "file:///srv/jobs/reports-assembly-1.4.2.jar",
-		MainClass:          "org.example.reports.Nightly",
-		Args:               []string{"--day", "2026-11-22"},
-		Properties:         props,
-		Environment:        map[string]string{"SPARK_ENV_LOADED": "1"},
-		ClientSparkVersion: "3.5.1",
+		AppResource: "file:///srv/jobs/reports-assembly-1.4.2.jar", MainClass: "org.example.reports.Nightly",
+		Args: []string{"--day", "2026-11-22"}, Properties: props,
+		Environment: map[string]string{"SPARK_ENV_LOADED": "1"}, ClientSparkVersion: "3.5.1",
 	})
 	if err != nil {
 		return nil, err
@@ -129,14 +122,8 @@ func submission(shape map[string]string) (*fsmpb.SubmitDriver, error) {
 		return nil, err
 	}
 	return &fsmpb.SubmitDriver{
-		IdPrefix:  "driver-20260921145320-",
-		Name:      desc.Name,
-		MainClass: desc.MainClass,
-		Queue:     desc.Queue,
-		Cores:     desc.Cores,
-		MemMib:    desc.MemoryMiB + desc.OverheadMiB,
-		Spec:      spec,
-		User:      "reports",
+		IdPrefix: "driver-20260921145320-", Name: desc.Name, MainClass: desc.MainClass, Queue: desc.Queue,
+		Cores: desc.Cores, MemMib: desc.MemoryMiB + desc.OverheadMiB, Spec: spec, User: "reports",
 	}, nil
 }
 
@@ -179,24 +166,14 @@ func (b *builder) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
 func (b *builder) finish(id string, i int) {
 	agent, host := fmt.Sprint("scale-S", i%2000), fmt.Sprintf("agent-%04d.example.org", i%2000)
 	b.apply(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
-		DriverId:    id,
-		TaskId:      id,
-		AgentId:     agent,
-		AgentHost:   host,
-		FrameworkId: FrameworkID + "-" + id,
+		DriverId: id, TaskId: id, AgentId: agent, AgentHost: host, FrameworkId: FrameworkID + "-" + id,
 	}}})
 	for _, state := range []fsm.TaskState{fsm.TaskRunning, fsm.TaskFinished} {
 		uuid := binary.BigEndian.AppendUint64(nil, b.random.Uint64())
 		b.apply(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{
-			TaskId:     id,
-			State:      int32(state),
-			AgentId:    agent,
-			ExecutorId: id,
-			Uuid:       binary.BigEndian.AppendUint64(uuid, b.random.Uint64()),
-			Timestamp:  float64(b.nowMs) / 1000,
-			HasSource:  true,
-			Source:     2,
-			Message:    "Command exited with status 0",
+			TaskId: id, State: int32(state), AgentId: agent, ExecutorId: id,
+			Uuid: binary.BigEndian.AppendUint64(uuid, b.random.Uint64()), Timestamp: float64(b.nowMs) / 1000,
+			HasSource: true, Source: 2, Message: "Command exited with status 0",
 		}}})
 	}
 }
@@ -210,13 +187,8 @@ func AppID(i int) string { return fmt.Sprintf("app-notebook-%04d", i) }
 // addSchedule adds a schedule that runs at a minute of each day.
 func (b *builder) addSchedule(i, minute int, driver *fsmpb.SubmitDriver) {
 	b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
-		Name:     ScheduleName(i),
-		Cron:     fmt.Sprintf("%d %d * * *", minute%60, minute/60),
-		Timezone: "UTC",
-		Overlap:  fsm.OverlapForbid,
-		Keep:     10,
-		Driver:   driver,
-		User:     "reports",
+		Name: ScheduleName(i), Cron: fmt.Sprintf("%d %d * * *", minute%60, minute/60), Timezone: "UTC",
+		Overlap: fsm.OverlapForbid, Keep: 10, Driver: driver, User: "reports",
 	}})
 }
 
@@ -232,22 +204,15 @@ func (b *builder) addApplication(i int, timeout time.Duration) {
 	}
 	name := fmt.Sprintf("notebook-%04d", i)
 	spec, err := json.Marshal(api.Application{
-		Name:         name,
-		DriverURL:    "spark://CoarseGrainedScheduler@127.0.0.1:7078",
-		SparkVersion: "3.5.1",
-		SparkHome:    "/opt/spark",
-		Properties:   map[string]string{"spark.executor.cores": fmt.Sprint(Cores), "spark.cores.max": fmt.Sprint(Executors * Cores)},
+		Name: name, DriverURL: "spark://CoarseGrainedScheduler@127.0.0.1:7078", SparkVersion: "3.5.1", SparkHome: "/opt/spark",
+		Properties: map[string]string{"spark.executor.cores": fmt.Sprint(Cores), "spark.cores.max": fmt.Sprint(Executors * Cores)},
 	})
 	b.err = cmp.Or(b.err, err)
 	b.apply(fsm.NumberHostApp, &fsmpb.HostApp{
 		FailoverTimeoutMs: timeout.Milliseconds(),
 		App: &fsmpb.RegisterApp{
-			AppId:       AppID(i),
-			Name:        name,
-			User:        currentUser.Username,
-			Spec:        spec,
-			FrameworkId: "scale-" + name,
-			Totals:      []*fsm.ProfileTotal{{Total: Executors}},
+			AppId: AppID(i), Name: name, User: currentUser.Username, Spec: spec, FrameworkId: "scale-" + name,
+			Totals: []*fsm.ProfileTotal{{Total: Executors}},
 		},
 	})
 }
@@ -260,9 +225,6 @@ func Archive(w io.Writer, s *fsm.State) error {
 		return err
 	}
 	return raftstore.WriteArchive(w, raftstore.ArchiveMeta{
-		Machine: "ha-dispatcher",
-		Index:   view.Index(),
-		Term:    1,
-		Size:    size,
+		Machine: "ha-dispatcher", Index: view.Index(), Term: 1, Size: size,
 	}, view)
 }

@@ -66,9 +66,8 @@ func (w *World) addHost(initialVoters []raftstore.Peer) *Host {
 	h := &Host{Peer: peerNumber(w.hostsAdded), world: w, initialVoters: initialVoters}
 	var err error
 	h.Disk, err = simdisk.New(filepath.Join(w.dir, h.ID), simdisk.Options{
-		Seed:        w.NewRNG(h.ID).Uint64(),
-		SegmentSize: w.hardware.SegmentSize,
-		OnSync:      func(path string) { w.Emit(h, "sync "+path) },
+		Seed: w.NewRNG(h.ID).Uint64(), SegmentSize: w.hardware.SegmentSize,
+		OnSync: func(path string) { w.Emit(h, "sync "+path) },
 	})
 	w.must(err)
 	h.Disk.UpdateCondition(func(c *simdisk.Condition) { c.Latency = w.hardware.SyncTime })
@@ -150,11 +149,7 @@ func (p *Process) run() {
 	defer close(p.done)
 	h, w := p.Host, p.Host.world
 	cfg := raftstore.Config{
-		NodeID:        h.ID,
-		DataDir:       h.DataDir(),
-		AdvertiseAddr: h.Addr,
-		Transport:     p.Net,
-		Logger:        slog.New(logHandler{p}),
+		NodeID: h.ID, DataDir: h.DataDir(), AdvertiseAddr: h.Addr, Transport: p.Net, Logger: slog.New(logHandler{p}),
 	}
 	h.withLock(func() { cfg.Peers = h.initialVoters })
 	cfg.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {

@@ -98,12 +98,7 @@ func (tr Trial) run(t *testing.T, hardware Hardware, program func(*World) Progra
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(tr.Start))
 		w := &World{
-			T:        t,
-			Net:      simnet.New(tr.Seed, hardware.Latency),
-			trial:    tr,
-			hardware: hardware,
-			dir:      t.TempDir(),
-			trace:    trace,
+			T: t, Net: simnet.New(tr.Seed, hardware.Latency), trial: tr, hardware: hardware, dir: t.TempDir(), trace: trace,
 		}
 		w.waiters = make(map[*eventWaiter]bool)
 		w.elections = newElections()

@@ -160,10 +160,7 @@ func Executor(id string, argv []string, env ...string) *mesos.ExecutorInfo {
 		c.Environment.Variables = append(c.Environment.Variables, mesos.Environment_Variable{Name: env[i], Value: &env[i+1]})
 	}
 	return &mesos.ExecutorInfo{
-		Type:       mesos.ExecutorInfo_CUSTOM,
-		ExecutorID: mesos.ExecutorID{Value: id},
-		Resources:  minimalResources(),
-		Command:    c,
+		Type: mesos.ExecutorInfo_CUSTOM, ExecutorID: mesos.ExecutorID{Value: id}, Resources: minimalResources(), Command: c,
 	}
 }
 

@@ -65,10 +65,7 @@ func Start(ctx context.Context, o Options) (*Dispatcher, error) {
 		"SPARK_DAEMON_JAVA_OPTS="+javaOpts)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	d := &Dispatcher{
-		url:     "http://" + restPort.Addr(),
-		logPath: filepath.Join(o.WorkDir, "dispatcher.log"),
-		cmd:     cmd,
-		exited:  make(chan struct{}),
+		url: "http://" + restPort.Addr(), logPath: filepath.Join(o.WorkDir, "dispatcher.log"), cmd: cmd, exited: make(chan struct{}),
 	}
 	if err := d.run(ctx); err != nil {
 		return nil, err

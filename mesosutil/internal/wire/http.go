@@ -65,8 +65,7 @@ func New(o Options) (*HTTP, error) {
 	}
 	transport.TLSClientConfig = mesostls.Compatible(o.TLS)
 	return &HTTP{
-		Codec:       codec,
-		credentials: o.Credentials,
+		Codec: codec, credentials: o.Credentials,
 		Client: &http.Client{
 			Transport:     transport,
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

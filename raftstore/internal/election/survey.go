@@ -79,13 +79,8 @@ func (c *Coordinator) fetchReport(ctx context.Context, p raftnode.Peer) report {
 		c.ObserveLatency(p.ID, r, time.Since(asked))
 	}
 	return report{
-		id:       p.ID,
-		err:      err,
-		log:      format.Position{Term: r.Term, Index: r.Index},
-		stage:    stage(r.Stage),
-		healthy:  r.Detail == "",
-		eligible: r.CannotLead == "",
-		ledTerm:  r.LedTerm,
+		id: p.ID, err: err, log: format.Position{Term: r.Term, Index: r.Index},
+		stage: stage(r.Stage), healthy: r.Detail == "", eligible: r.CannotLead == "", ledTerm: r.LedTerm,
 	}
 }
 

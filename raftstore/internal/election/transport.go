@@ -87,10 +87,7 @@ func (c *Coordinator) findOrStartRound(req *raft.RequestPreVoteRequest) *preVote
 		return nil
 	}
 	c.round = &preVoteRound{
-		request:  req,
-		attempt:  c.beginAttempt(req.Term),
-		majority: c.node.Quorum(),
-		decided:  make(chan struct{}),
+		request: req, attempt: c.beginAttempt(req.Term), majority: c.node.Quorum(), decided: make(chan struct{}),
 	}
 	return c.round
 }

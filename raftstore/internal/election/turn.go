@@ -90,10 +90,7 @@ type localState struct {
 // localState collects this node's inputs to turn.next. It takes mu.
 func (c *Coordinator) localState() localState {
 	s := localState{
-		log:              c.node.Position(),
-		majority:         c.node.Quorum(),
-		peerWriteTimeout: c.peerWriteTimeout(),
-		defers:           c.cfg.ShouldDefer(),
+		log: c.node.Position(), majority: c.node.Quorum(), peerWriteTimeout: c.peerWriteTimeout(), defers: c.cfg.ShouldDefer(),
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

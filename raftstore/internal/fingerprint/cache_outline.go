@@ -44,11 +44,8 @@ func referenceTo(v reflect.Value) reference {
 
 func newCacheOutliner(state reflect.Type, ignored []string) *cacheOutliner {
 	c := &cacheOutliner{
-		statePkg: state.PkgPath(),
-		ignored:  ignored,
-		isStored: map[reflect.Type]bool{},
-		outlines: map[reference]Outline{},
-		isSealed: map[reflect.Type]bool{},
+		statePkg: state.PkgPath(), ignored: ignored,
+		isStored: map[reflect.Type]bool{}, outlines: map[reference]Outline{}, isSealed: map[reflect.Type]bool{},
 	}
 	addTypesWithin(state, c.isStored, func(_ reflect.Type, f reflect.StructField) bool { return isCache(f) })
 	c.isStored[state] = true

@@ -80,8 +80,7 @@ func infoOf(t reflect.Type) *typeInfo {
 		return info.(*typeInfo)
 	}
 	info := &typeInfo{
-		class:    classOf(t),
-		zeroJSON: sync.OnceValue(func() string { return marshal(reflect.Zero(t)) }),
+		class: classOf(t), zeroJSON: sync.OnceValue(func() string { return marshal(reflect.Zero(t)) }),
 	}
 	info.hasCollections = sync.OnceValue(func() bool { return hasCollections(t) })
 	if t.Kind() == reflect.Struct {

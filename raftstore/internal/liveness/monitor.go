@@ -134,10 +134,7 @@ func (m *Monitor) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 		}
 		memberCtx, cancel := context.WithCancel(ctx)
 		member := &Member{
-			peer:        p,
-			cancel:      cancel,
-			reconnected: make(chan struct{}),
-			link:        &peerrpc.Link{Client: m.peers, Peer: p},
+			peer: p, cancel: cancel, reconnected: make(chan struct{}), link: &peerrpc.Link{Client: m.peers, Peer: p},
 		}
 		m.members[id] = member
 		wg.Go(func() { m.stayConnected(memberCtx, member) })

@@ -83,14 +83,8 @@ func NewManager(
 	node *raftnode.Node, disk *storage.Storage, mux *network.Mux, peers *peerrpc.Client, monitor *liveness.Monitor, cfg Config,
 ) *Manager {
 	m := &Manager{
-		node:    node,
-		dir:     disk.Dir,
-		stable:  disk.Files.Stable,
-		history: disk.ServiceHistory,
-		mux:     mux,
-		peers:   peers,
-		monitor: monitor,
-		cfg:     cfg,
+		node: node, dir: disk.Dir, stable: disk.Files.Stable, history: disk.ServiceHistory,
+		mux: mux, peers: peers, monitor: monitor, cfg: cfg,
 	}
 	m.startIndex, _ = disk.Log.LastIndex() // raft reads it next, and reports an error
 	m.serving.init(cfg.Profile, disk)

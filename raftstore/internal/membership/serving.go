@@ -40,9 +40,7 @@ type servingState struct {
 func (s *servingState) init(timers liveness.Timers, disk *storage.Storage) {
 	s.changed = make(chan struct{}, 1)
 	s.service = serviceTracker{
-		outageAfter: observeInterval + 10*timers.Election,
-		slack:       2 * timers.Lease,
-		periods:     slices.Clone(disk.ServiceHistory.Previous),
+		outageAfter: observeInterval + 10*timers.Election, slack: 2 * timers.Lease, periods: slices.Clone(disk.ServiceHistory.Previous),
 	}
 	s.recoveries = disk.Dir.Info().Recoveries()
 }

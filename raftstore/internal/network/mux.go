@@ -104,18 +104,9 @@ type Handlers struct {
 func NewMux(cfg Config) *Mux {
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &Mux{
-		id:             cfg.NodeID,
-		Addr:           cfg.AdvertiseAddr,
-		connect:        cfg.Dial,
-		TLS:            cfg.TLS,
-		log:            cfg.Logger,
-		ln:             cfg.Listener,
-		raftConns:      make(chan net.Conn),
-		ctx:            ctx,
-		cancel:         cancel,
-		closed:         ctx.Done(),
-		conns:          map[net.Conn]Connection{},
-		raftConnCounts: map[string]int{},
+		id: cfg.NodeID, Addr: cfg.AdvertiseAddr, connect: cfg.Dial, TLS: cfg.TLS, log: cfg.Logger, ln: cfg.Listener,
+		raftConns: make(chan net.Conn), ctx: ctx, cancel: cancel, closed: ctx.Done(),
+		conns: map[net.Conn]Connection{}, raftConnCounts: map[string]int{},
 	}
 	if m.Addr == "" {
 		m.Addr = m.ln.Addr().String()
@@ -127,11 +118,7 @@ func NewMux(cfg Config) *Mux {
 func (m *Mux) SetHandlers(h Handlers) {
 	m.handlers = h
 	m.serve = map[byte]func(net.Conn, string){
-		KindRaft:       m.handOverToRaft,
-		KindRPC:        h.RPC,
-		KindLiveness:   h.Liveness,
-		KindSidecar:    h.Sidecar,
-		KindArchive:    h.Archive,
+		KindRaft: m.handOverToRaft, KindRPC: h.RPC, KindLiveness: h.Liveness, KindSidecar: h.Sidecar, KindArchive: h.Archive,
 		KindRecoveries: h.Recoveries,
 	}
 }

@@ -50,9 +50,7 @@ type TLSFiles struct {
 // checks it in a single-node cluster. A reloaded certificate must name this node.
 func NewTLSFiles(cfg TLSPaths, id string) (*TLSFiles, error) {
 	f := &TLSFiles{
-		cfg:   cfg,
-		host:  func() string { return "" },
-		files: filewatch.Files{Paths: []string{cfg.CertFile, cfg.KeyFile, cfg.CAFile}},
+		cfg: cfg, host: func() string { return "" }, files: filewatch.Files{Paths: []string{cfg.CertFile, cfg.KeyFile, cfg.CAFile}},
 	}
 	contents, err := f.files.Changed()
 	if err != nil {
@@ -249,9 +247,8 @@ func verifyServer(cs tls.ConnectionState, roots *x509.CertPool, target string) e
 	}
 	leaf := cs.PeerCertificates[0]
 	_, err := leaf.Verify(x509.VerifyOptions{
-		Roots:         roots,
-		Intermediates: intermediates,
-		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+		Roots: roots, Intermediates: intermediates,
+		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	})
 	if err != nil {
 		return fmt.Errorf("%w: %w", errs.ErrUntrusted, err)

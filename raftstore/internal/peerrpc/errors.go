@@ -37,20 +37,11 @@ const (
 
 // codeErrors maps codes to the sentinel errors that they stand for.
 var codeErrors = map[int]error{
-	codeNoLeader:       errs.ErrNoLeader,
-	codeClosed:         errs.ErrClosed,
-	codeTooLarge:       errs.ErrTooLarge,
-	codeTimersDiffer:   errs.ErrTimersDiffer,
-	codeWrongNode:      errs.ErrWrongNode,
-	codeDiskStalled:    errs.ErrDiskStalled,
-	codeUnknownMember:  errs.ErrUnknownMember,
-	codeDeadline:       context.DeadlineExceeded,
-	codeWrongCluster:   errs.ErrWrongCluster,
-	codeTooOld:         errs.ErrTooOld,
-	codeNotAdmitted:    errs.ErrNotAdmitted,
-	codeNotTransferred: errs.ErrNotTransferred,
-	codeDataLoss:       errs.ErrDataLoss,
-	codeCannotBatch:    errs.ErrCannotBatch,
+	codeNoLeader: errs.ErrNoLeader, codeClosed: errs.ErrClosed, codeTooLarge: errs.ErrTooLarge,
+	codeTimersDiffer: errs.ErrTimersDiffer, codeWrongNode: errs.ErrWrongNode, codeDiskStalled: errs.ErrDiskStalled,
+	codeUnknownMember: errs.ErrUnknownMember, codeDeadline: context.DeadlineExceeded,
+	codeWrongCluster: errs.ErrWrongCluster, codeTooOld: errs.ErrTooOld, codeNotAdmitted: errs.ErrNotAdmitted,
+	codeNotTransferred: errs.ErrNotTransferred, codeDataLoss: errs.ErrDataLoss, codeCannotBatch: errs.ErrCannotBatch,
 }
 
 // SetNotLeader puts a raftstore.NotLeaderError into a reply, together with the leader to redirect to.

@@ -37,12 +37,9 @@ type Node struct {
 // New returns a node whose Addr and Raft the caller has yet to set.
 func New(id string, log *slog.Logger, newNotLeaderError func(leader Peer) error) *Node {
 	n := &Node{
-		ID:                id,
-		Logger:            log,
-		NewNotLeaderError: newNotLeaderError,
-		Closing:           make(chan struct{}),
-		Stopped:           make(chan struct{}),
-		futures:           make(chan queuedFuture, maxQueuedFutures),
+		ID: id, Logger: log, NewNotLeaderError: newNotLeaderError,
+		Closing: make(chan struct{}), Stopped: make(chan struct{}),
+		futures: make(chan queuedFuture, maxQueuedFutures),
 	}
 	n.position.Store(new(positions))
 	n.Gate.init()

@@ -43,11 +43,8 @@ func layoutOf(t reflect.Type, outer ...reflect.Type) (all []placedField, ok bool
 			}
 		default:
 			all = append(all, placedField{
-				StructField: f,
-				key:         cmp.Or(name, f.Name),
-				optional:    strings.Contains(options, "omit"),
-				omitEmpty:   strings.Contains(options, "omitempty"),
-				omitZero:    strings.Contains(options, "omitzero"),
+				StructField: f, key: cmp.Or(name, f.Name), optional: strings.Contains(options, "omit"),
+				omitEmpty: strings.Contains(options, "omitempty"), omitZero: strings.Contains(options, "omitzero"),
 			})
 		}
 	}

@@ -71,10 +71,8 @@ func newInfo(t reflect.Type) *typeInfo {
 		return &typeInfo{transparent: true}
 	}
 	info := &typeInfo{
-		encodes:     encodesItself(t),
-		decodes:     decodesItself(t),
-		transparent: isTransparent(t),
-		dropped:     implements[dropper](t) && t.Size() == 0,
+		encodes: encodesItself(t), decodes: decodesItself(t), transparent: isTransparent(t),
+		dropped: implements[dropper](t) && t.Size() == 0,
 	}
 	if t.Kind() == reflect.Struct {
 		info.time = t.ConvertibleTo(timeType)
@@ -135,13 +133,8 @@ func fieldsOf(t reflect.Type) (fields []field) {
 		name, options, _ := strings.Cut(tag, ",")
 		embedsStruct := f.Anonymous && indirect(f.Type).Kind() == reflect.Struct
 		next := field{
-			index:    i,
-			name:     name,
-			typ:      f.Type,
-			binary:   isBinary(f.Type),
-			hidden:   !f.IsExported() && !embedsStruct,
-			omitZero: strings.Contains(options, "omitzero"),
-			quoted:   strings.Contains(options, "string"),
+			index: i, name: name, typ: f.Type, binary: isBinary(f.Type), hidden: !f.IsExported() && !embedsStruct,
+			omitZero: strings.Contains(options, "omitzero"), quoted: strings.Contains(options, "string"),
 		}
 		next.omitEmpty = strings.Contains(options, "omitempty")
 		if name == "" {

@@ -40,8 +40,7 @@ type checker struct {
 func check(plan *choice) *checker {
 	k := &checker{
 		treatment: treatment{map[*Type][]*choice{}, map[*choice]string{}, map[*Member]string{}, map[*Member]bool{}},
-		seen:      map[*choice]bool{},
-		suspects:  map[*Member]string{},
+		seen:      map[*choice]bool{}, suspects: map[*Member]string{},
 	}
 	k.choice(plan, "")
 	return k
@@ -69,9 +68,8 @@ func (k *checker) choice(c *choice, path string) {
 		k.add(Finding{Path: path, Problem: n.wholeValueSuspicion(), Always: true})
 	case n.mayNotFit():
 		k.add(Finding{
-			Path:    path,
-			Problem: fmt.Sprintf("is stored as %s, which may not fit %s", n.stored.withKind(), n.own.withKind()),
-			Remedy:  "add a raftstore.Convert for that type or for the struct around it",
+			Path: path, Problem: fmt.Sprintf("is stored as %s, which may not fit %s", n.stored.withKind(), n.own.withKind()),
+			Remedy: "add a raftstore.Convert for that type or for the struct around it",
 		})
 	default:
 		k.pair(n.pair, path, c.inOld || n.conversion != nil)
@@ -142,10 +140,8 @@ func (k *checker) key(p *pair, path string) {
 	}
 	if ordered && p.key.best().reordersFields() {
 		k.add(Finding{
-			Path:    path,
-			Problem: "has its fields in another order, which changes the order of the entries and what Prefix matches",
-			Remedy:  "keep their order, or rename the map's field and add a raftstore.Convert from the old struct around it",
-			Always:  true,
+			Path: path, Problem: "has its fields in another order, which changes the order of the entries and what Prefix matches",
+			Remedy: "keep their order, or rename the map's field and add a raftstore.Convert from the old struct around it", Always: true,
 		})
 	}
 }

@@ -23,18 +23,16 @@ func CheckIntermediate(stored, intermediate, reader *Type, kind string) (finding
 	for c, path := range byIntermediate.converted {
 		if readings := byReader.readings[c.stored]; len(readings) > 0 && !slices.ContainsFunc(readings, c.isRepeatedBy) {
 			findings = append(findings, Finding{
-				Path:    path,
-				Problem: "was converted by a later release, but would now miss that conversion",
-				Remedy:  fmt.Sprintf("keep a raftstore.Convert to today's type from %v, exactly as that release had it", c.stored),
+				Path: path, Problem: "was converted by a later release, but would now miss that conversion",
+				Remedy: fmt.Sprintf("keep a raftstore.Convert to today's type from %v, exactly as that release had it", c.stored),
 			})
 		}
 	}
 	for m, path := range byIntermediate.dropped {
 		if byReader.kept[m] {
 			findings = append(findings, Finding{
-				Path:    path,
-				Problem: "was dropped by a later release, but its old values would now return",
-				Remedy:  "give the new field another name",
+				Path: path, Problem: "was dropped by a later release, but its old values would now return",
+				Remedy: "give the new field another name",
 			})
 		}
 	}

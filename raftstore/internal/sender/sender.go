@@ -117,10 +117,7 @@ func (s *Sender) openBatch(minCapacity int) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s.open = &batch{
-		sender:   s,
-		commands: make([]Command, 0, max(minCapacity, s.lastSize)),
-		cancel:   cancel,
-		done:     make(chan struct{}),
+		sender: s, commands: make([]Command, 0, max(minCapacity, s.lastSize)), cancel: cancel, done: make(chan struct{}),
 	}
 	b := s.open
 	run := func() { b.run(ctx) }

@@ -83,18 +83,9 @@ type logWrite struct {
 // newDeadlineLog wraps inner and starts the writer goroutine, which runs until close is called.
 func newDeadlineLog(inner raft.LogStore, cfg Config) *DeadlineLog {
 	d := &DeadlineLog{
-		LogStore:  inner,
-		kind:      cfg.LogStore,
-		hook:      cfg.Hook,
-		deadline:  cfg.DiskDeadline,
-		adaptive:  cfg.AdaptiveDeadline,
-		onAppend:  cfg.OnAppend,
-		onStall:   cfg.OnStall,
-		onFailure: cfg.OnFailure,
-		writeSem:  make(chan struct{}, 1),
-		writes:    make(chan *logWrite),
-		closing:   make(chan struct{}),
-		closed:    make(chan struct{}),
+		LogStore: inner, kind: cfg.LogStore, hook: cfg.Hook, deadline: cfg.DiskDeadline, adaptive: cfg.AdaptiveDeadline,
+		onAppend: cfg.OnAppend, onStall: cfg.OnStall, onFailure: cfg.OnFailure,
+		writeSem: make(chan struct{}, 1), writes: make(chan *logWrite), closing: make(chan struct{}), closed: make(chan struct{}),
 	}
 	go d.run()
 	return d

@@ -73,13 +73,8 @@ func (d *Dir) OpenSnapshots(cfg Config) (*SnapshotStore, error) {
 	// permissions are up to that user.
 	_ = os.Chmod(filepath.Join(d.Path, snapshotsDir), 0o700)
 	s := &SnapshotStore{
-		SnapshotStore: fss,
-		dir:           filepath.Join(d.Path, snapshotsDir),
-		hook:          cfg.Hook,
-		keys:          d.Keys,
-		retrier:       &d.Retrier,
-		retain:        cfg.SnapshotRetain,
-		log:           cfg.Logger,
+		SnapshotStore: fss, dir: filepath.Join(d.Path, snapshotsDir), hook: cfg.Hook, keys: d.Keys,
+		retrier: &d.Retrier, retain: cfg.SnapshotRetain, log: cfg.Logger,
 	}
 	s.prepareDir = d.prepareForSnapshot
 	s.Unreadable = make(chan error)

@@ -194,9 +194,7 @@ func (d *Dir) openVotes(rec voteRecord) (*StableStore, error) {
 		return nil, err
 	}
 	return &StableStore{
-		rec:       rec,
-		closeFile: b.Close,
-		save:      func(r voteRecord) error { return b.Set(voteKey, encodeVote(r)) },
+		rec: rec, closeFile: b.Close, save: func(r voteRecord) error { return b.Set(voteKey, encodeVote(r)) },
 	}, nil
 }
 

@@ -180,10 +180,8 @@ func parseBatch(data []byte) (b batch, ok bool) {
 // parse is parseBatch for an empty batch whose slices can be reused. IsBatch(data) must be true.
 func (b *batch) parse(data []byte) bool {
 	b.stamp = stamp{
-		Timers: data[flagsOffset]&flagTimers != 0,
-		Init:   data[flagsOffset]&flagInit != 0,
-		TimeMs: int64(binary.BigEndian.Uint64(data[logTimeOffset:])),
-		WallMs: int64(binary.BigEndian.Uint64(data[wallTimeOffset:])),
+		Timers: data[flagsOffset]&flagTimers != 0, Init: data[flagsOffset]&flagInit != 0,
+		TimeMs: int64(binary.BigEndian.Uint64(data[logTimeOffset:])), WallMs: int64(binary.BigEndian.Uint64(data[wallTimeOffset:])),
 	}
 	f := fieldReader{rest: data[stampEnd:]}
 	count := f.head(&b.batchHead)
@@ -236,10 +234,7 @@ func (b *batch) keyOf(i int) (key *Key, body []byte) {
 	body = append(make([]byte, 0, len(commandMember)+joinedSize(c.kind, c.data)), commandMember...)
 	body = appendKind(body, c.kind, c.data)
 	return &Key{
-		Text:            c.key,
-		CommandChecksum: xxhash.Sum64(body[len(commandMember):]),
-		TypeHash:        b.TypeHash,
-		KeyLimits:       b.KeyLimits,
+		Text: c.key, CommandChecksum: xxhash.Sum64(body[len(commandMember):]), TypeHash: b.TypeHash, KeyLimits: b.KeyLimits,
 	}, body
 }
 

@@ -94,12 +94,8 @@ func (m *Machine) publish(e *execution, topics []string) {
 	}
 	if c.CommandMeta == nil {
 		c.CommandMeta = &feed.CommandMeta{
-			SchemaID:       schemaID,
-			Kind:           kind,
-			ResultTypeHash: e.response.TypeHash,
-			LogTime:        e.now.Log,
-			WallTime:       e.now.Wall,
-			Topics:         topics,
+			SchemaID: schemaID, Kind: kind, ResultTypeHash: e.response.TypeHash,
+			LogTime: e.now.Log, WallTime: e.now.Wall, Topics: topics,
 		}
 		if !e.response.isResult() {
 			c.Err = m.cfg.ErrorOf(new(e.response))

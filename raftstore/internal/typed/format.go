@@ -24,8 +24,7 @@ type Conversion = schema.Conversion
 // Convert implements raftstore.Convert.
 func Convert[Old, New any](convert func(Old) New) Conversion {
 	return Conversion{
-		From:    reflect.TypeFor[Old](),
-		To:      reflect.TypeFor[New](),
+		From: reflect.TypeFor[Old](), To: reflect.TypeFor[New](),
 		Convert: func(old any) any { return new(convert(*old.(*Old))) },
 	}
 }
@@ -45,11 +44,9 @@ func newFormat(t reflect.Type, what, kind string, cfg Config, types *catalog) *f
 		cfg.Logger.Warn("raftstore: a conversion is skipped: the " + what + f.Path + " " + f.Problem)
 	}
 	return &format{
-		Codec:   roundtrip.NewCodec(t, cfg.Version).WithWarning(func(field string) { warnAboutDifference(cfg.Logger, what, field) }),
-		what:    what,
-		catalog: types,
-		guesser: newGuesser(t, kind, cfg),
-		reader:  sync.OnceValue(func() *schema.Reader { return schema.NewReader(t, kind, cfg.Conversions, warn) }),
+		Codec: roundtrip.NewCodec(t, cfg.Version).WithWarning(func(field string) { warnAboutDifference(cfg.Logger, what, field) }),
+		what:  what, catalog: types, guesser: newGuesser(t, kind, cfg),
+		reader: sync.OnceValue(func() *schema.Reader { return schema.NewReader(t, kind, cfg.Conversions, warn) }),
 	}
 }
 
@@ -106,8 +103,7 @@ type resultFormat struct {
 
 func newResultFormat(t reflect.Type, kind string, cfg Config, types *catalog) *resultFormat {
 	f := &resultFormat{
-		format: newFormat(t, rootResult, kind, cfg, types),
-		types:  cfg.describe(map[string]reflect.Type{rootResult: t}),
+		format: newFormat(t, rootResult, kind, cfg, types), types: cfg.describe(map[string]reflect.Type{rootResult: t}),
 	}
 	if hints := f.Hints(); len(hints) > 0 {
 		f.hints, _ = json.Marshal(hints) // can't fail: strings

@@ -43,9 +43,7 @@ func newGuesser(t reflect.Type, kind string, cfg Config) guesser {
 		return slices.DeleteFunc(slices.Clone(cfg.Conversions), func(c Conversion) bool { return !c.AppliesTo(kind) || !within[c.To] })
 	}
 	g := guesser{
-		own:    guessedType{convert: func(v any) any { return v }, nested: conversionsWithin(t)},
-		log:    cfg.Logger,
-		warned: new(sync.Map),
+		own: guessedType{convert: func(v any) any { return v }, nested: conversionsWithin(t)}, log: cfg.Logger, warned: new(sync.Map),
 	}
 	for _, c := range cfg.Conversions {
 		if c.To == t && (kind == "" || c.AppliesTo(kind)) {

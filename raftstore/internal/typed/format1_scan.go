@@ -117,10 +117,7 @@ func (s *scanner) key(typeHash string) *Key {
 		s.failed = true
 	}
 	return &Key{
-		Text:            text,
-		CommandChecksum: checksum,
-		TypeHash:        typeHash,
-		KeyLimits:       KeyLimits{int64(retention), int(maxKeys)},
+		Text: text, CommandChecksum: checksum, TypeHash: typeHash, KeyLimits: KeyLimits{int64(retention), int(maxKeys)},
 	}
 }
 

@@ -54,18 +54,9 @@ func (m *Machine) inspect(e execution) Response {
 	types := [3]reflect.Type{m.program.State, m.program.Command, m.program.Result}
 	m.cfg.Inspect(ApplyCall{
 		Release: Release{
-			m.cfg.Version,
-			types,
-			m.Commands.TypeHash(),
-			m.program.applyID,
-			len(m.cfg.Conversions),
-			m.cfg.VerifyMarshaled,
+			m.cfg.Version, types, m.Commands.TypeHash(), m.program.applyID, len(m.cfg.Conversions), m.cfg.VerifyMarshaled,
 		},
-		Index:  e.index,
-		Entry:  entry,
-		Now:    e.now.Log,
-		State:  m.value,
-		Reload: m.reload,
+		Index: e.index, Entry: entry, Now: e.now.Log, State: m.value, Reload: m.reload,
 		DryRun: func() (any, any, error) { return m.dryRun(entry, e.now, timer) },
 		RemoveTimer: func() {
 			if timer != nil {

@@ -52,12 +52,8 @@ func (m *Machine) withKey(c *logEntry, execute func() Response) Response {
 	}
 	resp := execute()
 	m.addKey(&usedKey{
-		Text:            c.key.Text,
-		CommandChecksum: c.key.CommandChecksum,
-		TypeHash:        c.key.TypeHash,
-		TimeMs:          m.TimeMs,
-		CachedResponse:  new(m.store(resp)),
-		Body:            c.body,
+		Text: c.key.Text, CommandChecksum: c.key.CommandChecksum, TypeHash: c.key.TypeHash, TimeMs: m.TimeMs,
+		CachedResponse: new(m.store(resp)), Body: c.body,
 	})
 	for len(m.Keys) > c.key.MaxKeys {
 		m.recordDroppedKey(c.key, m.TimeMs-m.Keys[0].TimeMs)

@@ -42,8 +42,7 @@ func newByKind(program Program, cfg Config, types *catalog) *byKind {
 	var typeHashes []string
 	for _, k := range program.Kinds {
 		f := &kindFormat{
-			Kind:    k,
-			args:    newFormat(k.Args, rootCommand+" "+k.Name, k.Name, cfg, types),
+			Kind: k, args: newFormat(k.Args, rootCommand+" "+k.Name, k.Name, cfg, types),
 			results: newResultFormat(k.Result, k.Name, cfg, types),
 		}
 		b.kinds[k.Name] = f
@@ -152,11 +151,7 @@ func (b *byKind) decodeOwnBatched(name string, encoded []byte) (any, bool) {
 	}
 	encoded = bytes.Clone(encoded) // apply may keep the command in a timer
 	return b.wrap(Command{
-		StoredKind: f.Name,
-		StoredArgs: encoded,
-		kind:       f.Kind,
-		args:       args,
-		lacksNotes: true,
+		StoredKind: f.Name, StoredArgs: encoded, kind: f.Kind, args: args, lacksNotes: true,
 	}), true
 }
 

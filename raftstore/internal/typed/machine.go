@@ -93,13 +93,8 @@ type Clock interface {
 func NewMachine(cfg Config, program Program) *Machine {
 	types := newCatalog(program, cfg)
 	m := &Machine{
-		program:     program,
-		cfg:         cfg,
-		types:       types,
-		stateFormat: newFormat(program.State, rootState, "", cfg, types),
-		mu:          newStateLock(),
-		readers:     readers{checkSlot: semaphore.NewWeighted(1)},
-		alarm:       alarm{changed: make(chan struct{}, 1)},
+		program: program, cfg: cfg, types: types, stateFormat: newFormat(program.State, rootState, "", cfg, types),
+		mu: newStateLock(), readers: readers{checkSlot: semaphore.NewWeighted(1)}, alarm: alarm{changed: make(chan struct{}, 1)},
 	}
 	if len(program.Kinds) == 0 {
 		m.Commands = uniformCommands{newFormat(program.Command, rootCommand, "", cfg, types), newResultFormat(program.Result, "", cfg, types)}
@@ -123,9 +118,7 @@ func (m *Machine) CloneEmpty(clock Clock) *Machine {
 		program.Embedded = program.Embedded.Empty()
 	}
 	clone := NewMachine(Config{
-		Logger:            slog.New(slog.DiscardHandler),
-		Clock:             clock,
-		DiscardsResponses: func() bool { return true },
+		Logger: slog.New(slog.DiscardHandler), Clock: clock, DiscardsResponses: func() bool { return true },
 	}, program)
 	clone.types = m.types
 	clone.stateFormat = m.stateFormat

@@ -55,9 +55,7 @@ func (p *Program) setTime(command any, at Times) {
 // ProgramOf returns the program that executes its commands with apply.
 func ProgramOf[S, C, R any](apply func(*S, C) (R, error)) Program {
 	return Program{
-		State:   reflect.TypeFor[S](),
-		Command: reflect.TypeFor[C](),
-		Result:  reflect.TypeFor[R](),
+		State: reflect.TypeFor[S](), Command: reflect.TypeFor[C](), Result: reflect.TypeFor[R](),
 		applyID: reflect.ValueOf(apply).Pointer(),
 		apply: func(state, command any) (any, error) {
 			result, err := apply(state.(*S), *command.(*C))

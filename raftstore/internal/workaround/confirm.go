@@ -38,9 +38,7 @@ type confirmation struct{ term, round uint64 }
 
 func newConfirmations() *confirmations {
 	return &confirmations{
-		latest:   make(map[raft.ServerID]confirmation),
-		triggers: make(map[follower]chan struct{}),
-		changed:  make(chan struct{}, 1),
+		latest: make(map[raft.ServerID]confirmation), triggers: make(map[follower]chan struct{}), changed: make(chan struct{}, 1),
 	}
 }
 

@@ -48,13 +48,8 @@ type Inbox struct {
 // NewInbox returns the inbox of a node whose raft has just started from the snapshot at base.
 func NewInbox(t Transport, log *Log, snapshots *storage.SnapshotStore, base format.Position) *Inbox {
 	return &Inbox{
-		raft:      t.node.Raft,
-		log:       log,
-		snapshots: snapshots,
-		transport: t,
-		stopped:   t.node.Stopped,
-		base:      base,
-		commits:   make(chan raft.RPC, 1),
+		raft: t.node.Raft, log: log, snapshots: snapshots, transport: t, stopped: t.node.Stopped, base: base,
+		commits: make(chan raft.RPC, 1),
 	}
 }
 
@@ -328,11 +323,8 @@ func (in *Inbox) ObserveCommit(leader raftnode.Peer, at format.Position) {
 		return
 	}
 	req := &raft.AppendEntriesRequest{
-		RPCHeader:         raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.ID), Addr: []byte(leader.Addr)},
-		Term:              at.Term,
-		PrevLogTerm:       at.Term,
-		PrevLogEntry:      at.Index,
-		LeaderCommitIndex: at.Index,
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.ID), Addr: []byte(leader.Addr)},
+		Term:      at.Term, PrevLogTerm: at.Term, PrevLogEntry: at.Index, LeaderCommitIndex: at.Index,
 	}
 	select {
 	case in.commits <- raft.RPC{Command: req, RespChan: make(chan raft.RPCResponse, 1)}:

@@ -46,15 +46,8 @@ var _ raft.MonotonicLogStore = (*Log)(nil)
 // NewLog wraps a node's log. stop is called with errors that raft could not handle, and must not return.
 func NewLog(t Transport, disk *storage.Storage, stop func(error)) *Log {
 	l := &Log{
-		LogStore:   disk.Log,
-		node:       t.node,
-		dir:        disk.Dir,
-		stop:       stop,
-		notifier:   t.notifier,
-		pins:       t.pins,
-		disk:       disk.Log,
-		writes:     make(chan *raftnode.PendingWrite, 1),
-		positionOf: t.cfg.PositionOf,
+		LogStore: disk.Log, node: t.node, dir: disk.Dir, stop: stop, notifier: t.notifier, pins: t.pins,
+		disk: disk.Log, writes: make(chan *raftnode.PendingWrite, 1), positionOf: t.cfg.PositionOf,
 	}
 	last, _ := l.LastIndex() // raft reports the error
 	l.lastMemberChange.Store(last)

@@ -22,12 +22,8 @@ func (t Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAdd
 		return nil, err
 	}
 	p := &pipeline{
-		AppendPipeline: inner,
-		transport:      t,
-		id:             id,
-		addr:           target,
-		responses:      make(chan raft.AppendFuture, responseBuffer),
-		closed:         make(chan struct{}),
+		AppendPipeline: inner, transport: t, id: id, addr: target,
+		responses: make(chan raft.AppendFuture, responseBuffer), closed: make(chan struct{}),
 	}
 	go p.forwardResponses()
 	return p, nil

@@ -59,23 +59,14 @@ func (c Config) storeTime() time.Duration {
 // NewTransport returns a node's transport.
 func NewTransport(node *raftnode.Node, cfg Config) Transport {
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:                  chunkedStream{cfg.Stream, cfg.storeTime()},
-		MaxPool:                 maxPool,
-		Timeout:                 cfg.Timeout,
-		Logger:                  telemetry.RaftLogger(node.Logger),
-		MsgpackUseNewTimeFormat: true,
+		Stream: chunkedStream{cfg.Stream, cfg.storeTime()}, MaxPool: maxPool, Timeout: cfg.Timeout,
+		Logger: telemetry.RaftLogger(node.Logger), MsgpackUseNewTimeFormat: true,
 	})
 	return Transport{
-		NetworkTransport: inner,
-		node:             node,
-		cfg:              cfg,
-		isLeaderInTerm:   node.IsLeaderInTerm,
-		inbox:            make(chan raft.RPC),
-		commitIndex:      func() uint64 { return node.Raft.CommitIndex() },
-		notifier:         &notifier{maxSilence: cfg.Lease / 2, idle: map[raft.ServerID]idlePeriod{}},
-		confirmations:    newConfirmations(),
-		pins:             new(pins),
-		failing:          new(sync.Map),
+		NetworkTransport: inner, node: node, cfg: cfg, isLeaderInTerm: node.IsLeaderInTerm, inbox: make(chan raft.RPC),
+		commitIndex:   func() uint64 { return node.Raft.CommitIndex() },
+		notifier:      &notifier{maxSilence: cfg.Lease / 2, idle: map[raft.ServerID]idlePeriod{}},
+		confirmations: newConfirmations(), pins: new(pins), failing: new(sync.Map),
 	}
 }
 

@@ -39,9 +39,7 @@ func withCluster(ctx context.Context, cf *cli.ClientFlags, do func(*client.Clien
 func clusterCommand(use, short string, args cobra.PositionalArgs, do cli.Action) *cobra.Command {
 	var cf cli.ClientFlags
 	c := &cobra.Command{
-		Use:   use,
-		Short: short,
-		Args:  args,
+		Use: use, Short: short, Args: args,
 		RunE: func(c *cobra.Command, args []string) error {
 			return withCluster(c.Context(), &cf, func(cl *client.Client) error { return do(c.Context(), cl, args, cf.JSON) })
 		},

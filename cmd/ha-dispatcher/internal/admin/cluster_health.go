@@ -137,15 +137,10 @@ func healthFindings(cluster *api.Cluster, health nodeadmin.Health) (problems, wa
 // printHealthJSON prints the report of 'cluster health --json'.
 func printHealthJSON(cluster *api.Cluster, h nodeadmin.Health, problems, warnings []string) error {
 	report := map[string]any{
-		"leader":        cluster.Leader,
-		"framework":     cluster.Framework,
-		"voters":        h.Voters,
-		"healthyVoters": h.HealthyVoters,
-		"canLose":       h.CanLose,
-		"problems":      problems,
-		"warnings":      warnings,
-		"queueFull":     cluster.QueueFull,
-		"deadlocks":     append([]api.Deadlock{}, cluster.Deadlocks...),
+		"leader": cluster.Leader, "framework": cluster.Framework,
+		"voters": h.Voters, "healthyVoters": h.HealthyVoters, "canLose": h.CanLose,
+		"problems": problems, "warnings": warnings,
+		"queueFull": cluster.QueueFull, "deadlocks": append([]api.Deadlock{}, cluster.Deadlocks...),
 	}
 	if len(cluster.Backups) > 0 {
 		report["backups"] = cluster.Backups
@@ -256,10 +251,7 @@ func verificationOf(v *api.Verification) raftstore.Verification {
 	out := raftstore.Verification{Index: v.Index}
 	for _, n := range v.Nodes {
 		out.Members = append(out.Members, raftstore.MemberChecksum{
-			ID:       n.ID,
-			Checksum: n.Checksum,
-			Skipped:  cli.Plain(n.Skipped),
-			Differs:  n.Differs,
+			ID: n.ID, Checksum: n.Checksum, Skipped: cli.Plain(n.Skipped), Differs: n.Differs,
 		})
 	}
 	return out

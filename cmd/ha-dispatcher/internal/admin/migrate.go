@@ -92,11 +92,7 @@ func (f *migrateFlags) run(ctx context.Context) error {
 		return cli.UsageError("--from-zookeeper: %v", err)
 	}
 	o := zkmigrate.Options{
-		Source:     source,
-		DryRun:     f.dryRun,
-		Force:      f.force,
-		Quarantine: f.quarantineFile,
-		Progress:   progressTo(os.Stderr),
+		Source: source, DryRun: f.dryRun, Force: f.force, Quarantine: f.quarantineFile, Progress: progressTo(os.Stderr),
 	}
 	if o.Mesos, err = f.mesos.frameworkLookup(); err != nil {
 		return err

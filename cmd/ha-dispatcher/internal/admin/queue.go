@@ -78,9 +78,8 @@ func newQueuePause(verb, short string, paused bool) *cobra.Command {
 func newQueueList() *cobra.Command {
 	var cf cli.ClientFlags
 	c := &cobra.Command{
-		Use:     "list",
-		Aliases: []string{"ls"},
-		Short:   "List the queues, highest priority first",
+		Use: "list", Aliases: []string{"ls"},
+		Short: "List the queues, highest priority first",
 		Long: `Lists the queues, with their numbers of drivers, the resources that they use, and their limits. Drivers are launched by
 priority, and then in the order in which they were submitted. HELD counts the drivers that wait because the queue is
 paused or has reached a limit.

@@ -250,15 +250,9 @@ func (s *backupSummary) read(f io.Reader, keyFile string) error {
 	}
 	driverCounts := state.Counts()
 	*s = backupSummary{
-		Cluster:    meta.Cluster,
-		LastChange: time.UnixMilli(state.TimeMs()),
-		Index:      meta.Index,
-		Version:    max(meta.Version, 1),
-		Framework:  state.Framework().ID,
-		Waiting:    driverCounts.Waiting,
-		Running:    driverCounts.Active,
-		Retrying:   driverCounts.Retrying,
-		Finished:   driverCounts.Finished,
+		Cluster: meta.Cluster, LastChange: time.UnixMilli(state.TimeMs()), Index: meta.Index, Version: max(meta.Version, 1),
+		Framework: state.Framework().ID, Waiting: driverCounts.Waiting, Running: driverCounts.Active, Retrying: driverCounts.Retrying,
+		Finished: driverCounts.Finished,
 	}
 	state.Apps(func(*fsm.App) bool {
 		s.Applications++

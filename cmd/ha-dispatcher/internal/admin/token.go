@@ -20,8 +20,7 @@ import (
 // Those in the file of 'serve --auth-tokens' are separate.
 func newToken() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "token",
-		Short: "Create and revoke tokens for clients",
+		Use: "token", Short: "Create and revoke tokens for clients",
 		Long: `Manages the tokens that clients authenticate with. A token is valid on all nodes.
 
 You need the operate role to list, create or revoke tokens.

@@ -103,12 +103,7 @@ func (f *ClientFlags) Config() (client.Config, error) {
 		return client.Config{}, err
 	}
 	return client.Config{
-		Servers:    f.Servers,
-		RetryFor:   f.timeout,
-		Stale:      f.stale,
-		Token:      token,
-		TLS:        conf,
-		OnRepeated: f.recordRepeated,
+		Servers: f.Servers, RetryFor: f.timeout, Stale: f.stale, Token: token, TLS: conf, OnRepeated: f.recordRepeated,
 	}, nil
 }
 

@@ -108,9 +108,7 @@ func contextText(flags *pflag.FlagSet) (text string, err error) {
 // that context.
 func contextCommand(use, short string, do func(name, path string) error) *cobra.Command {
 	return &cobra.Command{
-		Use:   use,
-		Short: short,
-		Args:  cobra.ExactArgs(1),
+		Use: use, Short: short, Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			path, err := contextPath(args[0])
 			if err != nil {

@@ -42,11 +42,8 @@ is sent over plain HTTP, so use a network that you trust.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			opts := localmesos.Options{
-				Addr:       net.JoinHostPort(f.host, strconv.Itoa(f.port)),
-				Agents:     f.agents,
-				Resources:  f.resources,
-				Attributes: f.attributes,
-				WorkDir:    f.workDir,
+				Addr: net.JoinHostPort(f.host, strconv.Itoa(f.port)), Agents: f.agents,
+				Resources: f.resources, Attributes: f.attributes, WorkDir: f.workDir,
 			}
 			if f.credentials != "" {
 				var err error

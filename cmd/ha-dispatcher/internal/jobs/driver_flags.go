@@ -251,8 +251,7 @@ func (f *DriverFlags) confProperties() (map[string]string, error) {
 		flag, form, prefix string
 		pairs              []string
 	}{
-		{"--conf", "KEY=VALUE", "", f.conf},
-		{"--env", "NAME=VALUE", sparkconf.DriverEnv.Name, f.env},
+		{"--conf", "KEY=VALUE", "", f.conf}, {"--env", "NAME=VALUE", sparkconf.DriverEnv.Name, f.env},
 	} {
 		for _, text := range option.pairs {
 			key, value, err := splitKeyValue(option.flag, text, option.form)

@@ -47,12 +47,9 @@ var stateColors = map[string]string{
 	"RUNNING":   "36", // cyan
 	"FINISHED":  "32", // green
 	"QUEUED":    "33", // yellow
-	"LAUNCHING": "33",
-	"RETRYING":  "33",
-	"KILLING":   "33",
-	"FAILED":    "31", // red
-	"LOST":      "31",
-	"ERROR":     "31",
+	"LAUNCHING": "33", "RETRYING": "33", "KILLING": "33",
+	"FAILED": "31", // red
+	"LOST":   "31", "ERROR": "31",
 }
 
 // normalColor is the ANSI code of the terminal's default color.

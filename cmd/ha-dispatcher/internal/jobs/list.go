@@ -24,10 +24,9 @@ func newList() *cobra.Command {
 	var quiet, group bool
 	var output string
 	c := &cobra.Command{
-		Use:        "list",
-		Aliases:    []string{"ls", "ps"},
-		SuggestFor: []string{"get"},
-		Short:      "List drivers, latest first",
+		Use:     "list",
+		Aliases: []string{"ls", "ps"}, SuggestFor: []string{"get"},
+		Short: "List drivers, latest first",
 		Example: `  ha-dispatcher list --state RUNNING,QUEUED
   ha-dispatcher list --user ann --label team:etl -o wide
 

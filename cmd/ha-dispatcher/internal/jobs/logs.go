@@ -167,9 +167,7 @@ func sampleLogs(ctx context.Context, cl *client.Client, id string, a *api.Attemp
 			sample.Written = *a.EndedAt
 		}
 		err = cl.Logs(ctx, sample, id, client.LogOptions{
-			Stderr:   o.Stderr,
-			Attempt:  a.Number,
-			Tail:     &tail,
+			Stderr: o.Stderr, Attempt: a.Number, Tail: &tail,
 			Modified: func(at time.Time) { sample.Written, sample.Exact = at, true },
 		})
 		if err != nil || sample.End() {

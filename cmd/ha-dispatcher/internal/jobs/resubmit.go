@@ -96,10 +96,7 @@ and B, only B is resubmitted.
 					}
 					started[reply.ID] = true
 					rcpt := receipt{
-						id:       reply.ID,
-						warnings: reply.Warnings,
-						reply:    reply,
-						Repeated: reply.Repeated,
+						id: reply.ID, warnings: reply.Warnings, reply: reply, Repeated: reply.Repeated,
 					}
 					report := func() error { return wf.report(c.Context(), cl, &cf, rcpt) }
 					if wf.wait || wf.follow {

@@ -236,10 +236,8 @@ func writeAttempts(w io.Writer, attempts []api.Attempt) {
 func submissionRows(row func(name string, value any), d *api.Driver) {
 	commandKey := sparkconf.DriverCommand.Name
 	for _, f := range []struct{ name, value string }{
-		{"command", d.Properties[commandKey]},
-		{"application", d.AppResource},
-		{"main class", d.MainClass},
-		{"arguments", shellJoin(d.AppArgs)},
+		{"command", d.Properties[commandKey]}, {"application", d.AppResource},
+		{"main class", d.MainClass}, {"arguments", shellJoin(d.AppArgs)},
 	} {
 		if f.value != "" {
 			row(f.name, f.value)
@@ -249,8 +247,7 @@ func submissionRows(row func(name string, value any), d *api.Driver) {
 		name   string
 		values map[string]string
 	}{
-		{"property", d.Properties},
-		{"environment", d.Environment},
+		{"property", d.Properties}, {"environment", d.Environment},
 	} {
 		for _, key := range slices.Sorted(maps.Keys(list.values)) {
 			if key != commandKey {

@@ -158,11 +158,7 @@ func (f *submitFlags) submit(ctx context.Context, c *client.Client, cf *cli.Clie
 		fmt.Fprintf(os.Stderr, "this run has already succeeded as %s; to repeat it, change --run-generation\n", reply.SubmissionID)
 	}
 	rcpt := receipt{
-		id:       reply.SubmissionID,
-		warnings: reply.Warnings,
-		reply:    reply,
-		Repeated: reply.Repeated,
-		Run:      reply.Run,
+		id: reply.SubmissionID, warnings: reply.Warnings, reply: reply, Repeated: reply.Repeated, Run: reply.Run,
 	}
 	return f.report(ctx, c, cf, rcpt)
 }

@@ -144,12 +144,7 @@ func (f *backfillFlags) start(ctx context.Context, cl *client.Client, name strin
 		}
 	}
 	out, err := cl.Backfill(ctx, name, api.ScheduleBackfill{
-		From:        first,
-		To:          last,
-		Failed:      f.failed,
-		Missing:     f.missing,
-		DryRun:      f.dryRun,
-		IgnorePause: f.ignorePause,
+		From: first, To: last, Failed: f.failed, Missing: f.missing, DryRun: f.dryRun, IgnorePause: f.ignorePause,
 	})
 	if err != nil {
 		return err

@@ -15,8 +15,7 @@ func Commands() []*cobra.Command { return []*cobra.Command{newSchedule()} }
 // newSchedule returns the 'schedule' command, which only groups its subcommands.
 func newSchedule() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "schedule",
-		Short: "Run drivers on a schedule",
+		Use: "schedule", Short: "Run drivers on a schedule",
 		Long: `Runs a driver at regular times, as cron does. Each scheduled time starts one run, even if the leader changes. A run is an
 ordinary driver, so 'status', 'logs' and 'kill' work on it.`,
 		Example: `  # Run a report at 02:00 UTC every night, and see how its runs went

@@ -26,9 +26,8 @@ func newConfig() *cobra.Command {
 	c := &cobra.Command{Use: "config", Short: "Check the configuration file of a node"}
 	var f serveFlags
 	check := &cobra.Command{
-		Use:                   "check FILE [flags of serve]",
-		DisableFlagsInUseLine: true,
-		Short:                 "Report what is wrong with a configuration file",
+		Use: "check FILE [flags of serve]", DisableFlagsInUseLine: true,
+		Short: "Report what is wrong with a configuration file",
 		Long: `Checks a configuration file before you start a node with it. It reports settings that would prevent 'serve --config FILE'
 from starting, and certificates that others would reject.
 

@@ -68,19 +68,13 @@ func (f *serveFlags) config() (node.Config, error) {
 	sparkConf, propertiesPath, err := f.properties.Load()
 	errs = append(errs, err)
 	cfg := node.Config{
-		ID:            f.nodeID,
-		DataDir:       f.dataDir,
-		RaftAddr:      f.raftAddr,
-		RaftAdvertise: f.raftAdvertise,
-		RESTAddr:      net.JoinHostPort(host, strconv.Itoa(f.port)),
-		WebUIAddr:     net.JoinHostPort(host, strconv.Itoa(f.webuiPort)),
-		PublicHost:    public,
-		Master:        strings.TrimPrefix(f.master, "mesos://"),
-		Name:          f.name,
-		Spark:         sparkConf,
-		Version:       f.version,
-		Backends:      f.backends,
-		Logger:        f.logger(),
+		ID: f.nodeID, DataDir: f.dataDir, RaftAddr: f.raftAddr, RaftAdvertise: f.raftAdvertise,
+		RESTAddr:   net.JoinHostPort(host, strconv.Itoa(f.port)),
+		WebUIAddr:  net.JoinHostPort(host, strconv.Itoa(f.webuiPort)),
+		PublicHost: public,
+		Master:     strings.TrimPrefix(f.master, "mesos://"),
+		Name:       f.name, Spark: sparkConf, Version: f.version, Backends: f.backends,
+		Logger: f.logger(),
 	}
 	// --pprof is either a boolean, which serves profiles on the port of the web UI, or an address of its own.
 	if onWebPort, err := strconv.ParseBool(f.pprof); err == nil {
@@ -216,10 +210,7 @@ func (f *serveFlags) applyAccess(cfg *node.Config) error {
 	}
 	cfg.REST.TLS = rest.TLSConfig{CertFile: f.restCert, KeyFile: f.restKey, ClientCAFile: f.restClientCA}
 	cfg.REST.Auth = rest.AuthConfig{
-		TokenFile:            f.tokenFile,
-		Reads:                f.authReads,
-		AllowUnauthenticated: f.allowUnauthenticated,
-		AllowPlainHTTP:       f.allowPlainHTTP,
+		TokenFile: f.tokenFile, Reads: f.authReads, AllowUnauthenticated: f.allowUnauthenticated, AllowPlainHTTP: f.allowPlainHTTP,
 	}
 	errs := []error{f.applyNames(cfg)}
 	// parseOrRecord parses the networks of a flag, and adds any error to errs.

@@ -40,10 +40,7 @@ type client struct {
 // belongs to Load.schedule.
 func (c *Config) newClient(i int) *client {
 	return &client{
-		cfg:    c,
-		server: i % len(c.urls),
-		random: rand.New(rand.NewPCG(c.Seed, uint64(i)+2)),
-		states: make(map[string]int),
+		cfg: c, server: i % len(c.urls), random: rand.New(rand.NewPCG(c.Seed, uint64(i)+2)), states: make(map[string]int),
 	}
 }
 

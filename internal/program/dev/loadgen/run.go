@@ -23,16 +23,9 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		return clients[i]
 	})
 	r := &Report{
-		Mode:       cfg.Mode,
-		Servers:    cfg.Servers,
-		Clients:    cfg.Clients,
-		KeepAlive:  !cfg.CloseConnections,
-		Rate:       cfg.Rate,
-		Properties: cfg.Properties,
-		Seconds:    elapsed.Seconds(),
-		Submit:     stats[string(Submit)],
-		Status:     stats[string(Status)],
-		States:     make(map[string]int),
+		Mode: cfg.Mode, Servers: cfg.Servers, Clients: cfg.Clients, KeepAlive: !cfg.CloseConnections, Rate: cfg.Rate,
+		Properties: cfg.Properties, Seconds: elapsed.Seconds(), Submit: stats[string(Submit)], Status: stats[string(Status)],
+		States: make(map[string]int),
 	}
 	for _, c := range clients {
 		r.IDs = append(r.IDs, c.ids...)

@@ -75,11 +75,7 @@ func latencyOf(samples []time.Duration) Latency {
 		sum += d
 	}
 	return Latency{
-		Mean: ms(sum / time.Duration(len(samples))),
-		P50:  percentile(0.5),
-		P90:  percentile(0.9),
-		P99:  percentile(0.99),
-		P999: percentile(0.999),
-		Max:  ms(samples[len(samples)-1]),
+		Mean: ms(sum / time.Duration(len(samples))), P50: percentile(0.5), P90: percentile(0.9), P99: percentile(0.99),
+		P999: percentile(0.999), Max: ms(samples[len(samples)-1]),
 	}
 }

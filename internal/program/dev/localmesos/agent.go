@@ -74,16 +74,10 @@ func (m *Mesos) addAgent(i int) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	a := &agent{
-		m:              m,
-		id:             fmt.Sprintf("%s-S%d", m.master.id, i),
-		number:         i + 1,
-		hostname:       hostname,
-		total:          total,
-		attributes:     attributes,
-		tasks:          map[taskKey]*agentTask{},
-		executors:      map[executorKey]*executor{},
-		knownExecutors: map[executorKey]*executor{},
-		frameworks:     map[string]*mesos.FrameworkInfo{},
+		m: m, id: fmt.Sprintf("%s-S%d", m.master.id, i), number: i + 1, hostname: hostname,
+		total: total, attributes: attributes,
+		tasks: map[taskKey]*agentTask{}, executors: map[executorKey]*executor{},
+		knownExecutors: map[executorKey]*executor{}, frameworks: map[string]*mesos.FrameworkInfo{},
 	}
 	m.agents = append(m.agents, a)
 	m.agentsByID[a.id] = a

@@ -132,10 +132,8 @@ func (m *Mesos) prepareTask(ctx context.Context, at *agentTask) bool {
 func (m *Mesos) execute(at *agentTask) {
 	m.mu.Lock()
 	extra := map[string]string{
-		"MESOS_TASK_ID":         at.id(),
-		"MESOS_AGENT_ID":        at.agent.id,
-		"MESOS_CONTAINER_ID":    at.containerID,
-		"MESOS_ALLOCATION_ROLE": at.role,
+		"MESOS_TASK_ID": at.id(), "MESOS_AGENT_ID": at.agent.id,
+		"MESOS_CONTAINER_ID": at.containerID, "MESOS_ALLOCATION_ROLE": at.role,
 	}
 	if at.agent.frameworks[at.frameworkID].GetCheckpoint() {
 		extra["MESOS_CHECKPOINT"] = "1"

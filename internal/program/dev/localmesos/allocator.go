@@ -181,25 +181,17 @@ func (m *Mesos) offerable(free mesos.Resources, a *agent, c allocClient) mesos.R
 func (m *Mesos) makeOffer(a *agent, c allocClient, rs mesos.Resources) mesos.Offer {
 	o := &offer{
 		id:        fmt.Sprintf("%s-O%d", m.master.id, m.master.nextOffer),
-		framework: c.framework,
-		agent:     a,
-		role:      c.role,
-		resources: rs,
+		framework: c.framework, agent: a, role: c.role, resources: rs,
 	}
 	m.master.nextOffer++
 	m.master.offers[o.id] = o
 	a.offered.Add(rs...)
 	c.framework.addToShare(rs)
 	out := mesos.Offer{
-		ID:             mesos.OfferID{Value: o.id},
-		FrameworkID:    mesos.FrameworkID{Value: c.framework.id},
-		AgentID:        mesos.AgentID{Value: a.id},
-		Hostname:       a.hostname,
-		URL:            a.url(),
-		Resources:      forFramework(rs, c.framework, c.role),
-		Attributes:     a.attributes,
-		ExecutorIDs:    a.executorIDs(c.framework.id),
-		Unavailability: a.unavailability,
+		ID: mesos.OfferID{Value: o.id}, FrameworkID: mesos.FrameworkID{Value: c.framework.id},
+		AgentID: mesos.AgentID{Value: a.id}, Hostname: a.hostname, URL: a.url(),
+		Resources: forFramework(rs, c.framework, c.role), Attributes: a.attributes,
+		ExecutorIDs: a.executorIDs(c.framework.id), Unavailability: a.unavailability,
 	}
 	if c.framework.hasCapability(mesos.FrameworkInfo_Capability_MULTI_ROLE) {
 		out.AllocationInfo = &mesos.Resource_AllocationInfo{Role: &c.role}

@@ -115,9 +115,7 @@ func (a *agent) newExecutor(f *framework, t *task) *executor {
 	rs, _ := fromFramework(t.info.Executor.Resources) // valid, checked by validateResources
 	e := &executor{
 		container: a.newContainer(f.id, t.info.Executor.ExecutorID.Value, t.role),
-		info:      t.info.Executor,
-		resources: rs,
-		started:   make(chan struct{}),
+		info:      t.info.Executor, resources: rs, started: make(chan struct{}),
 	}
 	if a.m.opts.AuthenticateExecutors {
 		e.token = uuid.NewString()

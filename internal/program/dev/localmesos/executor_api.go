@@ -51,10 +51,8 @@ func (m *Mesos) serveAgent(a *agent) (addr string, err error) {
 	mux.HandleFunc("/api/v1/executor", api)
 	mux.HandleFunc(fmt.Sprintf("/slave(%d)/api/v1/executor", a.number), api)
 	server := &http.Server{
-		Handler:           rejectBrowsers(mux),
-		ReadHeaderTimeout: 30 * time.Second,
-		MaxHeaderBytes:    64 << 10,
-		ErrorLog:          slog.NewLogLogger(m.log.Handler(), slog.LevelDebug),
+		Handler: rejectBrowsers(mux), ReadHeaderTimeout: 30 * time.Second, MaxHeaderBytes: 64 << 10,
+		ErrorLog: slog.NewLogLogger(m.log.Handler(), slog.LevelDebug),
 	}
 	context.AfterFunc(m.ctx, func() { server.Close() })
 	m.wg.Go(func() {

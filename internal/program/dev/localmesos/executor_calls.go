@@ -76,15 +76,10 @@ func (e *executor) hasHadTasks() bool {
 func (e *executor) subscribedEvent() *execproto.Event {
 	a, port := e.agent, address(e.agent.m.servers[0].addr).Port
 	return &execproto.Event{Type: execproto.Event_SUBSCRIBED, Subscribed: &execproto.Event_Subscribed{
-		ExecutorInfo:  *e.info,
-		FrameworkInfo: *a.frameworks[e.frameworkID],
-		ContainerID:   &mesos.ContainerID{Value: e.containerID},
+		ExecutorInfo: *e.info, FrameworkInfo: *a.frameworks[e.frameworkID], ContainerID: &mesos.ContainerID{Value: e.containerID},
 		AgentInfo: mesos.AgentInfo{
-			ID:         &mesos.AgentID{Value: a.id},
-			Hostname:   a.hostname,
-			Port:       &port,
-			Resources:  a.total,
-			Attributes: a.attributes,
+			ID: &mesos.AgentID{Value: a.id}, Hostname: a.hostname, Port: &port,
+			Resources: a.total, Attributes: a.attributes,
 		},
 	}}
 }

@@ -145,10 +145,8 @@ func openHTTP(ctx context.Context, value string, opts *Options) (io.ReadCloser, 
 	}
 	// A separate transport leaves no idle connection open.
 	transport := &http.Transport{
-		Proxy:             http.ProxyFromEnvironment,
-		DisableKeepAlives: true,
-		ForceAttemptHTTP2: true,
-		DialContext:       dial.ContextFunc(opts.Network, net.Dialer{}),
+		Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, ForceAttemptHTTP2: true,
+		DialContext: dial.ContextFunc(opts.Network, net.Dialer{}),
 	}
 	if opts.FetchCAFile != "" {
 		pem, err := textfile.ReadRaw(opts.FetchCAFile)

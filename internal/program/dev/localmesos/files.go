@@ -181,13 +181,8 @@ func queryInt(r *http.Request, name string, fallback int64) (int64, error) {
 func (m *Mesos) browseFiles(w http.ResponseWriter, r *http.Request) {
 	list, err := m.listFiles(r.URL.Query().Get("path"), func(path string, info fs.FileInfo) object {
 		return object{
-			"path":  path,
-			"size":  info.Size(),
-			"nlink": 1,
-			"mode":  info.Mode().String(),
-			"mtime": unixSeconds(info.ModTime()),
-			"uid":   "",
-			"gid":   "",
+			"path": path, "size": info.Size(), "nlink": 1,
+			"mode": info.Mode().String(), "mtime": unixSeconds(info.ModTime()), "uid": "", "gid": "",
 		}
 	})
 	if err != nil {

@@ -92,11 +92,8 @@ func (m *Mesos) sendInverseOffers(a *agent) {
 		m.master.nextOffer++
 		m.sendEvent(f, &scheduler.Event{Type: scheduler.Event_INVERSE_OFFERS, InverseOffers: &scheduler.Event_InverseOffers{
 			InverseOffers: []mesos.InverseOffer{{
-				OfferID:        mesos.OfferID{Value: o.id},
-				FrameworkID:    mesos.FrameworkID{Value: id},
-				AgentID:        &mesos.AgentID{Value: a.id},
-				URL:            a.url(),
-				Unavailability: *a.unavailability,
+				OfferID: mesos.OfferID{Value: o.id}, FrameworkID: mesos.FrameworkID{Value: id},
+				AgentID: &mesos.AgentID{Value: a.id}, URL: a.url(), Unavailability: *a.unavailability,
 			}},
 		}})
 	}
@@ -125,9 +122,8 @@ func (m *Mesos) respondToInverseOffers(
 			}
 			refuseFor := refuseDuration(filters)
 			*o = inverseOffer{filteredUntil: time.Now().Add(refuseFor), status: &allocator.InverseOfferStatus{
-				Status:      &response,
-				FrameworkID: mesos.FrameworkID{Value: f.id},
-				Timestamp:   mesos.TimeInfo{Nanoseconds: time.Now().UnixNano()},
+				Status: &response, FrameworkID: mesos.FrameworkID{Value: f.id},
+				Timestamp: mesos.TimeInfo{Nanoseconds: time.Now().UnixNano()},
 			}}
 			m.after(refuseFor+time.Millisecond, m.wakeAllocator)
 		}

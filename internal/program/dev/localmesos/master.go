@@ -36,14 +36,10 @@ func (m *Mesos) elect(i int) {
 	old := m.master
 	m.leader = i
 	m.master = &master{
-		id:          newMasterID(),
-		elected:     time.Now(),
-		frameworks:  map[string]*framework{},
-		completed:   map[string]*framework{},
-		offers:      map[string]*offer{},
-		recovered:   map[string]bool{},
-		unreachable: map[string]time.Time{},
-		gone:        map[string]time.Time{},
+		id: newMasterID(), elected: time.Now(),
+		frameworks: map[string]*framework{}, completed: map[string]*framework{},
+		offers: map[string]*offer{}, recovered: map[string]bool{},
+		unreachable: map[string]time.Time{}, gone: map[string]time.Time{},
 	}
 	m.heldEvents = nil
 	if i >= 0 {

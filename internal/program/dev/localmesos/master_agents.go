@@ -60,13 +60,8 @@ func (m *Mesos) recoverTask(a *agent, at *agentTask, wasKnown bool) {
 	f := m.recoverFramework(a, at.frameworkID)
 	delete(f.unreachable, at.id())
 	t := &task{
-		frameworkID: f.id,
-		agent:       a,
-		info:        at.info,
-		role:        at.role,
-		resources:   at.resources,
-		state:       at.state,
-		container:   at.containerStatus(),
+		frameworkID: f.id, agent: a, info: at.info, role: at.role, resources: at.resources,
+		state: at.state, container: at.containerStatus(),
 	}
 	m.addTask(f, t)
 	if !wasKnown {

@@ -66,9 +66,7 @@ func (m *Mesos) executorExited(e *executor) {
 func (m *Mesos) sendFailure(f *framework, a *agent, executorID string, status int) {
 	code := int32(status)
 	m.sendEvent(f, &scheduler.Event{Type: scheduler.Event_FAILURE, Failure: &scheduler.Event_Failure{
-		AgentID:    &mesos.AgentID{Value: a.id},
-		ExecutorID: &mesos.ExecutorID{Value: executorID},
-		Status:     &code,
+		AgentID: &mesos.AgentID{Value: a.id}, ExecutorID: &mesos.ExecutorID{Value: executorID}, Status: &code,
 	}})
 }
 
@@ -116,8 +114,6 @@ func (m *Mesos) executorMessage(e *executor, data []byte) {
 		return
 	}
 	m.sendEvent(f, &scheduler.Event{Type: scheduler.Event_MESSAGE, Message: &scheduler.Event_Message{
-		AgentID:    mesos.AgentID{Value: e.agent.id},
-		ExecutorID: mesos.ExecutorID{Value: e.executorID},
-		Data:       data,
+		AgentID: mesos.AgentID{Value: e.agent.id}, ExecutorID: mesos.ExecutorID{Value: e.executorID}, Data: data,
 	}})
 }

@@ -51,13 +51,8 @@ func (f *framework) roles() []string {
 
 func newFramework(id string, info *mesos.FrameworkInfo) *framework {
 	return &framework{
-		id:          id,
-		info:        info,
-		registered:  time.Now(),
-		suppressed:  map[string]bool{},
-		filters:     map[*agent][]filter{},
-		tasks:       map[string]*task{},
-		unreachable: map[string]*task{},
+		id: id, info: info, registered: time.Now(), suppressed: map[string]bool{}, filters: map[*agent][]filter{},
+		tasks: map[string]*task{}, unreachable: map[string]*task{},
 	}
 }
 
@@ -139,9 +134,7 @@ func errorEvent(message string) *scheduler.Event {
 func (m *Mesos) subscribedEvent(id string) *scheduler.Event {
 	heartbeatSeconds := m.opts.HeartbeatInterval.Seconds()
 	return &scheduler.Event{Type: scheduler.Event_SUBSCRIBED, Subscribed: &scheduler.Event_Subscribed{
-		FrameworkID:              &mesos.FrameworkID{Value: id},
-		HeartbeatIntervalSeconds: &heartbeatSeconds,
-		MasterInfo:               m.masterInfo(),
+		FrameworkID: &mesos.FrameworkID{Value: id}, HeartbeatIntervalSeconds: &heartbeatSeconds, MasterInfo: m.masterInfo(),
 	}}
 }
 

@@ -286,12 +286,8 @@ func isTerminal(s mesos.TaskState) bool {
 // is sent once and needs no acknowledgement.
 func newMasterStatus(taskID, agentID string, state mesos.TaskState, reason mesos.TaskStatus_Reason, message string) *mesos.TaskStatus {
 	s := &mesos.TaskStatus{
-		TaskID:    mesos.TaskID{Value: taskID},
-		State:     &state,
-		Reason:    &reason,
-		Message:   &message,
-		Source:    mesos.SOURCE_MASTER.Enum(),
-		Timestamp: timestamp(time.Now()),
+		TaskID: mesos.TaskID{Value: taskID}, State: &state, Reason: &reason, Message: &message,
+		Source: mesos.SOURCE_MASTER.Enum(), Timestamp: timestamp(time.Now()),
 	}
 	if agentID != "" {
 		s.AgentID = &mesos.AgentID{Value: agentID}

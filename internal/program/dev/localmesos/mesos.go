@@ -69,12 +69,9 @@ func Start(ctx context.Context, opts Options) (_ *Mesos, err error) {
 		return nil, err
 	}
 	m := &Mesos{
-		opts:       opts,
-		log:        opts.Logger,
-		started:    time.Now(),
-		wakeup:     make(chan struct{}, 1),
-		timers:     map[*timer]struct{}{},
-		agentsByID: map[string]*agent{},
+		opts: opts, log: opts.Logger, started: time.Now(),
+		wakeup: make(chan struct{}, 1),
+		timers: map[*timer]struct{}{}, agentsByID: map[string]*agent{},
 	}
 	m.faults.Store(&Faults{})
 	m.released.Store(new(make(chan struct{})))

@@ -96,8 +96,7 @@ done
 func startSpawner() (*spawner, error) {
 	s := &spawner{
 		marker:   fmt.Sprintf("%d-%d", os.Getpid(), time.Now().UnixNano()),
-		requests: make(chan startRequest),
-		done:     make(chan struct{}),
+		requests: make(chan startRequest), done: make(chan struct{}),
 	}
 	s.guard = exec.Command("/bin/sh", "-c", guardScript, s.marker)
 	s.guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that ^C does not reach it
@@ -157,13 +156,8 @@ func (s *spawner) startHere(spec processSpec) (*osProcess, error) {
 	}
 	cmd, err := startRetryingBusy(func() *exec.Cmd {
 		return &exec.Cmd{
-			Path:        spec.path,
-			Args:        spec.args,
-			Env:         append(slices.Clip(spec.env), markerEnv+"="+s.marker),
-			Dir:         spec.dir,
-			Stdout:      files[0],
-			Stderr:      files[1],
-			SysProcAttr: taskProcAttr(),
+			Path: spec.path, Args: spec.args, Env: append(slices.Clip(spec.env), markerEnv+"="+s.marker), Dir: spec.dir,
+			Stdout: files[0], Stderr: files[1], SysProcAttr: taskProcAttr(),
 		}
 	})
 	if err != nil {

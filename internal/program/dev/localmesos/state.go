@@ -34,12 +34,7 @@ func (m *Mesos) masterInfo() *mesos.MasterInfo {
 	port, pid := uint32(a.Port), "master@"+s.addr
 	v := mesosVersion
 	info := &mesos.MasterInfo{
-		ID:           m.master.id,
-		Port:         &port,
-		PID:          &pid,
-		Hostname:     a.Hostname,
-		Version:      &v,
-		Address:      &a,
+		ID: m.master.id, Port: &port, PID: &pid, Hostname: a.Hostname, Version: &v, Address: &a,
 		Capabilities: []mesos.MasterInfo_Capability{{Type: mesos.MasterInfo_Capability_AGENT_UPDATE}},
 	}
 	if ip := net.ParseIP(a.GetHostname()).To4(); ip != nil {
@@ -69,19 +64,12 @@ func (m *Mesos) stateJSON() any {
 		}
 	}
 	for k, v := range (object{
-		"version":            mesosVersion,
-		"id":                 m.master.id,
-		"pid":                "master@" + s.addr,
-		"hostname":           host,
-		"leader":             "master@" + s.addr,
-		"leader_info":        object{"id": m.master.id, "pid": "master@" + s.addr, "port": address(s.addr).Port, "hostname": host},
-		"start_time":         unixSeconds(m.started),
-		"elected_time":       unixSeconds(m.master.elected),
-		"activated_slaves":   active,
-		"unreachable_slaves": len(m.master.unreachable),
-		"deactivated_slaves": deactivated,
-		"flags":              object{"work_dir": m.workDir},
-		"orphan_tasks":       []any{},
+		"version": mesosVersion, "id": m.master.id, "pid": "master@" + s.addr, "hostname": host,
+		"leader":      "master@" + s.addr,
+		"leader_info": object{"id": m.master.id, "pid": "master@" + s.addr, "port": address(s.addr).Port, "hostname": host},
+		"start_time":  unixSeconds(m.started), "elected_time": unixSeconds(m.master.elected),
+		"activated_slaves": active, "unreachable_slaves": len(m.master.unreachable),
+		"deactivated_slaves": deactivated, "flags": object{"work_dir": m.workDir}, "orphan_tasks": []any{},
 	}) {
 		doc[k] = v
 	}
@@ -186,28 +174,14 @@ func (f *framework) json() object {
 		completed = append(completed, t.json())
 	}
 	return object{
-		"id":                f.id,
-		"name":              f.info.Name,
-		"user":              f.info.User,
-		"principal":         f.info.GetPrincipal(),
-		"hostname":          f.info.GetHostname(),
-		"webui_url":         f.info.GetWebUiURL(),
-		"labels":            f.info.Labels.GetLabels(),
-		"active":            f.stream != nil,
-		"connected":         f.stream != nil,
-		"recovered":         f.recovered,
-		"failover_timeout":  f.info.GetFailoverTimeout(),
-		"checkpoint":        f.info.GetCheckpoint(),
-		"registered_time":   unixSeconds(f.registered),
-		"reregistered_time": unixSeconds(f.reregistered),
+		"id": f.id, "name": f.info.Name, "user": f.info.User, "principal": f.info.GetPrincipal(),
+		"hostname": f.info.GetHostname(), "webui_url": f.info.GetWebUiURL(), "labels": f.info.Labels.GetLabels(),
+		"active": f.stream != nil, "connected": f.stream != nil, "recovered": f.recovered,
+		"failover_timeout": f.info.GetFailoverTimeout(), "checkpoint": f.info.GetCheckpoint(),
+		"registered_time": unixSeconds(f.registered), "reregistered_time": unixSeconds(f.reregistered),
 		"unregistered_time": unixSeconds(f.unregistered),
-		"roles":             f.roles(),
-		"capabilities":      capabilities,
-		"used_resources":    resourcesJSON(used),
-		"resources":         resourcesJSON(used),
-		"tasks":             sortByID(tasks),
-		"unreachable_tasks": sortByID(unreachable),
-		"completed_tasks":   completed,
+		"roles":             f.roles(), "capabilities": capabilities, "used_resources": resourcesJSON(used), "resources": resourcesJSON(used),
+		"tasks": sortByID(tasks), "unreachable_tasks": sortByID(unreachable), "completed_tasks": completed,
 	}
 }
 
@@ -237,16 +211,8 @@ func (t *task) json() object {
 		labels = append(labels, object{"key": l.Key, "value": l.GetValue()})
 	}
 	return object{
-		"id":           t.id(),
-		"name":         t.info.Name,
-		"framework_id": t.frameworkID,
-		"executor_id":  executor,
-		"slave_id":     t.agent.id,
-		"state":        t.state.String(),
-		"role":         t.role,
-		"resources":    resourcesJSON(t.resources),
-		"statuses":     statuses,
-		"labels":       labels,
+		"id": t.id(), "name": t.info.Name, "framework_id": t.frameworkID, "executor_id": executor, "slave_id": t.agent.id,
+		"state": t.state.String(), "role": t.role, "resources": resourcesJSON(t.resources), "statuses": statuses, "labels": labels,
 	}
 }
 

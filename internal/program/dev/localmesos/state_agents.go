@@ -57,25 +57,14 @@ func (a *agent) json() object {
 		}
 	}
 	doc := object{
-		"id":                        a.id,
-		"pid":                       a.pid(),
-		"hostname":                  a.hostname,
-		"port":                      address(a.m.servers[0].addr).Port,
-		"active":                    a.connected && !a.draining && !a.deactivated,
-		"deactivated":               a.draining || a.deactivated,
-		"version":                   mesosVersion,
-		"registered_time":           unixSeconds(a.registeredAt),
-		"attributes":                attributesJSON(a.attributes),
-		"resources":                 resourcesJSON(a.total),
-		"used_resources":            resourcesJSON(a.used),
-		"offered_resources":         resourcesJSON(a.offered),
-		"reserved_resources":        reserved,
-		"unreserved_resources":      resourcesJSON(unreservedTotal),
-		"reserved_resources_full":   encodeNow(reservedFull),
-		"unreserved_resources_full": encodeNow(unreservedTotal),
-		"used_resources_full":       encodeNow(a.used),
-		"offered_resources_full":    encodeNow(a.offered),
-		"capabilities":              []string{"MULTI_ROLE", "HIERARCHICAL_ROLE", "RESERVATION_REFINEMENT"},
+		"id": a.id, "pid": a.pid(), "hostname": a.hostname, "port": address(a.m.servers[0].addr).Port,
+		"active": a.connected && !a.draining && !a.deactivated, "deactivated": a.draining || a.deactivated,
+		"version": mesosVersion, "registered_time": unixSeconds(a.registeredAt), "attributes": attributesJSON(a.attributes),
+		"resources": resourcesJSON(a.total), "used_resources": resourcesJSON(a.used), "offered_resources": resourcesJSON(a.offered),
+		"reserved_resources": reserved, "unreserved_resources": resourcesJSON(unreservedTotal),
+		"reserved_resources_full": encodeNow(reservedFull), "unreserved_resources_full": encodeNow(unreservedTotal),
+		"used_resources_full": encodeNow(a.used), "offered_resources_full": encodeNow(a.offered),
+		"capabilities": []string{"MULTI_ROLE", "HIERARCHICAL_ROLE", "RESERVATION_REFINEMENT"},
 	}
 	if state := a.drainState(); state != "" {
 		doc["estimated_drain_start_time_seconds"] = unixSeconds(a.drainingAt)
@@ -133,11 +122,8 @@ func (m *Mesos) registryJSON() any {
 		}
 	}
 	return object{
-		"master":      object{"info": m.masterInfo()},
-		"slaves":      object{"slaves": admitted},
-		"unreachable": object{"slaves": unreachable},
-		"gone":        object{"slaves": gone},
-		"machines":    object{"machines": machines},
+		"master": object{"info": m.masterInfo()}, "slaves": object{"slaves": admitted}, "unreachable": object{"slaves": unreachable},
+		"gone": object{"slaves": gone}, "machines": object{"machines": machines},
 	}
 }
 
@@ -177,15 +163,9 @@ func (m *Mesos) agentStateJSON(a *agent) object {
 		}
 	}
 	return object{
-		"id":                   a.id,
-		"pid":                  a.pid(),
-		"hostname":             a.hostname,
-		"version":              mesosVersion,
-		"attributes":           attributesJSON(a.attributes),
-		"resources":            resourcesJSON(a.total),
-		"flags":                object{"work_dir": m.workDir},
-		"frameworks":           sortByID(frameworks),
-		"completed_frameworks": sortByID(completed),
+		"id": a.id, "pid": a.pid(), "hostname": a.hostname, "version": mesosVersion,
+		"attributes": attributesJSON(a.attributes), "resources": resourcesJSON(a.total),
+		"flags": object{"work_dir": m.workDir}, "frameworks": sortByID(frameworks), "completed_frameworks": sortByID(completed),
 	}
 }
 
@@ -193,12 +173,8 @@ func (m *Mesos) agentStateJSON(a *agent) object {
 // the executor lists the task.
 func (at *agentTask) json(tasksKey string) object {
 	return object{
-		"id":        at.executorID,
-		"name":      at.info.Name,
-		"source":    at.id(),
-		"container": at.containerID,
-		"directory": at.sandbox,
-		tasksKey:    []object{at.taskJSON()},
+		"id": at.executorID, "name": at.info.Name, "source": at.id(), "container": at.containerID, "directory": at.sandbox,
+		tasksKey: []object{at.taskJSON()},
 	}
 }
 
@@ -221,13 +197,7 @@ func (e *executor) json() object {
 		completed = append(completed, at.taskJSON())
 	}
 	return object{
-		"id":              e.executorID,
-		"name":            e.info.GetName(),
-		"source":          e.info.GetSource(),
-		"container":       e.containerID,
-		"directory":       e.sandbox,
-		"queued_tasks":    queued,
-		"tasks":           tasks,
-		"completed_tasks": completed,
+		"id": e.executorID, "name": e.info.GetName(), "source": e.info.GetSource(), "container": e.containerID, "directory": e.sandbox,
+		"queued_tasks": queued, "tasks": tasks, "completed_tasks": completed,
 	}
 }

@@ -17,15 +17,9 @@ import (
 func (at *agentTask) report(state mesos.TaskState, source mesos.TaskStatus_Source, reason *mesos.TaskStatus_Reason, message string) {
 	id := uuid.New()
 	s := &mesos.TaskStatus{
-		TaskID:          at.info.TaskID,
-		State:           &state,
-		Source:          &source,
-		Reason:          reason,
-		AgentID:         &mesos.AgentID{Value: at.agent.id},
-		ExecutorID:      &mesos.ExecutorID{Value: at.executorID},
-		Timestamp:       timestamp(time.Now()),
-		UUID:            id[:],
-		ContainerStatus: at.containerStatus(),
+		TaskID: at.info.TaskID, State: &state, Source: &source, Reason: reason,
+		AgentID: &mesos.AgentID{Value: at.agent.id}, ExecutorID: &mesos.ExecutorID{Value: at.executorID},
+		Timestamp: timestamp(time.Now()), UUID: id[:], ContainerStatus: at.containerStatus(),
 	}
 	if message != "" {
 		s.Message = &message

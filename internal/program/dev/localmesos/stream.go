@@ -48,9 +48,7 @@ const (
 // newStream returns the stream of a scheduler, with a new stream ID.
 func newStream(media encoding.MediaType) *stream {
 	return &stream{
-		id:        uuid.NewString(),
-		media:     media,
-		wake:      make(chan struct{}, 1),
+		id: uuid.NewString(), media: media, wake: make(chan struct{}, 1),
 		heartbeat: &scheduler.Event{Type: scheduler.Event_HEARTBEAT},
 	}
 }

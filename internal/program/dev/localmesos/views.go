@@ -46,14 +46,8 @@ func (m *Mesos) Executors() (list []ExecutorView) {
 		})
 		for _, e := range slices.Concat(current, a.completedExecutors) {
 			list = append(list, ExecutorView{
-				ID:          e.executorID,
-				FrameworkID: e.frameworkID,
-				AgentID:     a.id,
-				State:       e.state.String(),
-				Connected:   e.stream != nil,
-				Sandbox:     e.sandbox,
-				PID:         e.pid,
-				Tasks:       len(e.tasks),
+				ID: e.executorID, FrameworkID: e.frameworkID, AgentID: a.id, State: e.state.String(),
+				Connected: e.stream != nil, Sandbox: e.sandbox, PID: e.pid, Tasks: len(e.tasks),
 			})
 		}
 	}
@@ -163,14 +157,9 @@ func (m *Mesos) Frameworks() []FrameworkView {
 	}{{frameworks: m.master.frameworks}, {frameworks: m.master.completed, completed: true}} {
 		for _, f := range sortedFrameworks(group.frameworks) {
 			list = append(list, FrameworkView{
-				ID:              f.id,
-				Name:            f.info.Name,
-				Roles:           slices.Clone(f.roles()),
-				Connected:       f.stream != nil,
-				Completed:       group.completed,
-				FailoverTimeout: seconds(f.info.GetFailoverTimeout()),
-				Tasks:           len(f.tasks),
-				Offers:          offers[f],
+				ID: f.id, Name: f.info.Name, Roles: slices.Clone(f.roles()),
+				Connected: f.stream != nil, Completed: group.completed, FailoverTimeout: seconds(f.info.GetFailoverTimeout()),
+				Tasks: len(f.tasks), Offers: offers[f],
 			})
 		}
 	}
@@ -184,13 +173,8 @@ func (m *Mesos) Agents() []AgentView {
 	list := make([]AgentView, 0, len(m.agents))
 	for _, a := range m.agents {
 		list = append(list, AgentView{
-			ID:          a.id,
-			Hostname:    a.hostname,
-			Registered:  a.registered,
-			Connected:   a.connected,
-			Unreachable: !m.master.unreachable[a.id].IsZero(),
-			Gone:        !m.master.gone[a.id].IsZero(),
-			Tasks:       len(a.tasks),
+			ID: a.id, Hostname: a.hostname, Registered: a.registered, Connected: a.connected,
+			Unreachable: !m.master.unreachable[a.id].IsZero(), Gone: !m.master.gone[a.id].IsZero(), Tasks: len(a.tasks),
 		})
 	}
 	return list

@@ -67,12 +67,7 @@ func usageOfAgents(v *fsm.View, isWanted func(agent string) bool) map[string]*us
 			}
 			cores := float64(e.Cores) + e.CPUs // covers both executors and fine-grained tasks
 			task := api.AgentTask{
-				App:    a.ID,
-				ID:     e.TaskID(),
-				Name:   query.Redact(e.Name),
-				State:  string(e.State),
-				Cores:  cores,
-				MemMiB: e.MemMiB,
+				App: a.ID, ID: e.TaskID(), Name: query.Redact(e.Name), State: string(e.State), Cores: cores, MemMiB: e.MemMiB,
 			}
 			usageOf(e.AgentID, e.Host).addExecutor(task, e.GPUs)
 			return true

@@ -25,10 +25,9 @@ func NewPreemptions(state *fsm.State, declared map[string]float64) *Preemptions 
 		return prometheus.NewCounterVec(opts, []string{"queue"})
 	}
 	p := &Preemptions{
-		state:  state,
-		queues: map[string]bool{"": true, query.Queue(new(fsm.Driver)): true},
-		taken:  counter("executors_taken_total", "Executors preempted for the queue's guarantee while this node was the leader."),
-		lost:   counter("executors_lost_total", "Executors that the queue lost to a guarantee while this node was the leader."),
+		state: state, queues: map[string]bool{"": true, query.Queue(new(fsm.Driver)): true},
+		taken: counter("executors_taken_total", "Executors preempted for the queue's guarantee while this node was the leader."),
+		lost:  counter("executors_lost_total", "Executors that the queue lost to a guarantee while this node was the leader."),
 	}
 	for name := range declared {
 		p.queues[name] = true

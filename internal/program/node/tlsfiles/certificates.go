@@ -33,8 +33,7 @@ func (s *Set) certificateSources() (all []certificateSource) {
 	if files := s.cfg.Raft; files != nil {
 		store := s.cfg.Store
 		all = append(all, certificateSource{
-			file:      files.CertFile,
-			reloadErr: store.CertificatesError,
+			file: files.CertFile, reloadErr: store.CertificatesError,
 			current: func() *x509.Certificate {
 				return nodeadmin.FirstToExpire(store.Sidecar().Certificate())
 			},
@@ -53,8 +52,7 @@ func (s *Set) certificateSources() (all []certificateSource) {
 	}{{s.cfg.REST, s.REST}, {s.cfg.Web, s.Web}} {
 		if port.pair != nil {
 			all = append(all, certificateSource{
-				file:      port.CertFile,
-				reloadErr: port.pair.Err,
+				file: port.CertFile, reloadErr: port.pair.Err,
 				current: func() *x509.Certificate {
 					return nodeadmin.FirstToExpire(port.pair.Current())
 				},
@@ -104,10 +102,7 @@ func (s *Set) Certificates() (all []*fsm.Certificate) {
 			advice += "; then remove the old CA from this file, and restart the node"
 		}
 		all = append(all, &fsm.Certificate{
-			File:      file,
-			RenewMs:   nodeadmin.Renewal(c).UnixMilli(),
-			ExpiresMs: c.NotAfter.UnixMilli(),
-			Remedy:    advice,
+			File: file, RenewMs: nodeadmin.Renewal(c).UnixMilli(), ExpiresMs: c.NotAfter.UnixMilli(), Remedy: advice,
 		})
 	}
 	return all

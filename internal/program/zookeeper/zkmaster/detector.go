@@ -74,8 +74,7 @@ func New(m mesosutil.Master, o Options) (*Detector, error) {
 	}
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	d := &Detector{
-		path: m.Path,
-		log:  o.Logger,
+		path: m.Path, log: o.Logger,
 		conn: zkconn.Config{Servers: m.Hosts, Session: o.Session, Logger: o.Logger},
 	}
 	d.conn.User, d.conn.Password = m.Auth()

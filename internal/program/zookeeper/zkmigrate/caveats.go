@@ -115,8 +115,7 @@ func (r *Report) addChanges(kind string, d api.ImportDriver, changes []string) {
 		changes = append(changes[:maxListed], fmt.Sprintf("and %d more", len(changes)-maxListed))
 	}
 	r.Caveats = append(r.Caveats, Caveat{
-		Kind:     kind,
-		DriverID: d.ID,
+		Kind: kind, DriverID: d.ID,
 		Message: fmt.Sprintf("%s gets different %s at its next launch: %s. If that matters, kill it and submit a corrected one",
 			d.ID, kind, strings.Join(changes, "; ")),
 	})

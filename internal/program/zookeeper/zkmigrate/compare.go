@@ -71,10 +71,7 @@ type comparison struct {
 // compare reads the cluster and compares it with a plan. It returns ErrInUse if the cluster has another framework.
 func compare(ctx context.Context, target Target, p *Plan) (*comparison, error) {
 	c := &comparison{
-		plan:     p,
-		recorded: map[string]api.ImportEntry{},
-		stored:   map[string]*storedDriver{},
-		known:    map[string]api.Summary{},
+		plan: p, recorded: map[string]api.ImportEntry{}, stored: map[string]*storedDriver{}, known: map[string]api.Summary{},
 	}
 	if err := c.readCluster(ctx, target); err != nil {
 		return nil, err

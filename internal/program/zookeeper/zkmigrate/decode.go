@@ -106,12 +106,9 @@ func decodeRetryState(v javaser.Value, err *error) *retryState {
 // not acknowledged again, but its UUID identifies duplicates.
 func statusOf(s *mesos.TaskStatus) *api.ImportStatus {
 	out := &api.ImportStatus{
-		State:      int32(s.GetState()),
-		Message:    strings.ToValidUTF8(s.GetMessage(), "\uFFFD"),
-		AgentID:    s.GetAgentID().GetValue(),
-		ExecutorID: s.GetExecutorID().GetValue(),
-		Timestamp:  s.GetTimestamp(),
-		UUID:       s.UUID,
+		State: int32(s.GetState()), Message: strings.ToValidUTF8(s.GetMessage(), "\uFFFD"),
+		AgentID: s.GetAgentID().GetValue(), ExecutorID: s.GetExecutorID().GetValue(),
+		Timestamp: s.GetTimestamp(), UUID: s.UUID,
 	}
 	if s.Source != nil {
 		out.Source = new(int32(*s.Source))

@@ -146,11 +146,6 @@ func findFramework(body io.Reader, id string) (Framework, error) {
 		connected = *e.Connected
 	}
 	return Framework{
-		Listed:    true,
-		Connected: connected,
-		Principal: e.Principal,
-		User:      e.User,
-		Roles:     e.Roles,
-		Tasks:     e.Tasks,
+		Listed: true, Connected: connected, Principal: e.Principal, User: e.User, Roles: e.Roles, Tasks: e.Tasks,
 	}, nil
 }

@@ -67,15 +67,8 @@ func (r *Report) begin(p *Plan) {
 // follows.
 func (r *Report) add(d *api.ImportDriver, o api.ImportOutcome, dryRun bool) {
 	line := Line{
-		ID:        d.ID,
-		State:     d.State,
-		Name:      d.Submission.SparkProperties[sparkconf.AppName.Name],
-		TaskID:    d.TaskID,
-		AgentID:   d.AgentID,
-		Retries:   d.Retries,
-		Submitted: formatMillis(d.SubmittedMs),
-		Reason:    o.Reason,
-		Warnings:  o.Warnings,
+		ID: d.ID, State: d.State, Name: d.Submission.SparkProperties[sparkconf.AppName.Name], TaskID: d.TaskID, AgentID: d.AgentID,
+		Retries: d.Retries, Submitted: formatMillis(d.SubmittedMs), Reason: o.Reason, Warnings: o.Warnings,
 	}
 	if d.State == "QUEUED" || d.State == "RETRYING" {
 		line.TaskID, line.AgentID = "", ""

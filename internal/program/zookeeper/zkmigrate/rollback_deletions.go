@@ -16,15 +16,8 @@ import (
 // still change a driver that the old dispatcher keeps or that must be submitted again.
 func (c *comparison) rollback() *Rollback {
 	r := &Rollback{
-		FrameworkID:  c.plan.FrameworkID,
-		Final:        true,
-		Warnings:     c.uncheckedWarnings(),
-		known:        c.known,
-		Deletions:    []Deletion{},
-		Unknown:      []Line{},
-		Launches:     []Line{},
-		Schedules:    []string{},
-		Applications: []string{},
+		FrameworkID: c.plan.FrameworkID, Final: true, Warnings: c.uncheckedWarnings(), known: c.known,
+		Deletions: []Deletion{}, Unknown: []Line{}, Launches: []Line{}, Schedules: []string{}, Applications: []string{},
 	}
 	// First, decide for each driver in ZooKeeper whether its entry stays. kept has the imported drivers whose entry
 	// stays.
@@ -67,11 +60,7 @@ func (c *comparison) rollback() *Rollback {
 				r.warn("the launch of %s may not have reached Mesos; submit it again unless Mesos has its task", printable(id))
 			}
 			r.Unknown = append(r.Unknown, Line{
-				ID:        id,
-				State:     d.State,
-				Name:      d.Name,
-				TaskID:    d.TaskID,
-				AgentID:   d.AgentID,
+				ID: id, State: d.State, Name: d.Name, TaskID: d.TaskID, AgentID: d.AgentID,
 				Submitted: formatMillis(d.SubmittedAt.UnixMilli()),
 			})
 		}

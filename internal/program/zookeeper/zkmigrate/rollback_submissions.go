@@ -115,13 +115,10 @@ func submissionJSON(ctx context.Context, target RollbackTarget, id string) ([]by
 		return nil, err
 	}
 	data, err := json.MarshalIndent(api.CreateRequest{
-		Action:               "CreateSubmissionRequest",
-		ClientSparkVersion:   "3.5.0", // Spark's dispatcher requires a version, but ignores it
-		AppResource:          d.AppResource,
-		MainClass:            d.MainClass,
-		AppArgs:              append([]string{}, d.AppArgs...),
-		SparkProperties:      orEmpty(d.Properties),
-		EnvironmentVariables: orEmpty(d.Environment),
+		Action:             "CreateSubmissionRequest",
+		ClientSparkVersion: "3.5.0", // Spark's dispatcher requires a version, but ignores it
+		AppResource:        d.AppResource, MainClass: d.MainClass, AppArgs: append([]string{}, d.AppArgs...),
+		SparkProperties: orEmpty(d.Properties), EnvironmentVariables: orEmpty(d.Environment),
 	}, "", "  ")
 	return append(data, '\n'), err
 }

@@ -52,11 +52,8 @@ type Config struct {
 // DefaultRules returns the rules of a leader without settings.
 func DefaultRules() planner.Rules {
 	return planner.Rules{
-		Role:         "*",
-		HoldAfter:    sparkconf.HoldAfter.DefaultValue(),
-		HoldFor:      sparkconf.HoldFor.DefaultValue(),
-		PreemptAfter: sparkconf.PreemptAfter.DefaultValue(),
-		PreemptGrace: sparkconf.PreemptGrace.DefaultValue(),
+		Role: "*", HoldAfter: sparkconf.HoldAfter.DefaultValue(), HoldFor: sparkconf.HoldFor.DefaultValue(),
+		PreemptAfter: sparkconf.PreemptAfter.DefaultValue(), PreemptGrace: sparkconf.PreemptGrace.DefaultValue(),
 	}
 }
 
@@ -139,13 +136,9 @@ func (b *Board) pace(ctx context.Context, who string) {
 func (b *Board) reset(w *framework.Writer) {
 	v := b.State.View()
 	b.leadership = leadership{
-		writer:     w,
-		agents:     planner.NewAgentTracker(v, b.driverScope()),
-		nextChange: v.NextChange(),
-		cache:      new(planner.Cache),
-		grants:     make(map[string]planner.Grant),
-		members:    make(map[string]*Member),
-		waiting:    make(map[fsm.Account]map[*Member]bool),
+		writer: w, agents: planner.NewAgentTracker(v, b.driverScope()), nextChange: v.NextChange(), cache: new(planner.Cache),
+		grants:  make(map[string]planner.Grant),
+		members: make(map[string]*Member), waiting: make(map[fsm.Account]map[*Member]bool),
 	}
 }
 

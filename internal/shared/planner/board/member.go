@@ -73,11 +73,7 @@ func Join(ctx context.Context, id string, app planner.App, wake func(), refused 
 	}
 	app.Role = b.RoleOf(app.Role)
 	m := &Member{
-		board:   b,
-		id:      id,
-		app:     app,
-		wake:    wake,
-		refused: refused,
+		board: b, id: id, app: app, wake: wake, refused: refused,
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

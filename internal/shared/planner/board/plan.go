@@ -100,11 +100,7 @@ func (b *Board) snapshot() planner.Snapshot {
 // result must be used without mu unless its App is cleared, because that is Board.describe, which takes mu.
 func (b *Board) baseSnapshot(v *fsm.View) planner.Snapshot {
 	s := planner.Snapshot{
-		Rules:    b.Rules,
-		View:     v,
-		Now:      b.LogTime(),
-		WallTime: b.Clock(),
-		Driver:   b.Driver,
+		Rules: b.Rules, View: v, Now: b.LogTime(), WallTime: b.Clock(), Driver: b.Driver,
 	}
 	if b.plan != nil {
 		s.PreviousJobs = b.plan.Jobs

@@ -52,10 +52,7 @@ func checkVolumes(volumes []mesos.Volume) error {
 			continue
 		}
 		return &mesosutil.ParseError{
-			Key:    mesosutil.DockerVolumesKey,
-			Kind:   "volume",
-			Item:   v.ContainerPath,
-			Reason: reason,
+			Key: mesosutil.DockerVolumesKey, Kind: "volume", Item: v.ContainerPath, Reason: reason,
 		}
 	}
 	return nil
@@ -76,10 +73,7 @@ func checkParameters(docker *mesos.ContainerInfo_DockerInfo) error {
 		}
 		if reason != "" {
 			return &mesosutil.ParseError{
-				Key:    mesosutil.DockerParamsKey,
-				Kind:   "parameter",
-				Item:   p.Key + "=" + p.Value,
-				Reason: reason,
+				Key: mesosutil.DockerParamsKey, Kind: "parameter", Item: p.Key + "=" + p.Value, Reason: reason,
 			}
 		}
 	}
@@ -104,9 +98,7 @@ func checkPorts(mappings []mesosutil.PortMapping, docker *mesos.ContainerInfo_Do
 			continue
 		}
 		return &mesosutil.ParseError{
-			Key:    mesosutil.DockerPortMapsKey,
-			Kind:   "port mapping",
-			Item:   fmt.Sprintf("%d:%d", m.HostPort, m.ContainerPort),
+			Key: mesosutil.DockerPortMapsKey, Kind: "port mapping", Item: fmt.Sprintf("%d:%d", m.HostPort, m.ContainerPort),
 			Reason: reason,
 		}
 	}
@@ -120,14 +112,12 @@ func checkDockerSecrets(s mesosutil.SecretSettings) error {
 	switch {
 	case len(s.Filenames) > 0:
 		return &mesosutil.ParseError{
-			Key:    s.Prefix + "filenames",
-			Kind:   "secret",
+			Key: s.Prefix + "filenames", Kind: "secret",
 			Reason: "the Docker containerizer does not support file-based secrets; use " + s.Prefix + "envkeys, or set " + useMesos,
 		}
 	case len(s.Names) > 0 && len(s.EnvKeys) > 0:
 		return &mesosutil.ParseError{
-			Key:    s.Prefix + "names",
-			Kind:   "secret",
+			Key: s.Prefix + "names", Kind: "secret",
 			Reason: "the Docker containerizer does not support reference secrets; use " + s.Prefix + "values, or set " + useMesos,
 		}
 	}

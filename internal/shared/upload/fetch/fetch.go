@@ -173,11 +173,7 @@ func WriteBundle(w io.Writer, files Files, open func(sha256 string) (io.ReadClos
 			continue
 		}
 		link := &tar.Header{
-			Typeflag: tar.TypeSymlink,
-			Name:     bundledLinks + "/" + f.Name,
-			Linkname: "../" + f.Name,
-			Mode:     0o777,
-			ModTime:  now,
+			Typeflag: tar.TypeSymlink, Name: bundledLinks + "/" + f.Name, Linkname: "../" + f.Name, Mode: 0o777, ModTime: now,
 		}
 		if err := archive.WriteHeader(link); err != nil {
 			return err

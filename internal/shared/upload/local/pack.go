@@ -124,12 +124,7 @@ func packTar(ctx context.Context, dir string) (*os.File, error) {
 		archive := tar.NewWriter(compressed)
 		err := walker{keepLinks: true, visit: func(m member) error {
 			header := &tar.Header{
-				Typeflag: tar.TypeReg,
-				Name:     m.name,
-				Linkname: m.link,
-				Size:     m.size,
-				Mode:     int64(m.mode.Perm()),
-				ModTime:  packedAt,
+				Typeflag: tar.TypeReg, Name: m.name, Linkname: m.link, Size: m.size, Mode: int64(m.mode.Perm()), ModTime: packedAt,
 			}
 			if m.mode.IsDir() {
 				header.Typeflag = tar.TypeDir

@@ -34,30 +34,21 @@ func main() {
 		return
 	}
 	node, err := raftstore.Replicate(ctx, raftstore.Config{
-		NodeID:              *id,
-		DataDir:             *id + "-jobs",
-		Peers:               parsePeers(*peers),
-		BackgroundSnapshots: true,
+		NodeID: *id, DataDir: *id + "-jobs", Peers: parsePeers(*peers), BackgroundSnapshots: true,
 	}, (*batch).apply)
 	exitOnError(err)
 	state := fsm.New()
 	store, err := raftstore.Open(ctx, raftstore.Config{
-		NodeID:  *id,
-		DataDir: *id + "-backend",
-		Peers:   parsePeers(*backendPeers),
-		Version: fsm.CommandVersion,
+		NodeID: *id, DataDir: *id + "-backend", Peers: parsePeers(*backendPeers), Version: fsm.CommandVersion,
 	}, replica.Machine{State: state})
 	exitOnError(err)
 	s := &scheduler{node: node, idle: make(chan struct{}, 1), ended: make(chan struct{}, 1)}
 	self, err := os.Executable() // the agents need it at the same path
 	exitOnError(err)
 	fineBackend, err := backend.NewFine(backend.Config{
-		State:     state,
-		Log:       store,
-		Scheduler: s,
-		Master:    *master,
-		Worker:    &backend.Worker{Args: []string{self, "worker"}},
-		Context:   backend.Context{AppName: "batch", Conf: map[string]string{"spark.mesos.executor.checkpoint": "true"}},
+		State: state, Log: store, Scheduler: s,
+		Master: *master, Worker: &backend.Worker{Args: []string{self, "worker"}},
+		Context: backend.Context{AppName: "batch", Conf: map[string]string{"spark.mesos.executor.checkpoint": "true"}},
 	})
 	exitOnError(err)
 	exitOnError(fineBackend.Start(ctx))

@@ -55,10 +55,7 @@ type Disk struct {
 // New returns an empty disk that keeps its files in base.
 func New(base string, opts Options) (*Disk, error) {
 	d := &Disk{
-		base:    base,
-		opts:    opts,
-		rng:     rand.New(rand.NewPCG(opts.Seed, 0)),
-		changed: make(chan struct{}),
+		base: base, opts: opts, rng: rand.New(rand.NewPCG(opts.Seed, 0)), changed: make(chan struct{}),
 	}
 	d.inodes = make(map[uint64]*inode)
 	d.remount()

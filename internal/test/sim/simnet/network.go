@@ -47,12 +47,8 @@ var networkCount atomic.Int32
 // New returns a network in which a packet takes between latency and twice that. seed determines the delays.
 func New(seed uint64, latency time.Duration) *Network {
 	return &Network{
-		latency:         latency,
-		rng:             rand.New(rand.NewPCG(seed, 0)),
-		links:           make(map[[2]string]Link),
-		poweredOff:      make(map[string]bool),
-		listeners:       make(map[string]*listener),
-		conns:           make(map[*conn]bool),
+		latency: latency, rng: rand.New(rand.NewPCG(seed, 0)), links: make(map[[2]string]Link),
+		poweredOff: make(map[string]bool), listeners: make(map[string]*listener), conns: make(map[*conn]bool),
 		listenPortCount: 64 * int(networkCount.Add(1)),
 	}
 }

@@ -96,12 +96,7 @@ type zoneRange struct{ west, east time.Duration }
 // the same output. The filter calls warn whenever it has to guess.
 func NewFilter(w io.Writer, since time.Time, sample *Sample, warn func(string)) *Filter {
 	f := &Filter{
-		w:           w,
-		since:       since,
-		sample:      sample,
-		warn:        warn,
-		passThrough: !sample.End(),
-		zones:       map[int]zoneRange{},
+		w: w, since: since, sample: sample, warn: warn, passThrough: !sample.End(), zones: map[int]zoneRange{},
 	}
 	if f.passThrough && sample.totalBytes > 0 {
 		warn("the lines have no timestamps, so all are printed; --tail prints the last ones")

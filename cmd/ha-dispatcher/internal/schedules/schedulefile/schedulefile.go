@@ -164,18 +164,9 @@ type entry struct {
 func entryOf(name string, s *api.NewSchedule) entry {
 	sub := s.Submission
 	e := entry{
-		Name:                 name,
-		Cron:                 s.Cron,
-		Timezone:             s.Timezone,
-		Overlap:              s.Overlap,
-		Jitter:               shortDuration(s.JitterMs),
-		Keep:                 &s.Keep,
-		AppResource:          sub.AppResource,
-		MainClass:            sub.MainClass,
-		AppArgs:              sub.AppArgs,
-		SparkProperties:      sub.SparkProperties,
-		EnvironmentVariables: sub.EnvironmentVariables,
-		ClientSparkVersion:   sub.ClientSparkVersion,
+		Name: name, Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, Jitter: shortDuration(s.JitterMs), Keep: &s.Keep,
+		AppResource: sub.AppResource, MainClass: sub.MainClass, AppArgs: sub.AppArgs,
+		SparkProperties: sub.SparkProperties, EnvironmentVariables: sub.EnvironmentVariables, ClientSparkVersion: sub.ClientSparkVersion,
 	}
 	if s.CatchUpMs != nil {
 		e.CatchUp = shortDuration(*s.CatchUpMs)
@@ -199,11 +190,7 @@ func (e *entry) toRequest() (s api.NewSchedule, err error) {
 		return s, errors.New(`"keep" must be at least 1`)
 	}
 	s.ScheduleTimes = api.ScheduleTimes{
-		Cron:      e.Cron,
-		Timezone:  e.Timezone,
-		Overlap:   e.Overlap,
-		CatchUpMs: new(catchUp.Milliseconds()),
-		JitterMs:  jitter.Milliseconds(),
+		Cron: e.Cron, Timezone: e.Timezone, Overlap: e.Overlap, CatchUpMs: new(catchUp.Milliseconds()), JitterMs: jitter.Milliseconds(),
 	}
 	if e.Keep != nil {
 		s.Keep = *e.Keep
@@ -216,12 +203,8 @@ func (e *entry) toRequest() (s api.NewSchedule, err error) {
 	}
 	sparkconf.NormalizeSubmission(e.SparkProperties)
 	s.Submission = api.CreateRequest{
-		AppResource:          e.AppResource,
-		MainClass:            e.MainClass,
-		AppArgs:              e.AppArgs,
-		SparkProperties:      e.SparkProperties,
-		EnvironmentVariables: e.EnvironmentVariables,
-		ClientSparkVersion:   e.ClientSparkVersion,
+		AppResource: e.AppResource, MainClass: e.MainClass, AppArgs: e.AppArgs,
+		SparkProperties: e.SparkProperties, EnvironmentVariables: e.EnvironmentVariables, ClientSparkVersion: e.ClientSparkVersion,
 	}
 	return s, nil
 }
