@@ -12,9 +12,9 @@ import (
 )
 
 // FineScheduler is the TaskScheduler of a fine-grained application: the backend asks it which tasks to
-// run on the offered resources. Each node has one, but only the leader's is called. The calls come
-// from a single goroutine, so they should return quickly. They may call the backend's methods, but
-// must not wait for Stop or Close.
+// run on the offered resources. Each node has one, but except for Error, only the leader's is called. The
+// calls come from a single goroutine, so they should return quickly. They may call the backend's methods,
+// but must not wait for Stop or Close.
 //
 // ExecutorLost is called with the agent id when the Mesos executor of an agent is gone; each of its
 // tasks also gets a terminal update. Error is called on all nodes.
@@ -62,7 +62,8 @@ type WorkerOffer struct {
 	Attributes string
 	// CPUs is like Cores, but includes the fraction of a core. A Program also gets offers with less than one core.
 	CPUs float64
-	// GPUs is at most what spark.mesos.gpus.max leaves, so it is 0 unless that is set. All offers share that limit.
+	// GPUs is the number on offer, capped by the unused part of spark.mesos.gpus.max, so it is 0 unless that property
+	// is set. All offers share that limit.
 	GPUs int
 	// Ports are the free ranges, such as 31000-31009,31020-32000. See HasPorts.
 	Ports string
@@ -90,7 +91,7 @@ type TaskDescription struct {
 	// Data is passed to the executor; at most MaxTaskData bytes. It is not stored, so a task that does
 	// not reach its executor is reported as lost.
 	Data []byte
-	// Key is the name of the work in the state of a Program, which gets it back in each TaskEvent. It is also the default Name there.
+	// Key identifies the work to a Program, which receives it in each TaskEvent. For a Program, Name defaults to Key.
 	Key string
 	// GPUs is a number of GPUs; see WorkerOffer.GPUs. Only one task at a time on each agent can have some.
 	GPUs int

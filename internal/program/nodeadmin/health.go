@@ -137,7 +137,8 @@ func (v View) Health() (h Health) {
 const firstPollDelay = 1200 * time.Millisecond
 
 // AwaitRecheck reports whether the server must be asked again before the cluster may be called healthy, because
-// it runs a release that may not have polled the members yet. If so, it first waits for firstPollDelay.
+// it runs a release that may not have polled the members yet. If so, it first waits for firstPollDelay, and
+// returns false if ctx ends meanwhile.
 func (v View) AwaitRecheck(ctx context.Context) bool {
 	if v.Checked || !v.CanServe() || len(v.Members) < 2 || len(v.Health().Troubled) > 0 {
 		return false

@@ -50,7 +50,7 @@ func (m *Manager) evaluateRecoveries() (err error) {
 			m.voidRecovery(i, "it was made from a copy of this node's data")
 		case !member && !end.Before(r.Log): // with a shorter log, this node may have missed its joining
 			m.voidRecovery(i, "that node is not a member")
-		case s.service.outlasted(r):
+		case s.service.shouldVoid(r):
 			m.voidRecovery(i, reasonKeptServing)
 		case !s.service.mayOutlast(r.At):
 			if last := m.node.Raft.LastIndex(); r.StoppedAt != last {
@@ -69,7 +69,7 @@ func (m *Manager) evaluateRecoveries() (err error) {
 func (m *Manager) Reinstate() {
 	_, _ = m.updateServingState() // makes the last period reach up to now
 	m.serving.mu.Lock()
-	m.serving.service.extendToAllPast()
+	m.serving.service.markAlwaysServed()
 	m.serving.mu.Unlock()
 	m.saveServingState()
 }

@@ -8,6 +8,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
+// If the old cluster returns after a recovery, it must either stop, or void the recovery, that is, ignore it and go on. It
+// voids the recovery if it has kept serving; see "Replaced clusters" in DESIGN.md.
+//
 // Logs cannot tell a majority that has kept serving from one that failed long after the recovered node fell behind. So
 // each node keeps a history of the periods in which it saw a leader, and compares the time of a recovery with that.
 // storage.ServiceHistory stores the periods.
@@ -87,7 +90,7 @@ func (s *serviceTracker) observeActivity(a *Activity) {
 	}
 	s.lastActivity = a
 	if a.Reinstates {
-		s.extendToAllPast()
+		s.markAlwaysServed()
 	}
 	p := &s.periods[len(s.periods)-1]
 	p.HadActivity = true
@@ -96,8 +99,9 @@ func (s *serviceTracker) observeActivity(a *Activity) {
 	}
 }
 
-// extendToAllPast makes the cluster count as having always served, up to the end of the last period.
-func (s *serviceTracker) extendToAllPast() {
+// markAlwaysServed makes the cluster count as having always served, up to the end of the last period. That voids
+// every earlier recovery, which is what an operator asks for by reinstating the cluster.
+func (s *serviceTracker) markAlwaysServed() {
 	if n := len(s.periods); n > 0 {
 		s.periods = []storage.ServicePeriod{{From: time.Unix(0, 0), Until: s.periods[n-1].Until}}
 	}
@@ -127,8 +131,8 @@ func (s *serviceTracker) mayOutlast(t time.Time) bool {
 	return s.isOngoing() && s.periods[len(s.periods)-1].From.Before(t)
 }
 
-// outlasted reports whether the history gives a reason to void r.
-func (s *serviceTracker) outlasted(r storage.Recovery) bool {
+// shouldVoid reports whether the history gives a reason to void r.
+func (s *serviceTracker) shouldVoid(r storage.Recovery) bool {
 	var servedSince time.Duration
 	for _, p := range s.periods {
 		switch {

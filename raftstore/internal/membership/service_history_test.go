@@ -15,7 +15,7 @@ func TestAClusterThatHasServedForLongOutlastsARecoveryDuringAnOutage(t *testing.
 		s := serviceTracker{outageAfter: 3 * time.Second}
 		recovered := storage.Recovery{At: time.Now(), Started: time.Now()}
 		for minutes := range 2 * storage.MaxServicePeriods {
-			got := s.outlasted(recovered)
+			got := s.shouldVoid(recovered)
 			assert.Equal(t, fmt.Sprintf("whether the recovery is outlasted after %v minutes of service", minutes), got, minutes >= 10)
 			if len(s.periods) > storage.MaxServicePeriods {
 				t.Fatalf("the number of periods after %v minutes of service: got %v, want at most %v", minutes, len(s.periods),
@@ -45,7 +45,7 @@ func TestAPauseThatOnlyTheWallClockShowsIsAnOutage(t *testing.T) {
 			t.Errorf("with the periods %v, the service may outlast a recovery during the pause, want the pause to count as an outage",
 				s.periods)
 		}
-		if s.outlasted(storage.Recovery{At: during, Started: during}) {
+		if s.shouldVoid(storage.Recovery{At: during, Started: during}) {
 			t.Errorf("with the periods %v, the service has outlasted a recovery during the pause, want the pause to count as an outage",
 				s.periods)
 		}
@@ -68,7 +68,7 @@ func TestAnOldReinstatementDoesNotVoidALaterRecovery(t *testing.T) {
 			s.detectOutage()
 			s.observeLeader(time.Now(), term)
 			s.observeActivity(reinstatement)
-			if s.outlasted(recovered) {
+			if s.shouldVoid(recovered) {
 				t.Errorf("%s: the outage counts as service: %v", name, s.periods)
 			}
 		})
@@ -89,7 +89,7 @@ func TestManyRestartsDoNotReviveAMistakenRecovery(t *testing.T) {
 			"was serving":    {At: began.Add(time.Second)},
 			"was back first": {At: began.Add(-time.Second), Started: began.Add(time.Second)},
 		} {
-			if !s.outlasted(r) {
+			if !s.shouldVoid(r) {
 				t.Errorf("the cluster has forgotten that it %s", name)
 			}
 		}

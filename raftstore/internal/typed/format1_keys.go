@@ -31,11 +31,11 @@ func (m *Machine) upgradeKeys(b *bookkeeping) {
 		if used.CachedResponse == nil {
 			continue
 		}
-		resp := b.recall(*used.CachedResponse)
+		resp := b.fromCached(*used.CachedResponse)
 		if f := m.resultFormatFor(command, resp.TypeHash); f != nil && resp.Error == nil && resp.LostReason == "" {
 			if result := f.New(); f.decode(&resp, result) == nil {
 				f.encode(&resp, result, true)
-				used.CachedResponse = new(b.store(resp))
+				used.CachedResponse = new(b.toCached(resp))
 			}
 		}
 	}

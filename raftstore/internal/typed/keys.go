@@ -53,7 +53,7 @@ func (m *Machine) withKey(c *logEntry, execute func() Response) Response {
 	resp := execute()
 	m.addKey(&usedKey{
 		Text: c.key.Text, CommandChecksum: c.key.CommandChecksum, TypeHash: c.key.TypeHash, TimeMs: m.TimeMs,
-		CachedResponse: new(m.store(resp)), Body: c.body,
+		CachedResponse: new(m.toCached(resp)), Body: c.body,
 	})
 	for len(m.Keys) > c.key.MaxKeys {
 		m.recordDroppedKey(c.key, m.TimeMs-m.Keys[0].TimeMs)
@@ -78,7 +78,7 @@ func (m *Machine) respondToUsedKey(used *usedKey, c *logEntry) Response {
 	case used.CachedResponse == nil:
 		return Response{LostReason: "the results for later keys have displaced it"}
 	}
-	return m.recall(*used.CachedResponse)
+	return m.fromCached(*used.CachedResponse)
 }
 
 // isSameCommand reports whether c repeats the command that a key was first used for. If that cannot be determined,

@@ -26,7 +26,7 @@ type Response struct {
 	Expired       bool     `json:"forgotten,omitempty"`  // not executed now, but an earlier attempt may have been
 	KeyReused     bool     `json:"reused,omitempty"`     // the key belongs to another command; LostReason may say when
 	KeyUnverified bool     `json:"uncompared,omitempty"` // the key may belong to another command; see LostReason
-	DeepResult    []byte   `json:"deep,omitempty"`       // replaces Result in the cache; see bookkeeping.store
+	DeepResult    []byte   `json:"deep,omitempty"`       // replaces Result in the cache; see bookkeeping.toCached
 	Index         uint64   `json:"index,omitempty"`      // the log index of the entry; not cached
 	// KeyForgotten means that nothing was executed, because the key may have been used and evicted since its KeyMark.
 	KeyForgotten bool `json:"keyForgotten,omitempty"`
@@ -122,10 +122,10 @@ const (
 	resultTooDeep = "it is nested too deeply for this node's release to keep it"
 )
 
-// store returns resp in the form in which it is cached. Its hints move to HintsByTypeHash, where they are kept once for
+// toCached returns resp in the form in which it is cached. Its hints move to HintsByTypeHash, where they are kept once for
 // each type. A result that is nested too deeply for a snapshot moves to DeepResult, which JSON writes as base64.
 // Releases up to 0.5.0 don't know that field, and report the result as lost.
-func (b *bookkeeping) store(resp Response) Response {
+func (b *bookkeeping) toCached(resp Response) Response {
 	if resp.Hints != nil && b.HintsByTypeHash[resp.TypeHash] == nil {
 		if b.HintsByTypeHash == nil {
 			b.HintsByTypeHash = map[string]json.RawMessage{}
@@ -143,8 +143,8 @@ func (b *bookkeeping) store(resp Response) Response {
 	return resp
 }
 
-// recall is the inverse of store.
-func (b *bookkeeping) recall(resp Response) Response {
+// fromCached is the inverse of toCached.
+func (b *bookkeeping) fromCached(resp Response) Response {
 	resp.Hints = b.HintsByTypeHash[resp.TypeHash]
 	if resp.DeepResult != nil {
 		resp.Result = resp.DeepResult

@@ -101,13 +101,13 @@ func (rc *responseCache) UnmarshalJSON(data []byte) error {
 // end returns the sequence number that follows the run.
 func (r *responseRun) end() uint64 { return r.first + uint64(len(r.responses)) }
 
-// add appends a response, which must be in the form that bookkeeping.store returns.
+// add appends a response, which must be in the form that bookkeeping.toCached returns.
 func (r *responseRun) add(resp Response) {
 	r.responses = append(r.responses, cachedResponse{result: resp.Result, template: &resp})
 }
 
 // addSimilar appends resp if it can share the template of the run's last response, and reports whether it did. Unlike
-// add, it takes a response that has not been through bookkeeping.store.
+// add, it takes a response that has not been through bookkeeping.toCached.
 func (r *responseRun) addSimilar(resp *Response) bool {
 	if len(r.responses) == 0 || !resp.isResult() || roundtrip.ExceedsDepth(resp.Result, maxResultDepth) {
 		return false

@@ -54,7 +54,7 @@ func (m *Machine) applyCommand(session *clientSession, c *logEntry, e *execution
 		m.markInUse(FeatureKeys)
 	}
 	if cached := session.CachedResponses.find(c.Sequence); cached != nil {
-		e.response = m.recall(cached.response())
+		e.response = m.fromCached(cached.response())
 		return
 	}
 	// Every attempt at c has an index above c.SinceIndex. If that is not below the watermark, no attempt can have been
@@ -81,7 +81,7 @@ func (m *Machine) applyCommand(session *clientSession, c *logEntry, e *execution
 	}
 	// Errors are cached too, because apply may have changed the state before it returned one.
 	if run := session.CachedResponses.runFor(c.Sequence, e.from.remaining()); !run.addSimilar(&e.response) {
-		run.add(m.store(e.response))
+		run.add(m.toCached(e.response))
 	}
 }
 
