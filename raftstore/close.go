@@ -108,7 +108,7 @@ func (st *stopper) shutdown(ctx context.Context) error {
 		st.log.Error("raftstore: raft is not stopping, probably because the disk is hung; its files stay open until it does")
 		st.metrics.unregister()
 		go func() {
-			<-raftStopped
+			_ = <-raftStopped
 			_ = st.storage.Close(shutdownTimeout) // nobody waits for the result
 		}()
 		return ErrDiskStalled

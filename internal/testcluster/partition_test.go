@@ -3,6 +3,7 @@ package testcluster_test
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -35,12 +36,12 @@ func TestALeaderInTheMinorityAcceptsNothingAndStepsDown(t *testing.T) {
 		if fws := c.Mesos.Frameworks(); len(fws) != 1 || !fws[0].Connected {
 			t.Errorf("frameworks = %+v, want one that is connected", fws)
 		}
-		if a := old.Status(c.Ctx(), id, false); a.StatusCode != 503 {
+		if a := old.Status(c.Ctx(), id, false); a.StatusCode != http.StatusServiceUnavailable {
 			t.Errorf("a linearizable read in the minority: got %+v, want the status 503", a)
 		} else if !strings.Contains(a.Message, "no leader") {
 			t.Errorf("a linearizable read in the minority: got the message %q, want \"no leader\" in it", a.Message)
 		}
-		if a := old.Status(c.Ctx(), id, true); a.StatusCode != 200 {
+		if a := old.Status(c.Ctx(), id, true); a.StatusCode != http.StatusOK {
 			t.Errorf("a stale read in the minority: got %+v, want the status 200", a)
 		} else if a.DriverState != "RUNNING" {
 			t.Errorf("a stale read in the minority: got the state %q, want RUNNING", a.DriverState)
