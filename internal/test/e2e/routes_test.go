@@ -181,7 +181,7 @@ func TestTheTableOfExposuresHasEveryRoute(t *testing.T) {
 		}
 	}
 	// A ServeMux cannot list its patterns, so they are taken from the source.
-	registration := regexp.MustCompile(`\b(?:\w*[mM]ux\.Handle|guarded)\((?:"(?:([A-Z]+) )?([^"]+)"|pattern),|[mM]ux\.Handle\(`)
+	registration := regexp.MustCompile(`\b(?:\w*[mM]ux\.Handle|handleGuarded)\((?:"(?:([A-Z]+) )?([^"]+)"|pattern),|[mM]ux\.Handle\(`)
 	for dir, port := range map[string]string{"internal/program/node": "web", "dispatcher/ui": "web", "shuffle": "shuffle"} {
 		for _, file := range assert.Must(filepath.Glob(root + dir + "/*.go")) {
 			if strings.HasSuffix(file, "_test.go") {
