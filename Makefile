@@ -125,9 +125,7 @@ PACKAGES   = $(FIRST) $(if $(ALL_TESTS),./internal/test/e2e ./...,$(QUICK))
 TESTTMP   ?= $(shell grep -s ' /dev/shm ' /proc/mounts | grep -qv noexec && df -Pk /dev/shm | awk 'NR > 1 && $$4 > 4194304 { print $$6 }')
 # Their logs preallocate 256 KiB instead of 16 MiB. The slow tests run as users do: on a disk, with full files, and with a node's own GOGC.
 SMALL_LOGS := -ldflags=-X=github.com/ha-dispatcher/ha-dispatcher/internal/base/durable.testSegmentSize=262144
-# Several packages run at once, and a cluster in virtual time mostly hands work from one goroutine to the next. A second thread would only spin.
-ONE_THREAD  = $(if $(RACE),,-cpu 1 -parallel 4)
-QUICK_TEST  = GOGC=400 $(if $(TESTTMP),TMPDIR='$(TESTTMP)') $(GOTEST) $(SMALL_LOGS) $(ONE_THREAD)
+QUICK_TEST  = GOGC=400 $(if $(TESTTMP),TMPDIR='$(TESTTMP)') $(GOTEST) $(SMALL_LOGS)
 test: PARALLEL = $(shell cpus=$$(getconf _NPROCESSORS_ONLN); echo $$((cpus > 4 ? cpus : 4)))
 test: ## the tests that need nothing but Go; SLOW=1 adds the slow ones; PKG=./fsm RUN=TestX GOTESTFLAGS=-race
 	$(call run_tests,$(if $(ALL_TESTS),$(GOTEST),$(QUICK_TEST)) $(SELECTION) $(if $(filter ./...,$(PKG)),$(PACKAGES),$(PKG)))
