@@ -108,8 +108,8 @@ func (st *stopper) shutdown(ctx context.Context) error {
 		st.log.Error("raftstore: raft is not stopping, probably because the disk is hung; its files stay open until it does")
 		st.metrics.unregister()
 		go func() {
-			_ = <-raftStopped
-			_ = st.storage.Close(shutdownTimeout) // nobody waits for the result
+			raftErr := <-raftStopped
+			_ = errors.Join(raftErr, st.storage.Close(shutdownTimeout)) // nobody waits for the result
 		}()
 		return ErrDiskStalled
 	}
