@@ -40,10 +40,6 @@ func TestPublicAPINeedsNoInternalType(t *testing.T) {
 	}
 }
 
-func isInternal(path string) bool {
-	return Within(path, Module) && slices.Contains(strings.Split(path, "/"), "internal")
-}
-
 // internalTypesIn lists where the API of these packages mentions a type of an
 // internal package for which none of them has an alias. The fields and methods of
 // an aliased type are part of the API.

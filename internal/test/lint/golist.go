@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -65,9 +66,25 @@ func List(ctx context.Context, args ...string) ([]*Package, error) {
 	}
 }
 
-// Compiled lists the module's packages and their dependencies, with the files of their export data. That takes seconds, so
-// it is done once.
-var Compiled = sync.OnceValues(func() ([]*Package, error) { return List(context.Background(), "-export", "-deps", "./...") })
+// Compiled lists the module's public packages and their dependencies, with the files of their export data. That takes seconds, so
+// it is done once. The other packages are left out, because go list would compile them only for this.
+var Compiled = sync.OnceValues(func() ([]*Package, error) {
+	packages, err := List(context.Background(), "./...")
+	if err != nil {
+		return nil, err
+	}
+	args := []string{"-export", "-deps"}
+	for _, p := range packages {
+		if p.Name != "main" && !isInternal(p.ImportPath) {
+			args = append(args, p.ImportPath)
+		}
+	}
+	return List(context.Background(), args...)
+})
+
+func isInternal(path string) bool {
+	return Within(path, Module) && slices.Contains(strings.Split(path, "/"), "internal")
+}
 
 // Importer returns an importer that reads the export data of the packages that Compiled lists.
 func Importer(fset *token.FileSet) (types.Importer, error) {
