@@ -1,7 +1,5 @@
 # golangci-lint, pinned in tools/go.mod; run by `make lint`.
 version: "2"
-run:
-  timeout: 10m
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0

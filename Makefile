@@ -115,12 +115,14 @@ packages_with = $$(grep -rlE '^func Test$(1)' --include='*_test.go' . | xargs -n
 
 # These packages start first, so that the others compile while their tests wait.
 FIRST := ./raftstore/internal/clustertest ./shuffle
+# With the slow tests, these take longest. If they started late, they would run alone at the end.
+LONGEST := ./raftstore/internal/simulation ./raftstore/internal/storage ./internal/test/e2e
 # Slow tests run with SLOW=1, or if RUN selects them. They are those that call slow.Require, those
 # of the tools for tests, and the examples.
 ALL_TESTS  = $(SLOW)$(RUN)
 SELECTION  = $(if $(RUN),-run '$(RUN)') $(if $(ALL_TESTS),,-short)
 QUICK      = $$(go list ./... | grep -v /internal/test/) ./internal/test/lint/...
-PACKAGES   = $(FIRST) $(if $(ALL_TESTS),./internal/test/e2e ./...,$(QUICK))
+PACKAGES   = $(if $(ALL_TESTS),$(LONGEST) $(FIRST) ./...,$(FIRST) $(QUICK))
 # The quick tests keep their files in memory, if there is room for 4 GiB and programs may run from there. TESTTMP=DIR picks a place.
 TESTTMP   ?= $(shell grep -s ' /dev/shm ' /proc/mounts | grep -qv noexec && df -Pk /dev/shm | awk 'NR > 1 && $$4 > 4194304 { print $$6 }')
 # Their logs preallocate 256 KiB instead of 16 MiB. The slow tests run as users do: on a disk, with full files, and with a node's own GOGC.
