@@ -92,6 +92,18 @@ func TestRegistrationsSurviveRestart(t *testing.T) {
 	assert.Equal(t, "the number of executors", executors, 2)
 }
 
+func TestADirectoryThatWasReplacedDuringARestartIsNotTheExecutors(t *testing.T) {
+	path, dir := filepath.Join(t.TempDir(), "registrations.db"), filepath.Join(t.TempDir(), "blocks")
+	assert.NoError(t, os.Mkdir(dir, 0o700))
+	r := mustOpen(t, Config{Path: path})
+	register(t, r, "app", "1", dir)
+	registered, _ := r.Executor("app", "1")
+	assert.NoError(t, errors.Join(r.Close(), os.Rename(dir, dir+".old"), os.Mkdir(dir, 0o700)))
+
+	restored, _ := mustOpen(t, Config{Path: path}).Executor("app", "1")
+	assert.Elements(t, "the identities of the directories", restored.Location.IDs, registered.Location.IDs)
+}
+
 func TestExpiryFollowsHeartbeats(t *testing.T) {
 	c := &clock{time.Unix(1000, 0)}
 	r := mustOpen(t, Config{Now: c.now, OrphanTimeout: time.Hour})

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -87,6 +88,20 @@ func TestANodeThatDiffersIsNamedUntilItIsRepaired(t *testing.T) {
 		c.Until("the finding to end", func() bool {
 			return differing(c.Leader()) == "" && metrics.Sum(t, "ha_dispatcher_raftstore_state_differs") == 0
 		})
+	})
+}
+
+func TestOnlyTheNodeThatDiffersSavesNoBackups(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		c := VirtualCluster(t, storetest.Options{})
+		Connected(t, c)
+		corrupt(c.Nodes[0])
+		wantVerified(t, c, c.Nodes[1], "differs, ok, ok")
+		ready := func(n *Node) error {
+			return backup.Replica{Store: n.Store(), Encrypts: func(string) (yes, known bool) { return false, true }}.Ready(c.Ctx())
+		}
+		assert.ErrorContains(t, ready(c.Nodes[0]), "its state may be wrong")
+		assert.NoError(t, ready(c.Nodes[1]))
 	})
 }
 
