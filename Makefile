@@ -160,10 +160,11 @@ test-often: ## N=20 times make test, in random order, while other processes keep
 
 SIMULATION_library    := ./raftstore/internal/simulation
 SIMULATION_dispatcher := ./internal/testcluster/simulation
+SIMULATION_upgrades   := $(SIMULATION_library)
 SIMULATION_           := $(SIMULATION_library) $(SIMULATION_dispatcher)
-simulate: ## the simulations, with new seeds for TIME=10m; SEED=1 repeats the faults of one; OF=library or dispatcher narrows
-	$(if $(SIMULATION_$(OF)),,$(error OF must be library or dispatcher))
-	SEED=$(SEED) TIME=$(or $(TIME),$(if $(SEED),,10m)) go test -vet=off -run '^TestSimulation$$' -count=1 -timeout 0 -v -failfast \
+simulate: ## the simulations, with new seeds for TIME=10m; SEED=1 repeats the faults of one; OF=library, dispatcher or upgrades picks one
+	$(if $(SIMULATION_$(OF)),,$(error OF must be library, dispatcher or upgrades))
+	SEED=$(SEED) TIME=$(or $(TIME),$(if $(SEED),,10m)) go test -vet=off -run '^Test$(if $(filter upgrades,$(OF)),Upgrades,Simulation)$$' -count=1 -timeout 0 -v -failfast \
 	  $(GOTESTFLAGS) -p 2 $(SIMULATION_$(OF))
 
 planted: ## fail unless the simulations find each planted bug; RUN=stale narrows

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
@@ -69,6 +70,14 @@ type applier struct {
 	restoreErr    error
 	restoreChunks atomic.Pointer[chunkList] // nil unless a restore is in progress; only Apply and Restore change it
 
+	// These belong to the comparison of outcomes; see logic.go.
+	outcomes *outcome.Log // nil unless the applier compares them
+	version  uint32       // Config.Version, for the records
+	// beforeCommands is called without the lock, before an entry with commands is applied. It may be nil. If it returns
+	// false, the node is stopping, and applies nothing more.
+	beforeCommands  func(*raft.Log) bool
+	restoredVersion atomic.Uint32 // the version in force in the latest snapshot that was restored, or 0
+
 	applying atomic.Bool           // Apply is running
 	stall    atomic.Pointer[stall] // nil unless reporter.watchApply has found that applying is stuck
 
@@ -118,6 +127,9 @@ func (a *applier) Apply(entry *raft.Log) any {
 	a.applying.Store(true)
 	defer a.applying.Store(false)
 	entry = a.resolveStub(entry)
+	if a.beforeCommands != nil && a.haltErr() == nil && hasCommands(entry) && !a.beforeCommands(entry) {
+		a.halted.CompareAndSwap(nil, new(ErrClosed)) // unlike halt, this reports no failure
+	}
 	a.lock()
 	defer a.unlock()
 	if a.haltErr() != nil {
@@ -127,9 +139,9 @@ func (a *applier) Apply(entry *raft.Log) any {
 	var result any = entry.Term
 	switch format.EntryKind(entry) {
 	case format.EntryCommand:
-		result = a.applyCommand(entry, entry.Data)
+		a.tracked(entry, func() { result = a.applyCommand(entry, entry.Data) })
 	case format.EntryProposalBatch:
-		result = a.applyBatch(entry)
+		a.tracked(entry, func() { result = a.applyBatch(entry) })
 	case format.EntryMetadata, format.EntryMetadata2:
 		if md, err := format.DecodeMetadata(entry.Data); err == nil {
 			if previous := a.metadata.Load(); previous != nil {
@@ -161,6 +173,12 @@ func (a *applier) Apply(entry *raft.Log) any {
 	return result
 }
 
+// hasCommands reports whether an entry has commands for the machine.
+func hasCommands(entry *raft.Log) bool {
+	kind := format.EntryKind(entry)
+	return kind == format.EntryCommand || kind == format.EntryProposalBatch
+}
+
 // resolveStub returns an entry from raft's queue with its data; see workaround.ResolveStub. If the entry cannot be read, it
 // halts the applier and returns nil.
 func (a *applier) resolveStub(queued *raft.Log) *raft.Log {
@@ -178,7 +196,7 @@ func (a *applier) applyCommand(entry *raft.Log, data []byte) []byte {
 		a.halt(fmt.Errorf("%w: log entry %d: %w", ErrTooOld, a.externalIndex(entry.Index), err))
 		return nil
 	}
-	e := Entry{Index: a.externalIndex(entry.Index), Term: entry.Term, Data: data}
+	e := Entry{Index: a.externalIndex(entry.Index), Term: entry.Term, Data: data, MinVersion: a.metadata.Load().EffectiveVersion()}
 	if a.hooks.BeforeApply != nil {
 		a.hooks.BeforeApply(e)
 	}
@@ -368,6 +386,13 @@ func (a *applier) Restore(rc io.ReadCloser) error {
 	if err != nil {
 		return err
 	}
+	version := header.Metadata.EffectiveVersion()
+	if a.typed != nil {
+		if err := a.typed.checkReplayable(version); err != nil {
+			a.halt(err)
+			return err
+		}
+	}
 	if err := a.restoreMachine(state, header.Index); err != nil {
 		if errors.Is(err, ErrDataLoss) { // without a halt, raft would try an older snapshot, or fetch this one forever
 			a.halt(fmt.Errorf("the snapshot at log entry %d: %w", header.Metadata.ExternalIndex(header.Index), err))
@@ -375,6 +400,7 @@ func (a *applier) Restore(rc io.ReadCloser) error {
 		a.restoreErr = err
 		return err
 	}
+	a.restoredVersion.Store(version)
 	if header.Metadata != nil {
 		a.setMetadata(header.Metadata)
 	}

@@ -109,6 +109,9 @@ func (ar *archiver) openArchive(ctx context.Context) (archiveSource, error) {
 // takeSnapshot makes raft take a snapshot, and returns the id of the newest one. It tries again if the snapshot was aborted
 // by a restore, or because the rebuilder's copy was unusable.
 func (ar *archiver) takeSnapshot(ctx context.Context) (string, error) {
+	if err := ar.applier.applied.wait(ctx, ar.logic.replayEnd, ar.node.Closing); err != nil {
+		return "", err
+	}
 	for {
 		abortedBefore, applied := ar.applier.abortedSnapshots.Load(), ar.applier.applied.get()
 		err := ar.node.AwaitRequest(ctx, func() error { return ar.node.WaitFuture(ar.node.Raft.Snapshot()) })

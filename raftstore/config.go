@@ -80,13 +80,16 @@ type Config struct {
 	// who can reach the port can write to the log, so leave it nil only on loopback.
 	TLS *TLSConfig
 	// Version says which commands this release of your program knows: a number, from 1, that you
-	// increase with each release that writes new commands, or new fields. Your own entries are neither
-	// changed nor checked. During a rolling upgrade, write only what Status().MinVersion, the lowest
+	// increase with each release that writes new commands or new fields, or that changes logic with Kind.Since.
+	// During a rolling upgrade, write only what Status().MinVersion, the lowest
 	// version among the members, includes. It never decreases: once all members run a release, nodes
 	// with a lower Version are refused with ErrTooOld, and so are new ones. So a release can be rolled
 	// back until the last node runs it. Default: the CommandVersion of a machine that is a Versioner,
 	// or else 1.
 	Version uint32
+	// ReplaysFrom says that this release of a Replicated has deleted the functions for commands from before this Version;
+	// see Kind.Since. A node whose data may still need them stops with ErrLogicChanged. Status.OldLogic says when to set it.
+	ReplaysFrom uint32
 	// DataFormat chooses how a Replicated stores its data. Format 2 describes your types, which makes it safe to change them.
 	// Releases up to 0.6.0 of this package read only format 1, and a cluster never returns to it.
 	//
@@ -270,6 +273,9 @@ func (c Config) validate() error {
 	}
 	if c.KeyRetention < 0 || c.MaxKeys < 0 {
 		return errors.New("raftstore: KeyRetention and MaxKeys must not be negative")
+	}
+	if c.ReplaysFrom > c.Version {
+		return fmt.Errorf("raftstore: ReplaysFrom is %d, but must not exceed Version, which is %d", c.ReplaysFrom, c.Version)
 	}
 	if c.DataFormat > format.DataFormat2 {
 		return fmt.Errorf("raftstore: DataFormat %d is unknown; use 1 or 2, or 0 for the default", c.DataFormat)

@@ -44,8 +44,8 @@ func (c *conversion) wake() {
 	}
 }
 
-// convertAfterSwitch calls convert after each change of the metadata, and retries until that succeeds. It runs until the
-// node closes. Its progress need not be stored, because a restarted node applies the metadata again.
+// convertAfterSwitch calls convert and replayStart.advance after each change of the metadata, until they succeed. It runs
+// until the node closes. Its progress need not be stored, because a restarted node applies the metadata again.
 func (cv *converter) convertAfterSwitch() {
 	ctx := cv.node.Gate.Ctx
 	for {
@@ -60,10 +60,13 @@ func (cv *converter) convertAfterSwitch() {
 		backoff := retry.Exponential{Min: time.Second, Max: time.Minute}
 		for {
 			err := cv.convert(ctx)
+			if err == nil {
+				err = cv.replay.advance(ctx)
+			}
 			if err == nil || ctx.Err() != nil {
 				break
 			}
-			cv.log.Warn("raftstore: could not take the snapshot that completes the switch to data format 2; retrying", "error", err)
+			cv.log.Warn("raftstore: could not take the snapshot that completes a change of the data format or of logic; retrying", "error", err)
 			backoff.Wait(ctx)
 		}
 	}
@@ -77,24 +80,34 @@ func (cv *converter) convert(ctx context.Context) error {
 		return nil
 	}
 	if cv.storage.Snapshots.LatestIndex() < switchedAt {
-		if !cv.node.Gate.Enter() {
-			return ErrClosed
-		}
-		_, err := cv.archiver.takeSnapshot(ctx)
-		cv.node.Gate.Leave()
-		if err != nil {
+		if err := cv.takeSnapshot(ctx); err != nil {
 			return err
 		}
 		cv.log.Info("raftstore: switched to data format 2, and took a snapshot", "index", cv.applier.externalIndex(switchedAt))
 	}
-	// Delete entry 1, so that a leader sends an empty node its snapshot instead of the log. The other entries stay for
-	// followers that lag.
+	err := cv.deleteFirstEntry()
+	if err == nil {
+		cv.conversion.completedAt.Store(switchedAt)
+	}
+	return err
+}
+
+// takeSnapshot takes a snapshot, unless the node is closing.
+func (cv *converter) takeSnapshot(ctx context.Context) error {
+	if !cv.node.Gate.Enter() {
+		return ErrClosed
+	}
+	defer cv.node.Gate.Leave()
+	_, err := cv.archiver.takeSnapshot(ctx)
+	return err
+}
+
+// deleteFirstEntry deletes entry 1, so that a leader sends an empty node its snapshot instead of the log. The other entries
+// stay for followers that lag.
+func (cv *converter) deleteFirstEntry() error {
 	first, err := cv.storage.Log.FirstIndex()
 	if err == nil && first == 1 {
 		err = cv.storage.Log.DeleteRange(1, 1)
-	}
-	if err == nil {
-		cv.conversion.completedAt.Store(switchedAt)
 	}
 	return err
 }

@@ -251,6 +251,7 @@ func (ec *eligibilityChecker) report() *wire.Fitness {
 		AppliedTerm: ec.applier.appliedTerm.get(), Applied: ec.applier.applied.get(), Offset: ec.applier.metadata.Load().Offset().Add,
 		Committed: ec.node.Raft.CommitIndex(), Duties: duties.names, Settings: slices.Concat(ec.settings, duties.settings),
 		Notes: ec.notes.all(), Check: ec.describeCheck(), Converted: ec.converter.conversion.completedAt.Load(),
+		ReplaysFrom: ec.replay.version.Load(),
 	}
 }
 

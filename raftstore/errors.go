@@ -97,6 +97,10 @@ var (
 	// it; the text names that part. Not executed.
 	ErrDataLoss = errs.ErrDataLoss
 
+	// ErrLogicChanged: this release of a Replicated handles a command differently than an earlier one did, or has deleted
+	// a function that its data needs. The node stops, and the text names the entry and the remedy; see Kind.Since.
+	ErrLogicChanged = errs.ErrLogicChanged
+
 	// ErrResultLost: the command was executed, but its result can't be stored as JSON, is no longer kept or
 	// doesn't fit this release's type, or it set a timer too early; the text says which.
 	// ErrOutcomeUnknown is in the same chain, so that callers do not assume that the command

@@ -12,6 +12,9 @@ import (
 type Entry struct {
 	Index, Term uint64
 	Data        []byte
+	// MinVersion is the version in force at this entry: the highest Config.Version that all members had reached before it.
+	// It is the same on every node and in every replay.
+	MinVersion uint32
 }
 
 // Machine is the replicated state. Apply, Snapshot and Restore are called by one

@@ -139,8 +139,10 @@ func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer
 
 // export rebuilds the node's state in the empty machine m, and writes it to w as an unencrypted archive.
 func (o *offline) export(machineName string, m Machine, w io.Writer) error {
-	a := newApplier(m, Hooks{}, func() {})
-	a.log = o.Files.Log
+	a, err := o.newApplier(m)
+	if err != nil {
+		return err
+	}
 	last, err := o.replay(a)
 	if err != nil {
 		return err

@@ -39,7 +39,7 @@ type opener struct {
 // the cluster is, too. ctx applies only to opening. The machine must be empty:
 // its state comes from the newest snapshot and the log.
 //
-// Errors: ErrLocked, ErrWrongNode, ErrWrongVersion, ErrTooOld, ErrAddrInUse, ErrReplaced,
+// Errors: ErrLocked, ErrWrongNode, ErrWrongVersion, ErrTooOld, ErrAddrInUse, ErrReplaced, ErrLogicChanged,
 // *KeyError, *DamagedError, or a description of what is wrong with cfg.
 func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 	defer exportError(&err)
@@ -84,6 +84,9 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 		return nil, err
 	}
 	undo = append(undo, func() { s.storage.Close(time.Second) })
+	if err = cmp.Or(s.replay.check(), s.logic.open()); err != nil {
+		return nil, err
+	}
 	o.connectParts(listeningSince)
 	undo = append(undo, func() { s.transport.Close() })
 	if err = o.openRaft(); err != nil {
@@ -122,6 +125,8 @@ func newStore(cfg Config, m Machine) *Store {
 	s.compactor = compactor{Store: s}
 	s.certs = certWatcher{Store: s}
 	s.versions = versions{Store: s}
+	s.logic = logicGuard{Store: s, contacted: make(chan struct{}, 1)}
+	s.replay = replayStart{Store: s}
 	s.server = peerServer{Store: s}
 	s.node = raftnode.New(cfg.NodeID, s.log, func(leader raftnode.Peer) error { return &NotLeaderError{leader.ID, leader.Addr} })
 	s.proposer.toLog = proposal.NewQueue(1, s.proposer.prepareEntry)
@@ -332,6 +337,7 @@ func (o *opener) start() {
 	o.node.Background.Go(o.checker.checkRegularly)
 	o.node.Background.Go(o.epochs.watchLeadership)
 	o.node.Background.Go(o.liveness.Run)
+	o.logic.start()
 	if o.mux.TLS != nil {
 		o.node.Background.Go(o.certs.watchCertificates)
 	}

@@ -84,8 +84,10 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	if err := o.Files.Stable.SkipTerms(info.LastTerm, skippedTerms); err != nil {
 		return fmt.Errorf("raftstore: recover: %w", err)
 	}
-	a := newApplier(m, Hooks{}, func() {})
-	a.log = o.Files.Log
+	a, err := o.newApplier(m)
+	if err != nil {
+		return err
+	}
 	clusterID := ""
 	// Rewrite all metadata that the replay meets, so that the snapshot describes the new cluster. The callback also keeps
 	// that cluster's id in clusterID, for the update of the directory below.

@@ -71,6 +71,8 @@ type replicated struct {
 //   - A node whose types can't hold a stored command or state stops; see Store.Failed. Convert
 //     and Dropped are for types that change between releases.
 //
+// A restart replays commands, so a later release must handle them as before; see Kind.Since and ErrLogicChanged.
+//
 // To give each kind of command its own types, pass Kinds.Apply. For a state of more than a few megabytes, set
 // Config.BackgroundSnapshots.
 func Replicate[S, C, R any](ctx context.Context, cfg Config, apply func(*S, C) (R, error)) (*Replicated[S, C, R], error) {
@@ -94,6 +96,9 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 		return nil, fmt.Errorf("raftstore: a state with Timers needs a Config.Version of at least %d", firstFeatureVersion)
 	}
 	resolved := cfg.withDefaults()
+	if err := program.CheckVersion(resolved.Version); err != nil {
+		return nil, err
+	}
 	resolved.Logger = resolved.Logger.With("node", cfg.NodeID)
 	warnAboutMapKeys(resolved.Logger, program)
 	r := &replicated{openedAt: time.Now(), window: proposal.NewWindow()}

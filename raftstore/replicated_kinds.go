@@ -34,7 +34,8 @@ type Node[S any] = Replicated[S, Command, any]
 // Apply executes a command with the function of its kind. Pass it wherever an apply function is needed, such as to
 // Replicate, MachineFor, storetest.Replicate or a backend.Program.
 //
-// You may wrap it in a function that does something for every command. That function must pass every command on.
+// You may wrap it in a function that does something for every command. That function must pass every command on, and no
+// command of its own, which would not follow Kind.Since.
 // To learn the kinds, a node calls it once at the start, with a command that has no kind and a state that it discards.
 func (k *Kinds[S]) Apply(state *S, c Command) (any, error) {
 	return typed.ApplyKind(k.all, state, &c.command)
@@ -59,6 +60,21 @@ func Register[S, A, R any](kinds *Kinds[S], name string, apply func(*S, A) (R, e
 	kind.SetTime, _ = useTimes(new(typed.Program), kind.Args) // Replicate reports the error
 	kinds.all = append(kinds.all, kind)
 	return Kind[S, A, R]{inside.Wrap(kind)}
+}
+
+// Since changes the logic of a kind, and returns the kind. Once all members have at least this Config.Version, apply takes
+// the place of the previous function:
+//
+//	var place = raftstore.Register(&kinds, "place", (*shop).placeV2).Since(3, (*shop).place)
+//
+// The change happens at the same log entry on all nodes, and earlier commands are always replayed with the previous function.
+// A timer's command gets the function that is in force when it fires. A command that you pass to Kinds.Apply yourself, as in
+// a unit test, gets the latest. Status.OldLogic says when the previous function can be deleted.
+//
+// Call Since before you start a node. It panics unless version is at least 2, and higher than that of any earlier call.
+func (k Kind[S, A, R]) Since(version uint32, apply func(*S, A) (R, error)) Kind[S, A, R] {
+	typed.ChangeLogic(inside.Unwrap(k), version, apply)
+	return k
 }
 
 // Do is Replicated.Do for a command of this kind. It also returns ErrTooOld until all members know the kind.
@@ -124,6 +140,8 @@ func findKinds(p *typed.Program) error {
 			p.Outboxes = append(p.Outboxes, k.Outbox)
 		}
 	}
+	// Recorded outcomes must not depend on the order of registration.
+	slices.SortFunc(p.Outboxes, func(a, b *typed.Outbox) int { return cmp.Compare(a.Name, b.Name) })
 	return err
 }
 

@@ -45,7 +45,7 @@ var _ interface {
 } = (*replicatedMachine)(nil)
 
 // MachineFor returns the empty Machine of a Replicated, for ExportSnapshot and RecoverPeers. Pass it the same arguments
-// as Replicate. It reads only the Conversions, Setup, Init and Embedded of cfg.
+// as Replicate. It reads only the Conversions, Setup, Init, Embedded and ReplaysFrom of cfg.
 func MachineFor[S, C, R any](cfg Config, apply func(*S, C) (R, error)) Machine {
 	program, err := completeProgram(cfg, typed.ProgramOf(apply), reflect.TypeFor[Timers[C]]())
 	m := newReplicatedMachine(Config{Conversions: cfg.Conversions}, program, nil)
@@ -84,7 +84,11 @@ func (m *replicatedMachine) hook(call func(Entry)) typed.Hook {
 	if call == nil {
 		return nil
 	}
-	return func(data []byte) { call(Entry{Index: m.applying.Index, Term: m.applying.Term, Data: data}) }
+	return func(data []byte) {
+		e := m.applying
+		e.Data = data
+		call(e)
+	}
 }
 
 // ProgramError implements typed.CheckableProgram.
@@ -131,7 +135,12 @@ func (m *replicatedMachine) Apply(e Entry) []byte {
 		m.offset = offset
 		return nil
 	}
-	m.applying = Entry{Index: e.Index, Term: e.Term}
+	m.applying = Entry{Index: e.Index, Term: e.Term, MinVersion: e.MinVersion}
+	m.VersionInForce = e.MinVersion
+	if err := m.checkReplayable(e.MinVersion); err != nil {
+		m.halt(err)
+		return nil
+	}
 	response, err := m.Machine.Apply(e.Index-m.offset, e.Data)
 	if err != nil {
 		m.halt(err)

@@ -84,7 +84,7 @@ func (c Conversion) ForKinds(names ...string) Conversion {
 func completeProgram(cfg Config, p typed.Program, timers reflect.Type) (typed.Program, error) {
 	var commandErr, timersErr error
 	cfg, setupErr := cfg.withLegacyOptions(p.State)
-	p.Embedded = cfg.Embedded
+	p.Embedded, p.ReplaysFrom = cfg.Embedded, cfg.ReplaysFrom
 	if cfg.Setup.state == p.State {
 		p.Init = cfg.Setup.run
 	} else if cfg.Setup.state != nil {

@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
@@ -17,7 +18,22 @@ func (r *Replicated[S, C, R]) Read(ctx context.Context, read func(*S)) error {
 	if err := r.inner.linearize(ctx); err != nil {
 		return err
 	}
-	return r.inner.machine.View(ctx, untyped(read))
+	return r.inner.view(ctx, untyped(read))
+}
+
+// view calls read with the state, even in the middle of a log entry.
+func (r *replicated) view(ctx context.Context, read func(state any)) error {
+	err := r.machine.View(ctx, read)
+	if !errors.Is(err, ErrLogicChanged) {
+		return err
+	}
+	select {
+	case <-r.Failed(): // the applier halts at the end of the entry, and says why
+	case <-r.node.Closing:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	return r.withStopReason(ctx, ErrClosed)
 }
 
 // untyped adapts a function on the state for the code that has no type parameters.

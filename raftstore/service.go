@@ -46,6 +46,10 @@ func (ps *peerServer) hello(to string) liveness.Hello {
 		LostData: info.Status() != storage.StatusMember, Replaying: ps.membership.Replaying(), Applied: ps.applier.applied.get(),
 		ClockMs: ps.cfg.Clock().UnixMilli(), EmbeddedVersion: ps.versions.ownEmbeddedVersion(), AcceptsBatches: true,
 	}
+	// If the version rose now, the previous release could no longer take over after a replay that does not match.
+	if ps.logic.isReplaying() && ps.logic.isUpgrading() {
+		h.Version, h.NextVersion = ps.MinVersion(), ps.cfg.Version
+	}
 	if len(ps.cfg.Peers) > 0 {
 		h.Bootstrapper = ps.cfg.Peers[0].ID
 	}
@@ -64,9 +68,10 @@ func (ps *peerServer) hello(to string) liveness.Hello {
 	return h
 }
 
-// observeHello is called with each hello from another node. It fetches the recoveries that the node knows of, and adopts
-// its log time.
+// observeHello is called with each hello from another node. It fetches the recoveries and the outcomes that the node
+// knows of, and adopts its log time.
 func (ps *peerServer) observeHello(h liveness.Hello) {
+	ps.logic.onContact()
 	if h.HasRecoveries {
 		ps.membership.AskForRecoveries(h.ID)
 	}

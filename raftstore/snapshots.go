@@ -62,6 +62,9 @@ func (co *compactor) compact() {
 		case <-co.node.Stopped:
 			return
 		}
+		if co.logic.isReplaying() {
+			continue
+		}
 		// Raft counts the trailing log in entries, so convert maxTrailingBytes by the average size of the recent ones.
 		trailing := co.cfg.TrailingLogs
 		if size := counts.bytes.Load() - bytes; size > 0 {

@@ -116,6 +116,11 @@ type Status struct {
 	// DataFormatWaiting is what a switch to format 2 is waiting for: first for all members to ask for it, and then for each to
 	// take a snapshot. It is empty if no member asks for a switch, or if the switch is complete.
 	DataFormatWaiting string
+	// ReplaysFrom is the highest value of Config.ReplaysFrom that all members of a Replicated are known to allow, or 0.
+	ReplaysFrom uint32
+	// OldLogic says whether the functions that Kind.Since has replaced can be deleted, or who needs them. It is empty if this
+	// release has none. Call Store.CheckMembers first for the latest news.
+	OldLogic string
 }
 
 // Status describes this node and what it knows about the others.
@@ -135,6 +140,7 @@ func (s *Store) Status() Status {
 	st.MinVersion = s.membership.MinVersion()
 	st.DataFormat = s.versions.dataFormat()
 	st.DataFormatWaiting = s.converter.formatWaiting(st.DataFormat)
+	st.ReplaysFrom, st.OldLogic = s.replay.status()
 	st.Cluster = s.storage.Dir.Info().Cluster
 	for _, r := range s.membership.Recoveries() {
 		switch {
@@ -211,7 +217,7 @@ func (rp *reporter) member(srv raft.Server) Member {
 		return m
 	}
 	m.LastContact = peer.LastContact
-	m.Version = peer.Hello.Version
+	m.Version = peer.Hello.ConfiguredVersion()
 	m.ClockAhead = peer.ClockAhead(rp.cfg.Clock())
 	m.Warning = peer.Warning
 	self := raftnode.Peer{ID: rp.node.ID, Addr: rp.node.AddrOf(rp.node.ID)}
@@ -285,6 +291,9 @@ func (rp *reporter) warning() string {
 		warnings = append(warnings, w)
 	}
 	if w := rp.converter.formatWarning(); w != "" {
+		warnings = append(warnings, w)
+	}
+	if w := rp.logic.warning(); w != "" {
 		warnings = append(warnings, w)
 	}
 	warnings = append(warnings, rp.raftWarnings()...)

@@ -54,6 +54,8 @@ type Store struct {
 	compactor  compactor          // snapshots.go: takes snapshots
 	certs      certWatcher        // certificates.go: reloads the TLS files
 	versions   versions           // versions.go: what all members support
+	logic      logicGuard         // logic.go: compares the outcomes of commands
+	replay     replayStart        // old_logic.go: when old functions can go
 	server     peerServer         // service.go: serves other nodes
 
 	reads    readRounds                       // the reads that wait for a majority

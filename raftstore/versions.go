@@ -84,7 +84,7 @@ const upgradeSettleTimeout = 5 * time.Second
 func (r *replicated) awaitFeature(ctx context.Context, f typed.Feature) {
 	holdsBack := func(srv raft.Server) bool {
 		m, _ := r.liveness.Member(string(srv.ID))
-		older := m.Up && m.Hello.Version < r.cfg.Version
+		older := m.Up && m.Hello.ConfiguredVersion() < r.cfg.Version
 		missing := !m.Up && time.Since(r.openedAt) > upgradeSettleTimeout
 		return string(srv.ID) != r.cfg.NodeID && (older || missing)
 	}

@@ -88,6 +88,24 @@ func (inv *invocation) revive(set *flag.FlagSet) action {
 	})
 }
 
+// acceptNewLogic lets a node start again that has stopped with raftstore.ErrLogicChanged.
+func (inv *invocation) acceptNewLogic(set *flag.FlagSet) action {
+	yes := set.Bool("yes", false, "confirm that old commands may get other outcomes")
+	return inv.offlineAction(set, func(node *nodeadmin.Stopped) error {
+		if !*yes {
+			return nodeadmin.Usagef("the node would replay old commands with its new logic, which can undo them, and repeat messages " +
+				"under new ids; going back to the previous release avoids that; to go on all the same, add -yes")
+		}
+		return node.Inspect(func(raftstore.Info) error {
+			if err := raftstore.AcceptNewLogic(node.DataDir); err != nil {
+				return err
+			}
+			fmt.Fprintf(inv.out, "%s: start the node as usual; once all nodes are upgraded, run verify, and repair those that differ\n", node.DataDir)
+			return nil
+		})
+	})
+}
+
 // certs creates a CA, and a key and a certificate for each node.
 func (inv *invocation) certs(set *flag.FlagSet) action {
 	dir := set.String("dir", "certs", "`directory` for the files; keep its ca.key secret, and do not copy it to the nodes")

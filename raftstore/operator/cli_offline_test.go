@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -62,4 +63,23 @@ func TestReviveLetsAReplacedNodeStart(t *testing.T) {
 	run(t, cli, 0, "start the node", "revive", "-data-dir", old.Dir, "-yes")
 	run(t, cli, 0, "no stop to undo", "revive", "-data-dir", old.Dir, "-yes")
 	old.Start()
+}
+
+func TestAcceptNewLogicLetsAStoppedNodeReplayItsLog(t *testing.T) {
+	t.Parallel()
+	c := storetest.Replicate(t, add, storetest.Options{Nodes: 1})
+	n := c.Leader()
+	assert.Must(n.Inside().Do(c.Ctx(), 1))
+	refuse := func(*int, int) (int, error) { return 0, errors.New("refused") }
+	cli := operator.NewCLI("sum cluster", raftstore.Config{}, refuse)
+	run(t, cli, 1, "stop the node first", "accept-new-logic", "-data-dir", n.Dir, "-yes")
+	n.Stop()
+
+	backup := []string{"backup", filepath.Join(t.TempDir(), "backup"), "-data-dir", n.Dir}
+	run(t, cli, 2, "-data-dir is required", "accept-new-logic", "-yes")
+	run(t, cli, 1, "not a data directory", "accept-new-logic", "-data-dir", t.TempDir(), "-yes")
+	run(t, cli, 2, "add -yes", "accept-new-logic", "-data-dir", n.Dir)
+	run(t, cli, 1, "a command succeeded, but is now refused", backup...)
+	run(t, cli, 0, "start the node", "accept-new-logic", "-data-dir", n.Dir, "-yes")
+	run(t, cli, 0, "", backup...)
 }

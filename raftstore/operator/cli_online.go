@@ -109,6 +109,9 @@ func (inv *invocation) status(set *flag.FlagSet) action {
 		for _, warning := range st.view().Health().Warnings { // not on stdout, where scripts expect one line per member
 			fmt.Fprintln(inv.messages, "warning:", printable(warning))
 		}
+		if st.OldLogic != "" {
+			fmt.Fprintln(inv.messages, "note:", printable(st.OldLogic))
+		}
 		return cmp.Or(inv.show(*asJSON, st, st.print), problem)
 	})
 }

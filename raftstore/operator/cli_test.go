@@ -264,3 +264,20 @@ func TestACommandEndsOnTimeAndSaysWhy(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestStatusSaysWhenOldFunctionsCanBeDeleted(t *testing.T) {
+	t.Parallel()
+	var kinds raftstore.Kinds[int]
+	raftstore.Register(&kinds, "add", add).Since(2, add)
+	c := storetest.Replicate(t, kinds.Apply, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) { cfg.Version = 2 }})
+	store, tokens := c.Leader().Store(), writeFile(t, "ann:"+token)
+	c.Until("the node to know where its replay starts", func() bool { return store.Status().ReplaysFrom == 2 })
+	server := httptest.NewServer(assert.Must(operator.NewHandler(store, operator.HandlerConfig{TokenFile: tokens})))
+	defer server.Close()
+
+	cli := operator.NewCLI("sum cluster", raftstore.Config{Version: 2}, kinds.Apply)
+	status := []string{"status", "-server", server.URL, "-token-file", tokens}
+	table := run(t, cli, 0, "note: the functions for commands from before version 2 can be deleted", status...)
+	assert.NotContains(t, table, "note:")
+	run(t, cli, 0, `"replaysFrom": 2`, append(status, "-json")...)
+}

@@ -36,6 +36,9 @@ type status struct {
 	// DataFormat and DataFormatWaiting are as in raftstore.Status. Release 0.6.0 sends neither.
 	DataFormat        uint32 `json:"dataFormat,omitempty"`
 	DataFormatWaiting string `json:"dataFormatWaiting,omitempty"`
+	// ReplaysFrom and OldLogic are as in raftstore.Status. Releases up to 0.7.0 send neither.
+	ReplaysFrom uint32 `json:"replaysFrom,omitempty"`
+	OldLogic    string `json:"oldLogic,omitempty"`
 }
 
 // member is a raftstore.Member as it appears in a status. See that type for the meaning of the fields.
@@ -60,7 +63,7 @@ func statusOf(ctx context.Context, node *raftstore.Store) status {
 	out := status{
 		Node: st.NodeID, Cluster: st.Cluster, Role: st.Role, Leader: st.LeaderID,
 		Term: st.Term, Applied: st.Applied, MinVersion: st.MinVersion, Members: membersOf(st), Checked: true,
-		DataFormat: st.DataFormat, DataFormatWaiting: st.DataFormatWaiting,
+		DataFormat: st.DataFormat, DataFormatWaiting: st.DataFormatWaiting, ReplaysFrom: st.ReplaysFrom, OldLogic: st.OldLogic,
 	}
 	if notReady != nil {
 		out.NotReady = cmp.Or(st.Waiting, notReady.Error())

@@ -95,8 +95,10 @@ func (o *Outbox[M]) All() iter.Seq[Message[M]] {
 }
 
 // assignIDs runs after each command. It gives the messages that the command has added their numbers, IDs and times, and
-// queues them. name is that of the outbox, origin identifies the command, and now is its log time.
-func (o *stored[M]) assignIDs(name string, origin typed.Origin, now time.Time) {
+// queues them. name is that of the outbox, origin identifies the command, and now is its log time. It returns
+// the number of those messages.
+func (o *stored[M]) assignIDs(name string, origin typed.Origin, now time.Time) int {
+	count := len(o.added)
 	for _, r := range o.added {
 		o.StoredLast++
 		r.ID = idOf(name, origin, o.StoredLast)
@@ -109,6 +111,17 @@ func (o *stored[M]) assignIDs(name string, origin typed.Origin, now time.Time) {
 		o.StoredQueues[r.Key] = append(o.StoredQueues[r.Key], o.StoredLast)
 	}
 	o.added = nil
+	return count
+}
+
+// clearBodies sets the bodies of the stored messages to their zero values.
+func (o *stored[M]) clearBodies() {
+	for _, queue := range o.StoredQueues {
+		for _, number := range queue {
+			r, _ := o.StoredMessages.Get(number)
+			o.StoredMessages.Set(number, record[M]{ID: r.ID, Key: r.Key, AddedMs: r.AddedMs})
+		}
+	}
 }
 
 // dropNew discards the messages that have no ID yet, and reports whether there were any. Between two commands, these

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/inside"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
@@ -58,19 +60,42 @@ func RegisterWithResult[S, M, R, T any](
 	if field == nil || apply == nil {
 		panic(fmt.Sprintf("outbox: a function for %q is nil", name))
 	}
-	kind := raftstore.Register(kinds, name, func(s *S, r receipt[R]) (result T, err error) {
+	kind := raftstore.Register(kinds, name, afterRemoval(field, apply))
+	inside.Unwrap(kind).Outbox = &typed.Outbox{
+		Name:        outcome.NameOf(name),
+		ClearBodies: func(state any) { field(state.(*S)).clearBodies() },
+		Locate:      func(state any) any { return field(state.(*S)) },
+		AssignIDs: func(state any, origin typed.Origin, now time.Time) int {
+			return field(state.(*S)).assignIDs(name, origin, now)
+		},
+		DropNew: func(state any) bool { return field(state.(*S)).dropNew() },
+	}
+	return ResultSender[S, M, R]{kind: inside.Unwrap(kind), field: field, command: kind.Command}
+}
+
+// afterRemoval returns the function of an outbox's kind. It removes the delivered message, and then calls apply.
+func afterRemoval[S, M, R, T any](field func(*S) *Outbox[M], apply func(*S, Delivered[M, R]) T) func(*S, receipt[R]) (T, error) {
+	return func(s *S, r receipt[R]) (result T, err error) {
 		m, ok := field(s).remove(r.Number, r.ID)
 		if !ok {
 			return result, errNotPending
 		}
 		return apply(s, Delivered[M, R]{Timed: r.Timed, Dated: r.Dated, ID: m.ID, Key: m.Key, Body: m.Body, Result: r.Result}), nil
-	})
-	inside.Unwrap(kind).Outbox = &typed.Outbox{
-		Locate:    func(state any) any { return field(state.(*S)) },
-		AssignIDs: func(state any, origin typed.Origin, now time.Time) { field(state.(*S)).assignIDs(name, origin, now) },
-		DropNew:   func(state any) bool { return field(state.(*S)).dropNew() },
 	}
-	return ResultSender[S, M, R]{kind: inside.Unwrap(kind), field: field, command: kind.Command}
+}
+
+// Since is raftstore.Kind.Since for the function of RegisterWithResult, and returns the sender:
+//
+//	var charges = outbox.Since(outbox.RegisterWithResult(&kinds, "charged", field, (*shop).chargedV2), 3, (*shop).charged)
+//
+// The version in force when a result is committed decides, so apply also gets the results of messages that were added earlier.
+// Since panics unless apply returns the same type as the previous function.
+func Since[S, M, R, T any](sender ResultSender[S, M, R], version uint32, apply func(*S, Delivered[M, R]) T) ResultSender[S, M, R] {
+	if apply == nil || reflect.TypeFor[T]() != sender.kind.Result {
+		panic(fmt.Sprintf("outbox: %q needs a function that returns %v since version %d too", sender.kind.Name, sender.kind.Result, version))
+	}
+	typed.ChangeLogic(sender.kind, version, afterRemoval(sender.field, apply))
+	return sender
 }
 
 // Options tunes the deliveries. The zero value has the defaults.

@@ -15,7 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-// Simulation describes a program for [Simulate]. Apply, Generate and Invariant are required.
+// Simulation describes a program for [Simulate] and [CheckLogic]. Apply, Generate and Invariant are required.
 //
 // Generate, Invariant, Observe and Eventually never run at the same time, so they need no lock for what only they share.
 // They must neither change nor keep any part of the state, and must not call t.Fatal.
@@ -106,7 +106,8 @@ func (s Simulation[S, C, R]) check() error {
 		return errors.New("nodes cannot share a Config.Embedded; test a framework with package backendtest")
 	}
 	cfg := onHost(s.Config, raftstore.Config{NodeID: "n1", DataDir: "unused", BindAddr: "unused"})
-	return cmp.Or(cfg.Check(), raftstore.MachineFor(cfg, s.Apply).(typed.CheckableProgram).ProgramError())
+	program := raftstore.MachineFor(cfg, s.Apply).(typed.CheckableProgram)
+	return cmp.Or(cfg.Check(), program.ProgramError(), program.Self().CheckVersion(cmp.Or(cfg.Version, 1)))
 }
 
 // runTrial runs one trial, and returns its first failure, or "" if there is none. That includes a leaked goroutine,

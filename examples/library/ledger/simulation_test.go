@@ -13,8 +13,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-func TestTheBooksBalanceThroughFaults(t *testing.T) {
-	storetest.Simulate(t, storetest.Simulation[ledger, raftstore.Command, any]{
+func TestTheBooksBalanceThroughFaults(t *testing.T) { storetest.Simulate(t, simulation()) }
+
+func TestLogic(t *testing.T) { storetest.CheckLogic(t, "testdata/logs", simulation()) }
+
+func simulation() storetest.Simulation[ledger, raftstore.Command, any] {
+	return storetest.Simulation[ledger, raftstore.Command, any]{
 		Config: base, Apply: kinds.Apply, Generate: anyCommand, Invariant: balanced, CheckErrors: true, Runs: 1,
 		Worker: func(ctx context.Context, node *raftstore.Node[ledger]) error {
 			return webhooks.Run(ctx, node, func(context.Context, outbox.Message[api.Booking]) error { return nil }, outbox.Options{})
@@ -25,7 +29,7 @@ func TestTheBooksBalanceThroughFaults(t *testing.T) {
 			}
 			return nil
 		},
-	})
+	}
 }
 
 func anyCommand(r *rand.Rand, l *ledger) raftstore.Command {

@@ -35,7 +35,7 @@ type Host struct {
 	intact     bool
 	dataLostAt time.Time // when the node last lost its data
 
-	expectedErr error // an error with which the node may stop; see expectStop
+	expectedErr error // an error with which the node may stop; see ExpectStop
 }
 
 // Process is one run of a host's node.

@@ -17,10 +17,10 @@ var operatorMistakes = []Fault{
 	{Name: "sole-founder", Procedure: true, Exclusive: true, Inject: restartAsSoleVoter},
 }
 
-// expectStop allows the host's node to stop with err. A nil err withdraws the permission.
-func (h *Host) expectStop(err error) { h.withLock(func() { h.expectedErr = err }) }
+// ExpectStop allows the host's node to stop with err. A nil err withdraws the permission.
+func (h *Host) ExpectStop(err error) { h.withLock(func() { h.expectedErr = err }) }
 
-// isExpectedError reports whether expectStop has allowed err.
+// isExpectedError reports whether ExpectStop has allowed err.
 func (h *Host) isExpectedError(err error) (expected bool) {
 	h.withLock(func() { expected = errors.Is(err, h.expectedErr) })
 	return expected
@@ -35,8 +35,8 @@ func deleteFiles(inj Injection) {
 	}
 	h.withLock(func() { h.stopCount++ })
 	defer h.withLock(func() { h.stopCount-- })
-	h.expectStop(raftstore.ErrDataDirGone)
-	defer h.expectStop(nil)
+	h.ExpectStop(raftstore.ErrDataDirGone)
+	defer h.ExpectStop(nil)
 	h.recordDataLoss()
 	name := Pick(inj.RNG, "", "", "votes.db", "node.json")
 	inj.whileQuiescent(func() { inj.must(os.RemoveAll(filepath.Join(h.DataDir(), name))) })
@@ -64,8 +64,8 @@ func returnOldNodes(inj Injection) {
 	restart()
 	inj.CheckServing(healthyTimeout, inj.Victim)
 	for _, h := range old {
-		h.expectStop(raftstore.ErrReplaced)
-		defer h.expectStop(nil)
+		h.ExpectStop(raftstore.ErrReplaced)
+		defer h.ExpectStop(nil)
 	}
 	restartOld()
 	inj.Sleep(2 * time.Second)

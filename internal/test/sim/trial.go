@@ -24,10 +24,17 @@ const (
 	persistentRounds = 4
 )
 
-// RunSeeds runs a trial of random faults for each of the seeds from 1 to n, each as a subtest. Environment variables
-// select other seeds: SEED alone runs only that seed. TIME runs consecutive seeds for that long, starting at SEED if
-// that is set, and at a random seed otherwise.
+// RunSeeds runs a trial of random faults for each seed of ForSeeds.
 func RunSeeds(t *testing.T, n int, program func(*World) Program) {
+	ForSeeds(t, n, func(t *testing.T, seed uint64) {
+		Trial{Seed: seed, Rounds: transientRounds, PersistentRounds: persistentRounds}.Run(t, program)
+	})
+}
+
+// ForSeeds calls run for each of the seeds from 1 to n, each as a subtest. Environment variables select other seeds:
+// SEED alone runs only that seed. TIME runs consecutive seeds for that long, starting at SEED if that is set, and at a
+// random seed otherwise.
+func ForSeeds(t *testing.T, n int, run func(t *testing.T, seed uint64)) {
 	first, more := uint64(1), func(done int) bool { return done < n }
 	if budget := os.Getenv("TIME"); budget != "" {
 		d, err := time.ParseDuration(budget)
@@ -49,7 +56,7 @@ func RunSeeds(t *testing.T, n int, program func(*World) Program) {
 		ran := false // -failfast and -run can skip the subtest
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			ran = true
-			Trial{Seed: seed, Rounds: transientRounds, PersistentRounds: persistentRounds}.Run(t, program)
+			run(t, seed)
 		})
 		if !ran && t.Failed() {
 			return

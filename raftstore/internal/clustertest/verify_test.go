@@ -94,7 +94,8 @@ func TestANodeThatDiffersIsNamedUntilItIsRepaired(t *testing.T) {
 func TestOnlyTheNodeThatDiffersSavesNoBackups(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		c := VirtualCluster(t, storetest.Options{})
-		Connected(t, c)
+		c.Leader()
+		c.Applied()
 		corrupt(c.Nodes[0])
 		wantVerified(t, c, c.Nodes[1], "differs, ok, ok")
 		ready := func(n *Node) error {

@@ -33,6 +33,7 @@ var (
 	ErrResultLost     = errors.New("raftstore: the command was executed, but its result is lost")
 	ErrInvalidKey     = errors.New("raftstore: invalid idempotency key")
 	ErrUntrusted      = errors.New("raftstore: peer not trusted")
+	ErrLogicChanged   = errors.New("raftstore: the program's logic has changed")
 )
 
 // ErrKeyForgotten means that an idempotency key is not known, and that its key mark cannot prove that the key is new;

@@ -57,6 +57,14 @@ func (m *Metadata) EffectiveDataFormat() uint32 {
 	return max(m.DataFormat, DataFormat1)
 }
 
+// EffectiveVersion returns the version in force, which is at least 1. m may be nil.
+func (m *Metadata) EffectiveVersion() uint32 {
+	if m == nil {
+		return 1
+	}
+	return max(m.Version, 1)
+}
+
 // Equal reports whether m and o are equal, apart from RestoredAt, Offsets and SwitchedAt.
 func (m *Metadata) Equal(o *Metadata) bool {
 	return m.Cluster == o.Cluster && m.Version == o.Version && m.InitialVoters == o.InitialVoters && m.RecoveredAt == o.RecoveredAt &&

@@ -52,7 +52,13 @@ type Hello struct {
 	HasRecoveries bool `json:"recoveries,omitempty"` // it knows of a recovery; since release 0.7.0
 
 	Formats DataFormats `json:"formats,omitzero"` // the data formats of a Replicated; since release 0.7.0
+
+	// NextVersion is the sender's own version while it still announces a lower one, because it has yet to replay its log.
+	NextVersion uint32 `json:"next,omitempty"`
 }
+
+// ConfiguredVersion returns the sender's raftstore.Config.Version.
+func (h *Hello) ConfiguredVersion() uint32 { return max(h.Version, h.NextVersion) }
 
 // DataFormats is what a node says about data formats. It is zero if the node knows only data format 1.
 type DataFormats struct {

@@ -231,7 +231,8 @@ func (m *Monitor) recordDial(member *Member, term uint64, h Hello, err error) {
 	if err == nil && problem != "" {
 		m.node.Logger.Error("raftstore: member uses different timers", "member", member.peer.ID, "problem", problem)
 	}
-	helloChanged := h.Incarnation != previousHello.Incarnation || h.LostData != previousHello.LostData
+	helloChanged := h.Incarnation != previousHello.Incarnation || h.LostData != previousHello.LostData ||
+		h.Version != previousHello.Version
 	awaitsSwitch := h.Formats.Configured > h.Formats.Active
 	if err == nil && (helloChanged || awaitsSwitch) {
 		// The member may have lost data, run a different release, or be the last one that a switch of the data format

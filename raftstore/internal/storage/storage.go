@@ -63,6 +63,7 @@ type Storage struct {
 	Snapshots      *SnapshotStore
 	ServiceHistory *ServiceHistory
 	Hook           Hook
+	OnClose        func() // closes other files in the directory before that is unlocked; may be nil
 	logger         *slog.Logger
 }
 
@@ -185,6 +186,9 @@ func (s *Storage) Close(timeout time.Duration) error {
 // closeFiles closes whatever Open has opened so far, and then unlocks the directory.
 func (s *Storage) closeFiles() error {
 	defer s.Dir.Close()
+	if s.OnClose != nil {
+		s.OnClose()
+	}
 	if s.ServiceHistory != nil {
 		s.ServiceHistory.close()
 	}

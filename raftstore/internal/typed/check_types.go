@@ -1,6 +1,7 @@
 package typed
 
 import (
+	"bytes"
 	"maps"
 	"slices"
 	"strings"
@@ -8,14 +9,43 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
 )
 
-// This file compares the schemas of several releases of a program, for storetest.CheckTypes.
+// This file compares several releases of a program: their schemas for storetest.CheckTypes, and their states for
+// storetest.CheckLogic.
 
-// CheckableProgram is what storetest.CheckTypes needs from the result of raftstore.MachineFor.
+// CheckableProgram is what package storetest needs from the result of raftstore.MachineFor.
 type CheckableProgram interface {
 	// ProgramError returns the reason why raftstore.Replicate would reject the program, or nil.
 	ProgramError() error
 	// DescribeAll is Machine.DescribeAll.
 	DescribeAll(version uint32) *schema.Schema
+	// Self is Machine.Self.
+	Self() *Machine
+}
+
+// Self returns m. It gives access to the Machine that another type embeds.
+func (m *Machine) Self() *Machine { return m }
+
+// CheckVersion is Program.CheckVersion.
+func (m *Machine) CheckVersion(version uint32) error { return m.program.CheckVersion(version) }
+
+// KindNames returns the names of the program's kinds.
+func (m *Machine) KindNames() (names []string) {
+	for _, k := range m.program.Kinds {
+		names = append(names, k.Name)
+	}
+	return names
+}
+
+// StateIn returns the program's state in a snapshot of any release, converted to this release's type, and without the
+// bodies of the messages in its outboxes. It replaces the machine's own state.
+func (m *Machine) StateIn(snapshot []byte) (any, error) {
+	if err := m.Restore(bytes.NewReader(snapshot)); err != nil {
+		return nil, err
+	}
+	for _, o := range m.program.Outboxes {
+		o.ClearBodies(m.value)
+	}
+	return m.value, nil
 }
 
 // DescribeAll returns one schema for everything that the program stores.

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/resultlog"
@@ -37,9 +38,12 @@ type execution struct {
 
 // execute executes e.command, through Config.Inspect if that is set, and sets e.response. The caller holds mu.
 func (m *Machine) execute(e *execution) {
-	if m.cfg.Inspect != nil {
+	switch {
+	case m.Outcomes.Differs(): // the node is about to stop, and apply might panic on a state that it has never seen
+		e.response = errorResponse(errs.ErrLogicChanged)
+	case m.cfg.Inspect != nil:
 		e.response = m.inspect(*e)
-	} else {
+	default:
 		_, _ = m.run(e) // e.response has the result and the error
 	}
 }
@@ -104,8 +108,8 @@ func (m *Machine) publish(e *execution, topics []string) {
 	m.current.commands = append(slices.Grow(m.current.commands, 1+e.from.remaining()), c)
 }
 
-// callApply calls the program's apply function. If that panics, callApply logs advice but does not recover, because the
-// state may be half changed.
+// callApply calls the program's apply function, and adds the outcome to m.Outcomes. If apply panics, callApply logs advice
+// but does not recover, because the state may be half changed.
 func (m *Machine) callApply(e *execution) (any, error) {
 	returned := false
 	defer func() {
@@ -113,8 +117,10 @@ func (m *Machine) callApply(e *execution) (any, error) {
 			m.explainPanic(e.index, e.timer)
 		}
 	}()
-	result, err := m.applyAndAssignIDs(m.value, e.command, e.now)
+	result, done, err := m.applyAndAssignIDs(m.value, e.command, e.now)
 	returned = true
+	done.Timer = e.timer != nil
+	m.Outcomes.Add(done)
 	return result, err
 }
 

@@ -81,7 +81,7 @@ func (m *Machine) dryRun(entry []byte, now Times, timer *dueTimer) (applied, res
 			m.program.Timers(applied).remove(timer.name)
 		}
 		m.program.setTime(copied.Command, now)
-		_, _ = m.applyAndAssignIDs(applied, copied.Command, now) // caches must also be right after an error
+		_, _, _ = m.applyAndAssignIDs(applied, copied.Command, now) // caches must also be right after an error
 		restarted, err = m.reload()
 		return applied, restarted, err
 	}

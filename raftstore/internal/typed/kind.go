@@ -1,16 +1,19 @@
 package typed
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"reflect"
 	"regexp"
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -38,20 +41,69 @@ type Kind struct {
 	// Outbox is the outbox whose messages the kind removes, or nil.
 	Outbox *Outbox
 
+	hash  outcome.Name    // of Name
 	codec roundtrip.Codec // for the arguments
+	logic []logic         // the registered function, and then those of ChangeLogic; sorted by version
+}
+
+// logic is a function of a kind, with the version from which it executes the kind's commands.
+type logic struct {
+	since uint32
 	apply func(state, args any) (result any, err error)
 }
 
 // KindOf returns a kind whose commands are executed by apply.
 func KindOf[S, A, R any](name string, apply func(*S, A) (R, error)) *Kind {
-	return newKind(name, reflect.TypeFor[A](), reflect.TypeFor[R](), func(state, args any) (any, error) {
-		return apply(state.(*S), *args.(*A))
-	})
+	return newKind(name, reflect.TypeFor[A](), reflect.TypeFor[R](), withoutTypes(apply))
+}
+
+// withoutTypes returns a function that calls apply with pointers to the state and to the arguments.
+func withoutTypes[S, A, R any](apply func(*S, A) (R, error)) func(state, args any) (any, error) {
+	return func(state, args any) (any, error) { return apply(state.(*S), *args.(*A)) }
 }
 
 func newKind(name string, args, result reflect.Type, apply func(state, args any) (any, error)) *Kind {
 	codec := roundtrip.NewCodec(args, 0).WithWarning(func(field string) { warnAboutDifference(slog.Default(), "command "+name, field) })
-	return &Kind{Name: name, Args: args, Result: result, codec: codec, apply: apply}
+	return &Kind{Name: name, Args: args, Result: result, hash: outcome.NameOf(name), codec: codec, logic: []logic{{apply: apply}}}
+}
+
+// ChangeLogic implements raftstore.Kind.Since.
+func ChangeLogic[S, A, R any](k *Kind, version uint32, apply func(*S, A) (R, error)) {
+	switch lowest := max(k.logic[len(k.logic)-1].since, 1) + 1; {
+	case apply == nil:
+		panic(fmt.Errorf("raftstore: the function of the kind %q since version %d is nil", k.Name, version))
+	case version < lowest:
+		panic(fmt.Errorf("raftstore: the next change of the kind %q needs a version of at least %d, not %d", k.Name, lowest, version))
+	}
+	k.logic = append(k.logic, logic{version, withoutTypes(apply)})
+}
+
+// logicAt returns the function for commands with this version in force.
+func (k *Kind) logicAt(version uint32) logic {
+	i := len(k.logic) - 1
+	for k.logic[i].since > version {
+		i--
+	}
+	return k.logic[i]
+}
+
+// LatestChange returns the highest version up to limit at which the logic of a kind changes, or 0 if there is none.
+func (p *Program) LatestChange(limit uint32) (latest uint32) {
+	for _, k := range p.Kinds {
+		latest = max(latest, k.logicAt(limit).since)
+	}
+	return latest
+}
+
+// CheckVersion returns an error if the logic of a kind changes at a higher version than that of the release.
+func (p *Program) CheckVersion(version uint32) error {
+	for _, k := range p.Kinds {
+		if since := k.logicAt(math.MaxUint32).since; since > version {
+			return fmt.Errorf("raftstore: the kind %q has new logic since version %d, so raise Config.Version from %d to %[2]d",
+				k.Name, since, version)
+		}
+	}
+	return nil
 }
 
 // CheckKind returns an error unless a kind with this name can be registered in addition to others.
@@ -89,6 +141,9 @@ type Command struct {
 	// lacksNotes is set in a command that was decoded from the log. Its notes are only computed if it is stored or sent
 	// again.
 	lacksNotes bool `json:"-"`
+	// version is the version in force, in a command that the machine is executing. Otherwise, it is 0, which selects the
+	// latest logic.
+	version uint32 `json:"-"`
 	// kindsOut is only set by FindKinds. It makes ApplyKind store the registered kinds there instead of executing
 	// anything.
 	kindsOut *[]*Kind `json:"-"`
@@ -106,6 +161,7 @@ type comparedByArgs = fingerprint.Encoded //nolint:unused // found by reflection
 // have changed or may change later. Arguments that could not be encoded are kept, because there is no other copy of
 // them.
 func (c *Command) detach() {
+	c.version = 0
 	if c.lacksNotes {
 		c.args = nil
 		c.addNotes(c.arguments())
@@ -177,7 +233,7 @@ func ApplyKind(kinds []*Kind, state any, c *Command) (result any, err error) {
 	case c.kind == nil:
 		return nil, errNoKind
 	}
-	return c.kind.apply(state, c.arguments())
+	return c.kind.logicAt(cmp.Or(c.version, math.MaxUint32)).apply(state, c.arguments())
 }
 
 // FindKinds sets p.Kinds for a program whose commands embed a Command. The machine only has the program's apply

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/resultlog"
 )
 
@@ -31,6 +32,11 @@ type Machine struct {
 	Stats       Stats
 	// BeforeApply and AfterApply implement the raftstore.Hooks of the same names. Either may be nil.
 	BeforeApply, AfterApply Hook
+	// VersionInForce selects the logic of the kinds, and 0 selects the latest. The apply goroutine sets it before Apply.
+	VersionInForce uint32
+	// Outcomes gets the outcome of each command. Once it has found a difference, the machine executes nothing more, and
+	// no reader gets the state.
+	Outcomes outcome.Tracker
 
 	// mu protects value and bookkeeping. Only the apply goroutine changes them, so it may read them without the lock.
 	mu    stateLock

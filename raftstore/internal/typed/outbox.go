@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 )
 
 // An outbox (see package outbox) is plain data in the program's state. The machine only supplies the IDs of its
@@ -23,10 +24,13 @@ type Origin struct {
 // Outbox gives the machine access to an outbox in the program's state. It belongs to the kind that removes the outbox's
 // messages.
 type Outbox struct {
+	Name outcome.Name // that of its kind
 	// Locate returns a pointer to the outbox within state.
 	Locate func(state any) any
-	// AssignIDs gives the new messages their IDs. It is called after each command.
-	AssignIDs func(state any, origin Origin, now time.Time)
+	// AssignIDs gives the new messages their IDs, and returns their number. It is called after each command.
+	AssignIDs func(state any, origin Origin, now time.Time) int
+	// ClearBodies sets the bodies of all messages to their zero values. It is for storetest.CheckLogic.
+	ClearBodies func(state any)
 	// DropNew removes the messages that have no IDs yet, and reports whether there were any.
 	DropNew func(state any) bool
 }
@@ -44,16 +48,24 @@ func (p *Program) CheckNoNewMessages(state any) (err error) {
 }
 
 // applyAndAssignIDs calls the program's apply function, and gives IDs to the messages that it has added to outboxes,
-// even if it returns an error.
-func (m *Machine) applyAndAssignIDs(state, command any, now Times) (any, error) {
+// even if it returns an error. It also returns the outcome, without Timer.
+func (m *Machine) applyAndAssignIDs(state, command any, now Times) (result any, done outcome.Command, err error) {
 	if err := m.program.CheckNoNewMessages(state); err != nil {
 		m.cfg.Logger.Error("raftstore: dropped messages that were never replicated", "error", err)
 	}
-	result, err := m.program.apply(state, command)
-	for _, o := range m.program.Outboxes {
-		o.AssignIDs(state, m.origin, now.Log)
+	if len(m.program.Kinds) > 0 {
+		c := contentOf(command)
+		c.version = m.VersionInForce
+		if c.kind != nil {
+			done.Kind = c.kind.hash
+		}
 	}
-	return result, err
+	result, err = m.program.apply(state, command)
+	done.Refused = err != nil
+	for _, o := range m.program.Outboxes {
+		done.Messages = done.Messages.With(o.Name, o.AssignIDs(state, m.origin, now.Log))
+	}
+	return result, done, err
 }
 
 // OutboxTag is the type of the first field of an outbox, by which IsOutbox recognizes one.

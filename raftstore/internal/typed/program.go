@@ -21,7 +21,8 @@ type Program struct {
 	Kinds    []*Kind                     // empty unless commands embed a Command
 	Outboxes []*Outbox                   // the outboxes that belong to the Kinds
 
-	LogTime, WallTime bool // which times the leader adds to entries
+	ReplaysFrom       uint32 // raftstore.Config.ReplaysFrom
+	LogTime, WallTime bool   // which times the leader adds to entries
 
 	apply   func(state, command any) (result any, err error)
 	applyID uintptr // the address of the user's apply function, which tells releases apart; see Release

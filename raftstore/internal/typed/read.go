@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 )
 
@@ -81,7 +82,7 @@ func (r *readers) wakeLocked() {
 func (m *Machine) HasReaders() bool { return m.readers.running.Load() > 0 }
 
 // View calls read with a pointer to the state, under a shared lock. It returns an error if ctx ends before it gets the
-// lock.
+// lock, or if Outcomes has found a difference.
 func (m *Machine) View(ctx context.Context, read func(state any)) error {
 	return m.withState(ctx, shared, read)
 }
@@ -107,6 +108,7 @@ func (m *Machine) Wait(ctx context.Context, fulfilled func(state any) bool) erro
 		}
 		changed, err = m.checkCondition(ctx, fulfilled)
 	}
+	<-ctx.Done() // after a difference in the outcomes, the node is about to stop, which ends ctx
 	return ctx.Err()
 }
 
@@ -133,6 +135,9 @@ func (m *Machine) withState(ctx context.Context, weight int64, use func(state an
 		return err
 	}
 	defer m.mu.Release(weight)
+	if m.Outcomes.Differs() {
+		return errs.ErrLogicChanged
+	}
 	m.readers.running.Add(1)
 	defer m.readers.running.Add(-1)
 	use(m.value)

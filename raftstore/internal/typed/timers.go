@@ -198,7 +198,7 @@ func (m *Machine) setAlarm() {
 func (m *Machine) fireTimers(index uint64, now Times) {
 	for range maxFiredTimers {
 		due := m.earliestTimer()
-		if due.atMs > m.TimeMs {
+		if due.atMs > m.TimeMs || m.Outcomes.Differs() {
 			break
 		}
 		m.Stats.FiredTimers.Add(1)

@@ -15,6 +15,7 @@
 //	Position                poll the callee's log position and health
 //	Able                    check the callee's leader eligibility
 //	Checksum, Results       get the checksum of the callee's state, or of its commands' results
+//	Outcomes                get the outcomes of entries, as lower versions than the caller's have recorded them
 //	Verified                tell the callee the outcome of such a comparison
 //	Cancel                  cancel a running call
 package wire
@@ -34,9 +35,10 @@ type Request struct {
 	PeerAddr string // Join: its address
 	Voter    bool   // Join: whether it should get a vote
 	Cluster  string // Admit: the cluster's ID
-	Version  uint32 // Admit: the cluster's command set. Checksum, Results: the caller's
+	Version  uint32 // Admit: the cluster's command set. Checksum, Results, Outcomes: the caller's
 
-	// Checksum: the index of the state. Results: the index after which they start. Admit: the leader's last index.
+	// Checksum: the index of the state. Results, Outcomes: the index after which they start.
+	// Admit: the leader's last index.
 	Index uint64
 	// Checksum: the callee must have applied an entry of this term first. Admit: the term of the leader's last entry.
 	Term uint64
@@ -51,6 +53,7 @@ type Request struct {
 	Marshaled  bool   // Checksum: include the types with their own JSON or text methods
 	Flat       bool   // Checksum: see fingerprint.Scope; only in data format 2
 	DataFormat uint32 // Admit: the cluster's data format
+	Until      uint64 // Outcomes: the index that the caller waits for
 }
 
 // Reply is the response to every call.
@@ -60,11 +63,11 @@ type Reply struct {
 	LeaderID   string // the leader, if the callee is not the leader and knows it
 	LeaderAddr string
 
-	// Propose: the result of Apply. ProposeBatch: a list of results. Ask: the response. Checksum, Results: what was
-	// asked for. Position: the request's padding.
+	// Propose: the result of Apply. ProposeBatch: a list of results. Ask: the response. Checksum, Results, Outcomes:
+	// what was asked for. Position: the request's padding.
 	Data []byte
 
-	Index   uint64 // ReadIndex: the index to read at. Position: the last index. Results: the applied index
+	Index   uint64 // ReadIndex: the index to read at. Position: the last index. Results, Outcomes: where Data ends
 	Term    uint64 // the term of that entry; for ReadIndex, 0 in earlier releases
 	Reach   int    // Position: how many voters the callee could serve as leader; 0 in earlier releases
 	ClockMs int64  // Position: Unix time by the callee's clock; 0 in earlier releases
@@ -101,6 +104,8 @@ type Fitness struct {
 	// Offset is the node's index offset, as of a state in which it has applied at least the entry with the term
 	// AppliedTerm and the index Applied.
 	AppliedTerm, Applied, Offset uint64
+	// ReplaysFrom is a version from before which the node replays no command, and sends none to a new member.
+	ReplaysFrom uint32
 }
 
 // Check is the result of the program's own eligibility checks. It is zero if there are none, or if one has failed

@@ -1,6 +1,6 @@
 // Planted shows that the simulations find bugs. It applies each patch in a testdata/bugs folder, runs TestSimulation
-// of that package, and fails unless the simulation reports what the patch's "Expect:" line says. The checkout stays
-// as it is. Run it from the repository's root, with `make planted`.
+// of that package or the test in the patch's "Test:" line, and fails unless the simulation reports what the patch's
+// "Expect:" line says. The checkout stays as it is. Run it from the repository's root, with `make planted`.
 package main
 
 import (
@@ -59,7 +59,8 @@ func main() {
 // bug is a planted bug: a patch that a simulation must detect.
 type bug struct {
 	path     string // the patch file, relative to the repository's root
-	pkg      string // the package whose TestSimulation must detect the bug
+	pkg      string // the package whose simulation must detect the bug
+	test     string // the simulation, which is usually TestSimulation
 	patch    []byte
 	expected *regexp.Regexp // matches the failure that the bug must cause
 }
@@ -67,7 +68,8 @@ type bug struct {
 func (b bug) name() string { return strings.TrimSuffix(filepath.Base(b.path), ".patch") }
 
 var (
-	// expectLine and fileLine match lines of a patch. seedLine and failureLine match the output of go test.
+	// testLine, expectLine and fileLine match lines of a patch. seedLine and failureLine match the output of go test.
+	testLine    = regexp.MustCompile(`(?m)^Test: (\w+)$`)
 	expectLine  = regexp.MustCompile(`(?m)^Expect: (.+)$`)
 	fileLine    = regexp.MustCompile(`(?m)^--- a/(.+)$`)
 	seedLine    = regexp.MustCompile(`(?m)^=== RUN .*seed=`)
@@ -81,9 +83,12 @@ func findBugs() (bugs []bug, err error) {
 		if err != nil || !found {
 			return err
 		}
-		b := bug{path: path, pkg: "./" + pkg}
+		b := bug{path: path, pkg: "./" + pkg, test: "TestSimulation"}
 		if b.patch, err = os.ReadFile(path); err != nil {
 			return err
+		}
+		if line := testLine.FindSubmatch(b.patch); line != nil {
+			b.test = string(line[1])
 		}
 		line := expectLine.FindSubmatch(b.patch)
 		if line == nil {
@@ -131,7 +136,7 @@ func (b bug) search(timeout time.Duration) (string, error) {
 		return "", err
 	}
 	test := exec.Command("go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-v", "-failfast", "-timeout=0",
-		"-run=^TestSimulation$", b.pkg)
+		"-run=^"+b.test+"$", b.pkg)
 	test.Env = append(os.Environ(), "SEED="+cmp.Or(os.Getenv("SEED"), "1"), "TIME="+timeout.String())
 	out, err := test.CombinedOutput()
 	seeds := len(seedLine.FindAll(out, -1))

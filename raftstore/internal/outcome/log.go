@@ -1,0 +1,296 @@
+package outcome
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/tidwall/btree"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
+
+// The records are appended to segment files in the data directory, which earlier releases of the library ignore. A
+// record is written before its entry is answered, so it survives the death of the process. It is synced only later, and
+// a node never fails for lack of one: an entry without a record is not compared. Each start begins a new segment, so
+// nothing is ever written after a torn record.
+
+const (
+	segmentPrefix = "outcomes-" // followed by a number; a later segment overrides earlier ones
+	// acceptedFile exists while an operator has turned off the comparison with other members; see Forget.
+	acceptedFile = "new-logic-accepted"
+	// segmentSize is the size in bytes after which Sync starts the next segment.
+	segmentSize = 1 << 20
+	// maxEncodedBytes is about the most that Encode returns at once.
+	maxEncodedBytes = 1 << 20
+)
+
+// Record holds the outcomes of a committed log entry.
+type Record struct {
+	Index, Term uint64
+	Version     uint32 // the lowest Config.Version that is known to give these outcomes
+	Outcomes    List
+}
+
+// An encoded record has a CRC-32 of the rest, the length of the outcomes, the index, the term, the version and the
+// outcomes. The numbers are big-endian.
+const headerSize = 4 + 4 + 8 + 8 + 4
+
+// appendTo appends the encoded record to b.
+func (r Record) appendTo(b []byte) []byte {
+	start := len(b)
+	b = binary.BigEndian.AppendUint32(b, 0)
+	b = binary.BigEndian.AppendUint32(b, uint32(len(r.Outcomes)))
+	b = binary.BigEndian.AppendUint64(b, r.Index)
+	b = binary.BigEndian.AppendUint64(b, r.Term)
+	b = binary.BigEndian.AppendUint32(b, r.Version)
+	b = append(b, r.Outcomes...)
+	binary.BigEndian.PutUint32(b[start:], crc32.Checksum(b[start+4:], format.Castagnoli))
+	return b
+}
+
+// Decode returns the records in b, up to the first that is incomplete or damaged.
+func Decode(b []byte) (records []Record) {
+	for len(b) >= headerSize {
+		size := headerSize + uint64(binary.BigEndian.Uint32(b[4:]))
+		if size > uint64(len(b)) || binary.BigEndian.Uint32(b) != crc32.Checksum(b[4:size], format.Castagnoli) {
+			break
+		}
+		records = append(records, Record{
+			Index: binary.BigEndian.Uint64(b[8:]), Term: binary.BigEndian.Uint64(b[16:]), Version: binary.BigEndian.Uint32(b[24:]),
+			Outcomes: slices.Clone(b[headerSize:size]),
+		})
+		b = b[size:]
+	}
+	return records
+}
+
+// Log holds the records of the entries in a node's Raft log, in memory and on disk. It is safe for concurrent use.
+type Log struct {
+	dir    string
+	logger *slog.Logger
+
+	mu       sync.Mutex // guards the fields below; it is never held during a sync
+	records  btree.Map[uint64, Record]
+	segments []segment // oldest first
+	tail     *os.File  // the last segment, or nil if the next record starts a new one
+	tailSize int64
+	unsynced bool // tail has been written since the last Sync
+	newName  bool // the directory has not been synced since tail was created
+	failing  bool // the latest write has failed
+	closed   bool
+	buffer   []byte
+}
+
+// segment is one of the files.
+type segment struct {
+	number    int
+	lastIndex uint64 // the highest index among its records
+}
+
+// Open reads the records in a data directory, which the caller has locked. It changes no file.
+func Open(dir string, logger *slog.Logger) (*Log, error) {
+	l := &Log{dir: dir, logger: logger}
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, fmt.Errorf("raftstore: %w", err)
+	}
+	for _, e := range entries {
+		suffix, found := strings.CutPrefix(e.Name(), segmentPrefix)
+		if number, err := strconv.Atoi(suffix); found && err == nil {
+			l.segments = append(l.segments, segment{number: number})
+		}
+	}
+	slices.SortFunc(l.segments, func(a, b segment) int { return a.number - b.number })
+	for i := range l.segments {
+		s := &l.segments[i]
+		data, err := os.ReadFile(l.pathOf(*s))
+		if err != nil {
+			logger.Warn("raftstore: recorded outcomes cannot be read, so a change of logic may go unnoticed", "error", err)
+		}
+		for _, r := range Decode(data) {
+			l.records.Set(r.Index, r)
+			s.lastIndex = max(s.lastIndex, r.Index)
+		}
+	}
+	return l, nil
+}
+
+func (l *Log) pathOf(s segment) string {
+	return filepath.Join(l.dir, segmentPrefix+strconv.Itoa(s.number))
+}
+
+// Get returns the record of an entry. The term is part of the key, because a recovery can reuse indexes.
+func (l *Log) Get(index, term uint64) (Record, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r, ok := l.records.Get(index)
+	return r, ok && r.Term == term
+}
+
+// Add stores r, unless the entry already has a record with the same or a lower version. If the entry has a record with
+// other outcomes, Add keeps that one, and returns it.
+func (l *Log) Add(r Record) (conflicting *Record) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if known, ok := l.records.Get(r.Index); ok && known.Term == r.Term {
+		if Compare(known.Outcomes, r.Outcomes) != nil {
+			return new(known)
+		}
+		if known.Version <= r.Version {
+			return nil
+		}
+	}
+	l.records.Set(r.Index, r)
+	if l.closed {
+		return nil
+	}
+	err := l.write(r)
+	if err != nil && !l.failing {
+		l.logger.Warn("raftstore: outcomes cannot be recorded, so a change of logic may go unnoticed", "error", err)
+	}
+	l.failing = err != nil
+	return nil
+}
+
+// write appends a record to the last segment. After a failure, the next record overwrites whatever part was written.
+func (l *Log) write(r Record) (err error) {
+	if l.tail == nil {
+		next := segment{number: 1}
+		if n := len(l.segments); n > 0 {
+			next.number += l.segments[n-1].number
+		}
+		if l.tail, err = os.OpenFile(l.pathOf(next), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600); err != nil {
+			return err
+		}
+		l.segments = append(l.segments, next)
+		l.tailSize, l.newName = 0, true
+	}
+	l.buffer = r.appendTo(l.buffer[:0])
+	if _, err := durable.WriteAt(l.tail, l.buffer, l.tailSize); err != nil {
+		return err
+	}
+	l.tailSize += int64(len(l.buffer))
+	l.unsynced = true
+	last := &l.segments[len(l.segments)-1]
+	last.lastIndex = max(last.lastIndex, r.Index)
+	return nil
+}
+
+// LastIndex returns the highest index that has a record with a version below belowVersion, or 0.
+func (l *Log) LastIndex(belowVersion uint32) (last uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.records.Reverse(func(index uint64, r Record) bool {
+		if r.Version < belowVersion {
+			last = index
+		}
+		return last == 0
+	})
+	return last
+}
+
+// Encode returns the records above the index after and up to the index last whose version is below belowVersion, in the
+// form that Decode reads. If they are too many, it returns the first ones. end is the index up to which they are complete.
+func (l *Log) Encode(after, last uint64, belowVersion uint32) (data []byte, end uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	end = last
+	l.records.Ascend(after+1, func(index uint64, r Record) bool {
+		if index > last || len(data) >= maxEncodedBytes {
+			end = min(last, index-1)
+			return false
+		}
+		if r.Version < belowVersion {
+			data = r.appendTo(data)
+		}
+		return true
+	})
+	return data, end
+}
+
+// DropBefore forgets the records below an index, and deletes the segments that have no others.
+func (l *Log) DropBefore(first uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for index, _, ok := l.records.Min(); ok && index < first; index, _, ok = l.records.Min() {
+		l.records.Delete(index)
+	}
+	for !l.closed && len(l.segments) > 0 && l.segments[0].lastIndex < first {
+		if len(l.segments) == 1 && l.tail != nil {
+			return
+		}
+		if err := os.Remove(l.pathOf(l.segments[0])); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return // the next call tries again
+		}
+		l.segments = l.segments[1:]
+	}
+}
+
+// Sync makes the records durable, if the disk allows. It also ends a segment that is full. Calls must not overlap.
+func (l *Log) Sync() {
+	l.mu.Lock()
+	file, unsynced := l.tail, l.unsynced
+	newName := l.newName
+	l.unsynced, l.newName = false, false
+	if l.tailSize >= segmentSize && file != nil {
+		l.tail = nil
+		defer file.Close()
+	}
+	l.mu.Unlock()
+	// The errors are ignored, because the writes to the Raft log report a disk that fails.
+	if unsynced && file != nil {
+		_ = durable.SyncData(file)
+	}
+	if newName {
+		_ = durable.SyncDir(l.dir)
+	}
+}
+
+// Close ends all changes to the files. The records stay readable.
+func (l *Log) Close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closed = true
+	if l.tail != nil {
+		_ = l.tail.Close() // see Sync
+		l.tail = nil
+	}
+}
+
+// Forget deletes the records in a data directory, which the caller has locked. It also leaves the mark that Accepted
+// reports, because the node would otherwise get the same records from the other members.
+func Forget(dir string) error {
+	l, err := Open(dir, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return err
+	}
+	for _, s := range l.segments {
+		err = errors.Join(err, os.Remove(l.pathOf(s)))
+	}
+	return errors.Join(err, durable.WriteFile(filepath.Join(dir, acceptedFile), nil, 0o600))
+}
+
+// Accepted reports whether the directory has the mark of Forget.
+func (l *Log) Accepted() bool {
+	_, err := os.Stat(filepath.Join(l.dir, acceptedFile))
+	return err == nil
+}
+
+// EndAcceptance removes the mark of Forget.
+func (l *Log) EndAcceptance() error {
+	if err := os.Remove(filepath.Join(l.dir, acceptedFile)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}

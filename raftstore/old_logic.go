@@ -1,0 +1,128 @@
+package raftstore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"strings"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
+
+// A function that Kind.Since has replaced is needed for as long as a node may replay a command from before the change. This
+// file makes that end soon: once the change is in force, each node takes a snapshot. It also tells operators when all
+// members have done so, and keeps a release without the old function away from data that needs it.
+
+// replayStart tracks the version from which a Replicated replays its log.
+type replayStart struct {
+	*Store
+	// version is at most the version in force at any command that this node could replay, or send to an empty node. It is 0
+	// until advance has run.
+	version atomic.Uint32
+}
+
+// firstVersion returns the version in force at the first command of a log that still has its first entry. If that entry is
+// gone, or there is no command or metadata yet, it returns 0.
+func firstVersion(log raft.LogStore) uint32 {
+	for index := uint64(1); ; index++ {
+		var entry raft.Log
+		if err := log.GetLog(index, &entry); err != nil {
+			return 0
+		}
+		switch kind := format.EntryKind(&entry); {
+		case entry.Type != raft.LogCommand, kind == format.EntryNoOp:
+		case kind == format.EntryMetadata, kind == format.EntryMetadata2:
+			md, _ := format.DecodeMetadata(entry.Data) // the applier reports an error
+			return md.EffectiveVersion()
+		default: // a cluster from before metadata
+			return 1
+		}
+	}
+}
+
+// check returns an error if the node has no snapshot, and its log begins before Config.ReplaysFrom. The applier checks
+// snapshots as it loads them. The errors come from Open, so the node never announces its version.
+func (rs *replayStart) check() error {
+	if rs.applier.typed == nil || rs.cfg.ReplaysFrom == 0 || rs.storage.Snapshots.LatestIndex() > 0 {
+		return nil
+	}
+	return rs.applier.typed.checkReplayable(firstVersion(rs.storage.Log))
+}
+
+// checkReplayable returns an error if this release lacks the functions for commands with this version in force. 0 stands
+// for no version.
+func (m *replicatedMachine) checkReplayable(version uint32) error {
+	if version == 0 || version >= m.program.ReplaysFrom {
+		return nil
+	}
+	return fmt.Errorf("%w: this node needs the functions of version %d, but Config.ReplaysFrom is %d. Run the previous release "+
+		"on all nodes, until its status says that the old functions can be deleted", ErrLogicChanged, version, m.program.ReplaysFrom)
+}
+
+// advance makes sure that neither this node nor a new member replays commands from before the latest change of logic that is
+// in force. The converter calls it after each change of the metadata.
+//
+// Even without such a change, a node that has started from a snapshot must not send its whole log to an empty node. Its
+// release has not compared the outcomes of the entries before the snapshot, and may handle them differently.
+func (rs *replayStart) advance(ctx context.Context) error {
+	if rs.applier.typed == nil {
+		return nil
+	}
+	inForce := rs.applier.metadata.Load().EffectiveVersion()
+	wanted := max(rs.applier.typed.program.LatestChange(inForce), 1)
+	start := cmp.Or(rs.applier.restoredVersion.Load(), firstVersion(rs.storage.Log), 1)
+	if rs.version.Load() >= max(start, wanted) {
+		return nil
+	}
+	if start < wanted {
+		if err := rs.converter.takeSnapshot(ctx); err != nil {
+			return err
+		}
+		start = inForce
+	}
+	if rs.storage.Snapshots.LatestIndex() > 0 {
+		if err := rs.converter.deleteFirstEntry(); err != nil {
+			return err
+		}
+	}
+	rs.version.Store(start)
+	return nil
+}
+
+// status returns Status.ReplaysFrom and Status.OldLogic.
+func (rs *replayStart) status() (replaysFrom uint32, oldLogic string) {
+	if rs.applier.typed == nil {
+		return 0, ""
+	}
+	program := &rs.applier.typed.program
+	latest := program.LatestChange(math.MaxUint32)
+	replaysFrom = rs.version.Load()
+	var waitingFor []string
+	for _, srv := range rs.node.Servers() {
+		id, version := string(srv.ID), rs.version.Load()
+		if id != rs.cfg.NodeID {
+			version = 0
+			if m, _ := rs.liveness.Member(id); m.Eligibility != nil {
+				version = m.Eligibility.ReplaysFrom
+			}
+		}
+		replaysFrom = min(replaysFrom, version)
+		if version < latest {
+			waitingFor = append(waitingFor, id)
+		}
+	}
+	switch kept := fmt.Sprintf("the functions for commands from before version %d", latest); {
+	case latest == 0:
+		return replaysFrom, ""
+	case rs.MinVersion() < latest:
+		return replaysFrom, kept + " are in use until all members have that version"
+	case replaysFrom < latest:
+		return replaysFrom, kept + " may still be needed by " + cmp.Or(strings.Join(waitingFor, ", "), rs.cfg.NodeID)
+	default:
+		return replaysFrom, fmt.Sprintf("%s can be deleted; set Config.ReplaysFrom to %d in the release that does so", kept, latest)
+	}
+}
