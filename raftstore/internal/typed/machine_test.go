@@ -98,3 +98,10 @@ func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 	want("a new command of this writer", apply(entry("w", 5, 5, index, 1)), `{"result":9}`)
 	want("again, although the writer is known again", apply(last), forgotten)
 }
+
+func TestAResultThatJSONChangesIsReportedAsLost(t *testing.T) {
+	m := newMachine(Config{Logger: slog.New(slog.DiscardHandler)}, func(*int, int) (string, error) { return "\xff", nil })
+	out, err := m.Apply(1, []byte(`{"writer":"w","number":1,"command":0}`))
+	assert.NoError(t, err)
+	assert.Contains(t, assert.Must(DecodeResponse(out)).LostReason, "UTF-8")
+}
