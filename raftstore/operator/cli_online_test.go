@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -91,4 +92,29 @@ func TestStatusFailsUntilAYieldedDutyIsReinstated(t *testing.T) {
 	s.online(1, "a copy does it", "status")
 	s.online(0, "", "reinstate", "-yes")
 	s.online(0, "", "status", "-wait", "1m")
+}
+
+func TestTheReplacedStateIsKeptUnlessTheRestoreIsRefused(t *testing.T) {
+	for name, c := range map[string]struct{ status, exit, kept int }{
+		"refused":         {http.StatusBadRequest, 1, 0},
+		"unknown outcome": {http.StatusBadGateway, 4, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newService(t, storetest.Options{Nodes: 1})
+			routes := http.NewServeMux()
+			routes.Handle("/", s.handler(s.Nodes[0]))
+			routes.HandleFunc("/cluster/restore", func(w http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(io.Discard, r.Body)
+				http.Error(w, "the restore has failed", c.status)
+			})
+			server := httptest.NewServer(routes)
+			defer server.Close()
+			s.urls["n1"] = server.URL
+			dir := t.TempDir()
+			backup := filepath.Join(dir, "backup")
+			s.online(0, "", "backup", backup)
+			s.online(c.exit, "the restore has failed", "restore", "-yes", backup)
+			assert.Equal(t, "copies of the replaced state", len(filesIn(dir, ".before-restore*")), c.kept)
+		})
+	}
 }
