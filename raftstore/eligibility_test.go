@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
@@ -48,5 +49,15 @@ func TestAFollowerThatHasAppliedAllItHasReceivedMayStillBeBehind(t *testing.T) {
 		r, err := g.n2.call("Position", wire.Request{})
 		g.want("a poll by an earlier release", err, nil)
 		g.wantText("its answer", r.Detail, "13000")
+	})
+}
+
+func TestTheNoteOfADeadMemberIsMarkedAsDown(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.n2.play(reports(func(r *wire.Reply) { r.Fitness = &wire.Fitness{Notes: map[string]string{"topic": "text"}} }))
+		g.until("the note of n2", func() bool { return g.Notes("topic")["n2"] == Note{Text: "text"} })
+		g.n2.die()
+		time.Sleep(10 * time.Second)
+		assert.Equal(g.t, "the note after its death", g.Notes("topic")["n2"], Note{Text: "text", Down: true})
 	})
 }
