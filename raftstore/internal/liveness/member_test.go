@@ -3,8 +3,10 @@ package liveness
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
@@ -19,4 +21,18 @@ func TestSkippedIndexesAreNotReportedAsMissingEntries(t *testing.T) {
 			t.Errorf("got the problem %q, want one without a number of entries", problem)
 		}
 	}
+}
+
+func TestANodeThatStopsApplyingTheLogIsNoLongerCaughtUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var pace CatchUpTracker
+		pace.Observe(10, 10)
+		pace.Observe(10, 20)
+		time.Sleep(SilenceTimeout / 2)
+		pace.Observe(10, 20)
+		assert.Equal(t, "caught up while it still has time", pace.CaughtUp(), true)
+		time.Sleep(SilenceTimeout)
+		pace.Observe(10, 20)
+		assert.Equal(t, "caught up after it has missed its target", pace.CaughtUp(), false)
+	})
 }
