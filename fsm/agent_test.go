@@ -135,6 +135,17 @@ func TestAnAgentThatLosesEveryContainerIsExcluded(t *testing.T) {
 	}
 }
 
+func TestTheExclusionOfAnAgentSparesOtherAgentsOnItsHost(t *testing.T) {
+	n := newNode(t)
+	app := n.app("app", 1)
+	for range 2 {
+		n.execStatus(app, n.executor(app, "a1"), TaskFailed)
+	}
+	a, _ := n.s.App(app)
+	assert.Equal(t, "the failing agent is excluded", a.Excluded("a1", "host-a1", n.logMs()) != nil, true)
+	assert.Equal(t, "the exclusion of another agent on its host", a.Excluded("a2", "host-a1", n.logMs()), nil)
+}
+
 func TestADroppedLaunchDoesNotShortenADelay(t *testing.T) {
 	n := newNode(t)
 	app := n.app("app", 2)
