@@ -68,6 +68,17 @@ func TestTheListPagesForwardAndBackward(t *testing.T) {
 	}
 }
 
+func TestTheLinksOfAPageDoNotDependOnTheWayToIt(t *testing.T) {
+	b := newBackend(t)
+	b.many(2*listed + 30)
+	p := b.pages(testConfig())
+	second := getOK(t, p, follow(getOK(t, p, "/drivers"), "next"))
+	third := getOK(t, p, follow(second, "next"))
+	back := getOK(t, p, follow(third, "prev"))
+	assert.Equal(t, "the link to older drivers", follow(back, "next"), follow(second, "next"))
+	assert.Contains(t, back, `href="./drivers?state=LOST">LOST</a>`)
+}
+
 func TestSearchFindsByIDNameClassAndUser(t *testing.T) {
 	b := newBackend(t)
 	b.many(20)
