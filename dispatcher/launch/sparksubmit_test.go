@@ -65,3 +65,16 @@ func TestACallOfSparkSubmitNeedsNoProperties(t *testing.T) {
 	d := describe(t, home(t), Submission{AppResource: "/a.py", MainClass: sparkSubmitClass, Args: []string{"--name", "x", "/a.py"}})
 	assert.Equal(t, "the name", d.Name, "x")
 }
+
+func TestTheSentResourceJoinsTheOtherDependencies(t *testing.T) {
+	for _, c := range []struct{ option, key, listed, sent string }{
+		{"--jars", "spark.jars", "/listed.jar", "/sent.jar"},
+		{"--py-files", "spark.submit.pyFiles", "/listed.zip", "/sent.zip"},
+		{"--files", "spark.files", "/listed.txt", "/sent.txt"},
+	} {
+		s := submission(nil)
+		s.AppResource, s.MainClass = c.sent, sparkSubmitClass
+		s.Args = []string{c.option, c.listed, "/app.py"}
+		assert.Equal(t, c.key, describe(t, home(t), s).Property(c.key), c.listed+","+c.sent)
+	}
+}
