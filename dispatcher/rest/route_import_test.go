@@ -182,3 +182,11 @@ func TestADryRunNeitherRecordsNorCompletesAnImport(t *testing.T) {
 	assert.Equal(t, "status", statusOf(newServer(t, testConfig(), n), "POST "+importPath, body), 200)
 	assert.Equal(t, "completed imports", len(n.complete), 0)
 }
+
+func TestARefusedDriverKeepsAnImportOpenEvenIfLaterOnesAreAccepted(t *testing.T) {
+	n := &importing{node: newNode()}
+	body := `{"frameworkId":"fw","complete":true,"drivers":[` + driverJSON("bad", "a") + `]}`
+	w := do(newServer(t, testConfig(), n), http.MethodPost, importPath, body)
+	assert.Contains(t, w.Body.String(), `"complete":false`)
+	assert.Equal(t, "completed imports", len(n.complete), 0)
+}
