@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -262,4 +263,23 @@ func TestADriverThatStartsInItsExecutorsRoomLeavesItsOwnToTheExecutor(t *testing
 	if got := Make(w.situation()).Claims[0].Rooms; len(got) != 1 || got[0].Agent != ofDriver {
 		t.Errorf("rooms = %+v, want one on agent %s", got, ofDriver)
 	}
+}
+
+func TestAskingWhyOneDriverWaitsDoesNotChangeTheAnswerForAnother(t *testing.T) {
+	w := newWorld(t, 16)
+	w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 4}})
+	w.submit("first", "etl", 1, 2)
+	w.submit("second", "etl", 1, 2)
+	w.now = w.now.Add(2 * time.Minute)
+	s := w.situation()
+	s.Round, s.HoldAfter = new(Round), time.Minute // so that the first driver claims its room under the limit
+	plan := Make(s)
+	causeOf := func(id string) WaitCause {
+		d, _ := s.View.Driver(id)
+		needs := assert.Must(s.Driver(d))
+		return plan.WaitOf(d, &needs).Cause
+	}
+	assert.Equal(t, "why the second driver waits", causeOf("second"), AccountLimit)
+	assert.Equal(t, "why the first driver waits", causeOf("first"), NoWait)
+	assert.Equal(t, "why the second driver waits, asked again", causeOf("second"), AccountLimit)
 }
