@@ -31,6 +31,11 @@ func TestAWorkingExecutorIsNotGivenUp(t *testing.T) {
 			s.run(2, "1")
 			s.status(2, "1", mesos.TASK_ERROR, because(mesos.REASON_TASK_INVALID))
 		},
+		"a dropped first task beside a running one": func(s *fineSuite) {
+			s.run(2, "1")
+			s.status(2, "1", mesos.TASK_RUNNING)
+			s.status(1, "1", mesos.TASK_DROPPED)
+		},
 		"a late status from its predecessor": func(s *fineSuite) {
 			s.executorExits()
 			pass(time.Minute)
