@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gogo/protobuf/proto"
@@ -20,8 +21,10 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/executor"
 	"github.com/mesos/mesos-go/api/v1/lib/recordio"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 const waitTimeout = time.Minute // only stops tests that hang; measures nothing
@@ -308,6 +311,26 @@ func TestExecutorWaitsForItsAgentToStart(t *testing.T) {
 	}
 	startExecutor(t, a, nil)
 	receive(t, a.streams, "subscription")
+}
+
+func TestTheRecoveryTimeoutCountsFromTheLossOfTheAgent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := new(raftstore.MemNetwork)
+		a := &fakeAgent{streams: make(chan *agentStream, 1)}
+		a.Server = &httptest.Server{Listener: assert.Must(network.Listen("agent:5051")), Config: &http.Server{Handler: a}}
+		a.Start()
+		t.Cleanup(a.Close)
+		_, done := startExecutor(t, a, func(c *Config) { c.Dialer, c.RecoveryTimeout = network, 10*time.Second })
+		s := receive(t, a.streams, "subscription")
+		time.Sleep(time.Minute)
+		a.mu.Lock()
+		a.onCall = agentSays(503, "Agent has not finished recovery")
+		a.mu.Unlock()
+		lostAt := time.Now()
+		close(s.events)
+		assert.ErrorIs(t, "Run", receive(t, done, "end"), ErrAgentLost)
+		assert.Equal(t, "the wait for the agent", time.Since(lostAt), 10*time.Second)
+	})
 }
 
 func TestExecutorEndsOnUnrecoverableErrors(t *testing.T) {
