@@ -85,7 +85,12 @@ func (cv *converter) convert(ctx context.Context) error {
 		}
 		cv.log.Info("raftstore: switched to data format 2, and took a snapshot", "index", cv.applier.externalIndex(switchedAt))
 	}
-	err := cv.deleteFirstEntry()
+	// Delete entry 1, so that a leader sends an empty node its snapshot instead of the log. The other entries stay for
+	// followers that lag.
+	first, err := cv.storage.Log.FirstIndex()
+	if err == nil && first == 1 {
+		err = cv.storage.Log.DeleteRange(1, 1)
+	}
 	if err == nil {
 		cv.conversion.completedAt.Store(switchedAt)
 	}
@@ -99,16 +104,6 @@ func (cv *converter) takeSnapshot(ctx context.Context) error {
 	}
 	defer cv.node.Gate.Leave()
 	_, err := cv.archiver.takeSnapshot(ctx)
-	return err
-}
-
-// deleteFirstEntry deletes entry 1, so that a leader sends an empty node its snapshot instead of the log. The other entries
-// stay for followers that lag.
-func (cv *converter) deleteFirstEntry() error {
-	first, err := cv.storage.Log.FirstIndex()
-	if err == nil && first == 1 {
-		err = cv.storage.Log.DeleteRange(1, 1)
-	}
 	return err
 }
 

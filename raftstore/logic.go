@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"log/slog"
 	"math"
@@ -13,39 +12,28 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // A restart replays old commands with new code, and during a rolling upgrade, two releases apply the same commands. This
 // file stops a Replicated whose release handles a command differently. The node records the outcomes of each entry, and
-// the applier compares them whenever it applies an entry that has a record. While a member has a lower version, the node
-// fetches that member's record before it applies a new entry. See "Changes of logic" in DESIGN.md.
+// the applier compares them whenever it applies an entry that has a record. logic_exchange.go gets the records of the other
+// members. See "Changes of logic" in DESIGN.md.
 
-// logicGuard keeps a node's recorded outcomes, and exchanges them with the other members. It does nothing unless the node
-// is a Replicated.
+// logicGuard keeps a node's recorded outcomes. It does nothing unless the node is a Replicated.
 type logicGuard struct {
 	*Store
 	// replayEnd is the last entry of the log that had a record when the node started. Until the node has applied it, the
-	// node takes no snapshot and announces no higher version, so that the previous release can still take over.
+	// node takes no snapshot, so that the previous release can still take over.
 	replayEnd uint64
-	accepted  atomic.Bool   // an operator has called AcceptNewLogic for the current upgrade
-	fetched   watermark     // the records of lower versions have been fetched up to this index
-	inStep    atomic.Bool   // a member with a lower version may keep up, so the applier waits for its records
-	contacted chan struct{} // holds a value after a member has sent its hello
+	// withholds is set, for the same reason, while the node announces the version in force instead of its own.
+	withholds atomic.Bool
+	accepted  atomic.Bool // an operator has called AcceptNewLogic, and this node's version is not in force yet
+	exchange  recordExchange
 }
 
-const (
-	// referenceTimeout is how long a node waits for a member with a lower version to apply an entry. After that, it
-	// waits for no further entry until such a member has caught up.
-	referenceTimeout = time.Second
-	// outcomesInterval is how often a node syncs its records, and looks for a member that has caught up.
-	outcomesInterval = time.Second
-
-	// logicAdvice ends each ErrLogicChanged.
-	logicAdvice = "read 'If a node stops because the logic has changed' in docs/library-upgrades.md"
-)
+// outcomesInterval is how often a node syncs its records, and compares them with those of the other members.
+const outcomesInterval = time.Second
 
 // open reads the records. It must be called before raft starts.
 func (g *logicGuard) open() error {
@@ -65,12 +53,12 @@ func (g *logicGuard) open() error {
 		outcomes.DropBefore(math.MaxUint64)
 	}
 	g.applier.outcomes, g.applier.version = outcomes, g.cfg.Version
-	g.applier.beforeCommands = g.awaitReference
+	g.applier.beforeCommands = g.exchange.awaitRecord
 	g.dropCompacted()
-	g.replayEnd = min(last, outcomes.LastIndex(math.MaxUint32))
+	g.replayEnd = min(last, outcomes.LastIndex())
 	g.accepted.Store(outcomes.Accepted())
-	g.fetched.raise(outcomes.LastIndex(g.cfg.Version))
-	g.inStep.Store(true)
+	g.exchange.startedAt = g.storage.Snapshots.LatestIndex()
+	g.exchange.catchingUp = !g.accepted.Load()
 	return nil
 }
 
@@ -82,40 +70,36 @@ func (g *logicGuard) dropCompacted() {
 	}
 }
 
-// isReplaying reports whether recorded outcomes have yet to be compared.
+// isReplaying reports whether the outcomes that this node has recorded have yet to be compared.
 func (g *logicGuard) isReplaying() bool { return g.applier.applied.get() < g.replayEnd }
 
 // isUpgrading reports whether this node's version is not in force yet, so that a member may have a lower one.
 func (g *logicGuard) isUpgrading() bool { return g.cfg.Version > g.MinVersion() }
-
-// announceAfterReplay sends the other members a new hello once the replay has matched; see peerServer.hello.
-func (g *logicGuard) announceAfterReplay() {
-	if g.applier.applied.wait(g.node.Gate.Ctx, g.replayEnd, nil) == nil {
-		g.liveness.RenewHello()
-	}
-}
 
 // start launches the guard's goroutines. It must be called before the node serves its first hello.
 func (g *logicGuard) start() {
 	if g.applier.outcomes == nil {
 		return
 	}
-	if g.isReplaying() && g.isUpgrading() {
+	// A node without data has nothing that the previous release could take over.
+	if g.isUpgrading() && g.storage.Dir.Info().Status() == storage.StatusMember {
+		g.withholds.Store(true)
 		g.node.Background.Go(g.announceAfterReplay)
 	}
 	g.node.Background.Go(g.maintain)
 }
 
-// onContact makes maintain ask the members for their records. It does not block.
-func (g *logicGuard) onContact() {
-	select {
-	case g.contacted <- struct{}{}:
-	default:
+// announceAfterReplay sends the other members a hello with this node's version, once the node has matched all entries that
+// it or they have recorded so far.
+func (g *logicGuard) announceAfterReplay() {
+	end := max(g.replayEnd, g.exchange.fetchMissed())
+	if g.applier.applied.wait(g.node.Gate.Ctx, end, nil) == nil {
+		g.withholds.Store(false)
+		g.liveness.RenewHello()
 	}
 }
 
-// maintain syncs and trims the records until the node closes. During an upgrade, it also fetches the records that the
-// applier has not waited for.
+// maintain syncs, trims and exchanges the records until the node closes.
 func (g *logicGuard) maintain() {
 	tick := time.NewTicker(outcomesInterval)
 	defer tick.Stop()
@@ -123,105 +107,18 @@ func (g *logicGuard) maintain() {
 		select {
 		case <-g.node.Gate.Ctx.Done():
 			return
-		case <-g.contacted:
-			// If all nodes were upgraded at once, the former leader may be the only one with a record of the last entries. It
-			// stops if they differ, so they must be fetched before the election.
-			if g.isUpgrading() && !g.accepted.Load() {
-				g.consult(g.fetched.get() + 1)
-			}
+		case <-g.exchange.contacted:
 		case <-tick.C:
 			g.applier.outcomes.Sync()
 			g.dropCompacted()
 		}
 		switch {
-		case !g.isUpgrading():
-			if g.accepted.Load() && g.applier.outcomes.EndAcceptance() == nil {
-				g.accepted.Store(false)
-			}
-		case !g.accepted.Load() && !g.inStep.Load():
-			g.inStep.Store(g.consult(g.applier.applied.get()))
+		case !g.accepted.Load():
+			g.exchange.compareWithAll()
+		case !g.isUpgrading() && g.applier.outcomes.EndAcceptance() == nil:
+			g.accepted.Store(false)
 		}
 	}
-}
-
-// awaitReference is called before an entry with commands is applied. During an upgrade, it waits for that entry's record
-// from a member with a lower version. It returns false if the node's shutdown has cut that short.
-func (g *logicGuard) awaitReference(entry *raft.Log) bool {
-	if !g.isUpgrading() || !g.inStep.Load() || g.accepted.Load() || entry.Index <= g.fetched.get() || g.consult(entry.Index) {
-		return true
-	}
-	g.inStep.Store(false)
-	select {
-	case <-g.node.Closing:
-		return false
-	default:
-		return !g.exit.crashed.Load()
-	}
-}
-
-// consult asks all other members for their records from lower versions, and reports whether those now reach index.
-func (g *logicGuard) consult(index uint64) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), referenceTimeout)
-	defer cancel()
-	members := g.node.Servers()
-	reached := make(chan bool, len(members))
-	for _, srv := range members {
-		g.node.Background.Go(func() { reached <- string(srv.ID) != g.cfg.NodeID && g.fetch(ctx, raftnode.PeerOf(srv), index) })
-	}
-	for range members {
-		if <-reached {
-			return true
-		}
-	}
-	return false
-}
-
-// fetch stores a member's records from lower versions, and reports whether they reach index. It halts the applier if one
-// contradicts an entry that this node has applied without waiting.
-func (g *logicGuard) fetch(ctx context.Context, p raftnode.Peer, index uint64) bool {
-	for {
-		after := g.fetched.get()
-		reply, err := g.peers.Call(ctx, p, "Outcomes", wire.Request{Index: after, Until: index, Version: g.cfg.Version})
-		if err != nil { // that includes a release of the library that lacks the method
-			return false
-		}
-		for _, r := range outcome.Decode(reply.Data) {
-			if own := g.applier.outcomes.Add(r); own != nil && own.Version > r.Version {
-				g.applier.halt(fmt.Errorf("%w: %s. This node had applied that entry while no member with version %d responded, "+
-					"and may have acted on it. So don't roll it back; %s",
-					ErrLogicChanged, g.applier.describe(r, outcome.Compare(r.Outcomes, own.Outcomes)), r.Version, logicAdvice))
-				return false
-			}
-		}
-		g.fetched.raise(reply.Index)
-		if reply.Index >= index || reply.Index <= after {
-			return reply.Index >= index
-		}
-	}
-}
-
-// Outcomes serves fetch. If this node has a lower version than the caller, it first waits until it has applied req.Until.
-// The call does not go through run, because a node that is closing still applies entries, and answers for them.
-func (svc *service) Outcomes(req *wire.Request, reply *wire.Reply) error {
-	err := svc.Handle(req, func(ctx context.Context) (err error) {
-		a := svc.store.applier
-		if a.outcomes == nil {
-			return errOtherRelease
-		}
-		last := a.outcomes.LastIndex(req.Version)
-		if a.version < req.Version {
-			if last <= req.Index {
-				err = a.applied.wait(ctx, req.Until, svc.store.node.Stopped)
-			}
-			last = max(last, a.applied.get())
-		}
-		reply.Data, reply.Index = a.outcomes.Encode(req.Index, last, req.Version)
-		return err
-	})
-	if err != nil {
-		setReplyError(reply, err)
-	}
-	return nil
 }
 
 // warning returns a Member.Warning while the comparison with other members is turned off, or else "".
@@ -259,12 +156,25 @@ func (a *applier) tracked(entry *raft.Log, apply func()) {
 		}
 		known, difference = *arrived, outcome.Compare(arrived.Outcomes, outcomes)
 	}
-	a.halt(fmt.Errorf("%w: %s. Go back to the release that applied that entry, and make the change with Kind.Since and a higher "+
-		"Config.Version. If the program has not changed, apply is not deterministic. Before you go back, %s",
-		ErrLogicChanged, a.describe(known, difference), logicAdvice))
+	a.halt(a.logicError(known, difference))
 }
 
-// describe says how this node's outcomes of an entry differ from those in the record.
+// logicError returns the error for outcomes of this node that differ from a record.
+func (a *applier) logicError(r outcome.Record, d *outcome.Difference) error {
+	advice := "Go back to the previous release. Then make the change with Kind.Since, for a Config.Version that has never been in force"
+	switch {
+	case r.Version == a.version:
+		advice = "Either two releases have the same Config.Version, or apply is not deterministic. If you have upgraded this node, " +
+			"go back, and make the change with Kind.Since and a higher Config.Version. If you have gone back already, repair this node"
+	case r.Version > a.version && a.version > 0:
+		advice = fmt.Sprintf("Version %d lacks a Kind.Since, but has acted on that entry while no older member responded. "+
+			"Going back would undo commands, so start this node with that release too", r.Version)
+	}
+	return fmt.Errorf("%w: %s. %s; see 'If a node stops because the logic has changed' in docs/library-upgrades.md",
+		ErrLogicChanged, a.describe(r, d), advice)
+}
+
+// describe says how this node's outcomes of an entry differ from those in a record.
 func (a *applier) describe(r outcome.Record, d *outcome.Difference) string {
 	return fmt.Sprintf("in log entry %d, compared with version %d, %s", a.externalIndex(r.Index), r.Version, d.Describe(a.typed.KindNames()))
 }

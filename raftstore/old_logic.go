@@ -59,8 +59,9 @@ func (m *replicatedMachine) checkReplayable(version uint32) error {
 	if version == 0 || version >= m.program.ReplaysFrom {
 		return nil
 	}
-	return fmt.Errorf("%w: this node needs the functions of version %d, but Config.ReplaysFrom is %d. Run the previous release "+
-		"on all nodes, until its status says that the old functions can be deleted", ErrLogicChanged, version, m.program.ReplaysFrom)
+	return fmt.Errorf("%w: this node needs the functions of version %d, but Config.ReplaysFrom is %d. Go back to the previous "+
+		"release. Delete old functions only once its status says so, and set Config.ReplaysFrom to the number that it names",
+		ErrLogicChanged, version, m.program.ReplaysFrom)
 }
 
 // advance makes sure that neither this node nor a new member replays commands from before the latest change of logic that is
@@ -85,9 +86,7 @@ func (rs *replayStart) advance(ctx context.Context) error {
 		start = inForce
 	}
 	if rs.storage.Snapshots.LatestIndex() > 0 {
-		if err := rs.converter.deleteFirstEntry(); err != nil {
-			return err
-		}
+		rs.raftLog.HideFirstEntry()
 	}
 	rs.version.Store(start)
 	return nil

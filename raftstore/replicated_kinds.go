@@ -65,7 +65,7 @@ func Register[S, A, R any](kinds *Kinds[S], name string, apply func(*S, A) (R, e
 // Since changes the logic of a kind, and returns the kind. Once all members have at least this Config.Version, apply takes
 // the place of the previous function:
 //
-//	var place = raftstore.Register(&kinds, "place", (*shop).placeV2).Since(3, (*shop).place)
+//	var place = raftstore.Register(&kinds, "place", (*shop).oldPlace).Since(3, (*shop).newPlace)
 //
 // The change happens at the same log entry on all nodes, and earlier commands are always replayed with the previous function.
 // A timer's command gets the function that is in force when it fires. A command that you pass to Kinds.Apply yourself, as in

@@ -47,7 +47,7 @@ func (ps *peerServer) hello(to string) liveness.Hello {
 		ClockMs: ps.cfg.Clock().UnixMilli(), EmbeddedVersion: ps.versions.ownEmbeddedVersion(), AcceptsBatches: true,
 	}
 	// If the version rose now, the previous release could no longer take over after a replay that does not match.
-	if ps.logic.isReplaying() && ps.logic.isUpgrading() {
+	if ps.logic.withholds.Load() {
 		h.Version, h.NextVersion = ps.MinVersion(), ps.cfg.Version
 	}
 	if len(ps.cfg.Peers) > 0 {
@@ -61,6 +61,7 @@ func (ps *peerServer) hello(to string) liveness.Hello {
 		h.LogTimeMs = ps.applier.typed.clock.knownMs()
 		h.Features = ps.applier.typed.Features()
 		h.KindHashes = ps.applier.typed.KindHashes()
+		h.RecordsOutcomes = true
 	}
 	h.Formats = ps.membership.Formats()
 	h.HasRecoveries = len(ps.membership.Recoveries()) > 0
@@ -71,7 +72,7 @@ func (ps *peerServer) hello(to string) liveness.Hello {
 // observeHello is called with each hello from another node. It fetches the recoveries and the outcomes that the node
 // knows of, and adopts its log time.
 func (ps *peerServer) observeHello(h liveness.Hello) {
-	ps.logic.onContact()
+	ps.logic.exchange.observeHello(h)
 	if h.HasRecoveries {
 		ps.membership.AskForRecoveries(h.ID)
 	}

@@ -86,7 +86,7 @@ func afterRemoval[S, M, R, T any](field func(*S) *Outbox[M], apply func(*S, Deli
 
 // Since is raftstore.Kind.Since for the function of RegisterWithResult, and returns the sender:
 //
-//	var charges = outbox.Since(outbox.RegisterWithResult(&kinds, "charged", field, (*shop).chargedV2), 3, (*shop).charged)
+//	var charges = outbox.Since(outbox.RegisterWithResult(&kinds, "charged", field, (*shop).oldCharged), 3, (*shop).newCharged)
 //
 // The version in force when a result is committed decides, so apply also gets the results of messages that were added earlier.
 // Since panics unless apply returns the same type as the previous function.

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,7 +22,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-// This file has CheckLogic, its files, and their replay. logic_record.go produces the logs.
+// This file has CheckLogic, its files, and their replay. logic_record.go produces the recordings.
 
 // CheckLogic fails if the program would handle a command of one of its earlier releases differently, and names the first such
 // command. Pass it what you pass to Simulate:
@@ -35,8 +34,9 @@ import (
 // state, whether apply has refused the command, and the number of messages for each outbox. It compares neither results nor
 // the bodies of messages.
 //
-// If the check passes, and the types or Config.Version have changed, CheckLogic adds a file. Commit that file, and delete it
-// if its release is never deployed. The files of versions before Config.ReplaysFrom are ignored.
+// If the check passes, and the types or Config.Version have changed, CheckLogic adds a file, and logs what that fails to cover.
+// Commit the file, and delete it if its release is never deployed.
+// The files of versions before Config.ReplaysFrom are not replayed.
 //
 // Like Simulate, CheckLogic runs in bubbles of package testing/synctest.
 func CheckLogic[S, C, R any](t *testing.T, dir string, s Simulation[S, C, R]) {
@@ -52,18 +52,17 @@ func CheckLogic[S, C, R any](t *testing.T, dir string, s Simulation[S, C, R]) {
 	if _, err := os.Stat(file); err == nil {
 		return
 	}
-	var logs [][]raftstore.Entry
+	var logs [][]recordedEntry
 	for i := range uint64(recordedLogs) {
 		logs = append(logs, recordLog(t, s, cmp.Or(s.Seed, 1)+i))
 	}
-	unused, err := program.record(file, logs)
+	gaps, err := program.record(file, logs)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("recorded this release in %s; commit that file", file)
-	if len(unused) > 0 {
-		t.Logf("no command of the kinds %q has succeeded, so changes to them may go unnoticed; "+
-			"extend Generate or Worker, and delete that file", unused)
+	for _, gap := range gaps {
+		t.Log("changes may go unnoticed, because", gap)
 	}
 }
 
@@ -72,8 +71,13 @@ const recordingSuffix = ".json.gz"
 
 // recording is what a release has made of some logs. Its files outlive releases of the library, so its JSON must not change.
 type recording struct {
-	Version uint32            `json:"version"` // the release's Config.Version
-	Logs    [][]recordedEntry `json:"logs"`    // each begins with the empty state
+	Version     uint32 `json:"version"`               // the release's Config.Version
+	ReplaysFrom uint32 `json:"replaysFrom,omitempty"` // its Config.ReplaysFrom
+	// Marshaled means that types with their own JSON or text methods can be compared, because they write equal values alike.
+	Marshaled bool              `json:"marshaled,omitempty"`
+	Logs      [][]recordedEntry `json:"logs"` // each begins with the empty state
+
+	file string // where it was read from
 }
 
 // recordedEntry is one call of raftstore.Machine.Apply, and what came of it.
@@ -83,20 +87,20 @@ type recordedEntry struct {
 	MinVersion uint32       `json:"minVersion"`
 	Data       []byte       `json:"data"`
 	Outcomes   outcome.List `json:"outcomes,omitempty"`
-	// Snapshot is the machine's snapshot after the entry. It is empty if the entry has executed no command.
+	// Snapshot is the machine's snapshot after the entry. It is empty if the entry has executed no command, and for most
+	// entries if the state is large.
 	Snapshot json.RawMessage `json:"snapshot,omitempty"`
 }
 
 // replayer is today's release of a program, without its type parameters.
 type replayer struct {
 	version, replaysFrom uint32
-	scope                fingerprint.Scope
 	newMachine           func() raftstore.Machine
 }
 
 func replayerOf[S, C, R any](s Simulation[S, C, R]) replayer {
 	return replayer{
-		version: cmp.Or(s.Config.Version, 1), replaysFrom: s.Config.ReplaysFrom, scope: fingerprint.Scope{Marshaled: s.Config.VerifyMarshaled},
+		version: cmp.Or(s.Config.Version, 1), replaysFrom: s.Config.ReplaysFrom,
 		newMachine: func() raftstore.Machine { return raftstore.MachineFor(s.Config, s.Apply) },
 	}
 }
@@ -110,33 +114,28 @@ func (p replayer) fileName() string {
 	return fmt.Sprintf("version-%d-%08x%s", p.version, types, recordingSuffix)
 }
 
-// checkAll replays the recordings in dir, which need not exist, and returns an error for the first difference.
+// checkAll replays the recordings in dir, and returns an error for the first difference.
 func (p replayer) checkAll(dir string) error {
-	entries, err := os.ReadDir(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	recordings, err := readRecordings(dir)
+	if err != nil {
 		return err
 	}
-	for _, e := range entries {
-		// macOS leaves files such as ._version-2-1a2b3c4d.json.gz on some file systems.
-		if !strings.HasSuffix(e.Name(), recordingSuffix) || strings.HasPrefix(e.Name(), ".") {
-			continue
-		}
-		file := filepath.Join(dir, e.Name())
-		r, err := readRecording(file)
+	for _, r := range recordings {
+		// The cluster can only have left a version behind through a release that had both the old and the new functions.
+		leftBehind := slices.ContainsFunc(recordings, func(later recording) bool { return later.Version > r.Version && later.ReplaysFrom <= r.Version })
 		switch {
-		case err != nil:
-			return fmt.Errorf("read %s: %w; restore that file from version control", file, err)
 		case r.Version > p.version:
-			return fmt.Errorf("Config.Version was %d, but is now %d; never lower it. If that release was never deployed, delete %s",
-				r.Version, p.version, file)
-		case r.Version < p.replaysFrom:
-			continue
-		}
-		for _, log := range r.Logs {
-			if err := p.replay(log); err != nil {
-				return fmt.Errorf("the program no longer handles the log of version %d as that release did: %w\n%s\n"+
-					"If that release was never deployed, delete %s, and no other file", r.Version, err, p.adviceFor(r.Version), file)
+			err = fmt.Errorf("Config.Version was %d, but is now %d; never lower it", r.Version, p.version)
+		case r.Version >= p.replaysFrom:
+			if err = p.replayAll(r); err != nil {
+				err = fmt.Errorf("the program no longer handles the log of version %d as that release did: %w\n%s", r.Version, err, p.adviceFor(r.Version))
 			}
+		case !leftBehind:
+			err = fmt.Errorf("Config.ReplaysFrom is %d, but the nodes of version %d must first be upgraded to a release that still has their "+
+				"functions, and adds the new ones with Since", p.replaysFrom, r.Version)
+		}
+		if err != nil {
+			return fmt.Errorf("%w\nIf that release was never deployed, delete %s, and no other file", err, r.file)
 		}
 	}
 	return nil
@@ -144,35 +143,47 @@ func (p replayer) checkAll(dir string) error {
 
 // adviceFor returns the remedy for a difference in the log of a release with this version.
 func (p replayer) adviceFor(version uint32) string {
-	if version == p.version {
+	switch {
+	case len(typedOf(p.newMachine()).KindNames()) == 0:
+		return "Keep the old behavior, and switch to the new one only for commands with a new field."
+	case version == p.version:
 		return fmt.Sprintf("Keep the old function, add the new one with Since(%d, ...), and raise Config.Version to %[1]d.", version+1)
 	}
-	return fmt.Sprintf("Keep the old function, and add the new one with Since and a Config.Version that has not been deployed. "+
-		"If you have deleted an old function because no node needs it, set Config.ReplaysFrom to at least %d.", version+1)
+	return "Keep the old function, and add the new one with Since and a Config.Version that has not been deployed. " +
+		"If you have deleted an old function because the cluster's status allowed that, set Config.ReplaysFrom as it says."
 }
 
-// replay applies a recorded log, and returns an error for the first entry with other outcomes or another state.
-func (p replayer) replay(log []recordedEntry) error {
-	machine, scratch := p.newMachine(), typedOf(p.newMachine())
-	commands := 0
-	for _, recorded := range log {
-		if len(recorded.Outcomes) > 0 {
-			commands++
-		}
-		entry := raftstore.Entry{Index: recorded.Index, Term: recorded.Term, Data: recorded.Data, MinVersion: recorded.MinVersion}
-		now, err := applyRecorded(machine, entry)
-		if err == nil {
-			err = p.compare(scratch, recorded, now)
-		}
-		if err != nil {
-			return fmt.Errorf("at command %d, %s: %w", commands, describeRecorded(scratch, recorded), err)
+// replayAll applies the logs of a recording, and returns an error for the first entry with other outcomes or another state.
+func (p replayer) replayAll(r recording) error {
+	scratch := typedOf(p.newMachine())
+	for _, log := range r.Logs {
+		machine := p.newMachine()
+		commands, matched := 0, 0 // matched is the latest command after which the states were compared
+		for _, was := range log {
+			outcomes, err := applyRecorded(machine, was)
+			if len(was.Outcomes)+len(outcomes) > 0 {
+				commands++
+			}
+			if difference := outcome.Compare(was.Outcomes, outcomes); err == nil && difference != nil {
+				err = errors.New(difference.Describe(scratch.KindNames()))
+			}
+			if err == nil && len(was.Snapshot) > 0 {
+				err = compareStates(typedOf(machine), scratch, was.Snapshot, fingerprint.Scope{Marshaled: r.Marshaled})
+				if err != nil && matched < commands-1 {
+					err = fmt.Errorf("%w; the state is large, so it was last compared after command %d", err, matched)
+				}
+				matched = commands
+			}
+			if err != nil {
+				return fmt.Errorf("at command %d, %s: %w", commands, describeRecorded(scratch, was), err)
+			}
 		}
 	}
 	return nil
 }
 
-// applyRecorded applies an entry, and returns the record of that. It turns a panic into an error.
-func applyRecorded(m raftstore.Machine, e raftstore.Entry) (r recordedEntry, err error) {
+// applyRecorded applies an entry, and returns its outcomes. It turns a panic into an error.
+func applyRecorded(m raftstore.Machine, e recordedEntry) (outcomes outcome.List, err error) {
 	defer func() {
 		switch cause := recover().(type) {
 		case nil:
@@ -182,32 +193,26 @@ func applyRecorded(m raftstore.Machine, e raftstore.Entry) (r recordedEntry, err
 			err = fmt.Errorf("apply panicked: %v", cause)
 		}
 	}()
-	r = recordedEntry{Index: e.Index, Term: e.Term, MinVersion: e.MinVersion, Data: e.Data}
-	inner := typedOf(m)
-	inner.Outcomes.Begin(nil)
-	m.Apply(e)
-	if r.Outcomes, _ = inner.Outcomes.End(); len(r.Outcomes) > 0 {
-		r.Snapshot, err = inner.Snapshot()
-	}
-	return r, err
+	tracker := &typedOf(m).Outcomes
+	tracker.Begin(nil)
+	m.Apply(raftstore.Entry{Index: e.Index, Term: e.Term, Data: e.Data, MinVersion: e.MinVersion})
+	outcomes, _ = tracker.End()
+	return outcomes, nil
 }
 
-// compare returns an error if an entry has other outcomes or leaves another state than it did. It overwrites the state of
-// scratch.
-func (p replayer) compare(scratch *typed.Machine, was, now recordedEntry) error {
-	if difference := outcome.Compare(was.Outcomes, now.Outcomes); difference != nil {
-		return errors.New(difference.Describe(scratch.KindNames()))
-	}
-	if bytes.Equal(was.Snapshot, now.Snapshot) {
-		return nil
+// compareStates returns an error if the state of m is not the one in a recorded snapshot. It overwrites the state of scratch.
+func compareStates(m, scratch *typed.Machine, recorded []byte, scope fingerprint.Scope) error {
+	current, err := m.Snapshot()
+	if err != nil || bytes.Equal(recorded, current) {
+		return err
 	}
 	// Both states are loaded from snapshots, so that they differ in nothing that a restart would change.
-	oldState, oldErr := scratch.StateIn(was.Snapshot)
-	newState, newErr := scratch.StateIn(now.Snapshot)
+	oldState, oldErr := scratch.StateIn(recorded)
+	newState, newErr := scratch.StateIn(current)
 	if err := cmp.Or(oldErr, newErr); err != nil {
 		return fmt.Errorf("the state cannot be read: %w", err)
 	}
-	if d := fingerprint.Diff(p.scope.OutlineOf(oldState), p.scope.OutlineOf(newState)); d != nil {
+	if d := fingerprint.Diff(scope.OutlineOf(oldState), scope.OutlineOf(newState)); d != nil {
 		return fmt.Errorf("afterward, state%s was %s, but is now %s", d.Path, d.A, d.B)
 	}
 	return nil
@@ -229,39 +234,29 @@ func describeRecorded(m *typed.Machine, e recordedEntry) string {
 	return cmp.Or(strings.Join(slices.Compact(parts), ", then "), "an entry that fires timers")
 }
 
-// record applies logs with this release, and writes the recording to file. It returns the kinds of which no command has
-// succeeded.
-func (p replayer) record(file string, logs [][]raftstore.Entry) (unused []string, err error) {
-	r := recording{Version: p.version}
-	succeeded := make(map[outcome.Name]bool)
-	for _, log := range logs {
-		machine := p.newMachine()
-		var recorded []recordedEntry
-		for _, entry := range log {
-			e, err := applyRecorded(machine, entry)
-			if err != nil {
-				return nil, fmt.Errorf("a log cannot be recorded, at %s: %w; Simulate says more", describeRecorded(typedOf(machine), e), err)
-			}
-			for c := range e.Outcomes.All() {
-				succeeded[c.Kind] = succeeded[c.Kind] || !c.Refused
-			}
-			recorded = append(recorded, e)
-		}
-		// Otherwise, the next run would blame a change that nobody has made.
-		if err := p.replay(recorded); err != nil {
-			return nil, fmt.Errorf("apply is not deterministic: %w; Simulate says more", err)
-		}
-		r.Logs = append(r.Logs, recorded)
+// readRecordings reads the files of CheckLogic in dir, which need not exist.
+func readRecordings(dir string) (recordings []recording, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
 	}
-	if !slices.Contains(slices.Collect(maps.Values(succeeded)), true) {
-		return nil, errors.New("no generated command has succeeded, so nothing is recorded; Generate must also return valid commands")
+	for _, e := range entries {
+		// macOS leaves files such as ._version-2-1a2b3c4d.json.gz on some file systems.
+		if !strings.HasSuffix(e.Name(), recordingSuffix) || strings.HasPrefix(e.Name(), ".") {
+			continue
+		}
+		r, err := readRecording(filepath.Join(dir, e.Name()))
+		if err != nil {
+			return nil, fmt.Errorf("read %s: %w; restore that file from version control", r.file, err)
+		}
+		recordings = append(recordings, r)
 	}
-	unused = slices.DeleteFunc(typedOf(p.newMachine()).KindNames(), func(kind string) bool { return succeeded[outcome.NameOf(kind)] })
-	return unused, writeRecording(file, r)
+	return recordings, nil
 }
 
 // readRecording reads a file of CheckLogic.
 func readRecording(file string) (r recording, err error) {
+	r.file = file
 	compressed, err := os.ReadFile(file)
 	if err != nil {
 		return r, err

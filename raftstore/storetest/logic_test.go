@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -118,16 +119,57 @@ func TestCheckLogicAcceptsRightChanges(t *testing.T) {
 		raftstore.Convert(func(old price[dollars]) price[cents] { return price[cents]{cents(100 * old.Amount)} }),
 	}
 	deleted := innSimulation[dollars](4, changed)
-	assert.ErrorContains(t, replayerOf(deleted).checkAll(dir), "set Config.ReplaysFrom to at least 3")
+	assert.ErrorContains(t, replayerOf(deleted).checkAll(dir), "set Config.ReplaysFrom as it says")
 	deleted.Config.ReplaysFrom = 3
+	assert.ErrorContains(t, replayerOf(deleted).checkAll(dir), "must first be upgraded to a release that still has their functions")
 	for name, release := range map[string]replayer{
-		"a reworded mail":    replayerOf(innSimulation[dollars](2, innRules{greeting: "Dear guest, "})),
-		"Since":              replayerOf(innSimulation[dollars](3, innRules{}, changed)),
-		"a conversion":       replayerOf(converted),
-		"a deleted function": replayerOf(deleted),
+		"a reworded mail": replayerOf(innSimulation[dollars](2, innRules{greeting: "Dear guest, "})),
+		"Since":           replayerOf(innSimulation[dollars](3, innRules{}, changed)),
+		"a conversion":    replayerOf(converted),
 	} {
 		if err := release.checkAll(dir); err != nil {
 			t.Errorf("%s: got %v, want no error", name, err)
 		}
 	}
+}
+
+func TestOldFunctionsCanGoAfterAReleaseThatHasBoth(t *testing.T) {
+	dir, changed := t.TempDir(), innRules{surcharge: 100}
+	assert.NoError(t, os.CopyFS(dir, os.DirFS("testdata/logs")))
+	CheckLogic(t, dir, innSimulation[dollars](3, innRules{}, changed))
+	deleted := innSimulation[dollars](3, changed)
+	deleted.Config.ReplaysFrom = 3
+	assert.NoError(t, replayerOf(deleted).checkAll(dir))
+}
+
+// catalog is a large state, with a type that has its own text methods.
+type catalog struct {
+	Items []string
+	Level slog.Level
+}
+
+func TestALargeStateIsComparedLessOften(t *testing.T) {
+	release := func(step slog.Level) Simulation[catalog, int, int] {
+		return Simulation[catalog, int, int]{
+			Config: raftstore.Config{Setup: raftstore.SetupWith(func(c *catalog) {
+				for i := len(c.Items); i < 5000; i++ {
+					c.Items = append(c.Items, fmt.Sprint("item ", i*7919))
+				}
+			})},
+			Apply: func(c *catalog, _ int) (int, error) {
+				if c.Level++; c.Level > 5 {
+					c.Level += step
+				}
+				return 0, nil
+			},
+			Generate: func(*rand.Rand, *catalog) int { return 1 }, Invariant: func(*catalog) error { return nil },
+		}
+	}
+	dir := t.TempDir()
+	CheckLogic(t, dir, release(0))
+	info := assert.Must(assert.Must(os.ReadDir(dir))[0].Info())
+	if info.Size() > 500<<10 {
+		t.Errorf("the file has %d bytes, want at most 500 KiB", info.Size())
+	}
+	assert.Contains(t, fmt.Sprint(replayerOf(release(1)).checkAll(dir)), "state.Level was", "last compared after command 1", "with a new field")
 }

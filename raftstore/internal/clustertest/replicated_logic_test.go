@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -178,6 +179,12 @@ func (c *stores) join(release func() *storeRelease) {
 	c.releases["n4"] = release()
 	n := c.Add()
 	assert.NoError(c.t, c.Leader().Store().Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, true))
+}
+
+func (c *stores) deleteRecords(n *storeNode) {
+	for _, file := range assert.Must(filepath.Glob(filepath.Join(n.Dir, "outcomes-*"))) {
+		assert.NoError(c.t, os.Remove(file))
+	}
 }
 
 func (c *stores) snapshot(nodes ...*storeNode) {
@@ -430,29 +437,124 @@ func TestANewLeaderDeliversNoMessageThatTheOlderVersionLacks(t *testing.T) {
 	})
 }
 
-func TestUpgradedNodesServeWhileTheOlderOneIsAwayAndCompareLater(t *testing.T) {
+func TestWhatANewLeaderHasAcknowledgedWhileTheOlderNodeWasAwayStays(t *testing.T) {
+	for name, leave := range map[string]func(*stores, *storeNode) (back func()){
+		"crashed": func(_ *stores, n *storeNode) func() {
+			n.Crash()
+			return n.Start
+		},
+		"cut off": func(c *stores, n *storeNode) func() {
+			c.Network.Isolate(n.Addr)
+			return c.Network.Heal
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T) {
+				c := newStores(t, storetest.Options{})
+				old, upgraded := c.Nodes[0], c.Nodes[1:]
+				c.rollOut(forgetfulRelease, upgraded...)
+				upgraded[0].Lead()
+				back := leave(c, old)
+				began := time.Now()
+				c.buy(upgraded[0], freePurchase(1), paidPurchase(2), paidPurchase(3))
+				if took := time.Since(began); took > 1500*time.Millisecond {
+					t.Errorf("the commands took %v, want at most one wait for the older node", took)
+				}
+
+				back()
+				c.wantStop(old, "compared with version 3", "start this node with that release too")
+				c.install(firstRelease, upgraded[1])
+				c.wantStop(upgraded[1], "start this node with that release too")
+				c.rollOut(forgetfulRelease, upgraded[1], old)
+				c.want("free", "bought paid", "bought paid")
+			})
+		})
+	}
+}
+
+func TestAnUpgradedNodeWaitsForASlowOlderOne(t *testing.T) {
+	for name, tc := range map[string]struct {
+		leader int
+		delay  time.Duration
+	}{"a follower": {2, 700 * time.Millisecond}, "the leader": {0, 2500 * time.Millisecond}} {
+		t.Run(name, func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T) {
+				var delay atomic.Int64
+				c := newStores(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+					if cfg.NodeID != "n3" {
+						cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(time.Duration(delay.Load())) }
+					}
+				}})
+				upgraded := c.Nodes[2]
+				c.rollOut(forgetfulRelease, upgraded)
+				c.Nodes[tc.leader].Lead()
+				delay.Store(int64(tc.delay))
+				c.buy(c.Nodes[0], freePurchase(1))
+				delay.Store(0)
+				c.wantStop(upgraded, oneChargeLess, "Go back to the previous release")
+				c.install(firstRelease, upgraded)
+				c.want("bought paid")
+			})
+		})
+	}
+}
+
+func TestANodeComparesTheEntriesThatItHasMissed(t *testing.T) {
+	for _, version := range []uint32{2, 3} {
+		t.Run(fmt.Sprint("version=", version), func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T) {
+				c := newStores(t, storetest.Options{})
+				leader, repaired := c.Nodes[0], c.Nodes[1]
+				lagging := c.Nodes[2]
+				c.Applied()
+				lagging.Stop()
+				c.buy(leader, freePurchase(1), paidPurchase(2))
+				// This member responds too, but has no records.
+				c.snapshot(repaired)
+				repaired.Stop()
+				c.deleteRecords(repaired)
+				repaired.Start()
+				leader.Lead()
+
+				c.install(func() *storeRelease { return releaseOf(version, storeLogic{skipFree: true}) }, lagging)
+				c.wantStop(lagging, oneChargeLess)
+				c.install(firstRelease, lagging)
+				c.want("bought paid", "bought paid")
+			})
+		})
+	}
+}
+
+func TestTheLastNodeAnnouncesItsVersionOnlyAfterTheEntriesThatItHasMissed(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		slow := false
+		c := newStores(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			if slow {
+				cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(500 * time.Millisecond) }
+			}
+		}})
+		last := c.Nodes[2]
+		c.Applied()
+		last.Stop()
+		c.buy(c.Nodes[0], paidPurchase(1), freePurchase(2))
+		c.snapshot(c.Nodes[:2]...)
+		c.rollOut(forgetfulRelease, c.Nodes[:2]...)
+		slow = true
+		c.install(forgetfulRelease, last)
+		c.wantStop(last, oneChargeLess)
+		assert.Equal(t, "MinVersion", c.Nodes[0].Store().MinVersion(), 2)
+	})
+}
+
+func TestNodesWithTheSameVersionReportDifferentOutcomes(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		c := newStores(t, storetest.Options{})
-		old, upgraded := c.Nodes[0], c.Nodes[1:]
-		c.rollOut(forgetfulRelease, upgraded...)
-		upgraded[0].Lead()
-		old.Crash()
-		began := time.Now()
-		c.buy(upgraded[0], freePurchase(1), paidPurchase(2), paidPurchase(3))
-		if took := time.Since(began); took > 1500*time.Millisecond {
-			t.Errorf("the commands took %v, want at most one wait for the older node", took)
-		}
-
-		old.Start()
-		for _, n := range upgraded {
-			c.wantStop(n, oneChargeLess, "don't roll it back")
-		}
-		// A rollback would charge purchases 2 and 3 again, so the manual keeps the new release.
-		old.Stop()
-		c.install(forgetfulRelease, upgraded...)
-		assert.NoError(t, raftstore.Repair(old.Dir, old.ID))
-		c.rollOut(forgetfulRelease, old)
-		c.want("free", "bought paid", "bought paid")
+		changed := c.Nodes[2]
+		c.rollOut(func() *storeRelease { return releaseOf(2, storeLogic{skipFree: true}) }, changed)
+		c.buy(c.Nodes[0], paidPurchase(1))
+		c.buy(c.Nodes[0], freePurchase(2))
+		c.Until("the status to name the node", func() bool { return c.Nodes[0].Store().Status().Members[2].Differs })
+		assert.NoError(t, changed.Store().Err())
 	})
 }
 
@@ -463,11 +565,8 @@ func TestOnlyTheFormerLeaderNeedsARecordIfAllNodesAreUpgradedAtOnce(t *testing.T
 		for _, n := range c.Nodes {
 			n.Crash()
 		}
-		for _, n := range c.Nodes[1:] {
-			for _, file := range assert.Must(filepath.Glob(filepath.Join(n.Dir, "outcomes-*"))) {
-				assert.NoError(t, os.Remove(file))
-			}
-		}
+		c.deleteRecords(c.Nodes[1])
+		c.deleteRecords(c.Nodes[2])
 		c.install(forgetfulRelease, c.Nodes...)
 		time.Sleep(5 * time.Second)
 		stopped := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *storeNode) bool { return n.Store().Err() == nil })
@@ -487,6 +586,9 @@ func TestANewMemberReplaysNothingThatTheReleaseHasNotCompared(t *testing.T) {
 		c.rollOut(forgetfulRelease, c.Nodes...)
 		c.join(forgetfulRelease)
 		c.want("bought paid", "bought paid")
+
+		c.Nodes[0].Stop()
+		assert.Equal(t, "the first entry on the disk", assert.Must(raftstore.Inspect(c.Nodes[0].Dir, "")).FirstIndex, 1)
 	})
 }
 

@@ -54,7 +54,8 @@ type Hello struct {
 	Formats DataFormats `json:"formats,omitzero"` // the data formats of a Replicated; since release 0.7.0
 
 	// NextVersion is the sender's own version while it still announces a lower one, because it has yet to replay its log.
-	NextVersion uint32 `json:"next,omitempty"`
+	NextVersion     uint32 `json:"next,omitempty"`
+	RecordsOutcomes bool   `json:"outcomes,omitempty"` // it serves the call Outcomes; since release 0.8.0
 }
 
 // ConfiguredVersion returns the sender's raftstore.Config.Version.

@@ -31,8 +31,8 @@ const (
 	acceptedFile = "new-logic-accepted"
 	// segmentSize is the size in bytes after which Sync starts the next segment.
 	segmentSize = 1 << 20
-	// maxEncodedBytes is about the most that Encode returns at once.
-	maxEncodedBytes = 1 << 20
+	// PageSize is about the most that Encode returns at once. It is part of the protocol between nodes.
+	PageSize = 256 << 10
 )
 
 // Record holds the outcomes of a committed log entry.
@@ -187,33 +187,26 @@ func (l *Log) write(r Record) (err error) {
 	return nil
 }
 
-// LastIndex returns the highest index that has a record with a version below belowVersion, or 0.
-func (l *Log) LastIndex(belowVersion uint32) (last uint64) {
+// LastIndex returns the highest index that has a record, or 0.
+func (l *Log) LastIndex() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.records.Reverse(func(index uint64, r Record) bool {
-		if r.Version < belowVersion {
-			last = index
-		}
-		return last == 0
-	})
+	last, _, _ := l.records.Max()
 	return last
 }
 
-// Encode returns the records above the index after and up to the index last whose version is below belowVersion, in the
-// form that Decode reads. If they are too many, it returns the first ones. end is the index up to which they are complete.
-func (l *Log) Encode(after, last uint64, belowVersion uint32) (data []byte, end uint64) {
+// Encode returns the records above the index after and up to the index last, in the form that Decode reads. It stops once it
+// has PageSize bytes. end is the index up to which the result is complete.
+func (l *Log) Encode(after, last uint64) (data []byte, end uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	end = last
 	l.records.Ascend(after+1, func(index uint64, r Record) bool {
-		if index > last || len(data) >= maxEncodedBytes {
+		if index > last || len(data) >= PageSize {
 			end = min(last, index-1)
 			return false
 		}
-		if r.Version < belowVersion {
-			data = r.appendTo(data)
-		}
+		data = r.appendTo(data)
 		return true
 	})
 	return data, end

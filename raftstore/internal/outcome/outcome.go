@@ -4,6 +4,7 @@
 package outcome
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"fmt"
@@ -188,6 +189,9 @@ func (t *Tracker) Differs() bool { return t.difference.Load() != nil }
 
 // Compare returns the first difference between two lists for the same entry, or nil.
 func Compare(was, is List) *Difference {
+	if bytes.Equal(was, is) {
+		return nil
+	}
 	var t Tracker
 	t.Begin(&was)
 	for c := range is.All() {

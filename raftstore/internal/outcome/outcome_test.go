@@ -77,7 +77,7 @@ func openLog(t *testing.T, dir string) *Log {
 }
 
 func indexesIn(l *Log) (indexes []uint64) {
-	data, _ := l.Encode(0, math.MaxUint64, math.MaxUint32)
+	data, _ := l.Encode(0, math.MaxUint64)
 	for _, r := range Decode(data) {
 		indexes = append(indexes, r.Index)
 	}
@@ -134,22 +134,23 @@ func TestTheFirstOutcomesOfAnEntryStayWithTheLowestVersion(t *testing.T) {
 func TestRecordsAreSentInPagesAndDroppedWithTheLog(t *testing.T) {
 	dir := t.TempDir()
 	l := openLog(t, dir)
-	large := make(List, segmentSize/2)
-	for index := range uint64(5) {
-		l.Add(Record{Index: index + 1, Version: 2 + uint32(index/4), Outcomes: large})
+	large := make(List, PageSize/2)
+	for index := range uint64(17) {
+		l.Add(Record{Index: index + 1, Outcomes: large})
 		l.Sync()
 	}
-	assert.Equal(t, "the last index below version 3", l.LastIndex(3), 4)
-	data, end := l.Encode(0, 9, 3)
+	assert.Equal(t, "the last index", l.LastIndex(), 17)
+	data, end := l.Encode(0, 20)
 	assert.Equal(t, "the end of the first page", end, 2)
 	assert.Equal(t, "the records of the first page", len(Decode(data)), 2)
-	data, end = l.Encode(3, 9, 3)
-	assert.Equal(t, "the end of the last page", end, 9)
+	data, end = l.Encode(16, 20)
+	assert.Equal(t, "the end of the last page", end, 20)
 	assert.Equal(t, "the records of the last page", len(Decode(data)), 1)
 
-	l.DropBefore(4)
-	assert.Elements(t, "the indexes", indexesIn(l), []uint64{4, 5})
-	assert.Equal(t, "the number of segments", len(assert.Must(os.ReadDir(dir))), 2)
+	assert.Equal(t, "the number of segments", len(assert.Must(os.ReadDir(dir))), 3)
+	l.DropBefore(16)
+	assert.Elements(t, "the indexes", indexesIn(l), []uint64{16, 17})
+	assert.Equal(t, "the number of segments that are left", len(assert.Must(os.ReadDir(dir))), 2)
 }
 
 func TestAFailedWriteLosesOnlyItsRecord(t *testing.T) {

@@ -29,7 +29,7 @@ func TestUpgrades(t *testing.T) {
 			rng := w.NewRNG("upgrades")
 			upgrades := []string{"right-release", "together", "skipped-charge", "new-validation"}
 			rng.Shuffle(len(upgrades), func(i, j int) { upgrades[i], upgrades[j] = upgrades[j], upgrades[i] })
-			for _, upgrade := range upgrades {
+			for _, upgrade := range append(upgrades, "absent-node") {
 				w.AwaitHealthy()
 				w.Sleep(time.Second)
 				w.Inject(upgrade, sim.Pick(rng, w.Hosts()...), time.Second)
@@ -212,6 +212,7 @@ func (h *hotels) Recover(*sim.Host, []raftstore.Peer) error {
 func (h *hotels) Faults() []sim.Fault {
 	return []sim.Fault{
 		{Name: "right-release", Procedure: true, Inject: h.rollOutUnderFaults},
+		{Name: "absent-node", Procedure: true, Inject: h.forgetVersionWhileAway},
 		{Name: "together", Procedure: true, Inject: h.upgradeTogether},
 		{Name: "skipped-charge", Procedure: true, Inject: func(inj sim.Injection) { h.forgetVersion(inj, rules{skipsCharges: true}) }},
 		{Name: "new-validation", Procedure: true, Inject: func(inj sim.Injection) { h.forgetVersion(inj, rules{refuses: true}) }},
@@ -327,6 +328,37 @@ func (h *hotels) forgetVersion(inj sim.Injection, slip rules) {
 	}
 	h.AwaitHealthy()
 	h.checkAllNodes()
+}
+
+// forgetVersionWhileAway lets a faulty release serve while the last older node is away. What it has acknowledged must stay, so
+// the older node must stop when it returns, and gets that release too. No other upgrade can follow.
+func (h *hotels) forgetVersionWhileAway(inj sim.Injection) {
+	faulty := newHotelRelease(h.current.replaysFrom, h.current.version, rules{skipsCharges: true, refuses: true})
+	faulty.version++
+	h.ordinary.Store(true)
+	h.Sleep(10 * time.Second)
+	for _, host := range h.Hosts() {
+		h.backUp(host)
+	}
+	for _, host := range h.Others(inj.Victim) {
+		h.install(inj.RNG, faulty, host)
+		h.AwaitHealthy()
+	}
+	inj.Victim.ExpectStop(raftstore.ErrLogicChanged)
+	var away sync.WaitGroup
+	away.Go(func() { h.Inject(sim.Pick(inj.RNG, "kill", "power", "isolate"), inj.Victim, 8*time.Second) })
+	h.Sleep(3 * time.Second)
+	h.ordinary.Store(false)
+	h.Sleep(4 * time.Second)
+	h.ordinary.Store(true)
+	away.Wait()
+	for range 3 {
+		h.Inject("transfer", inj.Victim, time.Second)
+		h.Sleep(time.Second)
+	}
+	h.install(inj.RNG, faulty, inj.Victim)
+	inj.Victim.ExpectStop(nil)
+	h.awaitInForce(faulty)
 }
 
 // checkAllNodes lets each node lead and deliver for a while. It checks that all have the same state, with the outcomes that the

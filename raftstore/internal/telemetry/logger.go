@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
@@ -69,7 +70,7 @@ func slogLevel(l hclog.Level) slog.Level {
 func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	l := slogLevel(level)
 	if l > slog.LevelDebug &&
-		(l == slog.LevelInfo || routineMessages[msg] || isHarmless(args) || s.recent.SeenRecently(dedupKey(msg, args))) {
+		(l == slog.LevelInfo || routineMessages[msg] || isHarmless(msg, args) || s.recent.SeenRecently(dedupKey(msg, args))) {
 		l = slog.LevelDebug
 	}
 	if !s.log.Enabled(context.Background(), l) {
@@ -90,9 +91,12 @@ func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) 
 func dedupKey(msg string, args []any) string { return fmt.Sprint(msg, args[:min(2, len(args))]) }
 
 // isHarmless reports whether args has an error that only means that this node has closed a connection or listener
-// itself, or that a leader was just elected. raft logs these as errors at every shutdown or election.
-func isHarmless(args []any) bool {
+// itself, that a leader was just elected, or that a follower needs a snapshot. raft logs these routine events as errors.
+func isHarmless(msg string, args []any) bool {
 	for _, v := range args {
+		if err, ok := v.(error); ok && errors.Is(err, raft.ErrLogNotFound) && msg == "failed to get log" { // raft sends a snapshot instead
+			return true
+		}
 		// ErrNotYetFollowing comes from another node, so only its text arrives.
 		if err, ok := v.(error); ok && (errors.Is(err, net.ErrClosed) || err.Error() == errs.ErrNotYetFollowing.Error()) {
 			return true

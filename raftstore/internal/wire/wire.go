@@ -15,7 +15,7 @@
 //	Position                poll the callee's log position and health
 //	Able                    check the callee's leader eligibility
 //	Checksum, Results       get the checksum of the callee's state, or of its commands' results
-//	Outcomes                get the outcomes of entries, as lower versions than the caller's have recorded them
+//	Outcomes                get the outcomes of entries that the callee has recorded
 //	Verified                tell the callee the outcome of such a comparison
 //	Cancel                  cancel a running call
 package wire

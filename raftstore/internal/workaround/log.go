@@ -22,6 +22,7 @@ import (
 //   - A leader's append of commands becomes a pending write, so that raft replicates the entries while they are written.
 //   - Writes whose failure raft v1.7.3 mishandles are retried until they succeed; see mustStore.
 //   - Large committed entries are read as stubs, which bounds the memory of raft's queue for the state machine.
+//   - Entry 1 can be hidden, so that an empty node gets a snapshot; see HideFirstEntry.
 //   - A compaction spares the entries that a follower needs after the snapshot that it is installing; see pins.
 type Log struct {
 	raft.LogStore
@@ -36,6 +37,7 @@ type Log struct {
 	positionOf func(id string) format.Position // see Config.PositionOf
 
 	lastMemberChange atomic.Uint64 // no entry after this index changes the members
+	hidesFirst       atomic.Bool   // see HideFirstEntry
 	truncated        atomic.Bool   // raft has deleted conflicting entries and is about to append
 	// marker is a made-up entry that seems to conflict with the log, and that is never stored; see Inbox.rewind.
 	marker atomic.Pointer[raft.Log]
@@ -290,9 +292,16 @@ func (l *Log) LastPosition() (format.Position, error) {
 // yet.
 func (l *Log) applied() uint64 { return l.node.Raft.AppliedIndex() }
 
+// HideFirstEntry makes raft treat entry 1 as compacted, so that a leader sends an empty node its snapshot instead of the log. The
+// node must have a snapshot. The entry stays on the disk, where a recovery needs it if that snapshot is damaged.
+func (l *Log) HideFirstEntry() { l.hidesFirst.Store(true) }
+
 // GetLog reads an entry, from memory if it is part of the pending write. It may return a stub; see replaceWithStub. At the
 // marker's index, it returns an entry that conflicts with the marker.
 func (l *Log) GetLog(index uint64, entry *raft.Log) error {
+	if index == 1 && l.hidesFirst.Load() {
+		return raft.ErrLogNotFound
+	}
 	if m := l.marker.Load(); m != nil && index == m.Index {
 		*entry = raft.Log{Index: index} // no entry has term 0
 		return nil
