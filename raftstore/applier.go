@@ -71,12 +71,10 @@ type applier struct {
 	restoreChunks atomic.Pointer[chunkList] // nil unless a restore is in progress; only Apply and Restore change it
 
 	// These belong to the comparison of outcomes; see logic.go.
-	outcomes *outcome.Log // nil unless the applier compares them
-	version  uint32       // Config.Version, for the records
-	// beforeCommands is called without the lock, before an entry with commands is applied. It may be nil. If it returns
-	// false, the node is stopping, and applies nothing more.
-	beforeCommands  func(*raft.Log) bool
-	restoredVersion atomic.Uint32 // the version in force in the latest snapshot that was restored, or 0
+	outcomes        *outcome.Log    // nil unless the applier compares them
+	version         uint32          // Config.Version, for the records
+	exchange        *recordExchange // nil unless this is a running node's applier, with outcomes
+	restoredVersion atomic.Uint32   // the version in force in the latest snapshot that was restored, or 0
 
 	applying atomic.Bool           // Apply is running
 	stall    atomic.Pointer[stall] // nil unless reporter.watchApply has found that applying is stuck
@@ -127,8 +125,8 @@ func (a *applier) Apply(entry *raft.Log) any {
 	a.applying.Store(true)
 	defer a.applying.Store(false)
 	entry = a.resolveStub(entry)
-	if a.beforeCommands != nil && a.haltErr() == nil && hasCommands(entry) && !a.beforeCommands(entry) {
-		a.halted.CompareAndSwap(nil, new(ErrClosed)) // unlike halt, this reports no failure
+	if a.exchange != nil && a.haltErr() == nil && hasCommands(entry) && !a.exchange.awaitRecord(entry) {
+		a.halted.CompareAndSwap(nil, new(ErrClosed)) // the node is stopping, so unlike halt, this reports no failure
 	}
 	a.lock()
 	defer a.unlock()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
@@ -53,12 +54,12 @@ func (g *logicGuard) open() error {
 		outcomes.DropBefore(math.MaxUint64)
 	}
 	g.applier.outcomes, g.applier.version = outcomes, g.cfg.Version
-	g.applier.beforeCommands = g.exchange.awaitRecord
+	g.applier.exchange = &g.exchange
 	g.dropCompacted()
 	g.replayEnd = min(last, outcomes.LastIndex())
 	g.accepted.Store(outcomes.Accepted())
 	g.exchange.startedAt = g.storage.Snapshots.LatestIndex()
-	g.exchange.catchingUp = !g.accepted.Load()
+	g.exchange.catchingUp.Store(!g.accepted.Load())
 	return nil
 }
 
@@ -82,20 +83,25 @@ func (g *logicGuard) start() {
 		return
 	}
 	// A node without data has nothing that the previous release could take over.
-	if g.isUpgrading() && g.storage.Dir.Info().Status() == storage.StatusMember {
-		g.withholds.Store(true)
-		g.node.Background.Go(g.announceAfterReplay)
-	}
+	g.withholds.Store(g.isUpgrading() && g.storage.Dir.Info().Status() == storage.StatusMember)
+	g.node.Background.Go(g.awaitCatchUp)
 	g.node.Background.Go(g.maintain)
 }
 
-// announceAfterReplay sends the other members a hello with this node's version, once the node has matched all entries that
-// it or they have recorded so far.
-func (g *logicGuard) announceAfterReplay() {
-	end := max(g.replayEnd, g.exchange.fetchMissed())
-	if g.applier.applied.wait(g.node.Gate.Ctx, end, nil) == nil {
-		g.withholds.Store(false)
-		g.liveness.RenewHello()
+// awaitCatchUp waits until the node has applied, and so matched, all entries that were committed before its start. It then
+// sends the other members a hello with the node's version.
+func (g *logicGuard) awaitCatchUp() {
+	for ctx := g.node.Gate.Ctx; g.WaitLeader(ctx) == nil; {
+		if _, err := g.Linearize(ctx); err == nil {
+			g.exchange.catchingUp.Store(false)
+			if g.withholds.Swap(false) {
+				g.liveness.RenewHello()
+			}
+			return
+		}
+		if !retry.Sleep(ctx, g.cfg.Profile.Heartbeat/4) {
+			return
+		}
 	}
 }
 
@@ -138,7 +144,7 @@ func (a *applier) tracked(entry *raft.Log, apply func()) {
 		return
 	}
 	known, isKnown := a.outcomes.Get(entry.Index, entry.Term)
-	if isKnown {
+	if isKnown && (a.exchange == nil || !known.YieldsTo(a.version)) {
 		a.typed.Outcomes.Begin(new(known.Outcomes))
 	} else {
 		a.typed.Outcomes.Begin(nil)
@@ -149,9 +155,13 @@ func (a *applier) tracked(entry *raft.Log, apply func()) {
 		return
 	}
 	if difference == nil {
-		// The record of another member may have arrived meanwhile.
-		arrived := a.outcomes.Add(outcome.Record{Index: entry.Index, Term: entry.Term, Version: a.version, Outcomes: outcomes})
+		if a.exchange == nil { // an offline replay records nothing
+			return
+		}
+		own := outcome.Record{Index: entry.Index, Term: entry.Term, Version: a.version, Led: a.exchange.IsLeader(), Outcomes: outcomes}
+		arrived := a.outcomes.Add(own) // the record of another member may have arrived meanwhile
 		if arrived == nil {
+			a.exchange.publish(own)
 			return
 		}
 		known, difference = *arrived, outcome.Compare(arrived.Outcomes, outcomes)
@@ -164,11 +174,11 @@ func (a *applier) logicError(r outcome.Record, d *outcome.Difference) error {
 	advice := "Go back to the previous release. Then make the change with Kind.Since, for a Config.Version that has never been in force"
 	switch {
 	case r.Version == a.version:
-		advice = "Either two releases have the same Config.Version, or apply is not deterministic. If you have upgraded this node, " +
-			"go back, and make the change with Kind.Since and a higher Config.Version. If you have gone back already, repair this node"
+		advice = "Either two releases have the same Config.Version, or apply is not deterministic. Go back to the previous release on all " +
+			"nodes, and repair one that still stops. Then make the change with Kind.Since and a higher Config.Version"
 	case r.Version > a.version && a.version > 0:
 		advice = fmt.Sprintf("Version %d lacks a Kind.Since, but has acted on that entry while no older member responded. "+
-			"Going back would undo commands, so start this node with that release too", r.Version)
+			"Going back would undo commands, so start this node with that release too, and repair it if it stops again", r.Version)
 	}
 	return fmt.Errorf("%w: %s. %s; see 'If a node stops because the logic has changed' in docs/library-upgrades.md",
 		ErrLogicChanged, a.describe(r, d), advice)
@@ -203,7 +213,6 @@ func (o *offline) newApplier(m Machine) (a *applier, err error) {
 		if a.outcomes, err = outcome.Open(o.Dir.Path, slog.Default()); err != nil {
 			return nil, err
 		}
-		a.outcomes.Close() // the replay records nothing
 	}
 	return a, nil
 }

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -24,14 +25,12 @@ import (
 // recordExchange gets the outcomes that the other members have recorded.
 type recordExchange struct {
 	*Store
-	members   sync.Map      // from the id to *recordSource
-	sawNewer  atomic.Bool   // a hello has had a higher Config.Version than this node's
-	contacted chan struct{} // holds a value after a member has sent its hello during an upgrade
-	startedAt uint64        // the index of the snapshot with which this node has started
-
-	// These belong to the applier's goroutine.
-	catchingUp      bool   // the node has yet to ask for the records of the entries that it has missed
-	unrecordedUntil uint64 // the members have no further records up to this index
+	members         sync.Map      // from the id to *recordSource
+	sawNewer        atomic.Bool   // a hello has had a higher Config.Version than this node's
+	contacted       chan struct{} // holds a value after a member has sent its hello during an upgrade
+	startedAt       uint64        // the index of the snapshot with which this node has started
+	catchingUp      atomic.Bool   // the node has yet to ask for the records of the entries that it has missed
+	unrecordedUntil uint64        // the members have no further records up to this index; only for the applier's goroutine
 }
 
 // recordSource is what a node knows about another member's records.
@@ -92,7 +91,7 @@ func (x *recordExchange) awaitRecord(entry *raft.Log) bool {
 		if len(members) == 0 {
 			return true
 		}
-		x.catchingUp = false
+		x.catchingUp.Store(false)
 		found, leaderIsLate := x.consult(members, entry)
 		select {
 		case <-x.node.Closing:
@@ -102,26 +101,32 @@ func (x *recordExchange) awaitRecord(entry *raft.Log) bool {
 		if x.exit.crashed.Load() {
 			return found
 		}
-		// A follower that went ahead of an older leader would make a first record that nobody has acknowledged.
+		// Nobody waits for a follower, so it need not go ahead of an older leader.
 		if found || !leaderIsLate {
 			return true
 		}
 	}
 }
 
+// hasRecord reports whether an entry has a record that this node must match.
+func (x *recordExchange) hasRecord(entry *raft.Log) bool {
+	r, known := x.applier.outcomes.Get(entry.Index, entry.Term)
+	return known && !r.YieldsTo(x.cfg.Version)
+}
+
 // membersToAsk returns the members that may have a record that this node needs for an entry.
 func (x *recordExchange) membersToAsk(entry *raft.Log) (members []raftnode.Peer) {
 	upgrading := x.logic.isUpgrading()
-	if !upgrading && !x.catchingUp && !x.sawNewer.Load() {
+	if !upgrading && !x.catchingUp.Load() && !x.sawNewer.Load() {
 		return nil
 	}
-	if _, known := x.applier.outcomes.Get(entry.Index, entry.Term); known || entry.Index <= x.unrecordedUntil || x.logic.accepted.Load() {
+	if x.hasRecord(entry) || entry.Index <= x.unrecordedUntil || x.logic.accepted.Load() {
 		return nil
 	}
 	leader, term, _ := x.Leader()
 	leads := leader.ID == x.cfg.NodeID
 	if leads && term == entry.Term && !upgrading { // no other node has applied this entry
-		x.catchingUp = false
+		x.catchingUp.Store(false)
 		return nil
 	}
 	for _, srv := range x.node.Servers() {
@@ -129,7 +134,7 @@ func (x *recordExchange) membersToAsk(entry *raft.Log) (members []raftnode.Peer)
 		s := x.source(p.ID)
 		mayBeOlder := upgrading && s.version.Load() < x.cfg.Version
 		// Among nodes with the same version, the leader's record is the one that clients have seen.
-		hasMissed := x.catchingUp && (upgrading || leads || p.ID == leader.ID)
+		hasMissed := x.catchingUp.Load() && (upgrading || leads || p.ID == leader.ID)
 		switch {
 		case p.ID == x.cfg.NodeID, s.unsupported.Load():
 		case s.silent.Load() && (!mayBeOlder || p.ID != leader.ID):
@@ -160,7 +165,7 @@ func (x *recordExchange) consult(members []raftnode.Peer, entry *raft.Log) (foun
 	var ends []uint64
 	for range members {
 		r := <-responses
-		if _, found = x.applier.outcomes.Get(entry.Index, entry.Term); found {
+		if x.hasRecord(entry) {
 			return true, false
 		}
 		if s := x.source(r.id); r.err != nil {
@@ -177,22 +182,33 @@ func (x *recordExchange) consult(members []raftnode.Peer, entry *raft.Log) (foun
 	return false, leaderIsLate
 }
 
-// fetchMissed stores the other members' records of the entries that this node has not recorded. It returns the highest index
-// that has a record then.
-func (x *recordExchange) fetchMissed() uint64 {
-	if !x.logic.accepted.Load() {
-		req := wire.Request{Index: max(x.logic.replayEnd, x.startedAt)}
-		x.forOthers(func(ctx context.Context, p raftnode.Peer) { _, _ = x.fetch(ctx, p, req, x.store) }) // a member may be down
+// publish sends a leader's record to the members with a higher version, if those could elect a leader on their own. It waits for
+// them, so that they have the record before a client has the outcome, even if this node dies right afterward.
+func (x *recordExchange) publish(r outcome.Record) {
+	if !r.Led || !x.sawNewer.Load() {
+		return
 	}
-	return x.applier.outcomes.LastIndex()
+	voters := x.node.Voters()
+	newer := slices.DeleteFunc(slices.Clone(voters), func(v raft.Server) bool { return x.source(string(v.ID)).version.Load() <= x.cfg.Version })
+	if 2*len(newer) <= len(voters) {
+		return
+	}
+	data, _ := x.applier.outcomes.Encode(r.Index-1, r.Index)
+	x.forMembers(context.Background(), newer, func(ctx context.Context, p raftnode.Peer) {
+		if s := x.source(p.ID); !s.silent.Load() {
+			_, err := x.peers.Call(ctx, p, "Outcomes", wire.Request{Data: data})
+			s.silent.Store(err != nil)
+		}
+	})
 }
 
-// forOthers calls f concurrently for the other members that record outcomes, and waits. ctx ends after recordTimeout.
-func (x *recordExchange) forOthers(f func(ctx context.Context, p raftnode.Peer)) {
-	ctx, cancel := context.WithTimeout(x.node.Gate.Ctx, recordTimeout)
+// forMembers calls f concurrently for those of the members that record outcomes, except for this node, and waits. Their context
+// ends after recordTimeout.
+func (x *recordExchange) forMembers(ctx context.Context, members []raft.Server, f func(context.Context, raftnode.Peer)) {
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	for _, srv := range x.node.Servers() {
+	for _, srv := range members {
 		if p := raftnode.PeerOf(srv); p.ID != x.cfg.NodeID && !x.source(p.ID).unsupported.Load() {
 			wg.Go(func() { f(ctx, p) })
 		}
@@ -207,7 +223,7 @@ func (x *recordExchange) compareWithAll() {
 	if !upgrading && x.applier.outcomes.LastIndex() == 0 {
 		return
 	}
-	x.forOthers(func(ctx context.Context, p raftnode.Peer) {
+	x.forMembers(x.node.Gate.Ctx, x.node.Servers(), func(ctx context.Context, p raftnode.Peer) {
 		s := x.source(p.ID)
 		mixed := upgrading || s.version.Load() > x.cfg.Version
 		if m, _ := x.liveness.Member(p.ID); !mixed && (!m.Up || s.compared >= applied) {
@@ -218,7 +234,11 @@ func (x *recordExchange) compareWithAll() {
 			if r.Index > applied && !mixed {
 				return nil
 			}
-			return x.storeOrReport(s, p.ID, r, applied)
+			err := x.storeOrReport(s, p.ID, r, applied)
+			if err == nil { // a long backlog can take several calls
+				s.compared = max(s.compared, min(r.Index, applied))
+			}
+			return err
 		})
 		if err == nil {
 			s.compared = max(s.compared, min(end, applied))
@@ -250,15 +270,15 @@ func (x *recordExchange) fetch(ctx context.Context, p raftnode.Peer, req wire.Re
 
 // store adds a record for an entry that this node has yet to apply. A record that it already has takes precedence.
 func (x *recordExchange) store(r outcome.Record) error {
-	if r.Index > x.applier.applied.get() {
+	if r.Index > x.applier.applied.get() && !r.YieldsTo(x.cfg.Version) {
 		x.applier.outcomes.Add(r)
 	}
 	return nil
 }
 
 // storeOrReport stores a member's record for an entry above applied, and compares any other with this node's own. If they
-// differ, both nodes have applied the entry without the other's record. A higher version does that only when it may
-// acknowledge its outcomes, so the node with the lower version stops.
+// differ, both nodes have applied the entry without the other's record. The node with the higher version then stops,
+// unless that version has led since. In that case, it may have acknowledged its outcomes, so the other node stops.
 func (x *recordExchange) storeOrReport(s *recordSource, id string, r outcome.Record, applied uint64) error {
 	if r.Index > applied {
 		return x.store(r)
@@ -269,6 +289,17 @@ func (x *recordExchange) storeOrReport(s *recordSource, id string, r outcome.Rec
 	}
 	switch difference := outcome.Compare(r.Outcomes, own.Outcomes); {
 	case difference == nil:
+		if r.Led && r.Version == x.cfg.Version && x.logic.isUpgrading() {
+			x.applier.outcomes.Add(r) // so that this node's record binds a rollback too
+		}
+	case r.YieldsTo(x.cfg.Version): // that member is about to stop
+		return errRecordsDiffer
+	case own.YieldsTo(r.Version) && r.Index <= x.storage.Snapshots.LatestIndex():
+		x.applier.halt(fmt.Errorf("%w. This node's snapshot has the new outcome, so also repair it", x.applier.logicError(r, difference)))
+		return errRecordsDiffer
+	case own.YieldsTo(r.Version):
+		x.applier.outcomes.Add(r) // so that this release stops at that entry in the next replay
+		fallthrough
 	case r.Version > x.cfg.Version:
 		x.applier.halt(x.applier.logicError(r, difference))
 		return errRecordsDiffer
@@ -288,12 +319,18 @@ func (x *recordExchange) storeOrReport(s *recordSource, id string, r outcome.Rec
 	return nil
 }
 
-// Outcomes serves fetch. The call does not go through run, because a node that is closing still applies entries.
+// Outcomes serves fetch and publish. The call does not go through run, because a node that is closing still applies entries.
 func (svc *service) Outcomes(req *wire.Request, reply *wire.Reply) error {
 	err := svc.Handle(req, func(ctx context.Context) (err error) {
 		a := svc.store.applier
 		if a.outcomes == nil || svc.store.logic.accepted.Load() { // accepted outcomes must not stop the other members
 			return errOtherRelease
+		}
+		if len(req.Data) > 0 {
+			for _, r := range outcome.Decode(req.Data) {
+				_ = a.exchange.store(r) // it never fails
+			}
+			return nil
 		}
 		if a.version < req.Version && a.outcomes.LastIndex() < req.Until {
 			err = a.applied.wait(ctx, req.Until, svc.store.node.Stopped)

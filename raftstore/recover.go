@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
@@ -111,6 +112,10 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), r, o.Files.Log, o.Files.Stable, snapshots, transport, configurationOf(peers))
 	if err != nil {
 		return fmt.Errorf("raftstore: recover: %w", cmp.Or(a.haltErr(), errors.Join(a.snapshotCause(err), a.restoreErr)))
+	}
+	// The recorded outcomes may reach beyond the log, whose indexes the new cluster uses again.
+	if err := outcome.Delete(dataDir); err != nil {
+		return fmt.Errorf("raftstore: recover: %w", err)
 	}
 	// The directory takes the new id last, when the snapshot that belongs to it is complete.
 	return o.Dir.Update(func(m *storage.NodeInfo) {

@@ -499,6 +499,51 @@ func TestAnUpgradedNodeWaitsForASlowOlderOne(t *testing.T) {
 	}
 }
 
+func TestAFollowerThatWentAheadAloneStopsNoOlderNode(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		var delay atomic.Int64
+		c := newStores(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			if cfg.NodeID != "n3" {
+				cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(time.Duration(delay.Swap(0))) }
+			}
+			if cfg.NodeID == "n2" {
+				cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(100 * time.Millisecond) }
+			}
+		}})
+		canary := c.Nodes[2]
+		c.rollOut(forgetfulRelease, canary)
+		c.Nodes[0].Lead()
+		delay.Store(int64(100 * time.Millisecond))
+		time.AfterFunc(50*time.Millisecond, func() { c.Network.Isolate(canary.Addr) }) // it knows of the commit, but has no record
+		c.buy(c.Nodes[0], freePurchase(1))
+		time.Sleep(5 * time.Second)
+		_, err := canary.Inside().ReadStale(c.Ctx(), func(s *store) { assert.Equal(t, "the purchases on the canary", s.Notes.Len(), 1) })
+		assert.NoError(t, err)
+
+		c.Network.Heal()
+		c.wantStop(canary, oneChargeLess, "Go back to the previous release")
+		c.install(firstRelease, canary)
+		c.want("bought paid")
+	})
+}
+
+func TestWhatTheLastOlderNodeHasAcknowledgedSurvivesItsDeath(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		c := newStores(t, storetest.Options{})
+		old, upgraded := c.Nodes[0], c.Nodes[1:]
+		c.rollOut(func() *storeRelease { return releaseOf(3, storeLogic{refuseFree: true}) }, upgraded...)
+		old.Lead()
+		Do(t, old.Inside(), firstRelease().buy.Command(freePurchase(1)))
+		old.Crash()
+		time.Sleep(5 * time.Second)
+		if !slices.ContainsFunc(upgraded, func(n *storeNode) bool { return n.Store().Err() != nil }) {
+			t.Fatal("both upgraded nodes have gone on, want one to stop")
+		}
+		c.install(firstRelease, c.Nodes...)
+		c.want("bought paid")
+	})
+}
+
 func TestANodeComparesTheEntriesThatItHasMissed(t *testing.T) {
 	for _, version := range []uint32{2, 3} {
 		t.Run(fmt.Sprint("version=", version), func(t *testing.T) {
@@ -540,7 +585,10 @@ func TestTheLastNodeAnnouncesItsVersionOnlyAfterTheEntriesThatItHasMissed(t *tes
 		c.snapshot(c.Nodes[:2]...)
 		c.rollOut(forgetfulRelease, c.Nodes[:2]...)
 		slow = true
+		c.Network.Isolate(last.Addr)
 		c.install(forgetfulRelease, last)
+		time.Sleep(2 * time.Second)
+		c.Network.Heal()
 		c.wantStop(last, oneChargeLess)
 		assert.Equal(t, "MinVersion", c.Nodes[0].Store().MinVersion(), 2)
 	})

@@ -39,12 +39,18 @@ const (
 type Record struct {
 	Index, Term uint64
 	Version     uint32 // the lowest Config.Version that is known to give these outcomes
-	Outcomes    List
+	// Led means that a node with this version has led at this entry or a later one, so that clients and receivers may have
+	// seen the outcomes. Otherwise, the record yields to one of a lower version.
+	Led      bool
+	Outcomes List
 }
 
-// An encoded record has a CRC-32 of the rest, the length of the outcomes, the index, the term, the version and the
-// outcomes. The numbers are big-endian.
-const headerSize = 4 + 4 + 8 + 8 + 4
+// YieldsTo reports whether a node with this version may ignore r.
+func (r Record) YieldsTo(version uint32) bool { return r.Version > version && !r.Led }
+
+// An encoded record has a CRC-32 of the rest, the length of the outcomes, the index, the term, the version, a byte
+// for Led, and the outcomes. The numbers are big-endian.
+const headerSize = 4 + 4 + 8 + 8 + 4 + 1
 
 // appendTo appends the encoded record to b.
 func (r Record) appendTo(b []byte) []byte {
@@ -54,6 +60,10 @@ func (r Record) appendTo(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(b, r.Index)
 	b = binary.BigEndian.AppendUint64(b, r.Term)
 	b = binary.BigEndian.AppendUint32(b, r.Version)
+	b = append(b, 0)
+	if r.Led {
+		b[len(b)-1] = 1
+	}
 	b = append(b, r.Outcomes...)
 	binary.BigEndian.PutUint32(b[start:], crc32.Checksum(b[start+4:], format.Castagnoli))
 	return b
@@ -68,7 +78,7 @@ func Decode(b []byte) (records []Record) {
 		}
 		records = append(records, Record{
 			Index: binary.BigEndian.Uint64(b[8:]), Term: binary.BigEndian.Uint64(b[16:]), Version: binary.BigEndian.Uint32(b[24:]),
-			Outcomes: slices.Clone(b[headerSize:size]),
+			Led: b[28] != 0, Outcomes: slices.Clone(b[headerSize:size]),
 		})
 		b = b[size:]
 	}
@@ -82,8 +92,9 @@ type Log struct {
 
 	mu       sync.Mutex // guards the fields below; it is never held during a sync
 	records  btree.Map[uint64, Record]
-	segments []segment // oldest first
-	tail     *os.File  // the last segment, or nil if the next record starts a new one
+	ledUntil map[uint32]uint64 // for each version, the highest index of a record with Led
+	segments []segment         // oldest first
+	tail     *os.File          // the last segment, or nil if the next record starts a new one
 	tailSize int64
 	unsynced bool // tail has been written since the last Sync
 	newName  bool // the directory has not been synced since tail was created
@@ -100,7 +111,7 @@ type segment struct {
 
 // Open reads the records in a data directory, which the caller has locked. It changes no file.
 func Open(dir string, logger *slog.Logger) (*Log, error) {
-	l := &Log{dir: dir, logger: logger}
+	l := &Log{dir: dir, logger: logger, ledUntil: make(map[uint32]uint64)}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("raftstore: %w", err)
@@ -119,7 +130,7 @@ func Open(dir string, logger *slog.Logger) (*Log, error) {
 			logger.Warn("raftstore: recorded outcomes cannot be read, so a change of logic may go unnoticed", "error", err)
 		}
 		for _, r := range Decode(data) {
-			l.records.Set(r.Index, r)
+			l.set(r)
 			s.lastIndex = max(s.lastIndex, r.Index)
 		}
 	}
@@ -135,23 +146,39 @@ func (l *Log) Get(index, term uint64) (Record, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r, ok := l.records.Get(index)
-	return r, ok && r.Term == term
+	return l.withLed(r), ok && r.Term == term
 }
 
-// Add stores r, unless the entry already has a record with the same or a lower version. If the entry has a record with
-// other outcomes, Add keeps that one, and returns it.
+// set stores r in memory.
+func (l *Log) set(r Record) {
+	l.records.Set(r.Index, r)
+	if r.Led {
+		l.ledUntil[r.Version] = max(l.ledUntil[r.Version], r.Index)
+	}
+}
+
+// withLed sets r.Led if a later record of the same version has it, because a leader acts on its whole state.
+func (l *Log) withLed(r Record) Record {
+	r.Led = r.Index <= l.ledUntil[r.Version]
+	return r
+}
+
+// Add stores r, unless it says nothing new. If the entry has a record with other outcomes that does not yield to r, Add keeps
+// that one, and returns it.
 func (l *Log) Add(r Record) (conflicting *Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if known, ok := l.records.Get(r.Index); ok && known.Term == r.Term {
-		if Compare(known.Outcomes, r.Outcomes) != nil {
+		known = l.withLed(known)
+		if Compare(known.Outcomes, r.Outcomes) != nil && !known.YieldsTo(r.Version) {
 			return new(known)
 		}
-		if known.Version <= r.Version {
+		addsLed := known.Version == r.Version && r.Led && !known.Led
+		if known.Version <= r.Version && !addsLed {
 			return nil
 		}
 	}
-	l.records.Set(r.Index, r)
+	l.set(r)
 	if l.closed {
 		return nil
 	}
@@ -206,7 +233,7 @@ func (l *Log) Encode(after, last uint64) (data []byte, end uint64) {
 			end = min(last, index-1)
 			return false
 		}
-		data = r.appendTo(data)
+		data = l.withLed(r).appendTo(data)
 		return true
 	})
 	return data, end
@@ -261,9 +288,8 @@ func (l *Log) Close() {
 	}
 }
 
-// Forget deletes the records in a data directory, which the caller has locked. It also leaves the mark that Accepted
-// reports, because the node would otherwise get the same records from the other members.
-func Forget(dir string) error {
+// Delete deletes the records in a data directory, which the caller has locked.
+func Delete(dir string) error {
 	l, err := Open(dir, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
@@ -271,7 +297,13 @@ func Forget(dir string) error {
 	for _, s := range l.segments {
 		err = errors.Join(err, os.Remove(l.pathOf(s)))
 	}
-	return errors.Join(err, durable.WriteFile(filepath.Join(dir, acceptedFile), nil, 0o600))
+	return err
+}
+
+// Forget is like Delete, but also leaves the mark that Accepted reports, because the node would otherwise get the same records
+// from the other members.
+func Forget(dir string) error {
+	return errors.Join(Delete(dir), durable.WriteFile(filepath.Join(dir, acceptedFile), nil, 0o600))
 }
 
 // Accepted reports whether the directory has the mark of Forget.

@@ -1,6 +1,7 @@
 package outcome
 
 import (
+	"encoding/hex"
 	"log/slog"
 	"math"
 	"math/rand/v2"
@@ -85,13 +86,13 @@ func indexesIn(l *Log) (indexes []uint64) {
 }
 
 func TestStoredRecordsOfRelease080AreRead(t *testing.T) {
-	const stored = "\x8c\x94t{\x00\x00\x00\x18\x00\x00\x00\x00\x00\x00\x00\a\x00\x00\x00\x00\x00\x00\x00\x02\x00\x00\x00\x03" +
-		"\x01\x03\u3e25\xc0\x0e\brVf\xcf\x00\x00\x00\x02\x02\x00\u3e25\xc0\x0e\x00"
+	const stored = "7dcf0aa8000000180000000000000007000000000000000200000003010103e3b8a5c00e08725666cf000000020200e3b8a5c00e00"
 	dir := t.TempDir()
-	assert.NoError(t, os.WriteFile(filepath.Join(dir, "outcomes-1"), []byte(stored), 0o600))
+	assert.NoError(t, os.WriteFile(filepath.Join(dir, "outcomes-1"), assert.Must(hex.DecodeString(stored)), 0o600))
 	r, ok := openLog(t, dir).Get(7, 2)
 	assert.Equal(t, "whether there is a record", ok, true)
 	assert.Equal(t, "its version", r.Version, 3)
+	assert.Equal(t, "whether it is a leader's", r.Led, true)
 	timer := Command{Kind: NameOf("book"), Timer: true, Refused: true, Messages: Messages("").With(NameOf("mail"), 2)}
 	assert.Elements(t, "its commands", slices.Collect(r.Outcomes.All()), []Command{timer, book, book})
 }
@@ -121,7 +122,7 @@ func TestTheFirstOutcomesOfAnEntryStayWithTheLowestVersion(t *testing.T) {
 	for _, version := range []uint32{3, 2, 4} {
 		assert.Equal(t, "the conflict", l.Add(Record{Index: 1, Term: 1, Version: version, Outcomes: listOf(book)}), nil)
 	}
-	conflicting := l.Add(Record{Index: 1, Term: 1, Version: 1})
+	conflicting := l.Add(Record{Index: 1, Term: 1, Version: 2})
 	assert.Equal(t, "whether other outcomes conflict", conflicting != nil, true)
 	r, _ := openLog(t, dir).Get(1, 1)
 	assert.Equal(t, "the version after a restart", r.Version, 2)
@@ -163,4 +164,18 @@ func TestAFailedWriteLosesOnlyItsRecord(t *testing.T) {
 	l.Add(Record{Index: 2})
 	assert.Elements(t, "the indexes in memory", indexesIn(l), []uint64{1, 2})
 	assert.Elements(t, "the indexes on disk", indexesIn(openLog(t, dir)), []uint64{2})
+}
+
+func TestARecordYieldsToALowerVersionUnlessItsVersionHasLedSince(t *testing.T) {
+	dir := t.TempDir()
+	l := openLog(t, dir)
+	l.Add(Record{Index: 1, Version: 3, Outcomes: listOf(book)})
+	l.Add(Record{Index: 2, Version: 3, Led: true})
+	l.Add(Record{Index: 3, Version: 3, Outcomes: listOf(book)})
+	l.Add(Record{Index: 4, Version: 2, Led: true})
+	l = openLog(t, dir)
+	assert.Equal(t, "whether a record before the leader's stays", l.Add(Record{Index: 1, Version: 2}) != nil, true)
+	assert.Equal(t, "whether one after it stays", l.Add(Record{Index: 3, Version: 2}) != nil, false)
+	r, _ := l.Get(3, 0)
+	assert.Equal(t, "the version of its replacement", r.Version, 2)
 }

@@ -15,7 +15,7 @@
 //	Position                poll the callee's log position and health
 //	Able                    check the callee's leader eligibility
 //	Checksum, Results       get the checksum of the callee's state, or of its commands' results
-//	Outcomes                get the outcomes of entries that the callee has recorded
+//	Outcomes                get the outcomes of entries that the callee has recorded, or send it the caller's
 //	Verified                tell the callee the outcome of such a comparison
 //	Cancel                  cancel a running call
 package wire
@@ -28,7 +28,7 @@ type Request struct {
 	Call    uint64        // all methods: identifies the call on its connection, for Cancel; 0 if it is never canceled
 
 	// Propose: the command. ProposeBatch: a list of commands. Ask: the question. Verified: the outcome, as JSON.
-	// Position: padding that the callee echoes, to probe the link.
+	// Outcomes: records for the callee to store, instead of sending any. Position: padding that the callee echoes, to probe the link.
 	Data []byte
 
 	PeerID   string // Join, Remove, Transfer: the node concerned
