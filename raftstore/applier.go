@@ -119,7 +119,8 @@ func newApplier(m Machine, h Hooks, onConfig func()) *applier {
 //   - the final entry of a restore: an error, or nil
 //   - any other entry: its term, as a uint64
 //
-// Once the applier has halted, the result is raftnode.NotApplied, and the applied index stays where it is.
+// Once the applier has halted, the result is raftnode.NotApplied, and the applied index stays where it is. The result of commands can
+// also be raftnode.Withheld; see tracked.
 func (a *applier) Apply(entry *raft.Log) any {
 	a.onCommit()
 	a.applying.Store(true)
@@ -137,9 +138,9 @@ func (a *applier) Apply(entry *raft.Log) any {
 	var result any = entry.Term
 	switch format.EntryKind(entry) {
 	case format.EntryCommand:
-		a.tracked(entry, func() { result = a.applyCommand(entry, entry.Data) })
+		result = a.tracked(entry, func() any { return a.applyCommand(entry, entry.Data) })
 	case format.EntryProposalBatch:
-		a.tracked(entry, func() { result = a.applyBatch(entry) })
+		result = a.tracked(entry, func() any { return a.applyBatch(entry) })
 	case format.EntryMetadata, format.EntryMetadata2:
 		if md, err := format.DecodeMetadata(entry.Data); err == nil {
 			if previous := a.metadata.Load(); previous != nil {

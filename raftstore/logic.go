@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
@@ -135,38 +136,43 @@ func (g *logicGuard) warning() string {
 	return ""
 }
 
-// tracked calls apply for an entry with commands, and records their outcomes. It halts the applier if they differ from
-// the entry's record. The machine compares each command while the state is locked, and lets no reader in after a
-// difference.
-func (a *applier) tracked(entry *raft.Log, apply func()) {
+// tracked calls apply for an entry with commands, records their outcomes, and returns the result for the proposer. It halts the
+// applier if the outcomes differ from the entry's record. The machine compares each command while the state is locked, and lets
+// no reader in after a difference.
+func (a *applier) tracked(entry *raft.Log, apply func() any) any {
 	if a.outcomes == nil {
-		apply()
-		return
+		return apply()
 	}
+	online := a.exchange != nil
 	known, isKnown := a.outcomes.Get(entry.Index, entry.Term)
-	if isKnown && (a.exchange == nil || !known.YieldsTo(a.version)) {
+	if isKnown && (!online || !known.YieldsTo(a.version)) {
 		a.typed.Outcomes.Begin(new(known.Outcomes))
 	} else {
 		a.typed.Outcomes.Begin(nil)
 	}
-	apply()
+	leads := online && a.exchange.mayRespond()
+	publishes := leads && !isKnown && a.exchange.mustPublish()
+	if publishes {
+		defer a.typed.HoldWaiters()() // an outbox must not deliver before that either
+	}
+	result := apply()
 	outcomes, difference := a.typed.Outcomes.End()
-	if a.haltErr() != nil {
-		return
-	}
-	if difference == nil {
-		if a.exchange == nil { // an offline replay records nothing
-			return
+	switch {
+	case a.haltErr() != nil:
+	case difference != nil:
+		a.halt(a.logicError(known, difference))
+	case online:
+		own := outcome.Record{Index: entry.Index, Term: entry.Term, Version: a.version, Outcomes: outcomes}
+		published := !publishes || a.exchange.publish(own)
+		own.Led = leads && published
+		if arrived := a.outcomes.Add(own); arrived != nil { // the record of another member has arrived meanwhile
+			a.halt(a.logicError(*arrived, outcome.Compare(arrived.Outcomes, outcomes)))
 		}
-		own := outcome.Record{Index: entry.Index, Term: entry.Term, Version: a.version, Led: a.exchange.IsLeader(), Outcomes: outcomes}
-		arrived := a.outcomes.Add(own) // the record of another member may have arrived meanwhile
-		if arrived == nil {
-			a.exchange.publish(own)
-			return
+		if !published {
+			return raftnode.Withheld{} // the caller repeats the command, and gets the outcome that prevails
 		}
-		known, difference = *arrived, outcome.Compare(arrived.Outcomes, outcomes)
 	}
-	a.halt(a.logicError(known, difference))
+	return result
 }
 
 // logicError returns the error for outcomes of this node that differ from a record.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
@@ -182,33 +183,75 @@ func (x *recordExchange) consult(members []raftnode.Peer, entry *raft.Log) (foun
 	return false, leaderIsLate
 }
 
-// publish sends a leader's record to the members with a higher version, if those could elect a leader on their own. It waits for
-// them, so that they have the record before a client has the outcome, even if this node dies right afterward.
-func (x *recordExchange) publish(r outcome.Record) {
-	if !r.Led || !x.sawNewer.Load() {
-		return
-	}
-	voters := x.node.Voters()
-	newer := slices.DeleteFunc(slices.Clone(voters), func(v raft.Server) bool { return x.source(string(v.ID)).version.Load() <= x.cfg.Version })
-	if 2*len(newer) <= len(voters) {
-		return
-	}
-	data, _ := x.applier.outcomes.Encode(r.Index-1, r.Index)
-	x.forMembers(context.Background(), newer, func(ctx context.Context, p raftnode.Peer) {
-		if s := x.source(p.ID); !s.silent.Load() {
-			_, err := x.peers.Call(ctx, p, "Outcomes", wire.Request{Data: data})
-			s.silent.Store(err != nil)
-		}
-	})
+// mayRespond reports whether clients may get the outcomes of an entry from this node. A leader that has just stepped down still
+// responds for its last entries.
+func (x *recordExchange) mayRespond() bool {
+	return x.IsLeader() || x.proposer.entriesInFlight.Load() > 0
 }
 
-// forMembers calls f concurrently for those of the members that record outcomes, except for this node, and waits. Their context
-// ends after recordTimeout.
-func (x *recordExchange) forMembers(ctx context.Context, members []raft.Server, f func(context.Context, raftnode.Peer)) {
-	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
+// mustPublish reports whether another version could make the first record of an entry again, if this node died with its own.
+// A majority of newer members would do so without waiting, and a single older member would, because it never waits.
+func (x *recordExchange) mustPublish() bool {
+	upgrading := x.logic.isUpgrading()
+	if (!upgrading && !x.sawNewer.Load()) || x.logic.accepted.Load() {
+		return false
+	}
+	voters, newer := x.node.Voters(), 0
+	for _, v := range voters {
+		switch s := x.source(string(v.ID)); {
+		case string(v.ID) == x.cfg.NodeID, s.unsupported.Load():
+		case s.version.Load() > x.cfg.Version:
+			newer++
+		case upgrading && s.version.Load() < x.cfg.Version:
+			return true
+		}
+	}
+	return 2*newer > len(voters)
+}
+
+// publish sends a leader's record to the other voters, and reports whether a majority has it. It keeps trying while this node
+// leads. A voter whose release records no outcomes counts as having it.
+func (x *recordExchange) publish(r outcome.Record) bool {
+	r.Led = true
+	req := wire.Request{Data: r.AppendTo(nil)}
+	for {
+		voters := x.node.Voters()
+		stored := make(chan bool, len(voters))
+		for _, v := range voters {
+			x.node.Background.Go(func() {
+				p := raftnode.PeerOf(v)
+				stored <- p.ID == x.cfg.NodeID || x.source(p.ID).unsupported.Load() || x.send(p, req)
+			})
+		}
+		count := 0
+		for range voters {
+			if <-stored {
+				count++
+			}
+			if 2*count > len(voters) {
+				return true
+			}
+		}
+		if !x.IsLeader() || !retry.Sleep(x.node.Gate.Ctx, x.cfg.Profile.Heartbeat/4) {
+			return false
+		}
+	}
+}
+
+// send reports whether a member has stored the records in req.
+func (x *recordExchange) send(p raftnode.Peer, req wire.Request) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), recordTimeout)
+	defer cancel()
+	_, err := x.peers.Call(ctx, p, "Outcomes", req)
+	return err == nil
+}
+
+// forOthers calls f concurrently for the other members that record outcomes, and waits. ctx ends after recordTimeout.
+func (x *recordExchange) forOthers(f func(ctx context.Context, p raftnode.Peer)) {
+	ctx, cancel := context.WithTimeout(x.node.Gate.Ctx, recordTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	for _, srv := range members {
+	for _, srv := range x.node.Servers() {
 		if p := raftnode.PeerOf(srv); p.ID != x.cfg.NodeID && !x.source(p.ID).unsupported.Load() {
 			wg.Go(func() { f(ctx, p) })
 		}
@@ -223,7 +266,7 @@ func (x *recordExchange) compareWithAll() {
 	if !upgrading && x.applier.outcomes.LastIndex() == 0 {
 		return
 	}
-	x.forMembers(x.node.Gate.Ctx, x.node.Servers(), func(ctx context.Context, p raftnode.Peer) {
+	x.forOthers(func(ctx context.Context, p raftnode.Peer) {
 		s := x.source(p.ID)
 		mixed := upgrading || s.version.Load() > x.cfg.Version
 		if m, _ := x.liveness.Member(p.ID); !mixed && (!m.Up || s.compared >= applied) {
@@ -289,19 +332,11 @@ func (x *recordExchange) storeOrReport(s *recordSource, id string, r outcome.Rec
 	}
 	switch difference := outcome.Compare(r.Outcomes, own.Outcomes); {
 	case difference == nil:
-		if r.Led && r.Version == x.cfg.Version && x.logic.isUpgrading() {
-			x.applier.outcomes.Add(r) // so that this node's record binds a rollback too
-		}
 	case r.YieldsTo(x.cfg.Version): // that member is about to stop
 		return errRecordsDiffer
-	case own.YieldsTo(r.Version) && r.Index <= x.storage.Snapshots.LatestIndex():
-		x.applier.halt(fmt.Errorf("%w. This node's snapshot has the new outcome, so also repair it", x.applier.logicError(r, difference)))
-		return errRecordsDiffer
-	case own.YieldsTo(r.Version):
-		x.applier.outcomes.Add(r) // so that this release stops at that entry in the next replay
-		fallthrough
-	case r.Version > x.cfg.Version:
-		x.applier.halt(x.applier.logicError(r, difference))
+	case own.YieldsTo(r.Version), r.Version > x.cfg.Version:
+		x.applier.outcomes.Add(r) // if it replaces this node's record, the release stops at that entry in the next replay too
+		x.yield(r, difference)
 		return errRecordsDiffer
 	case s.version.Load() < x.cfg.Version: // that member is about to stop
 		return errRecordsDiffer
@@ -319,16 +354,40 @@ func (x *recordExchange) storeOrReport(s *recordSource, id string, r outcome.Rec
 	return nil
 }
 
+// contradicts stores a record that a leader has published, and reports whether this node has other outcomes for the entry. If the
+// node's own are the ones that must yield, it stops.
+func (x *recordExchange) contradicts(r outcome.Record) bool {
+	own, known := x.applier.outcomes.Get(r.Index, r.Term)
+	if x.applier.outcomes.Add(r) != nil {
+		return true
+	}
+	if difference := outcome.Compare(r.Outcomes, own.Outcomes); known && difference != nil && r.Index <= x.applier.applied.get() {
+		x.yield(r, difference)
+	}
+	return false
+}
+
+// yield halts the applier, which has applied an entry with other outcomes than those of the record that prevails.
+func (x *recordExchange) yield(r outcome.Record, difference *outcome.Difference) {
+	err := x.applier.logicError(r, difference)
+	if r.Index <= x.storage.Snapshots.LatestIndex() {
+		err = fmt.Errorf("%w. This node's snapshot has the other outcome, so it needs a repair in any case", err)
+	}
+	x.applier.halt(err)
+}
+
 // Outcomes serves fetch and publish. The call does not go through run, because a node that is closing still applies entries.
 func (svc *service) Outcomes(req *wire.Request, reply *wire.Reply) error {
 	err := svc.Handle(req, func(ctx context.Context) (err error) {
 		a := svc.store.applier
-		if a.outcomes == nil || svc.store.logic.accepted.Load() { // accepted outcomes must not stop the other members
+		switch accepted := svc.store.logic.accepted.Load(); {
+		case a.outcomes == nil, accepted && len(req.Data) == 0: // accepted outcomes must not stop the other members
 			return errOtherRelease
-		}
-		if len(req.Data) > 0 {
-			for _, r := range outcome.Decode(req.Data) {
-				_ = a.exchange.store(r) // it never fails
+		case accepted:
+			return nil
+		case len(req.Data) > 0:
+			if slices.ContainsFunc(outcome.Decode(req.Data), a.exchange.contradicts) {
+				return errRecordsDiffer
 			}
 			return nil
 		}

@@ -544,6 +544,47 @@ func TestWhatTheLastOlderNodeHasAcknowledgedSurvivesItsDeath(t *testing.T) {
 	})
 }
 
+func TestWhatANewerLeaderHasAcknowledgedSurvivesItsDeath(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		c := newStores(t, storetest.Options{})
+		old, leader := c.Nodes[0], c.Nodes[1]
+		c.rollOut(forgetfulRelease, c.Nodes[1:]...)
+		leader.Lead()
+		old.Crash()
+		Do(t, leader.Inside(), firstRelease().buy.Command(freePurchase(1)))
+		leader.Crash()
+		old.Start()
+		c.wantStop(old, "start this node with that release too")
+		assert.NoError(t, c.Nodes[2].Store().Err())
+		c.install(forgetfulRelease, old, leader)
+		c.want("free")
+	})
+}
+
+func TestALeaderWhoseRecordReachesNobodyNeitherRespondsNorDelivers(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		var cutOff atomic.Pointer[func()]
+		c := newStores(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			if cfg.NodeID == "n1" {
+				cfg.Hooks.BeforeApply = func(raftstore.Entry) {
+					if cut := cutOff.Swap(nil); cut != nil {
+						(*cut)()
+					}
+				}
+			}
+		}})
+		old := c.Nodes[0]
+		c.rollOut(func() *storeRelease { return releaseOf(3, storeLogic{refuseFree: true}) }, c.Nodes[1:]...)
+		old.Lead()
+		cutOff.Store(new(func() { c.Network.Isolate(old.Addr) }))
+		_, err := old.Inside().Do(within(t, 5*time.Second), firstRelease().buy.Command(freePurchase(1)))
+		assert.ErrorIs(t, "the command", err, raftstore.ErrOutcomeUnknown)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		assert.Equal(t, "the number of charges", len(c.charged), 0)
+	})
+}
+
 func TestANodeComparesTheEntriesThatItHasMissed(t *testing.T) {
 	for _, version := range []uint32{2, 3} {
 		t.Run(fmt.Sprint("version=", version), func(t *testing.T) {

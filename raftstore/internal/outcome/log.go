@@ -52,8 +52,8 @@ func (r Record) YieldsTo(version uint32) bool { return r.Version > version && !r
 // for Led, and the outcomes. The numbers are big-endian.
 const headerSize = 4 + 4 + 8 + 8 + 4 + 1
 
-// appendTo appends the encoded record to b.
-func (r Record) appendTo(b []byte) []byte {
+// AppendTo appends the encoded record to b.
+func (r Record) AppendTo(b []byte) []byte {
 	start := len(b)
 	b = binary.BigEndian.AppendUint32(b, 0)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(r.Outcomes)))
@@ -203,7 +203,7 @@ func (l *Log) write(r Record) (err error) {
 		l.segments = append(l.segments, next)
 		l.tailSize, l.newName = 0, true
 	}
-	l.buffer = r.appendTo(l.buffer[:0])
+	l.buffer = r.AppendTo(l.buffer[:0])
 	if _, err := durable.WriteAt(l.tail, l.buffer, l.tailSize); err != nil {
 		return err
 	}
@@ -233,7 +233,7 @@ func (l *Log) Encode(after, last uint64) (data []byte, end uint64) {
 			end = min(last, index-1)
 			return false
 		}
-		data = l.withLed(r).appendTo(data)
+		data = l.withLed(r).AppendTo(data)
 		return true
 	})
 	return data, end

@@ -32,6 +32,9 @@ type queuedFuture struct {
 // NotApplied is what the state machine returns for every entry once the node has halted.
 type NotApplied struct{}
 
+// Withheld is what the state machine returns for an entry whose result must not leave this node, which has lost its leadership.
+type Withheld struct{}
+
 // Enqueue passes an entry to raft, after which it cannot be withdrawn. On the write path, the next stage is
 // workaround.Log.StoreLogs, which raft calls on its main goroutine.
 //
@@ -75,6 +78,8 @@ func (n *Node) RunFutureLoop() {
 			queued.callback(nil, err)
 		} else if _, halted := queued.future.Response().(NotApplied); halted {
 			queued.callback(nil, raft.ErrRaftShutdown)
+		} else if _, withheld := queued.future.Response().(Withheld); withheld {
+			queued.callback(nil, raft.ErrLeadershipLost)
 		} else {
 			queued.callback(queued.future.Response(), nil)
 		}

@@ -129,6 +129,12 @@ func (m *Machine) checkCondition(ctx context.Context, fulfilled func(state any) 
 	return changed, err
 }
 
+// HoldWaiters keeps the callers of Wait from checking their conditions until release is called.
+func (m *Machine) HoldWaiters() (release func()) {
+	_ = m.readers.checkSlot.Acquire(context.Background(), 1) // it cannot fail with this context
+	return func() { m.readers.checkSlot.Release(1) }
+}
+
 // withState calls use while it holds mu with the given weight, which is shared or exclusive.
 func (m *Machine) withState(ctx context.Context, weight int64, use func(state any)) error {
 	if err := m.mu.Acquire(ctx, weight); err != nil {
