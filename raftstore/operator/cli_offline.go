@@ -100,7 +100,8 @@ func (inv *invocation) acceptNewLogic(set *flag.FlagSet) action {
 			if err := raftstore.AcceptNewLogic(node.DataDir); err != nil {
 				return err
 			}
-			fmt.Fprintf(inv.out, "%s: start the node as usual; once all nodes are upgraded, run verify, and repair those that differ\n", node.DataDir)
+			fmt.Fprintf(inv.out, "%s: start the node as usual; once all nodes are upgraded, run verify, and repair those that differ\n",
+				node.DataDir)
 			return nil
 		})
 	})

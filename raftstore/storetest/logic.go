@@ -122,13 +122,16 @@ func (p replayer) checkAll(dir string) error {
 	}
 	for _, r := range recordings {
 		// The cluster can only have left a version behind through a release that had both the old and the new functions.
-		leftBehind := slices.ContainsFunc(recordings, func(later recording) bool { return later.Version > r.Version && later.ReplaysFrom <= r.Version })
+		leftBehind := slices.ContainsFunc(recordings, func(later recording) bool {
+			return later.Version > r.Version && later.ReplaysFrom <= r.Version
+		})
 		switch {
 		case r.Version > p.version:
 			err = fmt.Errorf("Config.Version was %d, but is now %d; never lower it", r.Version, p.version)
 		case r.Version >= p.replaysFrom:
 			if err = p.replayAll(r); err != nil {
-				err = fmt.Errorf("the program no longer handles the log of version %d as that release did: %w\n%s", r.Version, err, p.adviceFor(r.Version))
+				err = fmt.Errorf("the program no longer handles the log of version %d as that release did: %w\n%s",
+					r.Version, err, p.adviceFor(r.Version))
 			}
 		case !leftBehind:
 			err = fmt.Errorf("Config.ReplaysFrom is %d, but the nodes of version %d must first be upgraded to a release that still has their "+

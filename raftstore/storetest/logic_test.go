@@ -157,7 +157,8 @@ func TestALargeStateIsComparedLessOften(t *testing.T) {
 				}
 			})},
 			Apply: func(c *catalog, _ int) (int, error) {
-				if c.Level++; c.Level > 5 {
+				c.Level++
+				if c.Level > 5 {
 					c.Level += step
 				}
 				return 0, nil
@@ -171,5 +172,6 @@ func TestALargeStateIsComparedLessOften(t *testing.T) {
 	if info.Size() > 500<<10 {
 		t.Errorf("the file has %d bytes, want at most 500 KiB", info.Size())
 	}
-	assert.Contains(t, fmt.Sprint(replayerOf(release(1)).checkAll(dir)), "state.Level was", "last compared after command 1", "with a new field")
+	report := fmt.Sprint(replayerOf(release(1)).checkAll(dir))
+	assert.Contains(t, report, "state.Level was", "last compared after command 1", "with a new field")
 }

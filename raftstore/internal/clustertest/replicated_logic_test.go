@@ -719,7 +719,8 @@ func TestOfflineCommandsRefuseChangedLogic(t *testing.T) {
 			return raftstore.MachineFor(raftstore.Config{}, r.kinds.Apply)
 		}
 		peers := []raftstore.Peer{{ID: n.ID, Addr: n.Addr}}
-		assert.ErrorIs(t, "the backup", raftstore.ExportSnapshot(n.Dir, "", "", machine(forgetfulRelease()), io.Discard), raftstore.ErrLogicChanged)
+		exportErr := raftstore.ExportSnapshot(n.Dir, "", "", machine(forgetfulRelease()), io.Discard)
+		assert.ErrorIs(t, "the backup", exportErr, raftstore.ErrLogicChanged)
 		assert.ErrorIs(t, "the recovery", raftstore.RecoverPeers(n.Dir, "", machine(forgetfulRelease()), peers), raftstore.ErrLogicChanged)
 
 		assert.NoError(t, raftstore.RecoverPeers(n.Dir, "", machine(rightRelease()), peers))

@@ -292,7 +292,9 @@ func (h *hotels) upgradeTogether(inj sim.Injection) {
 // backUp makes a node take a snapshot.
 func (h *hotels) backUp(host *sim.Host) {
 	h.WaitFor(time.Minute, "a backup", func() error {
-		return h.Call(host, "backup", 5*time.Second, func(ctx context.Context, p *sim.Process) error { return p.Store.SaveSnapshot(ctx, io.Discard) })
+		return h.Call(host, "backup", 5*time.Second, func(ctx context.Context, p *sim.Process) error {
+			return p.Store.SaveSnapshot(ctx, io.Discard)
+		})
 	})
 }
 
@@ -391,7 +393,8 @@ func (h *hotels) checkAnswers(ctx context.Context, p *sim.Process) error {
 	return hotelOf(p).Read(ctx, func(state *hotel) {
 		for number, version := range answers {
 			if b, _ := state.Bookings.Get(number); b.BookedBy != version {
-				h.Failf("booking %d has changed its outcome on %s: the client got version %d, but the state has %d", number, p.Host, version, b.BookedBy)
+				h.Failf("booking %d has changed its outcome on %s: the client got version %d, but the state has %d",
+					number, p.Host, version, b.BookedBy)
 			}
 		}
 	})
