@@ -14,6 +14,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -72,6 +73,21 @@ func (r record[M]) message() Message[M] {
 // were added. Only apply may call it.
 func (o *Outbox[M]) Add(key string, body M) {
 	o.added = append(o.added, record[M]{Key: key, Body: copyOf(body)})
+}
+
+// Drop removes the message with this key and ID, and reports whether there was one. Use it for a message that can never be
+// delivered, and that blocks the later ones of its key. Only apply may call it.
+//
+// A delivery that is under way is not interrupted, and its result is ignored.
+func (o *Outbox[M]) Drop(key, id string) bool {
+	for i, number := range o.StoredQueues[key] {
+		if r, _ := o.StoredMessages.Get(number); r.ID == id {
+			o.removeAt(key, i)
+			o.StoredLast++ // the unused number makes the leader's scheduler look at the keys that have failed
+			return true
+		}
+	}
+	return false
 }
 
 // Len returns the number of messages whose delivery has not been committed.
@@ -149,14 +165,23 @@ func (o *stored[M]) remove(number uint64, id string) (r record[M], ok bool) {
 	if !ok || r.ID != id || queue[0] != number {
 		return r, false
 	}
-	o.StoredMessages.Delete(number)
-	if len(queue) > 1 {
-		o.StoredQueues[r.Key] = queue[1:]
-	} else {
-		delete(o.StoredQueues, r.Key)
+	o.removeAt(r.Key, 0)
+	return r, true
+}
+
+// removeAt removes the message at a position in the queue of a key.
+func (o *stored[M]) removeAt(key string, position int) {
+	queue := o.StoredQueues[key]
+	o.StoredMessages.Delete(queue[position])
+	switch {
+	case len(queue) == 1:
+		delete(o.StoredQueues, key)
+	case position == 0:
+		o.StoredQueues[key] = queue[1:]
+	default:
+		o.StoredQueues[key] = slices.Delete(queue, position, position+1)
 	}
 	if len(o.StoredQueues) == 0 { // release the map, which never shrinks
 		o.StoredQueues = nil
 	}
-	return r, true
 }

@@ -19,6 +19,7 @@ const maxBatch = 1024
 type scheduler struct {
 	*worker
 	scanned           position         // the keys of all messages up to here have been given a lane
+	inherited         *position        // the end of the outbox when this epoch began; nil until the first scan
 	lanes             map[string]*lane // by key
 	fresh             []*lane          // the ready lanes without a penalty, oldest first
 	retries           *retryQueue      // the ready lanes with a penalty
@@ -57,6 +58,7 @@ func (w *worker) lead(ctx context.Context, _ uint64) error {
 	defer s.stop()
 	defer cancel()
 	s.tasks.Go(func() { s.watchMessages(ctx) })
+	s.wake() // even an empty outbox needs a first scan
 	for {
 		select {
 		case <-ctx.Done():
@@ -130,31 +132,50 @@ func (s *scheduler) watchMessages(ctx context.Context) {
 // scan creates lanes for the keys of the messages that it has not seen yet. After maxBatch messages, it leaves the rest
 // for the next read.
 func (s *scheduler) scan(v view) {
-	count := 0
-	if series := v.end().series; series != s.scanned.series { // the numbers have started again
-		s.scanned = position{series: series}
+	end := v.end()
+	if s.inherited == nil {
+		s.inherited = &end
 	}
-	for m := range v.after(s.scanned.number) {
+	if end.series != s.scanned.series { // the numbers have started again
+		s.scanned = position{series: end.series}
+		s.releaseRemoved(v)
+	}
+	from, count := s.scanned.number, uint64(0)
+	s.scanned.number = end.number
+	for m := range v.after(from) {
 		if count == maxBatch {
+			s.scanned.number = m.number - 1
 			s.wake()
-			return
+			break
 		}
 		count++
-		s.scanned.number = m.number
 		if s.lanes[m.key] == nil {
 			s.addLane(m)
 		}
 	}
+	if s.scanned.number-from > count { // a number without a message may come from Outbox.Drop
+		s.releaseRemoved(v)
+	}
 }
 
-// addLane creates and queues the lane for the key of a message. Failures are not replicated, so a message that is older
-// than the delivery timeout is assumed to have failed on an earlier leader. It starts as a retry, so that a backlog of
-// such messages does not hold up new ones.
+// releaseRemoved ends the backoff of the lanes whose messages apply has removed.
+func (s *scheduler) releaseRemoved(v view) {
+	for _, l := range s.lanes {
+		if l.backoffTimer != nil && v.firstID(l.key) != l.messageID && l.backoffTimer.Stop() {
+			s.clearFailures(l)
+			s.fresh = append(s.fresh, l)
+		}
+	}
+}
+
+// addLane creates and queues the lane for the key of a message. Failures are not replicated, so a message from before this
+// epoch is assumed to have failed on an earlier leader. It starts as a retry, so that a backlog of such messages does not
+// hold up new ones.
 func (s *scheduler) addLane(first header) {
 	s.lanesCreated++
 	l := &lane{key: first.key, serial: s.lanesCreated}
 	s.lanes[l.key] = l
-	if s.now().Sub(first.addedAt) > s.Timeout {
+	if s.scanned.series == s.inherited.series && first.number <= s.inherited.number {
 		l.penalty = 1
 		s.retries.push(l)
 	} else {

@@ -17,6 +17,8 @@ type view interface {
 	after(number uint64) iter.Seq[header]
 	// first returns the delivery of a key's oldest message, or false if the key has none.
 	first(key string) (delivery, bool)
+	// firstID returns the ID of that message, or "".
+	firstID(key string) string
 	// backlog returns how many messages there are, and when the oldest was added.
 	backlog() (count int, oldest time.Time)
 }
@@ -30,9 +32,8 @@ type position struct {
 
 // header is a message without its body.
 type header struct {
-	number  uint64
-	key     string
-	addedAt time.Time
+	number uint64
+	key    string
 }
 
 // delivery is a copy of a message, bound to the program's function that delivers it. Unlike a view, it stays valid
@@ -54,7 +55,7 @@ func (v typedView[M, R]) end() position { return position{v.StoredFirst, v.Store
 func (v typedView[M, R]) after(number uint64) iter.Seq[header] {
 	return func(yield func(header) bool) {
 		for number, r := range v.StoredMessages.Range().Above(number).All() {
-			if !yield(header{number, r.Key, time.UnixMilli(r.AddedMs)}) {
+			if !yield(header{number, r.Key}) {
 				return
 			}
 		}
@@ -79,6 +80,14 @@ func (v typedView[M, R]) first(key string) (delivery, bool) {
 		}
 		return v.command(receipt[R]{Number: number, ID: r.ID, Result: result}), nil
 	}}, true
+}
+
+func (v typedView[M, R]) firstID(key string) string {
+	if queue := v.StoredQueues[key]; len(queue) > 0 {
+		r, _ := v.StoredMessages.Get(queue[0])
+		return r.ID
+	}
+	return ""
 }
 
 func (v typedView[M, R]) backlog() (int, time.Time) {
