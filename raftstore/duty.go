@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
@@ -260,7 +261,8 @@ func (ds *duties) yielded() (yielded []*Duty, reasons []error) {
 }
 
 // firstError calls the checks that are not nil in order, and returns the first error.
-func firstError(ctx context.Context, checks ...func(context.Context) error) error {
+func firstError(ctx context.Context, checks ...func(context.Context) error) (err error) {
+	defer errs.CatchPanic(&err, "a check") // it may read whatever clients have put into the state
 	for _, check := range checks {
 		if check == nil {
 			continue

@@ -161,7 +161,7 @@ func (ec *eligibilityChecker) runChecks(ctx context.Context) *checkResult {
 	g.SetLimit(maxConcurrentChecks)
 	for i, d := range checks {
 		g.Go(func() error {
-			err := d.Fit(ctx)
+			err := firstError(ctx, d.Fit)
 			if errors.Is(err, ErrOutage) {
 				outages[i], err = err, nil
 			}

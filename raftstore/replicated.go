@@ -173,10 +173,12 @@ type (
 	kindHandle = inside.Handle[typed.Kind]
 )
 
-// handle returns this node's nodeHandle.
+// handle returns this node's nodeHandle, and starts to watch over the outboxes that use it. It must be called only once.
 func (r *replicated) handle() nodeHandle {
-	return inside.Wrap(&inside.Node{
-		Logger: r.log, Registerer: r.cfg.Registerer, ID: r.cfg.NodeID, Kinds: r.machine.program.Kinds,
+	conversions, _ := conversionsFor(r.machine.program, r.cfg.Conversions) // replicate has reported the error
+	node := &inside.Node{
+		Conversions: conversions,
+		Logger:      r.log, Registerer: r.cfg.Registerer, ID: r.cfg.NodeID, Kinds: r.machine.program.Kinds,
 		SupportsKeys: r.cfg.Version >= firstFeatureVersion, HasTopics: hasTopics(r.machine.program),
 		LatestKeyMark: r.machine.LatestKeyMark,
 		Cluster: func() string {
@@ -202,5 +204,35 @@ func (r *replicated) handle() nodeHandle {
 			}
 			return nil
 		},
-	})
+	}
+	if len(r.machine.program.Outboxes) > 0 {
+		watch := func(ctx context.Context, _ uint64) error { return r.watchOutboxes(ctx, node) }
+		r.node.Background.Go(func() { _ = r.RunWhileLeader(r.node.Gate.Ctx, watch) }) // only fails when the node stops
+	}
+	return inside.Wrap(node)
+}
+
+// outboxGracePeriod is how long a leader may leave an outbox without a call of Run before it warns.
+const outboxGracePeriod = 5 * time.Second
+
+// watchOutboxes is a leader task that warns of the outboxes that this node does not deliver. No other node does while it leads.
+func (r *replicated) watchOutboxes(ctx context.Context, node *inside.Node) error {
+	defer r.reporter.idleOutboxes.Store(nil)
+	for retry.Sleep(ctx, outboxGracePeriod) {
+		var idle []string
+		for _, k := range node.Kinds {
+			if _, running := node.Outboxes.Load(k); k.Outbox != nil && !running {
+				idle = append(idle, k.Name)
+			}
+		}
+		if len(idle) == 0 {
+			r.reporter.idleOutboxes.Store(nil)
+			continue
+		}
+		warning := fmt.Sprintf("it leads, but delivers no messages of the outboxes %q; call their Run on every node", idle)
+		if previous := r.reporter.idleOutboxes.Swap(&warning); previous == nil || *previous != warning {
+			r.log.Warn("raftstore: this node needs attention", "why", warning)
+		}
+	}
+	return nil
 }

@@ -30,6 +30,9 @@ type Executed[C, R any] struct {
 
 // Watchable is implemented by command, argument or result types whose watchers select topics. A command has its own
 // topics and those of its result. To support watches on prefixes, return each prefix as a topic.
+//
+// WatchTopics is called before apply has checked a command. If it panics, the command is executed all the same, and all
+// watches of topics end with ErrTooFarBehind.
 type Watchable interface {
 	WatchTopics() []string
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
@@ -216,7 +217,8 @@ func (s *Store) Ask(ctx context.Context, question []byte) ([]byte, error) {
 }
 
 // respond passes a question of Ask to Config.Answer.
-func (fw *forwarder) respond(ctx context.Context, question []byte) ([]byte, error) {
+func (fw *forwarder) respond(ctx context.Context, question []byte) (_ []byte, err error) {
+	defer errs.CatchPanic(&err, "raftstore: Config.Answer")
 	if fw.cfg.Answer == nil {
 		return nil, errors.New("raftstore: the leader has no Config.Answer")
 	}

@@ -29,6 +29,7 @@ type reporter struct {
 	*Store
 	leaderLostAt    atomic.Pointer[time.Time] // when this node lost its leader; nil while one is known
 	setAside        atomic.Pointer[string]    // the warning about data that a repair has kept, or nil
+	idleOutboxes    atomic.Pointer[string]    // the warning of watchOutboxes, or nil
 	raftLimitations []string                  // set once by checkRaft
 }
 
@@ -284,8 +285,10 @@ func (rp *reporter) warning() string {
 			warnings = append(warnings, text)
 		}
 	}
-	if text := rp.setAside.Load(); text != nil {
-		warnings = append(warnings, *text)
+	for _, text := range []*string{rp.setAside.Load(), rp.idleOutboxes.Load()} {
+		if text != nil {
+			warnings = append(warnings, *text)
+		}
 	}
 	if w := rp.membership.Warning(); w != "" {
 		warnings = append(warnings, w)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"time"
 
 	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -22,7 +23,8 @@ var strictOptions = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportE
 	jsonv2.RejectUnknownMembers(true), jsonv1.UnmarshalArrayFromAnyLength(false),
 	jsontext.AllowDuplicateNames(false), jsontext.AllowInvalidUTF8(false),
 	jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(
-		jsonv2.UnmarshalFunc(decodeNumber), jsonv2.UnmarshalFunc(decodeAny), jsonv2.UnmarshalFromFunc(decodeMapStrictly))))
+		jsonv2.UnmarshalFunc(decodeNumber), jsonv2.UnmarshalFunc(decodeAny), jsonv2.UnmarshalFunc(decodeTime),
+		jsonv2.UnmarshalFromFunc(decodeMapStrictly))))
 
 // decode decodes body as the route's arguments, and returns a pointer to them.
 func (r *Route) decode(body []byte) (any, error) {
@@ -62,6 +64,18 @@ func checkNumbers(body []byte) error {
 
 // decodeNumber leaves a json.Number to encoding/json, whose type it is.
 func decodeNumber(data []byte, into *json.Number) error { return json.Unmarshal(data, into) }
+
+// decodeTime decodes a time as encoding/json does, but rejects one that JSON could not store after apply has converted it to UTC.
+// In the state, such a time would stop all snapshots.
+func decodeTime(data []byte, into *time.Time) error {
+	if err := into.UnmarshalJSON(data); err != nil {
+		return err
+	}
+	if year := into.UTC().Year(); year < 0 || year > 9999 {
+		return fmt.Errorf("%s is in the year %d in UTC, which cannot be stored; the latest time is 9999-12-31T23:59:59Z", data, year)
+	}
+	return nil
+}
 
 // decodeAny decodes into an interface value as encoding/json does, but rejects a number that a float64 would round.
 func decodeAny(data []byte, into *any) error {

@@ -24,8 +24,8 @@ const (
 	// maxWaitTimeout limits the value of that header.
 	defaultWaitTimeout = 10 * time.Second
 	maxWaitTimeout     = time.Minute
-	// transferTimeout is how long a client may take to send its body, or to accept a line of a watch.
-	transferTimeout = 30 * time.Second
+	// defaultMaxBodyBytes is the default of Options.MaxBodyBytes.
+	defaultMaxBodyBytes = 1 << 20
 )
 
 // exchange is one request and its response. run fills in its fields step by step.
@@ -49,7 +49,7 @@ func (x *exchange) run() (err error) {
 	// Limit the time for the body unless the server does. Even after a rejection, net/http reads some of it. The error
 	// is ignored because a ResponseWriter of middleware may not support deadlines.
 	if server := serverOf(x.r.Context()); x.r.ContentLength != 0 && (server == nil || server.ReadTimeout <= 0) {
-		_ = http.NewResponseController(x.w).SetReadDeadline(time.Now().Add(transferTimeout))
+		_ = http.NewResponseController(x.w).SetReadDeadline(time.Now().Add(httpwire.TransferTimeout))
 	}
 	if err := x.setDeadline(); err != nil {
 		return err
@@ -67,6 +67,12 @@ func (x *exchange) run() (err error) {
 		return err
 	}
 	if err := x.readBody(); err != nil {
+		return err
+	}
+	if x.r.URL.RawQuery == httpwire.TypesParameter {
+		return x.serveTypes()
+	}
+	if err := x.checkTypes(); err != nil {
 		return err
 	}
 	if x.args, err = x.checkedArgs(); err != nil {
@@ -119,12 +125,15 @@ func (x *exchange) findRoute() error {
 	return nil
 }
 
-// checkMethodAndURL requires a POST without query parameters, except for the cursor of a watch. So arguments that a
+// checkMethodAndURL requires a POST without query parameters, except for those of the protocol. So arguments that a
 // client has put in the URL by mistake are not silently ignored.
 func (x *exchange) checkMethodAndURL() error {
 	if x.r.Method != http.MethodPost {
 		x.w.Header().Set("Allow", http.MethodPost)
 		return httpwire.WrongMethod.Errorf("use POST, with the arguments as JSON in the body")
+	}
+	if x.r.URL.RawQuery == httpwire.TypesParameter {
+		return nil
 	}
 	parameters, err := url.ParseQuery(x.r.URL.RawQuery)
 	if err != nil {
@@ -140,12 +149,16 @@ func (x *exchange) checkMethodAndURL() error {
 
 // readBody reads the body into x.body, without a byte order mark. An empty body counts as {}.
 func (x *exchange) readBody() error {
+	limit := x.MaxBodyBytes
+	if x.r.URL.RawQuery == httpwire.TypesParameter { // the service's limit is meant for arguments
+		limit = defaultMaxBodyBytes
+	}
 	tooLargeError := func(limit int64) error { return httpwire.TooLarge.Errorf("the body must have at most %d bytes", limit) }
-	if x.r.ContentLength > x.MaxBodyBytes {
-		return tooLargeError(x.MaxBodyBytes)
+	if x.r.ContentLength > limit {
+		return tooLargeError(limit)
 	}
 	began := time.Now()
-	body, err := io.ReadAll(http.MaxBytesReader(x.w, x.r.Body, x.MaxBodyBytes))
+	body, err := io.ReadAll(http.MaxBytesReader(x.w, x.r.Body, limit))
 	if e, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return tooLargeError(e.Limit)
 	}
@@ -218,7 +231,7 @@ func (x *exchange) fail(err error) {
 	}
 	data, _ := json.Marshal(f) // can't fail: strings
 	x.writeHeader(f.Status, f.Outcome, "application/json")
-	x.w.Write(append(data, '\n'))
+	x.write(data)
 }
 
 // succeed sends result, which is JSON, with status 200.
@@ -226,7 +239,16 @@ func (x *exchange) succeed(result []byte) {
 	// The length lets the client detect a response that was cut off. A truncated number would still be valid JSON.
 	x.w.Header().Set("Content-Length", strconv.Itoa(len(result)+1))
 	x.writeHeader(http.StatusOK, httpwire.Executed, "application/json")
-	x.w.Write(append(result, '\n'))
+	x.write(result)
+}
+
+// write sends the body of a response. It sets deadlines, unless the server has its own.
+func (x *exchange) write(data []byte) {
+	if server := serverOf(x.r.Context()); server != nil && server.WriteTimeout > 0 {
+		x.w.Write(append(data, '\n'))
+	} else {
+		_ = httpwire.WriteLine(x.w, data) // the client may have gone
+	}
 }
 
 // writeHeader sends the status and the headers that every response has. The outcome header also tells the client that

@@ -16,6 +16,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/inside"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
 )
 
@@ -42,6 +44,10 @@ type Route struct {
 	name, typ  string       // typ is httpwire.RouteKind, RouteQuery or RouteWatch
 	argsType   reflect.Type // the type of the route's arguments
 	resultType reflect.Type // the type of its results or events
+	kind       *typed.Kind  // nil unless typ is httpwire.RouteKind
+	// types is the route's schema, or nil if no client can be outdated, because its types have no conversions.
+	types         *schema.Schema
+	acceptedTypes []string // the IDs in a httpwire.TypesHeader that need no description
 	// runChecks runs the route's Checks in order. args is a pointer to the arguments.
 	runChecks func(ctx context.Context, caller string, args any) error
 	// validate returns an error if the route cannot work on the handler's node. NewHandler calls it once.
@@ -104,7 +110,7 @@ func (h *handler) configure(routes []Route) error {
 	case h.MaxBodyBytes < 0:
 		return errors.New("Options.MaxBodyBytes must not be negative")
 	}
-	h.MaxBodyBytes = cmp.Or(h.MaxBodyBytes, 1<<20)
+	h.MaxBodyBytes = cmp.Or(h.MaxBodyBytes, defaultMaxBodyBytes)
 	h.routes = map[string]*Route{}
 	for _, r := range routes {
 		if err := httpwire.CheckRouteName(r.name); err != nil {
@@ -130,6 +136,7 @@ func (h *handler) add(r *Route) error {
 	if r.typ != httpwire.RouteKind && hasTimestamps(r.argsType) {
 		return errors.New("only commands get Timed or Dated, so a client could set them here; call time.Now or the node's Now instead")
 	}
+	h.describeTypes(r)
 	h.routes[r.name] = r
 	return r.validate(h)
 }

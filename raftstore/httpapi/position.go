@@ -31,11 +31,23 @@ func parsePosition(text string) (p position, ok bool) {
 // cursor is a point in a watch. One log entry can yield several events, and a stream may break between them, so an
 // index alone is not enough. The client has all events up to and including the log index cursor.after, and the first
 // cursor.events events of the next entry.
-type cursor struct{ after, events uint64 }
+type cursor struct {
+	after, events uint64
+	// checksum covers those first events, or is "". A route's checks may change the arguments before the client resumes. The
+	// count would then refer to other events.
+	checksum string
+}
+
+// checksumSeparator comes between the cluster's ID and cursor.checksum. A node that knows no checksums then refuses the cursor.
+const checksumSeparator = "~"
 
 // formatCursor returns the text of a cursor for clients.
 func (h *handler) formatCursor(c cursor) string {
-	return position{h.node.Cluster(), c.after, c.events}.String()
+	cluster := h.node.Cluster()
+	if c.checksum != "" {
+		cluster += checksumSeparator + c.checksum
+	}
+	return position{cluster, c.after, c.events}.String()
 }
 
 // lineage identifies the cluster in a key mark. The cluster's ID is not enough: two recoveries from the same copies

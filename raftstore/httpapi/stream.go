@@ -5,12 +5,16 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"hash/fnv"
 	"net/http"
 	"reflect"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
 )
 
@@ -29,6 +33,7 @@ type stream struct {
 	*exchange
 	topics       []string                    // nil selects all commands
 	appendEvents func([]any, Executed) []any // appends the events of one command
+	hasChecks    bool                        // the route has checks, which may change the arguments
 	at           cursor                      // how far the client has been served
 }
 
@@ -72,11 +77,12 @@ func (s *stream) findStart() (err error) {
 	if !hasCursor {
 		return nil
 	}
-	if requested.cluster != s.node.Cluster() {
+	cluster, checksum, _ := strings.Cut(requested.cluster, checksumSeparator)
+	if cluster != s.node.Cluster() {
 		return httpwire.TooFarBehind.Errorf("the cursor is from cluster %.64q, but this is %q; %s",
-			requested.cluster, s.node.Cluster(), readAgainAdvice)
+			cluster, s.node.Cluster(), readAgainAdvice)
 	}
-	s.at = cursor{after: requested.major, events: requested.minor}
+	s.at = cursor{after: requested.major, events: requested.minor, checksum: checksum}
 	return nil
 }
 
@@ -92,6 +98,8 @@ func (s *stream) follow(ctx context.Context, period time.Duration) error {
 		switch {
 		case err == nil:
 			err = s.send(c)
+		case errors.Is(err, feed.ErrTopicsUnknown):
+			err = httpwire.TooFarBehind.Errorf("a command after the cursor has made WatchTopics panic; %s", readAgainAdvice)
 		case errors.Is(err, raftstore.ErrTooFarBehind):
 			err = httpwire.TooFarBehind.Errorf("the node no longer has the events after the cursor; %s", readAgainAdvice)
 		case ctx.Err() != nil: // the stream ends; give the client the latest cursor first
@@ -129,23 +137,33 @@ func (s *stream) send(c change) error {
 			return httpwire.TooFarBehind.Errorf("the result of a command after the cursor is lost; %s", readAgainAdvice)
 		}
 	}
-	var seen uint64 // how many of the entry's events the client already has
+	var seen cursor // says which of the entry's events the client already has
 	if c.Index == s.at.after+1 {
-		seen = s.at.events
+		seen = s.at
 	}
 	s.at = cursor{after: c.Index}
-	count := uint64(len(events))
-	if seen >= count {
+	if len(events) == 0 {
 		return nil
 	}
-	for i := seen; i < count; i++ {
-		data, err := json.Marshal(events[i])
+	count, sum := uint64(len(events)), fnv.New64a()
+	for i, event := range events {
+		data, err := json.Marshal(event)
 		if err != nil {
 			return httpwire.Internal.Errorf("an event cannot be written as JSON: %v", err)
 		}
-		next := s.at
-		if i+1 < count { // the cursor points into the entry
-			next = cursor{after: c.Index - 1, events: i + 1}
+		next := cursor{after: c.Index - 1, events: uint64(i) + 1}
+		if s.hasChecks {
+			sum.Write(data)
+			next.checksum = strconv.FormatUint(sum.Sum64(), 36)
+		}
+		if s.hasChecks && seen.checksum != "" && next.events == min(seen.events, count) && next != seen {
+			return httpwire.TooFarBehind.Errorf("the arguments now select other events than at the cursor; %s", readAgainAdvice)
+		}
+		if next.events <= seen.events {
+			continue
+		}
+		if next.events == count { // the cursor no longer points into the entry
+			next = s.at
 		}
 		if err := s.writeLine(httpwire.Line{Cursor: s.formatCursor(next), Event: data}); err != nil {
 			return err
@@ -193,14 +211,16 @@ func (h *handler) untilShutdown(ctx context.Context) (context.Context, func()) {
 
 // writeLine writes one line of a watch, without flushing it. Before the first line, it sends the response's header.
 func (x *exchange) writeLine(line httpwire.Line) error {
-	// This replaces the server's WriteTimeout. A ResponseWriter of middleware may have no deadlines.
-	_ = http.NewResponseController(x.w).SetWriteDeadline(time.Now().Add(transferTimeout))
 	if x.cursor == "" {
 		x.w.Header().Set("X-Accel-Buffering", "no") // asks proxies such as nginx not to buffer the stream
 		x.writeHeader(http.StatusOK, httpwire.Executed, "application/x-ndjson")
 	}
 	x.cursor = line.Cursor
-	return json.NewEncoder(x.w).Encode(line)
+	data, err := json.Marshal(line)
+	if err != nil {
+		return err
+	}
+	return httpwire.WriteLine(x.w, data)
 }
 
 // canFlush reports whether w, or a ResponseWriter that it wraps, can flush. Trying http.ResponseController.Flush

@@ -38,7 +38,7 @@ func Watch[A, E any](name remote.Watch[A, E], topics func(A) []string, events fu
 	}
 	r.serve = func(x *exchange) error {
 		args := *x.args.(*A)
-		s := stream{exchange: x, appendEvents: func(list []any, e Executed) []any {
+		s := stream{exchange: x, hasChecks: len(checks) > 0, appendEvents: func(list []any, e Executed) []any {
 			for _, event := range events(args, e) {
 				list = append(list, &event)
 			}

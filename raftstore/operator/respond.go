@@ -48,6 +48,7 @@ func classify(err error) (status int, outcome string) {
 //	{"error": "insufficient funds", "outcome": "executed"}
 //
 // The outcome is "executed", "not executed" or "unknown". The text of err may name nodes and their addresses.
+// The client has 30 seconds for each MiB of the response.
 func Respond(w http.ResponseWriter, result any, err error) {
 	if err != nil {
 		status, outcome := classify(err)
@@ -76,5 +77,5 @@ func writeJSON(w http.ResponseWriter, status int, body any) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(data, '\n')) // the client may have gone
+	_ = httpwire.WriteLine(w, data) // the client may have gone
 }

@@ -29,6 +29,7 @@ type attempt struct {
 // request has the parts of an HTTP request that differ within one call. query and key may be empty.
 type request struct {
 	method, query, key string
+	description        []byte // the client's schema, which replaces the arguments; see describeTypes
 }
 
 // maxRetryAfterSeconds limits the pause that a rate limiter can ask for with Retry-After.
@@ -37,12 +38,30 @@ const maxRetryAfterSeconds = 3600
 // errSilent is the cause with which an attempt's watchdog cancels its request.
 var errSilent = errors.New("the node does not respond")
 
-// open sends a request. It returns either a successful response, which the caller must close, or a failure whose
+// open is like send, but first describes the client's types if the node asks for them.
+func (a attempt) open(ctx context.Context, r request) (*response, *httpwire.Failure) {
+	needsTypes := func(f *httpwire.Failure) bool { return f != nil && f.Code == httpwire.TypesNeeded.Code }
+	resp, f := a.send(ctx, r)
+	if needsTypes(f) && r.description == nil {
+		if f = a.describeTypes(ctx); f == nil {
+			resp, f = a.send(ctx, r)
+		}
+	}
+	if needsTypes(f) { // a load balancer has chosen a node of yet another release
+		f = httpwire.Unavailable.FromError(f)
+	}
+	return resp, f
+}
+
+// send sends a request. It returns either a successful response, which the caller must close, or a failure whose
 // outcome says whether the request may have been executed. It also records the key mark, the cursor and the Retry-After
 // of any response.
-func (a attempt) open(ctx context.Context, r request) (*response, *httpwire.Failure) {
+func (a attempt) send(ctx context.Context, r request) (*response, *httpwire.Failure) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	body := &revocableBody{rest: a.body}
+	if r.description != nil {
+		body.rest = r.description
+	}
 	httpReq, err := a.newRequest(ctx, r, body)
 	if err != nil {
 		cancel(nil)
@@ -100,7 +119,7 @@ func (a attempt) fetch(ctx context.Context, r request) (http.Header, []byte, *ht
 }
 
 // newRequest builds the HTTP request. Its timeout header asks the node to give up a little before the attempt does.
-func (a attempt) newRequest(ctx context.Context, r request, body io.Reader) (*http.Request, error) {
+func (a attempt) newRequest(ctx context.Context, r request, body *revocableBody) (*http.Request, error) {
 	httpReq, err := http.NewRequestWithContext(ctx, r.method, a.servers[a.server]+"/"+a.name, nil)
 	if err != nil {
 		return nil, err
@@ -123,7 +142,8 @@ func (a attempt) newRequest(ctx context.Context, r request, body io.Reader) (*ht
 		// Leave GetBody unset. With it, net/http would silently repeat a request that has an idempotency key, and the
 		// outcome "not executed" would only be true of the last repetition.
 		httpReq.Body = io.NopCloser(body)
-		httpReq.ContentLength = int64(len(a.body))
+		httpReq.ContentLength = int64(len(body.rest))
+		httpReq.Header.Set(httpwire.TypesHeader, a.types.header())
 		httpReq.Header.Set("Content-Type", "application/json")
 	}
 	return httpReq, nil

@@ -27,8 +27,9 @@ const (
 // types command and stream extend it for a Kind and a Watch.
 type call struct {
 	*Client
-	route, name string // the type of the route, such as httpwire.RouteKind, and its name
-	body        []byte // the encoded arguments
+	route, name string      // the type of the route, such as httpwire.RouteKind, and its name
+	body        []byte      // the encoded arguments
+	types       *routeTypes // the client's types for the route
 
 	uncertain  bool          // an attempt may have executed the command
 	ctxErr     error         // the context's error, if that has ended the call
@@ -36,8 +37,10 @@ type call struct {
 	readCursor Cursor        // the cursor in the latest response
 }
 
-// prepare checks the route's name, and encodes the arguments to which args points.
-func (c *call) prepare(args any) *httpwire.Failure {
+// prepare checks the route's name, and encodes the arguments to which args points. result points to a value of the type of
+// the results or events.
+func (c *call) prepare(args, result any) *httpwire.Failure {
+	c.types = c.typesOf(c.name, args, result)
 	err := httpwire.CheckRouteName(c.name)
 	if err == nil {
 		c.body, err = roundtrip.CodecFor(reflect.TypeOf(args).Elem()).EncodeMessage(args)

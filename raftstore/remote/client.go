@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -40,6 +41,7 @@ type Client struct {
 	attemptTimeout time.Duration
 
 	current atomic.Int64            // the index of the server at which calls start
+	types   sync.Map                // from typesKey to *routeTypes
 	keyMark atomic.Pointer[keyMark] // the latest that any node has sent; nil before the first
 }
 

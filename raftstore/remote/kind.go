@@ -77,7 +77,7 @@ func (c *Client) newKey(ctx context.Context, name string) (string, error) {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	cmd := command{call: call{Client: c, route: httpwire.RouteKind, name: name}, key: rand.Text()}
-	f := cmd.prepare(&struct{}{})
+	f := cmd.prepare(&struct{}{}, &struct{}{})
 	if f == nil {
 		f = cmd.retry(ctx, func(a attempt) (f *httpwire.Failure) {
 			cmd.mark, f = a.fetchKeyMark(ctx)
@@ -100,7 +100,7 @@ func (c *Client) do(ctx context.Context, name, key string, args, result any) (er
 	}
 	cmd.markGiven = cmd.mark != ""
 	cmd.uncertain = cmd.markGiven && strings.HasSuffix(key, httpwire.RetrySuffix) // the key is an Error.Key
-	if f := cmd.prepare(args); f != nil {
+	if f := cmd.prepare(args, result); f != nil {
 		return cmd.finalError(f)
 	}
 	if mark := c.keyMark.Load(); !cmd.markGiven && mark != nil && time.Since(mark.receivedAt) < keyMarkLifetime {

@@ -34,7 +34,7 @@ func (c *Client) read(ctx context.Context, name string, args, result any) (Curso
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	query := call{Client: c, route: httpwire.RouteQuery, name: name}
-	if f := query.prepare(args); f != nil {
+	if f := query.prepare(args, result); f != nil {
 		return "", errorOf(f, nil)
 	}
 	var data []byte

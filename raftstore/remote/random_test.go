@@ -378,6 +378,13 @@ func (w *watcher) check(events []note) {
 		point++
 	}
 	allowed := slices.DeleteFunc(slices.Clone(events[point:]), func(n note) bool { return !w.stillMaySee(n) })
+	wantErr := context.Canceled
+	switch {
+	case w.later == revoked:
+		wantErr = remote.ErrDenied
+	case w.later == narrowed && w.getsFaults && errors.Is(w.err, remote.ErrTooFarBehind): // it has resumed within a log entry
+		wantErr, allowed = remote.ErrTooFarBehind, nil
+	}
 	assert.Elements(w.t, fmt.Sprintf("the events of %s after the first %d", w.user, point), w.got[point:], allowed)
 	if len(w.got) < len(events) {
 		w.seen.add("event withheld, rights: ", w.later)
@@ -390,15 +397,11 @@ func (w *watcher) check(events []note) {
 			}
 		}
 	}
-	wantErr := context.Canceled
-	if w.later == revoked {
-		wantErr = remote.ErrDenied
-	}
 	assert.ErrorIs(w.t, "the last error of "+w.user, w.err, wantErr)
 }
 
 // A cursor within a log entry counts the events that the earlier arguments have selected.
-func TestAWatchThatIsNarrowedWithinALogEntryMissesNoEvent(t *testing.T) {
+func TestAWatchThatIsNarrowedWithinALogEntryFailsInsteadOfSkippingEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t, 1, nil)
 		body := &truncatedBody{}
@@ -418,17 +421,16 @@ func TestAWatchThatIsNarrowedWithinALogEntryMissesNoEvent(t *testing.T) {
 		leader := s.Leader().Inside()
 		time.AfterFunc(time.Second, func() { write.DoAll(t.Context(), leader, notes) })
 		var got []note
+		var lastErr error
 		for event, err := range watchRoute.Watch(s.Ctx(), client, "", []string{publicTopic, privateTopic}) {
-			assert.NoError(t, err)
-			got = append(got, event.Value)
-			if event.Value == notes[0] {
+			lastErr = err
+			if err == nil {
+				got = append(got, event.Value)
 				s.rights.Store("ann", narrowed)
 				body.left = 0
 			}
-			if event.Value == notes[2] {
-				break
-			}
 		}
-		assert.Elements(t, "the events", got, notes)
+		assert.Elements(t, "the events", got, notes[:1])
+		assert.ErrorIs(t, "the end of the watch", lastErr, remote.ErrTooFarBehind)
 	})
 }

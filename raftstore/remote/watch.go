@@ -37,7 +37,7 @@ func (w Watch[A, E]) Watch(ctx context.Context, c *Client, after Cursor, args A)
 	return func(yield func(Event[E], error) bool) {
 		s := stream{call: call{Client: c, route: httpwire.RouteWatch, name: string(w)}, cursor: after}
 		defer s.disconnect()
-		if f := s.prepare(&args); f != nil {
+		if f := s.prepare(&args, new(E)); f != nil {
 			yield(Event[E]{Cursor: after}, errorOf(f, nil))
 			return
 		}

@@ -91,3 +91,10 @@ const CannotWritePrefix = "it cannot write its log: "
 // ErrNotAccepted means that a command's context ended while the command was waiting to be proposed, so that it was not
 // executed. It wraps ErrNoLeader.
 var ErrNotAccepted = fmt.Errorf("%w: the leader is not accepting commands; not executed", ErrNoLeader)
+
+// CatchPanic turns a panic in a function of the program into an error. It must be deferred directly. what names the function.
+func CatchPanic(err *error, what string) {
+	if cause := recover(); cause != nil {
+		*err = fmt.Errorf("%s panicked: %v", what, cause)
+	}
+}

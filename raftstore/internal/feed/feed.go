@@ -17,6 +17,10 @@ import (
 // raftstore.ErrTooFarBehind.
 var ErrTooFarBehind = errors.New("raftstore: the watcher is too far behind")
 
+// ErrTopicsUnknown ends the watches of topics at a command whose topics are not known, because skipping it could drop events.
+// It is also an ErrTooFarBehind, because the remedy is the same.
+var ErrTopicsUnknown = fmt.Errorf("raftstore: WatchTopics has panicked for a command%.0w", ErrTooFarBehind)
+
 // The limits of a feed, beyond which it evicts its oldest entries. It keeps its latest entry even if that alone exceeds
 // them.
 const (
@@ -46,11 +50,12 @@ type CommandMeta struct {
 	WallTime       time.Time
 	Err            error    // nil unless the command failed, or its result was lost
 	Topics         []string // those of the command and of its result
+	TopicsUnknown  bool     // WatchTopics has panicked, so the command may have any topic
 }
 
 // MatchesTopics reports whether c has one of the topics. Every command matches an empty list.
 func (c Command) MatchesTopics(topics []string) bool {
-	return len(topics) == 0 || slices.ContainsFunc(c.Topics, func(t string) bool { return slices.Contains(topics, t) })
+	return len(topics) == 0 || c.TopicsUnknown || slices.ContainsFunc(c.Topics, func(t string) bool { return slices.Contains(topics, t) })
 }
 
 // size returns the number of bytes that e counts toward MaxBytes.
@@ -120,6 +125,11 @@ func (f *Feed) Publish(e Entry) {
 		for _, topic := range c.Topics {
 			f.deliverLocked(subject{topic: topic}, e)
 		}
+		if c.TopicsUnknown {
+			for s := range f.waiting {
+				f.deliverLocked(s, e)
+			}
+		}
 	}
 }
 
@@ -187,6 +197,9 @@ func (f *Feed) Next(ctx context.Context, after uint64, topics []string) (Entry, 
 	case e, ok := <-w.next:
 		if !ok {
 			return Entry{Index: after}, fmt.Errorf("%w: this node no longer has all commands after log index %d; start again with ReadWithIndex", ErrTooFarBehind, after)
+		}
+		if len(topics) > 0 && slices.ContainsFunc(e.Commands, func(c Command) bool { return c.TopicsUnknown }) {
+			return Entry{Index: after}, fmt.Errorf("%w at log index %d; start again with ReadWithIndex", ErrTopicsUnknown, e.Index)
 		}
 		return e, nil
 	case <-ctx.Done():

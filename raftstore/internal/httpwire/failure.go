@@ -40,6 +40,7 @@ var (
 	RequestTimeout  = Class{http.StatusRequestTimeout, NotExecuted, "unavailable"} // the request did not arrive in time
 	KeyForgotten    = Class{http.StatusConflict, MaybeExecuted, "key-forgotten"}   // an earlier attempt may have been executed
 	TooFarBehind    = Class{http.StatusGone, NotExecuted, "too-far-behind"}
+	TypesNeeded     = Class{http.StatusPreconditionFailed, NotExecuted, "types-needed"} // see TypesHeader
 	TooLarge        = Class{http.StatusRequestEntityTooLarge, NotExecuted, "too-large"}
 	Rejected        = Class{http.StatusUnprocessableEntity, Executed, "rejected"} // apply has returned an error
 	ResultLost      = Class{http.StatusInternalServerError, Executed, "result-lost"}

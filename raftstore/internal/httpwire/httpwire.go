@@ -25,6 +25,12 @@ const (
 	KeyMarkHeader = "Raftstore-Mark"    // response: the node's latest key mark; see typed.KeyMark
 )
 
+// TypesHeader lets a node refuse a Go client whose types are from before a conversion. Each request has the ID of the client's
+// schema in it. If the route has conversions and another schema, the node responds with TypesNeeded. The client then posts its
+// schema with the TypesParameter. If the node accepts that, it returns the ID of its own schema, which the client adds to the
+// header. So nodes remember nothing, and one with other types asks again.
+const TypesHeader = "Raftstore-Types"
+
 // The values of RouteHeader.
 const (
 	RouteKind  = "kind"
@@ -35,6 +41,7 @@ const (
 // The names of the query parameters.
 const (
 	AfterParameter  = "after"   // the cursor at which a watch starts
+	TypesParameter  = "types"   // the body is the client's schema; see TypesHeader
 	NewKeyParameter = "new-key" // asks the route of a kind for a new key with a key mark
 )
 

@@ -29,9 +29,10 @@ type Node struct {
 	Logger       *slog.Logger
 	Registerer   prometheus.Registerer // may be nil
 	ID           string
-	Kinds        []*typed.Kind // the program's kinds of command
-	SupportsKeys bool          // the node's Config.Version allows idempotency keys
-	HasTopics    bool          // some commands or results are Watchable
+	Kinds        []*typed.Kind      // the program's kinds of command
+	Conversions  []typed.Conversion // the program's Config.Conversions
+	SupportsKeys bool               // the node's Config.Version allows idempotency keys
+	HasTopics    bool               // some commands or results are Watchable
 
 	// Cluster returns the ID of the cluster, or "" if the node has none yet.
 	Cluster func() string

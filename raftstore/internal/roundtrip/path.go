@@ -167,3 +167,11 @@ func (p *position) path() (steps path) {
 	slices.Reverse(steps)
 	return steps
 }
+
+// panicAsLoss turns a panic in a type's own JSON or text method into an error for which IsLoss is true. A value from a client
+// could otherwise stop every node that encodes it. It must be deferred directly.
+func panicAsLoss(err *error) {
+	if cause := recover(); cause != nil {
+		*err = &lossError{reason: fmt.Sprintf("cannot be stored, because a JSON or text method panicked: %v", cause)}
+	}
+}

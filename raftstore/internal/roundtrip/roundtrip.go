@@ -119,13 +119,14 @@ func (c Codec) Notes(v any) Notes {
 // EncodeMessage encodes a value that is only ever used in its decoded form, so it is enough that no information is
 // lost: an int in an any may become a float64 of the same value, and shared pointers may become copies. If information
 // would be lost, it returns an error, together with the document if encoding/json has produced one.
-func (c Codec) EncodeMessage(v any) ([]byte, error) {
+func (c Codec) EncodeMessage(v any) (_ []byte, err error) {
 	value := reflect.ValueOf(v).Elem()
 	if c.fast != nil {
 		if data, ok := c.fast.encode(value); ok {
 			return data, nil
 		}
 	}
+	defer panicAsLoss(&err)
 	if !c.plain { // through a pointer, encoding/json would also call methods with pointer receivers
 		v = value.Interface()
 	}

@@ -59,7 +59,8 @@ func (w *stateWriter) encode(state reflect.Value) error {
 //
 // The checks of a large state take a while. Between them, WriteState makes an empty write, so that the writer can stop
 // it by returning an error.
-func (c Codec) WriteState(to io.Writer, v any) (Notes, error) {
+func (c Codec) WriteState(to io.Writer, v any) (_ Notes, err error) {
+	defer panicAsLoss(&err)
 	state := reflect.ValueOf(v)
 	empty, survives := scanState(state)
 	if !survives {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"reflect"
+	"runtime/debug"
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
@@ -57,7 +58,7 @@ func (m *Machine) run(e *execution) (result any, err error) {
 	}
 	m.program.setTime(e.command, e.now)
 	// apply may change the command, so its topics are copied beforehand.
-	topics := TopicsOf(m.Commands.argument(e.command))
+	topics, topicsKnown := m.topicsOf(m.Commands.argument(e.command), e.index)
 	apply := func() { result, err = m.callApply(e) }
 	droppedTimer := false // the command has set a timer before all members support timers
 	if m.program.Timers == nil || m.InUse(FeatureTimers) {
@@ -75,14 +76,28 @@ func (m *Machine) run(e *execution) (result any, err error) {
 	m.current.executed = true
 	m.current.sum = fingerprint.Combine(m.current.sum, sum)
 	if m.cfg.Feed != nil {
-		m.publish(e, append(topics, TopicsOf(value)...))
+		resultTopics, resultTopicsKnown := m.topicsOf(value, e.index)
+		m.publish(e, append(topics, resultTopics...), !topicsKnown || !resultTopicsKnown)
 	}
 	return result, err
 }
 
+// topicsOf is like TopicsOf, but logs a panic and returns false. Only watchers need topics, so the command goes on.
+func (m *Machine) topicsOf(v any, index uint64) (topics []string, ok bool) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			m.topicsPanicked.Do(func() {
+				m.cfg.Logger.Error("raftstore: WatchTopics panicked, which ends all watches of topics; it must cope with any command or result",
+					"index", index, "panic", cause, "stack", string(debug.Stack()))
+			})
+		}
+	}()
+	return TopicsOf(v), true
+}
+
 // publish adds an executed command to those that FinishIndex passes to the feed. To save memory, it shares the metadata
 // of the previous command if nothing in it differs.
-func (m *Machine) publish(e *execution, topics []string) {
+func (m *Machine) publish(e *execution, topics []string, topicsUnknown bool) {
 	c := feed.Command{Data: e.from.entry, Result: e.response.Result}
 	var schemaID, kind string
 	if b := e.from.batch; b != nil {
@@ -92,14 +107,15 @@ func (m *Machine) publish(e *execution, topics []string) {
 	if n := len(m.current.commands); n > 0 && e.response.isResult() {
 		last := m.current.commands[n-1].CommandMeta
 		sameTypes := last.SchemaID == schemaID && last.Kind == kind && last.ResultTypeHash == e.response.TypeHash
-		if sameTypes && last.Err == nil && (Times{last.LogTime, last.WallTime}) == e.now && slices.Equal(last.Topics, topics) {
+		sameTopics := slices.Equal(last.Topics, topics) && last.TopicsUnknown == topicsUnknown
+		if sameTypes && sameTopics && last.Err == nil && (Times{last.LogTime, last.WallTime}) == e.now {
 			c.CommandMeta = last
 		}
 	}
 	if c.CommandMeta == nil {
 		c.CommandMeta = &feed.CommandMeta{
 			SchemaID: schemaID, Kind: kind, ResultTypeHash: e.response.TypeHash,
-			LogTime: e.now.Log, WallTime: e.now.Wall, Topics: topics,
+			LogTime: e.now.Log, WallTime: e.now.Wall, Topics: topics, TopicsUnknown: topicsUnknown,
 		}
 		if !e.response.isResult() {
 			c.Err = m.cfg.ErrorOf(new(e.response))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
@@ -47,6 +48,8 @@ type Machine struct {
 	current entryEffects
 	batch   batch  // the batch that is being applied; its slices are reused
 	origin  Origin // the origin of the entry that is being applied
+
+	topicsPanicked rate.Sometimes // limits the log of topicsOf
 
 	readers   readers
 	resultLog resultlog.Log
@@ -102,6 +105,7 @@ func NewMachine(cfg Config, program Program) *Machine {
 		program: program, cfg: cfg, types: types, stateFormat: newFormat(program.State, rootState, "", cfg, types),
 		mu: newStateLock(), readers: readers{checkSlot: semaphore.NewWeighted(1)}, alarm: alarm{changed: make(chan struct{}, 1)},
 	}
+	m.topicsPanicked.Interval = time.Minute
 	if len(program.Kinds) == 0 {
 		m.Commands = uniformCommands{newFormat(program.Command, rootCommand, "", cfg, types), newResultFormat(program.Result, "", cfg, types)}
 	} else {

@@ -3,6 +3,7 @@ package typed
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"reflect"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
@@ -69,7 +70,12 @@ func DecodeResponse(data []byte) (resp Response, err error) {
 
 // errorResponse returns the response for a command that has failed with err. Only texts can be replicated, so it also
 // records those of the wrapped errors, by which errors.Is matches them on the proposing node.
-func errorResponse(err error) Response {
+func errorResponse(err error) (resp Response) {
+	defer func() {
+		if cause := recover(); cause != nil { // such as for a nil pointer in the interface
+			resp = Response{Error: new(ToValidUTF8(fmt.Sprintf("a method of the error %T panicked: %v", err, cause))), fromError: true}
+		}
+	}()
 	return Response{Error: new(ToValidUTF8(err.Error())), Causes: causesOf(err, nil), fromError: true}
 }
 
