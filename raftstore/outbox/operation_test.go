@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -100,13 +100,14 @@ func TestANewMessageDoesNotWaitForTheFailingKeysOfAnEarlierLeader(t *testing.T) 
 		for i := range 1000 {
 			failing = append(failing, posting{Key: fmt.Sprint("failing ", i)})
 		}
+		failing = slices.Insert(failing, 500, posting{Key: "a", Text: "a1"}, posting{Key: "b"}, posting{Key: "b", Text: "b2"})
 		_, err := post.DoAll(f.Ctx(), f.Leader().Inside(), failing)
 		assert.NoError(t, err)
 		f.Nodes[0].Crash()
 		f.Nodes[0].Start()
 		f.Leader()
 		f.run(outbox.Options{}, func(_ context.Context, m message) (string, error) {
-			if strings.HasPrefix(m.Key, "failing") {
+			if m.Body.Text == "" {
 				time.Sleep(400 * time.Millisecond)
 				return "", errors.New("the receiver is down")
 			}
@@ -116,5 +117,29 @@ func TestANewMessageDoesNotWaitForTheFailingKeysOfAnEarlierLeader(t *testing.T) 
 		f.post("healthy")
 		time.Sleep(time.Second)
 		f.wantReplies("healthy")
+		f.post("a2") // behind a message that has not been tried
+		time.Sleep(time.Second)
+		f.wantReplies("healthy", "a1", "a2")
+		f.drop(f.pending(f.Leader())[500])
+		time.Sleep(time.Second)
+		f.wantReplies("healthy", "a1", "a2", "b2")
+	})
+}
+
+func TestAMessageThatIsDroppedDuringAnAttemptCausesNoPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 1, 0)
+		f.run(outbox.Options{MinBackoff: time.Minute}, func(_ context.Context, m message) (string, error) {
+			if m.Body.Text == "a1" {
+				time.Sleep(2 * time.Second)
+				return "", errors.New("no such address")
+			}
+			return "", nil
+		})
+		f.post("a1", "a2")
+		time.Sleep(time.Second)
+		f.drop(f.pending(f.Leader())[0])
+		time.Sleep(2 * time.Second)
+		f.wantReplies("a2")
 	})
 }

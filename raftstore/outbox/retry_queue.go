@@ -40,3 +40,10 @@ func (q *retryQueue) pop() *lane {
 	q.next, q.other = q.other, q.next
 	return l
 }
+
+// remove removes a lane, and reports whether it was queued.
+func (q *retryQueue) remove(l *lane) bool {
+	q.other.Delete(l)
+	_, queued := q.next.Delete(l)
+	return queued
+}

@@ -36,7 +36,8 @@ type scheduler struct {
 // order.
 type lane struct {
 	key          string
-	messageID    string      // the ID of the message that was tried last
+	messageID    string      // the ID of the message that was tried last, or that the lane was created for
+	removed      bool        // that message has left the outbox since
 	failures     int         // how often that message has failed in this epoch
 	err          error       // the result of the latest attempt
 	backoffTimer *time.Timer // sends the lane to scheduler.due
@@ -67,7 +68,7 @@ func (w *worker) lead(ctx context.Context, _ uint64) error {
 		case l := <-s.done:
 			s.finish(ctx, l)
 		case l := <-s.due:
-			s.retries.push(l)
+			s.requeue(l)
 		}
 		s.drainReady(ctx)
 		// The function always returns true, so this is a read. Unlike a stale read, Wait sees the receipts that this
@@ -90,7 +91,7 @@ func (s *scheduler) drainReady(ctx context.Context) {
 		case l := <-s.done:
 			s.finish(ctx, l)
 		case l := <-s.due:
-			s.retries.push(l)
+			s.requeue(l)
 		default:
 			return
 		}
@@ -149,8 +150,12 @@ func (s *scheduler) scan(v view) {
 			break
 		}
 		count++
-		if s.lanes[m.key] == nil {
+		switch l := s.lanes[m.key]; {
+		case l == nil:
 			s.addLane(m)
+		case l.failures == 0 && !s.isInherited(m) && s.retries.remove(l): // the key is in use, and has not failed here
+			s.clearFailures(l)
+			s.fresh = append(s.fresh, l)
 		}
 	}
 	if s.scanned.number-from > count { // a number without a message may come from Outbox.Drop
@@ -158,14 +163,29 @@ func (s *scheduler) scan(v view) {
 	}
 }
 
-// releaseRemoved ends the backoff of the lanes whose messages apply has removed.
+// releaseRemoved ends the wait of the lanes whose messages apply has removed.
 func (s *scheduler) releaseRemoved(v view) {
 	for _, l := range s.lanes {
-		if l.backoffTimer != nil && v.firstID(l.key) != l.messageID && l.backoffTimer.Stop() {
-			s.clearFailures(l)
-			s.fresh = append(s.fresh, l)
+		l.removed = v.firstID(l.key) != l.messageID
+		if l.removed && ((l.backoffTimer != nil && l.backoffTimer.Stop()) || s.retries.remove(l)) {
+			s.requeue(l)
 		}
 	}
+}
+
+// requeue queues a lane whose backoff has ended. It counts as a retry, unless its message is gone.
+func (s *scheduler) requeue(l *lane) {
+	if l.removed {
+		s.clearFailures(l)
+		s.fresh = append(s.fresh, l)
+	} else {
+		s.retries.push(l)
+	}
+}
+
+// isInherited reports whether a message is from before this epoch.
+func (s *scheduler) isInherited(m header) bool {
+	return s.scanned.series == s.inherited.series && m.number <= s.inherited.number
 }
 
 // addLane creates and queues the lane for the key of a message. Failures are not replicated, so a message from before this
@@ -173,9 +193,9 @@ func (s *scheduler) releaseRemoved(v view) {
 // hold up new ones.
 func (s *scheduler) addLane(first header) {
 	s.lanesCreated++
-	l := &lane{key: first.key, serial: s.lanesCreated}
+	l := &lane{key: first.key, messageID: first.id, serial: s.lanesCreated}
 	s.lanes[l.key] = l
-	if s.scanned.series == s.inherited.series && first.number <= s.inherited.number {
+	if s.isInherited(first) {
 		l.penalty = 1
 		s.retries.push(l)
 	} else {
@@ -193,14 +213,14 @@ func (s *scheduler) startDeliveries(ctx context.Context, v view) {
 		d, ok := v.first(l.key)
 		// The failures belong to one message. That message may be gone although its delivery failed here, if an
 		// earlier leader's receipt for it has been committed.
-		if l.messageID != "" && d.id != l.messageID {
+		if d.id != l.messageID {
 			s.clearFailures(l)
 		}
 		if !ok {
 			delete(s.lanes, l.key)
 			continue
 		}
-		l.messageID = d.id
+		l.messageID, l.removed = d.id, false
 		s.running++
 		if l.penalty > 0 {
 			s.retrying++
@@ -243,6 +263,10 @@ func (s *scheduler) finish(ctx context.Context, l *lane) {
 		return
 	}
 	if ctx.Err() != nil { // leadership has ended, so the failure is not the message's
+		return
+	}
+	if l.removed {
+		s.requeue(l)
 		return
 	}
 	if l.failures == 0 {

@@ -32,8 +32,8 @@ type position struct {
 
 // header is a message without its body.
 type header struct {
-	number uint64
-	key    string
+	number  uint64
+	key, id string
 }
 
 // delivery is a copy of a message, bound to the program's function that delivers it. Unlike a view, it stays valid
@@ -55,7 +55,7 @@ func (v typedView[M, R]) end() position { return position{v.StoredFirst, v.Store
 func (v typedView[M, R]) after(number uint64) iter.Seq[header] {
 	return func(yield func(header) bool) {
 		for number, r := range v.StoredMessages.Range().Above(number).All() {
-			if !yield(header{number, r.Key}) {
+			if !yield(header{number, r.Key, r.ID}) {
 				return
 			}
 		}
