@@ -62,6 +62,7 @@ var (
 			h.Until = times["t"].UTC()
 			return 0, nil
 		})),
+		httpapi.Query("date", func(_ *hotel, d struct{ time.Time }) (int, error) { return d.Year(), nil }),
 		httpapi.Kind("charge", raftstore.Register(&hotelKinds, "charge", func(h *hotel, amount float64) (int, error) {
 			h.Total += amount
 			return 0, nil
@@ -185,9 +186,12 @@ func TestOnlyTimesThatCannotBeStoredInUTCAreRefused(t *testing.T) {
 		for text, want := range map[string]string{
 			"9999-12-31T23:59:59-05:00": "400 ", "0000-01-01T00:00:00+01:00": "400 ",
 			"9999-12-31T23:59:59Z": "200 ", "9999-12-31T23:59:59.999999999+05:00": "200 ", "9999-12-31T18:59:59-05:00": "200 ",
-			"0000-01-01T00:00:00Z": "200 ", "0001-01-01T00:00:00+01:00": "200 ",
+			"0000-01-01T00:00:00Z": "200 ", "0001-01-01T00:00:00+01:00": "200 ", `2020-01-01T00:00:00\u002B01:00`: "200 ",
 		} {
-			assert.Equal(t, "the status for "+text, s.post("until", fmt.Sprintf(`{"t": %q, "u": null}`, text))[:4], want)
+			assert.Equal(t, "the status for "+text, s.post("until", `{"t": "`+text+`", "u": null}`)[:4], want)
+			if !strings.Contains(text, `\`) { // the method of time.Time doesn't decode escapes
+				assert.Equal(t, "the status for an embedded "+text, s.post("date", `"`+text+`"`)[:4], want)
+			}
 			assert.NoError(t, s.backUp())
 		}
 	})

@@ -16,12 +16,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// strictOptions has the rules of encoding/json, but rejects what that package would silently drop or change: unknown
+// strictRules has the rules of encoding/json, but rejects what that package would silently drop or change: unknown
 // fields, duplicate names, arrays of the wrong length, invalid UTF-8, and numbers that lose precision. Its errors say
 // where the problem is.
-var strictOptions = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false),
+var strictRules = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false),
 	jsonv2.RejectUnknownMembers(true), jsonv1.UnmarshalArrayFromAnyLength(false),
-	jsontext.AllowDuplicateNames(false), jsontext.AllowInvalidUTF8(false),
+	jsontext.AllowDuplicateNames(false), jsontext.AllowInvalidUTF8(false))
+
+// strictOptions extends strictRules to the types that need a function for that.
+var strictOptions = jsonv2.JoinOptions(strictRules,
 	jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(
 		jsonv2.UnmarshalFunc(decodeNumber), jsonv2.UnmarshalFunc(decodeAny), jsonv2.UnmarshalFunc(decodeTime),
 		jsonv2.UnmarshalFromFunc(decodeMapStrictly))))
@@ -65,16 +68,22 @@ func checkNumbers(body []byte) error {
 // decodeNumber leaves a json.Number to encoding/json, whose type it is.
 func decodeNumber(data []byte, into *json.Number) error { return json.Unmarshal(data, into) }
 
-// decodeTime decodes a time as encoding/json does, but rejects one that JSON could not store after apply has converted it to UTC.
-// In the state, such a time would stop all snapshots.
-func decodeTime(data []byte, into *time.Time) error {
-	if err := into.UnmarshalJSON(data); err != nil {
-		return err
+// timeUnmarshaler is implemented by a time.Time, and by a struct that embeds one.
+type timeUnmarshaler interface {
+	json.Unmarshaler
+	UTC() time.Time
+}
+
+// decodeTime decodes a time as usual, but rejects one that JSON could not store after apply has converted it to UTC. In the
+// state, such a time would stop all snapshots.
+func decodeTime(data []byte, into timeUnmarshaler) error {
+	var plain time.Time
+	if jsonv2.Unmarshal(data, &plain, strictRules) == nil { // the struct may have another format
+		if year := plain.UTC().Year(); year < 0 || year > 9999 {
+			return fmt.Errorf("%s is in the year %d in UTC, which cannot be stored; the latest time is 9999-12-31T23:59:59Z", data, year)
+		}
 	}
-	if year := into.UTC().Year(); year < 0 || year > 9999 {
-		return fmt.Errorf("%s is in the year %d in UTC, which cannot be stored; the latest time is 9999-12-31T23:59:59Z", data, year)
-	}
-	return nil
+	return jsonv2.Unmarshal(data, into, strictRules)
 }
 
 // decodeAny decodes into an interface value as encoding/json does, but rejects a number that a float64 would round.

@@ -69,7 +69,7 @@ func (x *exchange) run() (err error) {
 	if err := x.readBody(); err != nil {
 		return err
 	}
-	if x.r.URL.RawQuery == httpwire.TypesParameter {
+	if x.describesTypes() {
 		return x.serveTypes()
 	}
 	if err := x.checkTypes(); err != nil {
@@ -132,7 +132,7 @@ func (x *exchange) checkMethodAndURL() error {
 		x.w.Header().Set("Allow", http.MethodPost)
 		return httpwire.WrongMethod.Errorf("use POST, with the arguments as JSON in the body")
 	}
-	if x.r.URL.RawQuery == httpwire.TypesParameter {
+	if x.describesTypes() {
 		return nil
 	}
 	parameters, err := url.ParseQuery(x.r.URL.RawQuery)
@@ -150,7 +150,7 @@ func (x *exchange) checkMethodAndURL() error {
 // readBody reads the body into x.body, without a byte order mark. An empty body counts as {}.
 func (x *exchange) readBody() error {
 	limit := x.MaxBodyBytes
-	if x.r.URL.RawQuery == httpwire.TypesParameter { // the service's limit is meant for arguments
+	if x.describesTypes() { // the service's limit is meant for arguments
 		limit = defaultMaxBodyBytes
 	}
 	tooLargeError := func(limit int64) error { return httpwire.TooLarge.Errorf("the body must have at most %d bytes", limit) }
@@ -244,11 +244,18 @@ func (x *exchange) succeed(result []byte) {
 
 // write sends the body of a response. It sets deadlines, unless the server has its own.
 func (x *exchange) write(data []byte) {
-	if server := serverOf(x.r.Context()); server != nil && server.WriteTimeout > 0 {
+	server := serverOf(x.r.Context())
+	if server != nil && server.WriteTimeout > 0 {
 		x.w.Write(append(data, '\n'))
-	} else {
-		_ = httpwire.WriteLine(x.w, data) // the client may have gone
+		return
 	}
+	if server != nil && errors.Is(http.NewResponseController(x.w).SetWriteDeadline(time.Time{}), http.ErrNotSupported) {
+		x.noDeadlines.Do(func() {
+			x.node.Logger.Warn("httpapi: middleware prevents deadlines, so a client that stalls can hold memory; " +
+				"give its ResponseWriter an Unwrap method, or give the server a WriteTimeout")
+		})
+	}
+	_ = httpwire.WriteLine(x.w, data) // the client may have gone
 }
 
 // writeHeader sends the status and the headers that every response has. The outcome header also tells the client that

@@ -17,7 +17,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/inside"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
 )
 
@@ -44,7 +43,6 @@ type Route struct {
 	name, typ  string       // typ is httpwire.RouteKind, RouteQuery or RouteWatch
 	argsType   reflect.Type // the type of the route's arguments
 	resultType reflect.Type // the type of its results or events
-	kind       *typed.Kind  // nil unless typ is httpwire.RouteKind
 	// types is the route's schema, or nil if no client can be outdated, because its types have no conversions.
 	types         *schema.Schema
 	acceptedTypes []string // the IDs in a httpwire.TypesHeader that need no description
@@ -87,6 +85,8 @@ type handler struct {
 	routes    map[string]*Route // by name; not changed after NewHandler
 
 	shutdowns sync.Map // by *http.Server; see untilShutdown
+
+	noDeadlines sync.Once // for the warning of exchange.write
 }
 
 // NewHandler returns a handler that serves these routes, and nothing else. It returns an error if one of them could not work,

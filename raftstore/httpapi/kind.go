@@ -29,7 +29,6 @@ func Kind[S, A, R any](name remote.Kind[A, R], kind raftstore.Kind[S, A, R], che
 		return nil
 	}
 	r := newRoute[A, R](string(name), httpwire.RouteKind, append([]Check[A]{clearTimes}, checks...))
-	r.kind = inside.Unwrap(kind)
 	r.validate = func(h *handler) error { return h.validateKind(inside.Unwrap(kind)) }
 	r.serve = func(x *exchange) error {
 		untyped, err := x.execute(kind.Command(*x.args.(*A)))

@@ -33,8 +33,8 @@ func parsePosition(text string) (p position, ok bool) {
 // cursor.events events of the next entry.
 type cursor struct {
 	after, events uint64
-	// checksum covers those first events, or is "". A route's checks may change the arguments before the client resumes. The
-	// count would then refer to other events.
+	// checksum covers those first events, if a check has changed the arguments. It may do so differently when the client resumes,
+	// and the count would then refer to other events.
 	checksum string
 }
 

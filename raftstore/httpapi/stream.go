@@ -33,7 +33,7 @@ type stream struct {
 	*exchange
 	topics       []string                    // nil selects all commands
 	appendEvents func([]any, Executed) []any // appends the events of one command
-	hasChecks    bool                        // the route has checks, which may change the arguments
+	argsChanged  bool                        // a check has changed the arguments
 	at           cursor                      // how far the client has been served
 }
 
@@ -146,18 +146,19 @@ func (s *stream) send(c change) error {
 		return nil
 	}
 	count, sum := uint64(len(events)), fnv.New64a()
+	needsChecksum := s.argsChanged || seen.checksum != ""
 	for i, event := range events {
 		data, err := json.Marshal(event)
 		if err != nil {
 			return httpwire.Internal.Errorf("an event cannot be written as JSON: %v", err)
 		}
 		next := cursor{after: c.Index - 1, events: uint64(i) + 1}
-		if s.hasChecks {
+		if needsChecksum {
 			sum.Write(data)
 			next.checksum = strconv.FormatUint(sum.Sum64(), 36)
 		}
-		if s.hasChecks && seen.checksum != "" && next.events == min(seen.events, count) && next != seen {
-			return httpwire.TooFarBehind.Errorf("the arguments now select other events than at the cursor; %s", readAgainAdvice)
+		if needsChecksum && next.events == min(seen.events, count) && next != seen {
+			return httpwire.TooFarBehind.Errorf("the caller's rights or the events have changed since the cursor; %s", readAgainAdvice)
 		}
 		if next.events <= seen.events {
 			continue

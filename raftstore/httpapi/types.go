@@ -7,7 +7,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
 // This file keeps a Go client from using a route with types from before a conversion. httpwire.TypesHeader describes the
@@ -15,13 +14,8 @@ import (
 
 // describeTypes sets r.acceptedTypes, and r.types if the route's types have conversions.
 func (h *handler) describeTypes(r *Route) {
-	// A watch gets its events from the results of kinds, so a conversion for such a kind concerns it too.
-	concerns := func(k *typed.Kind) bool {
-		return k == r.kind || (r.typ == httpwire.RouteWatch && k.Result == r.resultType)
-	}
-	conversions := slices.DeleteFunc(slices.Clone(h.node.Conversions), func(c schema.Conversion) bool {
-		return !c.AppliesTo("") && !slices.ContainsFunc(h.node.Kinds, func(k *typed.Kind) bool { return concerns(k) && c.AppliesTo(k.Name) })
-	})
+	// Even a conversion for certain kinds counts, because what it converts reaches other routes through the state.
+	conversions := schema.WithInnerConversions(h.node.Conversions)
 	if types := schema.DescribeRoute(r.argsType, r.resultType, conversions); types.HasConversions() {
 		r.types = types
 		r.acceptedTypes = []string{types.ID, schema.DescribeRoute(r.argsType, r.resultType, nil).ID}
@@ -54,4 +48,9 @@ func (x *exchange) serveTypes() error {
 	}
 	x.succeed(fmt.Appendf(nil, "%q", id))
 	return nil
+}
+
+// describesTypes reports whether the request is for serveTypes.
+func (x *exchange) describesTypes() bool {
+	return x.r.URL.RawQuery != "" && x.r.URL.Query().Has(httpwire.TypesParameter)
 }

@@ -28,9 +28,12 @@ type (
 	dollars int
 	cents   int
 
-	offer      struct{ Price cents }
-	oldOffer   struct{ Price dollars }
-	label      struct{ Title string }
+	offer    struct{ Price cents }
+	oldOffer struct{ Price dollars }
+	label    struct {
+		Name  raftstore.Dropped
+		Title string
+	}
 	oldLabel   struct{ Name string }
 	shopWindow struct{ Offers map[string][]*offer }
 
@@ -43,7 +46,7 @@ var (
 		s.Offer = o
 		return o, nil
 	})
-	setLabel = raftstore.Register(&shopKinds, "label", func(_ *shop, title string) (label, error) { return label{title}, nil })
+	setLabel = raftstore.Register(&shopKinds, "label", func(_ *shop, title string) (label, error) { return label{Title: title}, nil })
 	// setDollars keeps an old route, as the manual shows.
 	setDollars = raftstore.Register(&shopKinds, "set-dollars", func(s *shop, a struct{ Price int }) (int, error) {
 		s.Offer.Price = cents(100 * a.Price)
@@ -66,7 +69,7 @@ func serveShop(t *testing.T) *shopService {
 		cfg.Version = 2
 		cfg.Conversions = []raftstore.Conversion{
 			raftstore.Convert(func(old dollars) cents { return cents(100 * old) }),
-			raftstore.Convert(func(old oldLabel) label { return label{old.Name} }),
+			raftstore.Convert(func(old oldLabel) label { return label{Title: old.Name} }),
 		}
 	}})
 	var err error
@@ -169,7 +172,7 @@ func TestADamagedDescriptionOfTypesIsNoInternalError(t *testing.T) {
 			values := []string{"null", "{}", "[]", "[null]", "-1", "0", `""`, tokens[random.IntN(len(tokens))]}
 			damaged[random.IntN(len(damaged))] = values[random.IntN(len(values))]
 			body := strings.ReplaceAll(strings.Join(damaged, ""), "\x00", "")
-			w := s.post("/window?types", strings.NewReader(body))
+			w := s.post("/window?types=", strings.NewReader(body))
 			statuses[w.Code] = true
 			if w.Code != http.StatusOK && w.Code != http.StatusBadRequest {
 				t.Fatalf("the description %s got status %d, want 200 or 400: %s", body, w.Code, w.Body)

@@ -38,12 +38,14 @@ func Watch[A, E any](name remote.Watch[A, E], topics func(A) []string, events fu
 	}
 	r.serve = func(x *exchange) error {
 		args := *x.args.(*A)
-		s := stream{exchange: x, hasChecks: len(checks) > 0, appendEvents: func(list []any, e Executed) []any {
+		unchecked, _ := x.route.decode(x.body) // it has been decoded before
+		s := stream{exchange: x, argsChanged: len(checks) > 0 && !reflect.DeepEqual(unchecked, x.args)}
+		s.appendEvents = func(list []any, e Executed) []any {
 			for _, event := range events(args, e) {
 				list = append(list, &event)
 			}
 			return list
-		}}
+		}
 		if topics != nil {
 			if s.topics = topics(args); len(s.topics) == 0 || len(s.topics) > maxTopics {
 				return httpwire.InvalidRequest.Errorf("the arguments must select 1 to %d topics", maxTopics)

@@ -48,7 +48,7 @@ func classify(err error) (status int, outcome string) {
 //	{"error": "insufficient funds", "outcome": "executed"}
 //
 // The outcome is "executed", "not executed" or "unknown". The text of err may name nodes and their addresses.
-// The client has 30 seconds for each MiB of the response.
+// The client has 30 seconds for each MiB of the response, which replaces the server's WriteTimeout.
 func Respond(w http.ResponseWriter, result any, err error) {
 	if err != nil {
 		status, outcome := classify(err)

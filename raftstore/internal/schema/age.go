@@ -17,6 +17,9 @@ type evidence struct {
 	laterOnly, laterMatched int               // what only the later side has, and how much of that the type has too
 	laterDropped            int               // how much of laterOnly the type declares as dropped
 	seen                    map[[3]*Type]bool // ends the recursion for recursive types
+	// ofClient is set if the type is a client's. Its names then match regardless of case. A member that the later side has
+	// dropped, or has turned into a pointer, is a difference too, because the client would read a zero.
+	ofClient bool
 }
 
 // weighEvidence compares t with the two sides of a conversion from old to later.
@@ -75,17 +78,26 @@ func (e *evidence) types(t, old, later *Type) {
 // members counts the members that only one side has, and descends into those that all three have. own holds the members
 // of the third type.
 func (e *evidence) members(own, old, later []*Member) {
+	findOwn := findMember
+	if e.ofClient {
+		findOwn = findJSONMember
+		later = slices.DeleteFunc(slices.Clone(later), func(m *Member) bool { return m.Type.Kind == kindDropped })
+	}
 	for _, before := range old {
-		switch m, after := findMember(own, before.Name), findMember(later, before.Name); {
+		switch m, after := findOwn(own, before.Name), findMember(later, before.Name); {
 		case before.Type.Kind == kindDropped:
 		case after == nil:
 			tally(&e.oldOnly, &e.oldMatched, m != nil && m.Type.Kind != kindDropped)
 		case m != nil:
+			if e.ofClient && before.Type.Kind != kindPointer && after.Type.Kind == kindPointer {
+				tally(&e.oldOnly, &e.oldMatched, m.Type.Kind != kindPointer)
+				tally(&e.laterOnly, &e.laterMatched, m.Type.Kind == kindPointer)
+			}
 			e.types(m.Type.Type, before.Type.Type, after.Type.Type)
 		}
 	}
 	for _, after := range later {
-		switch m := findMember(own, after.Name); {
+		switch m := findOwn(own, after.Name); {
 		case findMember(old, after.Name) != nil:
 		case m != nil && m.Type.Kind == kindDropped:
 			tally(&e.laterOnly, &e.laterDropped, true)

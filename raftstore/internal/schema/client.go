@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // This file finds out whether a client's types are from before one of a service's conversions. JSON has no units and ignores
@@ -59,34 +62,53 @@ func (s outdatedSearch) in(client, own *Type, path string) string {
 		return ""
 	}
 	s.seen[[2]*Type{client, own}] = true
-	// The members of an embedded struct are also those of the struct around it.
-	converted := []*Type{own, own.target()}
-	for _, m := range own.target().Embedded {
-		converted = append(converted, m.Type.Type, m.Type.target())
-	}
+	found := cmp.Or(s.inConversionsTo(own, client, path), s.inConversionsTo(own.target(), client, path))
 	client, own = client.target(), own.target()
-	for _, t := range converted {
-		for _, c := range t.Converts {
-			if e := weighEvidence(client, c.From.Type, t); e.oldMatched > e.laterMatched || (!s.reads && e.isOld()) {
-				member := outdatedMember(client, c.From.target(), t.target())
-				return fmt.Sprintf("%s%s is as in %v, which the service has replaced with %v", path, member, c.From, t)
-			}
-		}
+	for _, embedded := range own.Embedded {
+		// The members of an embedded struct are also those of the struct around it, apart from that struct's own.
+		part := &Type{Kind: client.Kind, Members: slices.DeleteFunc(slices.Clone(client.Members), func(m *Member) bool {
+			return findJSONMember(own.Members, m.Name) != nil && findJSONMember(embedded.Type.target().Members, m.Name) == nil
+		})}
+		found = cmp.Or(found, s.inConversionsTo(embedded.Type.Type, part, path), s.inConversionsTo(embedded.Type.target(), part, path))
 	}
-	found := ""
 	if client.Key != nil && own.Key != nil {
-		found = s.in(client.Key.Type, own.Key.Type, path+"[key]")
+		found = cmp.Or(found, s.in(client.Key.Type, own.Key.Type, path+"[key]"))
 	}
 	if client.Elem != nil && own.Elem != nil {
 		found = cmp.Or(found, s.in(client.Elem.Type, own.Elem.Type, path+"[*]"))
 	}
 	for _, m := range own.Members {
-		if theirs := findMember(client.Members, m.Name); found == "" && theirs != nil {
-			found = s.in(theirs.Type.Type, m.Type.Type, path+"."+m.Name)
+		if theirs := findJSONMember(client.Members, m.Name); theirs != nil {
+			found = cmp.Or(found, s.in(theirs.Type.Type, m.Type.Type, path+"."+m.Name))
+		} else if client.Key != nil && client.Elem != nil { // the client has a map for the struct
+			found = cmp.Or(found, s.in(client.Elem.Type, m.Type.Type, path+"."+m.Name))
+		}
+	}
+	if own.Key != nil { // the client may have a struct for the map
+		for _, theirs := range client.Members {
+			found = cmp.Or(found, s.in(theirs.Type.Type, own.Elem.Type, path+"[*]"))
 		}
 	}
 	return found
 }
+
+// inConversionsTo compares the client's type with the conversions to own.
+func (s outdatedSearch) inConversionsTo(own, client *Type, path string) string {
+	for _, c := range own.Converts {
+		e := newClientEvidence()
+		e.types(client, c.From.Type, own)
+		// A client may have both sides of a change, so as to work with both releases.
+		isOld := e.oldMatched > e.laterMatched || (e.oldMatched > 0 && e.laterMatched < e.laterOnly)
+		if isOld || (!s.reads && e.isOld()) {
+			member := outdatedMember(client.target(), c.From.target(), own.target())
+			return fmt.Sprintf("%s%s is as in %v, which the service has replaced with %v", path, member, c.From, own)
+		}
+	}
+	return ""
+}
+
+// newClientEvidence returns an empty evidence for the type of a client.
+func newClientEvidence() *evidence { return &evidence{ofClient: true, seen: map[[3]*Type]bool{}} }
 
 // outdatedMember returns the path of the first member of a struct that shows that client is like old rather than later.
 // It returns "" for other types.
@@ -95,11 +117,57 @@ func outdatedMember(client, old, later *Type) string {
 		only := func(t *Type) []*Member {
 			return slices.DeleteFunc(slices.Clone(t.Members), func(other *Member) bool { return other.Name != m.Name })
 		}
-		e := &evidence{seen: map[[3]*Type]bool{}}
+		e := newClientEvidence()
 		e.members(client.Members, only(old), only(later))
 		if e.isOld() {
 			return "." + m.Name
 		}
 	}
 	return ""
+}
+
+// findJSONMember is like findMember, but ignores case if there is no exact match, as the decoders of requests and responses do.
+func findJSONMember(members []*Member, name string) *Member {
+	if i := slices.IndexFunc(members, func(m *Member) bool { return strings.EqualFold(m.Name, name) }); i >= 0 {
+		return cmp.Or(findMember(members, name), members[i])
+	}
+	return nil
+}
+
+// WithInnerConversions adds a conversion for each named type that one of the conversions replaces within its value. A route
+// may have just that part of what is converted, such as one record of the state. The additions only serve DescribeRoute.
+func WithInnerConversions(conversions []Conversion) (all []Conversion) {
+	seen := map[[2]reflect.Type]bool{}
+	isCollection := func(t reflect.Type) bool {
+		return slices.Contains([]reflect.Kind{reflect.Slice, reflect.Array, reflect.Map}, anymap.Kind(t))
+	}
+	var walk func(from, to reflect.Type)
+	walk = func(from, to reflect.Type) {
+		if from == to || seen[[2]reflect.Type{from, to}] {
+			return
+		}
+		seen[[2]reflect.Type{from, to}] = true
+		explicit := slices.ContainsFunc(conversions, func(c Conversion) bool { return c.From == from && c.To == to })
+		if explicit || (from.PkgPath() != "" && to.PkgPath() != "") {
+			all = append(all, Conversion{From: from, To: to})
+		}
+		switch {
+		case isCollection(from) && isCollection(to):
+			walk(anymap.Elem(from), anymap.Elem(to))
+		case from.Kind() == reflect.Struct && to.Kind() == reflect.Struct:
+			for _, before := range reflect.VisibleFields(from) {
+				if after, ok := to.FieldByName(before.Name); ok && before.IsExported() {
+					walk(before.Type, after.Type)
+				}
+			}
+		case from.Kind() == reflect.Pointer:
+			walk(from.Elem(), to)
+		case to.Kind() == reflect.Pointer:
+			walk(from, to.Elem())
+		}
+	}
+	for _, c := range conversions {
+		walk(c.From, c.To)
+	}
+	return all
 }

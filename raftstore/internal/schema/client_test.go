@@ -1,0 +1,82 @@
+package schema
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
+)
+
+func TestWhichClientsAreOutdated(t *testing.T) {
+	type (
+		dollars  int
+		cents    int
+		oldPrice struct{ Price dollars }
+		price    struct{ Price cents }
+		grown    struct {
+			Price      cents
+			Tax, Stock int
+		}
+		mixed struct {
+			Price      dollars
+			Tax, Stock int
+		}
+		lowerCase struct {
+			Price dollars `json:"price"`
+		}
+		lowerCaseStock struct {
+			Price dollars `json:"price"`
+			Stock int     `json:"stock"`
+		}
+		stocked struct {
+			Price dollars
+			Stock int
+		}
+		optional struct{ Price *dollars }
+		name     struct{ Name string }
+		title    struct{ Title string }
+		both     struct{ Name, Title string }
+		oldPlace struct{ City, Phone string }
+		Place    struct{ City string }
+		person   struct {
+			Place
+			Phone string
+		}
+		oldState struct {
+			Prices ordered.Map[string, []*oldPrice]
+		}
+		state struct{ Prices ordered.Map[string, []price] }
+	)
+	const served = ""
+	for what, c := range map[string]struct {
+		from, to, route, client any
+		writer, reader          string // the start of what FindOutdated returns
+	}{
+		"names in lower case":         {dollars(0), cents(0), price{}, lowerCase{}, "arguments.Price ", "result.Price "},
+		"a new field in lower case":   {oldPrice{}, stocked{}, stocked{}, lowerCaseStock{}, served, served},
+		"a new field is missing":      {oldPrice{}, stocked{}, stocked{}, oldPrice{}, "arguments.Stock ", served},
+		"an old type and new fields":  {oldPrice{}, grown{}, grown{}, mixed{}, "arguments.Price ", "result.Price "},
+		"a value became a pointer":    {oldPrice{}, optional{}, optional{}, oldPrice{}, "arguments.Price ", "result.Price "},
+		"both names of a field":       {name{}, title{}, title{}, both{}, served, served},
+		"a map for a struct":          {dollars(0), cents(0), price{}, map[string]dollars{}, "arguments.Price ", "result.Price "},
+		"a struct for a map":          {dollars(0), cents(0), map[string]cents{}, oldPrice{}, "arguments[*] ", "result[*] "},
+		"a field has moved outward":   {oldPlace{}, Place{}, person{}, person{}, served, served},
+		"an embedded struct":          {name{}, title{}, struct{ title }{}, name{}, "arguments.Name ", "result.Name "},
+		"a part of a converted state": {oldState{}, state{}, price{}, oldPrice{}, "arguments.Price ", "result.Price "},
+		"the same part, up to date":   {oldState{}, state{}, price{}, price{}, served, served},
+	} {
+		conversions := WithInnerConversions([]Conversion{{From: reflect.TypeOf(c.from), To: reflect.TypeOf(c.to)}})
+		route, client := reflect.TypeOf(c.route), reflect.TypeOf(c.client)
+		service := DescribeRoute(route, route, conversions)
+		check := func(arguments, result reflect.Type, want string) {
+			found := FindOutdated(assert.Must(Parse(DescribeRoute(arguments, result, nil).JSON)), service)
+			if want != served {
+				found = found[:min(len(found), len(want))]
+			}
+			assert.Equal(t, what, found, want)
+		}
+		check(client, route, c.writer)
+		check(route, client, c.reader)
+	}
+}
