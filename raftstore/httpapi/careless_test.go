@@ -32,6 +32,14 @@ type hotel struct {
 	Last     *invoice
 }
 
+// day has its own format as the key of a map.
+type day struct{ time.Time }
+
+func (d *day) UnmarshalText(text []byte) (err error) {
+	d.Time, err = time.Parse(time.DateOnly, string(text))
+	return err
+}
+
 type guest struct{ Name string }
 
 type booking struct{ Guest *guest }
@@ -63,6 +71,8 @@ var (
 			return 0, nil
 		})),
 		httpapi.Query("date", func(_ *hotel, d struct{ time.Time }) (int, error) { return d.Year(), nil }),
+		httpapi.Query("days", func(_ *hotel, d map[day]int) (int, error) { return len(d), nil }),
+		httpapi.Query("times", func(_ *hotel, d map[time.Time]int) (int, error) { return len(d), nil }),
 		httpapi.Kind("charge", raftstore.Register(&hotelKinds, "charge", func(h *hotel, amount float64) (int, error) {
 			h.Total += amount
 			return 0, nil
@@ -183,12 +193,14 @@ func TestAPanicInTheFunctionsOfAConfigIsAnError(t *testing.T) {
 func TestOnlyTimesThatCannotBeStoredInUTCAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serveHotel(t)
+		assert.Equal(t, "the response for two days", s.post("days", `{"2027-01-02": 1, "2027-01-03": 1}`), "200 2\n")
 		for text, want := range map[string]string{
 			"9999-12-31T23:59:59-05:00": "400 ", "0000-01-01T00:00:00+01:00": "400 ",
 			"9999-12-31T23:59:59Z": "200 ", "9999-12-31T23:59:59.999999999+05:00": "200 ", "9999-12-31T18:59:59-05:00": "200 ",
 			"0000-01-01T00:00:00Z": "200 ", "0001-01-01T00:00:00+01:00": "200 ", `2020-01-01T00:00:00\u002B01:00`: "200 ",
 		} {
 			assert.Equal(t, "the status for "+text, s.post("until", `{"t": "`+text+`", "u": null}`)[:4], want)
+			assert.Equal(t, "the status for the key "+text, s.post("times", `{"`+text+`": 1}`)[:4], want)
 			if !strings.Contains(text, `\`) { // the method of time.Time doesn't decode escapes
 				assert.Equal(t, "the status for an embedded "+text, s.post("date", `"`+text+`"`)[:4], want)
 			}

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,7 +27,7 @@ var strictRules = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErr
 // strictOptions extends strictRules to the types that need a function for that.
 var strictOptions = jsonv2.JoinOptions(strictRules,
 	jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(
-		jsonv2.UnmarshalFunc(decodeNumber), jsonv2.UnmarshalFunc(decodeAny), jsonv2.UnmarshalFunc(decodeTime),
+		jsonv2.UnmarshalFunc(decodeNumber), jsonv2.UnmarshalFunc(decodeAny), jsonv2.UnmarshalFromFunc(decodeTime),
 		jsonv2.UnmarshalFromFunc(decodeMapStrictly))))
 
 // decode decodes body as the route's arguments, and returns a pointer to them.
@@ -76,12 +77,21 @@ type timeUnmarshaler interface {
 
 // decodeTime decodes a time as usual, but rejects one that JSON could not store after apply has converted it to UTC. In the
 // state, such a time would stop all snapshots.
-func decodeTime(data []byte, into timeUnmarshaler) error {
+func decodeTime(d *jsontext.Decoder, into timeUnmarshaler) error {
+	parent, tokens := d.StackIndex(d.StackDepth())
+	data, err := d.ReadValue()
+	if err != nil {
+		return err
+	}
 	var plain time.Time
 	if jsonv2.Unmarshal(data, &plain, strictRules) == nil { // the struct may have another format
 		if year := plain.UTC().Year(); year < 0 || year > 9999 {
 			return fmt.Errorf("%s is in the year %d in UTC, which cannot be stored; the latest time is 9999-12-31T23:59:59Z", data, year)
 		}
+	}
+	if key, ok := into.(encoding.TextUnmarshaler); ok && parent == '{' && tokens%2 == 0 { // the key of a map
+		text, _ := jsontext.AppendUnquote(nil, data) // the decoder has checked it
+		return key.UnmarshalText(text)
 	}
 	return jsonv2.Unmarshal(data, into, strictRules)
 }

@@ -123,6 +123,10 @@ func TestANewMessageDoesNotWaitForTheFailingKeysOfAnEarlierLeader(t *testing.T) 
 		f.drop(f.pending(f.Leader())[500])
 		time.Sleep(time.Second)
 		f.wantReplies("healthy", "a1", "a2", "b2")
+		_, err = post.DoAll(f.Ctx(), f.Leader().Inside(), append(failing[:500], posting{Key: "c", Text: "c1"}))
+		assert.NoError(t, err)
+		time.Sleep(time.Second)
+		f.wantReplies("healthy", "a1", "a2", "b2", "c1")
 	})
 }
 

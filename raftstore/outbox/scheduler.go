@@ -43,7 +43,7 @@ type lane struct {
 	backoffTimer *time.Timer // sends the lane to scheduler.due
 
 	arrival int // the lane's place in the retryQueue's order of arrival
-	serial  int // higher for a lane that was created later
+	serial  int // higher for a lane that was created, or moved ahead, later
 	// penalty is failures, plus one if the message has probably failed on an earlier leader. A lane with a penalty
 	// counts as a retry.
 	penalty int
@@ -153,9 +153,11 @@ func (s *scheduler) scan(v view) {
 		switch l := s.lanes[m.key]; {
 		case l == nil:
 			s.addLane(m)
-		case l.failures == 0 && !s.isInherited(m) && s.retries.remove(l): // the key is in use, and has not failed here
-			s.clearFailures(l)
-			s.fresh = append(s.fresh, l)
+		case l.failures == 0 && !s.isInherited(m) && s.retries.remove(l):
+			// The key has not been tried here. Its new message moves it ahead of the other retries, but not of fresh lanes.
+			s.lanesCreated++
+			l.serial = s.lanesCreated
+			s.retries.push(l)
 		}
 	}
 	if s.scanned.number-from > count { // a number without a message may come from Outbox.Drop

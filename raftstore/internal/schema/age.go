@@ -64,9 +64,9 @@ func (e *evidence) types(t, old, later *Type) {
 	case old.isScalar() && old.Name != later.Name:
 		tally(&e.oldOnly, &e.oldMatched, t.Name == old.Name)
 		tally(&e.laterOnly, &e.laterMatched, t.Name == later.Name)
-	case t.Kind == later.Kind && t.Elem != nil:
+	case t.Kind == later.Kind && t.Elem != nil && later.Elem != nil:
 		e.types(t.Elem.Type, old.Elem.Type, later.Elem.Type)
-		if t.Key != nil {
+		if t.Key != nil && later.Key != nil {
 			e.types(t.Key.Type, old.Key.Type, later.Key.Type)
 		}
 	case t.Kind == kindStruct:
@@ -78,18 +78,18 @@ func (e *evidence) types(t, old, later *Type) {
 // members counts the members that only one side has, and descends into those that all three have. own holds the members
 // of the third type.
 func (e *evidence) members(own, old, later []*Member) {
-	findOwn := findMember
+	find := findMember
 	if e.ofClient {
-		findOwn = findJSONMember
+		find = findJSONMember
 		later = slices.DeleteFunc(slices.Clone(later), func(m *Member) bool { return m.Type.Kind == kindDropped })
 	}
 	for _, before := range old {
-		switch m, after := findOwn(own, before.Name), findMember(later, before.Name); {
+		switch m, after := find(own, before.Name), find(later, before.Name); {
 		case before.Type.Kind == kindDropped:
 		case after == nil:
 			tally(&e.oldOnly, &e.oldMatched, m != nil && m.Type.Kind != kindDropped)
 		case m != nil:
-			if e.ofClient && before.Type.Kind != kindPointer && after.Type.Kind == kindPointer {
+			if e.ofClient && before.Type.Kind != kindPointer && after.Type.Kind == kindPointer && !m.Type.isOpaque() {
 				tally(&e.oldOnly, &e.oldMatched, m.Type.Kind != kindPointer)
 				tally(&e.laterOnly, &e.laterMatched, m.Type.Kind == kindPointer)
 			}
@@ -97,8 +97,8 @@ func (e *evidence) members(own, old, later []*Member) {
 		}
 	}
 	for _, after := range later {
-		switch m := findOwn(own, after.Name); {
-		case findMember(old, after.Name) != nil:
+		switch m := find(own, after.Name); {
+		case find(old, after.Name) != nil:
 		case m != nil && m.Type.Kind == kindDropped:
 			tally(&e.laterOnly, &e.laterDropped, true)
 		default:

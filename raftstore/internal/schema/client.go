@@ -62,8 +62,9 @@ func (s outdatedSearch) in(client, own *Type, path string) string {
 		return ""
 	}
 	s.seen[[2]*Type{client, own}] = true
+	client = client.target()
 	found := cmp.Or(s.inConversionsTo(own, client, path), s.inConversionsTo(own.target(), client, path))
-	client, own = client.target(), own.target()
+	own = own.target()
 	for _, embedded := range own.Embedded {
 		// The members of an embedded struct are also those of the struct around it, apart from that struct's own.
 		part := &Type{Kind: client.Kind, Members: slices.DeleteFunc(slices.Clone(client.Members), func(m *Member) bool {
@@ -97,7 +98,7 @@ func (s outdatedSearch) inConversionsTo(own, client *Type, path string) string {
 	for _, c := range own.Converts {
 		e := newClientEvidence()
 		e.types(client, c.From.Type, own)
-		// A client may have both sides of a change, so as to work with both releases.
+		// A client may have all of both sides, so as to work with both releases.
 		isOld := e.oldMatched > e.laterMatched || (e.oldMatched > 0 && e.laterMatched < e.laterOnly)
 		if isOld || (!s.reads && e.isOld()) {
 			member := outdatedMember(client.target(), c.From.target(), own.target())
@@ -115,7 +116,7 @@ func newClientEvidence() *evidence { return &evidence{ofClient: true, seen: map[
 func outdatedMember(client, old, later *Type) string {
 	for _, m := range slices.Concat(old.Members, later.Members) {
 		only := func(t *Type) []*Member {
-			return slices.DeleteFunc(slices.Clone(t.Members), func(other *Member) bool { return other.Name != m.Name })
+			return slices.DeleteFunc(slices.Clone(t.Members), func(other *Member) bool { return !strings.EqualFold(other.Name, m.Name) })
 		}
 		e := newClientEvidence()
 		e.members(client.Members, only(old), only(later))
@@ -154,10 +155,16 @@ func WithInnerConversions(conversions []Conversion) (all []Conversion) {
 		switch {
 		case isCollection(from) && isCollection(to):
 			walk(anymap.Elem(from), anymap.Elem(to))
+			if anymap.Kind(from) == reflect.Map && anymap.Kind(to) == reflect.Map {
+				walk(anymap.Key(from), anymap.Key(to))
+			}
 		case from.Kind() == reflect.Struct && to.Kind() == reflect.Struct:
 			for _, before := range reflect.VisibleFields(from) {
-				if after, ok := to.FieldByName(before.Name); ok && before.IsExported() {
-					walk(before.Type, after.Type)
+				for _, after := range reflect.VisibleFields(to) {
+					sameName := before.Name == after.Name || strings.EqualFold(jsonNameOf(before), jsonNameOf(after))
+					if sameName && before.IsExported() {
+						walk(before.Type, after.Type)
+					}
 				}
 			}
 		case from.Kind() == reflect.Pointer:
@@ -170,4 +177,10 @@ func WithInnerConversions(conversions []Conversion) (all []Conversion) {
 		walk(c.From, c.To)
 	}
 	return all
+}
+
+// jsonNameOf returns the name of a field in JSON.
+func jsonNameOf(f reflect.StructField) string {
+	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+	return cmp.Or(strings.TrimPrefix(name, "-"), f.Name)
 }

@@ -33,6 +33,9 @@ func TestWhichClientsAreOutdated(t *testing.T) {
 			Price dollars
 			Stock int
 		}
+		tagged struct {
+			Cost cents `json:"price"`
+		}
 		optional struct{ Price *dollars }
 		name     struct{ Name string }
 		title    struct{ Title string }
@@ -58,6 +61,10 @@ func TestWhichClientsAreOutdated(t *testing.T) {
 		"a new field is missing":      {oldPrice{}, stocked{}, stocked{}, oldPrice{}, "arguments.Stock ", served},
 		"an old type and new fields":  {oldPrice{}, grown{}, grown{}, mixed{}, "arguments.Price ", "result.Price "},
 		"a value became a pointer":    {oldPrice{}, optional{}, optional{}, oldPrice{}, "arguments.Price ", "result.Price "},
+		"any for a pointer":           {oldPrice{}, optional{}, optional{}, struct{ Price any }{}, served, served},
+		"a new type and a new tag":    {oldPrice{}, tagged{}, tagged{}, oldPrice{}, "arguments.Price ", "result.Price "},
+		"a part under a new Go name":  {oldPrice{}, tagged{}, cents(0), dollars(0), "arguments is", "result is"},
+		"a key of a converted map":    {map[dollars]int{}, map[cents]int{}, price{}, oldPrice{}, "arguments.Price ", "result.Price "},
 		"both names of a field":       {name{}, title{}, title{}, both{}, served, served},
 		"a map for a struct":          {dollars(0), cents(0), price{}, map[string]dollars{}, "arguments.Price ", "result.Price "},
 		"a struct for a map":          {dollars(0), cents(0), map[string]cents{}, oldPrice{}, "arguments[*] ", "result[*] "},
@@ -78,5 +85,20 @@ func TestWhichClientsAreOutdated(t *testing.T) {
 		}
 		check(client, route, c.writer)
 		check(route, client, c.reader)
+	}
+}
+
+func TestAClientsSchemaMayHavePartsThatItsKindsLack(t *testing.T) {
+	type old struct{ Name []int }
+	type later struct{ Name []string }
+	route := reflect.TypeFor[later]()
+	service := DescribeRoute(route, route, []Conversion{{From: reflect.TypeFor[old](), To: route}})
+	for _, types := range []string{
+		`"x":{"kind":"struct","elem":"x"}`,
+		`"x":{"kind":"struct","members":[{"name":"Name","type":"y"}]},"y":{"kind":"slice","elem":"x","key":"x"}`,
+	} {
+		client, err := Parse([]byte(`{"roots":{"result":"x"},"types":{` + types + `}}`))
+		assert.NoError(t, err)
+		assert.Equal(t, "what is outdated in "+types, FindOutdated(client, service), "")
 	}
 }

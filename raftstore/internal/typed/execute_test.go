@@ -16,7 +16,7 @@ func TestNeighborsInTheFeedShareALabelOnlyIfNothingDiffers(t *testing.T) {
 		m := &Machine{cfg: Config{ErrorOf: func(*Response) error { return errRefused }}}
 		for _, change := range changes {
 			e := execution{from: commandSource{batch: &batch{commands: make([]batched, 1)}}, response: Response{Result: []byte("1")}}
-			m.publish(&e, change(&e))
+			m.publish(&e, change(&e), false)
 			all = append(all, *m.current.commands[len(all)].CommandMeta)
 		}
 		return all
