@@ -29,6 +29,11 @@ func (q *retryQueue) len() int { return q.next.Len() }
 func (q *retryQueue) push(l *lane) {
 	q.arrivals++
 	l.arrival = q.arrivals
+	q.restore(l)
+}
+
+// restore adds a lane that remove has taken out, at its place in the order of arrival.
+func (q *retryQueue) restore(l *lane) {
 	q.next.Set(l)
 	q.other.Set(l)
 }

@@ -157,7 +157,7 @@ func (s *scheduler) scan(v view) {
 			// The key has not been tried here. Its new message moves it ahead of the other retries, but not of fresh lanes.
 			s.lanesCreated++
 			l.serial = s.lanesCreated
-			s.retries.push(l)
+			s.retries.restore(l)
 		}
 	}
 	if s.scanned.number-from > count { // a number without a message may come from Outbox.Drop

@@ -78,18 +78,18 @@ func (e *evidence) types(t, old, later *Type) {
 // members counts the members that only one side has, and descends into those that all three have. own holds the members
 // of the third type.
 func (e *evidence) members(own, old, later []*Member) {
-	find := findMember
+	find := func(in []*Member, m *Member, _ []*Member) *Member { return findMember(in, m.Name) }
 	if e.ofClient {
-		find = findJSONMember
+		find = findPartner
 		later = slices.DeleteFunc(slices.Clone(later), func(m *Member) bool { return m.Type.Kind == kindDropped })
 	}
 	for _, before := range old {
-		switch m, after := find(own, before.Name), find(later, before.Name); {
+		switch m, after := find(own, before, old), find(later, before, old); {
 		case before.Type.Kind == kindDropped:
 		case after == nil:
 			tally(&e.oldOnly, &e.oldMatched, m != nil && m.Type.Kind != kindDropped)
 		case m != nil:
-			if e.ofClient && before.Type.Kind != kindPointer && after.Type.Kind == kindPointer && !m.Type.isOpaque() {
+			if e.ofClient && before.Type.Kind != kindPointer && after.Type.Kind == kindPointer && !m.Type.holdsNull() {
 				tally(&e.oldOnly, &e.oldMatched, m.Type.Kind != kindPointer)
 				tally(&e.laterOnly, &e.laterMatched, m.Type.Kind == kindPointer)
 			}
@@ -97,8 +97,8 @@ func (e *evidence) members(own, old, later []*Member) {
 		}
 	}
 	for _, after := range later {
-		switch m := find(own, after.Name); {
-		case find(old, after.Name) != nil:
+		switch m := find(own, after, later); {
+		case find(old, after, later) != nil:
 		case m != nil && m.Type.Kind == kindDropped:
 			tally(&e.laterOnly, &e.laterDropped, true)
 		default:

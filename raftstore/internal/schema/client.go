@@ -135,6 +135,18 @@ func findJSONMember(members []*Member, name string) *Member {
 	return nil
 }
 
+// findPartner is like findJSONMember for the name of m, but leaves a member to a sibling of m that has exactly its name.
+func findPartner(in []*Member, m *Member, siblings []*Member) *Member {
+	partner := findJSONMember(in, m.Name)
+	if partner != nil && partner.Name != m.Name && findMember(siblings, partner.Name) != nil {
+		return nil
+	}
+	return partner
+}
+
+// holdsNull reports whether t can stand for null although it is no pointer, as a json.RawMessage can.
+func (t *Type) holdsNull() bool { return t.Kind == kindAny || string(t.Zero) == "null" }
+
 // WithInnerConversions adds a conversion for each named type that one of the conversions replaces within its value. A route
 // may have just that part of what is converted, such as one record of the state. The additions only serve DescribeRoute.
 func WithInnerConversions(conversions []Conversion) (all []Conversion) {
@@ -162,7 +174,7 @@ func WithInnerConversions(conversions []Conversion) (all []Conversion) {
 			for _, before := range reflect.VisibleFields(from) {
 				for _, after := range reflect.VisibleFields(to) {
 					sameName := before.Name == after.Name || strings.EqualFold(jsonNameOf(before), jsonNameOf(after))
-					if sameName && before.IsExported() {
+					if sameName && before.IsExported() && after.IsExported() {
 						walk(before.Type, after.Type)
 					}
 				}

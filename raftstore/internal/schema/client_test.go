@@ -1,8 +1,10 @@
 package schema
 
 import (
+	"encoding/json"
 	"reflect"
 	"testing"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
@@ -36,6 +38,13 @@ func TestWhichClientsAreOutdated(t *testing.T) {
 		tagged struct {
 			Cost cents `json:"price"`
 		}
+		until      struct{ Until time.Time }
+		maybeUntil struct{ Until *time.Time }
+		twoCases   struct {
+			ID    int
+			Other int `json:"id"`
+		}
+		oneCase  struct{ ID, Other int }
 		optional struct{ Price *dollars }
 		name     struct{ Name string }
 		title    struct{ Title string }
@@ -65,6 +74,9 @@ func TestWhichClientsAreOutdated(t *testing.T) {
 		"a new type and a new tag":    {oldPrice{}, tagged{}, tagged{}, oldPrice{}, "arguments.Price ", "result.Price "},
 		"a part under a new Go name":  {oldPrice{}, tagged{}, cents(0), dollars(0), "arguments is", "result is"},
 		"a key of a converted map":    {map[dollars]int{}, map[cents]int{}, price{}, oldPrice{}, "arguments.Price ", "result.Price "},
+		"a time became a pointer":     {until{}, maybeUntil{}, maybeUntil{}, until{}, "arguments.Until ", "result.Until "},
+		"raw JSON for a pointer":      {until{}, maybeUntil{}, maybeUntil{}, struct{ Until json.RawMessage }{}, served, served},
+		"names that differ in case":   {twoCases{}, oneCase{}, oneCase{}, twoCases{}, "arguments.I", "result.I"},
 		"both names of a field":       {name{}, title{}, title{}, both{}, served, served},
 		"a map for a struct":          {dollars(0), cents(0), price{}, map[string]dollars{}, "arguments.Price ", "result.Price "},
 		"a struct for a map":          {dollars(0), cents(0), map[string]cents{}, oldPrice{}, "arguments[*] ", "result[*] "},
