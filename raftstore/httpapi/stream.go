@@ -170,6 +170,9 @@ func (s *stream) send(c change) error {
 			return err
 		}
 	}
+	if seen.events >= count { // a flush before the first line would send the status without its headers
+		return nil
+	}
 	return http.NewResponseController(s.w).Flush()
 }
 
