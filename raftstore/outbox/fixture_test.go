@@ -90,7 +90,8 @@ func start(t *testing.T, nodes int, format uint32, tune ...func(*raftstore.Confi
 	return f
 }
 
-// run delivers on all nodes, and notes each attempt.
+// run delivers on all nodes, and notes each attempt. It returns once the leader's scheduler has started, because that treats
+// earlier messages as those of another leader.
 func (f *fixture) run(opts outbox.Options, deliver func(context.Context, message) (string, error)) {
 	for _, n := range f.Running() {
 		go mail.Run(f.t.Context(), n.Inside(), func(ctx context.Context, m message) (string, error) {
@@ -100,6 +101,8 @@ func (f *fixture) run(opts outbox.Options, deliver func(context.Context, message
 			return deliver(ctx, m)
 		}, opts)
 	}
+	f.Leader()
+	time.Sleep(10 * time.Millisecond)
 }
 
 func (f *fixture) attempts() []message {
