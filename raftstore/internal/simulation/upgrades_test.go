@@ -132,6 +132,9 @@ type hotels struct {
 	requests atomic.Int64
 	// ordinary makes the clients send only bookings that no slip affects.
 	ordinary atomic.Bool
+	// absent is a host whose clients send only such bookings. Its node may forward them when it returns. An affected one would
+	// then be compared with that node's outcome, and rightly stop the newer nodes.
+	absent atomic.Pointer[sim.Host]
 
 	mu       sync.Mutex
 	releases map[*sim.Host]*hotelRelease
@@ -192,7 +195,7 @@ func (h *hotels) RunWorkload(ctx context.Context) {
 
 func (h *hotels) Probe(ctx context.Context, p *sim.Process) error {
 	number := h.requests.Add(1)
-	if number%3 == 0 && !h.ordinary.Load() {
+	if number%3 == 0 && !h.ordinary.Load() && h.absent.Load() != p.Host {
 		number = -number
 	}
 	version, err := hotelClient.book.Do(ctx, hotelOf(p), request{Number: number})
@@ -347,6 +350,7 @@ func (h *hotels) forgetVersionWhileAway(inj sim.Injection) {
 		h.AwaitHealthy()
 	}
 	inj.Victim.ExpectStop(raftstore.ErrLogicChanged)
+	h.absent.Store(inj.Victim)
 	var away sync.WaitGroup
 	away.Go(func() { h.Inject(sim.Pick(inj.RNG, "kill", "power", "isolate"), inj.Victim, 8*time.Second) })
 	h.Sleep(3 * time.Second)
