@@ -32,6 +32,8 @@ type Receipt struct {
 	Skipped  bool            // ResubmitOnce has submitted nothing; DriverID is the earlier resubmission
 	Warnings []string        // for properties that are unknown or have no effect
 	Run      api.RunDecision // only for a NamedRun
+	// Differences names the parts in which a NamedRun differs from the job of DriverID; see api.SubmissionResponse.
+	Differences []string
 }
 
 // Submit puts a driver into the queue. When it returns without an error the
@@ -59,11 +61,10 @@ func (s *Service) describeAndSubmit(ctx context.Context, sub launch.Submission, 
 
 // submitOptions relate a submission to earlier drivers.
 type submitOptions struct {
-	resubmitOf string          // the id of the driver that is submitted again, or ""
-	once       bool            // skip the submission if resubmitOf has been resubmitted already
-	replace    bool            // see Service.Replace
-	run        *fsmpb.NamedRun // nil unless the submission is a NamedRun
-	supersede  bool            // see api.NamedRun
+	resubmitOf string        // the id of the driver that is submitted again, or ""
+	once       bool          // skip the submission if resubmitOf has been resubmitted already
+	replace    bool          // see Service.Replace
+	run        *api.NamedRun // nil unless the submission is a NamedRun
 }
 
 // submit proposes the driver that d describes, and waits until the command is applied. If a new driver results, the
@@ -78,7 +79,6 @@ func (s *Service) submit(
 	cmd.User = req.User
 	cmd.Replace = opts.replace
 	cmd.Repeats, cmd.Once = opts.resubmitOf, opts.once
-	cmd.NamedRun, cmd.Supersede = opts.run, opts.supersede
 	// A restored or recovered cluster may turn out to be a copy, which would accept the driver but never run it.
 	if !framework.AwaitOwnerCheck(ctx, s.state) {
 		return Receipt{}, &fsm.RefusedError{Code: fsm.CodeNotReady, Message: frameworkid.OwnerCheckMessage}
@@ -97,12 +97,21 @@ func (s *Service) submit(
 			warnings = append(warnings, defaultLimitsIgnored)
 		}
 	}
+	var runWarnings []string
+	if opts.run != nil {
+		if runWarnings, err = s.addRun(ctx, cmd, d, opts.run); err != nil {
+			return Receipt{}, err
+		}
+	}
 	if err := s.requireGatedFields(ctx, cmd); err != nil {
 		return Receipt{}, err
 	}
 	stamp := s.stamp("submit", req.Key)
 	stamp.Fingerprint = fingerprint(req.Key, cmd)
 	r, err := s.write(ctx, fsm.NumberSubmitDriver, stamp, cmd)
+	if err == nil && fsm.Code(r.Code) == fsm.CodeOtherJob {
+		return refuseOtherJob(r)
+	}
 	if err == nil {
 		r.Message = query.WithFileName(r.Message, cmd.Spec)
 		err = fsm.ResultError(r)
@@ -116,6 +125,7 @@ func (s *Service) submit(
 	out := Receipt{DriverID: r.DriverId, Repeated: r.RepeatedRequest, Skipped: fsm.Code(r.Code) == fsm.CodeUnchanged}
 	if opts.run != nil {
 		out.Run = runDecisions[fsm.Code(r.Code)]
+		out.Differences, out.Warnings = differencesIn(r), runWarnings
 	}
 	if fsm.Code(r.Code) != fsm.CodeOK { // there is no new driver to warn about
 		return out, nil
@@ -269,35 +279,6 @@ func (s *Service) resubmit(ctx context.Context, opts submitOptions, req Request)
 		return Receipt{}, err
 	}
 	return s.submit(ctx, desc, nil, opts, req)
-}
-
-// NamedRun is the Operation that submits a driver, unless the user's run of this name has a live driver, or has
-// succeeded in this generation. Receipt.Run says which was the case. The errors are those of Service.Submit and
-// Service.Replace.
-type NamedRun struct {
-	Run        api.NamedRun
-	Submission launch.Submission
-}
-
-// submitRun performs a NamedRun.
-func (s *Service) submitRun(ctx context.Context, r NamedRun, req Request) (Receipt, error) {
-	if err := r.Run.Validate(); err != nil {
-		return Receipt{}, &launch.InvalidError{Key: "run", Reason: err.Error()}
-	}
-	// Only hashes are stored, so a name takes little space and reveals nothing. The length prefix keeps the boundary
-	// between the user and the name unambiguous.
-	key := sha256.Sum256(fmt.Appendf(nil, "%d:%s%s", len(req.User), req.User, r.Run.Name))
-	generation := sha256.Sum256([]byte(r.Run.Generation))
-	run := &fsmpb.NamedRun{Key: key[:16], Generations: []uint64{binary.BigEndian.Uint64(generation[:])}}
-	return s.describeAndSubmit(ctx, r.Submission, submitOptions{run: run, supersede: r.Run.Supersede, replace: r.Run.Replace}, req)
-}
-
-// runDecisions translates the state machine's result for a named run into the API's terms.
-var runDecisions = map[fsm.Code]api.RunDecision{
-	fsm.CodeOK:             api.RunStarted,
-	fsm.CodeAttached:       api.RunAttached,
-	fsm.CodeSucceeded:      api.RunSucceeded,
-	fsm.CodeKillingRunning: api.RunStopping,
 }
 
 // gatedField is a field of a SubmitDriver command that earlier command sets don't have. An older member would drop the

@@ -75,7 +75,7 @@ func TestEveryFieldOfASubmissionIsPassedOn(t *testing.T) {
 		return c
 	}
 	// Callers add the user, and an import adds the ID and the time. Labels is reserved.
-	fill.Written(t, submission(description()), "User Labels DriverId SubmittedMs Repeats Once Replace NamedRun Supersede "+
+	fill.Written(t, submission(description()), "User Labels DriverId SubmittedMs Repeats Once Replace NamedRun Supersede RequireSameJob "+
 		"ExecutorCores ExecutorMemMib")
 	// Spec contains the whole description, so it would hide a field that is missing elsewhere.
 	fill.Reads(t, description, func(d *launch.Description) *fsmpb.SubmitDriver {
@@ -104,7 +104,7 @@ func TestEveryFieldOfAnImportedDriverIsPassedOn(t *testing.T) {
 	fill.Reads(t, importedDriver, command, "Cores MemoryMiB") // a valid submission has its own
 	// Spark's dispatcher stores neither the agent's host nor the user.
 	fill.Written(t, command(importedDriver()), "AgentHost Driver.User Driver.IdPrefix Driver.Labels Driver.Repeats "+
-		"Driver.Once Driver.Replace Driver.Supersede Driver.NamedRun Driver.ExecutorCores Driver.ExecutorMemMib")
+		"Driver.Once Driver.Replace Driver.Supersede Driver.RequireSameJob Driver.NamedRun Driver.ExecutorCores Driver.ExecutorMemMib")
 }
 
 func TestEveryFieldOfAnInvalidSubmissionIsKept(t *testing.T) {
@@ -155,6 +155,7 @@ func TestEveryFieldOfAScheduleIsPassedOn(t *testing.T) {
 	got, _ := log.State.View().Schedule("nightly")
 	fill.Written(t, got, "Driver.ExecutorCores Driver.ExecutorMemMib "+ // only with executors from the nodes
 		"RestoredFromMs "+ // only after a restore
+		"Driver.RequireSameJob "+ // only for named runs
 		"Driver.IdPrefix Driver.Labels Driver.DriverId Driver.SubmittedMs Driver.Supersede Driver.NamedRun "+ // not used by schedules
 		"Paused Note NextMs QueuedMs WaitingMs Blocked Runs SuccessMs Missed Skipped Refused MissedMs Restored DoubtfulMs "+
 		"Driver.Repeats Driver.Once Driver.Replace HandledMs Former DelayedMs UncertainMs Backfill Failures FailedRun FailedForMs OwnerRevoked") // set later

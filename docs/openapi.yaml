@@ -163,6 +163,7 @@ paths:
         style: form
         explode: true
       - {name: cause, in: query, description: Filter by the cause of the latest failure. Numbers and other details that vary between similar failures are ignored., schema: {type: string}}
+      - {name: runName, in: query, description: "Filter by the name of a run, as in `/v1/runs`.", schema: {type: string, maxLength: 4096}}
       - {name: name, in: query, description: Filter by application name., schema: {type: string}}
       - {name: q, in: query, description: "Search for a substring of the ID, name, main class or user (case-insensitive).", schema: {type: string}}
       - {name: since, in: query, description: "Return only drivers submitted at or after this time, given in RFC 3339 format or as milliseconds since the Unix epoch.", schema: {type: string}}
@@ -250,6 +251,7 @@ paths:
         - {name: name, in: query, required: true, description: "Any text of up to 4,096 bytes.", schema: {type: string, minLength: 1, maxLength: 4096}}
         - {name: generation, in: query, description: "Any such text. A run that has succeeded is repeated only for another generation.", schema: {type: string, maxLength: 4096}}
         - {name: supersede, in: query, description: "Kill a live driver of another generation, instead of attaching to it.", schema: {type: boolean}}
+        - {name: requireSameJob, in: query, description: "Refuse the submission if the run is live or has succeeded with a different job. The response then has `success: false` and `differences`.", schema: {type: boolean}}
         - {name: replace, in: query, description: "Make a new driver a replacement, as in `/v1/replacements`.", schema: {type: boolean}}
       requestBody:
         required: true
@@ -2360,6 +2362,12 @@ components:
           description: |
             Only from `/v1/runs`. The driver is new (`started`), was live already (`attached`), has finished (`succeeded`), or is being
             killed (`stopping`). In the last case, wait for its end, and then send a new request.
+        differences:
+          type: array
+          items: {type: string}
+          description: |
+            Only from `/v1/runs`, if the submitted job was not started and differs from that of the run's driver. It names the parts:
+            `command`, `application`, `class`, `arguments`, `files`, `environment`, `resources`, `queue` or `properties`.
         message: {type: string, description: "Why the submission was rejected. If it was accepted, this holds any warnings, because spark-submit displays only this field."}
         serverSparkVersion: {type: string}
         submissionId: {type: string}
@@ -2444,6 +2452,8 @@ components:
         runKind: {type: string, description: "`backfill`, or `again` for a rerun of an earlier time. Omitted for a regular run."}
         held: {type: boolean, description: "The run is waiting for its turn under the overlap rule, or for the end of a pause."}
         replacing: {type: boolean, description: The driver is waiting for the end of those that it replaces.}
+        runName: {type: string, description: "The name of the driver's run, from `/v1/runs`. It is redacted, and truncated to 200 bytes."}
+        runGeneration: {type: string, description: "The generation that has started the driver, in the same form."}
         resubmissionOf: {type: string, description: The driver that this one repeats.}
         resubmittedAs: {type: string, description: The driver that has taken over the job of this one.}
     Quota:

@@ -304,6 +304,7 @@ const (
 	CodeRequestMismatch Code = 108 // the request id was used for a different request
 	CodeFrameworkID     Code = 109 // not the committed framework id
 	CodeForbidden       Code = 110 // the user may not use the queue
+	CodeOtherJob        Code = 111 // the named run has another job
 )
 
 // firstRefusal is the lowest code that is a refusal.
@@ -318,6 +319,7 @@ var codeNames = map[Code]string{
 	CodeIllegal: "illegal", CodeConflict: "conflict", CodeMalformed: "malformed",
 	CodeUnknownCommand: "unknown_command", CodeRequestMismatch: "request_mismatch",
 	CodeFrameworkID: "framework_id", CodeForbidden: "forbidden", CodeAttached: "attached", CodeSucceeded: "succeeded",
+	CodeOtherJob: "other_job",
 }
 
 // String returns the code's name, such as "queue_full".

@@ -19,6 +19,9 @@ import (
 // applySubmitDriver queues a new driver. Submissions that relate to earlier drivers (named runs, replacements and
 // resubmissions) branch off to driver_resubmit.go, each behind the gate of its feature.
 func applySubmitDriver(t *txn, c *fsmpb.SubmitDriver) *fsmpb.Result {
+	if c.NamedRun != nil && t.set < commandset.RunJobsSince { // older members drop the other fields
+		c.NamedRun = &fsmpb.NamedRun{Key: c.NamedRun.Key, Generations: c.NamedRun.Generations}
+	}
 	if c.NamedRun != nil && t.set >= commandset.NamedRunsSince {
 		if r := t.joinRun(c); r != nil {
 			return r

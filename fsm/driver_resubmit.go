@@ -7,7 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/namedrun"
 )
 
 // This file handles the three kinds of submission that relate to earlier drivers. A resubmission repeats a driver. A
@@ -287,24 +290,34 @@ func (t *trees) latestOfRun(run *fsmpb.NamedRun) (latest *Driver) {
 }
 
 // joinRun returns the result of a submission that its named run's latest driver makes unnecessary, or must wait for. It
-// returns nil if the run needs a new driver.
+// returns nil if the run needs a new driver, which may have any job.
+//
+// With CodeAttached, CodeSucceeded and CodeOtherJob, the message lists the parts in which the jobs differ, separated by
+// commas. Messages are cached, so a repeated request gets the same list.
 func (t *txn) joinRun(c *fsmpb.SubmitDriver) *fsmpb.Result {
 	run := c.NamedRun
 	if len(run.Key) != namedRunKeyLength || len(run.Generations) != 1 {
 		return refuse(CodeMalformed, "a named run needs a key of %d bytes and one generation", namedRunKeyLength)
+	}
+	if proto.Size(run) > maxText {
+		return refuse(CodeMalformed, "the name, generation and fingerprint of a run are too long")
 	}
 	d := t.records.latestOfRun(run)
 	if d == nil {
 		return nil
 	}
 	sameGeneration := slices.Contains(d.NamedRun.GetGenerations(), run.Generations[0])
+	succeeded := d.State == DriverFinished && sameGeneration
+	differences := strings.Join(namedrun.Differences(d.NamedRun.GetJob(), run.Job), ",")
 	switch {
-	case d.State == DriverFinished && sameGeneration:
-		return &fsmpb.Result{Code: uint32(CodeSucceeded), DriverId: d.ID}
-	case d.State.Terminal():
+	case d.State.Terminal() && !succeeded:
 		return nil
 	case d.State == DriverKilling: // it may yet succeed, so the client must ask again
 		return &fsmpb.Result{Code: uint32(CodeKillingRunning), DriverId: d.ID}
+	case differences != "" && c.RequireSameJob:
+		return &fsmpb.Result{Code: uint32(CodeOtherJob), DriverId: d.ID, Message: differences}
+	case succeeded:
+		return &fsmpb.Result{Code: uint32(CodeSucceeded), DriverId: d.ID, Message: differences}
 	// The users differ if an operator has resubmitted the driver, and then this user may not kill it.
 	case !sameGeneration && c.Supersede && d.User == c.User:
 		applyKillDriver(t, &fsmpb.KillDriver{DriverId: d.ID, Reason: "superseded by another generation of its run", User: c.User})
@@ -314,10 +327,11 @@ func (t *txn) joinRun(c *fsmpb.SubmitDriver) *fsmpb.Result {
 	case !sameGeneration:
 		generations := slices.Concat(d.NamedRun.GetGenerations(), run.Generations)
 		next := *d
-		next.NamedRun = &fsmpb.NamedRun{Key: run.Key, Generations: generations[max(len(generations)-maxGenerations, 0):]}
+		next.NamedRun = proto.CloneOf(d.NamedRun)
+		next.NamedRun.Generations = generations[max(len(generations)-maxGenerations, 0):]
 		t.updateSilently(d, &next)
 	}
-	return &fsmpb.Result{Code: uint32(CodeAttached), DriverId: d.ID}
+	return &fsmpb.Result{Code: uint32(CodeAttached), DriverId: d.ID, Message: differences}
 }
 
 // continueRun puts the resubmission c into the named run of old, the driver that it repeats, so that the client finds
@@ -328,7 +342,8 @@ func (t *txn) continueRun(c *fsmpb.SubmitDriver, old *Driver) *fsmpb.Result {
 		return refuse(CodeConflict, "a named run has one driver at a time, and %s has not ended; "+
 			"wait for it with 'status --wait', or stop it with 'kill --wait'", latest.ID)
 	}
-	c.NamedRun = latest.NamedRun
+	c.NamedRun = proto.CloneOf(latest.NamedRun)
+	c.NamedRun.Job = old.NamedRun.Job // the latest driver may have had another job
 	return nil
 }
 

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
@@ -216,6 +219,24 @@ func (n *node) wantRun(name string, generation uint64, want Code) (id string) {
 	return r.DriverId
 }
 
+// namedJob is like namedRun, with a fingerprint in which only the command varies.
+func namedJob(name string, generation uint64, command uint32, requireSame bool) *fsmpb.SubmitDriver {
+	c := namedRun(name, generation)
+	c.NamedRun.Name, c.NamedRun.Generation = name, fmt.Sprint(generation)
+	c.NamedRun.Job, c.RequireSameJob = []uint32{command, 7}, requireSame
+	return c
+}
+
+// wantJob requires the code and the differences that a submission gets.
+func (n *node) wantJob(c *fsmpb.SubmitDriver, want Code, differences string) (id string) {
+	n.t.Helper()
+	r := n.do(NumberSubmitDriver, c)
+	if Code(r.Code) != want || r.Message != differences {
+		n.t.Fatalf("%v: got %s and %q, want %s and %q", c.NamedRun, Code(r.Code), r.Message, want, differences)
+	}
+	return r.DriverId
+}
+
 // restart replaces the state with its own snapshot.
 func (n *node) restart() {
 	n.t.Helper()
@@ -232,6 +253,7 @@ func TestNamedRunsFollowTheirModel(t *testing.T) {
 		id     string
 		state  DriverState
 		counts [3]bool // by generation
+		job    uint32
 	}
 	n, dice := subscribed(t), rand.New(rand.NewPCG(1, 2))
 	n.policy(func(p *Policy) { p.RetainedDrivers = 1 })
@@ -239,6 +261,12 @@ func TestNamedRunsFollowTheirModel(t *testing.T) {
 	for range 2000 {
 		i, generation := dice.IntN(len(runs)), dice.Uint64N(3)
 		m, name := &runs[i], fmt.Sprint("run", i)
+		job, requireSame := dice.Uint32N(2), dice.IntN(2) == 0
+		c, differences := namedJob(name, generation, job, requireSame), ""
+		if job != m.job {
+			differences = "command"
+		}
+		succeeded := m.state == DriverFinished && m.counts[generation]
 		switch step := dice.IntN(20); {
 		case step == 0:
 			n.restart()
@@ -249,14 +277,17 @@ func TestNamedRunsFollowTheirModel(t *testing.T) {
 			n.status(m.id, []TaskState{TaskFinished, TaskFailed, TaskLost}[step%3])
 			m.state = n.driver(m.id).State
 		case m.state == DriverKilling:
-			assert.Equal(t, "the driver to wait for", n.wantRun(name, generation, CodeKillingRunning), m.id)
+			assert.Equal(t, "the driver to wait for", n.wantJob(c, CodeKillingRunning, ""), m.id)
+		case requireSame && job != m.job && (m.state.Active() || succeeded):
+			c.Supersede = step%2 == 0
+			assert.Equal(t, "the driver of the other job", n.wantJob(c, CodeOtherJob, differences), m.id)
 		case m.state.Active():
-			assert.Equal(t, "the live driver", n.wantRun(name, generation, CodeAttached), m.id)
+			assert.Equal(t, "the live driver", n.wantJob(c, CodeAttached, differences), m.id)
 			m.counts[generation] = true
-		case m.state == DriverFinished && m.counts[generation]:
-			assert.Equal(t, "the successful driver", n.wantRun(name, generation, CodeSucceeded), m.id)
+		case succeeded:
+			assert.Equal(t, "the successful driver", n.wantJob(c, CodeSucceeded, differences), m.id)
 		default:
-			*m = model{id: n.launch(n.wantRun(name, generation, CodeOK)), state: DriverLaunching}
+			*m = model{id: n.launch(n.wantJob(c, CodeOK, "")), state: DriverLaunching, job: job}
 			m.counts[generation] = true
 		}
 	}
@@ -328,4 +359,47 @@ func TestASupersededDriverDoesNotCountEvenIfItSucceeds(t *testing.T) {
 	}
 	n.status(old, TaskFinished)
 	n.wantRun("a", 1, CodeOK)
+}
+
+func TestARunFromBeforeTheUpgradeHasNoNameAndMatchesAnyJob(t *testing.T) {
+	n := subscribed(t)
+	n.set = commandset.RunJobsSince - 1
+	id := n.wantJob(namedJob("a", 0, 1, true), CodeOK, "")
+	assert.Equal(t, "the run is stored as 0.7.0 would", proto.Equal(n.driver(id).NamedRun, namedRun("a", 0).NamedRun), true)
+	n.set = commandset.RunJobsSince
+	n.wantJob(namedJob("a", 0, 2, true), CodeAttached, "")
+}
+
+func TestAResubmissionGivesItsRunTheJobThatItRepeats(t *testing.T) {
+	n := subscribed(t)
+	first := n.launch(n.wantJob(namedJob("a", 0, 1, true), CodeOK, ""))
+	n.status(first, TaskFailed)
+	second := n.launch(n.wantJob(namedJob("a", 0, 2, true), CodeOK, ""))
+	n.status(second, TaskFailed)
+	third := n.ok(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Repeats: first}).DriverId
+	n.wantJob(namedJob("a", 0, 2, true), CodeOtherJob, "command")
+	n.wantJob(namedJob("a", 1, 1, true), CodeAttached, "")
+	run := n.driver(third).NamedRun
+	assert.Equal(t, "the name and the generation", run.Name+" "+run.Generation, "a 0")
+	assert.Equal(t, "the command of the second driver", n.driver(second).NamedRun.Job[0], 2)
+}
+
+func TestARepeatedRequestGetsTheSameDifferences(t *testing.T) {
+	for requireSame, want := range map[bool]Code{false: CodeAttached, true: CodeOtherJob} {
+		n := subscribed(t)
+		id := n.launch(n.wantJob(namedJob("a", 0, 1, false), CodeOK, ""))
+		stamp := n.stamp()
+		n.stamped(NumberSubmitDriver, stamp, namedJob("a", 0, 2, requireSame))
+		n.status(id, TaskFailed) // a new request would now start a driver
+		n.restart()
+		r := n.stamped(NumberSubmitDriver, stamp, namedJob("a", 0, 2, requireSame))
+		wantCode(t, r.Code, want)
+		assert.Equal(t, "the driver and the differences", r.DriverId+" "+r.Message, id+" command")
+	}
+}
+
+func TestTheSizeOfANamedRunIsLimited(t *testing.T) {
+	c := namedRun("a", 0)
+	c.NamedRun.Name = strings.Repeat("x", maxText)
+	wantCode(t, subscribed(t).do(NumberSubmitDriver, c).Code, CodeMalformed)
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/namedrun"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -170,7 +171,7 @@ func TestOutcomesNeedNoMoreMemoryThanIsCounted(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return int(m.HeapAlloc)
 	}
-	for table, fit := range map[memoTable]int{driverOutcomes: 130_000, namedRunOutcomes: 90_000} {
+	for table, fit := range map[memoTable]int{driverOutcomes: 130_000, namedRunOutcomes: 70_000} {
 		n := subscribed(t)
 		d := *n.driver(n.finish(1)[0])
 		d.User = "airflow"
@@ -179,6 +180,8 @@ func TestOutcomesNeedNoMoreMemoryThanIsCounted(t *testing.T) {
 			d.ID = fmt.Sprintf("driver-20261231120000-%06d", d.Seq)
 			if table == namedRunOutcomes {
 				d.NamedRun = &fsmpb.NamedRun{Key: []byte(d.ID[12:]), Generations: []uint64{1}}
+				d.NamedRun.Name, d.NamedRun.Generation = "etl/load/scheduled__2027-01-01T00:00:00+00:00", "1"
+				d.NamedRun.Job = make([]uint32, namedrun.Parts)
 			}
 			(&txn{State: n.s}).keepOutcome(&d)
 		}

@@ -98,13 +98,14 @@ func TestCommandsPassOnEveryField(t *testing.T) {
 	}
 	// An ID that is given makes the prefix unnecessary. Labels is reserved, and Repeats needs an earlier driver.
 	applied(t, NumberSubmitDriver, withFile, func(c *fsmpb.SubmitDriver) {
-		c.NamedRun = namedRun("a", 1).NamedRun
+		c.NamedRun.Key, c.NamedRun.Generations = namedRun("a", 1).NamedRun.Key, []uint64{1}
 		c.User, c.Files = "ann", []string{someHash}
 		c.Once, c.Replace = false, false
-	}, "IdPrefix Labels Repeats Supersede")
+	}, "IdPrefix Labels Repeats Supersede RequireSameJob")
 	applied(t, NumberImportDriver, newNode, func(c *fsmpb.ImportDriver) {
 		c.State, c.TaskId, c.Last.State = string(DriverRetrying), TaskID(c.Driver.DriverId, c.Attempt), int32(TaskFailed)
-	}, "Driver.IdPrefix Driver.Labels Driver.Repeats Driver.Once Driver.Replace Driver.NamedRun Driver.Supersede Last.TaskId")
+	}, "Driver.IdPrefix Driver.Labels Driver.Repeats Driver.Once Driver.Replace Driver.NamedRun Driver.Supersede "+
+		"Driver.RequireSameJob Last.TaskId")
 	applied(t, NumberSetSchedule, withFile, func(c *fsmpb.SetSchedule) {
 		c.Schedule.Driver.User, c.Schedule.Driver.Files = "ann", []string{someHash}
 		c.Revision, c.Schedule.Overlap, c.Schedule.Driver.DriverId = 0, OverlapAllow, ""

@@ -91,10 +91,17 @@ func small(t testing.TB) *node {
 	smallLimits(n)
 	smallSet9(n)
 	smallSet10(n)
+	smallNamedJob(n)
 	smallSchedules(n)
 	n.ok(NumberSetOwner, &fsmpb.SetOwner{FrameworkId: n.s.Framework().ID, Generation: 3, Replaces: "A"})
 	n.ok(NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
 	return n
+}
+
+// smallNamedJob adds a named run with a name and a fingerprint, and the cached refusal of another job.
+func smallNamedJob(n *node) {
+	n.ok(NumberSubmitDriver, namedJob("load", 1, 1, false))
+	n.do(NumberSubmitDriver, namedJob("load", 1, 2, true))
 }
 
 // smallSet10 adds a named run with an outcome and a live driver, and an answer.

@@ -3,13 +3,16 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
@@ -35,6 +38,96 @@ func TestOneCommandLineServesEveryTryOfATask(t *testing.T) {
 		assert.Contains(t, notes, "log line")
 	}
 	s.wantStarts(3)
+}
+
+func TestAnotherJobDoesNotPassForARepetition(t *testing.T) {
+	s := newSite(t, "")
+	const submit = "submit --wait --run-name load"
+	const strict = submit + " --require-same-job"
+	s.run(1, strict, s.job("false")) // a failed run accepts any job
+	id, _ := s.run(0, strict, s.job("echo orders"))
+	for range 2 { // with the record, and then with the outcome
+		out, notes := s.run(0, strict+" --json -c spark.mesos.driver.labels=airflow.task:other", s.job("echo orders"))
+		assert.Equal(t, "a repetition has differences", strings.Contains(out+notes, "differ"), false)
+		out, notes = s.run(0, submit+" --env TABLE=users", s.job("echo users"))
+		assert.Equal(t, "standard output", out, id)
+		assert.Contains(t, notes, id+", whose job differs in: command, environment.")
+		assert.Equal(t, "values are shown", strings.Contains(notes, "users") || strings.Contains(notes, "orders"), false)
+		out, _ = s.run(0, submit+" --json", s.job("echo users"))
+		assert.Contains(t, out, "\"differences\": [\n    \"command\"\n  ]", `"runName": "load"`)
+		s.once("/v1/runs", lose)
+		out, notes = s.run(cli.ExitUsage, strict+" --json", s.job("echo users"))
+		assert.Contains(t, out, `"success": false`, `"differences"`, id)
+		assert.Contains(t, notes, "differs in: command", "change --run-generation")
+		s.forgetRecords()
+	}
+	s.wantStarts(2)
+	s.run(0, strict+" --run-generation 2", s.job("echo users"))
+	s.wantStarts(3)
+}
+
+func TestARefusedJobKillsNothing(t *testing.T) {
+	s := newSite(t, "")
+	const submit = "submit --run-name a --name a --cores 999 --require-same-job"
+	id, _ := s.run(0, submit+" --command true")
+	out, _ := s.run(cli.ExitUsage, submit+" --command false --run-generation 2 --supersede --replace --kill-on-signal")
+	assert.Equal(t, "standard output", out, "")
+	out, _ = s.run(0, "list -q --state QUEUED")
+	assert.Equal(t, "queued drivers", out, id)
+}
+
+func TestUploadedFilesCountByTheirContents(t *testing.T) {
+	s := newSite(t, "")
+	const submit = "submit --wait --run-name a --require-same-job --upload --command true --files"
+	s.run(0, submit, clitest.File(t, "in.csv", "rows"))
+	s.run(0, submit, clitest.File(t, "in.csv", "rows")) // in another directory
+	_, notes := s.run(cli.ExitUsage, submit, clitest.File(t, "in.csv", "other rows"))
+	assert.Contains(t, notes, "differs in: files\n")
+}
+
+func TestARunCanBeSeenAndSelected(t *testing.T) {
+	s := newSite(t, "")
+	const name = "load\n\xff hunter22"
+	id, _ := s.run(0, "submit --cores 999 --command true --env DB_PASSWORD=hunter22 --run-generation token=abc --run-name", name)
+	s.run(0, "submit --cores 999 --command true --run-name other")
+	s.run(0, "submit --cores 999 --command true")
+	out, _ := s.run(0, "status --run", id)
+	assert.Contains(t, out, "run name        load\\n\uFFFD "+redact.Mask+"\n", "run generation  token="+redact.Mask+"\n")
+	out, _ = s.run(0, "status", id)
+	assert.Equal(t, "scripts get new rows", strings.Contains(out, "\nrun "), false)
+	out, _ = s.run(0, "list -q --run-name", name)
+	assert.Equal(t, "the run's drivers", out, id)
+	_, notes := s.run(1, "list --run-name", strings.Repeat("x", 4097))
+	assert.Contains(t, notes, "at most 4096 bytes")
+}
+
+func TestAHoldDropsNamesAndFingerprints(t *testing.T) {
+	s := newSite(t, "10")
+	const submit = "submit --wait --json --run-name a --require-same-job"
+	for _, job := range []string{"echo orders", "echo users"} {
+		out, notes := s.run(0, submit, s.job(job))
+		assert.Contains(t, notes, "this run accepts any job: the cluster is held")
+		assert.Equal(t, "new fields", strings.Contains(out, "runName") || strings.Contains(out, "differences"), false)
+	}
+	s.wantStarts(1)
+}
+
+func TestAnOlderNodeAcceptsAnyJobButCannotSelectARun(t *testing.T) {
+	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if q := r.URL.Query(); q.Has("requireSameJob") || q.Has("runName") {
+			http.Error(w, `{"message": "Malformed request: unknown parameter 'x'"}`, http.StatusBadRequest)
+			return
+		}
+		fmt.Fprint(w, `{"success": true, "submissionId": "driver-1", "run": "attached"}`)
+	}))
+	defer older.Close()
+	t.Setenv("HA_DISPATCHER_SERVERS", older.URL)
+	s := &site{t: t, dir: t.TempDir()}
+	out, notes := s.run(0, "submit --run-name a --require-same-job --command true")
+	assert.Equal(t, "standard output", out, "driver-1")
+	assert.Contains(t, notes, "this run accepts any job: the node is too old")
+	_, notes = s.run(1, "list --run-name a")
+	assert.Contains(t, notes, "the node runs an earlier release")
 }
 
 func TestARunStartsAgainOnceItsKilledDriverHasEnded(t *testing.T) {
@@ -148,6 +241,7 @@ func TestMistakesWithRunsStartNothing(t *testing.T) {
 		"--run-name a --idempotency-key k":        "remove --idempotency-key",
 		"--run-name " + strings.Repeat("x", 4097): "at most 4096 bytes",
 		"--supersede":                             "needs --run-name",
+		"--require-same-job":                      "needs --run-name",
 		"--wait --stderr":                         "needs --follow",
 	} {
 		_, notes := s.run(cli.ExitUsage, "submit "+flags, s.job("true"))

@@ -38,11 +38,26 @@ func (c *Client) Replace(ctx context.Context, r api.CreateRequest, key string) (
 // SubmitRun is like Submit, but starts nothing if the caller's run of that name has a live driver, or has succeeded in that
 // generation. The response has the run's driver, and the decision in Run.
 //
-// Errors: those of Submit; ErrNotOffered if the servers are too old.
+// Errors: those of Submit; ErrNotOffered if the servers are too old. If run.RequireSameJob refuses the submission, the
+// response with its Differences is returned along with the error.
 func (c *Client) SubmitRun(ctx context.Context, r api.CreateRequest, run api.NamedRun, key string) (*api.SubmissionResponse, error) {
 	q := url.Values{"name": {run.Name}, "generation": {run.Generation}, "replace": {strconv.FormatBool(run.Replace)}}
 	q.Set("supersede", strconv.FormatBool(run.Supersede))
-	return c.create(ctx, "/v1/runs?"+q.Encode(), r, key)
+	path := "/v1/runs?" + q.Encode()
+	if !run.RequireSameJob {
+		return c.create(ctx, path, r, key)
+	}
+	body, err := encodeCreate(r)
+	if err != nil {
+		return nil, err
+	}
+	// A cluster with a node that refuses the parameter has no fingerprints, so every node would accept any job.
+	req := &request{method: http.MethodPost, path: path + "&requireSameJob=true", olderPath: path, body: body, key: key}
+	reply, err := c.doSparkChange(ctx, req)
+	if err == nil && req.path == path {
+		reply.Warnings = append(reply.Warnings, "this run accepts any job: the node is too old for comparing jobs; upgrade all nodes first")
+	}
+	return reply, err
 }
 
 // create posts a submission to one of the routes that accept Spark's CreateSubmissionRequest.
@@ -167,13 +182,14 @@ func (c *Client) Get(ctx context.Context, id string) (*api.Driver, error) {
 }
 
 // ListOptions filter drivers. Zero values do not filter. Servers of earlier releases refuse User,
-// Labels, Cause and Stuck with status 400.
+// Labels, Cause, RunName and Stuck with status 400.
 type ListOptions struct {
 	States       []string // any of them
 	Queue, Name  string
 	User         string
 	Labels       []string // a driver must have all of them; each is key:value, or only a key
 	Cause        string   // as in api.Summary
+	RunName      string   // the name of a NamedRun, of any user
 	Text         string   // part of id, name, main class or user
 	Since, Until time.Time
 	Limit        int    // drivers per page, at most 1000; 0: the server's default
@@ -192,7 +208,7 @@ func (o ListOptions) query() string {
 		q.Add("label", strings.ReplaceAll(l, ",", `\,`)) // an unescaped comma would separate two labels
 	}
 	for name, v := range map[string]string{
-		"queue": o.Queue, "name": o.Name, "user": o.User, "cause": o.Cause, "q": o.Text, "cursor": o.Cursor,
+		"queue": o.Queue, "name": o.Name, "user": o.User, "cause": o.Cause, "q": o.Text, "cursor": o.Cursor, "runName": o.RunName,
 	} {
 		if v != "" {
 			q.Set(name, v)

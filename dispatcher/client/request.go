@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +28,8 @@ type request struct {
 	path   string // including the query
 	body   []byte
 	key    string // idempotency key
+	// olderPath, if set, replaces path once a node has refused an unknown parameter.
+	olderPath string
 	// stream is sent instead of body if size is above 0. It can be sent only once.
 	stream io.Reader
 	size   int64
@@ -78,6 +81,10 @@ func (c *Client) do(ctx context.Context, r *request) (*attempt, error) {
 		}
 		if a.repeated && a.status < http.StatusInternalServerError {
 			return nil, a.err // a replayed refusal shows that the original request was refused too
+		}
+		if r.olderPath != "" && a.status == http.StatusBadRequest && strings.Contains(a.err.Error(), "unknown parameter") {
+			r.path, r.olderPath = r.olderPath, ""
+			continue
 		}
 		if !a.retry {
 			return nil, withOutcome(a.err, maybeExecuted)

@@ -78,6 +78,7 @@ func (x *exchange) addWaitReasons(drivers []api.Summary) {
 func parseListQuery(v url.Values) (q query.DriverQuery, f *failure) {
 	known := []string{
 		"state", "queue", "user", "label", "cause", "name", "q", "since", "until", "limit", "cursor", "why", "stuck", "consistency",
+		"runName",
 	}
 	for name := range v {
 		if !slices.Contains(known, name) {

@@ -42,7 +42,7 @@ func (x *exchange) replace() {
 // replace, it has a separate path so that an older node cannot mistake it for a plain submission.
 func (x *exchange) submitRun() {
 	parameters := x.r.URL.Query()
-	for _, name := range []string{"replace", "supersede"} {
+	for _, name := range []string{"replace", "requireSameJob", "supersede"} {
 		if value := parameters.Get(name); parameters.Has(name) && value != "true" && value != "false" {
 			x.fail(badRequest("%s must be true or false", name))
 			return
@@ -51,6 +51,7 @@ func (x *exchange) submitRun() {
 	run := api.NamedRun{
 		Name: parameters.Get("name"), Generation: parameters.Get("generation"),
 		Replace: parameters.Get("replace") == "true", Supersede: parameters.Get("supersede") == "true",
+		RequireSameJob: parameters.Get("requireSameJob") == "true",
 	}
 	x.createWith(func(ctx context.Context, s launch.Submission, r dispatcher.Request) (dispatcher.Receipt, error) {
 		op := dispatcher.Operation{NamedRun: &dispatcher.NamedRun{Run: run, Submission: s}}
@@ -73,8 +74,10 @@ func (x *exchange) createWith(submit func(context.Context, launch.Submission, di
 	if refused := inBandRefusal(err); refused != nil {
 		x.outcome = notExecuted
 		x.replySpark(http.StatusOK, api.ActionCreateResponse, func(resp *sparkwire.Response) {
+			resp.OptionalTexts("differences", receipt.Differences)
 			resp.Text("message", refused.Error())
 			resp.Text("serverSparkVersion", sparkVersion)
+			resp.Optional("submissionId", receipt.DriverID)
 			resp.Bool("success", false)
 			resp.OptionalTexts("unknownFields", msg.Unknown)
 		})
@@ -92,6 +95,7 @@ func (x *exchange) createWith(submit func(context.Context, launch.Submission, di
 		x.w.Header().Set(headerReplayed, "true")
 	}
 	x.replySpark(http.StatusOK, api.ActionCreateResponse, func(resp *sparkwire.Response) {
+		resp.OptionalTexts("differences", receipt.Differences)
 		// spark-submit prints the message, but ignores fields that Spark doesn't define.
 		resp.Optional("message", strings.Join(receipt.Warnings, "\n"))
 		resp.Optional("run", string(receipt.Run))

@@ -58,7 +58,7 @@ func (s *Server) routeTable() []*route {
 		{name: "replace", path: "/v1/replacements", role: fsm.RoleSubmit, methods: onPost((*exchange).replace)},
 		{
 			name: "named-run", path: "/v1/runs", role: fsm.RoleSubmit,
-			methods: onPost((*exchange).submitRun), parameters: []string{"generation", "name", "replace", "supersede"},
+			methods: onPost((*exchange).submitRun), parameters: []string{"generation", "name", "replace", "requireSameJob", "supersede"},
 		},
 		{name: "drivers", path: "/v1/drivers", role: fsm.RoleRead, methods: onGet((*exchange).listDrivers)},
 		{

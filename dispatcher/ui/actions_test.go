@@ -154,6 +154,20 @@ func TestAnActionWithoutALoginLinksToItInARealBrowser(t *testing.T) {
 	assert.Contains(t, between(t, dom, "<dialog", "</dialog>"), `<a href="/login?next=driver%2F`+id+`%3Fconsistency%3Dstale">log in</a>`)
 }
 
+func TestADriversPageShowsItsRunAndLinksToTheOtherTries(t *testing.T) {
+	b := newBackend(t)
+	b.full()
+	run := &fsmpb.NamedRun{Key: make([]byte, 16), Generations: []uint64{1}, Name: "etl/<load>", Generation: "token=abc"}
+	id := b.submitRaw(&fsmpb.SubmitDriver{IdPrefix: "driver-", Name: "etl", Cores: 1, NamedRun: run})
+	other := b.submitRaw(&fsmpb.SubmitDriver{IdPrefix: "driver-", Name: "etl", Cores: 1})
+	const link = "/drivers?runName=etl%2F%3Cload%3E"
+	page := getOK(t, actingPages(b), "/driver?id="+id)
+	assert.Contains(t, page, `Run name <a href=".`+link+`">etl/&lt;load&gt;</a>`, "Run generation token=***")
+	list := getOK(t, actingPages(b), link)
+	assert.Contains(t, list, id, `value="etl/&lt;load&gt;"`)
+	assert.Equal(t, "the list has another driver", strings.Contains(list, other), false)
+}
+
 // A group has rows for only some of its drivers. "Select all" covers the others too, except for the resubmitted ones.
 func TestAWholeGroupIsSelectedInARealBrowser(t *testing.T) {
 	const failures = 3 * maxGroupRows

@@ -32,7 +32,7 @@ type driverBody struct {
 	Wait      string // what a driver is waiting for
 	Needs     string // the resources that a waiting driver needs, as a sentence
 	Action    *action
-	Related   []field // the driver that it repeats, and its own resubmission
+	Related   []field // its named run, the driver that it repeats, and its own resubmission
 	NextRetry timestamp
 	Next      uint32 // number of the next attempt, starting at 1
 
@@ -107,7 +107,7 @@ func (pr *pageRequest) driverPage() (any, error) {
 		body.NextRetry = pr.timeAt(d.NotBeforeMs)
 	}
 	body.Action = pr.driverAction(d)
-	body.Related = pr.relatedDrivers(d)
+	body.Related = append(pr.namedRunFields(d), pr.relatedDrivers(d)...)
 	desc, err := pr.source.Description(d)
 	if err != nil {
 		// The record itself is intact: show it, and explain what is missing.
@@ -125,6 +125,18 @@ func (pr *pageRequest) driverPage() (any, error) {
 	pr.fillProperties(body, d, desc)
 	pr.fillCommand(body, d, desc)
 	return body, nil
+}
+
+// namedRunFields returns the name of d's run, with a link to all drivers of that name, and the generation.
+func (pr *pageRequest) namedRunFields(d *fsm.Driver) (fields []field) {
+	name, generation := query.NamedRun(d)
+	if name != "" {
+		fields = append(fields, field{Name: "Run name", Value: name, Link: pr.root() + "drivers?runName=" + url.QueryEscape(name)})
+	}
+	if generation != "" {
+		fields = append(fields, field{Name: "Run generation", Value: generation})
+	}
+	return fields
 }
 
 // relatedDrivers returns the driver that d repeats and the one that repeats d, with links if they are still kept.

@@ -75,6 +75,9 @@ func (pr *pageRequest) driversPage() (any, error) {
 		Tags:    []filterInput{{"queue", "Queue", q.Queue}, {"user", "User", q.User}, {"label", "Label", query.JoinLabels(q.Labels)}},
 		Choices: pr.stateFilters(q.States), Filtered: q.HasFilters(),
 	}
+	if q.RunName != "" { // from the link on a driver's page
+		body.Tags = append(body.Tags, filterInput{"runName", "Run name", q.RunName})
+	}
 	ungrouped := page.Drivers
 	switch {
 	case grouped:

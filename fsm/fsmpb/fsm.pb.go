@@ -12,11 +12,12 @@
 package fsmpb
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -272,9 +273,13 @@ func (x *KeyValue) GetValue() string {
 
 // NamedRun identifies a piece of work that may need several drivers, one after the other.
 type NamedRun struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`                          // a hash of the user and the name, 16 bytes
-	Generations   []uint64               `protobuf:"fixed64,2,rep,packed,name=generations,proto3" json:"generations,omitempty"` // hashes of those that the driver counts for, oldest first
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Key         []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`                          // a hash of the user and the name, 16 bytes
+	Generations []uint64               `protobuf:"fixed64,2,rep,packed,name=generations,proto3" json:"generations,omitempty"` // hashes of those that the driver counts for, oldest first
+	// Since command set 11.
+	Name          string   `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`             // for display: redacted and truncated
+	Generation    string   `protobuf:"bytes,4,opt,name=generation,proto3" json:"generation,omitempty"` // the one that has started the driver, likewise
+	Job           []uint32 `protobuf:"fixed32,5,rep,packed,name=job,proto3" json:"job,omitempty"`      // the fingerprint of the driver's job; see package namedrun
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -323,31 +328,53 @@ func (x *NamedRun) GetGenerations() []uint64 {
 	return nil
 }
 
+func (x *NamedRun) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *NamedRun) GetGeneration() string {
+	if x != nil {
+		return x.Generation
+	}
+	return ""
+}
+
+func (x *NamedRun) GetJob() []uint32 {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
 // SubmitDriver queues a driver. Its id is id_prefix followed by the replicated
 // submission counter.
 type SubmitDriver struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	IdPrefix    string                 `protobuf:"bytes,1,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
-	Name        string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	MainClass   string                 `protobuf:"bytes,3,opt,name=main_class,json=mainClass,proto3" json:"main_class,omitempty"`
-	Queue       string                 `protobuf:"bytes,4,opt,name=queue,proto3" json:"queue,omitempty"`
-	Priority    float64                `protobuf:"fixed64,5,opt,name=priority,proto3" json:"priority,omitempty"`
-	Cores       float64                `protobuf:"fixed64,6,opt,name=cores,proto3" json:"cores,omitempty"`
-	MemMib      int64                  `protobuf:"varint,7,opt,name=mem_mib,json=memMib,proto3" json:"mem_mib,omitempty"`
-	Supervise   bool                   `protobuf:"varint,8,opt,name=supervise,proto3" json:"supervise,omitempty"`
-	MaxRetries  int32                  `protobuf:"varint,9,opt,name=max_retries,json=maxRetries,proto3" json:"max_retries,omitempty"`     // 0: use the policy's limit
-	Spec        []byte                 `protobuf:"bytes,10,opt,name=spec,proto3" json:"spec,omitempty"`                                   // opaque to fsm
-	User        string                 `protobuf:"bytes,11,opt,name=user,proto3" json:"user,omitempty"`                                   // who submitted it, if known
-	Files       []string               `protobuf:"bytes,25,rep,name=files,proto3" json:"files,omitempty"`                                 // SHA-256 of the uploaded files that spec refers to; since command set 8
-	Labels      []byte                 `protobuf:"bytes,12,opt,name=labels,proto3" json:"labels,omitempty"`                               // reserved
-	DriverId    string                 `protobuf:"bytes,13,opt,name=driver_id,json=driverId,proto3" json:"driver_id,omitempty"`           // migration only: the id to keep instead of a new one
-	SubmittedMs int64                  `protobuf:"varint,14,opt,name=submitted_ms,json=submittedMs,proto3" json:"submitted_ms,omitempty"` // migration only
-	TimeLimits  *TimeLimits            `protobuf:"bytes,15,opt,name=time_limits,json=timeLimits,proto3" json:"time_limits,omitempty"`     // since command set 6
-	Repeats     string                 `protobuf:"bytes,16,opt,name=repeats,proto3" json:"repeats,omitempty"`                             // the driver that is submitted again; since command set 7
-	Once        bool                   `protobuf:"varint,19,opt,name=once,proto3" json:"once,omitempty"`                                  // do nothing if that driver has been resubmitted already; since command set 7
-	Replace     bool                   `protobuf:"varint,20,opt,name=replace,proto3" json:"replace,omitempty"`                            // kill the user's drivers of this name, and wait for them; since command set 8
-	NamedRun    *NamedRun              `protobuf:"bytes,21,opt,name=named_run,json=namedRun,proto3" json:"named_run,omitempty"`           // with one generation; since command set 10
-	Supersede   bool                   `protobuf:"varint,22,opt,name=supersede,proto3" json:"supersede,omitempty"`                        // kill the named run's live driver if it is of another generation
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	IdPrefix       string                 `protobuf:"bytes,1,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
+	Name           string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	MainClass      string                 `protobuf:"bytes,3,opt,name=main_class,json=mainClass,proto3" json:"main_class,omitempty"`
+	Queue          string                 `protobuf:"bytes,4,opt,name=queue,proto3" json:"queue,omitempty"`
+	Priority       float64                `protobuf:"fixed64,5,opt,name=priority,proto3" json:"priority,omitempty"`
+	Cores          float64                `protobuf:"fixed64,6,opt,name=cores,proto3" json:"cores,omitempty"`
+	MemMib         int64                  `protobuf:"varint,7,opt,name=mem_mib,json=memMib,proto3" json:"mem_mib,omitempty"`
+	Supervise      bool                   `protobuf:"varint,8,opt,name=supervise,proto3" json:"supervise,omitempty"`
+	MaxRetries     int32                  `protobuf:"varint,9,opt,name=max_retries,json=maxRetries,proto3" json:"max_retries,omitempty"`                // 0: use the policy's limit
+	Spec           []byte                 `protobuf:"bytes,10,opt,name=spec,proto3" json:"spec,omitempty"`                                              // opaque to fsm
+	User           string                 `protobuf:"bytes,11,opt,name=user,proto3" json:"user,omitempty"`                                              // who submitted it, if known
+	Files          []string               `protobuf:"bytes,25,rep,name=files,proto3" json:"files,omitempty"`                                            // SHA-256 of the uploaded files that spec refers to; since command set 8
+	Labels         []byte                 `protobuf:"bytes,12,opt,name=labels,proto3" json:"labels,omitempty"`                                          // reserved
+	DriverId       string                 `protobuf:"bytes,13,opt,name=driver_id,json=driverId,proto3" json:"driver_id,omitempty"`                      // migration only: the id to keep instead of a new one
+	SubmittedMs    int64                  `protobuf:"varint,14,opt,name=submitted_ms,json=submittedMs,proto3" json:"submitted_ms,omitempty"`            // migration only
+	TimeLimits     *TimeLimits            `protobuf:"bytes,15,opt,name=time_limits,json=timeLimits,proto3" json:"time_limits,omitempty"`                // since command set 6
+	Repeats        string                 `protobuf:"bytes,16,opt,name=repeats,proto3" json:"repeats,omitempty"`                                        // the driver that is submitted again; since command set 7
+	Once           bool                   `protobuf:"varint,19,opt,name=once,proto3" json:"once,omitempty"`                                             // do nothing if that driver has been resubmitted already; since command set 7
+	Replace        bool                   `protobuf:"varint,20,opt,name=replace,proto3" json:"replace,omitempty"`                                       // kill the user's drivers of this name, and wait for them; since command set 8
+	NamedRun       *NamedRun              `protobuf:"bytes,21,opt,name=named_run,json=namedRun,proto3" json:"named_run,omitempty"`                      // with one generation; since command set 10
+	Supersede      bool                   `protobuf:"varint,22,opt,name=supersede,proto3" json:"supersede,omitempty"`                                   // kill the named run's live driver if it is of another generation
+	RequireSameJob bool                   `protobuf:"varint,23,opt,name=require_same_job,json=requireSameJob,proto3" json:"require_same_job,omitempty"` // refuse to join or supersede a driver with another job; since command set 11
 	// Of the executor for which room is left at the launch, if any; since command set 7.
 	ExecutorCores  float64 `protobuf:"fixed64,17,opt,name=executor_cores,json=executorCores,proto3" json:"executor_cores,omitempty"`
 	ExecutorMemMib int64   `protobuf:"varint,18,opt,name=executor_mem_mib,json=executorMemMib,proto3" json:"executor_mem_mib,omitempty"`
@@ -528,6 +555,13 @@ func (x *SubmitDriver) GetNamedRun() *NamedRun {
 func (x *SubmitDriver) GetSupersede() bool {
 	if x != nil {
 		return x.Supersede
+	}
+	return false
+}
+
+func (x *SubmitDriver) GetRequireSameJob() bool {
+	if x != nil {
+		return x.RequireSameJob
 	}
 	return false
 }
@@ -9075,10 +9109,15 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x05files\x18\x05 \x03(\v2\x19.hadispatcher.fsm.v1.FileR\x05files\"2\n" +
 	"\bKeyValue\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\">\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\x84\x01\n" +
 	"\bNamedRun\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12 \n" +
-	"\vgenerations\x18\x02 \x03(\x06R\vgenerations\"\xc9\x05\n" +
+	"\vgenerations\x18\x02 \x03(\x06R\vgenerations\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x04 \x01(\tR\n" +
+	"generation\x12\x10\n" +
+	"\x03job\x18\x05 \x03(\aR\x03job\"\xf3\x05\n" +
 	"\fSubmitDriver\x12\x1b\n" +
 	"\tid_prefix\x18\x01 \x01(\tR\bidPrefix\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
@@ -9104,7 +9143,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x04once\x18\x13 \x01(\bR\x04once\x12\x18\n" +
 	"\areplace\x18\x14 \x01(\bR\areplace\x12:\n" +
 	"\tnamed_run\x18\x15 \x01(\v2\x1d.hadispatcher.fsm.v1.NamedRunR\bnamedRun\x12\x1c\n" +
-	"\tsupersede\x18\x16 \x01(\bR\tsupersede\x12%\n" +
+	"\tsupersede\x18\x16 \x01(\bR\tsupersede\x12(\n" +
+	"\x10require_same_job\x18\x17 \x01(\bR\x0erequireSameJob\x12%\n" +
 	"\x0eexecutor_cores\x18\x11 \x01(\x01R\rexecutorCores\x12(\n" +
 	"\x10executor_mem_mib\x18\x12 \x01(\x03R\x0eexecutorMemMib\"W\n" +
 	"\n" +

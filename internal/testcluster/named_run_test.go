@@ -1,11 +1,13 @@
 package testcluster_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -27,5 +29,30 @@ func TestEachUserHasTheirOwnRunsAcrossAFailover(t *testing.T) {
 			leader.Crash()
 			leader.Start()
 		}
+	})
+}
+
+func TestARunKnowsItsJobAcrossAFailover(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		submit := func(command, key string) (dispatcher.Receipt, error) {
+			job := launch.Submission{Properties: map[string]string{"spark.mesos.dispatcher.command": command, "spark.driver.cores": "999"}}
+			op := dispatcher.Operation{NamedRun: &dispatcher.NamedRun{Run: api.NamedRun{Name: "load", RequireSameJob: true}, Submission: job}}
+			return c.WaitReady().Inside().Service().Perform(c.Ctx(), op, dispatcher.Request{Key: key})
+		}
+		first, err := submit("load orders", "")
+		assert.NoError(t, err)
+		for _, repeated := range []bool{false, true} {
+			got, err := submit("load users", "key")
+			assert.Contains(t, fmt.Sprint(err), first.DriverID, "differs in: command")
+			assert.Elements(t, "differences", got.Differences, []string{"command"})
+			assert.Equal(t, "repeated", got.Repeated, repeated)
+			leader := c.WaitReady()
+			leader.Crash()
+			leader.Start()
+		}
+		got, err := submit("load orders", "")
+		assert.NoError(t, err)
+		assert.Equal(t, "the decision for the same job", got.Run, api.RunAttached)
 	})
 }

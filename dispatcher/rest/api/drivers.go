@@ -47,6 +47,10 @@ type Summary struct {
 	// ResubmissionOf is the driver that this one repeats, and ResubmittedAs the one that has taken over its job.
 	ResubmissionOf string `json:"resubmissionOf,omitempty"`
 	ResubmittedAs  string `json:"resubmittedAs,omitempty"`
+	// RunName is the name of the driver's NamedRun, and RunGeneration the generation that has started the driver. Both
+	// are redacted, and truncated to 200 bytes.
+	RunName       string `json:"runName,omitempty"`
+	RunGeneration string `json:"runGeneration,omitempty"`
 }
 
 // Driver is everything known about a driver. Values of properties and environment
@@ -74,7 +78,7 @@ type Driver struct {
 	// Cost is nil before the driver's first launch.
 	Cost *Cost `json:"cost,omitempty"`
 	// Forgotten means that the driver's record has been deleted, and that this is only its outcome: the id, the user,
-	// the states, the times, the number of attempts, the reason and the cause.
+	// the states, the times, the number of attempts, the reason, the cause and the named run.
 	Forgotten bool `json:"forgotten,omitempty"`
 }
 

@@ -49,6 +49,9 @@ type SubmissionResponse struct {
 	Repeated bool `json:"repeated,omitempty"`
 	// Run is set in the response to a NamedRun.
 	Run RunDecision `json:"run,omitempty"`
+	// Differences names the parts, such as "arguments", in which a NamedRun differs from the job of the run's driver,
+	// which is SubmissionID. The submitted job has then not been started.
+	Differences []string `json:"differences,omitempty"`
 }
 
 // NamedRun has the parameters of POST /v1/runs.
@@ -62,6 +65,9 @@ type NamedRun struct {
 	Supersede bool
 	// Replace makes a new driver a replacement, as in POST /v1/replacements.
 	Replace bool
+	// RequireSameJob refuses the submission if it would attach to, supersede or report the success of a driver with
+	// another job. Until all members support command set 11, it only yields a warning.
+	RequireSameJob bool
 }
 
 // Validate checks the lengths of the name and the generation.

@@ -147,6 +147,8 @@ const (
 
 // Release 0.8.0.
 const (
+	// RunJobsSince: a named run keeps its name, its generation and the fingerprint of its job.
+	RunJobsSince = 11
 	// RejectedLaunchSince: a task that is alive although Mesos has rejected its launch is killed. A driver whose launch is
 	// rejected because a task with the same id is unreachable counts as lost.
 	RejectedLaunchSince = 11

@@ -26,6 +26,7 @@ func Summary(d *fsm.Driver, r Redactor) api.Summary {
 		Held:           d.Run.Held && !d.State.Terminal(),
 		ResubmissionOf: d.ResubmissionOf, ResubmittedAs: d.ResubmittedAs, Replacing: d.Replacing,
 	}
+	s.RunName, s.RunGeneration = NamedRun(d)
 	if !d.Run.Detached {
 		s.Schedule = d.Run.Schedule
 	}

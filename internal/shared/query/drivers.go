@@ -23,6 +23,7 @@ type DriverQuery struct {
 	Redactor      Redactor       // as for Summary, so that filters match what is shown
 	Caller        Caller         // in drivers that the caller may change, filters also match redacted text
 	Cause         string         // a normalized cause; see FailureCause
+	RunName       string         // the name of a named run
 	Text          string         // substring of the ID, name, main class or user; case-insensitive
 	SinceMs       int64          // submitted at this time or later
 	UntilMs       int64          // submitted before this time
@@ -38,7 +39,7 @@ type DriverQuery struct {
 func (q DriverQuery) HasFilters() bool {
 	return len(q.States) > 0 || len(q.Labels) > 0 || q.Stuck != nil ||
 		q.Queue != "" || q.Name != "" || q.User != "" || q.Cause != "" || q.Text != "" ||
-		q.SinceMs != 0 || q.UntilMs != 0
+		q.RunName != "" || q.SinceMs != 0 || q.UntilMs != 0
 }
 
 // scanBudget is the maximum number of drivers that a scan examines for one page. If few drivers match the filters, the
@@ -195,7 +196,7 @@ func (q DriverQuery) Matches(v *fsm.View, d *fsm.Driver) bool {
 		q.UntilMs != 0 && d.SubmittedMs >= q.UntilMs:
 		return false
 	}
-	if (q.Stuck != nil && !q.Stuck.isStuck(v, d)) || !q.matchesLabels(d) || !q.matchesCause(d) {
+	if (q.Stuck != nil && !q.Stuck.isStuck(v, d)) || !q.matchesLabels(d) || !q.matchesCause(d) || !q.matchesRunName(d) {
 		return false
 	}
 	return q.Text == "" || q.containsText(d.ID) || q.containsText(d.Name) || q.matchesMainClass(d) || q.containsText(d.User)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
@@ -33,14 +34,17 @@ func ParseParameters(raw string) (url.Values, error) {
 	return parameters, nil
 }
 
-// ParseDriverQuery parses the URL parameters state, queue, user, label, cause, name, q, since, until, limit, why and
-// stuck. If the result's Stuck is not nil, the caller must fill it in.
+// ParseDriverQuery parses the URL parameters state, queue, user, label, cause, name, runName, q, since, until, limit,
+// why and stuck. If the result's Stuck is not nil, the caller must fill it in.
 func ParseDriverQuery(v url.Values) (DriverQuery, error) {
 	q := DriverQuery{
 		Queue: v.Get("queue"), Name: v.Get("name"), User: v.Get("user"), Cause: NormalizeCause(v.Get("cause")),
-		Text: strings.TrimSpace(v.Get("q")), Limit: 100,
+		Text: strings.TrimSpace(v.Get("q")), RunName: v.Get("runName"), Limit: 100,
 	}
 	q.rawCause = v.Get("cause")
+	if err := (api.NamedRun{Name: q.RunName}).Validate(); q.RunName != "" && err != nil { // it is hashed for each driver
+		return q, err
+	}
 	for _, list := range v["label"] {
 		q.Labels = append(q.Labels, splitLabels(list)...)
 	}

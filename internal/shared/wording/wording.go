@@ -108,3 +108,8 @@ func Deadlock(d api.Deadlock) string {
 
 // StateDiffersAdvice tells an operator what to do about a node whose replicated state differs from the other nodes' state.
 const StateDiffersAdvice = `follow the runbook "Repair a node whose state differs"`
+
+// OtherJob says that a submission differs in the given parts from the job of id, the driver of its named run.
+func OtherJob(id string, parts []string) string {
+	return "this run belongs to " + id + ", whose job differs in: " + strings.Join(parts, ", ")
+}

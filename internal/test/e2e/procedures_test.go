@@ -352,7 +352,9 @@ var everythingStored = []stored{
 }
 
 // storedAfterTheUpgrade lists the fields that are newer than the last release, and so cannot be stored during a hold.
-var storedAfterTheUpgrade []stored
+var storedAfterTheUpgrade = []stored{
+	{"memos", (*campaign).finishNamedJob, (*campaign).checkNamedJob},
+}
 
 func TestEveryKindOfRecordIsTakenThroughTheProcedures(t *testing.T) {
 	covered := []string{"actual"} // it only wraps another kind
@@ -492,7 +494,10 @@ func (c *campaign) submitNamedRun(t *testing.T) (id string) {
 }
 
 func (c *campaign) finishNamedRun(t *testing.T) {
-	id := c.submitNamedRun(t)
+	c.awaitDeletion(t, c.submitNamedRun(t))
+}
+
+func (c *campaign) awaitDeletion(t *testing.T, id string) {
 	eventually(t, "the deletion of "+id, func() string {
 		if d, err := c.api.Lookup(t.Context(), id); err != nil || !d.Forgotten {
 			return fmt.Sprint(d, err)
@@ -506,6 +511,19 @@ func (c *campaign) checkNamedRun(t *testing.T) {
 	if runs := len(c.lines("named")); runs != 1 {
 		t.Errorf("the named run has run %d times", runs)
 	}
+}
+
+func (c *campaign) submitNamedJob(t *testing.T, flags string) string {
+	return c.must(t, fmt.Sprintf("submit --name %sjob --run-name job --run-generation 7 --keep-for 1s --wait %s %s",
+		storedPrefix, small, flags))
+}
+
+func (c *campaign) finishNamedJob(t *testing.T) {
+	c.awaitDeletion(t, c.submitNamedJob(t, "--command true"))
+}
+
+func (c *campaign) checkNamedJob(t *testing.T) {
+	assert.Contains(t, c.submitNamedJob(t, "--command false --json"), `"differences"`, `"runName": "job"`, `"runGeneration": "7"`)
 }
 
 func (c *campaign) awaitState(t *testing.T, id, state string) {

@@ -289,7 +289,7 @@ esac
 	c.asAnn(t, "ha-dispatcher schedule set nightly --cron '0 2 1 1 *' -- "+flags("fail")+"; ha-dispatcher schedule run nightly")
 	// One driver waits for an agent with the secret, and Mesos quotes the missing file of another.
 	for _, more := range []string{
-		flags("run") + " --conf spark.mesos.driver.constraints=rack:%[1]s --conf spark.copy.%[1]s=1",
+		flags("run") + " --conf spark.mesos.driver.constraints=rack:%[1]s --conf spark.copy.%[1]s=1 --run-name load/%[1]s --run-generation %[1]s",
 		"--env DB_PASSWORD=%[1]s --conf spark.mesos.executor.home=/missing --class org.%[1]s " + c.rest(0) + "/%[1]s.jar",
 	} {
 		s.drivers = append(s.drivers, strings.Fields(c.asAnn(t, "ha-dispatcher submit "+fmt.Sprintf(more, secretMarker)+" 2>/dev/null"))[0])
@@ -344,6 +344,7 @@ func (s *scene) searchesWith(t *testing.T, token string) map[string]bool {
 		for _, label := range []string{"team:etl", "copy", "copy:" + secretMarker, secretMarker} {
 			results[list+"?label="+label] = s.drivers[0]
 		}
+		results[list+"?runName=load/"+secretMarker] = s.drivers[4]
 		results[list+"?q=org."+secretMarker] = s.drivers[5]
 	}
 	found := map[string]bool{}

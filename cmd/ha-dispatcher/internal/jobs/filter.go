@@ -36,7 +36,7 @@ var failedStates = []string{"FAILED", "LOST", "ERROR"}
 // failedUsage is the help text of --failed.
 const failedUsage = "only drivers that have failed: FAILED, LOST or ERROR. --state picks among these, or adds other states"
 
-// register declares the filter flags in fl, except for --failed and --stuck.
+// register declares the filter flags in fl, except for --failed, --run-name and --stuck.
 func (f *filter) register(fl *pflag.FlagSet) {
 	fl.StringSliceVar(&f.States, "state", nil, "only drivers in these states, such as RUNNING,QUEUED")
 	fl.StringVar(&f.Queue, "queue", "", "only drivers in this queue")
@@ -121,7 +121,7 @@ func (f *filter) listWithCause(ctx context.Context, c *client.Client, cause stri
 
 // listFromOlderNode returns a page from a node of an earlier release, which rejects the newer filters. It asks without
 // the user and the labels, and applies these two filters itself. Filtering by label takes one more request for each
-// driver. There is no such fallback for --cause and --stuck.
+// driver. There is no such fallback for --cause, --run-name and --stuck.
 func listFromOlderNode(ctx context.Context, c *client.Client, o client.ListOptions) (*api.DriverList, error) {
 	supported := o
 	supported.User = ""
@@ -130,7 +130,7 @@ func listFromOlderNode(ctx context.Context, c *client.Client, o client.ListOptio
 	supported.Text = cmp.Or(o.Text, o.User) // a text search also matches the user, and narrows the page
 	supported.Limit = maxPageSize
 	page, err := c.List(ctx, supported)
-	needsUpgrade := o.Cause != "" || o.Stuck
+	needsUpgrade := o.Cause != "" || o.RunName != "" || o.Stuck
 	if apiErr := new(client.APIError); errors.As(err, &apiErr) && needsUpgrade && strings.Contains(apiErr.Message, "unknown parameter") {
 		return nil, fmt.Errorf("%w; the node runs an earlier release: use --server to select an upgraded one", err)
 	}

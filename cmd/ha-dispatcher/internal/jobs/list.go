@@ -44,7 +44,7 @@ func newList() *cobra.Command {
 				return cli.UsageError("--group prints causes, not drivers: use it without --quiet and --output")
 			}
 			// The command is lenient, so cli.CheckFlagValues lets an empty filter through. An empty list prints as [].
-			for _, name := range []string{"state", "queue", "user", "label", "cause", "search"} {
+			for _, name := range []string{"state", "queue", "user", "label", "cause", "search", "run-name"} {
 				if fl := c.Flags().Lookup(name); fl.Changed && strings.Trim(fl.Value.String(), "[]") == "" {
 					fmt.Fprintf(c.ErrOrStderr(), "warning: --%s is empty, so it is ignored. Is a variable unset?\n", name)
 				}
@@ -84,12 +84,13 @@ func newList() *cobra.Command {
 	f.register(fl)
 	fl.BoolVar(&f.failed, "failed", false, failedUsage)
 	fl.BoolVar(&f.Stuck, "stuck", false, "only drivers that are too big for every agent or for a limit, or overdue to launch, start or end")
+	fl.StringVar(&f.RunName, "run-name", "", "only drivers that were submitted with this --run-name")
 	fl.IntVar(&limit, "limit", 100, "maximum number to list; 0 lists all")
 	fl.BoolVarP(&quiet, "quiet", "q", false, "print only ids")
 	fl.BoolVar(&group, "group", false,
 		"count drivers by failure reason; by default, covers all that have failed or are waiting to be retried")
 	fl.StringVarP(&output, "output", "o", "", "'wide' also shows agent, queue, user, resources, labels and reason")
-	cli.GroupFlags(c, "Filters", "state", "failed", "stuck", "user", "queue", "label", "search", "since", "cause")
+	cli.GroupFlags(c, "Filters", "state", "failed", "stuck", "user", "queue", "label", "run-name", "search", "since", "cause")
 	cli.GroupFlags(c, "Output", "output", "group", "quiet", "limit", "json", "stale")
 	return cli.Lenient(c)
 }

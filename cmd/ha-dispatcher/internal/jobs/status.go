@@ -26,7 +26,8 @@ import (
 // newStatus returns the 'status' command.
 func newStatus() *cobra.Command {
 	var cf cli.ClientFlags
-	var watch, wait, cost bool
+	var wait bool
+	var opts statusOptions
 	var find finder
 	c := &cobra.Command{
 		Use:   "status DRIVER-ID…",
@@ -43,12 +44,14 @@ Passwords are hidden. For up to a week after a driver's record is deleted, its f
   ha-dispatcher status --wait driver-20261217093000-0042`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			if wait && watch {
+			if wait && opts.watch {
 				return cli.UsageError("choose --wait, which prints a driver once it has ended, or --watch, which prints each change")
 			}
+			opts.asJSON = cf.JSON
+			opts.run = opts.run || isTerminal(os.Stdout) // no script reads a terminal, so it can have more rows
 			return cli.WithClient(&cf, func(cl *client.Client) error {
 				if wait {
-					return awaitStatuses(c.Context(), cl, &cf, find, args, cost)
+					return awaitStatuses(c.Context(), cl, &cf, find, args, opts)
 				}
 				for i, name := range args {
 					id, err := find.resolve(c.Context(), cl, name)
@@ -58,7 +61,7 @@ Passwords are hidden. For up to a week after a driver's record is deleted, its f
 					if i > 0 && !cf.JSON {
 						fmt.Println()
 					}
-					if err := showStatus(c.Context(), cl, id, statusOptions{watch: watch, cost: cost, asJSON: cf.JSON}); err != nil {
+					if err := showStatus(c.Context(), cl, id, opts); err != nil {
 						return err
 					}
 				}
@@ -70,15 +73,16 @@ Passwords are hidden. For up to a week after a driver's record is deleted, its f
 	cf.Register(c)
 	cf.RegisterStale(c)
 	find.register(c.Flags())
-	c.Flags().BoolVarP(&watch, "watch", "w", false, "show each change until the driver has ended")
+	c.Flags().BoolVarP(&opts.watch, "watch", "w", false, "show each change until the driver has ended")
 	c.Flags().BoolVar(&wait, "wait", false, waitUsage)
-	c.Flags().BoolVar(&cost, "cost", false, "also show the core-hours and GiB-hours of the driver and its executors")
+	c.Flags().BoolVar(&opts.cost, "cost", false, "also show the core-hours and GiB-hours of the driver and its executors")
+	c.Flags().BoolVar(&opts.run, "run", false, "show the driver's run name and generation even if the output is not a terminal")
 	return cli.Lenient(c)
 }
 
 // awaitStatuses implements 'status --wait'. It prints each driver that words name once the driver has ended, and
 // returns an error unless all have succeeded.
-func awaitStatuses(ctx context.Context, cl *client.Client, cf *cli.ClientFlags, find finder, words []string, cost bool) error {
+func awaitStatuses(ctx context.Context, cl *client.Client, cf *cli.ClientFlags, find finder, words []string, opts statusOptions) error {
 	w := newWaiter(cl, cf)
 	w.awaitingFirstContact = true
 	ids := make([]string, len(words))
@@ -106,16 +110,25 @@ func awaitStatuses(ctx context.Context, cl *client.Client, cf *cli.ClientFlags, 
 		if i > 0 {
 			fmt.Println()
 		}
-		if !cost {
-			d.Cost = nil
-		}
-		failures = append(failures, printDriver(os.Stdout, d))
+		failures = append(failures, printDriver(os.Stdout, opts.selectRows(d)))
 	}
 	return cli.JoinErrors(failures...)
 }
 
-// statusOptions are the values of --watch, --cost and --json.
-type statusOptions struct{ watch, cost, asJSON bool }
+// statusOptions are the values of --watch, --cost, --run and --json.
+type statusOptions struct{ watch, cost, run, asJSON bool }
+
+// selectRows returns a copy of d without the fields whose rows were not requested.
+func (o statusOptions) selectRows(d *api.Driver) *api.Driver {
+	shown := *d
+	if !o.cost {
+		shown.Cost = nil
+	}
+	if !o.run {
+		shown.RunName, shown.RunGeneration = "", ""
+	}
+	return &shown
+}
 
 // showStatus prints a driver. With opts.watch, it polls once a second, and prints the driver again after each change,
 // until the driver has ended and the reason is final.
@@ -131,14 +144,8 @@ func showStatus(ctx context.Context, cl *client.Client, id string, opts statusOp
 			return err
 		}
 		// The cost grows all the time, so it counts as a change only with --cost. JSON output always includes it.
-		compared := *d
-		if !opts.cost {
-			compared.Cost = nil
-			if !asJSON {
-				d.Cost = nil
-			}
-		}
-		if current, _ := json.Marshal(compared); !bytes.Equal(current, lastPrinted) {
+		shown := opts.selectRows(d)
+		if current, _ := json.Marshal(shown); !bytes.Equal(current, lastPrinted) {
 			if watch && !asJSON && isTerminal(os.Stdout) {
 				fmt.Print("\x1b[H\x1b[2J") // clear the screen
 			} else if lastPrinted != nil && !asJSON {
@@ -147,7 +154,7 @@ func showStatus(ctx context.Context, cl *client.Client, id string, opts statusOp
 			lastPrinted = current
 			switch {
 			case !asJSON:
-				err = printDriver(os.Stdout, d)
+				err = printDriver(os.Stdout, shown)
 			case watch:
 				err = cli.PrintJSONLine(os.Stdout, d)
 			default:
@@ -186,6 +193,12 @@ func printDriver(out *os.File, d *api.Driver) error {
 		}
 		row("supervised", d.Supervise)
 		LimitRows(row, d.MaxRetries, d.MaxRunTimeMs, d.MaxQueueTimeMs)
+	}
+	if d.RunName != "" {
+		row("run name", d.RunName)
+	}
+	if d.RunGeneration != "" {
+		row("run generation", d.RunGeneration)
 	}
 	submitted := d.SubmittedAt.Local().Format(time.DateTime)
 	if d.User != "" {

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
 // newSubmit returns the 'submit' command. DriverFlags builds the request, and submitFlags sends it and reports the
@@ -35,7 +36,8 @@ the application. If your files are on this machine, add --upload. Otherwise, the
 If the connection fails, the command retries. A retry never submits the driver twice.
 
 With --run-name, you can repeat the whole command, as a workflow scheduler does. It attaches to the run's driver while
-that is live, reports its success, and starts a new driver if it has failed.`,
+that is live, reports its success, and starts a new driver if it has failed. It warns if it starts nothing although your
+job differs from that of the driver.`,
 		Example: `  # Upload a PySpark job from this machine, and watch its output
   ha-dispatcher submit --upload --py-files mypackage --follow main.py
 
@@ -92,7 +94,7 @@ that is live, reports its success, and starts a new driver if it has failed.`,
 	cli.NeverAValue(fl, "--idempotency-key", "--dry-run")
 	cli.GroupFlags(c, "What to run", "class", "command", "name")
 	cli.GroupFlags(c, "Submitting and waiting", "wait", "follow", "stderr", "dry-run", "replace", "idempotency-key", "json", "verbose")
-	cli.GroupFlags(c, "For workflow schedulers", "run-name", "run-generation", "supersede", "kill-on-signal")
+	cli.GroupFlags(c, "For workflow schedulers", "run-name", "run-generation", "supersede", "require-same-job", "kill-on-signal")
 	GroupDriverFlags(c)
 	return c
 }
@@ -112,6 +114,7 @@ func (f *submitFlags) register(fl *pflag.FlagSet) {
 	fl.StringVar(&f.run.Name, "run-name", "", "any text that identifies this work; no driver starts if one for it is live or has succeeded")
 	fl.StringVar(&f.run.Generation, "run-generation", "", "any text; change it to repeat a run that has succeeded")
 	fl.BoolVar(&f.run.Supersede, "supersede", false, "if the run's live driver is of another generation, kill it and start a new one")
+	fl.BoolVar(&f.run.RequireSameJob, "require-same-job", false, "exit with 2 if the run is live or has succeeded with a different job")
 	fl.BoolVar(&f.killOnSignal, "kill-on-signal", false, "on SIGTERM, SIGINT or SIGHUP, kill the driver and wait for its end")
 }
 
@@ -122,6 +125,8 @@ func (f *submitFlags) checkRun() error {
 		return cli.UsageError("--run-generation needs --run-name")
 	case f.run.Name == "" && f.run.Supersede:
 		return cli.UsageError("--supersede needs --run-name")
+	case f.run.Name == "" && f.run.RequireSameJob:
+		return cli.UsageError("--require-same-job needs --run-name")
 	case f.run.Name == "":
 		return nil
 	case f.key != "":
@@ -148,6 +153,9 @@ func (f *submitFlags) submit(ctx context.Context, c *client.Client, cf *cli.Clie
 			reply, err = f.send(ctx, c, r)
 		}
 	}
+	if f.run.RequireSameJob && reply != nil && len(reply.Differences) > 0 {
+		return refuseOtherJob(reply, cf.JSON)
+	}
 	if err != nil {
 		return cli.Explain(err)
 	}
@@ -157,10 +165,30 @@ func (f *submitFlags) submit(ctx context.Context, c *client.Client, cf *cli.Clie
 	case api.RunSucceeded:
 		fmt.Fprintf(os.Stderr, "this run has already succeeded as %s; to repeat it, change --run-generation\n", reply.SubmissionID)
 	}
+	if len(reply.Differences) > 0 {
+		cli.PrintWarnings([]string{otherJobMessage(reply) + ". Give each job its own --run-name; --require-same-job makes this an error"})
+	}
 	rcpt := receipt{
-		id: reply.SubmissionID, warnings: reply.Warnings, reply: reply, Repeated: reply.Repeated, Run: reply.Run,
+		id: reply.SubmissionID, warnings: reply.Warnings, reply: reply,
+		Repeated: reply.Repeated, Run: reply.Run, Differences: reply.Differences,
 	}
 	return f.report(ctx, c, cf, rcpt)
+}
+
+// otherJobMessage says why the submitted job was not started, for a reply that has differences.
+func otherJobMessage(reply *api.SubmissionResponse) string {
+	return "your job was not started, because " + cli.Plain(wording.OtherJob(reply.SubmissionID, reply.Differences))
+}
+
+// refuseOtherJob returns the error of --require-same-job, after printing the reply if asJSON is set. It is a usage
+// error, so that a script can tell it from a job that has failed.
+func refuseOtherJob(reply *api.SubmissionResponse, asJSON bool) error {
+	refusal := cli.UsageError("%s\ngive each job its own --run-name. To run a changed job under this name, change --run-generation, "+
+		"and kill that driver first if it is live", otherJobMessage(reply))
+	if asJSON {
+		return cli.JoinErrors(refusal, cli.PrintJSON(os.Stdout, reply))
+	}
+	return refusal
 }
 
 // send makes one submission, with the user's idempotency key or a new one. If the outcome is unknown, the error tells
@@ -174,6 +202,9 @@ func (f *submitFlags) send(ctx context.Context, c *client.Client, r api.CreateRe
 		if reply, retryErr := f.sendWithKey(context.WithoutCancel(ctx), c, r, key); retryErr == nil {
 			return reply, nil
 		}
+	}
+	if reply != nil && len(reply.Differences) > 0 {
+		return reply, err // the cluster has decided, and would have recognized an earlier attempt by its key
 	}
 	if f.run.Name != "" && f.killOnSignal && ctx.Err() != nil && err != nil {
 		return nil, fmt.Errorf("%w\nnothing was killed, so a driver of this run may still be live; repeat the command to attach to it", err)

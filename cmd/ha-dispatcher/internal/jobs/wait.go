@@ -57,8 +57,9 @@ type receipt struct {
 	reply    any // what --json prints without --wait
 
 	// With --wait, --json prints the driver together with these fields.
-	Repeated bool            `json:"repeated,omitempty"`
-	Run      api.RunDecision `json:"run,omitempty"`
+	Repeated    bool            `json:"repeated,omitempty"`
+	Run         api.RunDecision `json:"run,omitempty"`
+	Differences []string        `json:"differences,omitempty"`
 }
 
 // report prints the result of a submission: the driver's ID, or JSON. It first waits for the driver with --wait or

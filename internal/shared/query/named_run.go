@@ -1,0 +1,29 @@
+package query
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/namedrun"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
+)
+
+// NamedRun returns the redacted name of the run that d belongs to, and the generation that has started d. Both are empty
+// if d has no named run, or if the cluster could not store them yet.
+func NamedRun(d *fsm.Driver) (name, generation string) {
+	return Redact(d.NamedRun.GetName()), Redact(d.NamedRun.GetGeneration())
+}
+
+// matchesRunName reports whether d belongs to a run with the name q.RunName. The run's key also finds a name that is
+// redacted, truncated or not stored. That would confirm a guessed secret, so it is only for a caller who may change d.
+func (q DriverQuery) matchesRunName(d *fsm.Driver) bool {
+	if q.RunName == "" || d.NamedRun == nil {
+		return q.RunName == ""
+	}
+	shown := Redact(d.NamedRun.Name)
+	if q.Caller.MayChange(d) {
+		return shown == q.RunName || bytes.Equal(d.NamedRun.Key, namedrun.Key(d.User, q.RunName))
+	}
+	return shown == q.RunName || shown == wording.Truncate(strings.ToValidUTF8(q.RunName, "\uFFFD"))
+}
