@@ -20,7 +20,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/peer"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
@@ -76,7 +75,7 @@ type faultyHost struct {
 
 type hostedApp struct {
 	id, file  string
-	driver    *peer.Client  // nil: it has to register
+	driver    *blockClient  // nil: it has to register
 	silent    time.Duration // listening time since its death that the service must have counted
 	restored  bool          // the service has restarted since its driver registered
 	dead      bool
@@ -162,10 +161,10 @@ func (h *faultyHost) damage(random *rand.Rand) {
 	h.must(os.WriteFile(path, data, 0o600))
 }
 
-func (h *faultyHost) dial() *peer.Client {
+func (h *faultyHost) dial() *blockClient {
 	ours, theirs := net.Pipe()
 	h.network.conns <- theirs
-	return peer.New(ours, 4<<10, 1<<20)
+	return newBlockClient(ours, 4<<10, 1<<20)
 }
 
 func (h *faultyHost) call(m wire.Message) error {

@@ -3,12 +3,15 @@
 package shuffle_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"io"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -89,14 +92,14 @@ func start(t testing.TB, change func(*shuffle.Config)) *shuffle.Service {
 	return s
 }
 
-func dial(t testing.TB, s *shuffle.Service, handshake *auth.Client) *peer.Client {
+func dial(t testing.TB, s *shuffle.Service, handshake *auth.Client) *blockClient {
 	t.Helper()
 	return dialAddr(t, s.Addr().String(), handshake)
 }
 
-func dialAddr(t testing.TB, addr string, handshake *auth.Client) *peer.Client {
+func dialAddr(t testing.TB, addr string, handshake *auth.Client) *blockClient {
 	t.Helper()
-	c, err := peer.Dial(addr, handshake)
+	c, err := dialBlockClient(addr, handshake)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +133,7 @@ func newExecutor(t testing.TB, app, id string) *executor {
 	return &executor{t: t, app: app, id: id, loc: loc}
 }
 
-func (e *executor) register(c *peer.Client) {
+func (e *executor) register(c *blockClient) {
 	e.t.Helper()
 	_, err := c.RPC(wire.RegisterExecutor{AppID: e.app, ExecID: e.id, LocalDirs: e.loc.Dirs, SubDirs: 64,
 		ShuffleManager: "org.apache.spark.shuffle.sort.SortShuffleManager"})
@@ -177,4 +180,84 @@ func (e *executor) output(shuffle int, mapID int64, sizes ...int) [][]byte {
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
+}
+
+// blockClient fetches blocks, as an executor does.
+type blockClient struct{ *peer.Client }
+
+func newBlockClient(nc net.Conn, bufferSize int, maxFrameSize int64) *blockClient {
+	return &blockClient{peer.New(nc, bufferSize, maxFrameSize)}
+}
+
+// dialBlockClient connects to the service at addr without TLS, and authenticates if handshake is not nil.
+func dialBlockClient(addr string, handshake *auth.Client) (*blockClient, error) {
+	nc, err := net.DialTimeout("tcp", addr, 10*time.Second)
+	if err != nil {
+		return nil, err
+	}
+	c := newBlockClient(nc, 256<<10, 1<<30)
+	if handshake == nil {
+		return c, nil
+	}
+	if err := c.Authenticate(handshake); err != nil {
+		nc.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// Open sends m, an OpenBlocks or FetchShuffleBlocks message, and returns the handle of the new stream.
+func (c *blockClient) Open(m wire.Message) (wire.StreamHandle, error) {
+	response, err := c.RPC(m)
+	if err != nil {
+		return wire.StreamHandle{}, err
+	}
+	h, ok := response.(wire.StreamHandle)
+	if !ok {
+		return h, fmt.Errorf("%T instead of a stream handle", response)
+	}
+	return h, nil
+}
+
+// Chunk fetches one chunk of a stream.
+func (c *blockClient) Chunk(stream int64, index int32) ([]byte, error) {
+	if err := c.Send(wire.Frame{Type: wire.ChunkFetchRequest, StreamID: stream, ChunkIndex: index}); err != nil {
+		return nil, err
+	}
+	return c.ChunkReply(stream, index)
+}
+
+// ChunkReply reads the response to an earlier chunk request.
+func (c *blockClient) ChunkReply(stream int64, index int32) ([]byte, error) {
+	f, err := c.Next()
+	switch {
+	case err != nil:
+		return nil, err
+	case f.StreamID != stream || f.ChunkIndex != index:
+		return nil, fmt.Errorf("%s for chunk %d of %d, not %d of %d", f.Type, f.ChunkIndex, f.StreamID, index, stream)
+	case f.Type == wire.ChunkFetchFailure:
+		return nil, &peer.Failure{Text: f.Error}
+	}
+	return bytes.Clone(f.Body), nil
+}
+
+// Stream fetches a chunk with a StreamRequest, as clients do for blocks that go
+// to disk.
+func (c *blockClient) Stream(stream int64, index int32) ([]byte, error) {
+	name := fmt.Sprintf("%d_%d", stream, index)
+	if err := c.Send(wire.Frame{Type: wire.StreamRequest, Stream: name}); err != nil {
+		return nil, err
+	}
+	f, err := c.Next()
+	switch {
+	case err != nil:
+		return nil, err
+	case f.Type == wire.StreamFailure:
+		return nil, &peer.Failure{Text: f.Error}
+	case f.Type != wire.StreamResponse || f.Stream != name:
+		return nil, fmt.Errorf("%s for %q instead of stream %q", f.Type, f.Stream, name)
+	}
+	p := make([]byte, f.ByteCount)
+	_, err = io.ReadFull(c.Raw(), p)
+	return p, err
 }

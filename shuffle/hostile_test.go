@@ -19,7 +19,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/peer"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
@@ -69,14 +68,14 @@ func TestHalfOpenAndSlowPeersAreDropped(t *testing.T) {
 	if _, err := shuffle.Register(s, e.app, e.id, e.loc.Dirs); err != nil {
 		t.Fatal(err)
 	}
-	for name, behave := range map[string]func(*testing.T, *peer.Client){
-		"silent":       func(*testing.T, *peer.Client) {},
-		"half a frame": func(_ *testing.T, c *peer.Client) { c.Write(rpcHead(1000)) },
-		"a frame drawn out": func(_ *testing.T, c *peer.Client) {
+	for name, behave := range map[string]func(*testing.T, *blockClient){
+		"silent":       func(*testing.T, *blockClient) {},
+		"half a frame": func(_ *testing.T, c *blockClient) { c.Write(rpcHead(1000)) },
+		"a frame drawn out": func(_ *testing.T, c *blockClient) {
 			for c.Write(rpcHead(1 << 20)); c.Write([]byte{0}) == nil; time.Sleep(idle / 64) {
 			}
 		},
-		"reads nothing of its response": func(t *testing.T, c *peer.Client) {
+		"reads nothing of its response": func(t *testing.T, c *blockClient) {
 			h, err := c.Open(wire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0}}, false))
 			if err != nil {
 				t.Fatal(err)
@@ -91,7 +90,7 @@ func TestHalfOpenAndSlowPeersAreDropped(t *testing.T) {
 				defer ours.Close()
 				ended := make(chan time.Duration, 1)
 				go func() { shuffle.ServeConn(s, theirs); ended <- time.Since(began) }()
-				behave(t, peer.New(ours, 4<<10, 1<<20))
+				behave(t, newBlockClient(ours, 4<<10, 1<<20))
 				if took := <-ended; took != idle {
 					t.Errorf("dropped after %v", took)
 				}
@@ -122,7 +121,7 @@ func TestBlocksInFlightAreBounded(t *testing.T) {
 	e.register(stuck)
 	e.output(0, 0, 64<<20)
 	fetch := wire.NewFetchShuffleBlocks("app", "1", 0, []int64{0}, [][]int32{{0}}, false)
-	for i, c := range []*peer.Client{stuck, other} {
+	for i, c := range []*blockClient{stuck, other} {
 		h, err := c.Open(fetch)
 		if err != nil {
 			t.Fatal(err)

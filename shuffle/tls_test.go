@@ -24,7 +24,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/auth"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/peer"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/rpctls"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registrar"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
@@ -84,12 +83,12 @@ func startWithSettings(t *testing.T, pairs string) (*shuffle.Service, *logbuffer
 	return start(t, func(c *shuffle.Config) { *c = cfg }), log
 }
 
-func dialTLS(t *testing.T, s *shuffle.Service, roots *x509.CertPool) *peer.Client {
+func dialTLS(t *testing.T, s *shuffle.Service, roots *x509.CertPool) *blockClient {
 	t.Helper()
-	return peer.New(rpctls.Client(dial(t, s, nil).Conn, &tls.Config{RootCAs: roots, ServerName: "service"}), 4096, 1<<30)
+	return newBlockClient(rpctls.Client(dial(t, s, nil).Conn, &tls.Config{RootCAs: roots, ServerName: "service"}), 4096, 1<<30)
 }
 
-func wantBlocksServed(t *testing.T, c *peer.Client) {
+func wantBlocksServed(t *testing.T, c *blockClient) {
 	t.Helper()
 	e := newExecutor(t, "app", "1")
 	parts := e.output(0, 0, 10, 300<<10)

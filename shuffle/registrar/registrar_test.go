@@ -73,11 +73,17 @@ func executor(t testing.TB, addr, app string, handshake *auth.Client) string {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	c, err := peer.Dial(addr, handshake)
+	nc, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
+	c := peer.New(nc, 4<<10, 1<<20)
 	defer c.Close()
+	if handshake != nil {
+		if err := c.Authenticate(handshake); err != nil {
+			t.Fatal(err)
+		}
+	}
 	if _, err := c.RPC(wire.RegisterExecutor{AppID: app, ExecID: "1", LocalDirs: []string{dir}, SubDirs: 64}); err != nil {
 		t.Fatal(err)
 	}
