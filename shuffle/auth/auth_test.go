@@ -361,3 +361,11 @@ func FuzzChannelReaders(f *testing.F) {
 		io.Copy(io.Discard, c.Reader(bytes.NewReader(p)))
 	})
 }
+
+// encode is the inverse of parseLegacyChallenge.
+func (m legacyChallenge) encode() []byte {
+	p := appendField(appendField([]byte{tagLegacy}, []byte(m.appID)), []byte(m.kdf))
+	p = binary.BigEndian.AppendUint32(p, uint32(m.iterations))
+	p = binary.BigEndian.AppendUint32(appendField(p, []byte(m.cipher)), uint32(m.keyBits))
+	return appendField(appendField(p, m.nonce), m.challenge)
+}

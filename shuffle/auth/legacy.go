@@ -7,7 +7,6 @@ import (
 	"crypto/pbkdf2"
 	"crypto/sha1"
 	"crypto/subtle"
-	"encoding/binary"
 	"math/big"
 )
 
@@ -43,14 +42,6 @@ func parseLegacyChallenge(p []byte) (m legacyChallenge, ok bool) {
 		cipher: string(f.bytes()), keyBits: f.i32(), nonce: f.bytes(), challenge: f.bytes(),
 	}
 	return m, f.ok && len(f.p) == 0
-}
-
-// encode is the inverse of parseLegacyChallenge.
-func (m legacyChallenge) encode() []byte {
-	p := appendField(appendField([]byte{tagLegacy}, []byte(m.appID)), []byte(m.kdf))
-	p = binary.BigEndian.AppendUint32(p, uint32(m.iterations))
-	p = binary.BigEndian.AppendUint32(appendField(p, []byte(m.cipher)), uint32(m.keyBits))
-	return appendField(appendField(p, m.nonce), m.challenge)
 }
 
 // isSupported reports whether the server accepts the parameters that the client has chosen.

@@ -142,13 +142,6 @@ func (w *World) join(via, h *Host, role Role) error {
 	})
 }
 
-// Demote makes a node of a healthy cluster give up its vote, and fails the simulation if it cannot.
-func (w *World) Demote(h *Host) {
-	if err := w.AssignRole(h, h, NonVoter); err != nil {
-		w.Failf("%s cannot give up its vote: %v", h, err)
-	}
-}
-
 // failDiskDuringChange makes the leader's disk fail while it writes a change of members.
 func failDiskDuringChange(inj Injection) {
 	setFault := Pick(inj.RNG, setFull, setHung, setFlaky)

@@ -137,9 +137,3 @@ type DataFormat uint32
 
 // Set configures a node with this data format.
 func (f DataFormat) Set(cfg *raftstore.Config) { cfg.DataFormat = uint32(f) }
-
-// atVersion2 is like Set, but also sets the Config.Version that timers and idempotency keys need.
-func (f DataFormat) atVersion2(cfg *raftstore.Config) { cfg.Version, cfg.DataFormat = 2, uint32(f) }
-
-// with returns opts with this data format as the default.
-func (f DataFormat) with(opts storetest.Options) storetest.Options { return withDefault(f.Set, opts) }

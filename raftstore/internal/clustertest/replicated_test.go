@@ -580,3 +580,9 @@ func TestHooksSeeEachCommandAsJSON(t *testing.T) {
 		}
 	})
 }
+
+// atVersion2 is like Set, but also sets the Config.Version that timers and idempotency keys need.
+func (f DataFormat) atVersion2(cfg *raftstore.Config) { cfg.Version, cfg.DataFormat = 2, uint32(f) }
+
+// with returns opts with this data format as the default.
+func (f DataFormat) with(opts storetest.Options) storetest.Options { return withDefault(f.Set, opts) }

@@ -122,7 +122,9 @@ func TestANodeServesSoonAfterAnInterruptedFirstStart(t *testing.T) {
 func TestALeaderGivesUpItsVoteAndGetsItBackFromARecovery(t *testing.T) {
 	scenario(t, "recovery", func(w *sim.World) {
 		h := w.LeadingHost()
-		w.Demote(h)
+		if err := w.AssignRole(h, h, sim.NonVoter); err != nil {
+			w.Failf("%s cannot give up its vote: %v", h, err)
+		}
 		w.AwaitHealthy()
 		w.Inject("recovery", h, 100*time.Millisecond)
 		w.AwaitHealthy()
