@@ -240,10 +240,8 @@ func (c *conn) handleFrame(f wire.Frame) error {
 		return c.authenticate(f)
 	}
 	switch f.Type {
-	case wire.ChunkFetchRequest:
-		return c.fetchChunk(f.StreamID, f.ChunkIndex)
-	case wire.StreamRequest:
-		return c.fetchStream(f.Stream)
+	case wire.ChunkFetchRequest, wire.StreamRequest:
+		return c.fetch(f)
 	case wire.RPCRequest:
 		return c.handleRPC(f)
 	case wire.OneWayMessage:

@@ -216,47 +216,27 @@ func notRegisteredError(app, exec string) error {
 	return fmt.Errorf("java.lang.RuntimeException: Executor is not registered (appId=%s, execId=%s)", app, exec)
 }
 
-// fetchChunk responds to a ChunkFetchRequest with the block, or with a ChunkFetchFailure if the block cannot be found
-// or read. An error ends the connection.
-func (c *conn) fetchChunk(id int64, index int32) error {
-	release, err := c.acquireChunk()
-	if err != nil {
-		return err
+// fetch responds to a ChunkFetchRequest or a StreamRequest with the block that it names, or with a failure if the block
+// cannot be found or read. An error ends the connection. It is errOverload if Config.MaxChunksInFlight is exceeded.
+func (c *conn) fetch(f wire.Frame) (err error) {
+	inFlight := c.s.chunksInFlight.Add(1)
+	defer c.s.chunksInFlight.Add(-1)
+	if limit := c.s.cfg.MaxChunksInFlight; limit > 0 && inFlight > limit {
+		c.s.metrics.refused.WithLabelValues("chunks_in_flight").Inc()
+		return errOverload
 	}
-	defer release()
-	b, err := c.nextChunk(id, index)
-	if err == nil {
-		defer b.Close()
-		c.header = wire.AppendChunkHeader(c.header[:0], id, index, b.Len)
-		err = c.out.writeBlock(c.header, b)
-		if err == nil {
-			c.s.metrics.observeBlock(b.Len)
-			return nil
-		}
-		if !errors.As(err, new(blockReadError)) {
-			return err
-		}
+	kind, failure := "chunk", wire.ChunkFetchFailure
+	if f.Type == wire.StreamRequest {
+		kind, failure = "stream", wire.StreamFailure
+		f.StreamID, f.ChunkIndex, err = parseStreamName(f.Stream)
 	}
-	c.s.recordRequestFailure(c, "chunk", err)
-	return c.out.writeFrame(wire.Frame{Type: wire.ChunkFetchFailure, StreamID: id, ChunkIndex: index, Error: err.Error()})
-}
-
-// fetchStream is like fetchChunk, but responds to a StreamRequest, which clients use for blocks that they write to
-// disk. The block follows the response frame instead of being part of it.
-func (c *conn) fetchStream(name string) error {
-	release, err := c.acquireChunk()
-	if err != nil {
-		return err
-	}
-	defer release()
-	id, index, err := parseStreamName(name)
 	var b blocks.Block
 	if err == nil {
-		b, err = c.nextChunk(id, index)
+		b, err = c.nextChunk(f.StreamID, f.ChunkIndex)
 	}
 	if err == nil {
 		defer b.Close()
-		c.header = wire.AppendFrame(c.header[:0], wire.Frame{Type: wire.StreamResponse, Stream: name, ByteCount: b.Len})
+		c.header = appendBlockHeader(c.header[:0], &f, b.Len)
 		err = c.out.writeBlock(c.header, b)
 		if err == nil {
 			c.s.metrics.observeBlock(b.Len)
@@ -266,8 +246,18 @@ func (c *conn) fetchStream(name string) error {
 			return err
 		}
 	}
-	c.s.recordRequestFailure(c, "stream", err)
-	return c.out.writeFrame(wire.Frame{Type: wire.StreamFailure, Stream: name, Error: err.Error()})
+	c.s.recordRequestFailure(c, kind, err)
+	f.Type, f.Error = failure, err.Error()
+	return c.out.writeFrame(f)
+}
+
+// appendBlockHeader appends the part of the response to request that precedes a block of size bytes. Clients use a
+// StreamRequest for a block that they write to disk. Such a block follows the response frame instead of being part of it.
+func appendBlockHeader(p []byte, request *wire.Frame, size int64) []byte {
+	if request.Type == wire.StreamRequest {
+		return wire.AppendFrame(p, wire.Frame{Type: wire.StreamResponse, Stream: request.Stream, ByteCount: size})
+	}
+	return wire.AppendChunkHeader(p, request.StreamID, request.ChunkIndex, size)
 }
 
 // maxStreamName is the maximum length of "<stream>_<chunk>", two decimal
@@ -284,18 +274,3 @@ func parseStreamName(name string) (id int64, index int32, err error) {
 	}
 	return id, int32(n), nil
 }
-
-// acquireChunk counts a chunk as in flight until release is called. It returns errOverload if that would exceed
-// Config.MaxChunksInFlight.
-func (c *conn) acquireChunk() (release func(), err error) {
-	n := c.s.chunksInFlight.Add(1)
-	if limit := c.s.cfg.MaxChunksInFlight; limit > 0 && n > limit {
-		c.s.chunksInFlight.Add(-1)
-		c.s.metrics.refused.WithLabelValues("chunks_in_flight").Inc()
-		return nil, errOverload
-	}
-	return c.s.releaseChunk, nil
-}
-
-// releaseChunk undoes one acquireChunk.
-func (s *Service) releaseChunk() { s.chunksInFlight.Add(-1) }
