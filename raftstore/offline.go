@@ -154,23 +154,16 @@ func (o *offline) export(machineName string, m Machine, w io.Writer) error {
 	defer snap.Release()
 	archiveMeta := ArchiveMeta{Machine: machineName, Index: last.Index, Term: last.Term}
 	archiveMeta.setCluster(a.metadata.Load())
-	return writeCounted(w, archiveMeta, snap, func() (Snapshot, error) { return a.machine.Snapshot() })
-}
-
-// writeCounted writes an archive of a state whose size is not known yet. The size precedes the state, and a Snapshot can be
-// written only once. So first is written only to count its bytes, and retake must return another snapshot of the same
-// state.
-func writeCounted(w io.Writer, meta ArchiveMeta, first Snapshot, retake func() (Snapshot, error)) (err error) {
-	meta.Size, err = first.WriteTo(io.Discard)
+	// The archive starts with the size of the state. A snapshot may be writable only once, so the first one is only counted.
+	if archiveMeta.Size, err = snap.WriteTo(io.Discard); err != nil {
+		return err
+	}
+	second, err := a.machine.Snapshot()
 	if err != nil {
 		return err
 	}
-	snap, err := retake()
-	if err != nil {
-		return err
-	}
-	defer snap.Release()
-	return WriteArchive(w, meta, snap)
+	defer second.Release()
+	return WriteArchive(w, archiveMeta, second)
 }
 
 // replay restores the newest snapshot into a, and applies all later entries. Only Index and Term are set in the result,

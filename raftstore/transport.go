@@ -68,10 +68,10 @@ func (n *MemNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if l == nil {
 		return nil, refused
 	}
-	clientEnd, serverEnd := newMemPipe(memAddr("client"), memAddr(addr))
+	clientEnd, serverEnd := net.Pipe()
 	select {
-	case l.conns <- serverEnd:
-		return clientEnd, nil
+	case l.conns <- &memConn{serverEnd, l.addr, "client"}:
+		return &memConn{clientEnd, "client", l.addr}, nil
 	case <-l.closed:
 		return nil, refused
 	case <-ctx.Done():
@@ -120,12 +120,6 @@ func (l *memListener) Addr() net.Addr { return l.addr }
 type memConn struct {
 	net.Conn
 	local, remote memAddr
-}
-
-// newMemPipe returns the client's and the server's end of a new connection.
-func newMemPipe(client, server memAddr) (net.Conn, net.Conn) {
-	a, b := net.Pipe()
-	return &memConn{a, client, server}, &memConn{b, server, client}
 }
 
 func (c *memConn) LocalAddr() net.Addr  { return c.local }

@@ -68,16 +68,9 @@ func (c *conn) startSession(session *auth.Session) error {
 	}
 	c.out.channel = session.Channel
 	// Bytes that c.in has read ahead are already encrypted, so they must pass through the channel too.
-	decrypting := &decryptingReader{}
+	// Reset needs the new source, which can be built only from the bytes that Reset returns, so it gets a placeholder.
+	decrypting := new(struct{ io.Reader })
 	ahead := c.in.Reset(decrypting)
-	decrypting.plain = session.Channel.Reader(io.MultiReader(bytes.NewReader(ahead), connReader{c}))
+	decrypting.Reader = session.Channel.Reader(io.MultiReader(bytes.NewReader(ahead), connReader{c}))
 	return nil
 }
-
-// decryptingReader is the source of a conn's wire.Reader once encryption has started. It exists to break a cycle:
-// wire.Reader.Reset needs the new source, but plain can be built only from the bytes that Reset returns.
-type decryptingReader struct {
-	plain io.Reader
-}
-
-func (r *decryptingReader) Read(p []byte) (int, error) { return r.plain.Read(p) }

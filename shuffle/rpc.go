@@ -139,7 +139,7 @@ func (c *conn) openBlocks(m wire.OpenBlocks) (wire.Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.openStream(s)
+	return c.registerStream(s)
 }
 
 // fetchShuffleBlocks opens a stream for shuffle blocks that the client names by map and reduce IDs.
@@ -151,16 +151,7 @@ func (c *conn) fetchShuffleBlocks(m wire.FetchShuffleBlocks) (wire.Message, erro
 	if err != nil {
 		return nil, err
 	}
-	return c.openStream(s)
-}
-
-// openStream registers s, and returns its handle as the reply.
-func (c *conn) openStream(s *stream) (wire.Message, error) {
-	handle, err := c.registerStream(s)
-	if err != nil {
-		return nil, err
-	}
-	return handle, nil
+	return c.registerStream(s)
 }
 
 // registerExecutor stores where an executor keeps its files. If that replaces a different registration, the files that

@@ -128,16 +128,16 @@ func (s *stream) initRDDBlocks(names wire.StringList) error {
 // registerStream gives s an ID, and adds it to the connection's open streams. It fails if that would exceed
 // Config.MaxOpenChunks or the stream budget. An empty stream gets a handle but is not kept, because no fetch would ever
 // remove it.
-func (c *conn) registerStream(s *stream) (wire.StreamHandle, error) {
+func (c *conn) registerStream(s *stream) (wire.Message, error) {
 	chunks := max(1, int64(s.total))
 	if c.openChunks+chunks > c.s.cfg.MaxOpenChunks {
 		c.s.metrics.refused.WithLabelValues("open_chunks").Inc()
-		return wire.StreamHandle{}, fmt.Errorf("java.lang.IllegalStateException: %d chunks are open on this connection and %d more would exceed "+
+		return nil, fmt.Errorf("java.lang.IllegalStateException: %d chunks are open on this connection and %d more would exceed "+
 			"spark.shuffle.service.maxOpenChunks=%d", c.openChunks, s.total, c.s.cfg.MaxOpenChunks)
 	}
 	if !c.streamMemory.Acquire(s.memoryBytes) {
 		c.s.metrics.refused.WithLabelValues("no_memory").Inc()
-		return wire.StreamHandle{}, fmt.Errorf("java.lang.IllegalStateException: %w", wire.ErrNoMemory)
+		return nil, fmt.Errorf("java.lang.IllegalStateException: %w", wire.ErrNoMemory)
 	}
 	id := c.s.lastStreamID.Add(1)
 	handle := wire.StreamHandle{StreamID: id, NumChunks: s.total}

@@ -113,11 +113,7 @@ func (m *Machine) commandOfKey(used *usedKey) (any, error) {
 	if used.Body == nil || json.Unmarshal(slices.Concat([]byte(`{"writer":""`), used.Body, []byte("}")), &raw) != nil {
 		return nil, errNotACommand
 	}
-	command, err := m.Commands.read(raw.Command, raw.notes())
-	if err != nil {
-		return nil, err
-	}
-	return command, nil
+	return m.Commands.read(raw.Command, raw.notes())
 }
 
 // equalsStored compares command with the one that a key was first used for, by encoding both in this release's types.
