@@ -154,10 +154,7 @@ func (s *subscription) deliver(ev Event) error {
 // rejectTaskGroup reports TASK_ERROR for each task of a LAUNCH_GROUP event, because only Mesos' default executor
 // supports task groups.
 func (s *subscription) rejectTaskGroup(g *executor.Event_LaunchGroup) error {
-	if g == nil {
-		return nil
-	}
-	for _, t := range g.TaskGroup.Tasks {
+	for _, t := range g.GetTaskGroup().Tasks {
 		status := mesos.TaskStatus{TaskID: t.TaskID, State: mesos.TASK_ERROR.Enum(), Message: new("task groups need the default executor")}
 		// Don't wait for space in the outbox: the acknowledgements that free it arrive on this goroutine.
 		if err := s.client.Update(canceledCtx, status); err != nil {

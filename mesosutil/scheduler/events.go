@@ -92,13 +92,7 @@ func eventOf(ev *scheduler.Event) Event {
 
 // failureOf converts a FAILURE event, all of whose fields are optional.
 func failureOf(f *scheduler.Event_Failure) EventFailure {
-	out := EventFailure{}
-	if f.AgentID != nil {
-		out.AgentID = f.AgentID.Value
-	}
-	if f.ExecutorID != nil {
-		out.ExecutorID = f.ExecutorID.Value
-	}
+	out := EventFailure{AgentID: f.AgentID.GetValue(), ExecutorID: f.ExecutorID.GetValue()}
 	if f.Status != nil {
 		out.Status = new(int(*f.Status))
 	}

@@ -223,7 +223,7 @@ func (c *Client) watchMasters(s *subscription, masters []string) {
 // It returns how long the master may be silent from now on. If an earlier TEARDOWN has an unknown outcome, it repeats
 // that call instead of delivering the event.
 func (c *Client) handleSubscribed(ctx context.Context, s *subscription, sub *scheduler.Event_Subscribed) (time.Duration, error) {
-	if sub == nil || sub.FrameworkID == nil || sub.FrameworkID.Value == "" {
+	if sub.GetFrameworkID().GetValue() == "" {
 		return 0, errors.New("SUBSCRIBED without a framework id")
 	}
 	// The SUBSCRIBE may have been queued for seconds, and this node may have
@@ -317,10 +317,7 @@ func (c *Client) handleEvent(s *subscription, ev *scheduler.Event, subscribed bo
 // handleError processes an ERROR event. An error that is terminal, or that arrives before SUBSCRIBED, ends the
 // subscription. Any other is delivered as an EventError.
 func (c *Client) handleError(s *subscription, e *scheduler.Event_Error, subscribed bool) error {
-	message := ""
-	if e != nil {
-		message = e.Message
-	}
+	message := e.GetMessage()
 	if err := classifyErrorEvent(message, subscribed); err != nil {
 		return err
 	}
