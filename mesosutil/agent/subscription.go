@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"mime"
 	"net/http"
 	"sync"
@@ -74,15 +73,7 @@ func (s *subscription) run(ctx context.Context) error {
 }
 
 // cause returns why the stream ended. If the client canceled it, that reason takes precedence over err.
-func (s *subscription) cause(err error) error {
-	if cause := context.Cause(s.ctx); cause != nil {
-		return cause
-	}
-	if errors.Is(err, io.EOF) {
-		return errStreamEnded
-	}
-	return err
-}
+func (s *subscription) cause(err error) error { return wire.StreamError(s.ctx, err, errStreamEnded) }
 
 // subscribeCall builds a SUBSCRIBE with the unacknowledged tasks and updates. The
 // agent reads only a task's ID, so the task's data, which may be large, is omitted.

@@ -68,15 +68,7 @@ func (s *subscription) close() {
 
 // cause returns why the stream ended. If the client canceled it, that reason takes
 // precedence over the resulting "context canceled".
-func (s *subscription) cause(err error) error {
-	if cause := context.Cause(s.ctx); cause != nil {
-		return cause
-	}
-	if errors.Is(err, io.EOF) {
-		return errStreamEnded
-	}
-	return err
-}
+func (s *subscription) cause(err error) error { return wire.StreamError(s.ctx, err, errStreamEnded) }
 
 // subscribe opens an event stream at endpoint, and follows redirects to the leading master. It consults the gate before
 // each SUBSCRIBE. The subscription becomes current only when readEvents receives SUBSCRIBED.

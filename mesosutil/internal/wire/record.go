@@ -3,6 +3,7 @@ package wire
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -105,4 +106,16 @@ func (r *RecordReader) parseSize(digits []byte) (int, error) {
 		return 0, fmt.Errorf("%w: %d bytes, at most %d are allowed (Config.MaxRecordBytes)", mesosutil.ErrRecord, size, r.maxSize)
 	}
 	return int(size), nil
+}
+
+// StreamError explains why a request or a read of a subscription has failed with err. It prefers the cause for which
+// ctx has ended, and returns errEnded if the other side has closed the stream.
+func StreamError(ctx context.Context, err, errEnded error) error {
+	if cause := context.Cause(ctx); cause != nil {
+		return cause
+	}
+	if errors.Is(err, io.EOF) {
+		return errEnded
+	}
+	return err
 }
