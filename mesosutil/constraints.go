@@ -89,16 +89,11 @@ func parseConstraint(pair string) (Constraint, error) {
 
 // String formats the constraints in the grammar of ParseConstraints.
 func (cs Constraints) String() string {
-	var b strings.Builder
+	parts := make([]string, len(cs))
 	for i, c := range cs {
-		if i > 0 {
-			b.WriteByte(';')
-		}
-		b.WriteString(c.Attribute)
-		b.WriteByte(':')
-		b.WriteString(strings.Join(c.Values, ","))
+		parts[i] = c.Attribute + ":" + strings.Join(c.Values, ",")
 	}
-	return b.String()
+	return strings.Join(parts, ";")
 }
 
 // Match reports whether an agent with these attributes satisfies all constraints.

@@ -82,13 +82,8 @@ func PartitionPortResources(wanted []uint64, resources []mesos.Resource) (remain
 		remaining[i] = withRanges(&remaining[i], withoutPort(remaining[i].Ranges.Range, p))
 	}
 	// Drop the entries whose last port was taken.
-	kept := remaining[:0]
-	for _, r := range remaining {
-		if !isPorts(&r) || len(r.Ranges.Range) > 0 {
-			kept = append(kept, r)
-		}
-	}
-	return kept, used, nil
+	isEmpty := func(r mesos.Resource) bool { return isPorts(&r) && len(r.Ranges.Range) == 0 }
+	return slices.DeleteFunc(remaining, isEmpty), used, nil
 }
 
 // isPorts reports whether r is a ports resource whose Ranges are set.

@@ -3,6 +3,7 @@ package mesosutil
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 )
 
@@ -45,11 +46,8 @@ const FrameworkIDKey = "spark.mesos.driver.frameworkId"
 // first. The backends and the plug-in add a number to the id instead.
 func WithoutFrameworkID(conf map[string]string) map[string]string {
 	out := make(map[string]string, len(conf))
-	for k, v := range conf {
-		if k != FrameworkIDKey {
-			out[k] = v
-		}
-	}
+	maps.Copy(out, conf)
+	delete(out, FrameworkIDKey)
 	return out
 }
 
@@ -97,8 +95,7 @@ func (e *ParseError) Error() string {
 
 // withKey sets Key in the *ParseError that err contains, unless Key is already set. It returns err.
 func withKey(err error, key string) error {
-	var pe *ParseError
-	if errors.As(err, &pe) && pe.Key == "" {
+	if pe, ok := errors.AsType[*ParseError](err); ok && pe.Key == "" {
 		pe.Key = key
 	}
 	return err
@@ -112,7 +109,6 @@ func checkLength(kind, text string) error {
 	}
 	return &ParseError{
 		Kind:   kind,
-		Item:   "",
 		Reason: fmt.Sprintf("the text has %d bytes, at most %d are allowed", len(text), MaxSettingLength),
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -281,26 +282,16 @@ func (rp *reporter) leaderlessProblem() string {
 func (rp *reporter) warning() string {
 	var warnings []string
 	if warn := rp.sidecarWarning.Load(); warn != nil {
-		if text := (*warn)(); text != "" {
-			warnings = append(warnings, text)
-		}
+		warnings = append(warnings, (*warn)())
 	}
 	for _, text := range []*string{rp.setAside.Load(), rp.idleOutboxes.Load()} {
 		if text != nil {
 			warnings = append(warnings, *text)
 		}
 	}
-	if w := rp.membership.Warning(); w != "" {
-		warnings = append(warnings, w)
-	}
-	if w := rp.converter.formatWarning(); w != "" {
-		warnings = append(warnings, w)
-	}
-	if w := rp.logic.warning(); w != "" {
-		warnings = append(warnings, w)
-	}
+	warnings = append(warnings, rp.membership.Warning(), rp.converter.formatWarning(), rp.logic.warning())
 	warnings = append(warnings, rp.raftWarnings()...)
-	return strings.Join(warnings, "; also, ")
+	return strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), "; also, ")
 }
 
 // raftWarnings describes what does not work because the program was built with another version of hashicorp/raft, or

@@ -33,8 +33,7 @@ func (c *conn) authenticate(f wire.Frame) error {
 		c.failedHandshakes++
 		c.s.metrics.auth.WithLabelValues("unknown", "failed").Inc()
 		writeErr := c.sendFailure(f.RequestID, fmt.Errorf("java.lang.IllegalArgumentException: %w", err))
-		var authErr *auth.Error
-		if (errors.As(err, &authErr) && authErr.Fatal) || c.failedHandshakes >= maxHandshakes {
+		if authErr, ok := errors.AsType[*auth.Error](err); (ok && authErr.Fatal) || c.failedHandshakes >= maxHandshakes {
 			return hangUpError{err}
 		}
 		return writeErr

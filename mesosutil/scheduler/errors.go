@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -120,12 +121,8 @@ func classifyErrorEvent(message string, subscribed bool) error {
 
 // isTerminal reports whether err ends Run.
 func isTerminal(err error) bool {
-	for _, target := range []error{ErrFrameworkRemoved, ErrFailedOver, mesosutil.ErrUnauthorized, ErrRefused, ErrGate} {
-		if errors.Is(err, target) {
-			return true
-		}
-	}
-	return false
+	terminal := []error{ErrFrameworkRemoved, ErrFailedOver, mesosutil.ErrUnauthorized, ErrRefused, ErrGate}
+	return slices.ContainsFunc(terminal, func(target error) bool { return errors.Is(err, target) })
 }
 
 // errorFromResponse reads the body of an unsuccessful response to SUBSCRIBE or to a read of the master's state, and

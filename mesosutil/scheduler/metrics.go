@@ -58,8 +58,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 // that one.
 func registerOrReuse[C prometheus.Collector](reg prometheus.Registerer, collector *C) error {
 	err := reg.Register(*collector)
-	var already prometheus.AlreadyRegisteredError
-	if errors.As(err, &already) {
+	if already, ok := errors.AsType[prometheus.AlreadyRegisteredError](err); ok {
 		if existing, ok := already.ExistingCollector.(C); ok {
 			*collector = existing
 			return nil

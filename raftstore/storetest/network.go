@@ -172,8 +172,7 @@ func (c *conn) Read(p []byte) (int, error) {
 
 // isSilenced reports whether err was caused by a packet, such as a FIN or RST, that would have had to cross a cut.
 func (c *conn) isSilenced(err error) bool {
-	var ne net.Error
-	ok := errors.As(err, &ne)
+	ne, ok := errors.AsType[net.Error](err)
 	return (!ok || !ne.Timeout()) && !c.isClosed() && c.net.isBlocked(c.out, c.out.reverse())
 }
 

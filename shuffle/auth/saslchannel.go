@@ -91,10 +91,8 @@ func desKey(k []byte) []byte {
 // Seal implements Channel. It encrypts p as tokens with at most c.maxBlock bytes of plaintext each.
 func (c *saslChannel) Seal(p []byte) []byte {
 	c.out = c.out[:0]
-	for len(p) > 0 {
-		n := min(len(p), c.maxBlock)
-		c.appendToken(p[:n])
-		p = p[n:]
+	for block := range slices.Chunk(p, c.maxBlock) {
+		c.appendToken(block)
 	}
 	return c.out
 }

@@ -68,12 +68,8 @@ func checkDir(d string, allowed []string) error {
 	case strings.Contains(d+"/", "/../"):
 		return fmt.Errorf("%w: %.100q contains \"..\"", ErrBadLocation, d)
 	}
-	for _, a := range allowed {
-		if Within(filepath.Clean(d), filepath.Clean(a)) {
-			return nil
-		}
-	}
-	if len(allowed) > 0 {
+	contains := func(a string) bool { return Within(filepath.Clean(d), filepath.Clean(a)) }
+	if len(allowed) > 0 && !slices.ContainsFunc(allowed, contains) {
 		return fmt.Errorf("%w: %.100q is not in an allowed directory", ErrBadLocation, d)
 	}
 	return nil

@@ -149,8 +149,7 @@ func (r *Registrar) dial(ctx context.Context, addr string, handshake *auth.Clien
 // classifyError wraps the error of a handshake or a registration in ErrConnect if the connection has failed, and in
 // ErrRefused otherwise.
 func classifyError(addr string, err error) error {
-	var netErr net.Error
-	if errors.As(err, &netErr) || isConnClosed(err) {
+	if errors.As(err, new(net.Error)) || isConnClosed(err) {
 		return fmt.Errorf("%w: %s: %w", ErrConnect, addr, err)
 	}
 	return fmt.Errorf("%w: %s: %w", ErrRefused, addr, err)

@@ -204,10 +204,7 @@ func (r *Registry) Claimed(removal Removal) bool {
 func (r *Registry) Pending() []Removal {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	out := make([]Removal, 0, len(r.removals))
-	for _, m := range r.removals {
-		out = append(out, m)
-	}
+	out := slices.AppendSeq(make([]Removal, 0, len(r.removals)), maps.Values(r.removals))
 	slices.SortFunc(out, func(a, b Removal) int { return strings.Compare(a.Dir, b.Dir) })
 	return out
 }

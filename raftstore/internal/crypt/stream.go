@@ -60,8 +60,7 @@ func (r *Keyring) Open(path string) (*File, error) {
 	out, err := r.decryptFile(f)
 	if err != nil {
 		f.Close()
-		var missing *errs.KeyError
-		if errors.As(err, &missing) {
+		if missing, ok := errors.AsType[*errs.KeyError](err); ok {
 			missing.Path = path
 		}
 		return nil, err

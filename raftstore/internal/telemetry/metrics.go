@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -64,7 +65,7 @@ func (s *raftSink) findOrCreate(key []string, labels []gometrics.Label, create f
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if m = s.metrics[string(id)]; m == nil {
-		name := "ha_dispatcher_" + strings.Map(sanitizeNameRune, strings.Join(key, "_"))
+		name := "ha_dispatcher_" + illegalInName.ReplaceAllString(strings.Join(key, "_"), "_")
 		o := prometheus.Opts{Name: name, Help: name, ConstLabels: prometheus.Labels{}}
 		for _, l := range labels {
 			o.ConstLabels[l.Name] = l.Value
@@ -75,13 +76,8 @@ func (s *raftSink) findOrCreate(key []string, labels []gometrics.Label, create f
 	return m
 }
 
-// sanitizeNameRune replaces a character that is not allowed in the name of a Prometheus metric with an underscore.
-func sanitizeNameRune(r rune) rune {
-	if r == '_' || (r >= '0' && r <= '9') || (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') {
-		return r
-	}
-	return '_'
-}
+// illegalInName matches a character that the name of a metric cannot contain.
+var illegalInName = regexp.MustCompile(`\W`)
 
 func newGauge(o prometheus.Opts) prometheus.Metric {
 	return prometheus.NewGauge(prometheus.GaugeOpts(o))

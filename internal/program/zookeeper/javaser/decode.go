@@ -1,6 +1,7 @@
 package javaser
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -42,15 +43,9 @@ type Limits struct {
 }
 
 func (l Limits) withDefaults() Limits {
-	if l.Bytes <= 0 {
-		l.Bytes = 16 << 20
-	}
-	if l.Depth <= 0 {
-		l.Depth = 200
-	}
-	if l.Values <= 0 {
-		l.Values = 1_000_000
-	}
+	l.Bytes = cmp.Or(l.Bytes, 16<<20)
+	l.Depth = cmp.Or(l.Depth, 200)
+	l.Values = cmp.Or(l.Values, 1_000_000)
 	return l
 }
 

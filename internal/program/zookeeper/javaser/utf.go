@@ -1,7 +1,7 @@
 package javaser
 
 import (
-	"strings"
+	"slices"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -10,43 +10,18 @@ import (
 // a character outside the Basic Multilingual Plane is a pair of surrogates of three bytes each. An unpaired surrogate
 // becomes U+FFFD, because UTF-8 cannot encode it.
 func decodeUTF(raw []byte) (string, bool) {
-	if isPlainASCII(raw) {
+	if !slices.ContainsFunc(raw, func(c byte) bool { return c == 0 || c >= utf8.RuneSelf }) {
 		return string(raw), true
 	}
-	var b strings.Builder
-	b.Grow(len(raw))
-	for i := 0; i < len(raw); {
-		unit, n := codeUnit(raw[i:])
+	units := make([]uint16, 0, len(raw))
+	for len(raw) > 0 {
+		unit, n := codeUnit(raw)
 		if n == 0 {
 			return "", false
 		}
-		i += n
-		if !utf16.IsSurrogate(unit) {
-			b.WriteRune(unit)
-			continue
-		}
-		low, lowLen := rune(0), 0
-		if i < len(raw) {
-			low, lowLen = codeUnit(raw[i:])
-		}
-		if r := utf16.DecodeRune(unit, low); lowLen > 0 && r != utf8.RuneError {
-			b.WriteRune(r)
-			i += lowLen
-			continue
-		}
-		b.WriteRune(utf8.RuneError)
+		units, raw = append(units, uint16(unit)), raw[n:]
 	}
-	return b.String(), true
-}
-
-// isPlainASCII reports whether raw has only ASCII characters other than NUL, which need no conversion.
-func isPlainASCII(raw []byte) bool {
-	for _, c := range raw {
-		if c == 0 || c >= 0x80 {
-			return false
-		}
-	}
-	return true
+	return string(utf16.Decode(units)), true
 }
 
 // codeUnit decodes the UTF-16 code unit at the start of b, which must not be empty. It also returns the unit's length

@@ -88,11 +88,6 @@ func (p *Plan) without(q []Quarantined) *Plan {
 	for _, d := range q {
 		excluded[d.ID] = true
 	}
-	out := &Plan{FrameworkID: p.FrameworkID}
-	for _, d := range p.Drivers {
-		if !excluded[d.ID] {
-			out.Drivers = append(out.Drivers, d)
-		}
-	}
-	return out
+	isExcluded := func(d api.ImportDriver) bool { return excluded[d.ID] }
+	return &Plan{FrameworkID: p.FrameworkID, Drivers: slices.DeleteFunc(slices.Clone(p.Drivers), isExcluded)}
 }
