@@ -206,10 +206,7 @@ func (er *epochRunner) confirmLeadership(ep *raftnode.Epoch) {
 		if errors.Is(err, ErrClosed) {
 			return
 		}
-		select {
-		case <-ep.Ctx.Done():
-		case <-time.After(5 * time.Millisecond):
-		}
+		retry.Sleep(ep.Ctx, 5*time.Millisecond)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -126,10 +127,8 @@ func (t *nodeTransport) Listen(addr string) (net.Listener, error) { return t.net
 func (t *nodeTransport) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	out := link{t.self, addr}
 	for t.net.isBlocked(out, out) || t.net.isBlocked(out, out.reverse()) {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 5*time.Millisecond) {
 			return nil, ctx.Err()
-		case <-time.After(5 * time.Millisecond):
 		}
 	}
 	base, err := t.net.base.Dial(ctx, addr)

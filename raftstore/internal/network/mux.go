@@ -147,17 +147,13 @@ func (m *Mux) acceptLoop() {
 			m.wg.Go(func() { m.serveConn(conn) })
 			continue
 		}
-		select {
-		case <-m.closed:
+		if m.ctx.Err() != nil {
 			return
-		default:
 		}
 		// Probably out of file descriptors: back off instead of spinning.
 		m.log.Error("raftstore: accept failed", "error", err)
-		select {
-		case <-m.closed:
+		if !backoff.Wait(m.ctx) {
 			return
-		case <-time.After(backoff.Next()):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkconn"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -188,9 +189,7 @@ func (d *Detector) follow(ctx context.Context, w *watch) error {
 		if didRead, err := d.followSession(ctx, w); !didRead || !errors.Is(err, zkconn.ErrLost) {
 			return err
 		}
-		select {
-		case <-time.After(reconnectDelay):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, reconnectDelay) {
 			return ctx.Err()
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
 // Errors of Run. The cluster has not changed, unless an import was interrupted.
@@ -166,9 +167,7 @@ func readSettled(ctx context.Context, o Options, r *Report) (*Tree, error) {
 		return nil, err
 	}
 	o.Progress(StepAgain, 0, before.Len())
-	select {
-	case <-time.After(o.Watch):
-	case <-ctx.Done():
+	if !retry.Sleep(ctx, o.Watch) {
 		return nil, ctx.Err()
 	}
 	tree, err := rereadTree(ctx, o.Source, before, func(done, total int) { o.Progress(StepAgain, done, total) })
