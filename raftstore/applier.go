@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
@@ -79,8 +80,8 @@ type applier struct {
 	applying atomic.Bool           // Apply is running
 	stall    atomic.Pointer[stall] // nil unless reporter.watchApply has found that applying is stuck
 
-	inUse      chan struct{} // the lock: holds a value while the machine is being used
-	capturesMu sync.Mutex    // guards captures; taken after the lock, if both are needed
+	inUse      longlock.Mutex // the lock: held while the machine is being used
+	capturesMu sync.Mutex     // guards captures; taken after the lock, if both are needed
 	captures   []*capture
 }
 
@@ -93,7 +94,7 @@ type appliedCounts struct{ entries, commands, bytes atomic.Uint64 }
 // newApplier returns an applier for an empty machine. The caller must set its log, and may replace its callbacks.
 func newApplier(m Machine, h Hooks, onConfig func()) *applier {
 	a := &applier{
-		machine: m, hooks: h, inUse: make(chan struct{}, 1), onConfig: onConfig, onMetadata: func(*format.Metadata) {},
+		machine: m, hooks: h, onConfig: onConfig, onMetadata: func(*format.Metadata) {},
 	}
 	a.checkCommand = func([]byte) error { return nil }
 	a.onHalt = func(error) {}
@@ -129,8 +130,8 @@ func (a *applier) Apply(entry *raft.Log) any {
 	if a.exchange != nil && a.haltErr() == nil && hasCommands(entry) && !a.exchange.awaitRecord(entry) {
 		a.halted.CompareAndSwap(nil, new(ErrClosed)) // the node is stopping, so unlike halt, this reports no failure
 	}
-	a.lock()
-	defer a.unlock()
+	a.inUse.Lock()
+	defer a.inUse.Unlock()
 	if a.haltErr() != nil {
 		return raftnode.NotApplied{}
 	}
@@ -266,8 +267,8 @@ func (a *applier) advance(term, index uint64) {
 // StoreConfiguration implements raft.ConfigurationStore. Raft calls it instead of Apply for each committed change of
 // members.
 func (a *applier) StoreConfiguration(index uint64, _ raft.Configuration) {
-	a.lock()
-	defer a.unlock()
+	a.inUse.Lock()
+	defer a.inUse.Unlock()
 	if a.haltErr() == nil {
 		// Raft does not pass the term. Keeping the previous one is safe, because a leader's first entry is never a change
 		// of members.
@@ -302,8 +303,8 @@ func (a *applier) haltErr() error {
 
 // Snapshot captures the state for raft, which persists it later on another goroutine. It implements raft.FSM.
 func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
-	a.lock()
-	defer a.unlock()
+	a.inUse.Lock()
+	defer a.inUse.Unlock()
 	if err := a.haltErr(); err != nil {
 		return nil, err
 	}
@@ -376,8 +377,8 @@ func (s *machineSnapshot) Release() { s.state.Release() }
 // raft.FSM. It reads what machineSnapshot.Persist wrote, with the position filled in by storage.SnapshotStore.Open.
 func (a *applier) Restore(rc io.ReadCloser) error {
 	defer rc.Close()
-	a.lock()
-	defer a.unlock()
+	a.inUse.Lock()
+	defer a.inUse.Unlock()
 	if err := a.haltErr(); err != nil {
 		return err
 	}
@@ -449,20 +450,6 @@ func (a *applier) isHousekeeping(command []byte) bool {
 	return a.typed != nil && typed.IsKindsEntry(command)
 }
 
-// lock waits for exclusive use of the machine. The caller must then call unlock.
-func (a *applier) lock()   { a.inUse <- struct{}{} }
-func (a *applier) unlock() { <-a.inUse }
-
-// lockContext is like lock, but gives up when ctx ends.
-func (a *applier) lockContext(ctx context.Context) error {
-	select {
-	case a.inUse <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // capture is a request for the state at exactly one log index. Verify uses it to compare all nodes at the same index.
 type capture struct {
 	index uint64
@@ -477,14 +464,14 @@ type capture struct {
 // and no error if the machine has already passed that index.
 func (a *applier) captureAt(ctx context.Context, index uint64, take func() (Snapshot, error)) (Snapshot, error) {
 	c := &capture{index: index, take: take, done: make(chan struct{})}
-	if err := a.lockContext(ctx); err != nil {
+	if err := a.inUse.Acquire(ctx); err != nil {
 		return nil, err
 	}
 	a.capturesMu.Lock()
 	a.captures = append(a.captures, c)
 	a.capturesMu.Unlock()
 	a.serveCaptures()
-	a.unlock()
+	a.inUse.Unlock()
 
 	select {
 	case <-c.done:

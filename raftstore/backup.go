@@ -181,10 +181,10 @@ func (ar *archiver) hasAllAcknowledged(ctx context.Context) bool {
 // archiveFromMemory encodes the state that this node has applied, without using the disk. No command is applied meanwhile.
 func (ar *archiver) archiveFromMemory(ctx context.Context) (archiveSource, error) {
 	a := ar.applier
-	if err := a.lockContext(ctx); err != nil {
+	if err := a.inUse.Acquire(ctx); err != nil {
 		return archiveSource{}, err
 	}
-	defer a.unlock()
+	defer a.inUse.Unlock()
 	if err := a.haltErr(); err != nil {
 		return archiveSource{}, err
 	}

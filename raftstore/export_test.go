@@ -111,8 +111,8 @@ func (s *Store) DescriptionSizes() (sizes []int, err error) {
 // LoseOffsets leaves a node as if release 0.6.0 had written its snapshot.
 func (s *Store) LoseOffsets() {
 	a := s.applier
-	a.lock()
-	defer a.unlock()
+	a.inUse.Lock()
+	defer a.inUse.Unlock()
 	c := *a.metadata.Load()
 	c.Offsets = nil
 	a.metadata.Store(&c)

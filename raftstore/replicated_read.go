@@ -83,10 +83,10 @@ func (r *replicated) readStale(ctx context.Context, read func(state any)) (index
 // The machine's own lock would also admit a reader in the middle of an entry, where no index describes the state. So
 // viewWithIndex holds the applier's lock until it has the machine's, and has noted the index.
 func (r *replicated) viewWithIndex(ctx context.Context, read func(state any)) (index uint64, err error) {
-	if err := r.applier.lockContext(ctx); err != nil {
+	if err := r.applier.inUse.Acquire(ctx); err != nil {
 		return 0, err
 	}
-	release := sync.OnceFunc(r.applier.unlock)
+	release := sync.OnceFunc(r.applier.inUse.Unlock)
 	defer release()
 	if r.applier.haltErr() != nil { // it may have halted in the middle of an entry
 		return 0, r.withStopReason(ctx, ErrClosed)
