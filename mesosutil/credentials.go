@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -117,12 +116,7 @@ func lookupCredential(conf, env func(string) (string, bool), key, variable, file
 // readCredentialFile returns the contents of the file at path, without a byte order mark and a final newline. setting
 // is the property or variable that named the file, for error messages.
 func readCredentialFile(setting, path string) (string, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return "", fmt.Errorf("%w; %s: %w", ErrCredentials, setting, err)
-	}
-	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, maxCredentialFileBytes+1))
+	raw, err := textfile.ReadPrefix(path, maxCredentialFileBytes+1)
 	if err != nil {
 		return "", fmt.Errorf("%w; %s: %w", ErrCredentials, setting, err)
 	}

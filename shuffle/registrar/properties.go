@@ -4,9 +4,8 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
@@ -65,12 +64,7 @@ func lookupSecret(conf sparkconf.Conf) (string, error) {
 
 // readSecretFile returns the contents of the file at path, which must not be empty or exceed maxSecretFile.
 func readSecretFile(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, maxSecretFile+1))
+	raw, err := textfile.ReadPrefix(path, maxSecretFile+1)
 	switch {
 	case err != nil:
 		return nil, err

@@ -37,6 +37,16 @@ func ReadRaw(path string) ([]byte, error) {
 	return ReadAll(f)
 }
 
+// ReadPrefix returns the first n bytes of the file at path, or all of a shorter one, as they are.
+func ReadPrefix(path string, n int64) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, n))
+}
+
 // ReadAll is like ReadRaw for an open file. It also enforces MaxSize on a pipe or a device, whose size is not known in
 // advance.
 func ReadAll(f *os.File) ([]byte, error) {

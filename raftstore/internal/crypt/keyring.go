@@ -9,8 +9,6 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
-	"io"
-	"os"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
@@ -46,12 +44,7 @@ func ReadKeys(file string) (*Keyring, error) {
 	if file == "" {
 		return ring, nil
 	}
-	f, err := os.Open(file)
-	if err != nil {
-		return nil, fmt.Errorf("raftstore: encryption keys: %w", err)
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxKeyFileBytes+1))
+	text, err := textfile.ReadPrefix(file, maxKeyFileBytes+1)
 	if err != nil {
 		return nil, fmt.Errorf("raftstore: encryption keys: %w", err)
 	}
