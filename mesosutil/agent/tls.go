@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 )
 
@@ -159,10 +160,7 @@ func (v *sslVariables) loadCAs() *x509.CertPool {
 // verifyChain checks the certificate chain of the agent at host, which is an IP address because that is what
 // agents pass to executors. The legacy scheme also accepts the names from a reverse lookup of the address.
 func verifyChain(chain []*x509.Certificate, roots *x509.CertPool, host string, legacy bool) error {
-	leaf, intermediates := chain[0], x509.NewCertPool()
-	for _, c := range chain[1:] {
-		intermediates.AddCert(c)
-	}
+	leaf, intermediates := chain[0], certs.Pool(chain[1:]...)
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates}); err != nil {
 		return err
 	}

@@ -31,11 +31,7 @@ func NewAuthority(t TB) *Authority {
 func anHourFromNow() time.Time { return time.Now().Add(time.Hour) }
 
 // Pool returns a pool that contains only the CA.
-func (a *Authority) Pool() *x509.CertPool {
-	pool := x509.NewCertPool()
-	pool.AddCert(a.ca.Certificate())
-	return pool
-}
+func (a *Authority) Pool() *x509.CertPool { return certs.Pool(a.ca.Certificate()) }
 
 // Issue writes node.pem, node.key and ca.pem for a node on 127.0.0.1 to dir, which it creates if necessary. It returns
 // the TLS configuration that names these files.

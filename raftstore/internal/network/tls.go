@@ -241,11 +241,7 @@ func (f *TLSFiles) clientConfig(target string) *tls.Config {
 
 // verifyServer returns errs.ErrUntrusted unless the peer's certificate chains up to roots, and names the node target.
 func verifyServer(cs tls.ConnectionState, roots *x509.CertPool, target string) error {
-	intermediates := x509.NewCertPool()
-	for _, c := range cs.PeerCertificates[1:] {
-		intermediates.AddCert(c)
-	}
-	leaf := cs.PeerCertificates[0]
+	leaf, intermediates := cs.PeerCertificates[0], certs.Pool(cs.PeerCertificates[1:]...)
 	_, err := leaf.Verify(x509.VerifyOptions{
 		Roots: roots, Intermediates: intermediates,
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},

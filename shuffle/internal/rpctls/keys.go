@@ -115,14 +115,6 @@ func (s Settings) loadRoots() ([]*x509.Certificate, error) {
 	return trusted.certificates, nil
 }
 
-func newCertPool(certificates []*x509.Certificate) *x509.CertPool {
-	p := x509.NewCertPool()
-	for _, c := range certificates {
-		p.AddCert(c)
-	}
-	return p
-}
-
 // loadStore reads the file that the property pathProp names, with the password in the property passwordProp. It
 // recognizes the format by the contents, because keytool writes PKCS#12 even to a file named *.jks.
 func (s Settings) loadStore(pathProp, passwordProp string) (out keyStore, err error) {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
@@ -143,7 +144,7 @@ func verifyChain(chain, trusted []*x509.Certificate) error {
 	if slices.ContainsFunc(trusted, chain[0].Equal) {
 		return nil
 	}
-	_, err := chain[0].Verify(x509.VerifyOptions{Roots: newCertPool(trusted), Intermediates: newCertPool(chain[1:])})
+	_, err := chain[0].Verify(x509.VerifyOptions{Roots: certs.Pool(trusted...), Intermediates: certs.Pool(chain[1:]...)})
 	return err
 }
 
