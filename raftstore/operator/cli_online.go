@@ -88,21 +88,7 @@ const (
 func (inv *invocation) status(set *flag.FlagSet) action {
 	asJSON := set.Bool("json", false, "print JSON")
 	return onlineAction(set, 0, func(ctx context.Context, c *client, _ []string) error {
-		var st *status
-		isTransient := func(err error) bool { return st != nil || exitCode(err) == exitUnavailable }
-		problem := c.retryWhile(ctx, isTransient, func() error {
-			best, err := c.chooseServer(ctx)
-			if err == nil && best.AwaitRecheck(ctx) {
-				best, err = c.chooseServer(ctx)
-			}
-			if ctx.Err() == nil || st == nil { // an attempt that the timeout has cut off says less than the previous one
-				st = best.Reply
-			}
-			if st == nil {
-				return err
-			}
-			return st.check()
-		})
+		st, problem := c.awaitStatus(ctx, true /* recheck */, (*status).check)
 		if st == nil {
 			return problem
 		}
@@ -245,18 +231,7 @@ func (inv *invocation) restore(set *flag.FlagSet) action {
 // polls until it is.
 func (inv *invocation) dataFormat(set *flag.FlagSet) action {
 	return onlineAction(set, 0, func(ctx context.Context, c *client, _ []string) error {
-		var st *status
-		isTransient := func(err error) bool { return st != nil || exitCode(err) == exitUnavailable }
-		problem := c.retryWhile(ctx, isTransient, func() error {
-			best, err := c.chooseServer(ctx)
-			if ctx.Err() == nil || st == nil { // an attempt that the timeout has cut off says less than the previous one
-				st = best.Reply
-			}
-			if st == nil {
-				return err
-			}
-			return st.checkDataFormat()
-		})
+		st, problem := c.awaitStatus(ctx, false /* recheck */, (*status).checkDataFormat)
 		if st != nil && st.NotReady == "" {
 			fmt.Fprintln(inv.out, "data format", max(st.DataFormat, format.DataFormat1))
 		}
