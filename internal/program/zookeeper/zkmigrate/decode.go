@@ -27,7 +27,6 @@ type retryState struct {
 	retries, waitSeconds int32
 	nextMs               int64             // when the next attempt is due, in Unix milliseconds
 	last                 *api.ImportStatus // the status of the latest failure
-	lastTask             string
 }
 
 // description is the relevant part of a MesosDriverDescription.
@@ -97,7 +96,6 @@ func decodeRetryState(v javaser.Value, err *error) *retryState {
 	if *err != nil {
 		return nil
 	}
-	r.lastTask = status.TaskID.Value
 	r.last = statusOf(&status)
 	return r
 }
@@ -120,26 +118,15 @@ func statusOf(s *mesos.TaskStatus) *api.ImportStatus {
 }
 
 // decodeQueued decodes a node of driverQueue.
-func decodeQueued(n Node) (d api.ImportDriver, err error) {
-	v, err := decode(n.Data)
-	if err != nil {
-		return d, err
-	}
+func decodeQueued(v javaser.Value) (d api.ImportDriver, err error) {
 	desc := decodeDescription(v, &err)
 	d = desc.driver
 	d.State = "QUEUED"
-	if err != nil {
-		return d, err
-	}
-	return d, checkName(n, d)
+	return d, err
 }
 
 // decodeRetrying decodes a node of retryList. A driver with n failures in a row has had the attempts 0 to n-1.
-func decodeRetrying(n Node) (d api.ImportDriver, err error) {
-	v, err := decode(n.Data)
-	if err != nil {
-		return d, err
-	}
+func decodeRetrying(v javaser.Value) (d api.ImportDriver, err error) {
 	desc := decodeDescription(v, &err)
 	d = desc.driver
 	if err == nil && (desc.retry == nil || desc.retry.retries < 1) {
@@ -157,15 +144,11 @@ func decodeRetrying(n Node) (d api.ImportDriver, err error) {
 	d.NotBeforeMs = r.nextMs
 	d.Last = r.last
 	d.AgentID = r.last.AgentID
-	return d, checkName(n, d)
+	return d, nil
 }
 
 // decodeLaunched decodes a node of launchedDrivers.
-func decodeLaunched(n Node) (d api.ImportDriver, err error) {
-	v, err := decode(n.Data)
-	if err != nil {
-		return d, err
-	}
+func decodeLaunched(v javaser.Value) (d api.ImportDriver, err error) {
 	o := objectOf(v, classSubmission, &err)
 	desc := decodeDescription(o.get("driverDescription"), &err)
 	d = desc.driver
@@ -183,18 +166,21 @@ func decodeLaunched(n Node) (d api.ImportDriver, err error) {
 	if err != nil {
 		return d, err
 	}
-	if d.Attempt, err = attemptOf(d.ID, d.TaskID); err != nil {
-		return d, err
-	}
-	return d, checkName(n, d)
+	d.Attempt, err = attemptOf(d.ID, d.TaskID)
+	return d, err
 }
 
-// checkName checks that a node's name is the ID of the driver that it contains.
-func checkName(n Node, d api.ImportDriver) error {
-	if d.ID != n.ID {
-		return fmt.Errorf("the node of %s contains driver %q", n.ID, d.ID)
+// decodeDriver decodes a node with the function for its list, and checks that the node is named after its driver.
+func decodeDriver(n Node, decodeEntry func(javaser.Value) (api.ImportDriver, error)) (api.ImportDriver, error) {
+	v, err := decode(n.Data)
+	if err != nil {
+		return api.ImportDriver{}, err
 	}
-	return nil
+	d, err := decodeEntry(v)
+	if err == nil && d.ID != n.ID {
+		err = fmt.Errorf("the node of %s contains driver %q", n.ID, d.ID)
+	}
+	return d, err
 }
 
 // attemptOf returns the number of the attempt in a driver's task ID, which is DRIVER for the first attempt and

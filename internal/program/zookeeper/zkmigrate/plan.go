@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/javaser"
 )
 
 // ErrNeverRegistered means that the old dispatcher never had a framework, so there is nothing to take over from Mesos.
@@ -54,7 +55,7 @@ func MakePlan(t *Tree) (*Plan, error) {
 	// may have run takes precedence, because a driver must not run twice.
 	for _, part := range []struct {
 		nodes  []Node
-		decode func(Node) (api.ImportDriver, error)
+		decode func(javaser.Value) (api.ImportDriver, error)
 		name   string
 	}{
 		{t.Launched, decodeLaunched, dirLaunched},
@@ -68,7 +69,7 @@ func MakePlan(t *Tree) (*Plan, error) {
 				continue
 			}
 			listOf[n.ID] = part.name
-			d, err := part.decode(n)
+			d, err := decodeDriver(n, part.decode)
 			if err != nil {
 				p.Quarantine = append(p.Quarantine, Quarantined{ID: n.ID, Path: n.Path, Reason: "the node cannot be read: " + err.Error(), Data: n.Data})
 				continue
