@@ -23,15 +23,7 @@ func copyOf[M any](body M) M {
 
 // copier makes deep copies by reflection. It maps each pointer, slice and map that it has seen to its copy, so that
 // cycles and shared parts keep their shape.
-type copier map[reference]reflect.Value
-
-// reference identifies a pointer, a slice or a map. The address alone is ambiguous: a struct shares it with its first
-// field, and a slice with its prefixes.
-type reference struct {
-	typ     reflect.Type
-	address uintptr
-	length  int
-}
+type copier map[anymap.Reference]reflect.Value
 
 // detach replaces everything that v refers to with a copy, in place. It leaves unexported fields as they are, because
 // reflection cannot set them.
@@ -85,10 +77,7 @@ func (c copier) copyValue(v reflect.Value) reflect.Value {
 
 // copyReference returns a deep copy of v, which is a pointer, slice or map that is not nil.
 func (c copier) copyReference(v reflect.Value) reflect.Value {
-	r := reference{typ: v.Type(), address: anymap.Pointer(v)}
-	if v.Kind() == reflect.Slice {
-		r.length = v.Len()
-	}
+	r := anymap.ReferenceTo(v)
 	if copied, ok := c[r]; ok {
 		return copied
 	}

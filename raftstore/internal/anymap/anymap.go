@@ -241,3 +241,21 @@ func AllFromRandomStart(m reflect.Value) iter.Seq2[reflect.Value, reflect.Value]
 		}
 	}
 }
+
+// Reference identifies what a pointer, slice or map refers to. Code that walks through a value uses it as the key of
+// what it has visited. The address alone is ambiguous: a struct shares it with its first field, and a slice with its
+// prefixes.
+type Reference struct {
+	typ     reflect.Type
+	address uintptr
+	length  int
+}
+
+// ReferenceTo returns the Reference of a pointer, slice or map.
+func ReferenceTo(v reflect.Value) Reference {
+	r := Reference{typ: v.Type(), address: Pointer(v)}
+	if v.Kind() == reflect.Slice {
+		r.length = v.Len()
+	}
+	return r
+}

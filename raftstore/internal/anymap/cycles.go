@@ -16,29 +16,14 @@ func containsItself(m reflect.Value) bool {
 	if !routeOf(Elem(m.Type())).reachesOrdered {
 		return false
 	}
-	s := cycleSearch{target: referenceTo(m), visited: map[reference]bool{}}
+	s := cycleSearch{target: ReferenceTo(m), visited: map[Reference]bool{}}
 	return s.findsInside(m)
 }
 
 // cycleSearch looks for the ordered map target among the values that encoding/json would visit.
 type cycleSearch struct {
-	target  reference
-	visited map[reference]bool
-}
-
-// reference identifies what a pointer, map or slice refers to.
-type reference struct {
-	typ     reflect.Type
-	address uintptr
-	length  int
-}
-
-func referenceTo(v reflect.Value) reference {
-	r := reference{typ: v.Type(), address: Pointer(v)}
-	if v.Kind() == reflect.Slice {
-		r.length = v.Len()
-	}
-	return r
+	target  Reference
+	visited map[Reference]bool
 }
 
 // finds reports whether v is the target, or leads to it.
@@ -47,7 +32,7 @@ func (s cycleSearch) finds(v reflect.Value) bool {
 		return false
 	}
 	if kind := KindOf(v); kind == reflect.Pointer || kind == reflect.Map || kind == reflect.Slice {
-		r := referenceTo(v)
+		r := ReferenceTo(v)
 		if r == s.target || s.visited[r] {
 			return r == s.target
 		}

@@ -20,32 +20,17 @@ import (
 // cacheOutliner outlines what caches hold. It leaves out whatever depends on how a correct cache was built: the order
 // of lists, empty entries, rounding errors, the structure of trees, and the inside of other modules' types.
 type cacheOutliner struct {
-	statePkg string                // the import path of the state's package
-	ignored  []string              // the names of the caches to leave out
-	isStored map[reflect.Type]bool // the types that the state has outside its caches
-	outlines map[reference]Outline // the outlines that are done or in progress; see referredTo
-	isSealed map[reflect.Type]bool // whether a struct is only outlined by its size; see fields
-}
-
-// reference identifies what a pointer, map or slice refers to.
-type reference struct {
-	typ     reflect.Type
-	address uintptr
-	length  int
-}
-
-func referenceTo(v reflect.Value) reference {
-	r := reference{typ: v.Type(), address: anymap.Pointer(v)}
-	if v.Kind() == reflect.Slice {
-		r.length = v.Len()
-	}
-	return r
+	statePkg string                       // the import path of the state's package
+	ignored  []string                     // the names of the caches to leave out
+	isStored map[reflect.Type]bool        // the types that the state has outside its caches
+	outlines map[anymap.Reference]Outline // the outlines that are done or in progress; see referredTo
+	isSealed map[reflect.Type]bool        // whether a struct is only outlined by its size; see fields
 }
 
 func newCacheOutliner(state reflect.Type, ignored []string) *cacheOutliner {
 	c := &cacheOutliner{
 		statePkg: state.PkgPath(), ignored: ignored,
-		isStored: map[reflect.Type]bool{}, outlines: map[reference]Outline{}, isSealed: map[reflect.Type]bool{},
+		isStored: map[reflect.Type]bool{}, outlines: map[anymap.Reference]Outline{}, isSealed: map[reflect.Type]bool{},
 	}
 	addTypesWithin(state, c.isStored, func(_ reflect.Type, f reflect.StructField) bool { return isCache(f) })
 	c.isStored[state] = true
@@ -85,7 +70,7 @@ func (c *cacheOutliner) outline(v reflect.Value) Outline {
 
 // referredTo outlines what a pointer, map or slice refers to. Each target is outlined only once.
 func (c *cacheOutliner) referredTo(v reflect.Value) Outline {
-	r := referenceTo(v)
+	r := anymap.ReferenceTo(v)
 	o, ok := c.outlines[r]
 	if ok {
 		return o

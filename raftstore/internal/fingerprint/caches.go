@@ -23,7 +23,7 @@ type CacheDifference struct {
 // caches, or nil. It skips the fields whose names are in ignored, and those that are empty in live, because apply may
 // have invalidated them.
 func DiffCaches(live, restarted any, ignored []string) *CacheDifference {
-	c := cacheComparison{outliner: newCacheOutliner(reflect.TypeOf(live).Elem(), ignored), visited: map[reference]bool{}}
+	c := cacheComparison{outliner: newCacheOutliner(reflect.TypeOf(live).Elem(), ignored), visited: map[anymap.Reference]bool{}}
 	return c.values("", reflect.ValueOf(live), reflect.ValueOf(restarted))
 }
 
@@ -31,7 +31,7 @@ func DiffCaches(live, restarted any, ignored []string) *CacheDifference {
 // live state, and b is its counterpart in the restarted one.
 type cacheComparison struct {
 	outliner *cacheOutliner
-	visited  map[reference]bool // only tracked while inOpaque is set
+	visited  map[anymap.Reference]bool // only tracked while inOpaque is set
 	// inOpaque is set within a type with its own methods, which may have cycles and reorder lists.
 	inOpaque bool
 }
@@ -44,10 +44,10 @@ func (c cacheComparison) values(path string, a, b reflect.Value) *CacheDifferenc
 	}
 	c.inOpaque = c.inOpaque || infoOf(a.Type()).class == opaque
 	if kind := anymap.KindOf(a); c.inOpaque && (kind == reflect.Pointer || kind == reflect.Map || kind == reflect.Slice) {
-		if c.visited[referenceTo(a)] {
+		if c.visited[anymap.ReferenceTo(a)] {
 			return nil
 		}
-		c.visited[referenceTo(a)] = true
+		c.visited[anymap.ReferenceTo(a)] = true
 	}
 	switch anymap.KindOf(a) {
 	case reflect.Pointer, reflect.Interface:
