@@ -258,7 +258,9 @@ func (f *finePolicy) checkExecutors(ctx context.Context, plan *finePlan) {
 	plan.usable = slices.DeleteFunc(plan.usable, func(ao *agentOffers) bool {
 		switch {
 		case ao.executor == nil && ao.running:
-			f.shutDown(ctx, ao.agentID)
+			if !f.session.SparesUnknownTasks() {
+				f.shutDown(ctx, ao.agentID)
+			}
 			plan.decline(ao, ReasonUnknown, nil)
 			return true
 		case ao.executor != nil && !ao.running && !f.hasLiveTask(ao.agentID, anyTask):

@@ -60,7 +60,7 @@ func (app *application) addDuty() (resign func()) {
 	d := &duty{app: app, eligibility: app.newEligibility(name)}
 	declared := raftstore.Duty{
 		Name: name, Able: d.reach, Done: d.isDone, Stuck: d.onStuckClosed,
-		Settings: app.sharedSettings(), Yielded: app.ownershipErr, Reinstate: app.reinstate,
+		Settings: app.sharedSettings(), Yielded: app.ownershipErr, Unconfirmed: app.ownershipDoubt, Reinstate: app.reinstate,
 	}
 	// Without an Eligibility, the node can only guess whether it could subscribe. The guess is declared as Able rather
 	// than as Fit, so that it cannot fail a health check.
@@ -228,7 +228,18 @@ func (app *application) ownershipErr() error {
 	return nil
 }
 
-// reinstate implements raftstore.Duty.Reinstate. It commits that the cluster takes its framework back from a copy.
+// ownershipDoubt implements raftstore.Duty.Unconfirmed.
+func (app *application) ownershipDoubt() error {
+	if a, found := app.current(); found {
+		if doubt := framework.OwnershipDoubt(a.Framework); doubt != "" {
+			return errors.New(doubt)
+		}
+	}
+	return nil
+}
+
+// reinstate implements raftstore.Duty.Reinstate. It commits that the cluster takes its framework back from a copy, or
+// confirms that it is the owner.
 func (app *application) reinstate(ctx context.Context) error {
 	if err := app.requireCommandSet(commandset.OwnersSince); err != nil {
 		return fmt.Errorf("%w; until then, stop the other cluster and restart this one", err)

@@ -45,7 +45,9 @@ func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
 // Task returns the committed state of a task. An unknown task counts as ended.
 func (r record) Task(id string) framework.Task {
 	if e, found := r.state.Executor(r.appID, id); found {
-		return taskOf(e)
+		t := taskOf(e)
+		t.Recorded = true
+		return t
 	}
 	return framework.Task{ID: id}
 }

@@ -1,6 +1,7 @@
 package dispatcher_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
@@ -62,6 +64,21 @@ func TestAnImportFromAnotherFrameworkIsRefused(t *testing.T) {
 	if svc.CompleteImport(t.Context(), "other") == nil {
 		t.Error("the import of the other framework was completed")
 	}
+}
+
+func TestASubmissionIsAcceptedRightAfterAnImportWithoutDrivers(t *testing.T) {
+	log := &fake.Log{State: fsm.New()}
+	log.Clocked.Store(true)
+	log.Answer = func(context.Context, []byte) ([]byte, error) { return []byte("{}"), nil }
+	svc := serviceOn(log, log.State)
+	assert.NoError(t, svc.RecordLeftOut(t.Context(), "fw", api.ImportLeftOut{Last: true}))
+	_, err := svc.Submit(t.Context(), command, dispatcher.Request{})
+	assert.ErrorContains(t, err, "not ready")
+	assert.NoError(t, svc.CompleteImport(t.Context(), "fw"))
+	receipt, err := svc.Submit(t.Context(), command, dispatcher.Request{})
+	assert.NoError(t, err)
+	_, found := log.State.Driver(receipt.DriverID)
+	assert.Equal(t, "whether the driver is queued", found, true)
 }
 
 // Otherwise, the operator would submit it a second time.

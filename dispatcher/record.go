@@ -18,7 +18,7 @@ type record struct{ svc *Service }
 func (r record) Framework() fsm.Framework { return r.svc.state.Framework() }
 
 // Unused reports whether nothing has ever run under the framework's id.
-func (r record) Unused() bool { return r.svc.isUnregistered() }
+func (r record) Unused() bool { return r.svc.hasUnusedFramework() }
 
 // EventCommand returns the command that records an event of the framework.
 func (record) EventCommand(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) {
@@ -92,6 +92,9 @@ func (r record) Task(id string) framework.Task {
 		if t, ok := taskOf(d); ok && t.ID == id {
 			return t
 		}
+		// If Mesos has rejected the launch, a live task with this id is not the one that the record describes.
+		_, a := d.Attempt(id)
+		return framework.Task{ID: id, Recorded: a != nil && fsm.TaskState(a.Last.GetState()) != fsm.TaskError}
 	}
 	return framework.Task{ID: id}
 }

@@ -189,9 +189,19 @@ func (s *Service) submittedBy(ctx context.Context, id, user string) bool {
 }
 
 // isUnregistered reports whether this cluster has yet to subscribe to Mesos for the first time. Once its framework has
-// left the state FrameworkNew, a cluster with drivers counts as registered even if it has no master on record: it has
-// imported the drivers, or is continuing after a reset.
+// left the state FrameworkNew, a cluster counts as registered even without a master on record if it has completed an
+// import, or continues with its drivers after a reset.
 func (s *Service) isUnregistered() bool {
+	if !s.hasUnusedFramework() {
+		return false
+	}
+	view := s.state.View()
+	_, imported := view.ImportRecord()
+	return !imported || view.Framework().State == fsm.FrameworkNew
+}
+
+// hasUnusedFramework reports whether nothing has ever run under the framework's id, as far as this cluster knows.
+func (s *Service) hasUnusedFramework() bool {
 	fw := s.state.Framework()
 	return fw.State == fsm.FrameworkNew || (fw.Master == "" && s.state.View().Len() == 0)
 }

@@ -1446,7 +1446,7 @@ paths:
       tags: [cluster]
       operationId: reinstate
       x-role: operate
-      summary: Undo the retirement of the cluster.
+      summary: Undo the retirement of the cluster, or confirm that it owns its frameworks.
       requestBody:
         content:
           application/json:

@@ -26,6 +26,11 @@ type Ownership struct {
 	Replaces string `json:",omitempty"`
 	// YieldedTo is the cluster that was found to own the framework. This one stays away until it is reinstated.
 	YieldedTo string `json:",omitempty"`
+	// Unconfirmed means that the cluster has subscribed although Mesos had not said who owns the framework. That has
+	// overwritten the labels, so only an operator can tell now. Until then, the cluster kills no task that it does not know.
+	Unconfirmed bool `json:",omitempty"`
+	// Confirmed means that an operator has called this cluster the owner, so the next subscription needs no answer from Mesos.
+	Confirmed bool `json:",omitempty"`
 }
 
 // applySetOwner records the generation with which this cluster has subscribed or, with c.YieldTo, that it yields the framework
@@ -46,8 +51,12 @@ func applySetOwner(t *txn, c *fsmpb.SetOwner) *fsmpb.Result {
 	case fw.Owner.YieldedTo != "":
 		return refuse(CodeConflict, "%s", fw.Message)
 	}
-	fw.Owner = Ownership{
-		Generation: max(fw.Owner.Generation, c.Generation), Replaces: clip(c.Replaces), YieldedTo: clip(c.YieldTo),
+	generation := max(fw.Owner.Generation, c.Generation)
+	if c.Unconfirmed && t.set >= commandset.UnconfirmedOwnerSince {
+		// A pending raise of the generation waits for the confirmation, which may have overtaken this command.
+		fw.Owner.Generation, fw.Owner.Unconfirmed = generation, !fw.Owner.Confirmed
+	} else {
+		fw.Owner = Ownership{Generation: generation, Replaces: clip(c.Replaces), YieldedTo: clip(c.YieldTo)}
 	}
 	if c.YieldTo != "" {
 		fw.markDisconnected(clip(c.Message))
@@ -91,9 +100,9 @@ func (t *txn) storeFramework(app *App, fw Framework, announce bool) {
 	}
 }
 
-// reclaim lets the next subscription take the framework from the cluster with the id from, even if that cluster is connected.
-func (f *Framework) reclaim(from string) {
-	f.Owner = Ownership{Generation: f.Owner.Generation, Pending: true, Replaces: from}
+// reclaim lets the next subscription take f from the cluster with the id from, even if that cluster is connected.
+func (t *txn) reclaim(f *Framework, from string) {
+	f.Owner = Ownership{Generation: f.Owner.Generation, Pending: true, Replaces: from, Confirmed: t.set >= commandset.UnconfirmedOwnerSince}
 	f.markDisconnected("")
 }
 
@@ -110,10 +119,33 @@ func (t *txn) reclaimApps() bool {
 	})
 	for _, a := range yielded {
 		fw := a.Framework
-		fw.reclaim(yieldedTo(a))
+		t.reclaim(&fw, yieldedTo(a))
 		t.storeFramework(a, fw, announceChange)
 	}
 	return len(yielded) > 0
+}
+
+// confirmOwnership records an operator's word that this cluster owns the frameworks for which that is still open, and
+// reports whether there were any. Each of them then subscribes again.
+func (t *txn) confirmOwnership() (confirmed bool) {
+	confirm := func(app *App, fw Framework) {
+		if fw.subscribable() && !fw.Owner.Confirmed && (fw.Owner.Pending || fw.Owner.Unconfirmed) {
+			fw.Owner.Unconfirmed, fw.Owner.Confirmed = false, true
+			fw.markDisconnected("")
+			t.storeFramework(app, fw, announceChange)
+			confirmed = true
+		}
+	}
+	confirm(nil, t.scalars.framework)
+	var apps []*App // collected first, because confirm writes to the tree
+	t.records.apps.Scan(func(_ string, a *App) bool {
+		apps = append(apps, a)
+		return true
+	})
+	for _, a := range apps {
+		confirm(a, a.Framework)
+	}
+	return confirmed
 }
 
 // markOwnershipPending is the step of State.goBack that makes the next subscription of each framework raise its generation.
@@ -137,7 +169,7 @@ func (s *State) markOwnershipPending(current *View) {
 
 // goBack adapts f, a framework from an old state, to current, the corresponding one of the present state, which may be
 // zero. It forgets a yield or a drill that only the old state has. If both have the same id, f takes over the higher
-// generation and the present yield, so that a restore cannot turn a copy into the owner.
+// generation, the present yield and a missing confirmation, so that a restore cannot turn a copy into the owner.
 func (f *Framework) goBack(current Framework) {
 	if !f.subscribable() {
 		return
@@ -150,7 +182,7 @@ func (f *Framework) goBack(current Framework) {
 		return
 	}
 	f.Owner.Generation = max(f.Owner.Generation, current.Owner.Generation)
-	f.Owner.YieldedTo = current.Owner.YieldedTo
+	f.Owner.YieldedTo, f.Owner.Unconfirmed = current.Owner.YieldedTo, current.Owner.Unconfirmed
 	if f.Owner.YieldedTo != "" {
 		f.Retired = current.Retired
 		f.markDisconnected(current.Message)
@@ -161,10 +193,16 @@ func (f *Framework) goBack(current Framework) {
 const RetiredReason = "this cluster was retired by 'ha-dispatcher migrate --rollback'; use the old dispatcher, " +
 	"or see 'ha-dispatcher cluster reinstate --help'"
 
-// drillReason is the Framework.Message of a cluster that was retired before it had done anything, for a restore drill.
-// The code recognizes a drill by this text.
+// drillReason is the Framework.Message of a cluster that was retired for the drill of a restore or a recovery. The code
+// recognizes a drill by this text.
 const drillReason = "this cluster is only for a restore drill, so it stays away from Mesos; delete it when you are done, " +
 	"or see 'ha-dispatcher cluster reinstate --help' if it is to replace a lost cluster"
+
+// RetireForDrill retires a recovered copy that only serves a drill, so that it stays away from Mesos until it is reinstated.
+// No other goroutine may use the state meanwhile.
+func (s *State) RetireForDrill() {
+	s.scalars.framework.inheritRetirement(Framework{Message: drillReason})
+}
 
 // WhyRetired says why a retired cluster refuses requests.
 func (v *View) WhyRetired() string {
@@ -189,14 +227,15 @@ var allowedWhenRetired = map[Number]bool{
 }
 
 // applySetRetired retires the cluster, or reinstates it and the applications that have yielded. Retiring a cluster that
-// is connected to Mesos requires c.EvenIfSubscribed.
+// is connected to Mesos requires c.EvenIfSubscribed. Reinstating one that is not retired confirms that it is the owner.
 func applySetRetired(t *txn, c *fsmpb.SetRetired) *fsmpb.Result {
 	fw := t.scalars.framework
 	// A new cluster passes through SUBSCRIBED when it commits its id, before Mesos knows it.
 	unused := t.set >= commandset.OwnersSince && fw.Master == "" && t.records.bySeq.Len() == 0
 	reclaimed := !c.Retired && t.reclaimApps()
+	confirmed := !c.Retired && !fw.Retired && t.set >= commandset.UnconfirmedOwnerSince && t.confirmOwnership()
 	switch {
-	case reclaimed && !fw.Retired:
+	case confirmed, reclaimed && !fw.Retired:
 		return ok()
 	case fw.Retired == c.Retired:
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
@@ -205,7 +244,7 @@ func applySetRetired(t *txn, c *fsmpb.SetRetired) *fsmpb.Result {
 	}
 	fw.setRetired(c.Retired)
 	if fw.Owner.YieldedTo != "" {
-		fw.reclaim(fw.Owner.YieldedTo)
+		t.reclaim(&fw, fw.Owner.YieldedTo)
 	}
 	if c.Retired && unused {
 		fw.Message = drillReason
@@ -249,9 +288,15 @@ func ownershipToPB(o Ownership) *fsmpb.Ownership {
 	if o == (Ownership{}) {
 		return nil
 	}
-	return &fsmpb.Ownership{Generation: o.Generation, Pending: o.Pending, Replaces: o.Replaces, YieldedTo: o.YieldedTo}
+	return &fsmpb.Ownership{
+		Generation: o.Generation, Pending: o.Pending, Replaces: o.Replaces, YieldedTo: o.YieldedTo,
+		Unconfirmed: o.Unconfirmed, Confirmed: o.Confirmed,
+	}
 }
 
 func ownershipFromPB(p *fsmpb.Ownership) Ownership {
-	return Ownership{Generation: p.GetGeneration(), Pending: p.GetPending(), Replaces: p.GetReplaces(), YieldedTo: p.GetYieldedTo()}
+	return Ownership{
+		Generation: p.GetGeneration(), Pending: p.GetPending(), Replaces: p.GetReplaces(), YieldedTo: p.GetYieldedTo(),
+		Unconfirmed: p.GetUnconfirmed(), Confirmed: p.GetConfirmed(),
+	}
 }

@@ -53,7 +53,7 @@ func TestAYieldedFrameworkIsTakenBackOnlyByAReinstatement(t *testing.T) {
 		n.ok(NumberSetRetired, &fsmpb.SetRetired{})
 		assert.Equal(t, "the leader is woken", n.s.Feed().Next() > next, true)
 		n.s = restored(t, snapshot(t, n.s))
-		assert.Equal(t, "ownership", framework(n).Owner, Ownership{Generation: 4, Pending: true, Replaces: "B"})
+		assert.Equal(t, "ownership", framework(n).Owner, Ownership{Generation: 4, Pending: true, Replaces: "B", Confirmed: true})
 		n.restoreAt(snapshot(t, n.s), Present{})
 		assert.Equal(t, "a copy's ownership", framework(n).Owner, Ownership{Generation: 4, Pending: true})
 	}
@@ -76,7 +76,7 @@ func TestAReinstatedClusterReclaimsItsApplications(t *testing.T) {
 	assert.Equal(t, "ownership after a retirement", a.Framework.Owner, Ownership{})
 	n.ok(NumberSetRetired, &fsmpb.SetRetired{})
 	a, _ = n.s.App("app")
-	assert.Equal(t, "ownership after a reinstatement", a.Framework.Owner, Ownership{Pending: true, Replaces: "B"})
+	assert.Equal(t, "ownership after a reinstatement", a.Framework.Owner, Ownership{Pending: true, Replaces: "B", Confirmed: true})
 }
 
 func TestTheGenerationNeverFalls(t *testing.T) {
@@ -171,4 +171,43 @@ func TestARetirementThatArrivesInASnapshotIsAnnounced(t *testing.T) {
 	default:
 		t.Error("those who wait for the retirement were not woken")
 	}
+}
+
+func TestAnUnconfirmedOwnerStaysSoUntilItIsReinstated(t *testing.T) {
+	for app, id := range map[string]string{"": "fw", "app": "app-fw"} {
+		n := subscribed(t)
+		n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", FrameworkId: "app-fw"})
+		wantOwner := func(when string, want Ownership) {
+			t.Helper()
+			fw := n.s.Framework()
+			if a, found := n.s.App(app); found {
+				fw = a.Framework
+			}
+			assert.Equal(t, "the ownership "+when, fw.Owner, want)
+		}
+		earlier, unanswered := snapshot(t, n.s), &fsmpb.SetOwner{AppId: app, FrameworkId: id, Unconfirmed: true}
+		n.ok(NumberSetOwner, unanswered)
+		n.s = restored(t, snapshot(t, n.s))
+		wantOwner("after a restart", Ownership{Unconfirmed: true})
+		n.restoreAt(earlier, Present{State: n.s.View()})
+		wantOwner("after a restore", Ownership{Pending: true, Unconfirmed: true})
+		n.ok(NumberSetRetired, &fsmpb.SetRetired{})
+		n.s = restored(t, snapshot(t, n.s))
+		wantOwner("after the confirmation", Ownership{Pending: true, Confirmed: true})
+		n.ok(NumberSetOwner, unanswered)
+		wantOwner("after a subscription that the confirmation has overtaken", Ownership{Pending: true, Confirmed: true})
+		n.ok(NumberSetOwner, &fsmpb.SetOwner{AppId: app, FrameworkId: id, Generation: 1})
+		wantOwner("after the next subscription", Ownership{Generation: 1})
+	}
+}
+
+func TestTheEndOfADrillDoesNotConfirmTheOwner(t *testing.T) {
+	n := subscribed(t)
+	n.s.RetireForDrill()
+	n.s.Recover(time.Time{})
+	n.s = restored(t, snapshot(t, n.s))
+	assert.Contains(t, n.s.View().WhyRetired(), "drill")
+	assert.Equal(t, "the master during the drill", n.s.Framework().Master, "")
+	n.ok(NumberSetRetired, &fsmpb.SetRetired{})
+	assert.Equal(t, "the ownership", n.s.Framework().Owner, Ownership{Pending: true})
 }

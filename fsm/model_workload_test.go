@@ -44,6 +44,8 @@ func (c *workload) command(s *State) (Number, proto.Message) {
 		owner := &fsmpb.SetOwner{FrameworkId: s.Framework().ID, Generation: uint64(c.pick("generation", 4)), Replaces: "A"}
 		if c.oneIn(2) {
 			owner.YieldTo = "B"
+		} else {
+			owner.Unconfirmed = c.count%2 == 0
 		}
 		return NumberSetOwner, owner
 	case v.Policy().MaxDrivers > 5 && c.oneIn(4):

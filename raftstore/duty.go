@@ -42,6 +42,9 @@ type Duty struct {
 	// block. The error shows in Member.CannotLead, and stops automatic backups. Both are optional.
 	Yielded   func() error
 	Reinstate func(context.Context) error
+	// Unconfirmed returns an error while the cluster cannot tell whether a copy of itself has the work, until Reinstate is
+	// called. It must not block. The error shows in Member.Warning. Optional.
+	Unconfirmed func() error
 	// Fit is like Able, but also counts for health; see Config.Fit. Optional.
 	Fit func(context.Context) error
 	// Settings are like Config.Settings, but are only compared among the nodes that have this duty. Optional.
@@ -78,15 +81,16 @@ func (s *Store) Yielded() error {
 	return errors.Join(reasons...)
 }
 
-// Reinstate takes back the duties that Yielded reports. A backend then kills the tasks that only the other cluster
-// knows, so call it only when an operator says so. It does not wait until the work has resumed.
+// Reinstate takes back the duties that Yielded reports, and confirms those that are Duty.Unconfirmed. A backend then kills the
+// tasks that only the other cluster knows, so call it only when an operator says so. It does not wait until the work has resumed.
 // As after Revive, no earlier recovery can stop the cluster any more.
 func (s *Store) Reinstate(ctx context.Context) error {
 	if _, err := s.Linearize(ctx); err != nil {
 		return err
 	}
 	yielded, _ := s.duties.yielded()
-	for _, d := range yielded {
+	unconfirmed, _ := s.duties.unconfirmed()
+	for _, d := range slices.Concat(yielded, unconfirmed) {
 		if d.Reinstate == nil {
 			return fmt.Errorf("raftstore: %s cannot be reinstated; set Duty.Reinstate", d.Name)
 		}
@@ -141,7 +145,7 @@ type duties struct {
 type heldDuties struct {
 	names    []string
 	settings []wire.Setting
-	watched  []*Duty // the duties with Fit or Yielded; the others are checked only for a handover
+	watched  []*Duty // the duties with Fit, Yielded or Unconfirmed; the others are checked only for a handover
 	hasFit   bool    // at least one has Fit
 }
 
@@ -180,7 +184,7 @@ func (ds *duties) current() *heldDuties {
 		d := byName[name]
 		h.settings = append(h.settings, hashSettings(name, d.Settings)...)
 		h.hasFit = h.hasFit || d.Fit != nil
-		if d.Fit != nil || d.Yielded != nil {
+		if d.Fit != nil || d.Yielded != nil || d.Unconfirmed != nil {
 			h.watched = append(h.watched, d)
 		}
 	}
@@ -247,17 +251,28 @@ func (ds *duties) check(ctx context.Context, names []string) error {
 }
 
 // yielded returns the duties that the cluster leaves to a copy of itself, and the reason for each.
-func (ds *duties) yielded() (yielded []*Duty, reasons []error) {
+func (ds *duties) yielded() ([]*Duty, []error) {
+	return ds.failing(func(d *Duty) func() error { return d.Yielded })
+}
+
+// unconfirmed returns the duties that a copy of the cluster may have, and the reason for each.
+func (ds *duties) unconfirmed() ([]*Duty, []error) {
+	return ds.failing(func(d *Duty) func() error { return d.Unconfirmed })
+}
+
+// failing returns the unfinished duties whose optional check returns an error, and those errors.
+func (ds *duties) failing(checkOf func(*Duty) func() error) (failing []*Duty, reasons []error) {
 	for _, d := range ds.current().watched {
-		if d.Yielded == nil {
+		check := checkOf(d)
+		if check == nil {
 			continue
 		}
-		if err := d.Yielded(); err != nil && !d.done() {
-			yielded = append(yielded, d)
+		if err := check(); err != nil && !d.done() {
+			failing = append(failing, d)
 			reasons = append(reasons, fmt.Errorf("%s: %w", d.Name, err))
 		}
 	}
-	return yielded, reasons
+	return failing, reasons
 }
 
 // firstError calls the checks that are not nil in order, and returns the first error.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
@@ -73,10 +74,14 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 		return fmt.Errorf("raftstore: %s has neither a log nor a snapshot; %s", dataDir, adviceWithoutData(dataDir))
 	}
 	repeated := isRepeatedRecovery(info, peers)
-	if !repeated {
-		if err := o.recordRecovery(info, peers); err != nil {
-			return err
-		}
+	_, drill := m.(commandset.Drill)
+	if drill { // earlier recoveries are announced at old addresses too
+		err = o.Dir.Update(func(info *storage.NodeInfo) { info.SetRecoveries(nil) })
+	} else if !repeated {
+		err = o.recordRecovery(info, peers)
+	}
+	if err != nil {
+		return err
 	}
 	var skippedTerms uint64
 	if len(peers) > 1 {
@@ -95,7 +100,7 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	a.onMetadata = func(md *format.Metadata) {
 		next := *md
 		if !repeated {
-			next.Cluster = recoveredID(md.Cluster, peers)
+			next.Cluster = recoveredID(md.Cluster, peers, drill)
 			next.InitialVoters = 0
 		}
 		for _, p := range peers {
@@ -138,13 +143,17 @@ const recoveryTerms = 1_000_000
 
 // recoveredID returns the id of the cluster that RecoverPeers creates from the cluster old. It differs from the old id, so
 // that nodes that were left out cannot rejoin. Several nodes derive it from the peers, because they must agree without
-// talking to each other. A single node gets a random one, so two copies of its data become two clusters.
-func recoveredID(old string, peers []Peer) string {
+// talking to each other. A single node gets a random one, so two copies of its data become two clusters. A drill gets
+// another id than the real recovery, so that a node that is left over from it cannot join that cluster.
+func recoveredID(old string, peers []Peer, drill bool) string {
 	if len(peers) == 1 {
 		return format.NewClusterID()
 	}
 	h := sha256.New()
 	fmt.Fprintf(h, "%q %q", old, slices.SortedFunc(slices.Values(peers), func(a, b Peer) int { return cmp.Compare(a.ID, b.ID) }))
+	if drill {
+		fmt.Fprint(h, " drill")
+	}
 	return fmt.Sprintf("%X", h.Sum(nil)[:13]) // 26 characters, as long as a random id
 }
 
@@ -225,6 +234,9 @@ func (r recovery) Snapshot() (raft.FSMSnapshot, error) {
 		next := *metadata
 		next.RecoveredAt = r.index
 		r.metadata.Store(&next)
+	}
+	if drill, ok := r.machine.(commandset.Drill); ok {
+		drill.StartDrill()
 	}
 	if !ok || repeated || r.haltErr() != nil { // a halted applier also refuses the snapshot
 		return r.takeSnapshot()

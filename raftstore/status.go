@@ -290,6 +290,9 @@ func (rp *reporter) warning() string {
 		}
 	}
 	warnings = append(warnings, rp.membership.Warning(), rp.converter.formatWarning(), rp.logic.warning())
+	if _, reasons := rp.duties.unconfirmed(); len(reasons) > 0 {
+		warnings = append(warnings, reasons[0].Error())
+	}
 	warnings = append(warnings, rp.raftWarnings()...)
 	return strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), "; also, ")
 }

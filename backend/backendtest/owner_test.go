@@ -3,12 +3,17 @@ package backendtest_test
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"io"
+	"net"
 	"testing"
 	"time"
 
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
@@ -91,5 +96,54 @@ func TestACopyYieldsToAnOriginalThatHasStartedAgain(t *testing.T) {
 		if st := spare.Inside().Status(); !errors.Is(st.Problem, backend.ErrOtherOwner) {
 			t.Errorf("the copy has %+v, want ErrOtherOwner", st)
 		}
+	})
+}
+
+// losingLists is a way to Mesos on which requests for the frameworks get lost.
+type losingLists struct{ mesosutil.Dialer }
+
+func (d losingLists) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := d.Dialer.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return listlessConn{conn}, nil
+}
+
+type listlessConn struct{ net.Conn }
+
+func (c listlessConn) Write(b []byte) (int, error) {
+	if bytes.HasPrefix(b, []byte("GET /frameworks")) {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
+}
+
+func TestAnUnansweredCopySparesUnknownExecutorsUntilItIsReinstated(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		m := mesostest.Start(t, mesostest.Options{VirtualTime: true})
+		original := backendtest.Start(t, m, coarse, storetest.Options{Nodes: 1})
+		scale(original, original.Leader(), 1)
+		var archive bytes.Buffer
+		assert.NoError(t, original.Leader().Store().SaveSnapshot(t.Context(), &archive))
+		scale(original, original.Leader(), 2)
+		original.Leader().Crash()
+		heir := backendtest.Start(t, m, func(cfg backend.Config) (*backend.Coarse, error) {
+			store := cfg.Log.(*raftstore.Store)
+			assert.NoError(t, cmp.Or(store.WaitLeader(t.Context()), store.RestoreSnapshot(t.Context(), &archive)))
+			cfg.Dialer = losingLists{cfg.Dialer}
+			return coarse(cfg)
+		}, storetest.Options{Nodes: 1}).Leader()
+		warning := func() string { return heir.Store().Status().Members[0].Warning }
+		time.Sleep(time.Minute)
+		assert.Contains(t, warning(), "waits up to two minutes")
+		time.Sleep(2 * time.Minute)
+		assert.Contains(t, warning(), "kills no unknown task")
+		assert.Equal(t, "the number of running executors", len(m.Tasks(mesos.TASK_RUNNING)), 2)
+
+		assert.NoError(t, heir.Store().Reinstate(t.Context()))
+		time.Sleep(10 * time.Second)
+		assert.Equal(t, "the warning after the confirmation", warning(), "")
+		assert.Equal(t, "the number of executors after the confirmation", len(m.Tasks(mesos.TASK_RUNNING)), 1)
 	})
 }

@@ -12,12 +12,11 @@
 package fsmpb
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -2255,7 +2254,8 @@ type SetOwner struct {
 	Generation    uint64                 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
 	Replaces      string                 `protobuf:"bytes,4,opt,name=replaces,proto3" json:"replaces,omitempty"`
 	YieldTo       string                 `protobuf:"bytes,5,opt,name=yield_to,json=yieldTo,proto3" json:"yield_to,omitempty"`
-	Message       string                 `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"` // with yield_to
+	Message       string                 `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`          // with yield_to
+	Unconfirmed   bool                   `protobuf:"varint,7,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"` // since command set 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2330,6 +2330,13 @@ func (x *SetOwner) GetMessage() string {
 		return x.Message
 	}
 	return ""
+}
+
+func (x *SetOwner) GetUnconfirmed() bool {
+	if x != nil {
+		return x.Unconfirmed
+	}
+	return false
 }
 
 type UpsertNode struct {
@@ -5574,6 +5581,8 @@ type Ownership struct {
 	Pending       bool                   `protobuf:"varint,2,opt,name=pending,proto3" json:"pending,omitempty"`
 	Replaces      string                 `protobuf:"bytes,3,opt,name=replaces,proto3" json:"replaces,omitempty"`
 	YieldedTo     string                 `protobuf:"bytes,4,opt,name=yielded_to,json=yieldedTo,proto3" json:"yielded_to,omitempty"`
+	Unconfirmed   bool                   `protobuf:"varint,5,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"` // since command set 11
+	Confirmed     bool                   `protobuf:"varint,6,opt,name=confirmed,proto3" json:"confirmed,omitempty"`     // since command set 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5634,6 +5643,20 @@ func (x *Ownership) GetYieldedTo() string {
 		return x.YieldedTo
 	}
 	return ""
+}
+
+func (x *Ownership) GetUnconfirmed() bool {
+	if x != nil {
+		return x.Unconfirmed
+	}
+	return false
+}
+
+func (x *Ownership) GetConfirmed() bool {
+	if x != nil {
+		return x.Confirmed
+	}
+	return false
 }
 
 // From command set 8 on, a Record passes the checks of release 0.3.0. Add no kinds: see fsm/snapshot_portable.go.
@@ -9298,7 +9321,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\n" +
 	"SetRetired\x12\x18\n" +
 	"\aretired\x18\x01 \x01(\bR\aretired\x12,\n" +
-	"\x12even_if_subscribed\x18\x02 \x01(\bR\x10evenIfSubscribed\"\xb5\x01\n" +
+	"\x12even_if_subscribed\x18\x02 \x01(\bR\x10evenIfSubscribed\"\xd7\x01\n" +
 	"\bSetOwner\x12\x15\n" +
 	"\x06app_id\x18\x01 \x01(\tR\x05appId\x12!\n" +
 	"\fframework_id\x18\x02 \x01(\tR\vframeworkId\x12\x1e\n" +
@@ -9307,7 +9330,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"generation\x12\x1a\n" +
 	"\breplaces\x18\x04 \x01(\tR\breplaces\x12\x19\n" +
 	"\byield_to\x18\x05 \x01(\tR\ayieldTo\x12\x18\n" +
-	"\amessage\x18\x06 \x01(\tR\amessage\";\n" +
+	"\amessage\x18\x06 \x01(\tR\amessage\x12 \n" +
+	"\vunconfirmed\x18\a \x01(\bR\vunconfirmed\";\n" +
 	"\n" +
 	"UpsertNode\x12-\n" +
 	"\x04node\x18\x01 \x01(\v2\x19.hadispatcher.fsm.v1.NodeR\x04node\"\x1c\n" +
@@ -9633,7 +9657,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\brestored\x18\x06 \x01(\bR\brestored\x12\x16\n" +
 	"\x06former\x18\a \x01(\tR\x06former\x12\x18\n" +
 	"\aretired\x18\b \x01(\bR\aretired\x124\n" +
-	"\x05owner\x18\t \x01(\v2\x1e.hadispatcher.fsm.v1.OwnershipR\x05owner\"\x80\x01\n" +
+	"\x05owner\x18\t \x01(\v2\x1e.hadispatcher.fsm.v1.OwnershipR\x05owner\"\xc0\x01\n" +
 	"\tOwnership\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -9641,7 +9665,9 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\apending\x18\x02 \x01(\bR\apending\x12\x1a\n" +
 	"\breplaces\x18\x03 \x01(\tR\breplaces\x12\x1d\n" +
 	"\n" +
-	"yielded_to\x18\x04 \x01(\tR\tyieldedTo\"\xc1\x05\n" +
+	"yielded_to\x18\x04 \x01(\tR\tyieldedTo\x12 \n" +
+	"\vunconfirmed\x18\x05 \x01(\bR\vunconfirmed\x12\x1c\n" +
+	"\tconfirmed\x18\x06 \x01(\bR\tconfirmed\"\xc1\x05\n" +
 	"\x06Record\x125\n" +
 	"\x06driver\x18\x01 \x01(\v2\x1b.hadispatcher.fsm.v1.DriverH\x00R\x06driver\x128\n" +
 	"\arequest\x18\x02 \x01(\v2\x1c.hadispatcher.fsm.v1.RequestH\x00R\arequest\x12/\n" +

@@ -28,6 +28,9 @@ import (
 // Invariant: a cluster that has yielded does not subscribe again until an operator reinstates it. Yielding is committed
 // wherever the command set allows, because a copy that only looked at Mesos would find the framework free during the
 // owner's next failover.
+//
+// Invariant: a cluster that has subscribed without an answer from Mesos kills no task that it does not know, until an
+// operator confirms that it is the owner. Such tasks may be the real owner's.
 
 // ErrOtherOwner means that this cluster stays away from a framework, because another cluster owns it.
 var ErrOtherOwner = errors.New("another cluster owns the framework")
@@ -49,6 +52,22 @@ func (e *Engine) OwnershipErr() error {
 		return nil
 	}
 	return yieldedError(cmp.Or(fw.Message, ErrOtherOwner.Error()))
+}
+
+// OwnershipDoubt says that the cluster does not know whether it owns fw, and what an operator can do about that. It
+// returns "" if there is no such doubt.
+func OwnershipDoubt(fw fsm.Framework) string {
+	const advice = `; see "Confirm the owner" in docs/runbooks.md`
+	switch {
+	case fw.Retired, fw.Owner.YieldedTo != "", fw.State == fsm.FrameworkRemoved, fw.State == fsm.FrameworkTornDown:
+		return ""
+	case fw.Owner.Unconfirmed:
+		return "Mesos did not say in time which cluster owns the framework, so this one kills no unknown task until you confirm it" + advice
+	case fw.Owner.Pending && !fw.Owner.Confirmed && fw.State != fsm.FrameworkNew:
+		return "the cluster has gone back in time, and waits up to two minutes for Mesos to say who owns the framework; " +
+			"you can end the wait" + advice
+	}
+	return ""
 }
 
 // otherOwnerError is how the owner check reports that the cluster must yield. It wraps scheduler.ErrGate, so that the

@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
@@ -33,8 +36,17 @@ const (
 	reconnectGrace = 12 * time.Second
 )
 
+// How long the check waits for a master that is up, but slow to name the incumbent. The cluster then goes on unconfirmed.
+const (
+	answerTimeout = 30 * time.Second
+	// restoredAnswerTimeout applies after a restore or a recovery, when the cluster may well be a copy.
+	restoredAnswerTimeout = 2 * time.Minute
+	// promptAnswerTimeout applies once an operator has confirmed the ownership. Any longer wait is logged.
+	promptAnswerTimeout = 2 * time.Second
+)
+
 // ownerCheckTimeout is how long AwaitOwnerCheck waits. It covers the longest grace period, so it is enough unless Mesos
-// or the cluster fails meanwhile.
+// is slow, or Mesos or the cluster fails meanwhile.
 const ownerCheckTimeout = reconnectGrace + 3*time.Second
 
 // errChallenged ends a session that was only a challenge. The node's health shows its text until the next session has
@@ -58,10 +70,14 @@ type subscribeRequest struct {
 	// challenge means that the subscription only tests a predecessor that looks connected. It carries that cluster's
 	// own labels, and disconnects at once. A live predecessor then subscribes again, and a dead one does not.
 	challenge bool
+	// unconfirmed means that the cluster does not know whether it is the owner. Below commandset.UnconfirmedOwnerSince,
+	// only this subscription remembers that.
+	unconfirmed bool
 }
 
 // beforeSubscribing is the frameworklist.Hook that the scheduler client calls before each SUBSCRIBE. It returns the
-// labels to subscribe with, or an *otherOwnerError if the cluster must yield. It may block for a grace period.
+// labels to subscribe with, or an *otherOwnerError if the cluster must yield. It may block for a grace period, and
+// while the master is slow.
 func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Master) ([]frameworklist.Label, error) {
 	o.started.Store(true)
 	if err := o.awaitParent(ctx); err != nil {
@@ -72,17 +88,16 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 	if self.cluster == "" { // see statusLog
 		return nil, nil
 	}
-	if fw.Owner.Pending || !self.storesOwnership() {
-		m = o.withRetries(m)
-	}
-	inc, err := o.findIncumbent(ctx, m, self, fw)
+	m = o.withRetries(m, fw.Owner.Pending || !self.storesOwnership())
+	inc, err := o.awaitIncumbent(ctx, m, self, fw)
 	if err == nil && !inc.connected && self.contests(fw, inc) {
 		o.cfg.Logger.Info("waiting to see whether the framework's previous cluster returns", "cluster", inc.cluster, "for", inc.grace)
 		retry.Sleep(ctx, inc.grace)
 		self = o.contender(fw) // the log may have heard meanwhile that the other cluster has kept serving
-		inc, err = o.findIncumbent(ctx, m, self, fw)
+		inc, err = o.awaitIncumbent(ctx, m, self, fw)
 	}
-	if err != nil {
+	answered := err == nil
+	if !answered && !errors.Is(err, frameworklist.ErrUnanswered) {
 		return nil, err
 	}
 	challenge := inc.connected && self.contests(fw, inc)
@@ -94,9 +109,19 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 		o.lastRequest.Store(&subscribeRequest{challenge: true})
 		return append(ownerLabels(inc.cluster, inc.generation), frameworklist.Label{Key: challengeLabel, Value: self.cluster}), nil
 	}
-	next := self.nextOwnership(fw, inc)
-	o.lastRequest.Store(&subscribeRequest{ownership: next})
-	labels := ownerLabels(self.cluster, next.Generation)
+	fw = o.cfg.Record.Framework() // an operator may have confirmed the ownership meanwhile
+	// An application from a backup is in as much doubt as its cluster.
+	answered = answered && (!fw.Owner.Pending || !o.cfg.parent().Owner.Unconfirmed)
+	request := &subscribeRequest{ownership: self.nextOwnership(fw, inc), unconfirmed: self.needsConfirmation(fw, inc, answered)}
+	var labels []frameworklist.Label
+	if request.unconfirmed && self.commandSet >= commandset.UnconfirmedOwnerSince {
+		request.ownership = fw.Owner
+		request.ownership.Generation, request.ownership.Unconfirmed = max(fw.Owner.Generation, inc.generation), true
+		// The label also tells the next leader, if this one dies before it has committed the ownership.
+		labels = append(labels, frameworklist.Label{Key: unconfirmedLabel, Value: strconv.FormatBool(fw.Owner.Pending)})
+	}
+	o.lastRequest.Store(request)
+	labels = append(labels, ownerLabels(self.cluster, request.ownership.Generation)...)
 	if origin := o.cfg.origin(); origin != "" {
 		labels = append(labels, frameworklist.Label{Key: originLabel, Value: origin})
 	}
@@ -120,24 +145,62 @@ func (o *ownerCheck) isInProgress(reason error) bool {
 	return o.started.Load() && (errors.Is(reason, errNoResponse) || errors.Is(reason, errChallenged))
 }
 
-// withRetries returns m with calls that are retried while the master hides its frameworks temporarily, until
-// reconnectGrace after that first happened. frameworklist.Find treats a hidden framework as unlabeled, which a cluster
-// that may be a copy should not accept at the first failure.
-func (o *ownerCheck) withRetries(m frameworklist.Master) frameworklist.Master {
+// withRetries returns m with calls that are retried while a proxy gives up on a slow master. If mayBeCopy is set, they
+// are also retried while the master hides its frameworks temporarily, until reconnectGrace after that first happened.
+// frameworklist.Find treats a hidden framework as unlabeled, which such a cluster should not accept at the first failure.
+func (o *ownerCheck) withRetries(m frameworklist.Master, mayBeCopy bool) frameworklist.Master {
 	call := m.Call
 	m.Call = func(ctx context.Context, master, path string, body []byte, response any) error {
 		for {
 			err := call(ctx, master, path, body, response)
-			if !errors.Is(err, frameworklist.ErrTemporarilyHidden) {
-				return err
+			again := errors.Is(err, frameworklist.ErrUnanswered)
+			if mayBeCopy && errors.Is(err, frameworklist.ErrTemporarilyHidden) {
+				o.hiddenSince = cmp.Or(o.hiddenSince, time.Now())
+				again = time.Since(o.hiddenSince) < reconnectGrace
 			}
-			o.hiddenSince = cmp.Or(o.hiddenSince, time.Now())
-			if time.Since(o.hiddenSince) >= reconnectGrace || !retry.Sleep(ctx, time.Second) {
+			if !again || !retry.Sleep(ctx, time.Second) {
 				return err
 			}
 		}
 	}
 	return m
+}
+
+// awaitIncumbent is findIncumbent with a timeout, after which it returns frameworklist.ErrUnanswered. The timeout can
+// shrink during the wait.
+func (o *ownerCheck) awaitIncumbent(ctx context.Context, m frameworklist.Master, self contender, fw fsm.Framework) (incumbent, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var timer sync.WaitGroup
+	defer timer.Wait()
+	defer cancel(nil)
+	timer.Go(func() {
+		began := time.Now()
+		if !retry.Sleep(ctx, promptAnswerTimeout) {
+			return
+		}
+		o.cfg.Logger.Warn("waiting for the Mesos master to say which cluster owns the framework", "at_most", o.answerTimeout())
+		for time.Since(began) < o.answerTimeout() && ctx.Err() == nil {
+			retry.Sleep(ctx, retryDelay)
+		}
+		cancel(frameworklist.ErrUnanswered)
+	})
+	inc, err := o.findIncumbent(ctx, m, self, fw)
+	if inc.cluster == "" && !errors.Is(err, ErrOtherOwner) && ctx.Err() != nil {
+		return incumbent{}, context.Cause(ctx)
+	}
+	return inc, err
+}
+
+// answerTimeout returns how long the check may wait for the master's answer. An application has already waited for the
+// dispatcher's framework, if there is one.
+func (o *ownerCheck) answerTimeout() time.Duration {
+	switch owner := o.cfg.Record.Framework().Owner; {
+	case owner.Confirmed:
+		return promptAnswerTimeout
+	case owner.Pending && o.cfg.parent().ID == "":
+		return restoredAnswerTimeout
+	}
+	return answerTimeout
 }
 
 // formerlyYieldedTo returns the clusters to which this one had yielded before an operator reinstated it. Below
@@ -155,12 +218,13 @@ func (o *ownerCheck) formerlyYieldedTo() (clusters []string) {
 }
 
 // awaitParent makes an application wait until the dispatcher's framework has found out whether the cluster is a copy,
-// and which cluster it replaces. It returns ErrOtherOwner if the cluster is retired. Without a Config.Parent, it
+// and which cluster it replaces, or has given up on that. It returns ErrOtherOwner if the cluster is retired. Without a Config.Parent, it
 // returns at once.
 func (o *ownerCheck) awaitParent(ctx context.Context) error {
 	for {
 		parent := o.cfg.parent()
-		if !parent.Owner.Pending || parent.State == fsm.FrameworkRemoved || !retry.Sleep(ctx, retryDelay) {
+		settled := !parent.Owner.Pending || parent.Owner.Unconfirmed
+		if settled || parent.State == fsm.FrameworkRemoved || !retry.Sleep(ctx, retryDelay) {
 			break
 		}
 	}
@@ -216,13 +280,12 @@ func (o *ownerCheck) checkLastMaster(ctx context.Context, m frameworklist.Master
 	if !hasLiveTasks && !fw.Owner.Pending {
 		return nil
 	}
-	timeout := lastMasterTimeout
-	// This check happens once after a restore or a recovery, and a busy master must not count as gone.
-	if fw.Owner.Pending && o.cfg.parent().ID == "" {
-		timeout = reconnectGrace
+	// After a restore or a recovery, this check happens once, and a busy master must not count as gone.
+	if !fw.Owner.Pending || o.cfg.parent().ID != "" {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, lastMasterTimeout)
+		defer cancel()
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	m.URL = fw.Master
 	found, _ := frameworklist.Find(ctx, fw.ID, m.FromDetails, m.FromList) // that master may be gone for good
 	switch inc := incumbentOf(found); {
@@ -252,5 +315,12 @@ func (o *ownerCheck) onSubscribed(ctx context.Context, w *Writer) error {
 	}
 	return w.Do(ctx, fsm.NumberSetOwner, &fsmpb.SetOwner{
 		AppId: o.cfg.AppID, FrameworkId: fw.ID, Generation: sent.ownership.Generation, Replaces: sent.ownership.Replaces,
+		Unconfirmed: sent.ownership.Unconfirmed,
 	})
+}
+
+// isUnconfirmed reports whether the latest subscription was made without knowing that this cluster is the owner.
+func (o *ownerCheck) isUnconfirmed() bool {
+	sent := o.lastRequest.Load()
+	return sent != nil && sent.unconfirmed
 }

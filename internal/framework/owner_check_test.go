@@ -61,8 +61,9 @@ func TestWhenARestoredApplicationMaySubscribeAtANewMaster(t *testing.T) {
 		want     string
 	}{
 		"the owner is at the old master":      {last: connectedAs("other"), want: "yields"},
-		"the old master is busy":              {last: connectedAs("other"), delay: 5 * time.Second, want: "yields"},
-		"the old master is silent":            {delay: time.Hour, want: "subscribes"},
+		"the old master is busy":              {last: connectedAs("other"), delay: 50 * time.Second, want: "yields"},
+		"the old master is silent":            {last: "no answer", delay: 10 * time.Second, want: "subscribes"},
+		"the old master is up, but not done":  {delay: time.Hour, want: "waits"},
 		"an operator has overruled the owner": {last: connectedAs("other"), replaces: "other", want: "subscribes"},
 		"its own connection lingers there":    {last: connectedAs("self"), want: "subscribes"},
 		"the search for a successor fails":    {replies: []string{"{}", "{}", "no answer"}, want: "waits"},

@@ -21,7 +21,8 @@ import (
 //
 //  1. A cluster that takes the framework never lowers the generation, either in the labels or in its own state.
 //  2. The first subscription after a restore, a recovery or a reinstatement goes beyond both. The cluster that it
-//     displaces then finds a later generation than its own, and yields.
+//     displaces then finds a later generation than its own, and yields. If Mesos has not said which cluster that is,
+//     the generation is raised only once an operator has confirmed the ownership.
 //
 // Below commandset.OwnersSince, the state has no generation, and the decision rests on whether the incumbent is
 // connected.
@@ -32,6 +33,9 @@ const (
 	generationLabel = "ha-dispatcher.generation"
 	originLabel     = "ha-dispatcher.origin"     // the application's identity; see Config.Origin
 	challengeLabel  = "ha-dispatcher.challenger" // marks a challenge: the connection is not that of the labeled cluster
+	// unconfirmedLabel marks a cluster that has subscribed without knowing the owner. Its value is "true" if that cluster
+	// has also gone back in time, and otherwise "false".
+	unconfirmedLabel = "ha-dispatcher.unconfirmed"
 )
 
 // clusterIDPattern matches a well-formed cluster ID. Labels come from outside, and their text ends up in logs and in
@@ -46,6 +50,8 @@ type incumbent struct {
 	connected  bool          // Mesos has a connection from this cluster
 	host       string        // the hostname of its subscription, for messages
 	grace      time.Duration // if it is disconnected but alive, how long it may need to return
+	// unconfirmed means that it has subscribed without knowing the owner, and mayBeCopy that it had gone back in time.
+	unconfirmed, mayBeCopy bool
 }
 
 // incumbentOf reads the incumbent from a framework's labels. Malformed labels count as missing.
@@ -57,6 +63,7 @@ func incumbentOf(f frameworklist.Framework) incumbent {
 	}
 	inc := incumbent{cluster: f.Label(clusterLabel), generation: generation, host: fsm.Clip(f.Hostname, 255)}
 	inc.connected, inc.grace = f.Connected, failoverGrace
+	inc.unconfirmed, inc.mayBeCopy = f.Label(unconfirmedLabel) != "", f.Label(unconfirmedLabel) == "true"
 	// The incumbent has lost its connection through no fault of its own, to a new master or to a challenge.
 	if f.Recovered || f.Label(challengeLabel) != "" {
 		inc.connected, inc.grace = false, reconnectGrace
@@ -105,6 +112,9 @@ func (c contender) mustYield(fw fsm.Framework, inc incumbent) bool {
 	// cluster that this one replaces proves nothing.
 	replaces := slices.Contains(c.replaces, inc.cluster) || slices.Contains(c.predecessors, inc.cluster)
 	switch {
+	case inc.mayBeCopy && !raisesGeneration(fw) && inc.generation <= fw.Owner.Generation:
+		// The incumbent has gone back in time and this cluster has not. It would have yielded, had Mesos answered it.
+		return false
 	case raisesGeneration(fw), !c.storesOwnership(), inc.generation < fw.Owner.Generation:
 		// The incumbent's generation is earlier, or ours is unknown or about to be raised. Yield only to a live cluster.
 		return (inc.connected || slices.Contains(c.originals, inc.cluster)) && !replaces
@@ -121,6 +131,14 @@ func (c contender) mustYield(fw fsm.Framework, inc incumbent) bool {
 // because an old state cannot know the latest generation. Nor can an application that registers again because it was
 // not in the backup.
 func raisesGeneration(fw fsm.Framework) bool { return fw.Owner.Pending || fw.State == fsm.FrameworkNew }
+
+// needsConfirmation reports whether the cluster subscribes without knowing that it is the owner. answered says whether
+// Mesos has named the incumbent. An unconfirmed incumbent has overwritten the owner's labels, so that is no answer either.
+// A framework that is new to the cluster is one that a client has asked it to register.
+func (c contender) needsConfirmation(fw fsm.Framework, inc incumbent, answered bool) bool {
+	known := answered && (!inc.unconfirmed || slices.Contains(c.replaces, inc.cluster))
+	return fw.Owner.Unconfirmed || (!known && !fw.Owner.Confirmed && fw.State != fsm.FrameworkNew)
+}
 
 // nextOwnership returns the ownership that the cluster has once it has subscribed in place of inc. The caller must have
 // checked mustYield.

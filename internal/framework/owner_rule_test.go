@@ -5,6 +5,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestWhoMayTakeAFramework(t *testing.T) {
@@ -68,5 +69,39 @@ func TestMalformedLabelsCountAsMissing(t *testing.T) {
 		if got := incumbentOf(f); got != (incumbent{}) {
 			t.Errorf("the labels %q name %v", labels, got)
 		}
+	}
+}
+
+func TestWhenOnlyAnOperatorCanConfirmTheOwner(t *testing.T) {
+	labeled := func(cluster, wentBack string) incumbent {
+		labels := append(ownerLabels(cluster, 0), frameworklist.Label{Key: unconfirmedLabel, Value: wentBack})
+		return incumbentOf(frameworklist.Framework{Connected: true, Labels: labels})
+	}
+	restored := fsm.Framework{Owner: fsm.Ownership{Pending: true}}
+	self := contender{cluster: "self", replaces: []string{"old"}, commandSet: fsm.CommandVersion}
+	for name, tc := range map[string]struct {
+		fw         fsm.Framework
+		found      incumbent
+		unanswered bool
+		want       string
+	}{
+		"an answer":                      {want: "owner"},
+		"no answer":                      {unanswered: true, want: "unconfirmed"},
+		"no answer, but an operator's":   {fw: fsm.Framework{Owner: fsm.Ownership{Confirmed: true}}, unanswered: true, want: "owner"},
+		"no answer for a new framework":  {fw: fsm.Framework{State: fsm.FrameworkNew}, unanswered: true, want: "owner"},
+		"an answer after a missing one":  {fw: fsm.Framework{Owner: fsm.Ownership{Unconfirmed: true}}, want: "unconfirmed"},
+		"the last leader had no answer":  {found: labeled("self", "false"), want: "unconfirmed"},
+		"a copy had no answer":           {found: labeled("other", "true"), want: "unconfirmed"},
+		"an equal had no answer":         {found: labeled("other", "false"), want: "yields"},
+		"a second copy meets it":         {fw: restored, found: labeled("other", "true"), want: "yields"},
+		"the replaced one had no answer": {fw: fsm.Framework{Owner: fsm.Ownership{Generation: 1}}, found: labeled("old", "false"), want: "owner"},
+	} {
+		got := "owner"
+		if self.mustYield(tc.fw, tc.found) {
+			got = "yields"
+		} else if self.needsConfirmation(tc.fw, tc.found, !tc.unanswered) {
+			got = "unconfirmed"
+		}
+		assert.Equal(t, name, got, tc.want)
 	}
 }

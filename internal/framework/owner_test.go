@@ -58,20 +58,22 @@ func TestWhenALeaderMaySubscribe(t *testing.T) {
 		parent   fsm.Framework
 		want     string
 	}{
-		"hidden labels hold nobody up":    {restored: true, want: "0s"},
-		"a failed read is repeated":       {replies: []string{failure}, want: "1m0s"},
-		"a copy outwaits a brief block":   {restored: true, replies: []string{"blocked", "blocked", "blocked", connected}, want: "yields"},
-		"but not a lasting one":           {restored: true, replies: slices.Repeat([]string{"blocked"}, 99), want: "12s"},
-		"a failover waits for neither":    {replies: []string{"blocked", "blocked"}, want: "0s"},
-		"only the list shows the owner":   {replies: []string{"{}", inList}, want: "yields"},
-		"the owner is gone":               {restored: true, replies: []string{gone, gone}, want: "1.5s"},
-		"the owner is failing over":       {restored: true, replies: []string{gone, connected}, want: "yields"},
-		"the master is new":               {restored: true, replies: []string{recovered, recovered}, want: "12s"},
-		"the owner is on another Mesos":   {restored: true, last: connected, want: "yields"},
-		"its tasks are on another Mesos":  {last: running, want: "waits"},
-		"the previous Mesos is gone":      {restored: true, last: failure, want: "0s"},
-		"its dispatcher may be a copy":    {parent: fsm.Framework{Owner: fsm.Ownership{Pending: true}}, want: "waits"},
-		"its dispatcher has just yielded": {parent: fsm.Framework{Retired: true}, want: "waits"},
+		"hidden labels hold nobody up":       {restored: true, want: "0s"},
+		"a failed read is repeated":          {replies: []string{failure}, want: "1m0s"},
+		"a copy outwaits a brief block":      {restored: true, replies: []string{"blocked", "blocked", "blocked", connected}, want: "yields"},
+		"but not a lasting one":              {restored: true, replies: slices.Repeat([]string{"blocked"}, 99), want: "12s"},
+		"a failover waits for neither":       {replies: []string{"blocked", "blocked"}, want: "0s"},
+		"a copy outwaits a proxy's timeouts": {restored: true, replies: append(slices.Repeat([]string{"busy"}, 80), connected), want: "yields"},
+		"a failover waits for half a minute": {replies: slices.Repeat([]string{"busy"}, 99), want: "30s"},
+		"only the list shows the owner":      {replies: []string{"{}", inList}, want: "yields"},
+		"the owner is gone":                  {restored: true, replies: []string{gone, gone}, want: "1.5s"},
+		"the owner is failing over":          {restored: true, replies: []string{gone, connected}, want: "yields"},
+		"the master is new":                  {restored: true, replies: []string{recovered, recovered}, want: "12s"},
+		"the owner is on another Mesos":      {restored: true, last: connected, want: "yields"},
+		"its tasks are on another Mesos":     {last: running, want: "waits"},
+		"the previous Mesos is gone":         {restored: true, last: failure, want: "0s"},
+		"its dispatcher may be a copy":       {parent: fsm.Framework{Owner: fsm.Ownership{Pending: true}}, want: "waits"},
+		"its dispatcher has just yielded":    {parent: fsm.Framework{Retired: true}, want: "waits"},
 		"its dispatcher has replaced the cluster": {
 			restored: true, replies: []string{connected}, parent: fsm.Framework{Owner: fsm.Ownership{Replaces: "other"}}, want: "0s",
 		},
@@ -88,6 +90,9 @@ func TestWhenALeaderMaySubscribe(t *testing.T) {
 				tc.replies = tc.replies[1:]
 				if reply == "blocked" {
 					return frameworklist.ErrTemporarilyHidden
+				}
+				if reply == "busy" {
+					return frameworklist.ErrUnanswered
 				}
 				return json.Unmarshal([]byte(reply), into)
 			}

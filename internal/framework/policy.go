@@ -40,6 +40,8 @@ type Task struct {
 	State       TaskState
 	// JustLaunched is true in the change that commits the intent to launch the task.
 	JustLaunched bool
+	// Recorded tells a task that has ended in the state from an unknown one. Only Record.Task sets it.
+	Recorded bool
 }
 
 // TaskState is the desired state of a task, to which a Record reduces the states of a driver or an executor.

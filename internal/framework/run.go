@@ -21,7 +21,7 @@ var (
 	errFence = errors.New("subscribing again as a fence")
 	// ErrResubscribe is returned by a policy to end the session and start a new one, with a new client from
 	// NewMesos.
-	ErrResubscribe = errors.New("subscribing again with other capabilities")
+	ErrResubscribe = errors.New("subscribing again with other capabilities or labels")
 	// errTornDown ends the session of a framework that has stopped.
 	errTornDown = errors.New("the framework was torn down")
 	// errClientStopped means that a scheduler client stopped without an error.

@@ -48,6 +48,7 @@ type Session struct {
 	log    *slog.Logger
 
 	subscribed        bool      // the client is subscribed, and the subscription is committed
+	unconfirmed       bool      // the subscription was made without knowing the framework's owner; see SparesUnknownTasks
 	subscribeDeadline time.Time // when onSubscribeTimeout is next due, unless subscribed
 
 	updates     []update // ready to be committed, in order
@@ -256,7 +257,10 @@ func (s *Session) onSubscribed(ctx context.Context, e scheduler.EventSubscribed)
 	s.lead.releaseSlot()
 	s.log.Info("subscribed to mesos", "framework", e.FrameworkID, "master", e.MasterURL, "again", e.Resubscribed)
 	s.engine.setStatus(Status{Leading: true, Subscribed: true})
-	s.subscribed = true
+	s.subscribed, s.unconfirmed = true, s.lead.owner.isUnconfirmed()
+	if s.unconfirmed {
+		s.log.Warn(`another cluster may own the framework, so no unknown task is killed; see "Confirm the owner" in docs/runbooks.md`)
+	}
 	s.offers.reset()
 	s.calls.onSubscribed()
 	return s.policy.Subscribed(ctx)
@@ -272,6 +276,10 @@ func (s *Session) step(ctx context.Context) error {
 	}
 	if !s.subscribed {
 		return s.stepUnsubscribed(ctx)
+	}
+	// A new subscription replaces the labels, and finds the tasks that were spared.
+	if s.unconfirmed && s.engine.cfg.Record.Framework().Owner.Confirmed {
+		return ErrResubscribe
 	}
 	if err := s.respondToInverseOffers(ctx); err != nil {
 		return err
@@ -336,6 +344,10 @@ func (s *Session) Writer() *Writer { return s.lead.writer }
 func (s *Session) KnowsAllTasks() bool {
 	return !s.calls.awaitsTaskList()
 }
+
+// SparesUnknownTasks reports whether the tasks and executors that the state lacks must be left alone, because another
+// cluster may own them.
+func (s *Session) SparesUnknownTasks() bool { return s.unconfirmed }
 
 // Shutdown asks Mesos to stop an executor and all its tasks. Unlike a KILL, the call is not retried.
 func (s *Session) Shutdown(ctx context.Context, executorID, agentID string) error {

@@ -16,9 +16,9 @@ import (
 // that no engine runs.
 
 // tearDownIfStopped sends TEARDOWN for a stopped framework, once its tasks have ended or Config.StopTimeout has passed.
-// A failed call is retried after a second.
+// A failed call is retried after a second. The call also kills unknown tasks, so it waits while those are spared.
 func (s *Session) tearDownIfStopped(ctx context.Context) {
-	if s.tornDown || !s.engine.isStopped() {
+	if s.tornDown || s.unconfirmed || !s.engine.isStopped() {
 		return
 	}
 	now := s.engine.cfg.Clock()

@@ -183,8 +183,10 @@ func (s *Session) onCommitted(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
 	if IsConclusive(st.GetState(), st.UUID) {
 		s.calls.awaited.remove(task)
 	}
-	// An unknown task must be killed now, because nothing else would ever stop it.
-	if res.Kill || code == fsm.CodeUnknownTask && fsm.TaskState(st.GetState()).Alive() {
+	mustNotRun := res.Kill || (code == fsm.CodeUnknownTask && fsm.TaskState(st.GetState()).Alive())
+	if mustNotRun && s.unconfirmed && !s.engine.cfg.Record.Task(task).Recorded {
+		s.log.Warn("leaving an unknown task alone, because another cluster may own it", "task", task, "agent", agent)
+	} else if mustNotRun { // it must be killed now, because nothing else would ever stop it
 		s.log.Warn("killing a task that must not run", "task", task, "agent", agent, "outcome", code.String())
 		s.calls.killUnknown(task, agent)
 		return

@@ -11,6 +11,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 
@@ -357,4 +358,22 @@ func TestARecoveredNodeAcceptsNothingWhileItMayBeACopyUnlessMesosIsDown(t *testi
 			}
 		})
 	}
+}
+
+func TestARecoveryDrillStaysAwayFromMesosWhileProductionIsDown(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newSite(t, nil)
+		undisturbed := s.keepsTasks()
+		s.halt()
+		n := s.Node(0)
+		machine := node.DrillMachine{Machine: node.EmptyMachine()}
+		s.Must(raftstore.RecoverPeers(n.Dir, "", machine, []raftstore.Peer{{ID: n.ID, Addr: n.Addr}}))
+		n.Start()
+		time.Sleep(20 * time.Second)
+		assert.Contains(t, n.Submit(s.Ctx(), testcluster.Submission{Command: "true"}).Message, "drill")
+		for _, fw := range s.Mesos.Frameworks() {
+			assert.Equal(t, "whether the framework "+fw.ID+" is connected", fw.Connected, false)
+		}
+		undisturbed()
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -104,6 +105,7 @@ func TestAPassingFailureDoesNotHideTheFrameworks(t *testing.T) {
 		"a proxy reconnects":      {statuses: []int{502, 400, 200}, listed: true},
 		"a proxy times out":       {statuses: []int{504, 400, 200}, listed: true},
 		"an election ends late":   {statuses: []int{503, 503, 503, 400}},
+		"a proxy has no master":   {statuses: []int{504, 504}},
 		"another election begins": {statuses: []int{503, 400, 503, 503}},
 		"the master falls silent": {statuses: []int{503}, took: time.Second / 2},
 	} {
@@ -124,10 +126,68 @@ func TestAPassingFailureDoesNotHideTheFrameworks(t *testing.T) {
 			if (err == nil) != tc.listed {
 				t.Errorf("%s: got the error %v, want one: %t", name, err, !tc.listed)
 			}
-			if errors.Is(err, frameworklist.ErrHidden) {
-				t.Errorf("%s: got the error %v, want anything but ErrHidden", name, err)
+			if errors.Is(err, frameworklist.ErrHidden) || errors.Is(err, frameworklist.ErrUnanswered) {
+				t.Errorf("%s: got the error %v, want that of an outage", name, err)
 			}
 			assert.Equal(t, name+": the time that it took", took, tc.took)
+		})
+	}
+}
+
+// slowMaster answers pings at once, unless it is silent, and requests for its frameworks with a status after a delay. With
+// the status 0, it hangs up instead.
+type slowMaster struct {
+	delay     time.Duration
+	status    int
+	silent    bool
+	questions atomic.Int32
+}
+
+func (m *slowMaster) Dial(context.Context, string) (net.Conn, error) {
+	client, server := net.Pipe()
+	go func() {
+		defer server.Close()
+		r, err := http.ReadRequest(bufio.NewReader(server))
+		if err != nil || m.silent {
+			_, _ = io.Copy(io.Discard, server) // until the client hangs up
+			return
+		}
+		status := http.StatusBadRequest
+		if r.URL.Path != schedulerPath {
+			m.questions.Add(1)
+			time.Sleep(m.delay)
+			status = m.status
+		}
+		if status != 0 {
+			fmt.Fprintf(server, "HTTP/1.1 %d -\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}", status)
+		}
+	}()
+	return client, nil
+}
+
+func TestASlowMasterIsAskedOnceAndDoesNotCountAsRefusing(t *testing.T) {
+	for name, tc := range map[string]struct {
+		master    *slowMaster
+		want      error
+		questions int32
+		took      time.Duration
+	}{
+		"it answers late":         {&slowMaster{delay: time.Minute, status: 200}, nil, 1, time.Minute},
+		"it refuses late":         {&slowMaster{delay: time.Minute, status: 403}, frameworklist.ErrHidden, 1, time.Minute},
+		"a proxy times out":       {&slowMaster{delay: time.Second, status: 504}, frameworklist.ErrUnanswered, 2, 2 * time.Second},
+		"a proxy limits the rate": {&slowMaster{status: 429}, frameworklist.ErrUnanswered, 2, 0},
+		"a proxy hangs up late":   {&slowMaster{delay: 5 * time.Second}, frameworklist.ErrUnanswered, 2, 10 * time.Second},
+		"a proxy hangs up":        {&slowMaster{}, frameworklist.ErrTemporarilyHidden, 2, 0},
+		"it is silent":            {&slowMaster{silent: true}, errNoResponse, 0, 10500 * time.Millisecond},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := assert.Must(New(Config{Master: "master:5050", Framework: &mesos.FrameworkInfo{Name: "f"}, Dialer: tc.master}))
+			defer d.stop()
+			began := time.Now()
+			_, err := frameworklist.Master{URL: "http://master:5050", Call: d.readJSON}.FromDetails(t.Context(), "fw")
+			assert.ErrorIs(t, name, err, tc.want)
+			assert.Equal(t, name+": the number of questions", tc.master.questions.Load(), tc.questions)
+			assert.Equal(t, name+": the time that it took", time.Since(began), tc.took)
 		})
 	}
 }

@@ -152,6 +152,9 @@ const (
 	// RejectedLaunchSince: a task that is alive although Mesos has rejected its launch is killed. A driver whose launch is
 	// rejected because a task with the same id is unreachable counts as lost.
 	RejectedLaunchSince = 11
+	// UnconfirmedOwnerSince: the state records that a cluster has subscribed without knowing who owns the framework, and a
+	// reinstatement confirms that it is the owner.
+	UnconfirmedOwnerSince = 11
 )
 
 // MaxTaskPorts is the maximum number of ports that package fsm accepts for a fine-grained task. Nodes with different

@@ -28,3 +28,11 @@ type WorkHolder interface {
 	// HasWork reports whether the state holds anything that users have put there. It is called concurrently with Apply.
 	HasWork() bool
 }
+
+// Drill is a state machine for the rehearsal of a recovery on a copy of the data. raftstore.RecoverPeers then creates a
+// cluster that never calls the old addresses, so that it cannot stop the original.
+type Drill interface {
+	// StartDrill changes the recovered state so that the new cluster has no outside effects. It may be called again for a
+	// state that it has changed before.
+	StartDrill()
+}

@@ -13,9 +13,13 @@ import (
 // is also ErrTemporarilyHidden.
 var ErrHidden = errors.New("the Mesos master does not list its frameworks")
 
-// ErrTemporarilyHidden is an ErrHidden that may be transient: the request has failed, although the master's scheduler
-// API responds.
+// ErrTemporarilyHidden is an ErrHidden that may be transient: the request has failed at once, although the master's
+// scheduler API responds.
 var ErrTemporarilyHidden = fmt.Errorf("%w at the moment", ErrHidden)
+
+// ErrUnanswered means that a master is up, but too busy to list its frameworks. That is no refusal, and says nothing about
+// them.
+var ErrUnanswered = errors.New("the Mesos master has not listed its frameworks in time")
 
 // Framework is what a master knows about a framework. The zero value means that the master does not know the framework,
 // or hides it from the caller. The field names match the JSON that FromDetails decodes.
@@ -44,7 +48,7 @@ func (f Framework) Label(key string) (value string) {
 type Master struct {
 	URL string
 	// Call requests path from the master at the given URL, and decodes the JSON response into the last argument. It
-	// uses POST if there is a body.
+	// uses POST if there is a body. For as long as the master is up, only ctx need limit the wait.
 	Call func(ctx context.Context, master, path string, body []byte, into any) error
 }
 

@@ -19,6 +19,14 @@ var _ commandset.Dispatcher = Machine{}
 // EmptyMachine returns a machine with an empty state, for the commands that replay the data of a stopped node.
 func EmptyMachine() Machine { return Machine{replica.Machine{State: fsm.New()}} }
 
+// DrillMachine is the machine of 'cluster recover --drill'.
+type DrillMachine struct{ Machine }
+
+var _ commandset.Drill = DrillMachine{}
+
+// StartDrill implements commandset.Drill.
+func (m DrillMachine) StartDrill() { m.State.RetireForDrill() }
+
 // NewestCommandSet implements commandset.Dispatcher.
 func (Machine) NewestCommandSet() uint32 { return fsm.CommandVersion }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
@@ -111,19 +112,28 @@ func appsOf(v *fsm.View, d *fsm.Driver) (ids []string) {
 	return ids
 }
 
-// ownerWarning returns a warning if Mesos hides the framework, so that a copy of the cluster could not tell that it has
-// an owner, or if applications have yielded their frameworks to another cluster. Otherwise it returns "".
-func (n *Node) ownerWarning() (warning string) {
-	if n.frameworkHidden.Load() && n.state.Framework().State == fsm.FrameworkSubscribed {
-		warning = "Mesos does not show the nodes their own framework, so a restored copy of the cluster would take it over; " +
+// ownerWarning returns a warning if the cluster does not know that it owns its frameworks, if Mesos hides the framework, so
+// that a copy of the cluster could not tell that it has an owner, or if applications have yielded their frameworks to
+// another cluster. Otherwise it returns "".
+func (n *Node) ownerWarning() string {
+	view := n.state.View()
+	doubt := framework.OwnershipDoubt(view.Framework())
+	var hidden string
+	if n.frameworkHidden.Load() && view.Framework().State == fsm.FrameworkSubscribed {
+		hidden = "Mesos does not show the nodes their own framework, so a restored copy of the cluster would take it over; " +
 			"allow their principal to view it"
 	}
 	var yielded []string
-	for a := range n.state.View().Apps {
+	for a := range view.Apps {
 		if a.Framework.Owner.YieldedTo != "" && !a.Stopped {
 			yielded = append(yielded, a.ID)
 		}
+		// One confirmation covers all frameworks, so one warning is enough.
+		if own := framework.OwnershipDoubt(a.Framework); doubt == "" && own != "" && a.Framework.Owner.Unconfirmed {
+			doubt = "application " + a.ID + ": " + own
+		}
 	}
+	warning := nodeadmin.JoinWarnings(doubt, hidden)
 	if len(yielded) == 0 {
 		return warning
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -89,7 +90,8 @@ func (n Stopped) Recover(peers []raftstore.Peer) error {
 		if len(info.Members) > 0 && !slices.ContainsFunc(info.Members, func(m raftstore.Member) bool { return m.ID == info.NodeID }) {
 			fmt.Fprintf(n.Notes, "warning: %s was removed from its cluster, which may still be running; if so, don't start it\n", info.NodeID)
 		}
-		if err := raftstore.RecoverPeers(n.DataDir, n.KeyFile, m, peers); err != nil {
+		err := raftstore.RecoverPeers(n.DataDir, n.KeyFile, m, peers)
+		if _, drill := m.(commandset.Drill); drill || err != nil {
 			return err
 		}
 		fmt.Fprintln(n.Notes, "warning: no other node may start with its old data, or the old cluster can come back. "+

@@ -384,6 +384,39 @@ func TestTheRunbookChangesAllAddresses(t *testing.T) {
 	}
 }
 
+func TestADrillOfARecoveryLeavesTheStoppedClusterAlone(t *testing.T) {
+	t.Parallel()
+	c := start(t, devcluster.Options{})
+	c.ready(t)
+	u, j := newUser(t), newJournal(c.dir)
+	id, _, err := u.submit(t.Context(), c.rest(0), j.runs("going-on", "3600"), "")
+	assert.NoError(t, err)
+	c.in(t, u, id, "RUNNING")
+	var peers, spares, restPorts []string
+	for i, n := range c.Info().Nodes {
+		assert.NoError(t, c.Signal(i, syscall.SIGTERM, true))
+		_, restPort, _ := net.SplitHostPort(port.Addr(t))
+		spares, restPorts = append(spares, port.Addr(t)), append(restPorts, restPort)
+		peers = append(peers, n.ID+"="+spares[i])
+	}
+	for i, n := range c.Info().Nodes {
+		dir := filepath.Join(c.dir, "copy-of-"+n.ID)
+		c.shell(t, fmt.Sprintf("cp -a %s %s; ha-dispatcher cluster recover --offline %[2]s --peers %s --yes --drill",
+			filepath.Join(c.dir, n.ID), dir, strings.Join(peers, ",")), true)
+		c.serve(t, n.ID, spares[i], "--data-dir", dir, "--peers", strings.Join(peers, ","), "--port", restPorts[i])
+	}
+	server := " --server http://127.0.0.1:" + restPorts[0]
+	assert.Contains(t, c.shell(t, "ha-dispatcher list"+server, true), id)
+	assert.Contains(t, c.shell(t, "ha-dispatcher cluster health"+server, false), "drill")
+
+	for i := range c.Info().Nodes {
+		assert.NoError(t, c.StartNode(i))
+	}
+	c.ready(t)
+	assert.NoError(t, u.kill(t.Context(), c, id))
+	c.in(t, u, id, "KILLED")
+}
+
 func TestTheRunbookTestsABackupWithoutTouchingTheCluster(t *testing.T) {
 	t.Parallel()
 	c := start(t, devcluster.Options{})

@@ -32,6 +32,7 @@ func (p *program) Faults() []sim.Fault {
 		{Name: "cut-streams", Inject: func(sim.Injection) { p.mesos.CutStreams() }},
 		{Name: "no-mesos", Inject: func(inj sim.Injection) { inj.SleepThenHeal(p.cutFromMesos(inj.Victim)) }},
 		{Name: "flaky-mesos", Inject: p.flakyMesos},
+		{Name: "slow-master", Inject: p.slowMaster},
 		{Name: "handover", Procedure: true, Inject: p.handover},
 		{Name: "failpoints", Procedure: true, Inject: p.injectAtFailpoints},
 	}
@@ -93,6 +94,21 @@ func (p *program) newMaster(inj sim.Injection) {
 		return nil
 	}
 	p.outage(inj, "the master", stop, func() error { return p.mesos.FailoverMaster(context.Background()) })
+}
+
+// slowMaster makes the leader subscribe again while the master takes 12 seconds to list its frameworks.
+func (p *program) slowMaster(inj sim.Injection) {
+	p.slowLists.Add(1)
+	defer p.slowLists.Add(-1)
+	p.mesos.CutStreams()
+	p.Sleep(inj.Duration)
+}
+
+func (p *program) listDelay() time.Duration {
+	if p.slowLists.Load() > 0 {
+		return 12 * time.Second
+	}
+	return 0
 }
 
 // lateAgent has a lost agent return to a master that is about to fail, and reach the next one after the leader does.

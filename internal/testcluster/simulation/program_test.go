@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -38,7 +39,8 @@ func TestSimulation(t *testing.T) { sim.RunSeeds(t, slow.Sample(1, 2), newProgra
 func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
 	for _, faults := range []string{
 		"old-secret other-master",
-		"lost-agent flaky-mesos new-master handover", "unanswered failpoints upload unhealthy", "forgetful-recovery", "spare-copy restore",
+		"lost-agent flaky-mesos new-master slow-master handover",
+		"unanswered failpoints upload unhealthy", "forgetful-recovery", "spare-copy restore",
 	} {
 		t.Run(faults, func(t *testing.T) {
 			sim.Run(t, 1, sim.DefaultHardware, newProgram, func(w *sim.World) {
@@ -77,6 +79,7 @@ type program struct {
 
 	misconfigurations sync.Map // see configure
 	mesosNet          *simnet.Process
+	slowLists         atomic.Int32 // the slow-master faults that are under way
 }
 
 func newProgram(w *sim.World) sim.Program {
@@ -98,7 +101,7 @@ func newProgram(w *sim.World) sim.Program {
 		Agents: agents, Resources: fmt.Sprintf("cpus:%d;mem:65536;ports:[31000-31999]", coresPerAgent),
 		Network: network, Program: programs.Execute, Credentials: credentials,
 	})
-	p.mesos.SetFaults(localmesos.Faults{Call: p.onCall, Event: p.onEvent})
+	p.mesos.SetFaults(localmesos.Faults{Call: p.onCall, Event: p.onEvent, ListDelay: p.listDelay})
 	return p
 }
 

@@ -210,10 +210,9 @@ func TestAMistakenRecoveryStopsNoOtherNode(t *testing.T) {
 			s.n2.Crash()
 			s.recover(s.n2)
 			s.wantServing(s.Nodes...)
-			for _, n := range s.Nodes {
-				if m := n.Store().Status().Members[0]; !strings.Contains(m.Warning, "two clusters") {
-					s.t.Errorf("%s gives no warning: %+v", n.ID, m)
-				}
+			for n, role := range map[*Node]string{s.n1: "the old one", s.n2: "the recovered one", s.n3: "the old one"} {
+				warning := n.Store().Status().Members[0].Warning
+				assert.Contains(s.t, warning, "two clusters", "this cluster is "+role, "recovery of n2", "was serving at the time")
 			}
 		},
 		"just before a restart": func(s *site) {
@@ -498,6 +497,42 @@ func TestOldHostsStopAfterAllAddressesHaveChanged(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		s.comeBack(s.Nodes...)()
 	})
+}
+
+// drilledList is a List for the rehearsal of a recovery.
+type drilledList struct {
+	*List
+	started bool
+}
+
+func (l *drilledList) StartDrill() { l.started = true }
+
+func TestADrillOnCopiesDoesNotStopTheOriginal(t *testing.T) {
+	for name, realFirst := range map[string]bool{"at once": false, "after a real recovery of the copies": true} {
+		t.Run(name, func(t *testing.T) {
+			atSite(t, storetest.Options{}, func(s *site) {
+				crash(s.Nodes...)
+				peers := []raftstore.Peer{{ID: "n1", Addr: "new1"}, {ID: "n2", Addr: "new2"}, {ID: "n3", Addr: "new3"}}
+				var drill *raftstore.Store
+				for i, n := range s.Nodes {
+					cfg, machine := n.Config(), &drilledList{List: &List{}}
+					cfg.DataDir, cfg.Peers = copyOfDir(s.t, n.Dir), peers
+					cfg.AdvertiseAddr, cfg.Transport = peers[i].Addr, s.Network.Node(peers[i].Addr)
+					if realFirst {
+						assert.NoError(s.t, raftstore.RecoverPeers(cfg.DataDir, "", &List{}, peers))
+					}
+					assert.NoError(s.t, raftstore.RecoverPeers(cfg.DataDir, "", machine, peers))
+					assert.Equal(s.t, "whether the machine has heard of the drill", machine.started, true)
+					drill = openList(s.t, cfg)
+				}
+				time.Sleep(20 * time.Second)
+				_, err := drill.Propose(s.Ctx(), []byte("rehearsed"))
+				assert.NoError(s.t, err)
+				s.wantServing(s.Nodes...)
+				assert.Equal(s.t, "the original's warning", s.n1.Store().Status().Members[0].Warning, "")
+			})
+		})
+	}
 }
 
 func TestACopyThatWasSetAsideIsNotRecovered(t *testing.T) {

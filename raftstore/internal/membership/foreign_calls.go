@@ -63,7 +63,8 @@ func (m *Manager) recentForeignCall() *foreignCall {
 // Warning returns a warning for the operator if another cluster counts this node as one of its members, or else "".
 func (m *Manager) Warning() string {
 	if c := m.recentForeignCall(); c != nil && m.dir.HasCluster() {
-		return c.String() + ", so two clusters may be running; stop the nodes of the one that you don't want"
+		return c.String() + ", so two clusters may be running; stop the nodes of the one that you don't want (" +
+			m.explainSecondCluster(c.Cluster) + ")"
 	}
 	return ""
 }

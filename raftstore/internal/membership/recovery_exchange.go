@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -134,11 +135,12 @@ func (m *Manager) merge(from report) (changed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range from.Recoveries {
+		r.VoidReason = fmt.Sprintf("%.200s", r.VoidReason) // it ends up in every hello
 		i := slices.IndexFunc(s.recoveries, func(known storage.Recovery) bool { return known.ID == r.ID })
 		concernsCluster := info.Cluster != "" && (r.OldCluster == info.Cluster || from.Cluster == info.Cluster)
 		switch {
 		case i >= 0 && r.Void && !s.recoveries[i].Void:
-			m.voidRecovery(i, "another node knows that the cluster goes on")
+			m.voidRecovery(i, r.VoidReason)
 		case i >= 0 && r.HadActivity && !s.recoveries[i].HadActivity:
 			s.recoveries[i].HadActivity = true
 		case i < 0 && concernsCluster && (canEvaluate || !m.isPending(r)):

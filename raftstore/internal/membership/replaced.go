@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,13 +46,13 @@ func (m *Manager) evaluateRecoveries() (err error) {
 		// Read the position first, so that the members include every node that had joined up to there.
 		end := m.node.Position()
 		_, member := m.node.Server(r.Node)
-		switch {
+		switch served := s.service.voidReason(r); {
 		case r.Node == m.node.ID && !r.Moved:
-			m.voidRecovery(i, "it was made from a copy of this node's data")
+			m.voidRecovery(i, "a copy of the node's data was recovered, and the original is running")
 		case !member && !end.Before(r.Log): // with a shorter log, this node may have missed its joining
-			m.voidRecovery(i, "that node is not a member")
-		case s.service.shouldVoid(r):
-			m.voidRecovery(i, reasonKeptServing)
+			m.voidRecovery(i, "the recovered node had been removed from the old cluster")
+		case served != "":
+			m.voidRecovery(i, served)
 		case !s.service.mayOutlast(r.At):
 			if last := m.node.Raft.LastIndex(); r.StoppedAt != last {
 				s.recoveries[i].StoppedAt, s.unsaved = last, true
@@ -74,15 +75,33 @@ func (m *Manager) Reinstate() {
 	m.saveServingState()
 }
 
-// reasonKeptServing is the logged reason for voiding a recovery that the old cluster has outlasted.
-const reasonKeptServing = "the cluster has kept serving"
-
 // voidRecovery marks the recovery at index i as void. The caller holds serving.mu.
 func (m *Manager) voidRecovery(i int, reason string) {
 	s := &m.serving
-	s.recoveries[i].Void, s.unsaved = true, true
+	s.recoveries[i].Void, s.recoveries[i].VoidReason = true, reason
+	s.unsaved = true
 	r := s.recoveries[i]
 	m.node.Logger.Warn("raftstore: a recovery does not replace the old cluster", "recovered", r.Node, "cluster", r.OldCluster, "why", reason)
+}
+
+// explainSecondCluster says why neither this cluster nor the one with the id other has stopped, if a recovery has made one
+// from the other.
+func (m *Manager) explainSecondCluster(other string) string {
+	own := m.dir.Info().Cluster
+	for _, r := range slices.Backward(m.Recoveries()) {
+		role := "this cluster is the old one"
+		if r.OldCluster == other {
+			role = "this cluster is the recovered one"
+		} else if r.OldCluster != own {
+			continue
+		}
+		reason := cmp.Or(r.VoidReason, "its nodes' logs say why")
+		if !r.Void {
+			reason = "its nodes have yet to hear of it, or run a release before 0.7.0"
+		}
+		return fmt.Sprintf("%s, and the recovery of %s has not stopped the old cluster: %s", role, r.Node, reason)
+	}
+	return "this node knows of no recovery, but a release before 0.7.0 records none"
 }
 
 // checkNotReplaced returns errs.ErrReplaced if a recovery has replaced the cluster. It runs at startup, after the other
@@ -132,7 +151,7 @@ func (m *Manager) voidIfLeaderConfirmed(ctx context.Context) {
 	defer s.mu.Unlock()
 	for i, r := range s.recoveries[:knownCount] {
 		if m.isPending(r) && s.service.mayOutlast(r.At) {
-			m.voidRecovery(i, reasonKeptServing)
+			m.voidRecovery(i, reasonWasServing)
 		}
 	}
 }

@@ -131,21 +131,29 @@ func (s *serviceTracker) mayOutlast(t time.Time) bool {
 	return s.isOngoing() && s.periods[len(s.periods)-1].From.Before(t)
 }
 
-// shouldVoid reports whether the history gives a reason to void r.
-func (s *serviceTracker) shouldVoid(r storage.Recovery) bool {
+// reasonWasServing is why a recovery is void that was made of a cluster that had not lost its majority.
+const reasonWasServing = "the old cluster was serving at the time of the recovery"
+
+// voidReason returns the reason that the history gives to void r, or "" if there is none.
+func (s *serviceTracker) voidReason(r storage.Recovery) string {
 	var servedSince time.Duration
 	for _, p := range s.periods {
 		switch {
-		case p.Resumed.After(r.At) && !p.Resumed.After(r.Started): // this cluster was back before the new one started
-			return true
-		case p.From.After(r.At) && p.HadActivity && !r.HadActivity: // only this cluster has applied new commands
-			return true
+		case p.Resumed.After(r.At) && !p.Resumed.After(r.Started):
+			return "the old cluster was back at work before the recovered one started"
+		case p.From.After(r.At) && p.HadActivity && !r.HadActivity:
+			return "the old cluster had accepted work since the recovery, and the recovered one had not"
 		case p.Until.Before(r.At): // the period ended before the recovery
-		case p.From.Before(r.At): // this cluster was serving at the time of the recovery
-			return true
+		case p.From.Year() <= 1970: // see markAlwaysServed and storage.ServiceHistory
+			return "an operator has revived or reinstated the old cluster, or one of its nodes has no record of when it served"
+		case p.From.Before(r.At):
+			return reasonWasServing
 		default:
 			servedSince += p.Until.Sub(p.From)
 		}
 	}
-	return servedSince >= establishedAfter
+	if servedSince >= establishedAfter {
+		return "the old cluster has served for ten minutes since the recovery"
+	}
+	return ""
 }

@@ -15,7 +15,7 @@ func TestAClusterThatHasServedForLongOutlastsARecoveryDuringAnOutage(t *testing.
 		s := serviceTracker{outageAfter: 3 * time.Second}
 		recovered := storage.Recovery{At: time.Now(), Started: time.Now()}
 		for minutes := range 2 * storage.MaxServicePeriods {
-			got := s.shouldVoid(recovered)
+			got := s.voidReason(recovered) != ""
 			assert.Equal(t, fmt.Sprintf("whether the recovery is outlasted after %v minutes of service", minutes), got, minutes >= 10)
 			if len(s.periods) > storage.MaxServicePeriods {
 				t.Fatalf("the number of periods after %v minutes of service: got %v, want at most %v", minutes, len(s.periods),
@@ -45,7 +45,7 @@ func TestAPauseThatOnlyTheWallClockShowsIsAnOutage(t *testing.T) {
 			t.Errorf("with the periods %v, the service may outlast a recovery during the pause, want the pause to count as an outage",
 				s.periods)
 		}
-		if s.shouldVoid(storage.Recovery{At: during, Started: during}) {
+		if s.voidReason(storage.Recovery{At: during, Started: during}) != "" {
 			t.Errorf("with the periods %v, the service has outlasted a recovery during the pause, want the pause to count as an outage",
 				s.periods)
 		}
@@ -68,7 +68,7 @@ func TestAnOldReinstatementDoesNotVoidALaterRecovery(t *testing.T) {
 			s.detectOutage()
 			s.observeLeader(time.Now(), term)
 			s.observeActivity(reinstatement)
-			if s.shouldVoid(recovered) {
+			if s.voidReason(recovered) != "" {
 				t.Errorf("%s: the outage counts as service: %v", name, s.periods)
 			}
 		})
@@ -89,9 +89,25 @@ func TestManyRestartsDoNotReviveAMistakenRecovery(t *testing.T) {
 			"was serving":    {At: began.Add(time.Second)},
 			"was back first": {At: began.Add(-time.Second), Started: began.Add(time.Second)},
 		} {
-			if !s.shouldVoid(r) {
+			if s.voidReason(r) == "" {
 				t.Errorf("the cluster has forgotten that it %s", name)
 			}
 		}
 	})
+}
+
+func TestTheReasonToGoOnNamesItsCase(t *testing.T) {
+	at := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	recovered := storage.Recovery{At: at, Started: at.Add(time.Minute)}
+	later := at.Add(2 * time.Minute)
+	for want, period := range map[string]storage.ServicePeriod{
+		"serving at the time":   {From: at.Add(-time.Hour), Until: later},
+		"back at work before":   {From: at.Add(time.Second), Resumed: at.Add(6 * time.Second), Until: later},
+		"had accepted work":     {From: later, Until: later, HadActivity: true},
+		"for ten minutes":       {From: later, Until: later.Add(time.Hour)},
+		"revived or reinstated": {From: time.Unix(0, 0), Until: later},
+	} {
+		s := serviceTracker{periods: []storage.ServicePeriod{period}}
+		assert.Contains(t, s.voidReason(recovered), want)
+	}
 }

@@ -32,6 +32,8 @@ type Recovery struct {
 	StoppedAt uint64 `json:"stopped_at,omitempty"`
 	// Void means that the recovery does not replace the old cluster, which keeps serving. It is never reset.
 	Void bool `json:"void,omitempty"`
+	// VoidReason tells an operator why. It is empty if an earlier release has set Void.
+	VoidReason string `json:"why,omitempty"`
 }
 
 // Recoveries returns a copy of the recoveries that the node knows of.
@@ -76,7 +78,8 @@ func VoidRecoveries(path string) (voided bool, _ error) {
 		list := m.Recoveries()
 		for i, r := range list {
 			if !r.Void && r.OldCluster == m.Cluster {
-				list[i].Void, voided = true, true
+				list[i].Void, list[i].VoidReason = true, "an operator has revived the old cluster"
+				voided = true
 			}
 		}
 		m.SetRecoveries(list)

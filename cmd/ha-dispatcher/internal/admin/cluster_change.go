@@ -71,7 +71,9 @@ func newReinstate() *cobra.Command {
 		`Puts a cluster back to work that has yielded its framework to a copy of itself, or that 'migrate --rollback' has retired.
 The cluster connects to Mesos again, and continues where it stopped. It kills the drivers that it does not know.
 
-If it has yielded, follow 'Choose between two clusters' in docs/runbooks.md. This also ends a restore drill.
+If it has yielded, follow 'Choose between two clusters' in docs/runbooks.md. This also ends a drill.
+
+If Mesos is too slow to say which cluster owns the framework, this confirms that it is this one; see 'Confirm the owner'.
 
 After a rollback, use this only if Spark's dispatcher has not run since. If it has, migrate again, as docs/migration.md
 describes. Otherwise, the cluster also repeats the drivers that you submitted there.`,

@@ -54,7 +54,7 @@ The old data moves to DIR/set-aside-NUMBER, and 'cluster health' warns until you
 // the majority.
 func newRecover() *cobra.Command {
 	var dataDir, keyFile, peers string
-	yes := false
+	var yes, drill bool
 	c := &cobra.Command{
 		Use:   "recover --offline DIR --peers id=raftaddr,… --yes",
 		Short: "Turn a stopped node into a new cluster after the majority is lost",
@@ -69,7 +69,10 @@ one with the highest term, and break ties by the highest log entry.
 
 Whatever this node has missed is lost: drivers that it doesn't know are killed, and revoked tokens may be valid again.
 Requests that were never acknowledged may take effect. Follow 'Recover from quorum loss' in docs/runbooks.md, and then
-'After going back in time'.`,
+'After going back in time'.
+
+To rehearse on copies of the data directories, add --drill for each of them. Without it, the copies can stop the real
+cluster's nodes, and take its framework.`,
 		Example: `  # Stop all survivors, and see on each where its log ends
   ha-dispatcher cluster members --offline /var/lib/ha-dispatcher
 
@@ -94,17 +97,24 @@ Requests that were never acknowledged may take effect. Follow 'Recover from quor
 				warnAboutAddress(c.ErrOrStderr(), p.Raft)
 				members = append(members, raftstore.Peer{ID: p.ID, Addr: p.Raft})
 			}
-			if err := stoppedNode(c, dataDir, keyFile).Recover(members); err != nil {
+			stopped := stoppedNode(c, dataDir, keyFile)
+			next := "once the node runs, follow 'After going back in time' in docs/runbooks.md"
+			if drill {
+				stopped.Machine = func() raftstore.Machine { return node.DrillMachine{Machine: node.EmptyMachine()} }
+				next = "this copy is only for a drill, so it stays away from Mesos and from the real cluster; delete it when you are done"
+			}
+			if err := stopped.Recover(members); err != nil {
 				return explainAdminError(err)
 			}
 			fmt.Printf("%s: the members are now %s\n", dataDir, strings.ReplaceAll(peers, ",", ", "))
-			fmt.Fprintln(c.ErrOrStderr(), "once the node runs, follow 'After going back in time' in docs/runbooks.md")
+			fmt.Fprintln(c.ErrOrStderr(), next)
 			return nil
 		},
 	}
 	c.Flags().StringVar(&dataDir, "offline", "", "data directory of the stopped node")
 	c.Flags().StringVar(&peers, "peers", "", "the new members: id=raftaddr,…")
 	c.Flags().BoolVar(&yes, "yes", false, "confirm that you want to replace the membership")
+	c.Flags().BoolVar(&drill, "drill", false, "only rehearse, on a copy that then stays away from Mesos and the old addresses")
 	cli.Optional(c.Flags(), "--offline")
 	cli.NeverAValue(c.Flags(), "--offline", "--peers")
 	cli.NotARequiredValue(c.Flags(), "--yes")

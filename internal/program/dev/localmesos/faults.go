@@ -2,12 +2,16 @@ package localmesos
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"syscall"
+	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	execproto "github.com/mesos/mesos-go/api/v1/lib/executor"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
 // This file has the controls with which tests inject failures: hooks that lose, delay or repeat single messages, and
@@ -46,6 +50,15 @@ type Faults struct {
 	// ExecutorEvent receives every event before it is put on an executor's
 	// stream; it may return Pass, Drop or Duplicate.
 	ExecutorEvent func(executorID string, event *execproto.Event) Action
+	// ListDelay is called for every request for the frameworks, and returns how long the master takes to answer it.
+	ListDelay func() time.Duration
+}
+
+// delayList waits for Faults.ListDelay, or until the client has given up.
+func (m *Mesos) delayList(r *http.Request) {
+	if hook := m.faults.Load().ListDelay; hook != nil {
+		retry.Sleep(r.Context(), hook())
+	}
 }
 
 // SetFaults replaces the hooks. Calls and events that are on hold stay on hold.
