@@ -3,8 +3,6 @@ package dockerfixture
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
@@ -17,34 +15,18 @@ const Name = "docker"
 // unpackClient is a shell script that extracts the docker client from Debian's package without installing the package.
 const unpackClient = `set -e
 apt-get download -qq docker.io || { apt-get update -qq && apt-get download -qq docker.io; }
-dpkg-deb --fsys-tarfile docker.io_*.deb | tar -x ./usr/bin/docker`
+dpkg-deb --fsys-tarfile docker.io_*.deb | tar -x --strip-components=3 ./usr/bin/docker`
 
 // clientPath returns the path of the docker client in the fixture cache, and downloads the client if necessary.
 func clientPath(ctx context.Context) (string, error) {
-	dir, err := fixture.CacheDir(Name)
-	if err != nil {
-		return "", err
-	}
-	unlock, err := fixture.Lock(ctx, filepath.Join(dir, "lock"))
-	if err != nil {
-		return "", err
-	}
-	defer unlock()
-	program := filepath.Join(dir, "docker")
-	if _, err := os.Stat(program); err == nil {
-		return program, nil
-	}
-	scratch, err := fixture.Scratch(dir)
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = os.RemoveAll(scratch) }()
-	cmd := fixture.Command(ctx, "sh", "-c", unpackClient)
-	cmd.Dir = scratch
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", &fixture.UnavailableError{
-			Name: Name, Missing: fmt.Sprintf("Debian's package docker.io (%v: %s)", err, out), Remedy: "use Debian 12, as root",
+	return fixture.Cached(ctx, Name, "docker", fixture.Exists, func(scratch string) error {
+		cmd := fixture.Command(ctx, "sh", "-c", unpackClient)
+		cmd.Dir = scratch
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return &fixture.UnavailableError{
+				Name: Name, Missing: fmt.Sprintf("Debian's package docker.io (%v: %s)", err, out), Remedy: "use Debian 12, as root",
+			}
 		}
-	}
-	return program, os.Rename(filepath.Join(scratch, "usr/bin/docker"), program)
+		return nil
+	})
 }

@@ -83,23 +83,12 @@ func Build(ctx context.Context) (*Programs, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, err := fixture.CacheDir(Name + "-" + version)
+	usable := func(dir string) bool { return (&Programs{dir}).verify(ctx) == nil }
+	dir, err := fixture.Cached(ctx, Name+"-"+version, "mesos", usable, func(scratch string) error { return runBuild(ctx, scratch) })
 	if err != nil {
 		return nil, err
 	}
-	unlock, err := fixture.Lock(ctx, filepath.Join(dir, "lock"))
-	if err != nil {
-		return nil, err
-	}
-	defer unlock()
-
-	programs := &Programs{dir: filepath.Join(dir, "mesos")}
-	if programs.verify(ctx) == nil {
-		return programs, nil
-	}
-	if err := programs.build(ctx); err != nil {
-		return nil, err
-	}
+	programs := &Programs{dir}
 	return programs, programs.verify(ctx)
 }
 
@@ -116,30 +105,17 @@ func (p *Programs) verify(ctx context.Context) error {
 	return fmt.Errorf("realmesos: %s does not run: %w: %s", p.program("master"), err, output)
 }
 
-// build runs build.sh in a scratch directory, and moves the result to p.dir. The caller must hold the lock of the cache
-// directory.
-func (p *Programs) build(ctx context.Context) error {
-	scratch, err := fixture.Scratch(filepath.Dir(p.dir))
-	if err != nil {
+// runBuild runs build.sh, which creates the directory mesos in scratch.
+func runBuild(ctx context.Context, scratch string) error {
+	if err := os.CopyFS(scratch, sources); err != nil {
 		return err
 	}
-	defer func() { _ = os.RemoveAll(scratch) }()
-	source, built := filepath.Join(scratch, "source"), filepath.Join(scratch, "mesos")
-	if err := unpackSources(source); err != nil {
-		return err
-	}
-	var log bytes.Buffer
-	cmd := fixture.Command(ctx, "/bin/sh", filepath.Join(source, "build.sh"), built)
-	cmd.Stdout, cmd.Stderr = &log, &log
+	cmd := fixture.Command(ctx, "/bin/sh", filepath.Join(scratch, "source", "build.sh"), filepath.Join(scratch, "mesos"))
 	cmd.Env = append(os.Environ(), "TMPDIR="+scratch)
-	if err := cmd.Run(); err != nil {
-		return buildFailure(ctx, err, log.String())
+	if log, err := cmd.CombinedOutput(); err != nil {
+		return buildFailure(ctx, err, string(log))
 	}
-	// The build gets its final name only when it is complete.
-	if err := os.RemoveAll(p.dir); err != nil {
-		return err
-	}
-	return os.Rename(built, p.dir)
+	return nil
 }
 
 // buildFailure distinguishes missing prerequisites from bugs, by the exit codes
@@ -170,35 +146,13 @@ func unavailable(missing, remedy string) error {
 // trigger a new build.
 func sourceHash() (string, error) {
 	sum := sha256.New()
-	err := eachSource(func(path string, content []byte) error {
-		fmt.Fprintf(sum, "%s %d\n", path, len(content))
-		sum.Write(content)
-		return nil
-	})
-	return hex.EncodeToString(sum.Sum(nil))[:12], err
-}
-
-// unpackSources writes the embedded sources into dir.
-func unpackSources(dir string) error {
-	return eachSource(func(path string, content []byte) error {
-		target := filepath.Join(dir, filepath.Base(path))
-		if err := os.MkdirAll(dir, 0o755); err != nil {
-			return err
-		}
-		return os.WriteFile(target, content, 0o755)
-	})
-}
-
-// eachSource calls visit for each embedded source file, in lexical order.
-func eachSource(visit func(path string, content []byte) error) error {
-	return fs.WalkDir(sources, "source", func(path string, entry fs.DirEntry, err error) error {
+	err := fs.WalkDir(sources, "source", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
 		content, err := sources.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		return visit(path, content)
+		fmt.Fprintf(sum, "%s %d\n%s", path, len(content), content)
+		return err
 	})
+	return hex.EncodeToString(sum.Sum(nil))[:12], err
 }

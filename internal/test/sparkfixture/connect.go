@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -19,28 +18,15 @@ var connectPackages = []string{
 
 // ConnectPath returns the PYTHONPATH for a client of Spark Connect. The first call downloads its packages.
 func (s *Spark) ConnectPath(ctx context.Context) (string, error) {
-	dir, err := fixture.CacheDir("spark-connect")
-	if err != nil {
-		return "", err
-	}
-	unlock, err := fixture.Lock(ctx, filepath.Join(dir, "lock"))
-	if err != nil {
-		return "", err
-	}
-	defer unlock()
 	sum := sha256.Sum256([]byte(strings.Join(connectPackages, " ")))
-	packages := filepath.Join(dir, fmt.Sprintf("packages-%x", sum[:6]))
-	err = ifMissing(packages, func() error {
-		scratch, err := fixture.Scratch(dir)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = os.RemoveAll(scratch) }()
-		install := []string{"-m", "pip", "--disable-pip-version-check", "install", "-q", "--no-compile", "--only-binary", ":all:", "--target", scratch}
+	name := fmt.Sprintf("packages-%x", sum[:6])
+	packages, err := fixture.Cached(ctx, "spark-connect", name, fixture.Exists, func(scratch string) error {
+		install := []string{"-m", "pip", "--disable-pip-version-check", "install", "-q", "--no-compile", "--only-binary", ":all:",
+			"--target", filepath.Join(scratch, name)}
 		if output, err := fixture.Command(ctx, "python3", append(install, connectPackages...)...).CombinedOutput(); err != nil {
 			return unavailable(s.version, "pip cannot install the packages for Spark Connect: "+lastLine(output), "have Python 3.11 or later with pip, and PyPI within reach")
 		}
-		return os.Rename(scratch, packages)
+		return nil
 	})
 	if err != nil {
 		return "", err

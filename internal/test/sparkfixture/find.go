@@ -5,9 +5,7 @@ import (
 	"crypto/sha256"
 	_ "embed"
 	"encoding/hex"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,6 +18,9 @@ import (
 
 // minJDK is the oldest supported major version of the JDK. The application is compiled for it.
 const minJDK = 17
+
+// homeName is the name of Spark's home in the cache.
+const homeName = "pyspark"
 
 //go:embed src/hadispatcher/SparkPi.java
 var appSource []byte
@@ -42,39 +43,18 @@ func FindWithProgress(ctx context.Context, version string, report func(string)) 
 	if err != nil {
 		return nil, err
 	}
-	dir, err := fixture.CacheDir("spark-" + version)
-	if err != nil {
+	s := &Spark{version: version, javaHome: javaHome}
+	download := func(scratch string) error { return s.download(ctx, scratch, report) }
+	if s.home, err = fixture.Cached(ctx, "spark-"+version, homeName, fixture.Exists, download); err != nil {
 		return nil, err
 	}
-	unlock, err := fixture.Lock(ctx, filepath.Join(dir, "lock"))
-	if err != nil {
-		return nil, err
-	}
-	defer unlock()
-
 	sum := sha256.Sum256(appSource)
-	s := &Spark{
-		version:  version,
-		home:     filepath.Join(dir, "pyspark"),
-		appJar:   filepath.Join(dir, "app-"+hex.EncodeToString(sum[:6])+".jar"),
-		javaHome: javaHome,
-	}
-	if err := ifMissing(s.home, func() error { return s.download(ctx, dir, report) }); err != nil {
-		return nil, err
-	}
-	if err := ifMissing(s.appJar, func() error { return s.compile(ctx, dir) }); err != nil {
+	jar := "app-" + hex.EncodeToString(sum[:6]) + ".jar"
+	compile := func(scratch string) error { return s.compile(ctx, scratch, jar) }
+	if s.appJar, err = fixture.Cached(ctx, "spark-"+version, jar, fixture.Exists, compile); err != nil {
 		return nil, err
 	}
 	return s, nil
-}
-
-// ifMissing calls provide if path does not exist.
-func ifMissing(path string, provide func() error) error {
-	_, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return provide()
-	}
-	return err
 }
 
 // javaHomeLine and javacVersion extract the JDK's home and major version from the output of javac.
@@ -114,21 +94,15 @@ func findJDK(ctx context.Context, version string) (string, error) {
 	return string(match[1]), nil
 }
 
-// download unpacks Spark in a scratch directory and then renames that to s.home, so that s.home is never incomplete.
-// The caller must hold the lock of dir.
-func (s *Spark) download(ctx context.Context, dir string, report func(string)) error {
-	scratch, err := fixture.Scratch(dir)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.RemoveAll(scratch) }()
+// download fetches Spark, and unpacks it as homeName in scratch.
+func (s *Spark) download(ctx context.Context, scratch string, report func(string)) error {
 	const remedy = "have Python 3 with pip and tar in PATH, and PyPI within reach"
 	for _, tool := range []string{"python3", "tar"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			return unavailable(s.version, "no "+tool, remedy)
 		}
 	}
-	report("downloading it once, into " + dir)
+	report("downloading it once, into " + filepath.Dir(scratch))
 	// A wheel would have the same content, but PyPI has none.
 	pip := fixture.Command(ctx, "python3", "-m", "pip", "--disable-pip-version-check",
 		"download", "-q", "--no-cache-dir", "--no-deps", "--no-binary", "pyspark", "-d", scratch, "pyspark=="+s.version)
@@ -144,12 +118,12 @@ func (s *Spark) download(ctx context.Context, dir string, report func(string)) e
 			s.version, lastLine(output)), remedy)
 	}
 	report("unpacking")
-	root, home := "pyspark-"+s.version, filepath.Join(scratch, "home")
+	root, home := "pyspark-"+s.version, filepath.Join(scratch, homeName)
 	if err := os.Mkdir(home, 0o755); err != nil {
 		return err
 	}
 	archive := filepath.Join(scratch, root+".tar.gz")
-	if err := run(ctx, "tar", "-xzf", archive, "-C", home, "--strip-components=2",
+	if err := fixture.Run(ctx, "tar", "-xzf", archive, "-C", home, "--strip-components=2",
 		root+"/deps/bin", root+"/deps/sbin", root+"/deps/jars"); err != nil {
 		return err
 	}
@@ -157,17 +131,14 @@ func (s *Spark) download(ctx context.Context, dir string, report func(string)) e
 	if err := os.Mkdir(python, 0o755); err != nil {
 		return err
 	}
-	if err := run(ctx, "tar", "-xzf", archive, "-C", python, "--strip-components=1", root+"/lib", root+"/pyspark"); err != nil {
+	if err := fixture.Run(ctx, "tar", "-xzf", archive, "-C", python, "--strip-components=1", root+"/lib", root+"/pyspark"); err != nil {
 		return err
 	}
 	if err := makeRunnable(filepath.Join(home, "bin"), filepath.Join(home, "sbin")); err != nil {
 		return err
 	}
 	// Without this file, Spark's scripts assume a source tree.
-	if err := os.WriteFile(filepath.Join(home, "RELEASE"), nil, 0o644); err != nil {
-		return err
-	}
-	return os.Rename(home, s.home)
+	return os.WriteFile(filepath.Join(home, "RELEASE"), nil, 0o644)
 }
 
 // makeRunnable adds the mode bits that are missing in the source archive.
@@ -186,36 +157,18 @@ func makeRunnable(dirs ...string) error {
 	return nil
 }
 
-// compile builds the application against Spark's jars, and moves the finished jar to s.appJar. The caller must hold the
-// lock of dir.
-func (s *Spark) compile(ctx context.Context, dir string) error {
-	scratch, err := fixture.Scratch(dir)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.RemoveAll(scratch) }()
+// compile builds the application against Spark's jars, as the named jar in scratch.
+func (s *Spark) compile(ctx context.Context, scratch, jar string) error {
 	source, classes := filepath.Join(scratch, "SparkPi.java"), filepath.Join(scratch, "classes")
 	if err := os.WriteFile(source, appSource, 0o644); err != nil {
 		return err
 	}
-	jar := filepath.Join(scratch, "app.jar")
 	bin := filepath.Join(s.javaHome, "bin")
-	if err := run(ctx, filepath.Join(bin, "javac"), "--release", strconv.Itoa(minJDK), "-nowarn", "-proc:none",
+	if err := fixture.Run(ctx, filepath.Join(bin, "javac"), "--release", strconv.Itoa(minJDK), "-nowarn", "-proc:none",
 		"-cp", filepath.Join(s.home, "jars", "*"), "-d", classes, source); err != nil {
 		return err
 	}
-	if err := run(ctx, filepath.Join(bin, "jar"), "--create", "--file", jar, "-C", classes, "."); err != nil {
-		return err
-	}
-	return os.Rename(jar, s.appJar)
-}
-
-// run runs a program, and includes its output in the error if it fails.
-func run(ctx context.Context, program string, args ...string) error {
-	if output, err := fixture.Command(ctx, program, args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("sparkfixture: %s: %w\n%s", program, err, output)
-	}
-	return nil
+	return fixture.Run(ctx, filepath.Join(bin, "jar"), "--create", "--file", filepath.Join(scratch, jar), "-C", classes, ".")
 }
 
 func lastLine(output []byte) string {
