@@ -27,9 +27,8 @@ var ErrNotSeparate = errors.New("realmesos: agents are separate processes only w
 // Options configure a Mesos; the zero value is one agent with DefaultResources,
 // in a single process.
 type Options struct {
-	Agents     int    // default 1
-	Resources  string // each agent's resources, in Mesos' notation; default DefaultResources
-	Attributes string // each agent's attributes, for example "rack:r1;zone:z"; default none
+	Agents    int    // default 1
+	Resources string // each agent's resources, in Mesos' notation; default DefaultResources
 
 	// Separate runs the master and every agent as separate processes.
 	Separate bool
@@ -40,9 +39,6 @@ type Options struct {
 	// Standby adds a second master that redirects to the leader.
 	Standby bool
 
-	// WorkDir is for the registry, sandboxes and logs, and is kept by Close;
-	// default: a temporary directory that Close removes.
-	WorkDir string
 	// Env adds to or overrides the environment of all processes, for example
 	// "MESOS_AGENT_PING_TIMEOUT=1secs"; MESOS_* variables are flags of master
 	// and agent.
@@ -61,14 +57,13 @@ type AgentOptions struct {
 // Mesos is a running master with its agents. Its methods are not safe for
 // concurrent use, except Addr, URL and WorkDir.
 type Mesos struct {
-	workDir     string   // see WorkDir
-	keepWorkDir bool     // the caller has provided the directory, so Close keeps it
-	master      *process // the whole Mesos, if agents is empty
-	agents      []*process
-	reader      *url.Userinfo
-	standby     *process // nil without Options.Standby
-	numAgents   int      // also counts the agents that run inside the master's process
-	client      http.Client
+	workDir   string   // see WorkDir
+	master    *process // the whole Mesos, if agents is empty
+	agents    []*process
+	reader    *url.Userinfo
+	standby   *process // nil without Options.Standby
+	numAgents int      // also counts the agents that run inside the master's process
+	client    http.Client
 }
 
 const (
@@ -90,15 +85,17 @@ func Start(ctx context.Context, options Options) (*Mesos, error) {
 
 // start runs a Mesos from these programs; see [Start].
 func (p *Programs) start(ctx context.Context, options Options) (*Mesos, error) {
+	workDir, err := os.MkdirTemp("", "realmesos-")
+	if err != nil {
+		return nil, err
+	}
 	m := &Mesos{
+		workDir:   workDir,
 		numAgents: max(options.Agents, len(options.PerAgent), 1),
 		reader:    options.Reader,
 		client:    http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Second},
 	}
-	if err := m.makeWorkDir(options.WorkDir); err != nil {
-		return nil, err
-	}
-	err := m.layOut(p, options)
+	err = m.layOut(p, options)
 	if err == nil && options.Standby {
 		m.standby, err = m.newProcess(p, "standby", "standby", options.Env, AgentOptions{}, m.Addr())
 	}
@@ -116,22 +113,9 @@ func (p *Programs) start(ctx context.Context, options Options) (*Mesos, error) {
 	return m, nil
 }
 
-// makeWorkDir creates the given work directory, which Close keeps, or a temporary one if given is empty.
-func (m *Mesos) makeWorkDir(given string) (err error) {
-	if given == "" {
-		m.workDir, err = os.MkdirTemp("", "realmesos-")
-		return err
-	}
-	m.keepWorkDir = true
-	if m.workDir, err = filepath.Abs(given); err != nil {
-		return err
-	}
-	return os.MkdirAll(m.workDir, 0o755)
-}
-
 // layOut prepares the processes of the master and the agents, without starting them.
 func (m *Mesos) layOut(p *Programs, options Options) (err error) {
-	defaults := AgentOptions{Resources: options.Resources, Attributes: options.Attributes}
+	defaults := AgentOptions{Resources: options.Resources}
 	if !options.Separate {
 		if len(options.PerAgent) > 0 {
 			return fmt.Errorf("Options.PerAgent: %w", ErrNotSeparate)
@@ -145,10 +129,8 @@ func (m *Mesos) layOut(p *Programs, options Options) (err error) {
 	for i := range m.numAgents {
 		agentOptions := defaults
 		if i < len(options.PerAgent) {
-			agentOptions.Resources = cmp.Or(options.PerAgent[i].Resources, defaults.Resources)
-			agentOptions.Attributes = cmp.Or(options.PerAgent[i].Attributes, defaults.Attributes)
-			agentOptions.Hostname = options.PerAgent[i].Hostname
-			agentOptions.Env = options.PerAgent[i].Env
+			agentOptions = options.PerAgent[i]
+			agentOptions.Resources = cmp.Or(agentOptions.Resources, options.Resources)
 		}
 		name := "agent-" + strconv.Itoa(i)
 		agent, err := m.newProcess(p, "agent", name, slices.Concat(options.Env, agentOptions.Env), agentOptions, m.Addr())
@@ -292,7 +274,7 @@ func (m *Mesos) agent(i int) (*process, error) {
 }
 
 // Close kills the master, agents, executors and tasks, and removes the work
-// directory unless the caller provided it. It may be called repeatedly.
+// directory. It may be called repeatedly.
 func (m *Mesos) Close() error {
 	for _, proc := range m.processes() {
 		proc.kill()
@@ -300,9 +282,5 @@ func (m *Mesos) Close() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	err := killStragglers(ctx, m.workDir)
-	if !m.keepWorkDir {
-		err = errors.Join(err, os.RemoveAll(m.workDir))
-	}
-	return err
+	return errors.Join(killStragglers(ctx, m.workDir), os.RemoveAll(m.workDir))
 }
