@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/child"
+
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 )
 
@@ -180,14 +182,11 @@ func (m *Mesos) newProcess(p *Programs, role, name string, env []string, agent A
 	if master != "" {
 		settings = append(settings, "MESOS_MASTER="+master)
 	}
-	return &process{
-		role:    role,
-		path:    p.program(role),
-		port:    reserved,
-		logPath: filepath.Join(m.workDir, name+".log"),
+	return &process{port: reserved, Process: &child.Process{
+		Name: role, Args: []string{p.program(role)}, LogPath: filepath.Join(m.workDir, name+".log"), TailLines: 30,
 		// For repeated names, the last value wins.
-		env: slices.Concat(os.Environ(), settings, env),
-	}, nil
+		Env: slices.Concat(os.Environ(), settings, env),
+	}}, nil
 }
 
 // processes returns all processes so far, the master first.
@@ -259,7 +258,7 @@ func (m *Mesos) signalAgent(i int, signal syscall.Signal) error {
 		return err
 	}
 	agent.paused = signal == syscall.SIGSTOP
-	return syscall.Kill(agent.pid, signal)
+	return agent.Signal(signal)
 }
 
 // agent returns the process of agent i, or ErrNotSeparate if the agents have no processes of their own.

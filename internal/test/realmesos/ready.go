@@ -11,9 +11,6 @@ import (
 
 // This file waits until a Mesos that has been started or restarted is ready for use.
 
-// errExited means that a process ended by itself while it was starting.
-var errExited = errors.New("exited")
-
 // waitActive waits until the master lists all agents as active, and each separate
 // agent reports itself as registered. The latter is necessary because the master still lists an
 // agent that has just been killed, under the id with which it will return.
@@ -29,14 +26,14 @@ func (m *Mesos) waitActive(ctx context.Context) error {
 			return nil
 		}
 		for _, proc := range m.processes() {
-			if proc.shouldRun && !proc.running() {
-				return fmt.Errorf("realmesos: the %s %w (%s); its log ends:\n%s", proc.role, errExited, proc.exitStatus, proc.logTail())
+			if proc.shouldRun && !proc.Running() {
+				return fmt.Errorf("realmesos: the %s exited (%s); its log ends:\n%s", proc.Name, proc.ExitStatus(), proc.LogTail())
 			}
 		}
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("realmesos: waiting for agents: %w: %w; the master's log ends:\n%s",
-				context.Cause(ctx), err, m.master.logTail())
+				context.Cause(ctx), err, m.master.LogTail())
 		case <-time.After(20 * time.Millisecond):
 		}
 	}

@@ -14,9 +14,10 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/child"
+
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 )
 
 // Name is the name of the fixture in HA_DISPATCHER_REQUIRE.
@@ -40,10 +41,9 @@ var jars = []string{
 
 // Server is a ZooKeeper server. Its methods are not safe for concurrent use.
 type Server struct {
-	dir, classPath string
-	port           *port.Port
-	cmd            *exec.Cmd     // nil while the server is stopped
-	exited         chan struct{} // closed when cmd has exited
+	dir     string
+	port    *port.Port
+	process *child.Process
 }
 
 // Start runs a server with its data in dir, which must be empty and is not
@@ -57,7 +57,12 @@ func Start(ctx context.Context, dir string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{dir: dir, classPath: classPath, port: p}
+	s := &Server{dir: dir, port: p}
+	s.process = &child.Process{Name: "ZooKeeper", LogPath: filepath.Join(dir, "log"), TailLines: 30, Args: []string{
+		"java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto",
+		"-Dzookeeper.forceSync=no", "-Dzookeeper.jmx.log4j.disable=true", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
+		"-cp", classPath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", s.configPath(),
+	}}
 	if err = s.configure(); err == nil {
 		err = s.Restart(ctx)
 	}
@@ -104,7 +109,6 @@ func findJars() (string, error) {
 }
 
 func (s *Server) configPath() string { return filepath.Join(s.dir, "zoo.cfg") }
-func (s *Server) logPath() string    { return filepath.Join(s.dir, "log") }
 
 // configure writes the server's configuration file.
 func (s *Server) configure() error {
@@ -121,30 +125,15 @@ admin.enableServer=false
 
 // Restart restarts a stopped or killed server with its port and data.
 func (s *Server) Restart(ctx context.Context) error {
-	if s.cmd != nil {
+	if s.process.Running() {
 		return errors.New("zkfixture: the server is running")
 	}
-	log, err := os.OpenFile(s.logPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
+	if err := s.process.Start(); err != nil {
 		return err
 	}
-	defer log.Close()
-	cmd := exec.Command("java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto",
-		"-Dzookeeper.forceSync=no", "-Dzookeeper.jmx.log4j.disable=true", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
-		"-cp", s.classPath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", s.configPath())
-	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = procs.EndWithParent(&syscall.SysProcAttr{Setpgid: true}, syscall.SIGKILL)
-	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("zkfixture: %w", err)
-	}
-	s.cmd, s.exited = cmd, make(chan struct{})
-	go func(done chan struct{}) {
-		defer close(done)
-		_ = cmd.Wait()
-	}(s.exited)
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	if err := s.waitReady(ctx); err != nil {
+	if err := s.process.Await(ctx, 50*time.Millisecond, s.isServing); err != nil {
 		s.Kill()
 		return err
 	}
@@ -158,21 +147,6 @@ func (s *Server) Rebuild(ctx context.Context) error {
 		return err
 	}
 	return s.Restart(ctx)
-}
-
-// waitReady polls the server until it is serving. It fails if the process exits or ctx ends first.
-func (s *Server) waitReady(ctx context.Context) error {
-	for !s.isServing() {
-		select {
-		case <-s.exited:
-			text, _ := os.ReadFile(s.logPath())
-			return fmt.Errorf("zkfixture: the server ended: %s", lastLines(string(text)))
-		case <-ctx.Done():
-			return fmt.Errorf("zkfixture: the server does not respond: %w", ctx.Err())
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
-	return nil
 }
 
 // isServing reports whether the server accepts client sessions.
@@ -195,27 +169,11 @@ func (s *Server) isServing() bool {
 func (s *Server) Addr() string { return s.port.Addr() }
 
 // Stop stops the server gracefully. Sessions continue after a restart.
-func (s *Server) Stop() { s.terminate(syscall.SIGTERM) }
+func (s *Server) Stop() { s.process.Stop(10 * time.Second) }
 
 // Kill ends the server like a crash. It does nothing if the server is not
 // running.
-func (s *Server) Kill() { s.terminate(syscall.SIGKILL) }
-
-// terminate signals the server's process group and waits for the server to exit. It resorts to SIGKILL after 10
-// seconds.
-func (s *Server) terminate(sig syscall.Signal) {
-	if s.cmd == nil {
-		return
-	}
-	_ = syscall.Kill(-s.cmd.Process.Pid, sig)
-	select {
-	case <-s.exited:
-	case <-time.After(10 * time.Second):
-		_ = syscall.Kill(-s.cmd.Process.Pid, syscall.SIGKILL)
-		<-s.exited
-	}
-	s.cmd = nil
-}
+func (s *Server) Kill() { s.process.Kill() }
 
 // Close kills the server and releases its port. The server must not be restarted afterward.
 func (s *Server) Close() {
@@ -225,17 +183,7 @@ func (s *Server) Close() {
 
 // Freeze suspends the server's process until Thaw: its connections stay open,
 // but it does not respond.
-func (s *Server) Freeze() { _ = syscall.Kill(-s.cmd.Process.Pid, syscall.SIGSTOP) }
+func (s *Server) Freeze() { _ = s.process.Signal(syscall.SIGSTOP) }
 
 // Thaw resumes a frozen server.
-func (s *Server) Thaw() { _ = syscall.Kill(-s.cmd.Process.Pid, syscall.SIGCONT) }
-
-// lastLines returns the end of a log, for an error message.
-func lastLines(text string) string {
-	const maxBytes = 2000
-	text = strings.TrimSpace(text)
-	if len(text) > maxBytes {
-		text = text[len(text)-maxBytes:]
-	}
-	return text
-}
+func (s *Server) Thaw() { _ = s.process.Signal(syscall.SIGCONT) }

@@ -13,7 +13,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/child"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 )
@@ -58,8 +61,8 @@ type Options struct {
 // Cluster is a running cluster. Its methods identify a node by its index in Info.Nodes.
 type Cluster struct {
 	opts  Options
-	mesos *process   // nil if Mesos is not embedded
-	nodes []*process // including the spare nodes, in the order of info.Nodes
+	mesos *child.Process   // nil if Mesos is not embedded
+	nodes []*child.Process // including the spare nodes, in the order of info.Nodes
 	info  Info
 	probe *http.Client // for requests to the nodes
 
@@ -117,8 +120,8 @@ func Start(ctx context.Context, opts Options) (_ *Cluster, err error) {
 	}
 	// Wait for the ready files before probing any port. If a node has exited because its port was in use, the program
 	// on that port must not be mistaken for the node.
-	for _, p := range c.nodes[:opts.Nodes] {
-		if err := c.awaitReadyFile(ctx, p, c.readyFile(p.name), &struct{}{}); err != nil {
+	for i := range opts.Nodes {
+		if err := c.WaitServing(ctx, i); err != nil {
 			return nil, err
 		}
 	}
@@ -171,14 +174,14 @@ func (c *Cluster) startMesos(ctx context.Context) error {
 	if c.opts.Attributes != "" {
 		args = append(args, "--attributes", c.opts.Attributes)
 	}
-	c.mesos = &process{name: "mesos", args: args, logPath: c.logFile("mesos"), env: c.opts.Env}
-	if err := c.mesos.start(); err != nil {
+	c.mesos = c.newProcess("mesos", args)
+	if err := c.mesos.Start(); err != nil {
 		return err
 	}
-	if err := c.awaitReadyFile(ctx, c.mesos, readyPath, &c.info.Mesos); err != nil {
+	if err := c.awaitReadyFile(ctx, c.mesos, &c.info.Mesos); err != nil {
 		return err
 	}
-	c.info.Mesos.PID = c.mesos.pid()
+	c.info.Mesos.PID = c.mesos.PID()
 	return nil
 }
 
@@ -187,35 +190,24 @@ func (c *Cluster) readyFile(name string) string {
 	return filepath.Join(c.opts.DataDir, name+".json")
 }
 
-func (c *Cluster) logFile(name string) string {
-	return filepath.Join(c.opts.DataDir, "log", name+".log")
-}
-
 // awaitReadyFile waits until p has written its ready file at path, and decodes the file's JSON into the given value. If
 // p exits first or ctx is done, the error quotes the end of p's log.
-func (c *Cluster) awaitReadyFile(ctx context.Context, p *process, path string, into any) error {
-	for {
-		if raw, err := os.ReadFile(path); err == nil {
-			return json.Unmarshal(raw, into)
-		}
-		select {
-		case <-p.exited():
-			return fmt.Errorf("%s ended during its start: %s", p.name, strings.TrimPrefix(logTail(p.logPath), "Error: "))
-		case <-ctx.Done():
-			return fmt.Errorf("%s is not ready: %w\n%s", p.name, ctx.Err(), logTail(p.logPath))
-		case <-time.After(2 * time.Millisecond):
-		}
+func (c *Cluster) awaitReadyFile(ctx context.Context, p *child.Process, into any) error {
+	var raw []byte
+	err := p.Await(ctx, 2*time.Millisecond, func() bool {
+		var readErr error
+		raw, readErr = os.ReadFile(c.readyFile(p.Name))
+		return readErr == nil
+	})
+	if err != nil {
+		return err
 	}
+	return json.Unmarshal(raw, into)
 }
 
-// logTail returns the last lines of a log file, for error messages.
-func logTail(path string) string {
-	raw, err := os.ReadFile(path)
-	if err != nil {
-		return err.Error()
-	}
-	lines := strings.Split(strings.TrimSpace(string(raw)), "\n")
-	return strings.Join(lines[max(0, len(lines)-8):], "\n")
+// newProcess prepares one of the cluster's processes.
+func (c *Cluster) newProcess(name string, args []string) *child.Process {
+	return &child.Process{Name: name, Args: args, Env: append(os.Environ(), c.opts.Env...), LogPath: c.LogFile(name), TailLines: 8}
 }
 
 // planNodes chooses the addresses of all nodes and builds their command lines, but starts nothing. Every initial voter
@@ -263,7 +255,7 @@ func (c *Cluster) planNodes() error {
 			args = append(args, "--properties-file", c.opts.PropertiesFile)
 		}
 		args = append(args, c.opts.NodeArgs...)
-		c.nodes = append(c.nodes, &process{name: n.ID, args: args, logPath: c.logFile(n.ID), env: c.opts.Env})
+		c.nodes = append(c.nodes, c.newProcess(n.ID, args))
 	}
 	return nil
 }
@@ -307,23 +299,20 @@ func (c *Cluster) ports(k int) (nodePorts, error) {
 func (c *Cluster) Info() Info { return c.info }
 
 // LogFile returns the log file of a node or of "mesos".
-func (c *Cluster) LogFile(name string) string { return c.logFile(name) }
+func (c *Cluster) LogFile(name string) string {
+	return filepath.Join(c.opts.DataDir, "log", name+".log")
+}
 
 // Close stops all nodes concurrently, and then Mesos with its tasks. Each process gets 15 seconds to shut down before
 // it is killed. The data directory remains.
 func (c *Cluster) Close() {
-	done := make(chan struct{})
+	var stopping sync.WaitGroup
 	for _, p := range c.nodes {
-		go func() {
-			p.stop(15 * time.Second)
-			done <- struct{}{}
-		}()
+		stopping.Go(func() { p.Stop(15 * time.Second) })
 	}
-	for range c.nodes {
-		<-done
-	}
+	stopping.Wait()
 	if c.mesos != nil {
-		c.mesos.stop(15 * time.Second)
+		c.mesos.Stop(15 * time.Second)
 	}
 	for _, p := range c.reserved {
 		p.Release()

@@ -51,7 +51,7 @@ type readiness struct {
 func (c *Cluster) checkReady(ctx context.Context) (int, error) {
 	running := 0
 	for i, n := range c.info.Nodes {
-		if !c.nodes[i].running() {
+		if !c.nodes[i].Running() {
 			continue
 		}
 		running++
@@ -75,7 +75,7 @@ func (c *Cluster) checkReady(ctx context.Context) (int, error) {
 // still name a leader that has just been killed.
 func (c *Cluster) Leader(ctx context.Context) (int, error) {
 	for i, n := range c.info.Nodes {
-		if !c.nodes[i].running() {
+		if !c.nodes[i].Running() {
 			continue
 		}
 		var cl struct{ Leader string }
@@ -83,7 +83,7 @@ func (c *Cluster) Leader(ctx context.Context) (int, error) {
 			return -1, fmt.Errorf("%s: %w", n.ID, err)
 		}
 		for k := range c.info.Nodes {
-			if c.info.Nodes[k].ID == cl.Leader && c.nodes[k].running() {
+			if c.info.Nodes[k].ID == cl.Leader && c.nodes[k].Running() {
 				return k, nil
 			}
 		}

@@ -1,10 +1,10 @@
 //go:build !portable
 
-package devcluster
+package child
 
 import "syscall"
 
-// procAttr gives a child its own process group, and has the kernel kill the child when its parent dies; see spawner.
+// procAttr gives a child its own process group, and has the kernel kill the child when its parent dies; see run.
 func procAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }

@@ -1,6 +1,6 @@
 //go:build !linux || portable
 
-package devcluster
+package child
 
 import (
 	"io"
