@@ -108,7 +108,7 @@ func (a *agent) url() *mesos.URL {
 // launch starts a task without blocking. For a task with an executor, newExecutor says whether the master expects a new
 // executor to be started.
 func (a *agent) launch(f *framework, t *task, newExecutor bool) {
-	at := &agentTask{info: t.info, resources: t.resources, state: mesos.TASK_STAGING, started: time.Now()}
+	at := &agentTask{info: t.info, resources: t.resources, state: mesos.TASK_STAGING}
 	a.frameworks[f.id] = f.info
 	a.tasks[taskKey{f.id, t.id()}] = at
 	at.user = taskUser(f, t.info)

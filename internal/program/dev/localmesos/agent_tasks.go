@@ -25,11 +25,10 @@ type agentTask struct {
 	resources mesos.Resources
 	user      string // the Unix user that a real agent would run it as
 
-	state          mesos.TaskState // the latest, even if its update has not been sent yet
-	started, ended time.Time
-	pending        []*mesos.TaskStatus // unacknowledged updates, oldest first; see status_updates.go
-	retryTimer     *timer              // repeats the first pending update
-	orphan         bool                // the framework has been shut down, so the task sends no updates
+	state      mesos.TaskState     // the latest, even if its update has not been sent yet
+	pending    []*mesos.TaskStatus // unacknowledged updates, oldest first; see status_updates.go
+	retryTimer *timer              // repeats the first pending update
+	orphan     bool                // the framework has been shut down, so the task sends no updates
 
 	// For tasks of an executor:
 	queued   bool            // not delivered to the executor yet

@@ -34,9 +34,6 @@ func (at *agentTask) enqueueUpdate(s *mesos.TaskStatus) {
 	if at.agent.draining && (at.state == mesos.TASK_KILLING || at.state == mesos.TASK_KILLED) {
 		s.Reason = mesos.REASON_AGENT_DRAINING.Enum()
 	}
-	if isTerminal(at.state) {
-		at.ended = time.Now()
-	}
 	if at.orphan {
 		return
 	}

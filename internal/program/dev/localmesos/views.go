@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 )
 
 // This file lets tests inspect a Mesos without going through HTTP. Each view is a copy, which is taken with the lock
@@ -12,11 +11,10 @@ import (
 
 // TaskView describes a task. It combines what the master and the agent know.
 type TaskView struct {
-	ID, Name    string
+	ID          string
 	FrameworkID string
 	AgentID     string
 	State       string // for example TASK_RUNNING; the latest, even if not acknowledged
-	Message     string // the message of the latest status
 	Sandbox     string // absolute path; empty if the task never reached its agent
 	PID         int    // the task's process or executor, which leads its own group; 0 before the start
 	Unacked     int    // number of unacknowledged updates
@@ -25,14 +23,11 @@ type TaskView struct {
 
 // ExecutorView describes an executor of a framework. Command tasks have none.
 type ExecutorView struct {
-	ID          string
-	FrameworkID string
-	AgentID     string
-	State       string // REGISTERING, RUNNING, TERMINATING or TERMINATED
-	Connected   bool   // has a stream
-	Sandbox     string // absolute path
-	PID         int    // the executor's process, which leads a session; 0 before the start
-	Tasks       int    // number of tasks that have not ended, or have unacknowledged updates
+	AgentID   string
+	State     string // REGISTERING, RUNNING, TERMINATING or TERMINATED
+	Connected bool   // has a stream
+	Sandbox   string // absolute path
+	PID       int    // the executor's process, which leads a session; 0 before the start
 }
 
 // Executors returns the executors of all agents, ordered by agent and id, with
@@ -46,8 +41,7 @@ func (m *Mesos) Executors() (list []ExecutorView) {
 		})
 		for _, e := range slices.Concat(current, a.completedExecutors) {
 			list = append(list, ExecutorView{
-				ID: e.executorID, FrameworkID: e.frameworkID, AgentID: a.id, State: e.state.String(),
-				Connected: e.stream != nil, Sandbox: e.sandbox, PID: e.pid, Tasks: len(e.tasks),
+				AgentID: a.id, State: e.state.String(), Connected: e.stream != nil, Sandbox: e.sandbox, PID: e.pid,
 			})
 		}
 	}
@@ -56,22 +50,18 @@ func (m *Mesos) Executors() (list []ExecutorView) {
 
 // FrameworkView describes a framework.
 type FrameworkView struct {
-	ID, Name        string
-	Roles           []string
-	Connected       bool
-	Completed       bool // torn down, or its failover timeout has passed
-	FailoverTimeout time.Duration
-	Tasks           int // number of current tasks
-	Offers          int // number of outstanding offers
+	ID, Name  string
+	Connected bool
+	Completed bool // torn down, or its failover timeout has passed
+	Tasks     int  // number of current tasks
+	Offers    int  // number of outstanding offers
 }
 
 // AgentView describes an agent.
 type AgentView struct {
 	ID, Hostname string
 	// Registered means that the leading master lists the agent, and Connected that it can also reach it.
-	Registered, Connected bool
-	Unreachable, Gone     bool // as marked in the master's registry
-	Tasks                 int  // number of tasks that have not ended, or have unacknowledged updates
+	Connected bool
 }
 
 // Tasks returns all tasks that a master or an agent knows, by id. Completed
@@ -123,7 +113,7 @@ func (at *agentTask) addToViews(views map[taskKey]TaskView) {
 	key := taskKey{at.frameworkID, at.id()}
 	v, ok := views[key]
 	if !ok {
-		v = TaskView{ID: at.id(), Name: at.info.Name, FrameworkID: at.frameworkID, AgentID: at.agent.id, State: at.state.String()}
+		v = TaskView{ID: at.id(), FrameworkID: at.frameworkID, AgentID: at.agent.id, State: at.state.String()}
 	}
 	if v.AgentID == at.agent.id {
 		v.Sandbox, v.PID = at.sandbox, at.pid
@@ -135,11 +125,7 @@ func (at *agentTask) addToViews(views map[taskKey]TaskView) {
 
 // view returns what the master knows about the task.
 func (t *task) view() TaskView {
-	v := TaskView{ID: t.id(), Name: t.info.Name, FrameworkID: t.frameworkID, AgentID: t.agent.id, State: t.state.String()}
-	if n := len(t.statuses); n > 0 {
-		v.Message = t.statuses[n-1].GetMessage()
-	}
-	return v
+	return TaskView{ID: t.id(), FrameworkID: t.frameworkID, AgentID: t.agent.id, State: t.state.String()}
 }
 
 // Frameworks returns all frameworks that the leading master knows, by ID, with the completed ones last.
@@ -151,17 +137,11 @@ func (m *Mesos) Frameworks() []FrameworkView {
 		offers[o.framework]++
 	}
 	var list []FrameworkView
-	for _, group := range []struct {
-		frameworks map[string]*framework
-		completed  bool
-	}{{frameworks: m.master.frameworks}, {frameworks: m.master.completed, completed: true}} {
-		for _, f := range sortedFrameworks(group.frameworks) {
-			list = append(list, FrameworkView{
-				ID: f.id, Name: f.info.Name, Roles: slices.Clone(f.roles()),
-				Connected: f.stream != nil, Completed: group.completed, FailoverTimeout: seconds(f.info.GetFailoverTimeout()),
-				Tasks: len(f.tasks), Offers: offers[f],
-			})
-		}
+	for _, f := range slices.Concat(sortedFrameworks(m.master.frameworks), sortedFrameworks(m.master.completed)) {
+		list = append(list, FrameworkView{
+			ID: f.id, Name: f.info.Name, Connected: f.stream != nil, Completed: m.master.completed[f.id] == f,
+			Tasks: len(f.tasks), Offers: offers[f],
+		})
 	}
 	return list
 }
@@ -172,10 +152,7 @@ func (m *Mesos) Agents() []AgentView {
 	defer m.mu.Unlock()
 	list := make([]AgentView, 0, len(m.agents))
 	for _, a := range m.agents {
-		list = append(list, AgentView{
-			ID: a.id, Hostname: a.hostname, Registered: a.registered, Connected: a.connected,
-			Unreachable: !m.master.unreachable[a.id].IsZero(), Gone: !m.master.gone[a.id].IsZero(), Tasks: len(a.tasks),
-		})
+		list = append(list, AgentView{ID: a.id, Hostname: a.hostname, Connected: a.connected})
 	}
 	return list
 }
