@@ -39,13 +39,17 @@ func parseResources(text string) (mesos.Resources, error) {
 				return nil, fmt.Errorf("localmesos: resource %q: %w", field, err)
 			}
 		}
-		r := mesos.Resource{Name: name, Role: &role}
-		if err := setValue(&r, strings.TrimSpace(value)); err != nil {
+		v, err := parseValue(strings.TrimSpace(value))
+		if err == nil && v.Type == mesos.TEXT {
+			err = fmt.Errorf("%q is not a number, [a-b] or {x,y}", v.Text.Value)
+		}
+		if err != nil {
 			return nil, fmt.Errorf("localmesos: resource %q: %w", field, err)
 		}
 		if name == "" {
 			return nil, fmt.Errorf("localmesos: resource %q has no name", field)
 		}
+		r := mesos.Resource{Name: name, Role: &role, Type: &v.Type, Scalar: v.Scalar, Ranges: v.Ranges, Set: v.Set}
 		if err := r.Validate(); err != nil {
 			return nil, fmt.Errorf("localmesos: resource %q: %w", field, err)
 		}
@@ -60,44 +64,25 @@ func splitFields(text string) []string {
 		func(s string) bool { return strings.TrimSpace(s) == "" })
 }
 
-// setValue parses value, and sets the type and the value of r. Unlike an attribute, a resource cannot be text.
-func setValue(r *mesos.Resource, value string) error {
-	ranges, set, scalar, err := parseValue(value)
-	switch {
-	case err != nil:
-		return err
-	case ranges != nil:
-		r.Type, r.Ranges = mesos.RANGES.Enum(), &mesos.Value_Ranges{Range: ranges}
-	case set != nil:
-		r.Type, r.Set = mesos.SET.Enum(), &mesos.Value_Set{Item: set}
-	case scalar != nil:
-		r.Type, r.Scalar = mesos.SCALAR.Enum(), &mesos.Value_Scalar{Value: *scalar}
-	default:
-		return fmt.Errorf("%q is not a number, [a-b] or {x,y}", value)
-	}
-	return nil
-}
-
-// parseValue parses ranges such as [1-5,7], a set such as {x,y}, or a finite number. At most one of the results is not
-// nil; if all are nil, the value is text.
-func parseValue(value string) (ranges []mesos.Value_Range, set []string, scalar *float64, err error) {
+// parseValue parses ranges such as [1-2,5], a set such as {x,y}, or a finite number. Anything else is text.
+func parseValue(value string) (mesos.Value, error) {
 	switch {
 	case strings.HasPrefix(value, "[") && strings.HasSuffix(value, "]"):
-		ranges, err = parseRanges(value[1 : len(value)-1])
-		return ranges, nil, nil, err
+		ranges, err := parseRanges(value[1 : len(value)-1])
+		return mesos.Value{Type: mesos.RANGES, Ranges: &mesos.Value_Ranges{Range: ranges}}, err
 	case strings.HasPrefix(value, "{") && strings.HasSuffix(value, "}"):
-		set = []string{}
+		set := []string{}
 		for item := range strings.SplitSeq(value[1:len(value)-1], ",") {
 			if item = strings.TrimSpace(item); item != "" {
 				set = append(set, item)
 			}
 		}
-		return nil, set, nil, nil
+		return mesos.Value{Type: mesos.SET, Set: &mesos.Value_Set{Item: set}}, nil
 	}
 	if f, err := strconv.ParseFloat(value, 64); err == nil && !math.IsNaN(f) && !math.IsInf(f, 0) {
-		return nil, nil, &f, nil
+		return mesos.Value{Type: mesos.SCALAR, Scalar: &mesos.Value_Scalar{Value: f}}, nil
 	}
-	return nil, nil, nil, nil
+	return mesos.Value{Type: mesos.TEXT, Text: &mesos.Value_Text{Value: value}}, nil
 }
 
 // parseRanges parses a list such as "1-5,7" into sorted ranges, and merges those that overlap.
@@ -127,21 +112,11 @@ func parseAttributes(text string) ([]mesos.Attribute, error) {
 		if !ok || name == "" {
 			return nil, fmt.Errorf("localmesos: attribute %q: want name:value", field)
 		}
-		a := mesos.Attribute{Name: name}
-		ranges, set, scalar, err := parseValue(value)
-		switch {
-		case err != nil:
+		v, err := parseValue(value)
+		if err != nil {
 			return nil, fmt.Errorf("localmesos: attribute %q: %w", field, err)
-		case ranges != nil:
-			a.Type, a.Ranges = mesos.RANGES, &mesos.Value_Ranges{Range: ranges}
-		case set != nil:
-			a.Type, a.Set = mesos.SET, &mesos.Value_Set{Item: set}
-		case scalar != nil:
-			a.Type, a.Scalar = mesos.SCALAR, &mesos.Value_Scalar{Value: *scalar}
-		default:
-			a.Type, a.Text = mesos.TEXT, &mesos.Value_Text{Value: value}
 		}
-		all = append(all, a)
+		all = append(all, mesos.Attribute{Name: name, Type: v.Type, Scalar: v.Scalar, Ranges: v.Ranges, Set: v.Set, Text: v.Text})
 	}
 	return all, nil
 }
