@@ -1,6 +1,7 @@
 package localmesos
 
 import (
+	"cmp"
 	"fmt"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -53,10 +54,7 @@ func (m *Mesos) StopAgent(id string) error {
 			}
 		}
 	})
-	if lookupErr != nil {
-		return lookupErr
-	}
-	return err
+	return cmp.Or(lookupErr, err)
 }
 
 // StartAgent restarts a stopped agent with its work directory. The agent
@@ -83,10 +81,7 @@ func (m *Mesos) StartAgent(id string) error {
 		})
 		a.maybeFinishRecovery()
 	})
-	if lookupErr != nil {
-		return lookupErr
-	}
-	return err
+	return cmp.Or(lookupErr, err)
 }
 
 // RestartAgent calls StopAgent and then StartAgent.

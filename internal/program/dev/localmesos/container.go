@@ -156,13 +156,11 @@ func (c *container) processSpec(command *mesos.CommandInfo, extra map[string]str
 // addMesosEnv adds the variables that an agent sets for every container.
 func (c *container) addMesosEnv(env map[string]string) {
 	a := c.agent
-	for name, value := range map[string]string{
+	maps.Copy(env, map[string]string{
 		"MESOS_SANDBOX": c.sandbox, "MESOS_DIRECTORY": c.sandbox,
 		"MESOS_EXECUTOR_ID": c.executorID, "MESOS_FRAMEWORK_ID": c.frameworkID, "MESOS_SLAVE_ID": a.id,
 		"MESOS_SLAVE_PID": a.pid(), "MESOS_AGENT_ENDPOINT": a.m.servers[0].addr, "MESOS_CHECKPOINT": "0", "PWD": c.sandbox,
-	} {
-		env[name] = value
-	}
+	})
 }
 
 // variableValue validates an environment variable and returns its value, which may be that of a secret.

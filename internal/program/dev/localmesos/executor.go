@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -79,12 +80,9 @@ func (a *agent) launchOnExecutor(f *framework, t *task, at *agentTask, newExecut
 	if e == nil {
 		e = a.newExecutor(f, t)
 	}
-	switch e.state {
-	case terminating, terminated:
-		stateName := map[executorState]string{terminating: "terminating", terminated: "terminated"}[e.state]
-		a.dropTask(f, key, at, "Executor "+stateName)
+	if e.state == terminating || e.state == terminated {
+		a.dropTask(f, key, at, "Executor "+strings.ToLower(e.state.String()))
 		return
-	case registering, running:
 	}
 	at.container, at.executor = e.container, e
 	at.queued = true

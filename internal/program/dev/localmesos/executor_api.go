@@ -80,8 +80,7 @@ func (m *Mesos) executorAPI(a *agent, w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = m.handleExecutorCall(a, w, r, call)
 	}
-	var httpErr httpError
-	if errors.As(err, &httpErr) {
+	if httpErr, ok := errors.AsType[httpError](err); ok {
 		writeText(w, httpErr.status, httpErr.text)
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	execproto "github.com/mesos/mesos-go/api/v1/lib/executor"
-	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
 // This file carries out an executor's SUBSCRIBE and UPDATE calls, which executor_api.go receives. Its methods expect
@@ -134,6 +133,6 @@ func (e *executor) update(s *mesos.TaskStatus) (acknowledge bool) {
 func (e *executor) forwardUnknownUpdate(s *mesos.TaskStatus) {
 	m := e.agent.m
 	if f := m.master.frameworks[e.frameworkID]; f != nil && e.agent.connected {
-		m.sendEvent(f, &scheduler.Event{Type: scheduler.Event_UPDATE, Update: &scheduler.Event_Update{Status: *s}})
+		m.sendStatus(f, s)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"unicode"
 )
@@ -29,12 +30,7 @@ func extract(ctx context.Context, root *os.Root, name string) (bool, error) {
 	}
 	defer f.Close()
 	hasSuffix := func(suffixes ...string) bool {
-		for _, s := range suffixes {
-			if strings.HasSuffix(name, s) {
-				return true
-			}
-		}
-		return false
+		return slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(name, s) })
 	}
 	switch {
 	case hasSuffix(".tar"):

@@ -1,6 +1,7 @@
 package localmesos
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -61,10 +62,8 @@ func fetch(ctx context.Context, uri *mesos.CommandInfo_URI, root *os.Root, opts 
 	if err != nil {
 		return err
 	}
-	if dir := path.Dir(name); dir != "." {
-		if err := root.MkdirAll(dir, 0o755); err != nil {
-			return err
-		}
+	if err := root.MkdirAll(path.Dir(name), 0o755); err != nil {
+		return err
 	}
 	source, err := openURI(ctx, uri.Value, opts)
 	if err != nil {
@@ -171,18 +170,13 @@ func openHTTP(ctx context.Context, value string, opts *Options) (io.ReadCloser, 
 }
 
 // writeFile copies r to a file in the sandbox until ctx ends.
-func writeFile(ctx context.Context, root *os.Root, name string, r io.Reader, mode os.FileMode) (err error) {
+func writeFile(ctx context.Context, root *os.Root, name string, r io.Reader, mode os.FileMode) error {
 	f, err := root.OpenFile(name, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, mode)
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if closeErr := f.Close(); err == nil {
-			err = closeErr
-		}
-	}()
 	_, err = io.Copy(f, contextReader{ctx, r})
-	return err
+	return cmp.Or(err, f.Close())
 }
 
 // contextReader is a reader that fails once ctx is done, so that a kill interrupts a long copy.

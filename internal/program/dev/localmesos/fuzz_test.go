@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/mesos/mesos-go/api/v1/lib/encoding/codecs"
+	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
 func FuzzParseResources(f *testing.F) {
@@ -54,7 +55,8 @@ func FuzzReadCall(f *testing.F) {
 		if asJSON {
 			r.Header.Set("Content-Type", string(codecs.MediaTypeJSON))
 		}
-		call, err := readCall(httptest.NewRecorder(), r)
+		call := &scheduler.Call{}
+		err := decodeCall(httptest.NewRecorder(), r, call, requireFields)
 		if err == nil {
 			err = validateCall(call, "")
 		}

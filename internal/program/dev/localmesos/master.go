@@ -36,7 +36,7 @@ func (m *Mesos) elect(i int) {
 	old := m.master
 	m.leader = i
 	m.master = &master{
-		id: newMasterID(), elected: time.Now(),
+		id: uuid.NewString(), elected: time.Now(),
 		frameworks: map[string]*framework{}, completed: map[string]*framework{},
 		offers: map[string]*offer{}, recovered: map[string]bool{},
 		unreachable: map[string]time.Time{}, gone: map[string]time.Time{},
@@ -106,7 +106,3 @@ func (m *Mesos) StopMaster() {
 	defer m.mu.Unlock()
 	m.elect(noLeader)
 }
-
-// newMasterID returns the ID of a newly elected master. It is the prefix of the framework, offer and agent IDs that
-// this master assigns, so they never collide with those of another.
-func newMasterID() string { return uuid.NewString() }

@@ -108,7 +108,7 @@ func (m *Mesos) removeAgent(a *agent, state mesos.TaskState, reason mesos.TaskSt
 				m.transitionTask(f, t, state, reason, message, now)
 			}
 		}
-		for _, t := range m.sortedTasks(f) {
+		for _, t := range f.sortedTasks() {
 			if t.agent == a {
 				m.transitionTask(f, t, state, reason, message, now)
 			}
@@ -155,7 +155,7 @@ func (m *Mesos) disconnectFramework(a *agent, id string) {
 	if f == nil {
 		return
 	}
-	for _, t := range m.sortedTasks(f) {
+	for _, t := range f.sortedTasks() {
 		if t.agent == a {
 			s := m.taskStatus(t, mesos.TASK_LOST, mesos.REASON_AGENT_DISCONNECTED, "Agent "+a.hostname+" disconnected")
 			t.record(s)

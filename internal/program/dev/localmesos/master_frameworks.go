@@ -199,7 +199,7 @@ func (m *Mesos) removeOffers(f *framework) {
 func (m *Mesos) removeFramework(f *framework) {
 	m.removeOffers(f)
 	m.cancelTimer(f.failoverTimer)
-	for _, t := range m.sortedTasks(f) {
+	for _, t := range f.sortedTasks() {
 		status := m.taskStatus(t, mesos.TASK_KILLED, mesos.REASON_FRAMEWORK_REMOVED, "Framework "+f.id+" removed")
 		t.record(status)
 		m.completeTask(f, t)

@@ -2,6 +2,7 @@ package localmesos
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -105,13 +106,9 @@ func (m *Mesos) accept(f *framework, call *scheduler.Call_Accept) {
 
 // dropTasks reports the tasks of an ACCEPT with invalid offers as TASK_DROPPED, or as TASK_LOST.
 func (m *Mesos) dropTasks(f *framework, operations []mesos.Offer_Operation, err error) {
-	state := mesos.TASK_LOST
-	if f.partitionAware() {
-		state = mesos.TASK_DROPPED
-	}
 	for i := range operations {
 		for _, info := range operations[i].GetLaunch().GetTaskInfos() {
-			m.sendStatus(f, newMasterStatus(info.TaskID.Value, info.AgentID.Value, state,
+			m.sendStatus(f, newMasterStatus(info.TaskID.Value, info.AgentID.Value, f.droppedState(),
 				mesos.REASON_INVALID_OFFERS, "Task launched with invalid offers: "+err.Error()))
 		}
 	}
@@ -203,7 +200,7 @@ func (m *Mesos) acknowledge(f *framework, call *scheduler.Call_Acknowledge) {
 // has not re-registered with this master yet (master.cpp, Master::reconcile).
 func (m *Mesos) reconcile(f *framework, call *scheduler.Call_Reconcile) {
 	if len(call.Tasks) == 0 {
-		for _, t := range m.sortedTasks(f) {
+		for _, t := range f.sortedTasks() {
 			m.sendStatus(f, m.latestStatus(t))
 		}
 		return
@@ -256,20 +253,12 @@ func (m *Mesos) unknownTaskStatus(f *framework, id, agentID string) *mesos.TaskS
 func (m *Mesos) completeTask(f *framework, t *task) {
 	m.recoverResources(f, t)
 	delete(f.tasks, t.id())
-	f.completed = append(f.completed, t)
-	if n := len(f.completed); n > maxCompletedTasks {
-		f.completed = slices.Delete(f.completed, 0, n-maxCompletedTasks)
-	}
+	f.completed = keepLast(append(f.completed, t), maxCompletedTasks)
 }
 
 // sortedTasks returns the framework's current tasks by ID. The caller may remove tasks while it ranges over the result.
-func (m *Mesos) sortedTasks(f *framework) []*task {
-	all := make([]*task, 0, len(f.tasks))
-	for _, t := range f.tasks {
-		all = append(all, t)
-	}
-	slices.SortFunc(all, func(x, y *task) int { return strings.Compare(x.id(), y.id()) })
-	return all
+func (f *framework) sortedTasks() []*task {
+	return slices.SortedFunc(maps.Values(f.tasks), func(x, y *task) int { return strings.Compare(x.id(), y.id()) })
 }
 
 // isTerminal reports whether a task in this state has ended. TASK_UNREACHABLE and TASK_UNKNOWN are not terminal.

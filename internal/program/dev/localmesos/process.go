@@ -55,25 +55,13 @@ type osProcess struct {
 //     when its standard input ends. It may not know a task that has just started,
 //     so each task also has a marker in its environment.
 type spawner struct {
-	marker   string            // the value of markerEnv, unique to this spawner
-	requests chan startRequest // served by run
-	done     chan struct{}     // closed when run has returned
+	marker   string        // the value of markerEnv, unique to this spawner
+	requests chan func()   // served by run
+	done     chan struct{} // closed when run has returned
 
 	mu      sync.Mutex // guards writes to the guard
 	guard   *exec.Cmd
 	guardIn io.WriteCloser // the guard's standard input
-}
-
-// startRequest asks the spawner's thread to start a process.
-type startRequest struct {
-	spec  processSpec
-	reply chan startReply // capacity 1
-}
-
-// startReply is the outcome of a startRequest.
-type startReply struct {
-	p   *osProcess
-	err error
 }
 
 // markerEnv is the environment variable that marks the processes of tasks. The guard gets its value as $0.
@@ -96,7 +84,7 @@ done
 func startSpawner() (*spawner, error) {
 	s := &spawner{
 		marker:   fmt.Sprintf("%d-%d", os.Getpid(), time.Now().UnixNano()),
-		requests: make(chan startRequest), done: make(chan struct{}),
+		requests: make(chan func()), done: make(chan struct{}),
 	}
 	s.guard = exec.Command("/bin/sh", "-c", guardScript, s.marker)
 	s.guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that ^C does not reach it
@@ -118,9 +106,8 @@ func (s *spawner) run() {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	defer close(s.done)
-	for req := range s.requests {
-		p, err := s.startHere(req.spec)
-		req.reply <- startReply{p, err}
+	for request := range s.requests {
+		request()
 	}
 }
 
@@ -136,11 +123,14 @@ func (s *spawner) close() error {
 }
 
 // start starts a process on the spawner's thread. It may be called concurrently.
-func (s *spawner) start(spec processSpec) (*osProcess, error) {
-	reply := make(chan startReply, 1)
-	s.requests <- startRequest{spec, reply}
-	r := <-reply
-	return r.p, r.err
+func (s *spawner) start(spec processSpec) (p *osProcess, err error) {
+	done := make(chan struct{})
+	s.requests <- func() {
+		defer close(done)
+		p, err = s.startHere(spec)
+	}
+	<-done
+	return p, err
 }
 
 // startHere starts a process on the calling thread, and registers it with the guard. Only run may call it.

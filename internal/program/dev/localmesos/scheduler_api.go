@@ -21,9 +21,9 @@ func (m *Mesos) schedulerAPI(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = m.checkMethod(w, r)
 	}
-	var call *scheduler.Call
+	call := &scheduler.Call{}
 	if err == nil {
-		call, err = readCall(w, r)
+		err = decodeCall(w, r, call, requireFields)
 	}
 	if err == nil {
 		err = validateCall(call, principal)
@@ -31,16 +31,9 @@ func (m *Mesos) schedulerAPI(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = m.handleCall(w, r, call, principal)
 	}
-	var httpErr httpError
-	if errors.As(err, &httpErr) {
+	if httpErr, ok := errors.AsType[httpError](err); ok {
 		writeText(w, httpErr.status, httpErr.text)
 	}
-}
-
-// readCall decodes the scheduler call in a request.
-func readCall(w http.ResponseWriter, r *http.Request) (*scheduler.Call, error) {
-	call := &scheduler.Call{}
-	return call, decodeCall(w, r, call, requireFields)
 }
 
 // requireFields checks that the JSON of a SUBSCRIBE has the required fields of its FrameworkInfo. Mesos rejects a call

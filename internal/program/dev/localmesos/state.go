@@ -1,6 +1,8 @@
 package localmesos
 
 import (
+	"encoding/binary"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -39,7 +41,7 @@ func (m *Mesos) masterInfo() *mesos.MasterInfo {
 	}
 	if ip := net.ParseIP(a.GetHostname()).To4(); ip != nil {
 		// The number is in network byte order, read as little-endian.
-		info.IP = uint32(ip[0]) | uint32(ip[1])<<8 | uint32(ip[2])<<16 | uint32(ip[3])<<24
+		info.IP = binary.LittleEndian.Uint32(ip)
 	}
 	return info
 }
@@ -63,19 +65,15 @@ func (m *Mesos) stateJSON() any {
 			active++
 		}
 	}
-	for k, v := range (object{
+	maps.Copy(doc, object{
 		"version": mesosVersion, "id": m.master.id, "pid": "master@" + s.addr, "hostname": host,
 		"leader":      "master@" + s.addr,
 		"leader_info": object{"id": m.master.id, "pid": "master@" + s.addr, "port": address(s.addr).Port, "hostname": host},
 		"start_time":  unixSeconds(m.started), "elected_time": unixSeconds(m.master.elected),
 		"activated_slaves": active, "unreachable_slaves": len(m.master.unreachable),
 		"deactivated_slaves": deactivated, "flags": object{"work_dir": m.workDir}, "orphan_tasks": []any{},
-	}) {
-		doc[k] = v
-	}
-	for k, v := range m.slavesDoc() {
-		doc[k] = v
-	}
+	})
+	maps.Copy(doc, m.slavesDoc())
 	return doc
 }
 
@@ -85,10 +83,9 @@ func resourcesJSON(rs mesos.Resources) object {
 	doc := object{"cpus": 0.0, "mem": 0.0, "disk": 0.0, "gpus": 0.0}
 	for i := range rs {
 		r := &rs[i]
-		if old, ok := doc[r.Name].(float64); ok && r.GetType() == mesos.SCALAR {
+		if r.GetType() == mesos.SCALAR {
+			old, _ := doc[r.Name].(float64)
 			doc[r.Name] = old + r.GetScalar().GetValue()
-		} else if r.GetType() == mesos.SCALAR {
-			doc[r.Name] = r.GetScalar().GetValue()
 		} else {
 			doc[r.Name] = formatValue(r)
 		}
@@ -145,12 +142,7 @@ func frameworkList(all map[string]*framework, id string) []object {
 
 // sortedFrameworks returns the frameworks in order of their IDs.
 func sortedFrameworks(all map[string]*framework) []*framework {
-	list := make([]*framework, 0, len(all))
-	for _, f := range all {
-		list = append(list, f)
-	}
-	slices.SortFunc(list, func(x, y *framework) int { return strings.Compare(x.id, y.id) })
-	return list
+	return slices.SortedFunc(maps.Values(all), func(x, y *framework) int { return strings.Compare(x.id, y.id) })
 }
 
 // json describes a framework with its tasks.
@@ -223,7 +215,7 @@ func (m *Mesos) tasksJSON() any {
 	list := []object{}
 	for _, all := range []map[string]*framework{m.master.frameworks, m.master.completed} {
 		for _, f := range sortedFrameworks(all) {
-			for _, t := range m.sortedTasks(f) {
+			for _, t := range f.sortedTasks() {
 				list = append(list, t.json())
 			}
 			for _, t := range f.completed {

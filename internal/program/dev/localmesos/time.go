@@ -44,8 +44,7 @@ func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Se
 
 // timestamp returns t in Unix seconds, as a TaskStatus has it.
 func timestamp(t time.Time) *float64 {
-	s := float64(t.UnixNano()) / 1e9
-	return &s
+	return new(unixSeconds(t))
 }
 
 // unixSeconds returns t in Unix seconds, or 0 for the zero time.

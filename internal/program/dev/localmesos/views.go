@@ -60,8 +60,7 @@ type FrameworkView struct {
 // AgentView describes an agent.
 type AgentView struct {
 	ID, Hostname string
-	// Registered means that the leading master lists the agent, and Connected that it can also reach it.
-	Connected bool
+	Connected    bool // the leading master lists the agent, and can reach it
 }
 
 // Tasks returns all tasks that a master or an agent knows, by id. Completed
@@ -97,14 +96,9 @@ func (m *Mesos) Tasks() []TaskView {
 			at.addToViews(views)
 		}
 	}
-	list := make([]TaskView, 0, len(views))
-	for _, v := range views {
-		list = append(list, v)
-	}
-	slices.SortFunc(list, func(x, y TaskView) int {
+	return slices.SortedFunc(maps.Values(views), func(x, y TaskView) int {
 		return strings.Compare(x.ID+"\x00"+x.FrameworkID, y.ID+"\x00"+y.FrameworkID)
 	})
-	return list
 }
 
 // addToViews adds what the agent knows about the task to its view, and creates the view if the master does not know the task.
