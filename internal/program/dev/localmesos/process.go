@@ -9,9 +9,12 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
 	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // This file runs tasks and executors as processes of the operating system. Its main concern is that none of them, and
@@ -208,4 +211,19 @@ func (p *osProcess) wait() syscall.WaitStatus {
 	p.spawner.tellGuard('-', p.pid)
 	status, _ := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
 	return status
+}
+
+// sessionMembers returns the processes of a session other than its leader. It finds children that have moved to a
+// process group of their own.
+func sessionMembers(sid int) (pids []int) {
+	for _, name := range listProcesses() {
+		pid, err := strconv.Atoi(name)
+		if err != nil || pid == sid {
+			continue
+		}
+		if session, err := unix.Getsid(pid); err == nil && session == sid {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
 }

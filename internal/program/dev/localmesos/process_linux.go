@@ -3,11 +3,9 @@
 package localmesos
 
 import (
-	"bytes"
 	"errors"
 	"os"
 	"os/exec"
-	"strconv"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -73,27 +71,11 @@ func waitid(idType, id, options int) bool {
 	}
 }
 
-// sessionMembers returns the processes of a session except its leader. Signaling the leader's group is not enough: the
-// jobs of an interactive shell, for example, have their own groups.
-func sessionMembers(sid int) (pids []int) {
-	entries, err := os.ReadDir("/proc")
-	if err != nil {
-		return nil
-	}
+// listProcesses returns the IDs of all processes, among other names.
+func listProcesses() (names []string) {
+	entries, _ := os.ReadDir("/proc")
 	for _, e := range entries {
-		pid, err := strconv.Atoi(e.Name())
-		if err != nil || pid == sid {
-			continue
-		}
-		stat, err := os.ReadFile("/proc/" + e.Name() + "/stat")
-		if err != nil {
-			continue
-		}
-		// pid (name) state ppid pgrp session …; the name may contain anything.
-		fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
-		if len(fields) > 3 && string(fields[3]) == strconv.Itoa(sid) {
-			pids = append(pids, pid)
-		}
+		names = append(names, e.Name())
 	}
-	return pids
+	return names
 }

@@ -4,11 +4,8 @@ package localmesos
 
 import (
 	"os/exec"
-	"strconv"
 	"strings"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 )
 
 // sweepScript is the final step of guardScript. It kills the descendants and the process groups of the tasks in $p, and
@@ -37,21 +34,8 @@ func taskProcAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: t
 // without reaping it, but its id is not reused while its group has members.
 func awaitExit(cmd *exec.Cmd) { _ = cmd.Wait() }
 
-// sessionMembers returns the processes of a session except its leader. Signaling the leader's group is not enough: the
-// jobs of an interactive shell, for example, have their own groups.
-func sessionMembers(sid int) (pids []int) {
-	out, err := exec.Command("/bin/ps", "-A", "-o", "pid=").Output()
-	if err != nil {
-		return nil
-	}
-	for field := range strings.FieldsSeq(string(out)) {
-		pid, err := strconv.Atoi(field)
-		if err != nil || pid == sid {
-			continue
-		}
-		if session, err := unix.Getsid(pid); err == nil && session == sid {
-			pids = append(pids, pid)
-		}
-	}
-	return pids
+// listProcesses returns the IDs of all processes.
+func listProcesses() []string {
+	out, _ := exec.Command("/bin/ps", "-A", "-o", "pid=").Output()
+	return strings.Fields(string(out))
 }
