@@ -41,10 +41,7 @@ func (f *ClientFlags) RegisterWithoutJSON(c *cobra.Command) {
 	f.Flags.DurationVar(&f.timeout, "timeout", 30*time.Second, "how long to keep retrying; one attempt can take up to 15s")
 	NeverAValue(f.Flags, "--context", "--timeout")
 	declareGroup(c, connectionGroupKey, ConnectionFlags, []string{"server", "context", "token-file", "ca", "cert", "key", "timeout"})
-	_ = c.RegisterFlagCompletionFunc("context", func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		names, _ := readContexts()
-		return names, cobra.ShellCompDirectiveNoFileComp
-	})
+	_ = c.RegisterFlagCompletionFunc("context", completeContexts)
 	f.completeIDs(c)
 }
 

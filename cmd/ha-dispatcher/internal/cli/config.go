@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -38,10 +39,7 @@ type PropertyFlags struct {
 // Load reads the properties with Spark's precedence: --conf overrides $SPARK_DAEMON_JAVA_OPTS, which overrides the
 // file. It ignores keys other than spark.*. path is the file that was read, or "" if there was none.
 func (f *PropertyFlags) Load() (_ sparkconf.Conf, path string, err error) {
-	path = f.File
-	if path == "" {
-		path = DefaultPropertiesFile()
-	}
+	path = cmp.Or(f.File, DefaultPropertiesFile())
 	props, err := ReadProperties(path)
 	if err != nil {
 		return sparkconf.Conf{}, path, err

@@ -119,10 +119,7 @@ func contextCommand(use, short string, do func(name, path string) error) *cobra.
 			}
 			return do(args[0], path)
 		},
-		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-			names, _ := readContexts()
-			return names, cobra.ShellCompDirectiveNoFileComp
-		},
+		ValidArgsFunction: completeContexts,
 	}
 }
 
@@ -214,4 +211,10 @@ func (f *ClientFlags) UseContext() error {
 		return unknownContextError(name)
 	}
 	return err
+}
+
+// completeContexts completes the name of a context.
+func completeContexts(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+	names, _ := readContexts()
+	return names, cobra.ShellCompDirectiveNoFileComp
 }

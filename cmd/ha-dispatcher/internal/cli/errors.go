@@ -53,8 +53,7 @@ func UsageError(format string, args ...any) error {
 // JoinErrors is like errors.Join, but the result has the exit code of the first error that has one.
 func JoinErrors(errs ...error) error {
 	err := errors.Join(errs...)
-	var first *exitError
-	if errors.As(err, &first) {
+	if first, ok := errors.AsType[*exitError](err); ok {
 		return &exitError{first.code, err}
 	}
 	return err
@@ -101,8 +100,7 @@ var remedies = map[string]string{
 
 // adviceFor returns a hint on how to fix a client error, or "".
 func adviceFor(err error) string {
-	var apiErr *client.APIError
-	if errors.As(err, &apiErr) {
+	if apiErr, ok := errors.AsType[*client.APIError](err); ok {
 		if strings.Contains(apiErr.Message, "maximum submission size: ") { // a queue's or user's limit, whose name follows
 			return "'ha-dispatcher queue list' and 'ha-dispatcher user list' show the limits and what they hold back"
 		}

@@ -31,8 +31,7 @@ func Run(ctx context.Context, newRoot func() *cobra.Command, args []string, stde
 		return ExitOK
 	}
 	code := ExitFailed
-	var exit *exitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exitError](err); ok {
 		code, err = exit.code, exit.err
 	}
 	if err != nil {

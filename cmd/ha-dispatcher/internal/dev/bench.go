@@ -3,7 +3,6 @@ package dev
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -172,12 +171,10 @@ func (f *benchFlags) configureConnection() (err error) {
 
 // print writes the report to standard output, as a table or, with --json, as JSON.
 func (f *benchFlags) print(r *loadgen.Report) error {
-	if !f.json {
-		return r.WriteTable(os.Stdout)
+	if f.json {
+		return cli.PrintJSON(os.Stdout, r)
 	}
-	enc := json.NewEncoder(os.Stdout)
-	enc.SetIndent("", "  ")
-	return enc.Encode(r)
+	return r.WriteTable(os.Stdout)
 }
 
 // checkReport returns an error if an acknowledged submission is missing, or if no request has succeeded. A full queue

@@ -16,6 +16,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/child"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
@@ -328,9 +330,5 @@ func (c *Cluster) writeInfo() error {
 	if err != nil {
 		return err
 	}
-	tmp := c.infoFile() + ".tmp"
-	if err := os.WriteFile(tmp, append(raw, '\n'), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(tmp, c.infoFile())
+	return durable.WriteFile(c.infoFile(), append(raw, '\n'), 0o600)
 }

@@ -38,7 +38,6 @@ func (c *Cluster) WaitReady(ctx context.Context) (leader int, err error) {
 
 // readiness is the response to GET /readyz.
 type readiness struct {
-	Ready  bool `json:"ready"`
 	Checks []struct {
 		Name    string `json:"name"`
 		OK      bool   `json:"ok"`

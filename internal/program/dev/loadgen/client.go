@@ -3,6 +3,7 @@ package loadgen
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -193,10 +194,7 @@ func (c *client) connect(ctx context.Context) error {
 	if u.Scheme == "https" {
 		dial, port = (&tls.Dialer{NetDialer: dialer, Config: c.cfg.TLS}).DialContext, "443"
 	}
-	if u.Port() != "" {
-		port = u.Port()
-	}
-	conn, err := dial(ctx, "tcp", net.JoinHostPort(u.Hostname(), port))
+	conn, err := dial(ctx, "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port)))
 	if err != nil {
 		return err
 	}

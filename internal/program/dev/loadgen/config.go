@@ -7,10 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/netip"
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/address"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
@@ -81,15 +82,8 @@ func (c Config) withDefaults() (_ Config, err error) {
 	c.Timeout = cmp.Or(c.Timeout, 30*time.Second)
 	c.Duration = cmp.Or(c.Duration, maxDuration)
 	c.Count = cmp.Or(c.Count, maxCount)
-	if err := errors.Join(c.checkNumbers(), c.checkMode(), c.checkServers()); err != nil {
+	if err := errors.Join(c.checkNumbers(), c.checkMode(), c.parseServers()); err != nil {
 		return c, err
-	}
-	for _, s := range c.Servers {
-		u, err := url.Parse(s)
-		if err != nil {
-			return c, err
-		}
-		c.urls = append(c.urls, u)
 	}
 	c.submission, err = c.submissionBody()
 	return c, err
@@ -126,9 +120,8 @@ func (c Config) checkMode() error {
 	return fmt.Errorf("mode %q: must be %s, %s or %s", c.Mode, Submit, Status, Mixed)
 }
 
-// checkServers validates the servers and the token. The client writes its headers by hand, so a line break in the token
-// would corrupt the request.
-func (c Config) checkServers() error {
+// parseServers sets c.urls. It rejects servers that must not get load, and a token that cannot be sent to them.
+func (c *Config) parseServers() error {
 	if len(c.Servers) == 0 {
 		return errors.New("set a server, such as http://127.0.0.1:7077")
 	}
@@ -140,17 +133,12 @@ func (c Config) checkServers() error {
 		if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
 			return fmt.Errorf("server %q: must be http://host:port, with an optional path prefix", s)
 		}
-		if !c.AnyHost && !isLoopback(u.Hostname()) {
+		if !c.AnyHost && !address.IsLoopback(u.Hostname()) {
 			return fmt.Errorf("server %s is not on this machine; add --any-host if you really want to put load on it", s)
 		}
+		c.urls = append(c.urls, u)
 	}
 	return nil
-}
-
-// isLoopback reports whether host is "localhost" or a loopback address. It does not resolve names.
-func isLoopback(host string) bool {
-	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || (err == nil && ip.IsLoopback())
 }
 
 // submissionBody returns the JSON of a submission like spark-submit's, padded to the configured number of properties.

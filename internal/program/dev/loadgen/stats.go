@@ -1,6 +1,7 @@
 package loadgen
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -56,9 +57,7 @@ func (s *Stats) merge(o *Stats) {
 	s.Refused += o.Refused
 	s.Unknown += o.Unknown
 	s.latencies = append(s.latencies, o.latencies...)
-	if s.FirstError == "" {
-		s.FirstError = o.FirstError
-	}
+	s.FirstError = cmp.Or(s.FirstError, o.FirstError)
 }
 
 // latencyOf summarizes samples, which it sorts in place.
