@@ -269,14 +269,13 @@ func (f *Framework[S, C, R]) Start(ctx context.Context) error {
 }
 
 // checkName returns an error if the log has another application that has not ended. Nobody would end that one's tasks.
-func (f *Framework[S, C, R]) checkName() (err error) {
-	f.app.cfg.State.View().Apps(func(a *fsm.App) bool {
+func (f *Framework[S, C, R]) checkName() error {
+	for a := range f.app.cfg.State.View().Apps {
 		if a.ID != f.app.cfg.AppID && !a.Over() {
-			err = fmt.Errorf("backend: this log belongs to the framework %q, not %q; set Config.AppID to the former", a.ID, f.app.cfg.AppID)
+			return fmt.Errorf("backend: this log belongs to the framework %q, not %q; set Config.AppID to the former", a.ID, f.app.cfg.AppID)
 		}
-		return err == nil
-	})
-	return err
+	}
+	return nil
 }
 
 // Close stops this node, and hands leadership over. The tasks keep running. To end them for good, first call the

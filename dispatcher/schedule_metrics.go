@@ -3,6 +3,7 @@ package dispatcher
 import (
 	"errors"
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -91,7 +92,7 @@ func newScheduleMetrics(state *fsm.State) *scheduleMetrics {
 // without bound. m.mu must be held.
 func (m *scheduleMetrics) beginScrape() (*fsm.View, []*fsm.Schedule) {
 	v := m.state.View()
-	all := allSchedules(v)
+	all := slices.Collect(v.Schedules)
 	if len(m.succeeded) > 2*len(all) { // most entries are of records that have been replaced
 		clear(m.succeeded)
 	}

@@ -42,10 +42,9 @@ func (q *scheduleQueue) put(name string, atMs int64) {
 
 // putAll puts every schedule of v at the time of its next step.
 func (q *scheduleQueue) putAll(v *fsm.View) {
-	v.Schedules(func(s *fsm.Schedule) bool {
+	for s := range v.Schedules {
 		q.put(s.Name, nextCheckMs(s))
-		return true
-	})
+	}
 }
 
 // remove takes a schedule out of the queue, if it is there.

@@ -24,7 +24,7 @@ func (l *Leader) settleRestoredRuns(ctx context.Context, w *framework.Writer) {
 	backoff := retry.Backoff{Min: runRetryDelay, Max: time.Second}
 	for ctx.Err() == nil {
 		seen, v := feed.Next(), l.svc.state.View()
-		unsettled := slices.DeleteFunc(allSchedules(v), func(s *fsm.Schedule) bool { return !isUnsettled(v, s) })
+		unsettled := slices.DeleteFunc(slices.Collect(v.Schedules), func(s *fsm.Schedule) bool { return !isUnsettled(v, s) })
 		if len(unsettled) == 0 {
 			if !v.Framework().Restored {
 				return

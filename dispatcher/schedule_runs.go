@@ -156,15 +156,6 @@ func (s *Service) scheduleTime() time.Time {
 	return s.cfg.Clock().Add(ahead[(len(ahead)-1)/2])
 }
 
-// allSchedules returns the schedules of a view, sorted by name.
-func allSchedules(v *fsm.View) (out []*fsm.Schedule) {
-	v.Schedules(func(s *fsm.Schedule) bool {
-		out = append(out, s)
-		return true
-	})
-	return out
-}
-
 // runStatusTimeout is how long after a subscription the leader waits for the status of a run. The wait needs a limit,
 // because Mesos says nothing about tasks on agents that it has not heard from.
 const runStatusTimeout = 30 * time.Second
@@ -182,12 +173,11 @@ func (u *unreconciledRuns) reset(v *fsm.View, until time.Time) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.tasks, u.until = make(map[string]bool), until
-	v.Active(func(d *fsm.Driver) bool {
+	for d := range v.Active {
 		if d.Run.Schedule != "" {
 			u.tasks[d.Current().TaskID] = true
 		}
-		return true
-	})
+	}
 }
 
 // markReconciled ends the wait for a task, because Mesos has reported its status.

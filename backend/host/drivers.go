@@ -91,9 +91,9 @@ func (l *leadership) leavesOrphans(d *fsm.Driver) bool {
 func (l *leadership) checkHeartbeats(silences map[string]silence, elapsed time.Duration) (timedOut []*fsm.App, minTimeout time.Duration) {
 	minTimeout = checksPerTimeout * maxCheckInterval
 	active := make(map[string]bool)
-	l.host.cfg.State.View().Apps(func(a *fsm.App) bool {
+	for a := range l.host.cfg.State.View().Apps {
 		if !a.Hosted() || a.Stopped {
-			return true
+			continue
 		}
 		active[a.ID] = true
 		timeout := time.Duration(a.FailoverTimeoutMs) * time.Millisecond
@@ -101,7 +101,7 @@ func (l *leadership) checkHeartbeats(silences map[string]silence, elapsed time.D
 		s, known := silences[a.ID]
 		if !known || s.heartbeats != a.Heard {
 			silences[a.ID] = silence{heartbeats: a.Heard}
-			return true
+			continue
 		}
 		s.elapsed += elapsed
 		silences[a.ID] = s
@@ -110,8 +110,7 @@ func (l *leadership) checkHeartbeats(silences map[string]silence, elapsed time.D
 		if s.elapsed >= timeout+heartbeat.CommitInterval(timeout) {
 			timedOut = append(timedOut, a)
 		}
-		return true
-	})
+	}
 	for id := range silences {
 		if !active[id] {
 			delete(silences, id)
@@ -123,12 +122,11 @@ func (l *leadership) checkHeartbeats(silences map[string]silence, elapsed time.D
 // orphans returns the applications that are not stopped although their driver, which ran in cluster mode, has ended.
 func (l *leadership) orphans() (orphans []*fsm.App) {
 	v := l.host.cfg.State.View()
-	v.Apps(func(a *fsm.App) bool {
+	for a := range v.Apps {
 		if a.Hosted() && !a.Stopped && driverEnded(v, a.Framework.ID) {
 			orphans = append(orphans, a)
 		}
-		return true
-	})
+	}
 	return orphans
 }
 

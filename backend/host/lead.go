@@ -100,10 +100,9 @@ func (l *leadership) dispatch(ctx context.Context, c *fsm.Change) {
 
 // startAll starts every application in the state that is not running yet.
 func (l *leadership) startAll(ctx context.Context) {
-	l.host.cfg.State.View().Apps(func(a *fsm.App) bool {
+	for a := range l.host.cfg.State.View().Apps {
 		l.start(ctx, a)
-		return true
-	})
+	}
 }
 
 // start runs the backend of an application on a new goroutine, unless the application is not hosted, has ended, or is

@@ -56,12 +56,11 @@ func (h *Host) App(v *fsm.View, id string) (api.AppStatus, error) {
 // Apps returns all applications in a view, in the order of their registration.
 func (h *Host) Apps(v *fsm.View) api.AppList {
 	var apps []*fsm.App
-	v.Apps(func(a *fsm.App) bool {
+	for a := range v.Apps {
 		if a.Hosted() {
 			apps = append(apps, a)
 		}
-		return true
-	})
+	}
 	slices.SortFunc(apps, func(a, b *fsm.App) int { return cmp.Compare(a.Seq, b.Seq) })
 	out := api.AppList{Applications: make([]api.AppStatus, 0, len(apps))}
 	for _, a := range apps {

@@ -123,11 +123,10 @@ func (a *authenticator) unknownUserWarnings(v *fsm.View, c *api.QuotaChange) (wa
 	for _, name := range a.tokens.Names() {
 		known[name] = true
 	}
-	v.Tokens(func(t *fsm.Token) bool {
+	for t := range v.Tokens {
 		known[cmp.Or(t.User, t.Name)] = true
 		userByTokenName[t.Name] = t.User
-		return true
-	})
+	}
 	// Users who have drivers may authenticate with a certificate, or with a token in another node's file.
 	for _, u := range query.Usage(v) {
 		known[u.User] = known[u.User] || u.Running > 0 || u.Waiting > 0

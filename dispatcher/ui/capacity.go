@@ -115,13 +115,12 @@ func (pr *pageRequest) capacity() (c capacity) {
 // without a queue.
 func (pr *pageRequest) consumers() []consumer {
 	var queues []consumer
-	pr.view.Usages(func(a fsm.Account, usage fsm.Usage) bool {
+	for a, usage := range pr.view.Usages {
 		if a.User != "" {
-			return false
+			break
 		}
 		queues = append(queues, consumer{share{Name: a.Queue, Link: pr.driversLink("queue", a.Queue)}, usage})
-		return true
-	})
+	}
 	otherQueues := consumer{share: share{Name: "other queues", Class: "rest", Link: pr.root() + "queues"}}
 	if len(queues) > maxNamedQueues {
 		slices.SortStableFunc(queues, func(a, b consumer) int { return cmp.Compare(b.TotalCores, a.TotalCores) })

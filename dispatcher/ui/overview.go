@@ -175,7 +175,7 @@ type tally struct {
 // newTally counts the finished drivers of view. It visits every one of them.
 func newTally(view *fsm.View, now time.Time) *tally {
 	t := &tally{lastSeq: view.LastFinishSeq(), countedAt: now}
-	view.Finished(func(d *fsm.Driver) bool {
+	for d := range view.Finished {
 		switch {
 		case d.State == fsm.DriverFinished:
 			t.succeeded++
@@ -187,8 +187,7 @@ func newTally(view *fsm.View, now time.Time) *tally {
 		if t.oldestMs == 0 || (d.FinishedMs > 0 && d.FinishedMs < t.oldestMs) {
 			t.oldestMs = d.FinishedMs
 		}
-		return true
-	})
+	}
 	return t
 }
 

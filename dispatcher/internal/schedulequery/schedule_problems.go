@@ -236,12 +236,11 @@ func killedAtLimit(d *fsm.Driver) bool {
 // none.
 func QueueDeniedWarning(v *fsm.View, queue string) string {
 	var names []string
-	v.Schedules(func(s *fsm.Schedule) bool {
+	for s := range v.Schedules {
 		if query.Queue(&fsm.Driver{Queue: s.Driver.GetQueue()}) == queue && isQueueDenied(v, s) {
 			names = append(names, s.Name)
 		}
-		return true
-	})
+	}
 	if len(names) == 0 {
 		return ""
 	}

@@ -112,11 +112,11 @@ func (q Schedules) Find(v *fsm.View) (page SchedulePage) {
 	wanted := strings.ToLower(q.Text)
 	has := func(text string) bool { return strings.Contains(strings.ToLower(text), wanted) }
 	var earlier []string // the matching names before this page
-	v.Schedules(func(s *fsm.Schedule) bool {
+	for s := range v.Schedules {
 		// A search must not reveal a secret in the application's name. Redacting is slow, so it comes last.
 		matches := wanted == "" || has(s.Name) || has(s.Driver.User) || (has(s.Driver.Name) && has(query.Redact(s.Driver.Name)))
 		if !matches || (q.OnlyProblems && !hasProblems(v, s)) {
-			return true
+			continue
 		}
 		page.Matching++
 		switch {
@@ -127,8 +127,7 @@ func (q Schedules) Find(v *fsm.View) (page SchedulePage) {
 		default:
 			page.Next = page.Schedules[q.Limit-1].Name
 		}
-		return true
-	})
+	}
 	if q.Limit > 0 && len(earlier) > q.Limit {
 		page.Previous = earlier[len(earlier)-q.Limit-1]
 	}
