@@ -3,6 +3,7 @@ package backend
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -40,12 +41,7 @@ func (s *Settings) need(t *fsm.ProfileTotal) need {
 
 // lacksCustom reports whether resources has too little of one of the custom resources in n.
 func (n *need) lacksCustom(resources []mesos.Resource) bool {
-	for _, r := range n.custom {
-		if mesosutil.ScalarSum(resources, r.name) < float64(r.quantity) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(n.custom, func(r amount) bool { return mesosutil.ScalarSum(resources, r.name) < float64(r.quantity) })
 }
 
 // parseAmounts parses custom resources in Mesos' notation, such as fpga:1;nic:2. Each amount must be a positive

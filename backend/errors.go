@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -79,9 +80,7 @@ func toInvalidError(err error, key string) error {
 		}
 		return &InvalidError{Key: valueErr.Key, Reason: valueErr.Error()}
 	case errors.As(err, &parseErr):
-		if parseErr.Key != "" {
-			key = parseErr.Key
-		}
+		key = cmp.Or(parseErr.Key, key)
 		return &InvalidError{
 			Key: key, Value: parseErr.Item, Reason: (&mesosutil.ParseError{Kind: parseErr.Kind, Reason: parseErr.Reason}).Error(),
 		}

@@ -227,9 +227,7 @@ func (p *finePlan) assign(settings *Settings, tasks []TaskDescription, nextID ui
 		}
 	}
 	for _, t := range tasks {
-		if t.CPUs == 0 {
-			t.CPUs = settings.taskCPUs
-		}
+		t.CPUs = cmp.Or(t.CPUs, settings.taskCPUs)
 		if t.MemoryMiB > 0 && p.memoryErr != nil {
 			rejected = append(rejected, rejection{t, &TaskError{t.ID, "it cannot ask for memory yet: " + p.memoryErr.Error()}})
 			continue

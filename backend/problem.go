@@ -26,9 +26,7 @@ func (app *application) setProblem(err error) {
 func (app *application) setProblemIfNone(err error) {
 	app.mu.Lock()
 	defer app.mu.Unlock()
-	if app.problem == nil {
-		app.problem = err
-	}
+	app.problem = cmp.Or(app.problem, err)
 }
 
 // startFailureRetention is how long after the end of its backoff a refused launch is still reported as a problem. It

@@ -48,10 +48,7 @@ func (app *application) StatusIn(v *fsm.View) Status {
 	app.mu.Lock()
 	defer app.mu.Unlock()
 	out.HeldBack = maps.Clone(app.declineCounts)
-	out.Problem = app.problem
-	if dutyErr != nil {
-		out.Problem = dutyErr
-	}
+	out.Problem = cmp.Or(dutyErr, app.problem)
 	engineStatus := app.engine.Status()
 	out.LeaderStatus = LeaderStatus{engineStatus.Leading, engineStatus.Subscribed, engineStatus.Err}
 	// An application that cannot run at all takes precedence. Failures of executors matter only while nothing is wrong

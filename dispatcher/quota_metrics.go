@@ -57,12 +57,7 @@ func newQuotaMetrics(state *fsm.State) *quotaMetrics {
 	add("waiting_drivers", "Queued drivers of the queue or user.", func(u *api.Usage) float64 { return float64(u.Waiting) })
 	add("held_drivers", "Queued drivers that are held back because the queue or user is at a limit or is paused.",
 		func(u *api.Usage) float64 { return float64(u.Held) })
-	add("paused", "1 if the queue or user is paused.", func(u *api.Usage) float64 {
-		if u.Quota.Paused {
-			return 1
-		}
-		return 0
-	})
+	add("paused", "1 if the queue or user is paused.", func(u *api.Usage) float64 { return oneIf(u.Quota.Paused) })
 	return m
 }
 

@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -29,18 +30,10 @@ type ScheduleTimes struct {
 
 // withDefaults returns c with its unset optional fields filled in.
 func (c ScheduleTimes) withDefaults() ScheduleTimes {
-	if c.Timezone == "" {
-		c.Timezone = "UTC"
-	}
-	if c.Overlap == "" {
-		c.Overlap = fsm.OverlapForbid
-	}
-	if c.CatchUp == 0 {
-		c.CatchUp = 24 * time.Hour
-	}
-	if c.Keep == 0 {
-		c.Keep = 10
-	}
+	c.Timezone = cmp.Or(c.Timezone, "UTC")
+	c.Overlap = cmp.Or(c.Overlap, fsm.OverlapForbid)
+	c.CatchUp = cmp.Or(c.CatchUp, 24*time.Hour)
+	c.Keep = cmp.Or(c.Keep, 10)
 	return c
 }
 

@@ -231,9 +231,7 @@ func (p *process) close() {
 func (p *process) guard(ctx context.Context, t *Task, timeout time.Duration, exited <-chan struct{}) (timedOut bool) {
 	var expired <-chan time.Time
 	if timeout > 0 {
-		timer := time.NewTimer(timeout)
-		defer timer.Stop()
-		expired = timer.C
+		expired = time.After(timeout)
 	}
 	select {
 	case <-exited:
@@ -246,9 +244,7 @@ func (p *process) guard(ctx context.Context, t *Task, timeout time.Duration, exi
 	// A killed task has its grace period in t.Overdue. A timeout is not a kill, so it needs a timer of its own.
 	var graceOver <-chan time.Time
 	if timedOut {
-		timer := time.NewTimer(t.gracePeriod(nil))
-		defer timer.Stop()
-		graceOver = timer.C
+		graceOver = time.After(t.gracePeriod(nil))
 	}
 	select {
 	case <-exited:

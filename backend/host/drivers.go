@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
@@ -111,11 +112,7 @@ func (l *leadership) checkHeartbeats(silences map[string]silence, elapsed time.D
 			timedOut = append(timedOut, a)
 		}
 	}
-	for id := range silences {
-		if !active[id] {
-			delete(silences, id)
-		}
-	}
+	maps.DeleteFunc(silences, func(id string, _ silence) bool { return !active[id] })
 	return timedOut, minTimeout
 }
 

@@ -57,10 +57,7 @@ func (c *Config) complete(a *api.Application) (*completedSpec, error) {
 	}
 	props := maps.Clone(a.Properties)
 	if !sparkconf.Role.IsSet(conf) && c.Role != "" {
-		if props == nil {
-			props = make(map[string]string)
-		}
-		props[sparkconf.Role.Name] = c.Role
+		props = conf.With(map[string]string{sparkconf.Role.Name: c.Role}).Map()
 	}
 	home := cmp.Or(a.SparkHome, c.SparkHome)
 	if a.SparkHome == "" && sparkconf.DockerImage.Get(conf) != "" {

@@ -47,9 +47,7 @@ func (h *Host) App(v *fsm.View, id string) (api.AppStatus, error) {
 		return api.AppStatus{}, ErrNotFound
 	}
 	out := h.status(v, a)
-	if h.cfg.Nodes != nil {
-		out.Nodes = h.cfg.Nodes()
-	}
+	out.Nodes = h.nodes()
 	return out, nil
 }
 

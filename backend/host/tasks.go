@@ -282,13 +282,11 @@ func (r *remoteTasks) ResourceOffers(ctx context.Context, offers []backend.Worke
 	r.response, r.pendingOffer = response, r.lastNumber+1
 	r.mu.Unlock()
 	number := r.push(m, nil)
-	timer := time.NewTimer(offerResponseTimeout)
-	defer timer.Stop()
 	select {
 	case tasks := <-response:
 		return tasks
 	case <-ctx.Done():
-	case <-timer.C:
+	case <-time.After(offerResponseTimeout):
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -410,12 +408,10 @@ func (r *remoteTasks) stream(ctx context.Context, c *api.TaskConnection, write w
 
 // awaitMessages waits until wake is closed or ctx ends. After TaskHeartbeat, it sends a heartbeat and returns.
 func awaitMessages(ctx context.Context, wake <-chan struct{}, write writeFunc) error {
-	timer := time.NewTimer(TaskHeartbeat)
-	defer timer.Stop()
 	select {
 	case <-wake:
 		return nil
-	case <-timer.C:
+	case <-time.After(TaskHeartbeat):
 		return write()
 	case <-ctx.Done():
 		return ctx.Err()

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"math"
 	"regexp"
 	"strconv"
@@ -181,12 +182,7 @@ func formatAmountWith(name string, n float64, round func(float64) float64) strin
 }
 
 // orDash returns s, or a dash if s is empty.
-func orDash(s string) string {
-	if s == "" {
-		return "—"
-	}
-	return s
-}
+func orDash(s string) string { return cmp.Or(s, "—") }
 
 // formatCount formats a number of drivers, with a plus sign if there are more.
 func formatCount(n int, more bool) string {

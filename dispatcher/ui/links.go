@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"net/url"
 	"strings"
 
@@ -29,10 +30,7 @@ func (pr *pageRequest) linkWith(name, value string) string {
 	if value != "" {
 		q.Set(name, value)
 	}
-	path := strings.TrimPrefix(pr.req.URL.EscapedPath(), "/")
-	if path == "" {
-		path = "./"
-	}
+	path := cmp.Or(strings.TrimPrefix(pr.req.URL.EscapedPath(), "/"), "./")
 	if len(q) == 0 {
 		return path
 	}

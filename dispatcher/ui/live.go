@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -130,10 +131,7 @@ type changeWatcher struct {
 // of its latest event if it reconnects, and otherwise the position at which it was rendered.
 func newChangeWatcher(feed *fsm.Feed, r *http.Request) *changeWatcher {
 	w := &changeWatcher{feed: feed, next: feed.Next(), subject: r.URL.Query().Get("about")}
-	since := r.Header.Get("Last-Event-ID")
-	if since == "" {
-		since = r.URL.Query().Get("since")
-	}
+	since := cmp.Or(r.Header.Get("Last-Event-ID"), r.URL.Query().Get("since"))
 	var position uint64
 	if _, err := fmt.Sscan(since, &position); err == nil {
 		w.next = position

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -225,24 +226,18 @@ func newDriverBar(d *fsm.Driver, begin, end, now int64) driverBar {
 		}
 	})
 	db.Pieces = trace.segments()
+	var parts []string
 	if activityMs[waited] >= time.Second.Milliseconds() {
-		db.Text = "waited " + formatSpan(0, activityMs[waited])
+		parts = append(parts, "waited "+formatSpan(0, activityMs[waited]))
 	}
 	if ranMs := activityMs[ran] + activityMs[ranAndFailed]; ranMs > 0 {
-		db.Text = joinComma(db.Text, "ran "+formatSpan(0, ranMs))
+		parts = append(parts, "ran "+formatSpan(0, ranMs))
 	}
 	if failures > 1 {
-		db.Text = joinComma(db.Text, "failed "+withCommas(failures)+" times")
+		parts = append(parts, "failed "+withCommas(failures)+" times")
 	}
+	db.Text = strings.Join(parts, ", ")
 	return db
-}
-
-// joinComma appends b to the comma-separated list a.
-func joinComma(a, b string) string {
-	if a == "" {
-		return b
-	}
-	return a + ", " + b
 }
 
 // longestPeriod is the length of the widest timeline.

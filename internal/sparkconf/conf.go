@@ -32,11 +32,7 @@ func (c Conf) With(overrides map[string]string) Conf {
 func (c Conf) Len() int { return len(c.m) }
 
 // Map returns a copy of the properties.
-func (c Conf) Map() map[string]string {
-	m := make(map[string]string, len(c.m))
-	maps.Copy(m, c.m)
-	return m
-}
+func (c Conf) Map() map[string]string { return c.With(nil).m }
 
 // All iterates over the properties, sorted by key.
 func (c Conf) All() iter.Seq2[string, string] {

@@ -3,6 +3,7 @@ package apps
 import (
 	"context"
 	"errors"
+	"maps"
 	"sync"
 	"time"
 
@@ -79,8 +80,7 @@ func (hb *heartbeats) commit(ctx context.Context, id string) error {
 	defer hb.mu.Unlock()
 	state := hb.byApp[id]
 	state.inProgress = false
-	var refused *fsm.RefusedError
-	if err == nil || errors.As(err, &refused) { // even a refusal means that the log was reached
+	if err == nil || errors.As(err, new(*fsm.RefusedError)) { // even a refusal means that the log was reached
 		state.lastCommitted = time.Now()
 	}
 	hb.setLocked(id, state)
@@ -91,11 +91,7 @@ func (hb *heartbeats) commit(ctx context.Context, id string) error {
 // which is the only way that ended applications leave it. The caller holds mu.
 func (hb *heartbeats) setLocked(id string, state commitState) {
 	if _, known := hb.byApp[id]; !known && len(hb.byApp) >= maxTrackedApps {
-		for otherID, otherState := range hb.byApp {
-			if !otherState.inProgress {
-				delete(hb.byApp, otherID)
-			}
-		}
+		maps.DeleteFunc(hb.byApp, func(_ string, other commitState) bool { return !other.inProgress })
 	}
 	hb.byApp[id] = state
 }

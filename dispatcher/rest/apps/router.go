@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -203,12 +204,7 @@ func (s *subscription) position(number uint64) uint64 {
 func (s *subscription) close() {
 	s.r.mu.Lock()
 	defer s.r.mu.Unlock()
-	kept := s.r.subs[s.id][:0:0]
-	for _, other := range s.r.subs[s.id] {
-		if other != s {
-			kept = append(kept, other)
-		}
-	}
+	kept := slices.DeleteFunc(s.r.subs[s.id], func(other *subscription) bool { return other == s })
 	if s.r.subs[s.id] = kept; len(kept) == 0 {
 		delete(s.r.subs, s.id)
 	}
