@@ -33,7 +33,7 @@ type Fine struct {
 	reporter  *reporter      // outlives the sessions of the engine, unlike a finePolicy
 	// ShutDown and ReviveOffers leave their requests in these two fields, for the session's goroutine to pick up in its
 	// next step.
-	unresponsive    unresponsiveAgents
+	unresponsive    inbox[string]
 	reviveRequested atomic.Bool
 
 	customExecutor bool // Config.Executor is set
@@ -125,7 +125,7 @@ func (f *Fine) KillTasks(ctx context.Context, ids ...int64) error {
 // connection to the previous leader. The scheduler then gets a terminal update for each of them that
 // is not. On a follower, Running does nothing.
 func (f *Fine) Running(ids []int64) {
-	f.reporter.claimRunning(ids)
+	f.reporter.claimed.add(ids)
 	f.engine.Wake()
 }
 

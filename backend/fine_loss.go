@@ -39,21 +39,21 @@ type executorLoss struct {
 	planned bool
 }
 
-// unresponsiveAgents passes the agents from Fine.ShutDown to the session's goroutine. It is safe for concurrent use.
-type unresponsiveAgents struct {
+// inbox passes IDs from any goroutine to the engine's.
+type inbox[ID any] struct {
 	mu  sync.Mutex
-	ids []string
+	ids []ID
 }
 
 // add queues agents for the next call to take.
-func (s *unresponsiveAgents) add(ids []string) {
+func (s *inbox[ID]) add(ids []ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ids = append(s.ids, ids...)
 }
 
 // take returns the agents that have been added since the last call.
-func (s *unresponsiveAgents) take() []string {
+func (s *inbox[ID]) take() []ID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	ids := s.ids

@@ -56,7 +56,7 @@ type reporter struct {
 	// unconfirmed has the ends that an AsyncScheduler has not received yet (rule 3). Each function acknowledges the
 	// task's final update to Mesos, or does nothing if no update is waiting.
 	unconfirmed map[int64]func()
-	claimed     []int64 // task IDs from claimRunning, not open yet
+	claimed     inbox[int64] // task IDs from claimRunning, not open yet
 }
 
 func newReporter(app *application, ts FineScheduler, async AsyncScheduler) *reporter {
@@ -113,20 +113,9 @@ func (r *reporter) isOpen(id int64) bool {
 	return open
 }
 
-// claimRunning queues tasks that the scheduler believes to be running, for openClaimed. Any goroutine may call it.
-func (r *reporter) claimRunning(ids []int64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.claimed = append(r.claimed, ids...)
-}
-
 // openClaimed opens the tasks from claimRunning, and returns those that were not open.
 func (r *reporter) openClaimed() []int64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	ids := r.claimed
-	r.claimed = nil
-	return slices.DeleteFunc(ids, func(id int64) bool { return !r.reopen(id) })
+	return slices.DeleteFunc(r.claimed.take(), func(id int64) bool { return !r.reopen(id) })
 }
 
 // reportStatus passes on a status that is committed but not acknowledged yet (rule 3). It must be called from
