@@ -79,7 +79,7 @@ func (h *history) outcomes() map[int64]string {
 // repeat runs the failed times again, or one that is missing.
 func (h *history) repeat() {
 	c := &fsmpb.RunSchedule{Name: "s", Kind: string(fsm.RunBackfill), Missing: h.IntN(2) == 0}
-	c.TimesMs, _ = schedulequery.FailedTimes(h.state.View(), h.schedule())
+	c.TimesMs, _ = schedulequery.FailedBetween(h.state.View(), h.schedule(), 0, fsm.MaxTimeMs)
 	if c.Missing {
 		all := h.outcomes()
 		maps.DeleteFunc(all, func(_ int64, o string) bool { return !schedulequery.Missing(o) })

@@ -2,7 +2,6 @@ package rest
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"strconv"
 	"time"
@@ -65,7 +64,7 @@ func (x *exchange) listScheduleOutcomes() {
 	if !ok {
 		return
 	}
-	zone, _ := zoneOf(s) // Outcomes reports the error
+	zone, _ := schedulequery.Zone(s) // Outcomes reports the error
 	from, to, _ := period.Resolve(ends[0], ends[1], zone, time.Time{})
 	if !to.IsZero() && to.Before(from) {
 		x.fail(badRequest("'from' must not be after 'to'"))
@@ -94,7 +93,7 @@ func (x *exchange) runSchedule(schedules Schedules, r dispatcher.Request, _ *str
 	}
 	var out api.ScheduledRuns
 	var err error
-	zone, _ := zoneOf(s) // only for display
+	zone, _ := schedulequery.Zone(s) // only for display
 	if runs, unsupported := x.srv.service.runController.get(); unsupported == nil && s.DoubtfulMs != 0 && nowParam != "true" {
 		out.Times = []time.Time{time.UnixMilli(s.DoubtfulMs).In(zone)}
 		out.DriverID, err = runs.RunUncertain(x.r.Context(), s.Name, out.Times[0], r)
@@ -217,7 +216,7 @@ type backfillSelection struct {
 func (x *exchange) selectBackfillTimes(
 	schedules Schedules, v *fsm.View, s *fsm.Schedule, req *backfillRequest,
 ) (out backfillSelection, err error) {
-	zone, err := zoneOf(s)
+	zone, err := schedulequery.Zone(s)
 	if err != nil && (req.From.Date || req.To.Date) {
 		return out, err
 	}
@@ -316,13 +315,4 @@ func (x *exchange) scheduleToRun() (*fsm.View, *fsm.Schedule, bool) {
 		x.fail(noSchedule(x.target))
 	}
 	return v, s, found
-}
-
-// zoneOf returns a schedule's time zone, or UTC with an error if this node doesn't know it.
-func zoneOf(s *fsm.Schedule) (*time.Location, error) {
-	zone, err := time.LoadLocation(s.Timezone)
-	if err != nil {
-		return time.UTC, fmt.Errorf("schedule %s: %w", s.Name, err)
-	}
-	return zone, nil
 }

@@ -94,7 +94,8 @@ func (pr *pageRequest) scheduleTable(page schedulequery.SchedulePage) scheduleTa
 
 // scheduleRow summarizes a schedule, with its secrets redacted.
 func (pr *pageRequest) scheduleRow(s *fsm.Schedule) scheduleRow {
-	info, zone := schedulequery.Schedule(pr.view, s, pr.redactor()), zoneOf(s)
+	info := schedulequery.Schedule(pr.view, s, pr.redactor())
+	zone, _ := schedulequery.Zone(s)
 	link := pr.root() + "schedule?id=" + url.QueryEscape(info.Name)
 	r := scheduleRow{Schedule: info, State: scheduleState(&info), Link: link, Next: pr.timeInZone(s.NextMs, zone)}
 	if pr.isUnnamedCommand(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec}) {
@@ -115,14 +116,6 @@ func (pr *pageRequest) scheduleRow(s *fsm.Schedule) scheduleRow {
 		r.Results = append(r.Results, pr.outcomeIcon(t, ""))
 	}
 	return r
-}
-
-// zoneOf returns the time zone of a schedule, or UTC if this node cannot load it.
-func zoneOf(s *fsm.Schedule) *time.Location {
-	if zone, err := time.LoadLocation(s.Timezone); err == nil {
-		return zone
-	}
-	return time.UTC // the grid shows the error
 }
 
 // timeInZone is like timeAt, but its text uses and names the given zone.
@@ -183,7 +176,7 @@ func (pr *pageRequest) schedulePage() (any, error) {
 			Link: "schedules", LinkTo: "All schedules"}
 	}
 	pr.title = "Schedule " + name
-	zone := zoneOf(s)
+	zone, _ := schedulequery.Zone(s)
 	runs := schedulequery.Runs(pr.view, s)
 	slices.SortStableFunc(runs, func(a, b *fsm.Driver) int { return cmp.Compare(b.Run.TimeMs, a.Run.TimeMs) })
 	body := &scheduleBody{scheduleRow: pr.scheduleRow(s), Runs: pr.runTable(runs, zone), Durations: pr.durationChart(runs, zone)}

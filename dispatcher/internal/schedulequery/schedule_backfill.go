@@ -11,12 +11,6 @@ import (
 
 // This file selects the times for a backfill of failed or missing times. All int64 times are Unix milliseconds.
 
-// FailedTimes returns, in order, the times that a backfill of the failed times would run; see recentFailures. older is
-// the number of other scheduled times that have failed.
-func FailedTimes(v *fsm.View, s *fsm.Schedule) (selected []int64, older int) {
-	return FailedBetween(v, s, 0, fsm.MaxTimeMs)
-}
-
 // FailedBetween is like FailedTimes, but only for the times from fromMs to toMs, inclusive.
 func FailedBetween(v *fsm.View, s *fsm.Schedule, fromMs, toMs int64) (selected []int64, older int) {
 	r := scheduleoutcome.Decode(v.Outcomes(s, s.ChangedMs))

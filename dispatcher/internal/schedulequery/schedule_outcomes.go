@@ -44,9 +44,9 @@ func Missing(name string) bool {
 // schedule's time zone or one of its expressions cannot be parsed.
 func Outcomes(v *fsm.View, s *fsm.Schedule, p Period, now time.Time) (api.ScheduleOutcomes, error) {
 	out := api.ScheduleOutcomes{Timezone: s.Timezone, Times: []api.TimeOutcome{}}
-	zone, err := time.LoadLocation(s.Timezone)
+	zone, err := Zone(s)
 	if err != nil {
-		return out, fmt.Errorf("schedule %s: %w", s.Name, err)
+		return out, err
 	}
 	r := scheduleoutcome.Decode(v.Outcomes(s, now.UnixMilli()))
 	all := singleTimes(v, s, r)

@@ -133,3 +133,12 @@ func (q Schedules) Find(v *fsm.View) (page SchedulePage) {
 	}
 	return page
 }
+
+// Zone returns the time zone of s. If this node does not know that zone, Zone returns UTC and an error.
+func Zone(s *fsm.Schedule) (*time.Location, error) {
+	zone, err := time.LoadLocation(s.Timezone)
+	if err != nil {
+		return time.UTC, fmt.Errorf("schedule %s: %w", s.Name, err)
+	}
+	return zone, nil
+}
