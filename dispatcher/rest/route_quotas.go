@@ -152,13 +152,8 @@ func (a *authenticator) unknownUserWarnings(v *fsm.View, c *api.QuotaChange) (wa
 
 // listQueues handles GET /v1/queues.
 func (x *exchange) listQueues() {
-	consistency, ok := x.beginRead()
+	v, ok := x.readView()
 	if !ok {
-		return
-	}
-	v, err := x.srv.service.View(x.r.Context(), consistency)
-	if err != nil {
-		x.failWith(err)
 		return
 	}
 	list := query.Queues(v, x.srv.cfg.Queues, query.Usage(v))
