@@ -45,14 +45,14 @@ type inbox[ID any] struct {
 	ids []ID
 }
 
-// add queues agents for the next call to take.
+// add queues IDs for the next call to take.
 func (s *inbox[ID]) add(ids []ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ids = append(s.ids, ids...)
 }
 
-// take returns the agents that have been added since the last call.
+// take returns the IDs that have been added since the last call.
 func (s *inbox[ID]) take() []ID {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -40,7 +40,7 @@ import (
 //     end. Until its end has been reported, no other executor is started on its agent.
 //
 // A reporter belongs to the engine, which uses it on the session's goroutine or between sessions, but
-// never concurrently. Only claimRunning and the receipts that an AsyncScheduler is given may be called
+// never concurrently. Only claimed and the receipts that an AsyncScheduler is given may be used
 // from other goroutines.
 type reporter struct {
 	app       *application
@@ -51,12 +51,12 @@ type reporter struct {
 	open       map[int64]string // the open tasks (rule 1), each with the UUID of the update last reported
 	reported   taskSet          // the tasks whose end has been reported (rule 2)
 	executors  map[string]bool  // agents on which the scheduler believes an executor to be running
+	claimed    inbox[int64]     // the tasks from Fine.Running, not open yet
 
-	mu sync.Mutex // guards the fields below
+	mu sync.Mutex // guards unconfirmed
 	// unconfirmed has the ends that an AsyncScheduler has not received yet (rule 3). Each function acknowledges the
 	// task's final update to Mesos, or does nothing if no update is waiting.
 	unconfirmed map[int64]func()
-	claimed     inbox[int64] // task IDs from claimRunning, not open yet
 }
 
 func newReporter(app *application, ts FineScheduler, async AsyncScheduler) *reporter {
@@ -113,7 +113,7 @@ func (r *reporter) isOpen(id int64) bool {
 	return open
 }
 
-// openClaimed opens the tasks from claimRunning, and returns those that were not open.
+// openClaimed opens the tasks from Fine.Running, and returns those that were not open.
 func (r *reporter) openClaimed() []int64 {
 	return slices.DeleteFunc(r.claimed.take(), func(id int64) bool { return !r.reopen(id) })
 }

@@ -11,7 +11,8 @@ import (
 
 // This file selects the times for a backfill of failed or missing times. All int64 times are Unix milliseconds.
 
-// FailedBetween is like FailedTimes, but only for the times from fromMs to toMs, inclusive.
+// FailedBetween returns, in order, the times from fromMs to toMs, inclusive, that a backfill of the failed times would
+// run; see recentFailures. older is the number of other scheduled times in that period that have failed.
 func FailedBetween(v *fsm.View, s *fsm.Schedule, fromMs, toMs int64) (selected []int64, older int) {
 	r := scheduleoutcome.Decode(v.Outcomes(s, s.ChangedMs))
 	all := singleTimes(v, s, r)

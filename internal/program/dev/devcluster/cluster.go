@@ -192,7 +192,7 @@ func (c *Cluster) readyFile(name string) string {
 	return filepath.Join(c.opts.DataDir, name+".json")
 }
 
-// awaitReadyFile waits until p has written its ready file at path, and decodes the file's JSON into the given value. If
+// awaitReadyFile waits until p has written its ready file, and decodes the file's JSON into the given value. If
 // p exits first or ctx is done, the error quotes the end of p's log.
 func (c *Cluster) awaitReadyFile(ctx context.Context, p *child.Process, into any) error {
 	var raw []byte

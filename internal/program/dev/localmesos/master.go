@@ -36,6 +36,7 @@ func (m *Mesos) elect(i int) {
 	old := m.master
 	m.leader = i
 	m.master = &master{
+		// The ID is the prefix of the IDs that this master assigns, so they never collide with those of another.
 		id: uuid.NewString(), elected: time.Now(),
 		frameworks: map[string]*framework{}, completed: map[string]*framework{},
 		offers: map[string]*offer{}, recovered: map[string]bool{},
