@@ -17,10 +17,8 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
-
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/child"
-
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/child"
 )
 
 // A cluster keeps everything in its data directory: the data of each node and of Mesos, their logs under log/, a ready

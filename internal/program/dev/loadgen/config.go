@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/address"
-
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
