@@ -3,6 +3,7 @@ package rest
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
@@ -85,10 +86,30 @@ func (x *exchange) createToken() {
 	t := &fsm.Token{Name: c.Name, Role: c.Role, User: c.User, Creator: x.user}
 	secret, err := tokens.CreateToken(x.r.Context(), t, c.DurationMs)
 	if err != nil {
-		x.failToken(err)
+		x.failToken(x.adviseRenewal(c.Name, err))
 		return
 	}
 	x.replyJSONStatus(http.StatusCreated, api.CreatedToken{Name: c.Name, Secret: secret})
+}
+
+// adviseRenewal replaces the refusal of a name that is taken with one that says how to renew that token, and returns any
+// other error unchanged. The state's own message only advises another name, which would make another user, and rewording
+// it there would need a command set.
+func (x *exchange) adviseRenewal(name string, err error) error {
+	if !isRefusal(err, fsm.CodeConflict) {
+		return err
+	}
+	v, viewErr := x.srv.service.View(x.r.Context(), dispatcher.Linearizable)
+	if viewErr != nil {
+		return err
+	}
+	user := userOfToken(v, name)
+	if user == "" {
+		return err
+	}
+	return &fsm.RefusedError{Code: fsm.CodeConflict, Message: fmt.Sprintf("there is a token '%s' already. To renew it, create one "+
+		"with another name and --user %s, give that to its clients, and then revoke '%[1]s'. Without --user, the new token is "+
+		"another user, whose retries would run jobs a second time", name, user)}
 }
 
 // revokeToken handles DELETE /v1/tokens/{id}. The response names the schedules that the revocation leaves with an owner

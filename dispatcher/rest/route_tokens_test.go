@@ -68,6 +68,12 @@ func TestATokenOfTheClusterHasItsRoleAndItsUser(t *testing.T) {
 		return []string{"Authorization", "Bearer " + created.Secret}
 	}
 	ci, laptop, monitor := create(`{"name":"ci","role":"submit","user":"ann"}`), create(`{"name":"laptop","role":"submit","user":"ann"}`), create(`{"name":"monitor","role":"read"}`)
+	for name, user := range map[string]string{"ci": "ann", "monitor": "monitor"} {
+		refusal := do(s, "POST", "/v1/tokens", `{"name":"`+name+`","role":"read"}`, root...).Body.String()
+		if want := "To renew it, create one with another name and --user " + user + ","; !strings.Contains(refusal, want) {
+			t.Errorf("the refusal of a second token %s is %s, want it to say %q", name, refusal, want)
+		}
+	}
 	var driver api.SubmissionResponse
 	if err := json.Unmarshal(do(s, "POST", "/v1/submissions/create", minimal, ci...).Body.Bytes(), &driver); err != nil || !driver.Success || n.asked[0].User != "ann" {
 		t.Fatalf("got %+v %+v %v, want a successful submission by ann", driver, n.asked, err)

@@ -744,7 +744,7 @@ func (c *cluster) losesItsDisksAndKeys(t *testing.T) {
 
 // An operator creates a token with the one in the file. It works on all nodes, outlives
 // them, and ends everywhere when it is revoked.
-func TestTheRunbookCreatesAndRevokesATokenOnAllNodes(t *testing.T) {
+func TestTheRunbookCreatesRevokesAndRenewsATokenOnAllNodes(t *testing.T) {
 	t.Parallel()
 	dir := shortDir(t)
 	const first = "first-token-0123456789"
@@ -798,4 +798,17 @@ func TestTheRunbookCreatesAndRevokesATokenOnAllNodes(t *testing.T) {
 	submits("revoked", false)
 	snapshot("restore backup.snap --yes")
 	submits("restored", true)
+
+	renewal := commands(t, "Renew a token")
+	if len(renewal) != 2 {
+		t.Fatalf("the runbook has %d blocks of commands for a renewal, want one to create and one to revoke", len(renewal))
+	}
+	const try = "ha-dispatcher submit --json --run-name report --command 'sleep 600' --token-file "
+	c.onHost(t, 0, try+"ci.token")
+	c.onHost(t, 0, renewal[0])
+	c.onHost(t, 0, renewal[1])
+	submits("renewed", false)
+	if out := c.onHost(t, 0, try+"ci-2.token"); !strings.Contains(out, "attached to") {
+		t.Errorf("want a retry with the renewed token to attach to the old token's run, got:\n%s", out)
+	}
 }

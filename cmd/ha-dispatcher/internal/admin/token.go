@@ -66,7 +66,12 @@ The role says what the token allows:
     ha-dispatcher token create ci --role submit --days 90 > ci.token)
 
   # Use it
-  ha-dispatcher submit --token-file ci.token --command date`
+  ha-dispatcher submit --token-file ci.token --command date
+
+  # Renew it: the name must be new, and the user the same
+  test -s ci-2.token || (umask 077
+    ha-dispatcher token create ci-2 --user ci \
+      --role submit --days 90 > ci-2.token)`
 
 	fl := c.Flags()
 	fl.StringVar(&t.Role, "role", "", "what the token allows: read, submit or operate (required)")
