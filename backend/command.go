@@ -12,6 +12,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/taskuser"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -127,6 +128,14 @@ func (s *Settings) libraryPath() string {
 		paths = append(paths, p)
 	}
 	return mesosutil.LibraryPathPrefix(paths)
+}
+
+// withHome returns an executor's command line, preceded by the commands for Context.DefaultHome if that is set.
+func (s *Settings) withHome(line string) *string {
+	if s.context.DefaultHome {
+		line = taskuser.DefaultHome + line
+	}
+	return &line
 }
 
 // preamble returns the commands that an executor runs first: they check that its secret files exist and, in an image,

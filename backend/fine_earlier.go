@@ -35,7 +35,7 @@ func (s *Settings) earlierExecutors() []ExecutorBuilder {
 	for _, jar := range append([][]byte{s.context.TaskExecutor}, releasedJars()...) {
 		earlier := *s
 		earlier.context.TaskExecutor = jar
-		out = append(out, earlier.AgentExecutor, earlier.executorV030)
+		out = append(out, earlier.AgentExecutor, earlier.executorV070, earlier.executorV030)
 	}
 	return out
 }
@@ -50,11 +50,18 @@ func (s *Settings) runningExecutor(fingerprint uint64, e AgentExecutorSpec, reso
 	return nil
 }
 
+// executorV070 is AgentExecutor as of releases 0.4.0 to 0.7.0, whose command did not set HOME.
+func (s *Settings) executorV070(e AgentExecutorSpec) (*mesos.ExecutorInfo, error) {
+	plain := *s
+	plain.context.DefaultHome = false
+	return plain.AgentExecutor(e)
+}
+
 // executorV030 is AgentExecutor as of release 0.3.0, whose command did not depend on images or secrets.
 func (s *Settings) executorV030(e AgentExecutorSpec) (*mesos.ExecutorInfo, error) {
 	plain := *s
 	plain.container, plain.secrets = mesosutil.Container{}, mesosutil.SecretSettings{}
-	info, err := plain.AgentExecutor(e)
+	info, err := plain.executorV070(e)
 	if err != nil {
 		return nil, err
 	}

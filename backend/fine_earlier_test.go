@@ -44,7 +44,9 @@ func TestReleasedExecutorsCanStillBeDescribed(t *testing.T) {
 	var today []string
 	for name, pairs := range executorSettings {
 		for kind, jar := range map[string][]byte{"plug-in": jar, "libmesos": nil} {
-			s, err := parseSettings(Context{AppName: "app", User: "user", SparkHome: "/spark", TaskExecutor: jar, Conf: props(pairs...)}, fineGrained)
+			s, err := parseSettings(Context{
+				AppName: "app", User: "user", SparkHome: "/spark", TaskExecutor: jar, DefaultHome: true, Conf: props(pairs...),
+			}, fineGrained)
 			if err != nil {
 				t.Fatal(err)
 			}

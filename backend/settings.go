@@ -56,6 +56,8 @@ type Context struct {
 	// TaskUser replaces User for new executors. Unlike User, it also applies if Mesos already knows the framework under
 	// another user. The Docker containerizer ignores both. Optional.
 	TaskUser string
+	// DefaultHome makes the commands of Spark's executors set HOME to their user's home directory, if it is unset.
+	DefaultHome bool
 }
 
 // DefaultFailoverTimeout is how long Mesos keeps the executors while no node is subscribed, unless

@@ -4,6 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -196,4 +200,29 @@ func FuzzSettle(f *testing.F) {
 			t.Fatalf("failover timeout = %v, want at least %v", s.failoverTimeout, MinFailoverTimeout)
 		}
 	})
+}
+
+func TestExecutorsOfBothModesGetTheHomeOfTheirUser(t *testing.T) {
+	me, err := user.Current()
+	assert.NoError(t, err)
+	f := newFixture(t, nil)
+	a := app("")
+	a.SparkHome = t.TempDir()
+	assert.NoError(t, os.Mkdir(filepath.Join(a.SparkHome, "bin"), 0o755))
+	assert.NoError(t, os.WriteFile(filepath.Join(a.SparkHome, "bin/spark-class"), []byte("#!/bin/sh\nprintenv HOME\n"), 0o755))
+	spec, err := f.cfg.complete(&a)
+	assert.NoError(t, err)
+	spec.backend.Context.TaskExecutor = []byte("the jar")
+	settings, err := backend.ParseSettings(spec.backend.Context)
+	assert.NoError(t, err)
+	coarse, err := settings.Command(backend.ExecutorSpec{AppID: "app", ExecutorID: "0", Host: "h", Cores: 1, Prepare: ":;"})
+	assert.NoError(t, err)
+	fine, err := settings.AgentExecutor(backend.AgentExecutorSpec{AppID: "app", ExecutorID: "agent", Host: "h"})
+	assert.NoError(t, err)
+	for mode, line := range map[string]string{"coarse": coarse.GetValue(), "fine": fine.Command.GetValue()} {
+		cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", line)
+		cmd.Dir, cmd.Env = t.TempDir(), []string{"PATH=" + os.Getenv("PATH")}
+		out, _ := cmd.CombinedOutput() // the output says more than the exit status
+		assert.Equal(t, "HOME of a "+mode+"-grained executor", string(out), me.HomeDir+"\n")
+	}
 }

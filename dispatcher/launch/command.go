@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/bootstrap"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/taskuser"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -147,7 +148,11 @@ func (b *builder) preamble() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return b.exports() + b.exportFrameworkID() + container.RequireSecretFiles(secrets) + b.unpackForCommand(), nil
+	commands := b.exports() + b.exportFrameworkID() + container.RequireSecretFiles(secrets) + b.unpackForCommand()
+	if b.conf.KeepAgentSettings {
+		commands = taskuser.DefaultHome + commands // first, because a placeholder may name HOME
+	}
+	return commands, nil
 }
 
 // options returns the options of spark-submit that precede the properties, as shell words. class is the main class, or

@@ -2,11 +2,14 @@ package launch
 
 import (
 	"os"
+	"os/user"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 const (
@@ -211,4 +214,27 @@ print(get("spark.from"), get("spark.own"), get("spark.my.password"), get("spark.
 			t.Errorf("runs = %q, want %q", got, want)
 		}
 	})
+}
+
+func TestOnlyADriverWithoutAHomeGetsThatOfItsUser(t *testing.T) {
+	me, err := user.Current()
+	assert.NoError(t, err)
+	const printHome = `printenv HOME`
+	for _, tc := range []struct {
+		name       string
+		properties props
+		agent      []string
+		want       string
+	}{
+		{"Spark", nil, nil, me.HomeDir},
+		{"a command", props{KeyCommand: printHome}, nil, me.HomeDir},
+		{"a placeholder", props{KeyCommand: "printenv CACHE", "spark.mesos.driverEnv.CACHE": "{{HOME}}"}, nil, me.HomeDir},
+		{"set by the user", props{"spark.mesos.driverEnv.HOME": "/my home"}, nil, "/my home"},
+		{"set by the agent", nil, []string{"HOME=/agent"}, "/agent"},
+		{"empty", nil, []string{"HOME="}, ""},
+	} {
+		cmd := newSandbox(t, printHome).driver(t, forms["home"], tc.properties)
+		cmd.Env = append(cmd.Env, tc.agent...)
+		assert.Equal(t, tc.name+": HOME", output(t, cmd), tc.want+"\n")
+	}
 }

@@ -1,6 +1,6 @@
 // Package taskuser has the checks for spark.mesos.dispatcher.taskUser that drivers and executors share. That property
 // makes jobs run as another Unix user than the nodes, so that they cannot read a node's files. The checks reject the
-// jobs that would get around it.
+// jobs that would get around it. The package also gives a task the home directory of its user.
 package taskuser
 
 import (
@@ -11,6 +11,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
+
+// DefaultHome has the shell commands that set HOME to the home directory of the task's user, unless it is set or that
+// user has none. Mesos does not set it, and only the agent or the image knows the directory. Without HOME, dash leaves a
+// bare ~ as it is, so the commands expand ~NAME.
+//
+// They are part of a fine-grained executor's command, so a change needs the released form in backend/fine_earlier.go.
+const DefaultHome = `[ "${HOME+1}" ] || { HOME=$(exec 2>/dev/null; user=$(command -p id -un) && eval "echo ~$user"); ` +
+	`case $HOME in /*) export HOME ;; *) unset HOME ;; esac; }; `
 
 // IsPrivileged reports whether the Unix user name could read this node's files, because it is nodeUser or root, or
 // another name for the user ID of root or of this process.
