@@ -94,6 +94,8 @@ var airflowScenarios = []struct {
 	{"worker", airflowWays, airflowTask.loseWorker},
 	{"success", airflowWays, airflowTask.loseWorkerAfterSuccess},
 	{"mapped", []string{"plain", "deferred"}, airflowTask.runMapped},
+	{"sigterm", []string{"plain"}, airflowTask.leaveOnSIGTERM},
+	{"several", []string{"plain", "deferred"}, airflowTask.runSeveralJobs},
 }
 
 // Airflow's own scheduler runs jobs on a cluster with TLS and tokens. The jobs count their starts.
@@ -117,6 +119,7 @@ func TestRealAirflowRunsEachJobOnce(t *testing.T) {
 		}
 	}
 	playing.Wait()
+	t.Run("labels", func(t *testing.T) { a.task("plain", "retry").checkLabels(t, c, 2) })
 	t.Run("leader", func(t *testing.T) { a.loseLeader(t, c) })
 	t.Run("triggerer", func(t *testing.T) { a.loseTriggerers(t, triggerer) })
 	a.checkTokenIsHidden(t)
@@ -187,6 +190,30 @@ func (k airflowTask) runMapped(t *testing.T) {
 	k.ran(t, 2)
 }
 
+// leaveOnSIGTERM signals the task's supervisor, as a deployment does. The retry attaches, and a clear still replaces the driver.
+func (k airflowTask) leaveOnSIGTERM(t *testing.T) {
+	k.awaitWatching(t, 1, 1)
+	assert.NoError(t, syscall.Kill(k.pids(t, "worker")[0], syscall.SIGTERM))
+	k.awaitWatching(t, 2, 1)
+	k.awaitLogs(t, 2, 1, "attached to driver-")
+	k.clear(t)
+	k.exit(t, 2, 0)
+	k.succeeds(t, 3, 2)
+}
+
+// runSeveralJobs has one task execute the operator several times: in a loop, or again after each deferral.
+func (k airflowTask) runSeveralJobs(t *testing.T) {
+	k.exit(t, 1, 0)
+	k.exit(t, 2, 0)
+	if k.way == "deferred" {
+		k.succeeds(t, 1, 2)
+		return
+	}
+	k.exit(t, 3, 0)
+	k.succeeds(t, 3, 3)
+	k.awaitLogs(t, 2, 1, "Job 2 of this task has not run")
+}
+
 func (a *airflowInstallation) loseLeader(t *testing.T, c *cluster) {
 	for _, way := range airflowWays {
 		a.task(way, "leader").trigger(t)
@@ -219,6 +246,13 @@ func (a *airflowInstallation) loseTriggerers(t *testing.T, first int) {
 	assert.NoError(t, syscall.Kill(-second, syscall.SIGKILL))
 	k.exit(t, 1, 0)
 	k.succeeds(t, 1, 1)
+}
+
+func (k airflowTask) checkLabels(t *testing.T, c *cluster, drivers int) {
+	t.Helper()
+	run := strings.NewReplacer(`"`, `""`, "'", `'\''`).Replace(airflowRunID) // a field of CSV, in the shell's single quotes
+	out := c.shell(t, `ha-dispatcher list --quiet --label 'airflow.dag:`+k.dag+`,airflow.task:report,"airflow.run:`+run+`"'`, true)
+	assert.Equal(t, "drivers with the labels of "+k.dag, strings.Count(out, "driver-"), drivers)
 }
 
 func (k airflowTask) checkLink(t *testing.T, c *cluster) {

@@ -3,16 +3,20 @@ import signal
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta, timezone
+from pathlib import Path
 from typing import Any
 from unittest.mock import Mock, patch
 
 import pytest
 from airflow.sdk import Context
-from airflow.sdk.exceptions import AirflowException, TaskDeferralError, TaskDeferralTimeout, TaskDeferred
+from airflow.sdk.exceptions import AirflowException, AirflowTaskTimeout, TaskDeferralError, TaskDeferralTimeout, TaskDeferred
 from conftest import Answer, Binary, ended, submitted
 
 from ha_dispatcher_airflow import _arguments, operators
 from ha_dispatcher_airflow.operators import HaDispatcherSubmitOperator
+
+LABELS = "spark.mesos.driver.labels"
+AIRFLOWS_LABELS = "airflow.dag:dag,airflow.task:task,airflow.run:a 'run'"
 
 
 def operator(**arguments: Any) -> HaDispatcherSubmitOperator:
@@ -20,10 +24,14 @@ def operator(**arguments: Any) -> HaDispatcherSubmitOperator:
     return HaDispatcherSubmitOperator(task_id="task", **arguments)
 
 
-def context(try_number: int = 1, max_tries: int = 0) -> Context:
+def context(try_number: int = 1, max_tries: int = 0, xcoms: dict[str, object] | None = None, **fields: object) -> Context:
+    """Return what Airflow gives to a task each time that it starts or resumes a try."""
+    stored = {"driver_id": "driver-1"} if xcoms is None else xcoms
     ti = Mock(dag_id="dag", task_id="task", map_index=3, run_id="a 'run'", try_number=try_number, max_tries=max_tries)
+    ti.configure_mock(**fields)
     ti.start_date = datetime.now(timezone.utc) - timedelta(hours=1)
-    ti.xcom_pull.return_value = "driver-1"
+    ti.xcom_pull.side_effect = lambda key, **_: stored.get(key)
+    ti.xcom_push.side_effect = stored.__setitem__
     return Context(ti=ti, dag_run=Mock(start_date="DATE"), ds="2026-12-17")
 
 
@@ -51,6 +59,7 @@ def test_arguments_are_rendered_and_stay_text(binary: Binary) -> None:
         *("--json", "--run-name=dag/task/3/a 'run'", "--run-generation=0/DATE", "--supersede", "--kill-on-signal"),
         *("--class=App", "--name=--dry-run"),
         *("--conf=a=2026-12-17, $x", "--conf=b=true", "--env=DAY=2026-12-17", "--queue", "etl"),
+        f"--conf={LABELS}={AIRFLOWS_LABELS}",
         *("--", "app.jar", "--wait", "2026-12-17", "1", ""),
     ]
 
@@ -178,3 +187,125 @@ def test_resuming_needs_only_the_event(binary: Binary) -> None:
 def test_a_wrong_program_names_the_argument(binary: Binary, program: str) -> None:
     with pytest.raises((AirflowException, FileNotFoundError), match="argument binary"):
         operator(binary=program).execute(context())
+
+
+def last_values(binary: Binary, prefix: str) -> list[str]:
+    """Return the value of a flag in each submission."""
+    return [[arg for arg in call["args"] if arg.startswith(prefix)][-1].removeprefix(prefix) for call in binary.calls("submit")]
+
+
+def run_names(binary: Binary) -> list[str]:
+    return [name.removeprefix("dag/task/").removesuffix("/a 'run'") for name in last_values(binary, "--run-name=")]
+
+
+def test_each_try_numbers_its_jobs_whichever_operator_executes_them(binary: Binary) -> None:
+    xcoms: dict[str, object] = {}
+    reused = operator()
+    for current in (context(1, xcoms=xcoms), context(2, xcoms=xcoms), context(2, map_index=4)):
+        for task in (reused, reused, operator()):
+            task.execute(current.copy())
+    assert run_names(binary) == ["3", "3#2", "3#3", "3", "3#2", "3#3", "4", "4#2", "4#3"]
+
+
+def test_the_count_of_jobs_survives_a_deferral(binary: Binary) -> None:
+    xcoms: dict[str, object] = {}
+    for _ in range(3):
+        with pytest.raises(TaskDeferred):
+            operator(deferrable=True).execute(context(xcoms=xcoms))
+    assert run_names(binary) == ["3", "3#2", "3#3"]
+
+
+def test_a_task_that_repeats_a_failed_job_keeps_its_run(binary: Binary) -> None:
+    current = context()
+    binary.answer("status", ended("FAILED"))
+    for application in ("a.jar", "b.jar", "a.jar"):
+        with pytest.raises(AirflowException, match="FAILED"):
+            operator(application=application).execute(current)
+    assert run_names(binary) == ["3", "3#2", "3"]
+
+
+@pytest.mark.parametrize(("run", "max_tries", "killed"), [("succeeded", 0, set()), ("attached", 1, set()), ("attached", 0, {"driver-1"})])
+def test_only_a_later_job_fails_if_its_run_has_another(binary: Binary, run: str, max_tries: int, killed: set[str]) -> None:
+    binary.answer("submit", Answer({"submissionId": "driver-1", "run": run, "differences": ["arguments", "properties"]}))
+    current = context(max_tries=max_tries)
+    assert operator().execute(current) == "driver-1"
+    with pytest.raises(AirflowException, match=r"Job 2 of this task has not run.* driver-1 .*arguments, properties"):
+        operator().execute(current)
+    assert binary.killed() == killed
+
+
+def test_an_operator_waits_in_the_worker_if_its_task_cannot_resume(binary: Binary) -> None:
+    assert operator(deferrable=True).execute(context(task=object())) == "driver-1"
+
+
+@pytest.mark.parametrize(("run_id", "label"), [("manual__09:30,x", r"manual__09\:30\,x"), ("a\\b\\", r"a\b_")])
+def test_any_id_of_a_dag_run_makes_a_label(binary: Binary, run_id: str, label: str) -> None:
+    operator().execute(context(run_id=run_id))
+    assert last_values(binary, f"--conf={LABELS}=") == [f"airflow.dag:dag,airflow.task:task,airflow.run:{label}"]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "own"),
+    [
+        ({"conf": {LABELS: "a:conf"}, "options": ["--properties-file=plain"]}, ",a:conf"),
+        ({"conf": {LABELS: "a:conf"}, "options": ["--conf", f"{LABELS}=a:option"]}, ",a:option"),
+        ({"options": [f"-c{LABELS}=a:short"]}, ",a:short"),
+        ({"options": ["--properties-file", "plain", "--extra-properties-file=none", "--load-spark-defaults"]}, ",a:file,b:c"),
+        ({"options": ["--properties-file=none", "--load-spark-defaults"]}, ",a:default"),
+        ({"options": ["--properties-file=none"]}, ""),
+    ],
+)
+def test_a_job_keeps_its_own_labels(binary: Binary, monkeypatch: pytest.MonkeyPatch, arguments: dict[str, object], own: str) -> None:
+    monkeypatch.chdir(binary.directory)
+    monkeypatch.setenv("SPARK_CONF_DIR", ".")
+    Path("plain").write_text(f"{LABELS} = a:file,b:c \r\n# {LABELS} a:comment\n")
+    Path("none").write_text("spark.password x\n")
+    Path("spark-defaults.conf").write_text(f"{LABELS} a:default")
+    operator(**arguments).execute(context())
+    assert last_values(binary, f"--conf={LABELS}=") == [AIRFLOWS_LABELS + own]
+
+
+@pytest.mark.parametrize("content", [f"{LABELS} a:b,\\\n c:d".encode(), f"{LABELS} a:b".encode("utf-16"), None])
+def test_labels_that_cannot_be_read_are_not_replaced(binary: Binary, content: bytes | None) -> None:
+    path = binary.directory / "properties"
+    if content:
+        path.write_bytes(content)
+    else:
+        os.mkfifo(path)
+    operator(options=[f"--properties-file={path}"]).execute(context())
+    assert LABELS not in str(binary.calls("submit")[0]["args"])
+
+
+@pytest.mark.parametrize("during", ["submit", "cluster", "status"])
+def test_sigterm_can_leave_the_driver_for_the_retry(binary: Binary, stoppable: HaDispatcherSubmitOperator, during: str) -> None:
+    stoppable.kill_on_sigterm = False
+    binary.answer(during, replace(submitted(), signal_parent=signal.SIGTERM, hang=during != "cluster"))
+    with pytest.raises(AirflowException, match="stopped the task"):
+        stoppable.execute(context(try_number=1, max_tries=1))
+    assert not binary.killed()
+
+
+def test_sigterm_always_kills_the_driver_of_the_last_try(binary: Binary, stoppable: HaDispatcherSubmitOperator) -> None:
+    stoppable.kill_on_sigterm = False
+    binary.answer("status", Answer(signal_parent=signal.SIGTERM, hang=True))
+    with pytest.raises(AirflowException, match="stopped the task"):
+        stoppable.execute(context(try_number=2, max_tries=1))
+    assert binary.killed() == {"driver-1"}
+
+
+@pytest.mark.parametrize("kill_on_sigterm", [True, False])
+def test_a_timeout_kills_the_driver_once(binary: Binary, kill_on_sigterm: bool) -> None:
+    def time_out(*_: object) -> None:
+        raise AirflowTaskTimeout
+
+    task = operator(kill_on_sigterm=kill_on_sigterm)
+    binary.answer("status", Answer(signal_parent=signal.SIGALRM, hang=True))
+    previous = signal.signal(signal.SIGALRM, time_out)
+    try:
+        with pytest.raises(AirflowTaskTimeout):
+            task.execute(context(max_tries=1))
+    finally:
+        signal.signal(signal.SIGALRM, previous)
+    assert binary.killed() == {"driver-1"}, "inside a @task, Airflow calls no on_kill"
+    task.on_kill()
+    assert len(binary.calls("kill")) == 1

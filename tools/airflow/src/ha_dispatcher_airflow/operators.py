@@ -11,8 +11,10 @@ from airflow.sdk.configuration import conf as airflow_conf
 from airflow.sdk.exceptions import AirflowException, AirflowTaskTimeout, TaskDeferralTimeout
 
 from ha_dispatcher_airflow._arguments import mask_secrets, pairs, text, words
+from ha_dispatcher_airflow._labels import UnknownLabelsError, label_option
 from ha_dispatcher_airflow._outcome import UNKNOWN, Outcome, outcome_of
 from ha_dispatcher_airflow._process import Process
+from ha_dispatcher_airflow._runs import jobs_of, run_flags
 from ha_dispatcher_airflow.hooks import HaDispatcherHook
 from ha_dispatcher_airflow.links import DRIVER_URL, DriverLink
 from ha_dispatcher_airflow.triggers import DriverTrigger
@@ -47,6 +49,7 @@ class HaDispatcherSubmitOperator(BaseOperator):
     :param conn_id: the Connection to the cluster
     :param binary: the name or path of the program, on workers and triggerers
     :param deferrable: wait in the triggerer, without holding a worker
+    :param kill_on_sigterm: if False, SIGTERM leaves the driver for the next try to attach to. Timeouts and the last try still kill it
     """
 
     template_fields: Sequence[str] = (
@@ -76,6 +79,7 @@ class HaDispatcherSubmitOperator(BaseOperator):
         conn_id: str = HaDispatcherHook.default_conn_name,
         binary: str = "ha-dispatcher",
         deferrable: bool = _DEFAULT_DEFERRABLE,
+        kill_on_sigterm: bool = True,
         **kwargs: Any,
     ) -> None:
         super().__init__(**kwargs)
@@ -90,7 +94,9 @@ class HaDispatcherSubmitOperator(BaseOperator):
         self.conn_id = conn_id
         self.binary = binary
         self.deferrable = deferrable
+        self.kill_on_sigterm = kill_on_sigterm
         self._submission: Process | None = None
+        self._leaves_driver = False  # what on_kill does
         self._stopped = False
 
     @cached_property
@@ -99,14 +105,42 @@ class HaDispatcherSubmitOperator(BaseOperator):
 
     def execute(self, context: Context) -> str:
         self._mask_secrets()
-        driver_id, run = self._submit(context)
+        arguments = self._job_arguments(context)
+        self._submission = None
+        self._leaves_driver = not self.kill_on_sigterm and not _is_last_try(context)
+        try:
+            with jobs_of(context).ordinal(arguments) as ordinal:
+                return self._run(context, ordinal, arguments)
+        except AirflowTaskTimeout:
+            # Airflow's own call of on_kill looks like SIGTERM, and doesn't reach an operator inside another task.
+            self._leaves_driver = False
+            self.on_kill()
+            self._submission = None
+            raise
+
+    def _run(self, context: Context, ordinal: int, arguments: Sequence[str]) -> str:
+        reply = self._submit([*run_flags(context, ordinal), *arguments])
+        driver_id = reply["submissionId"]
+        # With differences, nothing has started. Unlike --require-same-job, this check works with any release of the binary, and lets a
+        # clear replace a live driver with a repaired job.
+        if ordinal > 1 and reply.get("differences"):
+            if reply["run"] == "attached" and _is_last_try(context):
+                self._kill(driver_id)
+            raise AirflowException(
+                f"Job {ordinal} of this task has not run, because an earlier try has submitted {driver_id} in its place, which "
+                f"differs in: {', '.join(reply['differences'])}. Each try must execute the same jobs in the same order. "
+                "To run all of them again, clear the task"
+            )
         with self._killing_unless_retried(context, driver_id):
-            return self._await(context, driver_id, run)
+            jobs_of(context).save(context)
+            return self._await(context, driver_id, reply["run"])
 
     def _await(self, context: Context, driver_id: str, run: str) -> str:
         self._publish(context, driver_id)
         self._fail_if_stopped()
-        if self.deferrable and run != "succeeded":
+        # Airflow resumes the task's own operator. That of a @task, for example, could not go on.
+        can_resume = hasattr(context["ti"].task, "execute_complete")
+        if self.deferrable and can_resume and run != "succeeded":
             self.defer(
                 trigger=DriverTrigger(driver_id, self.conn_id, self.binary),
                 method_name="execute_complete",
@@ -134,9 +168,13 @@ class HaDispatcherSubmitOperator(BaseOperator):
             raise
 
     def on_kill(self) -> None:
-        """Kill the driver, and wait for its end."""
+        """Kill the driver and wait for its end, or leave it for the next try."""
         self._stopped = True
         if self._submission is None:
+            return
+        if self._leaves_driver:
+            self._submission.stop()  # if it went on, it could supersede the driver of a later clear
+            self.log.warning("Leaving the driver for the next try. If the task was marked as failed or successful, kill it yourself")
             return
         if not self._submission.wait(_SECONDS_FOR_LAST_REPLY):  # only its reply names the driver of an earlier try
             self._submission.terminate()  # if it has sent its request, it kills the driver, even after the task is gone
@@ -155,7 +193,7 @@ class HaDispatcherSubmitOperator(BaseOperator):
         except (DriverFailedError, TaskDeferralTimeout):
             raise
         except Exception:
-            if context["ti"].try_number > context["ti"].max_tries and not self._stopped:
+            if _is_last_try(context) and not self._stopped:
                 self._kill(driver_id)
             raise
 
@@ -163,10 +201,10 @@ class HaDispatcherSubmitOperator(BaseOperator):
         mask_secrets(pairs("conf", self.conf))
         mask_secrets(pairs("env_vars", self.env_vars))
 
-    def _submit(self, context: Context) -> tuple[str, str]:
-        """Return the id of the run's driver, and what the cluster has decided: started, attached or succeeded."""
+    def _submit(self, arguments: Sequence[str]) -> dict[str, Any]:
+        """Return the reply. It has the id of the run's driver, and what the cluster has decided: started, attached or succeeded."""
         self._fail_if_stopped()
-        self._submission = self.hook.start("submit", "--json", *_run_flags(context), *self._job_arguments(), detached=True)
+        self._submission = self.hook.start("submit", "--json", *arguments, detached=True)
         if self._stopped:  # on_kill came just too early to see the submission
             self.on_kill()
         self._submission.wait()
@@ -179,9 +217,9 @@ class HaDispatcherSubmitOperator(BaseOperator):
         if "run" not in reply:
             raise AirflowException(f"{self.binary} has not answered as ha-dispatcher does; check the argument binary")
         self.log.info("%s: %s", reply["submissionId"], reply["run"])
-        return reply["submissionId"], reply["run"]
+        return reply
 
-    def _job_arguments(self) -> list[str]:
+    def _job_arguments(self, context: Context) -> list[str]:
         if bool(self.application) == bool(self.command):
             raise ValueError("set either application or command")
         values = {"--command": self.command, "--class": self.java_class, "--name": self.name}
@@ -193,6 +231,10 @@ class HaDispatcherSubmitOperator(BaseOperator):
             if flag in _RESERVED_OPTIONS:
                 raise ValueError(f"options cannot contain {flag}, because the operator decides that")
             arguments.append(option)
+        try:
+            arguments.append(label_option(context, arguments))
+        except UnknownLabelsError as error:
+            self.log.warning("The driver gets no labels from Airflow, because they could replace its own: %s", error)
         arguments.append("--")
         if self.application:
             arguments.append(str(self.application))
@@ -231,11 +273,18 @@ class HaDispatcherSubmitOperator(BaseOperator):
                 self.log.info("%s", line)
 
         # Only without --json does the command say what the driver is waiting for.
-        _finish(self.hook.start("status", "--wait", driver_id, on_stderr=log_progress))
+        self._finish(self.hook.start("status", "--wait", driver_id, on_stderr=log_progress))
         self._fail_if_stopped()
         status = self.hook.start("status", "--wait", "--json", driver_id)
-        _finish(status)
+        self._finish(status)
         return outcome_of(status)
+
+    def _finish(self, process: Process) -> None:
+        try:
+            while not process.wait(0.1):
+                self._fail_if_stopped()  # a driver that is left running would keep the command waiting
+        finally:
+            process.stop()
 
     @contextmanager
     def _logging_output(self, driver_id: str) -> Iterator[None]:
@@ -267,29 +316,14 @@ class HaDispatcherSubmitOperator(BaseOperator):
             raise AirflowException("Airflow has stopped the task")
 
 
-def _run_flags(context: Context) -> list[str]:
-    """Name the task's run, in the same way as the command in docs/workflows.md."""
-    ti = context["ti"]
-    return [
-        f"--run-name={ti.dag_id}/{ti.task_id}/{ti.map_index}/{ti.run_id}",
-        # A clear raises max_tries, and a retry doesn't. The date tells a deleted DAG run from a new one with the same id.
-        f"--run-generation={ti.max_tries}/{context['dag_run'].start_date}",
-        "--supersede",
-        "--kill-on-signal",
-    ]
+def _is_last_try(context: Context) -> bool:
+    return context["ti"].try_number > context["ti"].max_tries
 
 
 def _published_id(context: Context) -> str:
     """Return the driver of a deferred task. Neither a failed trigger nor `airflow dags test` passes on the arguments of a deferral."""
     ti = context["ti"]
     return str(ti.xcom_pull(task_ids=ti.task_id, key=DRIVER_ID, map_indexes=ti.map_index))
-
-
-def _finish(process: Process) -> None:
-    try:
-        process.wait()
-    finally:
-        process.stop()
 
 
 def _result(driver_id: str, outcome: Outcome) -> str:

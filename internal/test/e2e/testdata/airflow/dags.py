@@ -7,8 +7,9 @@ from pathlib import Path
 from typing import Any
 
 from airflow.providers.standard.sensors.time_delta import TimeDeltaSensor
-from airflow.sdk import DAG, Context, get_parsing_context
+from airflow.sdk import DAG, Context, get_current_context, get_parsing_context, task
 
+from ha_dispatcher_airflow._outcome import Outcome
 from ha_dispatcher_airflow.operators import HaDispatcherSubmitOperator
 
 HOME = Path(os.environ["AIRFLOW_HOME"])
@@ -41,7 +42,26 @@ SCENARIOS: dict[str, dict[str, Any]] = {
     "leader": {},
     "triggerer": {},
     "mapped": {},
+    "sigterm": {"retries": 2, "pre_execute": record_worker, "kill_on_sigterm": False},
+    "several": {"retries": 2},
 }
+
+
+class DefersTwice(HaDispatcherSubmitOperator):
+    def execute_complete(self, context: Context, event: Outcome) -> str:
+        driver_id = super().execute_complete(context, event)
+        if context["ti"].xcom_pull(key="first"):
+            return driver_id
+        context["ti"].xcom_push("first", driver_id)
+        return self.execute(context)
+
+
+def load_tables(command: str) -> None:
+    """The first try dies after two jobs. The second has another table in second place, and the third adds one."""
+    context = get_current_context()
+    for table in {1: "ab", 2: "ac", 3: "abc"}[context["ti"].try_number]:
+        HaDispatcherSubmitOperator(task_id="load", command=f"{command} {table}", deferrable=True).execute(context)
+    die_on_first_try(context, None)
 
 
 def add_task(way: str, scenario: str) -> None:
@@ -51,10 +71,14 @@ def add_task(way: str, scenario: str) -> None:
         exec(example.replace("--upload /opt/jobs/report.py", f'--command="{command}"'), {})
     elif (way, scenario) == ("deferred", "worker"):
         DiesBeforeDeferring(task_id="report", command=command, deferrable=True)
+    elif (way, scenario) == ("deferred", "several"):
+        DefersTwice(task_id="report", command=command, deferrable=True)
+    elif scenario == "several":
+        task(task_id="report")(load_tables)(command)
     elif scenario == "mapped":
-        task = HaDispatcherSubmitOperator.partial(task_id="report", deferrable=way == "deferred")
+        mapped = HaDispatcherSubmitOperator.partial(task_id="report", deferrable=way == "deferred")
         # flock makes the two jobs take turns.
-        task.expand(command=[command.replace("exec", f"exec flock {HOME}/jobs/{way}.lock", 1)] * 2)
+        mapped.expand(command=[command.replace("exec", f"exec flock {HOME}/jobs/{way}.lock", 1)] * 2)
     else:
         template = command.replace(f"{way}_{scenario}", "{{ ti.dag_id }}")
         HaDispatcherSubmitOperator(task_id="report", command=template, deferrable=way == "deferred")

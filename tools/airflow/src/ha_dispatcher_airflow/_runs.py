@@ -1,0 +1,67 @@
+"""Names the runs of a task that executes the operator more than once."""
+
+import threading
+import weakref
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+
+from airflow.sdk import Context
+
+JOB_COUNT = "job_count"
+
+
+class Jobs:
+    """Numbers the jobs of one try, whichever operators execute them. The next try starts at 1 again, and so finds the same runs."""
+
+    def __init__(self, count: int) -> None:
+        self._count = count
+        self._unfinished: dict[tuple[str, ...], int] = {}
+
+    @contextmanager
+    def ordinal(self, arguments: Sequence[str]) -> Iterator[int]:
+        """Yield a job's ordinal. A task that catches a failure and repeats the job gets the same one, as a retry would."""
+        job = tuple(arguments)
+        with _lock:
+            ordinal = self._unfinished.pop(job, None)
+            if ordinal is None:
+                self._count += 1
+                ordinal = self._count
+        try:
+            yield ordinal
+        except Exception:
+            self._unfinished[job] = ordinal
+            raise
+
+    def save(self, context: Context) -> None:
+        """Keep the count for the process that resumes this try after a deferral."""
+        context["ti"].xcom_push(JOB_COUNT, {"try": context["ti"].try_number, "jobs": self._count})
+
+
+_lock = threading.Lock()
+_jobs_by_instance: dict[int, Jobs] = {}
+
+
+def jobs_of(context: Context) -> Jobs:
+    """Return the jobs of the current try. Airflow makes a new task instance each time that it starts or resumes one."""
+    ti = context["ti"]
+    with _lock:
+        if id(ti) not in _jobs_by_instance:
+            saved = ti.xcom_pull(task_ids=ti.task_id, key=JOB_COUNT, map_indexes=ti.map_index)
+            is_resumed = isinstance(saved, dict) and saved.get("try") == ti.try_number
+            _jobs_by_instance[id(ti)] = Jobs(saved["jobs"] if is_resumed else 0)
+            weakref.finalize(ti, _jobs_by_instance.pop, id(ti))
+        return _jobs_by_instance[id(ti)]
+
+
+def run_flags(context: Context, ordinal: int) -> list[str]:
+    """Name a job's run. The first has the same name as with the command in docs/workflows.md."""
+    ti = context["ti"]
+    # After the DAG run's id, which can be any text, the ordinal could make the name of another DAG run's first job.
+    suffix = f"#{ordinal}" if ordinal > 1 else ""
+    return [
+        f"--run-name={ti.dag_id}/{ti.task_id}/{ti.map_index}{suffix}/{ti.run_id}",
+        # A clear raises max_tries, and a retry doesn't. The date tells a deleted DAG run from a new one with the same id.
+        f"--run-generation={ti.max_tries}/{context['dag_run'].start_date}",
+        "--supersede",
+        "--kill-on-signal",
+    ]
