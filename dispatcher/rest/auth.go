@@ -71,10 +71,7 @@ func (a *authenticator) check(x *exchange) *failure {
 		source = remoteIP(x.r.RemoteAddr)
 	}
 	if len(cfg.AllowedNetworks) > 0 && !inNetworks(source, cfg.AllowedNetworks) {
-		return &failure{
-			status: http.StatusForbidden, outcome: notExecuted,
-			message: "Requests from this network address are not allowed.",
-		}
+		return refuse(http.StatusForbidden, "Requests from this network address are not allowed.")
 	}
 	requiredRole := x.requiredRole()
 	if requiredRole == rolePublic {
@@ -100,10 +97,8 @@ func (a *authenticator) check(x *exchange) *failure {
 	case x.role.Includes(requiredRole), anonymousRead:
 		return nil
 	case x.role != "":
-		return &failure{
-			status: http.StatusForbidden, outcome: notExecuted,
-			message: fmt.Sprintf("This needs the role '%s', but '%s' has the role '%s'.", requiredRole, x.user, x.role),
-		}
+		return refuse(http.StatusForbidden,
+			fmt.Sprintf("This needs the role '%s', but '%s' has the role '%s'.", requiredRole, x.user, x.role))
 	case x.route.spark && x.fromTrustedNetwork(): // spark-submit cannot send credentials
 		x.role, x.authMethod = fsm.RoleSubmit, "network"
 		return nil
@@ -204,11 +199,9 @@ func (c AuthConfig) checkHost(r *http.Request) *failure {
 	if slices.ContainsFunc(c.HostNames, func(known string) bool { return normalizeHost(known) == name }) {
 		return nil
 	}
-	return &failure{
-		status: http.StatusForbidden, outcome: notExecuted,
-		message: "This node does not accept the host name '" + wording.Truncate(name) + "'. If the name is right, start the node with " +
-			"'--allow-host " + wording.Truncate(name) + "', or use its IP address.",
-	}
+	return refuse(http.StatusForbidden,
+		"This node does not accept the host name '"+wording.Truncate(name)+"'. If the name is right, start the node with "+
+			"'--allow-host "+wording.Truncate(name)+"', or use its IP address.")
 }
 
 // normalizeHost returns the host in a Host header in lower case, without a port, brackets or a trailing dot.
@@ -245,11 +238,8 @@ func (x *exchange) requireLogin() *failure {
 
 // unauthorized returns the failure with status 401 that asks the client for valid credentials.
 func (x *exchange) unauthorized() *failure {
-	f := &failure{
-		status: http.StatusUnauthorized, outcome: notExecuted,
-		message: "Authentication is required: send a token of this server as 'Authorization: Bearer <token>' " +
-			"or as a Basic password, or use a client certificate where those are accepted.",
-	}
+	f := refuse(http.StatusUnauthorized, "Authentication is required: send a token of this server as 'Authorization: Bearer <token>' "+
+		"or as a Basic password, or use a client certificate where those are accepted.")
 	if x.route == pagesRoute || x.route == loginRoute {
 		f.message = "Authentication is required: load this page again, and enter a token as the password."
 	}

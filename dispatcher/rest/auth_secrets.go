@@ -134,10 +134,7 @@ func (x *exchange) checkAppOwner() *failure {
 		return noSuchApp()
 	// Callers without a user have already been rejected by authenticator.check.
 	case x.user == "" || x.user != cmp.Or(a.Owner.GetUser(), a.RegisteredBy):
-		return &failure{
-			status: http.StatusForbidden, outcome: notExecuted,
-			message: "This application belongs to somebody else: you need the role 'operate'.",
-		}
+		return refuse(http.StatusForbidden, "This application belongs to somebody else: you need the role 'operate'.")
 	}
 	return nil
 }

@@ -85,7 +85,7 @@ func (x *exchange) failWith(err error) {
 // mistake of the client and gets status 400, where failWith would report an internal error.
 func (x *exchange) failChange(err error) {
 	if isRefusal(err, fsm.CodeMalformed) {
-		x.fail(&failure{status: http.StatusBadRequest, outcome: notExecuted, message: malformedPrefix + err.Error()})
+		x.fail(refuse(http.StatusBadRequest, malformedPrefix+err.Error()))
 		return
 	}
 	x.failWith(err)
@@ -110,37 +110,45 @@ func badRequest(format string, args ...any) *failure {
 	return &failure{status: http.StatusBadRequest, message: malformedPrefix + fmt.Sprintf(format, args...)}
 }
 
-// tryAgain returns a failure with status 503, for a request that was not executed and that the client should retry.
-func tryAgain(reason string) *failure {
+// refuse returns the failure of a request that was certainly not executed.
+func refuse(status int, message string) *failure {
+	return &failure{status: status, outcome: notExecuted, message: message}
+}
+
+// unavailable returns the failure of a request that was not executed, and may be retried. The details continue the
+// message's first sentence, so they begin with a colon.
+func unavailable(details string) *failure {
 	return &failure{
 		status: http.StatusServiceUnavailable, outcome: notExecuted, retryAfter: "1",
-		message: "The request was not executed: " + reason + "; try again shortly.",
+		message: "The request was not executed" + details,
 	}
+}
+
+// tryAgain returns a failure with status 503, for a request that was not executed and that the client should retry.
+func tryAgain(reason string) *failure {
+	return unavailable(": " + reason + "; try again shortly.")
 }
 
 // cannotDetermine is like tryAgain, for a request that depends on a linearizable read that has failed with err.
 // question says what the read was to find out, such as "whether the token is valid".
 func cannotDetermine(question string, err error) *failure {
-	f := tryAgain("this node cannot tell at the moment " + question)
 	if reason := noClusterReason(err); reason != "" {
-		f.message = "The request was not executed" + reason
-	} else if errors.Is(err, raftstore.ErrRemoved) {
-		f.message = "The request was not executed: " + err.Error()
+		return unavailable(reason)
 	}
-	return f
+	if errors.Is(err, raftstore.ErrRemoved) {
+		return unavailable(": " + err.Error())
+	}
+	return tryAgain("this node cannot tell at the moment " + question)
 }
 
 // bodyTooLarge returns the failure for a body of more than limit bytes.
 func bodyTooLarge(limit int64) *failure {
-	return &failure{
-		status: http.StatusRequestEntityTooLarge, outcome: notExecuted,
-		message: fmt.Sprintf("The request body exceeds this server's limit of %d bytes.", limit),
-	}
+	return refuse(http.StatusRequestEntityTooLarge, fmt.Sprintf("The request body exceeds this server's limit of %d bytes.", limit))
 }
 
 // notImplemented returns a failure with status 501, for a request that this node's Dispatcher doesn't support.
 func notImplemented(message string) *failure {
-	return &failure{status: http.StatusNotImplemented, message: message, outcome: notExecuted}
+	return refuse(http.StatusNotImplemented, message)
 }
 
 // classify returns the error response for err. isWrite says whether the request may change state. A write must never look
@@ -164,16 +172,13 @@ func classify(err error, isWrite bool) *failure {
 	case errors.As(err, &invalid):
 		return &failure{status: http.StatusBadRequest, message: malformedPrefix + invalid.Error()}
 	case errors.As(err, &notOwner):
-		return &failure{status: http.StatusForbidden, outcome: notExecuted, message: notOwner.Error()}
+		return refuse(http.StatusForbidden, notOwner.Error())
 	case errors.As(err, &refused):
 		return classifyRefusal(refused)
 	case errors.Is(err, dispatcher.ErrNotFound):
 		return &failure{status: http.StatusNotFound, message: notFoundText(dispatcher.Linearizable)}
 	case errors.Is(err, raftstore.ErrTooLarge):
-		return &failure{
-			status: http.StatusRequestEntityTooLarge, outcome: notExecuted,
-			message: "The submission is too large for the replicated log.",
-		}
+		return refuse(http.StatusRequestEntityTooLarge, "The submission is too large for the replicated log.")
 	case !isWrite:
 		return classifyRead(err)
 	}
@@ -207,10 +212,7 @@ func classifyRefusal(r *fsm.RefusedError) *failure {
 func classifyWrite(err error) *failure {
 	switch {
 	case errors.Is(err, raftstore.ErrRemoved) && !errors.Is(err, raftstore.ErrOutcomeUnknown):
-		return &failure{
-			status: http.StatusServiceUnavailable, outcome: notExecuted, retryAfter: "1",
-			message: "The request was not executed: " + err.Error(),
-		}
+		return unavailable(": " + err.Error())
 	case errors.Is(err, raftstore.ErrOutcomeUnknown), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return &failure{
 			status: http.StatusServiceUnavailable, outcome: outcomeUnknown, retryAfter: "1",
@@ -221,11 +223,7 @@ func classifyWrite(err error) *failure {
 	case errors.Is(err, raftstore.ErrNotTransferred):
 		return tryAgain(err.Error())
 	case errors.Is(err, raftstore.ErrNoLeader), errors.Is(err, raftstore.ErrNotLeader), errors.Is(err, raftstore.ErrClosed):
-		return &failure{
-			status: http.StatusServiceUnavailable, outcome: notExecuted, retryAfter: "1",
-			message: "The request was not executed" +
-				cmp.Or(noClusterReason(err), ": the cluster has no leader at the moment; try again shortly."),
-		}
+		return unavailable(cmp.Or(noClusterReason(err), ": the cluster has no leader at the moment; try again shortly."))
 	}
 	return &failure{
 		status: http.StatusInternalServerError, outcome: outcomeUnknown,

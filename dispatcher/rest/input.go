@@ -79,10 +79,7 @@ func (x *exchange) readBody() (body []byte, release func(), f *failure) {
 		}
 		if err != nil {
 			release()
-			return nil, nil, &failure{
-				status: http.StatusBadRequest, outcome: notExecuted,
-				message: malformedPrefix + "the body is incomplete",
-			}
+			return nil, nil, refuse(http.StatusBadRequest, malformedPrefix+"the body is incomplete")
 		}
 	}
 }
@@ -111,7 +108,7 @@ func (x *exchange) decodeBody(v any) *failure {
 	}
 	defer release()
 	if err := decodeStrictly(body, v); err != nil {
-		return &failure{status: http.StatusBadRequest, outcome: notExecuted, message: malformedPrefix + err.Error()}
+		return refuse(http.StatusBadRequest, malformedPrefix+err.Error())
 	}
 	return nil
 }

@@ -237,7 +237,7 @@ func (x *exchange) readClusterChange(required []string) (*api.ClusterChange, *fa
 func (x *exchange) failAdmin(err error) {
 	f := classify(err, true)
 	if f.status == http.StatusInternalServerError {
-		f = &failure{status: http.StatusConflict, message: err.Error(), outcome: notExecuted}
+		f = refuse(http.StatusConflict, err.Error())
 	}
 	x.fail(f)
 }

@@ -103,7 +103,7 @@ func (x *exchange) getImportRecord() {
 func (x *exchange) failImport(err error, partlyDone bool) {
 	switch refused, ok := errors.AsType[*fsm.RefusedError](err); {
 	case ok && refused.Code == fsm.CodeFrameworkID:
-		x.fail(&failure{status: http.StatusConflict, message: refused.Error(), outcome: notExecuted})
+		x.fail(refuse(http.StatusConflict, refused.Error()))
 	case ok && refused.Code == fsm.CodeMalformed:
 		x.fail(badRequest("%s", refused.Message))
 	case !ok && partlyDone:

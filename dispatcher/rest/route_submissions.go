@@ -248,7 +248,7 @@ func (x *exchange) resubmit() {
 	case errors.Is(err, dispatcher.ErrNotFound) && x.tryReplay():
 		return
 	case errors.Is(err, dispatcher.ErrNotFound):
-		x.fail(&failure{status: http.StatusNotFound, outcome: notExecuted, message: notFoundText(dispatcher.Linearizable)})
+		x.fail(refuse(http.StatusNotFound, notFoundText(dispatcher.Linearizable)))
 		return
 	case err != nil:
 		x.failWith(err)

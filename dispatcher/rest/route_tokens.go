@@ -69,11 +69,8 @@ func (x *exchange) createToken() {
 	if f == nil && !x.srv.auth.required {
 		// Otherwise, anyone who can reach this node could create a token and use it once authentication is
 		// enabled.
-		f = &failure{
-			status: http.StatusConflict, outcome: notExecuted,
-			message: "This node does not require authentication. Start the nodes with --auth-tokens, " +
-				"then use a token from that file to create more tokens.",
-		}
+		f = refuse(http.StatusConflict, "This node does not require authentication. Start the nodes with --auth-tokens, "+
+			"then use a token from that file to create more tokens.")
 	}
 	if f == nil {
 		f = x.admit()
@@ -148,7 +145,7 @@ func (x *exchange) failToken(err error) {
 	f := classify(err, true)
 	switch {
 	case isRefusal(err, fsm.CodeMalformed):
-		f = &failure{status: http.StatusBadRequest, outcome: notExecuted, message: malformedPrefix + err.Error()}
+		f = refuse(http.StatusBadRequest, malformedPrefix+err.Error())
 	case f.outcome == outcomeUnknown && f.status == http.StatusServiceUnavailable:
 		f.message = "The outcome is unknown: leadership or the connection to the leader was lost after the request was sent. " +
 			"GET /v1/tokens shows whether it was executed. Nobody has the secret of a token that was created this way: revoke it."

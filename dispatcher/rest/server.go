@@ -221,10 +221,7 @@ func (s *Server) serve(x *exchange, authorize func(*exchange) *failure) {
 	// A page in somebody's browser must not be able to submit drivers. Spark's
 	// protocol accepts any content type, so browsers would not stop it.
 	if x.mayChangeState() && s.origins.Check(r) != nil {
-		x.fail(&failure{
-			status: http.StatusForbidden, outcome: notExecuted,
-			message: "Requests from web pages of other origins are not allowed.",
-		})
+		x.fail(refuse(http.StatusForbidden, "Requests from web pages of other origins are not allowed."))
 		return
 	}
 	if x.hasEmptySegment() {
