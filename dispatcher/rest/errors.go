@@ -160,7 +160,6 @@ func classify(err error, isWrite bool) *failure {
 		refused    *fsm.RefusedError
 		invalid    *launch.InvalidError
 		malformed  *sparkwire.MalformedError
-		notOwner   *notOwnerError
 	)
 	switch {
 	case errors.As(err, &failed):
@@ -171,8 +170,6 @@ func classify(err error, isWrite bool) *failure {
 		return &failure{status: http.StatusBadRequest, message: malformedPrefix + query.Redact(malformed.Error())}
 	case errors.As(err, &invalid):
 		return &failure{status: http.StatusBadRequest, message: malformedPrefix + invalid.Error()}
-	case errors.As(err, &notOwner):
-		return refuse(http.StatusForbidden, notOwner.Error())
 	case errors.As(err, &refused):
 		return classifyRefusal(refused)
 	case errors.Is(err, dispatcher.ErrNotFound):

@@ -288,21 +288,14 @@ func (x *exchange) checkDriverOwner(id string) error {
 			return nil // the record was deleted, but the request may be a retry
 		}
 	}
-	if err == nil && d.User != x.user {
-		err = &notOwnerError{anonymous: x.user == ""}
+	switch {
+	case err != nil || d.User == x.user:
+		return err
+	case x.user == "":
+		return refuse(http.StatusForbidden, "This driver was submitted with a token or a client certificate. Send one too: "+
+			"'Authorization: Bearer <token>', or 'ha-dispatcher kill --token-file FILE'.")
 	}
-	return err
-}
-
-// notOwnerError means that a driver was submitted by somebody else.
-type notOwnerError struct{ anonymous bool }
-
-func (e *notOwnerError) Error() string {
-	if e.anonymous {
-		return "This driver was submitted with a token or a client certificate. Send one too: " +
-			"'Authorization: Bearer <token>', or 'ha-dispatcher kill --token-file FILE'."
-	}
-	return "This driver was submitted by somebody else: you need the role 'operate'."
+	return refuse(http.StatusForbidden, "This driver was submitted by somebody else: you need the role 'operate'.")
 }
 
 // notReadyText is the message of a status response while the cluster is not ready for requests.
