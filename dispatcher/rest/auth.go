@@ -66,11 +66,7 @@ type caller struct {
 // check authenticates the request, stores its sender in x.caller, and returns nil if the route allows that sender.
 func (a *authenticator) check(x *exchange) *failure {
 	cfg := a.cfg.Auth
-	var source netip.Addr
-	if len(cfg.AllowedNetworks) > 0 {
-		source = remoteIP(x.r.RemoteAddr)
-	}
-	if len(cfg.AllowedNetworks) > 0 && !inNetworks(source, cfg.AllowedNetworks) {
+	if len(cfg.AllowedNetworks) > 0 && !inNetworks(remoteIP(x.r.RemoteAddr), cfg.AllowedNetworks) {
 		return refuse(http.StatusForbidden, "Requests from this network address are not allowed.")
 	}
 	requiredRole := x.requiredRole()

@@ -16,7 +16,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/checksummed"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -103,11 +102,9 @@ func (x *exchange) listAgents() {
 		return
 	}
 	parameters := x.r.URL.Query()
-	for name := range parameters {
-		if !slices.Contains([]string{"state", "q", "excluded", "limit", "cursor", "consistency"}, name) {
-			x.fail(badRequest("unknown parameter '%s'", wording.Truncate(name)))
-			return
-		}
+	if f := rejectUnknown(parameters, "state", "q", "excluded", "limit", "cursor"); f != nil {
+		x.fail(f)
+		return
 	}
 	list, err := x.srv.cfg.Agents(x.r.Context(), parameters)
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"slices"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
@@ -15,7 +14,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
 // This file serves the list of drivers and the details of one. Requests that submit or kill drivers are in
@@ -28,13 +26,8 @@ func (x *exchange) listDrivers() {
 		x.fail(f)
 		return
 	}
-	consistency, ok := x.beginRead()
+	v, ok := x.readView()
 	if !ok {
-		return
-	}
-	v, err := x.srv.service.View(x.r.Context(), consistency)
-	if err != nil {
-		x.failWith(err)
 		return
 	}
 	// For the parameter "stuck", the parser leaves an empty placeholder in q.Stuck. The handler fills it in, because the
@@ -77,13 +70,10 @@ func (x *exchange) addWaitReasons(drivers []api.Summary) {
 // silently select every driver.
 func parseListQuery(v url.Values) (q query.DriverQuery, f *failure) {
 	known := []string{
-		"state", "queue", "user", "label", "cause", "name", "q", "since", "until", "limit", "cursor", "why", "stuck", "consistency",
-		"runName",
+		"state", "queue", "user", "label", "cause", "name", "q", "since", "until", "limit", "cursor", "why", "stuck", "runName",
 	}
-	for name := range v {
-		if !slices.Contains(known, name) {
-			return q, badRequest("unknown parameter '%s'", wording.Truncate(name))
-		}
+	if f := rejectUnknown(v, known...); f != nil {
+		return q, f
 	}
 	q, err := query.ParseDriverQuery(v)
 	if err != nil {

@@ -2,6 +2,7 @@ package rest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,7 +10,6 @@ import (
 	"math"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -55,11 +55,8 @@ func (q logQuery) hasTail() bool { return q.tail >= 0 }
 // parseLogQuery parses the parameters of a request for output. extra names those that the route accepts in addition to
 // the common ones.
 func parseLogQuery(v url.Values, extra ...string) (q logQuery, f *failure) {
-	known := append(extra, "stream", "offset", "tail", "follow", "consistency")
-	for name := range v {
-		if !slices.Contains(known, name) {
-			return q, badRequest("unknown parameter '%s'", wording.Truncate(name))
-		}
+	if f := rejectUnknown(v, append(extra, "stream", "offset", "tail", "follow")...); f != nil {
+		return q, f
 	}
 	switch q.file = v.Get("stream"); q.file {
 	case "":
@@ -103,10 +100,7 @@ func (x *exchange) getDriverLogs() { x.serveLogs((*logStream).findAttempt, "atte
 func (x *exchange) serveLogs(find func(*logStream, *fsm.View) (routing.Task, *failure), parameters ...string) {
 	q, f := parseLogQuery(x.r.URL.Query(), parameters...)
 	consistency, consistencyFailure := x.consistency()
-	if f == nil {
-		f = consistencyFailure
-	}
-	if f != nil {
+	if f = cmp.Or(f, consistencyFailure); f != nil {
 		x.fail(f)
 		return
 	}

@@ -383,3 +383,13 @@ func (x *exchange) checkQuery() *failure {
 	_, f := x.consistency()
 	return f
 }
+
+// rejectUnknown returns a failure if the query of a read has a parameter other than the known ones and "consistency".
+func rejectUnknown(parameters url.Values, known ...string) *failure {
+	for name := range parameters {
+		if !slices.Contains(known, name) && name != "consistency" {
+			return badRequest("unknown parameter '%s'", wording.Truncate(name))
+		}
+	}
+	return nil
+}
