@@ -14,7 +14,6 @@ import (
 type metrics struct {
 	requests *prometheus.CounterVec
 	latency  map[string]prometheus.Observer // by route name; streaming routes have none
-	clock    func() time.Time
 }
 
 // newMetrics creates the metrics of s, whose routes and limiters must be set, and registers them with reg unless it is
@@ -26,7 +25,6 @@ func newMetrics(s *Server, reg prometheus.Registerer) (*metrics, error) {
 			Help: "HTTP requests handled on the REST port and on --spark-port.",
 		}, []string{"route", "method", "code"}),
 		latency: make(map[string]prometheus.Observer),
-		clock:   time.Now,
 	}
 	latency := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "ha_dispatcher_rest_request_duration_seconds",
@@ -65,14 +63,11 @@ func newMetrics(s *Server, reg prometheus.Registerer) (*metrics, error) {
 	return m, nil
 }
 
-// begin returns the start time of a request, to be passed to end.
-func (m *metrics) begin() time.Time { return m.clock() }
-
 // end counts a finished request, and observes its latency unless the route is a stream.
 func (m *metrics) end(x *exchange, begin time.Time) {
 	m.requests.WithLabelValues(x.route.name, methodLabel(x.r.Method), codeLabel(x.status)).Inc()
 	if o := m.latency[x.route.name]; o != nil {
-		o.Observe(m.clock().Sub(begin).Seconds())
+		o.Observe(time.Since(begin).Seconds())
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
@@ -198,7 +199,7 @@ func (s *Server) serveSpark(w http.ResponseWriter, r *http.Request) {
 func (s *Server) serve(x *exchange, authorize func(*exchange) *failure) {
 	w, r := x.w, x.r
 	x.route, x.target, x.executorID = s.match(r.URL.EscapedPath())
-	begin := s.metrics.begin()
+	begin := time.Now()
 	defer func() {
 		if p := recover(); p != nil {
 			x.handlePanic(p)
