@@ -2,9 +2,7 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -94,27 +92,14 @@ func (c *Client) ResetFramework(ctx context.Context) (*api.Cluster, error) {
 
 // Verify compares checksums of the nodes' states. A difference is reported in the result, not as an error.
 func (c *Client) Verify(ctx context.Context) (*api.Verification, error) {
-	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/cluster/verify", readOnly: true, extraTimeout: api.ClusterChangeLimit})
-	if err != nil {
-		return nil, err
-	}
-	out := new(api.Verification)
-	return out, a.decode(out)
+	return call[api.Verification](ctx, c,
+		&request{method: http.MethodPost, path: "/v1/cluster/verify", readOnly: true, extraTimeout: api.ClusterChangeLimit})
 }
 
 // clusterChange posts a change to /v1/cluster/ followed by action, and returns the resulting state of the cluster. It
 // sends no idempotency key, so it does not retry an attempt that may have been executed.
 func (c *Client) clusterChange(ctx context.Context, action string, change api.ClusterChange) (*api.Cluster, error) {
-	body, err := json.Marshal(change)
-	if err != nil {
-		return nil, fmt.Errorf("client: %w", err)
-	}
-	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/cluster/" + action, body: body, extraTimeout: api.ClusterChangeLimit})
-	if err != nil {
-		return nil, err
-	}
-	out := new(api.Cluster)
-	return out, a.decode(out)
+	return post[api.Cluster](ctx, c, &request{path: "/v1/cluster/" + action, extraTimeout: api.ClusterChangeLimit}, change)
 }
 
 // AgentOptions filter agents. Zero values do not filter.
@@ -166,16 +151,7 @@ func (c *Client) SetQuota(ctx context.Context, q api.QuotaChange) (*api.QuotaLis
 	if q.AllowedUsers != nil && *q.AllowedUsers == nil { // null would keep the list
 		q.AllowedUsers = &[]string{}
 	}
-	body, err := json.Marshal(q)
-	if err != nil {
-		return nil, fmt.Errorf("client: %w", err)
-	}
-	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/quotas", body: body, key: NewKey()})
-	if err != nil {
-		return nil, err
-	}
-	out := new(api.QuotaList)
-	return out, a.decode(out)
+	return post[api.QuotaList](ctx, c, &request{path: "/v1/quotas", key: NewKey()}, q)
 }
 
 // Tokens returns the tokens of the cluster, without their secrets.
@@ -187,16 +163,10 @@ func (c *Client) Tokens(ctx context.Context) (*api.TokenList, error) {
 // CreateToken creates a token and returns its secret, which cannot be read again. After
 // ErrOutcomeUnknown, revoke the token before you create it again.
 func (c *Client) CreateToken(ctx context.Context, t api.NewToken) (secret string, err error) {
-	body, err := json.Marshal(t)
-	if err != nil {
-		return "", fmt.Errorf("client: %w", err)
-	}
-	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/tokens", body: body})
-	if err != nil {
+	out, err := post[api.CreatedToken](ctx, c, &request{path: "/v1/tokens"}, t)
+	if out == nil {
 		return "", err
 	}
-	var out api.CreatedToken
-	err = a.decode(&out)
 	return out.Secret, err
 }
 
@@ -208,12 +178,7 @@ func (c *Client) RevokeToken(ctx context.Context, name string) error {
 
 // Revoke is like RevokeToken, but also returns the schedules whose owner has no token left.
 func (c *Client) Revoke(ctx context.Context, name string) (*api.Revocation, error) {
-	a, err := c.do(ctx, &request{method: http.MethodDelete, path: "/v1/tokens/" + url.PathEscape(name), key: NewKey()})
-	if err != nil {
-		return nil, err
-	}
-	out := new(api.Revocation)
-	return out, a.decode(out)
+	return call[api.Revocation](ctx, c, &request{method: http.MethodDelete, path: "/v1/tokens/" + url.PathEscape(name), key: NewKey()})
 }
 
 // Import takes over drivers of another dispatcher. It is safe to repeat, so it
@@ -222,16 +187,7 @@ func (c *Client) Revoke(ctx context.Context, name string) (*api.Revocation, erro
 // Errors: *APIError, with Status 409 if the cluster has another framework; ErrUnavailable. Refused
 // drivers are not an error: check their outcomes.
 func (c *Client) Import(ctx context.Context, r api.ImportRequest) (*api.ImportResponse, error) {
-	body, err := json.Marshal(r)
-	if err != nil {
-		return nil, fmt.Errorf("client: %w", err)
-	}
-	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/admin/import", body: body, key: NewKey()})
-	if err != nil {
-		return nil, err
-	}
-	out := new(api.ImportResponse)
-	return out, a.decode(out)
+	return post[api.ImportResponse](ctx, c, &request{path: "/v1/admin/import", key: NewKey()}, r)
 }
 
 // ImportRecord returns what the other dispatcher had stored when its drivers were imported. For a node that is too

@@ -90,12 +90,7 @@ func (c *Client) dryRun(ctx context.Context, r api.CreateRequest, query string) 
 	if err != nil {
 		return nil, err
 	}
-	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/drivers/dry-run" + query, body: body, readOnly: true})
-	if err != nil {
-		return nil, err
-	}
-	out := new(api.DryRun)
-	return out, a.decode(out)
+	return call[api.DryRun](ctx, c, &request{method: http.MethodPost, path: "/v1/drivers/dry-run" + query, body: body, readOnly: true})
 }
 
 // encodeCreate returns the JSON of a submission, after filling in the fields that Spark's dispatcher requires.

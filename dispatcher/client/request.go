@@ -219,6 +219,25 @@ func (c *Client) get(ctx context.Context, path string, out any) error {
 	return a.decode(out)
 }
 
+// call sends r as do does, and returns the decoded response.
+func call[T any](ctx context.Context, c *Client, r *request) (*T, error) {
+	a, err := c.do(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	out := new(T)
+	return out, a.decode(out)
+}
+
+// post is like call, but sends r as a POST with body in JSON.
+func post[T any](ctx context.Context, c *Client, r *request, body any) (_ *T, err error) {
+	r.method = http.MethodPost
+	if r.body, err = json.Marshal(body); err != nil {
+		return nil, fmt.Errorf("client: %w", err)
+	}
+	return call[T](ctx, c, r)
+}
+
 // decode decodes the response into out. If the response was replayed, it also sets out's field Repeated, if there is
 // one.
 func (a *attempt) decode(out any) error {
