@@ -54,10 +54,7 @@ func newMembers() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if cf.JSON {
-					return cli.PrintJSON(os.Stdout, cluster)
-				}
-				return printMembers(cluster)
+				return printMembers(cluster, cf.JSON)
 			})
 		},
 	}
@@ -69,8 +66,11 @@ func newMembers() *cobra.Command {
 }
 
 // printMembers prints a table with one row for each node. Its last column has the node's problem, or else an expired
-// certificate, or else a warning.
-func printMembers(c *api.Cluster) error {
+// certificate, or else a warning. With asJSON, it prints all of c as JSON instead.
+func printMembers(c *api.Cluster, asJSON bool) error {
+	if asJSON {
+		return cli.PrintJSON(os.Stdout, c)
+	}
 	w := cli.NewTable(os.Stdout)
 	fmt.Fprintln(w, "ID\tROLE\tHEALTHY\tRAFT\tREST\tVERSION\tPROBLEM")
 	view := node.ViewOf(c)

@@ -28,14 +28,12 @@ The command returns when the node has caught up.
 If a member has moved, use this command to tell the cluster its new address. A non-voter then stays a non-voter.
 To give it a vote, run the command with the address that it already has.`,
 		cobra.ExactArgs(2),
-		func(c *cobra.Command) {
-			c.Flags().BoolVar(&nonVoter, "non-voter", false, "replicate data to the node, but do not give it a vote")
-			cli.NeverAValue(c.Flags(), "--non-voter")
-		},
 		func(ctx context.Context, c *client.Client, args []string) (*api.Cluster, error) {
 			warnAboutAddress(os.Stderr, args[1])
 			return c.Join(ctx, args[0], args[1], !nonVoter)
 		})
+	c.Flags().BoolVar(&nonVoter, "non-voter", false, "replicate data to the node, but do not give it a vote")
+	cli.NeverAValue(c.Flags(), "--non-voter")
 	c.Example = `  # Add n4, which listens for the other nodes on host4:7177
   ha-dispatcher cluster join n4 host4:7177`
 	return c
@@ -51,15 +49,13 @@ size of a majority.
 The command is refused if the other nodes would have no working majority, so remove a failed node
 first. It is also refused if the node has the only copy of an uploaded file.`,
 		cobra.ExactArgs(1),
-		func(c *cobra.Command) {
-			c.Flags().BoolVar(&force, "force", false, "remove the node even if uploaded files are lost with it")
-		},
 		func(ctx context.Context, c *client.Client, args []string) (*api.Cluster, error) {
 			if force {
 				return c.ForceRemove(ctx, args[0])
 			}
 			return c.Remove(ctx, args[0])
 		})
+	c.Flags().BoolVar(&force, "force", false, "remove the node even if uploaded files are lost with it")
 	c.Example = "  ha-dispatcher cluster remove n4"
 	return c
 }
@@ -78,13 +74,11 @@ If Mesos is too slow to say which cluster owns the framework, this confirms that
 After a rollback, use this only if Spark's dispatcher has not run since. If it has, migrate again, as docs/migration.md
 describes. Otherwise, the cluster also repeats the drivers that you submitted there.`,
 		cobra.NoArgs,
-		func(c *cobra.Command) {
-			c.Flags().BoolVar(&yes, "yes", false, "confirm that this cluster is to have the framework")
-			cli.NeverAValue(c.Flags(), "--yes")
-		},
 		func(ctx context.Context, c *client.Client, _ []string) (*api.Cluster, error) {
 			return c.Reinstate(ctx)
 		})
+	c.Flags().BoolVar(&yes, "yes", false, "confirm that this cluster is to have the framework")
+	cli.NeverAValue(c.Flags(), "--yes")
 	// Check --yes before connecting, because a usage error means that no request was sent.
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if !yes {
@@ -102,7 +96,7 @@ func newTransfer() *cobra.Command {
 	c := changeCommand("transfer [NODE-ID]", "Transfer leadership to another node",
 		`Makes another node the leader. Without NODE-ID, a voting node that has the whole log takes over.
 Healthy nodes that could do the leader's work, such as reaching Mesos, are preferred.`,
-		cobra.MaximumNArgs(1), nil,
+		cobra.MaximumNArgs(1),
 		func(ctx context.Context, c *client.Client, args []string) (*api.Cluster, error) {
 			return c.Transfer(ctx, cmp.Or(args...)) // an empty ID lets the cluster choose
 		})
@@ -118,7 +112,7 @@ Drivers that were running become LOST, and supervised ones start again.
 
 Mesos removes a framework, and kills its tasks, if somebody tears it down or if it stays disconnected for longer than
 its failover timeout.`,
-		cobra.NoArgs, nil,
+		cobra.NoArgs,
 		func(ctx context.Context, c *client.Client, _ []string) (*api.Cluster, error) {
 			return c.ResetFramework(ctx)
 		})
@@ -128,23 +122,16 @@ its failover timeout.`,
 }
 
 // changeCommand returns a command that calls change, and then prints the members of the resulting cluster.
-// registerFlags declares the command's own flags, and may be nil.
-func changeCommand(use, short, long string, args cobra.PositionalArgs, registerFlags func(*cobra.Command),
+func changeCommand(use, short, long string, args cobra.PositionalArgs,
 	change func(context.Context, *client.Client, []string) (*api.Cluster, error)) *cobra.Command {
 	c := clusterCommand(use, short, args, func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
 		cluster, err := change(ctx, cl, args)
 		if err != nil {
 			return err
 		}
-		if asJSON {
-			return cli.PrintJSON(os.Stdout, cluster)
-		}
-		return printMembers(cluster)
+		return printMembers(cluster, asJSON)
 	})
 	c.Long = long
-	if registerFlags != nil {
-		registerFlags(c)
-	}
 	return c
 }
 

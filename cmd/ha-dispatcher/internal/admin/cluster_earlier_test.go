@@ -26,7 +26,7 @@ func TestHealthWaitsUntilAnEarlierReleaseHasPolledARestartedNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if reportHealth(t.Context(), c, false) == nil {
+	if reportHealth(t.Context(), c, nil, false) == nil {
 		t.Error("it has passed a node that still replays its log")
 	}
 }

@@ -26,35 +26,26 @@ import (
 
 // newHealth returns the 'cluster health' command.
 func newHealth() *cobra.Command {
-	var cf cli.ClientFlags
-	c := &cobra.Command{
-		Use:   "health",
-		Short: "Report whether the cluster accepts submissions, and how many nodes it can lose",
-		Long: `Reports whether the cluster accepts submissions, how many nodes it can lose, and all problems. The exit code is:
+	c := clusterCommand("health", "Report whether the cluster accepts submissions, and how many nodes it can lose", cobra.NoArgs,
+		reportHealth)
+	c.Long = `Reports whether the cluster accepts submissions, how many nodes it can lose, and all problems. The exit code is:
 
   0  healthy
   1  something is wrong, but submissions are accepted
   3  submissions are refused
 
 Some findings are reported but do not count as problems: a full queue, failed backups, deadlocked drivers, and
-certificates or tokens that expire soon.`,
-		Example: `  ha-dispatcher cluster health
+certificates or tokens that expire soon.`
+	c.Example = `  ha-dispatcher cluster health
 
   # In a script, wait until the cluster is healthy
-  until ha-dispatcher cluster health; do sleep 1; done`,
-		Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return withCluster(c.Context(), &cf, func(cl *client.Client) error { return reportHealth(c.Context(), cl, cf.JSON) })
-		},
-	}
-
-	cf.Register(c)
+  until ha-dispatcher cluster health; do sleep 1; done`
 	return cli.Lenient(c)
 }
 
 // reportHealth prints the health of the cluster, and returns an error with the exit code that the help describes. A
 // problem makes the command fail, but a warning does not.
-func reportHealth(ctx context.Context, cl *client.Client, asJSON bool) error {
+func reportHealth(ctx context.Context, cl *client.Client, _ []string, asJSON bool) error {
 	cluster, err := cl.Cluster(ctx)
 	if err != nil {
 		return err

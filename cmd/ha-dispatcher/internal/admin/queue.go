@@ -77,41 +77,34 @@ func newQueuePause(verb, short string, paused bool) *cobra.Command {
 // newQueueList returns the 'queue list' command.
 func newQueueList() *cobra.Command {
 	var cf cli.ClientFlags
-	c := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"},
-		Short: "List the queues, highest priority first",
-		Long: `Lists the queues, with their numbers of drivers, the resources that they use, and their limits. Drivers are launched by
+	c := cf.Command("list", "List the queues, highest priority first", cobra.NoArgs,
+		func(ctx context.Context, cl *client.Client, _ []string, asJSON bool) error {
+			list, err := cl.Queues(ctx)
+			if err != nil {
+				return err
+			}
+			if asJSON {
+				return cli.PrintJSON(os.Stdout, list.Queues)
+			}
+			err = printQueues(list.Queues)
+			for _, q := range list.Queues {
+				if q.OutsideQueues != nil {
+					fmt.Fprintln(os.Stderr, query.DescribeOutsideQueues(q.OutsideQueues))
+				}
+			}
+			return err
+		})
+	c.Aliases = []string{"ls"}
+	c.Long = `Lists the queues, with their numbers of drivers, the resources that they use, and their limits. Drivers are launched by
 priority, and then in the order in which they were submitted. HELD counts the drivers that wait because the queue is
 paused or has reached a limit.
 
 Applications can also run outside any queue. Their resources are printed on standard error, or with --json, as
-"outsideQueues" of the default queue.`,
-		Example: `  ha-dispatcher queue list
+"outsideQueues" of the default queue.`
+	c.Example = `  ha-dispatcher queue list
 
   # See the drivers in one queue
-  ha-dispatcher list --queue etl`,
-		Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return cli.WithClient(&cf, func(cl *client.Client) error {
-				list, err := cl.Queues(c.Context())
-				if err != nil {
-					return err
-				}
-				if cf.JSON {
-					return cli.PrintJSON(os.Stdout, list.Queues)
-				}
-				err = printQueues(list.Queues)
-				for _, q := range list.Queues {
-					if q.OutsideQueues != nil {
-						fmt.Fprintln(os.Stderr, query.DescribeOutsideQueues(q.OutsideQueues))
-					}
-				}
-				return err
-			})
-		},
-	}
-
-	cf.Register(c)
+  ha-dispatcher list --queue etl`
 	cf.RegisterStale(c)
 	return cli.Lenient(c)
 }

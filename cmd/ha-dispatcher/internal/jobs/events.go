@@ -18,34 +18,26 @@ func newEvents() *cobra.Command {
 	var cf cli.ClientFlags
 	var since uint64
 	var find finder
-	c := &cobra.Command{
-		Use:   "events [DRIVER-ID]",
-		Short: "Follow changes of drivers, applications and nodes",
-		Long: `Prints events as they happen, until you stop it. With --json, each line is an object.
+	c := cf.Command("events [DRIVER-ID]", "Follow changes of drivers, applications and nodes", cobra.MaximumNArgs(1),
+		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
+			if len(args) > 0 {
+				return printDriverEvents(ctx, cl, find, args[0], since, asJSON)
+			}
+			if !cf.Flags.Changed("since") {
+				since = client.FromNow
+			}
+			return streamEvents(ctx, cl, since, func(e *api.Event) (bool, error) { return true, printEvent(e, asJSON) })
+		})
+	c.Long = `Prints events as they happen, until you stop it. With --json, each line is an object.
 
 With DRIVER-ID, it starts with that driver's past events, and stops when the driver has ended. The cluster remembers
 only its latest 4096 events.
-` + driverIDHelp,
-		Example: `  # Watch the whole cluster
+` + driverIDHelp
+	c.Example = `  # Watch the whole cluster
   ha-dispatcher events
 
   # Follow one driver until it ends
-  ha-dispatcher events driver-20261217093000-0042`,
-		Args: cobra.MaximumNArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			return cli.WithClient(&cf, func(cl *client.Client) error {
-				if len(args) > 0 {
-					return printDriverEvents(c.Context(), cl, find, args[0], since, cf.JSON)
-				}
-				if !c.Flags().Changed("since") {
-					since = client.FromNow
-				}
-				return streamEvents(c.Context(), cl, since, func(e *api.Event) (bool, error) { return true, printEvent(e, cf.JSON) })
-			})
-		},
-	}
-
-	cf.Register(c)
+  ha-dispatcher events driver-20261217093000-0042`
 	find.register(c.Flags())
 	c.Flags().Uint64Var(&since, "since", 0, "print events after this number (default: only new ones, or all events of one driver)")
 	return cli.Lenient(c)
