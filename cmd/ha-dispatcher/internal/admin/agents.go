@@ -79,35 +79,26 @@ reserved for other roles do not count as free.`,
 // listAgents returns the first limit agents that match o, or all of them if limit is 0. It joins the pages into one
 // list, whose totals are those of the first page.
 func listAgents(ctx context.Context, c *client.Client, o client.AgentOptions, limit int) (*api.AgentList, error) {
-	var all *api.AgentList
-	for {
-		o.Limit = maxAgentsPerPage
+	o.Limit = min(cmp.Or(limit, maxAgentsPerPage), maxAgentsPerPage)
+	all, err := c.Agents(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	for all.NextCursor != "" && (limit == 0 || len(all.Agents) < limit) {
+		o.Cursor = all.NextCursor
 		if limit > 0 {
-			o.Limit = min(limit, maxAgentsPerPage)
+			o.Limit = min(limit-len(all.Agents), maxAgentsPerPage)
 		}
 		page, err := c.Agents(ctx, o)
 		if err != nil {
 			return nil, err
 		}
-		if all == nil {
-			all = page
-		} else {
-			all.Agents = append(all.Agents, page.Agents...)
-		}
-		if limit > 0 {
-			limit -= len(page.Agents)
-			if limit <= 0 {
-				excess := -limit // what the last page has beyond the limit
-				all.Agents = all.Agents[:len(all.Agents)-excess]
-				all.NextCursor = page.NextCursor
-				return all, nil
-			}
-		}
-		if o.Cursor = page.NextCursor; o.Cursor == "" {
-			all.NextCursor = ""
-			return all, nil
-		}
+		all.Agents, all.NextCursor = append(all.Agents, page.Agents...), page.NextCursor
 	}
+	if limit > 0 && len(all.Agents) > limit {
+		all.Agents = all.Agents[:limit]
+	}
+	return all, nil
 }
 
 // describeAgentsProblem explains why list is incomplete, and what it is based on instead.
