@@ -74,7 +74,7 @@ func (n *Node) unusableFiles() (all []string) {
 // announce publishes this node's description to the cluster until ctx ends. It publishes again whenever the description
 // changes, and whenever a snapshot replaces the state. A restored state may lack the description, for example if it
 // came from another cluster.
-func (n *Node) announce(ctx context.Context) error {
+func (n *Node) announce(ctx context.Context) {
 	recordStart := sync.OnceFunc(func() {
 		n.service.Record(&fsm.ClusterEvent{What: fsm.JournalNodeStarted, Node: n.cfg.ID, Message: "version " + n.cfg.Version})
 	})
@@ -92,7 +92,6 @@ func (n *Node) announce(ctx context.Context) error {
 		}
 		retry.Sleep(ctx, time.Second)
 	}
-	return nil
 }
 
 // awaitDescriptionChange waits until announced is out of date, restarted is closed or ctx is done. The description

@@ -88,10 +88,9 @@ func (n *Node) transferLeadership(ctx context.Context, reason error) {
 	case framework.IsSubscriptionRefused(reason):
 		cause = " is refused by Mesos"
 	}
-	n.workers.Go(func() error {
+	n.workers.Go(func() {
 		if n.handover.Try(ctx, reason) {
 			n.service.Record(&fsm.ClusterEvent{What: fsm.JournalLeadershipHandedOver, Message: n.cfg.ID + cause})
 		}
-		return nil
 	})
 }

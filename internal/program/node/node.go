@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -70,7 +71,8 @@ type Node struct {
 	tokenUse *tokenUse // accepted tokens that the state does not mark as in use yet
 
 	cancel      context.CancelFunc // stops the workers
-	workers     *errgroup.Group    // the goroutines that run starts
+	workers     sync.WaitGroup     // the background goroutines that run starts
+	servers     errgroup.Group     // the goroutines of the HTTP servers
 	handover    framework.Handover
 	eligibility *framework.Eligibility // nil without Config.Master
 	closing     atomic.Bool            // Close or Crash has been called
@@ -226,37 +228,25 @@ func (n *Node) registerMetrics(queues map[string]float64) error {
 func (n *Node) run() {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
-	n.workers = new(errgroup.Group)
-	n.workers.Go(func() error {
-		_ = n.store.RunWhileLeader(ctx, n.costs.Lead) // returns only when the node stops
-		return nil
-	})
-	n.workers.Go(func() error {
+	whileLeader := func(lead func(context.Context, uint64) error) {
+		n.workers.Go(func() { _ = n.store.RunWhileLeader(ctx, lead) }) // returns only when the node stops
+	}
+	whileLeader(n.costs.Lead)
+	n.workers.Go(func() {
 		err := n.store.RunWhileLeader(ctx, n.leader.Lead)
 		if ctx.Err() == nil {
 			n.cfg.Logger.Error("this node can no longer lead", "error", err)
 		}
-		return nil
 	})
-	n.workers.Go(func() error {
-		_ = n.store.RunWhileLeader(ctx, n.watchEligibility) // returns only when the node stops
-		return nil
-	})
-	n.workers.Go(func() error {
-		n.watchDeadlocks(ctx)
-		return nil
-	})
+	whileLeader(n.watchEligibility)
+	n.workers.Go(func() { n.watchDeadlocks(ctx) })
 	if n.host != nil {
-		n.workers.Go(func() error {
+		n.workers.Go(func() {
 			if err := n.host.Run(ctx); ctx.Err() == nil {
 				n.cfg.Logger.Error("this node can no longer host applications", "error", err)
 			}
-			return nil
 		})
-		n.workers.Go(func() error {
-			_ = n.store.RunWhileLeader(ctx, n.preemptions.Lead) // returns only when the node stops
-			return nil
-		})
+		whileLeader(n.preemptions.Lead)
 	}
 	// Stop the node if its store fails. This goroutine is not a worker, because Crash waits for the workers.
 	go func() {
@@ -266,19 +256,19 @@ func (n *Node) run() {
 		case <-n.closed:
 		}
 	}()
-	n.workers.Go(func() error { n.uploads.Run(ctx); return nil })
-	n.workers.Go(func() error { n.backups.Run(ctx); return nil })
-	n.workers.Go(func() error { return n.announce(ctx) })
-	n.workers.Go(func() error { n.recordTokenUse(ctx); return nil })
-	n.workers.Go(func() error { n.watchFrameworkUser(ctx); return nil })
-	n.workers.Go(func() error { n.service.WriteEvents(ctx); return nil })
-	n.workers.Go(func() error { return ignoreClosed(n.rest.Serve(n.restLn)) })
-	n.workers.Go(func() error { return ignoreClosed(n.serveWeb()) })
+	n.workers.Go(func() { n.uploads.Run(ctx) })
+	n.workers.Go(func() { n.backups.Run(ctx) })
+	n.workers.Go(func() { n.announce(ctx) })
+	n.workers.Go(func() { n.recordTokenUse(ctx) })
+	n.workers.Go(func() { n.watchFrameworkUser(ctx) })
+	n.workers.Go(func() { n.service.WriteEvents(ctx) })
+	n.servers.Go(func() error { return ignoreClosed(n.rest.Serve(n.restLn)) })
+	n.servers.Go(func() error { return ignoreClosed(n.serveWeb()) })
 	if n.sparkLn != nil {
-		n.workers.Go(func() error { return ignoreClosed(n.rest.ServeSpark(n.sparkLn)) })
+		n.servers.Go(func() error { return ignoreClosed(n.rest.ServeSpark(n.sparkLn)) })
 	}
 	if n.pprofLn != nil {
-		n.workers.Go(func() error { return ignoreClosed(n.pprof.Serve(n.pprofLn)) })
+		n.servers.Go(func() error { return ignoreClosed(n.pprof.Serve(n.pprofLn)) })
 	}
 }
 
@@ -320,10 +310,7 @@ func (n *Node) Close(ctx context.Context) error {
 		n.web.Close()
 		n.pprof.Close()
 		n.cancel()
-		errs = append(errs, n.store.Close(ctx))
-		errs = append(errs, n.workers.Wait())
-		n.agents.Stop()
-		n.sandboxes.Client.CloseIdleConnections()
+		errs = append(errs, n.store.Close(ctx), n.awaitGoroutines())
 	})
 	return errors.Join(errs...)
 }
@@ -337,10 +324,17 @@ func (n *Node) Crash() {
 		n.web.Close()
 		n.pprof.Close()
 		n.cancel()
-		_ = n.workers.Wait() // errors are expected in a crash
-		n.agents.Stop()
-		n.sandboxes.Client.CloseIdleConnections()
+		_ = n.awaitGoroutines() // errors are expected in a crash
 	})
+}
+
+// awaitGoroutines waits for the goroutines of a node that is stopping, and returns the first error of its servers.
+func (n *Node) awaitGoroutines() error {
+	n.workers.Wait()
+	err := n.servers.Wait()
+	n.agents.Stop()
+	n.sandboxes.Client.CloseIdleConnections()
+	return err
 }
 
 // answerQuery is the node's raftstore.Config.Answer: it responds to the queries that other nodes send to the leader. A
