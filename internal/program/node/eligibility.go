@@ -7,7 +7,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -31,19 +30,11 @@ func (n *Node) startEligibility() {
 // can replace the logger.
 func (c Config) probeConfig() (scheduler.Config, error) {
 	c.Logger = slog.New(slog.DiscardHandler) // otherwise each probe would repeat the startup warnings
-	credentials, err := mesosutil.CredentialsFrom(c.Spark.Lookup, c.env)
+	sc, err := c.subscription("", "")
 	if err != nil {
-		return scheduler.Config{}, err
+		return sc, err
 	}
-	f, err := c.framework("", "")
-	if err != nil {
-		return scheduler.Config{}, err
-	}
-	info, err := f.Info()
-	if err != nil {
-		return scheduler.Config{}, err
-	}
-	return c.withConnection(scheduler.Config{Framework: info, Credentials: credentials})
+	return c.withConnection(sc)
 }
 
 // checkEligibility returns nil if this node could do the leader's work in Mesos. It is the node's raftstore.Config.Fit,

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
@@ -26,19 +27,12 @@ import (
 // that Mesos shows for the framework, unless a property overrides it.
 func (c *Config) mesosFactory(webURL string) dispatcher.MesosFactory {
 	return func(frameworkID string, gate func(context.Context) error) (dispatcher.Mesos, error) {
-		credentials, err := mesosutil.CredentialsFrom(c.Spark.Lookup, c.env)
+		sc, err := c.subscription(frameworkID, webURL)
 		if err != nil {
 			return nil, err
 		}
-		fw, err := c.framework(frameworkID, webURL)
-		if err != nil {
-			return nil, err
-		}
-		info, err := fw.Info()
-		if err != nil {
-			return nil, err
-		}
-		return c.newSchedulerClient(scheduler.Config{Framework: info, Credentials: credentials, Gate: gate})
+		sc.Gate = gate
+		return c.newSchedulerClient(sc)
 	}
 }
 
@@ -60,6 +54,19 @@ func (c *Config) framework(id, webURL string) (scheduler.Framework, error) {
 		f.Roles = []string{role}
 	}
 	return f, nil
+}
+
+// subscription returns a configuration with only the dispatcher's framework and credentials.
+func (c *Config) subscription(frameworkID, webURL string) (sc scheduler.Config, err error) {
+	if sc.Credentials, err = mesosutil.CredentialsFrom(c.Spark.Lookup, c.env); err != nil {
+		return sc, err
+	}
+	fw, err := c.framework(frameworkID, webURL)
+	if err != nil {
+		return sc, err
+	}
+	sc.Framework, err = fw.Info()
+	return sc, err
 }
 
 // appMesos creates the scheduler client of a hosted application. If credentials is nil, the application uses the
@@ -127,13 +134,7 @@ func (c *Config) masters() (list string, _ mesosutil.MasterDetector, _ error) {
 }
 
 // masterText names the Mesos master in a message, without the password of a zk:// URL.
-func (c *Config) masterText() string {
-	m, err := mesosutil.ParseMaster(c.Master)
-	if err != nil {
-		return "the Mesos master"
-	}
-	return m.String()
-}
+func (c *Config) masterText() string { return cmp.Or(c.printableMaster(), "the Mesos master") }
 
 // printableMaster is like masterText, but returns "" if the node has no valid master.
 func (c *Config) printableMaster() string {
