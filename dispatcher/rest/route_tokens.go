@@ -164,13 +164,12 @@ func (x *exchange) describeRevocation(before *fsm.View, user string) api.Revocat
 	// During an upgrade, the state machine does not set OwnerRevoked yet, so look for the user's other tokens too.
 	wasLastToken := user != "" && !hasToken(v, user, x.target)
 	out := api.Revocation{RevokedToken: api.RevokedToken{Name: x.target, Revoked: true}}
-	v.Schedules(func(s *fsm.Schedule) bool {
+	for s := range v.Schedules {
 		owned := s.Driver.User == user
 		if (owned && wasLastToken) || (s.OwnerRevoked && (user == "" || owned)) {
 			out.Schedules = append(out.Schedules, s.Name)
 		}
-		return true
-	})
+	}
 	if len(out.Schedules) > 0 {
 		out.Advice = "These schedules keep running, although their owner has no token left. Give each to another user with " +
 			"'ha-dispatcher schedule give NAME USER', or stop it with 'ha-dispatcher schedule pause NAME' or 'ha-dispatcher schedule delete NAME'."

@@ -28,12 +28,11 @@ func (n *Node) newAgents(role string, clock func() time.Time) *agents.List {
 // excludingApps returns the hosted applications that exclude agents, in the order of their registration.
 func (n *Node) excludingApps(v *fsm.View) (list api.AppList) {
 	var apps []*fsm.App
-	v.Apps(func(a *fsm.App) bool {
+	for a := range v.Apps {
 		if len(a.Exclusions) > 0 && !a.Over() {
 			apps = append(apps, a)
 		}
-		return true
-	})
+	}
 	slices.SortFunc(apps, func(a, b *fsm.App) int { return cmp.Compare(a.Seq, b.Seq) })
 	for _, a := range apps {
 		if status, err := n.host.App(v, a.ID); err == nil { // otherwise it is not hosted

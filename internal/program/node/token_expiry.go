@@ -111,12 +111,11 @@ func (n *Node) markTokens(ctx context.Context, hashes [][]byte) bool {
 // expiringTokens returns the tokens that are in use and due for a warning, in the order in which they expire.
 func (n *Node) expiringTokens() (all []api.ExpiringToken) {
 	logTime, now := n.logTime(), time.Now()
-	n.state.View().Tokens(func(k *fsm.Token) bool {
+	for k := range n.state.View().Tokens {
 		if e := expiryOf(k, logTime, now); k.InUse && e.warns() {
 			all = append(all, api.ExpiringToken{Name: k.Name, Expires: e.at.Round(time.Second).UTC(), Expired: e.left <= 0})
 		}
-		return true
-	})
+	}
 	slices.SortStableFunc(all, func(a, b api.ExpiringToken) int { return a.Expires.Compare(b.Expires) })
 	return all
 }

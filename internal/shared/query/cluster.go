@@ -48,14 +48,13 @@ func NodeWarning(n *fsm.Node, observed string) string {
 // concern tokens.
 func Journal(v *fsm.View, isOperator bool) []api.ClusterEvent {
 	events := []api.ClusterEvent{}
-	v.Journal(func(e *fsm.ClusterEvent) bool {
+	for e := range v.Journal {
 		out := toAPIEvent(e)
 		if !isOperator && strings.HasPrefix(e.What, "token ") {
 			out.Subject, out.Change = "", "" // the change names the token's user, which may be another token's name
 		}
 		events = append(events, out)
-		return true
-	})
+	}
 	return events
 }
 

@@ -181,12 +181,11 @@ func visitUnpaused(v *fsm.View, visit func(*fsm.Driver) bool) {
 func countUnpaused(v *fsm.View) int {
 	n := v.Counts().Waiting
 	if v.HasQuotas() {
-		v.Groups(func(first *fsm.Driver, size int) bool {
+		for first, size := range v.Groups {
 			if isPaused(v, first) {
 				n -= size
 			}
-			return true
-		})
+		}
 	}
 	return n
 }

@@ -63,25 +63,22 @@ func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.Que
 		getOrAdd(name, priority)
 	}
 	firstWaiting := map[string]*fsm.Driver{} // by queue: the waiting driver that is first in launch order
-	v.Groups(func(d *fsm.Driver, _ int) bool {
+	for d := range v.Groups {
 		if other := firstWaiting[Queue(d)]; other == nil || launchesBefore(d, other) {
 			firstWaiting[Queue(d)] = d
 		}
-		return true
-	})
+	}
 	for name, d := range firstWaiting {
 		getOrAdd(name, d.Priority).WaitingSince = OptionalTime(d.WaitingSince())
 	}
-	v.Retrying(func(d *fsm.Driver) bool {
+	for d := range v.Retrying {
 		getOrAdd(Queue(d), d.Priority).Retrying++
-		return true
-	})
+	}
 	isUnlistedActiveQueue := func(u api.Usage) bool { return u.User == "" && u.Running > 0 && byName[u.Queue] == nil }
 	if slices.ContainsFunc(usage, isUnlistedActiveQueue) {
-		v.Active(func(d *fsm.Driver) bool { // only its drivers know the priority of a queue that is no longer declared
+		for d := range v.Active { // only its drivers know the priority of a queue that is no longer declared
 			getOrAdd(Queue(d), d.Priority)
-			return true
-		})
+		}
 	}
 	for i := range usage {
 		if u := &usage[i]; u.User == "" {

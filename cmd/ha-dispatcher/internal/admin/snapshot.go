@@ -13,7 +13,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
@@ -254,10 +253,9 @@ func (s *backupSummary) read(f io.Reader, keyFile string) error {
 		Framework: state.Framework().ID, Waiting: driverCounts.Waiting, Running: driverCounts.Active, Retrying: driverCounts.Retrying,
 		Finished: driverCounts.Finished,
 	}
-	state.Apps(func(*fsm.App) bool {
+	for range state.Apps {
 		s.Applications++
-		return true
-	})
+	}
 	s.Files, s.FilesOmitted = meta.Contents.Files, meta.Contents.Omitted
 	return nil
 }

@@ -142,12 +142,11 @@ func (l *List) findHosts(v *fsm.View, reported []operator.Agent, usages map[stri
 	for id, u := range usages {
 		recordHost(id, u.host)
 	}
-	v.Apps(func(a *fsm.App) bool {
+	for a := range v.Apps {
 		for _, appAgent := range a.Agents {
 			recordHost(appAgent.Id, appAgent.Host)
 		}
-		return true
-	})
+	}
 	remaining := maxDriversSearched
 	v.Before(math.MaxUint64, func(d *fsm.Driver) bool {
 		for _, a := range d.Attempts {

@@ -43,17 +43,16 @@ func usageOfAgents(v *fsm.View, isWanted func(agent string) bool) map[string]*us
 		}
 		return u
 	}
-	v.Active(func(d *fsm.Driver) bool {
+	for d := range v.Active {
 		a := d.Current()
 		if !isWanted(a.AgentID) {
-			return true
+			continue
 		}
 		u := usageOf(a.AgentID, a.AgentHost)
 		u.drivers = append(u.drivers, d)
 		u.addResources(d.Cores, float64(d.MemMiB), 0) // the state does not record a driver's GPUs
-		return true
-	})
-	v.Apps(func(a *fsm.App) bool {
+	}
+	for a := range v.Apps {
 		for _, e := range a.AgentExecutors { // those of fine-grained mode
 			if !isWanted(e.AgentId) {
 				continue
@@ -72,8 +71,7 @@ func usageOfAgents(v *fsm.View, isWanted func(agent string) bool) map[string]*us
 			usageOf(e.AgentID, e.Host).addExecutor(task, e.GPUs)
 			return true
 		})
-		return true
-	})
+	}
 	return all
 }
 

@@ -48,12 +48,11 @@ func (p *party) String() string {
 // has another application.
 func partiesOf(v *fsm.View, stalled []Stalled) (parties []*party) {
 	apps := make(map[string]int) // the number of running applications, by the task ID of their driver
-	v.Apps(func(a *fsm.App) bool {
+	for a := range v.Apps {
 		if !a.Stopped {
 			apps[a.Owner.GetTaskId()]++
 		}
-		return true
-	})
+	}
 	for _, s := range stalled {
 		d, attempt := v.DriverOfFramework(s.App.Framework.ID)
 		if d == nil || (d.State == fsm.DriverRunning && attempt == d.Current() && apps[attempt.TaskID] <= 1) {

@@ -51,10 +51,10 @@ func progressOf(a *fsm.App) progress { return progress{a.Seq, a.NextNumber, a.Ne
 func (w *Watch) Stalled(v *fsm.View, now time.Time, minWait time.Duration, wantOf func(*fsm.App) (Want, bool)) (stalled []Stalled) {
 	// Rebuild the map, which forgets the applications that no longer wait.
 	waits := make(map[string]wait)
-	v.Apps(func(a *fsm.App) bool {
+	for a := range v.Apps {
 		lacks, partial := lacksExecutors(v, a)
 		if !lacks {
-			return true
+			continue
 		}
 		current, known := w.waits[a.ID]
 		if !known || current.progress != progressOf(a) {
@@ -64,7 +64,7 @@ func (w *Watch) Stalled(v *fsm.View, now time.Time, minWait time.Duration, wantO
 		// Most applications take this branch, which saves the cost of calling wantOf.
 		if partial && waited < probableFactor*minWait {
 			waits[a.ID] = current
-			return true
+			continue
 		}
 		if wanted, ok := wantOf(a); ok && (wanted.Finite || !partial) {
 			waits[a.ID] = current
@@ -72,8 +72,7 @@ func (w *Watch) Stalled(v *fsm.View, now time.Time, minWait time.Duration, wantO
 				stalled = append(stalled, Stalled{wanted, partial})
 			}
 		}
-		return true
-	})
+	}
 	w.waits = waits
 	return stalled
 }

@@ -79,11 +79,10 @@ func (m *Costs) accumulate() {
 	if m.sample == nil {
 		return
 	}
-	m.sample.Usages(func(a fsm.Account, u fsm.Usage) bool {
+	for a, u := range m.sample.Usages {
 		sum := m.totals[a]
 		m.totals[a] = cost{sum.coreSeconds + u.TotalCores*seconds, sum.byteSeconds + float64(u.TotalMemMiB)*(1<<20)*seconds}
-		return true
-	})
+	}
 }
 
 // Describe implements prometheus.Collector.
