@@ -83,24 +83,16 @@ func FindProblemDrivers(v *fsm.View, criteria StuckCriteria) ProblemDrivers {
 	slices.SortFunc(problems.Failing, func(a, b *fsm.Driver) int {
 		return cmp.Or(cmp.Compare(b.ChangedMs, a.ChangedMs), cmp.Compare(b.Seq, a.Seq))
 	})
-	var impossible, overdue []*fsm.Driver
-	for _, d := range problems.Stuck {
+	rank := func(d *fsm.Driver) int {
 		if criteria.Impossible[d.ID] != "" {
-			impossible = append(impossible, d)
-		} else {
-			overdue = append(overdue, d)
+			return 0
 		}
+		return 1
 	}
-	problems.Stuck = slices.Concat(sortOldestFirst(impossible), sortOldestFirst(overdue))
-	return problems
-}
-
-// sortOldestFirst sorts drivers in place by the time of their last change, and returns them.
-func sortOldestFirst(all []*fsm.Driver) []*fsm.Driver {
-	slices.SortFunc(all, func(a, b *fsm.Driver) int {
-		return cmp.Or(cmp.Compare(a.ChangedMs, b.ChangedMs), cmp.Compare(a.Seq, b.Seq))
+	slices.SortFunc(problems.Stuck, func(a, b *fsm.Driver) int {
+		return cmp.Or(rank(a)-rank(b), cmp.Compare(a.ChangedMs, b.ChangedMs), cmp.Compare(a.Seq, b.Seq))
 	})
-	return all
+	return problems
 }
 
 // isWithin reports whether less than window has passed since the Unix time ms.
