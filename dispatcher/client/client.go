@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -63,12 +64,8 @@ func New(cfg Config) (*Client, error) {
 	if len(cfg.Servers) == 0 {
 		return nil, errors.New("client: no servers given")
 	}
-	if cfg.AttemptTimeout == 0 {
-		cfg.AttemptTimeout = 15 * time.Second
-	}
-	if cfg.RetryFor == 0 {
-		cfg.RetryFor = 30 * time.Second
-	}
+	cfg.AttemptTimeout = cmp.Or(cfg.AttemptTimeout, 15*time.Second)
+	cfg.RetryFor = cmp.Or(cfg.RetryFor, 30*time.Second)
 	c := &Client{cfg: cfg}
 	for _, s := range cfg.Servers {
 		u, err := c.baseURL(s)

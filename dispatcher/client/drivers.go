@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -96,9 +97,7 @@ func (c *Client) dryRun(ctx context.Context, r api.CreateRequest, query string) 
 // encodeCreate returns the JSON of a submission, after filling in the fields that Spark's dispatcher requires.
 func encodeCreate(r api.CreateRequest) ([]byte, error) {
 	r.Action = api.ActionCreate
-	if r.ClientSparkVersion == "" {
-		r.ClientSparkVersion = "3.5.1"
-	}
+	r.ClientSparkVersion = cmp.Or(r.ClientSparkVersion, "3.5.1")
 	if r.AppArgs == nil {
 		r.AppArgs = []string{}
 	}

@@ -193,8 +193,7 @@ func (c *Client) setMembers(members []string) {
 // cannot fix: its certificate is not trusted, it doesn't speak HTTPS, or its host name doesn't exist. The last counts
 // only until some server has responded.
 func (c *Client) isMisdirected(err error) bool {
-	var untrusted *tls.CertificateVerificationError
 	var unknown *net.DNSError
 	noSuchHost := errors.As(err, &unknown) && unknown.IsNotFound && !c.reached.Load()
-	return errors.As(err, &untrusted) || noSuchHost || errors.Is(err, http.ErrSchemeMismatch)
+	return errors.As(err, new(*tls.CertificateVerificationError)) || noSuchHost || errors.Is(err, http.ErrSchemeMismatch)
 }

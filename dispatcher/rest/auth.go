@@ -277,10 +277,5 @@ func remoteIP(remote string) netip.Addr {
 }
 
 func inNetworks(a netip.Addr, networks []netip.Prefix) bool {
-	for _, n := range networks {
-		if n.Contains(a) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(a) })
 }

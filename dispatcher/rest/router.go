@@ -182,10 +182,7 @@ func (r *route) roleFor(method string) fsm.Role {
 // allowHeader returns the value of the Allow header for a route with these handlers. dispatch responds to OPTIONS
 // itself.
 func allowHeader(methods map[string]func(*exchange)) string {
-	names := []string{http.MethodOptions}
-	for m := range methods {
-		names = append(names, m)
-	}
+	names := slices.AppendSeq([]string{http.MethodOptions}, maps.Keys(methods))
 	slices.Sort(names)
 	return strings.Join(names, ", ")
 }

@@ -1,6 +1,8 @@
 package sparkwire
 
 import (
+	"strconv"
+
 	"github.com/go-json-experiment/json/jsontext"
 )
 
@@ -44,11 +46,7 @@ func (r *Response) Optional(name, value string) {
 // Bool writes a boolean.
 func (r *Response) Bool(name string, value bool) {
 	r.writeKey(name)
-	if value {
-		r.b = append(r.b, "true"...)
-	} else {
-		r.b = append(r.b, "false"...)
-	}
+	r.b = strconv.AppendBool(r.b, value)
 }
 
 // OptionalTexts writes an array of strings, unless it is empty.

@@ -5,6 +5,7 @@
 package sse
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -74,10 +75,7 @@ type Stream struct {
 // Position returns the number of the change after the last one that the reader has seen, from the Last-Event-ID header
 // or else the parameter since. given is false if the request has neither.
 func Position(r *http.Request) (next uint64, given bool, err error) {
-	text := r.Header.Get("Last-Event-ID")
-	if text == "" {
-		text = r.URL.Query().Get("since")
-	}
+	text := cmp.Or(r.Header.Get("Last-Event-ID"), r.URL.Query().Get("since"))
 	if text == "" {
 		return 0, false, nil
 	}

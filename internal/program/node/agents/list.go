@@ -3,6 +3,7 @@
 package agents
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -72,9 +73,7 @@ type listing struct {
 
 // New returns a List. The caller must call Stop when it is done with it.
 func New(cfg Config) *List {
-	if cfg.Role == "" {
-		cfg.Role = "*"
-	}
+	cfg.Role = cmp.Or(cfg.Role, "*")
 	l := &List{cfg: cfg}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
