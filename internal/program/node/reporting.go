@@ -23,18 +23,17 @@ import (
 // reportingService wraps the dispatcher's service, and adds what only the node knows to its responses.
 type reportingService struct {
 	*dispatcher.Service
-	deadlocks *deadlockCache
-	node      *Node
+	node *Node
 }
 
-func (n *Node) reporting() reportingService { return reportingService{n.service, &n.deadlocks, n} }
+func (n *Node) reporting() reportingService { return reportingService{n.service, n} }
 
 // Cluster describes the cluster. It adds deadlocks, expiring tokens, the settings for an import, and warnings about
 // uploads, backups and the ownership of frameworks.
 func (s reportingService) Cluster(ctx context.Context) (api.Cluster, error) {
 	c, err := s.Service.Cluster(ctx)
 	c.ExpiringTokens = s.node.expiringTokens()
-	c.Deadlocks = s.deadlocks.all()
+	c.Deadlocks = s.node.deadlocks.all()
 	s.node.reportUploads(ctx, c.Nodes)
 	s.node.reportStorage(&c)
 	if i := slices.IndexFunc(c.Nodes, func(n api.ClusterNode) bool { return n.ID == s.node.cfg.ID }); i >= 0 {
@@ -71,7 +70,7 @@ func (s reportingService) WaitingApp(ctx context.Context, id string) *api.Placem
 
 // withDeadlock prepends the first deadlock that matches to the reason of p, which may be nil.
 func (s reportingService) withDeadlock(p *api.Placement, matches func(api.Deadlock) bool) *api.Placement {
-	all := s.deadlocks.all()
+	all := s.node.deadlocks.all()
 	i := slices.IndexFunc(all, matches)
 	switch {
 	case i < 0:

@@ -22,7 +22,6 @@ import (
 type restDispatcher struct {
 	reportingService
 	store *raftstore.Store
-	node  *Node
 }
 
 // The REST server finds these interfaces by type assertion, and turns a feature off if one is missing.

@@ -90,7 +90,7 @@ func (n *Node) openServers(restCfg rest.Config, conf *launch.DispatcherConf, web
 	restCfg.KeysByUser = func() bool { return n.commandSet() >= commandset.KeysByUserSince }
 	restCfg.HistoryServerURL = sparkconf.HistoryServerURL.Get(n.cfg.Spark)
 	restCfg.FileModified = n.sandboxes.Modified
-	if n.rest, err = rest.New(restCfg, restDispatcher{n.reporting(), n.store, n}, n.cfg.Logger, n.cfg.Registry); err != nil {
+	if n.rest, err = rest.New(restCfg, restDispatcher{n.reporting(), n.store}, n.cfg.Logger, n.cfg.Registry); err != nil {
 		return err
 	}
 	pages, err := n.newPages(conf)

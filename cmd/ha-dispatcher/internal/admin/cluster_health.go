@@ -217,7 +217,7 @@ func newVerify() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := cli.Show(asJSON, v, func(w io.Writer) { printVerification(w, v) }); err != nil {
+			if err := cli.Show(asJSON, v, func(w io.Writer) { nodeadmin.PrintVerification(w, verificationOf(v)) }); err != nil {
 				return err
 			}
 			return verificationError(v)
@@ -230,11 +230,6 @@ The leader also runs this check regularly, and 'cluster health' reports what any
   3  no difference was found, but some nodes are down, are catching up or run another release`
 	c.Example = "  ha-dispatcher cluster verify"
 	return c
-}
-
-// printVerification writes the result of 'cluster verify' as text.
-func printVerification(w io.Writer, v *api.Verification) {
-	nodeadmin.PrintVerification(w, verificationOf(v))
 }
 
 // verificationOf converts the API's result to the type that package nodeadmin works on.
