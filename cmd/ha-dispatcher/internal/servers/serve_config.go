@@ -187,14 +187,14 @@ func (f *serveFlags) applyReplication(cfg *node.Config, host string) (err error)
 	if exposed && f.peers != "" && rest.IsLoopback(cfg.PublicHost) {
 		return cli.UsageError("other machines cannot reach this node as %s: set --public-host to the name of this host", cfg.PublicHost)
 	}
-	if f.raftCert != "" || f.raftKey != "" || f.raftCA != "" {
-		if f.raftCert == "" || f.raftKey == "" || f.raftCA == "" {
+	if files := f.raftTLS; files != (raftstore.TLSConfig{}) {
+		if files.CertFile == "" || files.KeyFile == "" || files.CAFile == "" {
 			return cli.UsageError("--raft-cert, --raft-key and --raft-ca must be set together")
 		}
-		cfg.RaftTLS = &raftstore.TLSConfig{CertFile: f.raftCert, KeyFile: f.raftKey, CAFile: f.raftCA}
+		cfg.RaftTLS = &files
 		return nil
 	}
-	if exposed && !f.allowUnauthenticated {
+	if exposed && !f.auth.AllowUnauthenticated {
 		return cli.UsageError("--raft-addr %s can be reached from other machines, and anyone who can reach it can write to the log: "+
 			"use --raft-cert, --raft-key and --raft-ca, or --allow-unauthenticated", cfg.RaftAddr)
 	}
@@ -204,14 +204,11 @@ func (f *serveFlags) applyReplication(cfg *node.Config, host string) (err error)
 // applyAccess sets the fields of cfg that say who may use the REST port, the Spark port and the web UI, and returns the
 // mistakes in their flags. cfg.RESTAddr must be set.
 func (f *serveFlags) applyAccess(cfg *node.Config) error {
-	cfg.WebTLS = rest.TLSConfig{CertFile: f.webCert, KeyFile: f.webKey}
-	if f.webCert != "" { // over HTTPS, the web UI accepts the same client certificates as the REST port
-		cfg.WebTLS.ClientCAFile = f.restClientCA
+	cfg.REST.TLS, cfg.WebTLS = f.restTLS, f.webTLS
+	if f.webTLS.CertFile != "" { // over HTTPS, the web UI accepts the same client certificates as the REST port
+		cfg.WebTLS.ClientCAFile = f.restTLS.ClientCAFile
 	}
-	cfg.REST.TLS = rest.TLSConfig{CertFile: f.restCert, KeyFile: f.restKey, ClientCAFile: f.restClientCA}
-	cfg.REST.Auth = rest.AuthConfig{
-		TokenFile: f.tokenFile, Reads: f.authReads, AllowUnauthenticated: f.allowUnauthenticated, AllowPlainHTTP: f.allowPlainHTTP,
-	}
+	cfg.REST.Auth = f.auth
 	errs := []error{f.applyNames(cfg)}
 	// parseOrRecord parses the networks of a flag, and adds any error to errs.
 	parseOrRecord := func(flag string, texts []string) []netip.Prefix {
@@ -229,29 +226,28 @@ func (f *serveFlags) applyAccess(cfg *node.Config) error {
 			errs = append(errs, cli.UsageError("--spark-port needs --trust-from, the networks that may use it"))
 		}
 	}
-	if (f.restCert == "") != (f.restKey == "") {
+	if (f.restTLS.CertFile == "") != (f.restTLS.KeyFile == "") {
 		errs = append(errs, cli.UsageError("--rest-cert and --rest-key must be set together"))
 	}
-	if (f.webCert == "") != (f.webKey == "") {
+	if (f.webTLS.CertFile == "") != (f.webTLS.KeyFile == "") {
 		errs = append(errs, cli.UsageError("--webui-cert and --webui-key must be set together"))
 	}
-	if f.restClientCA != "" && f.restCert == "" {
+	if f.restTLS.ClientCAFile != "" && f.restTLS.CertFile == "" {
 		errs = append(errs, cli.UsageError("--rest-client-ca needs --rest-cert and --rest-key: clients show certificates only over HTTPS"))
 	}
-	if f.authReads && f.tokenFile == "" && f.restClientCA == "" {
+	if f.auth.Reads && f.auth.TokenFile == "" && f.restTLS.ClientCAFile == "" {
 		errs = append(errs, cli.UsageError("--auth-reads needs --auth-tokens or --rest-client-ca"))
 	}
 	return cli.JoinErrors(errs...)
 }
 
-// applyNames sets the host names that clients may use for the node, and the roles of client certificates.
+// applyNames checks the host names that clients may use for the node, and sets the roles of client certificates.
 func (f *serveFlags) applyNames(cfg *node.Config) error {
-	for _, name := range f.allowHosts {
+	for _, name := range f.auth.HostNames {
 		if name == "" || strings.ContainsAny(name, ":/* ") {
 			return cli.UsageError("--allow-host %s: must be a host name without a port", name)
 		}
 	}
-	cfg.REST.Auth.HostNames = f.allowHosts
 	cfg.REST.Auth.CertificateRoles = make(map[string]fsm.Role)
 	for _, text := range f.clientRoles {
 		at := strings.LastIndex(text, "=") // the name may contain = itself

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
@@ -36,25 +37,21 @@ type serveFlags struct {
 	version string    // the program's version
 
 	// Replication and storage.
-	nodeID, dataDir           string
-	raftAddr, raftAdvertise   string
-	peers, profile, logStore  string
-	snapshotEntries           uint64
-	snapshotEntriesFlag       *pflag.Flag // tells whether snapshotEntries was set explicitly
-	snapshotInterval          time.Duration
-	raftCert, raftKey, raftCA string
-	encryptionKeyFile         string // the path of the key file
+	nodeID, dataDir          string
+	raftAddr, raftAdvertise  string
+	peers, profile, logStore string
+	snapshotEntries          uint64
+	snapshotEntriesFlag      *pflag.Flag // tells whether snapshotEntries was set explicitly
+	snapshotInterval         time.Duration
+	raftTLS                  raftstore.TLSConfig
+	encryptionKeyFile        string // the path of the key file
 
 	// Access by clients.
-	publicHost                      string
-	restCert, restKey, restClientCA string
-	webCert, webKey                 string
-	tokenFile                       string // the path of the token file
-	authReads                       bool
-	allowUnauthenticated            bool
-	allowPlainHTTP                  bool
-	allowFrom, trustFrom            []string
-	allowHosts, clientRoles         []string
+	publicHost           string
+	restTLS, webTLS      rest.TLSConfig
+	auth                 rest.AuthConfig // without the networks and roles, which are parsed from the fields below
+	allowFrom, trustFrom []string
+	clientRoles          []string
 
 	// Monitoring and features.
 	logFormat, readyFile string
@@ -92,34 +89,35 @@ func (f *serveFlags) register(c *cobra.Command) {
 	f.snapshotEntriesFlag = fl.Lookup("snapshot-entries")
 	fl.DurationVar(&f.snapshotInterval, "snapshot-interval", 30*time.Second,
 		"how often to check whether a snapshot is due, at least 1s; it can take up to twice as long")
-	fl.StringVar(&f.raftCert, "raft-cert", "", "certificate that this node presents to the other nodes (PEM)")
-	fl.StringVar(&f.raftKey, "raft-key", "", "private key for --raft-cert")
-	fl.StringVar(&f.raftCA, "raft-ca", "", "CA of the other nodes' certificates (PEM)")
+	fl.StringVar(&f.raftTLS.CertFile, "raft-cert", "", "certificate that this node presents to the other nodes (PEM)")
+	fl.StringVar(&f.raftTLS.KeyFile, "raft-key", "", "private key for --raft-cert")
+	fl.StringVar(&f.raftTLS.CAFile, "raft-ca", "", "CA of the other nodes' certificates (PEM)")
 	fl.StringVar(&f.encryptionKeyFile, nodeadmin.KeyFileFlag, "", "file of keys for the log, snapshots and backups, one per line; "+
 		"the first is used to encrypt, and all to decrypt")
 	f.backups.register(fl)
 	fl.StringVar(&f.publicHost, "public-host", "",
 		"host name to advertise to others (default $SPARK_PUBLIC_DNS, otherwise --host, otherwise the host name)")
 
-	fl.StringVar(&f.webCert, "webui-cert", "", "certificate of the web UI (PEM); enables HTTPS")
-	fl.StringVar(&f.webKey, "webui-key", "", "private key for --webui-cert")
-	fl.StringVar(&f.restCert, "rest-cert", "", "certificate of the REST port (PEM); enables HTTPS")
-	fl.StringVar(&f.restKey, "rest-key", "", "private key for --rest-cert")
-	fl.StringVar(&f.restClientCA, "rest-client-ca", "", "CA of the client certificates to accept")
+	fl.StringVar(&f.webTLS.CertFile, "webui-cert", "", "certificate of the web UI (PEM); enables HTTPS")
+	fl.StringVar(&f.webTLS.KeyFile, "webui-key", "", "private key for --webui-cert")
+	fl.StringVar(&f.restTLS.CertFile, "rest-cert", "", "certificate of the REST port (PEM); enables HTTPS")
+	fl.StringVar(&f.restTLS.KeyFile, "rest-key", "", "private key for --rest-cert")
+	fl.StringVar(&f.restTLS.ClientCAFile, "rest-client-ca", "", "CA of the client certificates to accept")
 	fl.StringSliceVar(&f.clientRoles, "rest-client-role", nil,
 		"role of a client certificate, as NAME=ROLE: read, submit or operate; '*' stands for all others (default *=operate)")
-	fl.StringVar(&f.tokenFile, "auth-tokens", "",
+	fl.StringVar(&f.auth.TokenFile, "auth-tokens", "",
 		"file of tokens, one name:token per line; clients use them as bearer tokens or for basic authentication")
-	fl.BoolVar(&f.authReads, "auth-reads", false, "also require authentication for reads, the web UI and metrics")
-	fl.BoolVar(&f.allowUnauthenticated, "allow-unauthenticated", false, "accept requests from other machines without authentication")
-	fl.BoolVar(&f.allowPlainHTTP, "allow-plain-http", false,
+	fl.BoolVar(&f.auth.Reads, "auth-reads", false, "also require authentication for reads, the web UI and metrics")
+	fl.BoolVar(&f.auth.AllowUnauthenticated, "allow-unauthenticated", false,
+		"accept requests from other machines without authentication")
+	fl.BoolVar(&f.auth.AllowPlainHTTP, "allow-plain-http", false,
 		"accept credentials from other machines over plain HTTP, where eavesdroppers can read them")
 	fl.StringSliceVar(&f.allowFrom, "allow-from", nil, "only serve these networks (CIDR); health checks stay open")
 	fl.StringSliceVar(&f.trustFrom, "trust-from", nil,
 		"networks (CIDR) from which spark-submit may submit drivers without credentials, because it cannot send any")
 	fl.IntVar(&f.sparkPort, "spark-port", -1,
 		"separate port for spark-submit, which does not support HTTPS: plain HTTP, only for submissions from --trust-from; -1 disables it")
-	fl.StringSliceVar(&f.allowHosts, "allow-host", nil,
+	fl.StringSliceVar(&f.auth.HostNames, "allow-host", nil,
 		"additional host names that clients may use for this node, such as that of a load balancer")
 	fl.StringVar(&f.logFormat, "log-format", "text", "log format: text or json")
 	fl.BoolVar(&f.backends, "backends", true,
