@@ -11,11 +11,14 @@ import (
 
 // linkRows calls row for the addresses of the Spark UI and the History Server, if they are known.
 func linkRows(row func(name string, value any), ui, history string) {
-	if ui != "" {
-		row("Spark UI", ui)
-	}
-	if history != "" {
-		row("History Server", history)
+	optionalRow(row, "Spark UI", ui)
+	optionalRow(row, "History Server", history)
+}
+
+// optionalRow calls row, unless value is empty.
+func optionalRow(row func(name string, value any), name, value string) {
+	if value != "" {
+		row(name, value)
 	}
 }
 

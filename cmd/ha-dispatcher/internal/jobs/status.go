@@ -175,9 +175,7 @@ func printDriver(out *os.File, d *api.Driver) error {
 	row("id", d.ID)
 	// Bypass row, which would escape the color codes.
 	fmt.Fprintf(w, "state\t%s\n", stateColorizer(out)(d.State))
-	if d.Reason != "" {
-		row("reason", d.Reason)
-	}
+	optionalRow(row, "reason", d.Reason)
 	if d.Waiting != nil {
 		row("waiting", d.Waiting.Reason)
 	}
@@ -194,12 +192,8 @@ func printDriver(out *os.File, d *api.Driver) error {
 		row("supervised", d.Supervise)
 		LimitRows(row, d.MaxRetries, d.MaxRunTimeMs, d.MaxQueueTimeMs)
 	}
-	if d.RunName != "" {
-		row("run name", d.RunName)
-	}
-	if d.RunGeneration != "" {
-		row("run generation", d.RunGeneration)
-	}
+	optionalRow(row, "run name", d.RunName)
+	optionalRow(row, "run generation", d.RunGeneration)
 	submitted := d.SubmittedAt.Local().Format(time.DateTime)
 	if d.User != "" {
 		submitted += " by " + d.User
@@ -211,12 +205,8 @@ func printDriver(out *os.File, d *api.Driver) error {
 	if d.FinishedAt != nil {
 		row("ended", d.FinishedAt.Local().Format(time.DateTime))
 	}
-	if d.ResubmissionOf != "" {
-		row("resubmission of", d.ResubmissionOf)
-	}
-	if d.ResubmittedAs != "" {
-		row("resubmitted as", d.ResubmittedAs)
-	}
+	optionalRow(row, "resubmission of", d.ResubmissionOf)
+	optionalRow(row, "resubmitted as", d.ResubmittedAs)
 	submissionRows(row, d)
 	// Flush here, so that the table of attempts gets its own column widths.
 	if err := w.Flush(); err != nil || len(d.Attempts) == 0 {
@@ -248,14 +238,10 @@ func writeAttempts(w io.Writer, attempts []api.Attempt) {
 // submissionRows calls row for each part of a driver's submission, using spark-submit's terms.
 func submissionRows(row func(name string, value any), d *api.Driver) {
 	commandKey := sparkconf.DriverCommand.Name
-	for _, f := range []struct{ name, value string }{
-		{"command", d.Properties[commandKey]}, {"application", d.AppResource},
-		{"main class", d.MainClass}, {"arguments", shellJoin(d.AppArgs)},
-	} {
-		if f.value != "" {
-			row(f.name, f.value)
-		}
-	}
+	optionalRow(row, "command", d.Properties[commandKey])
+	optionalRow(row, "application", d.AppResource)
+	optionalRow(row, "main class", d.MainClass)
+	optionalRow(row, "arguments", shellJoin(d.AppArgs))
 	for _, list := range []struct {
 		name   string
 		values map[string]string
