@@ -1,6 +1,8 @@
 import os
 import signal
+import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
@@ -13,6 +15,8 @@ from airflow.sdk.exceptions import AirflowException, AirflowTaskTimeout, TaskDef
 from conftest import Answer, Binary, ended, submitted
 
 from ha_dispatcher_airflow import _arguments, operators
+from ha_dispatcher_airflow._outcome import Outcome
+from ha_dispatcher_airflow._process import Process
 from ha_dispatcher_airflow.operators import HaDispatcherSubmitOperator
 
 LABELS = "spark.mesos.driver.labels"
@@ -225,8 +229,8 @@ def test_a_task_that_repeats_a_failed_job_keeps_its_run(binary: Binary) -> None:
 
 
 @pytest.mark.parametrize(("run", "max_tries", "killed"), [("succeeded", 0, set()), ("attached", 1, set()), ("attached", 0, {"driver-1"})])
-def test_only_a_later_job_fails_if_its_run_has_another(binary: Binary, run: str, max_tries: int, killed: set[str]) -> None:
-    binary.answer("submit", Answer({"submissionId": "driver-1", "run": run, "differences": ["arguments", "properties"]}))
+def test_a_later_job_fails_if_its_run_has_another(binary: Binary, run: str, max_tries: int, killed: set[str]) -> None:
+    binary.answer("submit", submitted(), Answer({"submissionId": "driver-1", "run": run, "differences": ["arguments", "properties"]}))
     current = context(max_tries=max_tries)
     assert operator().execute(current) == "driver-1"
     with pytest.raises(AirflowException, match=r"Job 2 of this task has not run.* driver-1 .*arguments, properties"):
@@ -235,7 +239,7 @@ def test_only_a_later_job_fails_if_its_run_has_another(binary: Binary, run: str,
 
 
 def test_an_operator_waits_in_the_worker_if_its_task_cannot_resume(binary: Binary) -> None:
-    assert operator(deferrable=True).execute(context(task=object())) == "driver-1"
+    assert operator(deferrable=True).execute(context(task=Mock(spec=["on_kill"]))) == "driver-1"
 
 
 @pytest.mark.parametrize(("run_id", "label"), [("manual__09:30,x", r"manual__09\:30\,x"), ("a\\b\\", r"a\b_")])
@@ -309,3 +313,169 @@ def test_a_timeout_kills_the_driver_once(binary: Binary, kill_on_sigterm: bool) 
     assert binary.killed() == {"driver-1"}, "inside a @task, Airflow calls no on_kill"
     task.on_kill()
     assert len(binary.calls("kill")) == 1
+
+
+class Prepares(HaDispatcherSubmitOperator):
+    def execute(self, context: Context) -> str:
+        self.application_args = ["prepared"]
+        return super().execute(context)
+
+
+class NamesItsResult(Prepares):
+    def execute(self, context: Context) -> str:
+        driver_id = super().execute(context=context)
+        return driver_id
+
+
+class Loops(Prepares):
+    def execute(self, context: Context) -> str:
+        for _ in range(2):
+            super().execute(context)
+        return ""
+
+
+class LoopsAndCompletes(Loops):
+    def execute_complete(self, context: Context, event: Outcome) -> str:
+        return super().execute_complete(context, event)
+
+
+class Repeats(HaDispatcherSubmitOperator):
+    def execute(self, context: Context) -> str:
+        super().execute(context)
+        return self.load(context)
+
+    def load(self, context: Context) -> str:
+        return super().execute(context)
+
+
+class Maps(Repeats):
+    def execute(self, context: Context) -> str:
+        return "".join(map(self.load, [context, context]))
+
+
+class UsesThreads(HaDispatcherSubmitOperator):
+    def execute(self, context: Context) -> str:
+        with ThreadPoolExecutor(1) as pool:
+            return "".join(pool.map(super().execute, [context, context]))
+
+
+class Chains(HaDispatcherSubmitOperator):
+    def execute_complete(self, context: Context, event: Outcome) -> str:
+        super().execute_complete(context, event)
+        return self.execute(context)
+
+
+@pytest.mark.parametrize("subclass", [Prepares, NamesItsResult])
+def test_a_subclass_that_only_prepares_its_job_defers(binary: Binary, subclass: type[HaDispatcherSubmitOperator]) -> None:
+    with pytest.raises(TaskDeferred):
+        subclass(task_id="task", command="date", deferrable=True).execute(context())
+
+
+@pytest.mark.parametrize("subclass", [Loops, LoopsAndCompletes, Repeats, Maps, UsesThreads])
+def test_no_deferral_skips_a_job(binary: Binary, subclass: type[HaDispatcherSubmitOperator]) -> None:
+    subclass(task_id="task", command="date", deferrable=True).execute(context())
+    assert run_names(binary) == ["3", "3#2"]
+
+
+def test_a_retry_goes_on_to_the_job_that_execute_complete_starts(binary: Binary) -> None:
+    binary.answer("submit", submitted(run="succeeded"), submitted())
+    with pytest.raises(TaskDeferred):
+        Chains(task_id="task", command="date", deferrable=True).execute(context())
+    assert run_names(binary) == ["3", "3#2"]
+
+
+class EndsInEitherMethod(HaDispatcherSubmitOperator):
+    record: Mock
+
+    def execute(self, context: Context) -> str:
+        driver_id = super().execute(context)
+        self.record(driver_id)
+        return driver_id
+
+    def execute_complete(self, context: Context, event: Outcome) -> str:
+        driver_id = super().execute_complete(context, event)
+        self.record(driver_id)
+        return driver_id
+
+
+def test_a_subclass_that_ends_in_either_method_defers_and_ends_once(binary: Binary) -> None:
+    task = EndsInEitherMethod(task_id="task", command="date", deferrable=True)
+    task.record = Mock()
+    binary.answer("submit", submitted(), submitted(run="succeeded"))
+    with pytest.raises(TaskDeferred):
+        task.execute(context())
+    task.execute(context(try_number=2))
+    task.record.assert_called_once_with("driver-1")
+
+
+def test_a_job_that_an_earlier_release_has_deferred_is_counted(binary: Binary) -> None:
+    event = {"state": "FINISHED", "cause": ""}
+    with pytest.raises(TaskDeferred):
+        Chains(task_id="task", command="date", deferrable=True).resume_execution("execute_complete", {"event": event}, context())
+    assert run_names(binary) == ["3#2"]
+
+
+DIFFERENT = Answer({"submissionId": "driver-1", "run": "attached", "differences": ["arguments"]})
+
+
+def test_no_job_follows_a_first_one_that_has_not_run(binary: Binary) -> None:
+    binary.answer("submit", DIFFERENT, submitted())
+    xcoms: dict[str, object] = {}
+    with pytest.raises(TaskDeferred):
+        operator(deferrable=True).execute(context(xcoms=xcoms))
+    with pytest.raises(AirflowException, match="Job 1 of this task has not run"):
+        operator().execute(context(xcoms=xcoms))
+    assert run_names(binary) == ["3"]
+
+
+def test_a_first_job_may_differ_unless_an_earlier_try_had_several(binary: Binary) -> None:
+    stored: dict[str, object] = {}
+
+    def execute(jobs: int, try_number: int, max_tries: int) -> None:
+        current = context(try_number, max_tries)
+        current["task_state_store"] = Mock(get=stored.get, set=stored.__setitem__)
+        for _ in range(jobs):
+            operator().execute(current)
+
+    execute(jobs=2, try_number=1, max_tries=2)
+    binary.answer("submit", DIFFERENT)
+    with pytest.raises(AirflowException, match="Job 1 of this task has not run"):
+        execute(jobs=1, try_number=2, max_tries=2)
+    execute(jobs=1, try_number=4, max_tries=4)  # after a clear
+
+
+def test_threads_that_share_an_operator_wait_for_their_own_drivers(binary: Binary) -> None:
+    binary.answer("submit", submitted("driver-1"), submitted("driver-2"))
+    shared, current = operator(), context()
+    wait = Process.wait
+    results: list[str] = []
+
+    def let_another_thread_in(process: Process, *seconds: float) -> bool:
+        ended = wait(process, *seconds)
+        if len(binary.calls("submit")) == 1:
+            thread = threading.Thread(target=lambda: results.append(shared.execute(current)))
+            thread.start()
+            thread.join()
+        return ended
+
+    with patch.object(Process, "wait", let_another_thread_in):
+        results.append(shared.execute(current))
+    assert results == ["driver-2", "driver-1"]
+
+
+@pytest.mark.parametrize(("kill_on_sigterm", "max_tries", "killed"), [(True, 1, {"driver-1"}), (False, 1, set()), (False, 0, {"driver-1"})])
+def test_sigterm_reaches_an_operator_inside_a_task(binary: Binary, kill_on_sigterm: bool, max_tries: int, killed: set[str]) -> None:
+    own_on_kill = Mock()
+    outer = Mock(on_kill=own_on_kill)
+    current = context(max_tries=max_tries, task=outer)
+    binary.answer("cluster", Answer(signal_parent=signal.SIGTERM))
+    previous = signal.signal(signal.SIGTERM, lambda *_: outer.on_kill())
+    try:
+        for _ in range(2):
+            with pytest.raises(AirflowException, match="stopped the task"):
+                operator(kill_on_sigterm=kill_on_sigterm).execute(current)
+    finally:
+        signal.signal(signal.SIGTERM, previous)
+    assert binary.killed() == killed
+    assert len(binary.calls("submit")) == 1
+    own_on_kill.assert_called_once_with()

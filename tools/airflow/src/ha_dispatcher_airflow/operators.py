@@ -1,6 +1,6 @@
 """The operator that runs a job."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import datetime, timedelta, timezone
 from functools import cached_property, partial
@@ -11,7 +11,9 @@ from airflow.sdk.configuration import conf as airflow_conf
 from airflow.sdk.exceptions import AirflowException, AirflowTaskTimeout, TaskDeferralTimeout
 
 from ha_dispatcher_airflow._arguments import mask_secrets, pairs, text, words
+from ha_dispatcher_airflow._callers import can_skip_callers
 from ha_dispatcher_airflow._labels import UnknownLabelsError, label_option
+from ha_dispatcher_airflow._nested import stopping_with_task
 from ha_dispatcher_airflow._outcome import UNKNOWN, Outcome, outcome_of
 from ha_dispatcher_airflow._process import Process
 from ha_dispatcher_airflow._runs import jobs_of, run_flags
@@ -109,43 +111,60 @@ class HaDispatcherSubmitOperator(BaseOperator):
         self._submission = None
         self._leaves_driver = not self.kill_on_sigterm and not _is_last_try(context)
         try:
-            with jobs_of(context).ordinal(arguments) as ordinal:
-                return self._run(context, ordinal, arguments)
+            with stopping_with_task(self, context), jobs_of(context).ordinal(arguments) as ordinal:
+                driver_id = self._run(context, ordinal, arguments)
         except AirflowTaskTimeout:
-            # Airflow's own call of on_kill looks like SIGTERM, and doesn't reach an operator inside another task.
+            # Airflow's own call of on_kill looks like SIGTERM, and comes too late for an operator inside another task.
             self._leaves_driver = False
             self.on_kill()
             self._submission = None
             raise
+        completion = self._own_completion()
+        if not (self.deferrable and completion):
+            return driver_id
+        if can_skip_callers(completion) and not can_skip_callers():  # the caller goes on to do the same
+            return driver_id
+        # There was no deferral, but the subclass counts on this call, perhaps for its next job.
+        return self.execute_complete(context, Outcome(state="FINISHED", cause=""))
+
+    def _own_completion(self) -> Callable[..., object] | None:
+        """Return a subclass's execute_complete, if it has one."""
+        method = type(self).execute_complete
+        return None if method is HaDispatcherSubmitOperator.execute_complete else method
 
     def _run(self, context: Context, ordinal: int, arguments: Sequence[str]) -> str:
+        jobs = jobs_of(context)
+        jobs.check(context, ordinal)
         reply = self._submit([*run_flags(context, ordinal), *arguments])
         driver_id = reply["submissionId"]
         # With differences, nothing has started. Unlike --require-same-job, this check works with any release of the binary, and lets a
         # clear replace a live driver with a repaired job.
-        if ordinal > 1 and reply.get("differences"):
-            if reply["run"] == "attached" and _is_last_try(context):
-                self._kill(driver_id)
-            raise AirflowException(
+        if reply.get("differences"):
+            mismatch = (
                 f"Job {ordinal} of this task has not run, because an earlier try has submitted {driver_id} in its place, which "
                 f"differs in: {', '.join(reply['differences'])}. Each try must execute the same jobs in the same order. "
                 "To run all of them again, clear the task"
             )
+            if not jobs.tolerates(context, ordinal, mismatch):
+                if reply["run"] == "attached" and _is_last_try(context):
+                    self._kill(driver_id)
+                raise AirflowException(mismatch)
         with self._killing_unless_retried(context, driver_id):
-            jobs_of(context).save(context)
+            jobs.save(context)
             return self._await(context, driver_id, reply["run"])
 
     def _await(self, context: Context, driver_id: str, run: str) -> str:
         self._publish(context, driver_id)
         self._fail_if_stopped()
-        # Airflow resumes the task's own operator. That of a @task, for example, could not go on.
-        can_resume = hasattr(context["ti"].task, "execute_complete")
-        if self.deferrable and can_resume and run != "succeeded":
-            self.defer(
-                trigger=DriverTrigger(driver_id, self.conn_id, self.binary),
-                method_name="execute_complete",
-                timeout=self._time_left(context),
-            )
+        if self.deferrable and run != "succeeded":
+            # Airflow resumes the task's own operator. That of a @task, for example, could not go on.
+            if hasattr(context["ti"].task, "execute_complete") and can_skip_callers(self._own_completion()):
+                self.defer(
+                    trigger=DriverTrigger(driver_id, self.conn_id, self.binary),
+                    method_name="execute_complete",
+                    timeout=self._time_left(context),
+                )
+            self.log.warning("Waiting in the worker, because a deferral would skip the task's code after execute()")
         return self._report(driver_id)
 
     def execute_complete(self, context: Context, event: Outcome) -> str:
@@ -159,6 +178,8 @@ class HaDispatcherSubmitOperator(BaseOperator):
         """Kill the driver if the task has timed out while it was deferred, because Airflow then calls no on_kill."""
         self._mask_secrets()
         driver_id = _published_id(context)
+        if next_method == "execute_complete":
+            jobs_of(context).count_deferred_job()
         try:
             with self._killing_unless_retried(context, driver_id):
                 return super().resume_execution(next_method, next_kwargs, context)
@@ -204,16 +225,17 @@ class HaDispatcherSubmitOperator(BaseOperator):
     def _submit(self, arguments: Sequence[str]) -> dict[str, Any]:
         """Return the reply. It has the id of the run's driver, and what the cluster has decided: started, attached or succeeded."""
         self._fail_if_stopped()
-        self._submission = self.hook.start("submit", "--json", *arguments, detached=True)
+        # Threads that share this operator must not read each other's replies.
+        submission = self._submission = self.hook.start("submit", "--json", *arguments, detached=True)
         if self._stopped:  # on_kill came just too early to see the submission
             self.on_kill()
-        self._submission.wait()
+        submission.wait()
         self._fail_if_stopped()
-        if not self._submission.succeeded():
-            raise AirflowException(f"The submission failed: {self._submission.problem()}")
-        for line in self._submission.messages().splitlines():
+        if not submission.succeeded():
+            raise AirflowException(f"The submission failed: {submission.problem()}")
+        for line in submission.messages().splitlines():
             self.log.info("%s", line)
-        reply = self._submission.reply()
+        reply = submission.reply()
         if "run" not in reply:
             raise AirflowException(f"{self.binary} has not answered as ha-dispatcher does; check the argument binary")
         self.log.info("%s: %s", reply["submissionId"], reply["run"])

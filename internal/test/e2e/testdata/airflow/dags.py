@@ -4,7 +4,7 @@ import os
 import signal
 from datetime import timedelta
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 from airflow.providers.standard.sensors.time_delta import TimeDeltaSensor
 from airflow.sdk import DAG, Context, get_current_context, get_parsing_context, task
@@ -25,11 +25,9 @@ def die_on_first_try(context: Context, result: object) -> None:
 
 
 class DiesBeforeDeferring(HaDispatcherSubmitOperator):
-    def execute(self, context: Context) -> str:
-        try:
-            return super().execute(context)
-        finally:
-            die_on_first_try(context, None)
+    def defer(self, **arguments: Any) -> NoReturn:
+        die_on_first_try(get_current_context(), None)
+        super().defer(**arguments)
 
 
 SCENARIOS: dict[str, dict[str, Any]] = {
