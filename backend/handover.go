@@ -230,10 +230,16 @@ func (app *application) ownershipErr() error {
 
 // ownershipDoubt implements raftstore.Duty.Unconfirmed.
 func (app *application) ownershipDoubt() error {
-	if a, found := app.current(); found {
-		if doubt := framework.OwnershipDoubt(a.Framework); doubt != "" {
-			return errors.New(doubt)
-		}
+	a, found := app.current()
+	if !found {
+		return nil
+	}
+	commandSet := uint32(fsm.CommandVersion)
+	if log, ok := app.cfg.Log.(*raftstore.Store); ok {
+		commandSet = log.MinVersion()
+	}
+	if doubt := framework.OwnershipDoubt(a.Framework, commandSet); doubt != "" {
+		return errors.New(doubt)
 	}
 	return nil
 }

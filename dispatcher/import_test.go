@@ -9,7 +9,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
@@ -68,10 +67,9 @@ func TestAnImportFromAnotherFrameworkIsRefused(t *testing.T) {
 
 func TestASubmissionIsAcceptedRightAfterAnImportWithoutDrivers(t *testing.T) {
 	log := &fake.Log{State: fsm.New()}
-	log.Clocked.Store(true)
 	log.Answer = func(context.Context, []byte) ([]byte, error) { return []byte("{}"), nil }
-	svc := serviceOn(log, log.State)
-	assert.NoError(t, svc.RecordLeftOut(t.Context(), "fw", api.ImportLeftOut{Last: true}))
+	cfg := dispatcher.Config{Launch: launch.DispatcherConf{Master: "127.0.0.1:5050"}, AwaitImport: true}
+	svc := dispatcher.NewService(cfg, log, log.State)
 	_, err := svc.Submit(t.Context(), command, dispatcher.Request{})
 	assert.ErrorContains(t, err, "not ready")
 	assert.NoError(t, svc.CompleteImport(t.Context(), "fw"))

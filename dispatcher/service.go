@@ -192,12 +192,10 @@ func (s *Service) submittedBy(ctx context.Context, id, user string) bool {
 // left the state FrameworkNew, a cluster counts as registered even without a master on record if it has completed an
 // import, or continues with its drivers after a reset.
 func (s *Service) isUnregistered() bool {
-	if !s.hasUnusedFramework() {
-		return false
+	if s.cfg.AwaitImport { // the framework leaves that state only when the import is complete
+		return s.state.Framework().State == fsm.FrameworkNew
 	}
-	view := s.state.View()
-	_, imported := view.ImportRecord()
-	return !imported || view.Framework().State == fsm.FrameworkNew
+	return s.hasUnusedFramework()
 }
 
 // hasUnusedFramework reports whether nothing has ever run under the framework's id, as far as this cluster knows.

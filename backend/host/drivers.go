@@ -100,7 +100,9 @@ func (l *leadership) checkHeartbeats(silences map[string]silence, elapsed time.D
 		timeout := time.Duration(a.FailoverTimeoutMs) * time.Millisecond
 		minTimeout = min(minTimeout, timeout)
 		s, known := silences[a.ID]
-		if !known || s.heartbeats != a.Heard {
+		// If another cluster may own the framework, the driver may be sending its heartbeats there.
+		mayBeElsewhere := a.Framework.Owner.Pending || a.Framework.Owner.Unconfirmed
+		if !known || s.heartbeats != a.Heard || mayBeElsewhere {
 			silences[a.ID] = silence{heartbeats: a.Heard}
 			continue
 		}

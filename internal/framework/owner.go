@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -30,7 +31,8 @@ import (
 // owner's next failover.
 //
 // Invariant: a cluster that has subscribed without an answer from Mesos kills no task that it does not know, until an
-// operator confirms that it is the owner. Such tasks may be the real owner's.
+// operator confirms that it is the owner. Such tasks may be the real owner's. Nor does it acknowledge the end of a task that
+// the real owner may wait for.
 
 // ErrOtherOwner means that this cluster stays away from a framework, because another cluster owns it.
 var ErrOtherOwner = errors.New("another cluster owns the framework")
@@ -55,19 +57,21 @@ func (e *Engine) OwnershipErr() error {
 }
 
 // OwnershipDoubt says that the cluster does not know whether it owns fw, and what an operator can do about that. It
-// returns "" if there is no such doubt.
-func OwnershipDoubt(fw fsm.Framework) string {
+// returns "" if there is no such doubt. commandSet is the cluster's.
+func OwnershipDoubt(fw fsm.Framework, commandSet uint32) string {
 	const advice = `; see "Confirm the owner" in docs/runbooks.md`
 	switch {
 	case fw.Retired, fw.Owner.YieldedTo != "", fw.State == fsm.FrameworkRemoved, fw.State == fsm.FrameworkTornDown:
 		return ""
 	case fw.Owner.Unconfirmed:
 		return "Mesos did not say in time which cluster owns the framework, so this one kills no unknown task until you confirm it" + advice
-	case fw.Owner.Pending && !fw.Owner.Confirmed && fw.State != fsm.FrameworkNew:
-		return "the cluster has gone back in time, and waits up to two minutes for Mesos to say who owns the framework; " +
-			"you can end the wait" + advice
+	case !fw.Owner.Pending, fw.Owner.Confirmed, fw.State == fsm.FrameworkNew:
+		return ""
+	case commandSet < commandset.UnconfirmedOwnerSince:
+		return "the cluster has gone back in time, and waits for Mesos to say who owns the framework" + advice
 	}
-	return ""
+	return "the cluster has gone back in time, and waits up to two minutes for Mesos to say who owns the framework; " +
+		"you can end the wait" + advice
 }
 
 // otherOwnerError is how the owner check reports that the cluster must yield. It wraps scheduler.ErrGate, so that the

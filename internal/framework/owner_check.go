@@ -61,6 +61,7 @@ type ownerCheck struct {
 	lastRequest atomic.Pointer[subscribeRequest] // what beforeSubscribing has chosen last
 	started     atomic.Bool                      // beforeSubscribing has been called
 	hiddenSince time.Time                        // when the master first hid its frameworks; see withRetries
+	displaced   atomic.Bool                      // another scheduler has ended an unconfirmed subscription
 	challenged  atomic.Bool                      // the last subscription that Mesos accepted was a challenge
 }
 
@@ -97,7 +98,7 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 		inc, err = o.awaitIncumbent(ctx, m, self, fw)
 	}
 	answered := err == nil
-	if !answered && !errors.Is(err, frameworklist.ErrUnanswered) {
+	if !answered && (!errors.Is(err, frameworklist.ErrUnanswered) || o.needsAnswer(self)) {
 		return nil, err
 	}
 	challenge := inc.connected && self.contests(fw, inc)
@@ -110,8 +111,11 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 		return append(ownerLabels(inc.cluster, inc.generation), frameworklist.Label{Key: challengeLabel, Value: self.cluster}), nil
 	}
 	fw = o.cfg.Record.Framework() // an operator may have confirmed the ownership meanwhile
-	// An application from a backup is in as much doubt as its cluster.
-	answered = answered && (!fw.Owner.Pending || !o.cfg.parent().Owner.Unconfirmed)
+	if fw.Owner.Pending {         // an application from a backup is in as much doubt as its cluster
+		answered = answered && !o.cfg.parent().Owner.Unconfirmed
+	} else { // no other cluster can have a random ID that this one has never used
+		answered = answered || o.cfg.Record.Unused()
+	}
 	request := &subscribeRequest{ownership: self.nextOwnership(fw, inc), unconfirmed: self.needsConfirmation(fw, inc, answered)}
 	var labels []frameworklist.Label
 	if request.unconfirmed && self.commandSet >= commandset.UnconfirmedOwnerSince {
@@ -126,6 +130,17 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 		labels = append(labels, frameworklist.Label{Key: originLabel, Value: origin})
 	}
 	return labels, nil
+}
+
+// needsAnswer reports whether the cluster must keep asking instead of going on unconfirmed. That is so if it has been
+// displaced for doing that, because two clusters would otherwise keep taking the framework from each other. It is also so
+// if the cluster may be a copy, and cannot store its doubt.
+func (o *ownerCheck) needsAnswer(self contender) bool {
+	owner := o.cfg.Record.Framework().Owner
+	if self.commandSet < commandset.UnconfirmedOwnerSince {
+		return owner.Pending
+	}
+	return o.displaced.Load() && !owner.Confirmed
 }
 
 // contender describes this cluster for the rules. An application also replaces the cluster that the dispatcher's
@@ -307,6 +322,7 @@ func (o *ownerCheck) onSubscribed(ctx context.Context, w *Writer) error {
 		sent = &subscribeRequest{ownership: contender{}.nextOwnership(fw, incumbent{})}
 	}
 	o.challenged.Store(sent.challenge)
+	o.displaced.Store(false)
 	if sent.challenge {
 		return errChallenged
 	}

@@ -38,6 +38,10 @@ const (
 	unconfirmedLabel = "ha-dispatcher.unconfirmed"
 )
 
+// unseenGenerations is how many generations a cluster skips if an operator has confirmed it, but it has not seen the
+// previous owner's labels. That owner may have had restores that the backup does not know.
+const unseenGenerations = 1000
+
 // clusterIDPattern matches a well-formed cluster ID. Labels come from outside, and their text ends up in logs and in
 // the state.
 var clusterIDPattern = regexp.MustCompile(`^[\w-]{1,64}$`)
@@ -112,8 +116,9 @@ func (c contender) mustYield(fw fsm.Framework, inc incumbent) bool {
 	// cluster that this one replaces proves nothing.
 	replaces := slices.Contains(c.replaces, inc.cluster) || slices.Contains(c.predecessors, inc.cluster)
 	switch {
-	case inc.mayBeCopy && !raisesGeneration(fw) && inc.generation <= fw.Owner.Generation:
-		// The incumbent has gone back in time and this cluster has not. It would have yielded, had Mesos answered it.
+	case !raisesGeneration(fw) && inc.unconfirmed && inc.generation < fw.Owner.Generation,
+		!raisesGeneration(fw) && inc.mayBeCopy && inc.generation == fw.Owner.Generation:
+		// The incumbent would have yielded, had Mesos answered it.
 		return false
 	case raisesGeneration(fw), !c.storesOwnership(), inc.generation < fw.Owner.Generation:
 		// The incumbent's generation is earlier, or ours is unknown or about to be raised. Yield only to a live cluster.
@@ -134,10 +139,9 @@ func raisesGeneration(fw fsm.Framework) bool { return fw.Owner.Pending || fw.Sta
 
 // needsConfirmation reports whether the cluster subscribes without knowing that it is the owner. answered says whether
 // Mesos has named the incumbent. An unconfirmed incumbent has overwritten the owner's labels, so that is no answer either.
-// A framework that is new to the cluster is one that a client has asked it to register.
 func (c contender) needsConfirmation(fw fsm.Framework, inc incumbent, answered bool) bool {
 	known := answered && (!inc.unconfirmed || slices.Contains(c.replaces, inc.cluster))
-	return fw.Owner.Unconfirmed || (!known && !fw.Owner.Confirmed && fw.State != fsm.FrameworkNew)
+	return fw.Owner.Unconfirmed || (!known && !fw.Owner.Confirmed)
 }
 
 // nextOwnership returns the ownership that the cluster has once it has subscribed in place of inc. The caller must have
@@ -151,6 +155,9 @@ func (c contender) nextOwnership(fw fsm.Framework, inc incumbent) fsm.Ownership 
 	}
 	if takesOver || fw.Owner.Pending {
 		next.Generation++
+	}
+	if fw.Owner.Pending && fw.Owner.Confirmed && next.Replaces == "" {
+		next.Generation += unseenGenerations
 	}
 	return next
 }

@@ -77,7 +77,7 @@ func TestWhenOnlyAnOperatorCanConfirmTheOwner(t *testing.T) {
 		labels := append(ownerLabels(cluster, 0), frameworklist.Label{Key: unconfirmedLabel, Value: wentBack})
 		return incumbentOf(frameworklist.Framework{Connected: true, Labels: labels})
 	}
-	restored := fsm.Framework{Owner: fsm.Ownership{Pending: true}}
+	restored, raised := fsm.Framework{Owner: fsm.Ownership{Pending: true}}, fsm.Framework{Owner: fsm.Ownership{Generation: 1}}
 	self := contender{cluster: "self", replaces: []string{"old"}, commandSet: fsm.CommandVersion}
 	for name, tc := range map[string]struct {
 		fw         fsm.Framework
@@ -88,13 +88,13 @@ func TestWhenOnlyAnOperatorCanConfirmTheOwner(t *testing.T) {
 		"an answer":                      {want: "owner"},
 		"no answer":                      {unanswered: true, want: "unconfirmed"},
 		"no answer, but an operator's":   {fw: fsm.Framework{Owner: fsm.Ownership{Confirmed: true}}, unanswered: true, want: "owner"},
-		"no answer for a new framework":  {fw: fsm.Framework{State: fsm.FrameworkNew}, unanswered: true, want: "owner"},
+		"an earlier one had no answer":   {fw: raised, found: labeled("other", "false"), want: "unconfirmed"},
 		"an answer after a missing one":  {fw: fsm.Framework{Owner: fsm.Ownership{Unconfirmed: true}}, want: "unconfirmed"},
 		"the last leader had no answer":  {found: labeled("self", "false"), want: "unconfirmed"},
 		"a copy had no answer":           {found: labeled("other", "true"), want: "unconfirmed"},
 		"an equal had no answer":         {found: labeled("other", "false"), want: "yields"},
 		"a second copy meets it":         {fw: restored, found: labeled("other", "true"), want: "yields"},
-		"the replaced one had no answer": {fw: fsm.Framework{Owner: fsm.Ownership{Generation: 1}}, found: labeled("old", "false"), want: "owner"},
+		"the replaced one had no answer": {fw: raised, found: labeled("old", "false"), want: "owner"},
 	} {
 		got := "owner"
 		if self.mustYield(tc.fw, tc.found) {

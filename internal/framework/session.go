@@ -54,6 +54,7 @@ type Session struct {
 	updates     []update // ready to be committed, in order
 	checks      statusChecks
 	acks        *ackSender
+	launched    map[string]bool   // while unconfirmed, the live tasks that this session has launched; see mayAcknowledge
 	deferredAck *mesos.TaskStatus // set by AcknowledgeLater; onCommitted must not acknowledge it
 
 	offers         offerState
@@ -72,7 +73,7 @@ func newSession(l *leadership, m Mesos) *Session {
 	s := &Session{
 		engine: e, lead: l, mesos: m, log: e.cfg.Logger,
 		nextChange: e.cfg.Feed.Next(), subscribeDeadline: e.cfg.Clock().Add(subscribeTimeout),
-		checks: statusChecks{waiting: make(map[string][]update), done: make(chan string)},
+		checks: statusChecks{waiting: make(map[string][]update), done: make(chan string)}, launched: make(map[string]bool),
 	}
 	s.calls = newPendingCalls(s)
 	s.policy = e.cfg.NewPolicy(s)
@@ -124,6 +125,9 @@ func (s *Session) loop(ctx context.Context) error {
 		for i := range changes {
 			if t, ok := s.engine.cfg.Record.TaskOf(&changes[i]); ok {
 				s.calls.onTaskChange(t)
+				if t.JustLaunched && s.unconfirmed {
+					s.launched[t.ID] = true
+				}
 			}
 			if err := s.policy.Changed(ctx, &changes[i]); err != nil {
 				return err

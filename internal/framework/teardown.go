@@ -16,9 +16,13 @@ import (
 // that no engine runs.
 
 // tearDownIfStopped sends TEARDOWN for a stopped framework, once its tasks have ended or Config.StopTimeout has passed.
-// A failed call is retried after a second. The call also kills unknown tasks, so it waits while those are spared.
+// A failed call is retried after a second. The call also kills unknown tasks, so it waits for an operator to confirm
+// the ownership, or to force the end.
 func (s *Session) tearDownIfStopped(ctx context.Context) {
-	if s.tornDown || s.unconfirmed || !s.engine.isStopped() {
+	if s.tornDown || !s.engine.isStopped() {
+		return
+	}
+	if fw := s.engine.cfg.Record.Framework(); fw.Owner.Unconfirmed && fw.State != fsm.FrameworkTornDown {
 		return
 	}
 	now := s.engine.cfg.Clock()
@@ -121,14 +125,14 @@ func TearDown(ctx context.Context, log Log, m Mesos, id string) error {
 
 // withOwnerGuard returns the context for a client that subscribes only to tear a framework down. With that context, the
 // client fails with ErrOtherOwner if another cluster was the last to subscribe as the framework, whether or not it is
-// still connected.
+// still connected, or if the last one did not know the owner.
 func withOwnerGuard(ctx context.Context, log Log, id string) context.Context {
 	return frameworklist.WithHook(ctx, func(ctx context.Context, m frameworklist.Master) ([]frameworklist.Label, error) {
 		found, err := frameworklist.Find(ctx, id, m.FromList, m.FromDetails)
 		if err != nil {
 			return nil, err
 		}
-		if inc := incumbentOf(found); inc.cluster != "" && inc.cluster != contenderOf(log).cluster {
+		if inc := incumbentOf(found); inc.unconfirmed || (inc.cluster != "" && inc.cluster != contenderOf(log).cluster) {
 			return nil, &otherOwnerError{id, inc}
 		}
 		return nil, nil

@@ -177,10 +177,11 @@ func (s *Session) onCommitted(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
 	s.log.Log(context.Background(), level, "status", "task", task, "state", st.GetState().String(), "reason", reasonText(st),
 		"message", fsm.Clip(st.GetMessage(), maxStringBytes), "outcome", code.String())
 	s.policy.StatusCommitted(st, res)
-	if len(st.UUID) > 0 && s.deferredAck != st { // a status without a UUID needs no acknowledgment
+	if len(st.UUID) > 0 && s.deferredAck != st && s.mayAcknowledge(st) { // a status without a UUID needs no acknowledgment
 		s.acks.add(st)
 	}
 	if IsConclusive(st.GetState(), st.UUID) {
+		delete(s.launched, task)
 		s.calls.awaited.remove(task)
 	}
 	mustNotRun := res.Kill || (code == fsm.CodeUnknownTask && fsm.TaskState(st.GetState()).Alive())
@@ -194,10 +195,19 @@ func (s *Session) onCommitted(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
 	s.calls.onStatus(task)
 }
 
+// mayAcknowledge reports whether Mesos may forget a status. If another cluster owns the framework, it needs the final
+// updates of its tasks, or it would take them for lost and run them again. Mesos resends them after each subscription.
+func (s *Session) mayAcknowledge(st *mesos.TaskStatus) bool {
+	return !s.unconfirmed || fsm.TaskState(st.GetState()).Alive() || s.launched[st.TaskID.Value]
+}
+
 // AcknowledgeLater defers the acknowledgment of st until the returned function is called, from any goroutine. Until
 // then Mesos resends the status, even to the next leader. It must be called from Policy.StatusCommitted, with the
 // status that was passed to that.
 func (s *Session) AcknowledgeLater(st *mesos.TaskStatus) (acknowledge func()) {
 	s.deferredAck = st
+	if !s.mayAcknowledge(st) {
+		return func() {}
+	}
 	return func() { s.acks.add(st) }
 }

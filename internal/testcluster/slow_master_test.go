@@ -97,7 +97,7 @@ func TestAnUnansweredHeirKillsNoUnknownTaskUntilItIsConfirmed(t *testing.T) {
 		heir.reinstate(t)
 		time.Sleep(5 * time.Second)
 		assert.Equal(t, "the running tasks: the backup's driver and executor", heir.runningTasks(), 2)
-		assert.Equal(t, "the ownership", heir.framework().Owner, fsm.Ownership{Generation: 1})
+		assert.Equal(t, "the ownership", heir.framework().Owner, fsm.Ownership{Generation: 1001})
 		assert.NotContains(t, heir.warnings(), "Confirm the owner")
 	})
 }
@@ -143,9 +143,13 @@ func TestAReplacedClusterThatIsNotAnsweredSparesItsHeirsTasks(t *testing.T) {
 			time.Sleep(35 * time.Second)
 			assert.Equal(t, "the old cluster's framework", old.framework().State, fsm.FrameworkSubscribed)
 			assert.Equal(t, "whether the state has the doubt", old.framework().Owner.Unconfirmed, conf == nil)
-			old.ok("DELETE", "/v1/apps/app", nil, nil) // its teardown would kill the heir's executors
+			old.ok("DELETE", "/v1/apps/app", nil, nil)
 			time.Sleep(20 * time.Second)
-			assert.Equal(t, "the running tasks: the heir's two drivers, and the two executors that it has added", old.runningTasks(), 4)
+			want := 4 // the heir's two drivers, and the two executors that it has added
+			if conf != nil {
+				want = 2 // under a hold, no confirmation could release the application's teardown, so that does not wait
+			}
+			assert.Equal(t, "the running tasks", old.runningTasks(), want)
 		})
 	}
 }
@@ -164,5 +168,70 @@ func TestAnUnconfirmedClusterStillKillsAnEarlierAttemptOfItsOwn(t *testing.T) {
 		h.Must(h.Mesos.ReturnAgent(agent))
 		time.Sleep(5 * time.Second)
 		assert.Equal(t, "the running tasks", h.runningTasks(), 1)
+	})
+}
+
+func TestProductionLosesNothingToACopyWhileTheMasterNeverAnswers(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := &site{hosting: newHosting(t, testcluster.Options{})}
+		s.WaitReady()
+		app := application("app")
+		app.FailoverTimeoutMs = 100_000
+		s.register(app)
+		s.addWork("old", 2)
+		var backup bytes.Buffer
+		s.Must(clientOf(t, s.Cluster).SaveSnapshot(s.Ctx(), &backup))
+		s.backup = backup.Bytes()
+		later := s.Submit(s.WaitReady(), testcluster.Submission{Key: "later", Supervise: true})
+		s.WaitDriverState(later, fsm.DriverRunning)
+		pass := func(d time.Duration) {
+			for range d / (5 * time.Second) {
+				s.ok("POST", "/v1/apps/app/heartbeat", nil, nil) // the driver knows only production
+				time.Sleep(5 * time.Second)
+			}
+		}
+
+		spare := s.restoreWithDelay(t, time.Hour)
+		pass(2 * time.Minute)
+		assert.Equal(t, "the copy's framework", spare.framework().State, fsm.FrameworkSubscribed)
+		s.End("old", 0)
+		s.End("later", 0)
+		pass(time.Minute)
+		for _, key := range []string{"old", "later"} {
+			s.WaitDriverState(fsm.DriverOfTask(s.Journal.RunsOf(key)[0].TaskID), fsm.DriverFinished)
+			assert.Equal(t, "the runs of "+key, len(s.Journal.RunsOf(key)), 1)
+		}
+		subscribed := s.framework().SinceMs
+		pass(2 * time.Minute)
+		assert.Equal(t, "the time of production's latest subscription", s.framework().SinceMs, subscribed)
+		assert.Equal(t, "the running executors", s.runningTasks(), 2)
+	})
+}
+
+func TestAnApplicationWithAnotherClustersFrameworkKillsNothingWithoutAnAnswer(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newSite(t, nil)
+		undisturbed := s.keepsTasks()
+		other := newHosting(t, testcluster.Options{ShareMesosWith: s.Cluster})
+		other.WaitReady()
+		s.delayLists(time.Hour)
+		other.register(application("twin", sparkconf.FrameworkID.Name, s.status("app").ApplicationID))
+		time.Sleep(40 * time.Second)
+		assert.Contains(t, other.warnings(), "application twin", "kills no unknown task")
+		undisturbed()
+	})
+}
+
+func TestAHeldCopyKeepsWaitingForTheAnswer(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newSite(t, map[string]string{sparkconf.HoldCommandSet.Name: "10"})
+		undisturbed := s.keepsTasks()
+		spare := s.restoreWithDelay(t, time.Hour)
+		time.Sleep(90 * time.Second)
+		assert.Contains(t, spare.warnings(), "waits for Mesos")
+		s.delayLists(0) // for its next question
+		time.Sleep(40 * time.Second)
+		spare.wantYieldedTo(s.id())
+		undisturbed()
 	})
 }

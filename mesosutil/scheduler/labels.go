@@ -8,13 +8,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"sync"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/internal/wire"
 )
 
@@ -26,7 +24,7 @@ import (
 const maxListBytes = 256 << 20
 
 // maxRefusalDelay is how soon a request must fail for that to count as a refusal. A later failure is a proxy's timeout.
-const maxRefusalDelay = 2 * time.Second
+const maxRefusalDelay = time.Second
 
 // errBusy marks the responses with which a proxy gives up on a master.
 var errBusy = errors.New("the master is busy or down")
@@ -48,17 +46,25 @@ func addLabels(info *mesos.FrameworkInfo, labels []frameworklist.Label) {
 }
 
 // readJSON implements frameworklist.Master.Call: it requests path from the leading master, starting at the base URL
-// master, and decodes the JSON response. It waits for as long as the master's scheduler API responds, because asking a
-// busy master again would only add to its work.
+// master, and decodes the JSON response. A master answers nothing else while it lists its frameworks, and asking again
+// would only add to its work. So readJSON first checks that the master is not silent, and then waits until ctx ends.
 //
 // A proxy may pass on only the scheduler API, and the caller must be able to tell that from an outage. So if the
 // request fails although the scheduler API responds, readJSON tries once more. If the same happens again, the error
 // wraps frameworklist.ErrTemporarilyHidden, or ErrUnanswered if something has given up on a slow master.
 func (c *Client) readJSON(ctx context.Context, master, path string, body []byte, into any) error {
-	// The timeout is short, because a silent master must not delay the attempt at the next one for long.
-	isUp := func() bool { return c.isResponsive(ctx, master, time.Second/2) }
+	ping := func(timeout time.Duration) error {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		return c.masters.ping(ctx, c.masters.endpoint(master), c.cfg.Credentials)
+	}
+	if err := ping(c.cfg.CallTimeout); errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	// The timeout is short, because a master that has just failed must not delay the attempt at the next one for long.
+	isUp := func() bool { return isFromLeader(ping(time.Second / 2)) }
 	err := c.readJSONOnce(ctx, master, path, body, into)
-	if err == nil || errors.Is(err, frameworklist.ErrHidden) || errors.Is(err, errNoResponse) || !isUp() {
+	if err == nil || errors.Is(err, frameworklist.ErrHidden) || !isUp() {
 		return err
 	}
 	began := time.Now()
@@ -72,35 +78,8 @@ func (c *Client) readJSON(ctx context.Context, master, path string, body []byte,
 	return fmt.Errorf("%w: %w", frameworklist.ErrTemporarilyHidden, err)
 }
 
-// isResponsive reports whether a leading master responds to a ping at the base URL master.
-func (c *Client) isResponsive(ctx context.Context, master string, timeout time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	return isFromLeader(c.masters.ping(ctx, c.masters.endpoint(master), c.cfg.Credentials))
-}
-
-// whileResponsive returns a context that ends with errNoResponse when the master stops responding to pings. stop must
-// be called. It cancels the context, and waits for the last ping.
-func (c *Client) whileResponsive(ctx context.Context, master string) (_ context.Context, stop func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	var pings sync.WaitGroup
-	pings.Go(func() {
-		pause := time.Second / 2 // most requests end sooner
-		for retry.Sleep(ctx, pause) && c.isResponsive(ctx, master, c.cfg.CallTimeout) {
-			pause = c.cfg.CallTimeout / 2
-		}
-		cancel(errNoResponse)
-	})
-	return ctx, func() {
-		cancel(nil)
-		pings.Wait()
-	}
-}
-
 // readJSONOnce makes one attempt for readJSON, and follows redirects.
 func (c *Client) readJSONOnce(ctx context.Context, master, path string, body []byte, into any) error {
-	ctx, stop := c.whileResponsive(ctx, master)
-	defer stop()
 	for range maxRedirects + 1 {
 		next, err := c.readJSONAt(ctx, master+path, body, into)
 		if next == "" {
@@ -138,7 +117,7 @@ func (c *Client) readJSONAt(ctx context.Context, target string, reqBody []byte, 
 		return c.masters.redirect(resp)
 	case http.StatusTooManyRequests, http.StatusGatewayTimeout:
 		return "", fmt.Errorf("%w: %w", errBusy, errorFromResponse(resp))
-	case http.StatusBadGateway, http.StatusServiceUnavailable:
+	case http.StatusInternalServerError, http.StatusBadGateway, http.StatusServiceUnavailable:
 		return "", errorFromResponse(resp)
 	default:
 		return "", fmt.Errorf("%w (HTTP %d): %s", frameworklist.ErrHidden, resp.StatusCode, wire.ErrorText(resp.Body))

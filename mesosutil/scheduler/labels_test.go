@@ -110,7 +110,8 @@ func TestAPassingFailureDoesNotHideTheFrameworks(t *testing.T) {
 		"the master falls silent": {statuses: []int{503}, took: time.Second / 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			script := make(statusScript, len(tc.statuses))
+			script := make(statusScript, 1+len(tc.statuses))
+			script <- http.StatusBadRequest // the first ping
 			for _, status := range tc.statuses {
 				script <- status
 			}
@@ -140,6 +141,7 @@ type slowMaster struct {
 	delay     time.Duration
 	status    int
 	silent    bool
+	blocks    bool // it is silent once it has been asked
 	questions atomic.Int32
 }
 
@@ -148,7 +150,7 @@ func (m *slowMaster) Dial(context.Context, string) (net.Conn, error) {
 	go func() {
 		defer server.Close()
 		r, err := http.ReadRequest(bufio.NewReader(server))
-		if err != nil || m.silent {
+		if err != nil || m.silent || (m.blocks && m.questions.Load() > 0) {
 			_, _ = io.Copy(io.Discard, server) // until the client hangs up
 			return
 		}
@@ -172,13 +174,15 @@ func TestASlowMasterIsAskedOnceAndDoesNotCountAsRefusing(t *testing.T) {
 		questions int32
 		took      time.Duration
 	}{
-		"it answers late":         {&slowMaster{delay: time.Minute, status: 200}, nil, 1, time.Minute},
-		"it refuses late":         {&slowMaster{delay: time.Minute, status: 403}, frameworklist.ErrHidden, 1, time.Minute},
-		"a proxy times out":       {&slowMaster{delay: time.Second, status: 504}, frameworklist.ErrUnanswered, 2, 2 * time.Second},
-		"a proxy limits the rate": {&slowMaster{status: 429}, frameworklist.ErrUnanswered, 2, 0},
-		"a proxy hangs up late":   {&slowMaster{delay: 5 * time.Second}, frameworklist.ErrUnanswered, 2, 10 * time.Second},
-		"a proxy hangs up":        {&slowMaster{}, frameworklist.ErrTemporarilyHidden, 2, 0},
-		"it is silent":            {&slowMaster{silent: true}, errNoResponse, 0, 10500 * time.Millisecond},
+		"it answers late":          {&slowMaster{delay: time.Minute, status: 200}, nil, 1, time.Minute},
+		"it refuses late":          {&slowMaster{delay: time.Minute, status: 403}, frameworklist.ErrHidden, 1, time.Minute},
+		"a proxy times out":        {&slowMaster{delay: time.Second, status: 504}, frameworklist.ErrUnanswered, 2, 2 * time.Second},
+		"a proxy limits the rate":  {&slowMaster{status: 429}, frameworklist.ErrUnanswered, 2, 0},
+		"a proxy hangs up late":    {&slowMaster{delay: 5 * time.Second}, frameworklist.ErrUnanswered, 2, 10 * time.Second},
+		"a proxy fails late":       {&slowMaster{delay: 5 * time.Second, status: 500}, frameworklist.ErrUnanswered, 2, 10 * time.Second},
+		"it blocks while it lists": {&slowMaster{delay: time.Minute, status: 200, blocks: true}, nil, 1, time.Minute},
+		"a proxy hangs up":         {&slowMaster{}, frameworklist.ErrTemporarilyHidden, 2, 0},
+		"it is silent":             {&slowMaster{silent: true}, context.DeadlineExceeded, 0, 10 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := assert.Must(New(Config{Master: "master:5050", Framework: &mesos.FrameworkInfo{Name: "f"}, Dialer: tc.master}))

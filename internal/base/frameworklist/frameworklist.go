@@ -48,7 +48,7 @@ func (f Framework) Label(key string) (value string) {
 type Master struct {
 	URL string
 	// Call requests path from the master at the given URL, and decodes the JSON response into the last argument. It
-	// uses POST if there is a body. For as long as the master is up, only ctx need limit the wait.
+	// uses POST if there is a body. Unless the master is down, only ctx need limit the wait.
 	Call func(ctx context.Context, master, path string, body []byte, into any) error
 }
 

@@ -508,7 +508,8 @@ type drilledList struct {
 func (l *drilledList) StartDrill() { l.started = true }
 
 func TestADrillOnCopiesDoesNotStopTheOriginal(t *testing.T) {
-	for name, realFirst := range map[string]bool{"at once": false, "after a real recovery of the copies": true} {
+	const realFirst, oneForgotten = "after a real recovery of the copies", "with a real recovery of one copy"
+	for _, name := range []string{"as intended", realFirst, oneForgotten} {
 		t.Run(name, func(t *testing.T) {
 			atSite(t, storetest.Options{}, func(s *site) {
 				crash(s.Nodes...)
@@ -518,11 +519,14 @@ func TestADrillOnCopiesDoesNotStopTheOriginal(t *testing.T) {
 					cfg, machine := n.Config(), &drilledList{List: &List{}}
 					cfg.DataDir, cfg.Peers = copyOfDir(s.t, n.Dir), peers
 					cfg.AdvertiseAddr, cfg.Transport = peers[i].Addr, s.Network.Node(peers[i].Addr)
-					if realFirst {
+					forgotten := name == oneForgotten && i == 0
+					if name == realFirst || forgotten {
 						assert.NoError(s.t, raftstore.RecoverPeers(cfg.DataDir, "", &List{}, peers))
 					}
-					assert.NoError(s.t, raftstore.RecoverPeers(cfg.DataDir, "", machine, peers))
-					assert.Equal(s.t, "whether the machine has heard of the drill", machine.started, true)
+					if !forgotten {
+						assert.NoError(s.t, raftstore.RecoverPeers(cfg.DataDir, "", machine, peers))
+						assert.Equal(s.t, "whether the machine has heard of the drill", machine.started, true)
+					}
 					drill = openList(s.t, cfg)
 				}
 				time.Sleep(20 * time.Second)

@@ -222,7 +222,9 @@ func (m *Manager) announce(p raftnode.Peer) {
 // omits the addresses that a current member uses.
 func (m *Manager) leftBehindPeers() (peers []raftnode.Peer) {
 	for _, r := range m.Recoveries() {
-		if r.OldCluster == m.dir.Info().Cluster || time.Since(r.At) > announceDuration {
+		// Until moved nodes have a leader, this may be one copy in a drill that was recovered for real by mistake.
+		tooEarly := r.Moved && r.Started.IsZero()
+		if tooEarly || r.OldCluster == m.dir.Info().Cluster || time.Since(r.At) > announceDuration {
 			continue
 		}
 		for id, addr := range r.Members {
