@@ -98,7 +98,8 @@ func jobFingerprint(key []byte, d *launch.Description) []uint32 {
 	}
 	for _, v := range d.Environment {
 		// Spark's clients pass on these variables of the host that they run on.
-		if !strings.HasPrefix(v.Key, "SPARK_") && !strings.HasPrefix(v.Key, "MESOS_") {
+		ofHost := strings.HasPrefix(v.Key, "SPARK_") || strings.HasPrefix(v.Key, "MESOS_")
+		if !ofHost || v.Key == "SPARK_EXECUTOR_URI" { // that one chooses the job's Spark
 			texts[namedrun.Environment] = append(texts[namedrun.Environment], v.Key, v.Value)
 		}
 	}
@@ -125,6 +126,8 @@ func partOfProperty(key string) (part namedrun.Part, counts bool) {
 	case sparkconf.DriverCommand.Name, sparkconf.Queue.Name: // the description has fields for them
 		return 0, false
 	case sparkconf.AppName.Name, sparkconf.DriverLabels.Name, sparkconf.TaskLabels.Name: // they only describe the job
+		return 0, false
+	case sparkconf.KeepFor.Name: // it concerns only the record
 		return 0, false
 	case sparkconf.Master.Name, sparkconf.DeployMode.Name: // they say how the client has reached the cluster
 		return 0, false

@@ -41,6 +41,8 @@ func TestAFingerprintTellsWhichPartOfAJobDiffers(t *testing.T) {
 		{"environment", func(sub *launch.Submission) { sub.Environment["TABLE"] = "users" }},
 		{"environment", set("spark.mesos.driverEnv.SPARK_TABLE", "users")},
 		{"environment", set("spark.executorEnv.TABLE", "users")},
+		{"environment", func(sub *launch.Submission) { sub.Environment["SPARK_EXECUTOR_URI"] = "http://repo/spark.tgz" }},
+		{"", set("spark.mesos.dispatcher.driver.keepFor", "1h")},
 		{"files", set("spark.jars", "http://repo/lib.jar")},
 		{"resources", set("spark.executor.memory", "4g")},
 		{"queue", set("spark.mesos.dispatcher.queue", "urgent")},

@@ -127,6 +127,10 @@ func (s *Service) submit(
 		out.Run = runDecisions[fsm.Code(r.Code)]
 		out.Differences, out.Warnings = differencesIn(r), runWarnings
 	}
+	if len(out.Differences) > 0 { // as a warning, it also reaches the users of older clients
+		out.Warnings = append(out.Warnings, wording.OtherJob(out.DriverID, out.Differences)+
+			". Give each job its own run name; 'submit --require-same-job' makes this an error")
+	}
 	if fsm.Code(r.Code) != fsm.CodeOK { // there is no new driver to warn about
 		return out, nil
 	}

@@ -343,7 +343,7 @@ func (t *txn) continueRun(c *fsmpb.SubmitDriver, old *Driver) *fsmpb.Result {
 			"wait for it with 'status --wait', or stop it with 'kill --wait'", latest.ID)
 	}
 	c.NamedRun = proto.CloneOf(latest.NamedRun)
-	c.NamedRun.Job = old.NamedRun.Job // the latest driver may have had another job
+	c.NamedRun.Job, c.NamedRun.Generation = old.NamedRun.Job, old.NamedRun.Generation // the latest driver may have had others
 	return nil
 }
 

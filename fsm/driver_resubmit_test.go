@@ -374,7 +374,7 @@ func TestAResubmissionGivesItsRunTheJobThatItRepeats(t *testing.T) {
 	n := subscribed(t)
 	first := n.launch(n.wantJob(namedJob("a", 0, 1, true), CodeOK, ""))
 	n.status(first, TaskFailed)
-	second := n.launch(n.wantJob(namedJob("a", 0, 2, true), CodeOK, ""))
+	second := n.launch(n.wantJob(namedJob("a", 2, 2, true), CodeOK, ""))
 	n.status(second, TaskFailed)
 	third := n.ok(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Repeats: first}).DriverId
 	n.wantJob(namedJob("a", 0, 2, true), CodeOtherJob, "command")

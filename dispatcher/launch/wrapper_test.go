@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/taskuser"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -237,4 +238,10 @@ func TestOnlyADriverWithoutAHomeGetsThatOfItsUser(t *testing.T) {
 		cmd.Env = append(cmd.Env, tc.agent...)
 		assert.Equal(t, tc.name+": HOME", output(t, cmd), tc.want+"\n")
 	}
+}
+
+func TestAHomeThatDoesNotExistIsNotSet(t *testing.T) {
+	s := newSandbox(t, "")
+	script := strings.Replace(taskuser.DefaultHome, "~$user", s.path("missing"), 1) + `echo "${HOME-unset}"`
+	assert.Equal(t, "HOME", output(t, s.shell(t, script)), "unset\n")
 }

@@ -16,12 +16,16 @@ func NamedRun(d *fsm.Driver) (name, generation string) {
 }
 
 // matchesRunName reports whether d belongs to a run with the name q.RunName. The run's key also finds a name that is
-// redacted, truncated or not stored. That would confirm a guessed secret, so it is only for a caller who may change d.
+// redacted, truncated or not stored. That would confirm a guessed secret, so it is only for a caller who may change d,
+// or who has started the run before somebody else resubmitted it.
 func (q DriverQuery) matchesRunName(d *fsm.Driver) bool {
 	if q.RunName == "" || d.NamedRun == nil {
 		return q.RunName == ""
 	}
 	shown := Redact(d.NamedRun.Name)
+	if q.Caller.User != "" && bytes.Equal(d.NamedRun.Key, namedrun.Key(q.Caller.User, q.RunName)) {
+		return true
+	}
 	if q.Caller.MayChange(d) {
 		return shown == q.RunName || bytes.Equal(d.NamedRun.Key, namedrun.Key(d.User, q.RunName))
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/namedrun"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestOnlyThoseWhoMayChangeADriverFindItByAHiddenRunName(t *testing.T) {
@@ -32,5 +33,13 @@ func TestOnlyThoseWhoMayChangeADriverFindItByAHiddenRunName(t *testing.T) {
 				t.Errorf("%s finds the run %q as %q: got %t, want %t", user, c.name, c.wanted, got, want)
 			}
 		}
+	}
+}
+
+func TestAUserFindsTheirRunAfterAnOperatorHasResubmittedIt(t *testing.T) {
+	d := &fsm.Driver{User: "operator", NamedRun: &fsmpb.NamedRun{Key: namedrun.Key("ann", "load hunter2"), Name: "load " + redact.Mask}}
+	for user, want := range map[string]bool{"ann": true, "bob": false} {
+		q := DriverQuery{RunName: "load hunter2", Caller: Caller{User: user, Role: fsm.RoleSubmit}}
+		assert.Equal(t, "whether "+user+" finds the driver", q.Matches(nil, d), want)
 	}
 }

@@ -13,12 +13,12 @@ import (
 )
 
 // DefaultHome has the shell commands that set HOME to the home directory of the task's user, unless it is set or that
-// user has none. Mesos does not set it, and only the agent or the image knows the directory. Without HOME, dash leaves a
+// directory does not exist. Mesos does not set it, and only the agent or the image knows the directory. Without HOME, dash leaves a
 // bare ~ as it is, so the commands expand ~NAME.
 //
 // They are part of a fine-grained executor's command, so a change needs the released form in backend/fine_earlier.go.
 const DefaultHome = `[ "${HOME+1}" ] || { HOME=$(exec 2>/dev/null; user=$(command -p id -un) && eval "echo ~$user"); ` +
-	`case $HOME in /*) export HOME ;; *) unset HOME ;; esac; }; `
+	`[ -d "$HOME" ] && export HOME || unset HOME; }; `
 
 // IsPrivileged reports whether the Unix user name could read this node's files, because it is nodeUser or root, or
 // another name for the user ID of root or of this process.

@@ -111,5 +111,5 @@ const StateDiffersAdvice = `follow the runbook "Repair a node whose state differ
 
 // OtherJob says that a submission differs in the given parts from the job of id, the driver of its named run.
 func OtherJob(id string, parts []string) string {
-	return "this run belongs to " + id + ", whose job differs in: " + strings.Join(parts, ", ")
+	return "your job was not started, because this run belongs to " + id + ", whose job differs in: " + strings.Join(parts, ", ")
 }

@@ -165,9 +165,6 @@ func (f *submitFlags) submit(ctx context.Context, c *client.Client, cf *cli.Clie
 	case api.RunSucceeded:
 		fmt.Fprintf(os.Stderr, "this run has already succeeded as %s; to repeat it, change --run-generation\n", reply.SubmissionID)
 	}
-	if len(reply.Differences) > 0 {
-		cli.PrintWarnings([]string{otherJobMessage(reply) + ". Give each job its own --run-name; --require-same-job makes this an error"})
-	}
 	rcpt := receipt{
 		id: reply.SubmissionID, warnings: reply.Warnings, reply: reply,
 		Repeated: reply.Repeated, Run: reply.Run, Differences: reply.Differences,
@@ -175,16 +172,11 @@ func (f *submitFlags) submit(ctx context.Context, c *client.Client, cf *cli.Clie
 	return f.report(ctx, c, cf, rcpt)
 }
 
-// otherJobMessage says why the submitted job was not started, for a reply that has differences.
-func otherJobMessage(reply *api.SubmissionResponse) string {
-	return "your job was not started, because " + cli.Plain(wording.OtherJob(reply.SubmissionID, reply.Differences))
-}
-
 // refuseOtherJob returns the error of --require-same-job, after printing the reply if asJSON is set. It is a usage
 // error, so that a script can tell it from a job that has failed.
 func refuseOtherJob(reply *api.SubmissionResponse, asJSON bool) error {
-	refusal := cli.UsageError("%s\ngive each job its own --run-name. To run a changed job under this name, change --run-generation, "+
-		"and kill that driver first if it is live", otherJobMessage(reply))
+	refusal := cli.UsageError("%s\ngive each job its own --run-name. To run a changed job under this name, kill that driver if it is live, "+
+		"or else change --run-generation", cli.Plain(wording.OtherJob(reply.SubmissionID, reply.Differences)))
 	if asJSON {
 		return cli.JoinErrors(refusal, cli.PrintJSON(os.Stdout, reply))
 	}
