@@ -408,6 +408,28 @@ def test_a_subclass_that_ends_in_either_method_defers_and_ends_once(binary: Bina
     task.record.assert_called_once_with("driver-1")
 
 
+class LogsOnlyInExecute(EndsInEitherMethod):
+    def execute(self, context: Context) -> str:
+        driver_id = super().execute(context)
+        self.log.info("done")
+        return driver_id
+
+
+def test_a_subclass_defers_although_its_two_endings_differ(binary: Binary) -> None:
+    with pytest.raises(TaskDeferred):
+        LogsOnlyInExecute(task_id="task", command="date", deferrable=True).execute(context())
+
+
+class TakesKeywords(HaDispatcherSubmitOperator):
+    def execute_complete(self, context: Context, **kwargs: Outcome) -> str:  # type: ignore[override]
+        return "completed " + super().execute_complete(context, **kwargs)
+
+
+def test_execute_complete_gets_its_event_by_name(binary: Binary) -> None:
+    binary.answer("submit", submitted(run="succeeded"))
+    assert TakesKeywords(task_id="task", command="date", deferrable=True).execute(context()) == "completed driver-1"
+
+
 def test_a_job_that_an_earlier_release_has_deferred_is_counted(binary: Binary) -> None:
     event = {"state": "FINISHED", "cause": ""}
     with pytest.raises(TaskDeferred):

@@ -8,7 +8,6 @@ prepares its arguments. In any doubt, the answer is no, which only costs a worke
 import dis
 import inspect
 import threading
-from collections.abc import Callable
 from types import FrameType
 
 from airflow.sdk import BaseOperator
@@ -21,15 +20,18 @@ _ENTRY_POINTS = {"execute", "execute_complete"}
 _WITHOUT_EFFECT = ("LOAD_CONST", "LOAD_FAST", "NOP", "POP_BLOCK", "POP_TOP", "STORE_FAST")
 
 
-def can_skip_callers(resumption: Callable[..., object] | None = None) -> bool:
-    """Report whether the task has nothing left to do after the current call of execute(), except what resumption does too."""
+def can_skip_callers(*, completes: bool = False) -> bool:
+    """Report whether the task has nothing left to do after the current call of execute().
+
+    completes means that the task has its own execute_complete(), which stands in for the end of its execute(), but not for another job.
+    """
     if threading.current_thread() is not threading.main_thread():
         return False
     can_skip = True
     frame = inspect.currentframe()
     while frame:
         module = frame.f_globals.get("__name__")
-        can_skip = can_skip and (module in _TRANSPARENT_MODULES or _returns_next(frame) or _ends_like(frame, resumption))
+        can_skip = can_skip and (module in _TRANSPARENT_MODULES or _returns_next(frame) or (completes and _runs_no_other_job(frame)))
         # The frames beyond the last of these are those of Airflow's worker.
         if not can_skip and (module == _RUNNER_OF_CALLBACKS or isinstance(frame.f_locals.get("self"), BaseOperator)):
             return False
@@ -44,14 +46,10 @@ def _returns_next(frame: FrameType) -> bool:
     return next(effects, "") in ("RETURN_VALUE", "RETURN_CONST")
 
 
-def _ends_like(frame: FrameType, resumption: Callable[..., object] | None) -> bool:
-    """Recognize the usual subclass of a deferrable operator, whose execute() and execute_complete() end with the same calls."""
-    if resumption is None or frame.f_code.co_name != "execute":
-        return False
+def _runs_no_other_job(frame: FrameType) -> bool:
     rest = _rest(frame)
     loops = any("JUMP" in step.opname and step.argval <= frame.f_lasti for step in rest)
-    names = {step.argval for step in rest if step.opcode in dis.hasname}
-    return not loops and names <= set(resumption.__code__.co_names) - {"execute"}
+    return frame.f_code.co_name == "execute" and not loops and all(step.argval != "execute" for step in rest)
 
 
 def _rest(frame: FrameType) -> list[dis.Instruction]:

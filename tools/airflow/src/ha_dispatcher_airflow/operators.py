@@ -120,12 +120,11 @@ class HaDispatcherSubmitOperator(BaseOperator):
             self._submission = None
             raise
         completion = self._own_completion()
-        if not (self.deferrable and completion):
-            return driver_id
-        if can_skip_callers(completion) and not can_skip_callers():  # the caller goes on to do the same
-            return driver_id
-        # There was no deferral, but the subclass counts on this call, perhaps for its next job.
-        return self.execute_complete(context, Outcome(state="FINISHED", cause=""))
+        # There was no deferral, but the subclass may count on execute_complete. Unless that has the next job, the rest of the
+        # subclass's execute() takes its place.
+        if self.deferrable and completion and (can_skip_callers() or "execute" in completion.__code__.co_names):
+            return self.execute_complete(context, event=Outcome(state="FINISHED", cause=""))
+        return driver_id
 
     def _own_completion(self) -> Callable[..., object] | None:
         """Return a subclass's execute_complete, if it has one."""
@@ -158,7 +157,7 @@ class HaDispatcherSubmitOperator(BaseOperator):
         self._fail_if_stopped()
         if self.deferrable and run != "succeeded":
             # Airflow resumes the task's own operator. That of a @task, for example, could not go on.
-            if hasattr(context["ti"].task, "execute_complete") and can_skip_callers(self._own_completion()):
+            if hasattr(context["ti"].task, "execute_complete") and can_skip_callers(completes=self._own_completion() is not None):
                 self.defer(
                     trigger=DriverTrigger(driver_id, self.conn_id, self.binary),
                     method_name="execute_complete",
