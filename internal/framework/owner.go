@@ -68,7 +68,8 @@ func OwnershipDoubt(fw fsm.Framework, commandSet uint32) string {
 	case !fw.Owner.Pending, fw.Owner.Confirmed, fw.State == fsm.FrameworkNew:
 		return ""
 	case commandSet < commandset.UnconfirmedOwnerSince:
-		return "the cluster has gone back in time, and waits for Mesos to say who owns the framework" + advice
+		return "the cluster has gone back in time, and waits for Mesos to say who owns the framework; " +
+			"you can end the wait only after the upgrade is finished" + advice
 	}
 	return "the cluster has gone back in time, and waits up to two minutes for Mesos to say who owns the framework; " +
 		"you can end the wait" + advice

@@ -61,7 +61,9 @@ type ownerCheck struct {
 	lastRequest atomic.Pointer[subscribeRequest] // what beforeSubscribing has chosen last
 	started     atomic.Bool                      // beforeSubscribing has been called
 	hiddenSince time.Time                        // when the master first hid its frameworks; see withRetries
-	displaced   atomic.Bool                      // another scheduler has ended an unconfirmed subscription
+	asking      atomic.Bool                      // a master that is up has yet to answer
+	gaveUp      atomic.Pointer[time.Time]        // when the check went on unanswered, unless a subscription has followed
+	displaced   atomic.Int32                     // how many unconfirmed subscriptions in a row another scheduler has ended
 	challenged  atomic.Bool                      // the last subscription that Mesos accepted was a challenge
 }
 
@@ -100,6 +102,9 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 	answered := err == nil
 	if !answered && (!errors.Is(err, frameworklist.ErrUnanswered) || o.needsAnswer(self)) {
 		return nil, err
+	}
+	if !answered && !o.hasJustGivenUp() {
+		o.gaveUp.Store(new(time.Now()))
 	}
 	challenge := inc.connected && self.contests(fw, inc)
 	switch {
@@ -140,7 +145,11 @@ func (o *ownerCheck) needsAnswer(self contender) bool {
 	if self.commandSet < commandset.UnconfirmedOwnerSince {
 		return owner.Pending
 	}
-	return o.displaced.Load() && !owner.Confirmed
+	tolerated := int32(1) // so that a copy gives up before its original
+	if owner.Pending {
+		tolerated = 0
+	}
+	return o.displaced.Load() > tolerated && !owner.Confirmed
 }
 
 // contender describes this cluster for the rules. An application also replaces the cluster that the dispatcher's
@@ -184,7 +193,11 @@ func (o *ownerCheck) withRetries(m frameworklist.Master, mayBeCopy bool) framewo
 // awaitIncumbent is findIncumbent with a timeout, after which it returns frameworklist.ErrUnanswered. The timeout can
 // shrink during the wait.
 func (o *ownerCheck) awaitIncumbent(ctx context.Context, m frameworklist.Master, self contender, fw fsm.Framework) (incumbent, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
+	// The question that was given up may still block the master. Asking again would keep every SUBSCRIBE from getting through.
+	if o.hasJustGivenUp() {
+		return incumbent{}, frameworklist.ErrUnanswered
+	}
+	ctx, cancel := context.WithCancelCause(frameworklist.WithAsking(ctx, &o.asking))
 	var timer sync.WaitGroup
 	defer timer.Wait()
 	defer cancel(nil)
@@ -204,6 +217,12 @@ func (o *ownerCheck) awaitIncumbent(ctx context.Context, m frameworklist.Master,
 		return incumbent{}, context.Cause(ctx)
 	}
 	return inc, err
+}
+
+// hasJustGivenUp reports whether the check has lately gone on without an answer, and has not got a subscription since.
+func (o *ownerCheck) hasJustGivenUp() bool {
+	at := o.gaveUp.Load()
+	return at != nil && time.Since(*at) < restoredAnswerTimeout
 }
 
 // answerTimeout returns how long the check may wait for the master's answer. An application has already waited for the
@@ -322,7 +341,10 @@ func (o *ownerCheck) onSubscribed(ctx context.Context, w *Writer) error {
 		sent = &subscribeRequest{ownership: contender{}.nextOwnership(fw, incumbent{})}
 	}
 	o.challenged.Store(sent.challenge)
-	o.displaced.Store(false)
+	o.gaveUp.Store(nil)
+	if !sent.unconfirmed {
+		o.displaced.Store(0)
+	}
 	if sent.challenge {
 		return errChallenged
 	}

@@ -108,7 +108,9 @@ func (l *leadership) runSession(ctx context.Context) {
 	e.setStatus(Status{Leading: true, Err: err})
 	log := e.cfg.Logger
 	if errors.Is(err, scheduler.ErrFailedOver) {
-		l.owner.displaced.Store(l.owner.isUnconfirmed())
+		if l.owner.isUnconfirmed() {
+			l.owner.displaced.Add(1)
+		}
 		log = log.With("possible_cause", "a delayed older subscription, or Spark's dispatcher was restarted after a migration: "+
 			"if so, stop it and repeat 'ha-dispatcher migrate' to find the submissions that it has accepted")
 	}

@@ -320,7 +320,8 @@ func (s *Session) onSubscribeTimeout(ctx context.Context) {
 	reason := cmp.Or(s.engine.Status().Err, errNoResponse)
 	s.lead.releaseSlot() // an engine that cannot subscribe must not hold up the others
 	s.lead.commitDisconnect(ctx, reason)
-	if s.engine.cfg.OnUnreachable != nil {
+	// A master that is busy with this leader's question looks unreachable, and the next leader would only ask it again.
+	if s.engine.cfg.OnUnreachable != nil && !s.lead.owner.asking.Load() {
 		s.engine.cfg.OnUnreachable(ctx, reason)
 	}
 }

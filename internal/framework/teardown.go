@@ -125,15 +125,18 @@ func TearDown(ctx context.Context, log Log, m Mesos, id string) error {
 
 // withOwnerGuard returns the context for a client that subscribes only to tear a framework down. With that context, the
 // client fails with ErrOtherOwner if another cluster was the last to subscribe as the framework, whether or not it is
-// still connected, or if the last one did not know the owner.
+// still connected. It does not subscribe either if this cluster was the last, but unconfirmed.
 func withOwnerGuard(ctx context.Context, log Log, id string) context.Context {
 	return frameworklist.WithHook(ctx, func(ctx context.Context, m frameworklist.Master) ([]frameworklist.Label, error) {
 		found, err := frameworklist.Find(ctx, id, m.FromList, m.FromDetails)
 		if err != nil {
 			return nil, err
 		}
-		if inc := incumbentOf(found); inc.unconfirmed || (inc.cluster != "" && inc.cluster != contenderOf(log).cluster) {
+		switch inc := incumbentOf(found); {
+		case inc.cluster != "" && inc.cluster != contenderOf(log).cluster:
 			return nil, &otherOwnerError{id, inc}
+		case inc.unconfirmed:
+			return nil, errors.New("this cluster has subscribed without knowing the framework's owner")
 		}
 		return nil, nil
 	})

@@ -3,6 +3,7 @@ package testcluster_test
 import (
 	"bytes"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,7 +18,12 @@ import (
 // These tests have a master that is slow to list its frameworks, and so to say which cluster owns them.
 
 func (h *hosting) delayLists(d time.Duration) {
-	h.Mesos.SetFaults(localmesos.Faults{ListDelay: func() time.Duration { return d }})
+	h.Mesos.SetFaults(localmesos.Faults{Delay: func(isList bool) time.Duration {
+		if isList {
+			return d
+		}
+		return 0
+	}})
 }
 
 // restoreWithDelay returns a new cluster with the backup. The master is slow from the restore on.
@@ -234,4 +240,38 @@ func TestAHeldCopyKeepsWaitingForTheAnswer(t *testing.T) {
 		spare.wantYieldedTo(s.id())
 		undisturbed()
 	})
+}
+
+// blockingLists makes the master answer nothing else for this long whenever it lists its frameworks, as Mesos does. It returns
+// the number of such requests so far.
+func (h *hosting) blockingLists(d time.Duration) (questions *atomic.Int32) {
+	questions = new(atomic.Int32)
+	var busyUntil atomic.Int64
+	h.Mesos.SetFaults(localmesos.Faults{Delay: func(isList bool) time.Duration {
+		if isList {
+			questions.Add(1)
+			busyUntil.Store(max(busyUntil.Load(), time.Now().Add(d).UnixNano()))
+		}
+		return time.Until(time.Unix(0, busyUntil.Load()))
+	}})
+	return questions
+}
+
+func TestALeaderSubscribesAlthoughItsQuestionBlocksTheMaster(t *testing.T) {
+	for blocked, unconfirmed := range map[time.Duration]bool{8 * time.Second: false, 12 * time.Second: false, 45 * time.Second: true} {
+		subtest(t, blocked.String(), func(t *testing.T) {
+			h := newHosting(t, testcluster.Options{})
+			first := h.WaitReady()
+			time.Sleep(10 * time.Second) // after a subscription, each node asks for the framework's user
+			first.Crash()
+			questions := h.blockingLists(blocked)
+			leader := h.Leader()
+			time.Sleep(blocked - time.Second)
+			assert.Equal(t, "the number of questions", questions.Load(), 1)
+			time.Sleep(5 * time.Second)
+			assert.Equal(t, "whether the same leader has subscribed", leader.Inside().LeaderStatus().Subscribed, true)
+			h.delayLists(0)
+			assert.Equal(t, "whether it is unconfirmed", h.framework().Owner.Unconfirmed, unconfirmed)
+		})
+	}
 }

@@ -58,9 +58,12 @@ func (c *Client) readJSON(ctx context.Context, master, path string, body []byte,
 		defer cancel()
 		return c.masters.ping(ctx, c.masters.endpoint(master), c.cfg.Credentials)
 	}
-	if err := ping(c.cfg.CallTimeout); errors.Is(err, context.DeadlineExceeded) {
-		return err
+	pingErr := ping(c.cfg.CallTimeout)
+	if errors.Is(pingErr, context.DeadlineExceeded) {
+		return pingErr
 	}
+	frameworklist.SetAsking(ctx, pingErr == nil)
+	defer frameworklist.SetAsking(ctx, false)
 	// The timeout is short, because a master that has just failed must not delay the attempt at the next one for long.
 	isUp := func() bool { return isFromLeader(ping(time.Second / 2)) }
 	err := c.readJSONOnce(ctx, master, path, body, into)

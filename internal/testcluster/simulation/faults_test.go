@@ -104,8 +104,8 @@ func (p *program) slowMaster(inj sim.Injection) {
 	p.Sleep(inj.Duration)
 }
 
-func (p *program) listDelay() time.Duration {
-	if p.slowLists.Load() > 0 {
+func (p *program) listDelay(isList bool) time.Duration {
+	if isList && p.slowLists.Load() > 0 {
 		return 12 * time.Second
 	}
 	return 0

@@ -101,7 +101,7 @@ func newProgram(w *sim.World) sim.Program {
 		Agents: agents, Resources: fmt.Sprintf("cpus:%d;mem:65536;ports:[31000-31999]", coresPerAgent),
 		Network: network, Program: programs.Execute, Credentials: credentials,
 	})
-	p.mesos.SetFaults(localmesos.Faults{Call: p.onCall, Event: p.onEvent, ListDelay: p.listDelay})
+	p.mesos.SetFaults(localmesos.Faults{Call: p.onCall, Event: p.onEvent, Delay: p.listDelay})
 	return p
 }
 

@@ -50,14 +50,17 @@ type Faults struct {
 	// ExecutorEvent receives every event before it is put on an executor's
 	// stream; it may return Pass, Drop or Duplicate.
 	ExecutorEvent func(executorID string, event *execproto.Event) Action
-	// ListDelay is called for every request for the frameworks, and returns how long the master takes to answer it.
-	ListDelay func() time.Duration
+	// Delay returns how long the master takes to answer a request. It is called for those of the scheduler API, and with isList
+	// for those that list the frameworks.
+	Delay func(isList bool) time.Duration
 }
 
-// delayList waits for Faults.ListDelay, or until the client has given up.
-func (m *Mesos) delayList(r *http.Request) {
-	if hook := m.faults.Load().ListDelay; hook != nil {
-		retry.Sleep(r.Context(), hook())
+// delay waits for Faults.Delay, or until the client has given up.
+func (m *Mesos) delay(r *http.Request, isList bool) {
+	if hook := m.faults.Load().Delay; hook != nil {
+		if d := hook(isList); d > 0 {
+			retry.Sleep(r.Context(), d)
+		}
 	}
 }
 

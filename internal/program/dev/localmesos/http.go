@@ -45,7 +45,7 @@ func (m *Mesos) newServer(i int, addr string) *server {
 	health := func(w http.ResponseWriter, r *http.Request) {}
 	metrics := func(w http.ResponseWriter, r *http.Request) { writeJSON(w, m.metricsJSON(i)) }
 	frameworks := func(w http.ResponseWriter, r *http.Request) {
-		m.delayList(r)
+		m.delay(r, true /* isList */)
 		writeJSON(w, m.frameworksJSON(r.FormValue("framework_id")))
 	}
 	for _, prefix := range []string{"", "/master"} {

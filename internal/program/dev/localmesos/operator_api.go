@@ -33,7 +33,7 @@ func (m *Mesos) operatorAPI(w http.ResponseWriter, r *http.Request) {
 	var err error
 	switch {
 	case call.Type == "GET_FRAMEWORKS":
-		m.delayList(r)
+		m.delay(r, true /* isList */)
 		m.getFrameworks(w)
 	case call.Type == "DRAIN_AGENT" && !call.Leave.MarkGone:
 		err = m.withAgent(call.Leave.ID.Value, func(a *agent) { a.startDraining(call.Leave.MaxGracePeriod) })

@@ -17,6 +17,7 @@ import (
 // schedulerAPI serves POST /api/v1/scheduler, with the same checks in the same
 // order as src/master/http.cpp.
 func (m *Mesos) schedulerAPI(w http.ResponseWriter, r *http.Request) {
+	m.delay(r, false /* isList */)
 	principal, err := m.authenticate(w, r)
 	if err == nil {
 		err = m.checkMethod(w, r)
