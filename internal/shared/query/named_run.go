@@ -23,7 +23,8 @@ func (q DriverQuery) matchesRunName(d *fsm.Driver) bool {
 		return q.RunName == ""
 	}
 	shown := Redact(d.NamedRun.Name)
-	if q.Caller.User != "" && bytes.Equal(d.NamedRun.Key, namedrun.Key(q.Caller.User, q.RunName)) {
+	mayChangeOwn := q.Caller.actsFor(q.Caller.User)
+	if q.Caller.User != "" && mayChangeOwn && bytes.Equal(d.NamedRun.Key, namedrun.Key(q.Caller.User, q.RunName)) {
 		return true
 	}
 	if q.Caller.MayChange(d) {

@@ -41,5 +41,7 @@ func TestAUserFindsTheirRunAfterAnOperatorHasResubmittedIt(t *testing.T) {
 	for user, want := range map[string]bool{"ann": true, "bob": false} {
 		q := DriverQuery{RunName: "load hunter2", Caller: Caller{User: user, Role: fsm.RoleSubmit}}
 		assert.Equal(t, "whether "+user+" finds the driver", q.Matches(nil, d), want)
+		q.Caller.Role = fsm.RoleRead
+		assert.Equal(t, "whether "+user+" finds the driver with a token that only reads", q.Matches(nil, d), false)
 	}
 }
