@@ -149,6 +149,7 @@ func PolicyOf(conf launch.Conf) (*fsm.Policy, error) {
 	p.MaxRetries = int32(r.Int(sparkconf.MaxRetries))
 	p.DedupWindow = int32(r.Int(sparkconf.RequestsKept))
 	p.MaxDriversCountsLaunched = r.Bool(sparkconf.CountLaunched)
+	p.FairShares = r.Bool(sparkconf.FairShares)
 	p.BackoffResetMs = r.Time(sparkconf.ResetRetriesAfter).Milliseconds()
 	p.RetryOn = readFailureStates(r, sparkconf.RetryOn)
 	p.WaitForUnreachable = r.Choice(sparkconf.Unreachable) == "wait"

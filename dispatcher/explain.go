@@ -154,6 +154,9 @@ func (l *Leader) explain(ctx context.Context, d *fsm.Driver) (api.Placement, err
 	if err := ctx.Err(); err != nil {
 		return api.Placement{}, err
 	}
+	if turn := e.plan().TurnBefore(d); turn != "" {
+		p.Reason += "; " + turn
+	}
 	var ahead string
 	if p.Ahead, ahead = l.queue.Ahead(e.view, d, e.now); ahead != "" {
 		p.Reason += "; " + ahead

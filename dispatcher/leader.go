@@ -192,11 +192,12 @@ func (l *Leader) prepareFramework(ctx context.Context, w *framework.Writer) erro
 	return nil
 }
 
-// policy returns the policy to commit: Config.Policy and, once all members can store them, the priorities of the
-// queues. Those are sorted, so that the same configuration always yields the same policy.
+// policy returns the policy to commit: Config.Policy with the priorities of the queues, as far as all members can store
+// that. The priorities are sorted, so that the same configuration always yields the same policy.
 func (l *Leader) policy() *fsm.Policy {
-	p := proto.CloneOf(l.svc.cfg.Policy)
-	if l.svc.log.Status().MinVersion >= commandset.ScheduleRunsSince {
+	p, set := proto.CloneOf(l.svc.cfg.Policy), l.svc.log.Status().MinVersion
+	p.FairShares = p.FairShares && set >= commandset.FairSharesSince
+	if set >= commandset.ScheduleRunsSince {
 		queues := l.svc.cfg.Launch.Queues
 		for _, name := range slices.Sorted(maps.Keys(queues)) {
 			p.QueuePriorities = append(p.QueuePriorities, &fsmpb.QueuePriority{Queue: name, Priority: queues[name]})
@@ -205,12 +206,13 @@ func (l *Leader) policy() *fsm.Policy {
 	return p
 }
 
-// commitPriorities commits the policy again if it lacks the priorities of queues. That happens when the last older
-// member is upgraded during this leadership.
-func (l *Leader) commitPriorities(ctx context.Context, w *framework.Writer) {
-	if len(l.svc.cfg.Launch.Queues) > 0 && l.svc.state.Policy().QueuePriorities == nil {
-		if p := l.policy(); p.QueuePriorities != nil {
-			_, _ = w.Write(ctx, fsm.NumberSetPolicy, p) // tried again before the next run
+// completePolicy commits the policy again if it lacks the priorities of queues or fair shares. That happens when the last
+// older member is upgraded during this leadership.
+func (l *Leader) completePolicy(ctx context.Context, w *framework.Writer) {
+	cfg, stored := &l.svc.cfg, l.svc.state.Policy()
+	if (len(cfg.Launch.Queues) > 0 && stored.QueuePriorities == nil) || (cfg.Policy.FairShares && !stored.FairShares) {
+		if p := l.policy(); !proto.Equal(p, stored) {
+			_, _ = w.Write(ctx, fsm.NumberSetPolicy, p) // tried again before the next run, and within scheduleCheckInterval
 		}
 	}
 }

@@ -47,6 +47,7 @@ func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) 
 		Quota: next, Keep: keep,
 		ClearAllowedUsers:     copyIfSet(&next.AllowedUsers, c.AllowedUsers),
 		ClearFirm:             copyIfSet(&next.Firm, c.Firm),
+		ClearWeight:           copyIfSet(&next.Weight, c.Weight),
 		ClearGuaranteedCores:  copyIfSet(&next.GuaranteedCores, c.GuaranteedCores),
 		ClearGuaranteedMemMib: copyIfSet(&next.GuaranteedMemMib, c.GuaranteedMemoryMiB),
 	}
@@ -80,6 +81,8 @@ func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) 
 // to the earliest, so the first match covers all others.
 func (s *Service) requireQuotaFields(ctx context.Context, q *fsm.Quota) error {
 	switch {
+	case q.Weight != 0:
+		return s.requireCommandSet(ctx, commandset.FairSharesSince, "weights")
 	case q.Firm:
 		return s.requireCommandSet(ctx, commandset.FirmSince, "firm guarantees")
 	case q.GuaranteedCores != 0 || q.GuaranteedMemMib != 0:

@@ -76,7 +76,7 @@ func (l *Leader) runSchedules(ctx context.Context, w *framework.Writer) {
 // advanceFirst advances the first schedule in the queue if it is due, and returns 0. Otherwise it returns how long to
 // wait.
 func (l *Leader) advanceFirst(ctx context.Context, w *framework.Writer, due *scheduleQueue) time.Duration {
-	l.commitPriorities(ctx, w)
+	l.completePolicy(ctx, w)
 	name, atMs, ok := due.first()
 	if !ok {
 		return scheduleCheckInterval

@@ -1145,6 +1145,7 @@ paths:
                 guaranteedCores: {type: number, minimum: 0, description: "The cores that a queue can take back from others, or 0 for no guarantee."}
                 guaranteedMemoryMiB: {type: integer, format: int64, minimum: 0, description: "The memory that a queue can take back from others, or 0 for no guarantee."}
                 firm: {type: boolean, description: "If true, other queues start drivers and first executors only outside the queue's guarantee. Their further executors may still borrow it. The queue needs a guarantee, and removing all of it also turns this off."}
+                weight: {type: number, minimum: 0, description: "The weight of a queue under fair shares, or 0 for the default, which is 1."}
                 allowedUsers: {type: array, items: {type: string}, description: "Replaces the list of users who may use a queue, whose names can have 64 KiB together. An empty list opens the queue to everybody."}
                 paused: {type: boolean, description: "If true, no drivers are launched."}
                 note: {type: string, description: The reason for the pause.}
@@ -1180,6 +1181,7 @@ paths:
                 additionalProperties: false
                 required: [queues]
                 properties:
+                  fairShares: {type: boolean, description: "If true, queues of equal priority take turns, by their weights."}
                   queues:
                     type: array
                     items:
@@ -2470,6 +2472,7 @@ components:
         guaranteedCores: {type: number}
         guaranteedMemoryMiB: {type: integer, format: int64}
         firm: {type: boolean, description: "If true, other queues start drivers and first executors only outside the guarantee."}
+        weight: {type: number, description: "The weight of the queue under fair shares, if it has been set."}
         allowedUsers: {type: array, items: {type: string}, description: Absent if the queue is open to everybody.}
         paused: {type: boolean}
         note: {type: string}

@@ -27,6 +27,9 @@ func applySetPolicy(t *txn, c *fsmpb.Policy) *fsmpb.Result {
 	if t.set < commandset.ScheduleRunsSince {
 		c.QueuePriorities = nil
 	}
+	if t.set < commandset.FairSharesSince {
+		c.FairShares = false
+	}
 	if proto.Equal(c, t.scalars.policy) {
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
 	}

@@ -60,6 +60,7 @@ func quotaChange(old, q *Quota) string {
 			{"running", amountText(float64(q.GetRunning()), "")}, {"cores", amountText(q.GetCores(), "")},
 			{"total cores", amountText(q.GetTotalCores(), "")}, {"total memory", memoryText(q.GetTotalMemMib())},
 			{"guaranteed cores", amountText(q.GetGuaranteedCores(), "")}, {"guaranteed memory", memoryText(q.GetGuaranteedMemMib())},
+			{"weight", amountText(q.GetWeight(), "")},
 		}
 	}
 	changes := changedSettings(settings(old), settings(q))

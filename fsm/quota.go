@@ -102,6 +102,9 @@ func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
 	if q != nil && t.set < commandset.FirmSince {
 		q.Firm, c.ClearFirm = false, false
 	}
+	if q != nil && t.set < commandset.FairSharesSince {
+		q.Weight, c.ClearWeight = 0, false
+	}
 	if reason := validateQuota(q); reason != "" {
 		return refuse(CodeMalformed, "%s", reason)
 	}
@@ -139,12 +142,12 @@ func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
 // sameQuota reports whether two quotas have the same settings.
 func sameQuota(a, b *Quota) bool {
 	return a.Running == b.Running && a.Cores == b.Cores && a.TotalCores == b.TotalCores && a.TotalMemMib == b.TotalMemMib &&
-		a.Paused == b.Paused && a.Note == b.Note && a.Firm == b.Firm &&
+		a.Paused == b.Paused && a.Note == b.Note && a.Firm == b.Firm && a.Weight == b.Weight &&
 		a.GuaranteedCores == b.GuaranteedCores && a.GuaranteedMemMib == b.GuaranteedMemMib && slices.Equal(a.AllowedUsers, b.AllowedUsers)
 }
 
 // keepFields completes c.Quota with the fields of old that the command leaves alone. old may be nil. The limits and the
-// pause are kept if c.Keep selects them. The guarantee, Firm and AllowedUsers are kept unless they are set or explicitly
+// pause are kept if c.Keep selects them. The settings of a queue are kept unless they are set or explicitly
 // cleared, so that a client that doesn't know them leaves them alone.
 func keepFields(c *fsmpb.SetQuota, old *Quota) {
 	q, keep := c.Quota, c.Keep
@@ -172,6 +175,9 @@ func keepFields(c *fsmpb.SetQuota, old *Quota) {
 	if !c.ClearFirm && hasGuarantee(q) { // the option ends with the guarantee
 		q.Firm = q.Firm || old.GetFirm()
 	}
+	if !c.ClearWeight {
+		q.Weight = cmp.Or(q.Weight, old.GetWeight())
+	}
 	if !c.ClearAllowedUsers && len(q.AllowedUsers) == 0 {
 		q.AllowedUsers = old.GetAllowedUsers()
 	}
@@ -179,7 +185,7 @@ func keepFields(c *fsmpb.SetQuota, old *Quota) {
 
 // hasQueueSettings reports whether a quota has any setting that only queues can have.
 func hasQueueSettings(q *Quota) bool {
-	return hasGuarantee(q) || q.Firm || len(q.AllowedUsers) > 0
+	return hasGuarantee(q) || q.Firm || len(q.AllowedUsers) > 0 || q.Weight > 0
 }
 
 // hasGuarantee reports whether q guarantees cores or memory. q may be nil.
@@ -218,6 +224,10 @@ func validateQuota(q *Quota) string {
 		return "total cores and total memory must be numbers, and not negative"
 	case !finite(q.GuaranteedCores) || q.GuaranteedCores < 0 || q.GuaranteedMemMib < 0:
 		return "guaranteed cores and guaranteed memory must be numbers, and not negative"
+	case !finite(q.Weight) || q.Weight < 0:
+		return "the weight must be a number, and not negative"
+	case q.User != "" && q.Weight > 0:
+		return "only a queue can have a weight"
 	case q.User != "" && hasQueueSettings(q):
 		return "only a queue can have a guarantee or allowed users"
 	}

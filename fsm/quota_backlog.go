@@ -10,7 +10,8 @@ import (
 // This file decides whether another driver may be queued. Without quotas, Policy.MaxDrivers simply limits the
 // queued drivers. With quotas, the drivers that one account's limit or pause holds back must not fill the backlog for
 // everybody else. So each account has an allowance of MaxDrivers for the drivers that it holds back, and all other
-// drivers use one shared allowance.
+// drivers use one shared allowance. Some queues may exceed that, until MaxDrivers of those drivers are their own: the ones
+// with a guarantee or, with Policy.FairShares, all.
 //
 // countBacklog defines how the drivers are divided, by visiting every group. That is too slow to do for each submission, so
 // Apply keeps the same counts incrementally, in allowances. quota_treap.go has the ordered lists that it uses.
@@ -21,20 +22,24 @@ type Backlog struct {
 	Shared int
 	// Held counts the drivers that a limit or a pause holds back, by the account that has it.
 	Held map[Account]int
+	// ByQueue divides Shared among the queues. It is only set with Policy.FairShares, which limits each of them instead.
+	ByQueue map[string]int
 }
 
-// Backlog returns how the allowances are used. The result must not be changed. With quotas, the first call
-// visits each group; see Groups.
+// Backlog returns how the allowances are used. The result must not be changed. With quotas or fair shares, the first
+// call visits each group; see Groups.
 func (v *View) Backlog() Backlog {
-	v.backlogOnce.Do(func() { v.backlog = v.records.countBacklog() })
+	v.backlogOnce.Do(func() { v.backlog = v.records.countBacklog(v.Policy().FairShares) })
 	return v.backlog
 }
 
 // countBacklog fills each quota with queued drivers, group by group, and counts those that don't fit as held back. The user's
 // quota is applied first, so that a limited user can't use up the allowance of a queue, unless that queue is paused.
-func (t *trees) countBacklog() Backlog {
+func (t *trees) countBacklog(byQueue bool) Backlog {
 	b := Backlog{Shared: t.grouped.Len(), Held: map[Account]int{}}
-	if t.quotas.Len() == 0 {
+	if byQueue {
+		b.ByQueue = map[string]int{}
+	} else if t.quotas.Len() == 0 {
 		return b
 	}
 	queues, users := map[string]*limitedAccount{}, map[string]*limitedAccount{}
@@ -59,7 +64,9 @@ func (t *trees) countBacklog() Backlog {
 		if !queue.paused() {
 			n = take(accountIn(users, g.user, Account{User: g.user}), each, n)
 		}
-		take(queue, each, n)
+		if n = take(queue, each, n); byQueue {
+			b.ByQueue[g.queue] += n
+		}
 		return true
 	})
 	return b
@@ -107,7 +114,7 @@ func (t *txn) admit(k groupKey) *fsmpb.Result {
 	if !byGroup {
 		return refusal
 	}
-	a := t.records.currentAllowances(int(t.scalars.policy.MaxDrivers))
+	a := t.records.currentAllowances(allowanceRulesOf(t.scalars.policy, t.set))
 	switch queued, heldBy, limit := a.allowanceOf(&t.records, k); {
 	case queued < a.size:
 		return nil
@@ -120,7 +127,7 @@ func (t *txn) admit(k groupKey) *fsmpb.Result {
 }
 
 // checkBacklog makes the checks of admit that are the same for all groups. It returns a refusal if no driver can be queued. If
-// byGroup is set, the backlog is full as a whole but there are quotas, so the allowance of the driver's group decides.
+// byGroup is set, the backlog is full as a whole but there are quotas or fair shares, so the allowance of the driver's group decides.
 func (t *txn) checkBacklog() (refusal *fsmpb.Result, byGroup bool) {
 	switch fw, p := t.scalars.framework, t.scalars.policy; {
 	case fw.State == FrameworkRemoved || fw.State == FrameworkTornDown:
@@ -132,13 +139,30 @@ func (t *txn) checkBacklog() (refusal *fsmpb.Result, byGroup bool) {
 		return nil, false
 	case t.set < commandset.SharingSince || p.MaxDriversCountsLaunched:
 		return refuse(CodeQueueFull, queueFull), false
-	case t.records.quotas.Len() > 0:
+	case t.records.quotas.Len() > 0 || p.FairShares:
 		return nil, true
 	case t.records.grouped.Len() < int(p.MaxDrivers): // drivers that are Held don't count
 		return nil, false
 	default:
 		return refuse(CodeQueueFull, queueFull), false
 	}
+}
+
+// allowanceRules is what the allowances depend on, apart from the records.
+type allowanceRules struct {
+	size int // the size of each allowance: Policy.MaxDrivers
+	// Which queues have a shared allowance of their own.
+	perGuaranteedQueue, perQueue bool
+}
+
+// allowanceRulesOf returns the rules for an entry of a command set.
+func allowanceRulesOf(p *Policy, set uint32) allowanceRules {
+	return allowanceRules{size: int(p.MaxDrivers), perGuaranteedQueue: set >= commandset.QueueBacklogSince, perQueue: p.FairShares}
+}
+
+// isSeparate reports whether only a queue's own drivers count when it needs the shared allowance. quota may be nil.
+func (r allowanceRules) isSeparate(quota *Quota) bool {
+	return r.perQueue || (r.perGuaranteedQueue && hasGuarantee(quota))
 }
 
 // allowances is the Backlog that Apply keeps from one entry to the next, together with the blocked schedules that it has room
@@ -149,7 +173,7 @@ func (t *txn) checkBacklog() (refusal *fsmpb.Result, byGroup bool) {
 // starts from scratch. Determinism therefore requires that its results after recount depend only on the records, and
 // not on the order of the writes that led to them.
 type allowances struct {
-	size   int // the size of each allowance: Policy.MaxDrivers
+	allowanceRules
 	users  map[string]*userBacklog
 	queues map[string]*queueBacklog
 	held   int // the number of drivers that all accounts together hold back
@@ -186,6 +210,14 @@ type queueBacklog struct {
 	forQueue, forShared *Schedule // the queue's current items in allowances.forQueue and allowances.forShared
 }
 
+// shared returns how many of the queue's drivers use the shared allowance. q may be nil.
+func (q *queueBacklog) shared() int {
+	if q == nil || q.drivers.root == nil {
+		return 0
+	}
+	return q.drivers.root.summary.n - q.held
+}
+
 // groupBacklog is a group that has queued drivers, or for which schedules are blocked.
 type groupBacklog struct {
 	groupKey
@@ -202,11 +234,11 @@ type groupBacklog struct {
 // schedule. After that they are dropped, because counting from scratch costs no more than catching up.
 const maxIdleWrites = 1000
 
-// currentAllowances returns up-to-date allowances of the given size, creating them if necessary. Apply needs them only
-// with quotas, and only once Policy.MaxDrivers drivers are queued.
-func (t *trees) currentAllowances(size int) *allowances {
-	if a := t.allowances; a == nil || a.dropped || a.size != size {
-		t.resetAllowances(size)
+// currentAllowances returns up-to-date allowances, creating them if necessary. Apply needs them only
+// with quotas or fair shares, and only once Policy.MaxDrivers drivers are queued.
+func (t *trees) currentAllowances(rules allowanceRules) *allowances {
+	if a := t.allowances; a == nil || a.dropped || a.allowanceRules != rules {
+		t.resetAllowances(rules)
 	}
 	t.allowances.recount(t)
 	return t.allowances
@@ -214,8 +246,8 @@ func (t *trees) currentAllowances(size int) *allowances {
 
 // resetAllowances installs empty allowances in which every group counts as written, so that the next recount counts
 // everything. It also subscribes them to the writes of the trees that they depend on.
-func (t *trees) resetAllowances(size int) {
-	a := &allowances{size: size, users: map[string]*userBacklog{}, queues: map[string]*queueBacklog{}}
+func (t *trees) resetAllowances(rules allowanceRules) {
+	a := &allowances{allowanceRules: rules, users: map[string]*userBacklog{}, queues: map[string]*queueBacklog{}}
 	t.groups.Scan(func(g group) bool {
 		a.written = append(a.written, g.groupKey)
 		return true
@@ -369,6 +401,10 @@ func (a *allowances) recountQueue(t *trees, q *queueBacklog) {
 
 	forQueue, _ := q.schedules.root.first(func(_, maxSize Usage) bool { return q.held < a.size && q.limitFor(maxSize) != "" })
 	forShared, _ := q.schedules.root.first(func(minSize, _ Usage) bool { return q.limitFor(minSize) == "" })
+	// In a separate queue, that run does not depend on other queues either.
+	if a.isSeparate(q.quota) && forShared != nil && q.shared() < a.size && (forQueue == nil || startsBefore(forShared, forQueue)) {
+		forQueue = forShared
+	}
 	a.forQueue.replace(&q.forQueue, forQueue)
 	a.forShared.replace(&q.forShared, forShared)
 	q.stale = false
@@ -403,6 +439,9 @@ func (a *allowances) allowanceOf(t *trees, k groupKey) (queued int, heldBy Accou
 	}
 	if limit = queue.limitFor(need); limit != "" {
 		return queue.held, queue.Account, limit
+	}
+	if a.isSeparate(queue.quota) {
+		return a.queues[k.queue].shared(), Account{}, ""
 	}
 	return a.shared(t), Account{}, ""
 }

@@ -85,6 +85,61 @@ func TestHeldDriversHaveTheirOwnAllowance(t *testing.T) {
 	}
 }
 
+func TestAnotherQueuesBacklogDoesNotLockOut(t *testing.T) {
+	for name, c := range map[string]struct {
+		set          uint32
+		fairShares   bool
+		etl, another int // how many drivers and scheduled runs each queue gets after the default one is full
+	}{
+		"a queue with a guarantee":       {set: CommandVersion, etl: 5},
+		"any queue with fair shares":     {set: CommandVersion, fairShares: true, etl: 5, another: 5},
+		"unless the entries are earlier": {set: commandset.QueueBacklogSince - 1, fairShares: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := subscribed(t)
+			n.set = c.set
+			n.policy(func(p *Policy) { p.MaxDrivers, p.FairShares = 5, c.fairShares })
+			n.quota(&Quota{Queue: "etl", GuaranteedCores: 2})
+			n.fill("", "ann")
+			for queue, want := range map[string]int{"etl": c.etl, "another": c.another} {
+				accepted, _ := n.fill(queue, "bob")
+				assert.Equal(t, "the drivers accepted in "+queue, accepted, want)
+			}
+		})
+	}
+}
+
+func TestABlockedScheduleOfAGuaranteedQueueWaitsOnlyForThatQueue(t *testing.T) {
+	n := subscribed(t)
+	n.policy(func(p *Policy) { p.MaxDrivers = 1 })
+	n.quota(&Quota{Queue: "etl", GuaranteedCores: 2})
+	n.fill("", "ann")
+	s := newSchedule("nightly", OverlapAllow)
+	s.Driver.Queue = "etl"
+	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+	n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly", TimesMs: []int64{startMs, startMs + 1, startMs + 2}})
+	assert.Equal(t, "the runs at first", len(n.schedule("nightly").Runs), 1)
+	n.launch(n.schedule("nightly").Runs[0])
+	assert.Equal(t, "the runs after a launch", len(n.schedule("nightly").Runs), 2)
+}
+
+func TestAWeightIsKeptUntilItIsCleared(t *testing.T) {
+	n := subscribed(t)
+	weight := func() float64 { return restored(t, snapshot(t, n.s)).View().Quota("etl", "").GetWeight() }
+	n.set = commandset.FairSharesSince - 1
+	n.quota(&Quota{Queue: "etl", Running: 1, Weight: 3})
+	assert.Equal(t, "the weight after an earlier entry", weight(), 0)
+	n.set = commandset.FairSharesSince
+	n.quota(&Quota{Queue: "etl", Weight: 3})
+	n.quota(&Quota{Queue: "etl", Running: 2})
+	assert.Equal(t, "the weight after another change", weight(), 3)
+	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl"}, ClearWeight: true})
+	assert.Equal(t, "whether a quota is left", n.s.HasQuotas(), false)
+	for _, q := range []*Quota{{Queue: "etl", Weight: -1}, {User: "ann", Weight: 1}} {
+		wantCode(t, n.do(NumberSetQuota, &fsmpb.SetQuota{Quota: q}).Code, CodeMalformed)
+	}
+}
+
 func TestEarlierEntriesHaveOneAllowance(t *testing.T) {
 	n := subscribed(t)
 	n.set = commandset.SharingSince - 1
@@ -128,7 +183,7 @@ func TestADriverWithoutRoomForItsExecutorIsHeld(t *testing.T) {
 
 // countedBacklog is the definition of the backlog. It also returns what each account would hold.
 func countedBacklog(v *View) (Backlog, map[Account]Usage) {
-	b, added := Backlog{Held: map[Account]int{}}, map[Account]Usage{}
+	b, added := Backlog{Held: map[Account]int{}, ByQueue: map[string]int{}}, map[Account]Usage{}
 	v.Groups(func(d *Driver, n int) bool {
 		accounts := d.Accounts()
 		if !v.QuotaOf(accounts[0]).GetPaused() {
@@ -145,6 +200,7 @@ func countedBacklog(v *View) (Backlog, map[Account]Usage) {
 			added[a], n = added[a].plus(d.requiredRoom(), fit), fit
 		}
 		b.Shared += n
+		b.ByQueue[d.Accounts()[0].Queue] += n
 		return true
 	})
 	return b, added
@@ -157,7 +213,10 @@ func checkBacklog(t fataler, s *State) {
 	if got := v.Backlog(); got.Shared != want.Shared || !maps.Equal(got.Held, want.Held) {
 		t.Fatalf("the backlog is %+v, want %+v", got, want)
 	}
-	kept := s.records.currentAllowances(int(v.Policy().MaxDrivers))
+	if got := v.Backlog().ByQueue; v.Policy().FairShares && !maps.Equal(got, want.ByQueue) {
+		t.Fatalf("the backlog by queue is %v, want %v", got, want.ByQueue)
+	}
+	kept := s.records.currentAllowances(allowanceRulesOf(v.Policy(), CommandVersion))
 	if got := kept.shared(&s.records); got != want.Shared {
 		t.Fatalf("for Apply, %d drivers share an allowance, want %d", got, want.Shared)
 	}
@@ -203,6 +262,11 @@ func countedAdmission(v *View) func(groupKey) string {
 					"submit again later, kill some of them, or ask an operator to lift it", queueFull, limit.describe(a), b.Held[a])
 			}
 		}
+		if p.FairShares || hasGuarantee(v.Quota(k.queue, "")) {
+			if b.ByQueue[k.queue] < int(p.MaxDrivers) {
+				return ""
+			}
+		}
 		if b.Shared < int(p.MaxDrivers) {
 			return ""
 		}
@@ -230,6 +294,7 @@ func followBacklog(t *testing.T, users int) {
 			scale := 1
 			if q.User == "" {
 				q.Queue, scale = oneOf("default", "etl"), users/3
+				q.GuaranteedCores = float64(random.IntN(2))
 			}
 			limit := func(most int) int { return random.IntN(2) * random.IntN(most*scale) }
 			q.Running, q.Cores = uint32(limit(6)), float64(limit(100))/10
@@ -237,6 +302,8 @@ func followBacklog(t *testing.T, users int) {
 			n.quota(q)
 		case step == 1 && random.IntN(10) == 0:
 			n.s = restored(t, snapshot(t, n.s))
+		case step == 2 && random.IntN(5) == 0:
+			n.policy(func(p *Policy) { p.MaxDrivers, p.FairShares = int32(9+users), random.IntN(3) == 0 })
 		case step < 24 || len(live) == 0:
 			c := &fsmpb.SubmitDriver{
 				IdPrefix: "d-", Queue: oneOf("", "etl", "night"), User: oneOf("", user(), user(), user()),

@@ -231,7 +231,7 @@ func (t *txn) firstUnblocked() (first *Schedule) {
 		first, _ = t.records.blocked.Min()
 		return first
 	}
-	a := t.records.currentAllowances(int(t.scalars.policy.MaxDrivers))
+	a := t.records.currentAllowances(allowanceRulesOf(t.scalars.policy, t.set))
 	candidates := []*Schedule{a.forUser.first(), a.forQueue.first()}
 	if a.shared(&t.records) < a.size {
 		candidates = append(candidates, a.forShared.first())

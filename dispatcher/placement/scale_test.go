@@ -11,6 +11,7 @@ import (
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -140,6 +141,24 @@ func BenchmarkLargeCluster(b *testing.B) {
 			c.explainAll()
 		})
 	}
+}
+
+// BenchmarkFairShares compares a round with and without fair shares, while ten users wait.
+func BenchmarkFairShares(b *testing.B) {
+	c := newCrowd(b, 10_000, 100_000, 2000, true)
+	c.round(len(c.offers))
+	took := make(map[bool]time.Duration)
+	for b.Loop() {
+		for _, fair := range []bool{false, true} {
+			policy := proto.CloneOf(c.state.Policy())
+			policy.FairShares = fair
+			c.apply(fsm.NumberSetPolicy, policy)
+			began := time.Now()
+			c.round(len(c.offers))
+			took[fair] += time.Since(began)
+		}
+	}
+	b.ReportMetric(float64(took[true])/float64(took[false]), "fair/oldest-first")
 }
 
 // owing returns a situation in which one small driver waits, and launched drivers are owed executors that all differ

@@ -76,6 +76,9 @@ func (x *exchange) setQuota() {
 	if warning := query.GuaranteeOverLimit(v, c.Queue); warning != "" {
 		list.Warnings = append(list.Warnings, warning)
 	}
+	if c.Weight != nil && *c.Weight > 0 && !v.Policy().FairShares {
+		list.Warnings = append(list.Warnings, query.SharesAreOff)
+	}
 	if c.GuaranteedCores != nil || c.GuaranteedMemoryMiB != nil {
 		if warning := x.excessGuaranteesWarning(v); warning != "" {
 			list.Warnings = append(list.Warnings, warning)
@@ -94,6 +97,8 @@ func checkQuotaChange(c *api.QuotaChange) *failure {
 		return badRequest("'cores', 'totalCores' and 'totalMemoryMiB' must not be negative; 0 removes a limit")
 	case isNegative(c.GuaranteedCores), isNegative(c.GuaranteedMemoryMiB):
 		return badRequest("'guaranteedCores' and 'guaranteedMemoryMiB' must not be negative; 0 removes a guarantee")
+	case isNegative(c.Weight):
+		return badRequest("'weight' must not be negative; 0 restores the default")
 	case exceedsMaxMiB(c.TotalMemoryMiB), exceedsMaxMiB(c.GuaranteedMemoryMiB):
 		return badRequest("'totalMemoryMiB' and 'guaranteedMemoryMiB' must be at most %d; 0 removes a limit", maxMiB)
 	}

@@ -173,8 +173,11 @@ func (pr *pageRequest) policyFields() []field {
 	if limitSuffix := " of at most " + withCommas(int(p.MaxDrivers)); p.MaxDriversCountsLaunched {
 		launched += limitSuffix
 	} else {
-		countedQueued := query.CountTowardMaxDrivers(pr.view)
+		countedQueued := pr.view.Backlog().Shared
 		queued = withCommas(countedQueued) + limitSuffix
+		if p.FairShares {
+			queued += " in each queue"
+		}
 		if c.Waiting > countedQueued {
 			queued += ", and " + withCommas(c.Waiting-countedQueued) + " held back"
 		}

@@ -696,7 +696,8 @@ type SetQuota struct {
 	ClearGuaranteedCores  bool `protobuf:"varint,3,opt,name=clear_guaranteed_cores,json=clearGuaranteedCores,proto3" json:"clear_guaranteed_cores,omitempty"`
 	ClearGuaranteedMemMib bool `protobuf:"varint,4,opt,name=clear_guaranteed_mem_mib,json=clearGuaranteedMemMib,proto3" json:"clear_guaranteed_mem_mib,omitempty"`
 	ClearAllowedUsers     bool `protobuf:"varint,5,opt,name=clear_allowed_users,json=clearAllowedUsers,proto3" json:"clear_allowed_users,omitempty"`
-	ClearFirm             bool `protobuf:"varint,6,opt,name=clear_firm,json=clearFirm,proto3" json:"clear_firm,omitempty"` // likewise; since command set 9
+	ClearFirm             bool `protobuf:"varint,6,opt,name=clear_firm,json=clearFirm,proto3" json:"clear_firm,omitempty"`       // likewise; since command set 9
+	ClearWeight           bool `protobuf:"varint,7,opt,name=clear_weight,json=clearWeight,proto3" json:"clear_weight,omitempty"` // likewise; since command set 11
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -769,6 +770,13 @@ func (x *SetQuota) GetClearAllowedUsers() bool {
 func (x *SetQuota) GetClearFirm() bool {
 	if x != nil {
 		return x.ClearFirm
+	}
+	return false
+}
+
+func (x *SetQuota) GetClearWeight() bool {
+	if x != nil {
+		return x.ClearWeight
 	}
 	return false
 }
@@ -869,7 +877,8 @@ type Quota struct {
 	AllowedUsers     []string `protobuf:"bytes,13,rep,name=allowed_users,json=allowedUsers,proto3" json:"allowed_users,omitempty"`                // sorted; empty: the queue is open to everybody
 	// Other queues start drivers and first executors only outside a firm guarantee. Only with a guarantee;
 	// since command set 9.
-	Firm          bool `protobuf:"varint,14,opt,name=firm,proto3" json:"firm,omitempty"`
+	Firm          bool    `protobuf:"varint,14,opt,name=firm,proto3" json:"firm,omitempty"`
+	Weight        float64 `protobuf:"fixed64,15,opt,name=weight,proto3" json:"weight,omitempty"` // of a queue, for Policy.fair_shares; 0: the default, which is 1; since command set 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1000,6 +1009,13 @@ func (x *Quota) GetFirm() bool {
 		return x.Firm
 	}
 	return false
+}
+
+func (x *Quota) GetWeight() float64 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
 }
 
 // ImportDrivers imports drivers from another dispatcher, in this order. Each one is
@@ -1969,6 +1985,7 @@ type Policy struct {
 	WaitForUnreachable       bool                   `protobuf:"varint,8,opt,name=wait_for_unreachable,json=waitForUnreachable,proto3" json:"wait_for_unreachable,omitempty"`
 	DedupWindow              int32                  `protobuf:"varint,9,opt,name=dedup_window,json=dedupWindow,proto3" json:"dedup_window,omitempty"`
 	QueuePriorities          []*QueuePriority       `protobuf:"bytes,10,rep,name=queue_priorities,json=queuePriorities,proto3" json:"queue_priorities,omitempty"` // by name, for the runs of schedules; since command set 7
+	FairShares               bool                   `protobuf:"varint,11,opt,name=fair_shares,json=fairShares,proto3" json:"fair_shares,omitempty"`               // queues and users take turns; since command set 11
 	unknownFields            protoimpl.UnknownFields
 	sizeCache                protoimpl.SizeCache
 }
@@ -2071,6 +2088,13 @@ func (x *Policy) GetQueuePriorities() []*QueuePriority {
 		return x.QueuePriorities
 	}
 	return nil
+}
+
+func (x *Policy) GetFairShares() bool {
+	if x != nil {
+		return x.FairShares
+	}
+	return false
 }
 
 type QueuePriority struct {
@@ -9177,7 +9201,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\akeep_ms\x18\x03 \x01(\x03R\x06keepMs\".\n" +
 	"\rExpireDrivers\x12\x1d\n" +
 	"\n" +
-	"driver_ids\x18\x01 \x03(\tR\tdriverIds\"\xb0\x02\n" +
+	"driver_ids\x18\x01 \x03(\tR\tdriverIds\"\xd3\x02\n" +
 	"\bSetQuota\x120\n" +
 	"\x05quota\x18\x01 \x01(\v2\x1a.hadispatcher.fsm.v1.QuotaR\x05quota\x124\n" +
 	"\x04keep\x18\x02 \x01(\v2 .hadispatcher.fsm.v1.QuotaFieldsR\x04keep\x124\n" +
@@ -9185,14 +9209,15 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x18clear_guaranteed_mem_mib\x18\x04 \x01(\bR\x15clearGuaranteedMemMib\x12.\n" +
 	"\x13clear_allowed_users\x18\x05 \x01(\bR\x11clearAllowedUsers\x12\x1d\n" +
 	"\n" +
-	"clear_firm\x18\x06 \x01(\bR\tclearFirm\"\x9a\x01\n" +
+	"clear_firm\x18\x06 \x01(\bR\tclearFirm\x12!\n" +
+	"\fclear_weight\x18\a \x01(\bR\vclearWeight\"\x9a\x01\n" +
 	"\vQuotaFields\x12\x18\n" +
 	"\arunning\x18\x01 \x01(\bR\arunning\x12\x14\n" +
 	"\x05cores\x18\x02 \x01(\bR\x05cores\x12\x1f\n" +
 	"\vtotal_cores\x18\x03 \x01(\bR\n" +
 	"totalCores\x12\"\n" +
 	"\rtotal_mem_mib\x18\x04 \x01(\bR\vtotalMemMib\x12\x16\n" +
-	"\x06paused\x18\x05 \x01(\bR\x06paused\"\xa2\x03\n" +
+	"\x06paused\x18\x05 \x01(\bR\x06paused\"\xba\x03\n" +
 	"\x05Quota\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
@@ -9211,7 +9236,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x10guaranteed_cores\x18\v \x01(\x01R\x0fguaranteedCores\x12,\n" +
 	"\x12guaranteed_mem_mib\x18\f \x01(\x03R\x10guaranteedMemMib\x12#\n" +
 	"\rallowed_users\x18\r \x03(\tR\fallowedUsers\x12\x12\n" +
-	"\x04firm\x18\x0e \x01(\bR\x04firm\"\x8b\x01\n" +
+	"\x04firm\x18\x0e \x01(\bR\x04firm\x12\x16\n" +
+	"\x06weight\x18\x0f \x01(\x01R\x06weight\"\x8b\x01\n" +
 	"\rImportDrivers\x12;\n" +
 	"\adrivers\x18\x01 \x03(\v2!.hadispatcher.fsm.v1.ImportDriverR\adrivers\x12=\n" +
 	"\bleft_out\x18\x02 \x01(\v2\".hadispatcher.fsm.v1.ImportLeftOutR\aleftOut\"\x82\x01\n" +
@@ -9295,7 +9321,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\afailure\x18\x02 \x01(\v2\x1c.hadispatcher.fsm.v1.FailureR\afailure\"9\n" +
 	"\aFailure\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x16\n" +
-	"\x06stderr\x18\x02 \x01(\tR\x06stderr\"\xc6\x03\n" +
+	"\x06stderr\x18\x02 \x01(\tR\x06stderr\"\xe7\x03\n" +
 	"\x06Policy\x12\x1f\n" +
 	"\vmax_drivers\x18\x01 \x01(\x05R\n" +
 	"maxDrivers\x12=\n" +
@@ -9309,7 +9335,9 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x14wait_for_unreachable\x18\b \x01(\bR\x12waitForUnreachable\x12!\n" +
 	"\fdedup_window\x18\t \x01(\x05R\vdedupWindow\x12M\n" +
 	"\x10queue_priorities\x18\n" +
-	" \x03(\v2\".hadispatcher.fsm.v1.QueuePriorityR\x0fqueuePriorities\"A\n" +
+	" \x03(\v2\".hadispatcher.fsm.v1.QueuePriorityR\x0fqueuePriorities\x12\x1f\n" +
+	"\vfair_shares\x18\v \x01(\bR\n" +
+	"fairShares\"A\n" +
 	"\rQueuePriority\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
 	"\bpriority\x18\x02 \x01(\x01R\bpriority\"{\n" +

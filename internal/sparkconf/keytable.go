@@ -83,6 +83,10 @@ var (
 	DispatcherFailoverTimeout = duration(Key{Name: "spark.mesos.dispatcher.failoverTimeout", Unit: "s", Default: "2147483647", Since: "ext", Readers: Dispatcher,
 		Doc: "how long Mesos keeps drivers running while no dispatcher is connected; defaults to {default} s (68 years), as in Spark"})
 
+	FairShares = boolean(Key{Name: "spark.mesos.dispatcher.fairShares", Default: "false", Since: "ext", Readers: Dispatcher,
+		Doc: "serves queues of equal priority by their weighted shares of the cluster, " +
+			"and the users of a queue by theirs, instead of the oldest job first"})
+
 	HistoryServerURL = text(Key{Name: "spark.mesos.dispatcher.historyServer.url", Since: "2.1.0", Readers: Dispatcher | WebUI,
 		Doc: "base URL of a Spark history server, for links to applications that have ended"})
 
@@ -231,7 +235,10 @@ var (
 			"is above 0"})
 
 	MaxDrivers = integer(Key{Name: "spark.mesos.maxDrivers", Default: "200", Min: atLeast(1), Max: 10_000_000, Since: "1.4.0", Readers: Dispatcher,
-		Doc: "maximum number of drivers that wait for agents; further submissions are rejected. Each queue and user can also have this many that its limits hold back. Spark counts launched drivers instead; see spark.mesos.dispatcher.maxDrivers.countLaunched"})
+		Doc: "maximum number of drivers that wait for agents; further submissions are rejected. " +
+			"Each queue and user can also have this many that its limits hold back. " +
+			"A queue with a guarantee, or any queue with fair shares, can have this many of its own. " +
+			"Spark counts launched drivers instead; see spark.mesos.dispatcher.maxDrivers.countLaunched"})
 
 	MesosExecutorCores = double(Key{Name: "spark.mesos.mesosExecutor.cores", Default: "1.0", Min: atLeast(0), Since: "1.4.0", Readers: Application,
 		Doc: "cores that a fine-grained executor holds in addition to those of its tasks"})

@@ -59,12 +59,17 @@ func (q *Queue) groupsIn(v *fsm.View) []group {
 
 // Ahead returns the number of drivers that are placed before target, up to maxAhead, and a text that says so, or "" if
 // there are none. target need not be in the queue yet. Drivers that a limit of another queue or user holds back don't
-// count, because target would overtake them. now is the log time, which decides whether a retry is due.
+// count, because target would overtake them. Nor do those with which it takes turns.
+// now is the log time, which decides whether a retry is due.
 func (q *Queue) Ahead(v *fsm.View, target *fsm.Driver, now time.Time) (n int, text string) {
 	// A driver counts if one of target's accounts holds it back, or if none does, which the zero Account stands for.
 	countedAccounts := append(target.Accounts(), fsm.Account{})
 	inSameQueue := 0
 	count := func(d *fsm.Driver) {
+		takesTurns := d.Priority == target.Priority && (d.User != target.User || query.Queue(d) != query.Queue(target))
+		if takesTurns && v.Policy().FairShares {
+			return
+		}
 		n++
 		if query.Queue(d) == query.Queue(target) {
 			inSameQueue++

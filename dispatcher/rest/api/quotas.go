@@ -32,6 +32,8 @@ type OutsideQueues struct {
 // with the highest priority first.
 type QueueList struct {
 	Queues []Queue `json:"queues"`
+	// FairShares means that queues of equal priority take turns, by their weights.
+	FairShares bool `json:"fairShares,omitempty"`
 }
 
 // Quota limits what a queue or a user can hold at once. Exactly one of Queue and User is set. The quota of the user "*"
@@ -55,6 +57,8 @@ type Quota struct {
 
 	// Firm means that other queues start drivers and first executors only outside the guarantee.
 	Firm bool `json:"firm,omitempty"`
+	// Weight is the queue's weight under spark.mesos.dispatcher.fairShares. 0 stands for the default, which is 1.
+	Weight float64 `json:"weight,omitempty"`
 }
 
 // QuotaChange is the body of POST /v1/quotas. It changes the quota of either Queue or User. The other fields are as in
@@ -76,6 +80,8 @@ type QuotaChange struct {
 
 	// Firm makes the queue's guarantee firm; see Quota. Removing the whole guarantee also turns it off.
 	Firm *bool `json:"firm,omitempty"`
+	// Weight is the queue's weight; see Quota.
+	Weight *float64 `json:"weight,omitempty"`
 }
 
 // Usage is what a queue or a user holds, and what is waiting there. Either Queue or User says which.

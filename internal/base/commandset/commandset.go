@@ -155,6 +155,10 @@ const (
 	// UnconfirmedOwnerSince: the state records that a cluster has subscribed without knowing who owns the framework, and a
 	// reinstatement confirms that it is the owner.
 	UnconfirmedOwnerSince = 11
+	// FairSharesSince: queues can take turns, by their weights.
+	FairSharesSince = 11
+	// QueueBacklogSince: other queues cannot use up the waiting drivers that a queue with a guarantee may have.
+	QueueBacklogSince = 11
 )
 
 // MaxTaskPorts is the maximum number of ports that package fsm accepts for a fine-grained task. Nodes with different

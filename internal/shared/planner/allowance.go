@@ -223,6 +223,9 @@ func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, u Uncommitted) (o
 		held := led.quota.foreign.Plus(led.ours).Plus(led.launching).Plus(claimed.charged)
 		addLimit(led.quota.toWait(held), claimed.quotas[led])
 	}
+	if s := p.planning.shares; s != nil && s.passedOver[a.ID] != "" {
+		out.Limits = append(out.Limits, Wait{Cause: LaterTurn, Quota: room.Size{}.Quota(), turn: s.passedOver[a.ID]})
+	}
 	if len(claimed.agents) > 0 {
 		out.ClaimedOn = func(agent string, offered room.Size) (room.Size, *Claim) {
 			return claimedByOthers(ownClaim, launchedSince, offered, claimed.agents[agent])

@@ -17,11 +17,12 @@ import (
 //
 // Records of drivers are immutable, so a pointer that is still in the state stands for an unchanged driver.
 type Cache struct {
-	// queueMu guards the next four fields, and the classes and groups. It is held for a whole walk through the queue,
+	// queueMu guards the next five fields, and the classes and groups. It is held for a whole walk through the queue,
 	// and is taken before activeMu.
 	queueMu sync.Mutex
 	queue   driverList[queuedDriver] // in launch order
 	classes map[classKey]*driverClass
+	owners  map[owner]*ownerRows
 	groups  map[groupKey]*groupState
 	walks   int // the number of the current walk, which tells what is left over from earlier ones
 
@@ -138,8 +139,9 @@ func (s *Snapshot) launchedDrivers() launchedDrivers {
 
 // queuedDriver is what a walk through the queue needs to know about a driver, without reading its record.
 type queuedDriver struct {
-	class   *driverClass // nil for a driver that is held
-	sinceMs int64        // see fsm.Driver.WaitingSince
+	class    *driverClass // nil for a driver that is held
+	sinceMs  int64        // see fsm.Driver.WaitingSince
+	priority float64
 }
 
 // groupKey identifies a group of fsm.View.Groups.
@@ -151,7 +153,13 @@ type groupKey struct {
 
 // groupState counts down to when a walk skips the rest of a group, like Cursor.LookAheadLeft. lookAheadLeft is valid
 // only during the walk with the number walk.
-type groupState struct{ walk, lookAheadLeft int }
+type groupState struct {
+	walk, lookAheadLeft int
+	owner               *ownerRows
+}
+
+// ownerRows has the indexes in Cache.queue of one owner's drivers. Only plans with fair shares fill it in.
+type ownerRows struct{ indexes []int32 }
 
 // classKey identifies a driverClass.
 type classKey struct {
@@ -179,8 +187,11 @@ func (c *Cache) classify(s *Snapshot, d *fsm.Driver) queuedDriver {
 		return queuedDriver{}
 	}
 	g := groupKey{ownerOf(d), d.Cores, d.ExecutorCores, d.MemMiB, d.ExecutorMemMiB}
+	if c.owners[g.owner] == nil {
+		c.owners[g.owner] = new(ownerRows)
+	}
 	if c.groups[g] == nil {
-		c.groups[g] = new(groupState)
+		c.groups[g] = &groupState{owner: c.owners[g.owner]}
 	}
 	key := classKey{group: c.groups[g]}
 	needs, err := s.Driver(d)
@@ -195,7 +206,7 @@ func (c *Cache) classify(s *Snapshot, d *fsm.Driver) queuedDriver {
 			c.classes[key].needs = new(needs)
 		}
 	}
-	return queuedDriver{c.classes[key], d.WaitingSince()}
+	return queuedDriver{c.classes[key], d.WaitingSince(), d.Priority}
 }
 
 // mostlyPaused reports whether at most one in 64 waiting drivers is in a queue that is not paused. It is then cheaper
@@ -212,56 +223,67 @@ func mostlyPaused(v *fsm.View) bool {
 // walkClasses is like Walk with planning.visit, but only counts a driver whose outcome follows from that of an earlier
 // one in its class. It avoids reading the records of such drivers.
 func (p *planning) walkClasses() (skipped int) {
+	p.Cache.queueMu.Lock()
+	defer p.Cache.queueMu.Unlock()
+	rows := p.beginWalk()
+	for i := range rows {
+		if p.visitRow(&rows[i]) {
+			skipped++
+		}
+	}
+	return skipped
+}
+
+// beginWalk brings the cache's queue up to date, and returns its rows. It must be called with queueMu held.
+func (p *planning) beginWalk() []row[queuedDriver] {
 	c := p.Cache
-	c.queueMu.Lock()
-	defer c.queueMu.Unlock()
 	c.walks++
 	if c.classes == nil || len(c.classes) > 2*len(c.queue.rows)+64 { // most classes have no drivers left, so start over
 		c.queue = driverList[queuedDriver]{}
 		c.classes, c.groups = make(map[classKey]*driverClass), make(map[groupKey]*groupState)
+		c.owners = make(map[owner]*ownerRows)
 	}
 	c.queue.update(p.View, p.View.Waiting, LaunchesBefore, func(d *fsm.Driver) queuedDriver { return c.classify(p.Snapshot, d) })
-	hasLimits := p.View.HasQuotas()
-	for _, entry := range c.queue.rows {
-		d, class := entry.driver, entry.value.class
-		if class != nil && class.walk != c.walks {
-			class.walk, class.outcome = c.walks, outcomeLaunched // an outcome that is never reused
-			if class.group.walk != c.walks {
-				*class.group = groupState{c.walks, MaxLookAhead}
-				if hasLimits && p.isPaused(ownerOf(d).queue) {
-					class.group.lookAheadLeft = 0
-				}
+	return c.queue.rows
+}
+
+// visitRow is one step of a walk through the cache's queue. It reports whether a limit makes the walk skip the driver.
+func (p *planning) visitRow(entry *row[queuedDriver]) (skipped bool) {
+	d, class := entry.driver, entry.value.class
+	walk, hasLimits := p.Cache.walks, p.View.HasQuotas()
+	if class != nil && class.walk != walk {
+		class.walk, class.outcome = walk, outcomeLaunched // an outcome that is never reused
+		if class.group.walk != walk {
+			class.group.walk, class.group.lookAheadLeft = walk, MaxLookAhead
+			if hasLimits && p.isPaused(ownerOf(d).queue) {
+				class.group.lookAheadLeft = 0
 			}
-		}
-		if len(p.plannedDrivers) > 0 && p.plannedDrivers[d.ID] {
-			continue
-		}
-		if class == nil || class.group.lookAheadLeft == 0 {
-			if hasLimits {
-				skipped++
-			}
-			continue
-		}
-		if p.out.More { // the plan is full, and only the skipped drivers are still counted
-			continue
-		}
-		// Offers only shrink during a plan. So without limits, a driver that fitted none stands for its class for good.
-		outcomeIsCurrent := class.version == p.version || (class.outcome == outcomeNoRoom && !hasLimits)
-		noOlder := class.sinceMs <= entry.value.sinceMs
-		due := entry.value.sinceMs <= p.nowMs && (p.UnreconciledSeq == 0 || d.Seq > p.UnreconciledSeq)
-		retryFirst := len(p.retries) > 0 && LaunchesBefore(p.retries[0], d)
-		action := class.action
-		if class.outcome != outcomeLaunched && outcomeIsCurrent && noOlder && due && !retryFirst && !p.atMaxLaunches() {
-			p.countOutcome(class.outcome)
-		} else {
-			action = p.visit(d, class)
-		}
-		switch action {
-		case WalkSkipGroup:
-			class.group.lookAheadLeft = 0
-		case WalkLookAhead:
-			class.group.lookAheadLeft--
 		}
 	}
-	return skipped
+	switch {
+	case len(p.plannedDrivers) > 0 && p.plannedDrivers[d.ID]:
+		return false
+	case class == nil || class.group.lookAheadLeft == 0:
+		return hasLimits
+	case p.out.More: // the plan is full, and only the skipped drivers are still counted
+		return false
+	}
+	// Offers only shrink during a plan. So without limits, a driver that fitted none stands for its class for good.
+	outcomeIsCurrent := class.version == p.version || (class.outcome == outcomeNoRoom && !hasLimits)
+	noOlder := class.sinceMs <= entry.value.sinceMs
+	due := entry.value.sinceMs <= p.nowMs && (p.UnreconciledSeq == 0 || d.Seq > p.UnreconciledSeq)
+	retryFirst := len(p.retries) > 0 && LaunchesBefore(p.retries[0], d)
+	action := class.action
+	if class.outcome != outcomeLaunched && outcomeIsCurrent && noOlder && due && !retryFirst && !p.atMaxLaunches() {
+		p.countOutcome(class.outcome)
+	} else {
+		action = p.visit(d, class)
+	}
+	switch action {
+	case WalkSkipGroup:
+		class.group.lookAheadLeft = 0
+	case WalkLookAhead:
+		class.group.lookAheadLeft--
+	}
+	return false
 }

@@ -74,12 +74,12 @@ func (p *planning) addToClaim(j *job, o *option) {
 	var needs fsm.Usage
 	for i := range o.placements {
 		pl := &o.placements[i]
-		if pl.elastic && (j.Stage == StageGuaranteed || p.firmLimit != nil) {
+		if pl.elastic && (j.Stage == StageGuaranteed || p.firmLimit != nil || p.shares != nil) {
 			p.growElastic(j, pl)
 		}
 		r := pl.toRoom()
 		j.dedicated = j.dedicated || pl.dedicated
-		if p.firmLimit != nil && len(j.placements) == 0 && !r.Driver && !pl.dedicated {
+		if p.firmLimit != nil && len(j.placements) == 0 && !r.Driver && !pl.dedicated && j.Stage != StageGrowing {
 			p.firstExecutorMax[j.key()] = r.Size
 		}
 		j.Rooms = append(j.Rooms, r)
@@ -106,8 +106,8 @@ func (pl *placement) toRoom() Room {
 }
 
 // recordRoom records that a job has claimed r. It removes the matching room from prevRooms, so that the job's next
-// launch tries the next agent of its previous claim. Within a guarantee, it also counts r toward the application's
-// size.
+// launch tries the next agent of its previous claim. It also counts r toward the application's size, if that is
+// tracked.
 func (j *job) recordRoom(r Room) {
 	switch i := slices.IndexFunc(j.prevRooms, func(old Room) bool { return old.Agent == r.Agent && old.Driver == r.Driver }); {
 	case i == 0:
@@ -115,10 +115,7 @@ func (j *job) recordRoom(r Room) {
 	case i > 0:
 		j.prevRooms = slices.Concat(j.prevRooms[:i], j.prevRooms[i+1:])
 	}
-	if j.app != nil && j.Stage == StageGuaranteed {
-		if j.numOnAgent == nil {
-			j.numOnAgent = make(map[string]int)
-		}
+	if j.numOnAgent != nil {
 		j.size = j.size.Plus(r.Size)
 		j.numOnAgent[r.Agent]++
 	}

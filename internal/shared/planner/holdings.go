@@ -149,8 +149,8 @@ func (s *Snapshot) launchIn(c *fsm.Change) (*holding, bool) {
 }
 
 // heldBy adds up the holdings of a snapshot by a key.
-func heldBy(s *Snapshot, key func(*holding) string) map[string]room.Size {
-	sum := make(map[string]room.Size)
+func heldBy[K comparable](s *Snapshot, key func(*holding) K) map[K]room.Size {
+	sum := make(map[K]room.Size)
 	for h := range holdingsIn(s) {
 		sum[key(h)] = sum[key(h)].Plus(h.Size)
 	}

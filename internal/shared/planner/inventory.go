@@ -34,6 +34,7 @@ type Inventory struct {
 	Schedulable index.Set      // the agents that are active, and not going down for maintenance
 	NumUnseen   int            // how many agents are known only because they run our work; see Agent.Seen
 
+	total         room.Size                // the capacity of all agents together
 	agents        []*Agent                 // as of when it was built, so their free room may be out of date
 	positions     map[string]int           // by ID
 	maxCapacities *index.Amounts           // the largest capacity of each agent for any scope
@@ -72,11 +73,13 @@ func position(agents []*Agent, id string) (int, bool) {
 func newInventory(agents []*Agent, drivers OfferScope) *Inventory {
 	all := index.FirstN(len(agents))
 	positions := make(map[string]int, len(agents))
+	var total room.Size
 	for i, a := range agents {
 		positions[a.ID] = i
+		total = total.Plus(a.maxShare().capacity)
 	}
 	return &Inventory{
-		agents: agents, positions: positions,
+		agents: agents, positions: positions, total: total,
 		Attributes:    index.NewAttributes(len(agents), func(i int) []mesos.Attribute { return agents[i].Attributes }),
 		Capacities:    index.NewAmounts(len(agents), func(i int) room.Size { return agents[i].Capacity(drivers) }),
 		maxCapacities: index.NewAmounts(len(agents), func(i int) room.Size { return agents[i].maxShare().capacity }),

@@ -33,8 +33,8 @@ type job struct {
 
 	app        *fsm.App       // nil until it asks for executors
 	settings   *App           // the description of app
-	size       room.Size      // in a guaranteed queue, the total of the application's executors and claimed rooms
-	numOnAgent map[string]int // how many executors and claimed rooms the job has on each agent
+	size       room.Size      // if numOnAgent is set, the total of the application's executors and claimed rooms
+	numOnAgent map[string]int // its executors and claimed rooms on each agent; nil unless its further executors are planned
 
 	prevRooms        []Room     // the rooms of its previous claim that no launch of this plan has taken yet
 	option                      // all that it has claimed on the agents
@@ -122,8 +122,8 @@ func (p *planning) isOversized(driver room.Size, executor *launch) bool {
 	})
 }
 
-// runningJobs returns the running jobs that lack their first executor, and those of guaranteed queues that lack any
-// executor. Those in cluster mode come first, because they were launched with room for it. The rest of the order is by
+// runningJobs returns the running jobs that lack their first executor, and those that lack any executor if they have a
+// guarantee or shares are fair. Those in cluster mode come first, because they were launched with room for it. The rest of the order is by
 // age. runningJobs also fills executorless and tentativeJobs, and counts the launched drivers.
 func (p *planning) runningJobs() (jobs []*job) {
 	// Both maps are keyed by the task ID of the driver's attempt.
@@ -217,30 +217,23 @@ func (p *planning) countJob(limits []*limit) {
 	}
 }
 
-// appJob returns the job of an application, or nil if it needs no plan: it lacks nothing, or it has an executor and no
-// guarantee. served means that it has had an executor or has stopped, so that no room needs to be kept for its driver.
+// appJob returns the job of an application, or nil if it needs no plan: it lacks nothing, or it has an executor, and neither a
+// guarantee nor fair shares apply. served means that it has had an executor or has stopped, so that no room needs to be
+// kept for its driver.
 func (p *planning) appJob(a *fsm.App) (j *job, served bool) {
 	served = a.Stopped || len(a.AgentExecutors) > 0 || (!a.FineGrained && a.NextNumber > 0 && p.hasHadExecutor(a))
 	if a.Stopped || a.Excluded("*", "*", p.nowMs) != nil { // an exclusion of all agents leaves it nothing to claim
 		return nil, served
 	}
 	_, guaranteed := p.guarantees[a.Owner.GetQueue()]
+	plansAll := guaranteed || p.View.Policy().FairShares
 	live := make(map[uint32]int64) // by profile
-	var size room.Size
-	var onAgent map[string]int
 	p.visitLive(a.ID, func(e *fsm.Executor) bool {
 		live[e.Profile]++
-		if guaranteed {
-			if onAgent == nil {
-				onAgent = make(map[string]int)
-			}
-			size = size.Plus(SizeOfExecutor(e))
-			onAgent[e.AgentID]++
-		}
-		return guaranteed // without a guarantee, one live executor is enough to know
+		return plansAll // otherwise, one live executor is enough to know
 	})
 	served = served || len(live) > 0
-	if len(live) > 0 && !guaranteed {
+	if len(live) > 0 && !plansAll {
 		return nil, served
 	}
 	settings := p.describe(a)
@@ -251,7 +244,15 @@ func (p *planning) appJob(a *fsm.App) (j *job, served bool) {
 	j = &job{
 		Claim: &Claim{Driver: driverOf(p.View, a), App: a.ID, Queue: a.Owner.GetQueue(), numLaunched: a.NextNumber},
 		owner: owner{a.Owner.GetQueue(), a.Owner.GetUser()}, seq: a.Seq, waitStartMs: p.nowMs,
-		extra: missing, requesting: true, app: a, settings: settings, size: size, numOnAgent: onAgent,
+		extra: missing, requesting: true, app: a, settings: settings,
+	}
+	if plansAll {
+		j.numOnAgent = make(map[string]int)
+		p.visitLive(a.ID, func(e *fsm.Executor) bool {
+			j.size = j.size.Plus(SizeOfExecutor(e))
+			j.numOnAgent[e.AgentID]++
+			return true
+		})
 	}
 	if !served && !a.FineGrained {
 		j.waitStartMs = p.logTime(a.TotalsClockMs, max(a.TotalsMs, a.RegisteredMs))

@@ -214,6 +214,9 @@ func (p *planning) tryQueued(j *job) (outcome, WalkAction) {
 		}
 		result = outcomeBlocked
 	}
+	if p.shares != nil && p.claimInTurn(j) {
+		return outcomeBlocked, WalkContinue
+	}
 	p.claimQueued(j, nil)
 	return result, WalkContinue
 }
@@ -255,6 +258,7 @@ func (p *planning) launch(j *job, o *option) {
 			p.out.Unclaimed = append(p.out.Unclaimed, j.queued)
 		}
 		j.option = *o
+		p.shares.charge(j.owner, usageOf(j.required...))
 		p.version++
 	} else {
 		if len(o.placements) < len(p.launchesToPlace(j)) {
@@ -322,7 +326,7 @@ func (p *planning) claimQueued(j *job, exceeded *limit) {
 		if o == nil && p.RotateHolds {
 			o = p.rotateHold(j)
 		}
-		if o != nil {
+		if o != nil && !p.overtakesTurn(j, o) {
 			p.addToClaim(j, o)
 			p.agentClaimant = j
 		}

@@ -186,6 +186,7 @@ func (p *planning) claimUnder(j *job, needs fsm.Usage, last *limit) {
 	}
 	j.Usage = j.Usage.Plus(needs)
 	j.limits = limits
+	p.shares.charge(j.owner, needs)
 	p.version++
 	if !j.hasClaim {
 		j.hasClaim = true

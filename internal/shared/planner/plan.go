@@ -21,10 +21,11 @@ const (
 	StageGuaranteed Stage = iota // the job is within its queue's guarantee
 	StageRunning                 // the job runs, but has no executor or task
 	StageQueued                  // the job's driver has not been launched
+	StageGrowing                 // the job runs, and wants more executors; only with fair shares, which interleave it with StageQueued
 )
 
 // String returns the stage's name.
-func (s Stage) String() string { return [...]string{"guaranteed", "running", "queued"}[s] }
+func (s Stage) String() string { return [...]string{"guaranteed", "running", "queued", "growing"}[s] }
 
 // Claim is the room that a plan keeps for a waiting job, whether that room is free yet or not. It also carries what
 // the next plan needs to know about the job's wait. A Claim must not be modified once Make has returned.
@@ -41,6 +42,7 @@ type Claim struct {
 
 	rank      int  // the claim's index in Plan.Claims
 	dedicated bool // the job's first executor has dedicated room; see planning.dedicatedRoom
+	byShare   bool // it claims free room in its owner's turn, however short its wait has been; see shares.go
 
 	nomination nomination
 
@@ -70,10 +72,12 @@ func (c *Claim) key() string { return cmp.Or(c.App, c.Driver) }
 
 // String names the job, and says why it goes first.
 func (c *Claim) String() string {
-	switch c.Stage {
-	case StageGuaranteed:
+	switch {
+	case c.byShare:
+		return c.Name() + ", which is next by priority and share"
+	case c.Stage == StageGuaranteed:
 		return fmt.Sprintf("%s, which has the guarantee of queue '%s'", c.Name(), c.Queue)
-	case StageRunning:
+	case c.Stage == StageRunning:
 		return c.Name() + ", which has no executor"
 	}
 	return c.Name() + ", which has waited longer"
@@ -164,7 +168,7 @@ type planning struct {
 	claimants        []*job               // in the order of Plan.Claims
 	executorless     map[string]*job      // running jobs without an executor, by Claim.Name
 	tentativeJobs    map[string]*job      // the jobs that have a tentative grant, by application
-	plannedDrivers   map[string]bool      // queued drivers that planGuarantees has dealt with, and planQueue skips
+	plannedDrivers   map[string]bool      // queued drivers that have been planned ahead of their place, and that planQueue skips
 	firstExecutorMax map[string]room.Size // under a firm guarantee, the most that each job's first executor may take
 	agentClaimant    *job                 // the one job of StageQueued that may claim room on agents
 	numJobs          int                  // launched drivers that get their executors from the nodes
@@ -173,6 +177,7 @@ type planning struct {
 	version          int                  // grows with each launch and claim; see driverClass
 	replanMs         int64                // the earliest time passed to replanAt, or 0
 	retries          []*fsm.Driver        // retrying drivers that are due and not visited yet, in launch order
+	shares           *shares              // nil without fair shares, and before their stage
 }
 
 // Make plans for all work in one pass over the jobs.
@@ -187,7 +192,11 @@ func Make(s Snapshot) *Plan {
 	p.planFirstExecutors(running)
 	p.scan = scanState{}
 	p.chargeTentative() // queued drivers must not count on that room
-	p.planQueue()
+	if s.View.Policy().FairShares {
+		p.planTurns(running)
+	} else {
+		p.planQueue()
+	}
 	p.decideOffers()
 	out := p.out
 	for i, j := range p.claimants {

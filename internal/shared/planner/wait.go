@@ -23,6 +23,7 @@ const (
 	OtherRoles                     // Mesos keeps the free room for the guarantees of other roles
 	ClaimedRoom                    // the free room is claimed
 	FirstExecutor                  // the driver has room, but its first executor does not
+	LaterTurn                      // with fair shares, other jobs get room first
 )
 
 // Wait says why a job has no room. The zero value has the cause NoWait.
@@ -40,6 +41,7 @@ type Wait struct {
 	Used, Needs fsm.Usage
 
 	firmQueues string    // the names of the queues with firm guarantees
+	turn       string    // whose turn it is, for LaterTurn
 	notLent    bool      // Allowance.MaxBorrowable is what holds the job back
 	claimed    fsm.Usage // the part of Used that is left to other jobs, in an Allowance
 }
@@ -54,6 +56,8 @@ func (w Wait) String() string {
 		if w.notLent {
 			reason = "the firm guarantees of " + w.firmQueues + " lend nothing on agents with a reservation for its role"
 		}
+	case LaterTurn:
+		reason = "no agent has room that is not claimed, and " + w.turn
 	case OtherRoles:
 		reason = "Mesos keeps free room for the quota guarantees of other roles"
 	case MesosQuota:
@@ -85,7 +89,8 @@ func (p *planning) withoutLaterClaims(j *job) (restore func()) {
 	claimants := p.claimants
 	firstLater := slices.IndexFunc(claimants, func(c *job) bool {
 		isOwn := c.Driver == j.Driver && j.Driver != ""
-		return isOwn || (c.Stage == StageQueued && !LaunchesBefore(c.queued, j.queued))
+		byAge := p.shares == nil || c.owner == j.owner
+		return isOwn || (c.Stage == StageQueued && byAge && !LaunchesBefore(c.queued, j.queued))
 	})
 	if firstLater < 0 {
 		return func() {}

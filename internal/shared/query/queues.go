@@ -89,7 +89,7 @@ func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.Que
 			q.Usage = new(*u)
 		}
 	}
-	out := api.QueueList{Queues: []api.Queue{}}
+	out := api.QueueList{Queues: []api.Queue{}, FairShares: v.Policy().FairShares}
 	for _, q := range byName {
 		q.GuaranteeProblem = GuaranteeProblem(v, q.Name)
 		out.Queues = append(out.Queues, *q)
@@ -107,3 +107,6 @@ func launchesBefore(a, b *fsm.Driver) bool {
 	}
 	return a.Seq < b.Seq
 }
+
+// SharesAreOff is the warning for somebody who sets or looks at weights that have no effect.
+const SharesAreOff = "weights have no effect until all nodes have this release and spark.mesos.dispatcher.fairShares=true"

@@ -30,7 +30,7 @@ func toAPIQuota(q *fsm.Quota) api.Quota {
 	out := api.Quota{
 		Queue: q.Queue, User: q.User, Running: q.Running, Cores: q.Cores, TotalCores: q.TotalCores, TotalMemoryMiB: q.TotalMemMib,
 		Paused: q.Paused, Note: Redact(q.Note), ChangedBy: q.ChangedBy, ChangedAt: Time(q.ChangedMs),
-		GuaranteedCores: q.GuaranteedCores, GuaranteedMemoryMiB: q.GuaranteedMemMib, Firm: q.Firm,
+		GuaranteedCores: q.GuaranteedCores, GuaranteedMemoryMiB: q.GuaranteedMemMib, Firm: q.Firm, Weight: q.Weight,
 	}
 	if len(q.AllowedUsers) > 0 {
 		out.AllowedUsers = new(slices.Clone(q.AllowedUsers))
@@ -154,7 +154,7 @@ func Limits(q *fsm.Quota) string {
 	return strings.Join(append(phrases, QueueSettings(q)...), ", ")
 }
 
-// QueueSettings returns phrases that describe a queue's guarantee, and who may use the queue. q may be nil.
+// QueueSettings returns phrases that describe a queue's guarantee and weight, and who may use the queue. q may be nil.
 func QueueSettings(q *fsm.Quota) (phrases []string) {
 	guaranteed := " guaranteed"
 	if q.GetFirm() {
@@ -165,6 +165,9 @@ func QueueSettings(q *fsm.Quota) (phrases []string) {
 	}
 	if n := q.GetGuaranteedMemMib(); n > 0 {
 		phrases = append(phrases, formatMemory(n)+guaranteed)
+	}
+	if n := q.GetWeight(); n > 0 {
+		phrases = append(phrases, fmt.Sprint("weight ", n))
 	}
 	const maxNamed = 5 // more users are only counted
 	if users := q.GetAllowedUsers(); len(users) > maxNamed {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
@@ -77,11 +79,15 @@ func newQueuePause(verb, short string, paused bool) *cobra.Command {
 // newQueueList returns the 'queue list' command.
 func newQueueList() *cobra.Command {
 	var cf cli.ClientFlags
+	var shares bool
 	c := cf.Command("list", "List the queues, highest priority first", cobra.NoArgs,
 		func(ctx context.Context, cl *client.Client, _ []string, asJSON bool) error {
 			list, err := cl.Queues(ctx)
 			if err != nil {
 				return err
+			}
+			if shares {
+				return printShares(ctx, cl, list, asJSON)
 			}
 			if asJSON {
 				return cli.PrintJSON(os.Stdout, list.Queues)
@@ -99,12 +105,16 @@ func newQueueList() *cobra.Command {
 priority, and then in the order in which they were submitted. HELD counts the drivers that wait because the queue is
 paused or has reached a limit.
 
+With spark.mesos.dispatcher.fairShares, queues of equal priority take turns instead. --shares shows how much of the
+cluster each holds. The one with the lowest share per weight is served first.
+
 Applications can also run outside any queue. Their resources are printed on standard error, or with --json, as
 "outsideQueues" of the default queue.`
 	c.Example = `  ha-dispatcher queue list
 
   # See the drivers in one queue
   ha-dispatcher list --queue etl`
+	c.Flags().BoolVar(&shares, "shares", false, "show the weight of each queue, and its share of the cluster")
 	cf.RegisterStale(c)
 	return cli.Lenient(c)
 }
@@ -125,4 +135,44 @@ func printQueues(queues []api.Queue) error {
 			optionalTime(q.WaitingSince), usageCells(q.Usage), limits)
 	}
 	return w.Flush()
+}
+
+// queueShare is a row of 'queue list --shares'.
+type queueShare struct {
+	Name     string  `json:"name"`
+	Priority float64 `json:"priority"`
+	Waiting  int     `json:"waiting"`
+	Weight   float64 `json:"weight"`
+	Share    float64 `json:"share"` // the dominant share, from 0 to 1
+}
+
+// printShares prints the weight and the dominant share of each queue.
+func printShares(ctx context.Context, cl *client.Client, list *api.QueueList, asJSON bool) error {
+	agents, err := cl.Agents(ctx, client.AgentOptions{Limit: 1})
+	if err != nil {
+		return err
+	}
+	if agents.FromLog {
+		return fmt.Errorf("the size of the cluster is unknown: %s; try again once Mesos responds", agents.Problem)
+	}
+	var cluster room.Size
+	for _, r := range agents.Resources {
+		cluster = cluster.Plus(room.OfScalar(r.Name, r.Total))
+	}
+	var rows []queueShare
+	for _, q := range list.Queues {
+		usage := cmp.Or(q.Usage, new(api.Usage))
+		held := room.Of(usage.TotalCores, float64(usage.TotalMemoryMiB), 0)
+		weight := cmp.Or(cmp.Or(usage.Quota, new(api.Quota)).Weight, 1)
+		rows = append(rows, queueShare{q.Name, q.Priority, q.Waiting, weight, held.ShareOf(cluster)})
+	}
+	if !list.FairShares {
+		cli.PrintWarnings([]string{query.SharesAreOff})
+	}
+	return cli.Show(asJSON, rows, func(w io.Writer) {
+		fmt.Fprintln(w, "QUEUE\tPRIORITY\tWAITING\tWEIGHT\tSHARE\tSHARE PER WEIGHT")
+		for _, r := range rows {
+			fmt.Fprintf(w, "%s\t%g\t%d\t%g\t%.1f%%\t%.1f%%\n", cli.Plain(r.Name), r.Priority, r.Waiting, r.Weight, 100*r.Share, 100*r.Share/r.Weight)
+		}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 
@@ -28,6 +29,7 @@ type limitFlags struct {
 	cores, totalCores, guaranteedCores float64
 	totalMemory, guaranteedMemory      string
 	firm                               bool
+	weight                             float64
 }
 
 // newLimit returns the 'limit' subcommand for kind, which is "queue" or "user".
@@ -82,7 +84,9 @@ doesn't use, and lose executors when it needs that room back.
 
 Drivers and the last executor of an application are never taken away, so they can block a guarantee. --firm prevents
 that: other queues may then borrow the room only for additional executors. To turn it off, use --firm=false, or remove the
-whole guarantee.`
+whole guarantee.
+
+With spark.mesos.dispatcher.fairShares, busy queues of equal priority divide the cluster in the ratio of their weights.`
 		c.Example = `  ha-dispatcher queue limit etl --running 10 --total-cores 200
 
   # Guarantee the queue some room, and keep others' drivers out of it
@@ -94,6 +98,8 @@ whole guarantee.`
 			"memory that the queue can take back from others, such as 64g; 0 removes the guarantee")
 		fl.BoolVar(&f.firm, "firm", false,
 			"keep other queues' drivers and first executors out of the guarantee; --firm=false turns that off")
+		fl.Float64Var(&f.weight, "weight", 0, "weight of the queue when queues take turns; 0 restores the default, which is 1")
+		cli.GroupFlags(c, "Fair shares", "weight")
 	}
 	for _, name := range []string{"running", "cores", "total-cores", "total-memory", "guaranteed-cores", "guaranteed-memory"} {
 		// 'user limit' lacks the flags of the guarantee.
@@ -123,6 +129,12 @@ func (f *limitFlags) quotaChange(c *cobra.Command) (q api.QuotaChange, err error
 	}
 	if given("firm") {
 		q.Firm = &f.firm
+	}
+	if given("weight") {
+		q.Weight = &f.weight
+	}
+	if !(f.weight >= 0) || math.IsInf(f.weight, 0) {
+		return q, cli.UsageError("--weight %g: must be a number such as 3 or 0.5; 0 restores the default", f.weight)
 	}
 	for name, n := range map[string]float64{"cores": f.cores, "total-cores": f.totalCores, "guaranteed-cores": f.guaranteedCores} {
 		if n < 0 {
@@ -174,7 +186,7 @@ func setQuota(ctx context.Context, cl *client.Client, q api.QuotaChange, asJSON 
 }
 
 // writeQuotas writes a table of limits. A second table follows for the queues that have a guarantee or a list of
-// allowed users.
+// allowed users, and a third for those with a weight.
 func writeQuotas(w io.Writer, quotas []api.Quota) {
 	formatLimit := func(n float64) string {
 		if n == 0 {
@@ -218,6 +230,13 @@ func writeQuotas(w io.Writer, quotas []api.Quota) {
 		fmt.Fprintf(w, "%s%s\t%s\t%s\t%s\n", pendingHeader, cli.Plain(q.Queue),
 			markIfFirm(formatLimit(q.GuaranteedCores)), markIfFirm(formatMemory(q.GuaranteedMemoryMiB)), cli.Plain(users))
 		pendingHeader = ""
+	}
+	pendingHeader = "\nQUEUE\tWEIGHT\n"
+	for _, q := range quotas {
+		if q.Weight > 0 {
+			fmt.Fprintf(w, "%s%s\t%g\n", pendingHeader, cli.Plain(q.Queue), q.Weight)
+			pendingHeader = ""
+		}
 	}
 }
 

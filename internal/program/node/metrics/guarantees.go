@@ -126,7 +126,7 @@ func capQueues(all []guaranteedQueue) []guaranteedQueue {
 
 var claims = prometheus.NewDesc("ha_dispatcher_claims",
 	"Jobs for which resources are being set aside: under a guarantee, for the first executor of a running job, or for a queued driver. "+
-		"Only the leader has any.",
+		"With fair shares, also for the further executors of a growing job. Only the leader has any.",
 	[]string{"stage"}, nil)
 
 // Claims is a collector that counts the claims of the board's latest plan, by stage. Only the leader has any.
@@ -137,7 +137,7 @@ func (Claims) Describe(out chan<- *prometheus.Desc) { out <- claims }
 
 // Collect implements prometheus.Collector.
 func (m Claims) Collect(out chan<- prometheus.Metric) {
-	var count [planner.StageQueued + 1]float64
+	var count [planner.StageGrowing + 1]float64
 	for _, c := range m.Board.Claims() {
 		count[c.Stage]++
 	}

@@ -239,8 +239,8 @@ func (b *Board) isPlanDue() bool {
 	defer b.mu.Unlock()
 	b.consumeChanges(0)
 	outdated := b.stale || b.plan == nil || b.plan.TimeDependent
-	// Nothing tells the board when another board's claims change, or when a guaranteed job begins to wait.
-	due := outdated || b.NextInLine != nil || (b.State.HasQuotas() && planner.HasGuarantees(b.State.View()))
+	// Nothing tells the board when another board's claims change, or when a running job begins to want more.
+	due := outdated || b.NextInLine != nil || b.State.Policy().FairShares || (b.State.HasQuotas() && planner.HasGuarantees(b.State.View()))
 	return due && !b.LogTime().Before(b.roundDeadline)
 }
 

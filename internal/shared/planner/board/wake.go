@@ -87,7 +87,7 @@ func (b *Board) wakeMembers(changed bool) {
 			m.revive()
 		case len(m.watched) > 0 && m.canUseWatchedAgent(v):
 			m.revive()
-		case m.waiting && (changed || b.master.latest.HasQuotas()):
+		case m.waiting && (changed || b.master.latest.HasQuotas() || v.Policy().FairShares):
 			m.wakeIfRoom(v)
 		}
 	}

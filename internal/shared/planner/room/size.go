@@ -107,6 +107,11 @@ func (s Size) Coverage(o Size) float64 {
 	return min(float64(s.MilliCores)/float64(max(o.MilliCores, 1)), float64(s.MemMiB)/float64(max(o.MemMiB, 1)))
 }
 
+// ShareOf returns the dominant share that s is of a total: the larger of its fractions of the cores and of the memory.
+func (s Size) ShareOf(total Size) float64 {
+	return max(float64(s.MilliCores)/float64(max(total.MilliCores, 1)), float64(s.MemMiB)/float64(max(total.MemMiB, 1)))
+}
+
 // Compare orders sizes by cores, then by memory, and then by GPUs.
 func (s Size) Compare(o Size) int {
 	return cmp.Or(cmp.Compare(s.MilliCores, o.MilliCores), cmp.Compare(s.MemMiB, o.MemMiB), cmp.Compare(s.GPUs, o.GPUs))

@@ -70,6 +70,8 @@ type cluster struct {
 	latency            time.Duration // the most that a message to or from the log, or the answer of a driver, takes
 	noRoomForExecutors bool          // as with reserveForExecutors=false
 
+	fairShares bool
+
 	lastView *fsm.View
 	viewedAt uint64 // the length of the log
 
@@ -140,6 +142,7 @@ func (c *cluster) lead() {
 		"spark.home": "/spark", "spark.master": "mesos://master:5050", "spark.mesos.role": "batch", "spark.mesos.maxDrivers": "10000",
 		"spark.mesos.dispatcher.driverMaster": "spark+mesos://h:1", "spark.mesos.dispatcher.pluginUri": "http://h/plugin.jar",
 		"spark.mesos.dispatcher.queue.etl": "0", "spark.mesos.dispatcher.queue.ml": "0", "spark.mesos.dispatcher.queue.urgent": "10",
+		"spark.mesos.dispatcher.fairShares": fmt.Sprint(c.fairShares),
 	})
 	cfg, err := dispatcher.ConfigOf(conf)
 	c.must(err)

@@ -268,11 +268,17 @@ func (c *cluster) overload(seconds, failoverEvery int, after func(second int)) {
 // TestRandomMixesKeepTheRule keeps a cluster overloaded for a while, and then lets all jobs finish. A seed fixes the whole run.
 func TestRandomMixesKeepTheRule(t *testing.T) {
 	slow.Require(t)
+	t.Run("oldest first", func(t *testing.T) { runRandomMixes(t, *seeds, false) })
+	t.Run("fair shares", func(t *testing.T) { runRandomMixes(t, max(*seeds/2, 1), true) })
+}
+
+func runRandomMixes(t *testing.T, numSeeds uint64, fairShares bool) {
 	const leastUtilization = 0.84
 	var busy, there float64
-	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+	for seed := *firstSeed; seed < *firstSeed+numSeeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, seed, nil, func(c *cluster) {
+				c.fairShares = fairShares
 				cores := c.randomize()
 				c.overload(600, 200, func(second int) {
 					if second >= 60 {

@@ -22,7 +22,7 @@ var verbs = map[string]func(*scenario, *event){
 	"drain":    (*scenario).drain,
 	"role":     (*scenario).setRole,
 	"master":   func(s *scenario, e *event) { s.delay = e.duration("delay") },
-	"nodes":    func(s *scenario, e *event) { s.noRoomForExecutors = !e.flag("reserveForExecutors") },
+	"nodes":    (*scenario).configure,
 	"queue":    func(s *scenario, e *event) { s.setLimit(e, api.QuotaChange{Queue: e.subject}) },
 	"user":     func(s *scenario, e *event) { s.setLimit(e, api.QuotaChange{User: e.subject}) },
 	"submit":   func(s *scenario, e *event) { s.newJob(e, cmp.Or(e.number("driver"), 1)) },
@@ -71,6 +71,12 @@ func (s *scenario) agent(e *event) *agent {
 		s.t.Fatalf("%s: unknown agent", e.line)
 	}
 	return s.agents[i]
+}
+
+func (s *scenario) configure(e *event) {
+	reserve := option(e, "reserveForExecutors", parseFlag)
+	s.noRoomForExecutors = reserve != nil && !*reserve
+	s.fairShares = e.flag("fairShares")
 }
 
 func (s *scenario) newAgent(e *event) {
@@ -130,6 +136,7 @@ func (s *scenario) setLimit(e *event, change api.QuotaChange) {
 	change.GuaranteedCores = option(e, "guaranteed-cores", parseFloat)
 	change.GuaranteedMemoryMiB = option(e, "guaranteed-memory", parseInt)
 	change.Firm = option(e, "firm", parseFlag)
+	change.Weight = option(e, "weight", parseFloat)
 	change.Paused = option(e, "paused", parseFlag)
 	s.limit(change)
 }

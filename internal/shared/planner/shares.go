@@ -1,0 +1,482 @@
+package planner
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
+)
+
+// This file has the order that replaces planQueue's under fsm.Policy.FairShares. The waiting jobs are divided into one
+// backlog for each queue and user. In each turn, the backlog that compareTurns puts first launches or claims room for one
+// driver or executor, which raises its share. A driver is scheduled in the same way as without shares.
+//
+// Mesos may offer free room to any application, which takes whatever is unclaimed. So a job whose turn it is claims free
+// room at once, unless nobody who comes later could take it. And an application that is passed over suppresses its offers:
+// Mesos offers an agent to one framework at a time, so many of them would keep the room from its claimant.
+
+// maxTurnClaims bounds how many launches claim free room in one plan. The rest of the free room is open to all.
+const maxTurnClaims = 2000
+
+// shares is the working state of planTurns.
+type shares struct {
+	total    room.Size // of the cluster
+	queues   map[string]*queueShare
+	backlogs map[owner]*backlog
+	order    []*queueShare // the queues that have backlogs left, in the order of their turns
+
+	numBacklogs, numGrowing int    // how many backlogs are left, and how many applications in them
+	numClaims               int    // see maxTurnClaims
+	holders                 []*job // drivers that have a claim from an earlier plan, and are not scheduled yet
+	unserved                []turn // for each backlog, the first turn in which a job could not start at once
+
+	// passedOver says, by ID, whose turn it is instead of an application that may launch nothing.
+	passedOver map[string]string
+}
+
+// queueShare is a queue during planTurns.
+type queueShare struct {
+	weight float64
+	held   room.Size  // including what the plan has launched and claimed
+	order  []*backlog // those that have jobs left, in the order of their turns
+}
+
+// backlog has the waiting jobs of one owner. Its drivers go before its further executors.
+type backlog struct {
+	owner
+	parent *queueShare
+	held   room.Size // as in queueShare
+
+	rows    []int32       // the queued drivers, as indexes in Cache.queue
+	retries []*fsm.Driver // in launch order
+	growing []*job        // the applications that want more, oldest first
+
+	priority    float64 // of its next job
+	seq         uint64  // likewise
+	numUnserved int     // the length of shares.unserved up to and including its turn; 0 if it has none there
+}
+
+// turn records a job that could not start in its turn, with the shares that put it there.
+type turn struct {
+	owner
+	launches                                []launch
+	priority, weight, queueShare, userShare float64
+}
+
+// planTurns serves queued drivers and further executors by priority and share.
+func (p *planning) planTurns(running []*job) {
+	p.Cache.queueMu.Lock()
+	defer p.Cache.queueMu.Unlock()
+	s := &shares{
+		total: p.Agents.Inventory().total, queues: make(map[string]*queueShare), backlogs: make(map[owner]*backlog),
+		passedOver: make(map[string]string),
+	}
+	p.shares = s
+	if p.Driver != nil {
+		p.addDrivers()
+	} else {
+		p.renewQueuedClaims()
+	}
+	p.addGrowing(running)
+	p.orderBacklogs()
+	for len(s.order) > 0 {
+		q := s.order[0]
+		b := q.order[0]
+		if holderWentFirst := p.takeTurn(b); holderWentFirst {
+			s.sort()
+			continue
+		}
+		if p.findNext(b) {
+			moveFirst(q.order, s.compareUsers)
+		} else {
+			q.order = q.order[1:]
+			s.numBacklogs--
+		}
+		if len(q.order) > 0 {
+			moveFirst(s.order, s.compareTurns)
+		} else {
+			s.order = s.order[1:]
+		}
+	}
+}
+
+// backlogOf returns the backlog of an owner, and creates it if necessary.
+func (p *planning) backlogOf(o owner) *backlog {
+	s := p.shares
+	if s.queues[o.queue] == nil {
+		s.queues[o.queue] = &queueShare{weight: weightOf(p.View, o.queue)}
+	}
+	if s.backlogs[o] == nil {
+		s.backlogs[o] = &backlog{owner: o, parent: s.queues[o.queue]}
+	}
+	return s.backlogs[o]
+}
+
+// weightOf returns the weight of a queue.
+func weightOf(v *fsm.View, queue string) float64 { return cmp.Or(v.Quota(queue, "").GetWeight(), 1) }
+
+// priorityOf returns the priority of a queue.
+func priorityOf(v *fsm.View, queue string) float64 {
+	for _, q := range v.Policy().QueuePriorities {
+		if q.Queue == queue {
+			return q.Priority
+		}
+	}
+	return 0
+}
+
+// addDrivers divides the queued and the retrying drivers among the backlogs, and finds those that hold a claim.
+func (p *planning) addDrivers() {
+	rows := p.beginWalk()
+	for _, o := range p.Cache.owners {
+		o.indexes = o.indexes[:0]
+	}
+	for i := range rows {
+		if class := rows[i].value.class; class != nil {
+			class.group.owner.indexes = append(class.group.owner.indexes, int32(i))
+		} else if p.visitRow(&rows[i]) {
+			p.out.NumOverLimit++
+		}
+	}
+	for o, found := range p.Cache.owners {
+		if len(found.indexes) > 0 {
+			p.backlogOf(o).rows = found.indexes
+		}
+	}
+	for _, d := range p.dueRetries() {
+		b := p.backlogOf(ownerOf(d))
+		b.retries = append(b.retries, d)
+	}
+	for id, c := range p.PreviousJobs {
+		// A claim under a user's limit needs no help, because that user's drivers are mostly in one backlog.
+		if d, found := p.View.Driver(id); found && c.keepsPlace() && c.LimitedBy.User == "" && p.isDue(d) && !p.plannedDrivers[id] {
+			if needs, err := p.Driver(d); err == nil {
+				p.shares.holders = append(p.shares.holders, p.queuedJob(d, &needs))
+			}
+		}
+	}
+	slices.SortFunc(p.shares.holders, func(a, b *job) int { return CompareLaunchOrder(a.queued, b.queued) })
+}
+
+// keepsPlace reports whether c is the claim of a queued driver that has waited for Rules.HoldAfter. c may be nil.
+func (c *Claim) keepsPlace() bool {
+	return c != nil && c.Stage == StageQueued && !c.byShare && c.Usage != fsm.Usage{}
+}
+
+// addGrowing adds the applications that want further executors to their backlogs. One that lacks its first executor
+// counts only if the room for that is free, and one with the claim of a guarantee only once that is met.
+func (p *planning) addGrowing(running []*job) {
+	for _, j := range running {
+		if _, guaranteed := p.guarantees[j.queue]; guaranteed && len(j.required) == 0 && !j.hasClaim {
+			j, _ = p.appJob(j.app) // planGuarantees may have used up a launch in vain
+		}
+		if j == nil || len(j.extra) == 0 {
+			continue
+		}
+		if len(j.required) == 0 && !j.hasClaim {
+			p.beginClaim(j, StageGrowing, p.previousClaim(j))
+			j.byShare = true
+		} else if j.Stage != StageRunning || !j.Satisfied {
+			continue
+		}
+		if p.hasForfeitedClaim(j) {
+			p.out.Jobs[j.key()] = j.Claim // only pass on its timer
+			continue
+		}
+		if j.app.FineGrained { // the number of its waiting tasks is unknown, so it may double in each plan
+			j.extra[0].n = max(j.size.MilliCores/max(j.extra[0].MilliCores, 1), 1)
+		}
+		b := p.backlogOf(j.owner)
+		b.growing = append(b.growing, j)
+		p.shares.numGrowing++
+	}
+}
+
+// orderBacklogs reads who holds what, and sorts the backlogs. So far, all backlogs have jobs.
+func (p *planning) orderBacklogs() {
+	s := p.shares
+	for _, b := range s.backlogs {
+		slices.SortFunc(b.growing, func(x, y *job) int { return cmp.Compare(x.seq, y.seq) })
+		p.findNext(b)
+		if len(b.parent.order) == 0 {
+			s.order = append(s.order, b.parent)
+		}
+		b.parent.order = append(b.parent.order, b)
+	}
+	if s.numBacklogs = len(s.backlogs); s.numBacklogs == 0 {
+		return
+	}
+	for o, held := range heldBy(p.Snapshot, func(h *holding) owner { return h.owner }) {
+		p.backlogOf(o).add(held)
+	}
+	for _, j := range p.claimants {
+		p.backlogOf(j.owner).add(room.OfUsage(j.Usage))
+	}
+	s.sort()
+}
+
+// add counts room toward the shares of a backlog and of its queue.
+func (b *backlog) add(size room.Size) {
+	b.held, b.parent.held = b.held.Plus(size), b.parent.held.Plus(size)
+}
+
+// charge counts what a job launches or claims in its turn toward its owner's share. s may be nil.
+func (s *shares) charge(o owner, more fsm.Usage) {
+	if s != nil && s.numBacklogs > 0 {
+		s.backlogs[o].add(room.OfUsage(more))
+	}
+}
+
+// compareUsers orders the backlogs of one queue by priority, share and age.
+func (s *shares) compareUsers(a, b *backlog) int {
+	return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(a.held.ShareOf(s.total), b.held.ShareOf(s.total)),
+		cmp.Compare(a.seq, b.seq), cmp.Compare(a.user, b.user))
+}
+
+// compareTurns orders queues by the priority of their next jobs, by their shares per weight, and by the age of those jobs.
+func (s *shares) compareTurns(a, b *queueShare) int {
+	x, y := a.order[0], b.order[0]
+	return cmp.Or(cmp.Compare(y.priority, x.priority),
+		cmp.Compare(perWeight(a.held.ShareOf(s.total), a.weight), perWeight(b.held.ShareOf(s.total), b.weight)),
+		cmp.Compare(x.seq, y.seq), cmp.Compare(x.queue, y.queue))
+}
+
+// perWeight divides a share by a weight. The lower precision makes a tie of quotients that differ only by rounding.
+func perWeight(share, weight float64) float32 { return float32(share / weight) }
+
+// sort puts the queues, and the backlogs of each, into the order of their turns.
+func (s *shares) sort() {
+	for _, q := range s.order {
+		slices.SortFunc(q.order, s.compareUsers)
+	}
+	slices.SortFunc(s.order, s.compareTurns)
+}
+
+// moveFirst moves the first element of an otherwise sorted list to its place.
+func moveFirst[T any](list []T, compare func(a, b T) int) {
+	first := list[0]
+	i, _ := slices.BinarySearchFunc(list[1:], first, compare)
+	copy(list, list[1:i+1])
+	list[i] = first
+}
+
+// nextRetry returns the backlog's next driver if that is a retrying one, and otherwise nil.
+func (p *planning) nextRetry(b *backlog) *fsm.Driver {
+	if len(b.retries) > 0 && (len(b.rows) == 0 || LaunchesBefore(b.retries[0], p.Cache.queue.rows[b.rows[0]].driver)) {
+		return b.retries[0]
+	}
+	return nil
+}
+
+// findNext sets the priority and the age of a backlog to those of its next job, and reports whether it has one.
+func (p *planning) findNext(b *backlog) bool {
+	switch retry := p.nextRetry(b); {
+	case retry != nil:
+		b.priority, b.seq = retry.Priority, retry.Seq
+	case len(b.rows) > 0:
+		d := p.Cache.queue.rows[b.rows[0]].driver
+		b.priority, b.seq = d.Priority, d.Seq
+	case len(b.growing) > 0:
+		b.priority, b.seq = priorityOf(p.View, b.queue), b.growing[0].seq
+	default:
+		return false
+	}
+	return true
+}
+
+// takeTurn goes through the jobs of a backlog until one launches or claims something, or their priority changes. It
+// reports whether the holder of a claim has gone first instead, which may have changed the share of another backlog.
+func (p *planning) takeTurn(b *backlog) (holderWentFirst bool) {
+	s := p.shares
+	for version, isFirst := p.version, true; p.version == version; isFirst = false {
+		switch retry := p.nextRetry(b); {
+		case retry != nil && retry.Priority == b.priority:
+			if p.scheduleHolder(b, retry, retry.Usage()) {
+				return true
+			}
+			p.schedule(retry, new(driverClass))
+			b.retries = b.retries[1:]
+		case retry == nil && len(b.rows) > 0 && p.Cache.queue.rows[b.rows[0]].value.priority == b.priority:
+			entry := &p.Cache.queue.rows[b.rows[0]]
+			if len(s.holders) > 0 && p.scheduleHolder(b, entry.driver, entry.value.class.needs.usage()) {
+				return true
+			}
+			if p.visitRow(entry) {
+				p.out.NumOverLimit++
+			}
+			b.rows = b.rows[1:]
+		case isFirst: // it has no drivers left
+			return p.grow(b)
+		default:
+			return false
+		}
+	}
+	return false
+}
+
+// usage returns what a driver needs together with its first executor. n may be nil.
+func (n *DriverNeeds) usage() fsm.Usage {
+	if n == nil {
+		return fsm.Usage{}
+	}
+	return n.Driver.Plus(cmp.Or(n.Executor, new(Need)).Size).Usage()
+}
+
+// scheduleHolder lets a driver keep the place of its claim: it schedules the first holder that is the next job of a
+// backlog, or that needs more than that job, which could otherwise starve it. It reports whether there is one. next is nil
+// for an application. A job that needs as much as the holder goes first, or else a busy queue would always be one job
+// ahead of its share.
+func (p *planning) scheduleHolder(b *backlog, next *fsm.Driver, needs fsm.Usage) bool {
+	s := p.shares
+	i := slices.IndexFunc(s.holders, func(h *job) bool {
+		return h.queued == next || (h.priority >= b.priority && !room.OfUsage(needs).Contains(room.OfUsage(usageOf(h.required...))))
+	})
+	if i < 0 {
+		return false
+	}
+	d := s.holders[i].queued
+	s.holders = slices.Delete(s.holders, i, i+1)
+	p.schedule(d, new(driverClass))
+	p.plannedDrivers[d.ID] = true
+	return true
+}
+
+// grow lets the oldest growing application of a backlog claim free room for one executor, or else drops it from the
+// backlog. Its result is that of takeTurn.
+func (p *planning) grow(b *backlog) (holderWentFirst bool) {
+	s, j := p.shares, b.growing[0]
+	followsOthers, lacksRoom := len(s.unserved) > 0, false
+	mayClaim := (s.numBacklogs > 1 || followsOthers) && s.numClaims < maxTurnClaims && !p.out.More
+	for ; mayClaim && len(j.extra) > 0; j.extra = j.extra[1:] { // one size after the other
+		next := []launch{j.extra[0].launch}
+		if p.scheduleHolder(b, nil, usageOf(next...)) {
+			return true
+		}
+		if p.exceededLimit(j, usageOf(next...)) != nil || !j.settings.allows(j.size.Plus(next[0].Size)) {
+			continue
+		}
+		if o := (&search{planning: p, job: j}).find(next); o != nil {
+			j.extra.pop()
+			p.addToClaim(j, o)
+			s.numClaims++
+			return false
+		}
+		p.noteUnserved(j, next)
+		lacksRoom = true
+	}
+	// Without the master's list, only offers show when there is room for the application. It can do without its own
+	// while claimants in its scope take theirs.
+	if lacksRoom && followsOthers && !j.hasClaim {
+		p.out.WantsAgents = true
+		if p.Now.Before(p.Agents.listedUntil) || (s.numClaims > 0 && j.settings.OfferScope == p.Agents.DriverScope) {
+			s.passedOver[j.App] = cmp.Or(p.turnBefore(j.owner, b.priority), "it is the turn of jobs with a higher priority, or of the same user")
+		}
+	}
+	b.growing = b.growing[1:]
+	s.numGrowing--
+	return false
+}
+
+// claimInTurn is for a queued job that has room under its limits, but none on an offer. It lets the job claim free
+// room if applications with later turns would take that, and reports whether it did.
+func (p *planning) claimInTurn(j *job) bool {
+	s := p.shares
+	p.noteUnserved(j, p.launchesToPlace(j))
+	contested := s.numGrowing > 0 && s.numClaims < maxTurnClaims
+	if !contested || p.previousClaim(j).keepsPlace() || p.View.Framework().State != fsm.FrameworkSubscribed {
+		return false
+	}
+	if p.hasForfeitedClaim(j) {
+		p.out.Jobs[j.key()] = j.Claim // only pass on its timer
+		return false
+	}
+	o := p.roomToLaunch(j, false /* onOffer */)
+	if o != nil {
+		j.byShare = true
+		p.addToClaim(j, o)
+		s.numClaims++
+	}
+	return o != nil
+}
+
+// noteUnserved records the first job of a backlog that cannot start in its turn, although it could on an emptier cluster.
+func (p *planning) noteUnserved(j *job, launches []launch) {
+	b := p.shares.backlogs[j.owner]
+	if b.numUnserved == 0 && p.Agents.Inventory().mayFit(&launches[0].Need) {
+		t := p.turnOf(j.owner, b.priority)
+		t.launches = launches
+		p.shares.unserved = append(p.shares.unserved, t)
+		b.numUnserved = len(p.shares.unserved)
+	}
+}
+
+// turnOf returns the current shares of an owner.
+func (p *planning) turnOf(o owner, priority float64) turn {
+	s := p.shares
+	return turn{
+		owner: o, priority: priority, weight: weightOf(p.View, o.queue),
+		queueShare: cmp.Or(s.queues[o.queue], new(queueShare)).held.ShareOf(s.total),
+		userShare:  cmp.Or(s.backlogs[o], new(backlog)).held.ShareOf(s.total),
+	}
+}
+
+// overtakesTurn reports whether a new claim of a queued job would keep room from a job whose turn came earlier, and that
+// may not claim yet or at all. The claim would then keep its place, ahead of that job.
+func (p *planning) overtakesTurn(j *job, o *option) bool {
+	if p.shares == nil || p.previousClaim(j).keepsPlace() {
+		return false
+	}
+	claimed := room.OfUsage(usageOf(j.required...))
+	return slices.ContainsFunc(p.shares.unserved, func(t turn) bool {
+		suits := func(pl placement) bool {
+			return pl.agent != nil && t.launches[0].Constraints.Match(pl.agent.agent.Attributes) && t.launches[0].isFeasibleOn(pl.agent)
+		}
+		return t.owner != j.owner && claimed.Contains(room.OfUsage(usageOf(t.launches...))) && slices.ContainsFunc(o.placements, suits)
+	})
+}
+
+// TurnBefore says which other queue or user is served before a driver because of its share, and why. It returns "" if
+// there is none, or if shares are not fair. The driver need not be in the queue.
+func (p *Plan) TurnBefore(d *fsm.Driver) string { return p.planning.turnBefore(ownerOf(d), d.Priority) }
+
+// turnBefore is TurnBefore for any job of an owner.
+func (p *planning) turnBefore(o owner, priority float64) string {
+	s := p.shares
+	if s == nil {
+		return ""
+	}
+	own, earlier := p.turnOf(o, priority), s.unserved
+	if b := s.backlogs[o]; b != nil && b.numUnserved > 0 {
+		own, earlier = earlier[b.numUnserved-1], earlier[:b.numUnserved-1]
+	}
+	for _, t := range earlier {
+		switch {
+		case t.priority != own.priority:
+		case t.queue != own.queue && perWeight(t.queueShare, t.weight) <= perWeight(own.queueShare, own.weight):
+			return fmt.Sprintf("it is the turn of %s, whose share is %.1f%% at weight %g, against %.1f%% at weight %g for this queue",
+				describeQueue(t.queue), 100*t.queueShare, t.weight, 100*own.queueShare, own.weight)
+		case t.queue == own.queue && t.userShare <= own.userShare:
+			return fmt.Sprintf("it is the turn of %s, whose share in this queue is %.1f%%, against %.1f%% for %s",
+				describeUser(t.user), 100*t.userShare, 100*own.userShare, describeUser(own.user))
+		}
+	}
+	return ""
+}
+
+// describeQueue names a queue, which is empty for the applications that are in none.
+func describeQueue(name string) string {
+	if name == "" {
+		return "the applications without a queue"
+	}
+	return fsm.Account{Queue: name}.String()
+}
+
+// describeUser names a user, which is empty for the jobs that have none.
+func describeUser(name string) string {
+	if name == "" {
+		return "the jobs without a user"
+	}
+	return fsm.Account{User: name}.String()
+}
