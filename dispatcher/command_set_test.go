@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
@@ -221,5 +222,22 @@ func TestALeaderWritesNoEventsOrPrioritiesThatAMemberDoesNotKnow(t *testing.T) {
 		if got := s.state.Policy().QueuePriorities; got != nil {
 			t.Errorf("the policy has the priorities %v, which the old member would drop", got)
 		}
+	})
+}
+
+func TestFairSharesBeginOnceTheLastMemberIsUpgraded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &fake.Log{State: fsm.New()}
+		log.Clocked.Store(true)
+		log.Version.Store(commandset.FairSharesSince - 1)
+		s := newStageOn(t, log, func(c *dispatcher.Config) {
+			c.Policy = fsm.DefaultPolicy()
+			c.Policy.FairShares = true
+		})
+		time.Sleep(5 * time.Second)
+		assert.Equal(t, "fair shares beside an old member", s.state.Policy().FairShares, false)
+		log.Version.Store(commandset.FairSharesSince)
+		time.Sleep(time.Minute)
+		assert.Equal(t, "fair shares after the upgrade", s.state.Policy().FairShares, true)
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
-func TestAGuaranteeIsMadeFirmOnceAllMembersKnowTheOption(t *testing.T) {
+func TestAQueueSettingIsAcceptedOnceAllMembersKnowIt(t *testing.T) {
 	s, log := serviceWithQueue()
 	s.log = loneLog{log}
 	log.Clocked.Store(true)
@@ -27,6 +27,9 @@ func TestAGuaranteeIsMadeFirmOnceAllMembersKnowTheOption(t *testing.T) {
 		{current, api.QuotaChange{Firm: new(true), GuaranteedMemoryMiB: new(int64(0))}, "also set --guaranteed-cores", "1 GiB guaranteed"},
 		{current, api.QuotaChange{Firm: new(true)}, "", "1 GiB firmly guaranteed"},
 		{current, api.QuotaChange{GuaranteedMemoryMiB: new(int64(0))}, "", ""},
+		{commandset.FairSharesSince - 1, api.QuotaChange{Weight: new(3.0)}, "too old for weights; upgrade all nodes", ""},
+		{commandset.FairSharesSince, api.QuotaChange{Weight: new(3.0)}, "", "weight 3"},
+		{commandset.FairSharesSince, api.QuotaChange{Weight: new(0.0)}, "", ""},
 	} {
 		log.Version.Store(step.set)
 		step.change.Queue = "etl"

@@ -21,3 +21,13 @@ func TestATaskUserThatWouldNotProtectTheNodeIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestFairSharesAreRefusedUnderAHold(t *testing.T) {
+	for hold, want := range map[string]string{"10": "finish the upgrade", "11": "<nil>"} {
+		c := Config{User: "service", Master: "mesos://127.0.0.1:5050", Logger: slog.New(slog.DiscardHandler)}
+		c.Spark = sparkconf.New(map[string]string{sparkconf.FairShares.Name: "true", sparkconf.HoldCommandSet.Name: hold})
+		if _, err := c.dispatcherConfig(); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("with the hold %s: got %v, want %q", hold, err, want)
+		}
+	}
+}

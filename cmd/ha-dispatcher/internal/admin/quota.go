@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strings"
 
@@ -133,7 +132,7 @@ func (f *limitFlags) quotaChange(c *cobra.Command) (q api.QuotaChange, err error
 	if given("weight") {
 		q.Weight = &f.weight
 	}
-	if !(f.weight >= 0) || math.IsInf(f.weight, 0) {
+	if f.weight < 0 {
 		return q, cli.UsageError("--weight %g: must be a number such as 3 or 0.5; 0 restores the default", f.weight)
 	}
 	for name, n := range map[string]float64{"cores": f.cores, "total-cores": f.totalCores, "guaranteed-cores": f.guaranteedCores} {

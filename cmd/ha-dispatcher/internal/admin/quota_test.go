@@ -27,6 +27,7 @@ func TestLimitSendsOnlyWhatIsGiven(t *testing.T) {
 		"user limit * --running none --total-memory 1.5GiB":           `{"user":"*","running":0,"totalMemoryMiB":1536}`,
 		"queue limit etl --firm":                                      `{"queue":"etl","firm":true}`,
 		"queue limit etl --firm=false":                                `{"queue":"etl","firm":false}`,
+		"queue limit etl --weight 2.5":                                `{"queue":"etl","weight":2.5}`,
 		"queue allow etl bob ann":                                     `{"queue":"etl","allowedUsers":["bob","ann"]}`,
 		"queue allow etl *":                                           `{"queue":"etl","allowedUsers":[]}`,
 		"queue limit etl --total-memory 0":                            `{"queue":"etl","totalMemoryMiB":0}`,
@@ -57,6 +58,9 @@ func TestLimitSendsOnlyWhatIsGiven(t *testing.T) {
 		"user limit ann --firm":                 "--firm",
 		"queue limit etl --firm=perhaps":        "--firm",
 		"queue limit etl --firm false":          "NAME",
+		"queue limit etl --weight -1":           "such as 3",
+		"queue limit etl --weight NaN":          "a number",
+		"user limit ann --weight 2":             "--weight",
 		"queue pause ":                          "is empty",
 	} {
 		if code, out := command(t, strings.Split(line, " ")...); code != cli.ExitUsage || !strings.Contains(out, says) {
@@ -104,6 +108,23 @@ func TestListsShowUsageAgainstLimits(t *testing.T) {
 		code, out := command(t, strings.Fields(line)...)
 		if code != cli.ExitOK || !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
 			t.Errorf("%s: exit code %d, want it to say %q:\n%s", line, code, want, out)
+		}
+	}
+}
+
+func TestQueueListShowsDominantShares(t *testing.T) {
+	const queues = `"queues":[{"name":"etl","waiting":4,"usage":{"totalCores":6,"totalMemoryMiB":100,"quota":{"weight":3}}},` +
+		`{"name":"ml","usage":{"totalCores":1,"totalMemoryMiB":500}}]`
+	const resources = `"resources":[{"name":"cpus","total":10},{"name":"mem","total":1000}]`
+	for _, c := range []struct{ fields, want string }{
+		{`"fairShares":true,` + resources, "etl 0 4 3 60.0% 20.0% ml 0 0 1 50.0% 50.0%"},
+		{`"fromLog":true,"problem":"no master"`, "the size of the cluster is unknown: no master"},
+	} {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{"+queues+","+c.fields+"}") }))
+		_, out := command(t, "queue", "list", "--shares", "--server", s.URL)
+		s.Close()
+		if !strings.Contains(strings.Join(strings.Fields(out), " "), c.want) {
+			t.Errorf("with %s, got this, want %q:\n%s", c.fields, c.want, out)
 		}
 	}
 }
