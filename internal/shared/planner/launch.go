@@ -194,6 +194,7 @@ func (p *planning) tryQueued(j *job) (outcome, WalkAction) {
 		if kind == fsm.LimitPause || (kind == fsm.LimitRunning && l == p.limitsOf(j.owner)[0]) {
 			return outcomeOverLimit, WalkSkipGroup // no later driver can overtake it there, so it needs no claim
 		}
+		p.noteUnserved(j, j.required, l)
 		p.claimQueued(j, l)
 		switch {
 		case l == p.firmLimit:
@@ -320,13 +321,15 @@ func (p *planning) claimQueued(j *job, exceeded *limit) {
 	case p.hasForfeitedClaim(j): // only pass on its timer
 		p.out.Jobs[j.key()] = j.Claim
 	case exceeded != nil:
+		j.byShare = p.overtakesTurn(j, exceeded, nil)
 		exceeded.hasQueuedClaim = p.tryClaimLimit(j, exceeded)
 	case p.wouldFitLimits(j):
 		o := (&search{planning: p, job: j, level: reclaimRecent}).find(wanted)
 		if o == nil && p.RotateHolds {
 			o = p.rotateHold(j)
 		}
-		if o != nil && !p.overtakesTurn(j, o) {
+		if o != nil {
+			j.byShare = p.overtakesTurn(j, nil, o.placements)
 			p.addToClaim(j, o)
 			p.agentClaimant = j
 		}

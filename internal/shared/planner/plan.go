@@ -42,7 +42,7 @@ type Claim struct {
 
 	rank      int  // the claim's index in Plan.Claims
 	dedicated bool // the job's first executor has dedicated room; see planning.dedicatedRoom
-	byShare   bool // it claims free room in its owner's turn, however short its wait has been; see shares.go
+	byShare   bool // it is valid only in its owner's turn, and does not keep its place; see shares.go
 
 	nomination nomination
 

@@ -52,6 +52,9 @@ type backlog struct {
 	rows    []int32       // the queued drivers, as indexes in Cache.queue
 	retries []*fsm.Driver // in launch order
 	growing []*job        // the applications that want more, oldest first
+	// hasForfeited means that one of its applications has left its room unused. The others then claim one executor at a
+	// time, or they could keep all of that room empty, one after the other.
+	hasForfeited bool
 
 	priority    float64 // of its next job
 	seq         uint64  // likewise
@@ -62,6 +65,7 @@ type backlog struct {
 type turn struct {
 	owner
 	launches                                []launch
+	exceeded                                *limit // the limit under which it lacks room; nil for the agents
 	priority, weight, queueShare, userShare float64
 }
 
@@ -181,31 +185,35 @@ func (p *planning) addGrowing(running []*job) {
 		} else if j.Stage != StageRunning || !j.Satisfied {
 			continue
 		}
+		b := p.backlogOf(j.owner)
 		if p.hasForfeitedClaim(j) {
 			p.out.Jobs[j.key()] = j.Claim // only pass on its timer
+			b.hasForfeited = true
 			continue
 		}
 		if j.app.FineGrained { // the number of its waiting tasks is unknown, so it may double in each plan
 			j.extra[0].n = max(j.size.MilliCores/max(j.extra[0].MilliCores, 1), 1)
 		}
-		b := p.backlogOf(j.owner)
 		b.growing = append(b.growing, j)
 		p.shares.numGrowing++
 	}
 }
 
-// orderBacklogs reads who holds what, and sorts the backlogs. So far, all backlogs have jobs.
+// orderBacklogs reads who holds what, and sorts the backlogs.
 func (p *planning) orderBacklogs() {
 	s := p.shares
 	for _, b := range s.backlogs {
 		slices.SortFunc(b.growing, func(x, y *job) int { return cmp.Compare(x.seq, y.seq) })
-		p.findNext(b)
+		if !p.findNext(b) {
+			continue
+		}
+		s.numBacklogs++
 		if len(b.parent.order) == 0 {
 			s.order = append(s.order, b.parent)
 		}
 		b.parent.order = append(b.parent.order, b)
 	}
-	if s.numBacklogs = len(s.backlogs); s.numBacklogs == 0 {
+	if s.numBacklogs == 0 {
 		return
 	}
 	for o, held := range heldBy(p.Snapshot, func(h *holding) owner { return h.owner }) {
@@ -347,14 +355,19 @@ func (p *planning) scheduleHolder(b *backlog, next *fsm.Driver, needs fsm.Usage)
 // backlog. Its result is that of takeTurn.
 func (p *planning) grow(b *backlog) (holderWentFirst bool) {
 	s, j := p.shares, b.growing[0]
-	followsOthers, lacksRoom := len(s.unserved) > 0, false
-	mayClaim := (s.numBacklogs > 1 || followsOthers) && s.numClaims < maxTurnClaims && !p.out.More
+	followsOthers := slices.ContainsFunc(s.unserved, func(t turn) bool { return t.exceeded == nil })
+	mayClaim := (s.numBacklogs > 1 || followsOthers) && s.numClaims < maxTurnClaims && !p.out.More && !(b.hasForfeited && j.hasClaim)
+	lacksRoom := false
 	for ; mayClaim && len(j.extra) > 0; j.extra = j.extra[1:] { // one size after the other
 		next := []launch{j.extra[0].launch}
 		if p.scheduleHolder(b, nil, usageOf(next...)) {
 			return true
 		}
-		if p.exceededLimit(j, usageOf(next...)) != nil || !j.settings.allows(j.size.Plus(next[0].Size)) {
+		if !j.settings.allows(j.size.Plus(next[0].Size)) {
+			continue
+		}
+		if l := p.exceededLimit(j, usageOf(next...)); l != nil {
+			p.noteUnserved(j, next, l)
 			continue
 		}
 		if o := (&search{planning: p, job: j}).find(next); o != nil {
@@ -363,7 +376,7 @@ func (p *planning) grow(b *backlog) (holderWentFirst bool) {
 			s.numClaims++
 			return false
 		}
-		p.noteUnserved(j, next)
+		p.noteUnserved(j, next, nil)
 		lacksRoom = true
 	}
 	// Without the master's list, only offers show when there is room for the application. It can do without its own
@@ -371,7 +384,7 @@ func (p *planning) grow(b *backlog) (holderWentFirst bool) {
 	if lacksRoom && followsOthers && !j.hasClaim {
 		p.out.WantsAgents = true
 		if p.Now.Before(p.Agents.listedUntil) || (s.numClaims > 0 && j.settings.OfferScope == p.Agents.DriverScope) {
-			s.passedOver[j.App] = cmp.Or(p.turnBefore(j.owner, b.priority), "it is the turn of jobs with a higher priority, or of the same user")
+			s.passedOver[j.App] = cmp.Or(p.turnBefore(j.owner, b.priority), "other jobs have earlier turns or claims")
 		}
 	}
 	b.growing = b.growing[1:]
@@ -383,7 +396,7 @@ func (p *planning) grow(b *backlog) (holderWentFirst bool) {
 // room if applications with later turns would take that, and reports whether it did.
 func (p *planning) claimInTurn(j *job) bool {
 	s := p.shares
-	p.noteUnserved(j, p.launchesToPlace(j))
+	p.noteUnserved(j, p.launchesToPlace(j), nil)
 	contested := s.numGrowing > 0 && s.numClaims < maxTurnClaims
 	if !contested || p.previousClaim(j).keepsPlace() || p.View.Framework().State != fsm.FrameworkSubscribed {
 		return false
@@ -401,12 +414,15 @@ func (p *planning) claimInTurn(j *job) bool {
 	return o != nil
 }
 
-// noteUnserved records the first job of a backlog that cannot start in its turn, although it could on an emptier cluster.
-func (p *planning) noteUnserved(j *job, launches []launch) {
-	b := p.shares.backlogs[j.owner]
-	if b.numUnserved == 0 && p.Agents.Inventory().mayFit(&launches[0].Need) {
+// noteUnserved records the first job of a backlog that cannot start in its turn, although it could if others held less.
+// exceeded is the limit under which it lacks room, or nil for the agents.
+func (p *planning) noteUnserved(j *job, launches []launch, exceeded *limit) {
+	if p.shares == nil || (exceeded != nil && (exceeded.account.User != "" || exceeded.isTooSmall(usageOf(launches...)))) {
+		return
+	}
+	if b := p.shares.backlogs[j.owner]; b != nil && b.numUnserved == 0 && p.Agents.Inventory().mayFit(&launches[0].Need) {
 		t := p.turnOf(j.owner, b.priority)
-		t.launches = launches
+		t.launches, t.exceeded = launches, exceeded
 		p.shares.unserved = append(p.shares.unserved, t)
 		b.numUnserved = len(p.shares.unserved)
 	}
@@ -422,9 +438,10 @@ func (p *planning) turnOf(o owner, priority float64) turn {
 	}
 }
 
-// overtakesTurn reports whether a new claim of a queued job would keep room from a job whose turn came earlier, and that
-// may not claim yet or at all. The claim would then keep its place, ahead of that job.
-func (p *planning) overtakesTurn(j *job, o *option) bool {
+// overtakesTurn reports whether a new claim of a queued job is for room that a job with an earlier turn could use, which
+// may not claim yet or at all. Such a claim must not keep its place. The claim is under the limit exceeded or, if that
+// is nil, for placements.
+func (p *planning) overtakesTurn(j *job, exceeded *limit, placements []placement) bool {
 	if p.shares == nil || p.previousClaim(j).keepsPlace() {
 		return false
 	}
@@ -433,7 +450,8 @@ func (p *planning) overtakesTurn(j *job, o *option) bool {
 		suits := func(pl placement) bool {
 			return pl.agent != nil && t.launches[0].Constraints.Match(pl.agent.agent.Attributes) && t.launches[0].isFeasibleOn(pl.agent)
 		}
-		return t.owner != j.owner && claimed.Contains(room.OfUsage(usageOf(t.launches...))) && slices.ContainsFunc(o.placements, suits)
+		samePlace := t.exceeded == exceeded && (exceeded != nil || slices.ContainsFunc(placements, suits))
+		return t.owner != j.owner && samePlace && claimed.Contains(room.OfUsage(usageOf(t.launches...)))
 	})
 }
 
@@ -453,14 +471,23 @@ func (p *planning) turnBefore(o owner, priority float64) string {
 	}
 	for _, t := range earlier {
 		switch {
-		case t.priority != own.priority:
+		case t.priority != own.priority, t.exceeded != nil && t.exceeded != own.exceeded:
 		case t.queue != own.queue && perWeight(t.queueShare, t.weight) <= perWeight(own.queueShare, own.weight):
-			return fmt.Sprintf("it is the turn of %s, whose share is %.1f%% at weight %g, against %.1f%% at weight %g for this queue",
-				describeQueue(t.queue), 100*t.queueShare, t.weight, 100*own.queueShare, own.weight)
+			return fmt.Sprintf("it is the turn of %s, whose share is %.1f%% at weight %g, against %.1f%% at weight %g for this queue%s",
+				describeQueue(t.queue), 100*t.queueShare, t.weight, 100*own.queueShare, own.weight,
+				describeTie(perWeight(t.queueShare, t.weight) == perWeight(own.queueShare, own.weight)))
 		case t.queue == own.queue && t.userShare <= own.userShare:
-			return fmt.Sprintf("it is the turn of %s, whose share in this queue is %.1f%%, against %.1f%% for %s",
-				describeUser(t.user), 100*t.userShare, 100*own.userShare, describeUser(own.user))
+			return fmt.Sprintf("it is the turn of %s, whose share in this queue is %.1f%%, against %.1f%% for %s%s",
+				describeUser(t.user), 100*t.userShare, 100*own.userShare, describeUser(own.user), describeTie(t.userShare == own.userShare))
 		}
+	}
+	return ""
+}
+
+// describeTie returns the end of the explanation for a turn, which is empty unless the shares are equal.
+func describeTie(isTie bool) string {
+	if isTie {
+		return ", and whose job is older"
 	}
 	return ""
 }

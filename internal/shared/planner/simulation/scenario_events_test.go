@@ -171,6 +171,7 @@ func (s *scenario) finishTasks(e *event) {
 	for _, oldest := range s.job(e).live()[:e.number("oldest")] {
 		s.finish(oldest.FrameworkID, oldest.TaskID())
 	}
+	time.Sleep(tick / 10) // the ends reach the log before their room is offered, so that they count for the shares
 	s.run(tick)
 }
 
