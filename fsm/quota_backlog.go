@@ -118,6 +118,8 @@ func (t *txn) admit(k groupKey) *fsmpb.Result {
 	switch queued, heldBy, limit := a.allowanceOf(&t.records, k); {
 	case queued < a.size:
 		return nil
+	case limit == "" && a.perQueue:
+		return refuse(CodeQueueFull, "%s: %s has all the waiting drivers that spark.mesos.maxDrivers allows", queueFull, Account{Queue: k.queue})
 	case limit == "":
 		return refuse(CodeQueueFull, queueFull)
 	default:

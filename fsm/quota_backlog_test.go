@@ -266,6 +266,9 @@ func countedAdmission(v *View) func(groupKey) string {
 			if b.ByQueue[k.queue] < int(p.MaxDrivers) {
 				return ""
 			}
+			if p.FairShares {
+				return fmt.Sprintf("%s: queue '%s' has all the waiting drivers that spark.mesos.maxDrivers allows", queueFull, k.queue)
+			}
 		}
 		if b.Shared < int(p.MaxDrivers) {
 			return ""

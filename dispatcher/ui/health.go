@@ -72,8 +72,12 @@ func (pr *pageRequest) alerts() []alert {
 	out = append(out, pr.unreachableAlerts()...)
 	out = append(out, pr.warnings()...)
 	if full := pr.cluster.QueueFull; full != "" {
+		subject := "No more drivers are accepted"
+		if p := pr.view.Policy(); p.FairShares && !p.MaxDriversCountsLaunched {
+			subject = "A queue accepts no more drivers"
+		}
 		out = append(out, alert{
-			Text:   "No more drivers are accepted: " + full + ".",
+			Text:   subject + ": " + full + ".",
 			Remedy: "Kill drivers that can never run, add agents, or raise the limit on all nodes.",
 		})
 	}

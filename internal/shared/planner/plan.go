@@ -92,6 +92,8 @@ type Plan struct {
 	// Jobs has the claims by application or, if there is none yet, by driver. It also has the waiting jobs that claim
 	// nothing, but whose timers the next plan needs. Pass it on as Snapshot.PreviousJobs.
 	Jobs map[string]*Claim
+	// LastHeld is only set with fair shares. Pass it on as Snapshot.LastHeld.
+	LastHeld LastHeld
 	// Enforce is the command that changes the committed claims of guarantees, and preempts executors. It is nil if
 	// nothing changes.
 	Enforce *fsmpb.EnforceGuarantees

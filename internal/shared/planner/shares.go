@@ -36,18 +36,27 @@ type shares struct {
 	passedOver map[string]string
 }
 
+// LastHeld says when the queues and users that have jobs last held any room, in log time. Of those that hold nothing, the
+// one that has been without for longest goes first. Otherwise, nobody would take turns if only one job fits at a time.
+type LastHeld struct {
+	queues map[string]int64
+	owners map[owner]int64
+}
+
 // queueShare is a queue during planTurns.
 type queueShare struct {
-	weight float64
-	held   room.Size  // including what the plan has launched and claimed
-	order  []*backlog // those that have jobs left, in the order of their turns
+	weight     float64
+	lastHeldMs int64      // see LastHeld
+	held       room.Size  // including what the plan has launched and claimed
+	order      []*backlog // those that have jobs left, in the order of their turns
 }
 
 // backlog has the waiting jobs of one owner. Its drivers go before its further executors.
 type backlog struct {
 	owner
-	parent *queueShare
-	held   room.Size // as in queueShare
+	parent     *queueShare
+	held       room.Size // as in queueShare
+	lastHeldMs int64
 
 	rows    []int32       // the queued drivers, as indexes in Cache.queue
 	retries []*fsm.Driver // in launch order
@@ -110,10 +119,10 @@ func (p *planning) planTurns(running []*job) {
 func (p *planning) backlogOf(o owner) *backlog {
 	s := p.shares
 	if s.queues[o.queue] == nil {
-		s.queues[o.queue] = &queueShare{weight: weightOf(p.View, o.queue)}
+		s.queues[o.queue] = &queueShare{weight: weightOf(p.View, o.queue), lastHeldMs: p.LastHeld.queues[o.queue]}
 	}
 	if s.backlogs[o] == nil {
-		s.backlogs[o] = &backlog{owner: o, parent: s.queues[o.queue]}
+		s.backlogs[o] = &backlog{owner: o, parent: s.queues[o.queue], lastHeldMs: p.LastHeld.owners[o]}
 	}
 	return s.backlogs[o]
 }
@@ -217,7 +226,13 @@ func (p *planning) orderBacklogs() {
 		return
 	}
 	for o, held := range heldBy(p.Snapshot, func(h *holding) owner { return h.owner }) {
-		p.backlogOf(o).add(held)
+		b := p.backlogOf(o)
+		b.add(held)
+		b.lastHeldMs, b.parent.lastHeldMs = p.nowMs, p.nowMs
+	}
+	p.out.LastHeld = LastHeld{make(map[string]int64), make(map[owner]int64)}
+	for o, b := range s.backlogs {
+		p.out.LastHeld.owners[o], p.out.LastHeld.queues[o.queue] = b.lastHeldMs, b.parent.lastHeldMs
 	}
 	for _, j := range p.claimants {
 		p.backlogOf(j.owner).add(room.OfUsage(j.Usage))
@@ -240,7 +255,7 @@ func (s *shares) charge(o owner, more fsm.Usage) {
 // compareUsers orders the backlogs of one queue by priority, share and age.
 func (s *shares) compareUsers(a, b *backlog) int {
 	return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(a.held.ShareOf(s.total), b.held.ShareOf(s.total)),
-		cmp.Compare(a.seq, b.seq), cmp.Compare(a.user, b.user))
+		cmp.Compare(a.lastHeldMs, b.lastHeldMs), cmp.Compare(a.seq, b.seq), cmp.Compare(a.user, b.user))
 }
 
 // compareTurns orders queues by the priority of their next jobs, by their shares per weight, and by the age of those jobs.
@@ -248,7 +263,7 @@ func (s *shares) compareTurns(a, b *queueShare) int {
 	x, y := a.order[0], b.order[0]
 	return cmp.Or(cmp.Compare(y.priority, x.priority),
 		cmp.Compare(perWeight(a.held.ShareOf(s.total), a.weight), perWeight(b.held.ShareOf(s.total), b.weight)),
-		cmp.Compare(x.seq, y.seq), cmp.Compare(x.queue, y.queue))
+		cmp.Compare(a.lastHeldMs, b.lastHeldMs), cmp.Compare(x.seq, y.seq), cmp.Compare(x.queue, y.queue))
 }
 
 // perWeight divides a share by a weight. The lower precision makes a tie of quotients that differ only by rounding.
@@ -487,7 +502,7 @@ func (p *planning) turnBefore(o owner, priority float64) string {
 // describeTie returns the end of the explanation for a turn, which is empty unless the shares are equal.
 func describeTie(isTie bool) string {
 	if isTie {
-		return ", and whose job is older"
+		return ", and which has waited longer"
 	}
 	return ""
 }

@@ -35,6 +35,8 @@ type Snapshot struct {
 
 	// PreviousJobs is Plan.Jobs of the last plan. It is how claims keep their agents and their timers.
 	PreviousJobs map[string]*Claim
+	// LastHeld is that of the last plan.
+	LastHeld LastHeld
 	// Uncommitted has the launches that are decided, but not in View.
 	Uncommitted Uncommitted
 	// ConnectedSince is since when the leader has been in touch with Mesos.

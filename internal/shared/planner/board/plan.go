@@ -103,7 +103,7 @@ func (b *Board) baseSnapshot(v *fsm.View) planner.Snapshot {
 		Rules: b.Rules, View: v, Now: b.LogTime(), WallTime: b.Clock(), Driver: b.Driver,
 	}
 	if b.plan != nil {
-		s.PreviousJobs = b.plan.Jobs
+		s.PreviousJobs, s.LastHeld = b.plan.Jobs, b.plan.LastHeld
 	}
 	if b.isHosting() {
 		s.App = b.describe

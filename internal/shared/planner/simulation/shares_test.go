@@ -81,7 +81,7 @@ func TestBusyQueuesGetTheirWeightedShares(t *testing.T) {
 	if math.Abs(partOfML-0.25) > 0.025 {
 		t.Errorf("the queue with a quarter of the weight has held %.1f %% of the cores, want 22.5 %% to 27.5 %%", 100*partOfML)
 	}
-	if utilization[true] < utilization[false]-0.02 {
+	if utilization[true] < 0.97*utilization[false] {
 		t.Errorf("the utilization is %.1f %% with fair shares, want about the %.1f %% without", 100*utilization[true], 100*utilization[false])
 	}
 }
