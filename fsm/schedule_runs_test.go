@@ -123,12 +123,23 @@ func TestTheFirstUnblockedScheduleFollowsEveryChange(t *testing.T) {
 			q := &Quota{Running: random.Uint32N(3), TotalCores: float64(random.IntN(8)), Paused: random.IntN(8) == 0}
 			if q.User = oneOf("", "", "", "ann", "bob", AnyUser); q.User == "" {
 				q.Queue = oneOf("default", "etl")
+				q.GuaranteedCores = float64(random.IntN(2))
 			}
 			chosen += checkedEntry(n, applySetQuota, &fsmpb.SetQuota{Quota: q})
 		case step < 3:
 			p := DefaultPolicy()
 			p.MaxDrivers, p.MaxDriversCountsLaunched = random.Int32N(6), random.IntN(10) == 0
+			p.FairShares = random.IntN(2) == 0
+			if random.IntN(2) == 0 {
+				p.MaxDrivers = v.Policy().MaxDrivers
+			}
 			chosen += checkedEntry(n, applySetPolicy, p)
+		case step < 4: // another set's rules, or a node that starts from scratch
+			if random.IntN(2) == 0 {
+				(&txn{State: n.s, set: 10}).firstUnblocked()
+			} else if random.IntN(4) == 0 {
+				n.s.records.resetAllowances(allowanceRules{})
+			}
 		case step < 10:
 			c := &fsmpb.SetSchedule{Schedule: newSchedule(name, oneOf(OverlapAllow, OverlapQueue))}
 			c.Schedule.Driver = submission()

@@ -91,7 +91,8 @@ type Config struct {
 	// Claims is dispatcher.Leader.Claims, through which applications and drivers leave room for each other. Optional.
 	Claims claim.Handle
 	// DriverTurns returns the queued drivers that are next in line under the limit of a queue or user, by ID, with the
-	// room that each needs under that limit. Set it to dispatcher.Leader.Turns. It is only used without Claims. Optional.
+	// room that each needs under that limit. Set it to dispatcher.Leader.Turns. It is only used without Claims, and does not make
+	// drivers and executors take turns under fair shares. Optional.
 	DriverTurns func() map[string]fsm.Usage
 	// Nodes returns the URLs of the current members of the cluster, for drivers that outlive the
 	// nodes that they know. Optional.

@@ -36,8 +36,8 @@ type shares struct {
 	passedOver map[string]string
 }
 
-// LastHeld says when the queues and users that have jobs last held any room, in log time. Of those that hold nothing, the
-// one that has been without for longest goes first. Otherwise, nobody would take turns if only one job fits at a time.
+// LastHeld says when the queues and users that have jobs last held any room or, if that is later, began to wait. It is in
+// log time. Of those that hold nothing, the earliest goes first. Otherwise, nobody would take turns if only one job fits at a time.
 type LastHeld struct {
 	queues map[string]int64
 	owners map[owner]int64
@@ -119,10 +119,10 @@ func (p *planning) planTurns(running []*job) {
 func (p *planning) backlogOf(o owner) *backlog {
 	s := p.shares
 	if s.queues[o.queue] == nil {
-		s.queues[o.queue] = &queueShare{weight: weightOf(p.View, o.queue), lastHeldMs: p.LastHeld.queues[o.queue]}
+		s.queues[o.queue] = &queueShare{weight: weightOf(p.View, o.queue), lastHeldMs: cmp.Or(p.LastHeld.queues[o.queue], p.nowMs)}
 	}
 	if s.backlogs[o] == nil {
-		s.backlogs[o] = &backlog{owner: o, parent: s.queues[o.queue], lastHeldMs: p.LastHeld.owners[o]}
+		s.backlogs[o] = &backlog{owner: o, parent: s.queues[o.queue], lastHeldMs: cmp.Or(p.LastHeld.owners[o], p.nowMs)}
 	}
 	return s.backlogs[o]
 }

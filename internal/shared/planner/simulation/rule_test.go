@@ -23,6 +23,9 @@ var (
 	firstSeed = flag.Uint64("seed", 0, "the first of them")
 )
 
+// leastUtilization is the part of the cores on which jobs must make progress in an overloaded cluster.
+const leastUtilization = 0.84
+
 // randomize gives a cluster of at least three agents with eight cores what makes planning hard. It returns how many
 // cores its jobs can use together.
 func (c *cluster) randomize() (cores int64) {
@@ -273,7 +276,6 @@ func TestRandomMixesKeepTheRule(t *testing.T) {
 }
 
 func runRandomMixes(t *testing.T, numSeeds uint64, fairShares bool) {
-	const leastUtilization = 0.84
 	var busy, there float64
 	for seed := *firstSeed; seed < *firstSeed+numSeeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

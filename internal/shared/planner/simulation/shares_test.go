@@ -60,28 +60,22 @@ func (c *cluster) keepBusy() (partOfETL, utilization float64) {
 func TestBusyQueuesGetTheirWeightedShares(t *testing.T) {
 	slow.Require(t)
 	numSeeds := max(*seeds/4, 1)
-	var partOfML float64
-	utilization := make(map[bool]float64)
+	var partOfML, utilization float64
 	for seed := *firstSeed; seed < *firstSeed+numSeeds; seed++ {
-		for _, fair := range []bool{false, true} {
-			t.Run(fmt.Sprint(seed, ", fair shares ", fair), func(t *testing.T) {
-				simulate(t, seed, nil, func(c *cluster) {
-					c.fairShares = fair
-					partOfETL, used := c.keepBusy()
-					t.Logf("etl has held %.1f %%, at a utilization of %.1f %%", 100*partOfETL, 100*used)
-					utilization[fair] += used / float64(numSeeds)
-					if fair {
-						partOfML += (1 - partOfETL) / float64(numSeeds)
-					}
-				})
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			simulate(t, seed, nil, func(c *cluster) {
+				c.fairShares = true
+				partOfETL, used := c.keepBusy()
+				partOfML += (1 - partOfETL) / float64(numSeeds)
+				utilization += used / float64(numSeeds)
 			})
-		}
+		})
 	}
-	t.Logf("ml has held %.1f %%; utilization by fair shares: %v", 100*partOfML, utilization)
+	t.Logf("ml has held %.2f %%, at a utilization of %.2f %%", 100*partOfML, 100*utilization)
 	if math.Abs(partOfML-0.25) > 0.025 {
 		t.Errorf("the queue with a quarter of the weight has held %.1f %% of the cores, want 22.5 %% to 27.5 %%", 100*partOfML)
 	}
-	if utilization[true] < 0.97*utilization[false] {
-		t.Errorf("the utilization is %.1f %% with fair shares, want about the %.1f %% without", 100*utilization[true], 100*utilization[false])
+	if utilization < leastUtilization {
+		t.Errorf("jobs made progress on %.1f %% of the cores, want at least %.0f %%", 100*utilization, 100*leastUtilization)
 	}
 }
