@@ -274,6 +274,9 @@ func hasRoom(v *View, set uint32, c *fsmpb.SubmitDriver) bool {
 			return b.Held[a] < int(p.MaxDrivers)
 		}
 	}
+	if queue := d.Accounts()[0]; p.FairShares || (set >= commandset.QueueBacklogSince && hasGuarantee(v.QuotaOf(queue))) {
+		return b.ByQueue[queue.Queue] < int(p.MaxDrivers)
+	}
 	return b.Shared < int(p.MaxDrivers)
 }
 
