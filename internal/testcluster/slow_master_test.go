@@ -3,6 +3,7 @@ package testcluster_test
 import (
 	"bytes"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -242,17 +243,23 @@ func TestAHeldCopyKeepsWaitingForTheAnswer(t *testing.T) {
 	})
 }
 
-// blockingLists makes the master answer nothing else for this long whenever it lists its frameworks, as Mesos does. It returns
-// the number of such requests so far.
+// blockingLists makes the master answer nothing else for this long whenever it lists its frameworks, as Mesos does. Like Mesos, it
+// then serves the other requests in the order of their arrival. It returns the number of requests for the list so far.
 func (h *hosting) blockingLists(d time.Duration) (questions *atomic.Int32) {
 	questions = new(atomic.Int32)
-	var busyUntil atomic.Int64
+	var mu sync.Mutex
+	var busyUntil time.Time
 	h.Mesos.SetFaults(localmesos.Faults{Delay: func(isList bool) time.Duration {
+		mu.Lock()
+		defer mu.Unlock()
 		if isList {
 			questions.Add(1)
-			busyUntil.Store(max(busyUntil.Load(), time.Now().Add(d).UnixNano()))
+			busyUntil = time.Now().Add(d)
 		}
-		return time.Until(time.Unix(0, busyUntil.Load()))
+		if time.Now().Before(busyUntil) {
+			busyUntil = busyUntil.Add(time.Millisecond)
+		}
+		return time.Until(busyUntil)
 	}})
 	return questions
 }
