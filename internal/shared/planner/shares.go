@@ -371,7 +371,7 @@ func (p *planning) scheduleHolder(b *backlog, next *fsm.Driver, needs fsm.Usage)
 func (p *planning) grow(b *backlog) (holderWentFirst bool) {
 	s, j := p.shares, b.growing[0]
 	followsOthers := slices.ContainsFunc(s.unserved, func(t turn) bool { return t.exceeded == nil })
-	mayClaim := (s.numBacklogs > 1 || followsOthers) && s.numClaims < maxTurnClaims && !p.out.More && !(b.hasForfeited && j.hasClaim)
+	mayClaim := (s.numBacklogs > 1 || followsOthers) && s.numClaims < maxTurnClaims && !p.out.More && (!b.hasForfeited || !j.hasClaim)
 	lacksRoom := false
 	for ; mayClaim && len(j.extra) > 0; j.extra = j.extra[1:] { // one size after the other
 		next := []launch{j.extra[0].launch}
