@@ -175,8 +175,8 @@ func (pr *pageRequest) policyFields() []field {
 	} else {
 		countedQueued := pr.view.Backlog().Shared
 		queued = withCommas(countedQueued) + limitSuffix
-		if p.FairShares {
-			queued += " in each queue"
+		if p.FairShares { // the total can exceed the limit
+			queued = withCommas(countedQueued) + " in all (at most " + withCommas(int(p.MaxDrivers)) + " in each queue)"
 		}
 		if c.Waiting > countedQueued {
 			queued += ", and " + withCommas(c.Waiting-countedQueued) + " held back"

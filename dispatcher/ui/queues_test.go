@@ -80,3 +80,12 @@ func TestHeldDriversDoNotCountTowardTheSharedLimit(t *testing.T) {
 	b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", Paused: true}})
 	assert.Contains(t, getOK(t, p, "/cluster"), "<td>0 of at most 1,000,000, and 1 held back<")
 }
+
+func TestWithFairSharesTheLimitIsShownForEachQueue(t *testing.T) {
+	b := newBackend(t)
+	b.submit(description("waiting"))
+	policy := fsm.DefaultPolicy()
+	policy.FairShares = true
+	b.apply(fsm.NumberSetPolicy, policy)
+	assert.Contains(t, getOK(t, b.pages(testConfig()), "/cluster"), "<td>1 in all (at most 200 in each queue)<")
+}
