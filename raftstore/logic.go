@@ -157,6 +157,9 @@ func (a *applier) tracked(entry *raft.Log, apply func() any) any {
 	}
 	result := apply()
 	outcomes, difference := a.typed.Outcomes.End()
+	if difference != nil && online {
+		a.exchange.compareEarlierEntries()
+	}
 	switch {
 	case a.haltErr() != nil:
 	case difference != nil:

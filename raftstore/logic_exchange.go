@@ -29,6 +29,7 @@ type recordExchange struct {
 	members         sync.Map      // from the id to *recordSource
 	sawNewer        atomic.Bool   // a hello has had a higher Config.Version than this node's
 	contacted       chan struct{} // holds a value after a member has sent its hello during an upgrade
+	comparing       chan struct{} // holds a value while compareWithAll runs
 	startedAt       uint64        // the index of the snapshot with which this node has started
 	catchingUp      atomic.Bool   // the node has yet to ask for the records of the entries that it has missed
 	unrecordedUntil uint64        // the members have no further records up to this index; only for the applier's goroutine
@@ -259,9 +260,22 @@ func (x *recordExchange) forOthers(f func(ctx context.Context, p raftnode.Peer))
 	wg.Wait()
 }
 
+// compareEarlierEntries is called before the applier halts. If the node has gone ahead without a member, an earlier entry may
+// differ too. That entry is the cause, so the error must name it.
+func (x *recordExchange) compareEarlierEntries() {
+	for _, s := range x.members.Range {
+		if s.(*recordSource).silent.Load() {
+			x.compareWithAll()
+			return
+		}
+	}
+}
+
 // compareWithAll compares this node's new records with those of the other members, and lets the applier ask each member that
 // keeps up. It makes no calls while nothing is new.
 func (x *recordExchange) compareWithAll() {
+	x.comparing <- struct{}{}
+	defer func() { <-x.comparing }()
 	applied, upgrading := x.applier.applied.get(), x.logic.isUpgrading()
 	if !upgrading && x.applier.outcomes.LastIndex() == 0 {
 		return
