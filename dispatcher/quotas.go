@@ -48,6 +48,8 @@ func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) 
 		ClearAllowedUsers:     copyIfSet(&next.AllowedUsers, c.AllowedUsers),
 		ClearFirm:             copyIfSet(&next.Firm, c.Firm),
 		ClearWeight:           copyIfSet(&next.Weight, c.Weight),
+		ClearPrivate:          copyIfSet(&next.Private, c.Private),
+		ClearTaskUser:         copyIfSet(&next.TaskUser, c.TaskUser),
 		ClearGuaranteedCores:  copyIfSet(&next.GuaranteedCores, c.GuaranteedCores),
 		ClearGuaranteedMemMib: copyIfSet(&next.GuaranteedMemMib, c.GuaranteedMemoryMiB),
 	}
@@ -81,6 +83,8 @@ func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) 
 // to the earliest, so the first match covers all others.
 func (s *Service) requireQuotaFields(ctx context.Context, q *fsm.Quota) error {
 	switch {
+	case q.Private, q.TaskUser != "":
+		return s.requireCommandSet(ctx, commandset.SeparateQueuesSince, "private queues and the Unix users of queues")
 	case q.Weight != 0:
 		return s.requireCommandSet(ctx, commandset.FairSharesSince, "weights")
 	case q.Firm:

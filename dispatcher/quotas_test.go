@@ -30,6 +30,8 @@ func TestAQueueSettingIsAcceptedOnceAllMembersKnowIt(t *testing.T) {
 		{commandset.FairSharesSince - 1, api.QuotaChange{Weight: new(3.0)}, "too old for weights; upgrade all nodes", ""},
 		{commandset.FairSharesSince, api.QuotaChange{Weight: new(3.0)}, "", "weight 3"},
 		{commandset.FairSharesSince, api.QuotaChange{Weight: new(0.0)}, "", ""},
+		{commandset.SeparateQueuesSince - 1, api.QuotaChange{Private: new(true)}, "too old for private queues", ""},
+		{commandset.SeparateQueuesSince - 1, api.QuotaChange{TaskUser: new("spark-etl")}, "too old for private queues", ""},
 	} {
 		log.Version.Store(step.set)
 		step.change.Queue = "etl"

@@ -1147,6 +1147,8 @@ paths:
                 firm: {type: boolean, description: "If true, other queues start drivers and first executors only outside the queue's guarantee. Their further executors may still borrow it. The queue needs a guarantee, and removing all of it also turns this off."}
                 weight: {type: number, minimum: 0, description: "The weight of a queue under fair shares, or 0 for the default, which is 1."}
                 allowedUsers: {type: array, items: {type: string}, description: "Replaces the list of users who may use a queue, whose names can have 64 KiB together. An empty list opens the queue to everybody."}
+                private: {type: boolean, description: "If true, only the allowed users, the owners of the queue's jobs and operators see those jobs. A private queue cannot be opened."}
+                taskUser: {type: string, description: "The Unix user that the jobs of a queue run as, or empty to remove it. A queue that has one cannot be opened."}
                 paused: {type: boolean, description: "If true, no drivers are launched."}
                 note: {type: string, description: The reason for the pause.}
             example: {queue: etl, running: 10, cores: 40}
@@ -2474,6 +2476,8 @@ components:
         firm: {type: boolean, description: "If true, other queues start drivers and first executors only outside the guarantee."}
         weight: {type: number, description: "The weight of the queue under fair shares, if it has been set."}
         allowedUsers: {type: array, items: {type: string}, description: Absent if the queue is open to everybody.}
+        private: {type: boolean, description: "If true, only the allowed users, the owners of the queue's jobs and operators see those jobs."}
+        taskUser: {type: string, description: "The Unix user that the queue's jobs run as, if it has its own."}
         paused: {type: boolean}
         note: {type: string}
         changedBy: {type: string}

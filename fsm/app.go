@@ -161,10 +161,14 @@ func (a *App) Over() bool {
 }
 
 // App returns the application with this id.
-func (v *View) App(id string) (*App, bool) { return v.records.apps.Get(id) }
+func (v *View) App(id string) (*App, bool) {
+	a, found := v.records.apps.Get(id)
+	return ifShown(v, a, found)
+}
 
 // Apps visits the applications by id.
 func (v *View) Apps(visit func(*App) bool) {
+	visit = onlyShown(v, visit)
 	v.records.apps.Scan(func(_ string, a *App) bool { return visit(a) })
 }
 

@@ -307,4 +307,4 @@ func (t *txn) expireDriver(d *Driver) {
 func formatDuration(ms int64) string { return (time.Duration(ms) * time.Millisecond).String() }
 
 // Expiring visits the drivers that have a deadline, earliest first.
-func (v *View) Expiring(visit func(*Driver) bool) { v.records.deadlines.Scan(visit) }
+func (v *View) Expiring(visit func(*Driver) bool) { v.records.deadlines.Scan(onlyShown(v, visit)) }

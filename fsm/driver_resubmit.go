@@ -169,7 +169,7 @@ func (t *trees) job(user, name string, limit int) (drivers []*Driver) {
 const maxReplaced = 1000
 
 // Predecessors returns the drivers that must end before d can be launched, oldest first. There are none unless d
-// is Replacing.
+// is Replacing. SeenBy hides none of them.
 func (v *View) Predecessors(d *Driver) []*Driver {
 	if !d.Replacing {
 		return nil

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"cmp"
+
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/specwire"
@@ -153,9 +155,15 @@ func (t *txn) forgetDriver(d *Driver) {
 	}
 }
 
-// Outcome returns what is left of a driver for a week after its record was deleted: its id, user, state and times, and
+// Outcome returns what is left of a driver for a week after its record was deleted: its id, user, queue, state, times, and
 // as much of its last attempt as explains its end. Its Spec only shows whether spark.master began with spark://.
-func (v *View) Outcome(id string) (*Driver, bool) { return v.records.outcome(id) }
+func (v *View) Outcome(id string) (*Driver, bool) {
+	d, found := v.records.outcome(id)
+	if found && d.Queue == "" && v.reader != nil && !v.reader.owns(d.User) { // an older outcome, which might be from a private queue
+		return nil, false
+	}
+	return ifShown(v, d, found)
+}
 
 // outcome decodes the outcome of a deleted driver. The result has only the fields that keepOutcome keeps.
 func (t *trees) outcome(id string) (*Driver, bool) {
@@ -173,6 +181,9 @@ func (t *txn) keepOutcome(d *Driver) {
 	p := &fsmpb.Driver{
 		Seq: d.Seq, State: string(d.State), User: d.User, Reason: d.Reason, NextAttempt: d.NextAttempt,
 		SubmittedMs: d.SubmittedMs, FinishedMs: d.FinishedMs, NamedRun: d.NamedRun, Spec: specwire.ForOutcome(d.Spec),
+	}
+	if t.set >= commandset.SeparateQueuesSince {
+		p.Queue = cmp.Or(d.Queue, defaultQueue)
 	}
 	if a := d.Current(); a != nil && a.Last != nil {
 		p.Attempts = []*fsmpb.Attempt{outcomeOfAttempt(a)}

@@ -59,16 +59,25 @@ func (e *Executor) TaskID() string { return strconv.FormatUint(e.Number, 10) }
 
 // Executor returns an executor of an application if it is still kept.
 func (v *View) Executor(appID, taskID string) (*Executor, bool) {
+	if v.hidesApp(appID) {
+		return nil, false
+	}
 	return v.records.executor(appID, taskID)
 }
 
 // Executors visits an application's executors that are still kept, by number.
 func (v *View) Executors(appID string, visit func(*Executor) bool) {
-	v.records.executorsOf(appID, visit)
+	if !v.hidesApp(appID) {
+		v.records.executorsOf(appID, visit)
+	}
 }
 
 // Live visits an application's executors that have not ended, by number.
-func (v *View) Live(appID string, visit func(*Executor) bool) { v.records.liveOf(appID, visit) }
+func (v *View) Live(appID string, visit func(*Executor) bool) {
+	if !v.hidesApp(appID) {
+		v.records.liveOf(appID, visit)
+	}
+}
 
 // Executor returns an executor of an application, without the cost of a View.
 func (s *State) Executor(appID, taskID string) (*Executor, bool) {

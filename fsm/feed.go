@@ -38,6 +38,9 @@ type Change struct {
 
 	App      *App      // after the change; nil for other kinds
 	Executor *Executor // after the change; nil for other kinds
+
+	// Queue and Owner are those of the driver, application or schedule that the change concerns; see View.ShowsChange.
+	Queue, Owner string
 }
 
 // feedLength is how many changes a node can replay. A reader that has fallen

@@ -65,7 +65,7 @@ const (
 // Journal visits the cluster's recent events, latest first.
 func (v *View) Journal(visit func(*ClusterEvent) bool) {
 	for _, e := range slices.Backward(v.scalars.journal) {
-		if !visit(e) {
+		if v.reader.seesEvent(e) && !visit(e) {
 			return
 		}
 	}
@@ -91,7 +91,7 @@ func (t *txn) recordEvent(e *ClusterEvent) {
 // publishEvent adds an event to the journal and emits a change, for commands that emit no other change.
 func (t *txn) publishEvent(e *ClusterEvent) {
 	e = t.appendEvent(e)
-	t.emit(Change{Kind: ChangeJournal, ID: e.Node, Event: e.What})
+	t.emit(Change{Kind: ChangeJournal, ID: e.Node, Event: e.What, Queue: e.Job.GetQueue(), Owner: e.Job.GetUser()})
 }
 
 // appendEvent adds a clipped copy of an event to the journal, and returns that entry. Recent similar entries are merged
@@ -102,8 +102,8 @@ func (t *txn) appendEvent(e *ClusterEvent) *ClusterEvent {
 	detailed := t.set >= commandset.JournalChangesSince
 	e = &ClusterEvent{
 		What: clipText(e.What), Node: clipText(e.Node), Subject: clipText(e.Subject), User: clipText(e.User),
-		Message: clipText(e.Message),
-		Count:   1, FirstMs: t.timeMs, LastMs: t.timeMs, ClockMs: t.logMs(),
+		Message: clipText(e.Message), Job: t.ownerOfEvent(e),
+		Count: 1, FirstMs: t.timeMs, LastMs: t.timeMs, ClockMs: t.logMs(),
 	}
 	if detailed {
 		e.Change = change
@@ -113,7 +113,7 @@ func (t *txn) appendEvent(e *ClusterEvent) *ClusterEvent {
 	for _, old := range t.scalars.journal {
 		similar := old.What == e.What && old.Node == e.Node && old.User == e.User && e.ClockMs-old.ClockMs < mergeWindowMs
 		keptApart := detailed && (isAdministrative(e) || isAdministrative(old))
-		if similar && !keptApart {
+		if similar && !keptApart && !t.differInReaders(old.Job, e.Job) {
 			e.Count += old.Count
 			e.FirstMs = old.FirstMs
 		} else {

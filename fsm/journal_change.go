@@ -60,7 +60,7 @@ func quotaChange(old, q *Quota) string {
 			{"running", amountText(float64(q.GetRunning()), "")}, {"cores", amountText(q.GetCores(), "")},
 			{"total cores", amountText(q.GetTotalCores(), "")}, {"total memory", memoryText(q.GetTotalMemMib())},
 			{"guaranteed cores", amountText(q.GetGuaranteedCores(), "")}, {"guaranteed memory", memoryText(q.GetGuaranteedMemMib())},
-			{"weight", amountText(q.GetWeight(), "")},
+			{"weight", amountText(q.GetWeight(), "")}, {"Unix user", q.GetTaskUser()},
 		}
 	}
 	changes := changedSettings(settings(old), settings(q))
@@ -69,6 +69,12 @@ func quotaChange(old, q *Quota) string {
 		changes = append(changes, "firm")
 	case !q.Firm && old.GetFirm():
 		changes = append(changes, "no longer firm")
+	}
+	switch {
+	case q.Private && !old.GetPrivate():
+		changes = append(changes, "private")
+	case !q.Private && old.GetPrivate():
+		changes = append(changes, "no longer private")
 	}
 	switch {
 	case q.Paused && !old.GetPaused():

@@ -13,7 +13,7 @@ import (
 
 // This file stores quotas, and checks launches against their limits. quota_account.go counts what each account holds,
 // quota_group.go groups the queued drivers that quotas treat alike, quota_backlog.go decides how many drivers may wait,
-// and quota_access.go decides who may use a queue.
+// quota_access.go decides who may use a queue, and quota_private.go who sees its jobs.
 
 // Quota limits what a queue or a user can hold at once. The quota of a queue also has the queue's guarantee, and says
 // who may use the queue. It must not be changed.
@@ -105,6 +105,9 @@ func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
 	if q != nil && t.set < commandset.FairSharesSince {
 		q.Weight, c.ClearWeight = 0, false
 	}
+	if q != nil && t.set < commandset.SeparateQueuesSince {
+		q.Private, q.TaskUser = false, ""
+	}
 	if reason := validateQuota(q); reason != "" {
 		return refuse(CodeMalformed, "%s", reason)
 	}
@@ -119,6 +122,9 @@ func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
 	if q.Firm && !hasGuarantee(q) {
 		return refuse(CodeConflict, "%s would have no guarantee to make firm; also set --guaranteed-cores or --guaranteed-memory",
 			Account{Queue: q.Queue})
+	}
+	if r := t.records.checkSeparation(q); r != nil {
+		return r
 	}
 	q.ChangedMs = t.timeMs
 	needed := hasLimits(q) || q.Paused || hasQueueSettings(q)
@@ -143,6 +149,7 @@ func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
 func sameQuota(a, b *Quota) bool {
 	return a.Running == b.Running && a.Cores == b.Cores && a.TotalCores == b.TotalCores && a.TotalMemMib == b.TotalMemMib &&
 		a.Paused == b.Paused && a.Note == b.Note && a.Firm == b.Firm && a.Weight == b.Weight &&
+		a.Private == b.Private && a.TaskUser == b.TaskUser &&
 		a.GuaranteedCores == b.GuaranteedCores && a.GuaranteedMemMib == b.GuaranteedMemMib && slices.Equal(a.AllowedUsers, b.AllowedUsers)
 }
 
@@ -178,6 +185,12 @@ func keepFields(c *fsmpb.SetQuota, old *Quota) {
 	if !c.ClearWeight {
 		q.Weight = cmp.Or(q.Weight, old.GetWeight())
 	}
+	if !c.ClearPrivate {
+		q.Private = q.Private || old.GetPrivate()
+	}
+	if !c.ClearTaskUser {
+		q.TaskUser = cmp.Or(q.TaskUser, old.GetTaskUser())
+	}
 	if !c.ClearAllowedUsers && len(q.AllowedUsers) == 0 {
 		q.AllowedUsers = old.GetAllowedUsers()
 	}
@@ -185,7 +198,7 @@ func keepFields(c *fsmpb.SetQuota, old *Quota) {
 
 // hasQueueSettings reports whether a quota has any setting that only queues can have.
 func hasQueueSettings(q *Quota) bool {
-	return hasGuarantee(q) || q.Firm || len(q.AllowedUsers) > 0 || q.Weight > 0
+	return hasGuarantee(q) || q.Firm || len(q.AllowedUsers) > 0 || q.Weight > 0 || q.Private || q.TaskUser != ""
 }
 
 // hasGuarantee reports whether q guarantees cores or memory. q may be nil.

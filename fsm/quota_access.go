@@ -32,13 +32,41 @@ func validateAllowedUsers(users []string) string {
 	return ""
 }
 
+// checkSeparation refuses the complete new quota of a queue that would be open although it is private or has a Unix user,
+// or that has the Unix user of another queue. So a client that knows neither setting cannot end one by opening the queue.
+func (t *trees) checkSeparation(q *Quota) *fsmpb.Result {
+	queue, open := Account{Queue: q.Queue}, len(q.AllowedUsers) == 0
+	switch {
+	case open && q.Private:
+		return refuse(CodeConflict, "%s cannot be both private and open to everybody; name its users, "+
+			"or use --private=false, which shows everybody its jobs, including those that have ended", queue)
+	case open && q.TaskUser != "":
+		return refuse(CodeConflict, "%s cannot both have its own Unix user and be open to everybody; name its users, "+
+			"or use --task-user none", queue)
+	case q.TaskUser == "":
+		return nil
+	}
+	for _, other := range t.quotas.Scan {
+		if other.TaskUser == q.TaskUser && other.Queue != q.Queue {
+			return refuse(CodeConflict, "the Unix user %s belongs to %s; give each queue its own", q.TaskUser, Account{Queue: other.Queue})
+		}
+	}
+	return nil
+}
+
+// allows reports whether a user may use the queue that has the quota q, which may be nil. It relies on applySetQuota to
+// keep AllowedUsers sorted.
+func allows(q *Quota, user string) bool {
+	_, found := slices.BinarySearch(q.GetAllowedUsers(), user)
+	return found || len(q.GetAllowedUsers()) == 0
+}
+
 // checkAccess returns a refusal if the user may not use the queue, or else nil. It needs no gate, because no queue has
-// allowed users before commandset.QueueAccessSince. It relies on applySetQuota to keep AllowedUsers sorted.
+// allowed users before commandset.QueueAccessSince.
 func (t *trees) checkAccess(queue, user string) *fsmpb.Result {
 	account := Account{Queue: cmp.Or(queue, defaultQueue)}
-	allowed := t.quotaOf(account).GetAllowedUsers()
-	switch _, found := slices.BinarySearch(allowed, user); {
-	case found || len(allowed) == 0:
+	switch {
+	case allows(t.quotaOf(account), user):
 		return nil
 	case user == "":
 		return refuse(CodeForbidden,

@@ -186,7 +186,11 @@ func (t *trees) driverOfFramework(id string) (*Driver, *Attempt) {
 // DriverOfFramework returns the driver and the attempt to which an application's framework id belongs,
 // or nil.
 func (v *View) DriverOfFramework(id string) (*Driver, *Attempt) {
-	return v.records.driverOfFramework(id)
+	d, a := v.records.driverOfFramework(id)
+	if _, shown := ifShown(v, d, d != nil); !shown {
+		return nil, nil
+	}
+	return d, a
 }
 
 // Usage returns what an account holds.

@@ -29,6 +29,7 @@ type Backlog struct {
 // Backlog returns how the allowances are used. The result must not be changed. With quotas or fair shares, the first
 // call visits each group; see Groups.
 func (v *View) Backlog() Backlog {
+	v = v.Whole()
 	v.backlogOnce.Do(func() { v.backlog = v.records.countBacklog(v.Policy().FairShares) })
 	return v.backlog
 }

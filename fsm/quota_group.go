@@ -115,7 +115,7 @@ func (t *trees) groupOf(d *Driver) group {
 
 // Groups visits each group of queued drivers that have the same queue, user and size, with its
 // first driver in launch order and its size. A limit that holds back one of them holds back all. Drivers that are
-// Held are in no group, and count against no allowance.
+// Held are in no group, and count against no allowance. Groups are for totals, so SeenBy hides none.
 func (v *View) Groups(visit func(first *Driver, size int) bool) {
 	v.records.groups.Scan(func(g group) bool { return visit(g.first, g.size) })
 }

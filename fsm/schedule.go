@@ -131,10 +131,14 @@ const (
 func (v *View) HasSchedules() bool { return v.records.schedules.Len() > 0 }
 
 // Schedule returns the schedule with this name.
-func (v *View) Schedule(name string) (*Schedule, bool) { return v.records.schedules.Get(name) }
+func (v *View) Schedule(name string) (*Schedule, bool) {
+	s, found := v.records.schedules.Get(name)
+	return ifShown(v, s, found)
+}
 
 // Schedules visits the schedules by name.
 func (v *View) Schedules(visit func(*Schedule) bool) {
+	visit = onlyShown(v, visit)
 	v.records.schedules.Scan(func(_ string, s *Schedule) bool { return visit(s) })
 }
 

@@ -92,8 +92,13 @@ func (t *txn) storeRevision(s *Schedule, what, user, change string) {
 			r.Forgotten.ToMs = cmp.Or(s.SinceMs, s.ChangedMs)
 		}
 	})
+	e := &ClusterEvent{What: what, Subject: s.Name, User: user, Message: s.Note, Change: change}
+	// The entry has the old settings too, so it stays in a private queue that the schedule leaves.
+	if old := ownerOf(t.records.findJob(ChangeSchedule, s.Name)); t.records.isPrivate(old) {
+		e.Job = old
+	}
 	t.setSchedule(s)
-	t.appendEvent(&ClusterEvent{What: what, Subject: s.Name, User: user, Message: s.Note, Change: change})
+	t.appendEvent(e)
 	t.emit(Change{Kind: ChangeSchedule, ID: s.Name, Event: what})
 }
 
@@ -162,8 +167,9 @@ func applyDeleteSchedule(t *txn, c *fsmpb.DeleteSchedule) *fsmpb.Result {
 			t.detachRun(d)
 		}
 	}
-	t.appendEvent(&ClusterEvent{What: JournalScheduleDeleted, Subject: s.Name, User: c.User})
-	t.emit(Change{Kind: ChangeSchedule, ID: s.Name, Event: JournalScheduleDeleted})
+	job := ownerOf(s)
+	t.appendEvent(&ClusterEvent{What: JournalScheduleDeleted, Subject: s.Name, User: c.User, Job: job})
+	t.emit(Change{Kind: ChangeSchedule, ID: s.Name, Event: JournalScheduleDeleted, Queue: job.Queue, Owner: job.User})
 	return ok()
 }
 

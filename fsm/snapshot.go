@@ -42,7 +42,7 @@ var ErrSnapshot = errors.New("fsm: cannot restore the snapshot")
 func (v *View) WriteTo(w io.Writer) (int64, error) {
 	sum := &checksumWriter{w: w}
 	buf := bufio.NewWriterSize(sum, 64<<10)
-	err := v.write(buf)
+	err := v.Whole().write(buf)
 	if err == nil {
 		err = buf.Flush()
 	}

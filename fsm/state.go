@@ -154,6 +154,9 @@ func (t *txn) logMs() int64 { return cmp.Or(t.clockMs, t.timeMs) }
 // part of the replicated state, so making a released command emit one more change needs a gate.
 func (t *txn) emit(c Change) {
 	c.Number, c.Index, c.TimeMs = t.scalars.nextChange, t.index, t.timeMs
+	if j := t.records.jobOfChange(&c); j != nil {
+		c.Queue, c.Owner = j.queueAndOwner()
+	}
 	t.scalars.nextChange++
 	t.changes = append(t.changes, c)
 }
@@ -291,6 +294,7 @@ func (s *State) Feed() *Feed { return s.feed }
 type View struct {
 	records trees
 	scalars scalars
+	reader  *reader // nil unless the view hides something; see SeenBy
 
 	backlogOnce sync.Once
 	backlog     Backlog // computed by the first call of Backlog
@@ -326,21 +330,26 @@ func (v *View) Counts() Counts { return v.records.counts() }
 func (v *View) Len() int { return v.records.bySeq.Len() }
 
 // Driver returns the driver with this id.
-func (v *View) Driver(id string) (*Driver, bool) { return v.records.driver(id) }
+func (v *View) Driver(id string) (*Driver, bool) {
+	d, found := v.records.driver(id)
+	return ifShown(v, d, found)
+}
 
 // Waiting visits the queued drivers in launch order until visit returns false.
-func (v *View) Waiting(visit func(*Driver) bool) { v.records.waiting.Scan(visit) }
+func (v *View) Waiting(visit func(*Driver) bool) { v.records.waiting.Scan(onlyShown(v, visit)) }
 
 // Retrying visits the drivers between two attempts, by due time.
-func (v *View) Retrying(visit func(*Driver) bool) { v.records.retrying.Scan(visit) }
+func (v *View) Retrying(visit func(*Driver) bool) { v.records.retrying.Scan(onlyShown(v, visit)) }
 
 // Active visits the drivers that may be running in Mesos, by id.
 func (v *View) Active(visit func(*Driver) bool) {
+	visit = onlyShown(v, visit)
 	v.records.active.Scan(func(_ string, d *Driver) bool { return visit(d) })
 }
 
 // Finished visits the terminal drivers, latest first.
 func (v *View) Finished(visit func(*Driver) bool) {
+	visit = onlyShown(v, visit)
 	// Terminal drivers are in three trees, each keyed by FinishSeq. Merge them from their ends.
 	iters := []btree.MapIter[uint64, *Driver]{
 		asMap(v.records.finished).Iter(), asMap(v.records.kept).Iter(), asMap(v.records.endedRuns).Iter(),
@@ -377,6 +386,7 @@ func (v *View) Retained() int { return v.records.finished.Len() }
 // After visits drivers in order of acceptance, starting after seq. 0 starts with
 // the first.
 func (v *View) After(seq uint64, visit func(*Driver) bool) {
+	visit = onlyShown(v, visit)
 	if seq == math.MaxUint64 {
 		return
 	}
@@ -386,6 +396,7 @@ func (v *View) After(seq uint64, visit func(*Driver) bool) {
 // Before visits drivers in reverse order of acceptance, starting before seq. 0
 // starts with the latest.
 func (v *View) Before(seq uint64, visit func(*Driver) bool) {
+	visit = onlyShown(v, visit)
 	step := func(_ uint64, d *Driver) bool { return visit(d) }
 	switch seq {
 	case 0:

@@ -696,8 +696,10 @@ type SetQuota struct {
 	ClearGuaranteedCores  bool `protobuf:"varint,3,opt,name=clear_guaranteed_cores,json=clearGuaranteedCores,proto3" json:"clear_guaranteed_cores,omitempty"`
 	ClearGuaranteedMemMib bool `protobuf:"varint,4,opt,name=clear_guaranteed_mem_mib,json=clearGuaranteedMemMib,proto3" json:"clear_guaranteed_mem_mib,omitempty"`
 	ClearAllowedUsers     bool `protobuf:"varint,5,opt,name=clear_allowed_users,json=clearAllowedUsers,proto3" json:"clear_allowed_users,omitempty"`
-	ClearFirm             bool `protobuf:"varint,6,opt,name=clear_firm,json=clearFirm,proto3" json:"clear_firm,omitempty"`       // likewise; since command set 9
-	ClearWeight           bool `protobuf:"varint,7,opt,name=clear_weight,json=clearWeight,proto3" json:"clear_weight,omitempty"` // likewise; since command set 11
+	ClearFirm             bool `protobuf:"varint,6,opt,name=clear_firm,json=clearFirm,proto3" json:"clear_firm,omitempty"`               // likewise; since command set 9
+	ClearWeight           bool `protobuf:"varint,7,opt,name=clear_weight,json=clearWeight,proto3" json:"clear_weight,omitempty"`         // likewise; since command set 11
+	ClearPrivate          bool `protobuf:"varint,8,opt,name=clear_private,json=clearPrivate,proto3" json:"clear_private,omitempty"`      // likewise
+	ClearTaskUser         bool `protobuf:"varint,9,opt,name=clear_task_user,json=clearTaskUser,proto3" json:"clear_task_user,omitempty"` // likewise
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -777,6 +779,20 @@ func (x *SetQuota) GetClearFirm() bool {
 func (x *SetQuota) GetClearWeight() bool {
 	if x != nil {
 		return x.ClearWeight
+	}
+	return false
+}
+
+func (x *SetQuota) GetClearPrivate() bool {
+	if x != nil {
+		return x.ClearPrivate
+	}
+	return false
+}
+
+func (x *SetQuota) GetClearTaskUser() bool {
+	if x != nil {
+		return x.ClearTaskUser
 	}
 	return false
 }
@@ -877,8 +893,11 @@ type Quota struct {
 	AllowedUsers     []string `protobuf:"bytes,13,rep,name=allowed_users,json=allowedUsers,proto3" json:"allowed_users,omitempty"`                // sorted; empty: the queue is open to everybody
 	// Other queues start drivers and first executors only outside a firm guarantee. Only with a guarantee;
 	// since command set 9.
-	Firm          bool    `protobuf:"varint,14,opt,name=firm,proto3" json:"firm,omitempty"`
-	Weight        float64 `protobuf:"fixed64,15,opt,name=weight,proto3" json:"weight,omitempty"` // of a queue, for Policy.fair_shares; 0: the default, which is 1; since command set 11
+	Firm   bool    `protobuf:"varint,14,opt,name=firm,proto3" json:"firm,omitempty"`
+	Weight float64 `protobuf:"fixed64,15,opt,name=weight,proto3" json:"weight,omitempty"` // of a queue, for Policy.fair_shares; 0: the default, which is 1; since command set 11
+	// Only with allowed users; since command set 11.
+	Private       bool   `protobuf:"varint,16,opt,name=private,proto3" json:"private,omitempty"`                  // only they, the owners of its jobs and operators see those jobs
+	TaskUser      string `protobuf:"bytes,17,opt,name=task_user,json=taskUser,proto3" json:"task_user,omitempty"` // the Unix user of its jobs, which no other queue has; empty: that of the cluster
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1016,6 +1035,20 @@ func (x *Quota) GetWeight() float64 {
 		return x.Weight
 	}
 	return 0
+}
+
+func (x *Quota) GetPrivate() bool {
+	if x != nil {
+		return x.Private
+	}
+	return false
+}
+
+func (x *Quota) GetTaskUser() string {
+	if x != nil {
+		return x.TaskUser
+	}
+	return ""
 }
 
 // ImportDrivers imports drivers from another dispatcher, in this order. Each one is
@@ -4122,6 +4155,7 @@ type ClusterEvent struct {
 	LastMs        int64                  `protobuf:"varint,8,opt,name=last_ms,json=lastMs,proto3" json:"last_ms,omitempty"`
 	ClockMs       int64                  `protobuf:"varint,9,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"` // last_ms in log time
 	Change        string                 `protobuf:"bytes,10,opt,name=change,proto3" json:"change,omitempty"`                  // the settings that were changed, with their values; since command set 8
+	Job           *JobOwner              `protobuf:"bytes,11,opt,name=job,proto3" json:"job,omitempty"`                        // if the subject is a driver, an application or a schedule; since command set 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4226,6 +4260,66 @@ func (x *ClusterEvent) GetChange() string {
 	return ""
 }
 
+func (x *ClusterEvent) GetJob() *JobOwner {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+// JobOwner says whose job something concerns.
+type JobOwner struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Queue         string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"` // empty for an application that belongs to no queue
+	User          string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`   // empty if unknown
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobOwner) Reset() {
+	*x = JobOwner{}
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobOwner) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobOwner) ProtoMessage() {}
+
+func (x *JobOwner) ProtoReflect() protoreflect.Message {
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobOwner.ProtoReflect.Descriptor instead.
+func (*JobOwner) Descriptor() ([]byte, []int) {
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *JobOwner) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *JobOwner) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
 // Result is the result of a command.
 type Result struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -4247,7 +4341,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4259,7 +4353,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4272,7 +4366,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Result) GetCode() uint32 {
@@ -4370,7 +4464,7 @@ type StatusResult struct {
 
 func (x *StatusResult) Reset() {
 	*x = StatusResult{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[51]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4382,7 +4476,7 @@ func (x *StatusResult) String() string {
 func (*StatusResult) ProtoMessage() {}
 
 func (x *StatusResult) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[51]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4395,7 +4489,7 @@ func (x *StatusResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResult.ProtoReflect.Descriptor instead.
 func (*StatusResult) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *StatusResult) GetCode() uint32 {
@@ -4429,7 +4523,7 @@ type ImportResult struct {
 
 func (x *ImportResult) Reset() {
 	*x = ImportResult{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[52]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4441,7 +4535,7 @@ func (x *ImportResult) String() string {
 func (*ImportResult) ProtoMessage() {}
 
 func (x *ImportResult) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[52]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4454,7 +4548,7 @@ func (x *ImportResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportResult.ProtoReflect.Descriptor instead.
 func (*ImportResult) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ImportResult) GetCode() uint32 {
@@ -4481,7 +4575,7 @@ type LaunchResult struct {
 
 func (x *LaunchResult) Reset() {
 	*x = LaunchResult{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[53]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4493,7 +4587,7 @@ func (x *LaunchResult) String() string {
 func (*LaunchResult) ProtoMessage() {}
 
 func (x *LaunchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[53]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4506,7 +4600,7 @@ func (x *LaunchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchResult.ProtoReflect.Descriptor instead.
 func (*LaunchResult) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{53}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LaunchResult) GetCode() uint32 {
@@ -4548,7 +4642,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[54]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4560,7 +4654,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[54]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4573,7 +4667,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{54}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Attempt) GetNumber() uint32 {
@@ -4755,7 +4849,7 @@ type Driver struct {
 
 func (x *Driver) Reset() {
 	*x = Driver{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4767,7 +4861,7 @@ func (x *Driver) String() string {
 func (*Driver) ProtoMessage() {}
 
 func (x *Driver) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4780,7 +4874,7 @@ func (x *Driver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Driver.ProtoReflect.Descriptor instead.
 func (*Driver) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{55}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Driver) GetId() string {
@@ -5143,7 +5237,7 @@ type Cost struct {
 
 func (x *Cost) Reset() {
 	*x = Cost{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5155,7 +5249,7 @@ func (x *Cost) String() string {
 func (*Cost) ProtoMessage() {}
 
 func (x *Cost) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5168,7 +5262,7 @@ func (x *Cost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cost.ProtoReflect.Descriptor instead.
 func (*Cost) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{56}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Cost) GetCoreMs() float64 {
@@ -5197,7 +5291,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[57]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5209,7 +5303,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[57]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5222,7 +5316,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{57}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Origin) GetRequestId() []byte {
@@ -5281,7 +5375,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[58]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5293,7 +5387,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[58]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5306,7 +5400,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{58}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Header) GetMagic() string {
@@ -5508,7 +5602,7 @@ type Framework struct {
 
 func (x *Framework) Reset() {
 	*x = Framework{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5520,7 +5614,7 @@ func (x *Framework) String() string {
 func (*Framework) ProtoMessage() {}
 
 func (x *Framework) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5533,7 +5627,7 @@ func (x *Framework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Framework.ProtoReflect.Descriptor instead.
 func (*Framework) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{59}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Framework) GetState() string {
@@ -5613,7 +5707,7 @@ type Ownership struct {
 
 func (x *Ownership) Reset() {
 	*x = Ownership{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[60]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5625,7 +5719,7 @@ func (x *Ownership) String() string {
 func (*Ownership) ProtoMessage() {}
 
 func (x *Ownership) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[60]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5638,7 +5732,7 @@ func (x *Ownership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ownership.ProtoReflect.Descriptor instead.
 func (*Ownership) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{60}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Ownership) GetGeneration() uint64 {
@@ -5708,7 +5802,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5720,7 +5814,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5733,7 +5827,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{61}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Record) GetKind() isRecord_Kind {
@@ -5929,7 +6023,7 @@ type Memos struct {
 
 func (x *Memos) Reset() {
 	*x = Memos{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5941,7 +6035,7 @@ func (x *Memos) String() string {
 func (*Memos) ProtoMessage() {}
 
 func (x *Memos) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5954,7 +6048,7 @@ func (x *Memos) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memos.ProtoReflect.Descriptor instead.
 func (*Memos) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{62}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Memos) GetTable() uint32 {
@@ -5982,7 +6076,7 @@ type Memo struct {
 
 func (x *Memo) Reset() {
 	*x = Memo{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[63]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5994,7 +6088,7 @@ func (x *Memo) String() string {
 func (*Memo) ProtoMessage() {}
 
 func (x *Memo) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[63]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6007,7 +6101,7 @@ func (x *Memo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memo.ProtoReflect.Descriptor instead.
 func (*Memo) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{63}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Memo) GetKey() []byte {
@@ -6050,7 +6144,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[64]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6062,7 +6156,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[64]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6075,7 +6169,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{64}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Request) GetId() []byte {
@@ -6175,7 +6269,7 @@ type RegisterApp struct {
 
 func (x *RegisterApp) Reset() {
 	*x = RegisterApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[65]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6187,7 +6281,7 @@ func (x *RegisterApp) String() string {
 func (*RegisterApp) ProtoMessage() {}
 
 func (x *RegisterApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[65]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6200,7 +6294,7 @@ func (x *RegisterApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterApp.ProtoReflect.Descriptor instead.
 func (*RegisterApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{65}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RegisterApp) GetAppId() string {
@@ -6284,7 +6378,7 @@ type AppOptions struct {
 
 func (x *AppOptions) Reset() {
 	*x = AppOptions{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[66]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6296,7 +6390,7 @@ func (x *AppOptions) String() string {
 func (*AppOptions) ProtoMessage() {}
 
 func (x *AppOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[66]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6309,7 +6403,7 @@ func (x *AppOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppOptions.ProtoReflect.Descriptor instead.
 func (*AppOptions) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{66}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *AppOptions) GetMaxBackoffMs() int64 {
@@ -6351,7 +6445,7 @@ type ProfileTotal struct {
 
 func (x *ProfileTotal) Reset() {
 	*x = ProfileTotal{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[67]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6363,7 +6457,7 @@ func (x *ProfileTotal) String() string {
 func (*ProfileTotal) ProtoMessage() {}
 
 func (x *ProfileTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[67]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6376,7 +6470,7 @@ func (x *ProfileTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileTotal.ProtoReflect.Descriptor instead.
 func (*ProfileTotal) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{67}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ProfileTotal) GetProfile() uint32 {
@@ -6446,7 +6540,7 @@ type HostTasks struct {
 
 func (x *HostTasks) Reset() {
 	*x = HostTasks{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[68]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6458,7 +6552,7 @@ func (x *HostTasks) String() string {
 func (*HostTasks) ProtoMessage() {}
 
 func (x *HostTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[68]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6471,7 +6565,7 @@ func (x *HostTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostTasks.ProtoReflect.Descriptor instead.
 func (*HostTasks) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{68}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *HostTasks) GetHost() string {
@@ -6498,7 +6592,7 @@ type AppFrameworkEvent struct {
 
 func (x *AppFrameworkEvent) Reset() {
 	*x = AppFrameworkEvent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[69]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6510,7 +6604,7 @@ func (x *AppFrameworkEvent) String() string {
 func (*AppFrameworkEvent) ProtoMessage() {}
 
 func (x *AppFrameworkEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[69]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6523,7 +6617,7 @@ func (x *AppFrameworkEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppFrameworkEvent.ProtoReflect.Descriptor instead.
 func (*AppFrameworkEvent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{69}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *AppFrameworkEvent) GetAppId() string {
@@ -6556,7 +6650,7 @@ type SetTotals struct {
 
 func (x *SetTotals) Reset() {
 	*x = SetTotals{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[70]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6568,7 +6662,7 @@ func (x *SetTotals) String() string {
 func (*SetTotals) ProtoMessage() {}
 
 func (x *SetTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[70]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6581,7 +6675,7 @@ func (x *SetTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTotals.ProtoReflect.Descriptor instead.
 func (*SetTotals) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{70}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *SetTotals) GetAppId() string {
@@ -6628,7 +6722,7 @@ type Hosts struct {
 
 func (x *Hosts) Reset() {
 	*x = Hosts{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6640,7 +6734,7 @@ func (x *Hosts) String() string {
 func (*Hosts) ProtoMessage() {}
 
 func (x *Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6653,7 +6747,7 @@ func (x *Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hosts.ProtoReflect.Descriptor instead.
 func (*Hosts) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{71}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Hosts) GetNames() []string {
@@ -6674,7 +6768,7 @@ type LaunchExecutors struct {
 
 func (x *LaunchExecutors) Reset() {
 	*x = LaunchExecutors{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[72]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6686,7 +6780,7 @@ func (x *LaunchExecutors) String() string {
 func (*LaunchExecutors) ProtoMessage() {}
 
 func (x *LaunchExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[72]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6699,7 +6793,7 @@ func (x *LaunchExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchExecutors.ProtoReflect.Descriptor instead.
 func (*LaunchExecutors) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{72}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *LaunchExecutors) GetAppId() string {
@@ -6738,7 +6832,7 @@ type ExecutorLaunch struct {
 
 func (x *ExecutorLaunch) Reset() {
 	*x = ExecutorLaunch{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[73]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6750,7 +6844,7 @@ func (x *ExecutorLaunch) String() string {
 func (*ExecutorLaunch) ProtoMessage() {}
 
 func (x *ExecutorLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[73]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6763,7 +6857,7 @@ func (x *ExecutorLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorLaunch.ProtoReflect.Descriptor instead.
 func (*ExecutorLaunch) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{73}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ExecutorLaunch) GetNumber() uint64 {
@@ -6870,7 +6964,7 @@ type LaunchTasks struct {
 
 func (x *LaunchTasks) Reset() {
 	*x = LaunchTasks{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[74]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6882,7 +6976,7 @@ func (x *LaunchTasks) String() string {
 func (*LaunchTasks) ProtoMessage() {}
 
 func (x *LaunchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[74]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6895,7 +6989,7 @@ func (x *LaunchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchTasks.ProtoReflect.Descriptor instead.
 func (*LaunchTasks) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{74}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *LaunchTasks) GetAppId() string {
@@ -6933,7 +7027,7 @@ type EndAgentExecutor struct {
 
 func (x *EndAgentExecutor) Reset() {
 	*x = EndAgentExecutor{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[75]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6945,7 +7039,7 @@ func (x *EndAgentExecutor) String() string {
 func (*EndAgentExecutor) ProtoMessage() {}
 
 func (x *EndAgentExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[75]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6958,7 +7052,7 @@ func (x *EndAgentExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndAgentExecutor.ProtoReflect.Descriptor instead.
 func (*EndAgentExecutor) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{75}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *EndAgentExecutor) GetAppId() string {
@@ -6999,7 +7093,7 @@ type RecordExecutorStatuses struct {
 
 func (x *RecordExecutorStatuses) Reset() {
 	*x = RecordExecutorStatuses{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[76]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7011,7 +7105,7 @@ func (x *RecordExecutorStatuses) String() string {
 func (*RecordExecutorStatuses) ProtoMessage() {}
 
 func (x *RecordExecutorStatuses) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[76]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7024,7 +7118,7 @@ func (x *RecordExecutorStatuses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordExecutorStatuses.ProtoReflect.Descriptor instead.
 func (*RecordExecutorStatuses) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{76}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RecordExecutorStatuses) GetAppId() string {
@@ -7053,7 +7147,7 @@ type KillExecutors struct {
 
 func (x *KillExecutors) Reset() {
 	*x = KillExecutors{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[77]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7065,7 +7159,7 @@ func (x *KillExecutors) String() string {
 func (*KillExecutors) ProtoMessage() {}
 
 func (x *KillExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[77]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7078,7 +7172,7 @@ func (x *KillExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutors.ProtoReflect.Descriptor instead.
 func (*KillExecutors) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{77}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *KillExecutors) GetAppId() string {
@@ -7117,7 +7211,7 @@ type ExcludeHost struct {
 
 func (x *ExcludeHost) Reset() {
 	*x = ExcludeHost{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[78]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7129,7 +7223,7 @@ func (x *ExcludeHost) String() string {
 func (*ExcludeHost) ProtoMessage() {}
 
 func (x *ExcludeHost) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[78]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7142,7 +7236,7 @@ func (x *ExcludeHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExcludeHost.ProtoReflect.Descriptor instead.
 func (*ExcludeHost) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{78}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ExcludeHost) GetAppId() string {
@@ -7199,7 +7293,7 @@ type AnnounceMaintenance struct {
 
 func (x *AnnounceMaintenance) Reset() {
 	*x = AnnounceMaintenance{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[79]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7211,7 +7305,7 @@ func (x *AnnounceMaintenance) String() string {
 func (*AnnounceMaintenance) ProtoMessage() {}
 
 func (x *AnnounceMaintenance) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[79]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7224,7 +7318,7 @@ func (x *AnnounceMaintenance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceMaintenance.ProtoReflect.Descriptor instead.
 func (*AnnounceMaintenance) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{79}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *AnnounceMaintenance) GetAppId() string {
@@ -7251,7 +7345,7 @@ type Maintenance struct {
 
 func (x *Maintenance) Reset() {
 	*x = Maintenance{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[80]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7263,7 +7357,7 @@ func (x *Maintenance) String() string {
 func (*Maintenance) ProtoMessage() {}
 
 func (x *Maintenance) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[80]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7276,7 +7370,7 @@ func (x *Maintenance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Maintenance.ProtoReflect.Descriptor instead.
 func (*Maintenance) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{80}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Maintenance) GetAgentId() string {
@@ -7305,7 +7399,7 @@ type StopApp struct {
 
 func (x *StopApp) Reset() {
 	*x = StopApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[81]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7317,7 +7411,7 @@ func (x *StopApp) String() string {
 func (*StopApp) ProtoMessage() {}
 
 func (x *StopApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[81]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7330,7 +7424,7 @@ func (x *StopApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopApp.ProtoReflect.Descriptor instead.
 func (*StopApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{81}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *StopApp) GetAppId() string {
@@ -7373,7 +7467,7 @@ type HostApp struct {
 
 func (x *HostApp) Reset() {
 	*x = HostApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[82]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7385,7 +7479,7 @@ func (x *HostApp) String() string {
 func (*HostApp) ProtoMessage() {}
 
 func (x *HostApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[82]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7398,7 +7492,7 @@ func (x *HostApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostApp.ProtoReflect.Descriptor instead.
 func (*HostApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{82}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *HostApp) GetApp() *RegisterApp {
@@ -7474,7 +7568,7 @@ type KeepApp struct {
 
 func (x *KeepApp) Reset() {
 	*x = KeepApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[83]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7486,7 +7580,7 @@ func (x *KeepApp) String() string {
 func (*KeepApp) ProtoMessage() {}
 
 func (x *KeepApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[83]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7499,7 +7593,7 @@ func (x *KeepApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepApp.ProtoReflect.Descriptor instead.
 func (*KeepApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{83}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *KeepApp) GetAppId() string {
@@ -7521,7 +7615,7 @@ type ExpireApp struct {
 
 func (x *ExpireApp) Reset() {
 	*x = ExpireApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[84]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7533,7 +7627,7 @@ func (x *ExpireApp) String() string {
 func (*ExpireApp) ProtoMessage() {}
 
 func (x *ExpireApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[84]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7546,7 +7640,7 @@ func (x *ExpireApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireApp.ProtoReflect.Descriptor instead.
 func (*ExpireApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{84}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ExpireApp) GetAppId() string {
@@ -7588,7 +7682,7 @@ type Exclusion struct {
 
 func (x *Exclusion) Reset() {
 	*x = Exclusion{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[85]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7600,7 +7694,7 @@ func (x *Exclusion) String() string {
 func (*Exclusion) ProtoMessage() {}
 
 func (x *Exclusion) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[85]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7613,7 +7707,7 @@ func (x *Exclusion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exclusion.ProtoReflect.Descriptor instead.
 func (*Exclusion) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{85}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Exclusion) GetAgentId() string {
@@ -7690,7 +7784,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[86]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7702,7 +7796,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[86]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7715,7 +7809,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{86}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Agent) GetId() string {
@@ -7774,7 +7868,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[87]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7786,7 +7880,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[87]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7799,7 +7893,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{87}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *App) GetId() string {
@@ -8052,7 +8146,7 @@ type AppOwner struct {
 
 func (x *AppOwner) Reset() {
 	*x = AppOwner{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[88]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8064,7 +8158,7 @@ func (x *AppOwner) String() string {
 func (*AppOwner) ProtoMessage() {}
 
 func (x *AppOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[88]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8077,7 +8171,7 @@ func (x *AppOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppOwner.ProtoReflect.Descriptor instead.
 func (*AppOwner) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{88}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *AppOwner) GetQueue() string {
@@ -8119,7 +8213,7 @@ type AgentExecutor struct {
 
 func (x *AgentExecutor) Reset() {
 	*x = AgentExecutor{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[89]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8131,7 +8225,7 @@ func (x *AgentExecutor) String() string {
 func (*AgentExecutor) ProtoMessage() {}
 
 func (x *AgentExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[89]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8144,7 +8238,7 @@ func (x *AgentExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentExecutor.ProtoReflect.Descriptor instead.
 func (*AgentExecutor) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{89}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *AgentExecutor) GetAgentId() string {
@@ -8249,7 +8343,7 @@ type Executor struct {
 
 func (x *Executor) Reset() {
 	*x = Executor{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[90]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8261,7 +8355,7 @@ func (x *Executor) String() string {
 func (*Executor) ProtoMessage() {}
 
 func (x *Executor) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[90]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8274,7 +8368,7 @@ func (x *Executor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executor.ProtoReflect.Descriptor instead.
 func (*Executor) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{90}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Executor) GetAppId() string {
@@ -8502,7 +8596,7 @@ type File struct {
 
 func (x *File) Reset() {
 	*x = File{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[91]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8514,7 +8608,7 @@ func (x *File) String() string {
 func (*File) ProtoMessage() {}
 
 func (x *File) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[91]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8527,7 +8621,7 @@ func (x *File) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use File.ProtoReflect.Descriptor instead.
 func (*File) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{91}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *File) GetSha256() string {
@@ -8584,7 +8678,7 @@ type AddFile struct {
 
 func (x *AddFile) Reset() {
 	*x = AddFile{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[92]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8596,7 +8690,7 @@ func (x *AddFile) String() string {
 func (*AddFile) ProtoMessage() {}
 
 func (x *AddFile) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[92]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8609,7 +8703,7 @@ func (x *AddFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddFile.ProtoReflect.Descriptor instead.
 func (*AddFile) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{92}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *AddFile) GetFile() *File {
@@ -8643,7 +8737,7 @@ type PruneFiles struct {
 
 func (x *PruneFiles) Reset() {
 	*x = PruneFiles{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[93]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8655,7 +8749,7 @@ func (x *PruneFiles) String() string {
 func (*PruneFiles) ProtoMessage() {}
 
 func (x *PruneFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[93]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8668,7 +8762,7 @@ func (x *PruneFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneFiles.ProtoReflect.Descriptor instead.
 func (*PruneFiles) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{93}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *PruneFiles) GetUser() string {
@@ -8691,7 +8785,7 @@ type UpdateFiles struct {
 
 func (x *UpdateFiles) Reset() {
 	*x = UpdateFiles{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[94]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8703,7 +8797,7 @@ func (x *UpdateFiles) String() string {
 func (*UpdateFiles) ProtoMessage() {}
 
 func (x *UpdateFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[94]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8716,7 +8810,7 @@ func (x *UpdateFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateFiles.ProtoReflect.Descriptor instead.
 func (*UpdateFiles) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{94}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *UpdateFiles) GetRenew() []*File {
@@ -8766,7 +8860,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[95]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8778,7 +8872,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[95]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8791,7 +8885,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{95}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Claim) GetQueue() string {
@@ -8880,7 +8974,7 @@ type Room struct {
 
 func (x *Room) Reset() {
 	*x = Room{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[96]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8892,7 +8986,7 @@ func (x *Room) String() string {
 func (*Room) ProtoMessage() {}
 
 func (x *Room) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[96]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8905,7 +8999,7 @@ func (x *Room) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Room.ProtoReflect.Descriptor instead.
 func (*Room) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{96}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Room) GetAgentId() string {
@@ -8970,7 +9064,7 @@ type EnforceGuarantees struct {
 
 func (x *EnforceGuarantees) Reset() {
 	*x = EnforceGuarantees{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[97]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8982,7 +9076,7 @@ func (x *EnforceGuarantees) String() string {
 func (*EnforceGuarantees) ProtoMessage() {}
 
 func (x *EnforceGuarantees) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[97]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8995,7 +9089,7 @@ func (x *EnforceGuarantees) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnforceGuarantees.ProtoReflect.Descriptor instead.
 func (*EnforceGuarantees) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{97}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *EnforceGuarantees) GetClaims() []*Claim {
@@ -9037,7 +9131,7 @@ type Preemption struct {
 
 func (x *Preemption) Reset() {
 	*x = Preemption{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[98]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9049,7 +9143,7 @@ func (x *Preemption) String() string {
 func (*Preemption) ProtoMessage() {}
 
 func (x *Preemption) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[98]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9062,7 +9156,7 @@ func (x *Preemption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preemption.ProtoReflect.Descriptor instead.
 func (*Preemption) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{98}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Preemption) GetClaim() uint32 {
@@ -9089,7 +9183,7 @@ type ExecutorRef struct {
 
 func (x *ExecutorRef) Reset() {
 	*x = ExecutorRef{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[99]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9101,7 +9195,7 @@ func (x *ExecutorRef) String() string {
 func (*ExecutorRef) ProtoMessage() {}
 
 func (x *ExecutorRef) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[99]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9114,7 +9208,7 @@ func (x *ExecutorRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorRef.ProtoReflect.Descriptor instead.
 func (*ExecutorRef) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{99}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ExecutorRef) GetAppId() string {
@@ -9201,7 +9295,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\akeep_ms\x18\x03 \x01(\x03R\x06keepMs\".\n" +
 	"\rExpireDrivers\x12\x1d\n" +
 	"\n" +
-	"driver_ids\x18\x01 \x03(\tR\tdriverIds\"\xd3\x02\n" +
+	"driver_ids\x18\x01 \x03(\tR\tdriverIds\"\xa0\x03\n" +
 	"\bSetQuota\x120\n" +
 	"\x05quota\x18\x01 \x01(\v2\x1a.hadispatcher.fsm.v1.QuotaR\x05quota\x124\n" +
 	"\x04keep\x18\x02 \x01(\v2 .hadispatcher.fsm.v1.QuotaFieldsR\x04keep\x124\n" +
@@ -9210,14 +9304,16 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x13clear_allowed_users\x18\x05 \x01(\bR\x11clearAllowedUsers\x12\x1d\n" +
 	"\n" +
 	"clear_firm\x18\x06 \x01(\bR\tclearFirm\x12!\n" +
-	"\fclear_weight\x18\a \x01(\bR\vclearWeight\"\x9a\x01\n" +
+	"\fclear_weight\x18\a \x01(\bR\vclearWeight\x12#\n" +
+	"\rclear_private\x18\b \x01(\bR\fclearPrivate\x12&\n" +
+	"\x0fclear_task_user\x18\t \x01(\bR\rclearTaskUser\"\x9a\x01\n" +
 	"\vQuotaFields\x12\x18\n" +
 	"\arunning\x18\x01 \x01(\bR\arunning\x12\x14\n" +
 	"\x05cores\x18\x02 \x01(\bR\x05cores\x12\x1f\n" +
 	"\vtotal_cores\x18\x03 \x01(\bR\n" +
 	"totalCores\x12\"\n" +
 	"\rtotal_mem_mib\x18\x04 \x01(\bR\vtotalMemMib\x12\x16\n" +
-	"\x06paused\x18\x05 \x01(\bR\x06paused\"\xba\x03\n" +
+	"\x06paused\x18\x05 \x01(\bR\x06paused\"\xf1\x03\n" +
 	"\x05Quota\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
@@ -9237,7 +9333,9 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x12guaranteed_mem_mib\x18\f \x01(\x03R\x10guaranteedMemMib\x12#\n" +
 	"\rallowed_users\x18\r \x03(\tR\fallowedUsers\x12\x12\n" +
 	"\x04firm\x18\x0e \x01(\bR\x04firm\x12\x16\n" +
-	"\x06weight\x18\x0f \x01(\x01R\x06weight\"\x8b\x01\n" +
+	"\x06weight\x18\x0f \x01(\x01R\x06weight\x12\x18\n" +
+	"\aprivate\x18\x10 \x01(\bR\aprivate\x12\x1b\n" +
+	"\ttask_user\x18\x11 \x01(\tR\btaskUser\"\x8b\x01\n" +
 	"\rImportDrivers\x12;\n" +
 	"\adrivers\x18\x01 \x03(\v2!.hadispatcher.fsm.v1.ImportDriverR\adrivers\x12=\n" +
 	"\bleft_out\x18\x02 \x01(\v2\".hadispatcher.fsm.v1.ImportLeftOutR\aleftOut\"\x82\x01\n" +
@@ -9517,7 +9615,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\"F\n" +
 	"\vRecordEvent\x127\n" +
-	"\x05event\x18\x01 \x01(\v2!.hadispatcher.fsm.v1.ClusterEventR\x05event\"\xfb\x01\n" +
+	"\x05event\x18\x01 \x01(\v2!.hadispatcher.fsm.v1.ClusterEventR\x05event\"\xac\x02\n" +
 	"\fClusterEvent\x12\x12\n" +
 	"\x04what\x18\x01 \x01(\tR\x04what\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -9529,7 +9627,11 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\alast_ms\x18\b \x01(\x03R\x06lastMs\x12\x19\n" +
 	"\bclock_ms\x18\t \x01(\x03R\aclockMs\x12\x16\n" +
 	"\x06change\x18\n" +
-	" \x01(\tR\x06change\"\xfb\x03\n" +
+	" \x01(\tR\x06change\x12/\n" +
+	"\x03job\x18\v \x01(\v2\x1d.hadispatcher.fsm.v1.JobOwnerR\x03job\"4\n" +
+	"\bJobOwner\x12\x14\n" +
+	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\"\xfb\x03\n" +
 	"\x06Result\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x1b\n" +
 	"\tdriver_id\x18\x02 \x01(\tR\bdriverId\x12\x18\n" +
@@ -10017,7 +10119,7 @@ func file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP
 	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescData
 }
 
-var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 100)
+var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 101)
 var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_goTypes = []any{
 	(*Command)(nil),                // 0: hadispatcher.fsm.v1.Command
 	(*Answer)(nil),                 // 1: hadispatcher.fsm.v1.Answer
@@ -10069,153 +10171,155 @@ var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_goTypes = []
 	(*GiveSchedule)(nil),           // 47: hadispatcher.fsm.v1.GiveSchedule
 	(*RecordEvent)(nil),            // 48: hadispatcher.fsm.v1.RecordEvent
 	(*ClusterEvent)(nil),           // 49: hadispatcher.fsm.v1.ClusterEvent
-	(*Result)(nil),                 // 50: hadispatcher.fsm.v1.Result
-	(*StatusResult)(nil),           // 51: hadispatcher.fsm.v1.StatusResult
-	(*ImportResult)(nil),           // 52: hadispatcher.fsm.v1.ImportResult
-	(*LaunchResult)(nil),           // 53: hadispatcher.fsm.v1.LaunchResult
-	(*Attempt)(nil),                // 54: hadispatcher.fsm.v1.Attempt
-	(*Driver)(nil),                 // 55: hadispatcher.fsm.v1.Driver
-	(*Cost)(nil),                   // 56: hadispatcher.fsm.v1.Cost
-	(*Origin)(nil),                 // 57: hadispatcher.fsm.v1.Origin
-	(*Header)(nil),                 // 58: hadispatcher.fsm.v1.Header
-	(*Framework)(nil),              // 59: hadispatcher.fsm.v1.Framework
-	(*Ownership)(nil),              // 60: hadispatcher.fsm.v1.Ownership
-	(*Record)(nil),                 // 61: hadispatcher.fsm.v1.Record
-	(*Memos)(nil),                  // 62: hadispatcher.fsm.v1.Memos
-	(*Memo)(nil),                   // 63: hadispatcher.fsm.v1.Memo
-	(*Request)(nil),                // 64: hadispatcher.fsm.v1.Request
-	(*RegisterApp)(nil),            // 65: hadispatcher.fsm.v1.RegisterApp
-	(*AppOptions)(nil),             // 66: hadispatcher.fsm.v1.AppOptions
-	(*ProfileTotal)(nil),           // 67: hadispatcher.fsm.v1.ProfileTotal
-	(*HostTasks)(nil),              // 68: hadispatcher.fsm.v1.HostTasks
-	(*AppFrameworkEvent)(nil),      // 69: hadispatcher.fsm.v1.AppFrameworkEvent
-	(*SetTotals)(nil),              // 70: hadispatcher.fsm.v1.SetTotals
-	(*Hosts)(nil),                  // 71: hadispatcher.fsm.v1.Hosts
-	(*LaunchExecutors)(nil),        // 72: hadispatcher.fsm.v1.LaunchExecutors
-	(*ExecutorLaunch)(nil),         // 73: hadispatcher.fsm.v1.ExecutorLaunch
-	(*LaunchTasks)(nil),            // 74: hadispatcher.fsm.v1.LaunchTasks
-	(*EndAgentExecutor)(nil),       // 75: hadispatcher.fsm.v1.EndAgentExecutor
-	(*RecordExecutorStatuses)(nil), // 76: hadispatcher.fsm.v1.RecordExecutorStatuses
-	(*KillExecutors)(nil),          // 77: hadispatcher.fsm.v1.KillExecutors
-	(*ExcludeHost)(nil),            // 78: hadispatcher.fsm.v1.ExcludeHost
-	(*AnnounceMaintenance)(nil),    // 79: hadispatcher.fsm.v1.AnnounceMaintenance
-	(*Maintenance)(nil),            // 80: hadispatcher.fsm.v1.Maintenance
-	(*StopApp)(nil),                // 81: hadispatcher.fsm.v1.StopApp
-	(*HostApp)(nil),                // 82: hadispatcher.fsm.v1.HostApp
-	(*KeepApp)(nil),                // 83: hadispatcher.fsm.v1.KeepApp
-	(*ExpireApp)(nil),              // 84: hadispatcher.fsm.v1.ExpireApp
-	(*Exclusion)(nil),              // 85: hadispatcher.fsm.v1.Exclusion
-	(*Agent)(nil),                  // 86: hadispatcher.fsm.v1.Agent
-	(*App)(nil),                    // 87: hadispatcher.fsm.v1.App
-	(*AppOwner)(nil),               // 88: hadispatcher.fsm.v1.AppOwner
-	(*AgentExecutor)(nil),          // 89: hadispatcher.fsm.v1.AgentExecutor
-	(*Executor)(nil),               // 90: hadispatcher.fsm.v1.Executor
-	(*File)(nil),                   // 91: hadispatcher.fsm.v1.File
-	(*AddFile)(nil),                // 92: hadispatcher.fsm.v1.AddFile
-	(*PruneFiles)(nil),             // 93: hadispatcher.fsm.v1.PruneFiles
-	(*UpdateFiles)(nil),            // 94: hadispatcher.fsm.v1.UpdateFiles
-	(*Claim)(nil),                  // 95: hadispatcher.fsm.v1.Claim
-	(*Room)(nil),                   // 96: hadispatcher.fsm.v1.Room
-	(*EnforceGuarantees)(nil),      // 97: hadispatcher.fsm.v1.EnforceGuarantees
-	(*Preemption)(nil),             // 98: hadispatcher.fsm.v1.Preemption
-	(*ExecutorRef)(nil),            // 99: hadispatcher.fsm.v1.ExecutorRef
+	(*JobOwner)(nil),               // 50: hadispatcher.fsm.v1.JobOwner
+	(*Result)(nil),                 // 51: hadispatcher.fsm.v1.Result
+	(*StatusResult)(nil),           // 52: hadispatcher.fsm.v1.StatusResult
+	(*ImportResult)(nil),           // 53: hadispatcher.fsm.v1.ImportResult
+	(*LaunchResult)(nil),           // 54: hadispatcher.fsm.v1.LaunchResult
+	(*Attempt)(nil),                // 55: hadispatcher.fsm.v1.Attempt
+	(*Driver)(nil),                 // 56: hadispatcher.fsm.v1.Driver
+	(*Cost)(nil),                   // 57: hadispatcher.fsm.v1.Cost
+	(*Origin)(nil),                 // 58: hadispatcher.fsm.v1.Origin
+	(*Header)(nil),                 // 59: hadispatcher.fsm.v1.Header
+	(*Framework)(nil),              // 60: hadispatcher.fsm.v1.Framework
+	(*Ownership)(nil),              // 61: hadispatcher.fsm.v1.Ownership
+	(*Record)(nil),                 // 62: hadispatcher.fsm.v1.Record
+	(*Memos)(nil),                  // 63: hadispatcher.fsm.v1.Memos
+	(*Memo)(nil),                   // 64: hadispatcher.fsm.v1.Memo
+	(*Request)(nil),                // 65: hadispatcher.fsm.v1.Request
+	(*RegisterApp)(nil),            // 66: hadispatcher.fsm.v1.RegisterApp
+	(*AppOptions)(nil),             // 67: hadispatcher.fsm.v1.AppOptions
+	(*ProfileTotal)(nil),           // 68: hadispatcher.fsm.v1.ProfileTotal
+	(*HostTasks)(nil),              // 69: hadispatcher.fsm.v1.HostTasks
+	(*AppFrameworkEvent)(nil),      // 70: hadispatcher.fsm.v1.AppFrameworkEvent
+	(*SetTotals)(nil),              // 71: hadispatcher.fsm.v1.SetTotals
+	(*Hosts)(nil),                  // 72: hadispatcher.fsm.v1.Hosts
+	(*LaunchExecutors)(nil),        // 73: hadispatcher.fsm.v1.LaunchExecutors
+	(*ExecutorLaunch)(nil),         // 74: hadispatcher.fsm.v1.ExecutorLaunch
+	(*LaunchTasks)(nil),            // 75: hadispatcher.fsm.v1.LaunchTasks
+	(*EndAgentExecutor)(nil),       // 76: hadispatcher.fsm.v1.EndAgentExecutor
+	(*RecordExecutorStatuses)(nil), // 77: hadispatcher.fsm.v1.RecordExecutorStatuses
+	(*KillExecutors)(nil),          // 78: hadispatcher.fsm.v1.KillExecutors
+	(*ExcludeHost)(nil),            // 79: hadispatcher.fsm.v1.ExcludeHost
+	(*AnnounceMaintenance)(nil),    // 80: hadispatcher.fsm.v1.AnnounceMaintenance
+	(*Maintenance)(nil),            // 81: hadispatcher.fsm.v1.Maintenance
+	(*StopApp)(nil),                // 82: hadispatcher.fsm.v1.StopApp
+	(*HostApp)(nil),                // 83: hadispatcher.fsm.v1.HostApp
+	(*KeepApp)(nil),                // 84: hadispatcher.fsm.v1.KeepApp
+	(*ExpireApp)(nil),              // 85: hadispatcher.fsm.v1.ExpireApp
+	(*Exclusion)(nil),              // 86: hadispatcher.fsm.v1.Exclusion
+	(*Agent)(nil),                  // 87: hadispatcher.fsm.v1.Agent
+	(*App)(nil),                    // 88: hadispatcher.fsm.v1.App
+	(*AppOwner)(nil),               // 89: hadispatcher.fsm.v1.AppOwner
+	(*AgentExecutor)(nil),          // 90: hadispatcher.fsm.v1.AgentExecutor
+	(*Executor)(nil),               // 91: hadispatcher.fsm.v1.Executor
+	(*File)(nil),                   // 92: hadispatcher.fsm.v1.File
+	(*AddFile)(nil),                // 93: hadispatcher.fsm.v1.AddFile
+	(*PruneFiles)(nil),             // 94: hadispatcher.fsm.v1.PruneFiles
+	(*UpdateFiles)(nil),            // 95: hadispatcher.fsm.v1.UpdateFiles
+	(*Claim)(nil),                  // 96: hadispatcher.fsm.v1.Claim
+	(*Room)(nil),                   // 97: hadispatcher.fsm.v1.Room
+	(*EnforceGuarantees)(nil),      // 98: hadispatcher.fsm.v1.EnforceGuarantees
+	(*Preemption)(nil),             // 99: hadispatcher.fsm.v1.Preemption
+	(*ExecutorRef)(nil),            // 100: hadispatcher.fsm.v1.ExecutorRef
 }
 var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_depIdxs = []int32{
-	1,  // 0: hadispatcher.fsm.v1.Command.answer:type_name -> hadispatcher.fsm.v1.Answer
-	91, // 1: hadispatcher.fsm.v1.Answer.files:type_name -> hadispatcher.fsm.v1.File
-	5,  // 2: hadispatcher.fsm.v1.SubmitDriver.time_limits:type_name -> hadispatcher.fsm.v1.TimeLimits
-	3,  // 3: hadispatcher.fsm.v1.SubmitDriver.named_run:type_name -> hadispatcher.fsm.v1.NamedRun
-	9,  // 4: hadispatcher.fsm.v1.SetQuota.quota:type_name -> hadispatcher.fsm.v1.Quota
-	8,  // 5: hadispatcher.fsm.v1.SetQuota.keep:type_name -> hadispatcher.fsm.v1.QuotaFields
-	13, // 6: hadispatcher.fsm.v1.ImportDrivers.drivers:type_name -> hadispatcher.fsm.v1.ImportDriver
-	11, // 7: hadispatcher.fsm.v1.ImportDrivers.left_out:type_name -> hadispatcher.fsm.v1.ImportLeftOut
-	12, // 8: hadispatcher.fsm.v1.ImportLeftOut.entries:type_name -> hadispatcher.fsm.v1.ImportEntry
-	4,  // 9: hadispatcher.fsm.v1.ImportDriver.driver:type_name -> hadispatcher.fsm.v1.SubmitDriver
-	20, // 10: hadispatcher.fsm.v1.ImportDriver.last:type_name -> hadispatcher.fsm.v1.Status
-	16, // 11: hadispatcher.fsm.v1.LaunchDrivers.launches:type_name -> hadispatcher.fsm.v1.Launch
-	16, // 12: hadispatcher.fsm.v1.ConfirmLaunches.launches:type_name -> hadispatcher.fsm.v1.Launch
-	20, // 13: hadispatcher.fsm.v1.RecordStatuses.statuses:type_name -> hadispatcher.fsm.v1.Status
-	22, // 14: hadispatcher.fsm.v1.RecordFailure.failure:type_name -> hadispatcher.fsm.v1.Failure
-	24, // 15: hadispatcher.fsm.v1.Policy.queue_priorities:type_name -> hadispatcher.fsm.v1.QueuePriority
-	30, // 16: hadispatcher.fsm.v1.UpsertNode.node:type_name -> hadispatcher.fsm.v1.Node
-	32, // 17: hadispatcher.fsm.v1.Node.certificates:type_name -> hadispatcher.fsm.v1.Certificate
-	31, // 18: hadispatcher.fsm.v1.Node.storage:type_name -> hadispatcher.fsm.v1.NodeStorage
-	35, // 19: hadispatcher.fsm.v1.CreateToken.token:type_name -> hadispatcher.fsm.v1.Token
-	42, // 20: hadispatcher.fsm.v1.SetSchedule.schedule:type_name -> hadispatcher.fsm.v1.Schedule
-	4,  // 21: hadispatcher.fsm.v1.Schedule.driver:type_name -> hadispatcher.fsm.v1.SubmitDriver
-	43, // 22: hadispatcher.fsm.v1.Schedule.former:type_name -> hadispatcher.fsm.v1.FormerTimes
-	44, // 23: hadispatcher.fsm.v1.Schedule.backfill:type_name -> hadispatcher.fsm.v1.Backfill
-	45, // 24: hadispatcher.fsm.v1.Backfill.rules:type_name -> hadispatcher.fsm.v1.BackfillRule
-	49, // 25: hadispatcher.fsm.v1.RecordEvent.event:type_name -> hadispatcher.fsm.v1.ClusterEvent
-	51, // 26: hadispatcher.fsm.v1.Result.statuses:type_name -> hadispatcher.fsm.v1.StatusResult
-	53, // 27: hadispatcher.fsm.v1.Result.launches:type_name -> hadispatcher.fsm.v1.LaunchResult
-	52, // 28: hadispatcher.fsm.v1.Result.imports:type_name -> hadispatcher.fsm.v1.ImportResult
-	91, // 29: hadispatcher.fsm.v1.Result.files:type_name -> hadispatcher.fsm.v1.File
-	1,  // 30: hadispatcher.fsm.v1.Result.first_answer:type_name -> hadispatcher.fsm.v1.Answer
-	20, // 31: hadispatcher.fsm.v1.Attempt.last:type_name -> hadispatcher.fsm.v1.Status
-	22, // 32: hadispatcher.fsm.v1.Attempt.failure:type_name -> hadispatcher.fsm.v1.Failure
-	54, // 33: hadispatcher.fsm.v1.Driver.attempts:type_name -> hadispatcher.fsm.v1.Attempt
-	57, // 34: hadispatcher.fsm.v1.Driver.origin:type_name -> hadispatcher.fsm.v1.Origin
-	5,  // 35: hadispatcher.fsm.v1.Driver.time_limits:type_name -> hadispatcher.fsm.v1.TimeLimits
-	56, // 36: hadispatcher.fsm.v1.Driver.spent:type_name -> hadispatcher.fsm.v1.Cost
-	3,  // 37: hadispatcher.fsm.v1.Driver.named_run:type_name -> hadispatcher.fsm.v1.NamedRun
-	23, // 38: hadispatcher.fsm.v1.Header.policy:type_name -> hadispatcher.fsm.v1.Policy
-	59, // 39: hadispatcher.fsm.v1.Header.framework:type_name -> hadispatcher.fsm.v1.Framework
-	91, // 40: hadispatcher.fsm.v1.Header.files:type_name -> hadispatcher.fsm.v1.File
-	95, // 41: hadispatcher.fsm.v1.Header.claims:type_name -> hadispatcher.fsm.v1.Claim
-	12, // 42: hadispatcher.fsm.v1.Header.imports:type_name -> hadispatcher.fsm.v1.ImportEntry
-	60, // 43: hadispatcher.fsm.v1.Framework.owner:type_name -> hadispatcher.fsm.v1.Ownership
-	55, // 44: hadispatcher.fsm.v1.Record.driver:type_name -> hadispatcher.fsm.v1.Driver
-	64, // 45: hadispatcher.fsm.v1.Record.request:type_name -> hadispatcher.fsm.v1.Request
-	30, // 46: hadispatcher.fsm.v1.Record.node:type_name -> hadispatcher.fsm.v1.Node
-	35, // 47: hadispatcher.fsm.v1.Record.token:type_name -> hadispatcher.fsm.v1.Token
-	49, // 48: hadispatcher.fsm.v1.Record.event:type_name -> hadispatcher.fsm.v1.ClusterEvent
-	42, // 49: hadispatcher.fsm.v1.Record.schedule:type_name -> hadispatcher.fsm.v1.Schedule
-	9,  // 50: hadispatcher.fsm.v1.Record.quota:type_name -> hadispatcher.fsm.v1.Quota
-	55, // 51: hadispatcher.fsm.v1.Record.further_run:type_name -> hadispatcher.fsm.v1.Driver
-	87, // 52: hadispatcher.fsm.v1.Record.app:type_name -> hadispatcher.fsm.v1.App
-	90, // 53: hadispatcher.fsm.v1.Record.executor:type_name -> hadispatcher.fsm.v1.Executor
-	61, // 54: hadispatcher.fsm.v1.Record.actual:type_name -> hadispatcher.fsm.v1.Record
-	62, // 55: hadispatcher.fsm.v1.Record.memos:type_name -> hadispatcher.fsm.v1.Memos
-	63, // 56: hadispatcher.fsm.v1.Memos.memos:type_name -> hadispatcher.fsm.v1.Memo
-	67, // 57: hadispatcher.fsm.v1.RegisterApp.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
-	66, // 58: hadispatcher.fsm.v1.RegisterApp.options:type_name -> hadispatcher.fsm.v1.AppOptions
-	68, // 59: hadispatcher.fsm.v1.ProfileTotal.hosts:type_name -> hadispatcher.fsm.v1.HostTasks
-	25, // 60: hadispatcher.fsm.v1.AppFrameworkEvent.event:type_name -> hadispatcher.fsm.v1.FrameworkEvent
-	67, // 61: hadispatcher.fsm.v1.SetTotals.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
-	71, // 62: hadispatcher.fsm.v1.SetTotals.excluded:type_name -> hadispatcher.fsm.v1.Hosts
-	73, // 63: hadispatcher.fsm.v1.LaunchExecutors.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
-	73, // 64: hadispatcher.fsm.v1.LaunchTasks.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
-	89, // 65: hadispatcher.fsm.v1.LaunchTasks.executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
-	20, // 66: hadispatcher.fsm.v1.RecordExecutorStatuses.statuses:type_name -> hadispatcher.fsm.v1.Status
-	80, // 67: hadispatcher.fsm.v1.AnnounceMaintenance.agents:type_name -> hadispatcher.fsm.v1.Maintenance
-	65, // 68: hadispatcher.fsm.v1.HostApp.app:type_name -> hadispatcher.fsm.v1.RegisterApp
-	59, // 69: hadispatcher.fsm.v1.App.framework:type_name -> hadispatcher.fsm.v1.Framework
-	67, // 70: hadispatcher.fsm.v1.App.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
-	85, // 71: hadispatcher.fsm.v1.App.exclusions:type_name -> hadispatcher.fsm.v1.Exclusion
-	89, // 72: hadispatcher.fsm.v1.App.agent_executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
-	86, // 73: hadispatcher.fsm.v1.App.agents:type_name -> hadispatcher.fsm.v1.Agent
-	57, // 74: hadispatcher.fsm.v1.App.origin:type_name -> hadispatcher.fsm.v1.Origin
-	88, // 75: hadispatcher.fsm.v1.App.owner:type_name -> hadispatcher.fsm.v1.AppOwner
-	66, // 76: hadispatcher.fsm.v1.App.options:type_name -> hadispatcher.fsm.v1.AppOptions
-	56, // 77: hadispatcher.fsm.v1.App.spent:type_name -> hadispatcher.fsm.v1.Cost
-	20, // 78: hadispatcher.fsm.v1.Executor.last:type_name -> hadispatcher.fsm.v1.Status
-	91, // 79: hadispatcher.fsm.v1.AddFile.file:type_name -> hadispatcher.fsm.v1.File
-	91, // 80: hadispatcher.fsm.v1.UpdateFiles.renew:type_name -> hadispatcher.fsm.v1.File
-	91, // 81: hadispatcher.fsm.v1.UpdateFiles.expire:type_name -> hadispatcher.fsm.v1.File
-	91, // 82: hadispatcher.fsm.v1.UpdateFiles.mark:type_name -> hadispatcher.fsm.v1.File
-	91, // 83: hadispatcher.fsm.v1.UpdateFiles.prune:type_name -> hadispatcher.fsm.v1.File
-	96, // 84: hadispatcher.fsm.v1.Claim.rooms:type_name -> hadispatcher.fsm.v1.Room
-	96, // 85: hadispatcher.fsm.v1.Claim.others:type_name -> hadispatcher.fsm.v1.Room
-	95, // 86: hadispatcher.fsm.v1.EnforceGuarantees.claims:type_name -> hadispatcher.fsm.v1.Claim
-	98, // 87: hadispatcher.fsm.v1.EnforceGuarantees.preemptions:type_name -> hadispatcher.fsm.v1.Preemption
-	99, // 88: hadispatcher.fsm.v1.EnforceGuarantees.overdue:type_name -> hadispatcher.fsm.v1.ExecutorRef
-	99, // 89: hadispatcher.fsm.v1.Preemption.executors:type_name -> hadispatcher.fsm.v1.ExecutorRef
-	90, // [90:90] is the sub-list for method output_type
-	90, // [90:90] is the sub-list for method input_type
-	90, // [90:90] is the sub-list for extension type_name
-	90, // [90:90] is the sub-list for extension extendee
-	0,  // [0:90] is the sub-list for field type_name
+	1,   // 0: hadispatcher.fsm.v1.Command.answer:type_name -> hadispatcher.fsm.v1.Answer
+	92,  // 1: hadispatcher.fsm.v1.Answer.files:type_name -> hadispatcher.fsm.v1.File
+	5,   // 2: hadispatcher.fsm.v1.SubmitDriver.time_limits:type_name -> hadispatcher.fsm.v1.TimeLimits
+	3,   // 3: hadispatcher.fsm.v1.SubmitDriver.named_run:type_name -> hadispatcher.fsm.v1.NamedRun
+	9,   // 4: hadispatcher.fsm.v1.SetQuota.quota:type_name -> hadispatcher.fsm.v1.Quota
+	8,   // 5: hadispatcher.fsm.v1.SetQuota.keep:type_name -> hadispatcher.fsm.v1.QuotaFields
+	13,  // 6: hadispatcher.fsm.v1.ImportDrivers.drivers:type_name -> hadispatcher.fsm.v1.ImportDriver
+	11,  // 7: hadispatcher.fsm.v1.ImportDrivers.left_out:type_name -> hadispatcher.fsm.v1.ImportLeftOut
+	12,  // 8: hadispatcher.fsm.v1.ImportLeftOut.entries:type_name -> hadispatcher.fsm.v1.ImportEntry
+	4,   // 9: hadispatcher.fsm.v1.ImportDriver.driver:type_name -> hadispatcher.fsm.v1.SubmitDriver
+	20,  // 10: hadispatcher.fsm.v1.ImportDriver.last:type_name -> hadispatcher.fsm.v1.Status
+	16,  // 11: hadispatcher.fsm.v1.LaunchDrivers.launches:type_name -> hadispatcher.fsm.v1.Launch
+	16,  // 12: hadispatcher.fsm.v1.ConfirmLaunches.launches:type_name -> hadispatcher.fsm.v1.Launch
+	20,  // 13: hadispatcher.fsm.v1.RecordStatuses.statuses:type_name -> hadispatcher.fsm.v1.Status
+	22,  // 14: hadispatcher.fsm.v1.RecordFailure.failure:type_name -> hadispatcher.fsm.v1.Failure
+	24,  // 15: hadispatcher.fsm.v1.Policy.queue_priorities:type_name -> hadispatcher.fsm.v1.QueuePriority
+	30,  // 16: hadispatcher.fsm.v1.UpsertNode.node:type_name -> hadispatcher.fsm.v1.Node
+	32,  // 17: hadispatcher.fsm.v1.Node.certificates:type_name -> hadispatcher.fsm.v1.Certificate
+	31,  // 18: hadispatcher.fsm.v1.Node.storage:type_name -> hadispatcher.fsm.v1.NodeStorage
+	35,  // 19: hadispatcher.fsm.v1.CreateToken.token:type_name -> hadispatcher.fsm.v1.Token
+	42,  // 20: hadispatcher.fsm.v1.SetSchedule.schedule:type_name -> hadispatcher.fsm.v1.Schedule
+	4,   // 21: hadispatcher.fsm.v1.Schedule.driver:type_name -> hadispatcher.fsm.v1.SubmitDriver
+	43,  // 22: hadispatcher.fsm.v1.Schedule.former:type_name -> hadispatcher.fsm.v1.FormerTimes
+	44,  // 23: hadispatcher.fsm.v1.Schedule.backfill:type_name -> hadispatcher.fsm.v1.Backfill
+	45,  // 24: hadispatcher.fsm.v1.Backfill.rules:type_name -> hadispatcher.fsm.v1.BackfillRule
+	49,  // 25: hadispatcher.fsm.v1.RecordEvent.event:type_name -> hadispatcher.fsm.v1.ClusterEvent
+	50,  // 26: hadispatcher.fsm.v1.ClusterEvent.job:type_name -> hadispatcher.fsm.v1.JobOwner
+	52,  // 27: hadispatcher.fsm.v1.Result.statuses:type_name -> hadispatcher.fsm.v1.StatusResult
+	54,  // 28: hadispatcher.fsm.v1.Result.launches:type_name -> hadispatcher.fsm.v1.LaunchResult
+	53,  // 29: hadispatcher.fsm.v1.Result.imports:type_name -> hadispatcher.fsm.v1.ImportResult
+	92,  // 30: hadispatcher.fsm.v1.Result.files:type_name -> hadispatcher.fsm.v1.File
+	1,   // 31: hadispatcher.fsm.v1.Result.first_answer:type_name -> hadispatcher.fsm.v1.Answer
+	20,  // 32: hadispatcher.fsm.v1.Attempt.last:type_name -> hadispatcher.fsm.v1.Status
+	22,  // 33: hadispatcher.fsm.v1.Attempt.failure:type_name -> hadispatcher.fsm.v1.Failure
+	55,  // 34: hadispatcher.fsm.v1.Driver.attempts:type_name -> hadispatcher.fsm.v1.Attempt
+	58,  // 35: hadispatcher.fsm.v1.Driver.origin:type_name -> hadispatcher.fsm.v1.Origin
+	5,   // 36: hadispatcher.fsm.v1.Driver.time_limits:type_name -> hadispatcher.fsm.v1.TimeLimits
+	57,  // 37: hadispatcher.fsm.v1.Driver.spent:type_name -> hadispatcher.fsm.v1.Cost
+	3,   // 38: hadispatcher.fsm.v1.Driver.named_run:type_name -> hadispatcher.fsm.v1.NamedRun
+	23,  // 39: hadispatcher.fsm.v1.Header.policy:type_name -> hadispatcher.fsm.v1.Policy
+	60,  // 40: hadispatcher.fsm.v1.Header.framework:type_name -> hadispatcher.fsm.v1.Framework
+	92,  // 41: hadispatcher.fsm.v1.Header.files:type_name -> hadispatcher.fsm.v1.File
+	96,  // 42: hadispatcher.fsm.v1.Header.claims:type_name -> hadispatcher.fsm.v1.Claim
+	12,  // 43: hadispatcher.fsm.v1.Header.imports:type_name -> hadispatcher.fsm.v1.ImportEntry
+	61,  // 44: hadispatcher.fsm.v1.Framework.owner:type_name -> hadispatcher.fsm.v1.Ownership
+	56,  // 45: hadispatcher.fsm.v1.Record.driver:type_name -> hadispatcher.fsm.v1.Driver
+	65,  // 46: hadispatcher.fsm.v1.Record.request:type_name -> hadispatcher.fsm.v1.Request
+	30,  // 47: hadispatcher.fsm.v1.Record.node:type_name -> hadispatcher.fsm.v1.Node
+	35,  // 48: hadispatcher.fsm.v1.Record.token:type_name -> hadispatcher.fsm.v1.Token
+	49,  // 49: hadispatcher.fsm.v1.Record.event:type_name -> hadispatcher.fsm.v1.ClusterEvent
+	42,  // 50: hadispatcher.fsm.v1.Record.schedule:type_name -> hadispatcher.fsm.v1.Schedule
+	9,   // 51: hadispatcher.fsm.v1.Record.quota:type_name -> hadispatcher.fsm.v1.Quota
+	56,  // 52: hadispatcher.fsm.v1.Record.further_run:type_name -> hadispatcher.fsm.v1.Driver
+	88,  // 53: hadispatcher.fsm.v1.Record.app:type_name -> hadispatcher.fsm.v1.App
+	91,  // 54: hadispatcher.fsm.v1.Record.executor:type_name -> hadispatcher.fsm.v1.Executor
+	62,  // 55: hadispatcher.fsm.v1.Record.actual:type_name -> hadispatcher.fsm.v1.Record
+	63,  // 56: hadispatcher.fsm.v1.Record.memos:type_name -> hadispatcher.fsm.v1.Memos
+	64,  // 57: hadispatcher.fsm.v1.Memos.memos:type_name -> hadispatcher.fsm.v1.Memo
+	68,  // 58: hadispatcher.fsm.v1.RegisterApp.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
+	67,  // 59: hadispatcher.fsm.v1.RegisterApp.options:type_name -> hadispatcher.fsm.v1.AppOptions
+	69,  // 60: hadispatcher.fsm.v1.ProfileTotal.hosts:type_name -> hadispatcher.fsm.v1.HostTasks
+	25,  // 61: hadispatcher.fsm.v1.AppFrameworkEvent.event:type_name -> hadispatcher.fsm.v1.FrameworkEvent
+	68,  // 62: hadispatcher.fsm.v1.SetTotals.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
+	72,  // 63: hadispatcher.fsm.v1.SetTotals.excluded:type_name -> hadispatcher.fsm.v1.Hosts
+	74,  // 64: hadispatcher.fsm.v1.LaunchExecutors.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
+	74,  // 65: hadispatcher.fsm.v1.LaunchTasks.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
+	90,  // 66: hadispatcher.fsm.v1.LaunchTasks.executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
+	20,  // 67: hadispatcher.fsm.v1.RecordExecutorStatuses.statuses:type_name -> hadispatcher.fsm.v1.Status
+	81,  // 68: hadispatcher.fsm.v1.AnnounceMaintenance.agents:type_name -> hadispatcher.fsm.v1.Maintenance
+	66,  // 69: hadispatcher.fsm.v1.HostApp.app:type_name -> hadispatcher.fsm.v1.RegisterApp
+	60,  // 70: hadispatcher.fsm.v1.App.framework:type_name -> hadispatcher.fsm.v1.Framework
+	68,  // 71: hadispatcher.fsm.v1.App.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
+	86,  // 72: hadispatcher.fsm.v1.App.exclusions:type_name -> hadispatcher.fsm.v1.Exclusion
+	90,  // 73: hadispatcher.fsm.v1.App.agent_executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
+	87,  // 74: hadispatcher.fsm.v1.App.agents:type_name -> hadispatcher.fsm.v1.Agent
+	58,  // 75: hadispatcher.fsm.v1.App.origin:type_name -> hadispatcher.fsm.v1.Origin
+	89,  // 76: hadispatcher.fsm.v1.App.owner:type_name -> hadispatcher.fsm.v1.AppOwner
+	67,  // 77: hadispatcher.fsm.v1.App.options:type_name -> hadispatcher.fsm.v1.AppOptions
+	57,  // 78: hadispatcher.fsm.v1.App.spent:type_name -> hadispatcher.fsm.v1.Cost
+	20,  // 79: hadispatcher.fsm.v1.Executor.last:type_name -> hadispatcher.fsm.v1.Status
+	92,  // 80: hadispatcher.fsm.v1.AddFile.file:type_name -> hadispatcher.fsm.v1.File
+	92,  // 81: hadispatcher.fsm.v1.UpdateFiles.renew:type_name -> hadispatcher.fsm.v1.File
+	92,  // 82: hadispatcher.fsm.v1.UpdateFiles.expire:type_name -> hadispatcher.fsm.v1.File
+	92,  // 83: hadispatcher.fsm.v1.UpdateFiles.mark:type_name -> hadispatcher.fsm.v1.File
+	92,  // 84: hadispatcher.fsm.v1.UpdateFiles.prune:type_name -> hadispatcher.fsm.v1.File
+	97,  // 85: hadispatcher.fsm.v1.Claim.rooms:type_name -> hadispatcher.fsm.v1.Room
+	97,  // 86: hadispatcher.fsm.v1.Claim.others:type_name -> hadispatcher.fsm.v1.Room
+	96,  // 87: hadispatcher.fsm.v1.EnforceGuarantees.claims:type_name -> hadispatcher.fsm.v1.Claim
+	99,  // 88: hadispatcher.fsm.v1.EnforceGuarantees.preemptions:type_name -> hadispatcher.fsm.v1.Preemption
+	100, // 89: hadispatcher.fsm.v1.EnforceGuarantees.overdue:type_name -> hadispatcher.fsm.v1.ExecutorRef
+	100, // 90: hadispatcher.fsm.v1.Preemption.executors:type_name -> hadispatcher.fsm.v1.ExecutorRef
+	91,  // [91:91] is the sub-list for method output_type
+	91,  // [91:91] is the sub-list for method input_type
+	91,  // [91:91] is the sub-list for extension type_name
+	91,  // [91:91] is the sub-list for extension extendee
+	0,   // [0:91] is the sub-list for field type_name
 }
 
 func init() { file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_init() }
@@ -10223,7 +10327,7 @@ func file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_init() {
 	if File_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto != nil {
 		return
 	}
-	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61].OneofWrappers = []any{
+	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62].OneofWrappers = []any{
 		(*Record_Driver)(nil),
 		(*Record_Request)(nil),
 		(*Record_Node)(nil),
@@ -10241,7 +10345,7 @@ func file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc), len(file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   100,
+			NumMessages:   101,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

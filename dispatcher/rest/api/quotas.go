@@ -59,6 +59,10 @@ type Quota struct {
 	Firm bool `json:"firm,omitempty"`
 	// Weight is the queue's weight under spark.mesos.dispatcher.fairShares. 0 stands for the default, which is 1.
 	Weight float64 `json:"weight,omitempty"`
+	// Private means that only AllowedUsers, the owners of the queue's jobs and operators see those jobs.
+	Private bool `json:"private,omitempty"`
+	// TaskUser is the Unix user that the queue's jobs run as, if it has its own.
+	TaskUser string `json:"taskUser,omitempty"`
 }
 
 // QuotaChange is the body of POST /v1/quotas. It changes the quota of either Queue or User. The other fields are as in
@@ -82,6 +86,10 @@ type QuotaChange struct {
 	Firm *bool `json:"firm,omitempty"`
 	// Weight is the queue's weight; see Quota.
 	Weight *float64 `json:"weight,omitempty"`
+	// Private and TaskUser need allowed users; see Quota. A queue that has either cannot be opened unless the change also
+	// turns that off. An empty TaskUser removes the queue's Unix user.
+	Private  *bool   `json:"private,omitempty"`
+	TaskUser *string `json:"taskUser,omitempty"`
 }
 
 // Usage is what a queue or a user holds, and what is waiting there. Either Queue or User says which.

@@ -159,6 +159,9 @@ const (
 	FairSharesSince = 11
 	// QueueBacklogSince: other queues cannot use up the waiting drivers that a queue with a guarantee may have.
 	QueueBacklogSince = 11
+	// SeparateQueuesSince: a queue can be private, and can have its own Unix user. Journal entries and the outcomes of
+	// deleted drivers keep their job's queue.
+	SeparateQueuesSince = 11
 )
 
 // MaxTaskPorts is the maximum number of ports that package fsm accepts for a fine-grained task. Nodes with different

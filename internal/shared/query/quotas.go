@@ -31,6 +31,7 @@ func toAPIQuota(q *fsm.Quota) api.Quota {
 		Queue: q.Queue, User: q.User, Running: q.Running, Cores: q.Cores, TotalCores: q.TotalCores, TotalMemoryMiB: q.TotalMemMib,
 		Paused: q.Paused, Note: Redact(q.Note), ChangedBy: q.ChangedBy, ChangedAt: Time(q.ChangedMs),
 		GuaranteedCores: q.GuaranteedCores, GuaranteedMemoryMiB: q.GuaranteedMemMib, Firm: q.Firm, Weight: q.Weight,
+		Private: q.Private, TaskUser: q.TaskUser,
 	}
 	if len(q.AllowedUsers) > 0 {
 		out.AllowedUsers = new(slices.Clone(q.AllowedUsers))
@@ -174,6 +175,12 @@ func QueueSettings(q *fsm.Quota) (phrases []string) {
 		phrases = append(phrases, "only for "+wording.Count(float64(len(users)), "user"))
 	} else if len(users) > 0 {
 		phrases = append(phrases, "only for "+strings.Join(users, ", "))
+	}
+	if q.GetPrivate() {
+		phrases = append(phrases, "private")
+	}
+	if user := q.GetTaskUser(); user != "" {
+		phrases = append(phrases, "runs as "+user)
 	}
 	return phrases
 }

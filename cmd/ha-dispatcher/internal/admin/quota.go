@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -185,7 +186,7 @@ func setQuota(ctx context.Context, cl *client.Client, q api.QuotaChange, asJSON 
 }
 
 // writeQuotas writes a table of limits. A second table follows for the queues that have a guarantee or a list of
-// allowed users, and a third for those with a weight.
+// allowed users. Further ones list the queues that have a weight, and those that are private or have a Unix user.
 func writeQuotas(w io.Writer, quotas []api.Quota) {
 	formatLimit := func(n float64) string {
 		if n == 0 {
@@ -199,18 +200,20 @@ func writeQuotas(w io.Writer, quotas []api.Quota) {
 		}
 		return wording.Memory(float64(mib))
 	}
+	formatFlag := func(set bool) string {
+		if set {
+			return "yes"
+		}
+		return "-"
+	}
 	fmt.Fprintln(w, "FOR\tNAME\tDRIVERS\tCORES\tPAUSED\tTOTAL CORES\tTOTAL MEMORY\tNOTE")
 	for _, q := range quotas {
 		kind, name := "queue", q.Queue
 		if q.User != "" {
 			kind, name = "user", q.User
 		}
-		paused := "-"
-		if q.Paused {
-			paused = "yes"
-		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", kind, cli.Plain(name), formatLimit(float64(q.Running)), formatLimit(q.Cores), paused,
-			formatLimit(q.TotalCores), formatMemory(q.TotalMemoryMiB), cli.Plain(q.Note))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", kind, cli.Plain(name), formatLimit(float64(q.Running)), formatLimit(q.Cores),
+			formatFlag(q.Paused), formatLimit(q.TotalCores), formatMemory(q.TotalMemoryMiB), cli.Plain(q.Note))
 	}
 	pendingHeader := "\nQUEUE\tGUARANTEED CORES\tGUARANTEED MEMORY\tALLOWED USERS\n" // written with the first row, if any
 	for _, q := range quotas {
@@ -234,6 +237,13 @@ func writeQuotas(w io.Writer, quotas []api.Quota) {
 	for _, q := range quotas {
 		if q.Weight > 0 {
 			fmt.Fprintf(w, "%s%s\t%g\n", pendingHeader, cli.Plain(q.Queue), q.Weight)
+			pendingHeader = ""
+		}
+	}
+	pendingHeader = "\nQUEUE\tPRIVATE\tUNIX USER\n"
+	for _, q := range quotas {
+		if q.Private || q.TaskUser != "" {
+			fmt.Fprintf(w, "%s%s\t%s\t%s\n", pendingHeader, cli.Plain(q.Queue), formatFlag(q.Private), cli.Plain(cmp.Or(q.TaskUser, "-")))
 			pendingHeader = ""
 		}
 	}
