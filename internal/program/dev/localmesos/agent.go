@@ -35,7 +35,7 @@ type agent struct {
 	drainingAt         time.Time
 	deactivated        bool // an operator has stopped its offers; its tasks keep running
 	phase              agentPhase
-	recoveryTimer      *timer // ends the wait for executors in agentRecovering
+	recoveryTimer      *time.Timer // ends the wait for executors in agentRecovering
 	endpoint           endpoint
 
 	// The leading master's view of the agent.

@@ -132,15 +132,9 @@ func (a *agent) finishRecovery() {
 
 // expireLostExecutors kills executors that did not reconnect to their restarted agent.
 func (a *agent) expireLostExecutors() {
-	lostState := func(e *executor) mesos.TaskState {
-		if (&framework{info: a.frameworks[e.frameworkID]}).partitionAware() {
-			return mesos.TASK_GONE
-		}
-		return mesos.TASK_LOST
-	}
 	for _, e := range a.executors {
 		if e.state == registering {
-			e.expire(termination{lostState(e), mesos.REASON_EXECUTOR_REREGISTRATION_TIMEOUT,
+			e.expire(termination{visibleState(a.frameworks[e.frameworkID], mesos.TASK_GONE), mesos.REASON_EXECUTOR_REREGISTRATION_TIMEOUT,
 				"Executor did not reregister within " + formatDuration(a.m.opts.ExecutorReregistrationTimeout)})
 		}
 	}

@@ -1,6 +1,7 @@
 package localmesos
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -27,7 +28,7 @@ type agentTask struct {
 
 	state      mesos.TaskState     // the latest, even if its update has not been sent yet
 	pending    []*mesos.TaskStatus // unacknowledged updates, oldest first; see status_updates.go
-	retryTimer *timer              // repeats the first pending update
+	retryTimer *time.Timer         // repeats the first pending update
 	orphan     bool                // the framework has been shut down, so the task sends no updates
 
 	// For tasks of an executor:
@@ -38,7 +39,7 @@ type agentTask struct {
 	killed      bool                // by KILL, because its framework was removed, or after its time limit
 	expired     bool                // it was killed at its max_completion_time
 	interrupted bool                // the agent was stopped before the task's process had started
-	killTimer   *timer              // sends SIGKILL at killAt
+	killTimer   *time.Timer         // sends SIGKILL at killAt
 	killAt      time.Time           // end of the grace period
 	forcedExit  *syscall.WaitStatus // set by EndTask; replaces the status of the process
 }
@@ -88,7 +89,6 @@ func (m *Mesos) simulate(ctx context.Context, at *agentTask) {
 	<-ctx.Done()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	at.exited = true
 	if at.forcedExit != nil {
 		at.finishWith(*at.forcedExit)
 		return
@@ -100,22 +100,16 @@ func (m *Mesos) simulate(ctx context.Context, at *agentTask) {
 // preparation fails, or the task was killed or its agent stopped in the meantime, prepareTask sends the terminal
 // update.
 func (m *Mesos) prepareTask(ctx context.Context, at *agentTask) bool {
-	err := checkContainerSupported(at.info.Container)
-	if err == nil {
-		err = at.prepare(ctx, at.info.Command, at.info.Container)
-	}
+	err := at.prepare(ctx, at.info.Command, at.info.Container)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
 	case at.killed:
-		at.exited = true
 		at.finish(mesos.TASK_KILLED, mesos.SOURCE_AGENT, mesos.REASON_TASK_KILLED_DURING_LAUNCH.Enum(),
 			"Killed before delivery to the executor")
 	case at.interrupted:
-		at.exited = true
 		at.finish(mesos.TASK_FAILED, mesos.SOURCE_AGENT, mesos.REASON_EXECUTOR_TERMINATED.Enum(), "Executor terminated")
 	case err != nil:
-		at.exited = true
 		m.log.Info("launch failed", "task", at.id(), "err", err)
 		at.writeLaunchError(err)
 		at.finish(mesos.TASK_FAILED, mesos.SOURCE_AGENT, mesos.REASON_CONTAINER_LAUNCH_FAILED.Enum(),
@@ -148,7 +142,6 @@ func (m *Mesos) execute(at *agentTask) {
 	}
 	m.mu.Lock()
 	if err != nil {
-		at.exited = true
 		at.finish(mesos.TASK_FAILED, mesos.SOURCE_EXECUTOR, nil, "Failed to launch: "+err.Error())
 		m.mu.Unlock()
 		return
@@ -170,7 +163,6 @@ func (m *Mesos) execute(at *agentTask) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.cancelTimer(completionTimer)
-	at.exited = true
 	m.cancelTimer(at.killTimer)
 	if at.forcedExit != nil {
 		status = *at.forcedExit
@@ -193,9 +185,10 @@ func (at *agentTask) finishWith(status syscall.WaitStatus) {
 	}
 }
 
-// finish sends the terminal update of a command task. An orphan is completed at once, because no acknowledgment will
-// come.
+// finish marks a command task as exited, and sends its terminal update. An orphan is completed at once, because no
+// acknowledgment will come.
 func (at *agentTask) finish(state mesos.TaskState, source mesos.TaskStatus_Source, reason *mesos.TaskStatus_Reason, message string) {
+	at.exited = true
 	at.report(state, source, reason, message)
 	if at.orphan {
 		at.agent.completeTask(at)
@@ -204,7 +197,7 @@ func (at *agentTask) finish(state mesos.TaskState, source mesos.TaskStatus_Sourc
 
 // armCompletionTimer returns a timer that kills the task at its max_completion_time, or nil if it has none. The caller
 // holds mu.
-func (m *Mesos) armCompletionTimer(at *agentTask) *timer {
+func (m *Mesos) armCompletionTimer(at *agentTask) *time.Timer {
 	timeout := at.info.GetMaxCompletionTime()
 	if timeout == nil {
 		return nil
@@ -238,11 +231,8 @@ func (at *agentTask) kill(policy *mesos.KillPolicy) {
 		return
 	}
 	grace := at.agent.m.opts.KillGracePeriod
-	for _, p := range []*mesos.KillPolicy{policy, at.info.KillPolicy} {
-		if p.GetGracePeriod() != nil {
-			grace = max(0, time.Duration(p.GetGracePeriod().Nanoseconds))
-			break
-		}
+	if period := cmp.Or(policy.GetGracePeriod(), at.info.KillPolicy.GetGracePeriod()); period != nil {
+		grace = max(0, time.Duration(period.Nanoseconds))
 	}
 	deadline := time.Now().Add(grace)
 	firstKill := !at.killed
@@ -264,8 +254,7 @@ func (at *agentTask) kill(policy *mesos.KillPolicy) {
 // terminate sends SIGTERM and starts the grace period. Frameworks with the capability TASK_KILLING_STATE get
 // TASK_KILLING.
 func (at *agentTask) terminate() {
-	info := at.agent.frameworks[at.frameworkID]
-	if info != nil && (&framework{info: info}).hasCapability(mesos.FrameworkInfo_Capability_TASK_KILLING_STATE) {
+	if hasCapability(at.agent.frameworks[at.frameworkID], mesos.FrameworkInfo_Capability_TASK_KILLING_STATE) {
 		at.report(mesos.TASK_KILLING, mesos.SOURCE_EXECUTOR, nil, "")
 	}
 	at.signal(syscall.SIGTERM)

@@ -1,6 +1,7 @@
 package localmesos
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -149,19 +150,16 @@ func (m *Mesos) clients() (all []allocClient) {
 // fixed ratio of 4096 MiB per CPU, and ignores other resources.
 func compareShare(x, y *framework) int {
 	share := func(f *framework) float64 { return max(f.cpus, f.memory/4096) }
-	switch d := share(x) - share(y); {
-	case math.Abs(d) < 1e-9:
+	if math.Abs(share(x)-share(y)) < 1e-9 {
 		return 0
-	case d < 0:
-		return -1
 	}
-	return 1
+	return cmp.Compare(share(x), share(y))
 }
 
 // offerable returns the part of free that may be offered to c now: what is unreserved or reserved for its role. It
 // returns nil if that is too little for an offer, or if c has declined it.
 func (m *Mesos) offerable(free mesos.Resources, a *agent, c allocClient) mesos.Resources {
-	if scalarOf(a.total, "gpus") > 0 && !c.framework.hasCapability(mesos.FrameworkInfo_Capability_GPU_RESOURCES) {
+	if scalarOf(a.total, "gpus") > 0 && !hasCapability(c.framework.info, mesos.FrameworkInfo_Capability_GPU_RESOURCES) {
 		return nil // Mesos keeps agents with GPUs for frameworks that can use them
 	}
 	var rs mesos.Resources
@@ -193,7 +191,7 @@ func (m *Mesos) makeOffer(a *agent, c allocClient, rs mesos.Resources) mesos.Off
 		Resources: forFramework(rs, c.framework, c.role), Attributes: a.attributes,
 		ExecutorIDs: a.executorIDs(c.framework.id), Unavailability: a.unavailability,
 	}
-	if c.framework.hasCapability(mesos.FrameworkInfo_Capability_MULTI_ROLE) {
+	if hasCapability(c.framework.info, mesos.FrameworkInfo_Capability_MULTI_ROLE) {
 		out.AllocationInfo = &mesos.Resource_AllocationInfo{Role: &c.role}
 	}
 	return out

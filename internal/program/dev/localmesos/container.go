@@ -1,6 +1,7 @@
 package localmesos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,52 +74,52 @@ func (c *container) status() *mesos.ContainerStatus {
 // prepare creates the sandbox, writes the secrets into it, and fetches the command's URIs. It may take long, so the
 // caller must not hold mu.
 func (c *container) prepare(ctx context.Context, command *mesos.CommandInfo, info *mesos.ContainerInfo) error {
-	err := c.makeSandbox()
-	if err == nil {
-		err = c.mountSecrets(info)
+	if err := checkContainerSupported(info); err != nil {
+		return err
 	}
-	if err == nil {
-		ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
-		defer cancel()
-		err = fetchAll(ctx, command.GetURIs(), c.sandbox, &c.agent.m.opts)
+	if err := c.makeSandbox(); err != nil {
+		return fmt.Errorf("Failed to create sandbox: %w", err)
 	}
-	return err
+	if err := c.mountSecrets(info); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	return fetchAll(ctx, command.GetURIs(), c.sandbox, &c.agent.m.opts)
 }
 
 // makeSandbox creates the sandbox with empty files stdout and stderr, and points the link "latest" beside it at the
 // sandbox.
 func (c *container) makeSandbox() error {
 	if err := os.MkdirAll(c.sandbox, 0o755); err != nil {
-		return fmt.Errorf("Failed to create sandbox: %w", err)
+		return err
 	}
 	// The link is relative, so it still works if the directory is moved, and for readers that must stay inside it. A
 	// rename replaces the link of an earlier run atomically.
 	latest := filepath.Join(filepath.Dir(c.sandbox), "latest")
 	next := filepath.Join(filepath.Dir(c.sandbox), "."+c.containerID)
 	if err := os.Symlink(c.containerID, next); err != nil {
-		return fmt.Errorf("Failed to create sandbox: %w", err)
+		return err
 	}
 	if err := os.Rename(next, latest); err != nil {
-		return fmt.Errorf("Failed to create sandbox: %w", err)
+		return err
 	}
-	for _, name := range []string{"stdout", "stderr"} {
-		f, err := os.OpenFile(filepath.Join(c.sandbox, name), os.O_CREATE|os.O_WRONLY, 0o644)
-		if err != nil {
-			return fmt.Errorf("Failed to create sandbox: %w", err)
-		}
-		f.Close()
-	}
-	return nil
+	return cmp.Or(appendOutput(c.sandbox, "stdout", ""), appendOutput(c.sandbox, "stderr", ""))
 }
 
 // writeLaunchError writes a launch error to stderr in the sandbox, where users look first.
 func (c *container) writeLaunchError(err error) {
-	f, openErr := os.OpenFile(filepath.Join(c.sandbox, "stderr"), os.O_APPEND|os.O_WRONLY, 0)
-	if openErr != nil {
-		return // without a sandbox, the status message must suffice
+	_ = appendOutput(c.sandbox, "stderr", fmt.Sprintln(err)) // without a sandbox, the status message must suffice
+}
+
+// appendOutput adds text to an output file in a sandbox, and creates the file if necessary.
+func appendOutput(sandbox, name, text string) error {
+	f, err := os.OpenFile(filepath.Join(sandbox, name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	if err != nil {
+		return err
 	}
-	defer f.Close()
-	fmt.Fprintln(f, err)
+	_, err = f.WriteString(text)
+	return cmp.Or(err, f.Close())
 }
 
 // processSpec returns the process that runs a CommandInfo. The variables in extra take precedence over those of the
@@ -126,7 +127,11 @@ func (c *container) writeLaunchError(err error) {
 func (c *container) processSpec(command *mesos.CommandInfo, extra map[string]string) (spec processSpec, err error) {
 	spec.dir = c.sandbox
 	env := taskBaseEnv()
-	c.addMesosEnv(env)
+	maps.Copy(env, map[string]string{
+		"MESOS_SANDBOX": c.sandbox, "MESOS_DIRECTORY": c.sandbox,
+		"MESOS_EXECUTOR_ID": c.executorID, "MESOS_FRAMEWORK_ID": c.frameworkID, "MESOS_SLAVE_ID": c.agent.id,
+		"MESOS_SLAVE_PID": c.agent.pid(), "MESOS_AGENT_ENDPOINT": c.agent.m.Addr(), "MESOS_CHECKPOINT": "0", "PWD": c.sandbox,
+	})
 	maps.Copy(env, extra)
 	for _, v := range command.GetEnvironment().GetVariables() {
 		value, err := variableValue(v)
@@ -151,16 +156,6 @@ func (c *container) processSpec(command *mesos.CommandInfo, extra map[string]str
 	}
 	spec.path, err = lookPath(command.GetValue(), c.sandbox, env["PATH"])
 	return spec, err
-}
-
-// addMesosEnv adds the variables that an agent sets for every container.
-func (c *container) addMesosEnv(env map[string]string) {
-	a := c.agent
-	maps.Copy(env, map[string]string{
-		"MESOS_SANDBOX": c.sandbox, "MESOS_DIRECTORY": c.sandbox,
-		"MESOS_EXECUTOR_ID": c.executorID, "MESOS_FRAMEWORK_ID": c.frameworkID, "MESOS_SLAVE_ID": a.id,
-		"MESOS_SLAVE_PID": a.pid(), "MESOS_AGENT_ENDPOINT": a.m.servers[0].addr, "MESOS_CHECKPOINT": "0", "PWD": c.sandbox,
-	})
 }
 
 // variableValue validates an environment variable and returns its value, which may be that of a secret.

@@ -1,6 +1,7 @@
 package localmesos
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -38,7 +39,7 @@ type executor struct {
 	started            chan struct{} // closed once its pid is known
 
 	// registrationTimer limits the time until it subscribes, and shutdownTimer the time from SHUTDOWN until it exits.
-	registrationTimer, shutdownTimer *timer
+	registrationTimer, shutdownTimer *time.Timer
 }
 
 // executorState is the agent's view of an executor's life, with the states of Mesos.
@@ -97,15 +98,7 @@ func (a *agent) launchOnExecutor(f *framework, t *task, at *agentTask, newExecut
 // identifies it in its update.
 func (a *agent) dropTask(f *framework, key executorKey, at *agentTask, message string) {
 	at.container = &container{agent: a, frameworkID: f.id, executorID: key.executor, exited: true}
-	at.report(f.droppedState(), mesos.SOURCE_AGENT, mesos.REASON_EXECUTOR_TERMINATED.Enum(), message)
-}
-
-// droppedState returns the state that a framework sees for a task that never started.
-func (f *framework) droppedState() mesos.TaskState {
-	if f.partitionAware() {
-		return mesos.TASK_DROPPED
-	}
-	return mesos.TASK_LOST
+	at.report(visibleState(f.info, mesos.TASK_DROPPED), mesos.SOURCE_AGENT, mesos.REASON_EXECUTOR_TERMINATED.Enum(), message)
 }
 
 // newExecutor creates the executor that a task names, registers it with the master, and launches it.
@@ -153,11 +146,7 @@ func (m *Mesos) launchExecutor(e *executor) {
 // startExecutor prepares the sandbox and starts the process. If that fails, it ends the executor and returns false. The
 // caller must not hold mu.
 func (m *Mesos) startExecutor(ctx context.Context, e *executor) (p process, ok bool) {
-	err := checkContainerSupported(e.info.Container)
-	var addr string
-	if err == nil {
-		addr, err = m.openEndpoint(e.agent)
-	}
+	addr, err := m.openEndpoint(e.agent)
 	if err == nil {
 		err = e.prepare(ctx, e.info.Command, e.info.Container)
 	}
@@ -166,10 +155,8 @@ func (m *Mesos) startExecutor(ctx context.Context, e *executor) (p process, ok b
 		defer m.mu.Unlock()
 		m.log.Info("executor launch failed", "executor", e.executorID, "err", err)
 		e.writeLaunchError(err)
-		if e.pendingTermination == nil {
-			e.pendingTermination = &termination{mesos.TASK_FAILED, mesos.REASON_CONTAINER_LAUNCH_FAILED,
-				"Failed to launch container: " + err.Error()}
-		}
+		failure := &termination{mesos.TASK_FAILED, mesos.REASON_CONTAINER_LAUNCH_FAILED, "Failed to launch container: " + err.Error()}
+		e.pendingTermination = cmp.Or(e.pendingTermination, failure)
 		e.processExited(unknownStatus)
 		return nil, false
 	}
@@ -239,14 +226,7 @@ func (e *executor) send(event *execproto.Event) {
 	if hook := e.agent.m.faults.Load().ExecutorEvent; hook != nil {
 		action = hook(e.executorID, event)
 	}
-	switch action {
-	case Drop:
-	case Duplicate:
-		e.stream.push(event)
-		e.stream.push(event)
-	default:
-		e.stream.push(event)
-	}
+	e.stream.pushAs(action, event)
 }
 
 // deliver sends a queued task to the executor.
@@ -333,10 +313,7 @@ func (e *executor) processExited(status int) {
 func (e *executor) terminate() {
 	e.state = terminated
 	e.agent.m.executorExited(e)
-	outcome := e.pendingTermination
-	if outcome == nil {
-		outcome = &termination{mesos.TASK_FAILED, mesos.REASON_EXECUTOR_TERMINATED, "Executor terminated"}
-	}
+	outcome := cmp.Or(e.pendingTermination, &termination{mesos.TASK_FAILED, mesos.REASON_EXECUTOR_TERMINATED, "Executor terminated"})
 	for _, at := range slices.Clone(e.tasks) {
 		if !isTerminal(at.state) {
 			at.report(outcome.state, mesos.SOURCE_AGENT, &outcome.reason, outcome.message)

@@ -5,12 +5,10 @@ import (
 	"crypto/subtle"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/mesos/mesos-go/api/v1/lib/encoding"
 	execproto "github.com/mesos/mesos-go/api/v1/lib/executor"
@@ -50,10 +48,7 @@ func (m *Mesos) serveAgent(a *agent) (addr string, err error) {
 	api := func(w http.ResponseWriter, r *http.Request) { m.executorAPI(a, w, r) }
 	mux.HandleFunc("/api/v1/executor", api)
 	mux.HandleFunc(fmt.Sprintf("/slave(%d)/api/v1/executor", a.number), api)
-	server := &http.Server{
-		Handler: rejectBrowsers(mux), ReadHeaderTimeout: 30 * time.Second, MaxHeaderBytes: 64 << 10,
-		ErrorLog: slog.NewLogLogger(m.log.Handler(), slog.LevelDebug),
-	}
+	server := m.httpServer(rejectBrowsers(mux))
 	context.AfterFunc(m.ctx, func() { server.Close() })
 	m.wg.Go(func() {
 		if err := server.Serve(ls[0]); !errors.Is(err, http.ErrServerClosed) {
@@ -69,11 +64,8 @@ func (m *Mesos) executorAPI(a *agent, w http.ResponseWriter, r *http.Request) {
 	if m.agentPhase(a) == agentDown {
 		panic(http.ErrAbortHandler) // there is no process that could respond
 	}
-	err := m.checkMethod(w, r)
 	call := &execproto.Call{}
-	if err == nil {
-		err = decodeCall(w, r, call, nil)
-	}
+	err := decodeCall(w, r, call, nil)
 	if err == nil {
 		err = validateExecutorCall(call)
 	}
@@ -106,7 +98,10 @@ func (m *Mesos) handleExecutorCall(a *agent, w http.ResponseWriter, r *http.Requ
 		w.WriteHeader(http.StatusAccepted)
 		return nil
 	}
-	action := m.executorFault(call)
+	action := Pass
+	if hook := m.faults.Load().ExecutorCall; hook != nil {
+		action = hook(call)
+	}
 	if action == Refuse {
 		return httpError{http.StatusServiceUnavailable, "Agent has not finished recovery"}
 	}
@@ -123,17 +118,6 @@ func (m *Mesos) handleExecutorCall(a *agent, w http.ResponseWriter, r *http.Requ
 	}
 	w.WriteHeader(http.StatusAccepted)
 	return nil
-}
-
-// executorFault asks Faults.ExecutorCall what to do with a call. The hook runs without mu.
-func (m *Mesos) executorFault(call *execproto.Call) Action {
-	m.mu.Lock()
-	hook := m.faults.Load().ExecutorCall
-	m.mu.Unlock()
-	if hook == nil {
-		return Pass
-	}
-	return hook(call)
 }
 
 // findExecutor returns the executor that sent the call, after checking its token if it has one. The caller holds mu.

@@ -54,10 +54,7 @@ func (e *executor) subscribe(call *execproto.Call_Subscribe, s *stream) {
 // dropUndelivered ends the tasks that the agent no longer has queued, but that never reached the executor: the executor
 // has sent no update for them, and does not list them as unacknowledged.
 func (e *executor) dropUndelivered(unacknowledged []mesos.TaskInfo) {
-	state := mesos.TASK_LOST
-	if info := e.agent.frameworks[e.frameworkID]; info != nil {
-		state = (&framework{info: info}).droppedState()
-	}
+	state := visibleState(e.agent.frameworks[e.frameworkID], mesos.TASK_DROPPED)
 	for _, at := range slices.Clone(e.tasks) {
 		if !at.queued && at.state == mesos.TASK_STAGING &&
 			!slices.ContainsFunc(unacknowledged, func(t mesos.TaskInfo) bool { return t.TaskID.Value == at.id() }) {
@@ -101,7 +98,7 @@ func (e *executor) update(s *mesos.TaskStatus) (acknowledge bool) {
 		s.AgentID = &mesos.AgentID{Value: a.id}
 	}
 	if s.Timestamp == nil {
-		s.Timestamp = timestamp(time.Now())
+		s.Timestamp = new(unixSeconds(time.Now()))
 	}
 	if s.AgentID.Value != a.id {
 		a.m.log.Warn("update ignored: it names another agent", "task", s.TaskID.Value, "agent", s.AgentID.Value)

@@ -156,11 +156,8 @@ func openHTTP(ctx context.Context, value string, opts *Options) (io.ReadCloser, 
 		transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem)
 	}
 	resp, err := (&http.Client{Transport: transport}).Do(req)
-	if urlErr := (*url.Error)(nil); errors.As(err, &urlErr) {
-		return nil, urlErr.Err // omits the URL
-	}
 	if err != nil {
-		return nil, err
+		return nil, errors.Unwrap(err) // err is always a url.Error, which adds the URL
 	}
 	if resp.StatusCode != http.StatusOK {
 		resp.Body.Close()

@@ -1,6 +1,7 @@
 package localmesos
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -61,11 +62,9 @@ func writeFileError(w http.ResponseWriter, err error) {
 // readFile serves GET /files/read, which responds with {"data": …, "offset": …}. An offset of -1, the default, requests
 // only the file's size, which is returned as the offset.
 func (m *Mesos) readFile(w http.ResponseWriter, r *http.Request) {
-	offset, err := queryInt(r, "offset", sizeOnly)
-	length := int64(maxReadLength)
-	if err == nil {
-		length, err = queryInt(r, "length", maxReadLength)
-	}
+	offset, offsetErr := queryInt(r, "offset", sizeOnly)
+	length, lengthErr := queryInt(r, "length", maxReadLength)
+	err := cmp.Or(offsetErr, lengthErr)
 	var data []byte
 	var size int64
 	if err == nil {
@@ -119,10 +118,7 @@ func (m *Mesos) agentAPI(w http.ResponseWriter, r *http.Request) {
 		writeText(w, http.StatusNotImplemented, "The embedded Mesos only supports READ_FILE and LIST_FILES here")
 		return
 	}
-	length := int64(maxReadLength)
-	if call.ReadFile.Length != nil {
-		length = *call.ReadFile.Length
-	}
+	length := *cmp.Or(call.ReadFile.Length, new(int64(maxReadLength)))
 	data, size, err := m.fileContent(call.ReadFile.Path, max(0, call.ReadFile.Offset), length)
 	if err != nil {
 		writeFileError(w, err)

@@ -63,12 +63,15 @@ func (m *Mesos) newServer(i int, addr string) *server {
 	mux.HandleFunc("GET /files/download", m.downloadFile)
 	mux.HandleFunc("GET /{agent}/state", m.serveAgentState)
 	mux.HandleFunc("POST /{agent}/api/v1", m.agentAPI)
-	return &server{addr: addr, http: &http.Server{
-		Handler:           m.requireAuth(mux),
-		ReadHeaderTimeout: 30 * time.Second,
-		MaxHeaderBytes:    64 << 10,
-		ErrorLog:          slog.NewLogLogger(m.log.Handler(), slog.LevelDebug),
-	}}
+	return &server{addr: addr, http: m.httpServer(m.requireAuth(mux))}
+}
+
+// httpServer returns a server with the limits that masters and agents share.
+func (m *Mesos) httpServer(h http.Handler) *http.Server {
+	return &http.Server{
+		Handler: h, ReadHeaderTimeout: 30 * time.Second, MaxHeaderBytes: 64 << 10,
+		ErrorLog: slog.NewLogLogger(m.log.Handler(), slog.LevelDebug),
+	}
 }
 
 // publicPaths lists the endpoints that need no authentication, as in Mesos.
@@ -82,11 +85,13 @@ func (m *Mesos) requireAuth(next http.Handler) http.Handler {
 	}
 	var origins http.CrossOriginProtection // a browser may have cached credentials
 	return origins.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !publicPaths[r.URL.Path] {
-			if _, err := m.authenticate(w, r); err != nil {
-				writeText(w, http.StatusUnauthorized, "")
-				return
-			}
+		name, secret, ok := r.BasicAuth()
+		want, known := m.opts.Credentials[name]
+		authenticated := ok && known && subtle.ConstantTimeCompare([]byte(secret), []byte(want)) == 1
+		if !authenticated && !publicPaths[r.URL.Path] {
+			w.Header().Set("WWW-Authenticate", `Basic realm="mesos-master-scheduler"`)
+			writeText(w, http.StatusUnauthorized, "")
+			return
 		}
 		next.ServeHTTP(w, r)
 	}))
@@ -172,34 +177,14 @@ func (m *Mesos) agentFromPath(r *http.Request) *agent {
 	return m.agents[n-1]
 }
 
-// authenticate checks the request's basic authentication, and returns its principal. Without Options.Credentials, every
-// request passes, with an empty principal.
-func (m *Mesos) authenticate(w http.ResponseWriter, r *http.Request) (principal string, err error) {
-	if len(m.opts.Credentials) == 0 {
-		return "", nil
-	}
-	name, secret, ok := r.BasicAuth()
-	want, known := m.opts.Credentials[name]
-	if !ok || !known || subtle.ConstantTimeCompare([]byte(secret), []byte(want)) != 1 {
-		w.Header().Set("WWW-Authenticate", `Basic realm="mesos-master-scheduler"`)
-		return "", httpError{http.StatusUnauthorized, ""}
-	}
-	return name, nil
-}
-
-// checkMethod returns an error unless the request is a POST.
-func (m *Mesos) checkMethod(w http.ResponseWriter, r *http.Request) error {
-	if r.Method == http.MethodPost {
-		return nil
-	}
-	w.Header().Set("Allow", http.MethodPost)
-	return httpError{http.StatusMethodNotAllowed, fmt.Sprintf(
-		"405 Method Not Allowed. Expecting one of { 'POST' }, but received '%s'.", r.Method)}
-}
-
-// decodeCall decodes the call in a request, as protobuf or JSON. If checkJSON is not nil, it is called with the body of a
+// decodeCall decodes the call in a POST request, as protobuf or JSON. If checkJSON is not nil, it is called with the body of a
 // JSON call for further checks, and its error is returned.
 func decodeCall(w http.ResponseWriter, r *http.Request, call proto.Message, checkJSON func([]byte) error) error {
+	if r.Method != http.MethodPost {
+		w.Header().Set("Allow", http.MethodPost)
+		return httpError{http.StatusMethodNotAllowed, fmt.Sprintf(
+			"405 Method Not Allowed. Expecting one of { 'POST' }, but received '%s'.", r.Method)}
+	}
 	contentType := r.Header.Get("Content-Type")
 	switch encoding.MediaType(contentType) {
 	case codecs.MediaTypeJSON, codecs.MediaTypeProtobuf:

@@ -130,7 +130,7 @@ func (m *Mesos) transitionTask(
 	f *framework, t *task, state mesos.TaskState, reason mesos.TaskStatus_Reason, message string, now time.Time,
 ) {
 	unreachable := state == mesos.TASK_UNREACHABLE
-	if !f.partitionAware() {
+	if !hasCapability(f.info, mesos.FrameworkInfo_Capability_PARTITION_AWARE) {
 		state, reason = mesos.TASK_LOST, mesos.REASON_AGENT_REMOVED
 	}
 	s := m.taskStatus(t, state, reason, message)

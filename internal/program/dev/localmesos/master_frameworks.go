@@ -17,7 +17,7 @@ type framework struct {
 	id            string
 	info          *mesos.FrameworkInfo // replaced, never modified
 	stream        *stream              // nil while disconnected
-	failoverTimer *timer               // removes the framework when its failover timeout passes; set while disconnected
+	failoverTimer *time.Timer          // removes the framework when its failover timeout passes; set while disconnected
 
 	recovered                bool // known only from agents, and has not subscribed with this master yet
 	registered, reregistered time.Time
@@ -31,19 +31,23 @@ type framework struct {
 	completed   []*task          // oldest first; at most maxCompletedTasks
 }
 
-func (f *framework) hasCapability(c mesos.FrameworkInfo_Capability_Type) bool {
-	return slices.ContainsFunc(f.info.Capabilities, func(x mesos.FrameworkInfo_Capability) bool { return x.Type == c })
+// hasCapability reports whether a framework has a capability. info may be nil.
+func hasCapability(info *mesos.FrameworkInfo, c mesos.FrameworkInfo_Capability_Type) bool {
+	return slices.ContainsFunc(info.GetCapabilities(), func(x mesos.FrameworkInfo_Capability) bool { return x.Type == c })
 }
 
-// partitionAware reports whether the framework understands states such as TASK_UNREACHABLE and TASK_DROPPED. Other
-// frameworks get TASK_LOST in their place.
-func (f *framework) partitionAware() bool {
-	return f.hasCapability(mesos.FrameworkInfo_Capability_PARTITION_AWARE)
+// visibleState returns the state that a framework sees in place of one that only PARTITION_AWARE frameworks understand,
+// such as TASK_DROPPED. The others get TASK_LOST. info may be nil.
+func visibleState(info *mesos.FrameworkInfo, state mesos.TaskState) mesos.TaskState {
+	if hasCapability(info, mesos.FrameworkInfo_Capability_PARTITION_AWARE) {
+		return state
+	}
+	return mesos.TASK_LOST
 }
 
 // roles returns the roles that the framework is subscribed to, whether or not it is MULTI_ROLE capable.
 func (f *framework) roles() []string {
-	if f.hasCapability(mesos.FrameworkInfo_Capability_MULTI_ROLE) {
+	if hasCapability(f.info, mesos.FrameworkInfo_Capability_MULTI_ROLE) {
 		return f.info.Roles
 	}
 	return []string{f.info.GetRole()} // "*" if not set
@@ -148,16 +152,11 @@ func (m *Mesos) sendEvent(f *framework, e *scheduler.Event) {
 	if hook := m.faults.Load().Event; hook != nil {
 		action = hook(f.id, e)
 	}
-	switch action {
-	case Drop:
-	case Hold:
+	if action == Hold {
 		m.heldEvents = append(m.heldEvents, heldEvent{f.id, e})
-	case Duplicate:
-		f.stream.push(e)
-		f.stream.push(e)
-	default:
-		f.stream.push(e)
+		return
 	}
+	f.stream.pushAs(action, e)
 }
 
 // streamClosed handles the end of stream s: it takes back the framework's offers, and starts its failover timeout. It

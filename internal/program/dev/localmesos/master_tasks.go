@@ -2,6 +2,7 @@ package localmesos
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -39,18 +40,13 @@ func (t *task) id() string { return t.info.TaskID.Value }
 // lastUpdateState returns the state that reconciliation reports: that of the latest update forwarded to the framework,
 // or the task's own if there was none. So reconciliation does not get ahead of the status updates.
 func (t *task) lastUpdateState() mesos.TaskState {
-	if t.updateState != nil {
-		return *t.updateState
-	}
-	return t.state
+	return *cmp.Or(t.updateState, &t.state)
 }
 
 // record sets the task's state, and stores the status for the state endpoints. A status replaces the previous one if
 // both have the same state.
 func (t *task) record(s *mesos.TaskStatus) {
-	if c := s.ContainerStatus; c != nil {
-		t.container = c
-	}
+	t.container = cmp.Or(s.ContainerStatus, t.container)
 	if n := len(t.statuses); n > 0 && t.statuses[n-1].GetState() == s.GetState() {
 		t.statuses[n-1] = *s
 	} else {
@@ -108,7 +104,7 @@ func (m *Mesos) accept(f *framework, call *scheduler.Call_Accept) {
 func (m *Mesos) dropTasks(f *framework, operations []mesos.Offer_Operation, err error) {
 	for i := range operations {
 		for _, info := range operations[i].GetLaunch().GetTaskInfos() {
-			m.sendStatus(f, newMasterStatus(info.TaskID.Value, info.AgentID.Value, f.droppedState(),
+			m.sendStatus(f, newMasterStatus(info.TaskID.Value, info.AgentID.Value, visibleState(f.info, mesos.TASK_DROPPED),
 				mesos.REASON_INVALID_OFFERS, "Task launched with invalid offers: "+err.Error()))
 		}
 	}
@@ -239,10 +235,7 @@ func (m *Mesos) unknownTaskStatus(f *framework, id, agentID string) *mesos.TaskS
 	case !m.master.gone[agentID].IsZero():
 		state, message = mesos.TASK_GONE_BY_OPERATOR, "Reconciliation: Task is gone"
 	}
-	if !f.partitionAware() {
-		state = mesos.TASK_LOST
-	}
-	s := newMasterStatus(id, agentID, state, mesos.REASON_RECONCILIATION, message)
+	s := newMasterStatus(id, agentID, visibleState(f.info, state), mesos.REASON_RECONCILIATION, message)
 	if unreachable {
 		s.UnreachableTime = &mesos.TimeInfo{Nanoseconds: since.UnixNano()}
 	}
@@ -276,7 +269,7 @@ func isTerminal(s mesos.TaskState) bool {
 func newMasterStatus(taskID, agentID string, state mesos.TaskState, reason mesos.TaskStatus_Reason, message string) *mesos.TaskStatus {
 	s := &mesos.TaskStatus{
 		TaskID: mesos.TaskID{Value: taskID}, State: &state, Reason: &reason, Message: &message,
-		Source: mesos.SOURCE_MASTER.Enum(), Timestamp: timestamp(time.Now()),
+		Source: mesos.SOURCE_MASTER.Enum(), Timestamp: new(unixSeconds(time.Now())),
 	}
 	if agentID != "" {
 		s.AgentID = &mesos.AgentID{Value: agentID}

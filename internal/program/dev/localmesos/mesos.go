@@ -41,10 +41,10 @@ type Mesos struct {
 	// that they call to read or change that state expect it to be held.
 	mu         sync.Mutex
 	closed     bool
-	timers     map[*timer]struct{} // the pending ones; see after
-	leader     int                 // index into servers, or noLeader
-	master     *master             // the leader's state; a placeholder without a server while there is no leader
-	agents     []*agent            // fixed after Start
+	timers     map[*time.Timer]bool // the pending ones; see after
+	leader     int                  // index into servers, or noLeader
+	master     *master              // the leader's state; a placeholder without a server while there is no leader
+	agents     []*agent             // fixed after Start
 	agentsByID map[string]*agent
 	heldEvents []heldEvent // delayed by Hold until Release
 	silent     bool        // set by Silence; new streams inherit it
@@ -71,7 +71,7 @@ func Start(ctx context.Context, opts Options) (_ *Mesos, err error) {
 	m := &Mesos{
 		opts: opts, log: opts.Logger, started: time.Now(),
 		wakeup: make(chan struct{}, 1),
-		timers: map[*timer]struct{}{}, agentsByID: map[string]*agent{},
+		timers: map[*time.Timer]bool{}, agentsByID: map[string]*agent{},
 	}
 	m.faults.Store(&Faults{})
 	m.released.Store(new(make(chan struct{})))
@@ -172,11 +172,7 @@ func (m *Mesos) Addr() string { return m.servers[0].addr }
 
 // Addrs returns the addresses of all masters, in order.
 func (m *Mesos) Addrs() []string {
-	var all []string
-	for _, s := range m.servers {
-		all = append(all, s.addr)
-	}
-	return all
+	return describeAll(m.servers, func(s *server) string { return s.addr })
 }
 
 // WorkDir returns the directory of the sandboxes.
@@ -192,7 +188,7 @@ func (m *Mesos) Close() error {
 	}
 	m.closed = true
 	for t := range m.timers {
-		m.stopTimer(t)
+		m.cancelTimer(t)
 	}
 	if m.master != nil {
 		for _, f := range m.master.frameworks {

@@ -149,9 +149,7 @@ func (o Options) withDefaults() (Options, error) {
 		{&o.ExecutorReregistrationTimeout, 2 * time.Second},
 		{&o.RecoveryTimeout, 15 * time.Minute},
 	} {
-		if *d.field == 0 {
-			*d.field = d.value
-		}
+		*d.field = cmp.Or(*d.field, d.value)
 		if *d.field < 0 {
 			return o, fmt.Errorf("localmesos: negative duration %s", *d.field)
 		}

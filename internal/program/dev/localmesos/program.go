@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -57,10 +55,7 @@ func (p *Process) Getenv(name string) string {
 
 // Println adds a line to a file in the sandbox, such as "stdout". Like a process's own output, it may be lost.
 func (p *Process) Println(file string, values ...any) {
-	if f, err := os.OpenFile(filepath.Join(p.spec.dir, file), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644); err == nil {
-		defer f.Close()
-		fmt.Fprintln(f, values...)
-	}
+	_ = appendOutput(p.spec.dir, file, fmt.Sprintln(values...))
 }
 
 // CatchTerm makes the process survive SIGTERM, and returns a channel that receives it.

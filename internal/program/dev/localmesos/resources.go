@@ -128,10 +128,10 @@ func forFramework(rs mesos.Resources, f *framework, role string) mesos.Resources
 	out := rs.Clone()
 	for i := range out {
 		r := &out[i]
-		if f.hasCapability(mesos.FrameworkInfo_Capability_MULTI_ROLE) {
+		if hasCapability(f.info, mesos.FrameworkInfo_Capability_MULTI_ROLE) {
 			r.AllocationInfo = &mesos.Resource_AllocationInfo{Role: &role}
 		}
-		if reserved := r.GetRole(); f.hasCapability(mesos.FrameworkInfo_Capability_RESERVATION_REFINEMENT) {
+		if reserved := r.GetRole(); hasCapability(f.info, mesos.FrameworkInfo_Capability_RESERVATION_REFINEMENT) {
 			r.Role = nil
 			if reserved != unreserved {
 				r.Reservations = []mesos.Resource_ReservationInfo{{
@@ -210,10 +210,7 @@ func formatResources(rs mesos.Resources, allocatedTo string) string {
 func formatValue(r *mesos.Resource) string {
 	switch r.GetType() {
 	case mesos.RANGES:
-		parts := make([]string, 0, len(r.GetRanges().GetRange()))
-		for _, x := range r.GetRanges().GetRange() {
-			parts = append(parts, fmt.Sprintf("%d-%d", x.Begin, x.End))
-		}
+		parts := describeAll(r.GetRanges().GetRange(), func(x mesos.Value_Range) string { return fmt.Sprintf("%d-%d", x.Begin, x.End) })
 		return "[" + strings.Join(parts, ", ") + "]"
 	case mesos.SET:
 		return "{" + strings.Join(r.GetSet().GetItem(), ", ") + "}"

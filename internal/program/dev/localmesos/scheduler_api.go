@@ -18,14 +18,12 @@ import (
 // order as src/master/http.cpp.
 func (m *Mesos) schedulerAPI(w http.ResponseWriter, r *http.Request) {
 	m.delay(r, false /* isList */)
-	principal, err := m.authenticate(w, r)
-	if err == nil {
-		err = m.checkMethod(w, r)
+	var principal string
+	if len(m.opts.Credentials) > 0 {
+		principal, _, _ = r.BasicAuth() // requireAuth has checked the secret
 	}
 	call := &scheduler.Call{}
-	if err == nil {
-		err = decodeCall(w, r, call, requireFields)
-	}
+	err := decodeCall(w, r, call, requireFields)
 	if err == nil {
 		err = validateCall(call, principal)
 	}

@@ -24,6 +24,15 @@ const mesosVersion = "1.11.0"
 // object is a JSON object.
 type object = map[string]any
 
+// describeAll returns the result of describe for each element of list. It is never nil, so that JSON has [] and not null.
+func describeAll[T, D any](list []T, describe func(T) D) []D {
+	all := make([]D, len(list))
+	for i, x := range list {
+		all[i] = describe(x)
+	}
+	return all
+}
+
 // versionJSON returns the document of GET /version.
 func versionJSON() object {
 	return object{"version": mesosVersion, "build_user": "localmesos", "git_tag": mesosVersion}
@@ -127,17 +136,13 @@ func (m *Mesos) frameworksDoc(id string) object {
 
 // frameworkList describes the framework in all that has this ID, or all of them if id is empty.
 func frameworkList(all map[string]*framework, id string) []object {
-	list := []object{}
+	if id == "" {
+		return describeAll(sortedFrameworks(all), (*framework).json)
+	}
 	if f := all[id]; f != nil {
-		list = append(list, f.json())
+		return []object{f.json()}
 	}
-	if id != "" {
-		return list
-	}
-	for _, f := range sortedFrameworks(all) {
-		list = append(list, f.json())
-	}
-	return list
+	return []object{}
 }
 
 // sortedFrameworks returns the frameworks in order of their IDs.
@@ -147,24 +152,16 @@ func sortedFrameworks(all map[string]*framework) []*framework {
 
 // json describes a framework with its tasks.
 func (f *framework) json() object {
-	capabilities := []string{}
-	for _, c := range f.info.Capabilities {
-		capabilities = append(capabilities, c.Type.String())
-	}
-	tasks, unreachable, completed := []object{}, []object{}, []object{}
+	capabilities := describeAll(f.info.Capabilities, func(c mesos.FrameworkInfo_Capability) string { return c.Type.String() })
+	tasks := describeAll(f.sortedTasks(), (*task).json)
+	unreachable := describeAll(slices.Collect(maps.Values(f.unreachable)), (*task).json)
 	var used mesos.Resources
 	for _, t := range f.tasks {
-		tasks = append(tasks, t.json())
 		if t.holdsResources {
 			used.Add(t.resources...)
 		}
 	}
-	for _, t := range f.unreachable {
-		unreachable = append(unreachable, t.json())
-	}
-	for _, t := range f.completed {
-		completed = append(completed, t.json())
-	}
+
 	return object{
 		"id": f.id, "name": f.info.Name, "user": f.info.User, "principal": f.info.GetPrincipal(),
 		"hostname": f.info.GetHostname(), "webui_url": f.info.GetWebUiURL(), "labels": f.info.Labels.GetLabels(),
@@ -173,7 +170,7 @@ func (f *framework) json() object {
 		"registered_time": unixSeconds(f.registered), "reregistered_time": unixSeconds(f.reregistered),
 		"unregistered_time": unixSeconds(f.unregistered),
 		"roles":             f.roles(), "capabilities": capabilities, "used_resources": resourcesJSON(used), "resources": resourcesJSON(used),
-		"tasks": sortByID(tasks), "unreachable_tasks": sortByID(unreachable), "completed_tasks": completed,
+		"tasks": tasks, "unreachable_tasks": sortByID(unreachable), "completed_tasks": describeAll(f.completed, (*task).json),
 	}
 }
 
@@ -194,14 +191,8 @@ func (t *task) json() object {
 		}
 		statuses = append(statuses, doc)
 	}
-	executor := ""
-	if t.info.Executor != nil {
-		executor = t.info.Executor.ExecutorID.Value
-	}
-	labels := []object{}
-	for _, l := range t.info.GetLabels().GetLabels() {
-		labels = append(labels, object{"key": l.Key, "value": l.GetValue()})
-	}
+	executor := t.info.GetExecutor().GetExecutorID().Value
+	labels := describeAll(t.info.GetLabels().GetLabels(), func(l mesos.Label) object { return object{"key": l.Key, "value": l.GetValue()} })
 	return object{
 		"id": t.id(), "name": t.info.Name, "framework_id": t.frameworkID, "executor_id": executor, "slave_id": t.agent.id,
 		"state": t.state.String(), "role": t.role, "resources": resourcesJSON(t.resources), "statuses": statuses, "labels": labels,
@@ -212,18 +203,11 @@ func (t *task) json() object {
 func (m *Mesos) tasksJSON() any {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	list := []object{}
-	for _, all := range []map[string]*framework{m.master.frameworks, m.master.completed} {
-		for _, f := range sortedFrameworks(all) {
-			for _, t := range f.sortedTasks() {
-				list = append(list, t.json())
-			}
-			for _, t := range f.completed {
-				list = append(list, t.json())
-			}
-		}
+	var tasks []*task
+	for _, f := range slices.Concat(sortedFrameworks(m.master.frameworks), sortedFrameworks(m.master.completed)) {
+		tasks = append(tasks, slices.Concat(f.sortedTasks(), f.completed)...)
 	}
-	return object{"tasks": list}
+	return object{"tasks": describeAll(tasks, (*task).json)}
 }
 
 // metricsJSON returns the document of GET /metrics/snapshot of master i. A standby reports only its uptime, and that it

@@ -185,7 +185,7 @@ func (at *agentTask) taskJSON() object {
 
 // json describes a custom executor with its tasks.
 func (e *executor) json() object {
-	queued, tasks, completed := []object{}, []object{}, []object{}
+	queued, tasks := []object{}, []object{}
 	for _, at := range e.tasks {
 		if at.queued {
 			queued = append(queued, at.taskJSON())
@@ -193,11 +193,9 @@ func (e *executor) json() object {
 			tasks = append(tasks, at.taskJSON())
 		}
 	}
-	for _, at := range e.completed {
-		completed = append(completed, at.taskJSON())
-	}
+
 	return object{
 		"id": e.executorID, "name": e.info.GetName(), "source": e.info.GetSource(), "container": e.containerID, "directory": e.sandbox,
-		"queued_tasks": queued, "tasks": tasks, "completed_tasks": completed,
+		"queued_tasks": queued, "tasks": tasks, "completed_tasks": describeAll(e.completed, (*agentTask).taskJSON),
 	}
 }

@@ -19,7 +19,7 @@ func (at *agentTask) report(state mesos.TaskState, source mesos.TaskStatus_Sourc
 	s := &mesos.TaskStatus{
 		TaskID: at.info.TaskID, State: &state, Source: &source, Reason: reason,
 		AgentID: &mesos.AgentID{Value: at.agent.id}, ExecutorID: &mesos.ExecutorID{Value: at.executorID},
-		Timestamp: timestamp(time.Now()), UUID: id[:], ContainerStatus: at.containerStatus(),
+		Timestamp: new(unixSeconds(time.Now())), UUID: id[:], ContainerStatus: at.containerStatus(),
 	}
 	if message != "" {
 		s.Message = &message

@@ -82,6 +82,16 @@ func (s *stream) push(e event) {
 	})
 }
 
+// pushAs is like push, for an event that a hook may have dropped or duplicated.
+func (s *stream) pushAs(action Action, e event) {
+	if action != Drop {
+		s.push(e)
+	}
+	if action == Duplicate {
+		s.push(e)
+	}
+}
+
 // finish ends the stream cleanly, once the queued events have been sent.
 func (s *stream) finish() {
 	s.update(func() {

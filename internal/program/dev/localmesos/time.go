@@ -42,11 +42,6 @@ const maxSeconds = math.MaxInt64 / 1e9
 // seconds converts one of Mesos' durations in seconds.
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// timestamp returns t in Unix seconds, as a TaskStatus has it.
-func timestamp(t time.Time) *float64 {
-	return new(unixSeconds(t))
-}
-
 // unixSeconds returns t in Unix seconds, or 0 for the zero time.
 func unixSeconds(t time.Time) float64 {
 	if t.IsZero() {

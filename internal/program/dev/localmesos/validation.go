@@ -86,7 +86,7 @@ func missingField(c *scheduler.Call) string {
 // validateFramework checks the roles, the ID and the failover timeout of a FrameworkInfo. It rejects the ID of a
 // framework that this master has removed.
 func (m *Mesos) validateFramework(info *mesos.FrameworkInfo) error {
-	multiRole := (&framework{info: info}).hasCapability(mesos.FrameworkInfo_Capability_MULTI_ROLE)
+	multiRole := hasCapability(info, mesos.FrameworkInfo_Capability_MULTI_ROLE)
 	switch {
 	case multiRole && info.Role != nil:
 		return fmt.Errorf("'FrameworkInfo.role' must not be set when the framework is MULTI_ROLE capable")

@@ -144,9 +144,5 @@ func (m *Mesos) Frameworks() []FrameworkView {
 func (m *Mesos) Agents() []AgentView {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	list := make([]AgentView, 0, len(m.agents))
-	for _, a := range m.agents {
-		list = append(list, AgentView{ID: a.id, Hostname: a.hostname, Connected: a.connected})
-	}
-	return list
+	return describeAll(m.agents, func(a *agent) AgentView { return AgentView{ID: a.id, Hostname: a.hostname, Connected: a.connected} })
 }
