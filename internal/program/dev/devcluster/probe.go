@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 )
 
@@ -28,10 +29,8 @@ func (c *Cluster) WaitReady(ctx context.Context) (leader int, err error) {
 		if lastErr == nil || ctx.Err() == nil {
 			lastErr = err
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 5*time.Millisecond) {
 			return -1, fmt.Errorf("the cluster is not ready: %w: %w", ctx.Err(), lastErr)
-		case <-time.After(5 * time.Millisecond):
 		}
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
 // Load describes how many requests to send, and how fast. It is independent of the protocol, which a Client provides.
@@ -107,10 +109,7 @@ func (l Load) schedule(due time.Time) func() time.Time {
 // sleepUntil waits until t or until ctx is done, and reports whether ctx is still live.
 func sleepUntil(ctx context.Context, t time.Time) bool {
 	if d := time.Until(t); d > 0 {
-		select {
-		case <-ctx.Done():
-		case <-time.After(d):
-		}
+		retry.Sleep(ctx, d)
 	}
 	return ctx.Err() == nil
 }

@@ -52,12 +52,10 @@ func sequence(v Value) ([]Value, error) {
 		switch scalaClassName(v) {
 		case "scala.collection.immutable.Nil$":
 			return nil, nil
-		case "scala.collection.mutable.WrappedArray$ofRef":
+		case "scala.collection.mutable.WrappedArray$ofRef", "scala.collection.mutable.ArraySeq$ofRef":
 			return arrayField(v, "array", wholeArray)
 		case "scala.collection.immutable.ArraySeq$ofRef": // 2.13
 			return arrayField(v, "unsafeArray", wholeArray)
-		case "scala.collection.mutable.ArraySeq$ofRef":
-			return arrayField(v, "array", wholeArray)
 		case proxy213:
 			return proxyItems(v)
 		case "scala.collection.mutable.ArraySeq":

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 )
 
 // The kinds of errors in a stream. A [SyntaxError] wraps one of them.
@@ -406,9 +407,8 @@ func (d *decoder) object() *Object {
 	}
 	o := &Object{Class: c}
 	d.newHandle(o)
-	chain := d.hierarchy(c)
-	for i := len(chain) - 1; i >= 0; i-- {
-		o.Parts = append(o.Parts, d.part(chain[i]))
+	for _, class := range slices.Backward(d.hierarchy(c)) {
+		o.Parts = append(o.Parts, d.part(class))
 	}
 	return o
 }

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"path"
-	"slices"
 	"sync"
 	"time"
 
@@ -260,16 +260,11 @@ func (d *Detector) readLeader(conn *zkconn.Conn) (leader string, changed <-chan 
 
 // leaderNode returns the name of the master's node with the lowest sequence number, or "" if there is none.
 func leaderNode(names []string) string {
-	masters := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		_, _, ok := parseName(name)
-		return !ok
-	})
-	if len(masters) == 0 {
-		return ""
+	leader, lowest := "", int64(math.MaxInt64)
+	for _, name := range names {
+		if _, sequence, ok := parseName(name); ok && sequence < lowest {
+			leader, lowest = name, sequence
+		}
 	}
-	return slices.MinFunc(masters, func(a, b string) int {
-		_, m, _ := parseName(a)
-		_, n, _ := parseName(b)
-		return int(m - n)
-	})
+	return leader
 }

@@ -67,10 +67,7 @@ func (d *Detector) address(name string, data []byte) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("its MasterInfo cannot be read: %w", err)
 	}
-	port := m.Port
-	if m.Address.Port != 0 {
-		port = m.Address.Port
-	}
+	port := cmp.Or(m.Address.Port, m.Port)
 	host := m.Address.IP
 	if d.scheme != "" || host == "" {
 		host = cmp.Or(m.Address.Hostname, m.Hostname, host)

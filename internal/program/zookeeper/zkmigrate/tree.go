@@ -130,7 +130,7 @@ func listTree(conn *zkconn.Conn, s Source) (*Tree, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	id, _, err := readNode(conn, path.Join(s.Dir, frameworkIDNode))
+	id, err := readNode(conn, path.Join(s.Dir, frameworkIDNode))
 	if err != nil {
 		return nil, err
 	}
@@ -179,7 +179,7 @@ func (r *reader) fetch(nodes []Node) ([]Node, error) {
 	g.SetLimit(maxConcurrentReads)
 	for i := range nodes {
 		g.Go(func() (err error) {
-			nodes[i], _, err = readNode(r.conn, nodes[i].Path)
+			nodes[i], err = readNode(r.conn, nodes[i].Path)
 			r.reportProgress()
 			return err
 		})
@@ -198,15 +198,15 @@ func (r *reader) reportProgress() {
 }
 
 // readNode reads one node. If it does not exist, the result has only its Path.
-func readNode(conn *zkconn.Conn, nodePath string) (n Node, found bool, err error) {
+func readNode(conn *zkconn.Conn, nodePath string) (Node, error) {
 	data, stat, err := conn.Get(nodePath)
 	if errors.Is(err, zkconn.ErrNoNode) {
-		return Node{Path: nodePath}, false, nil
+		return Node{Path: nodePath}, nil
 	}
 	if err != nil {
-		return Node{}, false, err
+		return Node{}, err
 	}
-	return Node{Path: nodePath, ID: path.Base(nodePath), Data: data, Version: stat.Mzxid}, true, nil
+	return Node{Path: nodePath, ID: path.Base(nodePath), Data: data, Version: stat.Mzxid}, nil
 }
 
 // Changed reports whether anything wrote to the tree between two reads, which means that its dispatcher is running.
