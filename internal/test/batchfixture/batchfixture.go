@@ -3,7 +3,6 @@ package batchfixture
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -25,28 +24,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// TB is the part of testing.TB that this package needs.
-type TB interface {
-	fixture.TB
-	port.TB
-	Context() context.Context
-	TempDir() string
-	Failed() bool
-	Logf(format string, args ...any)
-}
-
 // Example is the directory of the batch runner.
 const Example = "examples/library/batch"
 
 // Build builds the program in a directory of the repository, and returns its path; see fixture.Require.
-func Build(t TB, dir string) string {
+func Build(t fixture.TB, dir string) string {
 	t.Helper()
 	return fixture.Require(t, func() (string, error) {
-		goMod, err := fixture.Command(t.Context(), "go", "env", "GOMOD").Output()
+		root, err := fixture.ModuleRoot(t.Context())
 		if err != nil {
 			return "", err
 		}
-		root, path := filepath.Dir(string(goMod)), filepath.Join(t.TempDir(), filepath.Base(dir))
+		path := filepath.Join(t.TempDir(), filepath.Base(dir))
 		cmd := fixture.Command(t.Context(), "go", "build", "-ldflags=-s -w", "-o", path, "./"+dir)
 		cmd.Dir = root
 		cmd.Env = append(os.Environ(), "GOWORK="+filepath.Join(root, "tools", "examples.work"))
@@ -58,13 +47,13 @@ func Build(t TB, dir string) string {
 }
 
 // Peers reserves ports for the three members of a log, and returns them in the format of -peers.
-func Peers(t TB) string {
+func Peers(t fixture.TB) string {
 	return fmt.Sprintf("n0=%s,n1=%s,n2=%s", port.Addr(t), port.Addr(t), port.Addr(t))
 }
 
 // Cluster is a cluster of three processes, numbered from 0. They are killed when the test ends.
 type Cluster struct {
-	t       TB
+	t       fixture.TB
 	dir     string
 	program string
 	args    []string
@@ -73,7 +62,7 @@ type Cluster struct {
 }
 
 // Start starts the nodes, and waits until they serve clients.
-func Start(t TB, program, master string, args ...string) *Cluster {
+func Start(t fixture.TB, program, master string, args ...string) *Cluster {
 	t.Helper()
 	c := &Cluster{
 		t: t, dir: t.TempDir(), program: program, args: append([]string{"-master", master, "-peers", Peers(t)}, args...),

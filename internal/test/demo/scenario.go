@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
 )
 
@@ -189,10 +190,8 @@ func (s *scenario) waitUntil(ctx context.Context, what string, ready func() (str
 			s.step("… %s", state)
 			printedAt, printedState = time.Now(), state
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("waiting for %s: %w (%s)", what, ctx.Err(), state)
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

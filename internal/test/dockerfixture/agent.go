@@ -16,12 +16,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
-// TB is the part of testing.TB that Require needs.
-type TB interface {
-	realmesos.TB
-	tasks.T
-}
-
 // cpus is the agent's number of CPUs. An offer of all of them shows that no earlier task still holds resources.
 const cpus = 4
 
@@ -34,7 +28,7 @@ type Agent struct {
 }
 
 // Require starts an agent for the duration of a test; see fixture.Require.
-func Require(t TB) *Agent {
+func Require(t fixture.TB) *Agent {
 	t.Helper()
 	program := fixture.Require(t, func() (string, error) { return clientPath(t.Context()) })
 	dir, err := os.MkdirTemp("", "docker-") // the path of a socket must be short

@@ -9,7 +9,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/tasks"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
 // Image runs a command as it would run in an image, but without any container: outside its sandbox, and as a
@@ -18,14 +18,14 @@ type Image struct {
 	WorkDir string // stands for the image's working directory, in which the command starts
 	Sandbox string // stands for the task's Mesos sandbox
 
-	t        tasks.T
+	t        fixture.TB
 	root     string
 	writable bool
 }
 
 // NewImage returns an image whose user can write to its working directory and the sandbox if writable is set, and
 // to neither otherwise.
-func NewImage(t tasks.T, writable bool) *Image {
+func NewImage(t fixture.TB, writable bool) *Image {
 	t.Helper()
 	root, err := os.MkdirTemp("", "image-")
 	i := &Image{

@@ -12,10 +12,11 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
 // Module is the path of this module.
@@ -41,7 +42,7 @@ func (p *Package) Short() string {
 
 // List runs go list -json with these arguments in the root of the module.
 func List(ctx context.Context, args ...string) ([]*Package, error) {
-	root, err := Root(ctx)
+	root, err := fixture.ModuleRoot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -94,15 +95,6 @@ func Importer(fset *token.FileSet) (types.Importer, error) {
 		exports[p.ImportPath] = p.Export
 	}
 	return importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) }), err
-}
-
-// Root returns the directory of the module's go.mod.
-func Root(ctx context.Context) (string, error) {
-	output, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
-	if err != nil {
-		return "", err
-	}
-	return filepath.Dir(strings.TrimSpace(string(output))), nil
 }
 
 // Within reports whether the import path equals one of trees, or lies below one.

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
 const maxLines = 900
@@ -30,7 +31,7 @@ var skipAllowed = regexp.MustCompile(`^[Rr]equire`)
 
 func moduleRoot(t *testing.T) string {
 	t.Helper()
-	root, err := Root(t.Context())
+	root, err := fixture.ModuleRoot(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,7 +3,6 @@
 package released
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,17 +11,7 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/lint"
 )
-
-// TB is the part of testing.TB that this package needs.
-type TB interface {
-	Helper()
-	Context() context.Context
-	TempDir() string
-	Errorf(format string, args ...any)
-	Fatalf(format string, args ...any)
-}
 
 // Updating reports whether UPDATE_RELEASED is set, which makes tests record what they otherwise compare with.
 func Updating() bool { return os.Getenv("UPDATE_RELEASED") != "" }
@@ -30,7 +19,7 @@ func Updating() bool { return os.Getenv("UPDATE_RELEASED") != "" }
 // Keeps fails the test for each line in testdata/NAME that is missing from current, because scripts and dashboards
 // outside this repository rely on these names. With UPDATE_RELEASED=1 in the environment, it rewrites the file
 // instead; do that after each release.
-func Keeps(t TB, name string, current []string) {
+func Keeps(t fixture.TB, name string, current []string) {
 	t.Helper()
 	path := testdata(t, name)
 	slices.Sort(current)
@@ -88,9 +77,9 @@ func checkCommitExists(commit string) error {
 
 // testdata returns the absolute path of a file in this package's testdata. The callers are tests of other packages,
 // which run in other working directories.
-func testdata(t TB, name string) string {
+func testdata(t fixture.TB, name string) string {
 	t.Helper()
-	root, err := lint.Root(t.Context())
+	root, err := fixture.ModuleRoot(t.Context())
 	if err != nil {
 		t.Fatalf("find the module's root: %v", err)
 	}

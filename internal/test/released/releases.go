@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
 // Release describes a published release, with what a test needs to know to open its [Data].
@@ -70,7 +72,7 @@ func Since(commit string) []Release {
 //   - 0.5.0: uploaded files, a guarantee with preemptions, an access list, the outcomes of schedules, replacements, and the
 //     record of an import. backup-with-files.snap and the encrypted automatic backup in backups/ include the files.
 //   - 0.7.0: named runs, the outcomes of deleted drivers, the answer to a request, and runs that a queue has refused.
-func Data(t TB, commit string) (dir string) {
+func Data(t fixture.TB, commit string) (dir string) {
 	t.Helper()
 	return unpack(t, commit)
 }
@@ -94,13 +96,13 @@ func Data(t TB, commit string) (dir string) {
 // Each has a firm guarantee, a waiting driver with a bundle of 40 uploads, a driver with the cost of an executor, and a
 // waiting backfill with a new expression. testdata/writers has the programs that write [Data], and all folders of the
 // last release except replicate-timers and replicate-tasks.
-func Folder(t TB, commit, name string) (dir string) {
+func Folder(t fixture.TB, commit, name string) (dir string) {
 	t.Helper()
 	return filepath.Join(unpack(t, commit, "--wildcards", "*"+name+"/*"), name)
 }
 
 // With returns the releases whose data has a folder. It fails the test if there are none.
-func With(t TB, folder string) (releases []Release) {
+func With(t fixture.TB, folder string) (releases []Release) {
 	t.Helper()
 	for _, r := range All {
 		if slices.Contains(r.Folders, folder) {
@@ -115,7 +117,7 @@ func With(t TB, folder string) (releases []Release) {
 
 // unpack extracts the archive of the release at commit into a temporary directory. selection holds further arguments
 // for tar.
-func unpack(t TB, commit string, selection ...string) (dir string) {
+func unpack(t fixture.TB, commit string, selection ...string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	args := append([]string{"-xzf", testdata(t, commit+".tar.gz"), "-C", dir}, selection...)

@@ -27,7 +27,7 @@ type step struct {
 }
 
 // Scripts returns the scripts in testdata/scripts.
-func Scripts(t TB) (scripts []*Script) {
+func Scripts(t fixture.TB) (scripts []*Script) {
 	t.Helper()
 	paths, _ := filepath.Glob(testdata(t, "scripts/*.txt"))
 	if len(paths) == 0 {

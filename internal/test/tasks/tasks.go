@@ -10,34 +10,26 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
 const waitTimeout = 3 * time.Minute // reached only if something is wrong
 
-// T is the part of testing.TB that this package needs.
-type T interface {
-	Helper()
-	Name() string
-	Cleanup(func())
-	Errorf(format string, args ...any)
-	Fatalf(format string, args ...any)
-}
-
 // Framework is a test framework that acknowledges all of its tasks' updates.
 type Framework struct {
 	*scheduler.Client
 	Agent string // the latest task's agent
 
-	t          T
+	t          fixture.TB
 	offers     []mesos.Offer               // received, and not used or declined yet
 	failures   []scheduler.EventFailure    // received, and not returned by Failure yet
 	lastStatus map[string]mesos.TaskStatus // the latest status, by task ID
 }
 
 // Subscribe starts a framework that ends with the test.
-func Subscribe(t T, master string) *Framework {
+func Subscribe(t fixture.TB, master string) *Framework {
 	t.Helper()
 	info, err := scheduler.Framework{User: "root", Name: t.Name(), FailoverTimeout: time.Hour, Checkpoint: true}.Info()
 	if err != nil {

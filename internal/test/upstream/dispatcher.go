@@ -98,16 +98,9 @@ func (d *Dispatcher) Stop() { d.process.Stop(30 * time.Second) }
 // Kill ends the dispatcher with SIGKILL, as in a crash. It may be called after the dispatcher has exited.
 func (d *Dispatcher) Kill() { d.process.Kill() }
 
-// TB is the part of testing.TB that Require needs.
-type TB interface {
-	fixture.TB
-	Context() context.Context
-	Cleanup(func())
-}
-
 // Require runs a dispatcher until the end of a test; see fixture.Require. It has no fixture name of its own, and
 // is covered by the names of the fixtures that it uses.
-func Require(t TB, o Options) *Dispatcher {
+func Require(t fixture.TB, o Options) *Dispatcher {
 	t.Helper()
 	d := fixture.Require(t, func() (*Dispatcher, error) { return Start(t.Context(), o) })
 	t.Cleanup(d.Kill)

@@ -72,16 +72,8 @@ func Start(ctx context.Context, dir string) (*Server, error) {
 	return s, nil
 }
 
-// TB is the part of testing.TB that Require needs.
-type TB interface {
-	fixture.TB
-	Context() context.Context
-	TempDir() string
-	Cleanup(func())
-}
-
 // Require runs a server for the duration of a test; see fixture.Require.
-func Require(t TB) *Server {
+func Require(t fixture.TB) *Server {
 	t.Helper()
 	s := fixture.Require(t, func() (*Server, error) { return Start(t.Context(), t.TempDir()) })
 	t.Cleanup(s.Close)
