@@ -3,7 +3,7 @@
 //
 //   - which package may import which (imports_test.go), so that the layers stay
 //     separate and each large dependency is used in one place;
-//   - that the replicated core is pure ([Impurities]): the same log must produce
+//   - that the replicated core is pure (pure_test.go): the same log must produce
 //     the same bytes on every node, so it must not use a clock, randomness, I/O,
 //     goroutines, or iteration in map order;
 //   - that other modules can name every type in the public API (exported_test.go);
@@ -15,6 +15,4 @@
 //   - that the message of a failing test has more than format verbs (messages_test.go);
 //   - that each rule in docs/contributing/spark-rules.md names the test that shows it
 //     (compatibility_test.go).
-//
-// Only tests and their support packages import this package.
 package lint
