@@ -5,7 +5,6 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -49,7 +48,7 @@ type Cluster struct {
 	*storetest.Cluster[*node.Node]
 	Mesos   *localmesos.Mesos // nil with Options.Master
 	Journal *Journal          // what has really run on the agents
-	History *History          // what the clients were told
+
 	// Loopback is the network on which everything listens. The faults of Cluster.Network affect only Raft's traffic on
 	// it.
 	Loopback   raftstore.Transport
@@ -57,6 +56,7 @@ type Cluster struct {
 	t          storetest.TB
 	opts       Options
 	nodes      []*Node // in the order of storetest.Cluster.Nodes
+	history    history
 	failpoints failpoints
 	log        logTail // shared by all nodes
 }
@@ -76,7 +76,7 @@ func InVirtualTime(t *testing.T, test func(t *testing.T)) {
 func New(t storetest.TB, opts Options) *Cluster {
 	t.Helper()
 	c := &Cluster{
-		t: t, opts: opts, History: &History{}, Journal: NewJournal(), Loopback: raftstore.TCP{},
+		t: t, opts: opts, Journal: NewJournal(), Loopback: raftstore.TCP{},
 	}
 	master, network := opts.Master, storetest.Options{TCP: true}
 	if master == "" {
@@ -136,17 +136,6 @@ func (c *Cluster) startMesos() {
 	})
 }
 
-// Serve starts a web server that the clients and agents can reach, and returns its URL.
-func (c *Cluster) Serve(handler http.HandlerFunc) string {
-	c.t.Helper()
-	listener, err := c.Loopback.Listen("127.0.0.1:0")
-	c.Must(err)
-	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
-	server.Start()
-	c.t.Cleanup(server.Close)
-	return server.URL
-}
-
 // Node returns the node at index i, counting from 0.
 func (c *Cluster) Node(i int) *Node { return c.nodes[i] }
 
@@ -167,9 +156,6 @@ func (c *Cluster) Leader() *Node {
 	leader := c.Cluster.Leader()
 	return c.nodes[slices.Index(c.Cluster.Nodes, leader)]
 }
-
-// Cut silently drops all packets between two nodes.
-func (c *Cluster) Cut(a, b *Node) { c.Network.Cut(a.Addr, b.Addr) }
 
 // Heal repairs all network faults, including those on the connections to Mesos.
 func (c *Cluster) Heal() {

@@ -13,7 +13,7 @@
 //   - Mesos itself, through the methods of Cluster.Mesos
 //
 // Drivers are functions that write a journal: which attempt ran, as which
-// process, and whether an earlier attempt was still running at that moment. Check
-// compares the journal, the replicated state and Mesos' view, and reports
-// contradictions.
+// process, and whether an earlier attempt was still running at that moment. The
+// package's own tests compare it with the replicated state, and with what the
+// clients were told; see check_test.go.
 package testcluster

@@ -16,7 +16,7 @@ import (
 type Program func(p *localmesos.Process, args []string) int
 
 // Journal stands in for the executables on the agents. It has the programs that tasks can run, and records each process
-// of a driver. That record is independent of the replicated state, so Cluster.Check can compare the two. A Journal is
+// of a driver. That record is independent of the replicated state, so a test can compare the two. A Journal is
 // safe for concurrent use.
 type Journal struct {
 	mu        sync.Mutex
@@ -29,7 +29,7 @@ type Journal struct {
 // Run is one process of a driver.
 type Run struct {
 	*localmesos.Process
-	Key    string // the driver's Submission.Key
+	Key    string // the driver's name
 	TaskID string
 	Killed bool // it was ended by a signal
 	// Overlap means that an earlier process of the same driver was still running when this one started.

@@ -10,8 +10,30 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// This file checks the replicated state against two independent records: the History of what the clients were told, and
+// This file checks the replicated state against two independent records: the history of what the clients were told, and
 // the Journal of what has run.
+
+// add records one submission with its response.
+func (h *history) add(s Submission, r Response) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.byKey == nil {
+		h.byKey = make(map[string]*keySummary)
+	}
+	summary := h.byKey[s.Key]
+	if summary == nil {
+		summary = &keySummary{ids: make(map[string]bool)}
+		h.byKey[s.Key] = summary
+	}
+	summary.requests++
+	summary.idempotent = summary.idempotent || s.IdempotencyKey != ""
+	switch r.Outcome {
+	case Acked:
+		summary.ids[r.SubmissionID] = true
+	case Unknown:
+		summary.unknown++
+	}
+}
 
 // CheckConsistent checks that all running nodes have byte-identical states, that Store.Verify finds no difference, and that
 // Check passes.
@@ -46,7 +68,9 @@ func (c *Cluster) checkSubmissions(v *fsm.View) error {
 		drivers[d.Name] = append(drivers[d.Name], d)
 		return true
 	})
-	for key, summary := range c.History.byKey() {
+	c.history.mu.Lock()
+	defer c.history.mu.Unlock()
+	for key, summary := range c.history.byKey {
 		for id := range summary.ids {
 			if _, found := v.Driver(id); !found {
 				errs = append(errs, fmt.Errorf("%s: acknowledged as %s, but lost", key, id))
@@ -79,7 +103,7 @@ func checkRuns(v *fsm.View, runs []Run, allowOverlaps bool) error {
 			errs = append(errs, fmt.Errorf("task %s (%s) ran, but belongs to no driver", r.TaskID, r.Key))
 			continue
 		}
-		if !hasAttempt(d, r.TaskID) {
+		if !slices.ContainsFunc(d.Attempts, func(a *fsm.Attempt) bool { return a.TaskID == r.TaskID }) {
 			errs = append(errs, fmt.Errorf("task %s ran without an intent", r.TaskID))
 		}
 	}
@@ -95,14 +119,4 @@ func checkRuns(v *fsm.View, runs []Run, allowOverlaps bool) error {
 		return true
 	})
 	return errors.Join(errs...)
-}
-
-// hasAttempt reports whether one of d's attempts has this task ID.
-func hasAttempt(d *fsm.Driver, task string) bool {
-	for _, a := range d.Attempts {
-		if a.TaskID == task {
-			return true
-		}
-	}
-	return false
 }

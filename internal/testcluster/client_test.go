@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"syscall"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
@@ -43,7 +44,7 @@ type Response struct {
 	Err error // why there was no usable response
 }
 
-// Submit makes one attempt to submit a driver to the node, and records it in Cluster.History.
+// Submit makes one attempt to submit a driver to the node, and records it in the cluster's history.
 func (n *Node) Submit(ctx context.Context, s Submission) Response {
 	props := map[string]string{
 		"spark.app.name": s.Key, "spark.mesos.dispatcher.command": s.Command,
@@ -59,7 +60,7 @@ func (n *Node) Submit(ctx context.Context, s Submission) Response {
 		return Response{Outcome: Refused, Err: err}
 	}
 	response := n.send(ctx, http.MethodPost, "/v1/submissions/create", body, s.IdempotencyKey)
-	n.c.History.add(Record{Node: n.ID, Submission: s, Response: response})
+	n.c.history.add(s, response)
 	return response
 }
 
@@ -175,4 +176,15 @@ func (c *Cluster) Kill(n *Node, id string) {
 	if response := n.Kill(c.Ctx(), id); response.Outcome != Acked {
 		c.t.Fatal(fmt.Sprintf("kill %s by %s: %+v", id, n.ID, response))
 	}
+}
+
+// Serve starts a web server that the clients and agents can reach, and returns its URL.
+func (c *Cluster) Serve(handler http.HandlerFunc) string {
+	c.t.Helper()
+	listener, err := c.Loopback.Listen("127.0.0.1:0")
+	c.Must(err)
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
+	server.Start()
+	c.t.Cleanup(server.Close)
+	return server.URL
 }
