@@ -155,7 +155,7 @@ func visitUnpaused(v *fsm.View, visit func(*fsm.Driver) bool) {
 	var cursors []*fsm.Driver // the last visited driver of each group
 	more := true
 	v.Groups(func(first *fsm.Driver, _ int) bool {
-		if !isPaused(v, first) {
+		if _, shown := v.Driver(first.ID); shown && !isPaused(v, first) { // Groups also has those that v hides
 			cursors = append(cursors, first)
 			more = visit(first)
 		}
