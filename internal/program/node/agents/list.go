@@ -179,6 +179,7 @@ func parseFilter(params url.Values) (f filter, err error) {
 
 // Agents returns a page of agents. params has the query parameters q, state, excluded, limit and cursor, and an error
 // means that one of them is invalid. A failure to reach the master is reported in the result's Problem instead.
+// Of the private jobs that query.CallerOf(ctx) may not see, it omits the names and the reasons for exclusions.
 func (l *List) Agents(ctx context.Context, params url.Values) (api.AgentList, error) {
 	f, err := parseFilter(params)
 	if err != nil {
@@ -228,8 +229,11 @@ func (l *List) Agents(ctx context.Context, params url.Values) (api.AgentList, er
 	}
 	// Drivers and executors come from the current state, and are only collected for the agents on this page.
 	usages := usageOfAgents(view, func(agent string) bool { return onPage[agent] })
+	caller := query.CallerOf(ctx)
+	seen := view.SeenBy(caller.User, caller.Role)
 	for i := range out.Agents {
 		usages[out.Agents[i].ID].fill(&out.Agents[i])
+		hidePrivateText(&out.Agents[i], seen)
 	}
 	normalize(out.Resources)
 	return out, nil

@@ -12,7 +12,10 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
@@ -124,6 +127,41 @@ func TestCallersShareOneRequestToTheMaster(t *testing.T) {
 			t.Error("the problem is still reported")
 		}
 	})
+}
+
+func TestOutsidersGetOnlyTheIDsAndAmountsOfPrivateJobs(t *testing.T) {
+	n := statefixture.New()
+	n.SetQuota(&fsm.Quota{Queue: "finance", AllowedUsers: []string{"ann"}, Private: true})
+	var apps api.AppList
+	for _, queue := range []string{"finance", "open"} {
+		driver := &fsmpb.SubmitDriver{IdPrefix: "d-", Name: "driver of " + queue, Queue: queue, User: "ann", Cores: 1}
+		n.Launch(n.Apply(fsm.NumberSubmitDriver, driver).DriverId, fsm.TaskRunning)
+		n.Apply(fsm.NumberHostApp, &fsmpb.HostApp{
+			App: &fsmpb.RegisterApp{AppId: queue, FrameworkId: queue}, FailoverTimeoutMs: 1000, FineGrained: true,
+			RegisteredBy: "ann", Queue: queue,
+		})
+		subscribed := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: queue}
+		n.Apply(fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: queue, Event: subscribed})
+		n.Apply(fsm.NumberLaunchTasks, &fsmpb.LaunchTasks{
+			AppId: queue, Launches: []*fsmpb.ExecutorLaunch{{AgentId: "a", Host: "h", Cpus: 1, Name: "task of " + queue}},
+			Executors: []*fsm.AgentExecutor{{AgentId: "a", Host: "h", Cpus: 1, MemMib: 512}},
+		})
+		apps.Applications = append(apps.Applications, api.AppStatus{
+			ID: queue, State: api.AppRunning, Exclusions: []api.AppExclusion{{AgentID: "a", Reason: "exclusion of " + queue}},
+		})
+	}
+	m := &master{agents: []operator.Agent{{ID: "a", Host: "h", State: operator.Active}}}
+	l := New(Config{Fetch: m.ask, View: n.State.View, Apps: func(*fsm.View) api.AppList { return apps }, Clock: time.Now})
+	defer l.Stop()
+	seenBy := func(c query.Caller) string {
+		return fmt.Sprintf("%+v", assert.Must(l.Agents(query.WithCaller(t.Context(), c), nil)).Agents)
+	}
+	all := seenBy(query.Caller{User: "ann", Role: fsm.RoleRead})
+	assert.Contains(t, all, "driver of finance", "task of finance", "exclusion of finance")
+	assert.Equal(t, "an operator's list", seenBy(query.Caller{User: "root", Role: fsm.RoleOperate}), all)
+	want := strings.NewReplacer("driver of finance", "", "task of finance", "", "exclusion of finance", "").Replace(all)
+	assert.Equal(t, "an outsider's list", seenBy(query.Caller{User: "bob", Role: fsm.RoleSubmit}), want)
+	assert.Equal(t, "the list without a caller", fmt.Sprintf("%+v", l.must(t, "").Agents), want)
 }
 
 func TestAgentsComeFromTheLogIfTheMasterNeverAnswered(t *testing.T) {

@@ -87,6 +87,28 @@ func (u *usage) fill(a *api.Agent) {
 	a.Executors = u.executors
 }
 
+// hidePrivateText leaves only the IDs, states and amounts of the jobs on a that the view seen hides.
+func hidePrivateText(a *api.Agent, seen *fsm.View) {
+	if seen == seen.Whole() {
+		return
+	}
+	for i := range a.Drivers {
+		if _, shown := seen.Driver(a.Drivers[i].ID); !shown {
+			a.Drivers[i].Name = ""
+		}
+	}
+	for i := range a.Executors {
+		if _, shown := seen.App(a.Executors[i].App); !shown {
+			a.Executors[i].Name = ""
+		}
+	}
+	for i := range a.Exclusions {
+		if _, shown := seen.App(a.Exclusions[i].App); !shown {
+			a.Exclusions[i].Reason = ""
+		}
+	}
+}
+
 // exclusions returns the exclusions of the running applications, by agent ID and by host name in lower case. Each
 // exclusion is in only one of the maps.
 func (l *List) exclusions(v *fsm.View) (byAgent, byHost map[string][]api.HostExclusion) {
