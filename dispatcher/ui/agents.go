@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
@@ -103,7 +104,7 @@ func (pr *pageRequest) agentsPage() (any, error) {
 	for _, name := range []string{"q", "state", "excluded", "cursor"} {
 		listParams[name] = params[name]
 	}
-	list, err := pr.cfg.Agents(pr.req.Context(), listParams)
+	list, err := pr.cfg.Agents(query.WithCaller(pr.req.Context(), pr.callerOf(pr.req)), listParams)
 	if err != nil {
 		return nil, &pageError{Status: http.StatusBadRequest, Text: "Invalid filter: " + err.Error() + ".",
 			Link: "agents", LinkTo: "All agents"}
@@ -247,9 +248,15 @@ func (pr *pageRequest) agentRow(a *api.Agent, onlyMatch bool) agentRow {
 	return r
 }
 
-// taskLink returns the link to a driver's page, or to an executor's output on the page of its application.
+// taskLink returns the link to a driver's page, or to an executor's output on the page of its application. A hidden
+// job gets only its ID.
 func (pr *pageRequest) taskLink(t *api.AgentTask) taskLink {
-	if t.App == "" {
+	switch {
+	case t.App == "" && pr.hidesDriver(t.ID):
+		return taskLink{Text: t.ID, State: t.State}
+	case pr.hidesApp(t.App):
+		return taskLink{Text: t.App + " / " + t.ID, State: t.State}
+	case t.App == "":
 		name := t.Name
 		if d, found := pr.view.Driver(t.ID); found {
 			name = pr.nameOf(d)
@@ -271,6 +278,10 @@ func (pr *pageRequest) fillNotes(r *agentRow) {
 		r.Notes = append(r.Notes, agentNote{Text: wording.Maintenance(m, pr.cfg.Clock().In(pr.cfg.Location), dateFormat)})
 	}
 	for _, x := range r.Exclusions {
+		if pr.hidesApp(x.App) {
+			r.Notes = append(r.Notes, agentNote{Text: "excluded by " + x.App})
+			continue
+		}
 		text := ": " + x.Reason
 		if x.Until != nil {
 			text = " until " + pr.timeAt(x.Until.UnixMilli()).Text + text

@@ -19,7 +19,8 @@ import (
 // This file builds the list of applications in client mode, and the page of one application with its executors. Neither
 // has a pager: all rows are sorted, and the first maxAppRows are shown.
 
-// Applications provides the applications in client mode that the nodes host. *host.Host implements it.
+// Applications provides the applications in client mode that the nodes host. *host.Host implements it. The pages
+// leave out those of private queues themselves, even if an implementation ignores its view.
 type Applications interface {
 	// App returns the status of one application.
 	App(v *fsm.View, id string) (api.AppStatus, error)
@@ -54,7 +55,7 @@ func (pr *pageRequest) appsPage() (any, error) {
 	all := pr.cfg.Applications.Apps(pr.view).Applications
 	text := strings.ToLower(strings.TrimSpace(body.Query))
 	all = slices.DeleteFunc(all, func(a api.AppStatus) bool {
-		return !strings.Contains(strings.ToLower(pr.searchableText(&a)), text)
+		return pr.hidesApp(a.ID) || !strings.Contains(strings.ToLower(pr.searchableText(&a)), text)
 	})
 	slices.Reverse(all) // latest first
 	slices.SortStableFunc(all, func(a, b api.AppStatus) int { return appSortKey(&a) - appSortKey(&b) })
@@ -91,7 +92,7 @@ func (pr *pageRequest) sortAndTruncate(t *rowTable, tableID string) {
 // search could be used to guess them.
 func (pr *pageRequest) searchableText(a *api.AppStatus) string {
 	texts := []string{a.ID, a.Name, a.User, a.RegisteredBy}
-	if stored, found := pr.view.App(a.ID); found && pr.caller().MayChangeApp(stored) {
+	if stored, found := pr.view.App(a.ID); found && pr.callerOf(pr.req).MayChangeApp(stored) {
 		texts = append(texts, query.Redact(stored.Name), query.Redact(stored.RegisteredBy))
 	}
 	return strings.Join(texts, "\n")
@@ -157,7 +158,7 @@ func (pr *pageRequest) appPage() (any, error) {
 	notFound := &pageError{Status: http.StatusNotFound, Text: "Cannot find application " + wording.Truncate(id),
 		Link: "apps", LinkTo: "All applications",
 		Hint: "It was never registered, this node has not applied it yet, or it ended so long ago that it is no longer kept."}
-	if pr.cfg.Applications == nil {
+	if pr.cfg.Applications == nil || pr.hidesApp(id) {
 		return nil, notFound
 	}
 	a, err := pr.cfg.Applications.App(pr.view, id)

@@ -20,7 +20,7 @@ func TestVisitorsOfReadOnlyPagesNeedCredentialsToFindSecrets(t *testing.T) {
 	}{{"", true, true}, {"", false, false}, {"ann", false, true}} {
 		ctx := query.WithCaller(t.Context(), query.Caller{User: c.user, Role: fsm.RoleOperate})
 		v := &pageRequest{Pages: &Pages{cfg: Config{Actions: c.actions}}, req: httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil)}
-		if got := v.caller().MayChange(&fsm.Driver{}); got != c.want {
+		if got := v.callerOf(v.req).MayChange(&fsm.Driver{}); got != c.want {
 			t.Errorf("user %q, actions %t: got %t, want %t", c.user, c.actions, got, c.want)
 		}
 	}

@@ -48,4 +48,7 @@
 // get only those that their role and ownership allow. All text from submissions goes through html/template,
 // and the Content-Security-Policy forbids inline code and other hosts. The pages work without JavaScript,
 // and behind a reverse proxy under any path.
+//
+// The jobs of a private queue are shown only to its members, their owners and operators, but totals include them.
+// Only rest.Server.GuardReads and GuardLivePages identify visitors, so without them, nobody sees such jobs.
 package ui

@@ -57,7 +57,7 @@ func (pr *pageRequest) driversPage() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	q.Caller = pr.caller()
+	q.Caller = pr.callerOf(pr.req)
 	pr.search = q.Text
 	if q.Stuck != nil {
 		*q.Stuck = pr.stuckCriteria()

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
@@ -55,6 +56,10 @@ func (p *Pages) serveLive(w http.ResponseWriter, r *http.Request) {
 	h.Set("X-Accel-Buffering", "no") // keeps proxies from buffering events
 	rc := http.NewResponseController(w)
 	watcher := newChangeWatcher(p.source.Feed(), r)
+	isShown := func(c *fsm.Change) bool { // asks each time, because the visitor may lose the right
+		v, err := p.viewFor(r, dispatcher.Stale)
+		return err == nil && v.ShowsChange(c)
+	}
 	send := func(text string) bool {
 		_ = rc.SetWriteDeadline(time.Now().Add(writeTimeout)) // fails in tests without a connection
 		_, err := fmt.Fprint(w, text)
@@ -76,7 +81,7 @@ func (p *Pages) serveLive(w http.ResponseWriter, r *http.Request) {
 	ticks := time.NewTicker(healthCheckInterval)
 	defer ticks.Stop()
 	for {
-		changed, wake := watcher.poll()
+		changed, wake := watcher.poll(isShown)
 		if current := p.healthFingerprint(r); current != lastHealth || time.Since(lastSent) > maxInterval {
 			lastHealth, changed = current, true
 		}
@@ -140,8 +145,9 @@ func newChangeWatcher(feed *fsm.Feed, r *http.Request) *changeWatcher {
 }
 
 // poll reports whether a relevant change has happened since the last call. Changes that the feed no longer has count as
-// relevant. wake is closed at the next change. It is nil if poll found any changes, relevant or not.
-func (w *changeWatcher) poll() (changed bool, wake <-chan struct{}) {
+// relevant, and so do those of quotas, which may hide the subject. Changes to the subject count only if isShown says so.
+// wake is closed at the next change. It is nil if poll found any changes, relevant or not.
+func (w *changeWatcher) poll(isShown func(*fsm.Change) bool) (changed bool, wake <-chan struct{}) {
 	limit := 0
 	if w.subject == "" {
 		limit = 1 // any change will do
@@ -153,7 +159,8 @@ func (w *changeWatcher) poll() (changed bool, wake <-chan struct{}) {
 	}
 	changed = lost
 	for i := range changes {
-		changed = changed || w.subject == "" || changes[i].ID == w.subject
+		c := &changes[i]
+		changed = changed || w.subject == "" || c.Kind == fsm.ChangeQuota || (c.ID == w.subject && isShown(c))
 	}
 	if lost || len(changes) > 0 {
 		wake = nil

@@ -54,7 +54,7 @@ type welcome struct {
 // overviewPage builds the first page. A stuck driver is listed only in the section of stuck drivers, although the total
 // of the launched or the queued ones includes it.
 func (pr *pageRequest) overviewPage() (any, error) {
-	problems := query.FindProblemDrivers(pr.view, pr.stuckCriteria())
+	problems := query.FindProblemDrivers(pr.view.Whole(), pr.stuckCriteria())
 	stuck := make(map[string]bool, len(problems.Stuck))
 	stuckInQueue := 0
 	for _, d := range problems.Stuck {
@@ -76,7 +76,7 @@ func (pr *pageRequest) overviewPage() (any, error) {
 	}
 	formatTotal := func(n int) string { return formatCount(n, problems.Truncated) }
 	counts := pr.view.Counts()
-	groups, ungrouped := pr.causeGroups(query.GroupByCause(problems.Failing, query.FailureCause), problems.Truncated)
+	groups, ungrouped := pr.causeGroups(query.GroupByCause(pr.withoutHidden(problems.Failing), query.FailureCause), problems.Truncated)
 	numResubmitted := countResubmitted(problems.Failing)
 	failing := pr.section("failing", "Failing Drivers", formatTotal(len(problems.Failing)-numResubmitted),
 		ungrouped[:min(len(ungrouped), failingRows)], listLinkForStates(isFailure))
@@ -85,9 +85,10 @@ func (pr *pageRequest) overviewPage() (any, error) {
 	}
 	failing.Groups = groups[:min(len(groups), failingGroups)]
 	failing.Complete = len(groups) <= failingGroups && len(ungrouped) <= failingRows && !problems.Truncated
+	shownStuck := pr.withoutHidden(problems.Stuck)
 	body := overviewBody{Framework: pr.view.Framework(), Sections: []section{
 		failing,
-		pr.section("stuck", "Stuck Drivers", formatTotal(len(problems.Stuck)), problems.Stuck[:min(len(problems.Stuck), overviewRows)],
+		pr.section("stuck", "Stuck Drivers", formatTotal(len(problems.Stuck)), shownStuck[:min(len(shownStuck), overviewRows)],
 			"drivers?stuck=true"),
 		pr.section("launched", "Launched Drivers", withCommas(counts.Active), firstRows(pr.view.Active),
 			listLinkForStates(fsm.DriverState.Active)).withStuckNote(len(stuck) - stuckInQueue),
@@ -226,7 +227,7 @@ func (c *tallyCache) get(view *fsm.View, now time.Time) *tally {
 
 // results returns the shares of the retained drivers that succeeded, failed and were killed.
 func (pr *pageRequest) results() results {
-	t := pr.tallies.get(pr.view, pr.cfg.Clock())
+	t := pr.tallies.get(pr.view.Whole(), pr.cfg.Clock())
 	part := func(name, class string, n int, link string) share {
 		return share{Name: name, Class: class, Amount: withCommas(n), Link: pr.root() + link, value: float64(n)}
 	}

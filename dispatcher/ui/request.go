@@ -30,7 +30,7 @@ type pageRequest struct {
 
 	// Set by loadState.
 	consistency dispatcher.Consistency
-	view        *fsm.View // nil if the state could not be read
+	view        *fsm.View // as the visitor may see it; nil if the state could not be read
 	cluster     api.Cluster
 
 	// Set while the body is built.
@@ -90,11 +90,10 @@ func (p *Pages) pageHandler(name string, build func(*pageRequest) (any, error)) 
 // stale view first, so that the layout of an error page can still show the cluster's health if the parameters are
 // invalid or there is no leader.
 func (pr *pageRequest) loadState() (err error) {
-	ctx := pr.req.Context()
-	if pr.view, err = pr.source.View(ctx, dispatcher.Stale); err != nil {
+	if pr.view, err = pr.viewFor(pr.req, dispatcher.Stale); err != nil {
 		return err
 	}
-	if pr.cluster, err = pr.source.Cluster(ctx); err != nil {
+	if pr.cluster, err = pr.source.Cluster(pr.req.Context()); err != nil {
 		return err
 	}
 	parameters, err := query.ParseParameters(pr.req.URL.RawQuery)
@@ -112,7 +111,7 @@ func (pr *pageRequest) loadState() (err error) {
 		return &pageError{Status: http.StatusBadRequest,
 			Text: "consistency must be 'linearizable' or 'stale', not '" + wording.Truncate(consistency) + "'"}
 	}
-	fresh, err := pr.source.View(ctx, dispatcher.Linearizable)
+	fresh, err := pr.viewFor(pr.req, dispatcher.Linearizable)
 	if err != nil {
 		pr.consistency = dispatcher.Stale
 		return &pageError{
@@ -124,17 +123,6 @@ func (pr *pageRequest) loadState() (err error) {
 	}
 	pr.view = fresh
 	return nil
-}
-
-// caller returns the visitor whose rights decide whether a search may match redacted text. Without Config.Actions, the
-// pages may be open to visitors who cannot reach the REST port, so a visitor without credentials gets no rights. See
-// actor for the rights that decide about buttons.
-func (pr *pageRequest) caller() query.Caller {
-	c := query.CallerOf(pr.req.Context())
-	if c.User == "" && !pr.cfg.Actions {
-		return query.Caller{}
-	}
-	return c
 }
 
 // toPageError converts any error into one that can be rendered. It logs unexpected errors.
@@ -170,7 +158,8 @@ type layoutData struct {
 	HasApps bool              // this node hosts applications
 	Runs    bool              // there are schedules
 	Agents  bool              // this node lists agents
-	Login   string            // link for visitors who get more buttons if they log in
+	Login   string            // link for visitors who get more if they log in
+	Private bool              // some queue is hidden from the visitor
 	Orders  map[string]string // the sort parameters, which a search keeps
 	Alerts  []alert
 	Health  health
@@ -200,11 +189,11 @@ func (pr *pageRequest) layoutData(name string, body any) layoutData {
 	now := pr.cfg.Clock().In(pr.cfg.Location)
 	data := layoutData{
 		Name: name, Title: pr.title, Root: pr.root(), Search: pr.search,
-		HasApps: pr.cfg.Applications != nil, Agents: pr.cfg.Agents != nil, Body: body,
+		HasApps: pr.cfg.Applications != nil, Agents: pr.cfg.Agents != nil, Private: pr.hidesQueues(), Body: body,
 		Foot:  footer{Version: pr.cfg.Version, Zone: now.Format("MST (UTC-07:00)")},
 		Style: staticURL("style.css"), Icon: staticURL("icon.svg"), Live: pr.liveUpdates(), Orders: pr.sortParams(),
 	}
-	if pr.cfg.Actions && pr.actor().User == "" && !pr.mayOperate() {
+	if pr.loginGivesMore() {
 		data.Login = pr.loginLink()
 	}
 	if pr.view == nil {
@@ -229,7 +218,7 @@ func (pr *pageRequest) layoutData(name string, body any) layoutData {
 var compressors = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
 
 // writeResponse writes content, compressed if the client accepts that, because open pages refresh often. Pages contain
-// no secrets that the compressed length could reveal.
+// no credentials that the compressed length could reveal.
 func writeResponse(w http.ResponseWriter, r *http.Request, status int, content []byte) {
 	h := w.Header()
 	h.Set("Vary", "Accept-Encoding")

@@ -41,6 +41,7 @@ type timelineBody struct {
 	Parts          []timelinePart
 	Bars           []driverBar
 	Total          int // number of drivers in this period
+	Visible        int // number of those that the visitor may see
 
 	// These fields explain why the timeline may be incomplete.
 	Deleted   uint64    // at most this many drivers are missing
@@ -104,7 +105,10 @@ func (pr *pageRequest) timelinePage() (any, error) {
 		if d.AttemptsForgotten > 0 {
 			body.Shortened++
 		}
-		ranked.add(c)
+		if !pr.hidesDriver(d.ID) {
+			body.Visible++
+			ranked.add(c)
+		}
 	})
 	deleted, since := pr.deletedSince(begin)
 	body.Deleted, body.Since = deleted, pr.timeAt(since)
@@ -130,7 +134,7 @@ func (pr *pageRequest) timelinePage() (any, error) {
 	return body, nil
 }
 
-// eachDriverIn visits the drivers that existed in a period.
+// eachDriverIn visits the drivers that existed in a period, including the hidden ones.
 func (pr *pageRequest) eachDriverIn(p period, visit func(*fsm.Driver)) {
 	begin, end := p.bounds()
 	visitIfSubmitted := func(d *fsm.Driver) bool {
@@ -139,10 +143,11 @@ func (pr *pageRequest) eachDriverIn(p period, visit func(*fsm.Driver)) {
 		}
 		return true
 	}
-	pr.view.Waiting(visitIfSubmitted)
-	pr.view.Retrying(visitIfSubmitted)
-	pr.view.Active(visitIfSubmitted)
-	pr.view.Finished(func(d *fsm.Driver) bool {
+	whole := pr.view.Whole()
+	whole.Waiting(visitIfSubmitted)
+	whole.Retrying(visitIfSubmitted)
+	whole.Active(visitIfSubmitted)
+	whole.Finished(func(d *fsm.Driver) bool {
 		// Finished drivers come latest first, but their times are from different clocks. So keep going until a driver
 		// is older than the period by more than the clocks can differ.
 		if d.FinishedMs < begin {
@@ -165,7 +170,7 @@ func (pr *pageRequest) deletedSince(begin int64) (n uint64, completeSince int64)
 			n, completeSince = n+nextSeq-seq, max(completeSince, laterMs)
 		}
 	}
-	pr.view.Finished(func(d *fsm.Driver) bool {
+	pr.view.Whole().Finished(func(d *fsm.Driver) bool {
 		countGap(d.FinishSeq)
 		nextSeq, laterMs = d.FinishSeq-1, d.FinishedMs
 		return laterMs >= begin
@@ -305,12 +310,12 @@ func roundDown(t time.Time, unit time.Duration) time.Time {
 func (pr *pageRequest) historyExtent() (first, last int64) {
 	now := pr.cfg.Clock().UnixMilli()
 	first, last = now, now
-	pr.view.After(0, func(d *fsm.Driver) bool {
+	pr.view.Whole().After(0, func(d *fsm.Driver) bool {
 		first = d.SubmittedMs
 		return false
 	})
 	if c := pr.view.Counts(); c.Waiting+c.Retrying+c.Active == 0 {
-		pr.view.Finished(func(d *fsm.Driver) bool {
+		pr.view.Whole().Finished(func(d *fsm.Driver) bool {
 			last = d.FinishedMs
 			return false
 		})

@@ -1,0 +1,65 @@
+package ui
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+)
+
+// The pages read the state only through viewFor, so they lack the private jobs that their visitor may not see. Totals are
+// not secret, and come from View.Whole. So must anything that visitors share in a cache.
+
+// viewFor returns the state as the visitor who has sent r may see it.
+func (p *Pages) viewFor(r *http.Request, c dispatcher.Consistency) (*fsm.View, error) {
+	v, err := p.source.View(r.Context(), c)
+	if err != nil {
+		return nil, err
+	}
+	visitor := p.callerOf(r)
+	return v.SeenBy(visitor.User, visitor.Role), nil
+}
+
+// callerOf returns the visitor whose rights decide which private jobs a page shows, and whether a search may match redacted
+// text. Without Config.Actions, the pages may be open to visitors who cannot reach the REST port, so a visitor without
+// credentials gets no rights. See actor for the rights that decide about buttons.
+func (p *Pages) callerOf(r *http.Request) query.Caller {
+	c := query.CallerOf(r.Context())
+	if c.User == "" && !p.cfg.Actions {
+		return query.Caller{}
+	}
+	return c
+}
+
+// hidesQueues reports whether some queue is hidden from the visitor.
+func (pr *pageRequest) hidesQueues() bool { return pr.view != nil && pr.view != pr.view.Whole() }
+
+// hidesDriver reports whether the driver with this ID exists, but is hidden from the visitor.
+func (pr *pageRequest) hidesDriver(id string) bool { return isHidden(pr, (*fsm.View).Driver, id) }
+
+// hidesApp is like hidesDriver, for an application.
+func (pr *pageRequest) hidesApp(id string) bool { return isHidden(pr, (*fsm.View).App, id) }
+
+// isHidden reports whether find succeeds only in the whole state.
+func isHidden[J any](pr *pageRequest, find func(*fsm.View, string) (J, bool), id string) bool {
+	if !pr.hidesQueues() {
+		return false
+	}
+	_, exists := find(pr.view.Whole(), id)
+	_, shown := find(pr.view, id)
+	return exists && !shown
+}
+
+// withoutHidden returns those of the drivers that the visitor may see.
+func (pr *pageRequest) withoutHidden(drivers []*fsm.Driver) []*fsm.Driver {
+	return slices.DeleteFunc(slices.Clone(drivers), func(d *fsm.Driver) bool { return pr.hidesDriver(d.ID) })
+}
+
+// loginGivesMore reports whether the visitor has not logged in, and might get more buttons or see more jobs by doing so.
+func (pr *pageRequest) loginGivesMore() bool {
+	c := query.CallerOf(pr.req.Context())
+	mayLogIn := query.HasCaller(pr.req.Context()) && c.User == "" && !c.Role.Includes(fsm.RoleOperate)
+	return mayLogIn && (pr.cfg.Actions || pr.hidesQueues())
+}

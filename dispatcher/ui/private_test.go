@@ -1,0 +1,289 @@
+package ui
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/agents"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
+)
+
+// marker is in every text of the private jobs.
+const marker = "takeover"
+
+// privateTargets has the addresses that are tested for each route. Each either shows the marker to insiders, or shows it
+// to nobody. {STATE} stands for the private driver in that state.
+var privateTargets = map[string]struct{ revealing, neutral []string }{
+	"/{$}": {revealing: []string{"/", "/?consistency=linearizable"}},
+	"/drivers": {revealing: []string{
+		"/drivers", "/drivers?consistency=linearizable", "/drivers?q=takeo", "/drivers?q={RUNNING}", "/drivers?queue=finance",
+		"/drivers?user=olga", "/drivers?stuck=true", "/drivers?state=QUEUED", "/drivers?state=RUNNING&state=RETRYING",
+		"/drivers?state=FAILED&state=RETRYING", "/drivers?state=FAILED&group=none", "/drivers?after=1", "/drivers?before=99",
+	}},
+	"/driver":        {revealing: []string{"/driver?id={QUEUED}", "/driver?id={RUNNING}", "/driver?id={FAILED}", "/driver?id={KILLED}"}},
+	"/driver/{$}":    {revealing: []string{"/driver/?id={RETRYING}"}},
+	"/driver/{id}":   {revealing: []string{"/driver/{FAILED}"}},
+	"/timeline":      {revealing: []string{"/timeline"}},
+	"/schedules":     {revealing: []string{"/schedules", "/schedules?q=takeo", "/schedules?problems=true"}},
+	"/schedule":      {revealing: []string{"/schedule?id=closing"}},
+	"/apps":          {revealing: []string{"/apps", "/apps?q=takeo"}},
+	"/app":           {revealing: []string{"/app?id=session", "/app?id=session&executor=0"}},
+	"/queues":        {neutral: []string{"/queues"}},
+	"/agents":        {revealing: []string{"/agents", "/agents?excluded=true"}},
+	"/cluster":       {revealing: []string{"/cluster"}},
+	"/live":          {neutral: []string{"/live?since=1", "/live?since=1&about={FAILED}"}},
+	"/static/{file}": {neutral: []string{"/static/style.css"}},
+	"/":              {neutral: []string{"/nothing"}},
+}
+
+var (
+	member = query.Caller{User: "ann", Role: fsm.RoleRead}
+	// insiders are a member, the jobs' owner, who is no longer a member, and an operator.
+	insiders = []query.Caller{member, {User: "olga", Role: fsm.RoleSubmit}, {User: "root", Role: fsm.RoleOperate}}
+	outsider = query.Caller{User: "bob", Role: fsm.RoleSubmit}
+	// outsiders include a visitor without credentials, and one from a trusted network.
+	outsiders = []query.Caller{outsider, {}, {Role: fsm.RoleSubmit}}
+)
+
+// visitedBy returns the pages as they are served behind the guard.
+func visitedBy(c query.Caller, p *Pages) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(query.WithCaller(r.Context(), c), 3*time.Second) // ends a stream
+		defer cancel()
+		p.ServeHTTP(w, r.WithContext(ctx))
+	})
+}
+
+// allow makes the queue finance private, with these members.
+func (b *backend) allow(users ...string) {
+	b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance", AllowedUsers: users, Private: true}})
+}
+
+// privateJobs fills a private queue with drivers, a schedule and an application. It returns the configuration of pages that
+// show them all, and a replacer for {STATE}.
+func (b *backend) privateJobs() (Config, *strings.Replacer) {
+	b.allow("ann", "olga")
+	b.user, b.waiting = "olga", &api.Placement{Reason: "0 of 1 agents have rack:" + marker}
+	d := &launch.Description{
+		Name: marker, AppResource: marker + ".jar", MainClass: "org." + marker, Args: []string{marker}, Constraints: "rack:" + marker,
+		Environment: []launch.KV{{Key: "DEAL", Value: marker}}, Properties: []launch.KV{{Key: query.LabelsKey, Value: "deal:" + marker}},
+		ClientSparkVersion: marker, Cores: 1, MemoryMiB: 1024, Queue: "finance",
+	}
+	fail := func(id string) string {
+		task := b.launch(id)
+		b.report(task, fsm.TaskFailed, marker, 0)
+		b.apply(fsm.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task, Failure: &fsm.Failure{Reason: marker, Stderr: marker}})
+		return id
+	}
+	queued, running := b.submit(d), b.submit(d)
+	killed, failed := b.submit(d), fail(b.submit(d))
+	b.report(b.launch(running), fsm.TaskRunning, marker, -1)
+	b.apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: killed, Reason: marker, User: "olga"})
+	d.Supervise = true
+	retrying := fail(b.submit(d))
+
+	b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{SubmissionChange: marker, Schedule: &fsmpb.Schedule{
+		Name: "closing", Cron: "@daily", Timezone: "UTC", Overlap: fsm.OverlapForbid, Keep: 10, User: "olga",
+		Driver: &fsmpb.SubmitDriver{
+			Name: marker, Queue: "finance", Cores: 1, MemMib: 1024, User: "olga", Spec: assert.Must(dispatcher.EncodeSpec(d)),
+		},
+	}})
+	fail(b.apply(fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: "closing", Kind: string(fsm.RunBackfill), TimesMs: []int64{1000}}).DriverId)
+	b.apply(fsm.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "closing", Paused: true, Note: marker, User: "olga"})
+
+	b.apply(fsm.NumberHostApp, &fsmpb.HostApp{
+		App: &fsmpb.RegisterApp{AppId: "session", Name: marker, FrameworkId: "fw"}, FailoverTimeoutMs: 1000,
+		RegisteredBy: "olga", Queue: "finance",
+	})
+	// These applications ignore the view, as those of another program might.
+	apps := hosted{
+		apps: []api.AppStatus{{
+			ID: "session", Name: marker, State: api.AppRunning, Problem: marker,
+			Exclusions: []api.AppExclusion{{AgentID: testAgent, Reason: marker}},
+		}},
+		executors: []api.AppExecutor{{ID: "0", State: "FAILED", Reason: marker}},
+	}
+	list := agents.New(agents.Config{
+		Fetch: func(context.Context) ([]operator.Agent, error) {
+			used := []operator.Resource{{Name: "cpus", Role: "*", Total: 4, Used: 1}}
+			return []operator.Agent{{ID: testAgent, Host: "agent-0.example", State: operator.Active, Resources: used}}, nil
+		},
+		View: b.state.View, Apps: apps.Apps, Clock: time.Now,
+	})
+	b.t.Cleanup(list.Stop)
+	b.allow("ann")
+	b.nowMs += 6 * time.Minute.Milliseconds() // the queued driver is now stuck
+
+	cfg := testConfig()
+	cfg.Actions, cfg.AppAndQueueActions = true, true
+	cfg.Applications, cfg.Agents = apps, list.Agents
+	return cfg, strings.NewReplacer("{QUEUED}", queued, "{RUNNING}", running, "{KILLED}", killed, "{FAILED}", failed, "{RETRYING}", retrying)
+}
+
+func TestEveryPageIsTestedForPrivateJobs(t *testing.T) {
+	p := newBackend(t).pages(testConfig())
+	// A ServeMux cannot list its patterns, so they are taken from the source.
+	var routes [][]string
+	for _, file := range assert.Must(os.ReadDir(".")) {
+		if name := file.Name(); strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go") {
+			source := string(assert.Must(os.ReadFile(name)))
+			routes = append(routes, regexp.MustCompile(`mux\.Handle(?:Func)?\("?([^",]*)`).FindAllStringSubmatch(source, -1)...)
+		}
+	}
+	assert.Equal(t, "the number of routes", len(routes), len(privateTargets))
+	for _, route := range routes {
+		targets := append(privateTargets[route[1]].revealing, privateTargets[route[1]].neutral...)
+		if len(targets) == 0 {
+			t.Errorf("add %q to privateTargets", route[1])
+		}
+		for _, target := range targets {
+			_, pattern := p.mux.Handler(httptest.NewRequest(http.MethodGet, target, nil))
+			assert.Equal(t, "the route of "+target, pattern, route[1])
+		}
+	}
+}
+
+func TestPagesShowPrivateJobsOnlyToMembersOwnersAndOperators(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBackend(t)
+		cfg, ids := b.privateJobs()
+		p := b.pages(cfg)
+		check := func(who string, h http.Handler, target string, want bool) {
+			if _, page := get(t, h, ids.Replace(target)); strings.Contains(page, marker) != want {
+				t.Errorf("%s shows private text to %s: %t, want %t", target, who, !want, want)
+			}
+		}
+		for _, targets := range privateTargets { //lint:ordered the checks are independent
+			for i, target := range append(targets.revealing, targets.neutral...) {
+				for _, c := range insiders { // first, so that they fill the caches
+					check(fmt.Sprint(c), visitedBy(c, p), target, i < len(targets.revealing))
+				}
+				for _, c := range outsiders {
+					check(fmt.Sprint(c), visitedBy(c, p), target, false)
+				}
+			}
+			for _, target := range targets.revealing {
+				check("a visitor of unguarded pages", p, target, false)
+			}
+		}
+
+		// A node without authentication treats everybody as an operator, but not on a port that is more open than its REST port.
+		cfg.Actions = false
+		for _, target := range []string{"/drivers", "/agents"} {
+			check("a visitor of read-only pages", visitedBy(query.Caller{Role: fsm.RoleOperate}, b.pages(cfg)), target, false)
+		}
+	})
+}
+
+func TestAScheduleThatLeavesAPrivateQueueRevealsNoEarlierRuns(t *testing.T) {
+	b := newBackend(t)
+	cfg, _ := b.privateJobs()
+	b.allow("ann", "olga")
+	b.apply(fsm.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "closing", User: "olga"})
+	run := b.apply(fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: "closing", TimesMs: []int64{b.nowMs}})
+	b.report(b.launch(run.DriverId), fsm.TaskFailed, marker, 0)
+	old, _ := b.state.View().Schedule("closing")
+	b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Revision: old.Revision, SubmissionChange: marker, Schedule: &fsmpb.Schedule{
+		Name: "closing", Cron: "@daily", Timezone: "UTC", Overlap: fsm.OverlapForbid, Keep: 10, User: "olga",
+		Driver: &fsmpb.SubmitDriver{Cores: 1, MemMib: 1024, User: "olga", Spec: assert.Must(dispatcher.EncodeSpec(description("open")))},
+	}})
+	p := b.pages(cfg)
+	for _, target := range []string{"/", "/schedules", "/schedule?id=closing", "/cluster"} {
+		assert.Contains(t, getOK(t, visitedBy(member, p), target), marker)
+		assert.NotContains(t, getOK(t, visitedBy(outsider, p), target), marker)
+	}
+}
+
+func TestThePageOfAPrivateJobIsThatOfAnUnknownOne(t *testing.T) {
+	b, empty := newBackend(t), newBackend(t)
+	cfg, ids := b.privateJobs()
+	empty.allow("ann")
+	emptyCfg := cfg
+	emptyCfg.Applications = hosted{}
+	for _, target := range []string{"/driver?id={FAILED}", "/driver/{QUEUED}", "/schedule?id=closing", "/app?id=session&executor=7"} {
+		code, page := get(t, visitedBy(outsider, b.pages(cfg)), ids.Replace(target))
+		_, unknown := get(t, visitedBy(outsider, empty.pages(emptyCfg)), ids.Replace(target))
+		assert.Equal(t, "the status of "+target, code, http.StatusNotFound)
+		assert.Equal(t, target, between(t, page, "<main", `class="reading"`), between(t, unknown, "<main", `class="reading"`))
+		assert.NotContains(t, page, "about=")
+	}
+}
+
+func TestTotalsIncludePrivateJobs(t *testing.T) {
+	b := newBackend(t)
+	cfg, ids := b.privateJobs()
+	p := b.pages(cfg)
+	inside, outside := visitedBy(member, p), visitedBy(outsider, p)
+	for _, part := range []struct{ target, from, to string }{
+		{"/", `class="counts"`, `aria-labelledby="`}, // includes the gauges and the results
+		{"/drivers", "<h1>", "</h1>"},
+		{"/timeline", "<h1>", "</section>"},
+		{"/queues", "<h1>", `class="reading"`},
+		{"/agents", "<h1>", "<table"},
+		{"/cluster", `id="limits"`, "</section>"},
+	} {
+		got, want := getOK(t, outside, part.target), getOK(t, inside, part.target)
+		assert.Equal(t, part.target, between(t, got, part.from, part.to), between(t, want, part.from, part.to))
+	}
+	overview := getOK(t, outside, "/")
+	assert.Contains(t, overview, "<b>3</b> failing", "<b>1</b> stuck", "Drivers in private queues are not listed.")
+	assert.NotContains(t, overview, "Show all")
+	assert.NotContains(t, getOK(t, outside, "/timeline"), "incomplete", "The 0 drivers")
+	assert.Contains(t, getOK(t, outside, "/apps"), "No applications to show.")
+	assert.Contains(t, getOK(t, outside, "/agents"), ids.Replace("<li>{RUNNING} <span"), "excluded by session<") // without dead links
+}
+
+func TestPagesSayThatTheyHideJobsAndOfferALogin(t *testing.T) {
+	const note, login = "Jobs in private queues", `href="./login?next=drivers">Log in`
+	b := newBackend(t)
+	p := b.pages(testConfig())
+	assert.NotContains(t, getOK(t, visitedBy(query.Caller{}, p), "/drivers"), note, login)
+	b.allow("ann")
+	assert.Contains(t, getOK(t, visitedBy(query.Caller{}, p), "/drivers"), note, login)
+	assert.NotContains(t, getOK(t, visitedBy(member, p), "/drivers"), note, login)
+	// Logging in would not help a user, nor a visitor of pages that have no guard or no authentication.
+	for _, h := range []http.Handler{visitedBy(outsider, p), p, visitedBy(query.Caller{Role: fsm.RoleOperate}, p)} {
+		assert.Contains(t, getOK(t, h, "/drivers"), note)
+		assert.NotContains(t, getOK(t, h, "/drivers"), login)
+	}
+}
+
+func TestALiveStreamEndsItsReportsWhenItsReaderLosesTheRight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBackend(t)
+		cfg, ids := b.privateJobs()
+		running := ids.Replace("{RUNNING}")
+		ctx, cancel := context.WithCancel(query.WithCaller(t.Context(), member))
+		defer cancel()
+		w := httptest.NewRecorder()
+		go b.pages(cfg).ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/live?about="+running, nil))
+		events := func() int {
+			time.Sleep(healthCheckInterval + time.Second/2)
+			synctest.Wait()
+			defer w.Body.Reset()
+			return strings.Count(w.Body.String(), "event: changed")
+		}
+		assert.Equal(t, "events at the start", events(), 0)
+		b.apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: running})
+		assert.Equal(t, "events for a member", events(), 1)
+		b.allow("joe")
+		assert.Equal(t, "events that make the page drop the driver", events(), 1)
+		b.report(fsm.TaskID(running, 0), fsm.TaskKilled, "", -1)
+		assert.Equal(t, "events for a former member", events(), 0)
+	})
+}
