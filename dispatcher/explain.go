@@ -253,6 +253,10 @@ func explainReplacing(v *fsm.View, d *fsm.Driver) string {
 	if len(old) == 0 { // the view is newer than d
 		return "the drivers that it replaces have just ended"
 	}
+	// Its id would tell the readers of d what that driver is called.
+	if queue := query.Queue(old[0]); queue != query.Queue(d) && v.Quota(queue, "").GetPrivate() {
+		return "it replaces a driver in a private queue, which has not ended yet"
+	}
 	reason := fmt.Sprintf("it replaces %s, which has not ended yet", old[0].ID)
 	if st := old[0].LastStatus(); st != nil && fsm.TaskState(st.State) == fsm.TaskUnreachable {
 		reason += " and whose agent is unreachable"
