@@ -104,6 +104,7 @@ func (pr *pageRequest) agentsPage() (any, error) {
 	for _, name := range []string{"q", "state", "excluded", "cursor"} {
 		listParams[name] = params[name]
 	}
+	// The list may be newer than pr.view, so it must hide private jobs too.
 	list, err := pr.cfg.Agents(query.WithCaller(pr.req.Context(), pr.callerOf(pr.req)), listParams)
 	if err != nil {
 		return nil, &pageError{Status: http.StatusBadRequest, Text: "Invalid filter: " + err.Error() + ".",

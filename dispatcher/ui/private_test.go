@@ -246,6 +246,7 @@ func TestTotalsIncludePrivateJobs(t *testing.T) {
 	assert.NotContains(t, getOK(t, outside, "/timeline"), "incomplete", "The 0 drivers")
 	assert.Contains(t, getOK(t, outside, "/apps"), "No applications to show.")
 	assert.Contains(t, getOK(t, outside, "/agents"), ids.Replace("<li>{RUNNING} <span"), "excluded by session<") // without dead links
+	assert.Contains(t, getOK(t, inside, "/agents"), "session</a>: "+marker)
 }
 
 func TestPagesSayThatTheyHideJobsAndOfferALogin(t *testing.T) {
