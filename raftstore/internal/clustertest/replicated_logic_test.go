@@ -361,6 +361,7 @@ func TestTheLastNodeAnnouncesItsVersionOnlyAfterItsReplay(t *testing.T) {
 		c.snapshot(c.Nodes[:2]...)
 		c.rollOut(forgetfulRelease, c.Nodes[:2]...)
 
+		c.Nodes[0].Lead() // without an election, the node whose replay hangs cannot become the leader
 		slowReplay = true
 		c.install(forgetfulRelease, last)
 		time.Sleep(2 * time.Second)
