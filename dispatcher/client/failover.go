@@ -89,8 +89,28 @@ func (fo *failover) next(ctx context.Context, err error) error {
 	if fo.pause(ctx) {
 		return nil
 	}
+	if i := slices.IndexFunc(round, needsUpgrade); i >= 0 {
+		return unavailableError(ctx, upgradeError{round[i], round})
+	}
 	return unavailableError(ctx, errors.Join(round...))
 }
+
+// needsUpgrade reports whether err is the refusal of a feature that a hold or an older member keeps off.
+func needsUpgrade(err error) bool {
+	refused, ok := errors.AsType[*APIError](err)
+	return ok && (strings.Contains(refused.Message, "the cluster is held at a command set") ||
+		strings.Contains(refused.Message, "a node of the cluster is too old"))
+}
+
+// upgradeError is an ErrUnavailable whose text is only the refusal that needsUpgrade has found. A server has responded,
+// so the usual text would send the reader looking for an outage.
+type upgradeError struct {
+	refusal error
+	round   []error // the errors of all servers
+}
+
+func (e upgradeError) Error() string   { return e.refusal.Error() }
+func (e upgradeError) Unwrap() []error { return append([]error{ErrUnavailable}, e.round...) }
 
 // pause waits before the next round. It returns false if ctx has ended or Config.RetryFor has passed.
 func (fo *failover) pause(ctx context.Context) bool {

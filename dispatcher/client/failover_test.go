@@ -11,7 +11,13 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/hold"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 var (
@@ -164,5 +170,21 @@ func TestLogsContinueWithoutALeader(t *testing.T) {
 	err := c.Logs(t.Context(), &out, "d-1", LogOptions{Attempt: 1, Follow: true})
 	if err != nil || out.String() != "first and last" {
 		t.Errorf("got %q, %v, want %q", &out, err, "first and last")
+	}
+}
+
+func TestAFeatureThatTheClusterLacksIsNotBlamedOnMissingServers(t *testing.T) {
+	state := statefixture.New()
+	held := &fsm.Node{Id: "n1", CommandVersion: 9, Warnings: []string{hold.WarningPrefix}}
+	state.Apply(fsm.NumberUpsertNode, &fsmpb.UpsertNode{Node: held})
+	for _, blockers := range []hold.Blockers{{}, hold.BlockersOf(10, state.State, []raftstore.Member{{ID: "n1"}})} {
+		message := blockers.Refusal("for weights")
+		refusal := reply{503, `{"action":"ErrorResponse","message":"` + message + `","outcome":"not_executed"}`}
+		c := connect(t, Config{Servers: []string{port.Addr(t), serve(t, refusal).URL}, RetryFor: -1})
+		_, err := c.SetQuota(t.Context(), api.QuotaChange{Queue: "etl"})
+		assert.ErrorIs(t, "the error", err, ErrUnavailable)
+		if !strings.HasPrefix(err.Error(), message) {
+			t.Errorf("got %q, want it to begin with %q", err, message)
+		}
 	}
 }
