@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/batchfixture"
 )
 
@@ -15,13 +16,18 @@ var batchTasks = flag.Int("batch-tasks", 200, "the larger number of tasks in Tes
 
 // TestRealFramework measures the example's batch runner, and the same program with a log of its own.
 func TestRealFramework(t *testing.T) {
-	oneLog, twoLogs := batchfixture.Build(t, batchfixture.Example), batchfixture.Build(t, "internal/test/bench/twologs")
+	oneLog := batchfixture.Build(t, batchfixture.Example)
+	self, err := os.Executable()
+	assert.NoError(t, err)
 	table := newTable(t, "framework")
 	rows := [][]any{{"tasks", "the nodes' CPU time per task, µs: one log", "two logs", "one ÷ two", "tasks per second: one log", "two logs"}}
 	for _, n := range []int{max(1, *batchTasks/10), *batchTasks} {
 		var one, two batchCost
 		t.Run(fmt.Sprint(n, "-one-log"), func(t *testing.T) { one = measureBatch(t, n, oneLog) })
-		t.Run(fmt.Sprint(n, "-two-logs"), func(t *testing.T) { two = measureBatch(t, n, twoLogs, "-backend-peers", batchfixture.Peers(t)) })
+		t.Run(fmt.Sprint(n, "-two-logs"), func(t *testing.T) {
+			t.Setenv(twoLogsNode, "1")
+			two = measureBatch(t, n, self, "-backend-peers", batchfixture.Peers(t))
+		})
 		rows = append(rows, []any{n, figure(one.micros), figure(two.micros), figure(one.micros / two.micros), figure(one.rate), figure(two.rate)})
 	}
 	table.publish(rows)

@@ -34,6 +34,10 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	if os.Getenv(twoLogsNode) != "" { // before flag.Parse, because it has flags of its own
+		serveTwoLogs()
+		return
+	}
 	flag.Parse()
 	if os.Getenv(bareRaft) != "" {
 		serveBareRaft()

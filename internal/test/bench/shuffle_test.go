@@ -25,7 +25,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 
-const maps, reduces = 16, 8
+const mapTasks, reduceTasks = 16, 8
 
 // TestRealShuffle compares the shuffle service with Spark's own. Both serve the same files.
 func TestRealShuffle(t *testing.T) {
@@ -94,7 +94,7 @@ func compareShuffles(t *testing.T, secure *tls.Config, services ...shuffleServic
 	shuffles := make(map[string]int32) // by the type of request
 	var loads []load
 	for i, size := range []int{4 << 10, 64 << 10, 1 << 20} {
-		what := fmt.Sprintf("%d blocks of %d KiB", maps, size>>10)
+		what := fmt.Sprintf("%d blocks of %d KiB", mapTasks, size>>10)
 		shuffles[what], loads = int32(i), append(loads, load{what, 8})
 		writeShuffle(t, files, i, size)
 	}
@@ -138,11 +138,11 @@ func compareShuffles(t *testing.T, secure *tls.Config, services ...shuffleServic
 // writeShuffle writes the map outputs of a shuffle.
 func writeShuffle(t *testing.T, files *blocks.Location, shuffle, size int) {
 	index := make([]byte, 8)
-	for r := range reduces {
+	for r := range reduceTasks {
 		index = binary.BigEndian.AppendUint64(index, uint64((r+1)*size))
 	}
-	for m := range maps {
-		for kind, content := range map[string][]byte{"index": index, "data": make([]byte, reduces*size)} {
+	for m := range mapTasks {
+		for kind, content := range map[string][]byte{"index": index, "data": make([]byte, reduceTasks*size)} {
 			dir, name := files.Find(fmt.Sprintf("shuffle_%d_%d_0.%s", shuffle, m, kind))
 			path := filepath.Join(dir, name)
 			assert.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
@@ -172,21 +172,21 @@ func (c *shuffleClient) Close() { _ = c.Conn.Close() }
 func (c *shuffleClient) Send(_ context.Context, n int) (kind string, err error) {
 	var from []int64
 	var what [][]int32
-	for m := range maps {
-		from, what = append(from, int64(m)), append(what, []int32{int32(n % reduces)})
+	for m := range mapTasks {
+		from, what = append(from, int64(m)), append(what, []int32{int32(n % reduceTasks)})
 	}
 	m, err := c.call(wire.NewFetchShuffleBlocks("bench", "1", c.shuffle, from, what, false))
 	if err != nil {
 		return "", err
 	}
 	var requests []byte
-	for i := range maps {
+	for i := range mapTasks {
 		requests = wire.AppendFrame(requests, wire.Frame{Type: wire.ChunkFetchRequest, StreamID: m.(wire.StreamHandle).StreamID, ChunkIndex: int32(i)})
 	}
 	if _, err := c.Write(requests); err != nil {
 		return "", err
 	}
-	for range maps {
+	for range mapTasks {
 		if f, err := c.frames.Next(); err != nil || f.Type != wire.ChunkFetchSuccess {
 			return "", fmt.Errorf("%v %s: %w", f.Type, f.Error, err)
 		}
