@@ -31,6 +31,10 @@ info:
     before it. If the cluster allows anonymous reads, `read` requires no credentials, except for output and uploaded
     files. `public` never requires any.
 
+    **Private queues.** Only operators, the queue's allowed users and a job's owner see its drivers, applications and
+    schedules. For other clients, lists and streams omit them, and their IDs are unknown, although they cannot be used
+    for a new application or schedule. Counts and usage cover all jobs.
+
     **Headers.** Every response names the responding node in `X-HA-Dispatcher-Node` and the leader, if known, in
     `X-HA-Dispatcher-Leader`. Errors and responses to writes echo the request's `X-Request-Id`, or contain a generated
     one. The same ID appears in the node's log.
@@ -425,6 +429,9 @@ paths:
         <number>`; comments also serve as heartbeats. A `reset` event means that the requested changes have been
         discarded, so fetch the lists again. A node closes the stream if the client stops reading
         or the node has no leader.
+
+        A change that is hidden from the client has an `id`, but no `data`. If the past changes that were requested end
+        with such a change, a `cluster` event named `changes hidden` repeats its number.
       parameters:
         - {name: since, in: query, description: "Start after the change with this number. Use 0 for all retained changes. By default, the stream starts with the next change.", schema: {type: integer, minimum: 0}}
         - {name: Last-Event-ID, in: header, description: "Same as `since`, and takes precedence over it.", schema: {type: integer, minimum: 0}}
@@ -1147,7 +1154,7 @@ paths:
                 firm: {type: boolean, description: "If true, other queues start drivers and first executors only outside the queue's guarantee. Their further executors may still borrow it. The queue needs a guarantee, and removing all of it also turns this off."}
                 weight: {type: number, minimum: 0, description: "The weight of a queue under fair shares, or 0 for the default, which is 1."}
                 allowedUsers: {type: array, items: {type: string}, description: "Replaces the list of users who may use a queue, whose names can have 64 KiB together. An empty list opens the queue to everybody."}
-                private: {type: boolean, description: "If true, only the allowed users, the owners of the queue's jobs and operators see those jobs. A private queue cannot be opened."}
+                private: {type: boolean, description: "If true, only the allowed users, the owners of the queue's jobs and operators see those jobs. A private queue cannot be opened. A node without authentication refuses this with 409."}
                 taskUser: {type: string, description: "The Unix user that the jobs of a queue run as, or empty to remove it. A queue that has one cannot be opened."}
                 paused: {type: boolean, description: "If true, no drivers are launched."}
                 note: {type: string, description: The reason for the pause.}

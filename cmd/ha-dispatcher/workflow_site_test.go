@@ -33,6 +33,10 @@ func newSite(t *testing.T, commandSet string) *site {
 	if commandSet != "" {
 		cfg.Properties["spark.mesos.dispatcher.holdCommandSet"] = commandSet
 	}
+	return newSiteWith(t, cfg)
+}
+
+func newSiteWith(t *testing.T, cfg node.Config) *site {
 	c := nodetest.Start(t, mesostest.Start(t, mesostest.Options{}), cfg, storetest.Options{Nodes: 1})
 	target, err := url.Parse(nodetest.URLs(c)[0])
 	assert.NoError(t, err)

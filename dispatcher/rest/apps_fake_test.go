@@ -74,7 +74,7 @@ func (l nodeLog) Propose(_ context.Context, data []byte) ([]byte, error) {
 		return nil, l.n.err
 	}
 	l.n.index++
-	return l.n.state.Apply(l.n.index, data), nil
+	return l.n.state.Apply(l.n.index, fsm.StampClock(data, 1_700_000_000_000+int64(l.n.index)*1000, l.n.set)), nil
 }
 
 func (l nodeLog) ProposeLocal(ctx context.Context, data []byte) ([]byte, error) {

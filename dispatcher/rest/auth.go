@@ -247,12 +247,14 @@ func (x *exchange) unauthorized() *failure {
 
 // reauthenticate checks the request's credentials again, and returns nil if a streaming response may continue. For
 // example, the token may have been revoked since the response began. The check runs on a new exchange, so that it
-// doesn't change x.
+// doesn't change x.caller. If the request is still allowed, but as another reader or as none, it continues as that one.
 func (x *exchange) reauthenticate() *failure {
 	recheck := &exchange{srv: x.srv, w: x.w, r: x.r, route: x.route, target: x.target, executorID: x.executorID}
 	f := x.srv.auth.check(recheck)
 	if f != nil {
 		recheck.auditToken(f)
+	} else if reader := recheck.reader(); reader != query.CallerOf(x.r.Context()) {
+		x.setReader(reader)
 	}
 	return f
 }

@@ -28,19 +28,18 @@ const authApplication = "application"
 func (x *exchange) checkSecret() (decided bool, f *failure) {
 	token := bearerToken(x.r)
 	if strings.HasPrefix(x.route.path, "/v1/apps/{id}") && secret.IsOfApp(token) {
-		v, f := x.viewSatisfying(func(v *fsm.View) bool { _, found := v.App(x.target); return found })
+		v, f := x.viewSatisfying(func(v *fsm.View) bool { _, found := v.Whole().App(x.target); return found })
 		if f != nil {
 			return true, f
 		}
-		a, found := v.App(x.target)
-		if !found {
+		if a, found := v.Whole().App(x.target); found && secret.Matches(a.SecretHash, token) {
+			x.authMethod = authApplication
+			return true, nil
+		}
+		if _, shown := v.SeenBy("", "").App(x.target); !shown { // another application's secret is nobody's member
 			return true, noSuchApp()
 		}
-		if !secret.Matches(a.SecretHash, token) {
-			return false, nil
-		}
-		x.authMethod = authApplication
-		return true, nil
+		return false, nil
 	}
 	// A launch secret is valid only for POST /v1/apps, and only while its attempt is the driver's current one.
 	task, ok := secret.DriverTask(token)
@@ -52,6 +51,7 @@ func (x *exchange) checkSecret() (decided bool, f *failure) {
 	if f != nil {
 		return true, f
 	}
+	v = v.Whole() // the secret decides
 	d, found := v.Driver(fsm.DriverOfTask(task))
 	// The secret contains the task id, so its hash also rules out other attempts.
 	if !found || !d.State.Active() || d.Current().TaskID != task || !secret.Matches(d.Current().SecretHash, token) {

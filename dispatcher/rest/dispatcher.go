@@ -77,7 +77,7 @@ var _ Performer = (*dispatcher.Service)(nil)
 
 // service wraps the Dispatcher for the handlers. A program's own Dispatcher may lack any of the optional interfaces, so
 // newService looks for them once, and decides what happens without each: either fallback stands in, or the request gets
-// status 501.
+// status 501. Its View and Driver hide the jobs of private queues; see private.go.
 type service struct {
 	Dispatcher
 

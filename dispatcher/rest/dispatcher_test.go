@@ -36,6 +36,7 @@ type node struct {
 	mu     sync.Mutex
 	state  *fsm.State
 	index  uint64
+	set    uint32 // the command set of the entries; 0 leaves it out
 	leader string
 	err    error                          // returned by every call
 	asked  []dispatcher.Request           // of the writes so far
@@ -81,7 +82,7 @@ func (n *node) apply(key string, number fsm.Number, body proto.Message) *fsmpb.R
 	if err != nil {
 		panic(err)
 	}
-	r, err := fsm.DecodeResult(n.state.Apply(n.index, entry))
+	r, err := fsm.DecodeResult(n.state.Apply(n.index, fsm.StampClock(entry, stamp.TimeMs, n.set)))
 	if err != nil {
 		panic(err)
 	}

@@ -33,7 +33,8 @@
 //
 // Anyone who can submit can run commands on the cluster. So Config.Validate refuses to listen
 // beyond loopback without a token file, a client CA or explicit permission. Bodies, headers,
-// nesting, connections, concurrent requests and the time per request are all limited.
+// nesting, connections, concurrent requests and the time per request are all limited. The server
+// hides the jobs of private queues itself, so a Dispatcher returns the whole state.
 //
 // # Source files
 //

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
 // This file extends the server's authentication and limits to the pages that the node serves on other ports, such as
@@ -42,7 +41,7 @@ func (s *Server) GuardReads(next http.Handler) http.Handler {
 		f := x.admit()
 		if f == nil {
 			defer x.releaseSlot()
-			next.ServeHTTP(x.w, x.r.WithContext(query.WithCaller(x.r.Context(), x.queryCaller())))
+			next.ServeHTTP(x.w, x.r)
 		}
 		return f
 	})
@@ -61,8 +60,8 @@ func (s *Server) GuardLivePages(next http.Handler) http.Handler {
 	})
 }
 
-// guard returns a handler that authenticates each request as if it were for the route rt, and then calls next. If
-// either step returns a failure, the handler sends it.
+// guard returns a handler that authenticates each request as if it were for the route rt, and then calls next with
+// the client in the request's context; see query.CallerOf. If either step returns a failure, the handler sends it.
 func (s *Server) guard(rt *route, next func(*exchange) *failure) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		x := &exchange{srv: s, w: w, r: r, route: rt}
@@ -72,6 +71,7 @@ func (s *Server) guard(rt *route, next func(*exchange) *failure) http.Handler {
 			if r.ContentLength == 0 { // otherwise, the read timeout would end live pages and long profiles
 				_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 			}
+			x.setReader(x.reader())
 			f = next(x)
 		}
 		if f != nil {

@@ -6,7 +6,6 @@ import (
 	"sort"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/internal/sse"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -45,8 +44,9 @@ func (x *exchange) streamEvents() {
 		x.fail(f)
 		return
 	}
-	st := x.newEventStream(feed, clusterView{x.srv.service, &x.srv.encodedEvents})
-	st.Next = next
+	v := &clusterView{x: x, replaying: next < feed.Next()}
+	st := x.newEventStream(feed, v)
+	st.Next, st.Check = next, v.check
 	st.Pause = func() time.Duration {
 		return min(time.Duration(x.srv.eventStreams.inUse()-1)*batchDelayPerReader, maxBatchDelay)
 	}
@@ -56,7 +56,7 @@ func (x *exchange) streamEvents() {
 }
 
 // newEventStream returns a stream that shows changes through v and writes to the response. It sends nothing yet. The
-// stream checks the client's credentials again at each heartbeat.
+// stream checks the client's credentials again at each heartbeat and, if a queue is private, before each batch.
 func (x *exchange) newEventStream(changes sse.Source, v sse.View) *sse.Stream {
 	response := sse.Response{
 		ResponseWriter: x.w,
@@ -64,7 +64,7 @@ func (x *exchange) newEventStream(changes sse.Source, v sse.View) *sse.Stream {
 		Allowed:        func() bool { return x.reauthenticate() == nil },
 		Heartbeat:      x.srv.cfg.Limits.EventHeartbeat, Stopping: x.srv.stopping,
 	}
-	return &sse.Stream{Response: response, Feed: changes, View: v}
+	return &sse.Stream{Response: response, Feed: changes, View: v, Check: func() bool { _, f := x.recheck(); return f == nil }}
 }
 
 // firstChange returns the number of the first change to send. Without a position in the request, that is the next
@@ -91,37 +91,61 @@ func oldestChange(feed *fsm.Feed) uint64 {
 	}))
 }
 
-// clusterView is the sse.View of GET /v1/events. It shows every change, and has no state of its own.
+// clusterView is the sse.View of GET /v1/events. It shows every change that the reader may see.
 type clusterView struct {
-	service *service
-	encoded *sse.EncodeCache[[]byte]
+	x          *exchange
+	seen       *fsm.View // decides what the current batch shows; nil if it shows everything
+	replaying  bool      // the stream has begun in the past, and has yet to catch up
+	lastHidden uint64    // the number of the latest change if that was hidden, or 0
+}
+
+// check finds out what the reader may see of the next batch.
+func (v *clusterView) check() bool {
+	var f *failure
+	v.seen, f = v.x.recheck()
+	return f == nil
 }
 
 // Reset skips to the end of the feed, and tells the reader that it has missed changes.
-func (clusterView) Reset(st *sse.Stream) {
+func (v *clusterView) Reset(st *sse.Stream) {
+	v.lastHidden = 0
 	st.Next = st.Feed.Next()
 	st.Append(st.Next-1, api.EventReset, api.Event{Type: api.EventReset, Change: st.Next - 1})
 }
 
-// Show appends the event for c, which is encoded only once for all readers.
-func (v clusterView) Show(st *sse.Stream, c *fsm.Change) {
-	st.AppendEncoded(c.Number, v.encoded.Get(c, func(c *fsm.Change) []byte {
-		e := eventOf(c, dispatcher.SpecRedactor(v.service.Redaction()))
+// Show appends the event for c, which is encoded only once for all readers. Of a hidden change, it appends only the
+// number, so that the reader's position does not drop out of the feed.
+func (v *clusterView) Show(st *sse.Stream, c *fsm.Change) {
+	if v.seen != nil && !v.seen.ShowsChange(c) {
+		st.AppendHeartbeat(c.Number)
+		v.lastHidden = c.Number
+		return
+	}
+	v.lastHidden = 0
+	st.AppendEncoded(c.Number, v.x.srv.encodedEvents.Get(c, func(c *fsm.Change) []byte {
+		e := eventOf(c, v.x.redactor())
 		return sse.Encode(e.Type, e)
 	}))
 }
 
-// Idle does nothing.
-func (clusterView) Idle(*sse.Stream) {}
+// Idle appends an event if a replay has ended with a hidden change. A client that reads up to the Change of a list, as
+// 'events DRIVER-ID' does in all releases, would otherwise keep waiting for it.
+func (v *clusterView) Idle(st *sse.Stream) {
+	if v.replaying && v.lastHidden != 0 {
+		e := api.Event{Type: api.EventCluster, Change: v.lastHidden, At: query.Time(time.Now().UnixMilli()), Event: "changes hidden"}
+		st.Append(e.Change, e.Type, e)
+	}
+	v.replaying, v.seen = false, nil
+}
 
 // Tick is never called, because the stream has no ticks.
-func (clusterView) Tick(*sse.Stream) {}
+func (*clusterView) Tick(*sse.Stream) {}
 
 // Beat appends a heartbeat. It also ends the stream if this node knows no leader: the node may be cut off, and the
 // reader should switch to a more current one.
-func (v clusterView) Beat(st *sse.Stream) {
+func (v *clusterView) Beat(st *sse.Stream) {
 	st.AppendHeartbeat(sse.NoID)
-	st.Done = v.service.Leader() == ""
+	st.Done = v.x.srv.service.Leader() == ""
 }
 
 // eventOf converts a change to its API form, with secrets redacted.

@@ -144,7 +144,7 @@ type logStream struct {
 func (l *logStream) run(ctx context.Context, c dispatcher.Consistency) *failure {
 	for {
 		// Read the state before the file, so that if the task has ended, this read gets all of its output.
-		v, err := l.x.srv.service.View(ctx, c)
+		v, err := l.x.srv.service.View(l.x.r.Context(), c) // unlike ctx, it has the latest reader
 		if err != nil {
 			return classify(err, false)
 		}
@@ -232,6 +232,9 @@ func (l *logStream) copyOutput(ctx context.Context, file sandbox.File) error {
 		if err != nil || (len(c.Data) == 0 && c.Gap == "") {
 			return err
 		}
+		if f := l.recheck(); f != nil {
+			return f
+		}
 		if err := l.send(api.LogChunk{Gap: c.Gap, Data: c.Data}); err != nil {
 			return err
 		}
@@ -243,6 +246,15 @@ func (l *logStream) copyOutput(ctx context.Context, file sandbox.File) error {
 		}
 	}
 	return nil
+}
+
+// recheck returns a failure if the client may no longer see the task.
+func (l *logStream) recheck() *failure {
+	v, f := l.x.recheck()
+	if v != nil {
+		_, f = l.find(l, v)
+	}
+	return f
 }
 
 // seek moves the reader to where the response starts. It then sends a chunk without data, which carries that position,

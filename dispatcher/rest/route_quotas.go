@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"net/http"
 	"net/url"
 	"strings"
 	"time"
@@ -42,6 +43,10 @@ func (x *exchange) setQuota() {
 	x.target = cmp.Or(c.Queue, c.User)
 	if f == nil {
 		f = checkQuotaChange(&c)
+	}
+	if f == nil && c.Private != nil && *c.Private && !x.srv.auth.required {
+		f = refuse(http.StatusConflict, "This node does not require authentication, so it shows every job to everybody. "+
+			"Start all nodes with --auth-tokens before you make a queue private.")
 	}
 	if f != nil {
 		x.fail(f)

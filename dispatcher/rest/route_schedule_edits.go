@@ -93,6 +93,9 @@ func (x *exchange) diffSchedule() {
 		return
 	}
 	diff, err := editor.DiffSchedule(x.r.Context(), x.target, when, msg.Submission)
+	if !x.authorizeScheduleChange(x.target, mayCreate) { // somebody else may have created the schedule meanwhile
+		return
+	}
 	if err != nil {
 		x.failChange(err)
 		return

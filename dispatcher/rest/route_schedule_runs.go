@@ -130,6 +130,7 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, r
 	if !ok || (!req.DryRun && x.tryReplay()) {
 		return
 	}
+	v = v.Whole() // a run in a private queue that the schedule has left must not be repeated, and only its time is shown
 	selected, err := x.selectBackfillTimes(schedules, v, s, req)
 	if err != nil {
 		x.failWith(err)

@@ -291,8 +291,8 @@ func scheduleHandler[M any](change func(*exchange, Schedules, dispatcher.Request
 }
 
 // authorizeScheduleChange reports whether the client may go on to change a schedule, as checkDriverOwner does for
-// drivers. A schedule that doesn't exist is acceptable only with mayCreate. If the result is false, the response has
-// been sent: either an error, or the cached response to a retry.
+// drivers. A schedule that doesn't exist is acceptable only with mayCreate, and if no hidden one has its name. If the
+// result is false, the response has been sent: either an error, or the cached response to a retry.
 func (x *exchange) authorizeScheduleChange(name string, mayCreate bool) bool {
 	v, err := x.srv.service.View(x.r.Context(), dispatcher.Linearizable)
 	if err != nil {
@@ -300,10 +300,13 @@ func (x *exchange) authorizeScheduleChange(name string, mayCreate bool) bool {
 		return false
 	}
 	s, found := v.Schedule(name)
+	_, taken := v.Whole().Schedule(name)
 	switch {
 	case !found && x.tryReplay(): // a retry, such as of the request that deleted the schedule
 	case !found && !mayCreate:
 		x.fail(noSchedule(name))
+	case !found && taken:
+		x.fail(refuse(http.StatusForbidden, "A schedule in a private queue has the name '"+wording.Truncate(name)+"'; choose another."))
 	case found && x.checkScheduleOwner(s) != nil:
 		x.fail(x.checkScheduleOwner(s))
 	default:

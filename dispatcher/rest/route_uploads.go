@@ -232,6 +232,7 @@ func (x *exchange) fetchFile() {
 			x.fail(f)
 			return
 		}
+		v = v.Whole() // the token decides
 		if x.trySendDriverFile(v, token) || x.trySendExecutorFile(v, token) {
 			return
 		}

@@ -85,7 +85,7 @@ func New(cfg Config, d Dispatcher, log *slog.Logger, reg prometheus.Registerer) 
 		stopping:     make(chan struct{}),
 	}
 	// The order matters: apps.New fills appRoutes, which go into the route table, and newMetrics reads that table.
-	s.apps = apps.New(cfg.Applications, appNode{d, s})
+	s.apps = apps.New(cfg.Applications, appNode{s.service, s})
 	s.routes = s.routeTable()
 	if s.metrics, err = newMetrics(s, reg); err != nil {
 		return nil, err
@@ -219,6 +219,7 @@ func (s *Server) serve(x *exchange, authorize func(*exchange) *failure) {
 		x.fail(f)
 		return
 	}
+	x.setReader(x.reader())
 	// A page in somebody's browser must not be able to submit drivers. Spark's
 	// protocol accepts any content type, so browsers would not stop it.
 	if x.mayChangeState() && s.origins.Check(r) != nil {

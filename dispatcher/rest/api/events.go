@@ -35,7 +35,8 @@ type Event struct {
 	//   - EventReset: empty.
 	ID string `json:"id,omitempty"`
 	// Event says what has happened, such as "launch" for a driver, "set" for the policy, or "remove" for a node. For
-	// EventCluster, it is the same as ClusterEvent.Event.
+	// EventCluster, it is the same as ClusterEvent.Event, or "changes hidden" if the past changes that were requested end
+	// with some in private queues.
 	Event string `json:"event,omitempty"`
 	From  string `json:"from,omitempty"` // the state before the change
 	To    string `json:"to,omitempty"`   // the state after the change

@@ -53,6 +53,8 @@ type appView struct {
 	x               Exchange
 	id              string // the application's ID
 	sub             *subscription
+	queue           string        // the application's queue when the stream began
+	replayEnd       uint64        // the first change after the stream began
 	isDriver        bool          // the reader is the driver
 	status          api.AppStatus // the latest status sent
 	failoverTimeout time.Duration // the driver's failover timeout
@@ -82,6 +84,9 @@ func (v *appView) begin(st *sse.Stream, c dispatcher.Consistency) error {
 	v.status, v.failoverTimeout = status, timeoutOrDefault(fromMillis(status.FailoverTimeoutMs))
 	a, _ := view.App(v.id)
 	v.isDriver = v.x.FromDriver(a)
+	if a != nil { // a program's own Host may know applications that the state lacks
+		v.queue, v.replayEnd = a.Owner.GetQueue(), view.NextChange()
+	}
 	if resuming {
 		st.Next = next
 		_ = st.Open() // the stream stores any error
@@ -136,7 +141,9 @@ func (v *appView) Show(st *sse.Stream, c *fsm.Change) {
 		}
 		return
 	}
-	if !concernsApp(c, v.id) {
+	// A deleted application may have had the same id, and have been in a private queue.
+	ofPredecessor := c.Number < v.replayEnd && c.Queue != "" && c.Queue != v.queue
+	if !concernsApp(c, v.id) || ofPredecessor {
 		return
 	}
 	e := v.svc.encoded.Get(c, v.svc.encode)

@@ -101,7 +101,8 @@ type (
 
 // Node is what the handlers need to know about their node.
 type Node interface {
-	// View returns a read-only view of the replicated state.
+	// View returns a read-only view of the replicated state. With the context of an Exchange, it lacks the jobs that the
+	// client may not see.
 	View(ctx context.Context, c dispatcher.Consistency) (*fsm.View, error)
 	// Feed returns the latest changes of the replicated state.
 	Feed() *fsm.Feed

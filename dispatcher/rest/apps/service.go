@@ -117,12 +117,20 @@ func (s *Service) Register(x Exchange) error {
 		return err
 	}
 	st, known, err := s.host.Register(x.Context(), a, r)
+	// Only the original registrant gets the secret again. To others, a hidden application shows only that its id is taken.
+	exists := (known && err == nil) || isRefusal(err, fsm.CodeTerminated)
+	if exists && st.Secret == "" && s.isHidden(x.Context(), a.ID) {
+		message := "application " + a.ID + " is registered with other properties; register under another id"
+		return &fsm.RefusedError{Code: fsm.CodeConflict, Message: message}
+	}
 	if err != nil {
 		return err
 	}
 	if wait > 0 {
 		x.Leave() // don't hold a slot while waiting
-		st.AppStatus = s.awaitMesos(x.Context(), st.AppStatus, wait)
+		// The client may see what it has registered, even if it is a driver without a user in a private queue.
+		ctx := query.WithCaller(x.Context(), query.Caller{Role: fsm.RoleOperate})
+		st.AppStatus = s.awaitMesos(ctx, st.AppStatus, wait)
 	}
 	// Only the original registrant gets the secret again, so this is the application's driver, which has come back.
 	if known && st.Secret != "" {
@@ -130,6 +138,17 @@ func (s *Service) Register(x Exchange) error {
 	}
 	x.ReplyRegistered(st, known)
 	return nil
+}
+
+// isHidden reports whether the application with this id may be one that the client must not see.
+func (s *Service) isHidden(ctx context.Context, id string) bool {
+	v, err := s.node.View(ctx, dispatcher.Stale)
+	if err != nil {
+		return true
+	}
+	_, shown := v.App(id)
+	_, exists := v.Whole().App(id)
+	return exists && !shown
 }
 
 // maxRegistrationWait is the longest that a registration may wait for Mesos.

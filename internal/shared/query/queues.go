@@ -43,6 +43,7 @@ func DescribeOutsideQueues(o *api.OutsideQueues) string {
 // one, and usage is the result of Usage. A queue that is not declared is included if it still has drivers or appears in
 // usage.
 func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.QueueList {
+	v = v.Whole() // amounts are not secret
 	byName := map[string]*api.Queue{}
 	// getOrAdd returns the description of a queue. The first call for a queue adds it, and determines its priority.
 	getOrAdd := func(name string, priority float64) *api.Queue {

@@ -67,6 +67,8 @@ type Stream struct {
 	Every time.Duration // the interval of View.Tick; 0 disables ticks
 	// Pause returns how long to collect changes after a write that has caught up with the feed. Optional.
 	Pause func() time.Duration
+	// Check is called before the view is given changes or is reset, and ends the stream by returning false. Optional.
+	Check func() bool
 	Done  bool   // set by a view to end the stream after what it has appended
 	buf   []byte // what has been appended since the last Flush
 	err   error  // the first error of the connection; nothing is written after it
@@ -114,6 +116,9 @@ func (st *Stream) Run(ctx context.Context) error {
 	var catchUpDeadline <-chan time.Time // non-nil while waiting for this node to catch up with the reader
 	for {
 		changes, lost, wake := st.Feed.Since(st.Next, BatchSize)
+		if (len(changes) > 0 || lost) && st.Check != nil && !st.Check() {
+			return st.err
+		}
 		// The feed lacks the reader's position either because it has dropped it, or because it has yet to reach it.
 		readerAhead := lost && st.Next > st.Feed.Next()
 		switch {
