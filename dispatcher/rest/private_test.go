@@ -379,11 +379,17 @@ func TestAScheduleThatLeavesAPrivateQueueKeepsItsRunsThere(t *testing.T) {
 		c.launchDriver(s.Runs[0], &fsm.Status{State: int32(fsm.TaskFailed), Message: marker})
 		c.setSchedule("nightly", "", "harmless")
 		assert.Contains(t, c.ask("mia", "GET", "/v1/schedules/nightly", ""), marker)
-		for _, path := range []string{"schedules", "schedules/nightly", "schedules/nightly/runs", "schedules/nightly/outcomes", "cluster/events"} {
+		for _, path := range []string{
+			"schedules", "schedules/nightly", "schedules/nightly/runs", "schedules/nightly/outcomes", "cluster/events",
+		} {
 			got := c.ask("eve", "GET", "/v1/"+path, "")
 			assert.Contains(t, got, "200 ")
 			assert.NotContains(t, got, marker)
 		}
+		// Its next owner may not see the failed run, but can repeat its time.
+		c.must(fsm.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: "nightly", Owner: "eve"})
+		const path, failed = "/v1/schedules/nightly/backfill", `{"failed":true,"dryRun":true}`
+		assert.Contains(t, c.ask("eve", "POST", path, failed), `"times":["2023-11-14T22:13:20Z"]`)
 	})
 }
 
@@ -409,7 +415,8 @@ func TestADiffDoesNotShowAPrivateScheduleThatIsCreatedMeanwhile(t *testing.T) {
 func TestTheIDOfAPrivateApplicationIsOnlyKnownToBeTaken(t *testing.T) {
 	inTeams(t, func(t *testing.T, c *teams) {
 		c.must(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", AllowedUsers: []string{"olga"}, Private: true}})
-		const same = `{"id":"a","name":"n","driverUrl":"spark://CoarseGrainedScheduler@h:1","properties":{"spark.mesos.dispatcher.app.queue":"default"}}`
+		const same = `{"id":"a","name":"n","driverUrl":"spark://CoarseGrainedScheduler@h:1",` +
+			`"properties":{"spark.mesos.dispatcher.app.queue":"default"}}`
 		assert.Contains(t, c.ask("olga", "POST", "/v1/apps", same), "201 ", `"queue":"default"`)
 		want := c.ask("eve", "POST", "/v1/apps", strings.Replace(same, `"n"`, `"other"`, 1))
 		assert.Contains(t, want, "409 ")

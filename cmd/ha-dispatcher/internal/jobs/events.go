@@ -92,6 +92,12 @@ func printDriverEvents(ctx context.Context, cl *client.Client, find finder, word
 				// Events were missed, and the driver's end may be among them.
 				d, err := cl.Get(ctx, id)
 				return err == nil && d.FinishedAt == nil, err
+			case !ended && (e.Type == api.EventPolicy || e.Type == api.EventCluster):
+				// A change of its queue or of a token may have hidden the driver, whose end would then never arrive.
+				if _, err := cl.Lookup(ctx, id); cli.IsNotFound(err) {
+					return false, err
+				}
+				return true, nil
 			case e.ID != id:
 				return e.Change < lastChange, nil
 			}
