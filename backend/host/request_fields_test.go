@@ -119,7 +119,7 @@ func TestEveryFieldOfAnEventIsShown(t *testing.T) {
 		return e
 	}
 	// fields_test.go covers the executor and the application.
-	fill.Reads(t, fill.New[fsm.Change], show, "Index Kind ID TaskID Driver App Executor")
+	fill.Reads(t, fill.New[fsm.Change], show, "Index Kind ID TaskID Driver App Executor Queue Owner")
 	c := fill.New[fsm.Change]()
 	ofExecutor := show(c)
 	c.Executor = nil
