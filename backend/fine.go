@@ -133,7 +133,7 @@ func (f *Fine) Running(ids []int64) {
 // Their tasks fail. Mesos does not guarantee the shutdown, so repeat the call until they are gone. On
 // a follower, ShutDown does nothing.
 func (f *Fine) ShutDown(agentIDs ...string) {
-	if len(agentIDs) == 0 {
+	if len(agentIDs) == 0 || !f.engine.Status().Leading {
 		return
 	}
 	f.unresponsive.add(agentIDs)

@@ -252,6 +252,21 @@ func TestAnExecutorThatDoesNotRespondIsShutDown(t *testing.T) {
 	s.told("executors lost", lostTo, "s1: it did not respond to the driver")
 }
 
+func TestAShutdownThatWasRequestedOfAFollowerIsNotCarriedOutWhenItLeads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newFineSuite(t, nil)
+		s.run(1, "1")
+		s.status(1, "1", mesos.TASK_RUNNING)
+		s.mesosAnswers(mesos.TASK_RUNNING)
+		s.Close()
+		s.Fine = assert.Must(NewFine(s.cfg))
+		s.ShutDown("s1")
+		s.begin(s.Fine)
+		time.Sleep(5 * time.Second)
+		assert.Equal(t, "the calls of SHUTDOWN", len(s.mesos.Calls("SHUTDOWN")), 0)
+	})
+}
+
 func TestALaunchThatIsDroppedStartsNoExecutor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFineSuite(t, nil)
