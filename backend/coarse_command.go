@@ -36,7 +36,8 @@ func (s *Settings) command(e ExecutorSpec, prepare func(home string) string) (*m
 	}
 	commandLine += s.arguments(e)
 	return &mesos.CommandInfo{
-		Value: s.withHome(commandLine), URIs: slices.Concat(uris, mesosutil.FetchURIs(sparkconf.URIs.Get(s.conf), s.fetcherCache), e.URIs),
+		Value:       s.withUserSetup(commandLine),
+		URIs:        slices.Concat(uris, mesosutil.FetchURIs(sparkconf.URIs.Get(s.conf), s.fetcherCache), e.URIs),
 		Environment: &mesos.Environment{Variables: s.withShuffleLocalDirs(variables, e.AppID)},
 	}, nil
 }

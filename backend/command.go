@@ -130,10 +130,14 @@ func (s *Settings) libraryPath() string {
 	return mesosutil.LibraryPathPrefix(paths)
 }
 
-// withHome returns an executor's command line, preceded by the commands for Context.DefaultHome if that is set.
-func (s *Settings) withHome(line string) *string {
+// withUserSetup returns an executor's command line, preceded by the commands for Context.PrivateFiles and
+// Context.DefaultHome if those are set.
+func (s *Settings) withUserSetup(line string) *string {
 	if s.context.DefaultHome {
 		line = taskuser.DefaultHome + line
+	}
+	if s.context.PrivateFiles {
+		line = taskuser.PrivateFiles + line
 	}
 	return &line
 }

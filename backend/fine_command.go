@@ -65,7 +65,8 @@ func (s *Settings) AgentExecutor(e AgentExecutorSpec) (*mesos.ExecutorInfo, erro
 	}
 	return &mesos.ExecutorInfo{
 		Command: &mesos.CommandInfo{
-			Value: s.withHome(commandLine), URIs: append(uris, mesosutil.FetchURIs(sparkconf.URIs.Get(s.conf), noFetcherCache)...),
+			Value:       s.withUserSetup(commandLine),
+			URIs:        append(uris, mesosutil.FetchURIs(sparkconf.URIs.Get(s.conf), noFetcherCache)...),
 			Environment: &mesos.Environment{Variables: append(variables, secrets...)},
 		},
 		Data: s.executorData, Container: info,

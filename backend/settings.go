@@ -58,6 +58,8 @@ type Context struct {
 	TaskUser string
 	// DefaultHome makes the commands of Spark's executors set HOME to their user's home directory, if it is unset.
 	DefaultHome bool
+	// PrivateFiles makes those commands set the umask 027, so that users outside the executors' group cannot read their files.
+	PrivateFiles bool
 }
 
 // DefaultFailoverTimeout is how long Mesos keeps the executors while no node is subscribed, unless

@@ -49,7 +49,6 @@ func (p *driverPolicy) launchBatch(ctx context.Context) error {
 	n := batchLen(p.last.Accepts)
 	batch := p.dropRescinded(p.last.Accepts[:n])
 	p.last.Accepts = p.last.Accepts[n:]
-	frameworkID := p.leader.svc.state.Framework().ID
 	refuseFor := acceptRefusal
 	nodes := p.leader.svc.NodeURLs()
 	if p.last.More { // ask for the unused resources again right away
@@ -58,12 +57,13 @@ func (p *driverPolicy) launchBatch(ctx context.Context) error {
 	}
 	recordsExecutorAgent := len(batch) > 0 && p.leader.svc.log.Status().MinVersion >= commandset.ExecutorAgentSince
 	body := &fsmpb.LaunchDrivers{}
+	v := p.leader.svc.state.View()
 	accepts := make([]framework.Accept, len(batch))
 	for i, a := range batch {
 		accepts[i] = framework.Accept{OfferIDs: a.OfferIDs, AgentID: a.AgentID, Host: a.Host, RefuseFor: refuseFor}
 		budget := mesossize.Budget{Limit: mesossize.MaxBatch}
 		for k, d := range a.Drivers {
-			task, intent, err := p.buildTask(&a, d, frameworkID, nodes)
+			task, intent, err := p.buildTask(v, &a, d, nodes)
 			if errors.Is(err, errNotOffered) {
 				continue
 			}
@@ -165,17 +165,19 @@ func (p *driverPolicy) dropRescinded(accepts []planner.Accept) []planner.Accept 
 }
 
 // buildTask returns the task and the launch intent for a driver's next attempt, and removes the task's resources from
-// a.Resources. frameworkID is that of the dispatcher, and nodes are the members' REST URLs. Any error other than
-// errNotOffered means that the driver can never be launched.
+// a.Resources. nodes are the members' REST URLs. Any error other than errNotOffered
+// means that the driver can never be launched.
 //
 // A driver that may get executors from the nodes, which includes any shell command, is given a secret, and one with
 // uploaded files a token to fetch them. The task carries these credentials, and the intent only their hashes.
-func (p *driverPolicy) buildTask(
-	a *planner.Accept, d *fsm.Driver, frameworkID string, nodes []string,
-) (mesos.TaskInfo, *fsmpb.Launch, error) {
-	svc := p.leader.svc
+func (p *driverPolicy) buildTask(v *fsm.View, a *planner.Accept, d *fsm.Driver, nodes []string) (mesos.TaskInfo, *fsmpb.Launch, error) {
+	svc, frameworkID := p.leader.svc, v.Framework().ID
+	queueUser, err := v.TaskUserOf(d)
+	if err != nil {
+		return mesos.TaskInfo{}, nil, err
+	}
 	if len(d.Files) > 0 {
-		if reason := query.DescribeLostFile(svc.state.View(), d.User, d.Spec, d.Files); reason != "" {
+		if reason := query.DescribeLostFile(v, d.User, d.Spec, d.Files); reason != "" {
 			return mesos.TaskInfo{}, nil, errors.New(reason)
 		}
 	}
@@ -197,18 +199,18 @@ func (p *driverPolicy) buildTask(
 	a.Resources = rest
 	taskID := fsm.TaskID(d.ID, d.NextAttempt)
 	appID := frameworkID + "-" + taskID // the framework id with which the driver itself registers
-	if svc.state.Framework().Restored {
+	if v.Framework().Restored {
 		// An attempt with this number may have run after the backup was made. Mesos refuses the id of a framework that
 		// it has removed, so make the id unique.
 		appID += "-" + rand.Text()[:8]
 	}
 	intent := &fsmpb.Launch{
 		DriverId: d.ID, Attempt: d.NextAttempt, TaskId: taskID,
-		AgentId: a.AgentID, AgentHost: fsm.Clip(a.Host, maxHostBytes), FrameworkId: appID,
+		AgentId: a.AgentID, AgentHost: fsm.Clip(a.Host, maxHostBytes), FrameworkId: appID, TaskUser: queueUser,
 	}
 	place := launch.Placement{
 		TaskID: taskID, AgentID: a.AgentID, Hostname: a.Host, FrameworkID: intent.FrameworkId,
-		Attempt: int(intent.Attempt), Resources: resources, Nodes: nodes,
+		Attempt: int(intent.Attempt), Resources: resources, Nodes: nodes, QueueUser: queueUser,
 	}
 	if svc.cfg.Launch.UsesPlugin(desc) && mayBootstrap(d) {
 		place.PluginHashes = svc.pluginHashes()

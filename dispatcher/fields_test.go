@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fill"
 )
@@ -166,6 +167,8 @@ func TestEveryFieldOfAQuotaIsPassedOn(t *testing.T) {
 	log.Clocked.Store(true)
 	all := fill.New[api.QuotaChange]()
 	all.User = ""
+	assert.ErrorContains(t, s.SetQuota(t.Context(), *all, Request{}), "does not support Unix users")
+	s.cfg.CheckQueueUser = func(string) error { return nil }
 	// The second change omits every limit, so it must keep them all.
 	for _, change := range []api.QuotaChange{*all, {Queue: all.Queue}} {
 		if err := s.SetQuota(t.Context(), change, Request{User: "ann"}); err != nil {

@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -53,7 +54,7 @@ func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) 
 		ClearGuaranteedCores:  copyIfSet(&next.GuaranteedCores, c.GuaranteedCores),
 		ClearGuaranteedMemMib: copyIfSet(&next.GuaranteedMemMib, c.GuaranteedMemoryMiB),
 	}
-	if err := s.requireQuotaFields(ctx, next); err != nil {
+	if err := cmp.Or(s.requireQuotaFields(ctx, next), s.checkQueueUser(next.TaskUser)); err != nil {
 		return err
 	}
 	v, err := s.View(ctx, Linearizable)
@@ -95,6 +96,20 @@ func (s *Service) requireQuotaFields(ctx context.Context, q *fsm.Quota) error {
 		return s.requireCommandSet(ctx, commandset.QueueAccessSince, "restricted queues")
 	case q.TotalCores != 0 || q.TotalMemMib != 0 || (q.User == fsm.AnyUser && (q.Running != 0 || q.Cores != 0 || q.Paused)):
 		return s.requireCommandSet(ctx, commandset.SharingSince, "total and default limits")
+	}
+	return nil
+}
+
+// checkQueueUser refuses a Unix user that a queue cannot have with this node's configuration. name may be empty.
+func (s *Service) checkQueueUser(name string) error {
+	if name == "" {
+		return nil
+	}
+	if s.cfg.CheckQueueUser == nil {
+		return &fsm.RefusedError{Code: fsm.CodeConflict, Message: "this program does not support Unix users for queues"}
+	}
+	if err := s.cfg.CheckQueueUser(name); err != nil {
+		return &fsm.RefusedError{Code: fsm.CodeConflict, Message: fmt.Sprintf("a queue cannot have the Unix user %.100q: %v", name, err)}
 	}
 	return nil
 }

@@ -289,6 +289,10 @@ func applyHostApp(t *txn, c *fsmpb.HostApp) *fsmpb.Result {
 	if r := t.records.checkAccess(c.Queue, c.RegisteredBy); c.Queue != "" && r != nil {
 		return r
 	}
+	taskUser, refusal := t.records.taskUserOfApp(c)
+	if refusal != nil {
+		return refusal
+	}
 	if fw := c.App.FrameworkId; fw != "" && t.frameworkInUse(fw) {
 		return refuse(CodeFrameworkID, "framework id %s is in use; leave it out and Mesos chooses one", fw)
 	}
@@ -305,7 +309,11 @@ func applyHostApp(t *txn, c *fsmpb.HostApp) *fsmpb.Result {
 	a.RegisteredBy = Clip(c.RegisteredBy, maxName)
 	a.Origin = t.origin
 	t.indexOrigin(a.Origin, originOfApp)
-	t.addApp(t.withOwner(a, c.Queue))
+	a = t.withOwner(a, c.Queue)
+	if taskUser != "" {
+		a.Owner.TaskUser = taskUser
+	}
+	t.addApp(a)
 	return &fsmpb.Result{AppId: a.ID}
 }
 

@@ -205,6 +205,8 @@ type Attempt struct {
 	Restored bool `json:",omitempty"`
 	// ExecutorAgentID is the agent that had room for its first executor at the launch, if any. A new leader keeps that room.
 	ExecutorAgentID string `json:",omitempty"`
+	// TaskUser is the Unix user that its queue had at the launch, if any. The attempt and its executors run as that user.
+	TaskUser string `json:",omitempty"`
 }
 
 // Current returns the latest attempt, or nil.
@@ -316,7 +318,7 @@ func driverToPB(d *Driver) *fsmpb.Driver {
 			FrameworkId: a.FrameworkID, LaunchedMs: a.LaunchedMs, StartedMs: a.StartedMs,
 			EndedMs: a.EndedMs, Last: a.Last, Dropped: a.Dropped, StartedClockMs: a.StartedClockMs, Failure: a.Failure,
 			SecretHash: a.SecretHash, FetchHash: a.FetchHash, LaunchedClockMs: a.LaunchedClockMs, Restored: a.Restored,
-			ExecutorAgentId: a.ExecutorAgentID,
+			ExecutorAgentId: a.ExecutorAgentID, TaskUser: a.TaskUser,
 		})
 	}
 	return p
@@ -344,7 +346,7 @@ func driverFromPB(p *fsmpb.Driver) *Driver {
 			FrameworkID: a.FrameworkId, LaunchedMs: a.LaunchedMs, StartedMs: a.StartedMs,
 			EndedMs: a.EndedMs, Last: a.Last, Dropped: a.Dropped, StartedClockMs: a.StartedClockMs, Failure: a.Failure,
 			SecretHash: a.SecretHash, FetchHash: a.FetchHash, LaunchedClockMs: a.LaunchedClockMs, Restored: a.Restored,
-			ExecutorAgentID: a.ExecutorAgentId,
+			ExecutorAgentID: a.ExecutorAgentId, TaskUser: a.TaskUser,
 		})
 	}
 	return d

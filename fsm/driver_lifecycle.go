@@ -214,7 +214,7 @@ func checkLaunch(_ Driver, e driverEvent) error {
 	case len(l.AgentId)+len(l.AgentHost)+len(l.FrameworkId)+len(l.SecretHash)+len(l.FetchHash) > maxText:
 		return veto(CodeMalformed, "names in the launch of %s are longer than %d bytes", d.ID, maxText)
 	}
-	if r := e.t.checkLimits(d.Accounts(), d.Usage()); r != nil {
+	if r := cmp.Or(e.t.records.checkLaunchUser(d, l), e.t.checkLimits(d.Accounts(), d.Usage())); r != nil {
 		return ResultError(r)
 	}
 	return nil
@@ -247,7 +247,7 @@ func beginAttempt(d *Driver, e driverEvent) {
 	t, l := e.t, e.launch
 	a := &Attempt{
 		Number: l.Attempt, TaskID: l.TaskId, AgentID: l.AgentId, AgentHost: l.AgentHost,
-		FrameworkID: l.FrameworkId, LaunchedMs: t.timeMs, SecretHash: l.SecretHash, FetchHash: l.FetchHash,
+		FrameworkID: l.FrameworkId, LaunchedMs: t.timeMs, SecretHash: l.SecretHash, FetchHash: l.FetchHash, TaskUser: l.TaskUser,
 	}
 	if t.set >= commandset.SharingSince {
 		a.LaunchedClockMs = t.clockMs
@@ -270,6 +270,7 @@ func adoptAttempt(d *Driver, e driverEvent) {
 	n, _ := attemptOfTask(d.ID, e.taskID)
 	d.AttemptsForgotten += n - d.NextAttempt // the attempts in between were launched after the backup, too
 	a := &Attempt{Number: n, TaskID: e.taskID, AgentID: e.status.AgentId, LaunchedMs: t.timeMs}
+	a.TaskUser = t.records.taskUserOf(d.Queue) // the status doesn't say, so assume that the queue's user has not changed
 	if t.set >= commandset.AdoptedIdentitySince {
 		// This is a guess, which is wrong if the task was launched after another restore. applyConfirmLaunches corrects it.
 		a.FrameworkID = t.scalars.framework.ID + "-" + e.taskID

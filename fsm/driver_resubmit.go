@@ -23,6 +23,11 @@ import (
 // resubmission.
 func (t *txn) resubmit(c *fsmpb.SubmitDriver) *fsmpb.Result {
 	old, found := t.records.driver(c.Repeats)
+	if found {
+		if r := t.records.checkResubmissionUser(old, c); r != nil {
+			return r
+		}
+	}
 	switch {
 	case c.Once && !found:
 		return refuse(CodeNotFound, "driver %s is no longer kept, so it is unknown whether it has been resubmitted", clip(c.Repeats))

@@ -115,15 +115,17 @@ func TestCommandsPassOnEveryField(t *testing.T) {
 		"Schedule.DelayedMs Schedule.UncertainMs Schedule.Backfill Schedule.Failures Schedule.FailedRun Schedule.FailedForMs "+
 		"Schedule.OwnerRevoked Schedule.Outcomes Schedule.RestoredFromMs Schedule.Refused")
 	applied(t, NumberRegisterApp, newNode, func(*fsmpb.RegisterApp) {}, "Options") // only for a registered application
-	applied(t, NumberHostApp, newNode, func(*fsmpb.HostApp) {}, "IdPrefix MaxApps App.Options")
+	applied(t, NumberHostApp, newNode, func(*fsmpb.HostApp) {}, "IdPrefix MaxApps App.Options NamesUser")
 
 	const id = "driver-0001"
 	applied(t, NumberLaunchDrivers, func(t testing.TB) *node {
 		n := subscribed(t)
-		n.submit(nil)
+		n.submitAs("ann", "etl")
+		n.runAs("etl", "u-etl", "ann")
 		return n
 	}, func(c *fsmpb.LaunchDrivers) {
 		l := c.Launches[0]
+		l.TaskUser = "u-etl"
 		l.DriverId, l.TaskId, l.Attempt = id, id, 0
 	}, "")
 

@@ -13,7 +13,7 @@ import (
 
 // This file stores quotas, and checks launches against their limits. quota_account.go counts what each account holds,
 // quota_group.go groups the queued drivers that quotas treat alike, quota_backlog.go decides how many drivers may wait,
-// quota_access.go decides who may use a queue, and quota_private.go who sees its jobs.
+// quota_access.go decides who may use a queue, quota_private.go who sees its jobs, and quota_user.go who gets its Unix user.
 
 // Quota limits what a queue or a user can hold at once. The quota of a queue also has the queue's guarantee, and says
 // who may use the queue. It must not be changed.

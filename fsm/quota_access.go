@@ -33,7 +33,7 @@ func validateAllowedUsers(users []string) string {
 }
 
 // checkSeparation refuses the complete new quota of a queue that would be open although it is private or has a Unix user,
-// or that has the Unix user of another queue. So a client that knows neither setting cannot end one by opening the queue.
+// or whose Unix user others have. So a client that knows neither setting cannot end one by opening the queue.
 func (t *trees) checkSeparation(q *Quota) *fsmpb.Result {
 	queue, open := Account{Queue: q.Queue}, len(q.AllowedUsers) == 0
 	switch {
@@ -51,7 +51,7 @@ func (t *trees) checkSeparation(q *Quota) *fsmpb.Result {
 			return refuse(CodeConflict, "the Unix user %s belongs to %s; give each queue its own", q.TaskUser, Account{Queue: other.Queue})
 		}
 	}
-	return nil
+	return t.checkTaskUserIdle(q)
 }
 
 // allows reports whether a user may use the queue that has the quota q, which may be nil. It relies on applySetQuota to

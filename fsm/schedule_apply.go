@@ -45,6 +45,9 @@ func applySetSchedule(t *txn, c *fsmpb.SetSchedule) *fsmpb.Result {
 	if r := t.records.checkAccess(want.Driver.Queue, want.Driver.User); r != nil {
 		return r
 	}
+	if r := t.records.checkAuthors(want.Driver.Queue, want.User); r != nil { // an operator may edit the schedules of others
+		return r
+	}
 	if r := t.requireScheduleFiles(next.Driver, want); r != nil {
 		return r
 	}
@@ -282,6 +285,10 @@ func applyGiveSchedule(t *txn, c *fsmpb.GiveSchedule) *fsmpb.Result {
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
 	}
 	if r := t.records.checkAccess(s.Driver.Queue, c.Owner); r != nil {
+		return r
+	}
+	// An outsider's job gets the Unix user of a queue only if an allowed user vouches for it.
+	if r := t.records.checkAuthors(s.Driver.Queue, s.Driver.User); r != nil && t.records.checkAuthors(s.Driver.Queue, c.User) != nil {
 		return r
 	}
 	next := *s

@@ -35,6 +35,7 @@ func TestEveryFieldOfAnApplicationIsShown(t *testing.T) {
 	h := &Host{cfg: Config{Log: leaderless{}, Clock: now, LogTime: now}}
 	show := func(a *fsm.App) api.AppStatus { return h.status(fsm.New().View(), a) }
 	fill.Reads(t, fill.New[fsm.App], show, "Seq Spec Origin SecretHash SecretSalt Heard NextNumber NextEnd AgentExecutors Agents Owner.User Owner.TaskId "+
+		"User "+ // Owner.TaskUser replaces it
 		"Framework.State Framework.Master Framework.Message Framework.SinceMs Framework.Restored Framework.Former Framework.Retired "+
 		"Framework.Owner Totals.Hosts.Tasks TotalsMs TotalsClockMs MaxAgentFailures ExcludeMs Options Spent "+
 		"Exclusions.Failures Exclusions.Drops Exclusions.NotBeforeMs Exclusions.FailedMs")

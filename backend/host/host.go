@@ -168,7 +168,8 @@ func (h *Host) initEntryFrom(a *fsm.App, spec *api.Application, e *entry) error 
 		return err
 	}
 	s.backend.AppID, s.backend.Feed, s.backend.Context.User = a.ID, e.feed, a.User
-	s.backend.Context.TaskUser = h.cfg.taskUser(a.User)
+	s.backend.Context.TaskUser = cmp.Or(a.Owner.GetTaskUser(), h.cfg.taskUser(a.User))
+	s.backend.Context.PrivateFiles = a.Owner.GetTaskUser() != ""
 	e.newMesos = h.mesosFactory(s)
 	e.backend, e.tasks, err = h.newBackend(s)
 	return err

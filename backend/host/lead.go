@@ -122,7 +122,7 @@ func (l *leadership) start(ctx context.Context, a *fsm.App) {
 		l.host.cfg.Logger.Error("an application cannot be run", "app", a.ID, "error", e.err)
 		return
 	}
-	if !a.Stopped && !l.host.cfg.allowsUser(a.User) {
+	if !a.Stopped && a.Owner.GetTaskUser() == "" && !l.host.cfg.allowsUser(a.User) {
 		l.work.Go(func() { l.stopDisallowed(ctx, a) })
 	}
 	l.running[a.ID] = e

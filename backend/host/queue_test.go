@@ -5,10 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -112,5 +114,17 @@ func TestTheQueuePropertyOfDriversCausesAWarningInClientMode(t *testing.T) {
 		if later := f.status("pi"); !slices.Equal(registered.Warnings, c.want) || !slices.Equal(later.Warnings, c.want) {
 			t.Errorf("%s: the warnings are %q and then %q, want %q", name, registered.Warnings, later.Warnings, c.want)
 		}
+	}
+}
+
+func TestOnlyExecutorsWithTheUnixUserOfAQueueKeepTheirFilesPrivate(t *testing.T) {
+	f := withDefaultQueue(t, "")
+	f.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TaskUser: "u-etl", AllowedUsers: []string{"ann"}}})
+	for _, queue := range []string{"etl", "notebooks"} {
+		_, _, err := f.Register(t.Context(), app(queue, appQueue, queue), api.Request{User: "ann"})
+		f.do(err)
+		a, _ := f.cfg.State.App(queue)
+		command := assert.Must(f.Settings(a).Command(backend.ExecutorSpec{AppID: "a", ExecutorID: "0", Host: "h"}))
+		assert.Equal(t, "an executor of "+queue+" sets the umask", strings.HasPrefix(command.GetValue(), "umask 027; "), queue == "etl")
 	}
 }

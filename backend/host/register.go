@@ -83,7 +83,7 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 			Totals: []*fsm.ProfileTotal{{Total: settings.InitialTotal}}, Checkpoint: settings.Framework.Checkpoint,
 		},
 		FailoverTimeoutMs: s.failoverTimeout.Milliseconds(), MaxApps: uint32(h.cfg.MaxApplications),
-		Queue: h.cfg.queueFor(namedQueue),
+		Queue: h.cfg.queueFor(namedQueue), NamesUser: a.User != "",
 	}
 	if s.fineGrained { // no executors are requested, and Spark itself excludes agents after failures
 		body.FineGrained, body.App.Totals, body.App.MaxAgentFailures = true, nil, 0

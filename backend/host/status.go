@@ -119,7 +119,7 @@ func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
 		ApplicationID:     a.Framework.ID,
 		Name:              redactText(a.Name),
 		State:             stateOf(a),
-		User:              h.cfg.runsAs(a.User),
+		User:              cmp.Or(a.Owner.GetTaskUser(), h.cfg.runsAs(a.User)),
 		RegisteredBy:      redactText(a.RegisteredBy),
 		Reason:            redactText(a.StopReason),
 		Expired:           strings.HasPrefix(a.StopReason, expiredReasonPrefix),

@@ -15,6 +15,8 @@ import (
 // the application: the user that it names, or else Config.User. Config.TaskUser replaces a stored user who could read
 // the nodes' files, but only when executors are launched. It is not stored in place of Config.User, because a leader
 // that does not have that setting yet would then stop the application.
+//
+// The Unix user of a queue replaces all of these. The state machine assigns it, in fsm.AppOwner.
 
 // taskUser returns the user to set on the executors of an application with this stored user. It returns "" if there is
 // no Config.TaskUser, and the executors then run as their framework's user.
@@ -35,7 +37,7 @@ func (c *Config) allowsUser(stored string) bool {
 }
 
 // checkUser rejects an application whose executors would run as a user that the operator has not allowed. With
-// Config.TaskUser, that includes a Docker container, for which Mesos ignores the user.
+// Config.TaskUser, or if any queue has a Unix user, that includes a Docker container, for which Mesos ignores the user.
 func (c *Config) checkUser(a *api.Application) error {
 	switch {
 	case a.User == "":
@@ -46,7 +48,7 @@ func (c *Config) checkUser(a *api.Application) error {
 		return invalid("user", "'user': executors run as %s on this cluster; an operator can allow other users with %s",
 			c.runsAs(c.User), sparkconf.AppUsers.Name)
 	}
-	if c.TaskUser == "" {
+	if c.TaskUser == "" && len(c.State.View().QueuesWithTaskUser()) == 0 {
 		return nil
 	}
 	if err := taskuser.CheckContainer(sparkconf.New(a.Properties).Lookup); err != nil {

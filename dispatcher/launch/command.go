@@ -152,6 +152,9 @@ func (b *builder) preamble() (string, error) {
 	if b.conf.KeepAgentSettings {
 		commands = taskuser.DefaultHome + commands // first, because a placeholder may name HOME
 	}
+	if b.placement.QueueUser != "" {
+		commands = taskuser.PrivateFiles + commands
+	}
 	return commands, nil
 }
 

@@ -426,3 +426,13 @@ func TestAnOfferThatLacksAResourceIsLeftWhole(t *testing.T) {
 		}
 	}
 }
+
+func TestADriverRunsAsTheUserOfItsQueueAndKeepsItsFilesPrivate(t *testing.T) {
+	c := home(t)
+	c.TaskUser = "jobs"
+	for queueUser, want := range map[string]string{"": "jobs", "u-etl": "u-etl"} {
+		got := assert.Must(Task(c, describe(t, c, submission(nil)), Placement{QueueUser: queueUser})).Command
+		assert.Equal(t, "the user", got.GetUser(), want)
+		assert.Equal(t, "the command of "+want+" sets the umask", strings.HasPrefix(got.GetValue(), "umask 027; "), queueUser != "")
+	}
+}

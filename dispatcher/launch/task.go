@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -28,6 +29,9 @@ type Placement struct {
 	FileServer, FileToken string
 	// FileBundles means that FileServer can send many files as one archive.
 	FileBundles bool
+	// QueueUser is the Unix user of the driver's queue, if that has its own. It replaces DispatcherConf.TaskUser, and
+	// users outside its group cannot read the files that the driver creates.
+	QueueUser string
 }
 
 // builder builds the task of one attempt. Its methods, here and in the other files of the package, each produce a part
@@ -74,7 +78,7 @@ func (b *builder) build(fits func(mesossize.ExecArg) bool) (mesos.TaskInfo, erro
 	if err != nil {
 		return mesos.TaskInfo{}, err
 	}
-	if user := b.conf.TaskUser; user != "" {
+	if user := cmp.Or(b.placement.QueueUser, b.conf.TaskUser); user != "" {
 		if err := taskuser.CheckContainer(b.submitted.Lookup); err != nil {
 			return mesos.TaskInfo{}, asInvalid(err, "")
 		}

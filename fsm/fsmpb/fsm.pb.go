@@ -1508,6 +1508,7 @@ type Launch struct {
 	AgentHost       string                 `protobuf:"bytes,5,opt,name=agent_host,json=agentHost,proto3" json:"agent_host,omitempty"`
 	FrameworkId     string                 `protobuf:"bytes,6,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`               // the driver's own framework id
 	ExecutorAgentId string                 `protobuf:"bytes,7,opt,name=executor_agent_id,json=executorAgentId,proto3" json:"executor_agent_id,omitempty"` // where there is room for its first executor; since command set 10
+	TaskUser        string                 `protobuf:"bytes,8,opt,name=task_user,json=taskUser,proto3" json:"task_user,omitempty"`                        // the Unix user of its queue, if that has one; since command set 11
 	SecretHash      []byte                 `protobuf:"bytes,40,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"`                 // of the driver's credential; since command set 4
 	FetchHash       []byte                 `protobuf:"bytes,41,opt,name=fetch_hash,json=fetchHash,proto3" json:"fetch_hash,omitempty"`                    // of the token for its uploaded files; since command set 8
 	unknownFields   protoimpl.UnknownFields
@@ -1589,6 +1590,13 @@ func (x *Launch) GetFrameworkId() string {
 func (x *Launch) GetExecutorAgentId() string {
 	if x != nil {
 		return x.ExecutorAgentId
+	}
+	return ""
+}
+
+func (x *Launch) GetTaskUser() string {
+	if x != nil {
+		return x.TaskUser
 	}
 	return ""
 }
@@ -4633,6 +4641,7 @@ type Attempt struct {
 	LaunchedClockMs int64                  `protobuf:"varint,13,opt,name=launched_clock_ms,json=launchedClockMs,proto3" json:"launched_clock_ms,omitempty"` // launched_ms in log time; since command set 7
 	Restored        bool                   `protobuf:"varint,14,opt,name=restored,proto3" json:"restored,omitempty"`                                        // see fsm.Attempt; since command set 8
 	ExecutorAgentId string                 `protobuf:"bytes,15,opt,name=executor_agent_id,json=executorAgentId,proto3" json:"executor_agent_id,omitempty"`  // see fsm.Attempt; since command set 10
+	TaskUser        string                 `protobuf:"bytes,16,opt,name=task_user,json=taskUser,proto3" json:"task_user,omitempty"`                         // see fsm.Attempt; since command set 11
 	Failure         *Failure               `protobuf:"bytes,12,opt,name=failure,proto3" json:"failure,omitempty"`                                           // only the latest attempts keep its stderr
 	SecretHash      []byte                 `protobuf:"bytes,40,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"`                   // of its credential, with which it registers its application
 	FetchHash       []byte                 `protobuf:"bytes,41,opt,name=fetch_hash,json=fetchHash,proto3" json:"fetch_hash,omitempty"`                      // of the token for its uploaded files; since command set 8
@@ -4764,6 +4773,13 @@ func (x *Attempt) GetRestored() bool {
 func (x *Attempt) GetExecutorAgentId() string {
 	if x != nil {
 		return x.ExecutorAgentId
+	}
+	return ""
+}
+
+func (x *Attempt) GetTaskUser() string {
+	if x != nil {
+		return x.TaskUser
 	}
 	return ""
 }
@@ -7461,6 +7477,7 @@ type HostApp struct {
 	FineGrained       bool                   `protobuf:"varint,42,opt,name=fine_grained,json=fineGrained,proto3" json:"fine_grained,omitempty"`   // it launches tasks instead of executors; since command set 6
 	RegisteredBy      string                 `protobuf:"bytes,43,opt,name=registered_by,json=registeredBy,proto3" json:"registered_by,omitempty"` // name of the client, if known; since command set 6
 	Queue             string                 `protobuf:"bytes,44,opt,name=queue,proto3" json:"queue,omitempty"`                                   // optional, and ignored in cluster mode; since command set 8
+	NamesUser         bool                   `protobuf:"varint,45,opt,name=names_user,json=namesUser,proto3" json:"names_user,omitempty"`         // app.user is the client's choice, and not the default; since command set 11
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -7556,6 +7573,13 @@ func (x *HostApp) GetQueue() string {
 		return x.Queue
 	}
 	return ""
+}
+
+func (x *HostApp) GetNamesUser() bool {
+	if x != nil {
+		return x.NamesUser
+	}
+	return false
 }
 
 // KeepApp is a heartbeat from the driver of a hosted application.
@@ -8137,9 +8161,10 @@ func (x *App) GetSpent() *Cost {
 // AppOwner says for whom an application's executors count.
 type AppOwner struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Queue         string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`                 // of its driver, or the one that it names in client mode, if any
-	User          string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`                   // of its driver, or whoever registered it; empty if unknown
-	TaskId        string                 `protobuf:"bytes,3,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"` // of its driver's attempt; empty in client mode
+	Queue         string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`                       // of its driver, or the one that it names in client mode, if any
+	User          string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`                         // of its driver, or whoever registered it; empty if unknown
+	TaskId        string                 `protobuf:"bytes,3,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`       // of its driver's attempt; empty in client mode
+	TaskUser      string                 `protobuf:"bytes,4,opt,name=task_user,json=taskUser,proto3" json:"task_user,omitempty"` // the Unix user that it has from its queue, which replaces App.user; since command set 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8191,6 +8216,13 @@ func (x *AppOwner) GetUser() string {
 func (x *AppOwner) GetTaskId() string {
 	if x != nil {
 		return x.TaskId
+	}
+	return ""
+}
+
+func (x *AppOwner) GetTaskUser() string {
+	if x != nil {
+		return x.TaskUser
 	}
 	return ""
 }
@@ -9373,7 +9405,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\"H\n" +
 	"\rLaunchDrivers\x127\n" +
-	"\blaunches\x18\x01 \x03(\v2\x1b.hadispatcher.fsm.v1.LaunchR\blaunches\"\xa1\x02\n" +
+	"\blaunches\x18\x01 \x03(\v2\x1b.hadispatcher.fsm.v1.LaunchR\blaunches\"\xbe\x02\n" +
 	"\x06Launch\x12\x1b\n" +
 	"\tdriver_id\x18\x01 \x01(\tR\bdriverId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x17\n" +
@@ -9382,7 +9414,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\n" +
 	"agent_host\x18\x05 \x01(\tR\tagentHost\x12!\n" +
 	"\fframework_id\x18\x06 \x01(\tR\vframeworkId\x12*\n" +
-	"\x11executor_agent_id\x18\a \x01(\tR\x0fexecutorAgentId\x12\x1f\n" +
+	"\x11executor_agent_id\x18\a \x01(\tR\x0fexecutorAgentId\x12\x1b\n" +
+	"\ttask_user\x18\b \x01(\tR\btaskUser\x12\x1f\n" +
 	"\vsecret_hash\x18( \x01(\fR\n" +
 	"secretHash\x12\x1d\n" +
 	"\n" +
@@ -9655,7 +9688,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\amessage\x18\x02 \x01(\tR\amessage\"<\n" +
 	"\fLaunchResult\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xd3\x04\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xf0\x04\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x17\n" +
 	"\atask_id\x18\x02 \x01(\tR\x06taskId\x12\x19\n" +
@@ -9674,7 +9707,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x10started_clock_ms\x18\v \x01(\x03R\x0estartedClockMs\x12*\n" +
 	"\x11launched_clock_ms\x18\r \x01(\x03R\x0flaunchedClockMs\x12\x1a\n" +
 	"\brestored\x18\x0e \x01(\bR\brestored\x12*\n" +
-	"\x11executor_agent_id\x18\x0f \x01(\tR\x0fexecutorAgentId\x126\n" +
+	"\x11executor_agent_id\x18\x0f \x01(\tR\x0fexecutorAgentId\x12\x1b\n" +
+	"\ttask_user\x18\x10 \x01(\tR\btaskUser\x126\n" +
 	"\afailure\x18\f \x01(\v2\x1c.hadispatcher.fsm.v1.FailureR\afailure\x12\x1f\n" +
 	"\vsecret_hash\x18( \x01(\fR\n" +
 	"secretHash\x12\x1d\n" +
@@ -9926,7 +9960,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\aStopApp\x12\x15\n" +
 	"\x06app_id\x18\x01 \x01(\tR\x05appId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force\"\xc5\x02\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"\xe4\x02\n" +
 	"\aHostApp\x122\n" +
 	"\x03app\x18\x01 \x01(\v2 .hadispatcher.fsm.v1.RegisterAppR\x03app\x12\x1b\n" +
 	"\tid_prefix\x18\x02 \x01(\tR\bidPrefix\x12.\n" +
@@ -9938,7 +9972,9 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"secretHash\x12!\n" +
 	"\ffine_grained\x18* \x01(\bR\vfineGrained\x12#\n" +
 	"\rregistered_by\x18+ \x01(\tR\fregisteredBy\x12\x14\n" +
-	"\x05queue\x18, \x01(\tR\x05queue\" \n" +
+	"\x05queue\x18, \x01(\tR\x05queue\x12\x1d\n" +
+	"\n" +
+	"names_user\x18- \x01(\bR\tnamesUser\" \n" +
 	"\aKeepApp\x12\x15\n" +
 	"\x06app_id\x18\x01 \x01(\tR\x05appId\"P\n" +
 	"\tExpireApp\x12\x15\n" +
@@ -10004,11 +10040,12 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x0ftotals_clock_ms\x18+ \x01(\x03R\rtotalsClockMs\x123\n" +
 	"\x05owner\x18- \x01(\v2\x1d.hadispatcher.fsm.v1.AppOwnerR\x05owner\x129\n" +
 	"\aoptions\x18. \x01(\v2\x1f.hadispatcher.fsm.v1.AppOptionsR\aoptions\x12/\n" +
-	"\x05spent\x18/ \x01(\v2\x19.hadispatcher.fsm.v1.CostR\x05spent\"M\n" +
+	"\x05spent\x18/ \x01(\v2\x19.hadispatcher.fsm.v1.CostR\x05spent\"j\n" +
 	"\bAppOwner\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x17\n" +
-	"\atask_id\x18\x03 \x01(\tR\x06taskId\"\xff\x01\n" +
+	"\atask_id\x18\x03 \x01(\tR\x06taskId\x12\x1b\n" +
+	"\ttask_user\x18\x04 \x01(\tR\btaskUser\"\xff\x01\n" +
 	"\rAgentExecutor\x12\x19\n" +
 	"\bagent_id\x18\x01 \x01(\tR\aagentId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x14\n" +

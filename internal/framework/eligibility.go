@@ -37,6 +37,9 @@ const (
 // errAllNodesRefused marks a refusal by Mesos that every node would get, so that a handover would not help.
 var errAllNodesRefused = errors.New("all nodes subscribe in the same way")
 
+// ErrMisconfigured is wrapped by the errors of Eligibility.CheckConfig.
+var ErrMisconfigured = errors.New("with its configuration, this node may launch nothing")
+
 // Peers is the part of the replicated log through which nodes compare their setups. *raftstore.Store implements it.
 type Peers interface {
 	// SetNote publishes this node's note on a topic. An empty note deletes it.
@@ -62,6 +65,9 @@ type Eligibility struct {
 	ClientConfig func() (scheduler.Config, error)
 	Framework    func() fsm.Framework // see Record.Framework
 	Status       func() Status        // see Engine.Status
+	// CheckConfig returns an error that wraps ErrMisconfigured if the replicated state asks for something that this
+	// node's configuration rules out. Optional.
+	CheckConfig func() error
 
 	mu      sync.Mutex // guards the fields below; never held during a probe
 	own     nodeSetup  // as last published
@@ -119,6 +125,9 @@ func (e *Eligibility) Check(ctx context.Context) error {
 		return err
 	}
 	found, probeErr := e.probe(ctx, cfg)
+	if err := e.checkConfig(); err != nil { // after the probe, whose result the other nodes need
+		return err
+	}
 	// If no master responds and no leader is subscribed, not even one of an earlier release, the fault may lie with
 	// Mesos and not with this node.
 	if len(found) == 0 && e.Framework().State != fsm.FrameworkSubscribed {
@@ -128,6 +137,14 @@ func (e *Eligibility) Check(ctx context.Context) error {
 		return err
 	}
 	return e.checkRefusal()
+}
+
+// checkConfig calls CheckConfig, if there is one.
+func (e *Eligibility) checkConfig() error {
+	if e.CheckConfig == nil {
+		return nil
+	}
+	return e.CheckConfig()
 }
 
 // probe asks this node's masters for their leader, and publishes the result. It returns the result of scheduler.Probe.
@@ -240,7 +257,7 @@ func (e *Eligibility) checkRefusal() error {
 // Gate returns a scheduler.Config.Gate that keeps this node away from another Mesos, and then calls next.
 func (e *Eligibility) Gate(next func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if err := e.checkTarget(ctx); err != nil {
+		if err := cmp.Or(e.checkConfig(), e.checkTarget(ctx)); err != nil {
 			return err
 		}
 		return next(ctx)
@@ -294,6 +311,8 @@ func (e *Eligibility) Watch(ctx context.Context, handOver func(ctx context.Conte
 			return
 		}
 		if err := e.Status().Err; IsSubscriptionRefused(err) || errors.Is(err, ErrOtherMesos) {
+			handOver(ctx, err)
+		} else if err := e.checkConfig(); err != nil {
 			handOver(ctx, err)
 		} else if cs := e.clusterSetup(); cs.own.Current && cs.majorityOpposes(cs.own.candidate()) {
 			handOver(ctx, ErrOtherMesos)

@@ -116,7 +116,7 @@ func (l *leadership) runSession(ctx context.Context) {
 	}
 	var otherOwner *otherOwnerError
 	switch {
-	// An otherOwnerError and an ErrOtherMesos also match scheduler.ErrGate, so their cases must precede that one.
+	// An otherOwnerError, ErrOtherMesos and ErrMisconfigured also match scheduler.ErrGate, so their cases must precede that one.
 	case errors.As(err, &otherOwner):
 		l.yield(ctx, otherOwner)
 	case errors.Is(err, errTornDown):
@@ -124,7 +124,7 @@ func (l *leadership) runSession(ctx context.Context) {
 	case errors.Is(err, scheduler.ErrFrameworkRemoved):
 		log.Error("mesos has removed the framework and its tasks", "framework", e.cfg.Record.Framework().ID)
 		err = l.commitEnd(ctx, fsm.FrameworkRemove, err.Error())
-	case errors.Is(err, ErrOtherMesos):
+	case errors.Is(err, ErrOtherMesos), errors.Is(err, ErrMisconfigured):
 		l.commitDisconnect(ctx, err)
 		retry.Sleep(ctx, subscribeTimeout)
 		return

@@ -193,6 +193,7 @@ func (c *Config) dispatcherConfig() (dispatcher.Config, error) {
 	dc.Logger = c.Logger
 	dc.Registerer = c.metrics
 	dc.Failpoint = c.Failpoint
+	dc.CheckQueueUser = c.checkQueueUser
 	dc.NewMesos = c.NewMesos
 	return dc, joinOnePerKey(errs)
 }

@@ -21,7 +21,7 @@ func (n *Node) startEligibility() {
 	}
 	n.eligibility = &framework.Eligibility{
 		Peers: n.store, Topic: "mesos", Master: n.cfg.Master, ClientConfig: n.cfg.probeConfig,
-		Framework: n.state.Framework, Status: n.LeaderStatus,
+		Framework: n.state.Framework, Status: n.LeaderStatus, CheckConfig: n.checkQueueUsers,
 	}
 	n.eligibility.Announce()
 }
@@ -76,6 +76,8 @@ func (n *Node) transferLeadership(ctx context.Context, reason error) {
 	switch {
 	case errors.Is(reason, framework.ErrOtherMesos):
 		cause = " has another Mesos master than the cluster"
+	case errors.Is(reason, framework.ErrMisconfigured):
+		cause = " has a configuration that does not suit the Unix user of a queue"
 	case framework.IsSubscriptionRefused(reason):
 		cause = " is refused by Mesos"
 	}

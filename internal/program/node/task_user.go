@@ -13,12 +13,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/taskuser"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
 // Drivers run as sparkconf.TaskUser if that is set, and otherwise as the user of the framework. This file validates the
-// property, and warns if drivers don't run as the user that the node's configuration suggests.
+// property, and warns if drivers don't run as the user that the node's configuration suggests. It also decides whether
+// that configuration lets queues have Unix users of their own.
 
 // checkTaskUser rejects a task user that is not a valid user name, that could read the node's secrets, or that a hold
 // would make ineffective.
@@ -28,7 +30,7 @@ func (c *Config) checkTaskUser() error {
 	switch {
 	case !sparkconf.TaskUser.IsSet(c.Spark):
 		return nil
-	case strings.Trim(name, "0123456789") == "" || strings.ContainsAny(name, " \t\r\n:/,*\"'"):
+	case !isUserName(name):
 		invalid.Allowed = "the name of one Unix user, such as spark"
 	case taskuser.IsPrivileged(name, c.User):
 		invalid.Allowed = "a user other than root and the node's own, because those can read its tokens and keys"
@@ -39,6 +41,40 @@ func (c *Config) checkTaskUser() error {
 		return nil
 	}
 	return invalid
+}
+
+// isUserName reports whether name can be the name of one Unix user.
+func isUserName(name string) bool {
+	return strings.Trim(name, "0123456789") != "" && !strings.ContainsAny(name, " \t\r\n\x00:/,*\"'")
+}
+
+// checkQueueUser is the node's dispatcher.Config.CheckQueueUser.
+func (c *Config) checkQueueUser(name string) error {
+	key := sparkconf.TaskUser
+	switch {
+	case !isUserName(name):
+		return errors.New("give the name of one Unix user, such as spark-finance")
+	case taskuser.IsPrivileged(name, c.User):
+		return errors.New("root and the node's own user can read its tokens and keys; choose another user")
+	case !key.IsSet(c.Spark):
+		return fmt.Errorf("other jobs could read the nodes' tokens; set %s on all nodes", key.Name)
+	case key.Get(c.Spark) == name:
+		return fmt.Errorf("all other jobs would run as that user too; give the queue and %s different users", key.Name)
+	case c.REST.Auth.TokenFile == "" && c.REST.TLS.ClientCAFile == "":
+		return errors.New("without authentication, everybody is an operator; give all nodes --auth-tokens or --rest-client-ca")
+	}
+	return nil
+}
+
+// checkQueueUsers returns an error if this node's configuration does not suit the Unix user of some queue. Such a node must not
+// launch anything, so it is not eligible to lead. Failing the jobs instead would let a typo on one node empty all queues.
+func (n *Node) checkQueueUsers() error {
+	for _, q := range n.state.View().QueuesWithTaskUser() {
+		if err := n.cfg.checkQueueUser(q.TaskUser); err != nil {
+			return fmt.Errorf("%w: %s has the Unix user %s, but %w", framework.ErrMisconfigured, fsm.Account{Queue: q.Queue}, q.TaskUser, err)
+		}
+	}
+	return nil
 }
 
 // userWarnings returns a warning if the task user cannot take effect yet, or if the framework has another user in Mesos

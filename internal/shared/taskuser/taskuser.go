@@ -20,6 +20,11 @@ import (
 const DefaultHome = `[ "${HOME+1}" ] || { HOME=$(exec 2>/dev/null; user=$(command -p id -un) && eval "echo ~$user"); ` +
 	`[ -d "$HOME" ] && export HOME || unset HOME; }; `
 
+// PrivateFiles is the shell command with which the tasks of a queue that has its own Unix user begin. Mesos protects only the
+// sandbox, but Spark may write blocks, shuffle files and downloads to /tmp, where the usual mask would let all users
+// read them.
+const PrivateFiles = "umask 027; "
+
 // IsPrivileged reports whether the Unix user name could read this node's files, because it is nodeUser or root, or
 // another name for the user ID of root or of this process.
 func IsPrivileged(name, nodeUser string) bool {

@@ -46,6 +46,10 @@ type Options struct {
 	Env []string
 	// Reader has the credentials with which Start waits for the agents, if Env makes Mesos authenticate reads.
 	Reader *url.Userinfo
+
+	// AnyUser lets tasks run as any Unix user, although the cache may be in a private home directory. Mesos then runs from a
+	// copy of its programs.
+	AnyUser bool
 }
 
 // AgentOptions override Options for one agent; empty fields have no effect.
@@ -96,7 +100,14 @@ func (p *Programs) start(ctx context.Context, options Options) (*Mesos, error) {
 		reader:    options.Reader,
 		client:    http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Second},
 	}
-	err = m.layOut(p, options)
+	if options.AnyUser {
+		shared := &Programs{filepath.Join(workDir, "programs")}
+		err = errors.Join(os.Chmod(workDir, 0o755), os.CopyFS(shared.dir, os.DirFS(p.dir)))
+		p = shared
+	}
+	if err == nil {
+		err = m.layOut(p, options)
+	}
 	if err == nil && options.Standby {
 		m.standby, err = m.newProcess(p, "standby", "standby", options.Env, AgentOptions{}, m.Addr())
 	}

@@ -8,7 +8,8 @@ ha_dispatcher_archive() (
     [ "$(ls -A "$conf/")" ] && exit
     echo "$@OPTIONS@ $SPARK_LAUNCHER_OPTS $JAVA_TOOL_OPTIONS $JDK_JAVA_OPTIONS $_JAVA_OPTIONS" | grep -E '@CONCERNS@' && exit
     mkdir -m 700 "$dir"
-    [ -O "$dir" ] && ! [ -L "$dir" ] && ls "$home"/jars/spark-core_*.jar || exit
+    # Check the type and the owner at once, because another user could swap a link and a directory between two checks.
+    [ "$(find "$dir" -prune -type d -user "$(id -u)")" ] && ls "$home"/jars/spark-core_*.jar || exit
     describe() { stat -L -c '%n %s %Y' "$@"; }
     length() { stat -c %s "$1"; }
     case $OSTYPE in darwin*)

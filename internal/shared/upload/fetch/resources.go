@@ -20,10 +20,10 @@ const linksVariable = "ha_dispatcher_links"
 
 // makeLinks creates the directory for the sandbox $s, links its arguments into "files", and prints that path. It tries
 // the temporary directories in turn, and uses the sandbox itself only if none of them has space. A container with a
-// read-only image still has /dev/shm.
+// read-only image still has /dev/shm. The directory has the mode of a sandbox, because it reveals the names of the files.
 const makeLinks = `n=.spark-resources-$(echo "${s%/slaves/*}" | cksum | tr ' ' -); ` +
 	`for t in /var/tmp /tmp /dev/shm "$s"; do ` + deleteUnused + `d=$(mktemp -d "$t/$n.XXXXXX") || continue; ` +
-	`chmod 755 "$d" && ln -s "$s" "$d/sandbox" && mkdir -m 755 "$d/files" && ln -s "$@" "$d/files" && echo "$d/files" && exit; ` +
+	`chmod 750 "$d" && ln -s "$s" "$d/sandbox" && mkdir -m 755 "$d/files" && ln -s "$@" "$d/files" && echo "$d/files" && exit; ` +
 	`rm -rf "$d"; done 2>/dev/null; echo "Cannot put the uploaded files on the class path" >&2; exit 1`
 
 // deleteUnused deletes the directories in $t whose sandboxes are gone, because a task that is killed cannot clean up

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // shell runs a command in a directory, and returns its lines in sorted order.
@@ -54,6 +56,7 @@ func startTask(t *testing.T, sandbox, workDir string, bundled, single Files) str
 		t.Fatalf("got %q, want only the directory of the links", out)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(own) })
+	assert.Equal(t, "the mode of that directory", assert.Must(os.Stat(own)).Mode().Perm(), 0o750)
 	return out[0]
 }
 
