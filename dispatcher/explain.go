@@ -218,7 +218,7 @@ func (l *Leader) explainWait(d *fsm.Driver, e *explainer) (api.Placement, error)
 		p.Reason = "after the restore of a backup, the driver may still run: some agents have not registered with the new Mesos master yet"
 	case overQuota != "" && p.Never: // raising the limit would not help, so report both
 		p.Reason += "; " + overQuota
-	case overQuota != "":
+	case overQuota != "" && (p.Agents > 0 || wait.Cause != planner.FirmGuarantee): // without agents, no guarantee is to blame
 		p = api.Placement{Reason: overQuota}
 	case p.Fits > 0: // there is room, so say why the driver doesn't get it
 		p.Reason = cmp.Or(driverplan.DescribeAgentWait(&needs, wait), e.explainMissingOffer(d, agentNeed(need), p), p.Reason)

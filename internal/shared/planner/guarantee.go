@@ -342,7 +342,7 @@ func (e *enforcement) claim(j *job, launches []launch) bool {
 		j.problem, j.SinceMs = problemTooLarge, 0
 	case !e.isCovered(j, launches):
 		e.queueForGuarantee(j)
-	case e.exceededLimit(j, needs) != nil:
+	case e.exceededLimit(j, needs) != nil && e.Agents.Inventory().mayFit(&launches[0].Need): // otherwise, the agents are the problem
 		j.problem = problemFirm
 	case e.hasForfeitedClaim(j):
 		j.problem = problemUnused
