@@ -256,12 +256,16 @@ func hasRoom(v *View, set uint32, c *fsmpb.SubmitDriver) bool {
 		return false
 	case v.Counts().Limited(p) < int(p.MaxDrivers):
 		return true
-	case set < commandset.SharingSince || p.MaxDriversCountsLaunched:
+	case set < commandset.SharingSince:
 		return false
 	}
 	b, usage := countedBacklog(v)
 	d := newDriver(c, DriverQueued, 0)
 	accounts := d.Accounts()
+	isGuaranteed := set >= commandset.QueueBacklogSince && hasGuarantee(v.QuotaOf(accounts[0]))
+	if p.MaxDriversCountsLaunched && !isGuaranteed {
+		return false
+	}
 	if !v.QuotaOf(accounts[0]).GetPaused() {
 		slices.Reverse(accounts)
 	}
@@ -274,7 +278,7 @@ func hasRoom(v *View, set uint32, c *fsmpb.SubmitDriver) bool {
 			return b.Held[a] < int(p.MaxDrivers)
 		}
 	}
-	if queue := d.Accounts()[0]; p.FairShares || (set >= commandset.QueueBacklogSince && hasGuarantee(v.QuotaOf(queue))) {
+	if queue := d.Accounts()[0]; p.FairShares || isGuaranteed {
 		return b.ByQueue[queue.Queue] < int(p.MaxDrivers)
 	}
 	return b.Shared < int(p.MaxDrivers)

@@ -11,7 +11,8 @@ import (
 // queued drivers. With quotas, the drivers that one account's limit or pause holds back must not fill the backlog for
 // everybody else. So each account has an allowance of MaxDrivers for the drivers that it holds back, and all other
 // drivers use one shared allowance. Some queues may exceed that, until MaxDrivers of those drivers are their own: the ones
-// with a guarantee or, with Policy.FairShares, all.
+// with a guarantee or, with Policy.FairShares, all. With Policy.MaxDriversCountsLaunched, only the queues with a guarantee
+// have allowances, which apply once MaxDrivers drivers are launched.
 //
 // countBacklog defines how the drivers are divided, by visiting every group. That is too slow to do for each submission, so
 // Apply keeps the same counts incrementally, in allowances. quota_treap.go has the ordered lists that it uses.
@@ -116,11 +117,14 @@ func (t *txn) admit(k groupKey) *fsmpb.Result {
 		return refusal
 	}
 	a := t.records.currentAllowances(allowanceRulesOf(t.scalars.policy, t.set))
+	queue := a.account(&t.records, Account{Queue: k.queue})
 	switch queued, heldBy, limit := a.allowanceOf(&t.records, k); {
+	case a.excludes(queue.quota):
+		return refuse(CodeQueueFull, queueFull)
 	case queued < a.size:
 		return nil
-	case limit == "" && a.perQueue:
-		return refuse(CodeQueueFull, "%s: %s has all the waiting drivers that spark.mesos.maxDrivers allows", queueFull, Account{Queue: k.queue})
+	case limit == "" && a.isSeparate(queue.quota): // no colon, which clients take for the sign of a limit that needs an operator
+		return refuse(CodeQueueFull, "%s in %s, which has all the waiting drivers that spark.mesos.maxDrivers allows", queueFull, queue.Account)
 	case limit == "":
 		return refuse(CodeQueueFull, queueFull)
 	default:
@@ -140,6 +144,8 @@ func (t *txn) checkBacklog() (refusal *fsmpb.Result, byGroup bool) {
 		return refuse(CodeNotReady, "Scheduler is not ready to take requests"), false
 	case t.records.counts().Limited(p) < int(p.MaxDrivers):
 		return nil, false
+	case p.MaxDriversCountsLaunched && t.set >= commandset.QueueBacklogSince && t.records.quotas.Len() > 0:
+		return nil, true
 	case t.set < commandset.SharingSince || p.MaxDriversCountsLaunched:
 		return refuse(CodeQueueFull, queueFull), false
 	case t.records.quotas.Len() > 0 || p.FairShares:
@@ -156,12 +162,19 @@ type allowanceRules struct {
 	size int // the size of each allowance: Policy.MaxDrivers
 	// Which queues have a shared allowance of their own.
 	perGuaranteedQueue, perQueue bool
+	countsLaunched               bool // Policy.MaxDriversCountsLaunched
 }
 
 // allowanceRulesOf returns the rules for an entry of a command set.
 func allowanceRulesOf(p *Policy, set uint32) allowanceRules {
-	return allowanceRules{size: int(p.MaxDrivers), perGuaranteedQueue: set >= commandset.QueueBacklogSince, perQueue: p.FairShares}
+	return allowanceRules{
+		size: int(p.MaxDrivers), countsLaunched: p.MaxDriversCountsLaunched,
+		perGuaranteedQueue: set >= commandset.QueueBacklogSince, perQueue: p.FairShares,
+	}
 }
+
+// excludes reports whether a queue may use no allowance at all. quota may be nil.
+func (r allowanceRules) excludes(quota *Quota) bool { return r.countsLaunched && !hasGuarantee(quota) }
 
 // isSeparate reports whether only a queue's own drivers count when it needs the shared allowance. quota may be nil.
 func (r allowanceRules) isSeparate(quota *Quota) bool {
@@ -381,7 +394,7 @@ func (a *allowances) recountUser(t *trees, u *userBacklog) {
 func (a *allowances) placeBlocked(u *userBacklog, g *groupBacklog) {
 	var forUser, onward *Schedule
 	switch {
-	case g.blocked == nil:
+	case g.blocked == nil, a.excludes(g.parent.quota):
 	case g.parent.paused() || u.limitFor(g.each) == "":
 		onward = g.blocked
 	case u.held < a.size:

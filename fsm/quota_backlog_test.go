@@ -123,6 +123,45 @@ func TestABlockedScheduleOfAGuaranteedQueueWaitsOnlyForThatQueue(t *testing.T) {
 	assert.Equal(t, "the runs after a launch", len(n.schedule("nightly").Runs), 2)
 }
 
+func TestAnotherQueuesLaunchedDriversDoNotLockOutAGuaranteedQueue(t *testing.T) {
+	n := subscribed(t)
+	n.policy(func(p *Policy) { p.MaxDrivers, p.MaxDriversCountsLaunched = 1, true })
+	n.quota(&Quota{Queue: "etl", GuaranteedCores: 2})
+	submit := func(queue string) *fsmpb.Result {
+		return n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Queue: queue})
+	}
+	n.launch(n.submit(nil))
+	assert.Equal(t, "the refusal in another queue", submit("ml").Message, queueFull)
+	n.set = commandset.QueueBacklogSince - 1
+	assert.Equal(t, "the refusal of an earlier entry", submit("etl").Message, queueFull)
+	n.set = commandset.QueueBacklogSince
+	own := submit("etl")
+	wantCode(t, own.Code, CodeOK)
+	assert.Equal(t, "the refusal in etl", submit("etl").Message,
+		queueFull+" in queue 'etl', which has all the waiting drivers that spark.mesos.maxDrivers allows")
+
+	s := newSchedule("nightly", OverlapAllow)
+	s.Driver.Queue = "etl"
+	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+	n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly", TimesMs: []int64{startMs}})
+	assert.Equal(t, "the runs at first", len(n.schedule("nightly").Runs), 0)
+	n.launch(own.DriverId)
+	assert.Equal(t, "the runs after the queue's own driver has been launched", len(n.schedule("nightly").Runs), 1)
+}
+
+func TestARefusalInAGuaranteedQueueNamesItsCause(t *testing.T) {
+	n := subscribed(t)
+	n.policy(func(p *Policy) { p.MaxDrivers = 2 })
+	n.quota(&Quota{Queue: "etl", GuaranteedCores: 2})
+	n.quota(&Quota{User: "ann", Running: 1})
+	n.fill("", "bob")
+	_, refusal := n.fill("etl", "ann")
+	assert.Contains(t, refusal, queueFull+": the --running limit of user ann holds back 2 drivers")
+	_, refusal = n.fill("etl", "bob")
+	assert.Equal(t, "the refusal of a user without a limit", refusal,
+		queueFull+" in queue 'etl', which has all the waiting drivers that spark.mesos.maxDrivers allows")
+}
+
 func TestAWeightIsKeptUntilItIsCleared(t *testing.T) {
 	n := subscribed(t)
 	weight := func() float64 { return restored(t, snapshot(t, n.s)).View().Quota("etl", "").GetWeight() }
@@ -245,7 +284,7 @@ func countedAdmission(v *View) func(groupKey) string {
 		if v.Counts().Limited(p) < int(p.MaxDrivers) {
 			return ""
 		}
-		if p.MaxDriversCountsLaunched {
+		if p.MaxDriversCountsLaunched && !hasGuarantee(v.Quota(k.queue, "")) {
 			return queueFull
 		}
 		accounts := k.pivot().Accounts()
@@ -266,9 +305,7 @@ func countedAdmission(v *View) func(groupKey) string {
 			if b.ByQueue[k.queue] < int(p.MaxDrivers) {
 				return ""
 			}
-			if p.FairShares {
-				return fmt.Sprintf("%s: queue '%s' has all the waiting drivers that spark.mesos.maxDrivers allows", queueFull, k.queue)
-			}
+			return fmt.Sprintf("%s in queue '%s', which has all the waiting drivers that spark.mesos.maxDrivers allows", queueFull, k.queue)
 		}
 		if b.Shared < int(p.MaxDrivers) {
 			return ""

@@ -254,7 +254,10 @@ func explainBlocked(v *fsm.View, s *fsm.Schedule) string {
 	const queueFull = "runs wait until fewer drivers are in the queue"
 	d := &fsm.Driver{Queue: s.Driver.Queue, User: s.Driver.User, Cores: s.Driver.Cores, MemMiB: s.Driver.MemMib}
 	accounts := slices.DeleteFunc(d.Accounts(), func(a fsm.Account) bool { return v.QuotaOf(a) == nil })
-	if len(accounts) == 0 || v.Policy().MaxDriversCountsLaunched {
+	if v.Policy().MaxDriversCountsLaunched {
+		return "runs wait until fewer drivers are running"
+	}
+	if len(accounts) == 0 {
 		return queueFull
 	}
 	if !v.QuotaOf(accounts[0]).Paused { // the order in which fsm.Backlog counts

@@ -110,6 +110,9 @@ func TestABlockedScheduleNamesTheLimit(t *testing.T) {
 			n.SetQuota(&fsm.Quota{User: "ann", Running: 1})
 			n.Queue(1, "etl", "ann") // waits for an agent
 		},
+		"until fewer drivers are running": func(n *statefixture.Node) {
+			n.Apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 1, MaxDriversCountsLaunched: true, RetryWaitMaxS: 60, DedupWindow: 10})
+		},
 		"until fewer drivers are in the queue": func(n *statefixture.Node) { n.SetQuota(&fsm.Quota{User: "ann", Running: 9}) },
 	} {
 		n := statefixture.New()
