@@ -141,8 +141,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The queue is full, so submissions are rejected.
-          description: Kill drivers that can never run, add agents, or raise spark.mesos.maxDrivers on all nodes.
+          summary: A queue is full, so submissions are rejected.
+          description: "'ha-dispatcher cluster health' says which. Kill drivers that can never run, add agents, or raise spark.mesos.maxDrivers."
       - alert: HaDispatcherDriversImpossible
         expr: max by (job, cluster) (ha_dispatcher_impossible_drivers{job=~"ha-dispatcher.*"}) > 0
         for: 1m

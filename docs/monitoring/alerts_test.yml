@@ -338,8 +338,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: ha-dispatcher}
             exp_annotations:
-              summary: The queue is full, so submissions are rejected.
-              description: Kill drivers that can never run, add agents, or raise spark.mesos.maxDrivers on all nodes.
+              summary: A queue is full, so submissions are rejected.
+              description: "'ha-dispatcher cluster health' says which. Kill drivers that can never run, add agents, or raise spark.mesos.maxDrivers."
       - eval_time: 6m
         alertname: HaDispatcherFewFilesLeft
         exp_alerts:
