@@ -23,6 +23,7 @@ const maxTurnClaims = 2000
 // shares is the working state of planTurns.
 type shares struct {
 	total    room.Size // of the cluster
+	halfJob  float64   // half the share of the smallest job that is next in a backlog when the plan begins; see perWeight
 	queues   map[string]*queueShare
 	backlogs map[owner]*backlog
 	order    []*queueShare // the queues that have backlogs left, in the order of their turns
@@ -65,9 +66,10 @@ type backlog struct {
 	// time, or they could keep all of that room empty, one after the other.
 	hasForfeited bool
 
-	priority    float64 // of its next job
-	seq         uint64  // likewise
-	numUnserved int     // the length of shares.unserved up to and including its turn; 0 if it has none there
+	priority    float64   // of its next job
+	seq         uint64    // likewise
+	needs       fsm.Usage // likewise
+	numUnserved int       // the length of shares.unserved up to and including its turn; 0 if it has none there
 }
 
 // turn records a job that could not start in its turn, with the shares that put it there.
@@ -84,7 +86,7 @@ func (p *planning) planTurns(running []*job) {
 	defer p.Cache.queueMu.Unlock()
 	s := &shares{
 		total: p.Agents.Inventory().total, queues: make(map[string]*queueShare), backlogs: make(map[owner]*backlog),
-		passedOver: make(map[string]string),
+		passedOver: make(map[string]string), halfJob: 1,
 	}
 	p.shares = s
 	if p.Driver != nil {
@@ -217,6 +219,7 @@ func (p *planning) orderBacklogs() {
 			continue
 		}
 		s.numBacklogs++
+		s.halfJob = min(s.halfJob, room.OfUsage(b.needs).ShareOf(s.total)/2)
 		if len(b.parent.order) == 0 {
 			s.order = append(s.order, b.parent)
 		}
@@ -262,12 +265,14 @@ func (s *shares) compareUsers(a, b *backlog) int {
 func (s *shares) compareTurns(a, b *queueShare) int {
 	x, y := a.order[0], b.order[0]
 	return cmp.Or(cmp.Compare(y.priority, x.priority),
-		cmp.Compare(perWeight(a.held.ShareOf(s.total), a.weight), perWeight(b.held.ShareOf(s.total), b.weight)),
+		cmp.Compare(s.perWeight(a.held.ShareOf(s.total), a.weight), s.perWeight(b.held.ShareOf(s.total), b.weight)),
 		cmp.Compare(a.lastHeldMs, b.lastHeldMs), cmp.Compare(x.seq, y.seq), cmp.Compare(x.queue, y.queue))
 }
 
-// perWeight divides a share by a weight. The lower precision makes a tie of quotients that differ only by rounding.
-func perWeight(share, weight float64) float32 { return float32(share / weight) }
+// perWeight divides a share by a weight. Whoever has a turn overshoots by half a job on average, which is more per weight
+// for a low weight. Adding halfJob evens that out, as in Webster's method of apportionment. A share of 0 stays 0, so that no
+// weight starves. The lower precision makes a tie of quotients that differ only by rounding.
+func (s *shares) perWeight(share, weight float64) float32 { return float32((share + min(share, s.halfJob)) / weight) }
 
 // sort puts the queues, and the backlogs of each, into the order of their turns.
 func (s *shares) sort() {
@@ -293,16 +298,21 @@ func (p *planning) nextRetry(b *backlog) *fsm.Driver {
 	return nil
 }
 
-// findNext sets the priority and the age of a backlog to those of its next job, and reports whether it has one.
+// findNext sets the priority, the age and the needs of a backlog to those of its next job, and reports whether it has one.
 func (p *planning) findNext(b *backlog) bool {
 	switch retry := p.nextRetry(b); {
 	case retry != nil:
 		b.priority, b.seq = retry.Priority, retry.Seq
+		b.needs = retry.UsageWith(retry.ExecutorCores, retry.ExecutorMemMiB)
 	case len(b.rows) > 0:
 		d := p.Cache.queue.rows[b.rows[0]].driver
 		b.priority, b.seq = d.Priority, d.Seq
+		b.needs = d.UsageWith(d.ExecutorCores, d.ExecutorMemMiB)
 	case len(b.growing) > 0:
 		b.priority, b.seq = priorityOf(p.View, b.queue), b.growing[0].seq
+		if extra := b.growing[0].extra; len(extra) > 0 {
+			b.needs = extra[0].Usage()
+		}
 	default:
 		return false
 	}
@@ -487,10 +497,13 @@ func (p *planning) turnBefore(o owner, priority float64) string {
 	for _, t := range earlier {
 		switch {
 		case t.priority != own.priority, t.exceeded != nil && t.exceeded != own.exceeded:
-		case t.queue != own.queue && perWeight(t.queueShare, t.weight) <= perWeight(own.queueShare, own.weight):
+		case t.queue != own.queue && s.perWeight(t.queueShare, t.weight) <= s.perWeight(own.queueShare, own.weight):
+			end := describeTie(s.perWeight(t.queueShare, t.weight) == s.perWeight(own.queueShare, own.weight))
+			if float32(t.queueShare/t.weight) > float32(own.queueShare/own.weight) { // the figures alone suggest the opposite
+				end = "; per weight, they differ by less than half a job"
+			}
 			return fmt.Sprintf("it is the turn of %s, whose share is %.1f%% at weight %g, against %.1f%% at weight %g for this queue%s",
-				describeQueue(t.queue), 100*t.queueShare, t.weight, 100*own.queueShare, own.weight,
-				describeTie(perWeight(t.queueShare, t.weight) == perWeight(own.queueShare, own.weight)))
+				describeQueue(t.queue), 100*t.queueShare, t.weight, 100*own.queueShare, own.weight, end)
 		case t.queue == own.queue && t.userShare <= own.userShare:
 			return fmt.Sprintf("it is the turn of %s, whose share in this queue is %.1f%%, against %.1f%% for %s%s",
 				describeUser(t.user), 100*t.userShare, 100*own.userShare, describeUser(own.user), describeTie(t.userShare == own.userShare))

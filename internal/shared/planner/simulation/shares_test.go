@@ -24,11 +24,7 @@ func (c *cluster) shortJob(queue string) spec {
 func (c *cluster) keepBusy() (partOfETL, utilization float64) {
 	const seconds, warmUp = 500, 120
 	const waiting = 5
-	var cores int64
-	for range 4 { // a queue is half a job ahead of its share on average, which in a smaller cluster exceeds the tolerance
-		cores += c.addAgent(12).total.MilliCores / 1000
-	}
-	cores += c.randomize()
+	cores := c.randomize() // about 30, so that the rounding to whole jobs matters
 	c.limit(api.QuotaChange{Queue: "etl", Weight: new(3.0)})
 	c.each = newWatch(c).check
 	var etl, ml, busy float64
