@@ -126,7 +126,7 @@ priority, and then in the order in which they were submitted. HELD counts the dr
 paused or has reached a limit.
 
 With spark.mesos.dispatcher.fairShares, queues of equal priority take turns instead. --shares shows how much of the
-cluster each holds. The one with the lowest share per weight is served first.
+cluster each holds. The one with the lowest share per weight is served first, give or take half a job.
 
 Applications can also run outside any queue. Their resources are printed on standard error, or with --json, as
 "outsideQueues" of the default queue.`

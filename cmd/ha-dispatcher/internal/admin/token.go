@@ -58,7 +58,7 @@ func newTokenCreate() *cobra.Command {
 	c.Long = `Creates a token and prints its secret. The cluster stores only a hash, so you cannot display the secret again.
 The role says what the token allows:
 
-  read     see all jobs and their output; settings that are secret are redacted
+  read     see jobs and their output, except in other teams' private queues; secret settings are redacted
   submit   also submit drivers, and kill those of the same user
   operate  do everything`
 	c.Example = `  # Save a token in a file that only you can read, unless it has one already
