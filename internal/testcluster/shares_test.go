@@ -3,9 +3,17 @@ package testcluster_test
 import (
 	"bytes"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
@@ -33,6 +41,22 @@ func (c *teams) set(change api.QuotaChange) {
 	c.t.Helper()
 	_, err := clientOf(c.t, c.Cluster).SetQuota(c.Ctx(), change)
 	c.Must(err)
+}
+
+// setWithToken changes a quota through an API that requires authentication, which that of the test cluster does not.
+func (c *teams) setWithToken(change string) {
+	c.t.Helper()
+	const token = "0123456789abcdefghijklmnopqrstuv"
+	n, file := c.WaitReady().Inside(), filepath.Join(c.t.TempDir(), "tokens")
+	c.Must(os.WriteFile(file, []byte("root:"+token), 0o600))
+	cfg := rest.Config{Addr: "127.0.0.1:0", Auth: rest.AuthConfig{TokenFile: file}}
+	server, err := rest.New(cfg, serviceWithUploads{n.Service(), n.Uploads()}, c.Logger(), prometheus.NewRegistry())
+	c.Must(err)
+	defer server.Close()
+	w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "http://localhost/v1/quotas", strings.NewReader(change))
+	r.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}}
+	server.ServeHTTP(w, r)
+	assert.Equal(c.t, "the status of "+w.Body.String(), w.Code, http.StatusOK)
 }
 
 // inQueue returns a driver that takes some cores until the test ends it.
@@ -96,7 +120,7 @@ func TestTeamsKeepTheirTurnsAndPrivacyThroughAFailoverAndARestore(t *testing.T) 
 		c.set(api.QuotaChange{Queue: "etl", Weight: new(3.0)})
 		c.set(api.QuotaChange{Queue: "finance", Paused: new(true)})
 		private := c.Submit(leader, inQueue("finance", 0, 1))
-		c.set(api.QuotaChange{Queue: "finance", AllowedUsers: &[]string{"ann"}, Private: new(true)})
+		c.setWithToken(`{"queue": "finance", "allowedUsers": ["ann"], "private": true}`)
 		for _, queue := range []string{"ml", "etl"} {
 			for i := range 24 {
 				c.Submit(leader, inQueue(queue, i, 1))
