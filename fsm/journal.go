@@ -98,7 +98,7 @@ func (t *txn) publishEvent(e *ClusterEvent) {
 // into it, and a full journal evicts one entry.
 func (t *txn) appendEvent(e *ClusterEvent) *ClusterEvent {
 	clipText := func(s string) string { return Clip(s, maxEventText) }
-	change := Clip(e.Change, maxChangeText)
+	change, formerQueue := Clip(e.Change, maxChangeText), e.FormerQueue
 	detailed := t.set >= commandset.JournalChangesSince
 	e = &ClusterEvent{
 		What: clipText(e.What), Node: clipText(e.Node), Subject: clipText(e.Subject), User: clipText(e.User),
@@ -107,6 +107,9 @@ func (t *txn) appendEvent(e *ClusterEvent) *ClusterEvent {
 	}
 	if detailed {
 		e.Change = change
+	}
+	if t.set >= commandset.SeparateQueuesSince {
+		e.FormerQueue = formerQueue
 	}
 	// Views share the old slice and its entries, so build a new one.
 	journal := make([]*ClusterEvent, 0, len(t.scalars.journal)+1)

@@ -65,7 +65,7 @@ func (r *reader) owns(owner string) bool { return owner != "" && owner == r.user
 // private one.
 func (r *reader) seesEvent(e *ClusterEvent) bool {
 	if e.Job != nil || r == nil {
-		return r.sees(e.Job.GetQueue(), e.Job.GetUser())
+		return r.sees(e.Job.GetQueue(), e.Job.GetUser()) && r.sees(e.FormerQueue, e.Job.GetUser())
 	}
 	_, concernsJob := journalSubjects[e.What]
 	return !concernsJob || e.What == JournalFrameworkYielded

@@ -235,3 +235,15 @@ func TestOnlyARestrictedQueueCanBeSeparate(t *testing.T) {
 		assert.Equal(t, "the result for "+name, n.quota(tc.quota), tc.want)
 	}
 }
+
+func TestAScheduleThatMovesBetweenPrivateQueuesShowsNeitherTeamTheOthersSettings(t *testing.T) {
+	n := subscribed(t)
+	n.makePrivate("ann", "bob", "carl")
+	n.quota(&Quota{Queue: "legal", AllowedUsers: []string{"ann", "carl", "eve"}, Private: true})
+	n.scheduleIn("finance", "moved")
+	n.scheduleIn("legal", "moved")
+	n.s = restored(t, snapshot(t, n.s))
+	for user, want := range map[string]int{"eve": 0, "bob": 1, "carl": 2, "ann": 2} {
+		assert.Equal(t, "the number of entries that "+user+" sees", len(n.subjectsSeenBy(user)), want)
+	}
+}

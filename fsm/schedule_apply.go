@@ -96,9 +96,9 @@ func (t *txn) storeRevision(s *Schedule, what, user, change string) {
 		}
 	})
 	e := &ClusterEvent{What: what, Subject: s.Name, User: user, Message: s.Note, Change: change}
-	// The entry has the old settings too, so it stays in a private queue that the schedule leaves.
-	if old := ownerOf(t.records.findJob(ChangeSchedule, s.Name)); t.records.isPrivate(old) {
-		e.Job = old
+	// The entry has both old and new settings, so its readers need the right to see both queues.
+	if old := ownerOf(t.records.findJob(ChangeSchedule, s.Name)); old != nil && old.Queue != ownerOf(s).Queue {
+		e.FormerQueue = old.Queue
 	}
 	t.setSchedule(s)
 	t.appendEvent(e)

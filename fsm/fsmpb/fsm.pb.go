@@ -4161,9 +4161,10 @@ type ClusterEvent struct {
 	Count         uint32                 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
 	FirstMs       int64                  `protobuf:"varint,7,opt,name=first_ms,json=firstMs,proto3" json:"first_ms,omitempty"`
 	LastMs        int64                  `protobuf:"varint,8,opt,name=last_ms,json=lastMs,proto3" json:"last_ms,omitempty"`
-	ClockMs       int64                  `protobuf:"varint,9,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"` // last_ms in log time
-	Change        string                 `protobuf:"bytes,10,opt,name=change,proto3" json:"change,omitempty"`                  // the settings that were changed, with their values; since command set 8
-	Job           *JobOwner              `protobuf:"bytes,11,opt,name=job,proto3" json:"job,omitempty"`                        // if the subject is a driver, an application or a schedule; since command set 11
+	ClockMs       int64                  `protobuf:"varint,9,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"`             // last_ms in log time
+	Change        string                 `protobuf:"bytes,10,opt,name=change,proto3" json:"change,omitempty"`                              // the settings that were changed, with their values; since command set 8
+	Job           *JobOwner              `protobuf:"bytes,11,opt,name=job,proto3" json:"job,omitempty"`                                    // if the subject is a driver, an application or a schedule; since command set 11
+	FormerQueue   string                 `protobuf:"bytes,12,opt,name=former_queue,json=formerQueue,proto3" json:"former_queue,omitempty"` // the queue that the schedule leaves with this change; since command set 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4273,6 +4274,13 @@ func (x *ClusterEvent) GetJob() *JobOwner {
 		return x.Job
 	}
 	return nil
+}
+
+func (x *ClusterEvent) GetFormerQueue() string {
+	if x != nil {
+		return x.FormerQueue
+	}
+	return ""
 }
 
 // JobOwner says whose job something concerns.
@@ -9648,7 +9656,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\"F\n" +
 	"\vRecordEvent\x127\n" +
-	"\x05event\x18\x01 \x01(\v2!.hadispatcher.fsm.v1.ClusterEventR\x05event\"\xac\x02\n" +
+	"\x05event\x18\x01 \x01(\v2!.hadispatcher.fsm.v1.ClusterEventR\x05event\"\xcf\x02\n" +
 	"\fClusterEvent\x12\x12\n" +
 	"\x04what\x18\x01 \x01(\tR\x04what\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -9661,7 +9669,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\bclock_ms\x18\t \x01(\x03R\aclockMs\x12\x16\n" +
 	"\x06change\x18\n" +
 	" \x01(\tR\x06change\x12/\n" +
-	"\x03job\x18\v \x01(\v2\x1d.hadispatcher.fsm.v1.JobOwnerR\x03job\"4\n" +
+	"\x03job\x18\v \x01(\v2\x1d.hadispatcher.fsm.v1.JobOwnerR\x03job\x12!\n" +
+	"\fformer_queue\x18\f \x01(\tR\vformerQueue\"4\n" +
 	"\bJobOwner\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\"\xfb\x03\n" +

@@ -35,7 +35,7 @@ func TestEveryFieldOfAQuotaIsShown(t *testing.T) {
 }
 
 func TestEveryFieldOfAnEventIsShown(t *testing.T) {
-	fill.Reads(t, fill.New[fsm.ClusterEvent], toAPIEvent, "ClockMs Job.Queue Job.User")
+	fill.Reads(t, fill.New[fsm.ClusterEvent], toAPIEvent, "ClockMs Job.Queue Job.User FormerQueue")
 	fill.Written(t, new(toAPIEvent(fill.New[fsm.ClusterEvent]())), "")
 }
 
