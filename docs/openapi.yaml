@@ -33,7 +33,8 @@ info:
 
     **Private queues.** Only operators, the queue's allowed users and a job's owner see its drivers, applications and
     schedules. For other clients, lists and streams omit them, and their IDs are unknown, although they cannot be used
-    for a new application or schedule. Counts and usage cover all jobs.
+    for a new application or schedule. Counts and usage cover all jobs. While a queue is private, a read with an
+    invalid token gets 401 even if it needs no credentials.
 
     **Headers.** Every response names the responding node in `X-HA-Dispatcher-Node` and the leader, if known, in
     `X-HA-Dispatcher-Leader`. Errors and responses to writes echo the request's `X-Request-Id`, or contain a generated

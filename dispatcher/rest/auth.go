@@ -73,7 +73,8 @@ func (a *authenticator) check(x *exchange) *failure {
 	if requiredRole == rolePublic {
 		return nil
 	}
-	if a.required {
+	// Even without authentication, a private application needs its secret to see itself.
+	if a.required || (bearerToken(x.r) != "" && x.srv.service.hasPrivateQueue(x.r.Context())) {
 		if decided, f := x.checkSecret(); decided {
 			return f
 		}
@@ -85,9 +86,10 @@ func (a *authenticator) check(x *exchange) *failure {
 	if f != nil {
 		return f
 	}
-	anonymousRead := requiredRole == fsm.RoleRead && !cfg.Reads && !x.route.private
+	anonymousRead := requiredRole == fsm.RoleRead && !cfg.Reads && !x.route.private && !x.mustRejectToken()
 	switch {
 	case !a.required:
+		x.unverified = !x.role.Includes(fsm.RoleOperate)
 		x.role = fsm.RoleOperate
 		return nil
 	case x.role.Includes(requiredRole), anonymousRead:
@@ -104,7 +106,7 @@ func (a *authenticator) check(x *exchange) *failure {
 
 // identify returns the sender of the request, or the zero caller if it has no valid credentials. A token takes
 // precedence over a certificate, because sending it is a deliberate choice. An invalid token is not a failure here: it
-// is recorded in x.badToken, and the request continues as if it had none.
+// is recorded in x.badToken, and the request continues as if it had none; see mustRejectToken.
 func (a *authenticator) identify(x *exchange) (caller, *failure) {
 	name, secret, basic := x.r.BasicAuth()
 	if !basic {
@@ -221,7 +223,7 @@ func (x *exchange) queryCaller() query.Caller {
 	if x.role == "" && x.fromTrustedNetwork() {
 		return query.Caller{Role: fsm.RoleSubmit}
 	}
-	return query.Caller{User: x.user, Role: x.role}
+	return query.Caller{User: x.user, Role: x.role, Unverified: x.unverified}
 }
 
 // requireLogin rejects a client that was let in only because reads need no credentials.

@@ -25,17 +25,18 @@ import (
 // *failure has sent nothing, and its caller passes the failure to fail. A helper that returns an ok flag has already
 // sent the error response if the flag is false.
 type exchange struct {
-	srv      *Server
-	w        http.ResponseWriter
-	r        *http.Request
-	route    *route
-	target   string // the {id} in the path, or the id of what the request creates or changes
-	caller          // set by authenticator.check
-	status   int    // the HTTP status of the response; 0 until it is sent
-	admitted bool   // holds a slot of Limits.MaxInFlight, charged to slotOwner
-	bodyRead bool   // the body was read completely
-	audited  bool   // the audit line has been written, or omitted by a rate limit
-	badToken bool   // the client sent a token that is wrong, has expired or was revoked
+	srv        *Server
+	w          http.ResponseWriter
+	r          *http.Request
+	route      *route
+	target     string // the {id} in the path, or the id of what the request creates or changes
+	caller            // set by authenticator.check
+	status     int    // the HTTP status of the response; 0 until it is sent
+	admitted   bool   // holds a slot of Limits.MaxInFlight, charged to slotOwner
+	bodyRead   bool   // the body was read completely
+	audited    bool   // the audit line has been written, or omitted by a rate limit
+	badToken   bool   // the client sent a token that is wrong, has expired or was revoked
+	unverified bool   // the client is an operator only because the node requires no authentication
 
 	slotOwner     requester   // the client when the slot was taken, which may be before it is authenticated
 	reqID         string      // cached by requestID

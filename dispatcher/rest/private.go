@@ -6,6 +6,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/secret"
 )
 
 // This file keeps the jobs of private queues from clients that may not see them. Once a request is authenticated, its
@@ -21,14 +22,15 @@ func (s *service) View(ctx context.Context, c dispatcher.Consistency) (*fsm.View
 	if err != nil {
 		return nil, err
 	}
-	reader := query.CallerOf(ctx)
-	return v.SeenBy(reader.User, reader.Role), nil
+	return query.CallerOf(ctx).View(v), nil
 }
 
 // Driver returns a driver, or dispatcher.ErrNotFound if there is none that the reader in ctx may see.
 func (s *service) Driver(ctx context.Context, id string, c dispatcher.Consistency) (*fsm.Driver, error) {
 	d, err := s.Dispatcher.Driver(ctx, id, c)
-	if err != nil || query.CallerOf(ctx).Role.Includes(fsm.RoleOperate) || !s.mayHideJobs() {
+	reader := query.CallerOf(ctx)
+	seesAll := reader.Role.Includes(fsm.RoleOperate) && !reader.Unverified
+	if err != nil || seesAll || !s.mayHideJobs() {
 		return d, err
 	}
 	v, err := s.View(ctx, dispatcher.Stale) // at least as new as d, which it may therefore have deleted
@@ -52,6 +54,23 @@ func (s *service) mayHideJobs() bool {
 	return !ok || holder.State().HasQuotas()
 }
 
+// hasPrivateQueue reports whether this node knows of a private queue.
+func (s *service) hasPrivateQueue(ctx context.Context) bool {
+	if !s.mayHideJobs() {
+		return false
+	}
+	v, err := s.Dispatcher.View(ctx, dispatcher.Stale)
+	return err == nil && v.SeenBy("", "") != v
+}
+
+// mustRejectToken reports whether the request has an invalid token that must not be ignored. Without it, the client
+// would be told that its private jobs don't exist. The secrets of jobs never reveal other jobs, so ignoring them is safe.
+func (x *exchange) mustRejectToken() bool {
+	token := bearerToken(x.r)
+	_, ofDriver := secret.DriverTask(token)
+	return x.badToken && !ofDriver && !secret.IsOfApp(token) && x.srv.service.hasPrivateQueue(x.r.Context())
+}
+
 // reader returns the client as the reader of the state.
 func (x *exchange) reader() query.Caller {
 	if x.authMethod == authApplication { // its secret opens only the routes that read nothing but this application
@@ -69,7 +88,7 @@ func (x *exchange) setReader(reader query.Caller) {
 // failure ends the stream. Call it between reading something and sending it, so that nothing is sent that has happened
 // after the reader has lost the right to see it.
 func (x *exchange) recheck() (*fsm.View, *failure) {
-	if !x.srv.auth.required || x.authMethod == authApplication || !x.srv.service.mayHideJobs() {
+	if x.authMethod == authApplication || !x.srv.service.mayHideJobs() {
 		return nil, nil
 	}
 	v, err := x.srv.service.View(x.r.Context(), dispatcher.Stale)
@@ -82,8 +101,7 @@ func (x *exchange) recheck() (*fsm.View, *failure) {
 			return nil, f
 		}
 	}
-	reader := query.CallerOf(x.r.Context())
-	if v = v.SeenBy(reader.User, reader.Role); v == v.Whole() {
+	if v = query.CallerOf(x.r.Context()).View(v); v == v.Whole() {
 		return nil, nil
 	}
 	return v, nil

@@ -469,30 +469,64 @@ func TestTheSecretsOfAPrivateJobStillWork(t *testing.T) {
 }
 
 func TestAnEventStreamStopsShowingPrivateJobsAtOnce(t *testing.T) {
-	for name, lose := range map[string]func(c *teams){
-		"removed": func(c *teams) { c.allow("olga") },
-		"revoked": func(c *teams) { c.must(fsm.NumberRevokeToken, &fsmpb.RevokeToken{Name: "mia"}) },
-	} {
-		t.Run(name, bubble(func(t *testing.T) {
-			c := newTeams(t)
-			c.allow("mia", "olga")
-			addr := listenPipe(t, c.server)
-			mia, olga := follow(t, addr, "", c.headers["mia"]...), follow(t, addr, "", c.headers["olga"]...)
-			nextDriver := func(r *reader) string {
-				for {
-					if e := r.next(); e.Type == api.EventDriver {
-						return e.ID
-					}
+	inTeams(t, func(t *testing.T, c *teams) {
+		c.allow("mia", "olga")
+		addr := listenPipe(t, c.server)
+		mia, olga := follow(t, addr, "", c.headers["mia"]...), follow(t, addr, "", c.headers["olga"]...)
+		nextDriver := func(r *reader) string {
+			for {
+				if e := r.next(); e.Type == api.EventDriver {
+					return e.ID
 				}
 			}
-			before := c.submitAs("olga", "finance", marker)
-			assert.Equal(t, "the member's driver", nextDriver(mia), before)
-			lose(c)
-			after, public := c.submitAs("olga", "finance", marker), c.submitAs("eve", "", "public")
-			assert.Elements(t, "the owner's drivers", []string{nextDriver(olga), nextDriver(olga)}, []string{before, after})
-			assert.Equal(t, "the former member's driver", nextDriver(mia), public)
-		}))
-	}
+		}
+		before := c.submitAs("olga", "finance", marker)
+		assert.Equal(t, "the member's driver", nextDriver(mia), before)
+		c.allow("olga")
+		after, public := c.submitAs("olga", "finance", marker), c.submitAs("eve", "", "public")
+		assert.Elements(t, "the owner's drivers", []string{nextDriver(olga), nextDriver(olga)}, []string{before, after})
+		assert.Equal(t, "the former member's driver", nextDriver(mia), public)
+	})
+}
+
+func TestARevokedTokenIsRejectedInsteadOfFindingNoPrivateJobs(t *testing.T) {
+	inTeams(t, func(t *testing.T, c *teams) {
+		r := follow(t, listenPipe(t, c.server), "", c.headers["mia"]...)
+		c.must(fsm.NumberRevokeToken, &fsmpb.RevokeToken{Name: "mia"})
+		for _, path := range []string{"/v1/drivers/" + c.running, "/v1/drivers", "/v1/schedules", "/v1/events"} {
+			assert.Contains(t, c.ask("mia", "GET", path, ""), "401 ", "has expired or was revoked")
+		}
+		r.wantEnd()
+		assert.Contains(t, c.ask("own application", "GET", "/v1/drivers", ""), "200 ")
+
+		c.must(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance"}, ClearPrivate: true})
+		assert.Contains(t, c.ask("mia", "GET", "/v1/drivers", ""), "200 ")
+	})
+}
+
+func TestANodeWithoutAuthenticationHidesPrivateJobs(t *testing.T) {
+	inTeams(t, func(t *testing.T, c *teams) {
+		c.server = newServer(t, hostConfig(c.host), c.node)
+		paths := []string{
+			"/v1/drivers", "/v1/drivers/" + c.running, "/v1/drivers/" + c.running + "/logs", "/v1/schedules/nightly",
+			"/v1/apps/live", "/v1/apps/live/events", "/v1/events?since=0", "/v1/cluster/events",
+		}
+		for _, path := range paths {
+			for _, who := range []string{"anonymous", "eve", "another application"} {
+				assert.NotContains(t, c.ask(who, "GET", path, ""), marker)
+			}
+		}
+		for _, who := range []string{"mia", "olga", "root"} {
+			assert.Contains(t, c.ask(who, "GET", "/v1/drivers/"+c.running, ""), marker)
+		}
+		assert.Contains(t, c.ask("anonymous", "GET", "/v1/drivers/"+c.public, ""), "200 ")
+		assert.Contains(t, c.ask("own application", "GET", "/v1/apps/live/events", ""), marker)
+
+		c.must(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance"}, ClearPrivate: true})
+		for _, path := range paths {
+			assert.Contains(t, c.ask("anonymous", "GET", path, ""), marker)
+		}
+	})
 }
 
 func TestHiddenChangesAdvanceAnEventStream(t *testing.T) {
@@ -559,7 +593,10 @@ func TestOutputEndsForAReaderWhoLosesTheRight(t *testing.T) {
 
 func TestPagesAreToldWhoReads(t *testing.T) {
 	inTeams(t, func(t *testing.T, c *teams) {
-		page := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, query.CallerOf(r.Context())) })
+		page := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			reader := query.CallerOf(r.Context())
+			fmt.Fprintf(w, "{%s %s}", reader.User, reader.Role)
+		})
 		for _, guarded := range []http.Handler{c.server.GuardReads(page), c.server.GuardLivePages(page)} {
 			assert.Equal(t, "the reader", do(&struct{ http.Handler }{guarded}, "GET", "/", "", c.headers["mia"]...).Body.String(), "{mia submit}")
 		}

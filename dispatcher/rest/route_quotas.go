@@ -45,7 +45,7 @@ func (x *exchange) setQuota() {
 		f = checkQuotaChange(&c)
 	}
 	if f == nil && c.Private != nil && *c.Private && !x.srv.auth.required {
-		f = refuse(http.StatusConflict, "This node does not require authentication, so it shows every job to everybody. "+
+		f = refuse(http.StatusConflict, "This node does not require authentication, so its clients could make the queue public again. "+
 			"Start all nodes with --auth-tokens before you make a queue private.")
 	}
 	if f != nil {

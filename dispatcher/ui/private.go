@@ -18,8 +18,7 @@ func (p *Pages) viewFor(r *http.Request, c dispatcher.Consistency) (*fsm.View, e
 	if err != nil {
 		return nil, err
 	}
-	visitor := p.callerOf(r)
-	return v.SeenBy(visitor.User, visitor.Role), nil
+	return p.callerOf(r).View(v), nil
 }
 
 // callerOf returns the visitor whose rights decide which private jobs a page shows, and whether a search may match redacted

@@ -13,6 +13,18 @@ import (
 type Caller struct {
 	User string // empty if the client has sent no credentials
 	Role fsm.Role
+
+	// Unverified means that the client has Role only because the node requires no authentication.
+	Unverified bool
+}
+
+// View returns v without the private jobs that the caller may not see. An unverified role reveals none, because clients
+// that one node rejects try the others, and so would find any that was started without authentication by mistake.
+func (c Caller) View(v *fsm.View) *fsm.View {
+	if c.Unverified {
+		return v.SeenBy(c.User, "")
+	}
+	return v.SeenBy(c.User, c.Role)
 }
 
 // MayChange reports whether the caller may kill and resubmit d. Drivers that were submitted without credentials belong

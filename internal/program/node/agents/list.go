@@ -229,8 +229,7 @@ func (l *List) Agents(ctx context.Context, params url.Values) (api.AgentList, er
 	}
 	// Drivers and executors come from the current state, and are only collected for the agents on this page.
 	usages := usageOfAgents(view, func(agent string) bool { return onPage[agent] })
-	caller := query.CallerOf(ctx)
-	seen := view.SeenBy(caller.User, caller.Role)
+	seen := query.CallerOf(ctx).View(view)
 	for i := range out.Agents {
 		usages[out.Agents[i].ID].fill(&out.Agents[i])
 		hidePrivateText(&out.Agents[i], seen)
