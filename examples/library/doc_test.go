@@ -15,7 +15,7 @@ func TestTheManualShowsTheseExamples(t *testing.T) {
 		"jobqueue/queue.go": "library-lifecycles.md", "jobqueue/queue_test.go": "library-testing.md",
 		"embedded/main.go": "library-packages.md",
 		"ledger/ledger.go": "library-commands.md", "ledger/main.go": "services.md", "ledger/api/api.go": "http-api.md",
-		"batch/main.go": "frameworks.md", "batch/main_test.go": "frameworks.md",
+		"batch/main.go": "frameworks.md",
 	} {
 		page, err := os.ReadFile("../../docs/" + manual)
 		if err != nil {

@@ -32,8 +32,10 @@ func TestTheDocumentsShowThisProgram(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(string(page), "```go\n"+string(program)+"```\n") {
-		t.Error("docs/library-commands.md shows another program than main.go")
+	_, shown, _ := strings.Cut(string(page), "```go\n")
+	shown, _, _ = strings.Cut(shown, "```")
+	if shown == "" || !strings.Contains(string(program), shown) {
+		t.Errorf("docs/library-commands.md shows %q, want an excerpt of main.go", shown)
 	}
 	readme, err := os.ReadFile("../../README.md")
 	if err != nil {

@@ -17,9 +17,9 @@ const rulesDoc = "docs/contributing/spark-rules.md"
 // verdicts are the first words that the column "here" may have.
 var verdicts = regexp.MustCompile(`^(same|better|differs|left out|ours)\b`)
 
-// testName is the format in which the document names a test: the path of the
+// testName is the format in which the document names a test: optionally the path of the
 // package in the module, the function, and optionally a subtest.
-var testName = regexp.MustCompile("^`([a-z0-9/-]+)\\.((?:Test|Fuzz|Example)[A-Za-z0-9_]*)(?:/([^`]+))?`$")
+var testName = regexp.MustCompile("^`(?:([a-z0-9/-]+)\\.)?((?:Test|Fuzz|Example)[A-Za-z0-9_]*)(?:/([^`]+))?`$")
 
 // TestCompatibilityTableNamesTests checks that every rule in the document is
 // covered by an existing test. Each row must name at least one in the column
@@ -67,16 +67,29 @@ func (p packageTests) problemOf(header, cells []string, here, test int) string {
 	}
 	for _, name := range strings.Split(cells[test], ", ") {
 		m := testName.FindStringSubmatch(name)
-		switch {
-		case m == nil:
-			return "not a test in the form `package/path.TestName/subtest`: " + name
-		case !p[m[1]].functions[m[2]]:
+		if m == nil {
+			return "not a test in the form `TestName/subtest` or `package/path.TestName/subtest`: " + name
+		}
+		switch found := p.having(m[1], m[2]); {
+		case len(found) == 0:
 			return "this test does not exist: " + name
-		case m[3] != "" && !p[m[1]].hasSubtest(m[3]):
+		case len(found) > 1:
+			return "several packages have this test, so name one: " + name
+		case m[3] != "" && !found[0].hasSubtest(m[3]):
 			return "the package's tests do not contain the name of the subtest in " + name
 		}
 	}
 	return ""
+}
+
+// having returns the tests of the packages that have a function. If dir is not empty, it only looks there.
+func (p packageTests) having(dir, function string) (found []testFunctions) {
+	for path, tests := range p {
+		if tests.functions[function] && (dir == "" || dir == path) {
+			found = append(found, tests)
+		}
+	}
+	return found
 }
 
 // packageTests maps each package, by its path from the root, to its tests.
@@ -173,12 +186,18 @@ func markdownCells(line string) []string {
 }
 
 func TestInvalidRowsOfTheCompatibilityTableAreFound(t *testing.T) {
-	known := packageTests{"a/b": {functions: map[string]bool{"TestX": true}, strings: map[string]bool{"one_way": true}}}
+	known := packageTests{
+		"a/b": {functions: map[string]bool{"TestX": true, "TestZ": true}, strings: map[string]bool{"one_way": true}},
+		"a/d": {functions: map[string]bool{"TestZ": true}},
+	}
 	for row, wrong := range map[string]bool{
 		"| r | same | `a/b.TestX` |":                             false,
 		"| r | better: how | `a/b.TestX/one_way`, `a/b.TestX` |": false,
 		`| a \| b | same | ` + "`a/b.TestX` |":                   false,
 		"| r | left out: there is no JVM | – |":                  false,
+		"| r | same | `TestX/one_way`, `a/d.TestZ` |":            false,
+		"| r | same | `TestZ` |":                                 true,
+		"| r | same | `TestY` |":                                 true,
 		"| r | same | – |":                                       true,
 		"| r | same |":                                           true,
 		"| r | | `a/b.TestX` |":                                  true,

@@ -22,7 +22,8 @@ var foreignPrograms = strings.Fields(`.ci/run cp curl docker tar useradd`)
 
 var (
 	flagWord     = regexp.MustCompile(`^--?[a-z](?:[\w.-]*\w)?`)
-	flagRow      = regexp.MustCompile("\n\\| `(?:(-\\w), )?(--[\\w-]+)")
+	flagCell     = regexp.MustCompile("\n\\| (`-[^|]+)")
+	flagInCell   = regexp.MustCompile("[` ](--?\\w[\\w-]*)")
 	releasedFlag = regexp.MustCompile(`ha-dispatcher ([a-z -]+) -\w? (--[\w-]+)`)
 	goFlag       = regexp.MustCompile(`\b(?:flag|set)\.[A-Z]\w+\((?:[&(][^,]+, )?"([a-z][\w.-]*)",`)
 	helpEntry    = regexp.MustCompile(`(?m)^  ([a-z-]+)`)
@@ -86,13 +87,18 @@ func (k knownFlags) add(command string, flags ...string) {
 
 // addReference reads docs/commands.md, which another test keeps equal to the help.
 func (k knownFlags) addReference(page string) {
+	_, unconnected, _ := strings.Cut(page, "All commands take these flags, except")
+	unconnected, _, _ = strings.Cut(unconnected, "\n")
 	for _, section := range strings.Split(page, "\n##")[1:] {
 		command, _, _ := strings.Cut(strings.TrimLeft(section, "# "), "\n")
 		k.add(command, "--help", "-h")
-		for _, row := range flagRow.FindAllStringSubmatch(section, -1) {
-			k.add(command, row[1:]...)
+		for _, cell := range captures(flagCell, section) {
+			k.add(command, captures(flagInCell, cell)...)
 		}
-		if strings.Contains(section, "(#connection-flags)") {
+		if strings.Contains(section, "[--json]") {
+			k.add(command, "--json")
+		}
+		if !strings.Contains(unconnected, "`"+command+"`") {
 			k.add(command, k["Connection flags"]...)
 		}
 	}

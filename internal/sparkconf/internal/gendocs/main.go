@@ -60,8 +60,17 @@ func replacedSection() string {
 	var b strings.Builder
 	b.WriteString("\n## Replaced keys\n\nThese keys have been renamed or have no effect. The dispatcher warns about them in its\n" +
 		"log or in the response to a submission.\n\n| key | where | what to do |\n|---|---|---|\n")
+	var advice []string // the cells after the keys, in the order of their first use
+	keys := map[string][]string{}
 	for _, r := range sparkconf.Replacements() {
-		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", r.Key, r.Readers, r.Instead)
+		cells := fmt.Sprintf("%s | %s", r.Readers, r.Instead)
+		if keys[cells] == nil {
+			advice = append(advice, cells)
+		}
+		keys[cells] = append(keys[cells], codeSpan(r.Key))
+	}
+	for _, cells := range advice {
+		fmt.Fprintf(&b, "| %s | %s |\n", strings.Join(keys[cells], ", "), cells)
 	}
 	return b.String()
 }
