@@ -2,7 +2,7 @@
 // state that follows them. For lifecycles of your own, use package [lifecycle].
 //
 // A driver goes QUEUED → LAUNCHING → RUNNING → one of FINISHED, FAILED, KILLED, LOST and ERROR.
-// The lifecycles are transition tables; docs/lifecycles.md is generated from them. An event
+// The lifecycles are transition tables; docs/reference/lifecycles.md is generated from them. An event
 // that is not valid in the current state is refused with a result. It never causes a panic.
 //
 // # Commands

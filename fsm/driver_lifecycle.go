@@ -119,7 +119,7 @@ func (t *txn) eventOf(d *Driver, a *Attempt, st *Status) string {
 // new state's Enter, in this order. If the state stays the same, only the guard and the action run. Every state needs
 // an Enter hook that stores the driver, because fireDriverWith does so only if the state stays the same.
 //
-// The doc comments of the hooks are copied into docs/lifecycles.md.
+// The doc comments of the hooks are copied into docs/reference/lifecycles.md.
 var driverMachine machine[DriverState, Driver, driverEvent]
 
 // init binds the hooks. They fire events on other drivers, and so refer to driverMachine, which would be an

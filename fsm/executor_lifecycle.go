@@ -98,7 +98,7 @@ func (t *txn) executorEventOf(e *Executor, st *Status) string {
 // exists, and nothing can refuse what Mesos reports. Every state that an event can enter needs an Enter hook that
 // stores the executor.
 //
-// The doc comments of the hooks are copied into docs/lifecycles.md.
+// The doc comments of the hooks are copied into docs/reference/lifecycles.md.
 var executorMachine = newMachine(executorLifecycle, lifecycle.Hooks[ExecutorState, string, Executor, executorEvent]{
 	State: func(x *Executor) *ExecutorState { return &x.State },
 	Actions: map[string]func(*Executor, executorEvent){

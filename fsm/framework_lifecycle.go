@@ -71,7 +71,7 @@ var frameworkLifecycle = MustDeclare("framework", FrameworkNew, []Transition[Fra
 // applications. A Framework is a value inside the scalars or an App, so the hooks don't store it; the caller of
 // fireFramework does.
 //
-// The doc comments of the hooks are copied into docs/lifecycles.md.
+// The doc comments of the hooks are copied into docs/reference/lifecycles.md.
 var frameworkMachine = newMachine(frameworkLifecycle, lifecycle.Hooks[FrameworkState, string, Framework, frameworkEvent]{
 	State: func(f *Framework) *FrameworkState { return &f.State },
 	Guards: map[string]func(Framework, frameworkEvent) error{

@@ -18,7 +18,7 @@
 //
 // Replicate stores states, commands and results as JSON, and reports whatever JSON would lose. Package operator
 // adds flags, HTTP routes and a command line for production. Package storetest runs a cluster inside a test, and
-// injects faults. The manual is docs/library.md in the repository.
+// injects faults. The manual is docs/library/guide.md in the repository.
 //
 // # When you need more
 //

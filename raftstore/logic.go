@@ -189,7 +189,7 @@ func (a *applier) logicError(r outcome.Record, d *outcome.Difference) error {
 		advice = fmt.Sprintf("Version %d lacks a Kind.Since, but has acted on that entry while no older member responded. "+
 			"Going back would undo commands, so start this node with that release too, and repair it if it stops again", r.Version)
 	}
-	return fmt.Errorf("%w: %s. %s; see 'If a node stops because the logic has changed' in docs/library-upgrades.md",
+	return fmt.Errorf("%w: %s. %s; see 'If a node stops because the logic has changed' in docs/library/upgrades.md",
 		ErrLogicChanged, a.describe(r, d), advice)
 }
 

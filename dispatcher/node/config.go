@@ -45,7 +45,7 @@ type Config struct {
 	// Master is the Mesos master: mesos://HOST:PORT[,HOST:PORT…] or mesos://zk://HOST:PORT[,…]/PATH.
 	// The prefix mesos:// is optional.
 	Master string
-	// Properties are the dispatcher's spark.* properties; see docs/configuration.md. No
+	// Properties are the dispatcher's spark.* properties; see docs/reference/configuration.md. No
 	// spark-defaults.conf is read.
 	Properties map[string]string
 

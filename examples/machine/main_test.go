@@ -28,14 +28,14 @@ func TestTheDocumentsShowThisProgram(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../../docs/library-commands.md")
+	page, err := os.ReadFile("../../docs/library/commands.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, shown, _ := strings.Cut(string(page), "```go\n")
 	shown, _, _ = strings.Cut(shown, "```")
 	if shown == "" || !strings.Contains(string(program), shown) {
-		t.Errorf("docs/library-commands.md shows %q, want an excerpt of main.go", shown)
+		t.Errorf("docs/library/commands.md shows %q, want an excerpt of main.go", shown)
 	}
 	readme, err := os.ReadFile("../../README.md")
 	if err != nil {

@@ -4,7 +4,7 @@ package sparkconf
 // whose Since is "ext". Each declaration calls the constructor for its type in typed.go, which also adds the key to
 // the table that Check validates against. See Key for the meaning of the fields.
 //
-// A key's Doc is its documentation, and docs/configuration.md is generated from it. After a change, run
+// A key's Doc is its documentation, and docs/reference/configuration.md is generated from it. After a change, run
 // "go generate ./internal/sparkconf/...".
 
 // The spark.mesos.* properties.
@@ -95,7 +95,7 @@ var (
 
 	HoldCommandSet = integer(Key{Name: "spark.mesos.dispatcher.holdCommandSet", Min: atLeast(7), Since: "ext", Readers: Dispatcher,
 		Doc: "keeps the cluster from moving beyond this command set, so that an upgrade can be rolled back even after the last node. " +
-			"Newer features stay off until no member has it. [Upgrade](runbooks.md#upgrade) lists the values"})
+			"Newer features stay off until no member has it. [Upgrade](../runbooks.md#upgrade) lists the values"})
 
 	HoldFor = duration(Key{Name: "spark.mesos.dispatcher.holdFor", Unit: "s", Default: "60s", Since: "ext", Readers: Dispatcher,
 		Doc: "minimum time for which a claim waits for later work to end, and maximum time for which its agent is kept from other frameworks"})

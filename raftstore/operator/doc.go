@@ -9,5 +9,5 @@
 // A program with its own HTTP server mounts [Flags.Handler] or [NewHandler] instead, and calls [Flags.Join] and
 // [Flags.SaveBackups].
 //
-// docs/services.md in the repository is the manual, and examples/library/ledger a complete service.
+// docs/library/services.md in the repository is the manual, and examples/library/ledger a complete service.
 package operator

@@ -1,7 +1,7 @@
 // Package ordered provides a map that keeps its keys in order, for use in a replicated state. Apply can iterate over it,
 // because the order is the same on every node. Snapshots, conversions and checks treat it like a Go map.
 //
-// The package does not link Raft, so a service can share its types with clients. docs/ordered-maps.md has a guide.
+// The package does not link Raft, so a service can share its types with clients. docs/library/ordered-maps.md has a guide.
 package ordered
 
 import (

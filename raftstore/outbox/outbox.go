@@ -6,7 +6,7 @@
 //	s.Mail.Add(order.Customer, receipt{Order: order.ID}) // in apply
 //	err := mail.Run(ctx, node, send, outbox.Options{})   // on every node
 //
-// docs/outbox.md in the repository is the manual.
+// docs/library/outbox.md in the repository is the manual.
 package outbox
 
 import (

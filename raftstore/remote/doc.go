@@ -9,5 +9,5 @@
 //	client, err := remote.NewClient(remote.Config{Servers: urls})
 //	account, err := api.Deposit.Do(ctx, client, api.DepositArgs{Account: "alice", Cents: 700})
 //
-// docs/http-api.md in the repository is the manual.
+// docs/library/http-api.md in the repository is the manual.
 package remote

@@ -11,10 +11,10 @@ export GOWORK=off
 fail() { echo "$*" >&2 && exit 1; }
 
 # The guide shows the error as text, and the cure in the block after that.
-block() { awk -v n="$1" '/^```text$/ { found = 1 } found && /^```/ { fences++; next } fences == 2 * n - 1' docs/library.md; }
+block() { awk -v n="$1" '/^```text$/ { found = 1 } found && /^```/ { fences++; next } fences == 2 * n - 1' docs/library/guide.md; }
 error=$(block 1 | sed 's/.*), //') # without the latest version, which will change
 cure=$(block 2)
-[[ $error == *go-metrics* && $cure == *go-metrics* ]] || fail "docs/library.md lacks the error about go-metrics, or its cure"
+[[ $error == *go-metrics* && $cure == *go-metrics* ]] || fail "docs/library/guide.md lacks the error about go-metrics, or its cure"
 
 upgrade() { # requires the modules, follows the cure, and checks that this has kept them
   local wanted
@@ -32,8 +32,8 @@ go mod init example.com/program
 go mod edit -replace "$module=$root"
 memberlist=$(go list -m -f '{{.Path}}@{{.Version}}' github.com/hashicorp/memberlist@latest)
 go mod edit -require "$memberlist"
-if go mod tidy 2>"$tmp/said"; then fail "$memberlist needs no cure: update docs/library.md"; fi
-grep -qF "$error" "$tmp/said" || fail "docs/library.md names another error than this: $(cat "$tmp/said")"
+if go mod tidy 2>"$tmp/said"; then fail "$memberlist needs no cure: update docs/library/guide.md"; fi
+grep -qF "$error" "$tmp/said" || fail "docs/library/guide.md names another error than this: $(cat "$tmp/said")"
 upgrade "$memberlist"
 go build
 upgrade "$memberlist" "$@"

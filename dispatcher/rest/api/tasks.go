@@ -2,7 +2,7 @@ package api
 
 // This file has the messages of fine-grained mode, in which an application's driver chooses Mesos tasks itself. The
 // leader sends it numbered TaskMessages with offers and updates, and the driver replies with TaskAnswers. A path that
-// starts with ... is relative to /v1/apps/{id}. docs/applications-api.md describes the protocol.
+// starts with ... is relative to /v1/apps/{id}. docs/reference/applications-api.md describes the protocol.
 
 // TaskConnection is the body of POST .../tasks, with which the driver of an application in
 // fine-grained mode connects to the leader. The response is a stream of TaskMessages, one per line. An

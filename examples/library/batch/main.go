@@ -1,4 +1,4 @@
-// Command batch is a Mesos framework that runs shell commands and keeps their output. docs/frameworks.md explains it.
+// Command batch is a Mesos framework that runs shell commands and keeps their output. docs/library/frameworks.md explains it.
 package main
 
 import (

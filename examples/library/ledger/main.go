@@ -1,4 +1,4 @@
-// Command ledger keeps accounts on several nodes. docs/services.md explains how to run it.
+// Command ledger keeps accounts on several nodes. docs/library/services.md explains how to run it.
 package main
 
 import (

@@ -1,7 +1,7 @@
-// Command gendocs generates docs/lifecycles.md from the state tables.
+// Command gendocs generates docs/reference/lifecycles.md from the state tables.
 package main
 
-//go:generate go run . ../../../docs/lifecycles.md
+//go:generate go run . ../../../docs/reference/lifecycles.md
 
 import (
 	"fmt"
@@ -57,12 +57,12 @@ When you kill a driver:
 
 1. If it is QUEUED or RETRYING, it is KILLED at once. If it has ended, the kill is refused.
 2. A launched driver becomes KILLING, and the leader
-   [sends KILL](../internal/framework/calls.go) until Mesos reports the end of its task.
+   [sends KILL](../../internal/framework/calls.go) until Mesos reports the end of its task.
    With spark.mesos.dispatcher.unreachable=wait, the kill waits for an unreachable agent.
 3. It then becomes KILLED, even if it is supervised. Only a task that succeeds all the
    same makes it FINISHED.
 4. If the nodes launch its executors, the leader then
-   [stops its applications](../backend/host/drivers.go), whose
+   [stops its applications](../../backend/host/drivers.go), whose
    executors go through DRAINING. Executors that Spark launches itself end with the
    driver's own framework.
 `,
@@ -99,7 +99,7 @@ func document() (string, error) {
 		hooks := src.hooksIn(file)
 		fmt.Fprintf(&b, "\n## %s%s\n%s\n", strings.ToUpper(l.Name()[:1]), l.Name()[1:], introductions[l.Name()])
 		fmt.Fprintf(&b, "```mermaid\n%s```\n", diagram(l, hooks))
-		fmt.Fprintf(&b, "\n| function in [%s](../fsm/%[1]s) | kind | what it does |\n|---|---|---|\n", file)
+		fmt.Fprintf(&b, "\n| function in [%s](../../fsm/%[1]s) | kind | what it does |\n|---|---|---|\n", file)
 		listed := map[string]bool{}
 		for _, h := range hooks {
 			if !listed[h.function] {

@@ -16,9 +16,9 @@ func TestTheDocumentIsUpToDate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := os.ReadFile("../../../docs/lifecycles.md")
+	got, err := os.ReadFile("../../../docs/reference/lifecycles.md")
 	assert.NoError(t, err)
 	if string(got) != want {
-		t.Error("docs/lifecycles.md differs from what the tables give, want it up to date: run 'go generate ./fsm/...'")
+		t.Error("docs/reference/lifecycles.md differs from what the tables give, want it up to date: run 'go generate ./fsm/...'")
 	}
 }

@@ -20,7 +20,7 @@ func TestTheReferenceOfMetricsIsUpToDate(t *testing.T) {
 	wait.Until(t, "the node to lead and try Mesos", func() bool { return n.LeaderStatus().Err != nil })
 	_, err := framework.NewMetrics(cfg.Registry, "backend") // as the first application does
 	assert.NoError(t, err)
-	metricsdoc.Check(t, "../../../docs/metrics.md", metricsdoc.Part{
+	metricsdoc.Check(t, "../../../docs/reference/metrics.md", metricsdoc.Part{
 		Name: "node", Subjects: metricSubjects,
 		Types: map[string]string{
 			"ha_dispatcher_guarantee_longest_wait_seconds": "gauge",
@@ -33,7 +33,7 @@ func TestTheReferenceOfMetricsIsUpToDate(t *testing.T) {
 var metricSubjects = []metricsdoc.Subject{
 	{
 		Title: "Cluster health", Prefixes: []string{"cluster_", "certificate_", "tokens_"},
-		Intro: "These metrics report what [`cluster health`](operations.md#health) shows.",
+		Intro: "These metrics report what [`cluster health`](../operations.md#health) shows.",
 	},
 	{
 		Title: "Drivers", Intro: "Every node has all drivers, so use `max` across the nodes.",
@@ -46,7 +46,7 @@ var metricSubjects = []metricsdoc.Subject{
 	},
 	{
 		Title: "Costs", Prefixes: []string{"queue_", "user_"},
-		Intro: "Only the leader counts, so use `sum`. See [What queues and users cost](operations.md#what-queues-and-users-cost) for a query.",
+		Intro: "Only the leader counts, so use `sum`. See [What queues and users cost](../operations.md#what-queues-and-users-cost) for a query.",
 	},
 	{
 		Title: "Guarantees and preemption", Prefixes: []string{"guarantee_", "preemption_", "claims"},
@@ -55,7 +55,7 @@ var metricSubjects = []metricsdoc.Subject{
 			"- The longest wait ignores a job whose room is already free, whose driver is still starting, or that exceeds the whole guarantee.\n" +
 			"- A blocked job is counted whether or not it claims room.\n" +
 			"- For lost executors, the empty name stands for applications outside the declared queues.\n" +
-			"- The `stage` of a [claim](sharing.md#who-waits-for-whom) is `guaranteed`, `running` or `queued`.",
+			"- The `stage` of a [claim](../sharing.md#who-waits-for-whom) is `guaranteed`, `running` or `queued`.",
 	},
 	{
 		Title: "Schedules", Prefixes: []string{"schedule_"},
@@ -64,7 +64,7 @@ var metricSubjects = []metricsdoc.Subject{
 	},
 	{
 		Title: "Applications", Prefixes: []string{"host_", "backend_"},
-		Intro: "These metrics cover the [applications](applications.md) that get their executors from the nodes.\n" +
+		Intro: "These metrics cover the [applications](../applications.md) that get their executors from the nodes.\n" +
 			"The `backend_` metrics appear once the node has run an application as the leader.",
 	},
 	{
@@ -73,7 +73,7 @@ var metricSubjects = []metricsdoc.Subject{
 	},
 	{
 		Title: "Uploaded files and backups", Prefixes: []string{"uploaded_", "backup_"},
-		Intro: "See [Uploaded files](operations.md#uploaded-files) and [Back up](runbooks.md#back-up).",
+		Intro: "See [Uploaded files](../operations.md#uploaded-files) and [Back up](../runbooks.md#back-up).",
 	},
 	{Title: "HTTP requests", Prefixes: []string{"rest_"}, Intro: "Each node counts the requests that it handles itself."},
 	{Title: "Replication", Prefixes: []string{"raftstore_"}, Intro: "`node` is the node that reports the metric."},

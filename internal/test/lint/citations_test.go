@@ -9,7 +9,8 @@ import (
 )
 
 // everCited lists what the messages, help, configuration files and Go documentation of any release cite.
-// Users have copies of those, so a line stays once it has been released.
+// Users have copies of those, so a line stays once it has been released. Only a page that nothing but comments have
+// cited may move, because the sources of each release come with their own manual.
 const everCited = "internal/test/lint/testdata/citations.txt"
 
 var (

@@ -33,8 +33,8 @@ func TestTheIndexListsEveryPage(t *testing.T) {
 	r := openRepository(t)
 	index := r.read(t, "docs/README.md")
 	for _, page := range r.pages(t) {
-		folder, name := path.Split(page)
-		if folder == "docs/" && name != "README.md" && !strings.Contains(index, "]("+name+")") {
+		name, inManual := strings.CutPrefix(page, "docs/")
+		if inManual && name != "README.md" && !strings.Contains(index, "]("+name+")") {
 			t.Errorf("docs/README.md does not link to %s", name)
 		}
 	}

@@ -12,9 +12,9 @@ import (
 // helpText matches a string literal that is a sentence. In a file that creates metrics, that is the help of one.
 var helpText = regexp.MustCompile(`"([A-Z0-9][^"\n]* [^"\n]*\.)"`)
 
-// docs/metrics.md is generated from programs that have just started. This finds metrics that they register only later.
+// docs/reference/metrics.md is generated from programs that have just started. This finds metrics that they register only later.
 func TestEveryDeclaredMetricIsInTheReference(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(moduleRoot(t), "docs", "metrics.md"))
+	page, err := os.ReadFile(filepath.Join(moduleRoot(t), "docs", "reference", "metrics.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,8 @@ func TestEveryDeclaredMetricIsInTheReference(t *testing.T) {
 		for _, help := range helpText.FindAllSubmatch(content, -1) {
 			declared++
 			if !bytes.Contains(page, help[1]) {
-				t.Errorf("docs/metrics.md lacks the metric %q of %s: run make generate, or register it in the test that this runs", help[1], path)
+				t.Errorf("docs/reference/metrics.md lacks the metric %q of %s: run make generate, or register it in the test that this runs",
+					help[1], path)
 			}
 		}
 	})

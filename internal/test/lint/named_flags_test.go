@@ -56,7 +56,7 @@ type knownFlags map[string][]string
 func newKnownFlags(t *testing.T, r repository) knownFlags {
 	t.Helper()
 	k := knownFlags{"": slices.Clone(foreignFlags)}
-	k.addReference(r.read(t, "docs/commands.md"))
+	k.addReference(r.read(t, "docs/reference/commands.md"))
 	for _, line := range releasedFlag.FindAllStringSubmatch(r.read(t, "internal/test/released/testdata/commands.txt"), -1) {
 		k.add(line[1], line[2]) // the reference leaves out hidden flags
 	}
@@ -85,7 +85,7 @@ func (k knownFlags) add(command string, flags ...string) {
 	k[""] = append(k[""], flags...)
 }
 
-// addReference reads docs/commands.md, which another test keeps equal to the help.
+// addReference reads docs/reference/commands.md, which another test keeps equal to the help.
 func (k knownFlags) addReference(page string) {
 	_, unconnected, _ := strings.Cut(page, "All commands take these flags, except")
 	unconnected, _, _ = strings.Cut(unconnected, "\n")

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// libraryMetrics has the prefix of each file's metrics. Nodes don't have them, so docs/metrics.md does not list them.
+// libraryMetrics has the prefix of each file's metrics. Nodes don't have them, so docs/reference/metrics.md does not list them.
 var libraryMetrics = map[string]string{
 	"raftstore/replicated_metrics.go": "ha_dispatcher_raftstore_",
 	"raftstore/outbox/metrics.go":     "ha_dispatcher_raftstore_outbox_",
@@ -47,7 +47,7 @@ type knownMetrics []string
 
 func newKnownMetrics(t *testing.T, r repository) (k knownMetrics) {
 	t.Helper()
-	for _, row := range metricRow.FindAllStringSubmatch(r.read(t, "docs/metrics.md"), -1) {
+	for _, row := range metricRow.FindAllStringSubmatch(r.read(t, "docs/reference/metrics.md"), -1) {
 		name := row[1]
 		k = append(k, name)
 		if row[2] == "histogram" {

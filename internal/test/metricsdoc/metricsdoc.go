@@ -1,4 +1,4 @@
-// Package metricsdoc keeps the tables of docs/metrics.md equal to the metrics that the programs register.
+// Package metricsdoc keeps the tables of docs/reference/metrics.md equal to the metrics that the programs register.
 //
 // A test of each program calls Check with its registry. `make generate` runs those tests with -update.
 package metricsdoc
@@ -18,7 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-var update = flag.Bool("update", false, "rewrite the tables of docs/metrics.md")
+var update = flag.Bool("update", false, "rewrite the tables of docs/reference/metrics.md")
 
 // prefix starts the names of this project's metrics. Other metrics are not documented.
 const prefix = "ha_dispatcher_"

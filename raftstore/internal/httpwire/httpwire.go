@@ -1,6 +1,6 @@
 // Package httpwire defines the HTTP protocol that the server in package httpapi and the client in package remote share:
 // its headers, the syntax of idempotency keys, and the classes of failures. It does not import Raft, so clients need
-// not link it. docs/http-api.md describes the protocol for users.
+// not link it. docs/library/http-api.md describes the protocol for users.
 package httpwire
 
 import (

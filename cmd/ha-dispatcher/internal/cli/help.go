@@ -13,7 +13,7 @@ import (
 )
 
 // This file replaces Cobra's help with one that fits the terminal, and that divides long lists of flags and subcommands
-// into groups. The man pages and docs/commands.md are generated through the exported functions here and in
+// into groups. The man pages and docs/reference/commands.md are generated through the exported functions here and in
 // help_groups.go, so all three agree.
 
 // installHelp makes all commands under root use this file's help layout. It also describes the commands that Cobra

@@ -37,7 +37,7 @@ func manualsRule(t *testing.T) []string {
 	const docs = "../../../../docs/"
 	_, sharing, _ := strings.Cut(read(t, docs+"sharing.md"), "## Guarantee capacity\n")
 	sharing, _, _ = strings.Cut(sharing, "## Agents and free resources\n")
-	_, rules, _ := strings.Cut(read(t, docs+"queue-rules.md"), "## Guarantees\n")
+	_, rules, _ := strings.Cut(read(t, docs+"reference/queue-rules.md"), "## Guarantees\n")
 	return sentencesIn(sharing + rules)
 }
 

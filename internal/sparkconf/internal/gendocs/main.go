@@ -1,7 +1,7 @@
-// Command gendocs generates docs/configuration.md from the table of keys.
+// Command gendocs generates docs/reference/configuration.md from the table of keys.
 package main
 
-//go:generate go run . ../../../../docs/configuration.md
+//go:generate go run . ../../../../docs/reference/configuration.md
 
 import (
 	"fmt"

@@ -6,11 +6,11 @@ import (
 )
 
 func TestTheDocumentIsUpToDate(t *testing.T) {
-	got, err := os.ReadFile("../../../../docs/configuration.md")
+	got, err := os.ReadFile("../../../../docs/reference/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if string(got) != document() {
-		t.Error("docs/configuration.md is out of date: run go generate ./internal/sparkconf/...")
+		t.Error("docs/reference/configuration.md is out of date: run go generate ./internal/sparkconf/...")
 	}
 }
