@@ -92,7 +92,7 @@ IN_AIRFLOW     := cd tools/airflow && PATH='$(AIRFLOW_ENV)/bin':"$$PATH" AIRFLOW
 test-airflow: .cache/airflow/complete ## ruff, mypy and the unit tests of the Airflow operator (needs Python)
 	$(IN_AIRFLOW) ruff format --config pyproject.toml --no-cache --diff $(AIRFLOW_PYTHON)
 	$(IN_AIRFLOW) ruff check --config pyproject.toml --no-cache $(AIRFLOW_PYTHON)
-	$(IN_AIRFLOW) mypy --strict --cache-dir '$(AIRFLOW_ENV)/mypy' $(AIRFLOW_PYTHON)
+	$(IN_AIRFLOW) mypy --strict --cache-dir '$(AIRFLOW_ENV)/mypy' $(AIRFLOW_PYTHON) ../../internal/test/e2e/testdata/teamjob.py
 	$(IN_AIRFLOW) pytest -q -p no:cacheprovider
 
 # Package fixture holds tests that use foreign programs to this pattern.

@@ -59,6 +59,7 @@ type Context struct {
 	// DefaultHome makes the commands of Spark's executors set HOME to their user's home directory, if it is unset.
 	DefaultHome bool
 	// PrivateFiles makes those commands set the umask 027, so that users outside the executors' group cannot read their files.
+	// It also turns off the fetcher's cache, which all users can read.
 	PrivateFiles bool
 }
 
@@ -378,7 +379,7 @@ func (r *settingsReader) readTask(s *Settings) {
 	s.Ports = container.WithHostPorts(s.Ports, s.container)
 	s.secrets, err = mesosutil.ParseSecrets(r.Conf.Lookup, "executor")
 	r.record(err, "")
-	s.fetcherCache = r.Bool(sparkconf.FetcherCache)
+	s.fetcherCache = r.Bool(sparkconf.FetcherCache) && !s.context.PrivateFiles
 }
 
 // readResources reads the amounts in spark.executor.resource.*. Executors find the addresses of these resources

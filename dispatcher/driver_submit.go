@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -146,13 +147,13 @@ func (s *Service) submit(
 }
 
 // submission returns the SubmitDriver command for d, with the driver defaults applied. It returns an
-// *launch.InvalidError if a limit is invalid, or if the cluster cannot deliver the driver's uploaded files yet.
+// *launch.InvalidError if a limit or a mount is invalid, or if the cluster cannot deliver the driver's uploaded files yet.
 func (s *Service) submission(d *launch.Description) (*fsmpb.SubmitDriver, error) {
 	limits, invalid := limitsOf(d, s.defaults)
 	if len(invalid) > 0 {
 		return nil, invalid[0]
 	}
-	if err := s.checkWithoutBundles(d); err != nil {
+	if err := cmp.Or(s.checkWithoutBundles(d), s.checkMounts(d)); err != nil {
 		return nil, err
 	}
 	return s.submissionWith(d, limits)

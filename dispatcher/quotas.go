@@ -4,14 +4,18 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/taskuser"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
 // maxQuotaTextBytes limits the total length of a quota's name, note and author. It is a little less than the state
@@ -110,6 +114,15 @@ func (s *Service) checkQueueUser(name string) error {
 	}
 	if err := s.cfg.CheckQueueUser(name); err != nil {
 		return &fsm.RefusedError{Code: fsm.CodeConflict, Message: fmt.Sprintf("a queue cannot have the Unix user %.100q: %v", name, err)}
+	}
+	return nil
+}
+
+// checkMounts returns a *launch.InvalidError if a queue has a Unix user, and the mounts of d could expose that user's files.
+func (s *Service) checkMounts(d *launch.Description) error {
+	refusal, mounts := errors.AsType[*mesosutil.ParseError](taskuser.CheckMounts(d.Property))
+	if mounts && len(s.state.View().QueuesWithTaskUser()) > 0 { // in this order, because a view is too costly for every submission
+		return &launch.InvalidError{Key: refusal.Key, Reason: refusal.Reason}
 	}
 	return nil
 }

@@ -151,3 +151,21 @@ func TestAnAttemptThatIsAdoptedAfterARestoreHasTheUnixUserOfItsQueue(t *testing.
 	n.status(id, TaskRunning)
 	assert.Equal(t, "TaskUser", n.driver(id).Current().TaskUser, "u-etl")
 }
+
+func TestAnImportedDriverDoesNotGetTheUnixUserOfItsQueue(t *testing.T) {
+	n := newNode(t)
+	wantCode(t, n.runAs("etl", "u-etl", "ann"), CodeOK)
+	for id, state := range map[string]DriverState{"queued": DriverQueued, "running": DriverRunning} {
+		c := importOf(id, state, 0)
+		c.Driver.Queue = "etl"
+		n.ok(NumberImportDriver, c)
+	}
+	n.framework(FrameworkSubscribe, "fw")
+	wantCode(t, n.launchAs("queued", "u-etl"), CodeForbidden)
+	wantCode(t, n.launchAs("queued", ""), CodeConflict)
+	wantCode(t, n.hostIn("etl", "a", "fw-running"), CodeOK)
+	a, _ := n.s.App("a")
+	assert.Equal(t, "the Unix user of its application", a.Owner.TaskUser, "")
+	again := &fsmpb.SubmitDriver{IdPrefix: "d-", Repeats: "running", User: "ann", Queue: "etl"}
+	wantCode(t, n.do(NumberSubmitDriver, again).Code, CodeForbidden)
+}

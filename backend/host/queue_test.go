@@ -121,10 +121,32 @@ func TestOnlyExecutorsWithTheUnixUserOfAQueueKeepTheirFilesPrivate(t *testing.T)
 	f := withDefaultQueue(t, "")
 	f.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TaskUser: "u-etl", AllowedUsers: []string{"ann"}}})
 	for _, queue := range []string{"etl", "notebooks"} {
-		_, _, err := f.Register(t.Context(), app(queue, appQueue, queue), api.Request{User: "ann"})
+		spec := app(queue, appQueue, queue, "spark.mesos.uris", "/plans", "spark.mesos.fetcherCache.enable", "true")
+		_, _, err := f.Register(t.Context(), spec, api.Request{User: "ann"})
 		f.do(err)
 		a, _ := f.cfg.State.App(queue)
 		command := assert.Must(f.Settings(a).Command(backend.ExecutorSpec{AppID: "a", ExecutorID: "0", Host: "h"}))
 		assert.Equal(t, "an executor of "+queue+" sets the umask", strings.HasPrefix(command.GetValue(), "umask 027; "), queue == "etl")
+		assert.Equal(t, "an executor of "+queue+" uses the fetcher's cache", command.URIs[0].GetCache(), queue != "etl")
 	}
+}
+
+func TestTheIDOfAPrivateApplicationDoesNotRevealItsName(t *testing.T) {
+	const random = "-0b0e7a52-3c1d-4f6a-9d58-2f1e0c7b6a43"
+	f := withDefaultQueue(t, "etl")
+	register := func(id string, properties ...string) error {
+		_, _, err := f.Register(t.Context(), app(id, properties...), api.Request{User: "ann"})
+		return err
+	}
+	f.do(register("before" + random))
+	f.launchDriver("driver-1", "f-w-driver-1")
+	for _, queue := range []string{"etl", "default"} {
+		f.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: queue, Private: true, AllowedUsers: []string{"ann"}}})
+	}
+	assert.NoError(t, register("before"+random)) // a retry
+	assert.ErrorContains(t, register("layoffs"+random), "'id': ")
+	assert.ErrorContains(t, register("layoffs"+random, appQueue, "notebooks", mesosutil.FrameworkIDKey, "f-w-driver-1"), "'id': ")
+	assert.NoError(t, register("spark"+random))
+	assert.NoError(t, register("chosen"))
+	assert.NoError(t, register("open"+random, appQueue, "notebooks"))
 }

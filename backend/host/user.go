@@ -37,7 +37,8 @@ func (c *Config) allowsUser(stored string) bool {
 }
 
 // checkUser rejects an application whose executors would run as a user that the operator has not allowed. With
-// Config.TaskUser, or if any queue has a Unix user, that includes a Docker container, for which Mesos ignores the user.
+// Config.TaskUser, that includes a Docker container, for which Mesos ignores the user. If any queue has a Unix user, it
+// includes all mounts.
 func (c *Config) checkUser(a *api.Application) error {
 	switch {
 	case a.User == "":
@@ -48,7 +49,10 @@ func (c *Config) checkUser(a *api.Application) error {
 		return invalid("user", "'user': executors run as %s on this cluster; an operator can allow other users with %s",
 			c.runsAs(c.User), sparkconf.AppUsers.Name)
 	}
-	if c.TaskUser == "" && len(c.State.View().QueuesWithTaskUser()) == 0 {
+	if len(c.State.View().QueuesWithTaskUser()) > 0 {
+		return invalidFrom(taskuser.CheckMounts(func(key string) string { return a.Properties[key] }), "properties")
+	}
+	if c.TaskUser == "" {
 		return nil
 	}
 	if err := taskuser.CheckContainer(sparkconf.New(a.Properties).Lookup); err != nil {

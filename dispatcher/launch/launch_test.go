@@ -429,10 +429,11 @@ func TestAnOfferThatLacksAResourceIsLeftWhole(t *testing.T) {
 
 func TestADriverRunsAsTheUserOfItsQueueAndKeepsItsFilesPrivate(t *testing.T) {
 	c := home(t)
-	c.TaskUser = "jobs"
+	c.TaskUser, c.FetcherCache = "jobs", true
 	for queueUser, want := range map[string]string{"": "jobs", "u-etl": "u-etl"} {
 		got := assert.Must(Task(c, describe(t, c, submission(nil)), Placement{QueueUser: queueUser})).Command
 		assert.Equal(t, "the user", got.GetUser(), want)
 		assert.Equal(t, "the command of "+want+" sets the umask", strings.HasPrefix(got.GetValue(), "umask 027; "), queueUser != "")
+		assert.Equal(t, want+" uses the fetcher's cache", got.URIs[0].GetCache(), queueUser == "")
 	}
 }

@@ -30,7 +30,7 @@ type Placement struct {
 	// FileBundles means that FileServer can send many files as one archive.
 	FileBundles bool
 	// QueueUser is the Unix user of the driver's queue, if that has its own. It replaces DispatcherConf.TaskUser, and
-	// users outside its group cannot read the files that the driver creates.
+	// users outside its group cannot read the files that the driver creates or fetches.
 	QueueUser string
 }
 
@@ -168,6 +168,7 @@ func (b *builder) uris() ([]mesos.CommandInfo_URI, error) {
 	if err != nil {
 		return nil, asInvalid(err, sparkconf.FetcherCache.Name)
 	}
+	cache = cache && b.placement.QueueUser == "" // all users can read the fetcher's cache
 	uris := mesosutil.FetchURIs(list, cache)
 	if len(uris) > 0 {
 		uris[0].Value = strings.TrimPrefix(uris[0].Value, "file:")

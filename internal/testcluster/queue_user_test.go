@@ -5,11 +5,13 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
@@ -191,6 +193,68 @@ func TestAMisconfiguredNodeLaunchesNothingWhileAQueueHasAUnixUser(t *testing.T) 
 				c.Must(c.runAs(wrong, "", "ann"))
 				c.WaitDriverState(id, fsm.DriverRunning)
 				c.running("a", 1)
+			})
+		})
+	}
+}
+
+func TestAMisconfiguredLeaderLaunchesNothingBeforeItHandsOver(t *testing.T) {
+	for _, kind := range []string{"driver", "executor"} {
+		t.Run(kind, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				c := newTwoTeams(t)
+				wrong := c.Node(0)
+				c.reconfigure(func(cfg *node.Config) {
+					conf := cfg.Spark.Map()
+					conf[sparkconf.TaskUser.Name] = "u-etl"
+					cfg.Spark = sparkconf.New(conf)
+				}, wrong)
+				wrong.Lead()
+				c.WaitReady()
+				c.register(application("a"))
+				time.Sleep(10*time.Second + 100*time.Millisecond)
+				c.Must(c.runAs(c.Node(1), "u-etl", "ann"))
+				if kind == "driver" {
+					c.Submit(wrong, testcluster.Submission{Key: "d", Command: c.Journal.RunUntilEnd("d")})
+				} else {
+					c.scale("a", 1)
+				}
+				c.Until("a task", func() bool { return len(c.Mesos.Tasks()) > 0 })
+				assert.Equal(t, "the user of a job outside the queue", c.Mesos.Tasks()[0].User, "jobs")
+			})
+		})
+	}
+}
+
+func TestNoJobMountsFilesWhileAQueueHasAUnixUser(t *testing.T) {
+	for key, properties := range map[string][]string{
+		sparkconf.DockerImage.Name:             {sparkconf.Containerizer.Name, "mesos", sparkconf.DockerVolumes.Name, "/sandbox/stdout:/x"},
+		sparkconf.ExecutorSecretFilenames.Name: {sparkconf.ExecutorSecretValues.Name, "v"},
+		sparkconf.DriverSecretFilenames.Name:   {sparkconf.DriverSecretValues.Name, "v"},
+	} {
+		t.Run(key, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				c := newTwoTeams(t)
+				properties = append(properties, key, "x")
+				job := application("a", properties...)
+				conf := map[string]string{}
+				for pair := range slices.Chunk(properties, 2) {
+					conf[pair[0]] = pair[1]
+				}
+				svc := c.WaitReady().Inside().Service()
+				c.Must(svc.SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", Paused: new(true)}, dispatcher.Request{}))
+				waiting := c.submitWith("waiting", conf)
+				c.Must(c.runAs(c.WaitReady(), "u-etl", "ann"))
+				c.Must(svc.SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", Paused: new(false)}, dispatcher.Request{}))
+				assert.Contains(t, c.WaitDriverState(waiting, fsm.DriverError).Reason, key, "other teams")
+
+				conf[launch.KeyCommand], conf[launch.KeyAppName] = "true", "late"
+				_, err := svc.Submit(c.Ctx(), launch.Submission{Properties: conf}, dispatcher.Request{})
+				assert.ErrorContains(t, err, "other teams")
+				assert.Equal(t, "the response to an application", c.call("POST", "/v1/apps", job, nil), http.StatusBadRequest)
+				c.Must(c.runAs(c.WaitReady(), "", "ann"))
+				time.Sleep(time.Second)
+				assert.Equal(t, "the response without Unix users", c.call("POST", "/v1/apps", job, nil), http.StatusCreated)
 			})
 		})
 	}

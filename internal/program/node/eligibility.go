@@ -3,7 +3,11 @@ package node
 import (
 	"context"
 	"errors"
+	"time"
+
 	"log/slog"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
@@ -58,6 +62,29 @@ func (n *Node) gate(next func(context.Context) error) func(context.Context) erro
 		return next
 	}
 	return n.eligibility.Gate(next)
+}
+
+// guardedClient is a scheduler client that launches nothing while check fails. The gate only covers new subscriptions, and a
+// queue can get its Unix user through another node while this one is subscribed.
+type guardedClient struct {
+	*scheduler.Client
+	check func() error
+}
+
+// Accept implements framework.Mesos. An error from check ends the session, and the next one requeues the tasks.
+func (c guardedClient) Accept(ctx context.Context, offerIDs []string, tasks []mesos.TaskInfo, refuse time.Duration) error {
+	if err := c.check(); err != nil {
+		return err
+	}
+	return c.Client.Accept(ctx, offerIDs, tasks, refuse)
+}
+
+// guard passes on the results of a factory, with a real client turned into a guardedClient.
+func (n *Node) guard(m framework.Mesos, err error) (framework.Mesos, error) {
+	if client, ok := m.(*scheduler.Client); ok {
+		return guardedClient{client, n.checkQueueUsers}, err
+	}
+	return m, err
 }
 
 // watchEligibility runs while this node leads. It asks for a handover whenever Mesos refuses the node, or the cluster

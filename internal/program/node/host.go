@@ -53,7 +53,7 @@ func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host
 		Logger: c.Logger.With("part", "host"), Registerer: c.Registry,
 	}
 	hostCfg.NewMesos = func(f scheduler.Framework, creds *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {
-		return c.appMesos(f, creds, n.gate(gate))
+		return n.guard(c.appMesos(f, creds, n.gate(gate)))
 	}
 	if c.TuneHost != nil {
 		c.TuneHost(&hostCfg)

@@ -145,7 +145,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	n.startEligibility()
 	connect := dispatcherCfg.NewMesos
 	dispatcherCfg.NewMesos = func(id string, gate func(context.Context) error) (dispatcher.Mesos, error) {
-		return connect(id, n.gate(gate))
+		return n.guard(connect(id, n.gate(gate)))
 	}
 
 	// Load the certificates, and open the uploaded files and the backups. All of these need the store.

@@ -47,3 +47,18 @@ func CheckContainer(conf mesosutil.Lookup) error {
 		Reason: "it would ignore this cluster's " + sparkconf.TaskUser.Name + "; run the image with " + mesosutil.ContainerizerKey + "=mesos",
 	}
 }
+
+// CheckMounts rejects a job for which an agent would mount something. It applies to all jobs while any queue has a Unix user.
+// Mesos mounts as root, and wherever the job says. A volume can therefore be a file in another sandbox, where only the
+// directory's mode protects it, and a secret can replace any file. Volumes need an image, but refusing only them would not
+// do: with an image, Mesos' command executor runs as root, on the host, with the job's variables.
+// The error is a *mesosutil.ParseError.
+func CheckMounts(property func(key string) string) error {
+	for _, key := range []string{mesosutil.DockerImageKey, sparkconf.DriverSecretFilenames.Name, sparkconf.ExecutorSecretFilenames.Name} {
+		if property(key) != "" {
+			const reason = "this cluster separates teams, and what Mesos mounts for a job could expose the files of other teams; leave it out"
+			return &mesosutil.ParseError{Key: key, Kind: "mount", Reason: reason}
+		}
+	}
+	return nil
+}

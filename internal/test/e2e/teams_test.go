@@ -115,6 +115,7 @@ func TestRealTeamsAreSeparatedByTheGuide(t *testing.T) {
 		asMember, asOther := as(team.member), as(team.otherMember)
 		assert.Contains(t, c.shell(t, asMember+lists, true), team.id, "plans-of-"+team.name)
 		assert.NotContains(t, c.shell(t, asOther+lists, true), team.id, "plans-of-"+team.name)
+		assert.NotContains(t, c.shell(t, asMember+"ha-dispatcher apps", true), "plans-of-"+team.name+"-") // in an id
 		for _, command := range []string{"status", "logs"} {
 			assert.NotContains(t, c.shell(t, asOther+"ha-dispatcher "+command+" "+team.id, false), "plans-of-", "REPORT")
 		}

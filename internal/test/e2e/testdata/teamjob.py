@@ -10,7 +10,7 @@ import sys
 import time
 from typing import Any
 
-from pyspark import SparkContext
+from pyspark import SparkContext  # type: ignore[import-not-found]
 
 notes, team = sys.argv[1:3]
 

@@ -109,7 +109,17 @@ final class Registration {
     ObjectNode specification = driver.specification();
     ownFramework = specification.path("properties").has(Specification.FRAMEWORK);
     Application next = new Application(nodes, specification);
-    String id = next.register();
+    String id;
+    try {
+      id = next.register();
+    } catch (RefusedException e) {
+      if (!e.getMessage().contains("'id': ")) {
+        throw e;
+      }
+      // Everybody sees ids, so a private queue refuses one with the name. Nothing has been registered.
+      next = new Application(nodes, specification.put("id", Specification.id("")));
+      id = next.register();
+    }
     LOG.info("Registered as {}: {}", id, next.path);
     if (stopping) {
       next.stop(STOP_MILLIS);

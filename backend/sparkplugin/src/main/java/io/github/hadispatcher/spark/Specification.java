@@ -73,7 +73,8 @@ final class Specification {
     return out;
   }
 
-  private static String id(String name) {
+  /** Returns a unique id that begins with the name, or with "spark" if that is empty. */
+  static String id(String name) {
     String readable = name.replaceAll("[^A-Za-z0-9._-]+", "-").replaceAll("^[._-]+", "");
     readable = readable.replace("-retry-", "-"); // reserved by the nodes
     readable = readable.substring(0, Math.min(readable.length(), 60));

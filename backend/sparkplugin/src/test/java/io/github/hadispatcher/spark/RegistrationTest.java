@@ -92,6 +92,17 @@ class RegistrationTest implements Registration.Driver, Registration.Mode {
   }
 
   @Test
+  void aPrivateQueueGetsOneIdWithoutTheName() throws InterruptedException {
+    node.answer("400 {'message':'Malformed request: \\u0027id\\u0027: the queue is private'}", "503 {}", "201 " + RUNNING);
+    registration.start();
+    assertEquals("a0", node.next().body.get("id").asText());
+    String id = node.next().body.get("id").asText();
+    assertTrue(id.matches("spark-[0-9a-f-]{36}"), id);
+    assertEquals(id, node.next().body.get("id").asText());
+    assertTold("use " + id);
+  }
+
+  @Test
   void anExpiredApplicationIsReplacedAndSparkKeepsItsId() {
     registration.start();
     assertTrue(registration.changed(json(RUNNING)));
