@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"fmt"
 	"io"
 	"log/slog"
 	"math"
@@ -154,12 +155,19 @@ func (m *replicatedMachine) Snapshot() (Snapshot, error) {
 	began := time.Now()
 	s, err := snapshotOf(m.Machine.Snapshot())
 	if took := time.Since(began); took > longPause && m.store != nil && !m.store.cfg.BackgroundSnapshots {
-		m.adviseOnce.Do(func() {
-			m.store.log.Warn("raftstore: a snapshot held up all commands; if apply has no side effects, set Config.BackgroundSnapshots",
-				"took", took.Round(time.Millisecond))
-		})
+		m.reportPause(took.Round(time.Millisecond))
 	}
 	return s, err
+}
+
+// reportPause reports that a snapshot has held up commands: once in the log and, after a very long pause, in the node's status
+// until it restarts.
+func (m *replicatedMachine) reportPause(took time.Duration) {
+	const advice = "if apply has no side effects, set Config.BackgroundSnapshots"
+	m.adviseOnce.Do(func() { m.store.log.Warn("raftstore: a snapshot held up all commands; "+advice, "took", took) })
+	if took >= veryLongPause {
+		m.store.reporter.snapshotPause.Store(new(fmt.Sprintf("a snapshot has held up all commands for %v; %s", took, advice)))
+	}
 }
 
 // DeterministicSnapshot implements Deterministic. The snapshot has only a checksum, because equal states may have different

@@ -167,6 +167,8 @@ const (
 	quickChecksumValues = 200_000
 	// longPause is how long a snapshot may hold up commands before the node suggests BackgroundSnapshots.
 	longPause = 250 * time.Millisecond
+	// veryLongPause is the pause from which Member.Warning suggests that too.
+	veryLongPause = time.Second
 )
 
 // rebuilder implements Config.BackgroundSnapshots for a Replicated. Instead of encoding the live state, which would hold up

@@ -31,6 +31,7 @@ type reporter struct {
 	leaderLostAt    atomic.Pointer[time.Time] // when this node lost its leader; nil while one is known
 	setAside        atomic.Pointer[string]    // the warning about data that a repair has kept, or nil
 	idleOutboxes    atomic.Pointer[string]    // the warning of watchOutboxes, or nil
+	snapshotPause   atomic.Pointer[string]    // the warning of reportPause, or nil
 	raftLimitations []string                  // set once by checkRaft
 }
 
@@ -284,7 +285,7 @@ func (rp *reporter) warning() string {
 	if warn := rp.sidecarWarning.Load(); warn != nil {
 		warnings = append(warnings, (*warn)())
 	}
-	for _, text := range []*string{rp.setAside.Load(), rp.idleOutboxes.Load()} {
+	for _, text := range []*string{rp.setAside.Load(), rp.idleOutboxes.Load(), rp.snapshotPause.Load()} {
 		if text != nil {
 			warnings = append(warnings, *text)
 		}

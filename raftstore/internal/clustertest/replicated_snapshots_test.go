@@ -1,10 +1,12 @@
 package clustertest
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 func inBackground(cfg *raftstore.Config) {
@@ -176,4 +179,43 @@ func TestACopyThatDiffersDoesNotPostponeTheSnapshot(t *testing.T) {
 			t.Errorf("got %+v, %v; want a snapshot of the whole log", info, err)
 		}
 	})
+}
+
+// slowToEncode is a duration that takes so long to encode.
+type slowToEncode time.Duration
+
+func (d slowToEncode) MarshalJSON() ([]byte, error) {
+	time.Sleep(time.Duration(d))
+	return json.Marshal(int64(d))
+}
+
+func (d *slowToEncode) UnmarshalJSON(data []byte) error { return json.Unmarshal(data, (*int64)(d)) }
+
+func TestTheStatusWarnsOfASnapshotThatHasHeldUpCommandsForASecond(t *testing.T) {
+	type state struct{ Value slowToEncode }
+	set := func(s *state, d time.Duration) (bool, error) {
+		s.Value = slowToEncode(d)
+		return true, nil
+	}
+	for name, tc := range map[string]struct {
+		encoding          time.Duration
+		background, warns bool
+	}{
+		"a short pause":     {encoding: 100 * time.Millisecond},
+		"a long pause":      {encoding: time.Second, warns: true},
+		"in the background": {encoding: time.Second, background: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T) {
+				node := storetest.Replicate(t, set, LAN(storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) {
+					cfg.BackgroundSnapshots, cfg.Hooks.Inspect = tc.background, nil
+				}})).Leader().Inside()
+				Do(t, node, tc.encoding)
+				assert.NoError(t, node.SaveSnapshot(t.Context(), io.Discard))
+				warning := node.Status().Members[0].Warning
+				assert.Equal(t, "whether "+strconv.Quote(warning)+" has the advice", strings.Contains(warning, "BackgroundSnapshots"), tc.warns)
+				Do(t, node, 0)
+			})
+		})
+	}
 }
