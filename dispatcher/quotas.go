@@ -62,6 +62,9 @@ func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) 
 		return err
 	}
 	v, err := s.View(ctx, Linearizable)
+	if err == nil && next.TaskUser != "" {
+		err = checkAppMounts(v)
+	}
 	if err != nil {
 		return err
 	}
@@ -123,6 +126,23 @@ func (s *Service) checkMounts(d *launch.Description) error {
 	refusal, mounts := errors.AsType[*mesosutil.ParseError](taskuser.CheckMounts(d.Property))
 	if mounts && len(s.state.View().QueuesWithTaskUser()) > 0 { // in this order, because a view is too costly for every submission
 		return &launch.InvalidError{Key: refusal.Key, Reason: refusal.Reason}
+	}
+	return nil
+}
+
+// checkAppMounts refuses to give a queue a Unix user while an application has mounts. Unlike a driver, which is checked at
+// each launch, it would keep getting executors that can read that user's files.
+func checkAppMounts(v *fsm.View) error {
+	for a := range v.Apps {
+		var spec struct{ Properties map[string]string }
+		if !a.Hosted() || a.Over() || json.Unmarshal(a.Spec, &spec) != nil { // no host runs a malformed one
+			continue
+		}
+		err := taskuser.CheckMounts(func(key string) string { return spec.Properties[key] })
+		if mount, found := errors.AsType[*mesosutil.ParseError](err); found {
+			return &fsm.RefusedError{Code: fsm.CodeConflict, Message: fmt.Sprintf(
+				"application %s has %s, which could expose the files of a queue's Unix user; stop it and wait for its end", a.ID, mount.Key)}
+		}
 	}
 	return nil
 }

@@ -201,7 +201,12 @@ func (t *txn) replace(c *fsmpb.SubmitDriver) *fsmpb.Result {
 		next := *o
 		next.Exclusive = true
 		t.updateSilently(o, &next)
-		applyKillDriver(t, &fsmpb.KillDriver{DriverId: o.ID, Reason: "replaced by " + d.ID, User: c.User})
+		reason := "replaced by " + d.ID
+		// The id would tell the readers of o what d is called.
+		if owner := ownerOf(d); owner.Queue != ownerOf(o).Queue && t.records.isPrivate(owner) {
+			reason = "replaced by a driver in a private queue"
+		}
+		applyKillDriver(t, &fsmpb.KillDriver{DriverId: o.ID, Reason: reason, User: c.User})
 	}
 	return r
 }

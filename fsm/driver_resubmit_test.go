@@ -403,3 +403,14 @@ func TestTheSizeOfANamedRunIsLimited(t *testing.T) {
 	c.NamedRun.Name = strings.Repeat("x", maxText)
 	wantCode(t, subscribed(t).do(NumberSubmitDriver, c).Code, CodeMalformed)
 }
+
+func TestAReplacedDriverDoesNotNameAReplacementInAnotherPrivateQueue(t *testing.T) {
+	n, old := withStream(t)
+	n.makePrivate("ann")
+	c := stream(true)
+	inFinance(c)
+	private := n.ok(NumberSubmitDriver, c).DriverId
+	assert.Equal(t, "the public reason", n.driver(old).Reason, "replaced by a driver in a private queue")
+	next := n.ok(NumberSubmitDriver, c).DriverId
+	assert.Equal(t, "the reason within the queue", n.driver(private).Reason, "replaced by "+next)
+}

@@ -41,6 +41,25 @@ func (c *Config) checkQueue(name string) error {
 	return nil
 }
 
+// checkDriverQueue rejects a new application in client mode that names a separated queue with the property for drivers. It
+// would run in the queue actual instead, without the protection that its user expects. Other queues only cause a queueWarning.
+func checkDriverQueue(v *fsm.View, properties map[string]string, actual string) error {
+	wanted := ignoredQueue(properties, actual)
+	if q := v.Quota(wanted, ""); !q.GetPrivate() && q.GetTaskUser() == "" {
+		return nil
+	}
+	return invalidProperty(sparkconf.Queue.Name, fmt.Sprintf("has no effect in client mode, so %s would not protect the application; "+
+		"set %s=%s instead", fsm.Account{Queue: wanted}, sparkconf.AppQueue.Name, wanted))
+}
+
+// ignoredQueue returns the queue that an application in the queue actual names in vain, with the property for drivers, or "".
+func ignoredQueue(properties map[string]string, actual string) string {
+	if wanted := properties[sparkconf.Queue.Name]; wanted != actual && properties[sparkconf.AppQueue.Name] == "" {
+		return wanted
+	}
+	return ""
+}
+
 // registrationError returns the state machine's rejection of a registration, or nil. If the user may not use a queue
 // that they have never named, the error says where that queue comes from.
 func registrationError(r *fsmpb.Result, namedQueue string) error {
@@ -62,8 +81,9 @@ func queueWarning(a *fsm.App) string {
 	if err != nil {
 		return ""
 	}
-	wanted, actual := spec.Properties[sparkconf.Queue.Name], a.Owner.GetQueue()
-	if wanted == "" || wanted == actual || spec.Properties[sparkconf.AppQueue.Name] != "" {
+	actual := a.Owner.GetQueue()
+	wanted := ignoredQueue(spec.Properties, actual)
+	if wanted == "" {
 		return ""
 	}
 	where := "outside all queues"

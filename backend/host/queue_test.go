@@ -150,3 +150,23 @@ func TestTheIDOfAPrivateApplicationDoesNotRevealItsName(t *testing.T) {
 	assert.NoError(t, register("chosen"))
 	assert.NoError(t, register("open"+random, appQueue, "notebooks"))
 }
+
+func TestTheQueuePropertyOfDriversIsRefusedInClientModeIfThatQueueIsSeparated(t *testing.T) {
+	for _, q := range []*fsm.Quota{{Private: true}, {TaskUser: "u-etl"}} {
+		f := withDefaultQueue(t, "")
+		register := func(id string, properties ...string) error {
+			_, _, err := f.Register(t.Context(), app(id, append(properties, driverQueue, "etl")...), api.Request{User: "ann"})
+			return err
+		}
+		f.do(register("before"))
+		f.launchDriver("driver-1", "f-w-driver-1")
+		q.Queue, q.AllowedUsers = "etl", []string{"ann"}
+		f.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: q})
+		assert.ErrorContains(t, register("mistaken"), "set "+appQueue+"=etl instead")
+		assert.NoError(t, register("before")) // a retry
+		assert.NoError(t, register("both", appQueue, "etl"))
+		assert.NoError(t, register("cluster-mode", mesosutil.FrameworkIDKey, "f-w-driver-1"))
+		f.cfg.DefaultQueue = "etl"
+		assert.NoError(t, register("by-default"))
+	}
+}

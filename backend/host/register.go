@@ -95,7 +95,7 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 		body.RegisteredBy = strings.ToValidUTF8(r.User, "\uFFFD")
 	}
 	hasFrameworkID := settings.Framework.ID != ""
-	res, err := h.commitRegistration(ctx, body, r, fingerprint, hasFrameworkID)
+	res, err := h.commitRegistration(ctx, body, a.Properties, r, fingerprint, hasFrameworkID)
 	if err != nil {
 		return out, false, err
 	}
@@ -124,7 +124,7 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 // hasFrameworkID tells whether that request names a framework ID. If the ID belongs to a driver in cluster mode, the
 // application gets a variant that no other application of that driver has had, because Mesos would refuse a used one.
 func (h *Host) commitRegistration(
-	ctx context.Context, c *fsmpb.HostApp, r api.Request, fingerprint uint64, hasFrameworkID bool,
+	ctx context.Context, c *fsmpb.HostApp, properties map[string]string, r api.Request, fingerprint uint64, hasFrameworkID bool,
 ) (*fsmpb.Result, error) {
 	wanted := c.App.FrameworkId
 	for attempt, kind := 1, "register"; ; attempt++ {
@@ -142,9 +142,10 @@ func (h *Host) commitRegistration(
 			c.App.FrameworkId, ofDriver = unusedFrameworkID(v, wanted)
 		}
 		if _, stored := h.cfg.State.App(c.App.AppId); !stored {
-			err := checkIDHidesName(h.cfg.State.View(), c)
+			v := h.cfg.State.View()
+			err := checkIDHidesName(v, c)
 			if !ofDriver {
-				err = cmp.Or(h.cfg.checkQueue(c.Queue), err)
+				err = cmp.Or(h.cfg.checkQueue(c.Queue), checkDriverQueue(v, properties, c.Queue), err)
 			}
 			if err != nil {
 				return nil, err

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/internal/routing"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/internal/tasklog"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
@@ -198,6 +199,9 @@ func (l *logStream) findAttempt(v *fsm.View) (t routing.Task, f *failure) {
 			t.Output = dispatcher.FileOf(a, v.Framework().ID, l.query.file)
 			t.Started = a.StartedMs != 0
 			t.Ended = a.EndedMs != 0 || d.FinishedMs != 0 || a != d.Current()
+			if a.TaskUser != "" && taskfault.LacksUser(a.Last, t.Started) {
+				t.Failure = "its agent cannot run tasks as the user " + a.TaskUser
+			}
 			return t, nil
 		}
 	}

@@ -2,6 +2,7 @@ package testcluster_test
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -258,4 +259,32 @@ func TestNoJobMountsFilesWhileAQueueHasAUnixUser(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestNoQueueGetsAUnixUserWhileAnApplicationHasAnImage(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTwoTeams(t)
+		c.register(application("plain"))
+		c.register(application("early", sparkconf.Containerizer.Name, "mesos", sparkconf.DockerImage.Name, "x"))
+		assert.ErrorContains(t, c.runAs(c.WaitReady(), "u-etl", "ann"), "application early has "+sparkconf.DockerImage.Name)
+		c.Must(c.runAs(c.WaitReady(), "", "ann"))
+		c.ok("DELETE", "/v1/apps/early", nil, nil)
+		time.Sleep(10 * time.Second)
+		c.Must(c.runAs(c.WaitReady(), "u-etl", "ann"))
+	})
+}
+
+func TestTheOutputOfADriverWhoseUnixUserIsMissingIsNotSaidToBeDeleted(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTwoTeams(t, localmesos.AgentOptions{MissingUsers: []string{"u-etl"}})
+		c.Must(c.runAs(c.WaitReady(), "u-etl", "ann"))
+		id := c.submitWith("d", inETL)
+		c.WaitDriverState(id, fsm.DriverFailed)
+		resp := assert.Must(c.HTTP.Get(c.WaitReady().Inside().RESTURL() + "/v1/drivers/" + id + "/logs?follow=true"))
+		defer resp.Body.Close()
+		body := string(assert.Must(io.ReadAll(resp.Body)))
+		assert.Equal(t, "the status", resp.StatusCode, http.StatusGone)
+		assert.Contains(t, body, "cannot run tasks as the user")
+		assert.NotContains(t, body, "deletes sandboxes")
+	})
 }

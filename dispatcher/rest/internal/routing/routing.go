@@ -74,12 +74,16 @@ type Task struct {
 	Output  sandbox.File // the file to read; zero if the task has not been launched
 	Started bool         // the task has started, so it has a sandbox
 	Ended   bool         // the task writes no more output
+	Failure string       // why the task never had any output, if that is known
 }
 
 // ReadError returns the *Error for a read of the task's output that has failed with err. Its status is 410 if the
 // output is gone for good, and 504 if a later read may work.
 func (t Task) ReadError(err error) error {
 	what := t.Output.Name + " of " + t.Name
+	if t.Failure != "" && errors.Is(err, dispatcher.ErrNoOutput) {
+		return &Error{Status: http.StatusGone, Message: "There is no " + what + ": " + t.Failure + "."}
+	}
 	if t.Ended && errors.Is(err, dispatcher.ErrNoOutput) {
 		return &Error{Status: http.StatusGone, Message: "There is no " + what + " any more: " + err.Error() +
 			". Mesos deletes sandboxes after a while, and they are lost with their agent."}
