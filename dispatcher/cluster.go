@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
@@ -34,7 +32,7 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 	if st.Waiting != "" { // this node cannot serve; without a leader, clients ask another one
 		out.Leader = ""
 	}
-	out.QueueFull = s.explainQueueFull()
+	out.QueueFull = query.ExplainQueueFull(s.state.View(), s.state.CommandSet())
 	fw := s.state.Framework()
 	out.Framework = api.Framework{
 		ID: fw.ID, State: string(fw.State), Master: fw.Master,
@@ -72,22 +70,6 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 		out.Nodes = append(out.Nodes, n)
 	}
 	return out, nil
-}
-
-// explainQueueFull is query.ExplainQueueFull, and adds which queues are concerned if that is not all of them.
-func (s *Service) explainQueueFull() string {
-	v := s.state.View()
-	why, p := query.ExplainQueueFull(v), v.Policy()
-	if why != "" && p.FairShares && !p.MaxDriversCountsLaunched {
-		full := maps.Clone(v.Backlog().ByQueue)
-		maps.DeleteFunc(full, func(_ string, n int) bool { return n < int(p.MaxDrivers) })
-		return why + "; full queues: " + strings.Join(slices.Sorted(maps.Keys(full)), ", ")
-	}
-	isGuaranteed := func(q *fsm.Quota) bool { return q.GuaranteedCores > 0 || q.GuaranteedMemMib > 0 }
-	if why != "" && s.state.CommandSet() >= commandset.QueueBacklogSince && slices.ContainsFunc(slices.Collect(v.Quotas), isGuaranteed) {
-		return why + "; a queue with a guarantee has an allowance of its own"
-	}
-	return why
 }
 
 // catchUp waits for a newly started node to catch up with the log, but no longer than until Config.SubmitWait after its

@@ -96,7 +96,8 @@ func (l *Leader) maintainJournal(ctx context.Context, w *framework.Writer) {
 			continue
 		}
 		v, st := l.svc.state.View(), l.svc.log.Status()
-		events := slices.Concat(electionEvents(v, st.NodeID, w.Term), nodeEvents(v, st.Members, mismatches), queueEvents(v, &checksWhileFull))
+		events := slices.Concat(electionEvents(v, st.NodeID, w.Term), nodeEvents(v, st.Members, mismatches),
+			queueEvents(v, l.svc.state.CommandSet(), &checksWhileFull))
 		for _, e := range events {
 			if w.Do(ctx, fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: e}) != nil {
 				break // the next check tries again
@@ -151,8 +152,8 @@ func nodeEvents(v *fsm.View, members []raftstore.Member, mismatches map[string]i
 // queueEvents returns an event once the queue has been full for steadyChecks checks, and again every fullQueueChecks
 // checks, so that the journal shows how long it stayed full. checks counts the consecutive checks that found it full,
 // and is updated.
-func queueEvents(v *fsm.View, checks *int) []*fsm.ClusterEvent {
-	message := query.ExplainQueueFull(v)
+func queueEvents(v *fsm.View, commandSet uint32, checks *int) []*fsm.ClusterEvent {
+	message := query.ExplainQueueFull(v, commandSet)
 	if message == "" {
 		*checks = 0
 		return nil

@@ -170,7 +170,7 @@ func (c *teams) wantFull(why string, room int) {
 	assert.Contains(c.t, metrics, fmt.Sprintf("\nha_dispatcher_queue_room %d\n", room))
 }
 
-func TestHealthNamesEveryFullQueue(t *testing.T) {
+func TestHealthAndTheJournalNameEveryFullQueue(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTeams(t, map[string]string{sparkconf.FairShares.Name: "true", sparkconf.MaxDrivers.Name: "2"})
 		c.Submit(c.WaitReady(), inQueue("default", 0, 9))
@@ -179,7 +179,16 @@ func TestHealthNamesEveryFullQueue(t *testing.T) {
 		c.fill("ml")
 		c.wantFull("2 drivers waiting in queue 'ml', the most that spark.mesos.maxDrivers allows; full queues: ml", 0)
 		c.fill("etl")
-		c.wantFull("2 drivers waiting in queue 'etl', the most that spark.mesos.maxDrivers allows; full queues: etl, ml", 0)
+		const both = "2 drivers waiting in queue 'etl', the most that spark.mesos.maxDrivers allows; full queues: etl, ml"
+		c.wantFull(both, 0)
+		time.Sleep(time.Minute + 5*time.Second) // the journal repeats the entry every minute
+		var recorded string
+		for e := range c.WaitReady().Inside().State().View().Journal {
+			if e.What == fsm.JournalQueueFull {
+				recorded = e.Message
+			}
+		}
+		assert.Equal(t, "the journal's entry", recorded, both)
 	})
 }
 

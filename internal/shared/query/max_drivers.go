@@ -3,8 +3,10 @@ package query
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
@@ -33,7 +35,8 @@ func fullestQueue(v *fsm.View) (fullest string) {
 }
 
 // ExplainQueueFull explains why new drivers are being rejected, or returns "" if spark.mesos.maxDrivers has not been reached.
-func ExplainQueueFull(v *fsm.View) string {
+// It says which queues are concerned if that is not all of them. commandSet is that of the state.
+func ExplainQueueFull(v *fsm.View, commandSet uint32) string {
 	p := v.Policy()
 	if v.Counts().Limited(p) < int(p.MaxDrivers) { // a cheap upper bound, which avoids visiting each group
 		return ""
@@ -42,11 +45,18 @@ func ExplainQueueFull(v *fsm.View) string {
 	if n < int(p.MaxDrivers) {
 		return ""
 	}
-	countedState := "waiting"
+	countedState, scope := "waiting", ""
+	isGuaranteed := func(q *fsm.Quota) bool { return q.GuaranteedCores > 0 || q.GuaranteedMemMib > 0 }
+	if commandSet >= commandset.QueueBacklogSince && slices.ContainsFunc(slices.Collect(v.Quotas), isGuaranteed) {
+		scope = "; a queue with a guarantee has an allowance of its own"
+	}
 	if p.MaxDriversCountsLaunched {
 		countedState = "launched"
 	} else if p.FairShares {
 		countedState += " in " + fsm.Account{Queue: fullestQueue(v)}.String()
+		full := maps.Clone(v.Backlog().ByQueue)
+		maps.DeleteFunc(full, func(_ string, n int) bool { return n < int(p.MaxDrivers) })
+		scope = "; full queues: " + strings.Join(slices.Sorted(maps.Keys(full)), ", ")
 	}
-	return wording.Count(float64(n), "driver") + " " + countedState + ", the most that spark.mesos.maxDrivers allows"
+	return wording.Count(float64(n), "driver") + " " + countedState + ", the most that spark.mesos.maxDrivers allows" + scope
 }
