@@ -36,6 +36,7 @@ func TestConnectionErrorsSayWhatToDo(t *testing.T) {
 		{plain.URL, 404, "<!DOCTYPE html>", "not the REST port of a node", cli.ExitFailed},
 		{plain.URL, 401, `{"message": "Authentication is required"}`, "\npass your token with --token-file FILE", cli.ExitFailed},
 		{plain.URL, 403, `{"message": "Already reached maximum submission size"}`, "wait until the queue is shorter", cli.ExitFailed},
+		{plain.URL, 403, `{"message": "Already reached maximum submission size"}`, "counts launched drivers instead", cli.ExitFailed},
 		{secure.URL, 200, "", "\npass the servers' CA with --ca FILE", cli.ExitUnavailable},
 		{strings.Replace(secure.URL, "https", "http", 1), 200, "", "\npass the servers' CA with --ca FILE", cli.ExitFailed},
 		{strings.Replace(plain.URL, "http", "https", 1), 200, "", "\nthe server does not use HTTPS", cli.ExitUnavailable},

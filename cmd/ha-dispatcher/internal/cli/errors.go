@@ -85,12 +85,17 @@ func IsNotFound(err error) bool {
 // missingCAAdvice is the advice for errors that suggest a missing --ca.
 const missingCAAdvice = "pass the servers' CA with --ca FILE, such as ca.pem of 'ha-dispatcher tls create'"
 
+// maxDriversAdvice covers both ways of counting, because the refusal has Spark's text, which does not say which one applies.
+const maxDriversAdvice = "wait until the queue is shorter ('ha-dispatcher list --state QUEUED'), " +
+	"or raise spark.mesos.maxDrivers on the nodes\n" +
+	"if 'ha-dispatcher cluster health' counts launched drivers instead, wait until some of those have ended"
+
 // remedies maps fragments of the servers' error messages to advice. A message should contain at most one of them,
 // because adviceFor tries them in no particular order.
 var remedies = map[string]string{
 	"Authentication is required":      "pass your token with --token-file FILE",
 	"HTTP request to an HTTPS server": missingCAAdvice,
-	"maximum submission size":         "wait until the queue is shorter ('ha-dispatcher list --state QUEUED'), or raise spark.mesos.maxDrivers on the nodes",
+	"maximum submission size":         maxDriversAdvice,
 	"Scheduler is not ready":          "'ha-dispatcher cluster health' says why",
 	"No application has this id":      "'ha-dispatcher apps' lists them",
 	"no such member":                  "'ha-dispatcher cluster members' lists them",
