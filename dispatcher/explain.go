@@ -242,8 +242,9 @@ func (e *explainer) explainMissingOffer(d *fsm.Driver, n driverplan.Need, p api.
 	if d.ID != "" && time.UnixMilli(max(d.WaitingSince(), d.Due())).After(cutoff) {
 		return ""
 	}
-	return fmt.Sprintf("waiting for Mesos to offer the room that was last seen on %d of %d agents; another framework may have taken it",
-		p.Fits, p.Agents)
+	// Mesos tells no framework when it drains an agent, and the master is only asked if a plan wants its list.
+	return fmt.Sprintf("waiting for Mesos to offer the room that was last seen on %d of %d agents; "+
+		"another framework may have taken it, or the agent may have been drained", p.Fits, p.Agents)
 }
 
 // explainReplacing returns the reason for a driver that waits for the drivers that it replaces; see

@@ -50,6 +50,8 @@ func (q *quota) appliesTo(role string) bool {
 type MasterResponse struct {
 	Roles  []operator.Role
 	Agents []operator.Agent // optional
+	// Listed means that the master has sent its list of agents, so it has none if Agents is empty.
+	Listed bool
 	// Partial means that the agents lack their maintenance windows, which only the master's registry has.
 	Partial bool
 
@@ -97,6 +99,9 @@ func NewMasterState(driverRole string, resp MasterResponse) *MasterState {
 		m.quotas = append(m.quotas, quota{
 			role: r.Name, limit: room.OfScalars(r.Limit, room.Unlimited), foreign: foreign,
 		})
+	}
+	if resp.Listed {
+		m.agents = []*Agent{}
 	}
 	if len(resp.Agents) > 0 {
 		ours := resp.maxHeld(func(h *holding) string { return h.agent })

@@ -51,7 +51,7 @@ type masterPoll struct {
 	listedUntil time.Time            // when that list expires
 	waitUntil   time.Time            // how long launches wait for the request that is in flight
 	inFlight    chan struct{}        // closed when that request has ended; nil if there is none
-	listFailed  bool                 // the plan wanted the agents, and the latest request has brought none
+	listFailed  bool                 // the plan wanted the agents, and the latest request has brought no list
 	warned      bool                 // a failure has been logged in this leadership
 }
 
@@ -150,7 +150,7 @@ func (b *Board) fetchMaster(ctx context.Context, before *planner.Snapshot, withA
 	cutsOffers := func(r operator.Role) bool { return (r.Name == b.Role && len(r.Limit) > 0) || len(r.Guarantee) > 0 }
 	if withAgents || slices.ContainsFunc(resp.Roles, cutsOffers) {
 		resp.Agents, agentsErr = client.Agents(ctx) // an error may come with a partial list, which is enough
-		resp.Partial = agentsErr != nil
+		resp.Partial, resp.Listed = agentsErr != nil, agentsErr == nil || len(resp.Agents) > 0
 	}
 	// The response shows some moment between the two snapshots. Both are needed to tell our work from other
 	// frameworks'.
@@ -173,13 +173,13 @@ func (b *Board) fetchMaster(ctx context.Context, before *planner.Snapshot, withA
 		}
 	}
 	poll.inFlight = nil
-	poll.listFailed = withAgents && len(resp.Agents) == 0
+	poll.listFailed = withAgents && !resp.Listed
 	forSize, forLatency := pausePerAgent*time.Duration(len(resp.Agents)), pauseFactor*now.Sub(poll.requestedAt)
 	poll.minPause = min(max(forSize, forLatency), maxPause)
 	if err == nil || poll.latest == nil {
 		poll.latest = state
 	}
-	if len(resp.Agents) > 0 {
+	if resp.Listed {
 		s := b.baseSnapshot(b.syncedView())
 		s.App = nil // describe would take mu again, and roles don't matter here
 		// The list counts for three polling intervals, so that it does not expire while the next one is on its way.

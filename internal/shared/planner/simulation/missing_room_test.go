@@ -126,3 +126,16 @@ func TestAnAgentThatIsNotOfferedIsNotCountedAsShortOfCores(t *testing.T) {
 		}
 	})
 }
+
+// Without a guarantee or a claim, nobody asks the master for its agents.
+func TestADriverIsToldThatAnAgentWithoutOffersMayHaveBeenDrained(t *testing.T) {
+	simulate(t, 1, []int64{6}, func(c *cluster) {
+		c.lead()
+		c.run(10 * time.Second)
+		c.mu.Lock()
+		c.agents = nil
+		c.mu.Unlock()
+		c.run(40 * time.Second)
+		c.says(c.start(spec{driver: 2, work: forEver}), "or the agent may have been drained")
+	})
+}
