@@ -160,14 +160,14 @@ func totalsOf(q *fsm.Quota) room.Size {
 //
 // Claims that precede the job's own are kept in full. Those that follow it get only what is left after the earlier ones
 // and the job's own amount. In a place where the job has no claim, it still goes before later claims that are
-// speculative, for the size of its last room.
+// speculative, for the size of its last room, unless it awaits the offer of its own room.
 //
 // For example, 6 cores are free, and the claims are A with 2, the job's own with 3, and B with 4. The job leaves 2 to A
 // and min(4, 6-2-3) = 1 to B, and so can take its 3.
 func claimedByOthers(ownClaim *Claim, launchedSince bool, free room.Size, claims []roomClaim) (kept room.Size, by *Claim) {
 	var ownSize, laterSize room.Size
 	seenOwn := false
-	if ownClaim != nil && !launchedSince && len(ownClaim.Rooms) > 0 {
+	if ownClaim != nil && !launchedSince && len(ownClaim.Rooms) > 0 && !ownClaim.awaitsOffer {
 		ownSize = ownClaim.Rooms[len(ownClaim.Rooms)-1].Size
 	}
 	isLaterSpeculative := func(c *Claim) bool { return ownSize != room.Size{} && c.rank > ownClaim.rank && c.isSpeculative() }

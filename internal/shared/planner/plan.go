@@ -43,6 +43,9 @@ type Claim struct {
 	rank      int  // the claim's index in Plan.Claims
 	dedicated bool // the job's first executor has dedicated room; see planning.dedicatedRoom
 	byShare   bool // it is valid only in its owner's turn, and does not keep its place; see shares.go
+	// awaitsOffer means that, with fair shares, its room has been free for less than OfferTTL. Meanwhile, the job takes no room
+	// of other claims instead, or a stream of starting jobs could starve a large one.
+	awaitsOffer bool
 
 	nomination nomination
 
@@ -203,6 +206,7 @@ func Make(s Snapshot) *Plan {
 	out := p.out
 	for i, j := range p.claimants {
 		j.rank = i
+		j.awaitsOffer = p.shares != nil && j.Satisfied && p.since(cmp.Or(j.freeSinceMs, p.nowMs)) < OfferTTL
 		out.Claims = append(out.Claims, j.Claim)
 		out.Jobs[j.key()] = j.Claim
 		out.WantsAgents = out.WantsAgents || !j.Satisfied

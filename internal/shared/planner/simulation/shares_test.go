@@ -3,11 +3,13 @@ package simulation
 import (
 	"fmt"
 	"math"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
@@ -74,4 +76,39 @@ func TestBusyQueuesGetTheirWeightedShares(t *testing.T) {
 	if utilization < leastUtilization {
 		t.Errorf("jobs made progress on %.1f %% of the cores, want at least %.0f %%", 100*utilization, 100*leastUtilization)
 	}
+}
+
+// Mesos may offer the claimed agent to a starting job before the agent on which that job has its own room.
+func TestFirstExecutorsDoNotStarveALargeJob(t *testing.T) {
+	simulate(t, 1, []int64{12, 12, 12}, func(c *cluster) {
+		c.fairShares = true
+		c.latency = 20 * time.Millisecond
+		c.lead()
+		c.run(tick)
+		c.each = func() {
+			for range 10 - c.view().Counts().Waiting {
+				work := time.Duration(20+c.IntN(25)) * time.Second // so short that a claim waits for any of them
+				c.start(spec{queue: "etl", driver: 1, cores: 1, executors: 2, startup: 3 * time.Second, work: work})
+			}
+		}
+		c.run(10 * time.Second)
+		large := c.start(spec{queue: "ml", driver: 12, work: forEver})
+		var claimed string
+		var claimedAt time.Time
+		c.within(10*time.Minute, "the large job", func() bool {
+			claims := c.claims()
+			if i := slices.IndexFunc(claims, func(claim *planner.Claim) bool { return claim.Driver == large.id }); i < 0 {
+				claimed = ""
+			} else if agent := claims[i].Rooms[0].Agent; agent != claimed {
+				claimed, claimedAt = agent, time.Now()
+			}
+			for _, j := range c.jobs {
+				isOnClaimed := slices.ContainsFunc(j.live(), func(e *fsm.Executor) bool { return e.AgentID == claimed })
+				if isOnClaimed && j.launched.Sub(claimedAt) > 2*tick {
+					c.t.Fatalf("%s has got an executor on %s, want that agent kept for the large job:\n%s", j.name, claimed, c)
+				}
+			}
+			return large.hasBegun()
+		})
+	})
 }
