@@ -290,7 +290,7 @@ func applyHostApp(t *txn, c *fsmpb.HostApp) *fsmpb.Result {
 		return r
 	}
 	taskUser, refusal := t.records.taskUserOfApp(c)
-	if refusal != nil {
+	if refusal = cmp.Or(refusal, t.records.checkIDHidesName(c)); refusal != nil {
 		return refusal
 	}
 	if fw := c.App.FrameworkId; fw != "" && t.frameworkInUse(fw) {

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"regexp"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
@@ -183,4 +184,25 @@ func (t *trees) isPrivate(owner *JobOwner) bool {
 // differInReaders reports whether somebody may see one of two jobs but not the other. Either may be nil.
 func (t *txn) differInReaders(a, b *JobOwner) bool {
 	return a.GetQueue() != b.GetQueue() && (t.records.isPrivate(a) || t.records.isPrivate(b))
+}
+
+// derivedID matches the IDs that the Spark plug-in makes from an application's name, and captures that part.
+var derivedID = regexp.MustCompile(`^(.+)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+
+// checkIDHidesName refuses a new application in a private queue if its ID is derived from its name, because IDs are not
+// secret. The plug-in cannot know the queue's settings. It recognizes this refusal by "'id': ", and tries "spark-UUID". Only
+// the order of the log can ensure that no earlier try has registered the first ID, so the host must leave this check to Apply.
+func (t *trees) checkIDHidesName(c *fsmpb.HostApp) *fsmpb.Result {
+	queue := c.Queue
+	if d, _ := t.driverOfFramework(c.App.FrameworkId); d != nil {
+		queue, _ = d.queueAndOwner()
+	}
+	if !t.isPrivate(&JobOwner{Queue: queue}) {
+		return nil
+	}
+	if match := derivedID.FindStringSubmatch(c.App.AppId); match == nil || match[1] == "spark" {
+		return nil
+	}
+	return refuse(CodeMalformed, "'id': everybody can see it, so in a private queue it cannot be NAME-UUID; use spark-UUID, "+
+		"or upgrade the Spark plug-in")
 }

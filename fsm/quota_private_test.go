@@ -247,3 +247,18 @@ func TestAScheduleThatMovesBetweenPrivateQueuesShowsNeitherTeamTheOthersSettings
 		assert.Equal(t, "the number of entries that "+user+" sees", len(n.subjectsSeenBy(user)), want)
 	}
 }
+
+func TestTheLogDecidesWhetherAnIDMayHaveTheApplicationsName(t *testing.T) {
+	const random = "-123e4567-e89b-12d3-a456-426614174000"
+	n := subscribed(t)
+	register := func(id string) uint32 {
+		c := hostedApp(id)
+		c.Queue, c.RegisteredBy = "finance", "ann"
+		return n.do(NumberHostApp, c).Code
+	}
+	wantCode(t, register("earlier"+random), CodeOK)
+	n.makePrivate("ann")
+	wantCode(t, register("earlier"+random), CodeUnchanged) // a retry
+	wantCode(t, register("later"+random), CodeMalformed)
+	wantCode(t, register("spark"+random), CodeOK)
+}

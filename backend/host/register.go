@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -141,13 +140,8 @@ func (h *Host) commitRegistration(
 			}
 			c.App.FrameworkId, ofDriver = unusedFrameworkID(v, wanted)
 		}
-		if _, stored := h.cfg.State.App(c.App.AppId); !stored {
-			v := h.cfg.State.View()
-			err := checkIDHidesName(v, c)
-			if !ofDriver {
-				err = cmp.Or(h.cfg.checkQueue(c.Queue), checkDriverQueue(v, properties, c.Queue), err)
-			}
-			if err != nil {
+		if _, stored := h.cfg.State.App(c.App.AppId); !ofDriver && !stored {
+			if err := cmp.Or(h.cfg.checkQueue(c.Queue), checkDriverQueue(h.cfg.State.View(), properties, c.Queue)); err != nil {
 				return nil, err
 			}
 		}
@@ -161,24 +155,6 @@ func (h *Host) commitRegistration(
 		// so the retry needs a new one.
 		kind = "register " + strconv.Itoa(attempt)
 	}
-}
-
-// derivedID matches the IDs that the Spark plug-in makes from an application's name, and captures that part.
-var derivedID = regexp.MustCompile(`^(.+)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
-
-// checkIDHidesName rejects an ID that is derived from the name of an application in a private queue, because IDs are not
-// secret. The plug-in cannot know the queue's settings. It recognizes this error by "'id': ", and tries "spark-UUID".
-func checkIDHidesName(v *fsm.View, c *fsmpb.HostApp) error {
-	queue := c.Queue
-	if d, _ := v.DriverOfFramework(c.App.FrameworkId); d != nil {
-		queue = cmp.Or(d.Queue, "default")
-	}
-	match := derivedID.FindStringSubmatch(c.App.AppId)
-	if match == nil || match[1] == "spark" || !v.Quota(queue, "").GetPrivate() {
-		return nil
-	}
-	return invalid("id", "'id': everybody can see it, so in a private queue it cannot be NAME-UUID; use spark-UUID, "+
-		"or upgrade the Spark plug-in")
 }
 
 // maxRegisterTries limits how often commitRegistration proposes a command. It only retries if another registration has
