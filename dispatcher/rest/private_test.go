@@ -72,9 +72,9 @@ func newTeams(t *testing.T) *teams {
 	c.allow("former", "mia", "olga")
 
 	deleted, ended := c.plantDriver(), c.plantDriver()
-	c.host.node.end(deleted, fsm.TaskFailed)
+	c.node.end(deleted, fsm.TaskFailed)
 	c.must(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: ended, Reason: marker, User: "root"})
-	c.host.node.end(ended, fsm.TaskKilled)
+	c.node.end(ended, fsm.TaskKilled)
 	if _, kept := c.state.Driver(deleted); kept {
 		t.Fatalf("%s has not been deleted", deleted)
 	}
@@ -85,7 +85,7 @@ func newTeams(t *testing.T) *teams {
 	c.headers["own application"] = c.plantApp("live")
 	c.plantApp("over")
 	c.must(fsm.NumberStopApp, &fsmpb.StopApp{AppId: "over", Reason: marker})
-	c.host.end("over")
+	c.end("over")
 	c.must(fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsm.JournalAppStopped, Subject: "over", Message: marker}})
 
 	for _, name := range []string{"nightly", "gone"} {
@@ -360,7 +360,7 @@ func TestAmountsCoverPrivateJobs(t *testing.T) {
 		c.allow("mia", "olga")
 		retrying := c.must(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Queue: "finance", User: "olga", Supervise: true}).DriverId
 		c.launchDriver(retrying, running())
-		c.host.node.end(retrying, fsm.TaskFailed)
+		c.node.end(retrying, fsm.TaskFailed)
 		assert.Contains(t, c.ask("eve", "GET", "/v1/queues", ""), `"retrying":1`)
 		for _, path := range []string{"/v1/queues", "/v1/quotas"} {
 			assert.Equal(t, path, c.ask("eve", "GET", path, ""), c.ask("root", "GET", path, ""))
@@ -422,7 +422,7 @@ func TestTheIDOfAPrivateApplicationIsOnlyKnownToBeTaken(t *testing.T) {
 		assert.Contains(t, want, "409 ")
 		assert.Equal(t, "with the same properties", c.ask("eve", "POST", "/v1/apps", same), want)
 		assert.Contains(t, c.ask("olga", "POST", "/v1/apps", same), "200 ")
-		c.host.end("a")
+		c.end("a")
 		assert.Equal(t, "once it has ended", c.ask("eve", "POST", "/v1/apps", same), want)
 		assert.Contains(t, c.ask("olga", "POST", "/v1/apps", same), "410 ")
 	})
@@ -436,7 +436,7 @@ func TestAnApplicationDoesNotGetTheEventsOfAPrivateOneThatHadItsID(t *testing.T)
 			}
 			id := fmt.Sprint("filler-", i)
 			c.must(fsm.NumberHostApp, &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: id}, FailoverTimeoutMs: 1})
-			c.host.end(id)
+			c.end(id)
 		}
 		c.headers["successor"] = c.app(t, "over", 1)
 		got := c.ask("successor", "GET", "/v1/apps/over/events?since=0", "")
@@ -532,7 +532,7 @@ func TestANodeWithoutAuthenticationHidesPrivateJobs(t *testing.T) {
 func TestHiddenChangesAdvanceAnEventStream(t *testing.T) {
 	inTeams(t, func(t *testing.T, c *teams) {
 		since := c.Feed().Next() - 1
-		c.host.node.end(c.running, fsm.TaskFinished)
+		c.node.end(c.running, fsm.TaskFinished)
 		last := get[api.DriverList](t, c.server, "/v1/drivers").Change
 		got := c.ask("eve", "GET", fmt.Sprint("/v1/events?since=", since), "")
 		for n := since + 1; n <= last; n++ {

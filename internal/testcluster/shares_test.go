@@ -53,7 +53,7 @@ func (c *teams) setWithToken(change string) {
 	server, err := rest.New(cfg, serviceWithUploads{n.Service(), n.Uploads()}, c.Logger(), prometheus.NewRegistry())
 	c.Must(err)
 	defer server.Close()
-	w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "http://localhost/v1/quotas", strings.NewReader(change))
+	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "http://localhost/v1/quotas", strings.NewReader(change))
 	r.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}}
 	server.ServeHTTP(w, r)
 	assert.Equal(c.t, "the status of "+w.Body.String(), w.Code, http.StatusOK)

@@ -272,7 +272,9 @@ func (s *shares) compareTurns(a, b *queueShare) int {
 // perWeight divides a share by a weight. Whoever has a turn overshoots by half a job on average, which is more per weight
 // for a low weight. Adding halfJob evens that out, as in Webster's method of apportionment. A share of 0 stays 0, so that no
 // weight starves. The lower precision makes a tie of quotients that differ only by rounding.
-func (s *shares) perWeight(share, weight float64) float32 { return float32((share + min(share, s.halfJob)) / weight) }
+func (s *shares) perWeight(share, weight float64) float32 {
+	return float32((share + min(share, s.halfJob)) / weight)
+}
 
 // sort puts the queues, and the backlogs of each, into the order of their turns.
 func (s *shares) sort() {
