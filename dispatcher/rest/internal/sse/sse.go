@@ -9,6 +9,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -115,18 +116,23 @@ func (st *Stream) Run(ctx context.Context) error {
 	}
 	var catchUpDeadline <-chan time.Time // non-nil while waiting for this node to catch up with the reader
 	for {
-		changes, lost, wake := st.Feed.Since(st.Next, BatchSize)
+		var changes []fsm.Change
+		var lost bool
+		readerAhead, wake := st.isAhead()
+		if !readerAhead {
+			changes, lost, wake = st.Feed.Since(st.Next, BatchSize)
+		}
 		if (len(changes) > 0 || lost) && st.Check != nil && !st.Check() {
 			return st.err
 		}
-		// The feed lacks the reader's position either because it has dropped it, or because it has yet to reach it.
-		readerAhead := lost && st.Next > st.Feed.Next()
 		switch {
-		case readerAhead && catchUpDeadline == nil:
-			catchUpDeadline = time.After(catchUpTimeout)
-		case lost && !readerAhead:
+		case readerAhead:
+			if catchUpDeadline == nil {
+				catchUpDeadline = time.After(catchUpTimeout)
+			}
+		case lost:
 			st.View.Reset(st)
-		case !lost:
+		default:
 			catchUpDeadline = nil
 			st.show(changes)
 			if len(changes) == 0 {
@@ -158,6 +164,9 @@ func (st *Stream) Run(ctx context.Context) error {
 			}
 			st.View.Beat(st)
 		case <-catchUpDeadline:
+			if st.Check != nil && !st.Check() {
+				return st.err
+			}
 			st.View.Reset(st)
 			catchUpDeadline = nil
 		case <-ctx.Done():
@@ -166,6 +175,16 @@ func (st *Stream) Run(ctx context.Context) error {
 			return st.err
 		}
 	}
+}
+
+// isAhead reports whether the feed has yet to reach the reader's position. If so, wake fires at the next change. Run must ask
+// this before it reads, because Since reports such a position as lost, like one that the feed has dropped.
+func (st *Stream) isAhead() (ahead bool, wake <-chan struct{}) {
+	if st.Next <= st.Feed.Next() {
+		return false, nil
+	}
+	_, _, wake = st.Feed.Since(math.MaxUint64, 1)
+	return st.Next > st.Feed.Next(), wake // wake does not cover a change since the first look
 }
 
 // show passes changes to the view and advances st.Next, until the view ends the stream.

@@ -1,12 +1,17 @@
 package sse
 
 import (
+	"fmt"
+	"net/http/httptest"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestEachChangeIsEncodedOnceForAllReaders(t *testing.T) {
@@ -38,5 +43,59 @@ func TestEachChangeIsEncodedOnceForAllReaders(t *testing.T) {
 	read(2, "2")
 	if n := calls.Load(); n != 103 {
 		t.Errorf("3 other changes were encoded %d times", n-100)
+	}
+}
+
+// advancingFeed gets four changes at once, just after it has been called a number of times.
+type advancingFeed struct {
+	next      uint64
+	callsLeft int
+	wake      chan struct{}
+}
+
+func (f *advancingFeed) countCall() {
+	f.callsLeft--
+	if f.callsLeft == 0 {
+		f.next += 4
+		close(f.wake)
+		f.wake = make(chan struct{})
+	}
+}
+
+func (f *advancingFeed) Next() uint64 {
+	defer f.countCall()
+	return f.next
+}
+
+func (f *advancingFeed) Since(number uint64, _ int) (changes []fsm.Change, lost bool, wake <-chan struct{}) {
+	defer f.countCall()
+	for n := number; n < f.next; n++ {
+		changes = append(changes, fsm.Change{Number: n})
+	}
+	return changes, number > f.next, f.wake
+}
+
+// firstEvent is a View that ends the stream at its first change or reset.
+type firstEvent struct{ text string }
+
+func (v *firstEvent) Show(st *Stream, c *fsm.Change) {
+	v.text, st.Done = fmt.Sprint("change ", c.Number), true
+}
+func (v *firstEvent) Reset(st *Stream) { v.text, st.Done = "reset", true }
+func (*firstEvent) Idle(*Stream)       {}
+func (*firstEvent) Tick(*Stream)       {}
+func (*firstEvent) Beat(*Stream)       {}
+
+func TestAReaderMissesNothingWheneverTheNodeOvertakesIt(t *testing.T) {
+	for calls := 1; calls <= 3; calls++ {
+		synctest.Test(t, func(t *testing.T) {
+			view := new(firstEvent)
+			st := &Stream{
+				Response: Response{ResponseWriter: httptest.NewRecorder(), BeforeWrite: func() {}, Heartbeat: time.Hour},
+				Feed:     &advancingFeed{next: 1, callsLeft: calls, wake: make(chan struct{})}, View: view, Next: 4,
+			}
+			assert.NoError(t, st.Run(t.Context()))
+			assert.Equal(t, fmt.Sprint("the first event if the feed advances after call ", calls), view.text, "change 4")
+		})
 	}
 }
