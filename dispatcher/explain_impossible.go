@@ -2,7 +2,6 @@ package dispatcher
 
 import (
 	"context"
-	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/driverplan"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
@@ -67,17 +66,15 @@ func (l *Leader) findImpossible(agents *driverplan.Agents, visit func(d *fsm.Dri
 // sampleOfQueue returns up to maxQueueSample queued drivers. It takes them from the queue's groups (see
 // fsm.View.Groups) round-robin, so that a long paused queue doesn't hide the others.
 func sampleOfQueue(v *fsm.View) (sample []*fsm.Driver) {
-	var next []*fsm.Driver
 	v.Groups(func(first *fsm.Driver, _ int) bool {
-		next = append(next, first)
-		return len(next) < maxQueueSample
+		sample = append(sample, first)
+		return len(sample) < maxQueueSample
 	})
-	for len(next) > 0 && len(sample) < maxQueueSample {
-		sample = append(sample, next...)
-		for i, d := range next {
-			next[i] = v.NextInGroup(d)
+	// Each driver in the sample adds its successor to the end, so no lookup is made once the sample is full.
+	for i := 0; i < len(sample) && len(sample) < maxQueueSample; i++ {
+		if next := v.NextInGroup(sample[i]); next != nil {
+			sample = append(sample, next)
 		}
-		next = slices.DeleteFunc(next, func(d *fsm.Driver) bool { return d == nil })
 	}
-	return sample[:min(len(sample), maxQueueSample)]
+	return sample
 }
