@@ -5,6 +5,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -46,23 +47,23 @@ const (
 )
 
 // TestRealLargeCluster measures three nodes with many simulated agents, a long queue of drivers that fit on none of
-// them, schedules and applications, at full size and at a tenth of it.
+// them, schedules and applications, at full size and at a tenth of it. Each build in -against gets a column at full size.
 func TestRealLargeCluster(t *testing.T) {
 	table := newTable(t, "large")
 	fixture.Require(t, func() (string, error) { return program, nil })
 	rows := [][]any{
-		{"", "a tenth", "full size", "target"}, {"agents"}, {"queued drivers"}, {"shapes among them"}, {"schedules"}, {"applications"},
+		{""}, {"agents"}, {"queued drivers"}, {"shapes among them"}, {"schedules"}, {"applications"},
 		{roundCPU}, {scrapeCPU}, {launchTime}, {idleStatus}, {busyStatus}, {idleKill}, {busyKill}, {restCPU}, {pagesCPU}, {nodeMemory},
 	}
-	for _, n := range []int{*agents / 10, *agents} {
-		t.Run(fmt.Sprint(n, " agents"), func(t *testing.T) {
+	measure := func(column, binary string, n int) {
+		t.Run(column, func(t *testing.T) {
 			size := sizeFor(n)
-			l := startLarge(t, program, n, size)
+			l := startLarge(t, binary, n, size)
 			l.measureCosts()
 			l.measureDelays()
 			l.check()
-			for i, count := range []int{n, size.Queued, size.Shapes, size.Schedules, size.Applications} {
-				rows[1+i] = append(rows[1+i], count)
+			for i, cell := range []any{column, n, size.Queued, size.Shapes, size.Schedules, size.Applications} {
+				rows[i] = append(rows[i], cell)
 			}
 			for i := 6; i < len(rows); i++ {
 				values := l.figures[rows[i][0].(string)]
@@ -74,8 +75,16 @@ func TestRealLargeCluster(t *testing.T) {
 			}
 		})
 	}
+	measure("a tenth", program, *agents/10)
+	measure("full size", program, *agents)
+	for name := range strings.SplitSeq(*against, ",") {
+		if filepath.IsAbs(name) {
+			measure("full size with "+name, name, *agents)
+		}
+	}
 	const noWait = "no wait for placement"
 	targets := map[any]string{roundCPU: "under 1000", scrapeCPU: "under 50", launchTime: "under 1000", busyStatus: noWait, busyKill: noWait, nodeMemory: "under 1024"}
+	rows[0] = append(rows[0], "target")
 	for i, row := range rows[1:] {
 		rows[1+i] = append(row, targets[row[0]])
 	}
