@@ -210,7 +210,7 @@ fuzz: ## every fuzz test for FUZZTIME (10s)
 OPTIMIZED := -gcflags='./...=-dwarf=false -l=0'
 
 TABLES := Requests Failover Idle Scale LargeCluster Rounds Executors Tasks Upload Shuffle TLSShuffle Framework \
-  Library LibrarySnapshots LibraryCommands LibraryCallers LibraryLatency LibraryOverload
+  Library LibrarySnapshots LibraryCommands LibraryCallers LibraryLatency LibraryOverload LibraryAPI
 bench: ## measure beside etcd, Spark and others, and write docs/performance.md; RUN=Requests narrows
 	@grep -qE '^($(RUN))' <(printf '%s\n' $(TABLES)) || { echo 'RUN must be one of: $(TABLES)' >&2; exit 2; }
 	HA_DISPATCHER_REAL=1 go test $(OPTIMIZED) -run 'TestReal($(RUN))' -count=1 -timeout 0 -v ./internal/test/bench \

@@ -48,6 +48,10 @@ func TestMain(m *testing.M) {
 	if os.Getenv(libraryNode) != "" {
 		serveLibrary()
 	}
+	if os.Getenv(apiNode) != "" {
+		serveAPI()
+		return
+	}
 	if os.Getenv(counterSystem) != "" {
 		serveCounters()
 	}

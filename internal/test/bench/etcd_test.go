@@ -32,6 +32,13 @@ func etcdCommand(t *testing.T, i int, peers, clients []string) []string {
 	}
 }
 
+// startEtcd starts three members with a delay for each sync, and returns the URL of the leader.
+func startEtcd(t *testing.T, delay time.Duration) (leader string, pids []int) {
+	return three(t, func(i int, peers, clients []string) int {
+		return run(t, nil, slices.Concat(fixture.SlowSyncs(delay), etcdCommand(t, i, peers, clients))...)
+	}, etcdLeads)
+}
+
 func etcdLeads(url string) bool {
 	var status struct {
 		Header struct {

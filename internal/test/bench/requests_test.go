@@ -1,22 +1,15 @@
 package bench_test
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
@@ -133,57 +126,30 @@ func bare(t *testing.T) system {
 
 // etcd is Debian's etcd-server.
 func etcd(t *testing.T, delay time.Duration) system {
-	leader, pids := three(t, func(i int, peers, clients []string) int {
-		return run(t, nil, slices.Concat(fixture.SlowSyncs(delay), etcdCommand(t, i, peers, clients))...)
-	}, etcdLeads)
-	c := &etcdClient{url: leader + "/etcdserverpb.KV/"}
-	c.http.Transport = &http.Transport{Protocols: new(http.Protocols)}
-	c.http.Transport.(*http.Transport).Protocols.SetUnencryptedHTTP2(true)
+	leader, pids := startEtcd(t, delay)
+	c := newEtcdClient(leader)
+	value := string(make([]byte, 512)) // as large as a submission in our log
 	return system{name: "etcd", pids: pids, request: func(what string, l loadgen.Load) *loadgen.Stats {
-		c.read, c.key = what == read, fmt.Sprintf("driver-%d-", time.Now().UnixNano())
-		stats, _ := l.Run(t.Context(), func(int) loadgen.Client { return c })
-		return stats[""]
+		prefix := fmt.Sprintf("driver-%d-", time.Now().UnixNano())
+		return send(t, l, func(ctx context.Context, n int) error {
+			if what == read {
+				_, err := c.get(ctx, "driver")
+				return err
+			}
+			return c.put(ctx, fmt.Sprintf("%s%08d", prefix, n), value)
+		})
 	}}
 }
 
-// etcdClient makes gRPC calls over one connection, like etcd's own Go client, which is as
-// fast. The JSON gateway of etcd would halve its speed.
-type etcdClient struct {
-	http http.Client
-	url  string
-	read bool
-	key  string // with the number of a request
-}
+// sender is a loadgen.Client that all callers share.
+type sender func(ctx context.Context, n int) error
 
-func (c *etcdClient) Close() {}
+func (s sender) Send(ctx context.Context, n int) (kind string, err error) { return "", s(ctx, n) }
+func (s sender) Close()                                                   {}
 
-func (c *etcdClient) Send(ctx context.Context, n int) (kind string, err error) {
-	method, key := "Put", fmt.Sprintf("%s%08d", c.key, n)
-	if c.read {
-		method, key = "Range", "driver"
-	}
-	m := protowire.AppendString(protowire.AppendTag(make([]byte, 5, 600), 1, protowire.BytesType), key)
-	if !c.read { // as large as a submission in our log
-		m = protowire.AppendBytes(protowire.AppendTag(m, 2, protowire.BytesType), make([]byte, 512))
-	}
-	binary.BigEndian.PutUint32(m[1:], uint32(len(m)-5)) // gRPC's prefix: not compressed, length
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url+method, bytes.NewReader(m))
-	if err != nil {
-		return "", err
-	}
-	req.Header = http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}}
-	resp, err := c.http.Do(req)
-	if err != nil {
-		return "", err
-	}
-	defer resp.Body.Close()
-	if _, err := io.Copy(io.Discard, resp.Body); err != nil {
-		return "", err
-	}
-	if resp.Trailer.Get("Grpc-Status") != "0" {
-		return "", errors.New("etcd: " + resp.Trailer.Get("Grpc-Message"))
-	}
-	return "", nil
+func send(t *testing.T, l loadgen.Load, s sender) *loadgen.Stats {
+	stats, _ := l.Run(t.Context(), func(int) loadgen.Client { return s })
+	return stats[""]
 }
 
 // three starts three nodes, each with an address for the others and one for clients, and
