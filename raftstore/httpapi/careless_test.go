@@ -98,6 +98,7 @@ var (
 			func(_ context.Context, _ string, b *booking) error { return errors.New(b.Guest.Name) }),
 		httpapi.Watch("topics", booking.WatchTopics, func(booking, httpapi.Executed) []int { return []int{1} }),
 		httpapi.Watch("events", nil, func(b booking, _ httpapi.Executed) []string { return b.WatchTopics() }),
+		httpapi.Watch("ratios", nil, func(n float64, _ httpapi.Executed) []float64 { return []float64{n, n / n} }),
 	}
 )
 
@@ -172,6 +173,17 @@ func TestAPanicOutsideApplyFailsOnlyItsRequest(t *testing.T) {
 		assert.Contains(t, s.post("invoice", `{}`), "500 ", "result-lost", "panicked")
 		assert.Contains(t, <-watched, `"error"`)
 		assert.Equal(t, "the response to a booking", s.post("book", `{"Guest": {}}`), "200 1\n")
+	})
+}
+
+func TestAnEventThatJSONCannotHoldEndsTheWatchAtTheCursorBeforeIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serveHotel(t)
+		watched := make(chan string)
+		go func() { watched <- s.post("ratios", `0`) }()
+		time.Sleep(time.Second)
+		s.post("reset", `{}`)
+		assert.Contains(t, <-watched, `.1","event":0}`+"\n", `.1","error":"an event cannot be written as JSON`)
 	})
 }
 

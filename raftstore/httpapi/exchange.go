@@ -219,7 +219,7 @@ func (h *handler) failureOf(err error) *httpwire.Failure {
 func (x *exchange) fail(err error) {
 	f := x.failureOf(err)
 	if x.cursor != "" {
-		_ = x.writeLine(httpwire.Line{Cursor: x.cursor, Failure: f}) // the client may have gone
+		_ = x.writeLine(httpwire.Line[any]{Cursor: x.cursor, Failure: f}) // the client may have gone
 		return
 	}
 	if f.Class == httpwire.Unavailable {

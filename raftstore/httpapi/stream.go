@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -120,7 +121,7 @@ func (s *stream) heartbeat(index uint64) error {
 	if index > s.at.after {
 		s.at = cursor{after: index}
 	}
-	if err := s.writeLine(httpwire.Line{Cursor: s.formatCursor(s.at)}); err != nil {
+	if err := s.writeLine(httpwire.Line[any]{Cursor: s.formatCursor(s.at)}); err != nil {
 		return err
 	}
 	return http.NewResponseController(s.w).Flush()
@@ -148,12 +149,12 @@ func (s *stream) send(c change) error {
 	count, sum := uint64(len(events)), fnv.New64a()
 	needsChecksum := s.argsChanged || seen.checksum != ""
 	for i, event := range events {
-		data, err := json.Marshal(event)
-		if err != nil {
-			return httpwire.Internal.Errorf("an event cannot be written as JSON: %v", err)
-		}
 		next := cursor{after: c.Index - 1, events: uint64(i) + 1}
 		if needsChecksum {
+			data, err := json.Marshal(event)
+			if err != nil {
+				return httpwire.Internal.Errorf("an event cannot be written as JSON: %v", err)
+			}
 			sum.Write(data)
 			next.checksum = strconv.FormatUint(sum.Sum64(), 36)
 		}
@@ -166,7 +167,7 @@ func (s *stream) send(c change) error {
 		if next.events == count { // the cursor no longer points into the entry
 			next = s.at
 		}
-		if err := s.writeLine(httpwire.Line{Cursor: s.formatCursor(next), Event: data}); err != nil {
+		if err := s.writeLine(httpwire.Line[any]{Cursor: s.formatCursor(next), Event: event}); err != nil {
 			return err
 		}
 	}
@@ -213,18 +214,23 @@ func (h *handler) untilShutdown(ctx context.Context) (context.Context, func()) {
 	}
 }
 
+// lineBuffers saves an allocation for each event and watcher. Garbage is costly here, because a collection scans every watcher's stack.
+var lineBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+
 // writeLine writes one line of a watch, without flushing it. Before the first line, it sends the response's header.
-func (x *exchange) writeLine(line httpwire.Line) error {
+func (x *exchange) writeLine(line httpwire.Line[any]) error {
+	buffer := lineBuffers.Get().(*bytes.Buffer)
+	defer lineBuffers.Put(buffer)
+	buffer.Reset()
+	if err := json.NewEncoder(buffer).Encode(&line); err != nil {
+		return httpwire.Internal.Errorf("an event cannot be written as JSON: %v", err)
+	}
 	if x.cursor == "" {
 		x.w.Header().Set("X-Accel-Buffering", "no") // asks proxies such as nginx not to buffer the stream
 		x.writeHeader(http.StatusOK, httpwire.Executed, "application/x-ndjson")
 	}
 	x.cursor = line.Cursor
-	data, err := json.Marshal(line)
-	if err != nil {
-		return err
-	}
-	return httpwire.WriteLine(x.w, data)
+	return httpwire.WriteLine(x.w, bytes.TrimSpace(buffer.Bytes()))
 }
 
 // canFlush reports whether w, or a ResponseWriter that it wraps, can flush. Trying http.ResponseController.Flush

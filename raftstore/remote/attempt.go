@@ -7,13 +7,15 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
 )
@@ -34,6 +36,9 @@ type request struct {
 
 // maxRetryAfterSeconds limits the pause that a rate limiter can ask for with Retry-After.
 const maxRetryAfterSeconds = 3600
+
+// maxSmallBody is the size up to which a body fits into the transport's write buffer, together with a usual header.
+const maxSmallBody = 3 << 10
 
 // errSilent is the cause with which an attempt's watchdog cancels its request.
 var errSilent = errors.New("the node does not respond")
@@ -112,7 +117,7 @@ func (a attempt) fetch(ctx context.Context, r request) (http.Header, []byte, *ht
 	}
 	defer resp.close()
 	data, err := io.ReadAll(resp)
-	if err != nil || !json.Valid(data) {
+	if err != nil || (!jsontext.Value(data).IsValid() && !json.Valid(data)) { // the first is faster, but stricter
 		return nil, nil, httpwire.OutcomeUnknown.Errorf("the response is incomplete: %v", cmp.Or(err, io.ErrUnexpectedEOF))
 	}
 	return resp.header, data, nil
@@ -120,6 +125,14 @@ func (a attempt) fetch(ctx context.Context, r request) (http.Header, []byte, *ht
 
 // newRequest builds the HTTP request. Its timeout header asks the node to give up a little before the attempt does.
 func (a attempt) newRequest(ctx context.Context, r request, body *revocableBody) (*http.Request, error) {
+	// net/http writes the header on its own, and so wakes the node twice, unless the body is a reader that it knows. Such a body
+	// cannot be revoked, so it counts as sent once there is a connection. Only our own transport is sure to report that.
+	var reader io.Reader = body
+	if a.ownsTransport && r.method == http.MethodPost && len(body.rest) <= maxSmallBody {
+		reader = bytes.NewReader(body.rest)
+		markSent := func(httptrace.GotConnInfo) { _, _ = io.Copy(io.Discard, body) } // see revoke
+		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: markSent})
+	}
 	httpReq, err := http.NewRequestWithContext(ctx, r.method, a.servers[a.server]+"/"+a.name, nil)
 	if err != nil {
 		return nil, err
@@ -131,7 +144,7 @@ func (a attempt) newRequest(ctx context.Context, r request, body *revocableBody)
 	httpReq.URL.RawQuery = r.query
 	httpReq.Header = a.header.Clone()
 	httpReq.Header.Set(httpwire.RouteHeader, a.route)
-	httpReq.Header.Set(httpwire.TimeoutHeader, fmt.Sprintf("%dms", max(wait.Milliseconds(), 1)))
+	httpReq.Header.Set(httpwire.TimeoutHeader, strconv.FormatInt(max(wait.Milliseconds(), 1), 10)+"ms")
 	if a.route == httpwire.RouteWatch { // a proxy that compresses the stream may hold lines back
 		httpReq.Header.Set("Accept-Encoding", "identity")
 	}
@@ -141,7 +154,7 @@ func (a attempt) newRequest(ctx context.Context, r request, body *revocableBody)
 	if r.method == http.MethodPost {
 		// Leave GetBody unset. With it, net/http would silently repeat a request that has an idempotency key, and the
 		// outcome "not executed" would only be true of the last repetition.
-		httpReq.Body = io.NopCloser(body)
+		httpReq.Body = io.NopCloser(reader)
 		httpReq.ContentLength = int64(len(body.rest))
 		httpReq.Header.Set(httpwire.TypesHeader, a.types.header())
 		httpReq.Header.Set("Content-Type", "application/json")

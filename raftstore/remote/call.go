@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"reflect"
@@ -49,6 +50,11 @@ func (c *call) prepare(args, result any) *httpwire.Failure {
 		return httpwire.InvalidRequest.Errorf("cannot send %q: %v", c.name, err)
 	}
 	return nil
+}
+
+// decodeSimple is a fast path for json.Unmarshal of a line into a zero value; see roundtrip.Codec.DecodeSimple.
+func decodeSimple(line []byte, into any) bool {
+	return roundtrip.CodecFor(reflect.TypeOf(into).Elem()).DecodeSimple(bytes.TrimSuffix(line, []byte("\n")), into)
 }
 
 // withDefaultTimeout limits ctx to defaultTimeout, unless it has a deadline.

@@ -45,8 +45,10 @@ func (c *Client) read(ctx context.Context, name string, args, result any) (Curso
 	if f != nil {
 		return query.readCursor, errorOf(f, query.ctxErr)
 	}
-	if err := json.Unmarshal(data, result); err != nil {
-		return "", decodeError(name, err)
+	if !decodeSimple(data, result) {
+		if err := json.Unmarshal(data, result); err != nil {
+			return "", decodeError(name, err)
+		}
 	}
 	return query.readCursor, nil
 }

@@ -1,9 +1,12 @@
 package remote
 
 import (
+	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"iter"
 	"math/rand/v2"
@@ -35,7 +38,7 @@ type Event[E any] struct {
 // the error has the latest cursor.
 func (w Watch[A, E]) Watch(ctx context.Context, c *Client, after Cursor, args A) iter.Seq2[Event[E], error] {
 	return func(yield func(Event[E], error) bool) {
-		s := stream{call: call{Client: c, route: httpwire.RouteWatch, name: string(w)}, cursor: after}
+		s := stream[E]{call: call{Client: c, route: httpwire.RouteWatch, name: string(w)}, cursor: after}
 		defer s.disconnect()
 		if f := s.prepare(&args, new(E)); f != nil {
 			yield(Event[E]{Cursor: after}, errorOf(f, nil))
@@ -59,30 +62,32 @@ func (w Watch[A, E]) Watch(ctx context.Context, c *Client, after Cursor, args A)
 const maxReconnectDelay = 100 * time.Millisecond
 
 // stream is a call of a Watch. It reads lines of JSON from one node at a time, and resumes on another from its cursor.
-type stream struct {
+type stream[E any] struct {
 	call
 	cursor Cursor // the cursor of the latest line that next has consumed
 
 	resp   *response     // nil while the stream is disconnected
-	lines  *json.Decoder // decodes the body of resp
+	lines  *bufio.Reader // reads the body of resp
 	server int           // the index of the server that has sent resp
 }
 
 // next decodes the next event into dst, and advances the cursor past it. It skips heartbeats, which only advance the
 // cursor.
-func (s *stream) next(ctx context.Context, dst any) error {
+func (s *stream[E]) next(ctx context.Context, dst *E) error {
 	for {
 		line, f := s.nextLine(ctx)
 		if f != nil {
 			return errorOf(f, s.ctxErr)
 		}
-		if line.Event != nil {
+		if line.value != nil {
+			*dst = *line.value
+		} else if line.Event != nil {
 			if err := json.Unmarshal(line.Event, dst); err != nil {
 				return decodeError(s.name, err)
 			}
 		}
 		s.cursor = Cursor(line.Cursor)
-		if line.Event != nil {
+		if line.value != nil || line.Event != nil {
 			return nil
 		}
 	}
@@ -90,7 +95,7 @@ func (s *stream) next(ctx context.Context, dst any) error {
 
 // nextLine returns the next line, and reconnects after any failure of the stream. It need not tell permanent failures
 // from others there: a permanent one recurs before the first line of the new stream, where retry classifies it.
-func (s *stream) nextLine(ctx context.Context) (line httpwire.Line, f *httpwire.Failure) {
+func (s *stream[E]) nextLine(ctx context.Context) (line watchLine[E], f *httpwire.Failure) {
 	if s.resp != nil && ctx.Err() == nil {
 		if line, f = s.readLine(); f == nil {
 			return line, nil
@@ -111,7 +116,7 @@ func (s *stream) nextLine(ctx context.Context) (line httpwire.Line, f *httpwire.
 			return f
 		}
 		s.resp.timeout = s.attemptTimeout + httpwire.WatchHeartbeatInterval // a quiet watch sends only heartbeats
-		s.lines = json.NewDecoder(s.resp)
+		s.lines = bufio.NewReader(s.resp)
 		s.server = a.server
 		line, f = s.readLine()
 		return f
@@ -121,8 +126,8 @@ func (s *stream) nextLine(ctx context.Context) (line httpwire.Line, f *httpwire.
 
 // readLine reads one line from the current connection. It disconnects if the line is a failure or the stream has
 // broken.
-func (s *stream) readLine() (line httpwire.Line, f *httpwire.Failure) {
-	err := s.lines.Decode(&line)
+func (s *stream[E]) readLine() (line watchLine[E], f *httpwire.Failure) {
+	err := line.readFrom(s.lines)
 	f = line.Failure
 	if err != nil || line.Cursor == "" {
 		f = httpwire.Unavailable.Errorf("the stream has broken off: %v", cmp.Or(err, io.ErrUnexpectedEOF))
@@ -133,8 +138,36 @@ func (s *stream) readLine() (line httpwire.Line, f *httpwire.Failure) {
 	return line, f
 }
 
+// watchLine is a line of a watch. Its event is either decoded in value, or still JSON in Event.
+type watchLine[E any] struct {
+	httpwire.Line[json.RawMessage]
+	value *E
+}
+
+// readFrom reads the next line. It decodes an event of a simple type in one pass, where encoding/json takes four.
+func (l *watchLine[E]) readFrom(r *bufio.Reader) error {
+	data, err := r.ReadSlice('\n')
+	if errors.Is(err, bufio.ErrBufferFull) {
+		start := bytes.Clone(data)
+		data, err = r.ReadBytes('\n')
+		data = append(start, data...)
+	}
+	if err != nil {
+		return err
+	}
+	var simple struct {
+		Cursor string `json:"cursor"`
+		Event  *E     `json:"event"` // nil for a heartbeat, but also for an event that is null
+	}
+	if decodeSimple(data, &simple) && simple.Event != nil {
+		l.Cursor, l.value = simple.Cursor, simple.Event
+		return nil
+	}
+	return json.Unmarshal(data, &l.Line)
+}
+
 // disconnect closes the current connection, if there is one.
-func (s *stream) disconnect() {
+func (s *stream[E]) disconnect() {
 	if s.resp != nil {
 		s.resp.close()
 		s.resp = nil

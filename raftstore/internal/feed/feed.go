@@ -86,6 +86,7 @@ type Feed struct {
 	entries         []Entry                       // in the order of their indexes
 	commands, bytes int                           // the totals of entries
 	waiting         map[subject]map[*watcher]bool // each watcher is listed under all its subjects
+	latest          *watcher                      // the one that was registered last, until it is done
 }
 
 // subject is what a watcher waits for: one topic, or all commands.
@@ -94,12 +95,25 @@ type subject struct {
 	all   bool
 }
 
-// watcher is one call of Next. It is removed from Feed.waiting as soon as it gets an entry, so a send on next never
-// blocks.
+// watcher is a wait for the next matching entry. When an entry has woken many callers of Next, they come back for the same thing
+// one after another, and then share a watcher.
 type watcher struct {
 	after    uint64
 	subjects []subject
-	next     chan Entry // has a buffer of one; closed if the feed lacks entries that the watcher needs
+	callers  int           // the calls of Next that wait for it; 0 unless it is in Feed.waiting
+	done     chan struct{} // closed when entry is set
+	entry    Entry         // zero if the feed lacks entries that the watcher needs
+}
+
+// waitsFor reports whether w, which may be nil, waits for the same as a call of Next with these arguments.
+func (w *watcher) waitsFor(after uint64, topics []string) bool {
+	if w == nil || w.after != after {
+		return false
+	}
+	if len(topics) == 0 {
+		return w.subjects[0].all
+	}
+	return slices.EqualFunc(w.subjects, topics, func(s subject, topic string) bool { return s == subject{topic: topic} })
 }
 
 // Publish appends e, evicts the entries beyond the limits, and hands e to the watchers that wait for it. Entries must
@@ -137,8 +151,7 @@ func (f *Feed) Publish(e Entry) {
 func (f *Feed) deliverLocked(s subject, e Entry) {
 	for w := range f.waiting[s] {
 		if w.after < e.Index {
-			w.next <- e
-			f.removeLocked(w)
+			f.finishLocked(w, e)
 		}
 	}
 }
@@ -179,8 +192,7 @@ func (f *Feed) resetLocked(index uint64) {
 	f.commands, f.bytes = 0, 0
 	for _, watchers := range f.waiting {
 		for w := range watchers {
-			close(w.next)
-			f.removeLocked(w)
+			f.finishLocked(w, Entry{})
 		}
 	}
 }
@@ -194,39 +206,46 @@ func (f *Feed) Next(ctx context.Context, after uint64, topics []string) (Entry, 
 	}
 	w := f.watch(after, topics)
 	select {
-	case e, ok := <-w.next:
-		if !ok {
+	case <-w.done:
+		if w.entry.Index == 0 {
 			return Entry{Index: after}, fmt.Errorf("%w: this node no longer has all commands after log index %d; start again with ReadWithIndex", ErrTooFarBehind, after)
 		}
-		if len(topics) > 0 && slices.ContainsFunc(e.Commands, func(c Command) bool { return c.TopicsUnknown }) {
-			return Entry{Index: after}, fmt.Errorf("%w at log index %d; start again with ReadWithIndex", ErrTopicsUnknown, e.Index)
+		if len(topics) > 0 && slices.ContainsFunc(w.entry.Commands, func(c Command) bool { return c.TopicsUnknown }) {
+			return Entry{Index: after}, fmt.Errorf("%w at log index %d; start again with ReadWithIndex", ErrTopicsUnknown, w.entry.Index)
 		}
-		return e, nil
+		return w.entry, nil
 	case <-ctx.Done():
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if len(w.subjects) > 0 && f.waiting[w.subjects[0]][w] { // still registered, so nothing has matched
+		if w.callers > 0 { // still registered, so nothing has matched
 			after = max(after, f.publishedIndex)
+			w.callers--
+			if w.callers == 0 {
+				f.finishLocked(w, Entry{})
+			}
 		}
-		f.removeLocked(w)
 		return Entry{Index: after}, ctx.Err()
 	}
 }
 
-// watch returns a watcher whose channel either is ready, or will be once a matching entry is published. Searching and
+// watch returns a watcher that either is done, or will be once a matching entry is published. Searching and
 // registering happen under one lock, so no entry can slip in between.
 func (f *Feed) watch(after uint64, topics []string) *watcher {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	w := &watcher{after: after, next: make(chan Entry, 1)}
+	if f.latest.waitsFor(after, topics) { // nothing has matched since after, even among the evicted entries
+		f.latest.callers++
+		return f.latest
+	}
+	w := &watcher{after: after, callers: 1, done: make(chan struct{})}
 	if after < f.floor || after > f.head {
-		close(w.next)
+		f.finishLocked(w, Entry{})
 		return w
 	}
 	firstUnseen := sort.Search(len(f.entries), func(i int) bool { return f.entries[i].Index > after })
 	for _, e := range f.entries[firstUnseen:] {
 		if slices.ContainsFunc(e.Commands, func(c Command) bool { return c.MatchesTopics(topics) }) {
-			w.next <- e
+			f.finishLocked(w, e)
 			return w
 		}
 	}
@@ -245,11 +264,17 @@ func (f *Feed) watch(after uint64, topics []string) *watcher {
 		}
 		f.waiting[s][w] = true
 	}
+	f.latest = w
 	return w
 }
 
-// removeLocked unregisters w, if it is registered.
-func (f *Feed) removeLocked(w *watcher) {
+// finishLocked hands e to the callers of w, and unregisters it. It must be called only once for each watcher.
+func (f *Feed) finishLocked(w *watcher, e Entry) {
+	w.entry, w.callers = e, 0
+	close(w.done)
+	if f.latest == w {
+		f.latest = nil
+	}
 	for _, s := range w.subjects {
 		delete(f.waiting[s], w)
 		if len(f.waiting[s]) == 0 {

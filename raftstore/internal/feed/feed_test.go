@@ -3,6 +3,7 @@ package feed
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -26,7 +27,7 @@ func TestAWatcherFallsBehindOnlyWhileItIsNotWaiting(t *testing.T) {
 			t.Errorf("%s: got entry %d and %v, want entry 2", name, e.Index, err)
 		}
 		f.Publish(Entry{4, []Command{{CommandMeta: &CommandMeta{Topics: []string{"a", "b"}}}}})
-		if e := <-idle.next; e.Index != 4 || len(f.waiting) > 0 {
+		if e := idle.entry; e.Index != 4 || len(f.waiting) > 0 {
 			t.Errorf("%s: the idle watcher got entry %d and left %v, want entry 4 and nothing", name, e.Index, f.waiting)
 		}
 	}
@@ -46,6 +47,54 @@ func TestAWatcherGetsNoEntryTwiceAndLearnsOfEveryGap(t *testing.T) {
 			if e, err := f.Next(ctx, 1, nil); !errors.Is(err, ErrTooFarBehind) {
 				t.Errorf("entries are skipped %s: got entry %d and %v, want ErrTooFarBehind", when, e.Index, err)
 			}
+		}
+	})
+}
+
+func TestCallersShareOnlyTheSameWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var f Feed
+		f.SetHead(1, 0)
+		next := func(timeout time.Duration, after uint64, topics ...string) <-chan string {
+			result := make(chan string, 1)
+			go func() {
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
+				defer cancel()
+				e, err := f.Next(ctx, after, topics)
+				result <- fmt.Sprint(e.Index, err)
+			}()
+			synctest.Wait()
+			return result
+		}
+		<-next(time.Second, 0, "a") // a later caller must not join a wait that has ended
+		wants := []struct {
+			caller string
+			got    <-chan string
+			want   string
+		}{
+			{"the first, which leaves", next(time.Second, 0, "a"), "0 context deadline exceeded"},
+			{"the second, which stays", next(time.Hour, 0, "a"), "1 <nil>"},
+			{"the third, which stays too", next(time.Hour, 0, "a"), "1 <nil>"},
+			{"one that is further", next(time.Hour, 1, "a"), "3 <nil>"},
+			{"one with more topics", next(time.Hour, 1, "a", "b"), "2 <nil>"},
+			{"one with another topic", next(time.Hour, 1, "a", "c"), "3 <nil>"},
+			{"one without topics", next(time.Hour, 1), "2 <nil>"},
+			{"one with the empty topic", next(time.Hour, 1, ""), "3 context deadline exceeded"},
+		}
+		if got, want := len(f.waiting[subject{topic: "a"}]), 4; got != want {
+			t.Errorf("the feed has %d watchers of a, want %d", got, want)
+		}
+		time.Sleep(time.Minute)
+		for i, topic := range []string{"a", "b", "a"} {
+			f.Publish(Entry{uint64(i) + 1, []Command{{CommandMeta: &CommandMeta{Topics: []string{topic}}}}})
+		}
+		for _, w := range wants {
+			if got := <-w.got; got != w.want {
+				t.Errorf("%s: got %q, want %q", w.caller, got, w.want)
+			}
+		}
+		if len(f.waiting) > 0 {
+			t.Errorf("the callers have left %v, want nothing", f.waiting)
 		}
 	})
 }
@@ -86,7 +135,7 @@ func TestAWatcherLearnsThatTheIndexHasGoneBack(t *testing.T) {
 		goBack(&f)
 		for when, w := range map[string]*watcher{"before": waiting, "after": f.watch(105, nil)} {
 			select {
-			case <-w.next:
+			case <-w.done:
 			default:
 				t.Errorf("a watcher that asks %s %s stays silent", when, name)
 			}

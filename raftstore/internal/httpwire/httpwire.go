@@ -4,7 +4,6 @@
 package httpwire
 
 import (
-	"encoding/json"
 	"fmt"
 	"regexp"
 	"strings"
@@ -57,10 +56,10 @@ const RetrySuffix = ";retry"
 const WatchHeartbeatInterval = 2 * time.Second
 
 // Line is one line of JSON in the response to a watch. A line with only a cursor is a heartbeat, and one with a Failure
-// is the last.
-type Line struct {
-	Cursor string          `json:"cursor"`          // where a watch continues after this line
-	Event  json.RawMessage `json:"event,omitempty"` // absent in a heartbeat
+// is the last. A node writes a Line[any], in one pass with its event, and a client reads a Line[json.RawMessage].
+type Line[E any] struct {
+	Cursor string `json:"cursor"`          // where a watch continues after this line
+	Event  E      `json:"event,omitempty"` // absent in a heartbeat
 	*Failure
 }
 
