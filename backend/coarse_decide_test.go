@@ -11,6 +11,9 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -55,6 +58,15 @@ func TestOffersAreUsedOrDeclinedAccordingToTheSettings(t *testing.T) {
 			}
 		}
 	}
+	claimed := func(s *Situation) {
+		s.allowed.ClaimedOn = func(string, room.Size) (room.Size, *planner.Claim) { return room.Of(3, 0, 0), &planner.Claim{} }
+	}
+	firm := func(cores float64) func(*Situation) {
+		return func(s *Situation) {
+			s.allowed.EqualSizes = true
+			s.allowed.MaxNonPreemptible = func(string) room.Size { return room.Of(cores, execMem, 0) }
+		}
+	}
 	for _, c := range []struct {
 		name   string
 		conf   string
@@ -75,6 +87,10 @@ func TestOffersAreUsedOrDeclinedAccordingToTheSettings(t *testing.T) {
 		{"gpus as they come", "spark.mesos.gpus.max=3", free(1, 1), with(gpusOf(2), gpusOf(4)), "o1 cpus:1;mem:1408;gpus:2, o2 cpus:1;mem:1408;gpus:1"},
 		{"a number of gpus", "spark.executor.resource.gpu.amount=1 spark.executor.cores=1 spark.executor.resource.gpu.discoveryScript=/find", free(4, 4), with(gpusOf(2)), "o1 cpus:1;mem:1408;gpus:1, o1 cpus:1;mem:1408;gpus:1, o2 too few gpus"},
 		{"a number of gpus up to a maximum", "spark.executor.resource.gpu.amount=2 spark.mesos.gpus.max=3", free(1, 1), with(gpusOf(2), gpusOf(4)), "o1 cpus:1;mem:1408;gpus:2, o2 reached spark.mesos.gpus.max"},
+		{"the gpus of all executors count", "spark.mesos.gpus.max=3", free(1), func(s *Situation) {
+			s.Offers[0].Resources = append(s.Offers[0].Resources, gpusOf(4))
+			s.Live = []*fsm.Executor{{Cores: 1, GPUs: 1}, {Cores: 1, GPUs: 1}}
+		}, "o1 cpus:1;mem:1408;gpus:1"},
 		{"another resource", "spark.executor.resource.fpga.amount=1", free(1, 1), with(mesosutil.NewScalarResource("fpga", 1, "", nil)), "o1 cpus:1;mem:1408;fpga:1, o2 too little of a custom resource"},
 		{"gpus first for those that need them", "spark.executor.cores=1", free(1), func(s *Situation) {
 			s.Offers[0].Resources = append(s.Offers[0].Resources, gpusOf(1))
@@ -95,6 +111,17 @@ func TestOffersAreUsedOrDeclinedAccordingToTheSettings(t *testing.T) {
 		{"paused", "", free(4), exclude(&fsm.Exclusion{Host: AnyHost, Excluded: true}), "o1 every host is excluded"},
 		{"maintenance", "", free(4), func(s *Situation) { s.Offers[0].Unavailability = &mesos.Unavailability{} }, "o1 agent goes down for maintenance"},
 		{"launches were dropped", "", free(4), exclude(&fsm.Exclusion{AgentId: "s1", Drops: 1, NotBeforeMs: now.UnixMilli() + 1}), "o1 launches did not reach the agent"},
+		{"the pause after dropped launches is over", "", free(4),
+			exclude(&fsm.Exclusion{AgentId: "s1", Drops: 1, NotBeforeMs: now.UnixMilli()}), "o1 cpus:4;mem:1408"},
+		{"an executor that migrates its data is replaced", "spark.cores.max=2", free(4), func(s *Situation) {
+			s.Settings.migratesData = true
+			s.Live = []*fsm.Executor{{Cores: 2, LeaveReason: "maintenance"}}
+		}, "o1 cpus:2;mem:1408"},
+		{"what a claim leaves", "", free(4), claimed, "o1 cpus:1;mem:1408"},
+		{"a claim is in the way", "spark.executor.cores=2", free(4), claimed, "o1 " + string(reasonClaimed)},
+		{"too little memory even without the claim", "spark.executor.cores=2 spark.executor.memory=4g", free(4), claimed, "o1 too little memory"},
+		{"equal sizes beside a firm guarantee", "", free(5), firm(2), "o1 cpus:1;mem:1408, o1 cpus:2;mem:1408, o1 cpus:2;mem:1408"},
+		{"no first executor within a firm guarantee", "spark.executor.cores=3", free(4), firm(2), "o1 " + string(reasonFirm)},
 		{"locality", "spark.dynamicAllocation.enabled=true", free(4), func(s *Situation) { s.App.Hosts = []string{"other"} }, "o1 waiting for a preferred host"},
 		{"enough for one step", "spark.executor.cores=1", free(9, 9, 9), func(s *Situation) { s.MaxLaunches = 2 },
 			"o1 cpus:1;mem:1408, o2 cpus:1;mem:1408, o3 enough launches for one step"},
@@ -194,4 +221,29 @@ func TestPlansStayWithinTheirLimits(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAPlanIsRetriedWhenTheFirstPauseEnds(t *testing.T) {
+	app := &fsm.App{Totals: []*fsm.ProfileTotal{{Total: 1}}, Exclusions: []*fsm.Exclusion{
+		{AgentId: "s1", Drops: 1, NotBeforeMs: 3000}, {AgentId: "s2", Drops: 1, NotBeforeMs: 2000}, {AgentId: "s3", Drops: 1, NotBeforeMs: 4000},
+	}}
+	plan := Decide(Situation{App: app, Settings: settingsOf(t, nil), Offers: free(1, 1, 1), Now: time.UnixMilli(1000)})
+	assert.Equal(t, "the retry", plan.Retry.UnixMilli(), 2000)
+}
+
+func TestAnApplicationAsksThePlannerOnlyForWhatItCouldLaunch(t *testing.T) {
+	for name, c := range map[string]struct {
+		app   fsm.App
+		cores int64 // of its one executor
+		want  int
+	}{
+		"one profile is short": {fsm.App{}, 1, 1},
+		"stopped":              {fsm.App{Stopped: true}, 1, 0},
+		"paused":               {fsm.App{Exclusions: []*fsm.Exclusion{{Host: AnyHost, Excluded: true}}}, 1, 0},
+		"at spark.cores.max":   {fsm.App{}, 4, 0},
+	} {
+		c.app.Totals = []*fsm.ProfileTotal{{Total: 1}, {Profile: 1, Total: 1}}
+		s := Situation{App: &c.app, Live: []*fsm.Executor{{Cores: c.cores}}, Settings: settingsOf(t, nil, "spark.cores.max", "4")}
+		assert.Equal(t, name+": the number of sizes", len(newDecision(s).request().Sizes), c.want)
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/specpb"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fill"
 )
 
@@ -158,4 +159,21 @@ func TestATextThatRepeatsNothingCostsNoDecoding(t *testing.T) {
 	if n := testing.AllocsPerRun(100, func() { hide(spec, "no agent has enough memory") }); n > 0 {
 		t.Errorf("it allocates %v times, want never", n)
 	}
+}
+
+func TestASecretIsHiddenHoweverItIsEscapedOrQuoted(t *testing.T) {
+	for _, c := range []struct{ key, value, shown string }{
+		{"spark.db.password", "xy:zz,y1", `xy\:zz\,y1`},
+		{"spark.driver.extraJavaOptions", `-Dsecret=h"u"n"t"e"r"2`, "hunter2"},
+		{"spark.driver.extraJavaOptions", `-Dsecret=h'u'n't'e'r'2`, "hunter2"},
+	} {
+		spec, err := EncodeSpec(&launch.Description{Properties: []launch.KV{{Key: c.key, Value: c.value}}})
+		assert.NoError(t, err)
+		assert.Equal(t, c.value, SpecRedactor(redact.DefaultPattern)(spec, "got "+c.shown), "got "+redact.Mask)
+	}
+}
+
+func TestADamagedSpecLeavesATextAsItIs(t *testing.T) {
+	const text = `cannot open C:\data`
+	assert.Equal(t, "the text", SpecRedactor(redact.DefaultPattern)([]byte{0xff}, text), text)
 }

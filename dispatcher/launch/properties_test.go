@@ -34,8 +34,16 @@ func TestSecretPropertiesStayOutOfTheCommandLine(t *testing.T) {
 	}
 }
 
+// The text passes through an environment variable, which cannot hold NUL, and must not depend on the locale.
+func TestSecretsTextIsASCII(t *testing.T) {
+	if got, want := secretsText([]KV{{"spark.a", "é😀\x00"}}), `spark.a=\u00e9\ud83d\ude00\u0000`+"\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestSecretsTextIsReadBackAsItWas(t *testing.T) {
 	in := props{"spark.a": "x=y:z #!", "spark.b": "new\nline\ttab\\back", "spark.c": "é中😀", `spark.k =:#!\`: "v", "spark.e": ""}
+	in["spark.f\t\f"] = "carriage\rreturn\x00"
 	got, err := sparkconf.ParseProperties(strings.NewReader(secretsText(sortedKV(in))))
 	if err != nil {
 		t.Fatal(err)

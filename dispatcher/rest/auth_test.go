@@ -259,8 +259,12 @@ var eventually = wait.Until
 
 func TestTheLoginLeadsOnlyToThePages(t *testing.T) {
 	login := guarded(t).Login()
-	for next, want := range map[string]int{"queues": 303, "mailto:a": 400, "//example.com": 400, "/other": 400} {
+	for next, want := range map[string]int{"queues": 303, "mailto:a": 400, "//example.com": 400, "/other": 400, "%zz": 400} {
 		assert.Equal(t, next, statusOf(login, "GET /login?next="+url.QueryEscape(next), "", "Authorization", "Bearer "+annsToken), want)
+	}
+	for _, next := range []string{"queues?a=b", "./queues?a=b"} {
+		w := do(&struct{ http.Handler }{login}, "GET", "/login?next="+url.QueryEscape(next), "", "Authorization", "Bearer "+annsToken)
+		assert.Equal(t, "the location for "+next, w.Header().Get("Location"), "./queues?a=b")
 	}
 }
 

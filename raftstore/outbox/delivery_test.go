@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -119,19 +120,21 @@ func TestKeysThatHangOnEveryLeaderDoNotStarveOthers(t *testing.T) {
 }
 
 func TestTheLastKeyOfALargeBacklogIsFound(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := start(t, 1, 0)
-		_, err := replace.Do(f.Ctx(), f.Leader().Inside(), append(bytes.Repeat([]byte("a"), 1100), 'b'))
-		assert.NoError(t, err)
-		f.run(outbox.Options{}, func(ctx context.Context, m message) (string, error) {
-			if m.Key == "a" {
-				<-ctx.Done()
-			}
-			return "", ctx.Err()
+	for _, ahead := range []int{1024, 1100} { // a scan ends after 1024 messages
+		synctest.Test(t, func(t *testing.T) {
+			f := start(t, 1, 0)
+			_, err := replace.Do(f.Ctx(), f.Leader().Inside(), append(bytes.Repeat([]byte("a"), ahead), 'b'))
+			assert.NoError(t, err)
+			f.run(outbox.Options{}, func(ctx context.Context, m message) (string, error) {
+				if m.Key == "a" {
+					<-ctx.Done()
+				}
+				return "", ctx.Err()
+			})
+			time.Sleep(time.Second)
+			f.wantReplies("b")
 		})
-		time.Sleep(time.Second)
-		f.wantReplies("b")
-	})
+	}
 }
 
 func TestDeliveriesGoOnAfterApplyHasResetTheOutbox(t *testing.T) {
@@ -144,5 +147,60 @@ func TestDeliveriesGoOnAfterApplyHasResetTheOutbox(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		f.wantReplies(strings.Split("abcdefg", "")...)
+	})
+}
+
+func TestAResultComesWithItsMessageAndTheTimeOfItsDelivery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 1, 0)
+		f.run(outbox.Options{}, func(context.Context, message) (string, error) {
+			time.Sleep(2 * time.Second)
+			return "", nil
+		})
+		posted := time.Now()
+		f.post("a1")
+		time.Sleep(3 * time.Second)
+		var got reply
+		assert.NoError(t, f.Leader().Inside().Read(f.Ctx(), func(o *office) { got = o.Last }))
+		assert.Equal(t, "the ID", got.ID, f.attempts()[0].ID)
+		assert.Equal(t, "the key", got.Key, "a")
+		assert.Equal(t, "the date, since the posting", got.WallTime.Sub(posted).Round(time.Second), 2*time.Second)
+		assert.Equal(t, "the log time, since the posting", got.Now.Sub(posted).Round(time.Second), 2*time.Second)
+	})
+}
+
+func TestAResetOfTheOutboxEndsThePauseOfAFailingKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 1, 0)
+		f.run(outbox.Options{MinBackoff: time.Minute}, func(_ context.Context, m message) (string, error) {
+			if m.Body.Text == "a1" {
+				return "", errors.New("no such address")
+			}
+			return fmt.Sprint(" at attempt ", m.Attempt), nil
+		})
+		f.post("a1")
+		time.Sleep(time.Second)
+		_, err := replace.Do(f.Ctx(), f.Leader().Inside(), []byte("a"))
+		assert.NoError(t, err)
+		time.Sleep(time.Second)
+		f.wantReplies("a at attempt 1")
+	})
+}
+
+func TestRunReturnsOnlyAfterItsDeliveries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 1, 0)
+		f.post("a1")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		var returned atomic.Bool
+		err := mail.Run(ctx, f.Leader().Inside(), func(ctx context.Context, _ message) (string, error) {
+			<-ctx.Done()
+			time.Sleep(time.Second)
+			returned.Store(true)
+			return "", ctx.Err()
+		}, outbox.Options{})
+		assert.ErrorIs(t, "Run", err, context.DeadlineExceeded)
+		assert.Equal(t, "the delivery has returned", returned.Load(), true)
 	})
 }

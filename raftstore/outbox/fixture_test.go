@@ -26,7 +26,14 @@ type letter struct {
 type office struct {
 	Mail    outbox.Outbox[letter]
 	Replies []string
+	Last    reply
 	Timers  raftstore.Timers[raftstore.Command]
+}
+
+// reply is what apply learns of a delivery, besides its body and result.
+type reply struct {
+	ID, Key       string
+	Now, WallTime time.Time
 }
 
 type posting struct {
@@ -60,6 +67,7 @@ var (
 	})
 	mail = outbox.RegisterWithResult(&kinds, "mail", mailOf, func(o *office, d outbox.Delivered[letter, string]) int {
 		o.Replies = append(o.Replies, d.Body.Text+d.Result)
+		o.Last = reply{d.ID, d.Key, d.Now, d.WallTime}
 		return len(o.Replies)
 	})
 )

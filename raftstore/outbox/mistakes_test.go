@@ -50,6 +50,7 @@ func TestRunRefusesMistakes(t *testing.T) {
 		foreign := outbox.Register(new(raftstore.Kinds[office]), "mail", mailOf)
 		assert.ErrorContains(t, foreign.Run(f.Ctx(), node, func(context.Context, message) error { return nil }, outbox.Options{}),
 			"not registered")
+		assert.ErrorContains(t, foreign.Run(f.Ctx(), node, nil, outbox.Options{}), "needs a function")
 		f.run(outbox.Options{}, deliver)
 		synctest.Wait()
 		assert.ErrorContains(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{}), "already running")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
@@ -138,4 +139,46 @@ func TestGreedyQueuesDoNotPreemptBackAndForth(t *testing.T) {
 		w.run(3 * delay)
 		w.wantPreempted()
 	})
+}
+
+// The state does not say which executors are on the reservation, whose room the job could never get.
+func TestAFirmGuaranteeSparesARoleThatHasAReservationOnTheAgent(t *testing.T) {
+	for reserved, want := range map[int64][]string{0: {"ann/3"}, 4: nil} {
+		w := newWorld(t, 8)
+		w.reservedForWeb = reserved
+		w.notebook("ann", "", 4, 2)
+		w.apps["ann"].Role = "web"
+		w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", GuaranteedCores: 2, Firm: true}})
+		w.notebook("job", "etl", 1, 2)
+		w.run(delay + 2)
+		w.wantPreempted(want...)
+	}
+}
+
+func TestWhichWorkASearchMayCountOn(t *testing.T) {
+	for name, c := range map[string]struct {
+		level  reclaimLevel
+		change func(*search, *holding) // of a guaranteed job, and a borrowed executor that is not the last
+		want   bool
+	}{
+		"borrowed":                    {reclaimBorrowed, func(*search, *holding) {}, true},
+		"the job's own":               {reclaimAll, func(_ *search, h *holding) { h.job = "job" }, false},
+		"only granted":                {reclaimBorrowed, func(_ *search, h *holding) { h.granted = true }, false},
+		"without a guarantee":         {reclaimBorrowed, func(s *search, _ *holding) { s.job.Stage = StageQueued }, false},
+		"another role":                {reclaimBorrowed, func(_ *search, h *holding) { h.role = "web" }, false},
+		"the same role's reservation": {reclaimBorrowed, func(_ *search, h *holding) { h.onReservation = true }, true},
+		"another role's reservation":  {reclaimAll, func(_ *search, h *holding) { h.role, h.onReservation = "web", true }, false},
+		"an executor is no task":      {reclaimTasks, func(*search, *holding) {}, false},
+		"a borrowed task":             {reclaimTasks, func(_ *search, h *holding) { h.kind = kindTask }, true},
+		"a guaranteed task":           {reclaimTasks, func(_ *search, h *holding) { h.kind, h.queue = kindTask, "ordinary" }, false},
+		"not borrowed":                {reclaimBorrowed, func(_ *search, h *holding) { h.queue = "ordinary" }, false},
+		"an ordinary guarantee":       {reclaimGuaranteed, func(_ *search, h *holding) { h.queue = "ordinary" }, true},
+		"a firm guarantee":            {reclaimGuaranteed, func(_ *search, h *holding) { h.queue = "firm" }, false},
+	} {
+		p := &planning{guarantees: map[string]guarantee{"ordinary": {Size: cores(4)}, "firm": {Size: cores(4), firm: true}}}
+		s := &search{planning: p, level: c.level, job: &job{Claim: &Claim{App: "job", Stage: StageGuaranteed}}}
+		h := &holding{Size: cores(1), kind: kindExecutor, job: "ann", executor: &fsm.Executor{}, borrower: &borrower{running: 2, staying: 2}}
+		c.change(s, h)
+		assert.Equal(t, name, s.canReclaim(h, OfferScope{}), c.want)
+	}
 }

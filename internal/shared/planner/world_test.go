@@ -33,6 +33,8 @@ type world struct {
 	apps   map[string]*App
 	wanted map[string]int64 // executors, by driver that has not asked for them yet
 
+	reservedForWeb int64 // cores of each agent, all of them in use
+
 	preempted []string // application/executor
 	decided   func(*fsmpb.EnforceGuarantees)
 }
@@ -84,6 +86,13 @@ func (w *world) submit(id, queue string, executors, size int64) {
 	w.wanted[id] = executors
 }
 
+func resourcesOfRole(role string, total, used int64) []operator.Resource {
+	return []operator.Resource{
+		{Name: "cpus", Role: role, Total: float64(total), Used: float64(used)},
+		{Name: "mem", Role: role, Total: float64(1024 * total), Used: float64(1024 * used)},
+	}
+}
+
 func (w *world) situation() Snapshot {
 	s := Snapshot{
 		Rules: Rules{Role: "*", HoldFor: time.Minute, PreemptAfter: delay * time.Second, PreemptGrace: delay * time.Second},
@@ -96,10 +105,11 @@ func (w *world) situation() Snapshot {
 	answer, free := MasterResponse{Before: &s, After: &s}, w.free()
 	for i, n := range w.agents {
 		id := fmt.Sprint(i)
-		total, used := float64(n), float64(n-free[id])
-		answer.Agents = append(answer.Agents, operator.Agent{ID: id, State: operator.Active, Resources: []operator.Resource{
-			{Name: "cpus", Role: "*", Total: total, Used: used}, {Name: "mem", Role: "*", Total: 1024 * total, Used: 1024 * used},
-		}})
+		resources := resourcesOfRole("*", n-w.reservedForWeb, n-w.reservedForWeb-free[id])
+		if w.reservedForWeb > 0 {
+			resources = append(resources, resourcesOfRole("web", w.reservedForWeb, w.reservedForWeb)...)
+		}
+		answer.Agents = append(answer.Agents, operator.Agent{ID: id, State: operator.Active, Resources: resources})
 	}
 	if w.quota > 0 {
 		used := float64(w.quota - free[""])

@@ -1,0 +1,90 @@
+package dispatcher_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
+)
+
+// printing configures a node whose tasks all have this output.
+func printing(stderr, stdout string) func(*dispatcher.Config) {
+	return func(c *dispatcher.Config) {
+		c.ReadFile = func(_ context.Context, f sandbox.File, offset int64) ([]byte, int64, error) {
+			text := map[string]string{"stderr": stderr, "stdout": stdout}[f.Name]
+			size := int64(len(text))
+			return []byte(text[min(offset, size):]), size, nil
+		}
+	}
+}
+
+// firstReason returns the recorded reason for the failure of a driver's first attempt, or "".
+func (s *stage) firstReason(id string) string {
+	d, _ := s.state.Driver(id)
+	return d.Attempts[0].Failure.GetReason()
+}
+
+func TestANewLeaderDiagnosesTheRecentFailuresThatWereMissed(t *testing.T) {
+	secondAttempt := map[fsm.DriverState]mesos.TaskState{fsm.DriverRunning: mesos.TASK_RUNNING, fsm.DriverQueued: mesos.TASK_DROPPED}
+	for name, c := range map[string]struct {
+		supervise string
+		end       mesos.TaskState
+		state     fsm.DriverState // when the leader changes
+		outage    time.Duration
+		diagnosed bool
+	}{
+		"failed":        {"false", mesos.TASK_FAILED, fsm.DriverFailed, 0, true},
+		"retrying":      {"true", mesos.TASK_FAILED, fsm.DriverRetrying, 0, true},
+		"queued again":  {"true", mesos.TASK_FAILED, fsm.DriverQueued, 0, true},
+		"running again": {"true", mesos.TASK_FAILED, fsm.DriverRunning, 0, true},
+		"long ago":      {"true", mesos.TASK_FAILED, fsm.DriverRunning, 2 * time.Hour, false},
+		"lost":          {"true", mesos.TASK_LOST, fsm.DriverRunning, 0, false},
+	} {
+		t.Run(name, staged(nil, func(t *testing.T, before *stage, m *fake.Mesos) { // this leader cannot read output
+			id := before.submit(props{"spark.driver.supervise": c.supervise})
+			m.Update(before.start(m, id).TaskID.Value, "agent", c.end, exit("Command exited with status 1"))
+			if next, again := secondAttempt[c.state]; again {
+				time.Sleep(10 * time.Second) // longer than the back-off
+				offers(m, "again")
+				m.Update(before.want(m, "ACCEPT").Tasks[0].TaskID.Value, "agent", next)
+			}
+			before.in(id, c.state)
+			before.depose()
+			time.Sleep(c.outage)
+			s := newStageOn(t, before.log, printing("java.io.IOException: full\n", ""))
+			s.subscribed()
+			time.Sleep(time.Second)
+			assert.Equal(t, "the attempt has a reason", s.firstReason(id) != "", c.diagnosed)
+		}))
+	}
+}
+
+func TestTheReasonForAFailureComesFromTheRightFileWithoutSecrets(t *testing.T) {
+	const (
+		java   = "java.io.IOException: refused hunter22\n"
+		python = "Traceback (most recent call last):\n  File \"app.py\", line 1, in <module>\nValueError: bad hunter22\n"
+	)
+	for _, c := range []struct{ app, stderr, want string }{
+		{"app.jar", java, "IOException: refused "},
+		{"app.jar", "", "ValueError: bad "},
+		{"app.py", java, "ValueError: bad "},
+	} {
+		onStage(t, printing(c.stderr, python), func(t *testing.T, s *stage, m *fake.Mesos) {
+			sub := commandWith("spark.db.password", "hunter22")
+			sub.AppResource = "http://h/" + c.app
+			r, err := s.svc.Submit(t.Context(), sub, dispatcher.Request{})
+			assert.NoError(t, err)
+			m.Update(s.start(m, r.DriverID).TaskID.Value, "agent", mesos.TASK_FAILED, exit("Command exited with status 1"))
+			time.Sleep(time.Second)
+			assert.Contains(t, s.firstReason(r.DriverID), c.want+redact.Mask)
+		})
+	}
+}
