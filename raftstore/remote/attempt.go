@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -125,13 +126,9 @@ func (a attempt) fetch(ctx context.Context, r request) (http.Header, []byte, *ht
 
 // newRequest builds the HTTP request. Its timeout header asks the node to give up a little before the attempt does.
 func (a attempt) newRequest(ctx context.Context, r request, body *revocableBody) (*http.Request, error) {
-	// net/http writes the header on its own, and so wakes the node twice, unless the body is a reader that it knows. Such a body
-	// cannot be revoked, so it counts as sent once there is a connection. Only our own transport is sure to report that.
 	var reader io.Reader = body
 	if a.ownsTransport && r.method == http.MethodPost && len(body.rest) <= maxSmallBody {
-		reader = bytes.NewReader(body.rest)
-		markSent := func(httptrace.GotConnInfo) { _, _ = io.Copy(io.Discard, body) } // see revoke
-		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: markSent})
+		ctx, reader = body.inOneWrite(ctx)
 	}
 	httpReq, err := http.NewRequestWithContext(ctx, r.method, a.servers[a.server]+"/"+a.name, nil)
 	if err != nil {
@@ -217,6 +214,27 @@ func (b *revocableBody) Read(p []byte) (int, error) {
 	n := copy(p, b.rest)
 	b.rest = b.rest[n:]
 	return n, nil
+}
+
+// inOneWrite returns the context and the body for a request that leaves in one write. net/http writes the header on its own, and so
+// wakes the node twice, unless the body is a reader of a type that it knows. That reader stays empty until the last moment, so b can
+// still be revoked. It depends on the calls of httptrace, which only our own transport is sure to make.
+func (b *revocableBody) inOneWrite(ctx context.Context) (context.Context, io.Reader) {
+	data, reader := b.rest, new(bytes.Reader)
+	var conn net.Conn
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn: func(info httptrace.GotConnInfo) { conn = info.Conn },
+		WroteHeaders: func() { // only into a buffer
+			if secure, ok := conn.(*tls.Conn); ok {
+				conn = secure.NetConn()
+			}
+			// An empty write sends no packet, but fails if the connection is known to be broken. The request then counts as not sent.
+			if _, err := conn.Write(nil); err == nil {
+				n, _ := io.Copy(io.Discard, b) // nothing, if b has been revoked
+				reader.Reset(data[:n])
+			}
+		},
+	}), reader
 }
 
 // revoke withholds the rest of the body, and reports whether all of it had already been read.

@@ -44,7 +44,7 @@ func pipedClient(t *testing.T, node func(net.Conn)) *Client {
 // readOnce returns what the client has sent in one write.
 func readOnce(conn net.Conn) string {
 	buffer := make([]byte, 1<<20)
-	n, _ := conn.Read(buffer)
+	n, _ := io.ReadAtLeast(conn, buffer, 1)
 	return string(buffer[:n])
 }
 
@@ -57,6 +57,7 @@ func TestASmallCommandTakesOneWriteAndItsOutcomeStaysTrue(t *testing.T) {
 		var request string
 		hangUp := func(conn net.Conn) { request = readOnce(conn) }
 		assert.ErrorIs(t, "a command without a connection", do("small", nil), ErrNotExecuted)
+		assert.ErrorIs(t, "a command whose connection broke before the write", do("small", func(net.Conn) {}), ErrNotExecuted)
 		assert.ErrorIs(t, "a command that has arrived", do("small", hangUp), ErrOutcomeUnknown)
 		assert.Contains(t, request, "\r\n\r\n\"small\"")
 		assert.ErrorIs(t, "a command whose body was not sent", do(strings.Repeat("x", 100_000), hangUp), ErrNotExecuted)
