@@ -18,6 +18,7 @@ N           ?= 20
 GOTESTFLAGS ?=
 RUN         ?=
 SKIP        ?=
+EXCEPT      ?=
 SLOW        ?=
 PKG         ?= ./...
 FUZZTIME    ?= 10s
@@ -136,9 +137,12 @@ test: ## the tests that need nothing but Go; SLOW=1 adds the slow ones; PKG=./fs
 test-release: SLOW = 1
 test-release: test ## make test SLOW=1, with the toolchain of releases
 
+# The tests of e2e take longest, so they start first. PKG picks packages, and EXCEPT leaves some out.
+REAL_PACKAGES = $(if $(filter ./...,$(PKG)),./internal/test/e2e $(call packages_with,\w*($(REAL))),$(PKG))
 test-real: ## tests with a real Mesos, Spark, ZooKeeper, Chromium, network; .ci/run installs them
 	$(call run_tests,HA_DISPATCHER_REAL=1 JAVA_HOME="$$(internal/test/sparkfixture/quick-jdk.sh)" \
-	  $(GOTEST) -run '$(or $(RUN),$(REAL))' $(if $(SKIP),-skip '$(SKIP)') ./internal/test/e2e $(call packages_with,\w*($(REAL))))
+	  $(GOTEST) -run '$(or $(RUN),$(REAL))' $(if $(SKIP),-skip '$(SKIP)') \
+	  $$(printf '%s\n' $(REAL_PACKAGES) | grep -vxF $(addprefix -e ,. $(EXCEPT))))
 
 # The tag selects the files that are otherwise built for macOS. In GOFLAGS, it also reaches the programs that tests build.
 test-portable: ## on Linux, test the code that macOS uses instead of Linux's
