@@ -160,7 +160,7 @@ func TestRecordsBeyondTheirLimitAreRefused(t *testing.T) {
 		},
 		"quotas": {
 			func(_ *node, r *trees) {
-				r.quotas.orderedMap = padded[string, *Quota]{r.quotas.orderedMap, maxQuotas - 1}
+				r.quotas = padded[string, *Quota]{r.quotas, maxQuotas - 1}
 			},
 			func(n *node, id string) Code { return n.quota(&Quota{Queue: id, Running: 1}) },
 		},

@@ -273,10 +273,10 @@ func (t *trees) resetAllowances(rules allowanceRules) {
 		return true
 	})
 	t.allowances = a
-	t.groups.onWrite = func(g group) { a.groupChanged(g.groupKey) }
-	t.blockedGrouped.onWrite = func(s *Schedule) { a.groupChanged(s.group()) }
-	t.usage.onWrite = func(u accountUsage) { a.usageChanged(u.Account) }
-	t.quotas.onWrite = a.drop
+	t.groups = watchSet(t.groups, func(g group) { a.groupChanged(g.groupKey) })
+	t.blockedGrouped = watchSet(t.blockedGrouped, func(s *Schedule) { a.groupChanged(s.group()) })
+	t.usage = watchSet(t.usage, func(u accountUsage) { a.usageChanged(u.Account) })
+	t.quotas = watchMap(t.quotas, a.drop)
 }
 
 // drop frees the counts, and makes currentAllowances start from scratch.

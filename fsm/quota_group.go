@@ -122,7 +122,7 @@ func (v *View) Groups(visit func(first *Driver, size int) bool) {
 
 // UnpausedGroups is like Groups, but skips each paused queue in one step.
 func (v *View) UnpausedGroups(visit func(first *Driver, size int) bool) {
-	it := asSet(v.records.groups.orderedSet).Iter()
+	it := asSet(v.records.groups).Iter()
 	defer it.Release()
 	for more := it.First(); more; {
 		g := it.Item()

@@ -371,7 +371,7 @@ func TestASnapshotWithAnImpossibleRecordIsRefused(t *testing.T) {
 		"node twice":        func(_ *node, r *trees) { repeatFirst(r.nodes) },
 		"token twice":       func(_ *node, r *trees) { repeatFirst(r.tokens) },
 		"schedule twice":    func(_ *node, r *trees) { repeatFirst(r.schedules) },
-		"quota twice":       func(_ *node, r *trees) { repeatFirst(r.quotas.orderedMap) },
+		"quota twice":       func(_ *node, r *trees) { repeatFirst(r.quotas) },
 		"application twice": func(_ *node, r *trees) { repeatFirst(r.apps) },
 		"executor twice":    func(_ *node, r *trees) { repeatFirst(r.executors) },
 	} {

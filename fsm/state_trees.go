@@ -36,14 +36,14 @@ type trees struct {
 	endedRuns orderedMap[uint64, *Driver]   // terminal runs of schedules, by FinishSeq
 
 	deadlines orderedSet[*Driver]        // drivers that have a deadline, earliest first
-	quotas    watchedMap[string, *Quota] // see quotaKey
+	quotas    orderedMap[string, *Quota] // see quotaKey
 
-	usage   watchedSet[accountUsage] // the usage of the accounts that hold anything
-	groups  watchedSet[group]        // the groups of the drivers in trees.waiting
+	usage   orderedSet[accountUsage] // the usage of the accounts that hold anything
+	groups  orderedSet[group]        // the groups of the drivers in trees.waiting
 	grouped orderedSet[*Driver]      // like waiting, but by group first
 
 	blocked        orderedSet[*Schedule] // schedules that are Blocked, by the time of their next run
-	blockedGrouped watchedSet[*Schedule] // like blocked, but by the group of their runs first
+	blockedGrouped orderedSet[*Schedule] // like blocked, but by the group of their runs first
 
 	apps      orderedMap[string, *App]      // by id
 	executors orderedMap[string, *Executor] // by application and number
@@ -85,14 +85,14 @@ func newTrees() trees {
 		endedRuns: btree.NewMap[uint64, *Driver](treeDegree),
 
 		deadlines: btree.NewBTreeGOptions(expiresBefore, noLocks),
-		quotas:    watchMap(btree.NewMap[string, *Quota](treeDegree)),
+		quotas:    btree.NewMap[string, *Quota](treeDegree),
 
-		usage:   watchSet(btree.NewBTreeGOptions(accountBefore, noLocks)),
-		groups:  watchSet(btree.NewBTreeGOptions(groupBefore, noLocks)),
+		usage:   btree.NewBTreeGOptions(accountBefore, noLocks),
+		groups:  btree.NewBTreeGOptions(groupBefore, noLocks),
 		grouped: btree.NewBTreeGOptions(launchesBeforeByGroup, noLocks),
 
 		blocked:        btree.NewBTreeGOptions(startsBefore, noLocks),
-		blockedGrouped: watchSet(btree.NewBTreeGOptions(startsBeforeByGroup, noLocks)),
+		blockedGrouped: btree.NewBTreeGOptions(startsBeforeByGroup, noLocks),
 
 		files:     btree.NewMap[string, File](treeDegree),
 		fileUsage: btree.NewMap[string, fileUsage](treeDegree),
@@ -118,9 +118,9 @@ func (t *trees) copy() trees {
 		reqOrder: asMap(t.reqOrder).IsoCopy(), keyed: asMap(t.keyed).IsoCopy(),
 		nodes: asMap(t.nodes).IsoCopy(), tokens: asMap(t.tokens).IsoCopy(),
 		schedules: asMap(t.schedules).IsoCopy(), endedRuns: asMap(t.endedRuns).IsoCopy(),
-		blocked: asSet(t.blocked).IsoCopy(), blockedGrouped: copyWatched(t.blockedGrouped),
-		kept: asMap(t.kept).IsoCopy(), deadlines: asSet(t.deadlines).IsoCopy(), quotas: watchMap(asMap(t.quotas.orderedMap).IsoCopy()),
-		usage: copyWatched(t.usage), groups: copyWatched(t.groups), grouped: asSet(t.grouped).IsoCopy(), jobs: asSet(t.jobs).IsoCopy(),
+		blocked: asSet(t.blocked).IsoCopy(), blockedGrouped: asSet(t.blockedGrouped).IsoCopy(),
+		kept: asMap(t.kept).IsoCopy(), deadlines: asSet(t.deadlines).IsoCopy(), quotas: asMap(t.quotas).IsoCopy(),
+		usage: asSet(t.usage).IsoCopy(), groups: asSet(t.groups).IsoCopy(), grouped: asSet(t.grouped).IsoCopy(), jobs: asSet(t.jobs).IsoCopy(),
 		files: asMap(t.files).IsoCopy(), fileUsage: asMap(t.fileUsage).IsoCopy(), imports: asMap(t.imports).IsoCopy(),
 		memos: copyMemos(t.memos), namedRuns: asMap(t.namedRuns).IsoCopy(),
 		apps: asMap(t.apps).IsoCopy(), executors: asMap(t.executors).IsoCopy(),
@@ -199,50 +199,48 @@ type orderedSet[T any] interface {
 	Ascend(T, func(T) bool)
 }
 
-// asMap and asSet give access to the methods that return btree's own types.
-func asMap[K cmp.Ordered, V any](m orderedMap[K, V]) *btree.Map[K, V] { return m.(*btree.Map[K, V]) }
-func asSet[T any](s orderedSet[T]) *btree.BTreeG[T]                   { return s.(*btree.BTreeG[T]) }
+// asMap and asSet give access to the methods that return btree's own types. A watcher is not told of writes to their result.
+func asMap[K cmp.Ordered, V any](m orderedMap[K, V]) *btree.Map[K, V] {
+	if watched, ok := m.(*watchedMap[K, V]); ok {
+		m = watched.orderedMap
+	}
+	return m.(*btree.Map[K, V])
+}
+
+func asSet[T any](s orderedSet[T]) *btree.BTreeG[T] {
+	if watched, ok := s.(*watchedSet[T]); ok {
+		s = watched.orderedSet
+	}
+	return s.(*btree.BTreeG[T])
+}
 
 // watchedSet is an orderedSet that calls onWrite before each write. That lets the allowances find out which of their
 // counts are stale, without the writers having to know about them.
 type watchedSet[T any] struct {
 	orderedSet[T]
-	onWrite func(T) // may be nil
+	onWrite func(T)
 }
 
-func watchSet[T any](s orderedSet[T]) watchedSet[T] { return watchedSet[T]{orderedSet: s} }
-
-// copyWatched returns a copy-on-write copy of s without its callback.
-func copyWatched[T any](s watchedSet[T]) watchedSet[T] {
-	return watchSet(asSet(s.orderedSet).IsoCopy())
+// watchSet returns s with onWrite as its only watcher.
+func watchSet[T any](s orderedSet[T], onWrite func(T)) orderedSet[T] {
+	return &watchedSet[T]{asSet(s), onWrite}
 }
 
-func (s *watchedSet[T]) Set(x T) (T, bool)    { s.report(x); return s.orderedSet.Set(x) }
-func (s *watchedSet[T]) Load(x T) (T, bool)   { s.report(x); return s.orderedSet.Load(x) }
-func (s *watchedSet[T]) Delete(x T) (T, bool) { s.report(x); return s.orderedSet.Delete(x) }
-
-func (s *watchedSet[T]) report(x T) {
-	if s.onWrite != nil {
-		s.onWrite(x)
-	}
-}
+func (s *watchedSet[T]) Set(x T) (T, bool)    { s.onWrite(x); return s.orderedSet.Set(x) }
+func (s *watchedSet[T]) Load(x T) (T, bool)   { s.onWrite(x); return s.orderedSet.Load(x) }
+func (s *watchedSet[T]) Delete(x T) (T, bool) { s.onWrite(x); return s.orderedSet.Delete(x) }
 
 // watchedMap is an orderedMap that calls onWrite before each write, like watchedSet.
 type watchedMap[K cmp.Ordered, V any] struct {
 	orderedMap[K, V]
-	onWrite func() // may be nil
+	onWrite func()
 }
 
-func watchMap[K cmp.Ordered, V any](m orderedMap[K, V]) watchedMap[K, V] {
-	return watchedMap[K, V]{orderedMap: m}
+// watchMap returns m with onWrite as its only watcher.
+func watchMap[K cmp.Ordered, V any](m orderedMap[K, V], onWrite func()) orderedMap[K, V] {
+	return &watchedMap[K, V]{asMap(m), onWrite}
 }
 
-func (m *watchedMap[K, V]) Set(k K, v V) (V, bool) { m.report(); return m.orderedMap.Set(k, v) }
-func (m *watchedMap[K, V]) Delete(k K) (V, bool)   { m.report(); return m.orderedMap.Delete(k) }
-func (m *watchedMap[K, V]) PopMin() (K, V, bool)   { m.report(); return m.orderedMap.PopMin() }
-
-func (m *watchedMap[K, V]) report() {
-	if m.onWrite != nil {
-		m.onWrite()
-	}
-}
+func (m *watchedMap[K, V]) Set(k K, v V) (V, bool) { m.onWrite(); return m.orderedMap.Set(k, v) }
+func (m *watchedMap[K, V]) Delete(k K) (V, bool)   { m.onWrite(); return m.orderedMap.Delete(k) }
+func (m *watchedMap[K, V]) PopMin() (K, V, bool)   { m.onWrite(); return m.orderedMap.PopMin() }

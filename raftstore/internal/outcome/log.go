@@ -91,7 +91,7 @@ type Log struct {
 	logger *slog.Logger
 
 	mu       sync.Mutex // guards the fields below; it is never held during a sync
-	records  btree.Map[uint64, Record]
+	records  recordsByIndex
 	ledUntil map[uint32]uint64 // for each version, the highest index of a record with Led
 	segments []segment         // oldest first
 	tail     *os.File          // the last segment, or nil if the next record starts a new one
@@ -103,6 +103,16 @@ type Log struct {
 	buffer   []byte
 }
 
+// recordsByIndex is a btree.Map. If Log named that generic type, every importer of raftstore would compile it again.
+type recordsByIndex interface {
+	Get(uint64) (Record, bool)
+	Set(uint64, Record) (Record, bool)
+	Delete(uint64) (Record, bool)
+	Min() (uint64, Record, bool)
+	Max() (uint64, Record, bool)
+	Ascend(uint64, func(uint64, Record) bool)
+}
+
 // segment is one of the files.
 type segment struct {
 	number    int
@@ -111,7 +121,7 @@ type segment struct {
 
 // Open reads the records in a data directory, which the caller has locked. It changes no file.
 func Open(dir string, logger *slog.Logger) (*Log, error) {
-	l := &Log{dir: dir, logger: logger, ledUntil: make(map[uint32]uint64)}
+	l := &Log{dir: dir, logger: logger, records: new(btree.Map[uint64, Record]), ledUntil: make(map[uint32]uint64)}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("raftstore: %w", err)
