@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -179,6 +180,7 @@ func TestAnUnconfirmedClusterStillKillsAnEarlierAttemptOfItsOwn(t *testing.T) {
 }
 
 func TestProductionLosesNothingToACopyWhileTheMasterNeverAnswers(t *testing.T) {
+	slow.Require(t)
 	inVirtualTime(t, func(t *testing.T) {
 		s := &site{hosting: newHosting(t, testcluster.Options{})}
 		s.WaitReady()

@@ -39,6 +39,9 @@ type userFile string
 // jobFile begins like a file that a node has encrypted.
 var jobFile = userFile("age-encryption.org/v1\n" + strings.Repeat("confidential ", 30_000))
 
+// jobFileHash is computed once, because tests poll with it.
+var jobFileHash = jobFile.hash()
+
 func (f userFile) hash() string { return fmt.Sprintf("%x", sha256.Sum256([]byte(f))) }
 
 func (f userFile) path(n *testcluster.Node) string { return filepath.Join(n.Dir, "files", f.hash()) }
@@ -105,7 +108,7 @@ func TestUploadSurvivesTheLeadersDeathAndIsRepaired(t *testing.T) {
 		leader.Crash()
 		c.Must(finish(nil))
 		leader.Start()
-		awaitStored(c, jobFile.hash(), 1)
+		awaitStored(c, jobFileHash, 1)
 		awaitStored(c, "*", 1)
 
 		c.Must(os.WriteFile(jobFile.path(leader), make([]byte, 2*len(jobFile)), 0o600))
@@ -113,7 +116,7 @@ func TestUploadSurvivesTheLeadersDeathAndIsRepaired(t *testing.T) {
 			t.Errorf("reading a damaged copy: %v, want a mismatch", err)
 		}
 		c.Must(jobFile.read(c.Ctx(), leader)) // another copy
-		awaitStored(c, jobFile.hash(), 1)
+		awaitStored(c, jobFileHash, 1)
 	})
 }
 
@@ -204,7 +207,7 @@ func TestUnusedFileIsDeletedByTheNextLeader(t *testing.T) {
 		leader.Crash()
 		ahead.Store(int64(61 * time.Minute))
 		awaitStored(c, "*", 1)
-		awaitStored(c, jobFile.hash(), 1)
+		awaitStored(c, jobFileHash, 1)
 	})
 }
 
@@ -214,14 +217,14 @@ func TestLaunchWaitsForTheNodeWithTheLastCopy(t *testing.T) {
 		keeper := c.Others(c.WaitReady())[0]
 		jobFile.upload(c)
 		scheduleWith(c, jobFile)
-		awaitStored(c, jobFile.hash(), 1)
+		awaitStored(c, jobFileHash, 1)
 		keeper.Crash()
 		var file fsm.File
 		c.Until("the file is missed", func() bool {
 			for _, n := range c.Running() { // repeatedly, because they repair each other
 				c.Must(os.RemoveAll(jobFile.path(n)))
 			}
-			file, _ = c.Leader().State().View().AnyFile(jobFile.hash())
+			file, _ = c.Leader().State().View().AnyFile(jobFileHash)
 			return file.Lost || file.Offline
 		})
 		if file.Lost {
@@ -263,7 +266,7 @@ func TestEncryptedFilesSurviveANewKeyAndABackup(t *testing.T) {
 		var with, without bytes.Buffer
 		c.Must(leaderClient(t, c).SaveSnapshotWithFiles(c.Ctx(), &with))
 		c.Must(c.Node(1).Inside().WriteBackup(c.Ctx(), &without, false))
-		awaitStored(c, jobFile.hash(), 1)
+		awaitStored(c, jobFileHash, 1)
 		stored := func() []byte { b, err := os.ReadFile(jobFile.path(c.Node(0))); c.Must(err); return b }
 		before := stored()
 		if bytes.Contains(slices.Concat(before, with.Bytes()), []byte("confidential")) {
@@ -288,7 +291,7 @@ func TestEncryptedFilesSurviveANewKeyAndABackup(t *testing.T) {
 			c.Must(cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(b)))
 		}
 		lost := func() bool {
-			return query.DescribeLostFile(c.Leader().State().View(), "", nil, []string{jobFile.hash()}) != ""
+			return query.DescribeLostFile(c.Leader().State().View(), "", nil, []string{jobFileHash}) != ""
 		}
 		restore(without.Bytes())
 		c.Until("the file is reported as lost", lost)
@@ -308,7 +311,7 @@ func TestUploadsLeaveTheLogItsDiskSpace(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{Conf: map[string]string{"spark.mesos.dispatcher.upload.minFreeDisk": "200t"}})
 		n := c.WaitReady()
-		_, err := n.Inside().Uploads().Check(c.Ctx(), "", map[string]int64{jobFile.hash(): 1})
+		_, err := n.Inside().Uploads().Check(c.Ctx(), "", map[string]int64{jobFileHash: 1})
 		for _, err := range []error{err, jobFile.send(c.Ctx(), n, iotest.ErrReader(errors.New("it was read")))} {
 			if !errors.Is(err, upload.ErrNoSpace) {
 				t.Errorf("got %v, want no room", err)
@@ -392,7 +395,7 @@ func TestDamagedCopyIsReplacedBeforeAnybodyReadsIt(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
 		n := c.Others(c.WaitReady())[0]
 		jobFile.upload(c)
-		awaitStored(c, jobFile.hash(), 1)
+		awaitStored(c, jobFileHash, 1)
 		n.Crash()
 		c.Must(os.Truncate(jobFile.path(n), 100))
 		n.Start()
@@ -408,7 +411,7 @@ func TestUnreadableCopyIsReplaced(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
 		n := c.Others(c.WaitReady())[0]
 		jobFile.upload(c)
-		awaitStored(c, jobFile.hash(), 1)
+		awaitStored(c, jobFileHash, 1)
 		broken := filepath.Join(n.Dir, "broken") // even root cannot read a directory
 		c.Must(errors.Join(os.Symlink(t.TempDir(), broken), os.Rename(broken, jobFile.path(n))))
 		c.Must(n.Inside().WriteBackup(c.Ctx(), io.Discard, true))
@@ -427,7 +430,7 @@ func TestRestoreNeedsNoRoomForFilesThatTheNodesHave(t *testing.T) {
 		jobFile.upload(c)
 		var backup bytes.Buffer
 		c.Must(n.Inside().WriteBackup(c.Ctx(), &backup, true))
-		awaitStored(c, jobFile.hash(), 1)
+		awaitStored(c, jobFileHash, 1)
 		for _, n := range c.Nodes() {
 			n.Crash()
 		}

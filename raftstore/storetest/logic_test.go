@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
 )
@@ -134,6 +135,7 @@ func TestCheckLogicAcceptsRightChanges(t *testing.T) {
 }
 
 func TestOldFunctionsCanGoAfterAReleaseThatHasBoth(t *testing.T) {
+	slow.Require(t)
 	dir, changed := t.TempDir(), innRules{surcharge: 100}
 	assert.NoError(t, os.CopyFS(dir, os.DirFS("testdata/logs")))
 	CheckLogic(t, dir, innSimulation[dollars](3, innRules{}, changed))

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -23,11 +22,12 @@ import (
 type Network struct {
 	base raftstore.Transport
 
-	mu       sync.Mutex         // guards the maps
+	mu       sync.Mutex         // guards the fields below
 	cut      map[link]bool      // by the direction in which the bytes travel
 	shut     map[link]bool      // by the direction in which a connection was opened
 	isolated map[string]bool    // by address
 	conns    map[*conn]struct{} // the open connections, at their dialing ends
+	healed   chan struct{}      // closed by Heal; nil if nobody has asked for it
 }
 
 // link is a direction between two nodes, which are identified by their addresses.
@@ -84,8 +84,22 @@ func (n *Network) Heal() {
 	clear(n.cut)
 	clear(n.shut)
 	clear(n.isolated)
+	if n.healed != nil {
+		close(n.healed)
+		n.healed = nil
+	}
 	n.mu.Unlock()
 	n.closeWhere(func(c *conn) bool { return c.droppedBytes.Load() })
+}
+
+// nextHeal returns a channel that the next call of Heal closes.
+func (n *Network) nextHeal() <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.healed == nil {
+		n.healed = make(chan struct{})
+	}
+	return n.healed
 }
 
 // closeWhere closes the open connections for which match returns true. It closes them after releasing n.mu, which
@@ -126,8 +140,10 @@ func (t *nodeTransport) Listen(addr string) (net.Listener, error) { return t.net
 // Dial waits until neither direction is blocked, as a handshake needs both, and then connects.
 func (t *nodeTransport) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	out := link{t.self, addr}
-	for t.net.isBlocked(out, out) || t.net.isBlocked(out, out.reverse()) {
-		if !retry.Sleep(ctx, 5*time.Millisecond) {
+	for healed := t.net.nextHeal(); t.net.isBlocked(out, out) || t.net.isBlocked(out, out.reverse()); healed = t.net.nextHeal() {
+		select {
+		case <-healed:
+		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}

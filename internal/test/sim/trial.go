@@ -24,10 +24,14 @@ const (
 	persistentRounds = 4
 )
 
-// RunSeeds runs a trial of random faults for each seed of ForSeeds.
+// RunSeeds runs a trial of random faults for each seed of ForSeeds. Under -short, a trial has half of its rounds.
 func RunSeeds(t *testing.T, n int, program func(*World) Program) {
+	transient, persistent := transientRounds, persistentRounds
+	if testing.Short() {
+		transient, persistent = transient/2, persistent/2
+	}
 	ForSeeds(t, n, func(t *testing.T, seed uint64) {
-		Trial{Seed: seed, Rounds: transientRounds, PersistentRounds: persistentRounds}.Run(t, program)
+		Trial{Seed: seed, Rounds: transient, PersistentRounds: persistent}.Run(t, program)
 	})
 }
 

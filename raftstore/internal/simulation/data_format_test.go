@@ -42,8 +42,11 @@ func inFormat1(w *sim.World) sim.Program {
 }
 
 func TestASwitchOfDataFormatsSurvivesAFaultAtEachStep(t *testing.T) {
-	for _, moment := range []string{"switching to data format 2", "write snapshot", "switched to data format 2"} {
+	for step, moment := range []string{"switching to data format 2", "write snapshot", "switched to data format 2"} {
 		for seed, fault := range []string{"kill", "power", "full-disk", "new-disk"} {
+			if seed%3 != step && testing.Short() { // each fault and each moment still occur
+				continue
+			}
 			t.Run(fault+" at "+moment, func(t *testing.T) {
 				sim.Run(t, uint64(seed), sim.DefaultHardware, inFormat1, func(w *sim.World) {
 					w.AwaitHealthy()

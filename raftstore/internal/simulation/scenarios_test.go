@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 )
@@ -92,7 +93,7 @@ func TestAFaultDuringATruncationLosesNoData(t *testing.T) {
 
 func TestALeaderThatHasSentMoreThanItHasWrittenLosesNothing(t *testing.T) {
 	scenario(t, "unwritten", func(w *sim.World) {
-		for range 2 {
+		for range slow.Sample(1, 2) {
 			w.Inject("unwritten", w.LeadingHost(), 0)
 			w.AwaitHealthy()
 		}
@@ -100,7 +101,7 @@ func TestALeaderThatHasSentMoreThanItHasWrittenLosesNothing(t *testing.T) {
 }
 
 func TestANodeThatHasMissedAChangeVotesForTheNewMembers(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range slow.Sample[uint64](2, 4) {
 		sim.Run(t, seed, sim.DefaultHardware, withDefaults, func(w *sim.World) {
 			w.AwaitHealthy()
 			w.Inject("missed-change", w.Follower(), 0)

@@ -29,7 +29,7 @@ func TestUpgrades(t *testing.T) {
 			rng := w.NewRNG("upgrades")
 			upgrades := []string{"right-release", "together", "skipped-charge", "new-validation"}
 			rng.Shuffle(len(upgrades), func(i, j int) { upgrades[i], upgrades[j] = upgrades[j], upgrades[i] })
-			for _, upgrade := range append(upgrades, "absent-node") {
+			for _, upgrade := range append(upgrades[:slow.Sample(2, len(upgrades))], "absent-node") {
 				w.AwaitHealthy()
 				w.Sleep(time.Second)
 				w.Inject(upgrade, sim.Pick(rng, w.Hosts()...), time.Second)

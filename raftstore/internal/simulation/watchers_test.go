@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -90,7 +91,7 @@ func (p *program) follow(ctx context.Context, process *sim.Process, at cursor, w
 
 func TestNoWatcherIsMisledByARecovery(t *testing.T) {
 	scenario(t, "recovery", func(w *sim.World) {
-		for range 3 {
+		for range slow.Sample(1, 3) {
 			w.Inject("recovery", w.Follower(), 3*time.Second)
 			w.AwaitHealthy()
 			w.Sleep(3 * time.Second)

@@ -176,7 +176,7 @@ func interruptLife(t *testing.T, sample int) {
 
 func TestARunningNodeGoesOnAfterAFailedSync(t *testing.T) {
 	for _, kind := range []LogKind{WAL, Bolt} {
-		for at, more := 1, true; more; at++ {
+		for at, more := 1, true; more; at += stride() {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCrashingNode(t, kind, at, 1024)
 				assert.NoError(t, c.restart())

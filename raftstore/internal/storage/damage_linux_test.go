@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 func init() { memoryDir = "/dev/shm" }
@@ -38,7 +39,7 @@ func TestAFailedWriteAtStartupIsNotDamage(t *testing.T) {
 		return
 	}
 	for _, kind := range []LogKind{WAL, Bolt} {
-		for calls, failed := 0, true; failed; calls++ {
+		for calls, failed := 0, true; failed; calls += slow.Sample(3, 1) {
 			failed = false
 			t.Run(fmt.Sprint(kind, "/", calls), func(t *testing.T) {
 				dir := fastDir(t)

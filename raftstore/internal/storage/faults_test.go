@@ -93,7 +93,7 @@ func TestTheLogSurvivesTheFailureOfEachSystemCall(t *testing.T) {
 	}
 	// each runs a test with more and more working calls before the failure, until nothing fails.
 	each := func(name string, kind LogKind, test func(l *faultyLog, calls int)) {
-		for calls, failed := 0, true; failed; calls++ {
+		for calls, failed := 0, true; failed; calls += stride() {
 			failed = false
 			t.Run(fmt.Sprint(name, "/", kind, "/", calls), func(t *testing.T) {
 				l := newFaultyLog(t, kind)

@@ -36,6 +36,9 @@ func sampleAndAll(t *testing.T, sample int, test func(t *testing.T, sample int))
 	})
 }
 
+// stride is the step of a sweep over system calls.
+func stride() int { return slow.Sample(2, 1) }
+
 // memoryDir is a file system in memory, or "" if the system has none.
 var memoryDir string
 

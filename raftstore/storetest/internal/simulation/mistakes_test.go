@@ -8,11 +8,13 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -194,6 +196,9 @@ func TestMistakesAreFoundAndExplained(t *testing.T) {
 	only := "-test.run=^" + t.Name() + "$"
 	for name, mistake := range mistakes {
 		t.Run(name, func(t *testing.T) {
+			if slices.Contains([]string{"never", "only-refusals", "distant-timer"}, name) { // these need a whole run
+				slow.Require(t)
+			}
 			child := exec.CommandContext(t.Context(), os.Args[0], only, "-test.timeout=5m")
 			child.Env = append(os.Environ(), variable+"="+name, "SIM_TRACE=")
 			output, err := child.CombinedOutput()
