@@ -37,7 +37,7 @@ func RequireOwnProcess(t *testing.T) bool {
 	_, subtests, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
 	args := []string{"-test.v", "-test.run=^" + t.Name() + "$/" + subtests}
 	flag.Visit(func(f *flag.Flag) {
-		if !strings.HasPrefix(f.Name, "test.") || f.Name == "test.timeout" {
+		if !strings.HasPrefix(f.Name, "test.") || f.Name == "test.timeout" || f.Name == "test.short" {
 			args = append(args, "-"+f.Name+"="+f.Value.String())
 		}
 	})
