@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // blockedCases has the ways in which the queue can be full for many users at once.
@@ -115,7 +114,7 @@ func TestTheFirstUnblockedScheduleFollowsEveryChange(t *testing.T) {
 		}
 	}
 	chosen := 0
-	for range slow.Sample(5000, 10_000) {
+	for range 10_000 {
 		name, v := fmt.Sprint("s", random.IntN(30)), n.s.View()
 		var queued []*Driver
 		v.Waiting(func(d *Driver) bool { queued = append(queued, d); return true })
