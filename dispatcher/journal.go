@@ -91,7 +91,7 @@ func (s *Service) hasJournal() bool {
 func (l *Leader) maintainJournal(ctx context.Context, w *framework.Writer) {
 	mismatches := make(map[string]int) // see nodeEvents
 	checksWhileFull := 0               // see queueEvents
-	for more := true; more; more = retry.Sleep(ctx, journalCheckInterval) {
+	for more := true; more; more = retry.Tick(ctx, journalCheckInterval) {
 		if !l.svc.hasJournal() {
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 )
 
@@ -27,11 +28,9 @@ type TLSConfig struct {
 // makes the other nodes reconnect, so that a node that doesn't trust them complains right away, and not at its next
 // restart.
 func (cw *certWatcher) watchCertificates() {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-time.After(retry.UntilTick(time.Second)):
 		case <-cw.node.Stopped:
 			return
 		}

@@ -108,14 +108,14 @@ func (g *logicGuard) awaitCatchUp() {
 
 // maintain syncs, trims and exchanges the records until the node closes.
 func (g *logicGuard) maintain() {
-	tick := time.NewTicker(outcomesInterval)
-	defer tick.Stop()
+	tick := time.After(retry.UntilTick(outcomesInterval))
 	for {
 		select {
 		case <-g.node.Gate.Ctx.Done():
 			return
 		case <-g.exchange.contacted:
-		case <-tick.C:
+		case <-tick:
+			tick = time.After(retry.UntilTick(outcomesInterval))
 			g.applier.outcomes.Sync()
 			g.dropCompacted()
 		}

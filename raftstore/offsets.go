@@ -87,7 +87,7 @@ func (rs *restorer) memberWithoutOffsets(ctx context.Context) string {
 func (rs *restorer) alignOffsets() {
 	_ = rs.RunWhileLeader(rs.node.Gate.Ctx, func(ctx context.Context, term uint64) error { // only fails when the node stops
 		since := rs.applier.applied.get() // a restore ends ctx, so only this loop changes the offset from here on
-		for retry.Sleep(ctx, liveness.EchoInterval) {
+		for retry.Tick(ctx, liveness.EchoInterval) {
 			offset, differ := rs.highestOffset(format.Position{Term: term, Index: since})
 			if differ && rs.leader.restoreLock.Acquire(ctx) == nil { // a no-op entry would discard the chunks of a restore
 				_, _ = rs.node.Commit(ctx, format.NoOp(offset)) // the next iteration checks the result

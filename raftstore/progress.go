@@ -46,7 +46,7 @@ type progressWatch struct {
 // watchProgress runs the progress checks until the node closes.
 func (su *succession) watchProgress() {
 	w := progressWatch{succession: su, progressAt: time.Now()}
-	for retry.Sleep(su.node.Gate.Ctx, liveness.EchoInterval) {
+	for retry.Tick(su.node.Gate.Ctx, liveness.EchoInterval) {
 		if !w.checkCommits() {
 			w.checkForBetterLeader()
 		}

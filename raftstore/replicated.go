@@ -133,7 +133,7 @@ func (r *replicated) maintainServing() {
 	}
 	stop := renew()
 	r.node.Background.Go(func() {
-		for retry.Sleep(r.node.Gate.Ctx, liveness.EchoInterval) {
+		for retry.Tick(r.node.Gate.Ctx, liveness.EchoInterval) {
 			if err := r.reporter.removalErr(); err != nil {
 				stop(err)
 				stop = renew() // the node may be added again

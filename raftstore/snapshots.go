@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 )
 
@@ -114,11 +115,9 @@ func (co *compactor) latestSnapshotSize() uint64 {
 // watchDataDir checks once a second that the node's files still exist, until the node stops. Each append checks that too,
 // but an idle node makes none.
 func (co *compactor) watchDataDir() {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-time.After(retry.UntilTick(time.Second)):
 			co.storage.CheckFiles()
 		case <-co.node.Stopped:
 			return

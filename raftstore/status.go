@@ -369,7 +369,7 @@ func (rp *reporter) watchApply() {
 	// last is the latest value of a.progress. ticks counts the checks that have found the applier stuck at that value, and
 	// since is when that count began.
 	last, ticks, since := uint64(0), 0, time.Now()
-	for ctx := rp.node.Gate.Ctx; retry.Sleep(ctx, liveness.EchoInterval); {
+	for ctx := rp.node.Gate.Ctx; retry.Tick(ctx, liveness.EchoInterval); {
 		reading := a.typed != nil && a.typed.HasReaders()
 		blocked := a.applying.Load() || (reading && a.applied.get() < rp.node.Raft.CommitIndex())
 		if progress := a.progress(); !blocked || progress != last {

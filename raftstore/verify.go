@@ -301,7 +301,7 @@ func (vf *verifier) verifyRegularly() {
 	_ = vf.RunWhileLeader(vf.node.Gate.Ctx, func(ctx context.Context, _ uint64) error { // only fails when the node stops
 		var lastEndedAt time.Time
 		var took time.Duration
-		for retry.Sleep(ctx, min(vf.cfg.VerifyInterval, time.Second)) {
+		for retry.Tick(ctx, min(vf.cfg.VerifyInterval, time.Second)) {
 			routine := !vf.findings.anyDiffers() // only the live states can show that a difference is gone
 			if routine && vf.applier.typed != nil && !vf.cfg.BackgroundSnapshots {
 				continue
@@ -493,7 +493,7 @@ type comparedResults struct {
 // Config.Version, until the node closes. It makes no calls while there are no new results.
 func (vf *verifier) compareResults() {
 	members := make(map[string]*comparedResults)
-	for ctx := vf.node.Gate.Ctx; retry.Sleep(ctx, compareResultsInterval); {
+	for ctx := vf.node.Gate.Ctx; retry.Tick(ctx, compareResultsInterval); {
 		var wg sync.WaitGroup
 		for _, srv := range vf.node.Servers() {
 			p := raftnode.PeerOf(srv)

@@ -302,14 +302,7 @@ func (e *Eligibility) checkTarget(ctx context.Context) error {
 // Watch calls handOver every second while Mesos refuses this node, or the cluster uses another Mesos. The latter can
 // begin after the node has subscribed. Call Watch while the node leads. It returns when ctx is done.
 func (e *Eligibility) Watch(ctx context.Context, handOver func(ctx context.Context, reason error)) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for retry.Tick(ctx, time.Second) {
 		if err := e.Status().Err; IsSubscriptionRefused(err) || errors.Is(err, ErrOtherMesos) {
 			handOver(ctx, err)
 		} else if err := e.checkConfig(); err != nil {

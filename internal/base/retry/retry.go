@@ -18,6 +18,16 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
+// Tick is Sleep for a loop that runs even while the process is idle. It waits until the next tick; see UntilTick.
+func Tick(ctx context.Context, interval time.Duration) bool { return Sleep(ctx, UntilTick(interval)) }
+
+// UntilTick returns the time until the clock shows a multiple of interval, skipping one that is less than half an
+// interval away. Waking a process costs more than most periodic checks do, and checks that tick together share a wake-up.
+func UntilTick(interval time.Duration) time.Duration {
+	now := time.Now()
+	return now.Add(interval).Round(interval).Sub(now)
+}
+
 // Backoff is an exponential backoff with full jitter: the n-th pause is random, from zero to min(Max, Min·2ⁿ). Using
 // the whole range prevents all clients from connecting to a restarted server at once. A Backoff is not safe for
 // concurrent use.

@@ -98,15 +98,13 @@ func (n *Node) announce(ctx context.Context) {
 // changes when a certificate is renewed or a backup is saved, and when the command set rises because the cluster has
 // formed or has been upgraded.
 func (n *Node) awaitDescriptionChange(ctx context.Context, restarted <-chan struct{}, announced *fsm.Node) {
-	ticker := time.NewTicker(announceInterval)
-	defer ticker.Stop()
 	for proto.Equal(announced, n.description()) {
 		select {
 		case <-restarted:
 			return
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-time.After(retry.UntilTick(announceInterval)):
 		}
 	}
 }

@@ -58,7 +58,7 @@ func (d *deadlockCache) marshal() ([]byte, error) { return json.Marshal(deadlock
 // applications, reports no deadlocks.
 func (n *Node) watchDeadlocks(ctx context.Context) {
 	var search deadlockSearch
-	for ; ctx.Err() == nil; retry.Sleep(ctx, deadlockDelay/deadlockChecks) {
+	for ; ctx.Err() == nil; retry.Tick(ctx, deadlockDelay/deadlockChecks) {
 		var report deadlockReport
 		switch st := n.leader.Status(); {
 		case !st.Leading:

@@ -98,7 +98,7 @@ func (n *Node) userWarnings(commandSet uint32) []string {
 func (n *Node) watchFrameworkUser(ctx context.Context) {
 	var checked fsm.Framework // the subscription for which the user is known
 	backoff := retry.Backoff{Min: time.Second, Max: time.Minute}
-	for retry.Sleep(ctx, announceInterval/2) {
+	for retry.Tick(ctx, announceInterval/2) {
 		fw := n.state.Framework()
 		if fw.State != fsm.FrameworkSubscribed || (fw.SinceMs == checked.SinceMs && fw.Master == checked.Master) {
 			continue

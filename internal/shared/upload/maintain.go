@@ -38,7 +38,7 @@ func (s *Store) Run(ctx context.Context) {
 					s.cfg.Logger.Debug("the maintenance of uploaded files will be retried", "error", err)
 				}
 				// A pass looks at every file, so the pause grows with their number.
-				retry.Sleep(ctx, time.Second+time.Duration(s.health.Load().files)*2*time.Millisecond)
+				retry.Sleep(ctx, retry.UntilTick(time.Second)+time.Duration(s.health.Load().files)*2*time.Millisecond)
 			}
 		})
 	}

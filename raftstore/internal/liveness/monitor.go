@@ -92,13 +92,12 @@ func (m *Monitor) Run() {
 		cancel()
 		wg.Wait()
 	}()
-	ticker := time.NewTicker(EchoInterval)
-	defer ticker.Stop()
 	for {
 		m.reconcile(ctx, &wg)
 		select {
 		case <-m.changed:
-		case <-ticker.C: // raft does not report when it takes the members from a snapshot, or undoes a change
+		case <-time.After(retry.UntilTick(EchoInterval)):
+			// Raft does not report when it takes the members from a snapshot, or undoes a change.
 		case <-m.node.Stopped:
 			return
 		}
@@ -266,14 +265,14 @@ func (m *Monitor) sendEchoes(ctx context.Context, member *Member, conn net.Conn)
 		m.RefreshEligibility(ctx, member.peer.ID)
 	})
 	wg.Go(func() {
-		ticker := time.NewTicker(EchoInterval)
-		defer ticker.Stop()
+		tick := time.After(retry.UntilTick(EchoInterval))
 		committed := uint64(0) // the commit index after the previous poll
 		for {
 			select {
 			case <-ctx.Done():
 				return
-			case <-ticker.C:
+			case <-tick:
+				tick = time.After(retry.UntilTick(EchoInterval)) // before the poll, which may take that long
 				m.mu.Lock()
 				member.echoes.recordSent()
 				m.mu.Unlock()

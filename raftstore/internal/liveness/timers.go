@@ -19,11 +19,11 @@ func (t Timers) String() string {
 // Timeouts returns the heartbeat and election timeouts to give raft on a leader or on a follower.
 //
 // A leader has no heartbeat timeout, but sends a heartbeat after every 10 to 20 % of that setting. Heartbeats are most
-// of an idle cluster's work, and three per lease are enough, so a leader gets 1.5 to 2 leases. A short lease thus means
-// more heartbeats, which it needs, because nothing else renews it during a pending write.
+// of an idle cluster's work, so a leader gets two leases, as with raft's defaults. A short lease thus means more
+// heartbeats, which it needs, because nothing else renews it during a pending write.
 func (t Timers) Timeouts(isLeader bool) (heartbeat, election time.Duration) {
 	if isLeader {
-		t.Heartbeat = min(max(t.Heartbeat, t.Lease*3/2), 2*t.Lease)
+		t.Heartbeat = 2 * t.Lease
 	}
 	return t.Heartbeat, max(t.Election, t.Heartbeat)
 }

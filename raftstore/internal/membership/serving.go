@@ -54,7 +54,7 @@ func (s *servingState) wake() {
 }
 
 const (
-	observeInterval    = time.Second          // the longest time between two passes of watchServingState
+	observeInterval    = time.Second          // between two passes of watchServingState, unless something changes
 	savesPerSync       = 4                    // saves of the service history per observeInterval, while a member is missing
 	listenPollInterval = 5 * time.Millisecond // how often a waiting CheckMayServe checks again
 )
@@ -173,7 +173,7 @@ func (m *Manager) watchServingState() {
 		select {
 		case <-changed:
 		case <-m.serving.changed:
-		case <-time.After(observeInterval):
+		case <-time.After(retry.UntilTick(observeInterval)):
 		case <-m.node.Stopped:
 			return
 		}
@@ -184,7 +184,7 @@ func (m *Manager) watchServingState() {
 // moment, and the service history must then be able to prove that the cluster was serving. So in that case it is saved
 // more often, and synced.
 func (m *Manager) persistLoop() {
-	for round := 1; retry.Sleep(m.node.Gate.Ctx, observeInterval/savesPerSync); round++ {
+	for round := 1; retry.Tick(m.node.Gate.Ctx, observeInterval/savesPerSync); round++ {
 		_, hasLeader := m.lastLeaderContact()
 		atRisk := hasLeader && slices.ContainsFunc(m.node.Servers(), m.isMissing)
 		due := round%savesPerSync == 0

@@ -29,11 +29,15 @@ const (
 func (b *Board) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	var pauseEnd time.Time
 	for {
 		select {
 		case <-timer.C:
 		case <-b.wake:
 		case <-ctx.Done():
+			return
+		}
+		if !retry.Sleep(ctx, time.Until(pauseEnd)) {
 			return
 		}
 		b.pace(ctx, "plans")
@@ -52,7 +56,7 @@ func (b *Board) run(ctx context.Context) {
 		interval := min(max(planInterval, planCostFactor*took), maxPlanInterval)
 		timer.Reset(interval)
 		// Even if it is woken all the time, the loop leaves at least half of the time to rounds and grants.
-		retry.Sleep(ctx, max(minPlanPause, took))
+		pauseEnd = time.Now().Add(max(minPlanPause, took))
 	}
 }
 
