@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 const (
@@ -26,10 +28,7 @@ const (
 
 // RunSeeds runs a trial of random faults for each seed of ForSeeds. Under -short, a trial has half of its rounds.
 func RunSeeds(t *testing.T, n int, program func(*World) Program) {
-	transient, persistent := transientRounds, persistentRounds
-	if testing.Short() {
-		transient, persistent = transient/2, persistent/2
-	}
+	transient, persistent := transientRounds/slow.Sample(2, 1), persistentRounds/slow.Sample(2, 1)
 	ForSeeds(t, n, func(t *testing.T, seed uint64) {
 		Trial{Seed: seed, Rounds: transient, PersistentRounds: persistent}.Run(t, program)
 	})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -44,10 +45,10 @@ func inFormat1(w *sim.World) sim.Program {
 func TestASwitchOfDataFormatsSurvivesAFaultAtEachStep(t *testing.T) {
 	for step, moment := range []string{"switching to data format 2", "write snapshot", "switched to data format 2"} {
 		for seed, fault := range []string{"kill", "power", "full-disk", "new-disk"} {
-			if seed%3 != step && testing.Short() { // each fault and each moment still occur
-				continue
-			}
 			t.Run(fault+" at "+moment, func(t *testing.T) {
+				if seed%3 != step { // the sample has each fault and each moment
+					slow.Require(t)
+				}
 				sim.Run(t, uint64(seed), sim.DefaultHardware, inFormat1, func(w *sim.World) {
 					w.AwaitHealthy()
 					var procedure sync.WaitGroup
