@@ -58,3 +58,22 @@ func TestAnIdleLeaderSendsNoHeartbeatsAfterSteppingDown(t *testing.T) {
 		}
 	})
 }
+
+func TestAnIdleLeaderSendsFewHeartbeatsButAtLeastTwoInEachLease(t *testing.T) {
+	clustertest.InVirtualTime(t, func(t *testing.T) {
+		c := clustertest.VirtualCluster(t, storetest.Options{})
+		follower := c.Others(c.Leader())[0].Store()
+		time.Sleep(3 * time.Second)
+		contacts := map[time.Time]bool{}
+		for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+			contact := follower.Status().LastContact
+			contacts[contact] = true
+			if silence := time.Since(contact); silence >= raftstore.LAN.Lease/2 {
+				t.Fatalf("the leader was silent for %v, want less than half a lease", silence)
+			}
+		}
+		if len(contacts) > 200 {
+			t.Errorf("a follower got %d messages in 10 s, want at most 200", len(contacts))
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
@@ -52,4 +53,23 @@ func TestExponentialPausesDoubleUpToTheMaximum(t *testing.T) {
 	e.Reset()
 	e.Shorten(5)
 	assert.Equal(t, "the pause after a reset", e.Next(), 2)
+}
+
+func TestLoopsThatBeginApartTickTogether(t *testing.T) {
+	for began, want := range map[time.Duration]time.Duration{
+		0:                      time.Second,
+		499 * time.Millisecond: time.Second,
+		501 * time.Millisecond: 2 * time.Second, // the pause is at least half an interval
+		999 * time.Millisecond: 2 * time.Second,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			midnight := time.Now()
+			time.Sleep(began)
+			Tick(t.Context(), time.Second)
+			assert.Equal(t, "the first tick of a loop that begins after "+began.String(), time.Since(midnight), want)
+			time.Sleep(100 * time.Millisecond)
+			Tick(t.Context(), time.Second)
+			assert.Equal(t, "its second tick", time.Since(midnight), want+time.Second)
+		})
+	}
 }
