@@ -14,7 +14,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // scenario is a cluster that a text file controls; see testdata/README.md. It acts only as users and Mesos do. All that
@@ -49,9 +48,6 @@ func TestScenarios(t *testing.T) {
 		t.Run(strings.TrimSuffix(strings.TrimPrefix(path, "testdata/"), ".txt"), func(t *testing.T) {
 			for _, in := range setupsOf(t, path) {
 				t.Run(setupNames[in], func(t *testing.T) {
-					if in != withMaster { // the other setups must give the same output
-						slow.Require(t)
-					}
 					simulate(t, 1, nil, func(c *cluster) {
 						c.setup = in
 						datadriven.RunTest(c.t, path, (&scenario{cluster: c}).step)
