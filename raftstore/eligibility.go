@@ -120,7 +120,7 @@ func (ec *eligibilityChecker) checkEligible(ctx context.Context, duties []string
 // checkRegularly keeps the result of the program's checks current, until the node closes.
 func (ec *eligibilityChecker) checkRegularly() {
 	for ctx := ec.node.Gate.Ctx; retry.Tick(ctx, liveness.EchoInterval); {
-		ec.checkSelf(ctx, checkInterval, recheckInterval)
+		ec.checkSelf(ctx, checkInterval-tickJitter, recheckInterval-tickJitter)
 	}
 }
 

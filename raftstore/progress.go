@@ -43,6 +43,10 @@ type progressWatch struct {
 	attemptTerm  uint64 // the term in which the attempt was made
 }
 
+// tickJitter is subtracted from a limit of whole ticks. Otherwise, a late start would leave the time just short of the limit at
+// the tick that should reach it, and the check would wait for the next one.
+const tickJitter = liveness.EchoInterval / 2
+
 // watchProgress runs the progress checks until the node closes.
 func (su *succession) watchProgress() {
 	w := progressWatch{succession: su, progressAt: time.Now()}
@@ -63,7 +67,7 @@ func (w *progressWatch) checkCommits() (stalled bool) {
 			w.log.Info("raftstore: commits are no longer stalled")
 		}
 	}
-	if time.Since(w.progressAt) <= liveness.SilenceTimeout {
+	if time.Since(w.progressAt) <= liveness.SilenceTimeout-tickJitter {
 		return false
 	}
 	current := stall{w.progressAt, w.reporter.describeUncommitted(committed + 1)}

@@ -301,7 +301,7 @@ func (vf *verifier) verifyRegularly() {
 	_ = vf.RunWhileLeader(vf.node.Gate.Ctx, func(ctx context.Context, _ uint64) error { // only fails when the node stops
 		var lastEndedAt time.Time
 		var took time.Duration
-		for retry.Tick(ctx, min(vf.cfg.VerifyInterval, time.Second)) {
+		for retry.Sleep(ctx, min(vf.cfg.VerifyInterval, time.Second)) {
 			routine := !vf.findings.anyDiffers() // only the live states can show that a difference is gone
 			if routine && vf.applier.typed != nil && !vf.cfg.BackgroundSnapshots {
 				continue

@@ -22,12 +22,12 @@ import (
 type Network struct {
 	base raftstore.Transport
 
-	mu       sync.Mutex         // guards the fields below
-	cut      map[link]bool      // by the direction in which the bytes travel
-	shut     map[link]bool      // by the direction in which a connection was opened
-	isolated map[string]bool    // by address
-	conns    map[*conn]struct{} // the open connections, at their dialing ends
-	healed   chan struct{}      // closed by Heal; nil if nobody has asked for it
+	mu       sync.Mutex             // guards the fields below
+	cut      map[link]bool          // by the direction in which the bytes travel
+	shut     map[link]bool          // by the direction in which a connection was opened
+	isolated map[string]bool        // by address
+	conns    map[*conn]struct{}     // the open connections, at their dialing ends
+	dials    map[chan struct{}]bool // one for each blocked dial; Heal closes them
 }
 
 // link is a direction between two nodes, which are identified by their addresses.
@@ -37,6 +37,7 @@ type link struct{ from, to string }
 func NewNetwork(base raftstore.Transport) *Network {
 	return &Network{
 		base: base, cut: map[link]bool{}, shut: map[link]bool{}, isolated: map[string]bool{}, conns: map[*conn]struct{}{},
+		dials: map[chan struct{}]bool{},
 	}
 }
 
@@ -84,22 +85,34 @@ func (n *Network) Heal() {
 	clear(n.cut)
 	clear(n.shut)
 	clear(n.isolated)
-	if n.healed != nil {
-		close(n.healed)
-		n.healed = nil
+	for healed := range n.dials {
+		close(healed)
 	}
+	clear(n.dials)
 	n.mu.Unlock()
 	n.closeWhere(func(c *conn) bool { return c.droppedBytes.Load() })
 }
 
-// nextHeal returns a channel that the next call of Heal closes.
-func (n *Network) nextHeal() <-chan struct{} {
+// awaitOpen returns once neither direction of out is blocked, or ctx ends. It leaves no channel behind, because a Network may
+// outlive the synctest bubble of a dial.
+func (n *Network) awaitOpen(ctx context.Context, out link) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.healed == nil {
-		n.healed = make(chan struct{})
+	for n.isBlockedLocked(out, out) || n.isBlockedLocked(out, out.reverse()) {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		healed := make(chan struct{})
+		n.dials[healed] = true
+		n.mu.Unlock()
+		select {
+		case <-healed:
+		case <-ctx.Done():
+		}
+		n.mu.Lock()
+		delete(n.dials, healed)
 	}
-	return n.healed
+	return nil
 }
 
 // closeWhere closes the open connections for which match returns true. It closes them after releasing n.mu, which
@@ -123,6 +136,10 @@ func (n *Network) closeWhere(match func(*conn) bool) {
 func (n *Network) isBlocked(dial, l link) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	return n.isBlockedLocked(dial, l)
+}
+
+func (n *Network) isBlockedLocked(dial, l link) bool {
 	return l.from != l.to && (n.shut[dial] || n.cut[l] || n.isolated[l.from] || n.isolated[l.to])
 }
 
@@ -140,12 +157,8 @@ func (t *nodeTransport) Listen(addr string) (net.Listener, error) { return t.net
 // Dial waits until neither direction is blocked, as a handshake needs both, and then connects.
 func (t *nodeTransport) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	out := link{t.self, addr}
-	for healed := t.net.nextHeal(); t.net.isBlocked(out, out) || t.net.isBlocked(out, out.reverse()); healed = t.net.nextHeal() {
-		select {
-		case <-healed:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
+	if err := t.net.awaitOpen(ctx, out); err != nil {
+		return nil, err
 	}
 	base, err := t.net.base.Dial(ctx, addr)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -86,4 +87,16 @@ func TestACutLinkReportsNoError(t *testing.T) {
 			again.Close()
 		})
 	}
+}
+
+func TestANetworkOutlivesTheBubbleOfABlockedDial(t *testing.T) {
+	network := storetest.NewNetwork(new(raftstore.MemNetwork))
+	network.Isolate("b")
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := network.Node("a").Dial(ctx, "b")
+		assert.ErrorIs(t, "the dial", err, context.DeadlineExceeded)
+	})
+	network.Heal() // closing a channel of the bubble would end the process
 }

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -518,5 +519,22 @@ func TestANodeWithoutChecksDoesNotDisproveAnOutage(t *testing.T) {
 		if vouchers(c, 0) != 3 {
 			t.Errorf("n1 is blamed: %+v", viewsOf(c, 0))
 		}
+	})
+}
+
+func TestAFailedCheckThatBeganJustAfterATickIsRepeatedWithinTwoSeconds(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		var calls atomic.Int32
+		c := VirtualCluster(t, storetest.Options{})
+		follower := c.Others(c.Leader())[0].Store()
+		time.Sleep(retry.UntilTick(time.Second) + 10*time.Millisecond)
+		follower.AddDuty(raftstore.Duty{Name: "a", Fit: func(context.Context) error {
+			calls.Add(1)
+			return errors.New("no route")
+		}})
+		c.Leader().Store().CheckMembers(c.Ctx())
+		assert.Equal(t, "the checks at once", calls.Load(), 1)
+		time.Sleep(2 * time.Second)
+		assert.Equal(t, "the checks after two seconds", calls.Load(), 2)
 	})
 }
