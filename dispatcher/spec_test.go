@@ -164,6 +164,8 @@ func TestATextThatRepeatsNothingCostsNoDecoding(t *testing.T) {
 func TestASecretIsHiddenHoweverItIsEscapedOrQuoted(t *testing.T) {
 	for _, c := range []struct{ key, value, shown string }{
 		{"spark.db.password", "xy:zz,y1", `xy\:zz\,y1`},
+		{"spark.db.password", "abc,user=x9z", "abc,user=x9z"},
+		{"spark.db.password", "a;b=c&d=e,f:g", "a;b=c&d=e,f:g"},
 		{"spark.driver.extraJavaOptions", `-Dsecret=h"u"n"t"e"r"2`, "hunter2"},
 		{"spark.driver.extraJavaOptions", `-Dsecret=h'u'n't'e'r'2`, "hunter2"},
 	} {

@@ -272,7 +272,7 @@ func (c *Config) secretsIn(properties map[string]string) redact.Redactor {
 	pattern := cmp.Or(c.Redaction, redact.DefaultPattern)
 	var secrets []string
 	for key, value := range properties {
-		secrets = append(secrets, redact.Secrets(pattern, []string{key + "=" + value})...)
+		secrets = append(secrets, redact.SecretsOfPair(pattern, key, value)...)
 	}
 	return redact.New(nil, redact.KnownSecrets(secrets))
 }

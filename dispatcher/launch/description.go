@@ -83,6 +83,11 @@ func (d *Description) javaOptions(convert func(words []string) []string) []strin
 	for _, p := range d.Properties {
 		out = append(out, convert([]string{"-D" + p.Key + "=" + p.Value})...)
 	}
+	return append(out, d.extraJavaOptions(convert)...)
+}
+
+// extraJavaOptions returns the part of javaOptions that comes from the two properties with Java options.
+func (d *Description) extraJavaOptions(convert func(words []string) []string) (out []string) {
 	for _, key := range []string{sparkconf.DriverDefaultJavaOptions.Name, sparkconf.DriverJavaOptions.Name} {
 		out = append(out, convert(splitWords(d.Property(key)))...)
 	}
@@ -134,10 +139,12 @@ const minKnownSecretLen = redact.MinKnownSecretLen
 // redacted in what the driver prints.
 func (d *Description) Secrets(pattern *regexp.Regexp) (secrets []string) {
 	secretsIn := func(words []string) []string { return redact.Secrets(pattern, words) }
-	inProperties := d.javaOptions(secretsIn)
-	found := slices.Concat(secretsIn(d.Args), inProperties, secretsIn([]string{d.AppResource}))
+	found := slices.Concat(secretsIn(d.Args), d.extraJavaOptions(secretsIn), secretsIn([]string{d.AppResource}))
+	for _, p := range d.Properties {
+		found = append(found, redact.SecretsOfPair(pattern, "-D"+p.Key, p.Value)...)
+	}
 	for _, p := range d.Environment {
-		found = append(found, secretsIn([]string{p.Key + "=" + p.Value})...)
+		found = append(found, redact.SecretsOfPair(pattern, p.Key, p.Value)...)
 	}
 	found = append(found, secretsIn(splitWords(d.Command))...)
 	// Drop duplicates, and values that are too common or too short to be recognized elsewhere.

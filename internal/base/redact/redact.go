@@ -83,6 +83,16 @@ func Secrets(pattern *regexp.Regexp, words []string) []string {
 	return secrets
 }
 
+// SecretsOfPair returns the secrets in a property or a variable. In a text, a secret may end where another pair seems to begin, as
+// in password=abc,user=x. Here, all of the value is known to belong to the key, so that is a secret too.
+func SecretsOfPair(pattern *regexp.Regexp, key, value string) []string {
+	secrets := secretsIn(pattern, key+"="+value)
+	if len(secrets) > 0 && !isOff(pattern) && isSecretKey(pattern, strings.TrimPrefix(key, "-D")) {
+		secrets = append(secrets, value)
+	}
+	return secrets
+}
+
 // secretsIn returns the secrets in words that are separated by wordEnd.
 func secretsIn(pattern *regexp.Regexp, text string) (secrets []string) {
 	valueMode, nameMode := findInBothModes(pattern, text, true /* words */)
