@@ -10,8 +10,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 const (
@@ -20,17 +18,12 @@ const (
 	ServeTimeout = 3 * time.Second
 	// compoundServeTimeout replaces ServeTimeout after overlapping faults, which may have slowed elections down.
 	compoundServeTimeout = 15 * time.Second
-
-	// The numbers of rounds in a trial of RunSeeds.
-	transientRounds  = 8
-	persistentRounds = 4
 )
 
-// RunSeeds runs a trial of random faults for each seed of ForSeeds. Under -short, a trial has half of its rounds.
-func RunSeeds(t *testing.T, n int, program func(*World) Program) {
-	transient, persistent := transientRounds/slow.Sample(2, 1), persistentRounds/slow.Sample(2, 1)
+// RunSeeds runs a trial of random faults for each seed of ForSeeds. Half as many rounds with persistent faults follow its rounds.
+func RunSeeds(t *testing.T, n, rounds int, program func(*World) Program) {
 	ForSeeds(t, n, func(t *testing.T, seed uint64) {
-		Trial{Seed: seed, Rounds: transient, PersistentRounds: persistent}.Run(t, program)
+		Trial{Seed: seed, Rounds: rounds, PersistentRounds: rounds / 2}.Run(t, program)
 	})
 }
 

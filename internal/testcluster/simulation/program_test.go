@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func TestSimulation(t *testing.T) { sim.RunSeeds(t, slow.Sample(1, 2), newProgram) }
+func TestSimulation(t *testing.T) { sim.RunSeeds(t, slow.Sample(1, 2), slow.Sample(4, 8), newProgram) }
 
 // A few seeds would leave out some of the faults.
 func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
