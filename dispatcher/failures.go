@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/diagnose"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
@@ -134,9 +135,14 @@ func (l *Leader) diagnoseFailure(ctx context.Context, w *framework.Writer, task 
 		return err
 	}
 	pattern := l.svc.Redaction()
+	var defaults launch.Description // the driver gets these too
+	for key, value := range l.svc.cfg.Launch.DriverDefaults {
+		defaults.Properties = append(defaults.Properties, launch.KV{Key: key, Value: value})
+	}
+	secrets := append(desc.Secrets(pattern), defaults.Secrets(pattern)...)
 	redactedTail := func(name string) (string, error) {
 		text, err := l.svc.readTail(ctx, FileOf(a, l.svc.state.Framework().ID, name))
-		return redact.Text(pattern, text, desc.Secrets(pattern)...), err
+		return redact.Text(pattern, text, secrets...), err
 	}
 	stderr, err := redactedTail("stderr")
 	if err != nil {

@@ -165,6 +165,9 @@ func TestASecretIsHiddenHoweverItIsEscapedOrQuoted(t *testing.T) {
 	for _, c := range []struct{ key, value, shown string }{
 		{"spark.db.password", "xy:zz,y1", `xy\:zz\,y1`},
 		{"spark.db.password", "abc,user=x9z", "abc,user=x9z"},
+		{"spark.db.password", "&Xy=9zQ1", "&Xy=9zQ1"},
+		{"spark.db.password", "no,user=x9z", "no,user=x9z"},
+		{"spark.driver.extraJavaOptions", "-Xss1m -Ddb.password=abc,user=x9z", "abc,user=x9z"},
 		{"spark.db.password", "a;b=c&d=e,f:g", "a;b=c&d=e,f:g"},
 		{"spark.driver.extraJavaOptions", `-Dsecret=h"u"n"t"e"r"2`, "hunter2"},
 		{"spark.driver.extraJavaOptions", `-Dsecret=h'u'n't'e'r'2`, "hunter2"},
@@ -178,4 +181,11 @@ func TestASecretIsHiddenHoweverItIsEscapedOrQuoted(t *testing.T) {
 func TestADamagedSpecLeavesATextAsItIs(t *testing.T) {
 	const text = `cannot open C:\data`
 	assert.Equal(t, "the text", SpecRedactor(redact.DefaultPattern)([]byte{0xff}, text), text)
+}
+
+func TestACopyOfAURLLosesOnlyItsPassword(t *testing.T) {
+	const url = "https://u:pw12345678@idp/token"
+	spec, err := EncodeSpec(&launch.Description{Properties: []launch.KV{{Key: "spark.oauth.token.url", Value: url}}})
+	assert.NoError(t, err)
+	assert.Equal(t, "the copy", SpecRedactor(redact.DefaultPattern)(spec, url), "https://"+redact.Mask+"@idp/token")
 }

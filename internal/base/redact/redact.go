@@ -87,7 +87,8 @@ func Secrets(pattern *regexp.Regexp, words []string) []string {
 // in password=abc,user=x. Here, all of the value is known to belong to the key, so that is a secret too.
 func SecretsOfPair(pattern *regexp.Regexp, key, value string) []string {
 	secrets := secretsIn(pattern, key+"="+value)
-	if len(secrets) > 0 && !isOff(pattern) && isSecretKey(pattern, strings.TrimPrefix(key, "-D")) {
+	name := strings.TrimPrefix(key, "-D")
+	if value != "" && !isOff(pattern) && isSecretName(pattern, name) && !isHarmless(pattern, name, value) {
 		secrets = append(secrets, value)
 	}
 	return secrets
