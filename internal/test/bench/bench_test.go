@@ -26,7 +26,7 @@ import (
 var (
 	turns   = flag.Int("turns", 1, "measurements of each figure; the median counts")
 	length  = flag.Duration("time", 200*time.Millisecond, "duration of each load")
-	against = flag.String("against", "etcd,raft,spark", "systems for TestRealRequests, or absolute paths of other builds, also for TestRealLargeCluster")
+	against = flag.String("against", "etcd,raft,spark", "systems to compare requests with, or absolute paths of other builds")
 	drivers = flag.Int("drivers", 1200, "the largest number of drivers in TestRealScale")
 	others  = flag.Float64("others", 10, "the largest share of the processors, in percent, that other work may take if a table is to be written")
 	write   = flag.String("write", "", "Markdown file in which to replace the tables")

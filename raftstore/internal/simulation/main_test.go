@@ -13,4 +13,6 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func TestSimulation(t *testing.T) { sim.RunSeeds(t, slow.Sample(1, 8), slow.Sample(4, 8), withAnySettings) }
+func TestSimulation(t *testing.T) {
+	sim.RunSeeds(t, slow.Sample(1, 8), slow.Sample(4, 8), withAnySettings)
+}
