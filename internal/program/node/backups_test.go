@@ -108,7 +108,7 @@ func TestAFullDiskStopsNoAutomaticBackupButAWrongStateDoes(t *testing.T) {
 		c.Until("a first backup", func() bool { return len(c.backupsOf(n.ID)) > 0 })
 		n.Disk.Fail(syscall.ENOSPC)
 		c.Until("the node to notice its disk", n.Store().Sidecar().CannotWrite)
-		time.Sleep(5 * time.Second) // an attempt may still wait to catch up
+		time.Sleep(10 * time.Second) // an attempt may still wait 5 s to catch up, and the node then rests for as long
 		c.wantSaving(n.ID, "with a full disk", true)
 		n.Disk.Heal()
 
