@@ -7,26 +7,31 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/executor"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestParseCommandAcceptsOnlyValidCommands(t *testing.T) {
 	for data, wrong := range map[string]string{
 		`{"argv":["date"]}`: "",
 		`{"shell":"date","env":{"A":""},"timeout":"1h30m"}`: "",
-		``:                                "expected JSON",
-		`date`:                            "expected JSON",
-		`{}`:                              "one of argv and shell",
-		`{"argv":[]}`:                     "one of argv and shell",
-		`{"argv":["a"],"shell":"b"}`:      "one of argv and shell",
-		`{"argv":[""]}`:                   "first word",
-		`{"argv":["a"],"cmd":"b"}`:        "unknown field",
-		`{"argv":["a"]} {}`:               "unexpected data after",
-		`{"argv":["a\u0000b"]}`:           "NUL",
-		`{"shell":"a","env":{"":"x"}}`:    "is not a valid name",
-		`{"shell":"a","env":{"A=B":"x"}}`: "is not a valid name",
-		`{"shell":"a","timeout":"soon"}`:  "timeout",
-		`{"shell":"a","timeout":"-1s"}`:   "timeout",
-		`{"shell":"a","timeout":"9000h"}`: "timeout",
+		``:                                   "expected JSON",
+		`date`:                               "expected JSON",
+		`{}`:                                 "one of argv and shell",
+		`{"argv":[]}`:                        "one of argv and shell",
+		`{"argv":["a"],"shell":"b"}`:         "one of argv and shell",
+		`{"argv":[""]}`:                      "first word",
+		`{"argv":["a"],"cmd":"b"}`:           "unknown field",
+		`{"argv":["a"]} {}`:                  "unexpected data after",
+		`{"argv":["a\u0000b"]}`:              "NUL",
+		`{"shell":"a","env":{"":"x"}}`:       "is not a valid name",
+		`{"shell":"a","env":{"A=B":"x"}}`:    "is not a valid name",
+		`{"shell":"a","env":{"A":"\u0000"}}`: "is not a valid name",
+		`{"shell":"a","timeout":"soon"}`:     "timeout",
+		`{"shell":"a","timeout":"-1s"}`:      "timeout",
+		`{"shell":"a","timeout":"9000h"}`:    "timeout",
 		`{"shell":"` + strings.Repeat("a", 1<<20) + `"}`:      "at most 1048576",
 		`{"argv":["a"` + strings.Repeat(`,"a"`, 10000) + `]}`: "more than 10000",
 	} {
@@ -60,4 +65,17 @@ func FuzzParseCommand(f *testing.F) {
 			t.Fatalf("%s became %s: %v", data, again, err)
 		}
 	})
+}
+
+func TestACommandStaysInItsDirectoryAndDoesNotSeeTheToken(t *testing.T) {
+	a := runScripted(t, executor.Commands{
+		Dir: t.TempDir(), MaxOutput: 100, Env: []string{"BASE=kept", "MESOS_EXECUTOR_AUTHENTICATION_TOKEN=secret"},
+	})
+	const command = `{"shell":"echo $BASE,$MESOS_EXECUTOR_AUTHENTICATION_TOKEN"}`
+	for _, id := range []string{"", ".", "..", "a/b"} {
+		a.launchWith(id, command)
+		wantText(t, a.want(id, starting, failedResult), "cannot be the name of a directory")
+	}
+	a.launchWith("task", command)
+	assert.Equal(t, "the output", string(a.want("task", starting, running, mesos.TASK_FINISHED).Data), "kept,\n")
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -26,6 +27,7 @@ type scriptedAgent struct {
 	t       *testing.T
 	events  chan *execproto.Event
 	updates chan mesos.TaskStatus
+	cancel  func()       // ends the context of Run
 	stop    func() error // ends the context of Run, and returns its result
 }
 
@@ -43,6 +45,7 @@ func runScripted(t *testing.T, runner executor.Runner, capabilities ...mesos.Fra
 	ctx, cancel := context.WithCancel(t.Context())
 	result := make(chan error, 1)
 	go func() { result <- executor.Run(ctx, cfg, runner) }()
+	a.cancel = cancel
 	a.stop = sync.OnceValue(func() error {
 		cancel()
 		return <-result
@@ -77,8 +80,10 @@ func (a *scriptedAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // launch starts a task whose ID and data are the word.
-func (a *scriptedAgent) launch(word string) {
-	task := mesos.TaskInfo{TaskID: mesos.TaskID{Value: word}, Data: []byte(word)}
+func (a *scriptedAgent) launch(word string) { a.launchWith(word, word) }
+
+func (a *scriptedAgent) launchWith(id, data string) {
+	task := mesos.TaskInfo{TaskID: mesos.TaskID{Value: id}, Data: []byte(data)}
 	a.events <- &execproto.Event{Type: execproto.Event_LAUNCH, Launch: &execproto.Event_Launch{Task: task}}
 }
 
@@ -148,4 +153,97 @@ func TestAKillIsConfirmedOnceIfTheFrameworkUnderstandsThat(t *testing.T) {
 		a.events <- &execproto.Event{Type: execproto.Event_MESSAGE, Message: &execproto.Event_Message{Data: []byte("enough")}}
 		wantText(t, a.want("task", killed), "enough")
 	}
+}
+
+// runnerFunc is a Runner that receives no messages.
+type runnerFunc func(context.Context, *executor.Task) executor.Result
+
+func (f runnerFunc) Run(ctx context.Context, t *executor.Task) executor.Result { return f(ctx, t) }
+
+func TestATasksStateNeverGoesBackward(t *testing.T) {
+	ended := make(chan *executor.Task, 1)
+	proceed := make(chan struct{})
+	a := runScripted(t, runnerFunc(func(_ context.Context, task *executor.Task) executor.Result {
+		if task.ID() == "finishes" {
+			task.Running()
+			task.Running()
+			ended <- task
+			return executor.Result{State: mesos.TASK_FINISHED}
+		}
+		task.Running()
+		select {
+		case <-proceed:
+		case <-t.Context().Done():
+		}
+		task.Report(nil)
+		return executor.Result{Data: make([]byte, agent.MaxStatusBytes+1)}
+	}), mesos.FrameworkInfo_Capability{Type: mesos.FrameworkInfo_Capability_TASK_KILLING_STATE})
+	a.launch("finishes")
+	a.want("finishes", starting, running, mesos.TASK_FINISHED)
+	(<-ended).Report(nil)
+	a.events <- &execproto.Event{Type: execproto.Event_MESSAGE, Message: &execproto.Event_Message{Data: []byte("ignored")}}
+	a.launch("is killed")
+	a.want("is killed", starting, running)
+	a.kill("is killed")
+	a.want("is killed", killing)
+	close(proceed)
+	wantText(t, a.want("is killed", killed), "task status too large")
+}
+
+func TestATaskThatStartsAfterItsKillIsNotReportedAsRunning(t *testing.T) {
+	called := make(chan struct{})
+	a := runScripted(t, runnerFunc(func(ctx context.Context, task *executor.Task) executor.Result {
+		close(called)
+		<-ctx.Done()
+		task.Running()
+		return executor.Result{}
+	}))
+	a.launch("task")
+	<-called
+	a.kill("task")
+	a.want("task", starting, killed)
+}
+
+func TestAFailureHasTheRunnersMessageUpToALimit(t *testing.T) {
+	a := runScripted(t, runnerFunc(func(_ context.Context, task *executor.Task) executor.Result {
+		return executor.Result{State: mesos.TASK_FAILED, Message: string(task.Info.Data)}
+	}))
+	limit := strings.Repeat("x", 16<<10)
+	for message, want := range map[string]string{"": "", limit: limit, limit + "y": limit + "…"} {
+		id := fmt.Sprint(len(message))
+		a.launchWith(id, message)
+		st := a.want(id, starting, failedResult)
+		assert.Equal(t, "the message of "+id+" bytes is as expected", st.GetMessage() == want, true)
+	}
+}
+
+func TestNoTaskStartsDuringAShutdown(t *testing.T) {
+	closing, proceed := make(chan struct{}), make(chan struct{})
+	a := runScripted(t, runnerFunc(func(ctx context.Context, task *executor.Task) executor.Result {
+		if task.ID() == "first" {
+			task.Running()
+			<-ctx.Done()
+			close(closing)
+			select {
+			case <-proceed:
+			case <-t.Context().Done():
+			}
+		}
+		return executor.Result{}
+	}))
+	a.launch("first")
+	a.want("first", starting, running)
+	for range 2 {
+		a.events <- &execproto.Event{Type: execproto.Event_SHUTDOWN}
+	}
+	<-closing
+	a.launch("late")
+	wantText(t, a.want("late", killed), "shutting down")
+	a.cancel()
+	close(proceed)
+	a.want("first", killed)
+}
+
+func TestANegativeLimitOfTasksIsRefused(t *testing.T) {
+	assert.ErrorIs(t, "Run", executor.Run(t.Context(), executor.Config{MaxTasks: -1}, words{}), executor.ErrConfig)
 }
