@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestApplicationsWhoseExecutorsCannotStartAreRefused(t *testing.T) {
@@ -38,4 +40,17 @@ func TestApplicationsWhoseExecutorsCannotStartAreRefused(t *testing.T) {
 			t.Errorf("%d bytes with %q: got the message %q, want %q in it", c.size, c.props, invalid.Message, want)
 		}
 	}
+}
+
+func TestNamesOfUsersAndHostsHaveNoSeparators(t *testing.T) {
+	for _, user := range []string{"a:b", "a/b"} {
+		a := app("a")
+		a.User = user
+		assert.ErrorContains(t, checkApplication(&a), "'user' must not contain")
+	}
+	for _, host := range []string{`a\b`, "a\x7f"} {
+		assert.ErrorContains(t, checkHostTasks(map[string]int{host: 1}), "not a host name")
+	}
+	assert.NoError(t, checkHostTasks(map[string]int{"h": fsm.Unlimited}))
+	assert.ErrorContains(t, checkHostTasks(map[string]int{"h": fsm.Unlimited + 1}), "number of tasks")
 }

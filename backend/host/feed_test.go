@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestAnApplicationsFeedKeepsRecentChangesAndReportsGaps(t *testing.T) {
@@ -24,6 +25,8 @@ func TestAnApplicationsFeedKeepsRecentChangesAndReportsGaps(t *testing.T) {
 	if none, lost, _ := f.Since(next, 0); lost || len(none) != 0 {
 		t.Errorf("Since(next, 0) = %v, lost %t, want no changes and no loss", none, lost)
 	}
+	_, lost, _ = f.Since(next+1, 0)
+	assert.Equal(t, "a reader that is ahead of the feed must start again", lost, true)
 	f.invalidate()
 	if _, lost, _ := f.Since(next, 0); !lost {
 		t.Error("a reader must learn that changes were missed")

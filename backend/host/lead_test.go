@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -165,4 +166,17 @@ func TestTheHostOfARetiredClusterLeavesMesos(t *testing.T) {
 			t.Error("the application is still subscribed")
 		}
 	})
+}
+
+func TestADriverDoesNotTimeOutWhileItMayReportToAnotherCluster(t *testing.T) {
+	for unconfirmed, want := range map[bool]int{true: 0, false: 1} {
+		f := newFixture(t, nil)
+		f.log.Clocked.Store(true)
+		st, _ := f.register(app("a"))
+		f.write(fsm.NumberSetOwner, &fsmpb.SetOwner{AppId: "a", FrameworkId: st.ApplicationID, Unconfirmed: unconfirmed})
+		l, silences := &leadership{host: f.Host}, make(map[string]silence)
+		l.checkHeartbeats(silences, 0)
+		timedOut, _ := l.checkHeartbeats(silences, time.Hour)
+		assert.Equal(t, fmt.Sprint("drivers that time out if unconfirmed is ", unconfirmed), len(timedOut), want)
+	}
 }

@@ -2,6 +2,7 @@ package host
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -84,4 +86,27 @@ func TestApplicationsThatADriverRegistersAtOnceGetDifferentFrameworks(t *testing
 	if slices.Sort(ids); len(slices.Compact(ids)) != 8 || ids[7] != "f-w-d-0007" {
 		t.Errorf("framework IDs = %q, want 8 different ones up to f-w-d-0007", ids)
 	}
+}
+
+func TestAnEntryBelongsToOneRegistrationAndIsSweptAfterIt(t *testing.T) {
+	f := newFixture(t, nil)
+	f.log.Clocked.Store(true)
+	for _, id := range []string{"live", "ended", "replaced"} {
+		f.register(app(id))
+		a, _ := f.state.App(id)
+		f.entry(a)
+	}
+	live, _ := f.state.App("live")
+	earlier := *live
+	earlier.Seq--
+	assert.Equal(t, "the entry of an earlier application with the ID", f.existingEntry(&earlier), nil)
+	f.forget(&earlier)
+	f.forget(&fsm.App{ID: "unknown"})
+	f.do(f.Stop(t.Context(), "ended", "", api.Request{Force: true}))
+	f.entries["replaced"].seq--
+	for i := range 64 {
+		f.entries[fmt.Sprint("dropped", i)] = new(entry)
+	}
+	f.sweep()
+	assert.Elements(t, "the entries", slices.Collect(maps.Keys(f.entries)), []string{"live"})
 }

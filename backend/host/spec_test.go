@@ -56,6 +56,11 @@ func TestInvalidRegistrationsAreRefusedWithTheirField(t *testing.T) {
 		{"driverUrl", func(a *api.Application) { a.DriverURL = "spark://CoarseGrainedScheduler:s3cret@h:1" }},
 		{"webUiUrl", func(a *api.Application) { a.WebUIURL = "file:///etc/passwd" }},
 		{"sparkVersion", func(a *api.Application) { a.SparkVersion = "latest" }},
+		{"webUiUrl", func(a *api.Application) { a.WebUIURL = "https://ann:s3cret@h" }},
+		{"webUiUrl", func(a *api.Application) { a.WebUIURL = "http:///path" }},
+		{"webUiUrl", func(a *api.Application) { a.WebUIURL = "http://%" }},
+		{"sparkVersion", func(a *api.Application) { a.SparkVersion = "3" }},
+		{"sparkVersion", func(a *api.Application) { a.SparkVersion = ".5" }},
 		{"sparkHome", func(a *api.Application) { a.SparkHome = "/\x00" }},
 		{"user", func(a *api.Application) { a.User = "root" }},
 		{"user", func(a *api.Application) { a.User = "a b" }},
@@ -69,6 +74,10 @@ func TestInvalidRegistrationsAreRefusedWithTheirField(t *testing.T) {
 		refused(a, c.field)
 	}
 	for _, c := range []struct{ field, key, value string }{
+		{"properties", "spark." + strings.Repeat("k", maxPropertyKey-5), "y"},
+		{"properties", "spark.a\nb", "y"},
+		{"properties", "spark.\xff", "y"},
+		{"properties", "spark.x", "\xff"},
 		{"properties", "hive.x", "y"},
 		{"properties", "spark.x", "s3cret\x00"},
 		{"properties", "spark.x", strings.Repeat("y", MaxSpecification)},
@@ -225,4 +234,12 @@ func TestExecutorsOfBothModesGetTheHomeOfTheirUser(t *testing.T) {
 		out, _ := cmd.CombinedOutput() // the output says more than the exit status
 		assert.Equal(t, "HOME of a "+mode+"-grained executor", string(out), me.HomeDir+"\n")
 	}
+}
+
+func TestSettingsThatOnlyResembleUnsupportedOnesAreAccepted(t *testing.T) {
+	f := newFixture(t, func(c *Config) { c.TaskExecutor = []byte("jar") })
+	a := app("a", "spark.shuffle.service.enabled", "true")
+	a.WebUIURL = "https://h:4040"
+	f.register(a)
+	f.register(app("b", "spark.mesos.coarse", "false", "spark.executor.resource.gpu.vendor", "v"))
 }

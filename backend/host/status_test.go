@@ -5,7 +5,9 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestAPropertyIsSecretWhateverTheOthersSay(t *testing.T) {
@@ -27,4 +29,27 @@ func TestASecretThatContainsAnotherIsHiddenEntirely(t *testing.T) {
 	if got := new(Host).redactor(app)("xyzzy/token=42"); got != redact.Mask {
 		t.Errorf("the secret is shown as %q", got)
 	}
+}
+
+func TestAnApplicationThatIsNotHostedIsNotShown(t *testing.T) {
+	f := newFixture(t, nil)
+	f.write(fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "own"})
+	own, _ := f.state.App("own")
+	_, err := f.Explain("own")
+	assert.ErrorIs(t, "Explain", err, ErrNotFound)
+	_, err = f.Executors(f.state.View(), "own")
+	assert.ErrorIs(t, "Executors", err, ErrNotFound)
+	assert.ErrorIs(t, "Away", f.Away(t.Context(), "own"), ErrNotFound)
+	for _, c := range []*fsm.Change{{App: own}, {}} {
+		_, shown := f.Event(c)
+		assert.Equal(t, "an event is shown", shown, false)
+	}
+}
+
+func TestAWebUIWithASecretIsLeftOut(t *testing.T) {
+	f := newFixture(t, nil)
+	a := app("a", "spark.db.password", "xyzzy-1234")
+	a.WebUIURL = "http://h/xyzzy-1234"
+	f.register(a)
+	assert.Equal(t, "the web UI", f.status("a").WebUIURL, "")
 }

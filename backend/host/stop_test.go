@@ -2,14 +2,17 @@ package host
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
@@ -86,4 +89,73 @@ func TestAnOperatorForcesTheEndOfAnApplicationWithExecutors(t *testing.T) {
 	assert.Equal(t, "the state after the forced stop", st.State, api.AppStopped)
 	assert.Equal(t, "the live executors after the forced stop", st.Live, 0)
 	assert.Contains(t, st.Reason, "forced to end on request of ann")
+}
+
+// The node has lost a part of its configuration that the application needs.
+func TestAnUnusableApplicationIsExplainedAndTornDownWithItsCredentials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, func(c *Config) { c.TaskExecutor = []byte("jar") })
+		f.register(app("a", "spark.mesos.coarse", "false", "spark.mesos.principal", "ann", "spark.mesos.secret", "xyzzy-1234"))
+		stop := f.lead()
+		f.in("a", api.AppRunning)
+		stop()
+		cfg := f.cfg
+		var who *mesosutil.Credentials
+		cfg.TaskExecutor = nil
+		cfg.NewMesos = func(fw scheduler.Framework, c *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {
+			who = c
+			return f.newMesos(fw, c, gate)
+		}
+		f.Host = assert.Must(New(cfg))
+		const why = "only coarse-grained backends are hosted"
+		assert.ErrorContains(t, f.SetTotals(t.Context(), "a", executors(1), api.Request{}), why)
+		assert.Contains(t, assert.Must(f.Explain("a")).Reason, why)
+		a, _ := f.state.App("a")
+		assert.Equal(t, "the settings", f.Settings(a), nil)
+		shortage, _ := f.Shortage(a)
+		assert.Equal(t, "the shortage", shortage, nil)
+
+		f.do(f.Stop(t.Context(), "a", "", api.Request{}))
+		entries := f.log.Entries()
+		f.do(f.Away(t.Context(), "a"))
+		assert.Equal(t, "entries after the driver has left", f.log.Entries(), entries)
+		stop = f.lead()
+		f.in("a", api.AppStopped)
+		stop()
+		assert.Equal(t, "the principal", who.Principal(), "ann")
+		assert.Equal(t, "the secret", who.Secret(), "xyzzy-1234")
+	})
+}
+
+func TestAForcedEndNeedsAnotherTeardownIfAnExecutorMayBeLeft(t *testing.T) {
+	for _, c := range []struct {
+		last []fsm.TaskState
+		want bool
+	}{
+		{nil, true}, {[]fsm.TaskState{fsm.TaskRunning}, true},
+		{[]fsm.TaskState{fsm.TaskKilled}, false}, {[]fsm.TaskState{fsm.TaskDropped}, false},
+	} {
+		f := newFixture(t, nil)
+		f.log.Clocked.Store(true)
+		st, _ := f.register(app("a", "spark.dynamicAllocation.enabled", "false"))
+		f.write(fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
+			AppId: "a", Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: st.ApplicationID},
+		})
+		f.write(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{
+			AppId: "a", Launches: []*fsmpb.ExecutorLaunch{{AgentId: "s", Host: "h", Cores: 1, MemMib: 1}},
+		})
+		for _, state := range c.last {
+			f.write(fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{
+				AppId: "a", Statuses: []*fsm.Status{{TaskId: "0", State: int32(state)}},
+			})
+		}
+		f.do(f.Stop(t.Context(), "a", "stuck", api.Request{Force: true}))
+		assert.Contains(t, f.status("a").Reason, "stuck; forced to end")
+		a, _ := f.state.App("a")
+		assert.Equal(t, fmt.Sprint("another teardown after ", c.last), needsAnotherTeardown(f.state.View(), a), c.want)
+		yielded, removed := *a, *a
+		yielded.Framework.Owner.YieldedTo, removed.Framework.State = "other", fsm.FrameworkRemoved
+		assert.Equal(t, "a teardown of another cluster's framework", needsAnotherTeardown(f.state.View(), &yielded), false)
+		assert.Equal(t, "a teardown of a removed framework", needsAnotherTeardown(f.state.View(), &removed), false)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 	"testing"
@@ -273,4 +274,53 @@ func TestADriverLeavesADeposedLeaderAndGetsItsResultFromTheNext(t *testing.T) {
 		finish()
 		d.ended(map[int64]string{0: "FINISHED result"})
 	})
+}
+
+func TestTheDriverLearnsOfATaskThatCannotBeLaunched(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := connected(t, 1)
+		d.sync(func() { d.next = -1 })
+		d.offer("a", "o1")
+		d.ended(map[int64]string{-1: "FAILED"})
+	})
+}
+
+func TestAFineGrainedApplicationKillsSeveralTasksAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := connected(t, 2)
+		d.offer("a", "o1")
+		synctest.Wait()
+		d.do(d.Kill(t.Context(), "a", []string{"0", "1"}, api.Request{}))
+		d.ended(map[int64]string{0: "KILLED", 1: "KILLED"})
+	})
+}
+
+func TestAStreamOfTasksEndsWithItsConnectionOrItsApplication(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, func(c *Config) { c.TaskExecutor = []byte("jar") })
+		f.register(app("coarse"))
+		f.register(app("a", "spark.mesos.coarse", "false"))
+		defer f.lead()()
+		time.Sleep(time.Second)
+		broken := func(...api.TaskMessage) error { return io.ErrClosedPipe }
+		assert.ErrorContains(t, f.Tasks(t.Context(), "coarse", new(api.TaskConnection), broken), "not in fine-grained mode")
+		assert.ErrorIs(t, "a broken stream", f.Tasks(t.Context(), "a", new(api.TaskConnection), broken), io.ErrClosedPipe)
+		var last string
+		f.do(f.Tasks(t.Context(), "a", new(api.TaskConnection), func(batch ...api.TaskMessage) error {
+			for _, m := range batch {
+				if m.App != nil {
+					last = m.App.State
+				}
+			}
+			return f.Stop(t.Context(), "a", "", api.Request{})
+		}))
+		assert.Equal(t, "the last state that the driver was sent", last, api.AppStopped)
+	})
+}
+
+func TestALeaderWithoutASessionTakesNoAnswers(t *testing.T) {
+	tasks := newRemoteTasks(fsm.New(), "a")
+	tasks.setLeading(true)
+	_, err := tasks.handleAnswer(new(api.TaskAnswer))
+	assert.ErrorIs(t, "the answer", err, errSessionEnded)
 }
