@@ -123,6 +123,20 @@ func TestOffersAreUsedOrDeclinedAccordingToTheSettings(t *testing.T) {
 		{"equal sizes beside a firm guarantee", "", free(5), firm(2), "o1 cpus:1;mem:1408, o1 cpus:2;mem:1408, o1 cpus:2;mem:1408"},
 		{"no first executor within a firm guarantee", "spark.executor.cores=3", free(4), firm(2), "o1 " + string(reasonFirm)},
 		{"locality", "spark.dynamicAllocation.enabled=true", free(4), func(s *Situation) { s.App.Hosts = []string{"other"} }, "o1 waiting for a preferred host"},
+		{"no executor that would exceed the maximum", "spark.cores.max=4 spark.executor.cores=2", free(4),
+			func(s *Situation) { s.Live = []*fsm.Executor{{Cores: 3}} }, "o1 reached spark.cores.max"},
+		{"a profile does not take the gpus of the default one", "spark.executor.resource.gpu.amount=1 spark.mesos.gpus.max=3", free(1),
+			func(s *Situation) {
+				with(gpusOf(2))(s)
+				s.App.Totals = []*fsm.ProfileTotal{{Profile: 1, Total: 1}}
+			}, "o1 cpus:1;mem:1408"},
+		{"too few gpus even without the claim", "spark.executor.resource.gpu.amount=1", free(4), claimed, "o1 too few gpus"},
+		{"a claim is not blamed for a complete profile", "spark.executor.cores=5", free(4), func(s *Situation) {
+			claimed(s)
+			s.App.Totals = append(s.App.Totals, &fsm.ProfileTotal{Profile: 1, Cores: 1})
+		}, "o1 too few cpus"},
+		{"a preferred host of an older command set", "spark.dynamicAllocation.enabled=true", free(4),
+			func(s *Situation) { s.App.Hosts = []string{"hosts1"} }, "o1 cpus:4;mem:1408"},
 		{"enough for one step", "spark.executor.cores=1", free(9, 9, 9), func(s *Situation) { s.MaxLaunches = 2 },
 			"o1 cpus:1;mem:1408, o2 cpus:1;mem:1408, o3 enough launches for one step"},
 	} {

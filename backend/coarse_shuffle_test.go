@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -70,6 +71,8 @@ func TestFilesForTheShuffleServiceOutliveTheSandbox(t *testing.T) {
 		{"the documented settings", "spark.shuffle.service.enabled=true", "FW", `^/tmp` + own + `$`},
 		{"several directories", "spark.shuffle.service.enabled=true spark.local.dir=/a,/b/", "FW", `^/a` + own + `,/b` + own + `$`},
 		{"the variable is stronger", "spark.shuffle.service.enabled=true spark.local.dir=/a spark.executorEnv.SPARK_LOCAL_DIRS=/v", "FW", `^/v` + own + `$`},
+		{"a relative directory", "spark.shuffle.service.enabled=true spark.local.dir=/a,b", "FW", `^/a` + own + `,b$`},
+		{"an id that is too long for a name", "spark.shuffle.service.enabled=true", strings.Repeat("x", 201), `^$`},
 		{"as on YARN", "spark.shuffle.service.enabled=true spark.executorEnv.SPARK_EXECUTOR_DIRS=/v", "FW", `^$`},
 		{"no service", "spark.local.dir=/a spark.executorEnv.SPARK_LOCAL_DIRS=.", "FW", `^\.$`},
 		{"an id that is no name of a file", "spark.shuffle.service.enabled=true spark.executorEnv.SPARK_LOCAL_DIRS=/v", "a/b", `^/v$`},
@@ -84,4 +87,14 @@ func TestFilesForTheShuffleServiceOutliveTheSandbox(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestExecutorsRunWithoutAShuffleRegistrar(t *testing.T) {
+	s := newSuite(t, "spark.shuffle.service.enabled", "true")
+	s.offer(offerOf("1", execMem, 1))
+	s.launched("o1")
+	s.mesos.Update("0", "s1", mesos.TASK_RUNNING)
+	s.offer(offerOf("2", execMem, 1))
+	s.launched("o2")
+	s.in("0", fsm.ExecutorRunning)
 }

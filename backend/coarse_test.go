@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -428,4 +430,91 @@ func TestARemovedFrameworkEndsTheApplication(t *testing.T) {
 	s.in("0", fsm.ExecutorLost)
 	wait.Until(t, "the reason", func() bool { return errors.Is(s.Status().Err, ErrFrameworkRemoved) })
 	tasks.wantTold(t, "errors", func(f *fakeTasks) []string { return f.errors }, "Mesos error: mesos has removed the framework")
+}
+
+func TestAWatcherFollowsOnlyTheExecutorsOfItsApplication(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSuite(t)
+		other := suiteWith(t, func(c *Config) {
+			c.AppID = "other"
+			c.State, c.Log = s.cfg.State, s.cfg.Log
+		})
+		events := make(chan string, 10)
+		go func() {
+			_ = s.Watch(t.Context(), func(e ExecutorEvent) error {
+				events <- fmt.Sprint(e.Executor.Host, " ", e.Executor.State)
+				return nil
+			})
+		}()
+		pass(time.Second)
+		s.do(s.RequestTotalExecutors(t.Context(), Totals{Executors: 1}))
+		other.offer(offerOf("2", execMem, 1))
+		s.offer(offerOf("1", execMem, 1))
+		pass(time.Second)
+		assert.Equal(t, "events", len(events), 1)
+		assert.Equal(t, "the launch", <-events, fmt.Sprint("hosts1 ", fsm.ExecutorLaunching))
+		s.cfg.Log.(*fake.Log).WithoutFeed(func() {
+			_, err := s.propose(t.Context(), fsm.NumberKillExecutors, s.killCommand([]string{"0"}))
+			s.do(err)
+		})
+		assert.Equal(t, "the executor after a gap", <-events, fmt.Sprint("hosts1 ", fsm.ExecutorDraining))
+	})
+}
+
+func TestARemovalIsReportedOnceHoweverManyChangesAreMissed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tasks := new(fakeTasks)
+		s := suiteWith(t, func(c *Config) { c.Scheduler = tasks })
+		s.mesos.End <- scheduler.ErrFrameworkRemoved
+		pass(time.Second)
+		s.Close()
+		next := assert.Must(New(s.cfg))
+		defer next.Close()
+		assert.ErrorIs(t, "Start", next.Start(t.Context()), ErrFrameworkRemoved)
+		s.cfg.Log.(*fake.Log).WithoutFeed(func() { s.do(next.ExcludeHost(t.Context(), "h", 0, "")) })
+		tasks.note(func() { assert.Equal(t, "reported errors", len(tasks.errors), 1) })
+	})
+}
+
+func TestMaintenanceIsAnnouncedOnlyToTheExecutorsOnItsAgent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSuite(t)
+		s.offer(free(1, 1)...)
+		pass(time.Second)
+		start := time.Now().Add(time.Minute)
+		s.mesos.Stream <- scheduler.EventInverseOffers{Offers: []mesos.InverseOffer{{
+			AgentID: &mesos.AgentID{Value: "s2"}, Unavailability: mesos.Unavailability{Start: mesos.TimeInfo{Nanoseconds: start.UnixNano()}},
+		}}}
+		pass(time.Second)
+		assert.Equal(t, "the maintenance on s1", s.Executors()[0].MaintenanceMs, 0)
+		assert.Equal(t, "the maintenance on s2", s.Executors()[1].MaintenanceMs, start.UnixMilli())
+	})
+}
+
+func TestOffersBeyondOneStepsLaunchesAreAskedForAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSuite(t, "spark.executor.cores", "1")
+		pass(time.Second)
+		before := len(s.mesos.Calls("REVIVE"))
+		s.offer(free(slices.Repeat([]float64{1}, launchesPerStep+1)...)...)
+		pass(3 * time.Second)
+		assert.Equal(t, "executors", s.Status().Live, launchesPerStep)
+		assert.Equal(t, "further REVIVEs", len(s.mesos.Calls("REVIVE"))-before, 1)
+	})
+}
+
+func TestACommandThatCannotBeBuiltLaunchesNothing(t *testing.T) {
+	s := suiteWith(t, func(c *Config) {
+		c.Command = func(ExecutorSpec) (*mesos.CommandInfo, error) { return nil, errors.New("no image") }
+	})
+	s.offer(offerOf("1", execMem, 1))
+	s.refused("o1")
+	assert.ErrorContains(t, s.Status().Problem, "no image")
+	assert.Equal(t, "executors", s.Status().Live, 0)
+}
+
+func TestTheConfiguredKillGraceAlsoAppliesToExecutorsThatMigrateData(t *testing.T) {
+	app := &application{cfg: Config{KillGrace: new(time.Minute)}, settings: settingsOf(t, nil, pairs(
+		"spark.decommission.enabled=true spark.storage.decommission.enabled=true spark.executor.decommission.signal=TERM")...)}
+	assert.Equal(t, "the grace period", *app.killGrace(), time.Minute)
 }

@@ -10,6 +10,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
 func settingsOf(t testing.TB, change func(*Context), pairs ...string) *Settings {
@@ -153,6 +156,11 @@ func TestSettingsThatCannotBeUsedAreNamed(t *testing.T) {
 		{"spark.mesos.executor.home", `/a"; rm`, "double quotes"},
 		{"spark.executor.uri", "--x.tgz", "cannot derive the Spark directory"},
 		{"spark.mesos.role", "a//b", "role"},
+		{"spark.mesos.driver.failoverTimeout", "1000000001", "seconds"},
+		{"spark.security.credentials.renewalRatio", "0", "spark.security.credentials.renewalRatio"},
+		{"spark.executor.memoryOverheadFactor", "0", "spark.executor.memoryOverheadFactor"},
+		{"spark.executor.memoryOverheadFactor", "2000000", "spark.executor.memoryOverheadFactor"},
+		{"spark.executor.memory", "2048t", "spark.executor.memory"},
 		{"spark.mesos.driver.failoverTimeout", "-1", "seconds"},
 		{"spark.shuffle.service.port", "0", "from 1"},
 		{"spark.executorEnv.A=B", "x", "name of an environment variable must not"},
@@ -285,4 +293,18 @@ func TestTheInitialExecutorTotalFollowsTheSettings(t *testing.T) {
 			t.Errorf("%v: %d, want %d", c.conf, got, c.want)
 		}
 	}
+}
+
+func TestAnExecutorsSetupFollowsItsProperties(t *testing.T) {
+	command := func(conf string) *mesos.CommandInfo {
+		s := settingsOf(t, func(c *Context) { c.User = "ann" }, pairs(conf)...)
+		return assert.Must(s.Command(ExecutorSpec{AppID: "app", ExecutorID: "0"}))
+	}
+	user, _ := variable(command("spark.executorEnv.SPARK_USER=bob"), "SPARK_USER")
+	assert.Equal(t, "SPARK_USER", user, "bob")
+	assert.Contains(t, command("").GetValue(), "SharedArchiveFile")
+	assert.NotContains(t, command("spark.executor.extraJavaOptions=-Xshare:off").GetValue(), "SharedArchiveFile")
+	assert.NotContains(t, command("spark.mesos.executor.docker.image=i spark.mesos.executor.home=$SPARK_HOME").GetValue(), "$start")
+	links := settingsOf(t, nil, "spark.mesos.proxy.baseURL", "http://ui").logLinks(sandbox.File{AgentID: "s1"}, nil)
+	assert.Contains(t, links["sandbox"], "http://ui", "s1")
 }

@@ -1,11 +1,13 @@
 package backend
 
 import (
+	"fmt"
 	"testing"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // The messages are those of Mesos' executors. Spark's standalone master blames the application
@@ -50,5 +52,19 @@ func TestExitStatusDecidesWhetherTheApplicationCausedAnExit(t *testing.T) {
 		if exit, ended := ExitOf(e); ended {
 			t.Errorf("%s ended by itself: %+v", what, exit)
 		}
+	}
+}
+
+func TestAnExecutorThatLeavesOnRequestIsNotTheApplicationsFault(t *testing.T) {
+	for _, c := range []struct {
+		code   int
+		reason mesos.TaskStatus_Reason
+		want   bool
+	}{{0, 0, false}, {1, 0, true}, {143, mesos.REASON_AGENT_DRAINING, false}, {0, mesos.REASON_CONTAINER_LIMITATION_MEMORY, true}} {
+		exit, _ := ExitOf(&fsm.Executor{State: fsm.ExecutorFailed, LeaveReason: "maintenance", Last: &fsm.Status{
+			State: int32(fsm.TaskFailed), Message: fmt.Sprint("Command exited with status ", c.code),
+			Reason: int32(c.reason), HasReason: c.reason != 0,
+		}})
+		assert.Equal(t, fmt.Sprint("the application is blamed for ", c.code, " with ", c.reason), exit.CausedByApp, c.want)
 	}
 }

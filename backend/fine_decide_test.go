@@ -10,6 +10,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -83,4 +85,50 @@ func TestEveryPlanOfTasksUsesOnlyWhatIsOffered(t *testing.T) {
 		assert.Equal(t, "the number of placed and refused tasks", placed+len(refused), len(tasks))
 		assert.Equal(t, "the number of offers in the plan", met, len(offers))
 	})
+}
+
+func neverLost(string) bool { return false }
+
+func TestTasksAreRetriedWhenTheFirstPauseEnds(t *testing.T) {
+	a := &fsm.App{Exclusions: []*fsm.Exclusion{
+		{AgentId: "s1", Drops: 1, NotBeforeMs: 3000}, {AgentId: "s2", Drops: 1, NotBeforeMs: 2000},
+		{AgentId: "s3", Drops: 1, NotBeforeMs: 4000},
+	}}
+	plan := classifyOffers(a, fineSettings(t, Context{SparkHome: "/p"}), free(4, 4, 4), time.UnixMilli(1000), neverLost)
+	assert.Equal(t, "the retry", plan.retryMs, 2000)
+}
+
+func TestOffersAreCalledTooSmallOnlyIfTheyAre(t *testing.T) {
+	set := fineSettings(t, Context{SparkHome: "/p"})
+	plan := classifyOffers(new(fsm.App), set, free(1), time.Now(), neverLost)
+	assert.ErrorContains(t, plan.checkRoom(new(fsm.App), set), "too small")
+	plan = classifyOffers(&fsm.App{Stopped: true}, set, free(4), time.Now(), neverLost)
+	assert.Equal(t, "the offer to a stopped application", outcome(Plan{Declines: plan.declines}), "o1 application is stopping")
+	assert.NoError(t, plan.checkRoom(new(fsm.App), set))
+}
+
+func TestANewExecutorLeavesClaimedMemoryAlone(t *testing.T) {
+	set := fineSettings(t, Context{SparkHome: "/p"})
+	for _, c := range []struct {
+		claimedMiB float64
+		executors  []*fsm.AgentExecutor
+		usable     int
+	}{{2 * execMem, nil, 1}, {2*execMem + 1, nil, 0}, {3 * execMem, []*fsm.AgentExecutor{{AgentId: "s1"}}, 1}} {
+		plan := classifyOffers(&fsm.App{AgentExecutors: c.executors}, set, free(4), time.Now(), neverLost)
+		plan.applyLimits(set, planLimits{allowed: planner.Allowance{
+			ClaimedOn: func(string, room.Size) (room.Size, *planner.Claim) {
+				return room.Of(0, c.claimedMiB, 0), &planner.Claim{}
+			},
+		}})
+		assert.Equal(t, fmt.Sprint("usable agents under a claim of ", c.claimedMiB), len(plan.usable), c.usable)
+	}
+}
+
+func TestAProgramSeesFractionsOfCoresUnlessItsTasksNeedSeveral(t *testing.T) {
+	for cpus, want := range map[string]int{"1": 1, "2": 0} {
+		set := fineSettings(t, Context{SparkHome: "/p"}, "spark.task.cpus", cpus)
+		set.allowFractionalOffers()
+		plan := classifyOffers(new(fsm.App), set, free(1.5), time.Now(), neverLost)
+		assert.Equal(t, "usable agents with spark.task.cpus="+cpus, len(plan.usable), want)
+	}
 }

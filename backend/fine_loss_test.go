@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -35,6 +36,21 @@ func TestAWorkingExecutorIsNotGivenUp(t *testing.T) {
 			s.run(2, "1")
 			s.status(2, "1", mesos.TASK_RUNNING)
 			s.status(1, "1", mesos.TASK_DROPPED)
+		},
+		"a shutdown that Mesos did not receive": func(s *fineSuite) {
+			s.mesos.React(func(c fake.Call) error {
+				if c.Name == "SHUTDOWN" {
+					return mesosutil.ErrMasterGone
+				}
+				return nil
+			})
+			s.ShutDown("s1")
+		},
+		"the maintenance of an agent without an executor": func(s *fineSuite) {
+			s.mesos.Stream <- scheduler.EventInverseOffers{Offers: []mesos.InverseOffer{{
+				AgentID:        &mesos.AgentID{Value: "s2"},
+				Unavailability: mesos.Unavailability{Start: mesos.TimeInfo{Nanoseconds: time.Now().UnixNano()}},
+			}}}
 		},
 		"a late status from its predecessor": func(s *fineSuite) {
 			s.executorExits()
@@ -105,4 +121,26 @@ func TestNoTaskStartsWhereItMayNotRun(t *testing.T) {
 			assert.Equal(s.t, "how often the task was lost", len(s.tasks.ends()[2]), 0)
 		})
 	}
+}
+
+func TestAnInvalidTaskEndsAnExecutorOnWhichNoneHasStarted(t *testing.T) {
+	withTask(t, "another is being launched", func(s *fineSuite) {
+		s.run(2, "1")
+		s.status(2, "1", mesos.TASK_ERROR, because(mesos.REASON_TASK_INVALID))
+		pass(time.Minute)
+		assert.Equal(s.t, "executors", len(s.Fine.Status().AgentExecutors), 0)
+	})
+}
+
+func TestAnExecutorThatIsKilledDuringItsLossDoesNotBlockItsAgent(t *testing.T) {
+	withTask(t, "by an operator", func(s *fineSuite) {
+		s.executorExits()
+		pass(time.Second)
+		_, err := s.propose(s.t.Context(), fsm.NumberEndAgentExecutor, &fsmpb.EndAgentExecutor{AppId: "app", AgentId: "s1", First: 1})
+		s.do(err)
+		pass(time.Second)
+		s.run(2, "1")
+		pass(time.Minute)
+		assert.Equal(s.t, "live tasks", s.Fine.Status().Live, 1)
+	})
 }

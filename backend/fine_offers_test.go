@@ -176,3 +176,24 @@ func TestOffersRevealWhichExecutorsAreRunning(t *testing.T) {
 	s.called("SHUTDOWN", 1)
 	assert.Equal(t, "held back", s.Status().HeldBack[ReasonUnknown], 1)
 }
+
+func TestAnExecutorThatCannotBeDescribedIsAProblem(t *testing.T) {
+	for want, err := range map[string]error{"no ExecutorInfo": nil, "no image": errors.New("no image")} {
+		s := newFineSuite(t, func(c *Config) {
+			c.Executor = func(AgentExecutorSpec) (*mesos.ExecutorInfo, error) { return nil, err }
+		})
+		s.offer(offerOf("1", execMem, 4))
+		assert.Equal(t, "refusal", s.refused("o1"), 2*time.Minute)
+		assert.ErrorContains(t, s.Status().Problem, want)
+	}
+}
+
+func TestAnExecutorKeepsTheTypeThatItsBuilderGaveIt(t *testing.T) {
+	s := newFineSuite(t, func(c *Config) {
+		c.Context.TaskUser = "ann"
+		c.Executor = func(AgentExecutorSpec) (*mesos.ExecutorInfo, error) {
+			return &mesos.ExecutorInfo{Type: mesos.ExecutorInfo_DEFAULT}, nil
+		}
+	})
+	assert.Equal(t, "type", s.run(1, "1").Executor.Type, mesos.ExecutorInfo_DEFAULT)
+}

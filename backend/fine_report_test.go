@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -159,5 +160,41 @@ func TestEveryTaskEndsWhenMesosRemovesTheFramework(t *testing.T) {
 				s.t.Errorf("adoptions = %+v, want a second one with the live task", got)
 			}
 		})
+	})
+}
+
+func TestAKilledTaskIsReportedAsKilledEvenIfItFinishes(t *testing.T) {
+	withTask(t, "beside ended and unknown tasks", func(s *fineSuite) {
+		s.run(2, "1")
+		s.status(2, "1", mesos.TASK_FINISHED)
+		pass(time.Second)
+		entries := s.cfg.Log.(*fake.Log).Entries()
+		s.do(s.KillTasks(s.t.Context(), 2, 9))
+		assert.Equal(s.t, "entries after a kill of nothing", s.cfg.Log.(*fake.Log).Entries(), entries)
+		s.do(s.KillTasks(s.t.Context(), 9, 1, 2))
+		s.status(1, "1", mesos.TASK_KILLED, reconciled)
+		pass(time.Second)
+		s.status(1, "1", mesos.TASK_FINISHED)
+		s.wantUpdates("[2:FINISHED() 1:KILLED()]")
+	})
+}
+
+func TestATaskThatOnlyTheSchedulerKnowsEndsWithTheFramework(t *testing.T) {
+	withTask(t, "removed", func(s *fineSuite) {
+		s.Running([]int64{0})
+		s.mesos.End <- scheduler.ErrFrameworkRemoved
+		s.wantUpdates("[0:LOST() 1:LOST()]")
+	})
+}
+
+func TestATaskWhoseIntentIsRejectedIsLostAndAddsNoExecutor(t *testing.T) {
+	withTask(t, "the whole command", func(s *fineSuite) {
+		pass(time.Second)
+		s.cfg.Log.(*fake.Log).Garbled.Store(true)
+		s.give(TaskDescription{ID: 2, ExecutorID: "s2"})
+		s.offer(offerOf("2", execMem, 4))
+		s.wantUpdates("[2:LOST()]")
+		s.told("executors added", addedTo, "s1 hosts1 7")
+		assert.Equal(s.t, "the problem", s.Fine.Status().Problem, nil)
 	})
 }

@@ -12,6 +12,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
 // Each agent starts one executor, and a second leader takes over both and their tasks. A real master also compares how
@@ -68,4 +73,35 @@ func outlive(t *testing.T, master string) {
 	assert.Equal(t, "the jobs that are done", done, n)
 	assert.Equal(t, "the tasks that were begun", len(begun), n)
 	assert.NoError(t, err)
+}
+
+// doubtfulMesos is a master that does not say who owns the framework.
+type doubtfulMesos struct{ *fake.Mesos }
+
+func (m doubtfulMesos) Run(ctx context.Context) error {
+	busy := func(context.Context, string, string, []byte, any) error { return frameworklist.ErrUnanswered }
+	if _, err := frameworklist.HookOf(ctx)(ctx, frameworklist.Master{Call: busy}); err != nil {
+		return err
+	}
+	m.Subscribe()
+	return m.Mesos.Run(ctx)
+}
+
+func TestALeaderThatMayNotBeTheOwnerLeavesUnknownExecutorsAlone(t *testing.T) {
+	withTask(t, "after a failover", func(s *fineSuite) {
+		s.restarted(func() {
+			s.cfg.Log.(*fake.Log).Cluster = "self"
+			s.cfg.Log.(*fake.Log).Clocked.Store(true)
+			s.cfg.NewMesos = func(f scheduler.Framework, gate func(context.Context) error) (Mesos, error) {
+				s.mesos = fake.NewMesos(f, gate)
+				return doubtfulMesos{s.mesos}, nil
+			}
+		})
+		o := offerOf("2", execMem, 4)
+		o.ExecutorIDs = []mesos.ExecutorID{{Value: "s2"}}
+		s.offer(o)
+		s.refused("o2")
+		assert.Equal(s.t, "held back", s.Status().HeldBack[ReasonUnknown], 1)
+		assert.Equal(s.t, "SHUTDOWNs", len(s.mesos.Calls("SHUTDOWN")), 0)
+	})
 }

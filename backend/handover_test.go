@@ -2,8 +2,11 @@ package backend
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -43,4 +46,11 @@ func TestANodeThatCannotReachMesosDeclinesToLead(t *testing.T) {
 	if log.duty.Able(t.Context()) == nil {
 		t.Error("the check of whether the node is able to lead: got no error, want one")
 	}
+}
+
+func TestNodesCompareNeitherSecretsNorTheirOwnAddresses(t *testing.T) {
+	app := &application{cfg: Config{Context: Context{Conf: props(pairs(
+		"spark.master=m spark.mesos.principal.file=p spark.mesos.secret=s spark.mesos.secret.file=f spark.cores.max=1")...)}}}
+	assert.Elements(t, "the shared settings", slices.Sorted(maps.Keys(app.sharedSettings())),
+		[]string{"Context.User", "spark.cores.max", "spark.mesos.principal"})
 }

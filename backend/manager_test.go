@@ -141,3 +141,18 @@ func TestLaterApplicationsOfAProcessGetFrameworkIDsOfTheirOwn(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
+
+func TestAManagerUsesItsHooksAndEncryptsInCoarseGrainedMode(t *testing.T) {
+	tasks := new(fakeTasks)
+	m := &MesosManager{
+		Config:           new(suite).config(nil, nil),
+		NewAppID:         func(sc Context) string { return sc.User + "-1" },
+		NewTaskScheduler: func(Context) (TaskScheduler, error) { return tasks, nil },
+	}
+	sc := Context{AppName: "a", User: "u", SparkHome: "/s", Conf: props("spark.io.encryption.enabled", "true")}
+	ts := assert.Must(m.CreateTaskScheduler(sc, ""))
+	assert.Equal(t, "the scheduler is the hook's", ts == tasks, true)
+	b, err := m.CreateSchedulerBackend(sc, "mesos://127.0.0.1:5050", ts)
+	assert.NoError(t, err)
+	assert.Equal(t, "the ID in the log", b.(*Coarse).cfg.AppID, "u-1")
+}

@@ -59,3 +59,14 @@ func TestAnOldMemberOnlyRefusesAnExplicitCheckpoint(t *testing.T) {
 		t.Errorf("Start = %v, registered = %t; want ErrOldMember and no registration", err, app.isRegistered())
 	}
 }
+
+func TestARegisteredApplicationStartsBesideAMemberThatCannotCheckpoint(t *testing.T) {
+	s := newSuite(t)
+	s.Close()
+	s.cfg.Log.(*fake.Log).Version.Store(commandset.AgentRestartsSince - 1)
+	next := suiteWith(t, func(c *Config) {
+		c.State, c.Log = s.cfg.State, s.cfg.Log
+		c.RequestWait = time.Millisecond
+	}, checkpointKey, "true")
+	assert.Equal(t, "the framework", next.ApplicationID(), s.ApplicationID())
+}

@@ -7,6 +7,10 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestARestoreOfAProgramLeavesNoTaskBehind(t *testing.T) {
@@ -17,6 +21,17 @@ func TestARestoreOfAProgramLeavesNoTaskBehind(t *testing.T) {
 				s.t.Errorf("an archive with %s framework: got %v, want ErrWrongCluster", name, err)
 			}
 		}
+	})
+	withTask(t, "another framework may replace one without tasks", func(s *fineSuite) {
+		s.status(1, "1", mesos.TASK_FINISHED)
+		pass(time.Second)
+		_, err := (&embeddedState[int]{state: s.state}).PrepareRestore(snapshotOf(newFineSuite(s.t, nil).state.View()), time.Now())
+		assert.NoError(s.t, err)
+	})
+	withTask(t, "the archive may lack a framework that has ended", func(s *fineSuite) {
+		s.do(s.Stop(s.t.Context()))
+		_, err := (&embeddedState[int]{state: s.state}).PrepareRestore(nil, time.Now())
+		assert.NoError(s.t, err)
 	})
 	withTask(t, "its ID is not used again", func(s *fineSuite) {
 		firstID := func() int64 {

@@ -3,13 +3,16 @@ package backend
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -98,4 +101,38 @@ func TestARecoveredProgramSkipsTheNumbersThatItMayHaveMissed(t *testing.T) {
 			t.Errorf("the next number is %d, want it beyond what a day can use", a.NextNumber)
 		}
 	})
+}
+
+func TestAProgramMustLeaveTheLogToReplicate(t *testing.T) {
+	state := fsm.New()
+	for _, cfg := range []Config{{State: state}, {Log: new(fake.Log)}, {Feed: state.Feed()}, {LogTime: time.Now}} {
+		assert.ErrorContains(t, checkShared(raftstore.Config{}, cfg), "opens the log itself")
+	}
+	assert.ErrorContains(t, checkShared(raftstore.Config{Embedded: newEmbeddedState(asCommand, nil)}, Config{}), "Embedded")
+	assert.NoError(t, checkShared(raftstore.Config{MaxCommandBytes: 2 * framework.MaxBatchBytes}, Config{}))
+	assert.ErrorContains(t, Program[int, TaskEvent, int]{OnTask: asCommand}.check(), "Program.Apply")
+}
+
+func TestAProgramSeesWholeCoresFirstAndMustUseValidKeys(t *testing.T) {
+	s := newFineSuite(t, nil)
+	longest := strings.Repeat("k", MaxTaskKey)
+	var shown []string
+	p := &programScheduler[int]{
+		fine: s.Fine,
+		waitForState: func(_ context.Context, use func(*int) bool) error {
+			use(nil)
+			return nil
+		},
+		schedule: func(_ *int, offers []WorkerOffer) []TaskDescription {
+			for _, o := range offers {
+				shown = append(shown, o.Host)
+			}
+			return []TaskDescription{{Key: longest + "k"}, {Key: "\xff"}, {Key: longest}}
+		},
+	}
+	tasks := p.ResourceOffers(t.Context(), []WorkerOffer{{Host: "half"}, {Host: "one", Cores: 1}, {Host: "two", Cores: 2}})
+	assert.Elements(t, "the order of the offers", shown, []string{"one", "two", "half"})
+	assert.Equal(t, "accepted tasks", len(tasks), 1)
+	assert.Equal(t, "the accepted key", tasks[0].Key, longest)
+	assert.ErrorContains(t, noneChosenError([]WorkerOffer{{CPUs: 0.5}, {CPUs: 0.25}}), "the largest leaves 0.5 CPUs")
 }
