@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"testing"
 	"testing/synctest"
@@ -13,7 +14,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
 // logOfSelf is the log of the cluster "self".
@@ -118,4 +122,49 @@ func TestAProcessStaysAwayOnlyFromTheFrameworkThatItHasYielded(t *testing.T) {
 			t.Errorf("%s: Yielded = %v, want %v", id, err, want)
 		}
 	}
+}
+
+func TestADisplacedClusterWaitsForAnAnswerAndACopyDoesSoFirst(t *testing.T) {
+	for _, c := range []struct {
+		owner     fsm.Ownership
+		displaced int32
+		want      bool
+	}{
+		{fsm.Ownership{}, 1, false}, {fsm.Ownership{}, 2, true}, {fsm.Ownership{Confirmed: true}, 2, false},
+		{fsm.Ownership{Pending: true}, 0, false}, {fsm.Ownership{Pending: true}, 1, true},
+	} {
+		check := ownerCheck{cfg: &Config{Record: idleRecord{fw: fsm.Framework{Owner: c.owner}}}}
+		check.displaced.Store(c.displaced)
+		assert.Equal(t, fmt.Sprintf("%+v waits", c), check.needsAnswer(contender{commandSet: fsm.CommandVersion}), c.want)
+	}
+}
+
+func TestAClusterThatGaveUpOnAnAnswerWaitsAgainLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var check ownerCheck
+		check.gaveUp.Store(new(time.Now()))
+		assert.Equal(t, "it has just given up", check.hasJustGivenUp(), true)
+		time.Sleep(restoredAnswerTimeout)
+		assert.Equal(t, "it has just given up after the timeout", check.hasJustGivenUp(), false)
+	})
+}
+
+func TestADeferredAcknowledgmentSparesTheEndOfAnotherClustersTask(t *testing.T) {
+	s := &Session{unconfirmed: true, launched: map[string]bool{"own": true}, acks: newAckSender(t.Context(), nil, nil)}
+	s.acks.workers = maxConcurrentAcks // so that the acknowledgments stay in the queue
+	for _, task := range []string{"own", "other"} {
+		s.AcknowledgeLater(&mesos.TaskStatus{TaskID: mesos.TaskID{Value: task}, State: new(mesos.TASK_FINISHED)})()
+	}
+	assert.Elements(t, "the acknowledgments", s.acks.queue, []ack{{task: "own"}})
+}
+
+func TestAFrameworkIsNotTornDownAgainWhileItsOwnerIsInDoubt(t *testing.T) {
+	guard := func(reply string) error {
+		_, err := frameworklist.HookOf(withOwnerGuard(t.Context(), logOfSelf{}, "fw"))(t.Context(), replying("{}", reply))
+		return err
+	}
+	assert.NoError(t, guard(connectedAs("self")))
+	labels := append(ownerLabels("self", 0), frameworklist.Label{Key: unconfirmedLabel, Value: "false"})
+	reply := assert.Must(json.Marshal(map[string][]frameworklist.Framework{"frameworks": {{ID: "fw", Labels: labels}}}))
+	assert.ErrorContains(t, guard(string(reply)), "without knowing the framework's owner")
 }

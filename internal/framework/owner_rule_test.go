@@ -14,6 +14,9 @@ func TestWhoMayTakeAFramework(t *testing.T) {
 	connected := func(cluster string, n uint64) incumbent {
 		return incumbent{cluster: cluster, generation: n, connected: true}
 	}
+	copyAt := func(n uint64) incumbent {
+		return incumbent{cluster: "other", generation: n, connected: true, mayBeCopy: true}
+	}
 	gone := func(cluster string, n uint64) incumbent { return incumbent{cluster: cluster, generation: n} }
 	for name, tc := range map[string]struct {
 		own      fsm.Ownership
@@ -29,6 +32,8 @@ func TestWhoMayTakeAFramework(t *testing.T) {
 		"a later generation that is down":        {own: settled, found: gone("other", 3), want: yields},
 		"an earlier generation that is up":       {own: settled, found: connected("other", 1), want: yields},
 		"an earlier generation that is down":     {own: settled, found: gone("other", 1), want: 2, replaces: "old"},
+		"a possible copy has drawn level":        {own: settled, found: copyAt(2), want: 2, replaces: "old"},
+		"a possible copy is ahead":               {own: settled, found: copyAt(3), want: yields},
 		"the same generation is down":            {own: settled, found: gone("other", 2), want: 2, replaces: "old"},
 		"the replaced cluster has slipped in":    {own: settled, found: connected("old", 1), want: 2, replaces: "old"},
 		"the replaced cluster has drawn level":   {own: settled, found: connected("old", 2), want: yields},

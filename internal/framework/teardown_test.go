@@ -3,12 +3,16 @@ package framework_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -93,4 +97,38 @@ func TestAForcedEndTearsDownOnlyIfMesosRespondsInTime(t *testing.T) {
 			r.want("teardown", r.seconds("TEARDOWN", ""), want)
 		})
 	}
+}
+
+func TestARepeatedTeardownSucceedsOnlyIfTheFrameworkIsGone(t *testing.T) {
+	for ended, want := range map[error]error{scheduler.ErrFrameworkRemoved: nil, framework.ErrOtherOwner: nil, errGone: errGone} {
+		m := fake.NewMesos(scheduler.Framework{ID: "fw"}, nil)
+		m.End <- ended
+		assert.ErrorIs(t, "the result after "+ended.Error(), framework.TearDown(t.Context(), new(fake.Log), m, "fw"), want)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		m := fake.NewMesos(scheduler.Framework{ID: "fw"}, nil)
+		m.React(func(fake.Call) error { return errGone })
+		m.Subscribe()
+		assert.ErrorIs(t, "the result of a failed call", framework.TearDown(t.Context(), new(fake.Log), m, "fw"), errGone)
+	})
+}
+
+func TestAnExecutorMayStillRunUnlessMesosKnowsItsEnd(t *testing.T) {
+	for state, want := range map[fsm.TaskState]bool{
+		fsm.TaskLost: true, fsm.TaskUnknown: true, fsm.TaskUnreachable: true, fsm.TaskKilled: false,
+	} {
+		e := &fsm.Executor{Last: &fsm.Status{State: int32(state)}}
+		assert.Equal(t, fmt.Sprint("it may run after ", state), framework.MayStillRun(e), want)
+		e.Dropped = true
+		assert.Equal(t, fmt.Sprint("one that never started may run after ", state), framework.MayStillRun(e), false)
+	}
+}
+
+func TestARefusedFrameworkThatCannotTellWhatRunsDoesNotEnd(t *testing.T) {
+	run(t, stoppable, func(r *rig) {
+		(<-r.sessions).End <- scheduler.ErrRefused
+		r.write(fsm.NumberStopApp, &fsmpb.StopApp{AppId: app})
+		pass(time.Second)
+		assert.Equal(t, "it has ended", r.app().Over(), false)
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fill"
 )
@@ -124,4 +125,10 @@ func TestEveryFieldOfAStatusIsRecorded(t *testing.T) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	}
+}
+
+func TestABatchHasItsFirstItemHoweverLarge(t *testing.T) {
+	size := func(st *fsm.Status) int { return len(st.Uuid) }
+	large := &fsm.Status{Uuid: make([]byte, framework.MaxBatchBytes+1)}
+	assert.Equal(t, "the length", framework.BatchLen([]*fsm.Status{large, {}}, 10, size), 1)
 }
