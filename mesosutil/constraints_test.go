@@ -168,3 +168,12 @@ func FuzzParseConstraints(f *testing.F) {
 		}
 	})
 }
+
+func TestAnAttributeWithoutItsValueMatchesNothing(t *testing.T) {
+	constraints := assert.Must(ParseConstraints("a:1"))
+	for _, kind := range []mesos.Value_Type{mesos.SCALAR, mesos.RANGES, mesos.SET, mesos.TEXT} {
+		a := mesos.Attribute{Name: "a", Type: kind}
+		assert.Equal(t, "a match of "+kind.String(), constraints.Match([]mesos.Attribute{a}), false)
+		assert.Equal(t, "the text of "+kind.String(), AttributeText(&a), "")
+	}
+}

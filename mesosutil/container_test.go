@@ -151,3 +151,10 @@ func TestPackageNamesAreDerivedFromTheURI(t *testing.T) {
 		}
 	}
 }
+
+func TestAVolumeWithASourceGetsNoHostPath(t *testing.T) {
+	for _, v := range []mesos.Volume{{Image: new(mesos.Image)}, {Source: new(mesos.Volume_Source)}} {
+		info := Container{Image: "i", Containerizer: "mesos", Volumes: []mesos.Volume{v}}.Info()
+		assert.Equal(t, "the host path", info.Volumes[0].HostPath, nil)
+	}
+}

@@ -95,3 +95,12 @@ func TestCredentialsNeverPrintTheSecret(t *testing.T) {
 		t.Fatalf("the principal is not in %s", out.String())
 	}
 }
+
+func TestAnEmptyPrincipalIsRefusedButAnEmptyFileVariableIsIgnored(t *testing.T) {
+	_, err := NewCredentials("", "")
+	assert.ErrorContains(t, err, "the principal is empty")
+	empty := func(string) (string, bool) { return "", true }
+	c, err := CredentialsFrom(empty, empty)
+	assert.NoError(t, err)
+	assert.Equal(t, "the credentials", c, nil)
+}

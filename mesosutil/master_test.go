@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestParseMasterAcceptsHostsAndZooKeeperURLs(t *testing.T) {
@@ -112,4 +114,11 @@ func FuzzParseMaster(f *testing.F) {
 			t.Fatalf("%q prints as %q, which reads as another master (-want +got):\n%s", in, m, diff)
 		}
 	})
+}
+
+func TestAMasterWithAStrangeHostOrWithoutAUserIsRefused(t *testing.T) {
+	for _, master := range []string{"zk://:secret@h/mesos", "hö:5050", "a|b:5050", "a{b:5050"} {
+		_, err := ParseMaster(master)
+		assert.ErrorIs(t, master, err, ErrMasterURL)
+	}
 }

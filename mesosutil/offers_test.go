@@ -5,6 +5,8 @@ import (
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestAnAgentLeavesAnHourBeforeItsMaintenance(t *testing.T) {
@@ -26,4 +28,9 @@ func TestAnAgentLeavesAnHourBeforeItsMaintenance(t *testing.T) {
 	if InMaintenance(nil, begin) {
 		t.Error("without a schedule")
 	}
+}
+
+func TestEachRefusalCanBeSetOnItsOwn(t *testing.T) {
+	assert.Equal(t, "the refusals", NewRefuseDurations(new(time.Second), new(time.Hour), nil),
+		RefuseDurations{Offer: time.Second, UnmetConstraints: time.Hour, ReachedMaxCores: time.Second})
 }

@@ -1,6 +1,7 @@
 package mesosutil
 
 import (
+	"fmt"
 	"math"
 	"testing"
 
@@ -200,4 +201,22 @@ func TestMemoryOverheadIsExplicitOrDerivedFromTheHeap(t *testing.T) {
 			t.Errorf("%d %v %v: got %d, want %d", tc.heap, tc.explicit, tc.factor, got, tc.want)
 		}
 	}
+}
+
+func TestOnlyWholeDisksAreIndivisible(t *testing.T) {
+	for source, want := range map[*mesos.Resource_DiskInfo_Source]bool{
+		nil: true, {Type: mesos.Resource_DiskInfo_Source_PATH}: true,
+		{Type: mesos.Resource_DiskInfo_Source_MOUNT}: false, {Type: mesos.Resource_DiskInfo_Source_BLOCK}: false,
+	} {
+		disk := NewScalarResource("disk", 10, "", nil)
+		disk.Disk = &mesos.Resource_DiskInfo{Source: source}
+		_, used := PartitionResources([]mesos.Resource{disk}, "disk", 4, ReservedFirst)
+		assert.Equal(t, fmt.Sprint("a part of ", source, " is taken"), ScalarSum(used, "disk") == 4, want)
+	}
+}
+
+func TestAnEmptyRoleIsTheDefaultOne(t *testing.T) {
+	r := mesos.Resource{Role: new(""), Reservations: []mesos.Resource_ReservationInfo{{}}}
+	assert.Equal(t, "the role", ResourceRole(&r), "*")
+	assert.Equal(t, "the ranges of a resource without any", len(RangeValues([]mesos.Resource{{Name: "ports"}}, "ports")), 0)
 }

@@ -349,3 +349,13 @@ func FuzzListSettings(f *testing.F) {
 		}
 	})
 }
+
+func TestAPathWithAColonIsNoURIAndATarballIsCached(t *testing.T) {
+	for _, dir := range []string{"/x:y/", "1a:/", "a_b:/", "a~:/"} {
+		assert.Equal(t, "the file in "+dir, URIFileName(dir+"f?g"), "f?g")
+	}
+	uris := FetchURIs([]string{"http://h/a.tar.gz", "http://h/a.gz", "http://h/a\\b\x7f"}, true)
+	assert.Equal(t, "a tarball is cached", uris[0].GetCache(), true)
+	assert.Equal(t, "a gzipped file is cached", uris[1].GetCache(), false)
+	assert.Equal(t, "what the fetcher refuses", uris[2].Value, "http://h/a%5Cb%7F")
+}

@@ -473,3 +473,69 @@ func TestExecutorConfigIsReadFromTheEnvironment(t *testing.T) {
 		}
 	}
 }
+
+func TestEachInvalidSettingIsRefused(t *testing.T) {
+	for name, change := range map[string]func(*Config){
+		"ExecutorID":             func(c *Config) { c.ExecutorID = "" },
+		"AgentEndpoint":          func(c *Config) { c.AgentEndpoint = "http://h:1" },
+		"AgentProcess":           func(c *Config) { c.AgentProcess = "a/b" },
+		"RecoveryTimeout":        func(c *Config) { c.RecoveryTimeout = -1 },
+		"MaxUnacknowledged":      func(c *Config) { c.MaxUnacknowledged = -1 },
+		"MaxUnacknowledgedBytes": func(c *Config) { c.MaxUnacknowledgedBytes = -1 },
+		"MaxRecordBytes":         func(c *Config) { c.MaxRecordBytes = -1 },
+	} {
+		cfg := Config{FrameworkID: "fw", ExecutorID: "e", AgentEndpoint: "h:1"}
+		change(&cfg)
+		_, err := New(cfg)
+		assert.ErrorIs(t, name, err, ErrConfig)
+	}
+}
+
+func TestTheOutboxLimitsBytesAndFreesThemOnce(t *testing.T) {
+	o := newOutbox(10, 100)
+	add := func(id string, size int) error { return o.add(canceledCtx, mesos.TaskStatus{UUID: []byte(id)}, size) }
+	assert.NoError(t, add("a", 60))
+	assert.NoError(t, add("b", 40))
+	assert.ErrorIs(t, "one byte more", add("c", 1), context.Canceled)
+	o.acknowledge([]byte("b"))
+	o.acknowledge([]byte("b"))
+	assert.ErrorIs(t, "more than was freed", add("c", 41), context.Canceled)
+	assert.NoError(t, add("c", 40))
+}
+
+func TestTaskGroupsFailAndEmptyEventsAreIgnored(t *testing.T) {
+	a := startAgent(t)
+	startExecutor(t, a, nil)
+	s := receive(t, a.streams, "subscription")
+	for _, kind := range []executor.Event_Type{
+		executor.Event_SUBSCRIBED, executor.Event_ACKNOWLEDGED, executor.Event_LAUNCH, executor.Event_KILL, executor.Event_MESSAGE,
+		executor.Event_ERROR,
+	} {
+		s.events <- &executor.Event{Type: kind}
+	}
+	s.events <- &executor.Event{Type: executor.Event_LAUNCH_GROUP, LaunchGroup: &executor.Event_LaunchGroup{
+		TaskGroup: mesos.TaskGroupInfo{Tasks: []mesos.TaskInfo{{TaskID: mesos.TaskID{Value: "a"}}, {TaskID: mesos.TaskID{Value: "b"}}}},
+	}}
+	wait.Until(t, "two updates", func() bool { return len(a.taken()) == 2 })
+	assert.Elements(t, "the updates", a.taken(), []string{"a TASK_ERROR", "b TASK_ERROR"})
+}
+
+func TestAnExecutorThatTheAgentDoesNotCountAsSubscribedSubscribesAgain(t *testing.T) {
+	a := startAgent(t)
+	a.onCall = func(c *executor.Call) (int, string) {
+		if c.Type == executor.Call_UPDATE {
+			return http.StatusForbidden, "Executor is not subscribed"
+		}
+		return 0, ""
+	}
+	d, _ := startExecutor(t, a, nil)
+	receive(t, a.streams, "subscription")
+	st := statusOf("a", mesos.TASK_RUNNING)
+	st.Timestamp = new(42.0)
+	assert.NoError(t, d.Update(t.Context(), st))
+	updates := receive(t, a.streams, "second subscription").call.Subscribe.UnacknowledgedUpdates
+	assert.Equal(t, "unacknowledged updates", len(updates), 1)
+	assert.Equal(t, "the executor's own timestamp", updates[0].Status.GetTimestamp(), 42)
+	denial := classifyResponse(http.StatusForbidden, "Authenticated principal 'e' lacks a claim")
+	assert.ErrorIs(t, "a denial", denial, mesosutil.ErrUnauthorized)
+}

@@ -179,3 +179,20 @@ func TestExecutorsFollowTheVariablesOfLibprocess(t *testing.T) {
 		}
 	}
 }
+
+func TestTLSVariablesAreCheckedAndEitherNameTurnsAnOptionOn(t *testing.T) {
+	read := func(variables map[string]string) (c Config, err error) {
+		variables["ENABLED"] = "1"
+		err = c.readTLS(func(name string) string { return variables[strings.TrimPrefix(name, sslPrefix)] })
+		return c, err
+	}
+	c, err := read(map[string]string{"VERIFY_CERT": "1", "VERIFY_SERVER_CERT": "0", "HOSTNAME_VALIDATION_SCHEME": "legacy"})
+	assert.NoError(t, err)
+	assert.Equal(t, "the agent is unverified", c.unverified, false)
+	dir := t.TempDir()
+	assert.NoError(t, os.WriteFile(filepath.Join(dir, "notes"), []byte("no certificate"), 0o600))
+	_, err = read(map[string]string{"KEY_FILE": filepath.Join(dir, "missing")})
+	assert.ErrorContains(t, err, "KEY_FILE")
+	_, err = read(map[string]string{"VERIFY_CERT": "1", "CA_DIR": dir})
+	assert.ErrorContains(t, err, "there is no certificate")
+}

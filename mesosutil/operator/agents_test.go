@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -124,4 +126,26 @@ func TestAgentsExplainsRefusedAndPartialResponses(t *testing.T) {
 			t.Errorf("%s: got %d agents and error %v, want %d and %q", name, len(agents), err, tc.agents, tc.says)
 		}
 	}
+}
+
+func TestWhatHiddenRolesUseIsNotShownAsFree(t *testing.T) {
+	a := agentJSON{TotalSums: map[string]any{"cpus": 8.0}, UsedSums: map[string]any{"cpus": 6.0, "gpus": 1.0}}
+	visible := []Resource{{"gpus", "*", 2, 0}, {"cpus", "*", 4, 1}, {"cpus", "eng", 4, 0}}
+	a.addHiddenUse(visible)
+	assert.Elements(t, "the resources", visible, []Resource{{"gpus", "*", 2, 0}, {"cpus", "*", 4, 4}, {"cpus", "eng", 4, 2}})
+}
+
+func TestARefinedReservationBelongsToItsInnermostRole(t *testing.T) {
+	var resources []resourceJSON
+	assert.NoError(t, json.Unmarshal([]byte(`[
+		{"name": "cpus", "scalar": {"value": 1}, "reservations": [{"role": "eng"}]},
+		{"name": "cpus", "scalar": {"value": 2}, "reservations": [{"role": "eng"}, {"role": "eng/a"}]}]`), &resources))
+	var a Agent
+	a.addScalars(resources, func(r *Resource) *float64 { return &r.Total })
+	assert.Elements(t, "all resources", a.Resources, []Resource{{"cpus", "eng", 1, 0}, {"cpus", "eng/a", 2, 0}})
+	assert.Elements(t, "the refined ones", a.Refined, []Resource{{"cpus", "eng/a", 2, 0}})
+	for role, want := range map[string]bool{"eng": true, "eng/a": true, "english": false} {
+		assert.Equal(t, "eng covers "+role, (&Role{Name: "eng"}).Covers(role), want)
+	}
+	assert.Equal(t, "a missing time is zero", nanoseconds{}.time().IsZero(), true)
 }

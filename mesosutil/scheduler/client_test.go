@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -407,5 +408,40 @@ func TestRunOutlastsTheCallsInFlight(t *testing.T) {
 	})
 	if err := d.Revive(bg); !stopped {
 		t.Fatalf("the call has ended with %v, and logged no failure", err)
+	}
+}
+
+func TestARedirectMayLeaveHTTPSOnlyWithoutASecret(t *testing.T) {
+	for _, c := range []struct {
+		location  string
+		hasSecret bool
+		want      string // empty if it is refused
+	}{
+		{"https://b:1/x", true, "https://b:1"}, {"b:1", true, "https://b:1"}, {"10.0.0.1:1", true, "https://10.0.0.1:1"},
+		{"http://b:1", false, "http://b:1"}, {"http://b:1", true, ""}, {"ftp://b:1", false, ""}, {"http:///x", false, ""}, {"%", false, ""},
+	} {
+		got, err := (&masterClient{hasSecret: c.hasSecret}).redirect(&http.Response{
+			Header: http.Header{"Location": {c.location}}, Request: &http.Request{URL: &url.URL{Scheme: "https", Host: "a:1"}},
+		})
+		assert.Equal(t, "the redirect to "+c.location, strings.TrimSuffix(got, schedulerPath), c.want)
+		assert.Equal(t, "it is refused", err != nil, c.want == "")
+	}
+}
+
+func TestAFrameworkSubscribesWithItsPrincipalAndItsSingleRoleSuppressed(t *testing.T) {
+	for _, credentials := range []*mesosutil.Credentials{nil, assert.Must(mesosutil.NewCredentials("ann", "s"))} {
+		c, err := New(Config{
+			Master: "m:1", Suppressed: true, Credentials: credentials,
+			Framework: &mesos.FrameworkInfo{Name: "f", Principal: new("ann"), Role: new("eng")},
+		})
+		assert.NoError(t, err)
+		call := c.subscribeCall().Subscribe
+		assert.Equal(t, "the principal", call.FrameworkInfo.GetPrincipal(), "ann")
+		assert.Elements(t, "suppressed roles", call.SuppressedRoles, []string{"eng"})
+	}
+	for _, cfg := range []Config{{HeartbeatMisses: -1}, {BackoffMin: -1}} {
+		cfg.Master, cfg.Framework = "m:1", &mesos.FrameworkInfo{Name: "f"}
+		_, err := New(cfg)
+		assert.ErrorIs(t, "a negative setting", err, ErrConfig)
 	}
 }

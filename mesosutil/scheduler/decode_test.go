@@ -102,3 +102,10 @@ func TestOffersShareResourcesOnlyIfTheyAreReadOnly(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEventWithoutABodyIsIgnored(t *testing.T) {
+	for kind := range scheduler.Event_Type_name {
+		ev := &scheduler.Event{Type: scheduler.Event_Type(kind)}
+		assert.Equal(t, "the event for "+ev.Type.String(), eventOf(ev), nil)
+	}
+}

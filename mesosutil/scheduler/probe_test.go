@@ -6,6 +6,10 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestAMasterWithMesosDefaultCiphersIsReached(t *testing.T) {
@@ -18,4 +22,16 @@ func TestAMasterWithMesosDefaultCiphersIsReached(t *testing.T) {
 	if err := Reach(t.Context(), Config{Master: master.URL, TLS: &tls.Config{RootCAs: roots}}); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestMesosIsReachedIfAnyMasterResponds(t *testing.T) {
+	up := httptest.NewServer(http.NotFoundHandler())
+	defer up.Close()
+	down := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	defer down.Close()
+	reach := func(masters string) error {
+		return assert.Must(New(Config{Master: masters, Framework: &mesos.FrameworkInfo{Name: "f"}})).Reach(t.Context())
+	}
+	assert.ErrorContains(t, reach(down.URL), "no mesos master responds")
+	assert.NoError(t, reach(down.URL+","+up.Listener.Addr().String()))
 }
