@@ -155,5 +155,5 @@ func isHarmless(pattern *regexp.Regexp, name, value string) bool {
 	return harmlessValue.MatchString(value) ||
 		(shellVariable.MatchString(value) && isSecretName(pattern, value)) || // $DB_PASSWORD
 		(strings.Contains(strings.ToLower(name), "tokens") && numericValue.MatchString(value)) || // --max-tokens 512
-		(strings.HasSuffix(name, "PWD") && len(name) <= len("OLDPWD") && strings.HasPrefix(value, "/")) // a shell's working directory
+		((name == "PWD" || name == "OLDPWD") && strings.HasPrefix(value, "/")) // a shell's working directory
 }

@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestFiltersPassEveryUsualNameOfASecret(t *testing.T) {
@@ -39,4 +41,8 @@ func TestOrdinaryPropertiesAreNotMatchedAgainstThePattern(t *testing.T) {
 			t.Errorf("%s passes both filters", name)
 		}
 	}
+}
+
+func TestAShortNameThatEndsWithPWDIsNoWorkingDirectory(t *testing.T) {
+	assert.NotContains(t, Text(DefaultPattern, "DB_PWD=/hunter2"), "hunter2")
 }
