@@ -306,3 +306,39 @@ func TestAdmittingAHostAdmitsOnlyItsAgents(t *testing.T) {
 		}
 	})
 }
+
+func TestARunningExecutorDoesNotLiftTheExclusionOfItsAgent(t *testing.T) {
+	n := newNode(t)
+	app := n.app("app", 4)
+	first, second := n.executor(app, "a1"), n.executor(app, "a1")
+	dropped, late := n.executor(app, "a1"), n.executor(app, "a1")
+	n.execStatus(app, first, TaskFailed)
+	n.execStatus(app, second, TaskFailed)
+	n.execStatus(app, dropped, TaskDropped)
+	n.execStatus(app, late, TaskRunning)
+	a, _ := n.s.App(app)
+	assert.Equal(t, "excluded", a.Excluded("a1", "", n.logMs()) != nil, true)
+}
+
+func TestAnExecutorThatLeavesAsAskedCausesNoBackoff(t *testing.T) {
+	n := newNode(t)
+	app := n.app("app", 1)
+	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: app, Options: &fsmpb.AppOptions{MaxBackoffMs: 5000}})
+	task := n.executor(app, "a1")
+	n.execStatus(app, task, TaskRunning)
+	n.ok(NumberAnnounceMaintenance, &fsmpb.AnnounceMaintenance{AppId: app, Agents: []*fsmpb.Maintenance{{AgentId: "a1", StartMs: n.now}}})
+	n.execStatus(app, task, TaskFinished)
+	a, _ := n.s.App(app)
+	assert.Equal(t, "the end of the delay", a.NotBeforeMs("a1"), 0)
+}
+
+func TestLostContainersOfTasksDoNotCountAgainstTheirAgent(t *testing.T) {
+	const containerUpdateFailed = 22
+	n := subscribed(t)
+	app := n.tasksApp("app")
+	task := n.task(app, "a1", 0)
+	n.execStatus(app, task, TaskRunning)
+	n.execStatus(app, task, TaskGone, reason(containerUpdateFailed))
+	a, _ := n.s.App(app)
+	assert.Equal(t, "agents with failures", len(a.Exclusions), 0)
+}

@@ -320,3 +320,16 @@ func TestAFrameworkIDIsFreeOnlyWhenItsApplicationIsOver(t *testing.T) {
 	n.appEvent("a", FrameworkTearDown, "")
 	wantCode(t, n.hostIn("", "b", "fw-a"), CodeOK)
 }
+
+func TestTheOldestEndedApplicationMakesRoomForAHostedOne(t *testing.T) {
+	n := newNode(t)
+	for _, id := range []string{"b", "a", "c"} {
+		n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: id})
+		n.ok(NumberStopApp, &fsmpb.StopApp{AppId: id, Force: true})
+	}
+	n.s.records.apps = padded[string, *App]{n.s.records.apps, maxApps - 3}
+	n.ok(NumberHostApp, hostedApp("new"))
+	for id, want := range map[string]bool{"a": true, "b": false, "c": true, "new": true} {
+		assert.Equal(t, id+" is kept", wasFound(n.s.App(id)), want)
+	}
+}

@@ -281,3 +281,12 @@ func TestImportsOfCommandSet6HaveNoTimeLimits(t *testing.T) {
 	assert.Equal(t, "running.TimeLimits", running.TimeLimits, nil)
 	assert.Equal(t, "running.Current().StartedClockMs", running.Current().StartedClockMs, 0)
 }
+
+func TestAnImportedDriverIsNotRecordedAsLeftOut(t *testing.T) {
+	n := newNode(t)
+	c := importOf("queued", DriverQueued, 0)
+	n.ok(NumberImportDriver, c)
+	n.ok(NumberImportDrivers, leaveOut(c.FrameworkId, "queued"))
+	e, _ := n.s.records.imports.Get("queued")
+	assert.Equal(t, "left out", e.GetLeftOut(), false)
+}

@@ -414,3 +414,28 @@ func TestAReplacedDriverDoesNotNameAReplacementInAnotherPrivateQueue(t *testing.
 	next := n.ok(NumberSubmitDriver, c).DriverId
 	assert.Equal(t, "the reason within the queue", n.driver(private).Reason, "replaced by "+next)
 }
+
+func TestARunDoesNotSupersedeTheDriverOfAnotherUser(t *testing.T) {
+	n := subscribed(t)
+	first := n.launch(n.wantRun("a", 0, CodeOK))
+	n.status(first, TaskFailed)
+	again := n.launch(n.ok(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Repeats: first, User: "operator"}).DriverId)
+	c := namedRun("a", 1)
+	c.Supersede = true
+	wantCode(t, n.do(NumberSubmitDriver, c).Code, CodeAttached)
+	wantState(t, n.driver(again), DriverLaunching)
+}
+
+func TestANamedRunNeedsExactlyOneGeneration(t *testing.T) {
+	for _, generations := range [][]uint64{nil, {1, 2}} {
+		c := namedRun("a", 0)
+		c.NamedRun.Generations = generations
+		wantCode(t, subscribed(t).do(NumberSubmitDriver, c).Code, CodeMalformed)
+	}
+}
+
+func TestAJobThatLeavesAPrivateQueueGetsOtherReaders(t *testing.T) {
+	n := subscribed(t)
+	n.makePrivate("ann")
+	assert.Equal(t, "the readers differ", (&txn{State: n.s}).differInReaders(&JobOwner{Queue: "finance"}, &JobOwner{Queue: "open"}), true)
+}

@@ -506,3 +506,12 @@ func TestEveryFailedAttemptKeepsItsReason(t *testing.T) {
 		assert.Equal(t, "attempts with their reason", got, want)
 	}
 }
+
+func TestOnlyALiveTaskWithTheIDOfARejectedLaunchIsKilled(t *testing.T) {
+	for state, kill := range map[TaskState]bool{TaskRunning: true, TaskUnreachable: false} {
+		n := subscribed(t)
+		task := n.launch(n.submit(nil))
+		n.status(task, TaskError)
+		assert.Equal(t, fmt.Sprint("kill after ", state), n.status(task, state).Kill, kill)
+	}
+}

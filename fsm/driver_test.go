@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) wantCoreMs(id string, own, executors float64) {
@@ -54,4 +55,32 @@ func TestNoCostIsStoredBesideAnOldMember(t *testing.T) {
 	if spent := n.hostedAs("app").Spent; spent != nil {
 		t.Errorf("Spent = %v", spent)
 	}
+}
+
+func TestADriverIDHasNoCharacterThatMesosRejects(t *testing.T) {
+	for _, prefix := range []string{`a\b`, "a\x7f", "a/b", "a b"} {
+		wantCode(t, subscribed(t).do(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: prefix}).Code, CodeMalformed)
+	}
+}
+
+func TestAnAttemptWithoutAReportedEndCostsOnlyUntilItWasGivenUp(t *testing.T) {
+	for name, c := range map[string]struct {
+		attempts []*Attempt
+		seconds  int64
+	}{
+		"followed by another":         {[]*Attempt{{LaunchedMs: 1000}, {LaunchedMs: 3000, EndedMs: 4000}}, 3},
+		"the last one":                {[]*Attempt{{LaunchedMs: 1000}}, 8},
+		"launched at an unknown time": {[]*Attempt{{EndedMs: 2000}, {LaunchedMs: 3000, EndedMs: 4000}}, 1},
+	} {
+		d := &Driver{State: DriverLost, Cores: 1, ChangedMs: 9000, Attempts: c.attempts}
+		own, _ := New().View().Cost(d, 60_000)
+		assert.Equal(t, name, own.GetCoreMs(), float64(1000*c.seconds))
+	}
+}
+
+func TestALaunchingDriverThatHasStartedIsBoundByItsRunTime(t *testing.T) {
+	d := &Driver{State: DriverLaunching, TimeLimits: &TimeLimits{RunMs: 500}, Attempts: []*Attempt{{
+		LaunchedClockMs: 1000, StartedClockMs: 2000,
+	}}}
+	assert.Equal(t, "deadline", d.Deadline(), 2500)
 }

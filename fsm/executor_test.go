@@ -682,3 +682,19 @@ func TestTaskMemoryCountsFromItsCommandSet(t *testing.T) {
 		}
 	}
 }
+
+func TestARepeatedUpdateDoesNotKillALiveExecutor(t *testing.T) {
+	n := newNode(t)
+	task := n.executor(n.app("app", 1), "a1")
+	same := func(st *Status) { st.Uuid = []byte("same") }
+	n.execStatus("app", task, TaskRunning, same)
+	r := n.execStatus("app", task, TaskRunning, same)
+	wantCode(t, r.Code, CodeDuplicate)
+	assert.Equal(t, "kill", r.Kill, false)
+}
+
+func TestTasksAreLaunchedOnlyForAFrameworkThatHasSubscribed(t *testing.T) {
+	n := newNode(t)
+	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "new"})
+	wantCode(t, n.do(NumberLaunchTasks, &fsmpb.LaunchTasks{AppId: "new"}).Code, CodeNotReady)
+}

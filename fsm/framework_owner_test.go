@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -210,4 +211,20 @@ func TestTheEndOfADrillDoesNotConfirmTheOwner(t *testing.T) {
 	assert.Equal(t, "the master during the drill", n.s.Framework().Master, "")
 	n.ok(NumberSetRetired, &fsmpb.SetRetired{})
 	assert.Equal(t, "the ownership", n.s.Framework().Owner, Ownership{Pending: true})
+}
+
+func TestAConfirmationConcernsOnlyFrameworksWhoseOwnerIsOpen(t *testing.T) {
+	for owner, want := range map[Ownership]bool{{}: false, {Pending: true}: true, {Unconfirmed: true}: true} {
+		n := subscribed(t)
+		n.s.scalars.framework.Owner = owner
+		assert.Equal(t, fmt.Sprintf("%+v is confirmed", owner), (&txn{State: n.s}).confirmOwnership(), want)
+		assert.Equal(t, "it subscribes again", n.s.Framework().State == FrameworkDisconnected, want)
+	}
+}
+
+func TestAnImportCanContinueAfterARecovery(t *testing.T) {
+	n := newNode(t)
+	n.ok(NumberImportDriver, importOf("first", DriverQueued, 0))
+	n.s.markOwnershipPending(n.s.View())
+	n.ok(NumberImportDriver, importOf("second", DriverQueued, 0))
 }

@@ -80,6 +80,9 @@ func TestMalformedClaimsAreRefused(t *testing.T) {
 		func(c *fsmpb.EnforceGuarantees) { c.Claims = nil },
 		func(c *fsmpb.EnforceGuarantees) { c.Claims[0].DriverId = "" },
 		func(c *fsmpb.EnforceGuarantees) { c.Claims[0].Rooms = []*fsmpb.Room{{Cores: math.NaN()}} },
+		func(c *fsmpb.EnforceGuarantees) { c.Claims[0].Rooms = []*fsmpb.Room{{Cores: -1}} },
+		func(c *fsmpb.EnforceGuarantees) { c.Claims[0].Rooms = []*fsmpb.Room{{MemMib: -1}} },
+		func(c *fsmpb.EnforceGuarantees) { c.Claims[0].Rooms = []*fsmpb.Room{{Gpus: -1}} },
 		func(c *fsmpb.EnforceGuarantees) { c.GraceMs = -1 },
 	} {
 		n, c := borrowing(t)
@@ -141,4 +144,40 @@ func TestNothingIsPreemptedInVain(t *testing.T) {
 		n.ok(NumberEnforceGuarantees, c)
 		assert.Equal(t, name+": the executor stays", n.wantExecutor("notebook", "2", ExecutorRunning).Staying(), true)
 	}
+}
+
+func TestAnExecutorThatAwaitsMaintenanceIsNoSubstituteForAVictim(t *testing.T) {
+	n, c := borrowing(t)
+	n.ok(NumberSetTotals, &fsmpb.SetTotals{AppId: "notebook", Totals: []*ProfileTotal{{Total: 4}}})
+	n.execStatus("notebook", n.executor("notebook", "old"), TaskRunning)
+	n.execStatus("notebook", "0", TaskFinished)
+	n.ok(NumberAnnounceMaintenance, &fsmpb.AnnounceMaintenance{
+		AppId: "notebook", Agents: []*fsmpb.Maintenance{{AgentId: "old", StartMs: n.now}},
+	})
+	n.ok(NumberEnforceGuarantees, c)
+	assert.Equal(t, "the executor stays", n.wantExecutor("notebook", "2", ExecutorRunning).Staying(), true)
+}
+
+func TestVictimsCountOnlyAgainstTheGuaranteeOfTheirOwnQueue(t *testing.T) {
+	n, c := borrowing(t)
+	n.quota(&Quota{Queue: "adhoc", GuaranteedCores: 2})
+	app := hostedApp("other")
+	app.Queue, app.App.Totals = "ml", []*ProfileTotal{{Total: 2}}
+	n.ok(NumberHostApp, app)
+	n.appEvent("other", FrameworkSubscribe, "other-framework")
+	for range 2 {
+		n.execStatus("other", n.executor("other", "a"), TaskRunning)
+	}
+	c.Preemptions[0].Executors = append(c.Preemptions[0].Executors, &fsmpb.ExecutorRef{AppId: "other"})
+	n.ok(NumberEnforceGuarantees, c)
+	assert.Equal(t, "the executor stays", n.wantExecutor("notebook", "2", ExecutorRunning).Staying(), false)
+}
+
+func TestADrainedExecutorDoesNotCountAsTheOneThatStays(t *testing.T) {
+	n, c := borrowing(t)
+	n.ok(NumberEnforceGuarantees, c)
+	n.execStatus("notebook", "0", TaskKilling, byDrain)
+	n.now += c.GraceMs
+	n.ok(NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Overdue: c.Preemptions[0].Executors})
+	n.wantExecutor("notebook", "1", ExecutorRunning)
 }

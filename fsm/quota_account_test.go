@@ -182,3 +182,11 @@ func TestAFineGrainedExecutorThatEndsGivesItsResourcesBack(t *testing.T) {
 	n.endExecutor("app", "a", 0)
 	n.wantUsage(ann, Usage{})
 }
+
+func TestTheUsageOfAnApplicationIncludesItsMesosExecutors(t *testing.T) {
+	n := subscribed(t)
+	n.hostFor("app", "fw-app", true)
+	n.task("app", "a1", 0)
+	a := n.hostedAs("app")
+	assert.Equal(t, "usage", n.s.records.usageOfApp(a), n.s.View().Usage(a.Accounts()[0]))
+}

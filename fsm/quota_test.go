@@ -157,3 +157,9 @@ func TestAScheduleThatIsLockedOutStartsAndKillsNothing(t *testing.T) {
 	assert.Equal(t, "Skipped with the earlier set", n.schedule("s").Skipped, 2)
 	assert.Equal(t, "Refused with the earlier set", n.schedule("s").Refused, 1)
 }
+
+func TestAWeightIsAFiniteNumber(t *testing.T) {
+	for _, weight := range []float64{math.NaN(), math.Inf(1)} {
+		assert.Equal(t, fmt.Sprint("weight ", weight), subscribed(t).quota(&Quota{Queue: "etl", Weight: weight}), CodeMalformed)
+	}
+}

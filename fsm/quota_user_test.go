@@ -169,3 +169,10 @@ func TestAnImportedDriverDoesNotGetTheUnixUserOfItsQueue(t *testing.T) {
 	again := &fsmpb.SubmitDriver{IdPrefix: "d-", Repeats: "running", User: "ann", Queue: "etl"}
 	wantCode(t, n.do(NumberSubmitDriver, again).Code, CodeForbidden)
 }
+
+func TestAResubmissionDoesNotLeaveAPrivateQueue(t *testing.T) {
+	n := subscribed(t)
+	n.makePrivate("ann")
+	again := &fsmpb.SubmitDriver{IdPrefix: "d-", Repeats: n.submit(inFinance), User: "ann"}
+	wantCode(t, n.do(NumberSubmitDriver, again).Code, CodeConflict)
+}

@@ -305,3 +305,14 @@ func TestAnIdleApplicationCanRunTasksAfterARestoreBesideAnOldMember(t *testing.T
 	n.restore(snapshot(t, n.s))
 	assert.Equal(t, "launch", n.tryTask("app", "agent", n.hostedAs("app").NextNumber), CodeOK)
 }
+
+func TestAnApplicationThatHadChosenExecutorsIsNotRestoredAsFineGrained(t *testing.T) {
+	for _, old := range []*App{{ID: "app", Totals: []*ProfileTotal{{Total: 1}}}, {ID: "app", NextNumber: 1}} {
+		s, present := New(), New()
+		s.records.apps.Set("app", old)
+		present.records.apps.Set("app", &App{ID: "app", FineGrained: true, NextNumber: 5})
+		s.skipExecutorNumbers(Present{State: present.View()})
+		a, _ := s.App("app")
+		assert.Equal(t, "fine-grained", a.FineGrained, false)
+	}
+}

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"fmt"
 	"reflect"
 	"testing"
 
@@ -146,4 +147,26 @@ func TestASuccessEndsTheAlertOfATimeThatHasNotCome(t *testing.T) {
 	n.status(n.launch(ahead.DriverId), TaskFailed)
 	n.status(n.launch(n.advance("s")), TaskFinished)
 	assert.Equal(t, "failed run", n.schedule("s").FailedRun, "")
+}
+
+func TestUncertainTimesBeyondTheListedOnesAreUncertainToo(t *testing.T) {
+	s, step := &Schedule{Cron: "* * * * *", NextMs: minuteMs}, new(fsmpb.AdvanceSchedule)
+	for i := range int64(MaxRuns) {
+		step.UncertainMs = append(step.UncertainMs, (3+i)*minuteMs)
+	}
+	r := new(scheduleoutcome.Record)
+	recordAdvance(r, s, step)
+	for _, ms := range []int64{minuteMs, 2 * minuteMs, 3 * minuteMs} {
+		got, _ := r.Lookup(ms)
+		assert.Equal(t, fmt.Sprint("the outcome of ", ms), got, scheduleoutcome.Uncertain)
+	}
+}
+
+func TestACancelledBackfillReplacesTheRuleOfATimeOnlyOnceLaunched(t *testing.T) {
+	d := &Driver{Reason: cancelledReason, Run: Run{Kind: RunBackfill, Cron: "@daily"}}
+	assert.Equal(t, "before its launch", replacesRule(d), false)
+	d.Attempts = []*Attempt{{}}
+	assert.Equal(t, "after its launch", replacesRule(d), true)
+	d.Run.Cron = ""
+	assert.Equal(t, "a run of an earlier release", replacesRule(d), false)
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // blockedCases has the ways in which the queue can be full for many users at once.
@@ -324,4 +325,13 @@ func TestARunThatIsQueuedAgainGivesWay(t *testing.T) {
 			n.wantGivenWay(ahead)
 		})
 	}
+}
+
+func TestAManualRunOfAPausedScheduleLeavesItsDelayedTimes(t *testing.T) {
+	s := &Schedule{Paused: true, DelayedMs: []int64{1000}, WaitingMs: []int64{2001}}
+	ms, _ := s.firstWaiting()
+	assert.Equal(t, "the time that runs", ms, 2001)
+	s.dropFirstWaiting()
+	assert.Elements(t, "delayed", s.DelayedMs, []int64{1000})
+	assert.Elements(t, "waiting", s.WaitingMs, nil)
 }

@@ -395,3 +395,49 @@ func TestASnapshotWithoutTheFirstRunOfAScheduleIsRefused(t *testing.T) {
 		t.Errorf("got %v, want ErrSnapshot", err)
 	}
 }
+
+func TestAnInconsistentApplicationIsNotRestored(t *testing.T) {
+	n := subscribed(t)
+	n.task(n.tasksApp("tasks"), "a1", 0)
+	tasks, _ := n.s.App("tasks")
+	executor := tasks.AgentExecutors[0]
+	for name, spoil := range map[string]func(*App){
+		"no sequence number":   func(a *App) { a.Seq = 0 },
+		"time of an exclusion": func(a *App) { a.ExcludeMs = -1 },
+		"backoff":              func(a *App) { a.Options = &fsmpb.AppOptions{MaxBackoffMs: -1} },
+		"failover timeout":     func(a *App) { a.FailoverTimeoutMs = -1 },
+		"time of a heartbeat":  func(a *App) { a.HeardMs = -1 },
+		"an exclusion twice":   func(a *App) { a.Exclusions = []*Exclusion{{AgentId: "a"}, {AgentId: "a"}} },
+		"an agent twice":       func(a *App) { a.Agents = []*Agent{{Id: "a"}, {Id: "a"}} },
+		"an executor twice":    func(a *App) { a.AgentExecutors = append(a.AgentExecutors[:1:1], executor) },
+	} {
+		a := *tasks
+		assert.Equal(t, "the fault of the original", validateAppRecord(&a, &n.s.scalars), "")
+		spoil(&a)
+		assert.Equal(t, name+": refused", validateAppRecord(&a, &n.s.scalars) != "", true)
+	}
+}
+
+func TestARecordBeyondTheCountersIsNotRestored(t *testing.T) {
+	n := subscribed(t)
+	d := n.driver(n.in(DriverFinished, false))
+	unnumbered, ahead := *d, *d
+	unnumbered.Seq, ahead.FinishSeq = 0, d.FinishSeq+1
+	assert.Contains(t, validateDriverRecord(&unnumbered, &n.s.scalars), "sequence number")
+	assert.Contains(t, validateDriverRecord(&ahead, &n.s.scalars), "among the finished")
+	app := n.tasksApp("tasks")
+	live, ended := n.task(app, "a1", 0), n.task(app, "a1", 1)
+	n.execStatus(app, ended, TaskFinished)
+	late, stray := *n.wantExecutor(app, ended, ExecutorFinished), *n.wantExecutor(app, live, ExecutorLaunching)
+	late.EndSeq++
+	stray.First++
+	assert.Contains(t, n.s.records.validateExecutorRecord(&late), "among the ended")
+	assert.Contains(t, n.s.records.validateExecutorRecord(&stray), "runs on is missing")
+}
+
+func TestMemosAreRefusedIfDamagedAndSkippedIfOfALaterRelease(t *testing.T) {
+	s, batch := New(), &fsmpb.Memos{Memos: []*fsmpb.Memo{{Key: []byte("k"), Value: []byte{0xff}}}}
+	assert.Contains(t, s.records.restoreMemos(batch), "cannot be decoded")
+	batch.Table = uint32(memoTables)
+	assert.Equal(t, "the fault of an unknown table", s.records.restoreMemos(batch), "")
+}

@@ -164,3 +164,38 @@ func TestAFileThatIsUploadedAgainStaysInUse(t *testing.T) {
 	n.ok(NumberUpdateFiles, &fsmpb.UpdateFiles{Expire: filesToPB(n.s.View())})
 	assert.Equal(t, "the number of files", len(filesToPB(n.s.View())), 1)
 }
+
+func TestANewOwnerLearnsThatAFileIsLostOrOffline(t *testing.T) {
+	for _, lost := range []bool{true, false} {
+		n := subscribed(t)
+		n.ok(NumberAddFile, addFile(someHash, "ann", 7))
+		s := newSchedule("nightly", OverlapAllow)
+		s.Driver.User, s.Driver.Files = "ann", []string{someHash}
+		n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+		report := filesToPB(n.s.View())
+		report[0].Lost, report[0].Offline = lost, !lost
+		n.ok(NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: report})
+		n.ok(NumberGiveSchedule, &fsmpb.GiveSchedule{Name: s.Name, Owner: "bob"})
+		f, _ := n.s.View().File(someHash, "bob")
+		assert.Equal(t, "lost", f.Lost, lost)
+		assert.Equal(t, "offline", f.Offline, !lost)
+		assert.Equal(t, "size", f.Size, 7)
+	}
+}
+
+func TestAFileIsNotMistakenForOneWithAnotherHash(t *testing.T) {
+	n := subscribed(t)
+	n.ok(NumberAddFile, addFile(otherHash, "ann", 1))
+	assert.Equal(t, "found", wasFound(n.s.View().AnyFile(someHash)), false)
+}
+
+func TestPruningLeavesAFinishedDriverItsOtherFiles(t *testing.T) {
+	n := subscribed(t)
+	n.ok(NumberAddFile, addFile(someHash, "ann", 1))
+	prune := &fsmpb.UpdateFiles{Prune: filesToPB(n.s.View())}
+	n.ok(NumberAddFile, addFile(otherHash, "ann", 1))
+	id := n.submit(func(c *fsmpb.SubmitDriver) { c.User, c.Files = "ann", []string{someHash, otherHash} })
+	n.kill(id)
+	n.ok(NumberUpdateFiles, prune)
+	assert.Elements(t, "files", n.driver(id).Files, []string{otherHash})
+}
