@@ -262,3 +262,32 @@ func TestSettingsOfContainersAndPythonFilesThatMisleadAreWarnedAbout(t *testing.
 		}
 	}
 }
+
+func TestAmountsAreCombinedByResource(t *testing.T) {
+	a, b := Amounts{CPUs: 1, MemMiB: 20, GPUs: 3}, Amounts{CPUs: 2, MemMiB: 10, GPUs: 4}
+	assert.Equal(t, "Plus", a.Plus(b), Amounts{CPUs: 3, MemMiB: 30, GPUs: 7})
+	assert.Equal(t, "Min", a.Min(b), Amounts{CPUs: 1, MemMiB: 10, GPUs: 3})
+	assert.Equal(t, "Max", a.Max(b), Amounts{CPUs: 2, MemMiB: 20, GPUs: 4})
+}
+
+func TestAnAgentMustMeetEveryRequirement(t *testing.T) {
+	a := &Agent{Free: Amounts{CPUs: 2, MemMiB: 2048}}
+	for _, c := range []struct {
+		p    props
+		want bool
+	}{
+		{props{"spark.driver.cores": "2"}, true}, {props{"spark.driver.cores": "3"}, false}, {props{"spark.driver.memory": "2g"}, false},
+		{props{KeyConstraints: "rack:a"}, false},
+	} {
+		assert.Equal(t, fmt.Sprint(c.p), a.Meets(required(t, submission(c.p)).List()), c.want)
+	}
+}
+
+func TestOtherRangesAreNoPorts(t *testing.T) {
+	resources := agentWithPorts(7000, 7001)
+	assert.Equal(t, "as ports", hasPorts([]uint64{7000}, resources), true)
+	for i := range resources {
+		resources[i].Name = "ephemeral_ports"
+	}
+	assert.Equal(t, "under another name", hasPorts([]uint64{7000}, resources), false)
+}

@@ -2,6 +2,7 @@ package launch
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -436,4 +437,50 @@ func TestADriverRunsAsTheUserOfItsQueueAndKeepsItsFilesPrivate(t *testing.T) {
 		assert.Equal(t, "the command of "+want+" sets the umask", strings.HasPrefix(got.GetValue(), "umask 027; "), queueUser != "")
 		assert.Equal(t, want+" uses the fetcher's cache", got.URIs[0].GetCache(), queueUser == "")
 	}
+}
+
+func TestTarArchivesAreUnpackedWithTar(t *testing.T) {
+	assert.Contains(t, line(t, home(t), submission(props{"spark.archives": "http://h/env.tgz#env"})), "tar -xf ", " -C ./env")
+}
+
+func TestAnArchiveThatSparkFetchesMayHaveAnyNameAndGetsAWarning(t *testing.T) {
+	_, warnings, err := Describe(home(t), submission(props{"spark.archives": "s3a://b/env.tar.xz", "spark.submit.pyFiles": "lib.py"}))
+	assert.NoError(t, err)
+	assert.Contains(t, fmt.Sprint(warnings), "Spark itself gets s3a://b/env.tar.xz")
+	assert.NotContains(t, fmt.Sprint(warnings), "runs without")
+}
+
+func TestAPathWithAColonIsFetchedByTheAgent(t *testing.T) {
+	assert.Equal(t, "fetched", isFetched("spark.files", "/data/12:00.csv"), true)
+}
+
+func TestAnArchiveAmongTheJarsCannotOverwriteTheApplication(t *testing.T) {
+	got := task(t, home(t), submission(props{"spark.jars": "/srv/deps.zip"}))
+	assert.Contains(t, got.Command.URIs[0].GetOutputFile(), applicationCopy)
+}
+
+func TestOptionsAreSplitAtAnyWhiteSpace(t *testing.T) {
+	for text, want := range map[string][]string{
+		" a\tb\nc  d":  {"a", "b", "c", "d"},
+		`"a\\b" "c\d"`: {`a\b`, `c\d`},
+		`"a\`:          {`a\`},
+	} {
+		assert.Elements(t, text, splitWords(text), want)
+	}
+}
+
+func TestAValueKeepsItsLeadingSpaceInAPropertiesFile(t *testing.T) {
+	var b strings.Builder
+	writeProperty(&b, " a b", false /* isKey */)
+	assert.Equal(t, "value", b.String(), `\ a b`)
+}
+
+func TestTheShellExportsOnlyValidNames(t *testing.T) {
+	assert.Equal(t, "A", isExported("A", "{{HOME}}"), true)
+	assert.Equal(t, "a.b", isExported("a.b", "{{HOME}}"), false)
+}
+
+func TestAnEmptyQueueNameMeansTheDefaultQueue(t *testing.T) {
+	_, found := home(t).Priority("")
+	assert.Equal(t, "found", found, true)
 }

@@ -5,13 +5,15 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestWhatCannotBeLaunchedIsRefusedWithItsKey(t *testing.T) {
 	for key, values := range map[string][]string{
 		"spark.driver.cores":                         {"0", "-1", "two", "NaN", "0.001", "1e9"},
-		"spark.driver.memory":                        {"1", "lots", "-1g", "1.5g", "9000p"},
-		"spark.driver.memoryOverhead":                {"x", "-1"},
+		"spark.driver.memory":                        {"1", "lots", "-1g", "1.5g", "9000p", "2048t"},
+		"spark.driver.memoryOverhead":                {"x", "-1", "2048t"},
+		"spark.driver.resource.gpu.amount":           {"-1"},
 		"spark.driver.memoryOverheadFactor":          {"x", "-1", "1e9"},
 		"spark.mesos.driver.memoryOverhead":          {"1g", "-1"},
 		"spark.driver.supervise":                     {"yes"},
@@ -137,4 +139,20 @@ func TestErrorsHideSecrets(t *testing.T) {
 			t.Errorf("error = %q, want it to name %s and hide the secret", err, key)
 		}
 	}
+}
+
+func TestAMisspeltPropertyOfSparkGetsAWarning(t *testing.T) {
+	_, warnings, err := Describe(home(t), submission(props{"spark.executor.memroy": "1g", "spark.driver.memroy": "1g"}))
+	assert.NoError(t, err)
+	assert.Equal(t, "warnings", len(warnings), 2)
+	assert.Contains(t, warnings[0].Text, "did you mean spark.driver.memory?")
+	assert.Contains(t, warnings[1].Text, "did you mean spark.executor.memory?")
+}
+
+func TestOfSeveralInvalidTextsTheFirstKeyIsReported(t *testing.T) {
+	s := submission(nil)
+	s.MainClass, s.Args = "\x00", []string{"\x00"}
+	s.Environment = props{"A": "\x00"}
+	_, _, err := Describe(home(t), s)
+	wantInvalid(t, err, "appArgs")
 }

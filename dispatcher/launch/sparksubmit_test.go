@@ -29,6 +29,9 @@ func TestASubmissionOfSparkSubmitIsUnwrapped(t *testing.T) {
 		"no arguments":          {"/srv/app.py", nil, want{"/srv/app.py", "", nil, nil}},
 		"with a jar":            {"/srv/dep.jar", []string{"/srv/app.py"}, want{"/srv/app.py", "", nil, props{"spark.jars": "/srv/dep.jar"}}},
 		"with a zip of modules": {"/srv/lib.zip", []string{"http://h/app.py"}, want{"http://h/app.py", "", nil, props{"spark.submit.pyFiles": "/srv/lib.zip"}}},
+		"with short options": {
+			"/a.py", []string{"-c", "spark.x=c", "--verbose", "/a.py"}, want{"/a.py", "", nil, props{"spark.x": "c"}},
+		},
 		"with options": {
 			"/srv/app.jar", []string{"--class", "org.example.App", "--conf", "spark.x=a=b", "--executor-memory=2g", "--supervise", "--master", "spark://m:7077", "/srv/app.jar", "--class", "x"},
 			want{"/srv/app.jar", "org.example.App", []string{"--class", "x"}, props{"spark.x": "a=b", "spark.executor.memory": "2g", "spark.driver.supervise": "true"}},

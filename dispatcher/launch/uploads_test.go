@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func uploaded(name string) string {
@@ -102,4 +103,30 @@ func TestACommandGetsAFileThatIsAlsoInItsURIsOnce(t *testing.T) {
 	if got.GetValue() != "ls" || len(got.URIs) != 3 || got.URIs[2].GetOutputFile() != "copy" {
 		t.Errorf("got %q with %v, want ls with a.tgz, key and copy", got.GetValue(), got.URIs)
 	}
+}
+
+func TestAnUploadMayBeListedTwiceButNotReplaceTheOutput(t *testing.T) {
+	describe(t, home(t), submission(props{"spark.files": uploaded("a.jar"), "spark.jars": uploaded("a.jar")}))
+	_, _, err := Describe(home(t), submission(props{"spark.files": uploaded("stdout")}))
+	wantInvalid(t, err, "spark.files")
+}
+
+func TestMesosUnpacksAnUploadedGzipFile(t *testing.T) {
+	for _, u := range task(t, home(t), submission(props{"spark.mesos.uris": uploaded("data.gz")})).Command.URIs {
+		assert.Equal(t, u.Value+" is executable", u.GetExecutable(), false)
+	}
+}
+
+func TestACommandGetsFilesBesideItsURIs(t *testing.T) {
+	got := task(t, home(t), Submission{Properties: props{KeyCommand: "ls", "spark.mesos.uris": "http://h/a", "spark.files": "http://h/b"}})
+	assert.Equal(t, "URIs", len(got.Command.URIs), 2)
+}
+
+func TestACommandThatIgnoresItsFilesStillGetsItsUploads(t *testing.T) {
+	d := describe(t, home(t), Submission{Properties: props{KeyCommand: "ls", "spark.files": "http://h/a," + uploaded("b")}})
+	d.IgnoreFiles = true
+	got, err := Task(home(t), d, Placement{})
+	assert.NoError(t, err)
+	assert.Equal(t, "URIs", len(got.Command.URIs), 1)
+	assert.Contains(t, got.Command.URIs[0].Value, "name=b")
 }
