@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestLenientExpressionsMeanWhatTheyDoInCron(t *testing.T) {
@@ -52,5 +54,16 @@ func TestErrorsNameTheWrongField(t *testing.T) {
 		if _, err := Parse(expression, ""); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%q: got %v, want it to say %q", expression, err, says)
 		}
+	}
+}
+
+func TestAnErrorNamesTheFaultyPart(t *testing.T) {
+	for expression, want := range map[string]string{
+		"*/x * * * *":                            "the step after /",
+		"70/5 * * * *":                           "use *, or values",
+		strings.Repeat("1,", 5000) + "1 * * * *": "it is longer than",
+	} {
+		_, err := Parse(expression, "UTC")
+		assert.ErrorContains(t, err, want)
 	}
 }

@@ -2,12 +2,15 @@ package schedulequery
 
 import (
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fill"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
 )
@@ -68,7 +71,8 @@ func TestFailuresOfAnEarlierReleaseAreFound(t *testing.T) {
 	n.Apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: limited, Reason: "it has waited for its maximum time of 1s"})
 	finished := n.SubmitInState(fsm.DriverFinished)
 	running := n.SubmitInState(fsm.DriverRunning)
-	killed := n.SubmitInState(fsm.DriverKilled)
+	killed := n.SubmitInState(fsm.DriverQueued)
+	n.Apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: killed, Reason: "it has the wrong input"})
 	for _, tc := range []struct {
 		runs []string
 		want string
@@ -147,4 +151,82 @@ func TestEveryFieldOfAScheduleIsShown(t *testing.T) {
 	fill.Reads(t, fill.New[fsm.Schedule], show, "Driver Runs Restored HandledMs SinceMs PhaseMs Former Outcomes RestoredFromMs Backfill.Rules")
 	fill.Written(t, new(show(fill.New[fsm.Schedule]())), "LatestRun AppResource MainClass AppArgs Properties "+
 		"Environment Queue Cores MemMiB Supervise MaxRetries MaxRunTimeMs MaxQueueTimeMs")
+}
+
+func TestEachProblemAlonePutsAScheduleOnTheListOfProblems(t *testing.T) {
+	n := statefixture.New()
+	n.SetQuota(&fsm.Quota{Queue: "closed", AllowedUsers: []string{"bob"}})
+	n.Apply(fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: strings.Repeat("a", 64), User: "ann"}})
+	f, _ := n.State.View().File(strings.Repeat("a", 64), "ann")
+	n.Apply(fsm.NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: []*fsmpb.File{{Sha256: f.SHA256, User: "ann", UsedMs: f.UsedMs, Lost: true}}})
+	skipped := new(scheduleoutcome.Record)
+	for i := range int64(skipWindow) {
+		skipped.Put(1000*(i+1), scheduleoutcome.Rule{}).Outcome = scheduleoutcome.Skipped
+	}
+	skips := skipped.TrimAndEncode(nil)
+	for want, s := range map[string]*fsm.Schedule{
+		"runs wait":              {Blocked: true, DelayedMs: []int64{1000}},
+		"are late":               {DelayedMs: []int64{1000}},
+		"10 of its last 10":      {Skipped: 10, Outcomes: skips},
+		"that its queue refused": {Skipped: 10, Refused: 1, Outcomes: skips},
+		"was revoked":            {OwnerRevoked: true},
+		"queue allow":            {Driver: &fsmpb.SubmitDriver{Queue: "closed", User: "ann"}},
+		"may have happened":      {UncertainMs: []int64{1000}},
+		"of a backfill failed":   {Backfill: &fsm.Backfill{FailedMs: []int64{1000}}},
+		f.SHA256:                 {Driver: &fsmpb.SubmitDriver{User: "ann", Files: []string{f.SHA256}}},
+	} {
+		if s.Driver == nil {
+			s.Driver = &fsmpb.SubmitDriver{User: "ann"}
+		}
+		all := problems(n.State.View(), s)
+		assert.Equal(t, want+": listed", hasProblems(n.State.View(), s), true)
+		assert.Equal(t, want+": problems", len(all), 1)
+		assert.Contains(t, fmt.Sprint(all), want)
+	}
+}
+
+func TestFailuresWhoseRunsAreGoneAreCounted(t *testing.T) {
+	r := new(scheduleoutcome.Record)
+	for _, ms := range []int64{1000, 2000} {
+		r.Put(ms, scheduleoutcome.Rule{}).Flags = scheduleoutcome.Failing
+	}
+	for _, c := range []struct {
+		keep uint32
+		run  string
+		want bool
+	}{{2, "kept", false}, {1, "kept", true}, {2, "", true}} {
+		s := &fsm.Schedule{Keep: c.keep, FailedRun: c.run, FailedForMs: 2000, Outcomes: r.TrimAndEncode(nil)}
+		assert.Equal(t, fmt.Sprint(c), strings.Contains(fmt.Sprint(failureProblems(fsm.New().View(), s)), "2 times failed"), c.want)
+	}
+}
+
+func TestARunThatAwaitsItsFirstRetryIsFailing(t *testing.T) {
+	n := statefixture.New()
+	s := &fsm.Schedule{Runs: []string{n.SubmitInState(fsm.DriverRetrying)}}
+	assert.Equal(t, "failing", Failing(n.State.View(), s), true)
+}
+
+func TestAWarningAboutAQueueNamesOnlyItsOwnSchedules(t *testing.T) {
+	n := statefixture.New()
+	addSchedule(n)
+	n.SetQuota(&fsm.Quota{Queue: "default", AllowedUsers: []string{"bob"}})
+	assert.Contains(t, QueueDeniedWarning(n.State.View(), "default"), "job")
+	assert.Equal(t, "the warning about another queue", QueueDeniedWarning(n.State.View(), "etl"), "")
+}
+
+func TestASearchDoesNotRevealASecretInAName(t *testing.T) {
+	n := statefixture.New()
+	n.Apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+		Name: "job", Cron: "@daily", Overlap: fsm.OverlapForbid, Keep: 1, Driver: &fsmpb.SubmitDriver{Name: "report password=hunter2"},
+	}})
+	for text, want := range map[string]int{"report": 1, "hunter": 0} {
+		assert.Equal(t, "matches for "+text, Schedules{Text: text}.Find(n.State.View()).Matching, want)
+	}
+}
+
+func TestTheSizeOfAPageIsLimited(t *testing.T) {
+	for limit, valid := range map[int]bool{0: false, 1: true, maxSchedulePage: true, maxSchedulePage + 1: false} {
+		_, err := ParseSchedules(url.Values{"limit": {fmt.Sprint(limit)}})
+		assert.Equal(t, fmt.Sprint("valid: ", limit), err == nil, valid)
+	}
 }
