@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
@@ -144,5 +145,16 @@ func TestARunningDriverIsAdoptedWithoutItsInvalidLimits(t *testing.T) {
 		if _, _, err := s.importCommand("fw", *in); !errors.As(err, new(*launch.InvalidError)) {
 			t.Errorf("%s of a queued driver: %v", key, err)
 		}
+	}
+}
+
+func TestASubmissionWithALimitOutOfRangeIsRefused(t *testing.T) {
+	s, _ := serviceWithQueue()
+	for _, p := range []launch.KV{
+		{Key: sparkconf.DriverMaxRetries.Name, Value: "-1"}, {Key: sparkconf.DriverMaxRetries.Name, Value: "1000001"},
+		{Key: sparkconf.MaxRunTime.Name, Value: "-1s"},
+	} {
+		_, err := s.submission(&launch.Description{Properties: []launch.KV{p}})
+		assert.ErrorContains(t, err, p.Key)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/bootstrap"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
@@ -175,6 +176,36 @@ func TestAfterFiveFailedBootstrapsTheTaskCarriesThePlugin(t *testing.T) {
 			}
 			m.Update(task.TaskID.Value, "agent", mesos.TASK_FAILED, exit(gaveUp))
 		}
+		s.in(id, fsm.DriverFailed)
+	})
+}
+
+func TestADriverWithoutABootstrapFailsWithItsExitStatus(t *testing.T) {
+	for rule, change := range map[string]func(*dispatcher.Config){
+		"no bootstrap":         func(c *dispatcher.Config) { c.Launch.Bootstrap = nil },
+		"a plug-in from a URI": func(c *dispatcher.Config) { c.Launch.PluginURI = "http://h/plugin.jar" },
+	} {
+		t.Run(rule, staged(func(c *dispatcher.Config) { bootstrapping(nil)(c); change(c) }, func(_ *testing.T, s *stage, m *fake.Mesos) {
+			s.members("n1")
+			s.announce("n1", "A")
+			id := s.submit(sparkDriver)
+			m.Update(s.start(m, id).TaskID.Value, "agent", mesos.TASK_FAILED, exit(gaveUp))
+			s.in(id, fsm.DriverFailed)
+		}))
+	}
+}
+
+func TestADriverThatHasRegisteredAnApplicationIsPastItsBootstrap(t *testing.T) {
+	onStage(t, bootstrapping(nil), func(_ *testing.T, s *stage, m *fake.Mesos) {
+		s.members("n1")
+		s.announce("n1", "A")
+		id := s.submit(sparkDriver)
+		s.start(m, id)
+		s.apply(fsm.NumberHostApp, &fsmpb.HostApp{
+			App:               &fsmpb.RegisterApp{AppId: "app", Spec: []byte("{}"), FrameworkId: s.in(id, fsm.DriverRunning).Current().FrameworkID},
+			FailoverTimeoutMs: 60_000,
+		})
+		m.Update(id, "agent", mesos.TASK_FAILED, exit(gaveUp))
 		s.in(id, fsm.DriverFailed)
 	})
 }

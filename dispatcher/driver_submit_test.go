@@ -3,6 +3,8 @@ package dispatcher
 import (
 	"context"
 	"errors"
+	"fmt"
+	"math"
 	"strings"
 	"testing"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
@@ -48,4 +51,21 @@ func TestAWrongReplacementIsRefusedAndKillsNothing(t *testing.T) {
 			t.Errorf("%s: %v, %+v; want %q, and only the first driver", what, err, got, c.want)
 		}
 	}
+}
+
+func TestADriverWithoutANameReplacesNothing(t *testing.T) {
+	s, _ := serviceWithQueue()
+	assert.ErrorContains(t, s.checkReplacement(&launch.Description{}), "needs a name")
+}
+
+func TestAnImportedDriverGetsAUsableNumberOfCores(t *testing.T) {
+	for _, cores := range []float64{-1, math.NaN(), math.Inf(1)} {
+		assert.Equal(t, fmt.Sprint("cores for ", cores), describeUnchecked(ImportedDriver{Cores: cores}).Cores, 1)
+	}
+}
+
+func TestNobodyHasSubmittedAnUnknownDriver(t *testing.T) {
+	s, log := serviceWithQueue()
+	s.log = loneLog{log}
+	assert.Equal(t, "submitted", s.submittedBy(t.Context(), "unknown", ""), false)
 }

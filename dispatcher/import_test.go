@@ -89,3 +89,11 @@ func TestAnImportedDriverStaysKnownIfItIsNoLongerValid(t *testing.T) {
 		t.Errorf("got %+v and %v, want the first known and the second refused", out, err)
 	}
 }
+
+func TestAnImportOfManySmallDriversIsSplit(t *testing.T) {
+	log := &fake.Log{State: fsm.New()}
+	svc := serviceOn(log, log.State)
+	assert.NoError(t, errorOnly(svc.Import(t.Context(), "fw", toImport(501, command), false)))
+	assert.Equal(t, "entries", log.Entries(), 2)
+	assert.Equal(t, "drivers", log.State.View().Len(), 501)
+}

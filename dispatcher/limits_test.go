@@ -2,6 +2,7 @@ package dispatcher_test
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -77,5 +78,39 @@ func TestARefusedScheduledRunIsNotRetriedAtOnce(t *testing.T) {
 		if n := tries.Load(); n > 20 {
 			t.Errorf("%d tries within ten minutes", n)
 		}
+	})
+}
+
+func TestADriverThatIsLargerThanItsLimitIsImpossible(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
+		s.members("n1")
+		assert.NoError(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Cores: new(2.0)}, dispatcher.Request{}))
+		large := s.submit(props{"spark.driver.cores": "3"})
+		offers(m, "o1")
+		s.want(m, "DECLINE")
+		assert.Contains(t, s.svc.Reasons(t.Context(), nil)[large], "limited to 2 cores")
+		assert.Contains(t, s.svc.Waiting(t.Context(), s.in(s.submit(props{"spark.driver.cores": "9"}), fsm.DriverQueued)).Reason,
+			"9 cpus", "limited to 2 cores")
+	})
+}
+
+func TestADryRunHasTheWarningsOfTheSubmission(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		out, err := s.svc.DryRunAs(t.Context(), commandWith("spark.mesos.maxDrivers", "5"), "ann")
+		assert.NoError(t, err)
+		assert.Contains(t, fmt.Sprint(out.Warnings), "spark.mesos.maxDrivers")
+	})
+}
+
+func TestRetriesThatAreDueAreAheadOfANewDriver(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
+		s.members("n1")
+		first := s.launch(m, props{"spark.driver.supervise": "true"})
+		m.Update(first, "agent", mesos.TASK_FAILED)
+		s.in(first, fsm.DriverRetrying)
+		d := s.in(s.submit(nil), fsm.DriverQueued)
+		assert.Equal(t, "ahead before the retry is due", s.svc.Waiting(t.Context(), d).Ahead, 0)
+		time.Sleep(10 * time.Second)
+		assert.Equal(t, "ahead once it is due", s.svc.Waiting(t.Context(), d).Ahead, 1)
 	})
 }

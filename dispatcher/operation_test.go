@@ -1,6 +1,10 @@
 package dispatcher
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+)
 
 func TestTheServiceSupportsExactlyTheFieldsOfAnOperation(t *testing.T) {
 	for field, want := range map[string]bool{
@@ -11,4 +15,11 @@ func TestTheServiceSupportsExactlyTheFieldsOfAnOperation(t *testing.T) {
 			t.Errorf("Supports(%q) = %t, want %t", field, got, want)
 		}
 	}
+}
+
+func TestAnOperationWithTwoFieldsIsRefused(t *testing.T) {
+	s, log := serviceWithQueue()
+	s.log = loneLog{log}
+	_, err := s.Perform(t.Context(), Operation{Backfill: &Backfill{}, Retirement: &Retirement{}}, Request{})
+	assert.ErrorContains(t, err, "exactly one field")
 }

@@ -5,8 +5,10 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestAQueueSettingIsAcceptedOnceAllMembersKnowIt(t *testing.T) {
@@ -48,5 +50,20 @@ func TestAQueueSettingIsAcceptedOnceAllMembersKnowIt(t *testing.T) {
 				t.Errorf("step %d: the API has %+v, want %q", i, q, step.limits)
 			}
 		}
+	}
+}
+
+func TestADefaultLimitWaitsForTheUpgrade(t *testing.T) {
+	s, log := serviceWithQueue()
+	s.log = loneLog{log}
+	log.Clocked.Store(true)
+	log.Version.Store(commandset.SharingSince - 1)
+	for _, c := range []api.QuotaChange{{Running: new(uint32(1))}, {Cores: new(1.0)}, {Paused: new(true)}} {
+		c.User = fsm.AnyUser
+		assert.ErrorContains(t, s.SetQuota(t.Context(), c, Request{}), "total and default limits")
+	}
+	for _, running := range []uint32{3, 5} { // the limit of a queue needs no upgrade
+		assert.NoError(t, s.SetQuota(t.Context(), api.QuotaChange{Queue: "etl", Running: &running}, Request{}))
+		assert.Equal(t, "the limit", log.State.View().Quota("etl", "").GetRunning(), running)
 	}
 }

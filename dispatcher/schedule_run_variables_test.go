@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -8,7 +9,10 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
 )
 
 func TestPlaceholdersAreReplacedOnlyInRuns(t *testing.T) {
@@ -50,4 +54,43 @@ func TestASchedulesSubmissionIsCheckedAsRunsGetIt(t *testing.T) {
 	assert.Contains(t, warnings[0].Text, "SCHEDULE_DATE}} is not")
 	_, err = describe(strings.Repeat("{{HA_DISPATCHER_SCHEDULE}}", 1500))
 	assert.ErrorContains(t, err, "too large")
+}
+
+func TestARunOfAnEarlierReleaseUsesTheCurrentExpression(t *testing.T) {
+	n := statefixture.New()
+	n.Apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+		Name: "job", Cron: "0 9 * * *", Timezone: "Asia/Tokyo", Overlap: fsm.OverlapForbid, Keep: 1, Driver: &fsmpb.SubmitDriver{},
+	}})
+	got := (&Service{state: n.State}).variablesOf(fsm.Run{Schedule: "job", TimeMs: msAt("0h")})
+	assert.Equal(t, "previous time", got["HA_DISPATCHER_PREVIOUS_SCHEDULED_TIME"], "2025-12-31T09:00:00+09:00")
+}
+
+func TestAPlaceholderMayStandWhereOnlyItsValueIsValid(t *testing.T) {
+	const key, value = "spark.mesos.executor.docker.image", "jobs:{{HA_DISPATCHER_SCHEDULE}}"
+	s, _ := serviceWithQueue()
+	sub := launch.Submission{
+		AppResource: "http://h/{{HA_DISPATCHER_SCHEDULE}}.jar", MainClass: "Main", Args: []string{value},
+		Environment: map[string]string{"A": value},
+		Properties:  map[string]string{launch.KeyAppName: value, key: value, sparkconf.DriverConstraints.Name: value},
+	}
+	d, _, err := s.describeRuns("nightly", sub)
+	assert.NoError(t, err)
+	assert.Equal(t, "application", d.AppResource, sub.AppResource)
+	assert.Equal(t, "name", d.Name, value)
+	assert.Equal(t, "image", d.Property(key), value)
+	assert.Equal(t, "constraints", d.Constraints, value)
+	assert.Elements(t, "arguments", d.Args, sub.Args)
+	assert.Equal(t, "environment", fmt.Sprint(launch.AsMap(d.Environment)), fmt.Sprint(sub.Environment))
+}
+
+func TestWarningsAboutPlaceholdersNameTheirFieldAndAreLimited(t *testing.T) {
+	s, _ := serviceWithQueue()
+	p := map[string]string{launch.KeyCommand: "true", "spark.x": "{{" + launch.DriverSecretVariable + "}}"}
+	for i := range 11 {
+		p[launch.KeyAppName] += fmt.Sprintf("{{HA_DISPATCHER_%c}}", 'A'+i)
+		_, warnings, err := s.describeRuns("n", launch.Submission{Properties: p})
+		assert.NoError(t, err)
+		assert.Equal(t, "warnings", len(warnings), min(i+1, 10))
+		assert.Equal(t, "field", warnings[0].Key, launch.KeyAppName)
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -98,5 +99,17 @@ func TestTheNoteOfAPauseIsStoredWithoutTheSchedulesSecrets(t *testing.T) {
 		if got, _ := s.state.View().Schedule("s"); strings.Contains(got.Note, "hush") {
 			t.Errorf("the note is %q", got.Note)
 		}
+	})
+}
+
+func TestAnExtraRunAtAWholeSecondIsNotTakenForAScheduledOne(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		s.members("n1")
+		s.schedule("s", "@yearly")
+		time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
+		id, err := s.svc.RunSchedule(t.Context(), "s", nil, dispatcher.Request{})
+		assert.NoError(t, err)
+		assert.Equal(t, "an extra run", scheduleoutcome.IsExtraRun(s.in(id, fsm.DriverQueued).Run.TimeMs), true)
+		assert.ErrorContains(t, errorOf(s.svc.RunUncertain(t.Context(), "s", time.Now(), dispatcher.Request{})), "not uncertain")
 	})
 }

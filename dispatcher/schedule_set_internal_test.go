@@ -6,8 +6,10 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
 )
 
 func TestAChangeThatLeavesADayWithoutARunIsFound(t *testing.T) {
@@ -58,4 +60,27 @@ func TestAChangeOfTheZoneCanPassOverTwoDays(t *testing.T) {
 	first, last := daysWithoutRun(old, next, now)
 	assert.Equal(t, "the first day without a run", first, "2026-11-04")
 	assert.Equal(t, "the last day without a run", last, "2026-11-05")
+}
+
+func TestADayWhoseRunIsDueIsNotWithoutARun(t *testing.T) {
+	old := &fsm.Schedule{Cron: "0 12,18 * * *", Timezone: "UTC", NextMs: msAt("12h")}
+	next, err := schedule.Parse("0 6 * * *", "UTC")
+	assert.NoError(t, err)
+	first, _ := daysWithoutRun(old, next, time.UnixMilli(msAt("12h1s")))
+	assert.Equal(t, "the day without a run", first, "")
+}
+
+func TestTheLeaderListsALimitedNumberOfTimes(t *testing.T) {
+	n := statefixture.New()
+	n.Apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+		Name: "job", Cron: "* * * * *", Timezone: "UTC", Overlap: fsm.OverlapForbid, Keep: 1, Driver: &fsmpb.SubmitDriver{},
+	}})
+	l := &Leader{svc: &Service{state: n.State}}
+	for limit, want := range map[int]int{3: 3, 2 * fsm.MaxRuns: fsm.MaxRuns + 1} {
+		times, err := l.scheduleTimes(&timesRequest{Schedule: "job", After: time.UnixMilli(msAt("0h")), Limit: limit})
+		assert.NoError(t, err)
+		assert.Equal(t, "times", len(times), want)
+	}
+	_, err := l.scheduleTimes(&timesRequest{Schedule: "unknown"})
+	assert.ErrorIs(t, "an unknown schedule", err, ErrNotFound)
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
@@ -196,4 +198,36 @@ func TestAMisspeltPlaceholderIsBlamedOnTheCommandThatNamesTheRun(t *testing.T) {
 	if len(got) != 1 || got[0].Key != launch.KeyCommand {
 		t.Errorf("got %v, want one warning about the command", got)
 	}
+}
+
+func TestAChangeOfAScheduleKeepsAndHidesTheSecretsInItsEnvironment(t *testing.T) {
+	onStage(t, configured(t, nil), func(t *testing.T, s *stage, _ *fake.Mesos) {
+		s.members("n1")
+		sub := launch.Submission{Properties: command.Properties, Environment: props{"DB_PASSWORD": "hunter2-env", "MODE": "slow"}}
+		assert.NoError(t, errorOf(s.svc.SetSchedule(t.Context(), "s", daily, sub, 0, dispatcher.Request{})))
+		sub.Environment = props{"DB_PASSWORD": redact.Mask, "MODE": "fast"}
+		diff, err := s.svc.DiffSchedule(t.Context(), "s", daily, sub)
+		assert.NoError(t, err)
+		assert.Equal(t, "changes", len(diff.Changes), 1)
+		shown, err := json.Marshal(diff)
+		assert.NoError(t, err)
+		assert.Contains(t, string(shown), "environmentVariables.MODE", "slow", "fast")
+	})
+}
+
+func TestSettingAScheduleWarnsOfALimitAndOfADayWithoutARun(t *testing.T) {
+	noon := func() time.Time { return time.Now().Add(12 * time.Hour) }
+	onStage(t, func(c *dispatcher.Config) { c.Clock, c.LogTime = noon, noon }, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		s.members("n1")
+		assert.NoError(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Cores: new(0.5)}, dispatcher.Request{}))
+		warnings, err := s.svc.SetSchedule(t.Context(), "s", dispatcher.ScheduleTimes{Cron: "0 18 * * *"}, command, 0, dispatcher.Request{})
+		assert.NoError(t, err)
+		assert.Contains(t, fmt.Sprint(warnings), "cannot be launched")
+		synctest.Wait()
+		old, _ := s.state.View().Schedule("s")
+		warnings, err = s.svc.SetSchedule(t.Context(), "s", dispatcher.ScheduleTimes{Cron: "0 6 * * *"}, command, old.Revision,
+			dispatcher.Request{})
+		assert.NoError(t, err)
+		assert.Contains(t, fmt.Sprint(warnings), "leaves 2000-01-01 without a run")
+	})
 }

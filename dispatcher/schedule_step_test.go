@@ -3,6 +3,7 @@ package dispatcher
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -100,4 +101,13 @@ func TestAStepAccountsForEveryDueTime(t *testing.T) {
 		assert.Equal(t, name, stepAt(c.s, msAt(c.now), fsm.CommandVersion), c.want)
 	}
 	assert.Equal(t, "restored beside an old member", stepAt(restored, msAt("12h"), commandset.ScheduleRunsSince-1), "run 12:00, next 13:00")
+}
+
+func TestAStepListsOnlyTheLatestUncertainTimes(t *testing.T) {
+	s := &fsm.Schedule{Cron: "* * * * *", Timezone: "UTC", NextMs: msAt("0h"), Restored: true}
+	nowMs := s.NextMs + (fsm.MaxRuns+5)*60_000
+	step, err := nextStep(fsm.New().View(), s, time.UnixMilli(nowMs), fsm.CommandVersion)
+	assert.NoError(t, err)
+	assert.Equal(t, "times", len(step.UncertainMs), fsm.MaxRuns)
+	assert.Equal(t, "the latest", slices.Max(step.UncertainMs), nowMs)
 }

@@ -43,3 +43,20 @@ func TestTokensAndOwnersAreNotReadFromAStateThatMayBeStale(t *testing.T) {
 		}
 	}
 }
+
+func TestTokensAreListedByNameAndAnUnknownSecretHasNone(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		s.members("n1")
+		for _, name := range []string{"d", "b", "e", "a", "c"} {
+			assert.NoError(t, errorOf(s.svc.CreateToken(t.Context(), &fsm.Token{Name: name, Role: "read"}, 0)))
+		}
+		all, err := s.svc.Tokens(t.Context())
+		assert.NoError(t, err)
+		names := ""
+		for _, k := range all {
+			names += k.Name
+		}
+		assert.Equal(t, "names", names, "abcde")
+		assert.Equal(t, "an unknown secret is valid", s.svc.Token("unknown") != nil, false)
+	})
+}

@@ -8,11 +8,13 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
 func TestAFailedFetchIsRepeatedFiveTimesWithOtherNodes(t *testing.T) {
@@ -41,5 +43,22 @@ func TestAFailedFetchIsRepeatedFiveTimesWithOtherNodes(t *testing.T) {
 			m.Update(task.TaskID.Value, "agent", mesos.TASK_FAILED, func(st *mesos.TaskStatus) { st.Reason = &reasons[n%2] })
 		}
 		s.in(id, fsm.DriverFailed)
+	})
+}
+
+func TestOutputIsHiddenWhileItHasAValidTokenForUploads(t *testing.T) {
+	onStage(t, bootstrapping(new("fetched")), func(t *testing.T, s *stage, m *fake.Mesos) {
+		s.members("n1")
+		s.announce("n1", "A")
+		sum := strings.Repeat("a", 64)
+		s.apply(fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: sum}})
+		id := s.launch(m, props{"spark.files": "upload://" + sum + "/run"})
+		_, _, err := s.svc.Output(t.Context(), sandbox.File{TaskID: id}, 0)
+		assert.ErrorIs(t, "before the start", err, dispatcher.ErrNoOutput)
+		m.Update(id, "agent", mesos.TASK_RUNNING)
+		s.in(id, fsm.DriverRunning)
+		data, _, err := s.svc.Output(t.Context(), sandbox.File{TaskID: id}, 0)
+		assert.NoError(t, err)
+		assert.Equal(t, "output", string(data), "fetched")
 	})
 }

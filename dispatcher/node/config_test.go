@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -91,6 +93,7 @@ func TestMistakesNameTheFieldToChange(t *testing.T) {
 		{"Config.PublicHost", func(c *Config) { c.PublicHost = "h1:7077" }},
 		{"Config.Auth.TrustedNetworks", func(c *Config) { c.SparkAddr = "127.0.0.1:0" }},
 		{"the node sets them", func(c *Config) { c.Raft.Version = 1 }},
+		{"the node sets them", func(c *Config) { c.Raft.Answer = func(context.Context, []byte) ([]byte, error) { return nil, nil } }},
 		{"*prometheus.Registry", func(c *Config) { c.Raft.Registerer = prometheus.WrapRegistererWithPrefix("a", nil) }},
 		{"spark.mesos.maxDrivers", func(c *Config) { c.Properties = map[string]string{"spark.mesos.maxDrivers": "many"} }},
 		{"set Config.Raft.TLS", func(c *Config) { c.Raft.BindAddr = ":7177" }},
@@ -120,5 +123,16 @@ func TestTheLogShowsNoSecrets(t *testing.T) {
 	c.Logger.With("a", secret).WithGroup("g").Info(secret, "error", errors.New(secret), slog.Group("b", "c", secret), "count", 7)
 	if strings.Contains(out.String(), "hunter2") || !strings.Contains(out.String(), `"count":7`) {
 		t.Errorf(`log = %s, want the password hidden and "count":7 kept`, out.String())
+	}
+}
+
+func TestTheLogMayBeReachableWithTLSOrByPermission(t *testing.T) {
+	for name, allow := range map[string]func(*Config){
+		"TLS":        func(c *Config) { c.Raft.TLS = &raftstore.TLSConfig{} },
+		"permission": func(c *Config) { c.Auth.AllowUnauthenticated = true },
+	} {
+		c := Config{PublicHost: "h1", Raft: raftstore.Config{BindAddr: "h1:7177"}}
+		allow(&c)
+		assert.Equal(t, name+": accepted", c.checkRaftAddrs(false /* alone */) == nil, true)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 func inRack(o mesos.Offer, rack string) mesos.Offer {
@@ -277,4 +278,20 @@ func TestExplainersCheckTheQuotasOfOthersOnce(t *testing.T) {
 		t.Errorf("the allocations: got %v, want at most %v", n, users/2)
 	}
 	assert.Equal(t, "the drivers ahead", ahead, 2)
+}
+
+func TestAnExplainerIsSharedOnlyWhileNothingChanges(t *testing.T) {
+	q := newQueue(t)
+	d, _ := q.state.Driver(q.submit(0, needs(9, 1024)))
+	s, _ := q.situation(nil, cores("x", 2))
+	known := s.Agents()
+	s.Agents, s.Cache = func() *placement.Known { return known }, new(placement.Cache)
+	last := placement.NewExplainer(s, nil)
+	assert.Equal(t, "shared", placement.NewExplainer(s, nil) == last, true)
+	s.Roles = placement.NewRoles("batch", []operator.Role{role("batch", 4, 2)}, nil, s.View, q.need)
+	assert.Equal(t, "there are quotas", s.Roles.HasQuotas(), true)
+	assert.Equal(t, "shared after a change of the roles", placement.NewExplainer(s, nil) == last, false)
+	last = placement.NewExplainer(s, nil)
+	assert.Equal(t, "shared after a change of the turns",
+		placement.NewExplainer(s, map[fsm.Account]*fsm.Driver{{Queue: "default"}: d}) == last, false)
 }
