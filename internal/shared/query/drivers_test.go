@@ -1,6 +1,7 @@
 package query
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
 )
 
@@ -133,5 +135,35 @@ func TestPagesCostTheSameAtAnySize(t *testing.T) {
 		if p := c.query.Page(n.State.View()); p.Scanned > c.looked || len(p.Drivers) != c.shown {
 			t.Errorf("%s: examined %d drivers and shows %d; want %d and %d", name, p.Scanned, len(p.Drivers), c.looked, c.shown)
 		}
+	}
+}
+
+func TestEachFilterCountsAsOne(t *testing.T) {
+	for _, q := range []DriverQuery{
+		{States: []fsm.DriverState{fsm.DriverQueued}}, {Stuck: &StuckCriteria{}}, {Labels: []string{"a"}}, {Queue: "a"}, {Name: "a"}, {User: "a"},
+		{Cause: "a"}, {Text: "a"}, {RunName: "a"}, {SinceMs: 1}, {UntilMs: 1},
+	} {
+		assert.Equal(t, fmt.Sprintf("%+v has filters", q), q.HasFilters(), true)
+	}
+}
+
+func TestPagesFromAnIndexFollowTheirCursor(t *testing.T) {
+	n := statefixture.New()
+	all := n.Queue(7, "", "")
+	slices.Reverse(all)
+	v, q := n.State.View(), DriverQuery{Limit: 2}
+	for want := range slices.Chunk(all, 2) {
+		p := q.pageFromIndexes(v, []driverSeq{v.Waiting})
+		assert.Elements(t, "page", ids(p), want)
+		q.Before = p.Older
+	}
+}
+
+func TestEachTextOfADriverIsRedacted(t *testing.T) {
+	const secret = "password=hunter2"
+	for _, d := range []*fsm.Driver{{Name: secret}, {MainClass: secret}, {Reason: secret}} {
+		shown := RedactedDriver(d)
+		assert.NotContains(t, shown.Name+shown.MainClass+shown.Reason, "hunter2")
+		assert.Equal(t, "the stored text", d.Name+d.MainClass+d.Reason, secret)
 	}
 }

@@ -1,11 +1,14 @@
 package query
 
 import (
+	"strings"
 	"testing"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestAFailedAttemptHasAShortAndALongReason(t *testing.T) {
@@ -94,5 +97,22 @@ func TestADriverKeepsTheCauseOfItsLastFailure(t *testing.T) {
 		if got := FailureCause(&c.d); got != c.want {
 			t.Errorf("%s: %q, not %q", name, got, c.want)
 		}
+	}
+}
+
+func TestARebootIsNotBlamedOnTheDriversOutput(t *testing.T) {
+	const executorTerminated = 1
+	status, driverError := endMessages(&fsm.Attempt{
+		AgentHost: "h1", StartedMs: 1, Failure: &fsmpb.Failure{Reason: "some warning"},
+		Last: &fsm.Status{State: int32(fsm.TaskFailed), HasReason: true, Reason: executorTerminated,
+			Message: "Abnormal executor termination: unknown container"},
+	})
+	assert.Contains(t, status, "agent h1 rebooted")
+	assert.Equal(t, "the driver's error", driverError, "")
+}
+
+func TestNormalizingKeepsTheWordsAndGapsBetweenNumbers(t *testing.T) {
+	for text, want := range map[string]string{"row 1 2": "row # #", "row 1, 2": "row #, #", "a 5-minute wait": "a #-minute wait"} {
+		assert.Equal(t, text, NormalizeCause(text), strings.ReplaceAll(want, "#", placeholder))
 	}
 }

@@ -1,11 +1,13 @@
 package query
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
 )
@@ -59,4 +61,31 @@ func TestHeldRunsAreNotStuckAndDetachedOnesHaveNoSchedule(t *testing.T) {
 	if d.Run.Detached = true; Summary(d, nil).Schedule != "" {
 		t.Error("a detached run belongs to a schedule")
 	}
+}
+
+func TestADriverThatWasJustRestartedIsStillFailing(t *testing.T) {
+	n := statefixture.New()
+	id := n.SubmitInState(fsm.DriverRetrying)
+	task := fsm.TaskID(id, 1)
+	n.Apply(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{
+		Launches: []*fsmpb.Launch{{DriverId: id, Attempt: 1, TaskId: task, AgentId: "a", FrameworkId: "f"}},
+	})
+	n.Apply(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: task, State: int32(fsm.TaskRunning)}}})
+	v := n.State.View()
+	for after, want := range map[time.Duration]int{0: 1, 2 * launchTimeout: 0} {
+		assert.Equal(t, fmt.Sprint("failing after ", after),
+			len(FindProblemDrivers(v, StuckCriteria{NowMs: v.TimeMs() + after.Milliseconds()}).Failing), want)
+	}
+}
+
+func TestAnOutdatedListOfImpossibleDriversAddsNone(t *testing.T) {
+	n := statefixture.New()
+	launching, queued := n.SubmitInState(fsm.DriverLaunching), n.SubmitInState(fsm.DriverQueued)
+	v := n.State.View()
+	c := StuckCriteria{
+		NowMs: v.TimeMs() + 2*time.Hour.Milliseconds(), Impossible: map[string]string{"gone": "why", launching: "why", queued: ""},
+	}
+	got := ids(Page{Drivers: FindProblemDrivers(v, c).Stuck})
+	slices.Sort(got)
+	assert.Elements(t, "stuck", got, []string{launching, queued})
 }

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
 )
 
@@ -137,4 +139,45 @@ func TestUsageAllocatesNothingForEachSizeOfDriver(t *testing.T) {
 	if few, many := allocations(5), allocations(500); many > few+20 {
 		t.Errorf("%v allocations with 5 sizes, and %v with 500", few, many)
 	}
+}
+
+func TestALimitOnMemoryIsExplained(t *testing.T) {
+	n := statefixture.New()
+	q, etl := &fsm.Quota{Queue: "etl", TotalMemMib: 4096, GuaranteedMemMib: 4096}, fsm.Account{Queue: "etl"}
+	n.SetQuota(q)
+	assert.Contains(t, ExplainOverLimit(etl, q, fsm.UsageOf(1, 3072), fsm.UsageOf(1, 2048), "it"),
+		"uses 3 GiB of 4 GiB in total, and it needs 2 GiB")
+	assert.Contains(t, ExplainTooLarge(n.State.View(), []fsm.Account{etl}, fsm.UsageOf(1, 5120), "it"), "needs 5 GiB", "limited to 4 GiB")
+	assert.Equal(t, "the warning at the limit", GuaranteeOverLimit(n.State.View(), "etl"), "")
+	n.SetQuota(&fsm.Quota{Queue: "etl", TotalMemMib: 4095, GuaranteedMemMib: 4096})
+	assert.Contains(t, GuaranteeOverLimit(n.State.View(), "etl"), "guaranteed more than its total limit")
+	for total, warns := range map[float64]bool{4096: false, 4095: true} {
+		agents := func() []api.AgentResource { return []api.AgentResource{{Name: "mem", Total: total}} }
+		assert.Equal(t, fmt.Sprint("a warning with ", total), ExcessGuarantees(n.State.View(), agents) != "", warns)
+	}
+}
+
+func TestTheSettingsOfAQueueNameAFewUsers(t *testing.T) {
+	q := &fsm.Quota{AllowedUsers: []string{"a", "b", "c", "d", "e"}, TaskUser: "etl"}
+	assert.Elements(t, "with five", QueueSettings(q), []string{"only for a, b, c, d, e", "runs as etl"})
+	q.AllowedUsers = append(q.AllowedUsers, "f")
+	assert.Elements(t, "with six", QueueSettings(q), []string{"only for 6 users", "runs as etl"})
+}
+
+func TestAHigherPriorityLaunchesFirst(t *testing.T) {
+	early, urgent := &fsm.Driver{Seq: 1}, &fsm.Driver{Seq: 2, Priority: 1}
+	assert.Equal(t, "the urgent driver is first", launchesBefore(urgent, early), true)
+	assert.Equal(t, "the early driver is first", launchesBefore(early, urgent), false)
+}
+
+func TestAFullQueueSaysWhichDriversCount(t *testing.T) {
+	n := statefixture.New()
+	n.SubmitInState(fsm.DriverRunning)
+	n.Apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 1, MaxDriversCountsLaunched: true, RetryWaitMaxS: 60, DedupWindow: 10})
+	assert.Contains(t, ExplainQueueFull(n.State.View(), fsm.CommandVersion), "1 driver launched")
+	n = statefixture.New()
+	n.SetQuota(&fsm.Quota{Queue: "etl", GuaranteedMemMib: 1024})
+	n.Queue(1, "", "")
+	n.Apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 1, RetryWaitMaxS: 60, DedupWindow: 10})
+	assert.Contains(t, ExplainQueueFull(n.State.View(), fsm.CommandVersion), "1 driver waiting", "an allowance of its own")
 }

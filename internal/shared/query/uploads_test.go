@@ -1,0 +1,30 @@
+package query
+
+import (
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/specpb"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
+)
+
+func TestAMessageAboutAnUploadNamesThatFile(t *testing.T) {
+	first := uploadref.Ref{SHA256: strings.Repeat("a", 64), Name: "first"}
+	second := uploadref.Ref{SHA256: strings.Repeat("b", 64), Name: "second"}
+	spec, err := proto.Marshal(&specpb.Spec{
+		AppResource: first.String(), Properties: []*specpb.KeyValue{{Key: "spark.files", Value: second.String()}},
+	})
+	assert.NoError(t, err)
+	assert.Contains(t, WithFileName("no "+uploadref.Prefix+second.SHA256, spec), "Its name is second")
+	n := statefixture.New()
+	n.Apply(fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: second.SHA256}})
+	f, _ := n.State.View().File(second.SHA256, "")
+	n.Apply(fsm.NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: []*fsmpb.File{{Sha256: f.SHA256, UsedMs: f.UsedMs, Offline: true}}})
+	assert.Contains(t, DescribeOfflineFile(n.State.View(), "", spec, []string{first.SHA256, second.SHA256}), second.String())
+}
