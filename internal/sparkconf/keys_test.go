@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestKeyTableIsCompleteAndConsistent(t *testing.T) {
@@ -170,4 +172,14 @@ func TestADriverDefaultIsValidatedLikeThePropertyItSets(t *testing.T) {
 	if len(got.Wrong) != 1 || got.Wrong[0].Key != "spark.mesos.dispatcher.driverDefault.spark.mesos.coarse" || !strings.Contains(got.Wrong[0].Error(), "true") {
 		t.Errorf("Check = %+v, want one error, which says that the default for spark.mesos.coarse must be a boolean", got)
 	}
+}
+
+func TestAPropertyOfOneModeIsIgnoredInTheOther(t *testing.T) {
+	assert.Contains(t, IgnoredByWorkers("spark.executor.instances", true), "no effect in fine-grained mode")
+	assert.Equal(t, "in its own mode", IgnoredByWorkers(fineWorkerProperties[0], true), "")
+}
+
+func TestSparksOwnAliasesNeedNoReplacement(t *testing.T) {
+	_, found := FindReplacement("spark.yarn.keytab")
+	assert.Equal(t, "found", found, false)
 }

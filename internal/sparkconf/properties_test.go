@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestParsePropertiesAcceptsJavasSyntax(t *testing.T) {
@@ -69,4 +71,14 @@ func FuzzParseProperties(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestAnIncompleteEscapeSwallowsNothing(t *testing.T) {
+	for text, want := range map[string]string{
+		`a\`: `a\`, `\ud83d\u0041`: "\ufffdA", `\ud83dxude00`: "\ufffdxude00", `\ud83d\tde00`: "\ufffd\tde00",
+	} {
+		got, err := unescape(text)
+		assert.NoError(t, err)
+		assert.Equal(t, text, got, want)
+	}
 }

@@ -173,3 +173,12 @@ func FuzzValues(f *testing.F) {
 		}
 	})
 }
+
+func TestOnlyValuesOfTheRightKindAreNormalized(t *testing.T) {
+	for _, c := range [][3]string{
+		{"spark.driver.cores", "2 GiB", "2 GiB"}, {"spark.driver.cores", "2 hours", "2 hours"},
+		{"spark.driver.memory", "1.5 KiB", "1536b"}, {MaxRunTime.Name, "-1h30m", "-1h30m"},
+	} {
+		assert.Equal(t, c[0]+"="+c[1], Normalize(c[0], c[1]), c[2])
+	}
+}

@@ -7,11 +7,13 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // issue returns a certificate followed by the chain of its signer. Without a signer, it signs itself.
@@ -71,4 +73,26 @@ func TestARenewalMayDropSomeHostsButNotAll(t *testing.T) {
 			t.Errorf("a renewal for %s: got %v, want accepted = %t", host, err, want)
 		}
 	}
+}
+
+func TestARenewalMustRemainAServersCertificate(t *testing.T) {
+	withUsage := func(usage x509.ExtKeyUsage) *x509.Certificate {
+		return &x509.Certificate{NotAfter: time.Now().Add(time.Hour), ExtKeyUsage: []x509.ExtKeyUsage{usage}}
+	}
+	server, client := withUsage(x509.ExtKeyUsageServerAuth), withUsage(x509.ExtKeyUsageClientAuth)
+	assert.ErrorContains(t, certs.CheckRenewal(server, client), "serverAuth")
+	assert.NoError(t, certs.CheckRenewal(client, client))
+	assert.NoError(t, certs.CheckRenewal(server, withUsage(x509.ExtKeyUsageAny)))
+}
+
+func TestARenewalMayKeepOnlyAnAddress(t *testing.T) {
+	addresses := []net.IP{net.IPv4(127, 0, 0, 1), net.IPv4(192, 0, 2, 1)}
+	old, local := &x509.Certificate{DNSNames: []string{"h1"}, IPAddresses: addresses}, &x509.Certificate{IPAddresses: addresses[:1]}
+	assert.NoError(t, certs.CheckHost(old, &x509.Certificate{IPAddresses: addresses}, "h1"))
+	assert.ErrorContains(t, certs.CheckHost(old, local, "h1"), "h1")
+	assert.NoError(t, certs.CheckHost(old, local, "h2")) // the old one was not for that host either
+}
+
+func TestAnotherCAIsNotOurAuthority(t *testing.T) {
+	assert.Equal(t, "ours", certs.IsAuthority(&x509.Certificate{IsCA: true, Subject: pkix.Name{CommonName: "other"}}), false)
 }

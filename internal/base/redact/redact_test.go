@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestSecretsInTextAreHidden(t *testing.T) {
@@ -188,4 +190,21 @@ func TestOptionsOfOtherProgramsAndSentencesStayVisible(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
+}
+
+func TestSecretsThatResembleHarmlessTextAreHidden(t *testing.T) {
+	for _, text := range []string{
+		"MYSQL_PWD=/hunter2", "PWD=hunter2", "password=$hunter2", "password=[a]hunter2", `password="a"hunter2`,
+		"https://ann%3ahunter2@host/a", "https://hunter2abcdefghijklmnopqrstuvwxyz@host/a",
+		"<name>db.password</name><value>hunter2</value>",
+	} {
+		assert.NotContains(t, Text(DefaultPattern, text), "hunter2")
+	}
+}
+
+func TestTextThatOnlyMentionsASecretIsKept(t *testing.T) {
+	for _, text := range []string{"Unexpected token: x", "secret://host/path", "login --password | tee out", "OLDPWD=/srv", "PWD=/srv"} {
+		assert.Equal(t, "text", Text(DefaultPattern, text), text)
+	}
+	assert.Equal(t, "a line that ends with CRLF", Text(DefaultPattern, "password=a\r\nnext"), "password="+Mask+"\r\nnext")
 }

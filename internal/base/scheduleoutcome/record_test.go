@@ -2,8 +2,11 @@ package scheduleoutcome
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 const startMs, hourMs, dayMs = 1_800_000_000_000, 3_600_000, 24 * hourMs
@@ -66,4 +69,47 @@ func TestTruncatedRecordsAndHugeRulesStillFit(t *testing.T) {
 			t.Errorf("the first %d bytes became %d, want at most %d", n, got, min(len(data), MaxBytes))
 		}
 	}
+}
+
+func TestWithdrawingKeepsATimeThatNeedsAttention(t *testing.T) {
+	r := &Record{}
+	r.Put(1000, nightly)
+	r.Put(2000, nightly).Flags = Failing
+	r.Withdraw([]int64{1000, 2000})
+	assert.Equal(t, "times", len(r.Times), 1)
+	assert.Equal(t, "flags", r.Get(2000).Flags, Failing)
+}
+
+func TestARecordFullOfFailuresKeepsThePresentAndThePending(t *testing.T) {
+	const last = startMs + MaxBytes*dayMs
+	r := &Record{}
+	r.Put(1000, nightly)
+	for ms := int64(startMs); ms < last; ms += dayMs {
+		r.Put(ms, nightly).Outcome = Failed
+	}
+	r.Put(last, nightly).Outcome = Succeeded
+	r = Decode(r.TrimAndEncode([]int64{1000}))
+	assert.Equal(t, "the rule of the pending time", r.Rule(1000), nightly)
+	assert.Equal(t, "the oldest failure", r.Get(startMs).Outcome, Unknown)
+	assert.Equal(t, "the latest failure", r.Get(last-dayMs).Outcome, Failed)
+	assert.Equal(t, "the latest time", r.Get(last).Outcome, Succeeded)
+}
+
+func TestAFullRecordKeepsAFlaggedTimeAndFitsEvenIfAllArePending(t *testing.T) {
+	r, pending := &Record{}, []int64(nil)
+	for i := range int64(MaxBytes) {
+		pending = append(pending, startMs+i*dayMs)
+		r.Put(pending[i], nightly).Outcome = Succeeded
+	}
+	r.MarkUncertain(startMs, nightly)
+	all := *r
+	all.Times = slices.Clone(r.Times)
+	assert.Equal(t, "the flags", Decode(r.TrimAndEncode(nil)).Get(startMs).Flags, Undecided)
+	assert.Equal(t, "it fits", len(all.TrimAndEncode(pending)) <= MaxBytes, true)
+}
+
+func TestDroppingAnOldFailureDoesNotBringForgottenTimesBack(t *testing.T) {
+	r := &Record{Forgotten: Span{ToMs: 2000}}
+	r.forget(Span{ToMs: 1000})
+	assert.Equal(t, "forgotten until", r.Forgotten.ToMs, 2000)
 }

@@ -1,11 +1,13 @@
 package taskfault
 
 import (
+	"fmt"
 	"testing"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestEveryReasonOfMesosHasARow(t *testing.T) {
@@ -44,6 +46,9 @@ func TestEachEndHasItsFault(t *testing.T) {
 		{"an executor that has just ended", mesos.TASK_ERROR, mesos.REASON_TASK_INVALID,
 			"Total resources cpus:1.1 required by task and its executor is more than available cpus:1", false, Infrastructure},
 		{"a broken authorizer", mesos.TASK_ERROR, mesos.REASON_TASK_UNAUTHORIZED, "Failed to authorize task 1", false, Infrastructure},
+		{"an executor that was replaced", mesos.TASK_ERROR, mesos.REASON_TASK_INVALID,
+			"ExecutorInfo is not compatible with existing ExecutorInfo with same ExecutorID", false, Infrastructure},
+		{"an authorizer that fails", mesos.TASK_ERROR, mesos.REASON_TASK_UNAUTHORIZED, "Authorization failure: timeout", false, Infrastructure},
 		{"a missing user", mesos.TASK_DROPPED, mesos.REASON_EXECUTOR_TERMINATED,
 			"Failed to create executor directory '/d': Failed to chown directory to 'x': No such user 'x'", false, Refusal},
 		{"an ACL", mesos.TASK_ERROR, mesos.REASON_TASK_UNAUTHORIZED, "Not authorized to launch as user 'x'", false, Refusal},
@@ -65,5 +70,20 @@ func TestABrokenAgentIsToBlameFromCommandSet10(t *testing.T) {
 		if got := OfCommandSet(set, st, false); got != want {
 			t.Errorf("command set %d: %+v, want %+v", set, got, want)
 		}
+	}
+}
+
+func TestOnlyAFailureThatEndsTheExecutorMayBeAFailedFetch(t *testing.T) {
+	for _, c := range []struct {
+		state  mesos.TaskState
+		reason mesos.TaskStatus_Reason
+		want   bool
+	}{
+		{mesos.TASK_FAILED, mesos.REASON_EXECUTOR_REGISTRATION_TIMEOUT, true},
+		{mesos.TASK_FAILED, mesos.REASON_COMMAND_EXECUTOR_FAILED, false},
+		{mesos.TASK_GONE, mesos.REASON_EXECUTOR_TERMINATED, false},
+	} {
+		st := &fsmpb.Status{State: int32(c.state), HasReason: true, Reason: int32(c.reason)}
+		assert.Equal(t, fmt.Sprint(c.state, c.reason), MayBeAFailedFetch(st), c.want)
 	}
 }

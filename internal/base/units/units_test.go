@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestWhatIsPrintedCanBeParsed(t *testing.T) {
@@ -40,5 +41,13 @@ func TestAmbiguousAndOverflowingValuesAreRefused(t *testing.T) {
 		if got, err := ParseDuration(text); err == nil {
 			t.Errorf("duration %q = %v, want an error", text, got)
 		}
+	}
+}
+
+func TestNoneIsZeroAndALaterMMeansMinutes(t *testing.T) {
+	for text, want := range map[string]time.Duration{"None": 0, "1H30M": 90 * time.Minute} {
+		got, err := ParseDuration(text)
+		assert.NoError(t, err)
+		assert.Equal(t, text, got, want)
 	}
 }
