@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
 // summing is a machine in format 2 that adds numbers up.
@@ -180,4 +181,25 @@ func TestKeysFromBeforeTheSwitchAreConvertedLater(t *testing.T) {
 	err = cmp.Or(err, s.DecodeResult(nil, new(assert.Must(DecodeResponse(answers[0]))), &got))
 	assert.ErrorIs(t, "the retry", err, nil)
 	assert.Equal(t, "Listed in the result of the retry", got.Listed, true)
+}
+
+func TestABatchedCommandThatCannotBeReadStopsTheNode(t *testing.T) {
+	for _, command := range []string{`"text"`, "{"} {
+		s := newSumming(t, 1)
+		_, err := s.Apply(2, s.announcing(s.single("w", 1, "", command)))
+		assert.ErrorIs(t, "the command "+command, err, errs.ErrDataLoss)
+	}
+}
+
+func TestAnEntryThatIsNoBatchCountsWithItsWholeSize(t *testing.T) {
+	assert.Equal(t, "the size", MaxCommandSize([]byte(FireTimersEntry)), len(FireTimersEntry))
+}
+
+func TestAnUnreadableResultOfAKindIsAnError(t *testing.T) {
+	kind := intKind("a")
+	m := withKinds[int](kind)
+	var result any
+	err := m.DecodeResult(new(kind.NewCommand(new(1))), &Response{Result: []byte(`"text"`)}, &result)
+	assert.Equal(t, "whether there is an error", err != nil, true)
+	assert.Equal(t, "whether there is a result", result != nil, false)
 }

@@ -2,10 +2,13 @@ package typed
 
 import (
 	"errors"
+	"fmt"
+	"log/slog"
 	"reflect"
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
 )
 
@@ -33,5 +36,21 @@ func TestNeighborsInTheFeedShareALabelOnlyIfNothingDiffers(t *testing.T) {
 		if got, want := labels(usual, change, usual), []feed.CommandMeta{{}, labels(change)[0], {}}; !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
 		}
+	}
+}
+
+// topic is a result whose WatchTopics panics if it is empty.
+type topic string
+
+func (t topic) WatchTopics() []string { return []string{string(t[0])} }
+
+func TestOnlyACommandWhoseResultPanicsHasUnknownTopics(t *testing.T) {
+	p := ProgramOf(func(*int, int) (int, error) { return 0, nil })
+	p.Result = reflect.TypeFor[*topic]()
+	p.apply = func(_, command any) (any, error) { return &[]*topic{nil, new(topic)}[*command.(*int)], nil }
+	m := NewMachine(Config{Clock: stoppedClock{}, Logger: slog.New(slog.DiscardHandler), Feed: new(feed.Feed)}, p)
+	for i, command := range []int{0, 1, 0} {
+		send(t, m, 1, EntryHead{SessionID: "w", Sequence: uint64(i)}, command)
+		assert.Equal(t, fmt.Sprint("whether the topics are unknown for command ", i), m.current.commands[i].TopicsUnknown, command == 1)
 	}
 }

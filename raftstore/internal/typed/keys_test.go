@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -79,5 +80,31 @@ func TestAKeyWhoseCommandWasDisplacedStillTellsCommandsApart(t *testing.T) {
 	used := &usedKey{CommandChecksum: 1, TypeHash: m.Commands.TypeHash(), BodyEvicted: true, CachedResponse: &Response{}}
 	if a := m.respondToUsedKey(used, &logEntry{key: &Key{CommandChecksum: 2, TypeHash: used.TypeHash}}); !a.KeyReused {
 		t.Errorf("got %+v, want the answer that the key belongs to another command", a)
+	}
+}
+
+func TestAKeyThatNeverHadItsCommandIsNotMarkedAsDisplaced(t *testing.T) {
+	var table keyTable
+	table.addKey(&usedKey{Text: "from 0.5.0"})
+	table.addKey(&usedKey{Text: "large", Body: make([]byte, maxBodyBytes+1)})
+	table.evictOverBudget()
+	assert.Equal(t, "whether the old key is displaced", table.findKey("from 0.5.0").BodyEvicted, false)
+	assert.Equal(t, "whether the large key is displaced", table.findKey("large").BodyEvicted, true)
+}
+
+func TestAKeyIsNotCalledReusedIfTheCommandsCannotBeCompared(t *testing.T) {
+	m, kinds := machineFor[int](), withKinds[int](intKind("a"))
+	own := m.Commands.TypeHash()
+	for name, c := range map[string]struct {
+		machine  *Machine
+		used     usedKey
+		typeHash string
+	}{
+		"the retry has other types": {m, usedKey{TypeHash: own, BodyEvicted: true}, "other"},
+		"the body is damaged":       {m, usedKey{TypeHash: own, Body: []byte(`,"command":1,"number":"x"`)}, "other"},
+		"the kinds have changed":    {kinds, usedKey{TypeHash: "other", BodyEvicted: true}, kinds.Commands.TypeHash()},
+	} {
+		resp := c.machine.respondToUsedKey(&c.used, &logEntry{Command: new(2), key: &Key{CommandChecksum: 1, TypeHash: c.typeHash}})
+		assert.Equal(t, name+": whether the key is unverified", resp.KeyUnverified, true)
 	}
 }

@@ -2,7 +2,10 @@ package typed
 
 import (
 	"bytes"
+	"encoding/json"
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -71,4 +74,51 @@ func TestADecodedCommandGetsItsNotesWhenItIsStoredOrSentAgain(t *testing.T) {
 	if stored, notes := timers.Pending["t"].Command, m.Commands.notes(decoded); !reflect.DeepEqual(stored, sent) || len(notes.Set) != 1 {
 		t.Errorf("the timer has %+v, want %+v; the notes are %+v", stored, sent, notes)
 	}
+}
+
+func TestACommandNeedsARegisteredKind(t *testing.T) {
+	m := withKinds[int](intKind("a"))
+	otherResult := intKind("a")
+	otherResult.Result = reflect.TypeFor[string]()
+	for _, c := range []struct {
+		command Command
+		want    string
+	}{
+		{Command{}, "has no kind"},
+		{intKind("b").NewCommand(new(1)), "was not registered"},
+		{otherResult.NewCommand(new(1)), "was not registered"},
+	} {
+		_, _, err := m.Commands.Encode(&c.command)
+		assert.ErrorContains(t, err, c.want)
+	}
+	assert.Equal(t, "whether a command without a kind has arguments", ArgsOf(new(Command)) != nil, false)
+}
+
+func TestABatchedCommandThatItsKindCannotDecodeIsRefused(t *testing.T) {
+	m := withKinds[int](intKind("a"))
+	for kind, args := range map[string]string{"a": `"text"`, "b": "1"} {
+		_, ok := m.Commands.decodeOwnBatched(kind, []byte(args))
+		assert.Equal(t, "whether the kind "+kind+" decodes "+args, ok, false)
+	}
+}
+
+func TestATimerWithUnreadableArgumentsIsRefused(t *testing.T) {
+	m := withKinds[int](intKind("a"))
+	err := m.Commands.(*byKind).bindTimerCommand(&Command{StoredKind: "a", StoredArgs: []byte(`"text"`)}, "other", true)
+	assert.ErrorIs(t, "loading the timer", err, errs.ErrDataLoss)
+}
+
+func TestTheNumberOfKindsIsLimited(t *testing.T) {
+	others := slices.Repeat([]*Kind{{Name: "other"}}, maxKinds)
+	assert.NoError(t, CheckKind("a", others[1:]))
+	assert.ErrorContains(t, CheckKind("a", others), "at most 256 kinds")
+}
+
+func TestArgumentsMayOnlyBeNestedSoDeeply(t *testing.T) {
+	kind := newKind("a", reflect.TypeFor[json.RawMessage](), reflect.TypeFor[int](), nil)
+	nested := func(depth int) error {
+		return kind.NewCommand(new(json.RawMessage(strings.Repeat("[", depth) + strings.Repeat("]", depth)))).encodeErr
+	}
+	assert.NoError(t, nested(maxArgsDepth))
+	assert.ErrorContains(t, nested(maxArgsDepth+1), "nested more than 1000 levels")
 }

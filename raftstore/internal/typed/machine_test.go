@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
 func newMachine[S, C, R any](cfg Config, apply func(*S, C) (R, error)) *Machine {
@@ -104,4 +105,27 @@ func TestAResultThatJSONChangesIsReportedAsLost(t *testing.T) {
 	out, err := m.Apply(1, []byte(`{"writer":"w","number":1,"command":0}`))
 	assert.NoError(t, err)
 	assert.Contains(t, assert.Must(DecodeResponse(out)).LostReason, "UTF-8")
+}
+
+func TestAnOfflineReplayWithoutTheProgramsInitStops(t *testing.T) {
+	m := newMachine(Config{Offline: true}, func(*int, int) (int, error) { return 0, nil })
+	_, err := m.Apply(1, []byte(`{"writer":"w","number":1,"command":0,"init":true}`))
+	assert.ErrorContains(t, err, "pass its Config to MachineFor")
+}
+
+func TestAMalformedEntryIsSkippedWithAnError(t *testing.T) {
+	s := newSumming(t, 1)
+	batch := s.announcing(s.batchOf(1, 2))
+	for _, entry := range []string{string(batch[:len(batch)-1]), envelopePrefix + `"kinds":["a"],"fire":1}`} {
+		resp := assert.Must(DecodeResponse(s.apply([]byte(entry))))
+		assert.Equal(t, "whether the response is an error", resp.Error != nil, true)
+		assert.Equal(t, "the sum", *s.value.(*int), 0)
+	}
+}
+
+// Its sender must get the response that makes it repeat the command in a batch.
+func TestALeaderInFormat2AcceptsAnyCommandInFormat1(t *testing.T) {
+	entry := []byte(`{"shape":"other","writer":"w","number":1,"command":"text"}`)
+	assert.ErrorIs(t, "in format 1", machineFor[int]().Accept(entry), errs.ErrDataLoss)
+	assert.ErrorIs(t, "in format 2", newSumming(t, 1).Accept(entry), nil)
 }

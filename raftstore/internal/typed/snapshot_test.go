@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"reflect"
 	"strconv"
 	"strings"
@@ -118,5 +119,33 @@ func TestAnErrorAtTheStartOfASnapshotIsNotOverlooked(t *testing.T) {
 func TestAnArchiveOfOtherJSONIsRefused(t *testing.T) {
 	if _, err := machineFor[int]().PrepareRestore(false, 0, strings.NewReader(`{"value":1}`)); err == nil {
 		t.Error("it would be restored")
+	}
+}
+
+func TestAnArchiveInFormat2NeedsAClusterInFormat2(t *testing.T) {
+	archive := assert.Must(newSumming(t, 1).Snapshot())
+	m := newMachine(Config{}, func(*int, int) (int, error) { return 0, nil })
+	_, err := m.PrepareRestore(false, 0, bytes.NewReader(archive))
+	assert.ErrorContains(t, err, "set Config.DataFormat to 2")
+}
+
+func TestAnEmptyArchiveOfAnotherReleaseMayOnlyReplaceAnEmptyState(t *testing.T) {
+	apply := func(*int, int) (int, error) { return 0, nil }
+	archive := assert.Must(newMachine(Config{Version: 2}, apply).Snapshot())
+	m := newMachine(Config{Version: 3, Logger: slog.New(slog.DiscardHandler)}, apply)
+	_, err := m.PrepareRestore(false, 0, bytes.NewReader(archive))
+	assert.NoError(t, err)
+	*m.value.(*int) = 1
+	_, err = m.PrepareRestore(false, 0, bytes.NewReader(archive))
+	assert.ErrorContains(t, err, "would only empty the state")
+}
+
+func TestASnapshotMustDescribeTheTypesThatItRefersTo(t *testing.T) {
+	unknown := newSumming(t, 7).types.commands.ID
+	var announced, keyed snapshot
+	announced.AnnouncedSchemas = []string{unknown}
+	keyed.Keys = []*usedKey{{TypeHash: unknown}}
+	for _, s := range []snapshot{announced, keyed} {
+		assert.ErrorContains(t, newSumming(t, 1).types.learnFrom(s), "lacks a description of types")
 	}
 }

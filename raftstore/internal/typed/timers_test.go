@@ -2,13 +2,18 @@ package typed
 
 import (
 	"bytes"
+	"encoding/json"
+	"fmt"
+	"log/slog"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -77,4 +82,44 @@ func TestTimersBeyondTheLimitOfAnEntryAreLeftForTheNext(t *testing.T) {
 
 func TestAProgramWithoutTimersStopsAtAnEntryThatFiresThem(t *testing.T) {
 	assert.ErrorIs(t, "fire", commit(machineFor[int](), 1, []byte(FireTimersEntry)), errs.ErrDataLoss)
+}
+
+func TestNothingIsExecutedAfterAnOutcomeHasDiffered(t *testing.T) {
+	m := newTally(nil)
+	s := m.value.(*tally)
+	SetTimer(&s.Timers, "t", time.UnixMilli(1), 1)
+	m.Outcomes.Begin(new(outcome.List))
+	m.Outcomes.Add(outcome.Command{})
+	send(t, m, 1, EntryHead{SessionID: "a"}, 5)
+	assert.Equal(t, "the sum", s.Sum, 0)
+	assert.Equal(t, "the timers that count as fired", m.Stats.FiredTimers.Load(), 0)
+}
+
+func TestOnlyNewTimersAreDroppedUntilAllMembersSupportThem(t *testing.T) {
+	m := newTally(nil)
+	timers := &m.value.(*tally).Timers
+	SetTimer(timers, "from Init", time.UnixMilli(9), 1)
+	assert.Equal(t, "whether a command without a timer loses one", m.withoutTimers(func() {}), false)
+	assert.Equal(t, "whether a new timer is dropped", m.withoutTimers(func() { SetTimer(timers, "new", time.UnixMilli(9), 1) }), true)
+	assert.Equal(t, "the timers", fmt.Sprint(timers.names()), "map[from Init:true]")
+}
+
+func TestTimersThatAConversionHasLostAreReported(t *testing.T) {
+	var log strings.Builder
+	m := newTally(nil)
+	m.cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	send(t, m, 1, EntryHead{SessionID: "a"}, -10)
+	stored := assert.Must(json.Marshal(m.value))
+	m.warnAboutLostTimers(stored, m.value)
+	assert.Equal(t, "the log if they are kept", log.String(), "")
+	m.warnAboutLostTimers(stored, new(tally))
+	assert.Contains(t, log.String(), "the converted one has none")
+}
+
+func TestAPanicInATimersCommandPointsToTheStateBeforeIt(t *testing.T) {
+	var log strings.Builder
+	m := newTally(nil)
+	m.cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	m.explainPanic(7, &dueTimer{name: "t"})
+	assert.Contains(t, log.String(), "timer=t", "state -data-dir DIR -before 7")
 }
