@@ -5,9 +5,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
@@ -88,4 +90,42 @@ func TestJoiningEndsEveryReasonToStayOut(t *testing.T) {
 	if info != (NodeInfo{}) {
 		t.Errorf("it has left %+v", info)
 	}
+}
+
+func TestAFileIsGoneOnlyIfItsPathProvablyLeadsElsewhere(t *testing.T) {
+	dir := t.TempDir()
+	file, loop := filepath.Join(dir, "file"), filepath.Join(dir, "loop")
+	assert.NoError(t, os.WriteFile(file, nil, 0o600))
+	assert.NoError(t, os.Symlink(loop, loop))
+	for path, want := range map[string]bool{file: false, loop: false, file + "/below": true, file + "-missing": true} {
+		assert.Equal(t, "whether "+path+" is gone", (&neededFile{path: path}).isGone(), want)
+	}
+}
+
+func TestOnlyTheFirstMissingFileIsReported(t *testing.T) {
+	reports := 0
+	p := presenceChecker{onGone: func(error) { reports++ }}
+	for _, path := range []string{"first", "second"} {
+		assert.ErrorIs(t, path, p.fail(path), errs.ErrDataDirGone)
+	}
+	assert.Equal(t, "the number of reports", reports, 1)
+	assert.ErrorContains(t, p.check(nil), "first")
+}
+
+func TestAnUnreadableNodeInfoIsNoDamage(t *testing.T) {
+	dir := t.TempDir()
+	assert.NoError(t, os.Mkdir(filepath.Join(dir, metaFile), 0o700))
+	_, err := OpenDir(dir, "n1", &crypt.Keyring{})
+	assert.ErrorIs(t, "opening the directory", err, syscall.EISDIR)
+}
+
+func TestANodeInfoWithoutAFormatIsRefused(t *testing.T) {
+	dir := t.TempDir()
+	assert.NoError(t, os.WriteFile(filepath.Join(dir, metaFile), []byte(`{"node_id":"n1"}`), 0o600))
+	_, err := OpenDir(dir, "n1", &crypt.Keyring{})
+	assert.ErrorIs(t, "opening the directory", err, errs.ErrWrongVersion)
+}
+
+func TestAnExhaustedQuotaIsAFullDisk(t *testing.T) {
+	assert.Equal(t, "whether the disk is full", isDiskFull(cannotUse("file", syscall.EDQUOT)), true)
 }

@@ -1,7 +1,9 @@
 package storage
 
 import (
+	"encoding/binary"
 	"errors"
+	"hash/crc32"
 	"os"
 	"path/filepath"
 	"testing"
@@ -72,4 +74,14 @@ func TestAConversionIgnoresWhatAnInterruptedOneHasLeft(t *testing.T) {
 		assert.NoError(t, os.WriteFile(filepath.Join(n.path(), name), []byte("torn"), 0o600))
 	}
 	n.wantAfterRestart("the conversion", n.contents())
+}
+
+func TestASlotWithAValidChecksumMayStillBeDamaged(t *testing.T) {
+	long := make([]byte, slotSize)
+	binary.BigEndian.PutUint16(long[28:], maxCandidateLen+1)
+	binary.BigEndian.PutUint32(long, crc32.ChecksumIEEE(long[4:]))
+	for name, slot := range map[string][]byte{"cut off": make([]byte, 4), "a candidate that is too long": long} {
+		_, _, ok := decodeSlot(slot)
+		assert.Equal(t, name+": whether the slot is valid", ok, false)
+	}
 }

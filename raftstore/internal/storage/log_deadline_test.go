@@ -273,3 +273,11 @@ func TestAnAppendThatEndsJustAtItsDeadlineCounts(t *testing.T) {
 	assert.Equal(t, "whether an append that has succeeded is given up", w.abandon(write), false)
 	assert.Equal(t, "the last index", extent(w).last, 1)
 }
+
+func TestTheRangeOfFailedAppendsOnlyGrows(t *testing.T) {
+	for _, c := range [][3]logRange{{{}, {3, 4}, {3, 4}}, {{3, 4}, {}, {3, 4}}, {{3, 9}, {5, 6}, {3, 9}}, {{5, 6}, {3, 9}, {3, 9}}} {
+		if got := c[0].union(c[1]); got != c[2] {
+			t.Errorf("%v and %v: got %v, want %v", c[0], c[1], got, c[2])
+		}
+	}
+}

@@ -153,3 +153,23 @@ func TestARepeatedRepairOverwritesNothing(t *testing.T) {
 	assert.NoError(t, os.Truncate(metaFile, 0))
 	repair(map[string]string{"set-aside-2/node.json": string(meta)})
 }
+
+func TestARepairAcceptsWhatANodeOrANewDiskMayHave(t *testing.T) {
+	for _, files := range [][]string{
+		{".snapshot"},
+		{"lost+found/1", "files/1"},
+		{copyPrefix + "1/" + metaFile},
+		{"notes", snapshotsDir + "/1"},
+		{"notes", lockFile},
+		{".other/" + metaFile},
+	} {
+		// Its name alone does not make a directory a copy.
+		dir := filepath.Join(t.TempDir(), copyPrefix+"disk")
+		for _, name := range files {
+			path := filepath.Join(dir, name)
+			assert.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+			assert.NoError(t, os.WriteFile(path, nil, 0o600))
+		}
+		assert.ErrorIs(t, fmt.Sprint("a directory with ", files), checkRepairPath(dir), nil)
+	}
+}

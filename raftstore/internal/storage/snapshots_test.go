@@ -206,3 +206,32 @@ func TestASnapshotStaysIfItIsClosedAgainOrCanceledLate(t *testing.T) {
 		t.Errorf("the node has %s, want the snapshot", got)
 	}
 }
+
+func TestALogThatCannotBeReadIsNotDroppedAsSuperseded(t *testing.T) {
+	snapshots, log := raft.NewInmemSnapshotStore(), raft.NewInmemStore()
+	_, err := snapshots.Create(1, 2, 1, raft.Configuration{}, 1, nil)
+	assert.NoError(t, err)
+	assert.NoError(t, log.StoreLogs([]*raft.Log{{Index: 1, Term: 1}, {Index: 3, Term: 1}}))
+	assert.ErrorIs(t, "dropping it", DropSuperseded(log, snapshots), raft.ErrLogNotFound)
+	assert.Equal(t, "its last index", assert.Must(log.LastIndex()), 3)
+}
+
+func TestOnlyTheUnreadableSnapshotIsRemovedAheadOfItsTime(t *testing.T) {
+	d := assert.Must(OpenDir(t.TempDir(), "n1", &crypt.Keyring{}))
+	defer d.Close()
+	s, err := d.OpenSnapshots(Config{Logger: slog.New(slog.DiscardHandler), SnapshotRetain: 3})
+	assert.NoError(t, err)
+	_, trans := raft.NewInmemTransport("")
+	defer trans.Close()
+	save := func(index uint64) string {
+		sink, err := s.Create(1, index, 2, raft.Configuration{}, 1, trans)
+		assert.NoError(t, err)
+		assert.NoError(t, format.WriteSnapshot(sink, &format.Metadata{Cluster: "c"}, writeSomeState))
+		assert.NoError(t, sink.Close())
+		return sink.ID()
+	}
+	first := save(1)
+	s.reportUnreadable(save(2), os.ErrNotExist)
+	third := save(3)
+	assert.Elements(t, "the snapshots", assert.Must(s.ids()), []string{third, first})
+}

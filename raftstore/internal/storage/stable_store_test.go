@@ -89,3 +89,14 @@ func TestWhatDoesNotFitInAVoteIsRefused(t *testing.T) {
 		}
 	}
 }
+
+// raft refuses to bootstrap a node that has a term.
+func TestANodeWithoutATermSkipsNone(t *testing.T) {
+	s := StableStore{save: func(voteRecord) error { return nil }}
+	assert.NoError(t, s.SkipTerms(0, 10))
+	assert.Equal(t, "the term of an empty node", s.rec.term, 0)
+	assert.NoError(t, s.SkipTerms(3, 10))
+	assert.Equal(t, "the term of a node with a log", s.rec.term, 13)
+	assert.Equal(t, "whether a later term is new", s.IsNewTerm([]byte(keyTerm), 14), true)
+	assert.Equal(t, "whether the term of a vote is a new term", s.IsNewTerm([]byte(keyVoteTerm), 14), false)
+}
