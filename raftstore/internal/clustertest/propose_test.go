@@ -22,6 +22,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -381,4 +383,12 @@ type writerFunc func([]byte)
 func (f writerFunc) Write(p []byte) (int, error) {
 	f(p)
 	return len(p), nil
+}
+
+func TestAnIdempotencyKeyMustFitItsHeader(t *testing.T) {
+	const mark = httpwire.KeyMarkSeparator
+	for _, header := range []string{"\xff", " k", "k ", mark + "m", "k" + mark, "k" + mark + httpwire.RetrySuffix} {
+		_, _, err := httpwire.SplitKey(header)
+		assert.ErrorIs(t, fmt.Sprintf("the header %q", header), err, errs.ErrInvalidKey)
+	}
 }

@@ -44,3 +44,22 @@ func TestARequestForAVoteEndsTheNodesOwnBid(t *testing.T) {
 		t.Error("a take-over against the candidate: got a bid, want none")
 	}
 }
+
+func TestANodeDoesNotWaitForeverForOneThatWillNotLead(t *testing.T) {
+	for name, other := range map[string]report{
+		"an earlier release has had its head start": {id: "n1", stage: stageUnreported},
+		"the lost leader still believes in itself":  {id: "n3", stage: stageLeading, ledTerm: 1},
+	} {
+		own := turn{id: "n2", began: time.Now().Add(-time.Minute)}
+		got := own.next(localState{majority: 2, ledTerm: 1, peerWriteTimeout: time.Second}, []report{other})
+		assert.Equal(t, name+": whether the node campaigns", got == stageSaving, true)
+	}
+}
+
+func TestElectionsThatFailQuicklyAreAProblem(t *testing.T) {
+	c := New(raftnode.New("n1", nil, nil), nil, Config{SyncTime: func() time.Duration { return 0 }})
+	c.failures = failures{terms: toleratedTerms, since: time.Now().Add(time.Hour)}
+	assert.Equal(t, "the problem after the tolerated terms", c.Problem(), "")
+	c.failures.terms++
+	assert.Contains(t, c.Problem(), "elections have found no leader")
+}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
@@ -105,6 +106,10 @@ func TestALostCacheIsNamed(t *testing.T) {
 		{`["ffffffff-ffff-ffff-ffff-ffffffffffff"]`, [2]any{map[uuid.UUID]int{uuid.Max: 1}, nil}},
 		{`.Value`, [2]any{wrapperspb.Int32(1), nil}},
 		{``, [2]any{2, 1}},
+		{``, [2]any{uint(2), uint(1)}},
+		{`[]`, [2]any{[2]int{1, 2}, [2]int{1}}},
+		{``, [2]any{time.Unix(2, 0), time.Unix(1, 0)}},
+		{`.sizeCache`, [2]any{struct{ sizeCache int }{1}, struct{ sizeCache int }{2}}},
 		{``, [2]any{0.5, 0.0}},
 		{``, [2]any{1000000.01, 1000000.02}},
 		{``, [2]any{math.Inf(1), 1.0}},
@@ -145,5 +150,19 @@ func TestCachesWithinATypeWithItsOwnMethods(t *testing.T) {
 	}
 	if d := DiffCaches(of(bagged{1, 2}), of(bagged{1, 0}), nil); d == nil || d.Field != "double" {
 		t.Errorf("got %v, want the lost cache", d)
+	}
+}
+
+func TestAnIgnoredCacheIsAlsoIgnoredWithinAnother(t *testing.T) {
+	if d := diffCache([2]any{indexes{[]int{1}}, indexes{}}, "by"); d != nil {
+		t.Errorf("got the difference %v, want none", d)
+	}
+}
+
+func TestStoredPartsThatDifferHaveNoCachesToCompare(t *testing.T) {
+	for name, restarted := range map[string]map[string]any{"missing": {}, "another type": {"a": indexes{}}} {
+		if d := DiffCaches(&map[string]any{"a": bagged{1, 2}}, &restarted, nil); d != nil {
+			t.Errorf("%s: got the difference %v, want none", name, d)
+		}
 	}
 }

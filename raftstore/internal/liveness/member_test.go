@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 func TestSkippedIndexesAreNotReportedAsMissingEntries(t *testing.T) {
@@ -35,4 +36,25 @@ func TestANodeThatStopsApplyingTheLogIsNoLongerCaughtUp(t *testing.T) {
 		pace.Observe(10, 20)
 		assert.Equal(t, "caught up after it has missed its target", pace.CaughtUp(), false)
 	})
+}
+
+func TestAMemberHasSomeTimeToReceiveASnapshot(t *testing.T) {
+	soon := time.Now().Add(time.Hour)
+	m := Member{Up: true, LastContact: soon, behind: format.MinIndexGap, behindSince: soon}
+	healthy, _ := m.Health(raftnode.Peer{}, false)
+	assert.Equal(t, "whether it is healthy", healthy, true)
+}
+
+func TestAnOutdatedReportOfEligibilityIsDropped(t *testing.T) {
+	now := time.Now()
+	member := &Member{peer: raftnode.Peer{ID: "n2"}, reconnected: make(chan struct{})}
+	m := Monitor{members: map[string]*Member{"n2": member}}
+	record := func(before Member, asked time.Time, reason string) string {
+		m.recordEligibility(t.Context(), &before, asked, wire.Reply{CannotLead: reason, Fitness: new(wire.Fitness)})
+		return member.IneligibleReason()
+	}
+	assert.Equal(t, "after a current report", record(*member, now, "no route"), "no route")
+	assert.Equal(t, "after an overtaken report", record(*member, now.Add(-time.Second), ""), "no route")
+	assert.Equal(t, "after a report on an earlier connection", record(Member{peer: member.peer}, now, ""), "no route")
+	assert.Equal(t, "after the report of a removed member", record(Member{peer: raftnode.Peer{ID: "n3"}}, now, ""), "no route")
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
@@ -43,4 +44,36 @@ func TestANodeIgnoresARecoveryThatItCannotJudge(t *testing.T) {
 			t.Errorf("the node has recorded %+v", got)
 		}
 	}
+}
+
+func TestAnOldRecoveryIsNoLongerAnnounced(t *testing.T) {
+	m := nodeOfOld(t, false)
+	assert.NoError(t, m.dir.Update(func(info *storage.NodeInfo) {
+		at := time.Now().Add(-announceDuration - time.Minute)
+		info.SetRecoveries([]storage.Recovery{{OldCluster: "older", At: at, Members: map[string]string{"n2": "n2"}}})
+	}))
+	assert.Equal(t, "the number of nodes to tell", len(m.leftBehindPeers()), 0)
+}
+
+func TestAClusterWithAnIDBeginsAtVersion1(t *testing.T) {
+	m := nodeOfOld(t, false)
+	m.cfg.Version = 5
+	assert.Equal(t, "the version in force", m.MinVersion(), 1)
+}
+
+func TestANodeThatHasJustBeenAdmittedDoesNotBootstrap(t *testing.T) {
+	m := nodeOfOld(t, false)
+	assert.ErrorContains(t, m.recordBootstrap(bootstrapParams{version: 5}), "has been admitted")
+	assert.Equal(t, "whether it is bootstrapping", m.dir.Info().Bootstrapping, false)
+}
+
+func TestReplayedCommandsAreNoActivityOfARecoveredCluster(t *testing.T) {
+	m, activity := nodeOfOld(t, false), Activity{Term: 3}
+	m.cfg.LatestActivity = func() *Activity { return &activity }
+	m.serving.recoveries = []storage.Recovery{{OldCluster: "older", Log: format.Position{Term: 3}}}
+	m.recordProgress()
+	assert.Equal(t, "activity after a command of the old cluster", m.serving.recoveries[0].HadActivity, false)
+	activity.Term++
+	m.recordProgress()
+	assert.Equal(t, "activity after a new command", m.serving.recoveries[0].HadActivity, true)
 }

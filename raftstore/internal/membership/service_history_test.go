@@ -111,3 +111,18 @@ func TestTheReasonToGoOnNamesItsCase(t *testing.T) {
 		assert.Contains(t, s.voidReason(recovered), want)
 	}
 }
+
+func TestMergedPeriodsKeepTheActivityOfEither(t *testing.T) {
+	for active := range 2 {
+		s := serviceTracker{periods: make([]storage.ServicePeriod, storage.MaxServicePeriods)}
+		s.periods[active].HadActivity = true
+		s.observeLeader(time.Now(), 1)
+		assert.Equal(t, fmt.Sprint("the activity of period ", active), s.periods[0].HadActivity, true)
+	}
+}
+
+func TestANodeWithoutAHistoryCanBeReinstated(t *testing.T) {
+	var s serviceTracker
+	s.markAlwaysServed()
+	assert.Equal(t, "the number of periods", len(s.periods), 0)
+}

@@ -1,12 +1,16 @@
 package network
 
 import (
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
+	"os"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
@@ -75,4 +79,19 @@ func TestTheConditionOfHangUpMayTakeOtherLocks(t *testing.T) {
 		m.mu.Unlock()
 		return true
 	})
+}
+
+func TestOnlyTimeoutsAndMissingRoutesSuggestPacketLoss(t *testing.T) {
+	for _, c := range []struct {
+		err  error
+		want bool
+	}{
+		{os.ErrDeadlineExceeded, true},
+		{syscall.EHOSTUNREACH, true},
+		{syscall.ENETUNREACH, true},
+		{syscall.ECONNREFUSED, false},
+		{&net.DNSError{IsTimeout: true}, false},
+	} {
+		assert.Equal(t, fmt.Sprint("packet loss, given ", c.err), IsPacketLoss(&net.OpError{Op: "dial", Err: c.err}), c.want)
+	}
 }

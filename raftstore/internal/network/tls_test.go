@@ -172,3 +172,46 @@ func TestAnExpiredCertificateIsReplacedWithoutWaitingForTrust(t *testing.T) {
 		assert.NoError(t, renew())
 	})
 }
+
+func TestACertificateNamesANodeExactly(t *testing.T) {
+	leaf := &x509.Certificate{DNSNames: []string{"n2", "*"}}
+	leaf.Subject.CommonName = "n1"
+	for id, want := range map[string]bool{"n1": true, "n2": true, "": true, "n3": false} {
+		assert.Equal(t, "whether it is valid for the node "+id, checkName(leaf, id) == nil, want)
+	}
+}
+
+func TestOnlyAMemberThatWouldBeLostHoldsUpANewCAFile(t *testing.T) {
+	own, added := newAuthority(t), newAuthority(t)
+	foreign := newAuthority(t)
+	stranger := loadFiles(t, issue(t, foreign, "n2"), foreign).KeyPair().Leaf
+	peers := func() []PeerCertificate {
+		return []PeerCertificate{{ID: "n1", Voter: true}, {ID: "n2", Voter: true, Chain: []*x509.Certificate{stranger}}}
+	}
+	pair := issue(t, own, "n1")
+	_, both := loadFiles(t, pair, own, added).current()
+	_, onlyAdded := loadFiles(t, pair, added).current()
+	assert.ErrorIs(t, "adding a CA", loadFiles(t, pair, own).checkPeers(both, peers), nil)
+	assert.ErrorIs(t, "leaving its own CA", loadFiles(t, pair, own).checkPeers(onlyAdded, peers), filewatch.ErrTryAgain)
+	assert.ErrorIs(t, "leaving a CA that is not its own", loadFiles(t, pair, newAuthority(t)).checkPeers(onlyAdded, peers), nil)
+}
+
+func TestAnExpiredCertificateOfAnotherCADoesNotBindItsSuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		issuer, listed := newAuthority(t), newAuthority(t)
+		expired := issue(t, issuer, "n1")
+		time.Sleep(2 * time.Hour)
+		files, next := loadFiles(t, expired, listed), issue(t, issuer, "n1")
+		assert.NoError(t, files.load([][]byte{next.Certificate, next.Key, listed.PEM()}, nil))
+	})
+}
+
+func TestAMemberWithoutTLSTrustsNoCertificate(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, lan *simnet.Network) {
+		ca := newAuthority(t)
+		m, other := startMux(t, lan, "n1", loadFiles(t, issue(t, ca, "n1"), ca)), startMux(t, lan, "n2", nil)
+		chain, trusts := m.ExchangeCertificates(t.Context(), "n2", other.Addr, m.TLS.KeyPair())
+		assert.Equal(t, "the length of its chain", len(chain), 0)
+		assert.Equal(t, "whether it trusts this node", trusts, false)
+	})
+}

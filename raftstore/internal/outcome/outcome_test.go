@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
@@ -178,4 +179,71 @@ func TestARecordYieldsToALowerVersionUnlessItsVersionHasLedSince(t *testing.T) {
 	assert.Equal(t, "whether one after it stays", l.Add(Record{Index: 3, Version: 2}) != nil, false)
 	r, _ := l.Get(3, 0)
 	assert.Equal(t, "the version of its replacement", r.Version, 2)
+}
+
+func TestTheOutboxThatDiffersIsNamed(t *testing.T) {
+	sends := func(sms int) List {
+		return listOf(Command{Messages: Messages("").With(NameOf("mail"), 1).With(NameOf("sms"), sms)})
+	}
+	assert.Contains(t, Compare(sends(2), sends(3)).Describe(kinds), `outbox "sms" was 2, but is now 3`)
+}
+
+func TestRecordsBeyondTheLastIndexAreNotSent(t *testing.T) {
+	l := openLog(t, t.TempDir())
+	l.Add(Record{Index: 2})
+	l.Add(Record{Index: 5})
+	data, end := l.Encode(0, 2)
+	assert.Equal(t, "the number of records", len(Decode(data)), 1)
+	assert.Equal(t, "their end", end, 2)
+}
+
+func TestTheOpenSegmentOutlivesItsRecords(t *testing.T) {
+	dir := t.TempDir()
+	l := openLog(t, dir)
+	l.Add(Record{Index: 1})
+	l.DropBefore(2)
+	l.Add(Record{Index: 2})
+	assert.Equal(t, "the last index on disk", openLog(t, dir).LastIndex(), 2)
+}
+
+// Another process may own the directory by then.
+func TestAClosedLogChangesNoFile(t *testing.T) {
+	dir := t.TempDir()
+	l := openLog(t, dir)
+	l.Add(Record{Index: 1})
+	l.Close()
+	l.Add(Record{Index: 2})
+	l.DropBefore(2)
+	assert.Elements(t, "the indexes on disk", indexesIn(openLog(t, dir)), []uint64{1})
+}
+
+func TestAnOperatorsCopyOfASegmentIsLeftAlone(t *testing.T) {
+	dir := t.TempDir()
+	assert.NoError(t, os.WriteFile(filepath.Join(dir, segmentPrefix+"1.bak"), nil, 0o600))
+	assert.NoError(t, Delete(dir))
+	assert.Equal(t, "the number of files", len(assert.Must(os.ReadDir(dir))), 1)
+	assert.NoError(t, openLog(t, dir).EndAcceptance())
+}
+
+func TestASegmentThatIsAlreadyGoneHoldsUpNoOther(t *testing.T) {
+	dir := t.TempDir()
+	for index := range uint64(2) {
+		l := openLog(t, dir)
+		l.Add(Record{Index: index + 1})
+		l.Close()
+	}
+	l := openLog(t, dir)
+	assert.NoError(t, os.Remove(l.pathOf(l.segments[0])))
+	l.DropBefore(3)
+	assert.Equal(t, "the number of files", len(assert.Must(os.ReadDir(dir))), 0)
+}
+
+func TestFailingWritesAreLoggedOnce(t *testing.T) {
+	var log strings.Builder
+	dir := t.TempDir()
+	l := assert.Must(Open(dir, slog.New(slog.NewTextHandler(&log, nil))))
+	assert.NoError(t, os.Remove(dir))
+	l.Add(Record{Index: 1})
+	l.Add(Record{Index: 2})
+	assert.Equal(t, "the number of warnings", strings.Count(log.String(), "cannot be recorded"), 1)
 }

@@ -3,6 +3,7 @@ package sender
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
@@ -219,5 +221,11 @@ func TestEveryOutcomeIsTrueUnderRandomFaults(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestTheLeadersObjectionsToACommandAreRejections(t *testing.T) {
+	for _, err := range []error{errs.ErrDataLoss, errs.ErrTooLarge, errs.ErrTooOld} {
+		assert.Equal(t, fmt.Sprint("whether later commands are sent after ", err), isRejection(err), true)
 	}
 }

@@ -10,8 +10,10 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
 func TestRaftLogsWhatMattersOnce(t *testing.T) {
@@ -58,4 +60,19 @@ func TestAMemberThatStopsIsNoErrorOfRaft(t *testing.T) {
 		l.Error(msg, "error", errors.New("broken pipe"))
 	}
 	assert.Equal(t, "the log", out.String(), "")
+}
+
+func TestOnlyRoutineErrorsOfRaftAreHarmless(t *testing.T) {
+	remote := errors.New(errs.ErrNotYetFollowing.Error())
+	assert.Equal(t, "a leader that was just elected", isHarmless("failed", []any{"error", remote}), true)
+	assert.Equal(t, "a follower that needs a snapshot", isHarmless("failed to get log", []any{"error", raft.ErrLogNotFound}), true)
+	assert.Equal(t, "another missing entry", isHarmless("failed to get previous log", []any{"error", raft.ErrLogNotFound}), false)
+}
+
+func TestTheNumberOfRememberedMessagesIsLimited(t *testing.T) {
+	var r RecentMessages
+	for i := range maxRecent + 1 {
+		r.SeenRecently(fmt.Sprint(i))
+	}
+	assert.Equal(t, "the number of messages", len(r.lastSeen), 1)
 }

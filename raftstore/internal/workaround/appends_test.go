@@ -134,3 +134,18 @@ func TestASnapshotIsRepeatedOnlyWithALaterOneAndItsOwnDescription(t *testing.T) 
 		}
 	})
 }
+
+func TestFailuresCountOnlyWhileTheyLastAndGoOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		trans := NewTransport(raftnode.New("leader", slog.New(slog.DiscardHandler), nil), Config{Stream: make(loopback), Timeout: time.Minute})
+		defer trans.Close()
+		trans.recordFailure("n2")
+		assert.Equal(t, "stuck after one failure", trans.CannotReplicate("n2"), false)
+		time.Sleep(time.Minute)
+		trans.recordFailure("n2")
+		time.Sleep(2 * time.Minute)
+		assert.Equal(t, "stuck while the next attempt may still fail", trans.CannotReplicate("n2"), true)
+		time.Sleep(trans.cfg.storeTime())
+		assert.Equal(t, "stuck although an attempt makes progress", trans.CannotReplicate("n2"), false)
+	})
+}
