@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
@@ -271,4 +273,19 @@ func TestALeaderSendsWholeEntriesWhileTheyWaitToBeApplied(t *testing.T) {
 		g.until("the entry to be sent", func() bool { return received.Load() != nil })
 		g.must(string(received.Load().Data) == b.commands[len(b.commands)-1], "the follower got %d bytes", len(received.Load().Data))
 	})
+}
+
+func TestTheFirstReasonToHaltCounts(t *testing.T) {
+	a, calls := newApplier(new(tape), Hooks{}, nil), 0
+	a.onHalt = func(error) { calls++ }
+	a.halt(ErrDataLoss)
+	a.halt(ErrTooOld)
+	assert.ErrorIs(t, "the reason", a.haltErr(), ErrDataLoss)
+	assert.Equal(t, "the number of stops", calls, 1)
+}
+
+func TestAnEarlierFailureOfTheMachineIsNotBlamedForAFullDisk(t *testing.T) {
+	a := newApplier(new(tape), Hooks{}, nil)
+	a.snapshotErr.Store(new(ErrDataLoss))
+	assert.ErrorIs(t, "the cause", a.snapshotCause(syscall.ENOSPC), syscall.ENOSPC)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
@@ -159,4 +160,12 @@ func TestReadingAnArchiveFailsIfItsStateCannotBeCopied(t *testing.T) {
 	if _, err := ReadArchive(&archive, full, "", ""); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("got the error %v, want that of the disk", err)
 	}
+}
+
+func TestAnArchiveOfALaterDataFormatIsRefused(t *testing.T) {
+	var archive bytes.Buffer
+	assert.NoError(t, writeArchive(&archive, ArchiveMeta{Size: 5}, writeState))
+	archive.Bytes()[len(archiveMagic)] = byte(format.DataFormat2 + 1)
+	_, err := readArchive(&archive, io.Discard, "")
+	assert.ErrorIs(t, "reading it", err, ErrWrongVersion)
 }

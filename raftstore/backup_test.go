@@ -1,13 +1,18 @@
 package raftstore
 
 import (
+	"context"
 	"errors"
 	"io"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
@@ -31,4 +36,20 @@ func TestAStateWithHalfAnEntryIsNotBackedUp(t *testing.T) {
 	if _, err := s.archiveFromMemory(t.Context()); !errors.Is(err, ErrTooOld) {
 		t.Errorf("got the error %v, want ErrTooOld", err)
 	}
+}
+
+func TestACallerThatGivesUpIsNoFailureOfTheSnapshot(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.want("a command", g.do("x"), nil)
+		synctest.Wait()
+		g.syncTime.Store(int64(50 * time.Millisecond))
+		assert.ErrorIs(g.t, "the backup", errOnly(g.archiver.openArchive(g.within(10*time.Millisecond))), context.DeadlineExceeded)
+		assert.Equal(g.t, "whether a failure is recorded", g.archiver.snapshotFailure.Load() != nil, false)
+	})
+}
+
+func TestABackupFailsIfTheLeadersStateCannotBeFetched(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.want("the backup", errOnly(g.archiver.fetchArchive(g.ctx(), raftnode.Peer{ID: "n9", Addr: "n9"})), ErrNoLeader)
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 )
 
@@ -59,4 +60,20 @@ func TestTheLargestCommandsFitIntoTheLogAndIntoMemory(t *testing.T) {
 	if n := raftConfig(s.cfg, s.cfg.Logger).MaxAppendEntries; n*maxFrame > maxReadAhead {
 		t.Errorf("raft reads %d such commands for one message", n)
 	}
+}
+
+func TestOnlyALoopbackAddressNeedsNoWarningAboutTLS(t *testing.T) {
+	for addr, want := range map[string]bool{
+		"localhost:1": true, "127.0.0.1:1": true, "[::1]:1": true, ":1": false, "0.0.0.0:1": false, "192.0.2.1:1": false, "node1:1": false,
+	} {
+		assert.Equal(t, "whether "+addr+" is local", onlyLocal(Config{BindAddr: addr, Transport: TCP{}}), want)
+	}
+}
+
+func TestANodeHoldsItsAddressAndHasNoCertificatesWithoutTLS(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		own, ca := g.Certificates()
+		assert.Equal(g.t, "whether it has a certificate", own != nil || ca != nil, false)
+		g.want("listening at its address", errOnly(g.config.Transport.Listen("n1")), ErrAddrInUse)
+	})
 }

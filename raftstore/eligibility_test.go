@@ -61,3 +61,10 @@ func TestTheNoteOfADeadMemberIsMarkedAsDown(t *testing.T) {
 		assert.Equal(g.t, "the note after its death", g.Notes("topic")["n2"], Note{Text: "text", Down: true})
 	})
 }
+
+func TestANodeThatHasJustSteppedDownDoesNotOfferToLead(t *testing.T) {
+	asFollower(t, func(g *rig) {
+		g.leader.steppedDownAt.Store(new(time.Now()))
+		g.want("its answer", g.checker.checkEligible(g.ctx(), nil), errDefers)
+	})
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
@@ -265,5 +266,89 @@ func TestAfterAFailedHandoverTheLeaderTriesAnotherCandidate(t *testing.T) {
 			time.Sleep(3 * time.Second)
 		}
 		g.must(g.n3.count("TimeoutNow") > 0, "n2 was asked to campaign %d times and n3 never, want both", g.n2.count("TimeoutNow"))
+	})
+}
+
+// reportsFit is the script of a node that says that it has caught up, and has these duties.
+func reportsFit(duties ...string) script {
+	return reports(func(r *wire.Reply) { r.Fitness = &wire.Fitness{Duties: duties} })
+}
+
+func TestTheLeaderChoosesTheSuccessorThatServesBest(t *testing.T) {
+	eachCase(t, asLeader, map[string]func(g *rig){
+		"the other's state differs": func(g *rig) {
+			g.verifier.findings.mu.Lock()
+			defer g.verifier.findings.mu.Unlock()
+			g.verifier.findings.problems = map[string]string{"n2": "its state differs"}
+		},
+		"the other reports no duties": func(g *rig) {
+			g.AddDuty(Duty{Name: "work", Fit: func(context.Context) error { return nil }})
+			g.n3.play(reportsFit("work"))
+			time.Sleep(2 * liveness.EchoInterval)
+		},
+		"the only eligible one lags": func(g *rig) {
+			lags := reportsFit()
+			lags.append = storesAfter(g.hang).append
+			g.n2.play(lags)
+			g.n3.play(reports(func(r *wire.Reply) { r.Fitness, r.CannotLead = new(wire.Fitness), "no route" }))
+			g.CheckMembers(g.ctx())
+			g.want("a command", g.do("x"), nil)
+		},
+	}, func(g *rig, prepare func(*rig)) {
+		g.until("both to be fit", func() bool { return g.statusOf("n2").CannotLead+g.statusOf("n3").CannotLead == "" })
+		prepare(g)
+		to, err := g.succession.awaitSuccessor(g.ctx(), "")
+		g.want("looking for a successor", err, nil)
+		assert.Equal(g.t, "the successor", string(to.ID), "n3")
+	})
+}
+
+func TestAHandoverEndsIfTheSuccessorFallsBehindAfterItWasChosen(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.n2.play(storesAfter(g.hang))
+		g.want("a command", g.do("x"), nil)
+		handover := g.begin(func() error { return g.succession.transferTo(raft.Server{ID: "n2", Address: "n2"}) })
+		time.Sleep(2 * g.election.Timeout())
+		g.want("the next command", g.do("y"), nil)
+		g.want("the handover", handover(), errTransferTimeout)
+	})
+}
+
+func TestEachCandidateIsTriedAgainOnceAllHaveFailed(t *testing.T) {
+	l := leaderState{failedTargets: []string{"n2", "n4", "n3"}}
+	assert.Elements(t, "the candidates", l.untried([]string{"n2", "n3"}), []string{"n2", "n3"})
+	assert.Elements(t, "those that still count as failed", l.failedTargets, []string{"n4"})
+}
+
+func TestAFailedAttemptToGiveWayMayBeRepeatedAtOnce(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		w := progressWatch{succession: &g.succession}
+		for range 3 {
+			assert.Equal(g.t, "whether it may try", w.tryBeginAttempt(), true)
+		}
+	})
+}
+
+func TestAHandoverFromAnUnknownLeaderIsNotTakenForASuccess(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		assert.Equal(g.t, "whether leadership has moved", g.succession.leadershipMoved("", ""), false)
+	})
+}
+
+func TestALeaderOfALaterTermIgnoresAnEarlierStall(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.leader.stall.Store(&stall{reason: "a later stall"})
+		g.succession.stepDownAfterStall(g.Status().Term-1, "an earlier stall")
+		assert.Contains(g.t, g.statusOf("n1").Problem, "a later stall")
+		assert.Equal(g.t, "the successors", g.successors(), "")
+	})
+}
+
+func TestAFormerLeaderCampaignsAgainOnlyIfNoOtherElectionHasBegun(t *testing.T) {
+	asFollower(t, func(g *rig) {
+		term := g.Status().Term
+		g.want("campaigning", g.succession.campaignAgain(term-1), nil)
+		synctest.Wait()
+		assert.Equal(g.t, "the term", g.Status().Term, term)
 	})
 }

@@ -2,13 +2,17 @@ package raftstore
 
 import (
 	"errors"
+	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
@@ -136,5 +140,54 @@ func TestRaftDoesNotGoOnIfItsNodeStopsDuringAFailingTruncation(t *testing.T) {
 		synctest.Wait()
 		g.Crash()
 		g.want("its reason for stopping", g.Err(), nil)
+	})
+}
+
+func TestARecoveredNodeAsksForTheSnapshotOfALeaderWithAnotherLog(t *testing.T) {
+	eachCase(t, asFollower, map[string]int{"the previous entry differs": 0, "the first of two entries differs": 2}, func(g *rig, count int) {
+		g.want("the snapshot", g.node.Raft.Snapshot().Error(), nil)
+		base := g.node.Position()
+		g.play(script{abstains: true})
+		g.open()
+		g.n3.term = base.Term + 1
+		previous := format.Position{Term: g.n3.term, Index: base.Index}
+		if count > 0 {
+			previous = format.Position{Term: base.Term, Index: base.Index - 1}
+		}
+		r := g.inbox.Deliver(g.n3.after(previous, make([]raft.Log, count)...), nil).Response.(*raft.AppendEntriesResponse)
+		assert.Equal(g.t, "whether it accepts the message", r.Success, false)
+		assert.Equal(g.t, "the end of the log that it reports", r.LastLog, 0)
+	})
+}
+
+func TestASkippedSnapshotSucceedsOnlyIfItIsCompleteAndFromTheLeader(t *testing.T) {
+	asFollower(t, func(g *rig) {
+		end := g.node.Position()
+		install := func(term uint64, data io.Reader) *raft.InstallSnapshotResponse {
+			q := raft.InstallSnapshotRequest{RPCHeader: g.n2.header(), Term: term, LastLogTerm: end.Term, LastLogIndex: end.Index, Size: 1}
+			return g.inbox.Install(&q, data).Response.(*raft.InstallSnapshotResponse)
+		}
+		assert.Equal(g.t, "the success of the leader's", install(end.Term, strings.NewReader("x")).Success, true)
+		assert.Equal(g.t, "the success of a broken one", install(end.Term, iotest.ErrReader(io.ErrUnexpectedEOF)).Success, false)
+		stale := install(end.Term-1, strings.NewReader("x"))
+		assert.Equal(g.t, "the success of a former leader's", stale.Success, false)
+		assert.Equal(g.t, "the term in the response", stale.Term, end.Term)
+	})
+}
+
+// The follower's vote may be needed to commit the entry.
+func TestAnEarlierDemotionIsNotWithheldFromANodeThatVotesAgain(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		end := g.node.Position()
+		demotion := membersEntry("n1", "n3")
+		demotion.Term, demotion.Index = end.Term-1, end.Index+1
+		q := raft.AppendEntriesRequest{
+			Term: end.Term, PrevLogEntry: end.Index, Entries: []*raft.Log{&demotion}, LeaderCommitIndex: end.Index + 5,
+		}
+		var sent atomic.Bool
+		go func() { sent.Store(g.transport.AppendEntries("n2", "n2", &q, new(raft.AppendEntriesResponse)) == nil) }()
+		synctest.Wait()
+		assert.Equal(g.t, "whether it was sent", sent.Load(), true)
+		assert.Equal(g.t, "the number of entries, as no later ones can be read", len(q.Entries), 1)
 	})
 }

@@ -2,13 +2,17 @@ package raftstore
 
 import (
 	"bytes"
+	"fmt"
 	"io"
+	"reflect"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
 func TestTheLogTimeOfAnotherNodeCountsUnlessItsStateWasReplaced(t *testing.T) {
@@ -91,4 +95,40 @@ func TestALeaderTakesTheLogTimeOnlyFromNodesWithTheSameHistory(t *testing.T) {
 		g.want("the restore", g.RestoreSnapshot(g.ctx(), &archive), nil)
 		g.must(logTime().Before(later), "the time of the replaced state has outlasted the restore")
 	})
+}
+
+func TestEachVisitsTheRemainingTimersByName(t *testing.T) {
+	var timers Timers[int]
+	for i, name := range []string{"d", "c", "b", "a"} {
+		timers.Set(name, time.UnixMilli(int64(10+i)), i)
+	}
+	var visited []string
+	timers.Each(func(name string, at time.Time, command int) {
+		visited = append(visited, fmt.Sprint(name, " ", at.UnixMilli(), " ", at.Location(), " ", command))
+		timers.Cancel("c")
+	})
+	assert.Elements(t, "the timers", visited, []string{"a 13 UTC 3", "b 12 UTC 2", "d 10 UTC 0"})
+}
+
+func TestTimersThatWouldNeverFireAreRefused(t *testing.T) {
+	type (
+		two        struct{ A, B Timers[int] }
+		unexported struct{ timers Timers[int] }
+		unstored   struct {
+			A Timers[int] `json:"-"`
+		}
+	)
+	for _, state := range []any{two{}, unexported{timers: Timers[int]{}}, unstored{}, []Timers[int]{}} {
+		_, err := findTimers(reflect.TypeOf(state), reflect.TypeFor[Timers[int]]())
+		assert.ErrorContains(t, err, "would never fire")
+	}
+}
+
+func TestACommandThatIsAPointerGetsItsTimeUnlessItIsNil(t *testing.T) {
+	at := typed.Times{Log: time.UnixMilli(7)}
+	var command *Timed
+	setTimes(&command, at)
+	command = new(Timed)
+	setTimes(&command, at)
+	assert.Equal(t, "the time", command.Now.UnixMilli(), 7)
 }

@@ -387,3 +387,18 @@ func TestJoinReturnsOnlyOnceTheChangeOfAVoteIsCommitted(t *testing.T) {
 		g.want("Join", joined(), want)
 	})
 }
+
+func TestANodeThatLearnsOfItsRemovalKnowsOnlyThatItsOwnRemovalSucceeded(t *testing.T) {
+	eachCase(t, asLeader, map[string]string{"itself": "n1", "another": "n3"}, func(g *rig, id string) {
+		fallSilent := g.n2.lead()
+		g.play(script{abstains: true, calls: replies{"Remove": failsWith(ErrOutcomeUnknown)}})
+		removal := g.begin(func() error { return g.Remove(g.ctx(), id) })
+		fallSilent()
+		g.membership.RecordRemoval()
+		want := ErrOutcomeUnknown
+		if id == "n1" {
+			want = nil
+		}
+		g.want("Remove", removal(), want)
+	})
+}

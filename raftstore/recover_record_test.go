@@ -3,6 +3,7 @@ package raftstore
 import (
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
@@ -23,5 +24,13 @@ func TestTheRecordOfAnInterruptedRecoveryKeepsTheOldPosition(t *testing.T) {
 	}
 	if got := dir.Info().Recoveries(); len(got) != 1 || got[0].Log.Index != 7 {
 		t.Errorf("got %+v, want one record with the index 7", got)
+	}
+}
+
+func TestARecoveryThatGivesAMemberAVoteIsNoRepetition(t *testing.T) {
+	peers := []Peer{{"n1", "a"}, {"n2", "b"}}
+	for _, voter := range []bool{true, false} {
+		info := Info{ConfigurationIndex: 1, Members: []Member{{ID: "n1", Addr: "a", Voter: true}, {ID: "n2", Addr: "b", Voter: voter}}}
+		assert.Equal(t, "whether the cluster keeps its id", isRepeatedRecovery(info, peers), voter)
 	}
 }

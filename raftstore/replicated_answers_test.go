@@ -8,8 +8,11 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/sender"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
@@ -98,5 +101,38 @@ func TestWaitSeesItsNodesCommandsAlthoughTheLeaderReportsNoIndex(t *testing.T) {
 		g.n2.play(s)
 		g.want("the command", errOnly(node.Do(g.ctx(), "")), nil)
 		g.want("Wait on a state without the command", look(), context.DeadlineExceeded)
+	})
+}
+
+func TestACommandIsOnlyRenumberedIfItsResponseSaysThatItHasExpired(t *testing.T) {
+	for response, want := range map[string]bool{answerForgotten: false, answerExecuted: true, `{"forgotten":true,"index":"x"}`: true} {
+		assert.Equal(t, "whether it may have run, given "+response, mayHaveRun(sender.Command{Response: []byte(response)}), want)
+	}
+}
+
+func TestAnUnreadableResponseLeavesTheOutcomeUnknown(t *testing.T) {
+	withRig(t, func(g *rig) {
+		node := g.openReplicated()
+		g.n2.lead()
+		g.n2.play(answersInTurn("{"))
+		g.want("Do", errOnly(node.Do(g.ctx(), "x")), ErrOutcomeUnknown)
+	})
+}
+
+func TestALeaderHasAGroupSplitIfItCannotAcceptOneOfItsCommands(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.config.MaxCommandBytes = 1000
+		machine := g.openReplicated().inner.machine
+		var draft typed.Draft
+		g.want("encoding", machine.Encode(&draft, new("x"), ""), nil)
+		batch := func() []byte {
+			return machine.EncodeBatch(typed.EntryHead{SessionID: "w"}, typed.KeyLimits{}, false, 1, func(int) *typed.Draft { return &draft })
+		}
+		otherTypes := batch()
+		id, _ := typed.SchemaOf(otherTypes)
+		id[len(id)-1]++
+		for name, bad := range map[string][]byte{"unknown types": otherTypes, "too large": make([]byte, 2000)} {
+			g.want(name, errOnly(g.proposer.proposeForwarded(g.ctx(), proposal.Commands{batch(), bad})), errs.ErrCannotBatch)
+		}
 	})
 }

@@ -3,11 +3,14 @@ package raftstore
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
 // restore restores an archive of the state "restored".
@@ -86,5 +89,28 @@ func TestALeaderDoesNotYieldDuringARestore(t *testing.T) {
 		g.must(g.successors() == "", "it has handed over")
 		g.want("the restore", finish(), nil)
 		g.wantState("restored")
+	})
+}
+
+// interruptedState writes one chunk, waits until its node has begun a new epoch, and then writes the rest.
+type interruptedState struct {
+	g    *rig
+	rest string
+}
+
+func (s interruptedState) WriteTo(w io.Writer) (int64, error) {
+	_, chunkErr := w.Write(make([]byte, restoreChunkSize))
+	s.g.node.Leadership.RenewEpoch()
+	s.g.awaitOffice()
+	n, err := io.WriteString(w, s.rest)
+	return int64(restoreChunkSize + n), errors.Join(chunkErr, err)
+}
+
+func TestARestoreFailsIfANewEpochHasDiscardedItsFirstChunk(t *testing.T) {
+	eachCase(t, asLeader, map[string]string{"the only chunk": "", "before another": "rest"}, func(g *rig, rest string) {
+		g.want("a command", g.do("x"), nil)
+		err := g.restorer.replaceState(g.ctx(), g.Status().Term, format.DataFormat1, interruptedState{g, rest}, 0)
+		g.want("the restore", err, ErrNotLeader)
+		g.wantState("x")
 	})
 }

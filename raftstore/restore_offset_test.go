@@ -3,8 +3,10 @@ package raftstore
 import (
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // The leader may have copied the metadata before a restore was applied.
@@ -38,4 +40,21 @@ func TestNoCommandPassesForANoticeOfTheOffset(t *testing.T) {
 	if offset, ok := parseOffsetNotice(e); ok {
 		t.Errorf("got the offset %d", offset)
 	}
+}
+
+func TestMembersWithTwoDifferentOffsetsGetOneBeyondBoth(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		since := format.Position{Term: 99, Index: 1}
+		withOffset := func(offset uint64) script {
+			return reports(func(r *wire.Reply) {
+				r.Fitness = &wire.Fitness{AppliedTerm: since.Term, Applied: since.Index, Offset: offset}
+			})
+		}
+		g.n2.play(withOffset(7))
+		g.n3.play(withOffset(5))
+		g.CheckMembers(g.ctx())
+		offset, differ := g.restorer.highestOffset(since)
+		assert.Equal(g.t, "whether they differ", differ, true)
+		assert.Equal(g.t, "whether the offset is far beyond both", offset >= 7+format.MinIndexGap, true)
+	})
 }

@@ -1,9 +1,13 @@
 package raftstore
 
 import (
+	"io"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestSnapshotsBecomeRarerAsTheStateGrows(t *testing.T) {
@@ -41,5 +45,19 @@ func TestAnUnreadableSnapshotIsReplacedAtMostOnceASecond(t *testing.T) {
 			replaced := g.compactor.latestSnapshotSize() > before
 			g.must(replaced == want, "report %d: replaced is %v, want %v", i, replaced, want)
 		}
+	})
+}
+
+func TestAPacedSnapshotEndsWithAFailedWriteOrAShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stopping := make(chan struct{})
+		write := func(w io.Writer) error {
+			return errOnly((&pacedWriter{w: w, stopping: stopping, since: time.Now().Add(-paceWork)}).Write([]byte("x")))
+		}
+		_, broken := io.Pipe()
+		assert.NoError(t, broken.Close())
+		assert.ErrorIs(t, "a failed write", write(broken), io.ErrClosedPipe)
+		close(stopping)
+		assert.ErrorIs(t, "a write during a shutdown", write(io.Discard), ErrClosed)
 	})
 }

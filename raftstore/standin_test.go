@@ -320,3 +320,7 @@ func membersEntry(ids ...string) raft.Log {
 	}
 	return raft.Log{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(configurationOf(peers))}
 }
+
+func (v standInService) Outcomes(q *wire.Request, r *wire.Reply) error {
+	return v.answer("Outcomes", q, r)
+}

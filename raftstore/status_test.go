@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
@@ -62,5 +63,21 @@ func TestAReaderThatHoldsUpASnapshotIsReportedOnceAnEntryWaits(t *testing.T) {
 		g.n2.lead()
 		g.until("it to notice", func() bool { return !g.statusOf("n1").Healthy })
 		g.wantText("its problem", g.statusOf("n1").Problem, "Read or Wait")
+	})
+}
+
+func TestALeaderNamesItselfIfItLacksAnEntry(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		assert.Contains(g.t, g.reporter.describeUncommitted(g.node.Position().Index+1), "not stored on n1, n2, n3")
+	})
+}
+
+func TestOnlyAVeryLongSnapshotIsAWarning(t *testing.T) {
+	withRig(t, func(g *rig) {
+		machine := g.openReplicated().inner.machine
+		machine.reportPause(veryLongPause - time.Millisecond)
+		assert.NotContains(g.t, g.statusOf("n1").Warning, "held up")
+		machine.reportPause(veryLongPause)
+		assert.Contains(g.t, g.statusOf("n1").Warning, "held up")
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
@@ -107,5 +108,12 @@ func TestAChecksumWithoutTheMarshaledTypesIsNotCompared(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "VerifyMarshaled") {
 			g.t.Errorf("got %v, want the member to be skipped", err)
 		}
+	})
+}
+
+func TestAMemberThatIsNotAdmittedCountsAsCatchingUp(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.n2.play(script{calls: replies{"Checksum": failsWith(errs.ErrNotAdmitted)}})
+		g.want("its checksum", errOnly(g.verifier.askChecksum(g.ctx(), raftnode.Peer{ID: "n2", Addr: "n2"}, wire.Request{})), errCatchingUp)
 	})
 }

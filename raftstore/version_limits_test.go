@@ -4,8 +4,13 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
 func TestArchivesAreRestoredUpToTheNodesOwnVersion(t *testing.T) {
@@ -38,4 +43,25 @@ func TestThePreviousVersionDoesNotOpenTheDirectory(t *testing.T) {
 		g.config.Version--
 		g.want("Open", g.tryOpen(g.ctx()), ErrTooOld)
 	})
+}
+
+func TestAFeatureDoesNotWaitForAMemberThatHasLongBeenDown(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.config.Version = rigVersion + 1
+		node := g.openReplicated()
+		g.n3.die()
+		g.n2.play(script{hello: func(h *liveness.Hello) { h.Version = rigVersion + 1 }})
+		g.n2.hangUp()
+		time.Sleep(upgradeSettleTimeout + time.Second)
+		assert.Equal(g.t, "the version in force", g.MinVersion(), rigVersion)
+		began := time.Now()
+		node.inner.awaitFeature(g.ctx(), typed.FeatureKeys)
+		assert.Equal(g.t, "the wait", time.Since(began), 0)
+	})
+}
+
+func TestALogFromBeforeMetadataBeginsWithVersion1(t *testing.T) {
+	log := raft.NewInmemStore()
+	assert.NoError(t, log.StoreLogs([]*raft.Log{{Index: 1, Type: raft.LogConfiguration}, {Index: 2, Data: []byte("x")}}))
+	assert.Equal(t, "the version", firstVersion(log), 1)
 }
