@@ -1,0 +1,109 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+)
+
+func TestLogsContinueWhereTheyWereAndSayWhatIsMissing(t *testing.T) {
+	const (
+		get      = "GET a/v1/drivers/d"
+		first    = "/v1/drivers/d/logs?attempt=1&follow=true&offset="
+		second   = "GET a/v1/drivers/d/logs?attempt=2&follow=true&offset=0"
+		once     = "/v1/drivers/d/logs?follow=false&offset=0"
+		ended    = `,"finishedAt":"2026-01-01T00:00:00Z"}`
+		one, two = `{"attempts":[{"number":1}]`, `{"attempts":[{"number":1},{"number":2}]`
+	)
+	output := func(request, text string, header ...string) step {
+		return success(request, text, append([]string{api.HeaderOffset, request[len(request)-1:]}, header...)...)
+	}
+	afterLoss := func(status int) []step {
+		return []step{
+			success(get, one+"}"), refusal("GET a"+first+"0", status, "lost"),
+			success(get, two+"}"), output(second, "two"), success(get, two+ended),
+		}
+	}
+	all, pinned := LogOptions{Follow: true}, LogOptions{Follow: true, Attempt: 1}
+	for name, c := range map[string]struct {
+		options  LogOptions
+		retryFor time.Duration
+		steps    []step
+		want     string // with notices in brackets
+		err      error
+	}{
+		"an earlier attempt is not kept": {all, 0, afterLoss(404), "[lost]two", nil},
+		"an earlier sandbox is gone":     {all, 0, afterLoss(410), "[lost]two", nil},
+		"the last sandbox is gone": {all, 0, []step{
+			success(get, one+"}"), refusal("GET a"+first+"0", 410, "lost"), success(get, one+ended),
+		}, "", ErrStopped},
+		"it starts at the latest attempt": {all, 0, []step{success(get, two+"}"), output(second, "two"), success(get, two+ended)}, "two", nil},
+		"it is killed before its retry": {all, 0, []step{
+			success(get, one+"}"), output("GET a"+first+"0", "one"),
+			success(get, one+"}"), refusal(second, 404, "none"), success(get, one+ended),
+		}, "one", nil},
+		"it is killed in the queue": {all, 0, []step{
+			success(get, "{}"), refusal("GET a"+first+"0", 404, "none"), success(get, `{"attempts":[]`+ended),
+		}, "", ErrNotFound},
+		"no node leads at its end": {all, -1, []step{
+			success(get, one+"}"), output("GET a"+first+"0", "one"),
+			refusal(get, 503, "no leader"), refusal("GET b/v1/drivers/d", 503, "no leader"), success(get+"?consistency=stale", one+ended),
+		}, "one", nil},
+		"the task is silent for long": {pinned, -1, []step{
+			output("GET a"+first+"0", "<hang>"), output("GET b"+first+"0", "<hang>"), output("GET a"+first+"0", "one"),
+		}, "one", nil},
+		"a server never responds": {pinned, 0, []step{
+			{request: "GET a" + first + "0", body: "<hang>"}, output("GET b"+first+"0", "one"),
+		}, "one", nil},
+		"a node that lags lacks the driver": {pinned, 0, []step{
+			output("GET a"+first+"0", "one<break>"), refusal("GET b"+first+"3", 503, "no leader"),
+			refusal("GET a/v1/drivers/d/logs?attempt=1&consistency=stale&follow=true&offset=3", 404, "none"), output("GET b"+first+"3", "two"),
+		}, "onetwo", nil},
+		"only one node reaches the agent": {LogOptions{}, 0, []step{refusal("GET a"+once, 504, "away"), output("GET b"+once, "one")}, "one", nil},
+		"a response has no offset": {LogOptions{}, 0, []step{
+			success("GET a"+once, "junk", api.HeaderAttempt, "1"), output("GET b"+once, "one"),
+		}, "one", nil},
+		"raw output has a gap": {LogOptions{}, 0, []step{output("GET a"+once, "one", api.HeaderIncomplete, "rotated")}, "[rotated]one", nil},
+		"the time of the last write": {LogOptions{}, 0, []step{
+			output("GET a"+once, `{"modifiedAt":"2026-01-01T00:00:00Z"}{"data":"b25l"}`, "Content-Type", api.LogChunksType),
+		}, "(2026)one", nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var out strings.Builder
+				c.options.Notice = func(err error) { fmt.Fprintf(&out, "[%s]", strings.Fields(err.Error())[0]) }
+				c.options.Modified = func(at time.Time) { fmt.Fprintf(&out, "(%d)", at.Year()) }
+				client, _ := scripted(t, Config{RetryFor: c.retryFor}, c.steps...)
+				assert.ErrorIs(t, "the result", client.Logs(t.Context(), &out, "d", c.options), c.err)
+				assert.Equal(t, "the output", out.String(), c.want)
+			})
+		})
+	}
+}
+
+func TestLogsNeedNoCallbacks(t *testing.T) {
+	const chunk, query = `{"gap":"rotated","modifiedAt":"2026-01-01T00:00:00Z","data":"b25l"}`, "/logs?follow=false&offset=0"
+	header := []string{api.HeaderOffset, "0", "Content-Type", api.LogChunksType}
+	c, _ := scripted(t, Config{},
+		success("GET a/v1/drivers/d"+query, chunk, header...), success("GET a/v1/apps/x/executors/0"+query, chunk, header...))
+	var out strings.Builder
+	assert.NoError(t, c.Logs(t.Context(), &out, "d", LogOptions{}))
+	assert.NoError(t, c.ExecutorLogs(t.Context(), &out, "x", "0", LogOptions{Attempt: 2}))
+	assert.Equal(t, "the output", out.String(), "oneone")
+}
+
+func TestInterruptedLogsAreNotBlamedOnTheServers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		c, _ := scripted(t, Config{}, success("GET a/v1/drivers/d/logs?follow=false&offset=0", "<hang>", api.HeaderOffset, "0"))
+		assert.Equal(t, "the result", c.Logs(ctx, io.Discard, "d", LogOptions{}), context.DeadlineExceeded)
+	})
+}
