@@ -62,3 +62,8 @@ func TestAPartialImportIsNotReportedAsNotExecuted(t *testing.T) {
 		assert.Equal(t, "outcome", errorOf(t, w.Body.Bytes()).Outcome, want)
 	}
 }
+
+func TestAnImportThatHasRecordedDriversIsNotReportedAsNotExecuted(t *testing.T) {
+	const body = `{"frameworkId":"fw","complete":true,"leftOut":{"digests":{"d":"a"}}}`
+	expect(t, incompleteImport{&importing{node: newNode()}}, []expectation{{"POST", importPath, body, 503, `"unknown"`}})
+}

@@ -11,9 +11,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -178,4 +180,44 @@ func TestARemovedNodeSaysWhenToRetryARead(t *testing.T) {
 	w := do(newServer(t, testConfig(), n), "GET", "/v1/drivers", "")
 	assert.Equal(t, "status", w.Code, 503)
 	assert.Equal(t, "Retry-After", w.Header().Get("Retry-After"), "1")
+}
+
+func TestAReadWithoutALeaderFailsOnce(t *testing.T) {
+	n := &importing{node: newNode()}
+	n.scheduleOf(t, "")
+	n.fail(raftstore.ErrNoLeader)
+	s := newServer(t, testConfig(), n)
+	for _, path := range []string{
+		"quotas", "queues", "tokens", "files", "files/" + listedFile, "admin/import/record",
+		"schedules/s", "schedules/s/times", "schedules/s/definition", "schedules/s/outcomes",
+	} {
+		w := do(s, "GET", "/v1/"+path, "")
+		assert.Equal(t, path+": status", w.Code, 503)
+		errorOf(t, w.Body.Bytes())
+	}
+}
+
+func TestAnUnreadableSubmissionIsAnError(t *testing.T) {
+	n := newNode()
+	job := launch.Submission{AppResource: "broken"}
+	receipt, err := n.Submit(t.Context(), job, dispatcher.Request{})
+	assert.NoError(t, err)
+	_, err = n.SetSchedule(t.Context(), "s", dispatcher.ScheduleTimes{Cron: "@daily"}, job, 0, dispatcher.Request{})
+	assert.NoError(t, err)
+	s := newServer(t, testConfig(), n)
+	for _, path := range []string{"drivers/" + receipt.DriverID, "schedules/s", "schedules/s/definition"} {
+		w := do(s, "GET", "/v1/"+path, "")
+		assert.Equal(t, path+": status", w.Code, 500)
+		assert.NotContains(t, errorOf(t, w.Body.Bytes()).Message, "this is a bug")
+	}
+}
+
+func TestTheStatusOfAFailedUploadSaysWhetherToTryElsewhere(t *testing.T) {
+	s := newServer(t, testConfig(), newNode())
+	for err, want := range map[error]int{upload.ErrNoSpace: 507, upload.ErrUnavailable: 503, raftstore.ErrNoLeader: 503} {
+		w := httptest.NewRecorder()
+		x := &exchange{srv: s, w: w, r: httptest.NewRequest(http.MethodPut, "/v1/files/"+listedFile, nil), route: uploadRoutes()[3]}
+		x.failUpload(err)
+		assert.Equal(t, "the status for "+err.Error(), w.Code, want)
+	}
 }

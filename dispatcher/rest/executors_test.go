@@ -1,10 +1,16 @@
 package rest
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
 // Drivers log the reason, so it contains no secrets, also if only the properties tell that they are some.
@@ -35,4 +41,54 @@ func TestExecutorFailuresAreReportedWithoutSecrets(t *testing.T) {
 			t.Errorf("got %+v, want %s redacted", why, secret)
 		}
 	}
+}
+
+func TestOnlyTheStderrOfAFailedExecutorIsShownWithoutCredentials(t *testing.T) {
+	h := newHost()
+	h.app(t, "a", 9)
+	cfg := hostConfig(h)
+	cfg.Auth.TokenFile = tokenFile(t, "ann:"+annsToken)
+	s := newServer(t, cfg, h.node)
+	var failed string
+	for _, state := range []fsm.TaskState{fsm.TaskRunning, fsm.TaskFinished, fsm.TaskError, fsm.TaskLost, fsm.TaskFailed} {
+		failed = h.launch("a")
+		h.says("a", failed, "private")
+		h.status("a", failed, state, "")
+		status := statusOf(s, "GET /v1/apps/a/executors/"+failed+"/failure", "")
+		assert.Equal(t, fmt.Sprint("shown after task state ", state), status == 200, state == fsm.TaskFailed)
+	}
+	a, _ := h.state.App("a")
+	a.FineGrained = true
+	assert.Equal(t, "status in fine-grained mode", statusOf(s, "GET /v1/apps/a/executors/"+failed+"/failure", ""), 401)
+}
+
+func TestAFineGrainedTaskHasTheOutputOfItsAgentsExecutor(t *testing.T) {
+	h := newHost()
+	h.app(t, "a", 1)
+	task := h.launch("a")
+	a, _ := h.state.App("a")
+	a.FineGrained = true
+	h.writeFile(sandbox.File{FrameworkID: a.Framework.ID, AgentID: "agent-1", TaskID: "agent-1", Name: "stdout"}, "shared")
+	w := do(newServer(t, hostConfig(h), h.node), "GET", "/v1/apps/a/executors/"+task+"/logs", "")
+	assert.Equal(t, "the output", w.Body.String(), "shared")
+}
+
+func TestTheExecutorOnAnAgentIsFollowedToItsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost()
+		h.app(t, "a", 0)
+		a, _ := h.state.App("a")
+		a.FineGrained, a.AgentExecutors = true, []*fsm.AgentExecutor{{AgentId: "agent-1"}}
+		file := sandbox.File{FrameworkID: a.Framework.ID, AgentID: "agent-1", TaskID: "agent-1", Name: "stdout"}
+		h.writeFile(file, "first ")
+		began := time.Now()
+		n := afterView{h.node, func() {
+			if time.Since(began) > 0 && a.AgentExecutors != nil {
+				a.AgentExecutors = nil
+				h.writeFile(file, "last")
+			}
+		}}
+		w := do(newServer(t, hostConfig(h), n), "GET", "/v1/apps/a/executors/agent-1/logs?follow=true", "")
+		assert.Equal(t, "the output", w.Body.String(), "first last")
+	})
 }

@@ -1,12 +1,21 @@
 package rest
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -99,5 +108,44 @@ func TestWarningsReachTheClientBesideSparksFields(t *testing.T) {
 	w := do(newServer(t, testConfig(), n), "POST", "/v1/submissions/create", minimal)
 	if !strings.HasSuffix(w.Body.String(), ",\n  \"success\" : true,\n  \"warnings\" : [ \"spark.mesos.x: not known\" ]\n}") {
 		t.Errorf("got body %s, want it to end with the success and the warnings", w.Body)
+	}
+}
+
+// tracing is a node that proposes as a real one does, so that responses are cached.
+type tracing struct{ *node }
+
+func (n tracing) propose(ctx context.Context, key string, number fsm.Number, body proto.Message) (*fsmpb.Result, error) {
+	return propose.WithRetry(ctx, nodeLog{n.node}, number, propose.Stamp(time.Unix(1_700_000_000, 0), number.Name(), key), body)
+}
+
+func (n tracing) RevokeToken(ctx context.Context, name string, r dispatcher.Request) error {
+	_, err := n.propose(ctx, r.Key, fsm.NumberRevokeToken, &fsmpb.RevokeToken{Name: name})
+	return err
+}
+
+func (n tracing) RunSchedule(ctx context.Context, name string, times []time.Time, r dispatcher.Request) (string, error) {
+	result, err := n.propose(ctx, r.Key, fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: name, TimesMs: []int64{times[0].UnixMilli()}})
+	return result.GetDriverId(), err
+}
+
+func TestARetryThatReachesTheLogGetsTheOriginalResponse(t *testing.T) {
+	n := newNode()
+	n.set = fsm.CommandVersion
+	n.login(t, "ann", fsm.RoleSubmit)
+	n.login(t, "bob", fsm.RoleSubmit)
+	n.scheduleOf(t, "ann")
+	n.behind = n.state.View() // so the handler finds no cached response before it proposes
+	s := newServer(t, testConfig(), tracing{n})
+	backfill := func(end string) *httptest.ResponseRecorder {
+		return do(s, "POST", "/v1/schedules/s/backfill", `{"from":"2023-01-01T00:00:00Z","to":"`+end+`"}`, "Idempotency-Key", "k")
+	}
+	original, retry := backfill("2023-01-01T00:00:00Z"), backfill("2023-01-01T01:00:00Z")
+	assert.Equal(t, "the status of the backfill", original.Code, 201)
+	assert.Equal(t, "the response to its retry", retry.Body.String(), original.Body.String())
+	assert.Equal(t, headerReplayed, retry.Header().Get(headerReplayed), "true")
+
+	assert.Contains(t, do(s, "DELETE", "/v1/tokens/ann", "").Body, `"schedules":["s"]`)
+	for range 2 {
+		assert.Contains(t, do(s, "DELETE", "/v1/tokens/bob", "", "Idempotency-Key", "k").Body, `"revoked":true}`)
 	}
 }

@@ -208,3 +208,14 @@ func TestAServerAtItsLimitClosesTheOldestIdleConnection(t *testing.T) {
 		assert.Equal(t, "how long it stayed open", time.Since(began), 0)
 	})
 }
+
+func TestAClientOverItsShareLosesItsOwnConnection(t *testing.T) {
+	table := newConnTable(4)
+	conns := []*connFrom{{client: "192.0.2.1:1"}, {client: "192.0.2.2:1"}, {client: "192.0.2.2:2"}, {client: "192.0.2.2:3"}}
+	for _, c := range conns {
+		table.onStateChange(c, http.StateNew)
+	}
+	for i, c := range conns {
+		assert.Equal(t, c.client+" is closed", c.closed, i == 1)
+	}
+}

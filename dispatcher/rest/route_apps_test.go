@@ -8,8 +8,15 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // application is the smallest registration, with more fields as JSON.
@@ -246,4 +253,97 @@ func TestARegistrationWaitsForMesosWithoutASlot(t *testing.T) {
 	if err := json.NewDecoder(reply.Body).Decode(&st); err != nil || reply.StatusCode != http.StatusCreated || st.State != api.AppRunning {
 		t.Errorf("got %d %+v %v, want 201 and a running application", reply.StatusCode, st, err)
 	}
+}
+
+func TestChangesOfAnApplicationAreValidatedAndStoppingIsRepeatable(t *testing.T) {
+	h := newHost()
+	h.set = fsm.CommandVersion
+	h.app(t, "a", 1)
+	s := newServer(t, hostConfig(h), h.node)
+	for _, c := range []struct {
+		request, body string
+		status        int
+	}{
+		{"PUT /v1/apps/a/totals", `{"excludedHosts":["h"]}`, 200},
+		{"PUT /v1/apps/a/totals", `{"excludedHosts":["h"],"hosts":{}}`, 400},
+		{"POST /v1/apps/a/admit", `{"host":"h","reason":"repaired"}`, 400},
+		{"POST /v1/apps/a/force-stop", "", 200},
+		{"POST /v1/apps/a/force-stop", "", 200},
+		{"DELETE /v1/apps/a", "", 200},
+	} {
+		assert.Equal(t, c.request+" "+c.body, statusOf(s, c.request, c.body), c.status)
+	}
+}
+
+func TestAHeartbeatEndsTheAbsenceOfADriverAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost()
+		driver := h.app(t, "a", 1)
+		s := newServer(t, hostConfig(h), h.node)
+		assert.Equal(t, "the first heartbeat", statusOf(s, "POST /v1/apps/a/heartbeat", "", driver...), 200)
+		assert.NoError(t, h.apps.Away(t.Context(), "a")) // as another node does
+		assert.Equal(t, "the second heartbeat", statusOf(s, "POST /v1/apps/a/heartbeat", "", driver...), 200)
+		assert.Equal(t, "committed heartbeats", h.heardOf("a"), 2)
+	})
+}
+
+func TestARegistrationWaitsOnlyForItsOwnApplication(t *testing.T) {
+	for name, end := range map[string]func(*host, *Server){
+		"Mesos knows it":   func(h *host, _ *Server) { h.subscribe("a"); h.submitNamed("later", "") },
+		"the server stops": func(_ *host, s *Server) { s.Close() },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHost()
+			s, status := newServer(t, hostConfig(h), h.node), make(chan int, 1)
+			go func() { status <- statusOf(s, "POST /v1/apps?wait=1m", application(`,"id":"a"`)) }()
+			synctest.Wait()
+			h.submitNamed("other", "")
+			synctest.Wait()
+			assert.Equal(t, "responses after an unrelated change", len(status), 0)
+			began := time.Now()
+			end(h, s)
+			assert.Equal(t, name+": status", <-status, 201)
+			assert.Equal(t, name+": the delay", time.Since(began), 0)
+		})
+	}
+}
+
+func TestWhatAStatusSaysAboutAnApplication(t *testing.T) {
+	profiles := &api.AppStatus{Live: 2, Totals: []api.ProfileTotal{{Total: 1}, {Profile: 1, Total: 1}}}
+	assert.Equal(t, "with two profiles, it may lack executors", profiles.MayLack(), true)
+	assert.Equal(t, "removed by Mesos, it is over", (&api.AppStatus{State: api.AppRemoved}).Over(), false)
+	assert.Equal(t, "also stopped, it is over", (&api.AppStatus{State: api.AppRemoved, StoppedAt: new(time.Time)}).Over(), true)
+	excluded := &api.AppStatus{Exclusions: []api.AppExclusion{{Host: "*", Reason: "maintenance"}}}
+	assert.Equal(t, "with all hosts excluded, its driver is away", excluded.DriverAway(), false)
+}
+
+func TestADriversOwnExclusionsAreNotInTheJournal(t *testing.T) {
+	h := newHost()
+	driver := h.app(t, "a", 1)
+	n := &adminNode{node: h.node}
+	s := newServer(t, hostConfig(h), n)
+	assert.Equal(t, "the driver's request", statusOf(s, "POST /v1/apps/a/exclude", `{"host":"h1"}`, driver...), 200)
+	assert.Equal(t, "the operator's request", statusOf(s, "POST /v1/apps/a/exclude", `{"host":"h2"}`), 200)
+	assert.Contains(t, n.told, "h2")
+	assert.NotContains(t, n.told, "h1")
+}
+
+func TestWithoutASecretOnlyTheUserWhoRegisteredCountsAsTheDriver(t *testing.T) {
+	h := newHost()
+	h.apply("", fsm.NumberHostApp, &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: "old"}, FailoverTimeoutMs: 4000})
+	status := statusOf(guardedHost(t, h), "DELETE /v1/apps/old?reason=enough", "", "Authorization", "Bearer "+annsToken)
+	assert.Equal(t, "status", status, 200)
+	st, err := h.apps.App(h.state.View(), "old")
+	assert.NoError(t, err)
+	assert.Contains(t, st.Reason, "enough; ", "ann")
+}
+
+func TestAFrameworkIsNotGrantedWhileItsOwnerIsUnknown(t *testing.T) {
+	h := newHost()
+	bob := h.login(t, "bob", fsm.RoleSubmit)
+	s := guardedHost(t, h)
+	h.fail(raftstore.ErrNoLeader)
+	body := strings.Replace(application(""), "{}", `{"`+sparkconf.FrameworkID.Name+`":"fw-x"}`, 1)
+	assert.Equal(t, "status", statusOf(s, "POST /v1/apps", body, bob...), 503)
+	assert.Equal(t, "registrations that were passed on", len(h.apps.users), 0)
 }

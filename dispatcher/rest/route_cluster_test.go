@@ -207,3 +207,31 @@ func TestAgentsAreListedAndBadQueriesRefused(t *testing.T) {
 		t.Errorf("without agents: got %d, want 501", w.Code)
 	}
 }
+
+func TestASnapshotThatFailsAtOnceIsAnErrorResponse(t *testing.T) {
+	expect(t, &adminNode{node: newNode(), text: "archive"}, []expectation{
+		{"GET", "/v1/cluster/snapshot?files=maybe", "", 400, "true or false"},
+		{"GET", "/v1/cluster/snapshot?files=true", "", 200, "archive"}, // this node stores no files
+	})
+}
+
+// withNonVoter is a node whose cluster has the non-voter n4.
+type withNonVoter struct {
+	*adminNode
+	change string // of the latest event in the journal
+}
+
+func (*withNonVoter) Cluster(context.Context) (api.Cluster, error) {
+	return api.Cluster{Nodes: []api.ClusterNode{{ID: "n1", Voter: true}, {ID: "n4"}}}, nil
+}
+
+func (n *withNonVoter) Record(e *fsm.ClusterEvent) { n.change = e.Change }
+
+func TestTheJournalSaysThatAMovedNonVoterStaysOne(t *testing.T) {
+	n := &withNonVoter{adminNode: &adminNode{node: newNode()}}
+	s := newServer(t, testConfig(), n)
+	for id, want := range map[string]string{"n1": "voter at h:1", "n4": "non-voter at h:1"} {
+		statusOf(s, "POST /v1/cluster/join", `{"id":"`+id+`","raft":"h:1"}`)
+		assert.Equal(t, "the change of "+id, n.change, want)
+	}
+}

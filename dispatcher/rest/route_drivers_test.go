@@ -211,3 +211,10 @@ func TestADriverLinksToTheHistoryServerOnceItHasEnded(t *testing.T) {
 		t.Errorf("got %s, want %s", got, link)
 	}
 }
+
+func TestADamagedCursorDoesNotRestartTheList(t *testing.T) {
+	expect(t, newNode(), []expectation{
+		{"GET", "/v1/drivers?cursor=" + encodeCursor(0), "", 400, "invalid cursor"},
+		{"GET", "/v1/drivers?cursor=" + encodeCursor(1) + "B", "", 400, "invalid cursor"},
+	})
+}

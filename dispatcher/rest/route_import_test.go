@@ -190,3 +190,9 @@ func TestARefusedDriverKeepsAnImportOpenEvenIfLaterOnesAreAccepted(t *testing.T)
 	assert.Contains(t, w.Body.String(), `"complete":false`)
 	assert.Equal(t, "completed imports", len(n.complete), 0)
 }
+
+func TestAnImportedStatusNeedsNoSourceOrReason(t *testing.T) {
+	last := importedDriver(&api.ImportDriver{Last: &api.ImportStatus{State: 3}}).Last
+	assert.Equal(t, "it has a source", last.HasSource, false)
+	assert.Equal(t, "it has a reason", last.HasReason, false)
+}

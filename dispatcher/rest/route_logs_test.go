@@ -2,18 +2,24 @@ package rest
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httptest"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
 // latin is a line that is not UTF-8.
@@ -98,6 +104,7 @@ func TestMissingOutputIsExplained(t *testing.T) {
 		{"drivers/" + runs + "/logs?attempt=0", 400, "attempt must be a number of at least 1"},
 		{"drivers/" + runs + "/logs?attempt=4294967297", 400, "attempt"},
 		{"drivers/" + runs + "/logs?tail=-1", 400, "tail"},
+		{"drivers/" + runs + "/logs?tail=all", 400, "tail"},
 		{"drivers/" + runs + "/logs?tail=1&offset=1", 400, "mutually exclusive"},
 		{"drivers/" + runs + "/logs?stream=stdin", 400, "'stdout' or 'stderr'"},
 		{"drivers/" + runs + "/logs?follow=maybe", 400, "follow"},
@@ -374,4 +381,78 @@ func TestLastLinesFindsTheStartOfTheTail(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestATaskHasNoSandboxBeforeItStartsAndLosesItAfterItsEnd(t *testing.T) {
+	n := newNode()
+	staging, dropped := n.submitNamed("a", ""), n.submitNamed("b", "")
+	n.launchDriver(staging, nil)
+	n.launchDriver(dropped, &fsm.Status{State: int32(fsm.TaskError)})
+	expect(t, n, []expectation{
+		{"GET", "/v1/drivers/" + staging + "/logs", "", 200, ""},
+		{"GET", "/v1/drivers/" + dropped + "/logs", "", 410, ""},
+	})
+}
+
+func TestAnAttemptThatIsNoLongerKeptIsNotAwaited(t *testing.T) {
+	n := newNode()
+	id := n.supervised()
+	n.begin(id, "first")
+	n.end(id, fsm.TaskFailed)
+	n.begin(id, "second")
+	d, _ := n.state.Driver(id)
+	d.Attempts = d.Attempts[1:]
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		w := httptest.NewRecorder()
+		r := httptest.NewRequestWithContext(ctx, http.MethodGet, "/v1/drivers/"+id+"/logs?attempt=1&follow=true", nil)
+		newServer(t, testConfig(), n).ServeHTTP(w, r)
+		assert.Contains(t, w.Body, "is no longer kept")
+	})
+}
+
+func TestOnlyATailThatIsNotFollowedHasTheTimeOfTheLastWrite(t *testing.T) {
+	n := newNode()
+	id := n.submitNamed("a", "")
+	n.begin(id, "text\n")
+	n.end(id, fsm.TaskFinished)
+	cfg := testConfig()
+	cfg.FileModified = func(context.Context, sandbox.File) (time.Time, error) { return time.Unix(1, 0), nil }
+	s := newServer(t, cfg, n)
+	for query, want := range map[string]bool{"tail=1": true, "": false, "tail=1&follow=true": false} {
+		w := do(s, "GET", "/v1/drivers/"+id+"/logs?"+query, "", "Accept", api.LogChunksType)
+		assert.Equal(t, "the time is sent for "+query, strings.Contains(w.Body.String(), "modifiedAt"), want)
+	}
+}
+
+func TestATailGoesBackOnlySoFarAndSaysSo(t *testing.T) {
+	n := newNode()
+	id := n.submitNamed("a", "")
+	n.begin(id, strings.Repeat("x", maxTailBytes+tailPageBytes))
+	w := httptest.NewRecorder()
+	w.Body = nil // discards the output
+	newServer(t, testConfig(), n).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/v1/drivers/"+id+"/logs?tail=1", nil))
+	assert.Equal(t, "the offset", w.Header().Get(api.HeaderOffset), strconv.Itoa(tailPageBytes))
+	assert.Contains(t, w.Header().Get(api.HeaderIncomplete), "earlier lines are left out")
+}
+
+func TestAGapInRawOutputThatHasBegunIsInTheTrailer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode()
+		id := n.submitNamed("a", "")
+		n.begin(id, "old\n")
+		resp, err := http.Get("http://" + listenPipe(t, newServer(t, testConfig(), n)) + "/v1/drivers/" + id + "/logs?follow=true")
+		assert.NoError(t, err)
+		defer resp.Body.Close()
+		synctest.Wait()
+		n.mu.Lock()
+		clear(n.files)
+		n.mu.Unlock()
+		n.write(id, "stdout", "")
+		n.end(id, fsm.TaskFinished)
+		_, err = io.ReadAll(resp.Body)
+		assert.NoError(t, err)
+		assert.Contains(t, resp.Trailer.Get(api.HeaderIncomplete), "output may be missing")
+	})
 }

@@ -2,11 +2,17 @@ package rest
 
 import (
 	"context"
+	"encoding/json"
+	"net/url"
 	"strings"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // acceptsQuotas accepts every change without storing it.
@@ -27,6 +33,11 @@ func TestUnknownUsersGetAWarningAndOverflowsAreRefused(t *testing.T) {
 		{"tokens", `{"name":"x","role":"submit","durationMs":9223372036854775807}`, 400, ""},
 		{"quotas", `{"user":"ann","totalMemoryMiB":9223372036854775807}`, 400, ""},
 		{"quotas", `{"user":"*","running":1}`, 200, ""},
+		{"quotas", `{"user":"ann","totalMemoryMiB":8796093022207}`, 200, ""},
+		{"quotas", `{"queue":"etl","guaranteedMemoryMiB":8796093022208}`, 400, ""},
+		{"quotas", `{"queue":"etl","guaranteedCores":-1}`, 400, ""},
+		{"quotas", `{"queue":"etl","guaranteedMemoryMiB":-1}`, 400, ""},
+		{"quotas", `{"queue":"etl","weight":-1}`, 400, ""},
 		{"quotas", `{"queue":"default","allowedUsers":["ann","root"]}`, 200, ""},
 		{"quotas", `{"queue":"default","allowedUsers":["ann","rot"]}`, 200, `user \"rot\"`},
 		{"quotas", `{"user":"anne","running":1}`, 200, "check the spelling"},
@@ -37,5 +48,30 @@ func TestUnknownUsersGetAWarningAndOverflowsAreRefused(t *testing.T) {
 		if w.Code != c.status || warned != (c.warning != "") || !strings.Contains(warning, c.warning) {
 			t.Errorf("%s: got %d %s, want %d with the warning %q", c.body, w.Code, w.Body, c.status, c.warning)
 		}
+	}
+}
+
+func TestAQuotaThatCannotWorkGetsAWarning(t *testing.T) {
+	n := newNode()
+	n.set = fsm.CommandVersion
+	n.apply("", fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", GuaranteedMemMib: 2048}})
+	cfg := testConfig()
+	cfg.Agents = func(context.Context, url.Values) (api.AgentList, error) {
+		return api.AgentList{Resources: []api.AgentResource{{Name: "mem", Total: 1024}}}, nil
+	}
+	s := newServer(t, cfg, acceptsQuotas{n})
+	for body, want := range map[string]string{
+		`{"queue":"etl","guaranteedMemoryMiB":2048}`: "guarantee",
+		`{"queue":"etl","weight":2}`:                 query.SharesAreOff,
+		`{"queue":"default","weight":0}`:             "",
+		`{"user":"ann","running":1}`:                 "drivers have no user",
+	} {
+		var list api.QuotaList
+		assert.NoError(t, json.Unmarshal(do(s, "POST", "/v1/quotas", body).Body.Bytes(), &list))
+		assert.Equal(t, body+" has a warning", len(list.Warnings) > 0, want != "")
+		assert.Contains(t, list.Warnings, want)
+	}
+	for _, q := range get[api.QueueList](t, s, "/v1/queues").Queues {
+		assert.Equal(t, "the queue "+q.Name+" is flagged", q.GuaranteeProblem != "", q.Name == "etl")
 	}
 }

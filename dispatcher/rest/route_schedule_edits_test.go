@@ -3,6 +3,7 @@ package rest
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 var _ scheduleEditor = (*node)(nil)
@@ -61,6 +63,9 @@ func TestSchedulesAreUpdatedAndGivenAway(t *testing.T) {
 		{"DELETE", "/v1/tokens/laptop", "", root, 200, `"revoked":true}`},
 		{"DELETE", "/v1/tokens/ann", "", root, 200, `"schedules":["report"]`},
 		{"POST", path + "/give", `{}`, root, 400, "new owner"},
+		{"POST", path + "/give", `{"user":"bob "}`, root, 400, "without spaces"},
+		{"POST", path + "/update", `{"timezone":""}`, root, 400, "must not be empty"},
+		{"POST", path + "/update", `{"overlap":""}`, root, 400, "must not be empty"},
 		{"POST", path + "/give", `{"user":"bobb"}`, root, 200, "no cluster token"},
 		{"POST", path + "/give", `{"user":"bob"}`, root, 200, `"user":"bob"`},
 		{"POST", path + "/update", `{"keep":4}`, bob, 200, `"keep":4`},
@@ -91,4 +96,47 @@ func TestADerivedNameFollowsTheCommand(t *testing.T) {
 			t.Errorf("%+v: got %v, %v, want the name %q", c, sub.Properties, err, c.want)
 		}
 	}
+}
+
+func TestAnUpdateRemovesWhatItSetsToNull(t *testing.T) {
+	d := &launch.Description{
+		Properties: []launch.KV{{Key: launch.KeyAppName, Value: "a"}, {Key: "spark.x"}}, Environment: []launch.KV{{Key: "X"}},
+	}
+	u := &api.ScheduleUpdate{SparkProperties: map[string]*string{"spark.x": nil}, EnvironmentVariables: map[string]*string{"X": nil}}
+	sub, warnings, err := updatedSubmission(d, u)
+	assert.NoError(t, err)
+	assert.Equal(t, "properties", len(sub.Properties), 1)
+	assert.Equal(t, "variables", len(sub.Environment), 0)
+	assert.Equal(t, "warnings", len(warnings), 0)
+}
+
+func TestOnlyAScheduleThatHadBothKeepsACommandAndAnApplication(t *testing.T) {
+	for _, c := range []struct {
+		resource string
+		args     []string
+		refused  bool
+	}{{"", nil, true}, {"app.jar", nil, false}, {"", []string{"1"}, false}} {
+		d := &launch.Description{
+			Command: "date", AppResource: c.resource, Args: c.args,
+			Properties: []launch.KV{{Key: launch.KeyAppName, Value: "a"}, {Key: launch.KeyCommand, Value: "date"}},
+		}
+		_, _, err := updatedSubmission(d, &api.ScheduleUpdate{AppArgs: &[]string{"2"}})
+		assert.Equal(t, fmt.Sprint("refused for ", c), err != nil, c.refused)
+	}
+}
+
+func TestAnUpdateGivesUpAfterEndlessConflicts(t *testing.T) {
+	n := &scheduler{node: newNode(), err: &fsm.RefusedError{Code: fsm.CodeConflict, Message: "changed"}}
+	n.scheduleOf(t, "")
+	expect(t, n, []expectation{{"POST", "/v1/schedules/s/update", `{"keep":3}`, 409, "changed"}})
+	assert.Equal(t, "attempts", len(n.calls), maxUpdateAttempts)
+}
+
+func TestNobodyIsWarnedAboutTheirOwnName(t *testing.T) {
+	n := newNode()
+	n.scheduleOf(t, "ann")
+	s, _ := auditedServer(t, n, false)
+	w := do(s, "POST", "/v1/schedules/s/give", `{"user":"root"}`, "Authorization", "Bearer "+annsToken)
+	assert.Equal(t, "status", w.Code, 200)
+	assert.NotContains(t, w.Body, "no cluster token")
 }

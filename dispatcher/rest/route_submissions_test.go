@@ -14,8 +14,10 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestAPlainCommandNeedsNeitherResourceNorMainClass(t *testing.T) {
@@ -135,4 +137,47 @@ func TestPollsOfADamagedSubmissionFail(t *testing.T) {
 	if reply := poller(t, []byte{0xff})(); !strings.HasPrefix(reply, "500 ") {
 		t.Errorf("got %q, want status 500", reply)
 	}
+}
+
+func TestADryRunListsTheDriversThatAReplacementWouldKill(t *testing.T) {
+	n := newNode()
+	same := n.apply("", fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{Name: "t"}).DriverId
+	n.apply("", fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{Name: "other"})
+	n.submitNamed("t", "") // of another user
+	expect(t, n, []expectation{{"POST", "/v1/drivers/dry-run?replace=true", minimal, 200, `"replaces":["` + same + `"]`}})
+}
+
+func TestSwitchesOfASubmissionAreTrueOrFalse(t *testing.T) {
+	n := newNode()
+	resubmit := "/v1/drivers/" + n.submitNamed("t", "") + "/resubmit?once="
+	expect(t, n, []expectation{
+		{"POST", "/v1/runs?name=r&replace=yes", minimal, 400, "replace must be true or false"},
+		{"POST", "/v1/runs?name=r&supersede=1", minimal, 400, "supersede must be true or false"},
+		{"POST", "/v1/runs?name=r&requireSameJob=", minimal, 400, "requireSameJob must be true or false"},
+		{"POST", resubmit + "false", "", 201, ""},
+	})
+}
+
+func TestTheGenerationOfARunIsLimited(t *testing.T) {
+	assert.NoError(t, api.NamedRun{Name: "r", Generation: strings.Repeat("x", 4096)}.Validate())
+	assert.ErrorContains(t, api.NamedRun{Name: "r", Generation: strings.Repeat("x", 4097)}.Validate(), "at most")
+}
+
+func TestOnlyItsOwnerCanRetryTheKillOfADeletedDriver(t *testing.T) {
+	n := newNode()
+	n.set = fsm.CommandVersion
+	n.apply("", fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 9, RetainedDrivers: 1, RetryWaitMaxS: 60, DedupWindow: 100})
+	ann, bob := n.login(t, "ann", fsm.RoleSubmit), n.login(t, "bob", fsm.RoleSubmit)
+	s, _ := auditedServer(t, n, false)
+	kill := func(id, key string, who []string) string {
+		return do(s, "POST", "/v1/submissions/kill/"+id, "", append(who[:2:2], "Idempotency-Key", key)...).Body.String()
+	}
+	id := n.submitNamed("first", "")
+	original := kill(id, "1", ann)
+	kill(n.submitNamed("second", ""), "2", ann)
+	_, kept := n.state.Driver(id)
+	assert.Equal(t, "the driver is kept", kept, false)
+	assert.Equal(t, "the response to the retry", kill(id, "1", ann), original)
+	assert.Contains(t, kill(id, "1", bob), "Cannot find driver")
+	assert.Equal(t, "kills that were passed on", len(n.asked), 3)
 }

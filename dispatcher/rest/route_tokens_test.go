@@ -271,3 +271,40 @@ func TestRotatedOutputEndsWhenItsTokenIsRevoked(t *testing.T) {
 		t.Errorf("got %d bytes and %v, want only the beginning and an error", out.Len(), err)
 	}
 }
+
+func TestARevocationNamesOnlyTheSchedulesOfItsUser(t *testing.T) {
+	for _, set := range []uint32{0, fsm.CommandVersion} {
+		n := newNode()
+		n.set = set
+		n.login(t, "ann", fsm.RoleSubmit)
+		n.login(t, "bob", fsm.RoleSubmit)
+		n.scheduleOf(t, "ann")
+		s, _ := auditedServer(t, n, false)
+		revoke := func(name string) string {
+			return do(s, "DELETE", "/v1/tokens/"+name, "", "Authorization", "Bearer "+annsToken, "Idempotency-Key", name).Body.String()
+		}
+		assert.Contains(t, revoke("ann"), `"schedules":["s"]`)
+		assert.Contains(t, revoke("bob"), `"revoked":true}`)
+		if set != 0 {
+			assert.Contains(t, revoke("ann"), `"schedules":["s"]`) // a retry
+		}
+	}
+}
+
+// deposedByRevocation is a node that loses its leader just after a revocation.
+type deposedByRevocation struct{ *node }
+
+func (n deposedByRevocation) RevokeToken(ctx context.Context, name string, r dispatcher.Request) error {
+	defer n.fail(raftstore.ErrNoLeader)
+	return n.node.RevokeToken(ctx, name, r)
+}
+
+func TestARevocationNamesTheSchedulesEvenIfTheLeaderIsThenLost(t *testing.T) {
+	n := newNode()
+	n.login(t, "ann", fsm.RoleSubmit)
+	n.scheduleOf(t, "ann")
+	expect(t, deposedByRevocation{n}, []expectation{
+		{"DELETE", "/v1/tokens/ann", "", 200, `"schedules":["s"]`},
+		{"DELETE", "/v1/tokens/bob", "", 503, "not_executed"},
+	})
+}

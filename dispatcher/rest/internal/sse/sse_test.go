@@ -1,6 +1,7 @@
 package sse
 
 import (
+	"context"
 	"fmt"
 	"net/http/httptest"
 	"strconv"
@@ -98,4 +99,29 @@ func TestAReaderMissesNothingWheneverTheNodeOvertakesIt(t *testing.T) {
 			assert.Equal(t, fmt.Sprint("the first event if the feed advances after call ", calls), view.text, "change 4")
 		})
 	}
+}
+
+func TestAReaderAheadOfTheNodeGetsAResetAfterAWhileIfItIsStillAllowed(t *testing.T) {
+	for allowed, want := range map[bool]string{true: "reset", false: ""} {
+		synctest.Test(t, func(t *testing.T) {
+			view, began := new(firstEvent), time.Now()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			st := &Stream{
+				Response: Response{ResponseWriter: httptest.NewRecorder(), BeforeWrite: func() {}, Heartbeat: time.Hour},
+				Feed:     &advancingFeed{next: 1}, View: view, Next: 4,
+				Every: catchUpTimeout / 3, Check: func() bool { return allowed }, // ticks must not postpone the reset
+			}
+			assert.NoError(t, st.Run(ctx))
+			assert.Equal(t, "the event", view.text, want)
+			assert.Equal(t, "the wait", time.Since(began), catchUpTimeout)
+		})
+	}
+}
+
+func TestAStreamShowsNothingAfterItsEnd(t *testing.T) {
+	view := new(firstEvent)
+	st := &Stream{View: view}
+	st.show([]fsm.Change{{Number: 1}, {Number: 2}})
+	assert.Equal(t, "the last event", view.text, "change 1")
 }

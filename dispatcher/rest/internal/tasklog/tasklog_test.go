@@ -2,12 +2,14 @@ package tasklog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
@@ -89,5 +91,113 @@ func TestATailIsCompleteIfOlderFilesAreRenamedMeanwhile(t *testing.T) {
 	files["stdout.1"], files["stdout"] = files["stdout"], ""
 	if c, err := r.Next(t.Context()); err != nil || string(c.Data) != "two\n" {
 		t.Errorf("got %q, %v, want the line two", c.Data, err)
+	}
+}
+
+// readerOf returns a reader of stdout among files. It calls before ahead of each read, which fails with its error.
+func readerOf(files map[string]string, before func() error) *Reader {
+	return &Reader{File: sandbox.File{Name: "stdout"}, Read: func(_ context.Context, f sandbox.File, offset int64) ([]byte, int64, error) {
+		if err := before(); err != nil {
+			return nil, 0, err
+		}
+		text, found := files[f.Name]
+		if !found {
+			return nil, 0, sandbox.ErrNotFound
+		}
+		return []byte(text[min(offset, int64(len(text))):]), int64(len(text)), nil
+	}}
+}
+
+func nothing() error { return nil }
+
+// readAll returns the rest of the output, with "[gap]" for each gap.
+func readAll(ctx context.Context, r *Reader) (text string, err error) {
+	for range 10 {
+		c, err := r.Next(ctx)
+		if c.Gap != "" {
+			text += "[gap]"
+		}
+		text += string(c.Data)
+		if err != nil || len(c.Data) == 0 {
+			return text, err
+		}
+	}
+	return text, errors.New("the output does not end")
+}
+
+func TestOnlyCanonicalPositionsInRangeAreAccepted(t *testing.T) {
+	for text, want := range map[string]bool{
+		"0-0-0": true, "1000-5-ab": true, "1001-5-ab": false, "-1-5-ab": false, "1-5-ab.": false, "01-5-ab": false, "1-5": false,
+	} {
+		_, ok := ParsePosition(text)
+		assert.Equal(t, text+" is accepted", ok, want)
+	}
+}
+
+func TestTheStartIsCompleteOnlyIfLogrotateRemovesNothing(t *testing.T) {
+	for conf, want := range map[string]string{
+		"rotate 2": "ab", "rotate 1": "[gap]ab", "": "[gap]ab", "rotate 2\ncompress": "[gap]ab", "rotate 2\n maxage 1": "[gap]ab",
+	} {
+		got, err := readAll(t.Context(), readerOf(map[string]string{"stdout.1": "a", "stdout": "b", "stdout.logrotate.conf": conf}, nothing))
+		assert.NoError(t, err)
+		assert.Equal(t, "the output with "+conf, got, want)
+	}
+}
+
+func TestAMissingStartIsReportedOnce(t *testing.T) {
+	r := readerOf(map[string]string{"stdout": "", "stdout.1.gz": ""}, nothing)
+	for _, want := range []string{"[gap]", "", ""} {
+		got, err := readAll(t.Context(), r)
+		assert.NoError(t, err)
+		assert.Equal(t, "the output", got, want)
+	}
+}
+
+func TestARotatedFileThatStaysMissingIsAGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		files := map[string]string{"stdout.2": "a", "stdout": "c", "stdout.logrotate.conf": "rotate 9"}
+		got, err := readAll(t.Context(), readerOf(files, nothing))
+		assert.NoError(t, err)
+		assert.Equal(t, "the output", got, "a[gap]c")
+	})
+}
+
+func TestNoFailedReadIsTakenForAMissingFile(t *testing.T) {
+	files := map[string]string{"stdout.2": "a", "stdout.1": "b", "stdout": "c", "stdout.logrotate.conf": "rotate 9"}
+	away := errors.New("the agent does not respond")
+	for _, start := range []int64{0, 1} {
+		for failing := 1; ; failing++ {
+			reads := 0
+			r := readerOf(files, func() error {
+				reads++
+				if reads == failing {
+					return away
+				}
+				return nil
+			})
+			err := r.MoveTo(t.Context(), func(*Joined) (int64, error) { return start, nil })
+			if err == nil {
+				_, err = readAll(t.Context(), r)
+			}
+			if reads < failing {
+				assert.NoError(t, err)
+				break
+			}
+			assert.ErrorIs(t, fmt.Sprint("the result if read ", failing, " fails"), err, away)
+		}
+	}
+}
+
+func TestATailStartsOverIfTheCurrentFileIsRotatedMeanwhile(t *testing.T) {
+	for _, next := range []string{"", "3\n4\n", "3\n4\n5\n"} {
+		files := map[string]string{"stdout": "1\n2\n"}
+		r := readerOf(files, nothing)
+		assert.NoError(t, r.MoveTo(t.Context(), func(j *Joined) (int64, error) {
+			files["stdout.1"], files["stdout"] = "1\n2\n", next
+			return j.Size - 2, nil
+		}))
+		got, err := readAll(t.Context(), r)
+		assert.NoError(t, err)
+		assert.Equal(t, "the last line", got, ("2\n" + next)[len(next):])
 	}
 }
