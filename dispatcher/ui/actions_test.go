@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
@@ -247,4 +248,20 @@ func TestApplicationsAreStoppedAndQueuesPausedInARealBrowser(t *testing.T) {
 			t.Errorf("%s: got %q and %d more requests, want only %q", tc.page, got, len(requests), tc.want)
 		}
 	}
+}
+
+func TestActionsAreNotOfferedTwice(t *testing.T) {
+	b := newBackend(t)
+	cfg := testConfig()
+	cfg.Actions, cfg.AppAndQueueActions = true, true
+	pr := &pageRequest{Pages: b.pages(cfg), req: httptest.NewRequest(http.MethodGet, "/", nil), view: b.state.View()}
+	unlisted := pr.unlistedActions([]*fsm.Driver{
+		{ID: "failed", State: fsm.DriverFailed}, {ID: "repeated", State: fsm.DriverFailed, ResubmittedAs: "next"},
+	})
+	assert.Contains(t, unlisted, "v1/drivers/failed/resubmit?once=true")
+	assert.NotContains(t, unlisted, "repeated")
+	assert.Equal(t, "a stopping application can be stopped", pr.stopAction(&api.AppStatus{State: api.AppStopping}) != nil, false)
+	resume := pr.queueAction("etl", true)
+	assert.Equal(t, "the button of a paused queue", resume.Text, "Resume")
+	assert.Contains(t, resume.Body, `"paused":false`)
 }

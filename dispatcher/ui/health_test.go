@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -56,5 +57,25 @@ func TestTheGradeFallsWithoutANodeOrALeader(t *testing.T) {
 		b := newBackend(t)
 		prepare(&b.members)
 		assert.Contains(t, getOK(t, b.pages(testConfig()), "/cluster"), `class="health `+grade)
+	}
+}
+
+func TestBannersSayHowSeriousAProblemIsAndHowManyThereAre(t *testing.T) {
+	for want, prepare := range map[string]func(*backend){
+		"A token that is in use expired": func(b *backend) { b.members.ExpiringTokens = []api.ExpiringToken{{Expired: true}} },
+		"2 tokens must be replaced":      func(b *backend) { b.members.ExpiringTokens = make([]api.ExpiringToken, 2) },
+		"Probable deadlock":              func(b *backend) { b.members.Deadlocks = []api.Deadlock{{Probable: true}} },
+		"There are 4 deadlocks in all":   func(b *backend) { b.members.Deadlocks = make([]api.Deadlock, 4) },
+		"1 warning":                      func(b *backend) { b.members.Problem, b.members.Nodes[0].Problem = "it was removed", "it was removed" },
+		"Mesos connected":                func(b *backend) { b.status.Leading = true },
+		"only for a restore drill":       func(b *backend) { b.state.RetireForDrill() },
+		"A queue accepts no more drivers": func(b *backend) {
+			b.members.QueueFull = "200 are waiting"
+			b.apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 200, RetainedDrivers: 9, RetryWaitMaxS: 60, DedupWindow: 10, FairShares: true})
+		},
+	} {
+		b := newBackend(t)
+		prepare(b)
+		assert.Contains(t, getOK(t, b.pages(testConfig()), "/cluster"), want)
 	}
 }

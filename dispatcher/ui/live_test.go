@@ -6,9 +6,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
@@ -67,4 +70,36 @@ func TestThePageOfAgentsIsFetchedOften(t *testing.T) {
 			t.Errorf("got %d events, want at least 3:\n%s", n, w.Body)
 		}
 	})
+}
+
+func TestALiveStreamReportsANewLeaderAndLostChanges(t *testing.T) {
+	for query, leader := range map[string]string{"about=d": "n2", "about=d&since=999": "n1"} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newBackend(t)
+			source := &electing{Dispatcher: b}
+			source.leader.Store("n1")
+			p, err := New(testConfig(), source)
+			assert.NoError(t, err)
+			ctx, cancel := context.WithTimeout(t.Context(), maxRefreshInterval/2)
+			defer cancel()
+			time.AfterFunc(time.Second, func() { source.leader.Store(leader) })
+			w := httptest.NewRecorder()
+			p.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/live?"+query, nil))
+			assert.Equal(t, "events for "+query, strings.Count(w.Body.String(), "event: changed"), 1)
+		})
+	}
+}
+
+// electing is a cluster whose leader a test can change at any time.
+type electing struct {
+	Dispatcher
+	leader atomic.Value
+}
+
+func (l *electing) Cluster(context.Context) (api.Cluster, error) {
+	return api.Cluster{Leader: l.leader.Load().(string)}, nil
+}
+
+func TestAPausedPageOpensNoStream(t *testing.T) {
+	assert.NotContains(t, getOK(t, newBackend(t).pages(testConfig()), "/drivers?live=off"), "live?since")
 }

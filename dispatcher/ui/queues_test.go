@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
@@ -88,4 +89,11 @@ func TestWithFairSharesTheLimitIsShownForEachQueue(t *testing.T) {
 	policy.FairShares = true
 	b.apply(fsm.NumberSetPolicy, policy)
 	assert.Contains(t, getOK(t, b.pages(testConfig()), "/cluster"), "<td>1 in all (at most 200 in each queue)<")
+}
+
+func TestAnyOneLimitIsShownAsALimit(t *testing.T) {
+	for _, q := range []api.Quota{{Running: 1}, {Cores: 1}, {TotalCores: 1}, {TotalMemoryMiB: 1}} {
+		assert.Equal(t, fmt.Sprintf("%+v", q), describeLimits(&q), "own limits")
+	}
+	assert.Equal(t, "an empty quota", describeLimits(new(api.Quota)), "no limits")
 }

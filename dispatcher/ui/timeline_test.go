@@ -234,3 +234,21 @@ func TestTheTimelineIsInTheMenuAndHasAnAxis(t *testing.T) {
 		}
 	}
 }
+
+func TestAKilledAttemptIsNoFailureOnTheTimeline(t *testing.T) {
+	for state, want := range map[fsm.TaskState]activity{fsm.TaskKilled: ran, fsm.TaskFailed: ranAndFailed} {
+		last := &fsm.Status{State: int32(state), Timestamp: 9} // by an agent whose clock is ahead
+		a := &fsm.Attempt{LaunchedMs: 10, StartedMs: 20, EndedMs: 30, Last: last}
+		d := &fsm.Driver{State: fsm.DriverKilled, FinishedMs: 30, Attempts: []*fsm.Attempt{a}}
+		var spans []string
+		eachSpan(d, 99, func(what activity, from, to int64) { spans = append(spans, fmt.Sprint(what, from, to)) })
+		assert.Elements(t, "the spans", spans, []string{"waited 0 20", want.String() + " 20 30"})
+	}
+}
+
+func TestAFailureBeforeThePeriodIsNotCounted(t *testing.T) {
+	chart := newLoadChart(1000, 2000)
+	chart.add(ranAndFailed, 0, 500)
+	chart.finish()
+	assert.Equal(t, "failures", chart.Failures, 0)
+}
