@@ -72,6 +72,8 @@ func TestARestoreWithoutRoomVerifiesAndHoldsTheCopiesThatItKeeps(t *testing.T) {
 		}
 		assert.ErrorIs(t, "a backup with the wrong size", restore("hell"), ErrMismatch)
 		assert.ErrorIs(t, "an intact backup", restore("hello"), nil)
+		absent := request{opRestore, hashOf("new"), 3, restoreRetention}
+		assert.ErrorIs(t, "a file that no node has", s.replicate(c.Ctx(), absent, strings.NewReader("new")), ErrNoSpace)
 		assert.NoError(t, s.disk.remove([]string{hash}, time.Now().Add(time.Hour/2)))
 		assert.Equal(t, "the copy waits for the backup's state", s.disk.has(hash), true)
 		c.damage("hello", 1)
@@ -91,4 +93,16 @@ func TestATrailerMayNameOnlyHashes(t *testing.T) {
 func (c *cluster) saveFiles(w io.Writer) error {
 	s := c.store(0)
 	return s.trailerWriter(c.Ctx(), s.cfg.State, distinctFiles(s.cfg.State.View()))(w, nil)
+}
+
+func TestABackupCountsASharedFileOnceAndSkipsOneThatHasExpired(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		s := c.store(0)
+		assert.NoError(t, errors.Join(c.put("ann", "hello"), c.put("bob", "hello")))
+		assert.Equal(t, "files in the backup", BackupContents(s.cfg.State.View(), func(fsm.File) bool { return true }).Files, 1)
+		expired := []fsm.File{{SHA256: hashOf("gone"), Size: 4}}
+		assert.ErrorIs(t, "saving an expired file", s.trailerWriter(c.Ctx(), s.cfg.State, expired)(io.Discard, nil), nil)
+		c.lose("hello", 0, 1, 2)
+		assert.ErrorIs(t, "saving a recorded file without a copy", c.saveFiles(io.Discard), ErrUnavailable)
+	})
 }

@@ -101,3 +101,33 @@ func TestANodeThatLagsAllowsNoRemoval(t *testing.T) {
 		}
 	})
 }
+
+func TestARemovalIsRefusedOnlyForANodeThatMayHaveTheLastCopy(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		s := c.store(0)
+		assert.NoError(t, c.put("ann", "hello"))
+		c.lose("hello", 0, 1, 2)
+		assert.ErrorIs(t, "removing a node without a copy", s.CheckRemoval(c.Ctx(), "n2"), nil)
+		assert.ErrorIs(t, "removing no member", s.CheckRemoval(c.Ctx(), "n9"), nil)
+		c.Nodes[1].Crash()
+		assert.ErrorContains(t, s.CheckRemoval(c.Ctx(), "n2"), "may have the only copy")
+		c.store(2).disk.minFree = 1 << 56
+		_, err := s.Check(c.Ctx(), "ann", map[string]int64{hashOf("new"): 3})
+		assert.ErrorIs(t, "checking for space with one node full and one silent", err, nil)
+	})
+}
+
+func TestASilentMemberLacksNothingWhileThereAreNoFiles(t *testing.T) {
+	silent := &inventory{Member: raftstore.Member{ID: "n2", Healthy: true}}
+	assert.Equal(t, "the files that it lacks", assessHealth(nil, inventories{silent}).missing["n2"], 0)
+}
+
+func TestACallerDoesNotWaitForACountBeyondItsDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		s := &Store{counting: make(chan struct{}, 1)}
+		s.counting <- struct{}{}
+		s.withCountLock(ctx, func() { t.Error("two counts run at once") })
+	})
+}

@@ -170,3 +170,34 @@ func TestACopyIsRewrittenOnlyOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyALastingErrorOfTheSameCopyMarksItAsUnreadable(t *testing.T) {
+	d, hash := diskIn(t, t.TempDir()), hashOf("hello")
+	assert.NoError(t, d.add("hello", 0))
+	r, err := d.open(hash, 5)
+	assert.NoError(t, err)
+	defer r.Close()
+	opened := r.(*localFile)
+	_ = opened.handleReadError(&fs.PathError{Err: syscall.EMFILE})
+	assert.Equal(t, "unreadable for lack of descriptors", d.isUnreadable(hash), false)
+	assert.NoError(t, d.add("hello", 0))
+	_ = opened.handleReadError(&fs.PathError{Err: syscall.EIO})
+	assert.Equal(t, "unreadable for an error of the replaced copy", d.isUnreadable(hash), false)
+}
+
+func TestAnUploadHoldsUpOnlyTheRepairOfItsOwnFile(t *testing.T) {
+	d := diskIn(t, t.TempDir())
+	in, err := d.reserve(hashOf("hello"), 5)
+	assert.NoError(t, err)
+	defer in.release()
+	assert.Equal(t, "its file needs a repair", d.needsRepair(hashOf("hello")), false)
+	assert.Equal(t, "another file needs one", d.needsRepair(hashOf("other")), true)
+}
+
+func TestANodeStartsWithAFileThatItCannotDecrypt(t *testing.T) {
+	d := diskIn(t, t.TempDir())
+	assert.NoError(t, d.add("hello", 0))
+	d, err := openDisk(Config{Dir: d.dir}, noKeys{syscall.EIO})
+	assert.NoError(t, err)
+	assert.Equal(t, "the file needs a repair", d.needsRepair(hashOf("hello")), true)
+}

@@ -51,3 +51,7 @@ func TestLimitsHoldForUploadsThatOverlapOnDifferentNodes(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyAConflictCountsAsAnExceededLimit(t *testing.T) {
+	assert.Equal(t, "another refusal is a limit", errors.Is(explainLimit(&fsm.RefusedError{Code: fsm.CodeMalformed}), ErrLimit), false)
+}

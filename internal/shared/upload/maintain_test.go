@@ -2,6 +2,7 @@ package upload
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -72,5 +73,16 @@ func TestOnlyALeaderThatHasHeardFromAllMembersMarksAFileAsLost(t *testing.T) {
 		wantAfterAudit(0, "once all have answered", true, false)
 		c.Nodes[2].Crash()
 		wantAfterAudit(0, "when a member is down later", true, false)
+	})
+}
+
+func TestAScrubLeavesAFileWithoutARecordAlone(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		s := c.store(0)
+		assert.NoError(t, s.disk.add("hello", uploadRetention))
+		ctx, cancel := context.WithTimeout(c.Ctx(), time.Second)
+		defer cancel()
+		assert.NoError(t, s.scrub(ctx))
+		assert.Equal(t, "the file is kept", s.disk.has(hashOf("hello")), true)
 	})
 }

@@ -150,3 +150,8 @@ func TestAChangeOfTheSizeOrOfTheTimeIsNoticed(t *testing.T) {
 		}
 	}
 }
+
+func TestAFileURIMayNameLocalhostAndHaveABarePercentSign(t *testing.T) {
+	dir := tree(t, "100%.txt")
+	assert.Equal(t, "the path", packed(t, "", "spark.files", "file://localhost"+dir+"/100%.txt").Path, filepath.Join(dir, "100%.txt"))
+}
