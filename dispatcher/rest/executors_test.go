@@ -57,6 +57,12 @@ func TestOnlyTheStderrOfAFailedExecutorIsShownWithoutCredentials(t *testing.T) {
 		status := statusOf(s, "GET /v1/apps/a/executors/"+failed+"/failure", "")
 		assert.Equal(t, fmt.Sprint("shown after task state ", state), status == 200, state == fsm.TaskFailed)
 	}
+	e, _ := h.state.Executor("a", failed)
+	last := e.Last
+	for _, e.Last = range []*fsm.Status{nil, running()} {
+		assert.Equal(t, "status if its task has not failed", statusOf(s, "GET /v1/apps/a/executors/"+failed+"/failure", ""), 401)
+	}
+	e.Last = last
 	a, _ := h.state.App("a")
 	a.FineGrained = true
 	assert.Equal(t, "status in fine-grained mode", statusOf(s, "GET /v1/apps/a/executors/"+failed+"/failure", ""), 401)
