@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 func TestACommandRunsOnceThroughFailures(t *testing.T) {
@@ -195,15 +196,28 @@ func TestTheClientNeedsDataFormat2(t *testing.T) {
 func TestNewClientRefusesMistakes(t *testing.T) {
 	servers := []string{"https://n1:8301/api/"}
 	for want, cfg := range map[string]remote.Config{
-		"at least one node":   {},
-		"Servers[0] must":     {Servers: []string{"n1:8301"}},
-		"Servers[1] must":     {Servers: []string{"http://n1", "http://n2/,http://n3"}},
-		"trim the line break": {Servers: servers, Header: http.Header{"Authorization": {"Bearer x\n"}}},
-		"no certificate":      {Servers: servers, CAFile: "doc.go"},
-		"has no effect":       {Servers: servers, CAFile: "ca.pem", HTTPClient: http.DefaultClient},
+		"at least one node":    {},
+		"Servers[0] must":      {Servers: []string{"n1:8301"}},
+		"Servers[1] must":      {Servers: []string{"http://n1", "http://n2/,http://n3"}},
+		"trim the line break":  {Servers: servers, Header: http.Header{"Authorization": {"Bearer x\n"}}},
+		"must not be negative": {Servers: servers, AttemptTimeout: -1},
+		`"User:" is not valid`: {Servers: servers, Header: http.Header{"User:": {"ann"}}},
+		"no certificate":       {Servers: servers, CAFile: "doc.go"},
+		"has no effect":        {Servers: servers, CAFile: "ca.pem", HTTPClient: http.DefaultClient},
 	} {
 		assert.Contains(t, errOf(remote.NewClient(cfg)), want)
 	}
+}
+
+func TestAServerIsAURLWithoutCredentialsOrParameters(t *testing.T) {
+	for _, server := range []string{"https://ann:secret@n1", "http:///api", "http://n1:port", "ftp://n1", "http://n1?a", "http://n1#a"} {
+		err := errOf(remote.NewClient(remote.Config{Servers: []string{server}}))
+		assert.ErrorContains(t, err, "Servers[0] must")
+		assert.NotContains(t, err, "secret")
+	}
+	assert.NoError(t, errOf(remote.NewClient(remote.Config{
+		Servers: []string{"https://n1"}, CAFile: storetest.NewAuthority(t).Issue(t.TempDir(), "n1").CAFile,
+	})))
 }
 
 func TestTheClientObeysARateLimiter(t *testing.T) {

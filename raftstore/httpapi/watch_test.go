@@ -3,13 +3,16 @@ package httpapi_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/httpapi"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
 )
 
@@ -183,5 +186,64 @@ func TestAWatchOutlivesRestartsOfAnIdleCluster(t *testing.T) {
 		}
 		s.addDirectly("a", 1)
 		w.want(1, 2)
+	})
+}
+
+// wrappedWriter is the ResponseWriter of middleware that can only be unwrapped.
+type wrappedWriter struct{ http.ResponseWriter }
+
+func (w wrappedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func TestAWatchEndsWhenItsCallerChangesOrItsCheckFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, 1)
+		for topic, want := range map[string]string{"renamed": `"code":"unavailable"`, "revoked": `"code":"denied"`} {
+			began := time.Now()
+			isLate := func(change string) bool { return topic == change && time.Since(began) > time.Second }
+			caller := func(*http.Request) (string, error) { return fmt.Sprint(isLate("renamed")), nil }
+			h := assert.Must(httpapi.NewHandler(s.Nodes[0].Inside(), httpapi.Options{Caller: caller},
+				httpapi.WatchResults(ownedRoute, strings.Fields, func(context.Context, string, *string) error {
+					if isLate("revoked") {
+						return errPrivate
+					}
+					return nil
+				})))
+			wrapped := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { h.ServeHTTP(wrappedWriter{w}, r) })
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			w := record(ctx, wrapped, "/owned", `"a"`)
+			cancel()
+			assert.Contains(t, w.Body, want)
+			assert.Equal(t, topic+": the end", time.Since(began).Round(time.Second), 30*time.Second)
+			assert.Equal(t, "X-Accel-Buffering", w.Header().Get("X-Accel-Buffering"), "no")
+		}
+	})
+}
+
+func TestAWatchWithoutTopicsGetsEveryResultThatHasSucceeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, 1)
+		_, cursor, err := sumRoute.ReadWithCursor(s.Ctx(), s.client, "a")
+		assert.NoError(t, err)
+		// The text of a command's error must not pass for a lost result.
+		wantOnly(t, errOf(addRoute.Do(s.Ctx(), s.client, addArgs{Name: remote.ErrResultLost.Error(), N: -1})), remote.ErrRejected)
+		s.addDirectly("b", 2)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		lines := record(ctx, s.handlerFor(httpapi.WatchResults(watchRoute, nil)), "/sums/watch?after="+string(cursor), `""`).Body
+		assert.Contains(t, lines, `"event":1`, `"event":2`)
+		assert.NotContains(t, lines, `"event":0`)
+	})
+}
+
+func TestACursorOfANarrowedWatchDoesNotSkipEventsOfAWiderOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, 1)
+		s.addDirectly("a", 5)
+		s.narrowed.Store(true)
+		w := s.watch("")
+		assert.NoError(t, errOf(add.DoAll(s.Ctx(), s.Leader().Inside(), []addArgs{one, one, {Name: "ann", N: 1}, {Name: "ann", N: 1}})))
+		cursor := w.want(1)
+		s.narrowed.Store(false)
+		wantOnly(t, s.watch(cursor).end(), remote.ErrTooFarBehind)
 	})
 }
