@@ -202,5 +202,8 @@ func TestRunReturnsOnlyAfterItsDeliveries(t *testing.T) {
 		}, outbox.Options{})
 		assert.ErrorIs(t, "Run", err, context.DeadlineExceeded)
 		assert.Equal(t, "the delivery has returned", returned.Load(), true)
+		f.run(outbox.Options{}, func(context.Context, message) (string, error) { return " by a second Run", nil })
+		time.Sleep(time.Second)
+		f.wantReplies("a1 by a second Run")
 	})
 }

@@ -46,6 +46,8 @@ func TestRunRefusesMistakes(t *testing.T) {
 		deliver := func(context.Context, message) (string, error) { return "", nil }
 		assert.ErrorContains(t, mail.Run(f.Ctx(), node, nil, outbox.Options{}), "needs a function")
 		assert.ErrorContains(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{Concurrency: -1}), "must not be negative")
+		assert.ErrorContains(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{Timeout: -1}), "must not be negative")
+		assert.ErrorContains(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{MinBackoff: -1}), "must not be negative")
 		assert.ErrorContains(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{MinBackoff: 2, MaxBackoff: 1}), "must not exceed")
 		foreign := outbox.Register(new(raftstore.Kinds[office]), "mail", mailOf)
 		assert.ErrorContains(t, foreign.Run(f.Ctx(), node, func(context.Context, message) error { return nil }, outbox.Options{}),

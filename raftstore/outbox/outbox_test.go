@@ -1,6 +1,8 @@
 package outbox
 
 import (
+	"context"
+	"fmt"
 	"math/big"
 	"slices"
 	"testing"
@@ -42,12 +44,17 @@ func TestABodyThatJSONWouldChangeIsCopiedToo(t *testing.T) {
 		Sorted ordered.Map[int, [1]*int]
 		Self   *body
 		Sum    *big.Int
+		None   any
+		hidden struct{ list []int }
 	}
 	numbers := []int{1}
 	original := &body{Text: "\xff", Parts: map[string]any{"a": numbers}, Sum: big.NewInt(1)}
 	original.Sorted.Set(0, [1]*int{&numbers[0]})
 	original.Self = original
+	original.hidden.list = []int{3}
 	copied := copyOf(original)
+	assert.Elements(t, "the unexported field of the copy", copied.hidden.list, []int{3})
+	assert.Equal(t, "the empty interface of the copy", copied.None, nil)
 	numbers[0] = 2
 	original.Sum.SetInt64(2)
 	sorted, _ := copied.Sorted.Get(0)
@@ -69,5 +76,73 @@ func TestNoRetryWaitsForEver(t *testing.T) {
 	}
 	if first, second := q.pop(), q.pop(); first.serial != 9 || second != stubborn || q.len() != 9 {
 		t.Errorf("got %+v and %+v, want the newest lane and the one that has waited longest", first, second)
+	}
+}
+
+func TestAllYieldsTheMessagesOfTheRunningCommandLast(t *testing.T) {
+	var o Outbox[int]
+	o.Add("a", 1)
+	o.assignIDs("mail", typed.Origin{}, time.Time{})
+	o.Add("b", 2)
+	o.Add("c", 3)
+	for want, limit := range map[string]int{"a1 ": 1, "a1 b2 ": 2, "a1 b2 c3 ": 4} {
+		got := ""
+		for m := range o.All() {
+			got += fmt.Sprint(m.Key, m.Body, " ")
+			if m.Body == limit {
+				break
+			}
+		}
+		assert.Equal(t, "the messages", got, want)
+	}
+	assert.Equal(t, "Len", o.Len(), 3)
+}
+
+func TestRetriesAndFreshKeysTakeTurns(t *testing.T) {
+	s := &scheduler{worker: &worker{Options: Options{Concurrency: 16}}, retries: newRetryQueue()}
+	for serial := range 3 {
+		s.fresh = append(s.fresh, &lane{key: "fresh"})
+		s.retries.push(&lane{key: "retry", penalty: 1, serial: serial})
+	}
+	var got []string
+	for l := s.popLane(); l != nil; l = s.popLane() {
+		got = append(got, l.key)
+	}
+	assert.Elements(t, "the lanes", got, slices.Repeat([]string{"retry", "fresh"}, 3))
+}
+
+func TestALaneWhoseBackoffEndsDuringAReadIsNotLost(t *testing.T) {
+	s := &scheduler{retries: newRetryQueue(), due: make(chan *lane, 1)}
+	s.due <- &lane{penalty: 1}
+	s.drainReady(t.Context())
+	assert.Equal(t, "the lanes to retry", s.retries.len(), 1)
+}
+
+func TestADeliveryThatEndsWithTheLeadershipHasNotFailed(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	s, l := &scheduler{running: 1}, &lane{err: ctx.Err()}
+	s.finish(ctx, l)
+	assert.Equal(t, "the failures", l.failures, 0)
+}
+
+func TestOptionsHaveTheirDocumentedDefaults(t *testing.T) {
+	for given, want := range map[Options]Options{
+		{}:                      {16, 30 * time.Second, 200 * time.Millisecond, time.Minute},
+		{MinBackoff: time.Hour}: {16, 30 * time.Second, time.Hour, time.Hour},
+		{MaxBackoff: 2}:         {16, 30 * time.Second, 2, 2},
+	} {
+		assert.NoError(t, given.setDefaults())
+		assert.Equal(t, "the options", given, want)
+	}
+}
+
+func TestThePauseDoublesUpToItsLimit(t *testing.T) {
+	o := Options{MinBackoff: time.Second, MaxBackoff: time.Minute}
+	for failures, longest := range map[int]time.Duration{1: time.Second, 6: 32 * time.Second, 7: time.Minute, 100: time.Minute} {
+		for range 100 {
+			got := o.backoff(failures)
+			assert.Equal(t, fmt.Sprint("the pause after failure ", failures), got, min(max(got, longest/2), longest))
+		}
 	}
 }
