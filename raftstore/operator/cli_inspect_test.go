@@ -27,6 +27,7 @@ func TestTheCommandsShowTheIndexesOfWatchersAfterAMove(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.online(0, fmt.Sprint(index), "status", "-json")
+	s.add(4000)
 	n.Crash()
 	cli := operator.NewCLI("sum cluster", raftstore.Config{}, add)
 	run(t, cli, 0, fmt.Sprintf(`"index":%d,`, early), "log", "-data-dir", n.Dir)

@@ -57,7 +57,9 @@ func TestAnOperatorFollowsASwitchOfDataFormats(t *testing.T) {
 }
 
 func TestAFlagOverridesTheDataFormat(t *testing.T) {
-	for arg, want := range map[string]uint32{"-insecure": 1, "-data-format=2": 2, "-data-format=3": 0, "-data-format=": 0} {
+	for arg, want := range map[string]uint32{
+		"-insecure": 1, "-data-format=0": 0, "-data-format=2": 2, "-data-format=3": 0, "-data-format=": 0,
+	} {
 		set := flag.NewFlagSet("", flag.ContinueOnError)
 		set.SetOutput(io.Discard)
 		flags := operator.NewFlags(set).WithDataFormat()

@@ -157,6 +157,7 @@ func investigateAPanic(t *testing.T, format uint32) {
 	sound := operator.NewCLI("sum cluster", raftstore.Config{}, add)
 	run(t, sound, 0, "", "recover", "-yes", "-peers", "n1=127.0.0.1:7078", "-data-dir", dir, "-encryption-key-file", keys)
 	run(t, buggy, 1, "Use --encryption-key-file", "state", "-data-dir", dir)
+	offline(1, "-before must be higher", "state", "-before", fmt.Sprint(assert.Must(raftstore.Inspect(dir, keys)).SnapshotIndex))
 }
 
 func TestASurvivorIsBackedUpAndRecovered(t *testing.T) {
@@ -199,18 +200,22 @@ func TestWrongUsageIsExplained(t *testing.T) {
 		"remove":           "usage: sum cluster remove [flags] ID",
 		"join n4":          "ID HOST:PORT",
 		"transfer n1 n2":   "usage:",
-		"verify -server h:1 -token-file " + tokens:        "is not the URL",
-		"verify -server http://h:1 -token-file " + tokens: "in plain text",
-		"backup f -server x -data-dir y":                  "but not both",
-		"backup f -data-dir=":                             "-data-dir is empty",
-		"log":                                             "-data-dir is required",
-		"state":                                           "-data-dir is required",
-		"recover -data-dir d -peers n1":                   "must be id=host:port",
-		"certs n1=h:1":                                    "ports are not part of it",
+		"verify -server h:1 -token-file " + tokens:           "is not the URL",
+		"verify -server http://h:1 -token-file " + tokens:    "in plain text",
+		"backup f -server x -data-dir y":                     "but not both",
+		"backup f -data-dir=":                                "-data-dir is empty",
+		"verify -server ftp://h:1 -token-file " + tokens:     "is not the URL",
+		"verify -server http://h:port -token-file " + tokens: "is not the URL",
+		"log":                           "-data-dir is required",
+		"state":                         "-data-dir is required",
+		"recover -data-dir d -peers n1": "must be id=host:port",
+		"certs n1=h:1":                  "ports are not part of it",
 	} {
 		run(t, cli, 2, want, strings.Fields(args)...)
 	}
 	run(t, cli, 0, "-non-voter", "help", "join")
+	run(t, cli, 0, "accept-new-logic", "help")
+	run(t, cli, 2, "usage:", "transfer", "")
 	missing := filepath.Join(t.TempDir(), "missing")
 	run(t, cli, 1, missing, "log", "-data-dir", missing)
 	if _, err := os.Stat(missing); err == nil {
@@ -227,7 +232,11 @@ func TestServersThatAreNotOneClusterAreRefused(t *testing.T) {
 	}
 	a := answering(`{"node": "n1", "role": "leader", "cluster": "A"}`)
 	b := answering(`{"node": "n2", "role": "follower", "cluster": "B", "notReady": "no leader"}`)
-	for servers, want := range map[string]string{a + "," + b: "different clusters", answering(`{"ok": true}`): "is not a raftstore node"} {
+	for servers, want := range map[string]string{
+		a + "," + b:                     "different clusters",
+		answering(`{"node": "n1"}`):     "is not a raftstore node",
+		answering(`{"role": "leader"}`): "is not a raftstore node",
+	} {
 		run(t, &operator.CLI{}, 1, want, "remove", "n3", "-server", servers, "-token-file", writeFile(t, token))
 	}
 }

@@ -7,7 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
@@ -32,6 +35,8 @@ func TestWrongFlagsAreExplained(t *testing.T) {
 		one + "-peers n1=h":                               "must be id=host:port",
 		one + "-peers n2=127.0.0.1:1":                     "does not list this node",
 		one + "-join https://h:1":                         "only one of them",
+		one + "-peers =127.0.0.1:1":                       "must be id=host:port",
+		one + "-raft-addr 7301":                           "-raft-addr 7301: must be host:port",
 		one + "-tls-cert c":                               "must be set together",
 		one + "-raft-addr :1":                             "other machines can reach :1",
 		one + "-http-addr 0.0.0.0:1":                      "other machines can reach 0.0.0.0:1",
@@ -111,4 +116,21 @@ func TestANonVoterWithANewDiskDoesNotJoinAsAVoter(t *testing.T) {
 	s.online(0, "non-voter", "status", "-wait", "1m")
 	// A running node may get another name for the same port.
 	s.online(0, "localhost", "join", n.ID, strings.Replace(n.Addr, "127.0.0.1", "localhost", 1))
+}
+
+func TestOnlyInsecureLetsATokenTravelInPlainText(t *testing.T) {
+	args := "-node-id n4 -data-dir d -raft-addr 127.0.0.1:1 -join http://h:2 -token-file " + writeFile(t, "ann:"+token)
+	_, _, err := parse(t, args)
+	assert.ErrorContains(t, err, "in plain text")
+	_, _, err = parse(t, args+" -insecure")
+	assert.NoError(t, err)
+}
+
+func TestFlagsKeepTheProgramsRegistryAndNeedConfig(t *testing.T) {
+	flags := operator.NewFlags(flag.NewFlagSet("", flag.ContinueOnError))
+	for _, err := range []error{flags.Join(t.Context(), nil), flags.SaveBackups(t.Context(), nil), flags.Serve(t.Context(), nil, nil)} {
+		assert.ErrorContains(t, err, "call Flags.Config first")
+	}
+	base := raftstore.Config{NodeID: "n1", DataDir: t.TempDir(), BindAddr: "127.0.0.1:1", Registerer: prometheus.NewRegistry()}
+	assert.Equal(t, "the registry", assert.Must(flags.Config(base)).Registerer, base.Registerer)
 }

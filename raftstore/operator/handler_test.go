@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -74,9 +75,11 @@ func TestOnlyReadinessIsServedWithoutAToken(t *testing.T) {
 func TestMalformedChangesAreRefused(t *testing.T) {
 	s := newService(t, storetest.Options{Nodes: 1})
 	for body, want := range map[string]string{
-		`{"id": "n4"}`:                                "needs an id",
-		`{"id": "n4", "address": "0.0.0.0:1"}`:        "needs an id",
-		`{"id": "n4", "addr": "h:1"}`:                 "unknown field",
+		`{"id": "n4"}`:                         "needs an id",
+		`{"id": "n4", "address": "0.0.0.0:1"}`: "needs an id",
+		`{"address": "127.0.0.1:1"}`:           "needs an id",
+		``:                                     "needs an id",
+		`{"id": "n4", "addr": "h:1"}`:          "unknown field",
 		`{"id": "` + strings.Repeat("n", 5000) + `"}`: "at most 4096 bytes",
 	} {
 		w := serve(s.handler(s.Nodes[0]), "POST /cluster/members", "Bearer "+token, body)
@@ -224,6 +227,44 @@ func TestAJoinThatLosesItsLeaderWhileTheNodeCatchesUpMayTakeEffect(t *testing.T)
 		w := serve(h, "POST /cluster/members", "Bearer "+token, `{"id":"n3","address":"`+joiner.Addr+`"}`)
 		if members := len(leader.Store().Status().Members); w.Code != http.StatusGatewayTimeout || members != 3 {
 			t.Errorf("got %d %s with %d members, want 504 with 3", w.Code, w.Body, members)
+		}
+	})
+}
+
+func TestRespondWritesAResultOrSaysThatItCannot(t *testing.T) {
+	assert.Equal(t, "the status without an error", operator.HTTPStatus(nil), http.StatusOK)
+	w := httptest.NewRecorder()
+	operator.Respond(w, 7, nil)
+	assert.Equal(t, "a result", fmt.Sprint(w.Code, " ", w.Header().Get("Content-Type"), " ", w.Body), "200 application/json 7\n")
+	w = httptest.NewRecorder()
+	operator.Respond(w, math.NaN(), nil)
+	assert.Equal(t, "the status of a result that JSON cannot hold", w.Code, http.StatusInternalServerError)
+	assert.Contains(t, w.Body, `"outcome":"executed"`)
+	w = httptest.NewRecorder()
+	operator.Respond(w, nil, raftstore.ErrNoLeader)
+	assert.Equal(t, "Retry-After", w.Header().Get("Retry-After"), "1")
+}
+
+func TestTheRoutesReportTheMembersAndANodeThatHasStopped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := storetest.Replicate(t, add, storetest.Options{Nodes: 1, Loopback: simnet.Loopback(t)})
+		n, tokens := c.Leader(), writeFile(t, "ann:"+token)
+		flags, _, err := parse(t, "-node-id n1 -data-dir d -raft-addr 127.0.0.1:1 -token-file "+tokens)
+		assert.NoError(t, err)
+		h := assert.Must(flags.Handler(n.Store()))
+		w := serve(h, "GET /cluster/members", "bearer "+token, "")
+		assert.Contains(t, w.Body, `[{"id":"n1","address":"`+n.Addr+`","voter":true,"healthy":true`)
+		assert.Equal(t, "Cache-Control", w.Header().Get("Cache-Control"), "no-store")
+		assert.Equal(t, "the status of the metrics", serve(h, "GET /metrics", "Bearer "+token, "").Code, http.StatusOK)
+		assert.Equal(t, "the status for an unknown member", serve(h, "DELETE /cluster/members/n9", "Bearer "+token, "").Code, http.StatusNotFound)
+
+		outsider := c.Add().Store()
+		assert.NoError(t, flags.Join(t.Context(), outsider)) // without -join, it waits to be added
+		assert.Contains(t, serve(assert.Must(flags.Handler(outsider)), "GET /cluster/status", "Bearer "+token, "").Body, `"outside":`)
+
+		n.Stop()
+		for _, route := range []string{"POST /cluster/verify", "GET /cluster/backup"} {
+			assert.Equal(t, route, serve(h, route, "Bearer "+token, "").Code, http.StatusServiceUnavailable)
 		}
 	})
 }

@@ -1,9 +1,11 @@
 package operator_test
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -157,4 +159,32 @@ func TestEncryptedBackupsAreSetAsideOnlyIfTheyMayBeTheLastCopy(t *testing.T) {
 	if sum, kept := s.add(0), filesIn(dir, "*.kept-*"); sum != 4 || len(kept) != 3 {
 		t.Errorf("got the sum %d and the copies %q, want 4 and three", sum, kept)
 	}
+}
+
+func TestServeFinishesTheProgramsRequestsBeforeItReturns(t *testing.T) {
+	s, addr := newService(t, storetest.Options{Nodes: 1}), port.Addr(t)
+	flags, _, err := parse(t, "-node-id n1 -data-dir d -peers n1=127.0.0.1:1 -http-addr "+addr)
+	assert.NoError(t, err)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	served := make(chan error, 1)
+	go func() {
+		served <- flags.Serve(ctx, s.Nodes[0].Store(), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			stop()
+			fmt.Fprint(w, "the error of the context is ", r.Context().Err())
+		}))
+	}()
+	var body []byte
+	wait.Until(t, "a response", func() bool {
+		response, err := http.Get("http://" + addr + "/orders")
+		if err != nil {
+			return false
+		}
+		defer response.Body.Close()
+		body = assert.Must(io.ReadAll(response.Body))
+		return true
+	})
+	assert.Equal(t, "the response", string(body), "the error of the context is <nil>")
+	stop()
+	assert.NoError(t, <-served)
 }

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
@@ -40,4 +41,36 @@ func TestStatusWarnsBeforeACertificateExpires(t *testing.T) {
 			time.Sleep(11 * time.Second)
 		}
 	})
+}
+
+func TestCommandsFailForAStatusThatIsNotInOrder(t *testing.T) {
+	tokens := writeFile(t, token)
+	for _, c := range []struct {
+		command, fields string
+		code            int
+		want, printed   string
+	}{
+		{"status", `"leader":""`, 1, "no leader is known", "ID"},
+		{"status", `"notReady":"it is catching up"`, 3, "n1 cannot serve: it is catching up", "ID"},
+		{"data-format", `"notReady":"it is catching up","dataFormat":2`, 3, "n1 cannot serve", ""},
+		{"data-format", `"dataFormat":0`, 1, "so upgrade it", "data format 1"},
+	} {
+		server := fakeNode(t, strings.TrimSuffix(leaderStatus, "}")+`,"cluster":"A",`+c.fields+"}", http.NotFound)
+		out := run(t, &operator.CLI{}, c.code, c.want, c.command, "-server", server, "-token-file", tokens)
+		assert.Contains(t, out, c.printed)
+		assert.NotContains(t, out, "data format 2")
+	}
+}
+
+func TestStatusMergesTheWarningsThatANodeHasAboutItself(t *testing.T) {
+	const members = `"checked":true,"leader":"n1","members":[{"id":"n1","voter":true,"healthy":true},{"id":"n2","healthy":true,"warning":%q}]}`
+	tokens := writeFile(t, token)
+	for _, c := range []struct{ seen, own, want string }{{"x", "y", "x; also, y"}, {"x y", "y", "x y"}, {"y", "x y", "x y"}} {
+		servers := []string{
+			fakeNode(t, fmt.Sprintf(`{"node":"n1","role":"leader",`+members, c.seen), http.NotFound),
+			fakeNode(t, fmt.Sprintf(`{"node":"n2","role":"follower",`+members, c.own), http.NotFound),
+			fakeNode(t, `{"node":"n2","role":"follower"}`, http.NotFound), // it does not list itself
+		}
+		run(t, &operator.CLI{}, 0, "warning: n2: "+c.want+"\n", "status", "-server", strings.Join(servers, ","), "-token-file", tokens)
+	}
 }
