@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
 )
 
@@ -39,6 +40,11 @@ func TestOrderOfKeys(t *testing.T) {
 	checkOrder(t, time.Time{}, time.Unix(0, 0).UTC(), time.Unix(0, 1).UTC(), time.Unix(1e11, 0).UTC())
 }
 
+type partlyStored struct {
+	Name  string
+	Cache int `json:"-"`
+}
+
 func TestMisusePanicsEvenIfTheMapIsEmpty(t *testing.T) {
 	var m ordered.Map[key, int]
 	for want, misuse := range map[string]func(){
@@ -47,6 +53,8 @@ func TestMisusePanicsEvenIfTheMapIsEmpty(t *testing.T) {
 		"type time.Duration for":             func() { m.Prefix("a", time.Nanosecond) },
 		"has only 3 fields":                  func() { m.Prefix("a", 1, time.Time{}, 1) },
 		"needs a key with fields":            func() { new(ordered.Map[string, int]).Prefix("a") },
+		"type bool for":                      func() { m.Prefix(true) },
+		"would not be stored":                func() { new(ordered.Map[partlyStored, int]).Set(partlyStored{}, 1) },
 		"float64 cannot be the key":          func() { new(ordered.Map[float64, int]).Set(1, 1) },
 	} {
 		t.Run(want, func(t *testing.T) {
@@ -63,7 +71,7 @@ func TestMisusePanicsEvenIfTheMapIsEmpty(t *testing.T) {
 func TestANumberThatDoesNotFitMatchesNoPrefix(t *testing.T) {
 	var m ordered.Map[key, int]
 	m.Set(key{Number: -1}, 1)
-	for _, number := range []any{255, uint64(math.MaxUint64)} {
+	for _, number := range []any{255, -257, uint64(math.MaxUint64)} {
 		if k, _, found := m.Prefix("", number).First(); found {
 			t.Errorf("%v matches %v", number, k)
 		}
@@ -73,7 +81,7 @@ func TestANumberThatDoesNotFitMatchesNoPrefix(t *testing.T) {
 func TestBadJSONChangesNothing(t *testing.T) {
 	var m ordered.Map[int, int]
 	m.Set(7, 7)
-	for _, data := range []string{`{}`, `[{"Key":"a"}]`, `[{"Key":1},{"Key":1}]`} {
+	for _, data := range []string{`{}`, `[{"Key":"a"}]`, `[{"Key":1},{"Key":1}]`, `[{"Key":0},null]`} {
 		err := json.Unmarshal([]byte(data), &m)
 		if err == nil {
 			t.Errorf("decoding %v: got no error, want one", data)
@@ -107,4 +115,33 @@ func TestReadersShareAMapAndACursor(t *testing.T) {
 		})
 	}
 	readers.Wait()
+}
+
+// opaque has an encoding that leaves out its map.
+type opaque struct{ Map *ordered.Map[int, any] }
+
+func (opaque) MarshalText() ([]byte, error) { return nil, nil }
+
+func TestOnlyAMapThatJSONWouldFindInItselfIsRefused(t *testing.T) {
+	type embedded struct{ Map *ordered.Map[int, any] }
+	type skipped struct {
+		Map *ordered.Map[int, any] `json:"-"`
+	}
+	var m ordered.Map[int, any]
+	loop := []any{nil}
+	loop[0] = loop
+	for name, c := range map[string]struct {
+		value   any
+		refused bool
+	}{
+		"in a slice":            {[]any{&m}, true},
+		"in an embedded struct": {struct{ embedded }{embedded{&m}}, true},
+		"a slice in itself":     {loop, true},
+		"in a skipped field":    {skipped{&m}, false},
+		"behind a method":       {opaque{&m}, false},
+	} {
+		m.Set(0, c.value)
+		_, err := json.Marshal(&m)
+		assert.Equal(t, name, err != nil, c.refused)
+	}
 }

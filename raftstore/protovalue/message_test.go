@@ -16,6 +16,7 @@ import (
 )
 
 func TestNilAndEmptyMessagesStayApart(t *testing.T) {
+	assert.Equal(t, "a nil interface", string(assert.Must(json.Marshal(Encode[proto.Message](nil)))), "null")
 	for want, m := range map[string]*wrapperspb.Int32Value{`null`: nil, `{"protobuf":""}`: {}, `{"protobuf":"CAE="}`: {Value: 1}} {
 		data, err := json.Marshal(Encode(m))
 		assert.NoError(t, err)
