@@ -2,6 +2,7 @@ package roundtrip
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"math"
 	"math/big"
@@ -15,6 +16,8 @@ import (
 	_ "time/tzdata"
 
 	"pgregory.net/rapid"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 type job struct {
@@ -163,6 +166,60 @@ func TestSharedMemoryStaysShared(t *testing.T) {
 	all := []int{1, 2, 3}
 	_, err = restored(&[2][]int{all[:2:2], all[1:]})
 	wantError(t, "a slice that ends beyond the capacity of the other", err, "[1] shares memory with [0]")
+}
+
+func TestMemoryStaysSharedBehindInterfacesAndDoublePointers(t *testing.T) {
+	type state struct {
+		Any    any
+		Again  map[string]any
+		Double **job
+		Next   *job
+	}
+	inner, next := map[string]any{"n": 1.0}, &job{}
+	r, err := restored(&state{map[string]any{"a": inner, "b": inner}, inner, new(&job{Next: next}), next})
+	assert.NoError(t, err)
+	r.Again["n"] = 2.0
+	assert.Equal(t, "the maps in the interface", fmt.Sprint(r.Any), "map[a:map[n:2] b:map[n:2]]")
+	assert.Equal(t, "the job behind two pointers", (*r.Double).Next, r.Next)
+}
+
+func TestALinkThatNoLongerFitsIsAnError(t *testing.T) {
+	type state struct {
+		Ints, More []int
+		Texts      []string
+		Job, Nil   *job
+		Count      *int
+		ByName     map[string]*job
+	}
+	at := func(text string) path { return strings.Split(text, ".") }
+	for name, l := range map[string]Link{
+		"a zone for a list":         {At: at("Ints"), Zone: "UTC"},
+		"a zone for a nil pointer":  {At: at("Nil"), Zone: "UTC"},
+		"a capacity for a pointer":  {At: at("Job"), Resize: true, Capacity: 5},
+		"too small a capacity":      {At: at("Ints"), Resize: true, Capacity: 1},
+		"another type of element":   {At: at("Ints"), To: at("Texts")},
+		"no list":                   {At: at("Ints"), To: at("Count")},
+		"a negative offset":         {At: at("Ints"), To: at("More"), Offset: -1},
+		"beyond the end":            {At: at("Ints"), To: at("More"), Offset: 1},
+		"another type of pointer":   {At: at("Job"), To: at("Count")},
+		"a map for a pointer":       {At: at("Job"), To: at("ByName")},
+		"through a nil pointer":     {At: at("Job"), To: at("Nil.Next")},
+		"a key that is missing":     {At: at("Job"), To: at("ByName.a")},
+		"an index that is too high": {At: at("Count"), To: at("Ints.2"), Address: true},
+		"a name for an index":       {At: at("Count"), To: at("Ints.a"), Address: true},
+		"a field that is missing":   {At: at("Gone"), To: at("Job")},
+	} {
+		s := &state{Ints: []int{1, 2}, More: []int{1, 2}, Texts: []string{"a", "b"}, Job: &job{}, Count: new(1), ByName: map[string]*job{}}
+		assert.Equal(t, name+" fails", relink(reflect.ValueOf(s), []Link{l}) != nil, true)
+	}
+
+	s := &state{Job: &job{}, Nil: &job{}, Count: new(1)}
+	assert.NoError(t, relink(reflect.ValueOf(s), []Link{
+		{At: at("Embedded.Nil"), To: at("Embedded.Job")},
+		{At: at("Count"), Empty: true}, {At: at("Count"), Bytes: []byte{1}}, {At: at("Ints"), New: true},
+	}))
+	assert.Equal(t, "a pointer that has left an embedded struct", s.Nil, s.Job)
+	assert.Equal(t, "a field that has another type now", *s.Count, 1)
 }
 
 func TestSharedSlicesKeepTheirCapacity(t *testing.T) {

@@ -77,6 +77,7 @@ func TestWhichClientsAreOutdated(t *testing.T) {
 		"a time became a pointer":     {until{}, maybeUntil{}, maybeUntil{}, until{}, "arguments.Until ", "result.Until "},
 		"raw JSON for a pointer":      {until{}, maybeUntil{}, maybeUntil{}, struct{ Until json.RawMessage }{}, served, served},
 		"names that differ in case":   {twoCases{}, oneCase{}, oneCase{}, twoCases{}, "arguments.I", "result.I"},
+		"a list of converted values":  {map[dollars]int{}, map[cents]int{}, map[cents]int{}, map[dollars]int{}, "arguments", "result"},
 		"both names of a field":       {name{}, title{}, title{}, both{}, served, served},
 		"a map for a struct":          {dollars(0), cents(0), price{}, map[string]dollars{}, "arguments.Price ", "result.Price "},
 		"a struct for a map":          {dollars(0), cents(0), map[string]cents{}, oldPrice{}, "arguments[*] ", "result[*] "},

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -323,6 +324,142 @@ func TestWhatJSONCannotExpressSurvivesAConversion(t *testing.T) {
 	if !strings.Contains(fmt.Sprint(err), "convert a type that contains both") {
 		t.Errorf("with a copy, got %v", err)
 	}
+}
+
+func TestAnEmbeddedPointerStaysNilOrSet(t *testing.T) {
+	type (
+		Old   productV1
+		New   product
+		Extra struct {
+			N int `json:",omitempty"`
+		}
+		Other  struct{ Note string }
+		before struct {
+			*Old
+			*Extra
+			Other
+		}
+		after struct {
+			*New
+			*Extra
+			Other
+		}
+	)
+	relisting := convert(func(p Old) New { return New{p.SKU, !p.Hidden} })
+	reads(t, store(before{Other: Other{"x"}}), after{Other: Other{"x"}}, relisting)
+	reads(t, store(before{Old: &Old{SKU: "a"}, Extra: &Extra{1}}), after{New: &New{"a", true}, Extra: &Extra{1}}, relisting)
+
+	type flat struct {
+		N     int `json:",omitempty"`
+		Price dollars
+	}
+	type nested struct {
+		*Extra
+		Price cents
+	}
+	reads(t, store(flat{Price: 1}), nested{Price: 100}, pricing)
+}
+
+func TestFieldsWithOneNameAreReadAsJSONWroteThem(t *testing.T) {
+	type (
+		untagged struct{ N int }
+		also     struct{ N int }
+		tagged   struct {
+			Other dollars `json:"N"`
+		}
+		named struct {
+			productV1 `json:"item"`
+		}
+	)
+	reads(t, store(struct {
+		untagged
+		tagged
+	}{tagged: tagged{2}}), struct{ N cents }{200}, pricing)
+	reads(t, store(struct {
+		untagged
+		also
+		Price dollars
+	}{Price: 1}), struct{ Price cents }{100}, pricing)
+	reads(t, store(named{}), struct{ Item product }{onSale}, listing)
+}
+
+func TestANilOrEmptyValueNeedsNoConversion(t *testing.T) {
+	reads(t, store(in([]product{}), listing), in([]productV1{}))
+	reads(t, store([]*product{nil}, listing), []*productV1{nil})
+	reads(t, store([]*productV1{nil, {}}), []bool{true, false}, convert(func(p *productV1) bool { return p == nil }))
+}
+
+func TestAChangeThatMayLoseAValueIsPredicted(t *testing.T) {
+	refuses[[1]int](t, store([2]int{1, 2}), "beyond the end")
+	refuses[holder[any]](t, store(in(int64(1<<60+1))), "does not fit")
+	refuses[map[cents]int](t, store(map[int]int{5: 1}), "may mean", pricing)
+	refuses[struct {
+		N int `json:",string"`
+	}](t, store(struct{ N string }{"x"}), "N ")
+	_, findings, err := store(in("text")).readAs(reflect.TypeFor[holder[any]]())
+	assert.NoError(t, err)
+	assert.Equal(t, "the findings for a string that is read as any", len(findings), 0)
+}
+
+func TestAResultMayLoseAFieldUnlessThatMayHaveBeenRenamed(t *testing.T) {
+	type (
+		old     struct{ Total, Tax int }
+		shrunk  struct{ Total int }
+		renamed struct{ Total, VAT int }
+	)
+	for _, c := range []struct {
+		stored stored
+		want   any
+		fails  bool
+	}{
+		{store(in(old{5, 1})), in(shrunk{5}), false},
+		{store(in(old{5, 1})), in(renamed{}), true},
+		{store(in(old{5, 1})), checked[shrunk]{shrunk{5}}, false},
+		{store(in(old{5, 1})), checked[renamed]{}, true},
+	} {
+		r := NewReader(reflect.TypeOf(c.want), "", nil, func(Finding) {})
+		got, err := r.ReadResult(c.stored.typ, c.stored.data)
+		assert.Equal(t, fmt.Sprintf("whether %T fails (%v)", c.want, err), err != nil, c.fails)
+		assert.Equal(t, fmt.Sprintf("whether that is predicted for %T", c.want), len(Check(c.stored.typ, r.own, "", true)) > 0, c.fails)
+		if err == nil {
+			assert.Equal(t, "the result", reflect.ValueOf(got).Elem().Interface(), c.want)
+		}
+	}
+}
+
+func TestALayoutCoversTheElementsAndKeysOfCollections(t *testing.T) {
+	type tree struct{ Kids []tree }
+	r := NewReader(reflect.TypeFor[map[int][]tree](), "", nil, nil)
+	assert.Equal(t, "the same type", r.HasSameLayout(store(map[int][]tree{}).typ), true)
+	assert.Equal(t, "other keys", r.HasSameLayout(store(map[string][]tree{}).typ), false)
+	assert.Equal(t, "other elements", r.HasSameLayout(store(map[int][]product{}).typ), false)
+}
+
+func TestEmptyBytesAndListsBehindPointersSurviveAConversion(t *testing.T) {
+	type Rule struct {
+		Data []byte `json:",omitempty"`
+	}
+	type entry struct{ *Rule }
+	type before struct {
+		Rules   *[]Rule
+		Entries []entry
+	}
+	isNil := convert(func(b before) (all []bool) {
+		for _, r := range *b.Rules {
+			all = append(all, r.Data == nil)
+		}
+		return append(all, b.Entries[0].Rule == nil)
+	})
+	reads(t, store(in(before{&[]Rule{{}, {[]byte{}}}, []entry{{}}})), in([]bool{true, false, true}), isNil)
+}
+
+func TestAReleaseWithTheSameConversionReadsConvertedData(t *testing.T) {
+	type shrunk struct {
+		SKU string `json:",omitempty"`
+	}
+	type grown struct{ SKU, Note string }
+	growth := convert(func(shrunk) grown { panic("unused") })
+	reads(t, store(in(grown{SKU: "a"}), growth), in(struct{ SKU string }{"a"}), convert(func(shrunk) struct{ SKU string } { panic("twice") }))
 }
 
 func TestADamagedDescriptionIsRefused(t *testing.T) {
