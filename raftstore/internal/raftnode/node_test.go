@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -125,5 +126,22 @@ func TestAnOutcomeIsKnownOnlyIfRaftHasNotTakenTheRequest(t *testing.T) {
 		wantError(t, "a context that has ended", n.AwaitRequest(ctx, hangs), context.DeadlineExceeded)
 		close(n.Closing)
 		wantError(t, "a node that closes", n.AwaitRequest(t.Context(), hangs), errs.ErrOutcomeUnknown)
+	})
+}
+
+func TestACallbackMayEnqueueMoreEntriesThanTheQueueHolds(t *testing.T) {
+	withLeader(t, func(t *testing.T, n *Node) {
+		entries := cap(n.futures) + 2
+		var completed atomic.Int64
+		assert.Equal(t, "whether the gate is open", n.Gate.Enter(), true)
+		n.Enqueue(raft.Log{}, func(any, error) {
+			defer n.Gate.Leave()
+			for range entries {
+				n.Enqueue(raft.Log{}, func(any, error) { completed.Add(1) })
+			}
+		})
+		time.Sleep(time.Second)
+		assert.Equal(t, "the callbacks", completed.Load(), int64(entries))
+		n.Gate.Close()
 	})
 }
