@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -407,4 +408,20 @@ func TestCheckCachesCoversALargeState(t *testing.T) {
 	if got, want := *test.failure.Load(), "state.Series.last is 7"; !strings.Contains(got, want) {
 		t.Errorf("got %q, want it to say %s", got, want)
 	}
+}
+
+// fatalOnly is a storetest.TB without an Error method.
+type fatalOnly struct{ storetest.TB }
+
+func TestAFailureReachesATestThatHasOnlyFatal(t *testing.T) {
+	var test theater
+	synctest.Test(t, func(t *testing.T) {
+		test.T = t
+		opts := storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) { cfg.Version = 2 }}
+		test.c = storetest.Replicate(fatalOnly{&test}, test.apply, opts)
+		test.do("open")
+		test.read(func(h *hall) { h.Seats[3].Owner = "me" })
+	})
+	test.Error("passed")
+	assert.Contains(t, *test.failure.Load(), "only apply")
 }

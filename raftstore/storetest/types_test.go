@@ -88,8 +88,10 @@ func TestProtobufMessagesAreToldApart(t *testing.T) {
 
 func TestADamagedFileOfTypesIsNotReplaced(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "types.json")
-	if err := os.WriteFile(file, []byte("<<<<<<< HEAD\n"), 0o600); err != nil {
-		t.Fatal(err)
+	for _, content := range []string{"<<<<<<< HEAD\n", `[{"description": 1}, {"description": {}}]`} {
+		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		wantVerdict[itemV1](t, file, raftstore.Config{}, "add", `restore that file`)
 	}
-	wantVerdict[itemV1](t, file, raftstore.Config{}, "add", `restore that file`)
 }
