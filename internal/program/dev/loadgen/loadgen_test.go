@@ -20,6 +20,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/loadgen"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
@@ -163,8 +164,10 @@ func TestFailedRequestsCountAsRefusedOrUnknown(t *testing.T) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			io.WriteString(w, `{"outcome":"unknown"}`)
 		}, 0, 1},
-		"no JSON": {func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, `<html>`) }, 0, 1},
-		"cut off": {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, 0, 1},
+		"not implemented":    {func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNotImplemented) }, 1, 0},
+		"accepted for later": {func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusAccepted) }, 0, 1},
+		"no JSON":            {func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, `<html>`) }, 0, 1},
+		"cut off":            {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, 0, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := httptest.NewServer(c.answer)
@@ -209,13 +212,14 @@ func TestRunEndsWithItsContext(t *testing.T) {
 func TestInvalidConfigurationsAreRefused(t *testing.T) {
 	ok := loadgen.Config{Servers: []string{"http://127.0.0.1:1"}, Load: loadgen.Load{Count: 1}}
 	for want, change := range map[string]func(*loadgen.Config){
-		"set a server":                                 func(c *loadgen.Config) { c.Servers = nil },
-		"is not on this machine":                       func(c *loadgen.Config) { c.Servers = []string{"http://192.0.2.1:7077"} },
-		"http://host:port":                             func(c *loadgen.Config) { c.Servers = []string{"mesos://127.0.0.1:7077"} },
-		"set a number of requests or a duration":       func(c *loadgen.Config) { c.Count = 0 },
-		"clients -1":                                   func(c *loadgen.Config) { c.Clients = -1 },
-		"rate NaN":                                     func(c *loadgen.Config) { c.Rate = math.NaN() },
-		"status queries need ids":                      func(c *loadgen.Config) { c.Mode = loadgen.Status },
+		"set a server":                           func(c *loadgen.Config) { c.Servers = nil },
+		"is not on this machine":                 func(c *loadgen.Config) { c.Servers = []string{"http://192.0.2.1:7077"} },
+		"http://host:port":                       func(c *loadgen.Config) { c.Servers = []string{"mesos://127.0.0.1:7077"} },
+		`:port": must be`:                        func(c *loadgen.Config) { c.Servers = []string{"http://127.0.0.1:port"} },
+		"set a number of requests or a duration": func(c *loadgen.Config) { c.Count = 0 },
+		"clients -1":                             func(c *loadgen.Config) { c.Clients = -1 },
+		"rate NaN":                               func(c *loadgen.Config) { c.Rate = math.NaN() },
+		"status queries need ids":                func(c *loadgen.Config) { c.Mode = loadgen.Status },
 		`mode "kill": must be submit, status or mixed`: func(c *loadgen.Config) { c.Mode = "kill" },
 		"the token contains a line break":              func(c *loadgen.Config) { c.Token = "a\r\nb" },
 		"status share 2: must be between 0 and 1":      func(c *loadgen.Config) { c.StatusShare = 2 },
@@ -255,4 +259,32 @@ func TestAnInterruptedVerificationCountsWhatItDidNotCheck(t *testing.T) {
 	if err != nil || v.Failed != 3 || v.Known+v.Lost != 0 {
 		t.Errorf("interrupted verification = %+v, %v; want 3 failed, and none known or lost", v, err)
 	}
+}
+
+func TestAVerificationAsksAgainAfterAFailure(t *testing.T) {
+	var asked atomic.Int64
+	h := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if asked.Add(1) == 1 {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintf(w, `{"message":%q}`, r.URL.RawQuery)
+	}))
+	defer h.Close()
+	v := assert.Must(loadgen.Verify(t.Context(), loadgen.Config{Servers: []string{h.URL}, Stale: true}, []string{"a"}))
+	assert.Equal(t, "known drivers", v.Known, 1)
+	assert.Contains(t, v.States, "none (consistency=stale)")
+	assert.Equal(t, "failures without IDs", assert.Must(loadgen.Verify(t.Context(), loadgen.Config{Servers: []string{h.URL}}, nil)).Failed, 0)
+}
+
+func TestASubmissionOfAShellCommandHasNoJar(t *testing.T) {
+	h := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		assert.Contains(t, string(assert.Must(io.ReadAll(r.Body))), `"appResource":""`)
+		fmt.Fprint(w, `{"success":true}`)
+	}))
+	defer h.Close()
+	cfg := loadgen.Config{
+		Servers: []string{h.URL}, Extra: map[string]string{sparkconf.DriverCommand.Name: "true"}, Load: loadgen.Load{Count: 1},
+	}
+	assert.Equal(t, "accepted submissions", mustRun(t, cfg).Submit.OK, 1)
 }

@@ -35,6 +35,7 @@ func serveSlowly(t *testing.T, asked, release chan struct{}) string {
 type entry struct {
 	name, content, link string
 	mode                int64
+	typ                 byte // in a tar archive, unless it is a file or a symbolic link
 }
 
 func tarOf(t *testing.T, entries ...entry) []byte {
@@ -45,6 +46,9 @@ func tarOf(t *testing.T, entries ...entry) []byte {
 		h := &tar.Header{Name: e.name, Mode: e.mode, Size: int64(len(e.content)), Typeflag: tar.TypeReg}
 		if e.link != "" {
 			h.Typeflag, h.Linkname = tar.TypeSymlink, e.link
+		}
+		if e.typ != 0 {
+			h.Typeflag = e.typ
 		}
 		assert.NoError(t, w.WriteHeader(h))
 		w.Write([]byte(e.content))
@@ -85,6 +89,9 @@ func TestURIsAreFetchedIntoTheSandbox(t *testing.T) {
 		"plain.txt": []byte("hello"), "plain.gz": gzipOf([]byte("hello")), "script": []byte("#!/bin/sh\necho scripted"),
 		"a.tar": tarOf(t, append(tree, entry{name: "top/link", link: "data"})...), "a.tgz": gzipOf(tarOf(t, tree...)),
 		"a.tar.gz": gzipOf(tarOf(t, tree...)), "a.zip": zipOf(t, tree...),
+		"links.tar": tarOf(t, tree[1], entry{name: "empty/", typ: tar.TypeDir}, entry{name: "hard", link: "top/data", typ: tar.TypeLink}),
+		"links.zip": zipOf(t, tree[1], entry{name: "empty/"}, entry{name: "soft", content: "top/data", mode: int64(os.ModeSymlink)}),
+		"a.txz":     nil, "text.tgz": []byte("text"), "text.gz": []byte("text"), "text.tbz2": []byte("text"),
 		"escape.tar": escape, "tunnel.tar": tunnel, "torn.tgz": gzipOf(escape)[:20], "escape.zip": zipOf(t, entry{name: "../escaped", content: "x", mode: 0o644}),
 	} {
 		assert.NoError(t, os.WriteFile(filepath.Join(dir, name), b, 0o644))
@@ -126,6 +133,12 @@ func TestURIsAreFetchedIntoTheSandbox(t *testing.T) {
 		{name: "archive leads out", uri: mesos.CommandInfo_URI{Value: dir + "/escape.tar"}, failure: "leads out of the sandbox"},
 		{name: "zip leads out", uri: mesos.CommandInfo_URI{Value: dir + "/escape.zip"}, failure: "extracting"},
 		{name: "link leads out", uri: mesos.CommandInfo_URI{Value: dir + "/tunnel.tar"}, failure: "extracting"},
+		{name: "hard link", uri: mesos.CommandInfo_URI{Value: dir + "/links.tar"}, command: "cd empty && cat ../hard", stdout: "data"},
+		{name: "link in a zip", uri: mesos.CommandInfo_URI{Value: dir + "/links.zip"}, command: "cd empty && cat ../soft", stdout: "data"},
+		{name: "xz", uri: mesos.CommandInfo_URI{Value: dir + "/a.txz"}, failure: "not supported"},
+		{name: "no tgz", uri: mesos.CommandInfo_URI{Value: dir + "/text.tgz"}, failure: "extracting"},
+		{name: "no gz", uri: mesos.CommandInfo_URI{Value: dir + "/text.gz"}, failure: "extracting"},
+		{name: "no tbz2", uri: mesos.CommandInfo_URI{Value: dir + "/text.tbz2"}, failure: "extracting"},
 		{name: "torn archive", uri: mesos.CommandInfo_URI{Value: dir + "/torn.tgz"}, failure: "extracting"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
