@@ -283,3 +283,122 @@ func TestAskingWhyOneDriverWaitsDoesNotChangeTheAnswerForAnother(t *testing.T) {
 	assert.Equal(t, "why the first driver waits", causeOf("first"), NoWait)
 	assert.Equal(t, "why the second driver waits, asked again", causeOf("second"), AccountLimit)
 }
+
+func TestAJobThatExceedsAMesosQuotaIsToldSo(t *testing.T) {
+	w := newWorld(t, 8)
+	w.quota = 2
+	w.guarantee("etl", 8)
+	w.notebook("job", "etl", 1, 4)
+	w.run(1)
+	w.wantProblem(problemNoAgent)
+}
+
+func TestACommittedClaimStaysWhileThePlannerCannotDecideIt(t *testing.T) {
+	const kept = "job 2@0"
+	unknownAgents := func(_ *world, s *Snapshot) { s.AgentsKnown = false }
+	for name, c := range map[string]struct {
+		claim  *fsm.Claim
+		change func(*world, *Snapshot)
+		want   string
+	}{
+		"the agents are unknown":  {&fsm.Claim{Queue: "etl", AppId: "job"}, unknownAgents, kept},
+		"its guarantee is gone":   {&fsm.Claim{Queue: "ml", AppId: "job"}, unknownAgents, ""},
+		"its driver is forgotten": {&fsm.Claim{Queue: "etl", DriverId: "gone"}, unknownAgents, ""},
+		"another has the drivers": {&fsm.Claim{Queue: "etl", DriverId: "driver"}, func(_ *world, s *Snapshot) { s.Driver = nil }, "driver 2@0"},
+		"another hosts it":        {&fsm.Claim{Queue: "etl", AppId: "job"}, func(_ *world, s *Snapshot) { s.App = nil }, kept},
+		"it has yet to reconnect": {&fsm.Claim{Queue: "etl", AppId: "job"}, func(w *world, s *Snapshot) {
+			s.ConnectedSince = s.Now
+			clear(w.apps)
+		}, kept},
+		"it never reconnects": {&fsm.Claim{Queue: "etl", AppId: "job"}, func(w *world, _ *Snapshot) { clear(w.apps) }, ""},
+	} {
+		w := newWorld(t, 8)
+		w.guarantee("etl", 8)
+		w.ask("job", "etl", 0, 0, 2)
+		if c.claim.DriverId == "driver" {
+			w.queueDriver("driver", "etl", 2)
+		}
+		c.claim.Rooms = []*fsmpb.Room{{AgentId: "0", Cores: 2, MemMib: 2048}}
+		w.do(fsm.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Claims: []*fsm.Claim{c.claim}})
+		s := w.situation()
+		c.change(w, &s)
+		assert.Equal(t, name, claimedBy(Make(s)), c.want)
+	}
+}
+
+func TestANewLeaderKeepsOnlyATimerOfUnusedRoomThatHasExpired(t *testing.T) {
+	now := time.Unix(1e6, 0)
+	for problem, want := range map[string]bool{"": false, problemUnused: true} {
+		p := &planning{Snapshot: &Snapshot{ConnectedSince: now}, nowMs: now.UnixMilli()}
+		j := &job{Claim: new(Claim), requesting: true}
+		p.beginClaim(j, StageGuaranteed, &Claim{freeSinceMs: now.Add(-2 * claimBackoff).UnixMilli(), problem: problem})
+		assert.Equal(t, "forfeited with the problem "+problem, p.hasForfeitedClaim(j), want)
+	}
+}
+
+func TestPreemptionNoticesAnotherFrameworkUnderAMesosQuota(t *testing.T) {
+	w := newWorld(t, 8)
+	w.quota = 6
+	s := w.situation()
+	s.Master.quotas[0].foreign = cores(2)
+	e := &enforcement{planning: newPlanning(&s)}
+	for name, c := range map[string]struct {
+		before *fsmpb.Room
+		want   bool
+	}{
+		"it held less":       {roomToCommit(cores(1), "", "*"), true},
+		"it held as much":    {roomToCommit(cores(2), "", "*"), false},
+		"another quota":      {roomToCommit(cores(1), "", "web"), false},
+		"an agent that left": {roomToCommit(cores(1), "gone", ""), false},
+	} {
+		assert.Equal(t, name, e.foreignGrew(&job{Claim: &Claim{foreign: []*fsmpb.Room{c.before}}}), c.want)
+	}
+}
+
+func TestTheRoomOutsideFirmGuaranteesIsWhatTheDriversCanHave(t *testing.T) {
+	for name, c := range map[string]struct {
+		quota  int64
+		change func(*Agent)
+		want   float64
+	}{
+		"all agents":            {0, func(*Agent) {}, 13},
+		"one is in maintenance": {0, func(a *Agent) { a.Maintenance = new(mesos.Unavailability) }, 5},
+		"one was never offered": {0, func(a *Agent) { a.Resources = nil }, 5},
+		"a Mesos quota":         {10, func(*Agent) {}, 7},
+	} {
+		w := newWorld(t, 8, 8)
+		w.quota = c.quota
+		w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", GuaranteedCores: 3, Firm: true}})
+		s := w.situation()
+		for _, a := range s.Agents.All {
+			a.Resources = offerOf(a.ID, 8).Resources
+		}
+		c.change(s.Agents.All[0])
+		assert.Equal(t, name, newPlanning(&s).firmLimit.quota.TotalCores, c.want)
+	}
+}
+
+func TestAnExecutorIsBorrowedIfItsQueueKeepsEitherResourceInFull(t *testing.T) {
+	for held, want := range map[room.Size]bool{cores(4): false, room.Of(5, 2048, 0): true, room.Of(2, 5120, 0): true} {
+		p := &planning{guarantees: map[string]guarantee{"": {Size: cores(4)}}, heldByQueue: map[string]room.Size{"": held}}
+		assert.Equal(t, fmt.Sprint("borrowed from ", held), p.isBorrowed(&holding{Size: cores(1)}), want)
+	}
+	assert.Equal(t, "no victim is better than one", compareVictims(nil, []*holding{{}}), -1)
+	assert.Equal(t, "one victim is worse than none", compareVictims([]*holding{{}}, nil), 1)
+}
+
+func TestAStoppedApplicationIsExpectedToEndOnlyForAWhile(t *testing.T) {
+	w := newWorld(t, 2)
+	w.ask("ann", "", 1, 1, 2)
+	w.do(fsm.NumberStopApp, &fsmpb.StopApp{AppId: "ann"})
+	w.now = w.now.Add(time.Minute)
+	w.ask("job", "", 0, 1, 2)
+	s := w.situation()
+	s.HoldFor = time.Second
+	assert.Equal(t, "the claims while it ends", claimedBy(Make(s)), "job 2@0")
+	w.now = w.now.Add(terminationTimeout)
+	s = w.situation()
+	for h := range holdingsIn(&s) {
+		assert.Equal(t, "it is still expected to end", h.terminating, false)
+	}
+}

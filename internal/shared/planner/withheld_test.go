@@ -35,6 +35,7 @@ func TestAnAgentCountsAsFullOnlyWhileMesosOwesAnOfferOfIt(t *testing.T) {
 	}
 	subscribed := &fsm.Change{Event: fsm.FrameworkSubscribe, App: &fsm.App{Framework: fsm.Framework{ID: "new"}}}
 	submitted := &fsm.Change{Driver: &fsm.Driver{State: fsm.DriverQueued}}
+	held := &fsm.Change{Driver: &fsm.Driver{State: fsm.DriverQueued, Replacing: true}}
 	for name, c := range map[string]silence{
 		"never offered":                     {wantWithheld: true},
 		"nobody wants offers":               {suppressed: true},
@@ -42,6 +43,7 @@ func TestAnAgentCountsAsFullOnlyWhileMesosOwesAnOfferOfIt(t *testing.T) {
 		"not offered to a new framework":    {offeredOnce: true, change: subscribed, framework: "new", wantWithheld: true},
 		"the new framework wants no offers": {offeredOnce: true, change: subscribed},
 		"not offered for a new driver":      {offeredOnce: true, change: submitted, wantWithheld: true},
+		"the new driver is held":            {offeredOnce: true, change: held},
 		"quota with room":                   {roles: limit("batch", 4), wantWithheld: true},
 		"quota spent on the other agent":    {roles: limit("batch", 2)},
 		"quota of another role":             {roles: limit("web", 1), wantWithheld: true},

@@ -2,6 +2,7 @@ package board
 
 import (
 	"log/slog"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -119,5 +120,37 @@ func TestMembersShareALimitOnTheAgentsThatTheyRemember(t *testing.T) {
 		}
 		assert.Equal(t, "the first member may forget its agents", first.TryTrackAgents(0), true)
 		assert.Equal(t, "the second member may use what the first forgot", second.TryTrackAgents(AgentsPerMember+1), true)
+	})
+}
+
+func TestAMemberThatHasJoinedAgainOutlivesItsPredecessor(t *testing.T) {
+	withLeader(t, func(t *testing.T, l leader) {
+		old, current := l.join("app"), l.join("app")
+		app := &fsm.App{ID: "app", Totals: []*fsm.ProfileTotal{{Gpus: 1}, {Profile: 1}}}
+		assert.Equal(t, "the wait before the first plan", l.WaitOf(app, fsm.Usage{}).Cause, planner.NoWait)
+		assert.Equal(t, "allowed before the first plan", current.Allowance(app).Allows(fsm.UsageOf(1, 1)), true)
+		assert.Equal(t, "offers are wanted before the first plan", l.WantsOffers(), false)
+		old.Leave()
+		assert.Equal(t, "a profile with GPUs makes it accept GPUs", l.describe(app).AcceptsGPUs, true)
+		current.Leave()
+		assert.Equal(t, "the description after it has left", l.describe(app), nil)
+		assert.Equal(t, "the wait after it has left", l.WaitOf(app, fsm.Usage{}).Cause, planner.NoWait)
+	})
+}
+
+func TestAnAgentWithGPUsIsKnownOnlyForThoseThatAcceptThem(t *testing.T) {
+	withLeader(t, func(t *testing.T, l leader) {
+		plain := l.join("plain")
+		accepting := Join(NewContext(t.Context(), l.Board), "gpus", planner.App{OfferScope: planner.OfferScope{AcceptsGPUs: true}}, nil, nil)
+		accepting.ObserveOffers([]mesos.Offer{{AgentID: mesos.AgentID{Value: "a"}, Resources: []mesos.Resource{
+			mesosutil.NewScalarResource("cpus", 8, "", nil), mesosutil.NewScalarResource("gpus", 1, "", nil),
+		}}}, true)
+		assert.Equal(t, "without GPUs", plain.KnowsAgentFor(planner.Need{Size: room.Of(1, 0, 0)}), false)
+		assert.Equal(t, "for a need with GPUs", plain.KnowsAgentFor(planner.Need{Size: room.Of(1, 0, 1)}), true)
+		assert.Equal(t, "for a member that accepts GPUs", accepting.KnowsAgentFor(planner.Need{Size: room.Of(1, 0, 0)}), true)
+		for i := range AgentsPerMember + 1 {
+			plain.WatchAgent(strconv.Itoa(i))
+		}
+		assert.Equal(t, "the watched agents", len(plain.watched), AgentsPerMember)
 	})
 }

@@ -1,0 +1,111 @@
+package planner
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+)
+
+func TestTheDriverOfTheLowestShareIsLaunchedFirst(t *testing.T) {
+	for weight, want := range map[float64]string{1: "b1 b2 a1", 10: "b1 a1 a2"} {
+		w := newWorld(t, 5)
+		w.shareFairly()
+		w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "a", Weight: weight}})
+		w.ask("ann", "a", 1, 1, 2)
+		for _, id := range []string{"a1", "a2", "a3", "b1", "b2", "b3"} {
+			w.queueDriver(id, id[:1], 1)
+		}
+		assert.Equal(t, fmt.Sprint("launched at weight ", weight), launchedBy(Make(w.offering())), want)
+	}
+}
+
+func TestGrowingApplicationsClaimTheFreeRoomInTurns(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*world)
+		want   string
+	}{
+		"until they are equal":  {func(*world) {}, "bob 1@0 1@0 1@0 ann 1@0"},
+		"within their settings": {func(w *world) { w.apps["bob"].MaxCores = 2 }, "bob 1@0"},
+		"all that an executor will take": {func(w *world) {
+			w.apps["bob"].Executor = func(*fsm.ProfileTotal) (Need, bool) { return Need{Size: cores(1)}, true }
+		}, "bob 4@0"},
+		"within their limits": {func(w *world) {
+			w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "b", TotalCores: 3}})
+		}, "bob 1@0 1@0 ann 1@0"},
+	} {
+		w := newWorld(t, 8)
+		w.shareFairly()
+		w.ask("ann", "a", 3, 9, 1)
+		w.ask("bob", "b", 1, 9, 1)
+		c.change(w)
+		assert.Equal(t, name, claimedBy(Make(w.situation())), c.want)
+	}
+}
+
+func TestADriverClaimsFreeRoomInItsTurnWhileItCanUseIt(t *testing.T) {
+	w := newWorld(t, 8)
+	w.shareFairly()
+	w.ask("ann", "a", 6, 9, 1)
+	w.queueDriver("job", "b", 2)
+	plan := func(previous map[string]*Claim) *Plan {
+		s := w.offering()
+		s.Offers, s.PreviousJobs = nil, previous
+		return Make(s)
+	}
+	p := plan(nil)
+	assert.Equal(t, "the claims", claimedBy(p), "job 2@0")
+	assert.Equal(t, "why it goes first", p.Claims[0].String(), "job, which is next by priority and share")
+	w.now = w.now.Add(unusedClaimTimeout)
+	p = plan(p.Jobs)
+	assert.NotContains(t, claimedBy(p), "job")
+	assert.NotContains(t, claimedBy(plan(p.Jobs)), "job")
+	w.do(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect, FrameworkId: "fw"})
+	assert.NotContains(t, claimedBy(plan(nil)), "job")
+}
+
+func TestOnlyAJobThatCouldUseTheRoomIsNamedAsHavingItsTurn(t *testing.T) {
+	for name, c := range map[string]struct {
+		cores int64
+		quota *fsm.Quota
+		want  bool
+	}{
+		"it waits for the agents":      {2, nil, true},
+		"it fits no agent":             {9, nil, false},
+		"it could never fit its limit": {2, &fsm.Quota{Queue: "b", TotalCores: 1}, false},
+	} {
+		w := newWorld(t, 8)
+		w.shareFairly()
+		w.ask("ann", "a", 1, 1, 8)
+		w.queueDriver("theirs", "b", c.cores)
+		w.queueDriver("ours", "a", 1)
+		if c.quota != nil {
+			w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: c.quota})
+		}
+		ours, _ := w.state.Driver("ours")
+		assert.Equal(t, name, strings.Contains(Make(w.offering()).TurnBefore(ours), "the turn of queue 'b'"), c.want)
+	}
+}
+
+func TestAClaimOvertakesOnlyATurnThatCouldUseItsRoom(t *testing.T) {
+	other := owner{queue: "other"}
+	on := []placement{{agent: &ledger{agent: &Agent{Attributes: inZone("east"), unreserved: roleShare{capacity: cores(8)}}}}}
+	needing := func(n Need) []launch { return []launch{{Need: n}} }
+	for name, c := range map[string]struct {
+		turn turn
+		want bool
+	}{
+		"the same room":       {turn{owner: other, launches: needing(Need{Size: cores(2)})}, true},
+		"the job's own owner": {turn{launches: needing(Need{Size: cores(2)})}, false},
+		"more room":           {turn{owner: other, launches: needing(Need{Size: cores(3)})}, false},
+		"another zone":        {turn{owner: other, launches: needing(Need{Constraints: needsZone("west")})}, false},
+		"another requirement": {turn{owner: other, launches: needing(Need{Predicate: neverMet})}, false},
+		"room under a limit":  {turn{owner: other, launches: needing(Need{}), exceeded: new(limit)}, false},
+	} {
+		p := &planning{Snapshot: new(Snapshot), shares: &shares{unserved: []turn{c.turn}}}
+		assert.Equal(t, name, p.overtakesTurn(&job{Claim: new(Claim), required: needing(Need{Size: cores(2)})}, nil, on), c.want)
+	}
+}
