@@ -295,3 +295,34 @@ func TestAnExplainerIsSharedOnlyWhileNothingChanges(t *testing.T) {
 	assert.Equal(t, "shared after a change of the turns",
 		placement.NewExplainer(s, map[fsm.Account]*fsm.Driver{{Queue: "default"}: d}) == last, false)
 }
+
+func TestOnlyRetriesThatAreDueAreAhead(t *testing.T) {
+	q := newQueue(t)
+	q.fail(q.submit(0, needs(1, 1)))
+	d, _ := q.state.Driver(q.submit(0, needs(1, 1)))
+	for wait, want := range map[time.Duration]int{0: 0, time.Hour: 1} {
+		n, _ := placement.Ahead(q.state.View(), d, time.UnixMilli(q.nowMs).Add(wait))
+		assert.Equal(t, "the drivers ahead after "+wait.String(), n, want)
+	}
+}
+
+func TestAnOfferShowsThatAMaintenanceIsOver(t *testing.T) {
+	q := newQueue(t)
+	id := q.submit(0, needs(1, 1))
+	down := cores("x", 2)
+	down.Unavailability = &mesos.Unavailability{Start: mesos.TimeInfo{Nanoseconds: 1}}
+	s, _ := q.situation([]mesos.Offer{down})
+	s.Offers = []mesos.Offer{cores("x", 2)}
+	wantPlan(t, placement.Decide(s), "x: "+id)
+}
+
+func TestAnExplainerIsNotSharedAfterTheClaimsHaveChanged(t *testing.T) {
+	q := newQueue(t)
+	q.launch(q.spark(needs(1, 1024)), "x")
+	s, _ := q.situation(nil, cores("x", 8))
+	known := s.Agents()
+	s.Agents, s.Cache = func() *placement.Known { return known }, new(placement.Cache)
+	last := placement.NewExplainer(s, nil)
+	s.Claims = placement.Decide(s).Claims
+	assert.Equal(t, "shared", placement.NewExplainer(s, nil) == last, false)
+}
