@@ -264,3 +264,10 @@ func FuzzConnection(f *testing.F) {
 		}
 	})
 }
+
+func TestAResponseWithLocalDirsIsBounded(t *testing.T) {
+	c := dial(t, start(t, func(c *shuffle.Config) { c.MaxRequestBytes = 4096 }), nil)
+	newExecutor(t, "app", "1").register(c)
+	_, err := c.RPC(wire.GetLocalDirs{AppID: "app", ExecIDs: slices.Repeat([]string{"1"}, 100)})
+	assert.ErrorContains(t, err, "would exceed 4096 bytes")
+}

@@ -8,7 +8,9 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
@@ -54,4 +56,42 @@ func TestAllowedDirsMayBeSymbolicLinks(t *testing.T) {
 			t.Errorf("registering %s: got %v, want success to be %v", name, err, want)
 		}
 	}
+}
+
+func TestInvalidNumbersAreRefused(t *testing.T) {
+	for pair, want := range map[string]string{
+		"spark.shuffle.service.openFiles=0":            "from 1 to",
+		"spark.shuffle.service.maxOpenChunks=0":        "a whole number from 1",
+		"spark.shuffle.maxChunksBeingTransferred=many": "a whole number",
+		"spark.shuffle.service.requestMemory=0":        "a positive whole number",
+		"spark.shuffle.io.sendBuffer=0parsecs":         "one of the units",
+	} {
+		_, err := shuffle.FromProperties(settings(pair))
+		assert.ErrorContains(t, err, want)
+	}
+}
+
+func TestSecretsComeFromTheirFiles(t *testing.T) {
+	t.Setenv("_SPARK_AUTH_SECRET", "")
+	dir := t.TempDir()
+	write := func(name, text string, age time.Duration) {
+		at := time.Now().Add(-age)
+		assert.NoError(t, errors.Join(os.WriteFile(dir+name, []byte(text), 0o600), os.Chtimes(dir+name, at, at)))
+	}
+	pairs := "spark.authenticate=true spark.authenticate.secret.file=" + dir + "/shared spark.shuffle.service.secretsFile=" + dir + "/apps"
+	_, err := shuffle.FromProperties(settings(pairs))
+	assert.ErrorContains(t, err, "spark.authenticate.secret.file")
+	write("/shared", "abc", 0)
+	write("/apps", "app one\n", 2*time.Hour)
+	cfg := assert.Must(shuffle.FromProperties(settings(pairs)))
+	secretOf := func(app string) string {
+		secret, _ := cfg.Auth.Secrets(app)
+		return secret
+	}
+	assert.Equal(t, "the shared secret, in Base64", secretOf("other"), "YWJj")
+	assert.Equal(t, "an application's own", secretOf("app"), "one")
+	write("/apps", "app two\n", time.Hour)
+	assert.Equal(t, "after a change of the same size", secretOf("app"), "two")
+	cfg = assert.Must(shuffle.FromProperties(settings(pairs + " spark.authenticate.secret=direct")))
+	assert.Equal(t, "the secret that takes precedence", secretOf("other"), "direct")
 }

@@ -5,6 +5,9 @@ package shuffle_test
 import (
 	"bytes"
 	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -235,5 +238,27 @@ func TestTheLogExplainsMistakesWithTLS(t *testing.T) {
 		if !log.Contains(want) || log.Contains("hush") {
 			t.Errorf("%q: logged %q, want %q and no password", pairs, log, want)
 		}
+	}
+}
+
+func TestKeysAreReadInEveryFormatAndCiphersMustSuitTheProtocol(t *testing.T) {
+	inKeyDir(t)
+	key := assert.Must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	template := &x509.Certificate{NotBefore: time.Unix(0, 0), NotAfter: time.Unix(1, 0)}
+	for name, block := range map[string]*pem.Block{
+		"ec":      {Type: "EC PRIVATE KEY", Bytes: assert.Must(x509.MarshalECPrivateKey(key))},
+		"expired": {Type: "CERTIFICATE", Bytes: assert.Must(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key))},
+	} {
+		assert.NoError(t, os.WriteFile(name, pem.EncodeToMemory(block), 0o600))
+	}
+	const for12, for13 = " enabledAlgorithms=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", " enabledAlgorithms=TLS_AES_128_GCM_SHA256"
+	for pairs, want := range map[string]string{
+		withPEM + "privateKey=ec certChain=expired":                      "has expired",
+		"enabled=true keyStore=store keyPassword=pw":                     "clients can also connect without TLS",
+		"enabled=true keyStore=store keyStorePassword=pw privateKey=key": "clients can also connect without TLS",
+		withPEM + "protocol=TLSv1.3" + for12:                             "no supported cipher",
+		withPEM + "protocol=TLSv1.2" + for13:                             "no supported cipher",
+	} {
+		assert.Contains(t, assert.Must(shuffle.FromProperties(settings(pairs))).Warnings, want)
 	}
 }

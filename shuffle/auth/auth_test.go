@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -368,4 +369,97 @@ func (m legacyChallenge) encode() []byte {
 	p = binary.BigEndian.AppendUint32(p, uint32(m.iterations))
 	p = binary.BigEndian.AppendUint32(appendField(p, []byte(m.cipher)), uint32(m.keyBits))
 	return appendField(appendField(p, m.nonce), m.challenge)
+}
+
+func TestConfigsThatCannotWorkAreRefused(t *testing.T) {
+	assert.ErrorContains(t, new(Config).Validate(), "needs secrets")
+	assert.ErrorContains(t, (&Config{Secrets: secrets, EngineVersion: -1}).Validate(), "authEngineVersion")
+	for size, valid := range map[int]bool{-1: false, maxSASLBlock: true, maxSASLBlock + 1: false} {
+		assert.Equal(t, fmt.Sprint("valid with blocks of ", size), (&Config{Secrets: secrets, MaxEncryptedBlock: size}).Validate() == nil, valid)
+	}
+}
+
+func TestASASLResponseMustMatchItsChallenge(t *testing.T) {
+	for _, c := range []struct{ appID, old, replacement, want string }{
+		{"other", "", "", "Authentication failed"},
+		{"app", `,nonce="`, `,nonce="x`, "Authentication failed"},
+		{"app", "qop=auth-conf", "qop=auth-int", `protection "auth-int" was not offered`},
+		{"app", "3des", "rc4", `cipher "rc4" was not offered`},
+		{"app", "charset=utf-8", "qop=auth", "qop given twice"},
+		{"app", `"3des"`, `"3des\`, "unfinished quote"},
+		{"app", `"3des"`, `"3des",x`, "no value"},
+	} {
+		h := NewHandshake(&Config{Secrets: secrets})
+		_, err := Client{AppID: "app", Secret: "secret", Encrypt: true}.Run(func(p []byte) ([]byte, error) {
+			if _, payload, _ := parseSASL(p); len(payload) > 0 {
+				p = encodeSASL(c.appID, bytes.Replace(payload, []byte(c.old), []byte(c.replacement), 1))
+			}
+			return h.Receive(p)
+		})
+		assert.ErrorContains(t, err, c.want)
+		assert.Equal(t, "the session", h.Session(), nil)
+	}
+}
+
+func TestAClientMayStartSASLAgain(t *testing.T) {
+	h := NewHandshake(&Config{Secrets: secrets})
+	assert.Must(h.Receive(encodeSASL("other", nil)))
+	_, err := Client{AppID: "app", Secret: "secret"}.Run(h.Receive)
+	assert.NoError(t, err)
+}
+
+func TestAClientRefusesAServerThatDoesNotProveTheSecret(t *testing.T) {
+	for name, c := range map[string]struct {
+		engine bool
+		change func([]byte) []byte
+	}{
+		"another proof":  {false, func(p []byte) []byte { return bytes.Replace(p, []byte("rspauth="), []byte("rspauth=0"), 1) }},
+		"no response":    {true, func([]byte) []byte { return nil }},
+		"another tag":    {true, func(p []byte) []byte { return append([]byte{tagSASL}, p[1:]...) }},
+		"trailing bytes": {true, func(p []byte) []byte { return append(p, 0) }},
+	} {
+		h := NewHandshake(&Config{Secrets: secrets, Crypto: c.engine})
+		_, err := Client{AppID: "app", Secret: "secret", Engine: c.engine}.Run(func(p []byte) ([]byte, error) {
+			return c.change(assert.Must(h.Receive(p))), nil
+		})
+		assert.Equal(t, name+" is refused", err != nil, true)
+	}
+}
+
+func TestMalformedChallengesAreRefused(t *testing.T) {
+	legacy := func(change func(*legacyChallenge)) []byte {
+		m := legacyChallenge{appID: "app", kdf: legacyKDF, iterations: 1, cipher: AESCTR, keyBits: 128, nonce: []byte{1}}
+		change(&m)
+		if key, err := m.deriveKey(map[string]string{"app": "secret"}[m.appID], m.nonce); err == nil && m.challenge == nil {
+			_, out := m.streams(key)
+			m.challenge = []byte(m.appID + string(m.nonce) + "challenge")
+			out.XORKeyStream(m.challenge, m.challenge)
+		}
+		return m.encode()
+	}
+	engine := sealAuthMessage("app", "secret", nil, mustKey()).encode()
+	for name, c := range map[string]struct {
+		body []byte
+		want error
+	}{
+		"192 bits":               {legacy(func(m *legacyChallenge) { m.keyBits = 192 }), nil},
+		"256 bits":               {legacy(func(m *legacyChallenge) { m.keyBits = 256 }), nil},
+		"no bits":                {legacy(func(m *legacyChallenge) { m.keyBits = 0 }), errUnknownChallenge},
+		"another KDF":            {legacy(func(m *legacyChallenge) { m.kdf = "MD5" }), errUnknownChallenge},
+		"another cipher":         {legacy(func(m *legacyChallenge) { m.cipher = AESGCM }), errUnknownChallenge},
+		"no nonce":               {legacy(func(m *legacyChallenge) { m.nonce = nil }), errUnknownChallenge},
+		"no iterations":          {legacy(func(m *legacyChallenge) { m.iterations = 0 }), errUnknownChallenge},
+		"a short challenge":      {legacy(func(m *legacyChallenge) { m.challenge = []byte{1} }), errUnauthenticated},
+		"an unknown application": {legacy(func(m *legacyChallenge) { m.appID = "unknown" }), errUnauthenticated},
+		"trailing bytes":         {append(legacy(func(*legacyChallenge) {}), 0), errUnknownChallenge},
+		"cut short":              {engine[:len(engine)-1], errUnknownChallenge},
+		"a negative length":      {[]byte{tagChallenge, 255, 255, 255, 255}, errUnknownChallenge},
+		"too long":               {encodeSASL("app", make([]byte, maxMessage)), errUnknownChallenge},
+		"SASL that is cut short": {[]byte{tagSASL, 0}, errNotSASL},
+	} {
+		_, err := NewHandshake(&Config{Secrets: secrets, Crypto: true, SASLFallback: true, Legacy: true}).Receive(c.body)
+		assert.ErrorIs(t, name, err, c.want)
+	}
+	_, err := NewHandshake(&Config{Secrets: secrets, Legacy: true}).Receive(legacy(func(*legacyChallenge) {}))
+	assert.ErrorIs(t, "without encryption", err, errNotSASL)
 }

@@ -213,7 +213,11 @@ func TestDamagedFilesAreRefused(t *testing.T) {
 	e.output(0, 2, "x")
 	e.write("shuffle_0_2_0.index", []byte("\xff\xff\xff\xff\xff\xff\xff\xff\x00\x00\x00\x00\x00\x00\x00\x01"))
 	os.MkdirAll(e.path("shuffle_0_3_0.index"), 0o755)
-	for mapID, want := range []error{ErrBadIndex, ErrBadIndex, ErrBadIndex, ErrNotFound} {
+	e.output(0, 4, "x")
+	e.write("shuffle_0_4_0.index", make([]byte, 17))
+	e.output(0, 5, "x")
+	e.write("shuffle_0_5_0.index", binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, 1), 0))
+	for mapID, want := range []error{ErrBadIndex, ErrBadIndex, ErrBadIndex, ErrNotFound, ErrBadIndex, ErrBadIndex} {
 		if b, err := s.Shuffle(e.loc, 0, int64(mapID), 0, 1); !errors.Is(err, want) || strings.Contains(err.Error(), e.loc.Dirs[0]) {
 			t.Errorf("map %d: %+v, %v, want %v without the directory", mapID, b, err, want)
 		}
@@ -527,4 +531,44 @@ func FuzzBlockIDs(f *testing.F) {
 			t.Fatalf("ParseShuffle(%q) = %+v, want no negative numbers", p, id)
 		}
 	})
+}
+
+func TestABlockIsReadOnlyWithinItsBoundsAndWhileItIsWhole(t *testing.T) {
+	e, s := newExecutor(t), newStore(t, roomy)
+	e.output(0, 0, "abc", "def", "ghi")
+	b := assert.Must(s.Shuffle(e.loc, 0, 0, 1, 2))
+	defer b.Close()
+	p := make([]byte, 4)
+	n, err := b.ReadAt(p, 1)
+	assert.Equal(t, "the end of the block", string(p[:n]), "ef")
+	assert.ErrorIs(t, "reading beyond the end", err, io.EOF)
+	_, err = b.ReadAt(p[:1], -1)
+	assert.ErrorIs(t, "reading before the start", err, io.EOF)
+	assert.NoError(t, os.Truncate(e.path("shuffle_0_0_0.data"), 4))
+	_, err = b.ReadAt(p[:3], 0)
+	assert.ErrorIs(t, "reading a truncated file", err, io.ErrUnexpectedEOF)
+}
+
+func TestLocationsAreEqualOnlyIfTheyFindTheSameFiles(t *testing.T) {
+	e := newExecutor(t)
+	dirs := e.loc.Dirs
+	assert.Equal(t, "equal to none", e.loc.Equal(nil), false)
+	assert.Equal(t, "equal with other subdirectories", e.loc.Equal(assert.Must(NewLocation(dirs, 32, nil))), false)
+	must(t, os.Rename(dirs[0], dirs[0]+".old"), os.Mkdir(dirs[0], 0o755))
+	assert.Equal(t, "equal after a replacement", e.loc.Equal(assert.Must(NewLocation(dirs, 64, nil))), false)
+}
+
+func TestAUserMayRegisterOwnAndMissingDirectories(t *testing.T) {
+	l := &Location{Dirs: []string{"/own", "/missing"}, infos: []dirInfo{{uid: 1000}, {uid: -1}}}
+	assert.NoError(t, l.CheckOwner(1000))
+	assert.ErrorIs(t, "another user", l.CheckOwner(1001), ErrBadLocation)
+}
+
+func TestADirectoryWithoutAnIdentityIsNeverDeleted(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "spark-app-X", "blockmgr-1")
+	must(t, RemoveDir(dir, DirID{}, nil), RemoveExecutorDir(filepath.Dir(dir)+"/a/b", dir, DirID{}, nil, true), os.MkdirAll(dir, 0o755))
+	assert.ErrorIs(t, "RemoveDir", RemoveDir(dir, DirID{}, nil), ErrNotOurs)
+	assert.ErrorIs(t, "RemoveExecutorDir", RemoveExecutorDir(filepath.Dir(dir), dir, DirID{}, nil, true), ErrNotOurs)
+	assert.Equal(t, "inside an allowed directory", ExecutorDir("/data/spark-app-X/b", "app", []string{"/data"}), "/data/spark-app-X")
+	assert.Equal(t, "outside it", ExecutorDir("/data/spark-app-X/b", "app", []string{"/other"}), "")
 }

@@ -41,7 +41,8 @@ func TestRemoveExecutorDirDeletesOnlyTheExecutorsOwnDirectory(t *testing.T) {
 			dir, victim := filepath.Join(own, "blockmgr-1"), filepath.Join(top, "victim")
 			must(t, os.MkdirAll(dir+"/0c", 0o755), os.MkdirAll(own+"/spark-1", 0o755), os.Mkdir(victim, 0o755), os.Symlink(victim, own+"/link"),
 				os.MkdirAll(top+"/spark-app-1-ABC/blockmgr-2", 0o755), os.Mkdir(top+"/spark-app-1-2-A", 0o755)) // an executor that had not registered; another application
-			for _, file := range []string{dir + "/0c/shuffle_0_0_0.data", own + "/spark-1/app.jar", victim + "/precious"} {
+			must(t, os.Mkdir(top+"/spark-app-2-XYZ", 0o755))
+			for _, file := range []string{top + "/spark-app-1-TXT", dir + "/0c/shuffle_0_0_0.data", own + "/spark-1/app.jar", victim + "/precious"} {
 				must(t, os.WriteFile(file, nil, 0o600))
 			}
 			id := inspectDir(dir, nil).id
@@ -57,7 +58,11 @@ func TestRemoveExecutorDirDeletesOnlyTheExecutorsOwnDirectory(t *testing.T) {
 			} else if err := RemoveExecutorDir(known, dir, id, allowed, true); errors.Is(err, ErrNotOurs) != c.kept || err != nil && !c.kept {
 				t.Errorf("RemoveExecutorDir = %v, want ErrNotOurs: %t, otherwise nil", err, c.kept)
 			}
-			for path, want := range map[string]bool{top + "/spark-app-1-ABC/blockmgr-2": !c.gone || c.name == "deleted by half", top + "/spark-app-1-2-A": true, own: !c.gone, own + "/spark-1/app.jar": !c.gone, dir: c.kept, victim + "/precious": true} {
+			for path, want := range map[string]bool{
+				top + "/spark-app-1-ABC/blockmgr-2": !c.gone || c.name == "deleted by half", top + "/spark-app-1-2-A": true,
+				top + "/spark-app-2-XYZ": true, top + "/spark-app-1-TXT": true,
+				own: !c.gone, own + "/spark-1/app.jar": !c.gone, dir: c.kept, victim + "/precious": true,
+			} {
 				if _, err := os.Lstat(path); (err == nil) != want {
 					t.Errorf("%s is there: %t", path, err == nil)
 				}

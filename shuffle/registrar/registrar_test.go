@@ -18,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
@@ -342,4 +343,18 @@ func ExampleFromProperties() {
 	err = r.Register(ctx, "127.0.0.1:1", "framework-id", 2*time.Minute, 10*time.Second)
 	fmt.Println(errors.Is(err, registrar.ErrConnect))
 	// Output: true
+}
+
+func TestNewRefusesSettingsThatCannotWork(t *testing.T) {
+	for _, c := range []struct {
+		cfg  registrar.Config
+		want string
+	}{
+		{registrar.Config{Timeout: -1}, "is negative"},
+		{registrar.Config{Crypto: true}, "needs a secret"},
+		{registrar.Config{Encrypt: true}, "needs a secret"},
+	} {
+		_, err := registrar.New(c.cfg)
+		assert.ErrorContains(t, err, c.want)
+	}
 }

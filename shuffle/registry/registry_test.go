@@ -344,3 +344,50 @@ func TestADirectoryIsClaimedIfItContainsARegisteredOneOrLiesInOne(t *testing.T) 
 		assert.Equal(t, "whether "+dir+" is claimed", r.Claimed(Removal{App: "ended", Dir: dir}), want)
 	}
 }
+
+func TestAnApplicationWithoutADriverIsOrphanedOnlyOnRequest(t *testing.T) {
+	for unregistered, want := range map[bool][]string{false: nil, true: {"app"}} {
+		c := &clock{time.Unix(1000, 0)}
+		r := mustOpen(t, Config{Now: c.now, OrphanTimeout: time.Hour, OrphanUnregistered: unregistered})
+		register(t, r, "app", "1", "/a")
+		c.advance(2 * time.Hour)
+		assert.Elements(t, "the expired applications", r.Expired(), want)
+	}
+}
+
+func TestTheLimitOnMemoryAlsoAppliesToDrivers(t *testing.T) {
+	r := mustOpen(t, Config{MaxBytes: executorOverhead})
+	assert.Must(r.RegisterDriver("first", 1000))
+	_, err := r.RegisterDriver("second", 1000)
+	assert.ErrorIs(t, "a driver beyond the limit", err, ErrFull)
+	assert.Equal(t, "a known driver may register again", assert.Must(r.RegisterDriver("first", 1000)), true)
+	assert.Must(r.Remove("first", false))
+	_, err = r.RegisterDriver("second", 1000)
+	assert.ErrorIs(t, "a driver after a removal", err, nil)
+
+	unlimited := mustOpen(t, Config{MaxBytes: -1})
+	assert.Must(unlimited.RegisterDriver("app", 1000))
+	register(t, unlimited, "app", "1", "/a")
+}
+
+func TestTheShuffleManagerIsPartOfARegistration(t *testing.T) {
+	r := mustOpen(t, Config{})
+	register(t, r, "app", "1", "/a")
+	assert.Must(r.RegisterExecutor("app", "1", []string{"/a"}, 64, "other", -1))
+	e, _ := r.Executor("app", "1")
+	assert.Equal(t, "the manager", e.ShuffleManager, "other")
+	_, err := r.RegisterExecutor("app", "1", []string{"/a"}, 64, strings.Repeat("x", maxManagerLen+1), -1)
+	assert.ErrorIs(t, "an endless name", err, ErrInvalid)
+}
+
+func TestDamagedRecordsAreNotRestored(t *testing.T) {
+	cfg := Config{Path: filepath.Join(t.TempDir(), "registrations.db")}
+	r := mustOpen(t, cfg)
+	assert.NoError(t, r.db.store(changes{
+		{bucketDrivers, "no timeout"}: encode(driverRecord{}), {bucketSilences, "unknown"}: encode(time.Hour),
+		{bucketExecutors, "no separator"}: encode(executorRecord{LocalDirs: []string{"/a"}, SubDirs: 1}),
+	}))
+	assert.NoError(t, r.Close())
+	apps, _ := mustOpen(t, cfg).Counts()
+	assert.Equal(t, "the applications", apps, 0)
+}
