@@ -396,3 +396,35 @@ func TestAValueOfAnotherClassIsATypeError(t *testing.T) {
 
 func second[T any](_ T, err error) error        { return err }
 func third[T, U any](_ T, _ U, err error) error { return err }
+
+// A damaged driver must be quarantined: neither may it be imported with parts missing, nor may it cause a panic.
+func TestACollectionOfTheWrongShapeIsRefused(t *testing.T) {
+	object := func(class string, fields map[string]Value, extra ...any) *Object {
+		c := &Class{Name: class}
+		other := Part{Class: &Class{Name: "Base"}, Extra: []any{"key", "value"}}
+		return &Object{Class: c, Parts: []Part{other, {Class: c, Fields: fields, Extra: extra}}}
+	}
+	const seq = "scala.collection.mutable.ArraySeq"
+	const hashMap, concurrent = "java.util.HashMap", "java.util.concurrent.ConcurrentHashMap"
+	one := &Array{Class: &Class{Name: "[Ljava.lang.Object;"}, Items: []Value{"a"}}
+	message := func(asBytes Value) *Object {
+		return object("M$SerializedForm", map[string]Value{"messageClassName": "TaskID", "asBytes": asBytes})
+	}
+	for want, err := range map[string]error{
+		"the length of an ArraySeq, found null":  second(StringSlice(object(seq, map[string]Value{"array": one}))),
+		"the array of " + seq + ", found null":   second(StringSlice(object(seq, map[string]Value{"length": int32(0)}))),
+		"the array of " + seq + ", found [L":     second(StringSlice(object(seq, map[string]Value{"length": int32(2), "array": one}))),
+		"a string as key in " + hashMap:          second(StringMap(object(hashMap, nil, one, "b"))),
+		"a string as value in " + hashMap:        second(StringMap(object(hashMap, nil, "a", &Enum{Class: &Class{Name: "E"}}))),
+		"a string as value in " + concurrent:     second(StringMap(object(concurrent, nil, "a", nil))),
+		"a string as key in " + concurrent:       second(StringMap(object(concurrent, nil, nil, "b"))),
+		"pairs in a map":                         second(StringMap(object(concurrent, nil, "a"))),
+		"a pair in a map":                        second(StringMap(object(proxy213, nil, []byte{0, 0, 0, 1}, "a"))),
+		"expected java.util.Date":                second(Time(object("java.util.Date", nil, "a", []byte{1}))),
+		"of a protobuf message, found null":      second(ProtobufBytes(message(nil), "TaskID")),
+		"of a protobuf message, found [Ljava.la": second(ProtobufBytes(message(one), "TaskID")),
+	} {
+		assert.ErrorContains(t, err, want)
+	}
+	assert.NoError(t, second(StringSlice(object("scala.collection.immutable.Nil$", nil))))
+}

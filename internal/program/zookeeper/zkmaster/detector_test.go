@@ -310,6 +310,10 @@ func TestAMasterIsNamedByItsInfo(t *testing.T) {
 		{"no address", "json.info_0000000001", `{}`, "", false},
 		{"no JSON", "json.info_0000000001", `json`, "", false},
 		{"no protobuf", "info_0000000001", "\xff\xff", "", false},
+		{"no port", "json.info_0000000001", `{"hostname":"m"}`, "", false},
+		{"HTTPS ignores the pid", "json.info_0000000001", `{"hostname":"m","port":1,"pid":"master@192.0.2.1:2"}`, "https://m:1", true},
+		{"an invalid pid", "json.info_0000000001", `{"hostname":"m","port":1,"pid":"master@nonsense"}`, "m:1", false},
+		{"an invalid port in the pid", "json.info_0000000001", `{"port":1,"pid":"master@192.0.2.1:x"}`, "192.0.2.1:1", false},
 		{"port out of range", "json.info_0000000001", `{"hostname":"m","port":70000}`, "", false},
 	} {
 		d := detector(t, "zk://h/mesos", Options{HTTPS: c.https})
@@ -328,6 +332,7 @@ func TestTheMasterWithTheLowestSequenceNumberLeads(t *testing.T) {
 		"log_replicas,other": "",
 		"json.info_0000000012,json.info_0000000003":        "json.info_0000000003",
 		"json.info_0000000012,info_0000000003,replicas_01": "info_0000000003",
+		"json.info_0000000003,json.info_0000000012":        "json.info_0000000003",
 		"json.info_x,json.info_0000000009":                 "json.info_0000000009",
 	} {
 		if got := leaderNode(strings.Split(names, ",")); got != want {
