@@ -342,3 +342,65 @@ func TestLostContainersOfTasksDoNotCountAgainstTheirAgent(t *testing.T) {
 	a, _ := n.s.App(app)
 	assert.Equal(t, "agents with failures", len(a.Exclusions), 0)
 }
+
+func TestAnApplicationRecordsEachAgentOnceUpToTheLimit(t *testing.T) {
+	n := subscribed(t)
+	app := n.app("app", 9)
+	runOn := func(agents ...string) {
+		for _, agent := range agents {
+			n.execStatus(app, n.executor(app, agent), TaskRunning)
+		}
+	}
+	runOn("b", "a", "b")
+	var got []string
+	for _, a := range n.hostedAs(app).Agents {
+		got = append(got, a.Id+" on "+a.Host)
+	}
+	assert.Elements(t, "agents", got, []string{"a on host-a", "b on host-b"})
+	n.hostedAs(app).Agents = slices.Repeat([]*Agent{{}}, maxExclusions-1)
+	runOn("c", "d")
+	assert.Equal(t, "agents at the limit", len(n.hostedAs(app).Agents), maxExclusions)
+}
+
+func TestAKnownAgentIsStillExcludedWhenTheListIsFull(t *testing.T) {
+	n := subscribed(t)
+	app := n.app("app", 9)
+	n.hostedAs(app).Exclusions = slices.Repeat([]*Exclusion{{}}, maxExclusions-1)
+	for _, wantExcluded := range []bool{false, true, false, true} {
+		n.execStatus(app, n.executor(app, "a"), TaskFailed)
+		assert.Equal(t, "excluded", n.hostedAs(app).Excluded("a", "", n.logMs()) != nil, wantExcluded)
+		if wantExcluded {
+			n.now += 60_000 // the exclusion expires
+		}
+	}
+}
+
+func TestFailuresCountAgainstAnAgentForExactlyAnHour(t *testing.T) {
+	for _, c := range []struct {
+		betweenMs, ranMs int64
+		excluded         bool
+	}{{failureWindowMs - 1, 0, true}, {failureWindowMs, 0, false}, {0, failureWindowMs - 1, true}, {0, failureWindowMs, false}} {
+		n := subscribed(t)
+		app := n.app("app", 9)
+		first, second := n.executor(app, "a"), n.executor(app, "a")
+		n.execStatus(app, first, TaskRunning)
+		n.now += c.ranMs
+		n.execStatus(app, first, TaskFailed)
+		n.now += c.betweenMs
+		n.execStatus(app, second, TaskFailed)
+		assert.Equal(t, fmt.Sprintf("excluded in %+v", c), n.hostedAs(app).Excluded("a", "", n.logMs()) != nil, c.excluded)
+	}
+}
+
+func TestARunningExecutorResetsTheDelayButNotTheFailuresOfItsAgent(t *testing.T) {
+	n := subscribed(t)
+	app := n.app("app", 9)
+	failed, dropped := n.executor(app, "a"), n.executor(app, "a")
+	running := n.executor(app, "a")
+	n.execStatus(app, failed, TaskFailed)
+	n.execStatus(app, dropped, TaskDropped)
+	n.execStatus(app, running, TaskRunning)
+	assert.Equal(t, "the end of the delay", n.hostedAs(app).NotBeforeMs("a"), 0)
+	n.execStatus(app, running, TaskFailed)
+	assert.Equal(t, "excluded", n.hostedAs(app).Excluded("a", "", n.logMs()) != nil, true)
+}

@@ -333,3 +333,35 @@ func TestTheOldestEndedApplicationMakesRoomForAHostedOne(t *testing.T) {
 		assert.Equal(t, id+" is kept", wasFound(n.s.App(id)), want)
 	}
 }
+
+func TestRegisteringAgainUpdatesTheSettingsButNotTheTotals(t *testing.T) {
+	n := newNode(t)
+	n.app("app", 3)
+	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", Name: "new", User: "v", MaxAgentFailures: 7, ExcludeMs: 8})
+	a := n.hostedAs("app")
+	assert.Equal(t, "settings", fmt.Sprint(a.Name, " ", a.User, " ", a.MaxAgentFailures, a.ExcludeMs, a.Total(0)), "new v 7 8 3")
+}
+
+func TestOnlyHostedApplicationsThatAreNotOverCountAgainstTheirLimit(t *testing.T) {
+	n := subscribed(t)
+	n.app("library", 1)
+	n.host("a")
+	another := hostedApp("b")
+	another.MaxApps = 1
+	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "a"})
+	wantCode(t, n.do(NumberHostApp, another).Code, CodeQueueFull)
+	n.appEvent("a", FrameworkTearDown, "")
+	wantCode(t, n.do(NumberHostApp, another).Code, CodeOK)
+}
+
+func TestAForcedStopKeepsTheTimeAndTheReasonOfTheFirst(t *testing.T) {
+	n := newNode(t)
+	n.app("app", 1)
+	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "app", Reason: "done"})
+	n.now += 5
+	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "app", Reason: "stuck", Force: true})
+	a := n.hostedAs("app")
+	assert.Equal(t, "reason", a.StopReason, "done; stuck")
+	assert.Equal(t, "stopped", a.StoppedMs, startMs)
+	assert.Equal(t, "torn down", a.Framework.SinceMs, n.now)
+}

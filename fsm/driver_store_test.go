@@ -64,6 +64,7 @@ func TestAMuchLowerLimitIsReachedInSteps(t *testing.T) {
 	n.policy(func(p *Policy) { p.RetainedDrivers, p.MaxDrivers = many, 2*many })
 	ids := n.finish(many)
 	n.policy(func(p *Policy) { p.RetainedDrivers = 5 })
+	assert.Equal(t, "left by the entry with the policy", n.s.Counts().Finished, many-2*maxRecordsPerEntry)
 	for steps := 0; n.s.Counts().Finished > 5; steps++ {
 		left := n.s.Counts().Finished
 		n.submit(nil)
@@ -190,5 +191,34 @@ func TestOutcomesNeedNoMoreMemoryThanIsCounted(t *testing.T) {
 			t.Errorf("table %d: an outcome needs %d bytes and counts as %d, but %d should fit", table, used, counted, fit)
 		}
 		n.restart()
+	}
+}
+
+func TestExpiredMemosAreDeletedInSteps(t *testing.T) {
+	for table, ageMs := range map[memoTable]int64{driverOutcomes: 7 * dayMs, requestAnswers: dayMs} {
+		n := subscribed(t)
+		for i := range maxRecordsPerEntry + 1 {
+			n.s.records.addMemo(table, &memo{key: fmt.Sprint(i), clockMs: n.logMs()})
+		}
+		n.now += ageMs
+		for _, want := range []int{maxRecordsPerEntry + 1, 1, 0} {
+			n.kill("nobody")
+			assert.Equal(t, "memos", n.s.records.memos[table].byKey.Len(), want)
+			n.now++
+		}
+		assert.Equal(t, "their size", n.s.records.memos[table].bytes, 0)
+	}
+}
+
+func TestAFullTableEvictsTheMemosThatWereWrittenFirst(t *testing.T) {
+	n := subscribed(t)
+	half := strings.Repeat("x", memoLimits[requestAnswers].bytes/2-memoOverhead-1)
+	for _, key := range []string{"a", "b", "a", "c"} {
+		n.s.records.addMemo(requestAnswers, &memo{key: key, value: half, clockMs: n.logMs()})
+		n.kill("nobody")
+	}
+	for key, want := range map[string]bool{"a": true, "b": false, "c": true} {
+		_, found := n.s.records.memos[requestAnswers].byKey.Get(key)
+		assert.Equal(t, key+" is kept", found, want)
 	}
 }

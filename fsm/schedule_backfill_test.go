@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -477,4 +478,119 @@ func TestResubmittingARunOfAnEarlierRuleHidesNoFailure(t *testing.T) {
 	n.runAll()
 	assert.Equal(t, "outcome", n.outcomeAt("s", 1), scheduleoutcome.Failed)
 	assert.Equal(t, "still to repeat", slices.Contains(n.schedule("s").Backfill.FailedMs, 1), true)
+}
+
+func TestABackfillDelaysOnlyALimitedNumberOfRegularRuns(t *testing.T) {
+	n := subscribed(t)
+	n.scheduled("s", OverlapQueue)
+	n.launch(n.backfill("s", 1).DriverId)
+	n.advance("s")
+	n.schedule("s").DelayedMs = slices.Repeat([]int64{2}, MaxRuns-1)
+	n.advance("s")
+	assert.Equal(t, "skipped up to the limit", n.schedule("s").Skipped, 0)
+	queued, skipped := n.schedule("s").QueuedMs, n.schedule("s").NextMs
+	n.advance("s")
+	s := n.schedule("s")
+	assert.Equal(t, "delayed", len(s.DelayedMs), MaxRuns)
+	assert.Equal(t, "skipped beyond the limit", s.Skipped, 1)
+	assert.Equal(t, "the skipped time", s.MissedMs, skipped)
+	assert.Equal(t, "the queued time", s.QueuedMs, queued)
+}
+
+func TestAPauseHoldsTheRetryOfABackfillRun(t *testing.T) {
+	for set, want := range map[uint32]bool{commandset.OutcomesSince - 1: false, commandset.OutcomesSince: true} {
+		n := newNode(t)
+		n.set = set
+		n.framework(FrameworkSubscribe, "fw")
+		s := newSchedule("s", OverlapForbid)
+		s.Driver.Supervise = true
+		n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+		id := n.backfill("s", 1).DriverId
+		n.status(n.launch(id), TaskFailed)
+		wantState(t, n.driver(id), DriverRetrying)
+		n.pause("s", true)
+		assert.Equal(t, fmt.Sprint("held in command set ", set), n.driver(id).Run.Held, want)
+		n.pause("s", false)
+		assert.Equal(t, "held after the pause", n.driver(id).Run.Held, false)
+	}
+}
+
+func TestCancellingABackfillKillsARunThatAwaitsARetry(t *testing.T) {
+	n := subscribed(t)
+	s := newSchedule("s", OverlapForbid)
+	s.Driver.Supervise = true
+	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+	id := n.backfill("s", 1).DriverId
+	n.status(n.launch(id), TaskFailed)
+	n.ok(NumberCancelBackfill, &fsmpb.CancelBackfill{Name: "s"})
+	wantState(t, n.driver(id), DriverKilled)
+	assert.Equal(t, "cancelled", n.schedule("s").Backfill.Cancelled, 1)
+}
+
+func TestOnlyUnfinishedRunsCountAgainstTheLimitOfABackfill(t *testing.T) {
+	n := subscribed(t)
+	n.scheduled("s", OverlapForbid)
+	n.schedule("s").Backfill = &Backfill{Total: MaxRuns + 5, Succeeded: 1, Failed: 2, Cancelled: 4}
+	wantCode(t, n.backfill("s", 1, 2, 3).Code, CodeConflict)
+	wantCode(t, n.backfill("s", 1, 2).Code, CodeOK)
+	assert.Equal(t, "who asked last", n.schedule("s").Backfill.User, "bob")
+}
+
+func TestABackfillKeepsTheLatestFailedTimesOnce(t *testing.T) {
+	var times []int64
+	for ms := range int64(MaxRuns) {
+		times = append(times, 10+ms)
+	}
+	assert.Elements(t, "after a repeated failure", latestTimes(times, 11), times)
+	assert.Elements(t, "after an earlier one", latestTimes(times, 1), times)
+	assert.Elements(t, "after a later one", latestTimes(times, 10+MaxRuns), append(times[1:], 10+MaxRuns))
+}
+
+func TestAFurtherRequestDoesNotMakeABackfillObeyThePause(t *testing.T) {
+	n := subscribed(t)
+	n.scheduled("s", OverlapForbid)
+	n.pause("s", true)
+	n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: "s", TimesMs: []int64{1, 2}, Kind: string(RunBackfill), IgnorePause: true})
+	n.backfill("s", 3)
+	assert.Elements(t, "times that ran", n.runAll(), []int64{1, 2, 3})
+}
+
+func TestTheRunOfADeletedScheduleKeepsItsTimeLimits(t *testing.T) {
+	n := subscribed(t)
+	s := newSchedule("s", OverlapForbid)
+	s.Driver.TimeLimits = &TimeLimits{RunMs: 5000, QueueMs: 7000}
+	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+	id := n.backfill("s", 1).DriverId
+	n.ok(NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "s"})
+	limits := n.driver(id).TimeLimits
+	assert.Elements(t, "run, queue and retention", []int64{limits.RunMs, limits.QueueMs, limits.KeepMs}, []int64{5000, 7000, 7 * dayMs})
+}
+
+func TestTheTimeThatARunIsHeldDoesNotCountAgainstItsQueueLimit(t *testing.T) {
+	n := subscribed(t)
+	s := newSchedule("s", OverlapForbid)
+	s.Driver.TimeLimits = &TimeLimits{QueueMs: 7000}
+	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+	id := n.backfill("s", 1).DriverId
+	n.pause("s", true)
+	n.now += minuteMs
+	n.pause("s", false)
+	assert.Equal(t, "the deadline", n.driver(id).Deadline(), n.logMs()+7000)
+}
+
+func TestOnlyTheLatestTenFailuresOutlastSuccesses(t *testing.T) {
+	n := subscribed(t)
+	s := newSchedule("s", OverlapForbid)
+	s.Keep = 12
+	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+	var runs []string
+	for i := range int64(24) {
+		id, end := n.backfill("s", i+1).DriverId, TaskFinished
+		if i < 12 {
+			end = TaskFailed
+		}
+		n.status(n.launch(id), end)
+		runs = append(runs, id)
+	}
+	assert.Elements(t, "runs", n.schedule("s").Runs, runs[2:])
 }

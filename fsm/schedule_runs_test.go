@@ -335,3 +335,34 @@ func TestAManualRunOfAPausedScheduleLeavesItsDelayedTimes(t *testing.T) {
 	assert.Elements(t, "delayed", s.DelayedMs, []int64{1000})
 	assert.Elements(t, "waiting", s.WaitingMs, nil)
 }
+
+func TestManyBlockedSchedulesStartOverSeveralEntries(t *testing.T) {
+	n := withBlockedUsers(t, maxRecordsPerEntry+1, nil)
+	before := n.s.Counts().Waiting
+	n.policy(func(p *Policy) { p.MaxDrivers = 2 * maxRecordsPerEntry })
+	assert.Equal(t, "runs after one entry", n.s.Counts().Waiting-before, maxRecordsPerEntry)
+	n.kill("nobody")
+	assert.Equal(t, "runs after the next", n.s.Counts().Waiting-before, maxRecordsPerEntry+1)
+}
+
+// The queue's limit holds back the large run but not the small one, so they use different allowances.
+func TestBlockedRunsOfASeparateQueueStartInTheOrderOfTheirTimes(t *testing.T) {
+	for _, order := range [][]string{{"small", "large"}, {"large", "small"}} {
+		n := subscribed(t)
+		n.submit(nil) // uses up the shared allowance
+		n.quota(&Quota{Queue: "etl", GuaranteedCores: 1, TotalCores: 2})
+		n.policy(func(p *Policy) { p.MaxDrivers = 0 })
+		for i, name := range order {
+			s := newSchedule(name, OverlapAllow)
+			s.Driver.Queue, s.Driver.Cores = "etl", map[string]float64{"small": 1, "large": 4}[name]
+			n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+			n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: name, TimesMs: []int64{startMs + int64(i)}})
+		}
+		n.policy(func(p *Policy) { p.MaxDrivers = 1 })
+		var started []string
+		for _, d := range n.launchable()[1:] {
+			started = append(started, d.Run.Schedule)
+		}
+		assert.Elements(t, "runs", started, order)
+	}
+}

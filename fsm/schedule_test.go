@@ -463,3 +463,108 @@ func TestTheRunsThatEndedLastAreKept(t *testing.T) {
 	assert.Equal(t, "len(Runs)", len(s.Runs), 3)
 	checkInvariants(t, n.s)
 }
+
+// edit changes the schedule "s", which newSchedule has described.
+func (n *node) edit(atMs int64, change func(*fsmpb.Schedule)) {
+	n.t.Helper()
+	c := newSchedule("s", n.schedule("s").Overlap)
+	change(c)
+	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: c, Revision: n.schedule("s").Revision, AtMs: atMs})
+}
+
+func TestEachSettingOfAScheduleCanBeChangedOnItsOwn(t *testing.T) {
+	for want, change := range map[string]func(*fsmpb.Schedule){
+		"@daily UTC forbid 3 0 0":           func(c *fsmpb.Schedule) { c.Cron = "@daily" },
+		"* * * * * Asia/Tokyo forbid 3 0 0": func(c *fsmpb.Schedule) { c.Timezone = "Asia/Tokyo" },
+		"* * * * * UTC queue 3 0 0":         func(c *fsmpb.Schedule) { c.Overlap = OverlapQueue },
+		"* * * * * UTC forbid 4 0 0":        func(c *fsmpb.Schedule) { c.Keep = 4 },
+		"* * * * * UTC forbid 3 5 0":        func(c *fsmpb.Schedule) { c.CatchUpMs = 5 },
+		"* * * * * UTC forbid 3 0 6":        func(c *fsmpb.Schedule) { c.JitterMs = 6 },
+	} {
+		n := subscribed(t)
+		n.scheduled("s", OverlapForbid)
+		n.edit(n.now, change)
+		s := n.schedule("s")
+		assert.Equal(t, "settings", fmt.Sprintf("%s %s %s %d %d %d", s.Cron, s.Timezone, s.Overlap, s.Keep, s.CatchUpMs, s.JitterMs), want)
+	}
+}
+
+func TestANewOverlapRuleAndALowerKeepApplyAtOnce(t *testing.T) {
+	n := subscribed(t)
+	n.scheduled("s", OverlapQueue)
+	n.kill(n.advance("s"))
+	n.kill(n.advance("s"))
+	n.launch(n.advance("s"))
+	n.advance("s")
+	n.edit(n.now, func(c *fsmpb.Schedule) { c.Overlap, c.Keep = OverlapAllow, 1 })
+	assert.Equal(t, "queued runs", n.s.Counts().Waiting, 1)
+	assert.Equal(t, "finished runs", n.s.Counts().Finished, 1)
+}
+
+func TestOnlyANewExpressionChangesThePhaseOfAnInterval(t *testing.T) {
+	const atMs = startMs + 1234
+	for name, c := range map[string]struct {
+		change  func(*node)
+		phaseMs int64
+	}{
+		"expression": {func(n *node) { n.edit(atMs, func(c *fsmpb.Schedule) { c.Cron = "@every 1h" }) }, startMs + 1000},
+		"zone":       {func(n *node) { n.edit(atMs, func(c *fsmpb.Schedule) { c.Timezone = "Asia/Tokyo" }) }, startMs + minuteMs},
+		"pause": {func(n *node) {
+			n.ok(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s", Paused: true, AtMs: startMs})
+			n.ok(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s", AtMs: atMs})
+		}, startMs + minuteMs},
+	} {
+		n := subscribed(t)
+		n.scheduled("s", OverlapForbid)
+		c.change(n)
+		s := n.schedule("s")
+		assert.Elements(t, name+": next, since and phase", []int64{s.NextMs, s.SinceMs, s.PhaseMs}, []int64{0, atMs, c.phaseMs})
+	}
+}
+
+func TestTheFormerTimesOfAScheduleLastUntilItsNextStepOrAPause(t *testing.T) {
+	for name, end := range map[string]func(*node){
+		"step": func(n *node) {
+			n.ok(NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: "s", Revision: n.schedule("s").Revision, NextMs: n.now + 1})
+		},
+		"pause": func(n *node) { n.pause("s", true) },
+	} {
+		n := subscribed(t)
+		n.scheduled("s", OverlapForbid)
+		for _, cron := range []string{"@daily", "@weekly"} {
+			n.edit(n.now, func(c *fsmpb.Schedule) { c.Cron, c.Timezone = cron, "Asia/Tokyo" })
+		}
+		f := n.schedule("s").Former
+		assert.Equal(t, "former times", fmt.Sprint(f.Cron, " ", f.Timezone, " ", f.NextMs-startMs), "* * * * * UTC 60000")
+		end(n)
+		assert.Equal(t, "gone after a "+name, n.schedule("s").Former == nil, true)
+	}
+}
+
+func TestMissedRunsAddUp(t *testing.T) {
+	n := subscribed(t)
+	n.scheduled("s", OverlapAllow)
+	for _, missed := range []uint64{2, 3} {
+		c := n.due("s")
+		c.Missed, c.MissedMs = missed, c.RunMs
+		c.RunMs = 0
+		n.ok(NumberAdvanceSchedule, c)
+		assert.Equal(t, "the latest time that is handled", n.schedule("s").HandledMs, n.now)
+	}
+	n.advance("s")
+	s := n.schedule("s")
+	assert.Equal(t, "missed", s.Missed, 5)
+	assert.Equal(t, "the latest missed time", s.MissedMs, startMs+2*minuteMs)
+	assert.Equal(t, "the latest time that is handled", s.HandledMs, startMs+3*minuteMs)
+}
+
+func TestRequestedRunsMayReachTheLimitTogetherWithEarlierOnes(t *testing.T) {
+	n := subscribed(t)
+	n.scheduled("s", OverlapForbid)
+	for _, c := range []struct {
+		times int
+		want  Code
+	}{{MaxRuns - 1, CodeOK}, {2, CodeConflict}, {1, CodeOK}, {1, CodeConflict}} {
+		wantCode(t, n.do(NumberRunSchedule, &fsmpb.RunSchedule{Name: "s", TimesMs: slices.Repeat([]int64{1}, c.times)}).Code, c.want)
+	}
+}

@@ -100,3 +100,20 @@ func TestNoRoleIncludesAnUnknownOne(t *testing.T) {
 		assert.Equal(t, string(r), r.Includes("admin"), false)
 	}
 }
+
+func TestOnlyAValidTokenOfItsOwnerClearsTheFlagOfASchedule(t *testing.T) {
+	n := subscribed(t)
+	for _, owner := range []string{"ann", "bob"} {
+		n.scheduled(owner, OverlapForbid)
+		n.ok(NumberGiveSchedule, &fsmpb.GiveSchedule{Name: owner, Owner: owner})
+	}
+	n.token("brief", RoleSubmit, 10)
+	n.token("lasting", RoleSubmit, 0)
+	n.ok(NumberCreateToken, &fsmpb.CreateToken{Token: &Token{Name: "eve", Role: "submit", Hash: secretOf("eve")}})
+	n.now += 10
+	n.ok(NumberRevokeToken, &fsmpb.RevokeToken{Name: "lasting"})
+	assert.Equal(t, "flagged with an expired token", n.schedule("ann").OwnerRevoked, true)
+	assert.Equal(t, "another user's schedule is flagged", n.schedule("bob").OwnerRevoked, false)
+	n.ok(NumberCreateToken, &fsmpb.CreateToken{Token: &Token{Name: "ann", Role: "submit", Hash: secretOf("ann")}})
+	assert.Equal(t, "flagged with a new token", n.schedule("ann").OwnerRevoked, false)
+}

@@ -199,3 +199,34 @@ func TestPruningLeavesAFinishedDriverItsOtherFiles(t *testing.T) {
 	n.ok(NumberUpdateFiles, prune)
 	assert.Elements(t, "files", n.driver(id).Files, []string{otherHash})
 }
+
+func TestPruningFreesTheRoomOfOnlyTheUsersOwnFiles(t *testing.T) {
+	n := subscribed(t)
+	n.ok(NumberAddFile, addFile(someHash, "ann", 70))
+	n.ok(NumberAddFile, addFile(someHash, "bob", 70))
+	withFile := func(user string) string {
+		return n.submit(func(c *fsmpb.SubmitDriver) { c.User, c.Files = user, []string{someHash} })
+	}
+	bobs := withFile("bob")
+	for _, id := range []string{withFile("ann"), withFile("ann"), bobs} {
+		n.kill(id)
+	}
+	pruned := n.ok(NumberPruneFiles, &fsmpb.PruneFiles{User: "ann"}).Files
+	assert.Equal(t, "pruned files", len(pruned), 1)
+	assert.Equal(t, "the pruned size", pruned[0].Size, 70)
+	assert.Elements(t, "the files of another user's driver", n.driver(bobs).Files, []string{someHash})
+	wantCode(t, n.do(NumberAddFile, addFile(otherHash, "ann", 81)).Code, CodeConflict)
+	wantCode(t, n.do(NumberAddFile, addFile(otherHash, "ann", 80)).Code, CodeOK)
+}
+
+func TestAnEditorMayGiveAScheduleTheirOwnFilesOrItsOwners(t *testing.T) {
+	for uploader, want := range map[string]Code{"ann": CodeOK, "bob": CodeOK, "eve": CodeConflict} {
+		n := subscribed(t)
+		n.scheduled("s", OverlapForbid)
+		n.ok(NumberGiveSchedule, &fsmpb.GiveSchedule{Name: "s", Owner: "bob"})
+		n.ok(NumberAddFile, addFile(someHash, uploader, 1))
+		s := newSchedule("s", OverlapForbid) // edited by ann
+		s.Driver.Files = []string{someHash}
+		wantCode(t, n.do(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s, Revision: n.schedule("s").Revision}).Code, want)
+	}
+}
