@@ -219,3 +219,16 @@ func TestAClientOverItsShareLosesItsOwnConnection(t *testing.T) {
 		assert.Equal(t, c.client+" is closed", c.closed, i == 1)
 	}
 }
+
+func TestAnonymousClientsGetTheirHalfBackWhenTheyReleaseIt(t *testing.T) {
+	l := newFairLimiter(9)
+	first, second := requester{"address", "a", true}, requester{"address", "b", true}
+	assert.Equal(t, "more than half", l.tryAcquire(first, 6), false)
+	assert.Equal(t, "a part of it", l.tryAcquire(first, 3), true)
+	assert.Equal(t, "more than the rest", l.tryAcquire(second, 3), false)
+	assert.Equal(t, "the rest", l.tryAcquire(second, 2), true)
+	l.release(first, 3)
+	l.release(second, 2)
+	assert.Equal(t, "clients that are remembered", len(l.byClient), 0)
+	assert.Equal(t, "the whole half", l.tryAcquire(second, 5), true)
+}

@@ -609,3 +609,23 @@ func TestAQueueCannotBeMadePrivateWithoutAuthentication(t *testing.T) {
 		{"POST", "/v1/quotas", `{"queue":"default","private":false}`, 200, ""},
 	})
 }
+
+func TestAStreamThatOutlastsItsTokenGoesOnWithoutPrivateJobs(t *testing.T) {
+	inTeams(t, func(t *testing.T, c *teams) {
+		c.allow("mia", "olga")
+		c.server = newServer(t, hostConfig(c.host), c.node) // needs no token
+		var before, after, public string
+		time.AfterFunc(time.Second/4, func() { before = c.submitAs("olga", "finance", marker) })
+		done := make(chan struct{})
+		time.AfterFunc(time.Second/2, func() {
+			defer close(done)
+			synctest.Wait()
+			c.apply("", fsm.NumberRevokeToken, &fsmpb.RevokeToken{Name: "mia"})
+			after, public = c.submitAs("olga", "finance", marker), c.submitAs("eve", "", "public")
+		})
+		got := c.ask("mia", "GET", "/v1/events", "")
+		<-done
+		assert.Contains(t, got, before, public)
+		assert.NotContains(t, got, after)
+	})
+}

@@ -1,19 +1,30 @@
 package rest
 
 import (
+	"bytes"
+	"crypto/sha256"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/secret"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload/fetch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 var listedFile, unlistedFile = strings.Repeat("a", 64), strings.Repeat("b", 64)
@@ -104,4 +115,47 @@ func TestTheFetchTokenOfAnExecutorOpensItsDriversFilesUntilItStarts(t *testing.T
 		h.status("a", executor, state, "")
 		assert.Equal(t, fmt.Sprint("after task state ", state), download(listedFile, secret.OfExecutorFetcher(key, "a", executor)), 404)
 	}
+}
+
+// withUploads is a node that stores files.
+type withUploads struct {
+	withProperties
+	uploader
+	store *upload.Store
+}
+
+func (n withUploads) Uploads() *upload.Store { return n.store }
+
+func TestADownloadThatFailsHalfwayIsAborted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, dir := newNode(), t.TempDir()
+		log := storetest.New(t, func() replica.Machine { return replica.Machine{State: fsm.New()} }, storetest.Options{Nodes: 1}).Leader()
+		store := assert.Must(upload.New(upload.Config{
+			NodeID: log.Config().NodeID, Dir: dir, Limits: upload.Limits{File: 9, User: 9, Cluster: 9}, Log: log.Store(),
+			State: log.Inside().State, Logger: slog.New(slog.DiscardHandler), Clock: time.Now, LogTime: time.Now,
+		}))
+		hash := fmt.Sprintf("%x", sha256.Sum256([]byte("hello")))
+		var names []string
+		for i := range 100 { // enough for a bundle
+			names = append(names, fmt.Sprint("upload://", hash, "/file", i))
+		}
+		files := []launch.KV{{Key: sparkconf.Files.Name, Value: strings.Join(names, ",")}}
+		s := newServer(t, testConfig(), withUploads{withProperties: withProperties{n, files}, store: store})
+		n.apply("", fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: hash}})
+		_, _, token := n.launchWithSecrets(n.apply("", fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{Files: []string{hash}}).DriverId)
+		download := func(id string) (body string, aborted any) {
+			defer func() { aborted = recover() }()
+			return do(s, "GET", "/v1/files/"+id+"/fetch?token="+url.QueryEscape(token), "").Body.String(), nil
+		}
+		for _, id := range []string{hash, fetch.BundleID} {
+			assert.NoError(t, store.Put(t.Context(), "", hash, 5, strings.NewReader("hello")))
+			body, _ := download(id)
+			assert.Contains(t, body, "hello")
+			path := filepath.Join(dir, hash)
+			assert.NoError(t, os.WriteFile(path, bytes.ToUpper(assert.Must(os.ReadFile(path))), 0o600))
+			_, aborted := download(id)
+			assert.Equal(t, "the end of a damaged download of "+id, aborted, any(http.ErrAbortHandler))
+			assert.Equal(t, "slots in use", s.inFlight.inUse(), 0)
+		}
+	})
 }
