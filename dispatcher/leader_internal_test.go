@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,9 +12,12 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
@@ -140,4 +144,57 @@ func TestADriverWaitsForAFileThatIsOffline(t *testing.T) {
 	p, err := new(Leader).explainWait(&fsm.Driver{Files: []string{sum}}, &explainer{view: n.State.View()})
 	assert.NoError(t, err)
 	assert.Contains(t, p.Reason, "no reachable node has its uploaded file")
+}
+
+func TestAnIdleLeaderTrimsTheHistoryUntilNoExcessIsLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, policy := &fake.Log{State: fsm.New()}, fsm.DefaultPolicy()
+		w := &framework.Writer{Log: log, Term: 1, Clock: time.Now}
+		policy.RetainedDrivers = 10_000
+		assert.NoError(t, w.Do(t.Context(), fsm.NumberSetPolicy, policy))
+		assert.NoError(t, w.Do(t.Context(), fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}))
+		for range 2002 { // one more than an entry can trim
+			id := assert.Must(w.Write(t.Context(), fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-"})).DriverId
+			assert.NoError(t, w.Do(t.Context(), fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: id}))
+		}
+		policy.RetainedDrivers = 1
+		log.BeforeNext(func() error { return errors.New("the disk is full") })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		(&Leader{svc: NewService(Config{Policy: policy}, loneLog{log}, log.State)}).trimFinishedDrivers(ctx, w)
+		assert.Equal(t, "finished drivers", log.State.View().Retained(), 1)
+	})
+}
+
+func TestADriverThatNoLongerFitsItsOffersStaysQueued(t *testing.T) {
+	log := &fake.Log{State: fsm.New()}
+	w := &framework.Writer{Log: log, Term: 1, Clock: time.Now}
+	assert.NoError(t, w.Do(t.Context(), fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}))
+	spec := assert.Must(EncodeSpec(&launch.Description{Command: "true", Cores: 1, MemoryMiB: 100}))
+	id := assert.Must(w.Write(t.Context(), fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Spec: spec})).DriverId
+	d, _ := log.State.Driver(id)
+	p := &driverPolicy{leader: assert.Must(NewLeader(NewService(Config{}, loneLog{log}, log.State))), session: new(framework.Session)}
+	accept := planner.Accept{Drivers: []*fsm.Driver{d}}
+	_, _, err := p.buildTask(log.State.View(), &accept, d, nil)
+	assert.ErrorIs(t, "building its task", err, errNotOffered)
+	p.last.Accepts = []planner.Accept{accept}
+	assert.NoError(t, p.launchBatch(t.Context()))
+	d, _ = log.State.Driver(id)
+	assert.Equal(t, "state", d.State, fsm.DriverQueued)
+}
+
+func TestAnEntryOfLaunchesIsLimitedInNumberAndSize(t *testing.T) {
+	accept := func(drivers, specBytes int) planner.Accept {
+		return planner.Accept{Drivers: slices.Repeat([]*fsm.Driver{{Spec: make([]byte, specBytes)}}, drivers)}
+	}
+	for name, c := range map[string]struct {
+		accepts []planner.Accept
+		want    int
+	}{
+		"launches":    {[]planner.Accept{accept(maxLaunchesPerEntry-1, 0), accept(1, 0), accept(1, 0)}, 2},
+		"bytes":       {[]planner.Accept{accept(2, maxSpecBytesPerEntry/4), accept(1, maxSpecBytesPerEntry/2), accept(1, 1)}, 2},
+		"a large one": {[]planner.Accept{accept(maxLaunchesPerEntry+1, 0), accept(1, 0)}, 1},
+	} {
+		assert.Equal(t, name, batchLen(c.accepts), c.want)
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -55,4 +56,14 @@ func TestEqualDriversShareANeed(t *testing.T) {
 			t.Errorf("%s make no difference", name)
 		}
 	}
+}
+
+func TestRunsWhoseConstraintsHavePlaceholdersShareNoNeed(t *testing.T) {
+	cache := newNeedCache(&Service{state: fsm.New()})
+	spec := assert.Must(EncodeSpec(&launch.Description{Cores: 1, MemoryMiB: 1024, Constraints: "job:{{HA_DISPATCHER_SCHEDULE}}"}))
+	shapeOf := func(schedule string) string {
+		return assert.Must(cache.get(&fsm.Driver{ID: schedule, Spec: spec, Run: fsm.Run{Schedule: schedule}})).Shape
+	}
+	assert.Equal(t, "the same shape", shapeOf("a") == shapeOf("b"), false)
+	assert.Equal(t, "cached needs of unknown drivers", len(cache.byID), 0)
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestQuotaMetricsAreBounded(t *testing.T) {
@@ -61,5 +63,17 @@ func TestMetricsAddUpTheLeastBusyUsers(t *testing.T) {
 	got := busiestAndRest(all)
 	if want := (api.Usage{Running: 2, Cores: 4, TotalCores: 6, TotalMemoryMiB: 8, Waiting: 1000, Held: 1}); got[maxAccountsInMetrics] != want {
 		t.Errorf("usage of the remaining users = %+v, want %+v", got[maxAccountsInMetrics:], want)
+	}
+}
+
+func TestEachQuotaGaugeShowsItsOwnAmount(t *testing.T) {
+	u := &api.Usage{Running: 1, Cores: 2, TotalCores: 3, TotalMemoryMiB: 4, Waiting: 5, Held: 6, Quota: new(api.Quota)}
+	want := map[string]float64{
+		"used_drivers": 1, "used_driver_cores": 2, "used_cores": 3, "used_memory_bytes": 4 << 20, "waiting_drivers": 5, "held_drivers": 6,
+	}
+	for _, g := range newQuotaMetrics(fsm.New()).gauges {
+		_, name, _ := strings.Cut(g.desc.String(), "ha_dispatcher_quota_")
+		name, _, _ = strings.Cut(name, `"`)
+		assert.Equal(t, name, g.value(u), want[name])
 	}
 }

@@ -94,3 +94,18 @@ func TestWarningsAboutPlaceholdersNameTheirFieldAndAreLimited(t *testing.T) {
 		assert.Equal(t, "field", warnings[0].Key, launch.KeyAppName)
 	}
 }
+
+func TestARunsVariablesReachEveryTextAndOverrideItsEnvironment(t *testing.T) {
+	const p = "{{HA_DISPATCHER_PREVIOUS_SCHEDULED_DATE}}"
+	at := time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)
+	variables := newRunVariables("nightly", at, at.AddDate(0, 0, -1))
+	d := &launch.Description{
+		Name: p, AppResource: p, MainClass: p, Command: p, Constraints: p,
+		Environment: []launch.KV{{Key: "DAY", Value: p}, {Key: "HA_DISPATCHER_SCHEDULE", Value: "other"}},
+	}
+	variables.expandIn(d)
+	environment := launch.AsMap(variables.addedTo(d.Environment))
+	texts := []string{d.Name, d.AppResource, d.MainClass, d.Command, d.Constraints, environment["DAY"]}
+	assert.Elements(t, "texts", texts, slices.Repeat([]string{"2026-01-01"}, len(texts)))
+	assert.Equal(t, "the schedule", environment["HA_DISPATCHER_SCHEDULE"], "nightly")
+}

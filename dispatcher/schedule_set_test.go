@@ -15,8 +15,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
@@ -229,5 +231,49 @@ func TestSettingAScheduleWarnsOfALimitAndOfADayWithoutARun(t *testing.T) {
 			dispatcher.Request{})
 		assert.NoError(t, err)
 		assert.Contains(t, fmt.Sprint(warnings), "leaves 2000-01-01 without a run")
+	})
+}
+
+func TestAScheduleOfAnEarlierReleaseIgnoresItsFilesUntilTheyAreEdited(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		sub := commandWith("spark.files", "http://h/a")
+		ignores := func() bool {
+			old, _ := s.state.View().Schedule("s")
+			hourly := dispatcher.ScheduleTimes{Cron: "@hourly"}
+			assert.NoError(t, errorOf(s.svc.SetSchedule(t.Context(), "s", hourly, sub, old.Revision, dispatcher.Request{})))
+			now, _ := s.state.View().Schedule("s")
+			return assert.Must(dispatcher.DecodeSpec(now.Driver.Spec)).IgnoreFiles
+		}
+		earlier, _, err := launch.Describe(launch.DispatcherConf{Master: "127.0.0.1:5050"}, sub)
+		assert.NoError(t, err)
+		earlier.IgnoreFiles = true
+		w := framework.Writer{Log: s.log, Term: 1, Clock: time.Now}
+		assert.NoError(t, w.Do(t.Context(), fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+			Name: "s", Cron: "@daily", Timezone: "UTC", Overlap: fsm.OverlapForbid, Keep: 1,
+			Driver: &fsmpb.SubmitDriver{Spec: assert.Must(dispatcher.EncodeSpec(earlier))},
+		}}))
+		assert.Equal(t, "ignored after another change", ignores(), true)
+		sub = commandWith("spark.files", "http://h/b")
+		assert.Equal(t, "ignored after a change of the files", ignores(), false)
+		assert.Equal(t, "ignored after the next change", ignores(), false)
+	})
+}
+
+func TestADiffComparesEachPartOfTheTimingWithItsOwnOldValue(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		when := dispatcher.ScheduleTimes{
+			Cron: "@daily", Timezone: "Asia/Tokyo", Overlap: fsm.OverlapQueue, CatchUp: time.Hour, Jitter: time.Minute, Keep: 3,
+		}
+		assert.NoError(t, errorOf(s.svc.SetSchedule(t.Context(), "s", when, command, 0, dispatcher.Request{})))
+		when = dispatcher.ScheduleTimes{
+			Cron: "@weekly", Timezone: "UTC", Overlap: fsm.OverlapAllow, CatchUp: 2 * time.Hour, Jitter: time.Second, Keep: 4,
+		}
+		var got []string
+		for _, c := range assert.Must(s.svc.DiffSchedule(t.Context(), "s", when, command)).Changes {
+			got = append(got, c.Field+" "+*c.Old+" "+*c.New)
+		}
+		assert.Elements(t, "changes", got, []string{
+			"catchUp 1h0m0s 2h0m0s", "cron @daily @weekly", "jitter 1m0s 1s", "keep 3 4", "overlap queue allow", "timezone Asia/Tokyo UTC",
+		})
 	})
 }
