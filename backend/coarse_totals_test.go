@@ -42,3 +42,31 @@ func invalidKey(err error) string {
 	}
 	return ""
 }
+
+func TestAProfileIsStoredWithItsOwnMemoryAndHosts(t *testing.T) {
+	totals, err := settingsOf(t, nil).ProfileTotals(Totals{
+		Executors: 1, Hosts: map[string]int{"default": 1}, ProfileHosts: map[uint32]map[string]int{2: {"own": 1}},
+		Profiles: []Profile{
+			{ID: 1, Total: 2, Cores: 3, HeapMiB: 2000, OverheadMiB: 100, GPUs: 4, Resources: "fpga:5"},
+			{ID: 2, OverheadMiB: 100}, {ID: 3, HeapMiB: 2000},
+		},
+	})
+	assert.NoError(t, err)
+	var got []string
+	for _, p := range totals {
+		got = append(got, fmt.Sprint(p.Profile, p.Total, p.Cores, p.HeapMib, p.MemMib, p.Gpus, len(p.Hosts), []string{p.Resources}))
+	}
+	assert.Elements(t, "profile, total, cores, heap, memory, GPUs, hosts and resources", got,
+		[]string{"0 1 0 0 0 0 1 []", "1 2 3 2000 2100 4 0 [fpga:5]", "2 0 0 1024 1124 0 1 []", "3 0 0 2000 2384 0 0 []"})
+}
+
+func TestAProfileInheritsCoresAndMemoryButNoGPUs(t *testing.T) {
+	s := settingsOf(t, nil, "spark.executor.cores", "2", "spark.mesos.gpus.max", "4", "spark.executor.resource.gpu.amount", "1")
+	for total, want := range map[*fsm.ProfileTotal]string{
+		{}:           "{2 1408 1 []}",
+		{Profile: 1}: "{2 1408 0 []}",
+		{Profile: 1, Cores: 3, MemMib: 500, Gpus: 4, Resources: "fpga:5;nic:6"}: "{3 500 4 [{fpga 5} {nic 6}]}",
+	} {
+		assert.Equal(t, "cores, memory, GPUs and other resources", fmt.Sprint(s.need(total)), want)
+	}
+}

@@ -26,6 +26,8 @@ func TestExitStatusDecidesWhetherTheApplicationCausedAnExit(t *testing.T) {
 		{"no Spark", fsm.ExecutorFailed, "Command exited with status 127", 0, Exit{127, "command not found", true}},
 		{"a full disk", fsm.ExecutorFailed, "Command exited with status 53", 0, Exit{53, "no local directory could be created", false}},
 		{"the network", fsm.ExecutorFailed, "Command exited with status 56", 0, Exit{56, "it could not reach its driver", false}},
+		{"a new driver", fsm.ExecutorFailed, "Command exited with status 58", 0, Exit{58, "its driver did not know it any more", false}},
+		{"kill", fsm.ExecutorFailed, "Command terminated with signal Terminated", 0, Exit{143, "", true}},
 		{"kill -9, the kernel out of memory", fsm.ExecutorFailed, "Command terminated with signal Killed", 0, Exit{137, memory, true}},
 		{"the same in Docker", fsm.ExecutorFailed, "Container exited with status 137", 0, Exit{137, memory, true}},
 		{"the limit of the container", fsm.ExecutorFailed, "Memory limit exceeded", mesos.REASON_CONTAINER_LIMITATION_MEMORY, Exit{-1, "", true}},

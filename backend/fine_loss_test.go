@@ -144,3 +144,26 @@ func TestAnExecutorThatIsKilledDuringItsLossDoesNotBlockItsAgent(t *testing.T) {
 		assert.Equal(s.t, "live tasks", s.Fine.Status().Live, 1)
 	})
 }
+
+func TestALossWhoseCommitFailsIsFoundAgainByTheNextSession(t *testing.T) {
+	withTask(t, "the log has no leader", func(s *fineSuite) {
+		s.status(1, "1", mesos.TASK_FINISHED)
+		pass(time.Second)
+		first := s.mesos
+		s.cfg.Log.(*fake.Log).RefuseNext()
+		s.executorExits()
+		pass(time.Minute)
+		assert.Equal(s.t, "a new session has begun", s.mesos != first, true)
+		s.tasks.note(func() { assert.Elements(s.t, "losses that are told before their commit", s.tasks.lost, nil) })
+		s.offer(offerOf("1", execMem, 8))
+		s.told("executors lost", lostTo, "s1: mesos does not know it any more")
+	})
+}
+
+func TestALossSaysHowTheExecutorHasEnded(t *testing.T) {
+	for status, want := range map[int]string{
+		3 << 8: "executor exited with status 3", 9: "executor terminated with signal 9", 0x80 | 11: "executor terminated with signal 11",
+	} {
+		assert.Equal(t, "the reason", describeWaitStatus(status), want)
+	}
+}

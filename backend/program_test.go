@@ -136,3 +136,37 @@ func TestAProgramSeesWholeCoresFirstAndMustUseValidKeys(t *testing.T) {
 	assert.Equal(t, "the accepted key", tasks[0].Key, longest)
 	assert.ErrorContains(t, noneChosenError([]WorkerOffer{{CPUs: 0.5}, {CPUs: 0.25}}), "the largest leaves 0.5 CPUs")
 }
+
+func TestAProgramsKillIsRetriedUntilItIsCommitted(t *testing.T) {
+	withIdleProgram(t, func(t *testing.T, c *storetest.Cluster[idleFramework]) {
+		f := c.Leader().Inside()
+		_, term, _ := f.Leader()
+		w := framework.Writer{Log: f.log, Term: term, Clock: time.Now}
+		assert.NoError(t, w.Do(c.Ctx(), fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
+			AppId: "app", Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"},
+		}))
+		assert.NoError(t, w.Do(c.Ctx(), fsm.NumberSetTotals, &fsmpb.SetTotals{AppId: "app", Totals: []*fsm.ProfileTotal{{Total: 2}}}))
+		assert.NoError(t, w.Do(c.Ctx(), fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: "app", Launches: []*fsmpb.ExecutorLaunch{
+			{Number: 0, AgentId: "a", Host: "h", Cores: 1, MemMib: 1}, {Number: 1, AgentId: "a", Host: "h", Cores: 1, MemMib: 1},
+		}}))
+		attempts, wrap := 0, f.log.host.Wrap
+		flaky := &Framework[int, TaskEvent, int]{Replicated: f.Replicated, app: f.app, log: f.log}
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		flaky.log.host.Wrap = func(command []byte) []byte {
+			attempts++
+			if attempts == 1 {
+				command = encodeCommand(t, fsm.NumberKillExecutors, &fsmpb.KillExecutors{AppId: "unknown"})
+			} else if attempts > 2 {
+				cancel()
+			}
+			return wrap(command)
+		}
+		flaky.killUnwanted(ctx, func(*int) []int64 { return []int64{1, 7} })
+		assert.Equal(t, "attempts", attempts, 2)
+		for task, want := range map[string]fsm.ExecutorState{"0": fsm.ExecutorLaunching, "1": fsm.ExecutorDraining} {
+			e, _ := f.app.cfg.State.Executor("app", task)
+			assert.Equal(t, "the state of "+task, e.State, want)
+		}
+	})
+}
