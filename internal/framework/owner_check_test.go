@@ -168,3 +168,49 @@ func TestAFrameworkIsNotTornDownAgainWhileItsOwnerIsInDoubt(t *testing.T) {
 	reply := assert.Must(json.Marshal(map[string][]frameworklist.Framework{"frameworks": {{ID: "fw", Labels: labels}}}))
 	assert.ErrorContains(t, guard(string(reply)), "without knowing the framework's owner")
 }
+
+// recordOfUse is a framework without tasks whose ID may be unused.
+type recordOfUse struct {
+	idleRecord
+	unused bool
+}
+
+func (r recordOfUse) Unused() bool { return r.unused }
+
+func TestOnlyAnUnusedIDNeedsNoConfirmationAfterASilentMaster(t *testing.T) {
+	silent := frameworklist.Master{Call: func(context.Context, string, string, []byte, any) error { return frameworklist.ErrUnanswered }}
+	for _, c := range []struct{ unused, restored, unconfirmed bool }{{true, false, false}, {false, false, true}, {true, true, true}} {
+		synctest.Test(t, func(t *testing.T) {
+			fw := fsm.Framework{ID: "fw", State: fsm.FrameworkDisconnected, Owner: fsm.Ownership{Pending: c.restored}}
+			check := ownerCheck{cfg: &Config{
+				Log: logOfSelf{}, Record: recordOfUse{idleRecord{fw: fw}, c.unused}, Logger: slog.New(slog.DiscardHandler),
+			}}
+			labels, err := check.beforeSubscribing(t.Context(), silent)
+			assert.NoError(t, err)
+			assert.Equal(t, fmt.Sprintf("%+v: unconfirmed", c), check.isUnconfirmed(), c.unconfirmed)
+			inc := incumbentOf(frameworklist.Framework{Labels: labels})
+			assert.Equal(t, fmt.Sprintf("%+v: its labels", c), [2]bool{inc.unconfirmed, inc.mayBeCopy}, [2]bool{c.unconfirmed, c.restored})
+		})
+	}
+}
+
+func TestARestoredApplicationYieldsOnlyToTheLiveSuccessorOfARival(t *testing.T) {
+	for _, c := range []struct {
+		cluster   string
+		connected bool
+		want      error
+	}{{"other", true, ErrOtherOwner}, {"other", false, nil}, {"self", true, nil}, {"replaced", true, nil}} {
+		synctest.Test(t, func(t *testing.T) {
+			fw := fsm.Framework{ID: "fw", Owner: fsm.Ownership{Pending: true, Replaces: "replaced"}}
+			check := ownerCheck{cfg: &Config{
+				Log: logOfSelf{}, Record: idleRecord{fw: fw}, AppID: "app", Logger: slog.New(slog.DiscardHandler),
+				Origin: func() string { return "origin" },
+			}}
+			labels := assert.Must(json.Marshal(append(ownerLabels(c.cluster, 0), frameworklist.Label{Key: originLabel, Value: "origin"})))
+			list := fmt.Sprintf(`{"get_frameworks":{"frameworks":[{"connected":%t,`+
+				`"framework_info":{"id":{"value":"later"},"labels":{"labels":%s}}}]}}`, c.connected, labels)
+			_, err := check.beforeSubscribing(t.Context(), replying("{}", "{}", list))
+			assert.ErrorIs(t, fmt.Sprintf("%+v", c), err, c.want)
+		})
+	}
+}

@@ -110,3 +110,28 @@ func TestWhenOnlyAnOperatorCanConfirmTheOwner(t *testing.T) {
 		assert.Equal(t, name, got, tc.want)
 	}
 }
+
+func TestAConfirmedClusterSkipsTheGenerationsThatItCannotSee(t *testing.T) {
+	self := contender{cluster: "self", commandSet: fsm.CommandVersion}
+	for name, c := range map[string]struct {
+		pending bool
+		found   incumbent
+		want    uint64
+	}{
+		"restored, without labels": {pending: true, want: 1003},
+		"restored, with labels":    {pending: true, found: incumbent{cluster: "other", generation: 5}, want: 6},
+		"not restored":             {want: 2},
+	} {
+		fw := fsm.Framework{Owner: fsm.Ownership{Generation: 2, Pending: c.pending, Confirmed: true}}
+		assert.Equal(t, name, self.nextOwnership(fw, c.found).Generation, c.want)
+	}
+}
+
+func TestAChallengersConnectionIsNotThatOfTheIncumbent(t *testing.T) {
+	f := frameworklist.Framework{Connected: true, Hostname: "host", Labels: ownerLabels("other", 3)}
+	want := incumbent{cluster: "other", generation: 3, connected: true, host: "host", grace: failoverGrace}
+	assert.Equal(t, "its own connection", incumbentOf(f), want)
+	f.Labels = append(f.Labels, frameworklist.Label{Key: challengeLabel, Value: "third"})
+	want.connected, want.grace = false, reconnectGrace
+	assert.Equal(t, "that of a challenger", incumbentOf(f), want)
+}
