@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -130,4 +132,24 @@ func TestACallerDoesNotWaitForACountBeyondItsDeadline(t *testing.T) {
 		s.counting <- struct{}{}
 		s.withCountLock(ctx, func() { t.Error("two counts run at once") })
 	})
+}
+
+func TestHealthCountsEachFileOnceAndOnlyVotersTowardAMajority(t *testing.T) {
+	member := func(id string, voter bool, files ...string) *inventory {
+		return &inventory{Member: raftstore.Member{ID: id, Voter: voter}, reply: reply{Files: files}, responded: true}
+	}
+	h := assessHealth([]fsm.File{
+		{SHA256: "a", Size: 1}, {SHA256: "a", Size: 1, User: "bob"}, {SHA256: "b", Size: 2}, {SHA256: "c", Size: 4},
+		{SHA256: "used", Size: 8, References: 1}, {SHA256: "used", Size: 8, User: "bob"}, {SHA256: "unused", Size: 16},
+	}, inventories{member("n1", true, "a", "b", "c"), member("n2", true, "a"), member("n3", true), member("n4", false, "a", "b")})
+	s, registry := new(Store), prometheus.NewRegistry()
+	s.health.Store(h)
+	assert.NoError(t, s.RegisterMetrics(registry))
+	var got []string
+	for _, family := range assert.Must(registry.Gather()) {
+		got = append(got, fmt.Sprint(strings.TrimPrefix(family.GetName(), "ha_dispatcher_uploaded_"), "=", family.Metric[0].Gauge.GetValue()))
+	}
+	assert.Elements(t, "metrics", got, []string{"bytes=31", "files=5", "files_lost=1", "files_underreplicated=2"})
+	assert.Equal(t, "missing", fmt.Sprint(h.missing), "map[n2:2 n3:3 n4:1]")
+	assert.Elements(t, "the warnings of a member", s.Warnings("n3"), []string{"too few copies: it has yet to fetch 3 uploaded files"})
 }

@@ -7,6 +7,7 @@ import (
 	"testing/iotest"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -54,4 +55,17 @@ func TestLimitsHoldForUploadsThatOverlapOnDifferentNodes(t *testing.T) {
 
 func TestOnlyAConflictCountsAsAnExceededLimit(t *testing.T) {
 	assert.Equal(t, "another refusal is a limit", errors.Is(explainLimit(&fsm.RefusedError{Code: fsm.CodeMalformed}), ErrLimit), false)
+}
+
+func TestEachLimitComesFromItsOwnPropertyAndMayBeReached(t *testing.T) {
+	l, err := LimitsOf(sparkconf.View(map[string]string{
+		sparkconf.UploadMaxFileSize.Name: "1k", sparkconf.UploadMaxPerUser.Name: "2k",
+		sparkconf.UploadMaxTotal.Name: "3k", sparkconf.UploadMinFreeDisk.Name: "4k",
+	}))
+	assert.NoError(t, err)
+	assert.Equal(t, "limits", l, Limits{File: 1024, User: 2048, Cluster: 3072, MinFree: 4096})
+	v := fsm.New().View()
+	assert.ErrorIs(t, "at both limits", l.check(v, "ann", map[string]int64{"a": 1024, "b": 1024}), nil)
+	assert.ErrorIs(t, "beyond that of a file", l.check(v, "ann", map[string]int64{"a": 1025}), ErrLimit)
+	assert.ErrorIs(t, "beyond that of a user", l.check(v, "ann", map[string]int64{"a": 1024, "b": 1024, "c": 1}), ErrLimit)
 }
