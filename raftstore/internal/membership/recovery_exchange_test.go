@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -76,4 +77,17 @@ func TestReplayedCommandsAreNoActivityOfARecoveredCluster(t *testing.T) {
 	activity.Term++
 	m.recordProgress()
 	assert.Equal(t, "activity after a new command", m.serving.recoveries[0].HadActivity, true)
+}
+
+func TestTheActivityOfARecoveredClusterIsLearnedOnceAndNeverForgotten(t *testing.T) {
+	m := nodeOfOld(t, false)
+	for i, c := range []struct{ reported, changes, known bool }{
+		{false, true, false}, {false, false, false}, {true, true, true}, {true, false, true}, {false, false, true},
+	} {
+		m.serving.unsaved = false
+		changed := m.merge(report{Cluster: "new", Recoveries: []storage.Recovery{{OldCluster: "old", HadActivity: c.reported}}})
+		assert.Equal(t, fmt.Sprint("report ", i, " is news"), changed, c.changes)
+		assert.Equal(t, "it must be saved", m.serving.unsaved, c.changes)
+		assert.Equal(t, "activity", m.Recoveries()[0].HadActivity, c.known)
+	}
 }

@@ -126,3 +126,40 @@ func TestANodeWithoutAHistoryCanBeReinstated(t *testing.T) {
 	s.markAlwaysServed()
 	assert.Equal(t, "the number of periods", len(s.periods), 0)
 }
+
+func TestServiceCountsOnlyUpToTheSlackAndResumesAfterFiveSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, began := serviceTracker{outageAfter: 3 * time.Second, slack: 2 * time.Second}, time.Now()
+		for second := range 10 {
+			s.observeLeader(time.Now(), 1)
+			assert.Equal(t, "the uncertain end of the period", time.Since(s.periods[0].Until), s.slack)
+			assert.Equal(t, fmt.Sprint("resumed at second ", second), !s.periods[0].Resumed.IsZero(), second >= 7)
+			time.Sleep(time.Second)
+		}
+		assert.Equal(t, "the time until it resumed", s.periods[0].Resumed.Sub(began), 5*time.Second)
+	})
+}
+
+func TestAPeriodResumesWithItsFirstCommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, began := serviceTracker{outageAfter: 3 * time.Second}, time.Now()
+		s.observeLeader(began, 1)
+		s.observeActivity(&Activity{Term: 1, At: began.Add(time.Second)})
+		s.observeActivity(&Activity{Term: 2, At: began.Add(2 * time.Second)})
+		assert.Equal(t, "the time until it resumed", s.periods[0].Resumed.Sub(began), time.Second)
+		assert.Equal(t, "activity", s.periods[0].HadActivity, true)
+	})
+}
+
+func TestBriefServiceDoesNotVoidARecoveryThatIsInUse(t *testing.T) {
+	at := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	recovered := storage.Recovery{At: at, Started: at.Add(time.Minute), HadActivity: true}
+	later := at.Add(time.Hour)
+	for name, period := range map[string]storage.ServicePeriod{
+		"before the recovery": {From: at.Add(-time.Hour), Resumed: at.Add(-time.Hour), Until: at.Add(-time.Second), HadActivity: true},
+		"after its start":     {From: later, Resumed: later, Until: later.Add(establishedAfter - time.Second), HadActivity: true},
+	} {
+		s := serviceTracker{periods: []storage.ServicePeriod{period}}
+		assert.Equal(t, name, s.voidReason(recovered), "")
+	}
+}

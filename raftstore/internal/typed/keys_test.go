@@ -108,3 +108,26 @@ func TestAKeyIsNotCalledReusedIfTheCommandsCannotBeCompared(t *testing.T) {
 		assert.Equal(t, name+": whether the key is unverified", resp.KeyUnverified, true)
 	}
 }
+
+func TestBodiesAreEvictedOldestFirstAlsoAfterKeysHaveExpired(t *testing.T) {
+	var table keyTable
+	quarter := make([]byte, maxBodyBytes/4)
+	add := func(texts ...string) (evicted string) {
+		for _, text := range texts {
+			table.addKey(&usedKey{Text: text, TimeMs: int64(text[0]), CachedResponse: new(Response), Body: quarter})
+			table.evictOverBudget()
+		}
+		for _, used := range table.Keys {
+			if used.BodyEvicted {
+				evicted += used.Text
+			}
+		}
+		return evicted
+	}
+	assert.Equal(t, "evicted at the limit", add("a", "b", "c", "d"), "")
+	assert.Equal(t, "evicted beyond it", add("e"), "a")
+	table.expireKeys('c')
+	assert.Equal(t, "an expired key is unknown", table.findKey("b") == nil, true)
+	assert.Equal(t, "evicted after the expiry", add("f"), "")
+	assert.Equal(t, "evicted beyond the limit again", add("g"), "c")
+}

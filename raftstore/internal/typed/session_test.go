@@ -49,3 +49,36 @@ func TestACommandIsForgottenExactlyIfItMayHaveBeenExecuted(t *testing.T) {
 		}
 	}
 }
+
+func TestTheSessionThatWasActiveLongestAgoIsEvicted(t *testing.T) {
+	m := newTally(nil)
+	for i := range uint64(maxSessions) {
+		m.touchSession(strconv.FormatUint(i, 10), i+1)
+	}
+	m.touchSession("0", maxSessions+1)
+	assert.Equal(t, "sessions at the limit", len(m.Sessions), maxSessions)
+	assert.Equal(t, "the watermark of a further session", m.touchSession("new", maxSessions+2).EvictionWatermark, 2)
+	assert.Equal(t, "sessions afterward", len(m.Sessions), maxSessions)
+	assert.Equal(t, "the idle one is evicted", m.Sessions["1"] == nil, true)
+	assert.Equal(t, "the watermark of an earlier session", m.touchSession("0", maxSessions+3).EvictionWatermark, 0)
+}
+
+func TestCachedResponsesKeepTheirNumbersAcrossGapsAndAcknowledgments(t *testing.T) {
+	var cache responseCache
+	for _, seq := range []uint64{5, 6, 7, 1, 2, 9} {
+		cache.runFor(seq, 2).add(Response{Result: []byte(strconv.FormatUint(seq, 10))})
+	}
+	for _, c := range []struct {
+		below uint64
+		want  string
+	}{{0, "-12--567-9-"}, {2, "--2--567-9-"}, {6, "------67-9-"}, {8, "---------9-"}} {
+		cache.dropBelow(c.below)
+		got := []byte("-----------")
+		for seq := range got {
+			if r := cache.find(uint64(seq)); r != nil {
+				got[seq] = r.result[0]
+			}
+		}
+		assert.Equal(t, "responses", string(got), c.want)
+	}
+}

@@ -123,3 +123,16 @@ func TestAPanicInATimersCommandPointsToTheStateBeforeIt(t *testing.T) {
 	m.explainPanic(7, &dueTimer{name: "t"})
 	assert.Contains(t, log.String(), "timer=t", "state -data-dir DIR -before 7")
 }
+
+func TestTimersAreRoundedUpAndOrderedByTimeAndName(t *testing.T) {
+	var timers Timers[int]
+	SetTimer(&timers, "a", time.UnixMilli(1).Add(time.Nanosecond), 1)
+	for _, name := range []string{"c", "b", "d"} {
+		SetTimer(&timers, name, time.UnixMilli(1), 1)
+	}
+	var got []dueTimer
+	for due, ok := timers.earliest(); ok && timers.remove(due.name); due, ok = timers.earliest() {
+		got = append(got, due)
+	}
+	assert.Elements(t, "timers", got, []dueTimer{{1, "b"}, {1, "c"}, {1, "d"}, {2, "a"}})
+}
