@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestHealthExitCodeFollowsTheFrameworkState(t *testing.T) {
@@ -130,5 +133,16 @@ func TestHealthWarnsOfExpiringTokensAndStillSucceeds(t *testing.T) {
 		if code != cli.ExitOK || !strings.Contains(out, want) {
 			t.Errorf("got exit code %d and %q, want 0 and %q", code, out, want)
 		}
+	}
+}
+
+func TestHealthIgnoresWhatANodeCannotKnow(t *testing.T) {
+	expired := []api.Certificate{{Node: "n2", Expires: time.Unix(1, 0), Warning: "it has expired"}}
+	for name, cluster := range map[string]*api.Cluster{
+		"the framework without a leader": {},
+		"a node that is cut off":         {Leader: "n1", Problem: "it is cut off", Certificates: expired},
+	} {
+		problems, _ := healthFindings(cluster, nodeadmin.Health{})
+		assert.Equal(t, name, strings.Join(problems, "; "), "")
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -153,4 +155,27 @@ func TestReviveLetsAReplacedNodeStart(t *testing.T) {
 		t.Errorf("exit code %d and %q", code, out)
 	}
 	old.Start()
+}
+
+func TestOnlyARecoveryForADrillRetiresTheCopy(t *testing.T) {
+	dirs := map[bool]string{true: t.TempDir(), false: t.TempDir()} // by the value of --drill
+	synctest.Test(t, func(t *testing.T) {
+		c := storetest.New(t, func() replica.Machine { return replica.Machine{State: fsm.New()} },
+			storetest.Options{Nodes: 1, Loopback: simnet.Loopback(t)})
+		n := c.Leader()
+		n.Stop()
+		for _, dir := range dirs {
+			assert.NoError(t, os.CopyFS(dir, os.DirFS(n.Dir)))
+		}
+	})
+	for drill, dir := range dirs {
+		code, out := command(t, "cluster", "recover", "--offline", dir, "--peers", "n1=h:1", "--yes", fmt.Sprint("--drill=", drill))
+		assert.Equal(t, "the exit code after\n"+out, code, cli.ExitOK)
+		assert.Equal(t, "a warning about the other nodes", strings.Contains(out, "no other node may start"), !drill)
+		m := node.EmptyMachine()
+		assert.NoError(t, raftstore.ExportSnapshot(dir, "", "", m, io.Discard)) // which replays the data into m
+		assert.Equal(t, "retired", m.State.View().Framework().Retired, drill)
+		_, members := command(t, "cluster", "members", "--offline", dir)
+		assert.Contains(t, members, "h:1")
+	}
 }

@@ -137,11 +137,12 @@ func TestADrillRetiresASpareAndRefusesAnyOtherCluster(t *testing.T) {
 	t.Chdir(t.TempDir())
 	emptyBackup(t, "b")
 	for cluster, want := range map[string]string{
-		`"leader":"n1","framework":{"refusesDrivers":true}`:                   "[retire restore]",
-		`"leader":"n1","framework":{"refusesDrivers":true,"master":"m:5050"}`: "[]",
-		`"leader":"n1","framework":{}`:                                        "[]", // it has imported drivers
-		`"leader":"n1","framework":{"refusesDrivers":true},"nodes":[{},{}]`:   "[]",
-		`"framework":{"refusesDrivers":true}`:                                 "[]",
+		`"leader":"n1","framework":{"refusesDrivers":true}`:                     "[retire restore]",
+		`"leader":"n1","framework":{"refusesDrivers":true,"master":"m:5050"}`:   "[]",
+		`"leader":"n1","framework":{}`:                                          "[]", // it has imported drivers
+		`"leader":"n1","framework":{"refusesDrivers":true},"nodes":[{},{}]`:     "[]",
+		`"framework":{"refusesDrivers":true}`:                                   "[]",
+		`"leader":"n1","framework":{"refusesDrivers":true},"problem":"removed"`: "[]",
 	} {
 		var changes []string
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -2,12 +2,16 @@ package cli
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // Whoever has not started anything is told so at once.
@@ -19,4 +23,17 @@ func TestWithoutAServerTheErrorSaysHowToStartOne(t *testing.T) {
 	if _, err := f.Client(); !strings.Contains(fmt.Sprint(err), want) {
 		t.Errorf("got %v, want advice on how to start or name a server", err)
 	}
+}
+
+func TestAClientCertificateNeedsNoCAFile(t *testing.T) {
+	pair := assert.Must(certs.NewAuthority(time.Now().Add(time.Hour)))
+	t.Chdir(t.TempDir())
+	assert.NoError(t, os.WriteFile("c.pem", pair.Certificate, 0o600))
+	assert.NoError(t, os.WriteFile("c.key", pair.Key, 0o600))
+	_, conf, err := (&Credentials{CertFile: "c.pem", KeyFile: "c.key"}).Load()
+	assert.NoError(t, err)
+	assert.Equal(t, "certificates", len(conf.Certificates), 1)
+	assert.Equal(t, "CAs in place of the system's", conf.RootCAs, nil)
+	_, _, err = (&Credentials{CAFile: "c.key"}).Load()
+	assert.ErrorContains(t, err, "contains no certificate")
 }

@@ -114,3 +114,11 @@ func TestACauseCanBeCopiedFromTheGroupedList(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAbbreviationNeedsPartOfTheTimeOrTheNameOfTheSchedule(t *testing.T) {
+	plain, run := api.Summary{ID: "driver-20261217093000-0042"}, api.Summary{ID: "etl-20261217T093000Z-1", Schedule: "etl"}
+	assert.Equal(t, "driver- is too short", isTooShort("driver-", plain), true)
+	assert.Equal(t, "driver-2 is too short", isTooShort("driver-2", plain), false)
+	assert.Equal(t, "et is too short", isTooShort("et", run), true)
+	assert.Equal(t, "etl is too short", isTooShort("etl", run), false)
+}

@@ -171,3 +171,9 @@ func TestADryRunSaysWhatAReplacementWouldStop(t *testing.T) {
 		s.Close()
 	}
 }
+
+func TestSuperviseIsSentAndConfOverridesTheCommand(t *testing.T) {
+	p := submitted(t, "--supervise", "--command", "date", "--conf", "spark.mesos.dispatcher.command=true").SparkProperties
+	assert.Equal(t, "supervise", p["spark.driver.supervise"], "true")
+	assert.Equal(t, "the command", p["spark.mesos.dispatcher.command"], "true")
+}

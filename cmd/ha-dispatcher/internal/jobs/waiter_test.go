@@ -2,8 +2,10 @@ package jobs
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -128,4 +130,57 @@ func TestAQueuedDriverIsWatched(t *testing.T) {
 	}
 	stop()
 	<-stopped
+}
+
+func TestAWrongAddressOrCAEndsAWaitOnlyBeforeTheFirstContact(t *testing.T) {
+	for cause, retries := range map[error]bool{
+		&net.DNSError{IsNotFound: true}:                false,
+		&net.DNSError{IsTimeout: true}:                 true,
+		&tls.CertificateVerificationError{Err: io.EOF}: false,
+		http.ErrSchemeMismatch:                         false,
+	} {
+		err := fmt.Errorf("%w: %w", client.ErrUnavailable, cause)
+		w := &waiter{retryForever: true, silent: true, awaitingFirstContact: true}
+		assert.Equal(t, fmt.Sprintf("retries %#v at first", cause), w.observeResult(err), retries)
+		w.observeResult(nil)
+		assert.Equal(t, fmt.Sprintf("retries %#v later", cause), w.observeResult(err), true)
+	}
+}
+
+// clientInMemory returns a client of a server that works in virtual time.
+func clientInMemory(t *testing.T, handle http.HandlerFunc) *client.Client {
+	network := make(pipes, 10)
+	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: handle}
+	go func() { _ = server.Serve(network) }() // until Close
+	t.Cleanup(func() { assert.NoError(t, server.Close()) })
+	c := assert.Must(client.New(client.Config{Servers: []string{"node"}, Dialer: network}))
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+func TestAWaitGivesTheLeaderAMomentToFindTheCauseOfAFailure(t *testing.T) {
+	for delay, want := range map[time.Duration]string{time.Second: "out of memory", time.Minute: "exit 1"} {
+		synctest.Test(t, func(t *testing.T) {
+			found := time.Now().Add(delay)
+			c := clientInMemory(t, func(w http.ResponseWriter, _ *http.Request) {
+				fields := `"reason":"out of memory","attempts":[{"failure":{}}]`
+				if time.Now().Before(found) {
+					fields = `"reason":"exit 1","attempts":[{"failure":{}},{}]`
+				}
+				fmt.Fprintf(w, `{"state":"FAILED","finishedAt":"2000-01-01T00:00:00Z",%s}`, fields)
+			})
+			d, err := (&waiter{client: c}).awaitFinalReason(t.Context(), "d")
+			assert.NoError(t, err)
+			assert.Equal(t, "the reason", d.Reason, want)
+		})
+	}
+}
+
+func TestAKillAfterASignalSucceedsOnlyIfTheDriverIsGone(t *testing.T) {
+	for driver, want := range map[string]string{`"state":"RUNNING"`: "may still be running", `"finishedAt":"2000-01-01T00:00:00Z"`: "<nil>"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := clientInMemory(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"success":false,%s}`, driver) })
+			assert.Contains(t, fmt.Sprint((&waiter{client: c}).kill(t.Context(), "d")), want)
+		})
+	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestRunAndBackfillSendTheirFlagsAndReportTheResult(t *testing.T) {
@@ -122,4 +123,10 @@ func TestCancelSaysWhatItDid(t *testing.T) {
 			t.Errorf("got %q, want it to say %q", got, says)
 		}
 	}
+}
+
+func TestATimeWithoutAnOffsetIsLocal(t *testing.T) {
+	end, err := parseDateOrTime("--from", "2025-01-02 03:04")
+	assert.NoError(t, err)
+	assert.Equal(t, "the time", end.Time, time.Date(2025, 1, 2, 3, 4, 0, 0, time.Local))
 }

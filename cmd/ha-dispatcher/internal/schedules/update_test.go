@@ -9,8 +9,13 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestUpdateSendsOnlyWhatItIsGiven(t *testing.T) {
@@ -24,6 +29,9 @@ func TestUpdateSendsOnlyWhatItIsGiven(t *testing.T) {
 	t.Setenv("HA_DISPATCHER_SERVERS", s.URL)
 	for line, want := range map[string]string{
 		"update n --jitter 0 --no-args":              `{"jitterMs":0,"appArgs":[]}`,
+		"update n --unset-env A --supervise=false":   `{"sparkProperties":{"spark.driver.supervise":"false","spark.mesos.driverEnv.A":null}}`,
+		"update n --command= --resource=":            `{"appResource":"","sparkProperties":{"spark.mesos.dispatcher.command":null}}`,
+		"update n --catch-up 1s --overlap queue":     `{"overlap":"queue","catchUpMs":1000}`,
 		"update n --unset a --conf b=":               `{"sparkProperties":{"a":null,"b":""}}`,
 		"update n --keep 2 -- --memory 2g /a.jar -v": `{"keep":2,"appResource":"/a.jar","appArgs":["-v"],"sparkProperties":{"spark.driver.memory":"2g"}}`,
 	} {
@@ -34,16 +42,19 @@ func TestUpdateSendsOnlyWhatItIsGiven(t *testing.T) {
 		}
 	}
 	for line, says := range map[string]string{
-		"update n":                      "specify what to change",
-		"update n m --keep 2":           "name one schedule",
-		"update n --conf a=b --unset a": "both set and removed",
-		"update n --unset a=b":          "without a value",
-		"update n --arg a --no-args":    "only once",
-		"update n -- --nope":            "unknown flag",
-		"give n":                        "USER is missing",
-		"apply":                         "FILE is missing",
-		"apply no-such-file":            "no such file",
-		"export --nope":                 "Unrecognized option",
+		"update n":                             "specify what to change",
+		"update n m --keep 2":                  "name one schedule",
+		"update n --conf a=b --unset a":        "both set and removed",
+		"update n --unset a=b":                 "without a value",
+		"update n --arg a --no-args":           "only once",
+		"update n --arg a -- /a.jar b":         "only once",
+		"update n --no-args -- /a.jar b":       "only once",
+		"update n --resource /b.jar -- /a.jar": "only once",
+		"update n -- --nope":                   "unknown flag",
+		"give n":                               "USER is missing",
+		"apply":                                "FILE is missing",
+		"apply no-such-file":                   "no such file",
+		"export --nope":                        "Unrecognized option",
 	} {
 		if code, out := command(t, strings.Fields("schedule "+line)...); code != cli.ExitUsage || !strings.Contains(out, says) {
 			t.Errorf("%s: exit code %d, want it to say %q:\n%s", line, code, says, out)
@@ -96,5 +107,38 @@ func TestUpdateWarnsIfItCannotCheckTheEarlierUploads(t *testing.T) {
 		if code != cli.ExitOK || !strings.Contains(out, c.want) || strings.Count(out, "\n") != 2 {
 			t.Errorf("%s: got exit code %d, want 0, the confirmation and %q:\n%s", name, code, c.want, out)
 		}
+	}
+}
+
+func TestUpdateNamesTheUploadsThatItKeepsUnaskedOrRemoves(t *testing.T) {
+	const pyFiles = "spark.submit.pyFiles"
+	uploaded := func(name, digit, key string) []scheduleUpload {
+		return []scheduleUpload{{uploadref.Ref{SHA256: strings.Repeat(digit, 64), Name: name}, key}}
+	}
+	app, library := uploaded("a.py", "1", ""), uploaded("lib.zip", "2", pyFiles)
+	directory := uploaded("conf", "3", "spark.archives")
+	sets := func(key, value string) api.ScheduleUpdate {
+		return api.ScheduleUpdate{SparkProperties: map[string]*string{key: &value}}
+	}
+	for name, c := range map[string]struct {
+		before, after []scheduleUpload
+		update        api.ScheduleUpdate
+		want          string // the first sentence
+	}{
+		"the application is kept":    {app, app, sets(pyFiles, "x"), "kept from earlier uploads: a.py"},
+		"it is named again":          {app, app, api.ScheduleUpdate{AppResource: new("a.py")}, ""},
+		"a library is kept":          {library, library, api.ScheduleUpdate{AppResource: new("a.py")}, "kept from earlier uploads: lib.zip"},
+		"its property is set again":  {library, library, sets(pyFiles, "lib"), ""},
+		"it has a new version":       {library, uploaded("lib.zip", "4", pyFiles), api.ScheduleUpdate{}, ""},
+		"it is removed":              {library, app, sets(pyFiles, ""), "removed from the schedule: lib.zip\n"},
+		"a directory is named again": {directory, directory, sets("spark.files", "x,etc/conf"), ""},
+		"it is named by its alias":   {directory, directory, sets("spark.files", "etc#conf"), ""},
+	} {
+		var out strings.Builder
+		command := new(cobra.Command)
+		command.SetErr(&out)
+		printEarlierUploads(command, c.before, c.after, c.update)
+		got, _, _ := strings.Cut(out.String(), ". ")
+		assert.Equal(t, name, got, c.want)
 	}
 }

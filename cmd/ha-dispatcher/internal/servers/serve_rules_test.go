@@ -2,6 +2,7 @@ package servers
 
 import (
 	"bytes"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -269,4 +270,23 @@ func TestOnlyAGivenSnapshotThresholdIsFixed(t *testing.T) {
 			t.Errorf("%q: the threshold is %d, want %d", args, cfg.SnapshotEntries, want)
 		}
 	}
+}
+
+func TestServeChecksTheValuesOfItsFlags(t *testing.T) {
+	cleanEnv(t)
+	for flags, want := range map[string]string{
+		"--log-format json --log-store bolt":                          "<nil>",
+		"--auth-reads --rest-client-ca ca --rest-cert c --rest-key k": "<nil>",
+		"--port 7000 --spark-port 7000 --trust-from 127.0.0.1/32":     "must differ",
+		"--node-id n1 --peers n1=localhost:1=localhost:2=localhost:3": "must be id=host:port",
+		"--node-id n1 --peers n1=localhost:1,=localhost:2":            "must be id=host:port",
+		"--host [127.0.0.1]": "must be a host",
+	} {
+		_, _, err := serveConfig(t, strings.Fields("--master mesos://m:5050 "+flags)...)
+		assert.Contains(t, fmt.Sprint(flags, ": ", err), want)
+	}
+	cfg, _ := mustServe(t, "--node-id", "n1", "--peers", "n1=localhost:1=localhost:2")
+	assert.Elements(t, "the peers", cfg.Peers, []node.Peer{{ID: "n1", Raft: "localhost:1", REST: "localhost:2"}})
+	cfg, _ = mustServe(t, "--host", "localhost", "--port", "0")
+	assert.Equal(t, "the Raft address with --port 0", cfg.RaftAddr, "localhost:0")
 }

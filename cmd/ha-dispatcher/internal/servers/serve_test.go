@@ -1,8 +1,12 @@
 package servers
 
 import (
+	"io"
 	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 func TestTheBooleanFormOfPprofStillWorks(t *testing.T) {
@@ -20,4 +24,11 @@ func TestTheBooleanFormOfPprofStillWorks(t *testing.T) {
 	if cfg, _ := mustServe(t, "--pprof=true"); !cfg.Profiling || cfg.PprofAddr != "" {
 		t.Errorf("got Profiling %t and PprofAddr %q, want true and no address", cfg.Profiling, cfg.PprofAddr)
 	}
+}
+
+func TestAFailedStartNamesTheCommandThatHelps(t *testing.T) {
+	f := &serveFlags{dataDir: "data", nodeID: "n2"}
+	assert.ErrorContains(t, f.withAdvice(raftstore.ErrReplaced), "cluster revive --offline data --yes")
+	assert.ErrorContains(t, f.withAdvice(&raftstore.DamagedError{Err: io.EOF}), "cluster repair --offline data --node-id n2")
+	assert.NoError(t, f.withAdvice(nil))
 }

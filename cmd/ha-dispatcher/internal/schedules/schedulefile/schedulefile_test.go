@@ -46,6 +46,9 @@ func TestMistakesInAScheduleFileHaveAPosition(t *testing.T) {
 		file(`{"appArgs": [hunter2]}`):           "f:2:14: this is not valid JSON",
 		file(`{"sparkProperties": {"a": null}}`): `the value of "a" must be a string`,
 		file(`{"sparkProperties": {"a": "1", "a": "2"}}`):      `duplicate key "a"`,
+		file(`{"name": "a"}`):                                  `needs "name" and "cron"`,
+		file(`{"name": "..", "cron": "@daily"}`):               "begins with a letter",
+		file(`{"name": "a", "cron": "@daily", "keep": 0}`):     "at least 1",
 		file(`{"name": "a", "cron": "@daily", "jitter": "5"}`): "must be durations",
 	} {
 		if _, err := Parse("f", []byte(text)); err == nil || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "hunter2") {
