@@ -45,3 +45,23 @@ func TestAContextSelectsTheCluster(t *testing.T) {
 	say(cli.ExitOK, "", "context", "remove", "prod")
 	say(cli.ExitOK, "   test  "+test, "context") // and none is in use
 }
+
+func TestTheDefaultContextYieldsToTheEnvironmentAndToFlags(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Setenv("HA_DISPATCHER_SERVERS", "")
+	prod := clitest.StartFakeNode(t, api.Summary{ID: "driver-prod"})
+	say := func(want string, args ...string) {
+		t.Helper()
+		_, out := command(t, args...)
+		assert.Contains(t, out, want)
+	}
+	say("", "context", "add", "prod", "--server", prod)
+	say("", "context", "add", "other", "--server", prod)
+	say("", "context", "use", "prod")
+	say("", "context", "remove", "other")
+	say("*  prod", "context")
+	say("is not a valid context name", "context", "add", ".hidden", "--server", prod)
+	say("my-token: no such file", "list", "--token-file", "my-token")
+	t.Setenv("HA_DISPATCHER_SERVERS", clitest.StartFakeNode(t, api.Summary{ID: "driver-test"}))
+	say("driver-test", "list")
+}

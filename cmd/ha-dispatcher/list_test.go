@@ -1,0 +1,40 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+)
+
+func TestListAsksForWhatItsFlagsSelect(t *testing.T) {
+	node := replies{"GET /v1/drivers": `{"drivers":[{"id":"a","cause":"oom"}],"nextCursor":"c"}` + then +
+		`{"drivers":[{"id":"b","cause":"oom"}]}`}
+	checkExchanges(t, exchanges{
+		"JSON": {
+			Line: "list --json", Replies: node, Reads: texts{"why=true", "cursor=c"}, Says: texts{`"id": "a"`, `"id": "b"`},
+		},
+		"a limit":         {Line: "list -q --limit 1", Replies: node, Says: texts{"a\n"}, Omits: texts{"b\n"}},
+		"an empty filter": {Line: "list --user ''", Replies: node, Says: texts{"--user is empty"}},
+		"failed, or running": {
+			Line: "list --failed --state RUNNING", Replies: node, Reads: texts{"state=RUNNING&state=FAILED&state=LOST&state=ERROR"},
+		},
+		"failed, and lost":      {Line: "list --failed --state lost", Replies: node, Reads: texts{"state=lost\n"}},
+		"groups":                {Line: "list --group", Replies: node, Reads: texts{"state=RETRYING&state=FAILED"}, Says: texts{"\n2 a"}},
+		"groups of a state":     {Line: "list --group --state KILLED", Replies: node, Reads: texts{"state=KILLED"}},
+		"groups of failures":    {Line: "list --group --failed", Replies: node, Reads: texts{"?state=FAILED"}},
+		"groups within a limit": {Line: "list --group --limit 1", Replies: node, Says: texts{"\n1 a"}},
+		"groups as JSON":        {Line: "list --group --json", Replies: node, Says: texts{`"cause": "oom"`}},
+		"wide groups":           {Line: "list --group -o wide", Code: cli.ExitUsage},
+		"--stuck on an older node": {
+			Line: "list --stuck", Replies: replies{"GET /v1/drivers": `400 {"message":"unknown parameter"}`},
+			Code: cli.ExitFailed, Says: texts{"earlier release"},
+		},
+		"a driver is deleted while an older node lists it": {
+			Line: "list -q --label team:etl", Says: texts{"b\n"}, Omits: texts{"a\n"}, Replies: replies{
+				"GET /v1/drivers":   `400 {"message":"unknown parameter"}` + then + `{"drivers":[{"id":"a"},{"id":"b"}]}`,
+				"GET /v1/drivers/b": `{"id":"b","properties":{"` + query.LabelsKey + `":"team:etl"}}`,
+			},
+		},
+	})
+}
