@@ -9,8 +9,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/metrics"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -43,4 +45,14 @@ func TestOnlyANodeWithALeaderExportsTheHealthOfOthers(t *testing.T) {
 			t.Errorf("got %q, error %v, want %q", got, err, want)
 		}
 	}
+}
+
+func TestCertificatesAreExportedInSeconds(t *testing.T) {
+	reg := prometheus.NewPedanticRegistry()
+	reg.MustRegister(metrics.Certificates(func() []*fsm.Certificate {
+		return []*fsm.Certificate{{File: "node.pem", ExpiresMs: 9000, RenewMs: 7000}}
+	}))
+	families := assert.Must(reg.Gather()) // sorted by name
+	assert.Equal(t, "the expiration", families[0].Metric[0].GetGauge().GetValue(), 9)
+	assert.Equal(t, "the renewal", families[1].Metric[0].GetGauge().GetValue(), 7)
 }

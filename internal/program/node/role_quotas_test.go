@@ -5,6 +5,9 @@ import (
 	"io"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
@@ -25,5 +28,30 @@ func TestRealMesosReservationsExplainAQuotaUnlessTheRoleCanUseThem(t *testing.T)
 				t.Errorf("the reason is %q, want %q", got, want)
 			}
 		})
+	}
+}
+
+func TestAQuotaExplainsAWaitOnlyIfItHasNoRoomForAnExecutor(t *testing.T) {
+	type amounts = map[string]float64
+	master := &planner.MasterResponse{
+		Roles: []operator.Role{
+			{Name: "web", Limit: amounts{"cpus": 0}},
+			{Name: "eng", Limit: amounts{"cpus": 4, "gpus": 0, "mem": 1024}, Allocated: amounts{"cpus": 1, "gpus": 1, "mem": 512}},
+		},
+		Agents: []operator.Agent{{State: operator.Active, Resources: []operator.Resource{{Name: "cpus", Role: "eng/a", Total: 2}}}},
+	}
+	for size, want := range map[room.Size]string{
+		room.Of(1, 512, 0): "",
+		room.Of(2, 512, 0): "Mesos role 'eng' uses 3 of its quota of 4 cpus, " +
+			"including 2 in reservations that it cannot use, and an executor needs 2",
+		room.Of(1, 513, 0): "Mesos role 'eng' uses 512 of its quota of 1024 mem, and an executor needs 513",
+		room.Of(1, 512, 1): "Mesos role 'eng' uses 1 of its quota of 0 gpus, and an executor needs 1",
+	} {
+		assert.Equal(t, "the reason", quotaReason(master, "eng", resourcesByName(size)), want)
+	}
+	for consumed, want := range map[float64]bool{1: false, 3: true} {
+		role := master.Roles[1]
+		role.Consumed = amounts{"cpus": consumed}
+		assert.Equal(t, "the agents are needed", isChargedForUnusedRoom(role), want)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestATaskUserThatWouldNotProtectTheNodeIsRefused(t *testing.T) {
@@ -30,4 +31,11 @@ func TestFairSharesAreRefusedUnderAHold(t *testing.T) {
 			t.Errorf("with the hold %s: got %v, want %q", hold, err, want)
 		}
 	}
+}
+
+func TestClientCertificatesAreEnoughAuthenticationForAQueuesUser(t *testing.T) {
+	c := Config{User: "service", Spark: sparkconf.New(map[string]string{sparkconf.TaskUser.Name: "jobs"})}
+	assert.ErrorContains(t, c.checkQueueUser("finance"), "without authentication")
+	c.REST.TLS.ClientCAFile = "ca.pem"
+	assert.NoError(t, c.checkQueueUser("finance"))
 }

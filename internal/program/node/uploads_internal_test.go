@@ -24,6 +24,9 @@ func TestExecutorsGoWithoutFilesOnlyWhereFetchesKeepFailing(t *testing.T) {
 		"long ago":              {[]*fsm.Executor{failed("a", 1), failed("a", 31)}, 1000, false},
 		"a start without files": {[]*fsm.Executor{failed("a", 1), failed("a", 31), started(false)}, 100, true},
 		"a start with files":    {[]*fsm.Executor{failed("a", 1), failed("a", 31), started(true)}, 100, false},
+		"a start elsewhere":     {[]*fsm.Executor{failed("a", 1), failed("a", 31), {AgentID: "b", Uploads: true, StartedMs: 1}}, 100, true},
+		"one was killed":        {[]*fsm.Executor{failed("a", 1), {AgentID: "a", Uploads: true, EndedMs: 31_000}}, 100, false},
+		"a start among many":    {append(slices.Repeat([]*fsm.Executor{failed("b", 1)}, maxFailedFetches), started(true)), 2, false},
 		"everywhere":            {slices.Repeat([]*fsm.Executor{failed("b", 1)}, maxFailedFetches), 2, true},
 	} {
 		if got := cannotFetch(slices.Values(c.executors), "a", time.Unix(c.now, 0)); got != c.want {

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fill"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
@@ -114,4 +115,51 @@ func TestEveryFieldOfAnExclusionIsShown(t *testing.T) {
 	fill.Reads(t, fill.New[api.AppExclusion], show, "Host ByDriver") // the agent's ID takes precedence over the host
 	x := fill.New[api.AppExclusion]()
 	fill.Written(t, new(show(x)[x.AgentID]), "")
+}
+
+func TestOnlyTheRefinedPartOfAResourceIsWithheld(t *testing.T) {
+	l := listOf(t, &master{})
+	l.cfg.Role = "eng/a"
+	shown := l.convert([]operator.Agent{{
+		State: operator.Active,
+		Resources: []operator.Resource{
+			{Name: "cpus", Role: "*", Total: 4}, {Name: "cpus", Role: "eng/a", Total: 3}, {Name: "licenses", Role: "eng/a", Total: 9},
+		},
+		Refined: []operator.Resource{{Name: "cpus", Role: "eng/a", Total: 3}},
+	}})
+	assert.Elements(t, "the resources", shown[0].Resources,
+		[]api.AgentResource{{Name: "cpus", Total: 7, Free: 4}, {Name: "licenses", Total: 9, Free: 9}})
+}
+
+func TestTheGPUsOfDriversCountAsOurs(t *testing.T) {
+	l := listOf(t, &master{})
+	l.cfg.View, l.cfg.GPUs = busyState(t).View, func(*fsm.Driver) float64 { return 2 }
+	shown := l.convert([]operator.Agent{{ID: "S0", Resources: []operator.Resource{{Name: "gpus", Role: "*", Total: 4, Used: 3}}}})
+	assert.Equal(t, "the GPUs", shown[0].Resources[0], api.AgentResource{Name: "gpus", Total: 4, Ours: 2, Others: 1})
+}
+
+func TestAnAgentThatWasLostLongAgoIsListedWhileItHasOurWork(t *testing.T) {
+	l := listOf(t, &master{})
+	l.cfg.View = busyState(t).View
+	long := time.Unix(1, 0)
+	shown := l.convert([]operator.Agent{
+		{ID: "S0", State: operator.Unreachable, Since: long}, {ID: "S1", State: operator.Unreachable, Since: long},
+	})
+	assert.Equal(t, "listed agents", len(shown), 1)
+}
+
+func TestAMaintenanceThatIsOverIsShownOnlyWhileTheAgentIsDown(t *testing.T) {
+	for state, want := range map[string]bool{api.AgentDown: true, api.AgentActive: false} {
+		a := api.Agent{State: state}
+		setMaintenance(&a, operator.Window{Begin: time.Unix(1, 0), End: time.Unix(2, 0)}, time.Unix(2, 0))
+		assert.Equal(t, "shown for "+state, a.Maintenance != nil, want)
+	}
+}
+
+func TestAStoppedApplicationExcludesNoAgent(t *testing.T) {
+	l := &List{cfg: Config{Apps: func(*fsm.View) api.AppList {
+		return api.AppList{Applications: []api.AppStatus{{State: api.AppStopped, Exclusions: []api.AppExclusion{{Host: "h"}}}}}
+	}}}
+	_, byHost := l.exclusions(nil)
+	assert.Equal(t, "excluded hosts", len(byHost), 0)
 }

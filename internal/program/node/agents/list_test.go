@@ -248,3 +248,10 @@ func TestMaintenanceFollowsTheRuleOfPlacement(t *testing.T) {
 		}
 	}
 }
+
+func TestAPageHasAtMostAThousandAgents(t *testing.T) {
+	l := listOf(t, newMaster(3))
+	l.must(t, "limit=1000")
+	_, err := l.Agents(t.Context(), url.Values{"limit": {"1001"}})
+	assert.ErrorContains(t, err, "from 1 to 1000")
+}

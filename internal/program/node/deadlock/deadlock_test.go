@@ -237,6 +237,34 @@ func TestDeadlocksAreFoundAndExplained(t *testing.T) {
 			w.limit(&fsm.Quota{User: "ann", TotalMemMib: 1200})
 		}, "deadlock: x waits for an executor, but leaves no room for it under the --total-memory limit of user ann; " +
 			"raise the limit to at least 1536 MiB, or kill x and ask for less"},
+		"a driver whose executor fits no agent is in the way": {[]float64{3}, func(w *world) {
+			w.job("big", "a", 1, 8)
+			full(w)
+		}, "deadlock: x and y wait" + onAgents + "kill big first, or add agents"},
+		"it is in the way of a single driver": {[]float64{2}, func(w *world) {
+			w.job("x", "a", 1, 1)
+			w.job("big", "a", 1, 8)
+		}, "deadlock: x waits" + onAgents + "kill big first, or add agents"},
+		"two such drivers are": {[]float64{3}, func(w *world) {
+			w.job("big", "a", 1, 8)
+			w.job("huge", "a", 1, 8)
+			w.job("x", "a", 1, 2)
+		}, "deadlock: x waits" + onAgents + "kill huge first, or add agents"},
+		"an executor in client mode exceeds an unused limit": {[]float64{8}, func(w *world) {
+			w.app("shell", "own", 1, 2)
+			w.limit(&fsm.Quota{User: "ann", TotalCores: 1})
+		}, ""},
+		"applications in client mode hold each other's room": {[]float64{2}, func(w *world) {
+			for _, name := range []string{"p", "q"} {
+				w.app(name, "fw-"+name, 2, 1)
+				w.executor(name, "a")
+			}
+		}, "probable deadlock: application p and application q wait for more executors, as in a barrier stage, " +
+			"but waiting applications hold the room for them on the agents; if they make no progress, stop application q first, or add agents"},
+		"a driver is being killed": {[]float64{2}, func(w *world) {
+			full(w)
+			w.apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: w.names[0]})
+		}, ""},
 		"other work fills a limit": {[]float64{8}, func(w *world) {
 			w.job("x", "a", 1, 1)
 			w.driver("busy", "a")

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 func TestCertificatesAreRenewedEarlyEnoughForTheirLifetime(t *testing.T) {
@@ -92,4 +95,42 @@ func TestCAsOfChainsAndClientsAreWatched(t *testing.T) {
 			t.Errorf("got %v, want the end at %v", all, want.Certificate().NotAfter)
 		}
 	}
+}
+
+func TestALaterCADoesNotHideTheExpiryOfALeaf(t *testing.T) {
+	leaf, ca := authorityUntil(t, time.Now().Add(time.Hour)).Certificate(), authorityUntil(t, time.Now().Add(48*time.Hour)).Certificate()
+	chain := &tls.Certificate{Leaf: leaf, Certificate: [][]byte{leaf.Raw, ca.Raw}}
+	assert.Equal(t, "the end of the chain", nodeadmin.FirstToExpire(chain).NotAfter, leaf.NotAfter)
+}
+
+func TestAPortSharesRaftsCertificateThroughALinkOrACopy(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for name, content := range map[string]string{"raft": "a", "copy": "a", "other": "b", "empty": "", "also empty": ""} {
+		assert.NoError(t, os.WriteFile(name, []byte(content), 0o600))
+	}
+	assert.NoError(t, os.Symlink("empty", "link"))
+	for files, want := range map[[2]string]bool{
+		{"raft", "copy"}: true, {"empty", "link"}: true,
+		{"raft", "other"}: false, {"raft", ""}: false, {"raft", "missing"}: false, {"empty", "also empty"}: false,
+	} {
+		s := &Set{cfg: Config{Raft: &raftstore.TLSConfig{CertFile: files[0]}}}
+		assert.Equal(t, files[1]+" is shared", s.sharesWithRaft(rest.TLSConfig{CertFile: files[1]}), want)
+	}
+}
+
+func TestEitherVariableTurnsOffTheVerificationOfMesos(t *testing.T) {
+	load := func(name, value string) (conf *tls.Config, log string, err error) {
+		var out strings.Builder
+		env := map[string]string{envSSLEnabled: "1", name: value}
+		conf, err = ForMesos(func(key string) (string, bool) { return env[key], true }, slog.New(slog.NewTextHandler(&out, nil)))
+		return conf, out.String(), err
+	}
+	for _, name := range []string{envSSLVerify, envSSLVerifyServer} {
+		conf, log, err := load(name, "false")
+		assert.NoError(t, err)
+		assert.Equal(t, "skipped with "+name, conf.InsecureSkipVerify, true)
+		assert.Contains(t, log, "not verified")
+	}
+	_, _, err := load(envSSLKey, "a key without a certificate")
+	assert.ErrorContains(t, err, envSSLCert)
 }
