@@ -81,3 +81,19 @@ func TestAnExportWithAnotherClustersUploadsChangesNothing(t *testing.T) {
 	try := laptop(t, map[string]string{"s.json": `{"schedules":[{"name":"s","cron":"@daily","appResource":"upload://` + strings.Repeat("a", 64) + `/main.py"}]}`})
 	try("schedule apply s.json --dry-run", cli.ExitFailed, "not uploaded this version of main.py", "nothing was changed")
 }
+
+func TestFilesAreListedAndPruned(t *testing.T) {
+	node := replies{
+		"GET /v1/files":        `{"files":[{"sha256":"aa","size":2048,"references":3,"lost":true,"name":"main.py"},{"sha256":"bb"}]}`,
+		"POST /v1/files/prune": `{"deleted":[{"size":1024},{"size":2048}]}`,
+	}
+	refusing, pruned := replies{"GET /v1/files": refusal, "POST /v1/files/prune": refusal}, texts{"POST /v1/files/prune"}
+	checkExchanges(t, exchanges{
+		"a list":          {Line: "files list", Replies: node, Says: texts{"LOST\naa 2", " 3 true\nbb 0", " 0 false\n"}, Omits: texts{"main.py"}},
+		"with names":      {Line: "files list --names", Replies: node, Says: texts{"LOST NAME\n", "true main.py\n"}},
+		"as JSON":         {Line: "files list --json", Replies: node, Says: texts{`"references": 3`}, Omits: texts{`"files"`}},
+		"a refused list":  {Line: "files list", Replies: refusing, Code: cli.ExitFailed},
+		"pruned":          {Line: "files prune", Replies: node, Changes: pruned, Says: texts{"deleted 2 files (3"}, Omits: texts{"warning"}},
+		"a refused prune": {Line: "files prune", Replies: refusing, Changes: pruned, Code: cli.ExitFailed, Omits: texts{"deleted"}},
+	})
+}

@@ -13,12 +13,17 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
@@ -157,4 +162,64 @@ func TestADrillRetiresASpareAndRefusesAnyOtherCluster(t *testing.T) {
 			t.Errorf("%s: got the changes %v, want %s; exit code %d:\n%s", cluster, changes, want, code, out)
 		}
 	}
+}
+
+func TestInspectChecksABackupAndDescribesIt(t *testing.T) {
+	t.Chdir(t.TempDir())
+	var state, archive strings.Builder
+	meta := raftstore.ArchiveMeta{Cluster: "A", Index: 42, Version: 7, Size: assert.Must(fsm.New().View().WriteTo(&state))}
+	assert.NoError(t, raftstore.WriteArchive(&archive, meta, strings.NewReader(state.String())))
+	assert.NoError(t, os.WriteFile("intact", []byte(archive.String()), 0o600))
+	assert.NoError(t, os.WriteFile("cut", []byte(archive.String()[:archive.Len()-1]), 0o600))
+	for args, want := range map[string]struct {
+		code  int
+		texts []string
+	}{
+		"intact":        {cli.ExitOK, []string{"cluster       A\n", "(log entry 42)"}},
+		"intact --json": {cli.ExitOK, []string{`"cluster": "A"`, `"index": 42`, `"version": 7`}},
+		"cut --json":    {cli.ExitFailed, []string{"cut: "}},
+		"missing":       {cli.ExitFailed, []string{"missing"}},
+	} {
+		code, out := command(t, strings.Fields("cluster snapshot inspect "+args)...)
+		assert.Equal(t, "the exit code for "+args, code, want.code)
+		assert.Contains(t, out, want.texts...)
+	}
+	var text strings.Builder
+	(&backupSummary{Framework: "fw", Waiting: 1, Running: 2, Retrying: 3, Finished: 4, Applications: 5, FilesOmitted: 6}).print(&text)
+	assert.Contains(t, text.String(), "framework     fw\n", "1 waiting, 2 running, 3 between attempts, 4 finished", "applications  5",
+		"0 included, 6 not included")
+}
+
+func TestInspectCountsTheWorkInAnEncryptedBackup(t *testing.T) {
+	keys := clitest.File(t, "keys", strings.Repeat("A", 43)+"=")
+	var backup strings.Builder
+	synctest.Test(t, func(t *testing.T) {
+		c := storetest.New(t, func() replica.Machine { return replica.Machine{State: fsm.New()} }, storetest.Options{
+			Nodes: 1, Loopback: simnet.Loopback(t), Tune: func(cfg *raftstore.Config) { cfg.EncryptionKeyFile = keys },
+		})
+		commit := func(number fsm.Number, body proto.Message) {
+			r := assert.Must(propose.WithRetry(c.Ctx(), c.Leader().Store(), number, propose.Stamp(time.Now(), "", ""), body))
+			assert.NoError(t, fsm.ResultError(r))
+		}
+		commit(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw", Master: "m"})
+		for range 6 {
+			commit(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{})
+		}
+		var ids []string
+		for d := range c.Leader().Inside().State.View().Waiting {
+			ids = append(ids, d.ID)
+		}
+		commit(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: ids[0]})
+		for _, id := range ids[1:3] {
+			commit(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id}}})
+		}
+		commit(fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "a"})
+		assert.NoError(t, c.Leader().Store().SaveSnapshot(c.Ctx(), &backup))
+	})
+	path := clitest.File(t, "backup", backup.String())
+	_, out := command(t, "cluster", "snapshot", "inspect", "--"+keyFileFlag, keys, path)
+	assert.Contains(t, out, "framework     fw\n", "3 waiting, 2 running, 0 between attempts, 1 finished", "applications  1")
+	code, out := command(t, "cluster", "snapshot", "inspect", path)
+	assert.Equal(t, "it succeeds without the key", code == cli.ExitOK, false)
+	assert.Contains(t, out, keyFileFlag)
 }

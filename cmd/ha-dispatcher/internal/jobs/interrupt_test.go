@@ -3,15 +3,21 @@ package jobs
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 )
 
 func TestAnInterruptedCommandSaysWhatKeepsRunning(t *testing.T) {
@@ -102,4 +108,72 @@ func TestAConfirmationPromptCanBeInterrupted(t *testing.T) {
 	if confirm(ctx, "Kill?") {
 		t.Error("an interrupt is a yes")
 	}
+}
+
+func TestASignalDuringASubmissionStillKillsItsDriver(t *testing.T) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	keys, killed := make(chan string, 10), make(chan struct{})
+	markKilled := sync.OnceFunc(func() { close(killed) })
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		switch path := r.URL.Path; {
+		case strings.HasSuffix(path, "/create"):
+			keys <- r.Header.Get("Idempotency-Key")
+			if ctx.Err() == nil {
+				interrupt()
+				<-r.Context().Done()
+				return
+			}
+			fmt.Fprint(w, `{"success": true, "submissionId": "d-1"}`)
+		case strings.HasSuffix(path, "/kill/d-1"):
+			markKilled()
+			fmt.Fprint(w, `{"success": true, "submissionId": "d-1"}`)
+		default:
+			select {
+			case <-killed:
+				fmt.Fprint(w, `{"id": "d-1", "state": "KILLED", "finishedAt": "2026-01-01T00:00:00Z"}`)
+			case <-r.Context().Done():
+			}
+		}
+	}))
+	defer server.Close()
+	var stderr strings.Builder
+	code := cli.Run(ctx, newRoot, strings.Fields("submit --wait --kill-on-signal --command true --server "+server.URL), &stderr)
+	if len(keys) != 2 {
+		t.Fatalf("got %d submissions, want 2: %s", len(keys), &stderr)
+	}
+	assert.Equal(t, "the key of the retry", <-keys, <-keys)
+	assert.Equal(t, "the exit code after "+stderr.String(), code, cli.ExitFailed)
+}
+
+func TestAWatchGoesOnUntilTheDriverHasEndedWithAReason(t *testing.T) {
+	const failed = `"state":"FAILED","finishedAt":"2026-01-01T00:00:00Z","attempts":`
+	synctest.Test(t, func(t *testing.T) {
+		versions := []string{
+			`"state":"QUEUED"`, `"state":"QUEUED"`, `"state":"RUNNING"`, `"state":"RUNNING","cost":{}`,
+			failed + `[{}]`, failed + `[{"failure":{}}]`,
+		}
+		network := simnet.Loopback(t)
+		listener := assert.Must(network.Listen("127.0.0.1:0"))
+		server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if len(versions) == 0 {
+				w.WriteHeader(http.StatusForbidden)
+				return
+			}
+			fmt.Fprintf(w, `{"id":"a",%s}`, versions[0])
+			versions = versions[1:]
+		})}
+		go func() { _ = server.Serve(listener) }()
+		defer server.Close()
+		cl := assert.Must(client.New(client.Config{Servers: []string{listener.Addr().String()}, Dialer: network}))
+		defer cl.Close()
+		defer func(old *os.File) { os.Stdout = old }(os.Stdout)
+		os.Stdout = assert.Must(os.Create(clitest.File(t, "stdout", "")))
+		defer os.Stdout.Close()
+		began := time.Now()
+		assert.NoError(t, showStatus(t.Context(), cl, "a", statusOptions{watch: true, asJSON: true}))
+		assert.Equal(t, "seconds of polling", time.Since(began).Round(time.Second), 5*time.Second)
+		assert.Equal(t, "changes shown", strings.Count(string(assert.Must(os.ReadFile(os.Stdout.Name()))), "\n"), 4)
+	})
 }
