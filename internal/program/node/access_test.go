@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -29,8 +30,9 @@ const annsSecret, bobsSecret = "anns-token-0123456789", "bobs-token-0123456789"
 // guardedNode is a single node in virtual time, which has tokens for ann and bob.
 type guardedNode struct {
 	*node.Node
-	t      *testing.T
-	client http.Client
+	t       *testing.T
+	client  http.Client
+	network *simnet.Process
 }
 
 func privateFile(t *testing.T, content []byte) string {
@@ -44,9 +46,15 @@ func startGuarded(t *testing.T, change func(*node.Config)) *guardedNode {
 	cfg.Network, cfg.PublicHost = network, "127.0.0.1"
 	cfg.REST.Auth.TokenFile = privateFile(t, []byte("ann:"+annsSecret+"\nbob:"+bobsSecret))
 	change(&cfg)
-	n := &guardedNode{start(t, cfg), t, http.Client{Transport: &http.Transport{DialContext: dial.ContextFunc(network, net.Dialer{})}}}
+	n := &guardedNode{start(t, cfg), t, http.Client{Transport: &http.Transport{DialContext: dial.ContextFunc(network, net.Dialer{})}}, network}
 	time.Sleep(5 * time.Second) // it leads, and has announced itself
 	return n
+}
+
+func (n *guardedNode) clientOf(token string) *client.Client {
+	cl := assert.Must(client.New(client.Config{Servers: []string{n.RESTURL()}, Dialer: n.network, Token: token}))
+	n.t.Cleanup(cl.Close)
+	return cl
 }
 
 // status sends a request, always with the same idempotency key.

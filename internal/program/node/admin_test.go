@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
@@ -87,5 +88,34 @@ func TestHealthNoLongerCallsARestoredClusterEmpty(t *testing.T) {
 		cluster, err := c.client(c.Leader()).Cluster(c.Ctx())
 		assert.NoError(t, err)
 		assert.Equal(t, "the warning remains", strings.Contains(cluster.Nodes[0].Warning, "is empty"), false)
+	})
+}
+
+func TestABackupWithAnUnknownKeyIsRefusedWithAdvice(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		withKey := func(letter string) *guardedNode {
+			return startGuarded(t, func(c *node.Config) { c.EncryptionKeyFile = privateFile(t, []byte(strings.Repeat(letter, 42)+"A=")) })
+		}
+		var saved bytes.Buffer
+		assert.NoError(t, withKey("A").WriteBackup(t.Context(), &saved, false))
+		err := withKey("B").clientOf(annsSecret).RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()))
+		assert.ErrorContains(t, err, "nothing has changed. 'ha-dispatcher cluster snapshot restore --encryption-key-file")
+	})
+}
+
+func TestAClusterThatHasForgottenItsDriversIsNotEmpty(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := startAtSet(t, fsm.CommandVersion, func(*node.Config) {})
+		machine := node.Machine{Machine: replica.Machine{State: n.State()}}
+		assert.Equal(t, "it has work at first", machine.HasWork(), false)
+		n.commit(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{})
+		for d := range n.State().View().Waiting {
+			n.commit(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: d.ID})
+		}
+		n.commit(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 1, RetainedDrivers: 0, RetryWaitMaxS: 60, DedupWindow: 65536})
+		assert.Equal(t, "drivers", n.State().View().Len(), 0)
+		assert.Equal(t, "it has work", machine.HasWork(), true)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -20,6 +21,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/secret"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -108,6 +110,16 @@ func TestExecutorsFetchFilesOnlyIfTheNodesCanServeThem(t *testing.T) {
 			hosting.Tune(&app)
 			app.TuneExecutor(&executor)
 			assert.Equal(t, "files to fetch "+name, len(executor.URIs), test.want)
+			assert.Equal(t, "the driver's copy may overwrite them "+name, strings.Contains(executor.Prepare, "files.overwrite=true"), test.want > 0)
+			for _, uri := range executor.URIs {
+				assert.Contains(t, uri.Value, n.RESTURL(), url.QueryEscape(secret.OfExecutorFetcher([]byte("x"), "a", "0")))
+			}
+			for app, framework := range map[string]string{"a": "without-a-driver", "unknown": attempt.FrameworkId} {
+				cfg, other := backend.Config{AppID: app}, backend.ExecutorSpec{AppID: framework, ExecutorID: "0"}
+				hosting.Tune(&cfg)
+				cfg.TuneExecutor(&other)
+				assert.Equal(t, "files of "+app+" in "+framework, len(other.URIs), 0)
+			}
 		})
 	}
 }

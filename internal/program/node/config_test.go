@@ -1,11 +1,16 @@
 package node
 
 import (
+	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 func TestInvalidPreemptionDelaysAreRefused(t *testing.T) {
@@ -24,5 +29,38 @@ func TestNodesCompareTheSettingsThatMustBeEqual(t *testing.T) {
 	} {
 		cfg := Config{Spark: sparkconf.View(map[string]string{key: "x"})}
 		assert.Equal(t, key+" is compared", cfg.sharedSettings()[key] == "x", shared)
+	}
+}
+
+func TestTheSettingsOfReplicationReachTheStore(t *testing.T) {
+	describe := func(r raftstore.Config) string {
+		return fmt.Sprintln(r.NodeID, r.DataDir, r.BindAddr, r.AdvertiseAddr, r.Peers, r.Profile, r.TLS, r.LogStore, r.EncryptionKeyFile,
+			r.SnapshotThreshold, r.SnapshotInterval)
+	}
+	want := raftstore.Config{
+		NodeID: "n2", DataDir: "/data", BindAddr: ":1", AdvertiseAddr: "b:2", Peers: []raftstore.Peer{{ID: "n2", Addr: "b:2"}},
+		Profile: raftstore.WAN, TLS: &raftstore.TLSConfig{CAFile: "ca"}, LogStore: raftstore.Bolt, EncryptionKeyFile: "keys",
+		SnapshotThreshold: 3, SnapshotInterval: time.Minute,
+	}
+	cfg := Config{}.WithRaft(want)
+	cfg.raft = raftstore.Config{} // as in a node that is configured by flags
+	assert.Equal(t, "the store's settings", describe(cfg.raftConfig()), describe(want))
+}
+
+func TestNodesCompareTheFlagsThatMustBeEqual(t *testing.T) {
+	networks := []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}
+	for name, change := range map[string]func(*Config){
+		"--name":                           func(c *Config) { c.Name = "x" },
+		"the Unix user":                    func(c *Config) { c.User = "x" },
+		"--backends":                       func(c *Config) { c.Backends = true },
+		"--auth-tokens":                    func(c *Config) { c.REST.Auth.TokenFile = "x" },
+		"--auth-reads":                     func(c *Config) { c.REST.Auth.Reads = true },
+		"--allow-from":                     func(c *Config) { c.REST.Auth.AllowedNetworks = networks },
+		"--trust-from":                     func(c *Config) { c.REST.Auth.TrustedNetworks = networks },
+		"the roles of client certificates": func(c *Config) { c.REST.Auth.CertificateRoles = map[string]fsm.Role{"x": fsm.RoleRead} },
+	} {
+		var usual, changed Config
+		change(&changed)
+		assert.Equal(t, name+" differs", changed.raftConfig().Settings[name] != usual.raftConfig().Settings[name], true)
 	}
 }

@@ -5,9 +5,14 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
@@ -67,5 +72,35 @@ func TestApplicationsCanRegisterWhileMesosIsDown(t *testing.T) {
 	wait.Until(t, "its end", func() bool {
 		_, body := get(t, n.RESTURL()+"/v1/apps/pi")
 		return strings.Contains(body, `"STOPPED"`)
+	})
+}
+
+func TestTheNodesPropertiesReachItsHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var got host.Config
+		startGuarded(t, func(c *node.Config) {
+			c.Backends, c.User = true, "spark"
+			c.TuneHost = func(h *host.Config) { got = *h }
+			c.Env = env(map[string]string{"SPARK_HOME": "/spark"})
+			c.Spark = sparkconf.New(map[string]string{
+				sparkconf.AppUsers.Name: "ann,bob", sparkconf.Role.Name: "eng", sparkconf.HistoryServerURL.Name: "http://history",
+				sparkconf.AppFailoverTimeout.Name: "77s", sparkconf.MaxApps.Name: "5", sparkconf.AppQueue.Name: "apps",
+				sparkconf.QueuePriorities.Name + "apps": "2", sparkconf.TaskUser.Name: "jobs", "spark.redaction.regex": "hush",
+			})
+		})
+		assert.Equal(t, "user", got.User, "spark")
+		assert.Elements(t, "users", got.Users, []string{"ann", "bob"})
+		assert.Equal(t, "user of tasks", got.TaskUser, "jobs")
+		assert.Equal(t, "role", got.Role, "eng")
+		assert.Equal(t, "Spark's home", got.SparkHome, "/spark")
+		assert.Equal(t, "history server", got.HistoryServerURL, "http://history")
+		assert.Equal(t, "failover timeout", got.FailoverTimeout, 77*time.Second)
+		assert.Equal(t, "limit", got.MaxApplications, 5)
+		assert.Equal(t, "default queue", got.DefaultQueue, "apps")
+		assert.Equal(t, "its priority", got.Queues["apps"], 2)
+		assert.Equal(t, "redacted", got.Redaction.MatchString("hush"), true)
+		assert.Equal(t, "command set", got.CommandSet(), fsm.CommandVersion)
+		assert.Equal(t, "it has the log time", got.LogTime != nil, true)
+		assert.Equal(t, "nodes", len(got.Nodes()), 1)
 	})
 }

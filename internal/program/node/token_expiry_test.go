@@ -2,16 +2,20 @@ package node_test
 
 import (
 	"crypto/sha256"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
@@ -69,4 +73,46 @@ func TestTheWarningAboutATokenOutlivesTheNodeThatServedIt(t *testing.T) {
 		return other.Service().RevokeToken(t.Context(), "nightly", dispatcher.Request{Key: "k"}) == nil
 	})
 	wait.Until(t, "the end of the warning", func() bool { return !strings.Contains(clusterSeenWith(t, other, token), "expiringTokens") })
+}
+
+func TestExpiringTokensAreListedInTheOrderOfTheirEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startGuarded(t, func(*node.Config) {})
+		for name, left := range map[string]time.Duration{"a": 2 * time.Hour, "b": 5 * time.Second, "c": time.Hour} {
+			hash := sha256.Sum256([]byte(api.TokenPrefix + name))
+			_, err := propose.WithRetry(t.Context(), n.Store(), fsm.NumberCreateToken, propose.Stamp(time.Now().Add(-1000*time.Hour), "", ""),
+				&fsmpb.CreateToken{Token: &fsm.Token{Name: name, Role: "read", Hash: hash[:]}, ValidMs: left.Milliseconds()})
+			assert.NoError(t, err)
+			assert.Equal(t, "status", n.status("GET", n.RESTURL()+"/v1/files", api.TokenPrefix+name, ""), 200)
+		}
+		time.Sleep(10 * time.Second)
+		var got []string
+		for _, k := range assert.Must(n.clientOf(annsSecret).Cluster(t.Context())).ExpiringTokens {
+			got = append(got, fmt.Sprint(k.Name, " ", k.Expired))
+		}
+		assert.Equal(t, "the tokens, and whether they have expired", strings.Join(got, ", "), "b true, c false, a false")
+	})
+}
+
+func TestATokenThatWasUsedBeforeAnUpgradeIsMarkedAfterIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		holds := map[string]string{"n3": "7"}
+		c := startSaving(t, 3, t.TempDir(), func(cfg *node.Config) {
+			*cfg = withHold(*cfg, holds[cfg.ID])
+			cfg.Backup, cfg.REST.Auth.TokenFile = backup.Options{}, tokens(t)
+		})
+		time.Sleep(5 * time.Second)
+		n := c.Nodes[0].Inside()
+		secret := assert.Must(n.Service().CreateToken(t.Context(), &fsm.Token{Name: "ci", Role: "read"}, time.Hour.Milliseconds()))
+		time.Sleep(time.Second)
+		cl := assert.Must(client.New(client.Config{Servers: []string{n.RESTURL()}, Dialer: c.network, Token: secret}))
+		defer cl.Close()
+		assert.Must(cl.Cluster(t.Context()))
+		time.Sleep(2 * time.Second)
+		assert.Equal(t, "in use before the upgrade", n.Service().Token(secret).InUse, false)
+		c.Nodes[2].Stop()
+		clear(holds)
+		c.Nodes[2].Start()
+		c.Until("the mark", func() bool { return n.Service().Token(secret).InUse })
+	})
 }

@@ -193,3 +193,26 @@ func TestAReadErrorIsNoReasonToDeleteABackup(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAutomaticBackupIsComparedWithTheNextReadableOne(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for name, text := range map[string]string{
+		"first": archiveAt("A", 1, 0), "second": archiveAt("A", 2, 0), "other": archiveAt("B", 3, 0), "nameless": archiveAt("", 4, 0),
+		"destroyed": "x",
+	} {
+		assert.NoError(t, os.WriteFile(name, []byte(text), 0o600))
+	}
+	for series, want := range map[string]string{
+		"first second other":                   "",
+		"first other second":                   "it is from another cluster",
+		"first destroyed nameless gone second": "",
+		"second first":                         "it reaches log entry 2, and the new one only 1",
+		"destroyed other":                      "",
+		"nameless other":                       "",
+	} {
+		paths := strings.Fields(series)
+		why, err := Files{}.KeepReason(paths[0], paths[1:])
+		assert.NoError(t, err)
+		assert.Equal(t, series, why, want)
+	}
+}

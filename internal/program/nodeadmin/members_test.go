@@ -46,3 +46,19 @@ func TestAMemberThatMovesKeepsItsVoteOrItsLackOfOne(t *testing.T) {
 		})
 	}
 }
+
+func TestTheLeaderCanLoseItsVoteThroughAnyMember(t *testing.T) {
+	for through := range 2 {
+		synctest.Test(t, func(t *testing.T) {
+			c := storetest.Replicate(t, func(*int, int) (int, error) { return 0, nil }, storetest.Options{Loopback: simnet.Loopback(t)})
+			old, store := c.Nodes[0], c.Nodes[through].Store()
+			old.Lead()
+			peer := raftstore.Peer{ID: old.ID, Addr: old.Addr}
+			assert.NoError(t, Join(c.Ctx(), store, Joiner{Peer: peer}))
+			assert.Equal(t, "it leads after joining as a voter", old.Store().IsLeader(), true)
+			assert.NoError(t, Join(c.Ctx(), store, Joiner{Peer: peer, NonVoter: true}))
+			assert.Equal(t, "it votes", store.Status().Members[0].Voter, false)
+			assert.Equal(t, "it leads", old.Store().IsLeader(), false)
+		})
+	}
+}
