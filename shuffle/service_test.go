@@ -12,6 +12,7 @@ import (
 	"hash/adler32"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"slices"
 	"strings"
@@ -520,4 +521,15 @@ func TestConfigurationIsChecked(t *testing.T) {
 	cfg.Addr = start(t, nil).Addr().String()
 	_, err := shuffle.New(cfg)
 	assert.ErrorContains(t, err, "address already in use")
+}
+
+func TestAStoppingServiceIsNotHealthy(t *testing.T) {
+	cfg := shuffle.DefaultConfig()
+	cfg.Addr = "127.0.0.1:0"
+	s := assert.Must(shuffle.New(cfg))
+	assert.NoError(t, s.Close())
+	w := httptest.NewRecorder()
+	s.Handler().ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/healthz", nil))
+	assert.Equal(t, "status", w.Code, http.StatusServiceUnavailable)
+	assert.Contains(t, w.Body.String(), `"status":"stopping"`)
 }

@@ -572,3 +572,48 @@ func TestADirectoryWithoutAnIdentityIsNeverDeleted(t *testing.T) {
 	assert.Equal(t, "inside an allowed directory", ExecutorDir("/data/spark-app-X/b", "app", []string{"/data"}), "/data/spark-app-X")
 	assert.Equal(t, "outside it", ExecutorDir("/data/spark-app-X/b", "app", []string{"/other"}), "")
 }
+
+func TestForgettingAnExecutorReleasesOnlyItsOwnFiles(t *testing.T) {
+	s := newStore(t, roomy)
+	gone, kept := newExecutor(t), newExecutor(t)
+	use := func(e executor) {
+		e.output(0, 0, "x")
+		b, err := s.Shuffle(e.loc, 0, 0, 0, 1)
+		read(t, b, err)
+	}
+	held := func() [3]int64 { return [3]int64{s.Stats().IndexBytes, s.Stats().OpenFiles, s.roots.weight} }
+	use(kept)
+	want := held()
+	use(gone)
+	for range 2 { // the second call would empty a cache that has kept the wrong executor
+		s.Forget(gone.loc)
+		assert.Equal(t, "index bytes, files and directories", held(), want)
+	}
+	s.Forget(kept.loc)
+	assert.Equal(t, "what remains", held(), [3]int64{})
+}
+
+func TestALinkIsFollowedOnlyIfTrustedUsersOwnItAndItsDirectory(t *testing.T) {
+	stranger := os.Geteuid() + 1
+	assert.Equal(t, "another user is trusted", isTrustedUID(uint32(stranger)), false)
+	changes := map[string]func(link string) error{
+		"":                     func(string) error { return nil },
+		"the group may write":  func(link string) error { return os.Chmod(filepath.Dir(link), 0o775) },
+		"all others may write": func(link string) error { return os.Chmod(filepath.Dir(link), 0o757) },
+		"a loop":               func(link string) error { return errors.Join(os.Remove(link), os.Symlink("link", link)) },
+	}
+	if os.Geteuid() == 0 { // only root can give files away
+		changes["a stranger's link"] = func(link string) error { return os.Lchown(link, stranger, -1) }
+		changes["a stranger's directory"] = func(link string) error { return os.Chown(filepath.Dir(link), stranger, -1) }
+	}
+	for name, change := range changes {
+		top := t.TempDir()
+		link := filepath.Join(top, "link")
+		assert.NoError(t, errors.Join(os.Chmod(top, 0o755), os.Symlink(t.TempDir(), link), change(link)))
+		fd, err := openDir(link, nil)
+		if err == nil {
+			closeDir(fd)
+		}
+		assert.Equal(t, fmt.Sprintf("%q is refused (%v)", name, err), errors.Is(err, ErrNotOurs), name != "")
+	}
+}

@@ -358,3 +358,34 @@ func TestNewRefusesSettingsThatCannotWork(t *testing.T) {
 		assert.ErrorContains(t, err, c.want)
 	}
 }
+
+func TestAClosedConnectionIsNoRefusal(t *testing.T) {
+	for name, c := range map[string]struct {
+		cfg  registrar.Config
+		sent string
+	}{
+		"before the response":  {},
+		"within the response":  {sent: "\x00\x00\x00"},
+		"during the handshake": {cfg: registrar.Config{Secret: "s", Crypto: true, SASLFallback: true}},
+	} {
+		listener := assert.Must(net.Listen("tcp", "127.0.0.1:0"))
+		accepted := make(chan int)
+		go func() {
+			for count := 0; ; count++ {
+				nc, err := listener.Accept()
+				if err != nil {
+					accepted <- count
+					return
+				}
+				_, _ = io.WriteString(nc, c.sent)
+				_ = nc.(*net.TCPConn).CloseWrite()
+				_, _ = io.Copy(io.Discard, nc)
+				nc.Close()
+			}
+		}()
+		err := newRegistrar(t, c.cfg).Register(t.Context(), listener.Addr().String(), "app", time.Minute, time.Second)
+		listener.Close()
+		assert.ErrorIs(t, name, err, registrar.ErrConnect)
+		assert.Equal(t, "connections when closed "+name, <-accepted, 1)
+	}
+}
