@@ -391,3 +391,37 @@ func TestTimeLimitsEndALaunchThatHangs(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAttemptHasTheFieldsOfItsLaunch(t *testing.T) {
+	n := subscribed(t)
+	id := n.submit(nil)
+	n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
+		DriverId: id, TaskId: id, AgentHost: "host", FrameworkId: "app", SecretHash: []byte("secret"), FetchHash: []byte("fetch"),
+	}}})
+	a := n.driver(id).Current()
+	assert.Equal(t, "AgentHost", a.AgentHost, "host")
+	assert.Equal(t, "FrameworkID", a.FrameworkID, "app")
+	assert.Equal(t, "SecretHash", string(a.SecretHash), "secret")
+	assert.Equal(t, "FetchHash", string(a.FetchHash), "fetch")
+	assert.Equal(t, "LaunchedClockMs", a.LaunchedClockMs, n.logMs())
+}
+
+func TestTheTimeLimitsCountFromTheLatestWaitAndTheFirstStart(t *testing.T) {
+	n := subscribed(t)
+	id := n.submit(limited(3000, 5000, 0))
+	n.now += 1000
+	task := n.launch(id)
+	assert.Equal(t, "the deadline of the launch", n.driver(id).Deadline(), n.logMs()+3000)
+	n.now += 1000
+	n.status(task, TaskDropped)
+	assert.Equal(t, "the deadline after a dropped launch", n.driver(id).Deadline(), n.logMs()+5000)
+	task = n.launch(id)
+	n.now += 1000
+	n.status(task, TaskRunning)
+	n.now += 1000
+	n.status(task, TaskRunning, reason(ReasonReconciliation))
+	assert.Equal(t, "the deadline after a reconciliation", n.driver(id).Deadline(), n.logMs()+2000)
+	n.now += 2000
+	n.expire(id)
+	assert.Equal(t, "TimedOut", n.driver(id).TimedOut, true)
+}

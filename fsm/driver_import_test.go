@@ -290,3 +290,43 @@ func TestAnImportedDriverIsNotRecordedAsLeftOut(t *testing.T) {
 	e, _ := n.s.records.imports.Get("queued")
 	assert.Equal(t, "left out", e.GetLeftOut(), false)
 }
+
+func TestAnImportedAttemptKeepsItsPlaceAndTimes(t *testing.T) {
+	n := newNode(t)
+	running, retrying := importOf("running", DriverRunning, 3), importOf("retrying", DriverRetrying, 0)
+	running.AgentHost, running.Digest = "host", "digest"
+	running.Last = &Status{State: int32(TaskRunning)}
+	retrying.LaunchedMs = 0
+	retrying.Retries, retrying.WaitS = 1, 8
+	assert.Equal(t, "the ID in the result", n.ok(NumberImportDriver, running).DriverId, "running")
+	n.ok(NumberImportDriver, retrying)
+
+	a := n.driver("running").Current()
+	assert.Equal(t, "Number", a.Number, 3)
+	assert.Equal(t, "AgentID", a.AgentID, "agent-1")
+	assert.Equal(t, "AgentHost", a.AgentHost, "host")
+	assert.Equal(t, "FrameworkID", a.FrameworkID, running.AppId)
+	assert.Equal(t, "LaunchedMs", a.LaunchedMs, startMs-8000)
+	assert.Equal(t, "StartedMs", a.StartedMs, startMs-8000)
+	assert.Equal(t, "the task of its status", a.Last.TaskId, "running-retry-3")
+
+	d := n.driver("retrying")
+	assert.Equal(t, "Retries", d.Retries, 1)
+	assert.Equal(t, "WaitSeconds", d.WaitSeconds, 8)
+	assert.Equal(t, "an unknown time of launch", d.Current().LaunchedMs, d.SubmittedMs)
+	assert.Equal(t, "EndedMs", d.Current().EndedMs, n.now)
+
+	e, _ := n.s.records.imports.Get("running")
+	assert.Equal(t, "the recorded attempt", e.GetAttempt(), 3)
+	assert.Equal(t, "the recorded digest", e.GetDigest(), "digest")
+}
+
+func TestTheRecordOfAnImportIsWholeOnlyAfterItsLastPart(t *testing.T) {
+	n := newNode(t)
+	first := leaveOut("fw", "a")
+	first.LeftOut.Last = false
+	n.ok(NumberImportDrivers, first)
+	assert.Equal(t, "after the first part", importRecordOf(n.s), "a:left false")
+	n.ok(NumberImportDrivers, leaveOut("fw", "b"))
+	assert.Equal(t, "after the last part", importRecordOf(n.s), "a:left b:left true")
+}

@@ -515,3 +515,42 @@ func TestOnlyALiveTaskWithTheIDOfARejectedLaunchIsKilled(t *testing.T) {
 		assert.Equal(t, fmt.Sprint("kill after ", state), n.status(task, state).Kill, kill)
 	}
 }
+
+func TestTheNextAttemptIsDueInLogTime(t *testing.T) {
+	n := subscribed(t)
+	id := n.submit(supervised)
+	for _, step := range []struct {
+		end    TaskState
+		waitMs int64
+	}{{TaskDropped, 50}, {TaskDropped, 100}, {TaskDropped, 200}, {TaskFailed, 1000}, {TaskDropped, 50}, {TaskFailed, 2000}} {
+		n.now += 10_000
+		n.status(n.launch(id), step.end)
+		assert.Equal(t, "the wait", n.driver(id).DueMs-n.logMs(), step.waitMs)
+	}
+	n.kill(id)
+	assert.Equal(t, "DueMs of a killed driver", n.driver(id).DueMs, 0)
+	assert.Equal(t, "NotBeforeMs of a killed driver", n.driver(id).NotBeforeMs, 0)
+}
+
+func TestAJumpOfTheTimeOfDayIsNoHealthyRun(t *testing.T) {
+	n := subscribed(t)
+	n.policy(func(p *Policy) { p.BackoffResetMs, p.MaxRetries = 60_000, 1 })
+	id := n.in(DriverRetrying, true)
+	task := n.launch(id)
+	n.status(task, TaskRunning)
+	stamp := n.stamp()
+	stamp.TimeMs += 120_000
+	entry, err := Encode(NumberRecordStatuses, stamp, &fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: task, State: int32(TaskFailed)}}})
+	assert.NoError(t, err)
+	n.raw(StampClock(entry, n.logMs()+1000, n.set))
+	wantState(t, n.driver(id), DriverFailed)
+}
+
+func TestALateStatusDoesNotMoveTheEndOfAnAttempt(t *testing.T) {
+	n := subscribed(t)
+	id := n.in(DriverRunning, true)
+	n.status(id, TaskUnreachable)
+	n.now += 1000
+	n.status(id, TaskGone)
+	assert.Equal(t, "EndedMs", n.driver(id).Attempts[0].EndedMs, startMs)
+}

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
@@ -161,5 +163,77 @@ func TestAScheduleThatIsLockedOutStartsAndKillsNothing(t *testing.T) {
 func TestAWeightIsAFiniteNumber(t *testing.T) {
 	for _, weight := range []float64{math.NaN(), math.Inf(1)} {
 		assert.Equal(t, fmt.Sprint("weight ", weight), subscribed(t).quota(&Quota{Queue: "etl", Weight: weight}), CodeMalformed)
+	}
+}
+
+func TestAChangeOfAnyOneFieldOfAQuotaIsStored(t *testing.T) {
+	for name, change := range map[string]func(*Quota){
+		"Running":          func(q *Quota) { q.Running++ },
+		"Cores":            func(q *Quota) { q.Cores++ },
+		"TotalCores":       func(q *Quota) { q.TotalCores++ },
+		"TotalMemMib":      func(q *Quota) { q.TotalMemMib++ },
+		"Paused":           func(q *Quota) { q.Paused = true },
+		"Note":             func(q *Quota) { q.Note = "note" },
+		"Firm":             func(q *Quota) { q.Firm = true },
+		"Weight":           func(q *Quota) { q.Weight++ },
+		"Private":          func(q *Quota) { q.Private = true },
+		"TaskUser":         func(q *Quota) { q.TaskUser = "u-etl" },
+		"GuaranteedCores":  func(q *Quota) { q.GuaranteedCores++ },
+		"GuaranteedMemMib": func(q *Quota) { q.GuaranteedMemMib++ },
+		"AllowedUsers":     func(q *Quota) { q.AllowedUsers = []string{"bob"} },
+	} {
+		n := newNode(t)
+		q := &Quota{Queue: "etl", GuaranteedCores: 1, AllowedUsers: []string{"ann"}, ChangedMs: n.now}
+		n.quota(q)
+		change(q)
+		n.quota(q)
+		assert.Equal(t, name+" is stored", proto.Equal(n.s.View().Quota("etl", ""), q), true)
+	}
+}
+
+func TestAChangeOfAQuotaKeepsExactlyTheNamedLimits(t *testing.T) {
+	for want, keep := range map[string]*fsmpb.QuotaFields{
+		"1 9 9 9 false ":    {Running: true},
+		"9 2 9 9 false ":    {Cores: true},
+		"9 9 3 9 false ":    {TotalCores: true},
+		"9 9 9 4 false ":    {TotalMemMib: true},
+		"9 9 9 9 true note": {Paused: true},
+	} {
+		n := newNode(t)
+		n.quota(&Quota{Queue: "etl", Running: 1, Cores: 2, TotalCores: 3, TotalMemMib: 4, Paused: true, Note: "note"})
+		n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", Running: 9, Cores: 9, TotalCores: 9, TotalMemMib: 9}, Keep: keep})
+		q := n.s.View().Quota("etl", "")
+		assert.Equal(t, "the quota", fmt.Sprintf("%d %g %g %d %t %s", q.Running, q.Cores, q.TotalCores, q.TotalMemMib, q.Paused, q.Note), want)
+	}
+}
+
+func TestAnyLimitOfAUserReplacesTheDefaultButAPauseDoesNot(t *testing.T) {
+	n := newNode(t)
+	n.quota(&Quota{User: AnyUser, Running: 7})
+	for _, own := range []*Quota{{Running: 1}, {Cores: 1}, {TotalCores: 1}, {TotalMemMib: 1}} {
+		own.User = "ann"
+		n.quota(own)
+		assert.Equal(t, fmt.Sprint("Running with ", own), n.s.View().QuotaOf(ann).GetRunning(), own.Running)
+	}
+	n.quota(&Quota{User: "ann", Paused: true, Note: "note"})
+	v := n.s.View()
+	assert.Equal(t, "Running of a paused user", v.QuotaOf(ann).GetRunning(), 7)
+	assert.Equal(t, "Paused", v.QuotaOf(ann).GetPaused(), true)
+	assert.Equal(t, "Note", v.QuotaOf(ann).GetNote(), "note")
+	assert.Equal(t, "another user is paused", v.QuotaOf(Account{User: "bob"}).GetPaused(), false)
+	assert.Equal(t, "the quota of a queue", v.QuotaOf(Account{Queue: "etl"}), nil)
+}
+
+func TestEachLimitCanBeReachedButNotExceeded(t *testing.T) {
+	held := Usage{Running: 2, Cores: 3, TotalCores: 10, TotalMemMiB: 100}
+	more := Usage{Running: 1, Cores: 2, TotalCores: 4, TotalMemMiB: 50}
+	for want, q := range map[Limit]*Quota{
+		"":               {Running: 3, Cores: 5, TotalCores: 14, TotalMemMib: 150},
+		LimitRunning:     {Running: 2},
+		LimitCores:       {Cores: 4.999},
+		LimitTotalCores:  {TotalCores: 13.999},
+		LimitTotalMemory: {TotalMemMib: 149},
+	} {
+		assert.Equal(t, fmt.Sprint("exceeded of ", q), held.Exceeds(q, more), want)
 	}
 }

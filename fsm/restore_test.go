@@ -316,3 +316,55 @@ func TestAnApplicationThatHadChosenExecutorsIsNotRestoredAsFineGrained(t *testin
 		assert.Equal(t, "fine-grained", a.FineGrained, false)
 	}
 }
+
+func TestAnAdoptedAttemptEndsTheOneInTheBackup(t *testing.T) {
+	n := subscribed(t)
+	id := n.in(DriverRunning, true)
+	n.restore(snapshot(t, n.s))
+	n.now += 1000
+	task := TaskID(id, 3)
+	assert.Equal(t, "an ended attempt is adopted", Code(n.status(task, TaskFailed).Code), CodeStale)
+	n.status(task, TaskRunning, func(st *Status) { st.AgentId = "agent-2" })
+	n.ok(NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: task, AgentHost: "host-2"}}})
+
+	d := n.driver(id)
+	assert.Equal(t, "the end of the first attempt", d.Attempts[0].EndedMs, n.now)
+	assert.Equal(t, "AttemptsForgotten", d.AttemptsForgotten, 2)
+	assert.Equal(t, "AgentID", d.Current().AgentID, "agent-2")
+	assert.Equal(t, "AgentHost", d.Current().AgentHost, "host-2")
+	assert.Equal(t, "FrameworkID", d.Current().FrameworkID, "fw-"+task)
+	assert.Equal(t, "LaunchedMs", d.Current().LaunchedMs, n.now)
+	assert.Equal(t, "Restored", d.Current().Restored, true)
+}
+
+func TestAllLaunchesInABatchAreConfirmed(t *testing.T) {
+	n := subscribed(t)
+	ended, id := n.in(DriverFinished, false), n.in(DriverRunning, false)
+	n.restore(snapshot(t, n.s))
+	assert.Equal(t, "a driver behind an ended one is unconfirmed", n.driver(id).Unconfirmed, true)
+	n.ok(NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: ended}, {TaskId: id}}})
+	d := n.driver(id)
+	assert.Equal(t, "Unconfirmed", d.Unconfirmed, false)
+	assert.Equal(t, "AgentHost", d.Current().AgentHost, "host-1")
+	assert.Equal(t, "SecretHash", string(d.Current().SecretHash), "hash")
+}
+
+func TestNoChangeNumberIsUsedAgain(t *testing.T) {
+	const used = 36_000_000 // an hour at 10,000 changes a second
+	busy := New()
+	busy.scalars.nextChange = used
+	for name, now := range map[string]Present{
+		"the same cluster": {State: busy.View()},
+		"a new cluster":    {Time: time.UnixMilli(startMs).Add(time.Hour)},
+	} {
+		n := subscribed(t)
+		n.restoreAt(snapshot(t, n.s), now)
+		assert.Equal(t, name+" continues after the used numbers", n.s.View().NextChange() > used, true)
+	}
+}
+
+func TestARestoreDoesNotSetTheLogTimeBack(t *testing.T) {
+	n := subscribed(t)
+	n.restoreAt(snapshot(t, n.s), Present{ClockMs: 1})
+	assert.Equal(t, "log time", n.s.ClockMs(), n.logMs())
+}

@@ -117,3 +117,17 @@ func TestOnlyAValidTokenOfItsOwnerClearsTheFlagOfASchedule(t *testing.T) {
 	n.ok(NumberCreateToken, &fsmpb.CreateToken{Token: &Token{Name: "ann", Role: "submit", Hash: secretOf("ann")}})
 	assert.Equal(t, "flagged with a new token", n.schedule("ann").OwnerRevoked, false)
 }
+
+func TestEveryKnownTokenInABatchIsMarkedAsUsed(t *testing.T) {
+	n := newNode(t)
+	for _, name := range []string{"a", "b", "c"} {
+		n.token(name, RoleRead, 0)
+	}
+	before, _ := n.s.Token(secretOf("a"))
+	n.ok(NumberMarkTokens, &fsmpb.MarkTokens{Hashes: [][]byte{secretOf("a"), secretOf("revoked"), secretOf("c")}})
+	for name, want := range map[string]bool{"a": true, "b": false, "c": true} {
+		k, _ := n.s.Token(secretOf(name))
+		assert.Equal(t, name+" is in use", k.GetInUse(), want)
+	}
+	assert.Equal(t, "a token that was read earlier is in use", before.InUse, false)
+}
