@@ -2,6 +2,7 @@ package framework_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -258,5 +259,40 @@ func TestTheListOfTasksDoesNotEndBeforeMesosHasTakenTheQuestion(t *testing.T) {
 		pass(time.Minute)
 		r.want("asked for all tasks", r.seconds("RECONCILE", ""), "[5]")
 		r.want("asked for the end of the list", r.seconds("RECONCILE", "ha-dispatcher-last-task"), "[5]")
+	})
+}
+
+func TestEveryKillNamesTheAgentOfItsTask(t *testing.T) {
+	run(t, func(r *rig) { r.kill(r.launch(0)) }, func(r *rig) {
+		m := r.subscribe()
+		m.Update("77", "other", mesos.TASK_RUNNING)
+		pass(1500 * time.Millisecond)
+		var got []string
+		for _, c := range m.Calls("KILL") {
+			got = append(got, c.IDs[0]+" on "+c.Agent)
+		}
+		slices.Sort(got)
+		assert.Elements(t, "the kills", got, []string{"0 on agent", "0 on agent", "77 on other", "77 on other"})
+	})
+}
+
+func TestManyTasksAreReconciledInBatches(t *testing.T) {
+	run(t, func(r *rig) {
+		r.cfg.NewPolicy = func(s *framework.Session) framework.Policy {
+			for i := range 1001 {
+				s.ReconcileUntilConclusive(fmt.Sprint(i), "agent")
+			}
+			return idle{}
+		}
+	}, func(r *rig) {
+		asked, largest := make(map[string]bool), 0
+		for _, c := range r.subscribe().Calls("RECONCILE") {
+			largest = max(largest, len(c.IDs))
+			for _, id := range c.IDs {
+				asked[id] = true
+			}
+		}
+		assert.Equal(t, "the tasks that Mesos was asked about", len(asked), 1001)
+		assert.Equal(t, "the largest call", largest, 500)
 	})
 }

@@ -2,12 +2,15 @@ package framework_test
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -121,4 +124,135 @@ func TestALaunchInDoubtIsLeftToTheNextSession(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestOffersAreHeldUntilTheyAreRescindedOrTheSubscriptionEnds(t *testing.T) {
+	var held []string
+	run(t, func(r *rig) {
+		r.onOffers(func(_ context.Context, _ *framework.Session, ids []string) error {
+			held = ids
+			return nil
+		})
+	}, func(r *rig) {
+		m := r.subscribe()
+		offer := func(id string) { m.Offer(mesos.Offer{ID: mesos.OfferID{Value: id}}) }
+		offer("a")
+		offer("b")
+		offer("c")
+		pass(time.Second)
+		assert.Elements(t, "the offers", held, []string{"a", "b", "c"})
+		m.Stream <- scheduler.EventRescind{OfferID: "a"}
+		m.Stream <- scheduler.EventRescind{OfferID: "c"}
+		pass(time.Second)
+		assert.Elements(t, "the offers that are not rescinded", held, []string{"b"})
+		m.Subscribe()
+		offer("d")
+		pass(time.Second)
+		assert.Elements(t, "the offers of the next subscription", held, []string{"d"})
+	})
+}
+
+func TestEachOfferIsDeclinedOnceAndForItsOwnTime(t *testing.T) {
+	run(t, func(r *rig) {
+		r.onOffers(func(_ context.Context, s *framework.Session, _ []string) error {
+			s.Decline(time.Minute, "o")
+			s.Decline(time.Hour, "p")
+			s.Decline(time.Minute, "q")
+			return nil
+		})
+	}, func(r *rig) {
+		m := r.subscribe()
+		m.Offer(anOffer())
+		pass(time.Minute)
+		var got []string
+		for _, c := range m.Calls("DECLINE") {
+			got = append(got, fmt.Sprint(c.IDs, c.Refuse))
+		}
+		slices.Sort(got)
+		assert.Elements(t, "the declines", got, []string{"[o q] 1m0s", "[p] 1h0m0s"})
+	})
+}
+
+func TestOffersAreRevivedOnlyIfMesosMayWithholdUsefulOnes(t *testing.T) {
+	accept := func(refuse time.Duration) func(*framework.Session) {
+		return func(s *framework.Session) {
+			assert.NoError(t, s.Launch(t.Context(), []framework.Accept{{OfferIDs: []string{"o"}, Tasks: taskZero(), RefuseFor: refuse}}))
+		}
+	}
+	for name, c := range map[string]struct {
+		use  func(*framework.Session)
+		want string
+	}{
+		"a refusal":          {func(s *framework.Session) { s.Decline(time.Hour, "o") }, "[0 5]"},
+		"no refusal":         {func(s *framework.Session) { s.Decline(0, "o") }, "[0]"},
+		"an earlier refusal": {func(s *framework.Session) { s.Decline(time.Hour, "o"); s.Decline(0, "p") }, "[0 5]"},
+		"an unusable offer":  {func(s *framework.Session) { s.DeclineUnusable(time.Hour, "o") }, "[0]"},
+		"freed resources":    {func(s *framework.Session) { s.Decline(0, "o"); s.ResourcesFreed() }, "[0 5]"},
+		"a refused rest":     {accept(framework.DefaultRefusal), "[0 5]"},
+		"no refused rest":    {accept(0), "[0]"},
+	} {
+		run(t, func(r *rig) {
+			r.cfg.ReviveEvery = 5 * time.Second
+			r.onOffers(func(_ context.Context, s *framework.Session, _ []string) error {
+				c.use(s)
+				s.Revive()
+				return nil
+			})
+		}, func(r *rig) {
+			m := r.subscribe()
+			pass(time.Second)
+			m.Offer(anOffer())
+			pass(time.Minute)
+			r.want("with "+name+", revived", r.seconds("REVIVE", ""), c.want)
+		})
+	}
+}
+
+func TestAnyDemandRestartsTheWaitForSuppression(t *testing.T) {
+	for _, between := range []framework.Demand{framework.DemandNow, framework.DemandLater} {
+		demand := framework.DemandNow
+		run(t, func(r *rig) {
+			r.cfg.SuppressAfter = 5 * time.Second
+			r.cfg.NewPolicy = func(*framework.Session) framework.Policy { return wanting{demand: &demand} }
+		}, func(r *rig) {
+			r.subscribe()
+			for i, next := range []framework.Demand{framework.DemandNone, between, framework.DemandNone} {
+				pass(time.Second)
+				demand = next
+				r.launch(uint64(i))
+			}
+			pass(time.Minute)
+			r.want("suppressed", r.seconds("SUPPRESS", ""), "[8]")
+		})
+	}
+}
+
+func TestTheRestOfAnOfferIsRefusedUnlessMoreTasksFit(t *testing.T) {
+	for more, want := range map[bool]time.Duration{false: time.Minute, true: 0} {
+		run(t, func(r *rig) { r.launching(framework.Accept{Tasks: taskZero(), RefuseFor: time.Minute, More: more}) }, func(r *rig) {
+			m := r.subscribe()
+			m.Offer(anOffer())
+			pass(time.Second)
+			var got []time.Duration
+			for _, c := range m.Calls("ACCEPT") {
+				got = append(got, c.Refuse)
+			}
+			assert.Elements(t, "the refusals", got, []time.Duration{want})
+		})
+	}
+}
+
+func TestEveryTaskOfALaunchThatWasNotSentIsDropped(t *testing.T) {
+	run(t, func(r *rig) {
+		r.launching(framework.Accept{Tasks: append(taskZero(), mesos.TaskInfo{TaskID: mesos.TaskID{Value: "1"}})})
+		r.failUntil(time.Hour, &mesosutil.CallError{Kind: mesosutil.ErrMasterGone}, "ACCEPT", r.launch(0), r.launch(1))
+	}, func(r *rig) {
+		r.subscribe().Offer(anOffer())
+		pass(time.Second)
+		for _, id := range []string{"0", "1"} {
+			e, _ := r.state.Executor(app, id)
+			assert.Equal(t, id+" is dropped", e.Dropped, true)
+		}
+		r.want("declined", r.seconds("DECLINE", "o"), "[0]")
+	})
 }

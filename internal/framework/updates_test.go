@@ -132,3 +132,37 @@ func TestABatchHasItsFirstItemHoweverLarge(t *testing.T) {
 	large := &fsm.Status{Uuid: make([]byte, framework.MaxBatchBytes+1)}
 	assert.Equal(t, "the length", framework.BatchLen([]*fsm.Status{large, {}}, 10, size), 1)
 }
+
+func TestACheckDelaysOnlyTheStatusesOfItsTask(t *testing.T) {
+	run(t, func(r *rig) {
+		r.cfg.CheckStatus = func(st *fsm.Status) func(context.Context) {
+			if st.State != int32(mesos.TASK_STARTING) {
+				return nil
+			}
+			return func(context.Context) { time.Sleep(time.Second) }
+		}
+	}, func(r *rig) {
+		m := r.subscribe()
+		m.Update(r.launch(0), "agent", mesos.TASK_STARTING)
+		m.Update("0", "agent", mesos.TASK_RUNNING)
+		m.Update(r.launch(1), "agent", mesos.TASK_RUNNING)
+		pass(2 * time.Second)
+		m.Update("0", "agent", mesos.TASK_FINISHED)
+		pass(time.Second)
+		r.want("acknowledged the checked task", r.seconds("ACKNOWLEDGE", "0"), "[1 1 2]")
+		r.want("acknowledged the other task", r.seconds("ACKNOWLEDGE", "1"), "[0]")
+	})
+}
+
+func TestEachStatusInABatchGetsItsOwnResult(t *testing.T) {
+	run(t, func(r *rig) { r.launch(0) }, func(r *rig) {
+		m := <-r.sessions
+		r.slowLog()
+		m.Subscribe()
+		m.Update("0", "agent", mesos.TASK_RUNNING)
+		m.Update("77", "agent", mesos.TASK_RUNNING)
+		pass(500 * time.Millisecond)
+		r.want("killed the known task", r.seconds("KILL", "0"), "[]")
+		r.want("killed the unknown task", r.seconds("KILL", "77"), "[0]")
+	})
+}
