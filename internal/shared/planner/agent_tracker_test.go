@@ -117,3 +117,39 @@ func TestADriverAvoidsTheOnlyAgentThatFitsItsExecutor(t *testing.T) {
 		assert.Equal(t, name, newInventory(c.agents, OfferScope{}).agentToAvoid(&Need{Size: cores(1)}, &Need{Size: cores(4)}), c.want)
 	}
 }
+
+func TestWhetherANeedFitsDependsOnItsScope(t *testing.T) {
+	inv := newInventory([]*Agent{
+		{ID: "a", Seen: true, unreserved: roleShare{capacity: cores(2)}, reserved: []roleShare{{role: "web", capacity: cores(8)}}},
+		{ID: "b", Seen: true, unreserved: roleShare{capacity: cores(3)}},
+	}, OfferScope{})
+	for role, want := range map[string]bool{"": false, "web": true} {
+		n := &Need{Size: cores(8), OfferScope: OfferScope{Role: role}, EquivalenceKey: "8 cores"}
+		assert.Equal(t, "it fits with the role "+role, inv.mayFit(n), want)
+	}
+	assert.Equal(t, "another size fits", inv.mayFit(&Need{Size: cores(3), EquivalenceKey: "3 cores"}), true)
+	assert.Equal(t, "the capacity for drivers", inv.Capacities.Of(0), cores(2))
+	assert.Equal(t, "the capacity of all agents", inv.total, cores(11))
+}
+
+func TestWhichAgentsMayRunADriver(t *testing.T) {
+	large := roleShare{capacity: cores(8)}
+	for name, c := range map[string]struct {
+		agent           Agent
+		mayFit, offered bool
+	}{
+		"idle":           {Agent{Seen: true, unreserved: large}, true, true},
+		"full":           {Agent{Seen: true}, false, true},
+		"unseen":         {Agent{}, true, false},
+		"inactive":       {Agent{Seen: true, unreserved: large, inactive: true}, false, false},
+		"in maintenance": {Agent{Seen: true, unreserved: large, Maintenance: new(mesos.Unavailability)}, false, true},
+		"only for GPUs":  {Agent{Seen: true, unreserved: large, hasGPUs: true}, false, false},
+		"reserved":       {Agent{Seen: true, reserved: []roleShare{{role: "web", capacity: cores(8)}}}, false, false},
+	} {
+		inv := newInventory([]*Agent{&c.agent}, OfferScope{})
+		for _, key := range []string{"", "key"} {
+			assert.Equal(t, name+": a driver may fit", inv.mayFit(&Need{Size: cores(1), EquivalenceKey: key}), c.mayFit)
+		}
+		assert.Equal(t, name+": it is offered to drivers", inv.ForDrivers.Has(0), c.offered)
+	}
+}

@@ -182,3 +182,65 @@ func TestWhichWorkASearchMayCountOn(t *testing.T) {
 		assert.Equal(t, name, s.canReclaim(h, OfferScope{}), c.want)
 	}
 }
+
+// victim returns an executor of an application that holds this many cores.
+func victim(held, launchedMs int64, number uint64) *holding {
+	return &holding{borrower: &borrower{held: cores(held)}, executor: &fsm.Executor{LaunchedMs: launchedMs, Number: number}}
+}
+
+func TestWhichVictimsAreTheBetterChoice(t *testing.T) {
+	for name, c := range map[string]struct{ better, worse []*holding }{
+		"the larger application":          {[]*holding{victim(8, 1, 1)}, []*holding{victim(4, 2, 2)}},
+		"the newer executor":              {[]*holding{victim(4, 2, 1)}, []*holding{victim(4, 1, 2)}},
+		"the higher number":               {[]*holding{victim(4, 1, 2)}, []*holding{victim(4, 1, 1)}},
+		"the smallest application counts": {[]*holding{victim(4, 1, 1), victim(4, 1, 2)}, []*holding{victim(9, 2, 1), victim(3, 2, 1)}},
+		"size comes before the number":    {[]*holding{victim(8, 1, 1), victim(8, 1, 2)}, []*holding{victim(4, 2, 1)}},
+		"fewer executors":                 {[]*holding{victim(4, 1, 1)}, []*holding{victim(4, 2, 1), victim(4, 2, 2)}},
+		"the oldest executor counts":      {[]*holding{victim(4, 3, 1), victim(4, 2, 1)}, []*holding{victim(4, 9, 1), victim(4, 1, 1)}},
+	} {
+		assert.Equal(t, name+" wins", compareVictims(c.better, c.worse) < 0, true)
+		assert.Equal(t, name+" wins as the second set", compareVictims(c.worse, c.better) > 0, true)
+		if len(c.better) == 1 && len(c.worse) == 1 {
+			assert.Equal(t, name+" wins on one agent", isBetterVictim(c.better[0], c.worse[0]), true)
+			assert.Equal(t, name+" loses on one agent", isBetterVictim(c.worse[0], c.better[0]), false)
+		}
+	}
+}
+
+func TestVictimsComeFromTheLargestApplicationNewestFirst(t *testing.T) {
+	p := new(planning)
+	add := func(held, newestMs int64, names ...string) {
+		b := &borrower{seq: len(p.borrowers), held: cores(held), newestMs: newestMs, running: len(names)}
+		for _, name := range names {
+			b.executors = append(b.executors, &holding{job: name, reclaimed: name == "reclaimed"})
+		}
+		p.borrowers = append(p.borrowers, b)
+	}
+	add(4, 1, "old 1", "old 2")
+	add(4, 1, "tied 1", "tied 2")
+	add(4, 2, "new 1", "new 2")
+	add(9, 3, "only")
+	add(8, 0, "large 1", "reclaimed", "large 2")
+	var got []string
+	for h := range p.victimsInOrder() {
+		got = append(got, h.job)
+	}
+	assert.Elements(t, "the victims", got, []string{"large 2", "large 1", "new 2", "new 1", "old 2", "old 1", "tied 2", "tied 1"})
+}
+
+func TestTheLeastPreferredVictimThatIsNotNeededIsSpared(t *testing.T) {
+	for needed, want := range map[int64][]string{4: {"third"}, 5: {"first", "third"}, 6: {"first", "second", "third"}} {
+		s, led := &search{planning: new(planning)}, new(ledger)
+		all := []*holding{{job: "first", Size: cores(1)}, {job: "second", Size: cores(1)}, {job: "third", Size: cores(4)}}
+		for _, h := range all {
+			h.ledgers = []*ledger{led}
+		}
+		s.reclaim(all...)
+		var got []string
+		for _, h := range s.reprieve(all, func() bool { return led.releasing.Contains(cores(needed)) }) {
+			got = append(got, h.job)
+		}
+		assert.Elements(t, "the victims", got, want)
+		assert.Equal(t, "the room that they free", led.releasing, cores(needed))
+	}
+}
