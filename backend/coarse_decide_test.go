@@ -261,3 +261,43 @@ func TestAnApplicationAsksThePlannerOnlyForWhatItCouldLaunch(t *testing.T) {
 		assert.Equal(t, name+": the number of sizes", len(newDecision(s).request().Sizes), c.want)
 	}
 }
+
+func TestTheIntentsOfAPlanDescribeItsLaunchesInOrder(t *testing.T) {
+	app := &fsm.App{NextNumber: 7, Totals: []*fsm.ProfileTotal{{Profile: 5, Total: 3, Cores: 2, HeapMib: 400, MemMib: 500, Gpus: 1}}}
+	offers := []mesos.Offer{offerOf("1", 1000, 4, gpusOf(2)), offerOf("2", 1000, 4, gpusOf(2))}
+	plan := Decide(Situation{App: app, Settings: settingsOf(t, nil), Offers: offers})
+	var got []string
+	for _, l := range plan.intents() {
+		got = append(got, fmt.Sprintf("%d %s %s %d %d %d %d", l.Number, l.AgentId, l.Host, l.Profile, l.Cores, l.MemMib, l.Gpus))
+	}
+	assert.Elements(t, "the intents", got, []string{"7 s1 hosts1 5 2 500 1", "8 s2 hosts2 5 2 500 1", "9 s1 hosts1 5 2 500 1"})
+	assert.Equal(t, "the heap", plan.Accepts[0].Launches[0].HeapMiB, 400)
+}
+
+func TestTheLargestOfferIsRememberedForEachResource(t *testing.T) {
+	p := new(coarsePolicy)
+	p.observeOffers([]mesos.Offer{offerOf("1", 100, 8), offerOf("2", 900, 1)})
+	p.observeOffers([]mesos.Offer{offerOf("3", 100, 1, gpusOf(2)), offerOf("4", 100, 1)})
+	assert.Equal(t, "the largest", p.largest, Room{Cores: 8, MemMiB: 900, GPUs: 2})
+}
+
+func TestTheWaitForPreferredHostsBeginsWhenExecutorsAreWanted(t *testing.T) {
+	for name, c := range map[string]struct {
+		total     int64
+		launching bool
+		wantSince int64
+		wantMore  bool
+	}{
+		"a new demand":        {2, false, 2, true},
+		"an earlier demand":   {2, true, 1, true},
+		"the demand is met":   {1, true, 1, false},
+		"the demand has gone": {0, true, 1, false},
+	} {
+		plan := Decide(Situation{
+			App: &fsm.App{Totals: []*fsm.ProfileTotal{{Total: c.total}}}, Settings: settingsOf(t, nil), Offers: free(1),
+			Launching: c.launching, LocalitySince: time.Unix(1, 0), Now: time.Unix(2, 0),
+		})
+		assert.Equal(t, name+": the start of the wait", plan.LocalitySince.Unix(), c.wantSince)
+		assert.Equal(t, name+": Launching", plan.Launching, c.wantMore)
+	}
+}

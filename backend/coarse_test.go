@@ -518,3 +518,37 @@ func TestTheConfiguredKillGraceAlsoAppliesToExecutorsThatMigrateData(t *testing.
 		"spark.decommission.enabled=true spark.storage.decommission.enabled=true spark.executor.decommission.signal=TERM")...)}
 	assert.Equal(t, "the grace period", *app.killGrace(), time.Minute)
 }
+
+func TestOffersAreAskedForAgainAfterTheWaitForAPreferredHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSuite(t, "spark.dynamicAllocation.enabled", "true", "spark.locality.wait", "30s")
+		s.do(s.RequestTotalExecutors(t.Context(), Totals{Executors: 1, Hosts: map[string]int{"elsewhere": 1}}))
+		pass(5 * time.Second)
+		s.offer(free(1)...)
+		pass(5 * time.Second)
+		before := len(s.mesos.Calls("REVIVE"))
+		pass(30 * time.Second)
+		assert.Equal(t, "further REVIVEs", len(s.mesos.Calls("REVIVE"))-before, 1)
+	})
+}
+
+func TestAnOversizedExecutorIsReportedWithAllItsResources(t *testing.T) {
+	for name, p := range map[string]Profile{
+		"memory": {ID: 3, Total: 1, Cores: 2, HeapMiB: 5000, OverheadMiB: 1, GPUs: 1},
+		"GPUs":   {ID: 3, Total: 1, Cores: 2, HeapMiB: 1000, OverheadMiB: 1, GPUs: 3},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSuite(t)
+			s.do(s.RequestTotalExecutors(t.Context(), Totals{Profiles: []Profile{p}}))
+			s.offer(offerOf("1", 5000, 4, gpusOf(2)))
+			pass(time.Second)
+			got, found := errors.AsType[*OversizedError](s.Status().Problem)
+			if !found {
+				t.Fatalf("with too much %s: got %v, want an OversizedError", name, s.Status().Problem)
+			}
+			assert.Equal(t, "the problem with "+name, *got, OversizedError{
+				Profile: 3, Cores: 2, MemMiB: p.HeapMiB + 1, GPUs: int64(p.GPUs), LargestCores: 4, LargestMemMiB: 5000, LargestGPUs: 2,
+			})
+		})
+	}
+}

@@ -132,3 +132,25 @@ func TestAProgramSeesFractionsOfCoresUnlessItsTasksNeedSeveral(t *testing.T) {
 		assert.Equal(t, "usable agents with spark.task.cpus="+cpus, len(plan.usable), want)
 	}
 }
+
+func TestTasksUseUpAllOffersOfTheirAgentButNoMore(t *testing.T) {
+	set := fineSettings(t, Context{SparkHome: "/p"})
+	offers := []mesos.Offer{offerOf("1", execMem, 2), offerOf("1", 300, 2)}
+	offers[1].ID.Value = "second"
+	plan := classifyOffers(new(fsm.App), set, offers, time.Now(), neverLost)
+	assert.Elements(t, "the offers", plan.usable[0].offerIDs(), []string{"o1", "second"})
+	shown := plan.workerOffers(set)[0]
+	assert.Equal(t, "the cores beside the executor", shown.Cores, 3)
+	assert.Equal(t, "the memory beside the executor", shown.MemoryMiB, 300)
+
+	var rejected []int64
+	for _, r := range plan.assign(set, []TaskDescription{
+		{ID: 4, ExecutorID: "s1", CPUs: 0.5},
+		{ID: 3, ExecutorID: "s1", CPUs: 2, MemoryMiB: 100},
+		{ID: 2, ExecutorID: "s1", CPUs: 1, MemoryMiB: 101},
+		{ID: 1, ExecutorID: "s1", CPUs: 1, MemoryMiB: 200},
+	}, 1) {
+		rejected = append(rejected, r.task.ID)
+	}
+	assert.Elements(t, "the rejected tasks", rejected, []int64{2, 4})
+}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -196,4 +197,22 @@ func TestAnExecutorKeepsTheTypeThatItsBuilderGaveIt(t *testing.T) {
 		}
 	})
 	assert.Equal(t, "type", s.run(1, "1").Executor.Type, mesos.ExecutorInfo_DEFAULT)
+}
+
+func TestTheStateRecordsWhatATaskAndItsExecutorHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newFineSuite(t, func(c *Config) { c.Log.(*fake.Log).Clocked.Store(true) }, "spark.mesos.mesosExecutor.cores", "0.5")
+		s.give(TaskDescription{ID: 3, Name: "map", ExecutorID: "s1", CPUs: 1.5, MemoryMiB: 200})
+		s.offer(offerOf("1", 2*execMem, 4))
+		s.launched("o1")
+		e, _ := s.state.Executor("app", "3")
+		assert.Equal(t, "the task's host", e.Host, "hosts1")
+		assert.Equal(t, "the task's CPUs", e.CPUs, 1.5)
+		assert.Equal(t, "the task's memory", e.MemMiB, 200)
+		assert.Equal(t, "the task's name", e.Name, "map")
+		a, _ := s.state.App("app")
+		assert.Equal(t, "the executor's CPUs", a.OnAgent("s1").GetCpus(), 0.5)
+		assert.Equal(t, "the executor's memory", a.OnAgent("s1").GetMemMib(), execMem)
+		s.told("executors added", func(f *fakeTasks) []string { return f.added }, "s1 hosts1 3")
+	})
 }
