@@ -196,3 +196,17 @@ func TestAnImportedStatusNeedsNoSourceOrReason(t *testing.T) {
 	assert.Equal(t, "it has a source", last.HasSource, false)
 	assert.Equal(t, "it has a reason", last.HasReason, false)
 }
+
+func TestAnImportedDriverKeepsItsDigestAndItsCounters(t *testing.T) {
+	d := importedDriver(&api.ImportDriver{Digest: "digest", LaunchedMs: 1, Retries: 2})
+	assert.Equal(t, "Digest", d.Digest, "digest")
+	assert.Equal(t, "LaunchedMs", d.LaunchedMs, 1)
+	assert.Equal(t, "Retries", d.Retries, 2)
+}
+
+func TestAnImportMayHaveTheLargestNumberOfDrivers(t *testing.T) {
+	n := &importing{node: newNode()}
+	body := `{"frameworkId":"fw","drivers":[` + strings.Repeat("{},", api.MaxImport-1) + `{}]}`
+	assert.Equal(t, "status", statusOf(newServer(t, testConfig(), n), "POST "+importPath, body), 200)
+	assert.Equal(t, "imported drivers", len(n.took), api.MaxImport)
+}

@@ -2,6 +2,7 @@ package rest
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -180,4 +181,55 @@ func TestOnlyItsOwnerCanRetryTheKillOfADeletedDriver(t *testing.T) {
 	assert.Equal(t, "the response to the retry", kill(id, "1", ann), original)
 	assert.Contains(t, kill(id, "1", bob), "Cannot find driver")
 	assert.Equal(t, "kills that were passed on", len(n.asked), 3)
+}
+
+func TestAKillSaysWhetherItComesFromAnOperator(t *testing.T) {
+	n := newNode()
+	ann, eve := n.login(t, "ann", fsm.RoleSubmit), n.login(t, "eve", fsm.RoleOperate)
+	guarded, _ := auditedServer(t, n, false)
+	do(guarded, "POST", "/v1/submissions/kill/"+n.submitNamed("a", ""), "", ann...)
+	do(guarded, "POST", "/v1/submissions/kill/"+n.submitNamed("b", ""), "", eve...)
+	do(newServer(t, testConfig(), n), "POST", "/v1/submissions/kill/"+n.submitNamed("c", ""), "")
+	var got []string
+	for _, r := range n.asked {
+		got = append(got, fmt.Sprint(r.User, ":", r.Operator))
+	}
+	assert.Elements(t, "the requests", got, []string{"ann:false", "eve:true", ":false"})
+}
+
+func TestEachSwitchOfARunReachesTheDispatcher(t *testing.T) {
+	for parameter, want := range map[string]api.NamedRun{
+		"generation=7":        {Name: "r", Generation: "7"},
+		"replace=true":        {Name: "r", Replace: true},
+		"supersede=true":      {Name: "r", Supersede: true},
+		"requireSameJob=true": {Name: "r", RequireSameJob: true},
+		"replace=false&supersede=false&requireSameJob=false": {Name: "r"},
+	} {
+		p := &tolerantPerformer{}
+		expectWith(t, newNode(), p, []expectation{{"POST", "/v1/runs?name=r&" + parameter, minimal, 200, "performed"}})
+		assert.Equal(t, parameter, p.got[0].NamedRun.Run, want)
+		assert.Equal(t, "the main class", p.got[0].NamedRun.Submission.MainClass, "org.example.App")
+	}
+}
+
+// tolerantPerformer supports every field.
+type tolerantPerformer struct{ pickyPerformer }
+
+func (*tolerantPerformer) Supports(string) bool { return true }
+
+// alreadyResubmitted has resubmitted every driver before.
+type alreadyResubmitted struct{ *node }
+
+func (alreadyResubmitted) ResubmitOnce(context.Context, string, dispatcher.Request) (dispatcher.Receipt, error) {
+	return dispatcher.Receipt{DriverID: "earlier", Skipped: true}, nil
+}
+
+func TestOnlyAResubmissionWithOnceIsSkipped(t *testing.T) {
+	n := newNode()
+	resubmit := "/v1/drivers/" + n.submitNamed("t", "") + "/resubmit"
+	expect(t, alreadyResubmitted{n}, []expectation{
+		{"POST", resubmit + "?once=true", "", 200, `"earlier"`},
+		{"POST", resubmit + "?once=false", "", 201, `"driver-`},
+		{"POST", resubmit, "", 201, `"driver-`},
+	})
 }

@@ -6,9 +6,11 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -307,4 +309,20 @@ func TestARevocationNamesTheSchedulesEvenIfTheLeaderIsThenLost(t *testing.T) {
 		{"DELETE", "/v1/tokens/ann", "", 200, `"schedules":["s"]`},
 		{"DELETE", "/v1/tokens/bob", "", 503, "not_executed"},
 	})
+}
+
+func TestTheListOfTokensShowsWhatEachWasCreatedWith(t *testing.T) {
+	cfg := testConfig()
+	cfg.Auth.TokenFile = tokenFile(t, "root:"+annsToken)
+	s, root := newServer(t, cfg, newNode()), []string{"Authorization", "Bearer " + annsToken}
+	do(s, "POST", "/v1/tokens", `{"name":"ci","role":"submit","user":"ann","durationMs":60000}`, root...)
+	do(s, "POST", "/v1/tokens", `{"name":"monitor","role":"read"}`, root...)
+	var list api.TokenList
+	assert.NoError(t, json.Unmarshal(do(s, "GET", "/v1/tokens", "", root...).Body.Bytes(), &list))
+	var got []string
+	for _, k := range list.Tokens {
+		got = append(got, fmt.Sprintf("%s %s %s, expires: %t", k.Name, k.Role, k.User, k.ExpiresAt != nil))
+	}
+	slices.Sort(got)
+	assert.Elements(t, "the tokens", got, []string{"ci submit ann, expires: true", "monitor read monitor, expires: false"})
 }
