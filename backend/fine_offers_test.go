@@ -216,3 +216,14 @@ func TestTheStateRecordsWhatATaskAndItsExecutorHold(t *testing.T) {
 		s.told("executors added", func(f *fakeTasks) []string { return f.added }, "s1 hosts1 3")
 	})
 }
+
+func TestOffersAreRevivedWhenATaskEnds(t *testing.T) {
+	withTask(t, "it finishes", func(s *fineSuite) {
+		s.status(1, "1", mesos.TASK_RUNNING)
+		pass(time.Minute)
+		before := len(s.mesos.Calls("REVIVE"))
+		s.status(1, "1", mesos.TASK_FINISHED)
+		pass(2 * time.Second)
+		assert.Equal(s.t, "further REVIVEs", len(s.mesos.Calls("REVIVE"))-before, 1)
+	})
+}
