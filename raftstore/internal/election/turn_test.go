@@ -1,7 +1,10 @@
 package election
 
 import (
+	"context"
+	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -62,4 +65,52 @@ func TestElectionsThatFailQuicklyAreAProblem(t *testing.T) {
 	assert.Equal(t, "the problem after the tolerated terms", c.Problem(), "")
 	c.failures.terms++
 	assert.Contains(t, c.Problem(), "elections have found no leader")
+}
+
+// candidate returns the coordinator of one of three voters, which asks in vain for pre-votes.
+func candidate(t *testing.T) *Coordinator {
+	t.Helper()
+	node := raftnode.New("n1", nil, nil)
+	cfg, store := raft.DefaultConfig(), raft.NewInmemStore()
+	cfg.LocalID, cfg.LogOutput = "n1", io.Discard
+	_, transport := raft.NewInmemTransport("n1")
+	node.Raft = assert.Must(raft.NewRaft(cfg, new(raft.MockFSM), store, store, raft.NewInmemSnapshotStore(), transport))
+	t.Cleanup(func() { assert.NoError(t, node.Raft.Shutdown().Error()) })
+	voters := []raft.Server{{ID: "n1", Address: "n1"}, {ID: "n2", Address: "n2"}, {ID: "n3", Address: "n3"}}
+	assert.NoError(t, node.Raft.BootstrapCluster(raft.Configuration{Servers: voters}).Error())
+	time.Sleep(3 * cfg.HeartbeatTimeout)
+	return New(node, nil, Config{})
+}
+
+func TestALateRequestForPreVotesStartsNoAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := candidate(t)
+		term := c.node.Raft.CurrentTerm()
+		assert.Equal(t, "a round for the current term", c.findOrStartRound(&raft.RequestPreVoteRequest{Term: term}) != nil, false)
+		assert.Equal(t, "a round for the next term", c.findOrStartRound(&raft.RequestPreVoteRequest{Term: term + 1}) != nil, true)
+	})
+}
+
+func TestACandidateGivesUpOnceAMajorityHasDeniedItsVoteInThisTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := candidate(t)
+		term := c.node.Raft.CurrentTerm()
+		c.stage = stageRequestingVotes
+		c.recordDenial(term - 1)
+		c.recordDenial(term)
+		assert.Equal(t, "the stage after a late denial and a current one", c.stage, stageRequestingVotes)
+		c.recordDenial(term)
+		assert.Equal(t, "the stage after two current denials", c.stage, stageWaiting)
+	})
+}
+
+func TestAReplacedAttemptEndsAndLeavesItsSuccessorAlone(t *testing.T) {
+	c := New(raftnode.New("n1", nil, nil), nil, Config{})
+	first, second := c.beginAttempt(2), c.beginAttempt(3)
+	assert.ErrorIs(t, "the first attempt", first.ctx.Err(), context.Canceled)
+	c.abandon(first)
+	c.Observe(raft.RequestVoteRequest{Term: 2})
+	assert.Equal(t, "whether the second advances past an older candidate", c.advance(second, stageSaving), true)
+	c.Observe(raft.RequestVoteRequest{Term: 3})
+	assert.Equal(t, "the stage of a node that is campaigning", c.stage, stageSaving)
 }

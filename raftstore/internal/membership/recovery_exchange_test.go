@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
@@ -89,5 +91,36 @@ func TestTheActivityOfARecoveredClusterIsLearnedOnceAndNeverForgotten(t *testing
 		assert.Equal(t, fmt.Sprint("report ", i, " is news"), changed, c.changes)
 		assert.Equal(t, "it must be saved", m.serving.unsaved, c.changes)
 		assert.Equal(t, "activity", m.Recoveries()[0].HadActivity, c.known)
+	}
+}
+
+func TestAConfirmedLeaderVoidsARecoveryOnlyIfThereWasNoOutage(t *testing.T) {
+	for confirmedAfter, want := range map[time.Duration]bool{0: true, time.Minute: false} {
+		synctest.Test(t, func(t *testing.T) {
+			m := nodeWithRaft(t)
+			m.serving.service.outageAfter = 3 * time.Second
+			m.serving.service.observeLeader(time.Now(), 1)
+			time.Sleep(time.Second)
+			m.serving.recoveries = []storage.Recovery{
+				{OldCluster: "old", Node: "n2", At: time.Now(), Started: time.Now(), Log: format.Position{Term: 9}},
+			}
+			m.cfg.ConfirmLeader = func(context.Context) error {
+				time.Sleep(confirmedAfter)
+				return nil
+			}
+			m.voidIfLeaderConfirmed(t.Context())
+			assert.Equal(t, fmt.Sprint("void after ", confirmedAfter), m.Recoveries()[0].Void, want)
+		})
+	}
+}
+
+func TestABootstrapperThatOthersHaveJoinedHasSomethingToLose(t *testing.T) {
+	peers := []raftnode.Peer{{ID: "n1", Addr: "n1"}, {ID: "n2", Addr: "n2"}}
+	for members, want := range []bool{true, true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			m := nodeWithRaft(t, peers[:members]...)
+			m.cfg.Peers = peers[:1]
+			assert.Equal(t, fmt.Sprint("idle with ", members, " members"), m.isIdleBootstrapper(), want)
+		})
 	}
 }

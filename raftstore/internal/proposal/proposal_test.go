@@ -226,3 +226,21 @@ func TestAGroupThatHasBecomeEmptyIsNotSent(t *testing.T) {
 	}
 	assert.Equal(t, "the number of batches in flight", inFlight, 0)
 }
+
+func TestAWithdrawnGroupMakesRoomInItsBatch(t *testing.T) {
+	var sizes []int
+	var finishFirst func([][]byte, error)
+	q := NewQueue(1, func(commands [][]byte) SendFunc {
+		sizes = append(sizes, len(commands))
+		return func(_ context.Context, finish func([][]byte, error)) { finishFirst = finish }
+	})
+	large := Commands{make([]byte, MaxBytes*2/3)}
+	q.Add(Commands{nil})
+	q.Add(Commands{nil})
+	q.Add(large).Withdraw()
+	q.Add(large)
+	assert.Equal(t, "whether a batch is next", q.HasNextBatch(), true)
+	finishFirst([][]byte{nil}, nil)
+	assert.Elements(t, "the sizes of the batches", sizes, []int{1, 2})
+	assert.Equal(t, "whether another is next", q.HasNextBatch(), false)
+}

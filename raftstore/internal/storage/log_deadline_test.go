@@ -281,3 +281,16 @@ func TestTheRangeOfFailedAppendsOnlyGrows(t *testing.T) {
 		}
 	}
 }
+
+func TestAWriteThatFinishesAtItsDeadlineCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDeadlineLog(raft.NewInmemStore(), withDeadline(time.Second))
+		defer d.close(time.Second)
+		onItsWay := &logWrite{finished: true, write: func() error {
+			time.Sleep(2 * time.Second)
+			return nil
+		}}
+		assert.ErrorIs(t, "the write", d.writeWithTimeout(time.Second, onItsWay), nil)
+		assert.ErrorIs(t, "the next write", d.StoreLogs([]*raft.Log{{Index: 1}}), nil)
+	})
+}
