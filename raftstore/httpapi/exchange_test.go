@@ -185,6 +185,15 @@ func TestHeadersAndBodiesAreChecked(t *testing.T) {
 		small := assert.Must(httpapi.NewHandler(s.Nodes[0].Inside(), httpapi.Options{Caller: httpapi.Anyone, MaxBodyBytes: 3}, routes...))
 		assert.Equal(t, "the status at the limit", record(t.Context(), small, "/sum", `"a"`).Code, http.StatusOK)
 		assert.Equal(t, "the status above the limit", record(t.Context(), small, "/sum", `"ab"`).Code, http.StatusRequestEntityTooLarge)
+		chunked, w := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/sum", strings.NewReader(`"ab"`)), httptest.NewRecorder()
+		chunked.ContentLength = -1
+		small.ServeHTTP(w, chunked)
+		assert.Equal(t, "the status above the limit, without a length", w.Code, http.StatusRequestEntityTooLarge)
+		assert.Equal(t, "the connection with the rest of that body", w.Header().Get("Connection"), "close")
+
+		w = httptest.NewRecorder()
+		h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/add", nil))
+		assert.Equal(t, "the method that is allowed", w.Header().Get("Allow"), http.MethodPost)
 	})
 }
 

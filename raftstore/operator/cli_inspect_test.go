@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
@@ -43,4 +44,18 @@ func TestTheCommandsShowTheIndexesOfWatchersAfterAMove(t *testing.T) {
 			t.Errorf("the state before %s is %q, want 20", name, state)
 		}
 	}
+}
+
+func TestTheStateBeforeAnEntryIgnoresALaterRestore(t *testing.T) {
+	s := newService(t, storetest.Options{Nodes: 1})
+	n := s.Leader()
+	var archive bytes.Buffer
+	assert.NoError(t, n.Store().SaveSnapshot(s.Ctx(), &archive))
+	s.add(20)
+	s.add(300)
+	index := assert.Must(n.Inside().ReadWithIndex(s.Ctx(), func(*int) {}))
+	assert.NoError(t, n.Store().RestoreSnapshot(s.Ctx(), &archive))
+	n.Crash()
+	cli := operator.NewCLI("sum cluster", raftstore.Config{}, add)
+	assert.Equal(t, "the state", run(t, cli, 0, "", "state", "-data-dir", n.Dir, "-before", fmt.Sprint(index)), "21\n")
 }

@@ -19,12 +19,17 @@ import (
 
 func parse(t *testing.T, args string) (*operator.Flags, raftstore.Config, error) {
 	t.Helper()
+	return parseWithLog(t, slog.DiscardHandler, args)
+}
+
+func parseWithLog(t *testing.T, log slog.Handler, args string) (*operator.Flags, raftstore.Config, error) {
+	t.Helper()
 	set := flag.NewFlagSet("", flag.ContinueOnError)
 	flags := operator.NewFlags(set).WithBackups()
 	if err := set.Parse(strings.Fields(args)); err != nil {
 		t.Fatal(err)
 	}
-	cfg, err := flags.Config(raftstore.Config{Profile: raftstore.WAN, Logger: slog.New(slog.DiscardHandler)})
+	cfg, err := flags.Config(raftstore.Config{Profile: raftstore.WAN, Logger: slog.New(log)})
 	return flags, cfg, err
 }
 

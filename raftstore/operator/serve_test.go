@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -39,10 +40,12 @@ func TestANodeJoinsOverTLSWithItsToken(t *testing.T) {
 	ca, err := certs.ReadAuthority(root)
 	check(err)
 	served := make(chan error, 2)
+	log := assert.Must(os.Create(filepath.Join(t.TempDir(), "log")))
+	t.Cleanup(func() { log.Close() })
 	start := func(id, httpAddr, more string) *node {
 		pair, err := ca.Issue(id, []string{"127.0.0.1"}, later)
 		check(err)
-		flags, cfg, err := parse(t, strings.Join([]string{
+		flags, cfg, err := parseWithLog(t, slog.NewTextHandler(log, nil), strings.Join([]string{
 			"-node-id", id, "-data-dir", t.TempDir(), "-http-addr", httpAddr, "-token-file", writeFile(t, "ann:"+token), "-profile lan", more,
 			"-tls-cert", writeFile(t, string(pair.Certificate)), "-tls-key", writeFile(t, string(pair.Key)),
 			"-tls-ca", writeFile(t, string(ca.PEM())),
@@ -59,8 +62,11 @@ func TestANodeJoinsOverTLSWithItsToken(t *testing.T) {
 	joiner := start("n2", port.Addr(t), "-raft-addr "+port.Addr(t)+" -join https://"+addr)
 	wait.Until(t, "the join", func() bool { return len(served) > 0 || len(joiner.Status().Members) == 2 })
 	if len(served) > 0 {
-		t.Errorf("a node has stopped with %v", <-served)
+		t.Fatalf("a node has stopped with %v", <-served)
 	}
+	wait.Until(t, "the first node to warn about its flags", func() bool {
+		return strings.Contains(string(assert.Must(os.ReadFile(log.Name()))), `replace -peers with -raft-addr and -join" node=n1`)
+	})
 }
 
 func filesIn(dir, pattern string) []string {
@@ -187,4 +193,21 @@ func TestServeFinishesTheProgramsRequestsBeforeItReturns(t *testing.T) {
 	assert.Equal(t, "the response", string(body), "the error of the context is <nil>")
 	stop()
 	assert.NoError(t, <-served)
+}
+
+func TestServeReturnsWhyItsNodeHasFailed(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	flags, cfg, err := parse(t, "-node-id n1 -profile lan -http-addr 127.0.0.1:0 -peers n1="+port.Addr(t)+" -data-dir "+dir)
+	assert.NoError(t, err)
+	cfg.Transport = new(raftstore.MemNetwork)
+	n := assert.Must(raftstore.Replicate(t.Context(), cfg, add))
+	t.Cleanup(n.Crash)
+	assert.Must(n.Do(t.Context(), 1))
+	served := make(chan error, 1)
+	go func() { served <- flags.Serve(t.Context(), n.Store, nil) }()
+	assert.NoError(t, os.Rename(dir, filepath.Join(t.TempDir(), "moved")))
+	_, _ = n.Do(t.Context(), 1) // the write notices that the files are gone
+	wait.Until(t, "Serve to return", func() bool { return len(served) > 0 })
+	assert.ErrorContains(t, <-served, n.Err().Error())
 }

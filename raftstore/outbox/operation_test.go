@@ -147,3 +147,21 @@ func TestAMessageThatIsDroppedDuringAnAttemptCausesNoPause(t *testing.T) {
 		f.wantReplies("a2")
 	})
 }
+
+func TestAFormerLeaderReportsNoFailingKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 3, 0, func(cfg *raftstore.Config) {
+			if cfg.NodeID != "n1" {
+				cfg.Registerer = nil
+			}
+		})
+		f.Nodes[0].Lead()
+		f.run(outbox.Options{}, func(context.Context, message) (string, error) { return "", errors.New("the receiver is down") })
+		f.post("a1")
+		time.Sleep(time.Second)
+		f.wantMetrics(map[string]int{"messages": 1, "failing_keys": 1})
+		f.Nodes[1].Lead()
+		time.Sleep(time.Second)
+		f.wantMetrics(map[string]int{"messages": 1, "failing_keys": 0})
+	})
+}

@@ -308,3 +308,24 @@ func TestABodyThatWasRevokedIsNeverCompleted(t *testing.T) {
 	assert.Equal(t, "it counts as sent", body.revoke(), false)
 	assert.ErrorIs(t, "a later read", errOf(body.Read(make([]byte, 1))), context.Canceled)
 }
+
+// A redirect would take the token and the command to a server that the caller has not named.
+func TestAClientFollowsNoRedirect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, s := scripted(1, func(*http.Request) (*http.Response, error) {
+			return &http.Response{StatusCode: http.StatusFound, Header: http.Header{"Location": {"/moved"}}, Body: http.NoBody}, nil
+		})
+		_, err := addRoute.DoWithKey(t.Context(), c, markedKey, "x")
+		assert.ErrorIs(t, "the command", err, ErrInvalidRequest)
+		assert.Equal(t, "the paths", s.list(func(r *http.Request) string { return r.URL.Path }), "/add")
+	})
+}
+
+func TestAClientKeepsItsOwnCopyOfTheHeader(t *testing.T) {
+	header := http.Header{"authorization": {"first"}}
+	c := assert.Must(NewClient(Config{Servers: []string{"http://n1"}, Header: header}))
+	for _, values := range header {
+		values[0] = "second"
+	}
+	assert.Equal(t, "the header", c.header.Get("Authorization"), "first")
+}
