@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -288,4 +289,86 @@ func TestAnEarlierFailureOfTheMachineIsNotBlamedForAFullDisk(t *testing.T) {
 	a := newApplier(new(tape), Hooks{}, nil)
 	a.snapshotErr.Store(new(ErrDataLoss))
 	assert.ErrorIs(t, "the cause", a.snapshotCause(syscall.ENOSPC), syscall.ENOSPC)
+}
+
+func TestAnUnusableCopyIsBlamedOnlyIfNoRestoreHasIntervened(t *testing.T) {
+	eachCase(t, withRig, map[string]uint64{"no restore": 0, "a restore": 1}, func(g *rig, restores uint64) {
+		g.config.BackgroundSnapshots = true
+		var calls atomic.Int32
+		node := assert.Must(Replicate(g.ctx(), g.config, func(state *int, _ string) (int, error) {
+			*state = int(calls.Add(1))
+			return 0, nil
+		}))
+		g.t.Cleanup(node.Crash)
+		g.want("a command", errOnly(node.Do(g.ctx(), "")), nil)
+		a := node.applier
+		a.inUse.Lock()
+		snapshot := a.rebuilder.snapshot()
+		a.inUse.Unlock()
+		a.restores.Add(restores)
+		assert.ErrorContains(g.t, errOnly(snapshot.WriteTo(io.Discard)), "cannot be built in the background")
+		assert.Equal(g.t, "whether the next snapshot holds up commands", a.rebuilder.failed.Load(), restores == 0)
+		assert.Equal(g.t, "the number of aborted snapshots", a.abortedSnapshots.Load(), 1)
+	})
+}
+
+func TestAPanicDuringAStartDoesNotPassForSuccess(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		withoutFiles := &opener{Store: &Store{cfg: g.cfg, log: g.log}}
+		defer func() { assert.Contains(g.t, recover(), "nil pointer") }()
+		g.t.Errorf("got the error %v, want a panic", withoutFiles.openRaft())
+	})
+}
+
+func TestASnapshotOfTheLeaderEndsAnUnfinishedRestore(t *testing.T) {
+	a := newApplier(new(tape), Hooks{}, func() {})
+	a.stopping = make(chan struct{})
+	a.restoreChunks.Store(new(chunkList))
+	var snapshot bytes.Buffer
+	assert.NoError(t, format.WriteSnapshot(&snapshot, &format.Metadata{Cluster: "c", Version: 3}, func(io.Writer) error { return nil }))
+	var adopted uint32
+	a.onMetadata = func(m *format.Metadata) { adopted = m.Version }
+	assert.NoError(t, a.Restore(io.NopCloser(&snapshot)))
+	assert.ErrorIs(t, "the next snapshot", errOnly(a.Snapshot()), nil)
+	assert.Equal(t, "the version that the node adopts", adopted, 3)
+	assert.Equal(t, "the version of the restored state", a.restoredVersion.Load(), 3)
+	assert.Equal(t, "whether the node has data to lose", a.hasUserData(), true)
+}
+
+func TestAStateIsCapturedOnlyAtItsIndexAndForACallerThatWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, taken := newApplier(new(tape), Hooks{}, func() {}), 0
+		take := func() (Snapshot, error) {
+			taken++
+			return a.machine.Snapshot()
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		assert.ErrorIs(t, "a capture that is given up", errOnly(a.captureAt(ctx, 5, take)), context.DeadlineExceeded)
+		a.StoreConfiguration(5, raft.Configuration{})
+		assert.Equal(t, "the captures for nobody", taken, 0)
+		assert.ErrorIs(t, "a capture of a passed index", errOnly(a.captureAt(t.Context(), 4, take)), nil)
+		assert.Equal(t, "the captures of a later state", taken, 0)
+		a.halt(ErrDataLoss)
+		assert.ErrorIs(t, "a capture after a halt", errOnly(a.captureAt(t.Context(), 5, take)), ErrDataLoss)
+	})
+}
+
+func TestTheFirstCommandOfEachTermIsActivity(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newApplier(new(tape), Hooks{}, nil)
+		for _, term := range []uint64{1, 2, 2} {
+			a.recordActivity(Entry{Term: term})
+			time.Sleep(time.Second)
+		}
+		assert.Equal(t, "the term", a.activity.Load().Term, 2)
+		assert.Equal(t, "the age", time.Since(a.activity.Load().At), 2*time.Second)
+	})
+}
+
+func TestAWatermarkIsNotLoweredByALateResponse(t *testing.T) {
+	var w watermark
+	w.raise(7)
+	w.raise(5)
+	assert.Equal(t, "the watermark", w.get(), 7)
 }

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
@@ -51,5 +54,32 @@ func TestACallerThatGivesUpIsNoFailureOfTheSnapshot(t *testing.T) {
 func TestABackupFailsIfTheLeadersStateCannotBeFetched(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		g.want("the backup", errOnly(g.archiver.fetchArchive(g.ctx(), raftnode.Peer{ID: "n9", Addr: "n9"})), ErrNoLeader)
+	})
+}
+
+func TestOnlyASoundNodeSendsItsStateForAnothersBackup(t *testing.T) {
+	type condition struct{ diskFull, differs bool }
+	eachCase(t, asLeader, map[string]condition{
+		"sound": {}, "its disk is full": {diskFull: true}, "its state differs": {differs: true},
+	}, func(g *rig, c condition) {
+		fallSilent := g.n2.lead()
+		if c.diskFull {
+			g.diskFull.Store(true)
+			g.must(!g.n2.send(g.n2.after(g.node.Position(), raft.Log{})), "it has stored an entry on a full disk")
+			g.play(script{abstains: true})
+			fallSilent()
+			g.until("no leader", func() bool { return g.LeaderID() == "" }) // it could now send the state in its memory
+		}
+		if f := &g.verifier.findings; c.differs {
+			f.mu.Lock()
+			f.problems = map[string]string{"n1": "its state differs"}
+			f.mu.Unlock()
+		}
+		ours, theirs := net.Pipe()
+		go func() {
+			defer ours.Close()
+			g.archiver.serveArchive(ours, "n3")
+		}()
+		assert.Equal(g.t, "whether it sends anything", len(assert.Must(io.ReadAll(theirs))) > 0, c == condition{})
 	})
 }

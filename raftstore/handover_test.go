@@ -352,3 +352,25 @@ func TestAFormerLeaderCampaignsAgainOnlyIfNoOtherElectionHasBegun(t *testing.T) 
 		assert.Equal(g.t, "the term", g.Status().Term, term)
 	})
 }
+
+func TestASlowLeaderMakesWayOnlyForAFastVoterThatReachesAMajority(t *testing.T) {
+	withRig(t, func(g *rig) {
+		const slow = 300 * time.Millisecond
+		n4, n5 := g.addStandIn("n4"), g.addStandIn("n5")
+		g.config.Peers = append(g.config.Peers, n4.Peer, n5.Peer)
+		g.open()
+		g.awaitOffice()
+		g.until("five voters", func() bool { return len(g.node.Voters()) == 5 })
+		g.n2.lead()
+		g.n2.play(reports(func(r *wire.Reply) { r.Reach = 5 }))
+		g.n3.play(reports(func(r *wire.Reply) { r.Reach = 3 }))
+		n4.play(reports(func(r *wire.Reply) { r.Reach = 2 }))
+		n5.play(reports(func(r *wire.Reply) { r.Reach, r.SyncTime = 5, slow }))
+		g.syncTime.Store(int64(slow))
+		for range 5 {
+			g.n2.replicate(raft.Log{})
+		}
+		g.CheckMembers(g.ctx())
+		assert.Elements(g.t, "the successors", g.succession.fasterVoters(), []string{"n2", "n3"})
+	})
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
@@ -153,5 +154,34 @@ func TestAReadDuringAChangeOfLogicWaitsForTheReasonOfTheStop(t *testing.T) {
 		patient := g.begin(func() error { return node.inner.view(g.ctx(), read) })
 		g.applier.halt(fmt.Errorf("%w: in entry 7", ErrLogicChanged))
 		g.wantText("a patient read", patient(), "in entry 7")
+	})
+}
+
+func TestARecordThatArrivesWhileItsEntryIsAppliedIsCompared(t *testing.T) {
+	eachCase(t, withRig, map[string]error{"the same": nil, "another": ErrLogicChanged}, func(g *rig, want error) {
+		g.openReplicated()
+		end := g.node.Position()
+		theirs := outcome.Record{Index: end.Index + 1, Term: end.Term, Version: rigVersion, Led: true, Outcomes: outcomesOf(want != nil)}
+		g.applier.tracked(&raft.Log{Index: theirs.Index, Term: theirs.Term}, func() any {
+			g.applier.outcomes.Add(theirs)
+			g.applier.typed.Outcomes.Add(outcome.Command{})
+			return nil
+		})
+		g.want("the reason to stop", g.applier.haltErr(), want)
+	})
+}
+
+func TestAnUpgradedLeaderPublishesOnlyIfAnotherVersionCouldTakeOver(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.play(script{hello: func(h *liveness.Hello) { h.Version = rigVersion - 1 }})
+		g.openReplicated()
+		const same = rigVersion
+		const older, newer = same - 1, same + 1
+		for versions, want := range map[[2]uint32]bool{{same, same}: false, {same, older}: true, {same, newer}: false, {newer, newer}: true} {
+			x := &recordExchange{Store: g.Store}
+			x.source("n2").version.Store(versions[0])
+			x.source("n3").version.Store(versions[1])
+			assert.Equal(g.t, fmt.Sprint("whether it publishes beside the versions ", versions), x.mustPublish(), want)
+		}
 	})
 }

@@ -5,13 +5,16 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
@@ -323,5 +326,23 @@ func TestARemovedNodeServesAgainOnceItGetsEntries(t *testing.T) {
 		g.n3.play(script{})
 		g.n2.replicate(raft.Log{})
 		g.must(g.Status().Waiting == "", "it still says %q", g.Status().Waiting)
+	})
+}
+
+func TestABootstrapThatHasWrittenItsFirstEntryIsFinishedByTheNextAttempt(t *testing.T) {
+	withRig(t, func(g *rig) {
+		obstacle := filepath.Join(g.config.DataDir, "node.json.tmp")
+		var once sync.Once
+		g.config.Hooks.Disk = func(op DiskOp, write func() error) error {
+			if op.Kind == "append" {
+				once.Do(func() { assert.NoError(g.t, os.MkdirAll(filepath.Join(obstacle, "file"), 0o700)) })
+			}
+			return write()
+		}
+		g.open()
+		time.Sleep(time.Second)
+		g.must(g.node.Raft.LastIndex() == 1 && !g.IsLeader(), "the bootstrap has not stopped after its first entry")
+		g.want("clearing the way", os.RemoveAll(obstacle), nil)
+		g.awaitOffice()
 	})
 }

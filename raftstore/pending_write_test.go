@@ -342,3 +342,15 @@ func TestACompactionMayLeaveOnlyThePendingWrite(t *testing.T) {
 		})
 	})
 }
+
+// A pending write is retried forever, but the log may never have room for this one.
+func TestALargeEntryIsNoPendingWrite(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.open()
+		g.awaitOffice()
+		time.Sleep(time.Second)
+		g.LimitEntries(1 << 20)
+		g.want("the large entry", g.node.Raft.Apply(make([]byte, 4<<20+1), 0).Error(), syscall.ENOSPC)
+		g.must(g.node.PendingWrite() == nil, "it keeps trying to write the entry")
+	})
+}

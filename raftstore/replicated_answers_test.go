@@ -136,3 +136,29 @@ func TestALeaderHasAGroupSplitIfItCannotAcceptOneOfItsCommands(t *testing.T) {
 		}
 	})
 }
+
+func TestACallGoesOnAfterTheLeaderHasRejectedTheLastCommandOfAChunk(t *testing.T) {
+	withRig(t, func(g *rig) {
+		node := g.openReplicated()
+		g.n2.lead()
+		g.n2.play(answersInTurn(ErrTooLarge, answerExecuted))
+		fillsAChunk := strings.Repeat("x", proposal.MaxBytes*2/3)
+		outcomes, _ := node.DoAll(g.ctx(), []string{fillsAChunk, fillsAChunk})
+		g.want("the rejected command", outcomes[0].Err, ErrTooLarge)
+		g.want("the next one", outcomes[1].Err, nil)
+	})
+}
+
+func TestABatchThatTheLogCouldNotReadBackIsTooLarge(t *testing.T) {
+	withRig(t, func(g *rig) {
+		const size = 1 << 16
+		g.config.MaxCommandBytes = 2 * size
+		machine := g.openReplicated().inner.machine
+		var draft typed.Draft
+		g.want("encoding", machine.Encode(&draft, new(strings.Repeat("x", size)), ""), nil)
+		for count, want := range map[int]error{3: nil, maxFrame / size: ErrTooLarge} {
+			batch := machine.EncodeBatch(typed.EntryHead{SessionID: "w"}, typed.KeyLimits{}, false, count, func(int) *typed.Draft { return &draft })
+			g.want(fmt.Sprint(count, " commands"), g.proposer.checkSize(batch), want)
+		}
+	})
+}

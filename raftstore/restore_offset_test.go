@@ -58,3 +58,25 @@ func TestMembersWithTwoDifferentOffsetsGetOneBeyondBoth(t *testing.T) {
 		assert.Equal(g.t, "whether the offset is far beyond both", offset >= 7+format.MinIndexGap, true)
 	})
 }
+
+func TestAClusterThatHasSkippedIndexesSkipsAgainBesideAnOldMember(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.config.DataFormat = format.DataFormat1
+		g.openReplicated()
+		g.want("the first skip", errOnly(g.node.Commit(g.ctx(), format.NoOp(format.MinIndexGap))), nil)
+		offset := g.restorer.offsetForRestore(g.ctx(), ArchiveMeta{Cluster: "another"})
+		assert.Equal(g.t, "whether the offset is far beyond the first", offset >= 2*format.MinIndexGap, true)
+	})
+}
+
+func TestAMemberWhoseHelloIsMissingIsAskedWhetherItKnowsOffsets(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.openReplicated()
+		g.n3.play(script{hello: func(h *liveness.Hello) { h.Formats.MaxSupported = format.DataFormat2 }})
+		uninformed := &restorer{Store: &Store{node: g.node, election: g.election, liveness: g.n3.monitor}}
+		for known, want := range map[uint32]string{0: "n2", format.DataFormat2: ""} {
+			g.n2.play(script{hello: func(h *liveness.Hello) { h.Formats.MaxSupported = known }})
+			assert.Equal(g.t, "the member without offsets", uninformed.memberWithoutOffsets(g.ctx()), want)
+		}
+	})
+}
