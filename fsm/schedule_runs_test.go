@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // blockedCases has the ways in which the queue can be full for many users at once.
@@ -114,8 +115,8 @@ func TestTheFirstUnblockedScheduleFollowsEveryChange(t *testing.T) {
 			Cores: float64(1 + random.IntN(2)), MemMib: 1024, ExecutorCores: float64(2 * random.IntN(2)),
 		}
 	}
-	chosen := 0
-	for range 10_000 {
+	chosen, entries := 0, slow.Sample(4000, 10_000)
+	for range entries {
 		name, v := fmt.Sprint("s", random.IntN(30)), n.s.View()
 		var queued []*Driver
 		v.Waiting(func(d *Driver) bool { queued = append(queued, d); return true })
@@ -169,8 +170,8 @@ func TestTheFirstUnblockedScheduleFollowsEveryChange(t *testing.T) {
 			t.Fatalf("after entry %d, there is room for a run of %+v; want it started", n.index, s)
 		}
 	}
-	if chosen < 200 {
-		t.Errorf("only %d choices were compared, want at least 200", chosen)
+	if chosen < entries/50 {
+		t.Errorf("only %d choices were compared, want at least %d", chosen, entries/50)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // misleadingWords look as if a secret followed them.
@@ -50,7 +51,7 @@ func TestNoOtherFieldCanUnhideASecret(t *testing.T) {
 		"Java option":   {Properties: []KV{{sparkconf.DriverJavaOptions.Name, "-Ddb.password=" + secret}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for seed := range uint64(500) {
+			for seed := range slow.Sample[uint64](100, 500) {
 				dice := rand.New(rand.NewPCG(seed, 0))
 				d := alone
 				d.Name = "load-" + secret

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -185,7 +186,7 @@ func TestAMisconfiguredNodeLaunchesNothingWhileAQueueHasAUnixUser(t *testing.T) 
 				time.Sleep(10 * time.Second)
 				id := c.Submit(wrong, testcluster.Submission{Key: "d", Command: c.Journal.RunUntilEnd("d")})
 				c.scale("a", 1)
-				time.Sleep(time.Minute)
+				time.Sleep(slow.Sample(15*time.Second, time.Minute))
 				assert.Equal(t, "tasks", len(c.Mesos.Tasks()), 0)
 				_, body, err := wrong.Get(c.Ctx(), "/v1/cluster", false)
 				c.Must(err)

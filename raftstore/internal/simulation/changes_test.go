@@ -90,7 +90,9 @@ func TestAChangeOfMembersCanBeFinishedAfterACrashAtAnyStep(t *testing.T) {
 	}
 }
 
-func TestAChangeOfMembersCanBeFinishedAfterASampleOfCrashes(t *testing.T) { interruptChanges(t, 4, 80) }
+func TestAChangeOfMembersCanBeFinishedAfterASampleOfCrashes(t *testing.T) {
+	interruptChanges(t, 4, slow.Sample(200, 80))
+}
 
 // interruptChanges tries one in every few interruptions of each kind of change, and always those after which only its subject knows of it.
 func interruptChanges(t *testing.T, voters, every int) {
