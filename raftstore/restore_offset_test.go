@@ -74,9 +74,11 @@ func TestAMemberWhoseHelloIsMissingIsAskedWhetherItKnowsOffsets(t *testing.T) {
 		g.openReplicated()
 		g.n3.play(script{hello: func(h *liveness.Hello) { h.Formats.MaxSupported = format.DataFormat2 }})
 		uninformed := &restorer{Store: &Store{node: g.node, election: g.election, liveness: g.n3.monitor}}
-		for known, want := range map[uint32]string{0: "n2", format.DataFormat2: ""} {
+		askWith := func(known uint32) string {
 			g.n2.play(script{hello: func(h *liveness.Hello) { h.Formats.MaxSupported = known }})
-			assert.Equal(g.t, "the member without offsets", uninformed.memberWithoutOffsets(g.ctx()), want)
+			return uninformed.memberWithoutOffsets(g.ctx())
 		}
+		assert.Equal(g.t, "the member without offsets", askWith(0), "n2")
+		assert.Equal(g.t, "the member without offsets after its upgrade", askWith(format.DataFormat2), "")
 	})
 }

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -124,7 +123,9 @@ func TestStatusWaitsForANodeThatDoesNotRespondYet(t *testing.T) {
 
 func TestANodeThatHasRemovedItselfDoesNotHaveTheLastWord(t *testing.T) {
 	server := fakeNode(t, leaderStatus, func(w http.ResponseWriter, r *http.Request) {
-		assert.Equal(t, "the path", r.URL.EscapedPath(), "/cluster/members/n%3F2")
+		if got, want := r.URL.EscapedPath(), "/cluster/members/n%3F2"; got != want {
+			t.Errorf("got the path %s, want %s", got, want)
+		}
 		fmt.Fprint(w, `{"node":"n?2","members":[{"id":"outdated"}]}`)
 	})
 	run(t, &operator.CLI{}, 0, "n1", "remove", "n?2", "-server", server, "-token-file", writeFile(t, token))

@@ -167,7 +167,7 @@ func TestEncryptedBackupsAreSetAsideOnlyIfTheyMayBeTheLastCopy(t *testing.T) {
 	}
 }
 
-func TestServeFinishesTheProgramsRequestsBeforeItReturns(t *testing.T) {
+func TestARunningRequestOutlivesTheContextOfServe(t *testing.T) {
 	s, addr := newService(t, storetest.Options{Nodes: 1}), port.Addr(t)
 	flags, _, err := parse(t, "-node-id n1 -data-dir d -peers n1=127.0.0.1:1 -http-addr "+addr)
 	assert.NoError(t, err)

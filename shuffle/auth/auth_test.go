@@ -384,7 +384,7 @@ func TestASASLResponseMustMatchItsChallenge(t *testing.T) {
 		{"other", "", "", "Authentication failed"},
 		{"app", `,nonce="`, `,nonce="x`, "Authentication failed"},
 		{"app", "qop=auth-conf", "qop=auth-int", `protection "auth-int" was not offered`},
-		{"app", "3des", "rc4", `cipher "rc4" was not offered`},
+		{"app", `"3des"`, `"rc4"`, `cipher "rc4" was not offered`},
 		{"app", "charset=utf-8", "qop=auth", "qop given twice"},
 		{"app", `"3des"`, `"3des\`, "unfinished quote"},
 		{"app", `"3des"`, `"3des",x`, "no value"},

@@ -398,7 +398,9 @@ func TestAStoppedApplicationIsExpectedToEndOnlyForAWhile(t *testing.T) {
 	assert.Equal(t, "the claims while it ends", claimedBy(Make(s)), "job 2@0")
 	w.now = w.now.Add(terminationTimeout)
 	s = w.situation()
+	var terminating []bool
 	for h := range holdingsIn(&s) {
-		assert.Equal(t, "it is still expected to end", h.terminating, false)
+		terminating = append(terminating, h.terminating)
 	}
+	assert.Elements(t, "whether its executor is still expected to end", terminating, []bool{false})
 }

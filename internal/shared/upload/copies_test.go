@@ -113,6 +113,7 @@ func TestARemovalIsRefusedOnlyForANodeThatMayHaveTheLastCopy(t *testing.T) {
 		assert.ErrorIs(t, "removing no member", s.CheckRemoval(c.Ctx(), "n9"), nil)
 		c.Nodes[1].Crash()
 		assert.ErrorContains(t, s.CheckRemoval(c.Ctx(), "n2"), "may have the only copy")
+		synctest.Wait() // the node reads minFree in the background
 		c.store(2).disk.minFree = 1 << 56
 		_, err := s.Check(c.Ctx(), "ann", map[string]int64{hashOf("new"): 3})
 		assert.ErrorIs(t, "checking for space with one node full and one silent", err, nil)

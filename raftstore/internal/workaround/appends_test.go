@@ -135,7 +135,7 @@ func TestASnapshotIsRepeatedOnlyWithALaterOneAndItsOwnDescription(t *testing.T) 
 	})
 }
 
-func TestFailuresCountOnlyWhileTheyLastAndGoOn(t *testing.T) {
+func TestReplicationIsStuckOnlyWhileItKeepsFailing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		trans := NewTransport(raftnode.New("leader", slog.New(slog.DiscardHandler), nil), Config{Stream: make(loopback), Timeout: time.Minute})
 		defer trans.Close()

@@ -279,7 +279,9 @@ func TestAVerificationAsksAgainAfterAFailure(t *testing.T) {
 
 func TestASubmissionOfAShellCommandHasNoJar(t *testing.T) {
 	h := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		assert.Contains(t, string(assert.Must(io.ReadAll(r.Body))), `"appResource":""`)
+		if body, err := io.ReadAll(r.Body); !strings.Contains(string(body), `"appResource":""`) {
+			t.Errorf("got the submission %s (%v), want one with an empty appResource", body, err)
+		}
 		fmt.Fprint(w, `{"success":true}`)
 	}))
 	defer h.Close()
