@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
-
-	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
 func settingsOf(t testing.TB, change func(*Context), pairs ...string) *Settings {

@@ -6,16 +6,15 @@ import (
 	"testing"
 	"time"
 
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
-
-	mesos "github.com/mesos/mesos-go/api/v1/lib"
-
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 

@@ -142,7 +142,7 @@ func TestLaterApplicationsOfAProcessGetFrameworkIDsOfTheirOwn(t *testing.T) {
 	}
 }
 
-func TestAManagerUsesItsHooksAndEncryptsInCoarseGrainedMode(t *testing.T) {
+func TestAManagerUsesItsHooksAndAcceptsEncryptionInCoarseGrainedMode(t *testing.T) {
 	tasks := new(fakeTasks)
 	m := &MesosManager{
 		Config:           new(suite).config(nil, nil),

@@ -64,9 +64,6 @@ func TestARegisteredApplicationStartsBesideAMemberThatCannotCheckpoint(t *testin
 	s := newSuite(t)
 	s.Close()
 	s.cfg.Log.(*fake.Log).Version.Store(commandset.AgentRestartsSince - 1)
-	next := suiteWith(t, func(c *Config) {
-		c.State, c.Log = s.cfg.State, s.cfg.Log
-		c.RequestWait = time.Millisecond
-	}, checkpointKey, "true")
+	next := suiteWith(t, func(c *Config) { c.State, c.Log = s.cfg.State, s.cfg.Log }, checkpointKey, "true")
 	assert.Equal(t, "the framework", next.ApplicationID(), s.ApplicationID())
 }

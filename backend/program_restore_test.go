@@ -5,12 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
-
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 func TestARestoreOfAProgramLeavesNoTaskBehind(t *testing.T) {

@@ -228,6 +228,7 @@ func TestTheLatestFailedStartIsAProblemUntilItIsOldAndAnotherExecutorWorks(t *te
 	synctest.Test(t, func(t *testing.T) {
 		s := newFineSuite(t, nil)
 		for id, agent := range []string{"1", "2"} {
+			pass(10 * time.Millisecond) // so that the failures have different times
 			s.run(int64(id), agent)
 			s.status(int64(id), agent, mesos.TASK_FAILED, because(mesos.REASON_EXECUTOR_TERMINATED))
 		}

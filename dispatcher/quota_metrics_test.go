@@ -67,13 +67,17 @@ func TestMetricsAddUpTheLeastBusyUsers(t *testing.T) {
 }
 
 func TestEachQuotaGaugeShowsItsOwnAmount(t *testing.T) {
-	u := &api.Usage{Running: 1, Cores: 2, TotalCores: 3, TotalMemoryMiB: 4, Waiting: 5, Held: 6, Quota: new(api.Quota)}
+	u := &api.Usage{Running: 1, Cores: 2, TotalCores: 3, TotalMemoryMiB: 4, Waiting: 5, Held: 6}
+	u.Quota = &api.Quota{Running: 7, Cores: 8, TotalCores: 9, TotalMemoryMiB: 10}
 	want := map[string]float64{
 		"used_drivers": 1, "used_driver_cores": 2, "used_cores": 3, "used_memory_bytes": 4 << 20, "waiting_drivers": 5, "held_drivers": 6,
+		"limit_drivers": 7, "limit_driver_cores": 8, "limit_cores": 9, "limit_memory_bytes": 10 << 20,
 	}
 	for _, g := range newQuotaMetrics(fsm.New()).gauges {
 		_, name, _ := strings.Cut(g.desc.String(), "ha_dispatcher_quota_")
 		name, _, _ = strings.Cut(name, `"`)
 		assert.Equal(t, name, g.value(u), want[name])
+		delete(want, name)
 	}
+	assert.Equal(t, "missing gauges", len(want), 0)
 }

@@ -62,7 +62,7 @@ func TestAChangeOfTheZoneCanPassOverTwoDays(t *testing.T) {
 	assert.Equal(t, "the last day without a run", last, "2026-11-05")
 }
 
-func TestADayWhoseRunIsDueIsNotWithoutARun(t *testing.T) {
+func TestADayWhoseRunIsDueCountsAsHavingARun(t *testing.T) {
 	old := &fsm.Schedule{Cron: "0 12,18 * * *", Timezone: "UTC", NextMs: msAt("12h")}
 	next, err := schedule.Parse("0 6 * * *", "UTC")
 	assert.NoError(t, err)

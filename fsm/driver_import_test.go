@@ -321,7 +321,7 @@ func TestAnImportedAttemptKeepsItsPlaceAndTimes(t *testing.T) {
 	assert.Equal(t, "the recorded digest", e.GetDigest(), "digest")
 }
 
-func TestTheRecordOfAnImportIsWholeOnlyAfterItsLastPart(t *testing.T) {
+func TestTheRecordOfAnImportIsCompleteOnlyAfterItsLastPart(t *testing.T) {
 	n := newNode(t)
 	first := leaveOut("fw", "a")
 	first.LeftOut.Last = false

@@ -532,7 +532,7 @@ func TestTheNextAttemptIsDueInLogTime(t *testing.T) {
 	assert.Equal(t, "NotBeforeMs of a killed driver", n.driver(id).NotBeforeMs, 0)
 }
 
-func TestAJumpOfTheTimeOfDayIsNoHealthyRun(t *testing.T) {
+func TestAClockJumpDoesNotCountAsAHealthyRun(t *testing.T) {
 	n := subscribed(t)
 	n.policy(func(p *Policy) { p.BackoffResetMs, p.MaxRetries = 60_000, 1 })
 	id := n.in(DriverRetrying, true)

@@ -6,10 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/backend/executor"
-
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/backend/executor"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 

@@ -15,6 +15,7 @@ import (
 // Somebody with two clusters names them, and says once which one to use.
 func TestAContextSelectsTheCluster(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Setenv("HOME", t.TempDir()) // macOS ignores XDG_CONFIG_HOME
 	t.Setenv("HA_DISPATCHER_SERVERS", "")
 	prod := clitest.StartFakeNode(t, api.Summary{ID: "driver-prod"})
 	test := clitest.StartFakeNode(t, api.Summary{ID: "driver-test"})
@@ -48,20 +49,22 @@ func TestAContextSelectsTheCluster(t *testing.T) {
 
 func TestTheDefaultContextYieldsToTheEnvironmentAndToFlags(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Setenv("HOME", t.TempDir()) // macOS ignores XDG_CONFIG_HOME
 	t.Setenv("HA_DISPATCHER_SERVERS", "")
 	prod := clitest.StartFakeNode(t, api.Summary{ID: "driver-prod"})
-	say := func(want string, args ...string) {
+	say := func(wantCode int, want string, args ...string) {
 		t.Helper()
-		_, out := command(t, args...)
+		code, out := command(t, args...)
+		assert.Equal(t, "the exit code after\n"+out, code, wantCode)
 		assert.Contains(t, out, want)
 	}
-	say("", "context", "add", "prod", "--server", prod)
-	say("", "context", "add", "other", "--server", prod)
-	say("", "context", "use", "prod")
-	say("", "context", "remove", "other")
-	say("*  prod", "context")
-	say("is not a valid context name", "context", "add", ".hidden", "--server", prod)
-	say("my-token: no such file", "list", "--token-file", "my-token")
+	say(cli.ExitOK, "", "context", "add", "prod", "--server", prod)
+	say(cli.ExitOK, "", "context", "add", "other", "--server", prod)
+	say(cli.ExitOK, "", "context", "use", "prod")
+	say(cli.ExitOK, "", "context", "remove", "other")
+	say(cli.ExitOK, "*  prod", "context")
+	say(cli.ExitUsage, "is not a valid context name", "context", "add", ".hidden", "--server", prod)
+	say(cli.ExitFailed, "my-token: no such file", "list", "--token-file", "my-token")
 	t.Setenv("HA_DISPATCHER_SERVERS", clitest.StartFakeNode(t, api.Summary{ID: "driver-test"}))
-	say("driver-test", "list")
+	say(cli.ExitOK, "driver-test", "list")
 }

@@ -21,8 +21,8 @@ import (
 )
 
 // replies has a server's responses by request, such as "GET /v1/drivers", with or without the query. A response may begin
-// with a status, as in "403 {}". Those to repeated requests are joined with the constant then, and the last one repeats. Any other
-// request gets a 404.
+// with a status, as in "403 {}". The constant then separates the responses to repeated requests, and the last one repeats.
+// Any other request gets a 404.
 type replies map[string]string
 
 // then separates the responses to repeated requests.
@@ -65,6 +65,7 @@ func checkExchanges(t *testing.T, all exchanges) {
 		t.Run(name, func(t *testing.T) {
 			node := &scriptedNode{replies: e.Replies, served: map[string]int{}}
 			server := httptest.NewServer(node)
+			defer server.Close()
 			t.Setenv("HA_DISPATCHER_SERVERS", server.URL)
 			code, out := e.run(t)
 			server.Close() // waits for the handlers

@@ -283,7 +283,7 @@ func TestAnAgentMustMeetEveryRequirement(t *testing.T) {
 	}
 }
 
-func TestOtherRangesAreNoPorts(t *testing.T) {
+func TestOtherRangesAreNotPorts(t *testing.T) {
 	resources := agentWithPorts(7000, 7001)
 	assert.Equal(t, "as ports", hasPorts([]uint64{7000}, resources), true)
 	for i := range resources {

@@ -395,14 +395,14 @@ func TestATaskHasNoSandboxBeforeItStartsAndLosesItAfterItsEnd(t *testing.T) {
 }
 
 func TestAnAttemptThatIsNoLongerKeptIsNotAwaited(t *testing.T) {
-	n := newNode()
-	id := n.supervised()
-	n.begin(id, "first")
-	n.end(id, fsm.TaskFailed)
-	n.begin(id, "second")
-	d, _ := n.state.Driver(id)
-	d.Attempts = d.Attempts[1:]
 	synctest.Test(t, func(t *testing.T) {
+		n := newNode()
+		id := n.supervised()
+		n.begin(id, "first")
+		n.end(id, fsm.TaskFailed)
+		n.begin(id, "second")
+		d, _ := n.state.Driver(id)
+		d.Attempts = d.Attempts[1:]
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		w := httptest.NewRecorder()

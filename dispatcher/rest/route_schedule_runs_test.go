@@ -67,7 +67,7 @@ func (n *scheduler) GiveSchedule(_ context.Context, _, owner string, _ dispatche
 	return err
 }
 
-func TestAChangeOfAScheduleArrivesWholeAndItsRefusalIsReported(t *testing.T) {
+func TestAChangeOfAScheduleIsPassedOnInFullAndItsRefusalIsReported(t *testing.T) {
 	const period = `{"from":"2023-01-01T00:00:00Z","to":"2023-01-01T02:00:00Z"`
 	const times = `{"cron":"@hourly","timezone":"Asia/Tokyo","overlap":"queue","catchUpMs":2000,"jitterMs":3000,"keep":4`
 	for _, c := range []struct {

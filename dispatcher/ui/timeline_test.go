@@ -235,7 +235,7 @@ func TestTheTimelineIsInTheMenuAndHasAnAxis(t *testing.T) {
 	}
 }
 
-func TestAKilledAttemptIsNoFailureOnTheTimeline(t *testing.T) {
+func TestAKilledAttemptIsNotAFailureOnTheTimeline(t *testing.T) {
 	for state, want := range map[fsm.TaskState]activity{fsm.TaskKilled: ran, fsm.TaskFailed: ranAndFailed} {
 		last := &fsm.Status{State: int32(state), Timestamp: 9} // by an agent whose clock is ahead
 		a := &fsm.Attempt{LaunchedMs: 10, StartedMs: 20, EndedMs: 30, Last: last}

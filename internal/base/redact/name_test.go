@@ -43,6 +43,6 @@ func TestOrdinaryPropertiesAreNotMatchedAgainstThePattern(t *testing.T) {
 	}
 }
 
-func TestAShortNameThatEndsWithPWDIsNoWorkingDirectory(t *testing.T) {
+func TestAShortNameThatEndsWithPWDIsNotAWorkingDirectory(t *testing.T) {
 	assert.NotContains(t, Text(DefaultPattern, "DB_PWD=/hunter2"), "hunter2")
 }

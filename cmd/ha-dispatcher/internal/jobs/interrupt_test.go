@@ -143,7 +143,9 @@ func TestASignalDuringASubmissionStillKillsItsDriver(t *testing.T) {
 	if len(keys) != 2 {
 		t.Fatalf("got %d submissions, want 2: %s", len(keys), &stderr)
 	}
-	assert.Equal(t, "the key of the retry", <-keys, <-keys)
+	first := <-keys
+	assert.Equal(t, "the submission has a key", first != "", true)
+	assert.Equal(t, "the key of the retry", <-keys, first)
 	assert.Equal(t, "the exit code after "+stderr.String(), code, cli.ExitFailed)
 }
 
@@ -173,7 +175,7 @@ func TestAWatchGoesOnUntilTheDriverHasEndedWithAReason(t *testing.T) {
 		defer os.Stdout.Close()
 		began := time.Now()
 		assert.NoError(t, showStatus(t.Context(), cl, "a", statusOptions{watch: true, asJSON: true}))
-		assert.Equal(t, "seconds of polling", time.Since(began).Round(time.Second), 5*time.Second)
+		assert.Equal(t, "the duration of the watch", time.Since(began).Round(time.Second), 5*time.Second)
 		assert.Equal(t, "changes shown", strings.Count(string(assert.Must(os.ReadFile(os.Stdout.Name()))), "\n"), 4)
 	})
 }
