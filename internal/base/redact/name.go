@@ -132,7 +132,7 @@ func findByName(pattern *regexp.Regexp, text string, words bool, mode parseMode)
 		}
 		if name := text[i:end]; isSecretName(pattern, name) {
 			v := s.valueOf(i, end, words)
-			if v.from < v.to && !isHarmless(pattern, name, text[v.from:v.to]) {
+			if v.from < v.to && !isHarmless(pattern, text[:i], name, text[v.from:v.to]) {
 				secrets = append(secrets, v)
 				// Skip the value, unless it may itself be a name. A value within an earlier one is always skipped,
 				// because searching nested values would take quadratic time.
@@ -150,10 +150,11 @@ func findByName(pattern *regexp.Regexp, text string, words bool, mode parseMode)
 	return secrets
 }
 
-// isHarmless reports whether value may be shown although it follows the name of a secret.
-func isHarmless(pattern *regexp.Regexp, name, value string) bool {
+// isHarmless reports whether value may be shown although it follows the name of a secret. before is the text that precedes name.
+func isHarmless(pattern *regexp.Regexp, before, name, value string) bool {
+	isShellPWD := (name == "PWD" || name == "OLDPWD") && !strings.HasSuffix(before, ";") // unlike ODBC's UID=a;PWD=b
 	return harmlessValue.MatchString(value) ||
 		(shellVariable.MatchString(value) && isSecretName(pattern, value)) || // $DB_PASSWORD
 		(strings.Contains(strings.ToLower(name), "tokens") && numericValue.MatchString(value)) || // --max-tokens 512
-		((name == "PWD" || name == "OLDPWD") && strings.HasPrefix(value, "/")) // a shell's working directory
+		(isShellPWD && strings.HasPrefix(value, "/")) // a shell's working directory
 }

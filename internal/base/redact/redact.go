@@ -88,7 +88,7 @@ func Secrets(pattern *regexp.Regexp, words []string) []string {
 func SecretsOfPair(pattern *regexp.Regexp, key, value string) []string {
 	secrets := secretsIn(pattern, key+"="+value)
 	name := strings.TrimPrefix(key, "-D")
-	if value != "" && !isOff(pattern) && isSecretName(pattern, name) && !isHarmless(pattern, name, value) {
+	if value != "" && !isOff(pattern) && isSecretName(pattern, name) && !isHarmless(pattern, "", name, value) {
 		secrets = append(secrets, value)
 	}
 	return secrets

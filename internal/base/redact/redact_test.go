@@ -196,7 +196,7 @@ func TestSecretsThatResembleHarmlessTextAreHidden(t *testing.T) {
 	for _, text := range []string{
 		"MYSQL_PWD=/hunter2", "PWD=hunter2", "password=$hunter2", "password=[a]hunter2", `password="a"hunter2`,
 		"https://ann%3ahunter2@host/a", "https://hunter2abcdefghijklmnopqrstuvwxyz@host/a",
-		"<name>db.password</name><value>hunter2</value>",
+		"<name>db.password</name><value>hunter2</value>", "Server=db;UID=ann;PWD=/hunter2",
 	} {
 		assert.NotContains(t, Text(DefaultPattern, text), "hunter2")
 	}
