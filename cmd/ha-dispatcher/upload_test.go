@@ -36,6 +36,7 @@ func laptop(t *testing.T, files map[string]string) func(line string, wantCode in
 	}))
 	t.Cleanup(s.Close)
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Setenv("HOME", t.TempDir()) // macOS ignores XDG_CONFIG_HOME
 	t.Setenv("HA_DISPATCHER_SERVERS", s.URL)
 	return func(line string, wantCode int, wants ...string) {
 		t.Helper()

@@ -173,6 +173,19 @@ func TestFetcherCacheIsSetByTheSubmissionOrElseTheDispatcher(t *testing.T) {
 	}
 }
 
+func TestSecretFilesJoinTheOtherVolumes(t *testing.T) {
+	got := task(t, home(t), submission(props{
+		"spark.mesos.executor.docker.image": "spark", "spark.mesos.executor.docker.volumes": "/data:/data:ro",
+		"spark.mesos.driver.secret.values": "password", "spark.mesos.driver.secret.filenames": "/mypassword",
+		"spark.mesos.containerizer": "mesos",
+	}))
+	var paths []string
+	for _, volume := range got.Container.Volumes {
+		paths = append(paths, volume.ContainerPath)
+	}
+	assert.Equal(t, "the volumes", strings.Join(paths, " "), "/data /mypassword")
+}
+
 func TestATaskGetsItsSecretsNetworkAndKillPolicy(t *testing.T) {
 	got := task(t, home(t), submission(props{
 		"spark.mesos.network.name": "n", "spark.mesos.driver.secret.values": "user,password",

@@ -11,5 +11,6 @@ import (
 
 func TestMain(m *testing.M) {
 	os.Setenv("XDG_CONFIG_HOME", "/nonexistent") // not the clusters of whoever runs the tests
+	os.Setenv("HOME", "/nonexistent")            // for macOS
 	goleak.VerifyTestMain(m, wait.Closing)
 }

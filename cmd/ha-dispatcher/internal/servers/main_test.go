@@ -13,6 +13,7 @@ import (
 
 func TestMain(m *testing.M) {
 	os.Setenv("XDG_CONFIG_HOME", "/nonexistent") // not the clusters of whoever runs the tests
+	os.Setenv("HOME", "/nonexistent")            // for macOS
 	goleak.VerifyTestMain(m, wait.Closing)
 }
 
