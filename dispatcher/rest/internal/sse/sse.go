@@ -167,7 +167,9 @@ func (st *Stream) Run(ctx context.Context) error {
 			if st.Check != nil && !st.Check() {
 				return st.err
 			}
-			st.View.Reset(st)
+			if stillAhead, _ := st.isAhead(); stillAhead { // the node may have caught up at the same moment
+				st.View.Reset(st)
+			}
 			catchUpDeadline = nil
 		case <-ctx.Done():
 			return st.err

@@ -101,6 +101,22 @@ func TestAReaderMissesNothingWheneverTheNodeOvertakesIt(t *testing.T) {
 	}
 }
 
+func TestAReaderMissesNothingIfTheNodeCatchesUpAtTheDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		view, feed := new(firstEvent), &advancingFeed{next: 1}
+		st := &Stream{
+			Response: Response{ResponseWriter: httptest.NewRecorder(), BeforeWrite: func() {}, Heartbeat: time.Hour},
+			Feed:     feed, View: view, Next: 4,
+			Check: func() bool { // first called at the deadline
+				feed.next = 5
+				return true
+			},
+		}
+		assert.NoError(t, st.Run(t.Context()))
+		assert.Equal(t, "the first event", view.text, "change 4")
+	})
+}
+
 func TestAReaderAheadOfTheNodeGetsAResetAfterAWhileIfItIsStillAllowed(t *testing.T) {
 	for allowed, want := range map[bool]string{true: "reset", false: ""} {
 		synctest.Test(t, func(t *testing.T) {
