@@ -139,7 +139,7 @@ func (l *Leader) diagnoseFailure(ctx context.Context, w *framework.Writer, task 
 	for key, value := range l.svc.cfg.Launch.DriverDefaults {
 		defaults.Properties = append(defaults.Properties, launch.KV{Key: key, Value: value})
 	}
-	secrets := append(desc.Secrets(pattern), defaults.Secrets(pattern)...)
+	secrets := append(desc.Secrets(pattern), redact.KnownSecrets(defaults.Secrets(pattern))...)
 	redactedTail := func(name string) (string, error) {
 		text, err := l.svc.readTail(ctx, FileOf(a, l.svc.state.Framework().ID, name))
 		return redact.Text(pattern, text, secrets...), err

@@ -91,13 +91,14 @@ func TestTheReasonForAFailureComesFromTheRightFileWithoutSecrets(t *testing.T) {
 
 func TestTheReasonForAFailureHidesTheSecretsOfTheDriverDefaults(t *testing.T) {
 	tune := func(c *dispatcher.Config) {
-		printing("java.io.IOException: refused hunter22\n", "")(c)
-		c.Launch.DriverDefaults = map[string]string{"spark.db.password": "hunter22"}
+		printing("java.io.IOException: hive refused hunter22\n", "")(c)
+		// A mask in place of a short, ordinary word would reveal that word as a password.
+		c.Launch.DriverDefaults = map[string]string{"spark.db.password": "hunter22", "spark.metastore.password": "hive"}
 	}
 	onStage(t, tune, func(t *testing.T, s *stage, m *fake.Mesos) {
 		id := s.submit(nil)
 		m.Update(s.start(m, id).TaskID.Value, "agent", mesos.TASK_FAILED, exit("Command exited with status 1"))
 		time.Sleep(time.Second)
-		assert.Contains(t, s.firstReason(id), "IOException: refused "+redact.Mask)
+		assert.Contains(t, s.firstReason(id), "IOException: hive refused "+redact.Mask)
 	})
 }
