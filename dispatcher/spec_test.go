@@ -168,6 +168,7 @@ func TestASecretIsHiddenHoweverItIsEscapedOrQuoted(t *testing.T) {
 		{"spark.db.password", "&Xy=9zQ1", "&Xy=9zQ1"},
 		{"spark.db.password", "no,user=x9z", "no,user=x9z"},
 		{"spark.driver.extraJavaOptions", "-Xss1m -Ddb.password=abc,user=x9z", "abc,user=x9z"},
+		{"spark.executor.extraJavaOptions", "-Xss1m -Ddb.password=abc,user=x9z", "abc,user=x9z"},
 		{"spark.db.password", "a;b=c&d=e,f:g", "a;b=c&d=e,f:g"},
 		{"spark.driver.extraJavaOptions", `-Dsecret=h"u"n"t"e"r"2`, "hunter2"},
 		{"spark.driver.extraJavaOptions", `-Dsecret=h'u'n't'e'r'2`, "hunter2"},

@@ -139,16 +139,7 @@ const minKnownSecretLen = redact.MinKnownSecretLen
 // redacted in what the driver prints.
 func (d *Description) Secrets(pattern *regexp.Regexp) (secrets []string) {
 	secretsIn := func(words []string) []string { return redact.Secrets(pattern, words) }
-	inJavaOptions := func(words []string) []string {
-		found := secretsIn(words)
-		for _, word := range words {
-			if key, value, _ := strings.Cut(word, "="); strings.HasPrefix(key, "-D") {
-				found = append(found, redact.SecretsOfPair(pattern, key, value)...)
-			}
-		}
-		return found
-	}
-	found := slices.Concat(secretsIn(d.Args), d.extraJavaOptions(inJavaOptions), secretsIn([]string{d.AppResource}))
+	found := slices.Concat(secretsIn(d.Args), d.extraJavaOptions(secretsIn), secretsIn([]string{d.AppResource}))
 	for _, p := range d.Properties {
 		found = append(found, redact.SecretsOfPair(pattern, "-D"+p.Key, p.Value)...)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
@@ -33,6 +34,18 @@ func addMisleadingWord(d *Description, dice *rand.Rand) {
 		d.Properties = slices.Insert(d.Properties, side*len(d.Properties), pair)
 	case 3:
 		d.Properties = append(d.Properties, KV{sparkconf.DriverDefaultJavaOptions.Name, word})
+	}
+}
+
+func TestAllOfASecretOptionIsHiddenAlthoughItResemblesAList(t *testing.T) {
+	for _, d := range []Description{
+		{Args: []string{"--password", "abc,user=x9z"}},
+		{Args: []string{"--password=abc,user=x9z"}},
+		{Args: []string{"--password", "&Xy=x9z1"}},
+		{Command: "load --password 'abc,user=x9z'"},
+		{Properties: []KV{{"spark.executor.extraJavaOptions", "-Xss1m -Ddb.password=abc,user=x9z"}}},
+	} {
+		assert.NotContains(t, fmt.Sprint(d.Display(redact.DefaultPattern)), "x9z")
 	}
 }
 

@@ -26,6 +26,9 @@ var (
 	harmlessValue = regexp.MustCompile(`(?i)^(?:true|false|null|none|nil|yes|no|\{\{\w+\}\}|` + regexp.QuoteMeta(Mask) + `)$`)
 	// shellVariable matches a reference to a shell variable.
 	shellVariable = regexp.MustCompile(`^\$(?:\{\w+\}|\w+)$`)
+	// previousField and nextField match the text before and after a field of a connection string or of a URL's query.
+	previousField = regexp.MustCompile(`(?:\?|=[^\s;&]*[;&] ?)$`)
+	nextField     = regexp.MustCompile(`^[;&] ?\w+=`)
 	// numericValue matches a value that begins with a number.
 	numericValue = regexp.MustCompile(`^[\d.]+(?:[,\s].*)?$`)
 )
@@ -132,7 +135,7 @@ func findByName(pattern *regexp.Regexp, text string, words bool, mode parseMode)
 		}
 		if name := text[i:end]; isSecretName(pattern, name) {
 			v := s.valueOf(i, end, words)
-			if v.from < v.to && !isHarmless(pattern, text[:i], name, text[v.from:v.to]) {
+			if v.from < v.to && (!isHarmless(pattern, name, text[v.from:v.to]) || isODBCPassword(text, span{i, end}, v)) {
 				secrets = append(secrets, v)
 				// Skip the value, unless it may itself be a name. A value within an earlier one is always skipped,
 				// because searching nested values would take quadratic time.
@@ -150,11 +153,31 @@ func findByName(pattern *regexp.Regexp, text string, words bool, mode parseMode)
 	return secrets
 }
 
-// isHarmless reports whether value may be shown although it follows the name of a secret. before is the text that precedes name.
-func isHarmless(pattern *regexp.Regexp, before, name, value string) bool {
-	isShellPWD := (name == "PWD" || name == "OLDPWD") && !strings.HasSuffix(before, ";") // unlike ODBC's UID=a;PWD=b
+// isHarmless reports whether value may be shown although it follows the name of a secret.
+func isHarmless(pattern *regexp.Regexp, name, value string) bool {
+	if len(value) > maxHarmlessLen {
+		return false
+	}
 	return harmlessValue.MatchString(value) ||
 		(shellVariable.MatchString(value) && isSecretName(pattern, value)) || // $DB_PASSWORD
 		(strings.Contains(strings.ToLower(name), "tokens") && numericValue.MatchString(value)) || // --max-tokens 512
-		(isShellPWD && strings.HasPrefix(value, "/")) // a shell's working directory
+		isWorkingDirectory(name, value)
 }
+
+// maxHarmlessLen is the length of the longest harmless value. The search continues inside such a value, so without a limit, it could
+// take quadratic time.
+const maxHarmlessLen = 1024
+
+// isWorkingDirectory reports whether a variable looks like a shell's working directory.
+func isWorkingDirectory(name, value string) bool {
+	return (name == "PWD" || name == "OLDPWD") && strings.HasPrefix(value, "/")
+}
+
+// isODBCPassword reports whether what looks like a working directory is a field of a connection string, such as UID=a;PWD=/b.
+func isODBCPassword(text string, name, value span) bool {
+	return isWorkingDirectory(text[name.from:name.to], text[value.from:value.to]) &&
+		(previousField.MatchString(text[max(0, name.from-maxFieldLen):name.from]) || nextField.MatchString(text[value.to:]))
+}
+
+// maxFieldLen is how far isODBCPassword looks back.
+const maxFieldLen = 256

@@ -80,16 +80,42 @@ func Secrets(pattern *regexp.Regexp, words []string) []string {
 			secrets = append(secrets, secretsIn(pattern, word)...)
 		}
 	}
+	return append(secrets, secretOptions(pattern, words)...)
+}
+
+// secretOptions returns the whole values of the secret options among words, as in -Dpassword=a,b=c or --password a,b=c.
+func secretOptions(pattern *regexp.Regexp, words []string) (secrets []string) {
+	for i, word := range words {
+		name, value, assigned := strings.Cut(word, "=")
+		if !strings.HasPrefix(name, "-") {
+			continue
+		}
+		// Without a delimiter, the text's own rules find all of the next word.
+		if !assigned && i+1 < len(words) && strings.ContainsAny(words[i+1], ",;&") && !operator.MatchString(words[i+1]) {
+			value = words[i+1]
+		}
+		if isSecretPair(pattern, name, value) && (assigned || !option.MatchString(value)) {
+			secrets = append(secrets, value)
+		}
+	}
 	return secrets
+}
+
+// isSecretPair reports whether value is a secret because it belongs to key, which may begin with -D.
+func isSecretPair(pattern *regexp.Regexp, key, value string) bool {
+	name := strings.TrimPrefix(key, "-D")
+	return value != "" && !isOff(pattern) && isSecretName(pattern, name) && !isHarmless(pattern, name, value)
 }
 
 // SecretsOfPair returns the secrets in a property or a variable. In a text, a secret may end where another pair seems to begin, as
 // in password=abc,user=x. Here, all of the value is known to belong to the key, so that is a secret too.
 func SecretsOfPair(pattern *regexp.Regexp, key, value string) []string {
 	secrets := secretsIn(pattern, key+"="+value)
-	name := strings.TrimPrefix(key, "-D")
-	if value != "" && !isOff(pattern) && isSecretName(pattern, name) && !isHarmless(pattern, "", name, value) {
+	if isSecretPair(pattern, key, value) {
 		secrets = append(secrets, value)
+	}
+	if strings.HasPrefix(value, "-") && !strings.ContainsAny(value, `"'\`) { // options, such as an executor's for Java
+		secrets = append(secrets, secretOptions(pattern, strings.Fields(value))...)
 	}
 	return secrets
 }

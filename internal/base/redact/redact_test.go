@@ -196,14 +196,18 @@ func TestSecretsThatResembleHarmlessTextAreHidden(t *testing.T) {
 	for _, text := range []string{
 		"MYSQL_PWD=/hunter2", "PWD=hunter2", "password=$hunter2", "password=[a]hunter2", `password="a"hunter2`,
 		"https://ann%3ahunter2@host/a", "https://hunter2abcdefghijklmnopqrstuvwxyz@host/a",
-		"<name>db.password</name><value>hunter2</value>", "Server=db;UID=ann;PWD=/hunter2",
+		"<name>db.password</name><value>hunter2</value>", "Server=db;UID=ann;PWD=/hunter2", "Server=db; UID=ann; PWD=/hunter2",
+		"PWD=/hunter2;UID=ann", "jdbc:redshift://h/db?UID=ann&PWD=/hunter2", "jdbc:redshift://h/db?PWD=/hunter2",
 	} {
 		assert.NotContains(t, Text(DefaultPattern, text), "hunter2")
 	}
 }
 
 func TestTextThatOnlyMentionsASecretIsKept(t *testing.T) {
-	for _, text := range []string{"Unexpected token: x", "secret://host/path", "login --password | tee out", "OLDPWD=/srv", "PWD=/srv"} {
+	for _, text := range []string{
+		"Unexpected token: x", "secret://host/path", "login --password | tee out", "OLDPWD=/srv", "PWD=/srv",
+		"cd /data;PWD=/data ./job", "A=1 ./first && PWD=/data ./job",
+	} {
 		assert.Equal(t, "text", Text(DefaultPattern, text), text)
 	}
 	assert.Equal(t, "a line that ends with CRLF", Text(DefaultPattern, "password=a\r\nnext"), "password="+Mask+"\r\nnext")

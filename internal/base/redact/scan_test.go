@@ -6,6 +6,8 @@ import (
 	"regexp/syntax"
 	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestPrecedingAgreesWithSearchingBackwards(t *testing.T) {
@@ -64,6 +66,18 @@ func TestAScanAgreesWithReadingAgain(t *testing.T) {
 			}
 		}
 	}
+}
+
+// If this took quadratic time, each of these texts would take minutes, and the test would time out.
+func TestAValueWithALongRunOfPunctuationIsHidden(t *testing.T) {
+	for _, unit := range []string{",", " ", "\n", ")", `"`, `\"`, "]'", ", "} {
+		text := "(password=a" + strings.Repeat(unit, 50_000) + "!!hunter2"
+		assert.Equal(t, "the word with a run of "+unit, New(DefaultPattern, nil).Words([]string{text})[0], "(password="+Mask)
+	}
+}
+
+func TestAVeryLongValueIsNeverHarmless(t *testing.T) {
+	assert.Equal(t, "the text", Text(DefaultPattern, strings.Repeat("-tokens=1,", 1000)), "-tokens="+Mask+",")
 }
 
 // These patterns are tried at many positions, so searching the rest of the text would take quadratic time.

@@ -137,6 +137,7 @@ func (s *scanner) valueAt(i int, term terminator) span {
 	if end := s.bracketEnd(i); end > 0 && (end == len(text) || isBoundary(text[end:])) {
 		return span{i, end}
 	}
+	read := valueSoFar{end: i}
 	j := i
 	for ; j < len(text); j++ {
 		c := text[j]
@@ -146,13 +147,17 @@ func (s *scanner) valueAt(i int, term terminator) span {
 		if term == endsAtLine {
 			continue
 		}
+		mayEnd := read.advance(text, j)
 		switch c {
 		case ' ', '\t', '\n':
-			if term != endsAtNext || nextAssignment.MatchString(text[j:]) || option.MatchString(strings.TrimLeft(text[j:], " \t\n")) {
+			if term != endsAtNext {
+				return span{i, j}
+			}
+			if mayEnd && (nextAssignment.MatchString(text[j:]) || option.MatchString(strings.TrimLeft(text[j:], " \t\n"))) {
 				return span{i, j}
 			}
 		case ',', ';', '&':
-			if (c == '&' && term == endsInURL) || nextAssignment.MatchString(text[j:]) {
+			if (c == '&' && term == endsInURL) || (mayEnd && nextAssignment.MatchString(text[j:])) {
 				return span{i, j}
 			}
 		case '#', '<':
@@ -162,8 +167,8 @@ func (s *scanner) valueAt(i int, term terminator) span {
 		case ')', ']', '}', '>':
 			opener := `([{<`[strings.IndexByte(`)]}>`, c)]
 			// The bracket ends the value only if it was opened before the value.
-			balanced := strings.Count(text[i:j], string(opener)) <= strings.Count(text[i:j], string(c))
-			if balanced && strings.IndexByte(text[:i], opener) >= 0 && closers.MatchString(text[j:]) {
+			balanced := read.counts[opener] <= read.counts[c]
+			if mayEnd && balanced && s.occursBefore(i, opener) && closers.MatchString(text[j:]) {
 				return span{i, j}
 			}
 		case '\\', '"', '\'', '`':
@@ -172,7 +177,7 @@ func (s *scanner) valueAt(i int, term terminator) span {
 			case quote == "": // skip the backslashes, and after an odd number, the character that they escape
 				run := len(text[j:]) - len(strings.TrimLeft(text[j:], `\`))
 				j += run + run%2 - 1
-			case closers.MatchString(text[j:]) && s.isQuoted(i, quote): // it closes a quote that was opened before the value
+			case mayEnd && closers.MatchString(text[j:]) && s.isQuoted(i, quote): // it closes a quote from before the value
 				return span{i, j}
 			case len(quote) > 1: // an escaped quote
 				j += len(quote) - 1
