@@ -55,7 +55,7 @@ var metricSubjects = []metricsdoc.Subject{
 			"- The longest wait ignores a job whose room is already free, whose driver is still starting, or that exceeds the whole guarantee.\n" +
 			"- A blocked job is counted whether or not it claims room.\n" +
 			"- For lost executors, the empty name stands for applications outside the declared queues.\n" +
-			"- The `stage` of a [claim](../sharing.md#who-waits-for-whom) is `guaranteed`, `running` or `queued`.",
+			"- The `stage` of a [claim](../sharing.md#who-waits-for-whom) is `guaranteed`, `running`, `queued` or `growing`.",
 	},
 	{
 		Title: "Schedules", Prefixes: []string{"schedule_"},
