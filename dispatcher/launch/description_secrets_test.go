@@ -42,11 +42,20 @@ func TestAllOfASecretOptionIsHiddenAlthoughItResemblesAList(t *testing.T) {
 		{Args: []string{"--password", "abc,user=x9z"}},
 		{Args: []string{"--password=abc,user=x9z"}},
 		{Args: []string{"--password", "&Xy=x9z1"}},
+		{Args: []string{"--password", "abc user=x9z"}},
+		{Args: []string{"--conf", "spark.db.password=abc,user=x9z"}},
+		{Command: "DB_PASSWORD=abc,user=x9z ./job"},
+		{Properties: []KV{{"spark.executor.extraJavaOptions", ` -Ddb.password=abc,user=x9z -Dn="a b"`}}},
 		{Command: "load --password 'abc,user=x9z'"},
 		{Properties: []KV{{"spark.executor.extraJavaOptions", "-Xss1m -Ddb.password=abc,user=x9z"}}},
 	} {
 		assert.NotContains(t, fmt.Sprint(d.Display(redact.DefaultPattern)), "x9z")
 	}
+}
+
+func TestACommandThatOnlyPassesAVariableIsShown(t *testing.T) {
+	d := Description{Command: "./job --token $TOKEN; echo $TOKEN; ls"}
+	assert.Contains(t, d.Display(redact.DefaultPattern).Command, "echo $TOKEN; ls")
 }
 
 func TestNoOtherFieldCanUnhideASecret(t *testing.T) {

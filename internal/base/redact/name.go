@@ -27,7 +27,7 @@ var (
 	// shellVariable matches a reference to a shell variable.
 	shellVariable = regexp.MustCompile(`^\$(?:\{\w+\}|\w+)$`)
 	// previousField and nextField match the text before and after a field of a connection string or of a URL's query.
-	previousField = regexp.MustCompile(`(?:\?|=[^\s;&]*[;&] ?)$`)
+	previousField = regexp.MustCompile(`(?:\?|=[^;&\n\x00]*[;&] ?)$`)
 	nextField     = regexp.MustCompile(`^[;&] ?\w+=`)
 	// numericValue matches a value that begins with a number.
 	numericValue = regexp.MustCompile(`^[\d.]+(?:[,\s].*)?$`)
@@ -123,7 +123,7 @@ const (
 // findByName returns the spans of the values that follow the name of a secret. words says whether text consists of
 // words that are separated by wordEnd.
 func findByName(pattern *regexp.Regexp, text string, words bool, mode parseMode) (secrets []span) {
-	s := scanner{text: text}
+	s := scanner{text: text, lastTag: strings.LastIndexByte(text, '<')}
 	covered := 0 // the end of the values so far
 	for i := 0; i < len(text); i++ {
 		if !isNameByte(text[i]) {

@@ -83,23 +83,25 @@ func Secrets(pattern *regexp.Regexp, words []string) []string {
 	return append(secrets, secretOptions(pattern, words)...)
 }
 
-// secretOptions returns the whole values of the secret options among words, as in -Dpassword=a,b=c or --password a,b=c.
+// secretOptions returns the whole values of the secret options, properties and variables among words, if they resemble lists, as in
+// -Dpassword=a,b=c, --password a,b=c or DB_PASSWORD=a,b=c. The rules for texts find all of any other value.
 func secretOptions(pattern *regexp.Regexp, words []string) (secrets []string) {
+	const delimiters = ",;& \t\n"
 	for i, word := range words {
 		name, value, assigned := strings.Cut(word, "=")
-		if !strings.HasPrefix(name, "-") {
-			continue
-		}
-		// Without a delimiter, the text's own rules find all of the next word.
-		if !assigned && i+1 < len(words) && strings.ContainsAny(words[i+1], ",;&") && !operator.MatchString(words[i+1]) {
+		if !assigned && strings.HasPrefix(name, "-") && i+1 < len(words) && !option.MatchString(words[i+1]) {
 			value = words[i+1]
 		}
-		if isSecretPair(pattern, name, value) && (assigned || !option.MatchString(value)) {
+		resemblesList := strings.ContainsAny(strings.TrimRight(value, delimiters), delimiters)
+		if resemblesList && settingName.MatchString(name) && isSecretPair(pattern, name, value) {
 			secrets = append(secrets, value)
 		}
 	}
 	return secrets
 }
+
+// settingName matches the name of an option, a property with a dot, or a variable in capitals.
+var settingName = regexp.MustCompile(`^(?:-\S+|[\w-]+\.[\w.-]+|[A-Z\d_]+)$`)
 
 // isSecretPair reports whether value is a secret because it belongs to key, which may begin with -D.
 func isSecretPair(pattern *regexp.Regexp, key, value string) bool {
@@ -114,7 +116,7 @@ func SecretsOfPair(pattern *regexp.Regexp, key, value string) []string {
 	if isSecretPair(pattern, key, value) {
 		secrets = append(secrets, value)
 	}
-	if strings.HasPrefix(value, "-") && !strings.ContainsAny(value, `"'\`) { // options, such as an executor's for Java
+	if strings.HasPrefix(strings.TrimSpace(value), "-") { // options, such as an executor's for Java
 		secrets = append(secrets, secretOptions(pattern, strings.Fields(value))...)
 	}
 	return secrets

@@ -197,6 +197,7 @@ func TestSecretsThatResembleHarmlessTextAreHidden(t *testing.T) {
 		"MYSQL_PWD=/hunter2", "PWD=hunter2", "password=$hunter2", "password=[a]hunter2", `password="a"hunter2`,
 		"https://ann%3ahunter2@host/a", "https://hunter2abcdefghijklmnopqrstuvwxyz@host/a",
 		"<name>db.password</name><value>hunter2</value>", "Server=db;UID=ann;PWD=/hunter2", "Server=db; UID=ann; PWD=/hunter2",
+		"DSN=My DB;PWD=/hunter2", `"password=a` + strings.Repeat(".", 20) + `"` + strings.Repeat(" ", 20) + `--token "abc hunter2"`,
 		"PWD=/hunter2;UID=ann", "jdbc:redshift://h/db?UID=ann&PWD=/hunter2", "jdbc:redshift://h/db?PWD=/hunter2",
 	} {
 		assert.NotContains(t, Text(DefaultPattern, text), "hunter2")

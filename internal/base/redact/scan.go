@@ -11,6 +11,7 @@ type scanner struct {
 	brackets map[int]int           // the ends of lists and objects, by their start; nil until needed
 	quotes   map[string]quoteState // by the quote, with the backslashes that escape it
 	first    map[byte]int          // the index of the first occurrence of an opening bracket, or -1; nil until needed
+	lastTag  int                   // the index of the last "<", or -1
 }
 
 // occursBefore reports whether c occurs in the text before end.
@@ -24,29 +25,17 @@ func (s *scanner) occursBefore(end int, c byte) bool {
 	return s.first[c] >= 0 && s.first[c] < end
 }
 
-// valueSoFar summarizes the part of a value that valueAt has read.
-type valueSoFar struct {
-	end    int      // the index up to which counts are complete
-	counts [256]int // how often each byte occurs
-	run    span     // the last run of punctuation
-}
+// The characters that the patterns nextAssignment and closers skip.
+const (
+	delimiterChars = ",;& \t\n\f"
+	closerChars    = ")]}>,;.:'\"`\\"
+)
 
-// punctuation has the characters that the patterns nextAssignment and closers skip.
-const punctuation = ",;& \t\n\f\r)]}>{.:'\"`\\"
-
-// runMargin is how near to the start or the end of a run of punctuation a value can end.
-const runMargin = 16
-
-// advance moves to the index j of text, and reports whether the value may end there. It may not in the middle of a long run of
-// punctuation: the patterns read to the end of the run, so trying them at each of its positions would take quadratic time.
-func (v *valueSoFar) advance(text string, j int) (mayEnd bool) {
-	for ; v.end < j; v.end++ {
-		v.counts[text[v.end]]++
-	}
-	if j >= v.run.to && strings.IndexByte(punctuation, text[j]) >= 0 {
-		v.run = span{j, len(text) - len(strings.TrimLeft(text[j:], punctuation))}
-	}
-	return j-v.run.from < runMargin || v.run.to-j <= runMargin
+// insideRun reports whether text[j] is in a run of chars, after its start and far from its end. A pattern that reads to the end of the
+// run is not tried there, because that would take quadratic time.
+func insideRun(text string, j int, chars string) bool {
+	const far = 16
+	return j > 0 && j+far <= len(text) && strings.TrimLeft(text[j-1:j+far], chars) == ""
 }
 
 // preceding summarizes the text before a position, so that valueOf need not search backward.

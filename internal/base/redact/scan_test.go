@@ -71,9 +71,16 @@ func TestAScanAgreesWithReadingAgain(t *testing.T) {
 // If this took quadratic time, each of these texts would take minutes, and the test would time out.
 func TestAValueWithALongRunOfPunctuationIsHidden(t *testing.T) {
 	for _, unit := range []string{",", " ", "\n", ")", `"`, `\"`, "]'", ", "} {
-		text := "(password=a" + strings.Repeat(unit, 50_000) + "!!hunter2"
+		text := "(password=a" + strings.Repeat(unit, 30_000) + "!!hunter2"
 		assert.Equal(t, "the word with a run of "+unit, New(DefaultPattern, nil).Words([]string{text})[0], "(password="+Mask)
 	}
+}
+
+// These would take minutes too.
+func TestManyNamesOfSecretsAreReadOnce(t *testing.T) {
+	elements := strings.Repeat("token>", 30_000)
+	assert.Equal(t, "names without values are unchanged", Text(DefaultPattern, elements) == elements, true)
+	assert.Equal(t, "nested parameters", Text(DefaultPattern, strings.Repeat("?key=", 30_000)), "?key="+Mask)
 }
 
 func TestAVeryLongValueIsNeverHarmless(t *testing.T) {

@@ -244,13 +244,15 @@ func findInURLs(text string, bytes byteSet) (secrets []span) {
 // findInParameters finds the values of the query parameters that signature matches.
 func findInParameters(text string) (secrets []span) {
 	s, start := scanner{text: text}, -1
+	covered := 0 // the end of the last value; reading the values inside that one would take quadratic time
 	for i := range len(text) {
 		switch text[i] {
 		case '?', '&':
 			start = i
 		case '=':
-			if start >= 0 && signature.MatchString(text[start:i+1]) {
-				secrets = append(secrets, s.valueAt(i+1, endsInURL))
+			if start >= covered && signature.MatchString(text[start:i+1]) {
+				value := s.valueAt(i+1, endsInURL)
+				secrets, covered = append(secrets, value), value.to
 			}
 			start = -1
 		}

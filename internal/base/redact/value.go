@@ -72,8 +72,10 @@ func (s *scanner) valueOf(from, to int, words bool) span {
 		return s.valueAt(to+m[2], endsAtBlank)
 	}
 	// An XML element.
-	if m := element.FindStringSubmatchIndex(rest); m != nil && from > 0 && (text[from-1] == '<' || text[from-1] == '>') {
-		return span{to + m[2], to + m[3]}
+	if from > 0 && to <= s.lastTag && (text[from-1] == '<' || text[from-1] == '>') {
+		if m := element.FindStringSubmatchIndex(rest); m != nil {
+			return span{to + m[2], to + m[3]}
+		}
 	}
 	// A line of spark-defaults.conf: a key with a dot, white space, and the value.
 	if strings.TrimRightFunc(line, unicode.IsSpace) == "" && strings.Contains(text[from:to], ".") &&
@@ -137,7 +139,9 @@ func (s *scanner) valueAt(i int, term terminator) span {
 	if end := s.bracketEnd(i); end > 0 && (end == len(text) || isBoundary(text[end:])) {
 		return span{i, end}
 	}
-	read := valueSoFar{end: i}
+	var counts [256]int // of the bytes in text[i:counted]
+	counted := i
+	isCloser := func(j int) bool { return !insideRun(text, j, closerChars) && closers.MatchString(text[j:]) }
 	j := i
 	for ; j < len(text); j++ {
 		c := text[j]
@@ -147,17 +151,17 @@ func (s *scanner) valueAt(i int, term terminator) span {
 		if term == endsAtLine {
 			continue
 		}
-		mayEnd := read.advance(text, j)
 		switch c {
 		case ' ', '\t', '\n':
 			if term != endsAtNext {
 				return span{i, j}
 			}
-			if mayEnd && (nextAssignment.MatchString(text[j:]) || option.MatchString(strings.TrimLeft(text[j:], " \t\n"))) {
+			if !insideRun(text, j, delimiterChars) &&
+				(nextAssignment.MatchString(text[j:]) || option.MatchString(strings.TrimLeft(text[j:], " \t\n"))) {
 				return span{i, j}
 			}
 		case ',', ';', '&':
-			if (c == '&' && term == endsInURL) || (mayEnd && nextAssignment.MatchString(text[j:])) {
+			if (c == '&' && term == endsInURL) || (!insideRun(text, j, delimiterChars) && nextAssignment.MatchString(text[j:])) {
 				return span{i, j}
 			}
 		case '#', '<':
@@ -167,8 +171,10 @@ func (s *scanner) valueAt(i int, term terminator) span {
 		case ')', ']', '}', '>':
 			opener := `([{<`[strings.IndexByte(`)]}>`, c)]
 			// The bracket ends the value only if it was opened before the value.
-			balanced := read.counts[opener] <= read.counts[c]
-			if mayEnd && balanced && s.occursBefore(i, opener) && closers.MatchString(text[j:]) {
+			for ; counted < j; counted++ {
+				counts[text[counted]]++
+			}
+			if counts[opener] <= counts[c] && s.occursBefore(i, opener) && isCloser(j) {
 				return span{i, j}
 			}
 		case '\\', '"', '\'', '`':
@@ -177,7 +183,7 @@ func (s *scanner) valueAt(i int, term terminator) span {
 			case quote == "": // skip the backslashes, and after an odd number, the character that they escape
 				run := len(text[j:]) - len(strings.TrimLeft(text[j:], `\`))
 				j += run + run%2 - 1
-			case mayEnd && closers.MatchString(text[j:]) && s.isQuoted(i, quote): // it closes a quote from before the value
+			case isCloser(j) && s.isQuoted(i, quote): // it closes a quote that was opened before the value
 				return span{i, j}
 			case len(quote) > 1: // an escaped quote
 				j += len(quote) - 1
