@@ -349,6 +349,7 @@ func TestALargeEntryIsNoPendingWrite(t *testing.T) {
 		g.open()
 		g.awaitOffice()
 		time.Sleep(time.Second)
+		synctest.Wait()
 		g.LimitEntries(1 << 20)
 		g.want("the large entry", g.node.Raft.Apply(make([]byte, 4<<20+1), 0).Error(), syscall.ENOSPC)
 		g.must(g.node.PendingWrite() == nil, "it keeps trying to write the entry")
