@@ -61,13 +61,11 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 	s := newStore(cfg, m)
 	o := &opener{Store: s, adaptiveDeadline: adaptiveDeadline}
 
-	// If a step fails, undo the earlier ones in reverse order.
+	// If a step fails or the machine panics, undo the earlier steps in reverse order.
 	var undo []func()
 	defer func() {
-		if err != nil {
-			for i := len(undo) - 1; i >= 0; i-- {
-				undo[i]()
-			}
+		for i := len(undo) - 1; i >= 0; i-- {
+			undo[i]()
 		}
 	}()
 	if s.metrics, err = newMetrics(cfg, s); err != nil {
