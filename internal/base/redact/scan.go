@@ -12,6 +12,7 @@ type scanner struct {
 	quotes   map[string]quoteState // by the quote, with the backslashes that escape it
 	first    map[byte]int          // the index of the first occurrence of an opening bracket, or -1; nil until needed
 	lastTag  int                   // the index of the last "<", or -1
+	closers  span                  // the run of punctuation that isCloser has read last
 }
 
 // occursBefore reports whether c occurs in the text before end.
@@ -25,17 +26,21 @@ func (s *scanner) occursBefore(end int, c byte) bool {
 	return s.first[c] >= 0 && s.first[c] < end
 }
 
-// The characters that the patterns nextAssignment and closers skip.
-const (
-	delimiterChars = ",;& \t\n\f"
-	closerChars    = ")]}>,;.:'\"`\\"
-)
+// isCloser reports whether the quote or bracket at j can close the text around a value: the rest of its word is punctuation, or it is
+// a quote before a delimiter.
+func (s *scanner) isCloser(j int) bool {
+	if j < s.closers.from || j >= s.closers.to {
+		s.closers = span{j, len(s.text) - len(strings.TrimLeft(s.text[j:], ")]}>,;.:'\"`\\"))}
+	}
+	rest := s.text[s.closers.to:]
+	return rest == "" || strings.Contains(blanks, rest[:1]) || quoteAndDelimiter.MatchString(s.text[j:])
+}
 
-// insideRun reports whether text[j] is in a run of chars, after its start and far from its end. A pattern that reads to the end of the
-// run is not tried there, because that would take quadratic time.
-func insideRun(text string, j int, chars string) bool {
+// amidDelimiters reports whether text[j] is in a run of delimiters, after its start and far from its end. nextAssignment reads to the
+// end of the run, so trying it there would take quadratic time.
+func amidDelimiters(text string, j int) bool {
 	const far = 16
-	return j > 0 && j+far <= len(text) && strings.TrimLeft(text[j-1:j+far], chars) == ""
+	return j > 0 && j+far <= len(text) && strings.TrimLeft(text[j-1:j+far], ",;& \t\n\f") == ""
 }
 
 // preceding summarizes the text before a position, so that valueOf need not search backward.

@@ -76,6 +76,12 @@ func TestAValueWithALongRunOfPunctuationIsHidden(t *testing.T) {
 	}
 }
 
+func TestAQuoteInALongRunOfPunctuationEndsAValue(t *testing.T) {
+	run := strings.Repeat(")", 20)
+	text := `f("password=a;"` + run + ` --token "hunter2 x9z"`
+	assert.Equal(t, "the text", Text(DefaultPattern, text), `f("password=`+Mask+`"`+run+` --token "`+Mask+`"`)
+}
+
 // These would take minutes too.
 func TestManyNamesOfSecretsAreReadOnce(t *testing.T) {
 	elements := strings.Repeat("token>", 30_000)
@@ -89,7 +95,7 @@ func TestAVeryLongValueIsNeverHarmless(t *testing.T) {
 
 // These patterns are tried at many positions, so searching the rest of the text would take quadratic time.
 func TestPatternsForValuesAreAnchored(t *testing.T) {
-	for _, pattern := range []*regexp.Regexp{assigns, pairs, element, inFile, nextWord, option, operator, nextAssignment, closers} {
+	for _, pattern := range []*regexp.Regexp{assigns, pairs, element, inFile, nextWord, option, operator, nextAssignment, quoteAndDelimiter} {
 		parsed, _ := syntax.Parse(pattern.String(), syntax.Perl)
 		program, err := syntax.Compile(parsed.Simplify())
 		if err != nil {

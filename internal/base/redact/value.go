@@ -30,8 +30,8 @@ var (
 	operator = regexp.MustCompile(`^[|;&<>]+(?:[\s\x00]|$)`)
 	// nextAssignment matches the beginning of another assignment, after a delimiter.
 	nextAssignment = regexp.MustCompile(`^(?:[,;&\s]+["'\\{]*[A-Za-z][\w.-]*["'\\]*[ \t]*(?:=|:[^/])|[,;&]?\s*(?:\x00|$)|,\w+://)`)
-	// closers matches the quotes and brackets that close the text around a value.
-	closers = regexp.MustCompile(`^(?:(?:\\*["'` + "`" + `])?[)\]}>,;.:'"` + "`" + `\\]*(?:[\s\x00]|$)|\\*["'][ \t]*[,;:)\]}>&|])`)
+	// quoteAndDelimiter matches a quote that closes a string, and what follows that string in a list or a command.
+	quoteAndDelimiter = regexp.MustCompile(`^\\*["'][ \t]*[,;:)\]}>&|]`)
 )
 
 // valueOf returns the span of the value that follows the name s.text[from:to], or an empty span. words says whether the
@@ -141,7 +141,6 @@ func (s *scanner) valueAt(i int, term terminator) span {
 	}
 	var counts [256]int // of the bytes in text[i:counted]
 	counted := i
-	isCloser := func(j int) bool { return !insideRun(text, j, closerChars) && closers.MatchString(text[j:]) }
 	j := i
 	for ; j < len(text); j++ {
 		c := text[j]
@@ -156,12 +155,12 @@ func (s *scanner) valueAt(i int, term terminator) span {
 			if term != endsAtNext {
 				return span{i, j}
 			}
-			if !insideRun(text, j, delimiterChars) &&
+			if !amidDelimiters(text, j) &&
 				(nextAssignment.MatchString(text[j:]) || option.MatchString(strings.TrimLeft(text[j:], " \t\n"))) {
 				return span{i, j}
 			}
 		case ',', ';', '&':
-			if (c == '&' && term == endsInURL) || (!insideRun(text, j, delimiterChars) && nextAssignment.MatchString(text[j:])) {
+			if (c == '&' && term == endsInURL) || (!amidDelimiters(text, j) && nextAssignment.MatchString(text[j:])) {
 				return span{i, j}
 			}
 		case '#', '<':
@@ -174,7 +173,7 @@ func (s *scanner) valueAt(i int, term terminator) span {
 			for ; counted < j; counted++ {
 				counts[text[counted]]++
 			}
-			if counts[opener] <= counts[c] && s.occursBefore(i, opener) && isCloser(j) {
+			if counts[opener] <= counts[c] && s.occursBefore(i, opener) && s.isCloser(j) {
 				return span{i, j}
 			}
 		case '\\', '"', '\'', '`':
@@ -183,7 +182,7 @@ func (s *scanner) valueAt(i int, term terminator) span {
 			case quote == "": // skip the backslashes, and after an odd number, the character that they escape
 				run := len(text[j:]) - len(strings.TrimLeft(text[j:], `\`))
 				j += run + run%2 - 1
-			case isCloser(j) && s.isQuoted(i, quote): // it closes a quote that was opened before the value
+			case s.isCloser(j) && s.isQuoted(i, quote): // it closes a quote that was opened before the value
 				return span{i, j}
 			case len(quote) > 1: // an escaped quote
 				j += len(quote) - 1
