@@ -47,9 +47,22 @@ func TestAllOfASecretOptionIsHiddenAlthoughItResemblesAList(t *testing.T) {
 		{Command: "DB_PASSWORD=abc,user=x9z ./job"},
 		{Properties: []KV{{"spark.executor.extraJavaOptions", ` -Ddb.password=abc,user=x9z -Dn="a b"`}}},
 		{Command: "load --password 'abc,user=x9z'"},
+		{Command: "export DB_PASSWORD=abc,user=x9z; ./job abc,user=x9z"},
 		{Properties: []KV{{"spark.executor.extraJavaOptions", "-Xss1m -Ddb.password=abc,user=x9z"}}},
 	} {
 		assert.NotContains(t, fmt.Sprint(d.Display(redact.DefaultPattern)), "x9z")
+	}
+}
+
+func TestWhatFollowsASecretIsShown(t *testing.T) {
+	for _, d := range []Description{
+		{Command: `bash -c "USE_TOKEN=false MODE=prod ./job --in /data"`},
+		{Command: `ssh host "TOKEN=$API_TOKEN python etl.py --in /data"`},
+		{Command: "PWD=" + redact.Mask + ";DIR=/data"},
+		{Command: "echo TTY=pts/0 ; PWD=/data ; USER=root"},
+		{Properties: []KV{{"spark.executor.extraJavaOptions", `-Ddb.password="ab,cdef gh" -Din=/data -Dapp="my job"`}}},
+	} {
+		assert.Contains(t, fmt.Sprint(d.Display(redact.DefaultPattern)), "/data")
 	}
 }
 

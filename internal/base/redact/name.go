@@ -27,7 +27,7 @@ var (
 	// shellVariable matches a reference to a shell variable.
 	shellVariable = regexp.MustCompile(`^\$(?:\{\w+\}|\w+)$`)
 	// previousField and nextField match the text before and after a field of a connection string or of a URL's query.
-	previousField = regexp.MustCompile(`(?:\?|=[^;&\n\x00]*[;&] ?)$`)
+	previousField = regexp.MustCompile(`(?:\?|=(?:[^;&\n\x00]*[^\s;&\x00])?[;&] ?)$`)
 	nextField     = regexp.MustCompile(`^[;&] ?\w+=`)
 	// numericValue matches a value that begins with a number.
 	numericValue = regexp.MustCompile(`^[\d.]+(?:[,\s].*)?$`)

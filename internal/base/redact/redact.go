@@ -92,16 +92,25 @@ func secretOptions(pattern *regexp.Regexp, words []string) (secrets []string) {
 		if !assigned && strings.HasPrefix(name, "-") && i+1 < len(words) && !option.MatchString(words[i+1]) {
 			value = words[i+1]
 		}
-		resemblesList := strings.ContainsAny(strings.TrimRight(value, delimiters), delimiters)
-		if resemblesList && settingName.MatchString(name) && isSecretPair(pattern, name, value) {
+		value = strings.TrimRight(value, delimiters)
+		if !strings.ContainsAny(value, delimiters) || strings.HasPrefix(value, Mask) {
+			continue
+		}
+		// A word that begins with a variable and has white space is a script, as in bash -c "TOKEN=a ./job".
+		isVariable := variableName.MatchString(name) && !strings.ContainsAny(value, blanks)
+		if (isVariable || settingName.MatchString(name)) && isSecretPair(pattern, name, value) {
 			secrets = append(secrets, value)
 		}
 	}
 	return secrets
 }
 
-// settingName matches the name of an option, a property with a dot, or a variable in capitals.
-var settingName = regexp.MustCompile(`^(?:-\S+|[\w-]+\.[\w.-]+|[A-Z\d_]+)$`)
+var (
+	// settingName matches the name of an option, or of a property with a dot.
+	settingName = regexp.MustCompile(`^(?:-\S+|[\w-]+\.[\w.-]+)$`)
+	// variableName matches the name of a variable in capitals.
+	variableName = regexp.MustCompile(`^[A-Z\d_]+$`)
+)
 
 // isSecretPair reports whether value is a secret because it belongs to key, which may begin with -D.
 func isSecretPair(pattern *regexp.Regexp, key, value string) bool {
@@ -117,7 +126,9 @@ func SecretsOfPair(pattern *regexp.Regexp, key, value string) []string {
 		secrets = append(secrets, value)
 	}
 	if strings.HasPrefix(strings.TrimSpace(value), "-") { // options, such as an executor's for Java
-		secrets = append(secrets, secretOptions(pattern, strings.Fields(value))...)
+		// A field may be only the start of a value in quotes. The rules for texts find all of such a value.
+		isQuoted := func(secret string) bool { return quoteAt(secret, 0) != "" }
+		secrets = append(secrets, slices.DeleteFunc(secretOptions(pattern, strings.Fields(value)), isQuoted)...)
 	}
 	return secrets
 }

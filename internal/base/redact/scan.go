@@ -13,6 +13,16 @@ type scanner struct {
 	first    map[byte]int          // the index of the first occurrence of an opening bracket, or -1; nil until needed
 	lastTag  int                   // the index of the last "<", or -1
 	closers  span                  // the run of punctuation that isCloser has read last
+	wordEnd  int                   // the last result of endOfWord
+}
+
+// endOfWord returns the index of the first wordEnd from i on, or the length of the text. i must not decrease from call to call.
+func (s *scanner) endOfWord(i int) int {
+	if s.wordEnd < i {
+		word, _, _ := strings.Cut(s.text[i:], wordEnd)
+		s.wordEnd = i + len(word)
+	}
+	return s.wordEnd
 }
 
 // occursBefore reports whether c occurs in the text before end.

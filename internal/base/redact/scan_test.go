@@ -87,6 +87,7 @@ func TestManyNamesOfSecretsAreReadOnce(t *testing.T) {
 	elements := strings.Repeat("token>", 30_000)
 	assert.Equal(t, "names without values are unchanged", Text(DefaultPattern, elements) == elements, true)
 	assert.Equal(t, "nested parameters", Text(DefaultPattern, strings.Repeat("?key=", 30_000)), "?key="+Mask)
+	assert.Equal(t, "nested commands", Text(DefaultPattern, strings.Repeat(`mysql -pa\\""`, 20_000)), "mysql -p"+Mask)
 }
 
 func TestAVeryLongValueIsNeverHarmless(t *testing.T) {

@@ -197,10 +197,14 @@ func findByShape(text string, bytes byteSet) (secrets []span) {
 	}
 	s := scanner{text: text}
 	for i := range commands {
+		covered := 0 // the end of the last value; reading the values inside that one would take quadratic time
 		for _, m := range commands[i].matches(text, bytes) {
-			if from := m[1]; from < len(text) && text[from] != ' ' && text[from] != 0 && !commands[i].isFalsePositive(text, m) {
-				secrets = append(secrets, s.valueAt(from, endsAtBlank))
+			from := m[1]
+			if from < covered || from == len(text) || text[from] == ' ' || text[from] == 0 || commands[i].isFalsePositive(text, m) {
+				continue
 			}
+			value := s.valueAt(from, endsAtBlank)
+			secrets, covered = append(secrets, value), value.to
 		}
 	}
 	return secrets
@@ -217,8 +221,9 @@ func (s *shape) isFalsePositive(text string, match []int) bool {
 // findInURLs returns the spans of user:password and of signatures in all URLs in text, which may be the tail of a URL,
 // a list, a command or a message. bytes must be bytesOf(text).
 func findInURLs(text string, bytes byteSet) (secrets []span) {
-	// i is the position after the latest "://", and stop is the next character that cannot be part of a URL.
-	for i, stop := 0, 0; bytes.hasAll(scheme); {
+	// i is the position after the latest "://", and stop is the next character that cannot be part of a URL. Credentials end with an @,
+	// so there are none between lastAt and stop.
+	for i, stop, lastAt := 0, 0, 0; bytes.hasAll(scheme); {
 		at := strings.Index(text[i:], "://")
 		if at < 0 {
 			break
@@ -229,6 +234,10 @@ func findInURLs(text string, bytes byteSet) (secrets []span) {
 			if at := strings.IndexAny(text[i:], " \t\r\n\x00\"'<>`"); at >= 0 {
 				stop = i + at
 			}
+			lastAt = i + strings.LastIndexByte(text[i:stop], '@')
+		}
+		if lastAt < i {
+			continue
 		}
 		if end := userinfoLen(text[i:stop]); end > 0 {
 			secrets = append(secrets, span{i, i + end})

@@ -56,7 +56,7 @@ func (s *scanner) valueOf(from, to int, words bool) span {
 		inURLQuery := min(before.scheme, before.question) > max(before.blank, before.wordEnd)
 		switch {
 		case strings.TrimRight(line, " \t-\"'") == "" && text[value-1] == ' ' && text[value-2] == ':': // YAML
-			if end := yamlBlockEnd(text, from, value); end > 0 {
+			if end := yamlBlockEnd(text[:s.endOfWord(value)], from, value); end > 0 {
 				return span{value, end}
 			}
 			term = endsAtLine
@@ -93,10 +93,9 @@ func (s *scanner) valueOf(from, to int, words bool) span {
 	return span{}
 }
 
-// yamlBlockEnd returns the end of a YAML block scalar that starts at i with | or >, or 0 if there is none. name is the
+// yamlBlockEnd returns the end of a YAML block scalar that starts at i with | or >, or 0 if there is none. keyStart is the
 // index of the block's key. The block consists of the following lines that are blank or indented more than the key.
 func yamlBlockEnd(text string, keyStart, i int) (end int) {
-	text = text[:i+len(strings.SplitN(text[i:], wordEnd, 2)[0])]
 	first, _, more := strings.Cut(text[i:], "\n")
 	if !more || strings.Trim(first, "|>+-0123456789 \t\r") != "" || strings.IndexAny(first, "|>") != 0 {
 		return 0
