@@ -41,7 +41,7 @@ func (f *filter) register(fl *pflag.FlagSet) {
 	fl.StringSliceVar(&f.States, "state", nil, "only drivers in these states, such as RUNNING,QUEUED")
 	fl.StringVar(&f.Queue, "queue", "", "only drivers in this queue")
 	fl.StringVar(&f.User, "user", "", "only drivers of this user")
-	fl.StringSliceVar(&f.Labels, "label", nil, "only drivers with all these labels, such as team:etl,urgent")
+	fl.StringSliceVar(&f.Labels, "label", nil, "only drivers with all these labels, such as team:etl,urgent; a bare key matches any value")
 	fl.StringVar(&f.Cause, "cause", "", "only drivers that failed for this reason, as 'list --group' shows it")
 	fl.Var(&f.since, "since", "only drivers submitted within this time, such as 90m or 7d")
 	fl.StringVar(&f.Text, "search", "", "only drivers with this text in their id, name, main class or user")
