@@ -29,6 +29,8 @@ var (
 	// previousField and nextField match the text before and after a field of a connection string or of a URL's query.
 	previousField = regexp.MustCompile(`(?:\?|=(?:[^;&\n\x00]*[^\s;&\x00])?[;&] ?)$`)
 	nextField     = regexp.MustCompile(`^[;&] ?\w+=`)
+	// connectionKey matches what tells a connection string from a list of shell variables.
+	connectionKey = regexp.MustCompile(`(?i)\b(?:uid|user ?(?:id|name)?|dsn|driver|server|host|database)=|://`)
 	// numericValue matches a value that begins with a number.
 	numericValue = regexp.MustCompile(`^[\d.]+(?:[,\s].*)?$`)
 )
@@ -175,9 +177,12 @@ func isWorkingDirectory(name, value string) bool {
 
 // isODBCPassword reports whether what looks like a working directory is a field of a connection string, such as UID=a;PWD=/b.
 func isODBCPassword(text string, name, value span) bool {
-	return isWorkingDirectory(text[name.from:name.to], text[value.from:value.to]) &&
-		(previousField.MatchString(text[max(0, name.from-maxFieldLen):name.from]) || nextField.MatchString(text[value.to:]))
+	if text[name.from:name.to] != "PWD" || text[value.from] != '/' {
+		return false
+	}
+	before, after := text[max(0, name.from-maxFieldLen):name.from], text[value.to:min(value.to+maxFieldLen, len(text))]
+	return (previousField.MatchString(before) || nextField.MatchString(after)) && connectionKey.MatchString(before+" "+after)
 }
 
-// maxFieldLen is how far isODBCPassword looks back.
+// maxFieldLen is how far isODBCPassword looks in each direction.
 const maxFieldLen = 256

@@ -207,7 +207,8 @@ func TestSecretsThatResembleHarmlessTextAreHidden(t *testing.T) {
 func TestTextThatOnlyMentionsASecretIsKept(t *testing.T) {
 	for _, text := range []string{
 		"Unexpected token: x", "secret://host/path", "login --password | tee out", "OLDPWD=/srv", "PWD=/srv",
-		"cd /data;PWD=/data ./job", "A=1 ./first && PWD=/data ./job",
+		"cd /data;PWD=/data ./job", "A=1 ./first && PWD=/data ./job", "export X=1; PWD=/srv/app; ./job", "UID=1; OLDPWD=/srv ./job",
+		"PWD=/srv; X=1 ./job",
 	} {
 		assert.Equal(t, "text", Text(DefaultPattern, text), text)
 	}
