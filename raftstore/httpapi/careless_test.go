@@ -70,9 +70,10 @@ var (
 			h.Until = times["t"].UTC()
 			return 0, nil
 		})),
-		httpapi.Query("date", func(_ *hotel, d struct{ time.Time }) (int, error) { return d.Year(), nil }),
-		httpapi.Query("days", func(_ *hotel, d map[day]int) (int, error) { return len(d), nil }),
-		httpapi.Query("times", func(_ *hotel, d map[time.Time]int) (int, error) { return len(d), nil }),
+		httpapi.Kind("date", raftstore.Register(&hotelKinds, "date", func(*hotel, struct{ time.Time }) (int, error) { return 0, nil })),
+		httpapi.Kind("days", raftstore.Register(&hotelKinds, "days", func(_ *hotel, d map[day]int) (int, error) { return len(d), nil })),
+		httpapi.Kind("times", raftstore.Register(&hotelKinds, "times", func(*hotel, map[time.Time]int) (int, error) { return 0, nil })),
+		httpapi.Query("year", func(_ *hotel, t time.Time) (int, error) { return t.Year(), nil }),
 		httpapi.Kind("charge", raftstore.Register(&hotelKinds, "charge", func(h *hotel, amount float64) (int, error) {
 			h.Total += amount
 			return 0, nil
@@ -218,6 +219,7 @@ func TestOnlyTimesThatCannotBeStoredInUTCAreRefused(t *testing.T) {
 			}
 			assert.NoError(t, s.backUp())
 		}
+		assert.Equal(t, "the response to a query, which stores nothing", s.post("year", `"9999-12-31T23:59:59-05:00"`), "200 9999\n")
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	jsonv1 "github.com/go-json-experiment/json/v1"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -24,11 +25,16 @@ var strictRules = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErr
 	jsonv2.RejectUnknownMembers(true), jsonv1.UnmarshalArrayFromAnyLength(false),
 	jsontext.AllowDuplicateNames(false), jsontext.AllowInvalidUTF8(false))
 
-// strictOptions extends strictRules to the types that need a function for that.
-var strictOptions = jsonv2.JoinOptions(strictRules,
-	jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(
-		jsonv2.UnmarshalFunc(decodeNumber), jsonv2.UnmarshalFunc(decodeAny), jsonv2.UnmarshalFromFunc(decodeTime),
-		jsonv2.UnmarshalFromFunc(decodeMapStrictly))))
+var (
+	// strictTypes extends strictRules to the types that need a function for that.
+	strictTypes = jsonv2.JoinUnmarshalers(
+		jsonv2.UnmarshalFunc(decodeNumber), jsonv2.UnmarshalFunc(decodeAny), jsonv2.UnmarshalFromFunc(decodeMapStrictly))
+	// readOptions decode the arguments of queries and watches.
+	readOptions = jsonv2.JoinOptions(strictRules, jsonv2.WithUnmarshalers(strictTypes))
+	// commandOptions decode those of commands, which apply may store.
+	commandOptions = jsonv2.JoinOptions(strictRules,
+		jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(jsonv2.UnmarshalFromFunc(decodeTime), strictTypes)))
+)
 
 // decode decodes body as the route's arguments, and returns a pointer to them.
 func (r *Route) decode(body []byte) (any, error) {
@@ -39,8 +45,11 @@ func (r *Route) decode(body []byte) (any, error) {
 	if err := checkNumbers(body); err != nil {
 		return nil, err
 	}
-	args := reflect.New(t).Interface()
-	err := jsonv2.Unmarshal(body, args, strictOptions)
+	args, options := reflect.New(t).Interface(), readOptions
+	if r.typ == httpwire.RouteKind {
+		options = commandOptions
+	}
+	err := jsonv2.Unmarshal(body, args, options)
 	if e, ok := errors.AsType[*jsonv2.SemanticError](err); ok && errors.Is(err, jsonv2.ErrUnknownName) {
 		return nil, fmt.Errorf("there is no field %s", e.JSONPointer)
 	}
@@ -110,7 +119,7 @@ func decodeAny(data []byte, into *any) error {
 	return json.Unmarshal(data, into)
 }
 
-// decodeMapStrictly decodes an ordered map entry by entry, so that strictOptions apply within it, which they would not
+// decodeMapStrictly decodes an ordered map entry by entry, so that the options apply within it, which they would not
 // in its UnmarshalJSON. It is called for every json.Unmarshaler.
 func decodeMapStrictly(d *jsontext.Decoder, into json.Unmarshaler) error {
 	m := reflect.ValueOf(into).Elem()
