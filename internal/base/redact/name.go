@@ -29,8 +29,10 @@ var (
 	// previousField and nextField match the text before and after a field of a connection string or of a URL's query.
 	previousField = regexp.MustCompile(`(?:\?|=(?:[^;&\n\x00]*[^\s;&\x00])?[;&] ?)$`)
 	nextField     = regexp.MustCompile(`^[;&] ?\w+=`)
-	// connectionKey matches what tells a connection string from a list of shell variables.
-	connectionKey = regexp.MustCompile(`(?i)\b(?:uid|user ?(?:id|name)?|dsn|driver|server|host|database)=|://`)
+	// connectionKey matches a key that tells a connection string from a list of shell variables.
+	connectionKey = regexp.MustCompile(`(?i)\b(?:uid|logonid|user ?(?:id|name)?|dsn|dbq|driver|server|host(?:name)?|database|data source) ?=`)
+	// unfinishedURL matches a text that ends within a URL.
+	unfinishedURL = regexp.MustCompile(`://[^\s\x00]*$`)
 	// numericValue matches a value that begins with a number.
 	numericValue = regexp.MustCompile(`^[\d.]+(?:[,\s].*)?$`)
 )
@@ -181,7 +183,8 @@ func isODBCPassword(text string, name, value span) bool {
 		return false
 	}
 	before, after := text[max(0, name.from-maxFieldLen):name.from], text[value.to:min(value.to+maxFieldLen, len(text))]
-	return (previousField.MatchString(before) || nextField.MatchString(after)) && connectionKey.MatchString(before+" "+after)
+	isField := previousField.MatchString(before) || nextField.MatchString(after)
+	return isField && (connectionKey.MatchString(before+" "+after) || unfinishedURL.MatchString(before))
 }
 
 // maxFieldLen is how far isODBCPassword looks in each direction.

@@ -199,6 +199,8 @@ func TestSecretsThatResembleHarmlessTextAreHidden(t *testing.T) {
 		"<name>db.password</name><value>hunter2</value>", "Server=db;UID=ann;PWD=/hunter2", "Server=db; UID=ann; PWD=/hunter2",
 		"DSN=My DB;PWD=/hunter2", `"password=a` + strings.Repeat(".", 20) + `"` + strings.Repeat(" ", 20) + `--token "abc hunter2"`,
 		"PWD=/hunter2;UID=ann", "jdbc:redshift://h/db?UID=ann&PWD=/hunter2", "jdbc:redshift://h/db?PWD=/hunter2",
+		"Data Source=db;PWD=/hunter2", "HOSTNAME=db;PORT=5;PWD=/hunter2", "DSN = x; UID = a; PWD = /hunter2",
+		"mysql -uapp -pa'1 db\nmysql -uroot -p'b2 hunter2' db",
 	} {
 		assert.NotContains(t, Text(DefaultPattern, text), "hunter2")
 	}
@@ -208,7 +210,7 @@ func TestTextThatOnlyMentionsASecretIsKept(t *testing.T) {
 	for _, text := range []string{
 		"Unexpected token: x", "secret://host/path", "login --password | tee out", "OLDPWD=/srv", "PWD=/srv",
 		"cd /data;PWD=/data ./job", "A=1 ./first && PWD=/data ./job", "export X=1; PWD=/srv/app; ./job", "UID=1; OLDPWD=/srv ./job",
-		"PWD=/srv; X=1 ./job",
+		"PWD=/srv; X=1 ./job", "A=1; PWD=/work; ./job s3://b/in",
 	} {
 		assert.Equal(t, "text", Text(DefaultPattern, text), text)
 	}

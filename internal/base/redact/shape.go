@@ -200,11 +200,16 @@ func findByShape(text string, bytes byteSet) (secrets []span) {
 		covered := 0 // the end of the last value; reading the values inside that one would take quadratic time
 		for _, m := range commands[i].matches(text, bytes) {
 			from := m[1]
-			if from < covered || from == len(text) || text[from] == ' ' || text[from] == 0 || commands[i].isFalsePositive(text, m) {
+			if from == len(text) || text[from] == ' ' || text[from] == 0 || commands[i].isFalsePositive(text, m) {
 				continue
 			}
-			value := s.valueAt(from, endsAtBlank)
-			secrets, covered = append(secrets, value), value.to
+			if from >= covered {
+				value := s.valueAt(from, endsAtBlank)
+				secrets, covered = append(secrets, value), value.to
+			} else if quote := quoteAt(text, from); quote != "" { // an apostrophe in the last value has been paired with this quote
+				from += len(quote)
+				secrets = append(secrets, span{from, max(from, closingQuote(text, from, quote))})
+			}
 		}
 	}
 	return secrets
@@ -221,9 +226,9 @@ func (s *shape) isFalsePositive(text string, match []int) bool {
 // findInURLs returns the spans of user:password and of signatures in all URLs in text, which may be the tail of a URL,
 // a list, a command or a message. bytes must be bytesOf(text).
 func findInURLs(text string, bytes byteSet) (secrets []span) {
-	// i is the position after the latest "://", and stop is the next character that cannot be part of a URL. Credentials end with an @,
-	// so there are none between lastAt and stop.
-	for i, stop, lastAt := 0, 0, 0; bytes.hasAll(scheme); {
+	lastAt := 0 // credentials end with an @, so there are none between this index and stop
+	// i is the position after the latest "://", and stop is the next character that cannot be part of a URL.
+	for i, stop := 0, 0; bytes.hasAll(scheme); {
 		at := strings.Index(text[i:], "://")
 		if at < 0 {
 			break
