@@ -64,6 +64,18 @@ func handOver(w *sim.World, to *sim.Host) {
 	}
 }
 
+// Few random trials corrupt the part of a log that a node still needs.
+func TestANodeRefusesALogWithACorruptSector(t *testing.T) {
+	slow.Require(t)
+	scenario(t, "bad-sector", func(w *sim.World) {
+		for range 12 {
+			w.Sleep(time.Second)
+			w.Inject("bad-sector", w.Follower(), 0)
+			w.AwaitHealthy()
+		}
+	})
+}
+
 func TestADeposedLeaderServesNoStaleRead(t *testing.T) {
 	scenario(t, "deposed", func(w *sim.World) {
 		for range 3 {

@@ -139,7 +139,7 @@ func (b bug) search(timeout time.Duration) (string, error) {
 		"-run=^"+b.test+"$", b.pkg)
 	test.Env = append(os.Environ(), "SEED="+cmp.Or(os.Getenv("SEED"), "1"), "TIME="+timeout.String())
 	out, err := test.CombinedOutput()
-	seeds := len(seedLine.FindAll(out, -1))
+	seeds := max(1, len(seedLine.FindAll(out, -1))) // a scenario has one, which it does not print
 	// A test that passes has missed the bug. One that fails without a failure line has not run, as after a compile
 	// error.
 	switch failure := failureLine.FindSubmatch(out); {
