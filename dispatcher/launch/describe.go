@@ -114,6 +114,8 @@ func Describe(defaults DispatcherConf, s Submission) (*Description, []Warning, e
 var agentsSparkWarning = Warning{sparkconf.ExecutorHome.Name,
 	"without it, " + sparkconf.ExecutorURI.Name + " or an image, the driver uses the spark-submit on its agent's PATH"}
 
+var agentsSparkText = agentsSparkWarning.Key + ": " + agentsSparkWarning.Text
+
 // worstCasePlacement stands in for the real placement in a trial build. It is a generous allowance for what a placement
 // adds to a task's size: ids, secrets, and the URLs of five nodes.
 var worstCasePlacement = Placement{

@@ -40,7 +40,7 @@ type Warning struct {
 // String returns the key and the text, without the secrets that the default pattern finds in the text.
 func (w Warning) String() string {
 	if w == agentsSparkWarning { // the most common warning has nothing to redact
-		return w.Key + ": " + w.Text
+		return agentsSparkText
 	}
 	return w.Key + ": " + redact.Text(redact.DefaultPattern, w.Text)
 }

@@ -56,7 +56,7 @@ func (b *builder) splitList(key string) (fetched []listedFile, others []string) 
 	if b.desc.Command != "" {
 		provided = b.explicitURIs()
 	}
-	for _, uri := range conf.List(key) {
+	for uri := range conf.Items(key) {
 		uploaded, isJar := uploadref.Is(uri), key == sparkconf.Jars.Name
 		renamed := strings.Contains(uri, "#")
 		switch {
@@ -352,7 +352,7 @@ func fetcherURI(uri string) string {
 // checkFiles refuses a submission with a file that the agent could not fetch, or the driver would not find.
 func (d *Description) checkFiles(conf sparkconf.Conf) error {
 	for _, key := range checkedLists {
-		for _, uri := range conf.List(key) {
+		for uri := range conf.Items(key) {
 			if err := checkFile(key, uri); err != nil {
 				return err
 			}
@@ -390,7 +390,7 @@ func checkFile(key, entry string) error {
 // fileWarnings warns about listed files that the driver may not find where it expects them.
 func (d *Description) fileWarnings(conf sparkconf.Conf) (out []Warning) {
 	for _, key := range shippedLists {
-		for _, uri := range conf.List(key) {
+		for uri := range conf.Items(key) {
 			local := strings.HasPrefix(uri, "file:") || path.IsAbs(uri)
 			switch {
 			case isRelative(uri) && key != sparkconf.PyFiles.Name:

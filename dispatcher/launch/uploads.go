@@ -138,7 +138,7 @@ func (d *Description) checkUploads(conf sparkconf.Conf) error {
 	}
 	err := check("appResource", d.AppResource)
 	for _, key := range checkedLists {
-		for _, entry := range conf.List(key) {
+		for entry := range conf.Items(key) {
 			err = cmp.Or(err, check(key, entry))
 		}
 	}

@@ -104,6 +104,9 @@ func (c Conf) Memory(key string, def int64) (int64, error) {
 // List returns the items of a comma-separated list, or nil if there are none.
 func (c Conf) List(key string) []string { return ParseList(c.m[key]) }
 
+// Items yields the items that List returns, without allocating a slice for them.
+func (c Conf) Items(key string) iter.Seq[string] { return listItems(c.m[key]) }
+
 // get returns the parsed value of the property key, or def if it is not set. If parse fails, get returns def and a
 // *ValueError, in which allowed describes the valid values.
 func get[T any](c Conf, key string, def T, allowed string, parse func(string) (T, bool)) (T, error) {

@@ -2,7 +2,9 @@ package sparkconf
 
 import (
 	"cmp"
+	"iter"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -120,14 +122,17 @@ func cutNumber(value string) (n int64, suffix string, ok bool) {
 
 // ParseList splits at commas, trims each item and drops blank ones. It returns
 // nil if none are left.
-func ParseList(value string) []string {
-	var out []string
-	for item := range strings.SplitSeq(value, ",") {
-		if item = strings.TrimSpace(item); item != "" {
-			out = append(out, item)
+func ParseList(value string) []string { return slices.Collect(listItems(value)) }
+
+// listItems yields the items that ParseList returns.
+func listItems(value string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for item := range strings.SplitSeq(value, ",") {
+			if item = strings.TrimSpace(item); item != "" && !yield(item) {
+				return
+			}
 		}
 	}
-	return out
 }
 
 // ParseBool parses "true" or "false", in any case and with surrounding

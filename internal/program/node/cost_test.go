@@ -57,7 +57,7 @@ func submitter(t *testing.T, name, driverMaster string) func() {
 func TestASubmissionStaysWithinItsAllocationBudget(t *testing.T) {
 	for _, c := range []struct {
 		name, master string
-		most         uint64 // 15 % more than with the race detector, which adds a few
+		most         uint64 // also with the race detector, which adds about ten
 	}{
 		{"job", "local[1]", 168},
 		{"nightly-report", "spark+mesos://", 274},

@@ -143,13 +143,17 @@ func (l *Log) canStoreAsync(entries []*raft.Log) bool {
 // another. So only a leader that the others could do without may have one. With two voters, neither can do without the
 // other, so the rule would protect nothing, and it is enough that the other one has written.
 func (l *Log) followersHaveQuorum(term uint64) bool {
-	voters, writers := l.node.Voters(), 0
-	for _, v := range voters {
-		if id := string(v.ID); id != l.node.ID && l.positionOf(id).Term == term {
+	voters, writers := 0, 0
+	for _, srv := range l.node.Servers() { // Voters would allocate a slice for each write
+		if srv.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		if id := string(srv.ID); id != l.node.ID && l.positionOf(id).Term == term {
 			writers++
 		}
 	}
-	return writers > len(voters)/2 || (len(voters) == 2 && writers == 1)
+	return writers > voters/2 || (voters == 2 && writers == 1)
 }
 
 // storeAsync makes entries the pending write, and hands it to Run. The previous pending write must be durable.
