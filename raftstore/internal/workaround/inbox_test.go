@@ -34,6 +34,11 @@ func TestTheDataOfARefusedSnapshotIsNotTakenForAMessage(t *testing.T) {
 // idleNode returns the node n1 among some voters. Its raft never campaigns.
 func idleNode(t *testing.T, voters ...raft.ServerID) *raftnode.Node {
 	t.Helper()
+	return idleNodeWithNonVoters(t, voters, nil)
+}
+
+func idleNodeWithNonVoters(t *testing.T, voters, nonVoters []raft.ServerID) *raftnode.Node {
+	t.Helper()
 	node := raftnode.New("n1", slog.New(slog.DiscardHandler), nil)
 	cfg, store := raft.DefaultConfig(), raft.NewInmemStore()
 	cfg.LocalID, cfg.LogOutput = "n1", io.Discard
@@ -44,6 +49,9 @@ func idleNode(t *testing.T, voters ...raft.ServerID) *raftnode.Node {
 	var members raft.Configuration
 	for _, id := range voters {
 		members.Servers = append(members.Servers, raft.Server{ID: id, Address: raft.ServerAddress(id)})
+	}
+	for _, id := range nonVoters {
+		members.Servers = append(members.Servers, raft.Server{ID: id, Address: raft.ServerAddress(id), Suffrage: raft.Nonvoter})
 	}
 	assert.NoError(t, node.Raft.BootstrapCluster(members).Error())
 	return node
@@ -83,11 +91,11 @@ func TestARewindIsRepeatedUntilRaftAcceptsIt(t *testing.T) {
 func TestALeaderHasPendingWritesOnlyIfEnoughOtherVotersWrite(t *testing.T) {
 	ids := []raft.ServerID{"n1", "n2", "n3", "n4", "n5"}
 	for _, c := range []struct {
-		voters, writers int // the writers include the leader
+		voters, writers int // of five members; the writers include the leader
 		want            bool
-	}{{1, 1, false}, {2, 1, false}, {2, 2, true}, {3, 2, false}, {3, 3, true}, {4, 3, false}, {5, 3, false}, {5, 4, true}} {
+	}{{1, 1, false}, {1, 5, false}, {2, 1, false}, {2, 2, true}, {3, 2, false}, {3, 3, true}, {4, 3, false}, {5, 3, false}, {5, 4, true}} {
 		synctest.Test(t, func(t *testing.T) {
-			l := Log{node: idleNode(t, ids[:c.voters]...), positionOf: func(id string) format.Position {
+			l := Log{node: idleNodeWithNonVoters(t, ids[:c.voters], ids[c.voters:]), positionOf: func(id string) format.Position {
 				if slices.Contains(ids[:c.writers], raft.ServerID(id)) {
 					return format.Position{Term: 2}
 				}
