@@ -26,9 +26,10 @@ var (
 	harmlessValue = regexp.MustCompile(`(?i)^(?:true|false|null|none|nil|yes|no|\{\{\w+\}\}|` + regexp.QuoteMeta(Mask) + `)$`)
 	// shellVariable matches a reference to a shell variable.
 	shellVariable = regexp.MustCompile(`^\$(?:\{\w+\}|\w+)$`)
-	// previousField and nextField match the text before and after a field of a connection string or of a URL's query.
-	previousField = regexp.MustCompile(`(?:\?|=(?:[^;&\n\x00]*[^\s;&\x00])?[;&] ?)$`)
-	nextField     = regexp.MustCompile(`^[;&] ?\w+=`)
+	// previousField matches the text before a field of a connection string or of a URL's query. nextField matches a field's value
+	// and the key of the next field.
+	previousField = regexp.MustCompile(`(?:\?|=[^&\n\x00]*[;&][ \t]*)$`)
+	nextField     = regexp.MustCompile(`^[^\s\x00]*[ \t]*[;&][; \t]*\w[\w ]*=`)
 	// connectionKey matches a key that tells a connection string from a list of shell variables.
 	connectionKey = regexp.MustCompile(`(?i)\b(?:uid|logonid|user ?(?:id|name)?|dsn|dbq|driver|server|host(?:name)?|database|data source) ?=`)
 	// unfinishedURL matches a text that ends within a URL.
@@ -182,7 +183,7 @@ func isODBCPassword(text string, name, value span) bool {
 	if text[name.from:name.to] != "PWD" || text[value.from] != '/' {
 		return false
 	}
-	before, after := text[max(0, name.from-maxFieldLen):name.from], text[value.to:min(value.to+maxFieldLen, len(text))]
+	before, after := text[max(0, name.from-maxFieldLen):name.from], text[value.from:min(value.to+maxFieldLen, len(text))]
 	isField := previousField.MatchString(before) || nextField.MatchString(after)
 	return isField && (connectionKey.MatchString(before+" "+after) || unfinishedURL.MatchString(before))
 }

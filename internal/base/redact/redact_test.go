@@ -201,6 +201,8 @@ func TestSecretsThatResembleHarmlessTextAreHidden(t *testing.T) {
 		"PWD=/hunter2;UID=ann", "jdbc:redshift://h/db?UID=ann&PWD=/hunter2", "jdbc:redshift://h/db?PWD=/hunter2",
 		"Data Source=db;PWD=/hunter2", "HOSTNAME=db;PORT=5;PWD=/hunter2", "DSN = x; UID = a; PWD = /hunter2",
 		"mysql -uapp -pa'1 db\nmysql -uroot -p'b2 hunter2' db",
+		"UID=ann ;PWD=/hunter2", "UID=ann;  PWD=/hunter2", "UID=ann;;PWD=/hunter2", "PWD=/hunter2 ; UID = ann", "PWD=/hunter2;User ID=ann",
+		`-Ddb.password="abc hunter2`, `-Xmx1g -Ddb.password='abc hunter2 -Da=b`,
 	} {
 		assert.NotContains(t, Text(DefaultPattern, text), "hunter2")
 	}

@@ -134,6 +134,9 @@ func (s *scanner) valueAt(i int, term terminator) span {
 		if after := end + len(quote); end >= 0 && (after >= len(text) || isBoundary(text[after:])) {
 			return span{i + len(quote), end}
 		}
+		if end < 0 && !s.isQuoted(i, quote) { // in Spark's Java options, a quote that is never closed extends to the end
+			term = endsAtLine
+		}
 	}
 	if end := s.bracketEnd(i); end > 0 && (end == len(text) || isBoundary(text[end:])) {
 		return span{i, end}
