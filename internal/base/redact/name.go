@@ -28,8 +28,8 @@ var (
 	shellVariable = regexp.MustCompile(`^\$(?:\{\w+\}|\w+)$`)
 	// previousField matches the text before a field of a connection string or of a URL's query. nextField matches a field's value
 	// and the key of the next field.
-	previousField = regexp.MustCompile(`(?:\?|=[^&\n\x00]*[;&][ \t]*)$`)
-	nextField     = regexp.MustCompile(`^[^\s\x00]*[ \t]*[;&][; \t]*\w[\w ]*=`)
+	previousField = regexp.MustCompile(`(?:\?|(?:=[^;&\n\x00]*|\})[;&][; \t]*)$`)
+	nextField     = regexp.MustCompile(`^[^\s\x00]*[ \t]*[;&][; \t]*(?:(?:[A-Z]\w*|user|data|initial) )*\w+ *=`)
 	// connectionKey matches a key that tells a connection string from a list of shell variables.
 	connectionKey = regexp.MustCompile(`(?i)\b(?:uid|logonid|user ?(?:id|name)?|dsn|dbq|driver|server|host(?:name)?|database|data source) ?=`)
 	// unfinishedURL matches a text that ends within a URL.
@@ -141,7 +141,7 @@ func findByName(pattern *regexp.Regexp, text string, words bool, mode parseMode)
 		if name := text[i:end]; isSecretName(pattern, name) {
 			v := s.valueOf(i, end, words)
 			if v.from < v.to && (!isHarmless(pattern, name, text[v.from:v.to]) || isODBCPassword(text, span{i, end}, v)) {
-				secrets = append(secrets, v)
+				secrets = append(secrets, v, s.unclosedString(v.from, words))
 				// Skip the value, unless it may itself be a name. A value within an earlier one is always skipped,
 				// because searching nested values would take quadratic time.
 				if mode == asValue || v.from < covered || !strings.ContainsAny(text[end:v.from], blanks) {
@@ -184,7 +184,7 @@ func isODBCPassword(text string, name, value span) bool {
 		return false
 	}
 	before, after := text[max(0, name.from-maxFieldLen):name.from], text[value.from:min(value.to+maxFieldLen, len(text))]
-	isField := previousField.MatchString(before) || nextField.MatchString(after)
+	isField := previousField.MatchString(before) || nextField.MatchString(after) || nextField.MatchString(after[value.to-value.from:])
 	return isField && (connectionKey.MatchString(before+" "+after) || unfinishedURL.MatchString(before))
 }
 

@@ -202,9 +202,26 @@ func TestSecretsThatResembleHarmlessTextAreHidden(t *testing.T) {
 		"Data Source=db;PWD=/hunter2", "HOSTNAME=db;PORT=5;PWD=/hunter2", "DSN = x; UID = a; PWD = /hunter2",
 		"mysql -uapp -pa'1 db\nmysql -uroot -p'b2 hunter2' db",
 		"UID=ann ;PWD=/hunter2", "UID=ann;  PWD=/hunter2", "UID=ann;;PWD=/hunter2", "PWD=/hunter2 ; UID = ann", "PWD=/hunter2;User ID=ann",
-		`-Ddb.password="abc hunter2`, `-Xmx1g -Ddb.password='abc hunter2 -Da=b`,
+		`-Ddb.password="abc hunter2`, `-Xmx1g -Ddb.password='abc hunter2 -Da=b`, "UID=a;Opt={a;b};PWD=/hunter2",
+		"PWD=/hunter2;initial catalog=db;uid=a",
 	} {
 		assert.NotContains(t, Text(DefaultPattern, text), "hunter2")
+	}
+}
+
+func TestArgumentsWithWhiteSpaceInASecretAreHidden(t *testing.T) {
+	for _, line := range []string{
+		"PWD=/my hunter2;UID=ann", "--password|'abc\nhunter2", "-Ddb.password=\"abc\nhunter2 -Da=b", "-Dpassword='abc --token|hunter2",
+	} {
+		assert.NotContains(t, strings.Join(New(DefaultPattern, nil).Words(strings.Split(line, "|")), "|"), "hunter2")
+	}
+}
+
+func TestAQuoteAfterTheNameOfASecretDoesNotHideOtherText(t *testing.T) {
+	for _, text := range []string{
+		`url = f"jdbc:x://h?password=" + shown`, `read -s -p"Password: " pw && shown`, `password="'abc" shown`, "token='abc def\nshown",
+	} {
+		assert.Contains(t, Text(DefaultPattern, text), "shown")
 	}
 }
 
@@ -213,6 +230,7 @@ func TestTextThatOnlyMentionsASecretIsKept(t *testing.T) {
 		"Unexpected token: x", "secret://host/path", "login --password | tee out", "OLDPWD=/srv", "PWD=/srv",
 		"cd /data;PWD=/data ./job", "A=1 ./first && PWD=/data ./job", "export X=1; PWD=/srv/app; ./job", "UID=1; OLDPWD=/srv ./job",
 		"PWD=/srv; X=1 ./job", "A=1; PWD=/work; ./job s3://b/in",
+		"export PWD=/srv/app; export HOST=db; ./job", "export HOST=db; cd /app; PWD=/app ./job",
 	} {
 		assert.Equal(t, "text", Text(DefaultPattern, text), text)
 	}

@@ -14,6 +14,8 @@ type scanner struct {
 	lastTag  int                   // the index of the last "<", or -1
 	closers  span                  // the run of punctuation that isCloser has read last
 	wordEnd  int                   // the last result of endOfWord
+
+	unclosedEnd int // the end of the last span that unclosedString has found
 }
 
 // endOfWord returns the index of the first wordEnd from i on, or the length of the text. i must not decrease from call to call.

@@ -134,9 +134,6 @@ func (s *scanner) valueAt(i int, term terminator) span {
 		if after := end + len(quote); end >= 0 && (after >= len(text) || isBoundary(text[after:])) {
 			return span{i + len(quote), end}
 		}
-		if end < 0 && !s.isQuoted(i, quote) { // in Spark's Java options, a quote that is never closed extends to the end
-			term = endsAtLine
-		}
 	}
 	if end := s.bracketEnd(i); end > 0 && (end == len(text) || isBoundary(text[end:])) {
 		return span{i, end}
@@ -196,6 +193,28 @@ func (s *scanner) valueAt(i int, term terminator) span {
 		}
 	}
 	return span{i, min(j, len(text))}
+}
+
+// unclosedString returns the span of a value that begins at i with a quote that is never closed, or an empty span. In Spark's Java
+// options, such a value extends to the end of the word. In free text, it ends with its line.
+func (s *scanner) unclosedString(i int, words bool) span {
+	text, quote := s.text, quoteAt(s.text, i)
+	if quote == "" || i < s.unclosedEnd || quoteAt(text, i-1) != "" {
+		return span{}
+	}
+	// A quote before a boundary closes a string, as in f"token=" + t.
+	if rest := text[i+len(quote):]; rest == "" || isBoundary(rest) || closingQuote(rest, 0, quote) >= 0 || s.isQuoted(i, quote) {
+		return span{}
+	}
+	ends := "\r\n" + wordEnd
+	if words {
+		ends = wordEnd
+	}
+	s.unclosedEnd = len(text)
+	if length := strings.IndexAny(text[i:], ends); length >= 0 {
+		s.unclosedEnd = i + length
+	}
+	return span{i, s.unclosedEnd}
 }
 
 // quoteAt returns the quote at i with the backslashes before it, or "".
