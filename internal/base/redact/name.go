@@ -141,7 +141,10 @@ func findByName(pattern *regexp.Regexp, text string, words bool, mode parseMode)
 		if name := text[i:end]; isSecretName(pattern, name) {
 			v := s.valueOf(i, end, words)
 			if v.from < v.to && (!isHarmless(pattern, name, text[v.from:v.to]) || isODBCPassword(text, span{i, end}, v)) {
-				secrets = append(secrets, v, s.unclosedString(v.from, words))
+				secrets = append(secrets, v)
+				if mode == asName { // only in one mode, so that Secrets also returns the shorter value and the secrets after it
+					secrets = append(secrets, s.unclosedString(v.from, words))
+				}
 				// Skip the value, unless it may itself be a name. A value within an earlier one is always skipped,
 				// because searching nested values would take quadratic time.
 				if mode == asValue || v.from < covered || !strings.ContainsAny(text[end:v.from], blanks) {

@@ -196,10 +196,10 @@ func find(pattern *regexp.Regexp, text string, words bool) []span {
 }
 
 // findInBothModes returns the secrets that are found with asValue, and those that are found with asName. The modes
-// differ only after a secret's name and white space, so the second search is often skipped.
+// differ only after a secret's name and white space or a quote, so the second search is often skipped.
 func findInBothModes(pattern *regexp.Regexp, text string, words bool) (valueMode, nameMode []span) {
 	valueMode = findInMode(pattern, text, words, asValue)
-	if len(valueMode) == 0 || !strings.ContainsAny(text, blanks) {
+	if len(valueMode) == 0 || !strings.ContainsAny(text, blanks+"\"'`") {
 		return valueMode, nil
 	}
 	return valueMode, findInMode(pattern, text, words, asName)

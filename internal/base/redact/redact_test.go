@@ -203,7 +203,7 @@ func TestSecretsThatResembleHarmlessTextAreHidden(t *testing.T) {
 		"mysql -uapp -pa'1 db\nmysql -uroot -p'b2 hunter2' db",
 		"UID=ann ;PWD=/hunter2", "UID=ann;  PWD=/hunter2", "UID=ann;;PWD=/hunter2", "PWD=/hunter2 ; UID = ann", "PWD=/hunter2;User ID=ann",
 		`-Ddb.password="abc hunter2`, `-Xmx1g -Ddb.password='abc hunter2 -Da=b`, "UID=a;Opt={a;b};PWD=/hunter2",
-		"PWD=/hunter2;initial catalog=db;uid=a",
+		"PWD=/hunter2;initial catalog=db;uid=a", `-Ddb.password="&abc hunter2`,
 	} {
 		assert.NotContains(t, Text(DefaultPattern, text), "hunter2")
 	}
@@ -217,9 +217,20 @@ func TestArgumentsWithWhiteSpaceInASecretAreHidden(t *testing.T) {
 	}
 }
 
+func TestAnUnclosedQuoteDoesNotRevealRepeatedSecrets(t *testing.T) {
+	for value, repeat := range map[string]string{
+		"Server=db;Password='hunter2;UID=ann": "'hunter2",
+		"-Ddb.password=`hunter2 -Da=b":        "`hunter2",
+		"a.password='abc\nb.token=hunter2":    "hunter2",
+	} {
+		assert.Equal(t, value, Text(DefaultPattern, repeat, SecretsOfPair(DefaultPattern, "CONF", value)...), Mask)
+	}
+}
+
 func TestAQuoteAfterTheNameOfASecretDoesNotHideOtherText(t *testing.T) {
 	for _, text := range []string{
 		`url = f"jdbc:x://h?password=" + shown`, `read -s -p"Password: " pw && shown`, `password="'abc" shown`, "token='abc def\nshown",
+		`url = f"x?password="+pw + shown`, `curl -H"X-Token: "$T shown`,
 	} {
 		assert.Contains(t, Text(DefaultPattern, text), "shown")
 	}

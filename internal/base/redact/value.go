@@ -202,8 +202,12 @@ func (s *scanner) unclosedString(i int, words bool) span {
 	if quote == "" || i < s.unclosedEnd || quoteAt(text, i-1) != "" {
 		return span{}
 	}
-	// A quote before a boundary closes a string, as in f"token=" + t.
-	if rest := text[i+len(quote):]; rest == "" || isBoundary(rest) || closingQuote(rest, 0, quote) >= 0 || s.isQuoted(i, quote) {
+	rest := text[i+len(quote):]
+	if rest == "" || closingQuote(rest, 0, quote) >= 0 || s.isQuoted(i, quote) {
+		return span{}
+	}
+	// isQuoted misses a string with a prefix, as in f"token="+t or -d"token="$T. What follows the quote shows that it closes one.
+	if (isBoundary(rest) || strings.IndexByte("+.$", rest[0]) >= 0) && s.occursBefore(i, quote[len(quote)-1]) {
 		return span{}
 	}
 	ends := "\r\n" + wordEnd
