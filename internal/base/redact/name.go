@@ -188,6 +188,7 @@ func isODBCPassword(text string, name, value span) bool {
 	}
 	before, after := text[max(0, name.from-maxFieldLen):name.from], text[value.from:min(value.to+maxFieldLen, len(text))]
 	isField := previousField.MatchString(before) || nextField.MatchString(after) || nextField.MatchString(after[value.to-value.from:])
+	after = strings.Replace(after, " ; USER=", "", 1) // in sudo's log, this follows a working directory
 	return isField && (connectionKey.MatchString(before+" "+after) || unfinishedURL.MatchString(before))
 }
 

@@ -203,7 +203,7 @@ func TestSecretsThatResembleHarmlessTextAreHidden(t *testing.T) {
 		"mysql -uapp -pa'1 db\nmysql -uroot -p'b2 hunter2' db",
 		"UID=ann ;PWD=/hunter2", "UID=ann;  PWD=/hunter2", "UID=ann;;PWD=/hunter2", "PWD=/hunter2 ; UID = ann", "PWD=/hunter2;User ID=ann",
 		`-Ddb.password="abc hunter2`, `-Xmx1g -Ddb.password='abc hunter2 -Da=b`, "UID=a;Opt={a;b};PWD=/hunter2",
-		"PWD=/hunter2;initial catalog=db;uid=a", `-Ddb.password="&abc hunter2`,
+		"PWD=/hunter2;initial catalog=db;uid=a", `-Ddb.password="&abc hunter2`, "Server=db ; PWD=/hunter2 ; USER=ann",
 	} {
 		assert.NotContains(t, Text(DefaultPattern, text), "hunter2")
 	}
