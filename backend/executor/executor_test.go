@@ -71,20 +71,23 @@ func TestCommandsRunAndReportTheirOutcome(t *testing.T) {
 func TestCommandsAreKilled(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	s := schedule(t, m.Addr(), "commands")
-	s.launch("soft", executor.Command{Shell: "trap 'echo bye; exit 0' TERM; sleep 1000 & wait"})
+	s.launch("soft", executor.Command{Shell: "trap 'echo bye; exit 0' TERM; sleep 1000 & echo $! > child; wait"})
 	s.WaitStates("soft", starting, running)
 	sandbox := m.Executors()[0].Sandbox
 	s.launch("hard", executor.Command{Shell: "trap '' TERM; (sleep 1000) & echo $! > child; wait; sleep 1000"}, func(i *mesos.TaskInfo) {
 		i.KillPolicy = &mesos.KillPolicy{GracePeriod: &mesos.DurationInfo{Nanoseconds: int64(2 * waitTimeout)}} // a KILL overrides it
 	})
 	s.WaitStates("hard", starting, running)
-	child := written(t, filepath.Join(sandbox, "tasks", "hard", "child"))
+	// A task is RUNNING before its shell has set the trap. Each shell writes its file after that.
+	softChild := written(t, filepath.Join(sandbox, "tasks", "soft", "child"))
+	hardChild := written(t, filepath.Join(sandbox, "tasks", "hard", "child"))
 	s.KillTask("soft", waitTimeout)
 	s.KillTask("hard", waitTimeout)
 	wantText(t, s.WaitState("soft", killed), "Command exited with status 0")
 	s.KillTask("hard", 10*time.Millisecond) // a second KILL shortens the grace period of the first
 	wantText(t, s.WaitState("hard", killed), "Command terminated with signal Killed")
-	gone(t, child)
+	gone(t, softChild)
+	gone(t, hardChild)
 	s.launch("limited", executor.Command{Shell: "sleep 1000"}, func(i *mesos.TaskInfo) {
 		i.MaxCompletionTime = &mesos.DurationInfo{Nanoseconds: int64(50 * time.Millisecond)}
 	})

@@ -254,7 +254,8 @@ func TestCloseKillsEverything(t *testing.T) {
 	m, err := localmesos.Start(t.Context(), localmesos.Options{})
 	assert.NoError(t, err)
 	f := subscribe(t, m.Addr(), codecs.MediaTypeProtobuf, aware())
-	f.run(shell("t", "trap '' TERM; while :; do sleep 1; done"))
+	f.run(shell("t", "trap '' TERM; echo ready; while :; do sleep 1; done"))
+	wait.Until(t, "trap is set", func() bool { return strings.Contains(readSandbox(t, m, "t", "stdout"), "ready") })
 	pid := viewOf(t, m, "t").PID
 	if err := m.Close(); err != nil {
 		t.Error(err)
