@@ -32,14 +32,16 @@ func (j *job) driverLane() lane { return firstJobLane + 2*lane(j.number) + 1 }
 
 var leadersLanes = map[string]lane{"dispatcher": leaderLane, "plans": planLane, "rounds": roundLane}
 
-// pace moves a goroutine of the leader into its lane, once something has woken it.
-func (c *cluster) pace(ctx context.Context, who string) {
-	l, found := leadersLanes[who]
-	if !found {
-		l = firstJobLane + 2*lane(number(strings.TrimPrefix(who, "job")))
+// laneOf returns the lane of one of the leader's goroutines.
+func laneOf(who string) lane {
+	if l, found := leadersLanes[who]; found {
+		return l
 	}
-	c.await(ctx, l, time.Millisecond)
+	return firstJobLane + 2*lane(number(strings.TrimPrefix(who, "job")))
 }
+
+// pace moves a goroutine of the leader into its lane, once something has woken it.
+func (c *cluster) pace(ctx context.Context, who string) { c.await(ctx, laneOf(who), time.Millisecond) }
 
 // pacedMesos keeps a framework's session in its lane.
 type pacedMesos struct {
@@ -50,6 +52,13 @@ type pacedMesos struct {
 var _ engine.Pacer = pacedMesos{}
 
 func (m pacedMesos) Pace(ctx context.Context) { m.c.pace(ctx, m.Framework.Name) }
+
+// Run ends the subscription in a lane of its own, counted from the last one. If it ended at the instant of TEARDOWN,
+// Go's scheduler would decide whether the session takes another step, which can wake other sessions.
+func (m pacedMesos) Run(ctx context.Context) error {
+	defer m.c.await(ctx, lanes-laneOf(m.Framework.Name), time.Millisecond)
+	return m.Mesos.Run(ctx)
+}
 
 // await waits for up to about most, until an instant in a lane. That depends only on the seed, the lane and the time.
 // In a cluster without latency, it returns at once.
