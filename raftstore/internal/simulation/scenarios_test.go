@@ -112,6 +112,22 @@ func TestALeaderThatHasSentMoreThanItHasWrittenLosesNothing(t *testing.T) {
 	})
 }
 
+// Only a full entry is appended before the previous one is committed, so the leader is flooded while its syncs fail.
+func TestAFailedPendingWriteLeavesNoGapInTheLog(t *testing.T) {
+	slow.Require(t)
+	scenario(t, "flood", func(w *sim.World) {
+		for range 40 {
+			leader := w.LeadingHost()
+			var fault sync.WaitGroup
+			fault.Go(func() { w.Inject("failed-syncs", leader, 100*time.Millisecond) })
+			w.Sleep(time.Millisecond)
+			w.Inject("flood", leader, time.Second)
+			fault.Wait()
+			w.AwaitHealthy()
+		}
+	})
+}
+
 func TestANodeThatHasMissedAChangeVotesForTheNewMembers(t *testing.T) {
 	for seed := range slow.Sample[uint64](2, 4) {
 		sim.Run(t, seed, sim.DefaultHardware, withDefaults, func(w *sim.World) {
