@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -518,12 +519,20 @@ func TestANodeThatStopsInAnEntryDoesNotDenyLaterCommands(t *testing.T) {
 		c, _ := Unchecked(t, AddV1, 1, func(cfg *raftstore.Config) { cfg.Embedded, cfg.Profile = m, raftstore.LAN })
 		n := c.Leader().Inside()
 		time.Sleep(time.Second)
+		before := n.Status().LastIndex
 		var calls sync.WaitGroup
+		var err error
 		calls.Go(func() { _, _ = n.Propose(c.Ctx(), m.host.Wrap([]byte{1})) })
 		time.Sleep(10 * time.Millisecond)
-		_, err := n.Do(c.Ctx(), 1)
+		calls.Go(func() { _, err = n.Do(c.Ctx(), 1) })
+		time.Sleep(10 * time.Millisecond)
+		// While an entry is being applied, the leader appends the next one only if that one is full.
+		calls.Go(func() { _, _ = n.Propose(c.Ctx(), make([]byte, proposal.MaxBytes)) })
+		time.Sleep(10 * time.Millisecond)
+		assert.Equal(t, "the entries that were appended before the node stops", n.Status().LastIndex-before, 2)
 		calls.Wait()
 		assert.ErrorIs(t, "a command that is in the log", err, raftstore.ErrOutcomeUnknown)
+		assert.ErrorIs(t, "the reason", err, raftstore.ErrTooOld)
 		c.Nodes[0].Crash()
 	})
 }
