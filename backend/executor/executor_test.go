@@ -71,18 +71,19 @@ func TestCommandsRunAndReportTheirOutcome(t *testing.T) {
 func TestCommandsAreKilled(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	s := schedule(t, m.Addr(), "commands")
-	s.launch("soft", executor.Command{Shell: "trap 'echo bye; exit 0' TERM; sleep 1000 & echo $! > child; wait"})
+	// This shell waits for its child, so it ends in time only if the child gets SIGTERM too.
+	s.launch("soft", executor.Command{Shell: "trap 'wait; exit 0' TERM; sh -c 'echo $$ > child; exec sleep 1000' & wait"})
 	s.WaitStates("soft", starting, running)
 	sandbox := m.Executors()[0].Sandbox
 	s.launch("hard", executor.Command{Shell: "trap '' TERM; (sleep 1000) & echo $! > child; wait; sleep 1000"}, func(i *mesos.TaskInfo) {
-		i.KillPolicy = &mesos.KillPolicy{GracePeriod: &mesos.DurationInfo{Nanoseconds: int64(2 * waitTimeout)}} // a KILL overrides it
+		i.KillPolicy = &mesos.KillPolicy{GracePeriod: &mesos.DurationInfo{Nanoseconds: int64(time.Hour)}} // a KILL overrides it
 	})
 	s.WaitStates("hard", starting, running)
-	// A task is RUNNING before its shell has set the trap. Each shell writes its file after that.
+	// A task is RUNNING before its shell has set the trap. Each file is written after that.
 	softChild := written(t, filepath.Join(sandbox, "tasks", "soft", "child"))
 	hardChild := written(t, filepath.Join(sandbox, "tasks", "hard", "child"))
 	s.KillTask("soft", waitTimeout)
-	s.KillTask("hard", waitTimeout)
+	s.KillTask("hard", time.Hour) // longer than the test waits
 	wantText(t, s.WaitState("soft", killed), "Command exited with status 0")
 	s.KillTask("hard", 10*time.Millisecond) // a second KILL shortens the grace period of the first
 	wantText(t, s.WaitState("hard", killed), "Command terminated with signal Killed")
