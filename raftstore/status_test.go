@@ -57,6 +57,8 @@ func TestAReaderThatHoldsUpASnapshotIsReportedOnceAnEntryWaits(t *testing.T) {
 				return true
 			})
 		})
+		// Just after a start, Wait first has to learn from the leader what is committed.
+		g.until("the reader to hold the state", node.inner.machine.HasReaders)
 		g.begin(g.node.Raft.Snapshot().Error)
 		time.Sleep(liveness.SilenceTimeout + 2*liveness.EchoInterval)
 		g.must(g.statusOf("n1").Healthy, "while no entry waits, it is %+v", g.statusOf("n1"))
