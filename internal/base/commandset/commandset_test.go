@@ -26,6 +26,7 @@ func TestReleasedValuesNeverChange(t *testing.T) {
 			TaskUserSince, OwnersSince, DriverOutcomesSince, NamedRunsSince, AnswersSince, BrokenAgentsSince, ExecutorAgentSince,
 			FailureReasonsSince, ConflictAdviceSince, RefusedRunsSince,
 		},
+		11: {RunJobsSince, RejectedLaunchSince, UnconfirmedOwnerSince, FairSharesSince, QueueBacklogSince, SeparateQueuesSince},
 	} {
 		for i, got := range features {
 			if got != want {
