@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/timedlog"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -189,7 +190,7 @@ func (c Config) withDefaults(m mode) (Config, *Settings, error) {
 	if c.LogTime == nil {
 		c.LogTime = c.Clock
 	}
-	c.Logger = cmp.Or(c.Logger, slog.Default()).With("app", c.AppID)
+	c.Logger = timedlog.New(cmp.Or(c.Logger, slog.Default())).With("app", c.AppID)
 	if c.Worker != nil {
 		for _, r := range c.Worker.remarks(sparkconf.View(userConf), m) {
 			c.Logger.Warn("property " + r.Key + ": " + r.Text)

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/timedlog"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
@@ -130,7 +131,7 @@ func (c Config) withDefaults() Config {
 	if c.LogTime == nil {
 		c.LogTime = c.Clock
 	}
-	c.Logger = cmp.Or(c.Logger, slog.Default())
+	c.Logger = timedlog.New(cmp.Or(c.Logger, slog.Default()))
 	return c
 }
 

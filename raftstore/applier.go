@@ -77,8 +77,10 @@ type applier struct {
 	exchange        *recordExchange // nil unless this is a running node's applier, with outcomes
 	restoredVersion atomic.Uint32   // the version in force in the latest snapshot that was restored, or 0
 
-	applying atomic.Bool           // Apply is running
-	stall    atomic.Pointer[stall] // nil unless reporter.watchApply has found that applying is stuck
+	// These are for the checks in progress.go.
+	busy            atomic.Bool               // Apply, StoreConfiguration or Snapshot is running
+	snapshotBeganAt atomic.Pointer[time.Time] // nil unless the machine's Snapshot is running
+	snapshotTime    atomic.Int64              // a time.Duration: how long the latest one took
 
 	inUse      longlock.Mutex // the lock: held while the machine is being used
 	capturesMu sync.Mutex     // guards captures; taken after the lock, if both are needed
@@ -124,8 +126,8 @@ func newApplier(m Machine, h Hooks, onConfig func()) *applier {
 // also be raftnode.Withheld; see tracked.
 func (a *applier) Apply(entry *raft.Log) any {
 	a.onCommit()
-	a.applying.Store(true)
-	defer a.applying.Store(false)
+	a.busy.Store(true)
+	defer a.busy.Store(false)
 	entry = a.resolveStub(entry)
 	if a.exchange != nil && a.haltErr() == nil && hasCommands(entry) && !a.exchange.awaitRecord(entry) {
 		a.halted.CompareAndSwap(nil, new(ErrClosed)) // the node is stopping, so unlike halt, this reports no failure
@@ -267,6 +269,8 @@ func (a *applier) advance(term, index uint64) {
 // StoreConfiguration implements raft.ConfigurationStore. Raft calls it instead of Apply for each committed change of
 // members.
 func (a *applier) StoreConfiguration(index uint64, _ raft.Configuration) {
+	a.busy.Store(true)
+	defer a.busy.Store(false)
 	a.inUse.Lock()
 	defer a.inUse.Unlock()
 	if a.haltErr() == nil {
@@ -275,6 +279,12 @@ func (a *applier) StoreConfiguration(index uint64, _ raft.Configuration) {
 		a.advance(a.appliedTerm.get(), index)
 	}
 	a.onConfig()
+}
+
+// isBehind reports whether entries up to the index committed are waiting for the machine. Comparing the indexes is not enough,
+// because raft's own entries never reach the applier.
+func (a *applier) isBehind(committed uint64) bool {
+	return a.busy.Load() && a.applied.get() < committed
 }
 
 // progress returns a number that changes while entries are being applied, even within one long entry.
@@ -303,6 +313,8 @@ func (a *applier) haltErr() error {
 
 // Snapshot captures the state for raft, which persists it later on another goroutine. It implements raft.FSM.
 func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
+	a.busy.Store(true)
+	defer a.busy.Store(false)
 	a.inUse.Lock()
 	defer a.inUse.Unlock()
 	if err := a.haltErr(); err != nil {
@@ -329,7 +341,14 @@ func (a *applier) snapshotState() (Snapshot, error) {
 	if a.rebuilder != nil && !a.rebuilder.failed.Swap(false) {
 		return a.rebuilder.snapshot(), nil
 	}
+	if a.typed != nil { // the wait for a reader that has the state is not part of the snapshot's time
+		_ = a.typed.View(context.Background(), func(any) {}) // only the wait matters
+	}
+	began := time.Now()
+	a.snapshotBeganAt.Store(&began)
 	s, err := a.machine.Snapshot()
+	a.snapshotBeganAt.Store(nil)
+	a.snapshotTime.Store(int64(time.Since(began)))
 	if err != nil {
 		a.snapshotErr.Store(&err)
 		return nil, err

@@ -16,18 +16,29 @@ import (
 // This file decides when a node campaigns, apart from raft's own timer. A node defers its candidacy if it would probably
 // stall as the leader. It starts an election early after it has stepped down, or when the leader has crashed.
 
-// defersCandidacy reports whether this node should let others campaign first, because it would probably stall as the
-// leader.
-func (su *succession) defersCandidacy() bool {
-	at := su.leader.steppedDownAt.Load()
-	recentlySteppedDown := at != nil && time.Since(*at) < election.DeferralHeartbeats*su.cfg.Profile.Heartbeat
-	return recentlySteppedDown || su.quorumLinksStalled()
+// deferral returns why this node should let others campaign first, or nil. It would probably stall as the leader if it is stuck, if
+// its links lose large messages, or if it has just stepped down because of a stall.
+func (su *succession) deferral() error {
+	if st := su.stalls.stuck(); st != nil {
+		return errors.New(st.problem)
+	}
+	if su.quorumLinksStalled() {
+		return errLinksStalled
+	}
+	if at := su.leader.steppedDownAt.Load(); at != nil && time.Since(*at) < election.DeferralHeartbeats*su.cfg.Profile.Heartbeat {
+		return errSteppedDown
+	}
+	return nil
 }
+
+// defersCandidacy reports whether there is a deferral.
+func (su *succession) defersCandidacy() bool { return su.deferral() != nil }
 
 // The reasons for which a node rejects a message of an election.
 var (
-	errAbstains = errors.New("this node takes no part in elections until it has caught up")
-	errDefers   = errors.New("this node cannot replicate large entries; check its network and the MTU")
+	errAbstains     = errors.New("this node takes no part in elections until it has caught up")
+	errLinksStalled = errors.New("this node cannot replicate large entries; check its network and the MTU")
+	errSteppedDown  = errors.New("this node has just stepped down, because its work had stalled; see its log")
 )
 
 // electionObjection returns why this node rejects another node's request for a vote or to campaign, or nil. The Inbox calls
@@ -36,8 +47,8 @@ func (su *succession) electionObjection(request any) error {
 	if su.membership.Replaying() {
 		return errAbstains
 	}
-	if _, isTimeoutNow := request.(*raft.TimeoutNowRequest); isTimeoutNow && su.defersCandidacy() {
-		return errDefers
+	if _, isTimeoutNow := request.(*raft.TimeoutNowRequest); isTimeoutNow {
+		return su.deferral()
 	}
 	return nil
 }

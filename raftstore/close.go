@@ -75,7 +75,7 @@ func (st *stopper) shutdown(ctx context.Context) error {
 	// 2. Hand leadership over, so that the others need neither a timer nor the crash
 	// detector. Calls that still wait after that give up.
 	if st.IsLeader() && !st.exit.crashed.Load() && ctx.Err() == nil {
-		if err := st.succession.transferAway(ctx, ""); err != nil && len(st.node.Voters()) > 1 {
+		if err := st.succession.transferAway(ctx, stopping, ""); err != nil && len(st.node.Voters()) > 1 {
 			st.log.Warn("raftstore: could not hand leadership over before stopping", "error", err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/timedlog"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
@@ -179,7 +180,7 @@ type Config struct {
 	// Clock is compared with those of the other nodes, for Member.ClockAhead. For a Replicated, it advances the
 	// log time, and gives Dated commands their time. It is used for nothing else. Default time.Now.
 	Clock      func() time.Time
-	Logger     *slog.Logger          // default slog.Default()
+	Logger     *slog.Logger          // default slog.Default(); a node waits at most a second for a line
 	Registerer prometheus.Registerer // nil disables metrics
 
 	// Transport connects the nodes. Default TCP. Tests use MemNetwork or package
@@ -226,7 +227,7 @@ func (c Config) withDefaults() Config {
 	c.SnapshotRetain = cmp.Or(c.SnapshotRetain, 2)
 	c.CommitTimeout = cmp.Or(c.CommitTimeout, 10*time.Millisecond)
 	c.DiskDeadline = cmp.Or(c.DiskDeadline, 5*c.Profile.Heartbeat)
-	c.Logger = cmp.Or(c.Logger, slog.Default())
+	c.Logger = timedlog.New(cmp.Or(c.Logger, slog.Default()))
 	if c.Transport == nil {
 		c.Transport = TCP{}
 	}

@@ -72,7 +72,7 @@ func (s *Store) AddDuty(d Duty) (resign func()) {
 // HandOverDuties is like HandOver, but only chooses a voter that confirms that it can do all of this node's duties.
 // Nodes of releases without AddDuty never do.
 func (s *Store) HandOverDuties(ctx context.Context) error {
-	return s.succession.handOverFor(ctx, s.duties.names())
+	return s.succession.handOverFor(ctx, programAsks, s.duties.names())
 }
 
 // Yielded returns an error if the cluster leaves one of this node's duties to a copy of itself; see Duty.Yielded.
@@ -103,8 +103,8 @@ func (s *Store) Reinstate(ctx context.Context) error {
 }
 
 // handOverFor transfers leadership to a voter that confirms that it can do all the named duties.
-func (su *succession) handOverFor(ctx context.Context, duties []string) error {
-	return su.handOver(ctx, func(p raftnode.Peer) error {
+func (su *succession) handOverFor(ctx context.Context, r *reason, duties []string) error {
+	return su.handOver(ctx, r, func(p raftnode.Peer) error {
 		confirmed, err := su.askEligible(ctx, p, duties)
 		if err == nil && !confirmed {
 			return errors.New("its release is too old to report which duties it can run; upgrade it")
@@ -120,10 +120,8 @@ func (su *succession) watchResigned() {
 	for ctx := su.node.Gate.Ctx; retry.Sleep(ctx, resignedCheckInterval); {
 		_, resigned := su.duties.pruneAndList()
 		for _, d := range resigned {
-			switch err := su.handOverFor(ctx, append(su.duties.names(), d.Name)); {
-			case err == nil:
-				su.log.Info("raftstore: handed leadership to a node that runs what this one no longer does", "duty", d.Name)
-			case errors.Is(err, ErrNoneAble) && ctx.Err() == nil && d.Stuck != nil:
+			err := su.handOverFor(ctx, dutyEnded, append(su.duties.names(), d.Name))
+			if errors.Is(err, ErrNoneAble) && ctx.Err() == nil && d.Stuck != nil {
 				d.Stuck(err)
 			}
 		}

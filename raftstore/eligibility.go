@@ -103,8 +103,8 @@ func (svc *service) Able(req *wire.Request, reply *wire.Reply) error {
 // checkEligible returns nil if this node could lead now with the named duties. It uses no earlier result, and unlike the
 // regular checks, it also calls Config.Able and Duty.Able.
 func (ec *eligibilityChecker) checkEligible(ctx context.Context, duties []string) error {
-	if ec.succession.defersCandidacy() {
-		return errDefers
+	if err := ec.succession.deferral(); err != nil {
+		return err
 	}
 	if problem := ec.awaitCatchUp(ctx); problem != "" {
 		return errors.New(problem)
@@ -205,7 +205,7 @@ func (ec *eligibilityChecker) lagProblem() string {
 	if known || state.catchUp.CaughtUp() {
 		state.catchUp.Observe(ec.applier.applied.get(), max(committed, ec.node.Raft.CommitIndex()))
 	}
-	return cmp.Or(ec.reporter.applyProblem(), state.catchUp.Problem())
+	return cmp.Or(describeStall(ec.stalls.applier.Load()), state.catchUp.Problem())
 }
 
 // awaitCatchUp is like lagProblem, but first gives a node that has nearly caught up a moment to do so.

@@ -18,7 +18,7 @@ import (
 )
 
 // A handover moves leadership to another voter without an election timeout. This file has the API, which chooses a
-// successor, and then the transfer itself. The handovers that a leader's own progress checks start are in progress.go.
+// successor, and then the transfer itself. reasons.go lists why a leader hands over.
 
 // succession decides when this node gives up its leadership, and to whom.
 type succession struct {
@@ -36,19 +36,19 @@ const eligibilityTimeout = 5 * time.Second
 // leader calls it when it can't do its own work. Errors: ErrNoneAble (nothing has
 // changed), ErrNotLeader, and those of Transfer.
 func (s *Store) HandOver(ctx context.Context) error {
-	return s.succession.handOver(ctx, func(p raftnode.Peer) error {
+	return s.succession.handOver(ctx, programAsks, func(p raftnode.Peer) error {
 		_, err := s.succession.askEligible(ctx, p, nil)
 		return err
 	})
 }
 
 // handOver transfers leadership to the first other voter for which suitable returns nil. If there is none, it returns
-// ErrNoneAble with each voter's reason.
-func (su *succession) handOver(ctx context.Context, checkSuitable func(raftnode.Peer) error) error {
+// ErrNoneAble with each voter's objection.
+func (su *succession) handOver(ctx context.Context, r *reason, checkSuitable func(raftnode.Peer) error) error {
 	if !su.IsLeader() { // the loop checks this again before it transfers anything
 		return su.node.NotLeaderError()
 	}
-	var reasons []error
+	var objections []error
 	for _, srv := range su.node.Voters() {
 		p := raftnode.PeerOf(srv)
 		if p.ID == su.cfg.NodeID {
@@ -59,14 +59,14 @@ func (su *succession) handOver(ctx context.Context, checkSuitable func(raftnode.
 			return su.node.NotLeaderError()
 		}
 		if err == nil {
-			return su.Transfer(ctx, p.ID)
+			return su.transfer(ctx, r, p.ID)
 		}
-		reasons = append(reasons, fmt.Errorf("%s: %w", p.ID, err))
+		objections = append(objections, fmt.Errorf("%s: %w", p.ID, err))
 	}
-	if len(reasons) == 0 {
+	if len(objections) == 0 {
 		return fmt.Errorf("%w: there is no other voter", ErrNoneAble)
 	}
-	return fmt.Errorf("%w: %w", ErrNoneAble, errors.Join(reasons...))
+	return fmt.Errorf("%w: %w", ErrNoneAble, errors.Join(objections...))
 }
 
 // askEligible asks p whether it could lead with the named duties, and returns an error if not. confirmed is false if p runs
@@ -89,9 +89,14 @@ func (su *succession) askEligible(ctx context.Context, p raftnode.Peer, duties [
 // the election has timed out. If toID is empty, it prefers a voter that could lead, but does not insist on one.
 // It can be called on any node.
 func (s *Store) Transfer(ctx context.Context, toID string) error {
-	from := s.LeaderID()
-	err := s.forwarder.onLeader(ctx, "Transfer", wire.Request{PeerID: toID}, func() error { return s.succession.transferLocal(ctx, toID) })
-	if errors.Is(err, ErrOutcomeUnknown) && s.succession.leadershipMoved(from, toID) {
+	return s.succession.transfer(ctx, requested, toID)
+}
+
+// transfer is Transfer for any reason.
+func (su *succession) transfer(ctx context.Context, r *reason, toID string) error {
+	from := su.LeaderID()
+	err := su.forwarder.onLeader(ctx, "Transfer", wire.Request{PeerID: toID}, func() error { return su.transferLocal(ctx, r, toID) })
+	if errors.Is(err, ErrOutcomeUnknown) && su.leadershipMoved(from, toID) {
 		return nil // the successor was elected before the old leader could respond
 	}
 	return err
@@ -104,7 +109,7 @@ func (su *succession) leadershipMoved(from, toID string) bool {
 }
 
 // transferLocal implements Transfer on the leader. It never forwards.
-func (su *succession) transferLocal(ctx context.Context, toID string) error {
+func (su *succession) transferLocal(ctx context.Context, r *reason, toID string) error {
 	if !su.IsLeader() {
 		return su.node.NotLeaderError()
 	}
@@ -118,7 +123,77 @@ func (su *succession) transferLocal(ctx context.Context, toID string) error {
 			return fmt.Errorf("raftstore: %q has no vote and cannot lead", toID)
 		}
 	}
-	return su.transferAway(ctx, toID)
+	return su.transferAway(ctx, r, toID)
+}
+
+// handOverToOneOf transfers leadership to one of the candidates, and reports whether it has. It does not if only this node
+// is eligible.
+func (su *succession) handOverToOneOf(r *reason, candidates []string) (done bool) {
+	// If the lock is taken, another such handover is running, or a restore, which needs this leader.
+	if !su.leader.restoreLock.TryLock() {
+		return false
+	}
+	defer su.leader.restoreLock.Unlock()
+	if !su.node.Gate.Enter() {
+		return false
+	}
+	defer su.node.Gate.Leave()
+	ctx, cancel := context.WithTimeout(context.Background(), 3*eligibilityTimeout)
+	defer cancel()
+	to, err := su.firstEligible(ctx, su.leader.untried(candidates), r.action)
+	if err == nil {
+		err = su.transferLocal(ctx, r, to)
+	}
+	su.leader.failedTargets = append(su.leader.failedTargets, to)
+	if err == nil {
+		su.leader.failedTargets = nil
+	} else if !su.leader.failedHandovers.SeenRecently(r.name) {
+		su.log.Warn("raftstore: could not hand leadership over, although "+r.name, "to", to, "error", err)
+	}
+	return err == nil
+}
+
+// untried returns the candidates to which no handover has failed yet, because such a handover may keep failing. Once all
+// have failed, it starts over. The caller holds restoreLock.
+func (l *leaderState) untried(candidates []string) []string {
+	left := slices.DeleteFunc(slices.Clone(candidates), func(id string) bool { return slices.Contains(l.failedTargets, id) })
+	if len(left) > 0 {
+		return left
+	}
+	l.failedTargets = slices.DeleteFunc(l.failedTargets, func(id string) bool { return slices.Contains(candidates, id) })
+	return candidates
+}
+
+// firstEligible asks all candidates at once, and returns the first to respond that it could do this node's duties. If this
+// node is not eligible either, any candidate will do, unless the action is handOverEligible.
+func (su *succession) firstEligible(ctx context.Context, candidates []string, a action) (string, error) {
+	type response struct {
+		id  string
+		err error
+	}
+	if a != handOverEligible && su.defersCandidacy() {
+		return candidates[0], nil // the candidates' responses might not even arrive
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	duties := su.duties.names()
+	responses := make(chan response, len(candidates))
+	for _, id := range candidates {
+		su.node.Background.Go(func() {
+			_, err := su.askEligible(ctx, raftnode.Peer{ID: id, Addr: su.node.AddrOf(id)}, duties)
+			responses <- response{id, err}
+		})
+	}
+	var last response
+	for range candidates {
+		if last = <-responses; last.err == nil {
+			return last.id, nil
+		}
+	}
+	if a != handOverEligible && su.checker.checkEligible(ctx, duties) != nil {
+		return candidates[0], nil
+	}
+	return last.id, last.err
 }
 
 // A leadership transfer follows section 3.10 of Ongaro's thesis:
@@ -142,7 +217,7 @@ const (
 var errTransferTimeout = errors.New("leadership transfer timeout")
 
 // transferAway transfers leadership to the voter toID, or to any other voter if toID is empty.
-func (su *succession) transferAway(ctx context.Context, toID string) error {
+func (su *succession) transferAway(ctx context.Context, r *reason, toID string) error {
 	if len(su.node.Voters()) < 2 {
 		return errors.New("raftstore: no other voter to hand leadership to")
 	}
@@ -150,7 +225,12 @@ func (su *succession) transferAway(ctx context.Context, toID string) error {
 	if err == nil {
 		err = su.node.AwaitRequest(ctx, func() error { return su.transferTo(to) })
 	}
-	if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown) {
+	switch {
+	case err == nil && r.successors != nil: // a check has found a fault
+		su.log.Warn("raftstore: handed leadership over, because "+r.name, "to", string(to.ID))
+	case err == nil:
+		su.log.Info("raftstore: handed leadership over, because "+r.name, "to", string(to.ID))
+	case !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown):
 		return fmt.Errorf("%w: %w", ErrNotTransferred, err)
 	}
 	return err

@@ -234,7 +234,7 @@ func TestALeaderLooksAtEachCandidateForOneThatIsAble(t *testing.T) {
 		g.n3.play(script{calls: replies{"Able": repliesSlowly}})
 		for _, unable := range (replies{"fails": failsWith(syscall.EHOSTUNREACH), "hangs": func(*wire.Request, *wire.Reply) { g.hang() }}) {
 			g.n2.play(script{calls: replies{"Able": unable}})
-			id, err := g.succession.firstEligible(g.within(time.Second), []string{"n2", "n3"})
+			id, err := g.succession.firstEligible(g.within(time.Second), []string{"n2", "n3"}, handOver)
 			g.must(id == "n3" && err == nil, "it has chosen %s (%v), want n3", id, err)
 		}
 	})
@@ -262,7 +262,7 @@ func TestAfterAFailedHandoverTheLeaderTriesAnotherCandidate(t *testing.T) {
 		g.n2.play(script{timeoutNow: g.hang}) // it answers first that it is able, but never campaigns
 		g.n3.play(script{calls: replies{"Able": repliesSlowly}})
 		for range 2 {
-			g.succession.handOverToOneOf([]string{"n2", "n3"}, "that is better")
+			g.succession.handOverToOneOf(requested, []string{"n2", "n3"})
 			time.Sleep(3 * time.Second)
 		}
 		g.must(g.n3.count("TimeoutNow") > 0, "n2 was asked to campaign %d times and n3 never, want both", g.n2.count("TimeoutNow"))
@@ -321,12 +321,11 @@ func TestEachCandidateIsTriedAgainOnceAllHaveFailed(t *testing.T) {
 }
 
 func TestAFailedAttemptToGiveWayMayBeRepeatedAtOnce(t *testing.T) {
-	asLeader(t, func(g *rig) {
-		w := progressWatch{succession: &g.succession}
-		for range 3 {
-			assert.Equal(g.t, "whether it may try", w.tryBeginAttempt(), true)
-		}
-	})
+	var pause attemptPause
+	for range 3 {
+		assert.Equal(t, "whether it may try in the same term", pause.tryBegin(7), true)
+	}
+	assert.Equal(t, "whether it may try in its next term", pause.tryBegin(9), false)
 }
 
 func TestAHandoverFromAnUnknownLeaderIsNotTakenForASuccess(t *testing.T) {
@@ -337,8 +336,8 @@ func TestAHandoverFromAnUnknownLeaderIsNotTakenForASuccess(t *testing.T) {
 
 func TestALeaderOfALaterTermIgnoresAnEarlierStall(t *testing.T) {
 	asLeader(t, func(g *rig) {
-		g.leader.stall.Store(&stall{reason: "a later stall"})
-		g.succession.stepDownAfterStall(g.Status().Term-1, "an earlier stall")
+		g.stalls.commits.Store(&stall{problem: "a later stall"})
+		g.succession.stepDownAfterStall(writeFailed, g.Status().Term-1)
 		assert.Contains(g.t, g.statusOf("n1").Problem, "a later stall")
 		assert.Equal(g.t, "the successors", g.successors(), "")
 	})

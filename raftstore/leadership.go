@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
@@ -28,9 +29,9 @@ type epochRunner struct{ *Store }
 // leaderState is what a node keeps for the times when it leads.
 type leaderState struct {
 	tasks         sync.WaitGroup            // the running calls of RunWhileLeader, for Close
+	watchedTasks  progress.Tasks            // the work within those calls that must keep moving
 	restoreLock   longlock.Mutex            // held during a restore, and by whatever must not disturb one
 	fence         stampFence                // closed while a restore replaces the state
-	stall         atomic.Pointer[stall]     // nil unless commits are stalled
 	steppedDownAt atomic.Pointer[time.Time] // when this node last stepped down because of a stall
 
 	failedHandovers telemetry.RecentMessages // limits how often handOverToOneOf logs a failure
@@ -97,7 +98,7 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 	s.leader.tasks.Add(1)
 	s.node.Gate.Leave()
 	defer s.leader.tasks.Done()
-	backoff := retry.Exponential{Min: 100 * time.Millisecond, Max: 5 * time.Second}
+	backoff := retry.Exponential{Min: minTaskPause, Max: maxTaskPause}
 	for {
 		ep, term, changed := s.node.Leadership.Watch()
 		if ep == nil || !ep.Tasks.Enter() {
@@ -121,7 +122,7 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 // false at once if lead fails before that. The caller has entered ep.Tasks, and runEpoch leaves it.
 func (er *epochRunner) runEpoch(ctx context.Context, ep *raftnode.Epoch, term uint64, lead func(context.Context, uint64) error) bool {
 	defer ep.Tasks.Leave()
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(er.leader.watchedTasks.NewContext(ctx))
 	defer cancel()
 	defer context.AfterFunc(ep.Ctx, cancel)()
 	if err := lead(ctx, term); err != nil && ctx.Err() == nil && ep.Ctx.Err() == nil {
@@ -135,7 +136,7 @@ func (er *epochRunner) runEpoch(ctx context.Context, ep *raftnode.Epoch, term ui
 // transferOrBackOff gives leadership away after a task has failed. If no other node takes over, it waits for backoff before
 // it returns.
 func (er *epochRunner) transferOrBackOff(ctx context.Context, ep *raftnode.Epoch, backoff time.Duration) {
-	if ctx.Err() == nil && er.succession.transferAway(ctx, "") == nil {
+	if ctx.Err() == nil && er.succession.transferAway(ctx, taskFailed, "") == nil {
 		return
 	}
 	select {

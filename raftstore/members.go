@@ -126,7 +126,7 @@ func (mc *memberChanger) handOverBeforeLosingVote(ctx context.Context) error {
 	if err := mc.membership.CheckMajorityWithout(ctx, mc.cfg.NodeID); err != nil {
 		return err
 	}
-	if err := mc.succession.transferAway(ctx, ""); err != nil {
+	if err := mc.succession.transferAway(ctx, losingVote, ""); err != nil {
 		return err
 	}
 	return mc.WaitLeader(ctx)

@@ -75,7 +75,7 @@ func newMetrics(cfg Config, s *Store) (*metrics, error) {
 		m.proposals, m.proposeTime, m.diskWrite, m.diskStalls, m.readRounds, m.terms, m.takeovers, m.differs, m.mismatches, m.verified,
 		gauge("applied_index", "Last log index applied to the state machine.", func() float64 { return float64(s.AppliedIndex()) }),
 		gauge("commit_stalled_seconds", "How long this leader has been unable to commit what it has written; 0 if all is well.", func() float64 {
-			if st := s.leader.stall.Load(); st != nil {
+			if st := s.stalls.commits.Load(); st != nil {
 				return time.Since(st.since).Seconds()
 			}
 			return 0

@@ -331,7 +331,6 @@ func (o *opener) start() {
 	o.node.Background.Go(o.compactor.watchDataDir)
 	o.node.Background.Go(o.verifier.verifyRegularly)
 	o.node.Background.Go(o.succession.watchProgress)
-	o.node.Background.Go(o.reporter.watchApply)
 	o.node.Background.Go(o.checker.checkRegularly)
 	o.node.Background.Go(o.epochs.watchLeadership)
 	o.node.Background.Go(o.liveness.Run)

@@ -43,6 +43,10 @@ type proposer struct {
 	// entriesInFlight counts the entries from toLog that raft has not completed yet. While it is 0, nobody on this node
 	// waits for the result of Apply.
 	entriesInFlight atomic.Int32
+	// accepted counts the calls that are running because this node leads, and finished those that have ended before their
+	// callers gave up. They are for progressWatch.checkCommands.
+	accepted atomic.Int64
+	finished atomic.Uint64
 	// toLeader batches proposals into calls to the leader while this node follows.
 	toLeader *proposal.Queue
 }
@@ -100,10 +104,20 @@ func (pr *proposer) proposeGroup(ctx context.Context, group proposal.Group, isLe
 // route proposes a group on this node if it is the leader, or else forwards it. isLeader may be outdated, in which case the
 // attempt fails without executing anything. The caller must be inside the gate.
 func (pr *proposer) route(ctx context.Context, group proposal.Group, isLeader bool) ([][]byte, error) {
-	if isLeader {
-		return pr.proposeLocal(ctx, group)
+	if !isLeader {
+		return pr.forward(ctx, group)
 	}
-	return pr.forward(ctx, group)
+	pr.accepted.Add(1)
+	defer pr.endCall(ctx)
+	return pr.proposeLocal(ctx, group)
+}
+
+// endCall records the end of a call that was counted in accepted.
+func (pr *proposer) endCall(ctx context.Context) {
+	if ctx.Err() == nil {
+		pr.finished.Add(1)
+	}
+	pr.accepted.Add(-1)
 }
 
 // maxForwardedCalls is how many calls with proposals a follower has in flight before further proposals wait in toLeader.
@@ -210,6 +224,8 @@ func (pr *proposer) proposeForwarded(ctx context.Context, group proposal.Command
 	if !pr.IsLeader() {
 		return nil, pr.node.NotLeaderError()
 	}
+	pr.accepted.Add(1)
+	defer pr.endCall(ctx)
 	if m := pr.applier.typed; m != nil {
 		for _, command := range group {
 			// Without its schema, the command cannot be validated, so the follower must resend it with the schema.

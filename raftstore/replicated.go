@@ -99,6 +99,7 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	if err := program.CheckVersion(resolved.Version); err != nil {
 		return nil, err
 	}
+	cfg.Logger = resolved.Logger // so that the store and the machine both know when it is blocked
 	resolved.Logger = resolved.Logger.With("node", cfg.NodeID)
 	warnAboutMapKeys(resolved.Logger, program)
 	r := &replicated{openedAt: time.Now(), window: proposal.NewWindow()}

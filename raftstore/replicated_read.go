@@ -13,7 +13,7 @@ import (
 // not call Do, Read or Wait.
 //
 // This node applies no command while read runs, so copy what you need and do any I/O afterward. If read holds up a
-// command for 4 seconds, the node reports it in Member.Problem, and a leader hands over.
+// command for 4 seconds, the node reports it in Member.Problem, and a leader gives way.
 func (r *Replicated[S, C, R]) Read(ctx context.Context, read func(*S)) error {
 	if err := r.inner.linearize(ctx); err != nil {
 		return err

@@ -85,7 +85,7 @@ func TestARestoreDoesNotGoOnWithoutOneOfItsParts(t *testing.T) {
 func TestALeaderDoesNotYieldDuringARestore(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		finish := g.beginRestore()
-		g.succession.handOverToOneOf([]string{"n3"}, "that is better")
+		g.succession.handOverToOneOf(requested, []string{"n3"})
 		g.must(g.successors() == "", "it has handed over")
 		g.want("the restore", finish(), nil)
 		g.wantState("restored")

@@ -144,7 +144,7 @@ func (svc *service) Remove(req *wire.Request, reply *wire.Reply) error {
 
 // Transfer serves a forwarded Store.Transfer.
 func (svc *service) Transfer(req *wire.Request, reply *wire.Reply) error {
-	return svc.run(req, reply, func(ctx context.Context) error { return svc.store.succession.transferLocal(ctx, req.PeerID) })
+	return svc.run(req, reply, func(ctx context.Context) error { return svc.store.succession.transferLocal(ctx, requested, req.PeerID) })
 }
 
 // Admit receives a leader's admission of this node. It does not go through run, because the node is not admitted yet.
@@ -164,7 +164,7 @@ func (svc *service) Admit(req *wire.Request, reply *wire.Reply) error {
 
 // Position serves the other members' polls, and their questions before an election. It returns the durable end of this
 // node's log, its part in elections (see package election), its problems and warnings, its links to the other voters (see
-// progress.go), its wall-clock time, and its eligibility.
+// successors.go), its wall-clock time, and its eligibility.
 func (svc *service) Position(req *wire.Request, reply *wire.Reply) error {
 	p := svc.store.node.Position()
 	reply.Index, reply.Term = p.Index, p.Term
@@ -178,6 +178,8 @@ func (svc *service) Position(req *wire.Request, reply *wire.Reply) error {
 	reply.Data = req.Data
 	reply.Stalled = svc.store.succession.votersWhere((*liveness.Member).OutboundStalled)
 	reply.Backers = svc.store.succession.expectedVotes()
+	reply.Applying = svc.store.applier.isBehind(svc.store.node.Raft.CommitIndex())
+	reply.SnapshotTime = time.Duration(svc.store.applier.snapshotTime.Load())
 	if req.Fitness {
 		reply.Fitness = svc.store.checker.report()
 	} else if reply.Detail == "" { // an earlier release knows no other way to fail its health check

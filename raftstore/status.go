@@ -3,7 +3,6 @@ package raftstore
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -12,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/timedlog"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
@@ -235,13 +235,10 @@ func (rp *reporter) member(srv raft.Server) Member {
 	return m
 }
 
-// problem describes why this node cannot write its log, commit or apply entries, or take a snapshot. It returns "" if it
+// problem describes why this node cannot write its log, finish its work, or take a snapshot. It returns "" if it
 // can do all that.
 func (rp *reporter) problem() string {
-	if st := rp.leader.stall.Load(); st != nil {
-		return fmt.Sprintf("it is the leader, but has committed nothing since %s: %s", timeOfDay(st.since), st.reason)
-	}
-	if problem := cmp.Or(rp.storage.Problem(), rp.applyProblem()); problem != "" {
+	if problem := cmp.Or(describeStall(rp.stalls.commits.Load()), rp.storage.Problem(), rp.stalls.problem()); problem != "" {
 		return problem
 	}
 	if err := rp.applier.snapshotErr.Load(); err != nil {
@@ -294,6 +291,9 @@ func (rp *reporter) warning() string {
 	if _, reasons := rp.duties.unconfirmed(); len(reasons) > 0 {
 		warnings = append(warnings, reasons[0].Error())
 	}
+	if timedlog.IsBlocked(rp.log) {
+		warnings = append(warnings, "its logger is blocked, and may lose lines; check whatever reads its log")
+	}
 	warnings = append(warnings, rp.raftWarnings()...)
 	return strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), "; also, ")
 }
@@ -335,73 +335,6 @@ func (rp *reporter) watchSetAside() {
 			return
 		}
 	}
-}
-
-// stall describes since when, and why, a node has been unable to commit or to apply its entries.
-type stall struct {
-	since  time.Time
-	reason string
-}
-
-// describeUncommitted describes the entry at index, and names the voters that have not stored it.
-func (rp *reporter) describeUncommitted(index uint64) string {
-	var missingOn []string
-	if rp.node.Position().Index < index {
-		missingOn = append(missingOn, rp.cfg.NodeID)
-	}
-	for _, v := range rp.node.Voters() {
-		if id := string(v.ID); id != rp.cfg.NodeID && rp.liveness.Positions.Of(id).Index < index {
-			missingOn = append(missingOn, id)
-		}
-	}
-	var entry raft.Log
-	_ = rp.raftLog.GetLog(index, &entry) // on error, only the reported size is wrong
-	sizeKiB := (len(entry.Data) + 1023) >> 10
-	return fmt.Sprintf("entry %d (%d KiB) is not stored on %s yet", rp.applier.externalIndex(index), sizeKiB, strings.Join(missingOn, ", "))
-}
-
-// watchApply records a stall when the applier has work, but makes no progress for liveness.SilenceTimeout. If a reader is
-// the cause, the other nodes are not affected, so a leader hands over. It counts its own ticks instead of measuring time,
-// so that a pause of the whole process raises no alarm. It runs until the node closes.
-func (rp *reporter) watchApply() {
-	const maxTicks = int(liveness.SilenceTimeout / liveness.EchoInterval)
-	a := rp.applier
-	// last is the latest value of a.progress. ticks counts the checks that have found the applier stuck at that value, and
-	// since is when that count began.
-	last, ticks, since := uint64(0), 0, time.Now()
-	for ctx := rp.node.Gate.Ctx; retry.Tick(ctx, liveness.EchoInterval); {
-		reading := a.typed != nil && a.typed.HasReaders()
-		blocked := a.applying.Load() || (reading && a.applied.get() < rp.node.Raft.CommitIndex())
-		if progress := a.progress(); !blocked || progress != last {
-			last, ticks, since = progress, 0, time.Now()
-			if a.stall.Swap(nil) != nil {
-				rp.log.Info("raftstore: commands are applied again")
-			}
-			continue
-		}
-		ticks++
-		if ticks < maxTicks {
-			continue
-		}
-		current := stall{since, fmt.Sprintf("the entry after log index %d is still being applied", a.externalIndex(a.applied.get()))}
-		if reading {
-			current.reason = "a function that was passed to Read or Wait has not returned; it should only copy what it needs"
-		}
-		if a.stall.Swap(&current) == nil {
-			rp.log.Error("raftstore: this node is not applying commands", "why", current.reason)
-		}
-		if reading && rp.IsLeader() && rp.HandOver(ctx) == nil {
-			rp.log.Warn("raftstore: handed leadership over, because a reader holds up commands")
-		}
-	}
-}
-
-// applyProblem describes a stall that watchApply has found, or returns "".
-func (rp *reporter) applyProblem() string {
-	if st := rp.applier.stall.Load(); st != nil {
-		return fmt.Sprintf("it has applied no command since %s: %s", timeOfDay(st.since), st.reason)
-	}
-	return ""
 }
 
 // timeOfDay formats t for a problem's description.

@@ -60,6 +60,7 @@ type Store struct {
 
 	reads    readRounds                       // the reads that wait for a majority
 	leader   leaderState                      // only used while this node leads
+	stalls   stalls                           // the work that does not move; see progress.go
 	duties   duties                           // what this node does whenever it leads
 	notes    notes                            // see SetNote
 	settings []wire.Setting                   // hashes of the settings that should be equal on all nodes

@@ -316,21 +316,9 @@ func (vf *verifier) verifyRegularly() {
 				cancel()
 				lastEndedAt, took = time.Now(), time.Since(began)
 			}
-			vf.handOverIfDifferent(ctx)
 		}
 		return nil
 	})
-}
-
-// handOverIfDifferent transfers leadership to a node that agreed with the majority, if this one did not.
-func (vf *verifier) handOverIfDifferent(ctx context.Context) {
-	for _, id := range vf.findings.betterThan(vf.cfg.NodeID) {
-		_, err := vf.succession.askEligible(ctx, raftnode.Peer{ID: id, Addr: vf.node.AddrOf(id)}, vf.duties.names())
-		if err == nil && vf.succession.transferLocal(ctx, id) == nil {
-			vf.log.Warn("raftstore: handed leadership over, because this node's state differs from the majority's", "to", id)
-			return
-		}
-	}
 }
 
 // opaqueFields returns the stored fields of the state that are only compared with Config.VerifyMarshaled.

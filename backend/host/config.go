@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/timedlog"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/hold"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
@@ -143,7 +144,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.LogTime == nil {
 		c.LogTime = c.Clock
 	}
-	c.Logger = cmp.Or(c.Logger, slog.Default())
+	c.Logger = timedlog.New(cmp.Or(c.Logger, slog.Default()))
 	if c.NewMesos == nil {
 		if _, err := mesosutil.ParseMaster(c.Master); err != nil {
 			return c, err

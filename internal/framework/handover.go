@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -52,12 +53,13 @@ func (h *Handover) Try(ctx context.Context, reason error) bool {
 	probeCtx, cancelProbe := context.WithTimeout(ctx, probeTimeout)
 	defer cancelProbe()
 	// Another leader would not help if this node can subscribe after all, or if Mesos would refuse every node.
-	if err := h.Check(probeCtx); err == nil || errors.Is(err, errAllNodesRefused) || ctx.Err() != nil {
+	err := progress.Run(probeCtx, "the check whether it can use Mesos", h.Check)
+	if err == nil || errors.Is(err, errAllNodesRefused) || ctx.Err() != nil {
 		return false
 	}
 	transferCtx, cancelTransfer := context.WithTimeout(ctx, transferTimeout)
 	defer cancelTransfer()
-	err := h.Transfer(transferCtx)
+	err = h.Transfer(transferCtx)
 	switch {
 	case err == nil:
 		h.Logger.Warn("handed leadership to a node that can reach mesos", "error", reason)

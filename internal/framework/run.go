@@ -1,6 +1,7 @@
 package framework
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -100,7 +102,7 @@ func (l *leadership) runSession(ctx context.Context) {
 		return
 	}
 	began := e.cfg.Clock()
-	err := l.subscribe(ctx)
+	err := progress.Run(ctx, "the engine of "+cmp.Or(e.cfg.AppID, "the dispatcher"), l.subscribe)
 	l.releaseSlot()
 	if ctx.Err() != nil {
 		return

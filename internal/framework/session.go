@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -26,6 +27,9 @@ import (
 //  3. ACCEPT before KILL and RECONCILE. The loop's goroutine sends all three, and waits for each response. If the
 //     outcome of an ACCEPT is unknown, the session ends (errFence), and the next subscription makes Mesos reject
 //     that call. So a task that Mesos has reported as unknown cannot start afterward.
+//
+// A session runs as a task of package progress, so the leader gives way if a step does not end. Its waits for the log, for
+// Mesos and for a remote driver don't count, because another leader would have to wait for those too.
 //
 // What a session has learned is lost with it. The next session, on this node or another, rebuilds its pending calls
 // from the replicated state.
@@ -141,24 +145,36 @@ func (s *Session) loop(ctx context.Context) error {
 			wait = 0
 		}
 		timer.Reset(wait)
-		select {
-		case ev, open := <-events:
-			if !open { // the client has stopped, and its Run returns the reason
-				events = nil
-				continue
-			}
+		switch ev, open := s.sleep(ctx, events, wake, timer.C); {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case !open: // the client has stopped, and its Run returns the reason
+			events = nil
+		case ev != nil:
 			if err := s.handleEvent(ctx, ev); err != nil {
 				return err
 			}
-		case task := <-s.checks.done:
-			s.onCheckDone(ctx, task)
-		case <-wake:
-		case <-s.engine.wakeup:
-		case <-timer.C:
-		case <-ctx.Done():
-			return ctx.Err()
 		}
 	}
+}
+
+// sleep waits until there is something to do, or until ctx ends. It returns the event that has ended the wait, if any. open is
+// false if events is closed.
+func (s *Session) sleep(
+	ctx context.Context, events <-chan scheduler.Event, changed <-chan struct{}, due <-chan time.Time,
+) (ev scheduler.Event, open bool) {
+	defer progress.Await(ctx)()
+	select {
+	case ev, open = <-events:
+		return ev, open
+	case task := <-s.checks.done:
+		s.onCheckDone(ctx, task)
+	case <-changed:
+	case <-s.engine.wakeup:
+	case <-due:
+	case <-ctx.Done():
+	}
+	return nil, true
 }
 
 // Pacer is an optional interface of a Mesos. A simulation implements it to decide when each step of a session begins.
@@ -171,7 +187,9 @@ type Pacer interface {
 // Engine.Wake, which the coming step satisfies.
 func (s *Session) pace(ctx context.Context) {
 	if p, ok := s.mesos.(Pacer); ok {
+		resume := progress.Await(ctx)
 		p.Pace(ctx)
+		resume()
 	}
 	select {
 	case <-s.engine.wakeup:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -34,6 +35,7 @@ func (w *Writer) Write(ctx context.Context, n fsm.Number, body proto.Message) (*
 	if err != nil {
 		return nil, err
 	}
+	defer progress.Await(ctx)()
 	out, err := w.Log.ProposeLocal(ctx, data)
 	if err != nil {
 		return nil, err

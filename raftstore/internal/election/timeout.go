@@ -122,17 +122,18 @@ func (c *Coordinator) peerWriteTimeout() time.Duration {
 // timeout, and warns if elections keep failing or the disk is too slow.
 func (c *Coordinator) recordNewTerm() {
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	if c.failures.terms == 0 {
 		c.failures.since = time.Now()
 	}
 	c.failures.terms++
 	c.adaptTimeout()
+	terms, syncTimes := c.failures.terms, c.syncTimes()
+	c.mu.Unlock() // before logging, because polls need the lock
 	switch {
-	case c.failures.terms > toleratedTerms:
-		c.node.Logger.Warn("raftstore: elections keep failing", "failed", c.failures.terms-1, "sync_times", c.syncTimes())
+	case terms > toleratedTerms:
+		c.node.Logger.Warn("raftstore: elections keep failing", "failed", terms-1, "sync_times", syncTimes)
 	case c.cfg.SyncTime() > 2*slowSyncTime:
-		c.node.Logger.Warn("raftstore: this disk is too slow for reliable elections", "sync_times", c.syncTimes())
+		c.node.Logger.Warn("raftstore: this disk is too slow for reliable elections", "sync_times", syncTimes)
 	}
 }
 

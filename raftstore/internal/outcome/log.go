@@ -12,11 +12,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/tidwall/btree"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
@@ -90,7 +90,7 @@ type Log struct {
 	dir    string
 	logger *slog.Logger
 
-	mu       sync.Mutex // guards the fields below; it is never held during a sync
+	mu       longlock.Mutex // guards the fields below; it is never held during a sync
 	records  recordsByIndex
 	ledUntil map[uint32]uint64 // for each version, the highest index of a record with Led
 	segments []segment         // oldest first

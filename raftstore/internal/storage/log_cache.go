@@ -27,15 +27,25 @@ type cachedLog struct {
 // GetLog returns an entry from the cache, or else from the lower layers. A cached entry's slices are shared, so the
 // caller must not modify them.
 func (c *cachedLog) GetLog(index uint64, l *raft.Log) error {
-	c.mu.RLock()
-	cached := c.slots[index%cacheSlots]
-	c.mu.RUnlock()
-	if cached != nil && cached.Index == index {
+	if cached := c.get(index); cached != nil {
 		*l = *cached
 		return nil
 	}
 	return c.LogStore.GetLog(index, l)
 }
+
+// get returns the cached entry with this index, or nil.
+func (c *cachedLog) get(index uint64) *raft.Log {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if cached := c.slots[index%cacheSlots]; cached != nil && cached.Index == index {
+		return cached
+	}
+	return nil
+}
+
+// Cached returns an entry if it is in memory, or else nil. It never waits for the disk. The caller must not modify the entry.
+func (d *DeadlineLog) Cached(index uint64) *raft.Log { return d.LogStore.(*cachedLog).get(index) }
 
 func (c *cachedLog) StoreLog(l *raft.Log) error { return c.StoreLogs([]*raft.Log{l}) }
 

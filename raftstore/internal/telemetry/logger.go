@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"sync"
@@ -19,16 +18,26 @@ import (
 // RaftLogger adapts slog to the hclog.Logger that hashicorp/raft needs. Warnings and errors that an operator should see
 // keep their level. Informational, routine and repeated messages are logged at debug level.
 func RaftLogger(l *slog.Logger) hclog.Logger {
-	// The logger itself prints nothing, but a sink receives every message, whatever the logger's level.
-	h := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Off, Output: io.Discard})
-	h.RegisterSink(&slogSink{log: l})
-	return h
+	return raftLogger{Logger: hclog.NewNullLogger(), log: l, recent: new(RecentMessages)}
 }
 
-// slogSink receives messages of all levels and leaves filtering to the slog handler.
-type slogSink struct {
+// raftLogger has the methods of hclog.Logger that raft calls, and leaves filtering to the slog handler. hclog's own adapter, the
+// InterceptLogger, holds a lock during each message, so one that waits for the handler would hold up all of raft's goroutines.
+type raftLogger struct {
+	hclog.Logger
 	log    *slog.Logger
-	recent RecentMessages
+	recent *RecentMessages
+}
+
+func (s raftLogger) Debug(msg string, args ...any) { s.write(slog.LevelDebug, msg, args) }
+func (s raftLogger) Info(msg string, args ...any)  { s.write(slog.LevelDebug, msg, args) }
+func (s raftLogger) Warn(msg string, args ...any)  { s.write(slog.LevelWarn, msg, args) }
+func (s raftLogger) Error(msg string, args ...any) { s.write(slog.LevelError, msg, args) }
+func (s raftLogger) Named(string) hclog.Logger     { return s }
+
+func (s raftLogger) With(args ...any) hclog.Logger {
+	s.log = s.log.With(args...)
+	return s
 }
 
 // routineMessages lists raft's warnings and errors that are expected at every start, stop, election and snapshot, or
@@ -51,26 +60,9 @@ var routineMessages = map[string]bool{
 	"failed to decode incoming command":                true,
 }
 
-// slogLevel converts an hclog level. slog has no trace level, so that becomes one step below debug.
-func slogLevel(l hclog.Level) slog.Level {
-	switch l {
-	case hclog.Trace:
-		return slog.LevelDebug - 4
-	case hclog.Debug:
-		return slog.LevelDebug
-	case hclog.Warn:
-		return slog.LevelWarn
-	case hclog.Error:
-		return slog.LevelError
-	}
-	return slog.LevelInfo
-}
-
-// Accept implements hclog.SinkAdapter. It lowers the level of a message that needs no attention, and passes it on to slog.
-func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
-	l := slogLevel(level)
-	if l > slog.LevelDebug &&
-		(l == slog.LevelInfo || routineMessages[msg] || isHarmless(msg, args) || s.recent.SeenRecently(dedupKey(msg, args))) {
+// write lowers the level of a message that needs no attention, and passes it on to slog.
+func (s raftLogger) write(l slog.Level, msg string, args []any) {
+	if l > slog.LevelDebug && (routineMessages[msg] || isHarmless(msg, args) || s.recent.SeenRecently(dedupKey(msg, args))) {
 		l = slog.LevelDebug
 	}
 	if !s.log.Enabled(context.Background(), l) {

@@ -88,6 +88,10 @@ type Reply struct {
 	// Position, since release 0.8.0.
 	Stalled []string // the voters to which the callee's large messages do not get through
 	Backers int      // how many votes it could expect without the leader's, including its own
+
+	// Position, since release 0.9.0.
+	Applying     bool          // committed entries are waiting for the callee's state machine
+	SnapshotTime time.Duration // how long its latest snapshot has held up commands; 0 before the first
 }
 
 // Fitness is a node's report on its leader eligibility. The nodes compare their reports, to tell whether one could take

@@ -18,14 +18,32 @@ import (
 // and then to the response.
 type chunkedConn struct {
 	net.Conn
-	chunkTimeout, storeTime time.Duration // storeTime is the receiver's extra time for storing the request
-	responseTimeout         atomic.Int64  // a time.Duration: raft's timeout plus storeTime
+	chunkTimeout, storeTime time.Duration  // storeTime is the receiver's extra time for storing the request
+	responseTimeout         atomic.Int64   // a time.Duration: raft's timeout plus storeTime
+	chunksSent              *atomic.Uint64 // see Transport.ChunksSent
 }
 
 // Write gives each chunk of p its own deadline.
 func (c *chunkedConn) Write(p []byte) (int, error) {
-	return network.WriteInChunks(c.Conn, p, c.chunkTimeout)
+	return network.WriteInChunks(chunkCounter{c.Conn, c.chunksSent}, p, c.chunkTimeout)
 }
+
+// chunkCounter counts the writes of a whole chunk, which leaves out heartbeats and other small messages.
+type chunkCounter struct {
+	net.Conn
+	count *atomic.Uint64
+}
+
+func (c chunkCounter) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	if n == network.WriteChunkSize {
+		c.count.Add(1)
+	}
+	return n, err
+}
+
+// ChunksSent returns a number that grows while a large message is on its way to another node.
+func (t Transport) ChunksSent() uint64 { return t.chunksSent.Load() }
 
 // Read gives each call its own deadline.
 func (c *chunkedConn) Read(p []byte) (int, error) {
@@ -48,7 +66,8 @@ func (c *chunkedConn) SetReadDeadline(t time.Time) error {
 // chunkedStream makes each connection that raft dials a chunkedConn.
 type chunkedStream struct {
 	raft.StreamLayer
-	storeTime time.Duration
+	storeTime  time.Duration
+	chunksSent *atomic.Uint64
 }
 
 func (s chunkedStream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
@@ -56,7 +75,7 @@ func (s chunkedStream) Dial(addr raft.ServerAddress, timeout time.Duration) (net
 	if err != nil {
 		return nil, err
 	}
-	return &chunkedConn{Conn: conn, chunkTimeout: timeout, storeTime: s.storeTime}, nil
+	return &chunkedConn{Conn: conn, chunkTimeout: timeout, storeTime: s.storeTime, chunksSent: s.chunksSent}, nil
 }
 
 // withIdleTimeout wraps the data of an incoming snapshot, so that reading fails if the sender falls silent. Raft reads a

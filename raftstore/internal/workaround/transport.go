@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -30,6 +31,7 @@ type Transport struct {
 	confirmations  *confirmations
 	pins           *pins
 	failing        *sync.Map // from raft.ServerID to failures, for each follower whose messages are failing
+	chunksSent     *atomic.Uint64
 }
 
 // Config connects a Transport to the rest of the node.
@@ -58,15 +60,16 @@ func (c Config) storeTime() time.Duration {
 
 // NewTransport returns a node's transport.
 func NewTransport(node *raftnode.Node, cfg Config) Transport {
+	chunksSent := new(atomic.Uint64)
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: chunkedStream{cfg.Stream, cfg.storeTime()}, MaxPool: maxPool, Timeout: cfg.Timeout,
+		Stream: chunkedStream{cfg.Stream, cfg.storeTime(), chunksSent}, MaxPool: maxPool, Timeout: cfg.Timeout,
 		Logger: telemetry.RaftLogger(node.Logger), MsgpackUseNewTimeFormat: true,
 	})
 	return Transport{
 		NetworkTransport: inner, node: node, cfg: cfg, isLeaderInTerm: node.IsLeaderInTerm, inbox: make(chan raft.RPC),
 		commitIndex:   func() uint64 { return node.Raft.CommitIndex() },
 		notifier:      &notifier{maxSilence: cfg.Lease / 2, idle: map[raft.ServerID]idlePeriod{}},
-		confirmations: newConfirmations(), pins: new(pins), failing: new(sync.Map),
+		confirmations: newConfirmations(), pins: new(pins), failing: new(sync.Map), chunksSent: chunksSent,
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -152,7 +153,7 @@ func TestAFormerLeaderSendsNothing(t *testing.T) {
 func TestAMessageMayOutlastTheTimeoutWhileItMovesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stream := make(loopback, 1)
-		conn, _ := chunkedStream{StreamLayer: stream}.Dial("follower", time.Second)
+		conn, _ := chunkedStream{StreamLayer: stream, chunksSent: new(atomic.Uint64)}.Dial("follower", time.Second)
 		const size, steps = 64 << 10, 4
 		go func() {
 			far := <-stream

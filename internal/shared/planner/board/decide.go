@@ -8,6 +8,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 )
 
@@ -75,7 +76,10 @@ func (b *Board) BeginRound(ctx context.Context, r planner.Round) (plan *planner.
 	b.pace(ctx, "rounds")
 	b.awaitMaster(ctx)
 	b.pace(ctx, "rounds")
-	b.step(func() { plan = b.replan(&r, true /* remind */) })
+	_ = progress.Run(ctx, "the planner", func(context.Context) error { // the function returns no error
+		b.step(func() { plan = b.replan(&r, true /* remind */) })
+		return nil
+	})
 	return plan
 }
 

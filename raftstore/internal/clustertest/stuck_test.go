@@ -1,0 +1,414 @@
+package clustertest
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+// The places in which a test can hold a node up.
+const (
+	inApply    = "Apply"
+	inCheck    = "CheckCommand"
+	inSnapshot = "Snapshot"
+	inTask     = "a task"
+	inLogger   = "the logger"
+)
+
+// forever is a delay that lasts until the test ends it.
+const forever = 1000 * time.Hour
+
+// delays says for how long each node waits in each place.
+type delays struct {
+	mu      sync.Mutex
+	byPlace map[[2]string]time.Duration
+	ended   chan struct{} // closed to end the current waits
+}
+
+func (d *delays) set(place string, delay time.Duration, nodes ...*delayedNode) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, n := range nodes {
+		d.byPlace[[2]string{n.ID, place}] = delay
+	}
+}
+
+// end removes all delays, and releases those who wait.
+func (d *delays) end() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	clear(d.byPlace)
+	close(d.ended)
+	d.ended = make(chan struct{})
+}
+
+func (d *delays) wait(node, place string) {
+	d.mu.Lock()
+	delay, ended := d.byPlace[[2]string{node, place}], d.ended
+	d.mu.Unlock()
+	if delay > 0 {
+		select {
+		case <-time.After(delay):
+		case <-ended:
+		}
+	}
+}
+
+// delayedList is a List that waits in each of its methods.
+type delayedList struct {
+	*List
+	wait func(place string)
+}
+
+func (l delayedList) Apply(e raftstore.Entry) []byte {
+	l.wait(inApply)
+	return l.List.Apply(e)
+}
+
+func (l delayedList) Snapshot() (raftstore.Snapshot, error) {
+	l.wait(inSnapshot)
+	return l.List.Snapshot()
+}
+
+func (l delayedList) CheckCommand(data []byte) error {
+	l.wait(inCheck)
+	return l.List.CheckCommand(data)
+}
+
+// delayedHandler is a logger that waits for each line, at any level.
+type delayedHandler struct{ wait func(place string) }
+
+func (delayedHandler) Enabled(context.Context, slog.Level) bool { return true }
+func (h delayedHandler) WithAttrs([]slog.Attr) slog.Handler     { return h }
+func (h delayedHandler) WithGroup(string) slog.Handler          { return h }
+
+func (h delayedHandler) Handle(context.Context, slog.Record) error {
+	h.wait(inLogger)
+	return nil
+}
+
+type delayedNode = storetest.Node[delayedList]
+
+// delayedCluster is a cluster with the default timers whose nodes can be held up. Each node has a leader task, which takes a
+// step every 100 ms.
+type delayedCluster struct {
+	*storetest.Cluster[delayedList]
+	*delays
+	t     *testing.T
+	steps sync.Map // from a node's id to the time of its task's latest step
+}
+
+// withDelays runs a test in virtual time, on a cluster that its first node leads.
+func withDelays(t *testing.T, nodes int, test func(t *testing.T, c *delayedCluster)) {
+	InVirtualTime(t, func(t *testing.T) {
+		c := &delayedCluster{t: t, delays: &delays{byPlace: make(map[[2]string]time.Duration), ended: make(chan struct{})}}
+		c.Cluster = storetest.Start(t, c.open, LAN(storetest.Options{Nodes: nodes}))
+		t.Cleanup(c.end)
+		c.lead(c.Nodes[0])
+		test(t, c)
+	})
+}
+
+func (c *delayedCluster) open(ctx context.Context, cfg raftstore.Config) (storetest.Process[delayedList], error) {
+	m := delayedList{new(List), func(place string) { c.wait(cfg.NodeID, place) }}
+	cfg.Logger = slog.New(delayedHandler{m.wait})
+	s, err := raftstore.Open(ctx, cfg, m)
+	if err != nil {
+		return storetest.Process[delayedList]{}, err
+	}
+	work := func(ctx context.Context) error {
+		for ctx.Err() == nil {
+			m.wait(inTask)
+			c.steps.Store(cfg.NodeID, time.Now())
+			resume := progress.Await(ctx)
+			time.Sleep(100 * time.Millisecond)
+			resume()
+		}
+		return nil
+	}
+	go s.RunWhileLeader(context.Background(), func(ctx context.Context, _ uint64) error { return progress.Run(ctx, "the work", work) })
+	return storetest.Process[delayedList]{Inside: m, Store: s}, nil
+}
+
+// lead makes n the leader of a cluster whose nodes have all reported to each other.
+func (c *delayedCluster) lead(n *delayedNode) {
+	c.Leader()
+	n.Lead()
+	time.Sleep(3 * time.Second)
+}
+
+// wantServed fails the test unless a command through n succeeds within limit. Like many clients, it gives each attempt a second.
+func (c *delayedCluster) wantServed(n *delayedNode, limit time.Duration) {
+	c.t.Helper()
+	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+		_, err := n.Store().Propose(within(c.t, time.Second), []byte("x"))
+		if time.Since(began) > limit {
+			c.t.Fatalf("%s has not served within %v, with the leader %q: %v", n.ID, limit, n.Store().LeaderID(), err)
+		}
+		if err == nil {
+			return
+		}
+	}
+}
+
+// terms returns how many terms begin during f.
+func (c *delayedCluster) terms(f func()) uint64 {
+	before := c.Leader().Store().Status().Term
+	f()
+	return c.Leader().Store().Status().Term - before
+}
+
+// snapshot makes n take a snapshot in the background.
+func (c *delayedCluster) snapshot(n *delayedNode) {
+	c.wantServed(n, time.Second)
+	go n.Store().SaveSnapshot(c.t.Context(), io.Discard)
+	time.Sleep(100 * time.Millisecond)
+}
+
+// memberOf returns what n says about the member id.
+func memberOf(n *delayedNode, id string) raftstore.Member {
+	for _, m := range n.Store().Status().Members {
+		if m.ID == id {
+			return m
+		}
+	}
+	return raftstore.Member{}
+}
+
+func TestALeaderThatIsStuckGivesWayWhereverItIsStuck(t *testing.T) {
+	t.Parallel()
+	for place, c := range map[string]struct {
+		limit   time.Duration
+		problem string
+	}{
+		inApply:    {6 * time.Second, "is still being applied"},
+		inSnapshot: {12 * time.Second, "a snapshot takes much longer"},
+		inCheck:    {13 * time.Second, "commands have waited"},
+	} {
+		for _, logger := range []time.Duration{0, forever} {
+			t.Run(place+"/logger="+logger.String(), func(t *testing.T) {
+				withDelays(t, 3, func(t *testing.T, cl *delayedCluster) {
+					leader, follower := cl.Nodes[0], cl.Nodes[1]
+					cl.wantServed(follower, time.Second)
+					cl.set(inLogger, logger, leader)
+					cl.set(place, forever, leader)
+					if place == inSnapshot {
+						cl.snapshot(leader)
+					}
+					cl.wantServed(follower, c.limit)
+					time.Sleep(10 * time.Second)
+					assert.Equal(t, "whether the former leader is healthy", memberOf(follower, leader.ID).Healthy, false)
+					if place != inCheck { // the applier checks each command too
+						assert.Contains(t, memberOf(follower, leader.ID).Problem, c.problem)
+					}
+					cl.end()
+					cl.Until("it to be healthy again", func() bool { return memberOf(follower, leader.ID).Healthy })
+				})
+			})
+		}
+	}
+}
+
+// The followers have done what the leader cannot, so it has no reason to hesitate.
+func TestALeaderThatKeepsGettingStuckInApplyGivesWayEachTime(t *testing.T) {
+	withDelays(t, 3, func(_ *testing.T, c *delayedCluster) {
+		for range 6 {
+			c.set(inApply, forever, c.Nodes[0])
+			c.wantServed(c.Nodes[1], 6*time.Second)
+			c.end()
+			time.Sleep(2 * time.Second)
+			c.lead(c.Nodes[0])
+		}
+	})
+}
+
+func TestAStuckLeaderGivesWaySoonAfterTheOthersAreBack(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		c.set(inApply, forever, c.Nodes[0])
+		c.set(inApply, 2*time.Minute, c.Nodes[1:]...)
+		go c.Nodes[0].Store().Propose(t.Context(), []byte("x"))
+		assert.Equal(t, "the new terms while all are stuck", c.terms(func() { time.Sleep(2*time.Minute - time.Second) }), 0)
+		c.set(inApply, 0, c.Nodes[1:]...)
+		c.wantServed(c.Nodes[1], promisedLimit)
+	})
+}
+
+func TestAStuckLeaderStaysIfNoOtherNodeCouldWin(t *testing.T) {
+	withDelays(t, 5, func(t *testing.T, c *delayedCluster) {
+		c.set(inApply, forever, c.Nodes[:4]...)
+		go c.Nodes[0].Store().Propose(t.Context(), []byte("x"))
+		c.set(inApply, 8*time.Second, c.Nodes[4]) // it finishes once the others are known to be stuck
+		assert.Equal(t, "the new terms", c.terms(func() { time.Sleep(time.Minute) }), 0)
+	})
+}
+
+func TestANodeThatIsStuckLetsTheOthersWin(t *testing.T) {
+	t.Parallel()
+	for _, place := range []string{inApply, inTask} {
+		t.Run(place, func(t *testing.T) {
+			withDelays(t, 5, func(t *testing.T, c *delayedCluster) {
+				stuck := c.Nodes[0] // of equal logs, the smallest id wins
+				c.set(place, forever, stuck)
+				c.wantServed(c.Nodes[1], promisedLimit)
+				time.Sleep(promisedLimit)
+				assert.ErrorContains(t, c.Nodes[4].Store().Transfer(within(t, 5*time.Second), stuck.ID), "since")
+				leader := c.Leader()
+				leader.Crash()
+				time.Sleep(time.Second)
+				if next := stuck.Store().LeaderID(); next == "" || next == stuck.ID || next == leader.ID {
+					t.Errorf("a second after the crash of %s, the leader is %q, want a sound node", leader.ID, next)
+				}
+			})
+		})
+	}
+}
+
+func TestACommandThatIsSlowOnEveryNodeMovesNoLeadership(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ leader, followers time.Duration }{
+		"equally":                         {30 * time.Second, 30 * time.Second},
+		"the followers finish first":      {30 * time.Second, 23 * time.Second},
+		"the followers are twice as fast": {12 * time.Second, 6 * time.Second},
+		"the leader finishes first":       {12 * time.Second, 20 * time.Second},
+		"it only just stalls":             {5 * time.Second, 3 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDelays(t, 3, func(t *testing.T, cl *delayedCluster) {
+				cl.set(inApply, c.leader, cl.Nodes[0])
+				cl.set(inApply, c.followers, cl.Nodes[1:]...)
+				assert.Equal(t, "the new terms", cl.terms(func() {
+					for range 5 {
+						_, err := cl.Nodes[1].Store().Propose(within(t, time.Minute), []byte("x"))
+						assert.NoError(t, err)
+					}
+				}), 0)
+			})
+		})
+	}
+}
+
+func TestAnOverloadMovesNoLeadership(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		c.set(inApply, 700*time.Millisecond, c.Nodes[0])
+		c.set(inApply, time.Millisecond, c.Nodes[1:]...)
+		ctx := within(t, 2*time.Minute)
+		var clients sync.WaitGroup
+		assert.Equal(t, "the new terms", c.terms(func() {
+			for range 100 {
+				clients.Go(func() {
+					for ctx.Err() == nil { // nearly all of these calls time out
+						_, _ = c.Nodes[1].Store().Propose(within(t, time.Second), []byte("x"))
+					}
+				})
+			}
+			clients.Wait()
+		}), 0)
+	})
+}
+
+func TestLongSnapshotsDoNotMoveLeadershipBackAndForth(t *testing.T) {
+	t.Parallel()
+	for took, most := range map[time.Duration]uint64{7 * time.Second: 0, 40 * time.Second: 1} {
+		t.Run(took.String(), func(t *testing.T) {
+			withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+				c.set(inSnapshot, took, c.Nodes...)
+				terms := c.terms(func() {
+					for range 6 {
+						leader := c.Leader()
+						c.snapshot(leader)
+						c.wantServed(c.Others(leader)[0], took+time.Second)
+						time.Sleep(took + 5*time.Second)
+					}
+				})
+				assert.Equal(t, "the new terms, of which only the first long snapshot may cause one", terms, most)
+			})
+		})
+	}
+}
+
+func TestALeaderWhoseTaskIsStuckHandsOverToANodeWithItsDuties(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		leader, successor := c.Nodes[0], c.Nodes[2]
+		leader.Store().AddDuty(raftstore.Duty{Name: "work"})
+		c.set(inLogger, forever, leader)
+		c.set(inTask, forever, leader)
+		assert.Equal(t, "the new terms while no other node has the duty", c.terms(func() { time.Sleep(time.Minute) }), 0)
+		assert.Contains(t, memberOf(successor, leader.ID).Problem, "the work has made no progress")
+		successor.Store().AddDuty(raftstore.Duty{Name: "work"})
+		time.Sleep(2 * time.Second)
+		assert.Equal(t, "the leader", c.Leader().ID, successor.ID)
+	})
+}
+
+func TestAStuckTaskIsTakenOverInTime(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		c.set(inTask, forever, c.Nodes[0])
+		time.Sleep(13 * time.Second)
+		latest, _ := c.steps.Load(c.Leader().ID)
+		if idle := time.Since(latest.(time.Time)); idle > time.Second {
+			t.Errorf("the task of the leader %s has taken no step for %v", c.Leader().ID, idle)
+		}
+	})
+}
+
+func TestATaskThatIsSlowOnEveryNodeMovesLeadershipEverMoreRarely(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		c.set(inTask, 13*time.Second, c.Nodes...)
+		time.Sleep(30 * time.Minute)
+		if terms := c.terms(func() { time.Sleep(10 * time.Minute) }); terms > 3 {
+			t.Errorf("leadership has moved %d times in ten minutes, want at most once for each node", terms)
+		}
+	})
+}
+
+func TestATaskThatWaitsForASlowCommandIsNotStuck(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		c.set(inApply, 30*time.Second, c.Nodes...)
+		c.set(inTask, 30*time.Second, c.Nodes[0])
+		go c.Nodes[0].Store().Propose(t.Context(), []byte("x"))
+		time.Sleep(20 * time.Second)
+		assert.NotContains(t, memberOf(c.Nodes[0], "n1").Problem, "the work")
+		c.set(inTask, 0, c.Nodes[0])
+		assert.Equal(t, "the new terms", c.terms(func() { time.Sleep(time.Minute) }), 0)
+	})
+}
+
+func TestANodeWhoseLoggerIsBlockedGoesOnAndWarns(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		c.set(inLogger, forever, c.Nodes...)
+		for range 3 {
+			leader := c.Leader()
+			leader.Crash()
+			c.wantServed(c.Others(leader)[0], promisedLimit)
+			leader.Start()
+			c.wantServed(leader, promisedLimit)
+		}
+		c.Until("a warning", func() bool { return strings.Contains(memberOf(c.Nodes[0], "n2").Warning, "its logger is blocked") })
+		c.end()
+		c.Until("the end of the warning", func() bool { return memberOf(c.Nodes[0], "n2").Warning == "" })
+	})
+}
+
+func TestRefusedCommandsAreNoStall(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		leader := c.Nodes[0]
+		leader.Inside().old.Store(true)
+		c.set(inCheck, 3*time.Second, leader)
+		assert.Equal(t, "the new terms", c.terms(func() {
+			for range 20 {
+				_, err := leader.Store().Propose(t.Context(), []byte("new"))
+				assert.Equal(t, "whether the command is refused", errors.Is(err, raftstore.ErrTooOld), true)
+			}
+		}), 0)
+	})
+}

@@ -1,0 +1,211 @@
+package raftstore
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+)
+
+// This file has the evidence for the reasons in reasons.go. Each function returns the voters that would do better than this
+// leader, by what they have last reported. The stalls come first, and then the comparisons of links and disks.
+
+const (
+	// handoverChecks is the number of consecutive checks that must find a better leader in a comparison of the nodes. One
+	// check is not enough, because the nodes don't all notice a failure at the same time.
+	handoverChecks = 3
+	// probeChecks is added to handoverChecks if some of the leader's links have stalled, because the other nodes then need
+	// time to probe their own links.
+	probeChecks = 2
+)
+
+// successorsAfterFailedAppends returns the voters that could be elected without this node, if commits have stalled because its
+// appends to a majority keep failing.
+func (w *progressWatch) successorsAfterFailedAppends() []string {
+	if w.stalls.commits.Load() == nil || w.canReplicateToMajority() {
+		return nil
+	}
+	return w.electableVoters()
+}
+
+// successorsBeyondStalledLinks is like successorsAfterFailedAppends, but needs probes to confirm that this node's links are at
+// fault. A voter that needs this node's vote is then better too. Leadership cannot come back, because expectedVotes counts no
+// votes across stalled links.
+func (w *progressWatch) successorsBeyondStalledLinks() []string {
+	if w.stalls.commits.Load() == nil || w.canReplicateToMajority() || !w.quorumLinksStalled() {
+		return nil
+	}
+	return w.possibleWinners()
+}
+
+// successorsThatAreAhead returns the idle voters that have applied an entry for which this node's applier is still needed.
+// A command that is slow on every node keeps them busy too.
+func (w *progressWatch) successorsThatAreAhead() []string {
+	if w.applyStall.Checks == 0 {
+		return nil
+	}
+	return w.idleWinners(w.isAhead)
+}
+
+// isFarBehind reports whether the applier has stalled, and the voters that have been ahead for streak checks have needed at
+// most a quarter of its time. A long lead is enough too, because they may have come back only recently.
+func (w *progressWatch) isFarBehind(streak int) bool {
+	theirChecks := w.applyStall.Checks - streak
+	return w.stalls.applier.Load() != nil && streak >= min(max(3*theirChecks, handoverChecks), longStallChecks)
+}
+
+// successorsThatAreIdle returns the idle voters after a long stall of the commands or the applier. It leaves those that are
+// ahead of a stalled applier to successorsThatAreAhead. The others may not even have learned of the commit.
+func (w *progressWatch) successorsThatAreIdle() []string {
+	commandsStalled := w.stalls.commands.Load() != nil
+	if !commandsStalled && w.applyStall.Checks < longStallChecks {
+		return nil
+	}
+	return w.idleWinners(func(peer *liveness.Member) bool { return commandsStalled || !w.isAhead(peer) })
+}
+
+// isAhead reports whether a member has applied more of the log than this node.
+func (su *succession) isAhead(peer *liveness.Member) bool {
+	return peer.Eligibility != nil && peer.Eligibility.Applied > su.applier.applied.get()
+}
+
+// idleWinners returns those of possibleWinners that have nothing left to apply, and for which matches returns true.
+func (su *succession) idleWinners(matches func(*liveness.Member) bool) []string {
+	idle := su.votersWhere(func(peer *liveness.Member) bool {
+		return peer.PollIsFresh() && !peer.LastPoll.Applying && matches(peer)
+	})
+	return slices.DeleteFunc(su.possibleWinners(), func(id string) bool { return !slices.Contains(idle, id) })
+}
+
+// successorsForStalledTask returns the voters that could take over, if a task has stalled.
+func (w *progressWatch) successorsForStalledTask() []string {
+	if w.stalls.task.Load() == nil {
+		return nil
+	}
+	return w.votersWhere(func(peer *liveness.Member) bool { return peer.CouldVote() && peer.IneligibleReason() == "" })
+}
+
+// successorsWithMajorityState returns the nodes that have agreed with the majority, if this one has not; see Verify.
+func (w *progressWatch) successorsWithMajorityState() []string {
+	return w.verifier.findings.betterThan(w.cfg.NodeID)
+}
+
+// possibleWinners returns the other voters that could win an election, with or without this node's vote.
+func (su *succession) possibleWinners() []string {
+	return slices.Concat(su.electableVoters(), su.votersWhere(su.canWinWithOurVote))
+}
+
+// canWinWithOurVote reports whether peer would have a majority if this node voted for it too. To get that vote, peer needs
+// a working link to this node, and a log that is not behind this node's.
+func (su *succession) canWinWithOurVote(peer *liveness.Member) bool {
+	behind := format.Position{Term: peer.LastPoll.Term, Index: peer.LastPoll.Index}.Before(su.node.Position())
+	getsOurVote := peer.FullyConnected() && !behind
+	return peer.CouldVote() && getsOurVote && peer.LastPoll.Backers+1 >= su.node.Quorum()
+}
+
+// quorumLinksStalled reports whether some of this node's links lose large messages, and too few others work for it to
+// commit a large entry.
+func (su *succession) quorumLinksStalled() bool {
+	lost := su.votersWhere(func(peer *liveness.Member) bool { return peer.OutboundStalled() || !peer.Up })
+	return len(su.votersWhere((*liveness.Member).OutboundStalled)) > 0 && len(su.node.Voters())-len(lost) < su.node.Quorum()
+}
+
+// canReplicateToMajority reports whether the voters to which this node's appends don't keep failing make a majority.
+func (su *succession) canReplicateToMajority() bool {
+	reached := 0
+	for _, srv := range su.node.Voters() { // including this node, for which nothing fails
+		peer, _ := su.liveness.Member(string(srv.ID))
+		// One failure is enough if a probe confirms it. That is known sooner if large commands make the timeouts long.
+		failureConfirmed := su.transport.LastSendFailed(srv.ID) && peer.OutboundStalled()
+		if !failureConfirmed && !su.transport.CannotReplicate(srv.ID) {
+			reached++
+		}
+	}
+	return reached >= su.node.Quorum()
+}
+
+// expectedVotes returns how many votes this node could expect, including its own, if the leader took no part in the next
+// election. The other members learn it as wire.Reply.Backers.
+func (su *succession) expectedVotes() int {
+	leader := su.LeaderID()
+	reachable := su.votersWhere(func(peer *liveness.Member) bool { return peer.FullyConnected() && peer.CouldVote() })
+	return 1 + len(slices.DeleteFunc(reachable, func(id string) bool { return id == leader }))
+}
+
+// electableVoters returns the other voters that could be elected without this node. It goes by their own counts of
+// expectedVotes, because this node may not reach all the nodes that would vote for them.
+func (su *succession) electableVoters() []string {
+	couldVote := len(su.votersWhere((*liveness.Member).CouldVote)) // an estimate for release 0.7.0, which reports no count
+	canWinWithoutUs := func(peer *liveness.Member) bool {
+		return peer.CouldVote() && cmp.Or(peer.LastPoll.Backers, couldVote) >= su.node.Quorum()
+	}
+	return su.votersWhere(canWinWithoutUs)
+}
+
+// A leader needs connections in both directions: outgoing ones carry the log, and incoming ones carry the
+// followers' commands. Raft only notices when outgoing ones break. So each node counts the voters that it is
+// connected to both ways, including itself, and the leader hands over to a node with a higher count. Every
+// such handover raises the leader's count, so these can't go around in circles.
+//
+// A leader also hands over if its disk is much slower than those of a majority, because every commit waits for its own sync. That
+// can lower the count, and the work of leading can itself slow a disk down. So those handovers have a growingPause.
+
+// isSteadilyWorse reports whether streak checks are enough for a comparison of links or disks.
+func (w *progressWatch) isSteadilyWorse(streak int) bool {
+	if w.reachableVoters() >= w.node.Quorum() && len(w.votersWhere((*liveness.Member).LinkStalled)) > 0 {
+		return streak >= handoverChecks+probeChecks
+	}
+	return streak >= handoverChecks
+}
+
+// votersWhere returns the ids of the other voters for which matches returns true.
+func (su *succession) votersWhere(matches func(*liveness.Member) bool) (ids []string) {
+	for _, srv := range su.node.Voters() {
+		if peer, other := su.liveness.Member(string(srv.ID)); other && matches(&peer) {
+			ids = append(ids, string(srv.ID))
+		}
+	}
+	return ids
+}
+
+// reachableVoters returns how many voters this node could serve as the leader, including itself.
+func (su *succession) reachableVoters() int {
+	n := len(su.votersWhere((*liveness.Member).FullyConnected))
+	if su.node.IsVoter(su.cfg.NodeID) {
+		n++
+	}
+	return n
+}
+
+// fasterVoters returns the voters that have a much faster disk than this node, and can reach a majority. It returns nil
+// unless a majority has such disks, because commits would otherwise still wait for a slow one.
+func (su *succession) fasterVoters() []string {
+	localSyncTime := su.storage.Log.Syncs.Median() // one slow sync is no reason to move
+	faster := func(peer *liveness.Member) bool {
+		return peer.CouldVote() && election.IsMuchSlower(localSyncTime, peer.LastPoll.SyncTime)
+	}
+	if len(su.votersWhere(faster)) < su.node.Quorum() {
+		return nil
+	}
+	return su.votersWhere(func(peer *liveness.Member) bool { return faster(peer) && peer.LastPoll.Reach >= su.node.Quorum() })
+}
+
+// betterConnectedVoters returns the voters that could serve more nodes than this one, unless their disks are much slower. If this
+// node's links to a majority lose large messages, disks don't matter, and any voter that could be elected without it is better too.
+func (su *succession) betterConnectedVoters() []string {
+	localSyncTime := su.storage.Log.Syncs.Median()
+	minReach := max(su.reachableVoters()+1, su.node.Quorum())
+	linksStalled := su.quorumLinksStalled()
+	better := su.votersWhere(func(peer *liveness.Member) bool {
+		diskAcceptable := linksStalled || !election.IsMuchSlower(peer.LastPoll.SyncTime, localSyncTime)
+		return peer.CouldVote() && peer.LastPoll.Reach >= minReach && diskAcceptable
+	})
+	if !linksStalled {
+		return better
+	}
+	// The voters' reports may not get through either, so include those without one. A voter that is no better off rejects the handover.
+	unknown := su.votersWhere(func(peer *liveness.Member) bool { return peer.CouldVote() && !peer.PollIsFresh() })
+	return slices.Concat(better, su.electableVoters(), unknown)
+}
