@@ -14,7 +14,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -283,7 +282,6 @@ func (r *remoteTasks) ResourceOffers(ctx context.Context, offers []backend.Worke
 	r.response, r.pendingOffer = response, r.lastNumber+1
 	r.mu.Unlock()
 	number := r.push(m, nil)
-	defer progress.Await(ctx)() // a slow driver is no reason to replace the leader
 	select {
 	case tasks := <-response:
 		return tasks

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -29,6 +30,7 @@ type rig struct {
 	log    *fake.Log
 	cfg    framework.Config
 	began  time.Time
+	tasks  progress.Tasks
 	refuse func(fake.Call) error // may be nil
 	err    error                 // why Mesos is not reached
 
@@ -63,7 +65,7 @@ func run(t *testing.T, tune func(*rig), test func(*rig)) {
 		if tune != nil {
 			tune(r)
 		}
-		ctx, cancel := context.WithCancel(t.Context())
+		ctx, cancel := context.WithCancel(r.tasks.NewContext(t.Context()))
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)

@@ -28,8 +28,8 @@ import (
 //     outcome of an ACCEPT is unknown, the session ends (errFence), and the next subscription makes Mesos reject
 //     that call. So a task that Mesos has reported as unknown cannot start afterward.
 //
-// A session runs as a task of package progress, so the leader gives way if a step does not end. Its waits for the log, for
-// Mesos and for a remote driver don't count, because another leader would have to wait for those too.
+// A session runs as a task of package progress, so the leader gives way if a step does not end. Its waits for the log and
+// for Mesos don't count, because another leader would have to wait for those too.
 //
 // What a session has learned is lost with it. The next session, on this node or another, rebuilds its pending calls
 // from the replicated state.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
@@ -152,5 +153,21 @@ func TestAnAgentWithGPUsIsKnownOnlyForThoseThatAcceptThem(t *testing.T) {
 			plain.WatchAgent(strconv.Itoa(i))
 		}
 		assert.Equal(t, "the watched agents", len(plain.watched), AgentsPerMember)
+	})
+}
+
+func TestAPlanThatDoesNotEndIsAStuckTask(t *testing.T) {
+	withLeader(t, func(t *testing.T, l leader) {
+		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d"})
+		l.Driver = func(*fsm.Driver) (planner.DriverNeeds, error) {
+			<-t.Context().Done()
+			return planner.DriverNeeds{}, nil
+		}
+		var tasks progress.Tasks
+		go l.BeginRound(tasks.NewContext(t.Context()), planner.Round{Offers: l.offer()})
+		time.Sleep(time.Minute)
+		tasks.Check()
+		name, _ := tasks.Check()
+		assert.Equal(t, "the stuck task", name, "the planner")
 	})
 }

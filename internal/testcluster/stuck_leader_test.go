@@ -1,0 +1,55 @@
+package testcluster_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
+)
+
+func TestALeaderWhoseEngineIsStuckGivesWay(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		fp := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionPause)
+		id := c.Submit(c.WaitReady(), testcluster.Submission{Key: "job"})
+		stuck := c.WaitTriggered(fp)
+		time.Sleep(15 * time.Second)
+		assert.Equal(t, "whether the stuck node leads", stuck.Leads(), false)
+		assert.Equal(t, "the runs of the job within 15 seconds", len(c.Journal.RunsOf("job")), 1)
+		c.End("job", 0)
+		c.WaitDriverState(id, fsm.DriverFinished)
+		c.CheckConsistent()
+	})
+}
+
+// One step sends all the kills, so it lasts for longer than a step that counts as stuck.
+func TestALeaderStaysWhileItWaitsForASlowMaster(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		leader := c.WaitReady()
+		var ids []string
+		for i := range 5 {
+			ids = append(ids, c.Submit(leader, testcluster.Submission{Key: fmt.Sprint("job", i)}))
+			c.WaitDriverState(ids[i], fsm.DriverRunning)
+		}
+		term := leader.Store().Status().Term
+		c.Mesos.SetFaults(localmesos.Faults{Delay: func(bool) time.Duration { return 4 * time.Second }})
+		for _, id := range ids {
+			leader.Kill(c.Ctx(), id)
+		}
+		for range 30 {
+			time.Sleep(time.Second)
+			assert.NotContains(t, fmt.Sprint(leader.Store().Status().Members), "no progress")
+		}
+		assert.Equal(t, "the term", leader.Store().Status().Term, term)
+		c.Mesos.SetFaults(localmesos.Faults{})
+		for _, id := range ids {
+			c.WaitDriverState(id, fsm.DriverKilled)
+		}
+	})
+}
