@@ -71,7 +71,7 @@ func withReleasedCluster(t *testing.T, folder string, test func(*testing.T, rele
 	t.Parallel()
 	for _, r := range released.With(t, folder) {
 		t.Run(r.Commit, func(t *testing.T) {
-			d := releasedData{r, t, released.Folder(t, r.Commit, folder), port.Addr(t)}
+			d := releasedData{Release: r, t: t, dir: released.Folder(t, r.Commit, folder), master: port.Addr(t)}
 			var about struct{ Stopped time.Time }
 			d.recorded("about.json", &about)
 			d.Stopped = about.Stopped

@@ -30,7 +30,7 @@ func TestReleasedDataOpens(t *testing.T) {
 	for _, r := range released.All {
 		t.Run(r.Commit, func(t *testing.T) {
 			t.Parallel()
-			data := releasedData{r, t, released.Data(t, r.Commit), port.Addr(t)}
+			data := releasedData{Release: r, t: t, dir: released.Data(t, r.Commit), master: port.Addr(t)}
 			restored := data.restore(data.file("backup.snap"))
 			want := inventory(t, restored)
 			if strings.Count(want, "application ") < 2 || strings.Count(want, "driver ") < 12 {
@@ -53,6 +53,11 @@ func TestReleasedDataOpens(t *testing.T) {
 				}
 				data.checkFileContents(n)
 			}
+			if r.CommandSet >= commandset.RunJobsSince {
+				for _, n := range append(nodes, restored) {
+					data.checkFingerprints(n)
+				}
+			}
 			if r.CommandSet >= commandset.NamedRunsSince {
 				data.checkMemos(restored)
 				data.checkMemos(nodes...)
@@ -66,7 +71,8 @@ type releasedData struct {
 	released.Release
 	t      *testing.T
 	dir    string
-	master string // where the three nodes look for Mesos
+	master string             // where the three nodes look for Mesos
+	adjust func(*node.Config) // optional; changes the configuration of each node
 }
 
 // releasedOperator is the name and the token of the operator who owns the uploaded files.
@@ -91,6 +97,9 @@ func (d releasedData) config() node.Config {
 			// The clock is slow, so that no deadline in the data passes on a busy machine.
 			c.Clock = func() time.Time { return d.Stopped.Add(time.Since(began) / 20) }
 		}
+	}
+	if d.adjust != nil {
+		d.adjust(&cfg)
 	}
 	return cfg
 }

@@ -69,17 +69,51 @@ func (d releasedData) checkAnswer(n *node.Node) {
 // wantRun submits a named run again. Unless that starts a driver, it must return the one that the release started.
 func (d releasedData) wantRun(n *node.Node, name, generation string, want api.RunDecision) {
 	d.t.Helper()
+	var request api.CreateRequest
+	assert.NoError(d.t, json.Unmarshal([]byte(create), &request))
+	got := d.submitRun(n, request, api.NamedRun{Name: name, Generation: generation})
+	earlier := d.driverOf(name)
+	if got.Run != want || (got.SubmissionID == earlier) == (want == api.RunStarted) {
+		d.t.Errorf("%s: generation %s of %s got %q and %s, want %q after %s", n.ID(), generation, name, got.Run, got.SubmissionID, want, earlier)
+	}
+}
+
+// submitRun submits a named run as the operator.
+func (d releasedData) submitRun(n *node.Node, request api.CreateRequest, run api.NamedRun) *api.SubmissionResponse {
+	d.t.Helper()
 	_, token, _ := strings.Cut(releasedOperator, ":")
 	c, err := client.New(client.Config{Servers: []string{n.RESTURL()}, Token: token})
 	assert.NoError(d.t, err)
 	defer c.Close()
-	var request api.CreateRequest
-	assert.NoError(d.t, json.Unmarshal([]byte(create), &request))
-	got, err := c.SubmitRun(d.t.Context(), request, api.NamedRun{Name: name, Generation: generation}, client.NewKey())
+	got, err := c.SubmitRun(d.t.Context(), request, run, client.NewKey())
 	assert.NoError(d.t, err)
-	earlier := d.driverOf(name)
-	if got.Run != want || (got.SubmissionID == earlier) == (want == api.RunStarted) {
-		d.t.Errorf("%s: generation %s of %s got %q and %s, want %q after %s", n.ID(), generation, name, got.Run, got.SubmissionID, want, earlier)
+	return got
+}
+
+// checkFingerprints checks what runs have since 0.8.0: their names, and fingerprints that today's code computes alike.
+func (d releasedData) checkFingerprints(n *node.Node) {
+	d.t.Helper()
+	var shown struct {
+		Job api.CreateRequest `json:"the job of run-spark"`
+	}
+	d.recorded("shown.json", &shown)
+	shell := api.CreateRequest{Action: api.ActionCreate, ClientSparkVersion: "3.5.1", SparkProperties: map[string]string{
+		"spark.app.name": "again", "spark.mesos.dispatcher.command": "true", "spark.driver.cores": "0.1", "spark.driver.memory": "32m",
+	}}
+	const allParts = "command application class arguments files environment resources queue properties"
+	for name, jobs := range map[string]struct{ same, other api.CreateRequest }{
+		"run-spark":               {shown.Job, shell},
+		"run-succeeded":           {shell, shown.Job},
+		"run-succeeded-forgotten": {shell, shown.Job},
+	} {
+		run, id := api.NamedRun{Name: name, Generation: "1"}, d.driverOf(name)
+		same := d.submitRun(n, jobs.same, run)
+		assert.Equal(d.t, "the driver of "+name, same.SubmissionID, id)
+		assert.Elements(d.t, "the differences of the same job from "+name, same.Differences, nil)
+		other := d.submitRun(n, jobs.other, run)
+		assert.Elements(d.t, "the differences of another job from "+name, other.Differences, strings.Fields(allParts))
+		driver := answer[api.Driver](d.t, n, "/v1/drivers/"+id+"?outcome=true")
+		assert.Equal(d.t, "the run of "+id, api.NamedRun{Name: driver.RunName, Generation: driver.RunGeneration}, run)
 	}
 }
 

@@ -52,6 +52,14 @@ var All = []Release{
 			"shuffle-registrations", "replicate-timers", "replicate-tasks", "replicate-kinds", "replicate-service", "recovered", "retired",
 		},
 	},
+	{
+		Commit: "cc63fb1", CommandSet: 11, RaftPorts: [3]int{23181, 23182, 23183},
+		Stopped: time.Date(2027, 1, 3, 11, 50, 15, 0, time.UTC), Queues: map[string]int{"etl": 5, "urgent": 10},
+		Folders: []string{
+			"shuffle-registrations", "replicate-timers", "replicate-tasks", "replicate-kinds", "replicate-service", "replicate-logic",
+			"recovered", "retired", "teams",
+		},
+	},
 }
 
 // Last is the latest release.
@@ -72,6 +80,7 @@ func Since(commit string) []Release {
 //   - 0.5.0: uploaded files, a guarantee with preemptions, an access list, the outcomes of schedules, replacements, and the
 //     record of an import. backup-with-files.snap and the encrypted automatic backup in backups/ include the files.
 //   - 0.7.0: named runs, the outcomes of deleted drivers, the answer to a request, and runs that a queue has refused.
+//   - 0.8.0: the names and fingerprints of runs.
 func Data(t fixture.TB, commit string) (dir string) {
 	t.Helper()
 	return unpack(t, commit)
@@ -86,15 +95,18 @@ func Data(t fixture.TB, commit string) (dir string) {
 //   - replicate-tasks: three nodes of backend.Replicate.
 //   - replicate-kinds: three nodes with kinds of command, wall-clock times and batches.
 //   - replicate-service: three nodes with ordered maps, an outbox with pending and delivered messages, and keys with marks.
+//   - replicate-logic: that service, after a change of logic with Since. n3 has no snapshot, so it replays both versions.
 //   - recovered: a dispatcher cluster that was recovered from n2. lost-n1 is what n1 had before, with one more driver.
 //   - retired: a dispatcher cluster that is retired.
+//   - teams: a dispatcher cluster with fair shares, and a private queue that has a weight and a Unix user.
 //
 // Of a library's three nodes, n2 has a snapshot. The folders that start with "replicate-" also have that snapshot as
-// archive.snap, and the state after the later entries as state.json. Since 0.7.0, they have data format 2.
+// archive.snap, and the state after the later entries as state.json. Since 0.7.0, they have data format 2,
+// and since 0.8.0, recorded outcomes.
 //
-// The two dispatcher clusters have the ports, queues and log stores of [Data], but only backup-with-files.snap as a backup.
-// Each has a firm guarantee, a waiting driver with a bundle of 40 uploads, a driver with the cost of an executor, and a
-// waiting backfill with a new expression. testdata/writers has the programs that write [Data], and all folders of the
+// The dispatcher clusters have the ports and log stores of [Data], but only backup-with-files.snap as a backup. The first two
+// also have its queues, a firm guarantee, a waiting driver with a bundle of 40 uploads, a driver with the cost of an executor,
+// and a waiting backfill with a new expression. testdata/writers has the programs that write [Data], and all folders of the
 // last release except replicate-timers and replicate-tasks.
 func Folder(t fixture.TB, commit, name string) (dir string) {
 	t.Helper()

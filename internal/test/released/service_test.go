@@ -57,15 +57,24 @@ type shipment struct {
 	Parcel                 parcel
 }
 
+type parcelSender = outbox.ResultSender[depot, parcel, string]
+
 const ordersRoute remote.Kind[order, int64] = "orders"
 
 var (
 	depotKinds raftstore.Kinds[depot]
 	place      = raftstore.Register(&depotKinds, "place", (*depot).place)
-	parcels    = outbox.RegisterWithResult(&depotKinds, "parcels", func(s *depot) *outbox.Outbox[parcel] { return &s.Parcels }, (*depot).ship)
+	parcels    = outbox.RegisterWithResult(&depotKinds, "parcels", parcelsOf, (*depot).ship)
 )
 
+var errRefused = errors.New("the depot does not take that")
+
+func parcelsOf(s *depot) *outbox.Outbox[parcel] { return &s.Parcels }
+
 func (s *depot) place(o order) (int64, error) {
+	if o.Item == "" {
+		return 0, errRefused
+	}
 	s.Last++
 	s.Orders.Set(orderKey{o.Customer, o.WallTime, s.Last}, o.Item)
 	stock, _ := s.Stock.Get(o.Item)
@@ -97,16 +106,16 @@ type entry[K, V any] struct {
 }
 
 func TestReleasedServiceSurvivesARestart(t *testing.T) {
-	withReleasedService(t, func(t *testing.T, dir string) {
+	withReleased(t, "replicate-service", func(t *testing.T, dir string) {
 		want := readDepot(t, filepath.Join(dir, "state.json"))
-		nodes := openDepots(t, dir, "n1", "n2", "n3")
+		nodes := openDepots(t, dir, 2, &depotKinds, "n1", "n2", "n3")
 		for _, n := range nodes {
 			want.repeatKey(t, n, "early")
 			want.repeatKey(t, n, "late")
 			want.refuseKeys(t, n, "forgotten", "earlier era")
 			want.compare(t, n)
 		}
-		want.deliver(t, nodes)
+		want.deliver(t, parcels, unchanged, nodes...)
 
 		// The cluster has all keys since this mark, so it knows that the key is new.
 		number, err := want.useKey(t, nodes[1], "unused")
@@ -117,25 +126,24 @@ func TestReleasedServiceSurvivesARestart(t *testing.T) {
 }
 
 func TestReleasedServiceSurvivesARestore(t *testing.T) {
-	withReleasedService(t, func(t *testing.T, dir string) {
+	withReleased(t, "replicate-service", func(t *testing.T, dir string) {
 		want := readDepot(t, filepath.Join(dir, "archive.json"))
 		archive, err := os.ReadFile(filepath.Join(dir, "archive.snap"))
 		assert.NoError(t, err)
-		n := openDepots(t, dir, "new")[0]
+		n := openDepots(t, dir, 2, &depotKinds, "new")[0]
 		_, err = place.Do(t.Context(), n, order{Customer: "nobody", Item: "replaced"})
 		assert.NoError(t, err)
 		assert.NoError(t, n.RestoreSnapshot(t.Context(), bytes.NewReader(archive)))
 		want.repeatKey(t, n, "early")
 		want.refuseKeys(t, n, "forgotten", "earlier era", "unused") // the last may have been used after the backup
 		want.compare(t, n)
-		want.deliver(t, []*raftstore.Node[depot]{n})
+		want.deliver(t, parcels, unchanged, n)
 	})
 }
 
-// withReleasedService runs a test in virtual time on a copy of replicate-service, for each release whose data has it.
-func withReleasedService(t *testing.T, test func(t *testing.T, dir string)) {
+// withReleased runs a test in virtual time on a copy of a folder, for each release whose data has it.
+func withReleased(t *testing.T, folder string, test func(t *testing.T, dir string)) {
 	t.Parallel()
-	const folder = "replicate-service"
 	for _, r := range released.With(t, folder) {
 		t.Run(r.Commit, func(t *testing.T) {
 			dir := released.Folder(t, r.Commit, folder)
@@ -157,19 +165,30 @@ func readDepot(t *testing.T, file string) (r recordedDepot) {
 	return r
 }
 
-func openDepots(t *testing.T, dir string, ids ...string) (nodes []*raftstore.Node[depot]) {
-	t.Helper()
-	cfg := raftstore.Config{MachineName: "depot", Version: 2, MaxKeys: 4, Transport: &raftstore.MemNetwork{}}
+// depotConfig returns the configuration of a cluster on a new network.
+func depotConfig(version uint32, ids ...string) raftstore.Config {
+	cfg := raftstore.Config{MachineName: "depot", Version: version, MaxKeys: 4, Transport: &raftstore.MemNetwork{}}
 	cfg.Logger = slog.New(slog.DiscardHandler)
 	for _, id := range ids {
 		cfg.Peers = append(cfg.Peers, raftstore.Peer{ID: id, Addr: id})
 	}
+	return cfg
+}
+
+func openDepot(t *testing.T, dir, id string, cfg raftstore.Config, kinds *raftstore.Kinds[depot]) *raftstore.Node[depot] {
+	t.Helper()
+	cfg.NodeID, cfg.DataDir = id, filepath.Join(dir, id)
+	n, err := raftstore.Replicate(t.Context(), cfg, kinds.Apply)
+	assert.NoError(t, err)
+	t.Cleanup(n.Crash)
+	return n
+}
+
+func openDepots(t *testing.T, dir string, version uint32, kinds *raftstore.Kinds[depot], ids ...string) (nodes []*raftstore.Node[depot]) {
+	t.Helper()
+	cfg := depotConfig(version, ids...)
 	for _, id := range ids {
-		cfg.NodeID, cfg.DataDir = id, filepath.Join(dir, id)
-		n, err := raftstore.Replicate(t.Context(), cfg, depotKinds.Apply)
-		assert.NoError(t, err)
-		t.Cleanup(n.Crash)
-		nodes = append(nodes, n)
+		nodes = append(nodes, openDepot(t, dir, id, cfg, kinds))
 	}
 	return nodes
 }
@@ -205,12 +224,13 @@ func (r recordedDepot) compare(t *testing.T, n *raftstore.Node[depot]) {
 }
 
 // deliver checks that exactly the pending messages are delivered, with their ids, and in order for each key.
-func (r recordedDepot) deliver(t *testing.T, nodes []*raftstore.Node[depot]) {
+// stored returns what the sender's function must make of a tracking number.
+func (r recordedDepot) deliver(t *testing.T, sender parcelSender, stored func(string) string, nodes ...*raftstore.Node[depot]) {
 	t.Helper()
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()
 	for _, n := range nodes {
-		go parcels.Run(ctx, n, func(_ context.Context, m outbox.Message[parcel]) (string, error) { return "for " + m.ID, nil }, outbox.Options{})
+		go sender.Run(ctx, n, func(_ context.Context, m outbox.Message[parcel]) (string, error) { return "for " + m.ID, nil }, outbox.Options{})
 	}
 	got, want := map[string][]shipment{}, map[string][]shipment{}
 	assert.NoError(t, nodes[0].Wait(ctx, func(s *depot) bool { return s.Parcels.Len() == 0 }))
@@ -220,12 +240,14 @@ func (r recordedDepot) deliver(t *testing.T, nodes []*raftstore.Node[depot]) {
 		}
 	}))
 	for _, m := range r.Pending {
-		want[m.Key] = append(want[m.Key], shipment{m.ID, m.Key, "for " + m.ID, m.Body})
+		want[m.Key] = append(want[m.Key], shipment{m.ID, m.Key, stored("for " + m.ID), m.Body})
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("the deliveries (-want +got):\n%s", diff)
 	}
 }
+
+func unchanged(tracking string) string { return tracking }
 
 // repeatKey checks that a key still has its result.
 func (r recordedDepot) repeatKey(t *testing.T, n *raftstore.Node[depot], purpose string) {

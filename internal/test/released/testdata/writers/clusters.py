@@ -1,4 +1,4 @@
-"""Writes the folders recovered and retired. Usage: clusters.py PROGRAM TARGET RAFT_PORT RAFT_PORT RAFT_PORT"""
+"""Writes the folders recovered, retired and teams. Usage: clusters.py PROGRAM TARGET RAFT_PORT RAFT_PORT RAFT_PORT"""
 
 import base64
 import json
@@ -10,7 +10,9 @@ import sys
 import tempfile
 import time
 import urllib.request
+from collections.abc import Callable
 from pathlib import Path
+from typing import Any, TypeVar
 
 PROGRAM, TARGET = Path(sys.argv[1]).resolve(), Path(sys.argv[2]).resolve()
 RAFT = {f"n{i + 1}": f"127.0.0.1:{port}" for i, port in enumerate(sys.argv[3:])}
@@ -18,64 +20,93 @@ TOKEN = "first-token-0123456789"
 SMALL = "--cores 0.1 --memory 32m"
 
 
-def until(condition):
+def until(condition: Callable[[], object]) -> None:
     deadline = time.monotonic() + 60
     while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.2)
 
 
+def now() -> str:
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+
+
+def forever() -> str:
+    """Returns a command that runs until this program has ended."""
+    return f"while [ -d {os.getcwd()} ]; do sleep 1; done"
+
+
 class Cluster:
-    def __init__(self, name):
-        self.dir, self.processes, self.urls = TARGET / name, {}, {}
+    queues = {"etl": 5, "urgent": 10}
+
+    def __init__(self, name: str) -> None:
+        self.dir = TARGET / name
+        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.urls: dict[str, str] = {}
         self.dir.mkdir(exist_ok=True)
         (self.dir / "encryption-keys").write_bytes(base64.b64encode(os.urandom(32)) + b"\n")
         Path("tokens").write_text(f"ops:{TOKEN}\n")
 
-    def spawn(self, name, args):
+    def spawn(self, name: str, args: str) -> Any:
         ready = Path(name + ".json")
         ready.unlink(missing_ok=True)
         self.processes[name] = subprocess.Popen([PROGRAM, *shlex.split(args), "--ready-file", ready])
         until(ready.exists)
         return json.loads(ready.read_text())
 
-    def found(self):
+    def found(self) -> None:
         self.mesos = self.spawn("mesos", "mesos --port 0")["url"].replace("http", "mesos")
         for node in RAFT:
             self.start(node)
         self.await_health()
 
-    def start(self, node, flags=""):
+    def start(self, node: str, flags: str = "") -> None:
         store = {"n1": "", "n2": "--log-store bolt", "n3": f"--encryption-key-file {self.dir}/encryption-keys"}[node]
         peers = ",".join(f"{name}={addr}" for name, addr in RAFT.items())
+        queues = " ".join(f"--conf spark.mesos.dispatcher.queue.{name}={priority}" for name, priority in self.queues.items())
         self.urls[node] = self.spawn(node, f"""serve --master {self.mesos} --node-id {node} --peers {peers} --port 0 --webui-port 0
-            --data-dir {self.dir / node} {store} --auth-tokens tokens {flags}
-            --conf spark.mesos.dispatcher.queue.etl=5 --conf spark.mesos.dispatcher.queue.urgent=10""")["rest"]
+            --data-dir {self.dir / node} {store} --auth-tokens tokens {queues} {flags}""")["rest"]
 
-    def stop(self, *names):
+    def stop(self, *names: str) -> None:
         for name in names:
             process = self.processes.pop(name)
             process.terminate()
             process.wait()
 
-    def run(self, args, check=True):
+    def run(self, args: str, check: bool = True) -> str:
         env = {"HA_DISPATCHER_SERVERS": self.urls["n1"] + "," + self.urls["n2"], "HA_DISPATCHER_TOKEN_FILE": "tokens", "HOME": "."}
         return subprocess.run([PROGRAM, *shlex.split(args)], env=env, check=check, stdout=subprocess.PIPE, text=True).stdout.strip()
 
-    def call(self, path, body=None, method=None, key=None):
+    def call(self, path: str, body: object = None, method: str | None = None, key: str | None = None) -> Any:
         headers = {"Authorization": "Bearer " + TOKEN, "Content-Type": "application/json"}
         if key:
             headers["Idempotency-Key"] = key
-        request = urllib.request.Request(self.urls["n1"] + path, body and json.dumps(body).encode(), headers, method=method)
+        request = urllib.request.Request(self.urls["n1"] + path, json.dumps(body).encode() if body else None, headers, method=method)
         return json.load(urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request))
 
-    def await_health(self):
+    def await_health(self) -> None:
         until(lambda: "SUBSCRIBED, 3 of 3 voters healthy, can lose 1" in self.run("cluster health", check=False))
         if self.call("/v1/cluster")["leader"] != "n1":
             self.run("cluster transfer n1")
             self.await_health()
 
-    def fill(self):
+    def submit(self, name: str, command: str, flags: str = SMALL, state: str | None = None) -> str:
+        driver = self.run(f"submit --name {name} {flags} --command '{command}'")
+        if state:
+            self.await_state(driver, state)
+        return driver
+
+    def await_state(self, driver: str, state: str) -> None:
+        until(lambda: self.call(f"/v1/drivers/{driver}?outcome=true")["state"] == state)
+
+    def register(self, name: str, cores: int, **properties: str) -> None:
+        self.call("/v1/apps", {
+            "id": name, "name": name, "driverUrl": "spark://CoarseGrainedScheduler@127.0.0.1:1", "sparkHome": os.getcwd(),
+            "failoverTimeoutMs": 3600000,
+            "properties": {"spark.cores.max": str(cores), "spark.executor.cores": "2", "spark.executor.memory": "512m", **properties},
+        })
+
+    def fill(self) -> None:
         self.run("queue limit etl --guaranteed-cores 2 --guaranteed-memory 1g --firm")
         parts = [f"part-{i}" for i in range(40)]
         for part in parts:
@@ -90,7 +121,7 @@ class Cluster:
         self.run("schedule backfill report --ignore-pause --from 2019-11-11 --to 2019-11-11")
         until(lambda: self.call("/v1/schedules/report").get("failures"))
 
-    def run_with_executor(self, driver):
+    def run_with_executor(self, driver: str) -> None:
         until(lambda: self.call("/v1/drivers/" + driver)["state"] == "RUNNING")
         Path("bin").mkdir()
         Path("bin/spark-class").write_text("#!/bin/sh\nexec sleep 600\n")
@@ -106,24 +137,66 @@ class Cluster:
         self.run("kill " + driver)
         until(lambda: self.call("/v1/drivers/" + driver)["state"] == "KILLED")
 
-    def backfill_with_another_rule(self):
+    def backfill_with_another_rule(self) -> None:
         self.run("schedule update report --cron '0 2 * 11 MON'")
         self.run("schedule backfill report --from 2019-11-04 --to 2019-11-18")
 
-    def record(self):
-        self.run(f"cluster snapshot save --with-files {self.dir}/backup-with-files.snap")
+    def record(self) -> None:
         commands = ["apps", "apps executors costly", "cluster events", "cluster members", "files list", "queue list", "schedule list",
                     "schedule times report --from 2019-11-01 --to 2019-11-30", "user list"]
         shown = {command: json.loads(self.run(command + " --json")) for command in commands}
         drivers = self.call("/v1/drivers")["drivers"]
         shown["status costly"] = next(json.loads(self.run("status --json " + d["id"])) for d in drivers if d["name"] == "costly")
-        (self.dir / "shown.json").write_text(json.dumps(shown, indent=1))
-        summary = {d["id"]: {"name": d["name"], "state": d["state"], "attempts": d["attemptCount"]} for d in drivers}
-        (self.dir / "drivers.json").write_text(json.dumps(summary, indent=1))
-        (self.dir / "about.json").write_text(json.dumps({"stopped": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())}))
+        self.save(shown)
+
+    def save(self, shown: dict[str, object]) -> None:
+        """Writes the backup with files, and what the release says about its state."""
+        fields = "name", "state", "held", "resubmissionOf", "resubmittedAs", "runKind", "scheduledFor"
+        drivers = {
+            d["id"]: {"attempts": d["attemptCount"], **{f: d[f] for f in fields if f in d}}
+            for d in self.call("/v1/drivers?limit=1000")["drivers"]
+        }
+        self.run(f"cluster snapshot save --with-files {self.dir}/backup-with-files.snap")
+        self.run("cluster verify")
+        for name, value in {"shown": shown, "drivers": drivers, "about": {"stopped": now()}}.items():
+            (self.dir / f"{name}.json").write_text(json.dumps(value, indent=1))
 
 
-def recovered(c):
+class Teams(Cluster):
+    queues = {"finance": 0, "research": 0}
+
+    def start(self, node: str, flags: str = "") -> None:
+        super().start(node, f"{flags} --conf spark.mesos.dispatcher.fairShares=true --conf spark.mesos.dispatcher.taskUser=spark")
+
+    def fill(self) -> None:
+        """Gives ann the private queue finance. Both queues end up paused with four drivers, of which bob's are older."""
+        for user in "ann", "bob":
+            (self.dir / f"{user}.token").write_text(self.run(f"token create {user} --role submit") + "\n")
+        ann, bob = f"--token-file {self.dir}/ann.token", f"--token-file {self.dir}/bob.token"
+        self.run("queue allow finance ann ops --private --task-user spark-finance")
+        self.run("queue limit finance --weight 3")
+        private = f"{SMALL} --queue finance"
+        self.forgotten = self.submit("private-forgotten", "true", f"{ann} {private} --keep-for 1s", "FINISHED")
+        self.run("kill --wait " + self.submit("private-killed", forever(), f"{ann} {private}", "RUNNING"))
+        self.run("kill --wait " + self.submit("open-killed", forever(), f"{bob} {SMALL} --queue research", "RUNNING"))
+        self.submit("private-running", forever(), f"{ann} {private}", "RUNNING")
+        self.run(f"schedule set private-schedule {ann} --cron '0 0 29 2 *' --timezone UTC -- {private} --command true")
+        self.register("private-app", 2, **{"spark.mesos.dispatcher.app.queue": "finance", "spark.dynamicAllocation.enabled": "true"})
+        until(lambda: self.call("/v1/apps/private-app")["state"] == "RUNNING")
+        for name, user, queue in ("open-waiting", bob, "research"), ("private-waiting", ann, "finance"):
+            self.run("queue pause " + queue)
+            for _ in range(4):
+                self.submit(name, "sleep 600", f"{user} --queue {queue} --cores 1 --memory 32m")
+        until(lambda: self.call(f"/v1/drivers/{self.forgotten}?outcome=true").get("forgotten"))
+
+    def record(self) -> None:
+        commands = ["apps", "apps executors private-app", "cluster events", "queue list", "schedule list", "token list", "user list"]
+        shown = {command: json.loads(self.run(command + " --json")) for command in commands}
+        shown["outcomes"] = {"private-forgotten": self.call(f"/v1/drivers/{self.forgotten}?outcome=true")}
+        self.save(shown)
+
+
+def recovered(c: Cluster) -> None:
     c.run("cluster verify")
     c.stop("n2")
     c.run(f"submit --name forgotten --wait {SMALL} --command true")
@@ -139,13 +212,16 @@ def recovered(c):
     c.backfill_with_another_rule()
 
 
-def retired(c):
+def retired(c: Cluster) -> None:
     c.backfill_with_another_rule()
     c.await_health()
     c.call("/v1/cluster/retire", {"force": True})  # as 'migrate --rollback --retire' does
 
 
-def write(cluster_type, folder, *steps):
+C = TypeVar("C", bound=Cluster)
+
+
+def write(cluster_type: type[C], folder: str, *steps: Callable[[C], None]) -> None:
     os.umask(0o077)
     with tempfile.TemporaryDirectory() as scratch:
         os.chdir(scratch)
@@ -162,3 +238,4 @@ def write(cluster_type, folder, *steps):
 if __name__ == "__main__":
     for story in recovered, retired:
         write(Cluster, story.__name__, Cluster.fill, story)
+    write(Teams, "teams", Teams.fill)

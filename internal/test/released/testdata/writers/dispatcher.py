@@ -5,23 +5,23 @@ import os
 import time
 from pathlib import Path
 
-from clusters import RAFT, SMALL, Cluster, until, write
+from clusters import RAFT, SMALL, Cluster, forever, now, until, write
 
 SETTINGS = "--conf spark.mesos.dispatcher.awaitMigration=true --conf spark.mesos.dispatcher.preemptAfter=1s"
 TOO_LARGE = "--cores 100"
-
-
-def now():
-    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
-
-
-def forever():
-    """Returns a command that runs until this program has ended."""
-    return f"while [ -d {os.getcwd()} ]; do sleep 1; done"
+# This job has every part of a fingerprint except a command.
+SPARK_JOB = {
+    "action": "CreateSubmissionRequest", "clientSparkVersion": "3.5.1", "appResource": "local:/opt/app.jar", "mainClass": "a.B",
+    "appArgs": ["", "Zoë"], "environmentVariables": {"A": "b"},
+    "sparkProperties": {
+        "spark.app.name": "run-spark", "spark.driver.cores": "100", "spark.executor.memory": "1g", "spark.executorEnv.C": "d",
+        "spark.files": "http://files/a,http://files/b", "spark.mesos.dispatcher.queue": "urgent", "spark.sql.shuffle.partitions": "7",
+    },
+}
 
 
 class Dispatcher(Cluster):
-    def found(self):
+    def found(self) -> None:
         self.began = now()
         self.mesos = self.spawn("mesos", "mesos --port 0 --resources cpus:8;mem:16384")["url"].replace("http", "mesos")
         for node in RAFT:
@@ -35,26 +35,10 @@ class Dispatcher(Cluster):
             self.call("/v1/admin/import", {"frameworkId": "imported-framework", **part})
         self.await_health()
 
-    def submit(self, name, command, flags=SMALL, state=None):
-        driver = self.run(f"submit --name {name} {flags} --command '{command}'")
-        if state:
-            self.await_state(driver, state)
-        return driver
-
-    def await_state(self, driver, state):
-        until(lambda: self.call(f"/v1/drivers/{driver}?outcome=true")["state"] == state)
-
-    def times(self, schedule):
+    def times(self, schedule: str) -> str:
         return self.run(f"schedule times {schedule} --json --from {self.began} --to {now()}")
 
-    def register(self, name, cores, **properties):
-        self.call("/v1/apps", {
-            "id": name, "name": name, "driverUrl": "spark://CoarseGrainedScheduler@127.0.0.1:1", "sparkHome": os.getcwd(),
-            "failoverTimeoutMs": 3600000,
-            "properties": {"spark.cores.max": str(cores), "spark.executor.cores": "2", "spark.executor.memory": "512m", **properties},
-        })
-
-    def go_back_in_time(self):
+    def go_back_in_time(self) -> None:
         """Leaves an adopted driver, and uncertain times."""
         self.run(f"schedule set uncertain --cron '@every 2s' --timezone UTC -- {SMALL} --command true")
         self.run("queue pause urgent")
@@ -70,7 +54,7 @@ class Dispatcher(Cluster):
         until(lambda: '"uncertain"' in self.times("uncertain"))
         self.run("schedule pause uncertain")
 
-    def add_drivers(self):
+    def add_drivers(self) -> None:
         self.submit("finished", "true", state="FINISHED")
         self.submit("kept", "true", SMALL + " --keep-for 30d", "FINISHED")
         self.await_state(self.run("resubmit " + self.submit("failed", "exit 3", state="FAILED")), "FAILED")
@@ -90,9 +74,9 @@ class Dispatcher(Cluster):
         self.submit("uploaded", "cat empty random.bin", SMALL + " --upload --files empty,random.bin", "FINISHED")
         self.submit("uploaded-waiting", "cat random.bin", TOO_LARGE + " --upload --files random.bin")
 
-    def add_named_runs(self):
+    def add_named_runs(self) -> None:
         """Each run has the name of its driver. Only the outcomes are left of the drivers in self.forgotten."""
-        def run(name, command, flags, state=None, generation="1"):
+        def run(name: str, command: str, flags: str, state: str | None = None, generation: str = "1") -> str:
             return self.submit(name, command, f"{flags} --run-name {name} --run-generation {generation}", state)
 
         brief = SMALL + " --keep-for 1s"
@@ -107,8 +91,9 @@ class Dispatcher(Cluster):
             "finished-forgotten": self.submit("finished-forgotten", "true", brief, "FINISHED"),
             "failed-forgotten": self.submit("failed-forgotten", "exit 3", brief, "FAILED"),
         }
+        self.call("/v1/runs?name=run-spark&generation=1", SPARK_JOB)
 
-    def add_schedules(self):
+    def add_schedules(self) -> None:
         self.run("schedule set nightly --cron '0 2 * * *' --timezone Europe/Berlin --jitter 10m --keep 3 -- "
                  + SMALL + " --command 'test {{HA_DISPATCHER_SCHEDULED_DATE}} != 2019-10-26'")
         self.run("schedule pause nightly")
@@ -122,7 +107,7 @@ class Dispatcher(Cluster):
         self.run(f"schedule set deleted --cron @yearly -- {SMALL} --command true")
         self.deletion = self.call("/v1/schedules/deleted", method="DELETE", key="deletion")
 
-    def add_users_and_limits(self):
+    def add_users_and_limits(self) -> None:
         for user in "ann", "bob":
             Path(user).write_text(self.run(f"token create {user} --role submit --days 30") + "\n")
         self.run(f"schedule set refused --token-file bob --cron '@every 2s' --timezone UTC -- {SMALL} --queue urgent --command true")
@@ -141,7 +126,7 @@ class Dispatcher(Cluster):
         self.run("user limit ann --running 5")
         self.run("user limit '*' --total-cores 500 --total-memory 1t")
 
-    def add_applications(self):
+    def add_applications(self) -> None:
         """Leaves a claim of app-3, for which executors of app-1 have been preempted; the last one is in its grace period."""
         Path("bin").mkdir()
         Path("bin/spark-class").write_text(f"#!/bin/sh\ntrap '[ -e {os.getcwd()}/linger ] || exit' TERM PWR\n{forever()}\n")
@@ -165,7 +150,7 @@ class Dispatcher(Cluster):
         self.run("apps scale app-3 3")
         until(lambda: any(e.get("preemptedBy") and e["state"] != "KILLED" for e in self.call("/v1/apps/app-1/executors")["executors"]))
 
-    def record(self):
+    def record(self) -> None:
         commands = ["apps", "cluster events", "files list", "queue list", "schedule list", "token list", "user list"]
         commands += [f"apps executors app-{i}" for i in (1, 2, 3)]
         commands += [f"schedule times {name} --from {self.began} --to {now()}" for name in ("uncertain", "refused")]
@@ -174,17 +159,10 @@ class Dispatcher(Cluster):
         shown["schedule export"] = json.loads(self.run("schedule export"))
         shown["GET /v1/admin/import/record"] = self.call("/v1/admin/import/record")
         shown["DELETE /v1/schedules/deleted"] = self.deletion
+        shown["the job of run-spark"] = SPARK_JOB
         shown["outcomes"] = {name: self.call(f"/v1/drivers/{driver}?outcome=true") for name, driver in self.forgotten.items()}
-        fields = "name", "state", "held", "resubmissionOf", "resubmittedAs", "runKind", "scheduledFor"
-        drivers = {
-            d["id"]: {"attempts": d["attemptCount"], **{f: d[f] for f in fields if f in d}}
-            for d in self.call("/v1/drivers?limit=1000")["drivers"]
-        }
         self.run(f"cluster snapshot save {self.dir}/backup.snap")
-        self.run(f"cluster snapshot save --with-files {self.dir}/backup-with-files.snap")
-        self.run("cluster verify")
-        for name, value in {"shown": shown, "drivers": drivers, "about": {"stopped": now()}}.items():
-            (self.dir / f"{name}.json").write_text(json.dumps(value, indent=1))
+        self.save(shown)
 
 
 write(

@@ -1,15 +1,8 @@
-// This program writes the folder replicate-kinds into the directory that its argument names. Run it in a clone of the release.
 package main
 
 import (
-	"bytes"
-	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"log"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -63,32 +56,13 @@ func (s *till) refundLater(a refund) (int, error) {
 	return a.Cents, nil
 }
 
-var ctx = context.Background()
-
-func main() {
-	dir := filepath.Join(os.Args[1], "replicate-kinds")
-	want(os.Mkdir(dir, 0o755), nil)
-	cfg := raftstore.Config{MachineName: "till", Version: 2, Transport: &raftstore.MemNetwork{}}
-	cfg.Peers = []raftstore.Peer{{ID: "n1", Addr: "n1"}, {ID: "n2", Addr: "n2"}, {ID: "n3", Addr: "n3"}}
-	var nodes []*raftstore.Node[till]
-	for _, p := range cfg.Peers {
-		cfg.NodeID, cfg.DataDir = p.ID, filepath.Join(dir, p.ID)
-		n, err := raftstore.Replicate(ctx, cfg, tillKinds.Apply)
-		want(err, nil)
-		nodes = append(nodes, n)
-	}
+func writeKinds(dir string) {
+	whole := func(s *till) any { return s }
+	nodes := open(dir, raftstore.Config{MachineName: "till", Version: 2}, &tillKinds)
 	trade(nodes[0], "early", 5*time.Hour)
-	record(nodes[1], filepath.Join(dir, "archive.json"))
-	var archive bytes.Buffer
-	want(nodes[1].SaveSnapshot(ctx, &archive), nil)
-	want(os.WriteFile(filepath.Join(dir, "archive.snap"), archive.Bytes(), 0o644), nil)
+	save(dir, nodes[1], whole)
 	trade(nodes[2], "late", 2*time.Hour)
-	for _, n := range nodes {
-		record(n, filepath.Join(dir, "state.json"))
-	}
-	for _, n := range nodes {
-		want(n.Close(ctx), nil)
-	}
+	stop(dir, nodes, whole)
 }
 
 // trade leaves a batch of one kind, a mixed batch, three keys, a fired timer and a pending one.
@@ -110,17 +84,4 @@ func trade(n *raftstore.Node[till], name string, refundAfter time.Duration) {
 	})
 	want(err, nil)
 	want(n.Wait(ctx, func(s *till) bool { return s.Sales[len(s.Sales)-1].Item == "fired" }), nil)
-}
-
-func record(n *raftstore.Node[till], file string) {
-	want(n.Read(ctx, func(s *till) {
-		state, err := json.Marshal(s)
-		want(errors.Join(err, os.WriteFile(file, state, 0o644)), nil)
-	}), nil)
-}
-
-func want(err, target error) {
-	if !errors.Is(err, target) {
-		log.Panicf("got %v, want %v", err, target)
-	}
 }

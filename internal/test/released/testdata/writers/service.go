@@ -1,16 +1,11 @@
-// This program writes the folder replicate-service into the directory that its argument names. Run it in a clone of the release.
 package main
 
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"log"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -55,9 +50,14 @@ var (
 	kinds   raftstore.Kinds[depot]
 	place   = raftstore.Register(&kinds, "place", (*depot).place)
 	parcels = outbox.RegisterWithResult(&kinds, "parcels", func(s *depot) *outbox.Outbox[parcel] { return &s.Parcels }, (*depot).ship)
+
+	errRefused = errors.New("the depot does not take that")
 )
 
 func (s *depot) place(o order) (int64, error) {
+	if o.Item == "" {
+		return 0, errRefused
+	}
 	s.Last++
 	s.Orders.Set(orderKey{o.Customer, o.WallTime, s.Last}, o.Item)
 	stock, _ := s.Stock.Get(o.Item)
@@ -71,32 +71,41 @@ func (s *depot) ship(d outbox.Delivered[parcel, string]) int {
 	return len(s.Shipped)
 }
 
-// record is what archive.json and state.json have.
-type record struct {
-	State   json.RawMessage
-	Pending []outbox.Message[parcel]
-	Keys    map[string]string // with their marks, by their purpose
+// newPlace and newShip are the logic of version 3.
+func (s *depot) newPlace(o order) (int64, error) {
+	if o.Item == "glass" {
+		return 0, errRefused
+	}
+	number, err := s.place(o)
+	if err == nil {
+		s.Parcels.Add(o.Customer, parcel{number, "invoice"})
+	}
+	return number, err
+}
+
+func (s *depot) newShip(d outbox.Delivered[parcel, string]) int {
+	d.Result = strings.ToUpper(d.Result)
+	return s.ship(d)
 }
 
 const maxKeys = 4
 
-var (
-	ctx  = context.Background()
-	keys = map[string]string{}
-)
+var keys = map[string]string{} // with their marks, by their purpose
 
-func main() {
-	dir := filepath.Join(os.Args[1], "replicate-service")
-	check(os.Mkdir(dir, 0o755))
-	cfg := raftstore.Config{MachineName: "depot", Version: 2, MaxKeys: maxKeys, Transport: &raftstore.MemNetwork{}}
-	cfg.Peers = []raftstore.Peer{{ID: "n1", Addr: "n1"}, {ID: "n2", Addr: "n2"}, {ID: "n3", Addr: "n3"}}
-	var nodes []*raftstore.Node[depot]
-	for _, p := range cfg.Peers {
-		cfg.NodeID, cfg.DataDir = p.ID, filepath.Join(dir, p.ID)
-		n := must(raftstore.Replicate(ctx, cfg, kinds.Apply))
-		nodes = append(nodes, n)
+func describeDepot(s *depot) any {
+	return map[string]any{"State": s, "Pending": slices.Collect(s.Parcels.All()), "Keys": keys}
+}
+
+func openDepots(dir string, version uint32, hooks raftstore.Hooks) []*raftstore.Node[depot] {
+	nodes := open(dir, raftstore.Config{MachineName: "depot", Version: version, MaxKeys: maxKeys, Hooks: hooks}, &kinds)
+	for _, n := range nodes {
 		go parcels.Run(ctx, n, deliver, outbox.Options{})
 	}
+	return nodes
+}
+
+func writeService(dir string) {
+	nodes := openDepots(dir, 2, raftstore.Hooks{})
 	const route remote.Kind[order, int64] = "orders"
 	server := httptest.NewServer(must(httpapi.NewHandler(nodes[0], httpapi.Options{Caller: httpapi.Anyone}, httpapi.Kind(route, place))))
 	defer server.Close()
@@ -107,11 +116,7 @@ func main() {
 		return err
 	}
 	// refused leaves an attempt in the log, which a replay must refuse too.
-	refused := func(purpose string) {
-		if err := use(purpose); !errors.Is(err, remote.ErrKeyForgotten) {
-			log.Panicf("the key %q: %v", purpose, err)
-		}
-	}
+	refused := func(purpose string) { want(use(purpose), remote.ErrKeyForgotten) }
 	// trade leaves two pending messages for one key, one for another, and two delivered ones.
 	trade := func(name string) {
 		for _, customer := range []string{"away-b", "ann", "away-a", "away-b"} {
@@ -120,14 +125,7 @@ func main() {
 		newKey(name)
 		check(use(name))
 		refused("forgotten")
-		check(nodes[0].Wait(ctx, func(s *depot) bool {
-			for m := range s.Parcels.All() {
-				if !strings.HasPrefix(m.Key, "away") {
-					return false
-				}
-			}
-			return true
-		}))
+		awaitDeliveries(nodes[0])
 	}
 	fill := func(name string) {
 		for i := range maxKeys {
@@ -147,17 +145,43 @@ func main() {
 	fill("after the restore ")
 	newKey("unused")
 	trade("early")
-	write(nodes[1], filepath.Join(dir, "archive.json"))
-	var archive bytes.Buffer
-	check(nodes[1].SaveSnapshot(ctx, &archive))
-	check(os.WriteFile(filepath.Join(dir, "archive.snap"), archive.Bytes(), 0o644))
+	save(dir, nodes[1], describeDepot)
 	trade("late")
-	for _, n := range nodes {
-		write(n, filepath.Join(dir, "state.json"))
+	stop(dir, nodes, describeDepot)
+}
+
+// writeLogic upgrades the depot from version 2 to 3. n3 cannot take a snapshot, so it has to replay the commands of both.
+func writeLogic(dir string) {
+	clear(keys)
+	trade := func(n *raftstore.Node[depot], name string, ofGlass error) {
+		must(place.Do(ctx, n, order{Customer: "away", Item: name}))
+		must(place.Do(ctx, n, order{Customer: "bob", Item: name}))
+		_, err := place.Do(ctx, n, order{Customer: "ann"})
+		want(err, errRefused)
+		_, err = place.Do(ctx, n, order{Customer: "ann", Item: "glass"})
+		want(err, ofGlass)
+		awaitDeliveries(n)
 	}
-	for _, n := range nodes {
-		check(n.Close(ctx))
+	noSnapshots := raftstore.Hooks{Disk: func(op raftstore.DiskOp, write func() error) error {
+		if op.Kind == "snapshot" {
+			return errors.New("the disk is full")
+		}
+		return write()
+	}}
+	nodes := openDepots(dir, 2, noSnapshots)
+	trade(nodes[0], "old", nil)
+	stop(dir, nodes, describeDepot)
+
+	place.Since(3, (*depot).newPlace)
+	outbox.Since(parcels, 3, (*depot).newShip)
+	nodes = openDepots(dir, 3, noSnapshots)
+	for nodes[0].Status().OldLogic != "the functions for commands from before version 3 may still be needed by n3" {
+		time.Sleep(100 * time.Millisecond)
 	}
+	trade(nodes[0], "early", errRefused)
+	save(dir, nodes[1], describeDepot)
+	trade(nodes[2], "late", errRefused)
+	stop(dir, nodes, describeDepot)
 }
 
 func deliver(_ context.Context, m outbox.Message[parcel]) (string, error) {
@@ -167,20 +191,14 @@ func deliver(_ context.Context, m outbox.Message[parcel]) (string, error) {
 	return fmt.Sprint("tracking-", m.Body.Number), nil
 }
 
-func write(n *raftstore.Node[depot], file string) {
-	check(n.Read(ctx, func(s *depot) {
-		r := record{must(json.Marshal(s)), slices.Collect(s.Parcels.All()), keys}
-		check(os.WriteFile(file, must(json.Marshal(r)), 0o644))
+// awaitDeliveries waits until only the messages that cannot be delivered are left.
+func awaitDeliveries(n *raftstore.Node[depot]) {
+	check(n.Wait(ctx, func(s *depot) bool {
+		for m := range s.Parcels.All() {
+			if !strings.HasPrefix(m.Key, "away") {
+				return false
+			}
+		}
+		return true
 	}))
-}
-
-func must[T any](value T, err error) T {
-	check(err)
-	return value
-}
-
-func check(err error) {
-	if err != nil {
-		log.Panic(err)
-	}
 }

@@ -1,8 +1,6 @@
-// This program writes the folder shuffle-registrations into the directory that its argument names. Run it in a clone of the release.
 package main
 
 import (
-	"log"
 	"os"
 	"path/filepath"
 	"time"
@@ -10,9 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registry"
 )
 
-func main() {
-	dir := filepath.Join(os.Args[1], "shuffle-registrations")
-	check(os.Mkdir(dir, 0o755))
+func writeShuffle(dir string) {
 	local, err := os.MkdirTemp("", "shuffle-")
 	check(err)
 	defer os.RemoveAll(local)
@@ -29,10 +25,4 @@ func main() {
 		}
 	}
 	check(r.Close())
-}
-
-func check(err error) {
-	if err != nil {
-		log.Panic(err)
-	}
 }
