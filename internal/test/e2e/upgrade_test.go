@@ -296,6 +296,10 @@ func runScript(t *testing.T, name, commandLine, nodes string, run func(context.C
 	opts := devcluster.Options{
 		Binary: nodes, Nodes: 1, SpareNodes: 1, Agents: 1, Attributes: "rack:a", Conf: []string{"spark.mesos.dispatcher.queue.etl=5"},
 	}
+	topic, _, _ := strings.Cut(name, "-")
+	if topic == "teams" {
+		opts.Conf = append(opts.Conf, "spark.mesos.dispatcher.fairShares=true", "spark.mesos.dispatcher.taskUser=spark")
+	}
 	if strings.HasSuffix(name, "tokens") {
 		opts.NodeArgs = withTokens(t)
 		env = append(env, "HA_DISPATCHER_TOKEN_FILE="+opts.NodeArgs[1])
@@ -303,7 +307,7 @@ func runScript(t *testing.T, name, commandLine, nodes string, run func(context.C
 	c := start(t, opts)
 	c.ready(t)
 	env = append(env, "HA_DISPATCHER_SERVERS="+c.rest(0))
-	switch topic, _, _ := strings.Cut(name, "-"); topic {
+	switch topic {
 	case "cluster":
 		c.restart(t, 1)
 		env = append(env, "SPARE="+c.Info().Nodes[1].Raft)
