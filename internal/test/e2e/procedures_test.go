@@ -349,12 +349,11 @@ var everythingStored = []stored{
 	{"app executor", (*campaign).runCostlyExecutor, (*campaign).checkCostlyExecutor},
 	{"schedule", (*campaign).backfillWithAnotherRule, (*campaign).checkBackfill},
 	{"memos", (*campaign).finishNamedRun, (*campaign).checkNamedRun},
+	{"memos", (*campaign).finishNamedJob, (*campaign).checkNamedJob},
 }
 
 // storedAfterTheUpgrade lists the fields that are newer than the last release, and so cannot be stored during a hold.
-var storedAfterTheUpgrade = []stored{
-	{"memos", (*campaign).finishNamedJob, (*campaign).checkNamedJob},
-}
+var storedAfterTheUpgrade []stored
 
 func TestEveryKindOfRecordIsTakenThroughTheProcedures(t *testing.T) {
 	covered := []string{"actual"} // it only wraps another kind
