@@ -27,7 +27,7 @@ import (
 // log are at the end of this file.
 
 // The log messages of audit lines. Scripts take every line with changeMessage for a change or a snapshot, so all other
-// lines use accessMessage.
+// lines use accessMessage. If the log of 'serve' is blocked, it makes only the lines with changeMessage wait.
 const (
 	changeMessage = "audit"
 	accessMessage = "access"
@@ -42,11 +42,44 @@ func (x *exchange) audit() {
 	case x.auditedAsChange():
 		x.audited = true
 		x.recordInJournal()
+		if x.admitted { // reads need the slot while this request waits for a blocked log
+			x.releaseSlot()
+			defer x.admit() // the response is sent even if no slot is free by then
+		}
+		x.srv.auditBacklog.add(1)
+		defer x.srv.auditBacklog.add(-1)
 		x.writeAudit(changeMessage, x.r.Method+" "+x.route.path, x.auditTarget(), x.auditOutcome(), x.status)
 	case x.isDownload(): // a download that has begun was logged by auditDownload
 		x.audited = true
 		x.auditAccess(x.srv.access.refusedDownloads, notExecuted, x.status)
 	}
+}
+
+// maxAuditBacklog is how many requests may keep waiting for their audit lines. It leaves a client most of its share of
+// the default Limits.MaxConnections.
+const maxAuditBacklog = 1024
+
+// auditBacklog counts the requests that wait for their audit lines to be written.
+type auditBacklog struct {
+	mu        sync.Mutex // guards the fields below
+	waiting   int
+	fullSince time.Time // when waiting last rose to maxAuditBacklog
+}
+
+func (b *auditBacklog) add(n int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.waiting += n
+	if n > 0 && b.waiting == maxAuditBacklog {
+		b.fullSince = time.Now()
+	}
+}
+
+// full reports whether too many requests have been waiting for a second. A burst to a working log ends sooner.
+func (b *auditBacklog) full() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.waiting >= maxAuditBacklog && time.Since(b.fullSince) >= time.Second
 }
 
 // auditedAsChange reports whether the request gets an audit line that no rate limit applies to. These are the changes

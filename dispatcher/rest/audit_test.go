@@ -1,12 +1,14 @@
 package rest
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -258,4 +260,70 @@ func TestAFloodIsCountedAndHidesNoOtherAuditLines(t *testing.T) {
 			t.Errorf("got %d summaries, want at most one in ten seconds, and one at the end", summaries)
 		}
 	})
+}
+
+// blockedAuditLog is a log in which the lines of changes wait until resumed is closed.
+type blockedAuditLog struct {
+	slog.Handler
+	resumed chan struct{}
+}
+
+func (l blockedAuditLog) Handle(ctx context.Context, r slog.Record) error {
+	if r.Message == changeMessage {
+		<-l.resumed
+	}
+	return l.Handler.Handle(ctx, r)
+}
+
+func TestChangesThatWaitForTheLogAreLimitedAndLeaveRoomForReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out logbuffer.Buffer
+		log := blockedAuditLog{slog.NewTextHandler(&out, nil), make(chan struct{})}
+		n, cfg := newNode(), testConfig()
+		cfg.Limits.MaxInFlight = 4
+		s, err := New(cfg, n, slog.New(log), nil)
+		assert.NoError(t, err)
+		defer s.Close()
+		var succeeded, aborted atomic.Int32
+		submit := func() {
+			go func() {
+				defer func() {
+					if p := recover(); p != nil {
+						assert.Equal[any](t, "panic", p, http.ErrAbortHandler)
+						aborted.Add(1)
+					}
+				}()
+				if statusOf(s, "POST /v1/submissions/create", minimal) == http.StatusOK {
+					succeeded.Add(1)
+				}
+			}()
+			synctest.Wait()
+		}
+		const burst = maxAuditBacklog + 10
+		for range burst {
+			submit()
+		}
+		assert.Equal(t, "requests of a burst that were aborted", aborted.Load(), 0)
+		time.Sleep(time.Second)
+		before := n.state.View().Index()
+		submit()
+		assert.Equal(t, "later requests that were aborted", aborted.Load(), 1)
+		assert.Equal(t, "the index of the latest command", n.state.View().Index(), before)
+		assert.Equal(t, "the status of a read", statusOf(s, "GET /v1/drivers", ""), http.StatusOK)
+		assert.Equal(t, "responses while the log is blocked", succeeded.Load(), 0)
+
+		close(log.resumed)
+		synctest.Wait()
+		submit()
+		assert.Equal(t, "responses", succeeded.Load(), burst+1)
+		assert.Equal(t, "audit lines", strings.Count(out.String(), "msg=audit"), burst+1)
+		assert.Equal(t, "slots in use", s.inFlight.inUse(), 0)
+	})
+}
+
+func TestTheResponseToAChangeHoldsASlot(t *testing.T) {
+	s, held := newServer(t, testConfig(), newNode()), 0
+	w := watchedResponse{httptest.NewRecorder(), func() { held = s.inFlight.inUse() }}
+	s.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/v1/submissions/create", strings.NewReader(minimal)))
+	assert.Equal(t, "slots in use", held, 1)
 }

@@ -27,6 +27,7 @@ type Server struct {
 	metrics      *metrics
 	auth         *authenticator
 	access       accessAudit                // rate limits for the audit lines of reads
+	auditBacklog auditBacklog               // the changes that wait for the log
 	tlsConfig    *tls.Config                // nil for plain HTTP
 	nodeHeader   []string                   // the value of X-Ha-Dispatcher-Node, built once
 	origins      http.CrossOriginProtection // rejects changes that web pages of other origins request
@@ -199,6 +200,9 @@ func (s *Server) serveSpark(w http.ResponseWriter, r *http.Request) {
 func (s *Server) serve(x *exchange, authorize func(*exchange) *failure) {
 	w, r := x.w, x.r
 	x.route, x.target, x.executorID = s.match(r.URL.EscapedPath())
+	if x.auditedAsChange() && s.auditBacklog.full() {
+		panic(http.ErrAbortHandler) // close the connection, because even a rejection would need an audit line
+	}
 	begin := time.Now()
 	defer func() {
 		if p := recover(); p != nil {

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,6 +22,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/logging"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -50,7 +53,8 @@ func TestLogLinesAreThoseOfSlog(t *testing.T) {
 	for i := range 4000 {
 		var got, want bytes.Buffer
 		opts := &slog.HandlerOptions{ReplaceAttr: logging.WithoutSecrets}
-		ours, theirs := logging.NewHandler(&got, slog.LevelInfo, i%2 == 0), slog.Handler(slog.NewTextHandler(&want, opts))
+		log := logging.NewHandler(&got, slog.LevelInfo, i%2 == 0)
+		ours, theirs := slog.Handler(log), slog.Handler(slog.NewTextHandler(&want, opts))
 		if i%2 == 0 {
 			theirs = slog.NewJSONHandler(&want, opts)
 		}
@@ -63,6 +67,7 @@ func TestLogLinesAreThoseOfSlog(t *testing.T) {
 		r := slog.NewRecord(at, slog.Level(random.IntN(9)), text(), 0)
 		r.AddAttrs(attrs()...)
 		assert.NoError(t, errors.Join(ours.Handle(t.Context(), r), theirs.Handle(t.Context(), r)))
+		log.Flush()
 		if got.String() != want.String() {
 			t.Fatalf("got  %swant %s", &got, &want)
 		}
@@ -99,14 +104,207 @@ func TestConcurrentLogLinesShareAWriteAndWaitForIt(t *testing.T) {
 		} else if len(returned) != 1 {
 			t.Errorf("calls that have returned before the second write ends: got %d, want 1", len(returned))
 		}
-		assert.NoError(t, <-returned)
-		w.results <- os.ErrClosed
-		for range 10 {
-			if err := <-returned; !errors.Is(err, os.ErrClosed) {
-				t.Errorf("got %v", err)
-			}
+		w.results <- nil
+		for range 11 {
+			assert.NoError(t, <-returned)
 		}
 	})
+}
+
+func TestLinesWhoseWriteFailsAreCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := gatedWriter{make(chan string), make(chan error)}
+		h := logging.NewHandler(w, slog.LevelInfo, false)
+		for _, result := range []error{syscall.ENOSPC, syscall.ENOSPC, nil} {
+			slog.New(h).Info("line")
+			assert.Contains(t, <-w.writes, "msg=line")
+			w.results <- result
+			synctest.Wait()
+		}
+		assert.Contains(t, <-w.writes, "lines were dropped", " lines=2\n")
+		w.results <- nil
+		assert.Equal(t, "dropped lines", h.Dropped(), 2)
+	})
+}
+
+// unreliableLog is a log that can be slow or blocked.
+type unreliableLog struct {
+	logbuffer.Buffer
+	delay   time.Duration // of each write
+	blocked atomic.Bool
+	resumed chan struct{}
+}
+
+// block makes all writes wait until resume is called.
+func (l *unreliableLog) block() (resume func()) {
+	l.resumed = make(chan struct{})
+	l.blocked.Store(true)
+	return sync.OnceFunc(func() { close(l.resumed) })
+}
+
+func (l *unreliableLog) Write(p []byte) (int, error) {
+	if l.blocked.Load() {
+		<-l.resumed
+	}
+	time.Sleep(l.delay)
+	return l.Buffer.Write(p)
+}
+
+// logNumbered logs lines of about a kilobyte, with the numbers from 0 to count-1.
+func logNumbered(log *slog.Logger, count int) {
+	padding := strings.Repeat("x", 950)
+	for i := range count {
+		log.Info("line", "padding", padding, "n", i)
+	}
+}
+
+// countNumbered returns how many lines of logNumbered are in text. It fails unless their numbers have no gap.
+func countNumbered(t *testing.T, text string) (count int) {
+	t.Helper()
+	for line := range strings.Lines(text) {
+		if strings.Contains(line, "msg=line") {
+			if !strings.HasSuffix(line, fmt.Sprintf("n=%d\n", count)) {
+				t.Fatalf("line %d ends with %q", count, line[len(line)-20:])
+			}
+			count++
+		}
+	}
+	return count
+}
+
+func TestABlockedLogHoldsUpOnlyAuditLines(t *testing.T) {
+	for name, derive := range map[string]func(*slog.Logger) *slog.Logger{
+		"simple attribute":  func(l *slog.Logger) *slog.Logger { return l.With("node", "n1") },
+		"escaped attribute": func(l *slog.Logger) *slog.Logger { return l.With("node", "né") },
+		"group":             func(l *slog.Logger) *slog.Logger { return l.WithGroup("g") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var out unreliableLog
+				resume := out.block()
+				defer resume()
+				h := logging.NewHandler(&out, slog.LevelInfo, false)
+				log := derive(slog.New(h))
+				var audited atomic.Int32
+				audit := func() {
+					log.Info("audit")
+					audited.Add(1)
+				}
+				const lines = 5000
+				begin := time.Now()
+				log.Info("first")
+				go audit()
+				synctest.Wait()
+				logNumbered(log, lines)
+				assert.Equal(t, "the delay of all ordinary lines", time.Since(begin), 100*time.Millisecond)
+				go audit() // the queue is full by now
+				time.Sleep(time.Hour)
+				assert.Equal(t, "audit lines that have returned", audited.Load(), 0)
+				assert.Contains(t, h.Warning(), "its log is blocked", "check what receives its standard error")
+
+				log.Info("access")
+				resume()
+				synctest.Wait()
+				log.Info("last")
+				assert.Equal(t, "audit lines that have returned", audited.Load(), 2)
+				assert.Equal(t, "audit lines in the log", strings.Count(out.String(), "msg=audit"), 2)
+				kept := countNumbered(t, out.String())
+				if size := len(out.String()); size < 4<<20 || size > 4<<20+2000 {
+					t.Errorf("the log has %d bytes, want a little over 4 MiB", size)
+				}
+				assert.Equal(t, "dropped lines", h.Dropped(), lines-kept+1)
+				_, afterGap, _ := strings.Cut(out.String(), "lines were dropped")
+				assert.Contains(t, afterGap, fmt.Sprintf(" lines=%d\n", h.Dropped()), "msg=last")
+				assert.NotContains(t, afterGap, "msg=line", "dropped")
+
+				time.Sleep(9 * time.Minute)
+				assert.Contains(t, h.Warning(), "recently dropped lines")
+				time.Sleep(time.Minute)
+				assert.Equal(t, "the warning after ten minutes", h.Warning(), "")
+			})
+		})
+	}
+}
+
+// The process may panic right after it has logged why.
+func TestALineIsInAWorkingLogWhenItsCallReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		out := unreliableLog{delay: 50 * time.Millisecond}
+		slog.New(logging.NewHandler(&out, slog.LevelInfo, false)).Error("last words")
+		assert.Contains(t, out.String(), "last words")
+	})
+}
+
+func TestASlowLogLosesNoLineOfABurst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		out := unreliableLog{delay: 5 * time.Millisecond}
+		h := logging.NewHandler(&out, slog.LevelInfo, false)
+		resume := out.block()
+		for range 5000 {
+			slog.New(h).Info("the log falls behind")
+		}
+		resume()
+		time.Sleep(200 * time.Millisecond) // the log works again, but has not caught up
+		const lines = 6000                 // more than fit in the queue
+		logNumbered(slog.New(h), lines)
+		assert.Equal(t, "warning", h.Warning(), "")
+		h.Flush()
+		assert.Equal(t, "lines in the log", countNumbered(t, out.String()), lines)
+	})
+}
+
+func TestFlushGivesUpOnALogThatIsBlockedOrVerySlow(t *testing.T) {
+	for delay, want := range map[time.Duration]time.Duration{time.Hour: 3 * time.Second, time.Second: 10100 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			h := logging.NewHandler(&unreliableLog{delay: delay}, slog.LevelInfo, false)
+			begin := time.Now()
+			logNumbered(slog.New(h), 100)
+			h.Flush()
+			assert.Equal(t, fmt.Sprint("the wait if a write takes ", delay), time.Since(begin), want)
+			time.Sleep(100 * delay) // until the queue is empty
+		})
+	}
+}
+
+func TestANodeWithABlockedLogLaunchesDriversAndWarns(t *testing.T) {
+	t.Parallel()
+	var out unreliableLog
+	resume := out.block()
+	cfg := single(t)
+	cfg.Logger = slog.New(logging.NewHandler(&out, slog.LevelInfo, false))
+	localmesos.ForTest(t, localmesos.Options{Addr: cfg.Master})
+	n := start(t, cfg)
+	defer resume()
+	awaitText := func(url, text string) {
+		t.Helper()
+		wait.Until(t, text+" at "+url, func() bool {
+			_, body := get(t, url)
+			return strings.Contains(body, text)
+		})
+	}
+	wait.Until(t, "the node to be ready", func() bool {
+		ready, _ := n.Ready(t.Context())
+		return ready
+	})
+	logNumbered(cfg.Logger, 5000)
+	answered := make(chan int, 1)
+	go func() {
+		status, _ := do(t, http.MethodPost, n.RESTURL()+"/v1/submissions/create", create)
+		answered <- status
+	}()
+	awaitText(n.RESTURL()+"/v1/drivers", "FINISHED")
+	awaitText(n.RESTURL()+"/v1/cluster", `"warning":"its log is blocked`)
+	status, _ := get(t, n.RESTURL()+"/v1/files/"+strings.Repeat("0", 64)) // gets a line with msg=access
+	assert.Equal(t, "the status of a download", status, http.StatusNotFound)
+	_, metrics := get(t, n.WebURL()+"/metrics")
+	assert.Contains(t, metrics, "\nha_dispatcher_log_dropped_lines_total ", `ha_dispatcher_cluster_member_warning{member="n1"} 1`)
+	assert.NotContains(t, metrics, "\nha_dispatcher_log_dropped_lines_total 0")
+	assert.Equal(t, "responses to the submission", len(answered), 0)
+
+	resume()
+	assert.Equal(t, "the status of the submission", <-answered, http.StatusOK)
+	assert.Equal(t, "the submission is logged", out.Contains("msg=audit"), true)
+	awaitText(n.RESTURL()+"/v1/cluster", `"warning":"its log has recently dropped lines`)
 }
 
 func TestAuditLinesSurviveAKill(t *testing.T) {

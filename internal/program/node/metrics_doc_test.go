@@ -1,11 +1,14 @@
 package node_test
 
 import (
+	"io"
+	"log/slog"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/logging"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/metricsdoc"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
@@ -16,6 +19,7 @@ import (
 func TestTheReferenceOfMetricsIsUpToDate(t *testing.T) {
 	cfg := single(t)
 	cfg.Registry, cfg.Backends = prometheus.NewRegistry(), true
+	cfg.Logger = slog.New(logging.NewHandler(io.Discard, slog.LevelInfo, false))
 	n := start(t, cfg)
 	wait.Until(t, "the node to lead and try Mesos", func() bool { return n.LeaderStatus().Err != nil })
 	_, err := framework.NewMetrics(cfg.Registry, "backend") // as the first application does
@@ -32,7 +36,7 @@ func TestTheReferenceOfMetricsIsUpToDate(t *testing.T) {
 
 var metricSubjects = []metricsdoc.Subject{
 	{
-		Title: "Cluster health", Prefixes: []string{"cluster_", "certificate_", "tokens_"},
+		Title: "Cluster health", Prefixes: []string{"cluster_", "certificate_", "tokens_", "log_"},
 		Intro: "These metrics report what [`cluster health`](../operations.md#health) shows.",
 	},
 	{

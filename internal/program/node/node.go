@@ -196,7 +196,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if err := n.openServers(cfg.REST, &dispatcherCfg.Launch, webTLS); err != nil {
 		return nil, err
 	}
-	if err := n.registerMetrics(dispatcherCfg.Launch.Queues); err != nil {
+	if err := errors.Join(n.registerMetrics(dispatcherCfg.Launch.Queues), n.monitorLog()); err != nil {
 		return nil, err
 	}
 	n.run()

@@ -35,7 +35,8 @@ func Run(ctx context.Context, newRoot func() *cobra.Command, args []string, stde
 		code, err = exit.code, exit.err
 	}
 	if err != nil {
-		fmt.Fprintln(stderr, "Error:", PlainLines(err.Error())) // the error may contain a driver's output
+		// A server has replaced stderr with its log, so that a blocked log cannot keep it from exiting.
+		fmt.Fprintln(root.ErrOrStderr(), "Error:", PlainLines(err.Error())) // the error may contain a driver's output
 	}
 	return code
 }

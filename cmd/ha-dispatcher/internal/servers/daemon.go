@@ -1,13 +1,32 @@
 package servers
 
 import (
+	"log/slog"
 	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/logging"
 )
 
-// This file has the process-wide settings of long-running servers: how they crash, and how often they collect garbage.
+// This file has the process-wide settings of long-running servers: how they log, how they crash, and how often they
+// collect garbage.
+
+// openLog returns the log of the server that c runs, which the caller must flush. A direct write to standard error
+// could block for ever. So the log also gets the command's error, and what dependencies print with package log.
+func openLog(c *cobra.Command, verbose bool, format string) *logging.Handler {
+	level := slog.LevelInfo
+	if verbose {
+		level = slog.LevelDebug
+	}
+	log := logging.NewHandler(c.ErrOrStderr(), level, format == "json")
+	c.Root().SetErr(log)
+	slog.SetDefault(slog.New(log))
+	return log
+}
 
 // abortOnCrash makes a panic, a fatal runtime error or SIGQUIT end the process with SIGABRT. Go's default is exit
 // code 2, which a supervisor would take for a configuration mistake that a restart cannot fix. Process 1 of a

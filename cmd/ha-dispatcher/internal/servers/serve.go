@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -55,12 +56,15 @@ For three nodes on three hosts, give each its own --node-id, and all of them the
 			if f.master == "" && f.zk == "" {
 				return failWithUsage(c, errors.New("--master is required"))
 			}
-			f.out = c.ErrOrStderr()
+			log := openLog(c, f.verbose, f.logFormat)
+			defer log.Flush()
+			f.out = log
 			f.version = c.Root().Version
 			cfg, err := f.config()
 			if err != nil {
 				return withPositions(file, err)
 			}
+			cfg.Logger = slog.New(log)
 			return f.run(c.Context(), cfg)
 		},
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -21,7 +20,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/address"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/logging"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -46,7 +44,7 @@ func withPositions(file *configfile.File, err error) error {
 	return cli.WithExitCode(cli.ExitCode(err), errors.New(file.Annotate(err.Error())))
 }
 
-// config returns the node's configuration, or an error that lists what is wrong with the flags.
+// config returns the node's configuration without a logger, or an error that lists what is wrong with the flags.
 func (f *serveFlags) config() (node.Config, error) {
 	errs := []error{f.checkMaster()}
 	host, err := bareHost(f.host)
@@ -74,7 +72,6 @@ func (f *serveFlags) config() (node.Config, error) {
 		PublicHost: public,
 		Master:     strings.TrimPrefix(f.master, "mesos://"),
 		Name:       f.name, Spark: sparkConf, Version: f.version, Backends: f.backends,
-		Logger: f.logger(),
 	}
 	// --pprof is either a boolean, which serves profiles on the port of the web UI, or an address of its own.
 	if onWebPort, err := strconv.ParseBool(f.pprof); err == nil {
@@ -104,15 +101,6 @@ func (f *serveFlags) checkMaster() error {
 		return cli.UsageError("--master %s: Cluster dispatcher only supports mesos (uri begins with mesos://)", f.master)
 	}
 	return nil
-}
-
-// logger returns the node's logger, which writes to standard error.
-func (f *serveFlags) logger() *slog.Logger {
-	level := slog.LevelInfo
-	if f.verbose {
-		level = slog.LevelDebug
-	}
-	return slog.New(logging.NewHandler(os.Stderr, level, f.logFormat == "json"))
 }
 
 // printSettings prints the settings for --verbose in the format of Spark's dispatcher, with secrets redacted.

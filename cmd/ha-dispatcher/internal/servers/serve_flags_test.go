@@ -3,7 +3,6 @@ package servers
 import (
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -141,7 +140,7 @@ func TestConfigCheckExplainsWrongBackupSettings(t *testing.T) {
 func TestTheFlagsForNamesAndSnapshotsReachTheNode(t *testing.T) {
 	cleanEnv(t)
 	cfg, _ := mustServe(t, strings.Fields("--name mine --port 65435 --webui-port 65535 --raft-advertise h:3 --public-host pub "+
-		"--snapshot-entries 1 --snapshot-interval 1s --allow-host lb --rest-client-role a=b=read --verbose")...)
+		"--snapshot-entries 1 --snapshot-interval 1s --allow-host lb --rest-client-role a=b=read")...)
 	assert.Equal(t, "name", cfg.Name, "mine")
 	assert.Equal(t, "master", cfg.Master, "m:5050")
 	assert.Equal(t, "addresses", cfg.RESTAddr+" "+cfg.WebUIAddr+" "+cfg.RaftAddr, "127.0.0.1:65435 127.0.0.1:65535 127.0.0.1:65535")
@@ -149,5 +148,4 @@ func TestTheFlagsForNamesAndSnapshotsReachTheNode(t *testing.T) {
 	assert.Equal(t, "snapshots", fmt.Sprint(cfg.SnapshotEntries, cfg.SnapshotInterval), "1 1s")
 	assert.Elements(t, "host names", cfg.REST.Auth.HostNames, []string{"lb"})
 	assert.Equal(t, "roles", fmt.Sprint(cfg.REST.Auth.CertificateRoles), "map[a=b:read]")
-	assert.Equal(t, "verbose", cfg.Logger.Enabled(t.Context(), slog.LevelDebug), true)
 }

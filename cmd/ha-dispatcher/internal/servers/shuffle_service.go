@@ -63,8 +63,7 @@ func (f *shuffleFlags) register(c *cobra.Command) {
 		"do not warn that other machines can connect without spark.authenticate")
 }
 
-// config returns the service's configuration, from the Spark properties and the flags of c. It logs a warning if the
-// service would be open to other machines.
+// config returns the service's configuration, from the Spark properties and the flags of c.
 func (f *shuffleFlags) config(c *cobra.Command) (shuffle.Config, error) {
 	props, _, err := f.properties.Load()
 	if err != nil {
@@ -84,18 +83,6 @@ func (f *shuffleFlags) config(c *cobra.Command) (shuffle.Config, error) {
 	if f.webuiPort >= 0 {
 		cfg.HTTPAddr = net.JoinHostPort(f.host, strconv.Itoa(f.webuiPort))
 	}
-	opts := &slog.HandlerOptions{Level: slog.LevelInfo}
-	if f.verbose {
-		opts.Level = slog.LevelDebug
-	}
-	cfg.Log = slog.New(slog.NewTextHandler(os.Stderr, opts))
-	if f.logFormat == "json" {
-		cfg.Log = slog.New(slog.NewJSONHandler(os.Stderr, opts))
-	}
-	if f.isExposed(cfg) {
-		cfg.Log.Warn("anyone who reaches this host can read shuffle files and have them deleted: set spark.authenticate=true, " +
-			"or confirm with --allow-unauthenticated that this is intended")
-	}
 	return cfg, nil
 }
 
@@ -110,6 +97,13 @@ func (f *shuffleFlags) run(c *cobra.Command) error {
 	cfg, err := f.config(c)
 	if err != nil {
 		return err
+	}
+	log := openLog(c, f.verbose, f.logFormat)
+	defer log.Flush()
+	cfg.Log = slog.New(log)
+	if f.isExposed(cfg) {
+		cfg.Log.Warn("anyone who reaches this host can read shuffle files and have them deleted: set spark.authenticate=true, " +
+			"or confirm with --allow-unauthenticated that this is intended")
 	}
 	abortOnCrash()
 	s, err := shuffle.New(cfg)

@@ -1,8 +1,6 @@
 package servers
 
 import (
-	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
 
@@ -33,17 +31,16 @@ func TestTheShuffleServiceWarnsIfItIsOpenToOtherMachines(t *testing.T) {
 func TestTheShuffleServicesFlagsOverrideItsProperties(t *testing.T) {
 	cleanEnv(t)
 	for args, want := range map[string]string{
-		"--conf spark.shuffle.service.port=1":             "127.0.0.1:1 127.0.0.1:7338 *slog.TextHandler false",
-		"--conf spark.shuffle.service.port=1 --port 7337": "127.0.0.1:7337 127.0.0.1:7338 *slog.TextHandler false",
-		"--port 0 --webui-port 0 --verbose":               "127.0.0.1:0 127.0.0.1:0 *slog.TextHandler true",
-		"--webui-port -1 --log-format json --verbose":     "127.0.0.1:7337  *slog.JSONHandler true",
+		"--conf spark.shuffle.service.port=1":             "127.0.0.1:1 127.0.0.1:7338",
+		"--conf spark.shuffle.service.port=1 --port 7337": "127.0.0.1:7337 127.0.0.1:7338",
+		"--port 0 --webui-port 0":                         "127.0.0.1:0 127.0.0.1:0",
+		"--webui-port -1":                                 "127.0.0.1:7337 ",
 	} {
 		var f shuffleFlags
 		c := new(cobra.Command)
 		f.register(c)
 		assert.NoError(t, c.ParseFlags(strings.Fields("--host 127.0.0.1 "+args)))
 		cfg := assert.Must(f.config(c))
-		got := fmt.Sprintf("%s %s %T %t", cfg.Addr, cfg.HTTPAddr, cfg.Log.Handler(), cfg.Log.Enabled(t.Context(), slog.LevelDebug))
-		assert.Equal(t, args, got, want)
+		assert.Equal(t, args, cfg.Addr+" "+cfg.HTTPAddr, want)
 	}
 }

@@ -1,6 +1,9 @@
 // Package logging provides the slog.Handler of a dispatcher node. The handler redacts secrets, and is built for the
 // audit log, which gets one line for every request that changes the state: it formats the common records itself, and
-// combines concurrent lines into one write. It never buffers a line beyond the call that logs it.
+// combines concurrent lines into one write.
+//
+// While the log keeps up, a line has been written when the call that logs it returns. Otherwise, only the audit line of
+// a change makes its caller wait. Other lines stay in a bounded queue, and are dropped and counted when that is full.
 package logging
 
 import (
@@ -14,15 +17,26 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 )
 
+// auditMessage is the message with which package rest logs a change. Such a line is never dropped for lack of room.
+// Package rest limits how many of them can wait.
+const auditMessage = "audit"
+
+// dropWarningPeriod is how long Warning reports a dropped line. It is long enough for the alert on warnings to fire.
+const dropWarningPeriod = 10 * time.Minute
+
 // NewHandler returns the handler for a node's log. Its output equals that of slog's text or JSON handler with
-// WithoutSecrets as ReplaceAttr. When a call that logs a line returns, the line has been written to w.
-func NewHandler(w io.Writer, level slog.Level, json bool) slog.Handler {
-	out := newGroupWriter(w)
+// WithoutSecrets as ReplaceAttr. Call Flush before the process exits.
+func NewHandler(w io.Writer, level slog.Level, json bool) *Handler {
+	out := &groupWriter{w: w}
 	opts := &slog.HandlerOptions{Level: level, ReplaceAttr: WithoutSecrets}
+	var general slog.Handler = slog.NewTextHandler(out, opts)
 	if json {
-		return &handler{Handler: slog.NewJSONHandler(out, opts), out: out, json: true}
+		general = slog.NewJSONHandler(out, opts)
 	}
-	return &handler{Handler: slog.NewTextHandler(out, opts), out: out}
+	out.reportDrops = func(lines int) {
+		slog.New(general).Warn("lines were dropped because the log could not be written", "lines", lines)
+	}
+	return &Handler{Handler: general, out: out, json: json}
 }
 
 // WithoutSecrets redacts the secrets in the value of an attribute. It has the signature of
@@ -38,32 +52,42 @@ func WithoutSecrets(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// handler is a fast path in front of one of slog's handlers. It formats simple records itself: those whose attributes
+// Handler is a fast path in front of one of slog's handlers. It formats simple records itself: those whose attributes
 // are only integers, and strings that need no escaping. All other records go to the embedded Handler, which writes to
 // the same groupWriter.
 //
-// The append methods return nil for input that is not simple. WithGroup is inherited, so a logger with a group doesn't
-// use the fast path.
-type handler struct {
+// The append methods return nil for input that is not simple.
+type Handler struct {
 	slog.Handler
-	out   *groupWriter
-	json  bool
-	attrs []byte // the attributes of WithAttrs, already formatted
+	out        *groupWriter
+	json       bool
+	attrs      []byte // the attributes of WithAttrs, already formatted
+	noFastPath bool   // the handler has a group, or an attribute that is not simple
 }
 
-// WithAttrs implements slog.Handler. If an attribute is not simple, it returns slog's own handler.
-func (h *handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	next := &handler{h.Handler.WithAttrs(attrs), h.out, h.json, slices.Clone(h.attrs)}
+// WithAttrs implements slog.Handler.
+func (h *Handler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	next := &Handler{h.Handler.WithAttrs(attrs), h.out, h.json, slices.Clone(h.attrs), h.noFastPath}
 	for _, a := range attrs {
 		if next.attrs = h.appendAttr(next.attrs, a); next.attrs == nil {
-			return next.Handler
+			next.noFastPath = true
 		}
 	}
 	return next
 }
 
+// WithGroup implements slog.Handler.
+func (h *Handler) WithGroup(name string) slog.Handler {
+	return &Handler{Handler: h.Handler.WithGroup(name), out: h.out, noFastPath: true}
+}
+
 // Handle implements slog.Handler.
-func (h *handler) Handle(ctx context.Context, r slog.Record) error {
+func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
+	audit := r.Message == auditMessage
+	if !audit && !h.out.admit() {
+		return nil
+	}
+	defer h.out.awaitQueued(audit)
 	if line := h.appendRecord(make([]byte, 0, 512), &r); line != nil {
 		_, err := h.out.Write(line)
 		return err
@@ -71,9 +95,39 @@ func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	return h.Handler.Handle(ctx, r)
 }
 
+// Write adds text to the log as it is, and calls Flush. It is for what a program prints as it starts or fails.
+func (h *Handler) Write(text []byte) (int, error) {
+	defer h.Flush()
+	return h.out.Write(text)
+}
+
+// Flush waits until all lines have been written. It gives up if the log is blocked or very slow.
+func (h *Handler) Flush() { h.out.flush() }
+
+// Dropped returns how many lines were dropped, because the queue was full or their write failed.
+func (h *Handler) Dropped() int {
+	h.out.mu.Lock()
+	defer h.out.mu.Unlock()
+	return h.out.dropped
+}
+
+// Warning returns a warning for the operator if the log is blocked or has recently dropped lines, or else "".
+func (h *Handler) Warning() string {
+	const advice = "check what receives its standard error, such as journald, Docker's log driver or a disk"
+	h.out.mu.Lock()
+	defer h.out.mu.Unlock()
+	switch {
+	case h.out.currentWriteTime() >= blockedAfter:
+		return "its log is blocked, so it does not answer requests for changes: " + advice
+	case time.Since(h.out.lastDrop) < dropWarningPeriod:
+		return "its log has recently dropped lines: " + advice
+	}
+	return ""
+}
+
 // appendRecord appends a whole line, or returns nil if the record is not simple.
-func (h *handler) appendRecord(b []byte, r *slog.Record) []byte {
-	if r.Time.IsZero() {
+func (h *Handler) appendRecord(b []byte, r *slog.Record) []byte {
+	if h.noFastPath || r.Time.IsZero() {
 		return nil
 	}
 	end := "\n"
@@ -108,7 +162,7 @@ func appendMilliseconds(b []byte, t time.Time) []byte {
 }
 
 // appendAttr appends a redacted attribute, or returns nil if the attribute is not simple.
-func (h *handler) appendAttr(b []byte, a slog.Attr) []byte {
+func (h *Handler) appendAttr(b []byte, a slog.Attr) []byte {
 	if a.Key == "" || classOf(a.Key) != bare {
 		return nil
 	}
@@ -123,7 +177,7 @@ func (h *handler) appendAttr(b []byte, a slog.Attr) []byte {
 }
 
 // appendKey appends a separator, and a key that needs no quoting.
-func (h *handler) appendKey(b []byte, key string) []byte {
+func (h *Handler) appendKey(b []byte, key string) []byte {
 	if h.json {
 		return append(append(append(b, `,"`...), key...), `":`...)
 	}
@@ -131,7 +185,7 @@ func (h *handler) appendKey(b []byte, key string) []byte {
 }
 
 // appendText appends a string value, quoted if the format requires that. It returns nil if the text may need escaping.
-func (h *handler) appendText(b []byte, text string) []byte {
+func (h *Handler) appendText(b []byte, text string) []byte {
 	switch class := classOf(text); {
 	case class&escaped != 0:
 		return nil
