@@ -84,17 +84,19 @@ func (c *poorConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// withPoorLinks runs a test in virtual time, on a cluster that its first node leads.
-func withPoorLinks(t *testing.T, nodes int, test func(t *testing.T, c *Cluster, links *poorLinks), tune ...func(*raftstore.Config)) {
+// withPoorLinks runs a test in virtual time, on a cluster that its first node leads. A non-voter follows the voters in
+// Cluster.Nodes, and its links must count in no decision.
+func withPoorLinks(t *testing.T, voters int, test func(t *testing.T, c *Cluster, links *poorLinks), tune ...func(*raftstore.Config)) {
 	InVirtualTime(t, func(t *testing.T) {
 		links := new(poorLinks)
-		c := VirtualCluster(t, storetest.Options{Nodes: nodes, Tune: func(cfg *raftstore.Config) {
+		c := VirtualCluster(t, storetest.Options{Nodes: voters, Tune: func(cfg *raftstore.Config) {
 			cfg.Transport = poorTransport{cfg.Transport, links, cfg.AdvertiseAddr}
 			for _, change := range tune {
 				change(cfg)
 			}
 		}})
-		c.Leader()
+		nonVoter := c.Add()
+		assert.NoError(t, c.Leader().Store().Join(c.Ctx(), raftstore.Peer{ID: nonVoter.ID, Addr: nonVoter.Addr}, false))
 		c.Nodes[0].Lead()
 		time.Sleep(3 * time.Second)
 		test(t, c, links)
