@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -94,15 +95,32 @@ func (ar *archiver) openArchive(ctx context.Context) (archiveSource, error) {
 	if err != nil {
 		return archiveSource{}, err
 	}
-	meta, rc, err := ar.storage.Snapshots.Open(id)
-	if err != nil {
+	return ar.archiveFromDisk(ctx, id)
+}
+
+// archiveFromDisk opens a snapshot. Another goroutine reads the files, so that ctx also ends the wait for a disk that hangs.
+func (ar *archiver) archiveFromDisk(ctx context.Context, id string) (archiveSource, error) {
+	r, w := io.Pipe()
+	var meta *raft.SnapshotMeta // set before the first byte is written
+	go func() {
+		defer context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })()
+		opened, file, err := ar.storage.Snapshots.Open(id)
+		if err == nil {
+			meta = opened
+			_, err = io.Copy(w, file)
+			file.Close()
+		}
+		w.CloseWithError(err)
+	}()
+	state := bufio.NewReader(r)
+	if _, err := state.Peek(1); err != nil {
 		return archiveSource{}, fmt.Errorf("raftstore: open snapshot: %w", err)
 	}
 	return archiveSource{
 		write: func(w io.Writer, c ArchiveContents) error {
-			return writeSnapshot(w, ArchiveMeta{Machine: ar.cfg.MachineName, Contents: c}, meta, rc)
+			return writeSnapshot(w, ArchiveMeta{Machine: ar.cfg.MachineName, Contents: c}, meta, state)
 		},
-		close: func() { rc.Close() },
+		close: func() { r.Close() },
 	}, nil
 }
 
@@ -127,14 +145,11 @@ func (ar *archiver) takeSnapshot(ctx context.Context) (string, error) {
 			}
 		}
 	}
-	snapshots, err := ar.storage.Snapshots.List()
-	if err != nil {
-		return "", fmt.Errorf("raftstore: list snapshots: %w", err)
-	}
-	if len(snapshots) == 0 {
+	id := ar.storage.Snapshots.LatestID()
+	if id == "" {
 		return "", errors.New("raftstore: nothing to save yet")
 	}
-	return snapshots[0].ID, nil
+	return id, nil
 }
 
 // archiveTimeout is how long the transfer of a state between members may take.

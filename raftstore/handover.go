@@ -227,9 +227,9 @@ func (su *succession) transferAway(ctx context.Context, r *reason, toID string) 
 	}
 	switch {
 	case err == nil && r.successors != nil: // a check has found a fault
-		su.log.Warn("raftstore: handed leadership over, because "+r.name, "to", string(to.ID))
+		su.log.WarnContext(ctx, "raftstore: handed leadership over, because "+r.name, "to", string(to.ID))
 	case err == nil:
-		su.log.Info("raftstore: handed leadership over, because "+r.name, "to", string(to.ID))
+		su.log.InfoContext(ctx, "raftstore: handed leadership over, because "+r.name, "to", string(to.ID))
 	case !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown):
 		return fmt.Errorf("%w: %w", ErrNotTransferred, err)
 	}

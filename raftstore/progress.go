@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -190,5 +191,5 @@ func (w *progressWatch) publish(place *atomic.Pointer[stall], s progress.Stall, 
 
 // logInBackground logs a message without waiting for the logger.
 func (su *succession) logInBackground(level slog.Level, message string, args ...any) {
-	su.node.Background.Go(func() { su.log.Log(su.node.Gate.Ctx, level, message, args...) })
+	su.node.Background.Go(func() { su.log.Log(context.Background(), level, message, args...) })
 }

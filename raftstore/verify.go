@@ -265,7 +265,7 @@ func (vf *verifier) checksum(ctx context.Context, req *wire.Request) ([]byte, er
 // announce records the result of a comparison, and sends it to the members that took part, so that every node reports the
 // same findings. A member that misses it learns the next one.
 func (vf *verifier) announce(ctx context.Context, v Verification) {
-	vf.findings.record(v, vf.applier.externalIndex(v.Index), vf.log)
+	vf.findings.record(ctx, v, vf.applier.externalIndex(v.Index), vf.log)
 	data, _ := json.Marshal(v) // can't fail: strings and numbers
 	ctx, cancel := context.WithTimeout(ctx, liveness.SilenceTimeout)
 	defer cancel()
@@ -282,12 +282,12 @@ func (vf *verifier) announce(ctx context.Context, v Verification) {
 
 // Verified receives the result of another node's comparison.
 func (svc *service) Verified(req *wire.Request, reply *wire.Reply) error {
-	return svc.run(req, reply, func(context.Context) error {
+	return svc.run(req, reply, func(ctx context.Context) error {
 		var result Verification
 		if err := json.Unmarshal(req.Data, &result); err != nil {
 			return err
 		}
-		svc.store.verifier.findings.record(result, svc.store.applier.externalIndex(result.Index), svc.store.log)
+		svc.store.verifier.findings.record(ctx, result, svc.store.applier.externalIndex(result.Index), svc.store.log)
 		return nil
 	})
 }
@@ -382,7 +382,7 @@ type findings struct {
 
 // record updates the findings, the log and the metrics with a comparison, unless a later one is already recorded. v.Index
 // is raft's index, and externalIndex is the one for messages.
-func (f *findings) record(v Verification, externalIndex uint64, log *slog.Logger) {
+func (f *findings) record(ctx context.Context, v Verification, externalIndex uint64, log *slog.Logger) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if v.Index < f.index {
@@ -401,10 +401,10 @@ func (f *findings) record(v Verification, externalIndex uint64, log *slog.Logger
 		case previous != "" && (agreed == "" || m.Checksum != agreed):
 			problems[m.ID] = previous
 		case previous != "":
-			log.Info("raftstore: a member's state agrees with the majority's again", "member", m.ID, "index", externalIndex)
+			log.InfoContext(ctx, "raftstore: a member's state agrees with the majority's again", "member", m.ID, "index", externalIndex)
 		}
 		if m.Differs && previous == "" {
-			log.Error("raftstore: the members' states differ", "member", m.ID, "problem", problems[m.ID], "checksum", m.Checksum)
+			log.ErrorContext(ctx, "raftstore: the members' states differ", "member", m.ID, "problem", problems[m.ID], "checksum", m.Checksum)
 		}
 		if agreed != "" && m.Checksum == agreed {
 			f.agreeing = append(f.agreeing, m.ID)

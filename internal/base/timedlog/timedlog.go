@@ -17,7 +17,8 @@ const (
 )
 
 // New returns a logger that passes its lines to that of the program, and waits for each, unless one has taken longer than a
-// second. Until the program's logger has caught up, no caller waits for it again.
+// second. Until the program's logger has caught up, no caller waits for it again. The wait also ends with the line's
+// context, so a call that must return with its context passes that to the logger.
 func New(program *slog.Logger) *slog.Logger {
 	if _, wrapped := program.Handler().(handler); wrapped {
 		return program
@@ -57,6 +58,7 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 		case err := <-written:
 			return err
 		case <-time.After(timeout):
+		case <-ctx.Done():
 		}
 	}
 	h.late.Add(1)

@@ -328,9 +328,21 @@ func (n *Node) Crash() {
 	})
 }
 
+// workerTimeout limits how long a node that is stopping waits for its workers. Only one that is stuck needs that long.
+const workerTimeout = 5 * time.Second
+
 // awaitGoroutines waits for the goroutines of a node that is stopping, and returns the first error of its servers.
 func (n *Node) awaitGoroutines() error {
-	n.workers.Wait()
+	ended := make(chan struct{})
+	go func() {
+		n.workers.Wait()
+		close(ended)
+	}()
+	select {
+	case <-ended:
+	case <-time.After(workerTimeout):
+		n.cfg.Logger.Error("stopping although some of this node's work is stuck; check its disk before you start it again")
+	}
 	err := n.servers.Wait()
 	n.agents.Stop()
 	n.sandboxes.Client.CloseIdleConnections()

@@ -378,14 +378,9 @@ func (d *DeadlineLog) eraseFailed(next *logWrite) error {
 	return nil
 }
 
-// close stops the writer goroutine. It must be called once, after raft has shut down. It returns false if a write is
-// still running after timeout.
-func (d *DeadlineLog) close(timeout time.Duration) bool {
+// close stops the writer goroutine, and waits for a write that is still running. It must be called once, after raft has
+// shut down.
+func (d *DeadlineLog) close() {
 	close(d.closing)
-	select {
-	case <-d.closed:
-		return true
-	case <-time.After(timeout):
-		return false
-	}
+	<-d.closed
 }

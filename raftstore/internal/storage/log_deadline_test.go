@@ -42,7 +42,7 @@ func TestFailedWriteLeavesNoTail(t *testing.T) {
 			failures := 0
 			cfg.OnFailure = func(error) { failures++ }
 			w := newDeadlineLog(store, cfg)
-			defer w.close(time.Second)
+			defer w.close()
 			entries := func(term uint64, indexes ...uint64) (out []*raft.Log) {
 				for _, i := range indexes {
 					out = append(out, &raft.Log{Index: i, Term: term})
@@ -114,7 +114,7 @@ func (s *slowStore) DeleteRange(first, last uint64) error {
 func TestAppendsDoNotWaitForACompaction(t *testing.T) {
 	store := &slowStore{deleting: make(chan struct{})}
 	w := newDeadlineLog(store, withDeadline(time.Hour))
-	defer w.close(time.Second)
+	defer w.close()
 	appended := make(chan error, 1)
 	go func() {
 		<-store.deleting
@@ -145,7 +145,7 @@ func (s *countingStore) DeleteRange(first, last uint64) error {
 func TestAWholeLogIsDeletedInOneStep(t *testing.T) {
 	store := &countingStore{InmemStore: raft.NewInmemStore()}
 	w := newDeadlineLog(store, withDeadline(time.Hour))
-	defer w.close(time.Second)
+	defer w.close()
 	const entries = 3 * compactStep
 	for i := range uint64(entries) {
 		if err := store.StoreLog(&raft.Log{Index: i + 1}); err != nil {
@@ -173,7 +173,7 @@ func TestAFailedAppendStaysHiddenWhateverHappensToItsErasure(t *testing.T) {
 		}
 		store := raft.NewInmemStore()
 		w := newDeadlineLog(store, cfg)
-		defer w.close(time.Hour)
+		defer w.close()
 		assert.NoError(t, w.StoreLog(entry(1)))
 		failsAfterward := func(write func() error) error { return errors.Join(write(), syscall.EIO) }
 		fails := func(func() error) error { return syscall.EIO }
@@ -213,7 +213,7 @@ func TestTheDeadlineGrowsWithTheSizeAndWithSlowSyncsUpToALimit(t *testing.T) {
 				return write()
 			}
 			w := newDeadlineLog(raft.NewInmemStore(), cfg)
-			defer w.close(2 * time.Hour)
+			defer w.close()
 			w.Syncs.record(test.sync, 1)
 			for range 2 { // the second waits behind the first
 				began := time.Now()
@@ -285,7 +285,7 @@ func TestTheRangeOfFailedAppendsOnlyGrows(t *testing.T) {
 func TestAWriteThatFinishesAtItsDeadlineCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDeadlineLog(raft.NewInmemStore(), withDeadline(time.Second))
-		defer d.close(time.Second)
+		defer d.close()
 		onItsWay := &logWrite{finished: true, write: func() error {
 			time.Sleep(2 * time.Second)
 			return nil

@@ -41,13 +41,16 @@ func (s LatestOnlyStore) List() ([]*raft.SnapshotMeta, error) {
 	return list[:min(len(list), 1)], err
 }
 
-// LatestIndex returns the index of the latest snapshot, or 0.
-func (s *SnapshotStore) LatestIndex() uint64 {
+// LatestID returns the ID of the latest snapshot, or "". It never waits for the disk.
+func (s *SnapshotStore) LatestID() string {
 	if id := s.latestID.Load(); id != nil {
-		return parseSnapshotID(*id).index
+		return *id
 	}
-	return 0
+	return ""
 }
+
+// LatestIndex returns the index of the latest snapshot, or 0.
+func (s *SnapshotStore) LatestIndex() uint64 { return parseSnapshotID(s.LatestID()).index }
 
 // refreshLatest updates latestID. It must be called after a snapshot has been added, and before older ones are removed,
 // or LatestOnlyStore.List would report the previous snapshot as missing.

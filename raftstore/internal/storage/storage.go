@@ -167,20 +167,24 @@ func (s *Storage) RunStableWrite(write func() error) error {
 	return err
 }
 
-// Close closes the files and unlocks the directory. If a write to the log is still running after timeout, Close returns
-// errs.ErrDiskStalled, and the files are closed in the background once that write returns.
+// Close closes the files and unlocks the directory. If a write to the log or any other call to a file is still running after
+// timeout, Close returns errs.ErrDiskStalled, and the files are closed in the background once that call returns.
 func (s *Storage) Close(timeout time.Duration) error {
-	if s.Log == nil || s.Log.close(timeout) {
+	if s.Log == nil { // Open has failed
 		return s.closeFiles()
 	}
-	s.logger.Error("raftstore: a write to the log is hung; the files stay open until it returns")
+	result := make(chan error, 1)
 	go func() {
-		<-s.Log.closed
-		if err := s.closeFiles(); err != nil {
-			s.logger.Error("raftstore: close", "error", err)
-		}
+		s.Log.close()
+		result <- s.closeFiles()
 	}()
-	return errs.ErrDiskStalled
+	select {
+	case err := <-result:
+		return err
+	case <-time.After(timeout):
+		s.logger.Error("raftstore: the disk is hung; the files stay open until it responds")
+		return errs.ErrDiskStalled
+	}
 }
 
 // closeFiles closes whatever Open has opened so far, and then unlocks the directory.
