@@ -15,6 +15,7 @@ import (
 // fail, and what survives a power failure. It sees only the calls that go through this package, so everything that must
 // be durable has to be synced here. Each method backs the function of the same name.
 type Device interface {
+	Access(path string)
 	WriteAt(f *os.File, p []byte, offset int64) (int, error)
 	Sync(f *os.File) error // f may be a directory
 	Delegate(write func() error, synced ...string) error
@@ -45,6 +46,14 @@ func deviceOf(path string) Device {
 		}
 	}
 	return nil
+}
+
+// Access announces calls to the file system at path that don't go through this package, such as reads. It waits while
+// the path's Device is frozen, and does nothing on a real disk.
+func Access(path string) {
+	if d := deviceOf(path); d != nil {
+		d.Access(path)
+	}
 }
 
 // WriteAt calls f.WriteAt, through the file's Device if it has one. Use it to change a part of a file that may already

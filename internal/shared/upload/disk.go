@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -80,10 +81,15 @@ func openDisk(cfg Config, keys keyring) (*disk, error) {
 	return d, err
 }
 
-func (d *disk) path(name string) string { return filepath.Join(d.dir, name) }
+// path returns the path of a file, for a call to the file system.
+func (d *disk) path(name string) string {
+	durable.Access(d.dir)
+	return filepath.Join(d.dir, name)
+}
 
 // entries lists the directory. A directory that does not exist is empty.
 func (d *disk) entries() ([]os.DirEntry, error) {
+	durable.Access(d.dir)
 	entries, err := os.ReadDir(d.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -143,6 +149,7 @@ func (d *disk) countOutdated() int {
 // freeSpace returns how many bytes further files may take: the free space of the file system, less minFree and the
 // reservations. It is negative if the files being written don't fit.
 func (d *disk) freeSpace() (int64, error) {
+	durable.Access(d.dir)
 	var st syscall.Statfs_t
 	err := syscall.Statfs(d.dir, &st)
 	if errors.Is(err, fs.ErrNotExist) {

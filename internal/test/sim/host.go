@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -24,6 +25,7 @@ type Host struct {
 
 	world   *World
 	logFull atomic.Bool // appends fail, but votes, which need no new space, are saved
+	blocks  sync.Map    // from a channel that is closed when the fault is healed to its place; see Block
 	// The rest is guarded by World.mu.
 	initialVoters []raftstore.Peer // the Config.Peers of its next process
 	process       *Process         // the latest process, which may have ended
@@ -48,6 +50,7 @@ type Process struct {
 	cancel context.CancelFunc
 	opened atomic.Bool   // Node is set, and may be read
 	dead   atomic.Bool   // the process was killed, so whatever its goroutines still do has no effect
+	killed chan struct{} // closed when dead is set
 	done   chan struct{} // closed when run has returned
 }
 
@@ -137,7 +140,7 @@ func (h *Host) spawn() (p *Process, retired bool) {
 	if h.stopCount > 0 {
 		return nil, h.retired
 	}
-	p = &Process{Host: h, Net: h.world.Net.Start(h.ID), done: make(chan struct{})}
+	p = &Process{Host: h, Net: h.world.Net.Start(h.ID), killed: make(chan struct{}), done: make(chan struct{})}
 	p.Ctx, p.cancel = context.WithCancel(context.Background())
 	h.process = p
 	return p, false
@@ -168,7 +171,7 @@ func (p *Process) run() {
 		p.opened.Store(true)
 		err = p.serve()
 	}
-	if err != nil && p.Ctx.Err() == nil {
+	if err != nil && p.Ctx.Err() == nil && !p.dead.Load() { // a kill wakes the calls that hang before it ends Ctx
 		w.trace.add(h.ID, "exits: "+err.Error())
 		if !isInjectedError(err) && !h.isExpectedError(err) && !h.repairIfDamaged(err) {
 			w.Failf("%s stopped for no good reason: %v", h, err)
@@ -215,6 +218,9 @@ func (p *Process) kill(mode StopMode) {
 	case !wasDead:
 		h.world.must(h.Disk.Kill())
 		p.Net.Kill()
+	}
+	if !wasDead {
+		close(p.killed)
 	}
 	p.cancel()
 }

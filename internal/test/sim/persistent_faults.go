@@ -47,6 +47,9 @@ var persistentFaults = []persistentFault{
 		return inj.Victim.slowDown(inj.RNG.LogUniform(maxDiskLatency/10, maxDiskLatency))
 	}},
 	{"on a disk that gets ever slower", degradeDisk},
+	{"on a frozen file system", freezeFiles},
+	{"stuck in apply", func(inj Injection) func() { return inj.Victim.Block(InApply) }},
+	{"unable to log", func(inj Injection) func() { return inj.Victim.Block(InLogger) }},
 }
 
 // partialCuts separate a host from only some of the others. They hit one host at a time: with two, no leader might

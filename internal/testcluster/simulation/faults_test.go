@@ -33,10 +33,12 @@ func (p *program) Faults() []sim.Fault {
 		{Name: "no-mesos", Inject: func(inj sim.Injection) { inj.SleepThenHeal(p.cutFromMesos(inj.Victim)) }},
 		{Name: "flaky-mesos", Inject: p.flakyMesos},
 		{Name: "slow-master", Inject: p.slowMaster},
+		{Name: "blocked-engine", Inject: blockEngine},
+		{Name: "stuck-leader", Procedure: true, Exclusive: true, Inject: p.stuckLeader},
 		{Name: "handover", Procedure: true, Inject: p.handover},
 		{Name: "failpoints", Procedure: true, Inject: p.injectAtFailpoints},
 	}
-	return append(slices.Repeat(faults, 3), // about as many as those of the log
+	return append(slices.Concat(slices.Repeat(faults, 3), sim.StuckFaults), // about as many as those of the log
 		sim.Fault{Name: "old-secret", Procedure: true, Inject: p.oldSecret},
 		sim.Fault{Name: "other-master", Procedure: true, Inject: p.otherMaster},
 		sim.Fault{Name: "unanswered", Procedure: true, Inject: p.unanswered},

@@ -20,6 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/logging"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
@@ -117,8 +118,11 @@ func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, e
 		p.ledger.keepStates()
 		p.Emit(h, "failpoint "+name)
 		retry.Sleep(ctx, time.Microsecond) // so that a fault can hit before the next step
+		process.WaitIfBlocked(name)
 		return nil
 	}
+	cfg.Hooks.BeforeApply = func(raftstore.Entry) { process.WaitIfBlocked(sim.InApply) }
+	cfg.Logger = slog.New(slog.NewMultiHandler(cfg.Logger.Handler(), logging.NewHandler(standardError{process}, slog.LevelInfo, false)))
 	n, err := node.Start(process.Ctx, p.configure(h, node.Config{
 		RESTAddr: h.ID + ":7077", WebUIAddr: h.ID + ":8081", Master: p.mesos.Addr(), Network: process.Net,
 		REST: rest.Config{Auth: rest.AuthConfig{AllowUnauthenticated: true}},

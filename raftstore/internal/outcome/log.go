@@ -260,6 +260,7 @@ func (l *Log) DropBefore(first uint64) {
 		if len(l.segments) == 1 && l.tail != nil {
 			return
 		}
+		durable.Access(l.dir)
 		if err := os.Remove(l.pathOf(l.segments[0])); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return // the next call tries again
 		}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -53,14 +54,16 @@ func withAnySettings(w *sim.World) sim.Program {
 func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, error) {
 	cfg.Version = 2 // for the timers
 	cfg.DataFormat = p.dataFormat.Load()
+	cfg.Logger = slog.New(blockingHandler{cfg.Logger.Handler(), process})
 	p.tune(&cfg)
 	if end := p.replayEnd(process.Host); time.Now().Before(end) { // with a hook, a node unlocks the state after each command
 		cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(time.Until(end)) }
 	}
 	if _, upgraded := p.upgraded.Load(cfg.NodeID); upgraded {
-		return p.startLater(process.Ctx, cfg)
+		return p.startLater(process, cfg)
 	}
 	node, err := raftstore.Replicate(process.Ctx, cfg, func(s *state, c command) (transition, error) {
+		beginApply(process, cfg.Logger, s.Digest)
 		t := s.apply(c)
 		p.history.executed(cfg.NodeID, c, t, true)
 		return t, nil
@@ -102,14 +105,16 @@ func (p *program) Recover(h *sim.Host, peers []raftstore.Peer) error {
 }
 
 func (p *program) Faults() []sim.Fault {
-	return []sim.Fault{
+	return append([]sim.Fault{
 		{Name: "slow-replay", Procedure: true, Inject: p.slowReplay},
 		{Name: "restore", Procedure: true, LosesData: true, Inject: p.restore},
 		{Name: "mistaken-recovery", Procedure: true, Exclusive: true, Inject: p.mistakenRecovery},
 		{Name: "data-format", Procedure: true, Inject: p.switchDataFormat},
 		{Name: "rollout", Procedure: true, Inject: p.rollOut},
+		{Name: "stuck-follower", Procedure: true, Exclusive: true, Inject: p.electBesideStuckFollower},
+		{Name: "frozen-leaders", Procedure: true, Exclusive: true, Inject: p.freezeLeaders},
 		{Name: "flood", Inject: p.flood},
-	}
+	}, sim.StuckFaults...)
 }
 
 // restore takes a backup, goes on, and restores it. Its caller often gives up halfway.

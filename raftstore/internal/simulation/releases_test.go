@@ -29,8 +29,9 @@ type (
 	}
 )
 
-func (p *program) startLater(ctx context.Context, cfg raftstore.Config) (sim.Node, error) {
-	node, err := raftstore.Replicate(ctx, cfg, func(s *laterState, c laterCommand) (laterResult, error) {
+func (p *program) startLater(process *sim.Process, cfg raftstore.Config) (sim.Node, error) {
+	node, err := raftstore.Replicate(process.Ctx, cfg, func(s *laterState, c laterCommand) (laterResult, error) {
+		beginApply(process, cfg.Logger, s.Digest)
 		t := s.extend(command{c.order}, func(name string, due time.Time, c command) { s.Timers.Set(name, due, laterCommand{order: c.order}) })
 		p.history.executed(cfg.NodeID, command{c.order}, t, true)
 		return laterResult{digests: t.digests}, nil

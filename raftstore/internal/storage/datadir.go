@@ -50,6 +50,7 @@ type Dir struct {
 // an interrupted repair. Offline tools pass an empty id, which accepts any node's directory, but requires that it
 // exists and that no repair is under way.
 func OpenDir(path, id string, keys *crypt.Keyring) (*Dir, error) {
+	durable.Access(path)
 	if id != "" {
 		if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 			return nil, fmt.Errorf("raftstore: data directory: %w", err)

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/boltcheck"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
@@ -86,6 +87,7 @@ func (c *ChecksumLog) GetLog(index uint64, l *raft.Log) error {
 
 // read makes one attempt to read and verify an entry. absent means that index is outside the log, which is no error.
 func (c *ChecksumLog) read(index uint64, l *raft.Log) (absent bool, err error) {
+	durable.Access(c.path)
 	*l = raft.Log{} // raft-boltdb would keep the fields that it doesn't find, and decode into the old slices
 	err = boltcheck.Recover(func() error { return c.LogStore.GetLog(index, l) })
 	switch {

@@ -90,6 +90,7 @@ func (plainDisk) WriteAt(f *os.File, p []byte, offset int64) (int, error) {
 }
 func (plainDisk) Sync(*os.File) error                            { return nil }
 func (plainDisk) Delegate(write func() error, _ ...string) error { return write() }
+func (plainDisk) Access(string)                                  {}
 func (d plainDisk) SegmentSize(int) int                          { return d.segmentSize }
 
 // node uses a Storage as raft would.

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
@@ -30,6 +31,7 @@ type neededFile struct {
 // isGone reports whether the path leads to no file, or to a different one. It ignores errors that prove neither, such
 // as those of a failing disk.
 func (f *neededFile) isGone() bool {
+	durable.Access(f.path)
 	if f.isUnchanged() {
 		return false
 	}

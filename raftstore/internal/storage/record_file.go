@@ -21,6 +21,7 @@ type recordFile[T any] struct {
 
 // readRecord reads a recordFile. It returns false if the file is missing or damaged, which all callers tolerate.
 func readRecord[T any](path string) (record T, ok bool) {
+	durable.Access(path)
 	b, err := os.ReadFile(path)
 	if err != nil || len(b) < crc32.Size || binary.BigEndian.Uint32(b) != crc32.Checksum(b[crc32.Size:], format.Castagnoli) {
 		return record, false

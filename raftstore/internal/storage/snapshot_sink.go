@@ -55,6 +55,7 @@ func (s *SnapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 func (s *SnapshotStore) reserveID(term, index uint64) (string, error) {
 	s.namingMu.Lock()
 	defer s.namingMu.Unlock()
+	durable.Access(s.dir)
 	entries, err := os.ReadDir(s.dir)
 	if errors.Is(err, os.ErrNotExist) {
 		err = errors.Join(os.Mkdir(s.dir, 0o700), durable.SyncParent(s.dir))
@@ -97,6 +98,7 @@ const maxUnsyncedBytes = 4 << 20
 
 // Write adds to the state. An invalid stream is only reported by Close.
 func (s *snapshotSink) Write(p []byte) (int, error) {
+	durable.Access(s.store.dir)
 	_, _ = s.checker.Write(p)
 	n, err := s.encrypter.Write(p)
 	s.unsynced += n

@@ -107,6 +107,7 @@ func (s *SnapshotStore) check() error {
 
 // ids returns the IDs of the snapshots, from the latest to the oldest. It goes by the names of their directories alone.
 func (s *SnapshotStore) ids() (ids []string, err error) {
+	durable.Access(s.dir)
 	entries, err := os.ReadDir(s.dir)
 	if errors.Is(err, os.ErrNotExist) { // the next snapshot creates it again
 		return nil, nil
@@ -289,6 +290,7 @@ const (
 // readSnapshotMeta reads and verifies the meta.json of the snapshot in dir. It accepts one without a checksum, which
 // earlier releases can leave.
 func readSnapshotMeta(dir string) (*raft.SnapshotMeta, error) {
+	durable.Access(dir)
 	content, err := os.ReadFile(filepath.Join(dir, snapshotMetaFile))
 	if err != nil {
 		return nil, err

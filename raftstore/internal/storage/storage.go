@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
@@ -190,6 +191,7 @@ func (s *Storage) Close(timeout time.Duration) error {
 // closeFiles closes whatever Open has opened so far, and then unlocks the directory.
 func (s *Storage) closeFiles() error {
 	defer s.Dir.Close()
+	durable.Access(s.Dir.Path)
 	if s.OnClose != nil {
 		s.OnClose()
 	}

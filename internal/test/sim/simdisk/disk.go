@@ -24,6 +24,8 @@ import (
 type Condition struct {
 	Latency time.Duration // a sync takes between this and twice as long
 	Hung    bool          // no sync returns
+	Frozen  bool          // no call returns, as on a frozen file system
+	Grace   int           // how many more writes and accesses return before Frozen takes effect
 	Full    bool          // every write, and every sync of a file, fails with ENOSPC
 	Flaky   bool          // every third sync fails, on average
 }
@@ -70,7 +72,7 @@ func (d *Disk) Dir() string {
 	return d.mount.dir
 }
 
-// UpdateCondition calls change to modify the disk's condition. Syncs that hang continue if it clears Hung.
+// UpdateCondition calls change to modify the disk's condition. Calls that hang continue if it clears Hung or Frozen.
 func (d *Disk) UpdateCondition(change func(*Condition)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -85,7 +87,7 @@ func (d *Disk) FailNextSync() {
 	d.failNext = true
 }
 
-// wake makes the syncs that hang look at the disk again. The caller must hold d.mu.
+// wake makes the calls that hang look at the disk again. The caller must hold d.mu.
 func (d *Disk) wake() {
 	close(d.changed)
 	d.changed = make(chan struct{})

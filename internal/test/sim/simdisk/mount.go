@@ -37,9 +37,20 @@ func (m *mount) locked(f func(d *Disk) error) error {
 // SegmentSize returns Options.SegmentSize if that is set.
 func (m *mount) SegmentSize(usual int) int { return cmp.Or(m.disk.opts.SegmentSize, usual) }
 
+// Access waits for as long as the disk is frozen.
+func (m *mount) Access(string) {
+	m.waitWhile(func(c *Condition) bool {
+		c.Grace--
+		return c.isFrozen()
+	})
+}
+
+func (c *Condition) isFrozen() bool { return c.Frozen && c.Grace < 0 }
+
 // WriteAt writes to the real file at once, and marks the sectors as dirty. A full disk writes a random prefix of p, and
 // then fails.
 func (m *mount) WriteAt(f *os.File, p []byte, offset int64) (n int, err error) {
+	m.Access(f.Name())
 	err = m.locked(func(d *Disk) error {
 		node, err := d.inodeOf(f)
 		if err != nil {
@@ -141,18 +152,17 @@ func (m *mount) awaitSync(path string) {
 		onSync(strings.TrimPrefix(path, m.dir))
 	}
 	time.Sleep(latency)
-	for changed := m.hangChannel(); changed != nil; changed = m.hangChannel() {
-		<-changed
-	}
+	m.waitWhile(func(c *Condition) bool { return c.Hung || c.isFrozen() })
 }
 
-// hangChannel returns nil unless the disk hangs for this process. Otherwise, it returns a channel that is closed when
-// that may have changed.
-func (m *mount) hangChannel() <-chan struct{} {
+// waitWhile waits until hangs is false of the disk's condition, or the process is dead.
+func (m *mount) waitWhile(hangs func(*Condition) bool) {
 	m.disk.mu.Lock()
 	defer m.disk.mu.Unlock()
-	if m.disk.mount == m && m.disk.condition.Hung {
-		return m.disk.changed
+	for m.disk.mount == m && hangs(&m.disk.condition) {
+		changed := m.disk.changed
+		m.disk.mu.Unlock()
+		<-changed
+		m.disk.mu.Lock()
 	}
-	return nil
 }
