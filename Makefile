@@ -171,8 +171,8 @@ simulate: ## the simulations, with new seeds for TIME=10m; SEED=1 repeats the fa
 	SEED=$(SEED) TIME=$(or $(TIME),$(if $(SEED),,10m)) go test -vet=off -run '^Test$(if $(filter upgrades,$(OF)),Upgrades,Simulation)$$' -count=1 -timeout 0 -v -failfast \
 	  $(GOTESTFLAGS) -p 2 $(SIMULATION_$(OF))
 
-planted: ## fail unless the simulations find each planted bug; RUN=stale narrows
-	go run ./internal/test/sim/planted -run '$(RUN)' $(if $(TIME),-time $(TIME))
+planted: ## fail unless the simulations and Porcupine find each planted bug; RUN=stale narrows
+	HA_DISPATCHER_REAL=1 HA_DISPATCHER_REQUIRE=netns go run ./internal/test/sim/planted -run '$(RUN)' $(if $(TIME),-time $(TIME))
 
 robustness: ## random faults among real processes; SEED=1 replays a run, TIME=1h runs more
 	HA_DISPATCHER_REAL=1 HA_DISPATCHER_REQUIRE=netns,strace SEED=$(SEED) TIME=$(TIME) \

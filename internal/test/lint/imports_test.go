@@ -36,6 +36,7 @@ var doors = []struct {
 	{bolt, []string{"raftstore", "internal/testcluster"}, "raftstore is the only door to the log"},
 	{looplab, []string{"fsm/lifecycle"}, "lifecycle.Machine makes it safe to use in apply"},
 	{zookeeper, []string{"internal/program/zookeeper/zkconn"}, "zkconn bounds the waits of the library and ends its goroutines"},
+	{"github.com/anishathalye/porcupine", nil, "only tests should link it"},
 	{"testing", []string{
 		"internal/testcluster", "internal/test/diskfault", "internal/test/metricsdoc", "internal/test/slow", "internal/test/sim",
 		"cmd/ha-dispatcher/internal/cli/clitest", "raftstore/storetest", "raftstore/internal/clustertest",

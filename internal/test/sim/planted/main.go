@@ -73,7 +73,7 @@ var (
 	expectLine  = regexp.MustCompile(`(?m)^Expect: (.+)$`)
 	fileLine    = regexp.MustCompile(`(?m)^--- a/(.+)$`)
 	seedLine    = regexp.MustCompile(`(?m)^=== RUN .*seed=`)
-	failureLine = regexp.MustCompile(`(?m)(?:simulation failed|^panic): (.+)$`)
+	failureLine = regexp.MustCompile(`(?m)(?:simulation failed|check failed|^panic): (.+)$`)
 )
 
 // findBugs reads all patches in the testdata/bugs directories below the working directory.
@@ -137,7 +137,7 @@ func (b bug) search(timeout time.Duration) (string, error) {
 	}
 	test := exec.Command("go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-v", "-failfast", "-timeout=0",
 		"-run=^"+b.test+"$", b.pkg)
-	test.Env = append(os.Environ(), "SEED="+cmp.Or(os.Getenv("SEED"), "1"), "TIME="+timeout.String())
+	test.Env = append(os.Environ(), "SEED="+cmp.Or(os.Getenv("SEED"), "1"), "TIME="+timeout.String(), "TMPDIR="+dir)
 	out, err := test.CombinedOutput()
 	seeds := max(1, len(seedLine.FindAll(out, -1))) // a scenario has one, which it does not print
 	// A test that passes has missed the bug. One that fails without a failure line has not run, as after a compile
