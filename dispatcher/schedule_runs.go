@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/schedulequery"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 )
 
@@ -76,6 +77,7 @@ func (l *Leader) runSchedules(ctx context.Context, w *framework.Writer) {
 // advanceFirst advances the first schedule in the queue if it is due, and returns 0. Otherwise it returns how long to
 // wait.
 func (l *Leader) advanceFirst(ctx context.Context, w *framework.Writer, due *scheduleQueue) time.Duration {
+	defer progress.Busy(ctx, "the start of a scheduled run")()
 	l.completePolicy(ctx, w)
 	name, atMs, ok := due.first()
 	if !ok {

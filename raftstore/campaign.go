@@ -31,8 +31,8 @@ func (su *succession) deferral() error {
 	return nil
 }
 
-// defersCandidacy reports whether there is a deferral.
-func (su *succession) defersCandidacy() bool { return su.deferral() != nil }
+// defersCandidacy reports whether there is a deferral, or a backlog that this node would have to apply before it could serve.
+func (su *succession) defersCandidacy() bool { return su.deferral() != nil || su.stalls.backlog.Load() }
 
 // The reasons for which a node rejects a message of an election.
 var (

@@ -171,7 +171,7 @@ func (su *succession) firstEligible(ctx context.Context, candidates []string, a 
 		id  string
 		err error
 	}
-	if a != handOverEligible && su.defersCandidacy() {
+	if a != handOverEligible && su.deferral() != nil {
 		return candidates[0], nil // the candidates' responses might not even arrive
 	}
 	ctx, cancel := context.WithCancel(ctx)

@@ -27,8 +27,8 @@ const (
 	// longStallChecks replaces stallChecks for the work that no other node does at the same time. Nothing shows that
 	// another node would be faster at it, so the limit is as long as the promise of 15 seconds allows.
 	longStallChecks = 10
-	// minSnapshotAllowance is how long any snapshot counts as progress; see snapshotAllowance.
-	minSnapshotAllowance = 5 * time.Second
+	// These limit how long a snapshot counts as progress although it shows none; see snapshotAllowance.
+	minSnapshotAllowance, maxSnapshotAllowance = 5 * time.Second, time.Minute
 )
 
 // tickJitter is subtracted from a limit of whole ticks. Otherwise, a late start would leave the time just short of the limit at
@@ -41,6 +41,8 @@ type stalls struct {
 	applier  atomic.Pointer[stall] // committed entries are not applied
 	commands atomic.Pointer[stall] // commands get no result, and nothing moves on their way
 	task     atomic.Pointer[stall] // a leader task, such as the engine of a framework, does not finish its step
+	// backlog is set while committed entries have waited for stallChecks, even if the applier is moving.
+	backlog atomic.Bool
 }
 
 // stall describes since when some work has not moved.
@@ -67,6 +69,9 @@ func describeStall(st *stall) string {
 type progressWatch struct {
 	*succession
 	commitStall, applyStall, commandStall progress.Stall
+	// backlog counts the checks since backlogEnd was committed. Once that is applied, the commit index takes its place.
+	backlog    progress.Stall
+	backlogEnd uint64
 	// streaks counts, for each reason, the consecutive checks that have found a better leader.
 	streaks map[*reason]int
 	pause   attemptPause
@@ -91,7 +96,7 @@ func (su *succession) watchProgress() {
 func (w *progressWatch) checkCommits() {
 	view, committed := w.node.Leadership.View(), w.node.Raft.CommitIndex()
 	w.commitStall.Observe(view.State.Leads() && committed < w.node.Raft.LastIndex(), view.Term+committed)
-	w.publish(&w.stalls.commits, w.commitStall, stallChecks, func(since string) string {
+	w.publish(&w.stalls.commits, w.commitStall, stallChecks, "this leader cannot commit anything", func(since string) string {
 		return fmt.Sprintf("it is the leader, but has committed nothing since %s: %s", since, w.describeUncommitted(committed+1))
 	})
 }
@@ -107,6 +112,9 @@ func (su *succession) describeUncommitted(index uint64) string {
 			missingOn = append(missingOn, id)
 		}
 	}
+	if len(missingOn) == 0 {
+		return "raft has not counted the acknowledgements of its entries"
+	}
 	name := fmt.Sprint("entry ", su.applier.externalIndex(index))
 	if entry := su.storage.Log.Cached(index); entry != nil {
 		name += fmt.Sprintf(" (%d KiB)", (len(entry.Data)+1023)>>10)
@@ -116,15 +124,24 @@ func (su *succession) describeUncommitted(index uint64) string {
 
 // checkApplier looks for committed entries that wait for the applier, and reports whether there are any.
 func (w *progressWatch) checkApplier() (waiting bool) {
-	a := w.applier
-	waiting = a.isBehind(w.node.Raft.CommitIndex())
+	a, committed := w.applier, w.node.Raft.CommitIndex()
+	waiting = a.isBehind(committed)
 	began := a.snapshotBeganAt.Load()
 	excused := began != nil && time.Since(*began) < w.snapshotAllowance()
 	w.applyStall.Observe(waiting && !excused, a.progress())
-	w.publish(&w.stalls.applier, w.applyStall, stallChecks, func(since string) string {
+	if a.applied.get() >= w.backlogEnd || !waiting || began != nil {
+		w.backlogEnd, w.backlog = committed, progress.Stall{}
+	}
+	w.backlog.Observe(waiting, 0)
+	w.stalls.backlog.Store(w.checksBehind() >= stallChecks)
+	limit := stallChecks
+	if began != nil { // a long snapshot is a reason to let another node lead, but no fault
+		limit = int(maxSnapshotAllowance / liveness.EchoInterval)
+	}
+	w.publish(&w.stalls.applier, w.applyStall, limit, "this node is not applying commands", func(since string) string {
 		reason := fmt.Sprintf("the entry after log index %d is still being applied", a.externalIndex(a.applied.get()))
 		if began != nil {
-			reason = "a snapshot takes much longer than usual"
+			reason = "a snapshot does not end"
 		} else if a.typed != nil && a.typed.HasReaders() {
 			reason = "a function that was passed to Read or Wait has not returned; it should only copy what it needs"
 		}
@@ -133,50 +150,60 @@ func (w *progressWatch) checkApplier() (waiting bool) {
 	return waiting
 }
 
-// snapshotAllowance returns how long a snapshot that holds up commands counts as progress: twice as long as the fastest member
-// has needed for its latest one. The nodes take their snapshots at different times, so leadership would otherwise move with
-// each long one.
+// checksBehind returns for how many checks the applier has been due to apply an entry, apart from the time of a snapshot that
+// counts as progress.
+func (w *progressWatch) checksBehind() int { return max(w.backlog.Checks, w.applyStall.Checks) }
+
+// snapshotAllowance returns how long a snapshot counts as progress although it shows none: twice as long as the longest of the
+// voters' latest ones. The nodes take their snapshots at different times, so leadership would otherwise move with each long one.
 func (su *succession) snapshotAllowance() time.Duration {
-	fastest := time.Duration(su.applier.snapshotTime.Load())
+	longest := time.Duration(su.applier.snapshotTime.Load())
 	for _, srv := range su.node.Voters() {
 		peer, _ := su.liveness.Member(string(srv.ID))
-		if took := peer.LastPoll.SnapshotTime; took > 0 && (fastest == 0 || took < fastest) {
-			fastest = took
-		}
+		longest = max(longest, peer.LastPoll.SnapshotTime)
 	}
-	return max(minSnapshotAllowance, 2*fastest)
+	return min(max(2*longest, minSnapshotAllowance), maxSnapshotAllowance)
 }
 
 // checkCommands follows the commands that this node has accepted as the leader, from end to end. Whatever moves on their way
-// counts as progress: a result, a commit, or a part of a large message. If the applier has work, checkApplier judges that.
+// counts as progress: a result, a commit, or a part of a large message that a commit waits for. If the applier has work,
+// checkApplier judges that.
 func (w *progressWatch) checkCommands(applierWorks bool) {
 	waiting := w.proposer.accepted.Load() > 0
 	steps := w.proposer.finished.Load() + w.node.Leadership.View().Term
 	if w.IsLeader() {
-		waiting = waiting || w.commitStall.Checks > 0
-		steps += w.node.Raft.CommitIndex() + w.applier.progress() + w.transport.ChunksSent()
+		// Without a confirmed epoch, commands wait on purpose, for example for a restore or for the voters of a new cluster.
+		confirmed, _, _ := w.node.Leadership.Watch()
+		waiting = waiting && confirmed != nil
+		steps += w.node.Raft.CommitIndex() + w.applier.progress()
+	}
+	if w.commitStall.Checks > 0 {
+		waiting = true
+		steps += w.transport.ChunksSent()
 	}
 	w.commandStall.Observe(waiting && !applierWorks, steps)
-	w.publish(&w.stalls.commands, w.commandStall, longStallChecks, func(since string) string {
+	w.publish(&w.stalls.commands, w.commandStall, longStallChecks, "this node does not finish commands", func(since string) string {
 		return fmt.Sprintf("commands have waited for it since %s without any progress; %s", since, stuckAdvice)
 	})
 }
 
 // stuckAdvice ends the description of a stall whose place is not known.
-const stuckAdvice = "check its disk, or stop it with SIGQUIT to see where it waits"
+const stuckAdvice = "check its disk and whatever reads its log, or stop it with SIGQUIT to see where it waits"
 
 // checkTasks looks for a leader task that does not finish its step. Such a task outlasts its leadership, and the node could
 // not start the task again, so the stall lasts too.
 func (w *progressWatch) checkTasks() {
 	name, longest := w.leader.watchedTasks.Check()
-	w.publish(&w.stalls.task, longest, longStallChecks, func(since string) string {
+	w.publish(&w.stalls.task, longest, longStallChecks, "a task of this node is stuck", func(since string) string {
 		return fmt.Sprintf("%s has made no progress since %s; %s", name, since, stuckAdvice)
 	})
 }
 
 // publish stores a stall in place once it has lasted for limit checks, and removes it afterward. It logs both changes.
 // describe gets the time of day at which the stall began.
-func (w *progressWatch) publish(place *atomic.Pointer[stall], s progress.Stall, limit int, describe func(since string) string) {
+func (w *progressWatch) publish(
+	place *atomic.Pointer[stall], s progress.Stall, limit int, message string, describe func(since string) string,
+) {
 	if s.Checks < limit {
 		if ended := place.Swap(nil); ended != nil {
 			w.logInBackground(slog.LevelInfo, "raftstore: a stall has ended", "after", time.Since(ended.since).Round(time.Second))
@@ -185,7 +212,7 @@ func (w *progressWatch) publish(place *atomic.Pointer[stall], s progress.Stall, 
 	}
 	current := &stall{s.Since, describe(timeOfDay(s.Since))}
 	if place.Swap(current) == nil {
-		w.logInBackground(slog.LevelError, "raftstore: work has stalled on this node", "why", current.problem)
+		w.logInBackground(slog.LevelError, "raftstore: "+message, "why", current.problem)
 	}
 }
 

@@ -169,6 +169,7 @@ func (svc *service) Position(req *wire.Request, reply *wire.Reply) error {
 	p := svc.store.node.Position()
 	reply.Index, reply.Term = p.Index, p.Term
 	reply.Detail = svc.store.reporter.problem()
+	reply.Harmless = reply.Detail != "" && svc.store.reporter.obstacle() == ""
 	reply.Reach = svc.store.succession.reachableVoters()
 	reply.ClockMs = svc.store.cfg.Clock().UnixMilli()
 	svc.store.election.FillReply(reply)

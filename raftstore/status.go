@@ -238,13 +238,18 @@ func (rp *reporter) member(srv raft.Server) Member {
 // problem describes why this node cannot write its log, finish its work, or take a snapshot. It returns "" if it
 // can do all that.
 func (rp *reporter) problem() string {
-	if problem := cmp.Or(describeStall(rp.stalls.commits.Load()), rp.storage.Problem(), rp.stalls.problem()); problem != "" {
+	if problem := rp.obstacle(); problem != "" {
 		return problem
 	}
 	if err := rp.applier.snapshotErr.Load(); err != nil {
 		return "it cannot take a snapshot, so its log keeps growing: " + (*err).Error()
 	}
 	return ""
+}
+
+// obstacle is like problem, but only for what keeps this node from serving.
+func (rp *reporter) obstacle() string {
+	return cmp.Or(describeStall(rp.stalls.commits.Load()), rp.storage.Problem(), rp.stalls.problem())
 }
 
 // removalErr returns an ErrRemoved if the node knows that it was removed from its cluster, or else nil.
@@ -288,8 +293,10 @@ func (rp *reporter) warning() string {
 		}
 	}
 	warnings = append(warnings, rp.membership.Warning(), rp.converter.formatWarning(), rp.logic.warning())
-	if _, reasons := rp.duties.unconfirmed(); len(reasons) > 0 {
-		warnings = append(warnings, reasons[0].Error())
+	if rp.stalls.applier.Load() == nil { // the duties may read a state that the applier has locked
+		if _, reasons := rp.duties.unconfirmed(); len(reasons) > 0 {
+			warnings = append(warnings, reasons[0].Error())
+		}
 	}
 	if timedlog.IsBlocked(rp.log) {
 		warnings = append(warnings, "its logger is blocked, and may lose lines; check whatever reads its log")

@@ -43,17 +43,28 @@ func (w *progressWatch) successorsBeyondStalledLinks() []string {
 // successorsThatAreAhead returns the idle voters that have applied an entry for which this node's applier is still needed.
 // A command that is slow on every node keeps them busy too.
 func (w *progressWatch) successorsThatAreAhead() []string {
-	if w.applyStall.Checks == 0 {
+	if w.checksBehind() == 0 {
 		return nil
 	}
 	return w.idleWinners(w.isAhead)
 }
 
-// isFarBehind reports whether the applier has stalled, and the voters that have been ahead for streak checks have needed at
-// most a quarter of its time. A long lead is enough too, because they may have come back only recently.
+// isOutpaced reports whether an entry has waited for stallChecks, and the voters that have been ahead for streak checks have
+// needed at most a quarter of that time.
+func (w *progressWatch) isOutpaced(streak int) bool {
+	own := w.checksBehind()
+	return own >= stallChecks && streak >= 3*(own-streak)
+}
+
+// isStuckBehind reports whether the applier is outpaced, and does not move at all.
+func (w *progressWatch) isStuckBehind(streak int) bool {
+	return w.applyStall.Checks >= stallChecks && w.isOutpaced(streak)
+}
+
+// isFarBehind reports whether the applier is outpaced, or has not moved during a long lead of other voters. Those may have been
+// held up by a fault that has ended.
 func (w *progressWatch) isFarBehind(streak int) bool {
-	theirChecks := w.applyStall.Checks - streak
-	return w.stalls.applier.Load() != nil && streak >= min(max(3*theirChecks, handoverChecks), longStallChecks)
+	return w.isOutpaced(streak) || min(streak, w.applyStall.Checks) >= longStallChecks
 }
 
 // successorsThatAreIdle returns the idle voters after a long stall of the commands or the applier. It leaves those that are
@@ -90,6 +101,13 @@ func (w *progressWatch) successorsForStalledTask() []string {
 // successorsWithMajorityState returns the nodes that have agreed with the majority, if this one has not; see Verify.
 func (w *progressWatch) successorsWithMajorityState() []string {
 	return w.verifier.findings.betterThan(w.cfg.NodeID)
+}
+
+// leaderIsSound reports whether another node leads, and shows none of the faults for which leaders have a pause.
+func (su *succession) leaderIsSound() bool {
+	leader, _ := su.liveness.Member(su.LeaderID())
+	slowDisk := election.IsMuchSlower(leader.LastPoll.SyncTime, su.storage.Log.Syncs.Median())
+	return leader.CouldVote() && leader.IneligibleReason() == "" && !slowDisk
 }
 
 // possibleWinners returns the other voters that could win an election, with or without this node's vote.

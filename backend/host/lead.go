@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
@@ -112,6 +113,7 @@ func (l *leadership) start(ctx context.Context, a *fsm.App) {
 	if !a.Hosted() || a.Over() {
 		return
 	}
+	defer progress.Busy(ctx, "the start of an application")()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.running[a.ID] != nil {

@@ -2,9 +2,12 @@ package testcluster_test
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/backend"
+	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
@@ -51,5 +54,39 @@ func TestALeaderStaysWhileItWaitsForASlowMaster(t *testing.T) {
 		for _, id := range ids {
 			c.WaitDriverState(id, fsm.DriverKilled)
 		}
+	})
+}
+
+func TestALeaderThatCannotStartAnApplicationGivesWay(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var armed atomic.Bool
+		var hosts atomic.Int32
+		h := newHosting(t, testcluster.Options{TuneHost: func(c *host.Config) {
+			isFirst := hosts.Add(1) == 1
+			c.Tune = func(*backend.Config) {
+				if isFirst && armed.Load() {
+					<-t.Context().Done()
+				}
+			}
+		}})
+		h.WaitReady()
+		h.Node(0).Lead()
+		stuck := h.WaitReady()
+		armed.Store(true)
+		h.ask(h.Node(1).Inside().RESTURL(), "POST", "/v1/apps", application("a"), nil)
+		time.Sleep(15 * time.Second)
+		assert.Equal(t, "whether the stuck node leads", stuck.Leads(), false)
+	})
+}
+
+func TestALeaderThatCannotStartAScheduledRunGivesWay(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		c.WaitReady()
+		fp := c.Arm(dispatcher.FailRunDue, testcluster.ActionPause)
+		assert.Must(clientOf(t, c).SetSchedule(c.Ctx(), "seconds", scheduled("@every 1s"), ""))
+		stuck := c.WaitTriggered(fp)
+		time.Sleep(15 * time.Second)
+		assert.Equal(t, "whether the stuck node leads", stuck.Leads(), false)
 	})
 }

@@ -81,11 +81,21 @@ func (ts *Tasks) Check() (name string, longest Stall) {
 // the context that work receives.
 func Run(ctx context.Context, name string, work func(context.Context) error) error {
 	t := &task{name: name}
-	if ts, ok := ctx.Value(tasksKey{}).(*Tasks); ok {
-		ts.running.Store(t, nil)
-		defer ts.running.Delete(t)
-	}
+	defer t.register(ctx)()
 	return work(context.WithValue(ctx, taskKey{}, t))
+}
+
+// Busy is like Run for a task without waits. The task lasts until done is called.
+func Busy(ctx context.Context, name string) (done func()) { return (&task{name: name}).register(ctx) }
+
+// register adds t to the tasks of ctx, if there are any.
+func (t *task) register(ctx context.Context) (remove func()) {
+	ts, ok := ctx.Value(tasksKey{}).(*Tasks)
+	if !ok {
+		return func() {}
+	}
+	ts.running.Store(t, nil)
+	return func() { ts.running.Delete(t) }
 }
 
 // Await declares that the task in ctx waits until resume is called: for new work, or for a call whose delay is not the

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -67,7 +69,8 @@ func (d *delays) wait(node, place string) {
 // delayedList is a List that waits in each of its methods.
 type delayedList struct {
 	*List
-	wait func(place string)
+	wait          func(place string)
+	snapshotsFail *atomic.Bool
 }
 
 func (l delayedList) Apply(e raftstore.Entry) []byte {
@@ -77,6 +80,9 @@ func (l delayedList) Apply(e raftstore.Entry) []byte {
 
 func (l delayedList) Snapshot() (raftstore.Snapshot, error) {
 	l.wait(inSnapshot)
+	if l.snapshotsFail.Load() {
+		return nil, errors.New("the state cannot be encoded")
+	}
 	return l.List.Snapshot()
 }
 
@@ -106,6 +112,8 @@ type delayedCluster struct {
 	*delays
 	t     *testing.T
 	steps sync.Map // from a node's id to the time of its task's latest step
+
+	snapshotsFail atomic.Bool
 }
 
 // withDelays runs a test in virtual time, on a cluster that its first node leads.
@@ -120,7 +128,7 @@ func withDelays(t *testing.T, nodes int, test func(t *testing.T, c *delayedClust
 }
 
 func (c *delayedCluster) open(ctx context.Context, cfg raftstore.Config) (storetest.Process[delayedList], error) {
-	m := delayedList{new(List), func(place string) { c.wait(cfg.NodeID, place) }}
+	m := delayedList{new(List), func(place string) { c.wait(cfg.NodeID, place) }, &c.snapshotsFail}
 	cfg.Logger = slog.New(delayedHandler{m.wait})
 	s, err := raftstore.Open(ctx, cfg, m)
 	if err != nil {
@@ -192,7 +200,7 @@ func TestALeaderThatIsStuckGivesWayWhereverItIsStuck(t *testing.T) {
 		problem string
 	}{
 		inApply:    {6 * time.Second, "is still being applied"},
-		inSnapshot: {12 * time.Second, "a snapshot takes much longer"},
+		inSnapshot: {12 * time.Second, "a snapshot does not end"},
 		inCheck:    {13 * time.Second, "commands have waited"},
 	} {
 		for _, logger := range []time.Duration{0, forever} {
@@ -206,7 +214,7 @@ func TestALeaderThatIsStuckGivesWayWhereverItIsStuck(t *testing.T) {
 						cl.snapshot(leader)
 					}
 					cl.wantServed(follower, c.limit)
-					time.Sleep(10 * time.Second)
+					time.Sleep(time.Minute)
 					assert.Equal(t, "whether the former leader is healthy", memberOf(follower, leader.ID).Healthy, false)
 					if place != inCheck { // the applier checks each command too
 						assert.Contains(t, memberOf(follower, leader.ID).Problem, c.problem)
@@ -300,7 +308,7 @@ func TestACommandThatIsSlowOnEveryNodeMovesNoLeadership(t *testing.T) {
 func TestAnOverloadMovesNoLeadership(t *testing.T) {
 	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
 		c.set(inApply, 700*time.Millisecond, c.Nodes[0])
-		c.set(inApply, time.Millisecond, c.Nodes[1:]...)
+		c.set(inApply, 400*time.Millisecond, c.Nodes[1:]...) // the leader has more to do
 		ctx := within(t, 2*time.Minute)
 		var clients sync.WaitGroup
 		assert.Equal(t, "the new terms", c.terms(func() {
@@ -410,5 +418,189 @@ func TestRefusedCommandsAreNoStall(t *testing.T) {
 				assert.Equal(t, "whether the command is refused", errors.Is(err, raftstore.ErrTooOld), true)
 			}
 		}), 0)
+	})
+}
+
+func TestAStuckLeaderGivesWayToNodesThatCannotTakeSnapshots(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		c.snapshotsFail.Store(true)
+		for _, n := range c.Nodes {
+			c.snapshot(n)
+		}
+		time.Sleep(2 * time.Second)
+		assert.Contains(t, memberOf(c.Nodes[0], "n2").Problem, "cannot take a snapshot")
+		c.set(inApply, forever, c.Nodes[0])
+		c.wantServed(c.Nodes[1], 6*time.Second)
+	})
+}
+
+func TestResendingToAFullDiskIsNoProgress(t *testing.T) {
+	withDelays(t, 5, func(_ *testing.T, c *delayedCluster) {
+		c.Nodes[4].Disk.Fail(syscall.ENOSPC)
+		c.Nodes[0].Propose(make([]byte, 300<<10))
+		c.set(inCheck, forever, c.Nodes[0])
+		c.wantServed(c.Nodes[1], promisedLimit)
+	})
+}
+
+func TestANodeWithABacklogLetsTheOthersWin(t *testing.T) {
+	withDelays(t, 5, func(_ *testing.T, c *delayedCluster) {
+		c.set(inApply, time.Second, c.Nodes[1]) // of equal logs, the smallest id wins
+		for range 100 {
+			c.Nodes[0].Propose([]byte("x"))
+		}
+		time.Sleep(6 * time.Second)
+		c.Nodes[0].Crash()
+		c.wantServed(c.Nodes[4], time.Second)
+	})
+}
+
+func TestANewLeaderWithABacklogGivesWay(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		c.set(inApply, time.Second, c.Nodes[1])
+		for range 100 {
+			c.Nodes[0].Propose([]byte("x"))
+		}
+		assert.NoError(t, c.Nodes[0].Store().Transfer(t.Context(), "n2"))
+		c.wantServed(c.Nodes[2], 8*time.Second)
+	})
+}
+
+// The followers' lead grows with each command of an entry.
+func TestLongEntriesMoveNoLeadershipIfTheFollowersAreALittleFaster(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		c.set(inApply, 6*time.Second, c.Nodes[0])
+		c.set(inApply, 4*time.Second, c.Nodes[1:]...)
+		var clients sync.WaitGroup
+		assert.Equal(t, "the new terms", c.terms(func() {
+			for range 20 {
+				clients.Go(func() { _, _ = c.Nodes[0].Store().Propose(t.Context(), []byte("x")) })
+			}
+			clients.Wait()
+		}), 0)
+	})
+}
+
+func TestSnapshotsThatHaveBecomeLongMoveLeadershipOnce(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		c.set(inSnapshot, time.Millisecond, c.Nodes...)
+		for _, n := range c.Nodes {
+			c.snapshot(n)
+		}
+		c.set(inSnapshot, 20*time.Second, c.Nodes...)
+		assert.Equal(t, "the new terms", c.terms(func() {
+			for range 4 {
+				leader := c.Leader()
+				c.snapshot(leader)
+				c.wantServed(c.Others(leader)[0], 21*time.Second)
+				assert.Equal(t, "its problem", memberOf(leader, leader.ID).Problem, "")
+				time.Sleep(25 * time.Second)
+			}
+		}), 1)
+	})
+}
+
+func TestASnapshotThatWasStuckOnceExcusesNoLeaderForLong(t *testing.T) {
+	withDelays(t, 3, func(_ *testing.T, c *delayedCluster) {
+		c.set(inSnapshot, 10*time.Minute, c.Nodes[2])
+		c.snapshot(c.Nodes[2])
+		time.Sleep(11 * time.Minute)
+		c.set(inSnapshot, forever, c.Nodes[0])
+		c.snapshot(c.Nodes[0])
+		c.wantServed(c.Nodes[1], time.Minute+6*time.Second)
+	})
+}
+
+// slowPart takes 5 ms to encode.
+type slowPart struct{}
+
+func (slowPart) MarshalJSON() ([]byte, error) {
+	time.Sleep(5 * time.Millisecond)
+	return []byte(`"` + strings.Repeat("x", 1000) + `"`), nil
+}
+
+func (*slowPart) UnmarshalJSON([]byte) error { return nil }
+
+func TestASnapshotThatIsBeingWrittenIsNoStallHoweverLongItTakes(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		c := storetest.Replicate(t, func(parts *[]slowPart, n int) (int, error) {
+			*parts = append(*parts, make([]slowPart, n)...)
+			return len(*parts), nil
+		}, LAN(storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.Hooks = raftstore.Hooks{} }}))
+		leader := c.Leader()
+		term := leader.Store().Status().Term
+		Do(t, leader.Inside(), 5000)
+		go leader.Store().SaveSnapshot(t.Context(), io.Discard)
+		time.Sleep(time.Second)
+		began := time.Now()
+		assert.Must(leader.Inside().Do(t.Context(), 0))
+		if took := time.Since(began); took < promisedLimit {
+			t.Errorf("the command took %v, want it to wait for the snapshot", took)
+		}
+		assert.Equal(t, "the term", leader.Store().Status().Term, term)
+	})
+}
+
+func TestThePauseEndsOnceASuccessorHasLedWell(t *testing.T) {
+	withDelays(t, 3, func(_ *testing.T, c *delayedCluster) {
+		for range 6 {
+			c.set(inCheck, forever, c.Nodes[0])
+			c.wantServed(c.Nodes[1], promisedLimit)
+			c.end()
+			time.Sleep(17 * time.Second)
+			c.lead(c.Nodes[0])
+		}
+	})
+}
+
+func TestANewClusterThatWaitsForItsVotersIsNotStuck(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		c := VirtualCluster(t, storetest.Options{Nodes: 5, Tune: func(cfg *raftstore.Config) {
+			if cfg.NodeID > "n2" { // these never get their votes
+				cfg.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {
+					if op.Kind == "append" {
+						return syscall.ENOSPC
+					}
+					return write()
+				}
+			}
+		}})
+		first := c.Nodes[0].Store()
+		c.Until("the first node to lead", first.IsLeader)
+		time.Sleep(time.Second)
+		term := first.Status().Term
+		go first.Propose(t.Context(), []byte("x"))
+		time.Sleep(time.Minute)
+		assert.Equal(t, "the term", first.Status().Term, term)
+		assert.NotContains(t, first.Status().Members[0].Problem, "without any progress")
+	})
+}
+
+func TestANodeWhoseDutyReadsTheLockedStateStillReportsItsStall(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		stuck := c.Nodes[2]
+		stuck.Store().AddDuty(raftstore.Duty{Name: "work", Unconfirmed: func() error {
+			c.wait(stuck.ID, inApply)
+			return nil
+		}})
+		c.set(inApply, forever, stuck)
+		c.Nodes[0].Propose([]byte("x"))
+		time.Sleep(promisedLimit)
+		assert.Contains(t, memberOf(c.Nodes[0], stuck.ID).Problem, "applied no command")
+	})
+}
+
+func TestAMemberThatAnswersNoPollIsUnhealthy(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		stuck := c.Nodes[2]
+		stuck.Store().AddDuty(raftstore.Duty{Name: "work", Unconfirmed: func() error {
+			<-t.Context().Done()
+			return nil
+		}})
+		time.Sleep(promisedLimit)
+		for range 20 {
+			time.Sleep(time.Second)
+			assert.Equal(t, "whether it is healthy", memberOf(c.Nodes[0], stuck.ID).Healthy, false)
+		}
 	})
 }

@@ -58,8 +58,11 @@ func (m *Member) LinkStalled() bool { return m.OutboundStalled() || m.inboundSta
 // through.
 func (m *Member) OutboundStalled() bool { return m.link.Stalled() }
 
-// CouldVote reports whether the member responds, has its data, and has reported no problem. Its log may be behind.
-func (m *Member) CouldVote() bool { return m.Up && !m.Hello.LostData && m.LastPoll.Detail == "" }
+// CouldVote reports whether the member responds, has its data, and has reported no problem that keeps it from serving. Its
+// log may be behind.
+func (m *Member) CouldVote() bool {
+	return m.Up && !m.Hello.LostData && (m.LastPoll.Detail == "" || m.LastPoll.Harmless)
+}
 
 // PollIsFresh reports whether the member has recently responded to a poll, so that LastPoll is current.
 func (m *Member) PollIsFresh() bool { return time.Since(m.report.askedAt) < SilenceTimeout }
@@ -71,6 +74,9 @@ func (m *Member) CannotWrite() bool {
 
 // ClockAhead returns how far the member's wall clock is ahead of a clock that currently reads now, or 0 if that is unknown.
 func (m *Member) ClockAhead(now time.Time) time.Duration { return m.clock.aheadOf(now) }
+
+// unansweredTimeout is how long a healthy member may leave its polls unanswered. It leaves time to find a stalled link first.
+const unansweredTimeout = 2 * SilenceTimeout
 
 // ProblemJoining is the problem that Health returns for a member that is waiting for its vote.
 const ProblemJoining = "it gets its vote once it has caught up"
@@ -87,6 +93,8 @@ func (m *Member) Health(self raftnode.Peer, joining bool) (healthy bool, problem
 		return false, m.LastPoll.Detail
 	case m.LinkStalled():
 		return false, fmt.Sprintf("large messages between it and %s get lost, although small ones arrive; check the MTU", self.ID)
+	case !m.report.askedAt.IsZero() && time.Since(m.report.askedAt) > unansweredTimeout:
+		return false, "it is connected, but does not say how it is; check its log, or restart it"
 	case m.behind >= format.MinIndexGap && time.Since(m.behindSince) > SilenceTimeout: // skipped indexes are not entries
 		return false, "it has yet to receive a snapshot"
 	case m.behind > 0 && time.Since(m.behindSince) > SilenceTimeout:

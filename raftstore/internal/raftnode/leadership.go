@@ -219,8 +219,9 @@ func (n *Node) StepDown(term uint64, cause error) bool {
 		return false
 	}
 	// Raft cannot be told to step down, but does so when an append fails, and workaround.Log rejects this entry in
-	// SteppingDown. If raft does not get that far, its lease runs out.
-	n.Raft.Barrier(time.Millisecond)
+	// SteppingDown. If raft does not get that far, its lease runs out. Barrier calls the program's sink of metrics, which
+	// may block.
+	go n.Raft.Barrier(time.Millisecond)
 	return true
 }
 

@@ -57,12 +57,12 @@ func (w *stateWriter) encode(state reflect.Value) error {
 // the notes that a reader needs for that, or an error if no notes would do. If it fails, the caller must discard the
 // output.
 //
-// The checks of a large state take a while. Between them, WriteState makes an empty write, so that the writer can stop
-// it by returning an error.
+// The checks of a large state take a while. WriteState makes empty writes meanwhile, so that the writer sees its progress,
+// and can stop it by returning an error.
 func (c Codec) WriteState(to io.Writer, v any) (_ Notes, err error) {
 	defer panicAsLoss(&err)
 	state := reflect.ValueOf(v)
-	empty, survives := scanState(state)
+	empty, survives := scanState(state, to)
 	if !survives {
 		return c.writeAndCompare(to, state)
 	}

@@ -2,6 +2,7 @@ package roundtrip
 
 import (
 	"encoding/json"
+	"io"
 	"maps"
 	"reflect"
 	"runtime"
@@ -39,14 +40,20 @@ type stateScanner struct {
 	spans []span           // all memory that the state refers to
 	empty map[string]Empty // see comparison.empty
 	depth int
+	// to gets an empty write after each valuesPerWrite values, unless it is nil; see WriteState.
+	to     io.Writer
+	values int
 }
+
+const valuesPerWrite = 512
 
 func newStateScanner() *stateScanner { return &stateScanner{empty: map[string]Empty{}} }
 
 // scanState reports whether the state that the pointer state refers to survives JSON without links. If so, it also
-// returns the names for findEmpty.
-func scanState(state reflect.Value) (empty map[string]Empty, ok bool) {
+// returns the names for findEmpty. It gives up if an empty write to to fails.
+func scanState(state reflect.Value, to io.Writer) (empty map[string]Empty, ok bool) {
 	s := newStateScanner()
+	s.to = to
 	s.recordSpan(state)
 	if !s.value(state.Elem(), infoOf(state.Type().Elem()), viaPointer) {
 		return nil, false
@@ -79,6 +86,12 @@ func (s *stateScanner) grow(n int) {
 // value reports whether v survives. v must be addressable, but byValue says that encoding/json cannot take its address
 // where it really is, as in a Go map.
 func (s *stateScanner) value(v reflect.Value, info *typeInfo, byValue bool) (ok bool) {
+	s.values++
+	if s.values%valuesPerWrite == 0 && s.to != nil {
+		if _, err := s.to.Write(nil); err != nil {
+			return false
+		}
+	}
 	kind := anymap.KindOf(v)
 	switch {
 	case v.Type() == timeType:

@@ -94,7 +94,7 @@ func TestASurveyFindsWhatAComparisonWould(t *testing.T) {
 		for _, name := range rapid.SliceOfN(rapid.SampledFrom(names), 1, 3).Draw(t, "hazards") {
 			changes[name]()
 		}
-		if _, ok := scanState(reflect.ValueOf(h)); !ok {
+		if _, ok := scanState(reflect.ValueOf(h), io.Discard); !ok {
 			return
 		}
 		surveyed++
@@ -115,7 +115,7 @@ func TestASurveyGivesUpOnlyAtWhatNeedsACopy(t *testing.T) {
 	for name := range hazardsIn(nil) {
 		h := new(hazards)
 		hazardsIn(h)[name]()
-		if _, ok := scanState(reflect.ValueOf(h)); ok != slices.Contains(strings.Split(harmless, ", "), name) {
+		if _, ok := scanState(reflect.ValueOf(h), io.Discard); ok != slices.Contains(strings.Split(harmless, ", "), name) {
 			t.Errorf("%s: the survey returns %v", name, ok)
 		}
 	}
@@ -124,7 +124,7 @@ func TestASurveyGivesUpOnlyAtWhatNeedsACopy(t *testing.T) {
 		changes := hazardsIn(h)
 		changes["in a method"]()
 		changes[other]()
-		if _, ok := scanState(reflect.ValueOf(h)); ok {
+		if _, ok := scanState(reflect.ValueOf(h), io.Discard); ok {
 			t.Errorf("the survey misses that memory is shared in a method and %s", other)
 		}
 	}
@@ -152,11 +152,11 @@ func TestASurveyFindsOneSharedValueAmongMany(t *testing.T) {
 	for i := range numbers {
 		numbers[i] = new(i)
 	}
-	if _, ok := scanState(reflect.ValueOf(&numbers)); !ok {
+	if _, ok := scanState(reflect.ValueOf(&numbers), io.Discard); !ok {
 		t.Error("the survey has given up, although nothing is shared")
 	}
 	numbers[len(numbers)-1] = numbers[0]
-	if _, ok := scanState(reflect.ValueOf(&numbers)); ok {
+	if _, ok := scanState(reflect.ValueOf(&numbers), io.Discard); ok {
 		t.Error("the survey misses the shared value")
 	}
 }
@@ -166,7 +166,7 @@ func TestALargeMapIsSurveyedKeyByKey(t *testing.T) {
 	for i := range 2 * largeValueParts {
 		days[time.Date(2026, 1, i, 0, 0, 0, 0, time.UTC)] = i
 	}
-	if _, ok := scanState(reflect.ValueOf(&days)); !ok {
+	if _, ok := scanState(reflect.ValueOf(&days), io.Discard); !ok {
 		t.Error("the survey has given up")
 	}
 }
@@ -178,7 +178,7 @@ func TestALargePartIsNotComparedTwice(t *testing.T) {
 	}
 	long := heap{[]*job{{Name: strings.Repeat("a", maxPartBytes)}}}
 	for _, state := range []any{&quoted{Jobs: make([]job, 2*largeValueParts)}, &with[heap]{long}} {
-		if _, ok := scanState(reflect.ValueOf(state)); ok {
+		if _, ok := scanState(reflect.ValueOf(state), io.Discard); ok {
 			t.Errorf("the survey has compared all of a %T", state)
 		}
 	}

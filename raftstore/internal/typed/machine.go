@@ -190,7 +190,7 @@ type Stats struct {
 	DroppedKeys atomic.Int64 // keys that were evicted before their retention had ended
 	Timers      atomic.Int64 // pending timers
 	FiredTimers atomic.Int64
-	ApplySteps  atomic.Uint64 // see applyStep; it grows while a slow batch makes progress
+	ApplySteps  atomic.Uint64 // see applyStep; it grows while a slow batch or a snapshot makes progress
 	lastWarning time.Time     // about dropped keys; only used by the apply goroutine
 }
 

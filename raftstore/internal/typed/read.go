@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 )
@@ -122,6 +123,7 @@ func (m *Machine) checkCondition(ctx context.Context, fulfilled func(state any) 
 	}
 	defer r.checkSlot.Release(1)
 	err = m.withState(ctx, exclusive, func(state any) {
+		defer progress.Busy(ctx, "a function that was passed to Wait")() // a leader's work may depend on it
 		if !fulfilled(state) {
 			changed = r.subscribe()
 		}

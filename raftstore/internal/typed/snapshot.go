@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"regexp"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
@@ -54,7 +55,7 @@ func (m *Machine) WriteSnapshot(to io.Writer) (int64, error) {
 	if err := m.checkTimers(); err != nil {
 		return 0, err
 	}
-	w := &countingWriter{to: to}
+	w := &countingWriter{to: to, steps: &m.Stats.ApplySteps}
 	s := snapshot{bookkeeping: m.withoutUnusedHints(), Embedded: m.embeddedSnapshot()}
 	err := m.encodeSnapshot(w, s, m.value)
 	if roundtrip.IsLoss(err) {
@@ -321,14 +322,16 @@ func readAll(from io.Reader) ([]byte, error) {
 	return b.Take(), err
 }
 
-// countingWriter counts the bytes that are written through it.
+// countingWriter counts the bytes that are written through it, and reports each write as progress.
 type countingWriter struct {
-	to io.Writer
-	n  int64
+	to    io.Writer
+	n     int64
+	steps *atomic.Uint64
 }
 
 func (w *countingWriter) Write(p []byte) (int, error) {
 	n, err := w.to.Write(p)
 	w.n += int64(n)
+	w.steps.Add(1)
 	return n, err
 }

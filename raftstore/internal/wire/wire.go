@@ -90,6 +90,7 @@ type Reply struct {
 	Backers int      // how many votes it could expect without the leader's, including its own
 
 	// Position, since release 0.9.0.
+	Harmless     bool          // Detail is only about snapshots, so the callee could still vote and lead
 	Applying     bool          // committed entries are waiting for the callee's state machine
 	SnapshotTime time.Duration // how long its latest snapshot has held up commands; 0 before the first
 }

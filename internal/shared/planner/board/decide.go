@@ -76,10 +76,8 @@ func (b *Board) BeginRound(ctx context.Context, r planner.Round) (plan *planner.
 	b.pace(ctx, "rounds")
 	b.awaitMaster(ctx)
 	b.pace(ctx, "rounds")
-	_ = progress.Run(ctx, "the planner", func(context.Context) error { // the function returns no error
-		b.step(func() { plan = b.replan(&r, true /* remind */) })
-		return nil
-	})
+	defer progress.Busy(ctx, "the planner")()
+	b.step(func() { plan = b.replan(&r, true /* remind */) })
 	return plan
 }
 
