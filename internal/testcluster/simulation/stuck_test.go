@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
@@ -117,6 +118,24 @@ func TestANodeStopsAlthoughItIsStuck(t *testing.T) {
 		restart := w.Stop(sim.Shutdown, h)
 		thaw()
 		restart()
+		w.AwaitHealthy()
+	})
+}
+
+// The maintenance of uploaded files calls the file system while it holds a lock. With a sync.Mutex, virtual time would stand still.
+func TestANodeWithUploadedFilesRecoversWhicheverCallToAFileHangs(t *testing.T) {
+	slow.Require(t)
+	sim.Run(t, 1, sim.DefaultHardware, newProgram, func(w *sim.World) {
+		w.AwaitHealthy()
+		h := w.Follower()
+		w.Inject("upload", h, 0)
+		for grace := range 2 * sim.MaxGrace {
+			w.AwaitHealthy()
+			w.Sleep(retry.UntilTick(time.Second) - time.Microsecond) // the maintenance runs after each tick
+			thaw := h.FreezeFiles(grace)
+			w.Sleep(100 * time.Millisecond)
+			thaw()
+		}
 		w.AwaitHealthy()
 	})
 }
