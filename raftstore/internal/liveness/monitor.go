@@ -288,7 +288,10 @@ func (m *Monitor) sendEchoes(ctx context.Context, member *Member, conn net.Conn)
 	})
 	var b [1]byte
 	for {
-		conn.SetReadDeadline(time.Now().Add(SilenceTimeout))
+		// The first echo may be due in less than an EchoInterval. It gets no longer than the others, or its retransmission could
+		// hide an outage after which the other connections stay stalled.
+		untilEcho := min(retry.UntilTick(EchoInterval), EchoInterval)
+		conn.SetReadDeadline(time.Now().Add(untilEcho + SilenceTimeout - EchoInterval))
 		if _, err = io.ReadFull(conn, b[:]); err != nil {
 			break
 		}

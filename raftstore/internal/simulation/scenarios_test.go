@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -54,6 +55,24 @@ func TestFollowersForwardToALeaderWhoseHostHasRebooted(t *testing.T) {
 		w.AwaitHealthy()
 		handOver(w, h)
 		w.CheckServing(500*time.Millisecond, w.Hosts()...)
+	})
+}
+
+// TCP retransmits after 3.0 s, and then only after 6.3 s. The outage ends in between, but before the first echo has waited for 3 s.
+func TestANodeServesSoonAfterAnOutageThatFollowsItsStart(t *testing.T) {
+	sim.Run(t, 1, sim.DefaultHardware, withoutClients, func(w *sim.World) {
+		w.AwaitHealthy()
+		h := w.Follower()
+		w.Sleep(retry.UntilTick(liveness.EchoInterval))
+		w.Inject("kill", h, 100*time.Millisecond)
+		w.CheckServing(sim.ServeTimeout, h)
+		var request sync.WaitGroup
+		defer request.Wait()
+		heal := w.Isolate(h)
+		request.Go(func() { w.CheckServing(afterOverlappingFaults, h) }) // it stalls the connection to the leader
+		w.Sleep(3100 * time.Millisecond)
+		heal()
+		w.CheckServing(sim.ServeTimeout, h)
 	})
 }
 
