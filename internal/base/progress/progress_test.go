@@ -2,6 +2,7 @@ package progress
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -63,6 +64,21 @@ func TestATaskIsStuckOnlyBetweenItsWaits(t *testing.T) {
 		})
 	}))
 	assert.Equal(t, "the checks once the tasks have ended", checksAfterFive(), 0)
+}
+
+// The tasks are checked in no particular order, so the test has many.
+func TestTasksThatHaveStalledLaterDoNotHideAStuckOne(t *testing.T) {
+	var tasks Tasks
+	var ends []func()
+	for i := range 10 {
+		ends = append(ends, Busy(tasks.NewContext(t.Context()), fmt.Sprint("task ", i)))
+		tasks.Check()
+	}
+	for i, end := range ends {
+		name, _ := tasks.Check()
+		assert.Equal(t, "the task that is stuck longest", name, fmt.Sprint("task ", i))
+		end()
+	}
 }
 
 func TestWorkRunsWithoutAWatcher(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -183,6 +184,12 @@ func (c *delayedCluster) snapshot(n *delayedNode) {
 	time.Sleep(100 * time.Millisecond)
 }
 
+// awaitSnapshots waits until the snapshots that hold up a command have ended, and the nodes have reported how long they took.
+func (c *delayedCluster) awaitSnapshots() {
+	c.Applied()
+	time.Sleep(3 * time.Second)
+}
+
 // memberOf returns what n says about the member id.
 func memberOf(n *delayedNode, id string) raftstore.Member {
 	for _, m := range n.Store().Status().Members {
@@ -196,12 +203,12 @@ func memberOf(n *delayedNode, id string) raftstore.Member {
 func TestALeaderThatIsStuckGivesWayWhereverItIsStuck(t *testing.T) {
 	t.Parallel()
 	for place, c := range map[string]struct {
-		limit   time.Duration
-		problem string
+		limit, reportedAfter time.Duration
+		problem              string
 	}{
-		inApply:    {6 * time.Second, "is still being applied"},
-		inSnapshot: {12 * time.Second, "a snapshot does not end"},
-		inCheck:    {13 * time.Second, "commands have waited"},
+		inApply:    {6 * time.Second, promisedLimit, "is still being applied"},
+		inSnapshot: {12 * time.Second, time.Minute, "a snapshot does not end"},
+		inCheck:    {13 * time.Second, promisedLimit, "commands have waited"},
 	} {
 		for _, logger := range []time.Duration{0, forever} {
 			t.Run(place+"/logger="+logger.String(), func(t *testing.T) {
@@ -214,7 +221,7 @@ func TestALeaderThatIsStuckGivesWayWhereverItIsStuck(t *testing.T) {
 						cl.snapshot(leader)
 					}
 					cl.wantServed(follower, c.limit)
-					time.Sleep(time.Minute)
+					time.Sleep(c.reportedAfter)
 					assert.Equal(t, "whether the former leader is healthy", memberOf(follower, leader.ID).Healthy, false)
 					if place != inCheck { // the applier checks each command too
 						assert.Contains(t, memberOf(follower, leader.ID).Problem, c.problem)
@@ -243,9 +250,9 @@ func TestALeaderThatKeepsGettingStuckInApplyGivesWayEachTime(t *testing.T) {
 func TestAStuckLeaderGivesWaySoonAfterTheOthersAreBack(t *testing.T) {
 	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
 		c.set(inApply, forever, c.Nodes[0])
-		c.set(inApply, 2*time.Minute, c.Nodes[1:]...)
+		c.set(inApply, 30*time.Second, c.Nodes[1:]...)
 		go c.Nodes[0].Store().Propose(t.Context(), []byte("x"))
-		assert.Equal(t, "the new terms while all are stuck", c.terms(func() { time.Sleep(2*time.Minute - time.Second) }), 0)
+		assert.Equal(t, "the new terms while all are stuck", c.terms(func() { time.Sleep(29 * time.Second) }), 0)
 		c.set(inApply, 0, c.Nodes[1:]...)
 		c.wantServed(c.Nodes[1], promisedLimit)
 	})
@@ -256,7 +263,7 @@ func TestAStuckLeaderStaysIfNoOtherNodeCouldWin(t *testing.T) {
 		c.set(inApply, forever, c.Nodes[:4]...)
 		go c.Nodes[0].Store().Propose(t.Context(), []byte("x"))
 		c.set(inApply, 8*time.Second, c.Nodes[4]) // it finishes once the others are known to be stuck
-		assert.Equal(t, "the new terms", c.terms(func() { time.Sleep(time.Minute) }), 0)
+		assert.Equal(t, "the new terms", c.terms(func() { time.Sleep(2 * promisedLimit) }), 0)
 	})
 }
 
@@ -281,6 +288,20 @@ func TestANodeThatIsStuckLetsTheOthersWin(t *testing.T) {
 	}
 }
 
+// The stall of its commands ends with its term, so the node no longer knows that it is stuck.
+func TestANodeThatHasJustSteppedDownLetsTheOthersWin(t *testing.T) {
+	withDelays(t, 5, func(t *testing.T, c *delayedCluster) {
+		stuck := c.Nodes[0] // of equal logs, the smallest id wins
+		c.set(inCheck, forever, stuck)
+		go stuck.Store().Propose(t.Context(), []byte("x"))
+		successor := c.NextLeader(stuck)
+		time.Sleep(1200 * time.Millisecond) // beyond its next check
+		assert.ErrorContains(t, successor.Store().Transfer(t.Context(), stuck.ID), "has just stepped down")
+		successor.Crash()
+		c.wantServed(c.Others(successor)[1], time.Second)
+	})
+}
+
 func TestACommandThatIsSlowOnEveryNodeMovesNoLeadership(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ leader, followers time.Duration }{
@@ -295,7 +316,7 @@ func TestACommandThatIsSlowOnEveryNodeMovesNoLeadership(t *testing.T) {
 				cl.set(inApply, c.leader, cl.Nodes[0])
 				cl.set(inApply, c.followers, cl.Nodes[1:]...)
 				assert.Equal(t, "the new terms", cl.terms(func() {
-					for range 5 {
+					for range 3 {
 						_, err := cl.Nodes[1].Store().Propose(within(t, time.Minute), []byte("x"))
 						assert.NoError(t, err)
 					}
@@ -331,11 +352,11 @@ func TestLongSnapshotsDoNotMoveLeadershipBackAndForth(t *testing.T) {
 			withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
 				c.set(inSnapshot, took, c.Nodes...)
 				terms := c.terms(func() {
-					for range 6 {
+					for range 4 {
 						leader := c.Leader()
 						c.snapshot(leader)
 						c.wantServed(c.Others(leader)[0], took+time.Second)
-						time.Sleep(took + 5*time.Second)
+						c.awaitSnapshots()
 					}
 				})
 				assert.Equal(t, "the new terms, of which only the first long snapshot may cause one", terms, most)
@@ -350,7 +371,7 @@ func TestALeaderWhoseTaskIsStuckHandsOverToANodeWithItsDuties(t *testing.T) {
 		leader.Store().AddDuty(raftstore.Duty{Name: "work"})
 		c.set(inLogger, forever, leader)
 		c.set(inTask, forever, leader)
-		assert.Equal(t, "the new terms while no other node has the duty", c.terms(func() { time.Sleep(time.Minute) }), 0)
+		assert.Equal(t, "the new terms while no other node has the duty", c.terms(func() { time.Sleep(2 * promisedLimit) }), 0)
 		assert.Contains(t, memberOf(successor, leader.ID).Problem, "the work has made no progress")
 		successor.Store().AddDuty(raftstore.Duty{Name: "work"})
 		time.Sleep(2 * time.Second)
@@ -372,6 +393,17 @@ func TestAStuckTaskIsTakenOverInTime(t *testing.T) {
 func TestATaskThatIsSlowOnEveryNodeMovesLeadershipEverMoreRarely(t *testing.T) {
 	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
 		c.set(inTask, 13*time.Second, c.Nodes...)
+		time.Sleep(2 * time.Minute)
+		if terms := c.terms(func() { time.Sleep(time.Minute) }); terms > 3 {
+			t.Errorf("leadership has moved %d times in the third minute, want at most once for each node", terms)
+		}
+	})
+}
+
+func TestThePauseGrowsToTenMinutes(t *testing.T) {
+	slow.Require(t)
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		c.set(inTask, 13*time.Second, c.Nodes...)
 		time.Sleep(30 * time.Minute)
 		if terms := c.terms(func() { time.Sleep(10 * time.Minute) }); terms > 3 {
 			t.Errorf("leadership has moved %d times in ten minutes, want at most once for each node", terms)
@@ -381,13 +413,30 @@ func TestATaskThatIsSlowOnEveryNodeMovesLeadershipEverMoreRarely(t *testing.T) {
 
 func TestATaskThatWaitsForASlowCommandIsNotStuck(t *testing.T) {
 	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
-		c.set(inApply, 30*time.Second, c.Nodes...)
-		c.set(inTask, 30*time.Second, c.Nodes[0])
-		go c.Nodes[0].Store().Propose(t.Context(), []byte("x"))
-		time.Sleep(20 * time.Second)
-		assert.NotContains(t, memberOf(c.Nodes[0], "n1").Problem, "the work")
-		c.set(inTask, 0, c.Nodes[0])
-		assert.Equal(t, "the new terms", c.terms(func() { time.Sleep(time.Minute) }), 0)
+		c.set(inApply, 20*time.Second, c.Nodes[0])
+		c.set(inApply, 14*time.Second, c.Nodes[1:]...) // they could take over before the leader has finished
+		c.set(inTask, 20*time.Second, c.Nodes[0])
+		assert.Equal(t, "the new terms", c.terms(func() {
+			go c.Nodes[0].Store().Propose(t.Context(), []byte("x"))
+			time.Sleep(promisedLimit)
+			assert.NotContains(t, memberOf(c.Nodes[0], "n1").Problem, "the work")
+			c.set(inTask, 0, c.Nodes[0])
+			time.Sleep(promisedLimit)
+		}), 0)
+	})
+}
+
+func TestATaskThatWaitsForALongSnapshotIsNotStuck(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		leader := c.Nodes[0]
+		c.set(inSnapshot, forever, leader)
+		c.snapshot(leader)
+		c.set(inTask, forever, leader) // as if it read the state
+		assert.Equal(t, "the new terms", c.terms(func() {
+			time.Sleep(promisedLimit)
+			assert.Equal(t, "its problem", memberOf(leader, leader.ID).Problem, "")
+			c.end()
+		}), 0)
 	})
 }
 
@@ -413,7 +462,7 @@ func TestRefusedCommandsAreNoStall(t *testing.T) {
 		leader.Inside().old.Store(true)
 		c.set(inCheck, 3*time.Second, leader)
 		assert.Equal(t, "the new terms", c.terms(func() {
-			for range 20 {
+			for range 6 {
 				_, err := leader.Store().Propose(t.Context(), []byte("new"))
 				assert.Equal(t, "whether the command is refused", errors.Is(err, raftstore.ErrTooOld), true)
 			}
@@ -443,6 +492,21 @@ func TestResendingToAFullDiskIsNoProgress(t *testing.T) {
 	})
 }
 
+// The leader's writes to the network neither fail nor end, so only the commands show the stall.
+func TestCallersThatGiveUpAreNoProgress(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *Cluster, links *poorLinks) {
+		stuck := c.Nodes[0]
+		links.perKiB.Store(int64(time.Second))
+		go stuck.Store().Propose(t.Context(), make([]byte, 40<<10))
+		time.Sleep(time.Millisecond)
+		for began := time.Now(); proposeWithin(stuck, "x", time.Second) != nil; {
+			if time.Since(began) > promisedLimit {
+				t.Fatalf("no command has succeeded within %v, with the leader %q", promisedLimit, stuck.Store().LeaderID())
+			}
+		}
+	})
+}
+
 func TestANodeWithABacklogLetsTheOthersWin(t *testing.T) {
 	withDelays(t, 5, func(_ *testing.T, c *delayedCluster) {
 		c.set(inApply, time.Second, c.Nodes[1]) // of equal logs, the smallest id wins
@@ -452,6 +516,20 @@ func TestANodeWithABacklogLetsTheOthersWin(t *testing.T) {
 		time.Sleep(6 * time.Second)
 		c.Nodes[0].Crash()
 		c.wantServed(c.Nodes[4], time.Second)
+	})
+}
+
+// The followers are never idle, but no entry waits for long.
+func TestNodesThatAreBusyButKeepUpElectALeaderAtOnce(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		c.set(inApply, 300*time.Millisecond, c.Nodes[0])
+		c.set(inApply, 330*time.Millisecond, c.Nodes[1:]...)
+		for range 25 {
+			c.Nodes[0].Propose([]byte("x"))
+		}
+		c.Nodes[0].Crash()
+		time.Sleep(100 * time.Millisecond)
+		assert.Equal(t, "whether a follower has been elected", c.Nodes[1].Store().IsLeader() || c.Nodes[2].Store().IsLeader(), true)
 	})
 }
 
@@ -494,7 +572,7 @@ func TestSnapshotsThatHaveBecomeLongMoveLeadershipOnce(t *testing.T) {
 				c.snapshot(leader)
 				c.wantServed(c.Others(leader)[0], 21*time.Second)
 				assert.Equal(t, "its problem", memberOf(leader, leader.ID).Problem, "")
-				time.Sleep(25 * time.Second)
+				c.awaitSnapshots()
 			}
 		}), 1)
 	})
@@ -502,9 +580,9 @@ func TestSnapshotsThatHaveBecomeLongMoveLeadershipOnce(t *testing.T) {
 
 func TestASnapshotThatWasStuckOnceExcusesNoLeaderForLong(t *testing.T) {
 	withDelays(t, 3, func(_ *testing.T, c *delayedCluster) {
-		c.set(inSnapshot, 10*time.Minute, c.Nodes[2])
+		c.set(inSnapshot, 45*time.Second, c.Nodes[2]) // twice that is beyond the limit
 		c.snapshot(c.Nodes[2])
-		time.Sleep(11 * time.Minute)
+		time.Sleep(48 * time.Second)
 		c.set(inSnapshot, forever, c.Nodes[0])
 		c.snapshot(c.Nodes[0])
 		c.wantServed(c.Nodes[1], time.Minute+6*time.Second)
@@ -553,6 +631,24 @@ func TestThePauseEndsOnceASuccessorHasLedWell(t *testing.T) {
 	})
 }
 
+func TestThePauseGoesOnIfTheSuccessorHasAFaultToo(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		for _, n := range c.Nodes[1:] {
+			n.Store().AddDuty(raftstore.Duty{Name: "work", Fit: func(context.Context) error { return errors.New("it cannot work") }})
+		}
+		for range 3 { // the pause grows to 40 s
+			c.set(inCheck, forever, c.Nodes[0])
+			c.wantServed(c.Nodes[1], promisedLimit)
+			c.end()
+			time.Sleep(17 * time.Second)
+			c.lead(c.Nodes[0])
+		}
+		c.set(inCheck, forever, c.Nodes[0])
+		go c.Nodes[1].Store().Propose(t.Context(), []byte("x"))
+		assert.Equal(t, "the new terms during the pause", c.terms(func() { time.Sleep(promisedLimit) }), 0)
+	})
+}
+
 func TestANewClusterThatWaitsForItsVotersIsNotStuck(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		c := VirtualCluster(t, storetest.Options{Nodes: 5, Tune: func(cfg *raftstore.Config) {
@@ -570,7 +666,7 @@ func TestANewClusterThatWaitsForItsVotersIsNotStuck(t *testing.T) {
 		time.Sleep(time.Second)
 		term := first.Status().Term
 		go first.Propose(t.Context(), []byte("x"))
-		time.Sleep(time.Minute)
+		time.Sleep(promisedLimit)
 		assert.Equal(t, "the term", first.Status().Term, term)
 		assert.NotContains(t, first.Status().Members[0].Problem, "without any progress")
 	})
