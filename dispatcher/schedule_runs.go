@@ -58,7 +58,11 @@ func (l *Leader) runSchedules(ctx context.Context, w *framework.Writer) {
 	for mustCheck := true; ctx.Err() == nil; {
 		changed, wake := queueChanged()
 		if mustCheck || changed {
-			wait := l.advanceFirst(ctx, w, due)
+			var wait time.Duration
+			_ = progress.Run(ctx, "the start of a scheduled run", func(ctx context.Context) error { // the function returns no error
+				wait = l.advanceFirst(ctx, w, due)
+				return nil
+			})
 			mustCheck = wait <= 0
 			if mustCheck {
 				continue
@@ -77,7 +81,6 @@ func (l *Leader) runSchedules(ctx context.Context, w *framework.Writer) {
 // advanceFirst advances the first schedule in the queue if it is due, and returns 0. Otherwise it returns how long to
 // wait.
 func (l *Leader) advanceFirst(ctx context.Context, w *framework.Writer, due *scheduleQueue) time.Duration {
-	defer progress.Busy(ctx, "the start of a scheduled run")()
 	l.completePolicy(ctx, w)
 	name, atMs, ok := due.first()
 	if !ok {

@@ -129,11 +129,16 @@ func (su *succession) transferLocal(ctx context.Context, r *reason, toID string)
 // handOverToOneOf transfers leadership to one of the candidates, and reports whether it has. It does not if only this node
 // is eligible.
 func (su *succession) handOverToOneOf(r *reason, candidates []string) (done bool) {
-	// If the lock is taken, another such handover is running, or a restore, which needs this leader.
-	if !su.leader.restoreLock.TryLock() {
+	if !su.leader.handoverLock.TryLock() {
 		return false
 	}
-	defer su.leader.restoreLock.Unlock()
+	defer su.leader.handoverLock.Unlock()
+	// A restore needs this leader, but cannot finish while a task is stuck.
+	if su.leader.restoreLock.TryLock() {
+		defer su.leader.restoreLock.Unlock()
+	} else if su.stalls.task.Load() == nil {
+		return false
+	}
 	if !su.node.Gate.Enter() {
 		return false
 	}
@@ -154,7 +159,7 @@ func (su *succession) handOverToOneOf(r *reason, candidates []string) (done bool
 }
 
 // untried returns the candidates to which no handover has failed yet, because such a handover may keep failing. Once all
-// have failed, it starts over. The caller holds restoreLock.
+// have failed, it starts over. The caller holds handoverLock.
 func (l *leaderState) untried(candidates []string) []string {
 	left := slices.DeleteFunc(slices.Clone(candidates), func(id string) bool { return slices.Contains(l.failedTargets, id) })
 	if len(left) > 0 {

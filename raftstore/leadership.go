@@ -34,8 +34,9 @@ type leaderState struct {
 	fence         stampFence                // closed while a restore replaces the state
 	steppedDownAt atomic.Pointer[time.Time] // when this node last stepped down because of a stall
 
+	handoverLock    longlock.Mutex           // held by handOverToOneOf
 	failedHandovers telemetry.RecentMessages // limits how often handOverToOneOf logs a failure
-	failedTargets   []string                 // the nodes to which those handovers have failed; guarded by restoreLock
+	failedTargets   []string                 // the nodes to which those handovers have failed; guarded by handoverLock
 }
 
 // Leader returns the leader known to this node, and this node's term. It may be

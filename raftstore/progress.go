@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -154,15 +155,18 @@ func (w *progressWatch) checkApplier() (waiting bool) {
 // counts as progress.
 func (w *progressWatch) checksBehind() int { return max(w.backlog.Checks, w.applyStall.Checks) }
 
-// snapshotAllowance returns how long a snapshot counts as progress although it shows none: twice as long as the longest of the
-// voters' latest ones. The nodes take their snapshots at different times, so leadership would otherwise move with each long one.
+// snapshotAllowance returns how long a snapshot counts as progress although it shows none: twice as long as the voters' latest
+// ones took. The nodes take their snapshots at different times, so leadership would otherwise move with each long one. A single
+// very long one may have been stuck, so it counts only up to maxSnapshotAllowance.
 func (su *succession) snapshotAllowance() time.Duration {
-	longest := time.Duration(su.applier.snapshotTime.Load())
+	times := []time.Duration{0, time.Duration(su.applier.snapshotTime.Load())}
 	for _, srv := range su.node.Voters() {
 		peer, _ := su.liveness.Member(string(srv.ID))
-		longest = max(longest, peer.LastPoll.SnapshotTime)
+		times = append(times, peer.LastPoll.SnapshotTime)
 	}
-	return min(max(2*longest, minSnapshotAllowance), maxSnapshotAllowance)
+	slices.Sort(times)
+	longest, secondLongest := times[len(times)-1], times[len(times)-2]
+	return max(minSnapshotAllowance, min(2*longest, maxSnapshotAllowance), 2*secondLongest)
 }
 
 // checkCommands follows the commands that this node has accepted as the leader, from end to end. Whatever moves on their way

@@ -70,9 +70,9 @@ var reasons = []*reason{
 		action:   stepDown, pause: noPause, successors: (*progressWatch).successorsThatAreAhead, isProven: (*progressWatch).isStuckBehind,
 	},
 	{
-		name: "it applies entries much more slowly than other nodes",
-		evidence: "A committed entry has waited for 4 s, and another voter has finished it four times as fast. " +
-			"Or the leader has applied nothing for 10 s since the other has finished.",
+		name: "it is far behind other nodes in applying the log",
+		evidence: "It has applied nothing for 10 s since another voter has finished the same entries. " +
+			"Or it was elected with a backlog, and has not applied that in 4 s.",
 		action: stepDown, pause: growingPause, successors: (*progressWatch).successorsThatAreAhead, isProven: (*progressWatch).isFarBehind,
 	},
 	{
@@ -142,10 +142,8 @@ var (
 func (w *progressWatch) checkReasons() {
 	if !w.IsLeader() {
 		clear(w.streaks)
-		w.pause.observeSuccessor(w.leaderIsSound())
 		return
 	}
-	w.pause.soundChecks = 0
 	var handovers []func() (done bool)
 	for _, r := range reasons {
 		successors := w.provenSuccessors(r)
@@ -193,20 +191,6 @@ type attemptPause struct {
 	length time.Duration // how long to wait before the next attempt to give leadership away
 	at     time.Time     // when the latest attempt was made
 	term   uint64        // the term of that attempt
-	// soundChecks counts the consecutive checks since then in which another node has led without any fault.
-	soundChecks int
-}
-
-// observeSuccessor ends the pause once another node has led for longer than any fault needs to show. The fault was this node's
-// own then.
-func (p *attemptPause) observeSuccessor(isSound bool) {
-	p.soundChecks++
-	if !isSound {
-		p.soundChecks = 0
-	}
-	if p.soundChecks > longStallChecks+handoverChecks {
-		p.length = 0
-	}
 }
 
 // pausesUntilReset is how many times the current pause must pass without an attempt for the pause to start over.

@@ -61,10 +61,12 @@ func (w *progressWatch) isStuckBehind(streak int) bool {
 	return w.applyStall.Checks >= stallChecks && w.isOutpaced(streak)
 }
 
-// isFarBehind reports whether the applier is outpaced, or has not moved during a long lead of other voters. Those may have been
-// held up by a fault that has ended.
+// isFarBehind reports whether the applier has not moved during a long lead of other voters, which a passing fault may have held
+// up at first. A new leader is also behind while it is outpaced, because it serves nothing until it has caught up. Any other
+// leader that moves is only slow, which may be due to the load of leading.
 func (w *progressWatch) isFarBehind(streak int) bool {
-	return w.isOutpaced(streak) || min(streak, w.applyStall.Checks) >= longStallChecks
+	confirmed, _, _ := w.node.Leadership.Watch()
+	return min(streak, w.applyStall.Checks) >= longStallChecks || (confirmed == nil && w.isOutpaced(streak))
 }
 
 // successorsThatAreIdle returns the idle voters after a long stall of the commands or the applier. It leaves those that are
@@ -101,13 +103,6 @@ func (w *progressWatch) successorsForStalledTask() []string {
 // successorsWithMajorityState returns the nodes that have agreed with the majority, if this one has not; see Verify.
 func (w *progressWatch) successorsWithMajorityState() []string {
 	return w.verifier.findings.betterThan(w.cfg.NodeID)
-}
-
-// leaderIsSound reports whether another node leads, and shows none of the faults for which leaders have a pause.
-func (su *succession) leaderIsSound() bool {
-	leader, _ := su.liveness.Member(su.LeaderID())
-	slowDisk := election.IsMuchSlower(leader.LastPoll.SyncTime, su.storage.Log.Syncs.Median())
-	return leader.CouldVote() && leader.IneligibleReason() == "" && !slowDisk
 }
 
 // possibleWinners returns the other voters that could win an election, with or without this node's vote.

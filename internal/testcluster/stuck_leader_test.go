@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 func TestALeaderWhoseEngineIsStuckGivesWay(t *testing.T) {
@@ -88,5 +89,30 @@ func TestALeaderThatCannotStartAScheduledRunGivesWay(t *testing.T) {
 		stuck := c.WaitTriggered(fp)
 		time.Sleep(15 * time.Second)
 		assert.Equal(t, "whether the stuck node leads", stuck.Leads(), false)
+	})
+}
+
+func TestAScheduledRunThatWaitsForAnOverloadedLogIsNotStuck(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var overloaded atomic.Bool
+		c := testcluster.New(t, testcluster.Options{Tune: func(_ *dispatcher.Config, cfg *raftstore.Config) {
+			cfg.Hooks.BeforeApply = func(raftstore.Entry) {
+				if overloaded.Load() {
+					time.Sleep(500 * time.Millisecond)
+				}
+			}
+		}})
+		leader := c.WaitReady()
+		assert.Must(clientOf(t, c).SetSchedule(c.Ctx(), "often", scheduled("@every 2s"), ""))
+		overloaded.Store(true)
+		for i := range 40 {
+			go leader.Submit(t.Context(), testcluster.Submission{Key: fmt.Sprint("job", i), Command: "true"})
+		}
+		for range 20 {
+			time.Sleep(time.Second)
+			assert.NotContains(t, fmt.Sprint(leader.Store().Status().Members), "no progress")
+		}
+		overloaded.Store(false)
+		time.Sleep(time.Second)
 	})
 }

@@ -1,6 +1,7 @@
 package clustertest
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -619,36 +620,6 @@ func TestASnapshotThatIsBeingWrittenIsNoStallHoweverLongItTakes(t *testing.T) {
 	})
 }
 
-func TestThePauseEndsOnceASuccessorHasLedWell(t *testing.T) {
-	withDelays(t, 3, func(_ *testing.T, c *delayedCluster) {
-		for range 6 {
-			c.set(inCheck, forever, c.Nodes[0])
-			c.wantServed(c.Nodes[1], promisedLimit)
-			c.end()
-			time.Sleep(17 * time.Second)
-			c.lead(c.Nodes[0])
-		}
-	})
-}
-
-func TestThePauseGoesOnIfTheSuccessorHasAFaultToo(t *testing.T) {
-	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
-		for _, n := range c.Nodes[1:] {
-			n.Store().AddDuty(raftstore.Duty{Name: "work", Fit: func(context.Context) error { return errors.New("it cannot work") }})
-		}
-		for range 3 { // the pause grows to 40 s
-			c.set(inCheck, forever, c.Nodes[0])
-			c.wantServed(c.Nodes[1], promisedLimit)
-			c.end()
-			time.Sleep(17 * time.Second)
-			c.lead(c.Nodes[0])
-		}
-		c.set(inCheck, forever, c.Nodes[0])
-		go c.Nodes[1].Store().Propose(t.Context(), []byte("x"))
-		assert.Equal(t, "the new terms during the pause", c.terms(func() { time.Sleep(promisedLimit) }), 0)
-	})
-}
-
 func TestANewClusterThatWaitsForItsVotersIsNotStuck(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		c := VirtualCluster(t, storetest.Options{Nodes: 5, Tune: func(cfg *raftstore.Config) {
@@ -698,5 +669,48 @@ func TestAMemberThatAnswersNoPollIsUnhealthy(t *testing.T) {
 			time.Sleep(time.Second)
 			assert.Equal(t, "whether it is healthy", memberOf(c.Nodes[0], stuck.ID).Healthy, false)
 		}
+	})
+}
+
+func TestAnOverloadThatFollowsTheLeaderMovesNoLeadership(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		c.set(inApply, time.Second, c.Nodes[0])
+		var clients sync.WaitGroup
+		assert.Equal(t, "the new terms", c.terms(func() {
+			for range 20 {
+				clients.Go(func() { _, _ = c.Nodes[0].Store().Propose(t.Context(), []byte("x")) })
+			}
+			clients.Wait()
+		}), 0)
+	})
+}
+
+func TestSnapshotsOfOverAMinuteMoveLeadershipTwiceAtMost(t *testing.T) {
+	slow.Require(t)
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		const took = 70 * time.Second
+		c.set(inSnapshot, took, c.Nodes...)
+		assert.Equal(t, "the new terms", c.terms(func() {
+			for range 4 {
+				leader := c.Leader()
+				c.snapshot(leader)
+				c.wantServed(c.Others(leader)[0], took+time.Second)
+				time.Sleep(took)
+			}
+		}), 2)
+	})
+}
+
+func TestALeaderWhoseTaskIsStuckGivesWayDuringARestore(t *testing.T) {
+	withDelays(t, 3, func(t *testing.T, c *delayedCluster) {
+		leader := c.Nodes[0]
+		leader.Propose([]byte("x"))
+		var archive bytes.Buffer
+		assert.NoError(t, leader.Store().SaveSnapshot(t.Context(), &archive))
+		c.set(inTask, forever, leader)
+		time.Sleep(time.Second)
+		go leader.Store().RestoreSnapshot(t.Context(), &archive)
+		time.Sleep(promisedLimit)
+		assert.Equal(t, "whether the stuck node leads", leader.Store().IsLeader(), false)
 	})
 }
