@@ -44,7 +44,7 @@ func (x *exchange) audit() {
 		x.recordInJournal()
 		if x.admitted { // reads need the slot while this request waits for a blocked log
 			x.releaseSlot()
-			defer x.admit() // the response is sent even if no slot is free by then
+			defer func() { _ = x.admit() }() // the response is sent even if no slot is free by then
 		}
 		x.srv.auditBacklog.add(1)
 		defer x.srv.auditBacklog.add(-1)
