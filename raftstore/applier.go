@@ -72,10 +72,15 @@ type applier struct {
 	restoreChunks atomic.Pointer[chunkList] // nil unless a restore is in progress; only Apply and Restore change it
 
 	// These belong to the comparison of outcomes; see logic.go.
-	outcomes        *outcome.Log    // nil unless the applier compares them
-	version         uint32          // Config.Version, for the records
-	exchange        *recordExchange // nil unless this is a running node's applier, with outcomes
-	restoredVersion atomic.Uint32   // the version in force in the latest snapshot that was restored, or 0
+	outcomes      *outcome.Log             // nil unless the applier compares them
+	lastRecord    atomic.Uint64            // the highest index in outcomes, for readers that must not wait for the disk
+	provisional   *outcome.Log             // this node's outcomes that nobody has seen, until they are compared with the leader's
+	logic         *logicGuard              // nil unless this is a running node's applier, with outcomes
+	firstMismatch atomic.Pointer[mismatch] // see mismatch
+
+	origin          stateOrigin                     // see switch.go
+	stopContext     atomic.Pointer[context.Context] // set for the snapshot of a stop, which it bounds
+	restoredVersion atomic.Uint32                   // the version in force in the latest snapshot that was restored, or 0
 
 	// These are for the checks in progress.go.
 	busy            atomic.Bool               // Apply, StoreConfiguration or Snapshot is running
@@ -103,6 +108,7 @@ func newApplier(m Machine, h Hooks, onConfig func()) *applier {
 	a.onCommit = func() {}
 	if a.typed, _ = m.(*replicatedMachine); a.typed != nil {
 		a.typed.halt = a.halt
+		a.origin.build = a.typed.build
 		// One call of Machine.Apply executes a whole batch, so only the machine can run the hook before each command.
 		a.typed.BeforeApply = a.typed.hook(h.BeforeApply)
 		a.hooks.BeforeApply = nil
@@ -119,7 +125,7 @@ func newApplier(m Machine, h Hooks, onConfig func()) *applier {
 //
 //   - a command: []byte
 //   - a proposal batch: [][]byte, with a result for each command
-//   - the final entry of a restore: an error, or nil
+//   - the final entry of a restore or a switch: an error, or nil
 //   - any other entry: its term, as a uint64
 //
 // Once the applier has halted, the result is raftnode.NotApplied, and the applied index stays where it is. The result of commands can
@@ -129,9 +135,6 @@ func (a *applier) Apply(entry *raft.Log) any {
 	a.busy.Store(true)
 	defer a.busy.Store(false)
 	entry = a.resolveStub(entry)
-	if a.exchange != nil && a.haltErr() == nil && hasCommands(entry) && !a.exchange.awaitRecord(entry) {
-		a.halted.CompareAndSwap(nil, new(ErrClosed)) // the node is stopping, so unlike halt, this reports no failure
-	}
 	a.inUse.Lock()
 	defer a.inUse.Unlock()
 	if a.haltErr() != nil {
@@ -148,6 +151,7 @@ func (a *applier) Apply(entry *raft.Log) any {
 		if md, err := format.DecodeMetadata(entry.Data); err == nil {
 			if previous := a.metadata.Load(); previous != nil {
 				md.Offsets = previous.Offsets // only restores and no-op entries change them
+				md.Builds = previous.Builds
 				if previous.EffectiveDataFormat() < md.EffectiveDataFormat() {
 					md.SwitchedAt = entry.Index
 				}
@@ -158,11 +162,15 @@ func (a *applier) Apply(entry *raft.Log) any {
 			a.halt(fmt.Errorf("%w: log entry %d has metadata that this release cannot read", ErrTooOld, a.externalIndex(entry.Index)))
 		}
 	case format.EntryNoOp:
-		a.restoreChunks.Store(nil) // a new epoch abandons any unfinished restore
+		a.applyNoOp(entry)
 	case format.EntryRestoreChunk:
 		a.recordChunk(entry)
 	case format.EntryRestore:
-		result = a.applyRestore(entry)
+		if s, ok := format.SwitchOf(entry); ok {
+			result = a.applySwitch(entry, s)
+		} else {
+			result = a.applyRestore(entry)
+		}
 	default:
 		a.halt(fmt.Errorf("%w: log entry %d", ErrTooOld, a.externalIndex(entry.Index)))
 	}
@@ -173,12 +181,6 @@ func (a *applier) Apply(entry *raft.Log) any {
 	a.counts.bytes.Add(uint64(len(entry.Data)))
 	a.advance(entry.Term, entry.Index)
 	return result
-}
-
-// hasCommands reports whether an entry has commands for the machine.
-func hasCommands(entry *raft.Log) bool {
-	kind := format.EntryKind(entry)
-	return kind == format.EntryCommand || kind == format.EntryProposalBatch
 }
 
 // resolveStub returns an entry from raft's queue with its data; see workaround.ResolveStub. If the entry cannot be read, it
@@ -317,13 +319,13 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 	defer a.busy.Store(false)
 	a.inUse.Lock()
 	defer a.inUse.Unlock()
-	if err := a.haltErr(); err != nil {
+	if err := a.unusable(); err != nil {
 		return nil, err
 	}
 	// A snapshot between the chunks of a restore would let raft compact the earlier ones before the final entry reads them.
-	// Offline, an unfinished restore is dropped instead.
-	online := a.stopping != nil
-	if a.restoreChunks.Load() != nil && online {
+	// Offline, an unfinished restore is dropped instead. At a stop, the node has the very state of an unfinished switch.
+	online, stop := a.stopping != nil, a.stopContext.Load()
+	if a.restoreChunks.Load() != nil && online && (stop == nil || a.origin.switchBegin.Load() == 0) {
 		a.abortedSnapshots.Add(1)
 		return nil, errors.New("raftstore: cannot take a snapshot while a restore is in progress")
 	}
@@ -331,14 +333,27 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.latestSnapshot = workaround.NewSnapshot(&machineSnapshot{state: state, metadata: a.metadata.Load(), stopping: a.stopping})
+	s := &machineSnapshot{state: state, metadata: a.metadata.Load(), wrap: func(w io.Writer) io.Writer { return w }}
+	// Don't pace a snapshot of the rebuilder, which would keep the second copy of the state in memory for longer. Offline and at a
+	// stop, there are no clients to make way for.
+	if _, fromRebuilder := state.(lazySnapshot); stop != nil {
+		builds := a.builds()
+		builds.LastCommand = a.origin.lastCommand.Load()
+		s.metadata = s.metadata.WithBuilds(builds)
+		s.wrap = func(w io.Writer) io.Writer {
+			return steppingWriter{cancelableWriter{*stop, w}, &a.typed.Stats.ApplySteps}
+		}
+	} else if online && !fromRebuilder {
+		s.wrap = func(w io.Writer) io.Writer { return &pacedWriter{w: w, stopping: a.stopping, since: time.Now()} }
+	}
+	a.latestSnapshot = workaround.NewSnapshot(s)
 	return a.latestSnapshot, nil
 }
 
 // snapshotState captures the machine's state: through the rebuilder if there is one and its latest copy was usable, or else
-// directly.
+// directly. A node that is stopping has no commands to hold up.
 func (a *applier) snapshotState() (Snapshot, error) {
-	if a.rebuilder != nil && !a.rebuilder.failed.Swap(false) {
+	if a.rebuilder != nil && a.stopContext.Load() == nil && !a.rebuilder.failed.Swap(false) {
 		return a.rebuilder.snapshot(), nil
 	}
 	if a.typed != nil { // the wait for a reader that has the state is not part of the snapshot's time
@@ -371,20 +386,12 @@ func (a *applier) snapshotCause(err error) error {
 type machineSnapshot struct {
 	state    Snapshot
 	metadata *format.Metadata
-	stopping <-chan struct{}
+	wrap     func(io.Writer) io.Writer // paces or ends the writing
 }
 
 // Persist writes the header and the state. It leaves it to raft to close or cancel the sink.
 func (s *machineSnapshot) Persist(sink raft.SnapshotSink) error {
-	var w io.Writer = sink
-	// Don't pace a snapshot of the rebuilder, which would keep the second copy of the state in memory for longer. Offline,
-	// there are no clients to make way for.
-	_, fromRebuilder := s.state.(lazySnapshot)
-	online := s.stopping != nil
-	if online && !fromRebuilder {
-		w = &pacedWriter{w: sink, stopping: s.stopping, since: time.Now()}
-	}
-	return format.WriteSnapshot(w, s.metadata, func(w io.Writer) error {
+	return format.WriteSnapshot(s.wrap(sink), s.metadata, func(w io.Writer) error {
 		_, err := s.state.WriteTo(w)
 		return err
 	})
@@ -420,15 +427,22 @@ func (a *applier) Restore(rc io.ReadCloser) error {
 		return err
 	}
 	a.restoredVersion.Store(version)
+	builds := header.Metadata.CurrentBuilds()
+	lastCommand := builds.LastCommand
+	builds.LastCommand = 0
 	if header.Metadata != nil {
-		a.setMetadata(header.Metadata)
+		a.setMetadata(header.Metadata.WithBuilds(builds))
 	}
+	a.trackReplacement(header.Index)
 	a.restoreChunks.Store(nil)
 	a.restores.Add(1)
 	if a.latestSnapshot != nil {
 		a.abortedSnapshots.Add(a.latestSnapshot.AbortOrWait())
 	}
 	a.advance(header.Term, header.Index)
+	if lastCommand > header.Metadata.Offset().From && a.typed != nil && a.typed.changes != nil {
+		a.typed.changes.ExtendBackTo(lastCommand)
+	}
 	a.onConfig()
 	return nil
 }

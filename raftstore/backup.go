@@ -84,6 +84,12 @@ func (ar *archiver) openArchive(ctx context.Context) (archiveSource, error) {
 	if _, err := ar.Linearize(ctx); err != nil {
 		return archiveSource{}, err
 	}
+	if leader, err := ar.forwarder.otherLeader(); ar.applier.builds().ForeignFrom != 0 && ar.builds.inEffect() {
+		if err != nil {
+			return archiveSource{}, err
+		}
+		return ar.fetchArchive(ctx, leader) // this node's build may have made another state
+	}
 	id, err := ar.takeSnapshot(ctx)
 	if ctx.Err() == nil { // a caller that gives up says nothing about the disk
 		ar.snapshotFailure.Store(new(err)) // a copy, because err is assigned again below
@@ -200,7 +206,7 @@ func (ar *archiver) archiveFromMemory(ctx context.Context) (archiveSource, error
 		return archiveSource{}, err
 	}
 	defer a.inUse.Unlock()
-	if err := a.haltErr(); err != nil {
+	if err := a.unusable(); err != nil {
 		return archiveSource{}, err
 	}
 	snapshot, err := a.machine.Snapshot()

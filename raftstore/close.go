@@ -29,7 +29,7 @@ type exitState struct {
 
 // Close stops the node with the least disruption to the cluster. It refuses new
 // calls, lets running ones finish, hands leadership over and revokes leader
-// tasks. Then it stops raft and closes the connections and files. ctx bounds only
+// tasks. A Replicated takes a snapshot, so that the next release replays none of its commands. Then it stops raft and closes the connections and files. ctx bounds only
 // the waiting: once it ends, Close still releases everything, but abruptly. A
 // second Close waits for the first.
 func (s *Store) Close(ctx context.Context) error {
@@ -68,7 +68,11 @@ func (s *Store) Err() error {
 
 // shutdown stops the node. Close calls it once. Every wait has a timeout, so a hung disk can delay it, but not prevent it.
 func (st *stopper) shutdown(ctx context.Context) error {
-	// 1. Reject new calls, and let the running ones finish while raft can still complete them.
+	// 1. Reject new calls, and let the running ones finish while raft can still complete them. A switch of builds is such a
+	// call, so a handover that may need one comes first.
+	if st.IsLeader() && !st.exit.crashed.Load() && ctx.Err() == nil && st.builds.mayNeedSwitch() {
+		_ = st.succession.transferAway(ctx, stopping, "") // step 2 tries again
+	}
 	st.node.Gate.Close()
 	st.waitIdle(ctx)
 
@@ -85,8 +89,9 @@ func (st *stopper) shutdown(ctx context.Context) error {
 	st.node.Leadership.Close()
 	waitFor(ctx, shutdownTimeout, &st.leader.tasks)
 
-	// 4. Wait for the calls that have just given up. After them, nothing more is passed to raft.
+	// 4. Wait for the calls that have just given up. After them, nothing more is passed to raft, and nothing is answered.
 	st.waitIdle(context.Background())
+	st.builds.snapshotAtStop(ctx)
 	go func() {
 		<-st.node.Gate.Idle
 		st.node.CloseFutures()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -88,6 +89,14 @@ type Config struct {
 	// back until the last node runs it. Default: the CommandVersion of a machine that is a Versioner,
 	// or else 1.
 	Version uint32
+	// Build names this release of a Replicated, in at most 64 bytes. Together with Version, it identifies the code that applies
+	// commands. Only the nodes of one build act as leader, and another build takes over with a copy of the leader's state. The default
+	// is a hash of the executable. Set it if apply also depends on something else, such as a file of prices, or to give one name to the
+	// executables for several platforms. It must then change with everything that changes apply.
+	Build string
+	// MaxSwitchPause limits how long commands wait while the leader copies its state for another build. Beyond that, each node keeps
+	// the state that it has computed, so a change of logic without Kind.Since may change history. Default: no limit.
+	MaxSwitchPause time.Duration
 	// ReplaysFrom says that this release of a Replicated has deleted the functions for commands from before this Version;
 	// see Kind.Since. A node whose data may still need them stops with ErrLogicChanged. Status.OldLogic says when to set it.
 	ReplaysFrom uint32
@@ -275,6 +284,12 @@ func (c Config) validate() error {
 	if c.KeyRetention < 0 || c.MaxKeys < 0 {
 		return errors.New("raftstore: KeyRetention and MaxKeys must not be negative")
 	}
+	if len(c.Build) > maxBuildBytes || !utf8.ValidString(c.Build) {
+		return fmt.Errorf("raftstore: Build must be text of at most %d bytes, such as the hash of a commit", maxBuildBytes)
+	}
+	if c.MaxSwitchPause < 0 {
+		return errors.New("raftstore: MaxSwitchPause must not be negative; 0 means no limit")
+	}
 	if c.ReplaysFrom > c.Version {
 		return fmt.Errorf("raftstore: ReplaysFrom is %d, but must not exceed Version, which is %d", c.ReplaysFrom, c.Version)
 	}
@@ -305,6 +320,9 @@ func (c Config) validatePeers() error {
 	}
 	return nil
 }
+
+// maxBuildBytes is the maximum length of Config.Build.
+const maxBuildBytes = 64
 
 // maxFrame is the maximum payload of a message between nodes, in bytes.
 const maxFrame = 64 << 20

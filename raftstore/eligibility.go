@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/build"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
@@ -247,11 +248,15 @@ func (ec *eligibilityChecker) ineligibleReason() string {
 // report returns what this node tells the members that poll it.
 func (ec *eligibilityChecker) report() *wire.Fitness {
 	duties := ec.duties.current()
+	var standing *build.Standing
+	if ec.applier.typed != nil {
+		standing = ec.builds.standing()
+	}
 	return &wire.Fitness{
 		AppliedTerm: ec.applier.appliedTerm.get(), Applied: ec.applier.applied.get(), Offset: ec.applier.metadata.Load().Offset().Add,
 		Committed: ec.node.Raft.CommitIndex(), Duties: duties.names, Settings: slices.Concat(ec.settings, duties.settings),
 		Notes: ec.notes.all(), Check: ec.describeCheck(), Converted: ec.converter.conversion.completedAt.Load(),
-		ReplaysFrom: ec.replay.version.Load(),
+		ReplaysFrom: ec.replay.version.Load(), Standing: standing,
 	}
 }
 

@@ -228,10 +228,12 @@ func (su *succession) transferAway(ctx context.Context, r *reason, toID string) 
 	}
 	to, err := su.awaitSuccessor(ctx, toID)
 	if err == nil {
-		err = su.node.AwaitRequest(ctx, func() error { return su.transferTo(to) })
+		err = su.node.AwaitRequest(ctx, func() error {
+			return su.builds.handOverWithState(raftnode.PeerOf(to), func() error { return su.transferTo(to) })
+		})
 	}
 	switch {
-	case err == nil && r.successors != nil: // a check has found a fault
+	case err == nil && r.successors != nil && !r.routine: // a check has found a fault
 		su.log.WarnContext(ctx, "raftstore: handed leadership over, because "+r.name, "to", string(to.ID))
 	case err == nil:
 		su.log.InfoContext(ctx, "raftstore: handed leadership over, because "+r.name, "to", string(to.ID))
@@ -282,7 +284,7 @@ func (su *succession) awaitUpToDate(ctx context.Context, wanted func(id string) 
 }
 
 // eligibleVoters returns the other voters that could lead, by their latest reports. If some of them also have all of this
-// node's watched duties, it returns only those.
+// node's watched duties, it returns only those, and likewise those among them that need no switch of builds.
 func (su *succession) eligibleVoters() []string {
 	var eligible, withAllDuties []string
 	duties := su.duties.current().unfinished()
@@ -301,7 +303,11 @@ func (su *succession) eligibleVoters() []string {
 		}
 	}
 	if len(withAllDuties) > 0 {
-		return withAllDuties
+		eligible = withAllDuties
+	}
+	needNoSwitch := slices.DeleteFunc(su.builds.votersThatMayAct(), func(id string) bool { return !slices.Contains(eligible, id) })
+	if len(needNoSwitch) > 0 {
+		return needNoSwitch
 	}
 	return eligible
 }

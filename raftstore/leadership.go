@@ -18,8 +18,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 )
 
-// The leader's tasks run in epochs. raftnode.Leadership begins an epoch with each election, and a restore begins another
-// within the same term. An epoch is confirmed once this node has committed and applied a no-op entry in it. Only then is
+// The leader's tasks run in epochs. raftnode.Leadership begins an epoch with each election, and a restore or a switch begins
+// another within the same term. An epoch is confirmed once this node has committed and applied a no-op entry in it. Only then is
 // its state known to include everything that was acknowledged before, so linearizable reads and the tasks of RunWhileLeader
 // wait for a confirmed epoch.
 
@@ -81,7 +81,7 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 // RunWhileLeader calls lead whenever this node leads, once for each leadership and
 // never twice at the same time. By then, everything acknowledged earlier is applied
 // on this node. Restoring an archive ends a leadership and begins a new one in the
-// same term.
+// same term, and so may a switch between builds; see Config.Build.
 //
 // The context of lead ends with the leadership. Then lead must soon return, and
 // everything that it started must have stopped, because another node may already
@@ -188,8 +188,8 @@ func (er *epochRunner) watchLeadership() {
 
 // confirmLeadership runs once for each epoch. It commits a no-op entry: once that is applied, so is everything that any
 // earlier leader acknowledged. It retries for as long as the epoch lasts, because giving up would leave a leader that
-// serves nothing. Before it confirms the epoch, it also waits until package membership lets this node serve and, in a new
-// cluster, until the initial voters have their votes.
+// serves nothing. Before it confirms the epoch, it also waits until package membership lets this node serve, until its build
+// may act and, in a new cluster, until the initial voters have their votes.
 func (er *epochRunner) confirmLeadership(ep *raftnode.Epoch) {
 	for ep.Ctx.Err() == nil {
 		term, err := er.commitNoOp(ep.Ctx)
@@ -197,9 +197,14 @@ func (er *epochRunner) confirmLeadership(ep *raftnode.Epoch) {
 			if !er.membership.AwaitMayServe(ep.Ctx) {
 				return
 			}
+			if !er.builds.takeOver(ep) {
+				retry.Sleep(ep.Ctx, er.cfg.Profile.Heartbeat)
+				continue
+			}
 			er.node.Background.Go(func() { er.membership.MaintainMembers(ep) })
 			// AwaitInitialVoters fails only if ep has ended. Leadership.Watch ignores such an epoch, even if it is confirmed.
 			if er.membership.AwaitInitialVoters(ep.Ctx) {
+				er.builds.nameFirstBuild(ep.Ctx)
 				er.log.Info("raftstore: leading", "term", term)
 				er.node.Leadership.Confirm(ep)
 			}

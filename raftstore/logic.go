@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"log/slog"
 	"math"
@@ -15,26 +16,31 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// A restart replays old commands with new code, and during a rolling upgrade, two releases apply the same commands. This
-// file stops a Replicated whose release handles a command differently. The node records the outcomes of each entry, and
-// the applier compares them whenever it applies an entry that has a record. logic_exchange.go gets the records of the other
-// members. See "Changes of logic" in DESIGN.md.
+// This file refuses a release of a Replicated that handles a command differently, while the previous one can still take over. The
+// node records the outcomes of each entry. The applier compares them when it replays an entry, and a follower compares its own with
+// the leader's afterward. See "Changes of logic" in DESIGN.md.
 
-// logicGuard keeps a node's recorded outcomes. It does nothing unless the node is a Replicated.
+// logicGuard keeps and compares a node's recorded outcomes. It does nothing unless the node is a Replicated.
 type logicGuard struct {
 	*Store
 	// replayEnd is the last entry of the log that had a record when the node started. Until the node has applied it, the
 	// node takes no snapshot, so that the previous release can still take over.
 	replayEnd uint64
 	// withholds is set, for the same reason, while the node announces the version in force instead of its own.
-	withholds atomic.Bool
-	accepted  atomic.Bool // an operator has called AcceptNewLogic, and this node's version is not in force yet
-	exchange  recordExchange
+	withholds  atomic.Bool
+	accepted   atomic.Bool   // an operator has called AcceptNewLogic, and this node's build is not in force yet
+	caughtUpAt atomic.Uint64 // the index at which the node had matched all that was committed before its start, or 0
+	outdatedAt atomic.Uint64 // the index of a switch after which this node's outcomes have differed from the leader's
+
+	// These belong to watch.
+	compared   uint64    // the outcomes have been compared with a leader's up to this index
+	reportedAt time.Time // when a difference was last reported
 }
 
-// outcomesInterval is how often a node syncs its records, and compares them with those of the other members.
+// outcomesInterval is how often a node syncs its records, and compares them with the leader's.
 const outcomesInterval = time.Second
 
 // open reads the records. It must be called before raft starts.
@@ -54,13 +60,11 @@ func (g *logicGuard) open() error {
 	if last == 0 && g.storage.Snapshots.LatestIndex() == 0 { // a repair has set aside the data that the records belong to
 		outcomes.DropBefore(math.MaxUint64)
 	}
-	g.applier.outcomes, g.applier.version = outcomes, g.cfg.Version
-	g.applier.exchange = &g.exchange
+	g.applier.outcomes, g.applier.provisional, g.applier.logic = outcomes, outcome.InMemory(), g
 	g.dropCompacted()
 	g.replayEnd = min(last, outcomes.LastIndex())
+	g.applier.lastRecord.Store(g.replayEnd)
 	g.accepted.Store(outcomes.Accepted())
-	g.exchange.startedAt = g.storage.Snapshots.LatestIndex()
-	g.exchange.catchingUp.Store(!g.accepted.Load())
 	return nil
 }
 
@@ -68,12 +72,19 @@ func (g *logicGuard) open() error {
 // because a member that lags may still ask for them.
 func (g *logicGuard) dropCompacted() {
 	if first, err := g.storage.Log.FirstIndex(); err == nil {
-		g.applier.outcomes.DropBefore(cmp.Or(first, g.storage.Snapshots.LatestIndex()+1))
+		first = cmp.Or(first, g.storage.Snapshots.LatestIndex()+1)
+		g.applier.outcomes.DropBefore(first)
+		g.applier.provisional.DropBefore(first)
 	}
 }
 
 // isReplaying reports whether the outcomes that this node has recorded have yet to be compared.
 func (g *logicGuard) isReplaying() bool { return g.applier.applied.get() < g.replayEnd }
+
+// mayBeRefused reports whether the previous release may yet have to start from this node's files, which a snapshot would spoil.
+func (g *logicGuard) mayBeRefused() bool {
+	return g.isReplaying() || g.applier.mismatch() != nil || (g.applier.builds().ForeignFrom != 0 && g.caughtUpAt.Load() == 0)
+}
 
 // isUpgrading reports whether this node's version is not in force yet, so that a member may have a lower one.
 func (g *logicGuard) isUpgrading() bool { return g.cfg.Version > g.MinVersion() }
@@ -85,112 +96,206 @@ func (g *logicGuard) start() {
 	}
 	// A node without data has nothing that the previous release could take over.
 	g.withholds.Store(g.isUpgrading() && g.storage.Dir.Info().Status() == storage.StatusMember)
-	g.node.Background.Go(g.awaitCatchUp)
+	g.node.Background.Go(g.watch)
 	g.node.Background.Go(g.maintain)
+	g.node.Background.Go(g.builds.maintain)
 }
 
-// awaitCatchUp waits until the node has applied, and so matched, all entries that were committed before its start. It then
-// sends the other members a hello with the node's version.
-func (g *logicGuard) awaitCatchUp() {
-	for ctx := g.node.Gate.Ctx; g.WaitLeader(ctx) == nil; {
-		if _, err := g.Linearize(ctx); err == nil {
-			g.exchange.catchingUp.Store(false)
-			if g.withholds.Swap(false) {
-				g.liveness.RenewHello()
-			}
-			return
-		}
-		if !retry.Sleep(ctx, g.cfg.Profile.Heartbeat/4) {
-			return
-		}
-	}
-}
-
-// maintain syncs, trims and exchanges the records until the node closes.
+// maintain syncs and trims the records until the node closes.
 func (g *logicGuard) maintain() {
-	tick := time.After(retry.UntilTick(outcomesInterval))
-	for {
-		select {
-		case <-g.node.Gate.Ctx.Done():
-			return
-		case <-g.exchange.contacted:
-		case <-tick:
-			tick = time.After(retry.UntilTick(outcomesInterval))
-			g.applier.outcomes.Sync()
-			g.dropCompacted()
-		}
-		switch {
-		case !g.accepted.Load():
-			g.exchange.compareWithAll()
-		case !g.isUpgrading() && g.applier.outcomes.EndAcceptance() == nil:
+	for retry.Tick(g.node.Gate.Ctx, outcomesInterval) {
+		g.applier.outcomes.Sync()
+		g.dropCompacted()
+		if g.accepted.Load() && !g.isUpgrading() && g.builds.mayAct() && g.applier.outcomes.EndAcceptance() == nil {
 			g.accepted.Store(false)
 		}
 	}
 }
 
-// warning returns a Member.Warning while the comparison with other members is turned off, or else "".
+// watch compares this node's outcomes with the leader's until the node closes. Once those of all entries from before its start have
+// matched, it sends the other members a hello with the node's version.
+func (g *logicGuard) watch() {
+	ctx := g.node.Gate.Ctx
+	for g.WaitLeader(ctx) == nil {
+		if index, err := g.reader.awaitCommitted(ctx); err == nil && g.check(ctx) {
+			g.caughtUpAt.Store(index)
+			break
+		}
+		if !retry.Sleep(ctx, g.cfg.Profile.Heartbeat/4) {
+			return
+		}
+	}
+	if ctx.Err() == nil && g.withholds.Swap(false) {
+		g.liveness.RenewHello()
+	}
+	for retry.Tick(ctx, outcomesInterval) {
+		g.check(ctx)
+	}
+}
+
+// check compares the new outcomes with the leader's, and reports whether all have matched. It stops the node at a mismatch that no
+// switch is about to void. A leader commits its switch before it serves a read, so the node first waits as for a read.
+func (g *logicGuard) check(ctx context.Context) (matched bool) {
+	err := g.compareWithLeader(ctx)
+	if g.applier.mismatch() == nil {
+		return err == nil
+	}
+	if _, err := g.reader.awaitCommitted(ctx); err == nil {
+		if m := g.applier.mismatch(); m != nil && !(g.builds.inEffect() && g.applier.awaitsState()) {
+			g.applier.halt(logicError(m.text))
+		}
+	}
+	return false
+}
+
+// compareWithLeader fetches the leader's records of the commands that this node has applied since the latest switch, and compares
+// them with its own. It makes no calls while there are no new ones.
+func (g *logicGuard) compareWithLeader(ctx context.Context) error {
+	a := g.applier
+	last := a.origin.lastCommand.Load()
+	g.compared = max(g.compared, a.origin.replacedAt.Load(), a.builds().Since)
+	defer func() { a.provisional.DropBefore(g.compared + 1) }()
+	if g.compared >= last || g.IsLeader() || g.accepted.Load() || a.mismatch() != nil || a.awaitsState() {
+		return nil
+	}
+	leader, err := g.forwarder.otherLeader()
+	if m, _ := g.liveness.Member(leader.ID); err != nil || (m.Hello.ID != "" && !m.Hello.RecordsOutcomes) {
+		return err
+	}
+	last = min(last, a.applied.get())
+	for more := true; more && g.compared < last; {
+		callCtx, cancel := context.WithTimeout(ctx, outcomesInterval)
+		reply, err := g.peers.Call(callCtx, leader, "Outcomes", wire.Request{Index: g.compared})
+		cancel()
+		if err != nil {
+			return err
+		}
+		for _, r := range outcome.Decode(reply.Data) {
+			if r.Index <= last && !r.YieldsTo(g.cfg.Version) {
+				g.compareRecord(r, leader.ID)
+			}
+		}
+		g.compared = max(g.compared, min(reply.Index, last))
+		more = len(reply.Data) >= outcome.PageSize
+	}
+	return nil
+}
+
+// compareRecord compares a leader's record with this node's own. It stores the record if the node's own is only provisional.
+func (g *logicGuard) compareRecord(r outcome.Record, leader string) {
+	a := g.applier
+	own, known := a.provisional.Get(r.Index, r.Term)
+	if known {
+		a.record(r)
+	} else if own, known = a.outcomes.Get(r.Index, r.Term); !known {
+		return
+	}
+	difference := outcome.Compare(r.Outcomes, own.Outcomes)
+	if difference == nil {
+		return
+	}
+	builds, caughtUpAt := a.builds(), g.caughtUpAt.Load()
+	sameBuild := r.Version == g.cfg.Version && (a.origin.runs(builds.InForce) || !g.builds.inEffect())
+	switch {
+	case caughtUpAt == 0, !sameBuild && (builds.Since <= caughtUpAt || !g.builds.inEffect()):
+		a.noteMismatch(r, difference)
+	case !sameBuild: // the leader's build has taken over since this node's start, so there is nothing left to refuse
+		g.outdatedAt.Store(builds.Since)
+	case time.Since(g.reportedAt) >= mismatchWarnInterval:
+		g.reportedAt = time.Now()
+		g.log.Error("raftstore: a command had another outcome on this node than on the leader, which runs the same build; "+determinismAdvice,
+			"member", leader, "difference", a.describe(r, difference))
+		// Nothing says which node is right. The comparison of states names the minority, and keeps it from acting.
+		g.node.Background.Go(func() {
+			ctx, cancel := context.WithTimeout(g.node.Gate.Ctx, verifyTimeout)
+			defer cancel()
+			_, _ = g.Verify(ctx) // the next difference tries again
+		})
+	}
+}
+
+// Outcomes returns this node's records after req.Index. Release 0.8.0 also sends records with it, and has a node with a lower version
+// wait until it has applied req.Until. The call does not go through run, because a node that is closing still applies entries.
+func (svc *service) Outcomes(req *wire.Request, reply *wire.Reply) error {
+	err := svc.Handle(req, func(ctx context.Context) (err error) {
+		a := svc.store.applier
+		if a.outcomes == nil {
+			return errOtherRelease
+		}
+		if len(req.Data) > 0 {
+			for _, r := range outcome.Decode(req.Data) {
+				a.record(r)
+			}
+			return nil
+		}
+		if svc.store.cfg.Version < req.Version {
+			err = a.applied.wait(ctx, req.Until, svc.store.node.Stopped)
+		}
+		reply.Index = a.applied.get()
+		if !svc.store.logic.accepted.Load() { // accepted outcomes must not stop the other members
+			reply.Data, reply.Index = a.outcomes.Encode(req.Index, max(reply.Index, a.outcomes.LastIndex()))
+		}
+		return err
+	})
+	if err != nil {
+		setReplyError(reply, err)
+	}
+	return nil
+}
+
+// warning returns a Member.Warning if this node's state may differ from the leader's, or else "".
 func (g *logicGuard) warning() string {
-	if g.accepted.Load() && g.isUpgrading() {
+	switch since := g.applier.builds().Since; {
+	case g.accepted.Load() && (g.isUpgrading() || !g.builds.mayAct()):
 		return "an operator has accepted its new logic, so its state may differ; finish the upgrade, and then verify the cluster"
+	case since != 0 && since == g.outdatedAt.Load():
+		return "its release handles commands differently than the one in force, so its reads may differ; upgrade it"
 	}
 	return ""
 }
 
-// tracked calls apply for an entry with commands, records their outcomes, and returns the result for the proposer. It halts the
-// applier if the outcomes differ from the entry's record. The machine compares each command while the state is locked, and lets
-// no reader in after a difference.
-func (a *applier) tracked(entry *raft.Log, apply func() any) any {
-	if a.outcomes == nil {
-		return apply()
-	}
-	online := a.exchange != nil
-	known, isKnown := a.outcomes.Get(entry.Index, entry.Term)
-	if isKnown && (!online || !known.YieldsTo(a.version)) {
-		a.typed.Outcomes.Begin(new(known.Outcomes))
-	} else {
-		a.typed.Outcomes.Begin(nil)
-	}
-	leads := online && a.exchange.mayRespond()
-	publishes := leads && !isKnown && a.exchange.mustPublish()
-	if publishes {
-		defer a.typed.HoldWaiters()() // an outbox must not deliver before that either
-	}
-	result := apply()
-	outcomes, difference := a.typed.Outcomes.End()
-	if difference != nil && online {
-		a.exchange.compareEarlierEntries()
-	}
-	switch {
-	case a.haltErr() != nil:
-	case difference != nil:
-		a.halt(a.logicError(known, difference))
-	case online:
-		own := outcome.Record{Index: entry.Index, Term: entry.Term, Version: a.version, Outcomes: outcomes}
-		published := !publishes || a.exchange.publish(own)
-		own.Led = leads && published
-		if arrived := a.outcomes.Add(own); arrived != nil { // the record of another member has arrived meanwhile
-			a.halt(a.logicError(*arrived, outcome.Compare(arrived.Outcomes, outcomes)))
-		}
-		if !published {
-			return raftnode.Withheld{} // the caller repeats the command, and gets the outcome that prevails
-		}
-	}
-	return result
+// mismatch is an entry that this release handles differently than its record says.
+type mismatch struct {
+	index uint64
+	text  string // says how, and what to do
 }
 
-// logicError returns the error for outcomes of this node that differ from a record.
-func (a *applier) logicError(r outcome.Record, d *outcome.Difference) error {
-	advice := "Go back to the previous release. Then make the change with Kind.Since, for a Config.Version that has never been in force"
-	switch {
-	case r.Version == a.version:
-		advice = "Either two releases have the same Config.Version, or apply is not deterministic. Go back to the previous release on all " +
-			"nodes, and repair one that still stops. Then make the change with Kind.Since and a higher Config.Version"
-	case r.Version > a.version && a.version > 0:
-		advice = fmt.Sprintf("Version %d lacks a Kind.Since, but has acted on that entry while no older member responded. "+
-			"Going back would undo commands, so start this node with that release too, and repair it if it stops again", r.Version)
+// mismatch returns the first mismatch in the current state, or nil.
+func (a *applier) mismatch() *mismatch {
+	if m := a.firstMismatch.Load(); m != nil && m.index > a.origin.replacedAt.Load() {
+		return m
 	}
-	return fmt.Errorf("%w: %s. %s; see 'If a node stops because the logic has changed' in docs/library/upgrades.md",
-		ErrLogicChanged, a.describe(r, d), advice)
+	return nil
+}
+
+// unusable returns why the state must not be saved, or nil.
+func (a *applier) unusable() error {
+	if m := a.mismatch(); m != nil {
+		return logicError(m.text)
+	}
+	return a.haltErr()
+}
+
+// noteMismatch notes that this node's outcomes differ from a record. The node does not stop yet, because the log may have a switch
+// after that entry.
+func (a *applier) noteMismatch(r outcome.Record, d *outcome.Difference) {
+	advice := "Go back to the previous release, unless the other nodes have moved on to a later one. Then make the change with Kind.Since, " +
+		"for a Config.Version that has never been in force, or stop all nodes with SIGTERM before you upgrade them"
+	switch version, builds := a.origin.build.Version, a.builds(); {
+	case r.Version > version && version > 0:
+		advice = fmt.Sprintf("Version %d lacks a Kind.Since, but has acted on that entry. So start this node with that release too", r.Version)
+	case builds.Since != 0 && a.origin.runs(builds.InForce):
+		advice = "Either two releases have the same Config.Build, or apply is not deterministic. Go back to the previous release on all " +
+			"nodes, and repair one that still stops. Then make any change with Kind.Since and a higher Config.Version"
+	}
+	if a.mismatch() == nil {
+		a.firstMismatch.Store(&mismatch{r.Index, a.describe(r, d) + ". " + advice})
+	}
+}
+
+// logicError returns the error for the text of a mismatch.
+func logicError(text string) error {
+	return fmt.Errorf("%w: %s; see 'If a node stops because the logic has changed' in docs/library/upgrades.md", ErrLogicChanged, text)
 }
 
 // describe says how this node's outcomes of an entry differ from those in a record.
@@ -198,11 +303,68 @@ func (a *applier) describe(r outcome.Record, d *outcome.Difference) string {
 	return fmt.Sprintf("in log entry %d, compared with version %d, %s", a.externalIndex(r.Index), r.Version, d.Describe(a.typed.KindNames()))
 }
 
+// isAuthority reports whether this node runs the build in force, and has an exact state.
+func (a *applier) isAuthority() bool {
+	b := a.builds()
+	return b.Since != 0 && b.ForeignFrom == 0 && a.origin.runs(b.InForce)
+}
+
+// awaitsState reports whether this node runs the build in force, but has a foreign state. The leader is about to replace that, and
+// the outcomes until then say nothing about the build.
+func (a *applier) awaitsState() bool {
+	b := a.builds()
+	return b.ForeignFrom != 0 && a.origin.runs(b.InForce)
+}
+
+// record stores a record whose outcomes a client or a receiver may have seen.
+func (a *applier) record(r outcome.Record) {
+	a.outcomes.Add(r)
+	for last := a.lastRecord.Load(); last < r.Index && !a.lastRecord.CompareAndSwap(last, r.Index); {
+		last = a.lastRecord.Load()
+	}
+}
+
+// tracked calls apply for an entry with commands, records their outcomes, and returns the result for the proposer. If the entry has
+// a record, the machine compares each command while the state is locked. After a difference, it executes nothing and lets no reader
+// in, until a switch replaces its state.
+func (a *applier) tracked(entry *raft.Log, apply func() any) any {
+	a.trackCommands(entry.Index)
+	if a.outcomes == nil {
+		return apply()
+	}
+	g := a.logic // nil offline
+	known, isKnown := a.outcomes.Get(entry.Index, entry.Term)
+	if isKnown && (g == nil || !(known.YieldsTo(g.cfg.Version) || a.awaitsState() || g.accepted.Load())) {
+		a.typed.Outcomes.Begin(new(known.Outcomes))
+	} else {
+		a.typed.Outcomes.Begin(nil)
+	}
+	result := apply()
+	outcomes, difference := a.typed.Outcomes.End()
+	if difference != nil {
+		a.noteMismatch(known, difference)
+		return raftnode.Withheld{}
+	}
+	if g == nil || a.haltErr() != nil {
+		return result
+	}
+	own := outcome.Record{Index: entry.Index, Term: entry.Term, Version: g.cfg.Version, Outcomes: outcomes}
+	// A leader that has just stepped down still responds for its last entries.
+	mayRespond := g.IsLeader() || g.proposer.entriesInFlight.Load() > 0
+	own.Led = a.isAuthority() || (mayRespond && g.builds.mayAct())
+	if own.Led || (a.builds().Since == 0 && !g.isUpgrading()) {
+		a.record(own)
+		return result
+	}
+	a.provisional.Add(own)
+	return raftnode.Withheld{} // the caller repeats the command, and gets its outcome from a node that may act
+}
+
 // AcceptNewLogic overrides ErrLogicChanged for a stopped node. The node forgets the outcomes that it has recorded, and does
-// not compare new ones with other members until its Config.Version is in force.
+// not compare new ones with the leader's until its build and its Config.Version are in force.
 //
-// The node then replays old commands with its new logic. That can undo commands that were acknowledged, and deliver messages
-// again under new IDs. The nodes may also end up with different states, so call Store.Verify afterward.
+// The node then replays old commands with its new logic. If no node with the leader's state is left, that can undo commands that
+// were acknowledged, and deliver messages again under new IDs. Call Store.Verify afterward.
 func AcceptNewLogic(dataDir string) (err error) {
 	defer exportError(&err)
 	dir, err := storage.OpenDir(dataDir, "", &crypt.Keyring{})

@@ -114,6 +114,18 @@ func (c *LogClock) beforeRestore(index uint64) {
 	c.replacedAt = index
 }
 
+// preserve returns a function that undoes any Reset in between, unless that has made the log time later.
+func (c *LogClock) preserve() (restore func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	before := c.own
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.own.advance(before)
+	}
+}
+
 // knownMs returns the log time in Unix milliseconds, or 0 if the log has none yet.
 func (c *LogClock) knownMs() int64 {
 	c.mu.Lock()

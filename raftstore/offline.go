@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/inside"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
@@ -173,6 +175,11 @@ func (o *offline) replay(a *applier) (meta raft.SnapshotMeta, err error) {
 	if err != nil {
 		return meta, err
 	}
+	if partial, ok := a.machine.(inside.PartialReplay); ok {
+		if list, err = o.snapshotsBefore(list, partial.ReplaysBefore()); err != nil {
+			return meta, err
+		}
+	}
 	if len(list) > 0 {
 		m, rc, err := o.Snapshots.Open(list[0].ID)
 		if err != nil {
@@ -200,7 +207,25 @@ func (o *offline) replay(a *applier) (meta raft.SnapshotMeta, err error) {
 		}
 		meta.Index, meta.Term = entry.Index, entry.Term
 	}
-	return meta, nil
+	return meta, a.unusable()
+}
+
+// snapshotsBefore returns those of the snapshots, newest first, that precede an external index. It fails if the log does not lead
+// on from the newest of them, or from its beginning if there is none.
+func (o *offline) snapshotsBefore(all []*raft.SnapshotMeta, before uint64) ([]*raft.SnapshotMeta, error) {
+	external := o.Offsets().ExternalIndex
+	list := slices.DeleteFunc(slices.Clone(all), func(m *raft.SnapshotMeta) bool { return external(m.Index) >= before })
+	if len(list) == len(all) {
+		return list, nil
+	}
+	next := uint64(1)
+	if len(list) > 0 {
+		next += list[0].Index
+	}
+	if o.LogIsSuperseded() || o.Files.Log.GetLog(next, new(raft.Log)) != nil {
+		return nil, fmt.Errorf("this node's latest snapshot is of entry %d, so -before must be higher", external(all[len(all)-len(list)-1].Index))
+	}
+	return list, nil
 }
 
 // Repair sets aside the data of a stopped node whose files are damaged, so

@@ -123,7 +123,8 @@ func newStore(cfg Config, m Machine) *Store {
 	s.compactor = compactor{Store: s}
 	s.certs = certWatcher{Store: s}
 	s.versions = versions{Store: s}
-	s.logic = logicGuard{Store: s, exchange: recordExchange{Store: s, contacted: make(chan struct{}, 1), comparing: make(chan struct{}, 1)}}
+	s.logic = logicGuard{Store: s}
+	s.builds = buildGuard{Store: s}
 	s.replay = replayStart{Store: s}
 	s.server = peerServer{Store: s}
 	s.node = raftnode.New(cfg.NodeID, s.log, func(leader raftnode.Peer) error { return &NotLeaderError{leader.ID, leader.Addr} })

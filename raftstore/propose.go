@@ -247,14 +247,12 @@ func (pr *proposer) proposeForwarded(ctx context.Context, group proposal.Command
 // The queue continues with prepareEntry.
 func (pr *proposer) proposeLocal(ctx context.Context, group proposal.Group) ([][]byte, error) {
 	// A group from this node's own sender is not encoded until the queue takes it, so there is nothing to inspect yet.
-	commands, encoded := group.(proposal.Commands)
+	commands, _ := group.(proposal.Commands)
 	count := 0
-	needsTime := !encoded // such a group can still grow, so assume that it gains a command that needs the log time
 	for _, command := range commands {
 		if err := pr.applier.checkCommand(command); err != nil {
 			return nil, pr.rejectGroup(commands, fmt.Errorf("%w: %w", ErrTooOld, err))
 		}
-		needsTime = needsTime || (pr.applier.typed != nil && pr.applier.typed.NeedsTime(command))
 		count += pr.applier.countCommands(command)
 	}
 	if count > len(commands) {
@@ -263,11 +261,11 @@ func (pr *proposer) proposeLocal(ctx context.Context, group proposal.Group) ([][
 	if err := pr.membership.CheckMayServe(ctx); err != nil {
 		return nil, err
 	}
-	// A proposal could be appended as soon as raft has elected this node. But three cases wait for a confirmed epoch,
-	// which usually exists already: a new leader knows the log time only once it has applied its predecessor's entries, a
-	// new cluster accepts nothing before its initial voters have their votes, and during a restore the stamp must come from
-	// the restored state.
-	if needsTime || pr.membership.Bootstrapping() || pr.leader.fence.isClosed() {
+	// A proposal could be appended as soon as raft has elected this node. But these cases wait for a confirmed epoch, which usually
+	// exists already: a Replicated needs the log time, and its build may not be in force; a node that differs from the majority hands
+	// over first; a new cluster accepts nothing before its initial voters have their votes; and during a restore the stamp must come
+	// from the restored state.
+	if pr.applier.typed != nil || pr.builds.differs() || pr.membership.Bootstrapping() || pr.leader.fence.isClosed() {
 		if _, _, err := pr.node.WaitConfirmed(ctx); err != nil {
 			return nil, fmt.Errorf("%w: not executed: %w", ErrNoLeader, err)
 		}

@@ -12,6 +12,7 @@ type reason struct {
 	evidence string // as the manual states it
 	action   action
 	pause    pause
+	routine  bool // the evidence is no fault, so the log does not warn
 	// successors returns the voters that would do better at the moment, or nil if the evidence is lacking. It runs in each
 	// check of a leader, under the rules of progress.go. It is nil if an event or a call supplies the evidence.
 	successors func(*progressWatch) []string
@@ -85,11 +86,7 @@ var reasons = []*reason{
 		evidence: "A step of its own work, such as launching tasks, has taken 10 s without waiting for the log or for Mesos.",
 		action:   handOverEligible, pause: growingPause, successors: (*progressWatch).successorsForStalledTask,
 	},
-	{
-		name:     "its state differs from the majority's",
-		evidence: "A [comparison](operations.md#check-that-the-nodes-agree) has found that its state differs from the majority's.",
-		action:   handOverEligible, pause: noPause, successors: (*progressWatch).successorsWithMajorityState,
-	},
+	stateDiffers,
 	{
 		name:     "another node's disk is much faster",
 		evidence: "For 3 s, its syncs have taken over 200 ms, and those of a majority of the voters were four times as fast.",
@@ -101,7 +98,19 @@ var reasons = []*reason{
 			"A link is broken if either end cannot connect, or if it loses large messages.",
 		action: handOver, pause: noPause, successors: (*progressWatch).betterConnectedVoters, isProven: (*progressWatch).isSteadilyWorse,
 	},
-	taskFailed, dutyEnded, programAsks, losingVote, stopping, requested,
+	{
+		name:     "a majority of the voters runs another build",
+		evidence: "A majority of the voters has been upgraded to [another build](library/upgrades.md), and has had the same outcomes.",
+		action:   handOverEligible, pause: noPause, routine: true, successors: (*progressWatch).successorsOfMajorityBuild,
+	},
+	betterState, taskFailed, dutyEnded, programAsks, losingVote, stopping, requested,
+}
+
+// stateDiffers is looked for in each check, and before a new leader acts.
+var stateDiffers = &reason{
+	name:     "its state differs from the majority's",
+	evidence: "A [comparison](operations.md#check-that-the-nodes-agree) has found that its state differs from the majority's.",
+	action:   handOverEligible, pause: noPause, successors: (*progressWatch).successorsWithMajorityState,
 }
 
 // These reasons are announced by an event or a call.
@@ -109,6 +118,10 @@ var (
 	writeFailed = &reason{
 		name: "a write to its log has failed", evidence: "A write to its log fails, or hangs for 1 to 3 s.",
 		action: stepDown, pause: noPause,
+	}
+	betterState = &reason{
+		name: "another node has the last leader's state", evidence: "It was elected, but runs [another build](library/upgrades.md) than the last leader.",
+		action: handOver, pause: noPause,
 	}
 	taskFailed = &reason{
 		name: "one of its tasks has failed", evidence: "A function that was passed to `RunWhileLeader` returns an error.",

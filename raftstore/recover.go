@@ -116,7 +116,7 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	snapshots := recoverySnapshots{o.Snapshots.OnlyLatest(), r.index}
 	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), r, o.Files.Log, o.Files.Stable, snapshots, transport, configurationOf(peers))
 	if err != nil {
-		return fmt.Errorf("raftstore: recover: %w", cmp.Or(a.haltErr(), errors.Join(a.snapshotCause(err), a.restoreErr)))
+		return fmt.Errorf("raftstore: recover: %w", cmp.Or(a.unusable(), errors.Join(a.snapshotCause(err), a.restoreErr)))
 	}
 	// The recorded outcomes may reach beyond the log, whose indexes the new cluster uses again.
 	if err := outcome.Delete(dataDir); err != nil {
@@ -238,7 +238,7 @@ func (r recovery) Snapshot() (raft.FSMSnapshot, error) {
 	if drill, ok := r.machine.(commandset.Drill); ok {
 		drill.StartDrill()
 	}
-	if !ok || repeated || r.haltErr() != nil { // a halted applier also refuses the snapshot
+	if !ok || repeated || r.unusable() != nil { // the applier then also refuses the snapshot
 		return r.takeSnapshot()
 	}
 	var now time.Time

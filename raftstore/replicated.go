@@ -71,7 +71,8 @@ type replicated struct {
 //   - A node whose types can't hold a stored command or state stops; see Store.Failed. Convert
 //     and Dropped are for types that change between releases.
 //
-// A restart replays commands, so a later release must handle them as before; see Kind.Since and ErrLogicChanged.
+// A later release may change apply. It takes effect at one point of the log, or is refused with ErrLogicChanged; see Config.Build
+// and Kind.Since.
 //
 // To give each kind of command its own types, pass Kinds.Apply. For a state of more than a few megabytes, set
 // Config.BackgroundSnapshots.
@@ -105,6 +106,9 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	r := &replicated{openedAt: time.Now(), window: proposal.NewWindow()}
 	r.observedIndex.changed = make(chan struct{})
 	r.machine = newReplicatedMachine(resolved, program, &r.feed)
+	if r.machine.build, err = buildOf(resolved); err != nil {
+		return nil, err
+	}
 	// Open gets the raw cfg, because it applies the defaults itself and must see what was left unset: only a zero
 	// DiskDeadline makes the deadline adaptive.
 	if r.Store, err = Open(ctx, cfg, r.machine); err != nil {

@@ -14,8 +14,10 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/build"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
@@ -24,10 +26,11 @@ import (
 type replicatedMachine struct {
 	*typed.Machine
 	program        typed.Program
-	changes        *feed.Feed // nil offline and in a copy
-	programErr     error      // what MachineFor has found wrong with the program; nil in a node
-	offset         uint64     // external index minus raft's; may differ between nodes, so it must stay out of the state
-	applying       Entry      // the entry being applied, without its data; for the hooks
+	build          format.Build // zero in a copy
+	changes        *feed.Feed   // nil offline and in a copy
+	programErr     error        // what MachineFor has found wrong with the program; nil in a node
+	offset         uint64       // external index minus raft's; may differ between nodes, so it must stay out of the state
+	applying       Entry        // the entry being applied, without its data; for the hooks
 	clock          LogClock
 	halt           func(error)  // stops the node, which then calls Apply no more
 	store          *Store       // nil offline and in a copy
@@ -46,12 +49,22 @@ var _ interface {
 } = (*replicatedMachine)(nil)
 
 // MachineFor returns the empty Machine of a Replicated, for ExportSnapshot and RecoverPeers. Pass it the same arguments
-// as Replicate. It reads only the Conversions, Setup, Init, Embedded and ReplaysFrom of cfg.
+// as Replicate. It reads only the Conversions, Setup, Init, Embedded, Version, Build and ReplaysFrom of cfg.
 func MachineFor[S, C, R any](cfg Config, apply func(*S, C) (R, error)) Machine {
 	program, err := completeProgram(cfg, typed.ProgramOf(apply), reflect.TypeFor[Timers[C]]())
 	m := newReplicatedMachine(Config{Conversions: cfg.Conversions}, program, nil)
 	m.programErr = err
+	m.build, _ = buildOf(cfg) // without a name, the replay marks no state as foreign
 	return m
+}
+
+// buildOf returns the build that cfg names, by default after the executable.
+func buildOf(cfg Config) (b format.Build, err error) {
+	b = format.Build{Version: cfg.Version, Name: cfg.Build}
+	if b.Name == "" {
+		b.Name, err = build.OfExecutable()
+	}
+	return b, err
 }
 
 // newReplicatedMachine returns an empty machine for a program. changes is nil for an offline command.
@@ -168,6 +181,12 @@ func (m *replicatedMachine) reportPause(took time.Duration) {
 	if took >= veryLongPause {
 		m.store.reporter.snapshotPause.Store(new(fmt.Sprintf("a snapshot has held up all commands for %v; %s", took, advice)))
 	}
+}
+
+// adopt loads the state of a switch. The log time goes on, because the history is the same.
+func (m *replicatedMachine) adopt(state io.Reader) error {
+	defer m.clock.preserve()()
+	return m.Adopt(state)
 }
 
 // DeterministicSnapshot implements Deterministic. The snapshot has only a checksum, because equal states may have different

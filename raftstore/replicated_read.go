@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
@@ -23,17 +24,21 @@ func (r *Replicated[S, C, R]) Read(ctx context.Context, read func(*S)) error {
 
 // view calls read with the state, even in the middle of a log entry.
 func (r *replicated) view(ctx context.Context, read func(state any)) error {
-	err := r.machine.View(ctx, read)
-	if !errors.Is(err, ErrLogicChanged) {
-		return err
+	for {
+		err := r.machine.View(ctx, read)
+		if !errors.Is(err, ErrLogicChanged) {
+			return err
+		}
+		select {
+		case <-time.After(standingInterval): // a switch may replace the state
+		case <-r.Failed():
+			return r.withStopReason(ctx, ErrClosed)
+		case <-r.node.Closing:
+			return r.withStopReason(ctx, ErrClosed)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
-	select {
-	case <-r.Failed(): // the applier halts at the end of the entry, and says why
-	case <-r.node.Closing:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	return r.withStopReason(ctx, ErrClosed)
 }
 
 // untyped adapts a function on the state for the code that has no type parameters.

@@ -270,7 +270,7 @@ func (a *applier) recordChunk(entry *raft.Log) {
 // release whose types cannot hold the state, halts the applier instead of letting it go on with the old state.
 func (a *applier) applyRestore(entry *raft.Log) error {
 	chunks := a.restoreChunks.Swap(nil)
-	if chunks == nil || chunks.term != entry.Term {
+	if a.origin.switchBegin.Load() != 0 || chunks == nil || chunks.term != entry.Term { // the chunks may be those of a switch
 		return errChunksGone
 	}
 	// Chunks from before a switch of data formats would take the machine back to the old format.
@@ -291,18 +291,21 @@ func (a *applier) applyRestore(entry *raft.Log) error {
 	if metadata := a.metadata.Load(); metadata != nil {
 		next := *metadata
 		next.RestoredAt = entry.Index
+		next.Builds.ForeignFrom = 0
 		a.metadata.Store(&next)
 	}
+	a.trackReplacement(entry.Index)
 	a.restores.Add(1)
 	return nil
 }
 
-// chunkReader reads the state of a restore from the log, one chunk at a time.
+// chunkReader reads the state of a restore or a switch from the log, one chunk at a time.
 type chunkReader struct {
 	log       raft.LogStore
 	remaining []uint64 // indexes of the chunks that have not been loaded yet
 	chunk     bytes.Reader
-	err       error // from reading the log, as opposed to an error of the machine
+	steps     *atomic.Uint64 // counts the chunks that have been loaded, unless it is nil
+	err       error          // from reading the log, as opposed to an error of the machine
 }
 
 // Read reads from the current chunk, and loads the next one from the log when that is used up.
@@ -317,6 +320,9 @@ func (r *chunkReader) Read(p []byte) (int, error) {
 		}
 		r.chunk.Reset(entry.Data)
 		r.remaining = r.remaining[1:]
+		if r.steps != nil {
+			r.steps.Add(1)
+		}
 	}
 	return r.chunk.Read(p)
 }

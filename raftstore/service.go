@@ -63,6 +63,7 @@ func (ps *peerServer) hello(to string) liveness.Hello {
 		h.Features = ps.applier.typed.Features()
 		h.KindHashes = ps.applier.typed.KindHashes()
 		h.RecordsOutcomes = true
+		h.Build = ps.builds.own().Name
 	}
 	h.Formats = ps.membership.Formats()
 	h.HasRecoveries = len(ps.membership.Recoveries()) > 0
@@ -70,10 +71,9 @@ func (ps *peerServer) hello(to string) liveness.Hello {
 	return h
 }
 
-// observeHello is called with each hello from another node. It fetches the recoveries and the outcomes that the node
-// knows of, and adopts its log time.
+// observeHello is called with each hello from another node. It fetches the recoveries that the node knows of,
+// and adopts its log time.
 func (ps *peerServer) observeHello(h liveness.Hello) {
-	ps.logic.exchange.observeHello(h)
 	if h.HasRecoveries {
 		ps.membership.AskForRecoveries(h.ID)
 	}

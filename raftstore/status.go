@@ -51,6 +51,8 @@ type Member struct {
 	ClockAhead time.Duration
 	// Version is its last reported Config.Version, or 0.
 	Version uint32
+	// Build is its last reported Config.Build, with its default, or empty.
+	Build string `json:",omitempty"`
 	// Problem describes what is wrong, if anything.
 	Problem string
 	// Differs means that its state was found to differ; see Store.Verify. It may be Healthy all the same, because
@@ -197,7 +199,7 @@ func (rp *reporter) member(srv raft.Server) Member {
 	m := Member{ID: string(srv.ID), Addr: string(srv.Address), Voter: srv.Suffrage == raft.Voter}
 	if m.ID == rp.cfg.NodeID {
 		m.LastContact = time.Now()
-		m.Version = rp.cfg.Version
+		m.Version, m.Build = rp.cfg.Version, rp.builds.own().Name
 		m.Problem = cmp.Or(rp.problem(), rp.leaderlessProblem())
 		if err := rp.membership.CheckAdmitted(); err != nil {
 			m.Problem = err.Error()
@@ -220,7 +222,7 @@ func (rp *reporter) member(srv raft.Server) Member {
 		return m
 	}
 	m.LastContact = peer.LastContact
-	m.Version = peer.Hello.ConfiguredVersion()
+	m.Version, m.Build = peer.Hello.ConfiguredVersion(), peer.Hello.Build
 	m.ClockAhead = peer.ClockAhead(rp.cfg.Clock())
 	m.Warning = peer.Warning
 	self := raftnode.Peer{ID: rp.node.ID, Addr: rp.node.AddrOf(rp.node.ID)}
@@ -292,7 +294,7 @@ func (rp *reporter) warning() string {
 			warnings = append(warnings, *text)
 		}
 	}
-	warnings = append(warnings, rp.membership.Warning(), rp.converter.formatWarning(), rp.logic.warning())
+	warnings = append(warnings, rp.membership.Warning(), rp.converter.formatWarning(), rp.logic.warning(), rp.builds.warning())
 	if rp.stalls.applier.Load() == nil { // the duties may read a state that the applier has locked
 		if _, reasons := rp.duties.unconfirmed(); len(reasons) > 0 {
 			warnings = append(warnings, reasons[0].Error())

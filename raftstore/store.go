@@ -55,6 +55,7 @@ type Store struct {
 	certs      certWatcher        // certificates.go: reloads the TLS files
 	versions   versions           // versions.go: what all members support
 	logic      logicGuard         // logic.go: compares the outcomes of commands
+	builds     buildGuard         // builds.go: lets only the build in force act
 	replay     replayStart        // old_logic.go: when old functions can go
 	server     peerServer         // service.go: serves other nodes
 

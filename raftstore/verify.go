@@ -89,7 +89,7 @@ var (
 // Verify compares checksums of the members' states at one log index, which includes everything that was
 // acknowledged before the call. It can be called on any node, writes nothing to the log, and does not hold up
 // commands. The leader also does it regularly; see Config.VerifyInterval. Members that are down, lag behind
-// or have another Config.Version are skipped.
+// or have another Config.Version are skipped. So is one that differs from the build in force while it runs another.
 //
 // For a Replicated, it compares the program's own value, except for caches and Verification.SkippedFields. It does
 // hold up commands while it reads that value once.
@@ -157,18 +157,19 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 	} else {
 		v.SkippedFields = opaque
 	}
+	foreign := make([]bool, len(members))
 	for i, srv := range members {
 		m := &v.Members[i]
 		m.ID = string(srv.ID)
 		m.Voter = srv.Suffrage == raft.Voter
 		wg.Go(func() {
-			switch sum, err := vf.askChecksum(ctx, raftnode.Peer{ID: m.ID, Addr: string(srv.Address)}, req); {
+			switch reply, err := vf.askChecksum(ctx, raftnode.Peer{ID: m.ID, Addr: string(srv.Address)}, req); {
 			case err != nil:
 				m.Skipped = err.Error()
-			case len(sum) == 0: // the member has passed the index
+			case len(reply.Data) == 0: // the member has passed the index
 				abort(errIndexPassed)
 			default:
-				m.Checksum = hex.EncodeToString(sum)
+				m.Checksum, foreign[i] = hex.EncodeToString(reply.Data), reply.Foreign
 			}
 		})
 	}
@@ -181,14 +182,30 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 		}
 	})
 	wg.Wait()
+	v.skipForeign(foreign)
 	return v, context.Cause(ctx)
 }
 
-// askChecksum returns a member's checksum, or nothing if the member has passed the index. Hashing a large state takes long,
-// so the call has no timeout, and is only canceled if the member falls silent.
-func (vf *verifier) askChecksum(ctx context.Context, p raftnode.Peer, req wire.Request) ([]byte, error) {
+// skipForeign marks the foreign members as skipped, unless they agree with one that is not. Another build may have other types,
+// and the next switch replaces its state anyway.
+func (v *Verification) skipForeign(foreign []bool) {
+	trusted := make(map[string]bool)
+	for i, m := range v.Members {
+		trusted[m.Checksum] = trusted[m.Checksum] || !foreign[i]
+	}
+	for i := range v.Members {
+		if m := &v.Members[i]; foreign[i] && !trusted[m.Checksum] {
+			m.Checksum, m.Skipped = "", "its state is another build's, and is replaced when its own build takes over"
+		}
+	}
+}
+
+// askChecksum returns a reply with a member's checksum, or without one if the member has passed the index. Hashing a large state
+// takes long, so the call has no timeout, and is only canceled if the member falls silent.
+func (vf *verifier) askChecksum(ctx context.Context, p raftnode.Peer, req wire.Request) (reply wire.Reply, err error) {
 	if p.ID == vf.cfg.NodeID {
-		return vf.checksum(ctx, &req)
+		err = vf.replyWithChecksum(ctx, &req, &reply)
+		return reply, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -199,27 +216,32 @@ func (vf *verifier) askChecksum(ctx context.Context, p raftnode.Peer, req wire.R
 			}
 		}
 	})
-	reply, err := vf.peers.Call(ctx, p, "Checksum", req)
+	reply, err = vf.peers.Call(ctx, p, "Checksum", req)
 	switch {
 	case errors.As(err, new(rpc.ServerError)): // the member's release lacks the method
-		return nil, errOtherRelease
+		err = errOtherRelease
 	case errors.Is(err, peerrpc.ErrPeerNotAdmitted):
-		return nil, errCatchingUp
+		err = errCatchingUp
 	case errors.Is(err, ErrNoLeader), errors.Is(err, ErrOutcomeUnknown), errors.Is(err, ErrClosed):
-		return nil, errors.New("it does not respond")
+		err = errors.New("it does not respond")
 	case err == nil && reply.Marshaled != req.Marshaled:
-		return nil, errors.New("its release of the library lacks Config.VerifyMarshaled")
+		err = errors.New("its release of the library lacks Config.VerifyMarshaled")
 	}
-	return reply.Data, err
+	return reply, err
 }
 
 // Checksum serves askChecksum.
 func (svc *service) Checksum(req *wire.Request, reply *wire.Reply) error {
-	return svc.run(req, reply, func(ctx context.Context) (err error) {
-		reply.Marshaled = req.Marshaled
-		reply.Data, err = svc.store.verifier.checksum(ctx, req)
-		return err
-	})
+	return svc.run(req, reply, func(ctx context.Context) error { return svc.store.verifier.replyWithChecksum(ctx, req, reply) })
+}
+
+// replyWithChecksum fills in the reply to a call of Checksum.
+func (vf *verifier) replyWithChecksum(ctx context.Context, req *wire.Request, reply *wire.Reply) (err error) {
+	reply.Marshaled = req.Marshaled
+	reply.Foreign = !vf.builds.mayAct() // a switch may come before the index, or after it
+	reply.Data, err = vf.checksum(ctx, req)
+	reply.Foreign = reply.Foreign || !vf.builds.mayAct()
+	return err
 }
 
 // checksum returns the SHA-256 of this node's state at req.Index, or nothing if the node has passed that index. It captures

@@ -90,6 +90,9 @@ func summarizeEntry(entry *raft.Log) (summaries []typed.CommandSummary) {
 			summaries = append(summaries, typed.Summarize(command)...)
 		}
 	case format.EntryRestore:
+		if _, isSwitch := format.SwitchOf(entry); isSwitch {
+			return []typed.CommandSummary{{Type: "switch"}}
+		}
 		summaries = append(summaries, typed.CommandSummary{Type: "restore"})
 	}
 	return summaries
@@ -100,7 +103,7 @@ func summarizeEntry(entry *raft.Log) (summaries []typed.CommandSummary) {
 func (inv *invocation) state(set *flag.FlagSet) action {
 	before := set.Uint64("before", 0, "print the state that the commands in the log entry with this `index` find")
 	return inv.offlineAction(set, func(node *nodeadmin.Stopped) error {
-		return node.Replay(func(info raftstore.Info, m raftstore.Machine) error {
+		return node.Replay(func(_ raftstore.Info, m raftstore.Machine) error {
 			log, err := openLog(node)
 			if err != nil {
 				return err
@@ -109,9 +112,6 @@ func (inv *invocation) state(set *flag.FlagSet) action {
 			// The machine sees external indexes, but -before may also be one of raft's own.
 			if index, ok := log.find(*before); ok {
 				*before = log.externalIndex(index)
-			}
-			if *before != 0 && *before <= info.SnapshotIndex {
-				return fmt.Errorf("this node's latest snapshot is of entry %d, so -before must be higher", info.SnapshotIndex)
 			}
 			state, err := (&replayMachine{Machine: m, before: cmp.Or(*before, math.MaxUint64)}).run(node)
 			if err != nil {
@@ -146,6 +146,9 @@ func (r *replayMachine) run(node *nodeadmin.Stopped) (state json.RawMessage, err
 	}
 	return typed.ExtractState(r.snapshot.Bytes())
 }
+
+// ReplaysBefore implements inside.PartialReplay.
+func (r *replayMachine) ReplaysBefore() uint64 { return r.before }
 
 // Apply applies a command unless the replay has ended.
 func (r *replayMachine) Apply(e raftstore.Entry) []byte {

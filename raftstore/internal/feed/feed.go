@@ -171,6 +171,14 @@ func (f *Feed) ResetTo(index uint64) {
 	f.resetLocked(index + f.offset)
 }
 
+// ExtendBackTo follows ResetTo if the last command before the reset is known to be at index. A watcher that has seen it can then
+// continue.
+func (f *Feed) ExtendBackTo(index uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.floor = index + f.offset
+}
+
 // SetHead records that the state has reached index. It is called for each entry or snapshot, before Publish,
 // PublishEmpty or ResetTo. offset is what turns raft's indexes into external ones. If it changes, the feed is reset.
 func (f *Feed) SetHead(index, offset uint64) {

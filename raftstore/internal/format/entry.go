@@ -15,14 +15,14 @@ const (
 	EntryCommand byte = iota // a command for the machine, or one of raft's own entries
 	// EntryNoOp is the entry that a new leader commits in order to learn that all earlier entries are applied. raft's
 	// own no-op and barrier entries won't do: they never reach the state machine, so they would leave gaps in its
-	// position. Its data, if any, is a new Offset.Add as a uvarint.
+	// position. Its data, if any, is a new Offset.Add as a uvarint, which a Switch may follow.
 	EntryNoOp
 	EntryMetadata      // replaces the cluster's Metadata
 	EntryProposalBatch // several commands that were proposed together
 	// EntryEncrypted is only used on disk; see storage/log_encrypt.go.
 	EntryEncrypted
 	EntryRestoreChunk // a part of a state to restore
-	EntryRestore      // replaces the state with the chunks before it; see Restore
+	EntryRestore      // replaces the state with the chunks before it; see Restore and Switch
 	// EntryMetadata2 replaces EntryMetadata in data format 2, so that releases up to 0.6.0 stop at it.
 	EntryMetadata2
 )

@@ -41,6 +41,9 @@ type Metadata struct {
 	// SwitchedAt is the index of the entry that raised DataFormat, or 0 if the cluster was bootstrapped with that
 	// format. Each node fills it in when it applies the entry, and Equal ignores it.
 	SwitchedAt uint64 `json:"switchedAt,omitempty"`
+	// Builds is only changed by switches and commands, so a metadata entry lacks it, and Equal ignores it. Releases up to 0.8.0
+	// drop it.
+	Builds Builds `json:"builds,omitzero"`
 }
 
 // The data formats, which are the cluster-wide encodings of a Replicated's commands and state.
@@ -65,7 +68,7 @@ func (m *Metadata) EffectiveVersion() uint32 {
 	return max(m.Version, 1)
 }
 
-// Equal reports whether m and o are equal, apart from RestoredAt, Offsets and SwitchedAt.
+// Equal reports whether m and o are equal, apart from RestoredAt, Offsets, SwitchedAt and Builds.
 func (m *Metadata) Equal(o *Metadata) bool {
 	return m.Cluster == o.Cluster && m.Version == o.Version && m.InitialVoters == o.InitialVoters && m.RecoveredAt == o.RecoveredAt &&
 		m.EffectiveDataFormat() == o.EffectiveDataFormat() && slices.Equal(m.Nonvoters, o.Nonvoters)
@@ -90,7 +93,7 @@ func NewClusterID() string { return rand.Text() }
 
 // Entry returns the log entry that makes m the cluster's metadata. Its kind depends on the data format.
 func (m *Metadata) Entry() raft.Log {
-	data, err := json.Marshal(m)
+	data, err := json.Marshal(m.WithBuilds(Builds{}))
 	if err != nil {
 		panic(err) // can't fail: strings and numbers
 	}

@@ -49,3 +49,10 @@ type Node struct {
 	// Outboxes is the set of the kinds whose outboxes this node is delivering.
 	Outboxes sync.Map
 }
+
+// PartialReplay is implemented by a machine that ignores the entries from some index on. An offline replay then starts from an
+// older snapshot if necessary, because the snapshot of a stop is at the very end of the log.
+type PartialReplay interface {
+	// ReplaysBefore returns that index, as users see it.
+	ReplaysBefore() uint64
+}

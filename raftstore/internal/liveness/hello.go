@@ -56,6 +56,7 @@ type Hello struct {
 	// NextVersion is the sender's own version while it still announces a lower one, because it has yet to replay its log.
 	NextVersion     uint32 `json:"next,omitempty"`
 	RecordsOutcomes bool   `json:"outcomes,omitempty"` // it serves the call Outcomes; since release 0.8.0
+	Build           string `json:"build,omitempty"`    // the raftstore.Config.Build of a Replicated; since release 0.9.0
 }
 
 // ConfiguredVersion returns the sender's raftstore.Config.Version.

@@ -147,6 +147,11 @@ func Open(dir string, logger *slog.Logger) (*Log, error) {
 	return l, nil
 }
 
+// InMemory returns an empty Log without files.
+func InMemory() *Log {
+	return &Log{records: new(btree.Map[uint64, Record]), ledUntil: make(map[uint32]uint64), closed: true}
+}
+
 func (l *Log) pathOf(s segment) string {
 	return filepath.Join(l.dir, segmentPrefix+strconv.Itoa(s.number))
 }

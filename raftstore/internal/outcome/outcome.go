@@ -184,8 +184,11 @@ func (t *Tracker) End() (List, *Difference) {
 	return t.list.with(t.last), t.difference.Load()
 }
 
-// Differs reports whether a difference has been found. That is final.
+// Differs reports whether a difference has been found since the latest Reset.
 func (t *Tracker) Differs() bool { return t.difference.Load() != nil }
+
+// Reset forgets the difference, when the state that it has led to is replaced.
+func (t *Tracker) Reset() { t.difference.Store(nil) }
 
 // Compare returns the first difference between two lists for the same entry, or nil.
 func Compare(was, is List) *Difference {

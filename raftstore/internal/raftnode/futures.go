@@ -32,7 +32,7 @@ type queuedFuture struct {
 // NotApplied is what the state machine returns for every entry once the node has halted.
 type NotApplied struct{}
 
-// Withheld is what the state machine returns for an entry whose result must not leave this node, which has lost its leadership.
+// Withheld is what the state machine returns for an entry whose result must not leave this node, which may not act as the leader.
 type Withheld struct{}
 
 // Enqueue passes an entry to raft, after which it cannot be withdrawn. On the write path, the next stage is

@@ -40,7 +40,7 @@ type execution struct {
 // execute executes e.command, through Config.Inspect if that is set, and sets e.response. The caller holds mu.
 func (m *Machine) execute(e *execution) {
 	switch {
-	case m.Outcomes.Differs(): // the node is about to stop, and apply might panic on a state that it has never seen
+	case m.Outcomes.Differs(): // this state is of no use, and apply might panic on a state that it has never seen
 		e.response = errorResponse(errs.ErrLogicChanged)
 	case m.cfg.Inspect != nil:
 		e.response = m.inspect(*e)

@@ -36,7 +36,7 @@ type Machine struct {
 	// VersionInForce selects the logic of the kinds, and 0 selects the latest. The apply goroutine sets it before Apply.
 	VersionInForce uint32
 	// Outcomes gets the outcome of each command. Once it has found a difference, the machine executes nothing more, and
-	// no reader gets the state.
+	// no reader gets the state, until Restore replaces that.
 	Outcomes outcome.Tracker
 
 	// mu protects value and bookkeeping. Only the apply goroutine changes them, so it may read them without the lock.
@@ -152,6 +152,7 @@ func (m *Machine) install(value any, b bookkeeping) {
 	}
 	m.value, m.bookkeeping = value, b
 	m.current.replaced = true
+	m.Outcomes.Reset()
 	m.inUse.Store(new(b.UsedFeatures))
 	m.embeddedInUse.Store(b.EmbeddedVersion)
 	m.cfg.Clock.Reset(timeOfStamp(m.TimeMs))

@@ -1,6 +1,7 @@
 package typed
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"sync"
@@ -85,7 +86,14 @@ func (m *Machine) HasReaders() bool { return m.readers.running.Load() > 0 }
 // View calls read with a pointer to the state, under a shared lock. It returns an error if ctx ends before it gets the
 // lock, or if Outcomes has found a difference.
 func (m *Machine) View(ctx context.Context, read func(state any)) error {
-	return m.withState(ctx, shared, read)
+	differs := errs.ErrLogicChanged
+	err := m.withState(ctx, shared, func(state any) {
+		if !m.Outcomes.Differs() {
+			differs = nil
+			read(state)
+		}
+	})
+	return cmp.Or(err, differs)
 }
 
 // Wait returns nil once fulfilled returns true for the state, or ctx.Err() if ctx ends first. It may skip intermediate
@@ -109,7 +117,6 @@ func (m *Machine) Wait(ctx context.Context, fulfilled func(state any) bool) erro
 		}
 		changed, err = m.checkCondition(ctx, fulfilled)
 	}
-	<-ctx.Done() // after a difference in the outcomes, the node is about to stop, which ends ctx
 	return ctx.Err()
 }
 
@@ -124,17 +131,11 @@ func (m *Machine) checkCondition(ctx context.Context, fulfilled func(state any) 
 	defer r.checkSlot.Release(1)
 	err = m.withState(ctx, exclusive, func(state any) {
 		defer progress.Busy(ctx, "a function that was passed to Wait")() // a leader's work may depend on it
-		if !fulfilled(state) {
+		if m.Outcomes.Differs() || !fulfilled(state) {
 			changed = r.subscribe()
 		}
 	})
 	return changed, err
-}
-
-// HoldWaiters keeps the callers of Wait from checking their conditions until release is called.
-func (m *Machine) HoldWaiters() (release func()) {
-	_ = m.readers.checkSlot.Acquire(context.Background(), 1) // it cannot fail with this context
-	return func() { m.readers.checkSlot.Release(1) }
 }
 
 // withState calls use while it holds mu with the given weight, which is shared or exclusive.
@@ -143,9 +144,6 @@ func (m *Machine) withState(ctx context.Context, weight int64, use func(state an
 		return err
 	}
 	defer m.mu.Release(weight)
-	if m.Outcomes.Differs() {
-		return errs.ErrLogicChanged
-	}
 	m.readers.running.Add(1)
 	defer m.readers.running.Add(-1)
 	use(m.value)

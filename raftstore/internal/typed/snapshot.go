@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"math/rand/v2"
 	"regexp"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
 )
@@ -97,6 +99,18 @@ func (m *Machine) Restore(from io.Reader) error {
 	}
 	m.usesFormat2.Store(stored.Types != nil)
 	m.install(value, stored.bookkeeping)
+	return nil
+}
+
+// Adopt is Restore for the leader's state at the current index. If that is what the machine has had, its watchers go on.
+func (m *Machine) Adopt(from io.Reader) error {
+	scope, hadDifference := fingerprint.Scope{Marshaled: true}, m.Outcomes.Differs()
+	before, _ := m.Checksum(scope, math.MaxInt)
+	if err := m.Restore(from); err != nil {
+		return err
+	}
+	after, _ := m.Checksum(scope, math.MaxInt)
+	m.current.replaced = hadDifference || after != before
 	return nil
 }
 

@@ -15,12 +15,16 @@
 //	Position                poll the callee's log position and health
 //	Able                    check the callee's leader eligibility
 //	Checksum, Results       get the checksum of the callee's state, or of its commands' results
-//	Outcomes                get the outcomes of entries that the callee has recorded, or send it the caller's
+//	Outcomes                get the outcomes of entries that the callee has recorded; release 0.8.0 also sends its own
 //	Verified                tell the callee the outcome of such a comparison
 //	Cancel                  cancel a running call
 package wire
 
-import "time"
+import (
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/build"
+)
 
 // Request is the argument of every call.
 type Request struct {
@@ -74,6 +78,7 @@ type Reply struct {
 	Duties  int    // Able: how many duties the response covers; 0 in earlier releases
 
 	Marshaled bool // Checksum: as in the request; false up to release 0.6.0
+	Foreign   bool // Checksum: the callee does not run the build in force, or has the state of another
 
 	// Position, since release 0.6.0: see package election.
 	Stage    int           // the callee's part in an election
@@ -111,6 +116,8 @@ type Fitness struct {
 	AppliedTerm, Applied, Offset uint64
 	// ReplaysFrom is a version from before which the node replays no command, and sends none to a new member.
 	ReplaysFrom uint32
+	// Standing is set by a Replicated, since release 0.9.0.
+	Standing *build.Standing
 }
 
 // Check is the result of the program's own eligibility checks. It is zero if there are none, or if one has failed

@@ -1,0 +1,79 @@
+// Package build names the running executable, and ranks the nodes' states for a leader that may not act on its own. DESIGN.md
+// has the protocol, and builds.pml a model of it.
+package build
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"sync"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
+
+// OfExecutable returns a hash of the running executable.
+var OfExecutable = sync.OnceValues(func() (string, error) {
+	f, err := os.Open("/proc/self/exe") // on Linux, this works even if an upgrade has replaced the file
+	if err != nil {
+		var path string
+		if path, err = os.Executable(); err == nil {
+			f, err = os.Open(path)
+		}
+	}
+	sum := xxhash.New()
+	if err == nil {
+		defer f.Close()
+		_, err = io.Copy(sum, f)
+	}
+	if err != nil {
+		return "", fmt.Errorf("raftstore: the executable cannot be read, so set Config.Build to a name for it: %w", err)
+	}
+	return fmt.Sprintf("%016x", sum.Sum64()), nil
+})
+
+// Standing is what a node says about its state. It is sent with gob, so the fields must keep their names.
+type Standing struct {
+	Build format.Build // the node's own
+	format.Builds
+	Applied    uint64 // Builds describes the state at this index or a later one
+	Progress   uint64 // changes while the node's applier moves
+	LastRecord uint64 // the highest index for which the node has recorded outcomes
+	// Compared means that the node has caught up since its start, and that its outcomes have matched the leader's.
+	Compared bool
+	// Unable means that the node is stopping or stuck, or that its state is known to differ from the majority's.
+	Unable bool
+	// Mismatch says why the node's build contradicts the recorded outcomes of the entry MismatchAt, or is empty.
+	Mismatch   string
+	MismatchAt uint64
+}
+
+// IsExact reports whether only the builds in force have applied commands to the state.
+func (s *Standing) IsExact() bool { return s.ForeignFrom == 0 && s.Mismatch == "" }
+
+// MayAct reports whether the node could act as the leader without a switch.
+func (s *Standing) MayAct() bool { return s.IsExact() && s.Build == s.InForce }
+
+// Compare ranks the states of two nodes that have applied the same commands. The result is positive if s is the better one.
+func (s *Standing) Compare(other *Standing) int {
+	return cmp.Or(cmp.Compare(s.exactBefore(), other.exactBefore()), cmp.Compare(s.inForce(), other.inForce()))
+}
+
+// exactBefore returns the index before which the state is exact. A state with a mismatch is of no use.
+func (s *Standing) exactBefore() uint64 {
+	if s.Mismatch != "" {
+		return 0
+	}
+	return cmp.Or(s.ForeignFrom, math.MaxUint64)
+}
+
+// inForce returns 1 if the node runs the build in force, or else 0.
+func (s *Standing) inForce() int {
+	if s.Build == s.InForce {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,233 @@
+package raftstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+)
+
+// A switch makes another build the one in force, and gives all nodes the leader's state; see internal/build/DESIGN.md. This file has
+// the leader's part, and then the applier's. builds.go decides when to switch.
+
+// errSwitchInterrupted means that a switch has had no effect, because another entry has come between its own.
+var errSwitchInterrupted = errors.New("raftstore: another log entry has interrupted the switch of builds; try again")
+
+// switchTo commits a switch with this node's state. If that state cannot be copied, it commits an unchecked switch instead. The
+// caller holds g.switching, and has no confirmed epoch. It must begin a new epoch after an error, because the switch may still commit.
+func (g *buildGuard) switchTo(to format.Build) error {
+	// The end of an epoch cancels the contexts of most callers, so the switch has its own.
+	ctx, cancel := g.applier.whileProgressing(g.node.Gate.Ctx)
+	defer cancel()
+	g.leader.fence.close()
+	defer g.leader.fence.open()
+	began, s := time.Now(), format.Switch{To: to, Voters: g.votersBuilds()}
+	err := g.copyState(ctx, s)
+	if errors.Is(err, ErrDataLoss) || errors.Is(err, context.DeadlineExceeded) {
+		g.log.Warn("raftstore: the state cannot be copied to the other nodes, or not within Config.MaxSwitchPause, so each keeps its own; "+
+			"verify the cluster once all nodes run the same build", "error", err)
+		s.Unchecked = true
+		_, err = g.node.Commit(ctx, s.NoOp())
+	}
+	if err == nil {
+		g.log.Info("raftstore: switched builds", "to", to.String(), "took", time.Since(began).Round(time.Millisecond))
+	}
+	return err
+}
+
+// copyState commits the entries of a switch with a state. It fails with context.DeadlineExceeded if that would take too long.
+func (g *buildGuard) copyState(ctx context.Context, s format.Switch) error {
+	writing := ctx
+	if limit := g.cfg.MaxSwitchPause; limit > 0 {
+		var cancel context.CancelFunc
+		writing, cancel = context.WithTimeout(ctx, limit/2) // the other half is for loading
+		defer cancel()
+	}
+	result, err := g.node.Commit(ctx, format.Switch{}.NoOp())
+	if err != nil {
+		return err
+	}
+	term, _ := result.(uint64)
+	begin := g.applier.origin.switchBegin.Load()
+	var state roundtrip.Buffer // the chunks cannot be committed while the machine is locked for writing them
+	if _, err := g.applier.typed.WriteSnapshot(cancelableWriter{writing, &state}); err != nil {
+		return cmp.Or(writing.Err(), err)
+	}
+	chunks := &chunkWriter{ctx: writing, store: g.Store, term: term}
+	if _, err := chunks.Write(state.Take()); err != nil {
+		return err
+	}
+	if err := chunks.flush(); err != nil {
+		return err
+	}
+	s.Index = begin + uint64(chunks.count) + 1
+	g.applier.origin.supplied.Store(&format.Position{Term: term, Index: s.Index})
+	restore := format.Restore{Version: g.MinVersion(), DataFormat: g.applier.metadata.Load().EffectiveDataFormat()}
+	result, err = g.node.Commit(ctx, s.Final(restore))
+	rejection, _ := result.(error)
+	return cmp.Or(err, rejection)
+}
+
+// snapshotAtStop saves an exact state with new commands, so that the next release need not replay them. The node must not act
+// any more, and raft must still be running.
+func (g *buildGuard) snapshotAtStop(ctx context.Context) {
+	a := g.applier
+	if !g.inEffect() || g.exit.crashed.Load() || ctx.Err() != nil || g.logic.isReplaying() || !g.standing().IsExact() ||
+		a.origin.lastCommand.Load() <= g.storage.Snapshots.LatestIndex() {
+		return
+	}
+	ctx, cancel := a.whileProgressing(ctx)
+	defer cancel()
+	done := make(chan error, 1)
+	g.node.Background.Go(func() {
+		if obstacle := g.reporter.obstacle(); obstacle != "" {
+			done <- errors.New(obstacle)
+			return
+		}
+		a.outcomes.Close() // this node answers no later entry, so their records must not refuse the next release
+		a.stopContext.Store(&ctx)
+		// Keep the log, for the followers that lag and for `cluster log`.
+		err := g.node.Reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = g.node.Raft.LastIndex() })
+		done <- cmp.Or(err, g.node.WaitFuture(g.node.Raft.Snapshot()))
+	})
+	var err error
+	select {
+	case err = <-done:
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	if err != nil {
+		g.log.Warn("raftstore: could not take a snapshot before stopping, so the next start replays commands; "+
+			"if all nodes are stopped, start this release again before you upgrade", "error", err)
+	}
+}
+
+// whileProgressing derives a context that also ends once the applier has not moved for shutdownTimeout. So it limits no work on a
+// large state.
+func (a *applier) whileProgressing(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		for before := a.progress(); retry.Sleep(ctx, shutdownTimeout) && a.progress() != before; {
+			before = a.progress()
+		}
+	}()
+	return ctx, cancel
+}
+
+// steppingWriter splits what it writes, and counts each part in steps.
+type steppingWriter struct {
+	io.Writer
+	steps *atomic.Uint64
+}
+
+func (w steppingWriter) Write(p []byte) (n int, err error) {
+	for part := range slices.Chunk(p, restoreChunkSize) {
+		written, err := w.Writer.Write(part)
+		if n += written; err != nil {
+			return n, err
+		}
+		w.steps.Add(1)
+	}
+	return n, nil
+}
+
+// stateOrigin tracks where an applier's state comes from. The part that snapshots keep is in format.Builds.
+type stateOrigin struct {
+	// build is the one that applies commands. Its Version is 0 if an offline command does not know it, and its Name is empty if the
+	// applier need not track builds.
+	build      format.Build
+	replacedAt atomic.Uint64 // the index at which the state was last loaded
+	// firstCommand and lastCommand are the entries with commands since then, or 0.
+	firstCommand uint64
+	lastCommand  atomic.Uint64
+	switchBegin  atomic.Uint64                   // the index of the no-op entry that has begun an unfinished switch, or 0
+	supplied     atomic.Pointer[format.Position] // the final entry of the latest switch with this node's state
+}
+
+// runs reports whether commands are applied by the build b.
+func (o *stateOrigin) runs(b format.Build) bool {
+	return o.build.Name == "" || (o.build.Name == b.Name && cmp.Or(o.build.Version, b.Version) == b.Version)
+}
+
+// builds returns the build in force, and this state's mark.
+func (a *applier) builds() format.Builds { return a.metadata.Load().CurrentBuilds() }
+
+func (a *applier) setBuilds(b format.Builds) { a.metadata.Store(a.metadata.Load().WithBuilds(b)) }
+
+// trackCommands is called before an entry with commands is applied. It marks the state as foreign if another build is in force.
+func (a *applier) trackCommands(index uint64) {
+	o := &a.origin
+	o.firstCommand = cmp.Or(o.firstCommand, index)
+	o.lastCommand.Store(index)
+	if b := a.builds(); b.Since != 0 && b.ForeignFrom == 0 && !o.runs(b.InForce) {
+		b.ForeignFrom = index
+		a.setBuilds(b)
+	}
+}
+
+// trackReplacement is called once the state at an index has been loaded, which voids all that was known about the previous one.
+func (a *applier) trackReplacement(index uint64) {
+	o := &a.origin
+	o.replacedAt.Store(index)
+	o.firstCommand = 0
+	o.lastCommand.Store(0)
+	o.switchBegin.Store(0)
+}
+
+// applyNoOp applies a no-op entry. It abandons any unfinished restore or switch, and may begin a switch, or be one.
+func (a *applier) applyNoOp(entry *raft.Log) {
+	a.restoreChunks.Store(nil)
+	a.origin.switchBegin.Store(0)
+	s, ok := format.SwitchOf(entry)
+	if !ok {
+		return
+	}
+	mark := a.builds().ForeignFrom
+	switch {
+	case s.To == format.Build{}:
+		a.origin.switchBegin.Store(entry.Index)
+		return
+	case s.Unchecked && a.origin.runs(s.To):
+		mark = 0
+	case s.Unchecked:
+		mark = cmp.Or(mark, a.origin.firstCommand)
+	}
+	a.setBuilds(format.Builds{InForce: s.To, Since: entry.Index, Voters: s.Voters, ForeignFrom: mark})
+}
+
+// applySwitch applies the final entry of a switch. It returns errSwitchInterrupted, or nil. A node that cannot load the state
+// halts, because the others may have loaded it.
+func (a *applier) applySwitch(entry *raft.Log, s format.Switch) error {
+	chunks, begin := a.restoreChunks.Swap(nil), a.origin.switchBegin.Swap(0)
+	if entry.Index != s.Index {
+		return errSwitchInterrupted
+	}
+	// Two nodes have the state already: the leader, and one that has started from the snapshot of a stop during this switch.
+	supplied := a.origin.supplied.Load()
+	if begin != 0 && (supplied == nil || *supplied != format.Position{Term: entry.Term, Index: entry.Index}) {
+		r := chunkReader{log: a.log, remaining: chunks.indexes}
+		load := a.machine.Restore
+		if a.typed != nil {
+			load, r.steps = a.typed.adopt, &a.typed.Stats.ApplySteps
+		}
+		if err := load(&r); err != nil {
+			a.halt(fmt.Errorf("raftstore: this release cannot load the state that the leader has handed on at log entry %d; "+
+				"start the release that the leader ran: %w", a.externalIndex(entry.Index), cmp.Or(r.err, err)))
+			return nil
+		}
+	}
+	a.trackReplacement(entry.Index)
+	a.setBuilds(format.Builds{InForce: s.To, Since: entry.Index, Voters: s.Voters})
+	return nil
+}
