@@ -1,0 +1,73 @@
+package build
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+)
+
+func requireSpin(t *testing.T) {
+	t.Helper()
+	for _, program := range []string{"spin", "gcc"} {
+		fixture.Require(t, func() (string, error) {
+			path, err := exec.LookPath(program)
+			if err != nil {
+				return "", &fixture.UnavailableError{Name: "spin", Missing: "no " + program, Remedy: "apt-get install spin gcc"}
+			}
+			return path, nil
+		})
+	}
+}
+
+// checkModel returns Spin's report on builds.pml without one rule, or with all if that is 0. The option is for the C compiler.
+func checkModel(t *testing.T, without int, option string) string {
+	t.Helper()
+	const model = "builds.pml"
+	dir := t.TempDir()
+	assert.NoError(t, os.WriteFile(filepath.Join(dir, model), assert.Must(os.ReadFile(model)), 0o600))
+	run := func(program string, args ...string) string {
+		// The longest search takes about 8 s and 330 MB. The limits stop a model that has grown out of bounds.
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		cmd := fixture.Command(ctx, program, args...)
+		cmd.Dir = dir
+		output, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", cmd, err, output)
+		}
+		return string(output)
+	}
+	define := fmt.Sprint("-DWITHOUT=", without)
+	run("spin", define, "-a", model)
+	run("gcc", option, "-w", "-DSAFETY", "-DNOREDUCE", "-DMEMLIM=1024", "-o", "pan", "pan.c")
+	return run(filepath.Join(dir, "pan"))
+}
+
+func TestRealSpinFindsThatTheRulesKeepThePromise(t *testing.T) {
+	requireSpin(t)
+	report := checkModel(t, 0, "-O2")
+	assert.Contains(t, report, "errors: 0")
+	// A search that is cut short also reports no errors.
+	assert.NotContains(t, report, "Search not completed", "max search depth too small", "MEMLIM", "out of memory")
+}
+
+func TestRealSpinFindsThatEachRuleIsNeeded(t *testing.T) {
+	requireSpin(t)
+	// For each rule, the part of the promise that breaks in the fewest steps without it.
+	broken := []string{
+		1: "oneState", 2: "historyKept", 3: "oneState", 4: "historyKept",
+		5: "lossExcused", 6: "lossExcused", 7: "lossExcused", 8: "oneState",
+	}
+	for rule := 1; rule < len(broken); rule++ {
+		t.Run(fmt.Sprint("without rule ", rule), func(t *testing.T) {
+			assert.Contains(t, checkModel(t, rule, "-DBFS"), "assertion violated "+broken[rule])
+		})
+	}
+}
