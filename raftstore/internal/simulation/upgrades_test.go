@@ -1,421 +1,328 @@
 package simulation
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
-	"io"
-	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
 )
 
-// This file simulates a service whose releases change its logic, some with Kind.Since and some without. No booking may be
-// charged under two IDs, and each must keep the outcome that its client has got.
-
+// TestUpgrades lets a seed invent releases of a billing service, with and without mistakes, and ways to deploy them. No
+// acknowledged command may change, no effect may get a second ID, and all nodes must end with one state. Every fourth seed
+// instead runs a correct program in several builds, under all faults of the simulator.
 func TestUpgrades(t *testing.T) {
 	sim.ForSeeds(t, slow.Sample(1, 4), func(t *testing.T, seed uint64) {
-		sim.Run(t, seed, sim.DefaultHardware, newHotels, func(w *sim.World) {
+		if seed%4 == 0 {
+			sim.Trial{Seed: seed, Rounds: 4, PersistentRounds: 4, NoDataLoss: true}.Run(t, newMixedBuilds)
+			return
+		}
+		hardware := sim.DefaultHardware
+		hardware.Nodes = sim.Pick(sim.NewRNG(seed, "nodes"), 3, 3, 3, 5)
+		hardware.SegmentSize = 64 << 10
+		var b *billing
+		program := func(w *sim.World) sim.Program {
+			b = newBilling(w)
+			return b
+		}
+		sim.Run(t, seed, hardware, program, func(w *sim.World) {
+			b.rest()
 			rng := w.NewRNG("upgrades")
-			upgrades := []string{"right-release", "together", "skipped-charge", "new-validation"}
-			rng.Shuffle(len(upgrades), func(i, j int) { upgrades[i], upgrades[j] = upgrades[j], upgrades[i] })
-			for _, upgrade := range append(upgrades[:slow.Sample(2, len(upgrades))], "absent-node") {
-				w.AwaitHealthy()
-				w.Sleep(time.Second)
-				w.Inject(upgrade, sim.Pick(rng, w.Hosts()...), time.Second)
+			for i := 1; i <= 4 && !w.Failed(); i++ {
+				w.Logf("round %d", i)
+				operator{b, rng.Fork()}.upgradeOnce()
 			}
-			w.AwaitHealthy()
 		})
 	})
 }
 
-type hotel struct {
-	Bookings ordered.Map[int64, booking]
-	Charges  outbox.Outbox[int64]
-	Timers   raftstore.Timers[raftstore.Command]
+func (b *billing) Faults() []sim.Fault { return sim.StuckFaults }
+
+// operator deploys the releases of one upgrade. All hosts have the same release before and after it.
+type operator struct {
+	*billing
+	rng sim.RNG
 }
 
-type booking struct {
-	BookedBy, ChargedBy, PaidBy uint32 // the versions of the rules that took each step
+func (o operator) upgradeOnce() {
+	old := o.releaseOf(o.Hosts()[0])
+	base := old
+	if leader := o.Leader(); o.rng.OneIn(2) && leader != nil {
+		base = old.withoutLogicBefore(leader.Store.Status().ReplaysFrom)
+	}
+	procedure := sim.Pick(o.rng, o.rollOut, o.rollOut, o.rollOut, o.stopAll, o.stopAll, o.crashAll, o.rollBack, o.mixThree, o.tryOnFollower)
+	procedure(old, base)
+	o.converge()
+	o.endUpgrade()
 }
 
-type request struct {
-	raftstore.Timed
-	Number int64
+// announce invents a release, and allows the stops that it may rightly cause.
+func (o operator) announce(from *release, w wish) *release {
+	next := o.invent(o.rng, from, w)
+	if next.recorded {
+		o.expectStops(raftstore.ErrLogicChanged)
+	}
+	return next
 }
 
-// rules are the logic of one release. They refuse some bookings, make some free, and charge for some by a timer.
-type rules struct {
-	version uint32
-	// A release that forgets Since sets one of these. They only affect the bookings whose numbers are negative.
-	skipsCharges, refuses bool
+// rollOut upgrades one node at a time.
+func (o operator) rollOut(_, base *release) {
+	next := o.announce(base, wish{})
+	if next.converts(base) && next.recorded { // a refusal would ask for a rollback, which a conversion rules out
+		o.restartAll(next)
+		return
+	}
+	if next.converts(base) { // an older node stops when it meets the new types, and is upgraded
+		o.expectStops(raftstore.ErrDataLoss)
+	}
+	o.Logf("a rolling upgrade")
+	o.roll(next, o.inAnyOrder())
 }
 
-// hotelRelease is a release of the service.
-type hotelRelease struct {
-	version, replaysFrom uint32
-	kinds                raftstore.Kinds[hotel]
-	book, charge         raftstore.Kind[hotel, request, uint32]
-	charges              outbox.ResultSender[hotel, int64, bool]
+// rollBack upgrades some nodes, or all if the version stays the same, and then takes that back.
+func (o operator) rollBack(old, base *release) {
+	next := o.announce(base, wish{reversible: true})
+	o.Logf("a rolling upgrade, and a rollback")
+	hosts := o.inAnyOrder()
+	if next.version > old.version {
+		hosts = hosts[1:]
+	}
+	o.roll(next, hosts[:1+o.rng.IntN(len(hosts))])
+	o.finish(old)
 }
 
-func (r *hotelRelease) bookBy(by rules) func(*hotel, request) (uint32, error) {
-	return func(h *hotel, req request) (uint32, error) {
-		class := (req.Number + int64(by.version)) % 5
-		if req.Number < 0 {
-			class = 1 - req.Number%2 // free, or charged at once
+// mixThree runs three builds at once, and then ends with any of them that is still possible.
+func (o operator) mixThree(old, base *release) {
+	second := o.announce(base, wish{reversible: true})
+	third := o.announce(second, wish{reversible: true})
+	o.Logf("three builds at once")
+	hosts := o.inAnyOrder()
+	o.roll(second, hosts[:len(hosts)/2])
+	o.roll(third, hosts[len(hosts)/2:len(hosts)-1])
+	for range 2 {
+		o.disturbed(func() { o.Inject("transfer", sim.Pick(o.rng, hosts...), time.Second) })
+	}
+	o.finish(sim.Pick(o.rng, old, second, third, third))
+}
+
+// finish gives a release to all nodes, either one at a time or at once.
+func (o operator) finish(r *release) {
+	if o.rng.OneIn(3) {
+		o.restartAll(r)
+	} else {
+		o.roll(r, o.inAnyOrder())
+	}
+}
+
+// stopAll upgrades in the simple way.
+func (o operator) stopAll(_, base *release) { o.restartAll(o.invent(o.rng, base, wish{})) }
+
+// restartAll stops all nodes cleanly, and starts them with a release. That must never be refused or forced.
+func (o operator) restartAll(r *release) {
+	hosts := o.inAnyOrder()
+	pause := sim.Pick(o.rng, 0, 0, time.Millisecond, 300*time.Millisecond)
+	o.Logf("all nodes stop cleanly, %v apart, and get %s", pause, r)
+	restarts := make([]func(), len(hosts))
+	var stops sync.WaitGroup
+	for i, host := range hosts {
+		stops.Go(func() { restarts[i] = o.Stop(sim.Shutdown, host) })
+		o.Sleep(pause)
+	}
+	stops.Wait()
+	o.expectStops(nil)
+	var exposedBefore bool
+	o.locked(func() {
+		exposedBefore = o.upgrade.exposed
+		o.upgrade.exposed = false
+	})
+	o.startAll(r, restarts)
+	o.locked(func() { o.upgrade.exposed = exposedBefore })
+}
+
+// startAll starts the stopped nodes with a release, in any order and up to a few seconds apart.
+func (o operator) startAll(r *release, restarts []func()) {
+	o.assign(r, o.Hosts()...)
+	pause := sim.Pick(o.rng, 0, 0, 300*time.Millisecond, 1500*time.Millisecond)
+	for _, i := range o.rng.Perm(len(restarts)) {
+		restarts[i]()
+		o.Sleep(pause)
+	}
+	o.rest()
+}
+
+// crashAll upgrades after a crash of all nodes. Each replays its log from another snapshot.
+func (o operator) crashAll(_, base *release) {
+	next := o.announce(base, wish{})
+	o.Inject("snapshot", sim.Pick(o.rng, o.Hosts()...), 0)
+	o.Sleep(time.Second)
+	o.Logf("all nodes crash, and get %s", next)
+	o.takeOut(o.Hosts()...)()
+	o.startAll(next, []func(){o.Stop(sim.Pick(o.rng, sim.Kill, sim.PowerLoss), o.Hosts()...)})
+}
+
+// tryOnFollower gives one follower a release whose outcomes differ. It must be refused.
+func (o operator) tryOnFollower(_, base *release) {
+	next := o.announce(base, wish{recorded: true, reversible: true})
+	o.install(next, sim.Pick(o.rng, sim.Shutdown, sim.Kill), o.Follower())
+	o.rest()
+	o.WaitFor(10*time.Second, next.name+" to be refused", func() error {
+		if o.currentUpgrade().refused {
+			return nil
 		}
-		if class == 0 || (by.refuses && req.Number < 0 && class == 1) {
-			return 0, errors.New("no room is left")
+		return errors.Join(errors.New("it is still running"), o.Call(o.LeadingHost(), "Do", time.Second, o.buyNew))
+	})
+}
+
+// converge gives the release in force to the nodes that are left with another, as after a refusal.
+func (o operator) converge() {
+	for range 2 * len(o.Hosts()) {
+		var inForce *release
+		o.locked(func() { inForce = o.inForce })
+		hosts := o.Hosts()
+		if !slices.ContainsFunc(hosts, func(h *sim.Host) bool { return o.releaseOf(h) != o.releaseOf(hosts[0]) }) {
+			return
 		}
-		h.Bookings.Set(req.Number, booking{BookedBy: by.version})
-		switch {
-		case class == 1, by.skipsCharges && req.Number < 0:
-		case class == 4:
-			h.Timers.Set(fmt.Sprint(req.Number), req.Now.Add(time.Second), r.charge.Command(request{Number: req.Number}))
-		default:
-			return chargeBy(by)(h, req)
-		}
-		return by.version, nil
+		i := slices.IndexFunc(hosts, func(h *sim.Host) bool { return o.releaseOf(h) != inForce })
+		o.install(inForce, sim.Shutdown, hosts[i])
+		o.rest()
 	}
+	o.Failf("the nodes do not end with one release")
 }
 
-func chargeBy(by rules) func(*hotel, request) (uint32, error) {
-	return func(h *hotel, req request) (uint32, error) {
-		b, _ := h.Bookings.Get(req.Number)
-		b.ChargedBy = by.version
-		h.Bookings.Set(req.Number, b)
-		h.Charges.Add(fmt.Sprint(req.Number), req.Number)
-		return by.version, nil
-	}
+// inAnyOrder returns the hosts in a random order, often with the leader first or last.
+func (o operator) inAnyOrder() []*sim.Host {
+	leader := o.LeadingHost()
+	hosts := o.Others(leader)
+	o.rng.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
+	return slices.Insert(hosts, sim.Pick(o.rng, 0, len(hosts), o.rng.IntN(len(hosts))), leader)
 }
 
-func payBy(by rules) func(*hotel, outbox.Delivered[int64, bool]) bool {
-	return func(h *hotel, d outbox.Delivered[int64, bool]) bool {
-		b, _ := h.Bookings.Get(d.Body)
-		b.PaidBy = by.version
-		h.Bookings.Set(d.Body, b)
-		return true
-	}
-}
-
-// newHotelRelease returns a release with the rules of each version from oldest to latest. slip is set in all of them.
-func newHotelRelease(oldest, latest uint32, slip rules) *hotelRelease {
-	r := &hotelRelease{version: latest, replaysFrom: oldest}
-	slip.version = oldest
-	r.book = raftstore.Register(&r.kinds, "book", r.bookBy(slip))
-	r.charge = raftstore.Register(&r.kinds, "charge", chargeBy(slip))
-	r.charges = outbox.RegisterWithResult(&r.kinds, "paid", func(h *hotel) *outbox.Outbox[int64] { return &h.Charges }, payBy(slip))
-	for slip.version++; slip.version <= latest; slip.version++ {
-		r.book.Since(slip.version, r.bookBy(slip))
-		r.charge.Since(slip.version, chargeBy(slip))
-		outbox.Since(r.charges, slip.version, payBy(slip))
-	}
-	return r
-}
-
-// hotels is the sim.Program of TestUpgrades.
-type hotels struct {
-	*sim.World
-	tune     func(*raftstore.Config)
-	current  *hotelRelease // what all hosts run between upgrades
-	requests atomic.Int64
-	// ordinary makes the clients send only bookings that no slip affects.
-	ordinary atomic.Bool
-	// absent is a host whose clients send only such bookings. Its node may forward them when it returns. An affected one would
-	// then be compared with that node's outcome, and rightly stop the newer nodes.
-	absent atomic.Pointer[sim.Host]
-
-	mu       sync.Mutex
-	releases map[*sim.Host]*hotelRelease
-	answers  map[int64]uint32 // the version that has booked each request, or 0 if it was refused
-	charges  map[int64]string // the ID of each booking's charge
-}
-
-func newHotels(w *sim.World) sim.Program {
-	h := &hotels{
-		World: w, current: newHotelRelease(2, 2, rules{}),
-		releases: map[*sim.Host]*hotelRelease{}, answers: map[int64]uint32{}, charges: map[int64]string{},
-	}
-	h.tune, _ = w.RandomSettings()
-	return h
-}
-
-var hotelClient = newHotelRelease(2, 2, rules{})
-
-func hotelOf(p *sim.Process) *raftstore.Node[hotel] { return p.Value.(*raftstore.Node[hotel]) }
-
-func (h *hotels) Start(p *sim.Process, cfg raftstore.Config) (sim.Node, error) {
-	h.mu.Lock()
-	release, upgraded := h.releases[p.Host]
-	h.mu.Unlock()
-	if !upgraded {
-		release = hotelClient
-	}
-	h.tune(&cfg)
-	cfg.Version, cfg.ReplaysFrom = release.version, release.replaysFrom
-	node, err := raftstore.Replicate(p.Ctx, cfg, release.kinds.Apply)
-	if err != nil {
-		return sim.Node{}, err
-	}
-	go release.charges.Run(p.Ctx, node, h.deliver, outbox.Options{})
-	return sim.Node{Store: node.Store, Close: node.Close, Crash: node.Crash, Value: node}, nil
-}
-
-func (h *hotels) deliver(_ context.Context, m outbox.Message[int64]) (bool, error) {
-	h.mu.Lock()
-	earlier := h.charges[m.Body]
-	h.charges[m.Body] = m.ID
-	h.mu.Unlock()
-	if earlier != "" && earlier != m.ID {
-		h.Failf("booking %d was charged again under a new id", m.Body)
-	}
-	return true, nil
-}
-
-func (h *hotels) RunWorkload(ctx context.Context) {
-	var calls sync.WaitGroup
-	defer calls.Wait()
-	rng := h.NewRNG("clients")
-	for retry.Sleep(ctx, rng.LogUniform(10*time.Millisecond, 500*time.Millisecond)) {
-		host, timeout := sim.Pick(rng, h.Hosts()...), rng.ClientTimeout()
-		calls.Go(func() { _ = h.Call(host, "Do", timeout, h.Probe) }) // faults make it fail
-	}
-}
-
-func (h *hotels) Probe(ctx context.Context, p *sim.Process) error {
-	number := h.requests.Add(1)
-	if number%3 == 0 && !h.ordinary.Load() && h.absent.Load() != p.Host {
-		number = -number
-	}
-	version, err := hotelClient.book.Do(ctx, hotelOf(p), request{Number: number})
-	if err != nil && !errors.As(err, new(*raftstore.CommandError)) {
-		return err
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.answers[number] = version
-	return nil
-}
-
-func (h *hotels) Recover(*sim.Host, []raftstore.Peer) error {
-	return errors.New("this simulation has no recoveries")
-}
-
-func (h *hotels) Faults() []sim.Fault {
-	return []sim.Fault{
-		{Name: "right-release", Procedure: true, Inject: h.rollOutUnderFaults},
-		{Name: "absent-node", Procedure: true, Inject: h.forgetVersionWhileAway},
-		{Name: "together", Procedure: true, Inject: h.upgradeTogether},
-		{Name: "skipped-charge", Procedure: true, Inject: func(inj sim.Injection) { h.forgetVersion(inj, rules{skipsCharges: true}) }},
-		{Name: "new-validation", Procedure: true, Inject: func(inj sim.Injection) { h.forgetVersion(inj, rules{refuses: true}) }},
-	}
-}
-
-// install restarts hosts with a release, in a random way.
-func (h *hotels) install(rng sim.RNG, release *hotelRelease, hosts ...*sim.Host) {
-	restart := h.Stop(sim.Pick(rng, sim.Shutdown, sim.Kill, sim.PowerLoss), hosts...)
-	h.Logf("%v get version %d, which replays from %d", hosts, release.version, release.replaysFrom)
-	h.mu.Lock()
+// roll installs a release on one host after another, until a node is refused.
+func (o operator) roll(r *release, hosts []*sim.Host) {
 	for _, host := range hosts {
-		h.releases[host] = release
+		mode := sim.Pick(o.rng, sim.Shutdown, sim.Shutdown, sim.Shutdown, sim.Shutdown, sim.Kill, sim.PowerLoss)
+		if o.releaseOf(host) != r && !o.currentUpgrade().refused {
+			o.disturbed(func() { o.install(r, mode, host) })
+		}
 	}
-	h.mu.Unlock()
+}
+
+// upgradeFaults are the faults that accompany the steps of an upgrade. Each affects only its victim.
+var upgradeFaults = []string{
+	"kill", "power", "crash-loop", "freeze", "isolate", "deaf", "mute", "slow-disk", "hung-disk", "full-disk", "failed-syncs",
+	"frozen-files", "blocked-apply", "blocked-logger",
+}
+
+// disturbed takes a step of an upgrade, and then rests. Half of the time, a fault begins before the step or during it. Some faults
+// outlast the time for which a node waits for absent voters.
+func (o operator) disturbed(step func()) {
+	var fault sync.WaitGroup
+	if o.rng.OneIn(2) {
+		name := sim.Pick(o.rng, upgradeFaults...)
+		victim := sim.Pick(o.rng, o.Hosts()...)
+		duration := o.rng.LogUniform(100*time.Millisecond, 12*time.Second)
+		lead := o.rng.LogUniform(time.Millisecond, time.Second)
+		delay := sim.Pick(o.rng, 0, o.rng.LogUniform(time.Millisecond, 2*time.Second))
+		fault.Go(func() {
+			o.Sleep(delay)
+			defer o.takeOut(victim)()
+			o.Inject(name, victim, duration)
+		})
+		if delay == 0 {
+			o.Sleep(lead)
+		}
+	}
+	step()
+	fault.Wait()
+	o.rest()
+}
+
+// install restarts a host with a release.
+func (b *billing) install(r *release, mode sim.StopMode, host *sim.Host) {
+	b.Logf("%s %s, and gets %s", host, [...]string{sim.Shutdown: "stops", sim.Kill: "is killed", sim.PowerLoss: "loses power"}[mode], r)
+	if mode == sim.Shutdown {
+		b.unsettle(host)
+	} else {
+		b.takeOut(host)()
+	}
+	restart := b.Stop(mode, host)
+	b.assign(r, host)
 	restart()
 }
 
-// nextRelease returns a release with new rules, and without the old ones that the status no longer asks for.
-func (h *hotels) nextRelease() *hotelRelease {
-	oldest := h.current.replaysFrom
-	if leader := h.Leader(); leader != nil {
-		oldest = max(oldest, leader.Store.Status().ReplaysFrom)
-	}
-	return newHotelRelease(oldest, h.current.version+1, rules{})
-}
-
-// awaitInForce waits until a release's version is in force on all nodes, and then checks them.
-func (h *hotels) awaitInForce(release *hotelRelease) {
-	h.current = release
-	h.WaitFor(time.Minute, "the new version", func() error {
-		for _, host := range h.Hosts() {
-			if p := host.Process(); p == nil || p.Store.MinVersion() != release.version {
-				return fmt.Errorf("it is not in force on %s", host)
-			}
-		}
-		return nil
-	})
-	h.checkAllNodes()
-}
-
-// rollOutUnderFaults installs a right release on some nodes, takes it back, and then installs it on all.
-func (h *hotels) rollOutUnderFaults(inj sim.Injection) {
-	next, hosts := h.nextRelease(), append(h.Others(inj.Victim), inj.Victim)
-	step := func(release *hotelRelease, host *sim.Host) {
-		name := sim.Pick(inj.RNG, "kill", "power", "blackout", "freeze", "transfer", "snapshot", "isolate", "cable", "slow-disk", "full-disk")
-		victim, duration := sim.Pick(inj.RNG, hosts...), inj.RNG.LogUniform(100*time.Millisecond, 3*time.Second)
-		var fault sync.WaitGroup
-		fault.Go(func() { h.Inject(name, victim, duration) })
-		h.install(inj.RNG, release, host)
-		fault.Wait()
-		h.AwaitHealthy()
-	}
-	trial := hosts[:1+inj.RNG.IntN(2)]
-	for _, release := range []*hotelRelease{next, h.current} {
-		for _, host := range trial {
-			step(release, host)
-		}
-	}
+func (b *billing) assign(r *release, hosts ...*sim.Host) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	for _, host := range hosts {
-		step(next, host)
+		b.installed[host] = r
 	}
-	h.awaitInForce(next)
 }
 
-// upgradeTogether installs a right release on all nodes at once. Each replays its log from another snapshot.
-func (h *hotels) upgradeTogether(inj sim.Injection) {
-	for _, host := range h.Hosts() {
-		h.backUp(host)
-		h.Sleep(time.Second)
-	}
-	next := h.nextRelease()
-	h.install(inj.RNG, next, h.Hosts()...)
-	h.awaitInForce(next)
+// mixedBuilds is a correct program whose founders have up to three builds. Unless a round upgrades them, they differ for ever.
+type mixedBuilds struct {
+	*billing
+	founders map[string]*release // by ID
 }
 
-// backUp makes a node take a snapshot.
-func (h *hotels) backUp(host *sim.Host) {
-	h.WaitFor(time.Minute, "a backup", func() error {
-		return h.Call(host, "backup", 5*time.Second, func(ctx context.Context, p *sim.Process) error {
-			return p.Store.SaveSnapshot(ctx, io.Discard)
-		})
-	})
+func newMixedBuilds(w *sim.World) sim.Program {
+	m := mixedBuilds{newBilling(w), map[string]*release{}}
+	m.upgrade.exposed = true // any fault may hit any node
+	rng := w.NewRNG("builds")
+	for range 1 + rng.IntN(2) {
+		m.inventCorrect(rng)
+	}
+	for i, id := range rng.Perm(3) {
+		m.founders[fmt.Sprint("n", id+1)] = m.releases[i%len(m.releases)]
+	}
+	return m
 }
 
-// forgetVersion installs a release that changes the rules for old commands too, on one node or on the majority. Those must
-// stop, and the previous release must then take over. The victim keeps the previous release.
-func (h *hotels) forgetVersion(inj sim.Injection, slip rules) {
-	faulty := newHotelRelease(h.current.replaysFrom, h.current.version, slip)
-	faulty.version++
-	upgraded := h.Others(inj.Victim)[:1+inj.RNG.IntN(2)]
-	for _, host := range h.Hosts() {
-		host.ExpectStop(raftstore.ErrLogicChanged)
+func (m mixedBuilds) latest() (r *release) {
+	m.locked(func() { r = m.releases[len(m.releases)-1] })
+	return r
+}
+
+func (m mixedBuilds) inventCorrect(rng sim.RNG) *release {
+	return m.invent(rng, m.latest(), wish{careful: true, reversible: true})
+}
+
+func (m mixedBuilds) Start(p *sim.Process, cfg raftstore.Config) (sim.Node, error) {
+	m.locked(func() { m.installed[p.Host] = cmp.Or(m.installed[p.Host], m.founders[p.Host.ID]) })
+	return m.billing.Start(p, cfg)
+}
+
+func (m mixedBuilds) Faults() []sim.Fault {
+	release := sim.Fault{Name: "release", Procedure: true, Inject: m.releaseToSome}
+	return append(slices.Repeat([]sim.Fault{release}, 6), sim.StuckFaults...)
+}
+
+// releaseToSome installs a new release on the victim, and perhaps on other hosts.
+func (m mixedBuilds) releaseToSome(inj sim.Injection) {
+	next := m.inventCorrect(inj.RNG)
+	hosts := append([]*sim.Host{inj.Victim}, m.Others(inj.Victim)...)
+	for _, host := range hosts[:1+inj.RNG.IntN(len(hosts))] {
+		m.install(next, sim.Pick(inj.RNG, sim.Shutdown, sim.Kill, sim.PowerLoss), host)
+		m.Sleep(min(inj.Duration, time.Second))
 	}
-	inj.Victim.ExpectStop(nil)
-	// Without an affected booking in the replay, only a new command can show the difference.
-	if inj.RNG.OneIn(2) {
-		h.ordinary.Store(true)
-		h.Sleep(10 * time.Second)
-		for _, host := range upgraded {
-			h.backUp(host)
+	inj.SetServeTimeout(afterOverlappingFaults)
+}
+
+// FinalCheck ends with one build, because Store.Verify compares no others.
+func (m mixedBuilds) FinalCheck() {
+	m.checkCharges()
+	m.checkInvoices()
+	for _, host := range m.Hosts() {
+		if m.releaseOf(host) != m.latest() {
+			m.install(m.latest(), sim.Shutdown, host)
+			m.AwaitHealthy()
 		}
 	}
-	h.install(inj.RNG, faulty, upgraded...)
-	h.Sleep(2 * time.Second)
-	_ = h.Call(upgraded[0], "Transfer", time.Second, func(ctx context.Context, p *sim.Process) error { // the node may have stopped
-		return p.Store.Transfer(ctx, p.Host.ID)
-	})
-	h.ordinary.Store(false)
-	h.Sleep(5 * time.Second)
-
-	h.install(inj.RNG, h.current, upgraded...)
-	for _, host := range h.Hosts() {
-		host.ExpectStop(nil)
-	}
-	h.AwaitHealthy()
-	h.checkAllNodes()
-}
-
-// forgetVersionWhileAway lets a faulty release serve while the last older node is away. What it has acknowledged must stay, so
-// the older node must stop when it returns, and gets that release too. No other upgrade can follow.
-func (h *hotels) forgetVersionWhileAway(inj sim.Injection) {
-	faulty := newHotelRelease(h.current.replaysFrom, h.current.version, rules{skipsCharges: true, refuses: true})
-	faulty.version++
-	h.ordinary.Store(true)
-	h.Sleep(10 * time.Second)
-	for _, host := range h.Hosts() {
-		h.backUp(host)
-	}
-	for _, host := range h.Others(inj.Victim) {
-		h.install(inj.RNG, faulty, host)
-		h.AwaitHealthy()
-	}
-	inj.Victim.ExpectStop(raftstore.ErrLogicChanged)
-	h.absent.Store(inj.Victim)
-	var away sync.WaitGroup
-	away.Go(func() { h.Inject(sim.Pick(inj.RNG, "kill", "power", "isolate"), inj.Victim, 8*time.Second) })
-	h.Sleep(3 * time.Second)
-	h.ordinary.Store(false)
-	h.Sleep(4 * time.Second)
-	h.ordinary.Store(true)
-	away.Wait()
-	for range 3 {
-		h.Inject("transfer", inj.Victim, time.Second)
-		h.Sleep(time.Second)
-	}
-	h.install(inj.RNG, faulty, inj.Victim)
-	inj.Victim.ExpectStop(nil)
-	h.awaitInForce(faulty)
-}
-
-// checkAllNodes lets each node lead and deliver for a while. It checks that all have the same state, with the outcomes that the
-// clients have got.
-func (h *hotels) checkAllNodes() {
-	for _, host := range h.Hosts() {
-		h.WaitFor(time.Minute, host.ID+" to lead", func() error {
-			return h.Call(host, "Transfer", 5*time.Second, func(ctx context.Context, p *sim.Process) error {
-				return errors.Join(p.Store.Transfer(ctx, host.ID), h.checkAnswers(ctx, p))
-			})
-		})
-		h.Sleep(300 * time.Millisecond)
-	}
-	h.WaitFor(time.Minute, "a comparison of the states", func() error {
-		return h.Call(h.LeadingHost(), "Verify", 10*time.Second, func(ctx context.Context, p *sim.Process) error {
-			v, err := p.Store.Verify(ctx)
-			if slices.ContainsFunc(v.Members, func(m raftstore.MemberChecksum) bool { return m.Differs }) {
-				h.Failf("the nodes have different states: %+v", v.Members)
-			}
-			return err
-		})
-	})
-}
-
-// checkAnswers fails the simulation if a node's state contradicts an answer that a client has got.
-func (h *hotels) checkAnswers(ctx context.Context, p *sim.Process) error {
-	h.mu.Lock()
-	answers := maps.Clone(h.answers)
-	h.mu.Unlock()
-	return hotelOf(p).Read(ctx, func(state *hotel) {
-		for number, version := range answers {
-			if b, _ := state.Bookings.Get(number); b.BookedBy != version {
-				h.Failf("booking %d has changed its outcome on %s: the client got version %d, but the state has %d",
-					number, p.Host, version, b.BookedBy)
-			}
-		}
-	})
-}
-
-func (h *hotels) FinalCheck() {
-	h.WaitFor(time.Minute, "all charges to be paid", func() (unpaid error) {
-		err := h.Call(h.LeadingHost(), "Read", sim.ServeTimeout, func(ctx context.Context, p *sim.Process) error {
-			return hotelOf(p).Read(ctx, func(state *hotel) {
-				for number, b := range state.Bookings.All() {
-					if b.ChargedBy != 0 && b.PaidBy < b.ChargedBy {
-						unpaid = fmt.Errorf("booking %d is %+v", number, b)
-					}
-				}
-			})
-		})
-		return errors.Join(err, unpaid)
-	})
-	h.checkAllNodes()
+	m.rest()
+	m.billing.FinalCheck()
 }

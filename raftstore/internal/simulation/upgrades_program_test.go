@@ -1,0 +1,293 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// This file has the sim.Program of TestUpgrades. It knows which release each host has, follows the remedy when a node is refused,
+// and decides whether the promise's exception applies.
+
+type billing struct {
+	*customers
+	tune func(*raftstore.Config)
+
+	// mu guards the fields below. It may be locked while customers.mu is held.
+	mu        sync.Mutex
+	releases  []*release // all that were invented, oldest first
+	installed map[*sim.Host]*release
+	inForce   *release  // the release of the latest node that has acted as the leader
+	actor     *sim.Host // that node, unless a fault has hit it since
+	// settled has the hosts that have run without a fault or a restart since the cluster was last at rest, with their releases.
+	settled map[*sim.Host]*release
+	faulty  map[*sim.Host]bool
+	upgrade upgrade
+}
+
+// upgrade is what the checks know about the upgrade that is under way.
+type upgrade struct {
+	careless bool // one of its releases is
+	// exposed means that the simulation has taken out all nodes that were sure to have the leader's state.
+	exposed bool
+	forced  bool   // a node has warned of a forced switch
+	refused bool   // a node has stopped with ErrLogicChanged
+	rewrite string // the first change of history, if only a warning is lacking to excuse it
+}
+
+func newBilling(w *sim.World) *billing {
+	first := firstRelease()
+	b := &billing{releases: []*release{first}, inForce: first, installed: map[*sim.Host]*release{}, faulty: map[*sim.Host]bool{}}
+	b.customers = newCustomers(w, b.noteRewrite)
+	b.tune, _ = w.RandomSettings()
+	return b
+}
+
+// locked calls f with b.mu held.
+func (b *billing) locked(f func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	f()
+}
+
+// invent returns a new release that is derived from another.
+func (b *billing) invent(rng sim.RNG, from *release, w wish) *release {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	next, description := from.invent(rng, fmt.Sprint("r", len(b.releases)), w)
+	b.Logf("%s", description)
+	b.releases = append(b.releases, next)
+	b.upgrade.careless = b.upgrade.careless || next.careless
+	return next
+}
+
+// releaseOf returns the release with which a host starts. A new host gets the latest.
+func (b *billing) releaseOf(host *sim.Host) *release {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.installed[host] == nil {
+		b.installed[host] = b.releases[len(b.releases)-1]
+	}
+	return b.installed[host]
+}
+
+func (b *billing) Start(p *sim.Process, cfg raftstore.Config) (sim.Node, error) {
+	r := b.releaseOf(p.Host)
+	b.Debugf("%s runs %s", p.Host, r)
+	b.tune(&cfg)
+	cfg.Logger = slog.New(logWatcher{cfg.Logger.Handler(), b, p})
+	node, err := r.start(p, cfg, b.deliver)
+	if err != nil {
+		b.followRemedy(p, err)
+		return node, err
+	}
+	crash := node.Crash
+	node.Crash = func() {
+		b.followRemedy(p, node.Store.Err())
+		crash()
+	}
+	go node.Store.RunWhileLeader(p.Ctx, func(ctx context.Context, _ uint64) error {
+		b.Logf("%s acts with %s", p.Host, r)
+		b.locked(func() {
+			b.inForce = r
+			b.actor = p.Host
+		})
+		<-ctx.Done()
+		return nil
+	})
+	return node, nil
+}
+
+// followRemedy gives a node that has stopped by itself the release that its error asks for. Whether it was allowed to stop is up
+// to Host.ExpectStop.
+func (b *billing) followRemedy(p *sim.Process, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case p.Ctx.Err() != nil:
+		return
+	case errors.Is(err, raftstore.ErrLogicChanged):
+		b.upgrade.refused = true
+		b.installed[p.Host] = b.inForce
+	case errors.Is(err, raftstore.ErrDataLoss):
+		b.installed[p.Host] = b.releases[len(b.releases)-1]
+	default:
+		return
+	}
+	delete(b.settled, p.Host)
+	b.Logf("%s has stopped, and gets %s", p.Host, b.installed[p.Host])
+}
+
+// logWatcher is the log of a node. It looks for warnings about the logic, and can be blocked.
+type logWatcher struct {
+	slog.Handler
+	billing *billing
+	process *sim.Process
+}
+
+func (l logWatcher) WithAttrs([]slog.Attr) slog.Handler { return l }
+
+func (l logWatcher) Handle(ctx context.Context, r slog.Record) error {
+	err := l.Handler.Handle(ctx, r)
+	if r.Level >= slog.LevelWarn {
+		text := r.Message
+		for a := range r.Attrs {
+			text += " " + a.String()
+		}
+		l.billing.noteWarning(l.process, text)
+	}
+	if r.Level > slog.LevelDebug {
+		l.process.WaitIfBlocked(sim.InLogger)
+	}
+	return err
+}
+
+func (b *billing) noteWarning(p *sim.Process, text string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case strings.Contains(text, "may have changed"):
+		b.upgrade.forced = true
+		if !b.upgrade.exposed {
+			b.Failf("%s has forced a switch, although a node with the leader's state was sound: %s", p.Host, text)
+		}
+	case strings.Contains(text, "another outcome") && !b.upgrade.careless:
+		b.Failf("%s has raised a false alarm: %s", p.Host, text)
+	}
+}
+
+// noteRewrite fails the simulation for a change of history, unless the promise's exception may apply. endUpgrade then decides.
+func (b *billing) noteRewrite(failure string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case !b.upgrade.careless || !b.upgrade.exposed:
+		b.Failf("%s", failure)
+	case b.upgrade.rewrite == "":
+		b.upgrade.rewrite = failure
+	}
+}
+
+// takeOut must be called before a fault hits hosts. They count as faulty until putBack is called.
+func (b *billing) takeOut(hosts ...*sim.Host) (putBack func()) {
+	mark := func(faulty bool) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		for _, host := range hosts {
+			b.faulty[host] = faulty
+		}
+		if slices.Contains(hosts, b.actor) {
+			b.actor = nil
+		}
+	}
+	mark(true)
+	b.unsettle(hosts...)
+	return func() { mark(false) }
+}
+
+// unsettle must be called before hosts are stopped cleanly. The node that has acted last then still counts as sound, because it
+// passes its state on, or leaves a snapshot.
+func (b *billing) unsettle(hosts ...*sim.Host) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, host := range hosts {
+		delete(b.settled, host)
+	}
+	sound := b.actor != nil && !b.faulty[b.actor]
+	for _, r := range b.settled {
+		sound = sound || r == b.inForce
+	}
+	if !sound && !b.upgrade.exposed {
+		b.upgrade.exposed = true
+		b.Logf("no node is sure to have the leader's state")
+	}
+}
+
+// restTime is enough for a cluster that serves to finish the switches that are due.
+const restTime = 1500 * time.Millisecond
+
+// rest waits until all nodes serve, and then for restTime. Only a careless release may keep them from being healthy.
+func (b *billing) rest() {
+	b.CheckServing(afterOverlappingFaults, b.Hosts()...)
+	if !b.currentUpgrade().careless {
+		b.AwaitHealthy()
+	}
+	settled := map[*sim.Host]*release{}
+	for _, host := range b.Hosts() {
+		settled[host] = b.releaseOf(host)
+	}
+	b.Sleep(restTime)
+	b.locked(func() {
+		b.settled = settled
+		for host, r := range settled {
+			if b.installed[host] != r {
+				delete(settled, host)
+			}
+		}
+	})
+}
+
+func (b *billing) currentUpgrade() (u upgrade) {
+	b.locked(func() { u = b.upgrade })
+	return u
+}
+
+// endUpgrade checks the nodes once all of them have the same release.
+func (b *billing) endUpgrade() {
+	b.rest()
+	b.AwaitHealthy()
+	b.checkInvoices()
+	b.checkOneState()
+	switch u := b.currentUpgrade(); {
+	case u.forced && u.careless:
+		b.Logf("the exception applies; the first change of history was %q", u.rewrite)
+		b.forget()
+	case u.rewrite != "":
+		b.Failf("no node has warned, but %s", u.rewrite)
+	}
+	b.locked(func() { b.upgrade = upgrade{} })
+	b.expectStops(nil)
+}
+
+func (b *billing) expectStops(err error) {
+	for _, host := range b.Hosts() {
+		host.ExpectStop(err)
+	}
+}
+
+// RunWorkload also watches for false alarms.
+func (b *billing) RunWorkload(ctx context.Context) {
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	clients.Go(func() { b.customers.RunWorkload(ctx) })
+	for retry.Sleep(ctx, 500*time.Millisecond) {
+		leader := b.Leader()
+		if leader == nil || b.currentUpgrade().careless {
+			continue
+		}
+		for _, m := range leader.Store.Status().Members {
+			if m.Differs {
+				b.Failf("%s has raised a false alarm about %s: %s", leader.Host, m.ID, m.Problem)
+			}
+		}
+	}
+}
+
+func (b *billing) Recover(*sim.Host, []raftstore.Peer) error {
+	return errors.New("this simulation has no recoveries")
+}
+
+func (b *billing) FinalCheck() {
+	b.checkCharges()
+	b.checkInvoices()
+	b.checkOneState()
+}
