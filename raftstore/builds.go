@@ -38,6 +38,8 @@ const (
 	absentVoterWait = 8 * time.Second
 	// stuckVoterWait is how long a leader waits for a voter whose applier does not move.
 	stuckVoterWait = 2 * time.Second
+	// maxHandovers is how often a winner tries to hand over to a voter, which may only have missed the deadline of an election.
+	maxHandovers = 2
 	// standingInterval is the pause between two questions to a member that is being waited for.
 	standingInterval = 10 * time.Millisecond
 )
@@ -88,7 +90,7 @@ func (g *buildGuard) standing() *build.Standing {
 	s := &build.Standing{Build: g.own(), Applied: a.applied.get(), Progress: a.progress(), LastRecord: a.lastRecord.Load()}
 	s.Builds = a.builds() // after Applied, which it must include
 	s.Compared = g.logic.caughtUpAt.Load() != 0
-	s.Unable = g.exit.begun.Load() || g.differs() || g.succession.deferral() != nil
+	s.Unable = g.node.Gate.Ctx.Err() != nil || g.storage.Problem() != "" || g.differs() || g.succession.deferral() != nil
 	if m := a.mismatch(); m != nil {
 		s.Mismatch, s.MismatchAt = m.text, m.index
 	}
@@ -129,13 +131,17 @@ func (g *buildGuard) takeOver(ep *raftnode.Epoch) bool {
 		return true
 	}
 	own := g.standing()
-	voters := g.survey(ep.Ctx, own)
-	for _, id := range betterVoters(own, voters) {
-		for range 2 { // the voter may only have missed the election's deadline
-			if g.succession.transferAway(ep.Ctx, betterState, id) == nil || ep.Ctx.Err() != nil {
-				return false
-			}
+	var voters map[string]*build.Standing
+	for failures := make(map[string]int); ; {
+		voters = g.survey(ep.Ctx, own, failures)
+		best := bestVoter(own, voters)
+		if best == "" {
+			break
 		}
+		if g.succession.transferAway(ep.Ctx, betterState, best) == nil || ep.Ctx.Err() != nil {
+			return false
+		}
+		failures[best]++
 	}
 	if ep.Ctx.Err() != nil {
 		return false
@@ -153,11 +159,11 @@ func (g *buildGuard) takeOver(ep *raftnode.Epoch) bool {
 }
 
 // survey returns the standings of the other voters that respond, by id. It waits for those that may yet turn out to have a better
-// state than own, unless one may act.
-func (g *buildGuard) survey(ctx context.Context, own *build.Standing) map[string]*build.Standing {
+// state than own, unless one may act. failures counts the failed handovers to each.
+func (g *buildGuard) survey(ctx context.Context, own *build.Standing, failures map[string]int) map[string]*build.Standing {
 	var previous map[string]*build.Standing
 	for movedAt := time.Now(); ; {
-		voters, lagging := g.askVoters(ctx, own.Applied), false
+		voters, lagging := g.askVoters(ctx, own.Applied, failures), false
 		for id, s := range voters {
 			switch {
 			case s.Unable:
@@ -180,7 +186,7 @@ func (g *buildGuard) survey(ctx context.Context, own *build.Standing) map[string
 
 // askVoters asks the other voters at once, except those that are known to be down. It returns as soon as one of them may act as of
 // an index.
-func (g *buildGuard) askVoters(ctx context.Context, index uint64) map[string]*build.Standing {
+func (g *buildGuard) askVoters(ctx context.Context, index uint64, failures map[string]int) map[string]*build.Standing {
 	type response struct {
 		id       string
 		standing *build.Standing
@@ -194,6 +200,7 @@ func (g *buildGuard) askVoters(ctx context.Context, index uint64) map[string]*bu
 	for range ids {
 		if r := <-responses; r.standing != nil {
 			voters[r.id] = r.standing
+			r.standing.Unable = r.standing.Unable || failures[r.id] >= maxHandovers
 			if r.standing.MayAct() && !r.standing.Unable && r.standing.Applied >= index {
 				break
 			}
@@ -216,14 +223,15 @@ func (g *buildGuard) waitsForAbsent(own *build.Standing) bool {
 	return time.Since(*g.waitingSince.Load()) < absentVoterWait
 }
 
-// betterVoters returns the voters that could take over with a better state than own, the best first.
-func betterVoters(own *build.Standing, voters map[string]*build.Standing) []string {
-	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(voters)), func(id string) bool {
-		s := voters[id]
-		return s.Unable || s.Applied < own.Applied || s.Compare(own) <= 0
-	})
-	slices.SortStableFunc(ids, func(a, b string) int { return voters[b].Compare(voters[a]) })
-	return ids
+// bestVoter returns the voter that could take over with the best state, or "" if none is better than own.
+func bestVoter(own *build.Standing, voters map[string]*build.Standing) (id string) {
+	best := own
+	for _, other := range slices.Sorted(maps.Keys(voters)) {
+		if s := voters[other]; !s.Unable && s.Applied >= own.Applied && s.Compare(best) > 0 {
+			id, best = other, s
+		}
+	}
+	return id
 }
 
 // refusal returns a mismatch that forbids a switch to this node's build, or "". Another node of that build may be the only one
@@ -319,9 +327,24 @@ func (g *buildGuard) votersThatMayAct() []string {
 	})
 }
 
-// mayNeedSwitch reports whether a handover may have to begin with a switch.
-func (g *buildGuard) mayNeedSwitch() bool {
-	return g.inEffect() && len(g.votersThatMayAct())+1 < len(g.node.Voters())
+// handOverBeforeStop begins a shutdown, while the node can still commit a switch. The last voter that may act must not leave with
+// the only exact state. So if no leader is acting, it waits a moment to be handed the leadership.
+func (g *buildGuard) handOverBeforeStop(ctx context.Context) {
+	if !g.inEffect() || !g.mayAct() || !g.node.IsVoter(g.cfg.NodeID) || g.exit.crashed.Load() {
+		return
+	}
+	isNeeded := func() bool {
+		others := g.succession.votersWhere(func(peer *liveness.Member) bool { return polled(peer) != nil })
+		return g.mayAct() && !g.IsLeader() && len(g.votersThatMayAct()) == 0 && len(others)+1 >= g.node.Quorum()
+	}
+	for began := time.Now(); isNeeded() && time.Since(began) < stuckVoterWait; {
+		if !retry.Sleep(ctx, standingInterval) {
+			return
+		}
+	}
+	if g.IsLeader() && ctx.Err() == nil && len(g.votersThatMayAct())+1 < len(g.node.Voters()) {
+		_ = g.succession.transferAway(ctx, stopping, "") // the shutdown tries again
+	}
 }
 
 // successorsOfMajorityBuild returns the voters of another build, if they are a majority whose outcomes have matched. It returns nil

@@ -70,9 +70,7 @@ func (s *Store) Err() error {
 func (st *stopper) shutdown(ctx context.Context) error {
 	// 1. Reject new calls, and let the running ones finish while raft can still complete them. A switch of builds is such a
 	// call, so a handover that may need one comes first.
-	if st.IsLeader() && !st.exit.crashed.Load() && ctx.Err() == nil && st.builds.mayNeedSwitch() {
-		_ = st.succession.transferAway(ctx, stopping, "") // step 2 tries again
-	}
+	st.builds.handOverBeforeStop(ctx)
 	st.node.Gate.Close()
 	st.waitIdle(ctx)
 

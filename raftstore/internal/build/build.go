@@ -44,7 +44,7 @@ type Standing struct {
 	LastRecord uint64 // the highest index for which the node has recorded outcomes
 	// Compared means that the node has caught up since its start, and that its outcomes have matched the leader's.
 	Compared bool
-	// Unable means that the node is stopping or stuck, or that its state is known to differ from the majority's.
+	// Unable means that the node is stopping, stuck or cannot write, or that its state is known to differ from the majority's.
 	Unable bool
 	// Mismatch says why the node's build contradicts the recorded outcomes of the entry MismatchAt, or is empty.
 	Mismatch   string
