@@ -30,7 +30,7 @@ type billing struct {
 	actor     *sim.Host // that node, unless a fault has hit it since
 	// settled has the hosts that have run without a fault or a restart since the cluster was last at rest, with their releases.
 	settled map[*sim.Host]*release
-	faulty  map[*sim.Host]bool
+	faults  map[*sim.Host]int // how many are under way
 	upgrade upgrade
 }
 
@@ -46,7 +46,7 @@ type upgrade struct {
 
 func newBilling(w *sim.World) *billing {
 	first := firstRelease()
-	b := &billing{releases: []*release{first}, inForce: first, installed: map[*sim.Host]*release{}, faulty: map[*sim.Host]bool{}}
+	b := &billing{releases: []*release{first}, inForce: first, installed: map[*sim.Host]*release{}, faults: map[*sim.Host]int{}}
 	b.customers = newCustomers(w, b.noteRewrite)
 	b.tune, _ = w.RandomSettings()
 	return b
@@ -179,19 +179,19 @@ func (b *billing) noteRewrite(failure string) {
 
 // takeOut must be called before a fault hits hosts. They count as faulty until putBack is called.
 func (b *billing) takeOut(hosts ...*sim.Host) (putBack func()) {
-	mark := func(faulty bool) {
+	mark := func(change int) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		for _, host := range hosts {
-			b.faulty[host] = faulty
+			b.faults[host] += change
 		}
 		if slices.Contains(hosts, b.actor) {
 			b.actor = nil
 		}
 	}
-	mark(true)
+	mark(1)
 	b.unsettle(hosts...)
-	return func() { mark(false) }
+	return func() { mark(-1) }
 }
 
 // unsettle must be called before hosts are stopped cleanly. The node that has acted last then still counts as sound, because it
@@ -202,7 +202,7 @@ func (b *billing) unsettle(hosts ...*sim.Host) {
 	for _, host := range hosts {
 		delete(b.settled, host)
 	}
-	sound := b.actor != nil && !b.faulty[b.actor]
+	sound := b.actor != nil && b.faults[b.actor] == 0
 	for _, r := range b.settled {
 		sound = sound || r == b.inForce
 	}

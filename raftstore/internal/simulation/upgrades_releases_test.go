@@ -80,6 +80,14 @@ type wish struct {
 	reversible bool // its predecessor can read its data
 }
 
+// The ways in which a release makes its revision.
+const (
+	sameLogic    = "changes no logic"
+	withSince    = "with Since"
+	withoutSince = "without Since"
+	withOldSince = "with Since for the old version"
+)
+
 // invent returns a random successor of r, and a description of it.
 func (r *release) invent(rng sim.RNG, name string, w wish) (*release, string) {
 	next := &release{name: name, version: r.version, replaysFrom: r.replaysFrom, tariffs: slices.Clone(r.tariffs), layout: r.layout}
@@ -87,7 +95,6 @@ func (r *release) invent(rng sim.RNG, name string, w wish) (*release, string) {
 	for w.recorded && !change.recorded {
 		change = sim.Pick(rng, revisions...)
 	}
-	const sameLogic, withSince, withoutSince, withOldSince = "changes no logic", "with Since", "without Since", "with Since for the old version"
 	how := sim.Pick(rng, sameLogic, withSince, withSince, withoutSince, withoutSince, withoutSince, withoutSince, withOldSince)
 	switch {
 	case w.careful:

@@ -18,9 +18,9 @@ import (
 // acknowledged command may change, no effect may get a second ID, and all nodes must end with one state. Every fourth seed
 // instead runs a correct program in several builds, under all faults of the simulator.
 func TestUpgrades(t *testing.T) {
-	sim.ForSeeds(t, slow.Sample(1, 4), func(t *testing.T, seed uint64) {
+	sim.ForSeeds(t, slow.Sample(4, 16), func(t *testing.T, seed uint64) {
 		if seed%4 == 0 {
-			sim.Trial{Seed: seed, Rounds: 4, PersistentRounds: 4, NoDataLoss: true}.Run(t, newMixedBuilds)
+			sim.Trial{Seed: seed, Rounds: slow.Sample(2, 5), PersistentRounds: slow.Sample(2, 4), NoDataLoss: true}.Run(t, newMixedBuilds)
 			return
 		}
 		hardware := sim.DefaultHardware
@@ -34,7 +34,7 @@ func TestUpgrades(t *testing.T) {
 		sim.Run(t, seed, hardware, program, func(w *sim.World) {
 			b.rest()
 			rng := w.NewRNG("upgrades")
-			for i := 1; i <= 4 && !w.Failed(); i++ {
+			for i := 1; i <= slow.Sample(4, 6) && !w.Failed(); i++ {
 				w.Logf("round %d", i)
 				operator{b, rng.Fork()}.upgradeOnce()
 			}
@@ -215,28 +215,44 @@ func (o operator) roll(r *release, hosts []*sim.Host) {
 
 // upgradeFaults are the faults that accompany the steps of an upgrade. Each affects only its victim.
 var upgradeFaults = []string{
-	"kill", "power", "crash-loop", "freeze", "isolate", "deaf", "mute", "slow-disk", "hung-disk", "full-disk", "failed-syncs",
-	"frozen-files", "blocked-apply", "blocked-logger",
+	"kill", "kill", "power", "power", "crash-loop", "new-disk", "freeze", "isolate", "deaf", "mute", "delay", "slow-disk", "hung-disk",
+	"full-disk", "failed-syncs", "frozen-files", "blocked-apply", "blocked-logger",
 }
 
-// disturbed takes a step of an upgrade, and then rests. Half of the time, a fault begins before the step or during it. Some faults
+// upgradeEvents are the moments of an upgrade at which a fault is most likely to do harm.
+var upgradeEvents = []string{
+	"write append", "write append", "switched builds", "entering candidate state", "election won", "raftstore: leading", "starts",
+	"write snapshot", "Installed remote snapshot",
+}
+
+// disturbed takes a step of an upgrade, and then rests. Usually, a fault begins before the step or at one of its events. Some faults
 // outlast the time for which a node waits for absent voters.
 func (o operator) disturbed(step func()) {
+	name := sim.Pick(o.rng, upgradeFaults...)
+	victim := sim.Pick(o.rng, o.Hosts()...)
+	duration := o.rng.LogUniform(100*time.Millisecond, 12*time.Second)
+	inject := func(host *sim.Host) {
+		defer o.takeOut(host)()
+		o.Inject(name, host, duration)
+	}
 	var fault sync.WaitGroup
-	if o.rng.OneIn(2) {
-		name := sim.Pick(o.rng, upgradeFaults...)
-		victim := sim.Pick(o.rng, o.Hosts()...)
-		duration := o.rng.LogUniform(100*time.Millisecond, 12*time.Second)
-		lead := o.rng.LogUniform(time.Millisecond, time.Second)
-		delay := sim.Pick(o.rng, 0, o.rng.LogUniform(time.Millisecond, 2*time.Second))
+	switch o.rng.IntN(4) {
+	case 0: // no fault
+	case 1:
+		fault.Go(func() { inject(victim) })
+		o.Sleep(o.rng.LogUniform(time.Millisecond, 2*time.Second))
+	default:
+		event := sim.Pick(o.rng, upgradeEvents...)
+		delay := sim.Pick(o.rng, 0, o.rng.LogUniform(100*time.Microsecond, 20*time.Millisecond))
+		victim = sim.Pick(o.rng, nil, nil, victim)
 		fault.Go(func() {
-			o.Sleep(delay)
-			defer o.takeOut(victim)()
-			o.Inject(name, victim, duration)
+			ctx, cancel := o.WithTimeout(restTime)
+			defer cancel()
+			if host := o.AwaitEvent(ctx, event, nil); host != nil && o.Sleep(delay) {
+				inject(cmp.Or(victim, host))
+			}
 		})
-		if delay == 0 {
-			o.Sleep(lead)
-		}
+		o.Sleep(time.Microsecond) // until the fault waits
 	}
 	step()
 	fault.Wait()
