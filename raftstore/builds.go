@@ -27,9 +27,9 @@ import (
 // buildGuard decides whether this node may act as the leader, and when the build in force changes.
 type buildGuard struct {
 	*Store
-	switching    longlock.Mutex            // held during a switch, and the handover that follows it
-	waitingSince atomic.Pointer[time.Time] // when this node first waited for absent voters
-	forcedAt     atomic.Uint64             // the index of the latest forced switch that needs attention
+	switching       longlock.Mutex            // held during a switch, and the handover that follows it
+	firstElectionAt atomic.Pointer[time.Time] // see firstElection
+	forcedAt        atomic.Uint64             // the index of the latest forced switch that needs attention
 }
 
 const (
@@ -89,6 +89,7 @@ func (g *buildGuard) standing() *build.Standing {
 	a := g.applier
 	s := &build.Standing{Build: g.own(), Applied: a.applied.get(), Progress: a.progress(), LastRecord: a.lastRecord.Load()}
 	s.Builds = a.builds() // after Applied, which it must include
+	s.FromStop = a.origin.fromStop.Load()
 	s.Compared = g.logic.caughtUpAt.Load() != 0
 	s.Unable = g.node.Gate.Ctx.Err() != nil || g.storage.Problem() != "" || g.differs() || g.succession.deferral() != nil
 	if m := a.mismatch(); m != nil {
@@ -163,7 +164,8 @@ func (g *buildGuard) takeOver(ep *raftnode.Epoch) bool {
 func (g *buildGuard) survey(ctx context.Context, own *build.Standing, failures map[string]int) map[string]*build.Standing {
 	var previous map[string]*build.Standing
 	for movedAt := time.Now(); ; {
-		voters, lagging := g.askVoters(ctx, own.Applied, failures), false
+		voters := g.askVoters(ctx, own.Applied, failures)
+		lagging := len(voters)+1 < g.node.Quorum() // a majority has just committed the no-op entry
 		for id, s := range voters {
 			switch {
 			case s.Unable:
@@ -184,14 +186,13 @@ func (g *buildGuard) survey(ctx context.Context, own *build.Standing, failures m
 	}
 }
 
-// askVoters asks the other voters at once, except those that are known to be down. It returns as soon as one of them may act as of
-// an index.
+// askVoters asks the other voters at once. It returns as soon as one of them may act as of an index.
 func (g *buildGuard) askVoters(ctx context.Context, index uint64, failures map[string]int) map[string]*build.Standing {
 	type response struct {
 		id       string
 		standing *build.Standing
 	}
-	ids := g.succession.votersWhere(func(peer *liveness.Member) bool { return peer.Up || peer.Hello.ID == "" })
+	ids := g.succession.votersWhere(func(*liveness.Member) bool { return true }) // one that seems down may just have returned
 	responses := make(chan response, len(ids))
 	for _, id := range ids {
 		g.node.Background.Go(func() { responses <- response{id, g.ask(ctx, raftnode.Peer{ID: id, Addr: g.node.AddrOf(id)})} })
@@ -219,8 +220,14 @@ func (g *buildGuard) waitsForAbsent(own *build.Standing) bool {
 	if own.IsExact() || own.Compared {
 		return false
 	}
-	g.waitingSince.CompareAndSwap(nil, new(time.Now()))
-	return time.Since(*g.waitingSince.Load()) < absentVoterWait
+	return time.Since(g.firstElection()) < absentVoterWait
+}
+
+// firstElection returns the time of its first call, which comes when the node first knows of a leader. So if the leadership moves
+// while voters are absent, the nodes' waits overlap.
+func (g *buildGuard) firstElection() time.Time {
+	g.firstElectionAt.CompareAndSwap(nil, new(time.Now()))
+	return *g.firstElectionAt.Load()
 }
 
 // bestVoter returns the voter that could take over with the best state, or "" if none is better than own.
@@ -248,17 +255,17 @@ func (g *buildGuard) refusal(own *build.Standing, voters map[string]*build.Stand
 
 // switchToOwn puts this node's build in force. It warns if the state is foreign from an entry that some node may have answered.
 func (g *buildGuard) switchToOwn(ctx context.Context, own *build.Standing, voters map[string]*build.Standing) error {
-	allExact, lastRecord := own.IsExact(), own.LastRecord
+	allExact, answered := own.IsExact(), g.anyAbsent(voters) || own.MayHaveAnswered(own.ForeignFrom)
 	for _, s := range voters {
 		allExact = allExact && s.IsExact() && s.Applied >= own.Applied
-		lastRecord = max(lastRecord, s.LastRecord)
+		answered = answered || s.MayHaveAnswered(own.ForeignFrom)
 	}
 	if allExact && len(voters)+1 >= g.node.Quorum() {
 		_, err := g.node.Commit(ctx, format.Switch{To: own.Build, Voters: g.votersBuilds()}.NoOp())
 		return err
 	}
 	err := g.switchTo(own.Build)
-	if err == nil && !own.IsExact() && (g.anyAbsent(voters) || lastRecord >= own.ForeignFrom) {
+	if err == nil && !own.IsExact() && answered {
 		g.log.Warn("raftstore: no node with the last leader's state could take over, so this node's build has; "+forcedSwitchRisk,
 			"from", g.applier.externalIndex(own.ForeignFrom), "build", own.Build.String(), "previous", own.InForce.String())
 		// A build that has long run beside the one in force is usually the same program for another platform.

@@ -29,7 +29,8 @@ type exitState struct {
 
 // Close stops the node with the least disruption to the cluster. It refuses new
 // calls, lets running ones finish, hands leadership over and revokes leader
-// tasks. A Replicated takes a snapshot, so that the next release replays none of its commands. Then it stops raft and closes the connections and files. ctx bounds only
+// tasks. A Replicated takes a snapshot, so that the next release replays none of its
+// commands. Then it stops raft and closes the connections and files. ctx bounds only
 // the waiting: once it ends, Close still releases everything, but abruptly. A
 // second Close waits for the first.
 func (s *Store) Close(ctx context.Context) error {

@@ -117,6 +117,7 @@ func (g *logicGuard) maintain() {
 func (g *logicGuard) watch() {
 	ctx := g.node.Gate.Ctx
 	for g.WaitLeader(ctx) == nil {
+		g.builds.firstElection()
 		if index, err := g.reader.awaitCommitted(ctx); err == nil && g.check(ctx) {
 			g.caughtUpAt.Store(index)
 			break
@@ -270,7 +271,7 @@ func (a *applier) mismatch() *mismatch {
 
 // unusable returns why the state must not be saved, or nil.
 func (a *applier) unusable() error {
-	if m := a.mismatch(); m != nil {
+	if m := a.mismatch(); m != nil && a.haltErr() == nil {
 		return logicError(m.text)
 	}
 	return a.haltErr()
@@ -351,8 +352,10 @@ func (a *applier) tracked(entry *raft.Log, apply func() any) any {
 	own := outcome.Record{Index: entry.Index, Term: entry.Term, Version: g.cfg.Version, Outcomes: outcomes}
 	// A leader that has just stepped down still responds for its last entries.
 	mayRespond := g.IsLeader() || g.proposer.entriesInFlight.Load() > 0
-	own.Led = a.isAuthority() || (mayRespond && g.builds.mayAct())
-	if own.Led || (a.builds().Since == 0 && !g.isUpgrading()) {
+	// Until the node has caught up, the leader's records come first, even within one build.
+	caughtUp := g.caughtUpAt.Load() != 0
+	own.Led = (caughtUp && a.isAuthority()) || (mayRespond && g.builds.mayAct())
+	if own.Led || (caughtUp && a.builds().Since == 0 && !g.isUpgrading()) {
 		a.record(own)
 		return result
 	}

@@ -82,7 +82,7 @@ func (g *buildGuard) copyState(ctx context.Context, s format.Switch) error {
 // any more, and raft must still be running.
 func (g *buildGuard) snapshotAtStop(ctx context.Context) {
 	a := g.applier
-	if !g.inEffect() || g.exit.crashed.Load() || ctx.Err() != nil || g.logic.isReplaying() || !g.standing().IsExact() ||
+	if !g.inEffect() || g.exit.crashed.Load() || g.logic.isReplaying() || !g.standing().IsExact() ||
 		a.origin.lastCommand.Load() <= g.storage.Snapshots.LatestIndex() {
 		return
 	}
@@ -90,8 +90,8 @@ func (g *buildGuard) snapshotAtStop(ctx context.Context) {
 	defer cancel()
 	done := make(chan error, 1)
 	g.node.Background.Go(func() {
-		if obstacle := g.reporter.obstacle(); obstacle != "" {
-			done <- errors.New(obstacle)
+		if obstacle := g.reporter.obstacle(); obstacle != "" || ctx.Err() != nil {
+			done <- cmp.Or(ctx.Err(), errors.New(obstacle))
 			return
 		}
 		a.outcomes.Close() // this node answers no later entry, so their records must not refuse the next release
@@ -151,6 +151,7 @@ type stateOrigin struct {
 	// firstCommand and lastCommand are the entries with commands since then, or 0.
 	firstCommand uint64
 	lastCommand  atomic.Uint64
+	fromStop     atomic.Bool                     // the latest snapshot that was loaded is that of a stop
 	switchBegin  atomic.Uint64                   // the index of the no-op entry that has begun an unfinished switch, or 0
 	supplied     atomic.Pointer[format.Position] // the final entry of the latest switch with this node's state
 }

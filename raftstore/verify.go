@@ -500,7 +500,7 @@ type comparedResults struct {
 }
 
 // compareResults compares checksums of the results of a Replicated with those of the other members that have the same
-// Config.Version, until the node closes. It makes no calls while there are no new results.
+// Config.Version, until the node closes. Nodes of other builds than the one in force take no part. It makes no calls while there are no new results.
 func (vf *verifier) compareResults() {
 	members := make(map[string]*comparedResults)
 	for ctx := vf.node.Gate.Ctx; retry.Tick(ctx, compareResultsInterval); {
@@ -509,11 +509,12 @@ func (vf *verifier) compareResults() {
 			p := raftnode.PeerOf(srv)
 			m, _ := vf.liveness.Member(p.ID)
 			isReplicated := len(m.Hello.Features) > 0 // only a Replicated announces features
-			if p.ID == vf.cfg.NodeID || !m.Up || !isReplicated || m.Hello.Version != vf.cfg.Version {
+			if p.ID == vf.cfg.NodeID || !m.Up || !isReplicated || m.Hello.Version != vf.cfg.Version || !vf.builds.mayAct() {
 				continue
 			}
 			compared := cmp.Or(members[p.ID], &comparedResults{})
 			members[p.ID] = compared
+			compared.index = max(compared.index, vf.applier.builds().Since) // earlier results may come from a foreign state
 			if compared.index < vf.applier.typed.ResultLog().Last() {
 				wg.Go(func() { vf.compareResultsWith(ctx, p, compared) })
 			}
@@ -545,7 +546,7 @@ func (vf *verifier) compareResultsWith(ctx context.Context, p raftnode.Peer, com
 // are complete.
 func (svc *service) Results(req *wire.Request, reply *wire.Reply) error {
 	return svc.run(req, reply, func(context.Context) error {
-		if svc.store.applier.typed == nil || req.Version != svc.store.cfg.Version {
+		if svc.store.applier.typed == nil || req.Version != svc.store.cfg.Version || !svc.store.builds.mayAct() {
 			return errOtherRelease
 		}
 		reply.Index = svc.store.applier.applied.get()

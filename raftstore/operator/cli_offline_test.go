@@ -73,7 +73,7 @@ func TestAcceptNewLogicLetsAStoppedNodeReplayItsLog(t *testing.T) {
 	refuse := func(*int, int) (int, error) { return 0, errors.New("refused") }
 	cli := operator.NewCLI("sum cluster", raftstore.Config{}, refuse)
 	run(t, cli, 1, "stop the node first", "accept-new-logic", "-data-dir", n.Dir, "-yes")
-	n.Stop()
+	n.Crash()
 
 	backup := []string{"backup", filepath.Join(t.TempDir(), "backup"), "-data-dir", n.Dir}
 	run(t, cli, 2, "-data-dir is required", "accept-new-logic", "-yes")

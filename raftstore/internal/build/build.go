@@ -42,6 +42,7 @@ type Standing struct {
 	Applied    uint64 // Builds describes the state at this index or a later one
 	Progress   uint64 // changes while the node's applier moves
 	LastRecord uint64 // the highest index for which the node has recorded outcomes
+	FromStop   bool   // it has started from the snapshot of a clean stop, so no power failure has cost it records
 	// Compared means that the node has caught up since its start, and that its outcomes have matched the leader's.
 	Compared bool
 	// Unable means that the node is stopping, stuck or cannot write, or that its state is known to differ from the majority's.
@@ -56,6 +57,9 @@ func (s *Standing) IsExact() bool { return s.ForeignFrom == 0 && s.Mismatch == "
 
 // MayAct reports whether the node could act as the leader without a switch.
 func (s *Standing) MayAct() bool { return s.IsExact() && s.Build == s.InForce }
+
+// MayHaveAnswered reports whether a client may have got the outcomes of an entry from this node.
+func (s *Standing) MayHaveAnswered(index uint64) bool { return !s.FromStop || s.LastRecord >= index }
 
 // Compare ranks the states of two nodes that have applied the same commands. The result is positive if s is the better one.
 func (s *Standing) Compare(other *Standing) int {

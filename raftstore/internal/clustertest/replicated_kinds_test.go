@@ -209,8 +209,10 @@ func TestAKindIsRefusedUntilAllMembersKnowIt(t *testing.T) {
 		c.Nodes[2].Start()
 		wantCents(t, c.Nodes[2].Inside(), "a", 5)
 
-		deploy(2, first)
-		<-c.Nodes[2].Store().Failed()
+		c.Nodes[2].Crash() // a clean stop would leave a snapshot, and nothing to replay
+		releases[c.Nodes[2].ID] = first
+		c.Nodes[2].Start()
+		c.Until("the old node to stop", func() bool { return c.Nodes[2].Store().Err() != nil })
 		if err := c.Nodes[2].Store().Err(); !errors.Is(err, raftstore.ErrDataLoss) || !strings.Contains(err.Error(), `kind "empty"`) {
 			t.Errorf("an old node that finds the kind in its log stops with %v, want an error that names it", err)
 		}

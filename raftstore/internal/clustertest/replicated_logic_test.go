@@ -44,6 +44,7 @@ type storeLogic struct {
 
 type storeRelease struct {
 	version, replaysFrom uint32
+	build                string
 	kinds                raftstore.Kinds[store]
 	buy                  raftstore.Kind[store, purchase, int]
 	charges              outbox.ResultSender[store, purchase, bool]
@@ -76,7 +77,7 @@ func chargedWith(l storeLogic) func(*store, outbox.Delivered[purchase, bool]) bo
 
 // releaseOf returns a release that has this logic for all commands.
 func releaseOf(version uint32, l storeLogic) *storeRelease {
-	r := &storeRelease{version: version}
+	r := &storeRelease{version: version, build: fmt.Sprint(l)}
 	r.buy = raftstore.Register(&r.kinds, "buy", r.buyWith(l))
 	r.charges = outbox.RegisterWithResult(&r.kinds, "charges", func(s *store) *outbox.Outbox[purchase] { return &s.Charges }, chargedWith(l))
 	return r
@@ -87,9 +88,17 @@ var newLogic = storeLogic{name: "3", skipFree: true}
 func firstRelease() *storeRelease     { return releaseOf(2, storeLogic{}) }
 func forgetfulRelease() *storeRelease { return releaseOf(3, storeLogic{skipFree: true}) }
 
+// misnamedRelease has other logic than firstRelease, but the same build.
+func misnamedRelease() *storeRelease {
+	r := releaseOf(2, storeLogic{skipFree: true})
+	r.build = firstRelease().build
+	return r
+}
+
 // rightRelease changes to newLogic at version 3.
 func rightRelease() *storeRelease {
 	r := releaseOf(3, storeLogic{})
+	r.build = "right"
 	r.buy.Since(3, r.buyWith(newLogic))
 	outbox.Since(r.charges, 3, chargedWith(newLogic))
 	return r
@@ -104,6 +113,7 @@ func cleanRelease() *storeRelease {
 
 func (r *storeRelease) configure(cfg raftstore.Config) raftstore.Config {
 	cfg.Version, cfg.ReplaysFrom = r.version, r.replaysFrom
+	cfg.Build = r.build
 	cfg.Hooks.Inspect = nil
 	return cfg
 }
@@ -346,33 +356,28 @@ func TestAForgottenVersionStopsTheReplay(t *testing.T) {
 	}
 }
 
-func TestTheLastNodeAnnouncesItsVersionOnlyAfterItsReplay(t *testing.T) {
+func TestANodeAnnouncesItsVersionOnlyAfterItsReplay(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		release := make(chan struct{})
 		slowReplay := false
 		c := newStores(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
-			cfg.SnapshotThreshold, cfg.SnapshotInterval = 1<<20, time.Hour
 			if slowReplay {
 				cfg.Hooks.BeforeApply = func(raftstore.Entry) { <-release }
 			}
 		}})
 		last := c.Nodes[2]
-		c.buy(last, freePurchase(1), paidPurchase(2))
-		c.snapshot(c.Nodes[:2]...)
-		c.rollOut(forgetfulRelease, c.Nodes[:2]...)
+		c.buy(last, paidPurchase(1))
+		c.rollOut(rightRelease, c.Nodes[:2]...)
 
 		c.Nodes[0].Lead() // without an election, the node whose replay hangs cannot become the leader
 		slowReplay = true
-		c.install(forgetfulRelease, last)
+		c.install(rightRelease, last)
 		time.Sleep(2 * time.Second)
 		st := c.Leader().Store().Status()
 		assert.Equal(t, "MinVersion during the replay", st.MinVersion, 2)
 		assert.Equal(t, "the version that the status shows for n3", st.Members[2].Version, 3)
 		close(release)
-		c.wantStop(last, oneChargeLess)
-
-		c.rollOut(firstRelease, last, c.Nodes[0], c.Nodes[1])
-		c.want("bought paid", "bought paid")
+		c.Until("version 3 to be in force", func() bool { return last.Store().MinVersion() == 3 })
 	})
 }
 
@@ -395,131 +400,48 @@ func TestANodeTakesNoSnapshotUntilItsReplayHasMatched(t *testing.T) {
 	})
 }
 
-func TestTheOlderVersionIsTheReferenceForNewCommands(t *testing.T) {
-	refusing := func() *storeRelease { return releaseOf(3, storeLogic{refuseFree: true}) }
-	for _, leader := range []int{0, 1} {
-		t.Run(fmt.Sprint("leader=", leader), func(t *testing.T) {
+func TestAFollowerWithOtherOutcomesThanTheLeaderStops(t *testing.T) {
+	for _, version := range []uint32{2, 3} {
+		t.Run(fmt.Sprint("version=", version), func(t *testing.T) {
 			InVirtualTime(t, func(t *testing.T) {
 				c := newStores(t, storetest.Options{})
-				old, upgraded := c.Nodes[0], c.Nodes[1:]
-				c.rollOut(refusing, upgraded...)
-				c.Nodes[leader].Lead()
-				c.buy(old, paidPurchase(1))
-
-				done := make(chan error, 1)
-				go func() {
-					_, err := old.Inside().Do(t.Context(), firstRelease().buy.Command(freePurchase(2)))
-					done <- err
-				}()
-				for _, n := range upgraded {
-					c.wantStop(n, "succeeded, but is now refused")
-				}
-				assert.NoError(t, old.Store().Err())
-				c.install(firstRelease, upgraded...)
-				assert.NoError(t, <-done)
+				canary := c.Nodes[2]
+				c.rollOut(func() *storeRelease { return releaseOf(version, storeLogic{refuseFree: true}) }, canary)
+				c.buy(canary, paidPurchase(1), freePurchase(2))
+				c.wantStop(canary, "succeeded, but is now refused", "Go back to the previous release")
+				c.install(firstRelease, canary) // the canary's own outcomes must not refuse this release
 				c.want("bought paid", "bought paid")
 			})
 		})
 	}
 }
 
-func TestANewLeaderDeliversNoMessageThatTheOlderVersionLacks(t *testing.T) {
+func TestAnOlderNodeOnlyWarnsOnceTheNewReleaseHasTakenOver(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		c := newStores(t, storetest.Options{})
-		c.install(func() *storeRelease { return releaseOf(2, storeLogic{skipFree: true}) }, c.Nodes...)
-		leader := c.Nodes[1]
-		c.rollOut(func() *storeRelease { return releaseOf(3, storeLogic{}) }, leader)
-		leader.Lead()
-		c.buy(c.Nodes[0], freePurchase(1))
-		c.wantStop(leader, "was 0, but is now 1")
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		assert.Equal(t, "the number of charges", len(c.charged), 0)
+		old := c.Nodes[0]
+		c.rollOut(forgetfulRelease, c.Nodes[1:]...)
+		c.buy(old, freePurchase(1), paidPurchase(2))
+		time.Sleep(2 * time.Second)
+		assert.NoError(t, old.Store().Err())
+		assert.Contains(t, old.Store().Status().Members[0].Warning, "differently than the one in force")
+
+		c.install(firstRelease, old)
+		c.wantStop(old, "compared with version 3", "start this node with that release too")
+		c.install(forgetfulRelease, old)
+		c.want("free", "bought paid")
 	})
-}
-
-func TestWhatANewLeaderHasAcknowledgedWhileTheOlderNodeWasAwayStays(t *testing.T) {
-	for name, leave := range map[string]func(*stores, *storeNode) (back func()){
-		"crashed": func(_ *stores, n *storeNode) func() {
-			n.Crash()
-			return n.Start
-		},
-		"cut off": func(c *stores, n *storeNode) func() {
-			c.Network.Isolate(n.Addr)
-			return c.Network.Heal
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			InVirtualTime(t, func(t *testing.T) {
-				c := newStores(t, storetest.Options{})
-				old, upgraded := c.Nodes[0], c.Nodes[1:]
-				c.rollOut(forgetfulRelease, upgraded...)
-				upgraded[0].Lead()
-				back := leave(c, old)
-				began := time.Now()
-				c.buy(upgraded[0], freePurchase(1), paidPurchase(2), paidPurchase(3))
-				if took := time.Since(began); took > 1500*time.Millisecond {
-					t.Errorf("the commands took %v, want at most one wait for the older node", took)
-				}
-
-				back()
-				c.wantStop(old, "compared with version 3", "start this node with that release too")
-				c.install(firstRelease, upgraded[1])
-				c.wantStop(upgraded[1], "start this node with that release too")
-				c.rollOut(forgetfulRelease, upgraded[1], old)
-				c.want("free", "bought paid", "bought paid")
-			})
-		})
-	}
-}
-
-func TestAnUpgradedNodeWaitsForASlowOlderOne(t *testing.T) {
-	for name, tc := range map[string]struct {
-		leader int
-		delay  time.Duration
-	}{"a follower": {2, 700 * time.Millisecond}, "the leader": {0, 2500 * time.Millisecond}} {
-		t.Run(name, func(t *testing.T) {
-			InVirtualTime(t, func(t *testing.T) {
-				var delay atomic.Int64
-				c := newStores(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
-					if cfg.NodeID != "n3" {
-						cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(time.Duration(delay.Load())) }
-					}
-				}})
-				upgraded := c.Nodes[2]
-				c.rollOut(forgetfulRelease, upgraded)
-				c.Nodes[tc.leader].Lead()
-				delay.Store(int64(tc.delay))
-				c.buy(c.Nodes[0], freePurchase(1))
-				delay.Store(0)
-				c.wantStop(upgraded, oneChargeLess, "Go back to the previous release")
-				c.install(firstRelease, upgraded)
-				c.want("bought paid")
-			})
-		})
-	}
 }
 
 func TestAFollowerThatWentAheadAloneStopsNoOlderNode(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
-		var delay atomic.Int64
-		c := newStores(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
-			if cfg.NodeID != "n3" {
-				cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(time.Duration(delay.Swap(0))) }
-			}
-			if cfg.NodeID == "n2" {
-				cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(100 * time.Millisecond) }
-			}
-		}})
+		c := newStores(t, storetest.Options{})
 		canary := c.Nodes[2]
 		c.rollOut(forgetfulRelease, canary)
-		c.Nodes[0].Lead()
-		delay.Store(int64(100 * time.Millisecond))
-		time.AfterFunc(50*time.Millisecond, func() { c.Network.Isolate(canary.Addr) }) // it knows of the commit, but has no record
 		c.buy(c.Nodes[0], freePurchase(1))
+		c.Network.Isolate(canary.Addr) // before it has compared the entry
 		time.Sleep(5 * time.Second)
-		_, err := canary.Inside().ReadStale(c.Ctx(), func(s *store) { assert.Equal(t, "the purchases on the canary", s.Notes.Len(), 1) })
-		assert.NoError(t, err)
+		assert.NoError(t, canary.Store().Err())
 
 		c.Network.Heal()
 		c.wantStop(canary, oneChargeLess, "Go back to the previous release")
@@ -528,61 +450,23 @@ func TestAFollowerThatWentAheadAloneStopsNoOlderNode(t *testing.T) {
 	})
 }
 
-func TestWhatTheLastOlderNodeHasAcknowledgedSurvivesItsDeath(t *testing.T) {
+func TestASlowOlderMemberHoldsUpNobody(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
-		c := newStores(t, storetest.Options{})
-		old, upgraded := c.Nodes[0], c.Nodes[1:]
-		c.rollOut(func() *storeRelease { return releaseOf(3, storeLogic{refuseFree: true}) }, upgraded...)
-		old.Lead()
-		Do(t, old.Inside(), firstRelease().buy.Command(freePurchase(1)))
-		old.Crash()
-		time.Sleep(5 * time.Second)
-		if !slices.ContainsFunc(upgraded, func(n *storeNode) bool { return n.Store().Err() != nil }) {
-			t.Fatal("both upgraded nodes have gone on, want one to stop")
-		}
-		c.install(firstRelease, c.Nodes...)
-		c.want("bought paid")
-	})
-}
-
-func TestWhatANewerLeaderHasAcknowledgedSurvivesItsDeath(t *testing.T) {
-	InVirtualTime(t, func(t *testing.T) {
-		c := newStores(t, storetest.Options{})
-		old, leader := c.Nodes[0], c.Nodes[1]
-		c.rollOut(forgetfulRelease, c.Nodes[1:]...)
-		leader.Lead()
-		old.Crash()
-		Do(t, leader.Inside(), firstRelease().buy.Command(freePurchase(1)))
-		leader.Crash()
-		old.Start()
-		c.wantStop(old, "start this node with that release too")
-		assert.NoError(t, c.Nodes[2].Store().Err())
-		c.install(forgetfulRelease, old, leader)
-		c.want("free")
-	})
-}
-
-func TestALeaderWhoseRecordReachesNobodyNeitherRespondsNorDelivers(t *testing.T) {
-	InVirtualTime(t, func(t *testing.T) {
-		var cutOff atomic.Pointer[func()]
+		var delay atomic.Int64
 		c := newStores(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
 			if cfg.NodeID == "n1" {
-				cfg.Hooks.BeforeApply = func(raftstore.Entry) {
-					if cut := cutOff.Swap(nil); cut != nil {
-						(*cut)()
-					}
-				}
+				cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(time.Duration(delay.Load())) }
 			}
 		}})
-		old := c.Nodes[0]
-		c.rollOut(func() *storeRelease { return releaseOf(3, storeLogic{refuseFree: true}) }, c.Nodes[1:]...)
-		old.Lead()
-		cutOff.Store(new(func() { c.Network.Isolate(old.Addr) }))
-		_, err := old.Inside().Do(within(t, 5*time.Second), firstRelease().buy.Command(freePurchase(1)))
-		assert.ErrorIs(t, "the command", err, raftstore.ErrOutcomeUnknown)
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		assert.Equal(t, "the number of charges", len(c.charged), 0)
+		c.rollOut(rightRelease, c.Nodes[1:]...)
+		c.Nodes[1].Lead()
+		delay.Store(int64(500 * time.Millisecond))
+		began := time.Now()
+		Do(t, c.Nodes[1].Inside(), firstRelease().buy.Command(paidPurchase(1)))
+		if took := time.Since(began); took > 50*time.Millisecond {
+			t.Errorf("the command took %v, want no wait for the older node", took)
+		}
+		delay.Store(0)
 	})
 }
 
@@ -612,35 +496,11 @@ func TestANodeComparesTheEntriesThatItHasMissed(t *testing.T) {
 	}
 }
 
-func TestTheLastNodeAnnouncesItsVersionOnlyAfterTheEntriesThatItHasMissed(t *testing.T) {
-	InVirtualTime(t, func(t *testing.T) {
-		slow := false
-		c := newStores(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
-			if slow {
-				cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(500 * time.Millisecond) }
-			}
-		}})
-		last := c.Nodes[2]
-		c.Applied()
-		last.Stop()
-		c.buy(c.Nodes[0], paidPurchase(1), freePurchase(2))
-		c.snapshot(c.Nodes[:2]...)
-		c.rollOut(forgetfulRelease, c.Nodes[:2]...)
-		slow = true
-		c.Network.Isolate(last.Addr)
-		c.install(forgetfulRelease, last)
-		time.Sleep(2 * time.Second)
-		c.Network.Heal()
-		c.wantStop(last, oneChargeLess)
-		assert.Equal(t, "MinVersion", c.Nodes[0].Store().MinVersion(), 2)
-	})
-}
-
-func TestNodesWithTheSameVersionReportDifferentOutcomes(t *testing.T) {
+func TestNodesOfOneBuildReportDifferentOutcomes(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		c := newStores(t, storetest.Options{})
 		changed := c.Nodes[2]
-		c.rollOut(func() *storeRelease { return releaseOf(2, storeLogic{skipFree: true}) }, changed)
+		c.rollOut(misnamedRelease, changed)
 		c.buy(c.Nodes[0], paidPurchase(1))
 		c.buy(c.Nodes[0], freePurchase(2))
 		c.Until("the status to name the node", func() bool { return c.Nodes[0].Store().Status().Members[2].Differs })
@@ -658,7 +518,7 @@ func TestOnlyTheFormerLeaderNeedsARecordIfAllNodesAreUpgradedAtOnce(t *testing.T
 		c.deleteRecords(c.Nodes[1])
 		c.deleteRecords(c.Nodes[2])
 		c.install(forgetfulRelease, c.Nodes...)
-		time.Sleep(5 * time.Second)
+		time.Sleep(15 * time.Second) // a winner waits for the node that has stopped first
 		stopped := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *storeNode) bool { return n.Store().Err() == nil })
 		if len(stopped) < 2 {
 			t.Fatalf("%d nodes have stopped, want a majority", len(stopped))
@@ -691,15 +551,18 @@ func TestAnOperatorCanAcceptNewLogic(t *testing.T) {
 		c.install(forgetfulRelease, n)
 		c.wantStop(n, oneChargeLess)
 
-		for _, n := range []*storeNode{n, c.Nodes[2], c.Nodes[0]} {
+		n.Crash()
+		assert.NoError(t, raftstore.AcceptNewLogic(n.Dir))
+		c.rollOut(forgetfulRelease, n)
+		assert.Contains(t, n.Store().Status().Members[1].Warning, "an operator has accepted its new logic")
+
+		for _, n := range c.Nodes { // no node with the leader's state is left
 			n.Crash()
 			assert.NoError(t, raftstore.AcceptNewLogic(n.Dir))
-			c.rollOut(forgetfulRelease, n)
-			if n == c.Nodes[1] {
-				assert.Contains(t, n.Store().Status().Members[1].Warning, "an operator has accepted its new logic")
-			}
 		}
+		c.install(forgetfulRelease, c.Nodes...)
 		c.want("bought paid", "free")
+		c.rollOut(forgetfulRelease, n)
 		assert.Equal(t, "the warning after the upgrade", n.Store().Status().Members[1].Warning, "")
 
 		// The next release is compared with the other members again.
@@ -715,9 +578,9 @@ func TestOfflineCommandsRefuseChangedLogic(t *testing.T) {
 		c := newStores(t, OneNode)
 		n := c.Nodes[0]
 		c.buy(n, freePurchase(1))
-		n.Stop()
+		n.Crash()
 		machine := func(r *storeRelease) raftstore.Machine {
-			return raftstore.MachineFor(raftstore.Config{}, r.kinds.Apply)
+			return raftstore.MachineFor(r.configure(raftstore.Config{}), r.kinds.Apply)
 		}
 		peers := []raftstore.Peer{{ID: n.ID, Addr: n.Addr}}
 		exportErr := raftstore.ExportSnapshot(n.Dir, "", "", machine(forgetfulRelease()), io.Discard)
