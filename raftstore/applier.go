@@ -322,10 +322,10 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 	if err := a.unusable(); err != nil {
 		return nil, err
 	}
-	// A snapshot between the chunks of a restore would let raft compact the earlier ones before the final entry reads them.
-	// Offline, an unfinished restore is dropped instead. At a stop, the node has the very state of an unfinished switch.
+	// A node that started from a snapshot within a restore or a switch would lack its first entries at the final one. Offline, an
+	// unfinished restore is dropped instead. At a stop, the state is exact, and so the very one that an unfinished switch has.
 	online, stop := a.stopping != nil, a.stopContext.Load()
-	if a.restoreChunks.Load() != nil && online && (stop == nil || a.origin.switchBegin.Load() == 0) {
+	if online && a.isReplacing() && (stop == nil || a.origin.switchBegin.Load() == 0) {
 		a.abortedSnapshots.Add(1)
 		return nil, errors.New("raftstore: cannot take a snapshot while a restore is in progress")
 	}
@@ -348,6 +348,11 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 	}
 	a.latestSnapshot = workaround.NewSnapshot(s)
 	return a.latestSnapshot, nil
+}
+
+// isReplacing reports whether a restore or a switch has begun, and has not ended yet.
+func (a *applier) isReplacing() bool {
+	return a.restoreChunks.Load() != nil || a.origin.switchBegin.Load() != 0
 }
 
 // snapshotState captures the machine's state: through the rebuilder if there is one and its latest copy was usable, or else

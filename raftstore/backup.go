@@ -145,7 +145,7 @@ func (ar *archiver) takeSnapshot(ctx context.Context) (string, error) {
 		if ctx.Err() != nil || ar.applier.abortedSnapshots.Load() == abortedBefore {
 			return "", ar.applier.snapshotCause(err)
 		}
-		if ar.applier.restoreChunks.Load() != nil { // until the restore ends, every snapshot is refused
+		if ar.applier.isReplacing() { // until that ends, every snapshot is refused
 			if err := ar.applier.applied.wait(ctx, applied+1, ar.node.Closing); err != nil {
 				return "", err
 			}

@@ -337,9 +337,10 @@ func (g *buildGuard) votersThatMayAct() []string {
 // handOverBeforeStop begins a shutdown, while the node can still commit a switch. The last voter that may act must not leave with
 // the only exact state. So if no leader is acting, it waits a moment to be handed the leadership.
 func (g *buildGuard) handOverBeforeStop(ctx context.Context) {
-	if !g.inEffect() || !g.mayAct() || !g.node.IsVoter(g.cfg.NodeID) || g.exit.crashed.Load() {
+	if !g.inEffect() || !g.node.IsVoter(g.cfg.NodeID) || g.exit.crashed.Load() || g.switching.Acquire(ctx) != nil {
 		return
 	}
+	g.switching.Unlock() // a switch that was running has ended
 	isNeeded := func() bool {
 		others := g.succession.votersWhere(func(peer *liveness.Member) bool { return polled(peer) != nil })
 		return g.mayAct() && !g.IsLeader() && len(g.votersThatMayAct()) == 0 && len(others)+1 >= g.node.Quorum()

@@ -138,7 +138,8 @@ func (p replayer) checkAll(dir string) error {
 				"functions, and adds the new ones with Since", p.replaysFrom, r.Version)
 		}
 		if err != nil {
-			return fmt.Errorf("%w\nIf that release was never deployed, delete %s, and no other file", err, r.file)
+			return fmt.Errorf("%w\nIf that release was never deployed, delete %s, and no other file. Also delete it to change the logic "+
+				"on purpose without Since; then stop all nodes with SIGTERM before you start the new release", err, r.file)
 		}
 	}
 	return nil

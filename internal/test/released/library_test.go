@@ -1,14 +1,21 @@
 package released_test
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
@@ -31,11 +38,70 @@ func TestReleasedLibraryWorksInARealMixedCluster(t *testing.T) {
 	}
 	t.Run("0.4.0", func(t *testing.T) { mixWithoutTimers(t, withoutTimers, current) })
 	t.Run("the last release", func(t *testing.T) { mixWithTimers(t, last, current) })
+	withoutBuilds := last
+	if released.Last.Commit != lastWithoutBuilds {
+		withoutBuilds = build(lastWithoutBuilds, source+"/editions.go")
+	}
+	t.Run("builds", func(t *testing.T) { mixWithoutBuilds(t, withoutBuilds, current) })
 	withoutFormats := last
 	if released.Last.Commit != lastWithoutFormats {
 		withoutFormats = build(lastWithoutFormats, source+"/editions.go")
 	}
 	t.Run("data formats", func(t *testing.T) { mixDataFormats(t, withoutFormats, current) })
+}
+
+// lastWithoutBuilds is release 0.8.0.
+const lastWithoutBuilds = "cc63fb1"
+
+// mixWithoutBuilds checks that no file mentions a build until the last node is upgraded, and that the old release can go on after
+// a switch between two builds.
+func mixWithoutBuilds(t *testing.T, old, current string) {
+	t.Parallel()
+	other := current + "-other"
+	executable, err := os.ReadFile(current)
+	assert.NoError(t, err)
+	assert.NoError(t, os.WriteFile(other, append(executable, 0), 0o700)) // the same program with another hash
+
+	c := startCounters(t, old, 2, "timers")
+	c.roll(current, 2, "timers", 0)
+	c.roll(other, 2, "timers", 1)
+	c.until(0, "lead", true)
+	c.count()
+	c.until(1, "save", "saved")
+	assert.Equal(t, "a file mentions a build beside the old node", c.stores(`"name":"`+hashOf(executable)), false)
+	assert.Equal(t, "a file has the build in force beside the old node", c.stores(`"inForce"`), false)
+
+	c.roll(current, 2, "timers", 2)
+	wait.Until(t, "the build to be named", func() bool { return c.stores(`"name":"` + hashOf(executable)) })
+	c.until(1, "lead", true)
+	c.count()
+	assert.Contains(t, c.log.String(), "switched builds")
+	for i := range c.nodes {
+		c.nodes[i].kill()
+	}
+	for i := range c.nodes {
+		c.start(i, old, 2, "timers")
+	}
+	c.count()
+}
+
+// hashOf returns the default name of an executable's build.
+func hashOf(executable []byte) string { return fmt.Sprintf("%016x", xxhash.Sum64(executable)) }
+
+// stores reports whether any file of the nodes has a text.
+func (c *counters) stores(text string) (found bool) {
+	assert.NoError(c.t, filepath.WalkDir(c.dir, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type().IsRegular() {
+			var data []byte
+			data, err = os.ReadFile(path)
+			found = found || bytes.Contains(data, []byte(text))
+		}
+		if errors.Is(err, fs.ErrNotExist) { // the nodes are running
+			return nil
+		}
+		return err
+	}))
+	return found
 }
 
 // mixWithTimers upgrades and rolls back a cluster whose releases both have timers and keys.
