@@ -132,7 +132,7 @@ func (c *customers) deliver(_ context.Context, m outbox.Message[charge]) (bool, 
 	return true, nil
 }
 
-// checkInvoices checks that the state of each node agrees with the receipts. All nodes must run the build in force.
+// checkInvoices checks that the state of each node agrees with the receipts. All nodes must have the logic that is in force.
 func (c *customers) checkInvoices() {
 	c.mu.Lock()
 	receipts := maps.Clone(c.receipts)

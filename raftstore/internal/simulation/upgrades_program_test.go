@@ -101,6 +101,7 @@ func (b *billing) Start(p *sim.Process, cfg raftstore.Config) (sim.Node, error) 
 			b.inForce = r
 			b.actor = p.Host
 		})
+		b.unsettle() // the node may be faulty already
 		<-ctx.Done()
 		return nil
 	})

@@ -77,6 +77,7 @@ func firstRelease() *release {
 type wish struct {
 	careful    bool // it uses Since rightly, or has the same logic
 	recorded   bool // it is careless, in a way that shows in the recorded outcomes
+	unrecorded bool // if it is careless, that does not show in them
 	reversible bool // its predecessor can read its data
 }
 
@@ -92,7 +93,7 @@ const (
 func (r *release) invent(rng sim.RNG, name string, w wish) (*release, string) {
 	next := &release{name: name, version: r.version, replaysFrom: r.replaysFrom, tariffs: slices.Clone(r.tariffs), layout: r.layout}
 	change := sim.Pick(rng, revisions...)
-	for w.recorded && !change.recorded {
+	for (w.recorded && !change.recorded) || (w.unrecorded && change.recorded) {
 		change = sim.Pick(rng, revisions...)
 	}
 	how := sim.Pick(rng, sameLogic, withSince, withSince, withoutSince, withoutSince, withoutSince, withoutSince, withOldSince)

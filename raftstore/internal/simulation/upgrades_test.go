@@ -16,7 +16,7 @@ import (
 
 // TestUpgrades lets a seed invent releases of a billing service, with and without mistakes, and ways to deploy them. No
 // acknowledged command may change, no effect may get a second ID, and all nodes must end with one state. Every fourth seed
-// instead runs a correct program in several builds, under all faults of the simulator.
+// instead runs several builds side by side, under all faults of the simulator.
 func TestUpgrades(t *testing.T) {
 	sim.ForSeeds(t, slow.Sample(4, 16), func(t *testing.T, seed uint64) {
 		if seed%4 == 0 {
@@ -42,7 +42,10 @@ func TestUpgrades(t *testing.T) {
 	})
 }
 
-func (b *billing) Faults() []sim.Fault { return sim.StuckFaults }
+func (b *billing) Faults() []sim.Fault {
+	leaveBehind := func(inj sim.Injection) { inj.FallBehind(inj.Victim, inj.Duration) }
+	return append([]sim.Fault{{Name: "left-behind", Inject: leaveBehind}}, sim.StuckFaults...)
+}
 
 // operator deploys the releases of one upgrade. All hosts have the same release before and after it.
 type operator struct {
@@ -216,7 +219,7 @@ func (o operator) roll(r *release, hosts []*sim.Host) {
 // upgradeFaults are the faults that accompany the steps of an upgrade. Each affects only its victim.
 var upgradeFaults = []string{
 	"kill", "kill", "power", "power", "crash-loop", "new-disk", "freeze", "isolate", "deaf", "mute", "delay", "slow-disk", "hung-disk",
-	"full-disk", "failed-syncs", "frozen-files", "blocked-apply", "blocked-logger",
+	"full-disk", "failed-syncs", "frozen-files", "blocked-apply", "blocked-logger", "left-behind", "left-behind",
 }
 
 // upgradeEvents are the moments of an upgrade at which a fault is most likely to do harm.
@@ -265,7 +268,7 @@ func (b *billing) install(r *release, mode sim.StopMode, host *sim.Host) {
 	if mode == sim.Shutdown {
 		b.unsettle(host)
 	} else {
-		b.takeOut(host)()
+		defer b.takeOut(host)()
 	}
 	restart := b.Stop(mode, host)
 	b.assign(r, host)
@@ -280,18 +283,22 @@ func (b *billing) assign(r *release, hosts ...*sim.Host) {
 	}
 }
 
-// mixedBuilds is a correct program whose founders have up to three builds. Unless a round upgrades them, they differ for ever.
+// mixedBuilds is a program whose founders have up to three builds. Unless a round upgrades them, they differ for ever.
 type mixedBuilds struct {
 	*billing
+	wish     wish
 	founders map[string]*release // by ID
 }
 
 func newMixedBuilds(w *sim.World) sim.Program {
-	m := mixedBuilds{newBilling(w), map[string]*release{}}
-	m.upgrade.exposed = true // any fault may hit any node
 	rng := w.NewRNG("builds")
+	m := mixedBuilds{billing: newBilling(w), wish: wish{careful: true, reversible: true}, founders: map[string]*release{}}
+	if rng.OneIn(3) { // a trial needs all nodes to stay healthy, so none may be refused
+		m.wish = wish{unrecorded: true, reversible: true}
+	}
+	m.upgrade.exposed = true // any fault may hit any node
 	for range 1 + rng.IntN(2) {
-		m.inventCorrect(rng)
+		m.invent(rng, m.latest(), m.wish)
 	}
 	for i, id := range rng.Perm(3) {
 		m.founders[fmt.Sprint("n", id+1)] = m.releases[i%len(m.releases)]
@@ -302,10 +309,6 @@ func newMixedBuilds(w *sim.World) sim.Program {
 func (m mixedBuilds) latest() (r *release) {
 	m.locked(func() { r = m.releases[len(m.releases)-1] })
 	return r
-}
-
-func (m mixedBuilds) inventCorrect(rng sim.RNG) *release {
-	return m.invent(rng, m.latest(), wish{careful: true, reversible: true})
 }
 
 func (m mixedBuilds) Start(p *sim.Process, cfg raftstore.Config) (sim.Node, error) {
@@ -320,7 +323,7 @@ func (m mixedBuilds) Faults() []sim.Fault {
 
 // releaseToSome installs a new release on the victim, and perhaps on other hosts.
 func (m mixedBuilds) releaseToSome(inj sim.Injection) {
-	next := m.inventCorrect(inj.RNG)
+	next := m.invent(inj.RNG, m.latest(), m.wish)
 	hosts := append([]*sim.Host{inj.Victim}, m.Others(inj.Victim)...)
 	for _, host := range hosts[:1+inj.RNG.IntN(len(hosts))] {
 		m.install(next, sim.Pick(inj.RNG, sim.Shutdown, sim.Kill, sim.PowerLoss), host)
@@ -331,14 +334,16 @@ func (m mixedBuilds) releaseToSome(inj sim.Injection) {
 
 // FinalCheck ends with one build, because Store.Verify compares no others.
 func (m mixedBuilds) FinalCheck() {
-	m.checkCharges()
-	m.checkInvoices()
+	if !m.currentUpgrade().careless {
+		m.checkInvoices()
+	}
 	for _, host := range m.Hosts() {
 		if m.releaseOf(host) != m.latest() {
 			m.install(m.latest(), sim.Shutdown, host)
 			m.AwaitHealthy()
 		}
 	}
-	m.rest()
+	m.checkCharges()
+	m.endUpgrade()
 	m.billing.FinalCheck()
 }
