@@ -49,6 +49,7 @@ type applier struct {
 	onCommit    func()                              // called when an entry is about to be applied
 	restores    atomic.Uint64                       // how often a snapshot or an archive has replaced the state
 	activity    atomic.Pointer[membership.Activity] // the activity of the latest term that had any; see recordActivity
+	onSwitch    func(index uint64)                  // called when a switch has given the node the leader's state
 	// abortedSnapshots counts the snapshots that failed because of a restore or an unusable copy, and are worth repeating.
 	abortedSnapshots atomic.Uint64
 	// metadata is the cluster's replicated metadata, or nil until it has any. The value is replaced, never modified.
@@ -84,7 +85,7 @@ type applier struct {
 
 	// These are for the checks in progress.go.
 	busy            atomic.Bool               // Apply, StoreConfiguration or Snapshot is running
-	snapshotBeganAt atomic.Pointer[time.Time] // nil unless the machine's Snapshot is running
+	snapshotBeganAt atomic.Pointer[time.Time] // nil unless the machine's Snapshot is running, or it loads the state of a switch
 	snapshotTime    atomic.Int64              // a time.Duration: how long the latest one took
 
 	inUse      longlock.Mutex // the lock: held while the machine is being used
@@ -106,6 +107,7 @@ func newApplier(m Machine, h Hooks, onConfig func()) *applier {
 	a.checkCommand = func([]byte) error { return nil }
 	a.onHalt = func(error) {}
 	a.onCommit = func() {}
+	a.onSwitch = func(uint64) {}
 	if a.typed, _ = m.(*replicatedMachine); a.typed != nil {
 		a.typed.halt = a.halt
 		a.origin.build = a.typed.build
@@ -338,7 +340,7 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 	// stop, there are no clients to make way for.
 	if _, fromRebuilder := state.(lazySnapshot); stop != nil {
 		builds := a.builds()
-		builds.LastCommand = a.origin.lastCommand.Load()
+		builds.LastCommand = a.origin.lastChange()
 		s.metadata = s.metadata.WithBuilds(builds)
 		s.wrap = func(w io.Writer) io.Writer {
 			return steppingWriter{cancelableWriter{*stop, w}, &a.typed.Stats.ApplySteps}

@@ -163,12 +163,18 @@ func (g *buildGuard) takeOver(ep *raftnode.Epoch) bool {
 // state than own, unless one may act. failures counts the failed handovers to each.
 func (g *buildGuard) survey(ctx context.Context, own *build.Standing, failures map[string]int) map[string]*build.Standing {
 	var previous map[string]*build.Standing
-	for movedAt := time.Now(); ; {
+	limit := absentVoterWait
+	if own.IsExact() { // no other state can be better, and the wait only saves a switch
+		limit = stuckVoterWait / 2
+	}
+	began := time.Now()
+	for movedAt := began; ; {
 		voters := g.askVoters(ctx, own.Applied, failures)
 		lagging := len(voters)+1 < g.node.Quorum() // a majority has just committed the no-op entry
 		for id, s := range voters {
 			switch {
 			case s.Unable:
+			case s.Compared && s.Since == own.Since && !s.IsExact() && s.Compare(own) <= 0: // it cannot become better
 			case s.Applied < own.Applied:
 				lagging = true
 				if before := previous[id]; before == nil || before.Progress != s.Progress {
@@ -178,7 +184,8 @@ func (g *buildGuard) survey(ctx context.Context, own *build.Standing, failures m
 				return voters
 			}
 		}
-		waits := (lagging && time.Since(movedAt) < stuckVoterWait) || (g.anyAbsent(voters) && g.waitsForAbsent(own))
+		lagging = lagging && time.Since(movedAt) < stuckVoterWait && time.Since(began) < limit
+		waits := lagging || (g.anyAbsent(voters) && g.waitsForAbsent(own))
 		if !waits || !retry.Sleep(ctx, standingInterval) {
 			return voters
 		}
@@ -298,16 +305,20 @@ func (g *buildGuard) handOverWithState(to raftnode.Peer, transfer func() error) 
 	}
 	defer g.switching.Unlock()
 	ctx := g.node.Gate.Ctx // a node that has begun to close can no longer switch, and takes a snapshot instead
-	s := g.ask(ctx, to)
+	began, s := time.Now(), g.ask(ctx, to)
 	if s == nil || (s.IsExact() && s.Build == g.own()) {
 		return transfer()
 	}
-	defer g.interruptEpoch()()
-	if err := g.switchTo(s.Build); err != nil {
+	resume, err := g.interruptEpoch()
+	if err == nil {
+		defer resume()
+		err = g.switchTo(s.Build)
+	}
+	if err != nil {
 		return fmt.Errorf("switch to the build of %s: %w", to.ID, err)
 	}
-	// With a backlog, the next leader would step down. A release may convert the state, which shows no progress.
-	index, patience := g.applier.applied.get(), longStallChecks*time.Second/2
+	// With a backlog, the next leader would step down.
+	index, patience := g.applier.applied.get(), g.succession.snapshotAllowance()+2*time.Since(began)
 	for movedAt := time.Now(); s != nil && s.Applied < index && time.Since(movedAt) < patience && retry.Sleep(ctx, time.Millisecond); {
 		before := s.Progress
 		if s = g.ask(ctx, to); s != nil && s.Progress != before {
@@ -318,41 +329,25 @@ func (g *buildGuard) handOverWithState(to raftnode.Peer, transfer func() error) 
 }
 
 // interruptEpoch ends the epoch for a switch, and returns the function that begins the next. It need not wait for the leader's
-// tasks, because the state stays the same.
-func (g *buildGuard) interruptEpoch() (resume func()) {
-	ended, cancel := context.WithCancel(context.Background())
+// tasks, because the state stays the same. It fails while a stuck reader keeps the state from being read: commands must then go on
+// reaching the applier, whose stall makes this node give way.
+func (g *buildGuard) interruptEpoch() (resume func(), err error) {
+	ctx, cancel := context.WithTimeout(g.node.Gate.Ctx, stuckVoterWait)
+	err = g.applier.typed.View(ctx, func(any) {})
 	cancel()
-	g.node.Leadership.EndEpoch(ended)
-	return g.node.Leadership.RenewEpoch
+	if err != nil {
+		return nil, fmt.Errorf("the state is locked: %w", err)
+	}
+	g.node.Leadership.EndEpoch(ctx)
+	return g.node.Leadership.RenewEpoch, nil
 }
 
 // votersThatMayAct returns the other voters that could lead without a switch, by their latest reports.
 func (g *buildGuard) votersThatMayAct() []string {
 	return g.succession.votersWhere(func(peer *liveness.Member) bool {
 		s := polled(peer)
-		return s != nil && s.MayAct()
+		return s != nil && s.MayAct() && s.Since == g.applier.builds().Since && s.Build.Name == peer.Hello.Build // not an outdated report
 	})
-}
-
-// handOverBeforeStop begins a shutdown, while the node can still commit a switch. The last voter that may act must not leave with
-// the only exact state. So if no leader is acting, it waits a moment to be handed the leadership.
-func (g *buildGuard) handOverBeforeStop(ctx context.Context) {
-	if !g.inEffect() || !g.node.IsVoter(g.cfg.NodeID) || g.exit.crashed.Load() || g.switching.Acquire(ctx) != nil {
-		return
-	}
-	g.switching.Unlock() // a switch that was running has ended
-	isNeeded := func() bool {
-		others := g.succession.votersWhere(func(peer *liveness.Member) bool { return polled(peer) != nil })
-		return g.mayAct() && !g.IsLeader() && len(g.votersThatMayAct()) == 0 && len(others)+1 >= g.node.Quorum()
-	}
-	for began := time.Now(); isNeeded() && time.Since(began) < stuckVoterWait; {
-		if !retry.Sleep(ctx, standingInterval) {
-			return
-		}
-	}
-	if g.IsLeader() && ctx.Err() == nil && len(g.votersThatMayAct())+1 < len(g.node.Voters()) {
-		_ = g.succession.transferAway(ctx, stopping, "") // the shutdown tries again
-	}
 }
 
 // successorsOfMajorityBuild returns the voters of another build, if they are a majority whose outcomes have matched. It returns nil
@@ -402,11 +397,14 @@ func (g *buildGuard) maintain() {
 		case !g.mayAct(): // the last member that ignored the build in force has been upgraded
 			g.node.Leadership.RenewEpoch()
 		case g.inEffect() && !g.differs() && slices.ContainsFunc(g.node.Servers(), g.needsState) && g.switching.TryLock():
-			resume := g.interruptEpoch()
-			if err := g.switchTo(g.own()); err != nil {
+			resume, err := g.interruptEpoch()
+			if err == nil {
+				err = g.switchTo(g.own())
+				resume()
+			}
+			if err != nil {
 				g.log.Warn("raftstore: could not replace a member's state, which another build has made; retrying", "error", err)
 			}
-			resume()
 			g.switching.Unlock()
 		}
 		g.leader.restoreLock.Unlock()

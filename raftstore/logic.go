@@ -196,17 +196,16 @@ func (g *logicGuard) compareRecord(r outcome.Record, leader string) {
 		return
 	}
 	builds, caughtUpAt := a.builds(), g.caughtUpAt.Load()
-	sameBuild := r.Version == g.cfg.Version && (a.origin.runs(builds.InForce) || !g.builds.inEffect())
 	switch {
-	case caughtUpAt == 0, !sameBuild && (builds.Since <= caughtUpAt || !g.builds.inEffect()):
+	case caughtUpAt != 0 && builds.Since > caughtUpAt && g.builds.inEffect() && !a.origin.runs(builds.InForce):
+		g.outdatedAt.Store(builds.Since) // the leader's build has taken over since this node's start, so nothing is left to refuse
+	case caughtUpAt == 0, r.Version != g.cfg.Version:
 		a.noteMismatch(r, difference)
-	case !sameBuild: // the leader's build has taken over since this node's start, so there is nothing left to refuse
-		g.outdatedAt.Store(builds.Since)
 	case time.Since(g.reportedAt) >= mismatchWarnInterval:
 		g.reportedAt = time.Now()
-		g.log.Error("raftstore: a command had another outcome on this node than on the leader, which runs the same build; "+determinismAdvice,
-			"member", leader, "difference", a.describe(r, difference))
-		// Nothing says which node is right. The comparison of states names the minority, and keeps it from acting.
+		g.log.Error("raftstore: a command had another outcome on this node than on another member; either their releases differ although "+
+			"they have the same Config.Version, or apply is not deterministic", "member", leader, "difference", a.describe(r, difference))
+		// No version says which node is right. The comparison of states names the other one, and keeps it from acting.
 		g.node.Background.Go(func() {
 			ctx, cancel := context.WithTimeout(g.node.Gate.Ctx, verifyTimeout)
 			defer cancel()

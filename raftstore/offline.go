@@ -219,14 +219,7 @@ func (o *offline) replay(a *applier) (meta raft.SnapshotMeta, err error) {
 func (o *offline) snapshotsBefore(all []*raft.SnapshotMeta, before uint64) ([]*raft.SnapshotMeta, error) {
 	external := o.Offsets().ExternalIndex
 	list := slices.DeleteFunc(slices.Clone(all), func(m *raft.SnapshotMeta) bool { return external(m.Index) >= before })
-	if len(list) == len(all) {
-		return list, nil
-	}
-	next := uint64(1)
-	if len(list) > 0 {
-		next += list[0].Index
-	}
-	if o.LogIsSuperseded() || o.Files.Log.GetLog(next, new(raft.Log)) != nil {
+	if len(list) < len(all) && (o.LogIsSuperseded() || !logLeadsOn(o.Files.Log, list, all[0].Index)) {
 		return nil, fmt.Errorf("this node's latest snapshot is of entry %d, so -before must be higher", external(all[len(all)-len(list)-1].Index))
 	}
 	return list, nil

@@ -82,7 +82,7 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 		return nil, err
 	}
 	undo = append(undo, func() { s.storage.Close(time.Second) })
-	if err = cmp.Or(s.replay.check(), s.logic.open()); err != nil {
+	if err = cmp.Or(s.builds.allowRollback(), s.replay.check(), s.logic.open()); err != nil {
 		return nil, err
 	}
 	o.connectParts(listeningSince)
@@ -136,6 +136,7 @@ func newStore(cfg Config, m Machine) *Store {
 	})
 	s.applier.stopping = s.node.Closing
 	s.applier.onHalt = s.stopper.fail
+	s.applier.onSwitch = s.verifier.findings.clearBefore
 	if s.applier.typed != nil {
 		s.applier.typed.attach(s)
 		if cfg.BackgroundSnapshots {

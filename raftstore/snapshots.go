@@ -63,7 +63,7 @@ func (co *compactor) compact() {
 		case <-co.node.Stopped:
 			return
 		}
-		if co.logic.mayBeRefused() {
+		if co.logic.mayBeRefused() || co.applier.origin.switchBegin.Load() != 0 {
 			continue
 		}
 		// Raft counts the trailing log in entries, so convert maxTrailingBytes by the average size of the recent ones.

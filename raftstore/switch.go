@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -60,8 +58,17 @@ func (g *buildGuard) copyState(ctx context.Context, s format.Switch) error {
 	term, _ := result.(uint64)
 	begin := g.applier.origin.switchBegin.Load()
 	var state roundtrip.Buffer // the chunks cannot be committed while the machine is locked for writing them
-	if _, err := g.applier.typed.WriteSnapshot(cancelableWriter{writing, &state}); err != nil {
-		return cmp.Or(writing.Err(), err)
+	written := make(chan error, 1)
+	g.node.Background.Go(func() { // the program's own code may block it
+		_, err := g.applier.typed.WriteSnapshot(cancelableWriter{writing, &state})
+		written <- err
+	})
+	select {
+	case err = <-written:
+	case <-writing.Done():
+	}
+	if err = cmp.Or(writing.Err(), err); err != nil {
+		return err
 	}
 	chunks := &chunkWriter{ctx: writing, store: g.Store, term: term}
 	if _, err := chunks.Write(state.Take()); err != nil {
@@ -78,40 +85,6 @@ func (g *buildGuard) copyState(ctx context.Context, s format.Switch) error {
 	return cmp.Or(err, rejection)
 }
 
-// snapshotAtStop saves an exact state with new commands, so that the next release need not replay them. The node must not act
-// any more, and raft must still be running.
-func (g *buildGuard) snapshotAtStop(ctx context.Context) {
-	a := g.applier
-	if !g.inEffect() || g.exit.crashed.Load() || g.logic.isReplaying() || !g.standing().IsExact() ||
-		a.origin.lastCommand.Load() <= g.storage.Snapshots.LatestIndex() {
-		return
-	}
-	ctx, cancel := a.whileProgressing(ctx)
-	defer cancel()
-	done := make(chan error, 1)
-	g.node.Background.Go(func() {
-		if obstacle := g.reporter.obstacle(); obstacle != "" || ctx.Err() != nil {
-			done <- cmp.Or(ctx.Err(), errors.New(obstacle))
-			return
-		}
-		a.outcomes.Close() // this node answers no later entry, so their records must not refuse the next release
-		a.stopContext.Store(&ctx)
-		// Keep the log, for the followers that lag and for `cluster log`.
-		err := g.node.Reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = g.node.Raft.LastIndex() })
-		done <- cmp.Or(err, g.node.WaitFuture(g.node.Raft.Snapshot()))
-	})
-	var err error
-	select {
-	case err = <-done:
-	case <-ctx.Done():
-		err = ctx.Err()
-	}
-	if err != nil {
-		g.log.Warn("raftstore: could not take a snapshot before stopping, so the next start replays commands; "+
-			"if all nodes are stopped, start this release again before you upgrade", "error", err)
-	}
-}
-
 // whileProgressing derives a context that also ends once the applier has not moved for shutdownTimeout. So it limits no work on a
 // large state.
 func (a *applier) whileProgressing(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -123,23 +96,6 @@ func (a *applier) whileProgressing(ctx context.Context) (context.Context, contex
 		}
 	}()
 	return ctx, cancel
-}
-
-// steppingWriter splits what it writes, and counts each part in steps.
-type steppingWriter struct {
-	io.Writer
-	steps *atomic.Uint64
-}
-
-func (w steppingWriter) Write(p []byte) (n int, err error) {
-	for part := range slices.Chunk(p, restoreChunkSize) {
-		written, err := w.Writer.Write(part)
-		if n += written; err != nil {
-			return n, err
-		}
-		w.steps.Add(1)
-	}
-	return n, nil
 }
 
 // stateOrigin tracks where an applier's state comes from. The part that snapshots keep is in format.Builds.
@@ -155,6 +111,9 @@ type stateOrigin struct {
 	switchBegin  atomic.Uint64                   // the index of the no-op entry that has begun an unfinished switch, or 0
 	supplied     atomic.Pointer[format.Position] // the final entry of the latest switch with this node's state
 }
+
+// lastChange returns the index of the last entry that may have changed the state.
+func (o *stateOrigin) lastChange() uint64 { return max(o.lastCommand.Load(), o.replacedAt.Load()) }
 
 // runs reports whether commands are applied by the build b.
 func (o *stateOrigin) runs(b format.Build) bool {
@@ -204,31 +163,47 @@ func (a *applier) applyNoOp(entry *raft.Log) {
 	case s.Unchecked:
 		mark = cmp.Or(mark, a.origin.firstCommand)
 	}
-	a.setBuilds(format.Builds{InForce: s.To, Since: entry.Index, Voters: s.Voters, ForeignFrom: mark})
+	a.setBuilds(a.builds().After(s, entry.Index, mark))
 }
 
-// applySwitch applies the final entry of a switch. It returns errSwitchInterrupted, or nil. A node that cannot load the state
-// halts, because the others may have loaded it.
+// applySwitch applies the final entry of a switch. It returns errSwitchInterrupted, or nil.
 func (a *applier) applySwitch(entry *raft.Log, s format.Switch) error {
 	chunks, begin := a.restoreChunks.Swap(nil), a.origin.switchBegin.Swap(0)
 	if entry.Index != s.Index {
 		return errSwitchInterrupted
 	}
+	builds := a.builds()
 	// Two nodes have the state already: the leader, and one that has started from the snapshot of a stop during this switch.
 	supplied := a.origin.supplied.Load()
 	if begin != 0 && (supplied == nil || *supplied != format.Position{Term: entry.Term, Index: entry.Index}) {
 		r := chunkReader{log: a.log, remaining: chunks.indexes}
-		load := a.machine.Restore
-		if a.typed != nil {
-			load, r.steps = a.typed.adopt, &a.typed.Stats.ApplySteps
-		}
-		if err := load(&r); err != nil {
+		err := a.loadSwitch(&r)
+		// An older release may lack a field of the state. It goes on with its own, as it would with the commands alone. Only a new
+		// release that is to take over must be refused, because it lacks a conversion.
+		isNew := a.origin.runs(s.To) && !a.origin.runs(builds.Previous)
+		switch {
+		case r.err != nil, err != nil && isNew:
 			a.halt(fmt.Errorf("raftstore: this release cannot load the state that the leader has handed on at log entry %d; "+
 				"start the release that the leader ran: %w", a.externalIndex(entry.Index), cmp.Or(r.err, err)))
+			return nil
+		case err != nil:
+			a.setBuilds(builds.After(s, entry.Index, cmp.Or(builds.ForeignFrom, entry.Index)))
 			return nil
 		}
 	}
 	a.trackReplacement(entry.Index)
-	a.setBuilds(format.Builds{InForce: s.To, Since: entry.Index, Voters: s.Voters})
+	a.setBuilds(builds.After(s, entry.Index, 0))
+	a.onSwitch(entry.Index)
 	return nil
+}
+
+// loadSwitch loads the state of a switch. The checks of progress allow it as much time as a snapshot.
+func (a *applier) loadSwitch(r *chunkReader) error {
+	if a.typed == nil { // an offline command has wrapped the machine
+		return a.machine.Restore(r)
+	}
+	a.snapshotBeganAt.Store(new(time.Now()))
+	defer a.snapshotBeganAt.Store(nil)
+	r.steps = &a.typed.Stats.ApplySteps
+	return a.typed.adopt(r)
 }

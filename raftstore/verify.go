@@ -55,6 +55,9 @@ type MemberChecksum struct {
 	// Differs means that a majority of the voters has another state, or that there are several states and
 	// none has a majority.
 	Differs bool
+	// OtherBuild means that it differs from the build in force while it runs another, or has another's state; see Config.Build. It
+	// then counts toward no majority, and needs no repair, because the next switch of builds replaces its state.
+	OtherBuild bool `json:",omitempty"`
 }
 
 const (
@@ -89,7 +92,7 @@ var (
 // Verify compares checksums of the members' states at one log index, which includes everything that was
 // acknowledged before the call. It can be called on any node, writes nothing to the log, and does not hold up
 // commands. The leader also does it regularly; see Config.VerifyInterval. Members that are down, lag behind
-// or have another Config.Version are skipped. So is one that differs from the build in force while it runs another.
+// or have another Config.Version are skipped. Between builds, the one in force is trusted; see MemberChecksum.OtherBuild.
 //
 // For a Replicated, it compares the program's own value, except for caches and Verification.SkippedFields. It does
 // hold up commands while it reads that value once.
@@ -157,7 +160,7 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 	} else {
 		v.SkippedFields = opaque
 	}
-	foreign := make([]bool, len(members))
+	replies := make([]wire.Reply, len(members))
 	for i, srv := range members {
 		m := &v.Members[i]
 		m.ID = string(srv.ID)
@@ -169,7 +172,7 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 			case len(reply.Data) == 0: // the member has passed the index
 				abort(errIndexPassed)
 			default:
-				m.Checksum, foreign[i] = hex.EncodeToString(reply.Data), reply.Foreign
+				m.Checksum, replies[i] = hex.EncodeToString(reply.Data), reply
 			}
 		})
 	}
@@ -182,20 +185,26 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 		}
 	})
 	wg.Wait()
-	v.skipForeign(foreign)
+	v.markOtherBuilds(replies)
 	return v, context.Cause(ctx)
 }
 
-// skipForeign marks the foreign members as skipped, unless they agree with one that is not. Another build may have other types,
-// and the next switch replaces its state anyway.
-func (v *Verification) skipForeign(foreign []bool) {
-	trusted := make(map[string]bool)
+// markOtherBuilds sets OtherBuild for the foreign members that agree with no other kind of member. It skips one whose state has
+// other types than all of those, because the checksums then say nothing.
+func (v *Verification) markOtherBuilds(replies []wire.Reply) {
+	trusted, types := make(map[string]bool), make(map[string]bool)
 	for i, m := range v.Members {
-		trusted[m.Checksum] = trusted[m.Checksum] || !foreign[i]
+		if m.Checksum != "" && !replies[i].Foreign {
+			trusted[m.Checksum], types[replies[i].TypeHash] = true, true
+		}
 	}
 	for i := range v.Members {
-		if m := &v.Members[i]; foreign[i] && !trusted[m.Checksum] {
-			m.Checksum, m.Skipped = "", "its state is another build's, and is replaced when its own build takes over"
+		switch m := &v.Members[i]; {
+		case !replies[i].Foreign, trusted[m.Checksum]:
+		case types[replies[i].TypeHash]:
+			m.OtherBuild = true
+		default:
+			m.Checksum, m.Skipped = "", "it runs another build"
 		}
 	}
 }
@@ -238,6 +247,9 @@ func (svc *service) Checksum(req *wire.Request, reply *wire.Reply) error {
 // replyWithChecksum fills in the reply to a call of Checksum.
 func (vf *verifier) replyWithChecksum(ctx context.Context, req *wire.Request, reply *wire.Reply) (err error) {
 	reply.Marshaled = req.Marshaled
+	if m := vf.applier.typed; m != nil {
+		reply.TypeHash = m.StateTypeHash()
+	}
 	reply.Foreign = !vf.builds.mayAct() // a switch may come before the index, or after it
 	reply.Data, err = vf.checksum(ctx, req)
 	reply.Foreign = reply.Foreign || !vf.builds.mayAct()
@@ -366,6 +378,9 @@ func (vf *verifier) opaqueFields() (paths []string) {
 func (v *Verification) majority() (checksum string, distinct int) {
 	votes, voters := make(map[string]int), 0
 	for _, m := range v.Members {
+		if m.OtherBuild {
+			continue
+		}
 		vote := 0
 		if m.Voter {
 			vote = 1
@@ -387,7 +402,7 @@ func (v *Verification) majority() (checksum string, distinct int) {
 func (v *Verification) markDiffering() {
 	agreed, distinct := v.majority()
 	for i, m := range v.Members {
-		v.Members[i].Differs = distinct > 1 && m.Checksum != "" && m.Checksum != agreed
+		v.Members[i].Differs = m.OtherBuild || (distinct > 1 && m.Checksum != "" && m.Checksum != agreed)
 	}
 }
 
@@ -416,6 +431,9 @@ func (f *findings) record(ctx context.Context, v Verification, externalIndex uin
 	for _, m := range v.Members {
 		previous := f.problems[m.ID]
 		switch {
+		case m.OtherBuild:
+			problems[m.ID] = fmt.Sprintf("its build has made another state than the one in force at log index %d; "+
+				"finish the upgrade, or roll this node back", externalIndex)
 		case m.Differs && agreed != "":
 			problems[m.ID] = fmt.Sprintf("its state differs from the majority's at log index %d", externalIndex)
 		case m.Differs:
@@ -448,6 +466,19 @@ func (f *findings) record(ctx context.Context, v Verification, externalIndex uin
 	if f.complete {
 		f.metrics.verified.SetToCurrentTime()
 	}
+}
+
+// clearBefore forgets the comparisons before a switch of builds, which gives all members one state.
+func (f *findings) clearBefore(index uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.index >= index {
+		return
+	}
+	for id := range f.problems {
+		f.metrics.differs.WithLabelValues(id).Set(0)
+	}
+	f.index, f.problems, f.agreeing = index, nil, nil
 }
 
 // problemOf returns what is wrong with a member's state, or "".

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -303,14 +302,16 @@ func TestBetweenBuildsVerifyAndBackupsTrustTheOneInForce(t *testing.T) {
 		c.buy(c.Nodes[0], paidPurchase(1))
 		v := assert.Must(c.Nodes[1].Store().Verify(c.Ctx()))
 		for i, m := range v.Members {
-			assert.Equal(t, m.ID+" differs", m.Differs, false)
-			assert.Equal(t, m.ID+" is skipped", strings.Contains(m.Skipped, "another build"), i > 0)
+			assert.Equal(t, m.ID+" differs", m.Differs, i > 0)
+			assert.Equal(t, m.ID+" runs another build", m.OtherBuild, i > 0)
 		}
+		assert.Contains(t, c.Nodes[0].Store().Status().Members[1].Problem, "finish the upgrade")
 
 		var archive bytes.Buffer
 		assert.NoError(t, c.Nodes[1].Store().SaveSnapshot(c.Ctx(), &archive))
 		c.buy(c.Nodes[0], paidPurchase(2))
 		assert.NoError(t, c.Nodes[2].Store().RestoreSnapshot(c.Ctx(), &archive))
+		assert.Equal(t, "the problems after the switch", c.warnings(c.Nodes...), "")
 		c.want("bought paid")
 	})
 }

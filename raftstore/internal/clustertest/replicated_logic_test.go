@@ -401,19 +401,15 @@ func TestANodeTakesNoSnapshotUntilItsReplayHasMatched(t *testing.T) {
 }
 
 func TestAFollowerWithOtherOutcomesThanTheLeaderStops(t *testing.T) {
-	for _, version := range []uint32{2, 3} {
-		t.Run(fmt.Sprint("version=", version), func(t *testing.T) {
-			InVirtualTime(t, func(t *testing.T) {
-				c := newStores(t, storetest.Options{})
-				canary := c.Nodes[2]
-				c.rollOut(func() *storeRelease { return releaseOf(version, storeLogic{refuseFree: true}) }, canary)
-				c.buy(canary, paidPurchase(1), freePurchase(2))
-				c.wantStop(canary, "succeeded, but is now refused", "Go back to the previous release")
-				c.install(firstRelease, canary) // the canary's own outcomes must not refuse this release
-				c.want("bought paid", "bought paid")
-			})
-		})
-	}
+	InVirtualTime(t, func(t *testing.T) {
+		c := newStores(t, storetest.Options{})
+		canary := c.Nodes[2]
+		c.rollOut(func() *storeRelease { return releaseOf(3, storeLogic{refuseFree: true}) }, canary)
+		c.buy(canary, paidPurchase(1), freePurchase(2))
+		c.wantStop(canary, "succeeded, but is now refused", "Go back to the previous release")
+		c.install(firstRelease, canary) // the canary's own outcomes must not refuse this release
+		c.want("bought paid", "bought paid")
+	})
 }
 
 func TestAnOlderNodeOnlyWarnsOnceTheNewReleaseHasTakenOver(t *testing.T) {
@@ -496,16 +492,21 @@ func TestANodeComparesTheEntriesThatItHasMissed(t *testing.T) {
 	}
 }
 
-func TestNodesOfOneBuildReportDifferentOutcomes(t *testing.T) {
-	InVirtualTime(t, func(t *testing.T) {
-		c := newStores(t, storetest.Options{})
-		changed := c.Nodes[2]
-		c.rollOut(misnamedRelease, changed)
-		c.buy(c.Nodes[0], paidPurchase(1))
-		c.buy(c.Nodes[0], freePurchase(2))
-		c.Until("the status to name the node", func() bool { return c.Nodes[0].Store().Status().Members[2].Differs })
-		assert.NoError(t, changed.Store().Err())
-	})
+func TestNodesWithTheSameVersionReportDifferentOutcomes(t *testing.T) {
+	otherBuild := func() *storeRelease { return releaseOf(2, storeLogic{skipFree: true}) }
+	for name, release := range map[string]func() *storeRelease{"one build": misnamedRelease, "two builds": otherBuild} {
+		t.Run(name, func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T) {
+				c := newStores(t, storetest.Options{})
+				changed := c.Nodes[2]
+				c.rollOut(release, changed)
+				c.buy(c.Nodes[0], paidPurchase(1))
+				c.buy(c.Nodes[0], freePurchase(2))
+				c.Until("the status to name the node", func() bool { return c.Nodes[0].Store().Status().Members[2].Differs })
+				assert.NoError(t, changed.Store().Err())
+			})
+		})
+	}
 }
 
 func TestOnlyTheFormerLeaderNeedsARecordIfAllNodesAreUpgradedAtOnce(t *testing.T) {

@@ -76,3 +76,9 @@ func (s *SnapshotStore) reportUnreadable(id string, err error) {
 	default:
 	}
 }
+
+// Delete deletes a snapshot. It must be called before raft starts.
+func (s *SnapshotStore) Delete(id string) error {
+	defer s.refreshLatest()
+	return s.remove(id)
+}

@@ -188,6 +188,9 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 	return m.reencodeSnapshot(stored, value)
 }
 
+// StateTypeHash identifies the type of the state.
+func (m *Machine) StateTypeHash() string { return m.stateFormat.TypeHash() }
+
 // isCurrentStateType reports whether typeHash identifies this release's state type, in either data format.
 func (m *Machine) isCurrentStateType(typeHash string) bool {
 	return typeHash == m.stateFormat.TypeHash() || typeHash == m.types.state.ID

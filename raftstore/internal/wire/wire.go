@@ -77,8 +77,9 @@ type Reply struct {
 	ClockMs int64  // Position: Unix time by the callee's clock; 0 in earlier releases
 	Duties  int    // Able: how many duties the response covers; 0 in earlier releases
 
-	Marshaled bool // Checksum: as in the request; false up to release 0.6.0
-	Foreign   bool // Checksum: the callee does not run the build in force, or has the state of another
+	Marshaled bool   // Checksum: as in the request; false up to release 0.6.0
+	Foreign   bool   // Checksum: the callee does not run the build in force, or has the state of another
+	TypeHash  string // Checksum: identifies the types of a Replicated's state
 
 	// Position, since release 0.6.0: see package election.
 	Stage    int           // the callee's part in an election

@@ -1,0 +1,147 @@
+package raftstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+)
+
+// A node of a Replicated that stops cleanly may come back as another build. So it leaves its exact state to the other nodes, and in
+// a snapshot. This file has those two steps of Close, and the step of Open that keeps such a snapshot from blocking a rollback.
+
+// handOverBeforeStop begins a shutdown, while the node can still commit a switch. The last voter that may act must not leave with
+// the only exact state. So if no leader is acting, it waits a moment to be handed the leadership.
+func (g *buildGuard) handOverBeforeStop(ctx context.Context) {
+	if !g.inEffect() || !g.node.IsVoter(g.cfg.NodeID) || g.exit.crashed.Load() || g.switching.Acquire(ctx) != nil {
+		return
+	}
+	g.switching.Unlock() // a switch that was running has ended
+	isNeeded := func() bool {
+		return g.mayAct() && !g.IsLeader() && len(g.votersThatMayAct()) == 0 && g.othersMakeMajority()
+	}
+	for began := time.Now(); isNeeded() && time.Since(began) < stuckVoterWait; {
+		if !retry.Sleep(ctx, standingInterval) {
+			return
+		}
+	}
+	for range maxHandovers {
+		if g.IsLeader() && ctx.Err() == nil && len(g.votersThatMayAct())+1 < len(g.node.Voters()) && g.othersMakeMajority() {
+			_ = g.succession.transferAway(ctx, stopping, "") // the shutdown tries again, and reports a failure
+		}
+	}
+}
+
+// othersMakeMajority reports whether enough other voters are up for this node to have a majority.
+func (g *buildGuard) othersMakeMajority() bool {
+	return len(g.succession.votersWhere(func(peer *liveness.Member) bool { return peer.Up }))+1 >= g.node.Quorum()
+}
+
+// snapshotAtStop saves an exact state that has changed, so that the next release replays no command. The node must not act
+// any more, and raft must still be running.
+func (g *buildGuard) snapshotAtStop(ctx context.Context) {
+	a := g.applier
+	if !g.inEffect() || g.exit.crashed.Load() || g.logic.isReplaying() || !g.standing().IsExact() ||
+		a.origin.lastChange() <= g.storage.Snapshots.LatestIndex() {
+		return
+	}
+	ctx, cancel := a.whileProgressing(ctx)
+	defer cancel()
+	done := make(chan error, 1)
+	g.node.Background.Go(func() {
+		if obstacle := g.reporter.obstacle(); obstacle != "" || ctx.Err() != nil {
+			done <- cmp.Or(ctx.Err(), errors.New(obstacle))
+			return
+		}
+		a.outcomes.Close() // this node answers no later entry, so their records must not refuse the next release
+		a.stopContext.Store(&ctx)
+		// Keep the log, for the followers that lag and for `cluster log`.
+		err := g.node.Reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = g.node.Raft.LastIndex() })
+		done <- cmp.Or(err, g.node.WaitFuture(g.node.Raft.Snapshot()))
+	})
+	var err error
+	select {
+	case err = <-done:
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	if err != nil {
+		g.log.Warn("raftstore: could not take a snapshot before stopping, so the next start replays commands; "+
+			"if all nodes are stopped, start this release again before you upgrade", "error", err)
+	}
+}
+
+// steppingWriter splits what it writes, and counts each part in steps.
+type steppingWriter struct {
+	io.Writer
+	steps *atomic.Uint64
+}
+
+func (w steppingWriter) Write(p []byte) (n int, err error) {
+	for part := range slices.Chunk(p, restoreChunkSize) {
+		written, err := w.Writer.Write(part)
+		if n += written; err != nil {
+			return n, err
+		}
+		w.steps.Add(1)
+	}
+	return n, nil
+}
+
+// allowRollback deletes the snapshots that the next build has taken at its stops, if this one cannot read them and the log makes up
+// for them. The node then replays that build's commands, and has a foreign state. It must be called before raft starts.
+func (g *buildGuard) allowRollback() error {
+	if g.applier.typed == nil {
+		return nil
+	}
+	list, err := g.storage.Snapshots.List()
+	if err != nil {
+		return err
+	}
+	unreadable := 0
+	for unreadable < len(list) && g.blocksRollback(list[unreadable].ID) {
+		unreadable++
+	}
+	if unreadable == 0 || !logLeadsOn(g.storage.Log, list[unreadable:], list[0].Index) {
+		return nil
+	}
+	g.log.Warn("raftstore: this release cannot read the snapshot that its successor has left, so it replays the log instead")
+	for _, m := range list[:unreadable] {
+		if err := g.storage.Snapshots.Delete(m.ID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// blocksRollback reports whether a snapshot is from the stop of this build's successor, and has data that this build would lose.
+func (g *buildGuard) blocksRollback(id string) bool {
+	_, file, err := g.storage.Snapshots.Open(id)
+	if err != nil {
+		return false // raft reports it
+	}
+	defer file.Close()
+	header, state, err := format.OpenSnapshot(file)
+	builds := header.Metadata.CurrentBuilds()
+	hasRun := builds.Previous == g.own() || builds.InForce == g.own() // the successor may have handed over to it
+	return err == nil && builds.LastCommand != 0 && hasRun && errors.Is(g.applier.typed.newEmpty().Restore(state), ErrDataLoss)
+}
+
+// logLeadsOn reports whether the log has all entries up to an index, from the first of the snapshots on, or from its beginning if
+// there is none.
+func logLeadsOn(log raft.LogStore, snapshots []*raft.SnapshotMeta, until uint64) bool {
+	next := uint64(1)
+	if len(snapshots) > 0 {
+		next += snapshots[0].Index
+	}
+	return log.GetLog(next, new(raft.Log)) == nil && log.GetLog(until, new(raft.Log)) == nil
+}
