@@ -161,7 +161,7 @@ func (b *billing) noteWarning(p *sim.Process, text string) {
 		if !b.upgrade.exposed {
 			b.Failf("%s has forced a switch, although a node with the leader's state was sound: %s", p.Host, text)
 		}
-	case strings.Contains(text, "another outcome") && !b.upgrade.careless:
+	case strings.Contains(text, "different results"), strings.Contains(text, "another outcome"): // both blame apply, which is deterministic
 		b.Failf("%s has raised a false alarm: %s", p.Host, text)
 	}
 }

@@ -36,7 +36,7 @@ func TestUpgrades(t *testing.T) {
 			rng := w.NewRNG("upgrades")
 			for i := 1; i <= slow.Sample(4, 6) && !w.Failed(); i++ {
 				w.Logf("round %d", i)
-				operator{b, rng.Fork()}.upgradeOnce()
+				operator{b, rng.Fork(), rng.OneIn(3)}.upgradeOnce()
 			}
 		})
 	})
@@ -44,13 +44,24 @@ func TestUpgrades(t *testing.T) {
 
 func (b *billing) Faults() []sim.Fault {
 	leaveBehind := func(inj sim.Injection) { inj.FallBehind(inj.Victim, inj.Duration) }
-	return append([]sim.Fault{{Name: "left-behind", Inject: leaveBehind}}, sim.StuckFaults...)
+	return append([]sim.Fault{{Name: "left-behind", Inject: leaveBehind}, {Name: "stuck-reader", Inject: holdState}}, sim.StuckFaults...)
+}
+
+// holdState keeps a reader in the victim's state.
+func holdState(inj sim.Injection) {
+	if p := inj.Victim.Process(); p != nil {
+		ctx, cancel := inj.WithTimeout(time.Second)
+		defer cancel()
+		_ = billingOf(p).read(ctx, func(func(int64) (invoice, bool), int) { inj.Sleep(inj.Duration) }) // the node may have no leader
+	}
 }
 
 // operator deploys the releases of one upgrade. All hosts have the same release before and after it.
 type operator struct {
 	*billing
 	rng sim.RNG
+	// hasty means that each step follows as soon as all nodes serve, perhaps during a switch. There are no faults then.
+	hasty bool
 }
 
 func (o operator) upgradeOnce() {
@@ -61,6 +72,9 @@ func (o operator) upgradeOnce() {
 	}
 	procedure := sim.Pick(o.rng, o.rollOut, o.rollOut, o.rollOut, o.stopAll, o.stopAll, o.crashAll, o.rollBack, o.mixThree, o.tryOnFollower)
 	procedure(old, base)
+	if o.hasty {
+		o.rest()
+	}
 	o.converge()
 	o.endUpgrade()
 }
@@ -219,7 +233,7 @@ func (o operator) roll(r *release, hosts []*sim.Host) {
 // upgradeFaults are the faults that accompany the steps of an upgrade. Each affects only its victim.
 var upgradeFaults = []string{
 	"kill", "kill", "power", "power", "crash-loop", "new-disk", "freeze", "isolate", "deaf", "mute", "delay", "slow-disk", "hung-disk",
-	"full-disk", "failed-syncs", "frozen-files", "blocked-apply", "blocked-logger", "left-behind", "left-behind",
+	"full-disk", "failed-syncs", "frozen-files", "blocked-apply", "blocked-logger", "stuck-reader", "left-behind", "left-behind",
 }
 
 // upgradeEvents are the moments of an upgrade at which a fault is most likely to do harm.
@@ -231,6 +245,12 @@ var upgradeEvents = []string{
 // disturbed takes a step of an upgrade, and then rests. Usually, a fault begins before the step or at one of its events. Some faults
 // outlast the time for which a node waits for absent voters.
 func (o operator) disturbed(step func()) {
+	if o.hasty {
+		step()
+		o.CheckServing(afterOverlappingFaults, o.Hosts()...)
+		o.Sleep(o.rng.LogUniform(time.Millisecond, restTime))
+		return
+	}
 	name := sim.Pick(o.rng, upgradeFaults...)
 	victim := sim.Pick(o.rng, o.Hosts()...)
 	duration := o.rng.LogUniform(100*time.Millisecond, 12*time.Second)
@@ -239,9 +259,9 @@ func (o operator) disturbed(step func()) {
 		o.Inject(name, host, duration)
 	}
 	var fault sync.WaitGroup
-	switch o.rng.IntN(4) {
+	switch o.rng.IntN(6) {
 	case 0: // no fault
-	case 1:
+	case 1, 2:
 		fault.Go(func() { inject(victim) })
 		o.Sleep(o.rng.LogUniform(time.Millisecond, 2*time.Second))
 	default:
