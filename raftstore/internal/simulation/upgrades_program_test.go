@@ -38,10 +38,12 @@ type billing struct {
 type upgrade struct {
 	careless bool // one of its releases is
 	// exposed means that the simulation has taken out all nodes that were sure to have the leader's state.
-	exposed bool
-	forced  bool   // a node has warned of a forced switch
-	refused bool   // a node has stopped with ErrLogicChanged
-	rewrite string // the first change of history, if only a warning is lacking to excuse it
+	exposed    bool
+	forced     bool   // a node has warned of a forced switch
+	refused    bool   // a node has stopped with ErrLogicChanged
+	reported   bool   // a node has logged that its outcomes differ from the leader's
+	unreadable bool   // a node has stopped at data of the latest release
+	rewrite    string // the first change of history, if only a warning is lacking to excuse it
 }
 
 func newBilling(w *sim.World) *billing {
@@ -68,6 +70,11 @@ func (b *billing) invent(rng sim.RNG, from *release, w wish) *release {
 	b.releases = append(b.releases, next)
 	b.upgrade.careless = b.upgrade.careless || next.careless
 	return next
+}
+
+func (b *billing) latest() (r *release) {
+	b.locked(func() { r = b.releases[len(b.releases)-1] })
+	return r
 }
 
 // releaseOf returns the release with which a host starts. A new host gets the latest.
@@ -120,6 +127,7 @@ func (b *billing) followRemedy(p *sim.Process, err error) {
 		b.upgrade.refused = true
 		b.installed[p.Host] = b.inForce
 	case errors.Is(err, raftstore.ErrDataLoss):
+		b.upgrade.unreadable = true
 		b.installed[p.Host] = b.releases[len(b.releases)-1]
 	default:
 		return
@@ -161,7 +169,9 @@ func (b *billing) noteWarning(p *sim.Process, text string) {
 		if !b.upgrade.exposed {
 			b.Failf("%s has forced a switch, although a node with the leader's state was sound: %s", p.Host, text)
 		}
-	case strings.Contains(text, "different results"), strings.Contains(text, "another outcome"): // both blame apply, which is deterministic
+	case strings.Contains(text, "another outcome") && b.upgrade.careless:
+		b.upgrade.reported = true
+	case strings.Contains(text, "another outcome"), strings.Contains(text, "different results"):
 		b.Failf("%s has raised a false alarm: %s", p.Host, text)
 	}
 }

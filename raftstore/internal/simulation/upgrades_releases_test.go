@@ -25,6 +25,7 @@ type tariff struct {
 	copies   int           // of each charge
 	wording  int           // of each charge
 	code     int           // in each receipt
+	note     string        // in each invoice; it needs a layout that has the field
 	refusals int           // chooses the purchases that are refused
 }
 
@@ -50,7 +51,7 @@ type layout int
 
 const (
 	inDollars layout = iota
-	withNote         // has an added field that nothing sets, so it can run beside inDollars
+	withNote         // has an added field; inDollars can read it as long as nothing sets that
 	inCents          // converts the others, which cannot read it
 )
 
@@ -78,6 +79,7 @@ type wish struct {
 	careful    bool // it uses Since rightly, or has the same logic
 	recorded   bool // it is careless, in a way that shows in the recorded outcomes
 	unrecorded bool // if it is careless, that does not show in them
+	fillsNote  bool // it only adds a field and sets it, which no client sees
 	reversible bool // its predecessor can read its data
 }
 
@@ -98,6 +100,8 @@ func (r *release) invent(rng sim.RNG, name string, w wish) (*release, string) {
 	}
 	how := sim.Pick(rng, sameLogic, withSince, withSince, withoutSince, withoutSince, withoutSince, withoutSince, withOldSince)
 	switch {
+	case w.fillsNote:
+		how = sameLogic
 	case w.careful:
 		how = sim.Pick(rng, sameLogic, withSince, withSince)
 	case w.recorded:
@@ -123,6 +127,12 @@ func (r *release) invent(rng sim.RNG, name string, w wish) (*release, string) {
 	}
 
 	switch types := rng.IntN(4); {
+	case w.fillsNote:
+		next.layout = withNote
+		for i := range next.tariffs {
+			next.tariffs[i].note = "thanks"
+		}
+		how += ", but fills an added field"
 	case types == 0 && r.layout == inDollars:
 		next.layout = withNote
 		how += ", and adds a field"
@@ -204,11 +214,11 @@ func (dollarInvoice) store(i invoice) dollarInvoice {
 }
 
 func (i notedInvoice) load() invoice {
-	return invoice{Cents: 100 * i.Dollars, Digest: i.Digest, Charged: i.Charged, Paid: i.Paid}
+	return invoice{Cents: 100 * i.Dollars, Digest: i.Digest, Charged: i.Charged, Paid: i.Paid, Note: i.Note}
 }
 
 func (notedInvoice) store(i invoice) notedInvoice {
-	return notedInvoice{Dollars: i.Cents / 100, Digest: i.Digest, Charged: i.Charged, Paid: i.Paid}
+	return notedInvoice{Dollars: i.Cents / 100, Digest: i.Digest, Charged: i.Charged, Paid: i.Paid, Note: i.Note}
 }
 
 type purchase struct {
@@ -268,7 +278,7 @@ func (c clerk[I]) purchase(b *books[I], p purchase) (receipt, error) {
 		return receipt{}, errors.New("sold out")
 	}
 	r := receipt{Cents: 100 * c.price, Digest: b.Digest, Code: c.code}
-	c.update(b, p.Number, p.Now, func(i *invoice) { *i = invoice{Cents: r.Cents, Digest: r.Digest} })
+	c.update(b, p.Number, p.Now, func(i *invoice) { *i = invoice{Cents: r.Cents, Digest: r.Digest, Note: c.note} })
 	switch hashOf(p.Number, b.Invoices.Len()) % 4 {
 	case 0:
 		c.charge(b, renewal{Timed: p.Timed, Number: p.Number})

@@ -104,14 +104,23 @@ func (o operator) rollOut(_, base *release) {
 
 // rollBack upgrades some nodes, or all if the version stays the same, and then takes that back.
 func (o operator) rollBack(old, base *release) {
-	next := o.announce(base, wish{reversible: true})
+	fillsNote := base.layout == inDollars && o.rng.OneIn(2)
+	next := o.announce(base, wish{reversible: true, fillsNote: fillsNote})
+	if fillsNote { // the old release must go on with its own state, and stops at a snapshot that has the field
+		o.expectStops(raftstore.ErrDataLoss)
+		o.locked(func() { o.upgrade.exposed = true })
+	}
 	o.Logf("a rolling upgrade, and a rollback")
 	hosts := o.inAnyOrder()
 	if next.version > old.version {
 		hosts = hosts[1:]
 	}
 	o.roll(next, hosts[:1+o.rng.IntN(len(hosts))])
-	o.finish(old)
+	if fillsNote {
+		o.roll(old, o.inAnyOrder())
+	} else {
+		o.finish(old)
+	}
 }
 
 // mixThree runs three builds at once, and then ends with any of them that is still possible.
@@ -183,30 +192,36 @@ func (o operator) crashAll(_, base *release) {
 	o.startAll(next, []func(){o.Stop(sim.Pick(o.rng, sim.Kill, sim.PowerLoss), o.Hosts()...)})
 }
 
-// tryOnFollower gives one follower a release whose outcomes differ. It must be refused.
+// tryOnFollower gives one follower a release whose outcomes differ. It must be refused, or with the same version,
+// at least be reported.
 func (o operator) tryOnFollower(_, base *release) {
 	next := o.announce(base, wish{recorded: true, reversible: true})
 	o.install(next, sim.Pick(o.rng, sim.Shutdown, sim.Kill), o.Follower())
 	o.rest()
 	o.WaitFor(10*time.Second, next.name+" to be refused", func() error {
-		if o.currentUpgrade().refused {
+		if u := o.currentUpgrade(); u.refused || (u.reported && next.version == base.version) {
 			return nil
 		}
 		return errors.Join(errors.New("it is still running"), o.Call(o.LeadingHost(), "Do", time.Second, o.buyNew))
 	})
 }
 
-// converge gives the release in force to the nodes that are left with another, as after a refusal.
+// converge gives the release in force to the nodes that are left with another, as after a refusal. If a rollback has met data
+// that it cannot read, all get the latest release instead.
 func (o operator) converge() {
 	for range 2 * len(o.Hosts()) {
-		var inForce *release
-		o.locked(func() { inForce = o.inForce })
+		target := o.latest()
+		o.locked(func() {
+			if !o.upgrade.unreadable {
+				target = o.inForce
+			}
+		})
 		hosts := o.Hosts()
 		if !slices.ContainsFunc(hosts, func(h *sim.Host) bool { return o.releaseOf(h) != o.releaseOf(hosts[0]) }) {
 			return
 		}
-		i := slices.IndexFunc(hosts, func(h *sim.Host) bool { return o.releaseOf(h) != inForce })
-		o.install(inForce, sim.Shutdown, hosts[i])
+		i := slices.IndexFunc(hosts, func(h *sim.Host) bool { return o.releaseOf(h) != target })
+		o.install(target, sim.Shutdown, hosts[i])
 		o.rest()
 	}
 	o.Failf("the nodes do not end with one release")
@@ -324,11 +339,6 @@ func newMixedBuilds(w *sim.World) sim.Program {
 		m.founders[fmt.Sprint("n", id+1)] = m.releases[i%len(m.releases)]
 	}
 	return m
-}
-
-func (m mixedBuilds) latest() (r *release) {
-	m.locked(func() { r = m.releases[len(m.releases)-1] })
-	return r
 }
 
 func (m mixedBuilds) Start(p *sim.Process, cfg raftstore.Config) (sim.Node, error) {
