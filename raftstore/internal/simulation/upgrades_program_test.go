@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -195,9 +194,11 @@ func (b *billing) takeOut(hosts ...*sim.Host) (putBack func()) {
 		defer b.mu.Unlock()
 		for _, host := range hosts {
 			b.faults[host] += change
-		}
-		if slices.Contains(hosts, b.actor) {
-			b.actor = nil
+			// A leader that stops relies on another node of its build, if there is one.
+			isSuccessor := b.actor != nil && b.actor.Process() == nil && b.installed[host] == b.inForce
+			if host == b.actor || isSuccessor {
+				b.actor = nil
+			}
 		}
 	}
 	mark(1)
