@@ -180,7 +180,7 @@ func (b *billing) noteRewrite(failure string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
-	case !b.upgrade.careless || !b.upgrade.exposed:
+	case !b.upgrade.careless, !b.upgrade.exposed && !b.upgrade.forced:
 		b.Failf("%s", failure)
 	case b.upgrade.rewrite == "":
 		b.upgrade.rewrite = failure
