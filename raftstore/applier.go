@@ -437,7 +437,6 @@ func (a *applier) Restore(rc io.ReadCloser) error {
 	builds := header.Metadata.CurrentBuilds()
 	lastCommand := builds.LastCommand
 	builds.LastCommand = 0
-	a.origin.fromStop.Store(lastCommand != 0)
 	if header.Metadata != nil {
 		a.setMetadata(header.Metadata.WithBuilds(builds))
 	}

@@ -29,6 +29,7 @@ type buildGuard struct {
 	*Store
 	switching       longlock.Mutex            // held during a switch, and the handover that follows it
 	firstElectionAt atomic.Pointer[time.Time] // see firstElection
+	voterStoppedAt  atomic.Pointer[time.Time] // when a voter with an exact state last said that it stops
 	forcedAt        atomic.Uint64             // the index of the latest forced switch that needs attention
 }
 
@@ -89,7 +90,7 @@ func (g *buildGuard) standing() *build.Standing {
 	a := g.applier
 	s := &build.Standing{Build: g.own(), Applied: a.applied.get(), Progress: a.progress(), LastRecord: a.lastRecord.Load()}
 	s.Builds = a.builds() // after Applied, which it must include
-	s.FromStop = a.origin.fromStop.Load()
+	s.HasAllRecords = g.logic.hasAllRecords
 	s.Compared = g.logic.caughtUpAt.Load() != 0
 	s.Unable = g.node.Gate.Ctx.Err() != nil || g.storage.Problem() != "" || g.differs() || g.succession.deferral() != nil
 	if m := a.mismatch(); m != nil {
@@ -185,7 +186,7 @@ func (g *buildGuard) survey(ctx context.Context, own *build.Standing, failures m
 			}
 		}
 		lagging = lagging && time.Since(movedAt) < stuckVoterWait && time.Since(began) < limit
-		waits := lagging || (g.anyAbsent(voters) && g.waitsForAbsent(own))
+		waits := lagging || g.waitsForAbsent(own, voters)
 		if !waits || !retry.Sleep(ctx, standingInterval) {
 			return voters
 		}
@@ -222,12 +223,18 @@ func (g *buildGuard) anyAbsent(voters map[string]*build.Standing) bool {
 	return len(voters)+1 < len(g.node.Voters())
 }
 
-// waitsForAbsent reports whether an absent voter may be about to start with a better state, as after a stop of all nodes.
-func (g *buildGuard) waitsForAbsent(own *build.Standing) bool {
-	if own.IsExact() || own.Compared {
+// waitsForAbsent reports whether a voter may be about to start with a better state: after a stop of all nodes, or after its own.
+func (g *buildGuard) waitsForAbsent(own *build.Standing, voters map[string]*build.Standing) bool {
+	isUsable := func(s *build.Standing) bool { return s.IsExact() && !s.Unable && s.Applied >= own.Applied }
+	standings := slices.Collect(maps.Values(voters))
+	if own.IsExact() || slices.ContainsFunc(standings, isUsable) {
 		return false
 	}
-	return time.Since(g.firstElection()) < absentVoterWait
+	if at := g.voterStoppedAt.Load(); at != nil && time.Since(*at) < absentVoterWait {
+		// It may not even be gone yet.
+		return g.anyAbsent(voters) || slices.ContainsFunc(standings, func(s *build.Standing) bool { return s.Unable })
+	}
+	return !own.Compared && g.anyAbsent(voters) && time.Since(g.firstElection()) < absentVoterWait
 }
 
 // firstElection returns the time of its first call, which comes when the node first knows of a leader. So if the leadership moves

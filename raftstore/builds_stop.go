@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,6 +15,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // A node of a Replicated that stops cleanly may come back as another build. So it leaves its exact state to the other nodes, and in
@@ -39,6 +42,30 @@ func (g *buildGuard) handOverBeforeStop(ctx context.Context) {
 			_ = g.succession.transferAway(ctx, stopping, "") // the shutdown tries again, and reports a failure
 		}
 	}
+	if g.mayAct() {
+		g.announceStop(ctx)
+	}
+}
+
+// announceStop tells the voters that may not act that this node leaves with an exact state. If all such nodes stop at once, the next
+// winner then waits for one to return.
+func (g *buildGuard) announceStop(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, g.election.Timeout())
+	defer cancel()
+	var calls sync.WaitGroup
+	mayAct := g.votersThatMayAct()
+	for _, id := range g.succession.votersWhere(func(peer *liveness.Member) bool { return peer.Up }) {
+		if p := (raftnode.Peer{ID: id, Addr: g.node.AddrOf(id)}); !slices.Contains(mayAct, id) {
+			calls.Go(func() { _, _ = g.peers.Call(ctx, p, "Stopping", wire.Request{}) }) // the stop goes on in any case
+		}
+	}
+	calls.Wait()
+}
+
+// Stopping serves announceStop.
+func (svc *service) Stopping(*wire.Request, *wire.Reply) error {
+	svc.store.builds.voterStoppedAt.Store(new(time.Now()))
+	return nil
 }
 
 // othersMakeMajority reports whether enough other voters are up for this node to have a majority.
@@ -46,12 +73,11 @@ func (g *buildGuard) othersMakeMajority() bool {
 	return len(g.succession.votersWhere(func(peer *liveness.Member) bool { return peer.Up }))+1 >= g.node.Quorum()
 }
 
-// snapshotAtStop saves an exact state that has changed, so that the next release replays no command. The node must not act
-// any more, and raft must still be running.
+// snapshotAtStop ends the record of outcomes, and saves an exact state that has changed, so that the next release replays no
+// command. The node must not act any more, and raft must still be running.
 func (g *buildGuard) snapshotAtStop(ctx context.Context) {
 	a := g.applier
-	if !g.inEffect() || g.exit.crashed.Load() || g.logic.isReplaying() || !g.standing().IsExact() ||
-		a.origin.lastChange() <= g.storage.Snapshots.LatestIndex() {
+	if !g.inEffect() || g.exit.crashed.Load() {
 		return
 	}
 	ctx, cancel := a.whileProgressing(ctx)
@@ -62,9 +88,15 @@ func (g *buildGuard) snapshotAtStop(ctx context.Context) {
 			done <- cmp.Or(ctx.Err(), errors.New(obstacle))
 			return
 		}
-		a.outcomes.Close() // this node answers no later entry, so their records must not refuse the next release
+		// This node answers no later entry, so their records must not refuse the next release. A failure can only cause a needless
+		// warning.
+		_ = a.outcomes.Seal()
+		if g.logic.isReplaying() || !g.standing().IsExact() || a.origin.lastChange() <= g.storage.Snapshots.LatestIndex() {
+			done <- nil
+			return
+		}
 		a.stopContext.Store(&ctx)
-		// Keep the log, for the followers that lag and for `cluster log`.
+		// Keep the log, for the followers that lag, for a rollback and for `cluster log`.
 		err := g.node.Reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = g.node.Raft.LastIndex() })
 		done <- cmp.Or(err, g.node.WaitFuture(g.node.Raft.Snapshot()))
 	})

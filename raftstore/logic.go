@@ -28,7 +28,8 @@ type logicGuard struct {
 	*Store
 	// replayEnd is the last entry of the log that had a record when the node started. Until the node has applied it, the
 	// node takes no snapshot, so that the previous release can still take over.
-	replayEnd uint64
+	replayEnd     uint64
+	hasAllRecords bool // the node has last stopped cleanly
 	// withholds is set, for the same reason, while the node announces the version in force instead of its own.
 	withholds  atomic.Bool
 	accepted   atomic.Bool   // an operator has called AcceptNewLogic, and this node's build is not in force yet
@@ -65,6 +66,9 @@ func (g *logicGuard) open() error {
 	g.replayEnd = min(last, outcomes.LastIndex())
 	g.applier.lastRecord.Store(g.replayEnd)
 	g.accepted.Store(outcomes.Accepted())
+	if g.hasAllRecords, err = outcomes.Unseal(); err != nil {
+		return fmt.Errorf("raftstore: %w", err)
+	}
 	return nil
 }
 

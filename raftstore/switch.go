@@ -107,7 +107,6 @@ type stateOrigin struct {
 	// firstCommand and lastCommand are the entries with commands since then, or 0.
 	firstCommand uint64
 	lastCommand  atomic.Uint64
-	fromStop     atomic.Bool                     // the latest snapshot that was loaded is that of a stop
 	switchBegin  atomic.Uint64                   // the index of the no-op entry that has begun an unfinished switch, or 0
 	supplied     atomic.Pointer[format.Position] // the final entry of the latest switch with this node's state
 }

@@ -581,7 +581,7 @@ func (svc *service) Results(req *wire.Request, reply *wire.Reply) error {
 			return errOtherRelease
 		}
 		reply.Index = svc.store.applier.applied.get()
-		reply.Data = svc.store.applier.typed.ResultLog().Encode(req.Index)
+		reply.Data = svc.store.applier.typed.ResultLog().Encode(max(req.Index, svc.store.applier.builds().Since))
 		return nil
 	})
 }

@@ -42,7 +42,8 @@ type Standing struct {
 	Applied    uint64 // Builds describes the state at this index or a later one
 	Progress   uint64 // changes while the node's applier moves
 	LastRecord uint64 // the highest index for which the node has recorded outcomes
-	FromStop   bool   // it has started from the snapshot of a clean stop, so no power failure has cost it records
+	// HasAllRecords means that the node has last stopped cleanly, so no power failure has cost it any.
+	HasAllRecords bool
 	// Compared means that the node has caught up since its start, and that its outcomes have matched the leader's.
 	Compared bool
 	// Unable means that the node is stopping, stuck or cannot write, or that its state is known to differ from the majority's.
@@ -59,7 +60,9 @@ func (s *Standing) IsExact() bool { return s.ForeignFrom == 0 && s.Mismatch == "
 func (s *Standing) MayAct() bool { return s.IsExact() && s.Build == s.InForce }
 
 // MayHaveAnswered reports whether a client may have got the outcomes of an entry from this node.
-func (s *Standing) MayHaveAnswered(index uint64) bool { return !s.FromStop || s.LastRecord >= index }
+func (s *Standing) MayHaveAnswered(index uint64) bool {
+	return !s.HasAllRecords || s.LastRecord >= index
+}
 
 // Compare ranks the states of two nodes that have applied the same commands. The result is positive if s is the better one.
 func (s *Standing) Compare(other *Standing) int {

@@ -300,3 +300,24 @@ func TestALeaderWhoseStateIsLockedGivesWayInsteadOfSwitching(t *testing.T) {
 		assert.NoError(t, err)
 	})
 }
+
+func TestACanaryWaitsForTheOtherNodesIfTheyStopTogether(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		c := newMeters(t, storetest.Options{})
+		old := c.Nodes[:2]
+		c.upgrade(tenfold, c.Nodes[2])
+		c.do(old[0], reading{Add: 1, Encoding: 500 * time.Millisecond}) // they still vote while they take their snapshots
+		time.Sleep(2 * time.Second)
+		var stops sync.WaitGroup
+		for _, n := range old {
+			stops.Go(n.Stop)
+		}
+		stops.Wait()
+		for _, n := range old {
+			c.builds.Store(n.ID, tenfold)
+			n.Start()
+		}
+		time.Sleep(15 * time.Second)
+		c.want(1)
+	})
+}

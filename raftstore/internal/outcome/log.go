@@ -29,6 +29,8 @@ const (
 	segmentPrefix = "outcomes-" // followed by a number; a later segment overrides earlier ones
 	// acceptedFile exists while an operator has turned off the comparison with other members; see Forget.
 	acceptedFile = "new-logic-accepted"
+	// sealFile exists from a clean stop until the next start; see Seal.
+	sealFile = "stopped-cleanly"
 	// segmentSize is the size in bytes after which Sync starts the next segment.
 	segmentSize = 1 << 20
 	// PageSize is about the most that Encode returns at once. It is part of the protocol between nodes.
@@ -304,12 +306,42 @@ func (l *Log) Close() {
 	}
 }
 
+// Seal is Close for a clean stop. It makes the records durable, and then leaves a mark that none is missing.
+func (l *Log) Seal() (err error) {
+	l.mu.Lock()
+	tail := l.tail
+	if l.failing {
+		err = errors.New("the latest outcomes could not be recorded")
+	}
+	l.closed, l.tail = true, nil
+	l.mu.Unlock()
+	if tail != nil {
+		err = errors.Join(err, durable.SyncData(tail), tail.Close())
+	}
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(filepath.Join(l.dir, sealFile), nil, 0o600)
+}
+
+// Unseal removes the mark of Seal, and reports whether there was one. It must be called before the first Add.
+func (l *Log) Unseal() (wasSealed bool, err error) {
+	if err = os.Remove(filepath.Join(l.dir, sealFile)); errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err == nil {
+		err = durable.SyncDir(l.dir)
+	}
+	return err == nil, err
+}
+
 // Delete deletes the records in a data directory, which the caller has locked.
 func Delete(dir string) error {
 	l, err := Open(dir, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
+	_, err = l.Unseal()
 	for _, s := range l.segments {
 		err = errors.Join(err, os.Remove(l.pathOf(s)))
 	}

@@ -17,6 +17,7 @@
 //	Checksum, Results       get the checksum of the callee's state, or of its commands' results
 //	Outcomes                get the outcomes of entries that the callee has recorded; release 0.8.0 also sends its own
 //	Verified                tell the callee the outcome of such a comparison
+//	Stopping                tell the callee that the caller stops with an exact state
 //	Cancel                  cancel a running call
 package wire
 
