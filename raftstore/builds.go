@@ -278,14 +278,15 @@ func (g *buildGuard) switchToOwn(ctx context.Context, own *build.Standing, voter
 		_, err := g.node.Commit(ctx, format.Switch{To: own.Build, Voters: g.votersBuilds()}.NoOp())
 		return err
 	}
-	err := g.switchTo(own.Build)
-	if err == nil && !own.IsExact() && answered {
-		g.log.Warn("raftstore: no node with the last leader's state could take over, so this node's build has; "+forcedSwitchRisk,
+	forced := !own.IsExact() && answered
+	if forced { // beforehand, because the switch may commit although this node sees an error
+		g.log.Warn("raftstore: no node with the last leader's state can take over, so this node's build does; "+forcedSwitchRisk,
 			"from", g.applier.externalIndex(own.ForeignFrom), "build", own.Build.String(), "previous", own.InForce.String())
-		// A build that has long run beside the one in force is usually the same program for another platform.
-		if own.Build.Version != own.InForce.Version || !slices.Contains(own.Voters, own.Build) {
-			g.forcedAt.Store(g.applier.builds().Since)
-		}
+	}
+	err := g.switchTo(own.Build)
+	// A build that has long run beside the one in force is usually the same program for another platform.
+	if err == nil && forced && (own.Build.Version != own.InForce.Version || !slices.Contains(own.Voters, own.Build)) {
+		g.forcedAt.Store(g.applier.builds().Since)
 	}
 	return err
 }

@@ -95,6 +95,7 @@ func (g *buildGuard) snapshotAtStop(ctx context.Context) {
 			done <- nil
 			return
 		}
+		g.pinRollbackSnapshot()
 		a.stopContext.Store(&ctx)
 		// Keep the log, for the followers that lag, for a rollback and for `cluster log`.
 		err := g.node.Reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = g.node.Raft.LastIndex() })
@@ -109,6 +110,17 @@ func (g *buildGuard) snapshotAtStop(ctx context.Context) {
 	if err != nil {
 		g.log.Warn("raftstore: could not take a snapshot before stopping, so the next start replays commands; "+
 			"if all nodes are stopped, start this release again before you upgrade", "error", err)
+	}
+}
+
+// pinRollbackSnapshot keeps the snapshots of stops from displacing the oldest one that the log leads on from; see allowRollback.
+func (g *buildGuard) pinRollbackSnapshot() {
+	list, _ := g.storage.Snapshots.List() // after an error, the snapshot fails too
+	for i, m := range slices.Backward(list) {
+		if logLeadsOn(g.storage.Log, list[i:], g.applier.applied.get()) {
+			g.storage.Snapshots.Pinned.Store(&m.ID)
+			return
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package clustertest
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -303,10 +304,17 @@ func TestALeaderWhoseStateIsLockedGivesWayInsteadOfSwitching(t *testing.T) {
 
 func TestACanaryWaitsForTheOtherNodesIfTheyStopTogether(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
-		c := newMeters(t, storetest.Options{})
+		c := newMeters(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			cfg.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {
+				if op.Kind == "snapshot" { // the nodes still vote while they take their snapshots
+					time.Sleep(time.Second)
+				}
+				return write()
+			}
+		}})
 		old := c.Nodes[:2]
 		c.upgrade(tenfold, c.Nodes[2])
-		c.do(old[0], reading{Add: 1, Encoding: 500 * time.Millisecond}) // they still vote while they take their snapshots
+		c.do(old[0], reading{Add: 1})
 		time.Sleep(2 * time.Second)
 		var stops sync.WaitGroup
 		for _, n := range old {
@@ -319,5 +327,20 @@ func TestACanaryWaitsForTheOtherNodesIfTheyStopTogether(t *testing.T) {
 		}
 		time.Sleep(15 * time.Second)
 		c.want(1)
+	})
+}
+
+func TestARollbackStaysPossibleAfterSeveralStops(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		c := newMeters(t, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) { cfg.TrailingLogs = 1 }})
+		n := c.Nodes[0]
+		c.do(n, reading{Add: 1})
+		assert.NoError(t, n.Store().SaveSnapshot(c.Ctx(), io.Discard)) // it compacts the log
+		for range 3 {
+			c.upgrade(counting, n)
+			c.do(n, reading{Add: 1})
+		}
+		c.upgrade("first", n)
+		c.want(4)
 	})
 }

@@ -1,6 +1,8 @@
 package clustertest
 
 import (
+	"os"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -66,6 +68,9 @@ func TestARollbackKeepsASnapshotThatTheLogCannotReplace(t *testing.T) {
 		c.upgrade(counting, n)
 		c.do(n, reading{Add: 1})
 		n.Stop()
+		snapshots := assert.Must(filepath.Glob(filepath.Join(n.Dir, "snapshots", "*")))
+		assert.Equal(t, "the number of snapshots", len(snapshots), 2)
+		assert.NoError(t, os.RemoveAll(snapshots[0])) // the one of the earlier term
 
 		cfg := n.Config()
 		cfg.Build, cfg.Hooks = "first", raftstore.Hooks{}

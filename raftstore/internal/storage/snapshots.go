@@ -52,9 +52,11 @@ type SnapshotStore struct {
 	// Unreadable receives an error when the latest snapshot is needed, but cannot be read. The receiver should take a
 	// new snapshot. An error is dropped if nobody is receiving.
 	Unreadable   chan error
-	latestID     atomic.Pointer[string]      // the ID of the latest snapshot; nil if there is none
-	unreadableID atomic.Pointer[string]      // the ID of the last snapshot that could not be read
-	prepareDir   func(format.Metadata) error // Dir.prepareForSnapshot
+	latestID     atomic.Pointer[string] // the ID of the latest snapshot; nil if there is none
+	unreadableID atomic.Pointer[string] // the ID of the last snapshot that could not be read
+	// Pinned is the ID of a snapshot that is retained in place of a later one, or nil.
+	Pinned     atomic.Pointer[string]
+	prepareDir func(format.Metadata) error // Dir.prepareForSnapshot
 
 	// namingMu serializes reserveID and refreshLatest, because a node can take a snapshot while it receives one.
 	namingMu longlock.Mutex
@@ -216,8 +218,13 @@ func (s *SnapshotStore) reencrypt(log *slog.Logger) error {
 func (s *SnapshotStore) reap() error {
 	ids, err := s.ids()
 	unreadable := s.unreadableID.Load()
+	retain := s.retain
+	if pinned := s.Pinned.Load(); pinned != nil && slices.Index(ids, *pinned) >= retain {
+		ids = slices.DeleteFunc(ids, func(id string) bool { return id == *pinned })
+		retain--
+	}
 	for i := 1; err == nil && i < len(ids); i++ {
-		if i >= s.retain || (unreadable != nil && ids[i] == *unreadable) {
+		if i >= retain || (unreadable != nil && ids[i] == *unreadable) {
 			err = s.remove(ids[i])
 		}
 	}
