@@ -133,7 +133,8 @@ type steppingWriter struct {
 func (w steppingWriter) Write(p []byte) (n int, err error) {
 	for part := range slices.Chunk(p, restoreChunkSize) {
 		written, err := w.Writer.Write(part)
-		if n += written; err != nil {
+		n += written
+		if err != nil {
 			return n, err
 		}
 		w.steps.Add(1)

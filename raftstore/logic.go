@@ -61,7 +61,9 @@ func (g *logicGuard) open() error {
 	if last == 0 && g.storage.Snapshots.LatestIndex() == 0 { // a repair has set aside the data that the records belong to
 		outcomes.DropBefore(math.MaxUint64)
 	}
-	g.applier.outcomes, g.applier.provisional, g.applier.logic = outcomes, outcome.InMemory(), g
+	g.applier.outcomes = outcomes
+	g.applier.provisional = outcome.InMemory()
+	g.applier.logic = g
 	g.dropCompacted()
 	g.replayEnd = min(last, outcomes.LastIndex())
 	g.applier.lastRecord.Store(g.replayEnd)

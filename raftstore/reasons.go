@@ -120,8 +120,9 @@ var (
 		action: stepDown, pause: noPause,
 	}
 	betterState = &reason{
-		name: "another node has the last leader's state", evidence: "It was elected, but runs [another build](library/upgrades.md) than the last leader.",
-		action: handOver, pause: noPause,
+		name:     "another node has the last leader's state",
+		evidence: "It was elected, but runs [another build](library/upgrades.md) than the last leader.",
+		action:   handOver, pause: noPause,
 	}
 	taskFailed = &reason{
 		name: "one of its tasks has failed", evidence: "A function that was passed to `RunWhileLeader` returns an error.",

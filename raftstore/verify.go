@@ -478,7 +478,9 @@ func (f *findings) clearBefore(index uint64) {
 	for id := range f.problems {
 		f.metrics.differs.WithLabelValues(id).Set(0)
 	}
-	f.index, f.problems, f.agreeing = index, nil, nil
+	f.index = index
+	f.problems = nil
+	f.agreeing = nil
 }
 
 // problemOf returns what is wrong with a member's state, or "".
@@ -531,7 +533,8 @@ type comparedResults struct {
 }
 
 // compareResults compares checksums of the results of a Replicated with those of the other members that have the same
-// Config.Version, until the node closes. Nodes of other builds than the one in force take no part. It makes no calls while there are no new results.
+// Config.Version, until the node closes. Nodes of other builds than the one in force take no part. It makes no calls while
+// there are no new results.
 func (vf *verifier) compareResults() {
 	members := make(map[string]*comparedResults)
 	for ctx := vf.node.Gate.Ctx; retry.Tick(ctx, compareResultsInterval); {

@@ -50,8 +50,8 @@ func CheckVerification(v raftstore.Verification, repair string) (differs bool, e
 	case len(different) > 0:
 		return true, fmt.Errorf("the state differs on %s; %s", strings.Join(different, ", "), repair)
 	case len(otherBuild) > 0:
-		return true, fmt.Errorf("the state differs on %s, where another build has made it; repair nothing, but finish the upgrade or roll it back",
-			strings.Join(otherBuild, ", "))
+		return true, fmt.Errorf("the state differs on %s, where another build has made it; repair nothing, "+
+			"but finish the upgrade or roll it back", strings.Join(otherBuild, ", "))
 	case len(skipped) > 0:
 		return false, fmt.Errorf("%s could not be compared; try again when all nodes are healthy and run the same release",
 			strings.Join(skipped, ", "))

@@ -369,7 +369,9 @@ func TestNodesThatFailDuringASwitchKeepHistory(t *testing.T) {
 							return write()
 						}
 					}})
-					leader, old, upgraded := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+					leader := c.Nodes[0]
+					old := c.Nodes[1]
+					upgraded := c.Nodes[2]
 					c.upgrade(renamedRelease, upgraded)
 					c.buy(leader, paidPurchase(1))
 					left.Store(writes)

@@ -94,7 +94,9 @@ func newMeters(t *testing.T, opts storetest.Options) *meters {
 	c := &meters{t: t}
 	c.Cluster = storetest.Start(t, func(ctx context.Context, cfg raftstore.Config) (storetest.Process[*meterProcess], error) {
 		build, _ := c.builds.LoadOrStore(cfg.NodeID, "first")
-		cfg.Build, cfg.Hooks.Inspect, cfg.Hooks.AfterApply = build.(string), nil, nil
+		cfg.Build = build.(string)
+		cfg.Hooks.Inspect = nil
+		cfg.Hooks.AfterApply = nil
 		factor := 1
 		switch build {
 		case counting:

@@ -18,7 +18,9 @@ import (
 func TestATakeoverWarnsIfOnlyAnAbsentVoterMayHaveAnswered(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		c := newStores(t, storetest.Options{})
-		leader, upgraded, stopped := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		leader := c.Nodes[0]
+		upgraded := c.Nodes[1]
+		stopped := c.Nodes[2]
 		c.buy(leader, paidPurchase(1))
 		c.Applied()
 		c.upgrade(renamedRelease, upgraded)
@@ -37,7 +39,9 @@ func TestTheLastExactVoterWaitsForTheLeadershipBeforeItStops(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		var slowDown func(raftstore.Entry)
 		c := newStores(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.Hooks.BeforeApply = slowDown }})
-		leader, last, upgraded := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		leader := c.Nodes[0]
+		last := c.Nodes[1]
+		upgraded := c.Nodes[2]
 		c.upgrade(renamedRelease, upgraded)
 		last.Crash() // it misses the purchase, so only the upgraded node can win
 		c.buy(leader, paidPurchase(1))
