@@ -340,7 +340,7 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 	// stop, there are no clients to make way for.
 	if _, fromRebuilder := state.(lazySnapshot); stop != nil {
 		builds := a.builds()
-		builds.LastCommand = a.origin.lastChange()
+		builds.StoppedBy, builds.LastCommand = a.origin.build, a.origin.lastChange()
 		s.metadata = s.metadata.WithBuilds(builds)
 		s.wrap = func(w io.Writer) io.Writer {
 			return steppingWriter{cancelableWriter{*stop, w}, &a.typed.Stats.ApplySteps}
@@ -436,7 +436,7 @@ func (a *applier) Restore(rc io.ReadCloser) error {
 	a.restoredVersion.Store(version)
 	builds := header.Metadata.CurrentBuilds()
 	lastCommand := builds.LastCommand
-	builds.LastCommand = 0
+	builds.StoppedBy, builds.LastCommand = format.Build{}, 0
 	if header.Metadata != nil {
 		a.setMetadata(header.Metadata.WithBuilds(builds))
 	}

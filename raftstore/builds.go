@@ -39,8 +39,8 @@ const (
 	absentVoterWait = 8 * time.Second
 	// stuckVoterWait is how long a leader waits for a voter whose applier does not move.
 	stuckVoterWait = 2 * time.Second
-	// maxHandovers is how often a winner tries to hand over to a voter, which may only have missed the deadline of an election.
-	maxHandovers = 2
+	// handoverPatience is how long a winner keeps trying to hand over to a voter. One that has just started may not be connected yet.
+	handoverPatience = 3 * time.Second
 	// standingInterval is the pause between two questions to a member that is being waited for.
 	standingInterval = 10 * time.Millisecond
 )
@@ -134,8 +134,8 @@ func (g *buildGuard) takeOver(ep *raftnode.Epoch) bool {
 	}
 	own := g.standing()
 	var voters map[string]*build.Standing
-	for failures := make(map[string]int); ; {
-		voters = g.survey(ep.Ctx, own, failures)
+	for failingSince := make(map[string]time.Time); ; {
+		voters = g.survey(ep.Ctx, own, failingSince)
 		best := bestVoter(own, voters)
 		if best == "" {
 			break
@@ -143,7 +143,8 @@ func (g *buildGuard) takeOver(ep *raftnode.Epoch) bool {
 		if g.succession.transferAway(ep.Ctx, betterState, best) == nil || ep.Ctx.Err() != nil {
 			return false
 		}
-		failures[best]++
+		failingSince[best] = cmp.Or(failingSince[best], time.Now())
+		retry.Sleep(ep.Ctx, standingInterval)
 	}
 	if ep.Ctx.Err() != nil {
 		return false
@@ -161,8 +162,8 @@ func (g *buildGuard) takeOver(ep *raftnode.Epoch) bool {
 }
 
 // survey returns the standings of the other voters that respond, by id. It waits for those that may yet turn out to have a better
-// state than own, unless one may act. failures counts the failed handovers to each.
-func (g *buildGuard) survey(ctx context.Context, own *build.Standing, failures map[string]int) map[string]*build.Standing {
+// state than own, unless one may act. failingSince has the time of the first failed handover to each.
+func (g *buildGuard) survey(ctx context.Context, own *build.Standing, failingSince map[string]time.Time) map[string]*build.Standing {
 	var previous map[string]*build.Standing
 	limit := absentVoterWait
 	if own.IsExact() { // no other state can be better, and the wait only saves a switch
@@ -170,7 +171,7 @@ func (g *buildGuard) survey(ctx context.Context, own *build.Standing, failures m
 	}
 	began := time.Now()
 	for movedAt := began; ; {
-		voters := g.askVoters(ctx, own.Applied, failures)
+		voters := g.askVoters(ctx, own.Applied, failingSince)
 		lagging := len(voters)+1 < g.node.Quorum() // a majority has just committed the no-op entry
 		for id, s := range voters {
 			switch {
@@ -178,6 +179,9 @@ func (g *buildGuard) survey(ctx context.Context, own *build.Standing, failures m
 			case s.Compared && s.Since == own.Since && !s.IsExact() && s.Compare(own) <= 0: // it cannot become better
 			case s.Applied < own.Applied:
 				lagging = true
+				if s.MayAct() && !own.IsExact() { // its backlog cannot grow, and without it, history may change
+					began = time.Now()
+				}
 				if before := previous[id]; before == nil || before.Progress != s.Progress {
 					movedAt = time.Now()
 				}
@@ -195,7 +199,7 @@ func (g *buildGuard) survey(ctx context.Context, own *build.Standing, failures m
 }
 
 // askVoters asks the other voters at once. It returns as soon as one of them may act as of an index.
-func (g *buildGuard) askVoters(ctx context.Context, index uint64, failures map[string]int) map[string]*build.Standing {
+func (g *buildGuard) askVoters(ctx context.Context, index uint64, failingSince map[string]time.Time) map[string]*build.Standing {
 	type response struct {
 		id       string
 		standing *build.Standing
@@ -209,7 +213,9 @@ func (g *buildGuard) askVoters(ctx context.Context, index uint64, failures map[s
 	for range ids {
 		if r := <-responses; r.standing != nil {
 			voters[r.id] = r.standing
-			r.standing.Unable = r.standing.Unable || failures[r.id] >= maxHandovers
+			if since, failed := failingSince[r.id]; failed && time.Since(since) > handoverPatience {
+				r.standing.Unable = true
+			}
 			if r.standing.MayAct() && !r.standing.Unable && r.standing.Applied >= index {
 				break
 			}
@@ -285,7 +291,8 @@ func (g *buildGuard) switchToOwn(ctx context.Context, own *build.Standing, voter
 	}
 	err := g.switchTo(own.Build)
 	// A build that has long run beside the one in force is usually the same program for another platform.
-	if err == nil && forced && (own.Build.Version != own.InForce.Version || !slices.Contains(own.Voters, own.Build)) {
+	otherPlatform := own.Build != own.InForce && own.Build.Version == own.InForce.Version && slices.Contains(own.Voters, own.Build)
+	if err == nil && forced && !otherPlatform {
 		g.forcedAt.Store(g.applier.builds().Since)
 	}
 	return err

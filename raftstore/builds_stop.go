@@ -37,7 +37,7 @@ func (g *buildGuard) handOverBeforeStop(ctx context.Context) {
 			return
 		}
 	}
-	for range maxHandovers {
+	for range 2 { // the first successor may fail
 		if g.IsLeader() && ctx.Err() == nil && len(g.votersThatMayAct())+1 < len(g.node.Voters()) && g.othersMakeMajority() {
 			_ = g.succession.transferAway(ctx, stopping, "") // the shutdown tries again, and reports a failure
 		}
@@ -88,9 +88,11 @@ func (g *buildGuard) snapshotAtStop(ctx context.Context) {
 			done <- cmp.Or(ctx.Err(), errors.New(obstacle))
 			return
 		}
-		// This node answers no later entry, so their records must not refuse the next release. A failure can only cause a needless
-		// warning.
-		_ = a.outcomes.Seal()
+		// This node answers no later entry, so their records must not refuse the next release.
+		if g.logic.hasAllRecords || g.logic.caughtUpAt.Load() != 0 { // otherwise, an earlier power failure may have cost it some
+			_ = a.outcomes.Seal() // a failure can only cause a needless warning
+		}
+		a.outcomes.Close()
 		if g.logic.isReplaying() || !g.standing().IsExact() || a.origin.lastChange() <= g.storage.Snapshots.LatestIndex() {
 			done <- nil
 			return
@@ -113,15 +115,26 @@ func (g *buildGuard) snapshotAtStop(ctx context.Context) {
 	}
 }
 
-// pinRollbackSnapshot keeps the snapshots of stops from displacing the oldest one that the log leads on from; see allowRollback.
+// pinRollbackSnapshot keeps this build's stops from displacing the newest snapshot from before them; see allowRollback.
 func (g *buildGuard) pinRollbackSnapshot() {
 	list, _ := g.storage.Snapshots.List() // after an error, the snapshot fails too
-	for i, m := range slices.Backward(list) {
-		if logLeadsOn(g.storage.Log, list[i:], g.applier.applied.get()) {
+	for _, m := range list {
+		if !g.snapshotMatches(m.ID, func(b format.Builds, _ io.Reader) bool { return b.StoppedBy == g.own() }) {
 			g.storage.Snapshots.Pinned.Store(&m.ID)
 			return
 		}
 	}
+}
+
+// snapshotMatches reports whether a snapshot can be opened, and matches returns true for its builds and its state.
+func (g *buildGuard) snapshotMatches(id string, matches func(format.Builds, io.Reader) bool) bool {
+	_, file, err := g.storage.Snapshots.Open(id)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	header, state, err := format.OpenSnapshot(file)
+	return err == nil && matches(header.Metadata.CurrentBuilds(), state)
 }
 
 // steppingWriter splits what it writes, and counts each part in steps.
@@ -153,7 +166,7 @@ func (g *buildGuard) allowRollback() error {
 		return err
 	}
 	unreadable := 0
-	for unreadable < len(list) && g.blocksRollback(list[unreadable].ID) {
+	for unreadable < len(list) && g.snapshotMatches(list[unreadable].ID, g.blocksRollback) {
 		unreadable++
 	}
 	if unreadable == 0 || !logLeadsOn(g.storage.Log, list[unreadable:], list[0].Index) {
@@ -169,16 +182,9 @@ func (g *buildGuard) allowRollback() error {
 }
 
 // blocksRollback reports whether a snapshot is from the stop of this build's successor, and has data that this build would lose.
-func (g *buildGuard) blocksRollback(id string) bool {
-	_, file, err := g.storage.Snapshots.Open(id)
-	if err != nil {
-		return false // raft reports it
-	}
-	defer file.Close()
-	header, state, err := format.OpenSnapshot(file)
-	builds := header.Metadata.CurrentBuilds()
-	hasRun := builds.Previous == g.own() || builds.InForce == g.own() // the successor may have handed over to it
-	return err == nil && builds.LastCommand != 0 && hasRun && errors.Is(g.applier.typed.newEmpty().Restore(state), ErrDataLoss)
+func (g *buildGuard) blocksRollback(b format.Builds, state io.Reader) bool {
+	hasRun := slices.Contains(b.Earlier, g.own()) || b.InForce == g.own() // the successor may have handed over to it
+	return hasRun && b.StoppedBy.Name != "" && b.StoppedBy != g.own() && errors.Is(g.applier.typed.newEmpty().Restore(state), ErrDataLoss)
 }
 
 // logLeadsOn reports whether the log has all entries up to an index, from the first of the snapshots on, or from its beginning if

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -179,7 +180,7 @@ func (a *applier) applySwitch(entry *raft.Log, s format.Switch) error {
 		err := a.loadSwitch(&r)
 		// An older release may lack a field of the state. It goes on with its own, as it would with the commands alone. Only a new
 		// release that is to take over must be refused, because it lacks a conversion.
-		isNew := a.origin.runs(s.To) && !a.origin.runs(builds.Previous)
+		isNew := a.origin.runs(s.To) && !slices.ContainsFunc(builds.Earlier, a.origin.runs)
 		switch {
 		case r.err != nil, err != nil && isNew:
 			a.halt(fmt.Errorf("raftstore: this release cannot load the state that the leader has handed on at log entry %d; "+

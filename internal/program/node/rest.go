@@ -62,7 +62,7 @@ func (r restDispatcher) Verify(ctx context.Context) (api.Verification, error) {
 	v, err := r.store.Verify(ctx)
 	out := api.Verification{Index: v.Index}
 	for _, m := range v.Members {
-		out.Nodes = append(out.Nodes, api.NodeChecksum(m))
+		out.Nodes = append(out.Nodes, api.NodeChecksum{ID: m.ID, Voter: m.Voter, Checksum: m.Checksum, Skipped: m.Skipped, Differs: m.Differs})
 	}
 	return out, err
 }

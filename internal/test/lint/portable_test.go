@@ -24,6 +24,7 @@ var needLinux = map[string]string{
 	"internal/test/e2e/harness_journal_test.go": "it chooses the command by the system",
 	"internal/program/node/mesostls_test.go":    "nothing must listen at the address",
 	"internal/shared/upload/fetch/resources.go": "its script goes on without flock and /dev/shm",
+	"raftstore/internal/build/build.go":         "it goes on without /proc",
 	"internal/test/lint/portable_test.go":       "it names them",
 }
 

@@ -40,7 +40,7 @@ func checkModel(t *testing.T, without int, option string) string {
 		cmd.Dir = dir
 		output, err := cmd.CombinedOutput()
 		if err != nil {
-			t.Fatalf("%s: %v\n%s", cmd, err, output)
+			t.Fatalf("the command %s has failed: %v\n%s", cmd, err, output)
 		}
 		return string(output)
 	}

@@ -3,6 +3,7 @@ package clustertest
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"math"
 	"sync"
@@ -52,6 +53,7 @@ type reading struct {
 const (
 	tenfold  = "tenfold"  // counts each reading ten times
 	counting = "counting" // has a countingMeter
+	both     = "both"     // is counting and tenfold
 )
 
 type meterProcess struct {
@@ -98,11 +100,12 @@ func newMeters(t *testing.T, opts storetest.Options) *meters {
 		cfg.Hooks.Inspect = nil
 		cfg.Hooks.AfterApply = nil
 		factor := 1
-		switch build {
-		case counting:
-			return openMeter(ctx, cfg, func(m *countingMeter, c reading) { m.Sum += c.Add; m.Count++ }, func(m *countingMeter) int { return m.Sum })
-		case tenfold:
+		if build == tenfold || build == both {
 			factor = 10
+		}
+		if build == counting || build == both {
+			count := func(m *countingMeter, c reading) { m.Sum += factor * c.Add; m.Count++ }
+			return openMeter(ctx, cfg, count, func(m *countingMeter) int { return m.Sum })
 		}
 		return openMeter(ctx, cfg, func(m *meter, c reading) { m.add(c, factor) }, func(m *meter) int { return m.Sum })
 	}, LAN(opts))
@@ -344,5 +347,77 @@ func TestARollbackStaysPossibleAfterSeveralStops(t *testing.T) {
 		}
 		c.upgrade("first", n)
 		c.want(4)
+	})
+}
+
+func TestARollbackReplaysOnlyTheCommandsOfTheLatestRelease(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		c := newMeters(t, OneNode)
+		n := c.Nodes[0]
+		c.do(n, reading{Add: 1})
+		assert.NoError(t, n.Store().SaveSnapshot(c.Ctx(), io.Discard))
+		for _, build := range []string{tenfold, both, tenfold} {
+			c.do(n, reading{Add: 1})
+			c.upgrade(build, n)
+		}
+		c.want(22)
+	})
+}
+
+func TestTheStopOfACanaryHaltsNoOldNodeOfEitherPlatform(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		c := newMeters(t, storetest.Options{})
+		canary := c.Nodes[2]
+		c.Nodes[1].Lead()
+		c.upgrade("arm64", c.Nodes[0])
+		c.upgrade(counting, canary)
+		canary.Lead()
+		c.do(canary, reading{Add: 1})
+		canary.Stop()
+		time.Sleep(10 * time.Second)
+		assert.NoError(t, errors.Join(c.Nodes[0].Store().Err(), c.Nodes[1].Store().Err()))
+		c.want(1)
+	})
+}
+
+func TestAWinnerWaitsForTheBacklogOfTheOnlyExactVoter(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		var delay atomic.Int64
+		c := newMeters(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			if cfg.NodeID == "n2" {
+				cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(time.Duration(delay.Load())) }
+			}
+		}})
+		slow := c.Nodes[1]
+		c.upgrade(tenfold, c.Nodes[2])
+		slow.Stop()
+		for range 100 {
+			c.do(c.Nodes[0], reading{Add: 1})
+		}
+		c.Nodes[0].Crash()
+		delay.Store(int64(100 * time.Millisecond))
+		slow.Start()
+		time.Sleep(30 * time.Second)
+		assert.Equal(t, "the sum", assert.Must(slow.Inside().sum(c.Ctx())), 100)
+	})
+}
+
+func TestACleanStopDoesNotVouchForRecordsThatAPowerFailureHasCost(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		c := newStores(t, storetest.Options{})
+		c.buy(c.Nodes[0], paidPurchase(1))
+		c.snapshot(c.Nodes...)
+		c.buy(c.Nodes[0], paidPurchase(2))
+		for _, n := range c.Nodes {
+			n.Crash()
+		}
+		for _, n := range c.Nodes { // alone, so it cannot catch up
+			c.deleteRecords(n)
+			n.Start()
+			n.Stop()
+		}
+		c.start(renamedRelease, c.Nodes...)
+		time.Sleep(10 * time.Second)
+		assert.Contains(t, c.warnings(c.Nodes...), "may have changed")
 	})
 }

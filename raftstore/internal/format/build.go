@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/hashicorp/raft"
 )
@@ -21,22 +22,31 @@ func (b Build) String() string { return fmt.Sprintf("%s (version %d)", b.Name, b
 
 // Builds says which build is in force, and how a state relates to it.
 type Builds struct {
-	InForce  Build   `json:"inForce"`
-	Previous Build   `json:"previous,omitzero"` // the one that was in force before it
-	Since    uint64  `json:"since"`             // the index of the latest switch
-	Voters   []Build `json:"voters,omitempty"`  // the builds that the voters ran at that switch
+	InForce Build   `json:"inForce"`
+	Since   uint64  `json:"since"`             // the index of the latest switch
+	Voters  []Build `json:"voters,omitempty"`  // the builds that the voters ran at that switch
+	Earlier []Build `json:"earlier,omitempty"` // those that the one in force has taken over from, or that ran beside them
 
 	// These describe one node's state, so nodes may differ in them.
 	ForeignFrom uint64 `json:"foreignFrom,omitempty"` // the first entry that a build has applied while it was not in force, or 0
-	LastCommand uint64 `json:"lastCommand,omitempty"` // only in the snapshot of a stop: the last entry that has changed the state
+	// These are only in the snapshot of a stop: the build that has taken it, and the last entry that has changed the state.
+	StoppedBy   Build  `json:"stoppedBy,omitzero"`
+	LastCommand uint64 `json:"lastCommand,omitempty"`
 }
 
 // After returns the Builds after a switch at an index, with a new ForeignFrom.
 func (b Builds) After(s Switch, index, foreignFrom uint64) Builds {
-	if s.To != b.InForce {
-		b.Previous = b.InForce
+	next := Builds{InForce: s.To, Since: index, Voters: s.Voters, Earlier: b.Earlier, ForeignFrom: foreignFrom}
+	if s.To == b.InForce || b.Since == 0 {
+		return next
 	}
-	return Builds{InForce: s.To, Previous: b.Previous, Since: index, Voters: s.Voters, ForeignFrom: foreignFrom}
+	next.Earlier = nil
+	for _, earlier := range slices.Concat([]Build{b.InForce}, b.Voters, s.Voters) {
+		if earlier != s.To && !slices.Contains(next.Earlier, earlier) {
+			next.Earlier = append(next.Earlier, earlier)
+		}
+	}
+	return next
 }
 
 // Switch is a step toward another build in force. It is stored as JSON, after the data of a no-op entry or of a restore's final entry.
