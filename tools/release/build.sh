@@ -24,17 +24,9 @@ for ARCH in $ARCHS; do
   for packager in deb rpm; do
     $nfpm package --config tools/release/nfpm.yaml --packager $packager --target "$DIST"
   done
-  # The files of the container image, whose user may write to the data directory only.
-  root=$DIST/root
-  mkdir -p "$root/var/lib/ha-dispatcher"
-  cp "$DIST/$binary" "$root/ha-dispatcher"
-  add="tar --numeric-owner --mode=0755 --mtime=@$SOURCE_DATE_EPOCH"
-  $add --owner=0 --group=0 -C "$root" -cf "$DIST/image_$ARCH.tar" ha-dispatcher
-  $add --owner=65532 --group=65532 -C "$root" -rf "$DIST/image_$ARCH.tar" var/lib/ha-dispatcher
-  rm -r "$root"
+  tools/release/image.sh "$DIST/$binary" "$ARCH" "$DIST"
 done
 rm -r "$DIST/share"
-cp tools/release/Dockerfile "$DIST"
 cd "$DIST"
 sha256sum -- * > SHA256SUMS
 cat SHA256SUMS
