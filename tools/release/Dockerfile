@@ -1,5 +1,6 @@
-# After "make release": docker build -t ha-dispatcher dist
+# After "make release": DOCKER_BUILDKIT=1 docker build -t ha-dispatcher dist
 FROM scratch
+# Only BuildKit sets this.
 ARG TARGETARCH
 ADD image_${TARGETARCH}.tar /
 
