@@ -72,7 +72,14 @@ type Config struct {
 	// cluster as soon as all others report that they have no data either. Leave it
 	// empty for a node that will join a running cluster. A node that lists only itself
 	// founds nothing while the members of an existing cluster call it.
+	//
+	// An empty node joins only a cluster that one of the other nodes in the list belongs to. If none of them responds, it
+	// also joins one that has no member with their ids, because they may all have been replaced.
 	Peers []Peer
+	// ConfirmCluster reports whether this node, while it is empty, is meant for the calling cluster, whose Status.Cluster is id.
+	// Either it or a node in Peers must confirm that. With neither, the node joins the first cluster that admits it.
+	// It is called concurrently, possibly before Open returns, and must return when its context ends. Optional.
+	ConfirmCluster func(ctx context.Context, id string) bool
 	// JoinHelp is appended to ErrRemoved and says how to make the node join again.
 	// The default explains it in terms of this package.
 	JoinHelp string

@@ -166,6 +166,12 @@ func (o *opener) openNetwork() (err error) {
 		if files, err = network.NewTLSFiles(network.TLSPaths(*o.cfg.TLS), o.cfg.NodeID); err != nil {
 			return err
 		}
+		// Check this before the directory is tied to an id that the operator may have to change.
+		if needsOthers := len(o.cfg.Peers) > 1 || o.cfg.ConfirmCluster != nil; needsOthers && storage.IsEmpty(o.cfg.DataDir) {
+			if err := files.CheckName(); err != nil {
+				return err
+			}
+		}
 	}
 	ln, err := o.cfg.Transport.Listen(o.cfg.BindAddr)
 	if err != nil {
@@ -234,6 +240,7 @@ func (o *opener) connectParts(listeningSince time.Time) {
 		Applied:          o.applier.applied.get,
 		Formats:          o.converter.ownFormats(),
 		MembersCommitted: o.raftLog.MembersCommitted,
+		ConfirmCluster:   o.cfg.ConfirmCluster,
 		RaiseTerm:        func(term uint64) error { return o.inbox.RaiseTerm(term) }, // a closure, because openRaft creates the inbox later
 		ConfirmLeader: func(ctx context.Context) error {
 			_, err := o.reads.join(ctx, o.Store, mayForward)

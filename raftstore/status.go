@@ -112,6 +112,9 @@ type Status struct {
 	Originals []string
 	// Waiting is why the node is not admitted to a cluster, or has yet to receive its log. Otherwise, it is empty.
 	Waiting string
+	// VotePending means that the node is meant to vote, but does not know that its vote is committed. It is also set for
+	// the moment that any other change of members takes. Call Store.Linearize first, because the node's log may be behind.
+	VotePending bool `json:",omitempty"`
 	// MinVersion is the command version that all members support: commands up to
 	// this version may be written. It starts at 1 and never decreases, unless a member runs
 	// a release from before clusters had ids: a node that has not heard from it yet reports 1.
@@ -142,6 +145,7 @@ func (s *Store) Status() Status {
 	if st.Role != Leader {
 		st.LastContact = s.node.Raft.LastContact()
 	}
+	st.VotePending = s.membership.VotePending()
 	st.MinVersion = s.membership.MinVersion()
 	st.DataFormat = s.versions.dataFormat()
 	st.DataFormatWaiting = s.converter.formatWaiting(st.DataFormat)

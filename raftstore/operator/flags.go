@@ -27,10 +27,12 @@ type Flags struct {
 	raftAddr, raftAdvertise string
 	peers, join, profile    string
 	httpAddr, tokenFile     string
+	metricsTokenFile        string
 	tls                     raftstore.TLSConfig
 	keyFile                 string
 	dataFormat              uint32
 	insecure                bool
+	hasPeers                bool           // -peers or the program lists initial members, perhaps without this node
 	backupFlags, backups    backup.Options // as parsed, and as Config has resolved them
 
 	set      *flag.FlagSet     // the program's flag set
@@ -111,6 +113,9 @@ func (f *Flags) Config(base raftstore.Config) (raftstore.Config, error) {
 	if err != nil {
 		return raftstore.Config{}, err
 	}
+	if f.join != "" && cfg.ConfirmCluster == nil {
+		cfg.ConfirmCluster = f.joinsCluster
+	}
 	f.config = &cfg
 	return cfg, nil
 }
@@ -151,14 +156,14 @@ func (f *Flags) setAddresses(cfg *raftstore.Config) (err error) {
 			return err
 		}
 	}
-	if f.join != "" && len(cfg.Peers) > 0 {
-		return errors.New("-peers founds a new cluster, and -join enters a running one; use only one of them")
-	}
+	f.hasPeers = len(cfg.Peers) > 0
 	listed := "" // this node's address in the peers
 	if i := slices.IndexFunc(cfg.Peers, func(p raftstore.Peer) bool { return p.ID == cfg.NodeID }); i >= 0 {
 		listed = cfg.Peers[i].Addr
+	} else if f.join != "" {
+		cfg.Peers = nil // only the listed nodes found a cluster
 	} else if len(cfg.Peers) > 0 && cfg.NodeID != "" {
-		return fmt.Errorf("-peers does not list this node, %s; to add it to a running cluster, use -join instead", cfg.NodeID)
+		return fmt.Errorf("-peers does not list this node, %s; to add it to a running cluster, use -join", cfg.NodeID)
 	}
 	cfg.BindAddr = cmp.Or(f.raftAddr, cfg.BindAddr, listed, f.raftAdvertise, cfg.AdvertiseAddr)
 	cfg.AdvertiseAddr = cmp.Or(f.raftAdvertise, cfg.AdvertiseAddr, listed, cfg.BindAddr)
@@ -196,8 +201,11 @@ func (f *Flags) checkAccess(cfg raftstore.Config) error {
 	if !address.HasPort(f.httpAddr) {
 		return fmt.Errorf("-http-addr %s: must be host:port", f.httpAddr)
 	}
-	if f.tokenFile != "" {
-		if _, err := tokenfile.Load(f.tokenFile, slog.Default()); err != nil {
+	for _, path := range []string{f.tokenFile, f.metricsTokenFile} {
+		if path == "" {
+			continue
+		}
+		if _, err := tokenfile.Load(path, slog.Default()); err != nil {
 			return err
 		}
 	}
@@ -239,6 +247,15 @@ func (f *Flags) WithDataFormat() *Flags {
 	f.add(func(set *flag.FlagSet) {
 		set.Var((*formatFlag)(&f.dataFormat), "data-format",
 			"`number` for Config.DataFormat; once all nodes run with 2, the cluster switches to that format for good")
+	})
+	return f
+}
+
+// WithMetricsToken also defines -metrics-token-file, whose tokens can only read /metrics. It returns f.
+// NewFlags leaves it out, because a program may have its own flag with this name.
+func (f *Flags) WithMetricsToken() *Flags {
+	f.add(func(set *flag.FlagSet) {
+		set.StringVar(&f.metricsTokenFile, "metrics-token-file", "", "`file` with tokens that can only read /metrics, one name:token per line")
 	})
 	return f
 }

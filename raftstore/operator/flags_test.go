@@ -39,7 +39,7 @@ func TestWrongFlagsAreExplained(t *testing.T) {
 		"":                                                "-node-id is required\n-data-dir is required\n-peers is required",
 		one + "-peers n1=h":                               "must be id=host:port",
 		one + "-peers n2=127.0.0.1:1":                     "does not list this node",
-		one + "-join https://h:1":                         "only one of them",
+		one + "-join https://h:1":                         "-join needs -token-file",
 		one + "-peers =127.0.0.1:1":                       "must be id=host:port",
 		one + "-raft-addr 7301":                           "-raft-addr 7301: must be host:port",
 		one + "-tls-cert c":                               "must be set together",

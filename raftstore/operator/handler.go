@@ -24,9 +24,12 @@ import (
 // HandlerConfig configures NewHandler.
 type HandlerConfig struct {
 	// TokenFile has a line name:token for each operator, with a token of at least 16 characters. It is read again
-	// when it changes. Without it, only /readyz is served.
+	// when it changes. Without it, the routes for operators are refused.
 	TokenFile string
-	// Metrics is served at /metrics. It is usually the node's Config.Registerer. Optional.
+	// MetricsTokenFile is like TokenFile, but its tokens can only read /metrics. Optional.
+	MetricsTokenFile string
+	// Metrics is served at /metrics. It is usually the node's Config.Registerer. The members' health, the expiry of the
+	// certificates, and the metrics of Go and the process are added, unless it has metrics with their names. Optional.
 	Metrics prometheus.Gatherer
 	// Logger records who has changed what. Default slog.Default().
 	Logger *slog.Logger
@@ -34,7 +37,8 @@ type HandlerConfig struct {
 
 // NewHandler returns the operator's routes for a node. Any node serves them for the whole cluster.
 //
-//	GET    /readyz                200 if the node can serve, or else 503
+//	GET    /readyz                200 if the node can serve, and has its vote if it is meant to; or else 503
+//	GET    /cluster/healthz       200 as long as the process responds
 //	GET    /metrics               for Prometheus
 //	GET    /cluster/status        the node's view of the cluster
 //	GET    /cluster/members       its members alone
@@ -46,12 +50,17 @@ type HandlerConfig struct {
 //	POST   /cluster/restore       replaces the state with the archive in the body
 //	POST   /cluster/reinstate     takes back the duties that the cluster has yielded
 //
-// All but /readyz need the header "Authorization: Bearer TOKEN", so serve them over TLS. Errors have the body
+// All but the first two need the header "Authorization: Bearer TOKEN", so serve them over TLS. Errors have the body
 // that Respond describes.
 func NewHandler(node *raftstore.Store, cfg HandlerConfig) (_ http.Handler, err error) {
 	h := &handler{node: node, log: cmp.Or(cfg.Logger, slog.Default())}
 	if cfg.TokenFile != "" {
 		if h.tokens, err = tokenfile.Load(cfg.TokenFile, h.log); err != nil {
+			return nil, fmt.Errorf("operator: %w", err)
+		}
+	}
+	if cfg.MetricsTokenFile != "" {
+		if h.metricsTokens, err = tokenfile.Load(cfg.MetricsTokenFile, h.log); err != nil {
 			return nil, fmt.Errorf("operator: %w", err)
 		}
 	}
@@ -66,10 +75,11 @@ func NewHandler(node *raftstore.Store, cfg HandlerConfig) (_ http.Handler, err e
 	private.HandleFunc("POST /cluster/restore", h.change(h.restore))
 	private.HandleFunc("POST /cluster/reinstate", h.change(h.reinstate))
 	if cfg.Metrics != nil {
-		private.Handle("GET /metrics", promhttp.HandlerFor(cfg.Metrics, promhttp.HandlerOpts{}))
+		private.Handle("GET /metrics", promhttp.HandlerFor(withNodeMetrics(cfg.Metrics, node), promhttp.HandlerOpts{}))
 	}
 	routes := http.NewServeMux()
 	routes.HandleFunc("GET /readyz", h.ready)
+	routes.HandleFunc("GET /cluster/healthz", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok\n") })
 	routes.Handle("/", h.authenticate(private))
 	return routes, nil
 }
@@ -82,6 +92,8 @@ type handler struct {
 	node   *raftstore.Store
 	tokens *tokenfile.Tokens // nil without a token file, and then no token is accepted
 	log    *slog.Logger
+
+	metricsTokens *tokenfile.Tokens // accepted only for /metrics; may be nil
 }
 
 // operatorKey is the context key for the name of the operator whose token a request has.
@@ -92,13 +104,19 @@ type operatorKey struct{}
 func (h *handler) authenticate(next http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-		if name, ok := h.tokens.Find(strings.TrimSpace(secret), ""); ok && strings.EqualFold(scheme, "Bearer") {
+		name, ok := h.tokens.Find(strings.TrimSpace(secret), "")
+		_, readsMetrics := h.metricsTokens.Find(strings.TrimSpace(secret), "")
+		ok = ok || (readsMetrics && r.URL.EscapedPath() == "/metrics")
+		if ok && strings.EqualFold(scheme, "Bearer") {
 			w.Header().Set("Cache-Control", "no-store")
 			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), operatorKey{}, name)))
 			return
 		}
 		reason := "the token is missing or wrong; send one from the node's token file as 'Authorization: Bearer TOKEN'"
-		if h.tokens == nil {
+		switch {
+		case readsMetrics && !ok:
+			reason = "this token can only read /metrics; send one from the file with the operators' tokens"
+		case h.tokens == nil && h.metricsTokens == nil:
 			reason = "this node accepts no tokens; start it with a token file"
 		}
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now()) // don't wait for the body of an unauthenticated request
@@ -108,9 +126,9 @@ func (h *handler) authenticate(next http.Handler) http.HandlerFunc {
 	}
 }
 
-// ready serves GET /readyz, the only route that needs no token.
+// ready serves GET /readyz, which needs no token.
 func (h *handler) ready(w http.ResponseWriter, r *http.Request) {
-	if nodeadmin.CheckReady(r.Context(), h.node) != nil {
+	if nodeadmin.CheckReady(r.Context(), h.node) != nil || nodeadmin.CheckVote(r.Context(), h.node) != nil {
 		http.Error(w, "not ready", http.StatusServiceUnavailable) // the reason would reveal details of the cluster
 		return
 	}
@@ -121,7 +139,7 @@ func (h *handler) ready(w http.ResponseWriter, r *http.Request) {
 // certificates.
 func (h *handler) status(w http.ResponseWriter, r *http.Request) {
 	st := statusOf(r.Context(), h.node)
-	if err := h.tokens.Err(); err != nil {
+	if err := cmp.Or(h.tokens.Err(), h.metricsTokens.Err()); err != nil {
 		st.addOwnProblem("it keeps its old tokens: " + err.Error())
 	}
 	if err := h.node.CertificatesError(); err != nil {

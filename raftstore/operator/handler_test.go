@@ -34,7 +34,7 @@ func serve(h http.Handler, route, authorization, body string) *httptest.Response
 	return w
 }
 
-func TestOnlyReadinessIsServedWithoutAToken(t *testing.T) {
+func TestOnlyTheProbesAreServedWithoutAToken(t *testing.T) {
 	s := newService(t, storetest.Options{})
 	n := s.Leader()
 	withoutFile, err := operator.NewHandler(n.Store(), operator.HandlerConfig{})
@@ -70,6 +70,7 @@ func TestOnlyReadinessIsServedWithoutAToken(t *testing.T) {
 	if w.Code != http.StatusServiceUnavailable || w.Body.String() != "not ready\n" {
 		t.Errorf("without a majority: got %d %q, want 503 without a reason", w.Code, w.Body)
 	}
+	assert.Equal(t, "liveness without a majority", serve(withoutFile, "GET /cluster/healthz", "", "").Code, http.StatusOK)
 }
 
 func TestMalformedChangesAreRefused(t *testing.T) {

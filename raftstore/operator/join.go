@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,17 +9,25 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// joinPatience is how long a node with both -peers and -join repeats a request that the members refuse. Such a node is a replica
+// that a platform has just created, so its host name may not resolve yet.
+const joinPatience = 2 * time.Minute
+
+// joinWarningInterval is the time before and between the warnings of a node that cannot join yet.
+const joinWarningInterval = 5 * time.Second
+
 // Join asks the members in -join to add the node to their cluster, and returns when it has a vote. It keeps trying while
-// they are unavailable, and fails if one of them refuses. It does nothing if the node already has a cluster's data, so
-// -join can stay among its flags, and a node that was removed doesn't come back by itself.
+// they are unavailable, and fails if one of them refuses; with -peers too, it fails only after two minutes. It does nothing if
+// the node already has a cluster's data, so -join can stay among its flags, and a node that was removed doesn't come back by itself.
 func (f *Flags) Join(ctx context.Context, node *raftstore.Store) error {
 	switch {
 	case f.config == nil:
 		return errNoConfig
-	case node.Status().Cluster != "" || len(f.config.Peers) > 0:
+	case node.Status().Cluster != "", f.join == "" && f.hasPeers:
 		return nil
 	case f.join == "":
 		f.logger().Warn("operator: this node has no data and neither -peers nor -join, so it waits for a member to add it")
@@ -30,7 +39,9 @@ func (f *Flags) Join(ctx context.Context, node *raftstore.Store) error {
 	}
 	defer c.close()
 	self := memberChange{ID: f.config.NodeID, Address: f.config.AdvertiseAddr}
-	for {
+	var refusedAt time.Time
+	warnedAt := time.Now()
+	for node.Status().Cluster == "" {
 		attemptCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 		err := c.call(attemptCtx, jsonRequest(http.MethodPost, "/cluster/members?"+keepVoteParameter, self))
 		cancel()
@@ -38,15 +49,62 @@ func (f *Flags) Join(ctx context.Context, node *raftstore.Store) error {
 			f.logger().Info("operator: joined the cluster")
 			return nil
 		}
-		// Joining again is harmless, so an unknown outcome is retried too.
+		// Joining again is harmless while the node is empty, so an unknown outcome is retried too.
 		if exitCode(err) == exitFailed {
-			return fmt.Errorf("operator: cannot join: %w", err)
+			refusedAt = cmp.Or(refusedAt, time.Now())
+			if !f.hasPeers || time.Since(refusedAt) > joinPatience {
+				return fmt.Errorf("operator: cannot join: %w", err)
+			}
 		}
-		f.logger().Warn("operator: cannot join yet; trying again", "error", err)
-		if !retry.Sleep(ctx, time.Second) {
+		if time.Since(warnedAt) > joinWarningInterval {
+			warnedAt = time.Now()
+			f.logger().Warn("operator: cannot join yet; trying again", "error", err)
+		}
+		if !retry.Sleep(ctx, 500*time.Millisecond) {
 			return ctx.Err()
 		}
 	}
+	return f.awaitVote(ctx, node)
+}
+
+// awaitVote waits until a node that has been admitted is ready. Asking to join again could undo the node's removal.
+func (f *Flags) awaitVote(ctx context.Context, node *raftstore.Store) error {
+	for {
+		err := nodeadmin.CheckReady(ctx, node)
+		switch {
+		case err == nil && nodeadmin.CheckVote(ctx, node) == nil:
+			f.logger().Info("operator: joined the cluster")
+			return nil
+		case nodeadmin.IsAny(err, raftstore.ErrRemoved, raftstore.ErrClosed):
+			return fmt.Errorf("operator: cannot join: %w", err)
+		case !retry.Sleep(ctx, 100*time.Millisecond):
+			return ctx.Err()
+		}
+	}
+}
+
+// joinsCluster is the raftstore.Config.ConfirmCluster of a node with -join. It reports whether one of those members is in the cluster id.
+func (f *Flags) joinsCluster(ctx context.Context, id string) bool {
+	c, err := f.newJoinClient(*f.config)
+	if err != nil {
+		return false // Join reports the error
+	}
+	defer c.close()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	confirms := make(chan bool, len(c.servers))
+	for _, server := range c.servers {
+		go func() {
+			st, _, err := c.fetchStatus(ctx, server)
+			confirms <- err == nil && st.Cluster == id
+		}()
+	}
+	for range c.servers {
+		if <-confirms {
+			return true
+		}
+	}
+	return false
 }
 
 // newJoinClient returns a client for the members in -join. It uses the node's own token file and CA.
@@ -54,7 +112,7 @@ func (f *Flags) newJoinClient(cfg raftstore.Config) (*client, error) {
 	if f.tokenFile == "" {
 		return nil, errors.New("-join needs -token-file, whose first token the members must accept")
 	}
-	clientCfg := clientConfig{servers: f.join, tokenFile: f.tokenFile, insecure: f.insecure, waitTimeout: 10 * time.Second}
+	clientCfg := clientConfig{servers: f.join, tokenFile: f.tokenFile, insecure: f.insecure}
 	if cfg.TLS != nil {
 		clientCfg.caFile = cfg.TLS.CAFile
 	}

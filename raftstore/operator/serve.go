@@ -136,5 +136,5 @@ func (f *Flags) Handler(node *raftstore.Store) (http.Handler, error) {
 		return nil, errNoConfig
 	}
 	metrics, _ := f.config.Registerer.(prometheus.Gatherer)
-	return NewHandler(node, HandlerConfig{TokenFile: f.tokenFile, Metrics: metrics, Logger: f.logger()})
+	return NewHandler(node, HandlerConfig{TokenFile: f.tokenFile, MetricsTokenFile: f.metricsTokenFile, Metrics: metrics, Logger: f.logger()})
 }

@@ -70,7 +70,22 @@ func statusOf(ctx context.Context, node *raftstore.Store) status {
 		out.Outside = st.Waiting
 	}
 	out.addOwnWarning(replicaOf(node).KeyWarning(st.NodeID, st.Members))
+	out.warnOfMissingVoters()
 	return out
+}
+
+// warnOfMissingVoters adds a warning to each unhealthy voter, if the cluster works but cannot lose another.
+// After scaling down without removing members, nothing else would show that the next rolling restart stops the cluster.
+func (s *status) warnOfMissingVoters() {
+	if h := s.view().Health(); h.Outage != "" || h.CanLose > 0 {
+		return
+	}
+	for i, m := range s.Members {
+		if m.Voter && !m.Healthy {
+			s.Members[i].Warning = nodeadmin.JoinWarnings(m.Warning, fmt.Sprintf("it still counts as a voter, so the cluster stops if "+
+				"one more node does, as in a rolling restart; bring it back, or run 'cluster remove %s' if it is gone for good", m.ID))
+		}
+	}
 }
 
 // membersOf converts the members in st, and gives each unhealthy one a Problem.

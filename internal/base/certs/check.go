@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -37,6 +38,14 @@ func CheckTrust(pair *tls.Certificate, roots *x509.CertPool) error {
 		}
 	}
 	return nil
+}
+
+// NamesNode reports whether a certificate has the node's ID as its common name or as a DNS name. A wildcard such as *.nodes.example
+// stands for the first label of an ID. Case matters, because it does in IDs.
+func NamesNode(c *x509.Certificate, id string) bool {
+	label, domain, _ := strings.Cut(id, ".")
+	matchesWildcard := label != "" && domain != "" && slices.Contains(c.DNSNames, "*."+domain)
+	return c.Subject.CommonName == id || slices.Contains(c.DNSNames, id) || matchesWildcard
 }
 
 // CheckRenewal returns an error if clients would reject next as the successor of a server's certificate old, whichever

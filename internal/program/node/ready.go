@@ -9,10 +9,11 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
 
 // This file implements /readyz. A node is ready if it knows a leader, the framework is subscribed to Mesos, and the
-// node's state is up to date.
+// node's state is up to date. /readyz?exclude=mesos leaves Mesos out, because a node accepts submissions without it.
 
 // Check is the result of one readiness check.
 type Check struct {
@@ -26,10 +27,16 @@ const catchUpTimeout = 2 * time.Second
 
 // Ready reports whether this node can accept submissions and has caught up with every acknowledged write. The
 // checks say what is wrong if it is not ready.
-func (n *Node) Ready(ctx context.Context) (bool, []Check) {
+func (n *Node) Ready(ctx context.Context) (bool, []Check) { return n.checkReady(ctx, true) }
+
+// checkReady is Ready, with or without the check of Mesos.
+func (n *Node) checkReady(ctx context.Context, withMesos bool) (bool, []Check) {
 	checks := []Check{n.checkLeader()}
 	if checks[0].OK { // only a leader subscribes to Mesos
-		checks = append(checks, n.checkMesos(), n.checkState(ctx))
+		if withMesos {
+			checks = append(checks, n.checkMesos())
+		}
+		checks = append(checks, n.checkState(ctx))
 	}
 	ready := true
 	for _, c := range checks {
@@ -57,12 +64,15 @@ func (n *Node) checkLeader() Check {
 	return Check{"leader", true, fmt.Sprintf("%s in term %d", m.ID, term)}
 }
 
-// checkState checks that this node has applied every acknowledged write.
+// checkState checks that this node has applied every acknowledged write, and has its vote if it is meant to.
 func (n *Node) checkState(ctx context.Context) Check {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	if _, err := n.store.Linearize(ctx); err != nil {
 		return Check{"state", false, "this node has not caught up with the others yet: " + err.Error()}
+	}
+	if err := nodeadmin.CheckVote(ctx, n.store); err != nil {
+		return Check{"state", false, err.Error()}
 	}
 	return Check{"state", true, "up to date"}
 }
@@ -105,7 +115,7 @@ func (n *Node) checkMesos() Check {
 
 // serveReady responds with the result of Ready as JSON, and with status 503 if the node is not ready.
 func (n *Node) serveReady(w http.ResponseWriter, r *http.Request) {
-	ready, checks := n.Ready(r.Context())
+	ready, checks := n.checkReady(r.Context(), r.URL.Query().Get("exclude") != "mesos")
 	w.Header().Set("Content-Type", "application/json")
 	if !ready {
 		w.WriteHeader(http.StatusServiceUnavailable)

@@ -3,6 +3,7 @@ package nodeadmin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -16,6 +17,8 @@ import (
 const (
 	// readyTimeout is how long a node may take to prove that it is up to date, or to show a change in its status.
 	readyTimeout = 2 * time.Second
+	// voteTimeout is how long CheckVote waits for a change of members to be committed.
+	voteTimeout = 500 * time.Millisecond
 	// ElectionTimeout is how long to wait for a leader. It is longer than an election takes.
 	ElectionTimeout = 15 * time.Second
 )
@@ -30,6 +33,19 @@ func CheckReady(ctx context.Context, node *raftstore.Store) error {
 		return fmt.Errorf("it has not caught up with a leader within %v", readyTimeout)
 	}
 	return err
+}
+
+// CheckVote returns an error if node is meant to vote, but its vote is not committed. A rollout that stopped the next node at that
+// moment would leave no majority. The node must have caught up with a leader. CheckVote waits briefly for a change under way.
+func CheckVote(ctx context.Context, node *raftstore.Store) error {
+	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
+	defer cancel()
+	for node.Status().VotePending {
+		if !retry.Sleep(ctx, 20*time.Millisecond) {
+			return errors.New("it is waiting for its vote")
+		}
+	}
+	return nil
 }
 
 // CheckAddress returns an error for an address on which a node can listen, but which other nodes cannot connect to,

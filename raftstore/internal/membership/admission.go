@@ -23,7 +23,7 @@ import (
 //   - The node receives the log. It takes no part in elections until it has replayed the log up to its admission.
 //   - Once the node has caught up, the leader promotes it; see maintenance.go.
 //
-// Such a node doesn't bootstrap a cluster on its own either; see bootstrap.go.
+// Such a node doesn't bootstrap a cluster on its own either; see bootstrap.go. intended_cluster.go says which cluster may admit it.
 
 // DisabledTimeout is raft's heartbeat and election timeout on a node that must not campaign. It is too long to fire in
 // practice.
@@ -35,7 +35,8 @@ type Admission struct {
 	Version uint32          // the cluster's command set
 	Log     format.Position // the end of the leader's log; zero during a bootstrap, and from releases up to 0.5.0
 
-	DataFormat uint32 // the cluster's data format
+	DataFormat uint32   // the cluster's data format
+	Members    []string // the IDs of the members; empty during a bootstrap, and from releases up to 0.8.0
 }
 
 // CheckAdmitted returns nil if this node is a member of a cluster. Otherwise, it returns errs.ErrNotAdmitted or
@@ -50,7 +51,13 @@ func (m *Manager) CheckAdmitted() error {
 			return fmt.Errorf("%w: it has lost the data of cluster %s, and %v; %s", errs.ErrNotAdmitted, info.Cluster, c, howToRejoin)
 		}
 		return fmt.Errorf("%w: it has lost data", errs.ErrNotAdmitted)
-	case len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID != m.node.ID:
+	}
+	return fmt.Errorf("%w%s", m.explainEmpty(), m.callers.describeRefusal())
+}
+
+// explainEmpty returns errs.ErrNotAdmitted, with what this empty node is waiting for.
+func (m *Manager) explainEmpty() error {
+	if len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID != m.node.ID {
 		return fmt.Errorf("%w: its data directory is empty; it is waiting for %s to found the cluster, or for a leader to admit it",
 			errs.ErrNotAdmitted, m.cfg.Peers[0].ID)
 	}
@@ -66,6 +73,9 @@ func (m *Manager) CheckAdmitted() error {
 // Admit makes this node a member. A leader calls it once the node is a non-voter in a committed configuration. The
 // admission is durable when Admit returns nil, and repeating it has no effect.
 func (m *Manager) Admit(a Admission) error {
+	if err := m.checkIntendedCluster(a.Cluster, a.Members...); err != nil {
+		return err
+	}
 	m.admitMu.Lock()
 	defer m.admitMu.Unlock()
 	info := m.dir.Info()

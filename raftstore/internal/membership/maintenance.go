@@ -119,6 +119,9 @@ func (m *maintainer) maintainMember(ctx context.Context, meta *format.Metadata, 
 		delete(m.catchUpTargets, p.ID)
 		end := m.node.Position()
 		req := wire.Request{Cluster: meta.Cluster, Version: meta.Version, DataFormat: meta.DataFormat, Term: end.Term, Index: end.Index}
+		for _, member := range m.node.Servers() {
+			req.Members = append(req.Members, string(member.ID))
+		}
 		_, err := m.peers.Call(ctx, p, "Admit", req)
 		return true, err
 	case !shouldVote:
@@ -227,4 +230,10 @@ func (m *maintainer) votersAreUpToDate() bool {
 func (m *Manager) ShouldVote(id string) bool {
 	meta := m.cfg.Metadata()
 	return meta != nil && meta.ShouldVote(id)
+}
+
+// VotePending reports whether this node is meant to vote, but does not know that a committed configuration lets it.
+func (m *Manager) VotePending() bool {
+	// raft stores a configuration before it shows it, so in this order MembersCommitted covers the one that IsVoter has seen.
+	return m.ShouldVote(m.node.ID) && (!m.node.IsVoter(m.node.ID) || !m.cfg.MembersCommitted())
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
@@ -95,7 +96,7 @@ func (m *Mux) checkCaller(conn net.Conn, c Caller, target string) error {
 	if target != "" && target != m.id {
 		return fmt.Errorf("%w: %q dialled %q, but this is %q", errs.ErrWrongNode, c.ID, target, m.id)
 	}
-	if tc, ok := conn.(*tls.Conn); ok && !namesNode(tc.ConnectionState().PeerCertificates[0], c.ID) {
+	if tc, ok := conn.(*tls.Conn); ok && !certs.NamesNode(tc.ConnectionState().PeerCertificates[0], c.ID) {
 		return fmt.Errorf("%w: certificate does not name node %q", errs.ErrUntrusted, c.ID)
 	}
 	if c.Kind == KindRecoveries {

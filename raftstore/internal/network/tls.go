@@ -61,6 +61,15 @@ func NewTLSFiles(cfg TLSPaths, id string) (*TLSFiles, error) {
 	return f, err
 }
 
+// CheckName returns an error with the remedy if the certificate in use does not name this node.
+func (f *TLSFiles) CheckName() error {
+	if err := checkName(f.KeyPair().Leaf, f.id); err != nil {
+		return fmt.Errorf("raftstore: the other nodes would reject %s: %w; add the id to its DNS names, "+
+			"or give each node one of its certificate's host names as its id", f.cfg.CertFile, err)
+	}
+	return nil
+}
+
 // current returns the certificate and the CAs that are in use.
 func (f *TLSFiles) current() (*tls.Certificate, *x509.CertPool) {
 	f.mu.Lock()
@@ -257,14 +266,8 @@ func verifyServer(cs tls.ConnectionState, roots *x509.CertPool, target string) e
 
 // checkName returns an error if a certificate is not for node id; "" stands for any node.
 func checkName(leaf *x509.Certificate, id string) error {
-	if id != "" && !namesNode(leaf, id) {
+	if id != "" && !certs.NamesNode(leaf, id) {
 		return fmt.Errorf("certificate is for %q %q, not for node %q", leaf.Subject.CommonName, leaf.DNSNames, id)
 	}
 	return nil
-}
-
-// namesNode reports whether a certificate has the node ID as its common name or as a DNS name. The match must be exact;
-// there are no wildcards.
-func namesNode(c *x509.Certificate, id string) bool {
-	return c.Subject.CommonName == id || slices.Contains(c.DNSNames, id)
 }

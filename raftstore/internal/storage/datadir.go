@@ -78,6 +78,17 @@ func OpenDir(path, id string, keys *crypt.Keyring) (*Dir, error) {
 	return d, nil
 }
 
+// IsEmpty reports whether a node with the data directory at path would have StatusEmpty. It neither locks nor creates the directory.
+func IsEmpty(path string) bool {
+	durable.Access(path)
+	b, err := os.ReadFile(filepath.Join(path, metaFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return !hasData(path)
+	}
+	var info NodeInfo
+	return err == nil && json.Unmarshal(b, &info) == nil && info.Status() == StatusEmpty
+}
+
 // lockDir takes the directory's exclusive lock without waiting. It returns errs.ErrLocked if the lock is taken.
 func lockDir(path string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(path, lockFile), os.O_CREATE|os.O_RDWR, 0o600)

@@ -1,13 +1,14 @@
 package servers
 
 import (
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -124,8 +125,8 @@ func checkCertificates(cfg node.Config) error {
 	}
 	if files := cfg.RaftTLS; files != nil {
 		checkPair("--raft-cert", files.CertFile, files.KeyFile, func(leaf *x509.Certificate) error {
-			if leaf.Subject.CommonName != cfg.ID && !slices.Contains(leaf.DNSNames, cfg.ID) {
-				return fmt.Errorf("is for node %s, not for %s", leaf.Subject.CommonName, cfg.ID)
+			if !certs.NamesNode(leaf, cfg.ID) {
+				return fmt.Errorf("is for node %s, not for %s", cmp.Or(leaf.Subject.CommonName, strings.Join(leaf.DNSNames, " or ")), cfg.ID)
 			}
 			return nil
 		})
