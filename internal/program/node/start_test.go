@@ -102,6 +102,10 @@ func TestWithoutMesosANodeIsHealthyButNotReady(t *testing.T) {
 	if status, body := get(t, n.WebURL()+"/healthz"); status != http.StatusOK {
 		t.Errorf("healthz: got %d %s, want 200", status, body)
 	}
+	wait.Until(t, "readiness apart from Mesos", func() bool {
+		status, _ := get(t, n.WebURL()+"/readyz?exclude=mesos")
+		return status == http.StatusOK
+	})
 	for path, method := range map[string]string{
 		"/v1/submissions/create": http.MethodPost, "/v1/submissions/kill/driver-1": http.MethodPost, "/v1/submissions/status/driver-1": http.MethodGet,
 	} {
