@@ -18,7 +18,7 @@ var foreignFlags = strings.Fields(`
 	--add-opens --blarg --hostname --init --net --password --no-password -count -javaagent -retry -retry-N`)
 
 // foreignPrograms have flags that are not checked.
-var foreignPrograms = strings.Fields(`.ci/run cp curl docker tar useradd`)
+var foreignPrograms = strings.Fields(`.ci/run cp curl docker kubectl tar useradd`)
 
 var (
 	flagWord     = regexp.MustCompile(`^--?[a-z](?:[\w.-]*\w)?`)
