@@ -73,13 +73,14 @@ type Config struct {
 	// empty for a node that will join a running cluster. A node that lists only itself
 	// founds nothing while the members of an existing cluster call it.
 	//
-	// An empty node joins only a cluster that one of the other nodes in the list belongs to. If none of them responds, it
-	// also joins one that has no member with their ids, because they may all have been replaced.
+	// An empty node joins only the cluster that the other nodes in the list belong to. If none of them is in one, it asks the
+	// members of a cluster that calls it, provided that the cluster has no other address for any node in the list.
 	Peers []Peer
-	// ConfirmCluster reports whether this node, while it is empty, is meant for the calling cluster, whose Status.Cluster is id.
-	// Either it or a node in Peers must confirm that. With neither, the node joins the first cluster that admits it.
-	// It is called concurrently, possibly before Open returns, and must return when its context ends. Optional.
-	ConfirmCluster func(ctx context.Context, id string) bool
+	// FindCluster returns the Status.Cluster of the cluster that this node is meant for, or "" if it finds none. It counts like
+	// another node in Peers: an empty node joins no other cluster, and founds none while it finds one. With neither, the node
+	// joins the first cluster that admits it. It is called concurrently, possibly before Open returns, and must return when its
+	// context ends. Optional.
+	FindCluster func(context.Context) string
 	// JoinHelp is appended to ErrRemoved and says how to make the node join again.
 	// The default explains it in terms of this package.
 	JoinHelp string

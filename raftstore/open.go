@@ -167,7 +167,7 @@ func (o *opener) openNetwork() (err error) {
 			return err
 		}
 		// Check this before the directory is tied to an id that the operator may have to change.
-		if needsOthers := len(o.cfg.Peers) > 1 || o.cfg.ConfirmCluster != nil; needsOthers && storage.IsEmpty(o.cfg.DataDir) {
+		if needsOthers := len(o.cfg.Peers) > 1 || o.cfg.FindCluster != nil; needsOthers && storage.IsEmpty(o.cfg.DataDir) {
 			if err := files.CheckName(); err != nil {
 				return err
 			}
@@ -240,7 +240,7 @@ func (o *opener) connectParts(listeningSince time.Time) {
 		Applied:          o.applier.applied.get,
 		Formats:          o.converter.ownFormats(),
 		MembersCommitted: o.raftLog.MembersCommitted,
-		ConfirmCluster:   o.cfg.ConfirmCluster,
+		FindCluster:      o.cfg.FindCluster,
 		RaiseTerm:        func(term uint64) error { return o.inbox.RaiseTerm(term) }, // a closure, because openRaft creates the inbox later
 		ConfirmLeader: func(ctx context.Context) error {
 			_, err := o.reads.join(ctx, o.Store, mayForward)

@@ -150,9 +150,7 @@ func (svc *service) Transfer(req *wire.Request, reply *wire.Reply) error {
 // Admit receives a leader's admission of this node. It does not go through run, because the node is not admitted yet.
 func (svc *service) Admit(req *wire.Request, reply *wire.Reply) error {
 	end := format.Position{Term: req.Term, Index: req.Index}
-	err := svc.store.membership.Admit(membership.Admission{
-		Cluster: req.Cluster, Version: req.Version, Log: end, DataFormat: req.DataFormat, Members: req.Members,
-	})
+	err := svc.store.membership.Admit(membership.Admission{Cluster: req.Cluster, Version: req.Version, Log: end, DataFormat: req.DataFormat})
 	// Stop if the node is rejected while its own version is held back (versions.isHeld). It would otherwise wait forever,
 	// and only the leader's log would say why.
 	if errors.Is(err, ErrTooOld) && svc.store.versions.isHeld() {

@@ -100,6 +100,9 @@ func (f *Flags) Config(base raftstore.Config) (raftstore.Config, error) {
 	cfg.DataDir = cmp.Or(f.dataDir, cfg.DataDir)
 	cfg.EncryptionKeyFile = cmp.Or(f.keyFile, cfg.EncryptionKeyFile)
 	cfg.DataFormat = cmp.Or(f.dataFormat, cfg.DataFormat)
+	if f.join != "" {
+		cfg.JoinHelp = cmp.Or(cfg.JoinHelp, "to rejoin, empty its -data-dir, and start it again")
+	}
 	cfg.JoinHelp = cmp.Or(cfg.JoinHelp, "to rejoin, empty its -data-dir, and start it with -join instead of -peers")
 	if cfg.Registerer == nil {
 		cfg.Registerer = prometheus.NewRegistry()
@@ -113,8 +116,8 @@ func (f *Flags) Config(base raftstore.Config) (raftstore.Config, error) {
 	if err != nil {
 		return raftstore.Config{}, err
 	}
-	if f.join != "" && cfg.ConfirmCluster == nil {
-		cfg.ConfirmCluster = f.joinsCluster
+	if f.join != "" && cfg.FindCluster == nil {
+		cfg.FindCluster = f.findCluster
 	}
 	f.config = &cfg
 	return cfg, nil

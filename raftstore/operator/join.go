@@ -83,28 +83,18 @@ func (f *Flags) awaitVote(ctx context.Context, node *raftstore.Store) error {
 	}
 }
 
-// joinsCluster is the raftstore.Config.ConfirmCluster of a node with -join. It reports whether one of those members is in the cluster id.
-func (f *Flags) joinsCluster(ctx context.Context, id string) bool {
+// findCluster is the raftstore.Config.FindCluster of a node with -join. It returns the cluster of those members.
+func (f *Flags) findCluster(ctx context.Context) string {
 	c, err := f.newJoinClient(*f.config)
 	if err != nil {
-		return false // Join reports the error
+		return "" // Join reports the error
 	}
 	defer c.close()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	confirms := make(chan bool, len(c.servers))
-	for _, server := range c.servers {
-		go func() {
-			st, _, err := c.fetchStatus(ctx, server)
-			confirms <- err == nil && st.Cluster == id
-		}()
+	best, err := c.chooseServer(ctx)
+	if err != nil || best.Outside != "" {
+		return ""
 	}
-	for range c.servers {
-		if <-confirms {
-			return true
-		}
-	}
-	return false
+	return best.Cluster
 }
 
 // newJoinClient returns a client for the members in -join. It uses the node's own token file and CA.

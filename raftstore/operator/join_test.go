@@ -89,17 +89,26 @@ func TestReplicasWithOneCommandLineFoundAndJoinACluster(t *testing.T) {
 	}
 }
 
-func TestOnlyTheMembersInJoinConfirmACluster(t *testing.T) {
+func TestTheMembersInJoinNameTheCluster(t *testing.T) {
 	s := newService(t, storetest.Options{})
 	args := "-node-id n4 -data-dir d -raft-addr 127.0.0.1:1 -token-file " + s.tokenFile + " -join http://" + port.Addr(t)
-	cluster := s.Leader().Store().Status().Cluster
 	_, cfg, err := parse(t, args)
 	assert.NoError(t, err)
-	assert.Equal(t, "confirmed by a member that is down", cfg.ConfirmCluster(t.Context(), cluster), false)
+	assert.Equal(t, "the cluster of a member that is down", cfg.FindCluster(t.Context()), "")
 	_, cfg, err = parse(t, args+","+s.urls[s.Leader().ID])
 	assert.NoError(t, err)
-	assert.Equal(t, "its cluster is confirmed", cfg.ConfirmCluster(t.Context(), cluster), true)
-	assert.Equal(t, "another cluster is confirmed", cfg.ConfirmCluster(t.Context(), "another"), false)
+	assert.Equal(t, "the cluster", cfg.FindCluster(t.Context()), s.Leader().Store().Status().Cluster)
+}
+
+func TestAListedNodeFoundsNothingIfJoinLeadsToACluster(t *testing.T) {
+	s := newService(t, storetest.Options{TCP: true})
+	flags, cfg, err := parse(t, fmt.Sprintf("-node-id n4 -data-dir %s -token-file %s -peers n4=%s -join %s",
+		t.TempDir(), s.tokenFile, port.Addr(t), s.urls[s.Leader().ID]))
+	assert.NoError(t, err)
+	n := assert.Must(raftstore.Replicate(t.Context(), cfg, add))
+	defer n.Crash()
+	assert.NoError(t, flags.Join(t.Context(), n.Store))
+	assert.Equal(t, "the node's cluster", n.Status().Cluster, s.Leader().Store().Status().Cluster)
 }
 
 // joinThrough calls Join for a new node whose requests to join go to post. Its other requests go to the leader.

@@ -2,7 +2,6 @@ package clustertest
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"net"
 	"slices"
@@ -39,18 +38,18 @@ func (ns *namespace) Dial(ctx context.Context, name string) (net.Conn, error) {
 	return ns.network.Dial(ctx, ns.resolve(name))
 }
 
-// withoutName is a Transport for which one name does not resolve, while missing returns true.
-type withoutName struct {
+// misdirected is a Transport that dials some names in another one.
+type misdirected struct {
 	raftstore.Transport
-	name    string
-	missing func() bool
+	names []string
+	to    raftstore.Transport
 }
 
-func (w withoutName) Dial(ctx context.Context, name string) (net.Conn, error) {
-	if name == w.name && w.missing() {
-		return nil, &net.DNSError{Name: name, IsNotFound: true}
+func (m misdirected) Dial(ctx context.Context, name string) (net.Conn, error) {
+	if slices.Contains(m.names, name) {
+		return m.to.Dial(ctx, name)
 	}
-	return w.Transport.Dial(ctx, name)
+	return m.Transport.Dial(ctx, name)
 }
 
 // start starts an empty node whose Config.Peers are the given IDs.
@@ -74,7 +73,7 @@ func (ns *namespace) found(ids []string, tune ...func(*raftstore.Config)) (nodes
 		nodes = append(nodes, ns.start(id, ids, tune...))
 	}
 	time.Sleep(3 * time.Second)
-	assert.Equal(ns.t, "the voters of "+ns.name, votersOf(nodes[0]), strings.Join(ids, " "))
+	assert.Equal(ns.t, "the voters of "+ns.name, votersOf(nodes[0]), strings.Join(slices.Sorted(slices.Values(ids)), " "))
 	return nodes
 }
 
@@ -101,8 +100,8 @@ func twoNamespaces(t *testing.T) (production, staging *namespace) {
 var threeIDs = []string{"n1", "n2", "n3"}
 
 func TestAnEmptyNodeStaysOutOfAClusterThatHasItsAddress(t *testing.T) {
-	for _, ids := range [][]string{threeIDs, {"n4", "n5", "n3", "n1", "n2"}} {
-		t.Run(fmt.Sprint(len(ids), " members"), func(t *testing.T) {
+	for _, ids := range [][]string{threeIDs, {"n4", "n5", "n3", "n1", "n2"}, {"n4", "n5", "n3"}} {
+		t.Run(strings.Join(ids, " "), func(t *testing.T) {
 			InVirtualTime(t, func(t *testing.T) {
 				production, staging := twoNamespaces(t)
 				var nodes []*raftstore.Store
@@ -119,7 +118,7 @@ func TestAnEmptyNodeStaysOutOfAClusterThatHasItsAddress(t *testing.T) {
 					assert.Equal(t, "production's voters", votersOf(nodes[0]), voters)
 				}
 				assert.Equal(t, "the cluster of staging's node", stranger.Status().Cluster, "")
-				assert.Contains(t, stranger.Status().Waiting, "confirms cluster "+nodes[0].Status().Cluster)
+				assert.Contains(t, stranger.Status().Waiting, "confirm cluster "+nodes[0].Status().Cluster)
 				err := nodes[0].Join(t.Context(), raftstore.Peer{ID: "n3", Addr: "n3"}, true)
 				assert.ErrorIs(t, "a join by production's operator", err, raftstore.ErrWrongCluster)
 
@@ -133,74 +132,117 @@ func TestAnEmptyNodeStaysOutOfAClusterThatHasItsAddress(t *testing.T) {
 	}
 }
 
-// Only members with other IDs than staging's have the stale address, so their calls look like those of replacements.
-func TestTheAdmissionShowsThatThePeersWereNotReplaced(t *testing.T) {
-	InVirtualTime(t, func(t *testing.T) {
-		production, staging := twoNamespaces(t)
-		var gone atomic.Bool
-		nodes := production.found([]string{"m1", "m2", "n1", "n3"}, func(cfg *raftstore.Config) {
-			if cfg.NodeID == "n1" {
-				cfg.Transport = withoutName{production, "n3", gone.Load}
-			}
-		})
-		gone.Store(true)
-		nodes[3].Crash()
-		stranger := staging.start("n3", threeIDs)
-		time.Sleep(time.Minute)
-		assert.Equal(t, "the cluster of staging's node", stranger.Status().Cluster, "")
-	})
-}
-
-func TestAPeerThatRespondsShowsThatThePeersWereNotReplaced(t *testing.T) {
-	InVirtualTime(t, func(t *testing.T) {
-		production, staging := twoNamespaces(t)
-		production.found([]string{"m1", "m2", "n3"})[2].Crash()
-		staging.start("n2", threeIDs)
-		stranger := staging.start("n3", threeIDs)
-		time.Sleep(time.Minute)
-		assert.Equal(t, "the cluster of staging's node", stranger.Status().Cluster, "")
-	})
-}
-
-func TestANodeWithOutdatedPeersReturnsAfterTheLossOfItsDisk(t *testing.T) {
-	for name, members := range map[string][]string{"one was replaced": {"m1", "n2", "n3"}, "all were replaced": {"m1", "m2", "n3"}} {
+// Here, the names of production resolve for staging too, as full host names and IP addresses do.
+func TestAnEmptyNodeIgnoresTheMembersOfAClusterThatHasOtherAddresses(t *testing.T) {
+	for name, tc := range map[string]struct {
+		members []string
+		peers   []raftstore.Peer
+	}{
+		"for the node": {[]string{"m1", "m2", "n3"}, []raftstore.Peer{{ID: "n1", Addr: "s1"}, {ID: "n3", Addr: "s3"}}},
+		"for a peer":   {[]string{"m1", "n1", "n3"}, []raftstore.Peer{{ID: "n1", Addr: "s1"}, {ID: "n3", Addr: "n3"}}},
+	} {
 		t.Run(name, func(t *testing.T) {
 			InVirtualTime(t, func(t *testing.T) {
 				production, _ := twoNamespaces(t)
-				nodes := production.found(members)
-				nodes[2].Crash()
-				returned := production.start("n3", threeIDs)
-				time.Sleep(10 * time.Second)
-				assert.Equal(t, "the voters", votersOf(returned), strings.Join(members, " "))
+				production.found(tc.members)[2].Crash()
+				stranger := production.start("n3", nil, func(cfg *raftstore.Config) {
+					cfg.Peers = tc.peers
+					cfg.BindAddr, cfg.AdvertiseAddr = "n3", ""
+				})
+				time.Sleep(time.Minute)
+				assert.Equal(t, "the node's cluster", stranger.Status().Cluster, "")
 			})
 		})
 	}
 }
 
-func TestAListedNodeThatWasRemovedCanBeAddedAgain(t *testing.T) {
+func TestAnEmptyNodeWaitsWhileItsPeersAreInDifferentClusters(t *testing.T) {
+	for _, stale := range []string{"n1", "n2"} {
+		t.Run(stale, func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T) {
+				production, staging := twoNamespaces(t)
+				production.found(threeIDs)[2].Crash()
+				staging.found([]string{"n1", "n2"})
+				stranger := staging.start("n3", threeIDs, func(cfg *raftstore.Config) {
+					cfg.Transport = misdirected{staging, []string{stale}, production}
+				})
+				time.Sleep(time.Minute)
+				assert.Equal(t, "the cluster of staging's node", stranger.Status().Cluster, "")
+			})
+		})
+	}
+}
+
+func TestANodeWithOutdatedPeersReturnsAfterTheLossOfItsDisk(t *testing.T) {
+	for name, members := range map[string][]string{
+		"one was replaced": {"m1", "n2", "n3"}, "all were replaced": {"m1", "m2", "n3"}, "the last is down": {"m1", "m2", "n3", "n2", "n4"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T) {
+				production, _ := twoNamespaces(t)
+				nodes := production.found(members)
+				nodes[2].Crash()
+				if len(nodes) == 5 {
+					nodes[3].Crash()
+				}
+				returned := production.start("n3", threeIDs)
+				time.Sleep(3 * time.Second)
+				assert.Equal(t, "the voters", votersOf(returned), votersOf(nodes[0]))
+				assert.Contains(t, votersOf(returned), "n3")
+			})
+		})
+	}
+}
+
+func TestANodeWithPeersCanBeAdded(t *testing.T) {
+	for name, members := range map[string][]string{"current": {"n1", "n2"}, "outdated": {"m1", "m2"}} {
+		t.Run(name, func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T) {
+				production, _ := twoNamespaces(t)
+				nodes := production.found(members)
+				production.start("n3", threeIDs)
+				assert.NoError(t, nodes[0].Join(t.Context(), raftstore.Peer{ID: "n3", Addr: "n3"}, true))
+			})
+		})
+	}
+}
+
+func TestListedNodesThatAllLoseTheirDisksFoundNothingBesideLaterMembers(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		production, _ := twoNamespaces(t)
-		nodes := production.found(threeIDs)
-		assert.NoError(t, nodes[0].Remove(t.Context(), "n3"))
-		nodes[2].Crash()
+		nodes := production.found([]string{"n1", "n2", "n3", "n4", "n5"})
+		for _, n := range nodes[:3] {
+			n.Crash()
+		}
+		founder := production.start("n1", threeIDs)
 		time.Sleep(time.Second)
+		production.start("n2", threeIDs)
 		production.start("n3", threeIDs)
-		assert.NoError(t, nodes[0].Join(t.Context(), raftstore.Peer{ID: "n3", Addr: "n3"}, true))
+		time.Sleep(time.Minute)
+		assert.Contains(t, founder.Status().Waiting, "has other members", "recover the cluster from one of them")
+
+		nodes[3].Crash()
+		nodes[4].Crash()
+		time.Sleep(5 * time.Second)
+		assert.Equal(t, "the voters of the new cluster", votersOf(founder), "n1 n2 n3")
 	})
 }
 
-func TestConfirmClusterDecidesForANodeWithoutPeers(t *testing.T) {
+func TestFindClusterDecidesForANodeWithoutPeers(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		production, _ := twoNamespaces(t)
 		nodes := production.found(threeIDs)
 		nodes[2].Crash()
-		var intended atomic.Value
+		var intended atomic.Pointer[string]
+		intended.Store(new(""))
 		empty := production.start("n3", nil, func(cfg *raftstore.Config) {
-			cfg.ConfirmCluster = func(_ context.Context, id string) bool { return intended.Load() == id }
+			cfg.FindCluster = func(context.Context) string { return *intended.Load() }
 		})
-		time.Sleep(time.Minute)
-		assert.Equal(t, "the cluster before the confirmation", empty.Status().Cluster, "")
-		intended.Store(nodes[0].Status().Cluster)
+		for _, id := range []string{"another", nodes[0].Status().Cluster} {
+			time.Sleep(time.Minute)
+			assert.Equal(t, "the node's cluster before "+id+" is found", empty.Status().Cluster, "")
+			intended.Store(&id)
+		}
 		time.Sleep(3 * time.Second)
 		assert.Equal(t, "the voters", votersOf(empty), "n1 n2 n3")
 	})

@@ -35,8 +35,7 @@ type Admission struct {
 	Version uint32          // the cluster's command set
 	Log     format.Position // the end of the leader's log; zero during a bootstrap, and from releases up to 0.5.0
 
-	DataFormat uint32   // the cluster's data format
-	Members    []string // the IDs of the members; empty during a bootstrap, and from releases up to 0.8.0
+	DataFormat uint32 // the cluster's data format
 }
 
 // CheckAdmitted returns nil if this node is a member of a cluster. Otherwise, it returns errs.ErrNotAdmitted or
@@ -52,7 +51,7 @@ func (m *Manager) CheckAdmitted() error {
 		}
 		return fmt.Errorf("%w: it has lost data", errs.ErrNotAdmitted)
 	}
-	return fmt.Errorf("%w%s", m.explainEmpty(), m.callers.describeRefusal())
+	return fmt.Errorf("%w%s", m.explainEmpty(), m.describeRefusal())
 }
 
 // explainEmpty returns errs.ErrNotAdmitted, with what this empty node is waiting for.
@@ -73,7 +72,7 @@ func (m *Manager) explainEmpty() error {
 // Admit makes this node a member. A leader calls it once the node is a non-voter in a committed configuration. The
 // admission is durable when Admit returns nil, and repeating it has no effect.
 func (m *Manager) Admit(a Admission) error {
-	if err := m.checkIntendedCluster(a.Cluster, a.Members...); err != nil {
+	if err := m.checkIntendedCluster(a.Cluster); err != nil {
 		return err
 	}
 	m.admitMu.Lock()

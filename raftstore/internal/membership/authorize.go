@@ -21,7 +21,7 @@ func (m *Manager) Authorize(c network.Caller) error {
 	if !m.participating.Load() {
 		// This node has no member list, or an outdated one. All that other nodes can do is admit it.
 		if c.Kind == network.KindRPC || c.Kind == network.KindLiveness {
-			return m.checkIntendedCluster(c.Cluster, c.ID)
+			return m.checkIntendedCluster(c.Cluster)
 		}
 		if err := m.CheckAdmitted(); err != nil {
 			return err

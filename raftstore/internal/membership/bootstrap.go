@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -109,7 +110,7 @@ func (m *Manager) probeInitialPeers(ctx context.Context) (bootstrapParams, error
 		lowest.version = min(lowest.version, h.Version)
 		lowest.dataFormat = min(lowest.dataFormat, bootstrapFormat(h.Formats))
 	}
-	return lowest, m.checkNoForeignCall()
+	return lowest, cmp.Or(m.checkNoIntendedCluster(ctx), m.checkNoForeignCall())
 }
 
 // recordBootstrap records the new cluster's ID and parameters in node.json, unless this node has just been admitted to

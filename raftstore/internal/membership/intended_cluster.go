@@ -1,12 +1,14 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
@@ -16,141 +18,142 @@ import (
 )
 
 // A call proves nothing to an empty node. The node may have got the address of another cluster's member, with the same ID
-// and a certificate from the same CA. So it accepts a cluster's calls only once that cluster's ID is confirmed: by one of
-// Config.Peers, which the node dials itself, or by Config.ConfirmCluster. Until then, the callers don't even get its hello,
-// for which their leader would demote the real member.
+// and a certificate from the same CA. So it finds out by itself which cluster it is meant for: it dials the other nodes in
+// Config.Peers, and asks Config.FindCluster. It refuses the calls of any other cluster. Their callers don't even get its
+// hello, for which their leader would demote the real member.
 //
-// All other nodes in Config.Peers may have been replaced since the list was written. So a cluster is also accepted if no peer
-// responds, and if the cluster has no member with a peer's ID, as far as outdatedAfter of calls and the admission show.
+// Config.Peers may be outdated. So a caller that is refused introduces its cluster, by sending its list of members. If no
+// peer is in a cluster, the node dials those members instead, provided that the list agrees with Config.Peers on every
+// address. The list of a cluster with other host names does not, and names that are the same in two DNS domains lead the node
+// to its own domain.
 
-const (
-	// confirmTimeout limits the wait for Config.ConfirmCluster. The caller waits for network.HandshakeTimeout.
-	confirmTimeout = network.HandshakeTimeout - time.Second
-	// outdatedAfter is how long a cluster must call before Config.Peers can count as outdated. All its members that are up
-	// have called many times by then.
-	outdatedAfter = 5 * time.Second
-	// callerLifetime is the pause in a cluster's calls after which the cluster is forgotten.
-	callerLifetime = 2 * network.HandshakeTimeout
-)
+// findTimeout limits the wait for Config.FindCluster. The caller waits for network.HandshakeTimeout.
+const findTimeout = network.HandshakeTimeout - 2*time.Second
 
-// callingCluster is what an empty node knows about a cluster that calls it.
-type callingCluster struct {
-	firstCall, lastCall time.Time
-	confirmed           bool
-	hasPeerID           bool // one of its members has the ID of another node in Config.Peers
-	peersSilent         bool // no peer responded when the cluster had been calling for outdatedAfter
-	refused             bool // at least one of its calls was refused
+// intendedCluster is what an empty node has learned about the cluster that it is meant for.
+type intendedCluster struct {
+	id         atomic.Pointer[string]          // the latest result of findIntendedCluster that a caller has matched
+	introduced atomic.Pointer[[]raftnode.Peer] // the other members in the latest introduction that agrees with Config.Peers
+	refused    atomic.Pointer[foreignCall]     // the latest call that was refused
 }
 
-// accepted reports whether the empty node may join the cluster.
-func (c callingCluster) accepted() bool { return c.confirmed || (c.peersSilent && !c.hasPeerID) }
-
-// callingClusters holds the clusters that have recently called an empty node, by ID. It is safe for concurrent use.
-type callingClusters struct {
-	mu       sync.Mutex
-	clusters map[string]callingCluster
+// otherPeers returns Config.Peers without this node.
+func (m *Manager) otherPeers() []raftnode.Peer {
+	return slices.DeleteFunc(slices.Clone(m.cfg.Peers), func(p raftnode.Peer) bool { return p.ID == m.node.ID })
 }
 
-// recordCall records a call from a cluster, applies change to what is known about it, and returns the result.
-func (cc *callingClusters) recordCall(id string, change func(*callingCluster)) callingCluster {
-	cc.mu.Lock()
-	defer cc.mu.Unlock()
-	if cc.clusters == nil {
-		cc.clusters = make(map[string]callingCluster)
+// checkIntendedCluster returns errs.ErrWrongCluster if this node is empty, and is not known to be meant for the cluster. It may
+// wait for other nodes.
+func (m *Manager) checkIntendedCluster(cluster string) error {
+	nobodyToAsk := len(m.cfg.Peers) <= 1 && m.cfg.FindCluster == nil
+	if cluster == "" || nobodyToAsk || m.dir.Info().Status() != storage.StatusEmpty {
+		return nil
 	}
-	maps.DeleteFunc(cc.clusters, func(_ string, c callingCluster) bool { return time.Since(c.lastCall) > callerLifetime })
-	c, known := cc.clusters[id]
-	c.lastCall = time.Now()
-	if !known {
-		c.firstCall = c.lastCall
+	if known := m.intended.id.Load(); known != nil && *known == cluster {
+		return nil
 	}
-	change(&c)
-	cc.clusters[id] = c
-	return c
-}
-
-// describeRefusal returns a clause for the operator about a cluster whose calls are being refused, or else "".
-func (cc *callingClusters) describeRefusal() string {
-	cc.mu.Lock()
-	defer cc.mu.Unlock()
-	for _, id := range slices.Sorted(maps.Keys(cc.clusters)) {
-		if c := cc.clusters[id]; c.refused && !c.accepted() && time.Since(c.lastCall) < callerLifetime {
-			return "; " + explainUnconfirmed(id)
-		}
+	if m.findIntendedCluster(m.node.Gate.Ctx) == cluster {
+		m.intended.id.Store(&cluster)
+		m.intended.refused.Store(nil)
+		return nil
 	}
-	return ""
+	m.intended.refused.Store(&foreignCall{network.Caller{Cluster: cluster}, time.Now()})
+	return fmt.Errorf("%w: the node is empty, and %s", errs.ErrWrongCluster, explainUnconfirmed(cluster))
 }
 
 // explainUnconfirmed is short, because a refusal in a handshake is cut to 255 bytes.
 func explainUnconfirmed(cluster string) string {
-	return fmt.Sprintf("no node that it was started with confirms cluster %s; if it belongs there, start it with current members", cluster)
+	return fmt.Sprintf("the nodes that it was started with don't confirm cluster %s; if it belongs there, start it with current members",
+		cluster)
 }
 
-// checkIntendedCluster returns errs.ErrWrongCluster if this node is empty, and may not be meant for the cluster. members are
-// IDs that are known to belong to that cluster. The call may wait for other nodes.
-func (m *Manager) checkIntendedCluster(cluster string, members ...string) error {
-	peers := slices.DeleteFunc(slices.Clone(m.cfg.Peers), func(p raftnode.Peer) bool { return p.ID == m.node.ID })
-	nobodyToAsk := len(peers) == 0 && m.cfg.ConfirmCluster == nil
-	if cluster == "" || nobodyToAsk || m.dir.Info().Status() != storage.StatusEmpty {
-		return nil
+// describeRefusal returns a clause for the operator about a cluster whose calls are being refused, or else "".
+func (m *Manager) describeRefusal() string {
+	if c := m.intended.refused.Load(); c != nil && time.Since(c.at) < foreignCallLifetime {
+		return "; " + explainUnconfirmed(c.Cluster)
 	}
-	hasPeerID := slices.ContainsFunc(peers, func(p raftnode.Peer) bool { return slices.Contains(members, p.ID) })
-	if m.callers.recordCall(cluster, func(c *callingCluster) { c.hasPeerID = c.hasPeerID || hasPeerID }).accepted() {
-		return nil
-	}
-	if !m.node.Gate.Enter() {
-		return errs.ErrClosed
-	}
-	defer m.node.Gate.Leave()
-	confirmed, silent := m.askAboutCluster(cluster, peers)
-	c := m.callers.recordCall(cluster, func(c *callingCluster) {
-		c.confirmed = c.confirmed || confirmed
-		c.peersSilent = silent && time.Since(c.firstCall) >= outdatedAfter
-		c.refused = c.refused || !c.accepted()
-	})
-	if !c.accepted() {
-		return fmt.Errorf("%w: the node is empty, and %s", errs.ErrWrongCluster, explainUnconfirmed(cluster))
-	}
-	return nil
+	return ""
 }
 
-// askAboutCluster asks the peers and Config.ConfirmCluster concurrently, and returns as soon as one of them confirms the
-// cluster. silent means that there is no ConfirmCluster, and that no peer has responded.
-func (m *Manager) askAboutCluster(cluster string, peers []raftnode.Peer) (confirmed, silent bool) {
-	ctx, cancel := context.WithTimeout(m.node.Gate.Ctx, confirmTimeout)
-	defer cancel()
-	type answer struct{ confirms, responded bool }
-	answers := make(chan answer, len(peers)+1)
-	pending := len(peers)
-	for _, p := range peers {
-		m.node.Background.Go(func() {
-			id, err := m.clusterOf(ctx, p)
-			answers <- answer{id == cluster, err == nil}
-		})
+// findIntendedCluster returns the ID of the cluster that this empty node is meant for. It returns "" if nobody that the node can
+// ask is in a cluster, and also if they are in different ones, because some address is then stale.
+func (m *Manager) findIntendedCluster(ctx context.Context) string {
+	found := m.clustersOf(ctx, m.otherPeers(), m.cfg.FindCluster)
+	if members := m.intended.introduced.Load(); len(found) == 0 && members != nil {
+		found = m.clustersOf(ctx, *members, nil)
 	}
-	if m.cfg.ConfirmCluster != nil {
-		pending++
-		m.node.Background.Go(func() { answers <- answer{m.cfg.ConfirmCluster(ctx, cluster), true} })
+	if len(found) != 1 {
+		return ""
 	}
-	silent = true
-	for range pending {
-		a := <-answers
-		if a.confirms {
-			return true, false
-		}
-		silent = silent && !a.responded
-	}
-	return false, silent
+	return found[0]
 }
 
-// clusterOf returns the ID of p's cluster, or "" if p has none.
-func (m *Manager) clusterOf(ctx context.Context, p raftnode.Peer) (string, error) {
+// clustersOf asks the nodes concurrently, and also calls find unless it is nil. It returns the distinct IDs of their clusters.
+func (m *Manager) clustersOf(ctx context.Context, nodes []raftnode.Peer, find func(context.Context) string) []string {
+	ids := make([]string, len(nodes)+1)
+	var calls sync.WaitGroup
+	for i, p := range nodes {
+		calls.Go(func() { ids[i] = m.clusterOf(ctx, p) })
+	}
+	if find != nil {
+		findCtx, cancel := context.WithTimeout(ctx, findTimeout)
+		defer cancel()
+		ids[len(nodes)] = find(findCtx)
+	}
+	calls.Wait()
+	slices.Sort(ids)
+	return slices.DeleteFunc(slices.Compact(ids), func(id string) bool { return id == "" })
+}
+
+// clusterOf returns the ID of p's cluster, or "" if p has none or does not respond.
+func (m *Manager) clusterOf(ctx context.Context, p raftnode.Peer) string {
 	ctx, cancel := context.WithTimeout(ctx, m.probeTimeout())
 	defer cancel()
 	h, err := m.monitor.Probe(ctx, p)
-	if !errors.Is(err, errs.ErrRefused) {
-		return h.Cluster, err
+	if errors.Is(err, errs.ErrRefused) { // a hello is only for members, and this node may be about to join
+		r, _ := m.exchange(ctx, p)
+		return r.Cluster
 	}
-	r, err := m.exchange(ctx, p) // a hello is only for members, and this node may be about to join
-	return r.Cluster, err
+	if err != nil {
+		return ""
+	}
+	return h.Cluster
+}
+
+// introduction returns the addresses of the members by their IDs, as they are if p is one of them.
+func (m *Manager) introduction(p raftnode.Peer) map[string]string {
+	members := map[string]string{}
+	for _, srv := range m.node.Servers() {
+		members[string(srv.ID)] = string(srv.Address)
+	}
+	members[p.ID] = p.Addr
+	return members
+}
+
+// recordIntroduction remembers the members of a calling cluster, unless their addresses contradict Config.Peers.
+func (m *Manager) recordIntroduction(members map[string]string) {
+	contradicts := func(p raftnode.Peer) bool { return cmp.Or(members[p.ID], p.Addr) != p.Addr }
+	if members[m.node.ID] == "" || len(m.cfg.Peers) <= 1 || slices.ContainsFunc(m.cfg.Peers, contradicts) {
+		return
+	}
+	var others []raftnode.Peer
+	for _, id := range slices.Sorted(maps.Keys(members)) {
+		if p := (raftnode.Peer{ID: id, Addr: members[id]}); !slices.Contains(m.cfg.Peers, p) {
+			others = append(others, p)
+		}
+	}
+	m.intended.introduced.Store(&others)
+}
+
+// checkNoIntendedCluster returns an error if this node must not bootstrap, although its peers are empty, because its cluster exists.
+func (m *Manager) checkNoIntendedCluster(ctx context.Context) error {
+	var members []raftnode.Peer
+	if introduced := m.intended.introduced.Load(); introduced != nil {
+		members = *introduced
+	}
+	if found := m.clustersOf(ctx, members, m.cfg.FindCluster); len(found) > 0 {
+		return fmt.Errorf("its cluster %s has other members, so this node waits for their leader; "+
+			"if they have no majority, recover the cluster from one of them, or stop them all", found[0])
+	}
+	return nil
 }

@@ -119,9 +119,6 @@ func (m *maintainer) maintainMember(ctx context.Context, meta *format.Metadata, 
 		delete(m.catchUpTargets, p.ID)
 		end := m.node.Position()
 		req := wire.Request{Cluster: meta.Cluster, Version: meta.Version, DataFormat: meta.DataFormat, Term: end.Term, Index: end.Index}
-		for _, member := range m.node.Servers() {
-			req.Members = append(req.Members, string(member.ID))
-		}
 		_, err := m.peers.Call(ctx, p, "Admit", req)
 		return true, err
 	case !shouldVote:

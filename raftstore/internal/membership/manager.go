@@ -27,8 +27,8 @@ type Config struct {
 	EphemeralPort  bool
 	ListeningSince time.Time // when the port was opened
 
-	// ConfirmCluster reports whether an empty node is meant for a cluster; see intended_cluster.go. It may be nil.
-	ConfirmCluster func(ctx context.Context, id string) bool
+	// FindCluster returns the ID of the cluster that an empty node is meant for, or ""; see intended_cluster.go. It may be nil.
+	FindCluster func(context.Context) string
 	// Metadata returns the latest metadata that this node has applied, or nil.
 	Metadata func() *format.Metadata
 	// Applied returns the index of the latest entry that this node has applied.
@@ -74,7 +74,7 @@ type Manager struct {
 	removedAt atomic.Pointer[format.Position]
 
 	serving         servingState
-	callers         callingClusters
+	intended        intendedCluster
 	saveMu          longlock.Mutex              // serializes saveServingState
 	lastForeignCall atomic.Pointer[foreignCall] // nil before the first
 	exchangeDue     sync.Map                    // the set of IDs of the members to ask for recoveries

@@ -69,6 +69,11 @@ func (m *Manager) checkJoiner(ctx context.Context, p raftnode.Peer) (liveness.He
 		return liveness.Hello{ID: p.ID, Formats: m.cfg.Formats}, nil
 	}
 	h, err := m.monitor.Probe(ctx, p)
+	if errors.Is(err, errs.ErrWrongCluster) { // an empty node with outdated peers needs an introduction
+		if r, reportErr := m.exchangeReport(ctx, p, report{Members: m.introduction(p)}); reportErr == nil && r.Cluster == "" {
+			h, err = m.monitor.Probe(ctx, p)
+		}
+	}
 	if errors.Is(err, errs.ErrWrongCluster) {
 		return h, err
 	}

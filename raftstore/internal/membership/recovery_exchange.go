@@ -37,6 +37,9 @@ type report struct {
 
 	// ToMember means that the caller lists the other node as a member, at the address that it has dialed.
 	ToMember bool `json:"toMember,omitempty"`
+	// Members has the addresses of the caller's members by their IDs, if the other node is one or is being joined; see
+	// intended_cluster.go. Since release 0.9.0.
+	Members map[string]string `json:"members,omitempty"`
 	// ToLeftOut means that no member of the caller's cluster has the other node's ID; see isLeftOut.
 	ToLeftOut bool `json:"toLeftOut,omitempty"`
 	// IdleBootstrapper means, in a response, that the node takes ToLeftOut for a call from its own old cluster, and
@@ -59,6 +62,7 @@ func (m *Manager) ServeRecoveries(conn net.Conn, from string) {
 	if err != nil {
 		return
 	}
+	m.recordIntroduction(r.Members)
 	// A report from another cluster counts as a foreign call if that cluster regards this node as one of its own.
 	holdsBack := r.ToLeftOut && m.isIdleBootstrapper()
 	localCluster := m.dir.Info().Cluster
@@ -76,6 +80,15 @@ func hasRecoveryOf(recoveries []storage.Recovery, cluster string) bool {
 
 // exchange sends this node's report to p, and merges and returns p's.
 func (m *Manager) exchange(ctx context.Context, p raftnode.Peer) (report, error) {
+	own := report{ToMember: m.node.MemberAt(p.Addr) == p.ID, ToLeftOut: m.isLeftOut(p)}
+	if own.ToMember {
+		own.Members = m.introduction(p)
+	}
+	return m.exchangeReport(ctx, p, own)
+}
+
+// exchangeReport is exchange with a given report, which sendReport completes.
+func (m *Manager) exchangeReport(ctx context.Context, p raftnode.Peer, own report) (report, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*m.probeTimeout())
 	defer cancel()
 	conn, err := m.mux.Dial(ctx, network.KindRecoveries, p.Addr, p.ID)
@@ -84,7 +97,7 @@ func (m *Manager) exchange(ctx context.Context, p raftnode.Peer) (report, error)
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	if err := m.sendReport(conn, report{ToMember: m.node.MemberAt(p.Addr) == p.ID, ToLeftOut: m.isLeftOut(p)}); err != nil {
+	if err := m.sendReport(conn, own); err != nil {
 		return report{}, err
 	}
 	return m.receiveReport(conn)

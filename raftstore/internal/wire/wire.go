@@ -59,8 +59,6 @@ type Request struct {
 	Flat       bool   // Checksum: see fingerprint.Scope; only in data format 2
 	DataFormat uint32 // Admit: the cluster's data format
 	Until      uint64 // Outcomes: the index that the caller waits for
-
-	Members []string // Admit: the IDs of the members; since release 0.9.0
 }
 
 // Reply is the response to every call.
