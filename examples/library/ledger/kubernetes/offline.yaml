@@ -1,4 +1,4 @@
-# Runs one command on the data of a stopped node. Change the image, the arguments and the claim; see docs/kubernetes.md.
+# Runs one command on the data of a stopped node. Change the image, the arguments and the claims; see docs/kubernetes.md.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -25,6 +25,9 @@ spec:
           drop: [ALL]
       volumeMounts:
         - {name: data, mountPath: /var/lib/ledger}
+        - {name: backups, mountPath: /var/backups/ledger}
   volumes:
     - name: data
       persistentVolumeClaim: {claimName: data-ledger-0}
+    - name: backups
+      persistentVolumeClaim: {claimName: backups-ledger-0}
