@@ -74,13 +74,13 @@ type Config struct {
 	// founds nothing while the members of an existing cluster call it.
 	//
 	// An empty node joins only the cluster that the other nodes in the list belong to. If none of them is in one, it asks the
-	// members of a cluster that calls it, provided that the cluster has no other address for any node in the list.
+	// members of a cluster that calls it, unless that cluster has another address for a node in the list, or is in contact with one.
 	Peers []Peer
 	// FindCluster returns the Status.Cluster of the cluster that this node is meant for, or "" if it finds none. It counts like
-	// another node in Peers: an empty node joins no other cluster, and founds none while it finds one. With neither, the node
-	// joins the first cluster that admits it. It is called concurrently, possibly before Open returns, and must return when its
-	// context ends. Optional.
-	FindCluster func(context.Context) string
+	// another node in Peers: an empty node joins no other cluster, and founds none while it finds one or fails.
+	// With neither, the node joins the first cluster that admits it. It is called concurrently, possibly before Open returns,
+	// and must return when its context ends. Optional.
+	FindCluster func(context.Context) (string, error)
 	// JoinHelp is appended to ErrRemoved and says how to make the node join again.
 	// The default explains it in terms of this package.
 	JoinHelp string

@@ -168,7 +168,7 @@ func (o *opener) openNetwork() (err error) {
 		}
 		// Check this before the directory is tied to an id that the operator may have to change.
 		if needsOthers := len(o.cfg.Peers) > 1 || o.cfg.FindCluster != nil; needsOthers && storage.IsEmpty(o.cfg.DataDir) {
-			if err := files.CheckName(); err != nil {
+			if err := files.CheckUsable(); err != nil {
 				return err
 			}
 		}

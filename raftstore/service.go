@@ -68,6 +68,7 @@ func (ps *peerServer) hello(to string) liveness.Hello {
 	h.Formats = ps.membership.Formats()
 	h.HasRecoveries = len(ps.membership.Recoveries()) > 0
 	h.Empty = info.Status() == storage.StatusEmpty && ps.node.Raft.LastIndex() == 0
+	h.Awaited = h.Empty && ps.membership.IsAwaited()
 	return h
 }
 

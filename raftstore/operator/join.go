@@ -83,18 +83,22 @@ func (f *Flags) awaitVote(ctx context.Context, node *raftstore.Store) error {
 	}
 }
 
-// findCluster is the raftstore.Config.FindCluster of a node with -join. It returns the cluster of those members.
-func (f *Flags) findCluster(ctx context.Context) string {
+// findCluster is the raftstore.Config.FindCluster of a node with -join. It returns the cluster of those members. That they are
+// down is no error, because they may be waiting for this node to bootstrap.
+func (f *Flags) findCluster(ctx context.Context) (string, error) {
 	c, err := f.newJoinClient(*f.config)
 	if err != nil {
-		return "" // Join reports the error
+		return "", err
 	}
 	defer c.close()
 	best, err := c.chooseServer(ctx)
-	if err != nil || best.Outside != "" {
-		return ""
+	switch {
+	case err != nil && exitCode(err) != exitUnavailable:
+		return "", err
+	case err != nil, best.Outside != "":
+		return "", nil
 	}
-	return best.Cluster
+	return best.Cluster, nil
 }
 
 // newJoinClient returns a client for the members in -join. It uses the node's own token file and CA.

@@ -94,10 +94,24 @@ func TestTheMembersInJoinNameTheCluster(t *testing.T) {
 	args := "-node-id n4 -data-dir d -raft-addr 127.0.0.1:1 -token-file " + s.tokenFile + " -join http://" + port.Addr(t)
 	_, cfg, err := parse(t, args)
 	assert.NoError(t, err)
-	assert.Equal(t, "the cluster of a member that is down", cfg.FindCluster(t.Context()), "")
+	assert.Equal(t, "the cluster of a member that is down", assert.Must(cfg.FindCluster(t.Context())), "")
 	_, cfg, err = parse(t, args+","+s.urls[s.Leader().ID])
 	assert.NoError(t, err)
-	assert.Equal(t, "the cluster", cfg.FindCluster(t.Context()), s.Leader().Store().Status().Cluster)
+	assert.Equal(t, "the cluster", assert.Must(cfg.FindCluster(t.Context())), s.Leader().Store().Status().Cluster)
+	_, cfg, err = parse(t, args+","+s.urls[s.Leader().ID]+" -token-file "+writeFile(t, "eve:fedcba9876543210"))
+	assert.NoError(t, err)
+	_, err = cfg.FindCluster(t.Context())
+	assert.ErrorContains(t, err, "token is missing or wrong")
+}
+
+func TestANodeWithJoinNeedsACertificateForItsID(t *testing.T) {
+	files := storetest.NewAuthority(t).Issue(t.TempDir(), "other")
+	_, cfg, err := parse(t, fmt.Sprintf(
+		"-node-id n4 -data-dir %s -raft-addr %s -token-file %s -join https://%s -tls-cert %s -tls-key %s -tls-ca %s",
+		t.TempDir(), port.Addr(t), writeFile(t, "ann:"+token), port.Addr(t), files.CertFile, files.KeyFile, files.CAFile))
+	assert.NoError(t, err)
+	_, err = raftstore.Replicate(t.Context(), cfg, add)
+	assert.ErrorContains(t, err, `not for node "n4"`)
 }
 
 func TestAListedNodeFoundsNothingIfJoinLeadsToACluster(t *testing.T) {

@@ -103,9 +103,13 @@ func TestWithoutMesosANodeIsHealthyButNotReady(t *testing.T) {
 		t.Errorf("healthz: got %d %s, want 200", status, body)
 	}
 	wait.Until(t, "readiness apart from Mesos", func() bool {
-		status, _ := get(t, n.WebURL()+"/readyz?exclude=mesos")
+		var status int
+		status, body = get(t, n.WebURL()+"/readyz?exclude=mesos")
 		return status == http.StatusOK
 	})
+	if !strings.Contains(body, "up to date") {
+		t.Errorf("readyz without Mesos: got %s, want a check of the state", body)
+	}
 	for path, method := range map[string]string{
 		"/v1/submissions/create": http.MethodPost, "/v1/submissions/kill/driver-1": http.MethodPost, "/v1/submissions/status/driver-1": http.MethodGet,
 	} {

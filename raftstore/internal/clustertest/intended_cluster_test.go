@@ -2,6 +2,7 @@ package clustertest
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"slices"
@@ -156,6 +157,19 @@ func TestAnEmptyNodeIgnoresTheMembersOfAClusterThatHasOtherAddresses(t *testing.
 	}
 }
 
+// Production's n4 has a name that resolves for staging too.
+func TestAnEmptyNodeIgnoresTheMembersOfAClusterThatHasItsPeersNames(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		production, staging := twoNamespaces(t)
+		production.found([]string{"n1", "n2", "n3", "n4"})[2].Crash()
+		stranger := staging.start("n3", threeIDs, func(cfg *raftstore.Config) {
+			cfg.Transport = misdirected{staging, []string{"n4"}, production}
+		})
+		time.Sleep(time.Minute)
+		assert.Equal(t, "the cluster of staging's node", stranger.Status().Cluster, "")
+	})
+}
+
 func TestAnEmptyNodeWaitsWhileItsPeersAreInDifferentClusters(t *testing.T) {
 	for _, stale := range []string{"n1", "n2"} {
 		t.Run(stale, func(t *testing.T) {
@@ -208,24 +222,31 @@ func TestANodeWithPeersCanBeAdded(t *testing.T) {
 }
 
 func TestListedNodesThatAllLoseTheirDisksFoundNothingBesideLaterMembers(t *testing.T) {
-	InVirtualTime(t, func(t *testing.T) {
-		production, _ := twoNamespaces(t)
-		nodes := production.found([]string{"n1", "n2", "n3", "n4", "n5"})
-		for _, n := range nodes[:3] {
-			n.Crash()
-		}
-		founder := production.start("n1", threeIDs)
-		time.Sleep(time.Second)
-		production.start("n2", threeIDs)
-		production.start("n3", threeIDs)
-		time.Sleep(time.Minute)
-		assert.Contains(t, founder.Status().Waiting, "has other members", "recover the cluster from one of them")
+	for _, order := range [][]string{threeIDs, {"n2", "n3", "n1"}} {
+		t.Run(strings.Join(order, " "), func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T) {
+				production, _ := twoNamespaces(t)
+				nodes := production.found([]string{"n1", "n2", "n3", "n4", "n5"})
+				for _, n := range nodes[:3] {
+					n.Crash()
+				}
+				var founder *raftstore.Store
+				for _, id := range order {
+					if empty := production.start(id, threeIDs); id == "n1" {
+						founder = empty
+					}
+					time.Sleep(time.Second)
+				}
+				time.Sleep(time.Minute)
+				assert.Contains(t, founder.Status().Waiting, "has other members", "recover the cluster from one of them")
 
-		nodes[3].Crash()
-		nodes[4].Crash()
-		time.Sleep(5 * time.Second)
-		assert.Equal(t, "the voters of the new cluster", votersOf(founder), "n1 n2 n3")
-	})
+				nodes[3].Crash()
+				nodes[4].Crash()
+				time.Sleep(5 * time.Second)
+				assert.Equal(t, "the voters of the new cluster", votersOf(founder), "n1 n2 n3")
+			})
+		})
+	}
 }
 
 func TestFindClusterDecidesForANodeWithoutPeers(t *testing.T) {
@@ -236,7 +257,7 @@ func TestFindClusterDecidesForANodeWithoutPeers(t *testing.T) {
 		var intended atomic.Pointer[string]
 		intended.Store(new(""))
 		empty := production.start("n3", nil, func(cfg *raftstore.Config) {
-			cfg.FindCluster = func(context.Context) string { return *intended.Load() }
+			cfg.FindCluster = func(context.Context) (string, error) { return *intended.Load(), nil }
 		})
 		for _, id := range []string{"another", nodes[0].Status().Cluster} {
 			time.Sleep(time.Minute)
@@ -245,5 +266,46 @@ func TestFindClusterDecidesForANodeWithoutPeers(t *testing.T) {
 		}
 		time.Sleep(3 * time.Second)
 		assert.Equal(t, "the voters", votersOf(empty), "n1 n2 n3")
+	})
+}
+
+func TestAnIntroductionDoesNotSettleADisagreement(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		production, staging := twoNamespaces(t)
+		production.found([]string{"m1", "m2", "n3"})[2].Crash()
+		staging.found([]string{"n1", "n2"})
+		stranger := staging.start("n3", threeIDs, func(cfg *raftstore.Config) {
+			cfg.Transport = misdirected{staging, []string{"m1", "m2"}, production}
+			cfg.FindCluster = func(context.Context) (string, error) { return "another", nil }
+		})
+		time.Sleep(time.Minute)
+		assert.Equal(t, "the cluster of staging's node", stranger.Status().Cluster, "")
+	})
+}
+
+// Staging has no leader to admit its node, and both clusters call that node.
+func TestAnEmptyNodeThatHasFoundItsClusterStillRefusesAnother(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		production, staging := twoNamespaces(t)
+		own := staging.found(threeIDs)
+		own[0].Crash()
+		own[2].Crash()
+		foreign := production.found(threeIDs)
+		foreign[2].Crash()
+		empty := staging.start("n3", threeIDs)
+		time.Sleep(time.Minute)
+		assert.Equal(t, "the cluster of staging's node", empty.Status().Cluster, "")
+		assert.Equal(t, "production's voters", votersOf(foreign[0]), "n1 n2 n3")
+	})
+}
+
+func TestANodeFoundsNothingWhileFindClusterFails(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		production, _ := twoNamespaces(t)
+		founder := production.start("n1", []string{"n1"}, func(cfg *raftstore.Config) {
+			cfg.FindCluster = func(context.Context) (string, error) { return "", errors.New("the token is wrong") }
+		})
+		time.Sleep(10 * time.Second)
+		assert.Contains(t, founder.Status().Waiting, "the token is wrong")
 	})
 }

@@ -57,6 +57,7 @@ type Hello struct {
 	NextVersion     uint32 `json:"next,omitempty"`
 	RecordsOutcomes bool   `json:"outcomes,omitempty"` // it serves the call Outcomes; since release 0.8.0
 	Build           string `json:"build,omitempty"`    // the raftstore.Config.Build of a Replicated; since release 0.9.0
+	Awaited         bool   `json:"awaited,omitempty"`  // it is Empty, but its cluster has other members; since release 0.9.0
 }
 
 // ConfiguredVersion returns the sender's raftstore.Config.Version.

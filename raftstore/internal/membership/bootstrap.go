@@ -104,6 +104,8 @@ func (m *Manager) probeInitialPeers(ctx context.Context) (bootstrapParams, error
 			return lowest, fmt.Errorf("%s does not answer and may hold a cluster's data: %w", p.ID, err)
 		case !h.Empty:
 			return lowest, fmt.Errorf("%s already belongs to a cluster; this node waits for its leader", p.ID)
+		case h.Awaited:
+			return lowest, fmt.Errorf("the cluster of %s has other members, so this node waits for their leader; %s", p.ID, howToLeaveMembers)
 		case h.Bootstrapper != m.node.ID:
 			return lowest, fmt.Errorf("%s lists %q as the first node, not %s; all nodes need the same list", p.ID, h.Bootstrapper, m.node.ID)
 		}

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,9 +22,14 @@ import (
 // hello, for which their leader would demote the real member.
 //
 // Config.Peers may be outdated. So a caller that is refused introduces its cluster, by sending its list of members. If no
-// peer is in a cluster, the node dials those members instead, provided that the list agrees with Config.Peers on every
-// address. The list of a cluster with other host names does not, and names that are the same in two DNS domains lead the node
-// to its own domain.
+// peer is in a cluster, the node dials those members instead, unless the list shows that they are another cluster's:
+//
+//   - It has another address for a node in Config.Peers.
+//   - The caller is in contact with a node in Config.Peers, which has not confirmed the cluster. So that name leads to
+//     different nodes for the two, as in two DNS domains.
+//
+// One mistake remains undetected, because it looks like the replacement of all other peers: Config.Peers gives this node
+// the ID and the address of another cluster's member, and that cluster has none of the other IDs.
 
 // findTimeout limits the wait for Config.FindCluster. The caller waits for network.HandshakeTimeout.
 const findTimeout = network.HandshakeTimeout - 2*time.Second
@@ -78,31 +82,47 @@ func (m *Manager) describeRefusal() string {
 // findIntendedCluster returns the ID of the cluster that this empty node is meant for. It returns "" if nobody that the node can
 // ask is in a cluster, and also if they are in different ones, because some address is then stale.
 func (m *Manager) findIntendedCluster(ctx context.Context) string {
-	found := m.clustersOf(ctx, m.otherPeers(), m.cfg.FindCluster)
+	var named string
+	var call sync.WaitGroup
+	call.Go(func() { named, _ = m.callFindCluster(ctx) }) // a failure confirms nothing
+	found := m.clustersOf(ctx, m.otherPeers())
+	call.Wait()
+	if named != "" {
+		found[named] = true
+	}
 	if members := m.intended.introduced.Load(); len(found) == 0 && members != nil {
-		found = m.clustersOf(ctx, *members, nil)
+		found = m.clustersOf(ctx, *members)
 	}
 	if len(found) != 1 {
 		return ""
 	}
-	return found[0]
+	return slices.Collect(maps.Keys(found))[0]
 }
 
-// clustersOf asks the nodes concurrently, and also calls find unless it is nil. It returns the distinct IDs of their clusters.
-func (m *Manager) clustersOf(ctx context.Context, nodes []raftnode.Peer, find func(context.Context) string) []string {
-	ids := make([]string, len(nodes)+1)
+// callFindCluster calls Config.FindCluster, if there is one.
+func (m *Manager) callFindCluster(ctx context.Context) (string, error) {
+	if m.cfg.FindCluster == nil {
+		return "", nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, findTimeout)
+	defer cancel()
+	return m.cfg.FindCluster(ctx)
+}
+
+// clustersOf asks the nodes concurrently, and returns the set of their clusters' IDs.
+func (m *Manager) clustersOf(ctx context.Context, nodes []raftnode.Peer) map[string]bool {
+	ids := make([]string, len(nodes))
 	var calls sync.WaitGroup
 	for i, p := range nodes {
 		calls.Go(func() { ids[i] = m.clusterOf(ctx, p) })
 	}
-	if find != nil {
-		findCtx, cancel := context.WithTimeout(ctx, findTimeout)
-		defer cancel()
-		ids[len(nodes)] = find(findCtx)
-	}
 	calls.Wait()
-	slices.Sort(ids)
-	return slices.DeleteFunc(slices.Compact(ids), func(id string) bool { return id == "" })
+	found := map[string]bool{}
+	for _, id := range ids {
+		found[id] = true
+	}
+	delete(found, "")
+	return found
 }
 
 // clusterOf returns the ID of p's cluster, or "" if p has none or does not respond.
@@ -120,40 +140,61 @@ func (m *Manager) clusterOf(ctx context.Context, p raftnode.Peer) string {
 	return h.Cluster
 }
 
-// introduction returns the addresses of the members by their IDs, as they are if p is one of them.
-func (m *Manager) introduction(p raftnode.Peer) map[string]string {
-	members := map[string]string{}
+// listedMember is a member in an introduction.
+type listedMember struct {
+	Addr   string `json:"addr"`
+	Active bool   `json:"active,omitempty"` // it is the sender, or responds to the sender and has its data
+}
+
+// introduction returns the members by their IDs, as they are if p is one of them.
+func (m *Manager) introduction(p raftnode.Peer) map[string]listedMember {
+	members := map[string]listedMember{}
 	for _, srv := range m.node.Servers() {
-		members[string(srv.ID)] = string(srv.Address)
+		id := string(srv.ID)
+		state, _ := m.monitor.Member(id)
+		members[id] = listedMember{string(srv.Address), id == m.node.ID || (state.Up && !state.Hello.LostData)}
 	}
-	members[p.ID] = p.Addr
+	members[p.ID] = listedMember{Addr: p.Addr}
 	return members
 }
 
-// recordIntroduction remembers the members of a calling cluster, unless their addresses contradict Config.Peers.
-func (m *Manager) recordIntroduction(members map[string]string) {
-	contradicts := func(p raftnode.Peer) bool { return cmp.Or(members[p.ID], p.Addr) != p.Addr }
-	if members[m.node.ID] == "" || len(m.cfg.Peers) <= 1 || slices.ContainsFunc(m.cfg.Peers, contradicts) {
+// recordIntroduction remembers the members of a calling cluster that Config.Peers lacks, unless the two contradict each other.
+func (m *Manager) recordIntroduction(members map[string]listedMember) {
+	contradicts := func(p raftnode.Peer) bool {
+		member, listed := members[p.ID]
+		return listed && (member.Addr != p.Addr || member.Active)
+	}
+	if _, listed := members[m.node.ID]; !listed || len(m.cfg.Peers) <= 1 || slices.ContainsFunc(m.cfg.Peers, contradicts) {
 		return
 	}
 	var others []raftnode.Peer
 	for _, id := range slices.Sorted(maps.Keys(members)) {
-		if p := (raftnode.Peer{ID: id, Addr: members[id]}); !slices.Contains(m.cfg.Peers, p) {
+		if p := (raftnode.Peer{ID: id, Addr: members[id].Addr}); !slices.Contains(m.cfg.Peers, p) {
 			others = append(others, p)
 		}
 	}
 	m.intended.introduced.Store(&others)
 }
 
+// IsAwaited reports whether this empty node's cluster lives on in members that Config.Peers lacks, because one of them is
+// connected to it. The peers must then not bootstrap, although they may all be empty.
+func (m *Manager) IsAwaited() bool {
+	members := m.intended.introduced.Load()
+	connected := func(p raftnode.Peer) bool { return m.mux.HasLivenessConn(p.ID) }
+	return members != nil && slices.ContainsFunc(*members, connected)
+}
+
 // checkNoIntendedCluster returns an error if this node must not bootstrap, although its peers are empty, because its cluster exists.
 func (m *Manager) checkNoIntendedCluster(ctx context.Context) error {
-	var members []raftnode.Peer
-	if introduced := m.intended.introduced.Load(); introduced != nil {
-		members = *introduced
+	cluster, err := m.callFindCluster(ctx)
+	if err != nil {
+		return fmt.Errorf("it cannot find out whether its cluster exists: %w", err)
 	}
-	if found := m.clustersOf(ctx, members, m.cfg.FindCluster); len(found) > 0 {
-		return fmt.Errorf("its cluster %s has other members, so this node waits for their leader; "+
-			"if they have no majority, recover the cluster from one of them, or stop them all", found[0])
+	if cluster != "" || m.IsAwaited() {
+		return errors.New("its cluster has other members, so this node waits for their leader; " + howToLeaveMembers)
 	}
 	return nil
 }
+
+// howToLeaveMembers is the advice for a bootstrapper that waits for the remaining members of its cluster.
+const howToLeaveMembers = "if they have no majority, recover the cluster from one of them, or stop them all"

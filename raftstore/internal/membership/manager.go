@@ -28,7 +28,7 @@ type Config struct {
 	ListeningSince time.Time // when the port was opened
 
 	// FindCluster returns the ID of the cluster that an empty node is meant for, or ""; see intended_cluster.go. It may be nil.
-	FindCluster func(context.Context) string
+	FindCluster func(context.Context) (string, error)
 	// Metadata returns the latest metadata that this node has applied, or nil.
 	Metadata func() *format.Metadata
 	// Applied returns the index of the latest entry that this node has applied.

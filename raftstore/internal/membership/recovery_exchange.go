@@ -37,9 +37,9 @@ type report struct {
 
 	// ToMember means that the caller lists the other node as a member, at the address that it has dialed.
 	ToMember bool `json:"toMember,omitempty"`
-	// Members has the addresses of the caller's members by their IDs, if the other node is one or is being joined; see
+	// Members has the caller's members by their IDs, if the other node is one or is being joined; see
 	// intended_cluster.go. Since release 0.9.0.
-	Members map[string]string `json:"members,omitempty"`
+	Members map[string]listedMember `json:"members,omitempty"`
 	// ToLeftOut means that no member of the caller's cluster has the other node's ID; see isLeftOut.
 	ToLeftOut bool `json:"toLeftOut,omitempty"`
 	// IdleBootstrapper means, in a response, that the node takes ToLeftOut for a call from its own old cluster, and

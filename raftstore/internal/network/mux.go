@@ -177,6 +177,7 @@ func (m *Mux) serveConn(raw net.Conn) {
 		return
 	}
 	raw.SetDeadline(time.Time{})
+	m.setCaller(raw, Connection{Kind: kind, From: from, Authorized: true})
 	established := &muxConn{Conn: conn, done: make(chan struct{})}
 	m.serve[kind](established, from)
 	established.Close()
@@ -193,10 +194,11 @@ func withoutPorts(err error) string {
 
 // Connection describes an open connection.
 type Connection struct {
-	Kind   byte      // 0 for an accepted connection whose preamble has not arrived yet
-	From   string    // the ID of the node that has opened it; "" if this node did, or if it is not known yet
-	To     string    // the ID of the node that this one has dialed, or ""
-	Dialed time.Time // when this node dialed it; zero for an accepted connection
+	Kind       byte      // 0 for an accepted connection whose preamble has not arrived yet
+	From       string    // the ID of the node that has opened it; "" if this node did, or if it is not known yet
+	To         string    // the ID of the node that this one has dialed, or ""
+	Authorized bool      // it was accepted, and its caller has passed the handshake
+	Dialed     time.Time // when this node dialed it; zero for an accepted connection
 }
 
 // track registers an open connection. It returns false if the Mux is closed, in which case the caller must close c.
@@ -217,12 +219,21 @@ func (m *Mux) untrack(c net.Conn) {
 }
 
 // setCaller records the kind and the caller of an accepted connection, unless it is no longer tracked.
-func (m *Mux) setCaller(c net.Conn, kind byte, from string) {
+func (m *Mux) setCaller(c net.Conn, info Connection) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if _, open := m.conns[c]; open {
-		m.conns[c] = Connection{Kind: kind, From: from}
+		m.conns[c] = info
 	}
+}
+
+// HasLivenessConn reports whether the node id has an authorized liveness connection to this node.
+func (m *Mux) HasLivenessConn(id string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.ContainsFunc(slices.Collect(maps.Values(m.conns)), func(c Connection) bool {
+		return c.Authorized && c.Kind == KindLiveness && c.From == id
+	})
 }
 
 // Disconnect closes the connections for which matches returns true. It calls matches without holding a lock.

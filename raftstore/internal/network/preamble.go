@@ -72,7 +72,7 @@ func (m *Mux) readPreamble(conn net.Conn) (net.Conn, byte, string, error) {
 	}
 	// Record the caller before it is authorized, so that Disconnect finds this connection if the caller is removed
 	// right afterward.
-	m.setCaller(raw, kind, from)
+	m.setCaller(raw, Connection{Kind: kind, From: from})
 	c := Caller{Kind: kind, Protocol: version, ID: from}
 	if c.Protocol > 1 {
 		if c.Cluster, err = readID(conn); err != nil {

@@ -61,11 +61,16 @@ func NewTLSFiles(cfg TLSPaths, id string) (*TLSFiles, error) {
 	return f, err
 }
 
-// CheckName returns an error with the remedy if the certificate in use does not name this node.
-func (f *TLSFiles) CheckName() error {
-	if err := checkName(f.KeyPair().Leaf, f.id); err != nil {
+// CheckUsable returns an error with the remedy if other nodes would reject the certificate in use, whichever CAs they trust.
+func (f *TLSFiles) CheckUsable() error {
+	leaf := f.KeyPair().Leaf
+	if err := checkName(leaf, f.id); err != nil {
 		return fmt.Errorf("raftstore: the other nodes would reject %s: %w; add the id to its DNS names, "+
 			"or give each node one of its certificate's host names as its id", f.cfg.CertFile, err)
+	}
+	if slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth) != slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageClientAuth) &&
+		!slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageAny) {
+		return fmt.Errorf("raftstore: the other nodes would reject %s; give it the extended key usages serverAuth and clientAuth", f.cfg.CertFile)
 	}
 	return nil
 }

@@ -215,3 +215,17 @@ func TestAMemberWithoutTLSTrustsNoCertificate(t *testing.T) {
 		assert.Equal(t, "whether it trusts this node", trusts, false)
 	})
 }
+
+func TestACertificateNeedsBothUsagesOrNone(t *testing.T) {
+	ca := newAuthority(t)
+	files := loadFiles(t, issue(t, ca, "n1"), ca)
+	server, client := x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth
+	for _, usages := range [][]x509.ExtKeyUsage{nil, {server, client}, {server, x509.ExtKeyUsageAny}} {
+		files.KeyPair().Leaf.ExtKeyUsage = usages
+		assert.NoError(t, files.CheckUsable())
+	}
+	for _, usage := range []x509.ExtKeyUsage{server, client} {
+		files.KeyPair().Leaf.ExtKeyUsage = []x509.ExtKeyUsage{usage}
+		assert.ErrorContains(t, files.CheckUsable(), "serverAuth and clientAuth")
+	}
+}

@@ -22,7 +22,8 @@ import (
 func newJoin() *cobra.Command {
 	nonVoter := false
 	c := changeCommand("join NODE-ID RAFT-ADDRESS", "Add a node to the cluster",
-		`Adds a node to the cluster. First start that node with its own --node-id, an empty data directory and '--peers none'.
+		`Adds a node to the cluster. First start that node with its own --node-id, an empty data directory,
+and --peers with the members and itself, last. With '--peers none', it would join any cluster that calls it.
 The command returns when the node has caught up.
 
 If a member has moved, use this command to tell the cluster its new address. A non-voter then stays a non-voter.

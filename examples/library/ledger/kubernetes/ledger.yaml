@@ -88,7 +88,7 @@ spec:
             - -profile=wan
             # The first three pods found the cluster, and further ones join it. These two flags stay the same at any size.
             - -peers=ledger-0.$(DOMAIN)=ledger-0.$(DOMAIN):7301,ledger-1.$(DOMAIN)=ledger-1.$(DOMAIN):7301,ledger-2.$(DOMAIN)=ledger-2.$(DOMAIN):7301
-            - -join=https://ledger-0.$(DOMAIN):8301,https://ledger-1.$(DOMAIN):8301,https://ledger-2.$(DOMAIN):8301
+            - -join=https://ledger-0.$(DOMAIN):8301,https://ledger-1.$(DOMAIN):8301,https://ledger-2.$(DOMAIN):8301,https://ledger-client.$(NAMESPACE).svc:8301
             - -tls-cert=/etc/ledger/tls/tls.crt
             - -tls-key=/etc/ledger/tls/tls.key
             - -tls-ca=/etc/ledger/tls/ca.crt
