@@ -148,7 +148,7 @@ func (g *logicGuard) check(ctx context.Context) (matched bool) {
 		return err == nil
 	}
 	if _, err := g.reader.awaitCommitted(ctx); err == nil {
-		if m := g.applier.mismatch(); m != nil && !(g.builds.inEffect() && g.applier.awaitsState()) {
+		if m := g.applier.mismatch(); m != nil && (!g.builds.inEffect() || !g.applier.awaitsState()) {
 			g.applier.halt(logicError(m.text))
 		}
 	}
@@ -340,7 +340,7 @@ func (a *applier) tracked(entry *raft.Log, apply func() any) any {
 	}
 	g := a.logic // nil offline
 	known, isKnown := a.outcomes.Get(entry.Index, entry.Term)
-	if isKnown && (g == nil || !(known.YieldsTo(g.cfg.Version) || a.awaitsState() || g.accepted.Load())) {
+	if isKnown && (g == nil || (!known.YieldsTo(g.cfg.Version) && !a.awaitsState() && !g.accepted.Load())) {
 		a.typed.Outcomes.Begin(new(known.Outcomes))
 	} else {
 		a.typed.Outcomes.Begin(nil)

@@ -151,7 +151,7 @@ func (o *offline) export(machineName string, m Machine, w io.Writer) error {
 	}
 	if b := a.builds(); b.ForeignFrom != 0 {
 		slog.Warn("raftstore: another build than the one in force has applied this node's last commands; "+forcedSwitchRisk+
-			"; prefer the last leader's files and its release", "from", a.externalIndex(b.ForeignFrom), "inForce", b.InForce.String())
+			"; prefer the last leader's files and its release", "from", a.externalIndex(b.ForeignFrom), "in_force", b.InForce.String())
 	}
 	snap, err := a.machine.Snapshot()
 	if err != nil {

@@ -42,10 +42,10 @@ type Admission struct {
 // errs.ErrRemoved, with an explanation for the operator.
 func (m *Manager) CheckAdmitted() error {
 	info := m.dir.Info()
-	switch status := info.Status(); {
-	case status == storage.StatusMember:
+	switch info.Status() {
+	case storage.StatusMember:
 		return cmp.Or(m.removalError(), m.checkNotAccidentalBootstrap())
-	case status == storage.StatusDataLost:
+	case storage.StatusDataLost:
 		if c := m.recentForeignCall(); c != nil {
 			return fmt.Errorf("%w: it has lost the data of cluster %s, and %v; %s", errs.ErrNotAdmitted, info.Cluster, c, howToRejoin)
 		}
