@@ -119,22 +119,12 @@ func (g *buildGuard) snapshotAtStop(ctx context.Context) {
 func (g *buildGuard) pinRollbackSnapshot() {
 	list, _ := g.storage.Snapshots.List() // after an error, the snapshot fails too
 	for _, m := range list {
-		if !g.snapshotMatches(m.ID, func(b format.Builds, _ io.Reader) bool { return b.StoppedBy == g.own() }) {
+		// Verifying a large snapshot would take so long that the stop would count as stuck.
+		if h, err := g.storage.Snapshots.PeekHeader(m.ID); err != nil || h.Metadata.CurrentBuilds().StoppedBy != g.own() {
 			g.storage.Snapshots.Pinned.Store(&m.ID)
 			return
 		}
 	}
-}
-
-// snapshotMatches reports whether a snapshot can be opened, and matches returns true for its builds and its state.
-func (g *buildGuard) snapshotMatches(id string, matches func(format.Builds, io.Reader) bool) bool {
-	_, file, err := g.storage.Snapshots.Open(id)
-	if err != nil {
-		return false
-	}
-	defer file.Close()
-	header, state, err := format.OpenSnapshot(file)
-	return err == nil && matches(header.Metadata.CurrentBuilds(), state)
 }
 
 // steppingWriter splits what it writes, and counts each part in steps.
@@ -166,7 +156,7 @@ func (g *buildGuard) allowRollback() error {
 		return err
 	}
 	unreadable := 0
-	for unreadable < len(list) && g.snapshotMatches(list[unreadable].ID, g.blocksRollback) {
+	for unreadable < len(list) && g.blocksRollback(list[unreadable].ID) {
 		unreadable++
 	}
 	if unreadable == 0 || !logLeadsOn(g.storage.Log, list[unreadable:], list[0].Index) {
@@ -182,7 +172,17 @@ func (g *buildGuard) allowRollback() error {
 }
 
 // blocksRollback reports whether a snapshot is from the stop of this build's successor, and has data that this build would lose.
-func (g *buildGuard) blocksRollback(b format.Builds, state io.Reader) bool {
+func (g *buildGuard) blocksRollback(id string) bool {
+	_, file, err := g.storage.Snapshots.Open(id)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	header, state, err := format.OpenSnapshot(file)
+	if err != nil {
+		return false
+	}
+	b := header.Metadata.CurrentBuilds()
 	hasRun := slices.Contains(b.Earlier, g.own()) || b.InForce == g.own() // the successor may have handed over to it
 	return hasRun && b.StoppedBy.Name != "" && b.StoppedBy != g.own() && errors.Is(g.applier.typed.newEmpty().Restore(state), ErrDataLoss)
 }

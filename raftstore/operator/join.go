@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
@@ -91,14 +92,24 @@ func (f *Flags) findCluster(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer c.close()
-	best, err := c.chooseServer(ctx)
+	// Choose hides refusals if any server responds, as this node itself may.
+	var refusal atomic.Pointer[error]
+	responses, err := nodeadmin.Choose(ctx, c.servers, func(ctx context.Context, server string) (*status, nodeadmin.View, error) {
+		st, view, err := c.fetchStatus(ctx, server)
+		if err != nil && exitCode(err) == exitFailed {
+			refusal.Store(&err)
+		}
+		return st, view, err
+	})
 	switch {
-	case err != nil && exitCode(err) != exitUnavailable:
-		return "", err
-	case err != nil, best.Outside != "":
+	case err == nil && responses[0].Outside == "":
+		return responses[0].Cluster, nil
+	case refusal.Load() != nil:
+		return "", *refusal.Load()
+	case errors.As(err, new(nodeadmin.NoResponseError)):
 		return "", nil
 	}
-	return best.Cluster, nil
+	return "", err
 }
 
 // newJoinClient returns a client for the members in -join. It uses the node's own token file and CA.

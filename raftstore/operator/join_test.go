@@ -2,6 +2,7 @@ package operator_test
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -98,7 +99,14 @@ func TestTheMembersInJoinNameTheCluster(t *testing.T) {
 	_, cfg, err = parse(t, args+","+s.urls[s.Leader().ID])
 	assert.NoError(t, err)
 	assert.Equal(t, "the cluster", assert.Must(cfg.FindCluster(t.Context())), s.Leader().Store().Status().Cluster)
-	_, cfg, err = parse(t, args+","+s.urls[s.Leader().ID]+" -token-file "+writeFile(t, "eve:fedcba9876543210"))
+
+	otherToken := writeFile(t, "eve:fedcba9876543210")
+	empty := httptest.NewServer(loggingHandler(t, s.Add().Store(), otherToken, io.Discard))
+	defer empty.Close()
+	_, cfg, err = parse(t, args+","+empty.URL+" -token-file "+otherToken)
+	assert.NoError(t, err)
+	assert.Equal(t, "the cluster of an empty node", assert.Must(cfg.FindCluster(t.Context())), "")
+	_, cfg, err = parse(t, args+","+empty.URL+","+s.urls[s.Leader().ID]+" -token-file "+otherToken)
 	assert.NoError(t, err)
 	_, err = cfg.FindCluster(t.Context())
 	assert.ErrorContains(t, err, "token is missing or wrong")

@@ -23,7 +23,8 @@ const maxCommandBytes = 16<<20 - 64
 
 // joinHelp tells the operator how to add a node that has already been a member of a cluster.
 const joinHelp = "to add the node to the cluster, end any drivers that only it knows, stop it, move its data directory away, " +
-	"start it with '--peers none', and run 'ha-dispatcher cluster join ID ADDRESS' against a member"
+	"start it with --peers that lists the members before it, or with '--peers none', " +
+	"and run 'ha-dispatcher cluster join ID ADDRESS' against a member"
 
 // WithRaft returns a copy of c with the identity, addresses and settings of r. The node ignores r's Version,
 // MachineName, MaxCommandBytes, Fit, Answer, Clock and Registerer, because it sets those itself.

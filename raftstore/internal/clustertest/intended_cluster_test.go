@@ -309,3 +309,22 @@ func TestANodeFoundsNothingWhileFindClusterFails(t *testing.T) {
 		assert.Contains(t, founder.Status().Waiting, "the token is wrong")
 	})
 }
+
+// n2 and n3 confirm their cluster through n1, so n4 is never refused, and does not introduce itself.
+func TestListedNodesThatLoseTheirDisksInTurnFoundNothingBesideALaterMember(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		production, _ := twoNamespaces(t)
+		nodes := production.found([]string{"n1", "n2", "n3", "n4", "n5"})
+		for _, i := range []int{4, 1, 2} {
+			nodes[i].Crash()
+		}
+		production.start("n2", threeIDs)
+		production.start("n3", threeIDs)
+		time.Sleep(10 * time.Second)
+		nodes[0].Crash()
+		time.Sleep(10 * time.Second)
+		founder := production.start("n1", threeIDs)
+		time.Sleep(time.Minute)
+		assert.Equal(t, "the cluster of the first node", founder.Status().Cluster, "")
+	})
+}

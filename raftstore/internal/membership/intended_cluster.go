@@ -29,7 +29,7 @@ import (
 //     different nodes for the two, as in two DNS domains.
 //
 // One mistake remains undetected, because it looks like the replacement of all other peers: Config.Peers gives this node
-// the ID and the address of another cluster's member, and that cluster has none of the other IDs.
+// the ID and the address of another cluster's member, and that cluster's nodes with the other IDs are gone or down.
 
 // findTimeout limits the wait for Config.FindCluster. The caller waits for network.HandshakeTimeout.
 const findTimeout = network.HandshakeTimeout - 2*time.Second
@@ -179,9 +179,8 @@ func (m *Manager) recordIntroduction(members map[string]listedMember) {
 // IsAwaited reports whether this empty node's cluster lives on in members that Config.Peers lacks, because one of them is
 // connected to it. The peers must then not bootstrap, although they may all be empty.
 func (m *Manager) IsAwaited() bool {
-	members := m.intended.introduced.Load()
-	connected := func(p raftnode.Peer) bool { return m.mux.HasLivenessConn(p.ID) }
-	return members != nil && slices.ContainsFunc(*members, connected)
+	unlisted := func(id string) bool { return !slices.ContainsFunc(m.cfg.Peers, func(p raftnode.Peer) bool { return p.ID == id }) }
+	return m.intended.id.Load() != nil && slices.ContainsFunc(m.mux.LivenessCallers(), unlisted)
 }
 
 // checkNoIntendedCluster returns an error if this node must not bootstrap, although its peers are empty, because its cluster exists.
@@ -190,7 +189,8 @@ func (m *Manager) checkNoIntendedCluster(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("it cannot find out whether its cluster exists: %w", err)
 	}
-	if cluster != "" || m.IsAwaited() {
+	members := m.intended.introduced.Load() // they may not have called again since
+	if cluster != "" || m.IsAwaited() || (members != nil && len(m.clustersOf(ctx, *members)) > 0) {
 		return errors.New("its cluster has other members, so this node waits for their leader; " + howToLeaveMembers)
 	}
 	return nil

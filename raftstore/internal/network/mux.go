@@ -227,13 +227,16 @@ func (m *Mux) setCaller(c net.Conn, info Connection) {
 	}
 }
 
-// HasLivenessConn reports whether the node id has an authorized liveness connection to this node.
-func (m *Mux) HasLivenessConn(id string) bool {
+// LivenessCallers returns the IDs of the nodes that have an authorized liveness connection to this node.
+func (m *Mux) LivenessCallers() (ids []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.ContainsFunc(slices.Collect(maps.Values(m.conns)), func(c Connection) bool {
-		return c.Authorized && c.Kind == KindLiveness && c.From == id
-	})
+	for _, c := range m.conns {
+		if c.Authorized && c.Kind == KindLiveness {
+			ids = append(ids, c.From)
+		}
+	}
+	return ids
 }
 
 // Disconnect closes the connections for which matches returns true. It calls matches without holding a lock.

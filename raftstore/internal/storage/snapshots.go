@@ -190,6 +190,16 @@ func (s *SnapshotStore) open(id string) (*raft.SnapshotMeta, *crypt.File, error)
 	return meta, state, nil
 }
 
+// PeekHeader returns a snapshot's header without reading the rest, and so without verifying it. It is only good as a hint.
+func (s *SnapshotStore) PeekHeader(id string) (format.SnapshotHeader, error) {
+	state, err := s.keys.Open(filepath.Join(s.dir, id, stateFile))
+	if err != nil {
+		return format.SnapshotHeader{}, err
+	}
+	defer state.Close()
+	return format.ReadSnapshotHeader(state)
+}
+
 // reencrypt ensures that all snapshots are encrypted with the primary key. It rewrites the latest one if necessary, and
 // then removes those that check has listed. It runs at startup, before raft.
 func (s *SnapshotStore) reencrypt(log *slog.Logger) error {
