@@ -179,7 +179,9 @@ func (m *Manager) recordIntroduction(members map[string]listedMember) {
 // IsAwaited reports whether this empty node's cluster lives on in members that Config.Peers lacks, because one of them is
 // connected to it. The peers must then not bootstrap, although they may all be empty.
 func (m *Manager) IsAwaited() bool {
-	unlisted := func(id string) bool { return !slices.ContainsFunc(m.cfg.Peers, func(p raftnode.Peer) bool { return p.ID == id }) }
+	unlisted := func(id string) bool {
+		return !slices.ContainsFunc(m.cfg.Peers, func(p raftnode.Peer) bool { return p.ID == id })
+	}
 	return m.intended.id.Load() != nil && slices.ContainsFunc(m.mux.LivenessCallers(), unlisted)
 }
 
