@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -99,8 +100,8 @@ func (g *buildGuard) snapshotAtStop(ctx context.Context) {
 		}
 		g.pinRollbackSnapshot()
 		a.stopContext.Store(&ctx)
-		// Keep the log, for the followers that lag, for a rollback and for `cluster log`.
-		err := g.node.Reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = g.node.Raft.LastIndex() })
+		// Keep the whole log, which may still grow, for the followers that lag, for a rollback and for `cluster log`.
+		err := g.node.Reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = math.MaxUint64 })
 		done <- cmp.Or(err, g.node.WaitFuture(g.node.Raft.Snapshot()))
 	})
 	var err error

@@ -223,6 +223,37 @@ func TestAReleaseThatHasFilledANewFieldCanBeRolledBack(t *testing.T) {
 	})
 }
 
+func TestEntriesThatArriveDuringAStopDoNotPreventARollback(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		var duringSnapshot atomic.Pointer[func()]
+		c := newMeters(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			cfg.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {
+				if op.Kind == "snapshot" {
+					if run := duringSnapshot.Swap(nil); run != nil {
+						(*run)()
+					}
+				}
+				return write()
+			}
+		}})
+		c.upgrade(counting, c.Nodes[1:]...)
+		leader, follower := c.Nodes[2], c.Nodes[1]
+		leader.Lead()
+		c.do(follower, reading{Add: 1})
+		c.want(1)
+		duringSnapshot.Store(new(func() {
+			for range 30 { // more than the log had at the previous snapshot
+				if err := leader.Inside().do(c.Ctx(), reading{Add: 1}); err != nil {
+					t.Error(err)
+				}
+			}
+			time.Sleep(100 * time.Millisecond)
+		}))
+		c.upgrade("first", follower)
+		c.want(31)
+	})
+}
+
 func TestAnOldNodeOutlivesASwitchThatItCannotLoad(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		c := newMeters(t, storetest.Options{Nodes: 5, Tune: snapshotsEachSecond})
