@@ -321,6 +321,9 @@ func (g *buildGuard) handOverWithState(to raftnode.Peer, transfer func() error) 
 	defer g.switching.Unlock()
 	ctx := g.node.Gate.Ctx // a node that has begun to close can no longer switch, and takes a snapshot instead
 	began, s := time.Now(), g.ask(ctx, to)
+	if s == nil { // the connection may have been to the voter's previous process, and the next one may run another build
+		s = g.ask(ctx, to)
+	}
 	if s == nil || (s.IsExact() && s.Build == g.own()) {
 		return transfer()
 	}
