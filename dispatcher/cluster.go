@@ -33,6 +33,7 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 		out.Leader = ""
 	}
 	out.QueueFull = query.ExplainQueueFull(s.state.View(), s.state.CommandSet())
+	out.FailingAgents = query.FailingAgents(s.state.View(), s.cfg.Clock())
 	fw := s.state.Framework()
 	out.Framework = api.Framework{
 		ID: fw.ID, State: string(fw.State), Master: fw.Master,

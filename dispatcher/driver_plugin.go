@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/bootstrap"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/failedlaunch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
@@ -54,7 +55,7 @@ func mayBootstrap(d *fsm.Driver) bool {
 			failed++
 		}
 	}
-	return failed < maxFailedStarts
+	return failed < failedlaunch.MaxRelaunches
 }
 
 // checkBootstrap implements framework.Config.CheckStatus. If st may be the failure of a bootstrap, it returns a check
@@ -86,22 +87,23 @@ func (l *Leader) checkBootstrap(st *fsm.Status) func(context.Context) {
 	}
 }
 
-// deferReconciledFailures keeps a TASK_FAILED from reconciliation out of the log if the task may have failed to
-// download the plug-in or its uploaded files. It replaces that element of all with a status that does not end the
-// attempt.
+// deferReconciledFailures keeps a TASK_FAILED from the master out of the log if the task's launch or its download of the
+// plug-in may have failed. It replaces that element of all with a status that does not end the attempt.
 //
-// A status from reconciliation does not say why the task failed, so committing it would blame the driver. It is safe to
+// The master only repeats a task's state, without the reason, so committing that would blame the driver. It is safe to
 // wait: the master remembers a finished task only until the agent's own update is acknowledged, so that update, with
 // the reason, is still to come.
 func (s *Service) deferReconciledFailures(all []*fsm.Status) {
 	for i, st := range all {
-		if st.State == int32(fsm.TaskFailed) && hasReason(st, mesos.REASON_RECONCILIATION) {
-			if s.isFetchingUploads(st.TaskId) {
-				all[i] = proto.CloneOf(st)
-				all[i].State = int32(fsm.TaskStaging)
-			} else if a := s.bootstrappingAttempt(st.TaskId); a != nil {
-				all[i] = proto.CloneOf(a.Last)
-			}
+		repeated := hasReason(st, mesos.REASON_RECONCILIATION) || hasReason(st, mesos.REASON_AGENT_REREGISTERED)
+		if st.State != int32(fsm.TaskFailed) || !repeated {
+			continue
+		}
+		if d, found := s.state.Driver(fsm.DriverOfTask(st.TaskId)); found && query.IsStaging(d, st.TaskId) {
+			all[i] = proto.CloneOf(st)
+			all[i].State = int32(fsm.TaskStaging)
+		} else if a := s.bootstrappingAttempt(st.TaskId); a != nil {
+			all[i] = proto.CloneOf(a.Last)
 		}
 	}
 }

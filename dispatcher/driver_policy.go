@@ -128,7 +128,7 @@ func (p *driverPolicy) Rescan() {
 // diagnosis. While a plan is being made, the change is kept until that plan is adopted.
 func (p *driverPolicy) Changed(_ context.Context, c *fsm.Change) error {
 	p.lost.flush(p.leader.svc)
-	if c.Driver != nil && (c.Event == fsm.EventRetry || c.Event == fsm.EventFailed) {
+	if c.Driver != nil && (c.Event == fsm.EventRetry || c.Event == fsm.EventFailed || c.Event == fsm.EventDropped) {
 		p.leader.queueFailure(c.TaskID)
 	}
 	if p.pollPlan() {

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/schedulequery"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/failedlaunch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
@@ -220,6 +221,13 @@ func (l *Leader) explainWait(d *fsm.Driver, e *explainer) (api.Placement, error)
 		p.Reason += "; " + overQuota
 	case overQuota != "" && (p.Agents > 0 || wait.Cause != planner.FirmGuarantee): // without agents, no guarantee is to blame
 		p = api.Placement{Reason: overQuota}
+	case wait.AvoidsAgents:
+		failed := failedlaunch.Series(d)[0]
+		p.Reason = "waiting for room on another agent, because the launch on " + cmp.Or(failed.AgentHost, failed.AgentID) + " failed: " +
+			query.AttemptFailure(failed)
+		if obstacle := driverplan.DescribeAgentWait(&needs, wait); obstacle != "" {
+			p.Reason = obstacle + "; " + p.Reason
+		}
 	case p.Fits > 0: // there is room, so say why the driver doesn't get it
 		p.Reason = cmp.Or(driverplan.DescribeAgentWait(&needs, wait), e.explainMissingOffer(d, agentNeed(need), p), p.Reason)
 	case p.Reason == "":

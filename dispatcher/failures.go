@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/diagnose"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -86,9 +88,11 @@ func missedFailures(v *fsm.View, set uint32) (tasks []string) {
 	return tasks
 }
 
-// isUndiagnosed reports whether an attempt has ended with TASK_FAILED and has no reason on record.
+// isUndiagnosed reports whether an attempt has failed and has no reason on record. That includes a launch after which
+// the driver has returned to the queue, because only its stderr says why a file could not be fetched.
 func isUndiagnosed(a *fsm.Attempt) bool {
-	return a.EndedMs != 0 && a.Last != nil && fsm.TaskState(a.Last.State) == fsm.TaskFailed && a.Failure == nil
+	failed := a.Last != nil && (fsm.TaskState(a.Last.State) == fsm.TaskFailed || hasReason(a.Last, mesos.REASON_CONTAINER_LAUNCH_FAILED))
+	return a.EndedMs != 0 && failed && a.Failure == nil
 }
 
 // diagnoseFailures is a worker that diagnoses queued failures until ctx is done.

@@ -6,7 +6,9 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/failedlaunch"
 )
 
 // record implements framework.Record for the dispatcher's framework. It translates in both directions: from drivers to
@@ -25,13 +27,8 @@ func (record) EventCommand(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) 
 	return fsm.NumberFrameworkEvent, e
 }
 
-// maxFailedStarts is how many consecutive launches may end before the driver's process starts without counting
-// as failures. Beyond that, the submission itself may be the cause, for example with an environment variable
-// that breaks Mesos' executor.
-const maxFailedStarts = 5
-
 // StatusCommand returns the command that records statuses. It first rewrites, in place, the statuses that would blame a
-// driver for the loss of its agent or of the nodes, and redacts their messages. The leader does this rather than the
+// driver for a failure of its agent or of the nodes, and redacts their messages. The leader does this rather than the
 // state machine, because it takes the driver's description and this node's configuration.
 func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
 	r.svc.deferReconciledFailures(all)
@@ -52,7 +49,7 @@ func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
 			// ended.
 			st.Message = a.Last.Message
 			st.HasReason, st.Reason = a.Last.HasReason, a.Last.Reason
-		case a.StartedMs == 0 && (drained || (d.Drops < maxFailedStarts && r.wasInterrupted(d, st))):
+		case a.StartedMs == 0 && (drained || mayRelaunch(d, st)):
 			// The driver has not started. A dropped launch returns to the queue without counting as a failure.
 			st.State = int32(fsm.TaskDropped)
 		}
@@ -63,21 +60,10 @@ func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
 	return fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: all}
 }
 
-// wasInterrupted reports whether a task that has not been seen to start was lost before its process did, for a reason
-// that may be unrelated to the submission.
-func (r record) wasInterrupted(d *fsm.Driver, st *fsm.Status) bool {
-	switch {
-	case st.State != int32(fsm.TaskFailed):
-		return false
-	case hasReason(st, mesos.REASON_EXECUTOR_TERMINATED):
-		return true // the task's agent restarted while it was fetching files or preparing the container
-	case r.svc.isFetchingUploads(st.TaskId): // the serving node may have died, or stalled until the agent gave up
-		return hasReason(st, mesos.REASON_CONTAINER_LAUNCH_FAILED) || hasReason(st, mesos.REASON_EXECUTOR_REGISTRATION_TIMEOUT)
-	case hasReason(st, mesos.REASON_CONTAINER_LAUNCH_FAILED): // perhaps the plug-in could not be fetched from a node
-		desc, err := r.svc.Description(d)
-		return err == nil && r.svc.cfg.Launch.FetchesPlugin(desc)
-	}
-	return false
+// mayRelaunch reports whether st is a failed launch after which a driver that has not been seen to start returns to the
+// queue.
+func mayRelaunch(d *fsm.Driver, st *fsm.Status) bool {
+	return taskfault.LaunchFailed(st, false /* started */) && len(failedlaunch.Series(d)) < failedlaunch.MaxRelaunches
 }
 
 // hasReason reports whether Mesos has given this reason for st.

@@ -2943,6 +2943,7 @@ components:
               latest: {type: string, format: date-time, description: When it was taken. Absent if the node has none.}
               file: {type: string, description: Its path on the node's host.}
               intervalSeconds: {type: integer}
+        failingAgents: {type: array, description: "The agents whose launches keep failing, by host.", items: {$ref: "#/components/schemas/FailingAgent"}}
         expiringTokens:
           type: array
           description: The tokens that are in use, and expire soon or have just expired.
@@ -3028,6 +3029,17 @@ components:
           additionalProperties: {type: integer}
         excluded: {type: integer, description: The number of agents that match `q` and are excluded by an application.}
         nextCursor: {type: string, description: Omitted on the last page.}
+    FailingAgent:
+      type: object
+      description: An agent that is up, but keeps failing to start drivers or executors.
+      additionalProperties: false
+      required: [id, launches, lastFailedAt, lastError]
+      properties:
+        id: {type: string}
+        host: {type: string}
+        launches: {type: integer, description: "How many have failed in the last hour, since the last one that started."}
+        lastFailedAt: {type: string, format: date-time}
+        lastError: {type: string, description: "For a job in a private queue, it only points to that job."}
     Agent:
       type: object
       additionalProperties: false
@@ -3072,6 +3084,7 @@ components:
           properties:
             begin: {type: string, format: date-time}
             end: {type: string, format: date-time}
+        failing: {$ref: "#/components/schemas/FailingAgent"}
         exclusions:
           type: array
           description: The applications that exclude this agent.

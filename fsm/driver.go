@@ -207,6 +207,8 @@ type Attempt struct {
 	ExecutorAgentID string `json:",omitempty"`
 	// TaskUser is the Unix user that its queue had at the launch, if any. The attempt and its executors run as that user.
 	TaskUser string `json:",omitempty"`
+	// UnknownClockMs is the log time since which Mesos has reported the task as TASK_UNKNOWN, or 0.
+	UnknownClockMs int64 `json:",omitempty"`
 }
 
 // Current returns the latest attempt, or nil.
@@ -318,7 +320,7 @@ func driverToPB(d *Driver) *fsmpb.Driver {
 			FrameworkId: a.FrameworkID, LaunchedMs: a.LaunchedMs, StartedMs: a.StartedMs,
 			EndedMs: a.EndedMs, Last: a.Last, Dropped: a.Dropped, StartedClockMs: a.StartedClockMs, Failure: a.Failure,
 			SecretHash: a.SecretHash, FetchHash: a.FetchHash, LaunchedClockMs: a.LaunchedClockMs, Restored: a.Restored,
-			ExecutorAgentId: a.ExecutorAgentID, TaskUser: a.TaskUser,
+			ExecutorAgentId: a.ExecutorAgentID, TaskUser: a.TaskUser, UnknownClockMs: a.UnknownClockMs,
 		})
 	}
 	return p
@@ -346,7 +348,7 @@ func driverFromPB(p *fsmpb.Driver) *Driver {
 			FrameworkID: a.FrameworkId, LaunchedMs: a.LaunchedMs, StartedMs: a.StartedMs,
 			EndedMs: a.EndedMs, Last: a.Last, Dropped: a.Dropped, StartedClockMs: a.StartedClockMs, Failure: a.Failure,
 			SecretHash: a.SecretHash, FetchHash: a.FetchHash, LaunchedClockMs: a.LaunchedClockMs, Restored: a.Restored,
-			ExecutorAgentID: a.ExecutorAgentId, TaskUser: a.TaskUser,
+			ExecutorAgentID: a.ExecutorAgentId, TaskUser: a.TaskUser, UnknownClockMs: a.UnknownClockMs,
 		})
 	}
 	return d

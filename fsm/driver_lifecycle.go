@@ -85,7 +85,7 @@ var driverLifecycle = MustDeclare("driver", DriverQueued, []Transition[DriverSta
 func (t *txn) eventOf(d *Driver, a *Attempt, st *Status) string {
 	state := TaskState(st.State)
 	switch {
-	case state == TaskStaging || t.waitsForAgent(state):
+	case state == TaskStaging || t.waitsForAgent(d, a, state):
 		return ""
 	case state.Alive():
 		return EventStarted
@@ -94,7 +94,7 @@ func (t *txn) eventOf(d *Driver, a *Attempt, st *Status) string {
 	case state == TaskKilled:
 		return t.retryOr(d, a, state, EventEnded)
 	// The rejection says nothing about the driver, so treat it as if its own task had become unreachable.
-	case t.set >= commandset.RejectedLaunchSince && reusesUnreachableID(st) && !t.waitsForAgent(TaskUnreachable):
+	case t.set >= commandset.RejectedLaunchSince && reusesUnreachableID(st) && !t.scalars.policy.WaitForUnreachable:
 		return t.retryOr(d, a, TaskUnreachable, EventLost)
 	case state == TaskError:
 		return t.retryOr(d, a, state, EventError)
@@ -388,9 +388,18 @@ func storeDriver(d *Driver, e driverEvent) {
 	e.t.updateDriver(e.stored, d, Change{Event: e.name, TaskID: e.taskID, Reason: d.Reason})
 }
 
-// waitsForAgent reports whether state is TASK_UNREACHABLE and the policy is to wait for the agent rather than to give
-// the task up.
-func (t *txn) waitsForAgent(state TaskState) bool {
+// unknownTaskWaitMs is how long a driver waits for an agent that Mesos does not know. It is the time that a new master
+// gives the agents in its registry, by default.
+const unknownTaskWaitMs = 10 * 60 * 1000
+
+// waitsForAgent reports whether d goes on although Mesos reports this state for its current attempt a, because the
+// agent may return with the task. For TASK_UNREACHABLE, the policy decides. TASK_UNKNOWN is what masters that have lost
+// their registry say until the agent is back. The leader keeps asking, and the first such answer after
+// unknownTaskWaitMs, or after a kill, ends the attempt.
+func (t *txn) waitsForAgent(d *Driver, a *Attempt, state TaskState) bool {
+	if state == TaskUnknown && t.set >= commandset.UnknownTasksSince {
+		return d.State != DriverKilling && (a.UnknownClockMs == 0 || t.clockMs-a.UnknownClockMs < unknownTaskWaitMs)
+	}
 	return state == TaskUnreachable && t.scalars.policy.WaitForUnreachable
 }
 

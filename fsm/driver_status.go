@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
@@ -57,7 +58,7 @@ func (t *txn) recordStatus(st *Status) *fsmpb.StatusResult {
 		return &fsmpb.StatusResult{Code: uint32(CodeStale), Kill: otherTask && state.Alive(), DriverId: d.ID}
 	}
 	next := *d
-	next.Attempts = d.withAttempt(i, t.attemptAfter(a, st, current))
+	next.Attempts = d.withAttempt(i, t.attemptAfter(a, st, current && t.waitsForAgent(d, a, state)))
 	if !current {
 		t.updateSilently(d, &next)
 		return &fsmpb.StatusResult{Code: uint32(CodeStale), Kill: state.Alive(), DriverId: d.ID}
@@ -78,8 +79,8 @@ func (t *txn) recordStatus(st *Status) *fsmpb.StatusResult {
 }
 
 // attemptAfter returns a copy of a with st as its latest status, and with its start or end time set if st is the first
-// to show it. current says whether a is the current attempt of an active driver.
-func (t *txn) attemptAfter(a *Attempt, st *Status, current bool) *Attempt {
+// to show it. waits says that the attempt goes on although Mesos has lost sight of its task.
+func (t *txn) attemptAfter(a *Attempt, st *Status, waits bool) *Attempt {
 	t.interner.internStatus(a, st)
 	next := *a
 	next.Last = st
@@ -87,8 +88,12 @@ func (t *txn) attemptAfter(a *Attempt, st *Status, current bool) *Attempt {
 	if state.Alive() && state != TaskStaging && next.StartedMs == 0 {
 		next.StartedMs, next.StartedClockMs = t.timeMs, t.clockMs
 	}
-	if !state.Alive() && next.EndedMs == 0 && (!current || !t.waitsForAgent(state)) {
+	if !state.Alive() && next.EndedMs == 0 && !waits {
 		next.EndedMs = t.timeMs
+	}
+	next.UnknownClockMs = 0
+	if waits && state == TaskUnknown {
+		next.UnknownClockMs = cmp.Or(a.UnknownClockMs, t.clockMs)
 	}
 	return &next
 }

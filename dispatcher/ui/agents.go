@@ -270,8 +270,11 @@ func (pr *pageRequest) taskLink(t *api.AgentTask) taskLink {
 	}
 }
 
-// fillNotes adds the agent's reservations, its maintenance window, and the applications that have excluded it.
+// fillNotes adds the agent's failed launches, reservations and maintenance window, and the applications that have excluded it.
 func (pr *pageRequest) fillNotes(r *agentRow) {
+	if r.Failing != nil {
+		r.Notes = append(r.Notes, agentNote{Text: wording.FailedLaunches(r.Failing)})
+	}
 	for _, x := range r.Reserved {
 		r.Notes = append(r.Notes, agentNote{Text: fmt.Sprintf("%s %s reserved for role %s", formatAmount(x.Name, x.Total), x.Name, x.Role)})
 	}

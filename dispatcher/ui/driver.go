@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
@@ -236,7 +237,7 @@ func (pr *pageRequest) attemptRow(a *fsm.Attempt) attemptRow {
 		row.Fields = append(row.Fields, field{Name: "Application", Value: app.ID, Link: pr.root() + "app?id=" + url.QueryEscape(app.ID)})
 	}
 	switch {
-	case a.Dropped && a.StartedMs == 0:
+	case a.Dropped && a.StartedMs == 0 && !taskfault.LaunchFailed(a.Last, false /* started */):
 		row.Why = "Mesos did not start it."
 	case a.EndedMs != 0 && a.Last != nil && fsm.TaskState(a.Last.State) != fsm.TaskFinished:
 		row.Why = query.AttemptFailure(a)

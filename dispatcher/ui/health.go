@@ -110,7 +110,7 @@ func (pr *pageRequest) unreachableAlerts() []alert {
 	return []alert{{Text: fmt.Sprintf("%d of %d nodes unreachable from here.", down, len(pr.cluster.Nodes)), Link: "cluster"}}
 }
 
-// warnings returns the problems of the nodes that respond, and those of certificates and tokens.
+// warnings returns the problems of the nodes that respond, and those of certificates, tokens and agents.
 func (pr *pageRequest) warnings() (out []alert) {
 	if p := pr.cluster.Problem; p != "" {
 		out = append(out, alert{
@@ -120,6 +120,9 @@ func (pr *pageRequest) warnings() (out []alert) {
 	}
 	out = append(out, pr.certificateAlerts()...)
 	out = append(out, pr.tokenAlerts()...)
+	for _, warning := range wording.FailingAgents(pr.cluster.FailingAgents) {
+		out = append(out, alert{Text: "Launches keep failing.", Remedy: warning, Link: "agents"})
+	}
 	for i := range pr.cluster.Nodes {
 		n := &pr.cluster.Nodes[i]
 		if pr.isUnreachable(n) {

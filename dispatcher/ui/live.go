@@ -118,7 +118,7 @@ func (p *Pages) healthFingerprint(r *http.Request) string {
 		return err.Error()
 	}
 	var text strings.Builder
-	fmt.Fprint(&text, c.Leader, c.Framework, c.Deadlocks, len(c.ExpiringTokens))
+	fmt.Fprint(&text, c.Leader, c.Framework, c.Deadlocks, len(c.ExpiringTokens), len(c.FailingAgents))
 	for _, n := range c.Nodes {
 		fmt.Fprint(&text, n.ID, n.Healthy, n.Differs)
 	}

@@ -150,6 +150,15 @@ groups:
         annotations:
           summary: "{{ $value }} drivers fit no agent or are larger than a limit."
           description: List them with 'ha-dispatcher list --stuck -o wide'. Kill them and resubmit with lower requirements, add a suitable agent, or raise the limit.
+      - alert: HaDispatcherAgentFailsLaunches
+        expr: max by (job, cluster, agent, host) (ha_dispatcher_agent_failed_launches{job=~"ha-dispatcher.*"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} launches in a row have failed on agent {{ $labels.host }}."
+          description: >-
+            Repair the agent, or drain it. The last error was:
+            {{ with printf "ha_dispatcher_agent_failed_launches{agent=%q}" $labels.agent | query }}{{ . | first | label "error" }}{{ end }}
       - alert: HaDispatcherUploadsAtRisk
         expr: min by (job, cluster) (ha_dispatcher_uploaded_files_underreplicated{job=~"ha-dispatcher.*"} + ha_dispatcher_uploaded_files_lost{job=~"ha-dispatcher.*"}) > 0
         for: 10m

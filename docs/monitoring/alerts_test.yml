@@ -66,6 +66,20 @@ tests:
             exp_annotations:
               summary: 2 drivers fit no agent or are larger than a limit.
               description: List them with 'ha-dispatcher list --stuck -o wide'. Kill them and resubmit with lower requirements, add a suitable agent, or raise the limit.
+  - name: an agent whose launches keep failing
+    interval: 15s
+    input_series:
+      - {series: 'ha_dispatcher_agent_failed_launches{job="ha-dispatcher",instance="n1",agent="S2",host="a2",error="no Docker"}', values: _x8 4x20}
+      - {series: 'ha_dispatcher_agent_failed_launches{job="ha-dispatcher",instance="n2",agent="S2",host="a2",error="no Docker"}', values: _x8 3x20}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: HaDispatcherAgentFailsLaunches}
+      - eval_time: 5m
+        alertname: HaDispatcherAgentFailsLaunches
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher, agent: S2, host: a2}
+            exp_annotations:
+              summary: 4 launches in a row have failed on agent a2.
+              description: "Repair the agent, or drain it. The last error was: no Docker"
   - name: uploaded files with too few copies
     interval: 1m
     input_series:

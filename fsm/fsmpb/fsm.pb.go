@@ -4650,6 +4650,7 @@ type Attempt struct {
 	Restored        bool                   `protobuf:"varint,14,opt,name=restored,proto3" json:"restored,omitempty"`                                        // see fsm.Attempt; since command set 8
 	ExecutorAgentId string                 `protobuf:"bytes,15,opt,name=executor_agent_id,json=executorAgentId,proto3" json:"executor_agent_id,omitempty"`  // see fsm.Attempt; since command set 10
 	TaskUser        string                 `protobuf:"bytes,16,opt,name=task_user,json=taskUser,proto3" json:"task_user,omitempty"`                         // see fsm.Attempt; since command set 11
+	UnknownClockMs  int64                  `protobuf:"varint,17,opt,name=unknown_clock_ms,json=unknownClockMs,proto3" json:"unknown_clock_ms,omitempty"`    // see fsm.Attempt; since command set 12
 	Failure         *Failure               `protobuf:"bytes,12,opt,name=failure,proto3" json:"failure,omitempty"`                                           // only the latest attempts keep its stderr
 	SecretHash      []byte                 `protobuf:"bytes,40,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"`                   // of its credential, with which it registers its application
 	FetchHash       []byte                 `protobuf:"bytes,41,opt,name=fetch_hash,json=fetchHash,proto3" json:"fetch_hash,omitempty"`                      // of the token for its uploaded files; since command set 8
@@ -4790,6 +4791,13 @@ func (x *Attempt) GetTaskUser() string {
 		return x.TaskUser
 	}
 	return ""
+}
+
+func (x *Attempt) GetUnknownClockMs() int64 {
+	if x != nil {
+		return x.UnknownClockMs
+	}
+	return 0
 }
 
 func (x *Attempt) GetFailure() *Failure {
@@ -9697,7 +9705,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\amessage\x18\x02 \x01(\tR\amessage\"<\n" +
 	"\fLaunchResult\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xf0\x04\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\x9a\x05\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x17\n" +
 	"\atask_id\x18\x02 \x01(\tR\x06taskId\x12\x19\n" +
@@ -9717,7 +9725,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x11launched_clock_ms\x18\r \x01(\x03R\x0flaunchedClockMs\x12\x1a\n" +
 	"\brestored\x18\x0e \x01(\bR\brestored\x12*\n" +
 	"\x11executor_agent_id\x18\x0f \x01(\tR\x0fexecutorAgentId\x12\x1b\n" +
-	"\ttask_user\x18\x10 \x01(\tR\btaskUser\x126\n" +
+	"\ttask_user\x18\x10 \x01(\tR\btaskUser\x12(\n" +
+	"\x10unknown_clock_ms\x18\x11 \x01(\x03R\x0eunknownClockMs\x126\n" +
 	"\afailure\x18\f \x01(\v2\x1c.hadispatcher.fsm.v1.FailureR\afailure\x12\x1f\n" +
 	"\vsecret_hash\x18( \x01(\fR\n" +
 	"secretHash\x12\x1d\n" +

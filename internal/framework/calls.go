@@ -165,6 +165,16 @@ func (p *pendingCalls) onStatus(task string) {
 	}
 }
 
+// reconcileLater schedules a RECONCILE for a task that stays live in the state although Mesos does not know it. Mesos
+// says nothing more about such a task unless it is asked, or the agent returns with it.
+func (p *pendingCalls) reconcileLater(task string) {
+	if cfg := &p.session.engine.cfg; p.queue.get(task) == nil {
+		if t := cfg.Record.Task(task); t.State == TaskLive {
+			p.schedule(t, cfg.Clock().Add(cfg.LaunchQuiet))
+		}
+	}
+}
+
 // killUnknown schedules the KILL of a task that Mesos reports as alive, but that must not run according to the state.
 // It is sent at most maxUnknownKills times.
 func (p *pendingCalls) killUnknown(task, agentID string) {

@@ -193,6 +193,9 @@ func (s *Session) onCommitted(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
 		return
 	}
 	s.calls.onStatus(task)
+	if st.GetState() == mesos.TASK_UNKNOWN {
+		s.calls.reconcileLater(task)
+	}
 }
 
 // mayAcknowledge reports whether Mesos may forget a status. If another cluster owns the framework, it needs the final

@@ -41,6 +41,16 @@ type Agent struct {
 	Exclusions  []HostExclusion   `json:"exclusions,omitempty"`  // the applications that avoid it
 	Drivers     []AgentTask       `json:"drivers,omitempty"`     // this cluster's drivers on it
 	Executors   []AgentTask       `json:"executors,omitempty"`   // this cluster's executors on it
+	Failing     *FailingAgent     `json:"failing,omitempty"`     // nil unless its launches keep failing
+}
+
+// FailingAgent is an agent that is up, but keeps failing to start drivers or executors.
+type FailingAgent struct {
+	ID           string    `json:"id"`
+	Host         string    `json:"host,omitempty"`
+	Launches     int       `json:"launches"` // how many have failed in the last hour, since the last one that started
+	LastFailedAt time.Time `json:"lastFailedAt"`
+	LastError    string    `json:"lastError"` // for a job in a private queue, it only points to that job
 }
 
 // AgentResource is the amount of a resource, such as cpus, mem and disk (in MiB), or gpus. Any part of

@@ -19,6 +19,8 @@ type Cluster struct {
 	Problem      string        `json:"problem,omitempty"`      // why the responding node is not part of the cluster
 	Certificates []Certificate `json:"certificates,omitempty"` // the nodes' certificate files
 	Deadlocks    []Deadlock    `json:"deadlocks,omitempty"`    // drivers that keep each other from getting executors
+	// FailingAgents are the agents whose launches keep failing, by host.
+	FailingAgents []FailingAgent `json:"failingAgents,omitempty"`
 	// Backups has an entry for each member that saves automatic backups.
 	Backups []Backup `json:"backups,omitempty"`
 	// ExpiringTokens are in the order in which they expire.

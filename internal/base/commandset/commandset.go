@@ -164,6 +164,12 @@ const (
 	SeparateQueuesSince = 11
 )
 
+// Release 0.9.0.
+const (
+	// UnknownTasksSince: a driver whose task Mesos reports as unknown waits for its agent.
+	UnknownTasksSince = 12
+)
+
 // MaxTaskPorts is the maximum number of ports that package fsm accepts for a fine-grained task. Nodes with different
 // limits would compute different states, so a change needs a new command set.
 const MaxTaskPorts = 64

@@ -51,10 +51,13 @@ const (
 	stateDropped  = 9
 )
 
-// The values of TaskStatus.Reason in mesos.proto that need a closer look at the status message.
+// The values of TaskStatus.Reason in mesos.proto with which an agent ends a task that it could not start.
 const (
-	reasonExecutorTerminated = 1
-	reasonLaunchFailed       = 21
+	reasonExecutorTerminated  = 1
+	reasonGCError             = 4
+	reasonLaunchFailed        = 21
+	reasonUpdateFailed        = 22
+	reasonRegistrationTimeout = 23
 )
 
 // reasons has a row for each TaskStatus.Reason in mesos.proto. A row's Fault and Explicit apply only to TASK_FAILED,
@@ -139,6 +142,27 @@ func OfCommandSet(set uint32, st *fsmpb.Status, started bool) Cause {
 func IsHostReboot(st *fsmpb.Status, started bool) bool {
 	return started && st.GetState() == stateFailed && st.HasReason && st.Reason == reasonExecutorTerminated &&
 		strings.HasSuffix(st.Message, "Abnormal executor termination: unknown container")
+}
+
+// LaunchFailed reports whether a task has ended because its agent could not start it. It does not tell whose fault that
+// was. An executor sends TASK_STARTING before it starts the task's process, and an agent delivers updates in order, so
+// a task that was not seen to start has not run.
+func LaunchFailed(st *fsmpb.Status, started bool) bool {
+	if started || !st.GetHasReason() || st.State == stateKilled {
+		return false
+	}
+	switch st.Reason {
+	case reasonExecutorTerminated, reasonGCError, reasonLaunchFailed, reasonUpdateFailed, reasonRegistrationTimeout:
+		return true
+	}
+	return false
+}
+
+// LaunchTimedOut reports whether the agent has given up on a task's container because it was too slow to start. If the
+// agent was still fetching files or pulling the image, it reports only that the launch was "discarded".
+func LaunchTimedOut(st *fsmpb.Status) bool {
+	discarded := st.GetReason() == reasonLaunchFailed && strings.HasPrefix(st.Message, "Failed to launch container: discarded")
+	return discarded || st.GetReason() == reasonRegistrationTimeout
 }
 
 // agentFailures are the prefixes of the agent's error messages for the steps of a launch that don't depend on the task.

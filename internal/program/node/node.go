@@ -209,6 +209,7 @@ func (n *Node) registerMetrics(queues map[string]float64) error {
 	for _, c := range []prometheus.Collector{
 		metrics.Health{Self: n.cfg.ID, Cluster: n.reporting().Cluster, ViewOf: ViewOf},
 		metrics.ExpiringTokens(n.expiringTokens),
+		metrics.FailingAgents(n.agents.Failing),
 		metrics.Certificates(n.tlsFiles.Certificates),
 	} {
 		if err := reg.Register(c); err != nil {

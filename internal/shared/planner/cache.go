@@ -165,6 +165,7 @@ type ownerRows struct{ indexes []int32 }
 type classKey struct {
 	group                  *groupState
 	driver, executor, role string // the EquivalenceKeys of both needs, and the executor's role
+	failedLaunches         string // see failedLaunchesKey
 	invalid                bool   // Snapshot.Driver returns an error
 }
 
@@ -193,7 +194,7 @@ func (c *Cache) classify(s *Snapshot, d *fsm.Driver) queuedDriver {
 	if c.groups[g] == nil {
 		c.groups[g] = &groupState{owner: c.owners[g.owner]}
 	}
-	key := classKey{group: c.groups[g]}
+	key := classKey{group: c.groups[g], failedLaunches: failedLaunchesKey(d)}
 	needs, err := s.Driver(d)
 	key.driver = needs.Driver.EquivalenceKey
 	if needs.Executor != nil {

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/index"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
@@ -236,40 +234,20 @@ func (s *search) bestAgent(l *launch, isFirst bool) (*ledger, room.Size) {
 	return best.agent, best.size
 }
 
-// firstOffer returns the first agent whose offers have unclaimed room for a driver, or nil. An agent that has lacked
-// the driver's Unix user is used only if there is no other.
-func (s *search) firstOffer(l *launch) (lastResort *ledger) {
+// firstOffer returns the first agent whose offers have unclaimed room for a driver, or nil.
+func (s *search) firstOffer(l *launch) *ledger {
 	among, sizes := s.offers.attributes.Matching(l.Constraints), s.offers.unclaimed
 	if s.LendsToPlainDrivers && s.job.isPlain() {
 		sizes = s.offers.remaining
 	}
 	for i := sizes.Next(among, 0, l.Size); i >= 0; i = sizes.Next(among, i+1, l.Size) {
 		led := s.offers.all[i].ledger
-		feasible := led.agent.ID != s.avoidAgent && l.isFeasibleOn(led) && led.offer.fits(&l.Need)
+		feasible := led.agent.ID != s.avoidAgent && !l.avoids(led.agent) && l.isFeasibleOn(led) && led.offer.fits(&l.Need)
 		if feasible && s.availableIn(led, l.OfferScope).Contains(l.Size) {
-			if !lackedUser(s.job.queued, led.agent.ID) {
-				return led
-			}
-			lastResort = led
+			return led
 		}
 	}
-	return lastResort
-}
-
-// lackedUser reports whether an agent has lacked a driver's Unix user since the driver last started.
-func lackedUser(d *fsm.Driver, agentID string) bool {
-	if d == nil {
-		return false
-	}
-	for _, a := range slices.Backward(d.Attempts) {
-		if a.StartedMs != 0 {
-			break
-		}
-		if a.AgentID == agentID && taskfault.LacksUser(a.Last, false /* started */) {
-			return true
-		}
-	}
-	return false
+	return nil
 }
 
 // previousAgent returns the first agent of the job's previous claim that is still a candidate for a launch.
@@ -331,7 +309,7 @@ func (n *Need) isFeasibleOn(led *ledger) bool {
 func (s *search) sizeOn(led *ledger, l *launch) (room.Size, bool) {
 	a, j := led.agent, s.job
 	switch {
-	case a.Maintenance != nil, a.inactive, !a.isOfferedTo(l.OfferScope):
+	case a.Maintenance != nil, a.inactive, !a.isOfferedTo(l.OfferScope), l.avoids(a):
 		return room.Size{}, false
 	case j.app != nil && j.app.Excluded(a.ID, a.Host, s.nowMs) != nil:
 		return room.Size{}, false

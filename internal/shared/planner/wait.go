@@ -33,6 +33,8 @@ type Wait struct {
 	BlockedBy *Claim
 	// PendingFirstExecutors counts the launched drivers whose first executors take room there.
 	PendingFirstExecutors int
+	// AvoidsAgents means that a driver waits for other agents than those on which its launches have failed.
+	AvoidsAgents bool
 
 	// The figures of the limit or the Mesos quota, if one is the cause. Used includes the pending first executors.
 	Account     fsm.Account
@@ -80,7 +82,9 @@ func (p *Plan) WaitOf(d *fsm.Driver, n *DriverNeeds) Wait {
 	defer p.mu.Unlock()
 	j := p.planning.queuedJob(d, n)
 	defer p.planning.withoutLaterClaims(j)()
-	return p.planning.waitOf(j)
+	w := p.planning.waitOf(j)
+	w.AvoidsAgents = len(j.required[0].avoided) > 0
+	return w
 }
 
 // withoutLaterClaims takes back the claims that don't bind a queued job: its own, and all that follow in the order of
@@ -172,9 +176,10 @@ func (p *planning) waitOf(j *job) Wait {
 // awaitsFirstExecutor reports whether a job is a launched driver that claims its first executor.
 func (j *job) awaitsFirstExecutor() bool { return j.Stage == StageRunning && j.Driver != "" }
 
-// fitsFreeRoom reports whether a need would fit an agent if nothing were claimed there.
-func (n *Need) fitsFreeRoom(led *ledger) bool {
-	return led.free(n.OfferScope).Contains(n.Size) && n.Constraints.Match(led.agent.Attributes) && n.isMet(led.agent, led.agent.Resources)
+// fitsFreeRoom reports whether a launch would fit an agent if nothing were claimed there.
+func (l *launch) fitsFreeRoom(led *ledger) bool {
+	a := led.agent
+	return led.free(l.OfferScope).Contains(l.Size) && l.Constraints.Match(a.Attributes) && l.isMet(a, a.Resources) && !l.avoids(a)
 }
 
 // findBlocker accounts for the claims under the limit or the quota of w. It adds the pending first executors to Used.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/failedlaunch"
 )
 
 // A failure is described at three levels of detail. Reason is the full explanation, with Mesos' message and the
@@ -24,6 +25,10 @@ var sigkillMessage = regexp.MustCompile(`signal Killed$|status 137$`)
 // driver's own error message.
 func Reason(d *fsm.Driver) string {
 	a := d.Current()
+	if d.Reason == "" && d.State.Active() && a.UnknownClockMs != 0 {
+		return Redact("Mesos does not know agent " + cmp.Or(a.AgentHost, a.AgentID) + ", as happens after the masters have lost their " +
+			"registry; the driver may still be running, and counts as lost unless the agent returns within ten minutes")
+	}
 	failed := d.State == fsm.DriverFailed || d.State == fsm.DriverRetrying || d.State == fsm.DriverLost
 	if !isEndReported(a) || !failed {
 		return Redact(d.Reason)
@@ -33,7 +38,22 @@ func Reason(d *fsm.Driver) string {
 	if !found && d.Reason != "" {
 		return Redact(d.Reason)
 	}
-	return Redact(before + describeEnd(a))
+	return Redact(before + describeEnd(a) + otherLaunchErrors(d))
+}
+
+// otherLaunchErrors lists the errors of the earlier launches that differ from that of a driver's last launch, which has
+// failed too. The last agent may have been a broken one, so its error may not be what is wrong with the driver.
+func otherLaunchErrors(d *fsm.Driver) (text string) {
+	if last := d.Current(); taskfault.LaunchFailed(last.Last, last.StartedMs != 0) {
+		seen := map[string]bool{NormalizeCause(AttemptFailure(last)): true}
+		for _, a := range failedlaunch.Series(d) {
+			if cause := NormalizeCause(AttemptFailure(a)); !seen[cause] {
+				seen[cause] = true
+				text += "; before that, on " + cmp.Or(a.AgentHost, a.AgentID) + ": " + AttemptFailure(a)
+			}
+		}
+	}
+	return text
 }
 
 // isEndReported reports whether Mesos has reported the end of the attempt a, which may be nil. An attempt can end
@@ -63,12 +83,18 @@ func AttemptFailure(a *fsm.Attempt) string {
 func endMessages(a *fsm.Attempt) (status, driverError string) {
 	st := Status(a.Last)
 	status, _, _ = strings.Cut(cmp.Or(st.Message, st.State), "\n")
+	if taskfault.LaunchFailed(a.Last, a.StartedMs != 0) { // Mesos quotes Docker's stderr, whose first line may be a mere warning
+		status = strings.Join(strings.Fields(cmp.Or(st.Message, st.State)), " ")
+	}
 	agent := cmp.Or(a.AgentHost, a.AgentID)
 	switch {
 	case st.State == mesos.TASK_FAILED.String() && sigkillMessage.MatchString(status):
 		return status + "; perhaps its host ran out of memory", ""
 	case taskfault.LacksUser(a.Last, a.StartedMs != 0):
 		return Redact(taskfault.ExplainUser(a.Last, agent)), ""
+	case taskfault.LaunchTimedOut(a.Last):
+		return status + "; the agent gave up waiting for the container, probably because its image or its files were slow to download. " +
+			"Pull the image beforehand, or raise --executor_registration_timeout on the agent", ""
 	case taskfault.IsHostReboot(a.Last, a.StartedMs != 0):
 		return "the host of agent " + agent + " rebooted: " + status, ""
 	case st.State == mesos.TASK_UNKNOWN.String():

@@ -23,7 +23,7 @@ func TestEveryFieldOfADriverIsShown(t *testing.T) {
 	fill.Reads(t, driver, show, "Spent "+ // see Cost
 		"Seq Spec Files Exclusive FinishSeq Drops DueMs WaitingMs Origin TimeLimits.KeepMs FinishedClockMs TimedOut "+
 		"Run.Cron Run.Timezone Run.Held Run.Uncertain NamedRun.Key NamedRun.Generations NamedRun.Job "+
-		"Attempts.ExecutorAgentID Attempts.TaskUser "+
+		"Attempts.ExecutorAgentID Attempts.TaskUser Attempts.UnknownClockMs "+
 		"ExecutorCores ExecutorMemMiB Attempts.LaunchedClockMs Attempts.StartedClockMs Attempts.SecretHash Attempts.FetchHash Attempts.Restored Unconfirmed Attempts.Last.TaskId Attempts.Last.ExecutorId Attempts.Last.Uuid Attempts.Last.Result")
 	fill.Written(t, new(Driver(driver(), nil)), "Summary.Labels Summary.Held AppResource AppArgs Properties Environment WebUIURL "+
 		"HistoryURL Waiting Cost Forgotten")

@@ -21,8 +21,13 @@ import (
 // which may fetch them from its launch until it starts or ends. The fetch token must not be valid any longer, because
 // Mesos writes the URLs, which contain it, to the task's stderr.
 func MayFetchFiles(d *fsm.Driver, task string) bool {
+	return IsStaging(d, task) && len(d.Current().FetchHash) > 0
+}
+
+// IsStaging reports whether the task with this ID is d's current attempt, and has neither started nor ended.
+func IsStaging(d *fsm.Driver, task string) bool {
 	a := d.Current()
-	return d.State.Active() && a != nil && a.TaskID == task && len(a.FetchHash) > 0 && a.StartedMs == 0
+	return d.State.Active() && a != nil && a.TaskID == task && a.StartedMs == 0
 }
 
 // ExecutorFiles returns the uploaded files that a driver's executors fetch. conf has the driver's properties.

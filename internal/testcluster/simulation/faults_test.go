@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,6 +30,8 @@ func (p *program) Faults() []sim.Fault {
 		{Name: "lost-agent", Inject: p.onAgent(p.mesos.LoseAgent, p.mesos.ReturnAgent)},
 		{Name: "silent-agent", Inject: p.onAgent(p.mesos.DisconnectAgent, p.mesos.ReturnAgent)},
 		{Name: "stopped-agent", Inject: p.onAgent(p.mesos.StopAgent, p.mesos.StartAgent)},
+		{Name: "broken-agent", Inject: p.breakAgent},
+		{Name: "empty-registry", Inject: p.emptyRegistry},
 		{Name: "cut-streams", Inject: func(sim.Injection) { p.mesos.CutStreams() }},
 		{Name: "no-mesos", Inject: func(inj sim.Injection) { inj.SleepThenHeal(p.cutFromMesos(inj.Victim)) }},
 		{Name: "flaky-mesos", Inject: p.flakyMesos},
@@ -122,6 +125,42 @@ func (p *program) lateAgent(inj sim.Injection) {
 		p.Sleep(5 * time.Second)
 		return errors.Join(err, p.mesos.ReturnAgent(id))
 	})(inj)
+}
+
+// emptyRegistry starts the master without its registry, while one agent cannot reach it.
+func (p *program) emptyRegistry(inj sim.Injection) {
+	p.onAgent(p.mesos.DisconnectAgent, func(id string) error {
+		loseRegistry := func() error {
+			p.mesos.LoseRegistry()
+			return nil
+		}
+		p.outage(inj, "the master", loseRegistry, func() error { return nil })
+		return p.mesos.ReturnAgent(id)
+	})(inj)
+}
+
+// breakAgent makes the launches of drivers fail on one agent. Executors are spared, because an application excludes
+// such an agent for good, and could then not fill the cluster.
+func (p *program) breakAgent(inj sim.Injection) {
+	set := func(id string) func() error {
+		return func() error {
+			p.brokenAgent.Store(id)
+			return nil
+		}
+	}
+	inj.Duration = max(inj.Duration, 15*time.Second) // long enough for a driver to use up its launches
+	p.outage(inj, "a containerizer", set(sim.Pick(inj.RNG, p.mesos.Agents()...).ID), set(""))
+}
+
+// onLaunch fails a driver's launch on the broken agent, as long as another agent is there to run the driver.
+func (p *program) onLaunch(agentID, executorID string) error {
+	_, notANumber := strconv.Atoi(executorID)
+	isOther := func(a localmesos.AgentView) bool { return a.ID != agentID && a.Connected }
+	if p.brokenAgent.Load() == agentID && notANumber != nil && slices.ContainsFunc(p.mesos.Agents(), isOther) {
+		p.Logf("the launch of %s fails on %s", executorID, agentID)
+		return errors.New("the Docker daemon is down")
+	}
+	return nil
 }
 
 func (p *program) onAgent(begin, end func(id string) error) func(sim.Injection) {

@@ -41,7 +41,7 @@ func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
 	for _, faults := range []string{
 		"old-secret other-master",
 		"lost-agent flaky-mesos new-master slow-master handover",
-		"unanswered failpoints upload unhealthy", "forgetful-recovery", "spare-copy restore",
+		"unanswered failpoints upload unhealthy", "forgetful-recovery", "spare-copy restore", "broken-agent empty-registry",
 	} {
 		t.Run(faults, func(t *testing.T) {
 			sim.Run(t, 1, sim.DefaultHardware, newProgram, func(w *sim.World) {
@@ -81,6 +81,7 @@ type program struct {
 	misconfigurations sync.Map // see configure
 	mesosNet          *simnet.Process
 	slowLists         atomic.Int32 // the slow-master faults that are under way
+	brokenAgent       atomic.Value // the ID of the agent that cannot start drivers, or ""
 }
 
 func newProgram(w *sim.World) sim.Program {
@@ -102,7 +103,7 @@ func newProgram(w *sim.World) sim.Program {
 		Agents: agents, Resources: fmt.Sprintf("cpus:%d;mem:65536;ports:[31000-31999]", coresPerAgent),
 		Network: network, Program: programs.Execute, Credentials: credentials,
 	})
-	p.mesos.SetFaults(localmesos.Faults{Call: p.onCall, Event: p.onEvent, Delay: p.listDelay})
+	p.mesos.SetFaults(localmesos.Faults{Call: p.onCall, Event: p.onEvent, Delay: p.listDelay, Launch: p.onLaunch})
 	return p
 }
 

@@ -155,10 +155,13 @@ func resourceCells(resources []api.AgentResource) string {
 	return strings.Join(cells, "\t")
 }
 
-// agentNotes returns the NOTES cell of an agent: its reservations, GPUs, maintenance and exclusions, and since when it
-// has not been active.
+// agentNotes returns the NOTES cell of an agent: its failed launches, reservations, GPUs, maintenance and exclusions, and
+// since when it has not been active.
 func agentNotes(a *api.Agent) string {
 	var notes []string
+	if a.Failing != nil {
+		notes = append(notes, wording.FailedLaunches(a.Failing))
+	}
 	for _, r := range a.Reserved {
 		notes = append(notes, fmt.Sprintf("%.10g %s reserved for %s", r.Total, r.Name, r.Role))
 	}

@@ -115,6 +115,7 @@ func healthFindings(cluster *api.Cluster, health nodeadmin.Health) (problems, wa
 	for _, token := range cluster.ExpiringTokens {
 		warnings = append(warnings, tokenWarning(token))
 	}
+	warnings = append(warnings, wording.FailingAgents(cluster.FailingAgents)...)
 	if health.Outage != "" {
 		problems = append(problems, health.Outage)
 	}

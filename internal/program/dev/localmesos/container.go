@@ -74,6 +74,11 @@ func (c *container) status() *mesos.ContainerStatus {
 // prepare creates the sandbox, writes the secrets into it, and fetches the command's URIs. It may take long, so the
 // caller must not hold mu.
 func (c *container) prepare(ctx context.Context, command *mesos.CommandInfo, info *mesos.ContainerInfo) error {
+	if hook := c.agent.m.faults.Load().Launch; hook != nil {
+		if err := hook(c.agent.id, c.executorID); err != nil {
+			return err
+		}
+	}
 	if err := checkContainerSupported(info); err != nil {
 		return err
 	}

@@ -65,8 +65,8 @@
 //
 // # For tests
 //
-//   - Master failures: [Mesos.FailoverMaster], [Mesos.FailoverTo] and
-//     [Mesos.StopMaster]
+//   - Master failures: [Mesos.FailoverMaster], [Mesos.FailoverTo],
+//     [Mesos.StopMaster] and [Mesos.LoseRegistry]
 //   - Connections between agents and master: [Mesos.LoseAgent],
 //     [Mesos.DisconnectAgent], [Mesos.ReturnAgent] and [Mesos.RemoveAgent]
 //   - Agent failures, which executors notice: [Mesos.StopAgent],

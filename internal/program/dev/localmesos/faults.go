@@ -53,6 +53,9 @@ type Faults struct {
 	// Delay returns how long the master takes to answer a request. It is called for those of the scheduler API, and with isList
 	// for those that list the frameworks.
 	Delay func(isList bool) time.Duration
+	// Launch is called before an agent prepares a container. An error makes that launch fail. The executor of a command
+	// task has the ID of the task.
+	Launch func(agentID, executorID string) error
 }
 
 // delay waits for Faults.Delay, or until the client has given up.

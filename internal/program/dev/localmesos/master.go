@@ -107,3 +107,13 @@ func (m *Mesos) StopMaster() {
 	defer m.mu.Unlock()
 	m.elect(noLeader)
 }
+
+// LoseRegistry restarts the first master on an empty work directory. Until an agent re-registers, the master then knows
+// nothing of it, and reports its tasks as TASK_UNKNOWN. Only agents that are marked gone stay so.
+func (m *Mesos) LoseRegistry() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.elect(0)
+	clear(m.master.recovered)
+	clear(m.master.unreachable)
+}

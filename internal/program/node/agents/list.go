@@ -230,13 +230,21 @@ func (l *List) Agents(ctx context.Context, params url.Values) (api.AgentList, er
 	// Drivers and executors come from the current state, and are only collected for the agents on this page.
 	usages := usageOfAgents(view, func(agent string) bool { return onPage[agent] })
 	seen := query.CallerOf(ctx).View(view)
+	failing := make(map[string]*api.FailingAgent)
+	for _, a := range l.Failing() {
+		failing[a.ID] = &a
+	}
 	for i := range out.Agents {
+		out.Agents[i].Failing = failing[out.Agents[i].ID]
 		usages[out.Agents[i].ID].fill(&out.Agents[i])
 		hidePrivateText(&out.Agents[i], seen)
 	}
 	normalize(out.Resources)
 	return out, nil
 }
+
+// Failing returns the agents whose launches keep failing. It does not ask the master.
+func (l *List) Failing() []api.FailingAgent { return query.FailingAgents(l.cfg.View(), l.cfg.Clock()) }
 
 // addResources adds the amounts in more to those of the same name in total, and returns the updated slice.
 func addResources(total, more []api.AgentResource) []api.AgentResource {

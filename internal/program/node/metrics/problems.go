@@ -1,14 +1,17 @@
 package metrics
 
 import (
+	"strings"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
 // The collectors in this file report what may need an operator although all members are healthy: certificates and tokens
-// that expire, and deadlocks.
+// that expire, deadlocks, and agents whose launches keep failing.
 
 // Certificates is a collector for the expiry and renewal times of the certificates that the function returns.
 type Certificates func() []*fsm.Certificate
@@ -66,4 +69,23 @@ func (f Deadlocks) Collect(out chan<- prometheus.Metric) {
 	}
 	out <- prometheus.MustNewConstMetric(deadlockedDrivers, prometheus.GaugeValue, count[false], "certain")
 	out <- prometheus.MustNewConstMetric(deadlockedDrivers, prometheus.GaugeValue, count[true], "probable")
+}
+
+// FailingAgents is a collector for the agents that the function returns. It masks the IDs and numbers in their
+// errors, so that each launch does not begin a new series.
+type FailingAgents func() []api.FailingAgent
+
+var agentFailedLaunches = prometheus.NewDesc("ha_dispatcher_agent_failed_launches",
+	"Launches that have failed in a row on an agent, with the last error. Only agents whose launches keep failing have a series.",
+	[]string{"agent", "host", "error"}, nil)
+
+// Describe implements prometheus.Collector.
+func (FailingAgents) Describe(out chan<- *prometheus.Desc) { out <- agentFailedLaunches }
+
+// Collect implements prometheus.Collector.
+func (f FailingAgents) Collect(out chan<- prometheus.Metric) {
+	for _, a := range f() {
+		cause := strings.ToValidUTF8(query.NormalizeCause(a.LastError), "")
+		out <- prometheus.MustNewConstMetric(agentFailedLaunches, prometheus.GaugeValue, float64(a.Launches), a.ID, a.Host, cause)
+	}
 }

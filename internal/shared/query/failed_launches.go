@@ -1,0 +1,226 @@
+package query
+
+import (
+	"cmp"
+	"encoding/json"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/specwire"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+)
+
+// This file finds the agents that fail to start drivers and executors. It reads only the records of recent launches, so
+// all nodes come to the same result, also after a failover.
+
+const (
+	// missingUserWindow is for how long MissingUser reports a failed launch.
+	missingUserWindow = 15 * time.Minute
+	// minFailedLaunches is how many launches must fail on an agent before FailingAgents reports it.
+	minFailedLaunches = 3
+	// maxLaunchError limits the error that is shown for an agent, in bytes.
+	maxLaunchError = 600
+)
+
+// launch is an attempt of a driver, or an executor in the form of one.
+type launch struct {
+	*fsm.Attempt
+	driver *fsm.Driver // nil for an executor
+	app    *fsm.App    // nil for a driver
+}
+
+// job returns the ID and the queue of the driver or the application.
+func (l launch) job() (id, queue string) {
+	if l.app != nil {
+		return l.app.ID, l.app.Owner.GetQueue()
+	}
+	return l.driver.ID, Queue(l.driver)
+}
+
+// image returns the container image that the job names, or "".
+func (l launch) image() string {
+	if l.app == nil {
+		value, _ := specwire.Property(l.driver.Spec, sparkconf.DockerImage.Name)
+		return string(value)
+	}
+	var spec api.Application
+	_ = json.Unmarshal(l.app.Spec, &spec) // the spec of a program's application may be anything, and then names no image
+	return spec.Properties[sparkconf.DockerImage.Name]
+}
+
+// pointerIfPrivate returns where to read why a launch has failed, if its job is in a private queue, and otherwise "".
+func (l launch) pointerIfPrivate(v *fsm.View) string {
+	id, queue := l.job()
+	if !v.Quota(queue, "").GetPrivate() {
+		return ""
+	}
+	return "for the cause, see " + id + " in " + fsm.Account{Queue: queue}.String()
+}
+
+// recentLaunches visits the launches that have started or ended since a time, those of one job after each other. It
+// examines a bounded number of the records that hold no room.
+func recentLaunches(v *fsm.View, since time.Time) iter.Seq[launch] {
+	sinceMs := since.UnixMilli()
+	return func(yield func(launch) bool) {
+		more := true
+		for _, index := range []driverSeq{v.Finished, v.Retrying, v.Active, v.Waiting} {
+			budget := problemScanBudget
+			index(func(d *fsm.Driver) bool {
+				for _, a := range d.Attempts {
+					more = more && (max(a.StartedMs, a.EndedMs) <= sinceMs || yield(launch{Attempt: a, driver: d}))
+				}
+				budget--
+				// Finished drivers come latest first, so stop at the first one that is too old.
+				return more && (budget > 0 || d.State.Active()) && (!d.State.Terminal() || d.FinishedMs > sinceMs)
+			})
+		}
+		budget := problemScanBudget
+		for app := range v.Apps {
+			index := v.Live
+			if len(app.Exclusions) > 0 && budget > 0 && (!app.Stopped || app.StoppedMs > sinceMs) { // it may have recent failures
+				index = v.Executors
+			}
+			index(app.ID, func(e *fsm.Executor) bool {
+				if e.State.Terminal() {
+					budget--
+				}
+				if more && max(e.StartedMs, e.EndedMs) > sinceMs {
+					a := &fsm.Attempt{AgentID: e.AgentID, AgentHost: e.Host, StartedMs: e.StartedMs, EndedMs: e.EndedMs, Last: e.Last}
+					more = yield(launch{Attempt: a, app: app})
+				}
+				return more
+			})
+		}
+	}
+}
+
+// MissingUser returns a warning about the latest launch of a driver or an executor that has recently failed because its
+// agent lacks the task's Unix user, or "" if there is none. Any reader may get the warning, so for a job in a private
+// queue, it only points to that job.
+func MissingUser(v *fsm.View, now time.Time) string {
+	latest := launch{Attempt: new(fsm.Attempt)}
+	for l := range recentLaunches(v, now.Add(-missingUserWindow)) {
+		if l.EndedMs > latest.EndedMs && taskfault.LacksUser(l.Last, l.StartedMs != 0) {
+			latest = l
+		}
+	}
+	if latest.Last == nil {
+		return ""
+	}
+	details := ", because " + taskfault.ExplainUser(latest.Last, latest.AgentHost)
+	if pointer := latest.pointerIfPrivate(v); pointer != "" {
+		details = "; " + pointer
+	}
+	return Redact("a launch failed at " + Time(latest.EndedMs).Format("15:04:05 UTC") + details)
+}
+
+// FailingAgents returns the agents whose launches keep failing, by host: at least minFailedLaunches have failed there
+// within recentFailureWindow, and since the last one that started. Any reader may get the result, so for a job in a
+// private queue, the error only points to that job.
+func FailingAgents(v *fsm.View, now time.Time) (failing []api.FailingAgent) {
+	launches := recentLaunches(v, now.Add(-recentFailureWindow))
+	h := launchHistory{failed: make(map[string][]launch), agentOfJob: make(map[string]string)}
+	for l := range launches {
+		if taskfault.LaunchFailed(l.Last, l.StartedMs != 0) {
+			h.addFailure(l)
+		}
+	}
+	if len(h.failed) == 0 {
+		return nil
+	}
+	h.addStarts(launches)
+	for id := range h.failed {
+		failures, blamed := h.failuresOn(id)
+		if blamed < minFailedLaunches {
+			continue
+		}
+		last := slices.MaxFunc(failures, func(a, b launch) int { return cmp.Compare(a.EndedMs, b.EndedMs) })
+		failing = append(failing, api.FailingAgent{
+			ID: id, Host: last.AgentHost, Launches: len(failures), LastFailedAt: Time(last.EndedMs),
+			LastError: cmp.Or(last.pointerIfPrivate(v), fsm.Clip(AttemptFailure(last.Attempt), maxLaunchError)),
+		})
+	}
+	slices.SortFunc(failing, func(a, b api.FailingAgent) int { return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.ID, b.ID)) })
+	return failing
+}
+
+// launchHistory has what FailingAgents needs to know about the recent launches.
+type launchHistory struct {
+	failed     map[string][]launch // by agent ID
+	agentOfJob map[string]string   // where a job's launches have failed, or "" if on several agents
+
+	images        map[string]string  // by job ID
+	startedImages map[string]bool    // those that some agent has started
+	lastStartMs   map[startKey]int64 // see addStarts
+}
+
+// startKey identifies the launches on an agent either with or without an image.
+type startKey struct {
+	agent   string
+	inImage bool
+}
+
+// addFailure records a failed launch.
+func (h *launchHistory) addFailure(l launch) {
+	h.failed[l.AgentID] = append(h.failed[l.AgentID], l)
+	job, _ := l.job()
+	if agent, known := h.agentOfJob[job]; !known {
+		h.agentOfJob[job] = l.AgentID
+	} else if agent != l.AgentID {
+		h.agentOfJob[job] = ""
+	}
+}
+
+// imageOf is launch.image, but decodes each job only once.
+func (h *launchHistory) imageOf(l launch) string {
+	job, _ := l.job()
+	if _, known := h.images[job]; !known {
+		h.images[job] = l.image()
+	}
+	return h.images[job]
+}
+
+// addStarts records the launches that have started. A start in an image shows that its agent works. A start without one
+// shows that only for other such launches, because the agent's Docker daemon may be down.
+func (h *launchHistory) addStarts(launches iter.Seq[launch]) {
+	h.images, h.startedImages = make(map[string]string), make(map[string]bool)
+	h.lastStartMs = make(map[startKey]int64)
+	for l := range launches {
+		if l.StartedMs == 0 {
+			continue
+		}
+		image := h.imageOf(l)
+		h.startedImages[image] = true
+		for _, key := range []startKey{{l.AgentID, false}, {l.AgentID, image != ""}} {
+			h.lastStartMs[key] = max(h.lastStartMs[key], l.StartedMs)
+		}
+	}
+}
+
+// failuresOn returns the launches that have failed on an agent since it last started such a launch, and how many of them
+// count against the agent. A job that has failed on other agents too may be at fault itself, so it counts only once. All such jobs
+// count as one if they share an image that no agent has started.
+func (h *launchHistory) failuresOn(agent string) (failures []launch, blamed int) {
+	type suspect struct{ job, image string }
+	suspects := make(map[suspect]bool)
+	for _, l := range h.failed[agent] {
+		job, _ := l.job()
+		image := h.imageOf(l)
+		switch {
+		case l.EndedMs < h.lastStartMs[startKey{agent, image != ""}]:
+			continue
+		case h.agentOfJob[job] == agent:
+			blamed++
+		case image != "" && !h.startedImages[image]:
+			suspects[suspect{image: image}] = true
+		default:
+			suspects[suspect{job: job}] = true
+		}
+		failures = append(failures, l)
+	}
+	return failures, blamed + len(suspects)
+}
