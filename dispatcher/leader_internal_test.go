@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/failedlaunch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
@@ -31,7 +32,7 @@ func TestAFailureThatDoesNotFitIntoTheQueueIsSearchedFor(t *testing.T) {
 }
 
 func TestOnlyFailedBootstrapsSinceTheLastRealAttemptCount(t *testing.T) {
-	d := &fsm.Driver{Attempts: slices.Repeat([]*fsm.Attempt{{Dropped: true, StartedMs: 1, EndedMs: 2}}, maxFailedStarts)}
+	d := &fsm.Driver{Attempts: slices.Repeat([]*fsm.Attempt{{Dropped: true, StartedMs: 1, EndedMs: 2}}, failedlaunch.MaxRelaunches)}
 	assert.Equal(t, "after failed bootstraps", mayBootstrap(d), false)
 	d.Attempts = append(d.Attempts, &fsm.Attempt{StartedMs: 3, EndedMs: 4})
 	assert.Equal(t, "after an attempt that ran", mayBootstrap(d), true)

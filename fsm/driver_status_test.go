@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
@@ -47,9 +48,9 @@ GONE                    LOST       RETRYING     LOST      RETRYING   KILLED    K
 GONE/reconciliation     QUEUED     QUEUED       LOST      RETRYING   KILLED    KILLED
 GONE_BY_OPERATOR        LOST       RETRYING     LOST      RETRYING   KILLED    KILLED
 GONE_BY_OPERATOR/reconciliation LOST RETRYING   LOST      RETRYING   KILLED    KILLED
-UNKNOWN                 LOST       RETRYING     LOST      RETRYING   KILLED    KILLED
-UNKNOWN/reconciliation  LOST       RETRYING     LOST      RETRYING   KILLED    KILLED
-UNKNOWN/wait            LOST       RETRYING     LOST      RETRYING   KILLED    KILLED
+UNKNOWN                 LAUNCHING  LAUNCHING    RUNNING   RUNNING    KILLED    KILLED
+UNKNOWN/reconciliation  LAUNCHING  LAUNCHING    RUNNING   RUNNING    KILLED    KILLED
+UNKNOWN/wait            LAUNCHING  LAUNCHING    RUNNING   RUNNING    KILLED    KILLED
 `
 
 func TestAStatusOfTheCurrentAttemptMovesItsDriver(t *testing.T) {
@@ -317,6 +318,29 @@ func TestALongHealthyRunResetsTheBackOff(t *testing.T) {
 	}
 }
 
+func TestAnUnknownTaskEndsOnlyAfterItsWait(t *testing.T) {
+	for _, state := range []DriverState{DriverLaunching, DriverRunning} {
+		n := subscribed(t)
+		id := n.in(state, false)
+		reconciled := variantReason("reconciliation")
+		n.status(id, TaskUnknown, reconciled)
+		n.restart()
+		n.now += (9 * time.Minute).Milliseconds()
+		n.status(id, TaskUnknown, reconciled)
+		wantState(t, n.driver(id), state)
+		n.now += time.Minute.Milliseconds()
+		n.status(id, TaskUnknown, reconciled)
+		wantState(t, n.driver(id), DriverLost)
+		checkEnded(t, n.driver(id), TaskUnknown)
+
+		n.set = 11
+		id = n.in(state, false)
+		n.status(id, TaskUnknown, reconciled)
+		wantState(t, n.driver(id), DriverLost)
+		assert.Equal(t, "what release 0.8.0 cannot store", n.driver(id).Current().UnknownClockMs, 0)
+	}
+}
+
 func TestOnlyTaskStatesInRetryOnAreRetried(t *testing.T) {
 	for name, state := range taskStates {
 		if retryStates&(1<<uint(state)) == 0 {
@@ -330,6 +354,10 @@ func TestOnlyTaskStatesInRetryOnAreRetried(t *testing.T) {
 				task := n.launch(id)
 				n.status(task, TaskRunning)
 				n.status(task, s)
+				if s == TaskUnknown {
+					n.now += unknownTaskWaitMs
+					n.status(task, s)
+				}
 				return n.driver(id).State
 			}
 			if got := end(state); got != DriverRetrying {

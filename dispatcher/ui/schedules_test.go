@@ -190,7 +190,7 @@ func TestAnUncertainRunIsNotCharted(t *testing.T) {
 
 	b.nowMs += 3 * time.Hour.Milliseconds()
 	b.state.Recover(time.UnixMilli(b.nowMs))
-	b.report(task, fsm.TaskUnknown, "", -1)
+	b.report(task, fsm.TaskGone, "", -1)
 	page := getOK(t, p, "/schedule?id=nightly")
 	assert.Contains(t, page, "Uncertain times")
 	assert.NotContains(t, page, "Durations")
