@@ -86,3 +86,11 @@ func TestAgentsOfOneHostCanBeToldApart(t *testing.T) {
 		}
 	}
 }
+
+func TestAgentsShowsTheLastErrorOfAFailingAgent(t *testing.T) {
+	var out strings.Builder
+	writeAgents(&out, &api.AgentList{Agents: []api.Agent{{Host: "a", Failing: &api.FailingAgent{Launches: 3, LastError: "no Docker"}}}}, false)
+	if want := "3 launches in a row have failed, the last at 00:00:00 UTC: no Docker"; !strings.Contains(out.String(), want) {
+		t.Errorf("%q is missing in\n%s", want, out.String())
+	}
+}

@@ -32,6 +32,19 @@ func TestHealthExitCodeFollowsTheFrameworkState(t *testing.T) {
 	}
 }
 
+func TestHealthNamesFailingAgentsWithoutFailing(t *testing.T) {
+	cluster := api.Cluster{Leader: "n1", Nodes: []api.ClusterNode{{ID: "n1", Voter: true, Healthy: true}}, Framework: api.Framework{State: "SUBSCRIBED"}}
+	for i := range 12 {
+		cluster.FailingAgents = append(cluster.FailingAgents, api.FailingAgent{Host: fmt.Sprint("a", i), Launches: 4, LastError: "no \x1b[2JDocker"})
+	}
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(cluster) }))
+	defer s.Close()
+	code, out := command(t, "cluster", "health", "--server", s.URL)
+	assert.Equal(t, "the exit code", code, cli.ExitOK)
+	assert.Contains(t, out, "warning: agent a9: 4 launches in a row have failed", "Docker", "on 12 agents in all")
+	assert.NotContains(t, out, "a10", "\x1b")
+}
+
 func TestHealthReportsADeadlockWithoutFailing(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `{"leader":"n1","nodes":[{"id":"n1","voter":true,"healthy":true}],"framework":{"state":"SUBSCRIBED"},
