@@ -28,8 +28,8 @@ var (
 	// colorCode matches terminal color codes.
 	colorCode = regexp.MustCompile(`\x1b\[[\d;]*m`)
 	// mesosLog matches the prefix of the lines that Mesos' fetcher and executor write to the same file. Its group is
-	// the severity.
-	mesosLog = regexp.MustCompile(`^([IWEF])\d{4} \d\d:\d\d:\d\d\.\d+ +\d+ \S+\.[ch]pp:\d+\] (?:EXIT with status \d+: )?`)
+	// the severity. The date includes the year with newer versions of glog, such as Clusterd's.
+	mesosLog = regexp.MustCompile(`^([IWEF])(?:\d{4}|\d{8}) \d\d:\d\d:\d\d\.\d+ +\d+ \S+\.[ch]pp:\d+\] (?:EXIT with status \d+: )?`)
 	// nonErrorLog matches a log line below the error level.
 	nonErrorLog = regexp.MustCompile(`^(?:\S+ ){0,4}(?:TRACE|DEBUG|INFO|WARN)\b`)
 	// continuationLine matches a line that continues a log entry, such as a part of its stack trace.

@@ -142,7 +142,7 @@ func (a *agentJSON) toAgent() Agent {
 	out := Agent{ID: a.ID, Host: a.Hostname, Version: a.Version, Attributes: a.Attributes, State: Disconnected}
 	since := 0.0
 	switch {
-	case a.Drain.State != "":
+	case a.Drain.State == Draining, a.Drain.State == Drained:
 		out.State, since = a.Drain.State, a.DrainStart
 	case a.Deactivated:
 		out.State = Deactivated

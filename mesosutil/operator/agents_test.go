@@ -149,3 +149,9 @@ func TestARefinedReservationBelongsToItsInnermostRole(t *testing.T) {
 	}
 	assert.Equal(t, "a missing time is zero", nanoseconds{}.time().IsZero(), true)
 }
+
+func TestAnUnknownStateOfDrainingIsIgnored(t *testing.T) {
+	var a agentJSON
+	assert.NoError(t, json.Unmarshal([]byte(`{"active":true,"drain_info":{"state":"PAUSED"}}`), &a))
+	assert.Equal(t, "the state", a.toAgent().State, Active)
+}

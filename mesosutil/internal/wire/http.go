@@ -53,6 +53,7 @@ func New(o Options) (*HTTP, error) {
 	case mesosutil.CodecProtobuf:
 	case mesosutil.CodecJSON:
 		codec = codecs.ByMediaType[codecs.MediaTypeJSON]
+		codec.NewDecoder = newJSONDecoder
 	default:
 		return nil, fmt.Errorf("codec %q is neither %q nor %q", o.Codec, mesosutil.CodecProtobuf, mesosutil.CodecJSON)
 	}

@@ -218,8 +218,8 @@ func (s timestamp) in(offset time.Duration) time.Time {
 }
 
 // formats lists the timestamp formats that can start a log line: Spark's, ISO 8601 as Python and most others write it,
-// and Mesos'. The groups of each pattern are the date, the time and the zone, and date is the layout of the
-// first group.
+// and Mesos' without and with the year. The groups of each pattern are the date, the time and the zone, and date is the
+// layout of the first group.
 var formats = []struct {
 	pattern *regexp.Regexp
 	date    string
@@ -227,6 +227,7 @@ var formats = []struct {
 	{regexp.MustCompile(`^(\d\d/\d\d/\d\d) (\d\d:\d\d:\d\d)()`), "06/01/02"},
 	{regexp.MustCompile(`^(?:\[|\{"ts":")?(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d:\d\d)(?:[.,]\d+)?(Z|[+-]\d\d:?\d\d)?`), time.DateOnly},
 	{regexp.MustCompile(`^[IWEF](\d{4}) (\d\d:\d\d:\d\d)()`), "0102"},
+	{regexp.MustCompile(`^[IWEF](\d{8}) (\d\d:\d\d:\d\d)()`), "20060102"},
 }
 
 // parseTimestamp returns the timestamp at the start of line, and whether there is one. written is an upper bound on the

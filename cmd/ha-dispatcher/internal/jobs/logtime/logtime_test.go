@@ -14,7 +14,8 @@ func TestEarlierLinesAreDroppedInEveryFormatAndZone(t *testing.T) {
 		return started.Add(after).In(time.FixedZone("", zone*3600)).Format(layout)
 	}
 	for name, layout := range map[string]string{
-		"Spark": "06/01/02 15:04:05 INFO ", "Python": "2006-01-02 15:04:05,000 - ", "Mesos": "I0102 15:04:05.000000  ", "with a zone": "[2006-01-02T15:04:05.000Z07:00] ",
+		"Spark": "06/01/02 15:04:05 INFO ", "Python": "2006-01-02 15:04:05,000 - ", "Mesos": "I0102 15:04:05.000000  ",
+		"Clusterd": "I20060102 15:04:05.000000  ", "with a zone": "[2006-01-02T15:04:05.000Z07:00] ",
 		"JSON": `{"ts":"2006-01-02T15:04:05.000Z","msg":`,
 	} {
 		for _, zone := range []int{0, 2, -8} {
