@@ -139,8 +139,8 @@ func (l *Leader) tearDownFormerFramework(ctx context.Context, w *framework.Write
 		watch.Wait()
 	}
 	if err != nil {
-		l.logger.Warn("the framework from before the restore is still registered with Mesos; tear it down there",
-			"framework", id, "error", err)
+		l.logger.Warn("could not remove the framework from before the restore; if Mesos still lists it, and no other cluster "+
+			"uses it, tear it down there", "framework", id, "error", err)
 	}
 }
 

@@ -49,6 +49,13 @@ const (
 // is slow, or Mesos or the cluster fails meanwhile.
 const ownerCheckTimeout = reconnectGrace + 3*time.Second
 
+// maxElectionTime is how long two masters of one Mesos may disagree about a framework. A deposed master goes on until
+// its ZooKeeper session expires, and the next learns about frameworks only as their agents return.
+const maxElectionTime = 2 * time.Minute
+
+// errRunsElsewhere is the finding of checkLastMaster that the framework has tasks there.
+var errRunsElsewhere = errors.New("this Mesos master does not know the framework, but its tasks are running")
+
 // errChallenged ends a session that was only a challenge. The node's health shows its text until the next session has
 // subscribed.
 var errChallenged = errors.New(frameworkid.OwnerCheckMessage)
@@ -61,6 +68,7 @@ type ownerCheck struct {
 	lastRequest atomic.Pointer[subscribeRequest] // what beforeSubscribing has chosen last
 	started     atomic.Bool                      // beforeSubscribing has been called
 	hiddenSince time.Time                        // when the master first hid its frameworks; see withRetries
+	splitSince  time.Time                        // when the current run of errRunsElsewhere began; see findIncumbent
 	asking      atomic.Bool                      // a master that is up has yet to answer
 	gaveUp      atomic.Pointer[time.Time]        // when the check went on unanswered, unless a subscription has followed
 	displaced   atomic.Int32                     // how many unconfirmed subscriptions in a row another scheduler has ended
@@ -272,6 +280,8 @@ func (o *ownerCheck) awaitParent(ctx context.Context) error {
 // the result is zero, unless the framework turns out to be alive under a later ID or at another Mesos. Both cases
 // return an error.
 func (o *ownerCheck) findIncumbent(ctx context.Context, m frameworklist.Master, self contender, fw fsm.Framework) (incumbent, error) {
+	splitSince := cmp.Or(o.splitSince, time.Now())
+	o.splitSince = time.Time{}
 	// Ask the cheaper source first. The details include all tasks, of which the dispatcher's framework has thousands.
 	// The list includes all frameworks, of which an application can be one of a thousand.
 	sources := []frameworklist.Source{m.FromDetails, m.FromList}
@@ -298,7 +308,23 @@ func (o *ownerCheck) findIncumbent(ctx context.Context, m frameworklist.Master, 
 	if found.ID != "" || fw.Master == "" || fw.Master == m.URL {
 		return incumbentOf(found), nil
 	}
-	return incumbent{}, o.checkLastMaster(ctx, m, self, fw)
+	if err = o.checkLastMaster(ctx, m, self, fw); !errors.Is(err, errRunsElsewhere) {
+		return incumbent{}, err
+	}
+	// The last master may have redirected to m, which has learned about the framework since it was asked.
+	found, askErr := m.FromDetails(ctx, fw.ID)
+	if found.ID != "" {
+		return incumbentOf(found), nil
+	}
+	// A teardown kills all tasks, so advise it only if m hides nothing, and no election can explain the difference.
+	if askErr == nil {
+		o.splitSince = splitSince
+	}
+	if askErr != nil || time.Since(splitSince) < maxElectionTime {
+		return incumbent{}, fmt.Errorf("%w; unless the masters are electing a leader, check that both belong to the same Mesos", err)
+	}
+	return incumbent{}, fmt.Errorf("%w, and would run twice; correct the master or, if that is another Mesos and the tasks "+
+		"should end, tear the framework down there", err)
 }
 
 // checkLastMaster is called if the master m does not know the framework, and is not the master of its latest
@@ -327,8 +353,7 @@ func (o *ownerCheck) checkLastMaster(ctx context.Context, m frameworklist.Master
 	case inc.connected && inc.cluster != self.cluster:
 		return &otherOwnerError{fw.ID, inc}
 	case slices.ContainsFunc(found.Tasks, func(t struct{ State string }) bool { return t.State == "TASK_RUNNING" }):
-		return fmt.Errorf("this Mesos does not know the framework, but its tasks are running on the one at %s, and would run twice; "+
-			"correct the master, or tear the framework down there", fw.Master)
+		return fmt.Errorf("%w on the one at %s", errRunsElsewhere, fw.Master)
 	}
 	return nil
 }

@@ -105,6 +105,50 @@ func TestWhenARestoredApplicationMaySubscribeAtANewMaster(t *testing.T) {
 	}
 }
 
+// busyRecord is a framework with a live task.
+type busyRecord struct{ idleRecord }
+
+func (busyRecord) VisitLiveTasks(visit func(Task) bool) { visit(Task{}) }
+
+func TestATeardownIsAdvisedOnlyIfNoElectionExplainsTheTasksAtTheLastMaster(t *testing.T) {
+	const running = `{"frameworks":[{"id":"fw","tasks":[{"state":"TASK_RUNNING"}]}]}`
+	synctest.Test(t, func(t *testing.T) {
+		fw := fsm.Framework{ID: "fw", Master: "last"}
+		check := ownerCheck{cfg: &Config{Log: logOfSelf{}, Record: busyRecord{idleRecord{fw: fw}}}}
+		find := func(own frameworklist.Master) error {
+			call := func(ctx context.Context, master, path string, body []byte, into any) error {
+				if master == "last" {
+					return json.Unmarshal([]byte(running), into)
+				}
+				return own.Call(ctx, master, path, body, into)
+			}
+			_, err := check.findIncumbent(t.Context(), frameworklist.Master{Call: call}, check.contender(fw), fw)
+			return err
+		}
+		waitsWithoutAdvice := func(own frameworklist.Master) {
+			t.Helper()
+			err := find(own)
+			assert.ErrorIs(t, "the finding", err, errRunsElsewhere)
+			assert.NotContains(t, err, "tear")
+		}
+		for range 2 { // elections
+			waitsWithoutAdvice(replying())
+			time.Sleep(time.Minute)
+			waitsWithoutAdvice(replying())
+			assert.NoError(t, find(replying("{}", "{}", running))) // an agent has returned between the questions
+			time.Sleep(time.Hour)
+		}
+		hiding := frameworklist.Master{Call: func(context.Context, string, string, []byte, any) error { return frameworklist.ErrHidden }}
+		for range 2 {
+			waitsWithoutAdvice(hiding)
+			time.Sleep(time.Hour)
+		}
+		waitsWithoutAdvice(replying())
+		time.Sleep(maxElectionTime)
+		assert.ErrorContains(t, find(replying()), "tear the framework down")
+	})
+}
+
 func TestAFrameworkIsNotTornDownWhileAnotherClusterMayOwnIt(t *testing.T) {
 	hook := frameworklist.HookOf(withOwnerGuard(t.Context(), logOfSelf{}, "fw"))
 	for reply, allowed := range map[string]bool{"{}": true, connectedAs("self"): true, connectedAs("other"): false, "no answer": false} {
