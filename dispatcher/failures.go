@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
 )
 
 // This file finds the reasons why drivers have failed.
@@ -157,8 +158,17 @@ func (l *Leader) diagnoseFailure(ctx context.Context, w *framework.Writer, task 
 		}
 		failure = diagnose.Both(stderr, stdout)
 	}
+	if warning := container.UnreadableSandbox(stderr, failure.Reason); warning != "" && l.svc.fetchesFiles(desc) {
+		failure.Reason = warning
+	}
 	if err := l.svc.cfg.failpoint(ctx, FailFailureRead); err != nil {
 		return err
 	}
 	return w.Do(ctx, fsm.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task, Failure: failure})
+}
+
+// fetchesFiles reports whether the agent of a driver puts any files into its sandbox.
+func (s *Service) fetchesFiles(d *launch.Description) bool {
+	task, err := launch.Task(s.cfg.Launch, d, launch.Placement{})
+	return err == nil && len(task.Command.URIs) > 0
 }

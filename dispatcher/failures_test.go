@@ -2,14 +2,20 @@ package dispatcher_test
 
 import (
 	"context"
+	"os"
+	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
@@ -101,4 +107,30 @@ func TestTheReasonForAFailureHidesTheSecretsOfTheDriverDefaults(t *testing.T) {
 		time.Sleep(time.Second)
 		assert.Contains(t, s.firstReason(id), "IOException: hive refused "+redact.Mask)
 	})
+}
+
+func TestASandboxThatTheImagesUserCannotReadIsTheReasonForAMissingFile(t *testing.T) {
+	cmd := exec.Command("/bin/sh", "-c", container.WritableSandbox(""))
+	cmd.Env = append(os.Environ(), "MESOS_SANDBOX=/none", "TMPDIR="+t.TempDir())
+	warning := strings.TrimSpace(string(assert.Must(cmd.CombinedOutput())))
+	assert.Contains(t, warning, "cannot read", "user=UID", " /etc/passwd:/etc/passwd:ro ")
+	const noClass, ownError = "Error: Failed to load class Main.", "Error: no rows"
+	for name, c := range map[string]struct{ app, stderr, stdout, want string }{
+		"a jar":              {"http://h/app.jar", noClass, "", warning},
+		"a script":           {"http://h/app.py", "", "python3: can't open file '/tmp/tmp.x/app.py': [Errno 2] No such file or directory", warning},
+		"a file":             {"http://h/app.jar", `Exception in thread "main" java.io.FileNotFoundException: a.csv`, "", warning},
+		"another failure":    {"http://h/app.jar", ownError, "", ownError},
+		"a jar in the image": {"local:///app.jar", noClass, "", noClass},
+	} {
+		t.Run(name, staged(printing(warning+"\n"+c.stderr, c.stdout), func(t *testing.T, s *stage, m *fake.Mesos) {
+			r, err := s.svc.Submit(t.Context(), launch.Submission{AppResource: c.app, MainClass: "Main", Properties: props{
+				"spark.app.name": "a", "spark.driver.memory": "64m", "spark.mesos.executor.docker.image": "i",
+				"spark.mesos.appJar.local.resolution.mode": "container",
+			}}, dispatcher.Request{})
+			assert.NoError(t, err)
+			m.Update(s.start(m, r.DriverID).TaskID.Value, "agent", mesos.TASK_FAILED, exit("Container exited with status 101"))
+			time.Sleep(time.Second)
+			assert.Equal(t, "the reason as users see it", query.Redact(s.firstReason(r.DriverID)), c.want)
+		}))
+	}
 }

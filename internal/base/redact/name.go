@@ -138,7 +138,7 @@ func findByName(pattern *regexp.Regexp, text string, words bool, mode parseMode)
 		for end < len(text) && isNameByte(text[end]) {
 			end++
 		}
-		if name := text[i:end]; isSecretName(pattern, name) {
+		if name := text[i:end]; isSecretName(pattern, name) && !isPasswdVolume(text, i) {
 			v := s.valueOf(i, end, words)
 			if v.from < v.to && (!isHarmless(pattern, name, text[v.from:v.to]) || isODBCPassword(text, span{i, end}, v)) {
 				secrets = append(secrets, v)
@@ -159,6 +159,14 @@ func findByName(pattern *regexp.Regexp, text string, words bool, mode parseMode)
 		}
 	}
 	return secrets
+}
+
+// passwdVolume matches the rest of a volume such as /etc/passwd:/etc/passwd:ro, from either "passwd" to the end of the next field.
+var passwdVolume = regexp.MustCompile(`^passwd:(?:/etc/passwd|r[ow])(?:[\s\x00,:"']|$)`)
+
+// isPasswdVolume reports whether the name that begins at the given offset is the list of users in a container's volume.
+func isPasswdVolume(text string, at int) bool {
+	return strings.HasSuffix(text[:at], "/etc/") && passwdVolume.MatchString(text[at:])
 }
 
 // isHarmless reports whether value may be shown although it follows the name of a secret.

@@ -46,3 +46,14 @@ func TestOrdinaryPropertiesAreNotMatchedAgainstThePattern(t *testing.T) {
 func TestAShortNameThatEndsWithPWDIsNotAWorkingDirectory(t *testing.T) {
 	assert.NotContains(t, Text(DefaultPattern, "DB_PWD=/hunter2"), "hunter2")
 }
+
+func TestTheListOfUsersInAVolumeIsNoSecret(t *testing.T) {
+	for text, want := range map[string]string{
+		"/etc/passwd:/etc/passwd:ro,/a:/b": "/etc/passwd:/etc/passwd:ro,/a:/b",
+		"/srv/users:/etc/passwd:rw":        "/srv/users:/etc/passwd:rw",
+		"/etc/passwd:rosebud":              "/etc/passwd:" + Mask,
+		"passwd:ro":                        "passwd:" + Mask,
+	} {
+		assert.Equal(t, text, Text(DefaultPattern, text), want)
+	}
+}

@@ -5,6 +5,7 @@ package container
 
 import (
 	"path"
+	"regexp"
 	"slices"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -58,10 +59,29 @@ func WritableSandbox(containerizer string) string {
 			" and, unless the image knows that user, /etc/passwd:/etc/passwd:ro to " + mesosutil.DockerVolumesKey
 	}
 	return `[ -w "$MESOS_SANDBOX" ] || { ` +
-		`[ -r "$MESOS_SANDBOX" ] || echo "User $(id -u) of the image cannot read the files in the sandbox` + advice + `" >&2; ` +
+		`[ -r "$MESOS_SANDBOX" ] || echo "User $(id -u)` + cannotRead + advice + `" >&2; ` +
 		`links=$(mktemp -d) || exit; ` +
 		`for file in "$MESOS_SANDBOX"/* "$MESOS_SANDBOX"/.[!.]*; do [ ! -e "$file" ] || ln -s "$file" "$links"; done; ` +
 		`export MESOS_SANDBOX="$links"; }; `
+}
+
+// cannotRead follows the user's ID in the warning of WritableSandbox.
+const cannotRead = " of the image cannot read the files in the sandbox"
+
+var (
+	unreadableWarning = regexp.MustCompile(`(?m)^User \d{0,10}` + cannotRead + `[ -~]{0,400}`)
+	// missingFile matches how Spark, Java, Python, R and shells report a file or a class that they cannot find or open.
+	missingFile = regexp.MustCompile(`(?i)failed to (?:load|get main) class|cannot load main class|NoClassDefFound|not ?found|` +
+		`no ?such ?file|does not exist|permission denied|can(?:no|')t (?:open|cd)`)
+)
+
+// UnreadableSandbox returns the warning of WritableSandbox in a task's stderr, if it explains the reason for the task's
+// failure, and otherwise "". The task goes on after that warning, because it may not need the files.
+func UnreadableSandbox(stderr, reason string) string {
+	if !missingFile.MatchString(reason) {
+		return ""
+	}
+	return unreadableWarning.FindString(stderr)
 }
 
 // RequireSecretFiles returns a shell command that exits if a secret file is missing. Mesos silently ignores
