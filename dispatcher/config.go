@@ -48,6 +48,9 @@ type Config struct {
 	// Master returns a client for the Mesos master. The leader asks it for Mesos' roles, so that drivers leave room for
 	// executors under their quotas. Optional.
 	Master func() *operator.Client
+	// PrivateElection reports whether it takes the password in Launch.Master to find the leading master in ZooKeeper.
+	// Drivers then get that master's address instead. Optional.
+	PrivateElection func() bool
 	// ReadFile reads the files of tasks, like sandbox.Reader.Read. It is called concurrently.
 	// Optional: without it, drivers have no logs, and only the status says why one failed.
 	ReadFile func(ctx context.Context, f sandbox.File, offset int64) (data []byte, size int64, err error)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -214,6 +215,9 @@ func (p *driverPolicy) buildTask(v *fsm.View, a *planner.Accept, d *fsm.Driver, 
 	place := launch.Placement{
 		TaskID: taskID, AgentID: a.AgentID, Hostname: a.Host, FrameworkID: intent.FrameworkId,
 		Attempt: int(intent.Attempt), Resources: resources, Nodes: nodes, QueueUser: queueUser,
+	}
+	if svc.cfg.PrivateElection != nil && svc.cfg.PrivateElection() {
+		_, place.LeadingMaster, _ = strings.Cut(v.Framework().Master, "://")
 	}
 	if svc.cfg.Launch.UsesPlugin(desc) && mayBootstrap(d) {
 		place.PluginHashes = svc.pluginHashes()

@@ -5,6 +5,7 @@ import (
 	"math"
 	"net/url"
 	"path"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -105,10 +106,15 @@ func (b *builder) commandLine() (line, secrets string, err error) {
 	if err != nil {
 		return "", "", err
 	}
+	shell, shellName := "/bin/sh", " sh"
+	if supervisor != "" && b.isInDocker() {
+		before = exitAtSIGTERM + before
+		shell, shellName = `"$0"`, "" // a Docker parameter may have chosen another shell
+	}
 	// A driver that is a shell command does not go through spark-submit.
 	if command := b.desc.Command; command != "" {
 		if supervisor != "" {
-			command = "exec " + supervisor + "/bin/sh -c " + mesosutil.ShellWord(command) + " sh"
+			command = "exec " + supervisor + shell + " -c " + mesosutil.ShellWord(command) + shellName
 		}
 		return before + command, "", nil
 	}
@@ -120,6 +126,9 @@ func (b *builder) commandLine() (line, secrets string, err error) {
 	f = b.runInSandbox(f)
 	f.setup = before + f.setup + b.restoreApplication(f) + b.unpackArchives(f) + b.unpackPyFiles(f) + b.prepareUploads(f)
 	shown, hidden, expanded := b.properties()
+	if b.masterIsSecret() {
+		hidden = append(hidden, KV{Key: sparkconf.Master.Name, Value: b.master()})
+	}
 	class, firstArgs := b.entryPoint(f)
 	words := append(b.options(f, class), confOptions(shown)...)
 	hasSecrets := len(hidden)+len(expanded) > 0
@@ -133,8 +142,8 @@ func (b *builder) commandLine() (line, secrets string, err error) {
 		f.setup += b.pluginSetupCommand(f)
 	}
 	f.setup += b.keepAgentConf(f, hasSecrets)
-	if supervisor != "" || b.commandProvidesPlugin() {
-		// With exec, no shell stays behind to die at SIGTERM, or to show the encoded plug-in in ps.
+	if supervisor != "" || b.commandProvidesPlugin() || b.isInDocker() {
+		// With exec, no shell stays behind to take the SIGTERM, or to show the encoded plug-in in ps.
 		f.prefix += "exec " + supervisor
 	}
 	line = f.setup + f.prefix + f.executable + " " + strings.Join(words, " ") + " " + arguments(b.desc.Args)
@@ -162,7 +171,10 @@ func (b *builder) preamble() (string, error) {
 // "".
 func (b *builder) options(f sparkForm, class string) []string {
 	quote := mesosutil.ShellWord
-	words := []string{"--name", variableWord(b.desc.Name), "--master", quote(b.master())}
+	words := []string{"--name", variableWord(b.desc.Name)}
+	if !b.masterIsSecret() {
+		words = append(words, "--master", quote(b.master()))
+	}
 	if b.conf.KeepAgentSettings {
 		words = append(words, "--deploy-mode", "client")
 		words = append(words, "--conf", b.frameworkIDProperty()) // spark-env.sh may overwrite SPARK_SUBMIT_OPTS
@@ -188,18 +200,30 @@ func (b *builder) options(f sparkForm, class string) []string {
 	return append(words, b.listOptions(f, b.addedJars(f))...)
 }
 
-// master returns the driver's --master: the submission's or the dispatcher's override if there is one, and otherwise
+// zooKeeperLogin matches a zk:// URL up to the end of its password, which may contain any character.
+var zooKeeperLogin = regexp.MustCompile(`(?s)zk://.*@`)
+
+// master returns the driver's master: the submission's or the dispatcher's override if there is one, and otherwise
 // the Mesos master. PluginScheme without hosts stands for all nodes.
+//
+// It never has the nodes' password for ZooKeeper, with which a job could remove the masters from their election.
 func (b *builder) master() string {
-	switch m := cmp.Or(sparkconf.DriverMaster.Get(b.submitted), b.conf.DriverMaster); m {
-	case "":
-	case PluginScheme:
+	m := cmp.Or(sparkconf.DriverMaster.Get(b.submitted), b.conf.DriverMaster, mesosScheme+b.conf.Master)
+	switch login := zooKeeperLogin.FindString(b.conf.Master); {
+	case m == PluginScheme:
 		return nodesURL(b.placement.Nodes)
-	default:
+	case login == "" || !strings.Contains(m, login):
 		return m
+	case b.placement.LeadingMaster != "":
+		return mesosScheme + b.placement.LeadingMaster
+	default:
+		return strings.Replace(m, login, "zk://", 1)
 	}
-	return mesosScheme + b.conf.Master
 }
+
+// masterIsSecret reports whether an override gives the driver a password of its own for ZooKeeper. The master then goes
+// with the secret properties instead of in --master.
+func (b *builder) masterIsSecret() bool { return zooKeeperLogin.MatchString(b.master()) }
 
 // primaryResource returns the path of the application's file as a shell word.
 func (b *builder) primaryResource(f sparkForm) string {
@@ -232,19 +256,20 @@ func arguments(args []string) string {
 	return strings.Join(words, " ")
 }
 
+// exitAtSIGTERM keeps a driver from starting if it is killed while its command prepares it. The first process of a
+// container ignores a signal for which it has no handler.
+const exitAtSIGTERM = "trap 'exit 143' TERM; "
+
 // supervisor returns the words that run a driver under the supervisor script, followed by a space. It returns "" if the
-// driver has no grace period, or if its command has no space for the script.
+// driver neither has a grace period nor runs in Docker, or if its command has no space for the script.
 //
 // Without the script, the grace period would often be cut short. Mesos sends SIGTERM to all processes of a task, but
 // ends the task as soon as the first process has exited. That may be a shell, or the JVM that started Python. Docker
 // signals only the first process, so there the script also forwards the signal.
 func (b *builder) supervisor() (string, error) {
-	if policy, err := b.killPolicy(); policy == nil || b.shortened {
+	policy, err := b.killPolicy()
+	if err != nil || b.shortened || (policy == nil && !b.isInDocker()) {
 		return "", err
 	}
-	containerInfo, err := b.container()
-	if err != nil {
-		return "", err
-	}
-	return bootstrap.Supervisor(containerInfo.Docker != nil) + " ", nil
+	return bootstrap.Supervisor(b.isInDocker()) + " ", nil
 }

@@ -8,6 +8,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 var withGrace = props{KeyKillGracePeriod: "10m"}
@@ -62,6 +65,54 @@ func TestEveryProcessOfAKilledDriverGetsTheGracePeriod(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestADriverInDockerGetsSIGTERMWithoutAGracePeriod(t *testing.T) {
+	for name, variant := range map[string]props{
+		"spark-submit":       {},
+		"a site's wrapper":   {"spark.mesos.executor.home": "$MESOS_SANDBOX/site"},
+		"plug-in and secret": pluginAndSecret,
+		"command":            {KeyCommand: "sh work | cat; touch next"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSandbox(t, `cd "$MESOS_SANDBOX"; sh work; touch next`)
+			s.write(t, "site/bin/spark-submit", "#!/bin/sh\nspark-submit \"$@\"; touch next\n")
+			s.write(t, "work", `trap 'touch signaled; exit' TERM; : >ready; while :; do sleep 0.1; done`)
+			s.killWhenReady(t, s.driver(t, forms["Docker"], variant), true)
+			assert.Equal(t, "the job got SIGTERM", s.has("signaled"), true)
+			assert.Equal(t, "the next command ran", s.has("next"), false)
+		})
+	}
+}
+
+func TestADriverInDockerThatIsKilledDuringItsPreparationDoesNotStart(t *testing.T) {
+	s := newSandbox(t, "touch started")
+	s.write(t, "spark-3/bin/id", "#!/bin/sh\nkill $(cat first)\n") // which the command runs to find HOME
+	cmd := s.driver(t, forms["Docker"])
+	cmd.Args[2] = "echo $$ >first; " + strings.Replace(cmd.Args[2], "command -p id", "id", 1)
+	_ = cmd.Run() // its status is checked below
+	// Without a handler, the shell would die of the signal here, and ignore it as the first process of a container.
+	assert.Equal(t, "the exit status", cmd.ProcessState.ExitCode(), 143)
+	assert.Equal(t, "Spark started", s.has("started"), false)
+}
+
+func TestADriverInDockerWithoutSpaceForTheSupervisorReplacesItsShell(t *testing.T) {
+	sub := inImage(props{})
+	b := newBuilder(home(t), describe(t, home(t), sub), sparkconf.New(sub.Properties), Placement{})
+	b.shortened = true
+	line, _, err := b.commandLine()
+	assert.NoError(t, err)
+	assert.Contains(t, line, `exec "$ha_dispatcher_spark"/bin/spark-submit `)
+}
+
+func TestACommandInDockerKeepsItsShellAndItsExitStatus(t *testing.T) {
+	bash := assert.Must(exec.LookPath("bash")) // as with the Docker parameter entrypoint=bash
+	cmd := newSandbox(t, "").driver(t, forms["Docker"], props{KeyCommand: `a=(x 'y z'); echo "$0" $# "${a[1]}"; exit 7 # comment`})
+	cmd.Path, cmd.Args[0] = bash, bash
+	out, _ := cmd.Output() // its status is checked below
+	assert.Equal(t, "the output", string(out), bash+" 0 y z\n")
+	assert.Equal(t, "the exit status", cmd.ProcessState.ExitCode(), 7)
 }
 
 func TestAGracePeriodDoesNotChangeHowACommandEndsByItself(t *testing.T) {

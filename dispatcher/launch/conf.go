@@ -55,7 +55,7 @@ func ReadConf(r io.Reader) (Conf, error) {
 // every driver. ParseDispatcherConf creates it; it is not modified afterwards.
 type DispatcherConf struct {
 	// Master is the Mesos master that drivers register with, without
-	// "mesos://": host:port or zk://…
+	// "mesos://": host:port or zk://… They get it without its password.
 	Master string
 	// DriverMaster, if not empty, replaces the whole --master value of drivers.
 	// PluginScheme without hosts means Placement.Nodes.

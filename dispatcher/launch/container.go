@@ -142,3 +142,9 @@ func (b *builder) container() (*mesos.ContainerInfo, error) {
 	info.Volumes = append(info.Volumes, volumes...)
 	return info, nil
 }
+
+// isInDocker reports whether the Docker containerizer runs the driver.
+func (b *builder) isInDocker() bool {
+	c, err := mesosutil.ParseContainer(b.submitted.Lookup)
+	return err == nil && c.Info().Docker != nil
+}

@@ -25,7 +25,7 @@
 // master requires it), files, archives, then every property as --conf, sorted by key. The dispatcher's
 // `spark.mesos.dispatcher.driverDefault.*` are defaults for the submission's
 // properties. If the master requires the plug-in, the command first downloads or writes it to the
-// sandbox (see DispatcherConf.Bootstrap). With a grace period, a small shell script
+// sandbox (see DispatcherConf.Bootstrap). With a grace period, and in Docker, a small shell script
 // stays the driver's parent, and keeps a killed task alive until all of its processes have ended.
 //
 // With DispatcherConf.KeepAgentSettings, the command appends the framework id to the agent's SPARK_SUBMIT_OPTS,

@@ -14,6 +14,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"go.uber.org/goleak"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/bootstrap"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
@@ -69,8 +70,8 @@ func improved(line string, d *Description) string {
 }
 
 func startInImage(home string) string {
-	return container.WritableSandbox("") + `ha_dispatcher_spark=$PWD; [ -e bin/spark-submit ] || { ha_dispatcher_spark=$(cd ` + home +
-		` && pwd) || exit; [ -w . ] || cd "$MESOS_SANDBOX"; }; "$ha_dispatcher_spark"/bin/spark-submit `
+	return exitAtSIGTERM + container.WritableSandbox("") + `ha_dispatcher_spark=$PWD; [ -e bin/spark-submit ] || { ha_dispatcher_spark=$(cd ` + home +
+		` && pwd) || exit; [ -w . ] || cd "$MESOS_SANDBOX"; }; exec ` + bootstrap.Supervisor(true) + ` "$ha_dispatcher_spark"/bin/spark-submit `
 }
 
 func TestTasksEqualSparksExceptForTheDocumentedDifferences(t *testing.T) {

@@ -25,7 +25,7 @@ import (
 const sparkStub = `#!/bin/sh
 while [ "$1" != --jars ]; do shift; done
 cp "$2" "$OUT/jar"
-echo $$ $LD_LIBRARY_PATH > "$OUT/process"
+echo $([ "$SUPERVISED" ] && echo $PPID || echo $$) $LD_LIBRARY_PATH > "$OUT/process"
 `
 
 func pluginTask(t *testing.T, c DispatcherConf, s Submission) mesos.TaskInfo {
@@ -37,7 +37,7 @@ func pluginTask(t *testing.T, c DispatcherConf, s Submission) mesos.TaskInfo {
 	return got
 }
 
-// The task writes the plug-in itself, whatever Spark it uses. ps shows only Spark afterwards.
+// The task writes the plug-in itself, whatever Spark it uses. ps shows only Spark afterwards, and in Docker its supervisor.
 func TestTasksCarryThePlugin(t *testing.T) {
 	jar := bytes.Repeat([]byte("\x00PK\xff %s\n"), 5000)
 	for rule, tc := range map[string]struct {
@@ -70,6 +70,9 @@ func TestTasksCarryThePlugin(t *testing.T) {
 			cmd := exec.Command("/bin/sh", "-c", got.Command.GetValue())
 			cmd.Dir = dir
 			cmd.Env = []string{"OUT=" + out, "PATH=" + filepath.Join(dir, "path") + ":" + os.Getenv("PATH"), "TMPDIR=" + t.TempDir(), "MESOS_SANDBOX=" + tc.sandbox}
+			if got.Container.Docker != nil {
+				cmd.Env = append(cmd.Env, "SUPERVISED=1")
+			}
 			if output, err := cmd.CombinedOutput(); err != nil {
 				t.Fatalf("the task's command failed: %v\n%s", err, output)
 			}

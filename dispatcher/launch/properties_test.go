@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
 
@@ -239,4 +240,33 @@ func TestSparkSubmitsEmptyListKeepsTheAgentsPythonFiles(t *testing.T) {
 	if strings.Contains(got, "pyFiles") {
 		t.Errorf("arguments = %q, want no Python files", got)
 	}
+}
+
+func TestNoDriverGetsTheNodesPasswordForZooKeeper(t *testing.T) {
+	const master = "mesos://zk://mesos:hunter@22@zk1,zk2/mesos"
+	for name, c := range map[string]struct {
+		nodes, driver props
+		leading, want string
+	}{
+		"by default":               {want: "--master mesos://zk://zk1,zk2/mesos "},
+		"as the nodes' override":   {nodes: props{KeyDriverMaster: master}, want: "--master mesos://zk://zk1,zk2/mesos "},
+		"with a private election":  {leading: "m2:5050", want: "--master mesos://m2:5050 "},
+		"with the plug-in":         {nodes: props{KeyDriverMaster: PluginScheme}, leading: "m2:5050", want: "--master spark+mesos://n1:7077 "},
+		"with a master of its own": {driver: props{KeyDriverMaster: "local"}, leading: "m2:5050", want: "--master local "},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodes := conf(t, sparkconf.New(c.nodes).With(props{"spark.master": master}).Map())
+			place := Placement{Nodes: []string{"http://n1:7077"}, LeadingMaster: c.leading}
+			info := assert.Must(Task(nodes, describe(t, nodes, submission(c.driver)), place))
+			assert.Contains(t, info.Command.GetValue(), c.want)
+			assert.NotContains(t, string(assert.Must(info.Marshal())), "hunter")
+		})
+	}
+}
+
+func TestADriversOwnPasswordForZooKeeperIsASecretProperty(t *testing.T) {
+	const master = "mesos://zk://reader:hunter22@zk1/mesos"
+	s := submission(props{KeyDriverMaster: master})
+	assert.NotContains(t, task(t, home(t), s).Command.GetValue(), "hunter22", "--master")
+	assert.Equal(t, "spark.master", mustRun(t, s).Properties["spark.master"], master)
 }

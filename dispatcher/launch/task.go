@@ -32,6 +32,9 @@ type Placement struct {
 	// QueueUser is the Unix user of the driver's queue, if that has its own. It replaces DispatcherConf.TaskUser, and
 	// users outside its group cannot read the files that the driver creates or fetches.
 	QueueUser string
+	// LeadingMaster is the host:port of the leading Mesos master, if ZooKeeper names it only to those who have the
+	// password in DispatcherConf.Master. Drivers never get that password.
+	LeadingMaster string
 }
 
 // builder builds the task of one attempt. Its methods, here and in the other files of the package, each produce a part

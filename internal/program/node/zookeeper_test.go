@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-zookeeper/zk"
+
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -18,6 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkconn"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -45,7 +48,21 @@ func stands(t *testing.T, server *zkfixture.Server, addr string) (resign func())
 	return c.Close
 }
 
+// restrict lets only this user read the election.
+func restrict(t *testing.T, server *zkfixture.Server, user, password string) {
+	t.Helper()
+	c, _, err := zk.Connect([]string{server.Addr()}, 10*time.Second, zk.WithLogInfo(false))
+	assert.NoError(t, err)
+	defer c.Close()
+	assert.Must(c.SetACL("/mesos", zk.DigestACL(zk.PermAll, user, password), -1))
+}
+
 func TestNodeFollowsTheElectionInARealZooKeeper(t *testing.T) {
+	t.Run("public", func(t *testing.T) { testElection(t, false) })
+	t.Run("private", func(t *testing.T) { testElection(t, true) })
+}
+
+func testElection(t *testing.T, private bool) {
 	server := zkfixture.Require(t)
 	mesos := localmesos.ForTest(t, localmesos.Options{Standbys: []string{"127.0.0.1:0"}, UpdateRetry: 100 * time.Millisecond})
 	resign := stands(t, server, mesos.Addrs()[0])
@@ -66,6 +83,11 @@ func TestNodeFollowsTheElectionInARealZooKeeper(t *testing.T) {
 	}
 	const password = "not-to-be-shown"
 	master := "zk://user:" + password + "@" + server.Addr() + "/mesos"
+	driversMaster := "zk://" + server.Addr() + "/mesos"
+	if private {
+		restrict(t, server, "user", password)
+		driversMaster = mesos.Addrs()[0]
+	}
 	n, err := node.Start(context.Background(), node.Config{
 		ID: "n1", DataDir: t.TempDir(), RaftAddr: "127.0.0.1:7001", Peers: []node.Peer{{ID: "n1", Raft: "127.0.0.1:7001"}},
 		RESTAddr: "127.0.0.1:0", WebUIAddr: "127.0.0.1:0", Master: master, Name: "zk",
@@ -103,7 +125,7 @@ func TestNodeFollowsTheElectionInARealZooKeeper(t *testing.T) {
 	run()
 	wait.Until(t, "spark-submit was called", func() bool {
 		text, _ := os.ReadFile(seen)
-		return strings.Contains(string(text), "--master mesos://"+master+" ")
+		return strings.Contains(string(text), "--master mesos://"+driversMaster+" ")
 	})
 
 	// The first master loses the election, and for a moment there is no leader.

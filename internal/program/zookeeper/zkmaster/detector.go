@@ -9,6 +9,7 @@ import (
 	"math"
 	"path"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
@@ -33,6 +34,8 @@ type Detector struct {
 	conn   zkconn.Config
 	scheme string // the prefix of each address: "https://" or empty
 	log    *slog.Logger
+
+	private atomic.Pointer[bool] // nil until checkAccess has found out
 
 	mu      sync.Mutex // guards the fields below, and the state of each watch
 	current *watch     // nil without callers
@@ -209,8 +212,37 @@ func (d *Detector) followSession(ctx context.Context, w *watch) (didRead bool, e
 			return didRead, err
 		}
 		didRead = true
+		if leader != "" && d.conn.User != "" && d.private.Load() == nil {
+			d.checkAccess(ctx)
+		}
 		d.publish(w, leader, err)
 		<-changed // also fires when the session ends, which fails the next read
+	}
+}
+
+// IsPrivate reports whether it takes the password to read the election. That is checked before Detect returns its
+// first master.
+func (d *Detector) IsPrivate() bool {
+	private := d.private.Load()
+	return private != nil && *private
+}
+
+// checkAccess tries to read the election without the password. If ZooKeeper fails, the next read checks again.
+func (d *Detector) checkAccess(ctx context.Context) {
+	anonymous := d.conn
+	anonymous.User, anonymous.Password = "", ""
+	conn, err := zkconn.Dial(ctx, anonymous)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	switch _, _, err := d.readLeader(conn); {
+	case err == nil:
+		d.private.Store(new(false))
+	case errors.Is(err, zkconn.ErrNoAuth):
+		d.private.Store(new(true))
+		d.log.Warn("drivers cannot read the election of the Mesos masters, so those without the plug-in get the leading master's "+
+			"address, and cannot follow a change of it; let everyone read the path in ZooKeeper, and restart the nodes", "path", d.path)
 	}
 }
 
