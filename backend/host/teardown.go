@@ -17,8 +17,9 @@ const (
 	teardownCheckInterval = 20 * time.Second
 	// maxTeardownBackoff is the longest pause before failed teardowns are retried.
 	maxTeardownBackoff = time.Hour
-	// teardownTimeout limits one attempt to tear a framework down.
-	teardownTimeout = time.Minute
+	// teardownTimeout limits the first attempt to tear a framework down. Each retry gets that much more, because the
+	// attempt waits for the master's list of frameworks.
+	teardownTimeout, maxTeardownTimeout = time.Minute, 10 * time.Minute
 )
 
 // errFrameworkInUse aborts the teardown of a framework whose ID has been registered again.
@@ -47,14 +48,17 @@ func (l *leadership) repeatTeardowns(ctx context.Context) {
 		} else if time.Now().Before(nextAttempt) {
 			continue
 		}
-		pending = slices.DeleteFunc(pending, func(a *fsm.App) bool { return !needsAnotherTeardown(view, a) || l.repeatTeardown(ctx, a) })
+		timeout := min(time.Duration(1+backoff.Attempt)*teardownTimeout, maxTeardownTimeout)
+		pending = slices.DeleteFunc(pending, func(a *fsm.App) bool {
+			return !needsAnotherTeardown(view, a) || l.repeatTeardown(ctx, a, timeout)
+		})
 		nextAttempt = time.Now().Add(backoff.Next())
 	}
 }
 
 // repeatTeardown makes one attempt to tear an application's framework down, and reports whether no retry is needed.
-func (l *leadership) repeatTeardown(ctx context.Context, a *fsm.App) (done bool) {
-	err := l.tearDown(ctx, a)
+func (l *leadership) repeatTeardown(ctx context.Context, a *fsm.App, timeout time.Duration) (done bool) {
+	err := l.tearDown(ctx, a, timeout)
 	if err == nil || errors.Is(err, errFrameworkInUse) || ctx.Err() != nil {
 		return true
 	}
@@ -65,8 +69,8 @@ func (l *leadership) repeatTeardown(ctx context.Context, a *fsm.App) (done bool)
 
 // tearDown subscribes as the framework of an ended application, only to send TEARDOWN. It uses a temporary entry for
 // the application's settings and credentials.
-func (l *leadership) tearDown(ctx context.Context, a *fsm.App) error {
-	ctx, cancel := context.WithTimeout(ctx, teardownTimeout)
+func (l *leadership) tearDown(ctx context.Context, a *fsm.App, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)

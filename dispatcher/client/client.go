@@ -30,7 +30,7 @@ type Config struct {
 	// TLS is for https servers. A server without http:// or https:// uses https if TLS is set, or if
 	// Token is set and the server is not localhost or a loopback address.
 	TLS *tls.Config
-	// AttemptTimeout limits each request to one server; default 15 s.
+	// AttemptTimeout limits each request to one server; default 15 s. For logs, it grows if all servers exceed it.
 	AttemptTimeout time.Duration
 	// RetryFor is how long to retry if that is safe; default 30 s. If it is
 	// negative, each server is tried once.

@@ -36,6 +36,9 @@ type LogOptions struct {
 // The task may just be silent, but the server may also be paused or cut off.
 const logIdleTimeout = 15 * time.Second
 
+// maxLogDoublings limits how often Config.AttemptTimeout doubles for a request for output.
+const maxLogDoublings = 6
+
 // errNoOutput ends a connection after logIdleTimeout. The server may be fine, so Config.RetryFor starts again.
 var errNoOutput = errors.New("no output")
 
@@ -109,6 +112,7 @@ type logReader struct {
 	position   string // where to resume: the position of the latest chunk
 	offset     int64  // where to resume at a server that sends only raw bytes
 	written    int64  // bytes passed to w, which show whether a connection has made progress
+	timeouts   int    // requests that have timed out since the last one that was accepted
 	taskFound  bool   // some server has found the task
 	allowStale bool   // the next request may be served without a leader
 }
@@ -210,7 +214,9 @@ func (l *logReader) requestPath() string {
 func (l *logReader) copyFrom(ctx context.Context, server string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watchdog := time.AfterFunc(l.c.cfg.AttemptTimeout, func() { cancel(context.DeadlineExceeded) })
+	// A node may first have to wait for a slow Mesos master, so the timeout doubles once all servers have run into it.
+	timeout := l.c.cfg.AttemptTimeout << min(l.timeouts/len(l.c.servers), maxLogDoublings)
+	watchdog := time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })
 	defer func() { watchdog.Stop() }() // a closure, because watchdog is replaced below
 	header := http.Header{"Accept": {api.LogChunksType + ", */*"}}
 	if l.position != "" {
@@ -218,6 +224,9 @@ func (l *logReader) copyFrom(ctx context.Context, server string) error {
 	}
 	resp, err := l.c.send(ctx, &request{method: http.MethodGet, path: l.requestPath(), header: header}, server, "")
 	if err != nil {
+		if ctx.Err() != nil {
+			l.timeouts++
+		}
 		return fmt.Errorf("%s: %w", server, err)
 	}
 	defer resp.Body.Close()
@@ -232,7 +241,7 @@ func (l *logReader) copyFrom(ctx context.Context, server string) error {
 	if err != nil {
 		return fmt.Errorf("%s: the response has an invalid offset or attempt header: %w", server, err)
 	}
-	l.taskFound = true
+	l.taskFound, l.timeouts = true, 0
 	if l.opts.Follow {
 		l.c.discoverMembers(ctx, server)
 	}

@@ -1,15 +1,19 @@
 package client
 
 import (
+	"bufio"
 	"context"
 	"fmt"
 	"io"
+	"net"
+	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -105,5 +109,20 @@ func TestInterruptedLogsAreNotBlamedOnTheServers(t *testing.T) {
 		defer cancel()
 		c, _ := scripted(t, Config{}, success("GET a/v1/drivers/d/logs?follow=false&offset=0", "<hang>", api.HeaderOffset, "0"))
 		assert.Equal(t, "the result", c.Logs(ctx, io.Discard, "d", LogOptions{}), context.DeadlineExceeded)
+	})
+}
+
+func TestLogsWaitLongerForANodeThatWaitsForASlowMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := piped(t, func(server net.Conn) {
+			defer server.Close()
+			if _, err := http.ReadRequest(bufio.NewReader(server)); err == nil && retry.Sleep(t.Context(), 40*time.Second) {
+				fmt.Fprint(server, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n"+api.HeaderOffset+": 0\r\n\r\nhi")
+			}
+		})
+		c.cfg.RetryFor = time.Hour
+		var out strings.Builder
+		assert.NoError(t, c.Logs(t.Context(), &out, "d", LogOptions{}))
+		assert.Equal(t, "the output", out.String(), "hi")
 	})
 }

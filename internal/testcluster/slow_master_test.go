@@ -2,12 +2,15 @@ package testcluster_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
+	"io"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
@@ -17,7 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
-// These tests have a master that is slow to list its frameworks, and so to say which cluster owns them.
+// These tests have a master that is slow with its lists, and so to say which cluster owns a framework, or where an agent is.
 
 func (h *hosting) delayLists(d time.Duration) {
 	h.Mesos.SetFaults(localmesos.Faults{Delay: func(isList bool) time.Duration {
@@ -283,4 +286,42 @@ func TestALeaderSubscribesAlthoughItsQuestionBlocksTheMaster(t *testing.T) {
 			assert.Equal(t, "whether it is unconfirmed", h.framework().Owner.Unconfirmed, unconfirmed)
 		})
 	}
+}
+
+func TestOutputIsFollowedToItsEndAlthoughTheMasterIsSlow(t *testing.T) {
+	for _, delay := range []time.Duration{7 * time.Second, 50 * time.Second} {
+		t.Run(delay.String(), func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				h := newHosting(t, testcluster.Options{})
+				id := h.Submit(h.WaitReady(), testcluster.Submission{Key: "job"})
+				h.WaitDriverState(id, fsm.DriverRunning)
+				h.End("job", 0)
+				h.WaitDriverState(id, fsm.DriverFinished)
+				h.delayLists(delay)
+				c := assert.Must(client.New(client.Config{
+					Dialer: h.Loopback, Servers: []string{h.Node(0).Inside().RESTURL(), h.Node(1).Inside().RESTURL()},
+					KeepTrying: func(error) bool { return true }, // as for submit --follow
+				}))
+				defer c.Close()
+				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
+				defer cancel()
+				assert.NoError(t, c.Logs(ctx, io.Discard, id, client.LogOptions{Follow: true}))
+			})
+		})
+	}
+}
+
+func TestAgentsAreListedFromTheLogWhileTheMasterHangs(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newHosting(t, testcluster.Options{})
+		h.WaitReady()
+		h.delayLists(10 * time.Minute)
+		c := clientOf(t, h.Cluster)
+		for range 6 { // while the timeout for the master grows
+			list, err := c.Agents(t.Context(), client.AgentOptions{})
+			assert.NoError(t, err)
+			assert.Equal(t, "the list is from the log", list.FromLog, true)
+			time.Sleep(time.Minute)
+		}
+	})
 }

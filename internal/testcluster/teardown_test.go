@@ -2,6 +2,7 @@ package testcluster_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
@@ -156,6 +158,27 @@ func TestATeardownThatKeepsFailingDelaysNoOther(t *testing.T) {
 
 		pids, agent := h.endBehindAnAgent(application("a"), h.Mesos.LoseAgent)
 		assert.NoError(t, h.Mesos.ReturnAgent(agent))
+		h.gone(pids)
+	})
+}
+
+func TestARepeatedTeardownWaitsLongerForASlowMaster(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var slow atomic.Bool
+		h := newHosting(t, intercepting(func(_ string, gate func(context.Context) error, connect connectFunc) (backend.Mesos, error) {
+			if !slow.Load() {
+				return connect(gate)
+			}
+			ready := time.Now().Add(90 * time.Second)
+			return connect(func(ctx context.Context) error {
+				retry.Sleep(ctx, time.Until(ready))
+				return cmp.Or(ctx.Err(), gate(ctx))
+			})
+		}))
+		pids, agent := h.endBehindAnAgent(application("a"), h.Mesos.LoseAgent)
+		slow.Store(true)
+		assert.NoError(t, h.Mesos.ReturnAgent(agent))
+		time.Sleep(4 * time.Minute)
 		h.gone(pids)
 	})
 }

@@ -333,6 +333,33 @@ func TestTheRecoveryTimeoutCountsFromTheLossOfTheAgent(t *testing.T) {
 	})
 }
 
+func TestALargeSubscriptionGetsMoreTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := new(raftstore.MemNetwork)
+		a := &fakeAgent{streams: make(chan *agentStream, 1)}
+		a.Server = &httptest.Server{Listener: assert.Must(network.Listen("agent:5051")), Config: &http.Server{Handler: a}}
+		a.Start()
+		t.Cleanup(a.Close)
+		c, _ := startExecutor(t, a, func(c *Config) { c.Dialer = network })
+		s := receive(t, a.streams, "subscription")
+		result := mesos.TaskStatus{TaskID: mesos.TaskID{Value: "t"}, State: mesos.TASK_FINISHED.Enum(), Data: make([]byte, 3<<20)}
+		assert.NoError(t, c.Update(t.Context(), result))
+		synctest.Wait()
+		a.mu.Lock()
+		a.onCall = func(*executor.Call) (int, string) {
+			time.Sleep(12 * time.Second)
+			return 0, ""
+		}
+		a.mu.Unlock()
+		close(s.events)
+		assert.Equal(t, "updates in the call", len(receive(t, a.streams, "subscription").call.Subscribe.UnacknowledgedUpdates), 1)
+		synctest.Wait()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		assert.Equal(t, "subscribed", c.subscriptionCtx != nil && c.subscriptionCtx.Err() == nil, true)
+	})
+}
+
 func TestExecutorEndsOnUnrecoverableErrors(t *testing.T) {
 	shutdown := &executor.Event{Type: executor.Event_SHUTDOWN}
 	for name, c := range map[string]struct {

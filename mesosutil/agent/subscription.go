@@ -15,6 +15,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/executor"
 	"github.com/mesos/mesos-go/api/v1/lib/executor/calls"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/internal/wire"
@@ -42,9 +43,10 @@ func (s *subscription) run(ctx context.Context) error {
 	// This timeout applies until SUBSCRIBED. After that, the agent may be
 	// silent for half an hour, and only TCP keep-alives show whether it is
 	// alive.
-	subscribeTimer := time.AfterFunc(c.cfg.CallTimeout, func() { s.cancel(errNoResponse) })
+	call := c.subscribeCall()
+	subscribeTimer := time.AfterFunc(mesossize.Timeout(c.cfg.CallTimeout, call.Size()), func() { s.cancel(errNoResponse) })
 	defer subscribeTimer.Stop()
-	resp, err := c.post(s.ctx, c.subscribeCall())
+	resp, err := c.post(s.ctx, call)
 	if err != nil {
 		return s.cause(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -25,8 +26,10 @@ import (
 var ErrNotFound = errors.New("not found")
 
 const (
-	// callTimeout is how long a master or agent may take to respond.
-	callTimeout = 5 * time.Second
+	// How long a master may take to respond, at first and at most. Its lists grow with the cluster.
+	masterTimeout, maxMasterTimeout = 10 * time.Second, 5 * time.Minute
+	// The same for an agent, which sends a page of a file at most.
+	agentTimeout, maxAgentTimeout = 5 * time.Second, 10 * time.Second
 	// maxResponseBytes limits the size of a response, which may list all agents.
 	maxResponseBytes = 64 << 20
 )
@@ -39,6 +42,8 @@ type Client struct {
 	HTTP *http.Client
 	// Credentials are for masters and agents that require them; may be nil.
 	Credentials *mesosutil.Credentials
+
+	slow sync.Map // the next timeout for each URL whose latest request took long
 }
 
 // Leader returns the URL of the leading master, without a trailing slash.
@@ -50,10 +55,43 @@ func (c *Client) Leader() (string, error) {
 }
 
 // Call sends one request to the URL target, and decodes the JSON response into the value that into points to. It uses
-// POST if there is a body, and GET otherwise. It returns ErrNotFound for a 404, and times out after a few seconds.
+// POST if there is a body, and GET otherwise. It returns ErrNotFound for a 404.
+//
+// It times out after a few seconds, or after twice as long as the Client's previous request for target took. So a
+// caller that keeps trying gets its response from a slow master too.
 func (c *Client) Call(ctx context.Context, target string, body []byte, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	shortest, longest := agentTimeout, maxAgentTimeout
+	if c.isAtMaster(target) {
+		shortest, longest = masterTimeout, maxMasterTimeout
+	}
+	timeout := shortest
+	if learned, found := c.slow.Load(target); found {
+		timeout = learned.(time.Duration)
+	}
+	callCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	began := time.Now()
+	err := c.call(callCtx, target, body, into)
+	switch next := min(2*time.Since(began), longest); {
+	case ctx.Err() != nil: // the caller has not waited to see how long it takes
+	case next > shortest:
+		c.slow.Store(target, next)
+	default:
+		c.slow.Delete(target)
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("no response within %v: %w", timeout.Round(time.Second), context.DeadlineExceeded)
+	}
+	return err
+}
+
+// isAtMaster reports whether a URL belongs to the leading master.
+func (c *Client) isAtMaster(target string) bool {
+	return c.Master != nil && strings.HasPrefix(target, strings.TrimSuffix(c.Master(), "/")+"/")
+}
+
+// call is Call without a timeout.
+func (c *Client) call(ctx context.Context, target string, body []byte, into any) error {
 	method := http.MethodGet
 	if body != nil {
 		method = http.MethodPost
@@ -72,8 +110,6 @@ func (c *Client) Call(ctx context.Context, target string, body []byte, into any)
 	resp, err := cmp.Or(c.HTTP, http.DefaultClient).Do(req)
 	var urlErr *url.Error // unwrapped below, because its message repeats the URL
 	switch {
-	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("no response within %v: %w", callTimeout, context.DeadlineExceeded)
 	case errors.As(err, &urlErr):
 		return urlErr.Err
 	case err != nil:

@@ -62,7 +62,7 @@ func (f File) path() string {
 }
 
 // Reader reads the files of tasks from their agents, with the operator API of Mesos. It is safe
-// for concurrent use.
+// for concurrent use. Its fields must not change after the first call.
 type Reader struct {
 	// Master returns the base URL of the leading master, for example http://h:5050, or "".
 	Master func() string
@@ -71,12 +71,13 @@ type Reader struct {
 	// Credentials are for masters and agents that require them; may be nil.
 	Credentials *mesosutil.Credentials
 
-	mu        sync.Mutex        // guards agentURLs
+	mu        sync.Mutex        // guards the fields below
+	operator  *operator.Client  // nil until the first request
 	agentURLs map[string]string // the URL of each agent's operator API, by agent ID
 }
 
 // Read returns up to PageSize bytes of the file, starting at offset, and the size of the file.
-// It returns ErrNotFound if Mesos does not have the file. Each request times out after a few seconds.
+// It returns ErrNotFound if Mesos does not have the file. Requests time out as in operator.Client.Call.
 func (r *Reader) Read(ctx context.Context, f File, offset int64) (data []byte, size int64, err error) {
 	err = r.withAgent(ctx, f.AgentID, func(agent string) (err error) {
 		data, size, err = r.readPage(ctx, agent, f, offset)
@@ -207,7 +208,12 @@ func (r *Reader) resolveAgent(ctx context.Context, id string) (string, error) {
 	return "", fmt.Errorf("agent %s is not registered with Mesos: %w", id, ErrNotFound)
 }
 
-// operatorClient returns a client for masters and agents.
+// operatorClient returns the client for masters and agents, which remembers how slow they are.
 func (r *Reader) operatorClient() *operator.Client {
-	return &operator.Client{Master: r.Master, HTTP: r.Client, Credentials: r.Credentials}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.operator == nil {
+		r.operator = &operator.Client{Master: r.Master, HTTP: r.Client, Credentials: r.Credentials}
+	}
+	return r.operator
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // pipes responds to each SUBSCRIBE with a pipe and passes its other end to the
@@ -69,5 +71,23 @@ func TestOnlyTheMastersSilenceEndsASubscription(t *testing.T) {
 		}
 		send(<-master, subscribedEvent("fw", interval))
 		expect[EventSubscribed](d)
+	})
+}
+
+func TestAnEventThatIsStillArrivingIsNoSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master := make(pipes, 1)
+		driver := newDriver(t, "master:5050", func(c *Config) { c.HeartbeatMisses = 3 })
+		driver.masters.http.Client.Transport = master
+		d := run(t, driver)
+		stream := <-master
+		assert.Must(io.WriteString(stream, record(t, driver.masters.http.Codec, subscribedEvent("fw", time.Second))))
+		expect[EventSubscribed](d)
+		for _, b := range []byte(record(t, driver.masters.http.Codec, offersEvent("offer"))) {
+			time.Sleep(2 * time.Second)
+			_, err := stream.Write([]byte{b})
+			assert.NoError(t, err)
+		}
+		expect[EventOffers](d)
 	})
 }

@@ -38,14 +38,15 @@ var (
 
 // subscription is one event stream and the offers received on it.
 type subscription struct {
-	ctx      context.Context // the stream's context, a child of runCtx
-	cancel   context.CancelCauseFunc
-	runCtx   context.Context       // Run's context; calls may outlive the stream, but not Run
-	endpoint string                // URL of the master's scheduler API
-	streamID string                // the Mesos-Stream-Id that every call must carry
-	body     io.ReadCloser         // the event stream; nil until the master has responded
-	watchdog *time.Timer           // cancels ctx if the master is silent for too long
-	offers   map[string]offerState // outstanding offers by ID; guarded by Client.mu
+	ctx        context.Context // the stream's context, a child of runCtx
+	cancel     context.CancelCauseFunc
+	runCtx     context.Context       // Run's context; calls may outlive the stream, but not Run
+	endpoint   string                // URL of the master's scheduler API
+	streamID   string                // the Mesos-Stream-Id that every call must carry
+	body       io.ReadCloser         // the event stream; nil until the master has responded
+	watchdog   *time.Timer           // cancels ctx if the master is silent for too long
+	maxSilence time.Duration         // how long that is
+	offers     map[string]offerState // outstanding offers by ID; guarded by Client.mu
 }
 
 // offerState is the state of an outstanding offer.
@@ -64,6 +65,14 @@ func (s *subscription) close() {
 	if s.body != nil {
 		_ = s.body.Close()
 	}
+}
+
+// Read reads from the event stream. The watchdog runs only meanwhile, so neither a slow reader of Events nor a large
+// event that is still arriving counts as silence.
+func (s *subscription) Read(p []byte) (int, error) {
+	s.watchdog.Reset(s.maxSilence)
+	defer s.watchdog.Stop()
+	return s.body.Read(p)
 }
 
 // cause returns why the stream ended. If the client canceled it, that reason takes
@@ -165,21 +174,17 @@ func (c *Client) readEvents(ctx context.Context, s *subscription, masters []stri
 	}()
 	defer func() { s.cancel(errStreamEnded); <-watcherDone }()
 
-	decode := c.decoder(wire.NewRecordReader(s.body, c.cfg.MaxRecordBytes))
-	readTimeout := c.cfg.CallTimeout // until SUBSCRIBED announces the heartbeat interval
+	s.maxSilence = c.cfg.CallTimeout // until SUBSCRIBED announces the heartbeat interval
+	decode := c.decoder(wire.NewRecordReader(s, c.cfg.MaxRecordBytes))
 	for {
-		// The watchdog runs only while the client waits for the master, not
-		// while it waits for the reader of Events.
-		s.watchdog.Reset(readTimeout)
 		ev := new(scheduler.Event)
 		err := decode(ev)
-		s.watchdog.Stop()
 		if err != nil {
 			return subscribed, s.cause(err)
 		}
 		c.metrics.events.WithLabelValues(ev.Type.String()).Inc()
 		if ev.Type == scheduler.Event_SUBSCRIBED && !subscribed {
-			if readTimeout, err = c.handleSubscribed(ctx, s, ev.Subscribed); err != nil {
+			if s.maxSilence, err = c.handleSubscribed(ctx, s, ev.Subscribed); err != nil {
 				return false, err
 			}
 			subscribed = true
@@ -256,7 +261,7 @@ func (c *Client) handleSubscribed(ctx context.Context, s *subscription, sub *sch
 }
 
 // watchHeartbeats replaces the watchdog of s with one that reports ErrHeartbeatMissed. The initial duration is a
-// placeholder, because readEvents resets the timer before each read.
+// placeholder, because Read resets the timer.
 func (c *Client) watchHeartbeats(s *subscription) {
 	s.watchdog.Stop()
 	s.watchdog = time.AfterFunc(time.Hour, func() { s.cancel(ErrHeartbeatMissed) })

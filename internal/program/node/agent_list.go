@@ -2,6 +2,8 @@ package node
 
 import (
 	"cmp"
+	"context"
+	"net/url"
 	"slices"
 	"time"
 
@@ -23,6 +25,17 @@ func (n *Node) newAgents(role string, clock func() time.Time) *agents.List {
 		cfg.Apps = n.excludingApps
 	}
 	return agents.New(cfg)
+}
+
+// agentListWait is how long a request waits for the master's first list of agents. It is below the clients' timeout, so
+// that they get the agents from the log if the master hangs.
+const agentListWait = 12 * time.Second
+
+// listAgents is agents.List.Agents with that limit.
+func (n *Node) listAgents(ctx context.Context, params url.Values) (api.AgentList, error) {
+	ctx, cancel := context.WithTimeout(ctx, agentListWait)
+	defer cancel()
+	return n.agents.Agents(ctx, params)
 }
 
 // excludingApps returns the hosted applications that exclude agents, in the order of their registration.

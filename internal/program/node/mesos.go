@@ -145,11 +145,9 @@ func (c *Config) printableMaster() string {
 	return m.String()
 }
 
-// master returns a client of the leading master's operator API. It shares the connections and credentials of
-// n.sandboxes.
-func (n *Node) master() *operator.Client {
-	return &operator.Client{Master: n.sandboxes.Master, HTTP: n.sandboxes.Client, Credentials: n.sandboxes.Credentials}
-}
+// master returns the client of the leading master's operator API. There is only one, because it remembers how slow the
+// master is.
+func (n *Node) master() *operator.Client { return n.operator }
 
 // newSandboxReader returns a reader for the files of tasks, which uses this node's own Mesos credentials. It takes the
 // leading master from the replicated state, so it also works on a follower.

@@ -27,6 +27,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/claim"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -40,8 +41,9 @@ type Node struct {
 	store     *raftstore.Store
 	service   *dispatcher.Service
 	leader    *dispatcher.Leader
-	host      *host.Host      // nil without Config.Backends
-	sandboxes *sandbox.Reader // reads the files of tasks on their agents
+	host      *host.Host       // nil without Config.Backends
+	sandboxes *sandbox.Reader  // reads the files of tasks on their agents
+	operator  *operator.Client // shares the connections and credentials of sandboxes
 	agents    *agents.List
 	uploads   *upload.Store
 	backups   *backup.Saver
@@ -121,6 +123,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if n.sandboxes, err = n.newSandboxReader(); err != nil {
 		return nil, fmt.Errorf("mesos: %w", err)
 	}
+	n.operator = &operator.Client{Master: n.sandboxes.Master, HTTP: n.sandboxes.Client, Credentials: n.sandboxes.Credentials}
 	dispatcherCfg.ReadFile = n.sandboxes.Read
 	dispatcherCfg.LiveTasks = n.master().LiveTasks
 	raftCfg := cfg.raftConfig()
@@ -165,6 +168,10 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		NoSuccessorMessage: "no node can reach mesos; this one remains the leader", Logger: cfg.Logger,
 	}
 	dispatcherCfg.Master = n.master
+	dispatcherCfg.PrivateElection = func() bool {
+		d, err := cfg.masterDetector() // fails unless the master is a zk:// URL
+		return err == nil && d.IsPrivate()
+	}
 	dispatcherCfg.Unreachable = n.transferLeadership
 	if cfg.Backends {
 		dispatcherCfg.ExplainApp = (&appExplainer{node: n}).explain

@@ -83,7 +83,7 @@ func (n *Node) loadCertificates(cfg *Config, webTLS *tls.Config) (err error) {
 // openServers creates the HTTP servers, which run starts later. webTLS is nil if the web UI uses plain HTTP.
 func (n *Node) openServers(restCfg rest.Config, conf *launch.DispatcherConf, webTLS *tls.Config) (err error) {
 	restCfg.SparkPlugin = sparkplugin.Jar // even without Backends: drivers launched by any leader download it
-	restCfg.Agents = n.agents.Agents
+	restCfg.Agents = n.listAgents
 	restCfg.Performer = n.service
 	restCfg.Queues = conf.Queues
 	restCfg.KillGracePeriod = conf.KillGracePeriod

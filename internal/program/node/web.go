@@ -74,7 +74,7 @@ func (n *Node) newPages(conf *launch.DispatcherConf) (*ui.Pages, error) {
 	cfg.RESTURL = n.RESTURL()
 	cfg.SparkURL = n.SparkURL()
 	cfg.Actions = n.cfg.webActionsAllowed()
-	cfg.Agents = n.agents.Agents
+	cfg.Agents = n.listAgents
 	cfg.AppAndQueueActions = true
 	cfg.Queues = conf.Queues
 	cfg.KillGracePeriod = conf.KillGracePeriod

@@ -51,7 +51,7 @@ type Faults struct {
 	// stream; it may return Pass, Drop or Duplicate.
 	ExecutorEvent func(executorID string, event *execproto.Event) Action
 	// Delay returns how long the master takes to answer a request. It is called for those of the scheduler API, and with isList
-	// for those that list the frameworks.
+	// for those that list frameworks, agents or tasks.
 	Delay func(isList bool) time.Duration
 }
 

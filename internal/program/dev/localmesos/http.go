@@ -35,7 +35,10 @@ func (m *Mesos) newServer(i int, addr string) *server {
 		"maintenance/status": m.maintenanceStatus,
 	} {
 		for _, prefix := range []string{"/", "/master/"} {
-			h := m.leaderOnly(i, prefix+path, func(w http.ResponseWriter, r *http.Request) { writeJSON(w, document()) })
+			h := m.leaderOnly(i, prefix+path, func(w http.ResponseWriter, r *http.Request) {
+				m.delay(r, true /* isList */)
+				writeJSON(w, document())
+			})
 			mux.HandleFunc("GET "+prefix+path, h)
 			mux.HandleFunc("GET "+prefix+path+".json", h)
 		}
