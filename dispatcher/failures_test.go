@@ -114,11 +114,13 @@ func TestASandboxThatTheImagesUserCannotReadIsTheReasonForAMissingFile(t *testin
 	cmd.Env = append(os.Environ(), "MESOS_SANDBOX=/none", "TMPDIR="+t.TempDir())
 	warning := strings.TrimSpace(string(assert.Must(cmd.CombinedOutput())))
 	assert.Contains(t, warning, "cannot read", "user=UID", " /etc/passwd:/etc/passwd:ro ")
+	const noPython = `java.io.IOException: Cannot run program "python3": error=2, No such file or directory`
 	const noClass, ownError = "Error: Failed to load class Main.", "Error: no rows"
 	for name, c := range map[string]struct{ app, stderr, stdout, want string }{
 		"a jar":              {"http://h/app.jar", noClass, "", warning},
-		"a script":           {"http://h/app.py", "", "python3: can't open file '/tmp/tmp.x/app.py': [Errno 2] No such file or directory", warning},
+		"a script":           {"http://h/app.py", "", "python3: can't open file 'app.py': [Errno 2] No such file or directory", warning},
 		"a file":             {"http://h/app.jar", `Exception in thread "main" java.io.FileNotFoundException: a.csv`, "", warning},
+		"no Python":          {"http://h/app.py", noPython, "", noPython},
 		"another failure":    {"http://h/app.jar", ownError, "", ownError},
 		"a jar in the image": {"local:///app.jar", noClass, "", noClass},
 	} {

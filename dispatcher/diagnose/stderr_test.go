@@ -102,10 +102,11 @@ Caused by: java.nio.file.NoSuchFileException: /data/in.csv
 		"nothing":                     {"\n", "", ""},
 		"only what mesos wrote":       {"I1217 12:00:00.123456  4711 exec.cpp:164] Version: 1.11.0\n", "", ""},
 		"only what clusterd wrote":    {"I20261217 12:00:00.123456  4711 exec.cpp:164] Version: 1.11.0\n", "", ""},
-		"an error of clusterd":        {"E20261217 12:00:00.123456 4711 fetcher.cpp:613] EXIT with status 1: Failed to fetch\n", "Failed to fetch", "Failed to fetch"},
-		"a jar that is missing":       {notFetched, "Failed to fetch 'http://h/app.jar': Error downloading resource, received HTTP return code 404", "Failed to fetch 'http://h/app.jar': Error downloading resource, received HTTP return code 404"},
-		"a wrong main class":          {"26/12/21 10:33:14 WARN NativeCodeLoader: Unable to load\nError: Failed to load class play.Nope.\n" + bye, "Error: Failed to load class play.Nope.", "Error: Failed to load class play.Nope."},
-		"only an exit code":           {lostTask + bye, "", strings.ReplaceAll(strings.TrimSpace(lostTask+bye), "\n\n", "\n")},
+		"an error of clusterd": {"E20261217 12:00:00.123456 4711 fetcher.cpp:613] EXIT with status 1: Failed to fetch\n",
+			"Failed to fetch", "Failed to fetch"},
+		"a jar that is missing": {notFetched, "Failed to fetch 'http://h/app.jar': Error downloading resource, received HTTP return code 404", "Failed to fetch 'http://h/app.jar': Error downloading resource, received HTTP return code 404"},
+		"a wrong main class":    {"26/12/21 10:33:14 WARN NativeCodeLoader: Unable to load\nError: Failed to load class play.Nope.\n" + bye, "Error: Failed to load class play.Nope.", "Error: Failed to load class play.Nope."},
+		"only an exit code":     {lostTask + bye, "", strings.ReplaceAll(strings.TrimSpace(lostTask+bye), "\n\n", "\n")},
 	} {
 		if f := diagnose.Stderr(c.stderr); f.Reason != c.reason || f.Stderr != c.shown {
 			t.Errorf("%s: %q\n%s\nwant %q\n%s", name, f.Reason, f.Stderr, c.reason, c.shown)

@@ -20,8 +20,8 @@ func decodeJSON(text string, event encoding.Unmarshaler) error {
 
 func TestJSONWithAnUnknownCapabilityIsDecoded(t *testing.T) {
 	var e scheduler.Event
-	assert.NoError(t, decodeJSON(`{"type":"SUBSCRIBED","subscribed":{"framework_id":{"value":"QUOTA_V2"},"master_info":{"id":"m","ip":1,"port":5050,
-		"capabilities":[{"type":"AGENT_UPDATE"},{"type":"QUOTA_V2"}]}}}`, &e))
+	assert.NoError(t, decodeJSON(`{"type":"SUBSCRIBED","subscribed":{"framework_id":{"value":"QUOTA_V2"},
+		"master_info":{"id":"m","ip":1,"port":5050,"capabilities":[{"type":"AGENT_UPDATE"},{"type":"QUOTA_V2"}]}}}`, &e))
 	assert.Equal(t, "the framework", e.Subscribed.FrameworkID.Value, "QUOTA_V2")
 	assert.Elements(t, "the capabilities", e.Subscribed.MasterInfo.Capabilities,
 		[]mesos.MasterInfo_Capability{{Type: mesos.MasterInfo_Capability_AGENT_UPDATE}, {Type: unknownEnum}})

@@ -7,6 +7,7 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strings"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
@@ -78,7 +79,7 @@ var (
 // UnreadableSandbox returns the warning of WritableSandbox in a task's stderr, if it explains the reason for the task's
 // failure, and otherwise "". The task goes on after that warning, because it may not need the files.
 func UnreadableSandbox(stderr, reason string) string {
-	if !missingFile.MatchString(reason) {
+	if !missingFile.MatchString(reason) || strings.Contains(reason, "Cannot run program") { // such as an image without Python
 		return ""
 	}
 	return unreadableWarning.FindString(stderr)
