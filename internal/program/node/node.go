@@ -126,6 +126,10 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	n.operator = &operator.Client{Master: n.sandboxes.Master, HTTP: n.sandboxes.Client, Credentials: n.sandboxes.Credentials}
 	dispatcherCfg.ReadFile = n.sandboxes.Read
 	dispatcherCfg.LiveTasks = n.master().LiveTasks
+	dispatcherCfg.PrivateElection = func() bool {
+		d, err := cfg.masterDetector() // fails unless the master is a zk:// URL
+		return err == nil && d.IsPrivate()
+	}
 	raftCfg := cfg.raftConfig()
 	raftCfg.Answer, raftCfg.Fit = n.answerQuery, n.checkEligibility
 	if cfg.Tune != nil {
@@ -168,10 +172,6 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		NoSuccessorMessage: "no node can reach mesos; this one remains the leader", Logger: cfg.Logger,
 	}
 	dispatcherCfg.Master = n.master
-	dispatcherCfg.PrivateElection = func() bool {
-		d, err := cfg.masterDetector() // fails unless the master is a zk:// URL
-		return err == nil && d.IsPrivate()
-	}
 	dispatcherCfg.Unreachable = n.transferLeadership
 	if cfg.Backends {
 		dispatcherCfg.ExplainApp = (&appExplainer{node: n}).explain
