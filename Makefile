@@ -82,7 +82,7 @@ test-plugin: ## the plug-in's unit tests (needs Maven and a JDK 17); RUN=NodesTe
 	mvn -q -B -f $(PLUGIN) test $(if $(RUN),-Dtest='$(RUN)')
 
 AIRFLOW_ENV    := $(CURDIR)/.cache/airflow
-AIRFLOW_PYTHON := src tests ../../internal/test/e2e/testdata/airflow
+AIRFLOW_PYTHON := src tests ../../internal/test/e2e/testdata/airflow $(wildcard $(CURDIR)/internal/test/realmesos/source/*_executor.py)
 IN_AIRFLOW     := cd tools/airflow && PATH='$(AIRFLOW_ENV)/bin':"$$PATH" AIRFLOW_HOME='$(AIRFLOW_ENV)/home'
 .cache/airflow/complete: tools/airflow/pyproject.toml
 	python3 -m venv --clear '$(AIRFLOW_ENV)'
@@ -90,7 +90,7 @@ IN_AIRFLOW     := cd tools/airflow && PATH='$(AIRFLOW_ENV)/bin':"$$PATH" AIRFLOW
 	$(IN_AIRFLOW) uv pip install -q --python '$(AIRFLOW_ENV)/bin/python' --editable '.[test]'
 	touch $@
 
-test-airflow: .cache/airflow/complete ## ruff, mypy and the unit tests of the Airflow operator (needs Python)
+test-airflow: .cache/airflow/complete ## ruff and mypy on typed Python, and the unit tests of the Airflow operator (needs Python)
 	$(IN_AIRFLOW) ruff format --config pyproject.toml --no-cache --diff $(AIRFLOW_PYTHON)
 	$(IN_AIRFLOW) ruff check --config pyproject.toml --no-cache $(AIRFLOW_PYTHON)
 	$(IN_AIRFLOW) mypy --strict --cache-dir '$(AIRFLOW_ENV)/mypy' $(AIRFLOW_PYTHON) ../../internal/test/e2e/testdata/teamjob.py

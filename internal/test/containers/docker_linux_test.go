@@ -19,13 +19,7 @@ import (
 // workDirEnv is set only in the process that runs beside the daemon. It names the directory that prepare has filled.
 const workDirEnv = "CONTAINERS_TEST_DIR"
 
-// unpackEngine is a shell script that extracts Docker into the directory engine. `docker run --init` needs tini.
-const unpackEngine = `set -e
-packages='docker.io containerd runc tini'
-apt-get download -qq $packages || { apt-get update -qq && apt-get download -qq $packages; }
-for package in *.deb; do dpkg-deb --extract "$package" engine; done`
-
-// engine returns the directory of the Docker engine in the fixture cache, and downloads the engine if necessary.
+// engine returns the directory of the Docker engine, if this machine can run its daemon.
 func engine(ctx context.Context) (string, error) {
 	unavailable := func(missing string, err error) error {
 		return &fixture.UnavailableError{
@@ -38,12 +32,7 @@ func engine(ctx context.Context) (string, error) {
 	if err := fixture.Run(ctx, "unshare", "--net", "--mount", "--pid", "--fork", "ip", "link", "set", "lo", "up"); err != nil {
 		return "", unavailable("iproute2, or the right to create namespaces", err)
 	}
-	return fixture.Cached(ctx, dockerfixture.Name, "engine", fixture.Exists, func(scratch string) error {
-		if err := fixture.Run(ctx, "env", "--chdir", scratch, "sh", "-c", unpackEngine); err != nil {
-			return unavailable("Debian's packages of Docker", err)
-		}
-		return nil
-	})
+	return dockerfixture.Engine(ctx)
 }
 
 // withDocker calls prepare with the repository's root and an empty directory. Then it runs the test again beside a private

@@ -30,7 +30,7 @@ type Agent struct {
 // Require starts an agent for the duration of a test; see fixture.Require.
 func Require(t fixture.TB) *Agent {
 	t.Helper()
-	program := fixture.Require(t, func() (string, error) { return clientPath(t.Context()) })
+	engine := fixture.Require(t, func() (string, error) { return Engine(t.Context()) })
 	dir, err := os.MkdirTemp("", "docker-") // the path of a socket must be short
 	if err != nil {
 		t.Fatalf("create a directory for the mock Docker daemon: %v", err)
@@ -45,10 +45,9 @@ func Require(t fixture.TB) *Agent {
 	server := &http.Server{Handler: a.daemon.handler(), ReadHeaderTimeout: time.Minute}
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(func() { _ = server.Close() })
-	m := realmesos.Require(t, realmesos.Options{Resources: fmt.Sprintf("cpus:%d;mem:4096;ports:[31000-31999]", cpus), Env: []string{
-		"MESOS_CONTAINERIZERS=docker,mesos", "MESOS_DOCKER=" + program, "MESOS_DOCKER_SOCKET=" + socket,
-		"MESOS_DOCKER_KILL_ORPHANS=false", "MESOS_ALLOCATION_INTERVAL=50ms", "DOCKER_CONFIG=" + dir,
-	}})
+	env := realmesos.DockerEnv(filepath.Join(engine, "usr/bin/docker"), socket)
+	env = append(env, "MESOS_ALLOCATION_INTERVAL=50ms", "DOCKER_CONFIG="+dir)
+	m := realmesos.Require(t, realmesos.Options{Resources: fmt.Sprintf("cpus:%d;mem:4096;ports:[31000-31999]", cpus), Env: env})
 	a.framework = tasks.Subscribe(t, m.Addr())
 	a.workDir = m.WorkDir()
 	return a
@@ -57,8 +56,8 @@ func Require(t fixture.TB) *Agent {
 // Create returns the container that Docker is asked to create for a task, or the error with which Mesos or the
 // client rejected it.
 //
-// The real Mesos fixture lacks mesos-docker-executor, which starts the containers of command tasks. The agent uses
-// the same code to start executors' containers, so a command task is launched as an executor instead.
+// The real Mesos fixture has only a replacement for mesos-docker-executor, which starts the containers of command tasks.
+// The agent starts executors' containers with the same code as the original, so a command task is launched as an executor.
 func (a *Agent) Create(task mesos.TaskInfo) (*Container, error) {
 	executor := mesos.ExecutorInfo{
 		Type: mesos.ExecutorInfo_CUSTOM, Command: task.Command, Container: task.Container, Resources: task.Resources,

@@ -7,8 +7,9 @@
 // from an older distribution, and compiles small programs around it (source/).
 // That takes a few seconds, once. It needs PyPI, amd64, and root for apt-get if
 // packages are missing; otherwise, Build returns a fixture.UnavailableError
-// that says what is missing. The command executor and the fetcher are
-// replacements in Python. Without root, all tasks run as the current user.
+// that says what is missing. The command executor, the Docker executor and the
+// fetcher are replacements in Python. Without root, all tasks run as the
+// current user.
 //
 // [Start] runs Mesos on free ports of 127.0.0.1 and waits until all agents are
 // active. By default, it is one process. With Options.Separate, the master and
@@ -17,7 +18,13 @@
 // leaves no processes behind, not even an executor that Mesos would keep for 2
 // minutes because its framework checkpoints.
 //
-// Not available: LAUNCH_GROUP (no default executor), TLS, ZooKeeper, tty
-// sessions, the web UI, http URIs through the fetcher cache, and
-// the Docker executor; package dockerfixture runs the Docker containerizer without it.
+// With Options.ZooKeeper, three masters elect their leader in a server from
+// package zkfixture. The election and the replicated registry are Mesos' own.
+// With [DockerEnv], an agent runs tasks in Docker; package containers has a real
+// daemon for that. Such a task does not survive a restart of its agent, because
+// the Docker containerizer recovers no executor that speaks HTTP.
+//
+// Not available: LAUNCH_GROUP (no default executor), TLS, tty sessions, the web
+// UI, http URIs through the fetcher cache, and images under the Mesos
+// containerizer.
 package realmesos

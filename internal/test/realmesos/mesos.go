@@ -39,6 +39,9 @@ type Options struct {
 
 	// Standby adds a second master that redirects to the leader.
 	Standby bool
+	// ZooKeeper is a zk:// URL. With it, there are three masters, which elect their leader there, and Separate is implied.
+	// Methods that speak of the master then mean the leader that Start or AwaitLeader has last found.
+	ZooKeeper string
 
 	// Env adds to or overrides the environment of all processes, for example
 	// "MESOS_AGENT_PING_TIMEOUT=1secs"; MESOS_* variables are flags of master
@@ -59,11 +62,20 @@ type AgentOptions struct {
 	Env                   []string // is added to Options.Env
 }
 
+// DockerEnv returns the environment that gives an agent the Docker containerizer, with this client and the daemon at
+// this socket. The agent leaves the containers of other agents alone, so that several can share a daemon.
+func DockerEnv(client, socket string) []string {
+	return []string{
+		"MESOS_CONTAINERIZERS=docker,mesos", "MESOS_DOCKER=" + client, "MESOS_DOCKER_SOCKET=" + socket, "MESOS_DOCKER_KILL_ORPHANS=false",
+	}
+}
+
 // Mesos is a running master with its agents. Its methods are not safe for
-// concurrent use, except Addr, URL and WorkDir.
+// concurrent use, except WorkDir and, without Options.ZooKeeper, Addr and URL.
 type Mesos struct {
-	workDir   string   // see WorkDir
-	master    *process // the whole Mesos, if agents is empty
+	workDir   string     // see WorkDir
+	master    *process   // the whole Mesos, if agents is empty
+	masters   []*process // those that ZooKeeper elects, including master; empty without Options.ZooKeeper
 	agents    []*process
 	reader    *url.Userinfo
 	standby   *process // nil without Options.Standby
@@ -128,16 +140,22 @@ func (p *Programs) start(ctx context.Context, options Options) (*Mesos, error) {
 // layOut prepares the processes of the master and the agents, without starting them.
 func (m *Mesos) layOut(p *Programs, options Options) (err error) {
 	defaults := AgentOptions{Resources: options.Resources}
-	if !options.Separate {
+	if !options.Separate && options.ZooKeeper == "" {
 		if len(options.PerAgent) > 0 {
 			return fmt.Errorf("Options.PerAgent: %w", ErrNotSeparate)
 		}
 		m.master, err = m.newProcess(p, "local", "local", options.Env, defaults, "")
 		return err
 	}
-	if m.master, err = m.newProcess(p, "master", "master", options.Env, defaults, ""); err != nil {
+	if options.ZooKeeper != "" {
+		err = m.layOutElection(p, options)
+	} else {
+		m.master, err = m.newProcess(p, "master", "master", options.Env, defaults, "")
+	}
+	if err != nil {
 		return err
 	}
+	master := cmp.Or(options.ZooKeeper, m.Addr())
 	for i := range m.numAgents {
 		agentOptions := defaults
 		if i < len(options.PerAgent) {
@@ -145,7 +163,7 @@ func (m *Mesos) layOut(p *Programs, options Options) (err error) {
 			agentOptions.Resources = cmp.Or(agentOptions.Resources, options.Resources)
 		}
 		name := "agent-" + strconv.Itoa(i)
-		agent, err := m.newProcess(p, "agent", name, slices.Concat(options.Env, agentOptions.Env), agentOptions, m.Addr())
+		agent, err := m.newProcess(p, "agent", name, slices.Concat(options.Env, agentOptions.Env), agentOptions, master)
 		if err != nil {
 			return err
 		}
@@ -155,7 +173,7 @@ func (m *Mesos) layOut(p *Programs, options Options) (err error) {
 }
 
 // newProcess prepares a process with its own port, work directory and log. role selects the program, and name is used
-// for the files. master is the leading master's address, or empty for that master itself.
+// for the files. master is the leading master's address or a zk:// URL, and empty for a master that can lead.
 func (m *Mesos) newProcess(p *Programs, role, name string, env []string, agent AgentOptions, master string) (*process, error) {
 	reserved, err := port.Reserve()
 	if err != nil {
@@ -199,10 +217,13 @@ func (m *Mesos) newProcess(p *Programs, role, name string, env []string, agent A
 	}}, nil
 }
 
-// processes returns all processes so far, the master first.
+// processes returns all processes so far, the masters first.
 func (m *Mesos) processes() []*process {
-	all := append([]*process{m.master}, m.agents...)
-	all = append(all, m.standby)
+	masters := m.masters
+	if len(masters) == 0 {
+		masters = []*process{m.master}
+	}
+	all := slices.Concat(masters, m.agents, []*process{m.standby})
 	return slices.DeleteFunc(all, func(p *process) bool { return p == nil })
 }
 
@@ -217,7 +238,7 @@ func (m *Mesos) URL() string { return "http://" + m.Addr() }
 func (m *Mesos) StandbyURL() string { return "http://" + m.standby.addr() }
 
 // WorkDir returns the directory of the registry, the sandboxes and the logs:
-// local.log, or master.log, agent-0.log, agent-1.log and so on.
+// local.log, or master.log (master-0.log with Options.ZooKeeper), agent-0.log, agent-1.log and so on.
 func (m *Mesos) WorkDir() string { return m.workDir }
 
 // KillMaster kills the master with SIGKILL. Without Separate, this kills all of

@@ -15,7 +15,7 @@ type process struct {
 	port           *port.Port
 
 	shouldRun bool // started, and not ended by kill
-	paused    bool // suspended by PauseAgent
+	paused    bool // suspended by PauseAgent or PauseMaster
 }
 
 // start runs the process, which must not be running.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 )
 
@@ -17,7 +18,7 @@ import (
 func (m *Mesos) waitActive(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	if !m.master.shouldRun {
+	if len(m.masters) == 0 && !m.master.shouldRun {
 		return errors.New("realmesos: the master was killed; restart it first")
 	}
 	for {
@@ -26,7 +27,11 @@ func (m *Mesos) waitActive(ctx context.Context) error {
 			return nil
 		}
 		for _, proc := range m.processes() {
-			if proc.shouldRun && !proc.Running() {
+			if !proc.shouldRun || proc.Running() {
+				continue
+			}
+			// An elected master exits when it loses its session, and relies on a supervisor to start it again.
+			if !slices.Contains(m.masters, proc) || proc.start() != nil {
 				return fmt.Errorf("realmesos: the %s exited (%s); its log ends:\n%s", proc.Name, proc.ExitStatus(), proc.LogTail())
 			}
 		}
@@ -42,6 +47,9 @@ func (m *Mesos) waitActive(ctx context.Context) error {
 // checkActive returns nil if all agents that should be running are registered and active, and the standby master
 // responds. Otherwise, the error says what is still missing.
 func (m *Mesos) checkActive(ctx context.Context) error {
+	if err := m.findLeader(ctx); err != nil {
+		return err
+	}
 	// Agents inside the master's process are all expected. Separate ones are expected unless killed or paused.
 	want := m.numAgents
 	if len(m.agents) > 0 {

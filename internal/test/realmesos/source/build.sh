@@ -68,4 +68,6 @@ for role in master agent standby; do
   ln -sf mesos-local "$build/bin/mesos-$role"
 done
 ln -sf ../bin/mesos-local "$build/libexec/mesos-containerizer"
-install -m 755 "$here/mesos-executor" "$here/mesos-fetcher" "$build/libexec"
+install -m 755 "$here/command_executor.py" "$here/docker_executor.py" "$here/mesos-fetcher" "$build/libexec"
+ln -sf command_executor.py "$build/libexec/mesos-executor"
+ln -sf docker_executor.py "$build/libexec/mesos-docker-executor"
