@@ -24,6 +24,9 @@ func TestAnInterruptedLaunchIsRepeated(t *testing.T) {
 	killed := func(st *mesos.TaskStatus) {
 		st.State, st.Reason = mesos.TASK_KILLED.Enum(), mesos.REASON_EXECUTOR_TERMINATED.Enum()
 	}
+	because := func(state mesos.TaskState, reason mesos.TaskStatus_Reason) func(*mesos.TaskStatus) {
+		return func(st *mesos.TaskStatus) { st.State, st.Reason = &state, &reason }
+	}
 	long := props{"spark.mesos.dispatcher.command": "", "spark.x": strings.Repeat("x", 100_000)} // so it fetches the plug-in from a node
 	for rule, tc := range map[string]struct {
 		conf     props
@@ -35,7 +38,11 @@ func TestAnInterruptedLaunchIsRepeated(t *testing.T) {
 		"restart":          {nil, false, ended, 5, fsm.DriverQueued},
 		"again and again":  {nil, false, ended, 6, fsm.DriverFailed},
 		"it had started":   {nil, true, ended, 1, fsm.DriverFailed},
-		"a file is absent": {nil, false, unfetched, 1, fsm.DriverFailed},
+		"a file is absent": {nil, false, unfetched, 6, fsm.DriverFailed},
+		"a slow pull":      {nil, false, because(mesos.TASK_FAILED, mesos.REASON_EXECUTOR_REGISTRATION_TIMEOUT), 5, fsm.DriverQueued},
+		"no cgroups":       {nil, false, because(mesos.TASK_GONE, mesos.REASON_CONTAINER_UPDATE_FAILED), 5, fsm.DriverQueued},
+		"a late failure":   {nil, true, unfetched, 1, fsm.DriverFailed},
+		"its own failure":  {nil, false, because(mesos.TASK_FAILED, mesos.REASON_COMMAND_EXECUTOR_FAILED), 1, fsm.DriverFailed},
 		"a node is away":   {long, false, unfetched, 5, fsm.DriverQueued},
 		"it was killed":    {nil, false, killed, 1, fsm.DriverKilled},
 		"drained":          {nil, false, drained, 7, fsm.DriverQueued},
