@@ -71,7 +71,7 @@ var narrower = map[string][]string{
 	"mesosutil":          {},
 
 	"internal/framework":            {"fsm", "raftstore", "mesosutil"},
-	"internal/shared/planner":       {"fsm", "mesosutil"},
+	"internal/shared/planner":       {"fsm", "mesosutil", "internal/shared/failedlaunch"},
 	"internal/shared/planner/board": {"fsm", "raftstore", "mesosutil", "internal/shared", "internal/framework"},
 	"internal/shared/query":         {"fsm", "mesosutil", "internal/shared"},
 	"internal/shared/spark":         {"mesosutil"},

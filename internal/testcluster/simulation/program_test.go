@@ -41,7 +41,7 @@ func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
 	for _, faults := range []string{
 		"old-secret other-master",
 		"lost-agent flaky-mesos new-master slow-master handover",
-		"unanswered failpoints upload unhealthy", "forgetful-recovery", "spare-copy restore", "broken-agent empty-registry",
+		"unanswered failpoints upload unhealthy", "forgetful-recovery", "spare-copy restore",
 	} {
 		t.Run(faults, func(t *testing.T) {
 			sim.Run(t, 1, sim.DefaultHardware, newProgram, func(w *sim.World) {
@@ -54,6 +54,17 @@ func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A fault hits a random agent, and the drivers may all be on another, so each is injected several times.
+func TestDriversSurviveBrokenAgentsAndEmptyRegistries(t *testing.T) {
+	sim.Run(t, 1, sim.DefaultHardware, newProgram, func(w *sim.World) {
+		for _, fault := range slices.Repeat([]string{"broken-agent", "empty-registry"}, 3) {
+			w.AwaitHealthy()
+			w.Inject(fault, w.Follower(), 4*time.Second)
+		}
+		w.AwaitHealthy()
+	})
 }
 
 // The hosts beside the nodes, and the size of the cluster.
