@@ -31,6 +31,7 @@ func (record) EventCommand(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) 
 // driver for a failure of its agent or of the nodes, and redacts their messages. The leader does this rather than the
 // state machine, because it takes the driver's description and this node's configuration.
 func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
+	repeatFailedLaunches(all)
 	r.svc.deferReconciledFailures(all)
 	for _, st := range all {
 		killedOrGone := st.State == int32(fsm.TaskKilled) || st.State == int32(fsm.TaskGoneByOperator)
@@ -58,6 +59,20 @@ func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
 		}
 	}
 	return fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: all}
+}
+
+// repeatFailedLaunches replaces a status of the master that follows the agent's report of a failed launch in the same
+// batch, as happens after a failover, by a copy of that report. The state doesn't show the failure yet, and the master's
+// status would hide its reason.
+func repeatFailedLaunches(all []*fsm.Status) {
+	failed := make(map[string]*fsm.Status)
+	for i, st := range all {
+		if taskfault.LaunchFailed(st, false /* started */) {
+			failed[st.TaskId] = st
+		} else if report := failed[st.TaskId]; report != nil && len(st.Uuid) == 0 {
+			all[i] = proto.CloneOf(report)
+		}
+	}
 }
 
 // mayRelaunch reports whether st is a failed launch after which a driver that has not been seen to start returns to the

@@ -71,6 +71,21 @@ func TestAnInterruptedLaunchIsRepeated(t *testing.T) {
 	}
 }
 
+// After a failover, the agent's update and the master's answer to the reconciliation arrive together.
+func TestAReconciliationDoesNotHideAFailedLaunch(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
+		id := s.launch(m, nil)
+		m.Update(id, "agent", mesos.TASK_FAILED, func(st *mesos.TaskStatus) {
+			st.Reason, st.Message = mesos.REASON_CONTAINER_LAUNCH_FAILED.Enum(), new("Docker is down")
+		})
+		m.Update(id, "agent", mesos.TASK_FAILED, func(st *mesos.TaskStatus) { st.Reason, st.UUID = mesos.REASON_RECONCILIATION.Enum(), nil })
+		time.Sleep(time.Second)
+		if got := s.in(id, fsm.DriverQueued).LastStatus().Message; got != "Docker is down" || len(m.Calls("KILL")) > 0 {
+			t.Errorf("got the status %q and %d kills, want the agent's error and none", got, len(m.Calls("KILL")))
+		}
+	})
+}
+
 func TestASecretThatMesosQuotesIsNotStored(t *testing.T) {
 	onStage(t, configured(t, nil), func(t *testing.T, s *stage, m *fake.Mesos) {
 		id := s.launch(m, props{"spark.password": "hush-hush-42"})

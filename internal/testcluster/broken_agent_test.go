@@ -56,12 +56,11 @@ func (c *breakable) agentID(host string) string {
 	return all[slices.IndexFunc(all, func(a localmesos.AgentView) bool { return a.Hostname == host })].ID
 }
 
-// fill takes all room on a host with drivers that run until the key "filler" is ended.
+// fill takes all room on a host with drivers that run until the keys "filler0" and "filler1" are ended.
 func (c *breakable) fill(host string) {
 	for i := range 2 {
 		conf := map[string]string{sparkconf.DriverConstraints.Name: "host:" + host}
-		id := c.Submit(c.WaitReady(), testcluster.Submission{Key: fmt.Sprint("filler", i), Command: c.Journal.RunUntilEnd(fmt.Sprint("filler", i)), Conf: conf})
-		c.WaitDriverState(id, fsm.DriverRunning)
+		c.WaitDriverState(c.submitWith(fmt.Sprint("filler", i), conf), fsm.DriverRunning)
 	}
 }
 
@@ -151,7 +150,7 @@ func TestAfterAFailedLaunchADriverWaitsForABusyAgent(t *testing.T) {
 		assert.Equal(t, "the state", d.State, "QUEUED")
 		assert.Equal(t, "the hosts", c.hostsOf(id), "a")
 		assert.Contains(t, d.Attempts[0].Reason, "--executor_registration_timeout")
-		assert.Contains(t, d.Waiting.Reason, "waiting for room on another agent, because the launch on a failed: Failed to launch container: discarded")
+		assert.Contains(t, d.Waiting.Reason, "waiting for room on another agent, because the launch on a failed: ", "discarded")
 		_, page, err := c.WaitReady().Get(c.Ctx(), "/driver?id="+id, true)
 		c.Must(err)
 		if strings.Contains(page, "Mesos did not start it") {
@@ -162,6 +161,30 @@ func TestAfterAFailedLaunchADriverWaitsForABusyAgent(t *testing.T) {
 		c.WaitDriverState(id, fsm.DriverRunning)
 		assert.Equal(t, "the hosts", c.hostsOf(id), "ab")
 	})
+}
+
+func TestAShortAbsenceOfTheOtherAgentFailsNoDriver(t *testing.T) {
+	for name, leave := range map[string]func(*localmesos.Mesos){
+		"it is disconnected":    func(*localmesos.Mesos) {},
+		"the registry is empty": (*localmesos.Mesos).LoseRegistry,
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				c := newBreakable(t, nil)
+				c.fill("b")
+				c.errors.Store("a", dockerIsDown)
+				id := c.submitWith("d", nil)
+				time.Sleep(10 * time.Second)
+				c.Must(c.Mesos.DisconnectAgent(c.agentID("b")))
+				leave(c.Mesos)
+				time.Sleep(time.Minute)
+				c.Must(c.Mesos.ReturnAgent(c.agentID("b")))
+				c.End("filler0", 0)
+				c.WaitDriverState(id, fsm.DriverRunning)
+				assert.Equal(t, "the hosts", c.hostsOf(id), "ab")
+			})
+		})
+	}
 }
 
 func TestADriverTriesTheSameAgentAgainIfNoOtherEverHasRoom(t *testing.T) {
@@ -240,7 +263,8 @@ func TestAFailedLaunchIsRecognizedAfterAFailover(t *testing.T) {
 func (c *breakable) loseRegistry() (plain, supervised string) {
 	c.errors.Store("b", dockerIsDown)
 	plain = c.submitWith("plain", nil)
-	supervised = c.Submit(c.WaitReady(), testcluster.Submission{Key: "supervised", Command: c.Journal.RunUntilEnd("supervised"), Supervise: true})
+	command := c.Journal.RunUntilEnd("supervised")
+	supervised = c.Submit(c.WaitReady(), testcluster.Submission{Key: "supervised", Command: command, Supervise: true})
 	c.WaitDriverState(plain, fsm.DriverRunning)
 	c.WaitDriverState(supervised, fsm.DriverRunning)
 	c.errors.Clear()

@@ -41,7 +41,9 @@ var metricSubjects = []metricsdoc.Subject{
 	},
 	{
 		Title: "Drivers", Intro: "Every node has all drivers, so use `max` across the nodes.",
-		Prefixes: []string{"waiting_", "launched_", "retry_", "finished_", "impossible_", "unplaced_", "deadlocked_", "queue_room", "agent_failed_"},
+		Prefixes: []string{
+			"waiting_", "launched_", "retry_", "finished_", "impossible_", "unplaced_", "deadlocked_", "queue_room", "agent_failed_",
+		},
 	},
 	{
 		Title: "Usage and limits", Prefixes: []string{"quota_"},

@@ -34,8 +34,6 @@ func Series(d *fsm.Driver) (failed []*fsm.Attempt) {
 }
 
 // Patience returns how long a driver waits for another agent after n failed launches, which must be at least one. The
-// other agents may never have room, and the failure may have been a passing one, so the driver then tries the same
-// agent again. limited is false before its last launch, which it does not risk on that agent.
-func Patience(n int) (wait time.Duration, limited bool) {
-	return firstPatience << (2 * (n - 1)), n < MaxRelaunches
-}
+// other agents may never have room, and the failure may have been temporary, so the driver then tries the same agent
+// again. The wait grows fast, so that a long queue does not use up its launches on a broken agent.
+func Patience(n int) time.Duration { return firstPatience << (2 * (n - 1)) }

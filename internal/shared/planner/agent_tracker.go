@@ -34,6 +34,7 @@ type AgentTracker struct {
 	now              time.Time      // the log time of the latest observation
 	listedUntil      time.Time      // until then, the master's list takes precedence over offers
 	numInMaintenance int            // the agents whose Maintenance is set
+	departures       []departure    // oldest first
 	offerRequests
 
 	// The latest snapshot and its indexes. Each is nil if it is out of date; see put.
@@ -85,6 +86,9 @@ func (t *AgentTracker) put(a *Agent) {
 	switch {
 	case found:
 		old := t.agents[i]
+		if a.inactive {
+			t.recordDeparture(old)
+		}
 		if old.Maintenance != nil {
 			t.numInMaintenance--
 		}
@@ -218,6 +222,7 @@ func (t *AgentTracker) Forget(id string) (host string) {
 		return ""
 	}
 	a := t.agents[i]
+	t.recordDeparture(a)
 	if a.Maintenance != nil {
 		t.numInMaintenance--
 	}
@@ -249,7 +254,7 @@ func (t *AgentTracker) Snapshot() *AgentSnapshot {
 			forAnyScope: indexOf(func(a *Agent) room.Size { return a.maxShare().free }),
 		}
 	}
-	t.snapshot = &AgentSnapshot{agents, drivers, t.inventory, t.freeIndex, t.listedUntil}
+	t.snapshot = &AgentSnapshot{agents, drivers, t.inventory, t.freeIndex, t.listedUntil, t.departures}
 	return t.snapshot
 }
 

@@ -3,6 +3,7 @@ package planner
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/failedlaunch"
@@ -11,36 +12,67 @@ import (
 // This file keeps a queued driver away from the agents that have failed to start it. Such an agent always has free
 // room, so the driver would otherwise use up all its launches there.
 
-// agentListTimeout is how long a driver waits for the master's list of agents before it concludes that no other agent
-// could run it. Offers don't show the agents that other frameworks have filled.
-const agentListTimeout = OfferTTL / 3
+const (
+	// agentListTimeout is how long a driver waits for the master's list of agents before it concludes that no other agent
+	// could run it. Offers don't show the agents that other frameworks have filled.
+	agentListTimeout = OfferTTL / 3
+	// departureGrace is for how long an agent that has gone away still counts as one that could run a driver. It may only
+	// be restarting, or on its way to a new master.
+	departureGrace = 10 * time.Minute
+)
+
+// avoidance has the IDs of the agents that a launch must not use.
+type avoidance struct {
+	failed   []string        // the driver's own launches have failed there, the latest first
+	suspects map[string]bool // see planning.suspectAgents
+}
+
+// avoids reports whether a launch must not use an agent.
+func (v *avoidance) avoids(a *Agent) bool { return slices.Contains(v.failed, a.ID) || v.suspects[a.ID] }
 
 // avoidFailedAgents sets the agents that the launches of a queued job must not use. Its first executor avoids them too,
 // because the room that is claimed for it would be of no use there.
 func (p *planning) avoidFailedAgents(j *job) {
-	failed := agentsOfFailedLaunches(j.queued)
-	if len(failed) == 0 {
+	all := avoidance{failed: agentsOfFailedLaunches(j.queued)}
+	waited := p.since(j.waitStartMs)
+	if len(all.failed) == 0 || waited >= failedlaunch.Patience(len(all.failed)) {
 		return
 	}
-	waited := p.since(j.waitStartMs)
-	if patience, limited := failedlaunch.Patience(len(failed)); limited && waited >= patience {
-		return
+	if len(all.failed) == failedlaunch.MaxRelaunches {
+		all.suspects = p.suspectAgents()
 	}
 	p.out.WantsAgents = true
 	p.replanAt(p.nowMs + claimReviewInterval.Milliseconds()) // the other agents may go, and patience runs out
 	awaitsList := p.Master != nil && !p.Now.Before(p.Agents.listedUntil) && waited < agentListTimeout
+	if awaitsList {
+		p.replanAt(p.nowMs + (agentListTimeout / 10).Milliseconds())
+	}
 	for i := range j.required {
 		l := &j.required[i]
-		l.avoided = failed
-		if awaitsList {
-			p.replanAt(p.nowMs + (agentListTimeout / 10).Milliseconds())
-			continue
-		}
+		l.avoidance = all
 		// If every suitable agent has failed, they take turns: the earliest failures are forgiven first.
-		for len(l.avoided) > 0 && !p.Agents.Inventory().mayFitOutside(&l.Need, l.avoided) {
-			l.avoided = l.avoided[:len(l.avoided)-1]
+		for !awaitsList && len(l.failed) > 0 && !p.mayFitElsewhere(l) {
+			if l.suspects != nil {
+				l.suspects = nil
+			} else {
+				l.failed = l.failed[:len(l.failed)-1]
+			}
 		}
 	}
+}
+
+// suspectAgents returns the agents on which any queued driver's launch has failed. A driver avoids them all for its last
+// launch, because more agents may be broken than it has launches.
+func (p *planning) suspectAgents() map[string]bool {
+	if p.suspects == nil {
+		p.suspects = make(map[string]bool)
+		for d := range p.View.Waiting {
+			for _, a := range failedlaunch.Series(d) {
+				p.suspects[a.AgentID] = true
+			}
+		}
+	}
+	return p.suspects
 }
 
 // agentsOfFailedLaunches returns the agent's ID for each launch in failedlaunch.Series.
@@ -54,15 +86,34 @@ func agentsOfFailedLaunches(d *fsm.Driver) (ids []string) {
 // failedLaunchesKey is equal for drivers that avoid the same agents after the same wait.
 func failedLaunchesKey(d *fsm.Driver) string { return strings.Join(agentsOfFailedLaunches(d), "\x00") }
 
-// mayFitOutside is like mayFit, but ignores the agents with these IDs, and those that Mesos withholds.
-func (inv *Inventory) mayFitOutside(n *Need, ids []string) bool {
-	for a := range inv.FeasibleAgents(n, inv.Schedulable) {
-		if !slices.Contains(ids, a.ID) && !a.isWithheld() {
+// mayFitElsewhere reports whether an agent that a launch does not avoid may be able to run it one day.
+func (p *planning) mayFitElsewhere(l *launch) bool {
+	inv := p.Agents.Inventory()
+	for a := range inv.FeasibleAgents(&l.Need, inv.Schedulable) {
+		if !l.avoids(a) && !a.isWithheld() {
 			return true
 		}
 	}
-	return inv.NumUnseen > 0
+	return inv.NumUnseen > 0 || slices.ContainsFunc(p.Agents.departures, func(d departure) bool {
+		a := d.agent
+		fits := !a.Seen || (a.Capacity(l.OfferScope).Contains(l.Size) && l.Constraints.Match(a.Attributes))
+		return fits && !l.avoids(a) && p.Now.Sub(d.at) < departureGrace
+	})
 }
 
-// avoids reports whether a launch must not use an agent.
-func (l *launch) avoids(a *Agent) bool { return slices.Contains(l.avoided, a.ID) }
+// departure is the last record of an agent that has become inactive or was lost, with the log time of that.
+type departure struct {
+	agent *Agent
+	at    time.Time
+}
+
+// recordDeparture notes that an agent goes away, unless it was inactive already, and forgets the departures that no
+// longer count. Snapshots share the list, so it is only appended to.
+func (t *AgentTracker) recordDeparture(last *Agent) {
+	for len(t.departures) > 0 && t.now.Sub(t.departures[0].at) >= departureGrace {
+		t.departures = t.departures[1:]
+	}
+	if !last.inactive {
+		t.departures = append(t.departures, departure{last, t.now})
+	}
+}

@@ -52,7 +52,7 @@ func TestWhereADriverGoesAfterFailedLaunches(t *testing.T) {
 		{"after a long wait", []int64{2, 2}, "1", "0", 15 * time.Minute, "d@0"},
 		{"before the second wait is over", []int64{2, 2}, "1", "0 0", 59 * time.Minute, ""},
 		{"after the fourth wait", []int64{2, 2}, "1", "0 0 0 0", 16 * time.Hour, "d@0"},
-		{"the last launch", []int64{2, 2}, "1", "0 0 0 0 0", 1000 * time.Hour, ""},
+		{"the last launch", []int64{2, 2}, "1", "0 0 0 0 0", 63 * time.Hour, ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			w := newWorld(t, test.agents...)
@@ -100,4 +100,44 @@ func TestADriverWaitsBrieflyForTheListOfAgentsBeforeItTriesTheSameAgent(t *testi
 	assert.Equal(t, "the launches at once", unlisted(), "")
 	w.now = w.now.Add(agentListTimeout)
 	assert.Equal(t, "the launches later", unlisted(), "d@0")
+}
+
+func TestALastLaunchAvoidsTheAgentsOnWhichOtherDriversHaveFailed(t *testing.T) {
+	for _, test := range []struct{ name, own, others, want string }{
+		{"an earlier launch", "0 0 0 0", "1", "d@1"},
+		{"the last launch", "0 0 0 0 0", "1", ""},
+		{"if no agent is left", "0 0 0 0 0", "1 2", "d@1"},
+	} {
+		w := newWorld(t, 2, 2, 2)
+		w.others["2"] = 2
+		w.queueDriver("d", "", 2)
+		w.failLaunches("d", strings.Fields(test.own)...)
+		w.queueDriver("large", "", 3)
+		w.failLaunches("large", strings.Fields(test.others)...)
+		assert.Equal(t, test.name, placements(Make(w.offering())), test.want)
+	}
+}
+
+func TestADriverWaitsTenMinutesForAnAgentThatIsLost(t *testing.T) {
+	for _, test := range []struct {
+		name      string
+		lostCores int64
+		waited    time.Duration
+		want      string
+	}{
+		{"at first", 2, 9 * time.Minute, ""},
+		{"later", 2, 10 * time.Minute, "d@0"},
+		{"if the agent was too small", 1, 0, "d@0"},
+	} {
+		w := newWorld(t, 2, test.lostCores)
+		w.others["1"] = test.lostCores
+		w.queueDriver("d", "", 2)
+		w.failLaunches("d", "0")
+		s := w.offering()
+		agents := s.Agents.Tracker()
+		agents.now = s.Now
+		agents.Forget("1")
+		s.Agents, s.Now = agents.Snapshot(), s.Now.Add(test.waited)
+		assert.Equal(t, test.name, placements(Make(s)), test.want)
+	}
 }

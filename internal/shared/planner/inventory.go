@@ -23,6 +23,7 @@ type AgentSnapshot struct {
 	FreeRoom    *FreeRoomIndex
 
 	listedUntil time.Time // see AgentTracker.listedUntil
+	departures  []departure
 }
 
 // Inventory has the indexes of an AgentSnapshot that launches and ordinary offers don't change: which agents there are,

@@ -47,10 +47,10 @@ type job struct {
 // launch is a driver, an executor or a task that a job lacks.
 type launch struct {
 	Need
-	driver, elastic bool     // see App.Executor for elastic
-	dedicated       bool     // it must not take room that the drivers could use; see planning.dedicatedRoom
-	avoided         []string // the IDs of the agents that it must not use; see avoidFailedAgents
-	agentsUnknown   bool     // the agents that it can use are unknown, so it is placed only under quotas and limits
+	avoidance
+	driver, elastic bool // see App.Executor for elastic
+	dedicated       bool // it must not take room that the drivers could use; see planning.dedicatedRoom
+	agentsUnknown   bool // the agents that it can use are unknown, so it is placed only under quotas and limits
 }
 
 // launchList is a run-length encoded list of launches, because an application may want thousands of equal executors.

@@ -259,6 +259,7 @@ func (t *AgentTracker) ObserveMaster(master *MasterState, s *Snapshot, until tim
 	if master.agents == nil {
 		return false
 	}
+	t.now = laterOf(t.now, s.Now)
 	ours := heldBy(s, func(h *holding) string { return h.agent })
 	for _, old := range slices.Clone(t.agents) {
 		if _, listed := position(master.agents, old.ID); !listed && old.inactive {
@@ -285,7 +286,6 @@ func (t *AgentTracker) ObserveMaster(master *MasterState, s *Snapshot, until tim
 		a.inheritUnoffered(old, ours[a.ID], s.Now)
 		t.put(&a)
 	}
-	t.now = laterOf(t.now, s.Now)
 	t.findWithheld(master, s, ours)
 	t.listedUntil = until
 	t.snapshot = nil

@@ -83,7 +83,7 @@ func (p *Plan) WaitOf(d *fsm.Driver, n *DriverNeeds) Wait {
 	j := p.planning.queuedJob(d, n)
 	defer p.planning.withoutLaterClaims(j)()
 	w := p.planning.waitOf(j)
-	w.AvoidsAgents = len(j.required[0].avoided) > 0
+	w.AvoidsAgents = len(j.required[0].failed) > 0
 	return w
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -41,15 +42,10 @@ func (l launch) job() (id, queue string) {
 	return l.driver.ID, Queue(l.driver)
 }
 
-// image returns the container image that the job names, or "".
-func (l launch) image() string {
-	if l.app == nil {
-		value, _ := specwire.Property(l.driver.Spec, sparkconf.DockerImage.Name)
-		return string(value)
-	}
-	var spec api.Application
-	_ = json.Unmarshal(l.app.Spec, &spec) // the spec of a program's application may be anything, and then names no image
-	return spec.Properties[sparkconf.DockerImage.Name]
+// mayBeAtFault reports whether a launch is that of an application, or of a driver that has used up its launches. Any
+// other driver has started after all, or has an agent left to try.
+func (l launch) mayBeAtFault() bool {
+	return l.app != nil || (l.driver.Current().StartedMs == 0 && (l.driver.State.Terminal() || l.driver.Retries > 0))
 }
 
 // pointerIfPrivate returns where to read why a launch has failed, if its job is in a private queue, and otherwise "".
@@ -123,12 +119,13 @@ func MissingUser(v *fsm.View, now time.Time) string {
 // private queue, the error only points to that job.
 func FailingAgents(v *fsm.View, now time.Time) (failing []api.FailingAgent) {
 	launches := recentLaunches(v, now.Add(-recentFailureWindow))
-	h := launchHistory{failed: make(map[string][]launch), agentOfJob: make(map[string]string)}
+	h := launchHistory{failed: make(map[string][]launch), agentOfJob: make(map[string]string), appImages: make(map[string]string)}
 	for l := range launches {
 		if taskfault.LaunchFailed(l.Last, l.StartedMs != 0) {
 			h.addFailure(l)
 		}
 	}
+	maps.DeleteFunc(h.failed, func(_ string, failures []launch) bool { return len(failures) < minFailedLaunches })
 	if len(h.failed) == 0 {
 		return nil
 	}
@@ -153,7 +150,7 @@ type launchHistory struct {
 	failed     map[string][]launch // by agent ID
 	agentOfJob map[string]string   // where a job's launches have failed, or "" if on several agents
 
-	images        map[string]string  // by job ID
+	appImages     map[string]string  // by ID, because they are costly to decode
 	startedImages map[string]bool    // those that some agent has started
 	lastStartMs   map[startKey]int64 // see addStarts
 }
@@ -175,26 +172,34 @@ func (h *launchHistory) addFailure(l launch) {
 	}
 }
 
-// imageOf is launch.image, but decodes each job only once.
+// imageOf returns the container image that the job of a launch names, or "".
 func (h *launchHistory) imageOf(l launch) string {
-	job, _ := l.job()
-	if _, known := h.images[job]; !known {
-		h.images[job] = l.image()
+	if l.app == nil {
+		value, _ := specwire.Property(l.driver.Spec, sparkconf.DockerImage.Name)
+		return string(value)
 	}
-	return h.images[job]
+	if _, known := h.appImages[l.app.ID]; !known {
+		var spec api.Application
+		_ = json.Unmarshal(l.app.Spec, &spec) // the spec of a program's application may be anything, and then names no image
+		h.appImages[l.app.ID] = spec.Properties[sparkconf.DockerImage.Name]
+	}
+	return h.appImages[l.app.ID]
 }
 
 // addStarts records the launches that have started. A start in an image shows that its agent works. A start without one
 // shows that only for other such launches, because the agent's Docker daemon may be down.
 func (h *launchHistory) addStarts(launches iter.Seq[launch]) {
-	h.images, h.startedImages = make(map[string]string), make(map[string]bool)
+	h.startedImages = make(map[string]bool)
 	h.lastStartMs = make(map[startKey]int64)
 	for l := range launches {
 		if l.StartedMs == 0 {
 			continue
 		}
 		image := h.imageOf(l)
-		h.startedImages[image] = true
+		h.startedImages[image] = image != ""
+		if h.failed[l.AgentID] == nil {
+			continue
+		}
 		for _, key := range []startKey{{l.AgentID, false}, {l.AgentID, image != ""}} {
 			h.lastStartMs[key] = max(h.lastStartMs[key], l.StartedMs)
 		}
@@ -202,10 +207,10 @@ func (h *launchHistory) addStarts(launches iter.Seq[launch]) {
 }
 
 // failuresOn returns the launches that have failed on an agent since it last started such a launch, and how many of them
-// count against the agent. A job that has failed on other agents too may be at fault itself, so it counts only once. All such jobs
-// count as one if they share an image that no agent has started.
+// count against the agent. A job that has failed on other agents too counts only once. Those that may be at fault
+// themselves count as one if they have the same error, as after a typo, unless some agent has started their image.
 func (h *launchHistory) failuresOn(agent string) (failures []launch, blamed int) {
-	type suspect struct{ job, image string }
+	type suspect struct{ job, cause string }
 	suspects := make(map[suspect]bool)
 	for _, l := range h.failed[agent] {
 		job, _ := l.job()
@@ -215,8 +220,8 @@ func (h *launchHistory) failuresOn(agent string) (failures []launch, blamed int)
 			continue
 		case h.agentOfJob[job] == agent:
 			blamed++
-		case image != "" && !h.startedImages[image]:
-			suspects[suspect{image: image}] = true
+		case l.mayBeAtFault() && !h.startedImages[image]:
+			suspects[suspect{cause: NormalizeCause(l.Last.Message)}] = true
 		default:
 			suspects[suspect{job: job}] = true
 		}

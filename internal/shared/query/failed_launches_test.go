@@ -39,15 +39,20 @@ func (n launches) submit(image string) string {
 	return n.Apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", Queue: "finance", User: "ann", Spec: spec}).DriverId
 }
 
-// launch launches a driver on each agent in turn. It starts on those in upper case, and fails to on the others.
+// launch launches a driver on each agent in turn. It starts on those in upper case, and fails to on the others. A "!" ends it.
 func (n launches) launch(id, agents string) {
 	for _, agent := range strings.Split(agents, "") {
+		if agent == "!" {
+			n.Apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
+			return
+		}
 		d, _ := n.State.Driver(id)
 		l := &fsmpb.Launch{DriverId: id, Attempt: d.NextAttempt, TaskId: fsm.TaskID(id, d.NextAttempt), AgentId: strings.ToLower(agent)}
 		n.Apply(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{l}})
+		image := new(launchHistory).imageOf(launch{driver: d})
 		st := &fsm.Status{TaskId: l.TaskId, State: int32(fsm.TaskRunning)}
 		if agent == l.AgentId {
-			st = &fsm.Status{TaskId: l.TaskId, State: int32(fsm.TaskDropped), Reason: 21, HasReason: true, Message: "no " + l.TaskId}
+			st = &fsm.Status{TaskId: l.TaskId, State: int32(fsm.TaskDropped), Reason: 21, HasReason: true, Message: fmt.Sprint("no ", image, " in try ", l.Attempt)}
 		}
 		n.Apply(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{st}})
 	}
@@ -72,11 +77,13 @@ func TestWhichAgentsCountAsFailing(t *testing.T) {
 		{"a start without Docker", "x:a x:a x:a :A", "a3"},
 		{"a start with Docker after failed fetches", ":a :a :a x:A", ""},
 		{"a start without Docker after failed fetches", ":a :a :a :A", ""},
-		{"a missing file", ":ababab :ababab", ""},
-		{"many missing files", ":ab :ab :ab", "a3 b3"},
-		{"a wrong image in many drivers", "x:abab x:abab x:abab x:abab", ""},
-		{"an image that has worked", "x:C x:ab x:ab x:ab", "a3 b3"},
-		{"several images", "x:ab y:ab z:ab", "a3 b3"},
+		{"two drivers that wait", ":ababa :ababa", ""},
+		{"three drivers that wait", "x:ab x:ab x:ab", "a3 b3"},
+		{"three drivers that have started elsewhere", ":abC :abC :abC", "a3 b3"},
+		{"a missing file in many drivers", ":C :abab! :abab! :abab!", ""},
+		{"a wrong image in many drivers", "x:abab! x:abab! x:abab! x:abab!", ""},
+		{"an image that has worked", "x:C x:ab! x:ab! x:ab!", "a3 b3"},
+		{"several images", "x:ab! y:ab! z:ab!", "a3 b3"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			n := launches{statefixture.New()}
@@ -97,7 +104,7 @@ func TestAFailingAgentShowsItsLastErrorForAnHourUnlessThatIsPrivate(t *testing.T
 	n := launches{statefixture.New()}
 	id := n.submit("x")
 	n.launch(id, "aaa")
-	assert.Equal(t, "the error", n.failing(59 * time.Minute)[0].LastError, "no "+id+"-retry-2")
+	assert.Equal(t, "the error", n.failing(59 * time.Minute)[0].LastError, "no x in try 2")
 	assert.Equal(t, "the failing agents an hour later", len(n.failing(time.Hour)), 0)
 	n.SetQuota(&fsm.Quota{Queue: "finance", AllowedUsers: []string{"ann"}, Private: true})
 	assert.Equal(t, "the error", n.failing(0)[0].LastError, "for the cause, see "+id+" in queue 'finance'")

@@ -113,6 +113,9 @@ func endMessages(a *fsm.Attempt) (status, driverError string) {
 	if driverError != "" && st.Reason == mesos.REASON_CONTAINER_LAUNCH_FAILED.String() {
 		return driverError, "" // Mesos' message only adds that the container did not start
 	}
+	if driverError == "" && a.StartedMs == 0 && st.Reason == mesos.REASON_EXECUTOR_TERMINATED.String() {
+		status += "; the job had not started, and the agent's log says why" // Mesos' message may be only "Executor terminated"
+	}
 	return status, driverError
 }
 

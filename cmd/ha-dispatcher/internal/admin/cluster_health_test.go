@@ -33,9 +33,11 @@ func TestHealthExitCodeFollowsTheFrameworkState(t *testing.T) {
 }
 
 func TestHealthNamesFailingAgentsWithoutFailing(t *testing.T) {
-	cluster := api.Cluster{Leader: "n1", Nodes: []api.ClusterNode{{ID: "n1", Voter: true, Healthy: true}}, Framework: api.Framework{State: "SUBSCRIBED"}}
+	cluster := api.Cluster{Leader: "n1", Nodes: []api.ClusterNode{{ID: "n1", Voter: true, Healthy: true}}}
+	cluster.Framework.State = "SUBSCRIBED"
 	for i := range 12 {
-		cluster.FailingAgents = append(cluster.FailingAgents, api.FailingAgent{Host: fmt.Sprint("a", i), Launches: 4, LastError: "no \x1b[2JDocker"})
+		agent := api.FailingAgent{Host: fmt.Sprint("a", i), Launches: 4, LastError: "no \x1b[2JDocker"}
+		cluster.FailingAgents = append(cluster.FailingAgents, agent)
 	}
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(cluster) }))
 	defer s.Close()
