@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -222,12 +223,7 @@ func (l *Leader) explainWait(d *fsm.Driver, e *explainer) (api.Placement, error)
 	case overQuota != "" && (p.Agents > 0 || wait.Cause != planner.FirmGuarantee): // without agents, no guarantee is to blame
 		p = api.Placement{Reason: overQuota}
 	case wait.AvoidsAgents:
-		failed := failedlaunch.Series(d)[0]
-		p.Reason = "waiting for room on another agent, because the launch on " + cmp.Or(failed.AgentHost, failed.AgentID) + " failed: " +
-			query.AttemptFailure(failed)
-		if obstacle := driverplan.DescribeAgentWait(&needs, wait); obstacle != "" {
-			p.Reason = obstacle + "; " + p.Reason
-		}
+		p.Reason = strings.TrimPrefix(driverplan.DescribeAgentWait(&needs, wait)+"; "+explainFailedLaunch(d), "; ")
 	case p.Fits > 0: // there is room, so say why the driver doesn't get it
 		p.Reason = cmp.Or(driverplan.DescribeAgentWait(&needs, wait), e.explainMissingOffer(d, agentNeed(need), p), p.Reason)
 	case p.Reason == "":
@@ -255,6 +251,15 @@ func (e *explainer) explainMissingOffer(d *fsm.Driver, n driverplan.Need, p api.
 		"another framework may have taken it, or the agent may have been drained", p.Fits, p.Agents)
 }
 
+// explainFailedLaunch returns the reason for a driver that avoids the agents on which its launches have failed.
+func explainFailedLaunch(d *fsm.Driver) string {
+	failed := failedlaunch.Series(d)
+	retryAt := query.Time(max(d.NotBeforeMs, d.ChangedMs)).Add(failedlaunch.Patience(len(failed)))
+	return fmt.Sprintf("waiting for room on another agent, because the launch on %s failed: %s; it may use that agent again from %s, "+
+		"or at once if you kill and resubmit it",
+		cmp.Or(failed[0].AgentHost, failed[0].AgentID), query.AttemptFailure(failed[0]), retryAt.Format("2006-01-02 15:04 UTC"))
+}
+
 // explainReplacing returns the reason for a driver that waits for the drivers that it replaces; see
 // fsm.Driver.Replacing.
 func explainReplacing(v *fsm.View, d *fsm.Driver) string {
@@ -269,6 +274,8 @@ func explainReplacing(v *fsm.View, d *fsm.Driver) string {
 	reason := fmt.Sprintf("it replaces %s, which has not ended yet", old[0].ID)
 	if st := old[0].LastStatus(); st != nil && fsm.TaskState(st.State) == fsm.TaskUnreachable {
 		reason += " and whose agent is unreachable"
+	} else if query.AwaitsUnknownAgent(old[0]) {
+		reason += " and whose agent Mesos does not know"
 	}
 	if len(old) > 1 {
 		reason += ", and " + wording.Count(float64(len(old)-1), "other driver")

@@ -341,6 +341,26 @@ func TestAnUnknownTaskEndsOnlyAfterItsWait(t *testing.T) {
 	}
 }
 
+func TestAReplacementWaitsForAnUnknownTaskIfThePolicyIsToWait(t *testing.T) {
+	for _, wait := range []bool{false, true} {
+		n := subscribed(t)
+		n.policy(func(p *Policy) { p.WaitForUnreachable = wait })
+		old := n.deploy()
+		n.status(n.launch(old), TaskRunning)
+		replacement := n.deploy()
+		n.status(old, TaskUnknown)
+		assert.Equal(t, "the replacement waits", n.driver(replacement).Replacing, wait)
+		n.now += unknownTaskWaitMs
+		n.status(old, TaskUnknown)
+		assert.Equal(t, "the replacement waits after ten minutes", n.driver(replacement).Replacing, false)
+
+		n.status(n.launch(replacement), TaskRunning)
+		n.kill(replacement)
+		n.status(replacement, TaskUnknown)
+		wantState(t, n.driver(replacement), DriverKilled)
+	}
+}
+
 func TestOnlyTaskStatesInRetryOnAreRetried(t *testing.T) {
 	for name, state := range taskStates {
 		if retryStates&(1<<uint(state)) == 0 {

@@ -418,7 +418,7 @@ func (p *Pages) statusFields(st *fsm.Status) []field {
 var stateMeanings = map[fsm.DriverState]string{
 	fsm.DriverQueued:    "Accepted and stored on a majority of the nodes; waiting for a suitable offer from Mesos.",
 	fsm.DriverLaunching: "The launch is committed and sent to Mesos; no status has arrived yet.",
-	fsm.DriverRunning:   "Mesos reports that the current attempt is running.",
+	fsm.DriverRunning:   "Mesos has reported that the current attempt is running.",
 	fsm.DriverKilling:   "A kill is committed; it is repeated until the task has ended.",
 	fsm.DriverRetrying:  "The last attempt failed; the next one starts after a pause.",
 	fsm.DriverFinished:  "The driver ended successfully.",

@@ -169,6 +169,8 @@ func (s *Session) onCommitted(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
 	s.engine.cfg.Metrics.statuses.WithLabelValues(st.GetState().String(), code.String()).Inc()
 	level := slog.LevelInfo
 	switch {
+	case code == fsm.CodeOK && st.GetState() == mesos.TASK_UNKNOWN && s.engine.cfg.Record.Task(task).State == TaskEnded:
+		// The task has been given up, which the log must show.
 	case code == fsm.CodeDuplicate, code == fsm.CodeOK && st.GetReason() == mesos.REASON_RECONCILIATION:
 		level = slog.LevelDebug // routine: each reconciliation brings one for every task
 	case code == fsm.CodeOK && st.Reason == nil:

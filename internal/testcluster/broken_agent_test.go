@@ -150,7 +150,9 @@ func TestAfterAFailedLaunchADriverWaitsForABusyAgent(t *testing.T) {
 		assert.Equal(t, "the state", d.State, "QUEUED")
 		assert.Equal(t, "the hosts", c.hostsOf(id), "a")
 		assert.Contains(t, d.Attempts[0].Reason, "--executor_registration_timeout")
-		assert.Contains(t, d.Waiting.Reason, "waiting for room on another agent, because the launch on a failed: ", "discarded")
+		assert.Contains(t, d.Waiting.Reason, "waiting for room on another agent, because the launch on a failed: ", "discarded",
+			"again from "+d.Attempts[0].EndedAt.Add(15*time.Minute).Format("2006-01-02 15:04"))
+		assert.Equal(t, "the time of the next attempt", d.NextRetryAt, nil)
 		_, page, err := c.WaitReady().Get(c.Ctx(), "/driver?id="+id, true)
 		c.Must(err)
 		if strings.Contains(page, "Mesos did not start it") {
@@ -160,6 +162,17 @@ func TestAfterAFailedLaunchADriverWaitsForABusyAgent(t *testing.T) {
 		c.End("filler0", 0)
 		c.WaitDriverState(id, fsm.DriverRunning)
 		assert.Equal(t, "the hosts", c.hostsOf(id), "ab")
+	})
+}
+
+func TestADriverThatWaitsTooLongForAnotherAgentSaysWhy(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newBreakable(t, nil)
+		c.fill("b")
+		c.errors.Store("a", noSuchImage)
+		id := c.submitWith("d", map[string]string{"spark.mesos.dispatcher.driver.maxQueueTime": "5s"})
+		c.WaitDriverState(id, fsm.DriverKilled)
+		assert.Contains(t, c.driver(id).Reason, "maximum time of 5s", noSuchImage)
 	})
 }
 
@@ -279,7 +292,11 @@ func TestDriversOutliveTheRegistryOfTheMasters(t *testing.T) {
 		c := newBreakable(t, nil)
 		plain, supervised := c.loseRegistry()
 		time.Sleep(9 * time.Minute)
-		assert.Contains(t, c.driver(plain).Reason, "Mesos does not know agent a")
+		assert.Contains(t, c.driver(plain).Reason, "Mesos does not know its agent "+c.agentID("a"))
+		assert.Contains(t, c.settledWarnings(), "Mesos does not know the agents of 2 drivers, such as a,")
+		_, stuck, err := c.WaitReady().Get(c.Ctx(), "/v1/drivers?problem=stuck", false)
+		c.Must(err)
+		assert.Contains(t, stuck, plain, supervised)
 		c.Must(c.Mesos.ReturnAgent(c.agentID("a")))
 		time.Sleep(2 * time.Minute)
 		for key, id := range map[string]string{"plain": plain, "supervised": supervised} {
@@ -287,6 +304,7 @@ func TestDriversOutliveTheRegistryOfTheMasters(t *testing.T) {
 			assert.Equal(t, key, d.State+" "+d.TaskState+d.Reason, "RUNNING TASK_RUNNING")
 			assert.Equal(t, "the runs of "+key, len(c.Journal.RunsOf(key)), 1)
 		}
+		assert.NotContains(t, c.settledWarnings(), "Mesos does not know")
 
 		// The wait begins anew.
 		c.Must(c.Mesos.DisconnectAgent(c.agentID("a")))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/failedlaunch"
 )
 
 // Summary converts d to the short form that lists show, with its texts redacted. r hides the secrets of the submission
@@ -27,6 +28,9 @@ func Summary(d *fsm.Driver, r Redactor) api.Summary {
 		ResubmissionOf: d.ResubmissionOf, ResubmittedAs: d.ResubmittedAs, Replacing: d.Replacing,
 	}
 	s.RunName, s.RunGeneration = NamedRun(d)
+	if len(failedlaunch.Series(d)) > 0 { // the next launch depends on another agent, not on that time
+		s.NextRetryAt = nil
+	}
 	if !d.Run.Detached {
 		s.Schedule = d.Run.Schedule
 	}

@@ -65,7 +65,7 @@ func (q DriverQuery) Page(v *fsm.View) Page { return q.page(v, scanBudget) }
 func (q DriverQuery) page(v *fsm.View, budget int) Page {
 	q.Text = strings.ToLower(q.Text)
 	if q.Stuck != nil && len(q.States) == 0 {
-		q.States = []fsm.DriverState{fsm.DriverQueued, fsm.DriverLaunching, fsm.DriverKilling}
+		q.States = []fsm.DriverState{fsm.DriverQueued, fsm.DriverLaunching, fsm.DriverRunning, fsm.DriverKilling}
 	}
 	indexes, indexed := q.stateIndexes(v)
 	if indexes == nil || indexed > budget {

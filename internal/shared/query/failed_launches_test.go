@@ -52,7 +52,8 @@ func (n launches) launch(id, agents string) {
 		image := new(launchHistory).imageOf(launch{driver: d})
 		st := &fsm.Status{TaskId: l.TaskId, State: int32(fsm.TaskRunning)}
 		if agent == l.AgentId {
-			st = &fsm.Status{TaskId: l.TaskId, State: int32(fsm.TaskDropped), Reason: 21, HasReason: true, Message: fmt.Sprint("no ", image, " in try ", l.Attempt)}
+			st = &fsm.Status{TaskId: l.TaskId, State: int32(fsm.TaskDropped), Reason: 21, HasReason: true}
+			st.Message = fmt.Sprint("no ", image, " in try ", l.Attempt)
 		}
 		n.Apply(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{st}})
 	}

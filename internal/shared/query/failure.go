@@ -25,9 +25,11 @@ var sigkillMessage = regexp.MustCompile(`signal Killed$|status 137$`)
 // driver's own error message.
 func Reason(d *fsm.Driver) string {
 	a := d.Current()
-	if d.Reason == "" && d.State.Active() && a.UnknownClockMs != 0 {
-		return Redact("Mesos does not know agent " + cmp.Or(a.AgentHost, a.AgentID) + ", as happens after the masters have lost their " +
-			"registry; the driver may still be running, and counts as lost unless the agent returns within ten minutes")
+	if d.Reason == "" && AwaitsUnknownAgent(d) {
+		return Redact("Mesos does not know its agent " + a.AgentID + ", " + unknownAgentAdvice)
+	}
+	if failed := failedlaunch.Series(d); d.TimedOut && len(failed) > 0 {
+		return Redact(d.Reason + "; an earlier launch had failed: " + AttemptFailure(failed[0]))
 	}
 	failed := d.State == fsm.DriverFailed || d.State == fsm.DriverRetrying || d.State == fsm.DriverLost
 	if !isEndReported(a) || !failed {

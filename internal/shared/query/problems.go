@@ -103,6 +103,9 @@ func (c StuckCriteria) isWithin(ms int64, window time.Duration) bool {
 // isStuck reports whether d should have launched, started or ended by now. A paused or held driver is not expected to
 // launch, so it is stuck only if it is in c.Impossible.
 func (c StuckCriteria) isStuck(v *fsm.View, d *fsm.Driver) bool {
+	if AwaitsUnknownAgent(d) {
+		return true
+	}
 	switch d.State {
 	case fsm.DriverQueued:
 		return c.Impossible[d.ID] != "" || (!c.isWithin(d.ChangedMs, queueTimeout) && !d.Held() && !isPaused(v, d))
