@@ -294,7 +294,7 @@ func TestDriversOutliveTheRegistryOfTheMasters(t *testing.T) {
 		time.Sleep(9 * time.Minute)
 		assert.Contains(t, c.driver(plain).Reason, "Mesos does not know its agent "+c.agentID("a"))
 		assert.Contains(t, c.settledWarnings(), "Mesos does not know the agents of 2 drivers, such as a,")
-		_, stuck, err := c.WaitReady().Get(c.Ctx(), "/v1/drivers?problem=stuck", false)
+		_, stuck, err := c.WaitReady().Get(c.Ctx(), "/v1/drivers?stuck=true", false)
 		c.Must(err)
 		assert.Contains(t, stuck, plain, supervised)
 		c.Must(c.Mesos.ReturnAgent(c.agentID("a")))
