@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/bootstrap"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/taskuser"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -113,6 +114,9 @@ func (b *builder) commandLine() (line, secrets string, err error) {
 	}
 	// A driver that is a shell command does not go through spark-submit.
 	if command := b.desc.Command; command != "" {
+		if supervisor != "" && b.isInDocker() && killsItsGroup.MatchString(command) && trapsItsExit.MatchString(command) {
+			command = "trap exit TERM; " + command // the shell is not process 1, and would die of its own signal
+		}
 		if supervisor != "" {
 			command = "exec " + supervisor + shell + " -c " + mesosutil.ShellWord(command) + shellName
 		}
@@ -142,7 +146,7 @@ func (b *builder) commandLine() (line, secrets string, err error) {
 		f.setup += b.pluginSetupCommand(f)
 	}
 	f.setup += b.keepAgentConf(f, hasSecrets)
-	if supervisor != "" || b.commandProvidesPlugin() || b.isInDocker() {
+	if supervisor != "" || b.commandProvidesPlugin() {
 		// With exec, no shell stays behind to take the SIGTERM, or to show the encoded plug-in in ps.
 		f.prefix += "exec " + supervisor
 	}
@@ -200,16 +204,13 @@ func (b *builder) options(f sparkForm, class string) []string {
 	return append(words, b.listOptions(f, b.addedJars(f))...)
 }
 
-// zooKeeperLogin matches a zk:// URL up to the end of its password, which may contain any character.
-var zooKeeperLogin = regexp.MustCompile(`(?s)zk://.*@`)
-
 // master returns the driver's master: the submission's or the dispatcher's override if there is one, and otherwise
 // the Mesos master. PluginScheme without hosts stands for all nodes.
 //
 // It never has the nodes' password for ZooKeeper, with which a job could remove the masters from their election.
 func (b *builder) master() string {
 	m := cmp.Or(sparkconf.DriverMaster.Get(b.submitted), b.conf.DriverMaster, mesosScheme+b.conf.Master)
-	switch login := zooKeeperLogin.FindString(b.conf.Master); {
+	switch login := redact.ZooKeeperLogin.FindString(b.conf.Master); {
 	case m == PluginScheme:
 		return nodesURL(b.placement.Nodes)
 	case login == "" || !strings.Contains(m, login):
@@ -223,7 +224,7 @@ func (b *builder) master() string {
 
 // masterIsSecret reports whether an override gives the driver a password of its own for ZooKeeper. The master then goes
 // with the secret properties instead of in --master.
-func (b *builder) masterIsSecret() bool { return zooKeeperLogin.MatchString(b.master()) }
+func (b *builder) masterIsSecret() bool { return redact.ZooKeeperLogin.MatchString(b.master()) }
 
 // primaryResource returns the path of the application's file as a shell word.
 func (b *builder) primaryResource(f sparkForm) string {
@@ -260,16 +261,32 @@ func arguments(args []string) string {
 // container ignores a signal for which it has no handler.
 const exitAtSIGTERM = "trap 'exit 143' TERM; "
 
-// supervisor returns the words that run a driver under the supervisor script, followed by a space. It returns "" if the
-// driver neither has a grace period nor runs in Docker, or if its command has no space for the script.
+// These recognize the shell commands that depend on being the first process of their container.
+var (
+	replacesItsShell = regexp.MustCompile(`^([^'"(]*[;&\n])?\s*exec\s+[^\s\d<>&]`)
+	killsItsGroup    = regexp.MustCompile(`\bkill( +(-\S+|TERM))* +0\b`)
+	trapsItsExit     = regexp.MustCompile(`\btrap +('[^']*'|"[^"]*"|\S+)( +\w+)* +(EXIT|0)\b`)
+)
+
+// supervisor returns the words that run a driver under a script that stays its parent, followed by a space. It returns
+// "" if the driver needs none, or if its command has no space for it.
 //
-// Without the script, the grace period would often be cut short. Mesos sends SIGTERM to all processes of a task, but
+// Without a script, the grace period would often be cut short. Mesos sends SIGTERM to all processes of a task, but
 // ends the task as soon as the first process has exited. That may be a shell, or the JVM that started Python. Docker
-// signals only the first process, so there the script also forwards the signal.
+// signals only the first process, so there a script must pass the signal on, even without a grace period.
 func (b *builder) supervisor() (string, error) {
 	policy, err := b.killPolicy()
-	if err != nil || b.shortened || (policy == nil && !b.isInDocker()) {
+	command := b.desc.Command
+	switch {
+	case err != nil || b.shortened:
 		return "", err
+	case policy != nil:
+		return bootstrap.Supervisor(b.isInDocker()) + " ", nil
+	case !b.isInDocker() || b.withoutRelay || replacesItsShell.MatchString(command):
+		return "", nil
+	case killsItsGroup.MatchString(command) && !trapsItsExit.MatchString(command):
+		return "", nil // only process 1 can go on after "kill 0"
 	}
-	return bootstrap.Supervisor(b.isInDocker()) + " ", nil
+	// With "kill 0", the shell gets a trap, which it would not run while it waits for the job.
+	return bootstrap.Relay(killsItsGroup.MatchString(command)) + " ", nil
 }

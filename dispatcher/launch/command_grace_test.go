@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
 var withGrace = props{KeyKillGracePeriod: "10m"}
@@ -69,10 +70,11 @@ func TestEveryProcessOfAKilledDriverGetsTheGracePeriod(t *testing.T) {
 
 func TestADriverInDockerGetsSIGTERMWithoutAGracePeriod(t *testing.T) {
 	for name, variant := range map[string]props{
-		"spark-submit":       {},
-		"a site's wrapper":   {"spark.mesos.executor.home": "$MESOS_SANDBOX/site"},
-		"plug-in and secret": pluginAndSecret,
-		"command":            {KeyCommand: "sh work | cat; touch next"},
+		"spark-submit":        {},
+		"a site's wrapper":    {"spark.mesos.executor.home": "$MESOS_SANDBOX/site"},
+		"plug-in and secret":  pluginAndSecret,
+		"command":             {KeyCommand: "sh work | cat; touch next"},
+		"command with kill 0": {KeyCommand: `trap "kill 0" EXIT; sh work; touch next`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -97,13 +99,88 @@ func TestADriverInDockerThatIsKilledDuringItsPreparationDoesNotStart(t *testing.
 	assert.Equal(t, "Spark started", s.has("started"), false)
 }
 
-func TestADriverInDockerWithoutSpaceForTheSupervisorReplacesItsShell(t *testing.T) {
+func TestALargeDriverInDockerLosesOnlyItsRelay(t *testing.T) {
+	c := home(t)
+	c.KeepAgentSettings = true
+	sub := inImage(props{KeyCommand: "job '" + strings.Repeat(`{"k":"v"},`, 10_000) + "'"}) // quoting it again makes it too long
+	sub.AppResource, sub.MainClass, sub.Args = "", "", nil
+	line := task(t, c, sub).Command.GetValue()
+	assert.Contains(t, line, "export SPARK_SUBMIT_OPTS")
+	assert.NotContains(t, line, "relay")
+}
+
+func TestTheLargestDriversInDockerHaveNoExtraWords(t *testing.T) {
 	sub := inImage(props{})
 	b := newBuilder(home(t), describe(t, home(t), sub), sparkconf.New(sub.Properties), Placement{})
 	b.shortened = true
 	line, _, err := b.commandLine()
 	assert.NoError(t, err)
-	assert.Contains(t, line, `exec "$ha_dispatcher_spark"/bin/spark-submit `)
+	assert.NotContains(t, line, "exec ", "trap ")
+}
+
+func TestACommandInDockerThatSignalsItsOwnGroupKeepsItsExitStatus(t *testing.T) {
+	const stubborn = `(trap "" TERM; : >ready; sleep 3600) & until [ -e ready ]; do sleep 0.05; done; `
+	for command, want := range map[string]int{
+		`trap "kill 0" EXIT; sleep 3600 & echo done`:                      0,
+		`end() { kill -TERM 0; }; trap end INT EXIT; sleep 3600 & exit 3`: 3,
+		stubborn + `trap "kill 0" EXIT; exit 4`:                           4,
+		`sleep 3600 & trap "" TERM; kill 0; sleep 0.3; exit 0`:            0,
+	} {
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			cmd := newSandbox(t, "").driver(t, forms["Docker"], props{KeyCommand: command})
+			cmd.Stderr = nil // with a pipe, Run would wait for the helper too
+			_ = cmd.Run()    // its status is checked below
+			_ = cmd.Cancel() // fails if no process is left
+			assert.Equal(t, "the exit status", cmd.ProcessState.ExitCode(), want)
+		})
+	}
+}
+
+func TestWhichCommandsInDockerStayItsFirstProcess(t *testing.T) {
+	for command, want := range map[string]bool{
+		"exec job": true, "cd /app && exec job": true, "kill 0; upload": true, `trap "" TERM; kill 0`: true,
+		"job": false, "exec >log 2>&1; job": false, "kubectl exec pod job": false, `bash -c "cd /app; exec job"`: false,
+		`trap "kill 0" EXIT; job`: false, "kill -0 $pid; job": false,
+	} {
+		line := newSandbox(t, "").driver(t, forms["Docker"], props{KeyCommand: command}).Args[2]
+		assert.Equal(t, command+" is the first process", !strings.Contains(line, "relay"), want)
+	}
+}
+
+func TestADriverInDockerGetsItsStopSignalOnceAndKeepsItsExitStatus(t *testing.T) {
+	const job = `trap 'echo got >>signals' TERM INT; : >ready; until [ -e signals ]; do sleep 0.05; done; sleep 0.5; exit 5`
+	for name, c := range map[string]struct {
+		script string
+		signal syscall.Signal
+	}{
+		"SIGTERM":                 {"exec bash work", syscall.SIGTERM},
+		"SIGINT":                  {"exec bash work", syscall.SIGINT},
+		"a wrapper that forwards": {`trap 'sleep 0.2; kill $!; wait $!; exit $?' TERM; bash work & wait`, syscall.SIGTERM},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSandbox(t, `cd "$MESOS_SANDBOX"; `+c.script)
+			s.write(t, "work", job)
+			cmd := s.driver(t, forms["Docker"])
+			cmd.Stderr = nil
+			assert.NoError(t, cmd.Start())
+			wait.Until(t, "the job to start", func() bool { return s.has("ready") })
+			assert.NoError(t, cmd.Process.Signal(c.signal))
+			_ = cmd.Wait()   // its status is checked below
+			_ = cmd.Cancel() // fails if no process is left
+			assert.Equal(t, "the exit status", cmd.ProcessState.ExitCode(), 5)
+			assert.Equal(t, "the signals", string(assert.Must(os.ReadFile(s.path("signals")))), "got\n")
+		})
+	}
+}
+
+// An image may have no /bin/sh, and the kill of busybox does not know "--".
+func TestTheScriptsOfADriverInDockerSuitOtherShells(t *testing.T) {
+	for _, grace := range []props{nil, withGrace} {
+		line := newSandbox(t, "").driver(t, forms["Docker"], grace, props{KeyCommand: "job"}).Args[2]
+		assert.NotContains(t, line, "/bin/sh", "-- -$$")
+	}
 }
 
 func TestACommandInDockerKeepsItsShellAndItsExitStatus(t *testing.T) {

@@ -25,8 +25,9 @@
 // master requires it), files, archives, then every property as --conf, sorted by key. The dispatcher's
 // `spark.mesos.dispatcher.driverDefault.*` are defaults for the submission's
 // properties. If the master requires the plug-in, the command first downloads or writes it to the
-// sandbox (see DispatcherConf.Bootstrap). With a grace period, and in Docker, a small shell script
+// sandbox (see DispatcherConf.Bootstrap). With a grace period, a small shell script
 // stays the driver's parent, and keeps a killed task alive until all of its processes have ended.
+// In Docker without a grace period, another one passes signals on to the driver.
 //
 // With DispatcherConf.KeepAgentSettings, the command appends the framework id to the agent's SPARK_SUBMIT_OPTS,
 // and --deploy-mode client and the id follow the master. Unless the submission lists jars, those in the agent's

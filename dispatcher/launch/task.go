@@ -41,12 +41,13 @@ type Placement struct {
 // of the task. It has its own copy of the configuration, in which command and commandWithPlugin turn off features until
 // the task is small enough.
 type builder struct {
-	conf        DispatcherConf
-	desc        *Description
-	placement   Placement
-	submitted   sparkconf.Conf // the submission's properties, without the driver defaults
-	hideSecrets bool           // secret properties stay out of the command line; set by build
-	shortened   bool           // the submission leaves no space for the optional scripts
+	conf         DispatcherConf
+	desc         *Description
+	placement    Placement
+	submitted    sparkconf.Conf // the submission's properties, without the driver defaults
+	hideSecrets  bool           // secret properties stay out of the command line; set by build
+	shortened    bool           // the submission leaves no space for the optional scripts
+	withoutRelay bool           // it leaves none for bootstrap.Relay, which is the first to go
 }
 
 // Task builds the task of an attempt. It cannot fail for a description that Describe has accepted with the same conf.
@@ -112,6 +113,10 @@ func (b *builder) build(fits func(mesossize.ExecArg) bool) (mesos.TaskInfo, erro
 func (b *builder) command(fits func(mesossize.ExecArg) bool) (*mesos.CommandInfo, error) {
 	conf := b.conf // commandWithPlugin may drop the plug-in, which gets another chance below
 	c, err := b.commandWithPlugin()
+	if err == nil && b.checkFits(c) != nil && b.isInDocker() {
+		b.conf, b.withoutRelay = conf, true
+		c, err = b.commandWithPlugin()
+	}
 	if err != nil || b.checkFits(c) == nil {
 		return c, err
 	}

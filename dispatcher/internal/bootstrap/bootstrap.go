@@ -148,9 +148,14 @@ var (
 	settingsSource string
 	//go:embed supervise.sh
 	superviseSource string
+	//go:embed relay.sh
+	relaySource string
+	//go:embed others.sh
+	othersSource string
 
 	runJava   = scriptWord(javaSource)
-	supervise = scriptWord(superviseSource)
+	supervise = scriptWord(othersSource + superviseSource)
+	relay     = scriptWord(othersSource + relaySource)
 
 	commentOrIndent = regexp.MustCompile(`(?m)^ *(#.*\n)?`)
 )
@@ -165,9 +170,18 @@ func scriptWord(source string) string {
 // processes have ended. With forward, the supervisor also passes the signal on to those processes, for containerizers
 // that signal only the first one.
 func Supervisor(forward bool) string {
-	mode := "wait"
 	if forward {
-		mode = "forward"
+		return `"$0" -c ` + supervise + " sh forward" // a Docker parameter may have chosen another shell
 	}
-	return "/bin/sh -c " + supervise + " sh " + mode
+	return "/bin/sh -c " + supervise + " sh wait"
+}
+
+// Relay returns the words to put before a command so that the signals for a container's first process reach it. They go
+// to all processes at once, or else to the command, and SIGTERM to the rest once that has ended.
+func Relay(toAll bool) string {
+	mode := "first"
+	if toAll {
+		mode = "all"
+	}
+	return `"$0" -c ` + relay + ` "$0" ` + mode
 }

@@ -161,6 +161,9 @@ func findByName(pattern *regexp.Regexp, text string, words bool, mode parseMode)
 	return secrets
 }
 
+// ZooKeeperLogin matches a zk:// URL up to the end of its password, which may contain any character.
+var ZooKeeperLogin = regexp.MustCompile(`(?s)zk://.*@`)
+
 // passwdVolume matches the rest of a volume such as /etc/passwd:/etc/passwd:ro, from either "passwd" to the end of the next field.
 var passwdVolume = regexp.MustCompile(`^passwd:(?:/etc/passwd|r[ow])(?:[\s\x00,:"']|$)`)
 
