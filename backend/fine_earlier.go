@@ -35,6 +35,7 @@ func (s *Settings) earlierExecutors() []ExecutorBuilder {
 	for _, jar := range append([][]byte{s.context.TaskExecutor}, releasedJars()...) {
 		earlier := *s
 		earlier.context.TaskExecutor = jar
+		earlier.executorData = s.executorDataV080
 		out = append(out, earlier.AgentExecutor, earlier.executorV070, earlier.executorV030)
 	}
 	return out

@@ -8,6 +8,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -90,4 +91,18 @@ func TestAnExecutorOfAnEarlierReleaseKeepsGettingTasks(t *testing.T) {
 	if s.run(3, "2").Executor.Command.GetValue() == before.Command.GetValue() {
 		t.Error("a new executor has the command of the earlier release")
 	}
+}
+
+func TestOnlyAnExecutorOfAnEarlierReleaseHasZooKeepersPassword(t *testing.T) {
+	const master = "mesos://zk://mesos:hunter@22@zk1/mesos"
+	s := assert.Must(ParseFineSettings(Context{AppName: "app", User: "user", SparkHome: "/spark", Conf: props("spark.master", master)}))
+	spec := AgentExecutorSpec{AppID: "app", ExecutorID: "agent", Host: "host"}
+	info := assert.Must(s.AgentExecutor(spec))
+	assert.Contains(t, string(info.Data), "mesos://zk://zk1/mesos")
+	assert.NotContains(t, string(info.Data), "hunter")
+
+	info.Data = encodeJavaPairs(s.conf.With(map[string]string{"spark.app.name": "app"}).Map())
+	_, fingerprint, err := s.agentExecutor(func(AgentExecutorSpec) (*mesos.ExecutorInfo, error) { return info, nil }, spec, nil)
+	assert.NoError(t, err)
+	assert.Equal(t, "an executor of 0.8.0 can be described", s.runningExecutor(fingerprint, spec, nil) != nil, true)
 }

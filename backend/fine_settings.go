@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
@@ -33,6 +34,10 @@ func (r *settingsReader) readFine(s *Settings) {
 		conf[sparkconf.AppName.Name] = s.AppName
 	}
 	if len(s.context.TaskExecutor) == 0 {
+		s.executorDataV080 = encodeJavaPairs(conf)
+		if master, found := conf[sparkconf.Master.Name]; found { // Mesos shows the data to whoever may view the executor
+			conf[sparkconf.Master.Name] = redact.ZooKeeperLogin.ReplaceAllString(master, "zk://")
+		}
 		s.executorData = encodeJavaPairs(conf)
 	}
 }

@@ -118,14 +118,15 @@ type Settings struct {
 
 	migratesData bool // decommissioned executors move their data to others
 
-	context         Context
-	conf            sparkconf.Conf
-	labels          []mesos.Label // set on each Mesos task
-	container       mesosutil.Container
-	secrets         mesosutil.SecretSettings
-	fetcherCache    bool     // Mesos may cache the files that it fetches
-	customResources []amount // needed by an executor of the default profile
-	executorData    []byte   // the properties, encoded for Spark's own fine-grained executor
+	context          Context
+	conf             sparkconf.Conf
+	labels           []mesos.Label // set on each Mesos task
+	container        mesosutil.Container
+	secrets          mesosutil.SecretSettings
+	fetcherCache     bool     // Mesos may cache the files that it fetches
+	customResources  []amount // needed by an executor of the default profile
+	executorData     []byte   // the properties, encoded for Spark's own fine-grained executor
+	executorDataV080 []byte   // the same up to release 0.8.0, which left ZooKeeper's password in the master
 }
 
 // mode is an application's scheduling mode.

@@ -35,7 +35,8 @@ type Detector struct {
 	scheme string // the prefix of each address: "https://" or empty
 	log    *slog.Logger
 
-	private atomic.Pointer[bool] // nil until checkAccess has found out
+	public      atomic.Bool // checkAccess has read the election without the password
+	warnPrivate sync.Once
 
 	mu      sync.Mutex // guards the fields below, and the state of each watch
 	current *watch     // nil without callers
@@ -212,7 +213,7 @@ func (d *Detector) followSession(ctx context.Context, w *watch) (didRead bool, e
 			return didRead, err
 		}
 		didRead = true
-		if leader != "" && d.conn.User != "" && d.private.Load() == nil {
+		if leader != "" && d.IsPrivate() {
 			d.checkAccess(ctx)
 		}
 		d.publish(w, leader, err)
@@ -220,29 +221,28 @@ func (d *Detector) followSession(ctx context.Context, w *watch) (didRead bool, e
 	}
 }
 
-// IsPrivate reports whether it takes the password to read the election. That is checked before Detect returns its
-// first master.
-func (d *Detector) IsPrivate() bool {
-	private := d.private.Load()
-	return private != nil && *private
-}
+// IsPrivate reports whether it may take the password to read the election: there is one, and no read without it has
+// succeeded. The first is tried before Detect returns its first master.
+func (d *Detector) IsPrivate() bool { return d.conn.User != "" && !d.public.Load() }
 
-// checkAccess tries to read the election without the password. If ZooKeeper fails, the next read checks again.
+// checkAccess tries to read the election without the password. Any error counts as a refusal, because a ZooKeeper that
+// enforces authentication just closes the session.
 func (d *Detector) checkAccess(ctx context.Context) {
 	anonymous := d.conn
 	anonymous.User, anonymous.Password = "", ""
+	anonymous.DialTimeout = electionTimeout // the leader is published only afterward
 	conn, err := zkconn.Dial(ctx, anonymous)
-	if err != nil {
-		return
+	if err == nil {
+		defer conn.Close()
+		_, _, err = d.readLeader(conn)
 	}
-	defer conn.Close()
-	switch _, _, err := d.readLeader(conn); {
-	case err == nil:
-		d.private.Store(new(false))
-	case errors.Is(err, zkconn.ErrNoAuth):
-		d.private.Store(new(true))
-		d.log.Warn("drivers cannot read the election of the Mesos masters, so those without the plug-in get the leading master's "+
-			"address, and cannot follow a change of it; let everyone read the path in ZooKeeper, and restart the nodes", "path", d.path)
+	d.public.Store(err == nil)
+	if err != nil && ctx.Err() == nil {
+		d.warnPrivate.Do(func() {
+			d.log.Warn("drivers cannot read the election of the Mesos masters, so those without the plug-in get the leading master's "+
+				"address, and cannot follow a change of it; let everyone read the path in ZooKeeper, and restart the nodes",
+				"path", d.path, "error", err)
+		})
 	}
 }
 

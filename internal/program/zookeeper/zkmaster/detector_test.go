@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkconn"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -349,4 +351,21 @@ func TestAListOfMastersIsRefused(t *testing.T) {
 	if _, err := New(m, Options{}); err == nil {
 		t.Error("host:5050 was accepted as a ZooKeeper URL")
 	}
+}
+
+func TestTheElectionInARealZooKeeperThatEnforcesAuthenticationIsPrivate(t *testing.T) {
+	t.Setenv("JAVA_TOOL_OPTIONS", "-Dzookeeper.enforce.auth.enabled=true -Dzookeeper.enforce.auth.schemes=digest")
+	server := zkfixture.Require(t)
+	conn := assert.Must(zkconn.Dial(t.Context(), zkconn.Config{Servers: []string{server.Addr()}, User: "mesos", Password: "word"}))
+	defer conn.Close()
+	assert.NoError(t, conn.Create("/mesos", nil))
+	assert.Must(conn.CreateEphemeral("/mesos/json.info_", info("127.0.0.1", 5050)))
+
+	var log strings.Builder
+	d := detector(t, "zk://mesos:word@"+server.Addr()+"/mesos", Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	for range 2 {
+		expect(t, follow(t.Context(), d, nil), "127.0.0.1:5050")
+		assert.Equal(t, "the election is private", d.IsPrivate(), true)
+	}
+	assert.Equal(t, "the number of warnings", strings.Count(log.String(), "drivers cannot read the election"), 1)
 }
