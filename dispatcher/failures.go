@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
 // This file finds the reasons why drivers have failed.
@@ -27,7 +28,8 @@ import (
 const (
 	maxQueuedFailures   = 1024                   // the capacity of Leader.failedTasks
 	numDiagnosisWorkers = 4                      // goroutines that run diagnoseFailures
-	diagnosisTimeout    = 10 * time.Second       // for one failure, including the commit
+	diagnosisTimeout    = 6 * time.Minute        // for one failure, including the commit; longer than any request to Mesos
+	readRetryTime       = 15 * time.Second       // how long reads are begun again; longer than the first timeout for a master
 	readRetryDelay      = 500 * time.Millisecond // between attempts to read from an agent
 	maxFailureAge       = time.Hour              // how far back a leader looks for failures that were missed
 )
@@ -162,7 +164,7 @@ func (l *Leader) diagnoseFailure(ctx context.Context, w *framework.Writer, task 
 		}
 		failure = diagnose.Both(stderr, stdout)
 	}
-	if warning := container.UnreadableSandbox(stderr, failure.Reason); warning != "" && l.svc.fetchesFiles(desc) {
+	if warning := container.UnreadableSandbox(stderr, failure.Reason); warning != "" && l.svc.needsSandbox(desc, failure.Reason) {
 		failure.Reason = warning
 	}
 	if err := l.svc.cfg.failpoint(ctx, FailFailureRead); err != nil {
@@ -171,8 +173,12 @@ func (l *Leader) diagnoseFailure(ctx context.Context, w *framework.Writer, task 
 	return w.Do(ctx, fsm.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task, Failure: failure})
 }
 
-// fetchesFiles reports whether the agent of a driver puts any files into its sandbox.
-func (s *Service) fetchesFiles(d *launch.Description) bool {
+// needsSandbox reports whether the agent of a driver fetches the application's own file, or one that reason names.
+func (s *Service) needsSandbox(d *launch.Description, reason string) bool {
 	task, err := launch.Task(s.cfg.Launch, d, launch.Placement{})
-	return err == nil && len(task.Command.URIs) > 0
+	return err == nil && slices.ContainsFunc(task.Command.URIs, func(uri mesos.CommandInfo_URI) bool {
+		return slices.ContainsFunc([]string{uri.GetOutputFile(), mesosutil.URIFileName(uri.Value)}, func(name string) bool {
+			return name != "" && (name == mesosutil.URIFileName(d.AppResource) || strings.Contains(reason, name))
+		})
+	})
 }

@@ -116,7 +116,10 @@ func TestASandboxThatTheImagesUserCannotReadIsTheReasonForAMissingFile(t *testin
 	assert.Contains(t, warning, "cannot read", "user=UID", " /etc/passwd:/etc/passwd:ro ")
 	const noPython = `java.io.IOException: Cannot run program "python3": error=2, No such file or directory`
 	const noClass, ownError = "Error: Failed to load class Main.", "Error: no rows"
+	const noTable = "org.apache.spark.sql.AnalysisException: Table or view not found: sales"
 	for name, c := range map[string]struct{ app, stderr, stdout, want string }{
+		"a table":            {"local:///app.jar", noTable, "", noTable},
+		"a fetched file":     {"local:///app.jar", "java.io.FileNotFoundException: optional.conf", "", warning},
 		"a jar":              {"http://h/app.jar", noClass, "", warning},
 		"a script":           {"http://h/app.py", "", "python3: can't open file 'app.py': [Errno 2] No such file or directory", warning},
 		"a file":             {"http://h/app.jar", `Exception in thread "main" java.io.FileNotFoundException: a.csv`, "", warning},
@@ -127,7 +130,7 @@ func TestASandboxThatTheImagesUserCannotReadIsTheReasonForAMissingFile(t *testin
 		t.Run(name, staged(printing(warning+"\n"+c.stderr, c.stdout), func(t *testing.T, s *stage, m *fake.Mesos) {
 			r, err := s.svc.Submit(t.Context(), launch.Submission{AppResource: c.app, MainClass: "Main", Properties: props{
 				"spark.app.name": "a", "spark.driver.memory": "64m", "spark.mesos.executor.docker.image": "i",
-				"spark.mesos.appJar.local.resolution.mode": "container",
+				"spark.mesos.appJar.local.resolution.mode": "container", "spark.mesos.uris": "http://h/optional.conf",
 			}}, dispatcher.Request{})
 			assert.NoError(t, err)
 			m.Update(s.start(m, r.DriverID).TaskID.Value, "agent", mesos.TASK_FAILED, exit("Container exited with status 101"))

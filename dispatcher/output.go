@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
@@ -37,16 +38,17 @@ func (s *Service) Output(ctx context.Context, f sandbox.File, offset int64) (dat
 	return s.cfg.ReadFile(ctx, f, offset)
 }
 
-// readTail returns the last sandbox.PageSize bytes of a file. It retries until the agent responds or ctx is done, but
-// not if the file does not exist.
+// readTail returns the last sandbox.PageSize bytes of a file. It retries for readRetryTime, but not if the file does
+// not exist. It lets a read run to its own timeout, which only then grows for a slow master or agent.
 func (s *Service) readTail(ctx context.Context, file sandbox.File) (string, error) {
+	began := time.Now()
 	for {
 		_, size, err := s.Output(ctx, file, math.MaxInt64) // only to learn the size
 		var tail []byte
 		if err == nil {
 			tail, _, err = s.Output(ctx, file, max(0, size-sandbox.PageSize))
 		}
-		if err == nil || errors.Is(err, sandbox.ErrNotFound) || !retry.Sleep(ctx, readRetryDelay) {
+		if err == nil || errors.Is(err, sandbox.ErrNotFound) || time.Since(began) > readRetryTime || !retry.Sleep(ctx, readRetryDelay) {
 			return string(tail), err
 		}
 	}

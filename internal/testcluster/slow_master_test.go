@@ -325,3 +325,16 @@ func TestAgentsAreListedFromTheLogWhileTheMasterHangs(t *testing.T) {
 		}
 	})
 }
+
+func TestAFailureIsDiagnosedAlthoughTheMasterIsSlow(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newHosting(t, testcluster.Options{})
+		id := h.Submit(h.WaitReady(), testcluster.Submission{Key: "job"})
+		h.WaitDriverState(id, fsm.DriverRunning)
+		h.delayLists(12 * time.Second)
+		h.End("job", 1)
+		h.WaitDriverState(id, fsm.DriverFailed)
+		time.Sleep(time.Minute)
+		assert.Equal(t, "the failure has a diagnosis", h.WaitDriverState(id, fsm.DriverFailed).Attempts[0].Failure != nil, true)
+	})
+}

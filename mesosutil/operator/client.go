@@ -29,7 +29,9 @@ const (
 	// How long a master may take to respond, at first and at most. Its lists grow with the cluster.
 	masterTimeout, maxMasterTimeout = 10 * time.Second, 5 * time.Minute
 	// The same for an agent, which sends a page of a file at most.
-	agentTimeout, maxAgentTimeout = 5 * time.Second, 10 * time.Second
+	agentTimeout, maxAgentTimeout = 5 * time.Second, time.Minute
+	// slowFor is how long a URL keeps a longer timeout after its latest slow request.
+	slowFor = 10 * time.Minute
 	// maxResponseBytes limits the size of a response, which may list all agents.
 	maxResponseBytes = 64 << 20
 )
@@ -43,7 +45,14 @@ type Client struct {
 	// Credentials are for masters and agents that require them; may be nil.
 	Credentials *mesosutil.Credentials
 
-	slow sync.Map // the next timeout for each URL whose latest request took long
+	slow sync.Map // the slowness of each URL for which a request took long
+}
+
+// slowness is a longer timeout, and when it expires. A quick response does not end it, because other requests for the
+// same URL may take longer.
+type slowness struct {
+	timeout time.Duration
+	expires time.Time
 }
 
 // Leader returns the URL of the leading master, without a trailing slash.
@@ -57,27 +66,25 @@ func (c *Client) Leader() (string, error) {
 // Call sends one request to the URL target, and decodes the JSON response into the value that into points to. It uses
 // POST if there is a body, and GET otherwise. It returns ErrNotFound for a 404.
 //
-// It times out after a few seconds, or after twice as long as the Client's previous request for target took. So a
-// caller that keeps trying gets its response from a slow master too.
+// It times out after a few seconds, or after twice as long as the Client's slowest recent request for target took.
+// So a caller that keeps trying gets its response from a slow master too.
 func (c *Client) Call(ctx context.Context, target string, body []byte, into any) error {
 	shortest, longest := agentTimeout, maxAgentTimeout
 	if c.isAtMaster(target) {
 		shortest, longest = masterTimeout, maxMasterTimeout
 	}
 	timeout := shortest
-	if learned, found := c.slow.Load(target); found {
-		timeout = learned.(time.Duration)
+	if learned, found := c.slow.Load(target); found && time.Now().Before(learned.(slowness).expires) {
+		timeout = learned.(slowness).timeout
+	} else if found {
+		c.slow.CompareAndDelete(target, learned)
 	}
 	callCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	began := time.Now()
 	err := c.call(callCtx, target, body, into)
-	switch next := min(2*time.Since(began), longest); {
-	case ctx.Err() != nil: // the caller has not waited to see how long it takes
-	case next > shortest:
-		c.slow.Store(target, next)
-	default:
-		c.slow.Delete(target)
+	if next := min(2*time.Since(began), longest); next > shortest {
+		c.slow.Store(target, slowness{max(next, timeout), time.Now().Add(slowFor)})
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("no response within %v: %w", timeout.Round(time.Second), context.DeadlineExceeded)

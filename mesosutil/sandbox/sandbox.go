@@ -62,7 +62,7 @@ func (f File) path() string {
 }
 
 // Reader reads the files of tasks from their agents, with the operator API of Mesos. It is safe
-// for concurrent use. Its fields must not change after the first call.
+// for concurrent use.
 type Reader struct {
 	// Master returns the base URL of the leading master, for example http://h:5050, or "".
 	Master func() string
@@ -208,12 +208,13 @@ func (r *Reader) resolveAgent(ctx context.Context, id string) (string, error) {
 	return "", fmt.Errorf("agent %s is not registered with Mesos: %w", id, ErrNotFound)
 }
 
-// operatorClient returns the client for masters and agents, which remembers how slow they are.
+// operatorClient returns the client for masters and agents, which remembers how slow they are. It follows changes
+// to the fields of r.
 func (r *Reader) operatorClient() *operator.Client {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.operator == nil {
-		r.operator = &operator.Client{Master: r.Master, HTTP: r.Client, Credentials: r.Credentials}
+	if r.operator == nil || r.operator.HTTP != r.Client || r.operator.Credentials != r.Credentials {
+		r.operator = &operator.Client{Master: func() string { return r.Master() }, HTTP: r.Client, Credentials: r.Credentials}
 	}
 	return r.operator
 }

@@ -6,13 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
 // fakeMesos answers as a master, and as an agent at one address.
@@ -96,4 +99,60 @@ func TestFilesAreReadWhereverTheirAgentIs(t *testing.T) {
 		master, m.master, m.agent = "https://m:5050", slaves("10.0.0.1:5051"), "https://a1.example:5051/slave(1)/api/v1"
 		read(2) // certificates are for names
 	})
+}
+
+// slowAgent is a Mesos whose agent takes this long for the first page of a file, and for its size.
+type slowAgent struct {
+	page, size time.Duration
+	principal  string // of the latest request
+}
+
+func (m *slowAgent) RoundTrip(r *http.Request) (*http.Response, error) {
+	m.principal, _, _ = r.BasicAuth()
+	reply := slaves("agent.test:5051")
+	if r.Method == http.MethodPost {
+		delay := m.size
+		if strings.Contains(string(assert.Must(io.ReadAll(r.Body))), `"offset":0`) {
+			delay = m.page
+		}
+		if !retry.Sleep(r.Context(), delay) {
+			return nil, r.Context().Err()
+		}
+		reply = `{"read_file":{"size":2,"data":"aGk="}}`
+	}
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(reply))}, nil
+}
+
+func TestASlowAgentIsReadInTheEnd(t *testing.T) {
+	for _, agent := range []slowAgent{{page: 11 * time.Second, size: 11 * time.Second}, {page: 7 * time.Second}} {
+		synctest.Test(t, func(t *testing.T) {
+			r := &Reader{Master: func() string { return "http://master.test" }, Client: &http.Client{Transport: &agent}}
+			var err error
+			for range 3 { // the timeouts are 5, 10 and 20 s
+				if _, _, err = r.Read(t.Context(), File{AgentID: "A"}, math.MaxInt64); err == nil {
+					_, _, err = r.Read(t.Context(), File{AgentID: "A"}, 0)
+				}
+			}
+			assert.NoError(t, err)
+		})
+	}
+}
+
+func TestAReaderUsesItsCurrentFields(t *testing.T) {
+	r := &Reader{Master: func() string { return "" }, Client: &http.Client{Transport: &slowAgent{}}}
+	read := func() error {
+		_, _, err := r.Read(t.Context(), File{AgentID: "A"}, 0)
+		return err
+	}
+	assert.ErrorContains(t, read(), "no Mesos master")
+	r.Master = func() string { return "http://master.test" }
+	assert.NoError(t, read())
+
+	second := &slowAgent{principal: "never asked"}
+	r.Client = &http.Client{Transport: second}
+	assert.NoError(t, read())
+	assert.Equal(t, "the principal without credentials", second.principal, "")
+	r.Credentials = assert.Must(mesosutil.NewCredentials("ann", "secret"))
+	assert.NoError(t, read())
+	assert.Equal(t, "the principal", second.principal, "ann")
 }
