@@ -23,6 +23,10 @@ func TestAppsCommandsChangeOnlyWhatIsMeant(t *testing.T) {
 			Changes: texts{`PUT /v1/apps/a/totals {"totals":[{"profile":0,"total":2}],"hosts":{"h":1}}`},
 		},
 		"more than a Java int": {Line: "apps scale a 2147483648", Code: cli.ExitUsage},
+		"a forced stop warns of copies": {
+			Line: "apps stop a --force", Replies: replies{"GET /v1/apps/a": `{"state":"STOPPING"}`, "POST /v1/apps/a/force-stop": "{}"},
+			Changes: texts{"POST /v1/apps/a/force-stop"}, Says: texts{"/teardown", "a copy of this cluster"},
+		},
 		"a forced stop after the end": {
 			Line: "apps stop a --force", Replies: replies{"GET /v1/apps/a": `{"state":"STOPPED"}`}, Says: texts{"had already ended"},
 		},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strconv"
 	"time"
@@ -53,6 +54,7 @@ func forceStop(ctx context.Context, cl *client.Client, id, reason string, asJSON
 	if err := cl.ForceStopApp(ctx, id, reason); err != nil {
 		return err
 	}
+	fmt.Fprintln(os.Stderr, "warning: do not tear the framework down if a copy of this cluster has taken the application over")
 	return printCommitted(asJSON, id, "has ended. If Mesos still lists the framework "+a.ApplicationID+
 		", its executors may be running; end them with the master's /teardown endpoint")
 }
