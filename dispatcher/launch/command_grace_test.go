@@ -103,7 +103,8 @@ func TestALargeDriverInDockerLosesOnlyItsRelay(t *testing.T) {
 	c := home(t)
 	c.KeepAgentSettings = true
 	sub := inImage(props{KeyCommand: "job '" + strings.Repeat(`{"k":"v"},`, 10_000) + "'"}) // quoting it again makes it too long
-	sub.AppResource, sub.MainClass, sub.Args = "", "", nil
+	sub.AppResource, sub.MainClass = "", ""
+	sub.Args = nil
 	line := task(t, c, sub).Command.GetValue()
 	assert.Contains(t, line, "export SPARK_SUBMIT_OPTS")
 	assert.NotContains(t, line, "relay")
