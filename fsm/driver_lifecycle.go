@@ -395,11 +395,12 @@ const unknownTaskWaitMs = 10 * 60 * 1000
 // waitsForAgent reports whether d goes on although Mesos reports this state for its current attempt a, because the
 // agent may return with the task. For TASK_UNREACHABLE, the policy decides. TASK_UNKNOWN is what masters that have lost
 // their registry say until the agent is back. The leader keeps asking, and the first such answer after
-// unknownTaskWaitMs ends the attempt. So does the first after a kill, unless that would start a replacement beside the
-// task, which the policy to wait rules out.
+// unknownTaskWaitMs ends the attempt. So does the first after a kill, unless the policy is to wait and the driver's
+// end would let a successor start beside its task.
 func (t *txn) waitsForAgent(d *Driver, a *Attempt, state TaskState) bool {
 	if state == TaskUnknown && t.set >= commandset.UnknownTasksSince {
-		mayWait := d.State != DriverKilling || (t.scalars.policy.WaitForUnreachable && t.hasReplacement(d))
+		mayHaveSuccessor := d.Exclusive || d.NamedRun != nil || d.scheduled()
+		mayWait := d.State != DriverKilling || (t.scalars.policy.WaitForUnreachable && mayHaveSuccessor)
 		return mayWait && (a.UnknownClockMs == 0 || t.clockMs-a.UnknownClockMs < unknownTaskWaitMs)
 	}
 	return state == TaskUnreachable && t.scalars.policy.WaitForUnreachable

@@ -231,11 +231,6 @@ func (t *txn) checkReplacement(old []*Driver, d *Driver) *fsmpb.Result {
 	return nil
 }
 
-// hasReplacement reports whether another driver waits for the end of d.
-func (t *txn) hasReplacement(d *Driver) bool {
-	return d.Exclusive && slices.ContainsFunc(t.records.job(d.User, d.Name, maxReplaced+1), func(o *Driver) bool { return o.Replacing })
-}
-
 // releaseReplacement lets a replacement be launched if the driver that has just ended was its last predecessor.
 func (t *txn) releaseReplacement(ended *Driver) {
 	if !ended.Exclusive {

@@ -354,11 +354,26 @@ func TestAReplacementWaitsForAnUnknownTaskIfThePolicyIsToWait(t *testing.T) {
 		n.status(old, TaskUnknown)
 		assert.Equal(t, "the replacement waits after ten minutes", n.driver(replacement).Replacing, false)
 
-		n.status(n.launch(replacement), TaskRunning)
-		n.kill(replacement)
-		n.status(replacement, TaskUnknown)
-		wantState(t, n.driver(replacement), DriverKilled)
+		plain := n.in(DriverKilling, false)
+		n.status(plain, TaskUnknown)
+		wantState(t, n.driver(plain), DriverKilled)
+
+		named := n.submit(func(c *fsmpb.SubmitDriver) { c.NamedRun = &fsmpb.NamedRun{Key: []byte("run")} })
+		n.status(n.launch(named), TaskRunning)
+		n.kill(named)
+		n.status(named, TaskUnknown)
+		assert.Equal(t, "a named run waits", n.driver(named).State == DriverKilling, wait)
 	}
+}
+
+func TestTheWaitForAnUnknownTaskBeginsAgainAfterARecovery(t *testing.T) {
+	n := subscribed(t)
+	id := n.in(DriverRunning, false)
+	n.status(id, TaskUnknown)
+	n.now += unknownTaskWaitMs
+	n.s.Recover(time.UnixMilli(n.now))
+	n.status(id, TaskUnknown)
+	wantState(t, n.driver(id), DriverRunning)
 }
 
 func TestOnlyTaskStatesInRetryOnAreRetried(t *testing.T) {

@@ -111,7 +111,7 @@ func (s *State) markDriversUnconfirmed() {
 		next.Unconfirmed, next.Run.Uncertain = true, d.scheduled()
 		if d.State.Active() {
 			a := *d.Current()
-			a.Restored = true
+			a.Restored, a.UnknownClockMs = true, 0
 			next.Attempts = d.withAttempt(len(d.Attempts)-1, &a)
 		}
 		t.updateSilently(d, &next)

@@ -200,6 +200,24 @@ func TestAShortAbsenceOfTheOtherAgentFailsNoDriver(t *testing.T) {
 	}
 }
 
+func TestADriverWaitsForALostAgentAfterAQuietTimeAndAFailover(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newBreakable(t, nil)
+		c.errors.Store("a", dockerIsDown)
+		time.Sleep(12 * time.Minute)
+		c.Must(c.Mesos.LoseAgent(c.agentID("b")))
+		id := c.submitWith("d", nil)
+		time.Sleep(30 * time.Second)
+		assert.Equal(t, "the hosts", c.hostsOf(id), "a")
+		c.WaitReady().Crash()
+		c.WaitReady()
+		time.Sleep(time.Minute)
+		c.Must(c.Mesos.ReturnAgent(c.agentID("b")))
+		c.WaitDriverState(id, fsm.DriverRunning)
+		assert.Equal(t, "the hosts after the failover", c.hostsOf(id), "ab")
+	})
+}
+
 func TestADriverTriesTheSameAgentAgainIfNoOtherEverHasRoom(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newBreakable(t, nil)
@@ -297,6 +315,9 @@ func TestDriversOutliveTheRegistryOfTheMasters(t *testing.T) {
 		_, stuck, err := c.WaitReady().Get(c.Ctx(), "/v1/drivers?stuck=true", false)
 		c.Must(err)
 		assert.Contains(t, stuck, plain, supervised)
+		_, home, err := c.WaitReady().Get(c.Ctx(), "/", true)
+		c.Must(err)
+		assert.Contains(t, home, "on a, which Mesos does not know")
 		c.Must(c.Mesos.ReturnAgent(c.agentID("a")))
 		time.Sleep(2 * time.Minute)
 		for key, id := range map[string]string{"plain": plain, "supervised": supervised} {

@@ -215,6 +215,12 @@ func (t *AgentTracker) EndMaintenance(now time.Time) {
 	}
 }
 
+// ObserveLoss is Forget for an agent that Mesos has lost at the log time now.
+func (t *AgentTracker) ObserveLoss(id string, now time.Time) (host string) {
+	t.now = laterOf(t.now, now)
+	return t.Forget(id)
+}
+
 // Forget removes an agent from the tracker, and returns its host if that was known.
 func (t *AgentTracker) Forget(id string) (host string) {
 	i, found := t.position(id)

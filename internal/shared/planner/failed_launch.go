@@ -21,14 +21,16 @@ const (
 	departureGrace = 10 * time.Minute
 )
 
-// avoidance has the IDs of the agents that a launch must not use.
+// avoidance says which agents a launch must not use, by their IDs.
 type avoidance struct {
-	failed   []string        // the driver's own launches have failed there, the latest first
-	suspects map[string]bool // see planning.suspectAgents
+	failed []string        // the driver's own launches have failed there, the latest first
+	only   map[string]bool // unless nil, the agents that it may use at most
 }
 
 // avoids reports whether a launch must not use an agent.
-func (v *avoidance) avoids(a *Agent) bool { return slices.Contains(v.failed, a.ID) || v.suspects[a.ID] }
+func (v *avoidance) avoids(a *Agent) bool {
+	return slices.Contains(v.failed, a.ID) || (v.only != nil && !v.only[a.ID])
+}
 
 // avoidFailedAgents sets the agents that the launches of a queued job must not use. Its first executor avoids them too,
 // because the room that is claimed for it would be of no use there.
@@ -38,8 +40,11 @@ func (p *planning) avoidFailedAgents(j *job) {
 	if len(all.failed) == 0 || waited >= failedlaunch.Patience(len(all.failed)) {
 		return
 	}
-	if len(all.failed) == failedlaunch.MaxRelaunches {
-		all.suspects = p.suspectAgents()
+	if len(all.failed) == failedlaunch.MaxRelaunches { // more agents may be broken than a driver has launches
+		if p.provenAgents == nil {
+			p.provenAgents = failedlaunch.ProvenAgents(p.View)
+		}
+		all.only = p.provenAgents
 	}
 	p.out.WantsAgents = true
 	p.replanAt(p.nowMs + claimReviewInterval.Milliseconds()) // the other agents may go, and patience runs out
@@ -47,32 +52,22 @@ func (p *planning) avoidFailedAgents(j *job) {
 	if awaitsList {
 		p.replanAt(p.nowMs + (agentListTimeout / 10).Milliseconds())
 	}
+	// A new leader has not seen the departure of the agent that the driver has been waiting for.
+	minAvoided := 0
+	if j.waitStartMs < p.ConnectedSince.UnixMilli() && p.Now.Sub(p.ConnectedSince) < departureGrace {
+		minAvoided = 1
+	}
 	for i := range j.required {
 		l := &j.required[i]
 		l.avoidance = all
+		if !awaitsList && !p.mayFitElsewhere(l) {
+			l.only = nil
+		}
 		// If every suitable agent has failed, they take turns: the earliest failures are forgiven first.
-		for !awaitsList && len(l.failed) > 0 && !p.mayFitElsewhere(l) {
-			if l.suspects != nil {
-				l.suspects = nil
-			} else {
-				l.failed = l.failed[:len(l.failed)-1]
-			}
+		for !awaitsList && len(l.failed) > minAvoided && !p.mayFitElsewhere(l) {
+			l.failed = l.failed[:len(l.failed)-1]
 		}
 	}
-}
-
-// suspectAgents returns the agents on which any queued driver's launch has failed. A driver avoids them all for its last
-// launch, because more agents may be broken than it has launches.
-func (p *planning) suspectAgents() map[string]bool {
-	if p.suspects == nil {
-		p.suspects = make(map[string]bool)
-		for d := range p.View.Waiting {
-			for _, a := range failedlaunch.Series(d) {
-				p.suspects[a.AgentID] = true
-			}
-		}
-	}
-	return p.suspects
 }
 
 // agentsOfFailedLaunches returns the agent's ID for each launch in failedlaunch.Series.

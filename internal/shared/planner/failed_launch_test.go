@@ -102,14 +102,26 @@ func TestADriverWaitsBrieflyForTheListOfAgentsBeforeItTriesTheSameAgent(t *testi
 	assert.Equal(t, "the launches later", unlisted(), "d@0")
 }
 
-func TestALastLaunchAvoidsTheAgentsOnWhichOtherDriversHaveFailed(t *testing.T) {
-	for _, test := range []struct{ name, own, others, want string }{
-		{"an earlier launch", "0 0 0 0", "1", "d@1"},
-		{"the last launch", "0 0 0 0 0", "1", ""},
-		{"if no agent is left", "0 0 0 0 0", "1 2", "d@1"},
+func TestALastLaunchWaitsForAnAgentThatIsKnownToWork(t *testing.T) {
+	for _, test := range []struct {
+		name, own, others string
+		finished          bool
+		want              string
+	}{
+		{"an earlier launch", "2 2 2 2", "", false, "d@1"},
+		{"the last launch", "2 2 2 2 2", "", false, ""},
+		{"between two jobs", "2 2 2 2 2", "", true, ""},
+		{"after the typos of others", "2 2 2 2 2", "0 0", false, ""},
+		{"if that agent has broken too", "2 2 2 2 2", "0 0 0", false, "d@1"},
 	} {
 		w := newWorld(t, 2, 2, 2)
-		w.others["2"] = 2
+		w.queueDriver("running", "", 2)
+		w.start("running", "")
+		w.reportDriver("running", fsm.TaskRunning)
+		if test.finished {
+			w.reportDriver("running", fsm.TaskFinished)
+			w.others["0"] = 2
+		}
 		w.queueDriver("d", "", 2)
 		w.failLaunches("d", strings.Fields(test.own)...)
 		w.queueDriver("large", "", 3)
@@ -135,8 +147,7 @@ func TestADriverWaitsTenMinutesForAnAgentThatIsLost(t *testing.T) {
 		w.failLaunches("d", "0")
 		s := w.offering()
 		agents := s.Agents.Tracker()
-		agents.now = s.Now
-		agents.Forget("1")
+		agents.ObserveLoss("1", s.Now)
 		s.Agents, s.Now = agents.Snapshot(), s.Now.Add(test.waited)
 		assert.Equal(t, test.name, placements(Make(s)), test.want)
 	}

@@ -176,7 +176,7 @@ type planning struct {
 	plannedDrivers   map[string]bool      // queued drivers that have been planned ahead of their place, and that planQueue skips
 	firstExecutorMax map[string]room.Size // under a firm guarantee, the most that each job's first executor may take
 	agentClaimant    *job                 // the one job of StageQueued that may claim room on agents
-	suspects         map[string]bool      // the result of suspectAgents; nil until it is needed
+	provenAgents     map[string]bool      // the result of failedlaunch.ProvenAgents; nil until it is needed
 	numJobs          int                  // launched drivers that get their executors from the nodes
 	hasOversized     bool                 // a launched driver waits for an executor that fits no known agent
 	numLaunched      int                  // drivers that this plan launches

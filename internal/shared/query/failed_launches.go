@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/specwire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/failedlaunch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
@@ -21,8 +22,6 @@ import (
 const (
 	// missingUserWindow is for how long MissingUser reports a failed launch.
 	missingUserWindow = 15 * time.Minute
-	// minFailedLaunches is how many launches must fail on an agent before FailingAgents reports it.
-	minFailedLaunches = 3
 	// maxLaunchError limits the error that is shown for an agent, in bytes.
 	maxLaunchError = 600
 )
@@ -114,7 +113,7 @@ func MissingUser(v *fsm.View, now time.Time) string {
 	return Redact("a launch failed at " + Time(latest.EndedMs).Format("15:04:05 UTC") + details)
 }
 
-// FailingAgents returns the agents whose launches keep failing, by host: at least minFailedLaunches have failed there
+// FailingAgents returns the agents whose launches keep failing, by host: at least failedlaunch.AgentLimit have failed there
 // within recentFailureWindow, and since the last one that started. Any reader may get the result, so for a job in a
 // private queue, the error only points to that job.
 func FailingAgents(v *fsm.View, now time.Time) (failing []api.FailingAgent) {
@@ -125,14 +124,14 @@ func FailingAgents(v *fsm.View, now time.Time) (failing []api.FailingAgent) {
 			h.addFailure(l)
 		}
 	}
-	maps.DeleteFunc(h.failed, func(_ string, failures []launch) bool { return len(failures) < minFailedLaunches })
+	maps.DeleteFunc(h.failed, func(_ string, failures []launch) bool { return len(failures) < failedlaunch.AgentLimit })
 	if len(h.failed) == 0 {
 		return nil
 	}
 	h.addStarts(launches)
 	for id := range h.failed {
 		failures, blamed := h.failuresOn(id)
-		if blamed < minFailedLaunches {
+		if blamed < failedlaunch.AgentLimit {
 			continue
 		}
 		last := slices.MaxFunc(failures, func(a, b launch) int { return cmp.Compare(a.EndedMs, b.EndedMs) })

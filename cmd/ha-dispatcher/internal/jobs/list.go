@@ -83,7 +83,8 @@ func newList() *cobra.Command {
 	fl := c.Flags()
 	f.register(fl)
 	fl.BoolVar(&f.failed, "failed", false, failedUsage)
-	fl.BoolVar(&f.Stuck, "stuck", false, "only drivers that are too big for every agent or for a limit, or overdue to launch, start or end")
+	fl.BoolVar(&f.Stuck, "stuck", false,
+		"only drivers that are too big for every agent or for a limit, overdue to launch, start or end, or on an unknown agent")
 	fl.StringVar(&f.RunName, "run-name", "", "only drivers that were submitted with this --run-name")
 	fl.IntVar(&limit, "limit", 100, "maximum number to list; 0 lists all")
 	fl.BoolVarP(&quiet, "quiet", "q", false, "print only ids")

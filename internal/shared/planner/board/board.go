@@ -283,7 +283,7 @@ func (b *Board) observeOffers(scope planner.OfferScope, offers []mesos.Offer) {
 func (b *Board) ForgetAgent(agent string) (host string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.agents.Forget(agent)
+	return b.agents.ObserveLoss(agent, b.LogTime())
 }
 
 // Agents returns a snapshot of what is known of the agents.
