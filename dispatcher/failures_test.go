@@ -136,3 +136,17 @@ func TestASandboxThatTheImagesUserCannotReadIsTheReasonForAMissingFile(t *testin
 		}))
 	}
 }
+
+// Mesos' message says only that the fetcher has failed.
+func TestADriverThatIsQueuedAgainShowsWhichFileCouldNotBeFetched(t *testing.T) {
+	const cause = "Failed to fetch 'http://h/app.jar': Error downloading resource, received HTTP return code 404"
+	stderr := "E1221 10:32:46.123456  4711 fetcher.cpp:613] EXIT with status 1: " + cause + "\n"
+	onStage(t, printing(stderr, ""), func(t *testing.T, s *stage, m *fake.Mesos) {
+		id := s.launch(m, nil)
+		m.Update(id, "agent", mesos.TASK_FAILED, func(st *mesos.TaskStatus) {
+			st.Reason, st.Message = mesos.REASON_CONTAINER_LAUNCH_FAILED.Enum(), new("Failed to launch container: Failed to fetch all URIs")
+		})
+		time.Sleep(time.Second)
+		assert.Contains(t, query.AttemptFailure(s.in(id, fsm.DriverQueued).Attempts[0]), cause)
+	})
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
@@ -83,6 +84,27 @@ func TestAReconciliationDoesNotHideAFailedLaunch(t *testing.T) {
 		if got := s.in(id, fsm.DriverQueued).LastStatus().Message; got != "Docker is down" || len(m.Calls("KILL")) > 0 {
 			t.Errorf("got the status %q and %d kills, want the agent's error and none", got, len(m.Calls("KILL")))
 		}
+	})
+}
+
+// When an agent returns, the master repeats the states of its tasks before the agent's own updates arrive.
+func TestTheReturnOfAnAgentDoesNotHideAFailedLaunch(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
+		s.log.Clocked.Store(true) // so that the driver waits for its unknown agent
+		id := s.launch(m, nil)
+		fromMaster := func(state mesos.TaskState, reason mesos.TaskStatus_Reason) {
+			m.Update(id, "agent", state, func(st *mesos.TaskStatus) { st.Reason, st.UUID = &reason, nil })
+			time.Sleep(time.Second)
+		}
+		fromMaster(mesos.TASK_UNKNOWN, mesos.REASON_RECONCILIATION)
+		fromMaster(mesos.TASK_FAILED, mesos.REASON_AGENT_REREGISTERED)
+		m.Update(id, "agent", mesos.TASK_FAILED, func(st *mesos.TaskStatus) {
+			st.Reason, st.Message = mesos.REASON_CONTAINER_LAUNCH_FAILED.Enum(), new("Docker is down")
+		})
+		time.Sleep(time.Second)
+		d, _ := s.state.Driver(id)
+		assert.Equal(t, "the state", d.State, fsm.DriverQueued)
+		assert.Equal(t, "the error of the launch", d.LastStatus().Message, "Docker is down")
 	})
 }
 
