@@ -114,9 +114,6 @@ func (b *builder) commandLine() (line, secrets string, err error) {
 	}
 	// A driver that is a shell command does not go through spark-submit.
 	if command := b.desc.Command; command != "" {
-		if supervisor != "" && b.isInDocker() && killsItsGroup.MatchString(command) && trapsItsExit.MatchString(command) {
-			command = "trap exit TERM; " + command // the shell is not process 1, and would die of its own signal
-		}
 		if supervisor != "" {
 			command = "exec " + supervisor + shell + " -c " + mesosutil.ShellWord(command) + shellName
 		}
@@ -265,7 +262,6 @@ const exitAtSIGTERM = "trap 'exit 143' TERM; "
 var (
 	replacesItsShell = regexp.MustCompile(`^([^'"(]*[;&\n])?\s*exec\s+[^\s\d<>&]`)
 	killsItsGroup    = regexp.MustCompile(`\bkill( +(-\S+|TERM))* +0\b`)
-	trapsItsExit     = regexp.MustCompile(`\btrap +('[^']*'|"[^"]*"|\S+)( +\w+)* +(EXIT|0)\b`)
 )
 
 // supervisor returns the words that run a driver under a script that stays its parent, followed by a space. It returns
@@ -284,9 +280,8 @@ func (b *builder) supervisor() (string, error) {
 		return bootstrap.Supervisor(b.isInDocker()) + " ", nil
 	case !b.isInDocker() || b.withoutRelay || replacesItsShell.MatchString(command):
 		return "", nil
-	case killsItsGroup.MatchString(command) && !trapsItsExit.MatchString(command):
+	case killsItsGroup.MatchString(command):
 		return "", nil // only process 1 can go on after "kill 0"
 	}
-	// With "kill 0", the shell gets a trap, which it would not run while it waits for the job.
-	return bootstrap.Relay(killsItsGroup.MatchString(command)) + " ", nil
+	return bootstrap.Relay() + " ", nil
 }

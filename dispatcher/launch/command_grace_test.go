@@ -70,11 +70,10 @@ func TestEveryProcessOfAKilledDriverGetsTheGracePeriod(t *testing.T) {
 
 func TestADriverInDockerGetsSIGTERMWithoutAGracePeriod(t *testing.T) {
 	for name, variant := range map[string]props{
-		"spark-submit":        {},
-		"a site's wrapper":    {"spark.mesos.executor.home": "$MESOS_SANDBOX/site"},
-		"plug-in and secret":  pluginAndSecret,
-		"command":             {KeyCommand: "sh work | cat; touch next"},
-		"command with kill 0": {KeyCommand: `trap "kill 0" EXIT; sh work; touch next`},
+		"spark-submit":       {},
+		"a site's wrapper":   {"spark.mesos.executor.home": "$MESOS_SANDBOX/site"},
+		"plug-in and secret": pluginAndSecret,
+		"command":            {KeyCommand: "sh work | cat; touch next"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -119,22 +118,12 @@ func TestTheLargestDriversInDockerHaveNoExtraWords(t *testing.T) {
 	assert.NotContains(t, line, "exec ", "trap ")
 }
 
-func TestACommandInDockerThatSignalsItsOwnGroupKeepsItsExitStatus(t *testing.T) {
-	const stubborn = `(trap "" TERM; : >ready; sleep 3600) & until [ -e ready ]; do sleep 0.05; done; `
-	for command, want := range map[string]int{
-		`trap "kill 0" EXIT; sleep 3600 & echo done`:                      0,
-		`end() { kill -TERM 0; }; trap end INT EXIT; sleep 3600 & exit 3`: 3,
-		stubborn + `trap "kill 0" EXIT; exit 4`:                           4,
-		`sleep 3600 & trap "" TERM; kill 0; sleep 0.3; exit 0`:            0,
-	} {
-		t.Run(command, func(t *testing.T) {
-			t.Parallel()
-			cmd := newSandbox(t, "").driver(t, forms["Docker"], props{KeyCommand: command})
-			cmd.Stderr = nil // with a pipe, Run would wait for the helper too
-			_ = cmd.Run()    // its status is checked below
-			_ = cmd.Cancel() // fails if no process is left
-			assert.Equal(t, "the exit status", cmd.ProcessState.ExitCode(), want)
-		})
+// A trap that made the shell exit at its own signal would skip the rest of the command, and give a failure the status 0 in bash.
+func TestACommandInDockerThatSignalsItsOwnGroupIsLeftAsItIs(t *testing.T) {
+	for _, command := range []string{`trap "kill 0" EXIT; job & exit 3`, `trap tidy EXIT; job & kill 0; upload`} {
+		line := newSandbox(t, "").driver(t, forms["Docker"], props{KeyCommand: command}).Args[2]
+		assert.Equal(t, "the line ends with "+command, strings.HasSuffix(line, "; "+command), true)
+		assert.NotContains(t, line, " TERM; ")
 	}
 }
 
@@ -142,7 +131,8 @@ func TestWhichCommandsInDockerStayItsFirstProcess(t *testing.T) {
 	for command, want := range map[string]bool{
 		"exec job": true, "cd /app && exec job": true, "kill 0; upload": true, `trap "" TERM; kill 0`: true,
 		"job": false, "exec >log 2>&1; job": false, "kubectl exec pod job": false, `bash -c "cd /app; exec job"`: false,
-		`trap "kill 0" EXIT; job`: false, "kill -0 $pid; job": false,
+		`trap "kill 0" EXIT; job`: true, "kill -0 $pid; job": false,
+		`end() { kill -TERM 0; }; trap end INT EXIT; job`: true, `trap "trap - TERM && kill 0" TERM EXIT; job`: true,
 	} {
 		line := newSandbox(t, "").driver(t, forms["Docker"], props{KeyCommand: command}).Args[2]
 		assert.Equal(t, command+" is the first process", !strings.Contains(line, "relay"), want)

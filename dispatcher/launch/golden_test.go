@@ -72,7 +72,7 @@ func improved(line string, d *Description) string {
 func startInImage(home string) string {
 	return exitAtSIGTERM + container.WritableSandbox("") +
 		`ha_dispatcher_spark=$PWD; [ -e bin/spark-submit ] || { ha_dispatcher_spark=$(cd ` + home +
-		` && pwd) || exit; [ -w . ] || cd "$MESOS_SANDBOX"; }; exec ` + bootstrap.Relay(false) +
+		` && pwd) || exit; [ -w . ] || cd "$MESOS_SANDBOX"; }; exec ` + bootstrap.Relay() +
 		` "$ha_dispatcher_spark"/bin/spark-submit `
 }
 

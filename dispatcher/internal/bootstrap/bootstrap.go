@@ -176,12 +176,6 @@ func Supervisor(forward bool) string {
 	return "/bin/sh -c " + supervise + " sh wait"
 }
 
-// Relay returns the words to put before a command so that the signals for a container's first process reach it. They go
-// to all processes at once, or else to the command, and SIGTERM to the rest once that has ended.
-func Relay(toAll bool) string {
-	mode := "first"
-	if toAll {
-		mode = "all"
-	}
-	return `"$0" -c ` + relay + ` "$0" ` + mode
-}
+// Relay returns the words to put before a command so that the signals for a container's first process reach it. Once
+// the command has ended after a signal, the other processes get SIGTERM.
+func Relay() string { return `"$0" -c ` + relay + ` "$0"` }

@@ -1,12 +1,10 @@
 # Runs a command as the first process of a container, passes signals on, and exits with the command's status.
-# If $1 is "first", only the command gets a signal, because it may forward it too. What it leaves behind then gets SIGTERM.
-# If $1 is "all", every process gets the signal at once.
+# Only the command gets a signal, because it may forward it too. What it leaves behind then gets SIGTERM.
 # The command would inherit a change to one of its variables, so those that are set before it starts have a prefix.
-ha_dispatcher_mode=$1 ha_dispatcher_signals=0
-shift
+ha_dispatcher_signals=0
 relay() {
   ha_dispatcher_signals=$((ha_dispatcher_signals + 1))
-  if [ "$ha_dispatcher_mode" = all ]; then trap '' "$1"; kill -"$1" -$$; else kill -"$1" $!; fi 2>/dev/null
+  kill -"$1" $! 2>/dev/null
 }
 # A shell runs no trap while a command is in the foreground, and makes one in the background ignore SIGINT and SIGQUIT.
 # GNU's env can undo that, and so can bash.
@@ -25,7 +23,7 @@ while [ "$seen" != $ha_dispatcher_signals ]; do
 done
 [ $seen != 0 ] || exit $status
 trap '' TERM
-[ "$ha_dispatcher_mode" = all ] || kill -TERM -$$ 2>/dev/null
+kill -TERM -$$ 2>/dev/null
 # Wait five seconds at most, because no SIGKILL follows if the signal came from the task itself.
 # Look twice, because a process can start another and exit while the list is being read.
 tries=25
