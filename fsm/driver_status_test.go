@@ -358,7 +358,8 @@ func TestAReplacementWaitsForAnUnknownTaskIfThePolicyIsToWait(t *testing.T) {
 		n.status(plain, TaskUnknown)
 		wantState(t, n.driver(plain), DriverKilled)
 
-		named := n.submit(func(c *fsmpb.SubmitDriver) { c.NamedRun = &fsmpb.NamedRun{Key: []byte("run")} })
+		run := &fsmpb.NamedRun{Key: make([]byte, 16), Generations: []uint64{1}}
+		named := n.submit(func(c *fsmpb.SubmitDriver) { c.NamedRun = run })
 		n.status(n.launch(named), TaskRunning)
 		n.kill(named)
 		n.status(named, TaskUnknown)

@@ -3,13 +3,20 @@ package testcluster_test
 import (
 	"context"
 	"fmt"
+	"io"
+	"net/http"
 	"strings"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // Every node says clearly that the output cannot be read, and shows it
@@ -72,5 +79,30 @@ func TestTheOutputOfExecutorsOutlivesTheLeader(t *testing.T) {
 		h.ok("POST", "/v1/apps/app/kill", api.AppKill{Executors: []string{"0"}}, nil)
 		h.running("app", 0)
 		everywhere()
+	})
+}
+
+// silentAgent is a Mesos whose master responds, and whose agent never does.
+type silentAgent struct{}
+
+func (silentAgent) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Path == "/slaves" {
+		body := `{"slaves":[{"id":"` + r.URL.Query().Get("slave_id") + `","pid":"slave(1)@agent:5051"}]}`
+		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(body))}, nil
+	}
+	<-r.Context().Done()
+	return nil, r.Context().Err()
+}
+
+func TestASilentAgentDoesNotLookLikeADeadCluster(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newHosting(t, testcluster.Options{Tune: func(d *dispatcher.Config, _ *raftstore.Config) {
+			d.ReadFile = (&sandbox.Reader{Master: func() string { return "http://m" }, Client: &http.Client{Transport: silentAgent{}}}).Read
+		}})
+		id := h.submitWith("job", nil)
+		h.WaitDriverState(id, fsm.DriverRunning)
+		for range 5 {
+			assert.ErrorContains(t, clientOf(t, h.Cluster).Logs(t.Context(), io.Discard, id, client.LogOptions{}), "no response within")
+		}
 	})
 }

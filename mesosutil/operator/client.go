@@ -28,8 +28,9 @@ var ErrNotFound = errors.New("not found")
 const (
 	// How long a master may take to respond, at first and at most. Its lists grow with the cluster.
 	masterTimeout, maxMasterTimeout = 10 * time.Second, 5 * time.Minute
-	// The same for an agent, which sends a page of a file at most.
-	agentTimeout, maxAgentTimeout = 5 * time.Second, time.Minute
+	// The same for an agent, which sends a page of a file at most. The longer one is below the timeout of a node's clients,
+	// or a silent agent would look to them like a dead node.
+	agentTimeout, maxAgentTimeout = 5 * time.Second, 10 * time.Second
 	// slowFor is how long a URL keeps a longer timeout after its latest slow request.
 	slowFor = 10 * time.Minute
 	// maxResponseBytes limits the size of a response, which may list all agents.

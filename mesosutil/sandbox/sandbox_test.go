@@ -124,11 +124,11 @@ func (m *slowAgent) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestASlowAgentIsReadInTheEnd(t *testing.T) {
-	for _, agent := range []slowAgent{{page: 11 * time.Second, size: 11 * time.Second}, {page: 7 * time.Second}} {
+	for _, agent := range []slowAgent{{page: 9 * time.Second, size: 9 * time.Second}, {page: 7 * time.Second}} {
 		synctest.Test(t, func(t *testing.T) {
 			r := &Reader{Master: func() string { return "http://master.test" }, Client: &http.Client{Transport: &agent}}
 			var err error
-			for range 3 { // the timeouts are 5, 10 and 20 s
+			for range 2 { // the timeouts are 5 and 10 s
 				if _, _, err = r.Read(t.Context(), File{AgentID: "A"}, math.MaxInt64); err == nil {
 					_, _, err = r.Read(t.Context(), File{AgentID: "A"}, 0)
 				}

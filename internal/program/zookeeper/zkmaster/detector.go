@@ -217,8 +217,22 @@ func (d *Detector) followSession(ctx context.Context, w *watch) (didRead bool, e
 			d.checkAccess(ctx)
 		}
 		d.publish(w, leader, err)
-		<-changed // also fires when the session ends, which fails the next read
+		d.awaitChange(ctx, changed)
 	}
+}
+
+// awaitChange waits for a change in the election, or for the end of the session, which fails the next read. Meanwhile it
+// repeats a check of the access that has failed, because ZooKeeper may only have been slow.
+func (d *Detector) awaitChange(ctx context.Context, changed <-chan zkconn.Event) {
+	for backoff := (retry.Backoff{Min: 5 * time.Second, Max: 10 * time.Minute}); d.IsPrivate(); {
+		select {
+		case <-changed:
+			return
+		case <-time.After(backoff.Next()):
+			d.checkAccess(ctx)
+		}
+	}
+	<-changed
 }
 
 // IsPrivate reports whether it may take the password to read the election: there is one, and no read without it has
@@ -236,11 +250,14 @@ func (d *Detector) checkAccess(ctx context.Context) {
 		defer conn.Close()
 		_, _, err = d.readLeader(conn)
 	}
+	if errors.Is(err, ErrNoMaster) { // that is no refusal, but it does not show that the masters' nodes can be read either
+		return
+	}
 	d.public.Store(err == nil)
 	if err != nil && ctx.Err() == nil {
 		d.warnPrivate.Do(func() {
 			d.log.Warn("drivers cannot read the election of the Mesos masters, so those without the plug-in get the leading master's "+
-				"address, and cannot follow a change of it; let everyone read the path in ZooKeeper, and restart the nodes",
+				"address, and cannot follow a change of it; let everyone read the path in ZooKeeper",
 				"path", d.path, "error", err)
 		})
 	}

@@ -369,3 +369,22 @@ func TestTheElectionInARealZooKeeperThatEnforcesAuthenticationIsPrivate(t *testi
 	}
 	assert.Equal(t, "the number of warnings", strings.Count(log.String(), "drivers cannot read the election"), 1)
 }
+
+func TestAFailedCheckOfTheAccessToARealZooKeeperIsRepeated(t *testing.T) {
+	server := zkfixture.Require(t)
+	conn := dial(t, server, 30*time.Second)
+	assert.NoError(t, conn.Create("/mesos", nil))
+	assert.Must(conn.CreateEphemeral("/mesos/json.info_", info("127.0.0.1", 5050)))
+	d := detector(t, "zk://mesos:word@"+server.Addr()+"/mesos", Options{})
+	changed, returned := make(chan zkconn.Event), make(chan struct{})
+	go func() {
+		defer close(returned)
+		d.awaitChange(t.Context(), changed)
+	}()
+	for deadline := time.Now().Add(waitTimeout); d.IsPrivate() && time.Now().Before(deadline); {
+		time.Sleep(50 * time.Millisecond)
+	}
+	close(changed)
+	<-returned
+	assert.Equal(t, "the election is private", d.IsPrivate(), false)
+}
