@@ -49,7 +49,7 @@ func TestTheTimeoutFollowsASlowMaster(t *testing.T) {
 func TestAnAgentThatHangsIsNotAwaitedForLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &Client{Master: func() string { return "http://master" }, HTTP: &http.Client{Transport: delays{"/api/v1": time.Hour}}}
-		for _, want := range []string{"5s", "10s", "20s", "40s", "1m0s", "1m0s"} {
+		for _, want := range []string{"5s", "10s", "10s"} {
 			assert.ErrorContains(t, c.Call(t.Context(), "http://agent/api/v1", nil, new(any)), "no response within "+want)
 		}
 	})
