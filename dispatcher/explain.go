@@ -255,8 +255,12 @@ func (e *explainer) explainMissingOffer(d *fsm.Driver, n driverplan.Need, p api.
 func explainFailedLaunch(d *fsm.Driver) string {
 	failed := failedlaunch.Series(d)
 	retryAt := query.Time(max(d.NotBeforeMs, d.ChangedMs)).Add(failedlaunch.Patience(len(failed)))
-	return fmt.Sprintf("waiting for room on another agent, because the launch on %s failed: %s; it may use that agent again from %s, "+
-		"or at once if you kill and resubmit it",
+	wanted := "another agent"
+	if len(failed) == failedlaunch.MaxRelaunches {
+		wanted += " for its last launch, if possible one that is known to work"
+	}
+	return fmt.Sprintf("waiting for room on %s, because the launch on %s failed: %s; it may use any agent again from %s, "+
+		"or at once if you kill and resubmit it", wanted,
 		cmp.Or(failed[0].AgentHost, failed[0].AgentID), query.AttemptFailure(failed[0]), retryAt.Format("2006-01-02 15:04 UTC"))
 }
 

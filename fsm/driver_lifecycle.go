@@ -57,7 +57,7 @@ const (
 // However the task of a KILLING driver ends, the driver is never retried: retryable is false for it, and the table has
 // no EventRetry from KILLING. (Spark's dispatcher relaunches it if the task ends as TASK_FAILED.) It ends as KILLED, or
 // as FINISHED if its task succeeds all the same. If the policy is to wait for unreachable agents, TASK_UNREACHABLE is
-// no event, and the driver stays KILLING.
+// no event, and the driver stays KILLING. For TASK_UNKNOWN, see waitsForAgent.
 var driverLifecycle = MustDeclare("driver", DriverQueued, []Transition[DriverState, string]{
 	{From: []DriverState{DriverQueued, DriverRetrying}, On: EventLaunch, To: DriverLaunching},
 	{From: []DriverState{DriverLaunching, DriverRunning}, On: EventDropped, To: DriverQueued},

@@ -59,6 +59,7 @@ When you kill a driver:
 2. A launched driver becomes KILLING, and the leader
    [sends KILL](../../internal/framework/calls.go) until Mesos reports the end of its task.
    With spark.mesos.dispatcher.unreachable=wait, the kill waits for an unreachable agent.
+   It may also wait for [one that Mesos does not know](../operations.md#mesos).
 3. It then becomes KILLED, even if it is supervised. Only a task that succeeds all the
    same makes it FINISHED.
 4. If the nodes launch its executors, the leader then

@@ -28,6 +28,7 @@ func ProvenAgents(v *fsm.View) map[string]bool {
 	}
 	v.Active(observe)
 	v.Waiting(observe)
+	v.Retrying(observe)
 	budget := maxFinished
 	v.Finished(func(d *fsm.Driver) bool {
 		budget--

@@ -60,11 +60,15 @@ func (p *planning) avoidFailedAgents(j *job) {
 	for i := range j.required {
 		l := &j.required[i]
 		l.avoidance = all
-		if !awaitsList && !p.mayFitElsewhere(l) {
+		barred := "" // a driver cannot use the agent that its executor needs for itself
+		if l.driver && len(j.required) > 1 {
+			barred = p.Agents.Inventory().agentToAvoid(&l.Need, &j.required[1].Need)
+		}
+		if !awaitsList && !p.mayFitElsewhere(l, barred) {
 			l.only = nil
 		}
 		// If every suitable agent has failed, they take turns: the earliest failures are forgiven first.
-		for !awaitsList && len(l.failed) > minAvoided && !p.mayFitElsewhere(l) {
+		for !awaitsList && len(l.failed) > minAvoided && !p.mayFitElsewhere(l, barred) {
 			l.failed = l.failed[:len(l.failed)-1]
 		}
 	}
@@ -81,11 +85,12 @@ func agentsOfFailedLaunches(d *fsm.Driver) (ids []string) {
 // failedLaunchesKey is equal for drivers that avoid the same agents after the same wait.
 func failedLaunchesKey(d *fsm.Driver) string { return strings.Join(agentsOfFailedLaunches(d), "\x00") }
 
-// mayFitElsewhere reports whether an agent that a launch does not avoid may be able to run it one day.
-func (p *planning) mayFitElsewhere(l *launch) bool {
+// mayFitElsewhere reports whether an agent that a launch does not avoid, and whose ID is not barred, may be able to run
+// it one day.
+func (p *planning) mayFitElsewhere(l *launch, barred string) bool {
 	inv := p.Agents.Inventory()
 	for a := range inv.FeasibleAgents(&l.Need, inv.Schedulable) {
-		if !l.avoids(a) && !a.isWithheld() {
+		if !l.avoids(a) && !a.isWithheld() && a.ID != barred {
 			return true
 		}
 	}

@@ -88,6 +88,15 @@ func TestAFirstExecutorGetsNoRoomWhereItsDriverHasFailed(t *testing.T) {
 	assert.Equal(t, "the launches", placements(Make(s)), "d@1+1")
 }
 
+func TestADriverDoesNotWaitForTheAgentThatItsExecutorNeeds(t *testing.T) {
+	w := newWorld(t, 2, 4)
+	w.submit("d", "", 1, 4)
+	w.failLaunches("d", "0")
+	s := w.offering()
+	s.Driver = w.situation().Driver
+	assert.Equal(t, "the launches", placements(Make(s)), "d@0+1")
+}
+
 func TestADriverWaitsBrieflyForTheListOfAgentsBeforeItTriesTheSameAgent(t *testing.T) {
 	w := newWorld(t, 2)
 	w.queueDriver("d", "", 2)

@@ -239,8 +239,8 @@ func (d *Detector) awaitChange(ctx context.Context, changed <-chan zkconn.Event)
 // succeeded. The first is tried before Detect returns its first master.
 func (d *Detector) IsPrivate() bool { return d.conn.User != "" && !d.public.Load() }
 
-// checkAccess tries to read the election without the password. Any error counts as a refusal, because a ZooKeeper that
-// enforces authentication just closes the session.
+// checkAccess tries to read the election without the password. Any error but ErrNoMaster counts as a refusal, because a
+// ZooKeeper that enforces authentication just closes the session.
 func (d *Detector) checkAccess(ctx context.Context) {
 	anonymous := d.conn
 	anonymous.User, anonymous.Password = "", ""
