@@ -54,6 +54,11 @@ func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
 	c.ready(t)
 	c.onHost(t, 0, "ha-dispatcher schedule set nightly --cron '0 2 * * *' -- --command true") // some metrics are about schedules
 	c.onHost(t, 0, "ha-dispatcher queue limit default --guaranteed-cores 1")
+	// One metric is about agents whose launches keep failing.
+	c.onHost(t, 0, `for name in one two three; do
+		ha-dispatcher submit --name $name --conf spark.mesos.uris=/no/such/$name --command true
+	done
+	! ha-dispatcher status --wait one two three`)
 	r, err := c.user(t).http.Get(c.Info().Nodes[0].WebUI + "/metrics")
 	if err != nil {
 		t.Fatal(err)
