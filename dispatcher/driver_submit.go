@@ -109,6 +109,10 @@ func (s *Service) submit(
 	}
 	stamp := s.stamp("submit", req.Key)
 	stamp.Fingerprint = fingerprint(req.Key, cmd)
+	// A retry must get its first answer, even if the queue has become private since.
+	if err := s.checkSubmittedQueue(ctx, d, cmd.Queue); err != nil && opts.resubmitOf == "" && !s.state.HasRequest(stamp.RequestID) {
+		return Receipt{}, err
+	}
 	r, err := s.write(ctx, fsm.NumberSubmitDriver, stamp, cmd)
 	if err == nil && fsm.Code(r.Code) == fsm.CodeOtherJob {
 		return refuseOtherJob(r)

@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -126,7 +127,7 @@ func (s *Service) DryRunAs(ctx context.Context, sub launch.Submission, user stri
 		return api.DryRun{}, err
 	}
 	cmd.User = user
-	if err := s.checkAccess(ctx, cmd); err != nil {
+	if err := cmp.Or(s.checkSubmittedQueue(ctx, d, cmd.Queue), s.checkAccess(ctx, cmd)); err != nil {
 		return api.DryRun{}, err
 	}
 	out := api.DryRun{

@@ -20,6 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
@@ -46,8 +47,10 @@ func (s *Service) SetSchedule(
 }
 
 // DiffSchedule validates a schedule like SetSchedule, and returns what SetSchedule would change. It changes nothing.
+// The change is checked for the client of the HTTP request that ctx belongs to, or else for a client without credentials.
 func (s *Service) DiffSchedule(ctx context.Context, name string, when ScheduleTimes, sub launch.Submission) (*api.ScheduleDiff, error) {
-	d, err := s.draftSchedule(ctx, name, when, sub, "")
+	user := query.CallerOf(ctx).User // the released signature has no Request
+	d, err := s.draftSchedule(ctx, name, when, sub, user)
 	if err != nil {
 		return nil, err
 	}
@@ -55,6 +58,10 @@ func (s *Service) DiffSchedule(ctx context.Context, name string, when ScheduleTi
 		return nil, err
 	}
 	out := &api.ScheduleDiff{Name: name, Changes: d.changes(s.Redaction())}
+	// The state machine refuses a change, but not a repetition, by an operator who may not use the queue's Unix user.
+	if _, err := s.state.View().TaskUserOf(&fsm.Driver{Queue: d.schedule.Driver.Queue, User: user}); err != nil && len(out.Changes) > 0 {
+		return nil, err
+	}
 	if d.old != nil {
 		out.Revision = strconv.FormatUint(d.old.Revision, 10)
 	}
@@ -111,6 +118,17 @@ func (s *Service) draftSchedule(
 	redactor := redact.New(pattern, secretsOf(pattern, sub))
 	for _, w := range warnings {
 		draft.warnings = append(draft.warnings, launch.Warning{Key: w.Key, Text: redactor.Text(w.Text)})
+	}
+	wanted := ignoredAppQueue(d, cmd.Queue)
+	if err := checkAppQueue(v, wanted); err != nil {
+		// A schedule that is already stored with this slip stays editable.
+		if draft.old == nil || ignoredAppQueue(stored, draft.old.Driver.Queue) != wanted {
+			return nil, err
+		}
+		draft.warnings = append(draft.warnings, launch.Warning{Key: "submission", Text: err.Error()})
+	}
+	if w := publicScheduleWarning(v, draft.old, cmd.Queue); w != "" {
+		draft.warnings = append(draft.warnings, launch.Warning{Key: launch.KeyQueue, Text: w})
 	}
 	cmd.IdPrefix, cmd.User = "", user
 	// Runs are submitted as the schedule's owner, who stays the same when somebody else changes the schedule.

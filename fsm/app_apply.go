@@ -81,19 +81,18 @@ func (t *txn) addApp(a *App) {
 	t.setApp(a, "register", "")
 }
 
-// forgetApp deletes the oldest application that has ended (see App.Over), and reports whether it found one.
+// forgetApp deletes one application that has ended (see App.Over), and reports whether it found one.
 func (t *txn) forgetApp() bool {
-	var oldest *App
-	t.records.apps.Scan(func(_ string, a *App) bool {
-		if a.Over() && (oldest == nil || a.Seq < oldest.Seq) {
-			oldest = a
+	var ended []*App
+	for _, a := range t.records.apps.Scan {
+		if a.Over() {
+			ended = append(ended, a)
 		}
-		return true
-	})
-	if oldest == nil {
+	}
+	if len(ended) == 0 {
 		return false
 	}
-	t.dropApp(oldest)
+	t.dropApp(t.nextAppToForget(ended, countAsOne))
 	return true
 }
 
@@ -382,8 +381,7 @@ func (t *txn) countLiveHosted() (live int) {
 	return live
 }
 
-// forgetHosted deletes the oldest hosted applications that have ended, until the retention limits leave room
-// for one more.
+// forgetHosted deletes hosted applications that have ended, until the retention limits leave room for one more.
 func (t *txn) forgetHosted() {
 	var ended []*App
 	size := 0
@@ -394,11 +392,15 @@ func (t *txn) forgetHosted() {
 		}
 		return true
 	})
-	slices.SortFunc(ended, func(a, b *App) int { return cmp.Compare(a.Seq, b.Seq) })
 	for len(ended) >= retainedApps || size > retainedAppBytes {
-		size -= len(ended[0].Spec)
-		t.dropApp(ended[0])
-		ended = ended[1:]
+		sizeOf := countAsOne
+		if size > retainedAppBytes {
+			sizeOf = func(a *App) int { return len(a.Spec) }
+		}
+		old := t.nextAppToForget(ended, sizeOf)
+		size -= len(old.Spec)
+		t.dropApp(old)
+		ended = slices.DeleteFunc(ended, func(a *App) bool { return a == old })
 	}
 }
 

@@ -37,7 +37,7 @@ func applySetPolicy(t *txn, c *fsmpb.Policy) *fsmpb.Result {
 		return refuse(CodeMalformed, "%s", reason)
 	}
 	t.scalars.policy = c
-	t.forgetFinished(min(t.records.finished.Len()-int(c.RetainedDrivers), maxRecordsPerEntry))
+	t.forgetOldest(t.records.finished, min(t.records.finished.len()-int(c.RetainedDrivers), maxRecordsPerEntry), nil)
 	t.checkWindows = true
 	t.emit(Change{Kind: ChangePolicy, Event: "set"})
 	return ok()

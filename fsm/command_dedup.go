@@ -83,22 +83,29 @@ func (q *request) matches(c *fsmpb.Command) bool {
 	return q.number == Number(c.Number) && (q.fingerprint == 0 || c.Fingerprint == 0 || q.fingerprint == c.Fingerprint)
 }
 
+// HasRequest reports whether a command with this id would be answered as a repetition, instead of being executed.
+func (s *State) HasRequest(id RequestID) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.findRequest(id) != nil
+}
+
 // findRequest looks for a request in the windows and among the origins. It returns nil if the id is unknown.
-func (t *txn) findRequest(id RequestID) *request {
-	if q, found := t.requests[id]; found {
+func (s *State) findRequest(id RequestID) *request {
+	if q, found := s.requests[id]; found {
 		return q
 	}
-	seq, found := t.origins[id]
+	seq, found := s.origins[id]
 	if !found {
 		return nil
 	}
-	if d, found := t.records.bySeq.Get(seq); found && seq != originOfApp {
+	if d, found := s.records.bySeq.Get(seq); found && seq != originOfApp {
 		q := d.Origin.request(NumberSubmitDriver, d.ID)
 		q.timeMs = d.SubmittedMs
 		return q
 	}
 	var q *request
-	t.records.apps.Scan(func(_ string, a *App) bool {
+	s.records.apps.Scan(func(_ string, a *App) bool {
 		if a.Origin.RequestID == id {
 			q = a.Origin.request(NumberHostApp, a.ID)
 		}

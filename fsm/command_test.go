@@ -205,7 +205,7 @@ func TestDriversWithTheirOwnRetentionAreLimited(t *testing.T) {
 	n := subscribed(t)
 	n.scheduled("s", OverlapAllow)
 	n.kill(n.advance("s"))
-	n.s.records.kept = padded[uint64, *Driver]{n.s.records.kept, maxKept - 1}
+	n.s.records.kept.all = padded[uint64, *Driver]{n.s.records.kept.all, maxKept - 1}
 	for range 2 {
 		n.kill(n.submit(func(c *fsmpb.SubmitDriver) { c.TimeLimits = &TimeLimits{KeepMs: dayMs} }))
 	}

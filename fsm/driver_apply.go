@@ -285,7 +285,7 @@ func applyExpireDrivers(t *txn, c *fsmpb.ExpireDrivers) *fsmpb.Result {
 // expireDriver kills a driver that has reached its deadline, or deletes it if it has already ended.
 func (t *txn) expireDriver(d *Driver) {
 	if d.State.Terminal() {
-		t.records.kept.Delete(d.FinishSeq)
+		t.records.kept.remove(d)
 		t.forgetDriver(d)
 		return
 	}

@@ -117,15 +117,15 @@ func (t *txn) markResubmitted(old, successor *Driver) {
 // repeats. It reports whether it deleted that driver. Deleting the oldest drivers instead would take them away from a
 // selection that has yet to resubmit them.
 func (t *txn) trimOriginal(d *Driver) bool {
-	if d.ResubmissionOf == "" || t.records.finished.Len() < int(t.scalars.policy.RetainedDrivers) {
+	if d.ResubmissionOf == "" || t.records.finished.len() < int(t.scalars.policy.RetainedDrivers) {
 		return false
 	}
 	old, found := t.records.driver(d.ResubmissionOf)
-	// An unfinished driver has no FinishSeq, so Delete below would not find it either.
+	// An unfinished driver has no FinishSeq, so remove below would not find it either.
 	if !found || !old.State.Terminal() {
 		return false
 	}
-	if _, found = t.records.finished.Delete(old.FinishSeq); found {
+	if found = t.records.finished.remove(old); found {
 		t.forgetDriver(old)
 	}
 	return found

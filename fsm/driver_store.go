@@ -66,9 +66,9 @@ func (t *txn) indexDriver(d *Driver) {
 	case d.scheduled():
 		t.records.endedRuns.Set(d.FinishSeq, d)
 	case d.hasRetention():
-		t.records.kept.Set(d.FinishSeq, d)
+		t.records.kept.set(d)
 	default:
-		t.records.finished.Set(d.FinishSeq, d)
+		t.records.finished.set(d)
 	}
 	if d.Deadline() != 0 {
 		t.records.deadlines.Set(d)
@@ -105,37 +105,28 @@ const maxRecordsPerEntry = 1000
 func (t *txn) makeRoomInHistory(d *Driver) {
 	switch {
 	case d.hasRetention():
-		if t.records.kept.Len() >= maxKept {
-			_, oldest, _ := t.records.kept.PopMin()
-			t.forgetDriver(oldest)
+		if t.records.kept.len() >= maxKept {
+			t.forgetOldest(t.records.kept, 1, d)
 		}
 	case !d.scheduled() && !t.trimOriginal(d):
-		t.trimHistory()
+		t.trimHistory(d)
 	}
 }
 
-// trimHistory makes room for one more finished driver. Like Spark's dispatcher, it deletes a tenth of the limit at
-// once, oldest first: with a limit of 20, 25 finished drivers leave 19. It never deletes more than maxRecordsPerEntry.
-func (t *txn) trimHistory() {
-	if limit := int(t.scalars.policy.RetainedDrivers); t.records.finished.Len() >= limit {
+// trimHistory makes room for d, a driver that is ending. Like Spark's dispatcher, it deletes a tenth of the limit at
+// once: with a limit of 20, 25 finished drivers leave 19. It never deletes more than maxRecordsPerEntry.
+func (t *txn) trimHistory(d *Driver) {
+	if limit := int(t.scalars.policy.RetainedDrivers); t.records.finished.len() >= limit {
 		tenth := max(limit/10, 1)
-		t.forgetFinished(min(tenth, maxRecordsPerEntry))
+		t.forgetOldest(t.records.finished, min(tenth, maxRecordsPerEntry), d)
 	}
 }
 
 // forgetExcessDrivers deletes up to maxRecordsPerEntry finished drivers beyond Policy.RetainedDrivers. There is such an
 // excess after the limit has been lowered.
 func (t *txn) forgetExcessDrivers() {
-	if excess := t.records.finished.Len() - max(int(t.scalars.policy.RetainedDrivers), 1); excess > 0 {
-		t.forgetFinished(min(excess, maxRecordsPerEntry))
-	}
-}
-
-// forgetFinished deletes the n drivers that finished first, or all if there are fewer.
-func (t *txn) forgetFinished(n int) {
-	for ; n > 0 && t.records.finished.Len() > 0; n-- {
-		_, old, _ := t.records.finished.PopMin()
-		t.forgetDriver(old)
+	if excess := t.records.finished.len() - max(int(t.scalars.policy.RetainedDrivers), 1); excess > 0 {
+		t.forgetOldest(t.records.finished, min(excess, maxRecordsPerEntry), nil)
 	}
 }
 

@@ -25,6 +25,7 @@ func checkInvariants(t fataler, s *State) {
 	checkGroups(t, v)
 	checkJobs(t, v)
 	checkBacklog(t, s)
+	checkHistory(t, s)
 	checkFirm(t, s.View())
 	placed := 0
 	in := func(state func(DriverState) bool) func(*Driver) bool {

@@ -435,9 +435,12 @@ func (t *txn) detachRun(d *Driver) {
 		return
 	}
 	if d.State.Terminal() {
-		if t.records.kept.Len() >= maxKept {
-			t.forgetDriver(d)
-			return
+		if kept := t.records.kept; kept.len() >= maxKept {
+			if t.retentionGroup(t.nextDriverToForget(kept, d)) == t.retentionGroup(d) {
+				t.forgetDriver(d)
+				return
+			}
+			t.forgetOldest(kept, 1, d) // another group has filled the history
 		}
 		next.FinishedClockMs = t.clockMs
 	}

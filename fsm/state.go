@@ -352,7 +352,7 @@ func (v *View) Finished(visit func(*Driver) bool) {
 	visit = onlyShown(v, visit)
 	// Terminal drivers are in three trees, each keyed by FinishSeq. Merge them from their ends.
 	iters := []btree.MapIter[uint64, *Driver]{
-		asMap(v.records.finished).Iter(), asMap(v.records.kept).Iter(), asMap(v.records.endedRuns).Iter(),
+		asMap(v.records.finished.all).Iter(), asMap(v.records.kept.all).Iter(), asMap(v.records.endedRuns).Iter(),
 	}
 	// Drop the empty trees. DeleteFunc passes copies of the iterators, so the loop below must position the originals.
 	iters = slices.DeleteFunc(iters, func(i btree.MapIter[uint64, *Driver]) bool { return !i.Last() })
@@ -381,7 +381,7 @@ func (v *View) LastFinishSeq() uint64 { return v.scalars.nextFinish - 1 }
 
 // Retained returns how many of the finished drivers count for Policy.RetainedDrivers. The others are
 // kept by a schedule, or have their own retention time.
-func (v *View) Retained() int { return v.records.finished.Len() }
+func (v *View) Retained() int { return v.records.finished.len() }
 
 // After visits drivers in order of acceptance, starting after seq. 0 starts with
 // the first.
@@ -424,5 +424,5 @@ func (c Counts) Limited(p *Policy) int {
 }
 
 func (t *trees) counts() Counts {
-	return Counts{t.waiting.Len(), t.active.Len(), t.retrying.Len(), t.finished.Len() + t.kept.Len() + t.endedRuns.Len()}
+	return Counts{t.waiting.Len(), t.active.Len(), t.retrying.Len(), t.finished.len() + t.kept.len() + t.endedRuns.Len()}
 }

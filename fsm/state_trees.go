@@ -24,8 +24,8 @@ type trees struct {
 	waiting  orderedSet[*Driver]          // QUEUED, in launch order
 	retrying orderedSet[*Driver]          // RETRYING, by due time
 	active   orderedMap[string, *Driver]  // LAUNCHING, RUNNING, KILLING
-	finished orderedMap[uint64, *Driver]  // terminal, by FinishSeq, without those in kept and endedRuns
-	kept     orderedMap[uint64, *Driver]  // terminal, with their own retention time (TimeLimits.KeepMs), by FinishSeq
+	finished endedDrivers                 // terminal, without those in kept and endedRuns
+	kept     endedDrivers                 // terminal, with their own retention time (TimeLimits.KeepMs)
 	jobs     orderedSet[jobEntry]         // neither terminal nor runs of schedules, by user and name
 	reqOrder orderedMap[uint64, *request] // cached responses without an idempotency key, oldest first
 	keyed    orderedMap[uint64, *request] // cached responses with an idempotency key, oldest first
@@ -73,8 +73,8 @@ func newTrees() trees {
 		waiting:  btree.NewBTreeGOptions(launchesBefore, noLocks),
 		retrying: btree.NewBTreeGOptions(dueBefore, noLocks),
 		active:   btree.NewMap[string, *Driver](treeDegree),
-		finished: btree.NewMap[uint64, *Driver](treeDegree),
-		kept:     btree.NewMap[uint64, *Driver](treeDegree),
+		finished: newEndedDrivers(),
+		kept:     newEndedDrivers(),
 		jobs:     btree.NewBTreeGOptions(jobEntryBefore, noLocks),
 		reqOrder: btree.NewMap[uint64, *request](treeDegree),
 		keyed:    btree.NewMap[uint64, *request](treeDegree),
@@ -114,12 +114,12 @@ func newTrees() trees {
 func (t *trees) copy() trees {
 	return trees{
 		bySeq: asMap(t.bySeq).IsoCopy(), foreign: asMap(t.foreign).IsoCopy(), waiting: asSet(t.waiting).IsoCopy(),
-		retrying: asSet(t.retrying).IsoCopy(), active: asMap(t.active).IsoCopy(), finished: asMap(t.finished).IsoCopy(),
+		retrying: asSet(t.retrying).IsoCopy(), active: asMap(t.active).IsoCopy(), finished: t.finished.copy(),
 		reqOrder: asMap(t.reqOrder).IsoCopy(), keyed: asMap(t.keyed).IsoCopy(),
 		nodes: asMap(t.nodes).IsoCopy(), tokens: asMap(t.tokens).IsoCopy(),
 		schedules: asMap(t.schedules).IsoCopy(), endedRuns: asMap(t.endedRuns).IsoCopy(),
 		blocked: asSet(t.blocked).IsoCopy(), blockedGrouped: asSet(t.blockedGrouped).IsoCopy(),
-		kept: asMap(t.kept).IsoCopy(), deadlines: asSet(t.deadlines).IsoCopy(), quotas: asMap(t.quotas).IsoCopy(),
+		kept: t.kept.copy(), deadlines: asSet(t.deadlines).IsoCopy(), quotas: asMap(t.quotas).IsoCopy(),
 		usage: asSet(t.usage).IsoCopy(), groups: asSet(t.groups).IsoCopy(), grouped: asSet(t.grouped).IsoCopy(), jobs: asSet(t.jobs).IsoCopy(),
 		files: asMap(t.files).IsoCopy(), fileUsage: asMap(t.fileUsage).IsoCopy(), imports: asMap(t.imports).IsoCopy(),
 		memos: copyMemos(t.memos), namedRuns: asMap(t.namedRuns).IsoCopy(),

@@ -168,6 +168,8 @@ const (
 const (
 	// UnknownTasksSince: a driver whose task Mesos reports as unknown waits for its agent.
 	UnknownTasksSince = 12
+	// RetentionGroupsSince: when too many jobs have ended, a restricted queue keeps its records unless it has the most.
+	RetentionGroupsSince = 12
 )
 
 // MaxTaskPorts is the maximum number of ports that package fsm accepts for a fine-grained task. Nodes with different

@@ -86,11 +86,13 @@ func TestRealTeamsAreSeparatedByTheGuide(t *testing.T) {
 		Conf:     strings.Fields(strings.ReplaceAll(step("conf = "), "conf = ", "")), NodeArgs: []string{"--auth-tokens", tokens},
 	})
 	c.ready(t)
-	c.shell(t, "export HA_DISPATCHER_TOKEN_FILE="+tokens+"\n"+step("(umask "), true)
+	c.shell(t, "export HA_DISPATCHER_TOKEN_FILE="+tokens+"\n"+step("(umask ")+"\n"+step("ha-dispatcher queue allow default"), true)
 	check := c.shell(t, step("ha-dispatcher submit "), true)
 	_, listOfBob, _ := strings.Cut(check, prefix+"-finance\n")
 	assert.Contains(t, check, prefix+"-finance\n")
 	assert.NotContains(t, listOfBob, "finance")
+	const closed = "user ann may not use queue 'default'"
+	assert.Contains(t, c.shell(t, "ha-dispatcher submit --token-file ann.token --command 'id -un'", false), closed)
 
 	teams := []struct{ name, member, other, otherMember, coarse, id string }{
 		{name: "finance", member: "ann", other: "research", otherMember: "bob", coarse: "true"},
@@ -121,8 +123,16 @@ func TestRealTeamsAreSeparatedByTheGuide(t *testing.T) {
 		}
 	}
 
-	client := runSpark(t, c, spark, t.TempDir(), append(onAgents, "spark.mesos.dispatcher.app.queue=finance", "spark.executor.instances=1",
-		"spark.mesos.dispatcher.client.tokenFile="+filepath.Join(c.dir, "ann.token")), job, notes, "finance")
-	_, out := client.ended()
+	inClientMode := func(properties ...string) string {
+		properties = append(properties, "spark.executor.instances=1", "spark.mesos.dispatcher.client.tokenFile="+filepath.Join(c.dir, "ann.token"))
+		_, out := runSpark(t, c, spark, t.TempDir(), append(properties, onAgents...), job, notes, "finance").ended()
+		return out
+	}
+	assert.Contains(t, inClientMode(), closed)
+	var teamFile []string
+	for line := range strings.Lines(step("spark.mesos.dispatcher.queue ")) {
+		teamFile = append(teamFile, strings.Join(strings.Fields(line), "="))
+	}
+	out := inClientMode(teamFile...)
 	assert.Equal(t, "the report in client mode", reportIn(t, out), teamReport{Driver: "root", Executor: prefix + "-finance"})
 }

@@ -1,0 +1,108 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+)
+
+// teamSite starts a node with the queues finance and research, and the users root, ann and bob. It returns a function that runs
+// a command as a user, expects an exit code, and returns stdout followed by stderr.
+func teamSite(t *testing.T) (run func(user string, want int, line string) string) {
+	cfg := node.Config{Properties: map[string]string{
+		"spark.mesos.dispatcher.queue.finance": "0", "spark.mesos.dispatcher.queue.research": "0",
+	}}
+	cfg.Auth.TokenFile = clitest.File(t, "tokens", "root:0123456789abcdefghijklmnopqrstuv")
+	s := newSiteWith(t, cfg)
+	files := map[string]string{"root": cfg.Auth.TokenFile}
+	for _, user := range []string{"ann", "bob"} {
+		token, _ := s.run(0, "token create --role submit "+user, "--token-file", files["root"])
+		files[user] = clitest.File(t, user, token)
+	}
+	return func(user string, want int, line string) string {
+		t.Helper()
+		own, submission, _ := strings.Cut(line, " -- ")
+		args := []string{"--token-file", files[user]}
+		if submission != "" {
+			args = append(args, strings.Fields("-- "+submission)...)
+		}
+		stdout, stderr := s.run(want, own, args...)
+		return stdout + "\n" + stderr
+	}
+}
+
+func TestADriverThatNamesAPrivateQueueOnlyForClientModeIsRefused(t *testing.T) {
+	run := teamSite(t)
+	const slip = "--command true --conf spark.mesos.dispatcher.app.queue=finance"
+	const refusal = "also set spark.mesos.dispatcher.queue=finance"
+	run("root", 0, "queue allow finance ann")
+	earlier := strings.Fields(run("ann", 0, "submit --wait --idempotency-key first "+slip))[0]
+	run("ann", 0, "schedule set earlier --cron @yearly -- "+slip)
+	run("ann", 0, "schedule set named --cron @yearly -- --queue finance "+slip)
+
+	run("root", 0, "queue allow finance ann --private")
+	for _, line := range []string{
+		"submit ", "submit --dry-run ", "submit --replace --name n ", "submit --run-name r ", "submit --idempotency-key second ",
+		"schedule set new --cron @yearly -- ", "schedule set named --cron @yearly -- ",
+	} {
+		assert.Contains(t, run("ann", 1, line+slip), refusal)
+	}
+	assert.Contains(t, run("ann", 1, "schedule update named --unset spark.mesos.dispatcher.queue"), refusal)
+	assert.Equal(t, "drivers", strings.Count(run("root", 0, "list"), "driver-"), 1)
+
+	// What is not new, and what names its queue, is accepted.
+	assert.Contains(t, run("ann", 0, "submit --idempotency-key first "+slip), earlier)
+	run("ann", 0, "resubmit "+earlier)
+	assert.Contains(t, run("ann", 0, "schedule update earlier --cron @monthly"), refusal)
+	run("ann", 0, "submit --queue finance "+slip)
+	run("ann", 0, "submit --queue default "+slip)
+	run("ann", 0, "submit --command true --conf spark.mesos.dispatcher.app.queue=research")
+}
+
+func TestAScheduleThatWouldBecomePublicCausesAWarning(t *testing.T) {
+	run := teamSite(t)
+	const warning = "to keep it private, use 'ha-dispatcher schedule update nightly --queue finance'"
+	const set = "schedule set nightly --cron @yearly -- --command true"
+	run("root", 0, "queue allow finance ann --private")
+	run("root", 0, "queue allow research ann --private")
+	assert.NotContains(t, run("ann", 0, set), "private")
+	public := clitest.File(t, "schedules.json", run("ann", 0, "schedule export"))
+	for _, queue := range []string{"research", "finance", "finance"} {
+		assert.NotContains(t, run("ann", 0, set+" --queue "+queue), "private")
+	}
+	assert.Contains(t, run("ann", 0, "schedule apply --dry-run "+public), warning)
+	for _, line := range []string{set, "schedule apply " + public, "schedule update nightly --queue default"} {
+		assert.NotContains(t, run("bob", 0, "schedule list"), "nightly")
+		assert.Contains(t, run("ann", 0, line), warning)
+		run("ann", 0, "schedule update nightly --queue finance")
+	}
+}
+
+func TestAMemberCanUseEveryCommandThatWritesInARestrictedQueue(t *testing.T) {
+	run := teamSite(t)
+	run("root", 0, "queue allow finance ann --private")
+	run("root", 0, "queue allow default root")
+	run("root", 0, "queue pause finance")
+	const job = "--queue finance --command true"
+	run("ann", 0, "schedule set nightly --cron @daily -- "+job)
+	file := clitest.File(t, "schedules.json", run("ann", 0, "schedule export"))
+	run("ann", 0, "schedule delete nightly")
+	assert.Contains(t, run("bob", 1, "schedule apply --dry-run "+file), "user bob may not use queue 'finance'")
+	assert.Contains(t, run("ann", 0, "schedule apply --dry-run "+file), "would be created")
+	assert.Contains(t, run("ann", 0, "schedule apply "+file), "is created")
+
+	id := strings.Fields(run("ann", 0, "submit --name stream "+job))[0]
+	for _, line := range []string{
+		"submit --dry-run " + job, "submit --run-name report " + job, "kill " + id, "resubmit " + id,
+		"submit --dry-run --replace --name stream " + job, "submit --replace --name stream " + job,
+		"schedule update nightly --overlap allow", "schedule apply " + file, "schedule run nightly",
+		"schedule backfill nightly --from 2020-01-01 --to 2020-01-02", "schedule pause nightly", "schedule resume nightly",
+	} {
+		run("ann", 0, line)
+	}
+	assert.Equal(t, "the drivers of ann", strings.Count(run("root", 0, "list --user ann"), "\n"), strings.Count(run("root", 0, "list"), "\n"))
+	assert.Contains(t, run("ann", 1, "submit --command true"), "user ann may not use queue 'default'")
+}
