@@ -25,6 +25,7 @@ const readBufferSize = 4 << 10
 // wire.Reader. If authentication negotiates encryption, startSession adds a layer that decrypts.
 type conn struct {
 	s                *Service
+	socket           net.Conn  // as it was accepted
 	nc               net.Conn  // the socket, or the TLS connection on top of it
 	source           io.Reader // what connReader reads: nc, preceded by any input that negotiateTLS has looked at
 	remote           string    // the peer's address, for logs
@@ -58,7 +59,7 @@ func (e hangUpError) Unwrap() error { return e.reason }
 // to complete its handshake.
 func (s *Service) newConn(nc net.Conn) *conn {
 	c := &conn{
-		s: s, nc: nc, remote: nc.RemoteAddr().String(), streams: map[int64]*stream{},
+		s: s, socket: nc, nc: nc, remote: nc.RemoteAddr().String(), streams: map[int64]*stream{},
 		out: newOutput(nc, s.cfg.IdleTimeout, s.cfg.SendfileBytes),
 	}
 	c.source = stallTolerantConn{nc, c}

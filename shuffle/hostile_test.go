@@ -211,30 +211,6 @@ func TestOneWayMessagesReleaseTheirMemory(t *testing.T) {
 	wait.Until(t, "no memory to be occupied", func() bool { return metric(s, "ha_dispatcher_shuffle_request_memory_bytes") == "0" })
 }
 
-func TestTheUserOfALocalPeerIsIdentified(t *testing.T) {
-	for _, address := range []string{"127.0.0.1:0", "[::1]:0"} {
-		l, err := net.Listen("tcp", address)
-		if err != nil {
-			t.Logf("%s: %v", address, err) // no IPv6 here
-			continue
-		}
-		defer l.Close()
-		c, err := net.Dial("tcp", l.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
-		here, err := l.Accept()
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer here.Close()
-		if uid := shuffle.PeerUID(here); uid != os.Getuid() {
-			t.Errorf("%s: %d, want %d", address, uid, os.Getuid())
-		}
-	}
-}
-
 // FuzzConnection sends a service arbitrary input from a hostile client. The
 // service must neither crash nor hang, and the connection must end when the
 // input does.

@@ -160,7 +160,11 @@ func (c *conn) registerExecutor(m wire.RegisterExecutor) error {
 	if err := c.authorize(m.AppID); err != nil {
 		return err
 	}
-	replaced, err := c.s.registry.RegisterExecutor(m.AppID, m.ExecID, m.LocalDirs, int(m.SubDirs), m.ShuffleManager, peerUID(c.nc))
+	uid, err := peerUID(c.socket)
+	if err != nil {
+		return fmt.Errorf("java.lang.SecurityException: %w", err)
+	}
+	replaced, err := c.s.registry.RegisterExecutor(m.AppID, m.ExecID, m.LocalDirs, int(m.SubDirs), m.ShuffleManager, uid)
 	if err != nil {
 		return fmt.Errorf("java.lang.RuntimeException: %w", err)
 	}

@@ -1,0 +1,174 @@
+//go:build linux && !portable
+
+package shuffle_test
+
+import (
+	"crypto/tls"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/rpctls"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
+)
+
+const connectionEnded = "the connection ended"
+
+// endings are the ways in which a client can end its connection.
+var endings = map[string]func(*net.TCPConn){
+	"close":      func(c *net.TCPConn) { c.Close() },
+	"half-close": func(c *net.TCPConn) { c.CloseWrite() },
+	"reset":      func(c *net.TCPConn) { c.SetLinger(0); c.Close() },
+}
+
+// connected returns both ends of a connection on the loopback interface. family is IPv4, IPv6 or, for an IPv6 socket with an
+// IPv4 address at that end, "mapped client" or "mapped server".
+func connected(t *testing.T, family string) (client, server *net.TCPConn) {
+	t.Helper()
+	mapped := [16]byte{10: 0xff, 11: 0xff, 12: 127, 15: 1}
+	socket := func(ipv6 bool, ip [16]byte, port int) (*os.File, unix.Sockaddr) {
+		domain, address := unix.AF_INET, unix.Sockaddr(&unix.SockaddrInet4{Addr: [4]byte(ip[12:]), Port: port})
+		if ipv6 {
+			domain, address = unix.AF_INET6, &unix.SockaddrInet6{Addr: ip, Port: port}
+		}
+		return os.NewFile(uintptr(assert.Must(unix.Socket(domain, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0))), family), address
+	}
+	ip := mapped
+	if family == "IPv6" {
+		ip = [16]byte{15: 1}
+	}
+	listening, address := socket(family == "IPv6" || family == "mapped server", ip, 0)
+	defer listening.Close()
+	assert.NoError(t, unix.Bind(int(listening.Fd()), address))
+	assert.NoError(t, unix.Listen(int(listening.Fd()), 1))
+	l := assert.Must(net.FileListener(listening))
+	defer l.Close()
+	dialing, address := socket(family == "IPv6" || family == "mapped client", ip, l.Addr().(*net.TCPAddr).Port)
+	defer dialing.Close()
+	assert.NoError(t, unix.Connect(int(dialing.Fd()), address))
+	client, server = assert.Must(net.FileConn(dialing)).(*net.TCPConn), assert.Must(l.Accept()).(*net.TCPConn)
+	t.Cleanup(func() { client.Close(); server.Close() })
+	return client, server
+}
+
+// families returns the arguments for connected that this machine supports.
+func families() []string {
+	l, err := net.Listen("tcp", "[::1]:0")
+	if err != nil {
+		return []string{"IPv4"}
+	}
+	l.Close()
+	return []string{"IPv4", "IPv6", "mapped client", "mapped server"}
+}
+
+// awaitEnd waits until the end of the connection has reached the server, without reading from it.
+func awaitEnd(t *testing.T, server *net.TCPConn) {
+	t.Helper()
+	wait.Until(t, "the end to arrive", func() (arrived bool) {
+		assert.NoError(t, assert.Must(server.SyscallConn()).Control(func(fd uintptr) {
+			n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
+			arrived = n > 0
+		}))
+		return arrived
+	})
+}
+
+func TestTheUserOfALocalPeerIsIdentified(t *testing.T) {
+	for _, family := range families() {
+		_, server := connected(t, family)
+		assert.Equal(t, "the user over "+family, assert.Must(shuffle.PeerUID(server)), os.Getuid())
+	}
+}
+
+func TestARegistrationIsRefusedIfItsConnectionHasEnded(t *testing.T) {
+	for _, family := range families() {
+		for ending, end := range endings {
+			for _, frame := range []wire.Frame{{Type: wire.RPCRequest}, {Type: wire.OneWayMessage}} {
+				t.Run(family+"/"+ending+"/"+frame.Type.String(), func(t *testing.T) {
+					log := new(logbuffer.Buffer)
+					s := start(t, func(c *shuffle.Config) { c.Log = slog.New(slog.NewTextHandler(log, nil)) })
+					client, server := connected(t, family)
+					dirs := newExecutor(t, "app", "1").loc.Dirs
+					frame.Body = wire.AppendMessage(nil, wire.RegisterExecutor{AppID: "app", ExecID: "1", LocalDirs: dirs, SubDirs: 64})
+					assert.Must(client.Write(wire.AppendFrame(nil, frame)))
+					end(client)
+					awaitEnd(t, server)
+					shuffle.ServeConn(s, server)
+					_, err := dial(t, s, nil).RPC(wire.GetLocalDirs{AppID: "app", ExecIDs: []string{"1"}})
+					assert.ErrorContains(t, err, "not registered")
+					assert.Contains(t, log.String(), connectionEnded)
+				})
+			}
+		}
+	}
+}
+
+// heldBack is the client's socket. Once hold is set, it sends what it is given together with the end of the connection.
+type heldBack struct {
+	*net.TCPConn
+	hold bool
+}
+
+func (c *heldBack) Write(p []byte) (int, error) {
+	if !c.hold {
+		return c.TCPConn.Write(p)
+	}
+	defer c.CloseWrite()
+	// TCP_CORK makes the last segment wait for the FIN.
+	raw := assert.Must(c.SyscallConn())
+	if err := raw.Control(func(fd uintptr) { unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, 1) }); err != nil {
+		return 0, err
+	}
+	return c.TCPConn.Write(p)
+}
+
+func TestTLSDoesNotHideTheEndOfAConnection(t *testing.T) {
+	roots := inKeyDir(t)
+	s, _ := startWithSettings(t, withPEM)
+	socket := &heldBack{TCPConn: dial(t, s, nil).Conn.(*net.TCPConn)}
+	c := newBlockClient(rpctls.Client(socket, &tls.Config{RootCAs: roots, ServerName: "service"}), 4096, 1<<30)
+	newExecutor(t, "app", "1").register(c)
+	socket.hold = true
+	_, err := c.RPC(wire.RegisterExecutor{AppID: "app", ExecID: "2", LocalDirs: newExecutor(t, "app", "2").loc.Dirs, SubDirs: 64})
+	assert.ErrorContains(t, err, connectionEnded)
+}
+
+func TestAClosedPeerIsRefusedWhileItsUnreadDataDelaysTheEnd(t *testing.T) {
+	client, server := connected(t, "IPv4")
+	assert.NoError(t, server.SetReadBuffer(4096))
+	assert.NoError(t, client.SetWriteDeadline(time.Now().Add(100*time.Millisecond)))
+	for { // until the buffers of both ends are full
+		if _, err := io.WriteString(client, strings.Repeat("x", 1<<20)); err != nil {
+			break
+		}
+	}
+	client.Close()
+	_, err := shuffle.PeerUID(server)
+	assert.ErrorContains(t, err, connectionEnded)
+}
+
+// foreign is a connection whose peer is not in the kernel's tables, like one in another network namespace or on another host.
+type foreign struct{ *net.TCPConn }
+
+func (foreign) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 1} }
+
+func TestAPeerFromElsewhereIsExemptOnlyWhileItIsConnected(t *testing.T) {
+	for _, end := range endings {
+		client, server := connected(t, "IPv4")
+		assert.Equal(t, "the user", assert.Must(shuffle.PeerUID(foreign{server})), -1)
+		end(client)
+		awaitEnd(t, server)
+		_, err := shuffle.PeerUID(foreign{server})
+		assert.ErrorContains(t, err, connectionEnded)
+	}
+}
