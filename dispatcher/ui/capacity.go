@@ -119,7 +119,7 @@ func (pr *pageRequest) consumers() []consumer {
 		if a.User != "" {
 			break
 		}
-		queues = append(queues, consumer{share{Name: a.Queue, Link: pr.driversLink("queue", a.Queue)}, usage})
+		queues = append(queues, consumer{share{Name: a.Queue, Link: pr.queueLink(a.Queue)}, usage})
 	}
 	otherQueues := consumer{share: share{Name: "other queues", Class: "rest", Link: pr.root() + "queues"}}
 	if len(queues) > maxNamedQueues {

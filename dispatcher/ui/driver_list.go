@@ -32,7 +32,7 @@ type listBody struct {
 	Groups       []causeGroup
 	Regroup      string   // link that toggles grouping by cause
 	Lines        rowTable // the drivers that are in no group
-	Total        int      // number of all drivers, regardless of filters
+	Total        int      // number of drivers that the visitor may see, regardless of filters
 	Looked       int      // number of drivers that the search examined
 	Cut          bool     // the search stopped early, and continues at Older
 	First        string   // link to the first page; empty on that page
@@ -69,9 +69,10 @@ func (pr *pageRequest) driversPage() (any, error) {
 		q.Limit = maxGroupedDrivers
 	}
 	page := pr.findDrivers(q)
+	counts := pr.shownCounts()
 	body := listBody{
 		Query: q.Text, Cause: q.Cause, Stuck: q.Stuck != nil, AnyCause: listLinkWith(params, "cause", ""),
-		Total: pr.view.Len(), Looked: page.Scanned,
+		Total: counts.Waiting + counts.Retrying + counts.Active + counts.Finished, Looked: page.Scanned,
 		Tags:    []filterInput{{"queue", "Queue", q.Queue}, {"user", "User", q.User}, {"label", "Label", query.JoinLabels(q.Labels)}},
 		Choices: pr.stateFilters(q.States), Filtered: q.HasFilters(),
 	}
@@ -107,7 +108,7 @@ func (pr *pageRequest) driversPage() (any, error) {
 	if page.Older > 0 {
 		body.Older = pr.pagerLink("before", page.Older)
 	}
-	if body.Total == 0 {
+	if pr.view.Len() == 0 {
 		body.Welcome = pr.welcome()
 	}
 	return body, nil

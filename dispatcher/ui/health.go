@@ -81,7 +81,7 @@ func (pr *pageRequest) alerts() []alert {
 			Remedy: "Kill drivers that can never run, add agents, or raise the limit on all nodes.",
 		})
 	}
-	out = append(out, deadlockAlerts(pr.cluster.Deadlocks)...)
+	out = append(out, deadlockAlerts(pr.shownDeadlocks())...)
 	return append(out, pr.mesosAlerts()...)
 }
 

@@ -3,8 +3,6 @@ package ui
 import (
 	"cmp"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/schedulequery"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -13,7 +11,8 @@ import (
 )
 
 // This file builds the first page: a few drivers of each kind, with the failing and the stuck ones first, and a count
-// of how the retained drivers ended. The gauges at its top are in capacity.go.
+// of how the retained drivers ended. The gauges at its top are in capacity.go. All counts of drivers leave out
+// those that the visitor may not see.
 
 // overviewRows is how many drivers each section of the overview shows; the rest are in the paginated driver list.
 // The section of failing drivers shows up to failingRows single drivers and failingGroups groups instead.
@@ -54,7 +53,7 @@ type welcome struct {
 // overviewPage builds the first page. A stuck driver is listed only in the section of stuck drivers, although the total
 // of the launched or the queued ones includes it.
 func (pr *pageRequest) overviewPage() (any, error) {
-	problems := query.FindProblemDrivers(pr.view.Whole(), pr.stuckCriteria())
+	problems := query.FindProblemDrivers(pr.view, pr.stuckCriteria())
 	stuck := make(map[string]bool, len(problems.Stuck))
 	stuckInQueue := 0
 	for _, d := range problems.Stuck {
@@ -63,8 +62,8 @@ func (pr *pageRequest) overviewPage() (any, error) {
 			stuckInQueue++
 		}
 	}
-	// firstRows returns the first overviewRows drivers that walk visits and that are not stuck.
-	firstRows := func(walk func(func(*fsm.Driver) bool)) []*fsm.Driver {
+	// firstRows returns a section with the first overviewRows drivers that walk visits and that are not stuck.
+	firstRows := func(id, heading string, total int, walk func(func(*fsm.Driver) bool), more string) section {
 		var top []*fsm.Driver
 		walk(func(d *fsm.Driver) bool {
 			if !stuck[d.ID] {
@@ -72,11 +71,11 @@ func (pr *pageRequest) overviewPage() (any, error) {
 			}
 			return len(top) < overviewRows
 		})
-		return top
+		return pr.section(id, heading, withCommas(max(total, len(top))), top, more) // total may be out of date
 	}
 	formatTotal := func(n int) string { return formatCount(n, problems.Truncated) }
-	counts := pr.view.Counts()
-	groups, ungrouped := pr.causeGroups(query.GroupByCause(pr.withoutHidden(problems.Failing), query.FailureCause), problems.Truncated)
+	counts := pr.shownCounts()
+	groups, ungrouped := pr.causeGroups(query.GroupByCause(problems.Failing, query.FailureCause), problems.Truncated)
 	numResubmitted := countResubmitted(problems.Failing)
 	failing := pr.section("failing", "Failing Drivers", formatTotal(len(problems.Failing)-numResubmitted),
 		ungrouped[:min(len(ungrouped), failingRows)], listLinkForStates(isFailure))
@@ -85,17 +84,14 @@ func (pr *pageRequest) overviewPage() (any, error) {
 	}
 	failing.Groups = groups[:min(len(groups), failingGroups)]
 	failing.Complete = len(groups) <= failingGroups && len(ungrouped) <= failingRows && !problems.Truncated
-	shownStuck := pr.withoutHidden(problems.Stuck)
 	body := overviewBody{Framework: pr.view.Framework(), Sections: []section{
 		failing,
-		pr.section("stuck", "Stuck Drivers", formatTotal(len(problems.Stuck)), shownStuck[:min(len(shownStuck), overviewRows)],
+		pr.section("stuck", "Stuck Drivers", formatTotal(len(problems.Stuck)), problems.Stuck[:min(len(problems.Stuck), overviewRows)],
 			"drivers?stuck=true"),
-		pr.section("launched", "Launched Drivers", withCommas(counts.Active), firstRows(pr.view.Active),
-			listLinkForStates(fsm.DriverState.Active)).withStuckNote(len(stuck) - stuckInQueue),
-		pr.section("queued", "Queued Drivers", withCommas(counts.Waiting), firstRows(pr.view.Waiting), "drivers?state=QUEUED").
-			withStuckNote(stuckInQueue),
-		pr.section("finished", "Finished Drivers", withCommas(counts.Finished), firstRows(pr.view.Finished),
-			listLinkForStates(fsm.DriverState.Terminal)),
+		firstRows("launched", "Launched Drivers", counts.Active, pr.view.Active, listLinkForStates(fsm.DriverState.Active)).
+			withStuckNote(len(stuck) - stuckInQueue),
+		firstRows("queued", "Queued Drivers", counts.Waiting, pr.view.Waiting, "drivers?state=QUEUED").withStuckNote(stuckInQueue),
+		firstRows("finished", "Finished Drivers", counts.Finished, pr.view.Finished, listLinkForStates(fsm.DriverState.Terminal)),
 	}}
 	pr.tagHeads[len(pr.tagHeads)-1] = "" // hide the labels to make space for the reasons
 	body.Schedules = pr.scheduleTable(schedulequery.Schedules{OnlyProblems: true, Limit: overviewRows}.Find(pr.view))
@@ -148,14 +144,6 @@ func (pr *pageRequest) welcome() *welcome {
 	return w
 }
 
-const (
-	// maxUncachedTally is the number of finished drivers up to which every page counts them itself.
-	maxUncachedTally = 2000
-	// tallyTTLPerDriver makes a tally last longer the more it costs, so that counting takes a fixed part of a node's time.
-	// A tally of 100,000 drivers lasts for 10 seconds.
-	tallyTTLPerDriver = 100 * time.Microsecond
-)
-
 // results describes how the retained drivers ended.
 type results struct {
 	Total   string
@@ -165,81 +153,23 @@ type results struct {
 	Counted timestamp // when the tally was made; set only if it is out of date
 }
 
-// tally counts the finished drivers of one view. It is immutable.
-type tally struct {
-	succeeded, failed, killed int
-	oldestMs                  int64  // the earliest end, in Unix milliseconds
-	lastSeq                   uint64 // the view's LastFinishSeq
-	countedAt                 time.Time
-}
-
-// newTally counts the finished drivers of view. It visits every one of them.
-func newTally(view *fsm.View, now time.Time) *tally {
-	t := &tally{lastSeq: view.LastFinishSeq(), countedAt: now}
-	for d := range view.Finished {
-		switch {
-		case d.State == fsm.DriverFinished:
-			t.succeeded++
-		case isFailure(d.State):
-			t.failed++
-		default:
-			t.killed++
-		}
-		if t.oldestMs == 0 || (d.FinishedMs > 0 && d.FinishedMs < t.oldestMs) {
-			t.oldestMs = d.FinishedMs
-		}
-	}
-	return t
-}
-
-func (t *tally) total() int { return t.succeeded + t.failed + t.killed }
-
-// isExactFor reports whether t is still exact for view: no driver has ended or been deleted since the count.
-func (t *tally) isExactFor(view *fsm.View) bool {
-	return t.lastSeq == view.LastFinishSeq() && t.total() == view.Counts().Finished
-}
-
-// tallyCache lets all pages share one tally. It takes no lock, so no request waits for another one's count.
-type tallyCache struct {
-	latest   atomic.Pointer[tally]
-	counting atomic.Bool // a request is replacing latest
-}
-
-// get returns a tally, which may be older than view if there are many finished drivers. While one caller counts again,
-// the others get the previous tally.
-func (c *tallyCache) get(view *fsm.View, now time.Time) *tally {
-	n := view.Counts().Finished
-	if n <= maxUncachedTally {
-		return newTally(view, now)
-	}
-	t := c.latest.Load()
-	if t != nil {
-		fresh := t.isExactFor(view) || now.Sub(t.countedAt).Abs() < time.Duration(n)*tallyTTLPerDriver
-		if fresh || !c.counting.CompareAndSwap(false, true) {
-			return t
-		}
-		defer c.counting.Store(false)
-	}
-	t = newTally(view, now)
-	c.latest.Store(t)
-	return t
-}
-
 // results returns the shares of the retained drivers that succeeded, failed and were killed.
 func (pr *pageRequest) results() results {
-	t := pr.tallies.get(pr.view.Whole(), pr.cfg.Clock())
-	part := func(name, class string, n int, link string) share {
-		return share{Name: name, Class: class, Amount: withCommas(n), Link: pr.root() + link, value: float64(n)}
+	t, exact := pr.finishedTally()
+	part := func(name, class string, matches func(fsm.DriverState) bool) share {
+		n := pr.sumShown(t, matches).size
+		return share{Name: name, Class: class, Amount: withCommas(n), Link: pr.root() + listLinkForStates(matches), value: float64(n)}
 	}
+	all := pr.sumShown(t, fsm.DriverState.Terminal)
 	r := results{
-		Total: withCommas(t.total()), Since: pr.timeAt(t.oldestMs), Deleted: !pr.view.RetainsAllDrivers(),
+		Total: withCommas(all.size), Since: pr.timeAt(all.oldestMs), Deleted: !pr.view.RetainsAllDrivers(),
 		Shares: stackShares([]share{
-			part("succeeded", "succeeded", t.succeeded, "drivers?state=FINISHED"),
-			part("failed", "failed", t.failed, listLinkForStates(func(s fsm.DriverState) bool { return s.Terminal() && isFailure(s) })),
-			part("killed", "others", t.killed, "drivers?state=KILLED"),
+			part("succeeded", "succeeded", inState(fsm.DriverFinished)),
+			part("failed", "failed", func(s fsm.DriverState) bool { return s.Terminal() && isFailure(s) }),
+			part("killed", "others", inState(fsm.DriverKilled)),
 		}),
 	}
-	if !t.isExactFor(pr.view) {
+	if !exact {
 		r.Counted = pr.timeAt(t.countedAt.UnixMilli())
 	}
 	return r

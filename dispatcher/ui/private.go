@@ -5,12 +5,14 @@ import (
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
-// The pages read the state only through viewFor, so they lack the private jobs that their visitor may not see. Totals are
-// not secret, and come from View.Whole. So must anything that visitors share in a cache.
+// The pages read the state only through viewFor, so they lack the private jobs that their visitor may not see. A count of
+// jobs agrees with its list, so it lacks them too. The use of resources and limits is not secret, and covers all jobs. Anything that
+// visitors share in a cache must come from View.Whole.
 
 // viewFor returns the state as the visitor who has sent r may see it.
 func (p *Pages) viewFor(r *http.Request, c dispatcher.Consistency) (*fsm.View, error) {
@@ -51,9 +53,26 @@ func isHidden[J any](pr *pageRequest, find func(*fsm.View, string) (J, bool), id
 	return exists && !shown
 }
 
-// withoutHidden returns those of the drivers that the visitor may see.
-func (pr *pageRequest) withoutHidden(drivers []*fsm.Driver) []*fsm.Driver {
-	return slices.DeleteFunc(slices.Clone(drivers), func(d *fsm.Driver) bool { return pr.hidesDriver(d.ID) })
+// showsJobsOf reports whether the visitor may see a user's jobs in a queue. With an empty user, it asks about all jobs there.
+func (pr *pageRequest) showsJobsOf(queue, user string) bool {
+	return pr.view.ShowsChange(&fsm.Change{Queue: queue, Owner: user})
+}
+
+// queueLink returns the link to the drivers of a queue, or "" if the queue is hidden from the visitor.
+func (pr *pageRequest) queueLink(queue string) string {
+	if !pr.showsJobsOf(queue, "") {
+		return ""
+	}
+	return pr.driversLink("queue", queue)
+}
+
+// shownDeadlocks returns the deadlocks in which the visitor may see at least one job.
+func (pr *pageRequest) shownDeadlocks() []api.Deadlock {
+	return slices.DeleteFunc(slices.Clone(pr.cluster.Deadlocks), func(d api.Deadlock) bool {
+		showsDriver := slices.ContainsFunc(d.Drivers, func(id string) bool { return !pr.hidesDriver(id) })
+		showsApp := slices.ContainsFunc(d.Applications, func(id string) bool { return !pr.hidesApp(id) })
+		return pr.hidesQueues() && !showsDriver && !showsApp
+	})
 }
 
 // loginGivesMore reports whether the visitor has not logged in, and might get more buttons or see more jobs by doing so.

@@ -3,10 +3,12 @@ package ui
 import (
 	"context"
 	"fmt"
+	"html"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -224,29 +226,114 @@ func TestThePageOfAPrivateJobIsThatOfAnUnknownOne(t *testing.T) {
 	}
 }
 
-func TestTotalsIncludePrivateJobs(t *testing.T) {
+func TestUsageIncludesPrivateJobs(t *testing.T) {
 	b := newBackend(t)
 	cfg, ids := b.privateJobs()
 	p := b.pages(cfg)
 	inside, outside := visitedBy(member, p), visitedBy(outsider, p)
+	withoutLinks := func(page string) string { return regexp.MustCompile(`</?a\b[^>]*>`).ReplaceAllString(page, "") }
 	for _, part := range []struct{ target, from, to string }{
-		{"/", `class="counts"`, `aria-labelledby="`}, // includes the gauges and the results
-		{"/drivers", "<h1>", "</h1>"},
-		{"/timeline", "<h1>", "</section>"},
+		{"/", `class="gauges"`, `id="results"`},
 		{"/queues", "<h1>", `class="reading"`},
 		{"/agents", "<h1>", "<table"},
 		{"/cluster", `id="limits"`, "</section>"},
 	} {
-		got, want := getOK(t, outside, part.target), getOK(t, inside, part.target)
+		got, want := withoutLinks(getOK(t, outside, part.target)), withoutLinks(getOK(t, inside, part.target))
 		assert.Equal(t, part.target, between(t, got, part.from, part.to), between(t, want, part.from, part.to))
 	}
-	overview := getOK(t, outside, "/")
-	assert.Contains(t, overview, "<b>3</b> failing", "<b>1</b> stuck", "Drivers in private queues are not listed.")
-	assert.NotContains(t, overview, "Show all")
-	assert.NotContains(t, getOK(t, outside, "/timeline"), "incomplete", "The 0 drivers")
 	assert.Contains(t, getOK(t, outside, "/apps"), "No applications to show.")
 	assert.Contains(t, getOK(t, outside, "/agents"), ids.Replace("<li>{RUNNING} <span"), "excluded by session<") // without dead links
 	assert.Contains(t, getOK(t, inside, "/agents"), "session</a>: "+marker)
+}
+
+func TestUsageDoesNotLinkToListsThatLackItsDrivers(t *testing.T) {
+	b := newBackend(t)
+	cfg, _ := b.privateJobs()
+	p := b.pages(cfg)
+	for target, links := range map[string][]string{ //lint:ordered the checks are independent
+		"/":       {`drivers?queue=finance"`},
+		"/queues": {`drivers?queue=finance"`, "queue=finance&amp;state=QUEUED", "user=olga&amp;state=QUEUED"},
+	} {
+		assert.Contains(t, getOK(t, visitedBy(member, p), target), links...)
+		assert.NotContains(t, getOK(t, visitedBy(outsider, p), target), links...)
+	}
+	assert.Contains(t, getOK(t, visitedBy(insiders[1], p), "/queues"), "queue=finance&amp;state=QUEUED", "user=olga&amp;state=QUEUED")
+}
+
+func TestPagesCountOnlyTheDriversThatTheyList(t *testing.T) {
+	b := newBackend(t)
+	cfg, _ := b.privateJobs()
+	outside := visitedBy(outsider, b.pages(cfg))
+	assert.NotContains(t, getOK(t, outside, "/"), `class="trouble"`, `<span class="count">`, "Show all")
+	assert.Contains(t, getOK(t, outside, "/timeline"), `Timeline <span class="count">0<`, "No drivers in this period.")
+
+	b.user = "bob"
+	b.report(b.launch(b.submit(description("failed"))), fsm.TaskFailed, "", 0)
+	b.report(b.launch(b.submit(description("succeeded"))), fsm.TaskFinished, "", 0)
+	b.report(b.launch(b.submit(description("running"))), fsm.TaskRunning, "", -1)
+	b.submit(description("stuck"))
+	cfg.Clock = func() time.Time { return time.UnixMilli(b.nowMs).Add(6 * time.Minute) }
+	p := assert.Must(New(cfg, b))
+	countedLink := regexp.MustCompile(`<a href="\./(drivers[^"]*)"[^>]*>(?:<b>(\d+)</b> \w+</a>|(?:succeeded|failed|killed)</a> <b>(\d+))`)
+	for _, c := range append(insiders, outsiders...) {
+		h := visitedBy(c, p)
+		listed := func(target string) string {
+			ids := regexp.MustCompile(`driver\?id=[\w-]+`).FindAllString(getOK(t, h, target), -1)
+			return fmt.Sprint(len(slices.Compact(slices.Sorted(slices.Values(ids)))))
+		}
+		links := countedLink.FindAllStringSubmatch(getOK(t, h, "/"), -1)
+		assert.Equal(t, "the number of counts", len(links), 8)
+		for _, link := range links {
+			assert.Equal(t, fmt.Sprint(c, ": the count of ", link[1]), link[2]+link[3], listed("/"+html.UnescapeString(link[1])))
+		}
+		for _, target := range []string{"/drivers", "/timeline"} {
+			assert.Contains(t, between(t, getOK(t, h, target), "<h1>", "</h1>"), `"count">`+listed(target)+"<")
+		}
+	}
+}
+
+func TestManyPrivateDriversNeitherCountNorCrowdOutOthers(t *testing.T) {
+	b, cfg := newBackend(t), testConfig()
+	b.allow("ann")
+	b.report(b.launch(b.submit(description("failed"))), fsm.TaskFailed, "", 0)
+	for range maxUncachedTally + 1 {
+		b.submitRaw(&fsmpb.SubmitDriver{Queue: "finance", User: "ann", Cores: 1, MemMib: 512})
+		id := b.submitRaw(&fsmpb.SubmitDriver{Queue: "finance", User: "ann", Cores: 1, MemMib: 512})
+		b.apply(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
+		b.nowMs -= 3000 // keeps the failure recent
+	}
+	now := time.UnixMilli(b.nowMs)
+	cfg.Clock = func() time.Time { return now }
+	p := assert.Must(New(cfg, b))
+	assert.Contains(t, getOK(t, visitedBy(member, p), "/"), "<b>2,001</b> queued", "<b>2,002</b> finished", "<b>2,002</b> ended")
+	outside := visitedBy(outsider, p)
+	assert.Contains(t, getOK(t, outside, "/"), "<b>1</b> failing", "<b>0</b> stuck", "<b>0</b> queued", "<b>1</b> finished", "<b>1</b> ended")
+
+	// Visitors share the counts for a while, but those never hide a driver.
+	counted := p.unfinishedTallies.latest.Load()
+	b.submit(description("new"))
+	b.submit(description("newer"))
+	assert.Contains(t, getOK(t, outside, "/"), "<b>2</b> queued", "newer")
+	assert.Equal(t, "whether the drivers were counted again", counted == nil || p.unfinishedTallies.latest.Load() != counted, false)
+	assert.Contains(t, getOK(t, visitedBy(member, p), "/"), "<b>2,003</b> queued")
+	now = now.Add(time.Second)
+	assert.Contains(t, getOK(t, outside, "/drivers"), `All drivers <span class="count">3<`)
+}
+
+func TestADeadlockIsShownToThoseWhoSeeOneOfItsJobs(t *testing.T) {
+	b := newBackend(t)
+	cfg, ids := b.privateJobs()
+	private := ids.Replace("{RUNNING}")
+	b.members.Deadlocks = []api.Deadlock{
+		{Problem: "within finance", Drivers: []string{private}, Applications: []string{"session"}},
+		{Problem: "with a public driver", Drivers: []string{private, b.submit(description("open"))}},
+		{Problem: "with a public application", Drivers: []string{private}, Applications: []string{"open"}},
+	}
+	p := b.pages(cfg)
+	page := getOK(t, visitedBy(outsider, p), "/")
+	assert.Contains(t, page, "with a public driver", "with a public application")
+	assert.NotContains(t, page, "within finance")
+	assert.Contains(t, getOK(t, visitedBy(member, p), "/"), "within finance")
 }
 
 func TestPagesSayThatTheyHideJobsAndOfferALogin(t *testing.T) {

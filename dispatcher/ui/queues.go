@@ -2,12 +2,14 @@ package ui
 
 import (
 	"cmp"
+	"fmt"
 	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
@@ -37,7 +39,7 @@ type accountTable struct {
 // accountRow shows what one queue or user holds against its limits.
 type accountRow struct {
 	Name, About      string
-	Link, QueuedLink string // to all of its drivers, and to the queued ones
+	Link, QueuedLink string // to all of its drivers, and to the queued ones; empty if the visitor may not see them
 	Paused           bool
 	Note             string    // shown while it is paused
 	Meters           []meter   // drivers, driver cores, total cores and total memory
@@ -74,9 +76,10 @@ func (pr *pageRequest) queuesPage() (any, error) {
 		return nil, searchTooLong("queues", "All queues and users")
 	}
 	text := strings.ToLower(body.Query)
+	partlyHidden := pr.accountsWithHiddenWaiters()
 	addIfMatches := func(to *accountTable, u *api.Usage, about string) {
 		if strings.Contains(strings.ToLower(cmp.Or(u.Queue, u.User)), text) {
-			to.Rows = append(to.Rows, pr.accountRow(u, about))
+			to.Rows = append(to.Rows, pr.accountRow(u, about, partlyHidden[fsm.Account{Queue: u.Queue, User: u.User}]))
 		}
 	}
 	usage := query.Usage(pr.view)
@@ -84,6 +87,9 @@ func (pr *pageRequest) queuesPage() (any, error) {
 		about := "priority " + formatNumber(q.Priority)
 		if q.Undeclared && pr.cfg.Queues != nil {
 			about = "not declared"
+		}
+		if pr.view.Policy().FairShares {
+			about += ", " + pr.describeShare(q.Usage)
 		}
 		for _, setting := range query.QueueSettings(pr.view.Quota(q.Name, "")) {
 			about += ", " + restyle(setting)
@@ -111,6 +117,35 @@ func (pr *pageRequest) queuesPage() (any, error) {
 	return body, nil
 }
 
+// accountsWithHiddenWaiters returns the queues and users that have queued drivers which the visitor may not see.
+func (pr *pageRequest) accountsWithHiddenWaiters() map[fsm.Account]bool {
+	accounts := map[fsm.Account]bool{}
+	for first := range pr.view.Groups {
+		if !pr.showsJobsOf(query.Queue(first), first.User) {
+			accounts[fsm.Account{Queue: query.Queue(first)}] = true
+			accounts[fsm.Account{User: first.User}] = true
+		}
+	}
+	return accounts
+}
+
+// describeShare returns a queue's share as in 'queue list --shares'. It adds the default weight, which query.QueueSettings omits.
+func (pr *pageRequest) describeShare(u *api.Usage) string {
+	var cluster room.Size
+	for _, r := range pr.agentTotals().Resources {
+		cluster = cluster.Plus(room.OfScalar(r.Name, r.Total))
+	}
+	text, weight := "share unknown", pr.view.Quota(u.Queue, "").GetWeight()
+	if cluster != (room.Size{}) {
+		percent := 100 * room.Of(u.TotalCores, float64(u.TotalMemoryMiB), 0).ShareOf(cluster)
+		text = fmt.Sprintf("share %.1f %% (%.1f %% per weight)", percent, percent/cmp.Or(weight, 1))
+	}
+	if weight == 0 {
+		text += ", weight 1"
+	}
+	return text
+}
+
 // finishAccounts sorts all rows, and then keeps as many as a page shows.
 func (pr *pageRequest) finishAccounts(a *accountTable, table string) {
 	a.Order = sortRows(pr, table, a.Rows, accountOrders, false)
@@ -130,8 +165,8 @@ func describeLimits(q *api.Quota) string {
 }
 
 // accountRow returns the row of a queue or a user. Only one of u.Queue and u.User is set. about is the line below the
-// name.
-func (pr *pageRequest) accountRow(u *api.Usage, about string) accountRow {
+// name. hidesWaiters means that the visitor may not see all of its queued drivers.
+func (pr *pageRequest) accountRow(u *api.Usage, about string, hidesWaiters bool) accountRow {
 	var q api.Quota
 	if u.Quota != nil {
 		q = *u.Quota
@@ -142,7 +177,7 @@ func (pr *pageRequest) accountRow(u *api.Usage, about string) accountRow {
 	}
 	link := pr.root() + "drivers?" + filter.Encode()
 	r := accountRow{
-		Name: cmp.Or(u.Queue, u.User), About: about, Link: link, QueuedLink: link + "&state=QUEUED",
+		Name: cmp.Or(u.Queue, u.User), About: about, Link: link,
 		Paused: q.Paused, Note: query.Redact(q.Note), Waiting: u.Waiting, Held: u.Held,
 		Meters: []meter{
 			newMeter("Drivers", float64(u.Running), float64(q.Running), formatNumber),
@@ -151,7 +186,11 @@ func (pr *pageRequest) accountRow(u *api.Usage, about string) accountRow {
 			newMeter("Total memory", float64(u.TotalMemoryMiB), float64(q.TotalMemoryMiB), formatMemory),
 		},
 	}
+	if !hidesWaiters {
+		r.QueuedLink = link + "&state=QUEUED"
+	}
 	if u.User == "" {
+		r.Link = pr.queueLink(u.Queue)
 		r.Action = pr.queueAction(u.Queue, q.Paused)
 	}
 	if u.WaitingSince != nil {

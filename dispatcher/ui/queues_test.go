@@ -1,8 +1,10 @@
 package ui
 
 import (
+	"context"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -89,6 +91,27 @@ func TestWithFairSharesTheLimitIsShownForEachQueue(t *testing.T) {
 	policy.FairShares = true
 	b.apply(fsm.NumberSetPolicy, policy)
 	assert.Contains(t, getOK(t, b.pages(testConfig()), "/cluster"), "<td>1 in all (at most 200 in each queue)<")
+}
+
+func TestSharesAndWeightsAreShownWhileSharesAreOn(t *testing.T) {
+	b, cfg := newBackend(t), testConfig()
+	b.sharing()
+	b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", Weight: 4}})
+	cfg.Agents = func(context.Context, url.Values) (api.AgentList, error) {
+		return api.AgentList{Resources: []api.AgentResource{{Name: "cpus", Total: 16}, {Name: "mem", Total: 16384}}}, nil
+	}
+	row := func(name string) string {
+		return between(t, getOK(t, b.pages(cfg), "/queues"), "<b>"+name+"</b>", "</td>")
+	}
+	assert.NotContains(t, row("etl")+row("default"), "share", "weight 1")
+
+	policy := fsm.DefaultPolicy()
+	policy.FairShares = true
+	b.apply(fsm.NumberSetPolicy, policy)
+	assert.Contains(t, row("etl"), "priority 0, share 50.0 % (12.5 % per weight), weight 4<") // of the memory
+	assert.Contains(t, row("default"), "priority 0, share 0.0 % (0.0 % per weight), weight 1<")
+	cfg.Agents = nil
+	assert.Contains(t, row("default"), "priority 0, share unknown, weight 1<")
 }
 
 func TestAnyOneLimitIsShownAsALimit(t *testing.T) {

@@ -41,7 +41,6 @@ type timelineBody struct {
 	Parts          []timelinePart
 	Bars           []driverBar
 	Total          int // number of drivers in this period
-	Visible        int // number of those that the visitor may see
 
 	// These fields explain why the timeline may be incomplete.
 	Deleted   uint64    // at most this many drivers are missing
@@ -105,10 +104,7 @@ func (pr *pageRequest) timelinePage() (any, error) {
 		if d.AttemptsForgotten > 0 {
 			body.Shortened++
 		}
-		if !pr.hidesDriver(d.ID) {
-			body.Visible++
-			ranked.add(c)
-		}
+		ranked.add(c)
 	})
 	deleted, since := pr.deletedSince(begin)
 	body.Deleted, body.Since = deleted, pr.timeAt(since)
@@ -134,7 +130,7 @@ func (pr *pageRequest) timelinePage() (any, error) {
 	return body, nil
 }
 
-// eachDriverIn visits the drivers that existed in a period, including the hidden ones.
+// eachDriverIn visits the drivers that existed in a period.
 func (pr *pageRequest) eachDriverIn(p period, visit func(*fsm.Driver)) {
 	begin, end := p.bounds()
 	visitIfSubmitted := func(d *fsm.Driver) bool {
@@ -143,11 +139,10 @@ func (pr *pageRequest) eachDriverIn(p period, visit func(*fsm.Driver)) {
 		}
 		return true
 	}
-	whole := pr.view.Whole()
-	whole.Waiting(visitIfSubmitted)
-	whole.Retrying(visitIfSubmitted)
-	whole.Active(visitIfSubmitted)
-	whole.Finished(func(d *fsm.Driver) bool {
+	pr.view.Waiting(visitIfSubmitted)
+	pr.view.Retrying(visitIfSubmitted)
+	pr.view.Active(visitIfSubmitted)
+	pr.view.Finished(func(d *fsm.Driver) bool {
 		// Finished drivers come latest first, but their times are from different clocks. So keep going until a driver
 		// is older than the period by more than the clocks can differ.
 		if d.FinishedMs < begin {
@@ -310,12 +305,12 @@ func roundDown(t time.Time, unit time.Duration) time.Time {
 func (pr *pageRequest) historyExtent() (first, last int64) {
 	now := pr.cfg.Clock().UnixMilli()
 	first, last = now, now
-	pr.view.Whole().After(0, func(d *fsm.Driver) bool {
+	pr.view.After(0, func(d *fsm.Driver) bool {
 		first = d.SubmittedMs
 		return false
 	})
-	if c := pr.view.Counts(); c.Waiting+c.Retrying+c.Active == 0 {
-		pr.view.Whole().Finished(func(d *fsm.Driver) bool {
+	if c := pr.shownCounts(); c.Waiting+c.Retrying+c.Active == 0 {
+		pr.view.Finished(func(d *fsm.Driver) bool {
 			last = d.FinishedMs
 			return false
 		})

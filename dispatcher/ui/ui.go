@@ -139,10 +139,11 @@ type Pages struct {
 	mux    *http.ServeMux
 
 	// The caches let all visitors share results that are costly to get. Each does its own locking.
-	waitReasons reasonCache
-	impossible  impossibleCache
-	totals      totalsCache
-	tallies     tallyCache
+	waitReasons       reasonCache
+	impossible        impossibleCache
+	totals            totalsCache
+	tallies           tallyCache // of the finished drivers
+	unfinishedTallies tallyCache
 
 	streams streams
 }
