@@ -69,7 +69,7 @@ func (r *reader) seesEvent(e *ClusterEvent) bool {
 		return r.sees(e.Job.GetQueue(), e.Job.GetUser()) && r.sees(e.FormerQueue, e.Job.GetUser())
 	}
 	_, concernsJob := journalSubjects[e.What]
-	return !concernsJob || e.What == JournalFrameworkYielded
+	return !concernsJob || (e.What == JournalFrameworkYielded && e.Subject == "") // the dispatcher's own framework
 }
 
 // job is a record that can be private.

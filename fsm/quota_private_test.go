@@ -36,7 +36,7 @@ func (n *node) scheduleIn(queue, name string) {
 // subjectsSeenBy returns the journal entries about jobs that a user sees, latest first.
 func (n *node) subjectsSeenBy(user string) (entries []string) {
 	for e := range n.s.View().SeenBy(user, RoleSubmit).Journal {
-		if _, concernsJob := journalSubjects[e.What]; concernsJob {
+		if e.What != JournalMesosConnected && e.What != JournalQuotaSet { // these come from the setup
 			entries = append(entries, e.What+" "+e.Subject)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
@@ -69,6 +70,17 @@ func TestAQueueStaysPrivateThroughAFailoverAndARestore(t *testing.T) {
 		_, _, err := ann.RegisterApp(c.Ctx(), app, "key", 0)
 		c.Must(err)
 
+		// The routes for applications write their journal entries themselves.
+		stopped := application(marker+"-stopped", sparkconf.AppQueue.Name, "finance")
+		_, _, err = ann.RegisterApp(c.Ctx(), stopped, "another key", 0)
+		c.Must(err)
+		c.Must(root.ExcludeHost(c.Ctx(), stopped.ID, api.AppExclude{Host: marker, Reason: marker}))
+		c.Must(root.AdmitHost(c.Ctx(), stopped.ID, marker))
+		c.Must(root.StopApp(c.Ctx(), stopped.ID, marker))
+		time.Sleep(time.Second)
+		assert.Contains(t, string(assert.Must(json.Marshal(assert.Must(ann.Journal(c.Ctx()))))),
+			fsm.JournalHostExcluded, fsm.JournalHostAdmitted, fsm.JournalAppStopped)
+
 		// Neither the names nor the key of another user lead to her driver.
 		open := scheduled("@yearly")
 		_, err = eve.DiffSchedule(c.Ctx(), "yearly", open)
@@ -91,6 +103,7 @@ func TestAQueueStaysPrivateThroughAFailoverAndARestore(t *testing.T) {
 					_ = cl.Logs(c.Ctx(), output, id, client.LogOptions{})
 					for what, response := range map[string]any{
 						"driver": driver, "output": output.String(), "drivers": assert.Must(cl.List(c.Ctx(), client.ListOptions{})),
+						"journal":      assert.Must(cl.Journal(c.Ctx())),
 						"applications": assert.Must(cl.Apps(c.Ctx())), "schedules": assert.Must(cl.Schedules(c.Ctx())),
 					} {
 						sees := bytes.Contains(assert.Must(json.Marshal(response)), []byte(marker))
