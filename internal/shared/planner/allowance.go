@@ -109,8 +109,9 @@ type claimIndex struct {
 	agents      map[string][]roomClaim // by ID
 	accounts    map[fsm.Account][]roomClaim
 	quotas      map[*ledger][]roomClaim
-	outsideFirm room.Size // what is neither used nor claimed outside the firm guarantees
-	charged     room.Size // the grants since the plan was made; see Plan.Charge
+	awaited     map[fsm.Account]room.Size // see limit.awaited
+	outsideFirm room.Size                 // what is neither used nor claimed outside the firm guarantees
+	charged     room.Size                 // the grants since the plan was made; see Plan.Charge
 }
 
 // roomClaim is what a job claims in one place.
@@ -123,6 +124,7 @@ type roomClaim struct {
 func (p *planning) indexClaims() *claimIndex {
 	c := &claimIndex{
 		agents: make(map[string][]roomClaim), accounts: make(map[fsm.Account][]roomClaim), quotas: make(map[*ledger][]roomClaim),
+		awaited: p.awaitedRoom(),
 	}
 	for _, j := range p.claimants {
 		for _, l := range j.limits {
@@ -216,7 +218,12 @@ func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, u Uncommitted) (o
 	}
 	for _, account := range a.Accounts() {
 		if q := v.QuotaOf(account); q.GetTotalCores() > 0 || q.GetTotalMemMib() > 0 {
-			addLimit(Wait{Cause: AccountLimit, Account: account, Quota: q, Used: v.Usage(account).Plus(u.usage[account])}, claimed.accounts[account])
+			used := v.Usage(account).Plus(u.usage[account])
+			// If work has ended since the plan, and a queued driver may fit now, then the next plan decides who gets that room.
+			if awaited := claimed.awaited[account].Usage(); used.Exceeds(q, awaited) == "" {
+				used = used.Plus(awaited)
+			}
+			addLimit(Wait{Cause: AccountLimit, Account: account, Quota: q, Used: used}, claimed.accounts[account])
 		}
 	}
 	for _, led := range p.planning.quotasOf(role) {

@@ -157,7 +157,7 @@ func (p *planning) tryClaimLimit(j *job, exceeded *limit) bool {
 		return false
 	}
 	j.LimitedBy = exceeded.account
-	p.claimUnder(j, usageOf(j.required...), exceeded)
+	p.claimUnder(j, usageOf(j.next()...), exceeded)
 	return true
 }
 
@@ -167,5 +167,5 @@ func (p *planning) launchesToPlace(j *job) []launch {
 	if len(j.required) == 2 && p.isOversized(j.required[0].Size, &j.required[1]) {
 		return j.required[:1]
 	}
-	return j.required
+	return j.next()
 }

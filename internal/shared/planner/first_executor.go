@@ -14,7 +14,7 @@ type nomination struct {
 }
 
 // planFirstExecutors lets the running jobs that have no executor claim room for one. It skips those that a guarantee
-// has served.
+// has served, and those that wait for their turn.
 //
 // Invariant: a driver keeps the room with which it was launched, unless a guarantee or another framework takes it. So
 // all nominations are renewed before any job searches. The driver that was launched last can then always finish, which
@@ -35,11 +35,15 @@ func (p *planning) planFirstExecutors(running []*job) {
 		}
 	}
 	for _, j := range running {
-		if len(j.required) > 0 && !j.hasClaim {
+		if len(j.required) > 0 && !j.hasClaim && !p.startsInTurn(j) {
 			p.planRunning(j)
 		}
 	}
 }
+
+// startsInTurn reports whether the first executor of a running job takes its turn by share. Only a job that holds nothing can wait
+// for that without causing a deadlock.
+func (p *planning) startsInTurn(j *job) bool { return p.View.Policy().FairShares && j.holdsNothing() }
 
 // renewNomination renews a launched driver's claim on its nominated agent, unless the room is known to be gone. The job
 // is then left without a claim, and planRunning searches for other room.
@@ -94,6 +98,12 @@ func (p *planning) planRunning(j *job) {
 	}
 	switch {
 	case p.hasForfeitedClaim(j):
+	case p.startsInTurn(j):
+		j.byShare = !p.previousClaim(j).keepsPlace()
+		if !p.claimExecutor(j, j.required, true /* mayWait */) {
+			j.freeSinceMs = 0
+		}
+		p.newlyPlaced = append(p.newlyPlaced, j)
 	case exceeded != nil:
 		p.tryClaimLimit(j, exceeded)
 		p.lend(j)

@@ -50,6 +50,11 @@ type holding struct {
 	onReservation bool // it may hold room that is reserved for its role; see Agent.reservesFor
 }
 
+// usage returns what a holding adds to its accounts.
+func (h *holding) usage() fsm.Usage {
+	return usageOf(launch{Need: Need{Size: h.Size}, driver: h.kind == kindDriver})
+}
+
 // SizeOfDriver returns what the state knows of the size of a driver, which excludes GPUs.
 func SizeOfDriver(d *fsm.Driver) room.Size { return room.Of(d.Cores, float64(d.MemMiB), 0) }
 
@@ -230,6 +235,11 @@ func (p *planning) addHolding(h *holding) {
 		}
 	}
 	if h.terminating {
+		for _, account := range []fsm.Account{{User: h.user}, {Queue: h.queue}} {
+			if l := p.limitOf(account); l != nil {
+				l.releasing = l.releasing.Plus(h.usage())
+			}
+		}
 		return
 	}
 	p.anyTasks = p.anyTasks || h.kind == kindTask

@@ -36,12 +36,14 @@ type job struct {
 	size       room.Size      // if numOnAgent is set, the total of the application's executors and claimed rooms
 	numOnAgent map[string]int // its executors and claimed rooms on each agent; nil unless its further executors are planned
 
-	prevRooms        []Room     // the rooms of its previous claim that no launch of this plan has taken yet
-	option                      // all that it has claimed on the agents
-	limits           []*limit   // those under which it has claimed room
-	hasClaim         bool       // it is in planning.claimants
-	firm, mayPreempt bool       // the queue's guarantee is firm; the job has waited long enough to preempt
-	victims          []*holding // the executors that the plan preempts for it
+	prevRooms        []Room      // the rooms of its previous claim that no launch of this plan has taken yet
+	option                       // all that it has claimed on the agents
+	limits           []*limit    // those under which it has claimed room
+	hasClaim         bool        // it is in planning.claimants
+	placeUnder       fsm.Account // with fair shares, the limit under which its last claim keeps its place; zero for everywhere
+	hadFirstTurn     bool        // with fair shares, its first executor has been planned
+	firm, mayPreempt bool        // the queue's guarantee is firm; the job has waited long enough to preempt
+	victims          []*holding  // the executors that the plan preempts for it
 }
 
 // launch is a driver, an executor or a task that a job lacks.
@@ -75,10 +77,17 @@ func (l *launchList) pop() []launch {
 // isPlain reports whether the job is a queued driver that gets no executors from the nodes.
 func (j *job) isPlain() bool { return j.queued != nil && len(j.required) == 1 }
 
-// holdsNothing reports whether a job without an executor has no holding at all: no launched driver, and no Mesos
-// executor.
+// holdsNothing reports whether a job has no holding at all: no launched driver, no executor, and no Mesos executor.
 func (j *job) holdsNothing() bool {
-	return j.queued != nil || (j.Driver == "" && len(j.app.AgentExecutors) == 0)
+	return j.queued != nil || (j.Driver == "" && len(j.required) > 0 && len(j.app.AgentExecutors) == 0)
+}
+
+// next returns what a job without a claim waits for: its required launches, or else one further executor.
+func (j *job) next() []launch {
+	if len(j.required) > 0 {
+		return j.required
+	}
+	return []launch{j.extra[0].launch}
 }
 
 // queuedJob returns the job of a queued driver.
@@ -124,8 +133,8 @@ func (p *planning) isOversized(driver room.Size, executor *launch) bool {
 	})
 }
 
-// runningJobs returns the running jobs that lack their first executor, and those that lack any executor if they have a
-// guarantee or shares are fair. Those in cluster mode come first, because they were launched with room for it. The rest of the order is by
+// runningJobs returns the running jobs that lack their first executor, and those that lack any executor if
+// needsFurtherExecutors holds. Those in cluster mode come first, because they were launched with room for it. The rest of the order is by
 // age. runningJobs also fills executorless and tentativeJobs, and counts the launched drivers.
 func (p *planning) runningJobs() (jobs []*job) {
 	// Both maps are keyed by the task ID of the driver's attempt.
@@ -219,16 +228,23 @@ func (p *planning) countJob(limits []*limit) {
 	}
 }
 
-// appJob returns the job of an application, or nil if it needs no plan: it lacks nothing, or it has an executor, and neither a
-// guarantee nor fair shares apply. served means that it has had an executor or has stopped, so that no room needs to be
+// needsFurtherExecutors reports whether the plan needs to know what an owner's applications want beyond their first executors: under a
+// guarantee, with fair shares, or if they may compete with queued drivers for a limit.
+func (p *planning) needsFurtherExecutors(o owner) bool {
+	_, guaranteed := p.guarantees[o.queue]
+	return guaranteed || p.View.Policy().FairShares || (p.View.Counts().Waiting > 0 && len(p.limitsOf(o)) > 0)
+}
+
+// appJob returns the job of an application, or nil if it needs no plan: it lacks nothing, or it has an executor, and
+// needsFurtherExecutors is false. served means that it has had an executor or has stopped, so that no room needs to be
 // kept for its driver.
 func (p *planning) appJob(a *fsm.App) (j *job, served bool) {
 	served = a.Stopped || len(a.AgentExecutors) > 0 || (!a.FineGrained && a.NextNumber > 0 && p.hasHadExecutor(a))
 	if a.Stopped || a.Excluded("*", "*", p.nowMs) != nil { // an exclusion of all agents leaves it nothing to claim
 		return nil, served
 	}
-	_, guaranteed := p.guarantees[a.Owner.GetQueue()]
-	plansAll := guaranteed || p.View.Policy().FairShares
+	o := owner{a.Owner.GetQueue(), a.Owner.GetUser()}
+	plansAll := p.needsFurtherExecutors(o)
 	live := make(map[uint32]int64) // by profile
 	p.visitLive(a.ID, func(e *fsm.Executor) bool {
 		live[e.Profile]++
@@ -245,7 +261,7 @@ func (p *planning) appJob(a *fsm.App) (j *job, served bool) {
 	}
 	j = &job{
 		Claim: &Claim{Driver: driverOf(p.View, a), App: a.ID, Queue: a.Owner.GetQueue(), numLaunched: a.NextNumber},
-		owner: owner{a.Owner.GetQueue(), a.Owner.GetUser()}, seq: a.Seq, waitStartMs: p.nowMs,
+		owner: o, seq: a.Seq, waitStartMs: p.nowMs,
 		extra: missing, requesting: true, app: a, settings: settings,
 	}
 	if plansAll {

@@ -34,9 +34,9 @@ const (
 )
 
 // planQueue launches the queued drivers that have room, and lets the first of the others claim it. A plan without a
-// round only renews the existing claims.
+// round only renews the existing claims, unless a limit is contested.
 func (p *planning) planQueue() {
-	if !p.isRound {
+	if !p.isRound && !p.anyContested {
 		p.renewQueuedClaims()
 		return
 	}
@@ -199,6 +199,8 @@ func (p *planning) tryQueued(j *job) (outcome, WalkAction) {
 		switch {
 		case l == p.firmLimit:
 			return outcomeBlocked, WalkContinue
+		case p.claimContested(j, l, needs):
+			return outcomeOverLimit, WalkContinue
 		case l.used.Exceeds(l.quota, usageOf(j.required[0])) != "": // the driver alone exceeds it, like all of its group
 			return outcomeOverLimit, WalkSkipGroup
 		}
@@ -219,6 +221,9 @@ func (p *planning) tryQueued(j *job) (outcome, WalkAction) {
 		return outcomeBlocked, WalkContinue
 	}
 	p.claimQueued(j, nil)
+	if p.claimContested(j, nil, fsm.Usage{}) {
+		return outcomeBlocked, WalkContinue
+	}
 	return result, WalkContinue
 }
 
@@ -304,8 +309,7 @@ func (j *job) hasExecutorPlacement() bool { return len(j.placements) == 2 }
 // claimQueued lets a queued job claim the room that it lacks, if it has waited for HoldAfter and no earlier queued job
 // claims room in the same place. exceeded is the limit under which it lacks room, or nil for the agents.
 func (p *planning) claimQueued(j *job, exceeded *limit) {
-	alreadyClaimed := (exceeded != nil && exceeded.hasQueuedClaim) || (exceeded == nil && p.agentClaimant != nil)
-	if p.HoldAfter <= 0 || alreadyClaimed || !p.mayRun(j) {
+	if p.HoldAfter <= 0 || p.isClaimedAlready(exceeded) || !p.mayRun(j) {
 		return
 	}
 	if p.since(j.waitStartMs) < p.HoldAfter {
@@ -315,6 +319,17 @@ func (p *planning) claimQueued(j *job, exceeded *limit) {
 		return
 	}
 	p.replanAt(p.nowMs + claimReviewInterval.Milliseconds())
+	p.claimBusyRoom(j, exceeded)
+}
+
+// isClaimedAlready reports whether a job has claimed room that is not free yet under the limit exceeded or, if that is nil, on the agents.
+func (p *planning) isClaimedAlready(exceeded *limit) bool {
+	return (exceeded != nil && exceeded.hasQueuedClaim) || (exceeded == nil && p.agentClaimant != nil)
+}
+
+// claimBusyRoom lets a job claim the room of recent work, and so become the one job that does so in that place. exceeded is as for
+// claimQueued.
+func (p *planning) claimBusyRoom(j *job, exceeded *limit) {
 	wanted := p.launchesToPlace(j)
 	switch {
 	case len(wanted) < len(j.required) && p.hasOversized: // the job waits for another oversized one to end, not for room
@@ -325,7 +340,7 @@ func (p *planning) claimQueued(j *job, exceeded *limit) {
 		exceeded.hasQueuedClaim = p.tryClaimLimit(j, exceeded)
 	case p.wouldFitLimits(j):
 		o := (&search{planning: p, job: j, level: reclaimRecent}).find(wanted)
-		if o == nil && p.RotateHolds {
+		if o == nil && p.RotateHolds && j.queued != nil {
 			o = p.rotateHold(j)
 		}
 		if o != nil {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
 // This file keeps a plan within the limits of queues and users, and within the room outside the firm guarantees. These
@@ -19,8 +20,13 @@ type limit struct {
 	claims  []usageClaim // in the order of precedence
 	lent    fsm.Usage    // the part of claimed that plain drivers may take; see Rules.LendsToPlainDrivers
 
+	releasing fsm.Usage // the part of used that is terminating; only set after readHoldings, and only for an account
+	contested bool      // an application wants more executors under this limit; see contested.go
+	awaited   room.Size // a lower bound for the needs of the drivers that it holds back without a claim, if it is contested
+	numEarly  int       // how many drivers have claimed room here through claimContested
+
 	numJobs        int  // launched drivers that get their executors from the nodes
-	hasQueuedClaim bool // a queued driver that exceeds this limit has claimed room here, so no other may
+	hasQueuedClaim bool // a job of the last stage that exceeds this limit has claimed room here, so no other may
 
 	holdings []*holding // see holdingsUnder
 }
@@ -133,11 +139,11 @@ func (p *planning) exceededLimitForLaunch(j *job) (*limit, fsm.Usage) {
 	return nil, fsm.Usage{}
 }
 
-// wouldFitLimits reports whether all limits of a job would have room for its required launches, once the work has ended
+// wouldFitLimits reports whether all limits of a job would have room for its next launches, once the work has ended
 // that the job expects to end.
 func (p *planning) wouldFitLimits(j *job) bool {
 	return !slices.ContainsFunc(p.limitsOf(j.owner), func(l *limit) bool {
-		return !p.wouldFitLimit(l, l.quota, j, p.usageUnder(l, j, usageOf(j.required...)))
+		return !p.wouldFitLimit(l, l.quota, j, p.usageUnder(l, j, usageOf(j.next()...)))
 	})
 }
 
@@ -150,10 +156,10 @@ func (p *planning) wouldFitLimit(l *limit, quota *fsm.Quota, j *job, needs fsm.U
 	}
 	for _, h := range p.holdingsUnder(l) {
 		if s.expectsEnd(h) {
-			used = subtractUsage(used, usageOf(launch{Need: Need{Size: h.Size}, driver: h.kind == kindDriver}))
+			used = subtractUsage(used, h.usage())
 		}
 	}
-	return used.Exceeds(quota, needs) == ""
+	return subtractUsage(used, l.releasing).Exceeds(quota, needs) == ""
 }
 
 // holdingsUnder returns the holdings that count toward a limit. It first sorts those that are new since its last call

@@ -132,11 +132,11 @@ type Hold struct {
 	Until    time.Time // in log time
 }
 
-// holdOffers decides the plan's offer hold, which is for the driver of agentClaimant. It returns the offer to keep, or
+// holdOffers decides the plan's offer hold, which is for agentClaimant if that is a queued driver. It returns the offer to keep, or
 // nil.
 func (p *planning) holdOffers() *offer {
 	j := p.agentClaimant
-	if j == nil {
+	if j == nil || j.queued == nil {
 		return nil
 	}
 	if underQuota := len(j.placements[0].ledgers) > 1; underQuota { // held offers would count toward the Mesos quota

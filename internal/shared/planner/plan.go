@@ -51,6 +51,7 @@ type Claim struct {
 
 	SinceMs     int64  // when the job began to wait, in log time
 	freeSinceMs int64  // since when it has left its free room unused, or 0; see hasForfeitedClaim
+	fitsSinceMs int64  // since when its queued driver has fitted a contested limit, or 0; see claimContested
 	numLaunched uint64 // the application's NextNumber, which tells whether it has launched anything since
 
 	// These are committed with the claim of a guarantee; see fsm.Claim.
@@ -76,7 +77,7 @@ func (c *Claim) key() string { return cmp.Or(c.App, c.Driver) }
 // String names the job, and says why it goes first.
 func (c *Claim) String() string {
 	switch {
-	case c.byShare:
+	case c.byShare, c.Stage == StageGrowing:
 		return c.Name() + ", which is next by priority and share"
 	case c.Stage == StageGuaranteed:
 		return fmt.Sprintf("%s, which has the guarantee of queue '%s'", c.Name(), c.Queue)
@@ -175,9 +176,10 @@ type planning struct {
 	tentativeJobs    map[string]*job      // the jobs that have a tentative grant, by application
 	plannedDrivers   map[string]bool      // queued drivers that have been planned ahead of their place, and that planQueue skips
 	firstExecutorMax map[string]room.Size // under a firm guarantee, the most that each job's first executor may take
-	agentClaimant    *job                 // the one job of StageQueued that may claim room on agents
+	agentClaimant    *job                 // the one job of the last stage that may claim room on agents that is not free yet
 	provenAgents     map[string]bool      // the result of failedlaunch.ProvenAgents; nil until it is needed
 	numJobs          int                  // launched drivers that get their executors from the nodes
+	anyContested     bool                 // see limit.contested
 	hasOversized     bool                 // a launched driver waits for an executor that fits no known agent
 	numLaunched      int                  // drivers that this plan launches
 	version          int                  // grows with each launch and claim; see driverClass
@@ -198,6 +200,7 @@ func Make(s Snapshot) *Plan {
 	p.planFirstExecutors(running)
 	p.scan = scanState{}
 	p.chargeTentative() // queued drivers must not count on that room
+	p.markContested(running)
 	if s.View.Policy().FairShares {
 		p.planTurns(running)
 	} else {

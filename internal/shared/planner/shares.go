@@ -28,10 +28,10 @@ type shares struct {
 	backlogs map[owner]*backlog
 	order    []*queueShare // the queues that have backlogs left, in the order of their turns
 
-	numBacklogs, numGrowing int    // how many backlogs are left, and how many applications in them
-	numClaims               int    // see maxTurnClaims
-	holders                 []*job // drivers that have a claim from an earlier plan, and are not scheduled yet
-	unserved                []turn // for each backlog, the first turn in which a job could not start at once
+	numBacklogs, numApps int    // how many backlogs are left, and how many applications are starting or growing in them
+	numClaims            int    // see maxTurnClaims
+	holders              []*job // jobs whose claims from the last plan keep their place, and that are not scheduled yet
+	unserved             []turn // for each backlog, the first turn in which a job could not start at once
 
 	// passedOver says, by ID, whose turn it is instead of an application that may launch nothing.
 	passedOver map[string]string
@@ -52,19 +52,21 @@ type queueShare struct {
 	order      []*backlog // those that have jobs left, in the order of their turns
 }
 
-// backlog has the waiting jobs of one owner. Its drivers go before its further executors.
+// backlog has the waiting jobs of one owner. Its first executors go before its drivers, and those before its further executors.
 type backlog struct {
 	owner
 	parent     *queueShare
 	held       room.Size // as in queueShare
 	lastHeldMs int64
 
-	rows    []int32       // the queued drivers, as indexes in Cache.queue
-	retries []*fsm.Driver // in launch order
-	growing []*job        // the applications that want more, oldest first
+	starting []*job        // the applications for which startsInTurn holds, longest wait first
+	rows     []int32       // the queued drivers, as indexes in Cache.queue
+	retries  []*fsm.Driver // in launch order
+	growing  []*job        // the applications that want more, oldest first
 	// hasForfeited means that one of its applications has left its room unused. The others then claim one executor at a
 	// time, or they could keep all of that room empty, one after the other.
 	hasForfeited bool
+	numTries     int // how many of its further executors have looked for room that is not free yet
 
 	priority    float64   // of its next job
 	seq         uint64    // likewise
@@ -80,7 +82,7 @@ type turn struct {
 	priority, weight, queueShare, userShare float64
 }
 
-// planTurns serves queued drivers and further executors by priority and share.
+// planTurns serves queued drivers and the executors that take turns by priority and share.
 func (p *planning) planTurns(running []*job) {
 	p.Cache.queueMu.Lock()
 	defer p.Cache.queueMu.Unlock()
@@ -94,7 +96,8 @@ func (p *planning) planTurns(running []*job) {
 	} else {
 		p.renewQueuedClaims()
 	}
-	p.addGrowing(running)
+	p.addApps(running)
+	slices.SortFunc(s.holders, func(a, b *job) int { return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(a.seq, b.seq)) })
 	p.orderBacklogs()
 	for len(s.order) > 0 {
 		q := s.order[0]
@@ -172,42 +175,14 @@ func (p *planning) addDrivers() {
 			}
 		}
 	}
-	slices.SortFunc(p.shares.holders, func(a, b *job) int { return CompareLaunchOrder(a.queued, b.queued) })
 }
 
-// keepsPlace reports whether c is the claim of a queued driver that has waited for Rules.HoldAfter. c may be nil.
+// keepsPlace reports whether c comes from claimBusyRoom, and has overtaken no earlier turn. c may be nil.
 func (c *Claim) keepsPlace() bool {
-	return c != nil && c.Stage == StageQueued && !c.byShare && c.Usage != fsm.Usage{}
-}
-
-// addGrowing adds the applications that want further executors to their backlogs. One that lacks its first executor
-// counts only if the room for that is free, and one with the claim of a guarantee only once that is met.
-func (p *planning) addGrowing(running []*job) {
-	for _, j := range running {
-		if _, guaranteed := p.guarantees[j.queue]; guaranteed && len(j.required) == 0 && !j.hasClaim {
-			j, _ = p.appJob(j.app) // planGuarantees may have used up a launch in vain
-		}
-		if j == nil || len(j.extra) == 0 {
-			continue
-		}
-		if len(j.required) == 0 && !j.hasClaim {
-			p.beginClaim(j, StageGrowing, p.previousClaim(j))
-			j.byShare = true
-		} else if j.Stage != StageRunning || !j.Satisfied {
-			continue
-		}
-		b := p.backlogOf(j.owner)
-		if p.hasForfeitedClaim(j) {
-			p.out.Jobs[j.key()] = j.Claim // only pass on its timer
-			b.hasForfeited = true
-			continue
-		}
-		if j.app.FineGrained { // the number of its waiting tasks is unknown, so it may double in each plan
-			j.extra[0].n = max(j.size.MilliCores/max(j.extra[0].MilliCores, 1), 1)
-		}
-		b.growing = append(b.growing, j)
-		p.shares.numGrowing++
+	if c == nil || c.Stage == StageGuaranteed || (c.Stage == StageRunning && c.Driver != "") {
+		return false
 	}
+	return !c.byShare && c.Usage != fsm.Usage{}
 }
 
 // orderBacklogs reads who holds what, and sorts the backlogs.
@@ -303,6 +278,9 @@ func (p *planning) nextRetry(b *backlog) *fsm.Driver {
 // findNext sets the priority, the age and the needs of a backlog to those of its next job, and reports whether it has one.
 func (p *planning) findNext(b *backlog) bool {
 	switch retry := p.nextRetry(b); {
+	case len(b.starting) > 0:
+		j := b.starting[0]
+		b.priority, b.seq, b.needs = j.priority, j.seq, usageOf(j.required...)
 	case retry != nil:
 		b.priority, b.seq = retry.Priority, retry.Seq
 		b.needs = retry.UsageWith(retry.ExecutorCores, retry.ExecutorMemMiB)
@@ -311,7 +289,7 @@ func (p *planning) findNext(b *backlog) bool {
 		b.priority, b.seq = d.Priority, d.Seq
 		b.needs = d.UsageWith(d.ExecutorCores, d.ExecutorMemMiB)
 	case len(b.growing) > 0:
-		b.priority, b.seq = priorityOf(p.View, b.queue), b.growing[0].seq
+		b.priority, b.seq = b.growing[0].priority, b.growing[0].seq
 		if extra := b.growing[0].extra; len(extra) > 0 {
 			b.needs = extra[0].Usage()
 		}
@@ -324,18 +302,21 @@ func (p *planning) findNext(b *backlog) bool {
 // takeTurn goes through the jobs of a backlog until one launches or claims something, or their priority changes. It
 // reports whether the holder of a claim has gone first instead, which may have changed the share of another backlog.
 func (p *planning) takeTurn(b *backlog) (holderWentFirst bool) {
+	if len(b.starting) > 0 {
+		return p.start(b)
+	}
 	s := p.shares
 	for version, isFirst := p.version, true; p.version == version; isFirst = false {
 		switch retry := p.nextRetry(b); {
 		case retry != nil && retry.Priority == b.priority:
-			if p.scheduleHolder(b, retry, retry.Usage()) {
+			if p.scheduleHolder(b, retry.ID, retry.Usage()) {
 				return true
 			}
 			p.schedule(retry, new(driverClass))
 			b.retries = b.retries[1:]
 		case retry == nil && len(b.rows) > 0 && p.Cache.queue.rows[b.rows[0]].value.priority == b.priority:
 			entry := &p.Cache.queue.rows[b.rows[0]]
-			if len(s.holders) > 0 && p.scheduleHolder(b, entry.driver, entry.value.class.needs.usage()) {
+			if len(s.holders) > 0 && p.scheduleHolder(b, entry.driver.ID, entry.value.class.needs.usage()) {
 				return true
 			}
 			if p.visitRow(entry) {
@@ -359,64 +340,32 @@ func (n *DriverNeeds) usage() fsm.Usage {
 	return n.Driver.Plus(cmp.Or(n.Executor, new(Need)).Size).Usage()
 }
 
-// scheduleHolder lets a driver keep the place of its claim: it schedules the first holder that is the next job of a
-// backlog, or that needs more than that job, which could otherwise starve it. It reports whether there is one. next is nil
-// for an application. A job that needs as much as the holder goes first, or else a busy queue would always be one job
+// scheduleHolder lets a job keep the place of its claim: it schedules the first holder that is the next job of a
+// backlog, or that needs more than that job, which could otherwise starve it. It reports whether there is one. next is that
+// job's key. A job that needs as much as the holder goes first, or else a busy queue would always be one job
 // ahead of its share.
-func (p *planning) scheduleHolder(b *backlog, next *fsm.Driver, needs fsm.Usage) bool {
+func (p *planning) scheduleHolder(b *backlog, next string, needs fsm.Usage) bool {
 	s := p.shares
 	i := slices.IndexFunc(s.holders, func(h *job) bool {
-		return h.queued == next || (h.priority >= b.priority && !room.OfUsage(needs).Contains(room.OfUsage(usageOf(h.required...))))
+		competes := slices.Contains([]fsm.Account{{}, {Queue: b.queue}, {User: b.user}}, h.placeUnder)
+		return h.key() == next || (competes && h.priority >= b.priority && !room.OfUsage(needs).Contains(room.OfUsage(usageOf(h.next()...))))
 	})
 	if i < 0 {
 		return false
 	}
-	d := s.holders[i].queued
+	h := s.holders[i]
 	s.holders = slices.Delete(s.holders, i, i+1)
-	p.schedule(d, new(driverClass))
-	p.plannedDrivers[d.ID] = true
+	switch {
+	case h.queued != nil:
+		p.schedule(h.queued, new(driverClass))
+		p.plannedDrivers[h.Driver] = true
+	case len(h.required) > 0:
+		p.planRunning(h)
+		h.hadFirstTurn = true
+	case p.claimExecutor(h, h.next(), true /* mayWait */):
+		h.extra.pop()
+	}
 	return true
-}
-
-// grow lets the oldest growing application of a backlog claim free room for one executor, or else drops it from the
-// backlog. Its result is that of takeTurn.
-func (p *planning) grow(b *backlog) (holderWentFirst bool) {
-	s, j := p.shares, b.growing[0]
-	followsOthers := slices.ContainsFunc(s.unserved, func(t turn) bool { return t.exceeded == nil })
-	mayClaim := (s.numBacklogs > 1 || followsOthers) && s.numClaims < maxTurnClaims && !p.out.More && (!b.hasForfeited || !j.hasClaim)
-	lacksRoom := false
-	for ; mayClaim && len(j.extra) > 0; j.extra = j.extra[1:] { // one size after the other
-		next := []launch{j.extra[0].launch}
-		if p.scheduleHolder(b, nil, usageOf(next...)) {
-			return true
-		}
-		if !j.settings.allows(j.size.Plus(next[0].Size)) {
-			continue
-		}
-		if l := p.exceededLimit(j, usageOf(next...)); l != nil {
-			p.noteUnserved(j, next, l)
-			continue
-		}
-		if o := (&search{planning: p, job: j}).find(next); o != nil {
-			j.extra.pop()
-			p.addToClaim(j, o)
-			s.numClaims++
-			return false
-		}
-		p.noteUnserved(j, next, nil)
-		lacksRoom = true
-	}
-	// Without the master's list, only offers show when there is room for the application. It can do without its own
-	// while claimants in its scope take theirs.
-	if lacksRoom && followsOthers && !j.hasClaim {
-		p.out.WantsAgents = true
-		if p.Now.Before(p.Agents.listedUntil) || (s.numClaims > 0 && j.settings.OfferScope == p.Agents.DriverScope) {
-			s.passedOver[j.App] = cmp.Or(p.turnBefore(j.owner, b.priority), "other jobs have earlier turns or claims")
-		}
-	}
-	b.growing = b.growing[1:]
-	s.numGrowing--
-	return false
 }
 
 // claimInTurn is for a queued job that has room under its limits, but none on an offer. It lets the job claim free
@@ -424,7 +373,7 @@ func (p *planning) grow(b *backlog) (holderWentFirst bool) {
 func (p *planning) claimInTurn(j *job) bool {
 	s := p.shares
 	p.noteUnserved(j, p.launchesToPlace(j), nil)
-	contested := s.numGrowing > 0 && s.numClaims < maxTurnClaims
+	contested := s.numApps > 0 && s.numClaims < maxTurnClaims
 	if !contested || p.previousClaim(j).keepsPlace() || p.View.Framework().State != fsm.FrameworkSubscribed {
 		return false
 	}
@@ -465,14 +414,14 @@ func (p *planning) turnOf(o owner, priority float64) turn {
 	}
 }
 
-// overtakesTurn reports whether a new claim of a queued job is for room that a job with an earlier turn could use, which
+// overtakesTurn reports whether a new claim of a job is for room that a job with an earlier turn could use, which
 // may not claim yet or at all. Such a claim must not keep its place. The claim is under the limit exceeded or, if that
 // is nil, for placements.
 func (p *planning) overtakesTurn(j *job, exceeded *limit, placements []placement) bool {
 	if p.shares == nil || p.previousClaim(j).keepsPlace() {
 		return false
 	}
-	claimed := room.OfUsage(usageOf(j.required...))
+	claimed := room.OfUsage(usageOf(j.next()...))
 	return slices.ContainsFunc(p.shares.unserved, func(t turn) bool {
 		suits := func(pl placement) bool {
 			return pl.agent != nil && t.launches[0].Constraints.Match(pl.agent.agent.Attributes) && t.launches[0].isFeasibleOn(pl.agent)

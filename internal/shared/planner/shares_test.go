@@ -2,8 +2,10 @@ package planner
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
@@ -107,5 +109,73 @@ func TestAClaimOvertakesOnlyATurnThatCouldUseItsRoom(t *testing.T) {
 	} {
 		p := &planning{Snapshot: new(Snapshot), shares: &shares{unserved: []turn{c.turn}}}
 		assert.Equal(t, name, p.overtakesTurn(&job{Claim: new(Claim), required: needing(Need{Size: cores(2)})}, nil, on), c.want)
+	}
+}
+
+// replan makes a plan for the executors, after this much time has passed since the last one.
+func (w *world) replan(last *Plan, after time.Duration) *Plan {
+	w.now = w.now.Add(after)
+	s := w.offering()
+	s.Round, s.HoldAfter = nil, delay*time.Second
+	if last != nil {
+		s.PreviousJobs = last.Jobs
+	}
+	return Make(s)
+}
+
+func TestAFurtherExecutorClaimsBusyRoomOnlyAfterHoldAfterAndAgainstALaterTurn(t *testing.T) {
+	for name, c := range map[string]struct {
+		wait   time.Duration
+		wanted int64 // by the other queue
+		want   string
+	}{
+		"too early":        {(delay - 1) * time.Second, 9, ""},
+		"in time":          {delay * time.Second, 9, "large 3@0"},
+		"nobody else asks": {delay * time.Second, 5, ""},
+	} {
+		w := newWorld(t, 8)
+		w.shareFairly()
+		w.ask("large", "a", 1, 3, 3)
+		p := w.replan(nil, 0)
+		w.now = w.now.Add(time.Second)
+		w.ask("small", "b", 5, c.wanted, 1)
+		assert.Equal(t, name, claimedBy(w.replan(p, c.wait-time.Second)), c.want)
+	}
+}
+
+func TestAClaimUnderALimitKeepsItsPlaceOnlyThere(t *testing.T) {
+	w := newWorld(t, 4)
+	w.shareFairly()
+	w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "a", TotalCores: 4}})
+	w.ask("limited", "a", 0, 1, 2)
+	w.now = w.now.Add(time.Second)
+	w.ask("running", "a", 2, 2, 2)
+	p := w.replan(nil, time.Second)
+	assert.Equal(t, "the claims at the limit", claimedBy(p), "limited")
+	w.queueDriver("small", "b", 1)
+	w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "a", TotalCores: 6}})
+	w.agents[0] += 2
+	assert.Equal(t, "the first claim", w.replan(p, time.Second).Claims[0].Name(), "small")
+}
+
+// BenchmarkWaitingApplications plans for a full cluster on which 1,000 applications want to grow, and 1,000 others to start.
+func BenchmarkWaitingApplications(b *testing.B) {
+	w := newWorld(b, slices.Repeat([]int64{4}, 500)...)
+	w.shareFairly()
+	for i := range 2000 {
+		id := fmt.Sprint("app", i)
+		w.ask(id, fmt.Sprint("q", i%20), 0, 3, 2)
+		if i < 1000 {
+			launch := &fsmpb.ExecutorLaunch{AgentId: fmt.Sprint(i / 2), Cores: 2, MemMib: 2048}
+			w.do(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: id, Launches: []*fsmpb.ExecutorLaunch{launch}})
+		}
+	}
+	w.now = w.now.Add(time.Hour)
+	first := w.replan(nil, 0)
+	w.now = w.now.Add(delay * time.Second)
+	s := w.situation()
+	s.HoldAfter, s.PreviousJobs = delay*time.Second, first.Jobs
+	for b.Loop() {
+		Make(s)
 	}
 }

@@ -210,7 +210,7 @@ func (b *Board) replan(round *planner.Round, remind bool) *planner.Plan {
 	}
 	changed := previous == nil || !plan.HasSameClaims(previous) || plan.WantsOffers != previous.WantsOffers
 	if changed || remind {
-		b.wakeMembers(changed)
+		b.wakeMembers()
 	}
 	if changed && round == nil && previous != nil {
 		b.notifyClaimsChanged()
@@ -242,7 +242,8 @@ func (b *Board) isPlanDue() bool {
 	b.consumeChanges(0)
 	outdated := b.stale || b.plan == nil || b.plan.TimeDependent
 	// Nothing tells the board when another board's claims change, or when a running job begins to want more.
-	due := outdated || b.NextInLine != nil || b.State.Policy().FairShares || (b.State.HasQuotas() && planner.HasGuarantees(b.State.View()))
+	due := outdated || b.NextInLine != nil || b.State.Policy().FairShares ||
+		(b.State.HasQuotas() && (b.State.Counts().Waiting > 0 || planner.HasGuarantees(b.State.View())))
 	return due && !b.LogTime().Before(b.roundDeadline)
 }
 

@@ -73,9 +73,8 @@ func (m *Member) wakeIfRoom(v *fsm.View) {
 	}
 }
 
-// wakeMembers wakes the members to which a new plan gives room. changed means that the plan's claims differ from those
-// of the previous one.
-func (b *Board) wakeMembers(changed bool) {
+// wakeMembers wakes the members to which a new plan gives room.
+func (b *Board) wakeMembers() {
 	v := b.State.View()
 	for _, m := range b.members {
 		if len(m.request.Sizes) == 0 {
@@ -87,7 +86,7 @@ func (b *Board) wakeMembers(changed bool) {
 			m.revive()
 		case len(m.watched) > 0 && m.canUseWatchedAgent(v):
 			m.revive()
-		case m.waiting && (changed || b.master.latest.HasQuotas() || v.Policy().FairShares):
+		case m.waiting:
 			m.wakeIfRoom(v)
 		}
 	}

@@ -119,7 +119,7 @@ func (j *job) register(frameworkID string) {
 		j.connect()
 		return
 	}
-	c.settle(c.host.Load().SetTotals(c.t.Context(), j.name, api.AppTotals{Totals: []api.ProfileTotal{{Total: j.executors}}}, api.Request{}))
+	c.setTotal(j, j.executors)
 }
 
 func (j *job) live() (all []*fsm.Executor) {

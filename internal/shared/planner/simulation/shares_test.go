@@ -21,9 +21,28 @@ func (c *cluster) shortJob(queue string) spec {
 	}
 }
 
+// shortApp returns a shortJob in client mode, with one executor.
+func (c *cluster) shortApp(queue string) spec {
+	s := c.shortJob(queue)
+	s.driver, s.executors = 0, 1
+	return s
+}
+
+// keepWaiting starts jobs until this many of a queue have not been launched or, in client mode, have no executor.
+func (c *cluster) keepWaiting(queue string, n int, next func(queue string) spec) {
+	for _, j := range c.jobs {
+		if j.queue == queue && j.launched.IsZero() && !j.hasBegun() {
+			n--
+		}
+	}
+	for range n {
+		c.start(next(queue))
+	}
+}
+
 // keepBusy keeps jobs waiting in etl, whose weight is 3, and in ml, with failovers. It returns etl's part of what both
 // have held, and the part of the cores on which jobs made progress.
-func (c *cluster) keepBusy() (partOfETL, utilization float64) {
+func (c *cluster) keepBusy(next func(queue string) spec) (partOfETL, utilization float64) {
 	const seconds, warmUp = 500, 120
 	const waiting = 5
 	cores := c.randomize() // about 30, so that the rounding to whole jobs matters
@@ -31,17 +50,8 @@ func (c *cluster) keepBusy() (partOfETL, utilization float64) {
 	c.each = newWatch(c).check
 	var etl, ml, busy float64
 	for second := range seconds {
-		queued := make(map[string]int)
-		for _, j := range c.jobs {
-			if j.launched.IsZero() {
-				queued[j.queue]++
-			}
-		}
-		for _, queue := range []string{"ml", "etl"} {
-			for range waiting - queued[queue] {
-				c.start(c.shortJob(queue))
-			}
-		}
+		c.keepWaiting("ml", waiting, next)
+		c.keepWaiting("etl", waiting, next)
 		if second%300 == 299 {
 			c.lead()
 		}
@@ -57,13 +67,28 @@ func (c *cluster) keepBusy() (partOfETL, utilization float64) {
 
 func TestBusyQueuesGetTheirWeightedShares(t *testing.T) {
 	slow.Require(t)
+	for name, next := range map[string]func(*cluster, string) spec{
+		"cluster mode": (*cluster).shortJob,
+		"client mode":  (*cluster).shortApp,
+		"both modes": func(c *cluster, queue string) spec {
+			if queue == "ml" {
+				return c.shortApp(queue)
+			}
+			return c.shortJob(queue)
+		},
+	} {
+		t.Run(name, func(t *testing.T) { checkWeightedShares(t, next) })
+	}
+}
+
+func checkWeightedShares(t *testing.T, next func(*cluster, string) spec) {
 	numSeeds := max(*seeds/4, 1)
 	var partOfML, utilization float64
 	for seed := *firstSeed; seed < *firstSeed+numSeeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, seed, nil, func(c *cluster) {
 				c.fairShares = true
-				partOfETL, used := c.keepBusy()
+				partOfETL, used := c.keepBusy(func(queue string) spec { return next(c, queue) })
 				partOfML += (1 - partOfETL) / float64(numSeeds)
 				utilization += used / float64(numSeeds)
 			})
@@ -75,6 +100,36 @@ func TestBusyQueuesGetTheirWeightedShares(t *testing.T) {
 	}
 	if utilization < leastUtilization {
 		t.Errorf("jobs made progress on %.1f %% of the cores, want at least %.0f %%", 100*utilization, 100*leastUtilization)
+	}
+}
+
+// The small jobs of ml would take each core as it becomes free.
+func TestLargeExecutorsGetTheirShareBesideSmallJobs(t *testing.T) {
+	slow.Require(t)
+	for seed := *firstSeed; seed < *firstSeed+max(*seeds/2, 1); seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			simulate(t, seed, nil, func(c *cluster) {
+				c.fairShares = true
+				c.randomize()
+				c.limit(api.QuotaChange{Queue: "etl", Weight: new(3.0)})
+				w := newWatch(c)
+				c.each = func() {
+					w.check()
+					c.keepWaiting("ml", 4, func(queue string) spec {
+						s := spec{queue: queue, driver: 1, work: time.Duration(20+c.IntN(30)) * time.Second}
+						if seed%2 == 1 {
+							s.driver, s.cores, s.executors = 0, 1, 1
+						}
+						return s
+					})
+				}
+				c.run(30 * time.Second)
+				large := c.start(spec{queue: "etl", driver: int64(seed / 2 % 2), cores: 5, executors: 3, startup: tick, work: forEver})
+				c.run(100 * time.Second)
+				c.lead()
+				c.within(5*time.Minute, "three large executors", func() bool { return len(large.live()) == 3 })
+			})
+		})
 	}
 }
 
