@@ -35,6 +35,7 @@ type Receipt struct {
 	Run      api.RunDecision // only for a NamedRun
 	// Differences names the parts in which a NamedRun differs from the job of DriverID; see api.SubmissionResponse.
 	Differences []string
+	View        *fsm.View // only for a QuotaPreview
 }
 
 // Submit puts a driver into the queue. When it returns without an error the

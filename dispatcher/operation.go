@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
@@ -17,6 +18,8 @@ type Operation struct {
 	Backfill   *Backfill
 	Retirement *Retirement
 	NamedRun   *NamedRun
+	// QuotaPreview checks a change of a quota without making it. The receipt has the View that would result.
+	QuotaPreview *api.QuotaChange
 }
 
 // Backfill requests a run of a schedule for each of the times, in order and as the overlap rule allows. The receipt has
@@ -51,6 +54,9 @@ func (s *Service) Perform(ctx context.Context, op Operation, req Request) (Recei
 		return Receipt{DriverID: id}, err
 	case op.NamedRun != nil:
 		return s.submitRun(ctx, *op.NamedRun, req)
+	case op.QuotaPreview != nil:
+		v, err := s.previewQuota(ctx, *op.QuotaPreview, req)
+		return Receipt{View: v}, err
 	case op.Retirement != nil:
 		return Receipt{}, s.retire(ctx, *op.Retirement)
 	}

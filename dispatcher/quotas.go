@@ -22,14 +22,56 @@ import (
 // machine accepts, because release 0.3.0 cannot restore the longest quotas.
 const maxQuotaTextBytes = 4000
 
-// SetQuota changes the quota of a queue or a user. Fields that the change omits keep their values.
-// Errors: *fsm.RefusedError, and errors from the log.
+// SetQuota changes the quota of a queue or a user. Fields that the change omits keep their values. With c.DryRun, it only
+// checks the change. Errors: *fsm.RefusedError, and errors from the log.
 func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) error {
+	if c.DryRun {
+		_, err := s.previewQuota(ctx, c, req)
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
+	cmd, err := s.quotaCommand(ctx, c, req)
+	if err != nil {
+		return err
+	}
+	if s.log.Status().MinVersion >= commandset.SharingSince {
+		// The change is part of the request ID, so a different change with the same key is a different request.
+		encoded, _ := json.Marshal(c)
+		return s.writeKeyed(ctx, fsm.NumberSetQuota, "set quota "+string(encoded), req, cmd)
+	}
+	// Older members can only replace the whole quota, so merge the omitted fields here.
+	next, keep := cmd.Quota, cmd.Keep
+	old := s.state.View().Quota(c.Queue, c.User)
+	if keep.Running {
+		next.Running = old.GetRunning()
+	}
+	if keep.Cores {
+		next.Cores = old.GetCores()
+	}
+	if keep.Paused {
+		next.Paused, next.Note = old.GetPaused(), old.GetNote()
+	}
+	return s.writeUnkeyed(ctx, fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: next})
+}
+
+// previewQuota returns the state as it would be after SetQuota, or the error that SetQuota would return.
+func (s *Service) previewQuota(ctx context.Context, c api.QuotaChange, req Request) (*fsm.View, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
+	defer cancel()
+	cmd, err := s.quotaCommand(ctx, c, req)
+	if err != nil {
+		return nil, err
+	}
+	return s.state.PreviewQuota(cmd)
+}
+
+// quotaCommand returns the command for a change, after the checks that the state machine cannot make. It catches up with
+// the leader.
+func (s *Service) quotaCommand(ctx context.Context, c api.QuotaChange, req Request) (*fsmpb.SetQuota, error) {
 	maxNoteBytes := maxQuotaTextBytes - len(c.Queue) - len(c.User) - len(req.User)
 	if len(c.Note) > maxNoteBytes {
-		return &fsm.RefusedError{Code: fsm.CodeMalformed,
+		return nil, &fsm.RefusedError{Code: fsm.CodeMalformed,
 			Message: fmt.Sprintf("the name and the note can have %d bytes together; shorten the note", maxQuotaTextBytes)}
 	}
 	// Redact the note before it is stored, because those who display it know only the default pattern.
@@ -55,42 +97,28 @@ func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) 
 		ClearWeight:           copyIfSet(&next.Weight, c.Weight),
 		ClearPrivate:          copyIfSet(&next.Private, c.Private),
 		ClearTaskUser:         copyIfSet(&next.TaskUser, c.TaskUser),
+		ClearStandIn:          copyIfSet(&next.StandIn, c.StandIn),
 		ClearGuaranteedCores:  copyIfSet(&next.GuaranteedCores, c.GuaranteedCores),
 		ClearGuaranteedMemMib: copyIfSet(&next.GuaranteedMemMib, c.GuaranteedMemoryMiB),
 	}
-	if err := cmp.Or(s.requireQuotaFields(ctx, next), s.checkQueueUser(next.TaskUser)); err != nil {
-		return err
+	copyIfSet(&cmd.AddUsers, c.AddUsers)
+	copyIfSet(&cmd.RemoveUsers, c.RemoveUsers)
+	if err := cmp.Or(s.requireQuotaFields(ctx, cmd), s.checkQueueUser(next.TaskUser)); err != nil {
+		return nil, err
 	}
 	v, err := s.View(ctx, Linearizable)
 	if err == nil && next.TaskUser != "" {
 		err = checkAppMounts(v)
 	}
-	if err != nil {
-		return err
-	}
-	if s.log.Status().MinVersion >= commandset.SharingSince {
-		// The change is part of the request ID, so a different change with the same key is a different request.
-		encoded, _ := json.Marshal(c)
-		return s.writeKeyed(ctx, fsm.NumberSetQuota, "set quota "+string(encoded), req, cmd)
-	}
-	// Older members can only replace the whole quota, so merge the omitted fields here.
-	old := v.Quota(c.Queue, c.User)
-	if keep.Running {
-		next.Running = old.GetRunning()
-	}
-	if keep.Cores {
-		next.Cores = old.GetCores()
-	}
-	if keep.Paused {
-		next.Paused, next.Note = old.GetPaused(), old.GetNote()
-	}
-	return s.writeUnkeyed(ctx, fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: next})
+	return cmd, err
 }
 
-// requireQuotaFields refuses a quota with a field that some member would drop. The cases go from the latest command set
+// requireQuotaFields refuses a command with a field that some member would drop. The cases go from the latest command set
 // to the earliest, so the first match covers all others.
-func (s *Service) requireQuotaFields(ctx context.Context, q *fsm.Quota) error {
-	switch {
+func (s *Service) requireQuotaFields(ctx context.Context, c *fsmpb.SetQuota) error {
+	switch q := c.Quota; {
+	case q.StandIn, len(c.AddUsers) > 0, len(c.RemoveUsers) > 0:
+		return s.requireCommandSet(ctx, commandset.QueueMembersSince, "--add, --remove and --stand-in of a queue")
 	case q.Private, q.TaskUser != "":
 		return s.requireCommandSet(ctx, commandset.SeparateQueuesSince, "private queues and the Unix users of queues")
 	case q.Weight != 0:

@@ -34,6 +34,12 @@ func TestAQueueSettingIsAcceptedOnceAllMembersKnowIt(t *testing.T) {
 		{commandset.FairSharesSince, api.QuotaChange{Weight: new(0.0)}, "", ""},
 		{commandset.SeparateQueuesSince - 1, api.QuotaChange{Private: new(true)}, "too old for private queues", ""},
 		{commandset.SeparateQueuesSince - 1, api.QuotaChange{TaskUser: new("spark-etl")}, "too old for private queues", ""},
+		{commandset.QueueMembersSince - 1, api.QuotaChange{AllowedUsers: &[]string{"ann", "bob"}}, "", "only for ann, bob"},
+		{commandset.QueueMembersSince - 1, api.QuotaChange{StandIn: new(true)}, "too old for --add", "only for ann, bob"},
+		{commandset.QueueMembersSince - 1, api.QuotaChange{AddUsers: &[]string{"eve"}}, "too old for --add", "only for ann, bob"},
+		{commandset.QueueMembersSince - 1, api.QuotaChange{RemoveUsers: &[]string{"bob"}}, "too old for --add", "only for ann, bob"},
+		{commandset.QueueMembersSince, api.QuotaChange{RemoveUsers: &[]string{"bob"}, DryRun: true}, "", "only for ann, bob"},
+		{commandset.QueueMembersSince, api.QuotaChange{StandIn: new(true)}, "", "only for ann, bob, users stand in for each other"},
 	} {
 		log.Version.Store(step.set)
 		step.change.Queue = "etl"

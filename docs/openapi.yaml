@@ -327,7 +327,7 @@ paths:
       operationId: resubmit
       x-role: submit
       summary: Resubmit a driver with its original settings.
-      description: Only the original submitter or a client with the `operate` role can resubmit a driver. The request body is ignored.
+      description: Only the original submitter, a teammate in a queue with `standIn`, or a client with the `operate` role can resubmit a driver. The request body is ignored.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
         - name: once
@@ -1157,6 +1157,10 @@ paths:
                 allowedUsers: {type: array, items: {type: string}, description: "Replaces the list of users who may use a queue, whose names can have 64 KiB together. An empty list opens the queue to everybody."}
                 private: {type: boolean, description: "If true, only the allowed users, the owners of the queue's jobs and operators see those jobs. A private queue cannot be opened. A node without authentication refuses this with 409."}
                 taskUser: {type: string, description: "The Unix user that the jobs of a queue run as, or empty to remove it. A queue that has one cannot be opened."}
+                standIn: {type: boolean, description: "If true, the allowed users may kill and resubmit each other's jobs in the queue, and resume each other's schedules. Such a queue cannot be opened."}
+                addUsers: {type: array, items: {type: string}, description: "Adds to the allowed users. It cannot be combined with `allowedUsers`, and an open queue refuses it with 409."}
+                removeUsers: {type: array, items: {type: string}, description: "Removes allowed users. It cannot be combined with `allowedUsers`. Removing a user who is not allowed, or the last one, is refused with 409."}
+                dryRun: {type: boolean, description: "If true, nothing is changed, but the response is the one that the change would get."}
                 paused: {type: boolean, description: "If true, no drivers are launched."}
                 note: {type: string, description: The reason for the pause.}
             example: {queue: etl, running: 10, cores: 40}
@@ -1751,7 +1755,7 @@ paths:
       operationId: stopApp
       x-role: submit
       summary: Stop an application and its executors.
-      description: Another user's application requires the `operate` role. Success means that the stop is committed. Stopping an application that is already stopped is not an error.
+      description: Another user's application requires the `operate` role, except for teammates in a queue with `standIn`. Success means that the stop is committed. Stopping an application that is already stopped is not an error.
       parameters:
         - {name: reason, in: query, description: The reason for stopping the application., schema: {type: string, maxLength: 1024}}
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -2486,6 +2490,7 @@ components:
         allowedUsers: {type: array, items: {type: string}, description: Absent if the queue is open to everybody.}
         private: {type: boolean, description: "If true, only the allowed users, the owners of the queue's jobs and operators see those jobs."}
         taskUser: {type: string, description: "The Unix user that the queue's jobs run as, if it has its own."}
+        standIn: {type: boolean, description: "If true, the allowed users may kill and resubmit each other's jobs in the queue, and resume each other's schedules."}
         paused: {type: boolean}
         note: {type: string}
         changedBy: {type: string}
@@ -2531,6 +2536,9 @@ components:
             The default queue, and each queue and user that holds something, has queued drivers or has a quota. Queues
             come first, and each kind is sorted by name. The response to a change omits this.
           items: {$ref: "#/components/schemas/Usage"}
+        jobsAtRisk:
+          type: integer
+          description: After a change of a queue's allowed users or Unix user, the number of drivers and schedules that `warnings` say will fail.
         warnings:
           type: array
           description: Warnings about a change.

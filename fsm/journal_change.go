@@ -77,6 +77,12 @@ func quotaChange(old, q *Quota) string {
 		changes = append(changes, "no longer private")
 	}
 	switch {
+	case q.StandIn && !old.GetStandIn():
+		changes = append(changes, "users stand in for each other")
+	case !q.StandIn && old.GetStandIn():
+		changes = append(changes, "users no longer stand in for each other")
+	}
+	switch {
 	case q.Paused && !old.GetPaused():
 		changes = append(changes, "paused")
 	case !q.Paused && old.GetPaused():

@@ -108,7 +108,12 @@ func (c *workload) operate() (Number, proto.Message) {
 		return NumberSetQuota, &fsmpb.SetQuota{Quota: q}
 	}
 	q.GuaranteedCores, q.Firm = oneOf(c, 0.0, 2, 2), c.oneIn(3)
-	return NumberSetQuota, &fsmpb.SetQuota{Quota: q, ClearGuaranteedCores: c.oneIn(2), ClearFirm: c.oneIn(4)}
+	change := &fsmpb.SetQuota{Quota: q, ClearGuaranteedCores: c.oneIn(2), ClearFirm: c.oneIn(4)}
+	if c.set() >= commandset.QueueMembersSince && c.oneIn(3) {
+		q.StandIn, change.ClearStandIn = c.oneIn(2), c.oneIn(2)
+		*oneOf(c, &q.AllowedUsers, &change.AddUsers, &change.RemoveUsers) = []string{oneOf(c, "ann", "bob")}
+	}
+	return NumberSetQuota, change
 }
 
 // work draws a step in the life of a driver, which may be a run.

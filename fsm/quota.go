@@ -108,13 +108,20 @@ func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
 	if q != nil && t.set < commandset.SeparateQueuesSince {
 		q.Private, q.TaskUser = false, ""
 	}
-	if reason := validateQuota(q); reason != "" {
+	if q != nil && t.set < commandset.QueueMembersSince {
+		q.StandIn = false
+		c.AddUsers, c.RemoveUsers = nil, nil
+	}
+	if reason := cmp.Or(validateQuota(q), validateUserEdits(c)); reason != "" {
 		return refuse(CodeMalformed, "%s", reason)
 	}
 	key := quotaKey(q.Queue, q.User)
 	old, found := t.records.quotas.Get(key)
 	q.AllowedUsers = slices.Compact(slices.Sorted(slices.Values(q.AllowedUsers)))
 	keepFields(c, old)
+	if r := editUsers(c); r != nil {
+		return r
+	}
 	// Check the size again, because the fields that were kept may have added to it.
 	if sizeWithoutUsers(q) > maxText {
 		return refuse(CodeMalformed, "the texts of the quota are too long")
@@ -145,11 +152,22 @@ func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
 	return ok()
 }
 
+// PreviewQuota returns the state as it would be after c under the latest command set, or a *RefusedError. It changes nothing
+// but c.
+func (s *State) PreviewQuota(c *fsmpb.SetQuota) (*View, error) {
+	v := s.View()
+	t := &txn{State: &State{records: v.records, scalars: v.scalars}, timeMs: v.TimeMs(), set: CommandVersion}
+	if err := ResultError(applySetQuota(t, c)); err != nil {
+		return nil, err
+	}
+	return t.View(), nil
+}
+
 // sameQuota reports whether two quotas have the same settings.
 func sameQuota(a, b *Quota) bool {
 	return a.Running == b.Running && a.Cores == b.Cores && a.TotalCores == b.TotalCores && a.TotalMemMib == b.TotalMemMib &&
 		a.Paused == b.Paused && a.Note == b.Note && a.Firm == b.Firm && a.Weight == b.Weight &&
-		a.Private == b.Private && a.TaskUser == b.TaskUser &&
+		a.Private == b.Private && a.TaskUser == b.TaskUser && a.StandIn == b.StandIn &&
 		a.GuaranteedCores == b.GuaranteedCores && a.GuaranteedMemMib == b.GuaranteedMemMib && slices.Equal(a.AllowedUsers, b.AllowedUsers)
 }
 
@@ -191,6 +209,9 @@ func keepFields(c *fsmpb.SetQuota, old *Quota) {
 	if !c.ClearTaskUser {
 		q.TaskUser = cmp.Or(q.TaskUser, old.GetTaskUser())
 	}
+	if !c.ClearStandIn {
+		q.StandIn = q.StandIn || old.GetStandIn()
+	}
 	if !c.ClearAllowedUsers && len(q.AllowedUsers) == 0 {
 		q.AllowedUsers = old.GetAllowedUsers()
 	}
@@ -198,7 +219,7 @@ func keepFields(c *fsmpb.SetQuota, old *Quota) {
 
 // hasQueueSettings reports whether a quota has any setting that only queues can have.
 func hasQueueSettings(q *Quota) bool {
-	return hasGuarantee(q) || q.Firm || len(q.AllowedUsers) > 0 || q.Weight > 0 || q.Private || q.TaskUser != ""
+	return hasGuarantee(q) || q.Firm || len(q.AllowedUsers) > 0 || q.Weight > 0 || q.Private || q.TaskUser != "" || q.StandIn
 }
 
 // hasGuarantee reports whether q guarantees cores or memory. q may be nil.

@@ -32,8 +32,55 @@ func validateAllowedUsers(users []string) string {
 	return ""
 }
 
-// checkSeparation refuses the complete new quota of a queue that would be open although it is private or has a Unix user,
-// or whose Unix user others have. So a client that knows neither setting cannot end one by opening the queue.
+// validateUserEdits returns what is wrong with the users that c adds and removes, or "".
+func validateUserEdits(c *fsmpb.SetQuota) string {
+	switch {
+	case len(c.AddUsers)+len(c.RemoveUsers) == 0:
+		return ""
+	case c.Quota.GetQueue() == "":
+		return "only a queue has allowed users"
+	case c.ClearAllowedUsers || len(c.Quota.AllowedUsers) > 0:
+		return "either replace the list of allowed users, or add and remove users, but not both"
+	}
+	return cmp.Or(validateAllowedUsers(c.AddUsers), validateAllowedUsers(c.RemoveUsers))
+}
+
+// editUsers adds and removes the users that c names in c.Quota, which has the queue's current list. It returns nil or a
+// refusal. An edit neither restricts nor opens a queue, because that would affect everybody else.
+func editUsers(c *fsmpb.SetQuota) *fsmpb.Result {
+	q, queue := c.Quota, Account{Queue: c.Quota.Queue}
+	switch {
+	case len(c.AddUsers)+len(c.RemoveUsers) == 0:
+		return nil
+	case len(q.AllowedUsers) == 0:
+		return refuse(CodeConflict, "%s is open to everybody; to restrict it, name all its users, without --add or --remove", queue)
+	}
+	removed := map[string]bool{}
+	for _, user := range c.RemoveUsers {
+		if !allows(q, user) { // a misspelled name must not look like a success
+			return refuse(CodeConflict, "%s has no user %q; check the spelling against 'ha-dispatcher user list'", queue, Clip(user, maxName))
+		}
+		removed[user] = true
+	}
+	isRemoved := func(user string) bool { return removed[user] }
+	if slices.ContainsFunc(c.AddUsers, isRemoved) {
+		return refuse(CodeMalformed, "a user cannot be both added and removed")
+	}
+	users := slices.DeleteFunc(slices.Concat(q.AllowedUsers, c.AddUsers), isRemoved) // a copy, because views share the list
+	if len(users) == 0 {
+		return refuse(CodeConflict, "%s would have no user left, which would open it to everybody; add another user, "+
+			"or open it with '*'", queue)
+	}
+	slices.Sort(users)
+	q.AllowedUsers = slices.Compact(users)
+	if reason := validateAllowedUsers(q.AllowedUsers); reason != "" {
+		return refuse(CodeMalformed, "%s", reason)
+	}
+	return nil
+}
+
+// checkSeparation refuses the complete new quota of a queue that would be open although a setting needs allowed users, or
+// whose Unix user others have. So a client that doesn't know such a setting cannot end it by opening the queue.
 func (t *trees) checkSeparation(q *Quota) *fsmpb.Result {
 	queue, open := Account{Queue: q.Queue}, len(q.AllowedUsers) == 0
 	switch {
@@ -43,6 +90,9 @@ func (t *trees) checkSeparation(q *Quota) *fsmpb.Result {
 	case open && q.TaskUser != "":
 		return refuse(CodeConflict, "%s cannot both have its own Unix user and be open to everybody; name its users, "+
 			"or use --task-user none", queue)
+	case open && q.StandIn:
+		return refuse(CodeConflict, "%s cannot both let its users stand in for each other and be open to everybody; name its users, "+
+			"or use --stand-in=false", queue)
 	case q.TaskUser == "":
 		return nil
 	}

@@ -196,7 +196,7 @@ func (h *Host) Stop(ctx context.Context, id, reason string, r api.Request) error
 	switch defaultReason := r.Requested(action); {
 	case reason == "":
 		reason = defaultReason
-	case r.Force || (r.Operator && r.User != ""):
+	case r.Force || (r.User != "" && r.User != a.RegisteredBy): // an operator or a stand-in
 		reason += "; " + defaultReason
 	}
 	return h.proposeChange(ctx, kind, id, r, fsm.NumberStopApp, &fsmpb.StopApp{AppId: id, Reason: reason, Force: r.Force})

@@ -226,6 +226,18 @@ func (x *exchange) queryCaller() query.Caller {
 	return query.Caller{User: x.user, Role: x.role, Unverified: x.unverified}
 }
 
+// checkStandIn returns nil if the client may stand in for the owner of a job in a queue, or else a failure with status 403 and
+// this message.
+func (x *exchange) checkStandIn(v *fsm.View, queue, owner, message string) *failure {
+	switch c := x.queryCaller(); {
+	case c.StandsIn(v, queue, owner):
+		return nil
+	case c.IsTeammate(v, queue, owner):
+		message += " An operator can also let teammates do this, with 'ha-dispatcher queue allow " + queue + " --stand-in'."
+	}
+	return refuse(http.StatusForbidden, message)
+}
+
 // requireLogin rejects a client that was let in only because reads need no credentials.
 func (x *exchange) requireLogin() *failure {
 	if x.role != "" || x.authMethod == authApplication {

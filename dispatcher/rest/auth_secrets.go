@@ -120,7 +120,7 @@ func (x *exchange) checkFramework(a *api.Application) *failure {
 	return f
 }
 
-// checkAppOwner rejects a client that is neither the application's driver, its user nor an operator.
+// checkAppOwner rejects a client that is neither the application's driver, its user, that user's stand-in nor an operator.
 func (x *exchange) checkAppOwner() *failure {
 	if x.authMethod == authApplication || x.role.Includes(fsm.RoleOperate) {
 		return nil
@@ -134,7 +134,8 @@ func (x *exchange) checkAppOwner() *failure {
 		return noSuchApp()
 	// Callers without a user have already been rejected by authenticator.check.
 	case x.user == "" || x.user != cmp.Or(a.Owner.GetUser(), a.RegisteredBy):
-		return refuse(http.StatusForbidden, "This application belongs to somebody else: you need the role 'operate'.")
+		return x.checkStandIn(v, a.Owner.GetQueue(), cmp.Or(a.Owner.GetUser(), a.RegisteredBy),
+			"This application belongs to somebody else: you need the role 'operate'.")
 	}
 	return nil
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/schedulequery"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
@@ -56,27 +55,25 @@ func (x *exchange) setQuota() {
 	if !ok {
 		return
 	}
-	if err := quotas.SetQuota(x.r.Context(), c, request); err != nil {
-		x.failChange(err)
+	before, err := x.srv.service.View(x.r.Context(), dispatcher.Stale)
+	if err != nil {
+		x.failWith(err)
 		return
 	}
-	v, err := x.srv.service.View(x.r.Context(), dispatcher.Linearizable)
-	if err != nil {
-		x.failAfterChange(err)
+	v, ok := x.changeQuota(quotas, c, request)
+	if !ok {
 		return
 	}
 	list := query.Quotas(v)
 	if warning := query.UndeclaredQueueWarning(c.Queue, x.srv.cfg.Queues); c.Queue != "" && warning != "" {
 		list.Warnings = []string{warning}
 	}
-	if c.AllowedUsers != nil {
-		if warning := schedulequery.QueueDeniedWarning(v, c.Queue); warning != "" {
-			list.Warnings = append(list.Warnings, warning)
-		}
-		if len(*c.AllowedUsers) > 0 && !x.srv.auth.required {
-			list.Warnings = append(list.Warnings,
-				"this node requires no credentials, and clients without them cannot use a restricted queue; start the nodes with --auth-tokens")
-		}
+	if cmp.Or(c.AllowedUsers, c.AddUsers, c.RemoveUsers) != nil || c.TaskUser != nil {
+		x.warnOfJobsAtRisk(&list, v, &c, before.LastFinishSeq())
+	}
+	if c.AllowedUsers != nil && len(*c.AllowedUsers) > 0 && !x.srv.auth.required {
+		list.Warnings = append(list.Warnings,
+			"this node requires no credentials, and clients without them cannot use a restricted queue; start the nodes with --auth-tokens")
 	}
 	if warning := query.GuaranteeOverLimit(v, c.Queue); warning != "" {
 		list.Warnings = append(list.Warnings, warning)
@@ -91,6 +88,30 @@ func (x *exchange) setQuota() {
 	}
 	list.Warnings = append(list.Warnings, x.srv.auth.unknownUserWarnings(v, &c)...)
 	x.replyJSON(list)
+}
+
+// changeQuota makes a change, unless it is a dry run, and returns the state that results from it. If the result is false,
+// the response has been sent.
+func (x *exchange) changeQuota(quotas Quotas, c api.QuotaChange, r dispatcher.Request) (*fsm.View, bool) {
+	ctx := x.r.Context()
+	if c.DryRun {
+		receipt, err := x.srv.service.perform(ctx, dispatcher.Operation{QuotaPreview: &c}, r, "This server has no dry runs of quotas.")
+		if err != nil {
+			x.failChange(err)
+			return nil, false
+		}
+		x.outcome = notExecuted
+		return query.CallerOf(ctx).View(receipt.View), true
+	}
+	if err := quotas.SetQuota(ctx, c, r); err != nil {
+		x.failChange(err)
+		return nil, false
+	}
+	v, err := x.srv.service.View(ctx, dispatcher.Linearizable)
+	if err != nil {
+		x.failAfterChange(err)
+	}
+	return v, err == nil
 }
 
 // checkQuotaChange checks that a change names either a queue or a user, and that its amounts are in range.
@@ -128,6 +149,9 @@ func (a *authenticator) unknownUserWarnings(v *fsm.View, c *api.QuotaChange) (wa
 	}
 	if c.AllowedUsers != nil && a.required { // without authentication, setQuota warns once about the whole list
 		names = append(names, *c.AllowedUsers...)
+	}
+	if c.AddUsers != nil {
+		names = append(names, *c.AddUsers...)
 	}
 	known, userByTokenName := map[string]bool{}, map[string]string{}
 	for _, name := range a.tokens.Names() {

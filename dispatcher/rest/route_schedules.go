@@ -53,6 +53,8 @@ func (s *Server) scheduleRoutes() []*route {
 	}
 	backfill := post("backfill", scheduleHandler((*exchange).backfillSchedule))
 	backfill.replay = (*exchange).replayBackfill
+	resume := post("resume", scheduleHandler((*exchange).resumeSchedule))
+	resume.standIn = true
 	return []*route{
 		{name: "schedules", path: "/v1/schedules", role: fsm.RoleRead, methods: onGet((*exchange).listSchedules)},
 		{
@@ -72,7 +74,7 @@ func (s *Server) scheduleRoutes() []*route {
 			methods: onGet((*exchange).listScheduleOutcomes),
 		},
 		post("pause", scheduleHandler((*exchange).pauseSchedule)),
-		post("resume", scheduleHandler((*exchange).resumeSchedule)),
+		resume,
 		post("run", scheduleHandler((*exchange).runSchedule), "now"),
 		backfill,
 		post("cancel-backfill", scheduleHandler((*exchange).cancelBackfill)),
@@ -307,12 +309,22 @@ func (x *exchange) authorizeScheduleChange(name string, mayCreate bool) bool {
 		x.fail(noSchedule(name))
 	case !found && taken:
 		x.fail(refuse(http.StatusForbidden, "A schedule in a private queue has the name '"+wording.Truncate(name)+"'; choose another."))
-	case found && x.checkScheduleOwner(s) != nil:
-		x.fail(x.checkScheduleOwner(s))
+	case found && x.checkScheduleChange(v, s) != nil:
+		x.fail(x.checkScheduleChange(v, s))
 	default:
 		return true
 	}
 	return false
+}
+
+// checkScheduleChange is like checkScheduleOwner, but lets a stand-in resume the schedule. Resuming one that is not paused
+// dismisses its uncertain times, which a stand-in may not do.
+func (x *exchange) checkScheduleChange(v *fsm.View, s *fsm.Schedule) *failure {
+	f := x.checkScheduleOwner(s)
+	if f == nil || !x.route.standIn || (!s.Paused && s.DoubtfulMs != 0) {
+		return f
+	}
+	return x.checkStandIn(v, query.Queue(&fsm.Driver{Queue: s.Driver.Queue}), s.Driver.User, f.message)
 }
 
 // checkScheduleOwner returns a failure unless the client owns the schedule or has the operate role.

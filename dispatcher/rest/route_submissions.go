@@ -274,7 +274,7 @@ func (x *exchange) replyResubmitted(receipt dispatcher.Receipt) {
 	x.replyJSONStatus(http.StatusCreated, api.Resubmission{ID: receipt.DriverID, Warnings: receipt.Warnings})
 }
 
-// checkDriverOwner returns an error if a driver belongs to someone else, unless the client has the operate role.
+// checkDriverOwner returns an error if a driver belongs to someone else, unless the client is an operator or a stand-in.
 // Drivers submitted without credentials belong to all clients that need none. If the driver does not exist, it returns
 // dispatcher.ErrNotFound instead of letting the request through, because somebody else's next submission may get this
 // id.
@@ -284,7 +284,7 @@ func (x *exchange) checkDriverOwner(id string) error {
 	}
 	d, err := x.srv.service.Driver(x.r.Context(), id, dispatcher.Linearizable)
 	if errors.Is(err, dispatcher.ErrNotFound) {
-		if ended, err := x.deletedDriverOutcome(id); err == nil && ended.User == x.user {
+		if ended, err := x.deletedDriverOutcome(id); err == nil && (ended.User == x.user || x.checkDriverStandIn(ended) == nil) {
 			return nil // the record was deleted, but the request may be a retry
 		}
 	}
@@ -295,7 +295,16 @@ func (x *exchange) checkDriverOwner(id string) error {
 		return refuse(http.StatusForbidden, "This driver was submitted with a token or a client certificate. Send one too: "+
 			"'Authorization: Bearer <token>', or 'ha-dispatcher kill --token-file FILE'.")
 	}
-	return refuse(http.StatusForbidden, "This driver was submitted by somebody else: you need the role 'operate'.")
+	return x.checkDriverStandIn(d)
+}
+
+// checkDriverStandIn returns an error unless the client may stand in for the owner of d. It must follow a linearizable read.
+func (x *exchange) checkDriverStandIn(d *fsm.Driver) error {
+	v, err := x.srv.service.View(x.r.Context(), dispatcher.Stale)
+	if err != nil {
+		return err
+	}
+	return x.checkStandIn(v, query.Queue(d), d.User, "This driver was submitted by somebody else: you need the role 'operate'.").asError()
 }
 
 // notReadyText is the message of a status response while the cluster is not ready for requests.

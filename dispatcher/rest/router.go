@@ -34,6 +34,7 @@ type route struct {
 	large        bool                       // the body may have four times the usual size
 	noAudit      bool                       // omitted from the audit log
 	download     bool                       // GET returns an uploaded file, which the audit log records
+	standIn      bool                       // changes a schedule, which a stand-in of its owner may do too
 	journalEvent string                     // recorded on success; empty if there is none, or if the command records its own
 
 	parameters []string // the query parameters that writes accept; they reject all others

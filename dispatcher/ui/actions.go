@@ -49,8 +49,9 @@ func (pr *pageRequest) mayActFor(owner string) bool {
 // driverAction returns the action that resubmits a driver that has ended, or kills one that has not. It returns nil if
 // the visitor may not do so, or if the driver is already being killed.
 func (pr *pageRequest) driverAction(d *fsm.Driver) *action {
+	standsIn := pr.actor().StandsIn(pr.view, query.Queue(d), d.User)
 	switch {
-	case d.State.Terminal() && pr.mayActFor(d.User):
+	case d.State.Terminal() && (standsIn || pr.mayActFor(d.User)):
 		question := "Submit " + d.ID + " again with the same settings?"
 		if d.ResubmittedAs != "" {
 			question = d.ID + " has already been resubmitted as " + d.ResubmittedAs + ". Run the job once more?"
@@ -58,7 +59,7 @@ func (pr *pageRequest) driverAction(d *fsm.Driver) *action {
 		return &action{
 			Path: "v1/drivers/" + d.ID + "/resubmit", Text: "Submit again", Question: question, Command: "ha-dispatcher resubmit " + d.ID,
 		}
-	case !d.State.Terminal() && d.State != fsm.DriverKilling && pr.actor().MayChange(d):
+	case !d.State.Terminal() && d.State != fsm.DriverKilling && (standsIn || pr.actor().MayChange(d)):
 		return &action{
 			Path: "v1/submissions/kill/" + d.ID, Text: "Kill", Question: "Kill " + d.ID + "?", Command: "ha-dispatcher kill " + d.ID,
 		}
@@ -69,7 +70,8 @@ func (pr *pageRequest) driverAction(d *fsm.Driver) *action {
 // stopAction returns the action that stops an application, or nil if that is too late or the visitor may not do it.
 func (pr *pageRequest) stopAction(a *api.AppStatus) *action {
 	stored, found := pr.view.App(a.ID)
-	allowed := pr.mayOperate() || (found && pr.actor().MayChangeApp(stored))
+	standsIn := found && pr.actor().StandsIn(pr.view, stored.Owner.GetQueue(), stored.Owner.GetUser())
+	allowed := pr.mayOperate() || standsIn || (found && pr.actor().MayChangeApp(stored))
 	if !pr.cfg.AppAndQueueActions || !allowed || a.State == api.AppStopping || a.State == api.AppStopped {
 		return nil
 	}

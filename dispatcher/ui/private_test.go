@@ -375,3 +375,25 @@ func TestALiveStreamEndsItsReportsWhenItsReaderLosesTheRight(t *testing.T) {
 		assert.Equal(t, "events for a former member", events(), 0)
 	})
 }
+
+func TestAStandInIsOfferedOnlyTheButtonsThatWork(t *testing.T) {
+	b := newBackend(t)
+	cfg, ids := b.privateJobs()
+	pages := visitedBy(query.Caller{User: "ann", Role: fsm.RoleSubmit}, assert.Must(New(cfg, b)))
+	for _, standIn := range []bool{false, true} {
+		b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "finance", StandIn: standIn}, AddUsers: []string{"olga"}})
+		offers := func(page, request string) bool {
+			w := httptest.NewRecorder()
+			pages.ServeHTTP(w, httptest.NewRequest(http.MethodGet, ids.Replace(page), nil))
+			return strings.Contains(w.Body.String(), request)
+		}
+		for page, request := range map[string]string{
+			"/driver?id={RUNNING}": "v1/submissions/kill/", "/driver?id={FAILED}": "/resubmit",
+			"/schedule?id=closing": "closing/resume", "/app?id=session": "apps stop session",
+		} {
+			assert.Equal(t, "the button on "+page, offers(page, request), standIn)
+		}
+		assert.Equal(t, "the button that starts a run", offers("/schedule?id=closing", "Run now"), false)
+		assert.Equal(t, "the buttons for a backfill", offers("/schedule?id=closing", "data-backfill"), false)
+	}
+}

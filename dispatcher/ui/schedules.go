@@ -6,6 +6,7 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -165,6 +166,7 @@ type scheduleBody struct {
 	Durations                     durationChart
 	Grid                          timeGrid
 	Actions                       []action
+	MayBackfill                   bool
 }
 
 // schedulePage builds the page of the schedule that the parameter "id" names.
@@ -191,6 +193,9 @@ func (pr *pageRequest) schedulePage() (any, error) {
 	pr.fillSubmission(body, s)
 	if pr.mayActFor(s.Driver.User) {
 		body.Actions = scheduleActions(s, zone)
+		body.MayBackfill = true
+	} else if s.Paused && pr.actor().StandsIn(pr.view, query.Queue(&fsm.Driver{Queue: s.Driver.Queue}), s.Driver.User) {
+		body.Actions = slices.DeleteFunc(scheduleActions(s, zone), func(a action) bool { return path.Base(a.Path) != "resume" })
 	}
 	return body, nil
 }

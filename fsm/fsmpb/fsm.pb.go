@@ -700,8 +700,13 @@ type SetQuota struct {
 	ClearWeight           bool `protobuf:"varint,7,opt,name=clear_weight,json=clearWeight,proto3" json:"clear_weight,omitempty"`         // likewise; since command set 11
 	ClearPrivate          bool `protobuf:"varint,8,opt,name=clear_private,json=clearPrivate,proto3" json:"clear_private,omitempty"`      // likewise
 	ClearTaskUser         bool `protobuf:"varint,9,opt,name=clear_task_user,json=clearTaskUser,proto3" json:"clear_task_user,omitempty"` // likewise
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	ClearStandIn          bool `protobuf:"varint,10,opt,name=clear_stand_in,json=clearStandIn,proto3" json:"clear_stand_in,omitempty"`   // likewise; since command set 12
+	// These edit the current allowed users of a restricted queue, so the command must not also set or clear that list.
+	// Since command set 12.
+	AddUsers      []string `protobuf:"bytes,11,rep,name=add_users,json=addUsers,proto3" json:"add_users,omitempty"`
+	RemoveUsers   []string `protobuf:"bytes,12,rep,name=remove_users,json=removeUsers,proto3" json:"remove_users,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetQuota) Reset() {
@@ -795,6 +800,27 @@ func (x *SetQuota) GetClearTaskUser() bool {
 		return x.ClearTaskUser
 	}
 	return false
+}
+
+func (x *SetQuota) GetClearStandIn() bool {
+	if x != nil {
+		return x.ClearStandIn
+	}
+	return false
+}
+
+func (x *SetQuota) GetAddUsers() []string {
+	if x != nil {
+		return x.AddUsers
+	}
+	return nil
+}
+
+func (x *SetQuota) GetRemoveUsers() []string {
+	if x != nil {
+		return x.RemoveUsers
+	}
+	return nil
 }
 
 // QuotaFields selects fields of a Quota.
@@ -896,8 +922,11 @@ type Quota struct {
 	Firm   bool    `protobuf:"varint,14,opt,name=firm,proto3" json:"firm,omitempty"`
 	Weight float64 `protobuf:"fixed64,15,opt,name=weight,proto3" json:"weight,omitempty"` // of a queue, for Policy.fair_shares; 0: the default, which is 1; since command set 11
 	// Only with allowed users; since command set 11.
-	Private       bool   `protobuf:"varint,16,opt,name=private,proto3" json:"private,omitempty"`                  // only they, the owners of its jobs and operators see those jobs
-	TaskUser      string `protobuf:"bytes,17,opt,name=task_user,json=taskUser,proto3" json:"task_user,omitempty"` // the Unix user of its jobs, which no other queue has; empty: that of the cluster
+	Private  bool   `protobuf:"varint,16,opt,name=private,proto3" json:"private,omitempty"`                  // only they, the owners of its jobs and operators see those jobs
+	TaskUser string `protobuf:"bytes,17,opt,name=task_user,json=taskUser,proto3" json:"task_user,omitempty"` // the Unix user of its jobs, which no other queue has; empty: that of the cluster
+	// The allowed users may kill and resubmit each other's jobs, and resume each other's schedules. Only with allowed users;
+	// since command set 12.
+	StandIn       bool `protobuf:"varint,18,opt,name=stand_in,json=standIn,proto3" json:"stand_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1049,6 +1078,13 @@ func (x *Quota) GetTaskUser() string {
 		return x.TaskUser
 	}
 	return ""
+}
+
+func (x *Quota) GetStandIn() bool {
+	if x != nil {
+		return x.StandIn
+	}
+	return false
 }
 
 // ImportDrivers imports drivers from another dispatcher, in this order. Each one is
@@ -9343,7 +9379,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\akeep_ms\x18\x03 \x01(\x03R\x06keepMs\".\n" +
 	"\rExpireDrivers\x12\x1d\n" +
 	"\n" +
-	"driver_ids\x18\x01 \x03(\tR\tdriverIds\"\xa0\x03\n" +
+	"driver_ids\x18\x01 \x03(\tR\tdriverIds\"\x86\x04\n" +
 	"\bSetQuota\x120\n" +
 	"\x05quota\x18\x01 \x01(\v2\x1a.hadispatcher.fsm.v1.QuotaR\x05quota\x124\n" +
 	"\x04keep\x18\x02 \x01(\v2 .hadispatcher.fsm.v1.QuotaFieldsR\x04keep\x124\n" +
@@ -9354,14 +9390,18 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"clear_firm\x18\x06 \x01(\bR\tclearFirm\x12!\n" +
 	"\fclear_weight\x18\a \x01(\bR\vclearWeight\x12#\n" +
 	"\rclear_private\x18\b \x01(\bR\fclearPrivate\x12&\n" +
-	"\x0fclear_task_user\x18\t \x01(\bR\rclearTaskUser\"\x9a\x01\n" +
+	"\x0fclear_task_user\x18\t \x01(\bR\rclearTaskUser\x12$\n" +
+	"\x0eclear_stand_in\x18\n" +
+	" \x01(\bR\fclearStandIn\x12\x1b\n" +
+	"\tadd_users\x18\v \x03(\tR\baddUsers\x12!\n" +
+	"\fremove_users\x18\f \x03(\tR\vremoveUsers\"\x9a\x01\n" +
 	"\vQuotaFields\x12\x18\n" +
 	"\arunning\x18\x01 \x01(\bR\arunning\x12\x14\n" +
 	"\x05cores\x18\x02 \x01(\bR\x05cores\x12\x1f\n" +
 	"\vtotal_cores\x18\x03 \x01(\bR\n" +
 	"totalCores\x12\"\n" +
 	"\rtotal_mem_mib\x18\x04 \x01(\bR\vtotalMemMib\x12\x16\n" +
-	"\x06paused\x18\x05 \x01(\bR\x06paused\"\xf1\x03\n" +
+	"\x06paused\x18\x05 \x01(\bR\x06paused\"\x8c\x04\n" +
 	"\x05Quota\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
@@ -9383,7 +9423,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x04firm\x18\x0e \x01(\bR\x04firm\x12\x16\n" +
 	"\x06weight\x18\x0f \x01(\x01R\x06weight\x12\x18\n" +
 	"\aprivate\x18\x10 \x01(\bR\aprivate\x12\x1b\n" +
-	"\ttask_user\x18\x11 \x01(\tR\btaskUser\"\x8b\x01\n" +
+	"\ttask_user\x18\x11 \x01(\tR\btaskUser\x12\x19\n" +
+	"\bstand_in\x18\x12 \x01(\bR\astandIn\"\x8b\x01\n" +
 	"\rImportDrivers\x12;\n" +
 	"\adrivers\x18\x01 \x03(\v2!.hadispatcher.fsm.v1.ImportDriverR\adrivers\x12=\n" +
 	"\bleft_out\x18\x02 \x01(\v2\".hadispatcher.fsm.v1.ImportLeftOutR\aleftOut\"\x82\x01\n" +

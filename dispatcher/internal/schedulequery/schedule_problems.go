@@ -232,22 +232,6 @@ func killedAtLimit(d *fsm.Driver) bool {
 	return d.State == fsm.DriverKilled && strings.HasPrefix(d.Reason, "it has ") && strings.Contains(d.Reason, " its maximum time of ")
 }
 
-// QueueDeniedWarning returns a warning about the schedules of a queue whose owners may not use that queue, or "" if there are
-// none.
-func QueueDeniedWarning(v *fsm.View, queue string) string {
-	var names []string
-	for s := range v.Schedules {
-		if query.Queue(&fsm.Driver{Queue: s.Driver.GetQueue()}) == queue && isQueueDenied(v, s) {
-			names = append(names, s.Name)
-		}
-	}
-	if len(names) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("the runs of %s will be skipped, because the owner may not use this queue: %s",
-		wording.Count(float64(len(names)), "schedule"), wording.Truncate(strings.Join(names, ", ")))
-}
-
 // explainBlocked explains why the runs of a blocked schedule are not accepted into the queue. Either the queue as a
 // whole is full, or a limit or a pause of the schedule's queue or user already holds back as many drivers as it may.
 func explainBlocked(v *fsm.View, s *fsm.Schedule) string {

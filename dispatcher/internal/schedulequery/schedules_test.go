@@ -206,14 +206,6 @@ func TestARunThatAwaitsItsFirstRetryIsFailing(t *testing.T) {
 	assert.Equal(t, "failing", Failing(n.State.View(), s), true)
 }
 
-func TestAWarningAboutAQueueNamesOnlyItsOwnSchedules(t *testing.T) {
-	n := statefixture.New()
-	addSchedule(n)
-	n.SetQuota(&fsm.Quota{Queue: "default", AllowedUsers: []string{"bob"}})
-	assert.Contains(t, QueueDeniedWarning(n.State.View(), "default"), "job")
-	assert.Equal(t, "the warning about another queue", QueueDeniedWarning(n.State.View(), "etl"), "")
-}
-
 func TestASearchDoesNotRevealASecretInAName(t *testing.T) {
 	n := statefixture.New()
 	n.Apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{

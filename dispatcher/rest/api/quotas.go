@@ -63,6 +63,8 @@ type Quota struct {
 	Private bool `json:"private,omitempty"`
 	// TaskUser is the Unix user that the queue's jobs run as, if it has its own.
 	TaskUser string `json:"taskUser,omitempty"`
+	// StandIn means that AllowedUsers may kill and resubmit each other's jobs in the queue, and resume each other's schedules.
+	StandIn bool `json:"standIn,omitempty"`
 }
 
 // QuotaChange is the body of POST /v1/quotas. It changes the quota of either Queue or User. The other fields are as in
@@ -90,6 +92,15 @@ type QuotaChange struct {
 	// turns that off. An empty TaskUser removes the queue's Unix user.
 	Private  *bool   `json:"private,omitempty"`
 	TaskUser *string `json:"taskUser,omitempty"`
+	// StandIn needs allowed users too; see Quota.
+	StandIn *bool `json:"standIn,omitempty"`
+	// AddUsers and RemoveUsers edit the allowed users of a restricted queue, and cannot be combined with AllowedUsers. It is
+	// an error to remove a user who is not allowed, or the last one.
+	AddUsers    *[]string `json:"addUsers,omitempty"`
+	RemoveUsers *[]string `json:"removeUsers,omitempty"`
+
+	// DryRun changes nothing, but gets the response that the change would get.
+	DryRun bool `json:"dryRun,omitempty"`
 }
 
 // Usage is what a queue or a user holds, and what is waiting there. Either Queue or User says which.
@@ -112,4 +123,7 @@ type QuotaList struct {
 	Usage    []Usage  `json:"usage,omitempty"`    // queues and then users, each sorted by name; not in the response to a change
 	Warnings []string `json:"warnings,omitempty"` // about the change, if there was one
 	Repeated bool     `json:"repeated,omitempty"` // the response is that of an earlier request; see SubmissionResponse
+
+	// JobsAtRisk is the number of drivers and schedules that Warnings are about.
+	JobsAtRisk int `json:"jobsAtRisk,omitempty"`
 }

@@ -236,7 +236,7 @@ func (s *Service) end(x Exchange, force bool) error {
 	if err != nil {
 		return err
 	}
-	r.Operator = s.fromOperator(x, r)
+	r.Operator = s.fromOperator(x, r) && query.CallerOf(x.Context()).Role != fsm.RoleSubmit // a stand-in is no operator
 	r.Force = force
 	if force && !r.Operator {
 		return &fsm.RefusedError{Code: fsm.CodeForbidden, Message: "an application's own secret is not sufficient to force it to stop; " +

@@ -170,6 +170,8 @@ const (
 	UnknownTasksSince = 12
 	// RetentionGroupsSince: when too many jobs have ended, a restricted queue keeps its records unless it has the most.
 	RetentionGroupsSince = 12
+	// QueueMembersSince: single users can be added to a queue or removed from it, and its users can stand in for each other.
+	QueueMembersSince = 12
 )
 
 // MaxTaskPorts is the maximum number of ports that package fsm accepts for a fine-grained task. Nodes with different

@@ -3,6 +3,7 @@ package query
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
@@ -27,8 +28,8 @@ func (c Caller) View(v *fsm.View) *fsm.View {
 	return v.SeenBy(c.User, c.Role)
 }
 
-// MayChange reports whether the caller may kill and resubmit d. Drivers that were submitted without credentials belong
-// to all clients that are allowed to submit without them.
+// MayChange reports whether the caller may kill and resubmit d as its owner or an operator. Drivers that were submitted
+// without credentials belong to all clients that are allowed to submit without them.
 func (c Caller) MayChange(d *fsm.Driver) bool { return c.actsFor(d.User) }
 
 // MayChangeApp reports whether the caller may stop a. Unlike for drivers, a caller without credentials needs the
@@ -38,6 +39,21 @@ func (c Caller) MayChangeApp(a *fsm.App) bool {
 		return c.Role.Includes(fsm.RoleOperate)
 	}
 	return c.actsFor(cmp.Or(a.Owner.GetUser(), a.RegisteredBy))
+}
+
+// IsTeammate reports whether the caller may submit, and both the caller and owner are among the allowed users of a queue. An
+// open queue has no teammates.
+func (c Caller) IsTeammate(v *fsm.View, queue, owner string) bool {
+	users := v.Quota(queue, "").GetAllowedUsers()
+	_, hasCaller := slices.BinarySearch(users, c.User)
+	_, hasOwner := slices.BinarySearch(users, owner)
+	return hasCaller && hasOwner && c.Role.Includes(fsm.RoleSubmit)
+}
+
+// StandsIn reports whether a queue lets the caller kill and resubmit the jobs that owner has there, and resume owner's
+// schedules. Unlike MayChange, it does not let filters match redacted text.
+func (c Caller) StandsIn(v *fsm.View, queue, owner string) bool {
+	return v.Quota(queue, "").GetStandIn() && c.IsTeammate(v, queue, owner)
 }
 
 // actsFor reports whether the caller may change what belongs to owner: as an operator, or as that user with the right

@@ -31,7 +31,7 @@ func toAPIQuota(q *fsm.Quota) api.Quota {
 		Queue: q.Queue, User: q.User, Running: q.Running, Cores: q.Cores, TotalCores: q.TotalCores, TotalMemoryMiB: q.TotalMemMib,
 		Paused: q.Paused, Note: Redact(q.Note), ChangedBy: q.ChangedBy, ChangedAt: Time(q.ChangedMs),
 		GuaranteedCores: q.GuaranteedCores, GuaranteedMemoryMiB: q.GuaranteedMemMib, Firm: q.Firm, Weight: q.Weight,
-		Private: q.Private, TaskUser: q.TaskUser,
+		Private: q.Private, TaskUser: q.TaskUser, StandIn: q.StandIn,
 	}
 	if len(q.AllowedUsers) > 0 {
 		out.AllowedUsers = new(slices.Clone(q.AllowedUsers))
@@ -178,6 +178,9 @@ func QueueSettings(q *fsm.Quota) (phrases []string) {
 	}
 	if q.GetPrivate() {
 		phrases = append(phrases, "private")
+	}
+	if q.GetStandIn() {
+		phrases = append(phrases, "users stand in for each other")
 	}
 	if user := q.GetTaskUser(); user != "" {
 		phrases = append(phrases, "runs as "+user)

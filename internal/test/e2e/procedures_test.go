@@ -353,7 +353,15 @@ var everythingStored = []stored{
 }
 
 // storedAfterTheUpgrade lists the fields that are newer than the last release, and so cannot be stored during a hold.
-var storedAfterTheUpgrade []stored
+var storedAfterTheUpgrade = []stored{
+	{"quota", (*campaign).allowStandIns, (*campaign).checkStandIns},
+}
+
+func (c *campaign) allowStandIns(t *testing.T) { c.must(t, "queue allow team ann bob --stand-in") }
+
+func (c *campaign) checkStandIns(t *testing.T) {
+	assert.Contains(t, c.must(t, "queue list --json"), `"standIn": true`)
+}
 
 func TestEveryKindOfRecordIsTakenThroughTheProcedures(t *testing.T) {
 	covered := []string{"actual"} // it only wraps another kind

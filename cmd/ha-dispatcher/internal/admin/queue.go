@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -25,56 +23,6 @@ func newQueue() *cobra.Command {
 	c.AddCommand(newQueueList(), newLimit("queue"), newQueueAllow(),
 		newQueuePause("pause", "Stop launching drivers from a queue", true),
 		newQueuePause("resume", "Resume launching drivers from a queue", false))
-	return c
-}
-
-// newQueueAllow returns the 'queue allow' command, which restricts a queue to a list of users.
-func newQueueAllow() *cobra.Command {
-	var c *cobra.Command
-	var private bool
-	var taskUser string
-	c = cli.ClientCommand("allow NAME USER...", "Say who may use a queue", cobra.MinimumNArgs(2),
-		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
-			users := args[1:]
-			if slices.Contains(users, "*") {
-				if len(users) > 1 {
-					return cli.UsageError("'*' opens the queue to everybody; give either that or the names of users")
-				}
-				users = nil // an empty list opens the queue
-			}
-			for _, user := range users {
-				if strings.Contains(user, ",") {
-					fmt.Fprintf(os.Stderr, "warning: %q is taken as one user; separate names with spaces\n", user)
-				}
-			}
-			change := api.QuotaChange{Queue: args[0], AllowedUsers: &users}
-			if c.Flags().Changed("private") {
-				change.Private = &private
-			}
-			if taskUser == "none" { // not "", which an unset shell variable would give
-				change.TaskUser = new("")
-			} else if taskUser != "" {
-				change.TaskUser = &taskUser
-			}
-			return setQuota(ctx, cl, change, asJSON)
-		})
-	c.Flags().BoolVar(&private, "private", false, "show the queue's jobs only to these users, the jobs' owners and operators")
-	c.Flags().StringVar(&taskUser, "task-user", "", "Unix user that the queue's jobs run as; 'none' removes it")
-	c.Long = `Lets only these users submit to a queue. That also covers resubmissions, schedules and applications. The list replaces
-the previous one, and applies to operators too. Clients without credentials cannot use a restricted queue.
-
-Drivers and applications that are already in the queue continue, but other users' schedules skip their runs.
-'ha-dispatcher user list' shows who is allowed.
-
---private and --task-user separate the queue's jobs from those of other teams. Both stay in force until you change them,
-and a queue that has either cannot be opened.`
-	c.Example = `  ha-dispatcher queue allow urgent airflow ann
-
-  # Hide the jobs from other users, and run them as the Unix user spark-finance
-  ha-dispatcher queue allow finance ann bob --private --task-user spark-finance
-
-  # Open the queue to everybody again
-  ha-dispatcher queue allow urgent '*'`
 	return c
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 
@@ -171,22 +172,32 @@ func parseMemoryLimit(c *cobra.Command, flag, value string) (mib *int64, _ error
 	return mib, nil
 }
 
-// setQuota sends a change, and prints the quotas in the response.
-func setQuota(ctx context.Context, cl *client.Client, q api.QuotaChange, asJSON bool) error {
+// sendQuota sends a change, and returns the response.
+func sendQuota(ctx context.Context, cl *client.Client, q api.QuotaChange) (*api.QuotaList, error) {
 	list, err := cl.SetQuota(ctx, q)
 	// An earlier release rejects newer fields. Only the message distinguishes this rejection from other errors.
 	if err != nil && strings.Contains(err.Error(), "unknown field") {
-		return fmt.Errorf("%w; that node runs an earlier release: upgrade all nodes first", err)
+		return nil, fmt.Errorf("%w; that node runs an earlier release: upgrade all nodes first", err)
 	}
+	return list, err
+}
+
+// setQuota sends a change, and prints the quotas in the response.
+func setQuota(ctx context.Context, cl *client.Client, q api.QuotaChange, asJSON bool) error {
+	list, err := sendQuota(ctx, cl, q)
 	if err != nil {
 		return err
+	}
+	if q.DryRun {
+		fmt.Fprintln(os.Stderr, "dry run: nothing was changed; this would be the result")
 	}
 	cli.PrintWarnings(list.Warnings)
 	return cli.Show(asJSON, list.Quotas, func(w io.Writer) { writeQuotas(w, list.Quotas) })
 }
 
 // writeQuotas writes a table of limits. A second table follows for the queues that have a guarantee or a list of
-// allowed users. Further ones list the queues that have a weight, and those that are private or have a Unix user.
+// allowed users. Further ones list the queues that have a weight, those that are private or have a Unix user, and
+// those whose users stand in for each other.
 func writeQuotas(w io.Writer, quotas []api.Quota) {
 	formatLimit := func(n float64) string {
 		if n == 0 {
@@ -244,6 +255,13 @@ func writeQuotas(w io.Writer, quotas []api.Quota) {
 	for _, q := range quotas {
 		if q.Private || q.TaskUser != "" {
 			fmt.Fprintf(w, "%s%s\t%s\t%s\n", pendingHeader, cli.Plain(q.Queue), formatFlag(q.Private), cli.Plain(cmp.Or(q.TaskUser, "-")))
+			pendingHeader = ""
+		}
+	}
+	pendingHeader = "\nQUEUE\tSTAND-IN\n"
+	for _, q := range quotas {
+		if q.StandIn {
+			fmt.Fprintf(w, "%s%s\tyes\n", pendingHeader, cli.Plain(q.Queue))
 			pendingHeader = ""
 		}
 	}

@@ -88,7 +88,7 @@ func TestAConfirmationNeedsNoNewline(t *testing.T) {
 		in, err := os.Open(clitest.File(t, "answer", answer))
 		assert.NoError(t, err)
 		os.Stdin = in
-		if got := confirm(t.Context(), "Kill?"); got != want {
+		if got := cli.Confirm(t.Context(), "Kill?"); got != want {
 			t.Errorf("%q: got %t, want %v", answer, got, want)
 		}
 		in.Close()
@@ -105,7 +105,7 @@ func TestAConfirmationPromptCanBeInterrupted(t *testing.T) {
 	os.Stdin = in
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()
-	if confirm(ctx, "Kill?") {
+	if cli.Confirm(ctx, "Kill?") {
 		t.Error("an interrupt is a yes")
 	}
 }

@@ -1,11 +1,9 @@
 package jobs
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
@@ -129,33 +127,8 @@ func (s *selection) selectByFilter(ctx context.Context, cl *client.Client, verb 
 		fmt.Fprintln(os.Stderr, "and", wording.Count(float64(more), "other driver"))
 	}
 	question := fmt.Sprintf("%s %s?", strings.ToUpper(verb[:1])+verb[1:], wording.Count(float64(len(ids)), "driver"))
-	if !confirm(ctx, question) {
-		return nil, errors.New("not confirmed; nothing was done (--yes skips the question)")
+	if !cli.Confirm(ctx, question) {
+		return nil, cli.ErrNotConfirmed
 	}
 	return ids, nil
-}
-
-// confirm asks a question on standard error, and reports whether the user answered yes. The end of the input and an
-// interrupt count as no.
-func confirm(ctx context.Context, question string) bool {
-	fmt.Fprint(os.Stderr, question, " [y/N] ")
-	in := bufio.NewReader(os.Stdin)
-	answers := make(chan string, 1)
-	// Read on another goroutine, because canceling ctx does not unblock the read.
-	go func() {
-		if line, err := in.ReadString('\n'); err == nil || (errors.Is(err, io.EOF) && line != "") {
-			answers <- strings.ToLower(strings.TrimSpace(line))
-		}
-		close(answers)
-	}()
-	select {
-	case answer, answered := <-answers:
-		if !answered {
-			fmt.Fprintln(os.Stderr)
-		}
-		return answer == "y" || answer == "yes"
-	case <-ctx.Done():
-		fmt.Fprintln(os.Stderr)
-		return false
-	}
 }

@@ -50,7 +50,7 @@ type Exchange interface {
 	Connect() (c Connection, leave func(), err error)
 	// RequireLogin rejects a client without credentials, as a Private route does.
 	RequireLogin() error
-	// RequireOwner rejects all clients but the application's driver, its user and operators.
+	// RequireOwner rejects all clients but the application's driver, its user, that user's stand-ins and operators.
 	RequireOwner() error
 	// SendOutput responds with the part of a task's output that the query selects, or with an error.
 	SendOutput(find FindTask)

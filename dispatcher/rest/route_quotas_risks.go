@@ -1,0 +1,90 @@
+package rest
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/taskuser"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
+)
+
+// This file finds the jobs that fail because of a queue's allowed users or its Unix user.
+
+// maxNamedJobs is how many jobs one warning names.
+const maxNamedJobs = 30
+
+// warnOfJobsAtRisk adds to list the warnings about the jobs that cannot run in v, the state after the change c. finishSeq is
+// the LastFinishSeq of a state before the change.
+func (x *exchange) warnOfJobsAtRisk(list *api.QuotaList, v *fsm.View, c *api.QuotaChange, finishSeq uint64) {
+	var waiting, launched, schedules, mounting []string
+	setsTaskUser := c.TaskUser != nil && *c.TaskUser != ""
+	for _, d := range driversToCheck(v, finishSeq) {
+		_, refusal := v.TaskUserOf(d)
+		switch refused := refusal != nil && query.Queue(d) == c.Queue; {
+		case refused && d.State.Active():
+			launched = append(launched, nameWithOwner(d))
+		case refused:
+			waiting = append(waiting, nameWithOwner(d))
+		case setsTaskUser && x.hasMounts(d):
+			mounting = append(mounting, nameWithOwner(d))
+		}
+	}
+	for s := range v.Schedules {
+		d := &fsm.Driver{ID: s.Name, Queue: s.Driver.Queue, User: s.Driver.User, Spec: s.Driver.Spec}
+		switch {
+		case query.Queue(d) == c.Queue && v.CheckAccess(d.Queue, d.User) != nil:
+			schedules = append(schedules, nameWithOwner(d))
+		case setsTaskUser && x.hasMounts(d):
+			mounting = append(mounting, "schedule "+nameWithOwner(d))
+		}
+	}
+	// warn takes a format with one %s, for the number of jobs.
+	warn := func(jobs []string, noun, format, advice string) {
+		if len(jobs) == 0 {
+			return
+		}
+		names := strings.Join(jobs[:min(len(jobs), maxNamedJobs)], ", ")
+		if len(jobs) > maxNamedJobs {
+			names += fmt.Sprintf(" and %d more", len(jobs)-maxNamedJobs)
+		}
+		list.Warnings = append(list.Warnings, fmt.Sprintf(format, wording.Count(float64(len(jobs)), noun))+": "+names+"; "+advice)
+		list.JobsAtRisk += len(jobs)
+	}
+	allow := "to prevent that, allow the owner with 'ha-dispatcher queue allow " + c.Queue + " --add USER'"
+	const notMember = "because the queue has a Unix user, and the owner may not use this queue"
+	warn(waiting, "waiting driver", "%s will fail, "+notMember, allow+", and resubmit any that have failed by then")
+	warn(launched, "running driver", "%s will fail if launched again, and may be refused a new Spark application, "+notMember, allow)
+	warn(schedules, "schedule", "the runs of %s will be skipped, because the owner may not use this queue",
+		allow+", or use 'ha-dispatcher schedule give'")
+	warn(mounting, "job", "the next launch of %s will fail, because no job can have an image, volumes or secret files "+
+		"while a queue has a Unix user", "remove those settings first, or use --task-user none")
+}
+
+// driversToCheck returns the drivers that may be launched in v, and those that the leader has refused to launch since
+// finishSeq. The leader may act on a change before the response to it is built.
+func driversToCheck(v *fsm.View, finishSeq uint64) (drivers []*fsm.Driver) {
+	for d := range v.Finished {
+		if d.FinishSeq <= finishSeq {
+			break
+		}
+		if d.State == fsm.DriverError {
+			drivers = append(drivers, d)
+		}
+	}
+	drivers = slices.Concat(drivers, slices.Collect(v.Waiting), slices.Collect(v.Retrying), slices.Collect(v.Active))
+	return slices.DeleteFunc(drivers, func(d *fsm.Driver) bool { return d.State == fsm.DriverKilling })
+}
+
+// hasMounts reports whether d has settings that are refused while a queue has a Unix user.
+func (x *exchange) hasMounts(d *fsm.Driver) bool {
+	desc, err := x.srv.service.Description(d)
+	return err == nil && taskuser.CheckMounts(desc.Property) != nil
+}
+
+// nameWithOwner names a job in a warning.
+func nameWithOwner(d *fsm.Driver) string { return d.ID + " (" + cmp.Or(d.User, "no user") + ")" }
