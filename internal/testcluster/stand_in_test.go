@@ -60,7 +60,8 @@ func TestTeammatesStandInForEachOtherAndDoNoMore(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTeam(t)
 		bob, mia := c.as["bob"], c.as["mia"]
-		inside, outside, former := c.start("bob", "etl"), c.start("bob", "default"), c.start("olga", "etl")
+		inside, outside := c.start("bob", "etl"), c.start("bob", "default")
+		former := c.start("olga", "etl")
 		for _, queue := range []string{"etl", "default"} {
 			assert.Must(bob.SetSchedule(c.Ctx(), queue, scheduledIn(queue), ""))
 			assert.Must(bob.PauseSchedule(c.Ctx(), queue, ""))
@@ -140,7 +141,8 @@ func TestAChangeOfAQueueWarnsOfTheJobsThatItFails(t *testing.T) {
 		running := c.start("bob", "etl")
 		c.WaitDriverState(running, fsm.DriverRunning)
 		c.changeETL(api.QuotaChange{Paused: new(true)})
-		waiting, ofMember, elsewhere := c.start("bob", "etl"), c.start("mia", "etl"), c.start("bob", "default")
+		waiting, ofMember := c.start("bob", "etl"), c.start("mia", "etl")
+		elsewhere := c.start("bob", "default")
 		withImage := c.start("mia", "etl", mesosutil.DockerImageKey, "spark", "spark.mesos.containerizer", "mesos")
 		assert.Must(c.as["bob"].SetSchedule(c.Ctx(), "nightly", scheduledIn("etl"), ""))
 		assert.Must(c.as["bob"].SetSchedule(c.Ctx(), "unaffected", scheduledIn("default"), ""))

@@ -54,6 +54,9 @@ func newQueueAllow() *cobra.Command {
 	fl.BoolVar(&f.standIn, "stand-in", false, "let these users kill and resubmit each other's jobs, and resume each other's schedules")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "show the result and the jobs that would fail, without changing anything")
 	fl.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation if --remove would fail jobs")
+	cli.GroupFlags(c, "Single users", "add", "remove")
+	cli.GroupFlags(c, "Settings of the queue", "private", "task-user", "stand-in")
+	cli.GroupFlags(c, "Checking and output", "dry-run", "yes", "json")
 	c.Long = `Lets only these users submit to a queue. That also covers resubmissions, schedules and applications. The list replaces
 the previous one, and applies to operators too. Clients without credentials cannot use a restricted queue. To change
 single users of a restricted queue, use --add or --remove instead of a list. 'ha-dispatcher user list' shows who is allowed.
