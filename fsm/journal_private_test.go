@@ -60,7 +60,10 @@ func journalSteps(n *node) []journalStep {
 	const app, schedule = marker + "-app", marker + "-schedule"
 	markedDriver := func(c *fsmpb.SubmitDriver) {
 		inFinance(c)
-		c.IdPrefix, c.Name, c.MainClass, c.Spec = marker+"-", marker, marker, []byte(marker)
+		c.IdPrefix = marker + "-"
+		c.Name = marker
+		c.MainClass = marker
+		c.Spec = []byte(marker)
 	}
 	setSchedule := func(name, queue, change string) {
 		c := &fsmpb.SetSchedule{Schedule: newSchedule(name, OverlapAllow), SubmissionChange: change}
@@ -73,7 +76,10 @@ func journalSteps(n *node) []journalStep {
 	}
 	hostApp := func(id, queue string) {
 		c := hostedApp(id)
-		c.Queue, c.App.Name, c.App.Spec, c.App.MaxAgentFailures = queue, id, []byte(id), 1
+		c.Queue = queue
+		c.App.Name = id
+		c.App.Spec = []byte(id)
+		c.App.MaxAgentFailures = 1
 		n.ok(NumberHostApp, c)
 		n.appEvent(id, FrameworkSubscribe, "fw-"+id)
 		for range 3 {
@@ -200,7 +206,8 @@ func TestNoKindOfJournalEntryRevealsAPrivateJob(t *testing.T) {
 		assert.Equal(t, "whether another user sees "+e.String(), latestEntry(n.s.View().SeenBy("eve", RoleSubmit)) == e, !step.private)
 		assert.Equal(t, "whether a member sees "+e.String(), latestEntry(n.s.View().SeenBy("bob", RoleSubmit)) == e, true)
 	}
-	assert.Elements(t, "the kinds that journalSteps produces", slices.Sorted(maps.Keys(produced)), slices.Sorted(slices.Values(journalKinds(t))))
+	want := slices.Sorted(slices.Values(journalKinds(t)))
+	assert.Elements(t, "the kinds that journalSteps produces", slices.Sorted(maps.Keys(produced)), want)
 	n.restore(snapshot(t, n.s))
 	n.wantNoLeak("after a restore")
 }

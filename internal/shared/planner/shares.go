@@ -280,7 +280,8 @@ func (p *planning) findNext(b *backlog) bool {
 	switch retry := p.nextRetry(b); {
 	case len(b.starting) > 0:
 		j := b.starting[0]
-		b.priority, b.seq, b.needs = j.priority, j.seq, usageOf(j.required...)
+		b.priority, b.seq = j.priority, j.seq
+		b.needs = usageOf(j.required...)
 	case retry != nil:
 		b.priority, b.seq = retry.Priority, retry.Seq
 		b.needs = retry.UsageWith(retry.ExecutorCores, retry.ExecutorMemMiB)

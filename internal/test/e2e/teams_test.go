@@ -124,7 +124,8 @@ func TestRealTeamsAreSeparatedByTheGuide(t *testing.T) {
 	}
 
 	inClientMode := func(properties ...string) string {
-		properties = append(properties, "spark.executor.instances=1", "spark.mesos.dispatcher.client.tokenFile="+filepath.Join(c.dir, "ann.token"))
+		properties = append(properties, "spark.executor.instances=1",
+			"spark.mesos.dispatcher.client.tokenFile="+filepath.Join(c.dir, "ann.token"))
 		_, out := runSpark(t, c, spark, t.TempDir(), append(properties, onAgents...), job, notes, "finance").ended()
 		return out
 	}

@@ -118,7 +118,8 @@ func TestLargeExecutorsGetTheirShareBesideSmallJobs(t *testing.T) {
 					c.keepWaiting("ml", 4, func(queue string) spec {
 						s := spec{queue: queue, driver: 1, work: time.Duration(20+c.IntN(30)) * time.Second}
 						if seed%2 == 1 {
-							s.driver, s.cores, s.executors = 0, 1, 1
+							s.driver = 0
+							s.cores, s.executors = 1, 1
 						}
 						return s
 					})
