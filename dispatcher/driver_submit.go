@@ -111,7 +111,7 @@ func (s *Service) submit(
 	stamp := s.stamp("submit", req.Key)
 	stamp.Fingerprint = fingerprint(req.Key, cmd)
 	// A retry must get its first answer, even if the queue has become private since.
-	if err := s.checkSubmittedQueue(ctx, d, cmd.Queue); err != nil && opts.resubmitOf == "" && !s.state.HasRequest(stamp.RequestID) {
+	if err := s.checkSubmittedQueue(ctx, d, cmd.Queue); err != nil && opts.resubmitOf == "" && !s.state.IsRetry(stamp.RequestID, cmd) {
 		return Receipt{}, err
 	}
 	r, err := s.write(ctx, fsm.NumberSubmitDriver, stamp, cmd)
@@ -288,7 +288,12 @@ func (s *Service) resubmit(ctx context.Context, opts submitOptions, req Request)
 	if desc, err = DecodeSpec(d.Spec); err != nil {
 		return Receipt{}, err
 	}
-	return s.submit(ctx, desc, nil, opts, req)
+	var warnings []launch.Warning
+	if d.User != req.User && (d.Exclusive || d.NamedRun != nil) {
+		warnings = append(warnings, launch.Warning{Key: "submission", Text: "the new driver belongs to you, so the original owner's " +
+			"--replace and --supersede will not stop it; kill it before the job's next version is submitted"})
+	}
+	return s.submit(ctx, desc, warnings, opts, req)
 }
 
 // gatedField is a field of a SubmitDriver command that earlier command sets don't have. An older member would drop the

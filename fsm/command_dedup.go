@@ -83,13 +83,6 @@ func (q *request) matches(c *fsmpb.Command) bool {
 	return q.number == Number(c.Number) && (q.fingerprint == 0 || c.Fingerprint == 0 || q.fingerprint == c.Fingerprint)
 }
 
-// HasRequest reports whether a command with this id would be answered as a repetition, instead of being executed.
-func (s *State) HasRequest(id RequestID) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.findRequest(id) != nil
-}
-
 // findRequest looks for a request in the windows and among the origins. It returns nil if the id is unknown.
 func (s *State) findRequest(id RequestID) *request {
 	if q, found := s.requests[id]; found {

@@ -299,6 +299,27 @@ func (t *trees) latestOfRun(run *fsmpb.NamedRun) (latest *Driver) {
 	return latest
 }
 
+// IsRetry reports whether the submission c with this request id would be answered with an earlier driver: that of the same request,
+// or a live or successful one of its named run.
+func (s *State) IsRetry(id RequestID, c *fsmpb.SubmitDriver) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.findRequest(id) != nil {
+		return true
+	}
+	if len(c.NamedRun.GetGenerations()) == 0 {
+		return false
+	}
+	d := s.records.latestOfRun(c.NamedRun)
+	switch {
+	case d == nil:
+		return false
+	case slices.Contains(d.NamedRun.GetGenerations(), c.NamedRun.Generations[0]):
+		return d.State == DriverFinished || !d.State.Terminal()
+	}
+	return !d.State.Terminal() && !c.Supersede
+}
+
 // joinRun returns the result of a submission that its named run's latest driver makes unnecessary, or must wait for. It
 // returns nil if the run needs a new driver, which may have any job.
 //

@@ -426,6 +426,24 @@ func TestARunDoesNotSupersedeTheDriverOfAnotherUser(t *testing.T) {
 	wantState(t, n.driver(again), DriverLaunching)
 }
 
+func TestARetryIsWhatANamedRunWouldAnswerWithAnEarlierDriver(t *testing.T) {
+	n := subscribed(t)
+	superseding := namedRun("a", 1)
+	superseding.Supersede = true
+	retries := func() (got []bool) {
+		for _, c := range []*fsmpb.SubmitDriver{namedRun("a", 0), namedRun("a", 1), superseding, namedRun("b", 0), {}} {
+			got = append(got, n.s.IsRetry(RequestID{0xff}, c))
+		}
+		return got
+	}
+	id := n.launch(n.wantRun("a", 0, CodeOK))
+	assert.Elements(t, "while it runs", retries(), []bool{true, true, false, false, false})
+	n.status(id, TaskFailed)
+	assert.Elements(t, "after a failure", retries(), make([]bool, 5))
+	n.status(n.launch(n.wantRun("a", 0, CodeOK)), TaskFinished)
+	assert.Elements(t, "after a success", retries(), []bool{true, false, false, false, false})
+}
+
 func TestANamedRunNeedsExactlyOneGeneration(t *testing.T) {
 	for _, generations := range [][]uint64{nil, {1, 2}} {
 		c := namedRun("a", 0)

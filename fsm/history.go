@@ -63,51 +63,75 @@ func (t *txn) retentionGroup(j job) string {
 	return queue
 }
 
-// groupSizes maps each retention group to the size of its records.
-type groupSizes map[string]int
-
-// nextDriverToForget returns the oldest driver of the largest group in h, which must not be empty. Of equally large groups, it
-// takes the one with the oldest driver. ending is the driver that needs the room, or nil. It counts for its group already.
-func (t *txn) nextDriverToForget(h endedDrivers, ending *Driver) *Driver {
-	if t.records.quotas.Len() == 0 { // there is only one group, so don't look at every queue
-		_, oldest, _ := h.all.Min()
-		return oldest
-	}
-	sizes := groupSizes{}
-	if ending != nil {
-		sizes[t.retentionGroup(ending)]++
-	}
-	var oldestOfQueues []*Driver
-	for _, drivers := range h.byQueue.Scan {
-		_, oldest, _ := drivers.Min()
-		oldestOfQueues = append(oldestOfQueues, oldest)
-		sizes[t.retentionGroup(oldest)] += drivers.Len()
-	}
-	return slices.MinFunc(oldestOfQueues, func(a, b *Driver) int {
-		return cmp.Or(sizes.largerFirst(t.retentionGroup(a), t.retentionGroup(b)), cmp.Compare(a.FinishSeq, b.FinishSeq))
-	})
+// recordGroup is a retention group while driversToForget runs.
+type recordGroup struct {
+	size   int
+	oldest []*Driver // by FinishSeq
 }
 
-// nextAppToForget is like nextDriverToForget for applications that have ended. sizeOf returns what each counts for.
+// driversToForget returns the next n drivers to delete from h, or all if it has fewer. Each is the oldest of the group that is then the
+// largest. Of equally large groups, the one with the oldest driver gives way. ending is the driver that needs the room, or nil. It counts for
+// its group already.
+func (t *txn) driversToForget(h endedDrivers, n int, ending *Driver) (drivers []*Driver) {
+	if n <= 0 {
+		return nil
+	}
+	var groups []*recordGroup
+	byName := map[string]*recordGroup{}
+	for _, ofQueue := range h.byQueue.Scan {
+		oldest := firstDrivers(ofQueue, n)
+		name := t.retentionGroup(oldest[0])
+		if byName[name] == nil {
+			byName[name] = new(recordGroup)
+			groups = append(groups, byName[name])
+		}
+		byName[name].size += ofQueue.Len()
+		byName[name].oldest = append(byName[name].oldest, oldest...)
+	}
+	if ending != nil && byName[t.retentionGroup(ending)] != nil {
+		byName[t.retentionGroup(ending)].size++
+	}
+	for _, g := range groups {
+		slices.SortFunc(g.oldest, byFinishSeq)
+	}
+	for len(drivers) < n && len(groups) > 0 {
+		g := slices.MinFunc(groups, func(a, b *recordGroup) int {
+			return cmp.Or(cmp.Compare(b.size, a.size), byFinishSeq(a.oldest[0], b.oldest[0]))
+		})
+		drivers = append(drivers, g.oldest[0])
+		g.size, g.oldest = g.size-1, g.oldest[1:]
+		groups = slices.DeleteFunc(groups, func(g *recordGroup) bool { return len(g.oldest) == 0 })
+	}
+	return drivers
+}
+
+// firstDrivers returns the first n drivers of m, or all if it has fewer. n must be positive.
+func firstDrivers(m orderedMap[uint64, *Driver], n int) (first []*Driver) {
+	m.Scan(func(_ uint64, d *Driver) bool {
+		first = append(first, d)
+		return len(first) < n
+	})
+	return first
+}
+
+func byFinishSeq(a, b *Driver) int { return cmp.Compare(a.FinishSeq, b.FinishSeq) }
+
+// nextAppToForget chooses one of the applications that have ended, by the rule of driversToForget. sizeOf returns what each counts for.
 func (t *txn) nextAppToForget(ended []*App, sizeOf func(*App) int) *App {
-	sizes := groupSizes{}
+	sizes := map[string]int{}
 	for _, a := range ended {
 		sizes[t.retentionGroup(a)] += sizeOf(a)
 	}
 	return slices.MinFunc(ended, func(a, b *App) int {
-		return cmp.Or(sizes.largerFirst(t.retentionGroup(a), t.retentionGroup(b)), cmp.Compare(a.Seq, b.Seq))
+		return cmp.Or(cmp.Compare(sizes[t.retentionGroup(b)], sizes[t.retentionGroup(a)]), cmp.Compare(a.Seq, b.Seq))
 	})
 }
 
 func countAsOne(*App) int { return 1 }
 
-// largerFirst compares two groups, so that the larger one sorts first.
-func (s groupSizes) largerFirst(a, b string) int { return cmp.Compare(s[b], s[a]) }
-
-// forgetOldest deletes n drivers from h, or all if it has fewer. For ending, see nextDriverToForget.
+// forgetOldest deletes the drivers that driversToForget returns.
 func (t *txn) forgetOldest(h endedDrivers, n int, ending *Driver) {
-	for range min(n, h.len()) {
-		old := t.nextDriverToForget(h, ending)
+	for _, old := range t.driversToForget(h, n, ending) {
 		h.remove(old)
 		t.forgetDriver(old)
 	}

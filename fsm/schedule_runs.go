@@ -436,7 +436,7 @@ func (t *txn) detachRun(d *Driver) {
 	}
 	if d.State.Terminal() {
 		if kept := t.records.kept; kept.len() >= maxKept {
-			if t.retentionGroup(t.nextDriverToForget(kept, d)) == t.retentionGroup(d) {
+			if t.retentionGroup(t.driversToForget(kept, 1, d)[0]) == t.retentionGroup(d) {
 				t.forgetDriver(d)
 				return
 			}

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -33,29 +34,85 @@ func peerUID(nc net.Conn) (int, error) {
 	if localErr != nil || remoteErr != nil || !isSocket {
 		return -1, nil
 	}
-	// The entry for the peer's socket has our remote address as its local one.
-	uid, closed := socketOwner("/proc/self/net/tcp", kernelAddr(remote, false)+" "+kernelAddr(local, false))
-	if uid < 0 { // the table for IPv6 includes IPv4-mapped addresses
-		uid, closed = socketOwner("/proc/self/net/tcp6", kernelAddr(remote, true)+" "+kernelAddr(local, true))
+	uid, closed := peerSocketOwner(local, remote)
+	// Mesos's port mapping isolator gives other namespaces this host's address. But a local peer whose reset has not reached us looks
+	// the same, so the peer must show that it is still there.
+	if uid < 0 && isOwnAddress(remote.Addr()) {
+		if !answersKeepAlive(socket) {
+			return -1, errConnectionEnded
+		}
+		uid, closed = peerSocketOwner(local, remote) // a table that changes while it is read may omit a socket
 	}
 	// Our end of a closed connection stays established while the peer's FIN waits behind unread data.
-	if closed || !isEstablished(socket) {
+	if closed || infoIfEstablished(socket) == nil {
 		return -1, errConnectionEnded
 	}
 	return uid, nil
 }
 
-// isEstablished reports whether a TCP socket is open, and has received neither a FIN nor a reset.
-func isEstablished(socket syscall.Conn) (established bool) {
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return false
+// peerSocketOwner is socketOwner for the other end of a connection, whose entry has our remote address as its local one.
+func peerSocketOwner(local, remote netip.AddrPort) (uid int, closed bool) {
+	uid, closed = socketOwner("/proc/self/net/tcp", kernelAddr(remote, false)+" "+kernelAddr(local, false))
+	if uid < 0 { // the table for IPv6 includes IPv4-mapped addresses
+		uid, closed = socketOwner("/proc/self/net/tcp6", kernelAddr(remote, true)+" "+kernelAddr(local, true))
 	}
-	err = raw.Control(func(fd uintptr) {
-		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-		established = err == nil && info.State == unix.BPF_TCP_ESTABLISHED // the same number as TCP_ESTABLISHED
+	return uid, closed
+}
+
+// isOwnAddress reports whether a socket in this network namespace can have the address a.
+func isOwnAddress(a netip.Addr) bool {
+	c, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(a.Unmap(), 0)))
+	if err == nil {
+		c.Close()
+	}
+	return !errors.Is(err, unix.EADDRNOTAVAIL)
+}
+
+// answersKeepAlive makes the kernel probe the peer of a TCP socket, and reports whether that answers. It takes about a second, which is the
+// shortest delay of a probe. It gives up well before Spark's registration times out.
+func answersKeepAlive(socket syscall.Conn) bool {
+	const timeout, pollInterval = 3 * time.Second, 20 * time.Millisecond
+	defer swapOption(socket, unix.SOL_SOCKET, unix.SO_KEEPALIVE, swapOption(socket, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1))
+	defer swapOption(socket, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, swapOption(socket, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, 1))
+	for begin := time.Now(); ; time.Sleep(pollInterval) {
+		waited := time.Since(begin)
+		info := infoIfEstablished(socket)
+		switch {
+		case info == nil:
+			return false
+		case time.Duration(info.Last_ack_recv)*time.Millisecond < waited-pollInterval: // the margin is for the kernel's coarse clock
+			return true
+		case waited > timeout:
+			return false
+		}
+	}
+}
+
+// swapOption sets an option of a socket, and returns its previous value. It does nothing if the socket is closed.
+func swapOption(socket syscall.Conn, level, option, value int) (old int) {
+	control(socket, func(fd int) {
+		old, _ = unix.GetsockoptInt(fd, level, option)
+		_ = unix.SetsockoptInt(fd, level, option, value)
 	})
-	return err == nil && established
+	return old
+}
+
+// infoIfEstablished returns the state of a TCP socket, or nil if that is closed, or has received a FIN or a reset.
+func infoIfEstablished(socket syscall.Conn) (established *unix.TCPInfo) {
+	control(socket, func(fd int) {
+		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+		if err == nil && info.State == unix.BPF_TCP_ESTABLISHED { // the same number as TCP_ESTABLISHED
+			established = info
+		}
+	})
+	return established
+}
+
+// control calls use with the descriptor of a socket, unless the socket is closed.
+func control(socket syscall.Conn, use func(fd int)) {
+	if raw, err := socket.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { use(int(fd)) })
+	}
 }
 
 // socketOwner returns the user ID of a socket in the table at path, or -1 if the socket is not listed, and whether its process

@@ -172,3 +172,22 @@ func TestAPeerFromElsewhereIsExemptOnlyWhileItIsConnected(t *testing.T) {
 		assert.ErrorContains(t, err, connectionEnded)
 	}
 }
+
+// unlisted is a connection whose peer has this host's address, but is not in the kernel's tables.
+type unlisted struct{ *net.TCPConn }
+
+func (unlisted) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1} }
+
+func TestAnUnlistedPeerOnThisHostIsExemptOnlyIfItAnswers(t *testing.T) {
+	t.Parallel()
+	client, server := connected(t, "IPv4")
+	assert.Equal(t, "the user", assert.Must(shuffle.PeerUID(unlisted{server})), -1)
+
+	// A socket that drops every packet is like one that has gone without a reset.
+	dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
+	assert.NoError(t, assert.Must(client.SyscallConn()).Control(func(fd uintptr) {
+		assert.NoError(t, unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll))
+	}))
+	_, err := shuffle.PeerUID(unlisted{server})
+	assert.ErrorContains(t, err, connectionEnded)
+}

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -192,7 +193,7 @@ func (x *exchange) kill() {
 	}
 	request.Operator = x.user != "" && x.role.Includes(fsm.RoleOperate)
 	var receipt dispatcher.KillReceipt
-	err := x.checkDriverOwner(x.target)
+	_, err := x.checkDriverOwner(x.target)
 	if err == nil {
 		receipt, err = x.srv.service.Kill(x.r.Context(), x.target, request)
 	}
@@ -240,7 +241,12 @@ func (x *exchange) resubmit() {
 	// The new driver may push the original out of the retained drivers, and a retry would then not find it.
 	x.cacheResponse(nil)
 	var receipt dispatcher.Receipt
-	err := x.checkDriverOwner(x.target)
+	ofTeammate, err := x.checkDriverOwner(x.target)
+	if err == nil && ofTeammate != nil {
+		// The job stays with its owner, so that a stand-in gains none of its secrets, and the owner can still replace or kill it.
+		request.User = ofTeammate.User
+		err = x.checkRunStandIn(ofTeammate)
+	}
 	if err == nil {
 		receipt, err = resubmit(x.r.Context(), x.target, request)
 	}
@@ -277,25 +283,25 @@ func (x *exchange) replyResubmitted(receipt dispatcher.Receipt) {
 // checkDriverOwner returns an error if a driver belongs to someone else, unless the client is an operator or a stand-in.
 // Drivers submitted without credentials belong to all clients that need none. If the driver does not exist, it returns
 // dispatcher.ErrNotFound instead of letting the request through, because somebody else's next submission may get this
-// id.
-func (x *exchange) checkDriverOwner(id string) error {
+// id. ofTeammate is the driver if its record is kept and the client acts as a stand-in, and otherwise nil.
+func (x *exchange) checkDriverOwner(id string) (ofTeammate *fsm.Driver, _ error) {
 	if x.role.Includes(fsm.RoleOperate) {
-		return nil
+		return nil, nil
 	}
 	d, err := x.srv.service.Driver(x.r.Context(), id, dispatcher.Linearizable)
 	if errors.Is(err, dispatcher.ErrNotFound) {
 		if ended, err := x.deletedDriverOutcome(id); err == nil && (ended.User == x.user || x.checkDriverStandIn(ended) == nil) {
-			return nil // the record was deleted, but the request may be a retry
+			return nil, nil // the record was deleted, but the request may be a retry
 		}
 	}
 	switch {
 	case err != nil || d.User == x.user:
-		return err
+		return nil, err
 	case x.user == "":
-		return refuse(http.StatusForbidden, "This driver was submitted with a token or a client certificate. Send one too: "+
+		return nil, refuse(http.StatusForbidden, "This driver was submitted with a token or a client certificate. Send one too: "+
 			"'Authorization: Bearer <token>', or 'ha-dispatcher kill --token-file FILE'.")
 	}
-	return x.checkDriverStandIn(d)
+	return d, x.checkDriverStandIn(d)
 }
 
 // checkDriverStandIn returns an error unless the client may stand in for the owner of d. It must follow a linearizable read.
@@ -305,6 +311,20 @@ func (x *exchange) checkDriverStandIn(d *fsm.Driver) error {
 		return err
 	}
 	return x.checkStandIn(v, query.Queue(d), d.User, "This driver was submitted by somebody else: you need the role 'operate'.").asError()
+}
+
+// checkRunStandIn returns an error if resubmitting a teammate's driver would add a run to a schedule that has since moved to
+// a queue or an owner for which the client may not stand in.
+func (x *exchange) checkRunStandIn(d *fsm.Driver) error {
+	v, err := x.srv.service.View(x.r.Context(), dispatcher.Stale)
+	if err != nil {
+		return err
+	}
+	s, found := v.Whole().Schedule(d.Run.Schedule)
+	if !found || d.Run.Detached || x.queryCaller().StandsIn(v, cmp.Or(s.Driver.Queue, launch.DefaultQueue), s.Driver.User) {
+		return nil
+	}
+	return refuse(http.StatusForbidden, "The schedule of this run has moved to another queue or owner: you need the role 'operate'.")
 }
 
 // notReadyText is the message of a status response while the cluster is not ready for requests.

@@ -77,7 +77,7 @@ func TestTheTimelineSaysSinceWhenItIsComplete(t *testing.T) {
 	oldest, _ := b.state.Driver(ids[4])
 	p := b.pages(testConfig())
 	assert.Contains(t, getOK(t, p, "/timeline"), "History is complete since", p.timeAt(oldest.FinishedMs).Text,
-		"only the latest 4 finished drivers are kept")
+		"at most 4 finished drivers are kept")
 	b.pass(22 * time.Hour)
 	b.submit(description("next day"))
 	assert.NotContains(t, getOK(t, p, "/timeline"), "History is complete since")

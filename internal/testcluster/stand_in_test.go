@@ -99,7 +99,7 @@ func TestTeammatesStandInForEachOtherAndDoNoMore(t *testing.T) {
 		assert.Must(mia.Kill(c.Ctx(), inside, client.NewKey()))
 		c.WaitDriverState(inside, fsm.DriverKilled)
 		again := assert.Must(mia.Resubmit(c.Ctx(), inside, client.NewKey())).ID
-		assert.Equal(t, "the owner of the resubmission", c.WaitDriverState(again, fsm.DriverRunning).User, "mia")
+		assert.Equal(t, "the owner of the resubmission", c.WaitDriverState(again, fsm.DriverRunning).User, "bob")
 		resumed := assert.Must(mia.ResumeSchedule(c.Ctx(), "etl")).Schedule
 		assert.Equal(t, "the owner and the pause", fmt.Sprint(resumed.User, resumed.Paused), "bobfalse")
 		c.Must(mia.StopApp(c.Ctx(), "etl", "stuck"))
@@ -115,7 +115,46 @@ func TestTeammatesStandInForEachOtherAndDoNoMore(t *testing.T) {
 		assert.Contains(t, actions, fsm.JournalScheduleResumed)
 
 		c.changeETL(api.QuotaChange{StandIn: new(false)})
-		assert.ErrorContains(t, errorOf(bob.Kill(c.Ctx(), again, "")), "--stand-in")
+		assert.ErrorContains(t, errorOf(mia.Kill(c.Ctx(), again, "")), "--stand-in")
+	})
+}
+
+func TestTheOwnerReplacesAStandInsResubmission(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTeam(t)
+		c.changeETL(api.QuotaChange{AllowedUsers: &[]string{"ann", "bob", "mia"}, StandIn: new(true)})
+		deploy := func() string {
+			job := scheduledIn("etl").Submission
+			job.SparkProperties[sparkconf.DriverCommand.Name] = c.Journal.RunUntilEnd(client.NewKey())
+			id := assert.Must(c.as["bob"].Replace(c.Ctx(), job, client.NewKey())).SubmissionID
+			c.WaitDriverState(id, fsm.DriverRunning)
+			return id
+		}
+		restart := func(cl *client.Client, id string) *api.Resubmission {
+			assert.Must(cl.Kill(c.Ctx(), id, client.NewKey()))
+			c.WaitDriverState(id, fsm.DriverKilled)
+			return assert.Must(cl.Resubmit(c.Ctx(), id, client.NewKey()))
+		}
+		again := restart(c.as["mia"], deploy())
+		assert.Elements(t, "the stand-in's warnings", again.Warnings, nil)
+		next := deploy()
+		c.WaitDriverState(again.ID, fsm.DriverKilled)
+		assert.Contains(t, restart(c.operator, next).Warnings, "the new driver belongs to you")
+	})
+}
+
+func TestAStandInAddsNoRunToAScheduleThatHasLeftTheQueue(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTeam(t)
+		c.changeETL(api.QuotaChange{AllowedUsers: &[]string{"bob", "mia"}, StandIn: new(true)})
+		bob, mia := c.as["bob"], c.as["mia"]
+		assert.Must(bob.SetSchedule(c.Ctx(), "pay", scheduledIn("etl"), ""))
+		run := assert.Must(bob.RunSchedule(c.Ctx(), "pay")).DriverID
+		c.WaitDriverState(run, fsm.DriverFinished)
+		again := assert.Must(mia.Resubmit(c.Ctx(), run, client.NewKey())).ID
+		assert.Equal(t, "the owner of the run", c.WaitDriverState(again, fsm.DriverFinished).User, "bob")
+		assert.Must(bob.SetSchedule(c.Ctx(), "pay", scheduledIn("default"), assert.Must(bob.Schedule(c.Ctx(), "pay")).Revision))
+		assert.ErrorContains(t, errorOf(mia.Resubmit(c.Ctx(), run, client.NewKey())), "has moved to another queue")
 	})
 }
 
