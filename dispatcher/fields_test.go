@@ -166,7 +166,8 @@ func TestEveryFieldOfAQuotaIsPassedOn(t *testing.T) {
 	s, log := serviceWithQueue()
 	log.Clocked.Store(true)
 	all := fill.New[api.QuotaChange]()
-	all.User = ""
+	all.User, all.DryRun = "", false
+	all.AddUsers, all.RemoveUsers = nil, nil // they only edit AllowedUsers
 	assert.ErrorContains(t, s.SetQuota(t.Context(), *all, Request{}), "does not support Unix users")
 	s.cfg.CheckQueueUser = func(string) error { return nil }
 	// The second change omits every limit, so it must keep them all.

@@ -228,11 +228,16 @@ func (p *planning) countJob(limits []*limit) {
 	}
 }
 
-// needsFurtherExecutors reports whether the plan needs to know what an owner's applications want beyond their first executors: under a
-// guarantee, with fair shares, or if they may compete with queued drivers for a limit.
-func (p *planning) needsFurtherExecutors(o owner) bool {
+// plansFurtherExecutors reports whether an owner's applications claim room beyond their first executors.
+func (p *planning) plansFurtherExecutors(o owner) bool {
 	_, guaranteed := p.guarantees[o.queue]
-	return guaranteed || p.View.Policy().FairShares || (p.View.Counts().Waiting > 0 && len(p.limitsOf(o)) > 0)
+	return guaranteed || p.View.Policy().FairShares
+}
+
+// needsFurtherExecutors reports whether the plan needs to know what an owner's applications want beyond their first executors: to plan
+// them, or because they may compete with queued drivers for a limit.
+func (p *planning) needsFurtherExecutors(o owner) bool {
+	return p.plansFurtherExecutors(o) || (p.View.Counts().Waiting > 0 && len(p.limitsOf(o)) > 0)
 }
 
 // appJob returns the job of an application, or nil if it needs no plan: it lacks nothing, or it has an executor, and
@@ -244,14 +249,14 @@ func (p *planning) appJob(a *fsm.App) (j *job, served bool) {
 		return nil, served
 	}
 	o := owner{a.Owner.GetQueue(), a.Owner.GetUser()}
-	plansAll := p.needsFurtherExecutors(o)
+	needsAll := p.needsFurtherExecutors(o)
 	live := make(map[uint32]int64) // by profile
 	p.visitLive(a.ID, func(e *fsm.Executor) bool {
 		live[e.Profile]++
-		return plansAll // otherwise, one live executor is enough to know
+		return needsAll // otherwise, one live executor is enough to know
 	})
 	served = served || len(live) > 0
-	if len(live) > 0 && !plansAll {
+	if len(live) > 0 && !needsAll {
 		return nil, served
 	}
 	settings := p.describe(a)
@@ -264,7 +269,7 @@ func (p *planning) appJob(a *fsm.App) (j *job, served bool) {
 		owner: o, seq: a.Seq, waitStartMs: p.nowMs,
 		extra: missing, requesting: true, app: a, settings: settings,
 	}
-	if plansAll {
+	if p.plansFurtherExecutors(o) {
 		j.numOnAgent = make(map[string]int)
 		p.visitLive(a.ID, func(e *fsm.Executor) bool {
 			j.size = j.size.Plus(SizeOfExecutor(e))

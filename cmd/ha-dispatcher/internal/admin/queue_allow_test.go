@@ -32,7 +32,7 @@ func TestOnlyARemovalThatFailsJobsAsksFirst(t *testing.T) {
 	}))
 	defer s.Close()
 	t.Setenv("HA_DISPATCHER_SERVERS", s.URL)
-	defer func(old *os.File) { os.Stdin = old }(os.Stdin)
+	defer func(stdin, stderr *os.File) { os.Stdin, os.Stderr = stdin, stderr }(os.Stdin, os.Stderr)
 	for _, c := range []struct {
 		line, answer, says string
 		code               int
@@ -48,8 +48,11 @@ func TestOnlyARemovalThatFailsJobsAsksFirst(t *testing.T) {
 	} {
 		changed.Store(false)
 		os.Stdin = assert.Must(os.Open(clitest.File(t, "answer", c.answer)))
+		os.Stderr = assert.Must(os.Create(clitest.File(t, "stderr", "")))
 		code, out := command(t, strings.Fields("queue allow "+c.line)...)
 		os.Stdin.Close()
+		os.Stderr.Close()
+		out += string(assert.Must(os.ReadFile(os.Stderr.Name())))
 		assert.Equal(t, "the exit code of "+c.line, code, c.code)
 		assert.Equal(t, "the change by "+c.line, changed.Load(), c.changed)
 		assert.Contains(t, out, c.says)
