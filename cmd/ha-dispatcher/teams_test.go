@@ -81,6 +81,15 @@ func TestAScheduleThatWouldBecomePublicCausesAWarning(t *testing.T) {
 	}
 }
 
+func TestAScheduleThatMovesToAQueueThatIsOnlyRestrictedCausesAWarning(t *testing.T) {
+	run := teamSite(t)
+	run("root", 0, "queue allow finance ann --private")
+	run("root", 0, "queue allow research ann")
+	run("ann", 0, "schedule set nightly --cron @yearly -- --command true --queue finance")
+	assert.Contains(t, run("ann", 0, "schedule update nightly --queue research"), "from the private queue 'finance' to queue 'research'")
+	assert.Contains(t, run("bob", 0, "schedule list"), "nightly")
+}
+
 func TestAMemberCanUseEveryCommandThatWritesInARestrictedQueue(t *testing.T) {
 	run := teamSite(t)
 	run("root", 0, "queue allow finance ann --private")

@@ -40,6 +40,20 @@ func TestAWarningIncludesDriversThatTheChangeHasAlreadyFailed(t *testing.T) {
 	assert.Contains(t, list.Warnings, "(ann) and 2 more")
 }
 
+func TestAWarningIncludesDriversThatWaitForARetry(t *testing.T) {
+	l := quickLeader{node: newNode()}
+	l.set = fsm.CommandVersion
+	id := l.supervised()
+	l.launchDriver(id, running())
+	l.end(id, fsm.TaskFailed)
+	assert.Equal(t, "the retrying drivers", l.state.View().Counts().Retrying, 1)
+	s := newServer(t, testConfig(), l)
+	var list api.QuotaList
+	assert.NoError(t, json.Unmarshal(do(s, "POST", "/v1/quotas", `{"queue":"default","allowedUsers":["bob"]}`).Body.Bytes(), &list))
+	assert.Equal(t, "the jobs at risk", list.JobsAtRisk, 1)
+	assert.Contains(t, list.Warnings, "1 waiting driver will fail", id)
+}
+
 func TestADispatcherThatKnowsNoDryRunsOfQuotasDoesNotGetOne(t *testing.T) {
 	expect(t, acceptsQuotas{newNode()}, []expectation{{"POST", "/v1/quotas", `{"queue":"etl","running":1,"dryRun":true}`, 501, ""}})
 }

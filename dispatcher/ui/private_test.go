@@ -320,6 +320,19 @@ func TestManyPrivateDriversNeitherCountNorCrowdOutOthers(t *testing.T) {
 	assert.Contains(t, getOK(t, outside, "/drivers"), `All drivers <span class="count">3<`)
 }
 
+func TestTwoTeamsShareACountThatCoversThemBoth(t *testing.T) {
+	b, cfg := newBackend(t), testConfig()
+	b.allow("ann")
+	b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "research", AllowedUsers: []string{"bob"}, Private: true}})
+	for range maxUncachedTally + 1 {
+		b.submitRaw(&fsmpb.SubmitDriver{Queue: "finance", User: "ann", Cores: 1, MemMib: 512})
+	}
+	b.submitRaw(&fsmpb.SubmitDriver{Queue: "research", User: "bob", Cores: 1, MemMib: 512})
+	p := b.pages(cfg)
+	assert.Contains(t, getOK(t, visitedBy(outsider, p), "/"), "<b>1</b> queued") // this visit fills the cache
+	assert.Contains(t, getOK(t, visitedBy(member, p), "/"), "<b>2,001</b> queued")
+}
+
 func TestADeadlockIsShownToThoseWhoSeeOneOfItsJobs(t *testing.T) {
 	b := newBackend(t)
 	cfg, ids := b.privateJobs()

@@ -48,6 +48,14 @@ func TestADriverClaimsTerminatingRoomAtOnceOnlyUnderAContestedLimit(t *testing.T
 	}
 }
 
+func TestALimitOnMemoryAloneIsContestedToo(t *testing.T) {
+	w := atItsLimit(t, 2)
+	w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalMemMib: cores(8).MemMiB}})
+	w.stopApp("ending")
+	w.report("ending", 0, fsm.TaskKilled)
+	assert.Equal(t, "the notebook may grow while the driver awaits its offer", w.mayGrow(w.replan(nil, 0), "notebook"), false)
+}
+
 func TestRoomThatIsFreedAfterAPlanWaitsForTheNextOne(t *testing.T) {
 	w := atItsLimit(t, 2)
 	p := w.replan(nil, 0)

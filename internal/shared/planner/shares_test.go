@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
@@ -45,6 +47,19 @@ func TestGrowingApplicationsClaimTheFreeRoomInTurns(t *testing.T) {
 		w.ask("bob", "b", 1, 9, 1)
 		c.change(w)
 		assert.Equal(t, name, claimedBy(Make(w.situation())), c.want)
+	}
+}
+
+func TestAFirstExecutorTakesItsTurnByPriorityBeforeShare(t *testing.T) {
+	for priority, want := range map[float64]string{0: "bob", 1: "ann"} {
+		w := newWorld(t, 4)
+		policy := proto.CloneOf(w.state.View().Policy())
+		policy.FairShares, policy.QueuePriorities = true, []*fsmpb.QueuePriority{{Queue: "a", Priority: priority}}
+		w.do(fsm.NumberSetPolicy, policy)
+		w.ask("running", "a", 1, 1, 2)
+		w.ask("ann", "a", 0, 1, 2)
+		w.ask("bob", "b", 0, 1, 2)
+		assert.Equal(t, fmt.Sprint("the first claim at priority ", priority), Make(w.situation()).Claims[0].Name(), want)
 	}
 }
 
