@@ -90,7 +90,7 @@ type launchedDriver struct {
 	executor       *Need  // the first executor; nil unless the driver gets its executors from the nodes
 	task           string // the task ID of its current attempt
 	nominatedAgent string // see fsm.Attempt.ExecutorAgentID
-	seq            uint64
+	arrival        arrival
 	killing        bool
 }
 
@@ -102,7 +102,7 @@ type launchedDrivers struct{ all, withExecutors []*launchedDriver }
 func (s *Snapshot) readDriver(d *fsm.Driver) *launchedDriver {
 	a := d.Current()
 	ld := &launchedDriver{
-		task: a.TaskID, nominatedAgent: a.ExecutorAgentID, seq: d.Seq, killing: d.State == fsm.DriverKilling,
+		task: a.TaskID, nominatedAgent: a.ExecutorAgentID, arrival: arrivalOf(d), killing: d.State == fsm.DriverKilling,
 	}
 	ld.holding = holding{
 		Size: SizeOfDriver(d), owner: ownerOf(d), job: d.ID, agent: a.AgentID, host: a.AgentHost,

@@ -34,6 +34,9 @@ func (p *planning) claimContested(j *job, exceeded *limit, needs fsm.Usage) bool
 	if i < 0 || j.hasClaim || limits[i].numEarly == MaxLookAhead || p.hasForfeitedClaim(j) {
 		return false
 	}
+	if len(p.launchesToPlace(j)) < len(j.required) && p.hasOversized { // it waits for another oversized job to end, not for room
+		return false
+	}
 	p.readHoldings()
 	staysExceeded := func(l *limit) bool {
 		return subtractUsage(l.used.Plus(l.claimed), l.releasing).Exceeds(l.quota, p.usageUnder(l, j, needs)) != ""

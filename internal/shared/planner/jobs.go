@@ -22,8 +22,8 @@ type job struct {
 	owner
 	queued      *fsm.Driver // the job's driver while it is not launched yet, and otherwise nil
 	priority    float64
-	seq         uint64 // the order in which it was accepted
-	waitStartMs int64  // when it began to wait, in log time
+	arrival     arrival
+	waitStartMs int64 // when it began to wait, in log time
 
 	// required is what the job needs all at once in order to make progress: a driver, a driver and then its first
 	// executor, or only a first executor or task. It is empty if the job has an executor or a task.
@@ -93,7 +93,8 @@ func (j *job) next() []launch {
 // queuedJob returns the job of a queued driver.
 func (p *planning) queuedJob(d *fsm.Driver, n *DriverNeeds) *job {
 	j := &job{
-		owner: ownerOf(d), queued: d, priority: d.Priority, seq: d.Seq, waitStartMs: d.WaitingSince(), requesting: d.Due() <= p.nowMs,
+		owner: ownerOf(d), queued: d, priority: d.Priority, arrival: arrivalOf(d), waitStartMs: d.WaitingSince(),
+		requesting: d.Due() <= p.nowMs,
 	}
 	j.Claim = &Claim{Driver: d.ID, Queue: j.queue}
 	j.required = append(make([]launch, 0, 2), launch{Need: n.Driver, driver: true})
@@ -182,7 +183,7 @@ func (p *planning) runningJobs() (jobs []*job) {
 		return 1
 	}
 	slices.SortStableFunc(jobs, func(a, b *job) int {
-		return cmp.Or(cmp.Compare(modeRank(a), modeRank(b)), cmp.Compare(a.waitStartMs, b.waitStartMs), cmp.Compare(a.seq, b.seq))
+		return cmp.Or(cmp.Compare(modeRank(a), modeRank(b)), cmp.Compare(a.waitStartMs, b.waitStartMs), a.arrival.compare(b.arrival))
 	})
 	return jobs
 }
@@ -216,7 +217,7 @@ func (p *planning) launchedJob(d *launchedDriver, asked bool, waiting *job) *job
 	p.replanAt(d.sinceMs + firstRequestTimeout.Milliseconds())
 	claim := &Claim{Driver: d.job, Queue: d.queue, nomination: nomination{agent: d.nominatedAgent}}
 	return &job{
-		Claim: claim, owner: d.owner, seq: d.seq, waitStartMs: d.sinceMs, required: []launch{executor},
+		Claim: claim, owner: d.owner, arrival: d.arrival, waitStartMs: d.sinceMs, required: []launch{executor},
 	}
 }
 
@@ -266,7 +267,7 @@ func (p *planning) appJob(a *fsm.App) (j *job, served bool) {
 	}
 	j = &job{
 		Claim: &Claim{Driver: driverOf(p.View, a), App: a.ID, Queue: a.Owner.GetQueue(), numLaunched: a.NextNumber},
-		owner: o, seq: a.Seq, waitStartMs: p.nowMs,
+		owner: o, arrival: arrival{a.RegisteredMs, a.Seq}, waitStartMs: p.nowMs,
 		extra: missing, requesting: true, app: a, settings: settings,
 	}
 	if p.plansFurtherExecutors(o) {
@@ -337,4 +338,16 @@ func (p *planning) previousClaim(j *job) *Claim {
 		return nil
 	}
 	return c
+}
+
+// arrival says when a job was accepted. Drivers and applications are numbered separately, so seq only breaks ties.
+type arrival struct {
+	ms  int64
+	seq uint64
+}
+
+func arrivalOf(d *fsm.Driver) arrival { return arrival{d.SubmittedMs, d.Seq} }
+
+func (a arrival) compare(b arrival) int {
+	return cmp.Or(cmp.Compare(a.ms, b.ms), cmp.Compare(a.seq, b.seq))
 }

@@ -13,7 +13,7 @@ import (
 // waited for Rules.HoldAfter, it may claim the room that it lacks, so that smaller drivers cannot starve it.
 //
 // Claims keep room empty, so there are few: at most one queued driver claims room on the agents, and at most one under
-// each limit that it exceeds.
+// each limit that it exceeds. isClaimedAlready has the exception for fair shares.
 
 const (
 	// claimReviewInterval is how often a round is due for a driver that may claim room, even if nothing changes. Work
@@ -309,7 +309,7 @@ func (j *job) hasExecutorPlacement() bool { return len(j.placements) == 2 }
 // claimQueued lets a queued job claim the room that it lacks, if it has waited for HoldAfter and no earlier queued job
 // claims room in the same place. exceeded is the limit under which it lacks room, or nil for the agents.
 func (p *planning) claimQueued(j *job, exceeded *limit) {
-	if p.HoldAfter <= 0 || p.isClaimedAlready(exceeded) || !p.mayRun(j) {
+	if p.HoldAfter <= 0 || p.isClaimedAlready(j, exceeded) || !p.mayRun(j) {
 		return
 	}
 	if p.since(j.waitStartMs) < p.HoldAfter {
@@ -322,9 +322,25 @@ func (p *planning) claimQueued(j *job, exceeded *limit) {
 	p.claimBusyRoom(j, exceeded)
 }
 
-// isClaimedAlready reports whether a job has claimed room that is not free yet under the limit exceeded or, if that is nil, on the agents.
-func (p *planning) isClaimedAlready(exceeded *limit) bool {
-	return (exceeded != nil && exceeded.hasQueuedClaim) || (exceeded == nil && p.agentClaimant != nil)
+// isClaimedAlready reports whether another job has claimed room that is not free yet under the limit exceeded or, if that is nil, on the
+// agents. With fair shares, only agents that j could use count. Otherwise, a queue that always has the first turn would keep j from
+// claiming anything, although the two don't compete.
+func (p *planning) isClaimedAlready(j *job, exceeded *limit) bool {
+	if exceeded != nil {
+		return exceeded.hasQueuedClaim
+	}
+	return len(p.agentClaimants) == MaxLookAhead || slices.ContainsFunc(p.agentClaimants, func(other *job) bool {
+		return p.shares == nil || couldUse(j.next(), other.placements)
+	})
+}
+
+// couldUse reports whether any of the launches could run on the agent of one of the placements.
+func couldUse(launches []launch, placements []placement) bool {
+	return slices.ContainsFunc(placements, func(pl placement) bool {
+		return pl.agent != nil && slices.ContainsFunc(launches, func(l launch) bool {
+			return l.Constraints.Match(pl.agent.agent.Attributes) && l.isFeasibleOn(pl.agent)
+		})
+	})
 }
 
 // claimBusyRoom lets a job claim the room of recent work, and so become the one job that does so in that place. exceeded is as for
@@ -346,7 +362,7 @@ func (p *planning) claimBusyRoom(j *job, exceeded *limit) {
 		if o != nil {
 			j.byShare = p.overtakesTurn(j, nil, o.placements)
 			p.addToClaim(j, o)
-			p.agentClaimant = j
+			p.agentClaimants = append(p.agentClaimants, j)
 		}
 	}
 }

@@ -132,13 +132,14 @@ type Hold struct {
 	Until    time.Time // in log time
 }
 
-// holdOffers decides the plan's offer hold, which is for agentClaimant if that is a queued driver. It returns the offer to keep, or
-// nil.
+// holdOffers decides the plan's offer hold, which is for the first queued driver among agentClaimants. It returns the offer to
+// keep, or nil.
 func (p *planning) holdOffers() *offer {
-	j := p.agentClaimant
-	if j == nil || j.queued == nil {
+	first := slices.IndexFunc(p.agentClaimants, func(j *job) bool { return j.queued != nil })
+	if first < 0 {
 		return nil
 	}
+	j := p.agentClaimants[first]
 	if underQuota := len(j.placements[0].ledgers) > 1; underQuota { // held offers would count toward the Mesos quota
 		return nil
 	}

@@ -176,7 +176,7 @@ type planning struct {
 	tentativeJobs    map[string]*job      // the jobs that have a tentative grant, by application
 	plannedDrivers   map[string]bool      // queued drivers that have been planned ahead of their place, and that planQueue skips
 	firstExecutorMax map[string]room.Size // under a firm guarantee, the most that each job's first executor may take
-	agentClaimant    *job                 // the one job of the last stage that may claim room on agents that is not free yet
+	agentClaimants   []*job               // the jobs of the last stage that claim room on agents that is not free yet; see isClaimedAlready
 	provenAgents     map[string]bool      // the result of failedlaunch.ProvenAgents; nil until it is needed
 	numJobs          int                  // launched drivers that get their executors from the nodes
 	anyContested     bool                 // see limit.contested

@@ -69,7 +69,7 @@ type backlog struct {
 	numTries     int // how many of its further executors have looked for room that is not free yet
 
 	priority    float64   // of its next job
-	seq         uint64    // likewise
+	arrival     arrival   // likewise
 	needs       fsm.Usage // likewise
 	numUnserved int       // the length of shares.unserved up to and including its turn; 0 if it has none there
 }
@@ -97,7 +97,9 @@ func (p *planning) planTurns(running []*job) {
 		p.renewQueuedClaims()
 	}
 	p.addApps(running)
-	slices.SortFunc(s.holders, func(a, b *job) int { return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(a.seq, b.seq)) })
+	slices.SortFunc(s.holders, func(a, b *job) int {
+		return cmp.Or(cmp.Compare(b.priority, a.priority), a.arrival.compare(b.arrival))
+	})
 	p.orderBacklogs()
 	for len(s.order) > 0 {
 		q := s.order[0]
@@ -189,7 +191,7 @@ func (c *Claim) keepsPlace() bool {
 func (p *planning) orderBacklogs() {
 	s := p.shares
 	for _, b := range s.backlogs {
-		slices.SortFunc(b.growing, func(x, y *job) int { return cmp.Compare(x.seq, y.seq) })
+		slices.SortFunc(b.growing, func(x, y *job) int { return cmp.Compare(x.arrival.seq, y.arrival.seq) })
 		if !p.findNext(b) {
 			continue
 		}
@@ -233,7 +235,7 @@ func (s *shares) charge(o owner, more fsm.Usage) {
 // compareUsers orders the backlogs of one queue by priority, share and age.
 func (s *shares) compareUsers(a, b *backlog) int {
 	return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(a.held.ShareOf(s.total), b.held.ShareOf(s.total)),
-		cmp.Compare(a.lastHeldMs, b.lastHeldMs), cmp.Compare(a.seq, b.seq), cmp.Compare(a.user, b.user))
+		cmp.Compare(a.lastHeldMs, b.lastHeldMs), a.arrival.compare(b.arrival), cmp.Compare(a.user, b.user))
 }
 
 // compareTurns orders queues by the priority of their next jobs, by their shares per weight, and by the age of those jobs.
@@ -241,7 +243,7 @@ func (s *shares) compareTurns(a, b *queueShare) int {
 	x, y := a.order[0], b.order[0]
 	return cmp.Or(cmp.Compare(y.priority, x.priority),
 		cmp.Compare(s.perWeight(a.held.ShareOf(s.total), a.weight), s.perWeight(b.held.ShareOf(s.total), b.weight)),
-		cmp.Compare(a.lastHeldMs, b.lastHeldMs), cmp.Compare(x.seq, y.seq), cmp.Compare(x.queue, y.queue))
+		cmp.Compare(a.lastHeldMs, b.lastHeldMs), x.arrival.compare(y.arrival), cmp.Compare(x.queue, y.queue))
 }
 
 // perWeight divides a share by a weight. Whoever has a turn overshoots by half a job on average, which is more per weight
@@ -280,17 +282,17 @@ func (p *planning) findNext(b *backlog) bool {
 	switch retry := p.nextRetry(b); {
 	case len(b.starting) > 0:
 		j := b.starting[0]
-		b.priority, b.seq = j.priority, j.seq
+		b.priority, b.arrival = j.priority, j.arrival
 		b.needs = usageOf(j.required...)
 	case retry != nil:
-		b.priority, b.seq = retry.Priority, retry.Seq
+		b.priority, b.arrival = retry.Priority, arrivalOf(retry)
 		b.needs = retry.UsageWith(retry.ExecutorCores, retry.ExecutorMemMiB)
 	case len(b.rows) > 0:
 		d := p.Cache.queue.rows[b.rows[0]].driver
-		b.priority, b.seq = d.Priority, d.Seq
+		b.priority, b.arrival = d.Priority, arrivalOf(d)
 		b.needs = d.UsageWith(d.ExecutorCores, d.ExecutorMemMiB)
 	case len(b.growing) > 0:
-		b.priority, b.seq = b.growing[0].priority, b.growing[0].seq
+		b.priority, b.arrival = b.growing[0].priority, b.growing[0].arrival
 		if extra := b.growing[0].extra; len(extra) > 0 {
 			b.needs = extra[0].Usage()
 		}
@@ -349,7 +351,8 @@ func (p *planning) scheduleHolder(b *backlog, next string, needs fsm.Usage) bool
 	s := p.shares
 	i := slices.IndexFunc(s.holders, func(h *job) bool {
 		competes := slices.Contains([]fsm.Account{{}, {Queue: b.queue}, {User: b.user}}, h.placeUnder)
-		return h.key() == next || (competes && h.priority >= b.priority && !room.OfUsage(needs).Contains(room.OfUsage(usageOf(h.next()...))))
+		isLarger := !room.OfUsage(needs).Contains(room.OfUsage(usageOf(h.next()...)))
+		return h.key() == next || (competes && h.priority >= b.priority && isLarger && !s.isOutOfTurn(h, b))
 	})
 	if i < 0 {
 		return false
@@ -367,6 +370,19 @@ func (p *planning) scheduleHolder(b *backlog, next string, needs fsm.Usage) bool
 		h.extra.pop()
 	}
 	return true
+}
+
+// isOutOfTurn reports whether a backlog would go before the executor of a holder even if it had all the room that the holder waits for. So
+// the backlog's earlier turn does not come from the claim. That happens if the claim began while the backlog was empty.
+func (s *shares) isOutOfTurn(holder *job, b *backlog) bool {
+	if holder.queued != nil || holder.priority != b.priority {
+		return false
+	}
+	claimed, own := room.OfUsage(usageOf(holder.next()...)), s.backlogs[holder.owner]
+	if own.parent == b.parent {
+		return b.held.Plus(claimed).ShareOf(s.total) < own.held.ShareOf(s.total)
+	}
+	return b.parent.held.Plus(claimed).ShareOf(s.total)/b.parent.weight < own.parent.held.ShareOf(s.total)/own.parent.weight
 }
 
 // claimInTurn is for a queued job that has room under its limits, but none on an offer. It lets the job claim free
@@ -424,11 +440,10 @@ func (p *planning) overtakesTurn(j *job, exceeded *limit, placements []placement
 	}
 	claimed := room.OfUsage(usageOf(j.next()...))
 	return slices.ContainsFunc(p.shares.unserved, func(t turn) bool {
-		suits := func(pl placement) bool {
-			return pl.agent != nil && t.launches[0].Constraints.Match(pl.agent.agent.Attributes) && t.launches[0].isFeasibleOn(pl.agent)
-		}
-		samePlace := t.exceeded == exceeded && (exceeded != nil || slices.ContainsFunc(placements, suits))
-		return t.owner != j.owner && samePlace && claimed.Contains(room.OfUsage(usageOf(t.launches...)))
+		samePlace := t.exceeded == exceeded && (exceeded != nil || couldUse(t.launches[:1], placements))
+		// Only a strictly larger job cannot be overtaken, because the room would not be enough for it.
+		earlier := room.OfUsage(usageOf(t.launches...))
+		return t.owner != j.owner && samePlace && (claimed.Contains(earlier) || !earlier.Contains(claimed))
 	})
 }
 

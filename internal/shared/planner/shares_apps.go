@@ -132,7 +132,7 @@ func (p *planning) claimExecutor(j *job, next []launch, mayWait bool) bool {
 		}
 	}
 	p.noteUnserved(j, next, exceeded)
-	if !mayWait || j.hasClaim || p.isClaimedAlready(exceeded) {
+	if !mayWait || j.hasClaim || p.isClaimedAlready(j, exceeded) {
 		return false
 	}
 	p.claimBusyRoom(j, exceeded)

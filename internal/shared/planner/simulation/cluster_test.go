@@ -130,7 +130,8 @@ func (c *cluster) view() *fsm.View {
 func smallestExecutor(properties map[string]string) (launch.Requirements, bool) {
 	cores, _ := strconv.ParseFloat(cmp.Or(properties["spark.executor.cores"], "1"), 64)
 	constraints, _ := mesosutil.ParseConstraints(properties["spark.mesos.constraints"])
-	return launch.Requirements{CPUs: cores, MemMiB: 1408, Constraints: constraints}, true
+	mem, _ := strconv.ParseFloat(strings.TrimSuffix(cmp.Or(properties["spark.executor.memory"], "1024m"), "m"), 64)
+	return launch.Requirements{CPUs: cores, MemMiB: mem + overheadMiB, Constraints: constraints}, true
 }
 
 // lead starts a leader that knows nothing but the log, in place of the last one.

@@ -19,7 +19,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
-const forEver = 1000 * time.Hour
+const (
+	forEver     = 1000 * time.Hour
+	overheadMiB = 384 // what an executor takes beyond spark.executor.memory
+)
 
 // spec describes a job. It only makes progress while it has an executor or a task, unless it needs none.
 type spec struct {
@@ -29,6 +32,7 @@ type spec struct {
 
 	driver           int64         // cores; 0 in client mode
 	cores, executors int64         // no executors: its driver does the work; no cores: they take what is offered
+	memory           int64         // of each executor, in MiB; 0 for the default
 	fine             bool          // it runs tasks of a few seconds
 	longTasks        bool          // or tasks that only the test ends
 	think            time.Duration // before its driver answers
@@ -89,6 +93,10 @@ func (j *job) properties() map[string]string {
 	p := map[string]string{"spark.app.name": j.name, "spark.mesos.role": cmp.Or(j.role, "batch")}
 	if j.cores > 0 {
 		p["spark.executor.cores"] = fmt.Sprint(j.cores)
+	}
+	if j.memory > 0 {
+		p["spark.executor.memory"] = fmt.Sprint(j.memory-overheadMiB, "m")
+		p["spark.mesos.executor.memoryOverhead"] = fmt.Sprint(overheadMiB)
 	}
 	if j.port != "" {
 		p["spark.blockManager.port"] = j.port

@@ -146,7 +146,7 @@ func (s *scenario) newJob(e *event, driver int64) {
 	on := e.text("on")
 	s.named = append(s.named, s.startAs(e.subject, spec{
 		queue: e.text("queue"), user: e.text("user"), role: e.text("role"), rack: on, driverRack: on, port: e.text("port"),
-		driver: driver, executors: e.number("executors"), cores: e.number("cores"),
+		driver: driver, executors: e.number("executors"), cores: e.number("cores"), memory: e.number("memory"),
 		fine: e.flag("fine-grained"), longTasks: true, startup: e.duration("startup"), work: forEver,
 	}))
 	s.run(2 * tick)

@@ -134,6 +134,32 @@ func TestLargeExecutorsGetTheirShareBesideSmallJobs(t *testing.T) {
 	}
 }
 
+// Neither queue's executors are larger than the other's: those of ml need more memory, and those of etl more cores. The queue ml has four
+// times the weight, so etl is due about 7 of the 32 cores.
+func TestExecutorsOfOtherProportionsDoNotOutgrowTheirShare(t *testing.T) {
+	slow.Require(t)
+	simulate(t, 1, nil, func(c *cluster) {
+		c.fairShares, c.latency = true, 20*time.Millisecond
+		s := &scenario{cluster: c}
+		happen := func(lines ...string) {
+			for _, line := range lines {
+				s.happen(parseEvent(t, line))
+			}
+		}
+		happen("agent a cores=16 memory=65536", "agent b cores=16 memory=65536", "queue ml weight=4")
+		c.each = func() {
+			c.keepWaiting("ml", 2, func(queue string) spec {
+				return spec{queue: queue, executors: 1, cores: 1, memory: 6144, work: time.Duration(30+c.IntN(60)) * time.Second}
+			})
+		}
+		happen("notebook one queue=etl executors=1 cores=4 memory=4096", "notebook two queue=etl executors=1 cores=4 memory=4096",
+			"wait 30s", "scale one executors=10", "scale two executors=10", "wait 10m")
+		if held := c.view().Usage(fsm.Account{Queue: "etl"}).TotalCores; held > 8 {
+			c.t.Errorf("etl holds %g cores, want at most 8:\n%s", held, c)
+		}
+	})
+}
+
 // Mesos may offer the claimed agent to a starting job before the agent on which that job has its own room.
 func TestFirstExecutorsDoNotStarveALargeJob(t *testing.T) {
 	simulate(t, 1, []int64{12, 12, 12}, func(c *cluster) {
