@@ -120,6 +120,9 @@ func (s *Service) submit(
 	}
 	if err == nil {
 		r.Message = query.WithFileName(r.Message, cmd.Spec)
+		if fsm.Code(r.Code) == fsm.CodeForbidden && d.Property(launch.KeyQueue) == "" && opts.resubmitOf == "" {
+			r.Message += ". The driver names no queue; choose one with --queue or " + sparkconf.Queue.Name
+		}
 		err = fsm.ResultError(r)
 	}
 	if err != nil {
@@ -143,7 +146,7 @@ func (s *Service) submit(
 	for _, w := range warnings {
 		out.Warnings = append(out.Warnings, w.String())
 	}
-	for _, w := range []string{s.advise(ctx, d, cmd.Spec), s.adviseOnLimits(d, cmd)} {
+	for _, w := range []string{s.advise(ctx, d, cmd.Spec), s.adviseOnLimits(d, cmd), adviseOnAppQueue(d, cmd.Queue)} {
 		if w != "" {
 			out.Warnings = append(out.Warnings, w)
 		}
@@ -288,12 +291,25 @@ func (s *Service) resubmit(ctx context.Context, opts submitOptions, req Request)
 	if desc, err = DecodeSpec(d.Spec); err != nil {
 		return Receipt{}, err
 	}
-	var warnings []launch.Warning
-	if d.User != req.User && (d.Exclusive || d.NamedRun != nil) {
-		warnings = append(warnings, launch.Warning{Key: "submission", Text: "the new driver belongs to you, so the original owner's " +
-			"--replace and --supersede will not stop it; kill it before the job's next version is submitted"})
+	out, err := s.submit(ctx, desc, nil, opts, req)
+	if err == nil && !out.Skipped && !out.Repeated {
+		out.Warnings = append(out.Warnings, s.adviseOnCopies(d, req.User)...)
 	}
-	return s.submit(ctx, desc, warnings, opts, req)
+	return out, err
+}
+
+// adviseOnCopies returns the warnings for a user whose resubmission of old could make the job run twice at once. old is the record from
+// before that resubmission.
+func (s *Service) adviseOnCopies(old *fsm.Driver, user string) (warnings []string) {
+	if earlier, found := s.state.Driver(old.ResubmittedAs); found && !earlier.State.Terminal() && old.Run.Schedule == "" {
+		warnings = append(warnings, "this job had already been resubmitted as "+earlier.ID+", which has not ended; "+
+			"kill one of the two if the job must not run twice")
+	}
+	if old.User != user && (old.Exclusive || old.NamedRun != nil) {
+		warnings = append(warnings, "the new driver belongs to you, so the original owner's --replace and --supersede will not stop it; "+
+			"kill it before the job's next version is submitted")
+	}
+	return warnings
 }
 
 // gatedField is a field of a SubmitDriver command that earlier command sets don't have. An older member would drop the

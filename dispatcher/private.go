@@ -21,6 +21,15 @@ func ignoredAppQueue(d *launch.Description, actual string) string {
 	return ""
 }
 
+// adviseOnAppQueue returns a warning if a driver has an ignoredAppQueue, such as a misspelled private one, or else "".
+func adviseOnAppQueue(d *launch.Description, actual string) string {
+	if ignoredAppQueue(d, actual) == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s: has no effect in cluster mode, so the driver is in %s; set %s, or use --queue",
+		sparkconf.AppQueue.Name, fsm.Account{Queue: actual}, sparkconf.Queue.Name)
+}
+
 // checkSubmittedQueue is checkAppQueue for the current state. It reads that only for a driver that might be refused.
 func (s *Service) checkSubmittedQueue(ctx context.Context, d *launch.Description, actual string) error {
 	wanted := ignoredAppQueue(d, actual)

@@ -64,6 +64,7 @@ paths:
       description: |
         Success means that a majority of the nodes have the submission in their logs. A submission that is
         rejected because the queue is full or restricted, or the scheduler is not ready, returns status 200 with `success` set to false.
+        For spark-submit, that response has the action `ErrorResponse`, because it would not display the message otherwise.
         If a limit or a pause already holds back `spark.mesos.maxDrivers` drivers, `message` names it.
 
         Numbers and booleans are accepted in place of strings. If a field is repeated, the last value wins. A body that
@@ -2371,7 +2372,7 @@ components:
       additionalProperties: false
       required: [action, serverSparkVersion, success]
       properties:
-        action: {type: string, enum: [CreateSubmissionResponse]}
+        action: {type: string, enum: [CreateSubmissionResponse, ErrorResponse], description: Only spark-submit gets `ErrorResponse`.}
         run:
           type: string
           enum: [started, attached, succeeded, stopping]

@@ -70,8 +70,8 @@ type recordGroup struct {
 }
 
 // driversToForget returns the next n drivers to delete from h, or all if it has fewer. Each is the oldest of the group that is then the
-// largest. Of equally large groups, the one with the oldest driver gives way. ending is the driver that needs the room, or nil. It counts for
-// its group already.
+// largest. Of equally large groups, the one with the oldest driver gives way. ending is the driver that needs the room, or nil. It counts
+// for its group already.
 func (t *txn) driversToForget(h endedDrivers, n int, ending *Driver) (drivers []*Driver) {
 	if n <= 0 {
 		return nil

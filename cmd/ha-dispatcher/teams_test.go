@@ -115,3 +115,18 @@ func TestAMemberCanUseEveryCommandThatWritesInARestrictedQueue(t *testing.T) {
 	assert.Equal(t, "the drivers of ann", strings.Count(run("root", 0, "list --user ann"), "\n"), strings.Count(run("root", 0, "list"), "\n"))
 	assert.Contains(t, run("ann", 1, "submit --command true"), "user ann may not use queue 'default'")
 }
+
+func TestSlipsWithQueuesAreExplained(t *testing.T) {
+	run := teamSite(t)
+	assert.Contains(t, run("ann", 0, "submit --command true --conf spark.mesos.dispatcher.app.queue=finanse"),
+		"has no effect in cluster mode, so the driver is in queue 'default'")
+	assert.NotContains(t, run("ann", 0, "submit --command true --queue finance --conf spark.mesos.dispatcher.app.queue=finance"), "no effect")
+
+	run("root", 0, "queue allow default root")
+	assert.Contains(t, run("ann", 1, "submit --command true"), "The driver names no queue; choose one with --queue")
+	assert.NotContains(t, run("ann", 1, "submit --command true --queue default"), "names no queue")
+
+	assert.Contains(t, run("root", 1, "queue allow finanse --add ann"), "queue 'finanse' is not declared")
+	assert.Contains(t, run("root", 2, "queue allow default --add *"), "'*' opens the queue")
+	assert.Contains(t, run("root", 0, "queue allow default --add ann,bob"), "repeat --add for each user")
+}

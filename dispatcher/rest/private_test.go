@@ -435,7 +435,9 @@ func TestAnApplicationDoesNotGetTheEventsOfAPrivateOneThatHadItsID(t *testing.T)
 				break
 			}
 			id := fmt.Sprint("filler-", i)
-			c.must(fsm.NumberHostApp, &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: id}, FailoverTimeoutMs: 1})
+			c.must(fsm.NumberHostApp, &fsmpb.HostApp{
+				App: &fsmpb.RegisterApp{AppId: id}, Queue: "finance", RegisteredBy: "mia", FailoverTimeoutMs: 1,
+			})
 			c.end(id)
 		}
 		c.headers["successor"] = c.app(t, "over", 1)

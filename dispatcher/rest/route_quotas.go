@@ -60,13 +60,18 @@ func (x *exchange) setQuota() {
 		x.failWith(err)
 		return
 	}
+	undeclared := query.UndeclaredQueueWarning(c.Queue, x.srv.cfg.Queues)
+	if c.Queue != "" && undeclared != "" && cmp.Or(c.AddUsers, c.RemoveUsers) != nil && before.Quota(c.Queue, "") == nil {
+		x.fail(refuse(http.StatusConflict, undeclared)) // the state machine would only say that the queue is open
+		return
+	}
 	v, ok := x.changeQuota(quotas, c, request)
 	if !ok {
 		return
 	}
 	list := query.Quotas(v)
-	if warning := query.UndeclaredQueueWarning(c.Queue, x.srv.cfg.Queues); c.Queue != "" && warning != "" {
-		list.Warnings = []string{warning}
+	if c.Queue != "" && undeclared != "" {
+		list.Warnings = []string{undeclared}
 	}
 	if cmp.Or(c.AllowedUsers, c.AddUsers, c.RemoveUsers) != nil || c.TaskUser != nil {
 		x.warnOfJobsAtRisk(&list, v, &c, before.LastFinishSeq())

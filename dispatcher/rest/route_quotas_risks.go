@@ -48,21 +48,40 @@ func (x *exchange) warnOfJobsAtRisk(list *api.QuotaList, v *fsm.View, c *api.Quo
 		if len(jobs) == 0 {
 			return
 		}
-		names := strings.Join(jobs[:min(len(jobs), maxNamedJobs)], ", ")
-		if len(jobs) > maxNamedJobs {
-			names += fmt.Sprintf(" and %d more", len(jobs)-maxNamedJobs)
-		}
-		list.Warnings = append(list.Warnings, fmt.Sprintf(format, wording.Count(float64(len(jobs)), noun))+": "+names+"; "+advice)
+		list.Warnings = append(list.Warnings, fmt.Sprintf(format, wording.Count(float64(len(jobs)), noun))+": "+nameJobs(jobs)+"; "+advice)
 		list.JobsAtRisk += len(jobs)
 	}
-	allow := "to prevent that, allow the owner with 'ha-dispatcher queue allow " + c.Queue + " --add USER'"
+	allow := "allow the owner with 'ha-dispatcher queue allow " + c.Queue + " --add USER'"
 	const notMember = "because the queue has a Unix user, and the owner may not use this queue"
-	warn(waiting, "waiting driver", "%s will fail, "+notMember, allow+", and resubmit any that have failed by then")
-	warn(launched, "running driver", "%s will fail if launched again, and may be refused a new Spark application, "+notMember, allow)
+	warn(waiting, "waiting driver", "%s will fail, "+notMember, "to prevent that, "+allow+", and resubmit any that have failed by then")
+	warn(launched, "running driver", "%s will fail if launched again, and may be refused a new Spark application, "+notMember,
+		"to prevent that, "+allow)
 	warn(schedules, "schedule", "the runs of %s will be skipped, because the owner may not use this queue",
-		allow+", or use 'ha-dispatcher schedule give'")
+		"move the schedule with 'ha-dispatcher schedule update NAME --queue QUEUE', use 'schedule give', or "+allow)
 	warn(mounting, "job", "the next launch of %s will fail, because no job can have an image, volumes or secret files "+
 		"while a queue has a Unix user", "remove those settings first, or use --task-user none")
+	if apps := appsOfOutsiders(v, c.Queue); len(apps) > 0 {
+		list.Warnings = append(list.Warnings, "these applications keep running as the queue's Unix user, although their owners may not use "+
+			"the queue: "+nameJobs(apps)+"; stop them with 'ha-dispatcher apps stop'")
+	}
+}
+
+// nameJobs lists up to maxNamedJobs jobs.
+func nameJobs(jobs []string) string {
+	if len(jobs) > maxNamedJobs {
+		return fmt.Sprintf("%s and %d more", strings.Join(jobs[:maxNamedJobs], ", "), len(jobs)-maxNamedJobs)
+	}
+	return strings.Join(jobs, ", ")
+}
+
+// appsOfOutsiders names the live applications that have the Unix user of a queue which their owners may not use.
+func appsOfOutsiders(v *fsm.View, queue string) (names []string) {
+	for a := range v.Apps {
+		if !a.Stopped && a.Owner.GetQueue() == queue && a.Owner.GetTaskUser() != "" && v.CheckAccess(queue, a.Owner.GetUser()) != nil {
+			names = append(names, nameWithOwner(&fsm.Driver{ID: a.ID, User: a.Owner.GetUser()}))
+		}
+	}
+	return names
 }
 
 // driversToCheck returns the drivers that may be launched in v, and those that the leader has refused to launch since

@@ -74,7 +74,13 @@ func (x *exchange) createWith(submit func(context.Context, launch.Submission, di
 	receipt, err := submit(x.r.Context(), msg.Submission, request)
 	if refused := inBandRefusal(err); refused != nil {
 		x.outcome = notExecuted
-		x.replySpark(http.StatusOK, api.ActionCreateResponse, func(resp *sparkwire.Response) {
+		action := api.ActionCreateResponse
+		// spark-submit prints nothing about an unsuccessful CreateSubmissionResponse.
+		// The header "charset" sets it apart from other Java programs.
+		if x.isSparkSubmit() && x.r.Header.Get("Charset") == "utf-8" {
+			action = api.ActionError
+		}
+		x.replySpark(http.StatusOK, action, func(resp *sparkwire.Response) {
 			resp.OptionalTexts("differences", receipt.Differences)
 			resp.Text("message", refused.Error())
 			resp.Text("serverSparkVersion", sparkVersion)
@@ -393,11 +399,11 @@ func (x *exchange) replyState(d *fsm.Driver) {
 // replyUnknown responds that a driver does not exist. With no submission to show which states the client
 // expects, it goes by the User-Agent.
 func (x *exchange) replyUnknown(message string) {
-	switch agent := x.r.UserAgent(); {
-	case strings.HasPrefix(agent, "ha-dispatcher"):
+	switch {
+	case strings.HasPrefix(x.r.UserAgent(), "ha-dispatcher"):
 		// Released versions of our own client only know the state that Spark's Mesos dispatcher uses.
 		x.replyStatus("NOT_FOUND", message, false)
-	case strings.HasPrefix(agent, "Java/"):
+	case x.isSparkSubmit():
 		// spark-submit prints the state only if the request succeeded. Without it, Airflow, which parses that
 		// output, would poll forever.
 		x.replyStatus("UNKNOWN", message, true)
@@ -405,6 +411,9 @@ func (x *exchange) replyUnknown(message string) {
 		x.replyStatus("UNKNOWN", message, false) // Airflow's own client would poll forever on NOT_FOUND
 	}
 }
+
+// isSparkSubmit reports whether the client has the User-Agent of spark-submit, which is Java's default.
+func (x *exchange) isSparkSubmit() bool { return strings.HasPrefix(x.r.UserAgent(), "Java/") }
 
 // replyStatus sends a SubmissionStatusResponse. It omits state and message if they are empty.
 func (x *exchange) replyStatus(state, message string, success bool) {

@@ -410,3 +410,13 @@ func TestAStandInIsOfferedOnlyTheButtonsThatWork(t *testing.T) {
 		assert.Equal(t, "the buttons for a backfill", offers("/schedule?id=closing", "data-backfill"), false)
 	}
 }
+
+func TestTheTimelineDoesNotCountTheDeletedDriversOfOthers(t *testing.T) {
+	b := newBackend(t)
+	b.apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 100, RetainedDrivers: 4, RetryWaitMaxS: 60, DedupWindow: 10})
+	b.night(8, time.Hour)
+	p := b.pages(testConfig())
+	assert.Contains(t, getOK(t, visitedBy(outsider, p), "/timeline"), "up to 4 deleted drivers")
+	b.allow("mia")
+	assert.Contains(t, getOK(t, visitedBy(outsider, p), "/timeline"), "before that, deleted drivers may be missing")
+}

@@ -143,6 +143,28 @@ func TestTheOwnerReplacesAStandInsResubmission(t *testing.T) {
 	})
 }
 
+func TestATeammateIsToldThatAJobHasBeenResubmittedAlready(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTeam(t)
+		c.changeETL(api.QuotaChange{AllowedUsers: &[]string{"bob", "mia"}, StandIn: new(true)})
+		kill := func(id string) {
+			assert.Must(c.as["bob"].Kill(c.Ctx(), id, client.NewKey()))
+			c.WaitDriverState(id, fsm.DriverKilled)
+		}
+		resubmit := func(user, id string) *api.Resubmission {
+			return assert.Must(c.as[user].Resubmit(c.Ctx(), id, client.NewKey()))
+		}
+		id := c.start("bob", "etl")
+		kill(id)
+		first, second := resubmit("bob", id), resubmit("mia", id)
+		assert.Elements(t, "the first warnings", first.Warnings, nil)
+		assert.Contains(t, second.Warnings, "already been resubmitted as "+first.ID)
+		kill(first.ID)
+		kill(second.ID)
+		assert.Elements(t, "the warnings once all copies have ended", resubmit("mia", id).Warnings, nil)
+	})
+}
+
 func TestAStandInAddsNoRunToAScheduleThatHasLeftTheQueue(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTeam(t)

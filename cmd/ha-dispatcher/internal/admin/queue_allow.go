@@ -92,7 +92,7 @@ func (f *allowFlags) quotaChange(c *cobra.Command, queue string, users []string)
 		return change, cli.UsageError("give either the whole list of users, or --add or --remove before each user, but not both")
 	case slices.ContainsFunc(edited, func(user string) bool { return strings.HasPrefix(user, "--") }): // such as --dry-run
 		return change, cli.UsageError("--add and --remove must be followed by the name of a user, not by another flag")
-	case opens && len(users) > 1:
+	case opens && len(users) > 1, slices.Contains(edited, "*"):
 		return change, cli.UsageError("'*' opens the queue to everybody; give either that or the names of users")
 	case opens:
 		change.AllowedUsers = &[]string{}
@@ -103,6 +103,9 @@ func (f *allowFlags) quotaChange(c *cobra.Command, queue string, users []string)
 		if strings.Contains(user, ",") {
 			fmt.Fprintf(os.Stderr, "warning: %q is taken as one user; separate names with spaces\n", user)
 		}
+	}
+	if slices.ContainsFunc(f.add, func(user string) bool { return strings.Contains(user, ",") }) {
+		fmt.Fprintln(os.Stderr, "warning: a name with a comma is taken as one user; repeat --add for each user")
 	}
 	if len(f.add) > 0 {
 		change.AddUsers = &f.add
