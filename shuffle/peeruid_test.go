@@ -144,17 +144,21 @@ func TestTLSDoesNotHideTheEndOfAConnection(t *testing.T) {
 }
 
 func TestAClosedPeerIsRefusedWhileItsUnreadDataDelaysTheEnd(t *testing.T) {
-	client, server := connected(t, "IPv4")
-	assert.NoError(t, server.SetReadBuffer(4096))
-	assert.NoError(t, client.SetWriteDeadline(time.Now().Add(100*time.Millisecond)))
-	for { // until the buffers of both ends are full
-		if _, err := io.WriteString(client, strings.Repeat("x", 1<<20)); err != nil {
-			break
-		}
+	for _, family := range families() {
+		t.Run(family, func(t *testing.T) {
+			client, server := connected(t, family)
+			assert.NoError(t, server.SetReadBuffer(4096))
+			assert.NoError(t, client.SetWriteDeadline(time.Now().Add(100*time.Millisecond)))
+			for { // until the buffers of both ends are full
+				if _, err := io.WriteString(client, strings.Repeat("x", 1<<20)); err != nil {
+					break
+				}
+			}
+			client.Close()
+			_, err := shuffle.PeerUID(server)
+			assert.ErrorContains(t, err, connectionEnded)
+		})
 	}
-	client.Close()
-	_, err := shuffle.PeerUID(server)
-	assert.ErrorContains(t, err, connectionEnded)
 }
 
 // foreign is a connection whose peer is not in the kernel's tables, like one in another network namespace or on another host.
