@@ -333,6 +333,22 @@ func TestTwoTeamsShareACountThatCoversThemBoth(t *testing.T) {
 	assert.Contains(t, getOK(t, visitedBy(member, p), "/"), "<b>2,001</b> queued")
 }
 
+func TestASharedCountFollowsALaunchAlthoughNoDriverComesOrEnds(t *testing.T) {
+	b, cfg := newBackend(t), testConfig()
+	b.allow("ann")
+	for range maxUncachedTally {
+		b.submitRaw(&fsmpb.SubmitDriver{Queue: "finance", User: "ann", Cores: 1, MemMib: 512})
+	}
+	id := b.submit(description("open"))
+	now := time.UnixMilli(b.nowMs)
+	cfg.Clock = func() time.Time { return now }
+	outside := visitedBy(outsider, assert.Must(New(cfg, b)))
+	assert.Contains(t, getOK(t, outside, "/"), "<b>1</b> queued") // this visit fills the cache
+	b.launch(id)
+	now = now.Add(time.Second)
+	assert.Contains(t, getOK(t, outside, "/"), "<b>0</b> queued", "<b>1</b> launched")
+}
+
 func TestADeadlockIsShownToThoseWhoSeeOneOfItsJobs(t *testing.T) {
 	b := newBackend(t)
 	cfg, ids := b.privateJobs()
