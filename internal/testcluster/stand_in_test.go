@@ -180,6 +180,23 @@ func TestAStandInAddsNoRunToAScheduleThatHasLeftTheQueue(t *testing.T) {
 	})
 }
 
+func TestAStandInResubmitsTheRunOfADeletedScheduleWhoseNameIsInUseAgain(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTeam(t)
+		c.changeETL(api.QuotaChange{AllowedUsers: &[]string{"bob", "mia"}, StandIn: new(true)})
+		bob := c.as["bob"]
+		assert.Must(bob.SetSchedule(c.Ctx(), "pay", scheduledIn("etl"), ""))
+		run := assert.Must(bob.RunSchedule(c.Ctx(), "pay")).DriverID
+		c.WaitDriverState(run, fsm.DriverFinished)
+		c.Must(bob.DeleteSchedule(c.Ctx(), "pay"))
+		assert.Must(c.as["olga"].SetSchedule(c.Ctx(), "pay", scheduledIn("default"), ""))
+		again, err := c.as["mia"].Resubmit(c.Ctx(), run, client.NewKey())
+		c.Must(err)
+		d := c.WaitDriverState(again.ID, fsm.DriverFinished)
+		assert.Equal(t, "the owner and the queue", d.User+" "+d.Queue, "bob etl")
+	})
+}
+
 func TestOperatorsWhoAddUsersAtOnceLoseNoneInAFailover(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTeam(t)
