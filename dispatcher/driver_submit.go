@@ -121,7 +121,7 @@ func (s *Service) submit(
 	if err == nil {
 		r.Message = query.WithFileName(r.Message, cmd.Spec)
 		if fsm.Code(r.Code) == fsm.CodeForbidden && d.Property(launch.KeyQueue) == "" && opts.resubmitOf == "" {
-			r.Message += ". The driver names no queue; choose one with --queue or " + sparkconf.Queue.Name
+			r.Message += ". The driver names no queue; set " + sparkconf.Queue.Name + ", or use 'submit --queue'"
 		}
 		err = fsm.ResultError(r)
 	}
@@ -291,17 +291,21 @@ func (s *Service) resubmit(ctx context.Context, opts submitOptions, req Request)
 	if desc, err = DecodeSpec(d.Spec); err != nil {
 		return Receipt{}, err
 	}
+	warnings := s.adviseOnCopies(d, req.User)
 	out, err := s.submit(ctx, desc, nil, opts, req)
 	if err == nil && !out.Skipped && !out.Repeated {
-		out.Warnings = append(out.Warnings, s.adviseOnCopies(d, req.User)...)
+		out.Warnings = append(out.Warnings, warnings...)
 	}
 	return out, err
 }
 
-// adviseOnCopies returns the warnings for a user whose resubmission of old could make the job run twice at once. old is the record from
-// before that resubmission.
+// adviseOnCopies returns the warnings for a user whose resubmission of old could make the job run twice at once.
 func (s *Service) adviseOnCopies(old *fsm.Driver, user string) (warnings []string) {
-	if earlier, found := s.state.Driver(old.ResubmittedAs); found && !earlier.State.Terminal() && old.Run.Schedule == "" {
+	earlier, found := s.state.Driver(old.ResubmittedAs)
+	for found && earlier.State.Terminal() {
+		earlier, found = s.state.Driver(earlier.ResubmittedAs)
+	}
+	if found && old.Run.Schedule == "" {
 		warnings = append(warnings, "this job had already been resubmitted as "+earlier.ID+", which has not ended; "+
 			"kill one of the two if the job must not run twice")
 	}

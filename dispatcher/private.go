@@ -26,7 +26,7 @@ func adviseOnAppQueue(d *launch.Description, actual string) string {
 	if ignoredAppQueue(d, actual) == "" {
 		return ""
 	}
-	return fmt.Sprintf("%s: has no effect in cluster mode, so the driver is in %s; set %s, or use --queue",
+	return fmt.Sprintf("%s: has no effect in cluster mode, so the driver is in %s; set %s, or use 'submit --queue'",
 		sparkconf.AppQueue.Name, fsm.Account{Queue: actual}, sparkconf.Queue.Name)
 }
 
@@ -50,7 +50,7 @@ func checkAppQueue(v *fsm.View, wanted string) error {
 		return nil
 	}
 	return &launch.InvalidError{Key: sparkconf.AppQueue.Name, Reason: fmt.Sprintf(
-		"has no effect in cluster mode, so %s would not protect the driver; also set %s=%s, or use --queue",
+		"has no effect in cluster mode, so %s would not protect the driver; also set %s=%s, or use 'submit --queue'",
 		fsm.Account{Queue: wanted}, sparkconf.Queue.Name, wanted)}
 }
 

@@ -73,6 +73,8 @@ func isOwnAddress(a netip.Addr) bool {
 func answersKeepAlive(socket syscall.Conn) bool {
 	const timeout, pollInterval = 3 * time.Second, 20 * time.Millisecond
 	defer swapOption(socket, unix.SOL_SOCKET, unix.SO_KEEPALIVE, swapOption(socket, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1))
+	// On a connection that has been idle, the first probe is answered at once, within the margin below, so a second one must follow.
+	defer swapOption(socket, unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, swapOption(socket, unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, 1))
 	defer swapOption(socket, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, swapOption(socket, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, 1))
 	for begin := time.Now(); ; time.Sleep(pollInterval) {
 		waited := time.Since(begin)

@@ -186,6 +186,8 @@ func TestAnUnlistedPeerOnThisHostIsExemptOnlyIfItAnswers(t *testing.T) {
 	t.Parallel()
 	client, server := connected(t, "IPv4")
 	assert.Equal(t, "the user", assert.Must(shuffle.PeerUID(unlisted{server})), -1)
+	time.Sleep(1100 * time.Millisecond) // longer than the delay of a probe, which the kernel measures
+	assert.Equal(t, "the user of an idle connection", assert.Must(shuffle.PeerUID(unlisted{server})), -1)
 
 	// A socket that drops every packet is like one that has gone without a reset.
 	dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}

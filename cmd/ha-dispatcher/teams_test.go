@@ -123,7 +123,7 @@ func TestSlipsWithQueuesAreExplained(t *testing.T) {
 	assert.NotContains(t, run("ann", 0, "submit --command true --queue finance --conf spark.mesos.dispatcher.app.queue=finance"), "no effect")
 
 	run("root", 0, "queue allow default root")
-	assert.Contains(t, run("ann", 1, "submit --command true"), "The driver names no queue; choose one with --queue")
+	assert.Contains(t, run("ann", 1, "submit --command true"), "The driver names no queue; set spark.mesos.dispatcher.queue")
 	assert.NotContains(t, run("ann", 1, "submit --command true --queue default"), "names no queue")
 
 	assert.Contains(t, run("root", 1, "queue allow finanse --add ann"), "queue 'finanse' is not declared")

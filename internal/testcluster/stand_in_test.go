@@ -161,6 +161,11 @@ func TestATeammateIsToldThatAJobHasBeenResubmittedAlready(t *testing.T) {
 		assert.Contains(t, second.Warnings, "already been resubmitted as "+first.ID)
 		kill(first.ID)
 		kill(second.ID)
+		third := resubmit("bob", second.ID)
+		fourth := resubmit("mia", id)
+		assert.Contains(t, fourth.Warnings, "already been resubmitted as "+third.ID)
+		kill(third.ID)
+		kill(fourth.ID)
 		assert.Elements(t, "the warnings once all copies have ended", resubmit("mia", id).Warnings, nil)
 	})
 }

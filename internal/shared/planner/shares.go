@@ -352,7 +352,7 @@ func (p *planning) scheduleHolder(b *backlog, next string, needs fsm.Usage) bool
 	i := slices.IndexFunc(s.holders, func(h *job) bool {
 		competes := slices.Contains([]fsm.Account{{}, {Queue: b.queue}, {User: b.user}}, h.placeUnder)
 		isLarger := !room.OfUsage(needs).Contains(room.OfUsage(usageOf(h.next()...)))
-		return h.key() == next || (competes && h.priority >= b.priority && isLarger && !s.isOutOfTurn(h, b))
+		return h.key() == next || (competes && h.priority >= b.priority && isLarger && !p.isOutOfTurn(h, b))
 	})
 	if i < 0 {
 		return false
@@ -374,16 +374,20 @@ func (p *planning) scheduleHolder(b *backlog, next string, needs fsm.Usage) bool
 
 // isOutOfTurn reports whether a backlog would go before the executor of a holder even if it had all the room that the holder waits for. So
 // the backlog's earlier turn does not come from the claim. That happens if the claim began while the backlog was empty.
-func (s *shares) isOutOfTurn(holder *job, b *backlog) bool {
-	if holder.queued != nil || holder.priority != b.priority {
+func (p *planning) isOutOfTurn(holder *job, b *backlog) bool {
+	if holder.queued != nil || holder.priority != b.priority || (len(holder.required) > 0 && p.isOverdue(holder)) {
 		return false
 	}
+	s := p.shares
 	claimed, own := room.OfUsage(usageOf(holder.next()...)), s.backlogs[holder.owner]
 	if own.parent == b.parent {
 		return b.held.Plus(claimed).ShareOf(s.total) < own.held.ShareOf(s.total)
 	}
 	return b.parent.held.Plus(claimed).ShareOf(s.total)/b.parent.weight < own.parent.held.ShareOf(s.total)/own.parent.weight
 }
+
+// isOverdue reports whether a job has waited so long that keeping it from starving matters more than exact shares.
+func (p *planning) isOverdue(j *job) bool { return p.since(j.waitStartMs) >= 4*p.HoldAfter }
 
 // claimInTurn is for a queued job that has room under its limits, but none on an offer. It lets the job claim free
 // room if applications with later turns would take that, and reports whether it did.
@@ -441,9 +445,10 @@ func (p *planning) overtakesTurn(j *job, exceeded *limit, placements []placement
 	claimed := room.OfUsage(usageOf(j.next()...))
 	return slices.ContainsFunc(p.shares.unserved, func(t turn) bool {
 		samePlace := t.exceeded == exceeded && (exceeded != nil || couldUse(t.launches[:1], placements))
-		// Only a strictly larger job cannot be overtaken, because the room would not be enough for it.
+		// A strictly larger job cannot be overtaken, because the room would not be enough for it. A job of other proportions may never get
+		// its room, so it counts only for a while.
 		earlier := room.OfUsage(usageOf(t.launches...))
-		return t.owner != j.owner && samePlace && (claimed.Contains(earlier) || !earlier.Contains(claimed))
+		return t.owner != j.owner && samePlace && (claimed.Contains(earlier) || (!earlier.Contains(claimed) && !p.isOverdue(j)))
 	})
 }
 

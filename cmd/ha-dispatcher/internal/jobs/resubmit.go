@@ -31,8 +31,8 @@ func newResubmit() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "resubmit [DRIVER-ID…]",
 		Short: "Submit drivers again with their original settings",
-		Long: `Submits drivers again with their original settings, and prints the new ids. The new drivers belong to you, even if the
-originals were somebody else's.
+		Long: `Submits drivers again with their original settings, and prints the new ids. If you stand in for a teammate, the new
+drivers belong to that teammate. Otherwise, they belong to you.
 
 Name the drivers, or select them with filters. A driver that you name is resubmitted even if it has been before.
 Filters select only drivers

@@ -82,7 +82,7 @@ func TestBusyQueuesGetTheirWeightedShares(t *testing.T) {
 }
 
 func checkWeightedShares(t *testing.T, next func(*cluster, string) spec) {
-	numSeeds := max(*seeds/4, 1)
+	numSeeds := max(*seeds/2, 1) // the shares of single seeds differ by two points
 	var partOfML, utilization float64
 	for seed := *firstSeed; seed < *firstSeed+numSeeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -134,25 +134,62 @@ func TestLargeExecutorsGetTheirShareBesideSmallJobs(t *testing.T) {
 	}
 }
 
+// Each large job needs all that a stream of small ones leaves, and that stream often has the earlier turn.
+func TestNoJobStarvesForTheSakeOfExactShares(t *testing.T) {
+	for name, c := range map[string]struct {
+		before []string
+		large  spec
+	}{
+		"beside an earlier turn that never gets its room": {[]string{
+			"agent a cores=8 memory=32000", "agent b cores=8 memory=32000", "notebook cache queue=ml executors=2 cores=1 memory=18000",
+			"wait 3m", "notebook stuck queue=default executors=1 cores=1 memory=18000",
+		}, spec{queue: "ml", driver: 6, work: forEver}},
+		"a first executor in a queue above its share": {[]string{
+			"agent a cores=20", "agent b cores=4", "submit base queue=ml driver=20 on=a",
+		}, spec{queue: "ml", user: "bob", executors: 1, cores: 3, work: forEver}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 1, nil, func(cl *cluster) {
+				cl.fairShares, cl.latency = true, 20*time.Millisecond
+				cl.play(c.before...)
+				cl.each = func() {
+					cl.keepWaiting("etl", 2, func(queue string) spec {
+						return spec{queue: queue, driver: 1, work: time.Duration(10+cl.IntN(20)) * time.Second}
+					})
+				}
+				cl.run(time.Minute)
+				cl.within(5*time.Minute, "the large job", cl.start(c.large).hasBegun)
+			})
+		})
+	}
+}
+
+// play lets the events of a scenario happen, and returns that scenario.
+func (c *cluster) play(events ...string) *scenario {
+	s := &scenario{cluster: c}
+	s.continueWith(events...)
+	return s
+}
+
+func (s *scenario) continueWith(events ...string) {
+	for _, line := range events {
+		s.happen(parseEvent(s.t, line))
+	}
+}
+
 // Neither queue's executors are larger than the other's: those of ml need more memory, and those of etl more cores. The queue ml has four
 // times the weight, so etl is due about 7 of the 32 cores.
 func TestExecutorsOfOtherProportionsDoNotOutgrowTheirShare(t *testing.T) {
 	slow.Require(t)
 	simulate(t, 1, nil, func(c *cluster) {
 		c.fairShares, c.latency = true, 20*time.Millisecond
-		s := &scenario{cluster: c}
-		happen := func(lines ...string) {
-			for _, line := range lines {
-				s.happen(parseEvent(t, line))
-			}
-		}
-		happen("agent a cores=16 memory=65536", "agent b cores=16 memory=65536", "queue ml weight=4")
+		s := c.play("agent a cores=16 memory=65536", "agent b cores=16 memory=65536", "queue ml weight=4")
 		c.each = func() {
 			c.keepWaiting("ml", 2, func(queue string) spec {
 				return spec{queue: queue, executors: 1, cores: 1, memory: 6144, work: time.Duration(30+c.IntN(60)) * time.Second}
 			})
 		}
-		happen("notebook one queue=etl executors=1 cores=4 memory=4096", "notebook two queue=etl executors=1 cores=4 memory=4096",
+		s.continueWith("notebook one queue=etl executors=1 cores=4 memory=4096", "notebook two queue=etl executors=1 cores=4 memory=4096",
 			"wait 30s", "scale one executors=10", "scale two executors=10", "wait 10m")
 		if held := c.view().Usage(fsm.Account{Queue: "etl"}).TotalCores; held > 8 {
 			c.t.Errorf("etl holds %g cores, want at most 8:\n%s", held, c)
