@@ -137,9 +137,12 @@ type Config struct {
 	// concurrently, and must have no side effects. The nodes then also compare their states regularly.
 	BackgroundSnapshots bool
 	// KeyRetention and MaxKeys limit how long the keys of DoWithKey are remembered, in log time, and how many.
-	// Use the same values on all nodes. Default 24 hours and 100,000.
+	// Use the same values on all nodes. Default 24 hours and 100,000. Snapshots omit all results that are older than KeyRetention.
 	KeyRetention time.Duration
 	MaxKeys      int
+	// PauseDeliveries keeps this node from delivering the messages of outboxes, which then wait in the state while it leads. Set it on
+	// all nodes before a restore, a recovery or a drill. Member.Warning reports it.
+	PauseDeliveries bool
 
 	// Able returns nil if this node could do what the leader does besides the log,
 	// such as reaching another system; see Store.HandOver. nil means always able.
@@ -239,7 +242,7 @@ func (c Config) withDefaults() Config {
 	c.MaxCommandBytes = cmp.Or(c.MaxCommandBytes, 1<<20)
 	c.SnapshotInterval = cmp.Or(c.SnapshotInterval, 30*time.Second)
 	c.VerifyInterval = cmp.Or(c.VerifyInterval, time.Minute)
-	c.KeyRetention = cmp.Or(c.KeyRetention, 24*time.Hour)
+	c.KeyRetention = cmp.Or(c.KeyRetention, defaultKeyRetention)
 	c.MaxKeys = cmp.Or(c.MaxKeys, 100_000)
 	c.TrailingLogs = cmp.Or(c.TrailingLogs, 8192)
 	c.SnapshotRetain = cmp.Or(c.SnapshotRetain, 2)
@@ -332,6 +335,8 @@ func (c Config) validatePeers() error {
 
 // maxBuildBytes is the maximum length of Config.Build.
 const maxBuildBytes = 64
+
+const defaultKeyRetention = 24 * time.Hour
 
 // maxFrame is the maximum payload of a message between nodes, in bytes.
 const maxFrame = 64 << 20

@@ -28,19 +28,9 @@ type metrics struct {
 // newMetrics creates the metrics of s, and registers them with cfg.Registerer if there is one. If that fails, none stays
 // registered.
 func newMetrics(cfg Config, s *Store) (*metrics, error) {
-	opts := func(n, help string) prometheus.Opts {
-		return prometheus.Opts{
-			Namespace: "ha_dispatcher", Subsystem: "raftstore", Name: n, Help: help,
-			ConstLabels: prometheus.Labels{"node": cfg.NodeID},
-		}
-	}
+	opts := func(n, help string) prometheus.Opts { return metricOpts(cfg.NodeID, n, help) }
 	histogram := func(n, help string) prometheus.Histogram {
-		o := opts(n, help)
-		return prometheus.NewHistogram(prometheus.HistogramOpts{
-			Namespace: o.Namespace, Subsystem: o.Subsystem,
-			Name: o.Name, Help: o.Help, ConstLabels: o.ConstLabels,
-			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16), // 0.1 ms to 3.3 s
-		})
+		return prometheus.NewHistogram(histogramOpts(cfg.NodeID, n, help))
 	}
 	counter := func(n, help string) prometheus.Counter {
 		return prometheus.NewCounter(prometheus.CounterOpts(opts(n, help)))
@@ -102,6 +92,17 @@ func newMetrics(cfg Config, s *Store) (*metrics, error) {
 	}
 	m.unregister = func() { unregisterAll(cfg.Registerer, collectors) }
 	return m, nil
+}
+
+// metricOpts adds the prefix and the label that all metrics of a node share.
+func metricOpts(nodeID, name, help string) prometheus.Opts {
+	return prometheus.Opts{Name: "ha_dispatcher_raftstore_" + name, Help: help, ConstLabels: prometheus.Labels{"node": nodeID}}
+}
+
+// histogramOpts is metricOpts for a histogram of durations from 0.1 ms to 3.3 s.
+func histogramOpts(nodeID, name, help string) prometheus.HistogramOpts {
+	o := metricOpts(nodeID, name, help)
+	return prometheus.HistogramOpts{Name: o.Name, Help: help, ConstLabels: o.ConstLabels, Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16)}
 }
 
 // unregisterAll removes the collectors from r.

@@ -60,7 +60,7 @@ type replicated struct {
 //
 // A panic in apply ends the process. The command is in the log by then, so it ends the other
 // nodes too, and every later start. No data is lost: start a release in which apply handles that
-// command, for example by returning an error.
+// command, or leave the command out with the command line of package operator.
 //
 // State, commands and results are stored as JSON, so their fields must be exported, or tagged
 // `json:"-"` if they are only caches. What JSON would lose or change is never lost silently:
@@ -185,7 +185,7 @@ func (r *replicated) handle() nodeHandle {
 		Conversions: conversions,
 		Logger:      r.log, Registerer: r.cfg.Registerer, ID: r.cfg.NodeID, Kinds: r.machine.program.Kinds,
 		SupportsKeys: r.cfg.Version >= firstFeatureVersion, HasTopics: hasTopics(r.machine.program),
-		LatestKeyMark: r.machine.LatestKeyMark,
+		LatestKeyMark: r.machine.LatestKeyMark, ObserveRoute: r.machine.usage.observeRoute, PausesDeliveries: r.cfg.PauseDeliveries,
 		Cluster: func() string {
 			if metadata := r.applier.metadata.Load(); metadata != nil {
 				return metadata.Cluster

@@ -34,6 +34,7 @@ type replicatedMachine struct {
 	clock          LogClock
 	halt           func(error)  // stops the node, which then calls Apply no more
 	store          *Store       // nil offline and in a copy
+	usage          *usage       // likewise
 	adviseOnce     sync.Once    // for the advice to set Config.BackgroundSnapshots
 	watchers       atomic.Int64 // running calls of Watch
 	watchersBehind atomic.Int64 // calls of Watch that have ended with ErrTooFarBehind
@@ -49,10 +50,10 @@ var _ interface {
 } = (*replicatedMachine)(nil)
 
 // MachineFor returns the empty Machine of a Replicated, for ExportSnapshot and RecoverPeers. Pass it the same arguments
-// as Replicate. It reads only the Conversions, Setup, Init, Embedded, Version, Build and ReplaysFrom of cfg.
+// as Replicate. It reads only the Conversions, Setup, Init, Embedded, Version, Build, ReplaysFrom and KeyRetention of cfg.
 func MachineFor[S, C, R any](cfg Config, apply func(*S, C) (R, error)) Machine {
 	program, err := completeProgram(cfg, typed.ProgramOf(apply), reflect.TypeFor[Timers[C]]())
-	m := newReplicatedMachine(Config{Conversions: cfg.Conversions}, program, nil)
+	m := newReplicatedMachine(Config{Conversions: cfg.Conversions, KeyRetention: cfg.KeyRetention}, program, nil)
 	m.programErr = err
 	m.build, _ = buildOf(cfg) // without a name, the replay marks no state as foreign
 	return m
@@ -74,8 +75,13 @@ func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed)
 	inner := typed.Config{
 		Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock, WallClock: m.clock.local, DataDir: cfg.DataDir,
 		Offline: changes == nil, TimerFailed: m.timerFailed, Feed: changes, ErrorOf: errorOf,
-		VerifyMarshaled:   cfg.VerifyMarshaled,
-		DiscardsResponses: func() bool { return m.store != nil && m.store.proposer.entriesInFlight.Load() == 0 },
+		VerifyMarshaled:     cfg.VerifyMarshaled,
+		DiscardsResponses:   func() bool { return m.store != nil && m.store.proposer.entriesInFlight.Load() == 0 },
+		ResultsExpireBefore: func() time.Time { return m.clock.Now().Add(-cmp.Or(cfg.KeyRetention, defaultKeyRetention)) },
+	}
+	if !inner.Offline {
+		m.usage = newUsage(cfg, program.Kinds)
+		inner.Observer = m.usage
 	}
 	if inspect := cfg.Hooks.Inspect; inspect != nil {
 		inner.Inspect = func(opaque any) {

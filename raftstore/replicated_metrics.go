@@ -18,6 +18,10 @@ func (m *replicatedMachine) collectors(opts func(name, help string) prometheus.O
 	}
 	load := func(n *atomic.Int64) func() float64 { return func() float64 { return float64(n.Load()) } }
 	return []prometheus.Collector{
+		m.usage.kindSeconds, m.usage.kindRefusals, m.usage.routeSeconds, m.usage.routeRefusals,
+		gauge("log_time_lag_seconds", "How far the log time is behind this node's clock.", func() float64 {
+			return m.clock.local().Sub(m.clock.Now()).Seconds()
+		}),
 		gauge("keys", "Idempotency keys that the node remembers.", load(&m.Stats.Keys)),
 		gauge("oldest_key_age_seconds", "Log time since the oldest of them was first used; 0 without keys.", m.oldestKeyAge),
 		counter("keys_dropped_total", "Keys that were forgotten before their retention had ended.", load(&m.Stats.DroppedKeys)),

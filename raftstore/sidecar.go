@@ -96,6 +96,9 @@ func (c Sidecar) StateIsEmpty() bool {
 // Warn sets a function whose result, unless it is empty, is added to this node's Member.Warning. It must not block.
 func (c Sidecar) Warn(warning func() string) { c.s.sidecarWarning.Store(&warning) }
 
+// ListCopies sets a function that returns the paths of this node's backups, for Purged.Copies.
+func (c Sidecar) ListCopies(list func() ([]string, error)) { c.s.sidecarCopies.Store(&list) }
+
 // SaveSnapshot is Store.SaveSnapshot with a trailer, which may be nil.
 func (c Sidecar) SaveSnapshot(ctx context.Context, w io.Writer, trailer TrailerWriter) error {
 	return c.SaveDescribed(ctx, w, func(fetched []byte) (ArchiveContents, TrailerWriter, error) {

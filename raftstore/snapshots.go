@@ -194,12 +194,13 @@ func (lazySnapshot) Release()                             {}
 func (b *rebuilder) snapshot() Snapshot {
 	a := b.store.applier
 	index, restores := a.applied.get(), a.restores.Load()
-	matchesLive := a.typed.Sample(quickChecksumValues)
+	matchesLive, copySessionTimes := a.typed.Sample(quickChecksumValues), a.typed.SessionTimes()
 	ctx := b.store.node.Gate.Ctx
 	return b.detach(ctx, func(w io.Writer) (n int64, err error) {
 		var copyErr error
 		if buildErr := b.withCopy(ctx, index, func(rebuilt *replicatedMachine) {
 			if copyErr = b.checkCopy(rebuilt, index, matchesLive); copyErr == nil {
+				copySessionTimes(rebuilt.Machine)
 				n, err = rebuilt.WriteSnapshot(w)
 			}
 		}); buildErr != nil {

@@ -304,6 +304,10 @@ func (rp *reporter) warning() string {
 			warnings = append(warnings, reasons[0].Error())
 		}
 	}
+	if rp.cfg.PauseDeliveries {
+		warnings = append(warnings, "its deliveries are paused, so the messages of outboxes wait while it leads; "+
+			"to resume them, restart it without -pause-deliveries or Config.PauseDeliveries")
+	}
 	if timedlog.IsBlocked(rp.log) {
 		warnings = append(warnings, "its logger is blocked, and may lose lines; check whatever reads its log")
 	}

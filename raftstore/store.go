@@ -68,8 +68,9 @@ type Store struct {
 	compared atomic.Pointer[comparedSettings] // caches the comparison of the members' settings
 	exit     exitState                        // how far the node has got in stopping
 
-	sidecar        atomic.Pointer[func(net.Conn)] // see Sidecar.Handle
-	sidecarWarning atomic.Pointer[func() string]  // see Sidecar.Warn
+	sidecar        atomic.Pointer[func(net.Conn)]           // see Sidecar.Handle
+	sidecarWarning atomic.Pointer[func() string]            // see Sidecar.Warn
+	sidecarCopies  atomic.Pointer[func() ([]string, error)] // see Sidecar.ListCopies
 }
 
 // AppliedIndex returns the index of the last log entry applied to the machine.

@@ -34,12 +34,22 @@ type exchange struct {
 	w http.ResponseWriter
 	r *http.Request
 
-	deadline time.Time // for waiting for the cluster
-	route    *Route
-	caller   string // from Options.Caller
-	body     []byte // nil until it has been read
-	args     any    // a pointer to the decoded and checked arguments
-	cursor   string // the cursor of a watch's latest line; empty until the stream has begun
+	deadline  time.Time // for waiting for the cluster
+	route     *Route
+	caller    string // from Options.Caller
+	body      []byte // nil until it has been read
+	args      any    // a pointer to the decoded and checked arguments
+	cursor    string // the cursor of a watch's latest line; empty until the stream has begun
+	errorCode string // of the failure that was sent, if any
+}
+
+// observe adds a request that began at this time to the metrics of its route. It ignores unknown paths, which anybody could multiply, and
+// the requests by which a client only prepares a call.
+func (x *exchange) observe(began time.Time) {
+	prepares := x.errorCode == httpwire.TypesNeeded.Code || (x.errorCode == "" && (x.describesTypes() || x.r.Method == http.MethodGet))
+	if route := x.routes[strings.TrimPrefix(x.r.URL.Path, "/")]; route != nil && !prepares {
+		x.node.ObserveRoute(route.name, time.Since(began), x.errorCode)
+	}
 }
 
 // run authenticates, routes, decodes and checks the request, and then serves it. The caller is identified first, so
@@ -218,6 +228,7 @@ func (h *handler) failureOf(err error) *httpwire.Failure {
 // fail sends err to the client: as the last line if a watch has begun to stream, and otherwise as the response.
 func (x *exchange) fail(err error) {
 	f := x.failureOf(err)
+	x.errorCode = f.Code
 	if x.cursor != "" {
 		_ = x.writeLine(httpwire.Line[any]{Cursor: x.cursor, Failure: f}) // the client may have gone
 		return

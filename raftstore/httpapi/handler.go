@@ -11,6 +11,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
@@ -159,6 +160,7 @@ func hasTimestamps(args reflect.Type) bool {
 // instead, and the client would retry again and again.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x := &exchange{handler: h, w: w, r: r}
+	defer x.observe(time.Now())
 	defer func() {
 		if cause := recover(); cause != nil {
 			h.node.Logger.Error("httpapi: a request panicked", "path", r.URL.Path, "panic", cause, "stack", string(debug.Stack()))

@@ -2,7 +2,11 @@ package operator
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -30,8 +34,21 @@ func (f *Flags) SaveBackups(ctx context.Context, node *raftstore.Store) error {
 		return fmt.Errorf("operator: the metrics of backups: %w", err)
 	}
 	node.Sidecar().Warn(func() string { return source.Problem(saver) })
+	node.Sidecar().ListCopies(func() ([]string, error) { return listDir(f.backups.Dir) })
 	saver.Run(ctx)
 	return nil
+}
+
+// listDir returns the paths of everything in a directory, which need not exist yet.
+func listDir(dir string) (paths []string, _ error) {
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		paths = append(paths, filepath.Join(dir, e.Name()))
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return paths, err
 }
 
 // replicaOf returns node as a source of backups. A member that has not said whether it encrypts counts as one without a

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -11,6 +12,7 @@ import (
 	"io"
 	"log/slog"
 	"math"
+	"os"
 
 	"github.com/hashicorp/raft"
 
@@ -23,7 +25,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-// This file has the subcommands log and state, which show what a stopped node has on its disk. Users see external
+// This file has the subcommands log and state, which show what a stopped node or a backup has. Users see external
 // indexes, which differ from raft's own after some restores and recoveries.
 
 // log prints the commands in a stopped node's log.
@@ -98,28 +100,69 @@ func summarizeEntry(entry *raft.Log) (summaries []typed.CommandSummary) {
 	return summaries
 }
 
-// state prints the state of a stopped node, by replaying its log on its latest snapshot. With -before, it stops at that
-// entry.
+// state prints the state in a backup, or that of a stopped node.
 func (inv *invocation) state(set *flag.FlagSet) action {
 	before := set.Uint64("before", 0, "print the state that the commands in the log entry with this `index` find")
-	return inv.offlineAction(set, func(node *nodeadmin.Stopped) error {
-		return node.Replay(func(_ raftstore.Info, m raftstore.Machine) error {
-			log, err := openLog(node)
-			if err != nil {
-				return err
-			}
-			log.Close() // the replay opens the directory again; find and externalIndex need no open files
-			// The machine sees external indexes, but -before may also be one of raft's own.
-			if index, ok := log.find(*before); ok {
-				*before = log.externalIndex(index)
-			}
-			state, err := (&replayMachine{Machine: m, before: cmp.Or(*before, math.MaxUint64)}).run(node)
-			if err != nil {
-				return err
-			}
-			return inv.printJSON(state)
-		})
+	node := inv.stoppedFlags(set)
+	return func(_ context.Context, args []string) (err error) {
+		var state json.RawMessage
+		switch {
+		case len(args) == 0 && node.DataDir != "":
+			state, err = stateOfNode(node, *before)
+		case len(args) == 0:
+			err = nodeadmin.Usagef("-data-dir is required, unless you name a backup")
+		case node.DataDir != "" || *before != 0:
+			err = nodeadmin.Usagef("-data-dir and -before are for a stopped node, so they cannot be used with a backup")
+		default:
+			state, err = stateOfBackup(node.Files, args[0])
+		}
+		if err != nil {
+			return err
+		}
+		return inv.printJSON(state)
+	}
+}
+
+// stateOfNode replays the log of a stopped node on its latest snapshot. It stops at the entry before, unless that is 0.
+func stateOfNode(node *nodeadmin.Stopped, before uint64) (state json.RawMessage, err error) {
+	err = node.Replay(func(_ raftstore.Info, m raftstore.Machine) error {
+		log, err := openLog(node)
+		if err != nil {
+			return err
+		}
+		log.Close() // the replay opens the directory again; find and externalIndex need no open files
+		// The machine sees external indexes, but -before may also be one of raft's own.
+		if index, ok := log.find(before); ok {
+			before = log.externalIndex(index)
+		}
+		state, err = (&replayMachine{Machine: m, before: cmp.Or(before, math.MaxUint64)}).run(node)
+		return err
 	})
+	return state, err
+}
+
+// stateOfBackup verifies a backup, and returns its state in this release's types.
+func stateOfBackup(files nodeadmin.Files, path string) (json.RawMessage, error) {
+	if files.Machine == nil {
+		return nil, errors.New("this command needs the program's state machine; set CLI.Machine")
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	var stored bytes.Buffer
+	m := &replayMachine{Machine: files.Machine()}
+	if _, err = raftstore.ReadArchive(file, &stored, files.MachineName, files.KeyFile); err == nil {
+		err = m.Restore(&stored)
+	}
+	if err == nil {
+		_, err = m.Snapshot()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return typed.ExtractState(m.snapshot.Bytes())
 }
 
 // replayMachine wraps a program's machine for raftstore.ExportSnapshot. It ignores all entries from a given index

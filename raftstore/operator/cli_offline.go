@@ -38,34 +38,6 @@ func (inv *invocation) offlineAction(set *flag.FlagSet, run func(*nodeadmin.Stop
 	}
 }
 
-// recover turns a stopped node into a new cluster. Without -yes, it only reports how far the node's log goes, so that
-// the operator can choose the best survivor.
-func (inv *invocation) recover(set *flag.FlagSet) action {
-	peerList := set.String("peers", "", "the new members, usually only this node: `id=host:port,...`")
-	yes := set.Bool("yes", false, "confirm that the other nodes are lost for good, or stopped")
-	return inv.offlineAction(set, func(node *nodeadmin.Stopped) error {
-		if err := checkRequired("peers", *peerList); err != nil {
-			return err
-		}
-		peers, err := parsePeers(*peerList)
-		if err != nil {
-			return err
-		}
-		if !*yes {
-			return node.Inspect(func(info raftstore.Info) error {
-				return nodeadmin.Usagef("the log of %s ends at entry %d of term %d, and whatever only other nodes have will be lost; "+
-					"use the survivor with the highest term and entry, and add -yes",
-					info.NodeID, max(info.LastIndex, info.SnapshotIndex), info.LastTerm)
-			})
-		}
-		if err := node.Recover(peers); err != nil {
-			return err
-		}
-		fmt.Fprintf(inv.out, "%s: the members are now %s\n", node.DataDir, *peerList)
-		return nil
-	})
-}
-
 // repair sets the data of a stopped node aside, so that the node copies that of the others when it starts.
 func (inv *invocation) repair(set *flag.FlagSet) action {
 	dataDir := set.String("data-dir", "", "data `directory` of the stopped node")

@@ -176,19 +176,30 @@ func (inv *invocation) verify(set *flag.FlagSet) action {
 // backup saves a backup from the running cluster, or with -data-dir from a stopped node.
 func (inv *invocation) backup(set *flag.FlagSet) action {
 	node := inv.stoppedFlags(set)
+	skipPanics := skipPanicsFlag(set)
 	fromCluster := onlineAction(set, defaultWaitTimeout, func(ctx context.Context, c *client, args []string) error {
 		return node.Save(args[0], func(w io.Writer) error { return c.save(ctx, w) })
 	})
 	return func(ctx context.Context, args []string) error {
 		switch {
+		case node.DataDir == "" && *skipPanics:
+			return nodeadmin.Usagef("-skip-panics is for a stopped node, so it needs -data-dir")
 		case node.DataDir == "":
 			return fromCluster(ctx, args)
 		case set.Lookup("server").Value.String() != "":
 			return nodeadmin.Usagef("use -server for a running cluster or -data-dir for a stopped node, but not both")
+		case *skipPanics:
+			if err := skipPanickingCommands(node, inv.messages); err != nil { // the backup may go to stdout
+				return err
+			}
 		}
 		return node.Backup(args[0])
 	}
 }
+
+// repeatedEffectsWarning precedes a restore or a recovery.
+const repeatedEffectsWarning = "warning: timers and deliveries that have run since the state was saved will run again, and the messages " +
+	"that those timers add get new ids; to look at them before they go out, run all nodes with -pause-deliveries"
 
 // restore replaces the cluster's state with a backup. It verifies the file before it sends anything, and by default
 // first saves the state that it is about to replace.
@@ -206,6 +217,7 @@ func (inv *invocation) restore(set *flag.FlagSet) action {
 			return err
 		}
 		defer b.Close()
+		fmt.Fprintln(inv.messages, repeatedEffectsWarning)
 		if !*yes {
 			return nodeadmin.Usagef("this replaces the state of the whole cluster, and forgets every command and key since the backup; " +
 				"add -yes to continue")
@@ -223,6 +235,30 @@ func (inv *invocation) restore(set *flag.FlagSet) action {
 			return err
 		}
 		fmt.Fprintln(inv.out, "restored")
+		return nil
+	})
+}
+
+// purge has all members delete their history, and prints the copies that may still have it.
+func (inv *invocation) purge(set *flag.FlagSet) action {
+	yes := set.Bool("yes", false, "confirm that the nodes need no state or command from before now")
+	return onlineAction(set, defaultWaitTimeout, func(ctx context.Context, c *client, _ []string) error {
+		if !*yes {
+			return nodeadmin.Usagef("this deletes the older snapshots and the log of every member, so that only backups lead back; " +
+				"add -yes to continue")
+		}
+		var members []raftstore.Purged
+		if err := c.call(ctx, request{method: http.MethodPost, path: "/cluster/purge", read: decodeInto(&members)}); err != nil {
+			return err
+		}
+		for _, m := range members {
+			fmt.Fprintf(inv.out, "%s: purged\n", printable(m.ID))
+			for _, path := range m.Copies {
+				fmt.Fprintf(inv.out, "%s: not deleted: %s\n", printable(m.ID), printable(path))
+			}
+		}
+		fmt.Fprintln(inv.messages, "note: the nodes still have the results and keyed commands that are younger than Config.KeyRetention, "+
+			"and don't know of backups that were saved by hand or by a restore")
 		return nil
 	})
 }

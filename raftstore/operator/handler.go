@@ -46,6 +46,7 @@ type HandlerConfig struct {
 //	DELETE /cluster/members/{id}  removes a member
 //	POST   /cluster/leader        hands leadership to {"id": "n2"}, or with {} to any other voter
 //	POST   /cluster/verify        compares the members' states
+//	POST   /cluster/purge         deletes the members' older snapshots and log files
 //	GET    /cluster/backup        an archive of the state
 //	POST   /cluster/restore       replaces the state with the archive in the body
 //	POST   /cluster/reinstate     takes back the duties that the cluster has yielded
@@ -71,6 +72,7 @@ func NewHandler(node *raftstore.Store, cfg HandlerConfig) (_ http.Handler, err e
 	private.HandleFunc("DELETE /cluster/members/{id}", h.change(h.remove))
 	private.HandleFunc("POST /cluster/leader", h.change(h.transfer))
 	private.HandleFunc("POST /cluster/verify", h.verify)
+	private.HandleFunc("POST /cluster/purge", h.purge)
 	private.HandleFunc("GET /cluster/backup", h.backup)
 	private.HandleFunc("POST /cluster/restore", h.change(h.restore))
 	private.HandleFunc("POST /cluster/reinstate", h.change(h.reinstate))
@@ -253,6 +255,17 @@ func (h *handler) verify(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	writeJSON(w, http.StatusOK, v)
+}
+
+// purge serves POST /cluster/purge.
+func (h *handler) purge(w http.ResponseWriter, r *http.Request) {
+	purged, err := h.node.Purge(r.Context())
+	h.audit(r, "", err)
+	if err != nil {
+		writeError(w, err)
+		return
+	}
+	writeJSON(w, http.StatusOK, purged)
 }
 
 // checksumParameter is the query parameter that makes GET /cluster/backup append the archive's SHA-256 to it.

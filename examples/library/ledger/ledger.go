@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -20,6 +21,8 @@ type ledger struct {
 	Timers   raftstore.Timers[raftstore.Command]
 	Bookings ordered.Map[api.BookingKey, api.Change]
 	Webhooks outbox.Outbox[api.Booking]
+	// ErasedBookings keeps the numbers of bookings from repeating.
+	ErasedBookings int
 }
 
 var (
@@ -81,14 +84,22 @@ func (l *ledger) settle(s api.SettleArgs) (api.Account, error) {
 }
 
 func (l *ledger) book(name string, available, held int64, at time.Time) api.Account {
-	key := api.BookingKey{Account: name, At: at, Number: l.Bookings.Len() + 1}
-	change := api.Change{Available: available, Held: held}
-	l.Bookings.Set(key, change)
-	l.Webhooks.Add(name, api.Booking{Key: key, Value: change})
-	a := l.Accounts[name]
-	l.Accounts[name] = api.Account{Name: name, Available: a.Available + available, Held: a.Held + held, LastBooking: at.Format(time.DateOnly)}
-	return l.Accounts[name]
+	return l.bookChange(name, api.Change{Available: available, Held: held}, at)
 }
+
+func (l *ledger) bookChange(name string, c api.Change, at time.Time) api.Account {
+	key := api.BookingKey{Account: name, At: at, Number: l.Bookings.Len() + l.ErasedBookings + 1}
+	l.Bookings.Set(key, c)
+	l.Webhooks.Add(name, api.Booking{Key: key, Value: c})
+	a := l.Accounts[name]
+	a = api.Account{Name: name, Available: a.Available + c.Available, Held: a.Held + c.Held, LastBooking: at.Format(time.DateOnly)}
+	l.Accounts[name] = a
+	return a
+}
+
+// receiverKey returns the key by which the receiver of a webhook recognizes a repetition. After a restore, a timer adds its message again
+// with a new ID, so an invoice takes precedence.
+func receiverKey(m outbox.Message[api.Booking]) string { return cmp.Or(m.Body.Value.Invoice, m.ID) }
 
 const pageSize = 100
 

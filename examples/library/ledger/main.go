@@ -28,7 +28,7 @@ func main() {
 	if len(os.Args) > 1 && os.Args[1] == "cluster" {
 		os.Exit(operator.NewCLI("ledger cluster", base, kinds.Apply).Run(ctx, os.Args[2:]))
 	}
-	flags := operator.NewFlags(flag.CommandLine).WithBackups().WithDataFormat().WithMetricsToken()
+	flags := operator.NewFlags(flag.CommandLine).WithBackups().WithDataFormat().WithMetricsToken().WithDeliveryPause()
 	flag.Parse()
 	cfg, err := flags.Config(base)
 	exitOn(err)
@@ -36,7 +36,7 @@ func main() {
 	exitOn(err)
 	routes, err := httpapi.NewHandler(node, httpapi.Options{Caller: httpapi.Anyone},
 		httpapi.Kind(api.Deposit, deposit), httpapi.Kind(api.Reserve, reserve), httpapi.Kind(api.Settle, settle),
-		httpapi.Query(api.Statement, (*ledger).statement),
+		httpapi.Kind(api.Subscribe, subscribe), httpapi.Kind(api.Erase, erase), httpapi.Query(api.Statement, (*ledger).statement),
 		httpapi.WatchResults(api.Incoming, func(account string) []string { return []string{account} }))
 	exitOn(err)
 	mux := http.NewServeMux()
@@ -59,7 +59,7 @@ func post(ctx context.Context, m outbox.Message[api.Booking]) error {
 	if err != nil {
 		return err
 	}
-	request.Header = http.Header{"Content-Type": {"application/json"}, "Idempotency-Key": {m.ID}}
+	request.Header = http.Header{"Content-Type": {"application/json"}, "Idempotency-Key": {receiverKey(m)}}
 	response, err := http.DefaultTransport.RoundTrip(request)
 	if err != nil {
 		return err

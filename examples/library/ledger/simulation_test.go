@@ -34,7 +34,9 @@ func simulation() storetest.Simulation[ledger, raftstore.Command, any] {
 
 func anyCommand(r *rand.Rand, l *ledger) raftstore.Command {
 	name := func() string { return fmt.Sprint("customer ", r.IntN(3)) }
-	switch r.IntN(3) {
+	switch r.IntN(4) {
+	case 3:
+		return erase.Command(name())
 	case 0:
 		return deposit.Command(api.DepositArgs{Account: name(), Cents: r.Int64N(100)})
 	case 1:

@@ -6,6 +6,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -26,13 +27,14 @@ func Unwrap[T any](holder interface{ open() *T }) *T { return holder.open() }
 
 // Node holds the internals of a raftstore.Replicated.
 type Node struct {
-	Logger       *slog.Logger
-	Registerer   prometheus.Registerer // may be nil
-	ID           string
-	Kinds        []*typed.Kind      // the program's kinds of command
-	Conversions  []typed.Conversion // the program's Config.Conversions
-	SupportsKeys bool               // the node's Config.Version allows idempotency keys
-	HasTopics    bool               // some commands or results are Watchable
+	Logger           *slog.Logger
+	Registerer       prometheus.Registerer // may be nil
+	ID               string
+	Kinds            []*typed.Kind      // the program's kinds of command
+	Conversions      []typed.Conversion // the program's Config.Conversions
+	SupportsKeys     bool               // the node's Config.Version allows idempotency keys
+	HasTopics        bool               // some commands or results are Watchable
+	PausesDeliveries bool               // the node's Config.PauseDeliveries
 
 	// Cluster returns the ID of the cluster, or "" if the node has none yet.
 	Cluster func() string
@@ -45,9 +47,25 @@ type Node struct {
 	Do func(ctx context.Context, key string, command any) (result any, err error)
 	// CausesOf returns the texts of the errors that a *raftstore.CommandError wraps, by which errors.Is matches them.
 	CausesOf func(commandError any) []string
+	// ObserveRoute records a request to a route of package httpapi. errorCode is empty if it has succeeded.
+	ObserveRoute func(route string, took time.Duration, errorCode string)
 
 	// Outboxes is the set of the kinds whose outboxes this node is delivering.
 	Outboxes sync.Map
+}
+
+// routeKey is the context key of WithRoute.
+type routeKey struct{}
+
+// WithRoute returns a context that names the route for which the state is read.
+func WithRoute(ctx context.Context, name string) context.Context {
+	return context.WithValue(ctx, routeKey{}, name)
+}
+
+// RouteOf returns the name that WithRoute has put into ctx, or "".
+func RouteOf(ctx context.Context) string {
+	name, _ := ctx.Value(routeKey{}).(string)
+	return name
 }
 
 // PartialReplay is implemented by a machine that ignores the entries from some index on. An offline replay then starts from an

@@ -39,7 +39,7 @@ func (d *Dir) lowerLayers(name string, store closableLog) *LogFiles {
 	}
 	// Register the files that the next start must find. A walLog keeps the list of its segments up to date by itself.
 	if w, ok := store.(*walLog); ok {
-		files.needed = &w.files.needed
+		files.wal, files.needed = w, &w.files.needed
 		files.needed.add(filepath.Join(files.Log.path, metadb.FileName))
 	} else {
 		files.needed = new(neededFiles)

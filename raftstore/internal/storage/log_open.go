@@ -40,6 +40,7 @@ type LogFiles struct {
 	Encrypted *encryptedLog // the layer beneath Log; nil in directory format 1
 	Stable    *StableStore  // the term and the vote
 	closeLog  func() error
+	wal       *walLog      // the lowest layer; nil for another kind of log
 	needed    *neededFiles // the files that the next start must find
 	missing   bool         // the log or the stable store was not found, and reads as empty
 	lostTail  bool         // the log ends before its watermark; see NodeInfo.LostTail

@@ -69,8 +69,8 @@ const maxWALEntry = segment.MaxEntrySize - 48
 // DeleteRange deletes entries. raft-wal may seal the tail for that, so segmentFile is told to retry its writes meanwhile.
 func (w *walLog) DeleteRange(first, last uint64) error {
 	w.steps.awaitRotation()
-	w.steps.deleting = true
-	defer func() { w.steps.deleting = false }()
+	w.steps.sealing = true
+	defer func() { w.steps.sealing = false }()
 	return w.WAL.DeleteRange(first, last)
 }
 
@@ -192,9 +192,10 @@ func (w *walLog) closeAfterFailedOpen() {
 type walSteps struct {
 	retrier *Retrier
 	failed  atomic.Pointer[error] // the error of a step that was given up; never reset
-	// deleting is set during DeleteRange, when a write to a segment is a step that seals it. At other times, such a
+	// sealing is set while a write to a segment is a step that seals it, as during DeleteRange. At other times, such a
 	// write is an append, which is allowed to fail. Only the log's writer uses this field.
-	deleting bool
+	sealing  bool
+	sealNext atomic.Bool // see LogFiles.SealAfterNextAppend
 
 	// rotation is non-nil while raft-wal replaces a full segment in the background. The channel is closed when that ends.
 	rotation atomic.Pointer[chan struct{}]
@@ -289,6 +290,13 @@ type walTail struct {
 // Sealed reports whether the segment is full. raft-wal calls it after each append and starts a rotation if it returns
 // true, so this is where walSteps learns of the rotation.
 func (t walTail) Sealed() (sealed bool, indexStart uint64, err error) {
+	if t.steps.sealNext.Swap(false) {
+		t.steps.sealing = true
+		defer func() { t.steps.sealing = false }()
+		if _, err := t.ForceSeal(); err != nil {
+			return false, 0, err
+		}
+	}
 	sealed, indexStart, err = t.SegmentWriter.Sealed()
 	if sealed {
 		t.steps.rotation.Store(new(make(chan struct{})))

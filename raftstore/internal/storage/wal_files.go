@@ -130,10 +130,10 @@ func (f *segmentFile) Close() error { return f.file.Close() }
 // Sync does nothing, because WriteAt has already synced.
 func (f *segmentFile) Sync() error { return nil }
 
-// WriteAt writes and syncs one batch. A failed append is reported to raft, but the sealing of a segment during a
-// deletion is retried, because raft-wal cannot roll it back.
+// WriteAt writes and syncs one batch. A failed append is reported to raft, but the sealing of a segment by
+// itself is retried, because raft-wal cannot roll it back.
 func (f *segmentFile) WriteAt(p []byte, offset int64) (n int, err error) {
-	if f.steps.deleting {
+	if f.steps.sealing {
 		err = f.steps.run("seal a file of the log", func() error { return f.append(p, offset) })
 	} else {
 		err = f.append(p, offset)

@@ -81,7 +81,7 @@ func (m *Machine) applyEntry(index uint64, data []byte, c logEntry) Response {
 		return Response{}
 	}
 	e := execution{index: index, now: now, from: commandSource{entry: data}}
-	m.applyCommand(m.touchSession(c.SessionID, index), &c, &e)
+	m.applyCommand(m.touchSession(c.SessionID, &e), &c, &e)
 	return e.response
 }
 
@@ -96,6 +96,19 @@ const (
 	// state.
 	maxStepDuration = time.Millisecond
 )
+
+// stopwatch times a step and its commands, with one reading of the clock for each command.
+type stopwatch struct {
+	began   time.Time
+	elapsed time.Duration // at the latest lap
+}
+
+// lap returns the time since the previous lap.
+func (s *stopwatch) lap() time.Duration {
+	previous := s.elapsed
+	s.elapsed = time.Since(s.began)
+	return s.elapsed - previous
+}
 
 // batchRun tracks the progress of a batch that is being applied.
 type batchRun struct {
@@ -146,13 +159,12 @@ func (m *Machine) applyBatch(index uint64, data []byte, b *batch) ([]byte, error
 func (m *Machine) applyStep(run *batchRun) {
 	m.mu.Lock()
 	defer m.endStep()
-	began := time.Now()
 	c := logEntry{EntryHead: run.EntryHead}
 	e := execution{index: run.index, now: m.beginStep(run.index, &c), from: commandSource{batch: run.batch}}
-	session := m.touchSession(run.SessionID, run.index)
+	session := m.touchSession(run.SessionID, &e)
 	for {
 		m.applyNext(run, session, &c, &e)
-		if run.next == len(run.commands) || m.BeforeApply != nil || m.AfterApply != nil || time.Since(began) >= maxStepDuration {
+		if run.next == len(run.commands) || m.BeforeApply != nil || m.AfterApply != nil || m.step.elapsed >= maxStepDuration {
 			return
 		}
 		if run.Timers { // the command may have set a timer that is already due
@@ -199,6 +211,7 @@ func (m *Machine) checkInit(index uint64, s stamp) error {
 // beginStep advances the log time to the stamp of c, fires the timers that are then due, and returns the times for the
 // entry's commands. The caller has locked mu, and must call endStep.
 func (m *Machine) beginStep(index uint64, c *logEntry) Times {
+	m.step = stopwatch{began: time.Now()}
 	m.origin = Origin{SessionID: cmp.Or(c.SessionID, c.nonce), Sequence: c.Sequence, Index: index}
 	s := c.stamp
 	now := Times{Log: m.advanceLogTime(s.TimeMs), Wall: timeOfStamp(s.WallMs)}

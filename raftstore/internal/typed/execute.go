@@ -42,6 +42,8 @@ func (m *Machine) execute(e *execution) {
 	switch {
 	case m.Outcomes.Differs(): // this state is of no use, and apply might panic on a state that it has never seen
 		e.response = errorResponse(errs.ErrLogicChanged)
+	case m.rescue != nil && m.rescue.skips(e.index):
+		m.skip(e)
 	case m.cfg.Inspect != nil:
 		e.response = m.inspect(*e)
 	default:
@@ -78,6 +80,9 @@ func (m *Machine) run(e *execution) (result any, err error) {
 	if m.cfg.Feed != nil {
 		resultTopics, resultTopicsKnown := m.topicsOf(value, e.index)
 		m.publish(e, append(topics, resultTopics...), !topicsKnown || !resultTopicsKnown)
+	}
+	if took := m.step.lap(); m.cfg.Observer != nil {
+		m.cfg.Observer.ObserveCommand(m.kindOf(e.command), e.index, took, err != nil)
 	}
 	return result, err
 }
@@ -129,7 +134,9 @@ func (m *Machine) publish(e *execution, topics []string, topicsUnknown bool) {
 func (m *Machine) callApply(e *execution) (any, error) {
 	returned := false
 	defer func() {
-		if !returned {
+		if !returned && m.rescue != nil {
+			m.rescue.add(e)
+		} else if !returned {
 			m.explainPanic(e.index, e.timer)
 		}
 	}()
@@ -140,18 +147,27 @@ func (m *Machine) callApply(e *execution) (any, error) {
 	return result, err
 }
 
-// explainPanic tells the operator how to find the command that has made apply panic. timer is nil unless the command
-// came from one.
+// explainPanic tells the operator how to find the command that has made apply panic, and how to return to service. timer is nil unless
+// the command came from one.
 func (m *Machine) explainPanic(index uint64, timer *dueTimer) {
-	log := m.cfg.Logger.With("index", index)
-	cliArgs := fmt.Sprintf("log -data-dir %s -index %d", cmp.Or(m.cfg.DataDir, "DIR"), index)
+	log, dir := m.cfg.Logger.With("index", index), cmp.Or(m.cfg.DataDir, "DIR")
+	inspect := fmt.Sprintf("log -data-dir %s -index %d", dir, index)
 	if timer != nil { // a timer's command is not in the log
 		log = log.With("timer", timer.name)
-		cliArgs = fmt.Sprintf("state -data-dir %s -before %d", cmp.Or(m.cfg.DataDir, "DIR"), index)
+		inspect = fmt.Sprintf("state -data-dir %s -before %d", dir, index)
 	}
-	log.Error("raftstore: apply panicked; it will do so on every node and at every start, " +
-		"until a release of the program handles this command, for example by returning an error. " +
-		"To see the command, run this with the program's command line from package raftstore/operator: " + cliArgs)
+	log.Error("raftstore: apply panicked; it will do so on every node and at every start, until a release handles this command. " +
+		"The program's command line from package raftstore/operator shows the command with: " + inspect + ". " +
+		"To return to service without the command, stop all nodes, and run this on each: recover -data-dir " + dir + " -skip-panics; " +
+		"see 'Rescue a service whose apply panics' in docs/library/runbooks.md")
+}
+
+// kindOf returns the kind of a command, or nil if it has none.
+func (m *Machine) kindOf(command any) *Kind {
+	if len(m.program.Kinds) == 0 {
+		return nil
+	}
+	return contentOf(command).kind
 }
 
 // setResponse sets e.response from what apply has returned, and returns the value that nodes compare. That value is nil

@@ -76,7 +76,7 @@ func (m *Machine) respondToUsedKey(used *usedKey, c *logEntry) Response {
 	case !same:
 		return Response{KeyReused: true}
 	case used.CachedResponse == nil:
-		return Response{LostReason: "the results for later keys have displaced it"}
+		return Response{LostReason: "the results for later keys have displaced it, or " + resultExpired}
 	}
 	return m.fromCached(*used.CachedResponse)
 }

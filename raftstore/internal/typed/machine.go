@@ -1,6 +1,7 @@
 package typed
 
 import (
+	"context"
 	"encoding/json"
 	"log/slog"
 	"sync/atomic"
@@ -48,6 +49,8 @@ type Machine struct {
 	current entryEffects
 	batch   batch  // the batch that is being applied; its slices are reused
 	origin  Origin // the origin of the entry that is being applied
+	step    stopwatch
+	rescue  *Rescue // nil except offline
 
 	topicsPanicked rate.Sometimes // limits the log of topicsOf
 
@@ -87,6 +90,18 @@ type Config struct {
 	DiscardsResponses func() bool
 	// Offline means that the machine comes from raftstore.MachineFor.
 	Offline bool
+	// Observer may be nil.
+	Observer Observer
+	// ResultsExpireBefore returns the log time before which snapshots omit results. If it is nil, they omit none.
+	ResultsExpireBefore func() time.Time
+}
+
+// Observer is told how long each command and each reader has held the state. It is called while the state is still locked.
+type Observer interface {
+	// ObserveCommand gets a nil kind in a program without kinds. refused means that apply has returned an error.
+	ObserveCommand(kind *Kind, index uint64, took time.Duration, refused bool)
+	// ObserveRead is called on the reader's goroutine, with its context.
+	ObserveRead(ctx context.Context, took time.Duration)
 }
 
 // Clock keeps track of the log time. It is implemented by raftstore.LogClock.
@@ -129,6 +144,7 @@ func (m *Machine) CloneEmpty(clock Clock) *Machine {
 	}
 	clone := NewMachine(Config{
 		Logger: slog.New(slog.DiscardHandler), Clock: clock, DiscardsResponses: func() bool { return true },
+		ResultsExpireBefore: m.cfg.ResultsExpireBefore,
 	}, program)
 	clone.types = m.types
 	clone.stateFormat = m.stateFormat
@@ -156,6 +172,7 @@ func (m *Machine) install(value any, b bookkeeping) {
 	m.inUse.Store(new(b.UsedFeatures))
 	m.embeddedInUse.Store(b.EmbeddedVersion)
 	m.cfg.Clock.Reset(timeOfStamp(m.TimeMs))
+	m.dateSessions()
 	m.setAlarm()
 	m.publishKeyStats()
 	m.readers.wake()

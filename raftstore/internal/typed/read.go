@@ -146,6 +146,9 @@ func (m *Machine) withState(ctx context.Context, weight int64, use func(state an
 	defer m.mu.Release(weight)
 	m.readers.running.Add(1)
 	defer m.readers.running.Add(-1)
+	if m.cfg.Observer != nil {
+		defer func(began time.Time) { m.cfg.Observer.ObserveRead(ctx, time.Since(began)) }(time.Now())
+	}
 	use(m.value)
 	return nil
 }

@@ -28,22 +28,28 @@ type clientSession struct {
 	EvictionWatermark uint64 `json:"lost"`
 	// LastIndex is the log index of the session's latest entry. It decides which session is evicted next.
 	LastIndex uint64 `json:"index"`
+	// ActiveMs is the log time of that entry. For an entry without one, it is this node's estimate, so nodes may differ in it. It only
+	// decides when the results expire.
+	ActiveMs int64 `json:"active,omitempty"`
 }
 
 // maxSessions is how many client sessions are remembered. A node begins a new session each time it starts. Changing the
 // limit would change how stored entries replay.
 const maxSessions = 1000
 
-// touchSession returns the session with this ID, and records that it was active at index. For an unknown ID, it creates
+// touchSession returns the session with this ID, and records that it was active in e. For an unknown ID, it creates
 // a record, because it cannot tell a new session from an evicted one. The caller holds mu.
-func (m *Machine) touchSession(id string, index uint64) *clientSession {
+func (m *Machine) touchSession(id string, e *execution) *clientSession {
 	session := m.Sessions[id]
 	if session == nil {
 		m.evictSessionIfFull()
 		session = &clientSession{EvictionWatermark: m.EvictionWatermark}
 		m.Sessions[id] = session
 	}
-	session.LastIndex = index
+	session.LastIndex, session.ActiveMs = e.index, e.now.Log.UnixMilli()
+	if e.now.Log.IsZero() {
+		session.ActiveMs = m.cfg.Clock.Now().UnixMilli()
+	}
 	return session
 }
 

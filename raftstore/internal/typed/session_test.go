@@ -53,7 +53,7 @@ func TestACommandIsForgottenExactlyIfItMayHaveBeenExecuted(t *testing.T) {
 func TestTheSessionThatWasActiveLongestAgoIsEvicted(t *testing.T) {
 	m := newTally(nil)
 	for i := range uint64(maxSessions) {
-		m.touchSession(strconv.FormatUint(i, 10), i+1)
+		m.touchSession(strconv.FormatUint(i, 10), &execution{index: i + 1})
 	}
 	m.touchSession("0", maxSessions+1)
 	assert.Equal(t, "sessions at the limit", len(m.Sessions), maxSessions)

@@ -58,7 +58,11 @@ func (m *Machine) WriteSnapshot(to io.Writer) (int64, error) {
 		return 0, err
 	}
 	w := &countingWriter{to: to, steps: &m.Stats.ApplySteps}
-	s := snapshot{bookkeeping: m.withoutUnusedHints(), Embedded: m.embeddedSnapshot()}
+	kept := m.bookkeeping
+	if m.cfg.ResultsExpireBefore != nil {
+		kept = kept.withoutExpiredResults(m.cfg.ResultsExpireBefore().UnixMilli())
+	}
+	s := snapshot{bookkeeping: kept.withoutUnusedHints(), Embedded: m.embeddedSnapshot()}
 	err := m.encodeSnapshot(w, s, m.value)
 	if roundtrip.IsLoss(err) {
 		err = fmt.Errorf("%w: in the state, %w", errs.ErrDataLoss, err)

@@ -18,6 +18,7 @@
 //	Outcomes                get the outcomes of entries that the callee has recorded; release 0.8.0 also sends its own
 //	Verified                tell the callee the outcome of such a comparison
 //	Stopping                tell the callee that the caller stops with an exact state
+//	PreparePurge, Purge     take a snapshot, and then delete what precedes it
 //	Cancel                  cancel a running call
 package wire
 
@@ -43,7 +44,7 @@ type Request struct {
 	Version  uint32 // Admit: the cluster's command set. Checksum, Results, Outcomes: the caller's
 
 	// Checksum: the index of the state. Results, Outcomes: the index after which they start.
-	// Admit: the leader's last index.
+	// Admit: the leader's last index. Purge: the last index to delete, from the reply to PreparePurge.
 	Index uint64
 	// Checksum: the callee must have applied an entry of this term first. Admit: the term of the leader's last entry.
 	Term uint64
@@ -100,6 +101,8 @@ type Reply struct {
 	Harmless     bool          // Detail is only about snapshots, so the callee could still vote and lead
 	Applying     bool          // committed entries are waiting for the callee's state machine
 	SnapshotTime time.Duration // how long its latest snapshot has held up commands; 0 before the first
+
+	Copies []string // PreparePurge: the callee's other copies of the data
 }
 
 // Fitness is a node's report on its leader eligibility. The nodes compare their reports, to tell whether one could take

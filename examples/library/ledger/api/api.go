@@ -11,11 +11,13 @@ import (
 
 // The routes.
 const (
-	Deposit   remote.Kind[DepositArgs, Account] = "deposits"
-	Reserve   remote.Kind[ReserveArgs, int64]   = "holds"
-	Settle    remote.Kind[SettleArgs, Account]  = "settlements"
-	Statement remote.Query[StatementArgs, Page] = "statements"
-	Incoming  remote.Watch[string, Account]     = "incoming"
+	Deposit   remote.Kind[DepositArgs, Account]     = "deposits"
+	Reserve   remote.Kind[ReserveArgs, int64]       = "holds"
+	Settle    remote.Kind[SettleArgs, Account]      = "settlements"
+	Subscribe remote.Kind[SubscribeArgs, time.Time] = "subscriptions"
+	Erase     remote.Kind[string, struct{}]         = "erasures"
+	Statement remote.Query[StatementArgs, Page]     = "statements"
+	Incoming  remote.Watch[string, Account]         = "incoming"
 )
 
 // ErrFunds refuses a hold.
@@ -59,6 +61,13 @@ type SettleArgs struct {
 	Pay  bool // otherwise, the money goes back
 }
 
+// SubscribeArgs makes an account pay a monthly fee.
+type SubscribeArgs struct {
+	remote.Timed
+	remote.Dated
+	Account string
+}
+
 // BookingKey sorts each account's bookings by date.
 type BookingKey struct {
 	Account string
@@ -67,7 +76,10 @@ type BookingKey struct {
 }
 
 // Change is what a booking has added to an account, in cents.
-type Change struct{ Available, Held int64 }
+type Change struct {
+	Available, Held int64
+	Invoice         string `json:",omitempty"` // only for a fee
+}
 
 // Booking is a line of a statement, and the body of a webhook.
 type Booking = ordered.Entry[BookingKey, Change]

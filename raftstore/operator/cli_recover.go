@@ -1,0 +1,106 @@
+package operator
+
+import (
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+// This file has the subcommand recover, for a cluster that has lost its majority, or whose log has a command that makes apply panic.
+
+// recover turns a stopped node into a new cluster. Without -yes, it only reports how far the node's log goes, so that
+// the operator can choose the best survivor, and which commands it would leave out.
+func (inv *invocation) recover(set *flag.FlagSet) action {
+	peerList := set.String("peers", "", "the new members, usually only this node: `id=host:port,...` (default with -skip-panics: the voters)")
+	skipPanics := skipPanicsFlag(set)
+	yes := set.Bool("yes", false, "confirm that the other nodes are lost for good, or stopped")
+	return inv.offlineAction(set, func(node *nodeadmin.Stopped) error {
+		var peers []raftstore.Peer
+		var err error
+		advice := "and whatever only other nodes have will be lost; use the survivor with the highest term and entry, and add -yes"
+		if *skipPanics && *peerList == "" {
+			advice = "and nothing has changed; stop all nodes, and add -yes on every voter"
+			err = node.Inspect(func(info raftstore.Info) error { peers, *peerList = votersOf(info); return nil })
+		} else if err = checkRequired("peers", *peerList); err == nil {
+			peers, err = parsePeers(*peerList)
+		}
+		if err == nil && *skipPanics {
+			err = skipPanickingCommands(node, inv.out)
+		}
+		if err != nil {
+			return err
+		}
+		fmt.Fprintln(inv.messages, repeatedEffectsWarning)
+		if !*yes {
+			return node.Inspect(func(info raftstore.Info) error {
+				return nodeadmin.Usagef("the log of %s ends at entry %d of term %d, %s",
+					info.NodeID, max(info.LastIndex, info.SnapshotIndex), info.LastTerm, advice)
+			})
+		}
+		if err := node.Recover(peers); err != nil {
+			return err
+		}
+		fmt.Fprintf(inv.out, "%s: the members are now %s\n", node.DataDir, *peerList)
+		return nil
+	})
+}
+
+// votersOf returns the voters that a stopped node knows, also in the form of -peers.
+func votersOf(info raftstore.Info) (voters []raftstore.Peer, list string) {
+	for _, m := range info.Members {
+		if m.Voter {
+			voters, list = append(voters, raftstore.Peer{ID: m.ID, Addr: m.Addr}), list+","+m.ID+"="+m.Addr
+		}
+	}
+	return voters, strings.TrimPrefix(list, ",")
+}
+
+// skipPanicsFlag defines -skip-panics.
+func skipPanicsFlag(set *flag.FlagSet) *bool {
+	return set.Bool("skip-panics", false, "leave out the commands in the stopped node's log that make apply panic, and print them")
+}
+
+// maxSkipped limits the commands that -skip-panics leaves out. Each costs a replay, and so many suggest that more will follow.
+const maxSkipped = 100
+
+// skipPanickingCommands finds the commands that make apply panic, prints them, and makes node's later replays leave them out.
+func skipPanickingCommands(node *nodeadmin.Stopped, out io.Writer) error {
+	type rescuable interface{ UseRescue(*typed.Rescue) }
+	newMachine, rescue := node.Machine, new(typed.Rescue)
+	if newMachine == nil {
+		return errors.New("this command needs the program's state machine; set CLI.Machine")
+	}
+	if _, ok := newMachine().(rescuable); !ok {
+		return nodeadmin.Usagef("-skip-panics is only for a program that uses raftstore.Replicate")
+	}
+	node.Machine = func() raftstore.Machine {
+		m := newMachine()
+		m.(rescuable).UseRescue(rescue)
+		return m
+	}
+	for known := range maxSkipped + 1 {
+		err := node.Replay(func(_ raftstore.Info, m raftstore.Machine) error {
+			return raftstore.ExportSnapshot(node.DataDir, node.KeyFile, "", m, io.Discard)
+		})
+		if len(rescue.Skipped) > known {
+			continue
+		}
+		for _, skipped := range rescue.Skipped {
+			if err == nil {
+				err = json.NewEncoder(out).Encode(skipped)
+			}
+		}
+		if known == 0 && err == nil {
+			fmt.Fprintln(node.Notes, "note: no command in this node's log makes apply panic")
+		}
+		return err
+	}
+	return fmt.Errorf("more than %d commands make apply panic, so nothing was changed; use a release that handles them", maxSkipped)
+}

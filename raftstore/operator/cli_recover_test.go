@@ -1,0 +1,176 @@
+package operator_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+// diary has the texts of the commands, of the timers, and of the results of deliveries.
+type diary struct {
+	Texts  []string
+	Timers raftstore.Timers[raftstore.Command]
+	Mail   outbox.Outbox[string]
+}
+
+// diaryProgram panics halfway through a text that starts with "bad", once it is made to.
+type diaryProgram struct {
+	kinds        raftstore.Kinds[diary]
+	write, later raftstore.Kind[diary, string, int]
+	send         raftstore.Kind[diary, string, int]
+	mail         outbox.ResultSender[diary, string, string]
+	panics       atomic.Bool
+}
+
+func newDiaryProgram() *diaryProgram {
+	p := new(diaryProgram)
+	write := func(d *diary, text string) (int, error) {
+		d.Texts = append(d.Texts, text)
+		if p.panics.Load() && strings.HasPrefix(text, "bad") {
+			panic("a bug")
+		}
+		return len(d.Texts), nil
+	}
+	p.write = raftstore.Register(&p.kinds, "write", write)
+	p.later = raftstore.Register(&p.kinds, "later", func(d *diary, text string) (int, error) {
+		d.Timers.Set("the timer", time.UnixMilli(1), p.write.Command(text))
+		return 0, nil
+	})
+	p.send = raftstore.Register(&p.kinds, "send", func(d *diary, text string) (int, error) { d.Mail.Add("", text); return 0, nil })
+	p.mail = outbox.RegisterWithResult(&p.kinds, "sent", func(d *diary) *outbox.Outbox[string] { return &d.Mail },
+		func(d *diary, m outbox.Delivered[string, string]) int { return assert.Must(write(d, m.Result)) })
+	return p
+}
+
+func (p *diaryProgram) start(t *testing.T, format uint32) (*storetest.Cluster[*raftstore.Node[diary]], *operator.CLI) {
+	tune := func(cfg *raftstore.Config) { cfg.Version, cfg.DataFormat = 2, format }
+	return storetest.Replicate(t, p.kinds.Apply, storetest.Options{Tune: tune}),
+		operator.NewCLI("diary cluster", raftstore.Config{Version: 2}, p.kinds.Apply)
+}
+
+// crash leaves the nodes' files as a panic would have. A real one would end the test's process.
+func (p *diaryProgram) crash(t *testing.T, c *storetest.Cluster[*raftstore.Node[diary]]) {
+	c.Applied()
+	for _, n := range c.Nodes {
+		n.Crash()
+		assert.NoError(t, outcome.Delete(n.Dir))
+	}
+	p.panics.Store(true)
+}
+
+func TestARescueLeavesOutOnlyWhatPanics(t *testing.T) {
+	for _, format := range []uint32{1, 2} {
+		t.Run(fmt.Sprint("format=", format), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { rescue(t, format) }) })
+	}
+}
+
+func rescue(t *testing.T, format uint32) {
+	p := newDiaryProgram()
+	c, cli := p.start(t, format)
+	node := c.Leader().Inside()
+	go p.mail.Run(t.Context(), node, func(_ context.Context, m outbox.Message[string]) (string, error) { return m.Body, nil }, outbox.Options{})
+	assert.Must(p.write.DoAll(c.Ctx(), node, []string{"a", "bad in a batch", "b"}))
+	assert.Must(p.write.DoWithKey(c.Ctx(), node, "key", "bad with a key"))
+	assert.Must(p.later.Do(c.Ctx(), node, "bad timer"))
+	assert.Must(p.send.Do(c.Ctx(), node, "bad result"))
+	time.Sleep(time.Second)
+	assert.Must(p.write.Do(c.Ctx(), node, "c"))
+	p.crash(t, c)
+
+	dir, backup := c.Nodes[0].Dir, filepath.Join(t.TempDir(), "backup")
+	run(t, cli, 1, "-skip-panics", "backup", backup, "-data-dir", dir)
+	run(t, cli, 2, "needs -data-dir", "backup", backup, "-skip-panics")
+	assert.Equal(t, "the output of backup", run(t, cli, 0, "bad timer", "backup", backup, "-data-dir", dir, "-skip-panics"), "")
+	assert.NotContains(t, run(t, cli, 0, `"c"`, "state", backup), `"bad result"`)
+	run(t, cli, 2, "-peers is required", "recover", "-data-dir", dir, "-yes")
+	preview := run(t, cli, 2, "nothing has changed", "recover", "-data-dir", dir, "-skip-panics")
+	assert.Contains(t, preview, "bad in a batch", `"key":"key"`, `"timer":"the timer"`, "bad result")
+	assert.Equal(t, "the skipped commands", strings.Count(preview, "\n"), 4)
+	for _, n := range c.Nodes {
+		assert.Contains(t, run(t, cli, 0, "will run again", "recover", "-data-dir", n.Dir, "-skip-panics", "-yes"), preview)
+	}
+	run(t, cli, 0, "no command in this node's log", "recover", "-data-dir", dir, "-skip-panics", "-yes")
+
+	p.panics.Store(false) // as in a later release, which must not replay the commands either
+	for _, n := range c.Nodes {
+		n.Start()
+	}
+	_, err := p.write.DoWithKey(c.Ctx(), c.Leader().Inside(), "key", "bad with a key")
+	assert.ErrorContains(t, err, "an operator has left it out")
+	time.Sleep(time.Minute)
+	assert.NoError(t, c.Leader().Inside().Read(c.Ctx(), func(d *diary) {
+		assert.Elements(t, "the texts", d.Texts, []string{"a", "b", "c"})
+		assert.Equal(t, "the waiting timers and messages", len(d.Timers.Pending)+d.Mail.Len(), 0)
+	}))
+	c.Same()
+	assert.Equal(t, "the members", len(c.Leader().Store().Status().Members), 3)
+}
+
+func TestARescueLeavesOutNoCommandThatWasAcknowledged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newDiaryProgram()
+		c, cli := p.start(t, 2)
+		leader := c.Leader()
+		assert.Must(p.write.Do(c.Ctx(), leader.Inside(), "bad only in the next release"))
+		leader.Crash()
+		p.panics.Store(true)
+		assert.Equal(t, "the output", run(t, cli, 1, "was executed, but now is not", "recover", "-data-dir", leader.Dir, "-skip-panics", "-yes"), "")
+		p.panics.Store(false)
+		leader.Start()
+		c.Same()
+	})
+}
+
+func TestARescueGivesUpOnTooManyPanics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newDiaryProgram()
+		c, cli := p.start(t, 2)
+		assert.Must(p.write.DoAll(c.Ctx(), c.Leader().Inside(), strings.Fields(strings.Repeat("bad ", 101))))
+		p.crash(t, c)
+		run(t, cli, 1, "more than 100 commands", "recover", "-data-dir", c.Nodes[0].Dir, "-skip-panics", "-yes")
+	})
+}
+
+func TestTheStateOfABackupIsPrinted(t *testing.T) {
+	s := newService(t, storetest.Options{})
+	backup, cli := filepath.Join(t.TempDir(), "backup"), operator.NewCLI("sum cluster", raftstore.Config{}, add)
+	s.add(20)
+	s.online(0, "", "backup", backup)
+	s.online(2, "timers and deliveries that have run since the state was saved will run again", "restore", backup)
+	assert.Equal(t, "the state", run(t, cli, 0, "", "state", backup), "21\n")
+
+	whole := string(assert.Must(os.ReadFile(backup)))
+	assert.Equal(t, "the output", run(t, cli, 1, "truncated", "state", writeFile(t, whole[:len(whole)-1])), "")
+	run(t, cli, 1, "no such file", "state", backup+".missing")
+	run(t, cli, 2, "-data-dir is required", "state")
+	run(t, cli, 2, "cannot be used with a backup", "state", backup, "-data-dir", s.Nodes[0].Dir)
+	run(t, cli, 2, "cannot be used with a backup", "state", backup, "-before", "3")
+	run(t, operator.NewCLI("diary cluster", raftstore.Config{}, newDiaryProgram().kinds.Apply), 1, backup, "state", backup)
+}
+
+func TestThePurgeCommandAsksFirstAndListsWhatItKeeps(t *testing.T) {
+	s := newService(t, storetest.Options{})
+	repaired := s.Others(s.Leader())[0]
+	repaired.Crash()
+	s.online(1, "nothing was purged", "purge", "-yes")
+	assert.NoError(t, raftstore.Repair(repaired.Dir, repaired.ID))
+	repaired.Start()
+	s.online(0, "", "status", "-wait", "1m")
+	s.online(2, "add -yes", "purge")
+	kept := filepath.Join(repaired.Dir, "set-aside-1")
+	assert.Contains(t, s.online(0, "Config.KeyRetention", "purge", "-yes"), "n1: purged", "n2: purged", repaired.ID+": not deleted: "+kept)
+	assert.Must(os.Stat(kept))
+}
