@@ -12,7 +12,7 @@ import (
 // This file keeps a Go client from using a route with types from before a conversion. httpwire.TypesHeader describes the
 // protocol.
 
-// describeTypes sets r.acceptedTypes, and r.types if the route's types have conversions.
+// describeTypes sets r.acceptedTypes and r.types, if the route's types have conversions or may be views of types that do.
 func (h *handler) describeTypes(r *Route) {
 	// Even a conversion for certain kinds counts, because what it converts reaches other routes through the state.
 	conversions := schema.WithInnerConversions(h.node.Conversions)

@@ -37,7 +37,15 @@ type (
 	oldLabel   struct{ Name string }
 	shopWindow struct{ Offers map[string][]*offer }
 
-	shop struct{ Offer offer }
+	// No route returns a bill, only a view of it, which has no conversion.
+	bill     struct{ Status string }
+	oldBill  struct{ Paid bool }
+	billView struct{ Number, Status string }
+
+	shop struct {
+		Offer offer
+		Bill  bill
+	}
 )
 
 var (
@@ -47,6 +55,10 @@ var (
 		return o, nil
 	})
 	setLabel = raftstore.Register(&shopKinds, "label", func(_ *shop, title string) (label, error) { return label{Title: title}, nil })
+	pay      = raftstore.Register(&shopKinds, "pay", func(s *shop, number string) (billView, error) {
+		s.Bill.Status = "paid"
+		return billView{number, s.Bill.Status}, nil
+	})
 	// setDollars keeps an old route, as the manual shows.
 	setDollars = raftstore.Register(&shopKinds, "set-dollars", func(s *shop, a struct{ Price int }) (int, error) {
 		s.Offer.Price = cents(100 * a.Price)
@@ -70,12 +82,17 @@ func serveShop(t *testing.T) *shopService {
 		cfg.Conversions = []raftstore.Conversion{
 			raftstore.Convert(func(old dollars) cents { return cents(100 * old) }),
 			raftstore.Convert(func(old oldLabel) label { return label{Title: old.Name} }),
+			raftstore.Convert(func(old oldBill) bill {
+				return bill{Status: map[bool]string{false: "open", true: "paid"}[old.Paid]}
+			}),
 		}
 	}})
 	var err error
 	s.handler, err = httpapi.NewHandler(s.Leader().Inside(), httpapi.Options{Caller: httpapi.Anyone},
 		httpapi.Kind("set", setOffer), httpapi.Kind("label", setLabel), httpapi.Kind("set-dollars", setDollars),
 		httpapi.WatchResults[struct{}, label]("labels", nil),
+		httpapi.Kind("pay", pay), httpapi.WatchResults[struct{}, billView]("payments", nil),
+		httpapi.Query("bill", func(s *shop, number string) (billView, error) { return billView{number, s.Bill.Status}, nil }),
 		httpapi.Query("window", func(s *shop, _ struct{}) (shopWindow, error) {
 			return shopWindow{map[string][]*offer{"today": {new(s.Offer)}}}, nil
 		}))
@@ -130,6 +147,40 @@ func TestAnOutdatedClientIsRefused(t *testing.T) {
 		}
 		assert.Equal(t, "the number of the watch's errors", len(errs), 1)
 		assert.Contains(t, errs[0], "result.Name")
+	})
+}
+
+func TestAClientWithAnOutdatedViewIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serveShop(t)
+		type oldView struct {
+			Number string
+			Paid   bool
+		}
+		_, err := remote.Kind[string, oldView]("pay").Do(s.Ctx(), s.client, "7")
+		wantOnly(t, err, remote.ErrNotExecuted, remote.ErrInvalidRequest)
+		assert.Contains(t, err, "result.Paid", "oldBill", "Build the client")
+
+		s.requests.Store(0)
+		_, err = remote.Kind[string, billView]("pay").Do(s.Ctx(), s.client, "7")
+		assert.NoError(t, err)
+		assert.Equal(t, "the requests of a client with the service's view", s.requests.Load(), 1)
+
+		_, err = remote.Query[string, oldView]("bill").Read(s.Ctx(), s.client, "7")
+		assert.Contains(t, err, "result.Paid")
+		var errs []error
+		for _, err := range remote.Watch[struct{}, oldView]("payments").Watch(s.Ctx(), s.client, "", struct{}{}) {
+			errs = append(errs, err)
+		}
+		assert.Contains(t, errs, "result.Paid")
+
+		type bothFields struct {
+			Paid   bool
+			Status string
+		}
+		got, err := remote.Query[string, bothFields]("bill").Read(s.Ctx(), s.client, "7")
+		assert.NoError(t, err)
+		assert.Equal(t, "the status that a client with both fields reads", got.Status, "paid")
 	})
 }
 

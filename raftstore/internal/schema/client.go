@@ -3,7 +3,9 @@ package schema
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -20,9 +22,19 @@ const (
 	rootResult    = "result"
 )
 
+// outdatedFormat takes a path, a member, and the two sides of a conversion.
+const outdatedFormat = "%s%s is as in %v, which the service has replaced with %v"
+
 // DescribeRoute returns the schema of a route of package httpapi, whose result may also be an event. A client has no conversions.
+// Each converted struct is a root too, so that FindOutdated sees its conversions, and the ID changes with them.
 func DescribeRoute(arguments, result reflect.Type, conversions []Conversion) *Schema {
-	return Describe(0, map[string]reflect.Type{rootArguments: arguments, rootResult: result}, conversions)
+	roots := map[string]reflect.Type{rootArguments: arguments, rootResult: result}
+	for i, c := range conversions {
+		if indirect(c.To).Kind() == reflect.Struct {
+			roots[fmt.Sprint("viewed ", i)] = c.To
+		}
+	}
+	return Describe(0, roots, conversions)
 }
 
 // HasConversions reports whether any type in s has a conversion.
@@ -38,8 +50,14 @@ func (s *Schema) HasConversions() bool {
 // FindOutdated returns a description of the first place where the schema of a client matches the old side of a conversion
 // of the service, or "". Both are from DescribeRoute. It accepts all other differences.
 func FindOutdated(client, service *Schema) string {
+	var converted []*Type
+	for _, label := range slices.Sorted(maps.Keys(service.Types)) {
+		if t := service.Types[label]; len(t.Converts) > 0 {
+			converted = append(converted, t)
+		}
+	}
 	for _, root := range []string{rootArguments, rootResult} {
-		search := outdatedSearch{reads: root == rootResult, seen: map[[2]*Type]bool{}}
+		search := outdatedSearch{reads: root == rootResult, converted: converted, seen: map[[2]*Type]bool{}}
 		if client.Roots[root] == nil {
 			continue
 		}
@@ -52,8 +70,9 @@ func FindOutdated(client, service *Schema) string {
 
 // outdatedSearch is the state of FindOutdated for one root.
 type outdatedSearch struct {
-	reads bool // the client reads these values, so it may ignore members that a conversion has added
-	seen  map[[2]*Type]bool
+	reads     bool    // the client reads these values, so it may ignore members that a conversion has added
+	converted []*Type // all of the service's types that have conversions
+	seen      map[[2]*Type]bool
 }
 
 // in searches the client's type at a path, where the service has the type own.
@@ -90,7 +109,84 @@ func (s outdatedSearch) in(client, own *Type, path string) string {
 			found = cmp.Or(found, s.in(theirs.Type.Type, own.Elem.Type, path+"[*]"))
 		}
 	}
-	return found
+	return cmp.Or(found, s.inView(own, client, path))
+}
+
+// inView compares the client's struct with the conversions to all structs, because own may be a view of any of them.
+func (s outdatedSearch) inView(own, client *Type, path string) string {
+	if !s.reads || own.Encodes || client.Decodes { // a method may translate between the old members and the new ones
+		return ""
+	}
+	for _, later := range s.converted {
+		for _, c := range later.Converts {
+			if m := outdatedInView(client, own, c.From.target(), later.target()); m != nil {
+				return fmt.Sprintf(outdatedFormat, path, "."+m.Name, c.From, later)
+			}
+		}
+	}
+	return ""
+}
+
+// outdatedInView returns a member that the client still has as in old, although view has followed the conversion to later.
+// It returns nil if there is none. Nothing but the members' names links a view to the struct that it shows.
+func outdatedInView(client, view, old, later *Type) *Member {
+	added, unread := membersOnlyIn(later, old), membersOnlyIn(view, client)
+	isAdded := func(m *Member) bool { return findAlike(added, m) != nil }
+	lacksReplacement := slices.ContainsFunc(unread, isAdded)
+	if !slices.ContainsFunc(view.Members, isAdded) && !slices.ContainsFunc(client.Members, isAdded) {
+		lacksReplacement = len(added) > 0 && len(unread) > 0 // the view may have another name for the replacement
+	}
+	for _, m := range membersOnlyIn(client, view) {
+		if before := findAlike(membersOnlyIn(old, later), m); before != nil && lacksReplacement && sameInJSON(m.Type, before.Type) {
+			return m
+		}
+	}
+	for _, shown := range view.Members { // a member may also keep its name, and get a named type
+		m := findJSONMember(client.Members, shown.Name)
+		before, after := findAlike(old.Members, shown), findAlike(later.Members, shown)
+		if m == nil || before == nil || after == nil || after.Type.core().isBuiltIn() || after.Type.target() != shown.Type.target() {
+			continue
+		}
+		e := newClientEvidence()
+		e.types(m.Type.Type, before.Type.Type, after.Type.Type)
+		if e.oldMatched > e.laterMatched {
+			return m
+		}
+	}
+	return nil
+}
+
+// membersOnlyIn returns the members of t that other lacks. A dropped member counts as missing.
+func membersOnlyIn(t, other *Type) []*Member {
+	return slices.DeleteFunc(slices.Clone(t.Members), func(m *Member) bool {
+		partner := findJSONMember(other.Members, m.Name)
+		return m.Type.Kind == kindDropped || (partner != nil && partner.Type.Kind != kindDropped)
+	})
+}
+
+// findAlike is like findJSONMember for the name of m, but also ignores underscores: a view may have paid_at for a stored PaidAt.
+func findAlike(members []*Member, m *Member) *Member {
+	plain := func(m *Member) string { return strings.ReplaceAll(m.Name, "_", "") }
+	if i := slices.IndexFunc(members, func(other *Member) bool { return strings.EqualFold(plain(other), plain(m)) }); i >= 0 {
+		return cmp.Or(findMember(members, m.Name), members[i])
+	}
+	return nil
+}
+
+// sameInJSON reports whether a and b have the same kind of JSON, as all numbers do.
+func sameInJSON(a, b *Ref) bool {
+	isNumber := func(r *Ref) bool { return numberKind.MatchString(string(r.target().Kind)) }
+	return !differ(a.target(), b.target()) || (isNumber(a) && isNumber(b))
+}
+
+var numberKind = regexp.MustCompile(`^(u?int\d*|float\d+|number)$`)
+
+// core returns the type within any unnamed pointers, lists and maps. t must not be a client's, which could be endless.
+func (t *Type) core() *Type {
+	for t.Name == "" && t.Elem != nil {
+		t = t.Elem.Type
+	}
+	return t
 }
 
 // inConversionsTo compares the client's type with the conversions to own.
@@ -102,7 +198,7 @@ func (s outdatedSearch) inConversionsTo(own, client *Type, path string) string {
 		isOld := e.oldMatched > e.laterMatched || (e.oldMatched > 0 && e.laterMatched < e.laterOnly)
 		if isOld || (!s.reads && e.isOld()) {
 			member := outdatedMember(client.target(), c.From.target(), own.target())
-			return fmt.Sprintf("%s%s is as in %v, which the service has replaced with %v", path, member, c.From, own)
+			return fmt.Sprintf(outdatedFormat, path, member, c.From, own)
 		}
 	}
 	return ""

@@ -3,10 +3,12 @@ package schema
 import (
 	"encoding/json"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
 )
 
@@ -99,6 +101,105 @@ func TestWhichClientsAreOutdated(t *testing.T) {
 		check(client, route, c.writer)
 		check(route, client, c.reader)
 	}
+}
+
+// translatingView and translatingClient stand for types whose methods add or fill in Paid.
+type (
+	translatingView   struct{ Status string }
+	translatingClient struct{ Paid bool }
+)
+
+func (translatingView) MarshalJSON() ([]byte, error) {
+	return []byte(`{"Paid":false,"Status":""}`), nil
+}
+func (*translatingClient) UnmarshalJSON([]byte) error { return nil }
+
+func TestWhichClientsOfAViewAreOutdated(t *testing.T) {
+	type (
+		cents   int64
+		paid    struct{ Paid bool }
+		status  struct{ Status string }
+		state   struct{ State string }
+		amount  struct{ Amount cents }
+		float   struct{ Amount float64 }
+		dropped struct {
+			Paid   roundtrip.Dropped
+			Status string
+		}
+		both struct {
+			Paid   bool
+			Status string
+		}
+		more       struct{ Status, Note string }
+		due        struct{ Status, DueAt string }
+		oldInvoice struct {
+			Paid     bool
+			Amount   float64
+			Fees     []float64
+			Count    int
+			DaysLeft int
+		}
+		invoice struct {
+			Paid          roundtrip.Dropped
+			Status, DueAt string
+			Amount        cents
+			Fees          []cents
+			Count         int64
+		}
+		oldNote    struct{ Text, Author string }
+		note       struct{ Text string }
+		snakeCased struct {
+			DaysLeft int64 `json:"days_left"`
+		}
+	)
+	conversions := WithInnerConversions([]Conversion{
+		{From: reflect.TypeFor[oldInvoice](), To: reflect.TypeFor[invoice]()},
+		{From: reflect.TypeFor[oldNote](), To: reflect.TypeFor[note]()},
+	})
+	const served = ""
+	for what, c := range map[string]struct {
+		view, client any
+		want         string // the path that FindOutdated names
+	}{
+		"a replaced field":                  {status{}, paid{}, "result.Paid"},
+		"a pointer to it":                   {status{}, struct{ Paid *bool }{}, "result.Paid"},
+		"a view in a list":                  {[]*status{}, []paid{}, "result[*].Paid"},
+		"an embedded view":                  {struct{ status }{}, paid{}, "result.Paid"},
+		"a view that has dropped the field": {dropped{}, paid{}, "result.Paid"},
+		"another name for the replacement":  {state{}, paid{}, "result.Paid"},
+		"one of two replacements":           {due{}, both{}, "result.Paid"},
+		"underscores and a wider number":    {due{}, snakeCased{}, "result.days_left"},
+		"an old type":                       {amount{}, float{}, "result.Amount"},
+		"a list of an old type":             {struct{ Fees []cents }{}, struct{ Fees []float64 }{}, "result.Fees"},
+
+		"both fields":                      {more{}, both{}, served},
+		"both fields, and another view":    {state{}, both{}, served},
+		"neither field":                    {more{}, struct{ Note string }{}, served},
+		"a client that has dropped it":     {status{}, struct{ Paid roundtrip.Dropped }{}, served},
+		"an old route":                     {paid{}, paid{}, served},
+		"a view with both fields":          {both{}, paid{}, served},
+		"a view without a replacement":     {struct{}{}, paid{}, served},
+		"an unrelated field":               {status{}, struct{ Note string }{}, served},
+		"an unrelated field with the name": {status{}, struct{ Paid float64 }{}, served},
+		"a field that was only removed":    {state{}, struct{ Author string }{}, served},
+		"a view that translates":           {translatingView{}, paid{}, served},
+		"a client that translates":         {status{}, translatingClient{}, served},
+		"an old route with the old type":   {float{}, float{}, served},
+		"a view with a type of its own":    {struct{ Amount time.Duration }{}, float{}, served},
+		"a plain number for the new type":  {amount{}, struct{ Amount int64 }{}, served},
+		"a number that has become wider":   {struct{ Count int64 }{}, struct{ Count int }{}, served},
+	} {
+		view, client := reflect.TypeOf(c.view), reflect.TypeOf(c.client)
+		assert.Equal(t, what, outdatedPath(view, client, view, conversions), c.want)
+		assert.Equal(t, what+", in the arguments", outdatedPath(client, view, view, conversions), served)
+	}
+}
+
+// outdatedPath returns the path that FindOutdated names for a client's types, or "". The service has route on both sides.
+func outdatedPath(arguments, result, route reflect.Type, conversions []Conversion) string {
+	client := assert.Must(Parse(DescribeRoute(arguments, result, nil).JSON))
+	path, _, _ := strings.Cut(FindOutdated(client, DescribeRoute(route, route, conversions)), " ")
+	return path
 }
 
 func TestAClientsSchemaMayHavePartsThatItsKindsLack(t *testing.T) {
