@@ -26,18 +26,21 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-// This file simulates a whole service: clients call it over HTTP, and it delivers a message for each order.
+// This file simulates a whole service: clients call it over HTTP, and it delivers a message for each order, unless an operator
+// drops that.
 
 type shop struct {
-	Orders ordered.Map[int64, order] // by request
-	Latest [3]int64                  // the latest request of each customer
-	Mail   outbox.Outbox[order]
-	Twice  int64 // a request that was executed twice
+	Orders  ordered.Map[int64, order] // by request
+	Latest  [3]int64                  // the latest request of each customer
+	Mail    outbox.Outbox[order]
+	Dropped []string // the ids of the dropped messages
+	Twice   int64    // a request that was executed twice
 }
 
 type order struct {
 	Request, Previous int64
 	Number, Receipts  int
+	Dropped           bool
 }
 
 func (s *shop) place(request int64) (order, error) {
@@ -83,6 +86,7 @@ type outside struct {
 	outcomes  map[int64]error
 	messages  map[string]order // by id
 	delivered map[int64]string // ids by request
+	drops     map[string]int   // by phase, in all runs
 	events    int
 	broken    error
 }
@@ -132,7 +136,9 @@ func (o *outside) work(ctx context.Context, node *raftstore.Node[shop]) error {
 	defer clients.Wait()
 	clients.Go(func() { o.order(ctx, client) })
 	clients.Go(func() { o.watch(ctx, client) })
-	return mail.Run(ctx, node, o.deliver, outbox.Options{})
+	c := &courier{outside: o, node: node, epoch: map[string]*progress{}}
+	clients.Go(func() { _ = node.RunWhileLeader(ctx, c.lead) }) // it ends for the same reasons as Run
+	return mail.Run(ctx, node, c.deliver, backoff)
 }
 
 func (o *outside) order(ctx context.Context, client *remote.Client) {
@@ -168,22 +174,26 @@ func (o *outside) watch(ctx context.Context, client *remote.Client) {
 	}
 }
 
-func (o *outside) deliver(ctx context.Context, m outbox.Message[order]) (int64, error) {
-	if !retry.Sleep(ctx, time.Duration(o.roll(300))*time.Millisecond) || o.roll(5) == 0 {
-		return 0, errors.New("the receiver is busy")
+// receive is the receiver of the messages. predecessor is the request that it must have accepted before, or 0.
+func (o *outside) receive(ctx context.Context, m outbox.Message[order], predecessor int64) error {
+	if !retry.Sleep(ctx, time.Duration(1+o.roll(300))*time.Millisecond) || o.roll(5) == 0 {
+		return errors.New("the receiver is busy")
+	}
+	if m.Body.undeliverable() {
+		return errors.New("no such address")
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch {
 	case cmp.Or(o.messages[m.ID], m.Body) != m.Body:
 		o.broken = fmt.Errorf("%v and %v have the same id", o.messages[m.ID], m.Body)
-	case m.Body.Previous != 0 && o.delivered[m.Body.Previous] == "":
+	case predecessor != 0 && o.delivered[predecessor] == "":
 		o.broken = fmt.Errorf("%v has overtaken the previous message of its key", m.Body)
 	case o.lossless && cmp.Or(o.delivered[m.Body.Request], m.ID) != m.ID:
 		o.broken = fmt.Errorf("%v has changed its id", m.Body)
 	}
 	o.messages[m.ID], o.delivered[m.Body.Request] = m.Body, m.ID
-	return m.Body.Request, nil
+	return nil
 }
 
 func (o *outside) invariant(s *shop) error {
@@ -203,7 +213,11 @@ func (o *outside) settled(s *shop) error {
 	}
 	o.ending.Store(true)
 	for request, placed := range s.Orders.All() {
-		if placed.Receipts != 1 || o.delivered[request] == "" || errors.Is(o.outcomes[request], remote.ErrNotExecuted) {
+		done := placed.Receipts == 1 && o.delivered[request] != ""
+		if placed.Dropped {
+			done = placed.Receipts == 0 // it may have arrived, but its result is ignored
+		}
+		if !done || errors.Is(o.outcomes[request], remote.ErrNotExecuted) {
 			return fmt.Errorf("%+v was delivered as %q, and its client got %w", placed, o.delivered[request], o.outcomes[request])
 		}
 	}
@@ -219,6 +233,7 @@ var serviceRuns = flag.Int("service.runs", 1, "runs of the service's simulation,
 
 func TestAServiceKeepsItsPromises(t *testing.T) {
 	slow.Require(t)
+	drops := map[string]int{}
 	for i, lossless := range []bool{true, false} {
 		o := new(outside)
 		storetest.Simulate(t, storetest.Simulation[shop, raftstore.Command, any]{
@@ -226,12 +241,17 @@ func TestAServiceKeepsItsPromises(t *testing.T) {
 			Runs: *serviceRuns, Seed: uint64(1 + 1000*i),
 			Begin: func() {
 				*o = outside{
-					lossless: lossless, rng: rand.New(rand.NewPCG(1, 2)),
+					lossless: lossless, rng: rand.New(rand.NewPCG(1, 2)), drops: drops,
 					outcomes: map[int64]error{}, messages: map[string]order{}, delivered: map[int64]string{},
 				}
 			},
-			Generate: func(*rand.Rand, *shop) raftstore.Command { return place.Command(o.requests.Add(1)) },
-			Worker:   o.work, Invariant: o.invariant, Eventually: o.settled,
+			Generate: o.generate, Worker: o.work, Invariant: o.invariant, Eventually: o.settled,
 		})
+	}
+	t.Log("dropped messages:", drops)
+	for _, phase := range []string{waiting, underWay, pausing} {
+		if drops[phase] == 0 {
+			t.Errorf("no message was dropped while it was %s, want at least one", phase)
+		}
 	}
 }
