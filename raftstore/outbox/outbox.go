@@ -53,7 +53,8 @@ type record[M any] struct {
 // Message is a message that has yet to be delivered.
 type Message[M any] struct {
 	// ID is a UUID by which the receiver can recognize a repetition. It never changes, and no other message gets it, even after
-	// a restore or a recovery.
+	// a restore or a recovery. A timer that fires again after a restore adds a message with another ID, so prefer a key from the
+	// business, such as an invoice's number.
 	ID string
 	// Key and Body are what was passed to Outbox.Add.
 	Key  string

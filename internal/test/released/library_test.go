@@ -43,6 +43,7 @@ func TestReleasedLibraryWorksInARealMixedCluster(t *testing.T) {
 		withoutBuilds = build(lastWithoutBuilds, source+"/editions.go")
 	}
 	t.Run("builds", func(t *testing.T) { mixWithoutBuilds(t, withoutBuilds, current) })
+	t.Run("purge", func(t *testing.T) { mixWithoutPurge(t, withoutBuilds, current) })
 	withoutFormats := last
 	if released.Last.Commit != lastWithoutFormats {
 		withoutFormats = build(lastWithoutFormats, source+"/editions.go")
@@ -83,6 +84,26 @@ func mixWithoutBuilds(t *testing.T, old, current string) {
 		c.start(i, old, 2, "timers")
 	}
 	c.count()
+}
+
+// mixWithoutPurge checks that a purge waits for the last upgrade, and that release 0.8.0 can go on from purged files and expired results.
+func mixWithoutPurge(t *testing.T, old, current string) {
+	t.Parallel()
+	c := startCounters(t, old, 2, "forgetful")
+	c.sum++
+	c.until(0, "key 0", c.sum)
+	c.roll(current, 2, "forgetful", 0, 1)
+	wait.Until(t, "a refusal", func() bool { return strings.Contains(c.ask(0, "purge"), "n2 runs an earlier release") })
+	c.roll(current, 2, "forgetful", 2)
+	c.until(0, "purge", "purged")
+	assert.Equal(t, "a file has an expired result", c.stores("older than Config.KeyRetention"), true)
+	assert.Equal(t, "a file has the first command", c.stores(`"body":"`), false)
+	for i := range c.nodes {
+		c.nodes[i].kill()
+		c.start(i, old, 2, "forgetful")
+		c.until(i, "lead", true)
+		c.count()
+	}
 }
 
 // hashOf returns the default name of an executable's build.

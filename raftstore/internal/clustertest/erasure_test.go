@@ -39,7 +39,8 @@ type echoCluster struct {
 func startEcho(t *testing.T, tune func(*raftstore.Config)) *echoCluster {
 	c := &echoCluster{t: t}
 	c.Cluster = storetest.Replicate(t, echo, storetest.Options{Tune: func(cfg *raftstore.Config) {
-		cfg.Version, cfg.KeyRetention, cfg.Hooks.AfterApply = 2, time.Hour, nil // one test makes a state differ
+		cfg.Version, cfg.KeyRetention = 2, time.Hour
+		cfg.Hooks.AfterApply, cfg.Hooks.Inspect = nil, nil // one test makes a state differ
 		cfg.Clock = func() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
 		tune(cfg)
 	}})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log"
 	"os"
+	"reflect"
 	"strings"
 	"time"
 
@@ -28,6 +29,10 @@ func init() {
 				log.Fatal(err)
 			}
 		}
+	}
+	editions["forgetful"] = func(cfg raftstore.Config) {
+		cfg.KeyRetention = time.Millisecond
+		editions["timers"](cfg)
 	}
 	editions["timers"] = func(cfg raftstore.Config) {
 		cfg.BackgroundSnapshots = true
@@ -84,6 +89,9 @@ func answerMore[S any](node *raftstore.Replicated[S, command, int], verb string)
 	case "misuse": // sends another command with the key that follows
 		_, err := node.DoWithKey(ctx, strings.TrimPrefix(verb, "misuse "), command{Verb: "cancel"})
 		return errors.Is(err, raftstore.ErrInvalidKey), nil
+	case "purge": // by name, because release 0.8.0 lacks the method
+		err, _ := reflect.ValueOf(node.Store).MethodByName("Purge").Call([]reflect.Value{reflect.ValueOf(ctx)})[1].Interface().(error)
+		return "purged", err
 	case "pending":
 		var pending bool
 		err := node.Read(ctx, func(s *S) {
