@@ -102,7 +102,8 @@ func metricOpts(nodeID, name, help string) prometheus.Opts {
 // histogramOpts is metricOpts for a histogram of durations from 0.1 ms to 3.3 s.
 func histogramOpts(nodeID, name, help string) prometheus.HistogramOpts {
 	o := metricOpts(nodeID, name, help)
-	return prometheus.HistogramOpts{Name: o.Name, Help: help, ConstLabels: o.ConstLabels, Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16)}
+	buckets := prometheus.ExponentialBuckets(0.0001, 2, 16)
+	return prometheus.HistogramOpts{Name: o.Name, Help: help, ConstLabels: o.ConstLabels, Buckets: buckets}
 }
 
 // unregisterAll removes the collectors from r.

@@ -53,7 +53,8 @@ func TestWhateverHoldsTheStateForLongIsLoggedByName(t *testing.T) {
 		var log logbuffer.Buffer
 		registry := prometheus.NewRegistry()
 		c := storetest.Replicate(t, kinds.Apply, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) {
-			cfg.Logger, cfg.Registerer, cfg.Hooks = slog.New(slog.NewTextHandler(&log, nil)), registry, raftstore.Hooks{}
+			cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			cfg.Registerer, cfg.Hooks = registry, raftstore.Hooks{}
 		}})
 		node := c.Leader().Inside()
 		handler := assert.Must(httpapi.NewHandler(node, httpapi.Options{Caller: httpapi.Anyone}, httpapi.Query("report", sleep)))

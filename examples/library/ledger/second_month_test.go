@@ -33,7 +33,8 @@ type calendar struct {
 func newCalendar(t *testing.T) *calendar {
 	c := &calendar{t: t}
 	c.Cluster = storetest.Replicate(t, kinds.Apply, storetest.Options{Tune: func(cfg *raftstore.Config) {
-		cfg.Version, cfg.Setup, cfg.BackgroundSnapshots = base.Version, base.Setup, base.BackgroundSnapshots
+		cfg.Version, cfg.Setup = base.Version, base.Setup
+		cfg.BackgroundSnapshots = base.BackgroundSnapshots
 		cfg.Clock = func() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
 	}})
 	return c

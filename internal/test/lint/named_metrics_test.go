@@ -11,6 +11,7 @@ import (
 // libraryMetrics has the prefix of each file's metrics. Nodes don't have them, so docs/reference/metrics.md does not list them.
 var libraryMetrics = map[string]string{
 	"raftstore/replicated_metrics.go": "ha_dispatcher_raftstore_",
+	"raftstore/replicated_usage.go":   "ha_dispatcher_raftstore_",
 	"raftstore/outbox/metrics.go":     "ha_dispatcher_raftstore_outbox_",
 }
 
@@ -23,7 +24,7 @@ var notMetrics = strings.Fields(`
 
 var (
 	metricRow      = regexp.MustCompile("\\| `(ha_dispatcher_\\w+)` \\| (\\w+) \\|")
-	declaredMetric = regexp.MustCompile(`(?:gauge|counter)\("(\w+)"`)
+	declaredMetric = regexp.MustCompile(`(?:gauge|counter|histogram)\("(\w+)"`)
 	fullMetric     = regexp.MustCompile(`ha_dispatcher_[\w*]+`)
 	// shortMetric matches a code span that has a name without its prefix.
 	shortMetric = regexp.MustCompile(`^([a-z]+(?:_[a-z]+)+)(?:$|[{ ])`)

@@ -46,6 +46,7 @@ func startEcho(t *testing.T, tune func(*raftstore.Config)) *echoCluster {
 	}})
 	c.Until("all members to be healthy", func() bool {
 		return !slices.ContainsFunc(c.Nodes, func(n *echoNode) bool {
+			n.Store().CheckMembers(c.Ctx())
 			return slices.ContainsFunc(n.Store().Status().Members, func(m raftstore.Member) bool { return !m.Healthy || m.Problem != "" })
 		})
 	})

@@ -18,7 +18,8 @@ func (b bookkeeping) withoutExpiredResults(beforeMs int64) bookkeeping {
 	for i, used := range b.Keys {
 		if used.TimeMs < beforeMs {
 			expired := *used
-			expired.CachedResponse, expired.Body, expired.BodyEvicted = nil, nil, used.BodyEvicted || used.Body != nil
+			expired.CachedResponse, expired.Body = nil, nil
+			expired.BodyEvicted = used.BodyEvicted || used.Body != nil
 			b.Keys[i] = &expired
 		}
 	}
