@@ -242,7 +242,7 @@ func (c Config) withDefaults() Config {
 	c.MaxCommandBytes = cmp.Or(c.MaxCommandBytes, 1<<20)
 	c.SnapshotInterval = cmp.Or(c.SnapshotInterval, 30*time.Second)
 	c.VerifyInterval = cmp.Or(c.VerifyInterval, time.Minute)
-	c.KeyRetention = cmp.Or(c.KeyRetention, defaultKeyRetention)
+	c.KeyRetention = cmp.Or(c.KeyRetention, 24*time.Hour)
 	c.MaxKeys = cmp.Or(c.MaxKeys, 100_000)
 	c.TrailingLogs = cmp.Or(c.TrailingLogs, 8192)
 	c.SnapshotRetain = cmp.Or(c.SnapshotRetain, 2)
@@ -335,8 +335,6 @@ func (c Config) validatePeers() error {
 
 // maxBuildBytes is the maximum length of Config.Build.
 const maxBuildBytes = 64
-
-const defaultKeyRetention = 24 * time.Hour
 
 // maxFrame is the maximum payload of a message between nodes, in bytes.
 const maxFrame = 64 << 20

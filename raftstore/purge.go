@@ -52,7 +52,7 @@ func (s *Store) Purge(ctx context.Context) ([]Purged, error) {
 	for i, m := range members {
 		reply, err := callMember(ctx, s, m, "PreparePurge", s.compactor.preparePurge, wire.Request{})
 		if err != nil {
-			return nil, fmt.Errorf("raftstore: nothing was purged, because %w", err)
+			return nil, errors.New("raftstore: nothing was purged, because " + err.Error()) // the cause may be an unknown outcome
 		}
 		purged[i], lastIndexes[i] = Purged{m.ID, reply.Copies}, reply.Index
 	}

@@ -51,6 +51,7 @@ var _ interface {
 
 // MachineFor returns the empty Machine of a Replicated, for ExportSnapshot and RecoverPeers. Pass it the same arguments
 // as Replicate. It reads only the Conversions, Setup, Init, Embedded, Version, Build, ReplaysFrom and KeyRetention of cfg.
+// Without a KeyRetention, its snapshots omit no results.
 func MachineFor[S, C, R any](cfg Config, apply func(*S, C) (R, error)) Machine {
 	program, err := completeProgram(cfg, typed.ProgramOf(apply), reflect.TypeFor[Timers[C]]())
 	m := newReplicatedMachine(Config{Conversions: cfg.Conversions, KeyRetention: cfg.KeyRetention}, program, nil)
@@ -75,9 +76,11 @@ func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed)
 	inner := typed.Config{
 		Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock, WallClock: m.clock.local, DataDir: cfg.DataDir,
 		Offline: changes == nil, TimerFailed: m.timerFailed, Feed: changes, ErrorOf: errorOf,
-		VerifyMarshaled:     cfg.VerifyMarshaled,
-		DiscardsResponses:   func() bool { return m.store != nil && m.store.proposer.entriesInFlight.Load() == 0 },
-		ResultsExpireBefore: func() time.Time { return m.clock.Now().Add(-cmp.Or(cfg.KeyRetention, defaultKeyRetention)) },
+		VerifyMarshaled:   cfg.VerifyMarshaled,
+		DiscardsResponses: func() bool { return m.store != nil && m.store.proposer.entriesInFlight.Load() == 0 },
+	}
+	if cfg.KeyRetention > 0 { // an offline command may not know it
+		inner.ResultsExpireBefore = func() time.Time { return m.clock.Now().Add(-cfg.KeyRetention) }
 	}
 	if !inner.Offline {
 		m.usage = newUsage(cfg, program.Kinds)

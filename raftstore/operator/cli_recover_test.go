@@ -98,7 +98,7 @@ func rescue(t *testing.T, format uint32) {
 	assert.NotContains(t, run(t, cli, 0, `"c"`, "state", backup), `"bad result"`)
 	run(t, cli, 2, "-peers is required", "recover", "-data-dir", dir, "-yes")
 	preview := run(t, cli, 2, "nothing has changed", "recover", "-data-dir", dir, "-skip-panics")
-	assert.Contains(t, preview, "bad in a batch", `"key":"key"`, `"timer":"the timer"`, "bad result")
+	assert.Contains(t, preview, "bad in a batch", `"key":"key"`, `"timer":"the timer"`, `"body":"bad result"`)
 	assert.Equal(t, "the skipped commands", strings.Count(preview, "\n"), 4)
 	for _, n := range c.Nodes {
 		assert.Contains(t, run(t, cli, 0, "will run again", "recover", "-data-dir", n.Dir, "-skip-panics", "-yes"), preview)
@@ -133,6 +133,28 @@ func TestARescueLeavesOutNoCommandThatWasAcknowledged(t *testing.T) {
 		p.panics.Store(false)
 		leader.Start()
 		c.Same()
+	})
+}
+
+func TestEachRescueShutsOutTheNodesThatStillHaveTheCommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newDiaryProgram()
+		c, cli := p.start(t, 2)
+		ids := map[string]bool{}
+		for range 2 {
+			assert.Must(p.write.Do(c.Ctx(), c.Leader().Inside(), "bad"))
+			p.crash(t, c)
+			ids[assert.Must(raftstore.Inspect(c.Nodes[0].Dir, "")).Cluster] = true
+			for _, n := range append(c.Nodes, c.Nodes[0]) { // a repetition keeps the new id
+				run(t, cli, 0, "", "recover", "-data-dir", n.Dir, "-skip-panics", "-yes")
+			}
+			p.panics.Store(false)
+			for _, n := range c.Nodes {
+				ids[assert.Must(raftstore.Inspect(n.Dir, "")).Cluster] = true
+				n.Start()
+			}
+		}
+		assert.Equal(t, "the ids of the cluster", len(ids), 3)
 	})
 }
 

@@ -68,8 +68,11 @@ func RegisterWithResult[S, M, R, T any](
 		AssignIDs: func(state any, origin typed.Origin, now time.Time) int {
 			return field(state.(*S)).assignIDs(name, origin, now)
 		},
-		RemoveDelivered: func(state, args any) { field(state.(*S)).remove(args.(*receipt[R]).Number, args.(*receipt[R]).ID) },
-		DropNew:         func(state any) bool { return field(state.(*S)).dropNew() },
+		RemoveDelivered: func(state, args any) any {
+			message, _ := field(state.(*S)).remove(args.(*receipt[R]).Number, args.(*receipt[R]).ID)
+			return &message
+		},
+		DropNew: func(state any) bool { return field(state.(*S)).dropNew() },
 	}
 	return ResultSender[S, M, R]{kind: inside.Unwrap(kind), field: field, command: kind.Command}
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -55,6 +56,7 @@ func startEcho(t *testing.T, tune func(*raftstore.Config)) *echoCluster {
 
 func (c *echoCluster) backup(n int) string {
 	var archive bytes.Buffer
+	assert.NoError(c.t, c.Nodes[n].Store().WaitLeader(c.Ctx()))
 	assert.NoError(c.t, c.Nodes[n].Store().SaveSnapshot(c.Ctx(), &archive))
 	return archive.String()
 }
@@ -194,5 +196,50 @@ func TestAPurgeRefusesALogThatKeepsDeletedData(t *testing.T) {
 		assert.Must(c.Leader().Inside().Do(c.Ctx(), "a secret"))
 		_, err := c.Leader().Store().Purge(c.Ctx())
 		assert.ErrorContains(t, err, "restart it with Config.LogStore WAL")
+	})
+}
+
+func TestAPurgeWaitsForASlowFollower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startEcho(t, func(*raftstore.Config) {})
+		leader := c.Leader()
+		assert.Must(leader.Inside().Do(c.Ctx(), "a secret"))
+		assert.Must(leader.Inside().Do(c.Ctx(), "this acknowledges the first result"))
+		c.Others(leader)[0].Disk.Slow(300 * time.Millisecond)
+		assert.Must(leader.Store().Purge(c.Ctx()))
+		assert.Equal(t, "the files with the secret", c.filesWith("a secret"), 0)
+	})
+}
+
+func TestAReplayDoesNotRestartTheRetention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startEcho(t, func(cfg *raftstore.Config) { cfg.KeyRetention = time.Minute })
+		assert.Must(c.Leader().Inside().Do(c.Ctx(), "a secret"))
+		c.Applied()
+		for n, want := range []bool{true, false} {
+			time.Sleep(35 * time.Second)
+			c.Nodes[n].Crash()
+			c.Nodes[n].Start()
+			c.Leader()
+			assert.Equal(t, "the backup has the result", strings.Contains(c.backup(n), "a secret"), want)
+		}
+	})
+}
+
+func TestAnOfflineCommandThatDoesNotKnowTheRetentionKeepsTheResults(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startEcho(t, func(cfg *raftstore.Config) { cfg.KeyRetention = 7 * 24 * time.Hour })
+		leader := c.Leader()
+		for _, text := range []string{"a secret", "two days later"} {
+			assert.Must(leader.Inside().DoWithKey(c.Ctx(), text[:1], text))
+			c.ahead.Add(int64(48 * time.Hour))
+		}
+		leader.Crash()
+		for retention, want := range map[time.Duration]bool{0: true, time.Hour: false} {
+			var archive bytes.Buffer
+			machine := raftstore.MachineFor(raftstore.Config{KeyRetention: retention}, echo)
+			assert.NoError(t, raftstore.ExportSnapshot(leader.Dir, "", "", machine, &archive))
+			assert.Equal(t, "the backup has the result", strings.Contains(archive.String(), "a secret"), want)
+		}
 	})
 }

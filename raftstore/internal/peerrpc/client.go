@@ -82,7 +82,9 @@ func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, req w
 
 // needsLeader reports whether only the leader can serve a method. The list has the methods that any member serves.
 func needsLeader(method string) bool {
-	return !slices.Contains([]string{"Position", "Admit", "Able", "Checksum", "Verified", "Results", "Outcomes"}, method)
+	return !slices.Contains([]string{
+		"Position", "Admit", "Able", "Checksum", "Verified", "Results", "Outcomes", "PreparePurge", "Purge",
+	}, method)
 }
 
 // closeReason returns why this node has closed its connection to p.

@@ -134,7 +134,9 @@ func outdatedInView(client, view, old, later *Type) *Member {
 	isAdded := func(m *Member) bool { return findAlike(added, m) != nil }
 	lacksReplacement := slices.ContainsFunc(unread, isAdded)
 	if !slices.ContainsFunc(view.Members, isAdded) && !slices.ContainsFunc(client.Members, isAdded) {
-		lacksReplacement = len(added) > 0 && len(unread) > 0 // the view may have another name for the replacement
+		// The view may have another name for the replacement. Then only the client's other members show that it is a view of old.
+		isUnrelated := slices.ContainsFunc(client.Members, func(m *Member) bool { return findAlike(old.Members, m) == nil })
+		lacksReplacement = len(added) > 0 && len(unread) > 0 && !isUnrelated
 	}
 	for _, m := range membersOnlyIn(client, view) {
 		if before := findAlike(membersOnlyIn(old, later), m); before != nil && lacksReplacement && sameInJSON(m.Type, before.Type) {

@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
@@ -22,8 +23,8 @@ func (f *LogFiles) SealAfterNextAppend() error {
 
 // DeleteThrough durably deletes the snapshots and the log entries up to an index. It refuses unless a later snapshot replaces them.
 func (s *Storage) DeleteThrough(index uint64) error {
-	if s.Snapshots.LatestIndex() <= index {
-		return fmt.Errorf("no snapshot reaches beyond entry %d", index)
+	if s.Files.wal == nil || s.Snapshots.LatestIndex() <= index {
+		return fmt.Errorf("it has not prepared for a purge up to entry %d", index)
 	}
 	ids, err := s.Snapshots.ids()
 	for _, id := range ids {
@@ -35,5 +36,14 @@ func (s *Storage) DeleteThrough(index uint64) error {
 	if err = errors.Join(err, firstErr); err == nil && first != 0 && first <= index {
 		err = s.Log.DeleteRange(first, index)
 	}
+	err = errors.Join(err, s.Files.wal.files.retryDeletions())
 	return errors.Join(err, durable.SyncDir(s.Snapshots.dir), durable.SyncDir(filepath.Join(s.Dir.Path, logPaths[WAL])))
+}
+
+// retryDeletions removes the segments that Delete could not. raft-wal does not report such a failure.
+func (w *walFiles) retryDeletions() (err error) {
+	for path := range w.undeleted.Range {
+		err = errors.Join(err, os.RemoveAll(path.(string)))
+	}
+	return err
 }

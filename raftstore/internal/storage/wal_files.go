@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 
 	walfs "github.com/hashicorp/raft-wal/fs"
@@ -30,6 +31,7 @@ type walFiles struct {
 	found     walContents // the state of the files at startup
 	opened    []io.Closer // the existing files that raft-wal has opened; see closeAfterFailedOpen
 	needed    neededFiles
+	undeleted sync.Map // the paths that Delete could not remove, and that raft-wal has forgotten
 }
 
 // Create creates the file of a new tail, preallocated at size bytes if possible. The file and its name are durable
@@ -101,7 +103,11 @@ func (w *walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 // Delete removes a segment. It needs no sync, because raft-wal deletes a leftover segment again at the next start.
 func (w *walFiles) Delete(dir, name string) error {
 	w.needed.forget(filepath.Join(dir, name))
-	return os.Remove(filepath.Join(dir, name))
+	err := os.Remove(filepath.Join(dir, name))
+	if err != nil {
+		w.undeleted.Store(filepath.Join(dir, name), true)
+	}
+	return err
 }
 
 // segmentFile is the file of the segment to which raft-wal appends. It allows one writer, and concurrent readers.

@@ -54,8 +54,8 @@ func (m *Machine) dateSessions() {
 	}
 }
 
-// SessionTimes returns a function that gives the current times of the sessions to a rebuilt copy of this machine. Entries without a
-// log time don't say when they were applied, so the copy cannot know.
+// SessionTimes returns a function that gives the current times of the sessions to a rebuilt copy of this machine. The copy's own
+// clock is of no use for entries without a log time.
 func (m *Machine) SessionTimes() (copyTo func(*Machine)) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

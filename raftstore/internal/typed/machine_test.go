@@ -43,7 +43,7 @@ func TestAPanicInApplyIsLoggedWithTheWayOut(t *testing.T) {
 		if why == nil {
 			t.Error("applying the command: got no panic, want one")
 		}
-		assert.Contains(t, log.String(), "index=7", "returning an error")
+		assert.Contains(t, log.String(), "index=7", "log -data-dir DIR -index 7", "recover -data-dir DIR -skip-panics")
 	}()
 	m.Apply(7, []byte(`{"writer":"w","number":1,"command":0}`))
 }

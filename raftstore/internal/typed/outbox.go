@@ -29,8 +29,8 @@ type Outbox struct {
 	Locate func(state any) any
 	// AssignIDs gives the new messages their IDs, and returns their number. It is called after each command.
 	AssignIDs func(state any, origin Origin, now time.Time) int
-	// RemoveDelivered removes the message that the arguments of the kind name, without passing on the result of its delivery.
-	RemoveDelivered func(state, args any)
+	// RemoveDelivered removes and returns the message that the arguments of the kind name, without passing on the result of its delivery.
+	RemoveDelivered func(state, args any) (message any)
 	// ClearBodies sets the bodies of all messages to their zero values. It is for storetest.CheckLogic.
 	ClearBodies func(state any)
 	// DropNew removes the messages that have no IDs yet, and reports whether there were any.

@@ -1,6 +1,7 @@
 package typed
 
 import (
+	"encoding/json"
 	"errors"
 	"slices"
 )
@@ -20,6 +21,7 @@ type SkippedCommand struct {
 	Index uint64 `json:"index"`
 	Timer string `json:"timer,omitempty"` // the name of the timer that it comes from
 	CommandSummary
+	Message json.RawMessage `json:"message,omitempty"` // for the result of a delivery, the message that was delivered
 
 	position callPosition
 }
@@ -28,10 +30,13 @@ type SkippedCommand struct {
 type callPosition struct{ index, call uint64 }
 
 // errSkipped is the outcome of a skipped command. It is cached like any other, so a retry does not execute the command either.
-var errSkipped = errors.New("the command was not executed, because it made the program panic; an operator has left it out")
+var errSkipped = errors.New("the command has changed nothing, because it made the program panic; an operator has left it out")
 
 // UseRescue makes an empty machine leave out the commands in r, and add to r the next one that panics.
 func (m *Machine) UseRescue(r *Rescue) { m.rescue, r.latest = r, callPosition{} }
+
+// IsRescue reports whether UseRescue has been called.
+func (m *Machine) IsRescue() bool { return m.rescue != nil }
 
 // skips reports whether the next command, which is in the entry at index, is to be left out.
 func (r *Rescue) skips(index uint64) bool {
@@ -39,7 +44,12 @@ func (r *Rescue) skips(index uint64) bool {
 		r.latest = callPosition{index: index}
 	}
 	r.latest.call++
-	return slices.ContainsFunc(r.Skipped, func(c SkippedCommand) bool { return c.position == r.latest })
+	return r.latestSkipped() >= 0
+}
+
+// latestSkipped returns the position of the latest command in r.Skipped, or -1.
+func (r *Rescue) latestSkipped() int {
+	return slices.IndexFunc(r.Skipped, func(c SkippedCommand) bool { return c.position == r.latest })
 }
 
 // add records that the latest command has panicked.
@@ -59,7 +69,8 @@ func (m *Machine) skip(e *execution) {
 		m.program.Timers(m.value).remove(e.timer.name)
 	}
 	if kind := m.kindOf(e.command); kind != nil && kind.Outbox != nil {
-		kind.Outbox.RemoveDelivered(m.value, contentOf(e.command).arguments())
+		message := kind.Outbox.RemoveDelivered(m.value, contentOf(e.command).arguments())
+		m.rescue.Skipped[m.rescue.latestSkipped()].Message, _ = json.Marshal(message) // if that fails, its ID is still in the command
 	}
 	e.response = errorResponse(errSkipped)
 }

@@ -1,6 +1,9 @@
 package typed
 
-import "cmp"
+import (
+	"cmp"
+	"time"
+)
 
 // This file makes execution exactly-once. A node that does not learn the outcome of a command proposes it again, so the
 // log may hold several attempts at one command, in any order relative to other commands. Each attempt carries the same
@@ -49,6 +52,9 @@ func (m *Machine) touchSession(id string, e *execution) *clientSession {
 	session.LastIndex, session.ActiveMs = e.index, e.now.Log.UnixMilli()
 	if e.now.Log.IsZero() {
 		session.ActiveMs = m.cfg.Clock.Now().UnixMilli()
+		if !m.AppendedAt.IsZero() { // a replay must not make the results young again
+			session.ActiveMs -= max(time.Since(m.AppendedAt).Milliseconds(), 0)
+		}
 	}
 	return session
 }

@@ -55,12 +55,14 @@ func TestTheSessionThatWasActiveLongestAgoIsEvicted(t *testing.T) {
 	for i := range uint64(maxSessions) {
 		m.touchSession(strconv.FormatUint(i, 10), &execution{index: i + 1})
 	}
-	m.touchSession("0", maxSessions+1)
+	m.touchSession("0", &execution{index: maxSessions + 1})
 	assert.Equal(t, "sessions at the limit", len(m.Sessions), maxSessions)
-	assert.Equal(t, "the watermark of a further session", m.touchSession("new", maxSessions+2).EvictionWatermark, 2)
+	further := m.touchSession("new", &execution{index: maxSessions + 2})
+	assert.Equal(t, "the watermark of a further session", further.EvictionWatermark, 2)
 	assert.Equal(t, "sessions afterward", len(m.Sessions), maxSessions)
 	assert.Equal(t, "the idle one is evicted", m.Sessions["1"] == nil, true)
-	assert.Equal(t, "the watermark of an earlier session", m.touchSession("0", maxSessions+3).EvictionWatermark, 0)
+	earlier := m.touchSession("0", &execution{index: maxSessions + 3})
+	assert.Equal(t, "the watermark of an earlier session", earlier.EvictionWatermark, 0)
 }
 
 func TestCachedResponsesKeepTheirNumbersAcrossGapsAndAcknowledgments(t *testing.T) {
