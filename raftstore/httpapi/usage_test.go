@@ -79,6 +79,22 @@ func TestWhateverHoldsTheStateForLongIsLoggedByName(t *testing.T) {
 	})
 }
 
+func TestEachCommandOfABatchCountsOnlyItsOwnTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var kinds raftstore.Kinds[int]
+		sleep := func(_ *int, d time.Duration) (int, error) { time.Sleep(d); return 0, nil }
+		nap := raftstore.Register(&kinds, "nap", sleep)
+		registry := prometheus.NewRegistry()
+		c := storetest.Replicate(t, kinds.Apply, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) {
+			cfg.Version, cfg.DataFormat = 2, 2
+			cfg.Registerer, cfg.Hooks = registry, raftstore.Hooks{}
+		}})
+		// The first is so short that the others follow it without releasing the state.
+		assert.Must(nap.DoAll(c.Ctx(), c.Leader().Inside(), []time.Duration{500 * time.Microsecond, 0, 0}))
+		assert.Contains(t, scrape(registry), `kind_seconds_sum{kind="nap",node="n1"} 0.0005`+"\n")
+	})
+}
+
 func TestAMetricShowsHowFarAnOutageHasPutTheLogTimeBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		registry := prometheus.NewRegistry()
