@@ -100,6 +100,23 @@ func TestResultsLeaveTheBackupsOfAnIdleClusterAfterTheRetention(t *testing.T) {
 	}
 }
 
+func TestTheBackupOfAStoppedNodeGoesByTheProgramsRetention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startEcho(t, func(*raftstore.Config) {})
+		c.Leader()
+		assert.Must(c.Nodes[0].Inside().DoWithKey(c.Ctx(), "first", "an old result"))
+		c.ahead.Add(int64(61 * time.Minute))
+		assert.Must(c.Nodes[1].Inside().DoWithKey(c.Ctx(), "second", "a recent result"))
+		c.Applied()
+		c.Nodes[0].Crash()
+		var archive bytes.Buffer
+		machine := raftstore.MachineFor(raftstore.Config{Version: 2, KeyRetention: time.Hour}, echo)
+		assert.NoError(t, raftstore.ExportSnapshot(c.Nodes[0].Dir, "", "", machine, &archive))
+		assert.Contains(t, archive.String(), "a recent result")
+		assert.NotContains(t, archive.String(), "an old result")
+	})
+}
+
 func TestAKeyOutlivesItsResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var retention atomic.Int64
