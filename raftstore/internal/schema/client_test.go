@@ -195,6 +195,22 @@ func TestWhichClientsOfAViewAreOutdated(t *testing.T) {
 	}
 }
 
+func TestAViewIsComparedWithEveryConversionToAType(t *testing.T) {
+	type (
+		first   struct{ Paid bool }
+		second  struct{ Stage int }
+		invoice struct{ Status string }
+		view    struct{ Number, Status string }
+	)
+	conversions := WithInnerConversions([]Conversion{
+		{From: reflect.TypeFor[first](), To: reflect.TypeFor[invoice]()},
+		{From: reflect.TypeFor[second](), To: reflect.TypeFor[invoice]()},
+	})
+	route := reflect.TypeFor[view]()
+	assert.Equal(t, "a client of the first release", outdatedPath(route, reflect.TypeFor[first](), route, conversions), "result.Paid")
+	assert.Equal(t, "a client of the second", outdatedPath(route, reflect.TypeFor[second](), route, conversions), "result.Stage")
+}
+
 // outdatedPath returns the path that FindOutdated names for a client's types, or "". The service has route on both sides.
 func outdatedPath(arguments, result, route reflect.Type, conversions []Conversion) string {
 	client := assert.Must(Parse(DescribeRoute(arguments, result, nil).JSON))
