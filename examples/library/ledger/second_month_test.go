@@ -91,6 +91,16 @@ func TestAFeeKeepsItsDateAfterAnOutage(t *testing.T) {
 	})
 }
 
+func TestALateFeeDoesNotDelayTheNextOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCalendar(t)
+		c.subscribe("alice")
+		c.goTo(time.February, 3, 12)
+		c.goTo(time.March, 1, 0)
+		c.wantFees("alice", "3 February 12:00", "1 March 00:00")
+	})
+}
+
 func TestNobodyIsChargedTwiceAfterARestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCalendar(t)
@@ -123,6 +133,22 @@ func TestNobodyIsChargedTwiceAfterARestore(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestTheWebhookGetsAFeesInvoiceAsItsKey(t *testing.T) {
+	const invoice = "alice/2000-02"
+	r := newReceiver(t)
+	*webhook = r.URL
+	t.Cleanup(func() { *webhook = "" })
+	fee := api.Booking{Value: api.Change{Available: -monthlyFeeCents, Invoice: invoice}}
+	for _, id := range []string{"before a restore", "after it"} {
+		_ = post(t.Context(), outbox.Message[api.Booking]{ID: id, Body: fee}) // the receiver refuses each key once
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.deliveries[invoice] != 2 {
+		t.Errorf("the receiver has got the keys %v, want %s twice", r.deliveries, invoice)
+	}
 }
 
 // filesWith returns the files below the directories that contain a text.
