@@ -158,6 +158,19 @@ func TestEachRescueShutsOutTheNodesThatStillHaveTheCommand(t *testing.T) {
 	})
 }
 
+func TestARescueGivesANonVoterNoVote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newDiaryProgram()
+		c, cli := p.start(t, 2)
+		leader, nonVoter := c.Leader(), c.Add()
+		assert.NoError(t, leader.Store().Join(c.Ctx(), raftstore.Peer{ID: nonVoter.ID, Addr: nonVoter.Addr}, false))
+		p.crash(t, c)
+		out := run(t, cli, 0, "the members are now", "recover", "-data-dir", leader.Dir, "-skip-panics", "-yes")
+		assert.Contains(t, out, "n1=", "n2=", "n3=")
+		assert.NotContains(t, out, nonVoter.ID+"=")
+	})
+}
+
 func TestARescueGivesUpOnTooManyPanics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newDiaryProgram()
