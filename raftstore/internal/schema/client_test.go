@@ -181,6 +181,7 @@ func TestWhichClientsOfAViewAreOutdated(t *testing.T) {
 		"a view without a replacement":     {struct{}{}, paid{}, served},
 		"an unrelated field":               {status{}, struct{ Note string }{}, served},
 		"an unrelated field with the name": {status{}, struct{ Paid float64 }{}, served},
+		"an unrelated struct":              {struct{ SKU, Stock bool }{}, struct{ SKU, Paid bool }{}, served},
 		"a field that was only removed":    {state{}, struct{ Author string }{}, served},
 		"a view that translates":           {translatingView{}, paid{}, served},
 		"a client that translates":         {status{}, translatingClient{}, served},
