@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -50,4 +51,12 @@ func TestTLSNeedsEachOfItsThreeFlags(t *testing.T) {
 			t.Errorf("%s: got %v, want a refusal", args, err)
 		}
 	}
+}
+
+func TestTheProgramCanPauseDeliveriesWithoutTheFlag(t *testing.T) {
+	set := flag.NewFlagSet("", flag.ContinueOnError)
+	flags := operator.NewFlags(set).WithDeliveryPause()
+	assert.NoError(t, set.Parse(strings.Fields("-node-id n1 -data-dir d -peers n1=127.0.0.1:1")))
+	cfg := assert.Must(flags.Config(raftstore.Config{PauseDeliveries: true}))
+	assert.Equal(t, "whether deliveries are paused", cfg.PauseDeliveries, true)
 }
