@@ -260,3 +260,19 @@ func TestAnOfflineCommandThatDoesNotKnowTheRetentionKeepsTheResults(t *testing.T
 		}
 	})
 }
+
+func TestAnExpiredCommandIsNotMistakenForAnotherAfterAnUpgrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		retention := time.Minute
+		c := storetest.Replicate(t, (*listV1).push, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) {
+			cfg.Version, cfg.KeyRetention = 2, retention
+		}})
+		assert.Must(c.Leader().Inside().DoWithKey(c.Ctx(), "k", pushV1{7}))
+		time.Sleep(2 * time.Minute)
+		retention = time.Hour // so that the key outlives its command
+		restartFromSnapshots(c)
+		next := nextRelease(t, c.Nodes[0], (*listV2).push, toV2...)
+		_, err := next.DoWithKey(c.Ctx(), "k", pushV2{ID: "8"})
+		assert.ErrorContains(t, err, "can no longer be compared")
+	})
+}
