@@ -2,6 +2,7 @@ package clustertest
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -274,5 +275,19 @@ func TestAnExpiredCommandIsNotMistakenForAnotherAfterAnUpgrade(t *testing.T) {
 		next := nextRelease(t, c.Nodes[0], (*listV2).push, toV2...)
 		_, err := next.DoWithKey(c.Ctx(), "k", pushV2{ID: "8"})
 		assert.ErrorContains(t, err, "can no longer be compared")
+	})
+}
+
+func TestADeepResultLeavesTheBackupsAfterTheRetention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := Unchecked(t, func(_ *int, levels int) (json.RawMessage, error) { return nested(levels), nil }, 1,
+			func(cfg *raftstore.Config) { cfg.Version, cfg.KeyRetention = 2, time.Minute })
+		assert.Must(c.Leader().Inside().Do(c.Ctx(), 10_000))
+		for _, want := range []bool{true, false} {
+			time.Sleep(35 * time.Second)
+			var archive bytes.Buffer
+			assert.NoError(t, c.Leader().Store().SaveSnapshot(c.Ctx(), &archive))
+			assert.Equal(t, "the backup has the result", strings.Contains(archive.String(), `"deep":`), want)
+		}
 	})
 }
