@@ -52,7 +52,7 @@ func (s *Store) Purge(ctx context.Context) ([]Purged, error) {
 	for i, m := range members {
 		reply, err := callMember(ctx, s, m, "PreparePurge", s.compactor.preparePurge, wire.Request{})
 		if err != nil {
-			return nil, errors.New("raftstore: nothing was purged, because " + err.Error()) // the cause may be an unknown outcome
+			return nil, fmt.Errorf("raftstore: nothing was purged, because %w", err)
 		}
 		purged[i], lastIndexes[i] = Purged{m.ID, reply.Copies}, reply.Index
 	}
@@ -101,6 +101,8 @@ func callMember(ctx context.Context, s *Store, m Member, method string, local fu
 	switch {
 	case errors.As(err, new(rpc.ServerError)): // the member's release lacks the method
 		return reply, fmt.Errorf("%s runs an earlier release of the library; upgrade it", m.ID)
+	case errors.Is(err, ErrOutcomeUnknown):
+		return reply, fmt.Errorf("%s does not respond, or cannot reach the leader", m.ID)
 	case err != nil:
 		return reply, fmt.Errorf("%s has failed: %w", m.ID, err)
 	}

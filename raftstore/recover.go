@@ -73,7 +73,9 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	if info.LastIndex == 0 && info.SnapshotIndex == 0 {
 		return fmt.Errorf("raftstore: %s has neither a log nor a snapshot; %s", dataDir, adviceWithoutData(dataDir))
 	}
-	repeated := isRepeatedRecovery(info, peers) && !o.rescuesAfterService(info, m)
+	// A recovery that leaves out a command always makes a new cluster. Otherwise, a node that still has it could rejoin, and execute it.
+	typed, _ := m.(*replicatedMachine)
+	repeated := isRepeatedRecovery(info, peers) && (typed == nil || !typed.SkipsCommands())
 	_, drill := m.(commandset.Drill)
 	if drill { // earlier recoveries are announced at old addresses too
 		err = o.Dir.Update(func(info *storage.NodeInfo) { info.SetRecoveries(nil) })
@@ -164,16 +166,6 @@ func isRepeatedRecovery(info Info, peers []Peer) bool {
 		return !m.Voter || !slices.Contains(peers, Peer{m.ID, m.Addr})
 	})
 	return sameMembers && len(peers) > 1 && info.ConfigurationIndex == 1 // the index that raft.RecoverCluster writes
-}
-
-// rescuesAfterService reports whether m leaves out commands that panic, and the node has stored anything since its last recovery. The
-// cluster then needs a new id even with the same members. Otherwise, a node that still has such a command could rejoin, and execute it.
-func (o *offline) rescuesAfterService(info Info, m Machine) bool {
-	if typed, ok := m.(*replicatedMachine); !ok || !typed.IsRescue() {
-		return false
-	}
-	header, err := o.Snapshots.PeekHeader(o.Snapshots.LatestID())
-	return err != nil || header.Metadata == nil || header.Metadata.RecoveredAt != max(info.LastIndex, info.SnapshotIndex)
 }
 
 // recordRecovery stores in the directory which cluster and members the recovery leaves behind, so that the new cluster can

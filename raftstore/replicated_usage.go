@@ -91,11 +91,11 @@ func (u *usage) ObserveRead(ctx context.Context, took time.Duration) {
 	if took <= slowHold || !u.logLimiter.Allow() {
 		return
 	}
-	reader := slog.String("caller", callerInProgram())
+	log := u.log.With("caller", callerInProgram())
 	if route := inside.RouteOf(ctx); route != "" {
-		reader = slog.String("route", route)
+		log = u.log.With("route", route)
 	}
-	u.log.Warn("raftstore: a query has held up all commands; make it read less, for example in pages", reader, "took", took)
+	log.Warn("raftstore: a query has held up all commands; make it read less, for example in pages", "took", took)
 }
 
 // observeRoute implements inside.Node.ObserveRoute.

@@ -189,7 +189,7 @@ func (inv *invocation) backup(set *flag.FlagSet) action {
 		case set.Lookup("server").Value.String() != "":
 			return nodeadmin.Usagef("use -server for a running cluster or -data-dir for a stopped node, but not both")
 		case *skipPanics:
-			if err := skipPanickingCommands(node, inv.messages); err != nil { // the backup may go to stdout
+			if _, err := skipPanickingCommands(node, inv.messages); err != nil { // the backup may go to stdout
 				return err
 			}
 		}

@@ -25,14 +25,18 @@ func (inv *invocation) recover(set *flag.FlagSet) action {
 		var peers []raftstore.Peer
 		var err error
 		advice := "and whatever only other nodes have will be lost; use the survivor with the highest term and entry, and add -yes"
-		if *skipPanics && *peerList == "" {
+		keepsVoters := *skipPanics && *peerList == ""
+		if keepsVoters {
 			advice = "and nothing has changed; stop all nodes, and add -yes on every voter"
 			err = node.Inspect(func(info raftstore.Info) error { peers, *peerList = votersOf(info); return nil })
 		} else if err = checkRequired("peers", *peerList); err == nil {
 			peers, err = parsePeers(*peerList)
 		}
 		if err == nil && *skipPanics {
-			err = skipPanickingCommands(node, inv.out)
+			var found bool
+			if found, err = skipPanickingCommands(node, inv.out); err == nil && !found && keepsVoters {
+				err = errNothingToSkip
+			}
 		}
 		if err != nil {
 			return err
@@ -52,6 +56,11 @@ func (inv *invocation) recover(set *flag.FlagSet) action {
 	})
 }
 
+// errNothingToSkip refuses a rescue that could give the node another state or another cluster ID than the other voters get.
+var errNothingToSkip = errors.New("no command in this node's log makes apply panic, so nothing was changed. " +
+	"If you have rescued the node already, start it. If that was interrupted, add -peers with all voters. " +
+	"If only the other voters have left a command out, start them, move this node's data directory away, and start it empty")
+
 // votersOf returns the voters that a stopped node knows, also in the form of -peers.
 func votersOf(info raftstore.Info) (voters []raftstore.Peer, list string) {
 	for _, m := range info.Members {
@@ -70,15 +79,16 @@ func skipPanicsFlag(set *flag.FlagSet) *bool {
 // maxSkipped limits the commands that -skip-panics leaves out. Each costs a replay, and so many suggest that more will follow.
 const maxSkipped = 100
 
-// skipPanickingCommands finds the commands that make apply panic, prints them, and makes node's later replays leave them out.
-func skipPanickingCommands(node *nodeadmin.Stopped, out io.Writer) error {
+// skipPanickingCommands finds the commands that make apply panic, prints them, and makes node's later replays leave them out. It
+// reports whether there are any.
+func skipPanickingCommands(node *nodeadmin.Stopped, out io.Writer) (found bool, _ error) {
 	type rescuable interface{ UseRescue(*typed.Rescue) }
 	newMachine, rescue := node.Machine, new(typed.Rescue)
 	if newMachine == nil {
-		return errors.New("this command needs the program's state machine; set CLI.Machine")
+		return false, errors.New("this command needs the program's state machine; set CLI.Machine")
 	}
 	if _, ok := newMachine().(rescuable); !ok {
-		return nodeadmin.Usagef("-skip-panics is only for a program that uses raftstore.Replicate")
+		return false, nodeadmin.Usagef("-skip-panics is only for a program that uses raftstore.Replicate")
 	}
 	node.Machine = func() raftstore.Machine {
 		m := newMachine()
@@ -97,10 +107,7 @@ func skipPanickingCommands(node *nodeadmin.Stopped, out io.Writer) error {
 				err = json.NewEncoder(out).Encode(skipped)
 			}
 		}
-		if known == 0 && err == nil {
-			fmt.Fprintln(node.Notes, "note: no command in this node's log makes apply panic")
-		}
-		return err
+		return known > 0, err
 	}
-	return fmt.Errorf("more than %d commands make apply panic, so nothing was changed; use a release that handles them", maxSkipped)
+	return true, fmt.Errorf("more than %d commands make apply panic, so nothing was changed; use a release that handles them", maxSkipped)
 }

@@ -103,7 +103,7 @@ func rescue(t *testing.T, format uint32) {
 	for _, n := range c.Nodes {
 		assert.Contains(t, run(t, cli, 0, "will run again", "recover", "-data-dir", n.Dir, "-skip-panics", "-yes"), preview)
 	}
-	run(t, cli, 0, "no command in this node's log", "recover", "-data-dir", dir, "-skip-panics", "-yes")
+	run(t, cli, 1, "If you have rescued the node already, start it", "recover", "-data-dir", dir, "-skip-panics", "-yes")
 
 	p.panics.Store(false) // as in a later release, which must not replay the commands either
 	for _, n := range c.Nodes {
@@ -145,7 +145,7 @@ func TestEachRescueShutsOutTheNodesThatStillHaveTheCommand(t *testing.T) {
 			assert.Must(p.write.Do(c.Ctx(), c.Leader().Inside(), "bad"))
 			p.crash(t, c)
 			ids[assert.Must(raftstore.Inspect(c.Nodes[0].Dir, "")).Cluster] = true
-			for _, n := range append(c.Nodes, c.Nodes[0]) { // a repetition keeps the new id
+			for _, n := range c.Nodes {
 				run(t, cli, 0, "", "recover", "-data-dir", n.Dir, "-skip-panics", "-yes")
 			}
 			p.panics.Store(false)
@@ -164,10 +164,31 @@ func TestARescueGivesANonVoterNoVote(t *testing.T) {
 		c, cli := p.start(t, 2)
 		leader, nonVoter := c.Leader(), c.Add()
 		assert.NoError(t, leader.Store().Join(c.Ctx(), raftstore.Peer{ID: nonVoter.ID, Addr: nonVoter.Addr}, false))
+		assert.Must(p.write.Do(c.Ctx(), leader.Inside(), "bad"))
 		p.crash(t, c)
 		out := run(t, cli, 0, "the members are now", "recover", "-data-dir", leader.Dir, "-skip-panics", "-yes")
 		assert.Contains(t, out, "n1=", "n2=", "n3=")
 		assert.NotContains(t, out, nonVoter.ID+"=")
+	})
+}
+
+func TestAVoterWithNothingToLeaveOutCopiesTheRescuedState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newDiaryProgram()
+		c, cli := p.start(t, 2)
+		assert.Must(p.write.DoAll(c.Ctx(), c.Leader().Inside(), []string{"a", "bad"}))
+		p.crash(t, c)
+		for _, n := range c.Nodes[:2] {
+			run(t, cli, 0, "", "recover", "-data-dir", n.Dir, "-skip-panics", "-yes")
+			n.Start()
+		}
+		c.Leader()
+		p.panics.Store(false) // as in the fixed release, which would execute the command
+		late := c.Nodes[2]
+		run(t, cli, 1, "start it empty", "recover", "-data-dir", late.Dir, "-skip-panics", "-yes")
+		assert.NoError(t, os.RemoveAll(late.Dir))
+		late.Start()
+		assert.NoError(t, late.Inside().Read(c.Ctx(), func(d *diary) { assert.Elements(t, "the texts", d.Texts, []string{"a"}) }))
 	})
 }
 

@@ -233,14 +233,19 @@ func TestAnOperatorRescuesTheServiceWithTheSameProgram(t *testing.T) {
 	startAll("-pause-deliveries")
 	d.request("n2", "POST /deposits", "1", `{"Account": "alice", "Cents": 700}`, `"Available":700`)
 	d.operate("n1", "transfer", "n1")
+	d.stop("n3", syscall.SIGKILL) // so its log lacks the command
 	d.request("n1", "POST /tag", "2", `"gold"`, "EOF")
-	for _, id := range ids {
-		d.stop(id, syscall.SIGKILL) // the last node stays up if it never learns that the command is committed
-		out := d.run(0, "recover", "-data-dir", id, "-encryption-key-file", "keys", "-skip-panics", "-yes")
-		if id == "n1" && !strings.Contains(out, `"commandKind":"tag"`) {
-			t.Errorf("recover prints\n%s\nwant the command in it", out)
+	rescue := func(code int, id, want string) {
+		if out := d.run(code, "recover", "-data-dir", id, "-encryption-key-file", "keys", "-skip-panics", "-yes"); !strings.Contains(out, want) {
+			t.Errorf("recover prints\n%s\nwant %s in it", out, want)
 		}
 	}
+	for _, id := range ids[:2] {
+		d.stop(id, syscall.SIGKILL) // a node stays up if it never learns that the command is committed
+		rescue(0, id, `"commandKind":"tag"`)
+	}
+	rescue(1, "n3", "start it empty")
+	must(t, os.RemoveAll(filepath.Join(d.dir, "n3")))
 
 	startAll("-pause-deliveries")
 	d.request("n3", "POST /tag", "2", `"gold"`, "an operator has left it out")

@@ -61,7 +61,8 @@ func (n Stopped) Replay(use func(raftstore.Info, raftstore.Machine) error) error
 		defer func() {
 			if panicked := recover(); panicked != nil {
 				err = fmt.Errorf("the log cannot be replayed: %v; use a release that handles the command, "+
-					"and to keep the node's data until then, copy its directory; a service can also leave the command out with -skip-panics", panicked)
+					"and to keep the node's data until then, copy its directory. "+
+					"If the panic is in a service's apply function, -skip-panics leaves the command out", panicked)
 			}
 		}()
 		m, version := n.Machine(), n.Version

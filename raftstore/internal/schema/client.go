@@ -134,9 +134,8 @@ func outdatedInView(client, view, old, later *Type) *Member {
 	isAdded := func(m *Member) bool { return findAlike(added, m) != nil }
 	lacksReplacement := slices.ContainsFunc(unread, isAdded)
 	if !slices.ContainsFunc(view.Members, isAdded) && !slices.ContainsFunc(client.Members, isAdded) {
-		// The view may have another name for the replacement. Then only the client's other members show that it is a view of old.
-		isUnrelated := slices.ContainsFunc(client.Members, func(m *Member) bool { return findAlike(old.Members, m) == nil })
-		lacksReplacement = len(added) > 0 && len(unread) > 0 && !isUnrelated
+		// The view may have another name for the replacement. It then counts as a view of old if most of the client's members are in old.
+		lacksReplacement = len(added) > 0 && len(unread) > 0 && 2*len(membersOnlyIn(client, old)) < len(client.Members)
 	}
 	for _, m := range membersOnlyIn(client, view) {
 		if before := findAlike(membersOnlyIn(old, later), m); before != nil && lacksReplacement && sameInJSON(m.Type, before.Type) {

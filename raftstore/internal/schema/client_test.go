@@ -167,6 +167,7 @@ func TestWhichClientsOfAViewAreOutdated(t *testing.T) {
 		"an embedded view":                  {struct{ status }{}, paid{}, "result.Paid"},
 		"a view that has dropped the field": {dropped{}, paid{}, "result.Paid"},
 		"another name for the replacement":  {state{}, paid{}, "result.Paid"},
+		"a view with a joined field":        {struct{ Count, Name, State int }{}, struct{ Count, Name, DaysLeft int }{}, "result.DaysLeft"},
 		"one of two replacements":           {due{}, both{}, "result.Paid"},
 		"underscores and a wider number":    {due{}, snakeCased{}, "result.days_left"},
 		"an old type":                       {amount{}, float{}, "result.Amount"},

@@ -35,8 +35,8 @@ var errSkipped = errors.New("the command has changed nothing, because it made th
 // UseRescue makes an empty machine leave out the commands in r, and add to r the next one that panics.
 func (m *Machine) UseRescue(r *Rescue) { m.rescue, r.latest = r, callPosition{} }
 
-// IsRescue reports whether UseRescue has been called.
-func (m *Machine) IsRescue() bool { return m.rescue != nil }
+// SkipsCommands reports whether the machine has a Rescue that leaves out any command.
+func (m *Machine) SkipsCommands() bool { return m.rescue != nil && len(m.rescue.Skipped) > 0 }
 
 // skips reports whether the next command, which is in the entry at index, is to be left out.
 func (r *Rescue) skips(index uint64) bool {
