@@ -25,8 +25,7 @@ func (inv *invocation) recover(set *flag.FlagSet) action {
 		var peers []raftstore.Peer
 		var err error
 		advice := "and whatever only other nodes have will be lost; use the survivor with the highest term and entry, and add -yes"
-		keepsVoters := *skipPanics && *peerList == ""
-		if keepsVoters {
+		if *skipPanics && *peerList == "" {
 			advice = "and nothing has changed; stop all nodes, and add -yes on every voter"
 			err = node.Inspect(func(info raftstore.Info) error { peers, *peerList = votersOf(info); return nil })
 		} else if err = checkRequired("peers", *peerList); err == nil {
@@ -34,7 +33,7 @@ func (inv *invocation) recover(set *flag.FlagSet) action {
 		}
 		if err == nil && *skipPanics {
 			var found bool
-			if found, err = skipPanickingCommands(node, inv.out); err == nil && !found && keepsVoters {
+			if found, err = skipPanickingCommands(node, inv.out); err == nil && !found {
 				err = errNothingToSkip
 			}
 		}
@@ -57,9 +56,9 @@ func (inv *invocation) recover(set *flag.FlagSet) action {
 }
 
 // errNothingToSkip refuses a rescue that could give the node another state or another cluster ID than the other voters get.
-var errNothingToSkip = errors.New("no command in this node's log makes apply panic, so nothing was changed. " +
-	"If you have rescued the node already, start it. If that was interrupted, add -peers with all voters. " +
-	"If only the other voters have left a command out, start them, move this node's data directory away, and start it empty")
+var errNothingToSkip = errors.New("no command in this node's log makes this release panic, so nothing was changed. " +
+	"If you have rescued the node already, start it. If its log lacks the command, rescue and start the other voters; " +
+	"only once they serve, move this node's data directory away, and start it empty")
 
 // votersOf returns the voters that a stopped node knows, also in the form of -peers.
 func votersOf(info raftstore.Info) (voters []raftstore.Peer, list string) {

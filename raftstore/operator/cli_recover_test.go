@@ -186,6 +186,7 @@ func TestAVoterWithNothingToLeaveOutCopiesTheRescuedState(t *testing.T) {
 		p.panics.Store(false) // as in the fixed release, which would execute the command
 		late := c.Nodes[2]
 		run(t, cli, 1, "start it empty", "recover", "-data-dir", late.Dir, "-skip-panics", "-yes")
+		run(t, cli, 1, "nothing was changed", "recover", "-data-dir", late.Dir, "-skip-panics", "-peers", late.ID+"=127.0.0.1:1", "-yes")
 		assert.NoError(t, os.RemoveAll(late.Dir))
 		late.Start()
 		assert.NoError(t, late.Inside().Read(c.Ctx(), func(d *diary) { assert.Elements(t, "the texts", d.Texts, []string{"a"}) }))
