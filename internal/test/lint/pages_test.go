@@ -13,7 +13,7 @@ import (
 var (
 	fencedCode  = regexp.MustCompile("(?s)```.*?```")
 	codeSpan    = regexp.MustCompile("`([^`]+)`")
-	pastRelease = regexp.MustCompile(`(?ms)^## \d[\d.]*$.*`)
+	pastRelease = regexp.MustCompile(`(?ms)^## [\d.]+ \(\d.*`)
 )
 
 // repository lists the files and folders of the project, without what builds leave behind.
