@@ -548,7 +548,7 @@ func (vf *verifier) compareResults() {
 			}
 			compared := cmp.Or(members[p.ID], &comparedResults{})
 			members[p.ID] = compared
-			compared.index = max(compared.index, vf.applier.builds().Since) // earlier results may come from a foreign state
+			compared.index = max(compared.index, vf.applier.resultsCountAfter())
 			if compared.index < vf.applier.typed.ResultLog().Last() {
 				wg.Go(func() { vf.compareResultsWith(ctx, p, compared) })
 			}
@@ -556,6 +556,10 @@ func (vf *verifier) compareResults() {
 		wg.Wait()
 	}
 }
+
+// resultsCountAfter returns the index after which this node's results are compared. Earlier ones may come from a foreign state, which a
+// switch or the leader's snapshot has replaced since.
+func (a *applier) resultsCountAfter() uint64 { return max(a.builds().Since, a.origin.replacedAt.Load()) }
 
 // compareResultsWith fetches a member's checksums after compared.index, and compares those of the entries that both nodes have
 // applied.
@@ -584,7 +588,7 @@ func (svc *service) Results(req *wire.Request, reply *wire.Reply) error {
 			return errOtherRelease
 		}
 		reply.Index = svc.store.applier.applied.get()
-		reply.Data = svc.store.applier.typed.ResultLog().Encode(max(req.Index, svc.store.applier.builds().Since))
+		reply.Data = svc.store.applier.typed.ResultLog().Encode(max(req.Index, svc.store.applier.resultsCountAfter()))
 		return nil
 	})
 }
