@@ -559,7 +559,9 @@ func (vf *verifier) compareResults() {
 
 // resultsCountAfter returns the index after which this node's results are compared. Earlier ones may come from a foreign state, which a
 // switch or the leader's snapshot has replaced since.
-func (a *applier) resultsCountAfter() uint64 { return max(a.builds().Since, a.origin.replacedAt.Load()) }
+func (a *applier) resultsCountAfter() uint64 {
+	return max(a.builds().Since, a.origin.replacedAt.Load())
+}
 
 // compareResultsWith fetches a member's checksums after compared.index, and compares those of the entries that both nodes have
 // applied.
