@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -79,7 +78,7 @@ type applier struct {
 	logic         *logicGuard              // nil unless this is a running node's applier, with outcomes
 	firstMismatch atomic.Pointer[mismatch] // see mismatch
 
-	origin          stateOrigin                     // see switch.go
+	origin          stateOrigin                     // see switch_apply.go
 	stopContext     atomic.Pointer[context.Context] // set for the snapshot of a stop, which it bounds
 	restoredVersion atomic.Uint32                   // the version in force in the latest snapshot that was restored, or 0
 
@@ -303,6 +302,9 @@ func (a *applier) progress() uint64 {
 	return n
 }
 
+// lastSnapshotTime returns how long the machine's latest Snapshot took.
+func (a *applier) lastSnapshotTime() time.Duration { return time.Duration(a.snapshotTime.Load()) }
+
 // halt stops the applier for good because of err. Only the first call has an effect.
 func (a *applier) halt(err error) {
 	if a.halted.CompareAndSwap(nil, &err) {
@@ -382,10 +384,10 @@ func (a *applier) snapshotState() (Snapshot, error) {
 	return s, nil
 }
 
-// snapshotCause returns the machine's own error if that is the cause of err, and otherwise err. It compares texts, because
-// raft does not wrap the error.
-func (a *applier) snapshotCause(err error) error {
-	if cause := a.snapshotErr.Load(); cause != nil && strings.HasSuffix(err.Error(), (*cause).Error()) {
+// snapshotCause returns the machine's own error if that is why raft's snapshot has failed with err, which raft does not wrap.
+// Otherwise, it returns err. earlier is the value of snapshotErr from before that snapshot.
+func (a *applier) snapshotCause(err error, earlier *error) error {
+	if cause := a.snapshotErr.Load(); cause != nil && cause != earlier {
 		return *cause
 	}
 	return err

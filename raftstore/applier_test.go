@@ -148,7 +148,7 @@ func (*setTape) CommandSetOf(command []byte) uint32 { return uint32(command[0]) 
 
 // The storage raises its format by this, so that no earlier release opens a log with such an entry.
 func TestEachKindOfEntryWithDataTellsItsCommandSet(t *testing.T) {
-	v := versions{&Store{applier: newApplier(new(setTape), Hooks{}, nil)}}
+	v := newApplier(new(setTape), Hooks{}, nil)
 	for kind, data := range map[byte][]byte{
 		format.EntryCommand:       {9},
 		format.EntryProposalBatch: proposal.EncodeList([][]byte{{9}, {9}}),
@@ -288,7 +288,7 @@ func TestTheFirstReasonToHaltCounts(t *testing.T) {
 func TestAnEarlierFailureOfTheMachineIsNotBlamedForAFullDisk(t *testing.T) {
 	a := newApplier(new(tape), Hooks{}, nil)
 	a.snapshotErr.Store(new(ErrDataLoss))
-	assert.ErrorIs(t, "the cause", a.snapshotCause(syscall.ENOSPC), syscall.ENOSPC)
+	assert.ErrorIs(t, "the cause", a.snapshotCause(syscall.ENOSPC, a.snapshotErr.Load()), syscall.ENOSPC)
 }
 
 func TestAnUnusableCopyIsBlamedOnlyIfNoRestoreHasIntervened(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -14,8 +13,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
@@ -28,7 +30,19 @@ import (
 
 // archiver takes the snapshots for backups, and writes their archives.
 type archiver struct {
-	*Store
+	cfg        *Config
+	node       *raftnode.Node
+	storage    *storage.Storage
+	mux        *network.Mux
+	peers      *peerrpc.Client
+	membership *membership.Manager
+	applier    *applier
+	findings   *findings
+	forwarder  *forwarder
+	reader     *reader
+	builds     *buildGuard
+	compactor  *compactor
+
 	snapshotFailure atomic.Pointer[error] // the outcome of the latest snapshot for a backup; see Sidecar.SnapshotFailure
 }
 
@@ -81,7 +95,7 @@ func (ar *archiver) openArchive(ctx context.Context) (archiveSource, error) {
 	if ar.storage.Problem() != "" {
 		return ar.archiveWithoutDisk(ctx)
 	}
-	if _, err := ar.Linearize(ctx); err != nil {
+	if _, err := ar.reader.awaitCommitted(ctx); err != nil {
 		return archiveSource{}, err
 	}
 	if leader, err := ar.forwarder.otherLeader(); ar.applier.builds().ForeignFrom != 0 && ar.builds.inEffect() {
@@ -90,7 +104,7 @@ func (ar *archiver) openArchive(ctx context.Context) (archiveSource, error) {
 		}
 		return ar.fetchArchive(ctx, leader) // this node's build may have made another state
 	}
-	id, err := ar.takeSnapshot(ctx)
+	id, err := ar.compactor.takeSnapshot(ctx)
 	if ctx.Err() == nil { // a caller that gives up says nothing about the disk
 		ar.snapshotFailure.Store(new(err)) // a copy, because err is assigned again below
 	}
@@ -130,34 +144,6 @@ func (ar *archiver) archiveFromDisk(ctx context.Context, id string) (archiveSour
 	}, nil
 }
 
-// takeSnapshot makes raft take a snapshot, and returns the id of the newest one. It tries again if the snapshot was aborted
-// by a restore, or because the rebuilder's copy was unusable.
-func (ar *archiver) takeSnapshot(ctx context.Context) (string, error) {
-	if err := ar.applier.applied.wait(ctx, ar.logic.replayEnd, ar.node.Closing); err != nil {
-		return "", err
-	}
-	for {
-		abortedBefore, applied := ar.applier.abortedSnapshots.Load(), ar.applier.applied.get()
-		err := ar.node.AwaitRequest(ctx, func() error { return ar.node.WaitFuture(ar.node.Raft.Snapshot()) })
-		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
-			break
-		}
-		if ctx.Err() != nil || ar.applier.abortedSnapshots.Load() == abortedBefore {
-			return "", ar.applier.snapshotCause(err)
-		}
-		if ar.applier.isReplacing() { // until that ends, every snapshot is refused
-			if err := ar.applier.applied.wait(ctx, applied+1, ar.node.Closing); err != nil {
-				return "", err
-			}
-		}
-	}
-	id := ar.storage.Snapshots.LatestID()
-	if id == "" {
-		return "", errors.New("raftstore: nothing to save yet")
-	}
-	return id, nil
-}
-
 // archiveTimeout is how long the transfer of a state between members may take.
 const archiveTimeout = 10 * time.Minute
 
@@ -186,7 +172,7 @@ func (ar *archiver) hasAllAcknowledged(ctx context.Context) bool {
 	voters := ar.node.Voters()
 	agreeing := 0
 	for _, srv := range voters {
-		if string(srv.ID) == ar.cfg.NodeID {
+		if string(srv.ID) == ar.node.ID {
 			agreeing++
 			continue
 		}
@@ -262,7 +248,7 @@ func (ar *archiver) serveArchive(conn net.Conn, from string) {
 	defer ar.node.Gate.Leave()
 	// If this node's disk fails too, openArchive would pass the request on. And a state that was found to differ from the
 	// others' must not become a backup.
-	if ar.storage.Problem() != "" || ar.verifier.findings.problemOf(ar.cfg.NodeID) != "" {
+	if ar.storage.Problem() != "" || ar.findings.problemOf(ar.node.ID) != "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ar.node.Gate.Ctx, archiveTimeout)
@@ -274,6 +260,6 @@ func (ar *archiver) serveArchive(conn net.Conn, from string) {
 		err = archive.write(conn, ArchiveContents{})
 	}
 	if err != nil {
-		ar.log.Warn("raftstore: could not send the state for a member's backup", "member", from, "error", err)
+		ar.node.Logger.Warn("raftstore: could not send the state for a member's backup", "member", from, "error", err)
 	}
 }

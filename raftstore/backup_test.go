@@ -34,7 +34,7 @@ func TestANodeThatHasLostDataDoesNotVouchForItsOwnBackup(t *testing.T) {
 }
 
 func TestAStateWithHalfAnEntryIsNotBackedUp(t *testing.T) {
-	s := archiver{Store: &Store{applier: newApplier(new(tape), Hooks{}, nil)}}
+	s := archiver{applier: newApplier(new(tape), Hooks{}, nil)}
 	s.applier.Apply(new(entryOfKind(format.EntryProposalBatch, proposal.EncodeList([][]byte{[]byte("a"), []byte("?")}))))
 	if _, err := s.archiveFromMemory(t.Context()); !errors.Is(err, ErrTooOld) {
 		t.Errorf("got the error %v, want ErrTooOld", err)
@@ -70,7 +70,7 @@ func TestOnlyASoundNodeSendsItsStateForAnothersBackup(t *testing.T) {
 			fallSilent()
 			g.until("no leader", func() bool { return g.LeaderID() == "" }) // it could now send the state in its memory
 		}
-		if f := &g.verifier.findings; c.differs {
+		if f := &g.findings; c.differs {
 			f.mu.Lock()
 			f.problems = map[string]string{"n1": "its state differs"}
 			f.mu.Unlock()

@@ -25,13 +25,13 @@ import (
 
 // handOverBeforeStop begins a shutdown, while the node can still commit a switch. The last voter that may act must not leave with
 // the only exact state. So if no leader is acting, it waits a moment to be handed the leadership.
-func (g *buildGuard) handOverBeforeStop(ctx context.Context) {
-	if !g.inEffect() || !g.node.IsVoter(g.cfg.NodeID) || g.exit.crashed.Load() || g.switching.Acquire(ctx) != nil {
+func (st *stopper) handOverBeforeStop(ctx context.Context) {
+	if !st.builds.inEffect() || !st.node.IsVoter(st.cfg.NodeID) || st.exit.crashed.Load() || st.switcher.switching.Acquire(ctx) != nil {
 		return
 	}
-	g.switching.Unlock() // a switch that was running has ended
+	st.switcher.switching.Unlock() // a switch that was running has ended
 	isNeeded := func() bool {
-		return g.mayAct() && !g.IsLeader() && len(g.votersThatMayAct()) == 0 && g.othersMakeMajority()
+		return st.builds.mayAct() && !st.IsLeader() && len(st.builds.votersThatMayAct()) == 0 && st.voters.othersMakeMajority()
 	}
 	for began := time.Now(); isNeeded() && time.Since(began) < stuckVoterWait; {
 		if !retry.Sleep(ctx, standingInterval) {
@@ -39,25 +39,25 @@ func (g *buildGuard) handOverBeforeStop(ctx context.Context) {
 		}
 	}
 	for range 2 { // the first successor may fail
-		if g.IsLeader() && ctx.Err() == nil && len(g.votersThatMayAct())+1 < len(g.node.Voters()) && g.othersMakeMajority() {
-			_ = g.succession.transferAway(ctx, stopping, "") // the shutdown tries again, and reports a failure
+		if st.IsLeader() && ctx.Err() == nil && len(st.builds.votersThatMayAct())+1 < len(st.node.Voters()) && st.voters.othersMakeMajority() {
+			_ = st.succession.transferAway(ctx, stopping, "") // the shutdown tries again, and reports a failure
 		}
 	}
-	if g.mayAct() {
-		g.announceStop(ctx)
+	if st.builds.mayAct() {
+		st.announceStop(ctx)
 	}
 }
 
 // announceStop tells the voters that may not act that this node leaves with an exact state. If all such nodes stop at once, the next
 // winner then waits for one to return.
-func (g *buildGuard) announceStop(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, g.election.Timeout())
+func (st *stopper) announceStop(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, st.election.Timeout())
 	defer cancel()
 	var calls sync.WaitGroup
-	mayAct := g.votersThatMayAct()
-	for _, id := range g.succession.votersWhere(func(peer *liveness.Member) bool { return peer.Up }) {
-		if p := (raftnode.Peer{ID: id, Addr: g.node.AddrOf(id)}); !slices.Contains(mayAct, id) {
-			calls.Go(func() { _, _ = g.peers.Call(ctx, p, "Stopping", wire.Request{}) }) // the stop goes on in any case
+	mayAct := st.builds.votersThatMayAct()
+	for _, id := range st.voters.where(func(peer *liveness.Member) bool { return peer.Up }) {
+		if p := (raftnode.Peer{ID: id, Addr: st.node.AddrOf(id)}); !slices.Contains(mayAct, id) {
+			calls.Go(func() { _, _ = st.peers.Call(ctx, p, "Stopping", wire.Request{}) }) // the stop goes on in any case
 		}
 	}
 	calls.Wait()
@@ -69,40 +69,35 @@ func (svc *service) Stopping(*wire.Request, *wire.Reply) error {
 	return nil
 }
 
-// othersMakeMajority reports whether enough other voters are up for this node to have a majority.
-func (g *buildGuard) othersMakeMajority() bool {
-	return len(g.succession.votersWhere(func(peer *liveness.Member) bool { return peer.Up }))+1 >= g.node.Quorum()
-}
-
 // snapshotAtStop ends the record of outcomes, and saves an exact state that has changed, so that the next release replays no
 // command. The node must not act any more, and raft must still be running.
-func (g *buildGuard) snapshotAtStop(ctx context.Context) {
-	a := g.applier
-	if !g.inEffect() || g.exit.crashed.Load() {
+func (st *stopper) snapshotAtStop(ctx context.Context) {
+	a := st.applier
+	if !st.builds.inEffect() || st.exit.crashed.Load() {
 		return
 	}
 	ctx, cancel := a.whileProgressing(ctx)
 	defer cancel()
 	done := make(chan error, 1)
-	g.node.Background.Go(func() {
-		if obstacle := g.reporter.obstacle(); obstacle != "" || ctx.Err() != nil {
+	st.node.Background.Go(func() {
+		if obstacle := st.reporter.obstacle(); obstacle != "" || ctx.Err() != nil {
 			done <- cmp.Or(ctx.Err(), errors.New(obstacle))
 			return
 		}
 		// This node answers no later entry, so their records must not refuse the next release.
-		if g.logic.hasAllRecords || g.logic.caughtUpAt.Load() != 0 { // otherwise, an earlier power failure may have cost it some
+		if st.logic.hasAllRecords || st.logic.caughtUpAt.Load() != 0 { // otherwise, an earlier power failure may have cost it some
 			_ = a.outcomes.Seal() // a failure can only cause a needless warning
 		}
 		a.outcomes.Close()
-		if g.logic.isReplaying() || !g.standing().IsExact() || a.origin.lastChange() <= g.storage.Snapshots.LatestIndex() {
+		if st.logic.isReplaying() || !st.logic.standing().IsExact() || a.origin.lastChange() <= st.storage.Snapshots.LatestIndex() {
 			done <- nil
 			return
 		}
-		g.pinRollbackSnapshot()
+		st.pinRollbackSnapshot()
 		a.stopContext.Store(&ctx)
 		// Keep the whole log, which may still grow, for the followers that lag, for a rollback and for `cluster log`.
-		err := g.node.Reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = math.MaxUint64 })
-		done <- cmp.Or(err, g.node.WaitFuture(g.node.Raft.Snapshot()))
+		err := st.node.Reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = math.MaxUint64 })
+		done <- cmp.Or(err, st.node.WaitFuture(st.node.Raft.Snapshot()))
 	})
 	var err error
 	select {
@@ -111,18 +106,18 @@ func (g *buildGuard) snapshotAtStop(ctx context.Context) {
 		err = ctx.Err()
 	}
 	if err != nil {
-		g.log.Warn("raftstore: could not take a snapshot before stopping, so the next start replays commands; "+
+		st.log.Warn("raftstore: could not take a snapshot before stopping, so the next start replays commands; "+
 			"if all nodes are stopped, start this release again before you upgrade", "error", err)
 	}
 }
 
 // pinRollbackSnapshot keeps this build's stops from displacing the newest snapshot from before them; see allowRollback.
-func (g *buildGuard) pinRollbackSnapshot() {
-	list, _ := g.storage.Snapshots.List() // after an error, the snapshot fails too
+func (st *stopper) pinRollbackSnapshot() {
+	list, _ := st.storage.Snapshots.List() // after an error, the snapshot fails too
 	for _, m := range list {
 		// Verifying a large snapshot would take so long that the stop would count as stuck.
-		if h, err := g.storage.Snapshots.PeekHeader(m.ID); err != nil || h.Metadata.CurrentBuilds().StoppedBy != g.own() {
-			g.storage.Snapshots.Pinned.Store(&m.ID)
+		if h, err := st.storage.Snapshots.PeekHeader(m.ID); err != nil || h.Metadata.CurrentBuilds().StoppedBy != st.builds.own() {
+			st.storage.Snapshots.Pinned.Store(&m.ID)
 			return
 		}
 	}
@@ -148,24 +143,24 @@ func (w steppingWriter) Write(p []byte) (n int, err error) {
 
 // allowRollback deletes the snapshots that the next build has taken at its stops, if this one cannot read them and the log makes up
 // for them. The node then replays that build's commands, and has a foreign state. It must be called before raft starts.
-func (g *buildGuard) allowRollback() error {
-	if g.applier.typed == nil {
+func (o *opener) allowRollback() error {
+	if o.applier.typed == nil {
 		return nil
 	}
-	list, err := g.storage.Snapshots.List()
+	list, err := o.storage.Snapshots.List()
 	if err != nil {
 		return err
 	}
 	unreadable := 0
-	for unreadable < len(list) && g.blocksRollback(list[unreadable].ID) {
+	for unreadable < len(list) && o.blocksRollback(list[unreadable].ID) {
 		unreadable++
 	}
-	if unreadable == 0 || !logLeadsOn(g.storage.Log, list[unreadable:], list[0].Index) {
+	if unreadable == 0 || !logLeadsOn(o.storage.Log, list[unreadable:], list[0].Index) {
 		return nil
 	}
-	g.log.Warn("raftstore: this release cannot read the snapshot that its successor has left, so it replays the log instead")
+	o.log.Warn("raftstore: this release cannot read the snapshot that its successor has left, so it replays the log instead")
 	for _, m := range list[:unreadable] {
-		if err := g.storage.Snapshots.Delete(m.ID); err != nil {
+		if err := o.storage.Snapshots.Delete(m.ID); err != nil {
 			return err
 		}
 	}
@@ -173,8 +168,8 @@ func (g *buildGuard) allowRollback() error {
 }
 
 // blocksRollback reports whether a snapshot is from the stop of this build's successor, and has data that this build would lose.
-func (g *buildGuard) blocksRollback(id string) bool {
-	_, file, err := g.storage.Snapshots.Open(id)
+func (o *opener) blocksRollback(id string) bool {
+	_, file, err := o.storage.Snapshots.Open(id)
 	if err != nil {
 		return false
 	}
@@ -184,8 +179,8 @@ func (g *buildGuard) blocksRollback(id string) bool {
 		return false
 	}
 	b := header.Metadata.CurrentBuilds()
-	hasRun := slices.Contains(b.Earlier, g.own()) || b.InForce == g.own() // the successor may have handed over to it
-	return hasRun && b.StoppedBy.Name != "" && b.StoppedBy != g.own() && errors.Is(g.applier.typed.newEmpty().Restore(state), ErrDataLoss)
+	hasRun := slices.Contains(b.Earlier, o.builds.own()) || b.InForce == o.builds.own() // the successor may have handed over to it
+	return hasRun && b.StoppedBy.Name != "" && b.StoppedBy != o.builds.own() && errors.Is(o.applier.typed.newEmpty().Restore(state), ErrDataLoss)
 }
 
 // logLeadsOn reports whether the log has all entries up to an index, from the first of the snapshots on, or from its beginning if

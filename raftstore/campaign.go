@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -10,29 +11,50 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // This file decides when a node campaigns, apart from raft's own timer. A node defers its candidacy if it would probably
 // stall as the leader. It starts an election early after it has stepped down, or when the leader has crashed.
 
+// campaigner steps down, and starts or avoids elections.
+type campaigner struct {
+	cfg        *Config
+	node       *raftnode.Node
+	storage    *storage.Storage
+	transport  workaround.Transport
+	inbox      *workaround.Inbox
+	election   *election.Coordinator
+	membership *membership.Manager
+	metrics    *metrics
+	stalls     *stalls
+	voters     *voterView
+
+	steppedDownAt atomic.Pointer[time.Time] // when this node last stepped down because of a stall
+	diskErrors    telemetry.RecentMessages  // limits how often onDiskFailure logs an error
+}
+
 // deferral returns why this node should let others campaign first, or nil. It would probably stall as the leader if it is stuck, if
 // its links lose large messages, or if it has just stepped down because of a stall.
-func (su *succession) deferral() error {
-	if st := su.stalls.stuck(); st != nil {
+func (c *campaigner) deferral() error {
+	if st := c.stalls.stuck(); st != nil {
 		return errors.New(st.problem)
 	}
-	if su.quorumLinksStalled() {
+	if c.voters.quorumLinksStalled() {
 		return errLinksStalled
 	}
-	if at := su.leader.steppedDownAt.Load(); at != nil && time.Since(*at) < election.DeferralHeartbeats*su.cfg.Profile.Heartbeat {
+	if at := c.steppedDownAt.Load(); at != nil && time.Since(*at) < election.DeferralHeartbeats*c.cfg.Profile.Heartbeat {
 		return errSteppedDown
 	}
 	return nil
 }
 
 // defersCandidacy reports whether there is a deferral, or a backlog that this node would have to apply before it could serve.
-func (su *succession) defersCandidacy() bool { return su.deferral() != nil || su.stalls.backlog.Load() }
+func (c *campaigner) defersCandidacy() bool { return c.deferral() != nil || c.stalls.backlog.Load() }
 
 // The reasons for which a node rejects a message of an election.
 var (
@@ -43,55 +65,55 @@ var (
 
 // electionObjection returns why this node rejects another node's request for a vote or to campaign, or nil. The Inbox calls
 // it before raft sees the request.
-func (su *succession) electionObjection(request any) error {
-	if su.membership.Replaying() {
+func (c *campaigner) electionObjection(request any) error {
+	if c.membership.Replaying() {
 		return errAbstains
 	}
 	if _, isTimeoutNow := request.(*raft.TimeoutNowRequest); isTimeoutNow {
-		return su.deferral()
+		return c.deferral()
 	}
 	return nil
 }
 
 // startElection tells the best voter to campaign, after this node has stepped down in term. end is the log position that a
 // candidate needs for this node's vote. If no voter can win without that vote, this node campaigns again itself.
-func (su *succession) startElection(term uint64, end format.Position) error {
-	best := su.election.ChooseSuccessor(su.node.Gate.Ctx, term, end)
-	if best == su.cfg.NodeID {
-		return su.campaignAgain(term)
+func (c *campaigner) startElection(term uint64, end format.Position) error {
+	best := c.election.ChooseSuccessor(c.node.Gate.Ctx, term, end)
+	if best == c.node.ID {
+		return c.campaignAgain(term)
 	}
-	if addr := su.node.AddrOf(best); addr != "" {
-		return su.transport.SendTimeoutNow(raftnode.Peer{ID: best, Addr: addr})
+	if addr := c.node.AddrOf(best); addr != "" {
+		return c.transport.SendTimeoutNow(raftnode.Peer{ID: best, Addr: addr})
 	}
 	return nil
 }
 
 // campaignAgain campaigns as soon as this node's disk has recovered. It gives up once another election has begun, or when
 // raft's own timer is due.
-func (su *succession) campaignAgain(term uint64) error {
-	ctx, cancel := context.WithTimeout(su.node.Gate.Ctx, su.cfg.Profile.Heartbeat)
+func (c *campaigner) campaignAgain(term uint64) error {
+	ctx, cancel := context.WithTimeout(c.node.Gate.Ctx, c.cfg.Profile.Heartbeat)
 	defer cancel()
-	for retry.Sleep(ctx, time.Millisecond) && !su.election.TermEnded(term) {
-		if su.node.PendingWrite() == nil && su.storage.Problem() == "" {
-			return su.campaign()
+	for retry.Sleep(ctx, time.Millisecond) && !c.election.TermEnded(term) {
+		if c.node.PendingWrite() == nil && c.storage.Problem() == "" {
+			return c.campaign()
 		}
 	}
 	return nil
 }
 
 // campaign makes this node a candidate at once, by giving its raft a TimeoutNow message.
-func (su *succession) campaign() error {
-	return su.inbox.Deliver(&raft.TimeoutNowRequest{RPCHeader: su.node.Header()}, nil).Error
+func (c *campaigner) campaign() error {
+	return c.inbox.Deliver(&raft.TimeoutNowRequest{RPCHeader: c.node.Header()}, nil).Error
 }
 
 // campaignAfterCrash is called by the crash detector when the leader of a term has died. This node campaigns without
 // waiting for a timeout, unless another node does.
-func (su *succession) campaignAfterCrash(term uint64) {
-	if su.membership.Replaying() {
+func (c *campaigner) campaignAfterCrash(term uint64) {
+	if c.membership.Replaying() {
 		return
 	}
-	su.election.CampaignAfterCrash(term, func() error {
-		su.metrics.takeovers.Inc()
-		return su.campaign()
+	c.election.CampaignAfterCrash(term, func() error {
+		c.metrics.takeovers.Inc()
+		return c.campaign()
 	})
 }

@@ -7,12 +7,20 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
 // certWatcher reloads the TLS files when they change.
-type certWatcher struct{ *Store }
+type certWatcher struct {
+	node     *raftnode.Node
+	mux      *network.Mux
+	liveness *liveness.Monitor
+}
 
 // TLSConfig names the PEM files for TLS between nodes. Both sides present a
 // certificate that is signed by CAFile and has the node id as its common name or
@@ -44,15 +52,15 @@ func (cw *certWatcher) watchCertificates() {
 		})
 		for _, p := range peers {
 			if renewed && cw.mux.TLS.Rejects(p) {
-				cw.log.Warn("raftstore: the new CA file rejects a member, which cannot reconnect until it has a new certificate", "member", p.ID)
+				cw.node.Logger.Warn("raftstore: the new CA file rejects a member, which cannot reconnect until it has a new certificate", "member", p.ID)
 			}
 		}
 		if err != nil {
-			cw.log.Error("raftstore: cannot use the new certificates; keeping the old ones", "error", err)
+			cw.node.Logger.Error("raftstore: cannot use the new certificates; keeping the old ones", "error", err)
 		}
 		if renewed {
 			cert, _ := cw.mux.TLS.Certificates()
-			cw.log.Info("raftstore: certificates renewed", "expires", cert.NotAfter)
+			cw.node.Logger.Info("raftstore: certificates renewed", "expires", cert.NotAfter)
 			cw.liveness.RenewHello()
 		}
 	}
@@ -63,12 +71,13 @@ func (cw *certWatcher) watchCertificates() {
 func (cw *certWatcher) peerCertificates(offered *tls.Certificate) []network.PeerCertificate {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	members := cw.Status().Members
+	members := cw.node.Servers()
 	peers := make([]network.PeerCertificate, len(members))
 	var wg sync.WaitGroup
-	for i, m := range members {
-		peers[i] = network.PeerCertificate{ID: m.ID, Voter: m.Voter}
-		if m.ID != cw.cfg.NodeID {
+	for i, srv := range members {
+		m := raftnode.PeerOf(srv)
+		peers[i] = network.PeerCertificate{ID: m.ID, Voter: srv.Suffrage == raft.Voter}
+		if m.ID != cw.node.ID {
 			wg.Go(func() { peers[i].Chain, peers[i].Trusts = cw.mux.ExchangeCertificates(ctx, m.ID, m.Addr, offered) })
 		}
 	}

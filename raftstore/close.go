@@ -71,7 +71,7 @@ func (s *Store) Err() error {
 func (st *stopper) shutdown(ctx context.Context) error {
 	// 1. Reject new calls, and let the running ones finish while raft can still complete them. A switch of builds is such a
 	// call, so a handover that may need one comes first.
-	st.builds.handOverBeforeStop(ctx)
+	st.handOverBeforeStop(ctx)
 	st.node.Gate.Close()
 	st.waitIdle(ctx)
 
@@ -90,7 +90,7 @@ func (st *stopper) shutdown(ctx context.Context) error {
 
 	// 4. Wait for the calls that have just given up. After them, nothing more is passed to raft, and nothing is answered.
 	st.waitIdle(context.Background())
-	st.builds.snapshotAtStop(ctx)
+	st.snapshotAtStop(ctx)
 	go func() {
 		<-st.node.Gate.Idle
 		st.node.CloseFutures()

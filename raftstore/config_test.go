@@ -53,11 +53,11 @@ func TestOpenRefusesSettingsThatCannotWork(t *testing.T) {
 }
 
 func TestTheLargestCommandsFitIntoTheLogAndIntoMemory(t *testing.T) {
-	s := proposer{Store: &Store{cfg: Config{MaxCommandBytes: maxFrame}.withDefaults()}}
+	s := proposer{cfg: new(Config{MaxCommandBytes: maxFrame}.withDefaults())}
 	if err := s.checkSize(make([]byte, maxEntryBytes+1)); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("a command that leaves no room for its stamp: got %v, want ErrTooLarge", err)
 	}
-	if n := raftConfig(s.cfg, s.cfg.Logger).MaxAppendEntries; n*maxFrame > maxReadAhead {
+	if n := raftConfig(*s.cfg, s.cfg.Logger).MaxAppendEntries; n*maxFrame > maxReadAhead {
 		t.Errorf("raft reads %d such commands for one message", n)
 	}
 }

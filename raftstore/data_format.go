@@ -10,6 +10,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
 // This file has each node's part in a switch from data format 1 to 2. Package membership decides on the switch, and commits
@@ -18,16 +21,24 @@ import (
 
 // converter converts this node's files once the cluster has switched to data format 2.
 type converter struct {
-	*Store
+	cfg        *Config
+	node       *raftnode.Node
+	storage    *storage.Storage
+	liveness   *liveness.Monitor
+	membership *membership.Manager
+	applier    *applier
+	compactor  *compactor
+	replay     *replayStart
+
 	conversion conversion
 }
 
-// ownFormats returns the data formats that this node supports and asks for. They are zero unless it is a Replicated.
-func (cv *converter) ownFormats() liveness.DataFormats {
-	if cv.applier.typed == nil {
+// ownFormats returns the data formats that a node with this machine supports and asks for. They are zero unless it is a Replicated.
+func ownFormats(m Machine, configured uint32) liveness.DataFormats {
+	if _, ok := m.(*replicatedMachine); !ok {
 		return liveness.DataFormats{}
 	}
-	return liveness.DataFormats{MaxSupported: format.DataFormat2, Configured: cv.cfg.DataFormat}
+	return liveness.DataFormats{MaxSupported: format.DataFormat2, Configured: configured}
 }
 
 // conversion tracks whether this node still depends on data from before the switch.
@@ -55,7 +66,7 @@ func (cv *converter) convertAfterSwitch() {
 			return
 		}
 		if w := cv.formatWarning(); w != "" {
-			cv.log.Warn("raftstore: this node has an outdated setting", "why", w)
+			cv.node.Logger.Warn("raftstore: this node has an outdated setting", "why", w)
 		}
 		backoff := retry.Exponential{Min: time.Second, Max: time.Minute}
 		for {
@@ -66,7 +77,7 @@ func (cv *converter) convertAfterSwitch() {
 			if err == nil || ctx.Err() != nil {
 				break
 			}
-			cv.log.Warn("raftstore: could not take the snapshot that completes a change of the data format or of logic; retrying", "error", err)
+			cv.node.Logger.Warn("raftstore: could not take the snapshot that completes a change of the data format or of logic; retrying", "error", err)
 			backoff.Wait(ctx)
 		}
 	}
@@ -80,10 +91,10 @@ func (cv *converter) convert(ctx context.Context) error {
 		return nil
 	}
 	if cv.storage.Snapshots.LatestIndex() < switchedAt {
-		if err := cv.takeSnapshot(ctx); err != nil {
+		if err := cv.compactor.takeSnapshotUnlessClosing(ctx); err != nil {
 			return err
 		}
-		cv.log.Info("raftstore: switched to data format 2, and took a snapshot", "index", cv.applier.externalIndex(switchedAt))
+		cv.node.Logger.Info("raftstore: switched to data format 2, and took a snapshot", "index", cv.applier.externalIndex(switchedAt))
 	}
 	// Delete entry 1, so that a leader sends an empty node its snapshot instead of the log. The other entries stay for
 	// followers that lag.
@@ -97,16 +108,6 @@ func (cv *converter) convert(ctx context.Context) error {
 	return err
 }
 
-// takeSnapshot takes a snapshot, unless the node is closing.
-func (cv *converter) takeSnapshot(ctx context.Context) error {
-	if !cv.node.Gate.Enter() {
-		return ErrClosed
-	}
-	defer cv.node.Gate.Leave()
-	_, err := cv.archiver.takeSnapshot(ctx)
-	return err
-}
-
 // formatWaiting returns Status.DataFormatWaiting. clusterFormat is the cluster's current data format.
 func (cv *converter) formatWaiting(clusterFormat uint32) string {
 	metadata := cv.applier.metadata.Load()
@@ -117,7 +118,7 @@ func (cv *converter) formatWaiting(clusterFormat uint32) string {
 			return cmp.Or(strings.Join(blockers, "; "), "all members ask for data format 2, but no leader has reached them all yet")
 		}
 	case metadata.EffectiveDataFormat() < clusterFormat:
-		return cv.cfg.NodeID + " has yet to catch up"
+		return cv.node.ID + " has yet to catch up"
 	case metadata.SwitchedAt > 0:
 		return strings.Join(cv.missingSnapshots(metadata.SwitchedAt), "; ")
 	}
@@ -129,7 +130,7 @@ func (cv *converter) missingSnapshots(switchedAt uint64) (missing []string) {
 	for _, srv := range cv.node.Servers() {
 		id := string(srv.ID)
 		peer, _ := cv.liveness.Member(id)
-		switch isSelf := id == cv.cfg.NodeID; {
+		switch isSelf := id == cv.node.ID; {
 		case isSelf && cv.conversion.completedAt.Load() == switchedAt: // this node has completed it
 		case peer.Eligibility != nil && peer.Eligibility.Converted == switchedAt: // the member reports that it has
 		case isSelf || peer.Up:
@@ -143,7 +144,7 @@ func (cv *converter) missingSnapshots(switchedAt uint64) (missing []string) {
 
 // formatWarning returns a warning if Config.DataFormat promises a rollback that is no longer possible, or else "".
 func (cv *converter) formatWarning() string {
-	if cv.cfg.DataFormat == format.DataFormat1 && cv.versions.dataFormat() > format.DataFormat1 {
+	if cv.cfg.DataFormat == format.DataFormat1 && cv.membership.DataFormat() > format.DataFormat1 {
 		return "its Config.DataFormat is 1, but the cluster has format 2 and cannot go back; remove the setting"
 	}
 	return ""

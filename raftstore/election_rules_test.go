@@ -70,7 +70,7 @@ func TestAVoterStandsAtOnceOnlyIfTheLeadersProcessHasEnded(t *testing.T) {
 func TestALateProofOfDeathDoesNotDeposeTheNextLeader(t *testing.T) {
 	asFollower(t, func(g *rig) {
 		g.n3.lead()
-		g.succession.campaignAfterCrash(g.n2.term)
+		g.campaigner.campaignAfterCrash(g.n2.term)
 		synctest.Wait()
 		g.must(g.LeaderID() == "n3", "%q leads, want n3", g.LeaderID())
 	})

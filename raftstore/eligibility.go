@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/build"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
@@ -29,8 +30,22 @@ import (
 
 // eligibilityChecker finds out whether this node could take over as the leader.
 type eligibilityChecker struct {
-	*Store
-	state eligibilityState
+	cfg        *Config
+	node       *raftnode.Node
+	peers      *peerrpc.Client
+	liveness   *liveness.Monitor
+	applier    *applier
+	stalls     *stalls
+	duties     *duties
+	notes      *notes
+	exit       *exitState
+	campaigner *campaigner
+	logic      *logicGuard
+	replay     *replayStart
+	converter  *converter
+
+	settings []wire.Setting // hashes of the settings that should be equal on all nodes
+	state    eligibilityState
 }
 
 const (
@@ -67,23 +82,26 @@ type checkResult struct {
 
 // CheckMembers has all members check whether they could lead, so that Member.CannotLead is one second old instead of ten.
 // It returns within a second, and Status keeps the previous result of a member that needs longer.
-func (s *Store) CheckMembers(ctx context.Context) {
+func (s *Store) CheckMembers(ctx context.Context) { s.checker.checkMembers(ctx) }
+
+// checkMembers implements CheckMembers.
+func (ec *eligibilityChecker) checkMembers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout*3/2)
 	defer cancel()
 	checkCtx, cancelCheck := context.WithTimeout(ctx, checkTimeout)
 	defer cancelCheck()
 	var wg sync.WaitGroup
-	for _, srv := range s.node.Servers() {
+	for _, srv := range ec.node.Servers() {
 		p := raftnode.PeerOf(srv)
-		if peer, _ := s.liveness.Member(p.ID); peer.Up {
+		if peer, _ := ec.liveness.Member(p.ID); peer.Up {
 			wg.Go(func() {
-				_, _ = s.peers.Call(checkCtx, p, "Able", wire.Request{Fitness: true}) // the poll below fetches the result
-				s.liveness.RefreshEligibility(ctx, p.ID)
+				_, _ = ec.peers.Call(checkCtx, p, "Able", wire.Request{Fitness: true}) // the poll below fetches the result
+				ec.liveness.RefreshEligibility(ctx, p.ID)
 			})
 		}
 	}
-	if s.node.Gate.Ctx.Err() == nil {
-		wg.Go(func() { s.checker.checkSelf(checkCtx, maxCheckAge, maxCheckAge) })
+	if ec.node.Gate.Ctx.Err() == nil {
+		wg.Go(func() { ec.checkSelf(checkCtx, maxCheckAge, maxCheckAge) })
 	}
 	waitFor(ctx, shutdownTimeout, &wg) // the program's functions may ignore their context
 }
@@ -104,7 +122,7 @@ func (svc *service) Able(req *wire.Request, reply *wire.Reply) error {
 // checkEligible returns nil if this node could lead now with the named duties. It uses no earlier result, and unlike the
 // regular checks, it also calls Config.Able and Duty.Able.
 func (ec *eligibilityChecker) checkEligible(ctx context.Context, duties []string) error {
-	if err := ec.succession.deferral(); err != nil {
+	if err := ec.campaigner.deferral(); err != nil {
 		return err
 	}
 	if problem := ec.awaitCatchUp(ctx); problem != "" {
@@ -191,11 +209,11 @@ func (ec *eligibilityChecker) latestCheck() *checkResult {
 // keeps up. Each call also records the current progress in state.catchUp.
 func (ec *eligibilityChecker) lagProblem() string {
 	// A follower's own commit index ends with the entries that it has received, so it needs the leader's.
-	id := ec.LeaderID()
+	id := ec.node.ReportedLeader().ID
 	leader, _ := ec.liveness.Member(id)
 	committed, known := leader.CommitIndex()
 	// A new leader learns what is committed with the first entry of its term.
-	known = (known || id == ec.cfg.NodeID) && ec.applier.appliedTerm.get() >= ec.node.Raft.CurrentTerm()
+	known = (known || id == ec.node.ID) && ec.applier.appliedTerm.get() >= ec.node.Raft.CurrentTerm()
 
 	state := &ec.state
 	state.mu.Lock()
@@ -230,7 +248,7 @@ func (ec *eligibilityChecker) ineligibleReason() string {
 	}
 	// For a permanent non-voter, only the log counts. A node that is about to get its vote is judged as a voter, because
 	// the others keep its report beyond the promotion.
-	if metadata := ec.applier.metadata.Load(); metadata != nil && !metadata.ShouldVote(ec.cfg.NodeID) {
+	if metadata := ec.applier.metadata.Load(); metadata != nil && !metadata.ShouldVote(ec.node.ID) {
 		return ""
 	}
 	if _, reasons := ec.duties.yielded(); len(reasons) > 0 {
@@ -250,7 +268,7 @@ func (ec *eligibilityChecker) report() *wire.Fitness {
 	duties := ec.duties.current()
 	var standing *build.Standing
 	if ec.applier.typed != nil {
-		standing = ec.builds.standing()
+		standing = ec.logic.standing()
 	}
 	return &wire.Fitness{
 		AppliedTerm: ec.applier.appliedTerm.get(), Applied: ec.applier.applied.get(), Offset: ec.applier.metadata.Load().Offset().Add,
@@ -275,7 +293,7 @@ func (ec *eligibilityChecker) downgradeOutages(members []Member) {
 	outages := make([]string, len(members))
 	for i, m := range members {
 		var c wire.Check
-		if m.ID == ec.cfg.NodeID {
+		if m.ID == ec.node.ID {
 			c = ec.describeCheck()
 		} else if peer, _ := ec.liveness.Member(m.ID); peer.Up && peer.Eligibility != nil {
 			c = peer.Eligibility.Check

@@ -64,7 +64,7 @@ func TestTheNoteOfADeadMemberIsMarkedAsDown(t *testing.T) {
 
 func TestANodeThatHasJustSteppedDownDoesNotOfferToLead(t *testing.T) {
 	asFollower(t, func(g *rig) {
-		g.leader.steppedDownAt.Store(new(time.Now()))
+		g.campaigner.steppedDownAt.Store(new(time.Now()))
 		g.want("its answer", g.checker.checkEligible(g.ctx(), nil), errSteppedDown)
 	})
 }

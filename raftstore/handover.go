@@ -10,20 +10,43 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // A handover moves leadership to another voter without an election timeout. This file has the API, which chooses a
 // successor, and then the transfer itself. reasons.go lists why a leader hands over.
 
-// succession decides when this node gives up its leadership, and to whom.
+// succession hands this node's leadership over to the best successor.
 type succession struct {
-	*Store
-	diskErrors telemetry.RecentMessages // limits how often onDiskFailure logs an error
+	node       *raftnode.Node
+	transport  workaround.Transport
+	peers      *peerrpc.Client
+	liveness   *liveness.Monitor
+	election   *election.Coordinator
+	leader     *leaderState
+	stalls     *stalls
+	duties     *duties
+	findings   *findings
+	forwarder  *forwarder
+	campaigner *campaigner
+	builds     *buildGuard
+	proposer   *proposer
+	switcher   *switcher
+	checker    *eligibilityChecker
+	reporter   *reporter
+
+	handoverLock    longlock.Mutex           // held by handOverToOneOf
+	failedHandovers telemetry.RecentMessages // limits how often handOverToOneOf logs a failure
+	failedTargets   []string                 // the nodes to which those handovers have failed; guarded by handoverLock
 }
 
 // ErrNoneAble means that no other node is able to lead.
@@ -45,17 +68,17 @@ func (s *Store) HandOver(ctx context.Context) error {
 // handOver transfers leadership to the first other voter for which suitable returns nil. If there is none, it returns
 // ErrNoneAble with each voter's objection.
 func (su *succession) handOver(ctx context.Context, r *reason, checkSuitable func(raftnode.Peer) error) error {
-	if !su.IsLeader() { // the loop checks this again before it transfers anything
+	if !su.node.IsLeader() { // the loop checks this again before it transfers anything
 		return su.node.NotLeaderError()
 	}
 	var objections []error
 	for _, srv := range su.node.Voters() {
 		p := raftnode.PeerOf(srv)
-		if p.ID == su.cfg.NodeID {
+		if p.ID == su.node.ID {
 			continue
 		}
 		err := checkSuitable(p)
-		if !su.IsLeader() { // Transfer would depose the next leader
+		if !su.node.IsLeader() { // Transfer would depose the next leader
 			return su.node.NotLeaderError()
 		}
 		if err == nil {
@@ -94,7 +117,7 @@ func (s *Store) Transfer(ctx context.Context, toID string) error {
 
 // transfer is Transfer for any reason.
 func (su *succession) transfer(ctx context.Context, r *reason, toID string) error {
-	from := su.LeaderID()
+	from := su.node.ReportedLeader().ID
 	err := su.forwarder.onLeader(ctx, "Transfer", wire.Request{PeerID: toID}, func() error { return su.transferLocal(ctx, r, toID) })
 	if errors.Is(err, ErrOutcomeUnknown) && su.leadershipMoved(from, toID) {
 		return nil // the successor was elected before the old leader could respond
@@ -104,16 +127,16 @@ func (su *succession) transfer(ctx context.Context, r *reason, toID string) erro
 
 // leadershipMoved reports whether the old leader, from, has been replaced by toID, or by any node if toID is empty.
 func (su *succession) leadershipMoved(from, toID string) bool {
-	current := su.LeaderID()
+	current := su.node.ReportedLeader().ID
 	return from != "" && current != "" && current != from && (toID == "" || current == toID)
 }
 
 // transferLocal implements Transfer on the leader. It never forwards.
 func (su *succession) transferLocal(ctx context.Context, r *reason, toID string) error {
-	if !su.IsLeader() {
+	if !su.node.IsLeader() {
 		return su.node.NotLeaderError()
 	}
-	if toID == su.cfg.NodeID {
+	if toID == su.node.ID {
 		return nil
 	}
 	if toID != "" {
@@ -129,10 +152,10 @@ func (su *succession) transferLocal(ctx context.Context, r *reason, toID string)
 // handOverToOneOf transfers leadership to one of the candidates, and reports whether it has. It does not if only this node
 // is eligible.
 func (su *succession) handOverToOneOf(r *reason, candidates []string) (done bool) {
-	if !su.leader.handoverLock.TryLock() {
+	if !su.handoverLock.TryLock() {
 		return false
 	}
-	defer su.leader.handoverLock.Unlock()
+	defer su.handoverLock.Unlock()
 	// A restore needs this leader, but cannot finish while a task is stuck.
 	if su.leader.restoreLock.TryLock() {
 		defer su.leader.restoreLock.Unlock()
@@ -145,27 +168,27 @@ func (su *succession) handOverToOneOf(r *reason, candidates []string) (done bool
 	defer su.node.Gate.Leave()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*eligibilityTimeout)
 	defer cancel()
-	to, err := su.firstEligible(ctx, su.leader.untried(candidates), r.action)
+	to, err := su.firstEligible(ctx, su.untried(candidates), r.action)
 	if err == nil {
 		err = su.transferLocal(ctx, r, to)
 	}
-	su.leader.failedTargets = append(su.leader.failedTargets, to)
+	su.failedTargets = append(su.failedTargets, to)
 	if err == nil {
-		su.leader.failedTargets = nil
-	} else if !su.leader.failedHandovers.SeenRecently(r.name) {
-		su.log.Warn("raftstore: could not hand leadership over, although "+r.name, "to", to, "error", err)
+		su.failedTargets = nil
+	} else if !su.failedHandovers.SeenRecently(r.name) {
+		su.node.Logger.Warn("raftstore: could not hand leadership over, although "+r.name, "to", to, "error", err)
 	}
 	return err == nil
 }
 
 // untried returns the candidates to which no handover has failed yet, because such a handover may keep failing. Once all
 // have failed, it starts over. The caller holds handoverLock.
-func (l *leaderState) untried(candidates []string) []string {
-	left := slices.DeleteFunc(slices.Clone(candidates), func(id string) bool { return slices.Contains(l.failedTargets, id) })
+func (su *succession) untried(candidates []string) []string {
+	left := slices.DeleteFunc(slices.Clone(candidates), func(id string) bool { return slices.Contains(su.failedTargets, id) })
 	if len(left) > 0 {
 		return left
 	}
-	l.failedTargets = slices.DeleteFunc(l.failedTargets, func(id string) bool { return slices.Contains(candidates, id) })
+	su.failedTargets = slices.DeleteFunc(su.failedTargets, func(id string) bool { return slices.Contains(candidates, id) })
 	return candidates
 }
 
@@ -176,7 +199,7 @@ func (su *succession) firstEligible(ctx context.Context, candidates []string, a 
 		id  string
 		err error
 	}
-	if a != handOverEligible && su.deferral() != nil {
+	if a != handOverEligible && su.campaigner.deferral() != nil {
 		return candidates[0], nil // the candidates' responses might not even arrive
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -229,14 +252,14 @@ func (su *succession) transferAway(ctx context.Context, r *reason, toID string) 
 	to, err := su.awaitSuccessor(ctx, toID)
 	if err == nil {
 		err = su.node.AwaitRequest(ctx, func() error {
-			return su.builds.handOverWithState(raftnode.PeerOf(to), func() error { return su.transferTo(to) })
+			return su.switcher.handOverWithState(raftnode.PeerOf(to), func() error { return su.transferTo(to) })
 		})
 	}
 	switch {
 	case err == nil && r.successors != nil && !r.routine: // a check has found a fault
-		su.log.WarnContext(ctx, "raftstore: handed leadership over, because "+r.name, "to", string(to.ID))
+		su.node.Logger.WarnContext(ctx, "raftstore: handed leadership over, because "+r.name, "to", string(to.ID))
 	case err == nil:
-		su.log.InfoContext(ctx, "raftstore: handed leadership over, because "+r.name, "to", string(to.ID))
+		su.node.Logger.InfoContext(ctx, "raftstore: handed leadership over, because "+r.name, "to", string(to.ID))
 	case !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown):
 		return fmt.Errorf("%w: %w", ErrNotTransferred, err)
 	}
@@ -249,7 +272,7 @@ func (su *succession) awaitSuccessor(ctx context.Context, toID string) (raft.Ser
 	var eligible []string
 	if toID == "" {
 		if eligible = su.eligibleVoters(); len(eligible) == 0 {
-			su.CheckMembers(ctx)
+			su.checker.checkMembers(ctx)
 			eligible = su.eligibleVoters()
 		}
 	}
@@ -261,7 +284,7 @@ func (su *succession) awaitSuccessor(ctx context.Context, toID string) (raft.Ser
 	if to, found := su.awaitUpToDate(ctx, func(id string) bool { return toID == "" || id == toID }); found {
 		return to, nil
 	}
-	if !su.IsLeader() {
+	if !su.node.IsLeader() {
 		return raft.Server{}, su.node.NotLeaderError()
 	}
 	return raft.Server{}, fmt.Errorf("%s does not respond or lacks log entries", cmp.Or(toID, "every other voter"))
@@ -273,7 +296,7 @@ func (su *succession) awaitUpToDate(ctx context.Context, wanted func(id string) 
 	ctx, cancel := context.WithTimeout(ctx, su.election.Timeout())
 	defer cancel()
 	end := su.node.Position()
-	for more := true; more && su.IsLeader(); more = retry.Sleep(ctx, time.Millisecond) {
+	for more := true; more && su.node.IsLeader(); more = retry.Sleep(ctx, time.Millisecond) {
 		for _, v := range su.node.Voters() {
 			if wanted(string(v.ID)) && su.liveness.HasLog(string(v.ID), end) && !su.transport.LastSendFailed(v.ID) {
 				return v, true
@@ -290,7 +313,7 @@ func (su *succession) eligibleVoters() []string {
 	duties := su.duties.current().unfinished()
 	for _, srv := range su.node.Voters() {
 		m := su.reporter.member(srv)
-		if m.ID == su.cfg.NodeID || !m.Healthy || m.CannotLead != "" || su.verifier.findings.problemOf(m.ID) != "" {
+		if m.ID == su.node.ID || !m.Healthy || m.CannotLead != "" || su.findings.problemOf(m.ID) != "" {
 			continue
 		}
 		eligible = append(eligible, m.ID)
@@ -321,7 +344,7 @@ func (su *succession) transferTo(to raft.Server) error {
 	switch {
 	case ok:
 		defer abort()
-	case su.IsLeader():
+	case su.node.IsLeader():
 		return raft.ErrLeadershipTransferInProgress
 	}
 	// If ok is false here, this node no longer leads, and the loop is skipped.
@@ -349,7 +372,7 @@ func (su *succession) awaitElection(to raftnode.Peer, term uint64, timeout time.
 			cancel(err)
 		}
 	})
-	replaced, release := su.node.UntilDeposed(ctx, su.cfg.NodeID)
+	replaced, release := su.node.UntilDeposed(ctx, su.node.ID)
 	defer release()
 	<-replaced.Done()
 	if su.node.IsLeaderInTerm(term) || su.node.Leadership.View().State == raftnode.Closed {

@@ -220,7 +220,7 @@ func TestACandidateAsksAgainForAVoteThatDidNotArrive(t *testing.T) {
 		g.n3.die()
 		g.until("it to step down", func() bool { return !g.IsLeader() })
 		term := g.Status().Term + 1
-		g.want("campaigning", g.succession.campaign(), nil)
+		g.want("campaigning", g.campaigner.campaign(), nil)
 		time.Sleep(2 * time.Second)
 		back := g.addStandIn("n2")
 		back.play(script{abstains: true})
@@ -277,9 +277,9 @@ func reportsFit(duties ...string) script {
 func TestTheLeaderChoosesTheSuccessorThatServesBest(t *testing.T) {
 	eachCase(t, asLeader, map[string]func(g *rig){
 		"the other's state differs": func(g *rig) {
-			g.verifier.findings.mu.Lock()
-			defer g.verifier.findings.mu.Unlock()
-			g.verifier.findings.problems = map[string]string{"n2": "its state differs"}
+			g.findings.mu.Lock()
+			defer g.findings.mu.Unlock()
+			g.findings.problems = map[string]string{"n2": "its state differs"}
 		},
 		"the other reports no duties": func(g *rig) {
 			g.AddDuty(Duty{Name: "work", Fit: func(context.Context) error { return nil }})
@@ -315,7 +315,7 @@ func TestAHandoverEndsIfTheSuccessorFallsBehindAfterItWasChosen(t *testing.T) {
 }
 
 func TestEachCandidateIsTriedAgainOnceAllHaveFailed(t *testing.T) {
-	l := leaderState{failedTargets: []string{"n2", "n4", "n3"}}
+	l := succession{failedTargets: []string{"n2", "n4", "n3"}}
 	assert.Elements(t, "the candidates", l.untried([]string{"n2", "n3"}), []string{"n2", "n3"})
 	assert.Elements(t, "those that still count as failed", l.failedTargets, []string{"n4"})
 }
@@ -337,7 +337,7 @@ func TestAHandoverFromAnUnknownLeaderIsNotTakenForASuccess(t *testing.T) {
 func TestALeaderOfALaterTermIgnoresAnEarlierStall(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		g.stalls.commits.Store(&stall{problem: "a later stall"})
-		g.succession.stepDownAfterStall(writeFailed, g.Status().Term-1)
+		g.campaigner.stepDownAfterStall(writeFailed, g.Status().Term-1)
 		assert.Contains(g.t, g.statusOf("n1").Problem, "a later stall")
 		assert.Equal(g.t, "the successors", g.successors(), "")
 	})
@@ -346,7 +346,7 @@ func TestALeaderOfALaterTermIgnoresAnEarlierStall(t *testing.T) {
 func TestAFormerLeaderCampaignsAgainOnlyIfNoOtherElectionHasBegun(t *testing.T) {
 	asFollower(t, func(g *rig) {
 		term := g.Status().Term
-		g.want("campaigning", g.succession.campaignAgain(term-1), nil)
+		g.want("campaigning", g.campaigner.campaignAgain(term-1), nil)
 		synctest.Wait()
 		assert.Equal(g.t, "the term", g.Status().Term, term)
 	})
@@ -370,6 +370,6 @@ func TestASlowLeaderMakesWayOnlyForAFastVoterThatReachesAMajority(t *testing.T) 
 			g.n2.replicate(raft.Log{})
 		}
 		g.CheckMembers(g.ctx())
-		assert.Elements(g.t, "the successors", g.succession.fasterVoters(), []string{"n2", "n3"})
+		assert.Elements(g.t, "the successors", g.watch.fasterVoters(), []string{"n2", "n3"})
 	})
 }

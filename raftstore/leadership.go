@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -12,10 +11,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // The leader's tasks run in epochs. raftnode.Leadership begins an epoch with each election, and a restore or a switch begins
@@ -24,19 +25,28 @@ import (
 // wait for a confirmed epoch.
 
 // epochRunner follows raft's elections, confirms each new epoch, and runs the leader's tasks in it.
-type epochRunner struct{ *Store }
+type epochRunner struct {
+	cfg        *Config
+	node       *raftnode.Node
+	transport  workaround.Transport
+	liveness   *liveness.Monitor
+	election   *election.Coordinator
+	membership *membership.Manager
+	metrics    *metrics
+	leader     *leaderState
+	switcher   *switcher
+	reporter   *reporter
+	succession *succession
+	restorer   *restorer
+	takeover   *takeover
+}
 
 // leaderState is what a node keeps for the times when it leads.
 type leaderState struct {
-	tasks         sync.WaitGroup            // the running calls of RunWhileLeader, for Close
-	watchedTasks  progress.Tasks            // the work within those calls that must keep moving
-	restoreLock   longlock.Mutex            // held during a restore, and by whatever must not disturb one
-	fence         stampFence                // closed while a restore replaces the state
-	steppedDownAt atomic.Pointer[time.Time] // when this node last stepped down because of a stall
-
-	handoverLock    longlock.Mutex           // held by handOverToOneOf
-	failedHandovers telemetry.RecentMessages // limits how often handOverToOneOf logs a failure
-	failedTargets   []string                 // the nodes to which those handovers have failed; guarded by handoverLock
+	tasks        sync.WaitGroup // the running calls of RunWhileLeader, for Close
+	watchedTasks progress.Tasks // the work within those calls that must keep moving
+	restoreLock  longlock.Mutex // held during a restore, and by whatever must not disturb one
+	fence        stampFence     // closed while a restore replaces the state
 }
 
 // Leader returns the leader known to this node, and this node's term. It may be
@@ -51,17 +61,7 @@ func (s *Store) Leader() (m Member, term uint64, ok bool) {
 
 // WaitLeader waits until this node knows a leader. If that is this node, it also
 // waits until it is ready to serve.
-func (s *Store) WaitLeader(ctx context.Context) error {
-	for {
-		ep, _, changed := s.node.Leadership.Watch()
-		if m, _, ok := s.Leader(); ok && (m.ID != s.cfg.NodeID || ep != nil) {
-			return nil
-		}
-		if err := s.node.WaitChange(ctx, changed); err != nil {
-			return err
-		}
-	}
-}
+func (s *Store) WaitLeader(ctx context.Context) error { return s.node.WaitLeader(ctx) }
 
 // VerifyLeader returns nil if a majority confirmed that this node was the leader
 // at some moment during the call. Otherwise it returns ErrNotLeader, ErrClosed or
@@ -74,7 +74,7 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 	if !s.IsLeader() {
 		return s.node.NotLeaderError()
 	}
-	_, err := s.reads.join(ctx, s, localOnly)
+	_, err := s.reader.joinRound(ctx, localOnly)
 	return err
 }
 
@@ -119,6 +119,11 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 	}
 }
 
+// startLeaderTask calls s.RunWhileLeader in the background, until the node closes.
+func startLeaderTask(s *Store, lead func(ctx context.Context, term uint64) error) {
+	s.node.Background.Go(func() { _ = s.RunWhileLeader(s.node.Gate.Ctx, lead) }) // only fails when the node stops
+}
+
 // runEpoch calls lead, and then waits until the epoch or ctx ends, so that lead runs only once in each epoch. It returns
 // false at once if lead fails before that. The caller has entered ep.Tasks, and runEpoch leaves it.
 func (er *epochRunner) runEpoch(ctx context.Context, ep *raftnode.Epoch, term uint64, lead func(context.Context, uint64) error) bool {
@@ -127,7 +132,7 @@ func (er *epochRunner) runEpoch(ctx context.Context, ep *raftnode.Epoch, term ui
 	defer cancel()
 	defer context.AfterFunc(ep.Ctx, cancel)()
 	if err := lead(ctx, term); err != nil && ctx.Err() == nil && ep.Ctx.Err() == nil {
-		er.log.Error("raftstore: leader task failed; giving up leadership", "term", term, "error", err)
+		er.node.Logger.Error("raftstore: leader task failed; giving up leadership", "term", term, "error", err)
 		return false
 	}
 	<-ctx.Done()
@@ -197,15 +202,15 @@ func (er *epochRunner) confirmLeadership(ep *raftnode.Epoch) {
 			if !er.membership.AwaitMayServe(ep.Ctx) {
 				return
 			}
-			if !er.builds.takeOver(ep) {
+			if !er.takeover.takeOver(ep) {
 				retry.Sleep(ep.Ctx, er.cfg.Profile.Heartbeat)
 				continue
 			}
 			er.node.Background.Go(func() { er.membership.MaintainMembers(ep) })
 			// AwaitInitialVoters fails only if ep has ended. Leadership.Watch ignores such an epoch, even if it is confirmed.
 			if er.membership.AwaitInitialVoters(ep.Ctx) {
-				er.builds.nameFirstBuild(ep.Ctx)
-				er.log.Info("raftstore: leading", "term", term)
+				er.switcher.nameFirstBuild(ep.Ctx)
+				er.node.Logger.Info("raftstore: leading", "term", term)
 				er.node.Leadership.Confirm(ep)
 			}
 			return

@@ -12,8 +12,12 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/build"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/outcome"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
@@ -25,7 +29,20 @@ import (
 
 // logicGuard keeps and compares a node's recorded outcomes. It does nothing unless the node is a Replicated.
 type logicGuard struct {
-	*Store
+	cfg        *Config
+	node       *raftnode.Node
+	storage    *storage.Storage
+	peers      *peerrpc.Client
+	liveness   *liveness.Monitor
+	membership *membership.Manager
+	applier    *applier
+	forwarder  *forwarder
+	reader     *reader
+	campaigner *campaigner
+	builds     *buildGuard
+	proposer   *proposer
+	verifier   *verifier
+
 	// replayEnd is the last entry of the log that had a record when the node started. Until the node has applied it, the
 	// node takes no snapshot, so that the previous release can still take over.
 	replayEnd     uint64
@@ -49,7 +66,7 @@ func (g *logicGuard) open() error {
 	if g.applier.typed == nil {
 		return nil
 	}
-	outcomes, err := outcome.Open(g.cfg.DataDir, g.log)
+	outcomes, err := outcome.Open(g.cfg.DataDir, g.node.Logger)
 	if err != nil {
 		return err
 	}
@@ -93,7 +110,21 @@ func (g *logicGuard) mayBeRefused() bool {
 }
 
 // isUpgrading reports whether this node's version is not in force yet, so that a member may have a lower one.
-func (g *logicGuard) isUpgrading() bool { return g.cfg.Version > g.MinVersion() }
+func (g *logicGuard) isUpgrading() bool { return g.cfg.Version > g.membership.MinVersion() }
+
+// standing describes this node's state. It does not block.
+func (g *logicGuard) standing() *build.Standing {
+	a := g.applier
+	s := &build.Standing{Build: g.builds.own(), Applied: a.applied.get(), Progress: a.progress(), LastRecord: a.lastRecord.Load()}
+	s.Builds = a.builds() // after Applied, which it must include
+	s.HasAllRecords = g.hasAllRecords
+	s.Compared = g.caughtUpAt.Load() != 0
+	s.Unable = g.node.Gate.Ctx.Err() != nil || g.storage.Problem() != "" || g.builds.differs() || g.campaigner.deferral() != nil
+	if m := a.mismatch(); m != nil {
+		s.Mismatch, s.MismatchAt = m.text, m.index
+	}
+	return s
+}
 
 // start launches the guard's goroutines. It must be called before the node serves its first hello.
 func (g *logicGuard) start() {
@@ -104,7 +135,6 @@ func (g *logicGuard) start() {
 	g.withholds.Store(g.isUpgrading() && g.storage.Dir.Info().Status() == storage.StatusMember)
 	g.node.Background.Go(g.watch)
 	g.node.Background.Go(g.maintain)
-	g.node.Background.Go(g.builds.maintain)
 }
 
 // maintain syncs and trims the records until the node closes.
@@ -122,7 +152,7 @@ func (g *logicGuard) maintain() {
 // matched, it sends the other members a hello with the node's version.
 func (g *logicGuard) watch() {
 	ctx := g.node.Gate.Ctx
-	for g.WaitLeader(ctx) == nil {
+	for g.node.WaitLeader(ctx) == nil {
 		g.builds.firstElection()
 		if index, err := g.reader.awaitCommitted(ctx); err == nil && g.check(ctx) {
 			g.caughtUpAt.Store(index)
@@ -162,7 +192,7 @@ func (g *logicGuard) compareWithLeader(ctx context.Context) error {
 	last := a.origin.lastCommand.Load()
 	g.compared = max(g.compared, a.origin.replacedAt.Load(), a.builds().Since)
 	defer func() { a.provisional.DropBefore(g.compared + 1) }()
-	if g.compared >= last || g.IsLeader() || g.accepted.Load() || a.mismatch() != nil || a.awaitsState() {
+	if g.compared >= last || g.node.IsLeader() || g.accepted.Load() || a.mismatch() != nil || a.awaitsState() {
 		return nil
 	}
 	leader, err := g.forwarder.otherLeader()
@@ -209,13 +239,13 @@ func (g *logicGuard) compareRecord(r outcome.Record, leader string) {
 		a.noteMismatch(r, difference)
 	case time.Since(g.reportedAt) >= mismatchWarnInterval:
 		g.reportedAt = time.Now()
-		g.log.Error("raftstore: a command had another outcome on this node than on another member; either their releases differ although "+
+		g.node.Logger.Error("raftstore: a command had another outcome on this node than on another member; either their releases differ although "+
 			"they have the same Config.Version, or apply is not deterministic", "member", leader, "difference", a.describe(r, difference))
 		// No version says which node is right. The comparison of states names the other one, and keeps it from acting.
 		g.node.Background.Go(func() {
 			ctx, cancel := context.WithTimeout(g.node.Gate.Ctx, verifyTimeout)
 			defer cancel()
-			_, _ = g.Verify(ctx) // the next difference tries again
+			_, _ = g.verifier.verify(ctx, onRequest) // the next difference tries again
 		})
 	}
 }
@@ -351,21 +381,28 @@ func (a *applier) tracked(entry *raft.Log, apply func() any) any {
 		a.noteMismatch(known, difference)
 		return raftnode.Withheld{}
 	}
-	if g == nil || a.haltErr() != nil {
+	if g == nil || a.haltErr() != nil || g.keepOutcomes(outcome.Record{Index: entry.Index, Term: entry.Term, Outcomes: outcomes}) {
 		return result
 	}
-	own := outcome.Record{Index: entry.Index, Term: entry.Term, Version: g.cfg.Version, Outcomes: outcomes}
+	return raftnode.Withheld{} // the caller repeats the command, and gets its outcome from a node that may act
+}
+
+// keepOutcomes stores this node's outcomes of an entry, and reports whether they are final. Otherwise, they are provisional, and no
+// client may see them.
+func (g *logicGuard) keepOutcomes(own outcome.Record) (final bool) {
+	a := g.applier
 	// A leader that has just stepped down still responds for its last entries.
-	mayRespond := g.IsLeader() || g.proposer.entriesInFlight.Load() > 0
+	mayRespond := g.node.IsLeader() || g.proposer.entriesInFlight.Load() > 0
 	// Until the node has caught up, the leader's records come first, even within one build.
 	caughtUp := g.caughtUpAt.Load() != 0
+	own.Version = g.cfg.Version
 	own.Led = (caughtUp && a.isAuthority()) || (mayRespond && g.builds.mayAct())
 	if own.Led || (caughtUp && a.builds().Since == 0 && !g.isUpgrading()) {
 		a.record(own)
-		return result
+		return true
 	}
 	a.provisional.Add(own)
-	return raftnode.Withheld{} // the caller repeats the command, and gets its outcome from a node that may act
+	return false
 }
 
 // AcceptNewLogic overrides ErrLogicChanged for a stopped node. The node forgets the outcomes that it has recorded, and does

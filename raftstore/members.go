@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
@@ -14,7 +16,13 @@ import (
 
 // memberChanger carries out joins and removals on the leader. Package membership makes the changes. This type adds the case
 // in which the leader itself is to lose its vote: it first hands over, and then asks the new leader.
-type memberChanger struct{ *Store }
+type memberChanger struct {
+	node       *raftnode.Node
+	liveness   *liveness.Monitor
+	membership *membership.Manager
+	forwarder  *forwarder
+	succession *succession
+}
 
 // Join adds a node to the cluster, or changes its address or its vote. The node
 // must be running (opened without Peers, on an empty directory) and reachable at
@@ -30,8 +38,7 @@ func (s *Store) Join(ctx context.Context, p Peer, voter bool) error {
 		return fmt.Errorf("raftstore: join %q at %q: an address is required, "+
 			"and the id must have 1 to 63 characters from [A-Za-z0-9._-]", p.ID, p.Addr)
 	}
-	req := wire.Request{PeerID: p.ID, PeerAddr: p.Addr, Voter: voter}
-	return s.forwarder.onLeader(ctx, "Join", req, func() error { return s.members.joinLocal(ctx, p, voter) })
+	return s.members.join(ctx, p, voter)
 }
 
 // CheckJoin returns an error if Join would put a node in the place of another: if p has the address of another member,
@@ -62,9 +69,18 @@ func (s *Store) ShouldVote(id string) bool { return s.membership.ShouldVote(id) 
 // be called on any node. ErrUnknownMember means that the node is not a member, or
 // no longer. Remove refuses to leave the cluster without a working majority, so remove
 // a node that has failed first. Join likewise refuses to take such a vote away.
-func (s *Store) Remove(ctx context.Context, id string) error {
+func (s *Store) Remove(ctx context.Context, id string) error { return s.members.remove(ctx, id) }
+
+// join implements Join for a valid peer.
+func (mc *memberChanger) join(ctx context.Context, p Peer, voter bool) error {
+	req := wire.Request{PeerID: p.ID, PeerAddr: p.Addr, Voter: voter}
+	return mc.forwarder.onLeader(ctx, "Join", req, func() error { return mc.joinLocal(ctx, p, voter) })
+}
+
+// remove implements Remove.
+func (mc *memberChanger) remove(ctx context.Context, id string) error {
 	remove := func() error {
-		return s.forwarder.onLeader(ctx, "Remove", wire.Request{PeerID: id}, func() error { return s.members.removeLocal(ctx, id) })
+		return mc.forwarder.onLeader(ctx, "Remove", wire.Request{PeerID: id}, func() error { return mc.removeLocal(ctx, id) })
 	}
 	err := remove()
 	if !errors.Is(err, ErrOutcomeUnknown) {
@@ -76,7 +92,7 @@ func (s *Store) Remove(ctx context.Context, id string) error {
 		switch retryErr := remove(); {
 		case retryErr == nil, errors.Is(retryErr, ErrUnknownMember): // this request or an earlier one has removed the member
 			return nil
-		case errors.Is(retryErr, ErrRemoved) && id == s.cfg.NodeID: // this node has removed itself
+		case errors.Is(retryErr, ErrRemoved) && id == mc.node.ID: // this node has removed itself
 			return nil
 		case errors.Is(retryErr, ErrNoLeader), errors.Is(retryErr, ErrNotLeader), errors.Is(retryErr, ErrOutcomeUnknown): // ask again
 		default:
@@ -88,13 +104,13 @@ func (s *Store) Remove(ctx context.Context, id string) error {
 
 // joinLocal implements Join on the leader.
 func (mc *memberChanger) joinLocal(ctx context.Context, p Peer, voter bool) error {
-	if p.ID != mc.cfg.NodeID || voter {
+	if p.ID != mc.node.ID || voter {
 		return mc.membership.Join(ctx, raftnode.Peer(p), voter)
 	}
 	if err := mc.handOverBeforeLosingVote(ctx); err != nil {
 		return err
 	}
-	return mc.Join(ctx, p, voter)
+	return mc.join(ctx, p, voter)
 }
 
 // removeLocal implements Remove on the leader.
@@ -102,11 +118,11 @@ func (mc *memberChanger) removeLocal(ctx context.Context, id string) error {
 	if _, _, err := mc.node.WaitConfirmed(ctx); err != nil {
 		return err
 	}
-	if id == mc.cfg.NodeID {
+	if id == mc.node.ID {
 		if err := mc.handOverBeforeLosingVote(ctx); err != nil {
 			return err
 		}
-		return mc.Remove(ctx, id)
+		return mc.remove(ctx, id)
 	}
 	return mc.membership.Remove(ctx, id)
 }
@@ -123,11 +139,11 @@ func (mc *memberChanger) incarnationAt(ctx context.Context, p Peer) string {
 // handOverBeforeLosingVote transfers leadership to another node, which can then take this one's vote away. A leader without
 // a vote would be ignored by the others. It fails first if the cluster would be left without a working majority.
 func (mc *memberChanger) handOverBeforeLosingVote(ctx context.Context) error {
-	if err := mc.membership.CheckMajorityWithout(ctx, mc.cfg.NodeID); err != nil {
+	if err := mc.membership.CheckMajorityWithout(ctx, mc.node.ID); err != nil {
 		return err
 	}
 	if err := mc.succession.transferAway(ctx, losingVote, ""); err != nil {
 		return err
 	}
-	return mc.WaitLeader(ctx)
+	return mc.node.WaitLeader(ctx)
 }

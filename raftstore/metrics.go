@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 )
 
@@ -25,9 +26,9 @@ type metrics struct {
 	unregister  func() // undoes the registration, so that the node can be opened again
 }
 
-// newMetrics creates the metrics of s, and registers them with cfg.Registerer if there is one. If that fails, none stays
+// newMetrics creates the metrics of a node, and registers them with cfg.Registerer if there is one. If that fails, none stays
 // registered.
-func newMetrics(cfg Config, s *Store) (*metrics, error) {
+func newMetrics(cfg Config, node *raftnode.Node, a *applier, stalls *stalls) (*metrics, error) {
 	opts := func(n, help string) prometheus.Opts { return metricOpts(cfg.NodeID, n, help) }
 	histogram := func(n, help string) prometheus.Histogram {
 		return prometheus.NewHistogram(histogramOpts(cfg.NodeID, n, help))
@@ -63,22 +64,22 @@ func newMetrics(cfg Config, s *Store) (*metrics, error) {
 	}
 	collectors := []prometheus.Collector{
 		m.proposals, m.proposeTime, m.diskWrite, m.diskStalls, m.readRounds, m.terms, m.takeovers, m.differs, m.mismatches, m.verified,
-		gauge("applied_index", "Last log index applied to the state machine.", func() float64 { return float64(s.AppliedIndex()) }),
+		gauge("applied_index", "Last log index applied to the state machine.", func() float64 { return float64(a.externalApplied.Load()) }),
 		gauge("commit_stalled_seconds", "How long this leader has been unable to commit what it has written; 0 if all is well.", func() float64 {
-			if st := s.stalls.commits.Load(); st != nil {
+			if st := stalls.commits.Load(); st != nil {
 				return time.Since(st.since).Seconds()
 			}
 			return 0
 		}),
 		gauge("leader", "1 while this node leads.", func() float64 {
-			if s.IsLeader() {
+			if node.IsLeader() {
 				return 1
 			}
 			return 0
 		}),
 	}
-	if s.applier.typed != nil {
-		collectors = append(collectors, s.applier.typed.collectors(opts)...)
+	if a.typed != nil {
+		collectors = append(collectors, a.typed.collectors(opts)...)
 	}
 	for i, c := range collectors {
 		if err := cfg.Registerer.Register(c); err != nil {

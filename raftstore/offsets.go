@@ -53,12 +53,12 @@ func (rs *restorer) offsetBeyond(ctx context.Context, index uint64) uint64 {
 	metadata := rs.applier.metadata.Load()
 	if metadata.EffectiveDataFormat() == format.DataFormat1 && len(metadata.Offsets) == 0 {
 		if id := rs.memberWithoutOffsets(ctx); id != "" {
-			rs.log.Warn("raftstore: a member runs release 0.6.0 or earlier, so Watch cannot recognize the indexes of the old cluster; "+
+			rs.node.Logger.Warn("raftstore: a member runs release 0.6.0 or earlier, so Watch cannot recognize the indexes of the old cluster; "+
 				"make all watchers read the state again", "member", id)
 			return 0
 		}
 	}
-	return metadata.Offset().Add + index - min(index, rs.AppliedIndex()) + format.RandomIndexGap()
+	return metadata.Offset().Add + index - min(index, rs.applier.externalApplied.Load()) + format.RandomIndexGap()
 }
 
 // memberWithoutOffsets returns a member that is known to ignore offsets, or "". Such a release reports no data formats in
@@ -82,21 +82,19 @@ func (rs *restorer) memberWithoutOffsets(ctx context.Context) string {
 	return ""
 }
 
-// alignOffsets runs until the node closes. Whenever this node leads and the members have different offsets, it commits a
+// alignOffsets is a leader task. Whenever the members have different offsets, it commits a
 // no-op entry with one for all. A node loses its offset when it restores a snapshot that release 0.6.0 has written.
-func (rs *restorer) alignOffsets() {
-	_ = rs.RunWhileLeader(rs.node.Gate.Ctx, func(ctx context.Context, term uint64) error { // only fails when the node stops
-		since := rs.applier.applied.get() // a restore ends ctx, so only this loop changes the offset from here on
-		for retry.Tick(ctx, liveness.EchoInterval) {
-			offset, differ := rs.highestOffset(format.Position{Term: term, Index: since})
-			if differ && rs.leader.restoreLock.Acquire(ctx) == nil { // a no-op entry would discard the chunks of a restore
-				_, _ = rs.node.Commit(ctx, format.NoOp(offset)) // the next iteration checks the result
-				rs.leader.restoreLock.Unlock()
-				since = rs.applier.applied.get()
-			}
+func (rs *restorer) alignOffsets(ctx context.Context, term uint64) error {
+	since := rs.applier.applied.get() // a restore ends ctx, so only this loop changes the offset from here on
+	for retry.Tick(ctx, liveness.EchoInterval) {
+		offset, differ := rs.highestOffset(format.Position{Term: term, Index: since})
+		if differ && rs.leader.restoreLock.Acquire(ctx) == nil { // a no-op entry would discard the chunks of a restore
+			_, _ = rs.node.Commit(ctx, format.NoOp(offset)) // the next iteration checks the result
+			rs.leader.restoreLock.Unlock()
+			since = rs.applier.applied.get()
 		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // highestOffset compares this node's offset with those of the members that have applied the position since. If they differ,

@@ -11,6 +11,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // A function that Kind.Since has replaced is needed for as long as a node may replay a command from before the change. This
@@ -19,7 +24,15 @@ import (
 
 // replayStart tracks the version from which a Replicated replays its log.
 type replayStart struct {
-	*Store
+	cfg        *Config
+	node       *raftnode.Node
+	storage    *storage.Storage
+	raftLog    *workaround.Log
+	liveness   *liveness.Monitor
+	membership *membership.Manager
+	applier    *applier
+	compactor  *compactor
+
 	// version is at most the version in force at any command that this node could replay, or send to an empty node. It is 0
 	// until advance has run.
 	version atomic.Uint32
@@ -80,7 +93,7 @@ func (rs *replayStart) advance(ctx context.Context) error {
 		return nil
 	}
 	if start < wanted {
-		if err := rs.converter.takeSnapshot(ctx); err != nil {
+		if err := rs.compactor.takeSnapshotUnlessClosing(ctx); err != nil {
 			return err
 		}
 		start = inForce
@@ -103,7 +116,7 @@ func (rs *replayStart) status() (replaysFrom uint32, oldLogic string) {
 	var waitingFor []string
 	for _, srv := range rs.node.Servers() {
 		id, version := string(srv.ID), rs.version.Load()
-		if id != rs.cfg.NodeID {
+		if id != rs.node.ID {
 			version = 0
 			if m, _ := rs.liveness.Member(id); m.Eligibility != nil {
 				version = m.Eligibility.ReplaysFrom
@@ -117,10 +130,10 @@ func (rs *replayStart) status() (replaysFrom uint32, oldLogic string) {
 	switch kept := fmt.Sprintf("the functions for commands from before version %d", latest); {
 	case latest == 0:
 		return replaysFrom, ""
-	case rs.MinVersion() < latest:
+	case rs.membership.MinVersion() < latest:
 		return replaysFrom, kept + " are in use until all members have that version"
 	case replaysFrom < latest:
-		return replaysFrom, kept + " may still be needed by " + cmp.Or(strings.Join(waitingFor, ", "), rs.cfg.NodeID)
+		return replaysFrom, kept + " may still be needed by " + cmp.Or(strings.Join(waitingFor, ", "), rs.node.ID)
 	default:
 		return replaysFrom, fmt.Sprintf("%s can be deleted; set Config.ReplaysFrom to %d in the release that does so", kept, latest)
 	}

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
@@ -22,14 +21,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
-// opener has the steps of Open, which run in this order: openNetwork, storage.Open, connectParts, openRaft and start.
+// opener has the steps of Open, which run in this order: openNetwork, storage.Open, connectPackages, connectParts, openRaft
+// and start.
 type opener struct {
 	*Store
 	adaptiveDeadline bool // Config.DiskDeadline was left at its default
@@ -68,10 +67,10 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 			undo[i]()
 		}
 	}()
-	if s.metrics, err = newMetrics(cfg, s); err != nil {
+	if s.metrics, err = newMetrics(cfg, s.node, s.applier, &s.stalls); err != nil {
 		return nil, err
 	}
-	s.verifier.findings.metrics = s.metrics
+	s.findings.metrics = s.metrics
 	undo = append(undo, func() { s.metrics.unregister() })
 	if err = o.openNetwork(); err != nil {
 		return nil, err
@@ -82,11 +81,12 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 		return nil, err
 	}
 	undo = append(undo, func() { s.storage.Close(time.Second) })
-	if err = cmp.Or(s.builds.allowRollback(), s.replay.check(), s.logic.open()); err != nil {
+	o.connectPackages(listeningSince)
+	undo = append(undo, func() { s.transport.Close() })
+	o.connectParts()
+	if err = cmp.Or(o.allowRollback(), s.replay.check(), s.logic.open()); err != nil {
 		return nil, err
 	}
-	o.connectParts(listeningSince)
-	undo = append(undo, func() { s.transport.Close() })
 	if err = o.openRaft(); err != nil {
 		return nil, err
 	}
@@ -104,45 +104,18 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 // create.
 func newStore(cfg Config, m Machine) *Store {
 	s := &Store{
-		cfg: cfg, log: cfg.Logger.With("node", cfg.NodeID), incarnation: newIncarnation(), settings: settingsOf(cfg),
+		cfg: cfg, log: cfg.Logger.With("node", cfg.NodeID),
 		exit: exitState{ended: make(chan struct{}), failed: make(chan struct{})},
 	}
-	s.proposer = proposer{Store: s}
-	s.archiver = archiver{Store: s}
-	s.restorer = restorer{Store: s}
-	s.verifier = verifier{Store: s}
-	s.checker = eligibilityChecker{Store: s}
-	s.succession = succession{Store: s}
-	s.converter = converter{Store: s, conversion: conversion{due: make(chan struct{}, 1)}}
-	s.epochs = epochRunner{Store: s}
-	s.reporter = reporter{Store: s}
-	s.stopper = stopper{Store: s}
-	s.members = memberChanger{Store: s}
-	s.forwarder = forwarder{Store: s}
-	s.reader = reader{Store: s}
-	s.compactor = compactor{Store: s}
-	s.certs = certWatcher{Store: s}
-	s.versions = versions{Store: s}
-	s.logic = logicGuard{Store: s}
-	s.builds = buildGuard{Store: s}
-	s.replay = replayStart{Store: s}
-	s.server = peerServer{Store: s}
+	s.stopper = stopper{s}
 	s.node = raftnode.New(cfg.NodeID, s.log, func(leader raftnode.Peer) error { return &NotLeaderError{leader.ID, leader.Addr} })
-	s.proposer.toLog = proposal.NewQueue(1, s.proposer.prepareEntry)
-	s.proposer.toLeader = proposal.NewQueue(maxForwardedCalls, s.proposer.prepareCall)
 	s.applier = newApplier(m, cfg.Hooks, func() {
 		s.liveness.Refresh()
 		s.node.Leadership.Notify()
 	})
 	s.applier.stopping = s.node.Closing
 	s.applier.onHalt = s.stopper.fail
-	s.applier.onSwitch = s.verifier.findings.clearBefore
-	if s.applier.typed != nil {
-		s.applier.typed.attach(s)
-		if cfg.BackgroundSnapshots {
-			s.applier.rebuilder = &rebuilder{store: s, copySlot: semaphore.NewWeighted(1)}
-		}
-	}
+	s.applier.onSwitch = s.findings.clearBefore
 	s.applier.onMetadata = func(md *format.Metadata) {
 		if err := s.membership.PersistMetadata(md); err != nil {
 			s.stopper.failAndExit(err)
@@ -152,7 +125,7 @@ func newStore(cfg Config, m Machine) *Store {
 	return s
 }
 
-// newIncarnation returns a random value for Store.incarnation.
+// newIncarnation returns a random value for greeter.incarnation.
 func newIncarnation() string {
 	var b [12]byte
 	rand.Read(b[:])
@@ -195,9 +168,9 @@ func (o *opener) storageConfig(keys *crypt.Keyring) storage.Config {
 	c := storage.Config{
 		DataDir: o.cfg.DataDir, NodeID: o.cfg.NodeID, Version: o.cfg.Version, Keys: keys, LogStore: storage.LogKind(o.cfg.LogStore),
 		SnapshotRetain: o.cfg.SnapshotRetain, DiskDeadline: o.cfg.DiskDeadline, AdaptiveDeadline: o.adaptiveDeadline, Logger: o.log,
-		Format3Since: format3Since(o.applier.machine), VersionOf: o.versions.commandSetOf,
+		Format3Since: format3Since(o.applier.machine), VersionOf: o.applier.commandSetOf,
 		OnAppend: func(took time.Duration) { o.metrics.diskWrite.Observe(took.Seconds()) },
-		OnStall:  o.metrics.diskStalls.Inc, OnFailure: o.succession.onDiskFailure, OnDamage: o.stopper.failAndExit, OnGone: o.stopper.fail,
+		OnStall:  o.metrics.diskStalls.Inc, OnFailure: o.campaigner.onDiskFailure, OnDamage: o.stopper.failAndExit, OnGone: o.stopper.fail,
 	}
 	if hook := o.cfg.Hooks.Disk; hook != nil {
 		c.Hook = func(op storage.WriteOp, write func() error) error { return hook(DiskOp(op), write) }
@@ -205,24 +178,24 @@ func (o *opener) storageConfig(keys *crypt.Keyring) storage.Config {
 	return c
 }
 
-// connectParts creates the parts that need the port or the files, and connects them to each other. The internal packages
+// connectPackages sets up the internal packages that need the port or the files, and connects them to each other. They
 // cannot reach the Store, so each gets functions for what it needs from the others. listeningSince is when the port was
 // opened.
-func (o *opener) connectParts(listeningSince time.Time) {
+func (o *opener) connectPackages(listeningSince time.Time) {
 	profile := liveness.Timers(o.cfg.Profile)
 	o.peers = peerrpc.NewClient(o.node, o.mux, profile.Heartbeat)
 
 	o.election = election.New(o.node, o.peers, election.Config{
 		HeartbeatTimeout: profile.Heartbeat, ElectionTimeout: profile.Election, SyncTime: o.storage.Log.Syncs.Expected,
-		ShouldDefer: o.succession.defersCandidacy,
+		ShouldDefer: o.campaigner.defersCandidacy,
 	})
 
 	monitorCfg := liveness.Config{
-		Profile: profile, Hello: o.server.hello, OnHello: o.server.observeHello, OnPoll: o.election.ObserveLatency,
+		Profile: profile, Hello: o.greeter.hello, OnHello: o.greeter.observeHello, OnPoll: o.election.ObserveLatency,
 		AppendsFailing: func(id string) bool { return o.IsLeader() && o.transport.LastSendFailed(raft.ServerID(id)) },
 	}
 	if !o.cfg.DisableCrashDetector {
-		monitorCfg.OnLeaderCrash = o.succession.campaignAfterCrash
+		monitorCfg.OnLeaderCrash = o.campaigner.campaignAfterCrash
 	}
 	o.liveness = liveness.NewMonitor(o.node, o.mux, o.peers, monitorCfg)
 
@@ -235,15 +208,16 @@ func (o *opener) connectParts(listeningSince time.Time) {
 	})
 	o.applier.onCommit = o.proposer.announceCommit
 	o.raftLog = workaround.NewLog(o.transport, o.storage, o.stopper.failAndExit)
+	o.inbox = workaround.NewInbox(o.transport, o.raftLog, o.storage.Snapshots)
 	membershipCfg := membership.Config{
 		Profile: profile, Version: o.cfg.Version, JoinHelp: o.cfg.JoinHelp, Metadata: o.applier.metadata.Load,
 		Applied:          o.applier.applied.get,
-		Formats:          o.converter.ownFormats(),
+		Formats:          ownFormats(o.applier.machine, o.cfg.DataFormat),
 		MembersCommitted: o.raftLog.MembersCommitted,
 		FindCluster:      o.cfg.FindCluster,
-		RaiseTerm:        func(term uint64) error { return o.inbox.RaiseTerm(term) }, // a closure, because openRaft creates the inbox later
+		RaiseTerm:        o.inbox.RaiseTerm,
 		ConfirmLeader: func(ctx context.Context) error {
-			_, err := o.reads.join(ctx, o.Store, mayForward)
+			_, err := o.reader.joinRound(ctx, mayForward)
 			return err
 		},
 		LatestActivity: o.applier.activity.Load, ListeningSince: listeningSince,
@@ -255,8 +229,11 @@ func (o *opener) connectParts(listeningSince time.Time) {
 	}
 	o.membership = membership.NewManager(o.node, o.storage, o.mux, o.peers, o.liveness, membershipCfg)
 
+	serveRPC := func(conn net.Conn, _ string) {
+		peerrpc.Serve(conn, func(calls *peerrpc.ServerConn) any { return &service{o.Store, calls} })
+	}
 	o.mux.SetHandlers(network.Handlers{
-		RPC: o.server.serveRPC, Liveness: o.liveness.Serve, Sidecar: o.Sidecar().serve, Archive: o.archiver.serveArchive,
+		RPC: serveRPC, Liveness: o.liveness.Serve, Sidecar: o.Sidecar().serve, Archive: o.archiver.serveArchive,
 		MemberAt: o.node.MemberAt, Authorize: o.membership.Authorize, OnRemoved: o.membership.RecordRemoval,
 		Recoveries: o.membership.ServeRecoveries, OnForeignCall: o.membership.RecordForeignCall,
 		OnForeignResponse: o.membership.AskForRecoveries,
@@ -297,7 +274,7 @@ func (o *opener) openRaft() (err error) {
 	// So far, the machine has only the snapshot, which may be ahead of the log.
 	base := format.Position{Term: o.applier.appliedTerm.get(), Index: o.applier.applied.get()}
 	o.node.SetPosition(end.Max(base))
-	o.inbox = workaround.NewInbox(o.transport, o.raftLog, o.storage.Snapshots, base)
+	o.inbox.Attach(o.node.Raft, base)
 	o.reporter.checkRaft()
 	return nil
 }
@@ -331,15 +308,17 @@ func (o *opener) start() {
 	o.node.Leadership.OnEpoch = func(ep *raftnode.Epoch) { o.node.Background.Go(func() { o.epochs.confirmLeadership(ep) }) }
 	o.node.Raft.RegisterObserver(raft.NewObserver(nil, false, o.epochs.observe))
 	o.election.Start()
-	o.node.Background.Go(func() { o.inbox.Run(o.succession.electionObjection) })
+	o.node.Background.Go(func() { o.inbox.Run(o.campaigner.electionObjection) })
 	o.node.Background.Go(o.node.RunFutureLoop)
 	o.node.Background.Go(o.raftLog.Run)
 	o.node.Background.Go(o.compactor.compact)
 	o.node.Background.Go(o.converter.convertAfterSwitch)
 	o.node.Background.Go(o.reporter.watchSetAside)
 	o.node.Background.Go(o.compactor.watchDataDir)
-	o.node.Background.Go(o.verifier.verifyRegularly)
-	o.node.Background.Go(o.succession.watchProgress)
+	if _, ok := o.applier.machine.(Deterministic); ok && o.cfg.VerifyInterval >= 0 {
+		startLeaderTask(o.Store, o.verifier.verifyRegularly)
+	}
+	o.node.Background.Go(o.watch.run)
 	o.node.Background.Go(o.checker.checkRegularly)
 	o.node.Background.Go(o.epochs.watchLeadership)
 	o.node.Background.Go(o.liveness.Run)

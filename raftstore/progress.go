@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -13,6 +12,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // Heartbeats don't depend on any other work, so raft would keep a leader that finishes nothing. Each node therefore checks
@@ -66,9 +68,22 @@ func describeStall(st *stall) string {
 	return st.problem
 }
 
-// progressWatch is what the checks remember from one to the next. Only the goroutine of watchProgress uses it.
+// progressWatch runs the checks, and makes a leader give way. Only the goroutine of run uses it.
 type progressWatch struct {
-	*succession
+	node       *raftnode.Node
+	storage    *storage.Storage
+	transport  workaround.Transport
+	liveness   *liveness.Monitor
+	applier    *applier
+	leader     *leaderState
+	stalls     *stalls
+	findings   *findings
+	voters     *voterView
+	campaigner *campaigner
+	builds     *buildGuard
+	proposer   *proposer
+	succession *succession
+
 	commitStall, applyStall, commandStall progress.Stall
 	// backlog counts the checks since backlogEnd was committed. Once that is applied, the commit index takes its place.
 	backlog    progress.Stall
@@ -78,10 +93,10 @@ type progressWatch struct {
 	pause   attemptPause
 }
 
-// watchProgress runs the checks until the node closes.
-func (su *succession) watchProgress() {
-	w := progressWatch{succession: su, streaks: make(map[*reason]int)}
-	for retry.Tick(su.node.Gate.Ctx, liveness.EchoInterval) {
+// run runs the checks until the node closes.
+func (w *progressWatch) run() {
+	w.streaks = make(map[*reason]int)
+	for retry.Tick(w.node.Gate.Ctx, liveness.EchoInterval) {
 		w.checkCommits()
 		applierWorks := w.checkApplier()
 		w.checkCommands(applierWorks)
@@ -103,21 +118,21 @@ func (w *progressWatch) checkCommits() {
 }
 
 // describeUncommitted describes the entry at index, and names the voters that have not stored it.
-func (su *succession) describeUncommitted(index uint64) string {
+func (w *progressWatch) describeUncommitted(index uint64) string {
 	var missingOn []string
-	if su.node.Position().Index < index {
-		missingOn = append(missingOn, su.cfg.NodeID)
+	if w.node.Position().Index < index {
+		missingOn = append(missingOn, w.node.ID)
 	}
-	for _, v := range su.node.Voters() {
-		if id := string(v.ID); id != su.cfg.NodeID && su.liveness.Positions.Of(id).Index < index {
+	for _, v := range w.node.Voters() {
+		if id := string(v.ID); id != w.node.ID && w.liveness.Positions.Of(id).Index < index {
 			missingOn = append(missingOn, id)
 		}
 	}
 	if len(missingOn) == 0 {
 		return "raft has not counted the acknowledgements of its entries"
 	}
-	name := fmt.Sprint("entry ", su.applier.externalIndex(index))
-	if entry := su.storage.Log.Cached(index); entry != nil {
+	name := fmt.Sprint("entry ", w.applier.externalIndex(index))
+	if entry := w.storage.Log.Cached(index); entry != nil {
 		name += fmt.Sprintf(" (%d KiB)", (len(entry.Data)+1023)>>10)
 	}
 	return fmt.Sprintf("%s is not stored on %s yet", name, strings.Join(missingOn, ", "))
@@ -128,7 +143,7 @@ func (w *progressWatch) checkApplier() (waiting bool) {
 	a, committed := w.applier, w.node.Raft.CommitIndex()
 	waiting = a.isBehind(committed)
 	began := a.snapshotBeganAt.Load()
-	excused := began != nil && time.Since(*began) < w.snapshotAllowance()
+	excused := began != nil && time.Since(*began) < w.voters.snapshotAllowance(a.lastSnapshotTime())
 	w.applyStall.Observe(waiting && !excused, a.progress())
 	if a.applied.get() >= w.backlogEnd || !waiting || began != nil {
 		w.backlogEnd, w.backlog = committed, progress.Stall{}
@@ -155,27 +170,13 @@ func (w *progressWatch) checkApplier() (waiting bool) {
 // counts as progress.
 func (w *progressWatch) checksBehind() int { return max(w.backlog.Checks, w.applyStall.Checks) }
 
-// snapshotAllowance returns how long a snapshot counts as progress although it shows none: twice as long as the voters' latest
-// ones took. The nodes take their snapshots at different times, so leadership would otherwise move with each long one. A single
-// very long one may have been stuck, so it counts only up to maxSnapshotAllowance.
-func (su *succession) snapshotAllowance() time.Duration {
-	times := []time.Duration{0, time.Duration(su.applier.snapshotTime.Load())}
-	for _, srv := range su.node.Voters() {
-		peer, _ := su.liveness.Member(string(srv.ID))
-		times = append(times, peer.LastPoll.SnapshotTime)
-	}
-	slices.Sort(times)
-	longest, secondLongest := times[len(times)-1], times[len(times)-2]
-	return max(minSnapshotAllowance, min(2*longest, maxSnapshotAllowance), 2*secondLongest)
-}
-
 // checkCommands follows the commands that this node has accepted as the leader, from end to end. Whatever moves on their way
 // counts as progress: a result, a commit, or a part of a large message that a commit waits for. If the applier has work,
 // checkApplier judges that.
 func (w *progressWatch) checkCommands(applierWorks bool) {
 	waiting := w.proposer.accepted.Load() > 0
 	steps := w.proposer.finished.Load() + w.node.Leadership.View().Term
-	if w.IsLeader() {
+	if w.node.IsLeader() {
 		// Without a confirmed epoch, commands wait on purpose, for example for a restore or for the voters of a new cluster.
 		confirmed, _, _ := w.node.Leadership.Watch()
 		waiting = waiting && confirmed != nil
@@ -210,17 +211,17 @@ func (w *progressWatch) publish(
 ) {
 	if s.Checks < limit {
 		if ended := place.Swap(nil); ended != nil {
-			w.logInBackground(slog.LevelInfo, "raftstore: a stall has ended", "after", time.Since(ended.since).Round(time.Second))
+			logInBackground(w.node, slog.LevelInfo, "raftstore: a stall has ended", "after", time.Since(ended.since).Round(time.Second))
 		}
 		return
 	}
 	current := &stall{s.Since, describe(timeOfDay(s.Since))}
 	if place.Swap(current) == nil {
-		w.logInBackground(slog.LevelError, "raftstore: "+message, "why", current.problem)
+		logInBackground(w.node, slog.LevelError, "raftstore: "+message, "why", current.problem)
 	}
 }
 
 // logInBackground logs a message without waiting for the logger.
-func (su *succession) logInBackground(level slog.Level, message string, args ...any) {
-	su.node.Background.Go(func() { su.log.Log(context.Background(), level, message, args...) })
+func logInBackground(node *raftnode.Node, level slog.Level, message string, args ...any) {
+	node.Background.Go(func() { node.Logger.Log(context.Background(), level, message, args...) })
 }

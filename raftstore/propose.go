@@ -14,10 +14,15 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // This file is the middle of the write path, which replicated_do.go describes as a whole. Proposals enter through
@@ -37,7 +42,19 @@ import (
 
 // proposer takes proposals to the log, through the leader if this node is a follower.
 type proposer struct {
-	*Store
+	cfg        *Config
+	node       *raftnode.Node
+	storage    *storage.Storage
+	transport  workaround.Transport
+	peers      *peerrpc.Client
+	liveness   *liveness.Monitor
+	membership *membership.Manager
+	applier    *applier
+	metrics    *metrics
+	leader     *leaderState
+	forwarder  *forwarder
+	builds     *buildGuard
+
 	// toLog batches proposals into log entries while this node leads.
 	toLog *proposal.Queue
 	// entriesInFlight counts the entries from toLog that raft has not completed yet. While it is 0, nobody on this node
@@ -81,7 +98,7 @@ func (pr *proposer) propose(ctx context.Context, data []byte, local bool) ([]byt
 		return nil, err
 	}
 	start := time.Now()
-	isLeader := pr.IsLeader()
+	isLeader := pr.node.IsLeader()
 	if !isLeader && local {
 		return nil, pr.node.NotLeaderError()
 	}
@@ -221,7 +238,7 @@ func (pr *proposer) proposeForwarded(ctx context.Context, group proposal.Command
 			return nil, pr.rejectGroup(group, ErrTooLarge)
 		}
 	}
-	if !pr.IsLeader() {
+	if !pr.node.IsLeader() {
 		return nil, pr.node.NotLeaderError()
 	}
 	pr.accepted.Add(1)

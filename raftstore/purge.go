@@ -19,6 +19,19 @@ import (
 // deletes once they are full. A purge removes both, in two rounds of calls. First, each member starts a new log file, and takes and
 // checks a snapshot. Only when all have done so does each delete what lies before.
 
+// purger does this node's share of a purge.
+type purger struct {
+	cfg       *Config
+	storage   *storage.Storage
+	applier   *applier
+	sidecar   *sidecarHooks
+	reader    *reader
+	builds    *buildGuard
+	proposer  *proposer
+	logic     *logicGuard
+	compactor *compactor
+}
+
 // Purged describes a member after Store.Purge.
 type Purged struct {
 	ID string `json:"id"` // its Config.NodeID
@@ -50,14 +63,14 @@ func (s *Store) Purge(ctx context.Context) ([]Purged, error) {
 	}
 	purged, lastIndexes := make([]Purged, len(members)), make([]uint64, len(members))
 	for i, m := range members {
-		reply, err := callMember(ctx, s, m, "PreparePurge", s.compactor.preparePurge, wire.Request{})
+		reply, err := callMember(ctx, s, m, "PreparePurge", s.purger.preparePurge, wire.Request{})
 		if err != nil {
 			return nil, fmt.Errorf("raftstore: nothing was purged, because %w", err)
 		}
 		purged[i], lastIndexes[i] = Purged{m.ID, reply.Copies}, reply.Index
 	}
 	for i, m := range members {
-		if _, err := callMember(ctx, s, m, "Purge", s.compactor.purge, wire.Request{Index: lastIndexes[i]}); err != nil {
+		if _, err := callMember(ctx, s, m, "Purge", s.purger.purge, wire.Request{Index: lastIndexes[i]}); err != nil {
 			return nil, errs.OutcomeUnknown(fmt.Errorf("the purge is incomplete, so repeat it: %w", err))
 		}
 	}
@@ -111,59 +124,59 @@ func callMember(ctx context.Context, s *Store, m Member, method string, local fu
 
 // PreparePurge serves the first round of Store.Purge.
 func (svc *service) PreparePurge(req *wire.Request, reply *wire.Reply) error {
-	return svc.run(req, reply, func(ctx context.Context) error { return svc.store.compactor.preparePurge(ctx, req, reply) })
+	return svc.run(req, reply, func(ctx context.Context) error { return svc.store.purger.preparePurge(ctx, req, reply) })
 }
 
 // Purge serves the second round of Store.Purge.
 func (svc *service) Purge(req *wire.Request, reply *wire.Reply) error {
-	return svc.run(req, reply, func(ctx context.Context) error { return svc.store.compactor.purge(ctx, req, reply) })
+	return svc.run(req, reply, func(ctx context.Context) error { return svc.store.purger.purge(ctx, req, reply) })
 }
 
 // preparePurge closes the current log file, and takes a snapshot that reaches beyond it. The reply has an index between the two, and the
 // node's other copies of the data.
-func (co *compactor) preparePurge(ctx context.Context, _ *wire.Request, reply *wire.Reply) (err error) {
-	if !co.builds.mayAct() || co.logic.mayBeRefused() || co.logic.isUpgrading() {
+func (pu *purger) preparePurge(ctx context.Context, _ *wire.Request, reply *wire.Reply) (err error) {
+	if !pu.builds.mayAct() || pu.logic.mayBeRefused() || pu.logic.isUpgrading() {
 		return errors.New("its release is not the one in force; finish the upgrade or the rollback")
 	}
-	if reply.Copies, err = co.otherCopies(); err != nil {
+	if reply.Copies, err = pu.otherCopies(); err != nil {
 		return err
 	}
 	// The first entry closes the file. The second stays in the log, so that the log is never empty.
-	if err := co.storage.Files.SealAfterNextAppend(); err != nil {
+	if err := pu.storage.Files.SealAfterNextAppend(); err != nil {
 		return err
 	}
-	if err := co.appendEmptyEntry(ctx); err != nil {
+	if err := pu.appendEmptyEntry(ctx); err != nil {
 		return err
 	}
-	if reply.Index, err = co.storage.Log.LastIndex(); err != nil {
+	if reply.Index, err = pu.storage.Log.LastIndex(); err != nil {
 		return err
 	}
-	if err := co.appendEmptyEntry(ctx); err != nil {
+	if err := pu.appendEmptyEntry(ctx); err != nil {
 		return err
 	}
-	if err := co.converter.takeSnapshot(ctx); err != nil {
+	if err := pu.compactor.takeSnapshotUnlessClosing(ctx); err != nil {
 		return err
 	}
-	_, snapshot, err := co.storage.Snapshots.Open(co.storage.Snapshots.LatestID())
+	_, snapshot, err := pu.storage.Snapshots.Open(pu.storage.Snapshots.LatestID())
 	if err != nil {
 		return err
 	}
-	return newApplier(co.applier.typed.newEmpty(), Hooks{}, func() {}).Restore(cancelableReader{ctx, snapshot})
+	return newApplier(pu.applier.typed.newEmpty(), Hooks{}, func() {}).Restore(cancelableReader{ctx, snapshot})
 }
 
 // appendEmptyEntry commits an entry that changes nothing, and waits until this node has applied it.
-func (co *compactor) appendEmptyEntry(ctx context.Context) error {
-	if _, err := co.Propose(ctx, typed.KindsEntry([]string{})); err != nil {
+func (pu *purger) appendEmptyEntry(ctx context.Context) error {
+	if _, err := pu.proposer.propose(ctx, typed.KindsEntry([]string{}), mayForward); err != nil {
 		return err
 	}
-	_, err := co.Linearize(ctx)
+	_, err := pu.reader.awaitCommitted(ctx)
 	return err
 }
 
 // otherCopies returns Purged.Copies for this node.
-func (co *compactor) otherCopies() ([]string, error) {
-	copies, err := storage.SetAsideCopies(co.cfg.DataDir)
-	if list := co.sidecarCopies.Load(); list != nil && err == nil {
+func (pu *purger) otherCopies() ([]string, error) {
+	copies, err := storage.SetAsideCopies(pu.cfg.DataDir)
+	if list := pu.sidecar.copies.Load(); list != nil && err == nil {
 		more, err := (*list)()
 		return append(copies, more...), err
 	}
@@ -171,6 +184,6 @@ func (co *compactor) otherCopies() ([]string, error) {
 }
 
 // purge deletes the snapshots and the log up to req.Index, which preparePurge has returned.
-func (co *compactor) purge(_ context.Context, req *wire.Request, _ *wire.Reply) error {
-	return co.storage.DeleteThrough(req.Index)
+func (pu *purger) purge(_ context.Context, req *wire.Request, _ *wire.Reply) error {
+	return pu.storage.DeleteThrough(req.Index)
 }

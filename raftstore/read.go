@@ -5,8 +5,12 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // Linearizable reads use the ReadIndex protocol (section 6.4 of Ongaro's thesis). They write nothing, and depend on no
@@ -21,8 +25,25 @@ import (
 // Steps 1 to 3 are a round, which concurrent readers share, and which a follower asks the leader to run. The reads of a
 // Replicated build on this protocol; see replicated_read.go.
 
-// reader finds the index that a linearizable read must wait for.
-type reader struct{ *Store }
+// reader finds the index that a linearizable read must wait for. One round runs at a time, and the readers that arrive meanwhile
+// all join the next.
+//
+// A reader must never join a round that has begun. That round may have taken its read index before the reader arrived, and
+// so miss a command that was acknowledged in between.
+type reader struct {
+	node      *raftnode.Node
+	transport workaround.Transport
+	inbox     *workaround.Inbox
+	peers     *peerrpc.Client
+	election  *election.Coordinator
+	applier   *applier
+	metrics   *metrics
+	forwarder *forwarder
+
+	mu      sync.Mutex // guards the fields below, and next.local
+	running bool       // a goroutine is in runRounds
+	next    *readRound // the round that readers may still join, or nil
+}
 
 // Linearize waits until the local machine has applied everything that was
 // acknowledged anywhere before the call, and returns an index that covers it.
@@ -41,7 +62,7 @@ func (rd *reader) awaitCommitted(ctx context.Context) (uint64, error) {
 		return 0, ErrClosed
 	}
 	defer rd.node.Gate.Leave()
-	at, err := rd.reads.join(ctx, rd.Store, mayForward)
+	at, err := rd.joinRound(ctx, mayForward)
 	if err != nil {
 		return 0, err
 	}
@@ -53,22 +74,11 @@ func (rd *reader) awaitCommitted(ctx context.Context) (uint64, error) {
 	return at.Index, rd.applier.applied.wait(ctx, at.Index, rd.node.Closing)
 }
 
-// These name the argument local of readRounds.join and proposer.propose.
+// These name the argument local of reader.joinRound and proposer.propose.
 const (
 	mayForward = false // a follower passes the request on to the leader
 	localOnly  = true  // the request fails unless this node is the leader
 )
-
-// readRounds lets concurrent readers share a round. One round runs at a time, and the readers that arrive meanwhile all
-// join the next.
-//
-// A reader must never join a round that has begun. That round may have taken its read index before the reader arrived, and
-// so miss a command that was acknowledged in between.
-type readRounds struct {
-	mu      sync.Mutex // guards the fields below, and next.local
-	running bool       // a goroutine is in run
-	next    *readRound // the round that readers may still join, or nil
-}
 
 // readRound is one round, and its outcome.
 type readRound struct {
@@ -78,51 +88,51 @@ type readRound struct {
 	err   error
 }
 
-// join waits for a round that begins after the call, and returns its read index with the leader's term. If local is true,
+// joinRound waits for a round that begins after the call, and returns its read index with the leader's term. If local is true,
 // the round fails unless this node is the leader.
-func (r *readRounds) join(ctx context.Context, s *Store, local bool) (format.Position, error) {
-	r.mu.Lock()
-	if r.next == nil {
-		r.next = &readRound{done: make(chan struct{})}
+func (rd *reader) joinRound(ctx context.Context, local bool) (format.Position, error) {
+	rd.mu.Lock()
+	if rd.next == nil {
+		rd.next = &readRound{done: make(chan struct{})}
 	}
-	round := r.next
+	round := rd.next
 	round.local = round.local || local
-	if !r.running {
-		r.running = true
+	if !rd.running {
+		rd.running = true
 		// Rounds run inside the gate, so that raft outlives them.
-		if !s.node.Gate.Enter() {
-			r.running, r.next = false, nil
-			r.mu.Unlock()
+		if !rd.node.Gate.Enter() {
+			rd.running, rd.next = false, nil
+			rd.mu.Unlock()
 			return format.Position{}, ErrClosed
 		}
-		s.node.Background.Go(func() { r.run(s) })
+		rd.node.Background.Go(rd.runRounds)
 	}
-	r.mu.Unlock()
+	rd.mu.Unlock()
 	select {
 	case <-round.done:
 		return round.at, round.err
 	case <-ctx.Done():
 		return format.Position{}, ctx.Err()
-	case <-s.node.Closing:
+	case <-rd.node.Closing:
 		return format.Position{}, ErrClosed
 	}
 }
 
-// run runs rounds until no reader waits for another, and then leaves the gate that join has entered.
-func (r *readRounds) run(s *Store) {
-	defer s.node.Gate.Leave()
+// runRounds runs rounds until no reader waits for another, and then leaves the gate that joinRound has entered.
+func (rd *reader) runRounds() {
+	defer rd.node.Gate.Leave()
 	for {
-		r.mu.Lock()
-		round := r.next
-		r.next = nil
+		rd.mu.Lock()
+		round := rd.next
+		rd.next = nil
 		if round == nil {
-			r.running = false
-			r.mu.Unlock()
+			rd.running = false
+			rd.mu.Unlock()
 			return
 		}
-		r.mu.Unlock()
-		s.metrics.readRounds.Inc()
-		round.at, round.err = s.reader.readIndex(round.local)
+		rd.mu.Unlock()
+		rd.metrics.readRounds.Inc()
+		round.at, round.err = rd.readIndex(round.local)
 		close(round.done)
 	}
 }
@@ -132,7 +142,7 @@ func (r *readRounds) run(s *Store) {
 func (rd *reader) readIndex(local bool) (format.Position, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*rd.election.Timeout())
 	defer cancel()
-	if local || rd.IsLeader() {
+	if local || rd.node.IsLeader() {
 		return rd.localReadIndex(ctx)
 	}
 	leader, err := rd.forwarder.otherLeader()

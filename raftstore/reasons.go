@@ -154,7 +154,7 @@ var (
 // checkReasons looks for the reasons that have successors, and acts on the first one that is proven. If a handover fails,
 // it tries the next.
 func (w *progressWatch) checkReasons() {
-	if !w.IsLeader() {
+	if !w.node.IsLeader() {
 		clear(w.streaks)
 		return
 	}
@@ -165,10 +165,10 @@ func (w *progressWatch) checkReasons() {
 			continue
 		}
 		if r.action == stepDown {
-			w.stepDownAfterStall(r, w.node.Leadership.View().Term)
+			w.campaigner.stepDownAfterStall(r, w.node.Leadership.View().Term)
 			return
 		}
-		handovers = append(handovers, func() bool { return w.handOverToOneOf(r, successors) })
+		handovers = append(handovers, func() bool { return w.succession.handOverToOneOf(r, successors) })
 	}
 	if len(handovers) > 0 {
 		w.node.Background.Go(func() { tryInOrder(handovers) })

@@ -118,7 +118,7 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	snapshots := recoverySnapshots{o.Snapshots.OnlyLatest(), r.index}
 	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), r, o.Files.Log, o.Files.Stable, snapshots, transport, configurationOf(peers))
 	if err != nil {
-		return fmt.Errorf("raftstore: recover: %w", cmp.Or(a.unusable(), errors.Join(a.snapshotCause(err), a.restoreErr)))
+		return fmt.Errorf("raftstore: recover: %w", cmp.Or(a.unusable(), errors.Join(a.snapshotCause(err, nil), a.restoreErr)))
 	}
 	// The recorded outcomes may reach beyond the log, whose indexes the new cluster uses again.
 	if err := outcome.Delete(dataDir); err != nil {

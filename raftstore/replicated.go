@@ -117,14 +117,15 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	r.sender = r.newSender()
 	r.maintainServing()
 	r.node.Background.Go(func() { r.sender.Run(r.node.Closing) })
+	r.node.Background.Go(r.switcher.maintain)
 	r.node.Background.Go(r.initObservedIndex)
 	r.node.Background.Go(r.verifier.compareResults)
-	r.node.Background.Go(r.restorer.alignOffsets)
+	startLeaderTask(r.Store, r.restorer.alignOffsets)
 	if program.Timers != nil {
-		r.node.Background.Go(func() { _ = r.RunWhileLeader(r.node.Gate.Ctx, r.fireTimers) }) // only fails when the node stops
+		startLeaderTask(r.Store, r.fireTimers)
 	}
 	if len(program.Kinds) > 0 {
-		r.node.Background.Go(func() { _ = r.RunWhileLeader(r.node.Gate.Ctx, r.recordKinds) }) // only fails when the node stops
+		startLeaderTask(r.Store, r.recordKinds)
 	}
 	return r, nil
 }
@@ -212,7 +213,7 @@ func (r *replicated) handle() nodeHandle {
 	}
 	if len(r.machine.program.Outboxes) > 0 {
 		watch := func(ctx context.Context, _ uint64) error { return r.watchOutboxes(ctx, node) }
-		r.node.Background.Go(func() { _ = r.RunWhileLeader(r.node.Gate.Ctx, watch) }) // only fails when the node stops
+		startLeaderTask(r.Store, watch)
 	}
 	return inside.Wrap(node)
 }

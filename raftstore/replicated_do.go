@@ -214,7 +214,7 @@ func (r *replicated) newSender() *sender.Sender {
 // not report their log index. The responses are valid even if it fails.
 func (r *replicated) askForIndex(ctx context.Context) {
 	_ = Retry(ctx, r.Store, func() error {
-		at, err := r.reads.join(ctx, r.Store, mayForward)
+		at, err := r.reader.joinRound(ctx, mayForward)
 		r.observedIndex.raise(at.Index)
 		return err
 	})

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
@@ -33,11 +34,20 @@ type replicatedMachine struct {
 	applying       Entry        // the entry being applied, without its data; for the hooks
 	clock          LogClock
 	halt           func(error)  // stops the node, which then calls Apply no more
-	store          *Store       // nil offline and in a copy
+	host           *machineHost // nil offline and in a copy
 	usage          *usage       // likewise
 	adviseOnce     sync.Once    // for the advice to set Config.BackgroundSnapshots
 	watchers       atomic.Int64 // running calls of Watch
 	watchersBehind atomic.Int64 // calls of Watch that have ended with ErrTooFarBehind
+}
+
+// machineHost has what a replicatedMachine needs from the node that it runs on.
+type machineHost struct {
+	cfg      *Config
+	node     *raftnode.Node
+	versions *versions
+	proposer *proposer
+	reporter *reporter
 }
 
 var _ interface {
@@ -77,7 +87,7 @@ func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed)
 		Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock, WallClock: m.clock.local, DataDir: cfg.DataDir,
 		Offline: changes == nil, TimerFailed: m.timerFailed, Feed: changes, ErrorOf: errorOf,
 		VerifyMarshaled:   cfg.VerifyMarshaled,
-		DiscardsResponses: func() bool { return m.store != nil && m.store.proposer.entriesInFlight.Load() == 0 },
+		DiscardsResponses: func() bool { return m.host != nil && m.host.proposer.entriesInFlight.Load() == 0 },
 	}
 	if cfg.KeyRetention > 0 { // an offline command may not know it
 		inner.ResultsExpireBefore = func() time.Time { return m.clock.Now().Add(-cfg.KeyRetention) }
@@ -118,10 +128,10 @@ func (m *replicatedMachine) hook(call func(Entry)) typed.Hook {
 func (m *replicatedMachine) ProgramError() error { return m.programErr }
 
 // attach tells the machine which node it runs on.
-func (m *replicatedMachine) attach(s *Store) {
-	m.store = s
+func (m *replicatedMachine) attach(h *machineHost) {
+	m.host = h
 	if m.program.Embedded != nil {
-		m.program.Embedded.Attach(embedded.Host{Wrap: typed.WrapEmbedded, Version: s.versions.embeddedVersion, Leads: s.IsLeader})
+		m.program.Embedded.Attach(embedded.Host{Wrap: typed.WrapEmbedded, Version: h.versions.embeddedVersion, Leads: h.node.IsLeader})
 	}
 }
 
@@ -135,20 +145,20 @@ func (m *replicatedMachine) newEmpty() Machine {
 // timerFailed logs the error of a timer's command, which has no caller to go to. Every node applies that command, but only
 // the leader logs.
 func (m *replicatedMachine) timerFailed(name, err string) {
-	if m.store != nil && m.store.IsLeader() {
-		m.store.log.Warn("raftstore: apply returned an error for the command of a timer", "timer", name, "error", err)
+	if m.host != nil && m.host.node.IsLeader() {
+		m.host.node.Logger.Warn("raftstore: apply returned an error for the command of a timer", "timer", name, "error", err)
 	}
 }
 
 // Stamp implements Stamper. Besides the time, the stamp says whether all members support timers, and which command set of
 // the embedded machine they have, so that every node applies the entry alike.
 func (m *replicatedMachine) Stamp(data []byte, _ uint32) []byte {
-	if m.store == nil { // without a node, nothing is known about the members
+	if m.host == nil { // without a node, nothing is known about the members
 		const timersEnabled, embeddedVersion = false, 0
 		return m.Machine.Stamp(data, timersEnabled, embeddedVersion)
 	}
-	timersEnabled := m.program.Timers != nil && m.store.versions.checkFeature(typed.FeatureTimers) == nil
-	return m.Machine.Stamp(data, timersEnabled, m.store.versions.embeddedVersion())
+	timersEnabled := m.program.Timers != nil && m.host.versions.checkFeature(typed.FeatureTimers) == nil
+	return m.Machine.Stamp(data, timersEnabled, m.host.versions.embeddedVersion())
 }
 
 // Apply implements Machine. e.Index is an external index, but the typed.Machine gets raft's, which is the same on all
@@ -176,7 +186,7 @@ func (m *replicatedMachine) Apply(e Entry) []byte {
 func (m *replicatedMachine) Snapshot() (Snapshot, error) {
 	began := time.Now()
 	s, err := snapshotOf(m.Machine.Snapshot())
-	if took := time.Since(began); took > longPause && m.store != nil && !m.store.cfg.BackgroundSnapshots {
+	if took := time.Since(began); took > longPause && m.host != nil && !m.host.cfg.BackgroundSnapshots {
 		m.reportPause(took.Round(time.Millisecond))
 	}
 	return s, err
@@ -186,9 +196,9 @@ func (m *replicatedMachine) Snapshot() (Snapshot, error) {
 // until it restarts.
 func (m *replicatedMachine) reportPause(took time.Duration) {
 	const advice = "if apply has no side effects, set Config.BackgroundSnapshots"
-	m.adviseOnce.Do(func() { m.store.log.Warn("raftstore: a snapshot held up all commands; "+advice, "took", took) })
+	m.adviseOnce.Do(func() { m.host.node.Logger.Warn("raftstore: a snapshot held up all commands; "+advice, "took", took) })
 	if took >= veryLongPause {
-		m.store.reporter.snapshotPause.Store(new(fmt.Sprintf("a snapshot has held up all commands for %v; %s", took, advice)))
+		m.host.reporter.snapshotPause.Store(new(fmt.Sprintf("a snapshot has held up all commands for %v; %s", took, advice)))
 	}
 }
 

@@ -17,8 +17,12 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
@@ -38,7 +42,17 @@ import (
 //   - No command with a timestamp from the old state follows the final entry (stampFence).
 
 // restorer replaces the cluster's state with that of an archive, and keeps the indexes of the two histories apart.
-type restorer struct{ *Store }
+type restorer struct {
+	cfg        *Config
+	node       *raftnode.Node
+	storage    *storage.Storage
+	liveness   *liveness.Monitor
+	election   *election.Coordinator
+	membership *membership.Manager
+	applier    *applier
+	leader     *leaderState
+	succession *succession
+}
 
 // restoreChunkSize is the size of a chunk in bytes. It is small, because the log cache holds many entries.
 const restoreChunkSize = 256 << 10
@@ -126,14 +140,14 @@ func (rs *restorer) becomeLeader(ctx context.Context) (term uint64, _ error) {
 		if !errors.Is(err, ErrNotLeader) {
 			return term, err
 		}
-		err = rs.Transfer(ctx, rs.cfg.NodeID)
+		err = rs.succession.transfer(ctx, requested, rs.node.ID)
 		if !retry.Sleep(ctx, time.Millisecond) { // this node may not know of the new leader yet
 			return 0, ctx.Err()
 		}
 		if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown) {
 			return 0, err
 		}
-		if err := rs.WaitLeader(ctx); err != nil {
+		if err := rs.node.WaitLeader(ctx); err != nil {
 			return 0, err
 		}
 	}
@@ -159,7 +173,7 @@ func (rs *restorer) replaceState(ctx context.Context, term uint64, dataFormat ui
 	// Whatever happens, begin a new epoch. That restarts the leader's tasks, and its no-op entry discards the chunks of a
 	// failed restore.
 	defer rs.node.Leadership.RenewEpoch()
-	chunks := &chunkWriter{ctx: ctx, store: rs.Store, term: term}
+	chunks := &chunkWriter{ctx: ctx, node: rs.node, term: term}
 	if _, err := state.WriteTo(chunks); err != nil {
 		return err
 	}
@@ -179,7 +193,7 @@ func (rs *restorer) replaceState(ctx context.Context, term uint64, dataFormat ui
 	if err := ctx.Err(); err != nil { // EndEpoch may have given up on the tasks
 		return err
 	}
-	result, err := rs.node.Commit(ctx, format.Restore{Version: rs.MinVersion(), DataFormat: dataFormat, Offset: offset}.Entry())
+	result, err := rs.node.Commit(ctx, format.Restore{Version: rs.membership.MinVersion(), DataFormat: dataFormat, Offset: offset}.Entry())
 	switch rejection, _ := result.(error); {
 	case errors.Is(err, ErrClosed):
 		return err
@@ -201,7 +215,7 @@ func (rs *restorer) replaceState(ctx context.Context, term uint64, dataFormat ui
 // waits until each chunk is applied before it accepts more.
 type chunkWriter struct {
 	ctx   context.Context
-	store *Store
+	node  *raftnode.Node
 	term  uint64
 	buf   []byte
 	count int // chunks that have been applied
@@ -224,12 +238,12 @@ func (w *chunkWriter) Write(p []byte) (int, error) {
 // flush commits the buffer as a chunk, even if it is empty. If it fails, the restore has had no effect, so no error has an
 // unknown outcome.
 func (w *chunkWriter) flush() error {
-	term, err := w.store.node.Commit(w.ctx, raft.Log{Data: w.buf, Extensions: []byte{format.EntryRestoreChunk}})
+	term, err := w.node.Commit(w.ctx, raft.Log{Data: w.buf, Extensions: []byte{format.EntryRestoreChunk}})
 	w.buf = nil // don't reuse it, because the log cache keeps it
 	termChanged := err == nil && term != w.term
 	switch {
 	case termChanged, errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost):
-		return w.store.node.NotLeaderError()
+		return w.node.NotLeaderError()
 	case errors.Is(err, raft.ErrRaftShutdown):
 		return ErrClosed
 	case err == nil:

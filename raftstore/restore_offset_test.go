@@ -73,7 +73,7 @@ func TestAMemberWhoseHelloIsMissingIsAskedWhetherItKnowsOffsets(t *testing.T) {
 	withRig(t, func(g *rig) {
 		g.openReplicated()
 		g.n3.play(script{hello: func(h *liveness.Hello) { h.Formats.MaxSupported = format.DataFormat2 }})
-		uninformed := &restorer{Store: &Store{node: g.node, election: g.election, liveness: g.n3.monitor}}
+		uninformed := &restorer{node: g.node, election: g.election, liveness: g.n3.monitor}
 		askWith := func(known uint32) string {
 			g.n2.play(script{hello: func(h *liveness.Hello) { h.Formats.MaxSupported = known }})
 			return uninformed.memberWithoutOffsets(g.ctx())

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
@@ -26,60 +25,71 @@ import (
 // This file has both ends of the calls that have no file of their own. The methods of service that belong to one subject
 // are in that subject's file, such as Propose in propose.go.
 
-// peerServer serves the connections of other nodes.
-type peerServer struct{ *Store }
+// greeter exchanges hellos with the other nodes.
+type greeter struct {
+	cfg        *Config
+	node       *raftnode.Node
+	storage    *storage.Storage
+	liveness   *liveness.Monitor
+	membership *membership.Manager
+	applier    *applier
+	versions   *versions
+	builds     *buildGuard
+	logic      *logicGuard
+
+	incarnation string // new with every Open; distinguishes a restarted process from the one that died
+}
 
 // forwarder passes the calls that need the leader on to it.
-type forwarder struct{ *Store }
-
-// serveRPC serves the calls on one connection, until it closes.
-func (ps *peerServer) serveRPC(conn net.Conn, _ string) {
-	peerrpc.Serve(conn, func(calls *peerrpc.ServerConn) any { return &service{ps.Store, calls} })
+type forwarder struct {
+	node       *raftnode.Node
+	peers      *peerrpc.Client
+	membership *membership.Manager
 }
 
 // hello returns this node's description of itself for the member with the id to; see liveness.Hello.
-func (ps *peerServer) hello(to string) liveness.Hello {
-	info := ps.storage.Dir.Info()
+func (g *greeter) hello(to string) liveness.Hello {
+	info := g.storage.Dir.Info()
 	h := liveness.Hello{
-		ID: ps.cfg.NodeID, Incarnation: ps.incarnation, Version: ps.cfg.Version,
-		Profile:  liveness.Timers(ps.cfg.Profile).WithLegacyLease(),
-		Protocol: network.ProtocolVersion, Cluster: info.Cluster, CallerLog: ps.liveness.Positions.Of(to), IsLeader: ps.IsLeader(),
-		LostData: info.Status() != storage.StatusMember, Replaying: ps.membership.Replaying(), Applied: ps.applier.applied.get(),
-		ClockMs: ps.cfg.Clock().UnixMilli(), EmbeddedVersion: ps.versions.ownEmbeddedVersion(), AcceptsBatches: true,
+		ID: g.node.ID, Incarnation: g.incarnation, Version: g.cfg.Version,
+		Profile:  liveness.Timers(g.cfg.Profile).WithLegacyLease(),
+		Protocol: network.ProtocolVersion, Cluster: info.Cluster, CallerLog: g.liveness.Positions.Of(to), IsLeader: g.node.IsLeader(),
+		LostData: info.Status() != storage.StatusMember, Replaying: g.membership.Replaying(), Applied: g.applier.applied.get(),
+		ClockMs: g.cfg.Clock().UnixMilli(), EmbeddedVersion: g.versions.ownEmbeddedVersion(), AcceptsBatches: true,
 	}
 	// If the version rose now, the previous release could no longer take over after a replay that does not match.
-	if ps.logic.withholds.Load() {
-		h.Version, h.NextVersion = ps.MinVersion(), ps.cfg.Version
+	if g.logic.withholds.Load() {
+		h.Version, h.NextVersion = g.membership.MinVersion(), g.cfg.Version
 	}
-	if len(ps.cfg.Peers) > 0 {
-		h.Bootstrapper = ps.cfg.Peers[0].ID
+	if len(g.cfg.Peers) > 0 {
+		h.Bootstrapper = g.cfg.Peers[0].ID
 	}
-	for _, srv := range ps.node.Servers() {
+	for _, srv := range g.node.Servers() {
 		h.Members = append(h.Members, string(srv.ID))
 	}
-	h.Encrypts = !ps.storage.Dir.Keys.Empty()
-	if ps.applier.typed != nil {
-		h.LogTimeMs = ps.applier.typed.clock.knownMs()
-		h.Features = ps.applier.typed.Features()
-		h.KindHashes = ps.applier.typed.KindHashes()
+	h.Encrypts = !g.storage.Dir.Keys.Empty()
+	if g.applier.typed != nil {
+		h.LogTimeMs = g.applier.typed.clock.knownMs()
+		h.Features = g.applier.typed.Features()
+		h.KindHashes = g.applier.typed.KindHashes()
 		h.RecordsOutcomes = true
-		h.Build = ps.builds.own().Name
+		h.Build = g.builds.own().Name
 	}
-	h.Formats = ps.membership.Formats()
-	h.HasRecoveries = len(ps.membership.Recoveries()) > 0
-	h.Empty = info.Status() == storage.StatusEmpty && ps.node.Raft.LastIndex() == 0
-	h.Awaited = h.Empty && ps.membership.IsAwaited()
+	h.Formats = g.membership.Formats()
+	h.HasRecoveries = len(g.membership.Recoveries()) > 0
+	h.Empty = info.Status() == storage.StatusEmpty && g.node.Raft.LastIndex() == 0
+	h.Awaited = h.Empty && g.membership.IsAwaited()
 	return h
 }
 
 // observeHello is called with each hello from another node. It fetches the recoveries that the node knows of,
 // and adopts its log time.
-func (ps *peerServer) observeHello(h liveness.Hello) {
+func (g *greeter) observeHello(h liveness.Hello) {
 	if h.HasRecoveries {
-		ps.membership.AskForRecoveries(h.ID)
+		g.membership.AskForRecoveries(h.ID)
 	}
-	if ps.applier.typed != nil && h.LogTimeMs != 0 && h.Cluster == ps.storage.Dir.Info().Cluster {
-		ps.applier.typed.clock.observePeer(time.UnixMilli(h.LogTimeMs), h.Applied)
+	if g.applier.typed != nil && h.LogTimeMs != 0 && h.Cluster == g.storage.Dir.Info().Cluster {
+		g.applier.typed.clock.observePeer(time.UnixMilli(h.LogTimeMs), h.Applied)
 	}
 }
 
@@ -125,7 +135,7 @@ func (svc *service) ReadIndex(req *wire.Request, reply *wire.Reply) error {
 		if !svc.store.IsLeader() {
 			return svc.store.node.NotLeaderError()
 		}
-		at, err := svc.store.reads.join(ctx, svc.store, localOnly)
+		at, err := svc.store.reader.joinRound(ctx, localOnly)
 		reply.Term, reply.Index = at.Term, at.Index
 		return err
 	})
@@ -165,23 +175,23 @@ func (svc *service) Admit(req *wire.Request, reply *wire.Reply) error {
 
 // Position serves the other members' polls, and their questions before an election. It returns the durable end of this
 // node's log, its part in elections (see package election), its problems and warnings, its links to the other voters (see
-// successors.go), its wall-clock time, and its eligibility.
+// voters.go), its wall-clock time, and its eligibility.
 func (svc *service) Position(req *wire.Request, reply *wire.Reply) error {
 	p := svc.store.node.Position()
 	reply.Index, reply.Term = p.Index, p.Term
 	reply.Detail = svc.store.reporter.problem()
 	reply.Harmless = reply.Detail != "" && svc.store.reporter.obstacle() == ""
-	reply.Reach = svc.store.succession.reachableVoters()
+	reply.Reach = svc.store.voters.reachable()
 	reply.ClockMs = svc.store.cfg.Clock().UnixMilli()
 	svc.store.election.FillReply(reply)
 	reply.Warning = svc.store.reporter.warning()
 	reply.CannotLead = svc.store.checker.ineligibleReason()
 	// req.Data is padding, with which the caller tests whether large messages get through in both directions.
 	reply.Data = req.Data
-	reply.Stalled = svc.store.succession.votersWhere((*liveness.Member).OutboundStalled)
-	reply.Backers = svc.store.succession.expectedVotes()
+	reply.Stalled = svc.store.voters.where((*liveness.Member).OutboundStalled)
+	reply.Backers = svc.store.voters.expectedVotes()
 	reply.Applying = svc.store.applier.isBehind(svc.store.node.Raft.CommitIndex())
-	reply.SnapshotTime = time.Duration(svc.store.applier.snapshotTime.Load())
+	reply.SnapshotTime = svc.store.applier.lastSnapshotTime()
 	if req.Fitness {
 		reply.Fitness = svc.store.checker.report()
 	} else if reply.Detail == "" { // an earlier release knows no other way to fail its health check
@@ -196,7 +206,7 @@ func (svc *service) Ask(req *wire.Request, reply *wire.Reply) error {
 		if !svc.store.IsLeader() {
 			return svc.store.node.NotLeaderError()
 		}
-		reply.Data, err = svc.store.forwarder.respond(ctx, req.Data)
+		reply.Data, err = respond(ctx, svc.store.cfg.Answer, req.Data)
 		return err
 	})
 }
@@ -210,7 +220,7 @@ func (s *Store) Ask(ctx context.Context, question []byte) ([]byte, error) {
 	}
 	defer s.node.Gate.Leave()
 	if s.IsLeader() {
-		return s.forwarder.respond(ctx, question)
+		return respond(ctx, s.cfg.Answer, question)
 	}
 	leader, err := s.forwarder.otherLeader()
 	if err != nil {
@@ -220,13 +230,13 @@ func (s *Store) Ask(ctx context.Context, question []byte) ([]byte, error) {
 	return reply.Data, err
 }
 
-// respond passes a question of Ask to Config.Answer.
-func (fw *forwarder) respond(ctx context.Context, question []byte) (_ []byte, err error) {
+// respond passes a question of Ask to answer, which is Config.Answer.
+func respond(ctx context.Context, answer func(context.Context, []byte) ([]byte, error), question []byte) (_ []byte, err error) {
 	defer errs.CatchPanic(&err, "raftstore: Config.Answer")
-	if fw.cfg.Answer == nil {
+	if answer == nil {
 		return nil, errors.New("raftstore: the leader has no Config.Answer")
 	}
-	return fw.cfg.Answer(ctx, question)
+	return answer(ctx, question)
 }
 
 // onLeader runs local if this node leads, or else calls method with req on the leader.
@@ -235,7 +245,7 @@ func (fw *forwarder) onLeader(ctx context.Context, method string, req wire.Reque
 		return ErrClosed
 	}
 	defer fw.node.Gate.Leave()
-	if fw.IsLeader() {
+	if fw.node.IsLeader() {
 		return local()
 	}
 	leader, err := fw.otherLeader()
@@ -248,8 +258,8 @@ func (fw *forwarder) onLeader(ctx context.Context, method string, req wire.Reque
 
 // otherLeader returns the leader to forward to. It fails if no leader is known, or if that is this node.
 func (fw *forwarder) otherLeader() (raftnode.Peer, error) {
-	m, _, ok := fw.Leader()
-	if !ok {
+	leader := fw.node.Leader()
+	if leader.ID == "" {
 		err := fw.membership.CheckAdmitted()
 		switch {
 		case err == nil:
@@ -259,9 +269,9 @@ func (fw *forwarder) otherLeader() (raftnode.Peer, error) {
 		}
 		return raftnode.Peer{}, err
 	}
-	if m.ID == fw.cfg.NodeID {
+	if leader.ID == fw.node.ID {
 		// This node has only just been elected. The caller's retry finds that out.
 		return raftnode.Peer{}, &NotLeaderError{}
 	}
-	return raftnode.Peer{ID: m.ID, Addr: m.Addr}, nil
+	return leader, nil
 }

@@ -104,7 +104,7 @@ func (rp *reporter) warnAboutSettings(members []Member) {
 	c := rp.compared.Load()
 	if c == nil || c.duties != duties || !maps.Equal(c.reports, reports) {
 		c = &comparedSettings{duties: duties, reports: maps.Clone(reports), minority: make(map[string]string)}
-		reports[rp.cfg.NodeID] = rp.checker.report()
+		reports[rp.node.ID] = rp.checker.report()
 		for id, report := range reports {
 			c.minority[id] = strings.Join(minoritySettings(report, reports), ", ")
 		}

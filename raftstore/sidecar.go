@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"sync/atomic"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 )
@@ -16,13 +17,20 @@ import (
 // Get it from Store.Sidecar. It is safe for concurrent use.
 type Sidecar struct{ s *Store }
 
+// sidecarHooks holds the functions that were passed to a node's Sidecar.
+type sidecarHooks struct {
+	serve   atomic.Pointer[func(net.Conn)]           // see Sidecar.Handle
+	warning atomic.Pointer[func() string]            // see Sidecar.Warn
+	copies  atomic.Pointer[func() ([]string, error)] // see Sidecar.ListCopies
+}
+
 // Sidecar returns the node's Sidecar. A node has only one, and on a dispatcher's node, the dispatcher already uses it.
 func (s *Store) Sidecar() Sidecar { return Sidecar{s} }
 
 // Handle sets the function that serves the connections that other members open with Dial. It fails if one is already set.
 // serve is called concurrently, and the connection is closed when it returns.
 func (c Sidecar) Handle(serve func(net.Conn)) error {
-	if !c.s.sidecar.CompareAndSwap(nil, &serve) {
+	if !c.s.sidecar.serve.CompareAndSwap(nil, &serve) {
 		return errors.New("raftstore: another service already handles the connections of this node's Sidecar")
 	}
 	return nil
@@ -30,7 +38,7 @@ func (c Sidecar) Handle(serve func(net.Conn)) error {
 
 // serve passes an incoming connection to the function that Handle has set. Without one, it drops the connection.
 func (c Sidecar) serve(conn net.Conn, _ string) {
-	if serve := c.s.sidecar.Load(); serve != nil {
+	if serve := c.s.sidecar.serve.Load(); serve != nil {
 		(*serve)(conn)
 	}
 }
@@ -94,10 +102,10 @@ func (c Sidecar) StateIsEmpty() bool {
 }
 
 // Warn sets a function whose result, unless it is empty, is added to this node's Member.Warning. It must not block.
-func (c Sidecar) Warn(warning func() string) { c.s.sidecarWarning.Store(&warning) }
+func (c Sidecar) Warn(warning func() string) { c.s.sidecar.warning.Store(&warning) }
 
 // ListCopies sets a function that returns the paths of this node's backups, for Purged.Copies.
-func (c Sidecar) ListCopies(list func() ([]string, error)) { c.s.sidecarCopies.Store(&list) }
+func (c Sidecar) ListCopies(list func() ([]string, error)) { c.s.sidecar.copies.Store(&list) }
 
 // SaveSnapshot is Store.SaveSnapshot with a trailer, which may be nil.
 func (c Sidecar) SaveSnapshot(ctx context.Context, w io.Writer, trailer TrailerWriter) error {

@@ -4,31 +4,33 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"math"
 	"math/rand/v2"
-	"runtime/debug"
-	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
 // This file decides when the node takes a snapshot and compacts its log (compactor), and keeps snapshots from slowing down
-// commands (pacedWriter and rebuilder). The snapshot itself is taken by applier.Snapshot. The compactor also checks
+// commands (pacedWriter). The snapshot itself is taken by applier.Snapshot. The compactor also checks
 // that the files in the data directory still exist.
 //
 // Raft uses the number of entries to decide when to take a snapshot, and how much log to keep behind it. But an entry
 // can hold thousands of commands, so raft's own trigger is disabled, and the compactor counts commands and bytes instead.
 
 // compactor keeps the data directory in order: it takes snapshots, and checks that the files are in place.
-type compactor struct{ *Store }
+type compactor struct {
+	cfg     *Config
+	node    *raftnode.Node
+	storage *storage.Storage
+	applier *applier
+	logic   *logicGuard
+}
 
 const (
 	noSnapshotThreshold = math.MaxInt64 // disables raft's own SnapshotThreshold
@@ -59,7 +61,7 @@ func (co *compactor) compact() {
 				continue
 			}
 			replacedAt = time.Now()
-			co.log.Error("raftstore: the latest snapshot cannot be read; taking a new one; check the disk", "error", err)
+			co.node.Logger.Error("raftstore: the latest snapshot cannot be read; taking a new one; check the disk", "error", err)
 		case <-co.node.Stopped:
 			return
 		}
@@ -88,6 +90,48 @@ func (co *compactor) compact() {
 			bytes = newBytes
 		}
 	}
+}
+
+// takeSnapshot makes raft take a snapshot, and returns the id of the newest one. It tries again if the snapshot was aborted
+// by a restore, or because the rebuilder's copy was unusable.
+func (co *compactor) takeSnapshot(ctx context.Context) (string, error) {
+	if err := co.applier.applied.wait(ctx, co.logic.replayEnd, co.node.Closing); err != nil {
+		return "", err
+	}
+	for {
+		machineErrBefore := co.applier.snapshotErr.Load()
+		abortedBefore, applied := co.applier.abortedSnapshots.Load(), co.applier.applied.get()
+		err := co.node.AwaitRequest(ctx, func() error { return co.node.WaitFuture(co.node.Raft.Snapshot()) })
+		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
+			break
+		}
+		if ctx.Err() != nil {
+			return "", err
+		}
+		if co.applier.abortedSnapshots.Load() == abortedBefore {
+			return "", co.applier.snapshotCause(err, machineErrBefore)
+		}
+		if co.applier.isReplacing() { // until that ends, every snapshot is refused
+			if err := co.applier.applied.wait(ctx, applied+1, co.node.Closing); err != nil {
+				return "", err
+			}
+		}
+	}
+	id := co.storage.Snapshots.LatestID()
+	if id == "" {
+		return "", errors.New("raftstore: nothing to save yet")
+	}
+	return id, nil
+}
+
+// takeSnapshotUnlessClosing is takeSnapshot for a caller outside the gate. It fails if the node is closing.
+func (co *compactor) takeSnapshotUnlessClosing(ctx context.Context) error {
+	if !co.node.Gate.Enter() {
+		return ErrClosed
+	}
+	defer co.node.Gate.Leave()
+	_, err := co.takeSnapshot(ctx)
+	return err
 }
 
 // snapshotDue reports whether this many commands and bytes of log since the latest snapshot call for a new one. threshold
@@ -159,172 +203,4 @@ func (p *pacedWriter) rest(d time.Duration) error {
 	case <-p.stopping:
 		return ErrClosed
 	}
-}
-
-const (
-	// quickChecksumValues is how many values of the live state can be hashed while holding up commands for about 10 ms.
-	quickChecksumValues = 200_000
-	// longPause is how long a snapshot may hold up commands before the node suggests BackgroundSnapshots.
-	longPause = 250 * time.Millisecond
-	// veryLongPause is the pause from which Member.Warning suggests that too.
-	veryLongPause = time.Second
-)
-
-// rebuilder implements Config.BackgroundSnapshots for a Replicated. Instead of encoding the live state, which would hold up
-// commands, it builds a second copy from the previous snapshot and the log, encodes that, and drops it. The entries that it
-// needs are still there, because raft compacts the log only after a snapshot.
-//
-// The copy equals the live state only if the program is deterministic. So it is compared with the live state before it is
-// written, and a snapshot of the live state takes its place if they differ.
-type rebuilder struct {
-	store    *Store
-	copySlot *semaphore.Weighted // allows only one copy at a time, to bound the memory
-	// failed means that the latest copy was unusable, so the next snapshot is taken from the live state.
-	failed atomic.Bool
-}
-
-// lazySnapshot is a Snapshot that captures nothing, and does all its work in WriteTo.
-type lazySnapshot func(io.Writer) (int64, error)
-
-func (f lazySnapshot) WriteTo(w io.Writer) (int64, error) { return f(w) }
-func (lazySnapshot) Release()                             {}
-
-// snapshot returns a snapshot that rebuilds the state at the current index when it is written. The caller holds the
-// applier's lock.
-func (b *rebuilder) snapshot() Snapshot {
-	a := b.store.applier
-	index, restores := a.applied.get(), a.restores.Load()
-	matchesLive, copySessionTimes := a.typed.Sample(quickChecksumValues), a.typed.SessionTimes()
-	ctx := b.store.node.Gate.Ctx
-	return b.detach(ctx, func(w io.Writer) (n int64, err error) {
-		var copyErr error
-		if buildErr := b.withCopy(ctx, index, func(rebuilt *replicatedMachine) {
-			if copyErr = b.checkCopy(rebuilt, index, matchesLive); copyErr == nil {
-				copySessionTimes(rebuilt.Machine)
-				n, err = rebuilt.WriteSnapshot(w)
-			}
-		}); buildErr != nil {
-			copyErr = buildErr
-		}
-		switch {
-		case copyErr != nil && ctx.Err() != nil:
-			return 0, ErrClosed
-		case copyErr != nil:
-			if a.restores.Load() == restores { // otherwise the leader's snapshot has replaced the log
-				b.store.log.Warn("raftstore: taking a snapshot of the live state instead of a copy, which holds up commands", "why", copyErr)
-				b.failed.Store(true)
-			}
-			a.abortedSnapshots.Add(1)
-			return 0, fmt.Errorf("raftstore: the snapshot cannot be built in the background: %w", copyErr)
-		case err == nil:
-			a.snapshotErr.Store(nil)
-		case errors.Is(err, ErrDataLoss):
-			a.snapshotErr.Store(new(err))
-		}
-		return n, err
-	})
-}
-
-// detach runs write on a goroutine of its own, so that the returned snapshot can fail as soon as ctx ends, even while write
-// is busy decoding. Raft's shutdown waits for a running snapshot.
-func (b *rebuilder) detach(ctx context.Context, write lazySnapshot) lazySnapshot {
-	return func(w io.Writer) (int64, error) {
-		pipeReader, pipeWriter := io.Pipe()
-		defer pipeReader.Close()
-		defer context.AfterFunc(ctx, func() { pipeWriter.CloseWithError(ErrClosed) })()
-		b.store.node.Background.Go(func() {
-			_, err := write(pipeWriter)
-			pipeWriter.CloseWithError(err)
-		})
-		return io.Copy(w, pipeReader)
-	}
-}
-
-// checkCopy returns an error if the rebuilt copy is not what clients have seen, either in its latest results or in its state.
-// matchesLive compares a state with a sample of the live one at index.
-func (b *rebuilder) checkCopy(rebuilt *replicatedMachine, index uint64, matchesLive func(any) bool) error {
-	mismatches := b.store.metrics.mismatches.WithLabelValues(b.store.cfg.NodeID)
-	if differ := b.store.applier.typed.ResultLog().Compare(rebuilt.ResultLog().Encode(0)); len(differ) > 0 {
-		mismatches.Add(float64(len(differ)))
-		return fmt.Errorf("the command at log index %d had a different result when it was replayed; %s",
-			b.store.applier.externalIndex(differ[0]), determinismAdvice)
-	}
-	if !matchesLive(rebuilt.State()) {
-		mismatches.Inc()
-		return fmt.Errorf("the state at log index %d was different when the log was replayed; %s",
-			b.store.applier.externalIndex(index), determinismAdvice)
-	}
-	return nil
-}
-
-// checksum is like snapshot, but the result writes only a checksum of the state. A small state is hashed at once, without a
-// copy.
-func (b *rebuilder) checksum(ctx context.Context, scope fingerprint.Scope) Snapshot {
-	if sum, small := b.store.applier.typed.Checksum(scope, quickChecksumValues); small {
-		return checksumSnapshot(sum)
-	}
-	index := b.store.applier.applied.get()
-	return lazySnapshot(func(w io.Writer) (int64, error) {
-		var sum uint64
-		if err := b.withCopy(ctx, index, func(rebuilt *replicatedMachine) { sum, _ = rebuilt.Checksum(scope, math.MaxInt) }); err != nil {
-			return 0, err
-		}
-		return checksumSnapshot(sum).WriteTo(w)
-	})
-}
-
-// withCopy calls use with a copy of the state at an index.
-func (b *rebuilder) withCopy(ctx context.Context, index uint64, use func(*replicatedMachine)) error {
-	if err := b.copySlot.Acquire(ctx, 1); err != nil {
-		return err
-	}
-	defer b.copySlot.Release(1)
-	rebuilt, err := b.build(ctx, index)
-	if err == nil {
-		use(rebuilt)
-	}
-	return err
-}
-
-// build returns a new machine with the state at an index. It turns a panic of the program into an error.
-func (b *rebuilder) build(ctx context.Context, index uint64) (_ *replicatedMachine, err error) {
-	defer func() {
-		if recovered := recover(); recovered != nil { // the live state has survived the same commands
-			b.store.metrics.mismatches.WithLabelValues(b.store.cfg.NodeID).Inc()
-			err = fmt.Errorf("the program panicked when the log was replayed, as it would after a restart; "+
-				"rebuild caches in Config.Setup: %v\n%s", recovered, debug.Stack())
-		}
-	}()
-	rebuilt := newApplier(b.store.applier.typed.newEmpty(), Hooks{}, func() {})
-	rebuilt.log = b.store.storage.Log
-	if err := b.restore(ctx, rebuilt, index); err != nil {
-		return nil, err
-	}
-	for i := rebuilt.applied.get() + 1; i <= index; i++ {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		var entry raft.Log
-		if err := rebuilt.log.GetLog(i, &entry); err != nil {
-			return nil, fmt.Errorf("read log entry %d: %w", i, err)
-		}
-		if entry.Type == raft.LogCommand {
-			rebuilt.Apply(&entry)
-		}
-	}
-	return rebuilt.typed, rebuilt.haltErr()
-}
-
-// restore loads the latest snapshot that is not after index into an applier. If there is none, the applier stays empty.
-func (b *rebuilder) restore(ctx context.Context, into *applier, index uint64) error {
-	list, err := b.store.storage.Snapshots.List()
-	i := slices.IndexFunc(list, func(m *raft.SnapshotMeta) bool { return m.Index <= index })
-	if err != nil || i < 0 {
-		return err
-	}
-	_, state, err := b.store.storage.Snapshots.Open(list[i].ID)
-	if err != nil {
-		return err
-	}
-	return into.Restore(cancelableReader{ctx, state})
 }

@@ -12,7 +12,9 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/timedlog"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
@@ -27,12 +29,28 @@ import (
 
 // reporter collects the problems and warnings for Status.
 type reporter struct {
-	*Store
-	leaderLostAt    atomic.Pointer[time.Time] // when this node lost its leader; nil while one is known
-	setAside        atomic.Pointer[string]    // the warning about data that a repair has kept, or nil
-	idleOutboxes    atomic.Pointer[string]    // the warning of watchOutboxes, or nil
-	snapshotPause   atomic.Pointer[string]    // the warning of reportPause, or nil
-	raftLimitations []string                  // set once by checkRaft
+	cfg        *Config
+	node       *raftnode.Node
+	storage    *storage.Storage
+	liveness   *liveness.Monitor
+	election   *election.Coordinator
+	membership *membership.Manager
+	applier    *applier
+	stalls     *stalls
+	duties     *duties
+	sidecar    *sidecarHooks
+	builds     *buildGuard
+	logic      *logicGuard
+	switcher   *switcher
+	converter  *converter
+	checker    *eligibilityChecker
+
+	leaderLostAt    atomic.Pointer[time.Time]        // when this node lost its leader; nil while one is known
+	setAside        atomic.Pointer[string]           // the warning about data that a repair has kept, or nil
+	idleOutboxes    atomic.Pointer[string]           // the warning of watchOutboxes, or nil
+	snapshotPause   atomic.Pointer[string]           // the warning of replicatedMachine.reportPause, or nil
+	compared        atomic.Pointer[comparedSettings] // caches the comparison of the members' settings
+	raftLimitations []string                         // set once by checkRaft
 }
 
 // Member is a member of the cluster as this node sees it.
@@ -167,7 +185,7 @@ func (s *Store) Status() Status {
 	}
 	for _, srv := range s.node.Servers() {
 		m := s.reporter.member(srv)
-		if finding := s.verifier.findings.problemOf(m.ID); finding != "" {
+		if finding := s.findings.problemOf(m.ID); finding != "" {
 			m.Differs = true
 			m.addProblem(finding)
 		}
@@ -187,7 +205,7 @@ func (s *Store) LeaderID() string { return s.node.ReportedLeader().ID }
 // role returns this node's Role. A node that has stepped down is a follower, even if raft has not noticed yet.
 func (rp *reporter) role() Role {
 	switch state := rp.node.Raft.State(); {
-	case rp.IsLeader():
+	case rp.node.IsLeader():
 		return Leader
 	case state == raft.Candidate:
 		return Candidate
@@ -201,7 +219,7 @@ func (rp *reporter) role() Role {
 // adds the findings that involve several members.
 func (rp *reporter) member(srv raft.Server) Member {
 	m := Member{ID: string(srv.ID), Addr: string(srv.Address), Voter: srv.Suffrage == raft.Voter}
-	if m.ID == rp.cfg.NodeID {
+	if m.ID == rp.node.ID {
 		m.LastContact = time.Now()
 		m.Version, m.Build = rp.cfg.Version, rp.builds.own().Name
 		m.Problem = cmp.Or(rp.problem(), rp.leaderlessProblem())
@@ -271,7 +289,7 @@ const leaderlessTimeout = 5 * time.Second
 
 // observeLeader updates leaderLostAt. watchLeadership calls it after each change.
 func (rp *reporter) observeLeader() {
-	if rp.LeaderID() != "" {
+	if rp.node.ReportedLeader().ID != "" {
 		rp.leaderLostAt.Store(nil)
 	} else if rp.leaderLostAt.Load() == nil {
 		rp.leaderLostAt.Store(new(time.Now()))
@@ -281,7 +299,7 @@ func (rp *reporter) observeLeader() {
 // leaderlessProblem returns a problem if this node has been without a leader for leaderlessTimeout, or else "".
 func (rp *reporter) leaderlessProblem() string {
 	lost := rp.leaderLostAt.Load()
-	if lost == nil || time.Since(*lost) < leaderlessTimeout || rp.LeaderID() != "" {
+	if lost == nil || time.Since(*lost) < leaderlessTimeout || rp.node.ReportedLeader().ID != "" {
 		return ""
 	}
 	return "it has had no leader since " + timeOfDay(*lost)
@@ -290,7 +308,7 @@ func (rp *reporter) leaderlessProblem() string {
 // warning returns this node's Member.Warning. Every other member asks for it once a second, so it must not block.
 func (rp *reporter) warning() string {
 	var warnings []string
-	if warn := rp.sidecarWarning.Load(); warn != nil {
+	if warn := rp.sidecar.warning.Load(); warn != nil {
 		warnings = append(warnings, (*warn)())
 	}
 	for _, text := range []*string{rp.setAside.Load(), rp.idleOutboxes.Load(), rp.snapshotPause.Load()} {
@@ -298,7 +316,7 @@ func (rp *reporter) warning() string {
 			warnings = append(warnings, *text)
 		}
 	}
-	warnings = append(warnings, rp.membership.Warning(), rp.converter.formatWarning(), rp.logic.warning(), rp.builds.warning())
+	warnings = append(warnings, rp.membership.Warning(), rp.converter.formatWarning(), rp.logic.warning(), rp.switcher.warning())
 	if rp.stalls.applier.Load() == nil { // the duties may read a state that the applier has locked
 		if _, reasons := rp.duties.unconfirmed(); len(reasons) > 0 {
 			warnings = append(warnings, reasons[0].Error())
@@ -308,7 +326,7 @@ func (rp *reporter) warning() string {
 		warnings = append(warnings, "its deliveries are paused, so the messages of outboxes wait while it leads; "+
 			"to resume them, restart it without -pause-deliveries or Config.PauseDeliveries")
 	}
-	if timedlog.IsBlocked(rp.log) {
+	if timedlog.IsBlocked(rp.node.Logger) {
 		warnings = append(warnings, "its logger is blocked, and may lose lines; check whatever reads its log")
 	}
 	warnings = append(warnings, rp.raftWarnings()...)
@@ -332,7 +350,7 @@ func (rp *reporter) raftWarnings() (warnings []string) {
 func (rp *reporter) checkRaft() {
 	rp.raftLimitations = workaround.CheckRaftInternals(rp.node.Raft)
 	for _, warning := range rp.raftWarnings() {
-		rp.log.Warn("raftstore: " + warning)
+		rp.node.Logger.Warn("raftstore: " + warning)
 	}
 }
 

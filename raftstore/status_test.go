@@ -70,7 +70,7 @@ func TestAReaderThatHoldsUpASnapshotIsReportedOnceAnEntryWaits(t *testing.T) {
 
 func TestALeaderNamesItselfIfItLacksAnEntry(t *testing.T) {
 	asLeader(t, func(g *rig) {
-		assert.Contains(g.t, g.succession.describeUncommitted(g.node.Position().Index+1), "not stored on n1, n2, n3")
+		assert.Contains(g.t, g.watch.describeUncommitted(g.node.Position().Index+1), "not stored on n1, n2, n3")
 	})
 }
 

@@ -2,8 +2,6 @@ package raftstore
 
 import (
 	"log/slog"
-	"net"
-	"sync/atomic"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
@@ -12,16 +10,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // Store is one node of a replicated machine. All methods are safe for concurrent use.
 type Store struct {
-	cfg         Config
-	log         *slog.Logger
-	metrics     *metrics
-	incarnation string // new with every Open; distinguishes a restarted process from the one that died
+	cfg     Config
+	log     *slog.Logger
+	metrics *metrics
 
 	node       *raftnode.Node        // raft, its leader, and the goroutines around it
 	storage    *storage.Storage      // the log, the votes and the snapshots
@@ -35,42 +31,46 @@ type Store struct {
 	membership *membership.Manager   // which nodes belong to the cluster
 	applier    *applier              // applies the log to the machine
 
-	// Each of these parts embeds the Store, and is declared at the top of its file. Unexported methods belong on a part,
-	// not on Store: Replicated embeds Store, so the compiler generates each method of Store again for each of a program's
-	// state types.
-	proposer   proposer           // propose.go: takes commands to the log
-	archiver   archiver           // backup.go: writes backups
-	restorer   restorer           // restore.go: loads backups
-	verifier   verifier           // verify.go: compares the nodes' states
-	checker    eligibilityChecker // eligibility.go: whether this node could lead
-	succession succession         // handover.go: gives leadership away
-	converter  converter          // data_format.go: switches data formats
-	epochs     epochRunner        // leadership.go: runs the leader's tasks
-	reporter   reporter           // status.go: problems and warnings
-	stopper    stopper            // close.go: shuts the node down
-	members    memberChanger      // members.go: joins and removals
+	// The parts share this state, which calls none of them.
+	leader   leaderState  // only used while this node leads
+	stalls   stalls       // the work that does not move; see progress.go
+	duties   duties       // what this node does whenever it leads
+	notes    notes        // see SetNote
+	exit     exitState    // how far the node has got in stopping
+	findings findings     // the results of comparing the nodes' states
+	sidecar  sidecarHooks // see Sidecar
+
+	// Each part begins with fields for all that it uses, and opener.connectParts fills them in. A part may only use what is
+	// declared before it here. Unexported methods belong on a part, not on Store: Replicated embeds Store, so the compiler
+	// generates each method of Store again for each of a program's state types.
+	voters     voterView          // voters.go: what the other voters have reported
 	forwarder  forwarder          // service.go: calls the leader
-	reader     reader             // read.go: linearizable reads
-	compactor  compactor          // snapshots.go: takes snapshots
-	certs      certWatcher        // certificates.go: reloads the TLS files
 	versions   versions           // versions.go: what all members support
+	certs      certWatcher        // certificates.go: reloads the TLS files
+	reader     reader             // read.go: linearizable reads
+	campaigner campaigner         // campaign.go: steps down, and starts elections
+	builds     buildGuard         // builds.go: whether this node's build may act
+	proposer   proposer           // propose.go: takes commands to the log
+	verifier   verifier           // verify.go: compares the nodes' states
 	logic      logicGuard         // logic.go: compares the outcomes of commands
-	builds     buildGuard         // builds.go: lets only the build in force act
+	switcher   switcher           // switch.go: changes the build in force
+	compactor  compactor          // snapshots.go: takes snapshots
 	replay     replayStart        // old_logic.go: when old functions can go
-	server     peerServer         // service.go: serves other nodes
+	converter  converter          // data_format.go: switches data formats
+	archiver   archiver           // backup.go: writes backups
+	purger     purger             // purge.go: deletes the history
+	checker    eligibilityChecker // eligibility.go: whether this node could lead
+	reporter   reporter           // status.go: problems and warnings
+	greeter    greeter            // service.go: describes this node to the others
+	succession succession         // handover.go: gives leadership away
+	members    memberChanger      // members.go: joins and removals
+	restorer   restorer           // restore.go: loads backups
+	takeover   takeover           // takeover.go: what a winner does if its build may not act
+	watch      progressWatch      // progress.go: finds stalls, and other reasons to give way
+	epochs     epochRunner        // leadership.go: runs the leader's tasks
 
-	reads    readRounds                       // the reads that wait for a majority
-	leader   leaderState                      // only used while this node leads
-	stalls   stalls                           // the work that does not move; see progress.go
-	duties   duties                           // what this node does whenever it leads
-	notes    notes                            // see SetNote
-	settings []wire.Setting                   // hashes of the settings that should be equal on all nodes
-	compared atomic.Pointer[comparedSettings] // caches the comparison of the members' settings
-	exit     exitState                        // how far the node has got in stopping
-
-	sidecar        atomic.Pointer[func(net.Conn)]           // see Sidecar.Handle
-	sidecarWarning atomic.Pointer[func() string]            // see Sidecar.Warn
-	sidecarCopies  atomic.Pointer[func() ([]string, error)] // see Sidecar.ListCopies
+	// Only three types coordinate the whole node, and so hold the Store: opener, service and stopper.
+	stopper stopper // close.go: shuts the node down
 }
 
 // AppliedIndex returns the index of the last log entry applied to the machine.

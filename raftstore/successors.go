@@ -1,11 +1,9 @@
 package raftstore
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 )
 
@@ -27,17 +25,17 @@ func (w *progressWatch) successorsAfterFailedAppends() []string {
 	if w.stalls.commits.Load() == nil || w.canReplicateToMajority() {
 		return nil
 	}
-	return w.electableVoters()
+	return w.voters.electable()
 }
 
 // successorsBeyondStalledLinks is like successorsAfterFailedAppends, but needs probes to confirm that this node's links are at
 // fault. A voter that needs this node's vote is then better too. Leadership cannot come back, because expectedVotes counts no
 // votes across stalled links.
 func (w *progressWatch) successorsBeyondStalledLinks() []string {
-	if w.stalls.commits.Load() == nil || w.canReplicateToMajority() || !w.quorumLinksStalled() {
+	if w.stalls.commits.Load() == nil || w.canReplicateToMajority() || !w.voters.quorumLinksStalled() {
 		return nil
 	}
-	return w.possibleWinners()
+	return w.voters.possibleWinners()
 }
 
 // successorsThatAreAhead returns the idle voters that have applied an entry for which this node's applier is still needed.
@@ -80,16 +78,16 @@ func (w *progressWatch) successorsThatAreIdle() []string {
 }
 
 // isAhead reports whether a member has applied more of the log than this node.
-func (su *succession) isAhead(peer *liveness.Member) bool {
-	return peer.Eligibility != nil && peer.Eligibility.Applied > su.applier.applied.get()
+func (w *progressWatch) isAhead(peer *liveness.Member) bool {
+	return peer.Eligibility != nil && peer.Eligibility.Applied > w.applier.applied.get()
 }
 
 // idleWinners returns those of possibleWinners that have nothing left to apply, and for which matches returns true.
-func (su *succession) idleWinners(matches func(*liveness.Member) bool) []string {
-	idle := su.votersWhere(func(peer *liveness.Member) bool {
+func (w *progressWatch) idleWinners(matches func(*liveness.Member) bool) []string {
+	idle := w.voters.where(func(peer *liveness.Member) bool {
 		return peer.PollIsFresh() && !peer.LastPoll.Applying && matches(peer)
 	})
-	return slices.DeleteFunc(su.possibleWinners(), func(id string) bool { return !slices.Contains(idle, id) })
+	return slices.DeleteFunc(w.voters.possibleWinners(), func(id string) bool { return !slices.Contains(idle, id) })
 }
 
 // successorsForStalledTask returns the voters that could take over, if a task has stalled.
@@ -97,64 +95,26 @@ func (w *progressWatch) successorsForStalledTask() []string {
 	if w.stalls.task.Load() == nil {
 		return nil
 	}
-	return w.votersWhere(func(peer *liveness.Member) bool { return peer.CouldVote() && peer.IneligibleReason() == "" })
+	return w.voters.where(func(peer *liveness.Member) bool { return peer.CouldVote() && peer.IneligibleReason() == "" })
 }
 
 // successorsWithMajorityState returns the nodes that have agreed with the majority, if this one has not; see Verify.
 func (w *progressWatch) successorsWithMajorityState() []string {
-	return w.verifier.findings.betterThan(w.cfg.NodeID)
-}
-
-// possibleWinners returns the other voters that could win an election, with or without this node's vote.
-func (su *succession) possibleWinners() []string {
-	return slices.Concat(su.electableVoters(), su.votersWhere(su.canWinWithOurVote))
-}
-
-// canWinWithOurVote reports whether peer would have a majority if this node voted for it too. To get that vote, peer needs
-// a working link to this node, and a log that is not behind this node's.
-func (su *succession) canWinWithOurVote(peer *liveness.Member) bool {
-	behind := format.Position{Term: peer.LastPoll.Term, Index: peer.LastPoll.Index}.Before(su.node.Position())
-	getsOurVote := peer.FullyConnected() && !behind
-	return peer.CouldVote() && getsOurVote && peer.LastPoll.Backers+1 >= su.node.Quorum()
-}
-
-// quorumLinksStalled reports whether some of this node's links lose large messages, and too few others work for it to
-// commit a large entry.
-func (su *succession) quorumLinksStalled() bool {
-	lost := su.votersWhere(func(peer *liveness.Member) bool { return peer.OutboundStalled() || !peer.Up })
-	return len(su.votersWhere((*liveness.Member).OutboundStalled)) > 0 && len(su.node.Voters())-len(lost) < su.node.Quorum()
+	return w.findings.betterThan(w.node.ID)
 }
 
 // canReplicateToMajority reports whether the voters to which this node's appends don't keep failing make a majority.
-func (su *succession) canReplicateToMajority() bool {
+func (w *progressWatch) canReplicateToMajority() bool {
 	reached := 0
-	for _, srv := range su.node.Voters() { // including this node, for which nothing fails
-		peer, _ := su.liveness.Member(string(srv.ID))
+	for _, srv := range w.node.Voters() { // including this node, for which nothing fails
+		peer, _ := w.liveness.Member(string(srv.ID))
 		// One failure is enough if a probe confirms it. That is known sooner if large commands make the timeouts long.
-		failureConfirmed := su.transport.LastSendFailed(srv.ID) && peer.OutboundStalled()
-		if !failureConfirmed && !su.transport.CannotReplicate(srv.ID) {
+		failureConfirmed := w.transport.LastSendFailed(srv.ID) && peer.OutboundStalled()
+		if !failureConfirmed && !w.transport.CannotReplicate(srv.ID) {
 			reached++
 		}
 	}
-	return reached >= su.node.Quorum()
-}
-
-// expectedVotes returns how many votes this node could expect, including its own, if the leader took no part in the next
-// election. The other members learn it as wire.Reply.Backers.
-func (su *succession) expectedVotes() int {
-	leader := su.LeaderID()
-	reachable := su.votersWhere(func(peer *liveness.Member) bool { return peer.FullyConnected() && peer.CouldVote() })
-	return 1 + len(slices.DeleteFunc(reachable, func(id string) bool { return id == leader }))
-}
-
-// electableVoters returns the other voters that could be elected without this node. It goes by their own counts of
-// expectedVotes, because this node may not reach all the nodes that would vote for them.
-func (su *succession) electableVoters() []string {
-	couldVote := len(su.votersWhere((*liveness.Member).CouldVote)) // an estimate for release 0.7.0, which reports no count
-	canWinWithoutUs := func(peer *liveness.Member) bool {
-		return peer.CouldVote() && cmp.Or(peer.LastPoll.Backers, couldVote) >= su.node.Quorum()
-	}
-	return su.votersWhere(canWinWithoutUs)
+	return reached >= w.node.Quorum()
 }
 
 // A leader needs connections in both directions: outgoing ones carry the log, and incoming ones carry the
@@ -167,51 +127,32 @@ func (su *succession) electableVoters() []string {
 
 // isSteadilyWorse reports whether streak checks are enough for a comparison of links or disks.
 func (w *progressWatch) isSteadilyWorse(streak int) bool {
-	if w.reachableVoters() >= w.node.Quorum() && len(w.votersWhere((*liveness.Member).LinkStalled)) > 0 {
+	if w.voters.reachable() >= w.node.Quorum() && len(w.voters.where((*liveness.Member).LinkStalled)) > 0 {
 		return streak >= handoverChecks+probeChecks
 	}
 	return streak >= handoverChecks
 }
 
-// votersWhere returns the ids of the other voters for which matches returns true.
-func (su *succession) votersWhere(matches func(*liveness.Member) bool) (ids []string) {
-	for _, srv := range su.node.Voters() {
-		if peer, other := su.liveness.Member(string(srv.ID)); other && matches(&peer) {
-			ids = append(ids, string(srv.ID))
-		}
-	}
-	return ids
-}
-
-// reachableVoters returns how many voters this node could serve as the leader, including itself.
-func (su *succession) reachableVoters() int {
-	n := len(su.votersWhere((*liveness.Member).FullyConnected))
-	if su.node.IsVoter(su.cfg.NodeID) {
-		n++
-	}
-	return n
-}
-
 // fasterVoters returns the voters that have a much faster disk than this node, and can reach a majority. It returns nil
 // unless a majority has such disks, because commits would otherwise still wait for a slow one.
-func (su *succession) fasterVoters() []string {
-	localSyncTime := su.storage.Log.Syncs.Median() // one slow sync is no reason to move
+func (w *progressWatch) fasterVoters() []string {
+	localSyncTime := w.storage.Log.Syncs.Median() // one slow sync is no reason to move
 	faster := func(peer *liveness.Member) bool {
 		return peer.CouldVote() && election.IsMuchSlower(localSyncTime, peer.LastPoll.SyncTime)
 	}
-	if len(su.votersWhere(faster)) < su.node.Quorum() {
+	if len(w.voters.where(faster)) < w.node.Quorum() {
 		return nil
 	}
-	return su.votersWhere(func(peer *liveness.Member) bool { return faster(peer) && peer.LastPoll.Reach >= su.node.Quorum() })
+	return w.voters.where(func(peer *liveness.Member) bool { return faster(peer) && peer.LastPoll.Reach >= w.node.Quorum() })
 }
 
 // betterConnectedVoters returns the voters that could serve more nodes than this one, unless their disks are much slower. If this
 // node's links to a majority lose large messages, disks don't matter, and any voter that could be elected without it is better too.
-func (su *succession) betterConnectedVoters() []string {
-	localSyncTime := su.storage.Log.Syncs.Median()
-	minReach := max(su.reachableVoters()+1, su.node.Quorum())
-	linksStalled := su.quorumLinksStalled()
-	better := su.votersWhere(func(peer *liveness.Member) bool {
+func (w *progressWatch) betterConnectedVoters() []string {
+	localSyncTime := w.storage.Log.Syncs.Median()
+	minReach := max(w.voters.reachable()+1, w.node.Quorum())
+	linksStalled := w.voters.quorumLinksStalled()
+	better := w.voters.where(func(peer *liveness.Member) bool {
 		diskAcceptable := linksStalled || !election.IsMuchSlower(peer.LastPoll.SyncTime, localSyncTime)
 		return peer.CouldVote() && peer.LastPoll.Reach >= minReach && diskAcceptable
 	})
@@ -219,6 +160,29 @@ func (su *succession) betterConnectedVoters() []string {
 		return better
 	}
 	// The voters' reports may not get through either, so include those without one. A voter that is no better off rejects the handover.
-	unknown := su.votersWhere(func(peer *liveness.Member) bool { return peer.CouldVote() && !peer.PollIsFresh() })
-	return slices.Concat(better, su.electableVoters(), unknown)
+	unknown := w.voters.where(func(peer *liveness.Member) bool { return peer.CouldVote() && !peer.PollIsFresh() })
+	return slices.Concat(better, w.voters.electable(), unknown)
+}
+
+// successorsOfMajorityBuild returns the voters of another build, if they are a majority whose outcomes have matched. It returns nil
+// if the voters ran the same builds at the latest switch, because that has then chosen this one.
+func (w *progressWatch) successorsOfMajorityBuild() []string {
+	g := w.builds
+	if ep, _, _ := w.node.Leadership.Watch(); ep == nil || !g.inEffect() {
+		return nil
+	}
+	builds := g.votersBuilds()
+	for _, b := range builds {
+		if b == g.own() || slices.Equal(builds, w.applier.builds().Voters) {
+			continue
+		}
+		ids := w.voters.where(func(peer *liveness.Member) bool {
+			s := polled(peer)
+			return s != nil && s.Build == b && s.Compared && s.Mismatch == "" && !s.Unable
+		})
+		if len(ids) >= w.node.Quorum() {
+			return ids
+		}
+	}
+	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/rpc"
 	"reflect"
 	"slices"
@@ -33,8 +32,16 @@ import (
 
 // verifier compares the nodes' states and results.
 type verifier struct {
-	*Store
-	findings findings
+	cfg      *Config
+	node     *raftnode.Node
+	peers    *peerrpc.Client
+	liveness *liveness.Monitor
+	applier  *applier
+	metrics  *metrics
+	findings *findings
+	versions *versions
+	reader   *reader
+	builds   *buildGuard
 }
 
 // Verification is a comparison of the members' states.
@@ -104,9 +111,11 @@ var (
 //
 // Errors: errors.ErrUnsupported unless the machine is Deterministic or a Replicated, and those of Linearize.
 func (s *Store) Verify(ctx context.Context) (Verification, error) {
-	const routine = false
-	return s.verifier.verify(ctx, routine)
+	return s.verifier.verify(ctx, onRequest)
 }
+
+// onRequest names the value false of the argument routine of verifier.verify.
+const onRequest = false
 
 // verify implements Verify. If routine is true, the nodes of a large Replicated hash rebuilt copies instead of their live
 // states, so that no command is held up.
@@ -122,7 +131,7 @@ func (vf *verifier) verify(ctx context.Context, routine bool) (Verification, err
 	defer cancel()
 	// A node cannot go back to an index that it has passed. So on a busy cluster, aim further and further ahead.
 	for ahead := uint64(0); ctx.Err() == nil; {
-		at, err := vf.reads.join(ctx, vf.Store, mayForward)
+		at, err := vf.reader.joinRound(ctx, mayForward)
 		if err != nil && ctx.Err() == nil { // if ctx has ended, compareAt fails too, and the loop ends with the cause
 			return Verification{}, err
 		}
@@ -179,7 +188,7 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 	// If the cluster has gone quiet, the log may never reach an index that lies ahead.
 	vf.node.Background.Go(func() {
 		if retry.Sleep(ctx, quietTimeout) { // ask the leader, because this node may lag
-			if committed, err := vf.reads.join(ctx, vf.Store, mayForward); err == nil && committed.Index < at.Index {
+			if committed, err := vf.reader.joinRound(ctx, mayForward); err == nil && committed.Index < at.Index {
 				abort(errIndexNotReached)
 			}
 		}
@@ -212,7 +221,7 @@ func (v *Verification) markOtherBuilds(replies []wire.Reply) {
 // askChecksum returns a reply with a member's checksum, or without one if the member has passed the index. Hashing a large state
 // takes long, so the call has no timeout, and is only canceled if the member falls silent.
 func (vf *verifier) askChecksum(ctx context.Context, p raftnode.Peer, req wire.Request) (reply wire.Reply, err error) {
-	if p.ID == vf.cfg.NodeID {
+	if p.ID == vf.node.ID {
 		err = vf.replyWithChecksum(ctx, &req, &reply)
 		return reply, err
 	}
@@ -299,13 +308,13 @@ func (vf *verifier) checksum(ctx context.Context, req *wire.Request) ([]byte, er
 // announce records the result of a comparison, and sends it to the members that took part, so that every node reports the
 // same findings. A member that misses it learns the next one.
 func (vf *verifier) announce(ctx context.Context, v Verification) {
-	vf.findings.record(ctx, v, vf.applier.externalIndex(v.Index), vf.log)
+	vf.findings.record(ctx, v, vf.applier.externalIndex(v.Index), vf.node.Logger)
 	data, _ := json.Marshal(v) // can't fail: strings and numbers
 	ctx, cancel := context.WithTimeout(ctx, liveness.SilenceTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, m := range v.Members {
-		if m.ID != vf.cfg.NodeID && m.Skipped == "" {
+		if m.ID != vf.node.ID && m.Skipped == "" {
 			wg.Go(func() {
 				_, _ = vf.peers.Call(ctx, raftnode.Peer{ID: m.ID, Addr: vf.node.AddrOf(m.ID)}, "Verified", wire.Request{Data: data})
 			})
@@ -321,38 +330,33 @@ func (svc *service) Verified(req *wire.Request, reply *wire.Reply) error {
 		if err := json.Unmarshal(req.Data, &result); err != nil {
 			return err
 		}
-		svc.store.verifier.findings.record(ctx, result, svc.store.applier.externalIndex(result.Index), svc.store.log)
+		svc.store.findings.record(ctx, result, svc.store.applier.externalIndex(result.Index), svc.store.log)
 		return nil
 	})
 }
 
-// verifyRegularly compares the states at intervals whenever this node leads, until it closes. A Replicated without
-// Config.BackgroundSnapshots is only compared while a difference is known, because that holds up its commands.
-func (vf *verifier) verifyRegularly() {
-	if _, ok := vf.applier.machine.(Deterministic); !ok || vf.cfg.VerifyInterval < 0 {
-		return
-	}
-	_ = vf.RunWhileLeader(vf.node.Gate.Ctx, func(ctx context.Context, _ uint64) error { // only fails when the node stops
-		var lastEndedAt time.Time
-		var took time.Duration
-		for retry.Sleep(ctx, min(vf.cfg.VerifyInterval, time.Second)) {
-			routine := !vf.findings.anyDiffers() // only the live states can show that a difference is gone
-			if routine && vf.applier.typed != nil && !vf.cfg.BackgroundSnapshots {
-				continue
-			}
-			interval := vf.cfg.VerifyInterval
-			if !vf.findings.allAgree() { // so that a repair shows soon, and restarted nodes learn of a difference
-				interval = min(interval, reverifyInterval)
-			}
-			if began := time.Now(); began.Sub(lastEndedAt) >= max(interval, verifyRestFactor*took) {
-				roundCtx, cancel := context.WithTimeout(ctx, verifyTimeout)
-				_, _ = vf.verify(roundCtx, routine) // a metric shows if it keeps failing
-				cancel()
-				lastEndedAt, took = time.Now(), time.Since(began)
-			}
+// verifyRegularly is a leader task that compares the states at intervals. A Replicated without Config.BackgroundSnapshots is
+// only compared while a difference is known, because that holds up its commands.
+func (vf *verifier) verifyRegularly(ctx context.Context, _ uint64) error {
+	var lastEndedAt time.Time
+	var took time.Duration
+	for retry.Sleep(ctx, min(vf.cfg.VerifyInterval, time.Second)) {
+		routine := !vf.findings.anyDiffers() // only the live states can show that a difference is gone
+		if routine && vf.applier.typed != nil && !vf.cfg.BackgroundSnapshots {
+			continue
 		}
-		return nil
-	})
+		interval := vf.cfg.VerifyInterval
+		if !vf.findings.allAgree() { // so that a repair shows soon, and restarted nodes learn of a difference
+			interval = min(interval, reverifyInterval)
+		}
+		if began := time.Now(); began.Sub(lastEndedAt) >= max(interval, verifyRestFactor*took) {
+			roundCtx, cancel := context.WithTimeout(ctx, verifyTimeout)
+			_, _ = vf.verify(roundCtx, routine) // a metric shows if it keeps failing
+			cancel()
+			lastEndedAt, took = time.Now(), time.Since(began)
+		}
+	}
+	return nil
 }
 
 // opaqueFields returns the stored fields of the state that are only compared with Config.VerifyMarshaled.
@@ -406,115 +410,6 @@ func (v *Verification) markDiffering() {
 	}
 }
 
-// findings is what a node knows from comparisons. A finding stands until its member agrees with a majority or leaves the
-// cluster, so skipping a member does not clear it. Findings are kept only in memory.
-type findings struct {
-	mu       sync.Mutex        // guards the fields below, except metrics
-	index    uint64            // raft's index of the latest comparison
-	problems map[string]string // the description of each finding, by member
-	agreeing []string          // the majority in the latest comparison
-	complete bool              // that comparison included all members
-	metrics  *metrics
-}
-
-// record updates the findings, the log and the metrics with a comparison, unless a later one is already recorded. v.Index
-// is raft's index, and externalIndex is the one for messages.
-func (f *findings) record(ctx context.Context, v Verification, externalIndex uint64, log *slog.Logger) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if v.Index < f.index {
-		return
-	}
-	agreed, _ := v.majority()
-	problems := make(map[string]string)
-	f.agreeing, f.complete = nil, true
-	for _, m := range v.Members {
-		previous := f.problems[m.ID]
-		switch {
-		case m.OtherBuild:
-			problems[m.ID] = fmt.Sprintf("its build has made another state than the one in force at log index %d; "+
-				"finish the upgrade, or roll this node back", externalIndex)
-		case m.Differs && agreed != "":
-			problems[m.ID] = fmt.Sprintf("its state differs from the majority's at log index %d", externalIndex)
-		case m.Differs:
-			problems[m.ID] = fmt.Sprintf("the nodes' states differ at log index %d, and no majority agrees", externalIndex)
-		case previous != "" && (agreed == "" || m.Checksum != agreed):
-			problems[m.ID] = previous
-		case previous != "":
-			log.InfoContext(ctx, "raftstore: a member's state agrees with the majority's again", "member", m.ID, "index", externalIndex)
-		}
-		if m.Differs && previous == "" {
-			log.ErrorContext(ctx, "raftstore: the members' states differ", "member", m.ID, "problem", problems[m.ID], "checksum", m.Checksum)
-		}
-		if agreed != "" && m.Checksum == agreed {
-			f.agreeing = append(f.agreeing, m.ID)
-		}
-		f.complete = f.complete && m.Checksum != ""
-	}
-	for id := range f.problems {
-		if problems[id] == "" {
-			f.metrics.differs.DeleteLabelValues(id)
-		}
-	}
-	for _, m := range v.Members {
-		gauge := f.metrics.differs.WithLabelValues(m.ID) // creates the series as 0, also for a member without a problem
-		if problems[m.ID] != "" {
-			gauge.Set(1)
-		}
-	}
-	f.index, f.problems = v.Index, problems
-	if f.complete {
-		f.metrics.verified.SetToCurrentTime()
-	}
-}
-
-// clearBefore forgets the comparisons before a switch of builds, which gives all members one state.
-func (f *findings) clearBefore(index uint64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.index >= index {
-		return
-	}
-	for id := range f.problems {
-		f.metrics.differs.WithLabelValues(id).Set(0)
-	}
-	f.index = index
-	f.problems = nil
-	f.agreeing = nil
-}
-
-// problemOf returns what is wrong with a member's state, or "".
-func (f *findings) problemOf(id string) string {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.problems[id]
-}
-
-// anyDiffers reports whether any member is known to differ.
-func (f *findings) anyDiffers() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return len(f.problems) > 0
-}
-
-// allAgree reports whether the latest comparison included all members, and no member is known to differ.
-func (f *findings) allAgree() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.complete && len(f.problems) == 0
-}
-
-// betterThan returns the members that agreed with the majority in the latest comparison, if the member id is known to
-// differ.
-func (f *findings) betterThan(id string) []string {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.problems[id] == "" {
-		return nil
-	}
-	return f.agreeing
-}
-
 const (
 	// compareResultsInterval is how often a Replicated with new results compares them with those of the other members.
 	compareResultsInterval = time.Second
@@ -543,7 +438,7 @@ func (vf *verifier) compareResults() {
 			p := raftnode.PeerOf(srv)
 			m, _ := vf.liveness.Member(p.ID)
 			isReplicated := len(m.Hello.Features) > 0 // only a Replicated announces features
-			if p.ID == vf.cfg.NodeID || !m.Up || !isReplicated || m.Hello.Version != vf.cfg.Version || !vf.builds.mayAct() {
+			if p.ID == vf.node.ID || !m.Up || !isReplicated || m.Hello.Version != vf.cfg.Version || !vf.builds.mayAct() {
 				continue
 			}
 			compared := cmp.Or(members[p.ID], &comparedResults{})
@@ -577,7 +472,7 @@ func (vf *verifier) compareResultsWith(ctx context.Context, p raftnode.Peer, com
 	vf.metrics.mismatches.WithLabelValues(p.ID).Add(float64(len(differ)))
 	if len(differ) > 0 && time.Since(compared.warnedAt) >= mismatchWarnInterval {
 		compared.warnedAt = time.Now()
-		vf.log.Warn("raftstore: a command had different results on this node and on another member; "+determinismAdvice,
+		vf.node.Logger.Warn("raftstore: a command had different results on this node and on another member; "+determinismAdvice,
 			"member", p.ID, "index", vf.applier.externalIndex(differ[0]), "entries", len(differ))
 	}
 }

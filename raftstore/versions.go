@@ -11,7 +11,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
@@ -20,7 +23,13 @@ import (
 // is tracked by package membership. The end of the file has the functions for the dispatcher's command sets.
 
 // versions knows which command sets, data formats and features this node and the cluster have.
-type versions struct{ *Store }
+type versions struct {
+	cfg        *Config
+	node       *raftnode.Node
+	liveness   *liveness.Monitor
+	membership *membership.Manager
+	applier    *applier
+}
 
 // dataFormat returns the data format in which to send commands, 1 or 2. It may be ahead of what this node has applied.
 func (v *versions) dataFormat() uint32 { return v.membership.DataFormat() }
@@ -41,7 +50,7 @@ func (v *versions) embeddedVersion() uint32 {
 		return highestInLog
 	}
 	for _, srv := range v.node.Servers() {
-		if id := string(srv.ID); id != v.cfg.NodeID {
+		if id := string(srv.ID); id != v.node.ID {
 			m, _ := v.liveness.Member(id)
 			lowest = min(lowest, m.Hello.EmbeddedVersion)
 		}
@@ -59,14 +68,14 @@ func (v *versions) checkFeature(f typed.Feature) error {
 	if v.applier.typed.InUse(f) {
 		return nil
 	}
-	lowest := v.MinVersion()
+	lowest := v.membership.MinVersion()
 	if lowest < firstFeatureVersion {
 		return fmt.Errorf("%w: %s need a Config.Version of at least %d on all members", ErrTooOld, f, firstFeatureVersion)
 	}
 	for _, srv := range v.node.Servers() {
 		m, _ := v.liveness.Member(string(srv.ID))
 		switch heard := m.Hello.ID != ""; {
-		case string(srv.ID) == v.cfg.NodeID:
+		case string(srv.ID) == v.node.ID:
 		case !heard && lowest < v.cfg.Version:
 			return fmt.Errorf("%w: %s does not respond, and may not support %s; start it with version %d", ErrTooOld, srv.ID, f, v.cfg.Version)
 		case heard && !slices.Contains(m.Hello.Features, string(f)):
@@ -109,8 +118,8 @@ func format3Since(m Machine) uint32 {
 
 // commandSetOf returns the command set that the cluster used when an entry was created, or 0 if the entry does not say. The
 // storage calls it before each append, so that an earlier release refuses the directory before it could meet the entry.
-func (v *versions) commandSetOf(entry *raft.Log) uint32 {
-	m, ok := v.applier.machine.(commandset.Dispatcher)
+func (a *applier) commandSetOf(entry *raft.Log) uint32 {
+	m, ok := a.machine.(commandset.Dispatcher)
 	if !ok || entry.Type != raft.LogCommand {
 		return 0
 	}

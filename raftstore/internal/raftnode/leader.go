@@ -59,6 +59,19 @@ func (n *Node) WaitChange(ctx context.Context, changed <-chan struct{}) error {
 	}
 }
 
+// WaitLeader waits until this node knows a leader. If that is this node, it also waits for a confirmed epoch.
+func (n *Node) WaitLeader(ctx context.Context) error {
+	for {
+		ep, _, changed := n.Leadership.Watch()
+		if id := n.Leader().ID; id != "" && (id != n.ID || ep != nil) {
+			return nil
+		}
+		if err := n.WaitChange(ctx, changed); err != nil {
+			return err
+		}
+	}
+}
+
 // WaitConfirmed waits until this node leads in a confirmed epoch, and returns that epoch and its term. By then, the node
 // has applied everything that earlier leaders committed. It fails if this node does not lead, if it closes, or if ctx ends.
 func (n *Node) WaitConfirmed(ctx context.Context) (*Epoch, uint64, error) {

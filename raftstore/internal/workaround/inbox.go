@@ -45,13 +45,13 @@ type Inbox struct {
 	steps atomic.Uint64
 }
 
-// NewInbox returns the inbox of a node whose raft has just started from the snapshot at base.
-func NewInbox(t Transport, log *Log, snapshots *storage.SnapshotStore, base format.Position) *Inbox {
-	return &Inbox{
-		raft: t.node.Raft, log: log, snapshots: snapshots, transport: t, stopped: t.node.Stopped, base: base,
-		commits: make(chan raft.RPC, 1),
-	}
+// NewInbox returns an inbox that cannot be used until Attach is called.
+func NewInbox(t Transport, log *Log, snapshots *storage.SnapshotStore) *Inbox {
+	return &Inbox{log: log, snapshots: snapshots, transport: t, stopped: t.node.Stopped, commits: make(chan raft.RPC, 1)}
 }
+
+// Attach connects the inbox to a raft that has just started from the snapshot at base.
+func (in *Inbox) Attach(r *raft.Raft, base format.Position) { in.raft, in.base = r, base }
 
 // Run delivers messages to raft, one at a time, until the node stops. It calls checkElectionRequest for each RequestVote,
 // RequestPreVote and TimeoutNow, and rejects the request if that returns an error.

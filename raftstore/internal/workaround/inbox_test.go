@@ -62,7 +62,9 @@ func idleInbox(t *testing.T) *Inbox {
 	t.Helper()
 	trans := NewTransport(idleNode(t, "n1", "n2"), Config{Stream: make(loopback), Timeout: time.Minute})
 	t.Cleanup(func() { trans.Close() })
-	return NewInbox(trans, new(Log), nil, format.Position{Term: 1, Index: 7})
+	in := NewInbox(trans, new(Log), nil)
+	in.Attach(trans.node.Raft, format.Position{Term: 1, Index: 7})
+	return in
 }
 
 // A response would release the connection, from which raft may still be reading.

@@ -1,0 +1,139 @@
+package raftstore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
+
+// This file has the applier's part in a switch of builds. switch.go has the leader's.
+
+// whileProgressing derives a context that also ends once the applier has not moved for shutdownTimeout. So it limits no work on a
+// large state.
+func (a *applier) whileProgressing(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		for before := a.progress(); retry.Sleep(ctx, shutdownTimeout) && a.progress() != before; {
+			before = a.progress()
+		}
+	}()
+	return ctx, cancel
+}
+
+// stateOrigin tracks where an applier's state comes from. The part that snapshots keep is in format.Builds.
+type stateOrigin struct {
+	// build is the one that applies commands. Its Version is 0 if an offline command does not know it, and its Name is empty if the
+	// applier need not track builds.
+	build      format.Build
+	replacedAt atomic.Uint64 // the index at which the state was last loaded
+	// firstCommand and lastCommand are the entries with commands since then, or 0.
+	firstCommand uint64
+	lastCommand  atomic.Uint64
+	switchBegin  atomic.Uint64                   // the index of the no-op entry that has begun an unfinished switch, or 0
+	supplied     atomic.Pointer[format.Position] // the final entry of the latest switch with this node's state
+}
+
+// lastChange returns the index of the last entry that may have changed the state.
+func (o *stateOrigin) lastChange() uint64 { return max(o.lastCommand.Load(), o.replacedAt.Load()) }
+
+// runs reports whether commands are applied by the build b.
+func (o *stateOrigin) runs(b format.Build) bool {
+	return o.build.Name == "" || (o.build.Name == b.Name && cmp.Or(o.build.Version, b.Version) == b.Version)
+}
+
+// builds returns the build in force, and this state's mark.
+func (a *applier) builds() format.Builds { return a.metadata.Load().CurrentBuilds() }
+
+func (a *applier) setBuilds(b format.Builds) { a.metadata.Store(a.metadata.Load().WithBuilds(b)) }
+
+// trackCommands is called before an entry with commands is applied. It marks the state as foreign if another build is in force.
+func (a *applier) trackCommands(index uint64) {
+	o := &a.origin
+	o.firstCommand = cmp.Or(o.firstCommand, index)
+	o.lastCommand.Store(index)
+	if b := a.builds(); b.Since != 0 && b.ForeignFrom == 0 && !o.runs(b.InForce) {
+		b.ForeignFrom = index
+		a.setBuilds(b)
+	}
+}
+
+// trackReplacement is called once the state at an index has been loaded, which voids all that was known about the previous one.
+func (a *applier) trackReplacement(index uint64) {
+	o := &a.origin
+	o.replacedAt.Store(index)
+	o.firstCommand = 0
+	o.lastCommand.Store(0)
+	o.switchBegin.Store(0)
+}
+
+// applyNoOp applies a no-op entry. It abandons any unfinished restore or switch, and may begin a switch, or be one.
+func (a *applier) applyNoOp(entry *raft.Log) {
+	a.restoreChunks.Store(nil)
+	a.origin.switchBegin.Store(0)
+	s, ok := format.SwitchOf(entry)
+	if !ok {
+		return
+	}
+	mark := a.builds().ForeignFrom
+	switch {
+	case s.To == format.Build{}:
+		a.origin.switchBegin.Store(entry.Index)
+		return
+	case s.Unchecked && a.origin.runs(s.To):
+		mark = 0
+	case s.Unchecked:
+		mark = cmp.Or(mark, a.origin.firstCommand)
+	}
+	a.setBuilds(a.builds().After(s, entry.Index, mark))
+}
+
+// applySwitch applies the final entry of a switch. It returns errSwitchInterrupted, or nil.
+func (a *applier) applySwitch(entry *raft.Log, s format.Switch) error {
+	chunks, begin := a.restoreChunks.Swap(nil), a.origin.switchBegin.Swap(0)
+	if entry.Index != s.Index {
+		return errSwitchInterrupted
+	}
+	builds := a.builds()
+	// Two nodes have the state already: the leader, and one that has started from the snapshot of a stop during this switch.
+	supplied := a.origin.supplied.Load()
+	if begin != 0 && (supplied == nil || *supplied != format.Position{Term: entry.Term, Index: entry.Index}) {
+		r := chunkReader{log: a.log, remaining: chunks.indexes}
+		err := a.loadSwitch(&r)
+		// An older release may lack a field of the state. It goes on with its own, as it would with the commands alone. Only a new
+		// release that is to take over must be refused, because it lacks a conversion.
+		isNew := a.origin.runs(s.To) && !slices.ContainsFunc(builds.Earlier, a.origin.runs)
+		switch {
+		case r.err != nil, err != nil && isNew:
+			a.halt(fmt.Errorf("raftstore: this release cannot load the state that the leader has handed on at log entry %d; "+
+				"start the release that the leader ran: %w", a.externalIndex(entry.Index), cmp.Or(r.err, err)))
+			return nil
+		case err != nil:
+			a.setBuilds(builds.After(s, entry.Index, cmp.Or(builds.ForeignFrom, entry.Index)))
+			return nil
+		}
+	}
+	a.trackReplacement(entry.Index)
+	a.setBuilds(builds.After(s, entry.Index, 0))
+	a.onSwitch(entry.Index)
+	return nil
+}
+
+// loadSwitch loads the state of a switch. The checks of progress allow it as much time as a snapshot.
+func (a *applier) loadSwitch(r *chunkReader) error {
+	if a.typed == nil { // an offline command has wrapped the machine
+		return a.machine.Restore(r)
+	}
+	a.snapshotBeganAt.Store(new(time.Now()))
+	defer a.snapshotBeganAt.Store(nil)
+	r.steps = &a.typed.Stats.ApplySteps
+	return a.typed.adopt(r)
+}
