@@ -73,7 +73,7 @@ var reasons = []*reason{
 	{
 		name: "it is far behind other nodes in applying the log",
 		evidence: "It has applied nothing for 10 s since another voter has finished the same entries. " +
-			"Or it was elected with a backlog, and has not applied that in 4 s.",
+			"Or, 4 s after its election, it is still applying the entries of earlier terms.",
 		action: stepDown, pause: growingPause, successors: (*progressWatch).successorsThatAreAhead, isProven: (*progressWatch).isFarBehind,
 	},
 	{
@@ -100,7 +100,7 @@ var reasons = []*reason{
 	},
 	{
 		name:     "a majority of the voters runs another build",
-		evidence: "A majority of the voters has been upgraded to [another build](library/upgrades.md), and has had the same outcomes.",
+		evidence: "A majority of the voters has been upgraded to [another build](library/upgrades.md), and its outcomes match the leader's.",
 		action:   handOverEligible, pause: noPause, routine: true, successors: (*progressWatch).successorsOfMajorityBuild,
 	},
 	betterState, taskFailed, dutyEnded, programAsks, losingVote, stopping, requested,
@@ -129,7 +129,7 @@ var (
 		action: handOver, pause: taskPause,
 	}
 	dutyEnded = &reason{
-		name: "it no longer runs what another node does", evidence: "It has closed a backend, or resigned from another duty.",
+		name: "it no longer runs what another node does", evidence: "It has closed a backend, or given up other work that only a leader does.",
 		action: handOverEligible, pause: noPause,
 	}
 	programAsks = &reason{
