@@ -23,12 +23,13 @@ func TestRealFramework(t *testing.T) {
 	rows := [][]any{{"tasks", "the nodes' CPU time per task, µs: one log", "two logs", "one ÷ two", "tasks per second: one log", "two logs"}}
 	for _, n := range []int{max(1, *batchTasks/10), *batchTasks} {
 		var one, two batchCost
-		t.Run(fmt.Sprint(n, "-one-log"), func(t *testing.T) { one = measureBatch(t, n, oneLog) })
+		t.Run(fmt.Sprint(n, "-one-log"), func(t *testing.T) { one = measureBatch(t, table, n, oneLog) })
 		t.Run(fmt.Sprint(n, "-two-logs"), func(t *testing.T) {
 			t.Setenv(twoLogsNode, "1")
-			two = measureBatch(t, n, self, "-backend-peers", batchfixture.Peers(t))
+			two = measureBatch(t, table, n, self, "-backend-peers", batchfixture.Peers(t))
 		})
-		rows = append(rows, []any{n, figure(one.micros), figure(two.micros), figure(one.micros / two.micros), figure(one.rate), figure(two.rate)})
+		cost := twoDigits(one.micros / two.micros)
+		rows = append(rows, []any{n, figure(one.micros), figure(two.micros), cost, figure(one.rate), figure(two.rate)})
 	}
 	table.publish(rows)
 }
@@ -37,14 +38,16 @@ func TestRealFramework(t *testing.T) {
 type batchCost struct{ micros, rate float64 }
 
 // measureBatch runs n jobs on new nodes and a new Mesos, and checks their results.
-func measureBatch(t *testing.T, n int, program string, args ...string) batchCost {
+func measureBatch(t *testing.T, table *table, n int, program string, args ...string) batchCost {
 	// Each run adds a byte to this file. Asking the nodes for the progress would cost them time for every job.
 	progress := filepath.Join(t.TempDir(), "runs")
 	runs := func() int {
 		text, _ := os.ReadFile(progress) // the first job creates it
 		return len(text)
 	}
-	c := batchfixture.Start(t, program, manyCores(t).Addr(), args...)
+	mesos := manyCores(t)
+	table.note(mesosVersion(t, mesos))
+	c := batchfixture.Start(t, program, mesos.Addr(), args...)
 	began, before := time.Now(), processorTime(c.PIDs())
 	const perRequest = 1000
 	for first := 0; first < n; first += perRequest {

@@ -85,6 +85,7 @@ func (l callerLoad) measure(t *testing.T) (rate, cpu float64) {
 func TestRealLibraryCallers(t *testing.T) {
 	fixture.Require(t, os.Executable)
 	table := newTable(t, "library-callers")
+	table.note(raftVersions(t)...)
 	rows := [][]any{{"call", "callers", "per second", "CPU time, µs", "compared with", "per second", "CPU time, µs", "ratio of the rates"}}
 	eachSyncDelay(t, func(t *testing.T, delay time.Duration) {
 		for _, pair := range callerPairs(t, delay) {

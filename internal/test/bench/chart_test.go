@@ -52,11 +52,16 @@ var panels = []panel{
 	}},
 }
 
-// valueIn returns the bar's figure from the first matching row.
-func (b bar) valueIn(page string) (float64, error) {
+// tableIn returns the bar's table, with the line beneath it.
+func (b bar) tableIn(page string) string {
 	_, table, _ := strings.Cut(page, "<!-- "+b.table+" -->")
 	table, _, _ = strings.Cut(table, "<!-- /")
-	for line := range strings.Lines(table) {
+	return table
+}
+
+// valueIn returns the bar's figure from the first matching row.
+func (b bar) valueIn(page string) (float64, error) {
+	for line := range strings.Lines(b.tableIn(page)) {
 		cells := strings.Split(strings.TrimPrefix(line, "| "), " | ")
 		if len(cells) > b.column && slices.Equal(cells[:len(b.row)], b.row) {
 			return strconv.ParseFloat(cells[b.column], 64)
@@ -97,7 +102,14 @@ func drawChart(page string) (string, error) {
 			fmt.Fprintf(&body, `<rect x="%d" y="%d" width="%.0f" height="16" rx="2" fill="%s"/>`, left, y-13, length, color)
 			fmt.Fprintf(&body, `<text x="%.0f" y="%d">%.0f</text>`+"\n", left+length+6, y, values[i])
 		}
-		y += step / 2
+		_, versions, found := strings.Cut(p.bars[0].tableIn(page), versionsLabel)
+		if !found {
+			return "", fmt.Errorf("the table %q names no versions", p.bars[0].table)
+		}
+		y += step * 3 / 4
+		fmt.Fprintf(&body, `<text x="%d" y="%d" font-size="11" fill="#59636e" text-anchor="end">%s</text>`+"\n",
+			width-16, y, html.EscapeString(strings.TrimRight(versions, ".\n")))
+		y += step / 4
 	}
 	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d"
  font-family="system-ui, sans-serif" font-size="13" fill="#1f2328">

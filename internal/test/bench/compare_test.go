@@ -21,6 +21,8 @@ type system struct {
 	pids    []int // of the processes whose CPU time counts
 	request func(what string, l loadgen.Load) *loadgen.Stats
 	verify  func() (*loadgen.Verification, error) // nil if there is nothing to lose
+
+	versions []string // of the other projects' programs and libraries that it runs, such as "Mesos 1.11.0"
 }
 
 // load is a type of request, and how many clients send it.

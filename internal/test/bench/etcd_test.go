@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -15,18 +14,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
-// etcdCommand returns the command line of member i of three, with Debian's etcd-server and its default timers.
+// etcdCommand returns the command line of member i of three, with etcd's default timers and syncs.
 func etcdCommand(t *testing.T, i int, peers, clients []string) []string {
-	program := fixture.Require(t, func() (string, error) {
-		path, err := exec.LookPath("etcd")
-		if err != nil {
-			return "", &fixture.UnavailableError{Name: "etcd", Missing: "no etcd", Remedy: "apt-get install etcd-server"}
-		}
-		return path, nil
-	})
+	program := fixture.Require(t, func() (string, error) { return fixture.Etcd(t.Context()) })
 	peer, client := "http://"+peers[i], "http://"+clients[i]
 	return []string{
-		program, "--name", fmt.Sprint(i), "--data-dir", t.TempDir(), "--logger", "zap", "--log-level", "error",
+		program, "--name", fmt.Sprint(i), "--data-dir", t.TempDir(), "--log-level", "error",
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--listen-client-urls", client, "--advertise-client-urls", client,
 		"--initial-cluster", fmt.Sprintf("0=http://%s,1=http://%s,2=http://%s", peers[0], peers[1], peers[2]),
 	}
@@ -39,19 +32,26 @@ func startEtcd(t *testing.T, delay time.Duration) (leader string, pids []int) {
 	}, etcdLeads)
 }
 
-func etcdLeads(url string) bool {
-	var status struct {
-		Header struct {
-			Member string `json:"member_id"`
-		}
-		Leader string
+type etcdStatus struct {
+	Header struct {
+		Member string `json:"member_id"`
 	}
+	Leader, Version string
+}
+
+func askEtcd(url string) (status etcdStatus, err error) {
 	r, err := http.Post(url+"/v3/maintenance/status", "application/json", strings.NewReader("{}"))
 	if err != nil {
-		return false
+		return status, err
 	}
 	defer r.Body.Close()
-	return json.NewDecoder(r.Body).Decode(&status) == nil && status.Leader != "" && status.Leader == status.Header.Member
+	err = json.NewDecoder(r.Body).Decode(&status)
+	return status, err
+}
+
+func etcdLeads(url string) bool {
+	status, err := askEtcd(url)
+	return err == nil && status.Leader != "" && status.Leader == status.Header.Member
 }
 
 // etcdAccepts returns once a member has accepted a write. etcd doesn't resend a write to a new leader, but lets it time out
@@ -80,12 +80,13 @@ func etcdAccepts(t *testing.T, url string) {
 func etcdFailover(t *testing.T, sync time.Duration) failover {
 	var commands [][]string
 	var urls []string
-	_, pids := three(t, func(i int, peers, clients []string) int {
+	first, pids := three(t, func(i int, peers, clients []string) int {
 		commands = append(commands, slices.Concat(fixture.SlowSyncs(sync), etcdCommand(t, i, peers, clients)))
 		urls = append(urls, "http://"+clients[i])
 		return run(t, nil, commands[i]...)
 	}, etcdLeads)
 	return failover{
+		versions: []string{etcdVersion(t, first)},
 		leader: func() (leader int) {
 			for _, url := range urls {
 				etcdAccepts(t, url)

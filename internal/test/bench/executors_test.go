@@ -39,6 +39,7 @@ func TestRealExecutors(t *testing.T) {
 	table := newTable(t, "executors")
 	spark := sparkfixture.Require(t)
 	mesos := realmesos.Require(t, realmesos.Options{})
+	table.note("Spark "+spark.Version(), mesosVersion(t, mesos))
 	libmesos := fixture.Require(t, func() ([]string, error) { return upstream.DriverEnv(t.Context()) })
 	node := start(t, devcluster.Options{MesosURL: mesos.URL()}).rest(0)
 	job := filepath.Join(t.TempDir(), "firsttask.py")

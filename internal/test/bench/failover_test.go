@@ -23,7 +23,9 @@ func TestRealFailover(t *testing.T) {
 	rows := [][]any{{"the leader", "added to each sync, ms", "system", "median, ms", "min", "max"}}
 	measure := func(what string, sync time.Duration, system string, start func(*testing.T) failover) {
 		t.Run(fmt.Sprint(what, " ", sync, " ", system), func(t *testing.T) {
-			took := start(t).measure(t)
+			f := start(t)
+			took := f.measure(t)
+			table.note(f.versions...)
 			ms := func(d time.Duration) string { return fmt.Sprintf("%.0f", d.Seconds()*1000) }
 			rows = append(rows, []any{what, ms(sync), system, ms(median(took)), ms(slices.Min(took)), ms(slices.Max(took))})
 		})
@@ -44,6 +46,7 @@ type failover struct {
 	leader       func() int     // waits until all nodes are healthy
 	accept       func(node int) // waits until the node has accepted a request
 	fail, repair func(node int) error
+	versions     []string // as in system
 }
 
 func (f failover) measure(t *testing.T) (took []time.Duration) {

@@ -9,6 +9,7 @@ import (
 func TestRealIdle(t *testing.T) {
 	table := newTable(t, "idle")
 	systems := []system{ours(t, "", 0), etcd(t, 0)}
+	table.note(systems[1].versions...)
 	time.Sleep(3 * *length) // the work of starting ends
 	used := make([][]float64, len(systems))
 	for range *turns {

@@ -69,6 +69,7 @@ func (s counterNode) latencies(c latencyCase, duration time.Duration) []time.Dur
 func TestRealLibraryLatency(t *testing.T) {
 	fixture.Require(t, os.Executable)
 	table := newTable(t, "library-latency")
+	table.note(raftVersions(t)...)
 	rows := [][]any{{"call", "callers", "median, ms", "in syncs"}}
 	eachSyncDelay(t, func(t *testing.T, delay time.Duration) {
 		ours, plain := warmCounters(t, "raftstore", "Do", delay), warmCounters(t, "raft", "Apply", delay)
@@ -87,7 +88,7 @@ func TestRealLibraryLatency(t *testing.T) {
 		for i, c := range latencyCases {
 			seconds, inSyncs := median(all[i]).Seconds(), "–"
 			if delay > 0 {
-				inSyncs = figure(seconds / delay.Seconds())
+				inSyncs = twoDigits(seconds / delay.Seconds())
 			}
 			rows = append(rows, []any{withDelay(c.name, delay), c.callers, figure(1000 * seconds), inSyncs})
 		}

@@ -67,6 +67,7 @@ func withRecords(t *testing.T, n int, c shopConfig) (cells []any) {
 func TestRealLibraryCommands(t *testing.T) {
 	fixture.Require(t, os.Executable)
 	table := newTable(t, "library-commands")
+	table.note(raftVersions(t)...)
 	service := func(name string, c shopConfig) system {
 		c.Dir = t.TempDir()
 		nodes, pids, leader := shops(t, c)

@@ -35,7 +35,9 @@ const (
 func TestRealLibraryAPI(t *testing.T) {
 	fixture.Require(t, os.Executable)
 	table := newTable(t, "library-api")
-	stores := []store{apiStore(t), etcdStore(t)}
+	theirs, version := etcdStore(t)
+	table.note(version)
+	stores := []store{apiStore(t), theirs}
 	var callers, watchers []system
 	for _, s := range stores {
 		callers = append(callers, s.withCallers(t))
@@ -150,9 +152,9 @@ func (s store) withWatchers(t *testing.T, delays *[]float64) system {
 	}}
 }
 
-func etcdStore(t *testing.T) store {
+func etcdStore(t *testing.T) (s store, version string) {
 	leader, pids := startEtcd(t, 0)
-	return store{"etcd", pids, func() storeClient { return newEtcdClient(leader) }}
+	return store{"etcd", pids, func() storeClient { return newEtcdClient(leader) }}, etcdVersion(t, leader)
 }
 
 func apiStore(t *testing.T) store {

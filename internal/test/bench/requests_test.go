@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/upstream"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
 )
@@ -37,6 +38,9 @@ func TestRealRequests(t *testing.T) {
 			loads = append(loads, load{read, 64})
 		}
 		all := requestSystems(t, delay)
+		for _, s := range all {
+			table.note(s.versions...)
+		}
 		part := compare(t, all, loads)
 		rows[0] = part[0]
 		for _, row := range append(part[1:], losses(t, all)...) {
@@ -107,11 +111,14 @@ func ours(t *testing.T, build string, delay time.Duration) system {
 
 // sparks is Spark's own dispatcher, with a real Mesos and ZooKeeper.
 func sparks(t *testing.T) system {
+	mesos, zooKeeper := realmesos.Require(t, realmesos.Options{Resources: tooSmall}), zkfixture.Require(t)
 	d := upstream.Require(t, upstream.Options{
-		Master: realmesos.Require(t, realmesos.Options{Resources: tooSmall}).Addr(), ZooKeeper: zkfixture.Require(t).Addr(), Dir: "/bench",
+		Master: mesos.Addr(), ZooKeeper: zooKeeper.Addr(), Dir: "/bench",
 		WorkDir: t.TempDir(), Conf: []string{"spark.mesos.maxDrivers=10000000", "spark.mesos.retainedDrivers=10000000"},
 	})
-	return dispatcher(t, "Spark's dispatcher", d.URL, d.PID())
+	s := dispatcher(t, "Spark's dispatcher", d.URL, d.PID())
+	s.versions = []string{"Spark " + sparkfixture.Version3, mesosVersion(t, mesos), "ZooKeeper " + zooKeeper.Version()}
+	return s
 }
 
 func bare(t *testing.T) system {
@@ -121,15 +128,17 @@ func bare(t *testing.T) system {
 		r, err := http.Get(url + "/leader")
 		return err == nil && r.Body.Close() == nil && r.StatusCode == http.StatusOK
 	})
-	return dispatcher(t, "bare raft", func() string { return leader }, pids...)
+	s := dispatcher(t, "bare raft", func() string { return leader }, pids...)
+	s.versions = raftVersions(t)
+	return s
 }
 
-// etcd is Debian's etcd-server.
 func etcd(t *testing.T, delay time.Duration) system {
 	leader, pids := startEtcd(t, delay)
 	c := newEtcdClient(leader)
 	value := string(make([]byte, 512)) // as large as a submission in our log
-	return system{name: "etcd", pids: pids, request: func(what string, l loadgen.Load) *loadgen.Stats {
+	versions := []string{etcdVersion(t, leader)}
+	return system{name: "etcd", pids: pids, versions: versions, request: func(what string, l loadgen.Load) *loadgen.Stats {
 		prefix := fmt.Sprintf("driver-%d-", time.Now().UnixNano())
 		return send(t, l, func(ctx context.Context, n int) error {
 			if what == read {

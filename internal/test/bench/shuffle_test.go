@@ -31,6 +31,7 @@ const mapTasks, reduceTasks = 16, 8
 func TestRealShuffle(t *testing.T) {
 	table := newTable(t, "shuffle")
 	spark := sparkfixture.Require(t)
+	table.note("Spark " + spark.Version())
 	table.publish(compareShuffles(t, nil, ourShuffle(t), shuffleService{"Spark's service", func(port string) []string {
 		return append(shuffleJVM(spark, t.TempDir()), "-Dspark.shuffle.service.port="+port, "org.apache.spark.deploy.mesos.MesosExternalShuffleService")
 	}}))
@@ -40,6 +41,7 @@ func TestRealShuffle(t *testing.T) {
 func TestRealTLSShuffle(t *testing.T) {
 	table := newTable(t, "shuffle-tls")
 	spark, dir := sparkfixture.Require4(t), t.TempDir()
+	table.note("Spark " + spark.Version())
 	if out, err := exec.Command(filepath.Join(spark.JavaHome(), "bin", "javac"), "-proc:none", "-cp", filepath.Join(spark.Home(), "jars", "*"),
 		"-d", dir, "LoopbackShuffle.java").CombinedOutput(); err != nil {
 		t.Fatalf("javac: %v\n%s", err, out)

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -19,10 +20,19 @@ func median[T float64 | time.Duration](values []T) T {
 }
 
 // figure formats a number with at least three significant digits, so that readers can divide it by another.
-func figure(x float64) string {
+func figure(x float64) string { return withDigits(x, 3) }
+
+// twoDigits formats a ratio with two significant digits, because a third would only show noise.
+func twoDigits(x float64) string {
+	rounded := assert.Must(strconv.ParseFloat(fmt.Sprintf("%.2g", x), 64))
+	return withDigits(rounded, 2)
+}
+
+// withDigits formats a number with as many decimals as it needs to have that many significant digits.
+func withDigits(x float64, digits int) string {
 	decimals := 0
 	if x > 0 {
-		decimals = max(0, 2-int(math.Floor(math.Log10(x))))
+		decimals = max(0, digits-1-int(math.Floor(math.Log10(x))))
 	}
 	return fmt.Sprintf("%.*f", decimals, x)
 }
@@ -33,7 +43,7 @@ func ratio(a, b []float64) string {
 	for i := range a {
 		each[i] = a[i] / b[i]
 	}
-	return fmt.Sprintf("%s (%s–%s)", figure(median(a)/median(b)), figure(slices.Min(each)), figure(slices.Max(each)))
+	return fmt.Sprintf("%s (%s–%s)", twoDigits(median(a)/median(b)), twoDigits(slices.Min(each)), twoDigits(slices.Max(each)))
 }
 
 // table is a table that is being measured.
@@ -43,6 +53,8 @@ type table struct {
 	file   string // in which it stands between <!-- name --> and <!-- /name -->; empty: it is only printed
 	before usage
 	err    error
+
+	versions []string
 }
 
 // newTable starts to watch what else the machine does.
@@ -51,12 +63,21 @@ func newTable(t *testing.T, name string) *table {
 	return &table{t: t, name: name, file: *write, before: before, err: err}
 }
 
+// note adds programs or libraries with their versions to the line beneath the table.
+func (b *table) note(versions ...string) {
+	for _, v := range versions {
+		if !slices.Contains(b.versions, v) {
+			b.versions = append(b.versions, v)
+		}
+	}
+}
+
 // publish prints the table, whose first row is the header, replaces it in the file, and redraws the chart.
 func (b *table) publish(rows [][]any) {
 	b.t.Helper()
 	after, err := readUsage(os.DirFS("/proc"), root)
 	share := after.othersSince(b.before)
-	text := markdown(rows, share)
+	text := markdown(rows, share, b.versions)
 	fmt.Print(text)
 	if b.file != "" && !b.t.Failed() {
 		assert.NoError(b.t, b.err)
@@ -66,7 +87,7 @@ func (b *table) publish(rows [][]any) {
 	}
 }
 
-func markdown(rows [][]any, share float64) string {
+func markdown(rows [][]any, share float64, versions []string) string {
 	text := "\n"
 	for i, row := range rows {
 		for _, cell := range row {
@@ -76,8 +97,12 @@ func markdown(rows [][]any, share float64) string {
 			text += strings.Repeat("|---", len(row)) + "|\n"
 		}
 	}
-	return text + fmt.Sprintf("\n%s, %d × %s, %s. Other work took %.1f %% of the processors.\n\n", time.Now().Format(time.DateOnly),
+	text += fmt.Sprintf("\n%s, %d × %s, %s. Other work took %.1f %% of the processors.", time.Now().Format(time.DateOnly),
 		runtime.NumCPU(), field("/proc/cpuinfo", "model name"), runtime.Version(), share)
+	if len(versions) > 0 {
+		text += versionsLabel + strings.Join(versions, ", ") + "."
+	}
+	return text + "\n\n"
 }
 
 // replace writes the table to its file, unless the share of other work was too large.
@@ -102,8 +127,16 @@ func (b *table) replace(text string, share float64) error {
 func TestARatioIsComputedFromThePrintedFigures(t *testing.T) {
 	a, b := []float64{5.4, 4, 9}, []float64{4, 5.6, 6} // the median of the turns' ratios is 1.35
 	got := []string{figure(median(a)), figure(median(b)), ratio(a, b), figure(7449.4), figure(0.01234), figure(0)}
-	if want := []string{"5.40", "5.60", "0.964 (0.714–1.50)", "7449", "0.0123", "0"}; !slices.Equal(got, want) {
+	if want := []string{"5.40", "5.60", "0.96 (0.71–1.5)", "7449", "0.0123", "0"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestARatioHasTwoSignificantDigits(t *testing.T) {
+	for x, want := range map[float64]string{0.0296: "0.030", 0.997: "1.0", 2: "2.0", 9.96: "10", 11.3: "11", 123: "120"} {
+		if got := twoDigits(x); got != want {
+			t.Errorf("%v: got %q, want %q", x, got, want)
+		}
 	}
 }
 

@@ -55,6 +55,7 @@ type session struct {
 func TestRealTasks(t *testing.T) {
 	table := newTable(t, "tasks")
 	spark := sparkfixture.Require(t)
+	table.note("Spark " + spark.Version())
 	jar := compile(t, spark)
 	const fine = "spark.mesos.coarse=false"
 	backends := map[string]func() *session{
@@ -71,6 +72,7 @@ func TestRealTasks(t *testing.T) {
 		},
 		"bare": func() *session {
 			mesos := manyCores(t)
+			table.note(mesosVersion(t, mesos))
 			return &session{name: "bare framework", dir: t.TempDir(), mesos: processesWith(mesos.WorkDir()), bare: startBareFramework(t, mesos)}
 		},
 		"dev": func() *session { return ourTasks(t, spark, jar, "fine-grained, on the Mesos of `dev`", nil, fine) },

@@ -85,7 +85,7 @@ func (c *cluster) startAPIServer() {
 		"users":    []object{{"name": "admin", "user": object{"token": c.api.token}}},
 		"contexts": []object{{"name": "test", "context": object{"cluster": "test", "user": "admin"}}},
 	}))
-	c.start("etcd", "--data-dir=/run/etcd", "--listen-client-urls="+etcdURL, "--advertise-client-urls="+etcdURL,
+	c.start(c.Etcd, "--data-dir=/run/etcd", "--listen-client-urls="+etcdURL, "--advertise-client-urls="+etcdURL,
 		"--listen-peer-urls=http://127.0.0.1:2380")
 	c.start(c.program("kube-apiserver"), "--etcd-servers="+etcdURL, "--bind-address=127.0.0.1", "--advertise-address="+bridgeIP,
 		"--tls-cert-file=tls.crt", "--tls-private-key-file=tls.key", "--token-auth-file=tokens.csv", "--authorization-mode=RBAC",

@@ -1,8 +1,8 @@
 // Package kubernetes tests the manifests of the ledger and of the dispatcher. It has only tests, which need Linux and root.
 //
 // Each test runs in network, mount and PID namespaces of its own, which have no route to the outside and end with it. There it starts a
-// real etcd, kube-apiserver, kube-controller-manager and CoreDNS, and works with kubectl as an operator would. Debian's etcd-server must
-// be installed. The other programs come from conda-forge: micromamba installs them in the cache of the fixtures.
+// real etcd, kube-apiserver, kube-controller-manager and CoreDNS, and works with kubectl as an operator would. etcd is built from its Go
+// module. The other programs come from conda-forge: micromamba installs them in the cache of the fixtures.
 //
 // The real kubelet would change settings of the whole machine, so a stand-in replaces it, the scheduler and the provisioner of volumes.
 // The stand-in follows each pod's spec as the API server returns it, and fails the test on a field that it does not know. A container is

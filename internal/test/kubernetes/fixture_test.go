@@ -37,6 +37,7 @@ func unshare(command ...string) *exec.Cmd {
 type setup struct {
 	Repository string // the root of the module
 	Programs   string // the directory with kubectl and the servers
+	Etcd       string // the path of etcd
 	Executable string // the program under test
 	Dir        string // for all files of the test
 }
@@ -57,6 +58,7 @@ func inCluster(t *testing.T, program string, body func(*cluster)) {
 		return
 	}
 	s := setup{Programs: fixture.Require(t, func() (string, error) { return install(t.Context()) })}
+	s.Etcd = fixture.Require(t, func() (string, error) { return fixture.Etcd(t.Context()) })
 	t.Parallel()
 	s.Repository = assert.Must(fixture.ModuleRoot(t.Context()))
 	s.Dir = t.TempDir()
@@ -86,9 +88,6 @@ func inCluster(t *testing.T, program string, body func(*cluster)) {
 func install(ctx context.Context) (string, error) {
 	if out, err := unshare("ip", "link", "add", "type", "bridge").CombinedOutput(); err != nil {
 		return "", unavailable(fmt.Sprintf("cannot create namespaces with a bridge (%v %s)", err, out), "run as root, with iproute2")
-	}
-	if _, err := exec.LookPath("etcd"); err != nil {
-		return "", unavailable("etcd is not on the PATH", "install Debian's etcd-server")
 	}
 	name := "kubernetes-" + kubernetesVersion + "-coredns-" + coreDNSVersion
 	prefix, err := fixture.Cached(ctx, fixtureName, name, fixture.Exists, func(scratch string) error {

@@ -140,20 +140,28 @@ func (s *Server) Rebuild(ctx context.Context) error {
 	return s.Restart(ctx)
 }
 
-// isServing reports whether the server accepts client sessions.
-func (s *Server) isServing() bool {
+// isServing reports whether the server accepts client sessions, which the command "ruok" would not tell.
+func (s *Server) isServing() bool { return strings.Contains(s.status(), "Mode:") }
+
+// Version returns the version that the running server reports, such as 3.8.0.
+func (s *Server) Version() string {
+	version, _, _ := strings.Cut(strings.TrimPrefix(s.status(), "Zookeeper version: "), "-")
+	return version
+}
+
+// status returns the server's response to the command "srvr", or "" if there is none.
+func (s *Server) status() string {
 	conn, err := net.DialTimeout("tcp", s.Addr(), time.Second)
 	if err != nil {
-		return false
+		return ""
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(time.Second))
-	// Unlike "ruok", this reports whether sessions are granted.
 	if _, err := conn.Write([]byte("srvr")); err != nil {
-		return false
+		return ""
 	}
 	response, _ := io.ReadAll(conn)
-	return strings.Contains(string(response), "Mode:")
+	return string(response)
 }
 
 // Addr returns the host:port for clients.
