@@ -119,7 +119,10 @@ func (s *Service) submit(
 		return refuseOtherJob(r)
 	}
 	if err == nil {
-		r.Message = query.WithFileName(r.Message, cmd.Spec)
+		// Apply checks the files before any other conflict, so if one is missing, the refusal is about that file.
+		if fsm.Code(r.Code) == fsm.CodeConflict && len(cmd.Files) > 0 && s.ensureConsistency(ctx, Linearizable) == nil {
+			r.Message += query.NameMissingFile(cmd.Spec, s.state.View().MissingFile(cmd))
+		}
 		if fsm.Code(r.Code) == fsm.CodeForbidden && d.Property(launch.KeyQueue) == "" && opts.resubmitOf == "" {
 			r.Message += ". The driver names no queue; set " + sparkconf.Queue.Name + ", or use 'submit --queue'"
 		}

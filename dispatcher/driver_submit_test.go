@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
@@ -51,6 +52,21 @@ func TestAWrongReplacementIsRefusedAndKillsNothing(t *testing.T) {
 			t.Errorf("%s: %v, %+v; want %q, and only the first driver", what, err, got, c.want)
 		}
 	}
+}
+
+func TestTheRefusalOfASubmissionNamesItsMissingFile(t *testing.T) {
+	s, log := serviceWithQueue()
+	s.log = loneLog{log}
+	log.Version.Store(fsm.CommandVersion)
+	log.Clocked.Store(true)
+	subscribe := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw", Master: "m"}
+	assert.NoError(t, s.writeUnkeyed(t.Context(), fsm.NumberFrameworkEvent, subscribe))
+	present := uploadref.Ref{SHA256: strings.Repeat("a", 64), Name: "present"}
+	missing := uploadref.Ref{SHA256: strings.Repeat("b", 64), Name: "missing"}
+	assert.NoError(t, s.writeUnkeyed(t.Context(), fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: present.SHA256}}))
+	properties := map[string]string{sparkconf.DriverCommand.Name: "true", sparkconf.Files.Name: present.String() + "," + missing.String()}
+	_, err := s.Submit(t.Context(), launch.Submission{Properties: properties}, Request{})
+	assert.ErrorContains(t, err, "send it with --upload. Its name is missing")
 }
 
 func TestADriverWithoutANameReplacesNothing(t *testing.T) {

@@ -3,7 +3,6 @@ package query
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -66,18 +65,15 @@ func DescribeMissingFile(v *fsm.View, user string, spec []byte, hashes []string)
 	return cmp.Or(DescribeLostFile(v, user, spec, hashes), DescribeOfflineFile(v, user, spec, hashes))
 }
 
-// WithFileName appends the name of an uploaded file of spec to a rejection message that mentions the file by its hash.
-// It returns other messages unchanged.
-func WithFileName(refusal string, spec []byte) string {
-	if !strings.Contains(refusal, uploadref.Prefix) {
-		return refusal
-	}
+// NameMissingFile returns the sentence that continues the refusal of a submission with the name of the uploaded file
+// that the cluster lacks. It returns "" if no file of the submission spec has this hash.
+func NameMissingFile(spec []byte, hash string) string {
 	for _, r := range referencesIn(spec) {
-		if strings.Contains(refusal, uploadref.Prefix+r.SHA256) {
-			return refusal + ". Its name is " + Redact(r.Name)
+		if r.SHA256 == hash {
+			return ". Its name is " + Redact(r.Name)
 		}
 	}
-	return refusal
+	return ""
 }
 
 // FileNames returns the names of a user's uploaded files, by hash. If a file has several names, one in a schedule takes

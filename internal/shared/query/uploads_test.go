@@ -21,7 +21,7 @@ func TestAMessageAboutAnUploadNamesThatFile(t *testing.T) {
 		AppResource: first.String(), Properties: []*specpb.KeyValue{{Key: "spark.files", Value: second.String()}},
 	})
 	assert.NoError(t, err)
-	assert.Contains(t, WithFileName("no "+uploadref.Prefix+second.SHA256, spec), "Its name is second")
+	assert.Contains(t, NameMissingFile(spec, second.SHA256), "Its name is second")
 	n := statefixture.New()
 	n.Apply(fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: second.SHA256}})
 	f, _ := n.State.View().File(second.SHA256, "")
