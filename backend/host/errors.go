@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -79,7 +78,7 @@ func toInvalidError(err error, field string) *InvalidError {
 	case errors.As(err, &hostErr):
 		return hostErr
 	case errors.As(err, &valueErr):
-		return invalidProperty(valueErr.Key, strings.TrimPrefix(valueErr.Error(), "property "+valueErr.Key+" "))
+		return invalidProperty(valueErr.Key, valueErr.Reason())
 	case errors.As(err, &backendErr):
 		key, reason := cmp.Or(backendErr.Key, field), backendErr.Reason
 		if backendErr.Value != "" {

@@ -123,7 +123,7 @@ func explainOverLimit(v *fsm.View, a *fsm.App, size fsm.Usage, fineGrained bool,
 		return reason
 	}
 	for _, account := range a.Accounts() {
-		if reason := query.ExplainOverLimit(account, v.QuotaOf(account), v.Usage(account), size, what); reason != "" {
+		if reason := query.ExplainOverLimit(account.String(), v.QuotaOf(account), v.Usage(account), size, what); reason != "" {
 			return reason
 		}
 	}

@@ -147,14 +147,11 @@ func (x *exchange) auditOutcome() api.Outcome {
 	return outcomeDone
 }
 
-// detailUnconfirmed is the journalDetail of an action that is recorded although it may not have taken effect.
-const detailUnconfirmed = "unconfirmed: the request ended before its outcome was known"
-
-// recordInJournal adds the route's event to the journal, if the request has succeeded or is marked with
-// detailUnconfirmed. A driver's actions on its own application are not recorded.
+// recordInJournal adds the route's event to the journal, if the request has succeeded or x.unconfirmed
+// is set. A driver's actions on its own application are not recorded.
 func (x *exchange) recordInJournal() {
 	admin, unsupported := x.srv.service.admin.get()
-	failed := x.auditOutcome() != outcomeDone && x.journalDetail != detailUnconfirmed
+	failed := x.auditOutcome() != outcomeDone && !x.unconfirmed
 	if unsupported != nil || x.route.journalEvent == "" || failed || secret.IsOfApp(bearerToken(x.r)) {
 		return
 	}

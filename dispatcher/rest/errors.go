@@ -252,10 +252,11 @@ func classifyRead(err error) *failure {
 // noClusterReason returns the end of a sentence that says why this node does not belong to a cluster yet, or "" if err
 // is about something else. The details are whatever follows raftstore.ErrNotAdmitted in the text of err.
 func noClusterReason(err error) string {
-	if _, details, found := strings.Cut(err.Error(), raftstore.ErrNotAdmitted.Error()); found {
-		return ": this node does not belong to a cluster yet" + details + "."
+	if !errors.Is(err, raftstore.ErrNotAdmitted) {
+		return ""
 	}
-	return ""
+	_, details, _ := strings.Cut(err.Error(), raftstore.ErrNotAdmitted.Error())
+	return ": this node does not belong to a cluster yet" + details + "."
 }
 
 // isRefusal reports whether err is a *fsm.RefusedError with the given code.

@@ -45,6 +45,7 @@ type exchange struct {
 	outcome       api.Outcome // set if the HTTP status does not imply the outcome
 	journalDetail string      // the message of the journal event
 	journalChange string      // the new values in the journal event
+	unconfirmed   bool        // the journal gets the event although the request may not have taken effect
 
 	scopedKey string        // the idempotency key, scoped to the user; empty if there is none
 	trace     propose.Trace // the request's command and its result; used only if there is a key

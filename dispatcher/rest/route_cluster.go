@@ -286,7 +286,8 @@ func (x *exchange) restoreSnapshot() {
 	if err := x.restoreBackup(a); err != nil {
 		if errors.Is(err, raftstore.ErrOutcomeUnknown) {
 			// Record the restore in the journal anyway. Nothing else would explain the changes that it may have undone.
-			x.journalDetail = detailUnconfirmed
+			x.unconfirmed = true
+			x.journalDetail = "unconfirmed: the request ended before its outcome was known"
 		}
 		x.failAdmin(err)
 		return

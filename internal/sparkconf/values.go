@@ -32,10 +32,11 @@ type ValueError struct {
 	OutOfRange bool
 }
 
-// Error omits the value if the key or the value looks like a secret.
-func (e *ValueError) Error() string {
-	v := redact.Value(redact.DefaultPattern, e.Key, e.Value)
-	return "property " + e.Key + " has the value " + strconv.Quote(v) + "; expected " + e.Allowed
+func (e *ValueError) Error() string { return "property " + e.Key + " " + e.Reason() }
+
+// Reason says what is wrong, without naming the property. It omits the value if the key or the value looks like a secret.
+func (e *ValueError) Reason() string {
+	return "has the value " + strconv.Quote(redact.Value(redact.DefaultPattern, e.Key, e.Value)) + "; expected " + e.Allowed
 }
 
 // memoryUnits maps the suffix of a memory size to the base-2 logarithm of its bytes.

@@ -3,7 +3,6 @@ package driverplan
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
@@ -28,7 +27,7 @@ func TooLarge(v *fsm.View, d *fsm.Driver, withExecutor fsm.Usage) string {
 // "".
 func OverLimit(v *fsm.View, d *fsm.Driver) string {
 	for _, a := range d.Accounts() {
-		if reason := query.ExplainOverLimit(a, v.QuotaOf(a), v.Usage(a), d.Usage(), "the driver"); reason != "" {
+		if reason := query.ExplainOverLimit(a.String(), v.QuotaOf(a), v.Usage(a), d.Usage(), "the driver"); reason != "" {
 			return reason
 		}
 	}
@@ -49,17 +48,15 @@ func DescribeLimitWait(v *fsm.View, d *fsm.Driver, n *planner.DriverNeeds, wait 
 		subject = "its first executor"
 	}
 	name := wait.Account.String()
-	reason := query.ExplainOverLimit(wait.Account, wait.Quota, wait.Used, wait.Needs, subject)
+	reason := query.ExplainOverLimit(name, wait.Quota, wait.Used, wait.Needs, subject)
 	switch wait.Cause {
 	case planner.AccountLimit:
 		if reason := cmp.Or(TooLarge(v, d, withExecutor), OverLimit(v, d)); reason != "" {
 			return reason
 		}
 	case planner.MesosQuota:
-		// reason is worded for an account. Keep its figures, but name the role instead.
-		figures := strings.TrimPrefix(reason, name)
 		name = fmt.Sprintf("Mesos role '%s'", wait.Role)
-		reason = "under its quota, " + name + figures
+		reason = "under its quota, " + cmp.Or(query.ExplainOverLimit(name, wait.Quota, wait.Used, wait.Needs, subject), name)
 	case planner.FirmGuarantee, planner.OtherRoles:
 		return wait.String()
 	default:

@@ -50,7 +50,7 @@ func Journal(v *fsm.View, isOperator bool) []api.ClusterEvent {
 	events := []api.ClusterEvent{}
 	for e := range v.Journal {
 		out := toAPIEvent(e)
-		if !isOperator && strings.HasPrefix(e.What, "token ") {
+		if !isOperator && (e.What == fsm.JournalTokenCreated || e.What == fsm.JournalTokenRevoked) {
 			out.Subject, out.Change = "", "" // the change names the token's user, which may be another token's name
 		}
 		events = append(events, out)

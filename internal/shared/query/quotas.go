@@ -188,21 +188,22 @@ func QueueSettings(q *fsm.Quota) (phrases []string) {
 	return phrases
 }
 
-// ExplainOverLimit explains why the quota q keeps the account a, which holds used, from adding more. It returns "" if q allows
-// that. what names the thing to be launched, such as "the driver".
-func ExplainOverLimit(a fsm.Account, q *fsm.Quota, used, more fsm.Usage, what string) string {
+// ExplainOverLimit explains why the quota q keeps the named account or role, which holds used, from adding more. It
+// returns "" if q allows that. what names the thing to be launched, such as "the driver".
+func ExplainOverLimit(name string, q *fsm.Quota, used, more fsm.Usage, what string) string {
 	switch used.Exceeds(q, more) {
 	case fsm.LimitPause:
-		return strings.TrimSuffix(a.String()+" is paused: "+Redact(q.Note), ": ")
+		return strings.TrimSuffix(name+" is paused: "+Redact(q.Note), ": ")
 	case fsm.LimitRunning:
-		return fmt.Sprintf("%s runs %d of %s", a, used.Running, wording.Count(float64(q.Running), "driver"))
+		return fmt.Sprintf("%s runs %d of %s", name, used.Running, wording.Count(float64(q.Running), "driver"))
 	case fsm.LimitCores:
-		return fmt.Sprintf("%s uses %g of %s, and %s needs %g", a, used.Cores, wording.Count(q.Cores, "core"), what, more.Cores)
+		return fmt.Sprintf("%s uses %g of %s, and %s needs %g", name, used.Cores, wording.Count(q.Cores, "core"), what, more.Cores)
 	case fsm.LimitTotalCores:
-		return fmt.Sprintf("%s uses %g of %s in total, and %s needs %g", a, used.TotalCores, wording.Count(q.TotalCores, "core"), what, more.TotalCores)
+		return fmt.Sprintf("%s uses %g of %s in total, and %s needs %g",
+			name, used.TotalCores, wording.Count(q.TotalCores, "core"), what, more.TotalCores)
 	case fsm.LimitTotalMemory:
 		return fmt.Sprintf("%s uses %s of %s in total, and %s needs %s",
-			a, formatMemory(used.TotalMemMiB), formatMemory(q.TotalMemMib), what, formatMemory(more.TotalMemMiB))
+			name, formatMemory(used.TotalMemMiB), formatMemory(q.TotalMemMib), what, formatMemory(more.TotalMemMiB))
 	}
 	return ""
 }

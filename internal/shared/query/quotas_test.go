@@ -145,7 +145,7 @@ func TestALimitOnMemoryIsExplained(t *testing.T) {
 	n := statefixture.New()
 	q, etl := &fsm.Quota{Queue: "etl", TotalMemMib: 4096, GuaranteedMemMib: 4096}, fsm.Account{Queue: "etl"}
 	n.SetQuota(q)
-	assert.Contains(t, ExplainOverLimit(etl, q, fsm.UsageOf(1, 3072), fsm.UsageOf(1, 2048), "it"),
+	assert.Contains(t, ExplainOverLimit(etl.String(), q, fsm.UsageOf(1, 3072), fsm.UsageOf(1, 2048), "it"),
 		"uses 3 GiB of 4 GiB in total, and it needs 2 GiB")
 	assert.Contains(t, ExplainTooLarge(n.State.View(), []fsm.Account{etl}, fsm.UsageOf(1, 5120), "it"), "needs 5 GiB", "limited to 4 GiB")
 	assert.Equal(t, "the warning at the limit", GuaranteeOverLimit(n.State.View(), "etl"), "")
