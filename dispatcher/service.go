@@ -289,13 +289,12 @@ func (s *Service) requireCommandSet(ctx context.Context, set uint32, feature str
 		}
 	}
 	if !supported() {
-		return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: s.explainMissingCommandSet(set, "for "+feature)}
+		return s.blockersOf(set).Err(fsm.CodeNotReady, "for "+feature)
 	}
 	return nil
 }
 
-// explainMissingCommandSet returns a message that says which older members or holds keep the cluster below a command
-// set; see hold.Blockers.Refusal.
-func (s *Service) explainMissingCommandSet(set uint32, purpose string) string {
-	return hold.BlockersOf(set, s.state, s.log.Status().Members).Refusal(purpose)
+// blockersOf returns the members that keep the cluster below a command set.
+func (s *Service) blockersOf(set uint32) hold.Blockers {
+	return hold.BlockersOf(set, s.state, s.log.Status().Members)
 }

@@ -47,7 +47,7 @@ func (s *Service) checkWithoutBundles(d *launch.Description) error {
 	// Build the task with a URL for each file, and with a server and a token of generous lengths.
 	_, err := launch.Task(s.cfg.Launch, d, launch.Placement{FileServer: strings.Repeat("x", 72), FileToken: strings.Repeat("x", 128)})
 	if err != nil {
-		reason := s.explainMissingCommandSet(commandset.BundlesSince, "for this many uploaded files")
+		reason := s.blockersOf(commandset.BundlesSince).Refusal("for this many uploaded files")
 		return &launch.InvalidError{Key: "submission", Reason: reason + ", or pack the files into an archive"}
 	}
 	return nil

@@ -2425,6 +2425,7 @@ components:
       required: [action, message, serverSparkVersion]
       properties:
         action: {type: string, enum: [ErrorResponse]}
+        code: {type: string, description: "The kind of some refusals, such as `needs_upgrade`. Not part of Spark's protocol."}
         highestProtocolVersion: {type: string}
         message: {type: string}
         outcome: {type: string, enum: [not_executed, unknown], description: Whether a write may have taken effect. Not part of Spark's protocol.}

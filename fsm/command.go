@@ -337,6 +337,7 @@ func (c Code) Refused() bool { return c >= firstRefusal }
 type RefusedError struct {
 	Code    Code
 	Message string
+	Subcode string // optional: the code for clients of the REST API, in api.ErrorResponse.Code
 }
 
 // Error returns the message or, if there is none, the code's name.

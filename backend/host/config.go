@@ -172,14 +172,13 @@ func commandSetOf(log Log) uint32 {
 	return unversionedSet
 }
 
-// tooOldMessage explains which members keep the cluster below a command set. purpose says what the set is needed for,
-// as in "to force a stop".
-func (c *Config) tooOldMessage(set uint32, purpose string) string {
+// blockersOf returns the members that keep the cluster below a command set.
+func (c *Config) blockersOf(set uint32) hold.Blockers {
 	var members []raftstore.Member
 	if store, ok := c.Log.(statusLog); ok {
 		members = store.Status().Members
 	}
-	return hold.BlockersOf(set, c.State, members).Refusal(purpose)
+	return hold.BlockersOf(set, c.State, members)
 }
 
 // newClient is the default of Config.NewMesos.

@@ -35,8 +35,7 @@ func (c *Config) checkQueue(name string) error {
 	case undeclared != "":
 		return invalidProperty(sparkconf.AppQueue.Name, undeclared)
 	case c.CommandSet() < commandset.QueueAccessSince:
-		reason := c.tooOldMessage(commandset.QueueAccessSince, "for "+sparkconf.AppQueue.Name)
-		return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: reason}
+		return c.blockersOf(commandset.QueueAccessSince).Err(fsm.CodeNotReady, "for "+sparkconf.AppQueue.Name)
 	}
 	return nil
 }

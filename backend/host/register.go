@@ -61,7 +61,7 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 		}
 	}
 	if set := h.cfg.CommandSet(); set < commandset.HostedAppsSince || (s.fineGrained && set < commandset.HostedFineSince) {
-		return out, false, &fsm.RefusedError{Code: fsm.CodeNotReady, Message: h.cfg.tooOldMessage(set+1, "to host this application")}
+		return out, false, h.cfg.blockersOf(set+1).Err(fsm.CodeNotReady, "to host this application")
 	}
 
 	// The fingerprint lets the state machine reject an idempotency key that is reused for other content. Its lowest bit

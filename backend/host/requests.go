@@ -56,7 +56,7 @@ func (h *Host) SetTotals(ctx context.Context, id string, want api.AppTotals, r a
 			t.MemMib = p.MemoryMiB + p.OverheadMiB
 		}
 		if p.Resources != "" && h.cfg.CommandSet() < fsm.ProfileResourcesSince {
-			return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: h.cfg.tooOldMessage(fsm.ProfileResourcesSince, "for 'resources'")}
+			return h.cfg.blockersOf(fsm.ProfileResourcesSince).Err(fsm.CodeNotReady, "for 'resources'")
 		}
 		t.Hosts = backend.PreferredHosts(want.ProfileHosts[p.Profile])
 		if p.Profile == 0 {
@@ -74,7 +74,7 @@ func (h *Host) SetTotals(ctx context.Context, id string, want api.AppTotals, r a
 	}
 	if want.ExcludedHosts != nil {
 		if h.cfg.CommandSet() < fsm.ExcludedHostsSince {
-			return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: h.cfg.tooOldMessage(fsm.ExcludedHostsSince, "for 'excludedHosts'")}
+			return h.cfg.blockersOf(fsm.ExcludedHostsSince).Err(fsm.CodeNotReady, "for 'excludedHosts'")
 		}
 		for _, host := range want.ExcludedHosts {
 			if err := checkHost("excludedHosts", host); err != nil {
@@ -188,7 +188,7 @@ func (h *Host) Stop(ctx context.Context, id, reason string, r api.Request) error
 	kind, action := "stop", "stopped on request"
 	if r.Force {
 		if h.cfg.CommandSet() < commandset.ForcedStopSince {
-			return &fsm.RefusedError{Code: fsm.CodeConflict, Message: h.cfg.tooOldMessage(commandset.ForcedStopSince, "to force a stop")}
+			return h.cfg.blockersOf(commandset.ForcedStopSince).Err(fsm.CodeConflict, "to force a stop")
 		}
 		kind, action = "force", "forced to end on request"
 	}

@@ -105,7 +105,7 @@ func (c *Config) checkCheckpoint(s *completedSpec) error {
 		return invalidProperty(key.Name,
 			"Spark's fine-grained executors cannot reconnect to their agent; remove it, or set spark.mesos.coarse=true")
 	case c.CommandSet() < commandset.AgentRestartsSince:
-		return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: c.tooOldMessage(commandset.AgentRestartsSince, "for "+key.Name)}
+		return c.blockersOf(commandset.AgentRestartsSince).Err(fsm.CodeNotReady, "for "+key.Name)
 	}
 	return nil
 }

@@ -59,9 +59,7 @@ func (c *Config) checkUser(a *api.Application) error {
 		return invalidFrom(err, sparkconf.Containerizer.Name)
 	}
 	if c.CommandSet() < commandset.TaskUserSince {
-		return &fsm.RefusedError{
-			Code: fsm.CodeNotReady, Message: c.tooOldMessage(commandset.TaskUserSince, "for "+sparkconf.TaskUser.Name),
-		}
+		return c.blockersOf(commandset.TaskUserSince).Err(fsm.CodeNotReady, "for "+sparkconf.TaskUser.Name)
 	}
 	return nil
 }

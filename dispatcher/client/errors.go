@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
 )
 
 // The errors that calls return. Test for them with errors.Is.
@@ -40,16 +41,17 @@ type APIError struct {
 	Message string
 	Outcome api.Outcome // for requests that change state; may be empty
 
-	kind refusalKind
+	code string // see api.ErrorResponse
+	kind responseKind
 }
 
-// refusalKind distinguishes a node's refusal of the request from other responses that may have the same HTTP status.
-type refusalKind int
+// responseKind distinguishes a node's refusal of the request from other responses that may have the same HTTP status.
+type responseKind int
 
 const (
-	_           refusalKind = iota // a node has understood the request and refused it
-	noRoute                        // the node is too old for the request
-	notFromNode                    // from a proxy or another program, or for a path that a proxy should have changed
+	_           responseKind = iota // a node has understood the request and refused it
+	noRoute                         // the node is too old for the request
+	notFromNode                     // from a proxy or another program, or for a path that a proxy should have changed
 )
 
 // lostByProxy reports whether a proxy got no response from a node, which may have executed the request.
@@ -79,7 +81,8 @@ func (e *APIError) Is(target error) bool {
 	case ErrNotOffered:
 		return e.Status == http.StatusNotImplemented || e.kind == noRoute
 	}
-	return false
+	kind, isKind := target.(refusal.Kind)
+	return isKind && kind.Matches(e.code, e.Message)
 }
 
 // parseAPIError converts a response with an error status to an *APIError. If a node doesn't know the path, the cause is
@@ -93,6 +96,7 @@ func parseAPIError(server string, resp *http.Response, body []byte) *APIError {
 		return e
 	}
 	e.Message, e.Outcome = r.Message, r.Outcome
+	e.code = r.Code
 	prefix := strings.Split(prefixOf(server), "/")
 	// A node's message about an unknown path quotes the first segment that it got. If that is a segment of the prefix,
 	// the proxy has not removed the prefix from there on.

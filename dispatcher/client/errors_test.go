@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // responding returns the URL of a server that gives the same response to every request.
@@ -52,6 +53,17 @@ func TestANodeThatLacksARouteIsTooOld(t *testing.T) {
 		if _, err := tryingOnce(t, old).Schedule(t.Context(), ".."); err == nil || errors.Is(err, ErrNotOffered) {
 			t.Errorf("status %d, for a name that is no path segment: got %v, want an error other than ErrNotOffered", status, err)
 		}
+	}
+}
+
+func TestARefusalThatNeedsAnUpgradeIsNotReportedAsAnOutage(t *testing.T) {
+	for _, body := range []string{
+		`{"code":"needs_upgrade","message":"in other words"}`,
+		`{"message":"a node of the cluster is too old for schedules; upgrade all nodes first"}`,
+	} {
+		_, err := tryingOnce(t, responding(t, 503, body)).Schedule(t.Context(), "a")
+		assert.ErrorIs(t, body, err, ErrUnavailable)
+		assert.NotContains(t, err, ErrUnavailable.Error())
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
@@ -96,11 +97,7 @@ func (fo *failover) next(ctx context.Context, err error) error {
 }
 
 // needsUpgrade reports whether err is the refusal of a feature that a hold or an older member keeps off.
-func needsUpgrade(err error) bool {
-	refused, ok := errors.AsType[*APIError](err)
-	return ok && (strings.Contains(refused.Message, "the cluster is held at a command set") ||
-		strings.Contains(refused.Message, "a node of the cluster is too old"))
-}
+func needsUpgrade(err error) bool { return errors.Is(err, refusal.NeedsUpgrade) }
 
 // upgradeError is an ErrUnavailable whose text is only the refusal that needsUpgrade has found. A server has responded,
 // so the usual text would send the reader looking for an outage.

@@ -31,7 +31,7 @@ func TestLogsContinueWhereTheyWereAndSayWhatIsMissing(t *testing.T) {
 	}
 	afterLoss := func(status int) []step {
 		return []step{
-			success(get, one+"}"), refusal("GET a"+first+"0", status, "lost"),
+			success(get, one+"}"), refuses("GET a"+first+"0", status, "lost"),
 			success(get, two+"}"), output(second, "two"), success(get, two+ended),
 		}
 	}
@@ -46,19 +46,19 @@ func TestLogsContinueWhereTheyWereAndSayWhatIsMissing(t *testing.T) {
 		"an earlier attempt is not kept": {all, 0, afterLoss(404), "[lost]two", nil},
 		"an earlier sandbox is gone":     {all, 0, afterLoss(410), "[lost]two", nil},
 		"the last sandbox is gone": {all, 0, []step{
-			success(get, one+"}"), refusal("GET a"+first+"0", 410, "lost"), success(get, one+ended),
+			success(get, one+"}"), refuses("GET a"+first+"0", 410, "lost"), success(get, one+ended),
 		}, "", ErrStopped},
 		"it starts at the latest attempt": {all, 0, []step{success(get, two+"}"), output(second, "two"), success(get, two+ended)}, "two", nil},
 		"it is killed before its retry": {all, 0, []step{
 			success(get, one+"}"), output("GET a"+first+"0", "one"),
-			success(get, one+"}"), refusal(second, 404, "none"), success(get, one+ended),
+			success(get, one+"}"), refuses(second, 404, "none"), success(get, one+ended),
 		}, "one", nil},
 		"it is killed in the queue": {all, 0, []step{
-			success(get, "{}"), refusal("GET a"+first+"0", 404, "none"), success(get, `{"attempts":[]`+ended),
+			success(get, "{}"), refuses("GET a"+first+"0", 404, "none"), success(get, `{"attempts":[]`+ended),
 		}, "", ErrNotFound},
 		"no node leads at its end": {all, -1, []step{
 			success(get, one+"}"), output("GET a"+first+"0", "one"),
-			refusal(get, 503, "no leader"), refusal("GET b/v1/drivers/d", 503, "no leader"), success(get+"?consistency=stale", one+ended),
+			refuses(get, 503, "no leader"), refuses("GET b/v1/drivers/d", 503, "no leader"), success(get+"?consistency=stale", one+ended),
 		}, "one", nil},
 		"the task is silent for long": {pinned, -1, []step{
 			output("GET a"+first+"0", "<hang>"), output("GET b"+first+"0", "<hang>"), output("GET a"+first+"0", "one"),
@@ -67,10 +67,10 @@ func TestLogsContinueWhereTheyWereAndSayWhatIsMissing(t *testing.T) {
 			{request: "GET a" + first + "0", body: "<hang>"}, output("GET b"+first+"0", "one"),
 		}, "one", nil},
 		"a node that lags lacks the driver": {pinned, 0, []step{
-			output("GET a"+first+"0", "one<break>"), refusal("GET b"+first+"3", 503, "no leader"),
-			refusal("GET a/v1/drivers/d/logs?attempt=1&consistency=stale&follow=true&offset=3", 404, "none"), output("GET b"+first+"3", "two"),
+			output("GET a"+first+"0", "one<break>"), refuses("GET b"+first+"3", 503, "no leader"),
+			refuses("GET a/v1/drivers/d/logs?attempt=1&consistency=stale&follow=true&offset=3", 404, "none"), output("GET b"+first+"3", "two"),
 		}, "onetwo", nil},
-		"only one node reaches the agent": {LogOptions{}, 0, []step{refusal("GET a"+once, 504, "away"), output("GET b"+once, "one")}, "one", nil},
+		"only one node reaches the agent": {LogOptions{}, 0, []step{refuses("GET a"+once, 504, "away"), output("GET b"+once, "one")}, "one", nil},
 		"a response has no offset": {LogOptions{}, 0, []step{
 			success("GET a"+once, "junk", api.HeaderAttempt, "1"), output("GET b"+once, "one"),
 		}, "one", nil},

@@ -44,13 +44,13 @@ func TestCallsReportWhatTheServersHaveSaid(t *testing.T) {
 		want  string
 	}{
 		"a mismatched key settles an unknown outcome": {
-			submit("k"), []step{uncertain("POST a" + create), refusal("POST b"+create, 422, "mismatch")}, "unknown: false",
+			submit("k"), []step{uncertain("POST a" + create), refuses("POST b"+create, 422, "mismatch")}, "unknown: false",
 		},
 		"a replayed outage is retried": {
 			submit("k"), []step{uncertain("POST a"+create, "Idempotency-Replayed", "true"), success("POST b"+create, accepted.body)}, "d-1",
 		},
 		"an unsupported change is tried elsewhere without a key": {
-			submit(""), []step{refusal("POST a"+create, 501, "unsupported"), success("POST b"+create, accepted.body)}, "d-1",
+			submit(""), []step{refuses("POST a"+create, 501, "unsupported"), success("POST b"+create, accepted.body)}, "d-1",
 		},
 		"a refused kill is certain": {
 			func(c *Client) string { return outcome(c.Kill(ctx, "d", "k")) },
@@ -61,7 +61,7 @@ func TestCallsReportWhatTheServersHaveSaid(t *testing.T) {
 			func(c *Client) string {
 				return outcome(c.SubmitRun(ctx, job, api.NamedRun{Name: "r", RequireSameJob: true}, "k"))
 			},
-			[]step{refusal(run+"&requireSameJob=true", 400, "bad memory")}, "bad memory",
+			[]step{refuses(run+"&requireSameJob=true", 400, "bad memory")}, "bad memory",
 		},
 		"a status is refused": {
 			func(c *Client) string { return outcome(c.Status(ctx, "d")) },
@@ -69,11 +69,11 @@ func TestCallsReportWhatTheServersHaveSaid(t *testing.T) {
 		},
 		"a dry run of a replacement is refused": {
 			func(c *Client) string { return outcome(c.DryRunReplace(ctx, job)) },
-			[]step{refusal("POST a/v1/drivers/dry-run?replace=true", 400, "bad memory")}, "bad memory",
+			[]step{refuses("POST a/v1/drivers/dry-run?replace=true", 400, "bad memory")}, "bad memory",
 		},
 		"a backfill is refused": {
 			func(c *Client) string { return outcome(c.Backfill(ctx, "s", api.ScheduleBackfill{})) },
-			[]step{refusal("POST a/v1/schedules/s/backfill", 409, "paused")}, "paused",
+			[]step{refuses("POST a/v1/schedules/s/backfill", 409, "paused")}, "paused",
 		},
 		"a token is not created twice": {
 			func(c *Client) string { return outcome(c.CreateToken(ctx, api.NewToken{})) }, []step{uncertain("POST a/v1/tokens")}, "unknown: true",
@@ -93,13 +93,13 @@ func TestCallsReportWhatTheServersHaveSaid(t *testing.T) {
 			func(c *Client) string { return outcome(c.ResetFramework(ctx)) },
 			[]step{uncertain("POST a/v1/cluster/reset-framework")}, "unknown: true",
 		},
-		"a node takes the record for a malformed path": {record, []step{refusal("GET a/v1/admin/import/record", 400, "x")}, noRecord},
-		"a node has no route for the record":           {record, []step{refusal("GET a/v1/admin/import/record", 404, "x")}, noRecord},
+		"a node takes the record for a malformed path": {record, []step{refuses("GET a/v1/admin/import/record", 400, "x")}, noRecord},
+		"a node has no route for the record":           {record, []step{refuses("GET a/v1/admin/import/record", 404, "x")}, noRecord},
 		"no node keeps a record": {
-			record, []step{refusal("GET a/v1/admin/import/record", 501, "x"), refusal("GET b/v1/admin/import/record", 501, "x")}, noRecord,
+			record, []step{refuses("GET a/v1/admin/import/record", 501, "x"), refuses("GET b/v1/admin/import/record", 501, "x")}, noRecord,
 		},
 		"the record is forbidden": {
-			record, []step{refusal("GET a/v1/admin/import/record", 403, "denied"), refusal("GET b/v1/admin/import/record", 403, "denied")}, "denied",
+			record, []step{refuses("GET a/v1/admin/import/record", 403, "denied"), refuses("GET b/v1/admin/import/record", 403, "denied")}, "denied",
 		},
 		"agents without a filter": {
 			func(c *Client) string { return outcome(c.Agents(ctx, AgentOptions{})) }, []step{success("GET a/v1/agents", `{"role":"etl"}`)}, "etl",
@@ -110,7 +110,7 @@ func TestCallsReportWhatTheServersHaveSaid(t *testing.T) {
 		},
 		"outcomes without a period": {
 			func(c *Client) string { return outcome(c.ScheduleOutcomes(ctx, "s", time.Time{}, time.Time{}, 2)) },
-			[]step{refusal("GET a/v1/schedules/s/outcomes?limit=2", 404, "no schedule")}, "no schedule",
+			[]step{refuses("GET a/v1/schedules/s/outcomes?limit=2", 404, "no schedule")}, "no schedule",
 		},
 		"a node that is cut off is preferred to one without data": {
 			func(c *Client) string { return outcome(c.Cluster(ctx)) },
@@ -127,7 +127,7 @@ func TestCallsReportWhatTheServersHaveSaid(t *testing.T) {
 				}
 				return text
 			},
-			[]step{success("GET a/v1/drivers", `{"drivers":[{"id":"d"}],"nextCursor":"x"}`), refusal("GET a/v1/drivers?cursor=x", 400, "invalid")},
+			[]step{success("GET a/v1/drivers", `{"drivers":[{"id":"d"}],"nextCursor":"x"}`), refuses("GET a/v1/drivers?cursor=x", 400, "invalid")},
 			`"d"invalid`,
 		},
 	} {
@@ -210,7 +210,7 @@ func TestFilesWithTheSameContentsAreSentOnce(t *testing.T) {
 
 func TestOnlyTheLimitPerFileRefusesALargeFileBeforeItIsHashed(t *testing.T) {
 	for limit, want := range map[string]bool{sparkconf.UploadMaxFileSize.Name: true, sparkconf.UploadMaxPerUser.Name: false} {
-		c, _ := scripted(t, Config{}, refusal("POST a/v1/files/check", 413, limit))
+		c, _ := scripted(t, Config{}, refuses("POST a/v1/files/check", 413, limit))
 		assert.Equal(t, "refused for "+limit, c.checkSize(t.Context(), 1<<30) != nil, want)
 	}
 }

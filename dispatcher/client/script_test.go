@@ -49,7 +49,7 @@ func (s *script) RoundTrip(r *http.Request) (*http.Response, error) {
 		next = step{status: 200, body: "{}"}
 	default:
 		s.t.Errorf("got the request %s, want %v", request, s.steps)
-		next = refusal(request, 400, "unexpected")
+		next = refuses(request, 400, "unexpected")
 	}
 	text, end, _ := strings.Cut(next.body, "<")
 	rest := readerFunc(func([]byte) (int, error) {
@@ -81,7 +81,7 @@ func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 func success(request, body string, header ...string) step { return step{request, 200, body, header} }
 
-func refusal(request string, status int, message string) step {
+func refuses(request string, status int, message string) step {
 	return step{request: request, status: status, body: `{"action":"ErrorResponse","message":"` + message + `"}`}
 }
 

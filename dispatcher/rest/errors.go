@@ -34,6 +34,7 @@ const (
 type failure struct {
 	status         int
 	message        string
+	code           string      // the Code of a refusal.Kind; may be empty
 	highestVersion string      // the field highestProtocolVersion; only with statusUnknownProtocol
 	outcome        api.Outcome // whether a write may have been executed; may be empty
 	retryAfter     string      // the Retry-After header, in seconds; may be empty
@@ -65,6 +66,7 @@ func (x *exchange) fail(f *failure) {
 		h.Add("WWW-Authenticate", `Bearer realm="ha-dispatcher"`)
 	}
 	x.replySpark(f.status, api.ActionError, func(resp *sparkwire.Response) {
+		resp.Optional("code", f.code)
 		resp.Optional("highestProtocolVersion", f.highestVersion)
 		resp.Text("message", f.message)
 		resp.Optional("outcome", string(f.outcome))
@@ -184,7 +186,7 @@ func classify(err error, isWrite bool) *failure {
 
 // classifyRefusal returns the response to a command that was refused, and so has changed nothing.
 func classifyRefusal(r *fsm.RefusedError) *failure {
-	f := &failure{outcome: notExecuted, message: r.Error()}
+	f := &failure{outcome: notExecuted, code: r.Subcode, message: r.Error()}
 	switch r.Code {
 	case fsm.CodeRequestMismatch:
 		f.status = http.StatusUnprocessableEntity

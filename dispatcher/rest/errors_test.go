@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/hold"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -77,6 +78,13 @@ func TestErrorsExplainWhyThereIsNoClusterYet(t *testing.T) {
 			t.Errorf("got status %d, %+v, want 503 and a message that the node is waiting for n1", w.Code, got)
 		}
 	}
+}
+
+func TestARefusalThatNeedsAnUpgradeHasItsCode(t *testing.T) {
+	h := newHost()
+	h.fail(hold.Blockers{}.Err(fsm.CodeNotReady, "for this"))
+	w := do(newServer(t, hostConfig(h), h.node), "POST", "/v1/apps", application(""))
+	assert.Equal(t, "the code", errorOf(t, w.Body.Bytes()).Code, "needs_upgrade")
 }
 
 func TestRefusalsHaveStatus200WhereSparksDo(t *testing.T) {

@@ -49,6 +49,7 @@ const (
 // routes that Spark doesn't have.
 type ErrorResponse struct {
 	Action                 string  `json:"action"`                           // ActionError
+	Code                   string  `json:"code,omitempty"`                   // the kind of refusal; see docs/openapi.yaml
 	HighestProtocolVersion string  `json:"highestProtocolVersion,omitempty"` // only with StatusUnknownProtocol
 	Message                string  `json:"message"`                          // what is wrong, in words
 	Outcome                Outcome `json:"outcome,omitempty"`                // whether a change may have been made

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -43,6 +44,11 @@ func BlockersOf(set uint32, state *fsm.State, members []raftstore.Member) (b Blo
 
 // Held reports whether at least one of the members has a hold.
 func (b Blockers) Held() bool { return len(b.held) > 0 }
+
+// Err returns the error for a request that needs the command set. Its message is Refusal(purpose).
+func (b Blockers) Err(code fsm.Code, purpose string) error {
+	return &fsm.RefusedError{Code: code, Subcode: refusal.NeedsUpgrade.Code, Message: b.Refusal(purpose)}
+}
 
 // Refusal returns the message for a request that needs the command set: why the feature is unavailable, and what to do.
 // purpose completes the phrase "too old", as in "for run names".

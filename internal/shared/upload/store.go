@@ -163,7 +163,7 @@ func (s *Store) linearizedView(ctx context.Context) (*fsm.View, error) {
 	}
 	if s.cfg.Log.MinVersion() < commandset.UploadsSince {
 		blockers := hold.BlockersOf(commandset.UploadsSince, s.cfg.State, s.cfg.Log.Status().Members)
-		return nil, &fsm.RefusedError{Code: fsm.CodeConflict, Message: blockers.Refusal("for uploaded files")}
+		return nil, blockers.Err(fsm.CodeConflict, "for uploaded files")
 	}
 	return s.cfg.State.View(), nil
 }
