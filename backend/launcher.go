@@ -29,7 +29,7 @@ type Launcher interface {
 }
 
 // stoppedByLauncher is the StopReason that StopForLauncher commits. It lets every node tell LauncherKilled from
-// LauncherFinished.
+// LauncherFinished. The records of releases 0.1.0 to 0.8.0 have no other code for that, so it must not change.
 const stoppedByLauncher = "the launcher asked for it"
 
 // StopForLauncher is like Stop, but the launcher is then notified of LauncherKilled instead of

@@ -295,7 +295,7 @@ const EventMaintenance = "maintenance"
 // maintenance. Its state does not change.
 const EventLeave = "leave"
 
-// The values of Executor.LeaveReason.
+// The values of Executor.LeaveReason. They are stored as codes since release 0.5.0, so they must not change.
 const (
 	leaveForMaintenance = "its agent is scheduled for maintenance"
 	leaveForDrain       = "an operator drained its agent (DRAIN_AGENT)"

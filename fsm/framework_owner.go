@@ -189,12 +189,13 @@ func (f *Framework) goBack(current Framework) {
 	}
 }
 
-// RetiredReason says why a cluster refuses requests after a rollback; see View.WhyRetired.
+// RetiredReason says why a cluster refuses requests after a rollback; see View.WhyRetired. It serves as a code in the
+// results and responses of releases 0.6.0 to 0.8.0, and never changes.
 const RetiredReason = "this cluster was retired by 'ha-dispatcher migrate --rollback'; use the old dispatcher, " +
 	"or see 'ha-dispatcher cluster reinstate --help'"
 
-// drillReason is the Framework.Message of a cluster that was retired for the drill of a restore or a recovery. The code
-// recognizes a drill by this text.
+// drillReason is the Framework.Message of a cluster that was retired for the drill of a restore or a recovery. The
+// records of releases 0.7.0 and 0.8.0 have no other code for that, so it must not change.
 const drillReason = "this cluster is only for a restore drill, so it stays away from Mesos; delete it when you are done, " +
 	"or see 'ha-dispatcher cluster reinstate --help' if it is to replace a lost cluster"
 

@@ -190,8 +190,9 @@ func (t *txn) differInReaders(a, b *JobOwner) bool {
 var derivedID = regexp.MustCompile(`^(.+)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
 // checkIDHidesName refuses a new application in a private queue if its ID is derived from its name, because IDs are not
-// secret. The plug-in cannot know the queue's settings. It recognizes this refusal by "'id': ", and tries "spark-UUID". Only
-// the order of the log can ensure that no earlier try has registered the first ID, so the host must leave this check to Apply.
+// secret. The plug-in cannot know the queue's settings. Since release 0.8.0, it recognizes this refusal by "'id': ", and
+// tries "spark-UUID". Only the order of the log can ensure that no earlier try has registered the first ID, so the host
+// must leave this check to Apply.
 func (t *trees) checkIDHidesName(c *fsmpb.HostApp) *fsmpb.Result {
 	queue := c.Queue
 	if d, _ := t.driverOfFramework(c.App.FrameworkId); d != nil {

@@ -39,8 +39,8 @@ func (s *Schedule) HoldsBackfill() bool {
 // InProgress reports whether runs are still to start or to end. b may be nil.
 func (b *Backfill) InProgress() bool { return b != nil && b.Succeeded+b.Failed+b.Cancelled < b.Total }
 
-// cancelledReason is the Driver.Reason of runs that were killed because their backfill was cancelled. The code
-// recognizes such runs by this text, so it is part of the log's contract.
+// cancelledReason is the Driver.Reason of runs that were killed because their backfill was cancelled. The records of
+// releases 0.4.0 to 0.8.0 have no other code for that, so it is part of the log's contract.
 const cancelledReason = "its backfill was cancelled"
 
 // afterRun returns the backfill as it is after the end of d, which may be any run of its schedule. A successful rerun

@@ -25,8 +25,7 @@ const (
 	maxCheckInterval = 30 * time.Second
 )
 
-// expiredReasonPrefix begins the StopReason of an application whose driver has timed out. api.AppStatus.Expired is
-// derived from it.
+// expiredReasonPrefix begins the StopReason of an application whose driver has timed out; see isExpired.
 const expiredReasonPrefix = "its driver was not heard of for "
 
 // silence is how long this leader has not heard from a driver.

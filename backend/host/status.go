@@ -110,6 +110,10 @@ func (h *Host) Event(c *fsm.Change) (api.AppEvent, bool) {
 	return out, true
 }
 
+// isExpired reports whether an application was stopped because its driver timed out. It reads the reason, because the
+// records of releases 0.1.0 to 0.8.0 have no field for that, and their format is still in use.
+func isExpired(a *fsm.App) bool { return strings.HasPrefix(a.StopReason, expiredReasonPrefix) }
+
 // status returns the status of an application. Its executors are counted in v, which may be older or newer than a.
 func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
 	backendStatus, problem := h.backendStatus(v, a)
@@ -122,7 +126,7 @@ func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
 		User:              cmp.Or(a.Owner.GetTaskUser(), h.cfg.runsAs(a.User)),
 		RegisteredBy:      redactText(a.RegisteredBy),
 		Reason:            redactText(a.StopReason),
-		Expired:           strings.HasPrefix(a.StopReason, expiredReasonPrefix),
+		Expired:           isExpired(a),
 		RegisteredAt:      query.Time(a.RegisteredMs),
 		StoppedAt:         query.OptionalTime(a.StoppedMs),
 		HeardAt:           query.Time(a.HeardMs),

@@ -227,7 +227,8 @@ func retriedRun(v *fsm.View, s *fsm.Schedule) *fsm.Driver {
 	return nil
 }
 
-// killedAtLimit recognizes a kill at a time limit by its reason, for drivers that ended before TimedOut existed.
+// killedAtLimit recognizes a kill at a time limit by its reason, because the command set of release 0.3.0 does not set
+// Driver.TimedOut.
 func killedAtLimit(d *fsm.Driver) bool {
 	return d.State == fsm.DriverKilled && strings.HasPrefix(d.Reason, "it has ") && strings.Contains(d.Reason, " its maximum time of ")
 }

@@ -71,7 +71,8 @@ func JoinWarnings(warnings ...string) string {
 }
 
 // WarnsOfMember reports whether the result of JoinWarnings has a warning about the member itself, rather than only
-// about the outage of another system, such as Mesos.
+// about the outage of another system, such as Mesos. It reads the text, because that is all that the statuses of
+// releases 0.7.0 and 0.8.0 have.
 func WarnsOfMember(warnings string) bool {
 	return slices.ContainsFunc(strings.Split(warnings, warningSeparator), func(w string) bool {
 		return w != "" && !strings.HasPrefix(w, raftstore.ErrOutage.Error())

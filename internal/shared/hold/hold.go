@@ -14,7 +14,7 @@ import (
 )
 
 // Announced reports whether the node n has announced a hold. A held node reports the same command set as an older
-// release would, so only its warning tells them apart. n may be nil.
+// release would, and in the records of releases 0.6.0 to 0.8.0, only its warning tells them apart. n may be nil.
 func Announced(n *fsm.Node) bool {
 	return slices.ContainsFunc(n.GetWarnings(), func(w string) bool { return strings.HasPrefix(w, WarningPrefix) })
 }

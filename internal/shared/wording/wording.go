@@ -69,8 +69,8 @@ func Backfill(b *api.BackfillProgress, paused bool) string {
 	return text
 }
 
-// QueueDeniedProblem is the start of api.Schedule.Problem if a schedule's queue rejects its runs. Released nodes send
-// the same words, so they must not change.
+// QueueDeniedProblem is the start of api.Schedule.Problem if a schedule's queue rejects its runs. In the command
+// sets of releases 0.5.0 and 0.6.0, nothing else reveals that to NotStarted, so the words must not change.
 const QueueDeniedProblem = "its runs are skipped, because its owner may not use its queue"
 
 // NotStarted describes how many runs a schedule has missed or skipped. Scripts parse this text, so it mentions the

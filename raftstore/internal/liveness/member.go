@@ -67,7 +67,8 @@ func (m *Member) CouldVote() bool {
 // PollIsFresh reports whether the member has recently responded to a poll, so that LastPoll is current.
 func (m *Member) PollIsFresh() bool { return time.Since(m.report.askedAt) < SilenceTimeout }
 
-// CannotWrite reports whether the member has said that it cannot write its log.
+// CannotWrite reports whether the member has said that it cannot write its log. It reads the text of the problem,
+// because that is all that members of releases 0.2.0 to 0.8.0 send.
 func (m *Member) CannotWrite() bool {
 	return strings.Contains(m.LastPoll.Detail, errs.CannotWritePrefix)
 }

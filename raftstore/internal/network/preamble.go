@@ -165,7 +165,8 @@ func (m *Mux) sendPreamble(ctx context.Context, conn net.Conn, version, kind byt
 }
 
 // readResponse reads the response to a preamble from this node, whose ID is id. It returns nil if the node is accepted.
-// A rejection wraps errs.ErrRefused and, where the text starts with that of a known error, that error too.
+// A rejection wraps errs.ErrRefused and, where the text starts with that of a known error, that error too. The
+// protocol of releases up to 0.8.0 has no code for a rejection.
 func readResponse(conn io.Reader, id string) error {
 	var n [1]byte
 	if _, err := io.ReadFull(conn, n[:]); err != nil {

@@ -89,7 +89,7 @@ func isHarmless(msg string, args []any) bool {
 		if err, ok := v.(error); ok && errors.Is(err, raft.ErrLogNotFound) && msg == "failed to get log" { // raft sends a snapshot instead
 			return true
 		}
-		// ErrNotYetFollowing comes from another node, so only its text arrives.
+		// ErrNotYetFollowing comes from another node, of release 0.3.0 or later, and raft's transport carries only its text.
 		if err, ok := v.(error); ok && (errors.Is(err, net.ErrClosed) || err.Error() == errs.ErrNotYetFollowing.Error()) {
 			return true
 		}
