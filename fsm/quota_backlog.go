@@ -123,7 +123,7 @@ func (t *txn) admit(k groupKey) *fsmpb.Result {
 		return refuse(CodeQueueFull, queueFull)
 	case queued < a.size:
 		return nil
-	case limit == "" && a.isSeparate(queue.quota): // no colon, which clients take for the sign of a limit that needs an operator
+	case limit == "" && a.isSeparate(queue.quota): // no colon, which clients take for refusal.HeldBack
 		return refuse(CodeQueueFull, "%s in %s, which has all the waiting drivers that spark.mesos.maxDrivers allows", queueFull, queue.Account)
 	case limit == "":
 		return refuse(CodeQueueFull, queueFull)

@@ -123,7 +123,7 @@ func parseAPIError(server string, resp *http.Response, body []byte) *APIError {
 // isUnknownRoute reports whether e is what any release says about a path or a method that it doesn't know.
 func isUnknownRoute(e *APIError) bool {
 	return e.Status == api.StatusUnknownProtocol || e.Status == http.StatusMethodNotAllowed ||
-		(e.Status == http.StatusNotFound && strings.HasPrefix(e.Message, "There is nothing at this path"))
+		(e.Status == http.StatusNotFound && e.Is(refusal.UnknownPath))
 }
 
 // isCleanPath reports whether an escaped path is in its canonical form. It is not if an id such as "" or ".." has

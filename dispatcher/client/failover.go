@@ -156,7 +156,7 @@ func (fo *failover) refusedByAll(err error) bool {
 	if !errors.As(err, &refused) {
 		return false
 	}
-	return strings.HasPrefix(refused.Message, limitRefusalPrefix) || (!isTransient(refused.Status) && !fo.isServerSpecific(refused))
+	return refused.Is(refusal.HeldBack) || (!isTransient(refused.Status) && !fo.isServerSpecific(refused))
 }
 
 // isServerSpecific reports whether a refusal applies only to the server that sent it.
@@ -169,10 +169,6 @@ func (fo *failover) isServerSpecific(refused *APIError) bool {
 func isTransient(status int) bool {
 	return status >= http.StatusInternalServerError || status == http.StatusTooManyRequests
 }
-
-// limitRefusalPrefix begins the refusal of a driver because a limit or a pause holds back too many others; the name of
-// the limit follows. That lasts until drivers end or an operator acts, so the caller is told at once.
-const limitRefusalPrefix = "Already reached maximum submission size: "
 
 // discoverMembers asks a server for the cluster's members, because all servers in Config may be replaced while a stream
 // is open. It ignores errors.

@@ -11,11 +11,11 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
 )
 
 // This file sends requests. Client.do makes attempts at one server after another, in the order that a failover chooses.
@@ -82,7 +82,7 @@ func (c *Client) do(ctx context.Context, r *request) (*attempt, error) {
 		if a.repeated && a.status < http.StatusInternalServerError {
 			return nil, a.err // a replayed refusal shows that the original request was refused too
 		}
-		if r.olderPath != "" && a.status == http.StatusBadRequest && strings.Contains(a.err.Error(), "unknown parameter") {
+		if r.olderPath != "" && a.status == http.StatusBadRequest && errors.Is(a.err, refusal.UnknownParameter) {
 			r.path, r.olderPath = r.olderPath, ""
 			continue
 		}

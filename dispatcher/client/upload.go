@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload/local"
@@ -217,7 +218,7 @@ func (c *Client) checkSize(ctx context.Context, size int64) error {
 		return nil
 	}
 	_, err := c.missingFiles(ctx, &local.File{SHA256: strings.Repeat("0", 64), Size: size})
-	if refused, ok := errors.AsType[*APIError](err); ok && !strings.Contains(refused.Message, sparkconf.UploadMaxFileSize.Name) {
+	if refused, ok := errors.AsType[*APIError](err); ok && !refused.Is(refusal.FileTooLarge) {
 		return nil // if any other limit is exceeded, the check with the real hash reports it
 	}
 	return err

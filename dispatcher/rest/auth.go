@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/tokenfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
@@ -255,6 +256,8 @@ func (x *exchange) unauthorized() *failure {
 	}
 	if x.r.Header.Get("Authorization") != "" {
 		f.message = "The token is wrong, has expired or was revoked."
+	} else {
+		f.code = refusal.NoCredentials.Code
 	}
 	return f
 }

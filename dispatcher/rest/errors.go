@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/internal/routing"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/internal/sparkwire"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -241,10 +242,13 @@ func classifyRead(err error) *failure {
 		context.Canceled, context.DeadlineExceeded,
 	} {
 		if errors.Is(err, transient) {
+			code, rest := "", noClusterReason(err)
+			if rest == "" {
+				code, rest = refusal.NoLeader.Code, "; try again shortly, or use ?consistency=stale to read what this node has."
+			}
 			return &failure{
-				status: http.StatusServiceUnavailable, retryAfter: "1",
-				message: "The cluster has no leader at the moment, so this node cannot tell whether its data is current" +
-					cmp.Or(noClusterReason(err), "; try again shortly, or use ?consistency=stale to read what this node has."),
+				status: http.StatusServiceUnavailable, retryAfter: "1", code: code,
+				message: "The cluster has no leader at the moment, so this node cannot tell whether its data is current" + rest,
 			}
 		}
 	}

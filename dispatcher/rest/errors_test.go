@@ -87,6 +87,18 @@ func TestARefusalThatNeedsAnUpgradeHasItsCode(t *testing.T) {
 	assert.Equal(t, "the code", errorOf(t, w.Body.Bytes()).Code, "needs_upgrade")
 }
 
+func TestRefusalsThatClientsActOnHaveCodes(t *testing.T) {
+	h := newHost()
+	s := newServer(t, hostConfig(h), h.node)
+	for path, code := range map[string]string{
+		"/v1/drivers/a/b/c": "unknown_path", "/v1/drivers?x=1": "unknown_parameter", "/v1/apps/x": "unknown_app",
+	} {
+		assert.Equal(t, "the code for "+path, errorOf(t, do(s, "GET", path, "").Body.Bytes()).Code, code)
+	}
+	h.node.fail(raftstore.ErrNoLeader)
+	assert.Equal(t, "the code without a leader", errorOf(t, do(s, "GET", "/v1/drivers", "").Body.Bytes()).Code, "no_leader")
+}
+
 func TestRefusalsHaveStatus200WhereSparksDo(t *testing.T) {
 	n := newNode()
 	s := newServer(t, testConfig(), n)

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/internal/routing"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/internal/sse"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
 )
 
 // The handlers of /v1/apps are in package apps, which cannot import this package. This file connects the two: appNode
@@ -151,7 +152,7 @@ func (a appExchange) SendOutput(find routing.FindTask) {
 
 // noSuchApp returns the failure for an application that doesn't exist.
 func noSuchApp() *failure {
-	return &failure{status: http.StatusNotFound, message: "No application has this id."}
+	return &failure{status: http.StatusNotFound, code: refusal.UnknownApp.Code, message: "No application has this id."}
 }
 
 // failApp sends the error response to a request about an application.

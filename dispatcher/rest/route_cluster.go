@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/checksummed"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -235,6 +236,9 @@ func (x *exchange) failAdmin(err error) {
 	f := classify(err, true)
 	if f.status == http.StatusInternalServerError {
 		f = refuse(http.StatusConflict, err.Error())
+	}
+	if errors.Is(err, raftstore.ErrUnknownMember) {
+		f.code = refusal.UnknownMember.Code
 	}
 	x.fail(f)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/secret"
@@ -201,6 +202,8 @@ func (x *exchange) sendUpload(hash string) {
 func (x *exchange) failUpload(err error) {
 	f := &failure{outcome: notExecuted, message: err.Error()}
 	switch {
+	case errors.Is(err, upload.ErrFileTooLarge):
+		f.status, f.code = http.StatusRequestEntityTooLarge, refusal.FileTooLarge.Code
 	case errors.Is(err, upload.ErrLimit):
 		f.status = http.StatusRequestEntityTooLarge
 	case errors.Is(err, upload.ErrNoSpace):

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
@@ -337,7 +338,7 @@ func (s *Server) pathFailure(path string) *failure {
 	case parts[0] == "v1" && parts[1] == "submissions":
 		f.message = "Missing an action: please specify one of /create, /kill, or /status." + hint
 	case s.isAPICollection(parts):
-		f.status = http.StatusNotFound
+		f.status, f.code = http.StatusNotFound, refusal.UnknownPath.Code
 		f.message = "There is nothing at this path. GET /v1/openapi.json lists all paths."
 	default:
 		f.status = statusUnknownProtocol
@@ -375,10 +376,17 @@ func (x *exchange) checkQuery() *failure {
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {
 		// The cache buster and the consistency don't change what a write does, so every route accepts them.
 		if !slices.Contains(x.route.parameters, name) && name != query.CacheBuster && name != "consistency" {
-			return badRequest("unknown parameter '%s'; GET /v1/openapi.json lists the parameters of this request", wording.Truncate(name))
+			return unknownParameter(name, "; GET /v1/openapi.json lists the parameters of this request")
 		}
 	}
 	_, f := x.consistency()
+	return f
+}
+
+// unknownParameter returns the failure for a query parameter that the route doesn't have. advice continues its message.
+func unknownParameter(name, advice string) *failure {
+	f := badRequest("unknown parameter '%s'%s", wording.Truncate(name), advice)
+	f.code = refusal.UnknownParameter.Code
 	return f
 }
 
@@ -386,7 +394,7 @@ func (x *exchange) checkQuery() *failure {
 func rejectUnknown(parameters url.Values, known ...string) *failure {
 	for name := range parameters {
 		if !slices.Contains(known, name) && name != "consistency" {
-			return badRequest("unknown parameter '%s'", wording.Truncate(name))
+			return unknownParameter(name, "")
 		}
 	}
 	return nil

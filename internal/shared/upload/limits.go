@@ -34,6 +34,9 @@ func LimitsOf(conf sparkconf.Conf) (Limits, error) {
 // storeElsewhere is the advice in the errors for a file that cannot be uploaded.
 const storeElsewhere = "put the file on HTTP, HDFS or S3"
 
+// ErrFileTooLarge is the ErrLimit for the size of a single file.
+var ErrFileTooLarge = fmt.Errorf("%w", ErrLimit)
+
 // check returns ErrLimit unless user may add the files in sizes, which maps hashes to sizes. Files that the user
 // already has don't count. A File limit of 0 rejects even an empty file.
 func (l Limits) check(v *fsm.View, user string, sizes map[string]int64) error {
@@ -44,7 +47,7 @@ func (l Limits) check(v *fsm.View, user string, sizes map[string]int64) error {
 		}
 		if size > l.File || l.File == 0 {
 			return fmt.Errorf("%w: a file has %s, and %s allows %s; %s",
-				ErrLimit, units.FormatSize(size), sparkconf.UploadMaxFileSize.Name, units.FormatSize(l.File), storeElsewhere)
+				ErrFileTooLarge, units.FormatSize(size), sparkconf.UploadMaxFileSize.Name, units.FormatSize(l.File), storeElsewhere)
 		}
 		files, total = files+1, total+size
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
 )
 
 // Exit codes of the program. Scripts rely on them to decide whether it is safe to repeat a command.
@@ -90,29 +91,30 @@ const maxDriversAdvice = "wait until the queue is shorter ('ha-dispatcher list -
 	"or raise spark.mesos.maxDrivers on the nodes\n" +
 	"if 'ha-dispatcher cluster health' counts launched drivers instead, wait until some of those have ended"
 
-// remedies maps fragments of the servers' error messages to advice. A message should contain at most one of them,
-// because adviceFor tries them in no particular order.
-var remedies = map[string]string{
-	"Authentication is required":      "pass your token with --token-file FILE",
-	"HTTP request to an HTTPS server": missingCAAdvice,
-	"maximum submission size":         maxDriversAdvice,
-	"Scheduler is not ready":          "'ha-dispatcher cluster health' says why",
-	"No application has this id":      "'ha-dispatcher apps' lists them",
-	"no such member":                  "'ha-dispatcher cluster members' lists them",
-	"no token has the name":           "'ha-dispatcher token list' lists them",
-	"consistency=stale":               "'list', 'status', 'logs' and 'apps' work without a leader if you add --stale",
+// remedies maps the servers' refusals to advice. adviceFor tries them in no particular order.
+var remedies = map[refusal.Kind]string{
+	refusal.NoCredentials: "pass your token with --token-file FILE",
+	refusal.QueueFull:     maxDriversAdvice,
+	refusal.NotReady:      "'ha-dispatcher cluster health' says why",
+	refusal.UnknownApp:    "'ha-dispatcher apps' lists them",
+	refusal.UnknownMember: "'ha-dispatcher cluster members' lists them",
+	refusal.UnknownToken:  "'ha-dispatcher token list' lists them",
+	refusal.NoLeader:      "'list', 'status', 'logs' and 'apps' work without a leader if you add --stale",
 }
 
 // adviceFor returns a hint on how to fix a client error, or "".
 func adviceFor(err error) string {
 	if apiErr, ok := errors.AsType[*client.APIError](err); ok {
-		if strings.Contains(apiErr.Message, "maximum submission size: ") { // a queue's or user's limit, whose name follows
+		if apiErr.Is(refusal.HeldBack) {
 			return "'ha-dispatcher queue list' and 'ha-dispatcher user list' show the limits and what they hold back"
 		}
-		for text, remedy := range remedies {
-			if strings.Contains(apiErr.Message, text) {
+		for kind, remedy := range remedies {
+			if apiErr.Is(kind) {
 				return remedy
 			}
+		}
+		if strings.Contains(apiErr.Message, "HTTP request to an HTTPS server") { // from net/http
+			return missingCAAdvice
 		}
 	}
 	switch {

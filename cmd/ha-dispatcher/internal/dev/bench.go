@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/loadgen"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
@@ -198,7 +199,7 @@ func (f *benchFlags) checkReport(r *loadgen.Report) error {
 	case succeeded == 0:
 		return fmt.Errorf("no request succeeded: %s",
 			cmp.Or(firstError, "the benchmark ended before any was sent; raise --rate or --duration"))
-	case strings.Contains(firstError, "maximum submission size"):
+	case refusal.QueueFull.Matches("", firstError):
 		fmt.Fprintf(f.stderr, "warning: the queue was full; raise the server's %s\n", sparkconf.MaxDrivers.Name)
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
@@ -131,7 +132,7 @@ func listFromOlderNode(ctx context.Context, c *client.Client, o client.ListOptio
 	supported.Limit = maxPageSize
 	page, err := c.List(ctx, supported)
 	needsUpgrade := o.Cause != "" || o.RunName != "" || o.Stuck
-	if apiErr := new(client.APIError); errors.As(err, &apiErr) && needsUpgrade && strings.Contains(apiErr.Message, "unknown parameter") {
+	if needsUpgrade && errors.Is(err, refusal.UnknownParameter) {
 		return nil, fmt.Errorf("%w; the node runs an earlier release: use --server to select an upgraded one", err)
 	}
 	if err != nil {
