@@ -40,7 +40,7 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 		RefusesDrivers: s.isUnregistered() || fw.State == fsm.FrameworkRemoved || fw.State == fsm.FrameworkTornDown || fw.Retired,
 		Retired:        fw.Retired,
 	}
-	if fw.Message == frameworkid.OwnerCheckMessage {
+	if frameworkid.IsCheckingOwner(fw.Message) {
 		out.Framework.Problem = fw.Message
 	}
 	if fw.Retired {

@@ -121,10 +121,16 @@ func electionEvents(v *fsm.View, leader string, term uint64) []*fsm.ClusterEvent
 	case last == nil:
 	case last.Node != leader:
 		message += ", after " + last.Node
-	case last.Message == message || strings.HasPrefix(last.Message, message+","):
+	case isElectionOf(last, term):
 		return nil
 	}
 	return []*fsm.ClusterEvent{{What: fsm.JournalLeaderElected, Node: leader, Message: message}}
+}
+
+// isElectionOf reports whether e records the election in the given term. It reads the message, because the events of
+// releases 0.2.0 to 0.8.0 have no field for the term, and their format is still in use.
+func isElectionOf(e *fsm.ClusterEvent, term uint64) bool {
+	return strings.HasPrefix(e.Message+",", fmt.Sprintf("term %d,", term))
 }
 
 // nodeEvents returns an event for each node whose health has differed from the journal's record for steadyChecks

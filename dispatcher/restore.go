@@ -148,7 +148,7 @@ func (l *Leader) tearDownFormerFramework(ctx context.Context, w *framework.Write
 // framework as disconnected. Submissions wait for that check, and would otherwise be held up for the whole teardown. It
 // polls until the check has ended or ctx is done.
 func (l *Leader) endOwnerCheckIfUnreachable(ctx context.Context, w *framework.Writer, m Mesos) {
-	for retry.Sleep(ctx, 100*time.Millisecond) && l.svc.state.Framework().Message == frameworkid.OwnerCheckMessage {
+	for retry.Sleep(ctx, 100*time.Millisecond) && frameworkid.IsCheckingOwner(l.svc.state.Framework().Message) {
 		if err := m.Status().Err; err != nil {
 			event := &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect, Message: err.Error()}
 			_ = w.Do(ctx, fsm.NumberFrameworkEvent, event) // the loop tries again

@@ -174,7 +174,7 @@ func (f *Framework) goBack(current Framework) {
 	if !f.subscribable() {
 		return
 	}
-	if f.Owner.YieldedTo != "" || (f.Message == drillReason && current.Message != drillReason) {
+	if f.Owner.YieldedTo != "" || (f.isDrill() && !current.isDrill()) {
 		f.setRetired(false)
 	}
 	f.Owner = Ownership{Generation: f.Owner.Generation, Pending: true}
@@ -198,6 +198,9 @@ const RetiredReason = "this cluster was retired by 'ha-dispatcher migrate --roll
 // records of releases 0.7.0 and 0.8.0 have no other code for that, so it must not change.
 const drillReason = "this cluster is only for a restore drill, so it stays away from Mesos; delete it when you are done, " +
 	"or see 'ha-dispatcher cluster reinstate --help' if it is to replace a lost cluster"
+
+// isDrill reports whether the cluster was retired for a drill.
+func (f *Framework) isDrill() bool { return f.Message == drillReason }
 
 // RetireForDrill retires a recovered copy that only serves a drill, so that it stays away from Mesos until it is reinstated.
 // No other goroutine may use the state meanwhile.
@@ -265,7 +268,7 @@ func (f *Framework) setRetired(retired bool) {
 func (f *Framework) inheritRetirement(before Framework) {
 	f.setRetired(true)
 	f.Message, f.Owner.YieldedTo = before.Message, before.Owner.YieldedTo
-	if before.Message == drillReason {
+	if before.isDrill() {
 		f.Master = "" // otherwise, the nodes would ask that master about agents and files
 	}
 }

@@ -43,6 +43,9 @@ func (b *Backfill) InProgress() bool { return b != nil && b.Succeeded+b.Failed+b
 // releases 0.4.0 to 0.8.0 have no other code for that, so it is part of the log's contract.
 const cancelledReason = "its backfill was cancelled"
 
+// cancelledWithBackfill reports whether d was killed because its backfill was cancelled.
+func (d *Driver) cancelledWithBackfill() bool { return d.Reason == cancelledReason }
+
 // afterRun returns the backfill as it is after the end of d, which may be any run of its schedule. A successful rerun
 // also clears its time from FailedMs. b may be nil.
 func (b *Backfill) afterRun(d *Driver) *Backfill {
@@ -57,7 +60,7 @@ func (b *Backfill) afterRun(d *Driver) *Backfill {
 	case d.Run.Kind != RunBackfill:
 	case d.State == DriverFinished:
 		next.Succeeded++
-	case d.Reason == cancelledReason, d.Run.Uncertain:
+	case d.cancelledWithBackfill(), d.Run.Uncertain:
 		next.Cancelled++
 	default:
 		next.Failed++
@@ -274,7 +277,7 @@ func (b *Backfill) withoutWaiting() *Backfill {
 // replacesRule reports whether the rule of d, a run that has ended, becomes the rule of its time for later repeats.
 // That is so for the run of a backfill, unless it was cancelled before its first launch.
 func replacesRule(d *Driver) bool {
-	withdrawn := d.Reason == cancelledReason && len(d.Attempts) == 0
+	withdrawn := d.cancelledWithBackfill() && len(d.Attempts) == 0
 	return d.Run.Kind == RunBackfill && d.Run.Cron != "" && !withdrawn
 }
 

@@ -162,10 +162,10 @@ func recordEnd(r *scheduleoutcome.Record, s *Schedule, d *Driver) {
 		}
 	// The run was killed. If it was never launched, it counts only for a time without an outcome, and only if its
 	// backfill was not cancelled.
-	case len(d.Attempts) > 0, before == scheduleoutcome.Unknown && d.Reason != cancelledReason:
+	case len(d.Attempts) > 0, before == scheduleoutcome.Unknown && !d.cancelledWithBackfill():
 		e.Outcome = scheduleoutcome.Killed
 	}
-	if d.Run.Kind == RunBackfill && d.Reason != cancelledReason {
+	if d.Run.Kind == RunBackfill && !d.cancelledWithBackfill() {
 		e.Flags |= scheduleoutcome.BackfillFailed
 	}
 }

@@ -358,10 +358,13 @@ func (pr *pageRequest) fillCommand(body *driverBody, d *fsm.Driver, desc *launch
 	add("Application resource", shown.AppResource, desc.AppResource != "")
 	add("Arguments", strings.Join(shown.Args, " "), true)
 	add("Class path entries", strings.Join(shown.ClassPath, " "), true)
-	add("Java options", strings.Join(shown.JavaOptions, " "), true)
+	add(javaOptionsField, strings.Join(shown.JavaOptions, " "), true)
 	add("Library path entries", strings.Join(shown.LibraryPath, " "), true)
 	body.Environment, body.Scheduler = toFields(shown.Environment), toFields(shown.Properties)
 }
+
+// javaOptionsField names the row that the page of a schedule leaves out.
+const javaOptionsField = "Java options"
 
 // toFields converts environment variables or Spark properties to the rows of a table.
 func toFields(in []launch.KV) []field {

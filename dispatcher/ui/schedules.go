@@ -255,7 +255,7 @@ func (pr *pageRequest) fillSubmission(body *scheduleBody, s *fsm.Schedule) {
 	}
 	// The Java options would only repeat the properties.
 	body.Submission = slices.Concat(body.Submission,
-		slices.DeleteFunc(shown.Command, func(p field) bool { return p.Value == "" || p.Name == "Java options" }), []field{
+		slices.DeleteFunc(shown.Command, func(p field) bool { return p.Value == "" || p.Name == javaOptionsField }), []field{
 			{Name: "Cores", Value: formatNumber(spec.Cores)}, {Name: "Memory", Value: formatMemory(float64(spec.MemMib))},
 			{Name: "Queue", Value: query.Queue(d), Link: pr.driversLink("queue", query.Queue(d))},
 			{Name: "Run time limit", Value: formatMillisIfSet(spec.TimeLimits.GetRunMs())},

@@ -145,7 +145,7 @@ func (l *leadership) checkReady(ctx context.Context) error {
 // AwaitOwnerCheck waits while a restored or recovered cluster may still turn out to be a copy. It reports whether the
 // check has ended, whatever its result, within ownerCheckTimeout and before ctx is done.
 func AwaitOwnerCheck(ctx context.Context, state *fsm.State) bool {
-	for began := time.Now(); state.Framework().Message == frameworkid.OwnerCheckMessage; {
+	for began := time.Now(); frameworkid.IsCheckingOwner(state.Framework().Message); {
 		if time.Since(began) > ownerCheckTimeout || !retry.Sleep(ctx, 10*time.Millisecond) {
 			return false
 		}

@@ -232,7 +232,7 @@ func (l *leadership) commitDisconnect(ctx context.Context, reason error) {
 	fw := l.engine.cfg.Record.Framework()
 	// Submissions wait while the state says that the owner is being checked, and must not wait for a Mesos that is
 	// down.
-	checkAbandoned := fw.Message == frameworkid.OwnerCheckMessage && !l.owner.isInProgress(reason)
+	checkAbandoned := frameworkid.IsCheckingOwner(fw.Message) && !l.owner.isInProgress(reason)
 	// In any other state, the state machine would refuse the event or only replace its message.
 	if fw.State != fsm.FrameworkSubscribed && !checkAbandoned {
 		return

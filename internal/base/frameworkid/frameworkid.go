@@ -62,3 +62,6 @@ func TaskIDs(id string) iter.Seq[string] {
 // has subscribed, yielded or failed to reach Mesos. The records of releases 0.7.0 and 0.8.0 have no other code for that,
 // so it must not change.
 const OwnerCheckMessage = "checking that no other cluster owns the framework; this can take some seconds"
+
+// IsCheckingOwner reports whether a framework's status message is OwnerCheckMessage.
+func IsCheckingOwner(message string) bool { return message == OwnerCheckMessage }

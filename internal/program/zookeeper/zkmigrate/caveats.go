@@ -79,7 +79,7 @@ func strayTaskCaveats(f *Framework, p *Plan) (all []Caveat) {
 func futureLaunches(p *Plan, taken []Line) (drivers []api.ImportDriver) {
 	launchable := make(map[string]bool, len(taken))
 	for _, l := range taken {
-		launchable[l.ID] = !slices.ContainsFunc(l.Warnings, func(w string) bool { return strings.Contains(w, "cannot be launched again") })
+		launchable[l.ID] = !slices.ContainsFunc(l.Warnings, warnsOfNoRelaunch)
 	}
 	for _, d := range p.Drivers {
 		if launchable[d.ID] && (d.State != string(fsm.DriverRunning) || d.Supervise) {
@@ -87,6 +87,12 @@ func futureLaunches(p *Plan, taken []Line) (drivers []api.ImportDriver) {
 		}
 	}
 	return drivers
+}
+
+// warnsOfNoRelaunch reports whether a warning about an imported driver says that it cannot be launched again. The
+// responses of releases 0.1.0 to 0.8.0 have no code for that.
+func warnsOfNoRelaunch(warning string) bool {
+	return strings.Contains(warning, "cannot be launched again")
 }
 
 // requestedHeap returns the heap in MiB that a driver has asked for, which is what the nodes give it, or 0 if the

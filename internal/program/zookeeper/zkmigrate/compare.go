@@ -188,7 +188,7 @@ func (c *comparison) resolveUncertain(ctx context.Context, target Target) error 
 	for _, q := range trial.Quarantine {
 		queue := cmp.Or(q.Driver.Submission.SparkProperties[sparkconf.Queue.Name], launch.DefaultQueue)
 		switch {
-		case !strings.HasSuffix(q.Reason, "the import is over"): // how every release refuses a valid driver
+		case !isImportOver(q.Reason):
 			c.stored[q.ID].origin = leftOut
 		case c.record.RetainsAllDrivers && queue == launch.DefaultQueue && q.Driver.SubmittedMs > latest:
 			c.stored[q.ID].origin = added
@@ -196,6 +196,10 @@ func (c *comparison) resolveUncertain(ctx context.Context, target Target) error 
 	}
 	return nil
 }
+
+// isImportOver reports whether a valid driver was refused only because the cluster is in use. The responses of
+// releases 0.1.0 to 0.8.0 have no code for that.
+func isImportOver(reason string) bool { return strings.HasSuffix(reason, "the import is over") }
 
 // differences returns what the old dispatcher has done that the cluster would miss, sorted by ID. Until the cluster has
 // taken over, only imported drivers count, because the others can still be imported as they are now.
