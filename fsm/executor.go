@@ -146,7 +146,7 @@ func (t *txn) launchExecutor(appID string, l *fsmpb.ExecutorLaunch, live map[uin
 	}
 	t.indexExecutor(e)
 	t.emitExecutorChange(e, EventLaunch, "")
-	_ = t.observe(e) // only the launch of a task can be refused
+	_ = t.observe(e, nil) // only the launch of a task can be refused
 	return nil
 }
 
@@ -185,11 +185,8 @@ func applyRecordExecutorStatuses(t *txn, c *fsmpb.RecordExecutorStatuses) *fsmpb
 	}
 	r = &fsmpb.Result{AppId: a.ID}
 	for _, st := range c.Statuses {
-		// A task's result is passed to the observer, but is not kept in the state.
-		t.taskResult, st.Result = st.Result, nil
 		r.Statuses = append(r.Statuses, t.recordExecutorStatus(a.ID, st))
 	}
-	t.taskResult = nil
 	return r
 }
 
@@ -197,6 +194,8 @@ func applyRecordExecutorStatuses(t *txn, c *fsmpb.RecordExecutorStatuses) *fsmpb
 // executor that has ended changes nothing and isn't counted, whereas Spark counts a failure twice if it is reported
 // twice. If such a task is still alive, the result tells the leader to kill it.
 func (t *txn) recordExecutorStatus(appID string, st *Status) *fsmpb.StatusResult {
+	result := st.Result
+	st.Result = nil // a task's result is passed to the observer, but is not kept in the state
 	state := TaskState(st.State)
 	if !state.known() || len(st.TaskId)+len(st.AgentId)+len(st.ExecutorId)+len(st.Uuid) > maxText {
 		return &fsmpb.StatusResult{Code: uint32(CodeMalformed)}
@@ -229,14 +228,14 @@ func (t *txn) recordExecutorStatus(appID string, st *Status) *fsmpb.StatusResult
 		return &fsmpb.StatusResult{}
 	}
 	notified := isDrained(st) && t.giveNotice(&next, 0, leaveForDrain)
-	if r := t.fireExecutor(e, &next, executorEvent{name: event, status: st}); r != nil {
+	if r := t.fireExecutor(e, &next, executorEvent{name: event, status: st, result: result}); r != nil {
 		return &fsmpb.StatusResult{Code: r.Code}
 	}
 	if notified && next.State == e.State { // otherwise, the change of state has announced it
 		t.emitExecutorChange(&next, EventLeave, e.State)
 	}
 	if e.RunningMs == 0 && next.RunningMs != 0 && a.Options.GetReportRunning() {
-		_ = t.observe(&next) // only a launch can be refused
+		_ = t.observe(&next, result) // only a launch can be refused
 	}
 	if event == EventRunning && e.RunningMs == 0 {
 		t.forgetDrops(&next)

@@ -122,6 +122,7 @@ type executorEvent struct {
 	name   string
 	reason string  // the reason for a kill
 	status *Status // if Mesos has reported the event
+	result []byte  // the task's result that came with status, for the observer
 
 	t      *txn
 	stored *Executor // the record before the event; must not be modified
@@ -170,7 +171,7 @@ func endExecutor(x *Executor, e executorEvent) {
 	t.records.apps.Set(app.ID, &app)
 	t.indexExecutor(x)
 	t.trimExecutors(x.AppID)
-	_ = t.observe(x) // an end cannot be refused
+	_ = t.observe(x, e.result) // an end cannot be refused
 	t.emitExecutorChange(x, e.name, e.stored.State)
 	switch {
 	case x.Dropped:

@@ -105,7 +105,7 @@ func (t *txn) launchTask(c *fsmpb.LaunchTasks, l *fsmpb.ExecutorLaunch) *fsmpb.R
 	}
 	// This is the last check, because the observer takes its own approval as a launch. The text of its error may differ
 	// between nodes, so that must not get into the result.
-	if t.observe(e) != nil {
+	if t.observe(e, nil) != nil {
 		return refuse(CodeConflict, "the program has refused the launch of task %d", l.Number)
 	}
 	if newExecutor != nil {

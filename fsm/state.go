@@ -142,9 +142,7 @@ type txn struct {
 	origin       Origin   // for the record that this entry creates; zero before commandset.OriginsSince
 	changes      []Change // emitted so far
 	checkWindows bool     // the request windows may be over their limit; see forgetRequests
-
-	observer   observer // may be nil
-	taskResult []byte   // the result in the executor status that is being recorded, for the observer
+	observer     observer // may be nil
 }
 
 // logMs returns the log time of this entry or, if the entry has none, its wall-clock timestamp.
@@ -161,12 +159,12 @@ func (t *txn) emit(c Change) {
 	t.changes = append(t.changes, c)
 }
 
-// observe calls the entry's observer, if it has one.
-func (t *txn) observe(e *Executor) error {
+// observe calls the entry's observer, if it has one. result is the task's result, if a status has brought one.
+func (t *txn) observe(e *Executor, result []byte) error {
 	if t.observer == nil {
 		return nil
 	}
-	return t.observer(e, t.taskResult)
+	return t.observer(e, result)
 }
 
 // unmarshalOptions drops unknown fields. Kept as raw bytes, they would be state of unbounded size that nothing here can read.
