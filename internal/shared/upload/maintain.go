@@ -28,10 +28,12 @@ const (
 // record. While there are no files, it contacts no other node.
 func (s *Store) Run(ctx context.Context) {
 	var wg sync.WaitGroup
-	var lastRestarted <-chan struct{} // used only by the goroutine of sweep
-	for _, pass := range []func(context.Context) error{
-		s.repair, s.scrub, s.audit, func(ctx context.Context) error { return s.sweep(ctx, &lastRestarted) },
-	} {
+	var restarted <-chan struct{} // used only by the goroutine of sweep
+	sweep := func(ctx context.Context) (err error) {
+		restarted, err = s.sweep(ctx, restarted)
+		return err
+	}
+	for _, pass := range []func(context.Context) error{s.repair, s.scrub, s.audit, sweep} {
 		wg.Go(func() {
 			for ctx.Err() == nil {
 				if err := pass(ctx); err != nil && ctx.Err() == nil {
@@ -99,14 +101,14 @@ func (s *Store) scrub(ctx context.Context) error {
 // sweep deletes this node's files that have no record. It never decides that on the local state alone, which may be
 // lagging.
 //
-// *lastRestarted is the fsm.Feed.Restarted channel that the previous sweep saw. A different channel means that the node has
-// just started or that a snapshot has replaced the state, as in a restore. All files are then retained for
+// lastRestarted is the fsm.Feed.Restarted channel that the previous sweep has returned. A different channel means that the
+// node has just started or that a snapshot has replaced the state, as in a restore. All files are then retained for
 // restoreRetention.
-func (s *Store) sweep(ctx context.Context, lastRestarted *<-chan struct{}) error {
+func (s *Store) sweep(ctx context.Context, lastRestarted <-chan struct{}) (restarted <-chan struct{}, err error) {
 	began := s.cfg.Clock()
 	stored, err := s.disk.list()
 	if err != nil {
-		return err
+		return lastRestarted, err
 	}
 	unrecorded := func(v *fsm.View) []string {
 		return slices.DeleteFunc(slices.Clone(stored), func(hash string) bool { _, found := v.AnyFile(hash); return found })
@@ -115,15 +117,15 @@ func (s *Store) sweep(ctx context.Context, lastRestarted *<-chan struct{}) error
 	if len(stored) > 0 && len(unrecorded(s.cfg.State.View())) > 0 { // only then is a linearizable read worth its cost
 		v, err := s.linearizedView(ctx)
 		if err != nil {
-			return err
+			return lastRestarted, err
 		}
 		garbage = unrecorded(v)
 	}
-	if current := s.cfg.State.Feed().Restarted(); current != *lastRestarted {
-		*lastRestarted = current
+	restarted = s.cfg.State.Feed().Restarted()
+	if restarted != lastRestarted {
 		s.disk.retain(restoreRetention, stored...)
 	}
-	return s.disk.remove(garbage, began)
+	return restarted, s.disk.remove(garbage, began)
 }
 
 // audit counts the copies. On the leader, it also updates the records: it expires unused files, and marks a file as

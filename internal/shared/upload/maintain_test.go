@@ -17,16 +17,20 @@ func TestASweepSparesFilesWhoseRecordsMayYetCome(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		s, log := c.store(2), c.Nodes[0].Store().Sidecar()
 		var replaced <-chan struct{}
+		sweep := func() (err error) {
+			replaced, err = s.sweep(c.Ctx(), replaced)
+			return err
+		}
 		wantAfter := func(d time.Duration, when string, kept bool) {
 			t.Helper()
 			c.ahead.Store(int64(d))
 			defer c.ahead.Store(0)
-			if err := s.sweep(c.Ctx(), &replaced); s.disk.has(hashOf("hello")) != kept {
+			if err := sweep(); s.disk.has(hashOf("hello")) != kept {
 				t.Fatalf("%s: the sweep returned %v; the file should be kept: %t", when, err, kept)
 			}
 		}
 		var empty, files bytes.Buffer
-		assert.NoError(t, errors.Join(log.SaveSnapshot(c.Ctx(), &empty, nil), s.sweep(c.Ctx(), &replaced)))
+		assert.NoError(t, errors.Join(log.SaveSnapshot(c.Ctx(), &empty, nil), sweep()))
 
 		c.Nodes[2].Disk.Hang()
 		assert.NoError(t, errors.Join(c.put("ann", "hello"), c.saveFiles(&files)))
