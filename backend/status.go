@@ -48,19 +48,24 @@ func (app *application) StatusIn(v *fsm.View) Status {
 	app.mu.Lock()
 	defer app.mu.Unlock()
 	out.HeldBack = maps.Clone(app.declineCounts)
-	out.Problem = cmp.Or(dutyErr, app.problem)
 	engineStatus := app.engine.Status()
 	out.LeaderStatus = LeaderStatus{engineStatus.Leading, engineStatus.Subscribed, engineStatus.Err}
-	// An application that cannot run at all takes precedence. Failures of executors matter only while nothing is wrong
-	// with the subscription.
-	if err := cmp.Or(app.lifecycleProblem(v), app.ownershipErr()); err != nil {
-		out.Problem = err
-	} else if engineStatus.Err == nil {
-		out.Problem = app.explainProblem(v, out.Problem)
-	} else if app.cfg.Worker != nil && framework.IsSubscriptionRefused(engineStatus.Err) {
-		out.Problem = engineStatus.Err
-	}
+	out.Problem = app.mainProblem(v, cmp.Or(dutyErr, app.problem), engineStatus.Err)
 	return out
+}
+
+// mainProblem returns Status.Problem. recorded is the latest problem that the node has recorded, and subscribeErr is why
+// the node is not subscribed; either may be nil. The caller must hold app.mu.
+func (app *application) mainProblem(v *fsm.View, recorded, subscribeErr error) error {
+	switch cannotRun := cmp.Or(app.lifecycleProblem(v), app.ownershipErr()); {
+	case cannotRun != nil:
+		return cannotRun
+	case subscribeErr == nil: // failures of executors matter only while nothing is wrong with the subscription
+		return app.explainProblem(v, recorded)
+	case app.cfg.Worker != nil && framework.IsSubscriptionRefused(subscribeErr):
+		return subscribeErr
+	}
+	return recorded
 }
 
 // StatusOf returns the status of an application from a view alone, without the fields that only the
