@@ -33,7 +33,8 @@ func TestAnUnusedOfferTakesNoAllocation(t *testing.T) {
 		"coarse-grained": func() int { return len(Decide(coarse).Declines) },
 		"fine-grained": func() int {
 			p := classifyOffers(app, s.settings, large, coarse.Now, func(string) bool { return false })
-			policy.describeExecutors(app, &p, new(error))
+			_, err := policy.describeExecutors(app, &p)
+			assert.NoError(t, err)
 			return len(p.usable)
 		},
 	} {

@@ -71,10 +71,7 @@ type finePlan struct {
 	accepts        []Accept // what the tasks leave of each agent, for the Shortage; they have no Launches
 	retryMs        int64    // the log time at which declined offers may become useful; 0 if there is no such time
 	exhaustsLimits bool     // the usable offers leave no room for another executor under the limits
-	memoryErr      error    // why tasks cannot ask for memory: a member's command set is too old
-
-	devicesErr error // why tasks cannot ask for GPUs or ports: a member's command set is too old
-	gpusLeft   int   // how many more GPUs spark.mesos.gpus.max allows
+	gpusLeft       int      // how many more GPUs spark.mesos.gpus.max allows
 }
 
 // mergeOffers groups offers by agent, in the order of each agent's first offer. It does not modify the offers.
@@ -207,9 +204,17 @@ type rejection struct {
 	err  *TaskError
 }
 
+// unsupportedRequests says why tasks cannot ask for a resource yet: a member's command set is too old. nil allows it.
+type unsupportedRequests struct {
+	memory  error
+	devices error // GPUs and ports
+}
+
 // assign places tasks on the agents that they name, and returns those that it cannot place. It goes in the order of the
 // IDs, because the state machine only accepts ascending ones. nextID is the lowest unused ID.
-func (p *finePlan) assign(settings *Settings, tasks []TaskDescription, nextID uint64) (rejected []rejection) {
+func (p *finePlan) assign(
+	settings *Settings, tasks []TaskDescription, nextID uint64, unsupported unsupportedRequests,
+) (rejected []rejection) {
 	if len(tasks) == 0 {
 		return nil
 	}
@@ -228,11 +233,11 @@ func (p *finePlan) assign(settings *Settings, tasks []TaskDescription, nextID ui
 	}
 	for _, t := range tasks {
 		t.CPUs = cmp.Or(t.CPUs, settings.taskCPUs)
-		if t.MemoryMiB > 0 && p.memoryErr != nil {
-			rejected = append(rejected, rejection{t, &TaskError{t.ID, "it cannot ask for memory yet: " + p.memoryErr.Error()}})
+		if t.MemoryMiB > 0 && unsupported.memory != nil {
+			rejected = append(rejected, rejection{t, &TaskError{t.ID, "it cannot ask for memory yet: " + unsupported.memory.Error()}})
 			continue
 		}
-		reason := p.deviceProblem(settings, t)
+		reason := p.deviceProblem(settings, t, unsupported.devices)
 		if reason == "" {
 			reason = usable[t.ExecutorID].place(settings, t, nextID)
 		}

@@ -43,14 +43,14 @@ func (f *finePolicy) followRelease(a *fsm.App) {
 }
 
 // describeExecutors declines the agents of a plan whose executor cannot be described or was started with other
-// settings, and stores the reason in *problem. An outdated executor is ended once it has no tasks, so that a new one
-// can replace it. describeExecutors returns the descriptions that it has built, by agent.
+// settings. An outdated executor is ended once it has no tasks, so that a new one can replace it. describeExecutors
+// returns the descriptions that it has built, by agent, and the reason for the last decline, if any.
 //
 // A description may contain a whole jar, and most agents get no task. Spark's executor and a Worker can be described on
 // all agents or on none. So unless the program has its own Config.Executor, each executor is checked only once, and
 // later descriptions are left to describeChosen.
-func (f *finePolicy) describeExecutors(a *fsm.App, plan *finePlan, problem *error) map[string]executorDescription {
-	descriptions := make(map[string]executorDescription)
+func (f *finePolicy) describeExecutors(a *fsm.App, plan *finePlan) (descriptions map[string]executorDescription, problem error) {
+	descriptions = make(map[string]executorDescription)
 	plan.usable = slices.DeleteFunc(plan.usable, func(ao *agentOffers) bool {
 		if f.checked[ao.executorKey()] {
 			return false
@@ -63,11 +63,11 @@ func (f *finePolicy) describeExecutors(a *fsm.App, plan *finePlan, problem *erro
 		case err != nil:
 			f.fine.cfg.Logger.Error("cannot build a valid ExecutorInfo for this agent; "+
 				"declining its offers", "agent", ao.agentID, "error", err)
-			*problem = err
+			problem = err
 			plan.decline(ao, ReasonExecutor, &f.fine.settings.Refuse.Offer)
 			return true
 		case ao.executor != nil && ao.executor.Fingerprint != desc.fingerprint:
-			*problem = fmt.Errorf("the executor on %s was started with other settings or by an earlier release; "+
+			problem = fmt.Errorf("the executor on %s was started with other settings or by an earlier release; "+
 				"it gets no new tasks, and will be replaced once its running tasks have ended", ao.agentID)
 			if !f.hasLiveTask(ao.agentID, anyTask) {
 				f.markLost(ao.agentID, "it was started with other settings", 0)
@@ -84,7 +84,7 @@ func (f *finePolicy) describeExecutors(a *fsm.App, plan *finePlan, problem *erro
 		}
 		return false
 	})
-	return descriptions
+	return descriptions, problem
 }
 
 // describeChosen adds the missing entries to descriptions for the agents that have been given tasks.

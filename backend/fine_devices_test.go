@@ -29,7 +29,7 @@ func TestTasksOfOneRoundShareAnAgentsPortsButNotItsGPUs(t *testing.T) {
 		{ID: 1, ExecutorID: g.agentID, Ports: []int{0}, GPUs: 1},
 		{ID: 2, ExecutorID: g.agentID, Ports: []int{31000}},
 		{ID: 3, ExecutorID: g.agentID, GPUs: 1},
-	}, 0)
+	}, 0, unsupportedRequests{})
 	if len(refused) != 1 || !strings.Contains(refused[0].err.Error(), "only one task on an agent") {
 		t.Fatalf("refused %v, want only the second task with GPUs", refused)
 	}

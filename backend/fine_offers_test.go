@@ -118,7 +118,7 @@ func TestATaskThatCannotBeLaunchedIsRefused(t *testing.T) {
 		set := s.settings
 		app, _ := s.current()
 		p := classifyOffers(app, set, []mesos.Offer{offerOf("1", execMem, 4)}, time.Now(), func(string) bool { return false })
-		refused := p.assign(set, []TaskDescription{c.task}, app.NextNumber)
+		refused := p.assign(set, []TaskDescription{c.task}, app.NextNumber, unsupportedRequests{})
 		if len(refused) != 1 || !strings.Contains(refused[0].err.Error(), c.why) || refused[0].err.TaskID != c.task.ID {
 			t.Errorf("%s: refused %+v, want only task %d with a reason containing %q", c.name, refused, c.task.ID, c.why)
 		}

@@ -193,8 +193,8 @@ func (f *finePolicy) useOffers(ctx context.Context, offers []mesos.Offer, now ti
 	logTime := f.fine.cfg.LogTime()
 	isLost := func(agent string) bool { return f.losses[agent] != nil || f.fine.reporter.isLossUnreported(a, agent) }
 	plan := classifyOffers(a, f.fine.settings, offers, logTime, isLost)
-	problem := f.fine.requireCommandSet(fsm.NumberLaunchTasks.Since())
-	if problem != nil {
+	versionErr := f.fine.requireCommandSet(fsm.NumberLaunchTasks.Since())
+	if versionErr != nil {
 		for _, ao := range plan.usable {
 			plan.decline(ao, ReasonVersion, nil)
 		}
@@ -202,7 +202,8 @@ func (f *finePolicy) useOffers(ctx context.Context, offers []mesos.Offer, now ti
 	}
 	f.checkExecutors(ctx, &plan)
 	f.followRelease(a)
-	descriptions := f.describeExecutors(a, &plan, &problem)
+	descriptions, executorErr := f.describeExecutors(a, &plan)
+	problem := cmp.Or(versionErr, executorErr)
 	if problem == nil && (f.fine.customExecutor || f.fine.cfg.Worker != nil) { // Spark's users get this from the Shortage
 		problem = plan.checkRoom(a, f.fine.settings)
 	}
@@ -227,9 +228,11 @@ func (f *finePolicy) useOffers(ctx context.Context, offers []mesos.Offer, now ti
 		f.limitGPUs(&plan)
 		workerOffers := plan.workerOffers(f.fine.settings)
 		tasks := f.fine.scheduler.ResourceOffers(ctx, f.limitToBatch(workerOffers))
-		plan.memoryErr = f.fine.requireCommandSet(commandset.TaskMemorySince)
-		plan.devicesErr = f.fine.requireCommandSet(commandset.TaskDevicesSince)
-		for _, r := range plan.assign(f.fine.settings, tasks, a.NextNumber) {
+		unsupported := unsupportedRequests{
+			memory:  f.fine.requireCommandSet(commandset.TaskMemorySince),
+			devices: f.fine.requireCommandSet(commandset.TaskDevicesSince),
+		}
+		for _, r := range plan.assign(f.fine.settings, tasks, a.NextNumber, unsupported) {
 			f.fine.rejectTask(r.task, r.err)
 		}
 		f.recordChoice(&plan, len(allowed.Limits) > 0)
