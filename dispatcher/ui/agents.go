@@ -215,7 +215,7 @@ func (pr *pageRequest) agentRow(a *api.Agent, onlyMatch bool) agentRow {
 	if a.Since != nil {
 		r.Since = pr.timeAt(a.Since.UnixMilli())
 	}
-	pr.fillNotes(&r)
+	r.Notes = pr.agentNotes(&r)
 	for i := range a.Resources {
 		switch u := newResourceUsage(&a.Resources[i]); a.Resources[i].Name {
 		case "cpus":
@@ -270,20 +270,20 @@ func (pr *pageRequest) taskLink(t *api.AgentTask) taskLink {
 	}
 }
 
-// fillNotes adds the agent's failed launches, reservations and maintenance window, and the applications that have excluded it.
-func (pr *pageRequest) fillNotes(r *agentRow) {
+// agentNotes returns the agent's failed launches, reservations and maintenance window, and the applications that have excluded it.
+func (pr *pageRequest) agentNotes(r *agentRow) (notes []agentNote) {
 	if r.Failing != nil {
-		r.Notes = append(r.Notes, agentNote{Text: wording.FailedLaunches(r.Failing)})
+		notes = append(notes, agentNote{Text: wording.FailedLaunches(r.Failing)})
 	}
 	for _, x := range r.Reserved {
-		r.Notes = append(r.Notes, agentNote{Text: fmt.Sprintf("%s %s reserved for role %s", formatAmount(x.Name, x.Total), x.Name, x.Role)})
+		notes = append(notes, agentNote{Text: fmt.Sprintf("%s %s reserved for role %s", formatAmount(x.Name, x.Total), x.Name, x.Role)})
 	}
 	if m := r.Maintenance; m != nil {
-		r.Notes = append(r.Notes, agentNote{Text: wording.Maintenance(m, pr.cfg.Clock().In(pr.cfg.Location), dateFormat)})
+		notes = append(notes, agentNote{Text: wording.Maintenance(m, pr.cfg.Clock().In(pr.cfg.Location), dateFormat)})
 	}
 	for _, x := range r.Exclusions {
 		if pr.hidesApp(x.App) {
-			r.Notes = append(r.Notes, agentNote{Text: "excluded by " + x.App})
+			notes = append(notes, agentNote{Text: "excluded by " + x.App})
 			continue
 		}
 		text := ": " + x.Reason
@@ -291,6 +291,7 @@ func (pr *pageRequest) fillNotes(r *agentRow) {
 			text = " until " + pr.timeAt(x.Until.UnixMilli()).Text + text
 		}
 		link := pr.root() + "app?id=" + url.QueryEscape(x.App)
-		r.Notes = append(r.Notes, agentNote{App: x.App, Link: link, Text: strings.TrimSuffix(text, ": ")})
+		notes = append(notes, agentNote{App: x.App, Link: link, Text: strings.TrimSuffix(text, ": ")})
 	}
+	return notes
 }

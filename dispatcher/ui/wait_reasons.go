@@ -20,8 +20,7 @@ const reasonTTL = 5 * time.Second
 // queuedReasons returns why each queued driver among drivers is waiting, by ID. A reason is empty if it is not known,
 // which includes the time while another request is fetching it.
 func (pr *pageRequest) queuedReasons(drivers []*fsm.Driver) map[string]string {
-	out := make(map[string]string)
-	unknown := pr.waitReasons.lookupOrReserve(pr.cfg.Clock(), drivers, out)
+	out, unknown := pr.waitReasons.lookupOrReserve(pr.cfg.Clock(), drivers)
 	if len(unknown) > 0 && pr.cluster.Leader != "" {
 		fetched := pr.source.Reasons(pr.req.Context(), unknown)
 		if pr.req.Context().Err() != nil {
@@ -43,25 +42,26 @@ type reasonCache struct {
 	resetAt time.Time
 }
 
-// lookupOrReserve copies the cached reasons of the queued drivers to out, and returns the IDs that have no entry. It leaves an
+// lookupOrReserve returns the cached reasons of the queued drivers, and the IDs that have no entry. It leaves an
 // empty placeholder for each of those, and the caller should follow up with store or evict.
-func (c *reasonCache) lookupOrReserve(now time.Time, drivers []*fsm.Driver, out map[string]string) (unknown []string) {
+func (c *reasonCache) lookupOrReserve(now time.Time, drivers []*fsm.Driver) (reasons map[string]string, unknown []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.texts == nil || now.Sub(c.resetAt) >= reasonTTL {
 		c.texts, c.resetAt = make(map[string]string), now
 	}
+	reasons = make(map[string]string)
 	for _, d := range drivers {
 		if d.State != fsm.DriverQueued {
 			continue
 		}
 		text, known := c.texts[d.ID]
-		if out[d.ID] = text; !known {
+		if reasons[d.ID] = text; !known {
 			c.texts[d.ID] = "" // keeps concurrent requests from asking too
 			unknown = append(unknown, d.ID)
 		}
 	}
-	return unknown
+	return reasons, unknown
 }
 
 // store adds reasons that the leader has returned. It must follow a call of lookupOrReserve, which creates the map.

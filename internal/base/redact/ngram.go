@@ -17,7 +17,8 @@ func NewNGramFilter(text string) *NGramFilter {
 	f := filterPool.Get().(*NGramFilter)
 	var gram uint64
 	for i := range len(text) {
-		if word, bit := nextNGram(&gram, text[i]); i >= MinKnownSecretLen-1 {
+		gram = nextNGram(gram, text[i])
+		if word, bit := positionOf(gram); i >= MinKnownSecretLen-1 {
 			f[word] |= bit
 		}
 	}
@@ -28,7 +29,8 @@ func NewNGramFilter(text string) *NGramFilter {
 func (f *NGramFilter) Release(text string) {
 	var gram uint64
 	for i := range len(text) {
-		word, _ := nextNGram(&gram, text[i])
+		gram = nextNGram(gram, text[i])
+		word, _ := positionOf(gram)
 		f[word] = 0
 	}
 	filterPool.Put(f)
@@ -39,17 +41,21 @@ func (f *NGramFilter) Release(text string) {
 func MayContainSecret[T string | []byte](f *NGramFilter, source T) bool {
 	var gram uint64
 	for i := range len(source) {
-		if word, bit := nextNGram(&gram, source[i]); f[word]&bit != 0 || source[i] == '%' {
+		gram = nextNGram(gram, source[i])
+		if word, bit := positionOf(gram); f[word]&bit != 0 || source[i] == '%' {
 			return true
 		}
 	}
 	return false
 }
 
-// nextNGram shifts c into *gram, which holds the last MinKnownSecretLen bytes, and returns the n-gram's position in an
-// NGramFilter: the index of a word, and a mask with one bit.
-func nextNGram(gram *uint64, c byte) (word, bit uint64) {
-	*gram = (*gram<<8 | uint64(c)) & (1<<(8*MinKnownSecretLen) - 1)
-	hash := *gram * 0x9e3779b97f4a7c15 >> 48 // Fibonacci hashing
+// nextNGram shifts c into gram, which holds the last MinKnownSecretLen bytes.
+func nextNGram(gram uint64, c byte) uint64 {
+	return (gram<<8 | uint64(c)) & (1<<(8*MinKnownSecretLen) - 1)
+}
+
+// positionOf returns the position of gram in an NGramFilter: the index of a word, and a mask with one bit.
+func positionOf(gram uint64) (word, bit uint64) {
+	hash := gram * 0x9e3779b97f4a7c15 >> 48 // Fibonacci hashing
 	return hash / 64, 1 << (hash % 64)
 }

@@ -35,11 +35,19 @@ func (e *evidence) isOld() bool {
 	return e.oldMatched > e.laterMatched || (e.oldOnly == 0 && e.laterOnly > 0 && e.laterMatched+e.laterDropped == 0)
 }
 
-// tally counts one difference in total, and also in shared if the type has it.
-func tally(total, shared *int, has bool) {
-	*total++
-	if has {
-		*shared++
+// countOld counts something that only the old side has. matched says whether the type has it too.
+func (e *evidence) countOld(matched bool) {
+	e.oldOnly++
+	if matched {
+		e.oldMatched++
+	}
+}
+
+// countLater is like countOld, for the later side.
+func (e *evidence) countLater(matched bool) {
+	e.laterOnly++
+	if matched {
+		e.laterMatched++
 	}
 }
 
@@ -54,16 +62,16 @@ func (e *evidence) types(t, old, later *Type) {
 	switch {
 	case old.Kind == kindDropped, later.Kind == kindDropped, t.Kind == kindDropped: // a field may have been dropped at any time
 	case differ(old, later):
-		tally(&e.oldOnly, &e.oldMatched, !differ(t, old))
-		tally(&e.laterOnly, &e.laterMatched, !differ(t, later))
+		e.countOld(!differ(t, old))
+		e.countLater(!differ(t, later))
 	case old.isScalar() && old.Name != later.Name && old.isNamedAfter(later):
 		// The old type is a renamed copy, such as statusV1. It had the later name too, so that name proves nothing.
 		if t.Name == old.Name {
-			tally(&e.oldOnly, &e.oldMatched, true)
+			e.countOld(true)
 		}
 	case old.isScalar() && old.Name != later.Name:
-		tally(&e.oldOnly, &e.oldMatched, t.Name == old.Name)
-		tally(&e.laterOnly, &e.laterMatched, t.Name == later.Name)
+		e.countOld(t.Name == old.Name)
+		e.countLater(t.Name == later.Name)
 	case t.Kind == later.Kind && t.Elem != nil && later.Elem != nil:
 		e.types(t.Elem.Type, old.Elem.Type, later.Elem.Type)
 		if t.Key != nil && later.Key != nil {
@@ -87,11 +95,11 @@ func (e *evidence) members(own, old, later []*Member) {
 		switch m, after := find(own, before, old), find(later, before, old); {
 		case before.Type.Kind == kindDropped:
 		case after == nil:
-			tally(&e.oldOnly, &e.oldMatched, m != nil && m.Type.Kind != kindDropped)
+			e.countOld(m != nil && m.Type.Kind != kindDropped)
 		case m != nil:
 			if e.ofClient && before.Type.Kind != kindPointer && after.Type.Kind == kindPointer && !m.Type.holdsNull() {
-				tally(&e.oldOnly, &e.oldMatched, m.Type.Kind != kindPointer)
-				tally(&e.laterOnly, &e.laterMatched, m.Type.Kind == kindPointer)
+				e.countOld(m.Type.Kind != kindPointer)
+				e.countLater(m.Type.Kind == kindPointer)
 			}
 			e.types(m.Type.Type, before.Type.Type, after.Type.Type)
 		}
@@ -100,9 +108,10 @@ func (e *evidence) members(own, old, later []*Member) {
 		switch m := find(own, after, later); {
 		case find(old, after, later) != nil:
 		case m != nil && m.Type.Kind == kindDropped:
-			tally(&e.laterOnly, &e.laterDropped, true)
+			e.laterOnly++
+			e.laterDropped++
 		default:
-			tally(&e.laterOnly, &e.laterMatched, m != nil)
+			e.countLater(m != nil)
 		}
 	}
 }

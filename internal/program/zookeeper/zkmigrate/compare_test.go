@@ -99,7 +99,8 @@ func TestWorkOfTheOldDispatcherIsNoticed(t *testing.T) {
 			}
 			assert.NoError(t, importAll(t, targets[c.oldCommand], trees["same"], filepath.Join(t.TempDir(), "left.json")))
 			expect("interrupted", map[string]string{"ended": "gone", "launched": "changed"})
-			assert.NoError(t, completeImport(t.Context(), cl, oldUUID+"-0000", new(Report)))
+			_, err := completeImport(t.Context(), cl, oldUUID+"-0000")
+			assert.NoError(t, err)
 			expect("complete", c.after)
 		})
 	}

@@ -143,7 +143,8 @@ func TestAnImportThatLosesItsLeaderIsRetriedWithoutLossOrDuplicates(t *testing.T
 
 		// Once the import is complete, the drivers for which there is room run,
 		// once.
-		c.Must(completeImport(c.Ctx(), k, p.FrameworkID, r))
+		_, err := completeImport(c.Ctx(), k, p.FrameworkID)
+		c.Must(err)
 		leader := c.WaitReady()
 		for i := range small {
 			c.WaitDriver(p.Drivers[i].ID, func(d *fsm.Driver) bool { return d.State == fsm.DriverFinished })

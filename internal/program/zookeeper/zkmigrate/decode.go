@@ -1,6 +1,7 @@
 package zkmigrate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -51,10 +52,10 @@ func decodeFrameworkID(data []byte) (string, error) {
 	return id, nil
 }
 
-// decodeDescription decodes a MesosDriverDescription. It reports errors through err, as object does.
-func decodeDescription(v javaser.Value, err *error) description {
-	o := objectOf(v, classDescription, err)
-	command := objectOf(o.get("command"), "org.apache.spark.deploy.Command", err)
+// description decodes a MesosDriverDescription.
+func (dec *decoder) description(v javaser.Value) description {
+	o := dec.object(v, classDescription)
+	command := dec.object(o.get("command"), "org.apache.spark.deploy.Command")
 	var d description
 	d.driver = api.ImportDriver{
 		ID:          field[string](o, "submissionId"),
@@ -64,28 +65,27 @@ func decodeDescription(v javaser.Value, err *error) description {
 			MainClass:            field[string](command, "mainClass"),
 			AppArgs:              command.stringSlice("arguments"),
 			EnvironmentVariables: command.stringMap("environment"),
-			SparkProperties:      decodeProperties(o, err),
+			SparkProperties:      dec.properties(o.get("conf")),
 		},
 		Cores:     field[float64](o, "cores"),
 		MemoryMiB: int64(field[int32](o, "mem")),
 		Supervise: field[bool](o, "supervise"),
 	}
 	if state := o.option("retryState"); state != nil {
-		d.retry = decodeRetryState(state, err)
+		d.retry = dec.retryState(state)
 	}
 	return d
 }
 
-// decodeProperties returns the properties of a description's SparkConf. Scala 2.11 mangles the name of its private
-// field.
-func decodeProperties(o object, err *error) map[string]string {
-	conf := objectOf(o.get("conf"), "org.apache.spark.SparkConf", err)
+// properties decodes a SparkConf. Scala 2.11 mangles the name of its private field.
+func (dec *decoder) properties(v javaser.Value) map[string]string {
+	conf := dec.object(v, "org.apache.spark.SparkConf")
 	return conf.stringMap("settings", "org$apache$spark$SparkConf$$settings")
 }
 
-// decodeRetryState decodes a MesosClusterRetryState. It returns nil if *err is set.
-func decodeRetryState(v javaser.Value, err *error) *retryState {
-	o := objectOf(v, classRetry, err)
+// retryState decodes a MesosClusterRetryState. It returns nil if dec has failed.
+func (dec *decoder) retryState(v javaser.Value) *retryState {
+	o := dec.object(v, classRetry)
 	r := &retryState{
 		retries:     field[int32](o, "retries"),
 		waitSeconds: field[int32](o, "waitTime"),
@@ -93,7 +93,7 @@ func decodeRetryState(v javaser.Value, err *error) *retryState {
 	}
 	var status mesos.TaskStatus
 	o.fail("lastFailureStatus", status.Unmarshal(o.message("TaskStatus", "lastFailureStatus")))
-	if *err != nil {
+	if dec.err != nil {
 		return nil
 	}
 	r.last = statusOf(&status)
@@ -118,24 +118,21 @@ func statusOf(s *mesos.TaskStatus) *api.ImportStatus {
 }
 
 // decodeQueued decodes a node of driverQueue.
-func decodeQueued(v javaser.Value) (d api.ImportDriver, err error) {
-	desc := decodeDescription(v, &err)
-	d = desc.driver
+func decodeQueued(v javaser.Value) (api.ImportDriver, error) {
+	var dec decoder
+	d := dec.description(v).driver
 	d.State = "QUEUED"
-	return d, err
+	return d, dec.err
 }
 
 // decodeRetrying decodes a node of retryList. A driver with n failures in a row has had the attempts 0 to n-1.
-func decodeRetrying(v javaser.Value) (d api.ImportDriver, err error) {
-	desc := decodeDescription(v, &err)
-	d = desc.driver
-	if err == nil && (desc.retry == nil || desc.retry.retries < 1) {
-		err = errors.New("it is waiting for a retry but has no failure")
+func decodeRetrying(v javaser.Value) (api.ImportDriver, error) {
+	var dec decoder
+	desc := dec.description(v)
+	d, r := desc.driver, desc.retry
+	if dec.err != nil || r == nil || r.retries < 1 {
+		return d, cmp.Or(dec.err, errors.New("it is waiting for a retry but has no failure"))
 	}
-	if err != nil {
-		return d, err
-	}
-	r := desc.retry
 	d.State = "RETRYING"
 	d.Attempt = uint32(r.retries - 1)
 	d.TaskID = fsm.TaskID(d.ID, d.Attempt)
@@ -149,8 +146,9 @@ func decodeRetrying(v javaser.Value) (d api.ImportDriver, err error) {
 
 // decodeLaunched decodes a node of launchedDrivers.
 func decodeLaunched(v javaser.Value) (d api.ImportDriver, err error) {
-	o := objectOf(v, classSubmission, &err)
-	desc := decodeDescription(o.get("driverDescription"), &err)
+	var dec decoder
+	o := dec.object(v, classSubmission)
+	desc := dec.description(o.get("driverDescription"))
 	d = desc.driver
 	d.State = "RUNNING"
 	var task mesos.TaskID
@@ -163,8 +161,8 @@ func decodeLaunched(v javaser.Value) (d api.ImportDriver, err error) {
 	if r := desc.retry; r != nil {
 		d.Retries, d.WaitSeconds = r.retries, r.waitSeconds
 	}
-	if err != nil {
-		return d, err
+	if dec.err != nil {
+		return d, dec.err
 	}
 	d.Attempt, err = attemptOf(d.ID, d.TaskID)
 	return d, err

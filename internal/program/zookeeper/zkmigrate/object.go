@@ -8,24 +8,26 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/javaser"
 )
 
-// object is a Java object of a class with known fields. Its accessors return no errors. Instead, the first field that
-// is missing or has the wrong type sets *err, which all objects of one node share. This lets a decoding function read
-// like the class that it decodes.
+// decoder decodes the objects of one node. Its methods, and those of its objects, return no errors. Instead, it keeps the
+// first one, so that a decoding function reads like the class that it decodes.
+type decoder struct{ err error }
+
+// object is a Java object of a class with known fields. A field that is missing or has the wrong type fails dec.
 type object struct {
 	*javaser.Object
-	err *error
+	dec *decoder
 }
 
-// objectOf returns v as an object of the given class, or sets *err if it is not one.
-func objectOf(v javaser.Value, class string, err *error) object {
+// object returns v as an object of the given class, or fails dec if it is not one.
+func (dec *decoder) object(v javaser.Value, class string) object {
 	o, isObject := v.(*javaser.Object)
-	if *err == nil && (!isObject || o.Class.Name != class) {
-		*err = fmt.Errorf("expected an object of %s, found %s", class, javaser.ClassName(v))
+	if dec.err == nil && (!isObject || o.Class.Name != class) {
+		dec.err = fmt.Errorf("expected an object of %s, found %s", class, javaser.ClassName(v))
 	}
-	if *err != nil {
+	if dec.err != nil {
 		o = nil
 	}
-	return object{o, err}
+	return object{o, dec}
 }
 
 // get returns the value of the first of these fields that the class has. Some fields have different names in different
@@ -42,13 +44,13 @@ func (o object) get(names ...string) javaser.Value {
 
 // fail records err, if it is the first error. field may be empty.
 func (o object) fail(field string, err error) {
-	if *o.err != nil || err == nil {
+	if o.dec.err != nil || err == nil {
 		return
 	}
 	if field != "" {
 		err = fmt.Errorf("field %s: %w", field, err)
 	}
-	*o.err = err
+	o.dec.err = err
 }
 
 // date returns a java.util.Date field in Unix milliseconds.

@@ -131,7 +131,8 @@ func Run(ctx context.Context, o Options, target Target) (*Report, error) {
 		r.Warnings = append(r.Warnings, "the ZooKeeper nodes changed during the import; stop the old dispatcher and repeat the command "+
 			"to see what changed")
 	}
-	return r, completeImport(ctx, target, plan.FrameworkID, r)
+	r.Complete, err = completeImport(ctx, target, plan.FrameworkID)
+	return r, err
 }
 
 // importDrivers saves the quarantined drivers to their file, and imports those that have passed the dry run. If the

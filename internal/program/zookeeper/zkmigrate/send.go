@@ -79,12 +79,12 @@ func recordLeftOut(ctx context.Context, target Target, frameworkID string, remai
 	return nil
 }
 
-// completeImport tells the cluster that all drivers have arrived, so that it subscribes to Mesos.
-func completeImport(ctx context.Context, target Target, frameworkID string, r *Report) error {
+// completeImport tells the cluster that all drivers have arrived, so that it subscribes to Mesos. It reports whether the
+// cluster has confirmed that.
+func completeImport(ctx context.Context, target Target, frameworkID string) (bool, error) {
 	reply, err := target.Import(ctx, api.ImportRequest{FrameworkID: frameworkID, Complete: true})
 	if err != nil {
-		return fmt.Errorf("all drivers have arrived, but the import is not complete; run it again: %w", err)
+		return false, fmt.Errorf("all drivers have arrived, but the import is not complete; run it again: %w", err)
 	}
-	r.Complete = reply.Complete
-	return nil
+	return reply.Complete, nil
 }
