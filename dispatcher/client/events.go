@@ -53,7 +53,6 @@ type eventReader[T any] struct {
 	// to a group that must be read again together.
 	lastID        uint64
 	yield         func(T) bool // passes an event to the caller; false ends the stream
-	served        bool         // the current connection has delivered something
 	serversBehind int          // how many servers in a row lacked the changes after lastID
 }
 
@@ -64,12 +63,11 @@ var errCallerStopped = errors.New("the caller stopped")
 // and an error if ctx ends or the failover gives up.
 func (r *eventReader[T]) run(ctx context.Context) error {
 	for fo := r.c.newFailover(); ; {
-		r.served = false
-		err := r.follow(ctx, fo.server())
+		served, err := r.follow(ctx, fo.server())
 		if errors.Is(err, errCallerStopped) {
 			return nil
 		}
-		if r.served {
+		if served {
 			fo.reset()
 			fo.backoff.Wait(ctx) // so that servers that end their streams at once don't cause a busy loop
 		}
@@ -81,10 +79,10 @@ func (r *eventReader[T]) run(ctx context.Context) error {
 	}
 }
 
-// follow reads from one server until the connection breaks or the caller stops, so it always returns an error. A
-// watchdog cancels the request if the server sends nothing for Config.AttemptTimeout at first, and for eventIdleTimeout
-// later.
-func (r *eventReader[T]) follow(ctx context.Context, server string) error {
+// follow reads from one server until the connection breaks or the caller stops, so it always returns an error. served
+// reports whether the server has delivered anything. A watchdog cancels the request if the server sends nothing for
+// Config.AttemptTimeout at first, and for eventIdleTimeout later.
+func (r *eventReader[T]) follow(ctx context.Context, server string) (served bool, _ error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	watchdog := time.AfterFunc(r.c.cfg.AttemptTimeout, cancel)
@@ -95,12 +93,12 @@ func (r *eventReader[T]) follow(ctx context.Context, server string) error {
 	}
 	resp, err := r.c.send(ctx, &request{method: http.MethodGet, path: r.path}, server, position)
 	if err != nil {
-		return fmt.Errorf("%s: %w", server, err)
+		return false, fmt.Errorf("%s: %w", server, err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBytes))
-		return parseAPIError(server, resp, body)
+		return false, parseAPIError(server, resp, body)
 	}
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(make([]byte, 0, 16<<10), maxLineBytes)
@@ -123,22 +121,22 @@ func (r *eventReader[T]) follow(ctx context.Context, server string) error {
 			data = value
 		case line == "": // the end of an event or a comment
 			if kind == api.EventReset && r.shouldTryAnotherServer() {
-				return fmt.Errorf("%s: the node cannot resume the event stream after event %d", server, r.lastID)
+				return served, fmt.Errorf("%s: the node cannot resume the event stream after event %d", server, r.lastID)
 			}
 			if kind == api.EventNode {
 				r.c.discoverMembers(ctx, server)
 			}
-			r.served = true
+			served = true
 			if err := r.deliver(id, data); err != nil {
-				return err
+				return served, err
 			}
 			id, kind, data = "", "", ""
 		}
 	}
 	if err := lines.Err(); err != nil {
-		return fmt.Errorf("%s: %w", server, err)
+		return served, fmt.Errorf("%s: %w", server, err)
 	}
-	return fmt.Errorf("%s: the stream ended", server)
+	return served, fmt.Errorf("%s: the stream ended", server)
 }
 
 // recordStart records the number of the first change, which the server announces, so that the stream can be resumed

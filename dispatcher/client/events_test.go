@@ -146,7 +146,7 @@ func TestAStreamLastsUntilItsHeartbeatsStop(t *testing.T) {
 			_, _ = io.Copy(io.Discard, server)
 		})
 		began := time.Now()
-		err := (&eventReader[api.Event]{c: c, path: "/v1/events"}).follow(t.Context(), c.servers[0])
+		_, err := (&eventReader[api.Event]{c: c, path: "/v1/events"}).follow(t.Context(), c.servers[0])
 		if got, want := time.Since(began), 2*time.Minute+eventIdleTimeout; got != want {
 			t.Errorf("it ended after %v with %v, want %v", got, err, want)
 		}

@@ -92,7 +92,26 @@ func setGCMNonce(nonce []byte, segment int, last bool) {
 }
 
 // Reader implements Channel.
-func (c *gcmChannel) Reader(src io.Reader) io.Reader { return &gcmReader{c: c, src: src} }
+func (c *gcmChannel) Reader(src io.Reader) io.Reader {
+	return &plainReader{source: &gcmReader{c: c, src: src}}
+}
+
+// plainReader turns the pieces of plaintext that source decrypts into a stream.
+type plainReader struct {
+	source interface{ next() ([]byte, error) }
+	plain  []byte // the part of the latest piece that Read has not returned yet
+}
+
+func (r *plainReader) Read(p []byte) (n int, err error) {
+	for len(r.plain) == 0 {
+		if r.plain, err = r.source.next(); err != nil {
+			return 0, err
+		}
+	}
+	n = copy(p, r.plain)
+	r.plain = r.plain[n:]
+	return n, nil
+}
 
 // gcmReader decrypts one segment at a time, so it needs only 32 KiB, however long a message claims to be.
 type gcmReader struct {
@@ -103,25 +122,14 @@ type gcmReader struct {
 	remaining int64  // encrypted bytes of the current message that are still to be read
 	segment   int    // index of the next segment
 	buf       []byte // holds one segment, which is decrypted in place
-	plain     []byte // the part of buf that Read has not returned yet
 }
 
-func (r *gcmReader) Read(p []byte) (int, error) {
-	for len(r.plain) == 0 {
-		if err := r.fill(); err != nil {
-			return 0, err
-		}
-	}
-	n := copy(p, r.plain)
-	r.plain = r.plain[n:]
-	return n, nil
-}
-
-// fill reads and decrypts the next segment into r.plain. It starts a new message if the current one has ended.
-func (r *gcmReader) fill() error {
+// next reads and decrypts the next segment, which is valid until the next call. It starts a new message if the current one has
+// ended.
+func (r *gcmReader) next() ([]byte, error) {
 	if r.remaining == 0 {
 		if err := r.readHeader(); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if r.buf == nil {
@@ -129,16 +137,16 @@ func (r *gcmReader) fill() error {
 	}
 	sealed := r.buf[:min(r.remaining, int64(len(r.buf)))]
 	if _, err := io.ReadFull(r.src, sealed); err != nil {
-		return unexpectedEOF(err)
+		return nil, unexpectedEOF(err)
 	}
 	r.remaining -= int64(len(sealed))
 	setGCMNonce(r.nonce[:], r.segment, r.remaining == 0)
 	r.segment++
-	var err error
-	if r.plain, err = r.aead.Open(sealed[:0], r.nonce[:], sealed, nil); err != nil {
-		return fmt.Errorf("%w: segment %d cannot be decrypted", ErrTampered, r.segment-1)
+	plain, err := r.aead.Open(sealed[:0], r.nonce[:], sealed, nil)
+	if err != nil {
+		return nil, fmt.Errorf("%w: segment %d cannot be decrypted", ErrTampered, r.segment-1)
 	}
-	return nil
+	return plain, nil
 }
 
 // readHeader reads the length and the header of the next message, and prepares r for its first segment.

@@ -37,7 +37,7 @@ type saslChannel struct {
 	outSeq    uint32    // sequence number of the next token to send
 	inSeq     uint32    // sequence number of the next token to receive
 	out       []byte    // reused for the result of Seal
-	in, plain []byte    // the current incoming token, and its plaintext that Read has not returned yet
+	in        []byte    // reused for each incoming token
 	src       io.Reader // the encrypted input; set by Reader
 }
 
@@ -118,47 +118,33 @@ func (c *saslChannel) appendToken(msg []byte) {
 // Reader implements Channel.
 func (c *saslChannel) Reader(src io.Reader) io.Reader {
 	c.src = src
-	return (*saslReader)(c)
+	return &plainReader{source: c}
 }
 
-// saslReader is the receiving side of a saslChannel, as an io.Reader.
-type saslReader saslChannel
-
-func (r *saslReader) Read(p []byte) (int, error) {
-	for len(r.plain) == 0 {
-		if err := r.fill(); err != nil {
-			return 0, err
-		}
-	}
-	n := copy(p, r.plain)
-	r.plain = r.plain[n:]
-	return n, nil
-}
-
-// fill reads and decrypts the next token into r.plain.
-func (r *saslReader) fill() error {
+// next reads the next token and returns its message, which is valid until the next call.
+func (c *saslChannel) next() ([]byte, error) {
 	var head [8]byte
-	if _, err := io.ReadFull(r.src, head[:]); err != nil {
-		return err
+	if _, err := io.ReadFull(c.src, head[:]); err != nil {
+		return nil, err
 	}
 	n := int64(binary.BigEndian.Uint64(head[:])) - 8
 	// The MAC and the padding take at least two cipher blocks. The 64 bytes allow for them and the trailer.
 	if n < 2*des.BlockSize+saslTrailerSize || n > maxSASLBlock+64 || (n-saslTrailerSize)%des.BlockSize != 0 {
-		return fmt.Errorf("%w: token of %d bytes", ErrTampered, n)
+		return nil, fmt.Errorf("%w: token of %d bytes", ErrTampered, n)
 	}
-	r.in = slices.Grow(r.in[:0], int(n))[:n]
-	if _, err := io.ReadFull(r.src, r.in); err != nil {
-		return unexpectedEOF(err)
+	c.in = slices.Grow(c.in[:0], int(n))[:n]
+	if _, err := io.ReadFull(c.src, c.in); err != nil {
+		return nil, unexpectedEOF(err)
 	}
-	return r.openToken()
+	return c.openToken(c.in)
 }
 
-// openToken decrypts the token in r.in in place, and sets r.plain to its message. It returns the same error whether the
-// padding, the MAC or the trailer is wrong.
-func (r *saslReader) openToken() error {
-	sealed, trailer := r.in[:len(r.in)-saslTrailerSize], r.in[len(r.in)-saslTrailerSize:]
-	r.dec.CryptBlocks(sealed, sealed)
-	seq := binary.BigEndian.AppendUint32(nil, r.inSeq)
+// openToken decrypts a token in place, and returns its message. It returns the same error whether the padding, the MAC or
+// the trailer is wrong.
+func (c *saslChannel) openToken(token []byte) ([]byte, error) {
+	sealed, trailer := token[:len(token)-saslTrailerSize], token[len(token)-saslTrailerSize:]
+	c.dec.CryptBlocks(sealed, sealed)
+	seq := binary.BigEndian.AppendUint32(nil, c.inSeq)
 	padded, mac := sealed[:len(sealed)-saslMACSize], sealed[len(sealed)-saslMACSize:]
 	pad := int(padded[len(padded)-1])
 	padOK := pad >= 1 && pad <= des.BlockSize && pad <= len(padded)
@@ -166,13 +152,12 @@ func (r *saslReader) openToken() error {
 		pad = 0 // continue, so that a bad pad takes as long as a bad MAC
 	}
 	msg := padded[:len(padded)-pad]
-	want := hmacMD5(r.inMACKey, seq, msg)[:saslMACSize]
+	want := hmacMD5(c.inMACKey, seq, msg)[:saslMACSize]
 	macOK := subtle.ConstantTimeCompare(mac, want) == 1
 	trailerOK := trailer[0] == 0 && trailer[1] == 1 && string(trailer[2:]) == string(seq)
 	if !macOK || !padOK || !trailerOK {
-		return fmt.Errorf("%w: token %d", ErrTampered, r.inSeq)
+		return nil, fmt.Errorf("%w: token %d", ErrTampered, c.inSeq)
 	}
-	r.inSeq++
-	r.plain = msg
-	return nil
+	c.inSeq++
+	return msg, nil
 }
