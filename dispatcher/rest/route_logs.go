@@ -209,16 +209,18 @@ func (l *logStream) findAttempt(v *fsm.View) (t routing.Task, f *failure) {
 	if l.begun || (!t.Ended && l.query.follow) {
 		return t, nil
 	}
-	f = &failure{status: http.StatusNotFound}
+	return t, &failure{status: http.StatusNotFound, message: explainMissingAttempt(d, l.query.attempt)}
+}
+
+// explainMissingAttempt says why the state lacks the attempt of d with the given number, which counts from 1.
+func explainMissingAttempt(d *fsm.Driver, attempt int) string {
 	switch {
 	case d.NextAttempt == 0:
-		f.message = fmt.Sprintf("%s is %s: no attempt has been started.", d.ID, d.State)
-	case number < d.NextAttempt:
-		f.message = fmt.Sprintf("Attempt %d of %s is no longer kept.", l.query.attempt, d.ID)
-	default:
-		f.message = fmt.Sprintf("%s has no attempt %d; the latest is %d.", d.ID, l.query.attempt, d.NextAttempt)
+		return fmt.Sprintf("%s is %s: no attempt has been started.", d.ID, d.State)
+	case uint32(attempt-1) < d.NextAttempt:
+		return fmt.Sprintf("Attempt %d of %s is no longer kept.", attempt, d.ID)
 	}
-	return t, f
+	return fmt.Sprintf("%s has no attempt %d; the latest is %d.", d.ID, attempt, d.NextAttempt)
 }
 
 // copyOutput sends the output from the reader's position up to the size that the current file has when the reader

@@ -282,32 +282,28 @@ func (c *Client) post(ctx context.Context, s *subscription, call *scheduler.Call
 	ctx, cancel := context.WithTimeout(ctx, mesossize.Timeout(c.cfg.CallTimeout, call.Size()))
 	defer cancel()
 	defer context.AfterFunc(s.runCtx, cancel)()
-	failure := &mesosutil.CallError{Call: call.Type.String()}
 	// A request that fails before its headers are written cannot have had an effect. Afterwards, its outcome is
 	// unknown.
 	var sent atomic.Bool
 	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }})
 	req, err := c.masters.request(traced, s.endpoint, s.streamID, call)
 	if err != nil {
-		failure.Kind, failure.Err = mesosutil.ErrCallRejected, err
-		return failure
+		return &mesosutil.CallError{Call: call.Type.String(), Kind: mesosutil.ErrCallRejected, Err: err}
 	}
 	resp, err := c.masters.http.Do(req)
-	if err != nil {
-		failure.Kind, failure.Err = mesosutil.ErrMasterGone, err
-		if sent.Load() {
-			failure.Kind = mesosutil.ErrCallOutcomeUnknown
-		}
-		return failure
+	switch {
+	case err != nil && sent.Load():
+		return &mesosutil.CallError{Call: call.Type.String(), Kind: mesosutil.ErrCallOutcomeUnknown, Err: err}
+	case err != nil:
+		return &mesosutil.CallError{Call: call.Type.String(), Kind: mesosutil.ErrMasterGone, Err: err}
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusAccepted || resp.StatusCode == http.StatusOK {
 		_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, wire.MaxErrorText)) // to reuse the connection
 		return nil
 	}
-	failure.Status, failure.Detail = resp.StatusCode, wire.ErrorText(resp.Body)
-	failure.Kind = classifyCallResponse(resp.StatusCode, failure.Detail)
-	return failure
+	status, detail := resp.StatusCode, wire.ErrorText(resp.Body)
+	return &mesosutil.CallError{Call: call.Type.String(), Kind: classifyCallResponse(status, detail), Status: status, Detail: detail}
 }
 
 // inBatches sends a list in as many calls as its size requires. It stops at the first error.

@@ -81,36 +81,36 @@ func (n *Node) checkState(ctx context.Context) Check {
 // also looks at its own connection, which may have failed since the state was last written.
 func (n *Node) checkMesos() Check {
 	fw := n.state.Framework()
-	c := Check{Name: "mesos", OK: fw.State == fsm.FrameworkSubscribed}
-	if fw.Retired {
-		c.Message = n.state.View().WhyRetired()
-		return c
-	}
-	switch fw.State {
-	case fsm.FrameworkSubscribed:
-		c.Message = fmt.Sprintf("framework %s subscribed at %s", fw.ID, fw.Master)
-	case fsm.FrameworkNew:
-		c.Message = fmt.Sprintf("no leader has subscribed to mesos at %s yet", n.cfg.masterText())
-		if err := n.service.AwaitsImport(); err != nil {
-			c.Message = err.Error()
-		}
-	case fsm.FrameworkRemoved, fsm.FrameworkTornDown:
-		c.Message = fmt.Sprintf("framework %s is %s: run 'ha-dispatcher cluster reset-framework' to continue", fw.ID, fw.State)
-		return c
-	default:
-		c.Message = fmt.Sprintf("framework is %s", fw.State)
-		if fw.Message != "" {
-			c.Message += ": " + fw.Message
-		}
-	}
-	if st := n.leader.Status(); st.Leading && !st.Subscribed {
-		c.OK = false
-		c.Message = fmt.Sprintf("the leader is not subscribed to mesos at %s", n.cfg.masterText())
+	switch st := n.leader.Status(); {
+	case fw.Retired, fw.State == fsm.FrameworkRemoved, fw.State == fsm.FrameworkTornDown: // no leader can subscribe
+	case st.Leading && !st.Subscribed:
+		message := "the leader is not subscribed to mesos at " + n.cfg.masterText()
 		if st.Err != nil {
-			c.Message += ": " + st.Err.Error()
+			message += ": " + st.Err.Error()
 		}
+		return Check{Name: "mesos", Message: message}
 	}
-	return c
+	return Check{Name: "mesos", OK: fw.State == fsm.FrameworkSubscribed, Message: n.describeFramework(fw)}
+}
+
+// describeFramework describes the replicated state of the dispatcher's framework.
+func (n *Node) describeFramework(fw fsm.Framework) string {
+	switch {
+	case fw.Retired:
+		return n.state.View().WhyRetired()
+	case fw.State == fsm.FrameworkSubscribed:
+		return fmt.Sprintf("framework %s subscribed at %s", fw.ID, fw.Master)
+	case fw.State == fsm.FrameworkNew:
+		if err := n.service.AwaitsImport(); err != nil {
+			return err.Error()
+		}
+		return fmt.Sprintf("no leader has subscribed to mesos at %s yet", n.cfg.masterText())
+	case fw.State == fsm.FrameworkRemoved, fw.State == fsm.FrameworkTornDown:
+		return fmt.Sprintf("framework %s is %s: run 'ha-dispatcher cluster reset-framework' to continue", fw.ID, fw.State)
+	case fw.Message != "":
+		return fmt.Sprintf("framework is %s: %s", fw.State, fw.Message)
+	}
+	return fmt.Sprintf("framework is %s", fw.State)
 }
 
 // serveReady responds with the result of Ready as JSON, and with status 503 if the node is not ready.

@@ -49,23 +49,25 @@ func SetNotLeader(r *wire.Reply, err error, leader raftnode.Peer) {
 	r.Code, r.Detail, r.LeaderID, r.LeaderAddr = codeNotLeader, err.Error(), leader.ID, leader.Addr
 }
 
-// SetError puts an error into a reply; use SetNotLeader for a redirection. errs.ErrOutcomeUnknown takes precedence over
-// all other causes, because the caller must not assume that the call had no effect.
-func SetError(r *wire.Reply, err error) {
-	r.Detail = err.Error()
-	if errors.Is(err, errs.ErrOutcomeUnknown) {
-		r.Code = codeUnknown
-		return
+// SetError puts an error into a reply; use SetNotLeader for a redirection.
+func SetError(r *wire.Reply, err error) { r.Code, r.Detail = codeOf(err), err.Error() }
+
+// codeOf returns the code that stands for err. errs.ErrOutcomeUnknown takes precedence over all other causes, because the
+// caller must not assume that the call had no effect. Among the others, the lowest code wins.
+func codeOf(err error) int {
+	switch {
+	case errors.Is(err, errs.ErrOutcomeUnknown):
+		return codeUnknown
+	case errors.Is(err, errs.ErrRemoved): // the caller has not been removed, and only needs another leader
+		return codeNoLeader
 	}
-	r.Code = codeFailed
-	if errors.Is(err, errs.ErrRemoved) { // the caller has not been removed, and only needs another leader
-		r.Code = codeNoLeader
-	}
+	lowest := codeFailed
 	for code, sentinel := range codeErrors {
-		if errors.Is(err, sentinel) && (r.Code == codeFailed || code < r.Code) { // the lowest code wins, whatever the map's order
-			r.Code = code
+		if errors.Is(err, sentinel) && (lowest == codeFailed || code < lowest) {
+			lowest = code
 		}
 	}
+	return lowest
 }
 
 // ErrPeerNotAdmitted is what a caller gets for the callee's errs.ErrNotAdmitted, which would wrongly suggest that the
