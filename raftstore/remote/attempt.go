@@ -60,8 +60,7 @@ func (a attempt) open(ctx context.Context, r request) (*response, *httpwire.Fail
 }
 
 // send sends a request. It returns either a successful response, which the caller must close, or a failure whose
-// outcome says whether the request may have been executed. It also records the key mark, the cursor and the Retry-After
-// of any response.
+// outcome says whether the request may have been executed. It also records the key mark and the cursor of any response.
 func (a attempt) send(ctx context.Context, r request) (*response, *httpwire.Failure) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	body := &revocableBody{rest: a.body}
@@ -93,19 +92,18 @@ func (a attempt) send(ctx context.Context, r request) (*response, *httpwire.Fail
 		return opened, nil
 	}
 	defer opened.close()
-	if httpResp.StatusCode == http.StatusTooManyRequests {
-		seconds, _ := strconv.Atoi(httpResp.Header.Get("Retry-After")) // it is optional
-		a.retryAfter = time.Duration(min(max(seconds, 1), maxRetryAfterSeconds)) * time.Second
-	}
+	var f httpwire.Failure
 	if !fromHTTPAPI {
 		text, _ := io.ReadAll(io.LimitReader(opened, 200)) // the status is enough
-		return nil, foreignClass(httpResp.StatusCode).Errorf("%s %s got status %d and %q, which is not from package httpapi",
+		f = *foreignClass(httpResp.StatusCode).Errorf("%s %s got status %d and %q, which is not from package httpapi",
 			r.method, httpReq.URL, httpResp.StatusCode, bytes.TrimSpace(text))
+	} else if data, err := io.ReadAll(opened); err != nil || json.Unmarshal(data, &f) != nil || f.Code == "" {
+		// Without its complete body, a failure does not say whether the request was executed.
+		f = *httpwire.OutcomeUnknown.Errorf("the response with status %d is incomplete", httpResp.StatusCode)
 	}
-	// Without its complete body, a failure does not say whether the request was executed.
-	var f httpwire.Failure
-	if data, err := io.ReadAll(opened); err != nil || json.Unmarshal(data, &f) != nil || f.Code == "" {
-		return nil, httpwire.OutcomeUnknown.Errorf("the response with status %d is incomplete", httpResp.StatusCode)
+	if httpResp.StatusCode == http.StatusTooManyRequests {
+		seconds, _ := strconv.Atoi(httpResp.Header.Get("Retry-After")) // it is optional
+		f.RetryAfter = time.Duration(min(max(seconds, 1), maxRetryAfterSeconds)) * time.Second
 	}
 	return nil, &f
 }

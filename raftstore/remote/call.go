@@ -32,10 +32,8 @@ type call struct {
 	body        []byte      // the encoded arguments
 	types       *routeTypes // the client's types for the route
 
-	uncertain  bool          // an attempt may have executed the command
-	ctxErr     error         // the context's error, if that has ended the call
-	retryAfter time.Duration // the pause that a rate limiter has asked for in the latest attempt
-	readCursor Cursor        // the cursor in the latest response
+	uncertain  bool   // an attempt may have executed the command
+	readCursor Cursor // the cursor in the latest response
 }
 
 // prepare checks the route's name, and encodes the arguments to which args points. result points to a value of the type of
@@ -80,8 +78,8 @@ func withMargin(ctx context.Context) (context.Context, context.CancelFunc) {
 }
 
 // retry calls try for each server in turn, in rounds with a backoff between them. It returns nil when an attempt
-// succeeds, or a failure if retrying cannot help or ctx ends.
-func (c *call) retry(ctx context.Context, try func(attempt) *httpwire.Failure) *httpwire.Failure {
+// succeeds, or a failure if retrying cannot help or ctx ends. In the latter case, it also returns the error of ctx.
+func (c *call) retry(ctx context.Context, try func(attempt) *httpwire.Failure) (_ *httpwire.Failure, ctxErr error) {
 	attemptsCtx, cancel := withMargin(ctx)
 	defer cancel()
 	deadline, _ := attemptsCtx.Deadline()
@@ -94,30 +92,28 @@ func (c *call) retry(ctx context.Context, try func(attempt) *httpwire.Failure) *
 				call: c, server: server, timeout: c.attemptTimeout << min(backoff.Attempt, maxDoublings), deadline: deadline,
 			})
 			if f == nil || isFinal(f) {
-				return f
+				return f, nil
 			}
 			failures[server] = f
 			if !errors.Is(ctx.Err(), context.Canceled) { // a canceled call says nothing about the server
 				c.skipServer(server)
 			}
-			retry.Sleep(attemptsCtx, c.retryAfter)
-			c.retryAfter = 0
+			retry.Sleep(attemptsCtx, f.RetryAfter)
 		}
 		if rejection := c.commonRejection(failures); rejection != nil {
-			return rejection
+			return rejection, nil
 		}
 	}
 	// Wait out the margin, so that the call returns only once ctx has ended. A caller that loops until then would
 	// otherwise spin.
 	<-ctx.Done()
-	c.ctxErr = ctx.Err()
-	reasons := []string{c.ctxErr.Error()}
+	reasons := []string{ctx.Err().Error()}
 	for server, f := range failures {
 		if f != nil {
 			reasons = append(reasons, c.servers[server]+": "+f.Text)
 		}
 	}
-	return httpwire.Unavailable.Errorf("no node has served %q: %s", c.name, strings.Join(reasons, "; "))
+	return httpwire.Unavailable.Errorf("no node has served %q: %s", c.name, strings.Join(reasons, "; ")), ctx.Err()
 }
 
 // isFinal reports whether every node would respond with the same failure, so that trying another is pointless.

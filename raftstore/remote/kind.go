@@ -77,15 +77,15 @@ func (c *Client) newKey(ctx context.Context, name string) (string, error) {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	cmd := command{call: call{Client: c, route: httpwire.RouteKind, name: name}, key: rand.Text()}
-	f := cmd.prepare(&struct{}{}, &struct{}{})
-	if f == nil {
-		f = cmd.retry(ctx, func(a attempt) (f *httpwire.Failure) {
-			cmd.mark, f = a.fetchKeyMark(ctx)
-			return f
-		})
+	if f := cmd.prepare(&struct{}{}, &struct{}{}); f != nil {
+		return "", cmd.finalError(f, nil)
 	}
+	f, ctxErr := cmd.retry(ctx, func(a attempt) (f *httpwire.Failure) {
+		cmd.mark, f = a.fetchKeyMark(ctx)
+		return f
+	})
 	if f != nil {
-		return "", cmd.finalError(f)
+		return "", cmd.finalError(f, ctxErr)
 	}
 	return cmd.markedKey(), nil
 }
@@ -96,18 +96,18 @@ func (c *Client) do(ctx context.Context, name, key string, args, result any) (er
 	defer cancel()
 	cmd := command{call: call{Client: c, route: httpwire.RouteKind, name: name}}
 	if cmd.key, cmd.mark, err = httpwire.SplitKey(key); err != nil {
-		return cmd.finalError(httpwire.InvalidKey.FromError(err))
+		return cmd.finalError(httpwire.InvalidKey.FromError(err), nil)
 	}
 	cmd.markGiven = cmd.mark != ""
 	cmd.uncertain = cmd.markGiven && strings.HasSuffix(key, httpwire.RetrySuffix) // the key is an Error.Key
 	if f := cmd.prepare(args, result); f != nil {
-		return cmd.finalError(f)
+		return cmd.finalError(f, nil)
 	}
 	if mark := c.keyMark.Load(); !cmd.markGiven && mark != nil && time.Since(mark.receivedAt) < keyMarkLifetime {
 		cmd.mark = mark.text
 	}
-	if f := cmd.retry(ctx, func(a attempt) *httpwire.Failure { return cmd.try(ctx, a, result) }); f != nil {
-		return cmd.finalError(f)
+	if f, ctxErr := cmd.retry(ctx, func(a attempt) *httpwire.Failure { return cmd.try(ctx, a, result) }); f != nil {
+		return cmd.finalError(f, ctxErr)
 	}
 	return nil
 }
@@ -145,15 +145,15 @@ func (c *command) try(ctx context.Context, a attempt, result any) (f *httpwire.F
 
 // finalError returns the error of the whole call, given its last failure. If any attempt may have executed the command,
 // the outcome is unknown even though the last one did not. Such an error has the key with which to ask again.
-func (c *command) finalError(f *httpwire.Failure) *Error {
-	e := errorOf(f, c.ctxErr)
+func (c *command) finalError(f *httpwire.Failure, ctxErr error) *Error {
+	e := errorOf(f, ctxErr)
 	switch {
 	case f.Code == httpwire.Rejected.Code:
 		return e
 	case f.Code == httpwire.ResultLost.Code, f.Code == httpwire.KeyForgotten.Code:
 		e.wrapped = append(e.wrapped, ErrOutcomeUnknown)
 	case c.uncertain:
-		e = errorOf(httpwire.OutcomeUnknown.Errorf("remote: the command may or may not have been executed: %s", f.Text), c.ctxErr)
+		e = errorOf(httpwire.OutcomeUnknown.Errorf("remote: the command may or may not have been executed: %s", f.Text), ctxErr)
 	default:
 		e.Text = ErrNotExecuted.Error() + ": " + e.Text
 		e.wrapped = append(e.wrapped, ErrNotExecuted)

@@ -38,12 +38,12 @@ func (c *Client) read(ctx context.Context, name string, args, result any) (Curso
 		return "", errorOf(f, nil)
 	}
 	var data []byte
-	f := query.retry(ctx, func(a attempt) (f *httpwire.Failure) {
+	f, ctxErr := query.retry(ctx, func(a attempt) (f *httpwire.Failure) {
 		_, data, f = a.fetch(ctx, request{method: http.MethodPost})
 		return f
 	})
 	if f != nil {
-		return query.readCursor, errorOf(f, query.ctxErr)
+		return query.readCursor, errorOf(f, ctxErr)
 	}
 	if !decodeSimple(data, result) {
 		if err := json.Unmarshal(data, result); err != nil {

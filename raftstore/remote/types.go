@@ -80,7 +80,7 @@ func (a attempt) describeTypes(ctx context.Context) *httpwire.Failure {
 	case f != nil && f.Outcome == httpwire.NotExecuted && !isFromOldNode(f):
 		return f
 	case f != nil:
-		return httpwire.Unavailable.FromError(f)
+		return &httpwire.Failure{Text: f.Error(), Class: httpwire.Unavailable, RetryAfter: f.RetryAfter}
 	case json.Unmarshal(data, &id) != nil || !schema.IsID(id):
 		return httpwire.Unavailable.Errorf("the response to the description of the client's types is not valid")
 	}

@@ -75,9 +75,9 @@ type stream[E any] struct {
 // cursor.
 func (s *stream[E]) next(ctx context.Context, dst *E) error {
 	for {
-		line, f := s.nextLine(ctx)
-		if f != nil {
-			return errorOf(f, s.ctxErr)
+		line, err := s.nextLine(ctx)
+		if err != nil {
+			return err
 		}
 		if line.value != nil {
 			*dst = *line.value
@@ -95,19 +95,19 @@ func (s *stream[E]) next(ctx context.Context, dst *E) error {
 
 // nextLine returns the next line, and reconnects after any failure of the stream. It need not tell permanent failures
 // from others there: a permanent one recurs before the first line of the new stream, where retry classifies it.
-func (s *stream[E]) nextLine(ctx context.Context) (line watchLine[E], f *httpwire.Failure) {
+func (s *stream[E]) nextLine(ctx context.Context) (line watchLine[E], _ error) {
 	if s.resp != nil && ctx.Err() == nil {
-		if line, f = s.readLine(); f == nil {
+		if line, f := s.readLine(); f == nil {
 			return line, nil
 		}
 		if retry.Sleep(ctx, rand.N(maxReconnectDelay)) {
 			s.skipServer(s.server)
 		}
 	}
-	if s.ctxErr = ctx.Err(); s.ctxErr != nil { // not a failure of any node
-		return line, &httpwire.Failure{Text: s.ctxErr.Error()}
+	if err := ctx.Err(); err != nil { // not a failure of any node
+		return line, errorOf(&httpwire.Failure{Text: err.Error()}, err)
 	}
-	f = s.retry(ctx, func(a attempt) (f *httpwire.Failure) {
+	f, ctxErr := s.retry(ctx, func(a attempt) (f *httpwire.Failure) {
 		query := url.Values{}
 		if s.cursor != "" {
 			query.Set(httpwire.AfterParameter, string(s.cursor))
@@ -121,7 +121,10 @@ func (s *stream[E]) nextLine(ctx context.Context) (line watchLine[E], f *httpwir
 		line, f = s.readLine()
 		return f
 	})
-	return line, f
+	if f != nil {
+		return line, errorOf(f, ctxErr)
+	}
+	return line, nil
 }
 
 // readLine reads one line from the current connection. It disconnects if the line is a failure or the stream has

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
@@ -83,6 +84,8 @@ type Failure struct {
 	Text string `json:"error"` // the message, for people
 	Class
 	Causes []string `json:"causes,omitempty"` // the texts of the errors that the program's own error wraps
+	// RetryAfter is the pause that a rate limiter has asked the client for. It comes from a header, and not from the body.
+	RetryAfter time.Duration `json:"-"`
 }
 
 // Error implements error.
