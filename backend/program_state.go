@@ -87,18 +87,17 @@ func (m *embeddedState[C]) PrepareRestore(snapshot []byte, at time.Time) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	current.Apps(func(a *fsm.App) bool {
+	for a := range current.Apps {
 		switch archived, found := restored.App(a.ID); {
 		case !found && !a.Over():
-			err = fmt.Errorf("%w: the archive has no framework named %s; restore it into a new cluster, before calling Start",
+			return nil, fmt.Errorf("%w: the archive has no framework named %s; restore it into a new cluster, before calling Start",
 				raftstore.ErrWrongCluster, a.ID)
 		case found && archived.Framework.ID != a.Framework.ID && StatusOf(current, a.ID).Live > 0:
-			err = fmt.Errorf("%w: the archive has another Mesos framework, and this one still has tasks; end them first",
+			return nil, fmt.Errorf("%w: the archive has another Mesos framework, and this one still has tasks; end them first",
 				raftstore.ErrWrongCluster)
 		}
-		return err == nil
-	})
-	return snapshotOf(restored), err
+	}
+	return snapshotOf(restored), nil
 }
 
 // Recover prepares the state for a new cluster, after the loss of the majority.

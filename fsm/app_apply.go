@@ -362,22 +362,21 @@ func (t *txn) reattachApp(old *App, c *fsmpb.HostApp) *fsmpb.Result {
 // frameworkInUse reports whether a framework id belongs to the cluster or to an application that has not
 // ended. A second subscription would disconnect the first.
 func (t *txn) frameworkInUse(id string) bool {
-	inUse := t.scalars.framework.ID == id
-	t.records.apps.Scan(func(_ string, a *App) bool {
-		inUse = inUse || (a.Framework.ID == id && !a.Over())
-		return !inUse
-	})
-	return inUse
+	for _, a := range t.records.apps.Scan {
+		if a.Framework.ID == id && !a.Over() {
+			return true
+		}
+	}
+	return t.scalars.framework.ID == id
 }
 
 // countLiveHosted counts the hosted applications that have not ended.
 func (t *txn) countLiveHosted() (live int) {
-	t.records.apps.Scan(func(_ string, a *App) bool {
+	for _, a := range t.records.apps.Scan {
 		if a.Hosted() && !a.Over() {
 			live++
 		}
-		return true
-	})
+	}
 	return live
 }
 
@@ -385,13 +384,12 @@ func (t *txn) countLiveHosted() (live int) {
 func (t *txn) forgetHosted() {
 	var ended []*App
 	size := 0
-	t.records.apps.Scan(func(_ string, a *App) bool {
+	for _, a := range t.records.apps.Scan {
 		if a.Hosted() && a.Over() {
 			ended = append(ended, a)
 			size += len(a.Spec)
 		}
-		return true
-	})
+	}
 	for len(ended) >= retainedApps || size > retainedAppBytes {
 		sizeOf := countAsOne
 		if size > retainedAppBytes {

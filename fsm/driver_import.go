@@ -227,10 +227,9 @@ func importEntry(c *fsmpb.ImportDriver) *fsmpb.ImportEntry {
 // ImportRecord returns what another dispatcher had stored when its drivers were imported, ordered by id. The entries
 // outlast the drivers, and must not be modified. whole reports whether every stored driver is sure to have one.
 func (v *View) ImportRecord() (entries []*fsmpb.ImportEntry, whole bool) {
-	v.records.imports.Scan(func(_ string, e *fsmpb.ImportEntry) bool {
+	for _, e := range v.records.imports.Scan {
 		entries = append(entries, e)
-		return true
-	})
+	}
 	return entries, v.scalars.importWhole && len(entries) < maxImportEntries
 }
 

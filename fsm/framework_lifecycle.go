@@ -175,10 +175,9 @@ func applyFrameworkEvent(t *txn, c *fsmpb.FrameworkEvent) *fsmpb.Result {
 func (t *txn) abandonActive(frameworkID string) {
 	// Collect the drivers first, because firing their events removes them from the tree.
 	var active []*Driver
-	t.records.active.Scan(func(_ string, d *Driver) bool {
+	for _, d := range t.records.active.Scan {
 		active = append(active, d)
-		return true
-	})
+	}
 	for _, d := range active {
 		event := t.retryOr(d, d.Current(), TaskLost, EventLost)
 		next := *d

@@ -204,15 +204,14 @@ func (v *View) Usages(visit func(Account, Usage) bool) {
 // OutsideQueues returns the total usage of the hosted applications that belong to no queue, and how many of them hold
 // anything. It visits their executors.
 func (v *View) OutsideQueues() (held Usage, apps int) {
-	v.Apps(func(a *App) bool {
+	for a := range v.Apps {
 		if a.Owner != nil && a.Owner.Queue == "" {
 			if u := v.records.usageOfApp(a); u != (Usage{}) {
 				held = held.Plus(u)
 				apps++
 			}
 		}
-		return true
-	})
+	}
 	return held, apps
 }
 

@@ -90,12 +90,11 @@ func (s *State) goBack(now Present, current *View) {
 // forgetNodeStorage drops what an archive says about the nodes' keys and backups, which may have changed since.
 // The nodes announce both again.
 func (s *State) forgetNodeStorage() {
-	s.View().Nodes(func(n *Node) bool {
+	for n := range s.View().Nodes {
 		next := proto.CloneOf(n)
 		next.Storage = nil
 		s.records.nodes.Set(next.Id, next)
-		return true
-	})
+	}
 }
 
 // markDriversUnconfirmed marks the drivers that have not ended as Unconfirmed, and those that are runs of schedules as
@@ -174,7 +173,7 @@ const (
 
 // skipExecutorNumbers advances App.NextNumber, so that no application reuses the number of an executor or a task.
 func (s *State) skipExecutorNumbers(now Present) {
-	s.View().Apps(func(a *App) bool {
+	for a := range s.View().Apps {
 		next, age := *a, s.ageAt(now)
 		if current, found := now.State.App(a.ID); found && current.NextNumber > 0 {
 			next.NextNumber = max(a.NextNumber, current.NextNumber)
@@ -191,8 +190,7 @@ func (s *State) skipExecutorNumbers(now Present) {
 			next.NextNumber = max(next.NextNumber, min(guess, maxGuessedNumber)) + minNumberGap
 		}
 		s.records.apps.Set(next.ID, &next)
-		return true
-	})
+	}
 }
 
 // skipChangeNumbers advances the number of the next change past all that may have been published. A client that has followed

@@ -143,13 +143,7 @@ func (v *View) Schedules(visit func(*Schedule) bool) {
 }
 
 // allSchedules returns the schedules, sorted by name.
-func (v *View) allSchedules() (out []*Schedule) {
-	v.Schedules(func(s *Schedule) bool {
-		out = append(out, s)
-		return true
-	})
-	return out
-}
+func (v *View) allSchedules() []*Schedule { return slices.Collect(v.Schedules) }
 
 // validateSchedule returns what is wrong with a schedule's settings, or "" if they are valid.
 func validateSchedule(s *fsmpb.Schedule) string {

@@ -313,12 +313,11 @@ func (t *txn) flagSchedulesOf(k *Token) {
 	})
 	// Collect copies first, because a tree must not be written to while it is scanned.
 	var changed []Schedule
-	t.records.schedules.Scan(func(_ string, s *Schedule) bool {
+	for _, s := range t.records.schedules.Scan {
 		if s.Driver.User == user && s.OwnerRevoked != revoked {
 			changed = append(changed, *s)
 		}
-		return true
-	})
+	}
 	for i := range changed {
 		changed[i].OwnerRevoked = revoked
 		t.setSchedule(&changed[i])

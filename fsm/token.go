@@ -93,25 +93,23 @@ func applyMarkTokens(t *txn, c *fsmpb.MarkTokens) *fsmpb.Result {
 }
 
 // tokenNamed finds a token by its name. It scans all tokens, because they are indexed only by hash, for authentication.
-func (t *trees) tokenNamed(name string) (named *Token, found bool) {
-	t.tokens.Scan(func(_ string, k *Token) bool {
+func (t *trees) tokenNamed(name string) (*Token, bool) {
+	for _, k := range t.tokens.Scan {
 		if k.Name == name {
-			named, found = k, true
+			return k, true
 		}
-		return !found
-	})
-	return named, found
+	}
+	return nil, false
 }
 
 // forgetExpiredTokens deletes expired tokens, which makes room for new ones and frees their names.
 func (t *txn) forgetExpiredTokens() {
 	var expired []*Token
-	t.records.tokens.Scan(func(_ string, k *Token) bool {
+	for _, k := range t.records.tokens.Scan {
 		if Expired(k, t.logMs()) {
 			expired = append(expired, k)
 		}
-		return true
-	})
+	}
 	for _, k := range expired {
 		t.records.tokens.Delete(string(k.Hash))
 	}

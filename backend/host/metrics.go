@@ -51,13 +51,12 @@ func (g *gauges) Collect(out chan<- prometheus.Metric) {
 	apps := make(map[string]int)
 	executors := make(map[fsm.ExecutorState]int)
 	v := g.state.View()
-	v.Apps(func(a *fsm.App) bool {
+	for a := range v.Apps {
 		if a.Hosted() {
 			apps[stateOf(a)]++
 			v.Live(a.ID, func(e *fsm.Executor) bool { executors[e.State]++; return true })
 		}
-		return true
-	})
+	}
 	for _, s := range []string{api.AppStarting, api.AppRunning, api.AppDisconnected, api.AppStopping, api.AppStopped, api.AppRemoved} {
 		out <- prometheus.MustNewConstMetric(g.apps, prometheus.GaugeValue, float64(apps[s]), s)
 	}

@@ -15,12 +15,11 @@ import (
 // Applications returns the hosted applications of a driver's attempt that are still in the state, in the order of their
 // registration. It visits all applications.
 func Applications(v *fsm.View, attempt *fsm.Attempt) (apps []*fsm.App) {
-	v.Apps(func(a *fsm.App) bool {
+	for a := range v.Apps {
 		if _, ok := frameworkid.Number(attempt.FrameworkID, a.Framework.ID); ok && a.Hosted() {
 			apps = append(apps, a)
 		}
-		return true
-	})
+	}
 	slices.SortFunc(apps, func(a, b *fsm.App) int { return cmp.Compare(a.Seq, b.Seq) })
 	return apps
 }
