@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/driverplan"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/schedulequery"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/failedlaunch"
@@ -206,33 +207,44 @@ func (l *Leader) explainWait(d *fsm.Driver, e *explainer) (api.Placement, error)
 	if hold.DriverID == d.ID { // an agent that is held for this driver is no obstacle to it
 		hold = planner.Hold{}
 	}
-	needs := plannerNeeds(need)
-	wait := e.plan().WaitOf(d, &needs)
-	p := e.agents.Explain(agentNeed(need), hold, e.now)
-	overQuota := driverplan.DescribeLimitWait(e.view, d, &needs, wait)
-	// p describes the room on the agents. A more fundamental obstacle replaces its reason.
-	switch st := l.engine.Status(); {
-	case !st.Subscribed:
-		p.Reason = wording.NotSubscribed(st.Err)
-	case d.Seq <= l.unreconciledSeq.Load() && !unchangedSinceRestore(d):
-		p.Reason = "the new leader is waiting for Mesos to report which tasks are running"
-	case d.Seq <= l.unreconciledSeq.Load():
-		p.Reason = "after the restore of a backup, the driver may still run: some agents have not registered with the new Mesos master yet"
-	case overQuota != "" && p.Never: // raising the limit would not help, so report both
-		p.Reason += "; " + overQuota
-	case overQuota != "" && (p.Agents > 0 || wait.Cause != planner.FirmGuarantee): // without agents, no guarantee is to blame
-		p = api.Placement{Reason: overQuota}
-	case wait.AvoidsAgents:
-		p.Reason = strings.TrimPrefix(driverplan.DescribeAgentWait(&needs, wait)+"; "+explainFailedLaunch(d), "; ")
-	case p.Fits > 0: // there is room, so say why the driver doesn't get it
-		p.Reason = cmp.Or(driverplan.DescribeAgentWait(&needs, wait), e.explainMissingOffer(d, agentNeed(need), p), p.Reason)
-	case p.Reason == "":
-		p.Reason = wording.NoOffer(l.svc.cfg.Role)
-	}
+	p := l.mainObstacle(d, e, need, hold)
 	if d.Due() > e.now.UnixMilli() {
 		p.Reason = "not due before " + time.UnixMilli(d.NotBeforeMs).UTC().Format("15:04:05 UTC") + "; " + p.Reason
 	}
 	return p, nil
+}
+
+// mainObstacle describes the room on the agents for a driver that is ready to be launched. A more fundamental obstacle
+// replaces the reason.
+func (l *Leader) mainObstacle(d *fsm.Driver, e *explainer, need *placement.Need, hold planner.Hold) api.Placement {
+	needs := plannerNeeds(need)
+	wait := e.plan().WaitOf(d, &needs)
+	p := e.agents.Explain(agentNeed(need), hold, e.now)
+	overQuota := driverplan.DescribeLimitWait(e.view, d, &needs, wait)
+	switch st := l.engine.Status(); {
+	case !st.Subscribed:
+		return withReason(p, wording.NotSubscribed(st.Err))
+	case d.Seq <= l.unreconciledSeq.Load() && !unchangedSinceRestore(d):
+		return withReason(p, "the new leader is waiting for Mesos to report which tasks are running")
+	case d.Seq <= l.unreconciledSeq.Load():
+		return withReason(p,
+			"after the restore of a backup, the driver may still run: some agents have not registered with the new Mesos master yet")
+	case overQuota != "" && p.Never: // raising the limit would not help, so report both
+		return withReason(p, p.Reason+"; "+overQuota)
+	case overQuota != "" && (p.Agents > 0 || wait.Cause != planner.FirmGuarantee): // without agents, no guarantee is to blame
+		return api.Placement{Reason: overQuota}
+	case wait.AvoidsAgents:
+		return withReason(p, strings.TrimPrefix(driverplan.DescribeAgentWait(&needs, wait)+"; "+explainFailedLaunch(d), "; "))
+	case p.Fits > 0: // there is room, so say why the driver doesn't get it
+		return withReason(p, cmp.Or(driverplan.DescribeAgentWait(&needs, wait), e.explainMissingOffer(d, agentNeed(need), p), p.Reason))
+	}
+	return withReason(p, cmp.Or(p.Reason, wording.NoOffer(l.svc.cfg.Role)))
+}
+
+// withReason returns p with another reason.
+func withReason(p api.Placement, reason string) api.Placement {
+	p.Reason = reason
+	return p
 }
 
 // explainMissingOffer returns the reason for a driver that seems to fit some agents and still waits: Mesos does not

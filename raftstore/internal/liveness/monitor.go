@@ -199,27 +199,33 @@ func (m *Monitor) Reconnected(id string) <-chan struct{} {
 	return member.reconnected
 }
 
+// dialProblem returns what is wrong with a member whose dial has returned h and err, or "".
+func (m *Monitor) dialProblem(h Hello, err error) string {
+	switch {
+	case err != nil:
+		return err.Error()
+	case !h.Profile.Matches(m.cfg.Profile):
+		return fmt.Sprintf("%v: this node has %v, the other node has %v", errs.ErrTimersDiffer, m.cfg.Profile, h.Profile)
+	}
+	return ""
+}
+
 // recordDial records the result of a dial, which is either the hello h or err, and checks it for proof that the leader
 // has crashed. term is the term in which the member led when the dial began, or 0.
 func (m *Monitor) recordDial(member *Member, term uint64, h Hello, err error) {
 	m.mu.Lock()
 	previousHello, incarnation := member.Hello, member.liveIncarnation
-	member.problem = ""
-	if err != nil {
-		member.Up, member.problem = false, err.Error()
-	} else {
-		member.Up, member.LastContact = true, time.Now()
+	problem, wasUnreachable := m.dialProblem(h, err), member.dialFailed
+	member.Up, member.dialFailed = err == nil, err != nil
+	member.problem = problem
+	if err == nil {
+		member.LastContact = time.Now()
 		member.Hello, member.liveIncarnation = h, h.Incarnation
 		member.clock = readClock(h.ClockMs, member.LastContact)
 		member.report = eligibilityReport{}
 		close(member.reconnected)
 		member.reconnected = make(chan struct{})
-		if !h.Profile.Matches(m.cfg.Profile) {
-			member.problem = fmt.Sprintf("%v: this node has %v, the other node has %v", errs.ErrTimersDiffer, m.cfg.Profile, h.Profile)
-		}
 	}
-	problem, wasUnreachable := member.problem, member.dialFailed
-	member.dialFailed = err != nil
 	m.mu.Unlock()
 	switch {
 	case err != nil && !wasUnreachable:
