@@ -93,7 +93,6 @@ type Config struct {
 	Network   raftstore.Transport // for the HTTP ports, and to Mesos; default TCP
 	Hooks     raftstore.Hooks
 	Failpoint func(ctx context.Context, name string) error
-	NewMesos  dispatcher.MesosFactory
 	Tune      func(*dispatcher.Config, *raftstore.Config)
 	TuneMesos func(*scheduler.Config)
 	TuneHost  func(*host.Config)
@@ -110,7 +109,7 @@ type Config struct {
 // complete fills in the defaults, and creates what the node's parts share: the logger, the registry and the master
 // detector. Call it only once for a Config.
 func (c *Config) complete() error {
-	if c.Master == "" && c.NewMesos == nil {
+	if c.Master == "" {
 		return errors.New("--master is required")
 	}
 	c.Name = cmp.Or(c.Name, "Spark Cluster")
@@ -194,7 +193,6 @@ func (c *Config) dispatcherConfig() (dispatcher.Config, error) {
 	dc.Registerer = c.metrics
 	dc.Failpoint = c.Failpoint
 	dc.CheckQueueUser = c.checkQueueUser
-	dc.NewMesos = c.NewMesos
 	return dc, joinOnePerKey(errs)
 }
 

@@ -89,9 +89,6 @@ func (d *Dispatcher) URL() string { return d.url }
 // PID returns the dispatcher's process ID.
 func (d *Dispatcher) PID() int { return d.process.PID() }
 
-// Log returns the path of the dispatcher's log file.
-func (d *Dispatcher) Log() string { return d.process.LogPath }
-
 // Stop stops the dispatcher with SIGTERM, as stop-mesos-dispatcher.sh does. Drivers keep running.
 func (d *Dispatcher) Stop() { d.process.Stop(30 * time.Second) }
 

@@ -12,13 +12,6 @@ import (
 // to it, so whatever it loses is lost for good. WriteState therefore checks each state that it writes. Most pass a
 // cheap scan (state_scan.go), and the others are decoded again and compared with the original (compare.go).
 
-// EncodeState is like WriteState, but returns the document.
-func (c Codec) EncodeState(v any) ([]byte, Notes, error) {
-	var b Buffer
-	notes, err := c.WriteState(&b, v)
-	return b.Take(), notes, err
-}
-
 // IsLoss reports whether an error of WriteState is about a value that JSON would lose, as opposed to an error of the
 // io.Writer.
 func IsLoss(err error) bool { return errors.As(err, new(*lossError)) }

@@ -20,6 +20,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
+// EncodeState is like WriteState, but returns the document.
+func (c Codec) EncodeState(v any) ([]byte, Notes, error) {
+	var b Buffer
+	notes, err := c.WriteState(&b, v)
+	return b.Take(), notes, err
+}
+
 type job struct {
 	Name string
 	Tags []string

@@ -74,7 +74,9 @@ func store(value any, had ...Conversion) stored {
 	state := reflect.New(t)
 	state.Elem().Set(reflect.ValueOf(value))
 	s, parseErr := Parse(Describe(1, map[string]reflect.Type{"": t}, had).JSON)
-	data, notes, err := roundtrip.NewCodec(t, 1).WithSchemaID("id").EncodeState(state.Interface())
+	var encoded roundtrip.Buffer
+	notes, err := roundtrip.NewCodec(t, 1).WithSchemaID("id").WriteState(&encoded, state.Interface())
+	data := encoded.Take()
 	if err = cmp.Or(parseErr, err); err != nil {
 		panic(err)
 	}
