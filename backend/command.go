@@ -202,10 +202,7 @@ func (s *Settings) plainVariables(e ExecutorSpec) ([]mesos.Environment_Variable,
 
 // executorEnv returns the environment that a SparkContext gives to all its executors.
 func (s *Settings) executorEnv(e ExecutorSpec) map[string]string {
-	heap := e.HeapMiB
-	if heap == 0 {
-		heap = s.HeapMiB
-	}
+	heap := cmp.Or(e.HeapMiB, s.HeapMiB)
 	env := map[string]string{"SPARK_EXECUTOR_MEMORY": strconv.FormatInt(heap, 10) + "m"}
 	if !strings.HasPrefix(s.context.SparkVersion, "2.") {
 		env["OMP_NUM_THREADS"] = strconv.Itoa(int(math.Ceil(s.taskCPUs)))

@@ -52,11 +52,5 @@ func (s *Service) CreateToken(ctx context.Context, k *fsm.Token, validMs int64) 
 
 // RevokeToken deletes the token with this name. Errors: *fsm.RefusedError, and those of the log.
 func (s *Service) RevokeToken(ctx context.Context, name string, req Request) error {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
-	defer cancel()
-	r, err := s.write(ctx, fsm.NumberRevokeToken, s.stamp("revoke "+name, req.Key), &fsmpb.RevokeToken{Name: name, User: req.User})
-	if err != nil {
-		return err
-	}
-	return fsm.ResultError(r)
+	return s.writeKeyed(ctx, fsm.NumberRevokeToken, "revoke "+name, req, &fsmpb.RevokeToken{Name: name, User: req.User})
 }

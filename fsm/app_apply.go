@@ -83,12 +83,7 @@ func (t *txn) addApp(a *App) {
 
 // forgetApp deletes one application that has ended (see App.Over), and reports whether it found one.
 func (t *txn) forgetApp() bool {
-	var ended []*App
-	for _, a := range t.records.apps.Scan {
-		if a.Over() {
-			ended = append(ended, a)
-		}
-	}
+	ended := valuesWhere(t.records.apps, (*App).Over)
 	if len(ended) == 0 {
 		return false
 	}

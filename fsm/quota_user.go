@@ -25,13 +25,8 @@ func (v *View) TaskUserOf(d *Driver) (string, error) {
 func (v *View) QueuesWithTaskUser() []*Quota { return v.records.queuesWithTaskUser() }
 
 // queuesWithTaskUser implements View.QueuesWithTaskUser.
-func (t *trees) queuesWithTaskUser() (quotas []*Quota) {
-	for _, q := range t.quotas.Scan {
-		if q.TaskUser != "" {
-			quotas = append(quotas, q)
-		}
-	}
-	return quotas
+func (t *trees) queuesWithTaskUser() []*Quota {
+	return valuesWhere(t.quotas, func(q *Quota) bool { return q.TaskUser != "" })
 }
 
 // taskUserOf returns the Unix user of a queue, or "". An empty queue is the default one.

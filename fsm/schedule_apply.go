@@ -311,15 +311,10 @@ func (t *txn) flagSchedulesOf(k *Token) {
 		revoked = cmp.Or(other.User, other.Name) != user || Expired(other, t.logMs())
 		return revoked
 	})
-	// Collect copies first, because a tree must not be written to while it is scanned.
-	var changed []Schedule
-	for _, s := range t.records.schedules.Scan {
-		if s.Driver.User == user && s.OwnerRevoked != revoked {
-			changed = append(changed, *s)
-		}
-	}
-	for i := range changed {
-		changed[i].OwnerRevoked = revoked
-		t.setSchedule(&changed[i])
+	outdated := func(s *Schedule) bool { return s.Driver.User == user && s.OwnerRevoked != revoked }
+	for _, s := range valuesWhere(t.records.schedules, outdated) {
+		next := *s
+		next.OwnerRevoked = revoked
+		t.setSchedule(&next)
 	}
 }

@@ -186,6 +186,17 @@ type orderedMap[K cmp.Ordered, V any] interface {
 	Descend(K, func(K, V) bool)
 }
 
+// valuesWhere returns the values of m that match, in the order of their keys. Unlike during a Scan, the caller may change m
+// while it goes through them.
+func valuesWhere[K cmp.Ordered, V any](m orderedMap[K, V], match func(V) bool) (values []V) {
+	for _, v := range m.Scan {
+		if match(v) {
+			values = append(values, v)
+		}
+	}
+	return values
+}
+
 // orderedSet has the methods of btree.BTreeG that this package uses.
 type orderedSet[T any] interface {
 	Len() int

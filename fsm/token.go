@@ -104,13 +104,7 @@ func (t *trees) tokenNamed(name string) (*Token, bool) {
 
 // forgetExpiredTokens deletes expired tokens, which makes room for new ones and frees their names.
 func (t *txn) forgetExpiredTokens() {
-	var expired []*Token
-	for _, k := range t.records.tokens.Scan {
-		if Expired(k, t.logMs()) {
-			expired = append(expired, k)
-		}
-	}
-	for _, k := range expired {
+	for _, k := range valuesWhere(t.records.tokens, func(k *Token) bool { return Expired(k, t.logMs()) }) {
 		t.records.tokens.Delete(string(k.Hash))
 	}
 }

@@ -111,3 +111,15 @@ func clientKey(remote string) string {
 		return address.String()
 	}
 }
+
+// admitUnless admits the request, unless an earlier check has failed with f. If it returns false, it has sent the error
+// response.
+func (x *exchange) admitUnless(f *failure) (ok bool) {
+	if f == nil {
+		f = x.admit()
+	}
+	if f != nil {
+		x.fail(f)
+	}
+	return f == nil
+}

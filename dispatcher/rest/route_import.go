@@ -40,11 +40,7 @@ func (x *exchange) importDrivers() {
 	if f == nil && req.LeftOut != nil {
 		recorder, f = x.srv.service.importRecorder.get()
 	}
-	if f == nil {
-		f = x.admit()
-	}
-	if f != nil {
-		x.fail(f)
+	if !x.admitUnless(f) {
 		return
 	}
 	x.target = req.FrameworkID
@@ -82,11 +78,7 @@ func (x *exchange) importDrivers() {
 // getImportRecord handles GET /v1/admin/import/record.
 func (x *exchange) getImportRecord() {
 	recorder, f := x.srv.service.importRecorder.get()
-	if f == nil {
-		f = x.admit()
-	}
-	if f != nil {
-		x.fail(f)
+	if !x.admitUnless(f) {
 		return
 	}
 	record, err := recorder.ImportRecord(x.r.Context())

@@ -80,11 +80,7 @@ func (x *exchange) diffSchedule() {
 		return
 	}
 	when, msg, f := x.readNewSchedule()
-	if f == nil {
-		f = x.admit()
-	}
-	if f != nil {
-		x.fail(f)
+	if !x.admitUnless(f) {
 		return
 	}
 	// A diff changes nothing, but it shows whether a secret differs, so anyone else could use it to guess secrets.

@@ -118,11 +118,7 @@ func (x *exchange) createWith(submit func(context.Context, launch.Submission, di
 // node would ignore a parameter and submit the driver.
 func (x *exchange) dryRun() {
 	msg, f := x.readCreate()
-	if f == nil {
-		f = x.admit()
-	}
-	if f != nil {
-		x.fail(f)
+	if !x.admitUnless(f) {
 		return
 	}
 	out, err := x.srv.service.DryRunAs(x.r.Context(), msg.Submission, x.user)

@@ -31,11 +31,7 @@ type Tokens interface {
 // listTokens handles GET /v1/tokens.
 func (x *exchange) listTokens() {
 	tokens, f := x.srv.service.tokens.get()
-	if f == nil {
-		f = x.admit()
-	}
-	if f != nil {
-		x.fail(f)
+	if !x.admitUnless(f) {
 		return
 	}
 	all, err := tokens.Tokens(x.r.Context())
@@ -72,11 +68,7 @@ func (x *exchange) createToken() {
 		f = refuse(http.StatusConflict, "This node does not require authentication. Start the nodes with --auth-tokens, "+
 			"then use a token from that file to create more tokens.")
 	}
-	if f == nil {
-		f = x.admit()
-	}
-	if f != nil {
-		x.fail(f)
+	if !x.admitUnless(f) {
 		return
 	}
 	x.target = c.Name

@@ -144,7 +144,7 @@ func stateOfNode(node *nodeadmin.Stopped, before uint64) (state json.RawMessage,
 // stateOfBackup verifies a backup, and returns its state in this release's types.
 func stateOfBackup(files nodeadmin.Files, path string) (json.RawMessage, error) {
 	if files.Machine == nil {
-		return nil, errors.New("this command needs the program's state machine; set CLI.Machine")
+		return nil, nodeadmin.ErrNoMachine
 	}
 	file, err := os.Open(path)
 	if err != nil {

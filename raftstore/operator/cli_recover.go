@@ -84,7 +84,7 @@ func skipPanickingCommands(node *nodeadmin.Stopped, out io.Writer) (found bool, 
 	type rescuable interface{ UseRescue(*typed.Rescue) }
 	newMachine, rescue := node.Machine, new(typed.Rescue)
 	if newMachine == nil {
-		return false, errors.New("this command needs the program's state machine; set CLI.Machine")
+		return false, nodeadmin.ErrNoMachine
 	}
 	if _, ok := newMachine().(rescuable); !ok {
 		return false, nodeadmin.Usagef("-skip-panics is only for a program that uses raftstore.Replicate")

@@ -50,12 +50,15 @@ func (n Stopped) open(use func(_ raftstore.Info, inspectErr error) error) error 
 	return errors.Join(err, KeepOwner(n.DataDir))
 }
 
+// ErrNoMachine means that a command has to decode the state, but the program has not provided its state machine.
+var ErrNoMachine = errors.New("this command needs the program's state machine; set CLI.Machine")
+
 // Replay calls use with an empty state machine, into which use can replay the node's log. It refuses if the data needs
 // a higher command set than the program's, because a replay would then drop a part of the state. It does not refuse a
 // damaged directory, because use may not need the damaged part. If the machine panics, Replay returns an error.
 func (n Stopped) Replay(use func(raftstore.Info, raftstore.Machine) error) error {
 	if n.Machine == nil {
-		return errors.New("this command needs the program's state machine; set CLI.Machine")
+		return ErrNoMachine
 	}
 	return n.open(func(info raftstore.Info, _ error) (err error) {
 		defer func() {

@@ -156,6 +156,16 @@ func Pointer(v reflect.Value) uintptr {
 	return v.Pointer()
 }
 
+// Addressable returns v, or a copy of it that has an address. The keys and values of a Go map have none.
+func Addressable(v reflect.Value) reflect.Value {
+	if v.CanAddr() {
+		return v
+	}
+	copied := reflect.New(v.Type()).Elem()
+	copied.Set(v)
+	return copied
+}
+
 // Len is like v.Len.
 func Len(v reflect.Value) int {
 	if hasTree(v) {

@@ -55,11 +55,11 @@ func (c *cacheOutliner) outline(v reflect.Value) Outline {
 	case kind == reflect.Array:
 		return c.elements(v)
 	case v.Type() == reflect.TypeFor[sync.Map]():
-		return c.syncMap(addressable(v).Addr().Interface().(*sync.Map))
+		return c.syncMap(anymap.Addressable(v).Addr().Interface().(*sync.Map))
 	case v.Type().PkgPath() == "sync/atomic":
-		return c.outline(addressable(v).Addr().MethodByName("Load").Call(nil)[0])
+		return c.outline(anymap.Addressable(v).Addr().MethodByName("Load").Call(nil)[0])
 	case kind == reflect.Struct:
-		return c.fields(addressable(v))
+		return c.fields(anymap.Addressable(v))
 	case v.CanFloat():
 		return floatOutline(v)
 	case kind == reflect.String || kind == reflect.Bool || v.CanInt() || v.CanUint():

@@ -53,7 +53,7 @@ func (c cacheComparison) values(path string, a, b reflect.Value) *CacheDifferenc
 	case reflect.Pointer, reflect.Interface:
 		return c.values(path, a.Elem(), b.Elem())
 	case reflect.Struct:
-		return c.fields(path, addressable(a), addressable(b))
+		return c.fields(path, anymap.Addressable(a), anymap.Addressable(b))
 	case reflect.Map:
 		for key, value := range anymap.All(a) {
 			if d := c.values(path+Scope{Marshaled: true}.keyStep(key), value, anymap.Get(b, key)); d != nil {

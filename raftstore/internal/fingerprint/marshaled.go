@@ -43,7 +43,7 @@ func jsonOf(v reflect.Value) string {
 // leaves it to a snapshot to report the error.
 func marshal(v reflect.Value) string {
 	defer func() { _ = recover() }() // the method may not expect a zero value
-	data, _ := json.Marshal(addressable(v).Addr().Interface())
+	data, _ := json.Marshal(anymap.Addressable(v).Addr().Interface())
 	if infoOf(v.Type()).hasCollections() {
 		return emptyAsNull(data)
 	}
@@ -82,16 +82,6 @@ func emptyAsNull(data []byte) string {
 		}
 	}
 	return string(out)
-}
-
-// addressable returns v, or a copy of it that has an address.
-func addressable(v reflect.Value) reflect.Value {
-	if v.CanAddr() {
-		return v
-	}
-	copied := reflect.New(v.Type()).Elem()
-	copied.Set(v)
-	return copied
 }
 
 // marshaled is the value of an opaque type in an Outline. It keeps the whole JSON, for decodeAlike.

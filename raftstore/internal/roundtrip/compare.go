@@ -119,11 +119,11 @@ func (c *comparison) contents(a, b reflect.Value, info *typeInfo) error {
 	case a.Type() == numberType && a.String() == "":
 		return nil // it becomes "0"
 	case info.equal != nil:
-		return c.equivalent(a, b, info.equal(addressable(a), addressable(b)))
+		return c.equivalent(a, b, info.equal(anymap.Addressable(a), anymap.Addressable(b)))
 	}
 	switch anymap.KindOf(a) {
 	case reflect.Struct:
-		return c.structs(addressable(a), addressable(b), info.fields)
+		return c.structs(anymap.Addressable(a), anymap.Addressable(b), info.fields)
 	case reflect.Pointer:
 		return c.pointers(a, b)
 	case reflect.Interface:
@@ -342,7 +342,7 @@ func (c *comparison) interfaces(a, b reflect.Value) error {
 	// The type has changed within a message. The content must survive as a message of its own type, and the copy must
 	// have the same JSON.
 	data, err := json.Marshal(a.Interface())
-	if _, err := encodeMessage(addressable(a), data, err, func(w error) { c.warning = cmp.Or(c.warning, w) }); err != nil {
+	if _, err := encodeMessage(anymap.Addressable(a), data, err, func(w error) { c.warning = cmp.Or(c.warning, w) }); err != nil {
 		inner, _ := errors.AsType[*lossError](err)
 		return &lossError{append(c.here().path(), inner.at...), inner.reason}
 	}

@@ -110,13 +110,13 @@ func (w *emptyWalk) walk(v reflect.Value) (changed bool) {
 	case reflect.Pointer:
 		w.walk(v.Elem())
 	case reflect.Interface:
-		if content := addressable(v.Elem()); w.walk(content) {
+		if content := anymap.Addressable(v.Elem()); w.walk(content) {
 			v.Set(content)
 			return true
 		}
 	case reflect.Map:
 		for _, e := range sortedEntries(v) {
-			if value := addressable(e.value); w.walk(value) {
+			if value := anymap.Addressable(e.value); w.walk(value) {
 				anymap.Set(v, e.key, value)
 			}
 		}

@@ -58,7 +58,7 @@ func stepTo(m, key reflect.Value) string {
 	if m.Kind() == reflect.Map || hasPlainText(key.Type()) {
 		return keyText(key)
 	}
-	data, _ := json.Marshal(addressable(key).Addr().Interface()) // encoding the map reports the error
+	data, _ := json.Marshal(anymap.Addressable(key).Addr().Interface()) // encoding the map reports the error
 	return stepOf(data)
 }
 
@@ -91,7 +91,7 @@ func keyAt(m reflect.Value, step string) (reflect.Value, bool) {
 
 // hasInvalidText reports whether a key has a string that is not valid UTF-8.
 func hasInvalidText(key reflect.Value) bool {
-	for _, part := range parts(addressable(key)) {
+	for _, part := range parts(anymap.Addressable(key)) {
 		if hasInvalidText(part) {
 			return true
 		}

@@ -69,7 +69,7 @@ func locateError(v reflect.Value, err error) error {
 			v = v.Elem()
 		}
 		found = false
-		for step, part := range parts(addressable(v)) {
+		for step, part := range parts(anymap.Addressable(v)) {
 			if partErr := roundTripAlone(part); partErr != nil {
 				at = append(at, step)
 				v, err = part, partErr
@@ -86,7 +86,7 @@ func locateError(v reflect.Value, err error) error {
 
 // roundTripAlone returns the error from encoding v as a document of its own, or from decoding that.
 func roundTripAlone(v reflect.Value) error {
-	data, err := json.Marshal(addressable(v).Addr().Interface())
+	data, err := json.Marshal(anymap.Addressable(v).Addr().Interface())
 	if err != nil {
 		return err
 	}

@@ -127,7 +127,7 @@ func (l Link) share(target, home reflect.Value) error {
 		// home, so they must be copied there.
 		beyond := min(max(home.Len()-l.Offset, 0), old.Len())
 		capacityEnd := min(l.Offset+l.Capacity, home.Cap())
-		home = addressable(home).Slice3(l.Offset, end, max(end, capacityEnd))
+		home = anymap.Addressable(home).Slice3(l.Offset, end, max(end, capacityEnd))
 		reflect.Copy(home.Slice(beyond, home.Len()), old.Slice(beyond, old.Len()))
 	case home.Kind() == reflect.Map && home.IsNil(): // omitempty has left out an empty map
 		home.Set(reflect.MakeMap(home.Type()))
@@ -167,12 +167,12 @@ func visit(v reflect.Value, to path, change func(reflect.Value) error) error {
 		}
 		return visit(v.Elem(), to, change)
 	case reflect.Interface:
-		content := addressable(v.Elem())
+		content := anymap.Addressable(v.Elem())
 		defer v.Set(content)
 		return visit(content, to, change)
 	case reflect.Map:
 		if key, ok := keyAt(v, to[0]); ok && anymap.Get(v, key).IsValid() {
-			value := addressable(anymap.Get(v, key))
+			value := anymap.Addressable(anymap.Get(v, key))
 			defer anymap.Set(v, key, value)
 			return visit(value, to[1:], change)
 		}

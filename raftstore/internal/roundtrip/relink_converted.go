@@ -185,7 +185,7 @@ func findReferences(v reflect.Value, at path, places map[reference]path) {
 	case v.Kind() == reflect.Pointer && isReference(v.Type().Elem()):
 		findReferences(v.Elem(), append(at, DerefStep), places)
 	default:
-		for step, part := range parts(addressable(reflect.Indirect(v))) {
+		for step, part := range parts(anymap.Addressable(reflect.Indirect(v))) {
 			findReferences(part, append(at, step), places)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // A type that declares its own JSON or text methods is trusted: its author has decided what is stored, and may well
@@ -79,7 +81,7 @@ func (c *comparison) custom(a, b reflect.Value, info *typeInfo) error {
 		// Without an address, encoding/json has not called the marshal method, so the type's author has decided nothing.
 		return c.contents(a, b, info)
 	case a.Kind() == reflect.Struct && info.equal == nil && !info.time:
-		a, b = addressable(a), addressable(b)
+		a, b = anymap.Addressable(a), anymap.Addressable(b)
 		for i := range info.fields {
 			c.tolerate(func() error { return c.structs(a, b, info.fields[i:i+1]) })
 		}

@@ -296,13 +296,3 @@ func fieldOf(v reflect.Value, f field) reflect.Value {
 	}
 	return v
 }
-
-// addressable returns v, or a copy of it that is addressable.
-func addressable(v reflect.Value) reflect.Value {
-	if v.CanAddr() {
-		return v
-	}
-	c := reflect.New(v.Type()).Elem()
-	c.Set(v)
-	return c
-}
