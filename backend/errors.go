@@ -65,21 +65,19 @@ func (e *InvalidError) Error() string {
 // toInvalidError converts a parser's error to an *InvalidError, which names key unless the error names a property
 // itself. It returns nil for nil.
 func toInvalidError(err error, key string) error {
-	if err == nil { // return before the variables below are allocated, which errors.As moves to the heap
+	if err == nil {
 		return nil
 	}
-	var valueErr *sparkconf.ValueError
-	var parseErr *mesosutil.ParseError
-	var invalidErr *InvalidError
-	switch {
-	case errors.As(err, &invalidErr):
+	if invalidErr, ok := errors.AsType[*InvalidError](err); ok {
 		return invalidErr
-	case errors.As(err, &valueErr):
+	}
+	if valueErr, ok := errors.AsType[*sparkconf.ValueError](err); ok {
 		if valueErr.OutOfRange {
 			return &InvalidError{Key: valueErr.Key, Value: valueErr.Value, Reason: "must be " + valueErr.Allowed}
 		}
 		return &InvalidError{Key: valueErr.Key, Reason: valueErr.Error()}
-	case errors.As(err, &parseErr):
+	}
+	if parseErr, ok := errors.AsType[*mesosutil.ParseError](err); ok {
 		key = cmp.Or(parseErr.Key, key)
 		return &InvalidError{
 			Key: key, Value: parseErr.Item, Reason: (&mesosutil.ParseError{Kind: parseErr.Kind, Reason: parseErr.Reason}).Error(),

@@ -3,6 +3,7 @@ package backend
 import (
 	"cmp"
 	"maps"
+	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
@@ -100,10 +101,6 @@ func StatusOf(v *fsm.View, appID string) (out Status) {
 // Executors returns the application's live executors and those that ended most recently, ordered by
 // number.
 func (app *application) Executors() []*fsm.Executor {
-	var out []*fsm.Executor
-	app.cfg.State.View().Executors(app.cfg.AppID, func(e *fsm.Executor) bool {
-		out = append(out, e)
-		return true
-	})
-	return out
+	v := app.cfg.State.View()
+	return slices.Collect(func(yield func(*fsm.Executor) bool) { v.Executors(app.cfg.AppID, yield) })
 }

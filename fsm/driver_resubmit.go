@@ -87,9 +87,7 @@ func (t *txn) linkResubmission(d *Driver, repeats string) {
 	for _, id := range s.Runs { // a backfill repeats the earlier runs for its time without naming them
 		if old, found := t.records.driver(id); found && old.Run.TimeMs == d.Run.TimeMs && old.State.Terminal() && old.ResubmittedAs == "" {
 			t.markResubmitted(old, d)
-			if d.ResubmissionOf == "" {
-				d.ResubmissionOf = old.ID
-			}
+			d.ResubmissionOf = cmp.Or(d.ResubmissionOf, old.ID)
 		}
 	}
 }

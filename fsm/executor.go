@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
@@ -320,12 +321,8 @@ func (t *txn) emitExecutorChange(e *Executor, event string, from ExecutorState) 
 
 // liveOf returns an application's live executors by number. Unlike with trees.liveOf, the caller may store executors
 // while it iterates.
-func (t *txn) liveOf(appID string) (list []*Executor) {
-	t.records.liveOf(appID, func(e *Executor) bool {
-		list = append(list, e)
-		return true
-	})
-	return list
+func (t *txn) liveOf(appID string) []*Executor {
+	return slices.Collect(func(yield func(*Executor) bool) { t.records.liveOf(appID, yield) })
 }
 
 // executorNumber parses a task id in the form that TaskID returns.

@@ -174,9 +174,8 @@ func (c *conn) close() {
 // handleReadError counts a failed read in the metrics and, if the request ID of a rejected frame is known, responds to
 // that request. It returns the error to log, which is nil if the peer has disconnected or was merely idle.
 func (c *conn) handleReadError(err error) error {
-	var frameErr *wire.FrameError
-	switch {
-	case errors.As(err, &frameErr):
+	switch frameErr, ok := errors.AsType[*wire.FrameError](err); {
+	case ok:
 		c.s.metrics.refused.WithLabelValues(refusalLabel(err)).Inc()
 		if frameErr.Known {
 			c.failAndFlush(frameErr.RequestID, fmt.Errorf("java.lang.IllegalArgumentException: %w", frameErr))

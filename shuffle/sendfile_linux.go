@@ -3,6 +3,7 @@
 package shuffle
 
 import (
+	"cmp"
 	"io"
 	"net"
 	"syscall"
@@ -38,10 +39,7 @@ func writeMore(_ net.Conn, raw syscall.RawConn, p []byte) error {
 		}
 		return true
 	})
-	if err != nil {
-		return err
-	}
-	return sysErr
+	return cmp.Or(err, sysErr)
 }
 
 // sendfile sends n bytes of b, starting at offset off within the block, and returns how many it has sent.
@@ -67,8 +65,5 @@ func sendfile(_ net.Conn, raw syscall.RawConn, b blocks.Block, off, n int64) (se
 		}
 		return true
 	})
-	if err == nil {
-		err = sysErr
-	}
-	return sent, err
+	return sent, cmp.Or(err, sysErr)
 }

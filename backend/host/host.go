@@ -3,6 +3,7 @@ package host
 import (
 	"cmp"
 	"context"
+	"maps"
 	"sync"
 	"time"
 
@@ -114,11 +115,10 @@ func (h *Host) sweep() {
 	if len(h.entries) < 2*h.sizeAfterSweep+minGrowth {
 		return
 	}
-	for id, e := range h.entries {
-		if a, found := h.cfg.State.App(id); !found || a.Over() || a.Seq != e.seq {
-			delete(h.entries, id)
-		}
-	}
+	maps.DeleteFunc(h.entries, func(id string, e *entry) bool {
+		a, found := h.cfg.State.App(id)
+		return !found || a.Over() || a.Seq != e.seq
+	})
 	h.sizeAfterSweep = len(h.entries)
 }
 

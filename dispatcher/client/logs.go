@@ -155,16 +155,15 @@ func (l *logReader) read(ctx context.Context) error {
 			fo.reset()
 			l.allowStale = false
 		}
-		var refused *APIError
-		var writeErr *writeError
+		refused, responded := errors.AsType[*APIError](err)
 		status := 0
-		if errors.As(err, &refused) {
+		if responded {
 			status = refused.Status
 		}
-		switch {
+		switch writeErr, cannotWrite := errors.AsType[*writeError](err); {
 		case err == nil:
 			return nil
-		case errors.As(err, &writeErr):
+		case cannotWrite:
 			return writeErr.error
 		case ctx.Err() != nil:
 			return ctx.Err()

@@ -102,8 +102,7 @@ func (c *Client) transferByProxy(ctx context.Context, method, path string, in io
 	body, repeatable := rewindable(in)
 	for fo := c.newFailover(); ; {
 		err := c.transferOnce(ctx, fo.server(), method, path, body(), out)
-		var refused *APIError
-		responded := errors.As(err, &refused)
+		refused, responded := errors.AsType[*APIError](err)
 		lost := responded && refused.lostByProxy()
 		notExecuted := responded && refused.Status == http.StatusServiceUnavailable && refused.Outcome == api.OutcomeNotExecuted
 		switch {

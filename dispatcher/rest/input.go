@@ -126,13 +126,12 @@ func decodeStrictly(body []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
 	err := d.Decode(v)
-	var typeErr *json.UnmarshalTypeError
-	switch {
-	case errors.As(err, &typeErr) && typeErr.Field != "":
+	switch typeErr, wrongType := errors.AsType[*json.UnmarshalTypeError](err); {
+	case wrongType && typeErr.Field != "":
 		field := wording.Truncate(arrayIndex.ReplaceAllString(typeErr.Field, "$1"))
 		// Value can be a description such as "number -5", so only its first word is safe to show.
 		return fmt.Errorf("'%s' has an invalid value (a JSON %s)", field, firstWord(typeErr.Value))
-	case errors.As(err, &typeErr):
+	case wrongType:
 		return errors.New("the body must be a JSON object")
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New("the JSON text is truncated")

@@ -127,9 +127,8 @@ func (pr *pageRequest) loadState() (err error) {
 
 // toPageError converts any error into one that can be rendered. It logs unexpected errors.
 func (pr *pageRequest) toPageError(err error) *pageError {
-	var pageErr *pageError
-	switch {
-	case errors.As(err, &pageErr):
+	switch pageErr, ok := errors.AsType[*pageError](err); {
+	case ok:
 		return pageErr
 	case errors.Is(err, context.DeadlineExceeded):
 		return &pageError{Status: http.StatusServiceUnavailable, Text: "This took too long: " + err.Error(), Hint: "Reload the page."}

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strconv"
@@ -44,12 +45,8 @@ func eachSpan(d *fsm.Driver, now int64, yield func(what activity, from, to int64
 		if end == 0 && (a != d.Current() || !d.State.Active()) {
 			end = d.FinishedMs
 		}
-		if end == 0 {
-			end = now
-		}
-		if start == 0 { // it has not started, so all of its time was spent waiting
-			start = end
-		}
+		end = cmp.Or(end, now)
+		start = cmp.Or(start, end) // if it has not started, all of its time was spent waiting
 		recordedEnd := end
 		if at := reportedEnd(a); at != 0 {
 			end = at

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -115,18 +116,12 @@ func isWebURL(text string) bool {
 // withDefaults returns c with its defaults filled in, and without trailing slashes in the URLs that paths are appended
 // to.
 func (c Config) withDefaults() Config {
-	if c.Title == "" {
-		c.Title = "Spark Drivers for Mesos cluster"
-	}
-	if c.Location == nil {
-		c.Location = time.Local
-	}
+	c.Title = cmp.Or(c.Title, "Spark Drivers for Mesos cluster")
+	c.Location = cmp.Or(c.Location, time.Local)
 	if c.Clock == nil {
 		c.Clock = time.Now
 	}
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Logger = cmp.Or(c.Logger, slog.Default())
 	c.HistoryServerURL = strings.TrimRight(c.HistoryServerURL, "/")
 	c.ProxyBaseURL = strings.TrimRight(c.ProxyBaseURL, "/")
 	return c

@@ -116,9 +116,8 @@ func (c *Client) call(ctx context.Context, target string, body []byte, into any)
 		req.SetBasicAuth(c.Credentials.Principal(), c.Credentials.Secret())
 	}
 	resp, err := cmp.Or(c.HTTP, http.DefaultClient).Do(req)
-	var urlErr *url.Error // unwrapped below, because its message repeats the URL
-	switch {
-	case errors.As(err, &urlErr):
+	switch urlErr, ok := errors.AsType[*url.Error](err); {
+	case ok: // unwrap it, because its message repeats the URL
 		return urlErr.Err
 	case err != nil:
 		return err

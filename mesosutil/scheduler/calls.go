@@ -196,14 +196,13 @@ func (c *Client) Teardown(ctx context.Context) error {
 		return err
 	}
 	err = c.finishCall(ctx, s, call, nil)
-	var callErr *mesosutil.CallError
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch {
+	switch callErr, ok := errors.AsType[*mesosutil.CallError](err); {
 	case err == nil:
 		c.teardown = teardownDone
 		s.cancel(errTornDown)
-	case errors.As(err, &callErr) && !callErr.NoEffect():
+	case ok && !callErr.NoEffect():
 		c.teardown = teardownSent
 	}
 	return err

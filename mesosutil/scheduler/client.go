@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -275,10 +276,7 @@ func (c *Client) checkGateAt(ctx context.Context, chosen, endpoint string) error
 		return name, probeErr
 	}
 	err := c.checkGate(frameworklist.WithTarget(ctx, frameworklist.Target{URL: baseURL(chosen), Leader: findLeader}))
-	if probeErr != nil {
-		return probeErr
-	}
-	return err
+	return cmp.Or(probeErr, err)
 }
 
 // deliver sends an event to the reader of Events. It returns false if ctx is done first.

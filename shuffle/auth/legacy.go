@@ -118,8 +118,7 @@ func plusOne(b []byte) []byte {
 	if v.Sign() < 0 {
 		// BitLen of -v-1 is the number of bits below the sign bit.
 		n := new(big.Int).Not(v).BitLen()/8 + 1
-		out := new(big.Int).Add(v, new(big.Int).Lsh(big.NewInt(1), uint(8*n))).Bytes()
-		return out
+		return new(big.Int).Add(v, new(big.Int).Lsh(big.NewInt(1), uint(8*n))).Bytes()
 	}
 	return v.FillBytes(make([]byte, v.BitLen()/8+1))
 }

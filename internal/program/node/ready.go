@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -38,11 +39,7 @@ func (n *Node) checkReady(ctx context.Context, withMesos bool) (bool, []Check) {
 		}
 		checks = append(checks, n.checkState(ctx))
 	}
-	ready := true
-	for _, c := range checks {
-		ready = ready && c.OK
-	}
-	return ready, checks
+	return !slices.ContainsFunc(checks, func(c Check) bool { return !c.OK }), checks
 }
 
 // checkLeader checks that this node takes part in a cluster that has a leader. If there is none, the message lists the

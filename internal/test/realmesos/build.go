@@ -126,8 +126,7 @@ func buildFailure(ctx context.Context, err error, log string) error {
 	}
 	log = strings.TrimSpace(log)
 	lastLine := log[strings.LastIndexByte(log, '\n')+1:]
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		switch exit.ExitCode() {
 		case 10:
 			return unavailable(lastLine, "run once as root with access to the Debian package registry")

@@ -109,8 +109,7 @@ func (f *serveFlags) withAdvice(err error) error {
 		return fmt.Errorf("%w\nSee 'If an old node returns' in docs/runbooks.md; to undo the recovery, stop the recovered cluster and run "+
 			"'ha-dispatcher cluster revive --offline %s --yes'", err, f.dataDir)
 	}
-	var damaged *raftstore.DamagedError
-	if !errors.As(err, &damaged) {
+	if _, damaged := errors.AsType[*raftstore.DamagedError](err); !damaged {
 		return nodeadmin.WithKeyAdvice(err)
 	}
 	return fmt.Errorf("%w\nWhile the other nodes have a leader, run 'ha-dispatcher cluster repair --offline %s --node-id %s' "+
