@@ -208,7 +208,7 @@ func (a *applier) applyCommand(entry *raft.Log, data []byte) []byte {
 	a.counts.commands.Add(uint64(a.countCommands(data)))
 	a.recordActivity(e)
 	if a.typed != nil {
-		a.typed.AppendedAt = entry.AppendedAt
+		return a.typed.applyAt(e, entry.AppendedAt)
 	}
 	return a.machine.Apply(e)
 }

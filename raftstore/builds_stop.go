@@ -179,8 +179,9 @@ func (o *opener) blocksRollback(id string) bool {
 		return false
 	}
 	b := header.Metadata.CurrentBuilds()
-	hasRun := slices.Contains(b.Earlier, o.builds.own()) || b.InForce == o.builds.own() // the successor may have handed over to it
-	return hasRun && b.StoppedBy.Name != "" && b.StoppedBy != o.builds.own() && errors.Is(o.applier.typed.newEmpty().Restore(state), ErrDataLoss)
+	own := o.builds.own()
+	hasRun := slices.Contains(b.Earlier, own) || b.InForce == own // the successor may have handed over to it
+	return hasRun && b.StoppedBy.Name != "" && b.StoppedBy != own && errors.Is(o.applier.typed.newEmpty().Restore(state), ErrDataLoss)
 }
 
 // logLeadsOn reports whether the log has all entries up to an index, from the first of the snapshots on, or from its beginning if

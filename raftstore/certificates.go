@@ -52,7 +52,8 @@ func (cw *certWatcher) watchCertificates() {
 		})
 		for _, p := range peers {
 			if renewed && cw.mux.TLS.Rejects(p) {
-				cw.node.Logger.Warn("raftstore: the new CA file rejects a member, which cannot reconnect until it has a new certificate", "member", p.ID)
+				cw.node.Logger.Warn("raftstore: the new CA file rejects a member, which cannot reconnect until it has a new certificate",
+					"member", p.ID)
 			}
 		}
 		if err != nil {

@@ -77,7 +77,8 @@ func (cv *converter) convertAfterSwitch() {
 			if err == nil || ctx.Err() != nil {
 				break
 			}
-			cv.node.Logger.Warn("raftstore: could not take the snapshot that completes a change of the data format or of logic; retrying", "error", err)
+			cv.node.Logger.Warn("raftstore: could not take the snapshot that completes a change of the data format or of logic; retrying",
+				"error", err)
 			backoff.Wait(ctx)
 		}
 	}

@@ -59,6 +59,7 @@ const (
 
 // ErrOutage marks an error of Config.Fit or Duty.Fit that only means that another system does not respond. While no
 // voter passes its checks, such an error is in Member.Warning instead of Member.CannotLead, because no node is to blame.
+// Its text never changes, because it marks such a warning in the status of any release.
 var ErrOutage = errors.New("there is an outage")
 
 // eligibilityState is what this node knows about its own eligibility.
@@ -304,9 +305,13 @@ func (ec *eligibilityChecker) downgradeOutages(members []Member) {
 		outages[i] = c.Outage
 	}
 	for i, outage := range outages {
-		if m := &members[i]; outage != "" && m.CannotLead == outage {
+		if m := &members[i]; isOnlyOutage(m.CannotLead, outage) {
 			m.CannotLead = ""
 			m.warn(outage)
 		}
 	}
 }
+
+// isOnlyOutage reports whether a member cannot lead only because of the outage that its latest check has found. It compares the texts,
+// because the reports of releases 0.7.0 and 0.8.0 do not say which check their reason comes from.
+func isOnlyOutage(cannotLead, outage string) bool { return outage != "" && cannotLead == outage }

@@ -239,8 +239,9 @@ func (g *logicGuard) compareRecord(r outcome.Record, leader string) {
 		a.noteMismatch(r, difference)
 	case time.Since(g.reportedAt) >= mismatchWarnInterval:
 		g.reportedAt = time.Now()
-		g.node.Logger.Error("raftstore: a command had another outcome on this node than on another member; either their releases differ although "+
-			"they have the same Config.Version, or apply is not deterministic", "member", leader, "difference", a.describe(r, difference))
+		g.node.Logger.Error("raftstore: a command had another outcome on this node than on another member; either their releases differ "+
+			"although they have the same Config.Version, or apply is not deterministic",
+			"member", leader, "difference", a.describe(r, difference))
 		// No version says which node is right. The comparison of states names the other one, and keeps it from acting.
 		g.node.Background.Go(func() {
 			ctx, cancel := context.WithTimeout(g.node.Gate.Ctx, verifyTimeout)

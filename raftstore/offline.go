@@ -69,8 +69,15 @@ func (o *offline) inspect() (info Info, err error) {
 	if o.LogIsSuperseded() {
 		info.FirstIndex, info.LastIndex = 0, 0
 	}
-	if err := o.fillSnapshot(&info); err != nil {
+	snapshots, err := o.Snapshots.List()
+	if err != nil {
 		return info, err
+	}
+	if len(snapshots) > 0 {
+		newest := snapshots[0]
+		info.SnapshotIndex, info.SnapshotTerm = newest.Index, newest.Term
+		info.SnapshotSize = newest.Size
+		info.ConfigurationIndex, info.Members = newest.ConfigurationIndex, membersOf(newest.Configuration)
 	}
 	info.LastTerm = info.SnapshotTerm
 	if info.LastIndex > 0 {
@@ -81,36 +88,25 @@ func (o *offline) inspect() (info Info, err error) {
 		info.LastTerm = last.Term
 	}
 	info.UncommittedUncertain = info.LastIndex > info.SnapshotIndex
-	return info, o.fillMembers(&info)
-}
-
-// fillSnapshot describes the newest snapshot in info, and takes the members from it.
-func (o *offline) fillSnapshot(info *Info) error {
-	list, err := o.Snapshots.List()
-	if err != nil || len(list) == 0 {
-		return err
+	entry, err := o.lastMemberChange(max(info.FirstIndex, info.SnapshotIndex+1), info.LastIndex)
+	if entry != nil {
+		info.ConfigurationIndex, info.Members = entry.Index, membersOf(raft.DecodeConfiguration(entry.Data))
 	}
-	m := list[0]
-	info.SnapshotIndex, info.SnapshotTerm, info.SnapshotSize = m.Index, m.Term, m.Size
-	info.ConfigurationIndex = m.ConfigurationIndex
-	info.Members = membersOf(m.Configuration)
-	return nil
+	return info, err
 }
 
-// fillMembers replaces the members in info with those of the latest configuration entry after the snapshot, if there is
-// one.
-func (o *offline) fillMembers(info *Info) error {
-	for i := info.LastIndex; i > 0 && i >= info.FirstIndex && i > info.SnapshotIndex; i-- {
+// lastMemberChange returns the latest configuration entry from first to last, or nil. first must not be 0.
+func (o *offline) lastMemberChange(first, last uint64) (*raft.Log, error) {
+	for i := last; i >= first; i-- {
 		var entry raft.Log
 		if err := o.Files.Log.GetLog(i, &entry); err != nil {
-			return fmt.Errorf("raftstore: log entry %d: %w", i, err)
+			return nil, fmt.Errorf("raftstore: log entry %d: %w", i, err)
 		}
 		if entry.Type == raft.LogConfiguration {
-			info.ConfigurationIndex, info.Members = i, membersOf(raft.DecodeConfiguration(entry.Data))
-			return nil
+			return &entry, nil
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // membersOf lists the members in a raft configuration, with only ID, Addr and Voter set.

@@ -161,20 +161,22 @@ func (m *replicatedMachine) Stamp(data []byte, _ uint32) []byte {
 	return m.Machine.Stamp(data, timersEnabled, m.host.versions.embeddedVersion())
 }
 
-// Apply implements Machine. e.Index is an external index, but the typed.Machine gets raft's, which is the same on all
-// nodes. A command that cannot be read halts the node.
-func (m *replicatedMachine) Apply(e Entry) []byte {
+// Apply implements Machine.
+func (m *replicatedMachine) Apply(e Entry) []byte { return m.applyAt(e, time.Time{}) }
+
+// applyAt applies an entry that the leader has appended at the given time, which may be zero. e.Index is an external index, but the
+// typed.Machine gets raft's, which is the same on all nodes. A command that cannot be read halts the node.
+func (m *replicatedMachine) applyAt(e Entry, appendedAt time.Time) []byte {
 	if offset, ok := parseOffsetNotice(e); ok {
 		m.offset = offset
 		return nil
 	}
 	m.applying = Entry{Index: e.Index, Term: e.Term, MinVersion: e.MinVersion}
-	m.VersionInForce = e.MinVersion
 	if err := m.checkReplayable(e.MinVersion); err != nil {
 		m.halt(err)
 		return nil
 	}
-	response, err := m.Machine.Apply(e.Index-m.offset, e.Data)
+	response, err := m.Machine.Apply(typed.EntryInfo{Index: e.Index - m.offset, VersionInForce: e.MinVersion, AppendedAt: appendedAt}, e.Data)
 	if err != nil {
 		m.halt(err)
 	}

@@ -56,13 +56,13 @@ func (lazySnapshot) Release()                             {}
 func (b *rebuilder) snapshot() Snapshot {
 	a := b.applier
 	index, restores := a.applied.get(), a.restores.Load()
-	matchesLive, copySessionTimes := a.typed.Sample(quickChecksumValues), a.typed.SessionTimes()
+	matchesLive, sessionTimes := a.typed.Sample(quickChecksumValues), a.typed.SessionTimes()
 	ctx := b.node.Gate.Ctx
 	return b.detach(ctx, func(w io.Writer) (n int64, err error) {
 		var copyErr error
 		if buildErr := b.withCopy(ctx, index, func(rebuilt *replicatedMachine) {
 			if copyErr = b.checkCopy(rebuilt, index, matchesLive); copyErr == nil {
-				copySessionTimes(rebuilt.Machine)
+				rebuilt.SetSessionTimes(sessionTimes)
 				n, err = rebuilt.WriteSnapshot(w)
 			}
 		}); buildErr != nil {

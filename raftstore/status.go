@@ -84,14 +84,15 @@ type Member struct {
 	Warning string
 }
 
-// addProblem appends text to m.Problem.
-func (m *Member) addProblem(text string) {
-	m.Problem = strings.TrimPrefix(m.Problem+"; "+text, "; ")
-}
+// warningSeparator joins the parts of a Member.Warning. Package nodeadmin splits the warnings of all releases at it.
+const warningSeparator = "; also, "
 
 // warn appends text to m.Warning.
-func (m *Member) warn(text string) {
-	m.Warning = strings.TrimPrefix(m.Warning+"; also, "+text, "; also, ")
+func (m *Member) warn(text string) { m.Warning = joinNonEmpty(warningSeparator, m.Warning, text) }
+
+// joinNonEmpty joins the texts that are not empty.
+func joinNonEmpty(separator string, texts ...string) string {
+	return strings.Join(slices.DeleteFunc(texts, func(text string) bool { return text == "" }), separator)
 }
 
 // Role is a node's role in the current term.
@@ -187,7 +188,7 @@ func (s *Store) Status() Status {
 		m := s.reporter.member(srv)
 		if finding := s.findings.problemOf(m.ID); finding != "" {
 			m.Differs = true
-			m.addProblem(finding)
+			m.Problem = joinNonEmpty("; ", m.Problem, finding)
 		}
 		st.Members = append(st.Members, m)
 	}
@@ -219,23 +220,14 @@ func (rp *reporter) role() Role {
 // adds the findings that involve several members.
 func (rp *reporter) member(srv raft.Server) Member {
 	m := Member{ID: string(srv.ID), Addr: string(srv.Address), Voter: srv.Suffrage == raft.Voter}
+	joining := !m.Voter && rp.membership.ShouldVote(m.ID)
 	if m.ID == rp.node.ID {
 		m.LastContact = time.Now()
 		m.Version, m.Build = rp.cfg.Version, rp.builds.own().Name
-		m.Problem = cmp.Or(rp.problem(), rp.leaderlessProblem())
-		if err := rp.membership.CheckAdmitted(); err != nil {
-			m.Problem = err.Error()
-		}
-		m.Healthy = m.Problem == ""
+		m.Healthy, m.Problem = rp.ownHealth(joining)
 		m.Warning = rp.warning()
 		if m.Healthy {
 			m.CannotLead = rp.checker.ineligibleReason()
-		}
-		if problem := rp.election.Problem(); problem != "" { // the node stays healthy, because another node may be the cause
-			m.addProblem(problem)
-		}
-		if !m.Voter && rp.membership.ShouldVote(m.ID) {
-			m.Problem = cmp.Or(m.Problem, liveness.ProblemJoining)
 		}
 		return m
 	}
@@ -248,7 +240,6 @@ func (rp *reporter) member(srv raft.Server) Member {
 	m.ClockAhead = peer.ClockAhead(rp.cfg.Clock())
 	m.Warning = peer.Warning
 	self := raftnode.Peer{ID: rp.node.ID, Addr: rp.node.AddrOf(rp.node.ID)}
-	joining := !m.Voter && rp.membership.ShouldVote(m.ID)
 	m.Healthy, m.Problem = peer.Health(self, joining)
 	if err := rp.membership.CheckFormatOf(m.ID); err != nil {
 		m.Healthy, m.Problem = false, err.Error()
@@ -257,6 +248,20 @@ func (rp *reporter) member(srv raft.Server) Member {
 		m.CannotLead = peer.IneligibleReason()
 	}
 	return m
+}
+
+// ownHealth returns this node's Member.Healthy and Member.Problem. joining means that it has yet to get its vote.
+func (rp *reporter) ownHealth(joining bool) (healthy bool, problem string) {
+	fault := cmp.Or(rp.problem(), rp.leaderlessProblem())
+	if err := rp.membership.CheckAdmitted(); err != nil {
+		fault = err.Error()
+	}
+	// A problem with elections leaves the node healthy, because another node may be the cause.
+	problem = joinNonEmpty("; ", fault, rp.election.Problem())
+	if problem == "" && joining {
+		return true, liveness.ProblemJoining
+	}
+	return fault == "", problem
 }
 
 // problem describes why this node cannot write its log, finish its work, or take a snapshot. It returns "" if it
@@ -330,7 +335,7 @@ func (rp *reporter) warning() string {
 		warnings = append(warnings, "its logger is blocked, and may lose lines; check whatever reads its log")
 	}
 	warnings = append(warnings, rp.raftWarnings()...)
-	return strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), "; also, ")
+	return joinNonEmpty(warningSeparator, warnings...)
 }
 
 // raftWarnings describes what does not work because the program was built with another version of hashicorp/raft, or

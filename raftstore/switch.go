@@ -157,7 +157,8 @@ func (sw *switcher) maintain() {
 		switch {
 		case !sw.builds.mayAct(): // the last member that ignored the build in force has been upgraded
 			sw.node.Leadership.RenewEpoch()
-		case sw.builds.inEffect() && !sw.builds.differs() && slices.ContainsFunc(sw.node.Servers(), sw.needsState) && sw.switching.TryLock():
+		case !sw.builds.inEffect() || sw.builds.differs(): // this node's state is no model for the others
+		case slices.ContainsFunc(sw.node.Servers(), sw.needsState) && sw.switching.TryLock():
 			resume, err := sw.interruptEpoch()
 			if err == nil {
 				err = sw.switchTo(sw.builds.own())
@@ -191,8 +192,8 @@ func (sw *switcher) switchTo(to format.Build) error {
 	began, s := time.Now(), format.Switch{To: to, Voters: sw.builds.votersBuilds()}
 	err := sw.copyState(ctx, s)
 	if errors.Is(err, ErrDataLoss) || errors.Is(err, context.DeadlineExceeded) {
-		sw.node.Logger.Warn("raftstore: the state cannot be copied to the other nodes, or not within Config.MaxSwitchPause, so each keeps its own; "+
-			"verify the cluster once all nodes run the same build", "error", err)
+		sw.node.Logger.Warn("raftstore: the state cannot be copied to the other nodes, or not within Config.MaxSwitchPause, "+
+			"so each keeps its own; verify the cluster once all nodes run the same build", "error", err)
 		s.Unchecked = true
 		_, err = sw.node.Commit(ctx, s.NoOp())
 	}

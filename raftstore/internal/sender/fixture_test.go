@@ -90,7 +90,7 @@ func (g *rig) apply(commands ...[]byte) (results [][]byte) {
 	defer g.applying.Unlock()
 	g.index++
 	for _, command := range commands {
-		result, err := g.cfg.Machine.Apply(g.index, command)
+		result, err := g.cfg.Machine.Apply(typed.EntryInfo{Index: g.index}, command)
 		if err != nil {
 			g.t.Error(err)
 		}

@@ -17,14 +17,21 @@ import (
 // Entries are decoded before the state is locked, and are then applied in steps. A step is one exclusive hold of
 // Machine.mu, which starts with beginStep and ends with endStep. A JSON entry takes one step, and a batch one or more.
 
-// Apply applies the committed entry at index, and returns its encoded response. A command that the program rejects is
+// EntryInfo describes a committed log entry.
+type EntryInfo struct {
+	Index          uint64
+	VersionInForce uint32    // selects the logic of the kinds; 0 selects the latest
+	AppendedAt     time.Time // when the leader has appended the entry, by its clock, or zero
+}
+
+// Apply applies the data of a committed entry, and returns its encoded response. A command that the program rejects is
 // reported in that response. An error means that this node cannot read an entry that others may have applied, so the
 // node must stop rather than diverge.
-func (m *Machine) Apply(index uint64, data []byte) ([]byte, error) {
+func (m *Machine) Apply(at EntryInfo, data []byte) ([]byte, error) {
 	if b := &m.batch; IsBatch(data) {
 		defer b.reset()
 		if b.parse(data) {
-			return m.applyBatch(index, data, b)
+			return m.applyBatch(at, data, b)
 		}
 	}
 	if string(data) == FormatSwitchEntry {
@@ -32,7 +39,7 @@ func (m *Machine) Apply(index uint64, data []byte) ([]byte, error) {
 		return nil, nil
 	}
 	m.BeforeApply.call(commandSource{entry: data})
-	out, isCommand, err := m.applyJSON(index, data)
+	out, isCommand, err := m.applyJSON(at, data)
 	if isCommand {
 		m.AfterApply.call(commandSource{entry: data})
 	}
@@ -40,37 +47,37 @@ func (m *Machine) Apply(index uint64, data []byte) ([]byte, error) {
 }
 
 // applyJSON is Apply for an entry that is not a batch. isCommand reports whether the AfterApply hook is due.
-func (m *Machine) applyJSON(index uint64, data []byte) (out []byte, isCommand bool, err error) {
+func (m *Machine) applyJSON(at EntryInfo, data []byte) (out []byte, isCommand bool, err error) {
 	var resp Response
 	// A command in format 1 that is committed after the switch is not executed, because its types would have to be
 	// guessed. The response makes its sender repeat it in a batch.
 	if m.usesFormat2.Load() && isFormat1Command(data) {
 		resp = schemaRequired
-		resp.Index = index
+		resp.Index = at.Index
 		return resp.encode(), false, nil
 	}
 	switch c, err := m.decode(data); {
 	case errors.Is(err, errs.ErrDataLoss):
-		return nil, false, fmt.Errorf("log entry %d: %w", index, err)
+		return nil, false, fmt.Errorf("log entry %d: %w", at.Index, err)
 	case err != nil:
 		// The entry is malformed, which every node finds alike, so it is safe to skip.
 		resp = errorResponse(err)
-	case m.checkInit(index, c.stamp) != nil:
-		return nil, false, m.checkInit(index, c.stamp)
+	case m.checkInit(at.Index, c.stamp) != nil:
+		return nil, false, m.checkInit(at.Index, c.stamp)
 	case c.embedded != nil:
-		return m.applyEmbedded(index, c)
+		return m.applyEmbedded(at, c)
 	default:
-		resp, isCommand = m.applyEntry(index, data, c), true
-		resp.Index = index
+		resp, isCommand = m.applyEntry(at, data, c), true
+		resp.Index = at.Index
 	}
 	return resp.encode(), isCommand, nil
 }
 
 // applyEntry applies a decoded JSON entry in one step. data is its encoded form.
-func (m *Machine) applyEntry(index uint64, data []byte, c logEntry) Response {
+func (m *Machine) applyEntry(at EntryInfo, data []byte, c logEntry) Response {
 	m.mu.Lock()
 	defer m.endStep()
-	now := m.beginStep(index, &c)
+	now := m.beginStep(at, &c)
 	switch {
 	case c.fire: // beginStep has fired the timers
 		return Response{}
@@ -80,7 +87,7 @@ func (m *Machine) applyEntry(index uint64, data []byte, c logEntry) Response {
 		}
 		return Response{}
 	}
-	e := execution{index: index, now: now, from: commandSource{entry: data}}
+	e := execution{EntryInfo: at, now: now, from: commandSource{entry: data}}
 	m.applyCommand(m.touchSession(c.SessionID, &e), &c, &e)
 	return e.response
 }
@@ -113,33 +120,33 @@ func (s *stopwatch) lap() time.Duration {
 // batchRun tracks the progress of a batch that is being applied.
 type batchRun struct {
 	*batch
-	index     uint64          // the index of the log entry
+	at        EntryInfo
 	next      int             // the position of the first command that has not been applied
 	responses *responseWriter // nil if nobody waits for them
 }
 
 // applyBatch is Apply for a batch. data is the encoded form of b. All commands are decoded before any is executed, so a
 // node that cannot read one of them stops with its state unchanged.
-func (m *Machine) applyBatch(index uint64, data []byte, b *batch) ([]byte, error) {
+func (m *Machine) applyBatch(at EntryInfo, data []byte, b *batch) ([]byte, error) {
 	// Whether a batch is executed must be decided by replicated state. So a schema that is not announced counts as
 	// missing, even if this process happens to have it in its catalog. The cluster may also be in format 1 still: after
 	// a recovery, the sender may know of a switch that the new leader has yet to repeat.
 	if !m.usesFormat2.Load() || (len(b.schemaJSON) == 0 && !slices.Contains(m.AnnouncedSchemas, b.TypeHash)) {
-		return NeedsSchemaResponse(index, data), nil
+		return NeedsSchemaResponse(at.Index, data), nil
 	}
 	m.BeforeApply.call(commandSource{batch: b})
 	if err := m.decodeBatch(b); err != nil {
-		return nil, fmt.Errorf("log entry %d: %w", index, err)
+		return nil, fmt.Errorf("log entry %d: %w", at.Index, err)
 	}
-	if err := m.checkInit(index, b.stamp); err != nil {
+	if err := m.checkInit(at.Index, b.stamp); err != nil {
 		return nil, err
 	}
 	if len(b.schemaJSON) > 0 {
 		m.announceSchema(b.TypeHash)
 	}
-	run := batchRun{batch: b, index: index}
+	run := batchRun{batch: b, at: at}
 	if m.cfg.DiscardsResponses == nil || !m.cfg.DiscardsResponses() {
-		run.responses = newResponseWriter(index, len(b.commands))
+		run.responses = newResponseWriter(at.Index, len(b.commands))
 	}
 	for {
 		m.applyStep(&run)
@@ -160,7 +167,7 @@ func (m *Machine) applyStep(run *batchRun) {
 	m.mu.Lock()
 	defer m.endStep()
 	c := logEntry{EntryHead: run.EntryHead}
-	e := execution{index: run.index, now: m.beginStep(run.index, &c), from: commandSource{batch: run.batch}}
+	e := execution{EntryInfo: run.at, now: m.beginStep(run.at, &c), from: commandSource{batch: run.batch}}
 	session := m.touchSession(run.SessionID, &e)
 	for {
 		m.applyNext(run, session, &c, &e)
@@ -168,7 +175,7 @@ func (m *Machine) applyStep(run *batchRun) {
 			return
 		}
 		if run.Timers { // the command may have set a timer that is already due
-			m.fireTimers(run.index, e.now)
+			m.fireTimers(run.at, e.now)
 		}
 	}
 }
@@ -210,14 +217,14 @@ func (m *Machine) checkInit(index uint64, s stamp) error {
 
 // beginStep advances the log time to the stamp of c, fires the timers that are then due, and returns the times for the
 // entry's commands. The caller has locked mu, and must call endStep.
-func (m *Machine) beginStep(index uint64, c *logEntry) Times {
+func (m *Machine) beginStep(at EntryInfo, c *logEntry) Times {
 	m.step = stopwatch{began: time.Now()}
-	m.origin = Origin{SessionID: cmp.Or(c.SessionID, c.nonce), Sequence: c.Sequence, Index: index}
+	m.origin = Origin{SessionID: cmp.Or(c.SessionID, c.nonce), Sequence: c.Sequence, Index: at.Index}
 	s := c.stamp
 	now := Times{Log: m.advanceLogTime(s.TimeMs), Wall: timeOfStamp(s.WallMs)}
 	if s.Timers {
 		m.markInUse(FeatureTimers)
-		m.fireTimers(index, now)
+		m.fireTimers(at, now)
 	}
 	return now
 }

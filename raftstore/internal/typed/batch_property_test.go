@@ -29,7 +29,7 @@ func TestGroupingChangesNeitherAnswersNorState(t *testing.T) {
 			}
 			return apply(state, command)
 		}
-		assert.Must(m.Apply(1, []byte(FormatSwitchEntry)))
+		assert.Must(m.Apply(EntryInfo{Index: 1}, []byte(FormatSwitchEntry)))
 		return m
 	}
 	draft := rapid.Custom(func(t *rapid.T) Draft {
@@ -41,7 +41,7 @@ func TestGroupingChangesNeitherAnswersNorState(t *testing.T) {
 		for index := range uint64(8) {
 			apply := func(m *Machine, head EntryHead, drafts []Draft) [][]byte {
 				entry := m.EncodeBatch(head, KeyLimits{MaxKeys: 2}, true, len(drafts), func(i int) *Draft { return &drafts[i] })
-				answers, _, err := m.AppendResponses(nil, assert.Must(m.Apply(index+2, m.Stamp(entry, true, 0))), len(drafts))
+				answers, _, err := m.AppendResponses(nil, assert.Must(m.Apply(EntryInfo{Index: index + 2}, m.Stamp(entry, true, 0))), len(drafts))
 				return assert.Must(answers, err)
 			}
 			drafts := rapid.SliceOfN(draft, 1, 6).Draw(t, "commands")
@@ -69,7 +69,7 @@ func TestASlowBatchLetsReadersIn(t *testing.T) {
 			return n, nil
 		})}
 		s.apply([]byte(FormatSwitchEntry))
-		go s.Apply(2, s.announcing(s.batchOf(1, 9)))
+		go s.Apply(EntryInfo{Index: 2}, s.announcing(s.batchOf(1, 9)))
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		assert.ErrorIs(t, "a wait for the second command", s.Wait(ctx, func(last any) bool { return *last.(*int) >= 2 }), nil)

@@ -64,7 +64,7 @@ func encodeWhole(b batch) []byte {
 func (s *summing) apply(data []byte) []byte {
 	s.t.Helper()
 	s.index++
-	out, err := s.Apply(s.index, data)
+	out, err := s.Apply(EntryInfo{Index: s.index}, data)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -186,7 +186,7 @@ func TestKeysFromBeforeTheSwitchAreConvertedLater(t *testing.T) {
 func TestABatchedCommandThatCannotBeReadStopsTheNode(t *testing.T) {
 	for _, command := range []string{`"text"`, "{"} {
 		s := newSumming(t, 1)
-		_, err := s.Apply(2, s.announcing(s.single("w", 1, "", command)))
+		_, err := s.Apply(EntryInfo{Index: 2}, s.announcing(s.single("w", 1, "", command)))
 		assert.ErrorIs(t, "the command "+command, err, errs.ErrDataLoss)
 	}
 }

@@ -46,29 +46,29 @@ func (m *Machine) checkEmbedded(version uint32) error {
 
 // applyEmbedded applies an entry for the embedded machine in one step, and returns that machine's response. executed
 // reports whether it has executed a command of the program.
-func (m *Machine) applyEmbedded(index uint64, c logEntry) (out []byte, executed bool, err error) {
+func (m *Machine) applyEmbedded(at EntryInfo, c logEntry) (out []byte, executed bool, err error) {
 	m.mu.Lock()
 	defer m.endStep()
-	now := m.beginStep(index, &c)
+	now := m.beginStep(at, &c)
 	m.markInUse(featureEmbedded)
 	// The command set never decreases, even if an entry has a lower stamp than an earlier one.
 	m.EmbeddedVersion = max(m.EmbeddedVersion, c.EmbeddedVersion)
 	m.embeddedInUse.Store(m.EmbeddedVersion)
-	e := embedded.Entry{Index: index, TimeMs: m.TimeMs, Version: m.EmbeddedVersion, Command: c.embedded}
+	e := embedded.Entry{Index: at.Index, TimeMs: m.TimeMs, Version: m.EmbeddedVersion, Command: c.embedded}
 	out, err = m.program.Embedded.Apply(e, func(command any) error {
 		executed = true
-		return m.executeEmbedded(index, command, now)
+		return m.executeEmbedded(at, command, now)
 	})
 	if err != nil {
-		return nil, false, fmt.Errorf("%w: log entry %d: %w", errs.ErrTooOld, index, err)
+		return nil, false, fmt.Errorf("%w: log entry %d: %w", errs.ErrTooOld, at.Index, err)
 	}
 	return out, executed, nil
 }
 
 // executeEmbedded executes a command of the program on behalf of the embedded machine, and returns the error of apply.
 // The result is not used, so a failure to encode it is not an error.
-func (m *Machine) executeEmbedded(index uint64, command any, now Times) error {
-	e := execution{index: index, now: now, from: commandSource{entry: m.entryOf(command)}, command: command}
+func (m *Machine) executeEmbedded(at EntryInfo, command any, now Times) error {
+	e := execution{EntryInfo: at, now: now, from: commandSource{entry: m.entryOf(command)}, command: command}
 	m.execute(&e)
 	if e.response.fromError {
 		return errors.New(*e.response.Error)

@@ -81,7 +81,7 @@ func TestWhatAnEmbeddedMachineCannotReadIsRefused(t *testing.T) {
 		assert.ErrorIs(t, "a snapshot", m.Restore(bytes.NewReader(data)), want)
 		_, err := m.PrepareRestore(true, 0, bytes.NewReader(data))
 		assert.ErrorIs(t, "an archive", err, want)
-		_, err = m.Apply(2, entry)
+		_, err = m.Apply(EntryInfo{Index: 2}, entry)
 		assert.ErrorIs(t, "an entry", err, want)
 	}
 }
@@ -118,7 +118,7 @@ func TestTheCommandSetOfAnEmbeddedMachineNeverFalls(t *testing.T) {
 	m := newTally(d)
 	for i, stamped := range []uint32{2, 1} {
 		index := uint64(i + 1)
-		_, err := m.Apply(index, m.Stamp(WrapEmbedded([]byte("x")), true, stamped))
+		_, err := m.Apply(EntryInfo{Index: index}, m.Stamp(WrapEmbedded([]byte("x")), true, stamped))
 		if err != nil || d.latest.Version != 2 || d.latest.Index != index {
 			t.Errorf("entry %d: got %+v and %v, want command set 2", index, d.latest, err)
 		}

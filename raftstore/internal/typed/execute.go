@@ -29,7 +29,7 @@ type entryEffects struct {
 
 // execution holds the inputs and the response of one command.
 type execution struct {
-	index    uint64 // the index of the log entry
+	EntryInfo
 	now      Times
 	from     commandSource
 	command  any
@@ -42,7 +42,7 @@ func (m *Machine) execute(e *execution) {
 	switch {
 	case m.Outcomes.Differs(): // this state is of no use, and apply might panic on a state that it has never seen
 		e.response = errorResponse(errs.ErrLogicChanged)
-	case m.rescue != nil && m.rescue.skips(e.index):
+	case m.rescue != nil && m.rescue.skips(e.Index):
 		m.skip(e)
 	case m.cfg.Inspect != nil:
 		e.response = m.inspect(*e)
@@ -60,7 +60,7 @@ func (m *Machine) run(e *execution) (result any, err error) {
 	}
 	m.program.setTime(e.command, e.now)
 	// apply may change the command, so its topics are copied beforehand.
-	topics, topicsKnown := m.topicsOf(m.Commands.argument(e.command), e.index)
+	topics, topicsKnown := m.topicsOf(m.Commands.argument(e.command), e.Index)
 	apply := func() { result, err = m.callApply(e) }
 	droppedTimer := false // the command has set a timer before all members support timers
 	if m.program.Timers == nil || m.InUse(FeatureTimers) {
@@ -72,17 +72,17 @@ func (m *Machine) run(e *execution) (result any, err error) {
 	// The checksum is computed from the value, because equal results may have different JSON.
 	sum, _ := fingerprint.Scope{Flat: m.usesFormat2.Load()}.SumUpTo(value, math.MaxInt)
 	if droppedTimer {
-		m.cfg.Logger.Error("raftstore: a command was executed, but "+timersTooEarly, "index", e.index)
+		m.cfg.Logger.Error("raftstore: a command was executed, but "+timersTooEarly, "index", e.Index)
 		e.response.LostReason = timersTooEarly
 	}
 	m.current.executed = true
 	m.current.sum = fingerprint.Combine(m.current.sum, sum)
 	if m.cfg.Feed != nil {
-		resultTopics, resultTopicsKnown := m.topicsOf(value, e.index)
+		resultTopics, resultTopicsKnown := m.topicsOf(value, e.Index)
 		m.publish(e, append(topics, resultTopics...), !topicsKnown || !resultTopicsKnown)
 	}
 	if took := m.step.lap(); m.cfg.Observer != nil {
-		m.cfg.Observer.ObserveCommand(m.kindOf(e.command), e.index, took, err != nil)
+		m.cfg.Observer.ObserveCommand(m.kindOf(e.command), e.Index, took, err != nil)
 	}
 	return result, err
 }
@@ -137,10 +137,10 @@ func (m *Machine) callApply(e *execution) (any, error) {
 		if !returned && m.rescue != nil {
 			m.rescue.add(e)
 		} else if !returned {
-			m.explainPanic(e.index, e.timer)
+			m.explainPanic(e.Index, e.timer)
 		}
 	}()
-	result, done, err := m.applyAndAssignIDs(m.value, e.command, e.now)
+	result, done, err := m.applyAndAssignIDs(m.value, e.command, e.now, e.VersionInForce)
 	returned = true
 	done.Timer = e.timer != nil
 	m.Outcomes.Add(done)

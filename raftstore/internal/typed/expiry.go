@@ -54,18 +54,21 @@ func (m *Machine) dateSessions() {
 	}
 }
 
-// SessionTimes returns a function that gives the current times of the sessions to a rebuilt copy of this machine. The copy's own
-// clock is of no use for entries without a log time.
-func (m *Machine) SessionTimes() (copyTo func(*Machine)) {
+// SessionTimes returns when each session was last active, for SetSessionTimes.
+func (m *Machine) SessionTimes() map[string]int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	times := make(map[string]int64, len(m.Sessions))
 	for id, session := range m.Sessions {
 		times[id] = session.ActiveMs
 	}
-	return func(rebuilt *Machine) {
-		for id, session := range rebuilt.Sessions {
-			session.ActiveMs = cmp.Or(times[id], session.ActiveMs)
-		}
+	return times
+}
+
+// SetSessionTimes gives a rebuilt copy the times of the live machine's sessions, because the copy's own clock is of no use for entries
+// without a log time. The copy must not be shared.
+func (m *Machine) SetSessionTimes(times map[string]int64) {
+	for id, session := range m.Sessions {
+		session.ActiveMs = cmp.Or(times[id], session.ActiveMs)
 	}
 }

@@ -56,8 +56,8 @@ func (m *Machine) inspect(e execution) Response {
 		Release: Release{
 			m.cfg.Version, types, m.Commands.TypeHash(), m.program.applyID, len(m.cfg.Conversions), m.cfg.VerifyMarshaled,
 		},
-		Index: e.index, Entry: entry, Now: e.now.Log, State: m.value, Reload: m.reload,
-		DryRun: func() (any, any, error) { return m.dryRun(entry, e.now, timer) },
+		Index: e.Index, Entry: entry, Now: e.now.Log, State: m.value, Reload: m.reload,
+		DryRun: func() (any, any, error) { return m.dryRun(entry, e.now, e.VersionInForce, timer) },
 		RemoveTimer: func() {
 			if timer != nil {
 				m.program.Timers(m.value).remove(timer.name)
@@ -72,7 +72,7 @@ func (m *Machine) inspect(e execution) Response {
 }
 
 // dryRun implements ApplyCall.DryRun.
-func (m *Machine) dryRun(entry []byte, now Times, timer *dueTimer) (applied, restarted any, err error) {
+func (m *Machine) dryRun(entry []byte, now Times, version uint32, timer *dueTimer) (applied, restarted any, err error) {
 	defer func(live any) { m.value = live }(m.value) // restore the real state, which reload replaces
 	copied, decodeErr := m.decode(entry)             // apply may change its command, so it gets a copy
 	applied, reloadErr := m.reload()
@@ -81,7 +81,7 @@ func (m *Machine) dryRun(entry []byte, now Times, timer *dueTimer) (applied, res
 			m.program.Timers(applied).remove(timer.name)
 		}
 		m.program.setTime(copied.Command, now)
-		_, _, _ = m.applyAndAssignIDs(applied, copied.Command, now) // caches must also be right after an error
+		_, _, _ = m.applyAndAssignIDs(applied, copied.Command, now, version) // caches must also be right after an error
 		restarted, err = m.reload()
 		return applied, restarted, err
 	}

@@ -64,7 +64,7 @@ func TestASnapshotWithKeysIsUnreadableForAReleaseThatWouldDropThem(t *testing.T)
 	key := Key{Text: "k", KeyLimits: KeyLimits{MaxKeys: 1}}
 	keyed := key.EncodeEntry(EntryHead{SessionID: "w", Sequence: 2}, roundtrip.Notes{TypeHash: m.Commands.TypeHash()}, []byte("0"))
 	for i, data := range [][]byte{entry, keyed} {
-		m.Apply(uint64(i+1), data)
+		m.Apply(EntryInfo{Index: uint64(i + 1)}, data)
 		stored, _ := m.Snapshot()
 		var released struct {
 			Lost uint64 `json:"lost"`

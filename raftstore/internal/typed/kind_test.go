@@ -56,7 +56,7 @@ func TestCommandsAndResultsMustHaveTheTypesOfTheirKind(t *testing.T) {
 		t.Error("a command that no node could read was encoded")
 	}
 	assert.ErrorIs(t, "an entry without a kind", commit(m, 1, []byte(`{"writer":"w","command":{}}`)), errs.ErrDataLoss)
-	out, err := m.Apply(1, m.entryOf(new(kind.NewCommand(new(1)))))
+	out, err := m.Apply(EntryInfo{Index: 1}, m.entryOf(new(kind.NewCommand(new(1)))))
 	if err != nil || assert.Must(DecodeResponse(out)).LostReason == "" {
 		t.Errorf("a result of another type: got %s and %v, want it to be lost", out, err)
 	}

@@ -34,10 +34,6 @@ type Machine struct {
 	Stats       Stats
 	// BeforeApply and AfterApply implement the raftstore.Hooks of the same names. Either may be nil.
 	BeforeApply, AfterApply Hook
-	// VersionInForce selects the logic of the kinds, and 0 selects the latest. The apply goroutine sets it before Apply.
-	VersionInForce uint32
-	// AppendedAt is when the leader has appended the entry, by its clock, or zero. The apply goroutine sets it before Apply.
-	AppendedAt time.Time
 	// Outcomes gets the outcome of each command. Once it has found a difference, the machine executes nothing more, and
 	// no reader gets the state, until Restore replaces that.
 	Outcomes outcome.Tracker

@@ -30,7 +30,7 @@ func (stoppedClock) Reset(time.Time)   {}
 // Release 87dd0c1 skips an entry that encoding/json refuses, even if nothing would be lost.
 func TestAnEntryWithoutNotesIsSkippedAsBefore(t *testing.T) {
 	m := newMachine(Config{Logger: slog.New(slog.DiscardHandler)}, func(n *int, _ struct{ Ref int }) (int, error) { *n++; return *n, nil })
-	if out, _ := m.Apply(1, []byte(`{"writer":"w","number":1,"command":{"Ref":""}}`)); *m.value.(*int) != 0 {
+	if out, _ := m.Apply(EntryInfo{Index: 1}, []byte(`{"writer":"w","number":1,"command":{"Ref":""}}`)); *m.value.(*int) != 0 {
 		t.Errorf("it was executed: %s", out)
 	}
 }
@@ -45,7 +45,7 @@ func TestAPanicInApplyIsLoggedWithTheWayOut(t *testing.T) {
 		}
 		assert.Contains(t, log.String(), "index=7", "log -data-dir DIR -index 7", "recover -data-dir DIR -skip-panics")
 	}()
-	m.Apply(7, []byte(`{"writer":"w","number":1,"command":0}`))
+	m.Apply(EntryInfo{Index: 7}, []byte(`{"writer":"w","number":1,"command":0}`))
 }
 
 func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
@@ -61,7 +61,7 @@ func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		index++
-		out, _ := m.Apply(index, data)
+		out, _ := m.Apply(EntryInfo{Index: index}, data)
 		answer := regexp.MustCompile(`"shape":"\w+",`).ReplaceAllString(string(out), "")
 		return strings.Replace(answer, fmt.Sprint(`,"index":`, index), "", 1)
 	}
@@ -102,14 +102,14 @@ func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 
 func TestAResultThatJSONChangesIsReportedAsLost(t *testing.T) {
 	m := newMachine(Config{Logger: slog.New(slog.DiscardHandler)}, func(*int, int) (string, error) { return "\xff", nil })
-	out, err := m.Apply(1, []byte(`{"writer":"w","number":1,"command":0}`))
+	out, err := m.Apply(EntryInfo{Index: 1}, []byte(`{"writer":"w","number":1,"command":0}`))
 	assert.NoError(t, err)
 	assert.Contains(t, assert.Must(DecodeResponse(out)).LostReason, "UTF-8")
 }
 
 func TestAnOfflineReplayWithoutTheProgramsInitStops(t *testing.T) {
 	m := newMachine(Config{Offline: true}, func(*int, int) (int, error) { return 0, nil })
-	_, err := m.Apply(1, []byte(`{"writer":"w","number":1,"command":0,"init":true}`))
+	_, err := m.Apply(EntryInfo{Index: 1}, []byte(`{"writer":"w","number":1,"command":0,"init":true}`))
 	assert.ErrorContains(t, err, "pass its Config to MachineFor")
 }
 

@@ -50,14 +50,14 @@ func (p *Program) CheckNoNewMessages(state any) (err error) {
 }
 
 // applyAndAssignIDs calls the program's apply function, and gives IDs to the messages that it has added to outboxes,
-// even if it returns an error. It also returns the outcome, without Timer.
-func (m *Machine) applyAndAssignIDs(state, command any, now Times) (result any, done outcome.Command, err error) {
+// even if it returns an error. It also returns the outcome, without Timer. version is the version in force.
+func (m *Machine) applyAndAssignIDs(state, command any, now Times, version uint32) (result any, done outcome.Command, err error) {
 	if err := m.program.CheckNoNewMessages(state); err != nil {
 		m.cfg.Logger.Error("raftstore: dropped messages that were never replicated", "error", err)
 	}
 	if len(m.program.Kinds) > 0 {
 		c := contentOf(command)
-		c.version = m.VersionInForce
+		c.version = version
 		if c.kind != nil {
 			done.Kind = c.kind.hash
 		}

@@ -54,7 +54,7 @@ func (r *Rescue) latestSkipped() int {
 
 // add records that the latest command has panicked.
 func (r *Rescue) add(e *execution) {
-	c := SkippedCommand{Index: e.index, CommandSummary: summarizeEntry(e.from.asEntry()), position: r.latest}
+	c := SkippedCommand{Index: e.Index, CommandSummary: summarizeEntry(e.from.asEntry()), position: r.latest}
 	if e.timer != nil {
 		c.Timer = e.timer.name
 	}

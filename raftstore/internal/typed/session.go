@@ -49,11 +49,11 @@ func (m *Machine) touchSession(id string, e *execution) *clientSession {
 		session = &clientSession{EvictionWatermark: m.EvictionWatermark}
 		m.Sessions[id] = session
 	}
-	session.LastIndex, session.ActiveMs = e.index, e.now.Log.UnixMilli()
+	session.LastIndex, session.ActiveMs = e.Index, e.now.Log.UnixMilli()
 	if e.now.Log.IsZero() {
 		session.ActiveMs = m.cfg.Clock.Now().UnixMilli()
-		if !m.AppendedAt.IsZero() { // a replay must not make the results young again
-			session.ActiveMs -= max(time.Since(m.AppendedAt).Milliseconds(), 0)
+		if !e.AppendedAt.IsZero() { // a replay must not make the results young again
+			session.ActiveMs -= max(time.Since(e.AppendedAt).Milliseconds(), 0)
 		}
 	}
 	return session
