@@ -34,6 +34,7 @@ import (
 // goroutine that takes the lock sees the machine between two entries, in exactly the state at the index applied. The atomic
 // fields may be read without the lock.
 type applier struct {
+	applierEvents
 	machine         Machine
 	typed           *replicatedMachine // nil unless the machine belongs to a Replicated
 	rebuilder       *rebuilder         // nil unless that Replicated has Config.BackgroundSnapshots
@@ -44,17 +45,12 @@ type applier struct {
 	// sees an index from that term.
 	appliedTerm watermark
 	counts      appliedCounts
-	onConfig    func()                              // called after a change of members is committed, or a snapshot is restored
-	onCommit    func()                              // called when an entry is about to be applied
 	restores    atomic.Uint64                       // how often a snapshot or an archive has replaced the state
 	activity    atomic.Pointer[membership.Activity] // the activity of the latest term that had any; see recordActivity
-	onSwitch    func(index uint64)                  // called when a switch has given the node the leader's state
 	// abortedSnapshots counts the snapshots that failed because of a restore or an unusable copy, and are worth repeating.
 	abortedSnapshots atomic.Uint64
 	// metadata is the cluster's replicated metadata, or nil until it has any. The value is replaced, never modified.
-	// onMetadata is called with the metadata from each metadata entry or snapshot.
 	metadata       atomic.Pointer[format.Metadata]
-	onMetadata     func(*format.Metadata)
 	stopping       <-chan struct{}      // aborts a running snapshot; nil unless this is a running node's applier
 	latestSnapshot *workaround.Snapshot // only Snapshot and Restore use it
 	// checkCommand returns an error for a command that this release cannot execute; see CommandChecker.
@@ -63,7 +59,6 @@ type applier struct {
 	// nothing more, because its state would diverge. It still responds to raft, whose goroutines would otherwise block
 	// forever.
 	halted atomic.Pointer[error]
-	onHalt func(error)   // called once, when halted is set
 	log    raft.LogStore // for resolving stubs, and for reading the chunks of a restore
 	// snapshotErr is the machine's error from the latest attempt to take a snapshot, or nil.
 	snapshotErr atomic.Pointer[error]
@@ -71,11 +66,10 @@ type applier struct {
 	restoreErr    error
 	restoreChunks atomic.Pointer[chunkList] // nil unless a restore is in progress; only Apply and Restore change it
 
-	// These belong to the comparison of outcomes; see logic.go.
+	// These belong to the comparison of outcomes; see logic_apply.go.
 	outcomes      *outcome.Log             // nil unless the applier compares them
 	lastRecord    atomic.Uint64            // the highest index in outcomes, for readers that must not wait for the disk
-	provisional   *outcome.Log             // this node's outcomes that nobody has seen, until they are compared with the leader's
-	logic         *logicGuard              // nil unless this is a running node's applier, with outcomes
+	keeper        outcomeKeeper            // nil unless this is a running node's applier, with outcomes
 	firstMismatch atomic.Pointer[mismatch] // see mismatch
 
 	origin          stateOrigin                     // see switch_apply.go
@@ -92,21 +86,29 @@ type applier struct {
 	captures   []*capture
 }
 
+// applierEvents are the calls through which an applier reaches the rest of its node.
+type applierEvents struct {
+	onConfig   func()                 // a change of members is committed, or a snapshot is restored
+	onCommit   func()                 // an entry is about to be applied
+	onSwitch   func(index uint64)     // a switch has given the node the leader's state
+	onMetadata func(*format.Metadata) // a metadata entry or a snapshot has been applied
+	onHalt     func(error)            // the applier has halted; called once
+}
+
+// noEvents is for an applier that belongs to no running node.
+var noEvents = applierEvents{
+	onConfig: func() {}, onCommit: func() {}, onSwitch: func(uint64) {}, onMetadata: func(*format.Metadata) {}, onHalt: func(error) {},
+}
+
 var _ raft.ConfigurationStore = (*applier)(nil)
 
 // appliedCounts counts what has been applied since the node started. The compactor uses these counts to decide when a
 // snapshot is due.
 type appliedCounts struct{ entries, commands, bytes atomic.Uint64 }
 
-// newApplier returns an applier for an empty machine. The caller must set its log, and may replace its callbacks.
-func newApplier(m Machine, h Hooks, onConfig func()) *applier {
-	a := &applier{
-		machine: m, hooks: h, onConfig: onConfig, onMetadata: func(*format.Metadata) {},
-	}
-	a.checkCommand = func([]byte) error { return nil }
-	a.onHalt = func(error) {}
-	a.onCommit = func() {}
-	a.onSwitch = func(uint64) {}
+// newApplier returns an applier for an empty machine. The caller must set its log.
+func newApplier(m Machine, h Hooks, events applierEvents) *applier {
+	a := &applier{applierEvents: events, machine: m, hooks: h, checkCommand: func([]byte) error { return nil }}
 	if a.typed, _ = m.(*replicatedMachine); a.typed != nil {
 		a.typed.halt = a.halt
 		a.origin.build = a.typed.build

@@ -63,7 +63,7 @@ func TestNothingIsAppliedAfterAnEntryThatCannotBeRead(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := new(tape)
-			a := newApplier(m, Hooks{}, func() {})
+			a := newApplier(m, Hooks{}, noEvents)
 			empty := snapshotOfApplier(t, a)
 			a.Apply(&raft.Log{Index: 1, Data: []byte("a")})
 			entry.Index = 2
@@ -87,7 +87,7 @@ func TestNothingIsAppliedAfterAnEntryThatCannotBeRead(t *testing.T) {
 
 // A node that started from such a snapshot would lack the first parts.
 func TestSnapshotsPauseOnlyWhileThePartsOfARestoreArrive(t *testing.T) {
-	a := newApplier(new(tape), Hooks{}, func() {})
+	a := newApplier(new(tape), Hooks{}, noEvents)
 	a.stopping = make(chan struct{})
 	received := snapshotOfApplier(t, a)
 	for _, abandon := range []func(){
@@ -148,7 +148,7 @@ func (*setTape) CommandSetOf(command []byte) uint32 { return uint32(command[0]) 
 
 // The storage raises its format by this, so that no earlier release opens a log with such an entry.
 func TestEachKindOfEntryWithDataTellsItsCommandSet(t *testing.T) {
-	v := newApplier(new(setTape), Hooks{}, nil)
+	v := newApplier(new(setTape), Hooks{}, noEvents)
 	for kind, data := range map[byte][]byte{
 		format.EntryCommand:       {9},
 		format.EntryProposalBatch: proposal.EncodeList([][]byte{{9}, {9}}),
@@ -277,7 +277,7 @@ func TestALeaderSendsWholeEntriesWhileTheyWaitToBeApplied(t *testing.T) {
 }
 
 func TestTheFirstReasonToHaltCounts(t *testing.T) {
-	a, calls := newApplier(new(tape), Hooks{}, nil), 0
+	a, calls := newApplier(new(tape), Hooks{}, noEvents), 0
 	a.onHalt = func(error) { calls++ }
 	a.halt(ErrDataLoss)
 	a.halt(ErrTooOld)
@@ -286,7 +286,7 @@ func TestTheFirstReasonToHaltCounts(t *testing.T) {
 }
 
 func TestAnEarlierFailureOfTheMachineIsNotBlamedForAFullDisk(t *testing.T) {
-	a := newApplier(new(tape), Hooks{}, nil)
+	a := newApplier(new(tape), Hooks{}, noEvents)
 	a.snapshotErr.Store(new(ErrDataLoss))
 	assert.ErrorIs(t, "the cause", a.snapshotCause(syscall.ENOSPC, a.snapshotErr.Load()), syscall.ENOSPC)
 }
@@ -321,7 +321,7 @@ func TestAPanicDuringAStartDoesNotPassForSuccess(t *testing.T) {
 }
 
 func TestASnapshotOfTheLeaderEndsAnUnfinishedRestore(t *testing.T) {
-	a := newApplier(new(tape), Hooks{}, func() {})
+	a := newApplier(new(tape), Hooks{}, noEvents)
 	a.stopping = make(chan struct{})
 	a.restoreChunks.Store(new(chunkList))
 	var snapshot bytes.Buffer
@@ -337,7 +337,7 @@ func TestASnapshotOfTheLeaderEndsAnUnfinishedRestore(t *testing.T) {
 
 func TestAStateIsCapturedOnlyAtItsIndexAndForACallerThatWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, taken := newApplier(new(tape), Hooks{}, func() {}), 0
+		a, taken := newApplier(new(tape), Hooks{}, noEvents), 0
 		take := func() (Snapshot, error) {
 			taken++
 			return a.machine.Snapshot()
@@ -356,7 +356,7 @@ func TestAStateIsCapturedOnlyAtItsIndexAndForACallerThatWaits(t *testing.T) {
 
 func TestTheFirstCommandOfEachTermIsActivity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newApplier(new(tape), Hooks{}, nil)
+		a := newApplier(new(tape), Hooks{}, noEvents)
 		for _, term := range []uint64{1, 2, 2} {
 			a.recordActivity(Entry{Term: term})
 			time.Sleep(time.Second)

@@ -34,7 +34,7 @@ func TestANodeThatHasLostDataDoesNotVouchForItsOwnBackup(t *testing.T) {
 }
 
 func TestAStateWithHalfAnEntryIsNotBackedUp(t *testing.T) {
-	s := archiver{applier: newApplier(new(tape), Hooks{}, nil)}
+	s := archiver{applier: newApplier(new(tape), Hooks{}, noEvents)}
 	s.applier.Apply(new(entryOfKind(format.EntryProposalBatch, proposal.EncodeList([][]byte{[]byte("a"), []byte("?")}))))
 	if _, err := s.archiveFromMemory(t.Context()); !errors.Is(err, ErrTooOld) {
 		t.Errorf("got the error %v, want ErrTooOld", err)

@@ -91,27 +91,32 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 // RunWhileLeader returns the ctx error when ctx ends, or ErrClosed when the store
 // closes, after lead has returned.
 func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Context, term uint64) error) error {
-	if !s.node.Gate.Enter() {
+	return s.epochs.runWhileLeader(ctx, lead)
+}
+
+// runWhileLeader implements RunWhileLeader.
+func (er *epochRunner) runWhileLeader(ctx context.Context, lead func(ctx context.Context, term uint64) error) error {
+	if !er.node.Gate.Enter() {
 		return ErrClosed
 	}
 	// Register inside the gate, so that Close waits for this call. But don't stay inside, because Close waits for the gate
 	// before it ends the leadership.
-	s.leader.tasks.Add(1)
-	s.node.Gate.Leave()
-	defer s.leader.tasks.Done()
+	er.leader.tasks.Add(1)
+	er.node.Gate.Leave()
+	defer er.leader.tasks.Done()
 	backoff := retry.Exponential{Min: minTaskPause, Max: maxTaskPause}
 	for {
-		ep, term, changed := s.node.Leadership.Watch()
+		ep, term, changed := er.node.Leadership.Watch()
 		if ep == nil || !ep.Tasks.Enter() {
-			if err := s.node.WaitChange(ctx, changed); err != nil {
+			if err := er.node.WaitChange(ctx, changed); err != nil {
 				return err
 			}
 			continue
 		}
-		if s.epochs.runEpoch(ctx, ep, term, lead) {
+		if er.runEpoch(ctx, ep, term, lead) {
 			backoff.Reset()
 		} else {
-			s.epochs.transferOrBackOff(ctx, ep, backoff.Next())
+			er.transferOrBackOff(ctx, ep, backoff.Next())
 		}
 		if err := ctx.Err(); err != nil {
 			return err
@@ -119,9 +124,9 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 	}
 }
 
-// startLeaderTask calls s.RunWhileLeader in the background, until the node closes.
-func startLeaderTask(s *Store, lead func(ctx context.Context, term uint64) error) {
-	s.node.Background.Go(func() { _ = s.RunWhileLeader(s.node.Gate.Ctx, lead) }) // only fails when the node stops
+// startTask calls runWhileLeader in the background, until the node closes.
+func (er *epochRunner) startTask(lead func(ctx context.Context, term uint64) error) {
+	er.node.Background.Go(func() { _ = er.runWhileLeader(er.node.Gate.Ctx, lead) }) // only fails when the node stops
 }
 
 // runEpoch calls lead, and then waits until the epoch or ctx ends, so that lead runs only once in each epoch. It returns

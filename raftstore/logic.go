@@ -4,12 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"log/slog"
 	"math"
 	"sync/atomic"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/build"
@@ -43,6 +40,8 @@ type logicGuard struct {
 	proposer   *proposer
 	verifier   *verifier
 
+	outcomes    *outcome.Log // the records; nil unless the node is a Replicated
+	provisional *outcome.Log // this node's outcomes that nobody has seen, until they are compared with the leader's
 	// replayEnd is the last entry of the log that had a record when the node started. Until the node has applied it, the
 	// node takes no snapshot, so that the previous release can still take over.
 	replayEnd     uint64
@@ -78,12 +77,10 @@ func (g *logicGuard) open() error {
 	if last == 0 && g.storage.Snapshots.LatestIndex() == 0 { // a repair has set aside the data that the records belong to
 		outcomes.DropBefore(math.MaxUint64)
 	}
-	g.applier.outcomes = outcomes
-	g.applier.provisional = outcome.InMemory()
-	g.applier.logic = g
+	g.outcomes, g.provisional = outcomes, outcome.InMemory()
 	g.dropCompacted()
 	g.replayEnd = min(last, outcomes.LastIndex())
-	g.applier.lastRecord.Store(g.replayEnd)
+	g.applier.compareOutcomes(outcomes, g.replayEnd, g)
 	g.accepted.Store(outcomes.Accepted())
 	if g.hasAllRecords, err = outcomes.Unseal(); err != nil {
 		return fmt.Errorf("raftstore: %w", err)
@@ -96,8 +93,8 @@ func (g *logicGuard) open() error {
 func (g *logicGuard) dropCompacted() {
 	if first, err := g.storage.Log.FirstIndex(); err == nil {
 		first = cmp.Or(first, g.storage.Snapshots.LatestIndex()+1)
-		g.applier.outcomes.DropBefore(first)
-		g.applier.provisional.DropBefore(first)
+		g.outcomes.DropBefore(first)
+		g.provisional.DropBefore(first)
 	}
 }
 
@@ -128,7 +125,7 @@ func (g *logicGuard) standing() *build.Standing {
 
 // start launches the guard's goroutines. It must be called before the node serves its first hello.
 func (g *logicGuard) start() {
-	if g.applier.outcomes == nil {
+	if g.outcomes == nil {
 		return
 	}
 	// A node without data has nothing that the previous release could take over.
@@ -140,9 +137,9 @@ func (g *logicGuard) start() {
 // maintain syncs and trims the records until the node closes.
 func (g *logicGuard) maintain() {
 	for retry.Tick(g.node.Gate.Ctx, outcomesInterval) {
-		g.applier.outcomes.Sync()
+		g.outcomes.Sync()
 		g.dropCompacted()
-		if g.accepted.Load() && !g.isUpgrading() && g.builds.mayAct() && g.applier.outcomes.EndAcceptance() == nil {
+		if g.accepted.Load() && !g.isUpgrading() && g.builds.mayAct() && g.outcomes.EndAcceptance() == nil {
 			g.accepted.Store(false)
 		}
 	}
@@ -191,7 +188,7 @@ func (g *logicGuard) compareWithLeader(ctx context.Context) error {
 	a := g.applier
 	last := a.origin.lastCommand.Load()
 	g.compared = max(g.compared, a.origin.replacedAt.Load(), a.builds().Since)
-	defer func() { a.provisional.DropBefore(g.compared + 1) }()
+	defer func() { g.provisional.DropBefore(g.compared + 1) }()
 	if g.compared >= last || g.node.IsLeader() || g.accepted.Load() || a.mismatch() != nil || a.awaitsState() {
 		return nil
 	}
@@ -221,10 +218,10 @@ func (g *logicGuard) compareWithLeader(ctx context.Context) error {
 // compareRecord compares a leader's record with this node's own. It stores the record if the node's own is only provisional.
 func (g *logicGuard) compareRecord(r outcome.Record, leader string) {
 	a := g.applier
-	own, known := a.provisional.Get(r.Index, r.Term)
+	own, known := g.provisional.Get(r.Index, r.Term)
 	if known {
 		a.record(r)
-	} else if own, known = a.outcomes.Get(r.Index, r.Term); !known {
+	} else if own, known = g.outcomes.Get(r.Index, r.Term); !known {
 		return
 	}
 	difference := outcome.Compare(r.Outcomes, own.Outcomes)
@@ -291,101 +288,9 @@ func (g *logicGuard) warning() string {
 	return ""
 }
 
-// mismatch is an entry that this release handles differently than its record says.
-type mismatch struct {
-	index uint64
-	text  string // says how, and what to do
-}
-
-// mismatch returns the first mismatch in the current state, or nil.
-func (a *applier) mismatch() *mismatch {
-	if m := a.firstMismatch.Load(); m != nil && m.index > a.origin.replacedAt.Load() {
-		return m
-	}
-	return nil
-}
-
-// unusable returns why the state must not be saved, or nil.
-func (a *applier) unusable() error {
-	if m := a.mismatch(); m != nil && a.haltErr() == nil {
-		return logicError(m.text)
-	}
-	return a.haltErr()
-}
-
-// noteMismatch notes that this node's outcomes differ from a record. The node does not stop yet, because the log may have a switch
-// after that entry.
-func (a *applier) noteMismatch(r outcome.Record, d *outcome.Difference) {
-	advice := "Go back to the previous release, unless the other nodes have moved on to a later one. Then make the change with Kind.Since, " +
-		"for a Config.Version that has never been in force, or stop all nodes with SIGTERM before you upgrade them"
-	switch version, builds := a.origin.build.Version, a.builds(); {
-	case r.Version > version && version > 0:
-		advice = fmt.Sprintf("Version %d lacks a Kind.Since, but has acted on that entry. So start this node with that release too", r.Version)
-	case builds.Since != 0 && a.origin.runs(builds.InForce):
-		advice = "Either two releases have the same Config.Build, or apply is not deterministic. Go back to the previous release on all " +
-			"nodes, and repair one that still stops. Then make any change with Kind.Since and a higher Config.Version"
-	}
-	if a.mismatch() == nil {
-		a.firstMismatch.Store(&mismatch{r.Index, a.describe(r, d) + ". " + advice})
-	}
-}
-
-// logicError returns the error for the text of a mismatch.
-func logicError(text string) error {
-	return fmt.Errorf("%w: %s; see 'If a node stops because the logic has changed' in docs/library/upgrades.md", ErrLogicChanged, text)
-}
-
-// describe says how this node's outcomes of an entry differ from those in a record.
-func (a *applier) describe(r outcome.Record, d *outcome.Difference) string {
-	return fmt.Sprintf("in log entry %d, compared with version %d, %s", a.externalIndex(r.Index), r.Version, d.Describe(a.typed.KindNames()))
-}
-
-// isAuthority reports whether this node runs the build in force, and has an exact state.
-func (a *applier) isAuthority() bool {
-	b := a.builds()
-	return b.Since != 0 && b.ForeignFrom == 0 && a.origin.runs(b.InForce)
-}
-
-// awaitsState reports whether this node runs the build in force, but has a foreign state. The leader is about to replace that, and
-// the outcomes until then say nothing about the build.
-func (a *applier) awaitsState() bool {
-	b := a.builds()
-	return b.ForeignFrom != 0 && a.origin.runs(b.InForce)
-}
-
-// record stores a record whose outcomes a client or a receiver may have seen.
-func (a *applier) record(r outcome.Record) {
-	a.outcomes.Add(r)
-	for last := a.lastRecord.Load(); last < r.Index && !a.lastRecord.CompareAndSwap(last, r.Index); {
-		last = a.lastRecord.Load()
-	}
-}
-
-// tracked calls apply for an entry with commands, records their outcomes, and returns the result for the proposer. If the entry has
-// a record, the machine compares each command while the state is locked. After a difference, it executes nothing and lets no reader
-// in, until a switch replaces its state.
-func (a *applier) tracked(entry *raft.Log, apply func() any) any {
-	a.trackCommands(entry.Index)
-	if a.outcomes == nil {
-		return apply()
-	}
-	g := a.logic // nil offline
-	known, isKnown := a.outcomes.Get(entry.Index, entry.Term)
-	if isKnown && (g == nil || (!known.YieldsTo(g.cfg.Version) && !a.awaitsState() && !g.accepted.Load())) {
-		a.typed.Outcomes.Begin(new(known.Outcomes))
-	} else {
-		a.typed.Outcomes.Begin(nil)
-	}
-	result := apply()
-	outcomes, difference := a.typed.Outcomes.End()
-	if difference != nil {
-		a.noteMismatch(known, difference)
-		return raftnode.Withheld{}
-	}
-	if g == nil || a.haltErr() != nil || g.keepOutcomes(outcome.Record{Index: entry.Index, Term: entry.Term, Outcomes: outcomes}) {
-		return result
-	}
-	return raftnode.Withheld{} // the caller repeats the command, and gets its outcome from a node that may act
+// mustMatch reports whether an entry's outcomes on this node must equal its record.
+func (g *logicGuard) mustMatch(known outcome.Record) bool {
+	return !known.YieldsTo(g.cfg.Version) && !g.applier.awaitsState() && !g.accepted.Load()
 }
 
 // keepOutcomes stores this node's outcomes of an entry, and reports whether they are final. Otherwise, they are provisional, and no
@@ -402,7 +307,7 @@ func (g *logicGuard) keepOutcomes(own outcome.Record) (final bool) {
 		a.record(own)
 		return true
 	}
-	a.provisional.Add(own)
+	g.provisional.Add(own)
 	return false
 }
 
@@ -419,17 +324,4 @@ func AcceptNewLogic(dataDir string) (err error) {
 	}
 	defer dir.Close()
 	return outcome.Forget(dataDir)
-}
-
-// newApplier returns an applier for an offline replay into m. It compares the recorded outcomes too, because a backup or a
-// recovery would make a difference permanent.
-func (o *offline) newApplier(m Machine) (a *applier, err error) {
-	a = newApplier(m, Hooks{}, func() {})
-	a.log = o.Files.Log
-	if a.typed != nil {
-		if a.outcomes, err = outcome.Open(o.Dir.Path, slog.Default()); err != nil {
-			return nil, err
-		}
-	}
-	return a, nil
 }

@@ -109,19 +109,20 @@ func newStore(cfg Config, m Machine) *Store {
 	}
 	s.stopper = stopper{s}
 	s.node = raftnode.New(cfg.NodeID, s.log, func(leader raftnode.Peer) error { return &NotLeaderError{leader.ID, leader.Addr} })
-	s.applier = newApplier(m, cfg.Hooks, func() {
-		s.liveness.Refresh()
-		s.node.Leadership.Notify()
+	s.applier = newApplier(m, cfg.Hooks, applierEvents{
+		onCommit: s.proposer.announceCommit, onSwitch: s.findings.clearBefore, onHalt: s.stopper.fail,
+		onConfig: func() {
+			s.liveness.Refresh()
+			s.node.Leadership.Notify()
+		},
+		onMetadata: func(md *format.Metadata) {
+			if err := s.membership.PersistMetadata(md); err != nil {
+				s.stopper.failAndExit(err)
+			}
+			s.converter.conversion.wake()
+		},
 	})
 	s.applier.stopping = s.node.Closing
-	s.applier.onHalt = s.stopper.fail
-	s.applier.onSwitch = s.findings.clearBefore
-	s.applier.onMetadata = func(md *format.Metadata) {
-		if err := s.membership.PersistMetadata(md); err != nil {
-			s.stopper.failAndExit(err)
-		}
-		s.converter.conversion.wake()
-	}
 	return s
 }
 
@@ -206,7 +207,6 @@ func (o *opener) connectPackages(listeningSince time.Time) {
 		OnAck: o.liveness.Positions.Record, PositionOf: o.liveness.Positions.Of,
 		Reconnected: o.liveness.Reconnected, Disconnect: o.mux.DisconnectRaft,
 	})
-	o.applier.onCommit = o.proposer.announceCommit
 	o.raftLog = workaround.NewLog(o.transport, o.storage, o.stopper.failAndExit)
 	o.inbox = workaround.NewInbox(o.transport, o.raftLog, o.storage.Snapshots)
 	membershipCfg := membership.Config{
@@ -316,7 +316,7 @@ func (o *opener) start() {
 	o.node.Background.Go(o.reporter.watchSetAside)
 	o.node.Background.Go(o.compactor.watchDataDir)
 	if _, ok := o.applier.machine.(Deterministic); ok && o.cfg.VerifyInterval >= 0 {
-		startLeaderTask(o.Store, o.verifier.verifyRegularly)
+		o.epochs.startTask(o.verifier.verifyRegularly)
 	}
 	o.node.Background.Go(o.watch.run)
 	o.node.Background.Go(o.checker.checkRegularly)

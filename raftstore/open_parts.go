@@ -58,8 +58,8 @@ func (o *opener) connectParts() {
 		findings: &o.findings, forwarder: &o.forwarder, reader: &o.reader, builds: &o.builds, compactor: &o.compactor,
 	}
 	o.purger = purger{
-		cfg: &o.cfg, storage: o.storage, applier: o.applier, sidecar: &o.sidecar, reader: &o.reader, builds: &o.builds,
-		proposer: &o.proposer, logic: &o.logic, compactor: &o.compactor,
+		cfg: &o.cfg, storage: o.storage, peers: o.peers, applier: o.applier, sidecar: &o.sidecar, reader: &o.reader,
+		builds: &o.builds, proposer: &o.proposer, logic: &o.logic, compactor: &o.compactor,
 	}
 	o.checker = eligibilityChecker{
 		cfg: &o.cfg, node: o.node, peers: o.peers, liveness: o.liveness, applier: o.applier, stalls: &o.stalls, duties: &o.duties,

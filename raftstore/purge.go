@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
@@ -23,6 +24,7 @@ import (
 type purger struct {
 	cfg       *Config
 	storage   *storage.Storage
+	peers     *peerrpc.Client
 	applier   *applier
 	sidecar   *sidecarHooks
 	reader    *reader
@@ -63,15 +65,14 @@ func (s *Store) Purge(ctx context.Context) ([]Purged, error) {
 	}
 	purged, lastIndexes := make([]Purged, len(members)), make([]uint64, len(members))
 	for i, m := range members {
-		reply, err := callMember(ctx, s, m, "PreparePurge", s.purger.preparePurge, wire.Request{})
-		if err != nil {
-			return nil, fmt.Errorf("raftstore: nothing was purged, because %w", err)
+		purged[i].ID = m.ID
+		if lastIndexes[i], purged[i].Copies, err = s.purger.prepareMember(ctx, m); err != nil {
+			return nil, fmt.Errorf("raftstore: nothing was purged, because %w", purgeFailure(m, err))
 		}
-		purged[i], lastIndexes[i] = Purged{m.ID, reply.Copies}, reply.Index
 	}
 	for i, m := range members {
-		if _, err := callMember(ctx, s, m, "Purge", s.purger.purge, wire.Request{Index: lastIndexes[i]}); err != nil {
-			return nil, errs.OutcomeUnknown(fmt.Errorf("the purge is incomplete, so repeat it: %w", err))
+		if err := s.purger.purgeMember(ctx, m, lastIndexes[i]); err != nil {
+			return nil, errs.OutcomeUnknown(fmt.Errorf("the purge is incomplete, so repeat it: %w", purgeFailure(m, err)))
 		}
 	}
 	return purged, nil
@@ -103,65 +104,78 @@ func checkAllAgree(ctx context.Context, s *Store) ([]Member, error) {
 	return members, nil
 }
 
-// callMember calls a method on a member, or local if that is this node.
-func callMember(ctx context.Context, s *Store, m Member, method string, local func(context.Context, *wire.Request, *wire.Reply) error,
-	req wire.Request) (reply wire.Reply, err error) {
-	if m.ID == s.cfg.NodeID {
-		err = local(ctx, &req, &reply)
-	} else {
-		reply, err = s.peers.Call(ctx, raftnode.Peer{ID: m.ID, Addr: m.Addr}, method, req)
+// prepareMember has a member, which may be this node, run prepare.
+func (pu *purger) prepareMember(ctx context.Context, m Member) (index uint64, copies []string, err error) {
+	if m.ID == pu.cfg.NodeID {
+		return pu.prepare(ctx)
 	}
+	reply, err := pu.peers.Call(ctx, raftnode.Peer{ID: m.ID, Addr: m.Addr}, "PreparePurge", wire.Request{})
+	return reply.Index, reply.Copies, err
+}
+
+// purgeMember has a member, which may be this node, delete its snapshots and its log up to the index that prepare has returned.
+func (pu *purger) purgeMember(ctx context.Context, m Member, index uint64) error {
+	if m.ID == pu.cfg.NodeID {
+		return pu.storage.DeleteThrough(index)
+	}
+	_, err := pu.peers.Call(ctx, raftnode.Peer{ID: m.ID, Addr: m.Addr}, "Purge", wire.Request{Index: index})
+	return err
+}
+
+// purgeFailure explains a member's error in either round of a purge.
+func purgeFailure(m Member, err error) error {
 	switch {
 	case errors.As(err, new(rpc.ServerError)): // the member's release lacks the method
-		return reply, fmt.Errorf("%s runs an earlier release of the library; upgrade it", m.ID)
+		return fmt.Errorf("%s runs an earlier release of the library; upgrade it", m.ID)
 	case errors.Is(err, ErrOutcomeUnknown):
-		return reply, fmt.Errorf("%s does not respond, or cannot reach the leader", m.ID)
-	case err != nil:
-		return reply, fmt.Errorf("%s has failed: %w", m.ID, err)
+		return fmt.Errorf("%s does not respond, or cannot reach the leader", m.ID)
 	}
-	return reply, nil
+	return fmt.Errorf("%s has failed: %w", m.ID, err)
 }
 
 // PreparePurge serves the first round of Store.Purge.
 func (svc *service) PreparePurge(req *wire.Request, reply *wire.Reply) error {
-	return svc.run(req, reply, func(ctx context.Context) error { return svc.store.purger.preparePurge(ctx, req, reply) })
+	return svc.run(req, reply, func(ctx context.Context) (err error) {
+		reply.Index, reply.Copies, err = svc.store.purger.prepare(ctx)
+		return err
+	})
 }
 
 // Purge serves the second round of Store.Purge.
 func (svc *service) Purge(req *wire.Request, reply *wire.Reply) error {
-	return svc.run(req, reply, func(ctx context.Context) error { return svc.store.purger.purge(ctx, req, reply) })
+	return svc.run(req, reply, func(context.Context) error { return svc.store.storage.DeleteThrough(req.Index) })
 }
 
-// preparePurge closes the current log file, and takes a snapshot that reaches beyond it. The reply has an index between the two, and the
+// prepare closes the current log file, and takes a snapshot that reaches beyond it. It returns an index between the two, and the
 // node's other copies of the data.
-func (pu *purger) preparePurge(ctx context.Context, _ *wire.Request, reply *wire.Reply) (err error) {
+func (pu *purger) prepare(ctx context.Context) (index uint64, copies []string, err error) {
 	if !pu.builds.mayAct() || pu.logic.mayBeRefused() || pu.logic.isUpgrading() {
-		return errors.New("its release is not the one in force; finish the upgrade or the rollback")
+		return 0, nil, errors.New("its release is not the one in force; finish the upgrade or the rollback")
 	}
-	if reply.Copies, err = pu.otherCopies(); err != nil {
-		return err
+	if copies, err = pu.otherCopies(); err != nil {
+		return 0, nil, err
 	}
 	// The first entry closes the file. The second stays in the log, so that the log is never empty.
 	if err := pu.storage.Files.SealAfterNextAppend(); err != nil {
-		return err
+		return 0, nil, err
 	}
 	if err := pu.appendEmptyEntry(ctx); err != nil {
-		return err
+		return 0, nil, err
 	}
-	if reply.Index, err = pu.storage.Log.LastIndex(); err != nil {
-		return err
+	if index, err = pu.storage.Log.LastIndex(); err != nil {
+		return 0, nil, err
 	}
 	if err := pu.appendEmptyEntry(ctx); err != nil {
-		return err
+		return 0, nil, err
 	}
 	if err := pu.compactor.takeSnapshotUnlessClosing(ctx); err != nil {
-		return err
+		return 0, nil, err
 	}
 	_, snapshot, err := pu.storage.Snapshots.Open(pu.storage.Snapshots.LatestID())
 	if err != nil {
-		return err
+		return 0, nil, err
 	}
-	return newApplier(pu.applier.typed.newEmpty(), Hooks{}, func() {}).Restore(cancelableReader{ctx, snapshot})
+	return index, copies, newApplier(pu.applier.typed.newEmpty(), Hooks{}, noEvents).Restore(cancelableReader{ctx, snapshot})
 }
 
 // appendEmptyEntry commits an entry that changes nothing, and waits until this node has applied it.
@@ -181,9 +195,4 @@ func (pu *purger) otherCopies() ([]string, error) {
 		return append(copies, more...), err
 	}
 	return copies, err
-}
-
-// purge deletes the snapshots and the log up to req.Index, which preparePurge has returned.
-func (pu *purger) purge(_ context.Context, req *wire.Request, _ *wire.Reply) error {
-	return pu.storage.DeleteThrough(req.Index)
 }

@@ -120,12 +120,12 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	r.node.Background.Go(r.switcher.maintain)
 	r.node.Background.Go(r.initObservedIndex)
 	r.node.Background.Go(r.verifier.compareResults)
-	startLeaderTask(r.Store, r.restorer.alignOffsets)
+	r.epochs.startTask(r.restorer.alignOffsets)
 	if program.Timers != nil {
-		startLeaderTask(r.Store, r.fireTimers)
+		r.epochs.startTask(r.fireTimers)
 	}
 	if len(program.Kinds) > 0 {
-		startLeaderTask(r.Store, r.recordKinds)
+		r.epochs.startTask(r.recordKinds)
 	}
 	return r, nil
 }
@@ -213,7 +213,7 @@ func (r *replicated) handle() nodeHandle {
 	}
 	if len(r.machine.program.Outboxes) > 0 {
 		watch := func(ctx context.Context, _ uint64) error { return r.watchOutboxes(ctx, node) }
-		startLeaderTask(r.Store, watch)
+		r.epochs.startTask(watch)
 	}
 	return inside.Wrap(node)
 }

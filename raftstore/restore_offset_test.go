@@ -11,7 +11,7 @@ import (
 
 // The leader may have copied the metadata before a restore was applied.
 func TestOutdatedMetadataKeepsTheOffset(t *testing.T) {
-	a := newApplier(new(tape), Hooks{}, func() {})
+	a := newApplier(new(tape), Hooks{}, noEvents)
 	metadata := (&format.Metadata{Cluster: "c", DataFormat: format.DataFormat2}).Entry()
 	a.Apply(&metadata)
 	a.Apply(new(entryOfKind(format.EntryNoOp, []byte{100})))

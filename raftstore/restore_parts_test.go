@@ -41,7 +41,7 @@ func TestARestoreUsesExactlyItsOwnParts(t *testing.T) {
 		"a missing restore":   "a halt",
 	} {
 		var m restoredText
-		a := newApplier(&m, Hooks{}, func() {})
+		a := newApplier(&m, Hooks{}, noEvents)
 		a.log = raft.NewInmemStore()
 		var result any
 		var index uint64

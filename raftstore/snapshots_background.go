@@ -157,7 +157,7 @@ func (b *rebuilder) build(ctx context.Context, index uint64) (_ *replicatedMachi
 				"rebuild caches in Config.Setup: %v\n%s", recovered, debug.Stack())
 		}
 	}()
-	rebuilt := newApplier(b.applier.typed.newEmpty(), Hooks{}, func() {})
+	rebuilt := newApplier(b.applier.typed.newEmpty(), Hooks{}, noEvents)
 	rebuilt.log = b.storage.Log
 	if err := b.restore(ctx, rebuilt, index); err != nil {
 		return nil, err

@@ -69,7 +69,7 @@ type Store struct {
 	watch      progressWatch      // progress.go: finds stalls, and other reasons to give way
 	epochs     epochRunner        // leadership.go: runs the leader's tasks
 
-	// Only three types coordinate the whole node, and so hold the Store: opener, service and stopper.
+	// Apart from the exported API, only the three types that coordinate the whole node hold the Store: opener, service and stopper.
 	stopper stopper // close.go: shuts the node down
 }
 

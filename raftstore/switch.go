@@ -142,7 +142,8 @@ func (sw *switcher) nameFirstBuild(ctx context.Context) {
 	}
 	md := sw.applier.metadata.Load()
 	if sw.applier.typed != nil && md != nil && md.Builds.Since == 0 && !slices.ContainsFunc(sw.node.Servers(), lacksBuild) {
-		_, _ = sw.node.Commit(ctx, format.Switch{To: sw.builds.own(), Voters: sw.builds.votersBuilds(), Unchecked: true}.NoOp()) // maintain tries again
+		first := format.Switch{To: sw.builds.own(), Voters: sw.builds.votersBuilds(), Unchecked: true}
+		_, _ = sw.node.Commit(ctx, first.NoOp()) // maintain tries again
 	}
 }
 

@@ -24,7 +24,7 @@ func TestASwitchCountsOnlyIfNoOtherEntryLiesWithinIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, log := new(tape), raft.NewInmemStore()
-			a := newApplier(m, Hooks{}, func() {})
+			a := newApplier(m, Hooks{}, noEvents)
 			a.log, a.origin.build = log, next
 			a.setMetadata(&format.Metadata{Cluster: "c", Version: 1})
 			apply := func(entry raft.Log) any {

@@ -88,8 +88,7 @@ func (m *Machine) applyEntry(at EntryInfo, data []byte, c logEntry) Response {
 		return Response{}
 	}
 	e := execution{EntryInfo: at, now: now, from: commandSource{entry: data}}
-	m.applyCommand(m.touchSession(c.SessionID, &e), &c, &e)
-	return e.response
+	return m.applyCommand(m.touchSession(c.SessionID, &e), &c, &e)
 }
 
 // FormatSwitchEntry tells a machine that the cluster uses data format 2. It is not stored in the log. The applier
@@ -191,10 +190,10 @@ func (m *Machine) applyNext(run *batchRun, session *clientSession, c *logEntry, 
 		c.key.Text, c.keyMark = cutKeyMark(c.key.Text)
 	}
 	e.from.position = i
-	m.applyCommand(session, c, e)
+	resp := m.applyCommand(session, c, e)
 	// The sender has this release's types if its schema is ours. Even so, a cached result may be from another release.
-	inSenderTypes := run.TypeHash == m.types.commands.ID && e.response.TypeHash == m.Commands.resultsOf(c.Command).types.ID
-	run.responses.add(&e.response, inSenderTypes)
+	inSenderTypes := run.TypeHash == m.types.commands.ID && resp.TypeHash == m.Commands.resultsOf(c.Command).types.ID
+	run.responses.add(&resp, inSenderTypes)
 }
 
 // announceSchema records that later batches may leave out the schema with this ID. The least recently announced schemas

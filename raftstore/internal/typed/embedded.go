@@ -69,9 +69,8 @@ func (m *Machine) applyEmbedded(at EntryInfo, c logEntry) (out []byte, executed 
 // The result is not used, so a failure to encode it is not an error.
 func (m *Machine) executeEmbedded(at EntryInfo, command any, now Times) error {
 	e := execution{EntryInfo: at, now: now, from: commandSource{entry: m.entryOf(command)}, command: command}
-	m.execute(&e)
-	if e.response.fromError {
-		return errors.New(*e.response.Error)
+	if resp := m.execute(&e); resp.fromError {
+		return errors.New(*resp.Error)
 	}
 	return nil
 }

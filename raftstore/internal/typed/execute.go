@@ -27,33 +27,32 @@ type entryEffects struct {
 	replaced bool           // the state was replaced by Restore
 }
 
-// execution holds the inputs and the response of one command.
+// execution holds the inputs of one command.
 type execution struct {
 	EntryInfo
-	now      Times
-	from     commandSource
-	command  any
-	timer    *dueTimer // the timer that the command comes from, or nil
-	response Response
+	now     Times
+	from    commandSource
+	command any
+	timer   *dueTimer // the timer that the command comes from, or nil
 }
 
-// execute executes e.command, through Config.Inspect if that is set, and sets e.response. The caller holds mu.
-func (m *Machine) execute(e *execution) {
+// execute executes e.command, through Config.Inspect if that is set. The caller holds mu.
+func (m *Machine) execute(e *execution) Response {
 	switch {
 	case m.Outcomes.Differs(): // this state is of no use, and apply might panic on a state that it has never seen
-		e.response = errorResponse(errs.ErrLogicChanged)
+		return errorResponse(errs.ErrLogicChanged)
 	case m.rescue != nil && m.rescue.skips(e.Index):
 		m.skip(e)
+		return errorResponse(errSkipped)
 	case m.cfg.Inspect != nil:
-		e.response = m.inspect(*e)
-	default:
-		_, _ = m.run(e) // e.response has the result and the error
+		return m.inspect(*e)
 	}
+	resp, _, _ := m.run(e) // the response has the result and the error
+	return resp
 }
 
-// run executes e.command, sets e.response, and records the outcome in m.current. It also returns what apply has
-// returned.
-func (m *Machine) run(e *execution) (result any, err error) {
+// run executes e.command, and records the outcome in m.current. It returns the response, and what apply has returned.
+func (m *Machine) run(e *execution) (resp Response, result any, err error) {
 	// The timer is removed first, so that its command can set it again.
 	if e.timer != nil {
 		m.program.Timers(m.value).remove(e.timer.name)
@@ -68,23 +67,23 @@ func (m *Machine) run(e *execution) (result any, err error) {
 	} else {
 		droppedTimer = m.withoutTimers(apply)
 	}
-	value := m.setResponse(e, result, err)
+	resp, value := m.responseTo(e.command, result, err)
 	// The checksum is computed from the value, because equal results may have different JSON.
 	sum, _ := fingerprint.Scope{Flat: m.usesFormat2.Load()}.SumUpTo(value, math.MaxInt)
 	if droppedTimer {
 		m.cfg.Logger.Error("raftstore: a command was executed, but "+timersTooEarly, "index", e.Index)
-		e.response.LostReason = timersTooEarly
+		resp.LostReason = timersTooEarly
 	}
 	m.current.executed = true
 	m.current.sum = fingerprint.Combine(m.current.sum, sum)
 	if m.cfg.Feed != nil {
 		resultTopics, resultTopicsKnown := m.topicsOf(value, e.Index)
-		m.publish(e, append(topics, resultTopics...), !topicsKnown || !resultTopicsKnown)
+		m.publish(e, &resp, append(topics, resultTopics...), !topicsKnown || !resultTopicsKnown)
 	}
 	if took := m.step.lap(); m.cfg.Observer != nil {
 		m.cfg.Observer.ObserveCommand(m.kindOf(e.command), e.Index, took, err != nil)
 	}
-	return result, err
+	return resp, result, err
 }
 
 // topicsOf is like TopicsOf, but logs a panic and returns false. Only watchers need topics, so the command goes on.
@@ -102,16 +101,16 @@ func (m *Machine) topicsOf(v any, index uint64) (topics []string, ok bool) {
 
 // publish adds an executed command to those that FinishIndex passes to the feed. To save memory, it shares the metadata
 // of the previous command if nothing in it differs.
-func (m *Machine) publish(e *execution, topics []string, topicsUnknown bool) {
-	c := feed.Command{Data: e.from.entry, Result: e.response.Result}
+func (m *Machine) publish(e *execution, resp *Response, topics []string, topicsUnknown bool) {
+	c := feed.Command{Data: e.from.entry, Result: resp.Result}
 	var schemaID, kind string
 	if b := e.from.batch; b != nil {
 		schemaID, kind = b.TypeHash, b.commands[e.from.position].kind
 		c.Data = b.commands[e.from.position].data
 	}
-	if n := len(m.current.commands); n > 0 && e.response.isResult() {
+	if n := len(m.current.commands); n > 0 && resp.isResult() {
 		last := m.current.commands[n-1].CommandMeta
-		sameTypes := last.SchemaID == schemaID && last.Kind == kind && last.ResultTypeHash == e.response.TypeHash
+		sameTypes := last.SchemaID == schemaID && last.Kind == kind && last.ResultTypeHash == resp.TypeHash
 		sameTopics := slices.Equal(last.Topics, topics) && last.TopicsUnknown == topicsUnknown
 		if sameTypes && sameTopics && last.Err == nil && (Times{last.LogTime, last.WallTime}) == e.now {
 			c.CommandMeta = last
@@ -119,11 +118,11 @@ func (m *Machine) publish(e *execution, topics []string, topicsUnknown bool) {
 	}
 	if c.CommandMeta == nil {
 		c.CommandMeta = &feed.CommandMeta{
-			SchemaID: schemaID, Kind: kind, ResultTypeHash: e.response.TypeHash,
+			SchemaID: schemaID, Kind: kind, ResultTypeHash: resp.TypeHash,
 			LogTime: e.now.Log, WallTime: e.now.Wall, Topics: topics, TopicsUnknown: topicsUnknown,
 		}
-		if !e.response.isResult() {
-			c.Err = m.cfg.ErrorOf(new(e.response))
+		if !resp.isResult() {
+			c.Err = m.cfg.ErrorOf(new(*resp))
 		}
 	}
 	m.current.commands = append(slices.Grow(m.current.commands, 1+e.from.remaining()), c)
@@ -170,21 +169,18 @@ func (m *Machine) kindOf(command any) *Kind {
 	return contentOf(command).kind
 }
 
-// setResponse sets e.response from what apply has returned, and returns the value that nodes compare. That value is nil
-// for every error, because error texts may differ between nodes.
-func (m *Machine) setResponse(e *execution, result any, err error) (value any) {
+// responseTo returns the response for what apply has returned, and the value that nodes compare. That value is nil for every
+// error, because error texts may differ between nodes.
+func (m *Machine) responseTo(command, result any, err error) (resp Response, value any) {
 	if err != nil {
-		e.response = errorResponse(err)
-		return nil
+		return errorResponse(err), nil
 	}
-	value, ok := m.Commands.result(e.command, result)
+	value, ok := m.Commands.result(command, result)
 	if !ok {
 		lost := "apply has returned a result of another type than that of the command's kind"
-		e.response = Response{LostReason: lost, Error: &lost}
-		return result
+		return Response{LostReason: lost, Error: &lost}, result
 	}
-	m.Commands.resultsOf(e.command).encode(&e.response, value, m.usesFormat2.Load())
-	return value
+	return m.Commands.resultsOf(command).encode(value, m.usesFormat2.Load()), value
 }
 
 // FinishIndex is called when the state has reached a log index, either through all commands of that entry or through

@@ -50,7 +50,7 @@ func (r Release) Scope() fingerprint.Scope { return fingerprint.Scope{Marshaled:
 // inspect hands the execution of a command to Config.Inspect, and returns the response.
 func (m *Machine) inspect(e execution) Response {
 	entry, timer := e.from.asEntry(), e.timer
-	e.response = errorResponse(errors.New("apply panicked")) // run replaces it if apply returns
+	resp := errorResponse(errors.New("apply panicked")) // run replaces it if apply returns
 	types := [3]reflect.Type{m.program.State, m.program.Command, m.program.Result}
 	m.cfg.Inspect(ApplyCall{
 		Release: Release{
@@ -64,11 +64,11 @@ func (m *Machine) inspect(e execution) Response {
 			}
 		},
 		Apply: func() (result any, err error) {
-			result, err = m.run(&e)
+			resp, result, err = m.run(&e)
 			return reflect.ValueOf(result).Elem().Interface(), err
 		},
 	})
-	return e.response
+	return resp
 }
 
 // dryRun implements ApplyCall.DryRun.

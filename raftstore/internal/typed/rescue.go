@@ -72,5 +72,4 @@ func (m *Machine) skip(e *execution) {
 		message := kind.Outbox.RemoveDelivered(m.value, contentOf(e.command).arguments())
 		m.rescue.Skipped[m.rescue.latestSkipped()].Message, _ = json.Marshal(message) // if that fails, its ID is still in the command
 	}
-	e.response = errorResponse(errSkipped)
 }

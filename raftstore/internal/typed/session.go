@@ -59,15 +59,14 @@ func (m *Machine) touchSession(id string, e *execution) *clientSession {
 	return session
 }
 
-// applyCommand executes c unless an earlier attempt may have been executed, and sets e.response either way. The caller
+// applyCommand executes c unless an earlier attempt may have been executed, and returns its response either way. The caller
 // holds mu.
-func (m *Machine) applyCommand(session *clientSession, c *logEntry, e *execution) {
+func (m *Machine) applyCommand(session *clientSession, c *logEntry, e *execution) (resp Response) {
 	if c.key != nil {
 		m.markInUse(FeatureKeys)
 	}
 	if cached := session.CachedResponses.find(c.Sequence); cached != nil {
-		e.response = m.fromCached(cached.response())
-		return
+		return m.fromCached(cached.response())
 	}
 	// Every attempt at c has an index above c.SinceIndex. If that is not below the watermark, no attempt can have been
 	// recorded in an evicted record of this session. Otherwise, one may have been, and the outcome is unknown.
@@ -75,8 +74,7 @@ func (m *Machine) applyCommand(session *clientSession, c *logEntry, e *execution
 	// An acknowledged command has either been executed or been abandoned by its caller. This is a delayed attempt that
 	// nobody waits for, and it must not be executed after the commands that the caller has sent since.
 	if c.SinceIndex < session.EvictionWatermark || c.Sequence < session.AckedBelow {
-		e.response = Response{Expired: true}
-		return
+		return Response{Expired: true}
 	}
 	if c.AckedBelow > session.AckedBelow {
 		session.AckedBelow = c.AckedBelow
@@ -84,17 +82,15 @@ func (m *Machine) applyCommand(session *clientSession, c *logEntry, e *execution
 	}
 	e.command = c.Command
 	if c.key == nil {
-		m.execute(e)
+		resp = m.execute(e)
 	} else {
-		e.response = m.withKey(c, func() Response {
-			m.execute(e)
-			return e.response
-		})
+		resp = m.withKey(c, func() Response { return m.execute(e) })
 	}
 	// Errors are cached too, because apply may have changed the state before it returned one.
-	if run := session.CachedResponses.runFor(c.Sequence, e.from.remaining()); !run.addSimilar(&e.response) {
-		run.add(m.toCached(e.response))
+	if run := session.CachedResponses.runFor(c.Sequence, e.from.remaining()); !run.addSimilar(&resp) {
+		run.add(m.toCached(resp))
 	}
+	return resp
 }
 
 // evictSessionIfFull makes space for one more session by evicting the least recently active one. It raises the eviction

@@ -42,9 +42,8 @@ func TestACommandIsForgottenExactlyIfItMayHaveBeenExecuted(t *testing.T) {
 	}{{5, 3, false}, {4, 3, true}, {5, 2, true}} {
 		m := newTally(nil)
 		w := &clientSession{EvictionWatermark: 5, AckedBelow: 3}
-		var e execution
-		m.applyCommand(w, &logEntry{EntryHead: EntryHead{SinceIndex: c.since, Sequence: c.number}, Command: new(1)}, &e)
-		if got := e.response; got.Expired != c.forgotten {
+		got := m.applyCommand(w, &logEntry{EntryHead: EntryHead{SinceIndex: c.since, Sequence: c.number}, Command: new(1)}, new(execution))
+		if got.Expired != c.forgotten {
 			t.Errorf("%+v: got %+v", c, got)
 		}
 	}

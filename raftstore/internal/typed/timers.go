@@ -210,9 +210,8 @@ func (m *Machine) fireTimers(at EntryInfo, now Times) {
 			command = stored.Command
 		}
 		e := execution{EntryInfo: at, now: now, from: commandSource{entry: entry}, command: command, timer: new(due)}
-		m.execute(&e)
-		if e.response.Error != nil && m.cfg.TimerFailed != nil {
-			m.cfg.TimerFailed(due.name, *e.response.Error)
+		if resp := m.execute(&e); resp.Error != nil && m.cfg.TimerFailed != nil {
+			m.cfg.TimerFailed(due.name, *resp.Error)
 		}
 	}
 }
