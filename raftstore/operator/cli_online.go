@@ -199,7 +199,8 @@ func (inv *invocation) backup(set *flag.FlagSet) action {
 
 // repeatedEffectsWarning precedes a restore or a recovery.
 const repeatedEffectsWarning = "warning: timers and deliveries that have run since the state was saved will run again, and the messages " +
-	"that those timers add get new ids; to look at them before they go out, run all nodes with -pause-deliveries"
+	"that those timers add get new ids; to look at them before they go out, run all nodes with -pause-deliveries, " +
+	"which the program has if it calls Flags.WithDeliveryPause"
 
 // restore replaces the cluster's state with a backup. It verifies the file before it sends anything, and by default
 // first saves the state that it is about to replace.
