@@ -61,18 +61,17 @@ var errRunsElsewhere = errors.New("this Mesos master does not know the framework
 var errChallenged = errors.New(frameworkid.OwnerCheckMessage)
 
 // ownerCheck decides before each subscription of one leadership whether the cluster may take the framework.
-// beforeSubscribing runs on the scheduler client's goroutine, and onSubscribed and isInProgress on the session's. The
-// fields that they share are atomic.
+// beforeSubscribing runs on the scheduler client's goroutine, and onSubscribed, isInProgress and isAsking on the session's.
+// The fields that they share are atomic.
 type ownerCheck struct {
 	cfg         *Config
-	lastRequest atomic.Pointer[subscribeRequest] // what beforeSubscribing has chosen last
-	started     atomic.Bool                      // beforeSubscribing has been called
-	hiddenSince time.Time                        // when the master first hid its frameworks; see withRetries
-	splitSince  time.Time                        // when the current run of errRunsElsewhere began; see findIncumbent
-	asking      atomic.Bool                      // a master that is up has yet to answer
-	gaveUp      atomic.Pointer[time.Time]        // when the check went on unanswered, unless a subscription has followed
-	displaced   atomic.Int32                     // how many unconfirmed subscriptions in a row another scheduler has ended
-	challenged  atomic.Bool                      // the last subscription that Mesos accepted was a challenge
+	lastRequest atomic.Pointer[subscribeRequest]     // what beforeSubscribing has chosen last
+	master      atomic.Pointer[frameworklist.Master] // what beforeSubscribing was given last; nil before its first call
+	hiddenSince time.Time                            // when the master first hid its frameworks; see withRetries
+	splitSince  time.Time                            // when the current run of errRunsElsewhere began; see findIncumbent
+	gaveUp      atomic.Pointer[time.Time]            // when the check went on unanswered, unless a subscription has followed
+	displaced   atomic.Int32                         // how many unconfirmed subscriptions in a row another scheduler has ended
+	challenged  atomic.Bool                          // the last subscription that Mesos accepted was a challenge
 }
 
 // subscribeRequest is what the labels of a SUBSCRIBE have asserted.
@@ -90,7 +89,7 @@ type subscribeRequest struct {
 // labels to subscribe with, or an *otherOwnerError if the cluster must yield. It may block for a grace period, and
 // while the master is slow.
 func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Master) ([]frameworklist.Label, error) {
-	o.started.Store(true)
+	o.master.Store(new(m))
 	if err := o.awaitParent(ctx); err != nil {
 		return nil, err
 	}
@@ -123,8 +122,16 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 		o.lastRequest.Store(&subscribeRequest{challenge: true})
 		return append(ownerLabels(inc.cluster, inc.generation), frameworklist.Label{Key: challengeLabel, Value: self.cluster}), nil
 	}
-	fw = o.cfg.Record.Framework() // an operator may have confirmed the ownership meanwhile
-	if fw.Owner.Pending {         // an application from a backup is in as much doubt as its cluster
+	request, labels := o.takeoverRequest(self, inc, answered)
+	o.lastRequest.Store(request)
+	return labels, nil
+}
+
+// takeoverRequest returns the request and the labels with which the cluster subscribes in place of inc. answered says
+// whether Mesos has named the incumbent.
+func (o *ownerCheck) takeoverRequest(self contender, inc incumbent, answered bool) (*subscribeRequest, []frameworklist.Label) {
+	fw := o.cfg.Record.Framework() // an operator may have confirmed the ownership meanwhile
+	if fw.Owner.Pending {          // an application from a backup is in as much doubt as its cluster
 		answered = answered && !o.cfg.parent().Owner.Unconfirmed
 	} else { // no other cluster can have a random ID that this one has never used
 		answered = answered || o.cfg.Record.Unused()
@@ -137,12 +144,11 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 		// The label also tells the next leader, if this one dies before it has committed the ownership.
 		labels = append(labels, frameworklist.Label{Key: unconfirmedLabel, Value: strconv.FormatBool(fw.Owner.Pending)})
 	}
-	o.lastRequest.Store(request)
 	labels = append(labels, ownerLabels(self.cluster, request.ownership.Generation)...)
 	if origin := o.cfg.origin(); origin != "" {
 		labels = append(labels, frameworklist.Label{Key: originLabel, Value: origin})
 	}
-	return labels, nil
+	return request, labels
 }
 
 // needsAnswer reports whether the cluster must keep asking instead of going on unconfirmed. That is so if it has been
@@ -174,7 +180,13 @@ func (o *ownerCheck) contender(fw fsm.Framework) contender {
 // isInProgress reports whether a subscription that is missing for this reason may be late only because the check takes
 // time.
 func (o *ownerCheck) isInProgress(reason error) bool {
-	return o.started.Load() && (errors.Is(reason, errNoResponse) || errors.Is(reason, errChallenged))
+	return o.master.Load() != nil && (errors.Is(reason, errNoResponse) || errors.Is(reason, errChallenged))
+}
+
+// isAsking reports whether a master that is up has yet to answer the check.
+func (o *ownerCheck) isAsking() bool {
+	m := o.master.Load()
+	return m != nil && m.IsAsking != nil && m.IsAsking()
 }
 
 // withRetries returns m with calls that are retried while a proxy gives up on a slow master. If mayBeCopy is set, they
@@ -205,7 +217,7 @@ func (o *ownerCheck) awaitIncumbent(ctx context.Context, m frameworklist.Master,
 	if o.hasJustGivenUp() {
 		return incumbent{}, frameworklist.ErrUnanswered
 	}
-	ctx, cancel := context.WithCancelCause(frameworklist.WithAsking(ctx, &o.asking))
+	ctx, cancel := context.WithCancelCause(ctx)
 	var timer sync.WaitGroup
 	defer timer.Wait()
 	defer cancel(nil)
@@ -380,6 +392,13 @@ func (o *ownerCheck) onSubscribed(ctx context.Context, w *Writer) error {
 		AppId: o.cfg.AppID, FrameworkId: fw.ID, Generation: sent.ownership.Generation, Replaces: sent.ownership.Replaces,
 		Unconfirmed: sent.ownership.Unconfirmed,
 	})
+}
+
+// onDisplaced is called when another scheduler has ended the subscription.
+func (o *ownerCheck) onDisplaced() {
+	if o.isUnconfirmed() {
+		o.displaced.Add(1)
+	}
 }
 
 // isUnconfirmed reports whether the latest subscription was made without knowing that this cluster is the owner.

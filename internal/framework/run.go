@@ -110,9 +110,7 @@ func (l *leadership) runSession(ctx context.Context) {
 	e.setStatus(Status{Leading: true, Err: err})
 	log := e.cfg.Logger
 	if errors.Is(err, scheduler.ErrFailedOver) {
-		if l.owner.isUnconfirmed() {
-			l.owner.displaced.Add(1)
-		}
+		l.owner.onDisplaced()
 		log = log.With("possible_cause", "a delayed older subscription, or Spark's dispatcher was restarted after a migration: "+
 			"if so, stop it and repeat 'ha-dispatcher migrate' to find the submissions that it has accepted")
 	}

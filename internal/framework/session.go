@@ -339,7 +339,7 @@ func (s *Session) onSubscribeTimeout(ctx context.Context) {
 	s.lead.releaseSlot() // an engine that cannot subscribe must not hold up the others
 	s.lead.commitDisconnect(ctx, reason)
 	// A master that is busy with this leader's question looks unreachable, and the next leader would only ask it again.
-	if s.engine.cfg.OnUnreachable != nil && !s.lead.owner.asking.Load() {
+	if s.engine.cfg.OnUnreachable != nil && !s.lead.owner.isAsking() {
 		s.engine.cfg.OnUnreachable(ctx, reason)
 	}
 }

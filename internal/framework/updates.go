@@ -208,7 +208,7 @@ func (s *Session) mayAcknowledge(st *mesos.TaskStatus) bool {
 
 // AcknowledgeLater defers the acknowledgment of st until the returned function is called, from any goroutine. Until
 // then Mesos resends the status, even to the next leader. It must be called from Policy.StatusCommitted, with the
-// status that was passed to that.
+// status that was passed to that. This call also cancels the usual acknowledgment, so a policy cannot forget to do that.
 func (s *Session) AcknowledgeLater(st *mesos.TaskStatus) (acknowledge func()) {
 	s.deferredAck = st
 	if !s.mayAcknowledge(st) {

@@ -32,6 +32,7 @@ type Client struct {
 
 	events  chan Event
 	started atomic.Bool // Run has been called
+	asking  atomic.Bool // readJSON is waiting for a master that is up
 	// inFlight counts the calls between beginCall and the end of finishCall. Add is called only with mu held and an
 	// active subscription, so it cannot race with the Wait in stop.
 	inFlight sync.WaitGroup

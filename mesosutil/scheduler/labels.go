@@ -35,7 +35,7 @@ func (c *Client) labelsFromHook(ctx context.Context, endpoint string) ([]framewo
 	if hook == nil {
 		return nil, nil
 	}
-	return hook(ctx, frameworklist.Master{URL: baseURL(endpoint), Call: c.readJSON})
+	return hook(ctx, frameworklist.Master{URL: baseURL(endpoint), Call: c.readJSON, IsAsking: c.asking.Load})
 }
 
 // addLabels appends labels to those that info already has.
@@ -62,8 +62,8 @@ func (c *Client) readJSON(ctx context.Context, master, path string, body []byte,
 	if errors.Is(pingErr, context.DeadlineExceeded) {
 		return pingErr
 	}
-	frameworklist.SetAsking(ctx, pingErr == nil)
-	defer frameworklist.SetAsking(ctx, false)
+	c.asking.Store(pingErr == nil)
+	defer c.asking.Store(false)
 	// The timeout is short, because a master that has just failed must not delay the attempt at the next one for long.
 	isUp := func() bool { return isFromLeader(ping(time.Second / 2)) }
 	err := c.readJSONOnce(ctx, master, path, body, into)

@@ -3,7 +3,6 @@ package frameworklist
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 )
 
 // The engine and the scheduler client exchange a few values through the context, because programs create and wrap their
@@ -26,20 +25,6 @@ func WithHook(ctx context.Context, h Hook) context.Context {
 func HookOf(ctx context.Context) Hook {
 	h, _ := ctx.Value(hookKey{}).(Hook)
 	return h
-}
-
-type askingKey struct{}
-
-// WithAsking returns a context for Master.Call, which then keeps asking set while it waits for a master that is up.
-func WithAsking(ctx context.Context, asking *atomic.Bool) context.Context {
-	return context.WithValue(ctx, askingKey{}, asking)
-}
-
-// SetAsking sets the flag that WithAsking has stored in ctx, if there is one.
-func SetAsking(ctx context.Context, value bool) {
-	if asking, found := ctx.Value(askingKey{}).(*atomic.Bool); found {
-		asking.Store(value)
-	}
 }
 
 type teardownKey struct{}

@@ -50,6 +50,8 @@ type Master struct {
 	// Call requests path from the master at the given URL, and decodes the JSON response into the last argument. It
 	// uses POST if there is a body. Unless the master is down, only ctx need limit the wait.
 	Call func(ctx context.Context, master, path string, body []byte, into any) error
+	// IsAsking reports whether Call is waiting for a master that is up. Any goroutine may call it. Optional.
+	IsAsking func() bool
 }
 
 // FromList finds the framework with this ID in the list of all frameworks (GET_FRAMEWORKS), which leaves out their
