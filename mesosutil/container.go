@@ -68,34 +68,26 @@ func ParseContainer(conf Lookup) (Container, error) {
 			return Container{}, &ParseError{Key: DockerForceKey, Kind: "boolean", Item: text, Reason: `must be "true" or "false"`}
 		}
 	}
-	if err := c.parseLists(conf); err != nil {
-		return Container{}, err
-	}
-	c.Network, _ = conf(NetworkNameKey)
-	labels, _ := conf(NetworkLabelsKey)
-	var err error
-	if c.NetworkLabels, err = ParseLabels(labels); err != nil {
-		return Container{}, withKey(err, NetworkLabelsKey)
-	}
-	return c, nil
-}
-
-// parseLists sets Volumes, PortMappings and Parameters from their comma-separated properties.
-func (c *Container) parseLists(conf Lookup) (err error) {
 	items := func(key string) []string {
 		text, _ := conf(key)
 		return SplitList(text)
 	}
+	var err error
 	if c.Volumes, err = ParseVolumes(items(DockerVolumesKey)); err != nil {
-		return withKey(err, DockerVolumesKey)
+		return Container{}, withKey(err, DockerVolumesKey)
 	}
 	if c.PortMappings, err = ParsePortMappings(items(DockerPortMapsKey)); err != nil {
-		return withKey(err, DockerPortMapsKey)
+		return Container{}, withKey(err, DockerPortMapsKey)
 	}
 	if c.Parameters, err = ParseParameters(items(DockerParamsKey)); err != nil {
-		return withKey(err, DockerParamsKey)
+		return Container{}, withKey(err, DockerParamsKey)
 	}
-	return nil
+	c.Network, _ = conf(NetworkNameKey)
+	labels, _ := conf(NetworkLabelsKey)
+	if c.NetworkLabels, err = ParseLabels(labels); err != nil {
+		return Container{}, withKey(err, NetworkLabelsKey)
+	}
+	return c, nil
 }
 
 // Info returns the ContainerInfo of a task. It is never nil, even if the

@@ -199,10 +199,7 @@ func ResourceRole(r *mesos.Resource) string {
 			return role
 		}
 	}
-	if r.Role != nil && *r.Role != "" {
-		return *r.Role
-	}
-	return mesos.DefaultRole
+	return cmp.Or(r.GetRole(), mesos.DefaultRole)
 }
 
 // isReserved reports whether r is reserved for a role other than "*".

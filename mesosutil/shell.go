@@ -3,6 +3,7 @@ package mesosutil
 import (
 	"bytes"
 	"encoding/base64"
+	"slices"
 	"strings"
 )
 
@@ -110,12 +111,7 @@ func isVariableStart(s string) bool {
 
 // isVariableName reports whether s is not empty, and has only characters that the name of a shell variable may contain.
 func isVariableName(s string) bool {
-	for i := 0; i < len(s); i++ {
-		if !isVariableNameByte(s[i]) {
-			return false
-		}
-	}
-	return s != ""
+	return s != "" && !slices.ContainsFunc([]byte(s), func(c byte) bool { return !isVariableNameByte(c) })
 }
 
 func isVariableNameByte(c byte) bool {

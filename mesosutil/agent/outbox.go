@@ -61,7 +61,10 @@ func (o *outbox) add(ctx context.Context, s mesos.TaskStatus, size int) error {
 			o.byUUID[string(s.UUID)] = o.unsent.PushBack(u)
 			o.bytes += size
 			o.mu.Unlock()
-			o.wakeSender()
+			select {
+			case o.wake <- struct{}{}:
+			default:
+			}
 			return nil
 		}
 		freed := o.freed
@@ -71,14 +74,6 @@ func (o *outbox) add(ctx context.Context, s mesos.TaskStatus, size int) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-	}
-}
-
-// wakeSender tells the sending goroutine that an update was added. It never blocks.
-func (o *outbox) wakeSender() {
-	select {
-	case o.wake <- struct{}{}:
-	default:
 	}
 }
 

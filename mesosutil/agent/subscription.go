@@ -163,17 +163,15 @@ func (s *subscription) rejectTaskGroup(g *executor.Event_LaunchGroup) error {
 func (s *subscription) sendUpdates() {
 	c := s.client
 	backoff := retry.Backoff{Min: minBackoff, Max: time.Second}
-	for {
+	for s.ctx.Err() == nil {
 		u, wait := c.outbox.next()
 		if u == nil {
-			s.waitForUpdate(wait)
-			if s.ctx.Err() != nil {
-				return
+			select {
+			case <-s.ctx.Done():
+			case <-c.outbox.wake:
+			case <-time.After(wait):
 			}
 			continue
-		}
-		if s.ctx.Err() != nil {
-			return
 		}
 		err := c.call(s.ctx, calls.Update(u.status))
 		switch {
@@ -188,14 +186,5 @@ func (s *subscription) sendUpdates() {
 			c.log.Debug("update not accepted, retrying", "task", u.status.TaskID.Value, "err", err)
 			backoff.Wait(s.ctx)
 		}
-	}
-}
-
-// waitForUpdate waits until an update is added to the outbox, d has passed, or the subscription ends.
-func (s *subscription) waitForUpdate(d time.Duration) {
-	select {
-	case <-s.ctx.Done():
-	case <-s.client.outbox.wake:
-	case <-time.After(d):
 	}
 }

@@ -232,8 +232,8 @@ func (c *Client) beginCall(findStale func(*subscription) string, offerIDs []stri
 			return nil, c.rejectCall(call, mesosutil.ErrStaleOffer, detail)
 		}
 	}
-	for _, detail := range offerIDs {
-		s.offers[detail] = offerInCall
+	for _, id := range offerIDs {
+		s.offers[id] = offerInCall
 	}
 	call.FrameworkID = &mesos.FrameworkID{Value: c.frameworkID}
 	c.inFlight.Add(1)

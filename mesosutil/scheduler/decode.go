@@ -1,6 +1,8 @@
 package scheduler
 
 import (
+	"bytes"
+
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"github.com/mesos/mesos-go/api/v1/lib/encoding"
 	"github.com/mesos/mesos-go/api/v1/lib/encoding/framing"
@@ -24,6 +26,9 @@ const (
 	fieldOfferAttribute  = 7
 	fieldOfferAllocation = 10
 )
+
+// offersType is the encoding of the type field of an OFFERS event.
+var offersType = protowire.AppendVarint(protowire.AppendTag(nil, fieldEventType, protowire.VarintType), uint64(scheduler.Event_OFFERS))
 
 // decoder returns a function that decodes the next event from records.
 func (c *Client) decoder(records framing.Reader) func(*scheduler.Event) error {
@@ -53,8 +58,8 @@ func decodeEvent(record []byte, ev *scheduler.Event) error {
 // decodeOffers returns the offers in record. It returns false unless record is a valid OFFERS event with the layout
 // that Mesos gives it: the type, followed by a list of at least one offer, and nothing else.
 func decodeOffers(record []byte) ([]mesos.Offer, bool) {
-	number, eventType, rest := nextVarint(record)
-	if number != fieldEventType || eventType != uint64(scheduler.Event_OFFERS) {
+	rest, isOffers := bytes.CutPrefix(record, offersType)
+	if !isOffers {
 		return nil, false
 	}
 	number, list, rest := nextField(rest)
@@ -86,19 +91,6 @@ func nextField(data []byte) (number protowire.Number, value, rest []byte) {
 	value, m := protowire.ConsumeBytes(data[n:])
 	if m < 0 {
 		return 0, nil, nil
-	}
-	return number, value, data[n+m:]
-}
-
-// nextVarint is nextField for integers and enums.
-func nextVarint(data []byte) (number protowire.Number, value uint64, rest []byte) {
-	number, kind, n := protowire.ConsumeTag(data)
-	if n < 0 || kind != protowire.VarintType {
-		return 0, 0, nil
-	}
-	value, m := protowire.ConsumeVarint(data[n:])
-	if m < 0 {
-		return 0, 0, nil
 	}
 	return number, value, data[n+m:]
 }

@@ -66,20 +66,16 @@ func (f Framework) Info() (*mesos.FrameworkInfo, error) {
 
 // capabilities returns the capabilities that Info lists.
 func (f Framework) capabilities() []mesos.FrameworkInfo_Capability {
-	types := []mesos.FrameworkInfo_Capability_Type{
-		mesos.FrameworkInfo_Capability_PARTITION_AWARE,
-		mesos.FrameworkInfo_Capability_TASK_KILLING_STATE,
-		mesos.FrameworkInfo_Capability_MULTI_ROLE,
+	capabilities := []mesos.FrameworkInfo_Capability{
+		{Type: mesos.FrameworkInfo_Capability_PARTITION_AWARE},
+		{Type: mesos.FrameworkInfo_Capability_TASK_KILLING_STATE},
+		{Type: mesos.FrameworkInfo_Capability_MULTI_ROLE},
 	}
 	if f.GPUs {
-		types = append(types, mesos.FrameworkInfo_Capability_GPU_RESOURCES)
+		capabilities = append(capabilities, mesos.FrameworkInfo_Capability{Type: mesos.FrameworkInfo_Capability_GPU_RESOURCES})
 	}
 	if f.ReservationRefinement {
-		types = append(types, mesos.FrameworkInfo_Capability_RESERVATION_REFINEMENT)
-	}
-	capabilities := make([]mesos.FrameworkInfo_Capability, len(types))
-	for i, t := range types {
-		capabilities[i].Type = t
+		capabilities = append(capabilities, mesos.FrameworkInfo_Capability{Type: mesos.FrameworkInfo_Capability_RESERVATION_REFINEMENT})
 	}
 	return capabilities
 }

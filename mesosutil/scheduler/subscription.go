@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/gogo/protobuf/proto"
@@ -167,12 +168,10 @@ func (c *Client) subscribeCall() *scheduler.Call {
 func (c *Client) readEvents(ctx context.Context, s *subscription, masters []string) (subscribed bool, err error) {
 	defer s.close()
 	defer c.markDisconnected(s)
-	watcherDone := make(chan struct{})
-	go func() {
-		defer close(watcherDone)
-		c.watchMasters(s, masters)
-	}()
-	defer func() { s.cancel(errStreamEnded); <-watcherDone }()
+	var watcher sync.WaitGroup
+	watcher.Go(func() { c.watchMasters(s, masters) })
+	defer watcher.Wait()
+	defer s.cancel(errStreamEnded)
 
 	s.maxSilence = c.cfg.CallTimeout // until SUBSCRIBED announces the heartbeat interval
 	decode := c.decoder(wire.NewRecordReader(s, c.cfg.MaxRecordBytes))
