@@ -138,6 +138,9 @@ func (c Config) withDefaults() (Config, error) {
 	if c.CommandSet == nil {
 		c.CommandSet = func() uint32 { return commandSetOf(c.Log) }
 	}
+	if c.Nodes == nil {
+		c.Nodes = func() []string { return nil }
+	}
 	if c.Clock == nil {
 		c.Clock = time.Now
 	}

@@ -34,7 +34,7 @@ type Host struct {
 // published in Host.entries.
 type entry struct {
 	seq     uint64       // fsm.App.Seq, which tells the application from others that have had its ID
-	feed    *appFeed     // the backend's Config.Feed
+	feed    *appFeed     // the backend's Config.Feed; may be nil if err is set
 	backend appBackend   // nil if err is set
 	tasks   *remoteTasks // the task scheduler in fine-grained mode; else nil
 	err     error        // why the application cannot run
@@ -84,7 +84,7 @@ func (h *Host) Run(ctx context.Context) error {
 }
 
 // entry returns this node's entry for an application, and creates it if necessary. An entry with an error is created
-// again once the application is stopped, because initEntry then has a fallback.
+// again once the application is stopped, because newEntry then has a fallback.
 func (h *Host) entry(a *fsm.App) *entry {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -92,8 +92,7 @@ func (h *Host) entry(a *fsm.App) *entry {
 		return e
 	}
 	h.sweep()
-	e := &entry{seq: a.Seq, feed: newAppFeed()}
-	e.err = h.initEntry(a, e)
+	e := h.newEntry(a)
 	h.entries[a.ID] = e
 	return e
 }
@@ -131,17 +130,18 @@ func (h *Host) forget(a *fsm.App) {
 	}
 }
 
-// initEntry creates the backend of a registered application in e. If the stored specification is no longer usable, the
-// application still gets a backend once it is stopped, so that its executors can be ended.
-func (h *Host) initEntry(a *fsm.App, e *entry) error {
+// newEntry returns an entry with the backend of a registered application. If the stored specification is no longer usable,
+// the application still gets a backend once it is stopped, so that its executors can be ended.
+func (h *Host) newEntry(a *fsm.App) *entry {
 	spec, err := decodeSpec(a)
+	e := &entry{seq: a.Seq, err: err}
 	if err == nil {
-		err = h.initEntryFrom(a, spec, e)
+		e = h.entryFrom(a, spec)
 	}
-	if err != nil && a.Stopped {
-		err = h.initEntryFrom(a, teardownSpec(a, spec), e)
+	if e.err != nil && a.Stopped {
+		return h.entryFrom(a, teardownSpec(a, spec))
 	}
-	return err
+	return e
 }
 
 // teardownSpec returns a specification with only what it takes to subscribe as an application and end it: its name, its
@@ -161,18 +161,18 @@ func teardownSpec(a *fsm.App, spec *api.Application) *api.Application {
 	return out
 }
 
-// initEntryFrom creates a backend in e from a specification.
-func (h *Host) initEntryFrom(a *fsm.App, spec *api.Application, e *entry) error {
+// entryFrom returns an entry whose backend is created from a specification.
+func (h *Host) entryFrom(a *fsm.App, spec *api.Application) *entry {
 	s, err := h.cfg.complete(spec)
 	if err != nil {
-		return err
+		return &entry{seq: a.Seq, err: err}
 	}
+	e := &entry{seq: a.Seq, feed: newAppFeed(), newMesos: h.mesosFactory(s)}
 	s.backend.AppID, s.backend.Feed, s.backend.Context.User = a.ID, e.feed, a.User
 	s.backend.Context.TaskUser = cmp.Or(a.Owner.GetTaskUser(), h.cfg.taskUser(a.User))
 	s.backend.Context.PrivateFiles = a.Owner.GetTaskUser() != ""
-	e.newMesos = h.mesosFactory(s)
-	e.backend, e.tasks, err = h.newBackend(s)
-	return err
+	e.backend, e.tasks, e.err = h.newBackend(s)
+	return e
 }
 
 // mesosFactory returns the function that creates an application's scheduler clients.

@@ -5,8 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
@@ -154,19 +152,14 @@ func (l *leadership) start(ctx context.Context, a *fsm.App) {
 }
 
 // stopDisallowed stops an application whose user was allowed when it was registered, but is not allowed by this node's
-// configuration.
+// configuration. It retries until the command is committed or ctx ends.
 func (l *leadership) stopDisallowed(ctx context.Context, a *fsm.App) {
 	reason := "executors may no longer run as " + a.User
 	l.host.cfg.Logger.Warn("stopping an application: "+reason, "app", a.ID)
-	l.write(ctx, fsm.NumberStopApp, &fsmpb.StopApp{AppId: a.ID, Reason: reason})
-}
-
-// write commits a command in this term, and retries until that succeeds or ctx ends. It ignores whether the state
-// machine accepts the command.
-func (l *leadership) write(ctx context.Context, n fsm.Number, body proto.Message) {
+	stop := &fsmpb.StopApp{AppId: a.ID, Reason: reason}
 	w := framework.Writer{Log: l.host.cfg.Log, Term: l.term, Clock: l.host.cfg.Clock}
 	for {
-		if _, err := w.Write(ctx, n, body); err == nil || !retry.Sleep(ctx, 100*time.Millisecond) {
+		if _, err := w.Write(ctx, fsm.NumberStopApp, stop); err == nil || !retry.Sleep(ctx, 100*time.Millisecond) {
 			return
 		}
 	}

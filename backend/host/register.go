@@ -71,34 +71,14 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 		sum := sha256.Sum256(append([]byte(a.ID+"\x00"), spec...))
 		fingerprint = binary.BigEndian.Uint64(sum[:8]) | 1
 	}
-	// The framework ID is committed with the registration, before Mesos hears of it, so that any leader can repeat the
-	// SUBSCRIBE.
-	settings := b.Settings()
-	namedQueue := sparkconf.AppQueue.Get(sparkconf.New(a.Properties))
-	body := &fsmpb.HostApp{
-		IdPrefix: "app-" + h.cfg.Clock().UTC().Format("20060102150405") + "-",
-		App: &fsmpb.RegisterApp{
-			AppId: a.ID, Name: a.Name, Spec: spec, User: s.user, FrameworkId: cmp.Or(settings.Framework.ID, uuid.NewString()),
-			MaxAgentFailures: backend.MaxAgentFailures, ExcludeMs: settings.ExcludeFor.Milliseconds(),
-			Totals: []*fsm.ProfileTotal{{Total: settings.InitialTotal}}, Checkpoint: settings.Framework.Checkpoint,
-		},
-		FailoverTimeoutMs: s.failoverTimeout.Milliseconds(), MaxApps: uint32(h.cfg.MaxApplications),
-		Queue: h.cfg.queueFor(namedQueue), NamesUser: a.User != "",
-	}
-	if s.fineGrained { // no executors are requested, and Spark itself excludes agents after failures
-		body.FineGrained, body.App.Totals, body.App.MaxAgentFailures = true, nil, 0
-	}
 	key := cmp.Or(r.Key, secret.Random()) // without a key of its own, the client cannot ask for the secret again
-	h.addSecret(body, key)
-	if h.cfg.CommandSet() >= fsm.RegisteredBySince {
-		body.RegisteredBy = strings.ToValidUTF8(r.User, "\uFFFD")
-	}
-	hasFrameworkID := settings.Framework.ID != ""
+	body := h.registrationCommand(&a, s, b.Settings(), spec, r.User, key)
+	hasFrameworkID := b.Settings().Framework.ID != ""
 	res, err := h.commitRegistration(ctx, body, a.Properties, r, fingerprint, hasFrameworkID)
 	if err != nil {
 		return out, false, err
 	}
-	if err := registrationError(res, namedQueue); err != nil {
+	if err := registrationError(res, namedQueue(&a)); err != nil {
 		return out, false, err
 	}
 
@@ -117,6 +97,42 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 		out.Secret = secretOf(body.SecretSalt, body.SecretHash, key)
 	}
 	return out, known, nil
+}
+
+// registrationCommand returns the command that registers an application for the client user. spec is the result of
+// encodeSpec, and key is the registration's idempotency key.
+func (h *Host) registrationCommand(
+	a *api.Application, s *completedSpec, settings *backend.Settings, spec []byte, user, key string,
+) *fsmpb.HostApp {
+	// The framework ID is committed with the registration, before Mesos hears of it, so that any leader can repeat the
+	// SUBSCRIBE.
+	body := &fsmpb.HostApp{
+		IdPrefix: "app-" + h.cfg.Clock().UTC().Format("20060102150405") + "-",
+		App: &fsmpb.RegisterApp{
+			AppId: a.ID, Name: a.Name, Spec: spec, User: s.user, FrameworkId: cmp.Or(settings.Framework.ID, uuid.NewString()),
+			MaxAgentFailures: backend.MaxAgentFailures, ExcludeMs: settings.ExcludeFor.Milliseconds(),
+			Totals: []*fsm.ProfileTotal{{Total: settings.InitialTotal}}, Checkpoint: settings.Framework.Checkpoint,
+		},
+		FailoverTimeoutMs: s.failoverTimeout.Milliseconds(), MaxApps: uint32(h.cfg.MaxApplications),
+		Queue: h.cfg.queueFor(namedQueue(a)), NamesUser: a.User != "",
+	}
+	if s.fineGrained { // no executors are requested, and Spark itself excludes agents after failures
+		body.FineGrained, body.App.Totals, body.App.MaxAgentFailures = true, nil, 0
+	}
+	// The secret itself is never stored. It is derived from the salt and key, so a client that retries gets the same one.
+	if h.cfg.CommandSet() >= fsm.SecretsSince {
+		body.SecretSalt = []byte(secret.Random())
+		body.SecretHash = secret.Hash(secret.OfApp(body.SecretSalt, key))
+	}
+	if h.cfg.CommandSet() >= fsm.RegisteredBySince {
+		body.RegisteredBy = strings.ToValidUTF8(user, "\uFFFD")
+	}
+	return body
+}
+
+// namedQueue returns the queue that an application names, or "".
+func namedQueue(a *api.Application) string {
+	return sparkconf.AppQueue.Get(sparkconf.New(a.Properties))
 }
 
 // commitRegistration commits a registration. fingerprint identifies the content of the client's request, and
@@ -179,17 +195,6 @@ func unusedFrameworkID(v *fsm.View, wanted string) (id string, ofDriver bool) {
 		number = max(number, usedNumber+1)
 	}
 	return frameworkid.Numbered(attempt.FrameworkID, number), true
-}
-
-// addSecret adds the salt and the hash of a new application's secret to its registration, if all members support
-// secrets. The secret itself is never stored. It is derived from the salt and key, the registration's idempotency key,
-// so a client that retries gets the same one.
-func (h *Host) addSecret(c *fsmpb.HostApp, key string) {
-	if h.cfg.CommandSet() < fsm.SecretsSince {
-		return
-	}
-	c.SecretSalt = []byte(secret.Random())
-	c.SecretHash = secret.Hash(secret.OfApp(c.SecretSalt, key))
 }
 
 // secretOf derives an application's secret from its salt and an idempotency key. It returns "" if the result does not

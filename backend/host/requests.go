@@ -219,9 +219,7 @@ func (h *Host) Heard(ctx context.Context, id string) error {
 		return err
 	}
 	for _, x := range a.Exclusions {
-		// Find the exclusion from Away by its reason, because an earlier release excludes the host "*" instead of the
-		// agent "*".
-		if x.Reason == api.DriverAway {
+		if isAway(x) {
 			lift := &fsmpb.ExcludeHost{AppId: id, AgentId: x.AgentId, Host: x.Host, Lift: true}
 			return h.proposeChange(ctx, "", id, api.Request{}, fsm.NumberExcludeHost, lift)
 		}
@@ -242,6 +240,10 @@ func (h *Host) Away(ctx context.Context, id string) error {
 	}
 	return h.proposeChange(ctx, "", id, api.Request{}, fsm.NumberExcludeHost, body)
 }
+
+// isAway reports whether an exclusion is the one from Away. It reads the reason, because the records of releases 0.1.0 to
+// 0.8.0 have no field for that. Below fsm.AwaySince, Away excludes the host "*", as a user can too.
+func isAway(x *fsm.Exclusion) bool { return x.Reason == api.DriverAway }
 
 // app returns a hosted application, or ErrNotFound. If this node does not know the application, it first catches up
 // with the log, because another node may have just registered it.

@@ -47,7 +47,7 @@ func (h *Host) App(v *fsm.View, id string) (api.AppStatus, error) {
 		return api.AppStatus{}, ErrNotFound
 	}
 	out := h.status(v, a)
-	out.Nodes = h.nodes()
+	out.Nodes = h.cfg.Nodes()
 	return out, nil
 }
 
@@ -232,9 +232,7 @@ func (h *Host) exclusions(a *fsm.App, redactText func(string) string) []api.AppE
 		if until != nil {
 			*until = until.Add(clockOffset).Truncate(time.Millisecond)
 		}
-		shown := api.AppExclusion{
-			Host: x.Host, AgentID: x.AgentId, Until: until, Reason: redactText(x.Reason), ByDriver: x.Reason == api.DriverAway,
-		}
+		shown := api.AppExclusion{Host: x.Host, AgentID: x.AgentId, Until: until, Reason: redactText(x.Reason), ByDriver: isAway(x)}
 		if x.AgentId == backend.AnyHost {
 			shown.Host, shown.AgentID = backend.AnyHost, ""
 		}

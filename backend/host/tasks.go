@@ -47,7 +47,7 @@ func (h *Host) Tasks(ctx context.Context, id string, c *api.TaskConnection, writ
 		}
 		// Send the application's status only if its state or the nodes have changed. Nothing else in it matters to the
 		// driver.
-		if current := stateOf(a) + " " + strings.Join(h.nodes(), " "); current != lastSent {
+		if current := stateOf(a) + " " + strings.Join(h.cfg.Nodes(), " "); current != lastSent {
 			lastSent = current
 			if st, err := h.App(h.cfg.State.View(), id); err == nil {
 				batch = append(batch, api.TaskMessage{App: &st})
@@ -71,14 +71,6 @@ func (h *Host) Tasks(ctx context.Context, id string, c *api.TaskConnection, writ
 		return nil
 	}
 	return err
-}
-
-// nodes returns the URLs of the cluster's members, or nil if Config.Nodes is not set.
-func (h *Host) nodes() []string {
-	if h.cfg.Nodes == nil {
-		return nil
-	}
-	return h.cfg.Nodes()
 }
 
 // AnswerTasks processes the driver's reply to the messages from Tasks. It is safe to repeat. Errors:

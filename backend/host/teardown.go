@@ -74,9 +74,9 @@ func (l *leadership) tearDown(ctx context.Context, a *fsm.App, timeout time.Dura
 	defer cancel()
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
-	cfg, e := &l.host.cfg, &entry{feed: newAppFeed()}
-	if err := l.host.initEntry(a, e); err != nil {
-		return err
+	cfg, e := &l.host.cfg, l.host.newEntry(a)
+	if e.err != nil {
+		return e.err
 	}
 	fw := e.backend.Settings().Framework
 	fw.ID, fw.Checkpoint = a.Framework.ID, a.Checkpoint
