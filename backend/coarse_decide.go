@@ -202,22 +202,15 @@ func (d *decision) round(candidates []*candidate, localOnly bool) bool {
 			if d.live[p.Profile] >= p.Total || (localOnly && d.unservedTasks(p, c.offer.Hostname) <= 0) {
 				continue
 			}
-			if c.reason = d.tryLaunch(c, p); c.reason == "" {
+			var required need
+			if required, c.reason = d.fit(c, p); c.reason == "" {
+				d.launch(c, p, &required)
 				launched = true
 				break
 			}
 		}
 	}
 	return launched
-}
-
-// tryLaunch plans an executor of a profile on an offer and returns "", or returns why it cannot.
-func (d *decision) tryLaunch(c *candidate, p *fsm.ProfileTotal) Reason {
-	required, reason := d.fit(c, p)
-	if reason == "" {
-		d.launch(c, p, &required)
-	}
-	return reason
 }
 
 // fit returns what an executor of a profile would take from an offer. The reason is empty if the executor can be

@@ -23,7 +23,11 @@ import (
 )
 
 // Log is the part of the replicated log that a backend needs. *raftstore.Store implements it.
-// A wrapper should embed the Store: without its AddDuty and HandOverDuties, the node never hands over.
+// A wrapper should embed the Store, because a backend also uses these methods if the Log has them:
+//   - AddDuty and HandOverDuties, without which the node never hands over;
+//   - Linearize, without which Start and StartAgain may act on an outdated state;
+//   - Status, without which all members are assumed to support every command set, and the framework's owner is not checked;
+//   - SetNote, Notes, CheckMembers and LeaderID, without which the nodes do not compare their Mesos masters.
 type Log interface {
 	Propose(ctx context.Context, data []byte) ([]byte, error)
 	ProposeLocal(ctx context.Context, data []byte) ([]byte, error)
@@ -154,73 +158,26 @@ const (
 )
 
 // withDefaults validates c for a mode. It returns a copy with all defaults filled in, and the parsed properties.
-func (c Config) withDefaults(m mode) (Config, *Settings, error) {
-	c.Context.User = cmp.Or(c.Context.User, os.Getenv("SPARK_USER"))
-	if c.Context.User == "" {
-		current, err := user.Current() // Mesos accepts no framework without a user
-		if err != nil {
-			return c, nil, fmt.Errorf("backend: Config.Context.User is not set, and this process's user is not known: %w", err)
-		}
-		c.Context.User = current.Username
+func (c Config) withDefaults(m mode) (_ Config, _ *Settings, err error) {
+	if c.Context.User, err = userOrDefault(c.Context.User); err != nil {
+		return c, nil, err
 	}
-	userConf := c.Context.Conf // keep the user's properties, because parse adds those for a Worker's size
 	settings, err := c.parse(m)
 	if err != nil {
 		return c, nil, err
 	}
+	command, executor, err := c.builders(settings)
+	if err != nil {
+		return c, nil, err
+	}
 	c.AppID = cmp.Or(c.AppID, settings.AppName)
-	switch {
-	case c.State == nil || c.Log == nil:
-		return c, nil, errors.New("backend: Config.State and Config.Log are required")
-	case c.Master == "" && c.NewMesos == nil:
-		return c, nil, errors.New("backend: Config.Master or Config.NewMesos is required")
-	}
-	// Check only a new application's container, so that one that an earlier release has accepted keeps running.
-	if _, registered := c.State.View().App(c.AppID); !registered {
-		if err := settings.checkContainer(); err != nil {
-			return c, nil, err
-		}
-	}
-	c.RequestWait = cmp.Or(c.RequestWait, 10*time.Second)
-	c.Timing = framework.TimingWithDefaults(c.Timing)
-	c.LossWait = cmp.Or(c.LossWait, 5*time.Second)
-	if c.Clock == nil {
-		c.Clock = time.Now
-	}
-	if c.LogTime == nil {
-		c.LogTime = c.Clock
+	if err := c.validate(settings); err != nil {
+		return c, nil, err
 	}
 	c.Logger = timedlog.New(cmp.Or(c.Logger, slog.Default())).With("app", c.AppID)
-	if c.Worker != nil {
-		for _, r := range c.Worker.remarks(sparkconf.View(userConf), m) {
-			c.Logger.Warn("property " + r.Key + ": " + r.Text)
-		}
-	}
-	if settings.ShuffleService && c.Shuffle == nil {
-		c.Logger.Warn("spark.shuffle.service.enabled is true, but Config.Shuffle is not set: " +
-			"the shuffle services will not learn when the application ends; see package shuffle/registrar")
-	}
-	if c.Feed == nil {
-		c.Feed = c.State.Feed()
-	}
-	if c.runsSpark(m) && c.Context.DriverURL == "" {
-		for _, key := range []string{sparkconf.DriverHost.Name, sparkconf.DriverPort.Name} {
-			if settings.conf.Text(key, "") == "" {
-				return c, nil, &InvalidError{Key: key, Reason: "must be set, because executors need the driver's address to register"}
-			}
-		}
-	}
-	if c.Command == nil {
-		c.Command = settings.Command
-	}
-	if build, tune := c.Command, c.TuneExecutor; tune != nil {
-		c.Command = func(e ExecutorSpec) (*mesos.CommandInfo, error) {
-			tune(&e)
-			return build(e)
-		}
-	}
-	if c.Executor == nil {
-		c.Executor = settings.AgentExecutor
+	c.logWarnings(settings, m)
+	if err := c.checkDriverAddress(settings, m); err != nil {
+		return c, nil, err
 	}
 	if c.NewMesos == nil {
 		if c.Credentials == nil {
@@ -233,16 +190,40 @@ func (c Config) withDefaults(m mode) (Config, *Settings, error) {
 		}
 		c.NewMesos = c.newClient
 	}
+	c.Command, c.Executor = command, executor
+	c.RequestWait = cmp.Or(c.RequestWait, 10*time.Second)
+	c.Timing = framework.TimingWithDefaults(c.Timing)
+	c.LossWait = cmp.Or(c.LossWait, 5*time.Second)
+	if c.Clock == nil {
+		c.Clock = time.Now
+	}
+	if c.LogTime == nil {
+		c.LogTime = c.Clock
+	}
+	if c.Feed == nil {
+		c.Feed = c.State.Feed()
+	}
 	return c, settings, nil
 }
 
-// runsSpark reports whether the executors are Spark's own. It must be called before Command and Executor get their
-// defaults.
+// userOrDefault returns name, or else the default of Context.User.
+func userOrDefault(name string) (string, error) {
+	if name = cmp.Or(name, os.Getenv("SPARK_USER")); name != "" {
+		return name, nil
+	}
+	current, err := user.Current() // Mesos accepts no framework without a user
+	if err != nil {
+		return "", fmt.Errorf("backend: Config.Context.User is not set, and this process's user is not known: %w", err)
+	}
+	return current.Username, nil
+}
+
+// runsSpark reports whether the executors are Spark's own. c must be as the program has given it.
 func (c *Config) runsSpark(m mode) bool {
 	return c.Worker == nil && ((m == coarseGrained && c.Command == nil) || (m == fineGrained && c.Executor == nil))
 }
 
-// parse reads the properties. If there is a Worker, it also sets Command and Executor.
+// parse reads the properties, including those that describe the size of a Worker.
 func (c *Config) parse(m mode) (*Settings, error) {
 	switch {
 	case c.runsSpark(m):
@@ -255,13 +236,69 @@ func (c *Config) parse(m mode) (*Settings, error) {
 	if err := c.Worker.check(m); err != nil {
 		return nil, err
 	}
-	c.Context.Conf = c.Worker.properties(c.Context.Conf, m)
-	settings, err := readSettings(c.Context, m)
-	if err != nil {
-		return nil, err
+	sc := c.Context
+	sc.Conf = c.Worker.properties(sc.Conf, m)
+	return readSettings(sc, m)
+}
+
+// builders returns the functions that describe an executor to Mesos: the Worker's, the program's, or else Spark's.
+func (c *Config) builders(settings *Settings) (command CommandBuilder, executor ExecutorBuilder, err error) {
+	command, executor = c.Command, c.Executor
+	if c.Worker != nil {
+		if command, executor, err = c.Worker.builders(settings); err != nil {
+			return nil, nil, err
+		}
 	}
-	c.Command, c.Executor, err = c.Worker.builders(settings)
-	return settings, err
+	if command == nil {
+		command = settings.Command
+	}
+	if executor == nil {
+		executor = settings.AgentExecutor
+	}
+	if build, tune := command, c.TuneExecutor; tune != nil {
+		command = func(e ExecutorSpec) (*mesos.CommandInfo, error) {
+			tune(&e)
+			return build(e)
+		}
+	}
+	return command, executor, nil
+}
+
+// validate checks the required fields, and the container of a new application.
+func (c *Config) validate(settings *Settings) error {
+	switch {
+	case c.State == nil || c.Log == nil:
+		return errors.New("backend: Config.State and Config.Log are required")
+	case c.Master == "" && c.NewMesos == nil:
+		return errors.New("backend: Config.Master or Config.NewMesos is required")
+	}
+	if _, registered := c.State.View().App(c.AppID); registered {
+		return nil // an application that an earlier release has accepted keeps running
+	}
+	return settings.checkContainer()
+}
+
+// logWarnings logs the properties that will not have the effect that the user expects.
+func (c *Config) logWarnings(settings *Settings, m mode) {
+	if c.Worker != nil {
+		for _, r := range c.Worker.remarks(sparkconf.View(c.Context.Conf), m) {
+			c.Logger.Warn("property " + r.Key + ": " + r.Text)
+		}
+	}
+	if settings.ShuffleService && c.Shuffle == nil {
+		c.Logger.Warn("spark.shuffle.service.enabled is true, but Config.Shuffle is not set: " +
+			"the shuffle services will not learn when the application ends; see package shuffle/registrar")
+	}
+}
+
+// checkDriverAddress returns an *InvalidError if Spark's executors would not know where their driver is.
+func (c *Config) checkDriverAddress(settings *Settings, m mode) error {
+	for _, key := range []string{sparkconf.DriverHost.Name, sparkconf.DriverPort.Name} {
+		if c.runsSpark(m) && c.Context.DriverURL == "" && settings.conf.Text(key, "") == "" {
+			return &InvalidError{Key: key, Reason: "must be set, because executors need the driver's address to register"}
+		}
+	}
+	return nil
 }
 
 // newClient is the default of Config.NewMesos.

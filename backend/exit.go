@@ -62,8 +62,7 @@ func ExitOf(e *fsm.Executor) (Exit, bool) {
 	switch e.State {
 	case fsm.ExecutorFailed:
 	case fsm.ExecutorFinished:
-		// A different Reason is that of a kill, which was requested before the executor finished.
-		if e.Reason != e.Last.Message {
+		if wasAskedToEnd(e) {
 			return Exit{}, false
 		}
 	case fsm.ExecutorLost:
@@ -83,6 +82,11 @@ func ExitOf(e *fsm.Executor) (Exit, bool) {
 	out.CausedByApp = out.CausedByApp || (!slices.Contains(infrastructureExitCodes, out.Code) && !leftOnRequest(e, out.Code))
 	return out, true
 }
+
+// wasAskedToEnd reports whether a finished executor had been killed, drained or preempted. Its Reason then says so, and is
+// otherwise a copy of Mesos' message. The records of releases 0.1.0 to 0.8.0, whose format is still in use, have no field
+// that covers all of these cases. e.Last must not be nil.
+func wasAskedToEnd(e *fsm.Executor) bool { return e.Reason != e.Last.Message }
 
 // leftOnRequest reports whether an executor that had to leave its agent did so: it exited cleanly, or Mesos killed it
 // to drain the agent. e.Last must not be nil.

@@ -83,7 +83,7 @@ func (f *finePolicy) Rescan() {
 
 // catchUp reports the ends of executors and tasks that this session has not seen.
 func (f *finePolicy) catchUp() {
-	for _, agent := range f.fine.reporter.agents() {
+	for agent := range f.fine.reporter.executors {
 		f.executorEnded(agent, "its end was missed")
 	}
 	f.fine.reporter.checkAll(f.session)
@@ -222,25 +222,8 @@ func (f *finePolicy) useOffers(ctx context.Context, offers []mesos.Offer, now ti
 	if plan.retryMs != 0 {
 		f.session.ReviveIn(time.UnixMilli(plan.retryMs).Sub(logTime))
 	}
-
-	// Ask the scheduler for tasks, and launch them.
 	if len(plan.usable) > 0 {
-		f.limitGPUs(&plan)
-		workerOffers := plan.workerOffers(f.fine.settings)
-		tasks := f.fine.scheduler.ResourceOffers(ctx, f.limitToBatch(workerOffers))
-		unsupported := unsupportedRequests{
-			memory:  f.fine.requireCommandSet(commandset.TaskMemorySince),
-			devices: f.fine.requireCommandSet(commandset.TaskDevicesSince),
-		}
-		for _, r := range plan.assign(f.fine.settings, tasks, a.NextNumber, unsupported) {
-			f.fine.rejectTask(r.task, r.err)
-		}
-		f.recordChoice(&plan, len(allowed.Limits) > 0)
-		if err := f.describeChosen(a, &plan, descriptions); err != nil {
-			return err
-		}
-		f.limitAccepts(&plan, descriptions, workerOffers)
-		if err := f.launch(ctx, a, &plan, descriptions, workerOffers); err != nil {
+		if err := f.chooseAndLaunch(ctx, a, &plan, descriptions, len(allowed.Limits) > 0); err != nil {
 			return err
 		}
 	}
@@ -252,6 +235,29 @@ func (f *finePolicy) useOffers(ctx context.Context, offers []mesos.Offer, now ti
 	f.fine.yieldClaimedAgents(allowed, outcome)
 	f.fine.decline(ctx, f.session, plan.declines)
 	return nil
+}
+
+// chooseAndLaunch asks the scheduler for tasks for the plan's usable agents, and launches them. limited tells whether any
+// limit applies.
+func (f *finePolicy) chooseAndLaunch(
+	ctx context.Context, a *fsm.App, plan *finePlan, descriptions map[string]executorDescription, limited bool,
+) error {
+	f.limitGPUs(plan)
+	workerOffers := plan.workerOffers(f.fine.settings)
+	tasks := f.fine.scheduler.ResourceOffers(ctx, f.limitToBatch(workerOffers))
+	unsupported := unsupportedRequests{
+		memory:  f.fine.requireCommandSet(commandset.TaskMemorySince),
+		devices: f.fine.requireCommandSet(commandset.TaskDevicesSince),
+	}
+	for _, r := range plan.assign(f.fine.settings, tasks, a.NextNumber, unsupported) {
+		f.fine.rejectTask(r.task, r.err)
+	}
+	f.recordChoice(plan, limited)
+	if err := f.describeChosen(a, plan, descriptions); err != nil {
+		return err
+	}
+	f.limitAccepts(plan, descriptions, workerOffers)
+	return f.launch(ctx, a, plan, descriptions, workerOffers)
 }
 
 // checkExecutors declines the agents whose offers disagree with the state. If Mesos runs an executor that the state

@@ -295,9 +295,6 @@ func (r *reporter) isLossUnreported(a *fsm.App, agent string) bool {
 	return r.executors[agent] && a.OnAgent(agent) == nil
 }
 
-// agents returns the agents on which the scheduler believes an executor to be running.
-func (r *reporter) agents() []string { return slices.Collect(maps.Keys(r.executors)) }
-
 // taskSet is a set of task IDs. They are mostly consecutive, so it is a sparse bitmap: the key is an ID divided by 64,
 // and the value has one bit for each remainder.
 type taskSet map[int64]uint64

@@ -202,8 +202,8 @@ func (app *application) watchEligibility(ctx context.Context) {
 
 // sharedSettings returns the settings that should be equal on all nodes, for the log to compare.
 func (app *application) sharedSettings() map[string]string {
-	shared := map[string]string{"Context.User": app.cfg.Context.User}
-	for name, value := range app.cfg.Context.Conf {
+	shared := map[string]string{"Context.User": app.settings.User}
+	for name, value := range app.settings.context.Conf {
 		// Skip the properties that describe the node itself, and those that have a check of their own.
 		exempt := strings.Contains(name, ".driver.") || name == sparkconf.Master.Name ||
 			name == sparkconf.PrincipalFile.Name || strings.HasPrefix(name, sparkconf.MesosSecret.Name)

@@ -49,7 +49,7 @@ func TestANodeThatCannotReachMesosDeclinesToLead(t *testing.T) {
 }
 
 func TestNodesCompareNeitherSecretsNorTheirOwnAddresses(t *testing.T) {
-	app := &application{cfg: Config{Context: Context{Conf: props(pairs(
+	app := &application{settings: &Settings{context: Context{Conf: props(pairs(
 		"spark.master=m spark.mesos.principal.file=p spark.mesos.secret=s spark.mesos.secret.file=f spark.cores.max=1")...)}}}
 	assert.Elements(t, "the shared settings", slices.Sorted(maps.Keys(app.sharedSettings())),
 		[]string{"Context.User", "spark.cores.max", "spark.mesos.principal"})

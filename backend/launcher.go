@@ -28,8 +28,9 @@ type Launcher interface {
 	SetState(LauncherState)
 }
 
-// stoppedByLauncher is the StopReason that StopForLauncher commits. It lets every node tell LauncherKilled from
-// LauncherFinished. The records of releases 0.1.0 to 0.8.0 have no other code for that, so it must not change.
+// stoppedByLauncher is the StopReason that StopForLauncher commits. launcherState reads it to tell LauncherKilled from
+// LauncherFinished. The records of releases 0.1.0 to 0.8.0 have no other code for that, so it must not change. A forced stop
+// appends to a StopReason, but only to that of a hosted application, which has no Launcher.
 const stoppedByLauncher = "the launcher asked for it"
 
 // StopForLauncher is like Stop, but the launcher is then notified of LauncherKilled instead of
@@ -47,7 +48,7 @@ func launcherState(a *fsm.App) LauncherState {
 		return LauncherKilled
 	case a.Stopped:
 		return LauncherFinished
-	case a.Framework.State == fsm.FrameworkRemoved, a.Framework.State == fsm.FrameworkTornDown:
+	case isRemoved(a):
 		return LauncherFailed
 	case a.Framework.State == fsm.FrameworkSubscribed:
 		return LauncherRunning

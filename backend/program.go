@@ -166,10 +166,11 @@ func (f *Framework[S, C, R]) newBackend(openCtx context.Context, cfg Config, p P
 	if f.Status().Cluster == "" { // the node's disk is empty
 		minVersion = version
 	}
+	info := programInfo{version: version, minVersion: f.MinVersion, reportRunning: p.ReportRunning}
 	if p.Schedule == nil {
 		if f.Coarse, err = New(cfg); err == nil {
 			f.app = &f.Coarse.application
-			f.setProgramInfo(p, version)
+			f.app.program = info
 		}
 		return err
 	}
@@ -183,18 +184,13 @@ func (f *Framework[S, C, R]) newBackend(openCtx context.Context, cfg Config, p P
 	cfg.Scheduler = s
 	if f.Fine, err = newFine(cfg, MaxTaskResult); err == nil {
 		f.app, s.fine = &f.Fine.application, f.Fine
-		f.setProgramInfo(p, version)
-		f.app.program.minVersionAtOpen = max(minVersion, 1)
+		info.minVersionAtOpen = max(minVersion, 1)
+		f.app.program = info
 		f.app.settings.allowFractionalOffers()
 		f.whileLeader(openCtx, s.reviveWhenBusy)
 		f.whileLeader(openCtx, f.commitFirstRelease)
 	}
 	return err
-}
-
-// setProgramInfo tells the backend the version and the options of the program that it belongs to.
-func (f *Framework[S, C, R]) setProgramInfo(p Program[S, C, R], version uint32) {
-	f.app.program = programInfo{version: version, minVersion: f.MinVersion, reportRunning: p.ReportRunning}
 }
 
 // whileLeader starts a goroutine that calls lead each time this node becomes the leader, until openCtx ends. The

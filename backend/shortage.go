@@ -129,17 +129,14 @@ func (app *application) countAgents(out *Shortage, a *fsm.App, now time.Time) {
 			if claimed[id] != nil {
 				agent.reason, agent.free = reasonClaimed, Room{}
 			}
-			out.Agents[agent.reason]++
 		case reasonClaimed, ReasonCores, ReasonMemory: // a claim may have begun or been met since its last offer
 			if claimed[id] != nil {
 				agent.reason, agent.free = reasonClaimed, Room{}
 			} else if agent.reason == reasonClaimed {
 				agent.reason, agent.free = ReasonCores, Room{}
 			}
-			out.Agents[agent.reason]++
-		default:
-			out.Agents[agent.reason]++
 		}
+		out.Agents[agent.reason]++
 		if agent.free.isLargerThan(out.Largest, out.Needs) {
 			out.Largest = agent.free
 		}

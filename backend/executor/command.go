@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -188,12 +189,7 @@ func (r Commands) environment(c Command, id, dir string, ports []int) []string {
 	if base == nil {
 		base = os.Environ()
 	}
-	variables := make([]string, 0, len(base)+len(c.Env)+2)
-	for _, v := range base {
-		if !strings.HasPrefix(v, tokenEnv+"=") {
-			variables = append(variables, v)
-		}
-	}
+	variables := slices.DeleteFunc(slices.Clone(base), func(v string) bool { return strings.HasPrefix(v, tokenEnv+"=") })
 	variables = append(variables, "MESOS_TASK_ID="+id, "PWD="+dir)
 	for i, port := range ports[:min(len(ports), maxPortVariables)] {
 		variables = append(variables, fmt.Sprintf("PORT%d=%d", i, port))

@@ -25,10 +25,9 @@ type Task struct {
 	// Info is the scheduler's description. Do not modify it.
 	Info mesos.TaskInfo
 
-	executor        *executor
-	ctx             context.Context // passed to the Runner; canceled when the task must end
-	cancel          context.CancelFunc
-	completionTimer *time.Timer // enforces max_completion_time; only run uses it
+	executor *executor
+	ctx      context.Context // passed to the Runner; canceled when the task must end
+	cancel   context.CancelFunc
 
 	// sendMu orders the task's updates, and guards lastSent. It is held while an update waits for space in the client,
 	// so the executor's loop must never take it.
@@ -119,8 +118,8 @@ func (t *Task) sendStatus(s *mesos.TaskStatus) {
 func (t *Task) run() *mesos.TaskStatus {
 	t.sendStatus(t.newStatus(mesos.TASK_STARTING, "", nil))
 	if limit := t.Info.GetMaxCompletionTime(); limit != nil {
-		t.completionTimer = time.AfterFunc(max(0, time.Duration(limit.Nanoseconds)), t.expire)
-		defer t.completionTimer.Stop()
+		timer := time.AfterFunc(max(0, time.Duration(limit.Nanoseconds)), t.expire)
+		defer timer.Stop()
 	}
 	result := Result{State: mesos.TASK_KILLED, Message: "killed before it started"}
 	if t.ctx.Err() == nil {
