@@ -36,11 +36,8 @@ func nodeSettings(ctx context.Context, target Target) *api.ImportSettings {
 }
 
 // findCaveats adds to r.Caveats what will change for the drivers that r lists as taken over, and for the framework.
-// node is nil if the cluster does not report its settings.
-func (r *Report) findCaveats(p *Plan, node *api.ImportSettings) {
-	if r.Already {
-		return
-	}
+// node is nil if the cluster does not report its settings, and f is nil if Mesos has not responded.
+func (r *Report) findCaveats(p *Plan, node *api.ImportSettings, f *Framework) {
 	taken := slices.Concat(r.Imported, r.Known)
 	launches := futureLaunches(p, taken)
 	argumentChange := escapedChange
@@ -48,11 +45,11 @@ func (r *Report) findCaveats(p *Plan, node *api.ImportSettings) {
 		argumentChange = unescapedChange
 	}
 	for _, d := range launches {
-		r.addChanges("arguments", d, changedArguments(d, argumentChange))
-		r.addChanges("properties", d, changedProperties(d))
+		r.Caveats = append(r.Caveats, changeCaveats("arguments", d, changedArguments(d, argumentChange))...)
+		r.Caveats = append(r.Caveats, changeCaveats("properties", d, changedProperties(d))...)
 	}
-	r.Caveats = slices.Concat(r.Caveats, heapCaveats(launches), maxDriversCaveats(taken, node), frameworkCaveats(r.framework, node),
-		strayTaskCaveats(r.framework, p.without(r.Quarantine)))
+	r.Caveats = slices.Concat(r.Caveats, heapCaveats(launches), maxDriversCaveats(taken, node), frameworkCaveats(f, node),
+		strayTaskCaveats(f, p.without(r.Quarantine)))
 }
 
 // strayTaskCaveats warns about the running tasks that belong to no migrated driver, such as those left by a rollback.
@@ -89,8 +86,8 @@ func futureLaunches(p *Plan, taken []Line) (drivers []api.ImportDriver) {
 	return drivers
 }
 
-// warnsOfNoRelaunch reports whether a warning about an imported driver says that it cannot be launched again. The
-// responses of releases 0.1.0 to 0.8.0 have no code for that.
+// warnsOfNoRelaunch reports whether a warning about an imported driver says that it cannot be launched again. It reads
+// the text, because api.ImportOutcome has no code for that in any release since 0.1.0.
 func warnsOfNoRelaunch(warning string) bool {
 	return strings.Contains(warning, "cannot be launched again")
 }
@@ -111,20 +108,20 @@ func storedBySpark2(d api.ImportDriver) bool {
 	return d.MemoryMiB == requestedHeap(d) && d.Submission.SparkProperties[sparkconf.DriverOverhead.Name] != "0"
 }
 
-// addChanges adds one caveat that lists the changes to a driver's arguments or properties, if there are any.
-func (r *Report) addChanges(kind string, d api.ImportDriver, changes []string) {
+// changeCaveats returns one caveat that lists the changes to a driver's arguments or properties, if there are any.
+func changeCaveats(kind string, d api.ImportDriver, changes []string) []Caveat {
 	const maxListed = 5
 	if len(changes) == 0 {
-		return
+		return nil
 	}
 	if len(changes) > maxListed {
 		changes = append(changes[:maxListed], fmt.Sprintf("and %d more", len(changes)-maxListed))
 	}
-	r.Caveats = append(r.Caveats, Caveat{
+	return []Caveat{{
 		Kind: kind, DriverID: d.ID,
 		Message: fmt.Sprintf("%s gets different %s at its next launch: %s. If that matters, kill it and submit a corrected one",
 			d.ID, kind, strings.Join(changes, "; ")),
-	})
+	}}
 }
 
 // changedArguments describes each argument that the driver will receive differently. change is escapedChange or

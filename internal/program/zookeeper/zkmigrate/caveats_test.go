@@ -40,13 +40,9 @@ func TestOnlyDriversThatMayBeLaunchedDifferentlyAreNamed(t *testing.T) {
 				Submission: api.ImportSubmission{AppResource: "/a.jar", MainClass: "M", AppArgs: []string{d.arg},
 					SparkProperties: map[string]string{"spark.app.name": "a name", d.key: d.value}}})
 		}
-		reply, err := cluster.Import(t.Context(), api.ImportRequest{FrameworkID: "f", DryRun: true, Drivers: plan.Drivers})
-		assert.NoError(t, err)
-		r := &Report{DryRun: true, framework: &Framework{Listed: true, Roles: []string{"etl"}, User: settings.User}}
-		for i, o := range reply.Drivers {
-			r.add(&plan.Drivers[i], o, true)
-		}
-		r.findCaveats(plan, settings)
+		r := &Report{DryRun: true}
+		r.add(assert.Must(sendDrivers(t.Context(), cluster, plan, true, func(string, int, int) {})), true)
+		r.findCaveats(plan, settings, &Framework{Listed: true, Roles: []string{"etl"}, User: settings.User})
 		if got := kinds(r.Caveats); got != want || strings.Contains(fmt.Sprint(r.Caveats), "hunter2") {
 			t.Errorf("with %d MiB stored: got %v, want %s, and no values", memory, r.Caveats, want)
 		}

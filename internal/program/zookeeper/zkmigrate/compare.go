@@ -181,24 +181,26 @@ func (c *comparison) resolveUncertain(ctx context.Context, target Target) error 
 			latest = max(latest, d.SubmittedMs)
 		}
 	}
-	trial := new(Report)
-	if err := sendDrivers(ctx, target, p, true /* dryRun */, trial, func(string, int, int) {}); err != nil {
+	outcomes, err := sendDrivers(ctx, target, p, true /* dryRun */, func(string, int, int) {})
+	if err != nil {
 		return err
 	}
-	for _, q := range trial.Quarantine {
-		queue := cmp.Or(q.Driver.Submission.SparkProperties[sparkconf.Queue.Name], launch.DefaultQueue)
+	for _, o := range outcomes {
+		d := o.driver
+		queue := cmp.Or(d.Submission.SparkProperties[sparkconf.Queue.Name], launch.DefaultQueue)
 		switch {
-		case !isImportOver(q.Reason):
-			c.stored[q.ID].origin = leftOut
-		case c.record.RetainsAllDrivers && queue == launch.DefaultQueue && q.Driver.SubmittedMs > latest:
-			c.stored[q.ID].origin = added
+		case o.Outcome != api.ImportRefused: // the origin stays uncertain
+		case !isImportOver(o.Reason):
+			c.stored[d.ID].origin = leftOut
+		case c.record.RetainsAllDrivers && queue == launch.DefaultQueue && d.SubmittedMs > latest:
+			c.stored[d.ID].origin = added
 		}
 	}
 	return nil
 }
 
-// isImportOver reports whether a valid driver was refused only because the cluster is in use. The responses of
-// releases 0.1.0 to 0.8.0 have no code for that.
+// isImportOver reports whether a valid driver was refused only because the cluster is in use. It reads the text, because
+// api.ImportOutcome has no code for that in any release since 0.1.0.
 func isImportOver(reason string) bool { return strings.HasSuffix(reason, "the import is over") }
 
 // differences returns what the old dispatcher has done that the cluster would miss, sorted by ID. Until the cluster has
@@ -258,28 +260,27 @@ func (c *comparison) uncheckedWarnings() []string {
 	return out
 }
 
-// check adds the comparison to a report, and returns ErrDiverged if there are differences.
-func (c *comparison) check(r *Report) error {
-	r.Already, r.Complete = c.takenOver(), c.takenOver()
-	r.Differences = c.differences()
+// check returns the differences, with ErrDiverged if there are any, and caveats about what the comparison cannot tell.
+func (c *comparison) check() (differences []Difference, unchecked []Caveat, _ error) {
+	differences = c.differences()
 	for _, text := range c.uncheckedWarnings() {
-		r.Caveats = append(r.Caveats, Caveat{Kind: "unchecked", Message: text})
+		unchecked = append(unchecked, Caveat{Kind: "unchecked", Message: text})
 	}
-	if len(r.Differences) == 0 {
-		return nil
+	if len(differences) == 0 {
+		return nil, unchecked, nil
 	}
-	driverIDs := printable(r.Differences[0].ID)
-	if more := len(r.Differences) - 1; more > 0 {
+	driverIDs := printable(differences[0].ID)
+	if more := len(differences) - 1; more > 0 {
 		driverIDs += fmt.Sprintf(" and %d more", more)
 	}
 	const startOver = "stop all nodes, empty their data directories, start them and run migrate again"
 	if !c.takenOver() {
-		return fmt.Errorf("%w (%s): the old dispatcher has run in between, so continuing could run drivers twice. "+
+		return differences, unchecked, fmt.Errorf("%w (%s): the old dispatcher has run in between, so continuing could run drivers twice. "+
 			"To start over, keep it stopped, %s", ErrDiverged, driverIDs, startOver)
 	}
-	return fmt.Errorf("%w (%s): the old dispatcher may have been restarted. Stop it for good. The cluster does not run added drivers: "+
-		"submit them again and delete their entries. Check the others with 'ha-dispatcher status'. If you have rolled back, start over instead: %s",
-		ErrDiverged, driverIDs, startOver)
+	return differences, unchecked, fmt.Errorf("%w (%s): the old dispatcher may have been restarted. Stop it for good. "+
+		"The cluster does not run added drivers: submit them again and delete their entries. Check the others with 'ha-dispatcher status'. "+
+		"If you have rolled back, start over instead: %s", ErrDiverged, driverIDs, startOver)
 }
 
 // maxIDLength is the length of the longest driver ID that a cluster imports or records.

@@ -43,10 +43,14 @@ func compared(t *testing.T, target Target, files map[string][]byte) *comparison 
 func importAll(t *testing.T, target Target, files map[string][]byte, quarantine string) error {
 	t.Helper()
 	c, r := compared(t, target, files), new(Report)
-	o := Options{Quarantine: quarantine, Progress: func(string, int, int) {}}
+	progress := func(string, int, int) {}
 	r.begin(c.plan)
-	assert.NoError(t, sendDrivers(t.Context(), target, c.plan, true, r, o.Progress))
-	return importDrivers(t.Context(), o, target, c, r)
+	r.add(assert.Must(sendDrivers(t.Context(), target, c.plan, true, progress)), true)
+	if _, err := c.leaveOut(r.Quarantine, quarantine); err != nil {
+		return err
+	}
+	_, err := c.importDrivers(t.Context(), target, r.Quarantine, progress)
+	return err
 }
 
 // editedSamples returns the sample with an unreadable node, and what may become of it.
@@ -81,18 +85,15 @@ func TestWorkOfTheOldDispatcherIsNoticed(t *testing.T) {
 			targets, trees := map[bool]Target{false: cl, true: unrecorded{cl}}, editedSamples(t)
 			expect := func(when string, want map[string]string) {
 				for edit, files := range trees {
-					r, got := new(Report), ""
-					err := compared(t, targets[c.oldNodes], files).check(r)
-					for _, d := range r.Differences {
+					differences, caveats, err := compared(t, targets[c.oldNodes], files).check()
+					got := ""
+					for _, d := range differences {
 						got += d.Change
 					}
-					if len(r.Warnings) > 0 {
-						t.Errorf("%s, %s: standard output has the warnings %q, want only caveats", when, edit, r.Warnings)
-					}
-					if strings.Contains(fmt.Sprint(r.Caveats), "could not be checked") {
+					if strings.Contains(fmt.Sprint(caveats), "could not be checked") {
 						got += "unchecked"
 					}
-					if got != want[edit] || errors.Is(err, ErrDiverged) != (len(r.Differences) > 0) {
+					if got != want[edit] || errors.Is(err, ErrDiverged) != (len(differences) > 0) {
 						t.Errorf("%s, %s: got %q, %v; want %q", when, edit, got, err, want[edit])
 					}
 				}

@@ -111,7 +111,9 @@ func TestAnImportThatLosesItsLeaderIsRetriedWithoutLossOrDuplicates(t *testing.T
 			r = &Report{}
 			r.begin(p)
 			k.imports, k.at = 0, tries%3
-			err = sendDrivers(c.Ctx(), k, p, false, r, func(string, int, int) {})
+			var sent []outcome
+			sent, err = sendDrivers(c.Ctx(), k, p, false, func(string, int, int) {})
+			r.add(sent, false)
 		}
 		assert.Equal(t, "the kills that are left", k.kills, 0)
 		assert.Equal(t, "imported and known drivers together", len(r.Imported)+len(r.Known), len(p.Drivers))

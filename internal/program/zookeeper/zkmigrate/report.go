@@ -36,8 +36,6 @@ type Report struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Caveats are for standard error, so WriteText leaves them out.
 	Caveats []Caveat `json:"caveats,omitempty"`
-
-	framework *Framework // nil if Mesos has not responded
 }
 
 // Line describes one driver in a Report or a Rollback.
@@ -62,29 +60,32 @@ func (r *Report) begin(p *Plan) {
 	r.Warnings = append(r.Warnings, p.Notes...)
 }
 
-// add records the cluster's outcome for one driver. dryRun means that the outcome is from the dry run that precedes
+// add records the cluster's outcomes. dryRun means that they are from the dry run that precedes
 // each import. A driver that this dry run refuses is quarantined. Its other outcomes are only recorded if no import
 // follows.
-func (r *Report) add(d *api.ImportDriver, o api.ImportOutcome, dryRun bool) {
-	line := Line{
-		ID: d.ID, State: d.State, Name: d.Submission.SparkProperties[sparkconf.AppName.Name], TaskID: d.TaskID, AgentID: d.AgentID,
-		Retries: d.Retries, Submitted: formatMillis(d.SubmittedMs), Reason: o.Reason, Warnings: o.Warnings,
-	}
-	if d.State == "QUEUED" || d.State == "RETRYING" {
-		line.TaskID, line.AgentID = "", ""
-	}
-	switch {
-	case o.Outcome == api.ImportRefused && r.Already:
-		r.Gone = append(r.Gone, line)
-	case o.Outcome == api.ImportRefused && dryRun:
-		r.Quarantine = append(r.Quarantine, Quarantined{ID: d.ID, Reason: o.Reason, Driver: d})
-	case dryRun && !r.DryRun && !r.Already: // the import will report on this driver
-	case o.Outcome == api.ImportRefused:
-		r.Refused = append(r.Refused, line)
-	case o.Outcome == api.ImportKnown:
-		r.Known = append(r.Known, line)
-	default:
-		r.Imported = append(r.Imported, line)
+func (r *Report) add(outcomes []outcome, dryRun bool) {
+	for _, o := range outcomes {
+		d := o.driver
+		line := Line{
+			ID: d.ID, State: d.State, Name: d.Submission.SparkProperties[sparkconf.AppName.Name], TaskID: d.TaskID, AgentID: d.AgentID,
+			Retries: d.Retries, Submitted: formatMillis(d.SubmittedMs), Reason: o.Reason, Warnings: o.Warnings,
+		}
+		if d.State == "QUEUED" || d.State == "RETRYING" {
+			line.TaskID, line.AgentID = "", ""
+		}
+		switch {
+		case o.Outcome == api.ImportRefused && r.Already:
+			r.Gone = append(r.Gone, line)
+		case o.Outcome == api.ImportRefused && dryRun:
+			r.Quarantine = append(r.Quarantine, Quarantined{ID: d.ID, Reason: o.Reason, Driver: d})
+		case dryRun && !r.DryRun && !r.Already: // the import will report on this driver
+		case o.Outcome == api.ImportRefused:
+			r.Refused = append(r.Refused, line)
+		case o.Outcome == api.ImportKnown:
+			r.Known = append(r.Known, line)
+		default:
+			r.Imported = append(r.Imported, line)
+		}
 	}
 }
 

@@ -41,8 +41,7 @@ func PlanRollback(ctx context.Context, o Options, target RollbackTarget) (*Rollb
 	if o.Progress == nil {
 		o.Progress = func(string, int, int) {}
 	}
-	checks := new(Report)
-	tree, err := readSettled(ctx, o, checks)
+	tree, warnings, err := readSettled(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -62,15 +61,16 @@ func PlanRollback(ctx context.Context, o Options, target RollbackTarget) (*Rollb
 		}
 	}
 	r, err := c.checkedRollback(ctx, o, target)
-	if err == nil && !o.DryRun && !r.Retired && c.takenOver() {
-		r, err = c.retireIfCutOff(ctx, o, target)
+	retired := c.framework.Retired
+	if err == nil && !o.DryRun && !retired && c.takenOver() {
+		r, retired, err = retireIfCutOff(ctx, o, target, plan)
 	}
-	if err != nil && c.framework.Retired {
+	if err != nil && retired {
 		return nil, fmt.Errorf("%w. The cluster is retired; repeat the command to get the plan", err)
 	} else if err != nil {
 		return nil, err
 	}
-	r.Warnings = append(r.Warnings, checks.Warnings...)
+	r.Warnings = append(r.Warnings, warnings...)
 	if o.Source.User != "" && len(r.Deletions) > 0 {
 		r.warn("give zkCli.sh the line 'addauth digest %s:PASSWORD' before the deletions", printable(o.Source.User))
 	}
@@ -97,11 +97,11 @@ func (c *comparison) checkedRollback(ctx context.Context, o Options, target Roll
 		r.warn("while the cluster can reach Mesos, more drivers can start or end")
 	}
 	if o.Mesos != nil && c.framework.State != string(fsm.FrameworkSubscribed) {
-		checks := new(Report)
-		if err := checkDisconnected(ctx, o, c.plan.FrameworkID, checks); err != nil {
+		_, warnings, err := checkDisconnected(ctx, o, c.plan.FrameworkID)
+		if err != nil {
 			return nil, err
 		}
-		r.Warnings = append(r.Warnings, checks.Warnings...)
+		r.Warnings = append(r.Warnings, warnings...)
 	}
 	return r, nil
 }
@@ -177,23 +177,21 @@ func retireConnected(ctx context.Context, o Options, target RollbackTarget, plan
 }
 
 // retireIfCutOff retires a cluster that is not connected to Mesos, and returns the rollback for its latest state. If
-// the cluster refuses to retire, the rollback has a warning.
-func (c *comparison) retireIfCutOff(ctx context.Context, o Options, target RollbackTarget) (*Rollback, error) {
+// the cluster refuses to retire, the rollback has a warning. retired can be true in spite of an error.
+func retireIfCutOff(ctx context.Context, o Options, target RollbackTarget, plan *Plan) (r *Rollback, retired bool, err error) {
 	_, refusal := target.Retire(ctx, false /* force */)
 	if refusal != nil && !isRefusal(refusal) {
-		return nil, fmt.Errorf("retire the cluster: %w", refusal)
+		return nil, false, fmt.Errorf("retire the cluster: %w", refusal)
 	}
-	c.framework.Retired = refusal == nil
-	latest, err := compare(ctx, target, c.plan)
-	if err != nil {
-		return nil, err
+	latest, err := compare(ctx, target, plan)
+	if err == nil {
+		r, err = latest.checkedRollback(ctx, o, target)
 	}
-	r, err := latest.checkedRollback(ctx, o, target)
 	if err == nil && refusal != nil {
 		r.warn("the cluster was not retired (%v). Its nodes would take the framework back from the old dispatcher, "+
 			"so empty their data directories once you have stopped them", refusal)
 	}
-	return r, err
+	return r, refusal == nil, err
 }
 
 // isRefusal reports whether err means that the cluster cannot be retired, because it is connected or too old.

@@ -70,13 +70,10 @@ func (c *comparison) rollback() *Rollback {
 			r.warn("%s was %s in ZooKeeper after the import; make sure that the old dispatcher is stopped", printable(d.ID), d.Change)
 		}
 	}
-	switch fsm.FrameworkState(c.framework.State) {
-	case fsm.FrameworkRemoved, fsm.FrameworkTornDown:
+	if state := fsm.FrameworkState(c.framework.State); state == fsm.FrameworkRemoved || state == fsm.FrameworkTornDown {
 		r.warn("Mesos has removed the framework, so the old dispatcher can only register once you also delete its %s", frameworkIDNode)
-	default:
-		if c.framework.ID == "" {
-			r.warn("this cluster has imported nothing; if its data directories were emptied, it cannot tell which drivers have run")
-		}
+	} else if c.framework.ID == "" {
+		r.warn("this cluster has imported nothing; if its data directories were emptied, it cannot tell which drivers have run")
 	}
 	return r
 }

@@ -103,8 +103,7 @@ func TestATaskLeftByARollbackIsNamedBeforeTheNextMigration(t *testing.T) {
 		"stopped before the import": {Report{}, "stray"},
 		"quarantined":               {Report{Quarantine: []Quarantined{{ID: "a"}}}, "a stray"},
 	} {
-		c.report.framework = &f
-		c.report.findCaveats(plan, nil)
+		c.report.findCaveats(plan, nil, &f)
 		var tasks []string
 		for _, warning := range c.report.Caveats {
 			if warning.Kind == "task" {

@@ -72,8 +72,8 @@ func Run(ctx context.Context, o Options, target Target) (*Report, error) {
 	if o.Progress == nil {
 		o.Progress = func(string, int, int) {}
 	}
-	r := &Report{DryRun: o.DryRun}
-	tree, err := readSettled(ctx, o, r)
+	tree, warnings, err := readSettled(ctx, o)
+	r := &Report{DryRun: o.DryRun, Warnings: warnings}
 	if err != nil {
 		return r, err
 	}
@@ -95,105 +95,113 @@ func Run(ctx context.Context, o Options, target Target) (*Report, error) {
 		return r, fmt.Errorf("%w: it was retired by a rollback. "+
 			"Stop all nodes, empty their data directories, start them and run migrate again", ErrInUse)
 	}
-	if err := c.check(r); err != nil {
+	r.Already, r.Complete = c.takenOver(), c.takenOver()
+	if r.Differences, r.Caveats, err = c.check(); err != nil {
 		return r, err
 	}
 	settings := nodeSettings(ctx, target)
-	defer r.findCaveats(plan, settings)
 
 	// Once the cluster has taken over, the connected scheduler is the cluster itself.
 	if !r.Already {
-		if err := checkDisconnected(ctx, o, plan.FrameworkID, r); err != nil {
+		framework, warnings, err := checkDisconnected(ctx, o, plan.FrameworkID)
+		r.Warnings = append(r.Warnings, warnings...)
+		defer r.findCaveats(plan, settings, framework) // also after a failure, for the drivers that r lists by then
+		if err != nil {
 			return r, err
 		}
 	}
 
 	// Start with a dry run of all drivers, to avoid importing only some of them.
-	if err := sendDrivers(ctx, target, plan, true /* dryRun */, r, o.Progress); err != nil {
+	outcomes, err := sendDrivers(ctx, target, plan, true /* dryRun */, o.Progress)
+	r.add(outcomes, true /* dryRun */)
+	if err != nil || o.DryRun || r.Already {
 		return r, err
 	}
-	if o.DryRun || r.Already {
-		return r, nil
-	}
-	if err := importDrivers(ctx, o, target, c, r); err != nil {
-		return r, err
-	}
-
-	// A long import gives a process supervisor time to restart the old dispatcher, so check again before completing it.
-	after, err := rereadTree(ctx, o.Source, tree, func(int, int) {})
+	warnings, err = c.leaveOut(r.Quarantine, o.Quarantine)
+	r.Warnings = append(r.Warnings, warnings...)
 	if err != nil {
-		return r, fmt.Errorf("all drivers have arrived, but the import is not complete; run it again: %w", err)
+		return r, err
 	}
-	if Changed(tree, after) {
-		if !o.Force {
-			return r, fmt.Errorf("%w: its ZooKeeper nodes changed during the import, which is incomplete", ErrAlive)
-		}
-		r.Warnings = append(r.Warnings, "the ZooKeeper nodes changed during the import; stop the old dispatcher and repeat the command "+
-			"to see what changed")
+	outcomes, err = c.importDrivers(ctx, target, r.Quarantine, o.Progress)
+	r.add(outcomes, false /* dryRun */)
+	if err != nil {
+		return r, err
+	}
+	warnings, err = checkStillStopped(ctx, o, tree)
+	r.Warnings = append(r.Warnings, warnings...)
+	if err != nil {
+		return r, err
 	}
 	r.Complete, err = completeImport(ctx, target, plan.FrameworkID)
 	return r, err
 }
 
-// importDrivers saves the quarantined drivers to their file, and imports those that have passed the dry run. If the
+// importDrivers imports all drivers but the quarantined ones, and returns the outcomes as sendDrivers does. If the
 // cluster can keep a record of the import, it also gets a digest of every driver, with which a later run detects
 // changes in ZooKeeper.
-func importDrivers(ctx context.Context, o Options, target Target, c *comparison, r *Report) error {
-	if o.Quarantine != "" {
-		if err := saveQuarantine(o.Quarantine, c, r); err != nil {
-			return fmt.Errorf("save the drivers that are left out: %w", err)
-		}
-	} else if len(r.Quarantine) > 0 {
-		return fmt.Errorf("%w: %d of %d; nothing was changed", ErrQuarantine, len(r.Quarantine), r.Drivers)
-	}
-	p := c.plan.without(r.Quarantine)
+func (c *comparison) importDrivers(
+	ctx context.Context, target Target, quarantined []Quarantined, progress func(step string, done, total int),
+) ([]outcome, error) {
+	p := c.plan.without(quarantined)
 	if !c.record.Supported {
-		return sendDrivers(ctx, target, p, false /* dryRun */, r, o.Progress)
+		return sendDrivers(ctx, target, p, false /* dryRun */, progress)
 	}
 	for i := range p.Drivers {
 		p.Drivers[i].Digest = c.stored[p.Drivers[i].ID].digest
 	}
-	if err := sendDrivers(ctx, target, p, false /* dryRun */, r, o.Progress); err != nil {
-		return err
+	outcomes, err := sendDrivers(ctx, target, p, false /* dryRun */, progress)
+	if err != nil {
+		return outcomes, err
 	}
-	return recordLeftOut(ctx, target, p.FrameworkID, r.Quarantine)
+	return outcomes, recordLeftOut(ctx, target, p.FrameworkID, quarantined)
+}
+
+// checkStillStopped reads the tree again before an import is completed, because a long import gives a process supervisor
+// time to restart the old dispatcher. A change is ErrAlive, or only a warning with Options.Force.
+func checkStillStopped(ctx context.Context, o Options, before *Tree) (warnings []string, err error) {
+	after, err := rereadTree(ctx, o.Source, before, func(int, int) {})
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("all drivers have arrived, but the import is not complete; run it again: %w", err)
+	case !Changed(before, after):
+		return nil, nil
+	case !o.Force:
+		return nil, fmt.Errorf("%w: its ZooKeeper nodes changed during the import, which is incomplete", ErrAlive)
+	}
+	return []string{"the ZooKeeper nodes changed during the import; stop the old dispatcher and repeat the command to see what changed"}, nil
 }
 
 // readSettled reads the tree twice, Options.Watch apart. A difference means that the old dispatcher is still running,
-// which is ErrAlive, or only a warning in r with Options.Force or Options.DryRun.
-func readSettled(ctx context.Context, o Options, r *Report) (*Tree, error) {
+// which is ErrAlive, or only a warning with Options.Force or Options.DryRun.
+func readSettled(ctx context.Context, o Options) (tree *Tree, warnings []string, err error) {
 	o.Watch = cmp.Or(o.Watch, 3*time.Second)
 	before, err := readTree(ctx, o.Source, func(done, total int) { o.Progress(StepRead, done, total) })
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	o.Progress(StepAgain, 0, before.Len())
 	if !retry.Sleep(ctx, o.Watch) {
-		return nil, ctx.Err()
+		return nil, nil, ctx.Err()
 	}
-	tree, err := rereadTree(ctx, o.Source, before, func(done, total int) { o.Progress(StepAgain, done, total) })
-	if err != nil {
-		return nil, err
+	tree, err = rereadTree(ctx, o.Source, before, func(done, total int) { o.Progress(StepAgain, done, total) })
+	if err != nil || !Changed(before, tree) {
+		return tree, nil, err
 	}
-	if Changed(before, tree) {
-		if !o.Force && !o.DryRun {
-			return nil, fmt.Errorf("%w: its ZooKeeper nodes changed within %v", ErrAlive, o.Watch)
-		}
-		r.Warnings = append(r.Warnings, "the ZooKeeper nodes changed while they were read; the old dispatcher is still running")
+	if !o.Force && !o.DryRun {
+		return nil, nil, fmt.Errorf("%w: its ZooKeeper nodes changed within %v", ErrAlive, o.Watch)
 	}
-	return tree, nil
+	return tree, []string{"the ZooKeeper nodes changed while they were read; the old dispatcher is still running"}, nil
 }
 
-// checkDisconnected asks Mesos whether a scheduler is still connected with the old dispatcher's framework, and saves
-// the response in r. Options.Force turns any error into a warning, and a dry run does so for ErrAlive.
-func checkDisconnected(ctx context.Context, o Options, frameworkID string, r *Report) error {
+// checkDisconnected asks Mesos whether a scheduler is still connected with the old dispatcher's framework. f is nil if
+// Mesos has not responded. Options.Force turns any error into a warning, and a dry run does so for ErrAlive.
+func checkDisconnected(ctx context.Context, o Options, frameworkID string) (f *Framework, warnings []string, err error) {
 	if o.Mesos == nil {
-		r.Warnings = append(r.Warnings, "Mesos was not asked whether the old dispatcher is still connected (--mesos); make sure that it is stopped")
-		return nil
+		return nil, []string{"Mesos was not asked whether the old dispatcher is still connected (--mesos); make sure that it is stopped"}, nil
 	}
 	framework, err := o.Mesos(ctx, frameworkID)
 	if err == nil {
-		r.framework = &framework
+		f = &framework
 	}
 	switch {
 	case err != nil:
@@ -202,8 +210,7 @@ func checkDisconnected(ctx context.Context, o Options, frameworkID string, r *Re
 		err = fmt.Errorf("%w: a scheduler is connected to Mesos with its framework %s", ErrAlive, frameworkID)
 	}
 	if (err != nil && o.Force) || (errors.Is(err, ErrAlive) && o.DryRun) {
-		r.Warnings = append(r.Warnings, err.Error())
-		return nil
+		return f, []string{err.Error()}, nil
 	}
-	return err
+	return f, nil, err
 }

@@ -318,7 +318,7 @@ func TestBatchesAreBoundedInNumberAndSize(t *testing.T) {
 	r := &Report{}
 	var done []int
 	of := 0
-	assert.NoError(t, sendDrivers(t.Context(), m, p, false, r, func(_ string, n, total int) { done = append(done, n); of = total }))
+	r.add(assert.Must(sendDrivers(t.Context(), m, p, false, func(_ string, n, total int) { done = append(done, n); of = total })), false)
 	assert.Elements(t, "the sizes of the batches", m.batches, []int{maxBatchDrivers, maxBatchDrivers, 52, 2, 1})
 	assert.Equal(t, "imported drivers", len(r.Imported), of)
 	assert.Equal(t, "the number of progress reports", len(done), 5)

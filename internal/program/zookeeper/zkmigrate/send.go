@@ -16,10 +16,18 @@ const (
 	maxBatchBytes   = 1 << 20
 )
 
-// sendDrivers imports the drivers of a plan in batches, or only has the cluster check them if dryRun is set. It records
-// each outcome in r.
-func sendDrivers(ctx context.Context, target Target, p *Plan, dryRun bool, r *Report, progress func(step string, done, total int)) error {
-	step := StepImport
+// outcome is the cluster's response for one driver.
+type outcome struct {
+	api.ImportOutcome
+	driver *api.ImportDriver
+}
+
+// sendDrivers imports the drivers of a plan in batches, or only has the cluster check them if dryRun is set. Even if it
+// fails, it returns the outcomes that it has received.
+func sendDrivers(
+	ctx context.Context, target Target, p *Plan, dryRun bool, progress func(step string, done, total int),
+) (outcomes []outcome, _ error) {
+	step, refused := StepImport, 0
 	if dryRun {
 		step = StepTry
 	}
@@ -28,7 +36,7 @@ func sendDrivers(ctx context.Context, target Target, p *Plan, dryRun bool, r *Re
 		for end < len(p.Drivers) && end-begin < maxBatchDrivers {
 			raw, err := json.Marshal(p.Drivers[end])
 			if err != nil {
-				return fmt.Errorf("driver %s: %w", p.Drivers[end].ID, err)
+				return outcomes, fmt.Errorf("driver %s: %w", p.Drivers[end].ID, err)
 			}
 			size += len(raw)
 			if size > maxBatchBytes && end > begin { // a batch has at least one driver, however large
@@ -42,21 +50,25 @@ func sendDrivers(ctx context.Context, target Target, p *Plan, dryRun bool, r *Re
 			if !dryRun {
 				err = fmt.Errorf("the import is incomplete, with %d of %d drivers confirmed; run the same command again: %w", begin, len(p.Drivers), err)
 			}
-			return err
+			return outcomes, err
 		}
 		if len(reply.Drivers) != len(batch) {
-			return fmt.Errorf("the server returned results for %d of %d drivers", len(reply.Drivers), len(batch))
+			return outcomes, fmt.Errorf("the server returned results for %d of %d drivers", len(reply.Drivers), len(batch))
 		}
 		for i, o := range reply.Drivers {
-			r.add(&batch[i], o, dryRun)
+			outcomes = append(outcomes, outcome{o, &batch[i]})
+			if o.Outcome == api.ImportRefused {
+				refused++
+			}
 		}
 		begin = end
 		progress(step, end, len(p.Drivers))
 	}
-	if !dryRun && len(r.Refused) > 0 {
-		return fmt.Errorf("%w: %d drivers were refused although the dry run succeeded; the import is incomplete and can be repeated", ErrInUse, len(r.Refused))
+	if !dryRun && refused > 0 {
+		return outcomes, fmt.Errorf("%w: %d drivers were refused although the dry run succeeded; the import is incomplete and can be repeated",
+			ErrInUse, refused)
 	}
-	return nil
+	return outcomes, nil
 }
 
 // recordLeftOut completes the cluster's record of the import with the digests of the quarantined drivers. It sends at

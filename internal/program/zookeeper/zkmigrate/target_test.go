@@ -114,7 +114,8 @@ func TestEachOutcomeOfAnImportIsReportedInItsList(t *testing.T) {
 		"repeated and gone":     {Report{Already: true}, api.ImportRefused, true, "ended and forgotten, or left out: 1\n", nil},
 	} {
 		target := &scripted{onImport: outcomes(c.outcome, "why")}
-		err := sendDrivers(t.Context(), target, onePlan(), c.dryRun, &c.report, func(string, int, int) {})
+		sent, err := sendDrivers(t.Context(), target, onePlan(), c.dryRun, func(string, int, int) {})
+		c.report.add(sent, c.dryRun)
 		assert.ErrorIs(t, name, err, c.err)
 		assert.Contains(t, textOf(t, &c.report), c.want)
 	}
@@ -127,29 +128,30 @@ func TestEachOutcomeOfAnImportIsReportedInItsList(t *testing.T) {
 
 func TestAnImportWithoutAResultForEachDriverFails(t *testing.T) {
 	target := &scripted{onImport: func(api.ImportRequest) (*api.ImportResponse, error) { return new(api.ImportResponse), nil }}
-	assert.ErrorContains(t, sendDrivers(t.Context(), target, onePlan(), false, new(Report), nil), "results for 0 of 1 drivers")
+	_, err := sendDrivers(t.Context(), target, onePlan(), false, nil)
+	assert.ErrorContains(t, err, "results for 0 of 1 drivers")
 }
 
-func TestNothingIsImportedIfADriverWouldBeLeftOutWithoutAFile(t *testing.T) {
-	target, r := new(scripted), &Report{Quarantine: []Quarantined{{ID: "bad"}}}
-	c := assert.Must(compare(t.Context(), target, onePlan()))
-	assert.ErrorIs(t, "without a file", importDrivers(t.Context(), Options{}, target, c, r), ErrQuarantine)
-	assert.ErrorContains(t, importDrivers(t.Context(), Options{Quarantine: t.TempDir()}, target, c, r), "not from this migration")
-	assert.Equal(t, "the requests", len(target.batches), 0)
+func TestNoDriverIsLeftOutWithoutAFile(t *testing.T) {
+	c, bad := assert.Must(compare(t.Context(), new(scripted), onePlan())), []Quarantined{{ID: "bad"}}
+	_, err := c.leaveOut(bad, "")
+	assert.ErrorIs(t, "without a file", err, ErrQuarantine)
+	_, err = c.leaveOut(bad, t.TempDir())
+	assert.ErrorContains(t, err, "not from this migration")
 }
 
 func TestTheQuarantineFileKeepsADriverThatIsGoneFromZooKeeper(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "left.json")
 	gone, changed := Quarantined{ID: "gone", Data: []byte("a")}, Quarantined{ID: "d", Data: []byte("b")}
 	target := &scripted{record: api.ImportRecord{Entries: []api.ImportEntry{{ID: "gone", LeftOut: true, Digest: digest(nil, gone.Data)}}}}
-	c, r := assert.Must(compare(t.Context(), target, onePlan())), new(Report)
-	assert.NoError(t, saveQuarantine(file, c, r))
+	c := assert.Must(compare(t.Context(), target, onePlan()))
+	assert.Must(saveQuarantine(file, c, nil))
 	_, err := os.Stat(file)
 	assert.ErrorIs(t, "the file, if nothing is left out", err, os.ErrNotExist)
-	assert.NoError(t, saveQuarantine(file, c, &Report{Quarantine: []Quarantined{gone, changed}}))
-	assert.NoError(t, saveQuarantine(file, c, r))
+	assert.Must(saveQuarantine(file, c, []Quarantined{gone, changed}))
+	warnings := assert.Must(saveQuarantine(file, c, nil))
 	assert.Equal(t, "the entries", len(quarantineIn(t, file)), 2)
-	assert.Contains(t, r.Warnings, "earlier entry for gone", "earlier entry for d,")
+	assert.Contains(t, warnings, "earlier entry for gone", "earlier entry for d,")
 }
 
 func TestAClusterWithAnotherFrameworkIsRefused(t *testing.T) {
@@ -221,14 +223,14 @@ func TestAConnectedSchedulerStopsAMigrationUnlessItIsForced(t *testing.T) {
 		"no response in dry run": {o: Options{DryRun: true}, err: failure, want: failure},
 	} {
 		c.o.Mesos = func(context.Context, string) (Framework, error) { return Framework{Connected: c.connected}, c.err }
-		r := new(Report)
-		assert.ErrorIs(t, name, checkDisconnected(t.Context(), c.o, "fw", r), c.want)
-		assert.Equal(t, name+": warnings", len(r.Warnings), c.warnings)
-		assert.Equal(t, name+": the response is kept", r.framework != nil, c.err == nil)
+		f, warnings, err := checkDisconnected(t.Context(), c.o, "fw")
+		assert.ErrorIs(t, name, err, c.want)
+		assert.Equal(t, name+": warnings", len(warnings), c.warnings)
+		assert.Equal(t, name+": the response is returned", f != nil, c.err == nil)
 	}
-	r := new(Report)
-	assert.NoError(t, checkDisconnected(t.Context(), Options{}, "fw", r))
-	assert.Contains(t, r.Warnings, "Mesos was not asked")
+	_, warnings, err := checkDisconnected(t.Context(), Options{}, "fw")
+	assert.NoError(t, err)
+	assert.Contains(t, warnings, "Mesos was not asked")
 }
 
 func TestConnectedTakesPrecedenceOverActive(t *testing.T) {
@@ -288,13 +290,12 @@ func TestARollbackRetiresTheClusterOrSaysThatItCouldNot(t *testing.T) {
 		0: "The cluster is retired", http.StatusConflict: "was not retired", http.StatusNotFound: "was not retired",
 		http.StatusNotImplemented: "was not retired", http.StatusForbidden: "",
 	} {
-		target := &scripted{framework: api.Framework{ID: "fw", State: "DISCONNECTED"}, drivers: []api.Summary{{ID: "d", State: "QUEUED"}}}
+		target := &scripted{framework: api.Framework{ID: "fw", State: "DISCONNECTED"}, drivers: []api.Summary{{ID: "d", State: "FINISHED"}}}
 		if status != 0 {
 			target.retireErr = &client.APIError{Status: status}
 		}
-		c := assert.Must(compare(t.Context(), target, onePlan()))
-		target.drivers[0].State = "FINISHED"
-		r, err := c.retireIfCutOff(t.Context(), Options{}, target)
+		r, retired, err := retireIfCutOff(t.Context(), Options{}, target, onePlan())
+		assert.Equal(t, fmt.Sprint("retired with the status ", status), retired, status == 0)
 		assert.Equal(t, fmt.Sprint("failed with the status ", status), err != nil, want == "")
 		if err == nil {
 			var notes strings.Builder
