@@ -84,31 +84,30 @@ func (n *Node) storageOf(id string) *fsmpb.NodeStorage {
 	}
 }
 
-// reportStorage adds the members' latest backups to c, and warns about failed backups and missing encryption keys.
-func (n *Node) reportStorage(c *api.Cluster) {
-	members := n.store.Status().Members
-	for i := range c.Nodes {
-		m := &c.Nodes[i]
-		storage := n.storageOf(m.ID)
-		if storage == nil {
-			continue
-		}
-		// Omit the warning that the cluster is empty once that is no longer true. A member needs a moment to notice a
-		// restore, and to announce it.
-		if !backup.AwaitsRestore(storage.BackupProblem) || !hasUserRecords(n.state.View()) {
-			m.Warning = nodeadmin.JoinWarnings(m.Warning, storage.BackupProblem)
-		}
-		if warning := n.backupReplica().KeyWarning(m.ID, members); warning != "" {
-			m.Warning = nodeadmin.JoinWarnings(m.Warning, warning+": follow 'Encrypt the data' in docs/runbooks.md")
-		}
-		if storage.BackupIntervalMs > 0 {
-			b := api.Backup{Node: m.ID, File: storage.BackupFile, IntervalSeconds: storage.BackupIntervalMs / 1000}
-			if storage.BackupMs > 0 {
-				b.Latest = time.UnixMilli(storage.BackupMs).UTC()
-			}
-			c.Backups = append(c.Backups, b)
-		}
+// storageWarning warns about a member's failed backups and its missing encryption key, or returns "". storage may be nil.
+func (n *Node) storageWarning(id string, storage *fsmpb.NodeStorage, members []raftstore.Member) string {
+	if storage == nil {
+		return ""
 	}
+	problem := storage.BackupProblem
+	// Omit the warning that the cluster is empty once that is no longer true. A member needs a moment to notice a
+	// restore, and to announce it.
+	if backup.AwaitsRestore(problem) && hasUserRecords(n.state.View()) {
+		problem = ""
+	}
+	if warning := n.backupReplica().KeyWarning(id, members); warning != "" {
+		return nodeadmin.JoinWarnings(problem, warning+": follow 'Encrypt the data' in docs/runbooks.md")
+	}
+	return problem
+}
+
+// latestBackup describes the latest backup of a member that saves backups.
+func latestBackup(id string, storage *fsmpb.NodeStorage) api.Backup {
+	b := api.Backup{Node: id, File: storage.BackupFile, IntervalSeconds: storage.BackupIntervalMs / 1000}
+	if storage.BackupMs > 0 {
+		b.Latest = time.UnixMilli(storage.BackupMs).UTC()
+	}
+	return b
 }
 
 // WriteBackup writes a backup of the cluster, with or without the uploaded files. It works on any node.

@@ -91,12 +91,7 @@ func (n *Node) logDeadlocks(found []api.Deadlock) {
 // queryDeadlocks returns the leader's report, or an empty one if the leader doesn't respond. It doesn't ask if no
 // hosted application is running.
 func (n *Node) queryDeadlocks(ctx context.Context) (report deadlockReport) {
-	hosting := false
-	n.state.View().Apps(func(a *fsm.App) bool {
-		hosting = a.Hosted() && !a.Stopped
-		return !hosting
-	})
-	if !hosting {
+	if !hostsApplication(n.state.View()) {
 		return report
 	}
 	ctx, cancel := context.WithTimeout(ctx, deadlocksQueryTimeout)
@@ -105,6 +100,16 @@ func (n *Node) queryDeadlocks(ctx context.Context) (report deadlockReport) {
 		return deadlockReport{}
 	}
 	return report
+}
+
+// hostsApplication reports whether any hosted application is running.
+func hostsApplication(v *fsm.View) bool {
+	for a := range v.Apps {
+		if a.Hosted() && !a.Stopped {
+			return true
+		}
+	}
+	return false
 }
 
 // deadlockSearch is what a leader remembers between its searches, for as long as one subscription lasts. Its times,

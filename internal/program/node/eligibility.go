@@ -20,9 +20,6 @@ import (
 // startEligibility sets n.eligibility, and publishes this node's Mesos setup so that the other nodes can compare it
 // with theirs.
 func (n *Node) startEligibility() {
-	if n.cfg.Master == "" { // a test provides its own clients
-		return
-	}
 	n.eligibility = &framework.Eligibility{
 		Peers: n.store, Topic: "mesos", Master: n.cfg.Master, ClientConfig: n.cfg.probeConfig,
 		Framework: n.state.Framework, Status: n.LeaderStatus, CheckConfig: n.checkQueueUsers,
@@ -46,21 +43,15 @@ func (c Config) probeConfig() (scheduler.Config, error) {
 func (n *Node) checkEligibility(ctx context.Context) error {
 	select {
 	case <-n.assembled:
+		return n.eligibility.Check(ctx)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if n.eligibility == nil {
-		return nil
-	}
-	return n.eligibility.Check(ctx)
 }
 
 // gate wraps the scheduler.Config.Gate of a subscription, so that this node never subscribes to another Mesos than the
 // cluster's.
 func (n *Node) gate(next func(context.Context) error) func(context.Context) error {
-	if n.eligibility == nil {
-		return next
-	}
 	return n.eligibility.Gate(next)
 }
 
@@ -90,9 +81,7 @@ func (n *Node) guard(m framework.Mesos, err error) (framework.Mesos, error) {
 // watchEligibility runs while this node leads. It asks for a handover whenever Mesos refuses the node, or the cluster
 // uses another Mesos.
 func (n *Node) watchEligibility(ctx context.Context, _ uint64) error {
-	if n.eligibility != nil {
-		n.eligibility.Watch(ctx, n.transferLeadership)
-	}
+	n.eligibility.Watch(ctx, n.transferLeadership)
 	return nil
 }
 

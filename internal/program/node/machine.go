@@ -1,6 +1,8 @@
 package node
 
 import (
+	"iter"
+
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -46,16 +48,17 @@ func (m Machine) HasWork() bool { return hasWork(m.State.View()) }
 
 // hasWork reports whether users have ever used the cluster, as far as the state shows. Unlike hasUserRecords, it also
 // counts uploaded files and drivers that have been forgotten.
-func hasWork(v *fsm.View) bool {
-	found := hasUserRecords(v) || !v.RetainsAllDrivers()
-	v.Files(func(fsm.File) bool { found = true; return false })
-	return found
-}
+func hasWork(v *fsm.View) bool { return hasUserRecords(v) || !v.RetainsAllDrivers() || hasAny(v.Files) }
 
 // hasUserRecords reports whether the state has a driver, quota, schedule, application or token.
 func hasUserRecords(v *fsm.View) bool {
-	found := v.Len() > 0 || v.HasQuotas() || v.HasSchedules()
-	v.Apps(func(*fsm.App) bool { found = true; return false })
-	v.Tokens(func(*fsm.Token) bool { found = true; return false })
-	return found
+	return v.Len() > 0 || v.HasQuotas() || v.HasSchedules() || hasAny(v.Apps) || hasAny(v.Tokens)
+}
+
+// hasAny reports whether records yields anything.
+func hasAny[T any](records iter.Seq[T]) bool {
+	for range records {
+		return true
+	}
+	return false
 }

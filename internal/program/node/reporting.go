@@ -34,10 +34,20 @@ func (s reportingService) Cluster(ctx context.Context) (api.Cluster, error) {
 	c, err := s.Service.Cluster(ctx)
 	c.ExpiringTokens = s.node.expiringTokens()
 	c.Deadlocks = s.node.deadlocks.all()
-	s.node.reportUploads(ctx, c.Nodes)
-	s.node.reportStorage(&c)
-	if i := slices.IndexFunc(c.Nodes, func(n api.ClusterNode) bool { return n.ID == s.node.cfg.ID }); i >= 0 {
-		c.Nodes[i].Warning = nodeadmin.JoinWarnings(c.Nodes[i].Warning, s.node.ownerWarning())
+	missing, members := s.node.uploads.MissingByMember(ctx), s.node.store.Status().Members
+	for i := range c.Nodes {
+		m := &c.Nodes[i]
+		if m.LacksFiles = missing[m.ID]; m.LacksFiles > 0 {
+			m.Problem = strings.TrimPrefix(m.Problem+"; it lacks uploaded files, so don't replace another disk or remove another node yet", "; ")
+		}
+		uploadWarning, storage := strings.Join(s.node.uploads.Warnings(m.ID), "; "), s.node.storageOf(m.ID)
+		m.Warning = nodeadmin.JoinWarnings(m.Warning, uploadWarning, s.node.storageWarning(m.ID, storage, members))
+		if m.ID == s.node.cfg.ID {
+			m.Warning = nodeadmin.JoinWarnings(m.Warning, s.node.ownerWarning())
+		}
+		if storage.GetBackupIntervalMs() > 0 {
+			c.Backups = append(c.Backups, latestBackup(m.ID, storage))
+		}
 	}
 	c.ConfiguredMaster = s.node.cfg.printableMaster()
 	if s.AwaitsImport() != nil {

@@ -2,18 +2,14 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"hash/crc32"
 	"iter"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/secret"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
@@ -47,18 +43,6 @@ func (n *Node) openUploads(dataDir string, clock func() time.Time) error {
 
 // Uploads returns the store of uploaded files.
 func (n *Node) Uploads() *upload.Store { return n.uploads }
-
-// reportUploads adds to each member how many uploaded files it lacks, and any warnings about its copies.
-func (n *Node) reportUploads(ctx context.Context, members []api.ClusterNode) {
-	missing := n.uploads.MissingByMember(ctx)
-	for i := range members {
-		m := &members[i]
-		if m.LacksFiles = missing[m.ID]; m.LacksFiles > 0 {
-			m.Problem = strings.TrimPrefix(m.Problem+"; it lacks uploaded files, so don't replace another disk or remove another node yet", "; ")
-		}
-		m.Warning = nodeadmin.JoinWarnings(m.Warning, strings.Join(n.uploads.Warnings(m.ID), "; "))
-	}
-}
 
 // withExecutorFiles wraps a host.Config.Tune, which may be nil, so that a driver's executors start with its uploaded
 // --files.

@@ -54,7 +54,8 @@ func (v View) Role(m Member) string {
 }
 
 // Trouble returns all known problems of a member as one text, or "" if it has none. It includes CannotLead, unless
-// Problem already does.
+// Problem already does. Only the text shows that: since release 0.7.0, servers repeat CannotLead in Problem for the command
+// lines of earlier releases.
 func (m Member) Trouble() string {
 	if strings.Contains(m.Problem, m.CannotLead) {
 		return m.Problem

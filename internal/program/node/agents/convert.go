@@ -79,7 +79,10 @@ func (l *List) convert(reported []operator.Agent) []agent {
 		if !source.Since.IsZero() {
 			a.Since = new(source.Since.UTC())
 		}
-		setMaintenance(&a, source.Maintenance, now)
+		var avoided bool
+		if a.Maintenance, avoided = maintenanceOf(source.Maintenance, a.State, now); avoided {
+			a.State, a.Since = api.AgentMaintenance, nil
+		}
 		for name, value := range source.Attributes {
 			if a.Attributes == nil {
 				a.Attributes = make(map[string]string, len(source.Attributes))
@@ -89,29 +92,33 @@ func (l *List) convert(reported []operator.Agent) []agent {
 			}
 			a.Attributes[name] = fmt.Sprint(value)
 		}
-		l.setResources(&a, source.Resources, source.Refined, usages[source.ID])
+		a.Resources, a.Reserved = l.sumResources(source.Resources, source.Refined, a.State)
+		for j := range a.Resources {
+			r := &a.Resources[j]
+			r.Ours = l.usedByUs(usages[source.ID], r.Name, r.Others)
+			r.Others -= r.Ours
+		}
+		normalize(a.Resources)
 		out = append(out, newAgent(a))
 	}
 	slices.SortFunc(out, func(a, b agent) int { return cmp.Compare(a.key, b.key) })
 	return out
 }
 
-// setMaintenance records an agent's maintenance window, unless the window is over and the agent is not down. It changes
-// the state of an active agent for as long as placement avoids it.
-func setMaintenance(a *api.Agent, w operator.Window, now time.Time) {
+// maintenanceOf returns the maintenance window of an agent in the given state, or nil if the window is over and the agent
+// is not down. avoided means that the agent is active, but that placement avoids it now.
+func maintenanceOf(w operator.Window, state string, now time.Time) (m *api.Maintenance, avoided bool) {
 	over := !w.End.IsZero() && !now.Before(w.End)
-	if w.Begin.IsZero() || (over && a.State != api.AgentDown) {
-		return
+	if w.Begin.IsZero() || (over && state != api.AgentDown) {
+		return nil, false
 	}
-	a.Maintenance = &api.Maintenance{Begin: w.Begin.UTC()}
+	m = &api.Maintenance{Begin: w.Begin.UTC()}
 	u := &mesos.Unavailability{Start: mesos.TimeInfo{Nanoseconds: w.Begin.UnixNano()}}
 	if !w.End.IsZero() {
-		a.Maintenance.End = new(w.End.UTC())
+		m.End = new(w.End.UTC())
 		u.Duration = &mesos.DurationInfo{Nanoseconds: w.End.Sub(w.Begin).Nanoseconds()}
 	}
-	if a.State == api.AgentActive && mesosutil.InMaintenance(u, now) {
-		a.State, a.Since = api.AgentMaintenance, nil
-	}
+	return m, state == api.AgentActive && mesosutil.InMaintenance(u, now)
 }
 
 // findHosts returns the host names, by agent ID, of the agents that the master knows only by ID. It looks in the
@@ -158,22 +165,21 @@ func (l *List) findHosts(v *fsm.View, reported []operator.Agent, usages map[stri
 	return hosts
 }
 
-// setResources sums up an agent's resources by name, and splits the used amounts between this cluster and other
-// frameworks. all is sorted by name, and refined is its part with refined reservations. ours is nil if this cluster
-// runs nothing on the agent.
-func (l *List) setResources(a *api.Agent, all, refined []operator.Resource, ours *usage) {
+// sumResources sums up by name the resources of an agent in the given state, and lists those that are reserved for other
+// roles. All that is used counts as Others. all is sorted by name, and refined is its part with refined reservations.
+func (l *List) sumResources(all, refined []operator.Resource, state string) (sums []api.AgentResource, reserved []api.Reservation) {
 	for i := range all {
 		r := &all[i]
-		if len(a.Resources) == 0 || a.Resources[len(a.Resources)-1].Name != r.Name {
-			a.Resources = append(a.Resources, api.AgentResource{Name: r.Name})
+		if len(sums) == 0 || sums[len(sums)-1].Name != r.Name {
+			sums = append(sums, api.AgentResource{Name: r.Name})
 		}
-		total := &a.Resources[len(a.Resources)-1]
+		total := &sums[len(sums)-1]
 		total.Total += r.Total
 		total.Others += r.Used
 		switch {
 		case !r.OpenTo(l.cfg.Role):
-			a.Reserved = append(a.Reserved, api.Reservation{Role: r.Role, Name: r.Name, Total: r.Total})
-		case a.State == api.AgentActive:
+			reserved = append(reserved, api.Reservation{Role: r.Role, Name: r.Name, Total: r.Total})
+		case state == api.AgentActive:
 			total.Free += max(0, r.Total-r.Used)
 			// Mesos does not offer refined reservations to the nodes, so they are not free.
 			for _, part := range refined {
@@ -183,23 +189,22 @@ func (l *List) setResources(a *api.Agent, all, refined []operator.Resource, ours
 			}
 		}
 	}
-	// So far, Others includes what this cluster uses.
-	for i := range a.Resources {
-		r := &a.Resources[i]
-		if ours != nil {
-			mine := ours.used[r.Name]
-			// The state doesn't record the GPUs of drivers, so look those up if some GPUs are unaccounted for.
-			if r.Name == "gpus" && r.Others > mine && l.cfg.GPUs != nil {
-				for _, d := range ours.drivers {
-					mine += l.cfg.GPUs(d)
-				}
-			}
-			// The state and the master may disagree about tasks that are launching or have just ended.
-			r.Ours = min(mine, r.Others)
-			r.Others -= r.Ours
+	return sums, reserved
+}
+
+// usedByUs returns this cluster's part of the used amount of a resource. ours is nil if it runs nothing on the agent.
+func (l *List) usedByUs(ours *usage, name string, used float64) float64 {
+	if ours == nil {
+		return 0
+	}
+	mine := ours.used[name]
+	// The state doesn't record the GPUs of drivers, so look those up if some GPUs are unaccounted for.
+	if name == "gpus" && used > mine && l.cfg.GPUs != nil {
+		for _, d := range ours.drivers {
+			mine += l.cfg.GPUs(d)
 		}
 	}
-	normalize(a.Resources)
+	return min(mine, used) // the state and the master may disagree about tasks that are launching or have just ended
 }
 
 // normalize rounds the amounts to three decimals, as Mesos does, and sorts the standard resources first.

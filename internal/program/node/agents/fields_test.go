@@ -150,9 +150,8 @@ func TestAnAgentThatWasLostLongAgoIsListedWhileItHasOurWork(t *testing.T) {
 
 func TestAMaintenanceThatIsOverIsShownOnlyWhileTheAgentIsDown(t *testing.T) {
 	for state, want := range map[string]bool{api.AgentDown: true, api.AgentActive: false} {
-		a := api.Agent{State: state}
-		setMaintenance(&a, operator.Window{Begin: time.Unix(1, 0), End: time.Unix(2, 0)}, time.Unix(2, 0))
-		assert.Equal(t, "shown for "+state, a.Maintenance != nil, want)
+		m, _ := maintenanceOf(operator.Window{Begin: time.Unix(1, 0), End: time.Unix(2, 0)}, state, time.Unix(2, 0))
+		assert.Equal(t, "shown for "+state, m != nil, want)
 	}
 }
 
