@@ -29,7 +29,6 @@ type Report struct {
 // processes that will see conf: Submission|Application for the properties of a driver, Dispatcher|WebUI for a
 // dispatcher. The lists in the report are sorted by key.
 func Check(conf Conf, readers Readers) (r Report) {
-	defer r.sort()
 	for name, value := range conf.m {
 		if replacement, ok := FindReplacement(name); ok && replacement.Readers&readers != 0 {
 			r.Replaced = append(r.Replaced, name)
@@ -51,15 +50,11 @@ func Check(conf Conf, readers Readers) (r Report) {
 			r.Wrong = append(r.Wrong, err)
 		}
 	}
-	return r
-}
-
-// sort sorts each list of the report by key.
-func (r *Report) sort() {
 	slices.SortFunc(r.Wrong, func(a, b *ValueError) int { return strings.Compare(a.Key, b.Key) })
 	for _, names := range [][]string{r.Unknown, r.Unread, r.Replaced} {
 		slices.Sort(names)
 	}
+	return r
 }
 
 // checkValue is like k.Check, except that it checks a member of DriverDefaults against the property for which it is the
@@ -139,12 +134,7 @@ func (k Key) accepts(value string) bool {
 func (k Key) satisfiesMin(v float64) bool { return k.Min == nil || v >= *k.Min }
 
 // TimeUnit returns the unit of plain numbers in a TypeTime property. The default is a second.
-func (k Key) TimeUnit() time.Duration {
-	if u, ok := timeUnits[k.Unit]; ok {
-		return u
-	}
-	return time.Second
-}
+func (k Key) TimeUnit() time.Duration { return cmp.Or(timeUnits[k.Unit], time.Second) }
 
 // Allowed describes the valid values of the property.
 func (k Key) Allowed() string {

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 )
 
 // Conf is an immutable set of properties. The zero value is empty. It is safe
@@ -87,12 +86,6 @@ func (c Conf) Int(key string, def int64) (int64, error) {
 // Double returns a number, or def if the property is not set.
 func (c Conf) Double(key string, def float64) (float64, error) {
 	return get(c, key, def, AllowedDouble, ParseDouble)
-}
-
-// Time returns a duration, or def if the property is not set. Plain numbers are
-// in unit.
-func (c Conf) Time(key string, unit, def time.Duration) (time.Duration, error) {
-	return get(c, key, def, AllowedTime, func(s string) (time.Duration, bool) { return ParseTime(s, unit) })
 }
 
 // Memory returns a size in bytes, or def if the property is not set. Plain

@@ -113,12 +113,9 @@ func ParseTime(value string, unit time.Duration) (d time.Duration, ok bool) {
 // case.
 func cutNumber(value string) (n int64, suffix string, ok bool) {
 	value = strings.ToLower(strings.TrimSpace(value))
-	i := 0
-	for i < len(value) && '0' <= value[i] && value[i] <= '9' {
-		i++
-	}
-	n, err := strconv.ParseInt(value[:i], 10, 64)
-	return n, value[i:], err == nil
+	suffix = strings.TrimLeft(value, "0123456789")
+	n, err := strconv.ParseInt(strings.TrimSuffix(value, suffix), 10, 64)
+	return n, suffix, err == nil
 }
 
 // ParseList splits at commas, trims each item and drops blank ones. It returns

@@ -95,7 +95,7 @@ func TestNumbersBooleansAndListsAreParsed(t *testing.T) {
 }
 
 func TestConfGettersReturnTheDefaultOrTheKeyAtFault(t *testing.T) {
-	in := map[string]string{"i": "7", "d": "0.5", "b": "true", "t": "3", "m": "2g", "l": "x,y", "bad": "?"}
+	in := map[string]string{"i": "7", "d": "0.5", "b": "true", "m": "2g", "l": "x,y", "bad": "?"}
 	c := New(in)
 	in["i"] = "8"
 	v, err := c.Int("i", 1)
@@ -106,9 +106,6 @@ func TestConfGettersReturnTheDefaultOrTheKeyAtFault(t *testing.T) {
 	}
 	if v, err := c.Bool("b", false); !v || err != nil {
 		t.Errorf("Bool = %t, %v; want true", v, err)
-	}
-	if v, err := c.Time("t", time.Minute, 0); v != 3*time.Minute || err != nil {
-		t.Errorf("Time = %v, %v; want 3m", v, err)
 	}
 	if v, err := c.Memory("m", 0); v != 2<<30 || err != nil {
 		t.Errorf("Memory = %d, %v; want 2 GiB", v, err)
@@ -121,7 +118,7 @@ func TestConfGettersReturnTheDefaultOrTheKeyAtFault(t *testing.T) {
 	}
 	for name, err := range map[string]error{
 		AllowedInt: second(c.Int("bad", 0)), AllowedDouble: second(c.Double("bad", 0)), AllowedBool: second(c.Bool("bad", false)),
-		AllowedTime: second(c.Time("bad", time.Second, 0)), AllowedMemory: second(c.Memory("bad", 0)),
+		AllowedMemory: second(c.Memory("bad", 0)),
 	} {
 		var ve *ValueError
 		if !errors.As(err, &ve) || ve.Key != "bad" || ve.Value != "?" || ve.Allowed != name {

@@ -214,6 +214,7 @@ func (c *Cluster) newProcess(name string, args []string) *child.Process {
 // is told the addresses of all others, so the addresses must be known before the first one starts.
 func (c *Cluster) planNodes() error {
 	var peers []string
+	var allPorts []nodePorts
 	scheme := "http://"
 	if c.opts.CA != "" {
 		scheme = "https://"
@@ -223,6 +224,7 @@ func (c *Cluster) planNodes() error {
 		if err != nil {
 			return err
 		}
+		allPorts = append(allPorts, ports)
 		host, _ := c.place(k)
 		id := fmt.Sprintf("n%d", k+1)
 		c.info.Nodes = append(c.info.Nodes, NodeInfo{
@@ -241,11 +243,9 @@ func (c *Cluster) planNodes() error {
 		if k >= c.opts.Nodes {
 			peerList = "none" // a spare node waits to be added
 		}
-		_, restPort, _ := net.SplitHostPort(strings.TrimPrefix(n.REST, scheme))
-		_, webPort, _ := net.SplitHostPort(strings.TrimPrefix(n.WebUI, scheme))
 		args := append(slices.Clone(prefix), []string{
 			c.opts.Binary, "serve", "--node-id", n.ID, "--data-dir", filepath.Join(c.opts.DataDir, n.ID),
-			"--host", strings.TrimSuffix(net.JoinHostPort(host, ""), ":"), "--port", restPort, "--webui-port", webPort,
+			"--host", strings.TrimSuffix(net.JoinHostPort(host, ""), ":"), "--port", allPorts[k].rest, "--webui-port", allPorts[k].webUI,
 			"--master", "mesos://" + master, "--peers", peerList, "--raft-addr", n.Raft, "--ready-file", c.readyFile(n.ID),
 		}...)
 		for _, kv := range c.opts.Conf {

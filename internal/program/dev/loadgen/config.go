@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -81,7 +82,8 @@ func (c Config) withDefaults() (_ Config, err error) {
 	c.Timeout = cmp.Or(c.Timeout, 30*time.Second)
 	c.Duration = cmp.Or(c.Duration, maxDuration)
 	c.Count = cmp.Or(c.Count, maxCount)
-	if err := errors.Join(c.checkNumbers(), c.checkMode(), c.parseServers()); err != nil {
+	c.urls, err = c.parseServers()
+	if err := errors.Join(c.checkNumbers(), c.checkMode(), err); err != nil {
 		return c, err
 	}
 	c.submission, err = c.submissionBody()
@@ -107,37 +109,34 @@ func (c Config) checkNumbers() error {
 }
 
 func (c Config) checkMode() error {
-	switch c.Mode {
-	case Submit, Mixed:
-		return nil
-	case Status:
-		if len(c.IDs) == 0 {
-			return errors.New("status queries need ids")
-		}
-		return nil
+	switch {
+	case !slices.Contains([]Mode{Submit, Status, Mixed}, c.Mode):
+		return fmt.Errorf("mode %q: must be %s, %s or %s", c.Mode, Submit, Status, Mixed)
+	case c.Mode == Status && len(c.IDs) == 0:
+		return errors.New("status queries need ids")
 	}
-	return fmt.Errorf("mode %q: must be %s, %s or %s", c.Mode, Submit, Status, Mixed)
+	return nil
 }
 
-// parseServers sets c.urls. It rejects servers that must not get load, and a token that cannot be sent to them.
-func (c *Config) parseServers() error {
+// parseServers parses c.Servers. It rejects servers that must not get load, and a token that cannot be sent to them.
+func (c Config) parseServers() (urls []*url.URL, _ error) {
 	if len(c.Servers) == 0 {
-		return errors.New("set a server, such as http://127.0.0.1:7077")
+		return nil, errors.New("set a server, such as http://127.0.0.1:7077")
 	}
 	if strings.ContainsAny(c.Token, "\r\n") {
-		return errors.New("the token contains a line break")
+		return nil, errors.New("the token contains a line break")
 	}
 	for _, s := range c.Servers {
 		u, err := url.Parse(s)
 		if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
-			return fmt.Errorf("server %q: must be http://host:port, with an optional path prefix", s)
+			return nil, fmt.Errorf("server %q: must be http://host:port, with an optional path prefix", s)
 		}
 		if !c.AnyHost && !address.IsLoopback(u.Hostname()) {
-			return fmt.Errorf("server %s is not on this machine; add --any-host if you really want to put load on it", s)
+			return nil, fmt.Errorf("server %s is not on this machine; add --any-host if you really want to put load on it", s)
 		}
-		c.urls = append(c.urls, u)
+		urls = append(urls, u)
 	}
-	return nil
+	return urls, nil
 }
 
 // submissionBody returns the JSON of a submission like spark-submit's, padded to the configured number of properties.

@@ -92,14 +92,7 @@ func outputName(uri *mesos.CommandInfo_URI) (string, error) {
 	if strings.ContainsAny(uri.Value, `'\`) {
 		return "", errors.New("illegal characters in URI")
 	}
-	name := uri.GetOutputFile()
-	if name == "" {
-		_, rest, found := strings.Cut(uri.Value, "://")
-		if !found {
-			rest = uri.Value
-		}
-		name = rest[strings.LastIndexByte(rest, '/')+1:]
-	}
+	name := cmp.Or(uri.GetOutputFile(), uri.Value[strings.LastIndexByte(uri.Value, '/')+1:])
 	if !filepath.IsLocal(name) || name == "." {
 		return "", fmt.Errorf("%q is not a file name within the sandbox", name)
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -116,10 +117,7 @@ func (m *Mesos) respondToInverseOffers(
 ) {
 	for _, a := range m.agents {
 		o := a.inverseOffers[f.id]
-		for _, id := range ids {
-			if o == nil || id.Value != o.id {
-				continue
-			}
+		if o != nil && slices.Contains(ids, mesos.OfferID{Value: o.id}) {
 			refuseFor := refuseDuration(filters)
 			*o = inverseOffer{filteredUntil: time.Now().Add(refuseFor), status: &allocator.InverseOfferStatus{
 				Status: &response, FrameworkID: mesos.FrameworkID{Value: f.id},

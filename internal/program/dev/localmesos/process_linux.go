@@ -72,10 +72,7 @@ func waitid(idType, id, options int) bool {
 }
 
 // listProcesses returns the IDs of all processes, among other names.
-func listProcesses() (names []string) {
+func listProcesses() []string {
 	entries, _ := os.ReadDir("/proc")
-	for _, e := range entries {
-		names = append(names, e.Name())
-	}
-	return names
+	return describeAll(entries, os.DirEntry.Name)
 }

@@ -131,10 +131,7 @@ func (a *agent) completeTask(at *agentTask) {
 
 // keepLast trims list to its last limit elements, in place.
 func keepLast[T any](list []T, limit int) []T {
-	if n := len(list); n > limit {
-		return slices.Delete(list, 0, n-limit)
-	}
-	return list
+	return slices.Delete(list, 0, max(0, len(list)-limit))
 }
 
 // removeIdleFramework forgets a framework if it has no tasks or executors left on this agent.
