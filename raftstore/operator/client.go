@@ -135,7 +135,7 @@ func (c *client) fetchStatus(ctx context.Context, server string) (*status, nodea
 // chooseServer returns the status of the server that is best suited for a request, although even that one may be unable
 // to serve. It adds to this status what the other servers report about themselves.
 func (c *client) chooseServer(ctx context.Context) (best nodeadmin.Response[*status], _ error) {
-	responses, err := nodeadmin.Choose(ctx, c.servers, c.fetchStatus)
+	responses, _, err := nodeadmin.Choose(ctx, c.servers, c.fetchStatus)
 	if failures, ok := errors.AsType[nodeadmin.NoResponseError](err); ok {
 		for _, err := range failures {
 			if exitCode(err) == exitFailed { // such as a wrong token, which waiting won't fix

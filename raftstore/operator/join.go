@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"sync/atomic"
+	"slices"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
@@ -92,20 +92,14 @@ func (f *Flags) findCluster(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer c.close()
-	// Choose hides refusals if any server responds, as this node itself may.
-	var refusal atomic.Pointer[error]
-	responses, err := nodeadmin.Choose(ctx, c.servers, func(ctx context.Context, server string) (*status, nodeadmin.View, error) {
-		st, view, err := c.fetchStatus(ctx, server)
-		if err != nil && exitCode(err) == exitFailed {
-			refusal.Store(&err)
-		}
-		return st, view, err
-	})
+	responses, failures, err := nodeadmin.Choose(ctx, c.servers, c.fetchStatus)
+	// A refusal counts even if another server responds, as this node itself may.
+	refused := slices.IndexFunc(failures, func(err error) bool { return err != nil && exitCode(err) == exitFailed })
 	switch {
 	case err == nil && responses[0].Outside == "":
 		return responses[0].Cluster, nil
-	case refusal.Load() != nil:
-		return "", *refusal.Load()
+	case refused >= 0:
+		return "", failures[refused]
 	case errors.As(err, new(nodeadmin.NoResponseError)):
 		return "", nil
 	}

@@ -27,11 +27,15 @@ const stragglerTimeout = time.Second
 // Choose asks all servers concurrently, and returns the responses of at least one. They are sorted so that the best
 // suited server comes first, although even that one may be unable to serve. Choose fails if the servers belong to
 // different clusters, whether or not those can serve, because a command could then reach the wrong one.
-func Choose[T any](ctx context.Context, servers []string, ask func(context.Context, string) (T, View, error)) ([]Response[T], error) {
+//
+// failures has the error of each server, in the order of servers, and nil for those that have responded.
+func Choose[T any](
+	ctx context.Context, servers []string, ask func(context.Context, string) (T, View, error),
+) (responses []Response[T], failures []error, _ error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	startTimeout := sync.OnceFunc(func() { time.AfterFunc(stragglerTimeout, cancel) })
-	responses, failures := make([]Response[T], len(servers)), make(NoResponseError, len(servers))
+	responses, failures = make([]Response[T], len(servers)), make([]error, len(servers))
 	var wg sync.WaitGroup
 	for i, server := range servers {
 		wg.Go(func() {
@@ -49,13 +53,13 @@ func Choose[T any](ctx context.Context, servers []string, ask func(context.Conte
 	wg.Wait()
 	responses = slices.DeleteFunc(responses, func(a Response[T]) bool { return a.Server == "" })
 	if len(responses) == 0 {
-		return nil, failures
+		return nil, failures, NoResponseError(failures)
 	}
 	if err := checkOneCluster(responses); err != nil {
-		return nil, err
+		return nil, failures, err
 	}
 	slices.SortStableFunc(responses, func(a, b Response[T]) int { return b.rank() - a.rank() })
-	return responses, nil
+	return responses, failures, nil
 }
 
 // rank says how well the server is suited to a request; higher is better. Among the servers that can serve, it prefers

@@ -27,7 +27,7 @@ func TestTheBestServerOfOneClusterIsChosen(t *testing.T) {
 		"ready without-id foreign": "the servers belong to different clusters", "ready upgraded": "upgraded",
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			answers, err := Choose(t.Context(), strings.Fields(servers), ask)
+			answers, _, err := Choose(t.Context(), strings.Fields(servers), ask)
 			got := fmt.Sprint(err)
 			if err == nil {
 				got = answers[0].Server

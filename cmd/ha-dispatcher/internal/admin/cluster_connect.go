@@ -59,13 +59,13 @@ func chooseServers(ctx context.Context, cfg client.Config) (servers []string, _ 
 	ask := func(ctx context.Context, server string) (*api.Cluster, nodeadmin.View, error) {
 		return fetchCluster(ctx, cfg, server)
 	}
-	responses, err := nodeadmin.Choose(ctx, cfg.Servers, ask)
+	responses, _, err := nodeadmin.Choose(ctx, cfg.Servers, ask)
 	if errors.As(err, new(nodeadmin.NoResponseError)) {
 		// No server has responded. Let the client retry until one does, or explain why that is of no use.
 		if _, err := allServersClient.Cluster(ctx); err != nil {
 			return nil, err
 		}
-		responses, err = nodeadmin.Choose(ctx, cfg.Servers, ask)
+		responses, _, err = nodeadmin.Choose(ctx, cfg.Servers, ask)
 	}
 	if errors.As(err, new(nodeadmin.NoResponseError)) {
 		return nil, fmt.Errorf("%w: %w", client.ErrUnavailable, err)
