@@ -2,10 +2,11 @@ package mesosutil
 
 import (
 	"fmt"
-	"net/url"
 	"strings"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/percent"
 )
 
 // FetchURIs returns one entry for Mesos' fetcher for each URI. URIs are trimmed, and blank ones are dropped.
@@ -69,10 +70,10 @@ func parseURI(uri string) parsedURI {
 	if strings.HasPrefix(u.path, "file:") || strings.HasPrefix(u.path, "local:") {
 		return parseURI(u.path)
 	}
-	if strings.HasPrefix(uri, "file:///") && unescapeOrKeep(uri) == uri {
+	if strings.HasPrefix(uri, "file:///") && percent.Decode(uri) == uri {
 		return parsedURI{path: uri} // the fetcher understands this form
 	}
-	return parsedURI{path: strings.TrimPrefix(unescapeOrKeep(u.path), "//localhost")}
+	return parsedURI{path: strings.TrimPrefix(percent.Decode(u.path), "//localhost")}
 }
 
 // isScheme reports whether s is a URI scheme: a letter, followed by letters, digits, "+", "-" or ".".
@@ -95,7 +96,7 @@ func (u parsedURI) fileName() string {
 	path = strings.TrimRight(path, "/")
 	name := path[strings.LastIndexByte(path, '/')+1:]
 	if u.scheme != "" {
-		name = unescapeOrKeep(name)
+		name = percent.Decode(name)
 	}
 	return name[strings.LastIndexByte(name, '/')+1:] // a slash may have been encoded
 }
@@ -109,15 +110,7 @@ func (u parsedURI) fetcherForm() string {
 	case "http", "https", "ftp", "ftps":
 		return u.scheme + ":" + encodeIllegal(u.path+u.query)
 	}
-	return u.scheme + ":" + unescapeOrKeep(u.path) + u.query
-}
-
-// unescapeOrKeep decodes the percent-encoding of text. It returns text unchanged if the encoding is invalid.
-func unescapeOrKeep(text string) string {
-	if plain, err := url.PathUnescape(text); err == nil {
-		return plain
-	}
-	return text
+	return u.scheme + ":" + percent.Decode(u.path) + u.query
 }
 
 // encodeIllegal percent-encodes the characters that curl or the fetcher reject in a URL.

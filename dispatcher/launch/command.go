@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/bootstrap"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/percent"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/taskuser"
@@ -226,7 +227,7 @@ func (b *builder) masterIsSecret() bool { return redact.ZooKeeperLogin.MatchStri
 // primaryResource returns the path of the application's file as a shell word.
 func (b *builder) primaryResource(f sparkForm) string {
 	if b.isAppInContainer() {
-		return mesosutil.ShellPath(unescaped(strings.TrimPrefix(strings.TrimPrefix(b.desc.AppResource, "local:"), "//")))
+		return mesosutil.ShellPath(percent.Decode(strings.TrimPrefix(strings.TrimPrefix(b.desc.AppResource, "local:"), "//")))
 	}
 	return f.file(mesosutil.URIFileName(b.desc.AppResource))
 }

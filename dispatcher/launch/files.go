@@ -10,6 +10,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/percent"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -85,17 +86,9 @@ func newListedFile(key, entry string) listedFile {
 	case key == sparkconf.Jars.Name:
 		uri = entry
 	case alias != "":
-		return listedFile{uri, unescaped(alias)}
+		return listedFile{uri, percent.Decode(alias)}
 	}
 	return listedFile{uri, mesosutil.URIFileName(uri)}
-}
-
-// unescaped decodes the percent escapes in text. It returns text unchanged if they are malformed.
-func unescaped(text string) string {
-	if plain, err := url.PathUnescape(text); err == nil {
-		return plain
-	}
-	return text
 }
 
 // isFetched reports whether the agent, rather than Spark, fetches an entry of a list. Spark handles files in

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/percent"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
@@ -245,16 +246,7 @@ func (r *route) matchAPIPath(rest, tail string, takesID bool) (id, executor stri
 }
 
 // unescape decodes a path segment to valid UTF-8. A segment with a malformed escape sequence is taken literally.
-func unescape(segment string) string {
-	if !strings.Contains(segment, "%") {
-		return strings.ToValidUTF8(segment, "\uFFFD")
-	}
-	plain, err := url.PathUnescape(segment)
-	if err != nil {
-		plain = segment
-	}
-	return strings.ToValidUTF8(plain, "\uFFFD")
-}
+func unescape(segment string) string { return strings.ToValidUTF8(percent.Decode(segment), "\uFFFD") }
 
 // withoutDots resolves "." and "..". Unlike path.Clean, it keeps doubled slashes,
 // which mean an empty id.
@@ -329,23 +321,19 @@ func (s *Server) pathFailure(path string) *failure {
 			parts = append(parts, unescape(p))
 		}
 	}
-	f := &failure{status: http.StatusBadRequest}
 	switch {
 	case len(parts) == 0:
-		f.message = "Missing protocol version." + hint
+		return &failure{status: http.StatusBadRequest, message: "Missing protocol version." + hint}
 	case parts[0] == "v1" && len(parts) == 1:
-		f.message = "Missing the /submissions prefix." + hint
+		return &failure{status: http.StatusBadRequest, message: "Missing the /submissions prefix." + hint}
 	case parts[0] == "v1" && parts[1] == "submissions":
-		f.message = "Missing an action: please specify one of /create, /kill, or /status." + hint
+		return &failure{status: http.StatusBadRequest, message: "Missing an action: please specify one of /create, /kill, or /status." + hint}
 	case s.isAPICollection(parts):
-		f.status, f.code = http.StatusNotFound, refusal.UnknownPath.Code
-		f.message = "There is nothing at this path. GET /v1/openapi.json lists all paths."
-	default:
-		f.status = statusUnknownProtocol
-		f.highestVersion = "v1"
-		f.message = "Unknown protocol version '" + wording.Truncate(parts[0]) + "'." + hint
+		const message = "There is nothing at this path. GET /v1/openapi.json lists all paths."
+		return &failure{status: http.StatusNotFound, code: refusal.UnknownPath.Code, message: message}
 	}
-	return f
+	message := "Unknown protocol version '" + wording.Truncate(parts[0]) + "'." + hint
+	return &failure{status: statusUnknownProtocol, highestVersion: "v1", message: message}
 }
 
 // hasEmptySegment reports whether a write to the JSON API has a doubled slash in its path, probably because a script

@@ -1,12 +1,12 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
-	"net/url"
 	"os"
 	"regexp"
 	"slices"
@@ -17,6 +17,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesostls"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/percent"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/tlsfiles"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkmaster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkmigrate"
@@ -108,16 +109,10 @@ func cutCredentials(master string) (address string, properties map[string]string
 	if parts == nil || strings.HasSuffix(parts[1], "zk://") {
 		return master, nil
 	}
-	decode := func(text string) string {
-		if decoded, err := url.PathUnescape(text); err == nil {
-			return decoded
-		}
-		return text
-	}
 	principal, secret, hasSecret := strings.Cut(parts[2], ":")
-	properties = map[string]string{mesosutil.CredentialsPrincipalKey: decode(principal)}
+	properties = map[string]string{mesosutil.CredentialsPrincipalKey: percent.Decode(principal)}
 	if hasSecret {
-		properties[mesosutil.CredentialsSecretKey] = decode(secret)
+		properties[mesosutil.CredentialsSecretKey] = percent.Decode(secret)
 	}
 	return parts[1] + parts[3], properties
 }
@@ -130,9 +125,7 @@ func askMesos(ctx context.Context, m mesosutil.Master, credentials *mesosutil.Cr
 		return zkmigrate.Framework{}, err
 	}
 	defer c.CloseIdleConnections()
-	if m.Scheme != "" {
-		scheme = m.Scheme
-	}
+	scheme = cmp.Or(m.Scheme, scheme)
 	hosts := slices.Clone(m.Hosts)
 	for i, h := range hosts {
 		hosts[i] = scheme + "://" + h

@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/percent"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
@@ -180,10 +181,7 @@ func (s *Set) split(list, entry string) (path, alias string) {
 		if rest, found := strings.CutPrefix(path, "//localhost/"); found {
 			path = "/" + rest
 		}
-		if plain, err := url.PathUnescape(path); err == nil {
-			path = plain
-		}
-		return filepath.Clean(path), alias
+		return filepath.Clean(percent.Decode(path)), alias
 	}
 	return "", ""
 }
