@@ -93,14 +93,9 @@ func (t *txn) forgetApp() bool {
 
 // dropApp deletes an application with all its executors. Its cost moves to its driver, and its request to the cached responses.
 func (t *txn) dropApp(a *App) {
-	// Collect the numbers first, because a tree must not be written to while it is scanned.
-	var numbers []uint64
-	t.records.executorsOf(a.ID, func(e *Executor) bool {
-		numbers = append(numbers, e.Number)
-		return true
-	})
-	for _, n := range numbers {
-		t.dropExecutor(a.ID, n)
+	// Collect the executors first, because a tree must not be written to while it is scanned.
+	for _, e := range slices.Collect(t.records.executorsOf(a.ID)) {
+		t.dropExecutor(a.ID, e.Number)
 	}
 	t.records.chargeAgentExecutors(a, a.AgentExecutors, removeCharge)
 	t.records.apps.Delete(a.ID)
@@ -290,7 +285,8 @@ func applyHostApp(t *txn, c *fsmpb.HostApp) *fsmpb.Result {
 	if fw := c.App.FrameworkId; fw != "" && t.frameworkInUse(fw) {
 		return refuse(CodeFrameworkID, "framework id %s is in use; leave it out and Mesos chooses one", fw)
 	}
-	if live := t.countLiveHosted(); c.MaxApps > 0 && live >= int(c.MaxApps) {
+	live := len(valuesWhere(t.records.apps, func(a *App) bool { return a.Hosted() && !a.Over() }))
+	if c.MaxApps > 0 && live >= int(c.MaxApps) {
 		return refuse(CodeQueueFull, "%d applications are hosted already; stop one", live)
 	}
 	t.forgetHosted()
@@ -363,16 +359,6 @@ func (t *txn) frameworkInUse(id string) bool {
 		}
 	}
 	return t.scalars.framework.ID == id
-}
-
-// countLiveHosted counts the hosted applications that have not ended.
-func (t *txn) countLiveHosted() (live int) {
-	for _, a := range t.records.apps.Scan {
-		if a.Hosted() && !a.Over() {
-			live++
-		}
-	}
-	return live
 }
 
 // forgetHosted deletes hosted applications that have ended, until the retention limits leave room for one more.

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strings"
@@ -341,12 +342,7 @@ type RefusedError struct {
 }
 
 // Error returns the message or, if there is none, the code's name.
-func (e *RefusedError) Error() string {
-	if e.Message == "" {
-		return e.Code.String()
-	}
-	return e.Message
-}
+func (e *RefusedError) Error() string { return cmp.Or(e.Message, e.Code.String()) }
 
 // ResultError returns a *RefusedError if the result is a refusal, or else nil.
 func ResultError(r *fsmpb.Result) error {

@@ -97,14 +97,12 @@ func (s *State) findRequest(id RequestID) *request {
 		q.timeMs = d.SubmittedMs
 		return q
 	}
-	var q *request
-	s.records.apps.Scan(func(_ string, a *App) bool {
+	for _, a := range s.records.apps.Scan {
 		if a.Origin.RequestID == id {
-			q = a.Origin.request(NumberHostApp, a.ID)
+			return a.Origin.request(NumberHostApp, a.ID)
 		}
-		return q == nil
-	})
-	return q
+	}
+	return nil
 }
 
 // originOfApp stands in for a driver's Seq in State.origins if the request created an application.

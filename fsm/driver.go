@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -242,8 +243,7 @@ func (d *Driver) Attempt(taskID string) (int, *Attempt) {
 // withAttempt returns a copy of d.Attempts with a at index i. Earlier versions of the driver share the slice, so it
 // must not be written to.
 func (d *Driver) withAttempt(i int, a *Attempt) []*Attempt {
-	next := make([]*Attempt, len(d.Attempts))
-	copy(next, d.Attempts)
+	next := slices.Clone(d.Attempts)
 	next[i] = a
 	return next
 }

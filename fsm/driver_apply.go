@@ -191,11 +191,8 @@ func applyKillDriver(t *txn, c *fsmpb.KillDriver) *fsmpb.Result {
 func applyLaunchDrivers(t *txn, c *fsmpb.LaunchDrivers) *fsmpb.Result {
 	r := ok()
 	for _, l := range c.Launches {
-		lr := &fsmpb.LaunchResult{}
-		if refused := t.launchDriver(l); refused != nil {
-			lr.Code, lr.Message = refused.Code, refused.Message
-		}
-		r.Launches = append(r.Launches, lr)
+		refused := t.launchDriver(l)
+		r.Launches = append(r.Launches, &fsmpb.LaunchResult{Code: refused.GetCode(), Message: refused.GetMessage()})
 	}
 	return r
 }

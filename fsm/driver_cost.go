@@ -28,20 +28,18 @@ func (v *View) Cost(d *Driver, nowMs int64) (own, executors *fsmpb.Cost) {
 			own = plusHeld(own, d.Usage(), a.LaunchedMs, endMs)
 		}
 	}
-	v.Apps(func(a *App) bool {
+	for a := range v.Apps {
 		if task := a.Owner.GetTaskId(); task == "" || DriverOfTask(task) != d.ID {
-			return true
+			continue
 		}
 		executors = plusCost(executors, a.Spent)
 		for _, x := range a.AgentExecutors {
 			executors = plusHeld(executors, UsageOf(x.Cpus, x.MemMib), x.SinceMs, nowMs)
 		}
-		v.Live(a.ID, func(e *Executor) bool {
+		for e := range v.records.liveOf(a.ID) {
 			executors = plusHeld(executors, e.usage(), e.LaunchedMs, nowMs)
-			return true
-		})
-		return true
-	})
+		}
+	}
 	return own, executors
 }
 

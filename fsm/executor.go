@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"iter"
 	"slices"
 	"strconv"
 
@@ -69,14 +70,14 @@ func (v *View) Executor(appID, taskID string) (*Executor, bool) {
 // Executors visits an application's executors that are still kept, by number.
 func (v *View) Executors(appID string, visit func(*Executor) bool) {
 	if !v.hidesApp(appID) {
-		v.records.executorsOf(appID, visit)
+		v.records.executorsOf(appID)(visit)
 	}
 }
 
 // Live visits an application's executors that have not ended, by number.
 func (v *View) Live(appID string, visit func(*Executor) bool) {
 	if !v.hidesApp(appID) {
-		v.records.liveOf(appID, visit)
+		v.records.liveOf(appID)(visit)
 	}
 }
 
@@ -99,19 +100,15 @@ func applyLaunchExecutors(t *txn, c *fsmpb.LaunchExecutors) *fsmpb.Result {
 	}
 	// Count the executors of each profile. One that must leave is not counted, so that its replacement can start while it runs.
 	live := make(map[uint32]int64)
-	t.records.liveOf(a.ID, func(e *Executor) bool {
+	for e := range t.records.liveOf(a.ID) {
 		if e.LeaveReason == "" {
 			live[e.Profile]++
 		}
-		return true
-	})
+	}
 	r = &fsmpb.Result{AppId: a.ID}
 	for _, l := range c.Launches {
-		lr := &fsmpb.LaunchResult{}
-		if refused := t.launchExecutor(c.AppId, l, live); refused != nil {
-			lr.Code, lr.Message = refused.Code, refused.Message
-		}
-		r.Launches = append(r.Launches, lr)
+		refused := t.launchExecutor(c.AppId, l, live)
+		r.Launches = append(r.Launches, &fsmpb.LaunchResult{Code: refused.GetCode(), Message: refused.GetMessage()})
 	}
 	return r
 }
@@ -322,7 +319,7 @@ func (t *txn) emitExecutorChange(e *Executor, event string, from ExecutorState) 
 // liveOf returns an application's live executors by number. Unlike with trees.liveOf, the caller may store executors
 // while it iterates.
 func (t *txn) liveOf(appID string) []*Executor {
-	return slices.Collect(func(yield func(*Executor) bool) { t.records.liveOf(appID, yield) })
+	return slices.Collect(t.records.liveOf(appID))
 }
 
 // executorNumber parses a task id in the form that TaskID returns.
@@ -346,19 +343,17 @@ func (t *trees) executor(appID, taskID string) (*Executor, bool) {
 	return t.executors.Get(executorKey(appID, n))
 }
 
-// executorsOf visits all of an application's executors that are still kept, by number.
-func (t *trees) executorsOf(appID string, visit func(*Executor) bool) {
-	scanApp(t.executors.Ascend, appID, visit)
-}
+// executorsOf yields all of an application's executors that are still kept, by number.
+func (t *trees) executorsOf(appID string) iter.Seq[*Executor] { return scanApp(t.executors, appID) }
 
-// liveOf visits an application's executors that have not ended, by number. visit must not store executors.
-func (t *trees) liveOf(appID string, visit func(*Executor) bool) {
-	scanApp(t.live.Ascend, appID, visit)
-}
+// liveOf yields an application's executors that have not ended, by number. The loop must not store executors.
+func (t *trees) liveOf(appID string) iter.Seq[*Executor] { return scanApp(t.live, appID) }
 
-// scanApp visits one application's executors in a tree that is keyed by executorKey. ascend is the tree's Ascend method.
-func scanApp(ascend func(string, func(string, *Executor) bool), appID string, visit func(*Executor) bool) {
-	ascend(executorKey(appID, 0), func(_ string, e *Executor) bool { return e.AppID == appID && visit(e) })
+// scanApp yields one application's executors in a tree that is keyed by executorKey.
+func scanApp(tree orderedMap[string, *Executor], appID string) iter.Seq[*Executor] {
+	return func(yield func(*Executor) bool) {
+		tree.Ascend(executorKey(appID, 0), func(_ string, e *Executor) bool { return e.AppID == appID && yield(e) })
+	}
 }
 
 // executorToPB converts an executor for a snapshot. It and executorFromPB must copy every field, or a node that

@@ -37,11 +37,8 @@ func applyLaunchTasks(t *txn, c *fsmpb.LaunchTasks) *fsmpb.Result {
 	}
 	r = &fsmpb.Result{AppId: a.ID}
 	for _, l := range c.Launches {
-		lr := &fsmpb.LaunchResult{}
-		if refused := t.launchTask(c, l); refused != nil {
-			lr.Code, lr.Message = refused.Code, refused.Message
-		}
-		r.Launches = append(r.Launches, lr)
+		refused := t.launchTask(c, l)
+		r.Launches = append(r.Launches, &fsmpb.LaunchResult{Code: refused.GetCode(), Message: refused.GetMessage()})
 	}
 	return r
 }
@@ -52,12 +49,10 @@ func (t *txn) hasHadExecutors(a *App) bool {
 		return !a.FineGrained && a.NextNumber > 0
 	}
 	// NextNumber proves nothing, because goBack may have skipped numbers. Look for an executor that has ended or is live.
-	found := a.NextEnd > 1 // NextEnd starts at 1
-	t.records.liveOf(a.ID, func(*Executor) bool {
-		found = true
-		return false
-	})
-	return found
+	for range t.records.liveOf(a.ID) {
+		return true
+	}
+	return a.NextEnd > 1 // NextEnd starts at 1
 }
 
 // launchTask records the intent to launch one task, and returns nil or the refusal. If the task is the first on its agent, it

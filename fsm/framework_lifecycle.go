@@ -174,11 +174,7 @@ func applyFrameworkEvent(t *txn, c *fsmpb.FrameworkEvent) *fsmpb.Result {
 // with the framework. Supervised drivers are retried under the next framework.
 func (t *txn) abandonActive(frameworkID string) {
 	// Collect the drivers first, because firing their events removes them from the tree.
-	var active []*Driver
-	for _, d := range t.records.active.Scan {
-		active = append(active, d)
-	}
-	for _, d := range active {
+	for _, d := range valuesWhere(t.records.active, func(*Driver) bool { return true }) {
 		event := t.retryOr(d, d.Current(), TaskLost, EventLost)
 		next := *d
 		a := *d.Current()

@@ -110,13 +110,7 @@ func (t *txn) reclaim(f *Framework, from string) {
 // yielded, all its applications count as having yielded to the same cluster.
 func (t *txn) reclaimApps() bool {
 	yieldedTo := func(a *App) string { return cmp.Or(a.Framework.Owner.YieldedTo, t.scalars.framework.Owner.YieldedTo) }
-	var yielded []*App
-	t.records.apps.Scan(func(_ string, a *App) bool {
-		if a.Framework.subscribable() && yieldedTo(a) != "" {
-			yielded = append(yielded, a)
-		}
-		return true
-	})
+	yielded := valuesWhere(t.records.apps, func(a *App) bool { return a.Framework.subscribable() && yieldedTo(a) != "" })
 	for _, a := range yielded {
 		fw := a.Framework
 		t.reclaim(&fw, yieldedTo(a))
@@ -137,12 +131,8 @@ func (t *txn) confirmOwnership() (confirmed bool) {
 		}
 	}
 	confirm(nil, t.scalars.framework)
-	var apps []*App // collected first, because confirm writes to the tree
-	t.records.apps.Scan(func(_ string, a *App) bool {
-		apps = append(apps, a)
-		return true
-	})
-	for _, a := range apps {
+	// The applications are collected first, because confirm writes to the tree.
+	for _, a := range valuesWhere(t.records.apps, func(a *App) bool { return a.Framework.subscribable() }) {
 		confirm(a, a.Framework)
 	}
 	return confirmed
@@ -155,7 +145,7 @@ func (s *State) markOwnershipPending(current *View) {
 	if fw := &s.scalars.framework; fw.subscribable() && fw.State != FrameworkNew && !fw.Retired {
 		fw.markDisconnected(frameworkid.OwnerCheckMessage)
 	}
-	s.View().Apps(func(a *App) bool {
+	for a := range s.View().Apps {
 		var currentFramework Framework
 		if same, found := current.App(a.ID); found {
 			currentFramework = same.Framework
@@ -163,8 +153,7 @@ func (s *State) markOwnershipPending(current *View) {
 		next := *a
 		next.Framework.goBack(currentFramework)
 		s.records.apps.Set(next.ID, &next)
-		return true
-	})
+	}
 }
 
 // goBack adapts f, a framework from an old state, to current, the corresponding one of the present state, which may be

@@ -59,13 +59,13 @@ func applyEnforceGuarantees(t *txn, c *fsmpb.EnforceGuarantees) *fsmpb.Result {
 // isLastExecutor reports whether the preempted executor e is the only one that its application could keep. Such an
 // executor is not killed. Other preempted executors count as long as they are not being killed themselves.
 func (t *txn) isLastExecutor(e *Executor) bool {
-	last := true
-	t.records.liveOf(e.AppID, func(other *Executor) bool {
+	for other := range t.records.liveOf(e.AppID) {
 		mayStay := other.Preemptible() || (other.PreemptedBy != "" && other.State != ExecutorDraining)
-		last = other.Number == e.Number || !mayStay
-		return last
-	})
-	return last
+		if other.Number != e.Number && mayStay {
+			return false
+		}
+	}
+	return true
 }
 
 // validateEnforcement returns what is wrong with the command, or "" if it is valid. Every Preemption.Claim of a valid
@@ -120,7 +120,7 @@ func (t *txn) victimsFor(refs []*fsmpb.ExecutorRef, c *Claim, kept keptByQueue) 
 		// Look for an executor that the application keeps. One that has been told of maintenance is no substitute for a
 		// victim that would have stayed.
 		keepsNone := true
-		t.records.liveOf(a.ID, func(other *Executor) bool {
+		t.records.liveOf(a.ID)(func(other *Executor) bool {
 			keepsNone = isVictim[other] || !other.Preemptible() || (e.Staying() && !other.Staying())
 			return keepsNone
 		})
@@ -163,17 +163,15 @@ func (t *txn) queueOfExecutor(e *Executor) string {
 // countKept returns a queue's usage without its preempted executors, which are charged until they end.
 func (t *txn) countKept(queue string) Usage {
 	left := t.records.usageOf(Account{Queue: queue})
-	t.records.apps.Scan(func(_ string, a *App) bool {
+	for _, a := range t.records.apps.Scan {
 		if a.Owner.GetQueue() == queue {
-			t.records.liveOf(a.ID, func(e *Executor) bool {
+			for e := range t.records.liveOf(a.ID) {
 				if e.PreemptedBy != "" {
 					left = left.minus(e.usage())
 				}
-				return true
-			})
+			}
 		}
-		return true
-	})
+	}
 	return left
 }
 

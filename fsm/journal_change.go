@@ -64,30 +64,18 @@ func quotaChange(old, q *Quota) string {
 		}
 	}
 	changes := changedSettings(settings(old), settings(q))
-	switch {
-	case q.Firm && !old.GetFirm():
-		changes = append(changes, "firm")
-	case !q.Firm && old.GetFirm():
-		changes = append(changes, "no longer firm")
+	addToggle := func(was, is bool, on, off string) {
+		if is && !was {
+			changes = append(changes, on)
+		} else if was && !is {
+			changes = append(changes, off)
+		}
 	}
-	switch {
-	case q.Private && !old.GetPrivate():
-		changes = append(changes, "private")
-	case !q.Private && old.GetPrivate():
-		changes = append(changes, "no longer private")
-	}
-	switch {
-	case q.StandIn && !old.GetStandIn():
-		changes = append(changes, "users stand in for each other")
-	case !q.StandIn && old.GetStandIn():
-		changes = append(changes, "users no longer stand in for each other")
-	}
-	switch {
-	case q.Paused && !old.GetPaused():
-		changes = append(changes, "paused")
-	case !q.Paused && old.GetPaused():
-		changes = append(changes, "resumed")
-	case q.Note != old.GetNote():
+	addToggle(old.GetFirm(), q.Firm, "firm", "no longer firm")
+	addToggle(old.GetPrivate(), q.Private, "private", "no longer private")
+	addToggle(old.GetStandIn(), q.StandIn, "users stand in for each other", "users no longer stand in for each other")
+	addToggle(old.GetPaused(), q.Paused, "paused", "resumed")
+	if q.Paused == old.GetPaused() && q.Note != old.GetNote() {
 		changes = append(changes, "note changed")
 	}
 	return strings.Join(append(changes, accessChanges(old.GetAllowedUsers(), q.AllowedUsers)...), ", ")

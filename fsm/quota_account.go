@@ -220,10 +220,9 @@ func (t *trees) usageOfApp(a *App) (u Usage) {
 	for _, x := range a.AgentExecutors {
 		u = u.Plus(UsageOf(x.Cpus, x.MemMib))
 	}
-	t.liveOf(a.ID, func(e *Executor) bool {
+	for e := range t.liveOf(a.ID) {
 		u = u.Plus(e.usage())
-		return true
-	})
+	}
 	return u
 }
 

@@ -60,7 +60,7 @@ func (t *trees) countBacklog(byQueue bool) Backlog {
 		}
 		return fit
 	}
-	t.groups.Scan(func(g group) bool {
+	for g := range t.groups.Scan {
 		each, n := g.pivot().requiredRoom(), g.size
 		queue := accountIn(queues, g.queue, Account{Queue: g.queue})
 		if !queue.paused() {
@@ -69,8 +69,7 @@ func (t *trees) countBacklog(byQueue bool) Backlog {
 		if n = take(queue, each, n); byQueue {
 			b.ByQueue[g.queue] += n
 		}
-		return true
-	})
+	}
 	return b
 }
 
@@ -264,14 +263,12 @@ func (t *trees) currentAllowances(rules allowanceRules) *allowances {
 // everything. It also subscribes them to the writes of the trees that they depend on.
 func (t *trees) resetAllowances(rules allowanceRules) {
 	a := &allowances{allowanceRules: rules, users: map[string]*userBacklog{}, queues: map[string]*queueBacklog{}}
-	t.groups.Scan(func(g group) bool {
+	for g := range t.groups.Scan {
 		a.written = append(a.written, g.groupKey)
-		return true
-	})
-	t.blocked.Scan(func(s *Schedule) bool {
+	}
+	for s := range t.blocked.Scan {
 		a.written = append(a.written, s.group())
-		return true
-	})
+	}
 	t.allowances = a
 	t.groups = watchSet(t.groups, func(g group) { a.groupChanged(g.groupKey) })
 	t.blockedGrouped = watchSet(t.blockedGrouped, func(s *Schedule) { a.groupChanged(s.group()) })

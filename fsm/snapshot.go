@@ -3,6 +3,7 @@ package fsm
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -255,9 +256,7 @@ func scalarsFromPB(h *fsmpb.Header) scalars {
 	s.set = h.CommandSet
 	s.claims = h.Claims
 	s.importWhole = h.ImportWhole
-	if h.Policy != nil {
-		s.policy = h.Policy
-	}
+	s.policy = cmp.Or(h.Policy, s.policy)
 	if h.Framework != nil {
 		s.framework = frameworkFromPB(h.Framework)
 	}
@@ -329,10 +328,9 @@ func validateDriverRecord(d *Driver, s *scalars) string {
 // validateAppRecord returns why an application in a snapshot is invalid or inconsistent with the counters in
 // s, or "" if it is valid.
 func validateAppRecord(a *App, s *scalars) string {
-	if !a.Framework.State.known() {
-		return "unknown state of its framework " + string(a.Framework.State)
-	}
 	switch {
+	case !a.Framework.State.known():
+		return "unknown state of its framework " + string(a.Framework.State)
 	case validateDriverID(a.ID) != "":
 		return validateDriverID(a.ID)
 	case a.Seq == 0 || a.Seq >= s.nextAppSeq:

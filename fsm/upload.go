@@ -99,12 +99,11 @@ func applyUpdateFiles(t *txn, c *fsmpb.UpdateFiles) *fsmpb.Result {
 // applyPruneFiles deletes a user's files, except those that a schedule or an unfinished driver refers to.
 func applyPruneFiles(t *txn, c *fsmpb.PruneFiles) *fsmpb.Result {
 	var own []*fsmpb.File
-	t.records.files.Scan(func(_ string, f File) bool {
+	for _, f := range t.records.files.Scan {
 		if f.User == c.User {
 			own = append(own, &fsmpb.File{Sha256: f.SHA256, User: f.User})
 		}
-		return true
-	})
+	}
 	r := &fsmpb.Result{Files: t.pruneFiles(own)}
 	if len(r.Files) == 0 {
 		r.Code = uint32(CodeUnchanged)
@@ -117,15 +116,14 @@ func applyPruneFiles(t *txn, c *fsmpb.PruneFiles) *fsmpb.Result {
 func (t *txn) pruneFiles(files []*fsmpb.File) (pruned []*fsmpb.File) {
 	var finished []*Driver
 	references := make(map[string]int) // by fileKey: the number of references from finished drivers
-	t.records.bySeq.Scan(func(_ uint64, d *Driver) bool {
+	for _, d := range t.records.bySeq.Scan {
 		if len(d.Files) > 0 && d.State.Terminal() {
 			finished = append(finished, d)
 			for _, hash := range d.Files {
 				references[fileKey(hash, d.User)]++
 			}
 		}
-		return true
-	})
+	}
 	deleted := make(map[string]bool)
 	for _, p := range files {
 		key := fileKey(p.Sha256, p.User)

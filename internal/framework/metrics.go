@@ -60,8 +60,7 @@ func NewMetrics(reg prometheus.Registerer, subsystem string) (*Metrics, error) {
 // register registers *c with reg. If an equal collector is already registered, register stores that one in *c instead.
 func register[C prometheus.Collector](reg prometheus.Registerer, c *C) error {
 	err := reg.Register(*c)
-	var registeredErr prometheus.AlreadyRegisteredError
-	if errors.As(err, &registeredErr) {
+	if registeredErr, ok := errors.AsType[prometheus.AlreadyRegisteredError](err); ok {
 		*c, err = registeredErr.ExistingCollector.(C), nil
 	}
 	return err

@@ -44,11 +44,10 @@ func Walk(v *fsm.View, visit func(*fsm.Driver) WalkAction) (skipped int) {
 	var groups CursorHeap
 	// The waiting drivers that are in no unpaused group are skipped from the start.
 	skipped = v.Counts().Waiting
-	v.UnpausedGroups(func(first *fsm.Driver, size int) bool {
+	for first, size := range v.UnpausedGroups {
 		skipped -= size
 		groups = append(groups, Cursor{first, size, MaxLookAhead})
-		return true
-	})
+	}
 	return skipped + groups.Walk(v, visit)
 }
 

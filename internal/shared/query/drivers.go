@@ -145,7 +145,7 @@ func (q DriverQuery) pageFromIndexes(v *fsm.View, indexes []driverSeq) Page {
 		p.Drivers = p.Drivers[:min(len(p.Drivers), keep)]
 	}
 	for _, index := range indexes {
-		index(func(d *fsm.Driver) bool {
+		for d := range index {
 			p.Scanned++
 			if (q.Before == 0 || d.Seq < q.Before) && d.Seq > q.After && q.Matches(v, d) {
 				p.Drivers = append(p.Drivers, d)
@@ -153,8 +153,7 @@ func (q DriverQuery) pageFromIndexes(v *fsm.View, indexes []driverSeq) Page {
 					sortAndTrim()
 				}
 			}
-			return true
-		})
+		}
 	}
 	sortAndTrim()
 	if len(p.Drivers) < keep {

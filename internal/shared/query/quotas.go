@@ -18,10 +18,9 @@ import (
 // Quotas returns all quotas, with queue quotas first.
 func Quotas(v *fsm.View) api.QuotaList {
 	out := api.QuotaList{Quotas: []api.Quota{}}
-	v.Quotas(func(q *fsm.Quota) bool {
+	for q := range v.Quotas {
 		out.Quotas = append(out.Quotas, toAPIQuota(q))
-		return true
-	})
+	}
 	return out
 }
 
@@ -51,22 +50,19 @@ func Usage(v *fsm.View) []api.Usage {
 		return byQueue.get(a.Queue)
 	}
 	byQueue.get(defaultQueue)
-	v.Quotas(func(q *fsm.Quota) bool {
+	for q := range v.Quotas {
 		tallyOf(fsm.Account{Queue: q.Queue, User: q.User})
-		return true
-	})
-	v.Usages(func(a fsm.Account, used fsm.Usage) bool {
+	}
+	for a, used := range v.Usages {
 		tallyOf(a).used = used
-		return true
-	})
-	v.Groups(func(first *fsm.Driver, size int) bool {
+	}
+	for first, size := range v.Groups {
 		sinceMs := first.WaitingSince()
 		byQueue.get(Queue(first)).addWaiting(size, sinceMs)
 		if first.User != "" {
 			byUser.get(first.User).addWaiting(size, sinceMs)
 		}
-		return true
-	})
+	}
 	all := make([]api.Usage, 0, len(byQueue)+len(byUser))
 	for _, name := range slices.Sorted(maps.Keys(byQueue)) {
 		all = append(all, byQueue[name].usage(v, fsm.Account{Queue: name}))

@@ -88,12 +88,11 @@ func FileNames(v *fsm.View, user string) map[string]string {
 			names[r.SHA256] = cmp.Or(names[r.SHA256], r.Name)
 		}
 	}
-	v.Schedules(func(s *fsm.Schedule) bool {
+	for s := range v.Schedules {
 		if s.Driver.GetUser() == user {
 			addNames(s.Driver.GetSpec(), s.Driver.GetFiles())
 		}
-		return true
-	})
+	}
 	v.Before(0, func(d *fsm.Driver) bool {
 		if d.User == user {
 			addNames(d.Spec, d.Files)
