@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
-	"sort"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -270,10 +271,9 @@ func describeUnchecked(in ImportedDriver) *launch.Description {
 // sortedPairs returns the entries of m, sorted by key.
 func sortedPairs(m map[string]string) []launch.KV {
 	out := make([]launch.KV, 0, len(m))
-	for k, v := range m {
-		out = append(out, launch.KV{Key: k, Value: v})
+	for _, k := range slices.Sorted(maps.Keys(m)) {
+		out = append(out, launch.KV{Key: k, Value: m[k]})
 	}
-	sort.Slice(out, func(i, j int) bool { return out[i].Key < out[j].Key })
 	return out
 }
 

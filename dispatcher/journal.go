@@ -96,8 +96,9 @@ func (l *Leader) maintainJournal(ctx context.Context, w *framework.Writer) {
 			continue
 		}
 		v, st := l.svc.state.View(), l.svc.log.Status()
-		events := slices.Concat(electionEvents(v, st.NodeID, w.Term), nodeEvents(v, st.Members, mismatches),
-			queueEvents(v, l.svc.state.CommandSet(), &checksWhileFull))
+		var full []*fsm.ClusterEvent
+		full, checksWhileFull = queueEvents(v, l.svc.state.CommandSet(), checksWhileFull)
+		events := slices.Concat(electionEvents(v, st.NodeID, w.Term), nodeEvents(v, st.Members, mismatches), full)
 		for _, e := range events {
 			if w.Do(ctx, fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: e}) != nil {
 				break // the next check tries again
@@ -156,19 +157,18 @@ func nodeEvents(v *fsm.View, members []raftstore.Member, mismatches map[string]i
 }
 
 // queueEvents returns an event once the queue has been full for steadyChecks checks, and again every fullQueueChecks
-// checks, so that the journal shows how long it stayed full. checks counts the consecutive checks that found it full,
-// and is updated.
-func queueEvents(v *fsm.View, commandSet uint32, checks *int) []*fsm.ClusterEvent {
+// checks, so that the journal shows how long it stayed full. earlier is the number of consecutive checks before this one
+// that found the queue full, and checks is that number after this one.
+func queueEvents(v *fsm.View, commandSet uint32, earlier int) (_ []*fsm.ClusterEvent, checks int) {
 	message := query.ExplainQueueFull(v, commandSet)
 	if message == "" {
-		*checks = 0
-		return nil
+		return nil, 0
 	}
-	*checks++
-	if *checks%fullQueueChecks != steadyChecks {
-		return nil
+	checks = earlier + 1
+	if checks%fullQueueChecks != steadyChecks {
+		return nil, checks
 	}
-	return []*fsm.ClusterEvent{{What: fsm.JournalQueueFull, Message: message}}
+	return []*fsm.ClusterEvent{{What: fsm.JournalQueueFull, Message: message}}, checks
 }
 
 // recordedAsDown reports whether the journal's latest event about a node's health or start says that it is unhealthy.

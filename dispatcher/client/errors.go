@@ -97,27 +97,28 @@ func parseAPIError(server string, resp *http.Response, body []byte) *APIError {
 	}
 	e.Message, e.Outcome = r.Message, r.Outcome
 	e.code = r.Code
-	prefix := strings.Split(prefixOf(server), "/")
+	if isUnknownRoute(e) && isCleanPath(resp.Request.URL.EscapedPath()) {
+		e.kind, e.Message = explainUnknownRoute(e)
+	}
+	return e
+}
+
+// explainUnknownRoute says why a node does not know a path, given its response e.
+func explainUnknownRoute(e *APIError) (responseKind, string) {
+	prefix := strings.Split(prefixOf(e.Server), "/")
 	// A node's message about an unknown path quotes the first segment that it got. If that is a segment of the prefix,
 	// the proxy has not removed the prefix from there on.
 	firstKept := slices.IndexFunc(prefix, func(s string) bool { return s != "" && strings.Contains(e.Message, "'"+s+"'") })
 	switch {
-	case !isUnknownRoute(e) || !isCleanPath(resp.Request.URL.EscapedPath()):
-		// The node's message stands.
 	case slices.Contains(prefix, "v1") && e.Status != http.StatusMethodNotAllowed:
-		e.kind = notFromNode
-		e.Message = "the prefix /" + prefixOf(server) +
+		return notFromNode, "the prefix /" + prefixOf(e.Server) +
 			" is probably wrong: leave /v1 out of the server's URL, because it is added to every request; " +
 			"if the proxy needs this prefix, upgrade the node"
 	case e.Status == api.StatusUnknownProtocol && firstKept >= 0:
-		e.kind = notFromNode
-		e.Message = "the node got the request with the prefix /" + strings.Join(prefix[firstKept:], "/") +
+		return notFromNode, "the node got the request with the prefix /" + strings.Join(prefix[firstKept:], "/") +
 			": have the proxy remove it, or leave it out of the server's URL"
-	default:
-		e.kind = noRoute
-		e.Message = "the node is too old for this request: upgrade it, or use a node that runs a newer release"
 	}
-	return e
+	return noRoute, "the node is too old for this request: upgrade it, or use a node that runs a newer release"
 }
 
 // isUnknownRoute reports whether e is what any release says about a path or a method that it doesn't know.

@@ -152,11 +152,8 @@ func (fo *failover) permanentError(round []error) error {
 // refusedByAll reports whether err is a refusal that every server would give, so that there is no point in trying
 // another.
 func (fo *failover) refusedByAll(err error) bool {
-	var refused *APIError
-	if !errors.As(err, &refused) {
-		return false
-	}
-	return refused.Is(refusal.HeldBack) || (!isTransient(refused.Status) && !fo.isServerSpecific(refused))
+	refused, ok := errors.AsType[*APIError](err)
+	return ok && (refused.Is(refusal.HeldBack) || (!isTransient(refused.Status) && !fo.isServerSpecific(refused)))
 }
 
 // isServerSpecific reports whether a refusal applies only to the server that sent it.

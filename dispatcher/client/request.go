@@ -203,8 +203,7 @@ func (c *Client) send(ctx context.Context, r *request, server, lastEvent string)
 	if err == nil {
 		c.reached.Store(true)
 	}
-	var outer *url.Error // this error's text has the URL, but callers name the server themselves
-	if errors.As(err, &outer) {
+	if outer, ok := errors.AsType[*url.Error](err); ok { // this error's text has the URL, but callers name the server themselves
 		err = outer.Err
 	}
 	return resp, err

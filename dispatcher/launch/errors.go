@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -61,9 +62,7 @@ func asInvalid(err error, key string) error {
 	case errors.As(err, &ve):
 		return &InvalidError{Key: ve.Key, Value: ve.Value, Reason: "expected " + ve.Allowed}
 	case errors.As(err, &pe):
-		if pe.Key != "" {
-			key = pe.Key
-		}
+		key = cmp.Or(pe.Key, key)
 		return &InvalidError{Key: key, Value: pe.Item, Reason: (&mesosutil.ParseError{Kind: pe.Kind, Reason: pe.Reason}).Error()}
 	}
 	return &InvalidError{Key: key, Reason: err.Error()}

@@ -81,13 +81,7 @@ func (x *exchange) consistency() (dispatcher.Consistency, *failure) {
 // beginRead admits a read and returns the consistency that it asks for. If ok is false, it has sent the error response.
 func (x *exchange) beginRead() (c dispatcher.Consistency, ok bool) {
 	c, f := x.consistency()
-	if f == nil {
-		f = x.admit()
-	}
-	if f != nil {
-		x.fail(f)
-	}
-	return c, f == nil
+	return c, x.admitUnless(f)
 }
 
 // readView admits a read and returns the state at the requested consistency. If it returns false, it has sent the error

@@ -200,25 +200,25 @@ func (x *exchange) sendUpload(hash string) {
 
 // failUpload is like failWith, and also knows the errors of package upload.
 func (x *exchange) failUpload(err error) {
-	f := &failure{outcome: notExecuted, message: err.Error()}
+	refuse := func(status int, code string) {
+		x.fail(&failure{status: status, code: code, outcome: notExecuted, message: err.Error()})
+	}
 	switch {
 	case errors.Is(err, upload.ErrFileTooLarge):
-		f.status, f.code = http.StatusRequestEntityTooLarge, refusal.FileTooLarge.Code
+		refuse(http.StatusRequestEntityTooLarge, refusal.FileTooLarge.Code)
 	case errors.Is(err, upload.ErrLimit):
-		f.status = http.StatusRequestEntityTooLarge
+		refuse(http.StatusRequestEntityTooLarge, "")
 	case errors.Is(err, upload.ErrNoSpace):
-		f.status = http.StatusInsufficientStorage
+		refuse(http.StatusInsufficientStorage, "")
 	case errors.Is(err, upload.ErrMismatch):
-		f.status = http.StatusBadRequest
+		refuse(http.StatusBadRequest, "")
 	case errors.Is(err, upload.ErrNotFound):
-		f.status = http.StatusNotFound
+		refuse(http.StatusNotFound, "")
 	case errors.Is(err, upload.ErrUnavailable):
-		f = tryAgain(err.Error())
+		x.fail(tryAgain(err.Error()))
 	default:
 		x.failWith(err)
-		return
 	}
-	x.fail(f)
 }
 
 // fetchFile handles GET /v1/files/{sha256}/fetch, from which Mesos' fetcher downloads the files of a driver or an

@@ -119,11 +119,11 @@ func (pr *pageRequest) driverPage() (any, error) {
 	if desc.WithoutSecrets(pr.source.Redaction(), body.WebUIURL) != body.WebUIURL {
 		body.WebUIURL = ""
 	}
-	pr.fillWaiting(body, d, desc)
+	body.Wait, body.Needs = pr.describeWait(d, desc)
 	pr.fillAttempts(body, d)
-	pr.fillLaunched(body, d)
-	pr.fillRetry(body, d)
-	pr.fillProperties(body, d, desc)
+	body.Launched, body.LastStatus = pr.launchedFields(d)
+	body.Retry, body.RetryStatus = pr.retryFields(d)
+	body.Properties = pr.propertyFields(d, desc)
 	pr.fillCommand(body, d, desc)
 	return body, nil
 }
@@ -155,24 +155,23 @@ func (pr *pageRequest) relatedDrivers(d *fsm.Driver) (related []field) {
 	return related
 }
 
-// fillWaiting asks the leader what the driver is waiting for, and adds that to body.
-func (pr *pageRequest) fillWaiting(body *driverBody, d *fsm.Driver, desc *launch.Description) {
+// describeWait asks the leader what the driver is waiting for. needs says in a sentence what the driver needs to be launched.
+func (pr *pageRequest) describeWait(d *fsm.Driver, desc *launch.Description) (reason, needs string) {
 	p := pr.source.Waiting(pr.req.Context(), d)
 	if p == nil {
-		return
+		return "", ""
 	}
-	body.Wait = restyle(p.Reason)
 	if d.State == fsm.DriverRunning { // it is waiting for executors
-		return
+		return restyle(p.Reason), ""
 	}
-	body.Needs = "It needs " + driverResources(d) + " on one agent"
+	needs = "It needs " + driverResources(d) + " on one agent"
 	if desc.GPUs > 0 {
-		body.Needs += ", " + strconv.FormatInt(desc.GPUs, 10) + " gpus"
+		needs += ", " + strconv.FormatInt(desc.GPUs, 10) + " gpus"
 	}
 	if desc.Constraints != "" {
-		body.Needs += ", with " + query.Redact(desc.WithoutSecrets(pr.source.Redaction(), desc.Constraints))
+		needs += ", with " + query.Redact(desc.WithoutSecrets(pr.source.Redaction(), desc.Constraints))
 	}
-	body.Needs += "."
+	return restyle(p.Reason), needs + "."
 }
 
 // fillAttempts adds the driver's attempts to body, latest first. Their bars share one time axis, from the launch of the
@@ -256,45 +255,44 @@ func attemptOutcome(a *fsm.Attempt) string {
 	return strings.TrimPrefix(query.Status(a.Last).State, "TASK_")
 }
 
-// fillLaunched adds the table "Launched state", which describes the latest attempt.
-func (pr *pageRequest) fillLaunched(body *driverBody, d *fsm.Driver) {
+// launchedFields returns the table "Launched state", which describes the latest attempt, and that of its last status.
+func (pr *pageRequest) launchedFields(d *fsm.Driver) (launched, status []field) {
 	a := d.Current()
 	if a == nil {
-		return
+		return nil, nil
 	}
 	agent := a.AgentID
 	if a.AgentHost != "" {
 		agent += " (" + a.AgentHost + ")"
 	}
-	body.Launched = []field{
+	return []field{
 		{Name: "Mesos Agent ID", Value: agent, Link: pr.agentLink(a.AgentID)},
 		{Name: "Mesos Task ID", Value: a.TaskID},
 		{Name: "Launch Time", At: pr.timeAt(a.LaunchedMs)},
 		{Name: "Finish Time", At: pr.timeAt(a.EndedMs)},
-	}
-	body.LastStatus = pr.statusFields(a.Last)
+	}, pr.statusFields(a.Last)
 }
 
-// fillRetry adds the table "Retry state" if the driver has been retried or is about to be.
-func (pr *pageRequest) fillRetry(body *driverBody, d *fsm.Driver) {
+// retryFields returns the table "Retry state", and that of the status that led to the retry, if the driver has been
+// retried or is about to be.
+func (pr *pageRequest) retryFields(d *fsm.Driver) (retry, status []field) {
 	if d.State != fsm.DriverRetrying && d.Retries == 0 {
-		return
+		return nil, nil
 	}
-	body.RetryStatus = pr.statusFields(lastEndedStatus(d))
-	body.Retry = []field{
+	return []field{
 		{Name: "Next retry time", At: pr.timeAt(d.NotBeforeMs)},
 		{Name: "Retry count", Value: strconv.Itoa(int(d.Retries))},
 		{Name: "Pause", Value: formatSpan(0, 1000*int64(d.WaitSeconds))},
-	}
+	}, pr.statusFields(lastEndedStatus(d))
 }
 
-// fillProperties adds the table "Driver properties".
-func (pr *pageRequest) fillProperties(body *driverBody, d *fsm.Driver, desc *launch.Description) {
+// propertyFields returns the table "Driver properties".
+func (pr *pageRequest) propertyFields(d *fsm.Driver, desc *launch.Description) []field {
 	mem := formatMemory(float64(d.MemMiB))
 	if desc.MemoryMiB > 0 && desc.OverheadMiB > 0 {
 		mem += fmt.Sprintf(" (heap %s + overhead %s)", formatMemory(float64(desc.MemoryMiB)), formatMemory(float64(desc.OverheadMiB)))
 	}
-	body.Properties = []field{
+	fields := []field{
 		{Name: "Name", Value: d.Name},
 		{Name: "Id", Value: d.ID},
 		{Name: "Cores", Value: formatDouble(d.Cores)},
@@ -308,7 +306,7 @@ func (pr *pageRequest) fillProperties(body *driverBody, d *fsm.Driver, desc *lau
 	}
 	add := func(name, value string) {
 		if value != "" {
-			body.Properties = append(body.Properties, field{Name: name, Value: value})
+			fields = append(fields, field{Name: name, Value: value})
 		}
 	}
 	if len(d.Attempts) > 0 {
@@ -318,7 +316,7 @@ func (pr *pageRequest) fillProperties(body *driverBody, d *fsm.Driver, desc *lau
 		add("Retry limit", pr.retryLimit(d))
 	}
 	if d.User != "" {
-		body.Properties = append(body.Properties, field{Name: "Submitted by", Value: d.User, Link: pr.driversLink("user", d.User)})
+		fields = append(fields, field{Name: "Submitted by", Value: d.User, Link: pr.driversLink("user", d.User)})
 	}
 	add("Constraints", query.Redact(desc.WithoutSecrets(pr.source.Redaction(), desc.Constraints)))
 	if desc.GPUs > 0 {
@@ -328,6 +326,7 @@ func (pr *pageRequest) fillProperties(body *driverBody, d *fsm.Driver, desc *lau
 		add("Ports", strings.Trim(fmt.Sprint(desc.Ports), "[]"))
 	}
 	add("Client Spark version", desc.WithoutSecrets(pr.source.Redaction(), desc.ClientSparkVersion))
+	return fields
 }
 
 // retryLimit formats the driver's own limit of retries, or the cluster's if the driver sets none.

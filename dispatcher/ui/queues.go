@@ -167,10 +167,7 @@ func describeLimits(q *api.Quota) string {
 // accountRow returns the row of a queue or a user. Only one of u.Queue and u.User is set. about is the line below the
 // name. hidesWaiters means that the visitor may not see all of its queued drivers.
 func (pr *pageRequest) accountRow(u *api.Usage, about string, hidesWaiters bool) accountRow {
-	var q api.Quota
-	if u.Quota != nil {
-		q = *u.Quota
-	}
+	q := cmp.Or(u.Quota, new(api.Quota))
 	filter := url.Values{"queue": {u.Queue}}
 	if u.User != "" {
 		filter = url.Values{"user": {u.User}}
