@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -48,9 +49,9 @@ func New(cfg Config) (*Coarse, error) {
 // why Mesos is unreachable, if known. ErrOldMember if spark.mesos.executor.checkpoint is set to true,
 // but a member does not support it.
 func (c *Coarse) Start(ctx context.Context) error {
-	// Take the view before the registration is committed, so that follow misses no change.
+	// Take the view before the registration is committed, so that followChanges misses no change.
 	before := c.cfg.State.View()
-	return c.start(ctx, func(ctx context.Context) { c.follow(ctx, before) }, &fsmpb.RegisterApp{
+	return c.start(ctx, func(ctx context.Context) { c.followChanges(ctx, before, c.notify) }, &fsmpb.RegisterApp{
 		AppId: c.cfg.AppID, Name: c.settings.AppName, User: c.settings.User, FrameworkId: c.settings.Framework.ID,
 		MaxAgentFailures: MaxAgentFailures, ExcludeMs: c.settings.ExcludeFor.Milliseconds(),
 		Totals: []*fsm.ProfileTotal{{Total: c.settings.InitialTotal}}, Checkpoint: c.settings.Framework.Checkpoint,
@@ -132,7 +133,7 @@ func (c *Coarse) Shortage() *Shortage {
 		return nil
 	}
 	now := c.cfg.LogTime()
-	d := newDecision(Situation{App: a, Settings: c.settings, Live: liveExecutors(v, a.ID)})
+	d := newDecision(Situation{App: a, Settings: c.settings, Live: slices.Collect(liveOf(v, a.ID))})
 	profile := d.firstShortProfile()
 	if profile == nil {
 		return nil
@@ -154,9 +155,6 @@ func (c *Coarse) Shortage() *Shortage {
 	c.countAgents(out, a, now)
 	return out
 }
-
-// follow passes each change after the view from to notify, until ctx ends. It runs on every node.
-func (c *Coarse) follow(ctx context.Context, from *fsm.View) { c.followChanges(ctx, from, c.notify) }
 
 // notify tells the task scheduler that an executor has ended, or that Mesos has removed the framework. The executors of
 // a stopped application are not reported.

@@ -66,12 +66,11 @@ func (p *coarsePolicy) HandleFailure(e scheduler.EventFailure) {
 // and can then decommission them. Drain reports whether the state has all of these times.
 func (p *coarsePolicy) Drain(ctx context.Context, agents map[string]time.Time) (bool, error) {
 	body := &fsmpb.AnnounceMaintenance{AppId: p.app.cfg.AppID}
-	p.app.cfg.State.View().Live(p.app.cfg.AppID, func(e *fsm.Executor) bool {
+	for e := range liveOf(p.app.cfg.State.View(), p.app.cfg.AppID) {
 		if at, leaves := agents[e.AgentID]; leaves && e.MaintenanceMs != at.UnixMilli() {
 			body.Agents = append(body.Agents, &fsmpb.Maintenance{AgentId: e.AgentID, StartMs: at.UnixMilli()})
 		}
-		return true
-	})
+	}
 	if len(body.Agents) == 0 { // nothing new to announce
 		return true, nil
 	}
@@ -102,10 +101,9 @@ func (p *coarsePolicy) Rescan() {
 			p.shuffles.register(agent.Id, agent.Host, a.Framework.ID)
 		}
 	}
-	p.app.cfg.State.View().Live(p.app.cfg.AppID, func(e *fsm.Executor) bool {
+	for e := range liveOf(p.app.cfg.State.View(), p.app.cfg.AppID) {
 		p.registerIfRunning(e)
-		return true
-	})
+	}
 	p.session.Revive()
 }
 
@@ -165,7 +163,7 @@ func (p *coarsePolicy) Place(ctx context.Context) (framework.Demand, error) {
 	sit := Situation{
 		App: a, Settings: p.app.settings, Offers: p.session.Offers(), Now: p.app.cfg.LogTime(),
 		Launching: p.launching, LocalitySince: p.localitySince, MaxLaunches: launchesPerStep,
-		Live: liveExecutors(p.app.cfg.State.View(), a.ID),
+		Live: slices.Collect(liveOf(p.app.cfg.State.View(), a.ID)),
 	}
 	d := newDecision(sit)
 	resp := p.app.requestRoom(p.session, d.request())
@@ -383,13 +381,4 @@ func (p *coarsePolicy) commitIntents(ctx context.Context, a *fsm.App, plan Plan,
 	}
 	p.app.metrics.Launches.Add(float64(len(committed)))
 	return committed, nil
-}
-
-// liveExecutors returns the executors of an application that have not ended.
-func liveExecutors(v *fsm.View, appID string) (live []*fsm.Executor) {
-	v.Live(appID, func(e *fsm.Executor) bool {
-		live = append(live, e)
-		return true
-	})
-	return live
 }

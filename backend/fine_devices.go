@@ -10,7 +10,6 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -30,13 +29,12 @@ func (f *finePolicy) limitGPUs(plan *finePlan) {
 		return
 	}
 	hasGPUTask := make(map[string]bool)
-	f.fine.cfg.State.View().Live(f.fine.cfg.AppID, func(e *fsm.Executor) bool {
+	for e := range liveOf(f.fine.cfg.State.View(), f.fine.cfg.AppID) {
 		if e.GPUs > 0 {
 			gpusLeft -= e.GPUs
 			hasGPUTask[e.AgentID] = true
 		}
-		return true
-	})
+	}
 	plan.gpusLeft = int(max(gpusLeft, 0))
 	for _, ao := range plan.usable {
 		if !hasGPUTask[ao.agentID] {

@@ -189,12 +189,13 @@ func (f *finePolicy) observeStatus(st *mesos.TaskStatus, code fsm.Code) {
 }
 
 // hasLiveTask reports whether an agent has a live task for which match returns true.
-func (f *finePolicy) hasLiveTask(agentID string, match func(*fsm.Executor) bool) (found bool) {
-	f.fine.cfg.State.View().Live(f.fine.cfg.AppID, func(e *fsm.Executor) bool {
-		found = e.AgentID == agentID && match(e)
-		return !found
-	})
-	return found
+func (f *finePolicy) hasLiveTask(agentID string, match func(*fsm.Executor) bool) bool {
+	for e := range liveOf(f.fine.cfg.State.View(), f.fine.cfg.AppID) {
+		if e.AgentID == agentID && match(e) {
+			return true
+		}
+	}
+	return false
 }
 
 // anyTask is the argument of hasLiveTask that matches every task.
@@ -205,12 +206,11 @@ func anyTask(*fsm.Executor) bool { return true }
 // may be holding a result behind an earlier, unacknowledged update, which no reconciliation reveals.
 func (f *finePolicy) awaitTasks(ctx context.Context, agentID string) {
 	f.shutDown(ctx, agentID)
-	f.fine.cfg.State.View().Live(f.fine.cfg.AppID, func(e *fsm.Executor) bool {
+	for e := range liveOf(f.fine.cfg.State.View(), f.fine.cfg.AppID) {
 		if e.AgentID == agentID {
 			f.session.ReconcileUntilConclusive(e.TaskID(), agentID)
 		}
-		return true
-	})
+	}
 }
 
 // commitLosses commits the end of each lost executor once all its tasks have ended, or the wait has

@@ -162,14 +162,13 @@ func adoptionOf(v *fsm.View, a *fsm.App) Adoption {
 	for _, x := range a.AgentExecutors {
 		out.Executors = append(out.Executors, AdoptedExecutor{x.AgentId, x.Host})
 	}
-	v.Executors(a.ID, func(e *fsm.Executor) bool {
+	for e := range executorsOf(v, a.ID) {
 		t := AdoptedTask{int64(e.Number), e.Name, e.AgentID, e.Host, e.CPUs, taskState(e.State)}
 		if e.State.Terminal() {
 			out.Ended = append(out.Ended, t)
 		} else {
 			out.Live = append(out.Live, t)
 		}
-		return true
-	})
+	}
 	return out
 }

@@ -145,16 +145,16 @@ func (app *application) nothingRunning() bool {
 	}
 	// NextEnd-1 executors have ended. Those that the loop does not find have been dropped from the state.
 	forgotten := a.NextEnd - 1
-	allEnded := true
 	var nextNumber uint64
-	v.Executors(a.ID, func(e *fsm.Executor) bool {
-		allEnded = e.State.Terminal() && !framework.MayStillRun(e)
+	for e := range executorsOf(v, a.ID) {
+		if !e.State.Terminal() || framework.MayStillRun(e) {
+			return false
+		}
 		forgotten--
 		nextNumber = max(nextNumber, e.Number+1)
-		return allEnded
-	})
+	}
 	// A restore skips executor numbers, because executors may have been launched under them after the backup was made.
-	return allEnded && forgotten == 0 && nextNumber == a.NextNumber
+	return forgotten == 0 && nextNumber == a.NextNumber
 }
 
 // wantsGPUs reports whether a resource profile needs GPUs. Mesos offers agents with GPUs only to frameworks that ask

@@ -29,7 +29,7 @@ func TestLargeExecutorsAreSpreadOverSeveralOffers(t *testing.T) {
 		assert.Equal(t, "refusal of the rest", s.answer(offer).Refuse, 0)
 		launched += len(tasks)
 	}
-	assert.Equal(t, "intents", len(liveExecutors(s.cfg.State.View(), "app")), launched)
+	assert.Equal(t, "intents", len(slices.Collect(liveOf(s.cfg.State.View(), "app"))), launched)
 	s.offer(offerOf("3", 100*execMem, 100))
 	assert.Equal(t, "all executors", launched+len(s.launched("o3")), 200)
 }
@@ -52,7 +52,7 @@ func TestLargeTasksAreSpreadOverSeveralOffers(t *testing.T) {
 	assert.Equal(t, "tasks", len(s.launched("first")), 1)
 	assert.Equal(t, "refusal of the rest", s.answer("first").Refuse, 0)
 	s.ended(1, mesosutil.TaskLost)
-	assert.Equal(t, "intents", len(liveExecutors(s.state.View(), "app")), 1)
+	assert.Equal(t, "intents", len(slices.Collect(liveOf(s.state.View(), "app"))), 1)
 
 	// One such task fills a batch; after a small one, the whole agent is shown again.
 	s.run(2, "1")

@@ -115,12 +115,11 @@ func (app *application) failureText(e *fsm.Executor) string {
 // latestFailure returns the latest executor that has failed after Mesos accepted it, or whose agent is broken. It
 // returns nil if there is none.
 func latestFailure(v *fsm.View, a *fsm.App) (latest *fsm.Executor) {
-	v.Executors(a.ID, func(e *fsm.Executor) bool {
+	for e := range executorsOf(v, a.ID) {
 		if (e.State == fsm.ExecutorFailed && !wasRefused(e)) || taskfault.AgentBroken(e.Last) {
 			latest = e
 		}
-		return true
-	})
+	}
 	return latest
 }
 
@@ -132,7 +131,7 @@ func latestFailedStart(v *fsm.View, a *fsm.App, now time.Time) (latest *fsm.Exec
 	}
 	failed := make(map[string]*fsm.Executor) // by agent
 	anyExecutorWorks := false
-	v.Executors(a.ID, func(e *fsm.Executor) bool {
+	for e := range executorsOf(v, a.ID) {
 		switch {
 		case e.StartedMs != 0 || e.State == fsm.ExecutorFinished:
 			delete(failed, e.AgentID)
@@ -141,8 +140,7 @@ func latestFailedStart(v *fsm.View, a *fsm.App, now time.Time) (latest *fsm.Exec
 		case e.Number == e.First && endedWithExecutor(e):
 			failed[e.AgentID] = e
 		}
-		return true
-	})
+	}
 	for agent, e := range failed {
 		recent := now.Add(-startFailureRetention).UnixMilli() < a.NotBeforeMs(agent)
 		if (recent || !anyExecutorWorks) && (latest == nil || e.Number > latest.Number) {
@@ -166,14 +164,13 @@ func latestRefusal(v *fsm.View, a *fsm.App) (latest *fsm.Executor) {
 	if !slices.ContainsFunc(a.Exclusions, func(x *fsm.Exclusion) bool { return x.Drops > 0 }) {
 		return nil // a refusal counts as a drop, so there is nothing to find
 	}
-	v.Executors(a.ID, func(e *fsm.Executor) bool {
+	for e := range executorsOf(v, a.ID) {
 		if wasRefused(e) {
 			latest = e
 		} else if e.StartedMs != 0 {
 			latest = nil
 		}
-		return true
-	})
+	}
 	return latest
 }
 
@@ -184,14 +181,13 @@ func latestInBackoff(v *fsm.View, a *fsm.App, now time.Time) (latest *fsm.Execut
 		return nil
 	}
 	var live, wanted int64
-	v.Executors(a.ID, func(e *fsm.Executor) bool {
+	for e := range executorsOf(v, a.ID) {
 		if !e.State.Terminal() {
 			live++
 		} else if _, exited := ExitOf(e); exited && a.NotBeforeMs(e.AgentID) > now.UnixMilli() {
 			latest = e
 		}
-		return true
-	})
+	}
 	for _, t := range a.Totals {
 		wanted += t.Total
 	}

@@ -1,6 +1,8 @@
 package backend
 
 import (
+	"iter"
+
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -95,4 +97,14 @@ func taskState(s fsm.ExecutorState) mesosutil.SparkTaskState {
 		return mesosutil.TaskKilled
 	}
 	return mesosutil.TaskLost
+}
+
+// executorsOf yields the executors of an application that the state still keeps, by number.
+func executorsOf(v *fsm.View, appID string) iter.Seq[*fsm.Executor] {
+	return func(yield func(*fsm.Executor) bool) { v.Executors(appID, yield) }
+}
+
+// liveOf yields the executors of an application that have not ended, by number.
+func liveOf(v *fsm.View, appID string) iter.Seq[*fsm.Executor] {
+	return func(yield func(*fsm.Executor) bool) { v.Live(appID, yield) }
 }

@@ -82,7 +82,7 @@ func StatusOf(v *fsm.View, appID string) (out Status) {
 		out.CPUs += x.Cpus
 	}
 	out.AgentExecutors = a.AgentExecutors
-	v.Live(a.ID, func(e *fsm.Executor) bool {
+	for e := range liveOf(v, a.ID) {
 		out.Live++
 		out.CPUs += e.CPUs
 		out.Cores += e.Cores
@@ -93,8 +93,7 @@ func StatusOf(v *fsm.View, appID string) (out Status) {
 		case fsm.ExecutorDraining:
 			out.Draining++
 		}
-		return true
-	})
+	}
 	return out
 }
 

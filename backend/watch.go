@@ -26,13 +26,10 @@ func (app *application) Watch(ctx context.Context, visit func(ExecutorEvent) err
 		// At the start, and after the feed has dropped changes, begin again from the current state.
 		if lost {
 			v := app.cfg.State.View()
-			var err error
-			v.Live(app.cfg.AppID, func(e *fsm.Executor) bool {
-				err = visit(ExecutorEvent{Executor: e})
-				return err == nil
-			})
-			if err != nil {
-				return err
+			for e := range liveOf(v, app.cfg.AppID) {
+				if err := visit(ExecutorEvent{Executor: e}); err != nil {
+					return err
+				}
 			}
 			next, lost = v.NextChange(), false
 		}

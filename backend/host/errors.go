@@ -71,15 +71,13 @@ func flatten(err error) (all []error) {
 
 // toInvalidError converts a single error for invalidFrom. It redacts the value of a secret property.
 func toInvalidError(err error, field string) *InvalidError {
-	var hostErr *InvalidError
-	var backendErr *backend.InvalidError
-	var valueErr *sparkconf.ValueError
-	switch {
-	case errors.As(err, &hostErr):
+	if hostErr, ok := errors.AsType[*InvalidError](err); ok {
 		return hostErr
-	case errors.As(err, &valueErr):
+	}
+	if valueErr, ok := errors.AsType[*sparkconf.ValueError](err); ok {
 		return invalidProperty(valueErr.Key, valueErr.Reason())
-	case errors.As(err, &backendErr):
+	}
+	if backendErr, ok := errors.AsType[*backend.InvalidError](err); ok {
 		key, reason := cmp.Or(backendErr.Key, field), backendErr.Reason
 		if backendErr.Value != "" {
 			reason = fmt.Sprintf("%q: %s", redact.Value(redact.DefaultPattern, backendErr.Key, backendErr.Value), reason)
