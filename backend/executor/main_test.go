@@ -2,6 +2,7 @@ package executor_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/executor"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/tasks"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/agent"
 )
@@ -99,7 +101,7 @@ func (s *testFramework) launch(id string, data any, change ...func(*mesos.TaskIn
 	if word, is := data.(string); is {
 		task.Data = []byte(word)
 	} else {
-		task.Data = tasks.JSON(data)
+		task.Data = assert.Must(json.Marshal(data))
 	}
 	for _, f := range change {
 		f(&task)

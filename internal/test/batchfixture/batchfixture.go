@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
@@ -90,13 +91,13 @@ func (c *Cluster) Restart() {
 			continue
 		}
 		log, err := os.Create(c.logPath(i))
-		c.must(err)
+		assert.NoError(c.t, err)
 		cmd := fixture.Command(c.t.Context(), c.program, slices.Concat(c.args, []string{"-id", fmt.Sprint("n", i), "-listen", addr})...)
 		cmd.Dir, cmd.Stderr = c.dir, log
 		procs.EndWithParent(cmd.SysProcAttr, syscall.SIGKILL)
-		c.must(cmd.Start())
+		assert.NoError(c.t, cmd.Start())
 		c.nodes[i] = cmd
-		c.must(log.Close())
+		assert.NoError(c.t, log.Close())
 	}
 	for i := range c.nodes {
 		c.Jobs(i)
@@ -154,14 +155,14 @@ type Job struct {
 func (c *Cluster) Add(scripts map[string]string) {
 	c.t.Helper()
 	body, err := json.Marshal(scripts)
-	c.must(err)
+	assert.NoError(c.t, err)
 	c.request(0, http.MethodPut, body)
 }
 
 // Jobs returns all jobs, as a node reports them.
 func (c *Cluster) Jobs(node int) (jobs map[string]Job) {
 	c.t.Helper()
-	c.must(json.Unmarshal(c.request(node, http.MethodGet, nil), &jobs))
+	assert.NoError(c.t, json.Unmarshal(c.request(node, http.MethodGet, nil), &jobs))
 	return jobs
 }
 
@@ -185,7 +186,7 @@ func (c *Cluster) request(node int, method string, body []byte) (response []byte
 			c.t.Fatalf("node %d has exited", node)
 		}
 		req, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+c.addrs[node]+"/jobs", bytes.NewReader(body))
-		c.must(err)
+		assert.NoError(c.t, err)
 		resp, err := client.Do(req)
 		if err != nil {
 			return false
@@ -202,11 +203,4 @@ func (c *Cluster) logPath(node int) string { return filepath.Join(c.dir, fmt.Spr
 func (c *Cluster) log(node int) string {
 	text, _ := os.ReadFile(c.logPath(node)) // it may not have started
 	return strings.TrimSpace(string(text))
-}
-
-func (c *Cluster) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
 }

@@ -9,6 +9,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
@@ -31,13 +32,13 @@ func NewImage(t fixture.TB, writable bool) *Image {
 	i := &Image{
 		WorkDir: filepath.Join(root, "work dir"), Sandbox: filepath.Join(root, "sandbox"), t: t, root: root, writable: writable,
 	}
-	i.must(err)
+	assert.NoError(i.t, err)
 	t.Cleanup(func() {
 		i.chmod(root, 0o700)
-		i.must(os.RemoveAll(root))
+		assert.NoError(i.t, os.RemoveAll(root))
 	})
 	for _, dir := range []string{i.WorkDir, i.Sandbox, filepath.Join(root, "tmp")} {
-		i.must(os.Mkdir(dir, 0o700))
+		assert.NoError(i.t, os.Mkdir(dir, 0o700))
 	}
 	return i
 }
@@ -45,10 +46,10 @@ func NewImage(t fixture.TB, writable bool) *Image {
 // Add writes an executable file.
 func (i *Image) Add(path, content string) {
 	i.t.Helper()
-	i.must(os.MkdirAll(filepath.Dir(path), 0o700))
+	assert.NoError(i.t, os.MkdirAll(filepath.Dir(path), 0o700))
 	syscall.ForkLock.RLock() // a child that inherits the open file would keep it from being executed
 	defer syscall.ForkLock.RUnlock()
-	i.must(os.WriteFile(path, []byte(content), 0o700))
+	assert.NoError(i.t, os.WriteFile(path, []byte(content), 0o700))
 }
 
 // Run runs a command, which must succeed, and returns its output. env is the image's environment.
@@ -79,17 +80,10 @@ func (i *Image) Run(command *mesos.CommandInfo, env ...string) string {
 // chmod sets the mode of dir and of everything below it, except symbolic links.
 func (i *Image) chmod(dir string, mode os.FileMode) {
 	i.t.Helper()
-	i.must(filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+	assert.NoError(i.t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.Type() == fs.ModeSymlink {
 			return err
 		}
 		return os.Chmod(path, mode)
 	}))
-}
-
-func (i *Image) must(err error) {
-	i.t.Helper()
-	if err != nil {
-		i.t.Fatalf("prepare the image: %v", err)
-	}
 }

@@ -448,7 +448,7 @@ func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()
 		t.Helper()
 		// The backoff is shorter than the agent's wait for the executor.
 		program := tasks.Executor(executorID, []string{binary(t), "executor"}, "MESOS_SUBSCRIPTION_BACKOFF_MAX", "50ms")
-		s.Launch(id, mesos.TaskInfo{Executor: program, Data: tasks.JSON(c)})
+		s.Launch(id, mesos.TaskInfo{Executor: program, Data: assert.Must(json.Marshal(c))})
 	}
 
 	launch("good", executor.Command{Argv: []string{"sh", "-c", "echo done > " + file("good")}})

@@ -31,8 +31,7 @@ type Proxy struct {
 	mu           sync.Mutex // guards the fields below
 	mode         Mode
 	changed      chan struct{} // closed and replaced when the mode is set or connections are dropped
-	closed       bool
-	delayedConns int // connections with delayed data
+	delayedConns int           // connections with delayed data
 	conns        map[net.Conn]struct{}
 }
 
@@ -69,7 +68,7 @@ func (p *Proxy) accept(ctx context.Context) {
 // the network is partitioned.
 func (p *Proxy) forward(ctx context.Context, in net.Conn) {
 	defer p.closeConns(in)
-	if !p.track(in) {
+	if !p.track(ctx, in) {
 		return
 	}
 	out, err := p.network.Dial(ctx, p.target)
@@ -77,17 +76,17 @@ func (p *Proxy) forward(ctx context.Context, in net.Conn) {
 		return
 	}
 	defer p.closeConns(out)
-	if p.track(out) {
+	if p.track(ctx, out) {
 		p.wg.Go(func() { p.copy(out, in) })
 		p.copy(in, out)
 	}
 }
 
 // track registers c, so that Drop can close it. It returns false if the proxy is closed or refuses connections.
-func (p *Proxy) track(c net.Conn) bool {
+func (p *Proxy) track(ctx context.Context, c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed || p.mode == Refuse {
+	if ctx.Err() != nil || p.mode == Refuse {
 		return false
 	}
 	p.conns[c] = struct{}{}
@@ -180,9 +179,6 @@ func (p *Proxy) Drop() {
 // Close breaks all connections, and waits for the proxy to stop.
 func (p *Proxy) Close() {
 	p.cancel()
-	p.mu.Lock()
-	p.closed = true
-	p.mu.Unlock()
 	p.ln.Close()
 	p.Drop()
 	p.wg.Wait()

@@ -16,6 +16,8 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 var update = flag.Bool("update", false, "rewrite the tables of docs/reference/metrics.md")
@@ -47,9 +49,7 @@ type metric struct{ name, kind, labels, help string }
 func Check(t *testing.T, path string, part Part, reg *prometheus.Registry) {
 	t.Helper()
 	page, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	assert.NoError(t, err)
 	begin, end := "<!-- generated: "+part.Name+" -->\n", "<!-- end: "+part.Name+" -->\n"
 	before, rest, _ := strings.Cut(string(page), begin)
 	got, after, found := strings.Cut(rest, end)
@@ -60,9 +60,7 @@ func Check(t *testing.T, path string, part Part, reg *prometheus.Registry) {
 	switch {
 	case got == want:
 	case *update && !t.Failed():
-		if err := os.WriteFile(path, []byte(before+begin+want+end+after), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		assert.NoError(t, os.WriteFile(path, []byte(before+begin+want+end+after), 0o600))
 	default:
 		t.Errorf("%s is out of date: run make generate", path)
 	}
@@ -79,9 +77,7 @@ var labelValue = regexp.MustCompile(`="[^"]*"`)
 func (p Part) metrics(t *testing.T, reg *prometheus.Registry) (all []metric) {
 	t.Helper()
 	families, err := reg.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	assert.NoError(t, err)
 	scrapedTypes := make(map[string]string)
 	for _, f := range families {
 		scrapedTypes[f.GetName()] = strings.ToLower(f.GetType().String())

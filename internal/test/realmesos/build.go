@@ -46,16 +46,8 @@ func (p *Programs) program(role string) string {
 // that the first could not reach.
 var build = sync.OnceValues(func() (*Programs, error) { return Build(context.Background()) })
 
-// TB is the part of testing.TB that Require needs.
-type TB interface {
-	fixture.TB
-	Context() context.Context
-	Cleanup(func())
-	Error(args ...any)
-}
-
 // Require starts a Mesos for the duration of a test; see fixture.Require.
-func Require(t TB, options Options) *Mesos {
+func Require(t fixture.TB, options Options) *Mesos {
 	t.Helper()
 	m := fixture.Require(t, func() (*Mesos, error) {
 		if _, err := build(); err != nil {

@@ -93,15 +93,10 @@ const (
 // a failure, nothing is left running, and the error contains the end of the
 // log.
 func Start(ctx context.Context, options Options) (*Mesos, error) {
-	programs, err := Build(ctx)
+	p, err := Build(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return programs.start(ctx, options)
-}
-
-// start runs a Mesos from these programs; see [Start].
-func (p *Programs) start(ctx context.Context, options Options) (*Mesos, error) {
 	workDir, err := os.MkdirTemp("", "realmesos-")
 	if err != nil {
 		return nil, err

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
 // This file waits until a Mesos that has been started or restarted is ready for use.
@@ -35,11 +37,9 @@ func (m *Mesos) waitActive(ctx context.Context) error {
 				return fmt.Errorf("realmesos: the %s exited (%s); its log ends:\n%s", proc.Name, proc.ExitStatus(), proc.LogTail())
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("realmesos: waiting for agents: %w: %w; the master's log ends:\n%s",
 				context.Cause(ctx), err, m.master.LogTail())
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
 // Executors and tasks outlive the processes of Mesos that have started them. This file finds them by their environment.
@@ -32,10 +34,8 @@ func killStragglers(ctx context.Context, work string) error {
 		for _, pid := range left {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 10*time.Millisecond) {
 			return fmt.Errorf("realmesos: processes %v do not end", left)
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }

@@ -154,9 +154,7 @@ func (b *builder) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
 		err = fsm.ResultError(r)
 	}
 	if err != nil {
-		if b.err == nil {
-			b.err = fmt.Errorf("scale: command %d: %w", n, err)
-		}
+		b.err = cmp.Or(b.err, fmt.Errorf("scale: command %d: %w", n, err))
 		return &fsmpb.Result{}
 	}
 	return r

@@ -134,27 +134,12 @@ func (s *Spark) download(ctx context.Context, scratch string, report func(string
 	if err := fixture.Run(ctx, "tar", "-xzf", archive, "-C", python, "--strip-components=1", root+"/lib", root+"/pyspark"); err != nil {
 		return err
 	}
-	if err := makeRunnable(filepath.Join(home, "bin"), filepath.Join(home, "sbin")); err != nil {
+	// The source archive lacks the mode bits that make the scripts executable.
+	if err := fixture.Run(ctx, "chmod", "-R", "755", filepath.Join(home, "bin"), filepath.Join(home, "sbin")); err != nil {
 		return err
 	}
 	// Without this file, Spark's scripts assume a source tree.
 	return os.WriteFile(filepath.Join(home, "RELEASE"), nil, 0o644)
-}
-
-// makeRunnable adds the mode bits that are missing in the source archive.
-func makeRunnable(dirs ...string) error {
-	for _, dir := range dirs {
-		entries, err := os.ReadDir(dir)
-		if err != nil {
-			return err
-		}
-		for _, entry := range entries {
-			if err := os.Chmod(filepath.Join(dir, entry.Name()), 0o755); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // compile builds the application against Spark's jars, as the named jar in scratch.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // Node is a state to which commands are applied.
@@ -29,15 +30,9 @@ func (n *Node) Apply(number fsm.Number, body proto.Message) *fsmpb.Result {
 	n.index++
 	stamp := fsm.Stamp{TimeMs: 1_700_000_000_000 + int64(n.index)*1000}
 	binary.BigEndian.PutUint64(stamp.RequestID[:], n.index)
-	entry, err := fsm.Encode(number, stamp, body)
-	if err != nil {
-		panic(err)
-	}
-	r, err := fsm.DecodeResult(n.State.Apply(n.index, fsm.StampClock(entry, stamp.TimeMs, fsm.CommandVersion)))
-	if err == nil {
-		err = fsm.ResultError(r)
-	}
-	if err != nil {
+	entry := fsm.StampClock(assert.Must(fsm.Encode(number, stamp, body)), stamp.TimeMs, fsm.CommandVersion)
+	r := assert.Must(fsm.DecodeResult(n.State.Apply(n.index, entry)))
+	if err := fsm.ResultError(r); err != nil {
 		panic(err)
 	}
 	return r

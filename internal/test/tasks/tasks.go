@@ -4,7 +4,6 @@ package tasks
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"log/slog"
 	"time"
 
@@ -154,15 +153,6 @@ func Executor(id string, argv []string, env ...string) *mesos.ExecutorInfo {
 	return &mesos.ExecutorInfo{
 		Type: mesos.ExecutorInfo_CUSTOM, ExecutorID: mesos.ExecutorID{Value: id}, Resources: minimalResources(), Command: c,
 	}
-}
-
-// JSON encodes the data of a task.
-func JSON(v any) []byte {
-	b, err := json.Marshal(v)
-	if err != nil {
-		panic(err)
-	}
-	return b
 }
 
 // WaitStates waits until the task has passed through exactly the states in want, in order, and returns its last status.

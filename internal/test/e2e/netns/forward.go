@@ -1,6 +1,7 @@
 package netns
 
 import (
+	"context"
 	"io"
 	"net"
 	"sync"
@@ -13,8 +14,7 @@ import (
 type Forwarder struct {
 	ln     net.Listener
 	target string
-	mu     sync.Mutex        // guards conns
-	conns  map[net.Conn]bool // nil after Close
+	cancel context.CancelFunc // closes all connections
 	wg     sync.WaitGroup
 	rate   atomic.Int64 // in bytes per second; see Limit
 }
@@ -25,8 +25,9 @@ func Forward(host, target string) (*Forwarder, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Forwarder{ln: ln, target: target, conns: make(map[net.Conn]bool)}
-	f.wg.Go(f.accept)
+	ctx, cancel := context.WithCancel(context.Background())
+	f := &Forwarder{ln: ln, target: target, cancel: cancel}
+	f.wg.Go(func() { f.accept(ctx) })
 	return f, nil
 }
 
@@ -53,37 +54,32 @@ func (c throttledConn) Read(p []byte) (int, error) {
 // Close closes the listener and all connections.
 func (f *Forwarder) Close() {
 	_ = f.ln.Close()
-	f.mu.Lock()
-	for c := range f.conns {
-		_ = c.Close()
-	}
-	f.conns = nil
-	f.mu.Unlock()
+	f.cancel()
 	f.wg.Wait()
 }
 
-func (f *Forwarder) accept() {
+func (f *Forwarder) accept(ctx context.Context) {
 	for {
 		c, err := f.ln.Accept()
 		if err != nil {
 			return
 		}
-		f.wg.Go(func() { f.serve(c) })
+		f.wg.Go(func() { f.serve(ctx, c) })
 	}
 }
 
-// serve connects c to the target, and copies data in both directions until either side ends.
-func (f *Forwarder) serve(c net.Conn) {
+// serve connects c to the target, and copies data in both directions until either side or ctx ends.
+func (f *Forwarder) serve(ctx context.Context, c net.Conn) {
 	defer func() { _ = c.Close() }()
 	upstream, err := net.Dial("tcp", f.target)
 	if err != nil {
 		return
 	}
-	defer func() { _ = upstream.Close() }()
-	if !f.track(c) || !f.track(upstream) {
-		return
-	}
-	defer f.untrack(c, upstream)
+	stop := context.AfterFunc(ctx, func() {
+		_ = c.Close()
+		_ = upstream.Close()
+	})
+	defer stop()
 	f.wg.Go(func() { pipe(upstream, throttledConn{c, &f.rate}) })
 	pipe(c, upstream)
 }
@@ -93,23 +89,4 @@ func pipe(to, from net.Conn) {
 	_, _ = io.Copy(to, from)
 	_ = to.Close()
 	_ = from.Close()
-}
-
-// track registers c, so that Close can close it. It returns false if the forwarder is already closed.
-func (f *Forwarder) track(c net.Conn) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.conns == nil {
-		return false
-	}
-	f.conns[c] = true
-	return true
-}
-
-func (f *Forwarder) untrack(conns ...net.Conn) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, c := range conns {
-		delete(f.conns, c)
-	}
 }

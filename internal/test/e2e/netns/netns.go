@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -34,15 +35,8 @@ var created struct {
 	count int
 }
 
-// TB is the part of *testing.T that Require needs.
-type TB interface {
-	fixture.TB
-	Cleanup(func())
-	Errorf(format string, args ...any)
-}
-
 // Require returns a new network for the rest of the test.
-func Require(t TB, hosts int) *Network {
+func Require(t fixture.TB, hosts int) *Network {
 	t.Helper()
 	n := fixture.Require(t, func() (*Network, error) { return New(hosts) })
 	t.Cleanup(func() {
@@ -91,15 +85,11 @@ func (n *Network) choosePrefix() error {
 	if err != nil {
 		return err
 	}
-next:
 	for i := range 255 {
 		n.prefix = fmt.Sprintf("10.213.%d.", (os.Getpid()+i)%255)
-		for _, a := range addrs {
-			if strings.HasPrefix(a.String(), n.prefix) {
-				continue next
-			}
+		if !slices.ContainsFunc(addrs, func(a net.Addr) bool { return strings.HasPrefix(a.String(), n.prefix) }) {
+			return nil
 		}
-		return nil
 	}
 	return errors.New("netns: all of 10.213.0.0/16 is in use")
 }
