@@ -125,15 +125,10 @@ func joinOnePerKey(all []error) error {
 	seen := make(map[string]bool)
 	var kept []error
 	for _, err := range flattenErrors(all) {
-		var (
-			value   *sparkconf.ValueError
-			invalid *launch.InvalidError
-			key     string
-		)
-		switch {
-		case errors.As(err, &value):
+		var key string
+		if value, ok := errors.AsType[*sparkconf.ValueError](err); ok {
 			key = value.Key
-		case errors.As(err, &invalid):
+		} else if invalid, ok := errors.AsType[*launch.InvalidError](err); ok {
 			key = invalid.Key
 		}
 		if key == "" || !seen[key] {

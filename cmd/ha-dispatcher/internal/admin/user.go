@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -107,10 +108,7 @@ func usageCells(u *api.Usage) string {
 	if u == nil {
 		return "-\t-\t-\t-"
 	}
-	var q api.Quota
-	if u.Quota != nil {
-		q = *u.Quota
-	}
+	q := cmp.Or(u.Quota, new(api.Quota))
 	memory := wording.Memory(float64(u.TotalMemoryMiB))
 	if q.TotalMemoryMiB != 0 {
 		memory += " of " + wording.Memory(float64(q.TotalMemoryMiB))

@@ -207,10 +207,7 @@ func annotateCommand(c *cobra.Command, key string) {
 func annotate(fl *pflag.FlagSet, key string, words []string) {
 	for _, word := range words {
 		f := flagOf(fl, word)
-		if f.Annotations == nil {
-			f.Annotations = map[string][]string{}
-		}
-		f.Annotations[key] = append(f.Annotations[key], word)
+		_ = fl.SetAnnotation(f.Name, key, append(f.Annotations[key], word)) // fails only for an unknown flag
 	}
 }
 

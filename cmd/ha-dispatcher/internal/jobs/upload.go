@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -40,11 +41,7 @@ func (f *DriverFlags) WithUploads(ctx context.Context, c *cobra.Command, cl *cli
 func (f *DriverFlags) UpdateWithUploads(ctx context.Context, c *cobra.Command, cl *client.Client,
 	name string, u api.ScheduleUpdate) (api.ScheduleUpdate, error) {
 	if !f.Upload {
-		resource := ""
-		if u.AppResource != nil {
-			resource = *u.AppResource
-		}
-		f.warnOfLocalFiles(c, resource, valuesOf(u.SparkProperties))
+		f.warnOfLocalFiles(c, *cmp.Or(u.AppResource, new("")), valuesOf(u.SparkProperties))
 		return u, nil
 	}
 	meter := NewUploadMeter(c, false)

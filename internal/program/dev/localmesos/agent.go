@@ -101,8 +101,7 @@ func (a *agent) pid() string {
 
 // url returns the address of the agent's endpoints, as offers carry it.
 func (a *agent) url() *mesos.URL {
-	path := fmt.Sprintf("/slave(%d)", a.number)
-	return &mesos.URL{Scheme: "http", Address: address(a.m.servers[0].addr), Path: &path}
+	return &mesos.URL{Scheme: "http", Address: address(a.m.servers[0].addr), Path: new(fmt.Sprintf("/slave(%d)", a.number))}
 }
 
 // launch starts a task without blocking. For a task with an executor, newExecutor says whether the master expects a new

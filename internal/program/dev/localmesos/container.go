@@ -63,11 +63,10 @@ func (c *container) status() *mesos.ContainerStatus {
 	if c.pid == 0 {
 		return nil
 	}
-	pid, host := uint32(c.pid), *address(c.agent.m.servers[0].addr).IP
 	return &mesos.ContainerStatus{
-		ContainerID: &mesos.ContainerID{Value: c.containerID}, ExecutorPID: &pid,
+		ContainerID: &mesos.ContainerID{Value: c.containerID}, ExecutorPID: new(uint32(c.pid)),
 		NetworkInfos: []mesos.NetworkInfo{{IPAddresses: []mesos.NetworkInfo_IPAddress{{
-			Protocol: mesos.IPv4.Enum(), IPAddress: &host}}}},
+			Protocol: mesos.IPv4.Enum(), IPAddress: address(c.agent.m.servers[0].addr).IP}}}},
 	}
 }
 

@@ -64,9 +64,8 @@ func (m *Mesos) executorExited(e *executor) {
 
 // sendFailure notifies the framework that an executor has exited. status is as in wait(2).
 func (m *Mesos) sendFailure(f *framework, a *agent, executorID string, status int) {
-	code := int32(status)
 	m.sendEvent(f, &scheduler.Event{Type: scheduler.Event_FAILURE, Failure: &scheduler.Event_Failure{
-		AgentID: &mesos.AgentID{Value: a.id}, ExecutorID: &mesos.ExecutorID{Value: executorID}, Status: &code,
+		AgentID: &mesos.AgentID{Value: a.id}, ExecutorID: &mesos.ExecutorID{Value: executorID}, Status: new(int32(status)),
 	}})
 }
 

@@ -188,22 +188,16 @@ func isAllocatable(rs mesos.Resources) bool {
 // formatResources formats resources as in Mesos' messages. allocatedTo is the role to show them as allocated to, or
 // empty.
 func formatResources(rs mesos.Resources, allocatedTo string) string {
-	var b strings.Builder
-	for i := range rs {
-		r := &rs[i]
-		if i > 0 {
-			b.WriteString("; ")
-		}
-		b.WriteString(r.Name)
+	return strings.Join(describeAll(rs, func(r mesos.Resource) string {
+		text := r.Name
 		if allocatedTo != "" {
-			fmt.Fprintf(&b, "(allocated: %s)", allocatedTo)
+			text += fmt.Sprintf("(allocated: %s)", allocatedTo)
 		}
 		if r.GetRole() != unreserved {
-			fmt.Fprintf(&b, "(reservations: [(STATIC,%s)])", r.GetRole())
+			text += fmt.Sprintf("(reservations: [(STATIC,%s)])", r.GetRole())
 		}
-		b.WriteString(":" + formatValue(r))
-	}
-	return b.String()
+		return text + ":" + formatValue(&r)
+	}), "; ")
 }
 
 // formatValue formats the value of a resource as Mesos does, with scalars rounded to three decimals.

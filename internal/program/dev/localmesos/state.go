@@ -42,11 +42,9 @@ func versionJSON() object {
 func (m *Mesos) masterInfo() *mesos.MasterInfo {
 	s := m.master.server
 	a := address(s.addr)
-	port, pid := uint32(a.Port), "master@"+s.addr
-	v := mesosVersion
 	info := &mesos.MasterInfo{
-		ID: m.master.id, Port: &port, PID: &pid, Hostname: a.Hostname, Version: &v, Address: &a,
-		Capabilities: []mesos.MasterInfo_Capability{{Type: mesos.MasterInfo_Capability_AGENT_UPDATE}},
+		ID: m.master.id, Port: new(uint32(a.Port)), PID: new("master@" + s.addr), Hostname: a.Hostname, Address: &a,
+		Version: new(mesosVersion), Capabilities: []mesos.MasterInfo_Capability{{Type: mesos.MasterInfo_Capability_AGENT_UPDATE}},
 	}
 	if ip := net.ParseIP(a.GetHostname()).To4(); ip != nil {
 		// The number is in network byte order, read as little-endian.

@@ -3,6 +3,7 @@ package localmesos
 import (
 	"bytes"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"sync"
 	"time"
@@ -194,24 +195,21 @@ func withoutNulls(b []byte) ([]byte, error) {
 	if err := d.Decode(&v); err != nil {
 		return nil, err
 	}
-	return json.Marshal(dropNulls(v))
+	dropNulls(v)
+	return json.Marshal(v)
 }
 
 // dropNulls removes the null members from a decoded JSON value, recursively and in place.
-func dropNulls(v any) any {
+func dropNulls(v any) {
 	switch v := v.(type) {
 	case map[string]any:
-		for k, x := range v {
-			if x == nil {
-				delete(v, k)
-			} else {
-				v[k] = dropNulls(x)
-			}
+		maps.DeleteFunc(v, func(_ string, x any) bool { return x == nil })
+		for _, x := range v {
+			dropNulls(x)
 		}
 	case []any:
-		for i := range v {
-			v[i] = dropNulls(v[i])
+		for _, x := range v {
+			dropNulls(x)
 		}
 	}
-	return v
 }

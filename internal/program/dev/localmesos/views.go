@@ -72,13 +72,7 @@ func (m *Mesos) Tasks() []TaskView {
 	views := map[taskKey]TaskView{}
 	for _, all := range []map[string]*framework{m.master.completed, m.master.frameworks} {
 		for _, f := range all {
-			for _, t := range f.completed {
-				views[taskKey{f.id, t.id()}] = t.view()
-			}
-			for _, t := range f.unreachable {
-				views[taskKey{f.id, t.id()}] = t.view()
-			}
-			for _, t := range f.tasks {
+			for _, t := range slices.Concat(f.completed, slices.Collect(maps.Values(f.unreachable)), f.sortedTasks()) {
 				views[taskKey{f.id, t.id()}] = t.view()
 			}
 		}

@@ -127,9 +127,7 @@ func (l *List) refresh() {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if fresh != nil {
-		l.cached = fresh
-	}
+	l.cached = cmp.Or(fresh, l.cached)
 	l.err = err
 	cacheTime := max(minCacheTime, cacheFactor*now.Sub(start))
 	l.nextRefresh = now.Add(min(cacheTime, maxCacheTime))

@@ -335,7 +335,7 @@ func (d *decoder) classDesc(tc byte) *Class {
 // newClass reads the description of an ordinary class that is new to the stream.
 func (d *decoder) newClass() *Class {
 	c := &Class{Name: d.utf()}
-	c.Serial = d.i64()
+	d.i64() // serialVersionUID
 	d.newHandle(c)
 	c.Flags = d.u8()
 	n := int(d.u16())

@@ -8,7 +8,6 @@ type Value any
 // instance of java.lang.Class or ObjectStreamClass.
 type Class struct {
 	Name   string // for example java.util.Date or [Ljava.lang.String;
-	Serial int64  // serialVersionUID
 	Flags  byte   // the specification's classDescFlags
 	Fields []FieldType
 	Super  *Class // nil if there is no serializable superclass

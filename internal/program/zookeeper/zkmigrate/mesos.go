@@ -141,10 +141,7 @@ func findFramework(body io.Reader, id string) (Framework, error) {
 	if len(e.Roles) == 0 {
 		e.Roles = []string{cmp.Or(e.Role, "*")}
 	}
-	connected := e.Active // older masters only say whether the framework is active
-	if e.Connected != nil {
-		connected = *e.Connected
-	}
+	connected := *cmp.Or(e.Connected, &e.Active) // older masters only say whether the framework is active
 	return Framework{
 		Listed: true, Connected: connected, Principal: e.Principal, User: e.User, Roles: e.Roles, Tasks: e.Tasks,
 	}, nil
