@@ -119,9 +119,8 @@ func (s *Service) submit(
 		return refuseOtherJob(r)
 	}
 	if err == nil {
-		// Apply checks the files before any other conflict, so if one is missing, the refusal is about that file.
-		if fsm.Code(r.Code) == fsm.CodeConflict && len(cmd.Files) > 0 && s.ensureConsistency(ctx, Linearizable) == nil {
-			r.Message += query.NameMissingFile(cmd.Spec, s.state.View().MissingFile(cmd))
+		if file, found := query.MissingFileOf(r.Message, cmd.Spec); found {
+			r.Message += ". Its name is " + query.Redact(file.Name)
 		}
 		if fsm.Code(r.Code) == fsm.CodeForbidden && d.Property(launch.KeyQueue) == "" && opts.resubmitOf == "" {
 			r.Message += ". The driver names no queue; set " + sparkconf.Queue.Name + ", or use 'submit --queue'"

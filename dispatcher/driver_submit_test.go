@@ -65,8 +65,12 @@ func TestTheRefusalOfASubmissionNamesItsMissingFile(t *testing.T) {
 	missing := uploadref.Ref{SHA256: strings.Repeat("b", 64), Name: "missing"}
 	assert.NoError(t, s.writeUnkeyed(t.Context(), fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: present.SHA256}}))
 	properties := map[string]string{sparkconf.DriverCommand.Name: "true", sparkconf.Files.Name: present.String() + "," + missing.String()}
-	_, err := s.Submit(t.Context(), launch.Submission{Properties: properties}, Request{})
+	_, err := s.Submit(t.Context(), launch.Submission{Properties: properties}, Request{Key: "key"})
 	assert.ErrorContains(t, err, "send it with --upload. Its name is missing")
+
+	assert.NoError(t, s.writeUnkeyed(t.Context(), fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: missing.SHA256}}))
+	_, err = s.Submit(t.Context(), launch.Submission{Properties: properties}, Request{Key: "key"})
+	assert.ErrorContains(t, err, "Its name is missing") // a repetition gets the first response
 }
 
 func TestADriverWithoutANameReplacesNothing(t *testing.T) {

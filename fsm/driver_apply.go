@@ -27,7 +27,7 @@ func applySubmitDriver(t *txn, c *fsmpb.SubmitDriver) *fsmpb.Result {
 			return r
 		}
 	}
-	if _, r := t.records.requireDriverFiles(c); r != nil {
+	if r := t.requireDriverFiles(c); r != nil {
 		return r
 	}
 	if c.Replace && t.set >= commandset.ReplaceSince {

@@ -247,10 +247,10 @@ func (t *txn) releaseFiles(user string, hashes []string) {
 }
 
 // requireFile returns a refusal unless one of the users has the file. The refusal doesn't reveal whether other users have it.
-func (t *trees) requireFile(hash string, users ...string) *fsmpb.Result {
+func (t *txn) requireFile(hash string, users ...string) *fsmpb.Result {
 	reason := "has not been uploaded by this user, or has been deleted"
 	for _, user := range users {
-		switch f, found := t.files.Get(fileKey(hash, user)); {
+		switch f, found := t.records.files.Get(fileKey(hash, user)); {
 		case f.Lost:
 			reason = "is no longer on any node"
 		case found:
@@ -260,32 +260,26 @@ func (t *trees) requireFile(hash string, users ...string) *fsmpb.Result {
 	return refuse(CodeConflict, "the file %s%s %s; send it with --upload", uploadref.Prefix, clip(hash), reason)
 }
 
-// MissingFile returns the hash of the uploaded file for whose lack c would be refused, or "".
-func (v *View) MissingFile(c *fsmpb.SubmitDriver) string {
-	hash, _ := v.records.requireDriverFiles(c)
-	return hash
-}
-
-// requireDriverFiles returns a refusal, and the hash of the file that it is about, unless the submitter has all files of
-// a submission. A resubmission may also use the files of the driver that it repeats.
-func (t *trees) requireDriverFiles(c *fsmpb.SubmitDriver) (string, *fsmpb.Result) {
+// requireDriverFiles returns a refusal unless the submitter has all files of a submission. A resubmission may also use
+// the files of the driver that it repeats.
+func (t *txn) requireDriverFiles(c *fsmpb.SubmitDriver) *fsmpb.Result {
 	for _, hash := range c.Files {
 		owner := c.User
-		if old, found := t.driver(c.Repeats); found && slices.Contains(old.Files, hash) {
+		if old, found := t.records.driver(c.Repeats); found && slices.Contains(old.Files, hash) {
 			owner = old.User
 		}
 		if r := t.requireFile(hash, c.User, owner); r != nil {
-			return hash, r
+			return r
 		}
 	}
-	return "", nil
+	return nil
 }
 
 // requireScheduleFiles returns a refusal unless the editor or the owner of a schedule has all files that a change adds
 // to it. before is the schedule's previous submission, or nil for a new schedule.
 func (t *txn) requireScheduleFiles(before *fsmpb.SubmitDriver, want *Schedule) *fsmpb.Result {
 	for _, hash := range want.Driver.Files {
-		if r := t.records.requireFile(hash, want.User, want.Driver.User); r != nil && !slices.Contains(before.GetFiles(), hash) {
+		if r := t.requireFile(hash, want.User, want.Driver.User); r != nil && !slices.Contains(before.GetFiles(), hash) {
 			return r
 		}
 	}

@@ -90,13 +90,18 @@ func (e *APIError) Is(target error) bool {
 // replaced.
 func parseAPIError(server string, resp *http.Response, body []byte) *APIError {
 	e := &APIError{Server: server, Status: resp.StatusCode}
-	var r api.ErrorResponse
+	var r struct {
+		api.ErrorResponse
+		Code any `json:"code"` // a gateway may send a code of its own, of any type
+	}
 	if err := json.Unmarshal(body, &r); err != nil || r.Message == "" {
 		e.kind, e.Message = notFromNode, describeProxyResponse(server, resp, body)
 		return e
 	}
 	e.Message, e.Outcome = r.Message, r.Outcome
-	e.code = r.Code
+	if r.Action == api.ActionError {
+		e.code, _ = r.Code.(string)
+	}
 	if isUnknownRoute(e) && isCleanPath(resp.Request.URL.EscapedPath()) {
 		e.kind, e.Message = explainUnknownRoute(e)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -100,5 +101,14 @@ func TestAWrongPrefixIsNotBlamedOnTheNode(t *testing.T) {
 		if errors.Is(e, ErrNotOffered) || !strings.Contains(e.Message, c.want) {
 			t.Errorf("%s: got %v, want an error with %q that is not ErrNotOffered", server, e, c.want)
 		}
+	}
+}
+
+func TestTheCodeOfAGatewayIsIgnored(t *testing.T) {
+	for _, code := range []string{`401`, `"UNAUTHENTICATED"`} {
+		reply := &http.Response{StatusCode: http.StatusUnauthorized, Request: httptest.NewRequest(http.MethodGet, "/v1/drivers", nil)}
+		e := parseAPIError("http://gateway", reply, []byte(`{"code":`+code+`,"message":"Authentication is required"}`))
+		assert.Equal(t, "the message", e.Message, "Authentication is required")
+		assert.ErrorIs(t, "the error", e, refusal.NoCredentials)
 	}
 }

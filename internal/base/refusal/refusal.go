@@ -9,7 +9,7 @@ type Kind struct {
 	released string // a regular expression for the message in releases up to 0.8.0
 }
 
-// The kinds that nodes send with their code.
+// The kinds that nodes send with their code, unless the refusal is only part of another message.
 var (
 	// NeedsUpgrade means that a hold or an older member keeps a feature off.
 	NeedsUpgrade = Kind{"needs_upgrade", "the cluster is held at a command set|a node of the cluster is too old"}

@@ -3,6 +3,7 @@ package query
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -65,15 +66,19 @@ func DescribeMissingFile(v *fsm.View, user string, spec []byte, hashes []string)
 	return cmp.Or(DescribeLostFile(v, user, spec, hashes), DescribeOfflineFile(v, user, spec, hashes))
 }
 
-// NameMissingFile returns the sentence that continues the refusal of a submission with the name of the uploaded file
-// that the cluster lacks. It returns "" if no file of the submission spec has this hash.
-func NameMissingFile(spec []byte, hash string) string {
+// MissingFileOf returns the file of the submission spec for whose lack the state machine has refused it. It looks for the hash in the
+// refusal, because the results that releases up to 0.8.0 store for repeated requests have no field for it, and their format is
+// still in use. The state cannot tell either, because the file may have been uploaded since the first request.
+func MissingFileOf(refusal string, spec []byte) (_ uploadref.Ref, found bool) {
+	if !strings.Contains(refusal, uploadref.Prefix) { // spares decoding spec
+		return uploadref.Ref{}, false
+	}
 	for _, r := range referencesIn(spec) {
-		if r.SHA256 == hash {
-			return ". Its name is " + Redact(r.Name)
+		if strings.Contains(refusal, uploadref.Prefix+r.SHA256) {
+			return r, true
 		}
 	}
-	return ""
+	return uploadref.Ref{}, false
 }
 
 // FileNames returns the names of a user's uploaded files, by hash. If a file has several names, one in a schedule takes

@@ -21,7 +21,8 @@ func TestAMessageAboutAnUploadNamesThatFile(t *testing.T) {
 		AppResource: first.String(), Properties: []*specpb.KeyValue{{Key: "spark.files", Value: second.String()}},
 	})
 	assert.NoError(t, err)
-	assert.Contains(t, NameMissingFile(spec, second.SHA256), "Its name is second")
+	missing, _ := MissingFileOf("no "+uploadref.Prefix+second.SHA256, spec)
+	assert.Equal(t, "the missing file", missing.Name, "second")
 	n := statefixture.New()
 	n.Apply(fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: second.SHA256}})
 	f, _ := n.State.View().File(second.SHA256, "")
