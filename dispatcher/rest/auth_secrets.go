@@ -99,10 +99,9 @@ func (x *exchange) checkFramework(a *api.Application) *failure {
 	if isOwnFramework || (!isDriver && (id == "" || x.role.Includes(fsm.RoleOperate))) {
 		return nil
 	}
-	f := &failure{status: http.StatusForbidden, outcome: notExecuted}
 	if isDriver {
-		f.message = "This driver can only register its own applications, with " + sparkconf.FrameworkID.Name + "=" + x.frameworkID + "."
-		return f
+		return refuse(http.StatusForbidden,
+			"This driver can only register its own applications, with "+sparkconf.FrameworkID.Name+"="+x.frameworkID+".")
 	}
 	ownsFramework := func(v *fsm.View) bool {
 		d, attempt := v.DriverOfFramework(id)
@@ -115,9 +114,8 @@ func (x *exchange) checkFramework(a *api.Application) *failure {
 	if err := query.CheckFrameworkConfirmed(v, id); err != nil {
 		return classifyApp(err, true)
 	}
-	f.message = sparkconf.FrameworkID.Name + " does not belong to one of your running drivers: " +
-		"leave it out, or use a token with the role 'operate'."
-	return f
+	return refuse(http.StatusForbidden, sparkconf.FrameworkID.Name+" does not belong to one of your running drivers: "+
+		"leave it out, or use a token with the role 'operate'.")
 }
 
 // checkAppOwner rejects a client that is neither the application's driver, its user, that user's stand-in nor an operator.

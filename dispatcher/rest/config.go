@@ -175,10 +175,7 @@ func (c Config) Validate() error {
 	if c.Auth.Reads && !c.authenticates() {
 		errs = append(errs, errors.New("rest: authentication is required for reads, but there is neither a token file nor a client CA"))
 	}
-	if err := c.validateBind(); err != nil {
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, c.validateBind())...)
 }
 
 // Check is like Validate, and also reads the files.

@@ -256,7 +256,8 @@ func classifyRead(err error) *failure {
 }
 
 // noClusterReason returns the end of a sentence that says why this node does not belong to a cluster yet, or "" if err
-// is about something else. The details are whatever follows raftstore.ErrNotAdmitted in the text of err.
+// is about something else. Only the wording depends on the text of err: raftstore has no field for the details, so they are
+// quoted from what follows raftstore.ErrNotAdmitted there.
 func noClusterReason(err error) string {
 	if !errors.Is(err, raftstore.ErrNotAdmitted) {
 		return ""

@@ -130,7 +130,8 @@ func decodeStrictly(body []byte, v any) error {
 	case wrongType && typeErr.Field != "":
 		field := wording.Truncate(arrayIndex.ReplaceAllString(typeErr.Field, "$1"))
 		// Value can be a description such as "number -5", so only its first word is safe to show.
-		return fmt.Errorf("'%s' has an invalid value (a JSON %s)", field, firstWord(typeErr.Value))
+		kind, _, _ := strings.Cut(typeErr.Value, " ")
+		return fmt.Errorf("'%s' has an invalid value (a JSON %s)", field, kind)
 	case wrongType:
 		return errors.New("the body must be a JSON object")
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
@@ -142,11 +143,6 @@ func decodeStrictly(body []byte, v any) error {
 		return errors.New("the body contains more than one value")
 	}
 	return nil
-}
-
-func firstWord(s string) string {
-	word, _, _ := strings.Cut(s, " ")
-	return word
 }
 
 // streamReader reads a body that is too large to buffer, such as a backup or an uploaded file. It extends the read

@@ -36,21 +36,16 @@ func newMetrics(s *Server, reg prometheus.Registerer) (*metrics, error) {
 			m.latency[r.name] = latency.WithLabelValues(r.name)
 		}
 	}
-	gauge := func(name, help string, value func() float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
+	gauge := func(name, help string, l *fairLimiter) prometheus.Collector {
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(l.inUse()) })
 	}
 	collectors := []prometheus.Collector{
 		m.requests, latency,
-		gauge("ha_dispatcher_rest_in_flight_requests", "Requests being processed.",
-			func() float64 { return float64(s.inFlight.inUse()) }),
-		gauge("ha_dispatcher_rest_event_streams", "Open connections that follow the cluster's events.",
-			func() float64 { return float64(s.eventStreams.inUse()) }),
-		gauge("ha_dispatcher_rest_app_streams", "Open connections that follow the events of a single application.",
-			func() float64 { return float64(s.appStreams.inUse()) }),
-		gauge("ha_dispatcher_rest_log_streams", "Open connections that read the output of a driver or an executor.",
-			func() float64 { return float64(s.logStreams.inUse()) }),
-		gauge("ha_dispatcher_rest_live_pages", "Open pages of the web UI that receive live updates.",
-			func() float64 { return float64(s.livePages.inUse()) }),
+		gauge("ha_dispatcher_rest_in_flight_requests", "Requests being processed.", s.inFlight),
+		gauge("ha_dispatcher_rest_event_streams", "Open connections that follow the cluster's events.", s.eventStreams),
+		gauge("ha_dispatcher_rest_app_streams", "Open connections that follow the events of a single application.", s.appStreams),
+		gauge("ha_dispatcher_rest_log_streams", "Open connections that read the output of a driver or an executor.", s.logStreams),
+		gauge("ha_dispatcher_rest_live_pages", "Open pages of the web UI that receive live updates.", s.livePages),
 	}
 	if reg == nil {
 		return m, nil

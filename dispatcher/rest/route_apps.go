@@ -60,10 +60,7 @@ func (s *Server) appHandler(handle func(apps.Exchange) error) func(*exchange) {
 
 // rejectAppRequest is the handler of all routes of client mode if Config.Applications is nil.
 func rejectAppRequest(x *exchange) {
-	x.fail(&failure{
-		status: http.StatusNotImplemented, outcome: notExecuted,
-		message: "This node was started with --backends=false and hosts no applications in client mode.",
-	})
+	x.fail(notImplemented("This node was started with --backends=false and hosts no applications in client mode."))
 }
 
 // appExchange adapts an exchange to apps.Exchange and routing.Exchange, which document its methods.

@@ -94,16 +94,12 @@ func (x *exchange) getJournal() {
 
 // listAgents handles GET /v1/agents from this node's own data, whether or not it is the leader.
 func (x *exchange) listAgents() {
-	if f := x.admit(); f != nil {
-		x.fail(f)
-		return
-	}
-	if x.srv.cfg.Agents == nil {
-		x.fail(&failure{status: http.StatusNotImplemented, message: "This node does not list agents."})
-		return
-	}
 	parameters := x.r.URL.Query()
-	if f := rejectUnknown(parameters, "state", "q", "excluded", "limit", "cursor"); f != nil {
+	f := x.admit()
+	if f == nil && x.srv.cfg.Agents == nil {
+		f = &failure{status: http.StatusNotImplemented, message: "This node does not list agents."}
+	}
+	if f = cmp.Or(f, rejectUnknown(parameters, "state", "q", "excluded", "limit", "cursor")); f != nil {
 		x.fail(f)
 		return
 	}

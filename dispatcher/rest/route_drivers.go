@@ -142,8 +142,7 @@ func (x *exchange) getDriver() {
 		}
 	}
 	if errors.Is(err, dispatcher.ErrNotFound) {
-		x.fail(&failure{status: http.StatusNotFound, message: notFoundText(consistency)})
-		return
+		err = &failure{status: http.StatusNotFound, message: notFoundText(consistency)}
 	}
 	if err != nil {
 		x.failWith(err)

@@ -66,21 +66,23 @@ func parseLogQuery(v url.Values, extra ...string) (q logQuery, f *failure) {
 	default:
 		return q, badRequest("stream must be 'stdout' or 'stderr', not '%s'", wording.Truncate(q.file))
 	}
-	// parseInt returns the named parameter, or fallback if it is absent. It reports an invalid value through f.
-	parseInt := func(name string, minValue, fallback int64) int64 {
+	// parseInt returns the named parameter, or fallback if it is absent.
+	parseInt := func(name string, minValue, maxValue, fallback int64) (int64, *failure) {
 		text := v.Get(name)
 		if text == "" {
-			return fallback
+			return fallback, nil
 		}
 		n, err := strconv.ParseInt(text, 10, 64)
-		if err != nil || n < minValue || (name == "attempt" && n > math.MaxUint32) {
-			f = badRequest("%s must be a number of at least %d, not '%s'", name, minValue, wording.Truncate(text))
+		if err != nil || n < minValue || n > maxValue {
+			return n, badRequest("%s must be a number of at least %d, not '%s'", name, minValue, wording.Truncate(text))
 		}
-		return n
+		return n, nil
 	}
-	q.attempt = int(parseInt("attempt", 1, 0))
-	q.offset = parseInt("offset", 0, 0)
-	q.tail = parseInt("tail", 0, noTail)
+	attempt, badAttempt := parseInt("attempt", 1, math.MaxUint32, 0)
+	offset, badOffset := parseInt("offset", 0, math.MaxInt64, 0)
+	tail, badTail := parseInt("tail", 0, math.MaxInt64, noTail)
+	q.attempt = int(attempt)
+	q.offset, q.tail = offset, tail
 	if q.offset > 0 && q.hasTail() {
 		return q, badRequest("offset and tail are mutually exclusive")
 	}
@@ -90,7 +92,7 @@ func parseLogQuery(v url.Values, extra ...string) (q logQuery, f *failure) {
 			return q, badRequest("follow must be 'true' or 'false', not '%s'", wording.Truncate(text))
 		}
 	}
-	return q, f
+	return q, cmp.Or(badTail, badOffset, badAttempt)
 }
 
 // getDriverLogs handles GET /v1/drivers/{id}/logs.

@@ -7,6 +7,7 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -70,29 +71,34 @@ func (x *exchange) setQuota() {
 		return
 	}
 	list := query.Quotas(v)
-	if c.Queue != "" && undeclared != "" {
-		list.Warnings = []string{undeclared}
-	}
 	if cmp.Or(c.AllowedUsers, c.AddUsers, c.RemoveUsers) != nil || c.TaskUser != nil {
-		x.warnOfJobsAtRisk(&list, v, &c, before.LastFinishSeq())
+		list.Warnings, list.JobsAtRisk = x.jobsAtRisk(v, &c, before.LastFinishSeq())
 	}
+	if c.Queue != "" && undeclared != "" {
+		list.Warnings = slices.Insert(list.Warnings, 0, undeclared)
+	}
+	list.Warnings = append(list.Warnings, x.settingWarnings(v, &c)...)
+	x.replyJSON(list)
+}
+
+// settingWarnings returns the warnings about the settings in c that may not work as intended. v is the state after the change.
+func (x *exchange) settingWarnings(v *fsm.View, c *api.QuotaChange) (warnings []string) {
 	if c.AllowedUsers != nil && len(*c.AllowedUsers) > 0 && !x.srv.auth.required {
-		list.Warnings = append(list.Warnings,
+		warnings = append(warnings,
 			"this node requires no credentials, and clients without them cannot use a restricted queue; start the nodes with --auth-tokens")
 	}
 	if warning := query.GuaranteeOverLimit(v, c.Queue); warning != "" {
-		list.Warnings = append(list.Warnings, warning)
+		warnings = append(warnings, warning)
 	}
 	if c.Weight != nil && *c.Weight > 0 && !v.Policy().FairShares {
-		list.Warnings = append(list.Warnings, query.SharesAreOff)
+		warnings = append(warnings, query.SharesAreOff)
 	}
 	if c.GuaranteedCores != nil || c.GuaranteedMemoryMiB != nil {
 		if warning := x.excessGuaranteesWarning(v); warning != "" {
-			list.Warnings = append(list.Warnings, warning)
+			warnings = append(warnings, warning)
 		}
 	}
-	list.Warnings = append(list.Warnings, x.srv.auth.unknownUserWarnings(v, &c)...)
-	x.replyJSON(list)
+	return append(warnings, x.srv.auth.unknownUserWarnings(v, c)...)
 }
 
 // changeQuota makes a change, unless it is a dry run, and returns the state that results from it. If the result is false,
@@ -152,7 +158,7 @@ func (a *authenticator) unknownUserWarnings(v *fsm.View, c *api.QuotaChange) (wa
 	if c.User != "" && c.User != fsm.AnyUser {
 		names = append(names, c.User)
 	}
-	if c.AllowedUsers != nil && a.required { // without authentication, setQuota warns once about the whole list
+	if c.AllowedUsers != nil && a.required { // without authentication, settingWarnings warns once about the whole list
 		names = append(names, *c.AllowedUsers...)
 	}
 	if c.AddUsers != nil {

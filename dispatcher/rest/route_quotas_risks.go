@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
@@ -18,29 +19,28 @@ import (
 // maxNamedJobs is how many jobs one warning names.
 const maxNamedJobs = 30
 
-// warnOfJobsAtRisk adds to list the warnings about the jobs that cannot run in v, the state after the change c. finishSeq is
-// the LastFinishSeq of a state before the change.
-func (x *exchange) warnOfJobsAtRisk(list *api.QuotaList, v *fsm.View, c *api.QuotaChange, finishSeq uint64) {
+// jobsAtRisk returns the warnings about the jobs that cannot run in v, the state after the change c, and the number of those
+// jobs. finishSeq is the LastFinishSeq of a state before the change.
+func (x *exchange) jobsAtRisk(v *fsm.View, c *api.QuotaChange, finishSeq uint64) (warnings []string, atRisk int) {
 	var waiting, launched, schedules, mounting []string
 	setsTaskUser := c.TaskUser != nil && *c.TaskUser != ""
 	for _, d := range driversToCheck(v, finishSeq) {
 		_, refusal := v.TaskUserOf(d)
 		switch refused := refusal != nil && query.Queue(d) == c.Queue; {
 		case refused && d.State.Active():
-			launched = append(launched, nameWithOwner(d))
+			launched = append(launched, nameWithOwner(d.ID, d.User))
 		case refused:
-			waiting = append(waiting, nameWithOwner(d))
-		case setsTaskUser && x.hasMounts(d):
-			mounting = append(mounting, nameWithOwner(d))
+			waiting = append(waiting, nameWithOwner(d.ID, d.User))
+		case setsTaskUser && hasMounts(x.srv.service.Description(d)):
+			mounting = append(mounting, nameWithOwner(d.ID, d.User))
 		}
 	}
 	for s := range v.Schedules {
-		d := &fsm.Driver{ID: s.Name, Queue: s.Driver.Queue, User: s.Driver.User, Spec: s.Driver.Spec}
 		switch {
-		case query.Queue(d) == c.Queue && v.CheckAccess(d.Queue, d.User) != nil:
-			schedules = append(schedules, nameWithOwner(d))
-		case setsTaskUser && x.hasMounts(d):
-			mounting = append(mounting, "schedule "+nameWithOwner(d))
+		case queueOfSchedule(s) == c.Queue && v.CheckAccess(s.Driver.Queue, s.Driver.User) != nil:
+			schedules = append(schedules, nameWithOwner(s.Name, s.Driver.User))
+		case setsTaskUser && hasMounts(x.scheduleDescription(s)):
+			mounting = append(mounting, "schedule "+nameWithOwner(s.Name, s.Driver.User))
 		}
 	}
 	// warn takes a format with one %s, for the number of jobs.
@@ -48,8 +48,8 @@ func (x *exchange) warnOfJobsAtRisk(list *api.QuotaList, v *fsm.View, c *api.Quo
 		if len(jobs) == 0 {
 			return
 		}
-		list.Warnings = append(list.Warnings, fmt.Sprintf(format, wording.Count(float64(len(jobs)), noun))+": "+nameJobs(jobs)+"; "+advice)
-		list.JobsAtRisk += len(jobs)
+		warnings = append(warnings, fmt.Sprintf(format, wording.Count(float64(len(jobs)), noun))+": "+nameJobs(jobs)+"; "+advice)
+		atRisk += len(jobs)
 	}
 	allow := "allow the owner with 'ha-dispatcher queue allow " + c.Queue + " --add USER'"
 	const notMember = "because the queue has a Unix user, and the owner may not use this queue"
@@ -61,9 +61,10 @@ func (x *exchange) warnOfJobsAtRisk(list *api.QuotaList, v *fsm.View, c *api.Quo
 	warn(mounting, "job", "the next launch of %s will fail, because no job can have an image, volumes or secret files "+
 		"while a queue has a Unix user", "remove those settings first, or use --task-user none")
 	if apps := appsOfOutsiders(v, c.Queue); len(apps) > 0 {
-		list.Warnings = append(list.Warnings, "these applications keep running as the queue's Unix user, although their owners may not use "+
+		warnings = append(warnings, "these applications keep running as the queue's Unix user, although their owners may not use "+
 			"the queue: "+nameJobs(apps)+"; stop them with 'ha-dispatcher apps stop'")
 	}
+	return warnings, atRisk
 }
 
 // nameJobs lists up to maxNamedJobs jobs.
@@ -78,7 +79,7 @@ func nameJobs(jobs []string) string {
 func appsOfOutsiders(v *fsm.View, queue string) (names []string) {
 	for a := range v.Apps {
 		if !a.Stopped && a.Owner.GetQueue() == queue && a.Owner.GetTaskUser() != "" && v.CheckAccess(queue, a.Owner.GetUser()) != nil {
-			names = append(names, nameWithOwner(&fsm.Driver{ID: a.ID, User: a.Owner.GetUser()}))
+			names = append(names, nameWithOwner(a.ID, a.Owner.GetUser()))
 		}
 	}
 	return names
@@ -99,11 +100,10 @@ func driversToCheck(v *fsm.View, finishSeq uint64) (drivers []*fsm.Driver) {
 	return slices.DeleteFunc(drivers, func(d *fsm.Driver) bool { return d.State == fsm.DriverKilling })
 }
 
-// hasMounts reports whether d has settings that are refused while a queue has a Unix user.
-func (x *exchange) hasMounts(d *fsm.Driver) bool {
-	desc, err := x.srv.service.Description(d)
+// hasMounts reports whether a submission was decoded, and has settings that are refused while a queue has a Unix user.
+func hasMounts(desc *launch.Description, err error) bool {
 	return err == nil && taskuser.CheckMounts(desc.Property) != nil
 }
 
 // nameWithOwner names a job in a warning.
-func nameWithOwner(d *fsm.Driver) string { return d.ID + " (" + cmp.Or(d.User, "no user") + ")" }
+func nameWithOwner(id, user string) string { return id + " (" + cmp.Or(user, "no user") + ")" }

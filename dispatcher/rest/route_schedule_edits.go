@@ -57,7 +57,7 @@ func (x *exchange) getScheduleDefinition() {
 	if !ok {
 		return
 	}
-	desc, err := x.srv.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
+	desc, err := x.scheduleDescription(s)
 	if err != nil {
 		x.failWith(err)
 		return
@@ -149,7 +149,7 @@ func (x *exchange) tryUpdate(
 	if f != nil {
 		return out, f
 	}
-	desc, err := x.srv.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
+	desc, err := x.scheduleDescription(s)
 	if err != nil {
 		return out, err
 	}

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 	"strconv"
@@ -156,33 +157,8 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, r
 		return
 	}
 	x.cacheResponse(draft)
-	// Each option of a backfill has its own optional interface, which the Dispatcher may lack. Backfill.Period needs
-	// the Performer, and is dropped without it.
-	missingRunner, missingUnsupported := x.srv.service.missingBackfiller.get()
-	pausedRunner, pausedUnsupported := x.srv.service.pausedBackfiller.get()
-	op := dispatcher.Operation{
-		Backfill: &dispatcher.Backfill{Schedule: s.Name, Times: times, IgnorePause: req.IgnorePause, Period: selected.wholePeriod},
-	}
-	preferPerformer := selected.wholePeriod || (req.IgnorePause && pausedUnsupported != nil)
-	switch ctx := x.r.Context(); {
-	case req.Missing && missingUnsupported != nil:
-		x.fail(missingUnsupported)
-		return
-	case req.Missing:
-		out.DriverID, err = missingRunner.BackfillMissing(ctx, s.Name, times, req.IgnorePause, r)
-	case preferPerformer && x.srv.service.supports(op):
-		var receipt dispatcher.Receipt
-		receipt, err = x.srv.service.performer.Perform(ctx, op, r)
-		out.DriverID = receipt.DriverID
-	case req.IgnorePause && pausedUnsupported != nil:
-		x.fail(pausedUnsupported)
-		return
-	case req.IgnorePause:
-		out.DriverID, err = pausedRunner.BackfillIgnoringPause(ctx, s.Name, times, r)
-	default:
-		out.DriverID, err = schedules.RunSchedule(ctx, s.Name, times, r)
-	}
-	if err != nil {
+	b := &dispatcher.Backfill{Schedule: s.Name, Times: times, IgnorePause: req.IgnorePause, Period: selected.wholePeriod}
+	if out.DriverID, err = x.srv.service.backfill(x.r.Context(), schedules, b, req.Missing, r); err != nil {
 		x.failChange(err)
 		return
 	}
@@ -191,6 +167,30 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, r
 		x.trace.Result = nil
 		x.replyJSONStatus(http.StatusCreated, out)
 	}
+}
+
+// backfill requests the runs of b, and returns the id of the first one's driver. Each option has its own optional interface,
+// which the Dispatcher may lack. Backfill.Period needs the Performer, and is dropped without it.
+func (s *service) backfill(
+	ctx context.Context, schedules Schedules, b *dispatcher.Backfill, onlyMissing bool, r dispatcher.Request,
+) (id string, err error) {
+	missingRunner, missingUnsupported := s.missingBackfiller.get()
+	pausedRunner, pausedUnsupported := s.pausedBackfiller.get()
+	preferPerformer := b.Period || (b.IgnorePause && pausedUnsupported != nil)
+	switch op := (dispatcher.Operation{Backfill: b}); {
+	case onlyMissing && missingUnsupported != nil:
+		return "", missingUnsupported
+	case onlyMissing:
+		return missingRunner.BackfillMissing(ctx, b.Schedule, b.Times, b.IgnorePause, r)
+	case preferPerformer && s.supports(op):
+		receipt, err := s.performer.Perform(ctx, op, r)
+		return receipt.DriverID, err
+	case b.IgnorePause && pausedUnsupported != nil:
+		return "", pausedUnsupported
+	case b.IgnorePause:
+		return pausedRunner.BackfillIgnoringPause(ctx, b.Schedule, b.Times, r)
+	}
+	return schedules.RunSchedule(ctx, b.Schedule, b.Times, r)
 }
 
 // replayBackfill responds to a retry of backfillSchedule. The draft is the original response without the driver's id,

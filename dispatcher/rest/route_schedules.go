@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -124,7 +125,7 @@ func (x *exchange) getSchedule() {
 // redacted.
 func (x *exchange) describeSchedule(v *fsm.View, s *fsm.Schedule) (api.Schedule, error) {
 	out := schedulequery.Schedule(v, s, x.redactor())
-	desc, err := x.srv.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
+	desc, err := x.scheduleDescription(s)
 	if err != nil {
 		return out, err
 	}
@@ -133,17 +134,24 @@ func (x *exchange) describeSchedule(v *fsm.View, s *fsm.Schedule) (api.Schedule,
 	out.MainClass = query.Redact(s.Driver.MainClass)
 	out.Properties = launch.AsMap(shown.Properties)
 	out.Environment = launch.AsMap(shown.Environment)
-	out.Queue = query.Queue(&fsm.Driver{Queue: s.Driver.Queue})
+	out.Queue = queueOfSchedule(s)
 	out.Cores, out.MemMiB = s.Driver.Cores, s.Driver.MemMib
 	out.Supervise, out.MaxRetries = s.Driver.Supervise, int(s.Driver.MaxRetries)
 	out.MaxRunTimeMs, out.MaxQueueTimeMs = s.Driver.TimeLimits.GetRunMs(), s.Driver.TimeLimits.GetQueueMs()
 	return out, nil
 }
 
+// scheduleDescription decodes the submission of s. The released Dispatcher interface can do that only for a driver.
+func (x *exchange) scheduleDescription(s *fsm.Schedule) (*launch.Description, error) {
+	return x.srv.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
+}
+
+// queueOfSchedule returns the name of the queue that the runs of s are submitted to.
+func queueOfSchedule(s *fsm.Schedule) string { return cmp.Or(s.Driver.Queue, launch.DefaultQueue) }
+
 // listScheduleRuns handles GET /v1/schedules/{id}/runs.
 func (x *exchange) listScheduleRuns() {
-	v, s, ok := x.readSchedule()
-	if ok {
+	if v, s, ok := x.readSchedule(); ok {
 		x.replyJSON(x.driverList(v, query.Page{Drivers: schedulequery.Runs(v, s)}))
 	}
 }
@@ -324,7 +332,7 @@ func (x *exchange) checkScheduleChange(v *fsm.View, s *fsm.Schedule) *failure {
 	if f == nil || !x.route.standIn || (!s.Paused && s.DoubtfulMs != 0) {
 		return f
 	}
-	return x.checkStandIn(v, query.Queue(&fsm.Driver{Queue: s.Driver.Queue}), s.Driver.User, f.message)
+	return x.checkStandIn(v, queueOfSchedule(s), s.Driver.User, f.message)
 }
 
 // checkScheduleOwner returns a failure unless the client owns the schedule or has the operate role.
@@ -332,10 +340,7 @@ func (x *exchange) checkScheduleOwner(s *fsm.Schedule) *failure {
 	if x.role.Includes(fsm.RoleOperate) || s.Driver.User == x.user {
 		return nil
 	}
-	return &failure{
-		status: http.StatusForbidden, outcome: notExecuted,
-		message: "This schedule belongs to somebody else: you need the role 'operate'.",
-	}
+	return refuse(http.StatusForbidden, "This schedule belongs to somebody else: you need the role 'operate'.")
 }
 
 // readSchedule is like readView, and also returns the schedule in the path, or responds with status 404 if there is
@@ -354,10 +359,7 @@ func (x *exchange) readSchedule() (*fsm.View, *fsm.Schedule, bool) {
 
 // noSchedule returns the failure for a schedule that doesn't exist.
 func noSchedule(name string) *failure {
-	return &failure{
-		status: http.StatusNotFound, outcome: notExecuted,
-		message: "No schedule has the name '" + wording.Truncate(name) + "'.",
-	}
+	return refuse(http.StatusNotFound, "No schedule has the name '"+wording.Truncate(name)+"'.")
 }
 
 // replySchedule responds to a committed change with out, after filling in the schedule from a linearizable read.

@@ -1,7 +1,6 @@
 package rest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -154,10 +153,7 @@ func (x *exchange) readCreate() (*sparkwire.CreateRequest, *failure) {
 	case msg.Action == "":
 		err = sparkwire.Malformed("Action field not found in JSON: set 'action' to '%s'", api.ActionCreate)
 	case sparkwire.IsOtherAction(msg.Action):
-		return nil, &failure{
-			status:  http.StatusBadRequest,
-			message: "Received message of unexpected type " + msg.Action + ".",
-		}
+		return nil, &failure{status: http.StatusBadRequest, message: "Received message of unexpected type " + msg.Action + "."}
 	case msg.Action != api.ActionCreate:
 		err = sparkwire.Malformed("unknown action '%s': here it must be '%s'", wording.Truncate(msg.Action), api.ActionCreate)
 	default:
@@ -323,7 +319,7 @@ func (x *exchange) checkRunStandIn(d *fsm.Driver) error {
 		return err
 	}
 	s, found := v.Whole().Schedule(d.Run.Schedule)
-	if !found || d.Run.Detached || x.queryCaller().StandsIn(v, cmp.Or(s.Driver.Queue, launch.DefaultQueue), s.Driver.User) {
+	if !found || d.Run.Detached || x.queryCaller().StandsIn(v, queueOfSchedule(s), s.Driver.User) {
 		return nil
 	}
 	return refuse(http.StatusForbidden, "The schedule of this run has moved to another queue or owner: you need the role 'operate'.")
@@ -346,11 +342,9 @@ func (x *exchange) getSubmissionStatus() {
 	if errors.Is(err, dispatcher.ErrNotFound) {
 		d, err = x.deletedDriverOutcome(x.target)
 	}
-	if refused := inBandRefusal(err); refused != nil && refused.Code == fsm.CodeNotReady {
-		x.replyStatus("", notReadyText, false)
-		return
-	}
 	switch {
+	case isRefusal(err, fsm.CodeNotReady):
+		x.replyStatus("", notReadyText, false)
 	case errors.Is(err, dispatcher.ErrNotFound):
 		x.replyUnknown(notFoundText(consistency))
 	case err != nil:

@@ -181,16 +181,13 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *Server) serveSpark(w http.ResponseWriter, r *http.Request) {
 	r.Header.Del("Authorization") // credentials that were sent in the clear are not trusted
 	s.serve(&exchange{srv: s, w: w, r: r}, func(x *exchange) *failure {
-		f := &failure{status: http.StatusForbidden, outcome: notExecuted}
 		switch {
 		case !inNetworks(remoteIP(r.RemoteAddr), s.cfg.Auth.TrustedNetworks):
-			f.message = "Requests from this network address are not allowed."
+			return refuse(http.StatusForbidden, "Requests from this network address are not allowed.")
 		case !x.route.spark:
-			f.message = "This port is only for spark-submit."
-		default:
-			return s.auth.check(x)
+			return refuse(http.StatusForbidden, "This port is only for spark-submit.")
 		}
-		return f
+		return s.auth.check(x)
 	})
 }
 

@@ -81,7 +81,7 @@ func (v *appView) begin(st *sse.Stream, c dispatcher.Consistency) error {
 	if err != nil {
 		return err
 	}
-	v.status, v.failoverTimeout = status, timeoutOrDefault(fromMillis(status.FailoverTimeoutMs))
+	v.status, v.failoverTimeout = status, failoverTimeoutOf(&status)
 	a, _ := view.App(v.id)
 	v.isDriver = v.x.FromDriver(a)
 	if a != nil { // a program's own Host may know applications that the state lacks

@@ -115,15 +115,13 @@ func (hb *heartbeats) wait() { hb.running.Wait() }
 
 // commitInterval returns the time after which the application's next heartbeat is due to be committed.
 func commitInterval(st *api.AppStatus) time.Duration {
-	return heartbeat.CommitInterval(timeoutOrDefault(fromMillis(st.FailoverTimeoutMs)))
+	return heartbeat.CommitInterval(failoverTimeoutOf(st))
 }
 
-func fromMillis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
-
-// timeoutOrDefault returns a failover timeout, or defaultFailoverTimeout if it is not set.
-func timeoutOrDefault(timeout time.Duration) time.Duration {
-	if timeout <= 0 {
-		return defaultFailoverTimeout
+// failoverTimeoutOf returns an application's failover timeout, or defaultFailoverTimeout if it is not set.
+func failoverTimeoutOf(st *api.AppStatus) time.Duration {
+	if timeout := time.Duration(st.FailoverTimeoutMs) * time.Millisecond; timeout > 0 {
+		return timeout
 	}
-	return timeout
+	return defaultFailoverTimeout
 }

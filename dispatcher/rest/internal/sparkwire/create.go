@@ -88,10 +88,8 @@ func (m *CreateRequest) readField(s scanner, key string, f fieldSet, first bool)
 	switch f {
 	case fieldArgs:
 		return m.readArgs(s)
-	case fieldProperties:
-		return m.readMap(s, key, f, &m.Submission.Properties)
-	case fieldEnvironment:
-		return m.readMap(s, key, f, &m.Submission.Environment)
+	case fieldProperties, fieldEnvironment:
+		return m.readMap(s, key, f)
 	case fieldAction:
 		if s.PeekKind() != jsontext.KindString { // Spark only recognizes a string here
 			return s.skip()
@@ -150,9 +148,9 @@ func (m *CreateRequest) readArgs(s scanner) error {
 	return err
 }
 
-// readMap reads the value of the field f, which is an object of strings or null, and stores it in *into. name is the
-// field's JSON key, for error messages.
-func (m *CreateRequest) readMap(s scanner, name string, f fieldSet, into *map[string]string) error {
+// readMap reads the value of sparkProperties or environmentVariables, which is an object of strings or null. name is the
+// JSON key of the field f, for error messages.
+func (m *CreateRequest) readMap(s scanner, name string, f fieldSet) error {
 	switch s.PeekKind() {
 	case jsontext.KindBeginObject:
 	case jsontext.KindNull:
@@ -175,7 +173,11 @@ func (m *CreateRequest) readMap(s scanner, name string, f fieldSet, into *map[st
 		values[key] = v
 		return nil
 	})
-	*into = values
+	if f == fieldProperties {
+		m.Submission.Properties = values
+	} else {
+		m.Submission.Environment = values
+	}
 	m.present |= f
 	return err
 }
@@ -189,19 +191,13 @@ const validationFailed = "Validation of message CreateSubmissionRequest failed! 
 // a shell command needs neither appResource nor mainClass.
 func (m *CreateRequest) Validate() error {
 	isCommand := m.Submission.Properties[launch.KeyCommand] != ""
-	if m.present&fieldProperties == 0 {
+	switch {
+	case m.present&fieldProperties == 0:
 		return Malformed("%sNo Spark properties set! ('sparkProperties' is missing)", validationFailed)
-	}
-	for _, required := range [...]struct {
-		f    fieldSet
-		name string
-	}{
-		{fieldClientVersion, "clientSparkVersion"}, {fieldResource, "appResource"},
-	} {
-		if m.present&required.f != 0 || (isCommand && required.f == fieldResource) {
-			continue
-		}
-		return Malformed("%s'%s' is missing in message CreateSubmissionRequest.", validationFailed, required.name)
+	case m.present&fieldClientVersion == 0:
+		return Malformed("%s'clientSparkVersion' is missing in message CreateSubmissionRequest.", validationFailed)
+	case m.present&fieldResource == 0 && !isCommand:
+		return Malformed("%s'appResource' is missing in message CreateSubmissionRequest.", validationFailed)
 	}
 	if err := ValidateProperties(m.Submission.Properties); err != nil {
 		return err
