@@ -52,13 +52,12 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 	for _, m := range st.Members {
 		n := api.ClusterNode{
 			ID: m.ID, Raft: m.Addr, Voter: m.Voter, Healthy: m.Healthy, LastContact: m.LastContact.UTC(),
-			Problem: m.Problem, Warning: clockSkewWarning(m.ClockAhead, st.NodeID),
+			Problem: m.Problem, Differs: m.Differs, CannotLead: m.CannotLead,
 		}
 		if m.Differs { // the member's state differs from the other members' state
-			n.Differs, n.Problem = true, m.Problem+"; "+wording.StateDiffersAdvice
+			n.Problem += "; " + wording.StateDiffersAdvice
 		}
-		n.CannotLead = m.CannotLead
-		warnings := []string{n.Warning, m.Warning}
+		warnings := []string{clockSkewWarning(m.ClockAhead, st.NodeID), m.Warning}
 		if m.ID == st.LeaderID { // only the leader's settings apply to launches
 			warnings = append(warnings, query.MissingUser(s.state.View(), s.cfg.Clock()), query.UnknownAgents(s.state.View()))
 		}

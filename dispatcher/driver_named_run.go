@@ -37,22 +37,24 @@ func (s *Service) submitRun(ctx context.Context, r NamedRun, req Request) (Recei
 	return s.describeAndSubmit(ctx, r.Submission, submitOptions{run: &r.Run, replace: r.Run.Replace}, req)
 }
 
-// addRun makes cmd, the command for d, a submission of the given run. It returns a warning if the run requires the same
-// job, but the cluster cannot compare jobs yet.
-func (s *Service) addRun(ctx context.Context, cmd *fsmpb.SubmitDriver, d *launch.Description, run *api.NamedRun) ([]string, error) {
+// storedRun returns a user's run, whose job is d, in the form in which the state stores it.
+func (s *Service) storedRun(user string, d *launch.Description, run *api.NamedRun) *fsmpb.NamedRun {
 	// The hashes identify the run and the generation. The texts are only for display, and are stored like a driver's name.
 	display := func(text string) string {
 		named := *d
 		named.Name = strings.ToValidUTF8(text, "\uFFFD")
 		return s.storedName(&named)
 	}
-	key := namedrun.Key(cmd.User, run.Name)
+	key := namedrun.Key(user, run.Name)
 	generation := sha256.Sum256([]byte(run.Generation))
-	cmd.NamedRun = &fsmpb.NamedRun{
+	return &fsmpb.NamedRun{
 		Key: key, Generations: []uint64{binary.BigEndian.Uint64(generation[:])},
 		Name: display(run.Name), Generation: display(run.Generation), Job: jobFingerprint(key, d),
 	}
-	cmd.Supersede, cmd.RequireSameJob = run.Supersede, run.RequireSameJob
+}
+
+// adviseOnSameJob returns a warning if the run requires the same job, but the cluster cannot compare jobs yet.
+func (s *Service) adviseOnSameJob(ctx context.Context, run *api.NamedRun) ([]string, error) {
 	if !run.RequireSameJob {
 		return nil, nil
 	}
@@ -72,7 +74,7 @@ var runDecisions = map[fsm.Code]api.RunDecision{
 }
 
 // differencesIn returns the parts in which a submission differs from the job of its run, according to a result that
-// is either a decision or fsm.CodeOtherJob.
+// is either a decision or fsm.CodeOtherJob. The Message of such a result is a comma-separated list, and not a sentence.
 func differencesIn(r *fsmpb.Result) []string {
 	if r.Message == "" {
 		return nil

@@ -68,10 +68,6 @@ type decision struct {
 // unfinished reports whether the plan has launches or rejections left to carry out.
 func (d *decision) unfinished() bool { return len(d.Accepts)+len(d.Rejects) > 0 }
 
-func newDriverPolicy(l *Leader, s *framework.Session) *driverPolicy {
-	return &driverPolicy{leader: l, session: s}
-}
-
 // StatusCommitted records that Mesos has reported on a task, which schedules may be waiting for. The effect of the
 // status on its driver arrives separately, through Changed.
 func (p *driverPolicy) StatusCommitted(st *mesos.TaskStatus, _ *fsmpb.StatusResult) {

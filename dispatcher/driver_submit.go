@@ -100,8 +100,10 @@ func (s *Service) submit(
 		}
 	}
 	var runWarnings []string
-	if opts.run != nil {
-		if runWarnings, err = s.addRun(ctx, cmd, d, opts.run); err != nil {
+	if run := opts.run; run != nil {
+		cmd.NamedRun = s.storedRun(req.User, d, run)
+		cmd.Supersede, cmd.RequireSameJob = run.Supersede, run.RequireSameJob
+		if runWarnings, err = s.adviseOnSameJob(ctx, run); err != nil {
 			return Receipt{}, err
 		}
 	}
@@ -115,19 +117,14 @@ func (s *Service) submit(
 		return Receipt{}, err
 	}
 	r, err := s.write(ctx, fsm.NumberSubmitDriver, stamp, cmd)
-	if err == nil && fsm.Code(r.Code) == fsm.CodeOtherJob {
+	if err != nil {
+		return Receipt{}, err
+	}
+	if fsm.Code(r.Code) == fsm.CodeOtherJob {
 		return refuseOtherJob(r)
 	}
-	if err == nil {
-		if file, found := query.MissingFileOf(r.Message, cmd.Spec); found {
-			r.Message += ". Its name is " + query.Redact(file.Name)
-		}
-		if fsm.Code(r.Code) == fsm.CodeForbidden && d.Property(launch.KeyQueue) == "" && opts.resubmitOf == "" {
-			r.Message += ". The driver names no queue; set " + sparkconf.Queue.Name + ", or use 'submit --queue'"
-		}
-		err = fsm.ResultError(r)
-	}
-	if err != nil {
+	r.Message += explainRefusal(r, d, cmd)
+	if err := fsm.ResultError(r); err != nil {
 		return Receipt{}, err
 	}
 	if err := s.cfg.failpoint(ctx, FailSubmitted); err != nil {
@@ -154,6 +151,17 @@ func (s *Service) submit(
 		}
 	}
 	return out, nil
+}
+
+// explainRefusal returns what to append to the message of r, or "". r is the result of cmd, which is the command for d.
+func explainRefusal(r *fsmpb.Result, d *launch.Description, cmd *fsmpb.SubmitDriver) string {
+	if file, found := query.MissingFileOf(r.Message, cmd.Spec); found {
+		return ". Its name is " + query.Redact(file.Name)
+	}
+	if fsm.Code(r.Code) == fsm.CodeForbidden && d.Property(launch.KeyQueue) == "" && cmd.Repeats == "" {
+		return ". The driver names no queue; set " + sparkconf.Queue.Name + ", or use 'submit --queue'"
+	}
+	return ""
 }
 
 // submission returns the SubmitDriver command for d, with the driver defaults applied. It returns an

@@ -64,34 +64,31 @@ func (l *Leader) Answer(ctx context.Context, data []byte) ([]byte, error) {
 	if err := json.Unmarshal(data, &q); err != nil {
 		return nil, fmt.Errorf("cannot decode the request from another node: %w", err)
 	}
-	if q.Mesos {
+	response, err := l.respond(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(response)
+}
+
+// respond returns the response to q, whose type depends on the kind of question.
+func (l *Leader) respond(ctx context.Context, q explainRequest) (any, error) {
+	switch {
+	case q.Mesos:
 		if err := l.engine.Status().Err; err != nil {
-			return json.Marshal(err.Error())
+			return err.Error(), nil
 		}
-		return json.Marshal("")
-	}
-	if q.Times != nil {
-		times, err := l.scheduleTimes(q.Times)
-		if err != nil {
-			return nil, err
-		}
-		return json.Marshal(times)
-	}
-	if q.App != "" {
-		if l.svc.cfg.ExplainApp == nil {
-			return nil, errors.New("this node hosts no applications")
-		}
-		p, err := l.svc.cfg.ExplainApp(q.App)
-		if err != nil {
-			return nil, err
-		}
-		return json.Marshal(p)
-	}
-	if q.Impossible {
-		return json.Marshal(l.impossibleDrivers(ctx))
-	}
-	if len(q.Drivers) > 0 {
-		return json.Marshal(l.reasons(ctx, q.Drivers))
+		return "", nil
+	case q.Times != nil:
+		return l.scheduleTimes(q.Times)
+	case q.App != "" && l.svc.cfg.ExplainApp == nil:
+		return nil, errors.New("this node hosts no applications")
+	case q.App != "":
+		return l.svc.cfg.ExplainApp(q.App)
+	case q.Impossible:
+		return l.impossibleDrivers(ctx), nil
+	case len(q.Drivers) > 0:
+		return l.reasons(ctx, q.Drivers), nil
 	}
 	if q.Fresh {
 		l.refreshOffers(ctx)
@@ -108,7 +105,7 @@ func (l *Leader) Answer(ctx context.Context, data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(l.svc.redactPlacement(d, p))
+	return l.svc.redactPlacement(d, p), nil
 }
 
 // reasons returns what blocks each driver's launch, by id, ignoring the drivers ahead of it. It leaves out the drivers

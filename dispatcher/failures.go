@@ -142,10 +142,7 @@ func (l *Leader) diagnoseFailure(ctx context.Context, w *framework.Writer, task 
 		return err
 	}
 	pattern := l.svc.Redaction()
-	var defaults launch.Description // the driver gets these too
-	for key, value := range l.svc.cfg.Launch.DriverDefaults {
-		defaults.Properties = append(defaults.Properties, launch.KV{Key: key, Value: value})
-	}
+	defaults := launch.Description{Properties: sortedPairs(l.svc.cfg.Launch.DriverDefaults)} // the driver gets these too
 	secrets := append(desc.Secrets(pattern), redact.KnownSecrets(defaults.Secrets(pattern))...)
 	redactedTail := func(name string) (string, error) {
 		text, err := l.svc.readTail(ctx, FileOf(a, l.svc.state.Framework().ID, name))

@@ -89,7 +89,7 @@ func NewLeader(s *Service) (*Leader, error) {
 		CheckStatus: l.checkBootstrap, Timing: s.cfg.Timing, OnUnreachable: s.cfg.Unreachable,
 		Clock: s.cfg.Clock, Logger: l.logger, Metrics: m.Metrics, Failpoint: s.cfg.Failpoint,
 		View:      s.state.View,
-		NewPolicy: func(session *framework.Session) framework.Policy { return newDriverPolicy(l, session) },
+		NewPolicy: func(session *framework.Session) framework.Policy { return &driverPolicy{leader: l, session: session} },
 	})
 	return l, nil
 }

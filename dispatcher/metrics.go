@@ -46,8 +46,7 @@ func newMetrics(reg prometheus.Registerer, state *fsm.State, countImpossible fun
 		all = append(all, prometheus.NewGaugeFunc(opts(g.name, g.help), func() float64 { return float64(g.value(state.View())) }))
 	}
 	for _, c := range all {
-		var duplicate prometheus.AlreadyRegisteredError
-		if err := reg.Register(c); err != nil && !errors.As(err, &duplicate) {
+		if err := reg.Register(c); err != nil && !errors.As(err, new(prometheus.AlreadyRegisteredError)) {
 			return nil, err
 		}
 	}

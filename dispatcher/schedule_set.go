@@ -148,27 +148,38 @@ func (s *Service) draftSchedule(
 		User:      user,
 		CatchUpMs: max(timing.CatchUp, 0).Milliseconds(), JitterMs: timing.Jitter.Milliseconds(),
 	}
-	for _, w := range schedule.Warnings(timing.Cron) {
-		draft.warnings = append(draft.warnings, launch.Warning{Key: "cron", Text: w})
+	draft.warnings = append(draft.warnings, s.adviseOnTimes(draft.old, draft.schedule, times)...)
+	return draft, s.requireScheduleFeatures(ctx, draft)
+}
+
+// adviseOnTimes returns the warnings about times, the parsed expression of next. old is nil if the schedule is new.
+func (s *Service) adviseOnTimes(old *fsm.Schedule, next *fsmpb.Schedule, times *schedule.Times) (warnings []launch.Warning) {
+	for _, w := range schedule.Warnings(next.Cron) {
+		warnings = append(warnings, launch.Warning{Key: "cron", Text: w})
 	}
-	if first, last := daysWithoutRun(draft.old, times, s.scheduleTime()); first != "" {
+	if first, last := daysWithoutRun(old, times, s.scheduleTime()); first != "" {
 		text := fmt.Sprintf("this change leaves %s without a run; to fill the gap, "+
 			"use 'ha-dispatcher schedule backfill %s --from %s --to %s'",
-			strings.Join(slices.Compact([]string{first, last}), " and "), name, first, last)
-		draft.warnings = append(draft.warnings, launch.Warning{Key: "cron", Text: text})
+			strings.Join(slices.Compact([]string{first, last}), " and "), next.Name, first, last)
+		warnings = append(warnings, launch.Warning{Key: "cron", Text: text})
 	}
-	if schedule.Lenient(timing.Cron) {
+	return warnings
+}
+
+// requireScheduleFeatures refuses a schedule with a feature that some member does not support yet.
+func (s *Service) requireScheduleFeatures(ctx context.Context, draft *scheduleDraft) error {
+	if schedule.Lenient(draft.schedule.Cron) {
 		err := s.requireCommandSet(ctx, commandset.LenientCronSince, "large steps, 5L and intervals in days in a cron expression")
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
 	if feature := draft.gatedFeature(); feature != "" {
 		if err := s.requireCommandSet(ctx, commandset.ScheduleRunsSince, feature); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return draft, s.requireGatedFields(ctx, cmd)
+	return s.requireGatedFields(ctx, draft.schedule.Driver)
 }
 
 // gatedFeature names a feature of the schedule that needs commandset.ScheduleRunsSince, or returns "".

@@ -33,8 +33,7 @@ func (s *Service) Tokens(ctx context.Context) ([]*fsm.Token, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := []*fsm.Token{}
-	v.Tokens(func(k *fsm.Token) bool { all = append(all, k); return true })
+	all := slices.AppendSeq([]*fsm.Token{}, v.Tokens)
 	slices.SortFunc(all, func(a, b *fsm.Token) int { return cmp.Compare(a.Name, b.Name) })
 	return all, nil
 }

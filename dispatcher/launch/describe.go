@@ -78,8 +78,7 @@ func Describe(defaults DispatcherConf, s Submission) (*Description, []Warning, e
 	plain := isPlain(defaults, s, size)
 	var taskWarnings []Warning
 	if !plain {
-		err := d.checkContainer(defaults, conf)
-		if err != nil {
+		if err := d.checkContainer(defaults, conf); err != nil {
 			return nil, nil, err
 		}
 		if taskWarnings, err = d.trialBuild(defaults, conf); err != nil {

@@ -132,9 +132,6 @@ func (d *Description) repeatedSecrets(pattern *regexp.Regexp) []string {
 	return redact.KnownSecrets(d.Secrets(pattern))
 }
 
-// minKnownSecretLen is the length below which a text cannot contain any of the repeatedSecrets.
-const minKnownSecretLen = redact.MinKnownSecretLen
-
 // Secrets returns the values that Display hides, the longest first, so that they can also be
 // redacted in what the driver prints.
 func (d *Description) Secrets(pattern *regexp.Regexp) (secrets []string) {
@@ -172,7 +169,7 @@ func (d *Description) Property(key string) string {
 // DisplayName returns the driver's name, redacted as in Display. A name may well contain secrets, because it is often a
 // copy of the command.
 func (d *Description) DisplayName(pattern *regexp.Regexp) string {
-	if len(d.Name) < minKnownSecretLen {
+	if len(d.Name) < redact.MinKnownSecretLen {
 		return redact.Text(pattern, d.Name)
 	}
 	return redact.Text(pattern, d.Name, d.partsRepeatedIn(d.Name).repeatedSecrets(pattern)...)
@@ -180,7 +177,7 @@ func (d *Description) DisplayName(pattern *regexp.Regexp) string {
 
 // WithoutSecrets redacts those of the description's secrets that a text repeats, such as a label or a message about the driver.
 func (d *Description) WithoutSecrets(pattern *regexp.Regexp, text string) string {
-	if len(text) < minKnownSecretLen {
+	if len(text) < redact.MinKnownSecretLen {
 		return text
 	}
 	// A backslash may escape a part of a secret, which partsRepeatedIn would then miss.

@@ -101,7 +101,7 @@ func (c Config) complete() (node.Config, error) {
 	}.WithRaft(c.Raft), nil
 }
 
-// completePublicHost gives c.PublicHost its default, and checks it. listening is the host of RESTAddr.
+// completePublicHost gives c.PublicHost its default, and checks it. listenHost is the host of RESTAddr.
 func (c *Config) completePublicHost(listenHost string) (err error) {
 	c.PublicHost = strings.Trim(cmp.Or(c.PublicHost, os.Getenv("SPARK_PUBLIC_DNS"), listenHost), "[]")
 	if isWildcard(c.PublicHost) {
@@ -116,7 +116,7 @@ func (c *Config) completePublicHost(listenHost string) (err error) {
 }
 
 // completeRaft fills in the addresses and the peers of the log, and checks them. defaultAddr is used if the
-// configuration has no address for this node.
+// configuration has no address for this node. It must follow completePublicHost, because it reads c.PublicHost.
 func (c *Config) completeRaft(defaultAddr string) error {
 	r := &c.Raft
 	if r.NodeID == "" {

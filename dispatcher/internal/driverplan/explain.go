@@ -191,25 +191,26 @@ func (a *Agents) explain(n Need, hold planner.Hold) *explanation {
 	e.Never = never
 	// No agent has offered enough. If some have the room and Mesos withholds it, say that instead.
 	if f.count == 0 && !never {
-		a.reportWithheld(e, n, hold)
+		e.Placement = a.explainWithheld(e.Placement, n, hold)
 	}
 	return e
 }
 
-// reportWithheld replaces the Reason and the HeldBack of e if some agents have room for n that Mesos does not offer.
-func (a *Agents) reportWithheld(e *explanation, n Need, hold planner.Hold) {
+// explainWithheld returns p, with another Reason and HeldBack if some agents have room for n that Mesos does not offer.
+func (a *Agents) explainWithheld(p api.Placement, n Need, hold planner.Hold) api.Placement {
 	inv := a.Inventory()
 	need := n.ForPlanner("")
 	need.OfferScope = a.DriverScope
 	count := inv.CountWithheld(&need)
 	if count == 0 {
-		return
+		return p
 	}
-	e.Reason = fmt.Sprintf("Mesos does not offer the room that is free on %d of %d agents; %s",
-		count, e.Agents, planner.WithheldOffersAdvice)
+	p.Reason = fmt.Sprintf("Mesos does not offer the room that is free on %d of %d agents; %s",
+		count, p.Agents, planner.WithheldOffersAdvice)
 	offered := inv.NotWithheld(inv.ForDrivers)
 	notOffered := api.HeldBack{Rule: wording.RuleOffer, Agents: inv.NumUnseen + inv.ForDrivers.Len() - offered.Len()}
-	e.HeldBack = append(a.applyRequirements(n, offered, false).excludeHeld(a, hold).heldBack, notOffered)
+	p.HeldBack = append(a.applyRequirements(n, offered, false).excludeHeld(a, hold).heldBack, notOffered)
+	return p
 }
 
 // agentFilter narrows down a set of agents, one requirement after the other, and records how many each rules out.
