@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/specwire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/hold"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -235,15 +236,11 @@ func (s *Service) write(ctx context.Context, n fsm.Number, stamp fsm.Stamp, body
 		}
 	}
 	r, err := propose.WithRetry(ctx, s.log, n, stamp, body)
-	if lacksRetirementReason(r) {
+	if query.IsDefaultRetirement(r.GetMessage()) {
 		r.Message = s.state.View().WhyRetired()
 	}
 	return r, err
 }
-
-// lacksRetirementReason reports whether r is the refusal of a retired cluster that does not say why the cluster was retired.
-// The results of releases 0.6.0 to 0.8.0, whose command sets are still in use, have no code for that.
-func lacksRetirementReason(r *fsmpb.Result) bool { return r.GetMessage() == fsm.RetiredReason }
 
 // writeKeyed is write for a request that clients may retry with the same Request.Key. kind names the operation and its
 // target, and is part of the request ID, so one key can serve different operations. It waits up to Config.SubmitWait,

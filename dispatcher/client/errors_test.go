@@ -59,7 +59,7 @@ func TestANodeThatLacksARouteIsTooOld(t *testing.T) {
 
 func TestARefusalThatNeedsAnUpgradeIsNotReportedAsAnOutage(t *testing.T) {
 	for _, body := range []string{
-		`{"code":"needs_upgrade","message":"in other words"}`,
+		`{"action":"ErrorResponse","code":"needs_upgrade","message":"in other words"}`,
 		`{"message":"a node of the cluster is too old for schedules; upgrade all nodes first"}`,
 	} {
 		_, err := tryingOnce(t, responding(t, 503, body)).Schedule(t.Context(), "a")

@@ -213,7 +213,7 @@ func (pr *pageRequest) mesosAlerts() []alert {
 	} else if fw.Message != "" {
 		lastError = " Last error: " + query.Redact(fw.Message) + "."
 	}
-	if reason := pr.view.WhyRetired(); fw.Retired && reason != fsm.RetiredReason {
+	if reason := pr.view.WhyRetired(); fw.Retired && !query.IsDefaultRetirement(reason) {
 		return []alert{{Serious: true, Text: "Submissions are refused: " + query.Redact(reason) + "."}}
 	}
 	if fw.Retired {

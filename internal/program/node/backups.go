@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -58,7 +58,7 @@ func (s backupSource) Ready(ctx context.Context) error {
 	if err := s.Replica.Ready(ctx); err != nil {
 		return err
 	}
-	if v := s.n.state.View(); v.Framework().Retired && v.WhyRetired() != fsm.RetiredReason {
+	if v := s.n.state.View(); v.Framework().Retired && !query.IsDefaultRetirement(v.WhyRetired()) {
 		return backup.ErrCopy
 	}
 	return nil

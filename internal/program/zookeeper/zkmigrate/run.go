@@ -10,8 +10,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
 // Errors of Run. The cluster has not changed, unless an import was interrupted.
@@ -88,7 +88,7 @@ func Run(ctx context.Context, o Options, target Target) (*Report, error) {
 	if err != nil {
 		return r, err
 	}
-	if problem := c.framework.Problem; c.framework.Retired && problem != "" && problem != fsm.RetiredReason {
+	if problem := c.framework.Problem; c.framework.Retired && problem != "" && !query.IsDefaultRetirement(problem) {
 		return r, fmt.Errorf("%w: %s", ErrInUse, problem)
 	}
 	if c.framework.Retired {
