@@ -109,8 +109,9 @@ func appSortKey(a *api.AppStatus) int {
 	return 1
 }
 
-// stopReason returns why an application was stopped. It restyles only the reason for an expiry, up to the first
-// semicolon, because no other reason is known to be the nodes' own text.
+// stopReason returns why an application was stopped. It restyles only the reason for an expiry, because any other
+// may be a user's text. A forced stop appends the operator's reason after a semicolon. All releases up to 0.9.0 store
+// the two as one string, so this function has to split it.
 func stopReason(a *api.AppStatus) string {
 	if !a.Expired {
 		return a.Reason
@@ -203,7 +204,7 @@ func (pr *pageRequest) appPage() (any, error) {
 		}
 		body.Output = pr.executorOutput(&a, &list.Executors[i])
 	}
-	pr.fillExecutors(body, list.Executors)
+	body.Lines = pr.executorTable(list.Executors)
 	return body, nil
 }
 
@@ -221,11 +222,11 @@ func (pr *pageRequest) executorOutput(a *api.AppStatus, e *api.AppExecutor) outp
 	return out
 }
 
-// fillExecutors adds the table of executors to body. By default, the live ones come first, and each part is in the
+// executorTable returns the table of executors. By default, the live ones come first, and each part is in the
 // reverse order of all, which it reorders. An application may have many more executors than a page shows, so only the
 // rows that remain after sorting are formatted.
-func (pr *pageRequest) fillExecutors(body *appBody, all []api.AppExecutor) {
-	body.Lines = rowTable{Heads: [6]string{"State", "Executor", "Host", "Details", "Resources", "Since"}}
+func (pr *pageRequest) executorTable(all []api.AppExecutor) rowTable {
+	table := rowTable{Heads: [6]string{"State", "Executor", "Host", "Details", "Resources", "Since"}}
 	slices.Reverse(all)
 	slices.SortStableFunc(all, func(a, b api.AppExecutor) int {
 		switch {
@@ -236,7 +237,7 @@ func (pr *pageRequest) fillExecutors(body *appBody, all []api.AppExecutor) {
 		}
 		return 1
 	})
-	body.Lines.Rows = make([]row, len(all))
+	table.Rows = make([]row, len(all))
 	for i := range all {
 		e := &all[i]
 		since := e.LaunchedAt
@@ -245,16 +246,17 @@ func (pr *pageRequest) fillExecutors(body *appBody, all []api.AppExecutor) {
 				since = *later
 			}
 		}
-		body.Lines.Rows[i] = row{ // only what sorting needs
+		table.Rows[i] = row{ // only what sorting needs
 			State: e.State, ID: e.ID, Name: e.Host, Detail: e.Reason,
 			cores: float64(e.Cores), memMiB: e.MemMiB, Since: timestamp{ms: since.UnixMilli()},
 		}
 	}
-	pr.sortAndTruncate(&body.Lines, "executors")
-	for i := range body.Lines.Rows {
-		r := &body.Lines.Rows[i]
+	pr.sortAndTruncate(&table, "executors")
+	for i := range table.Rows {
+		r := &table.Rows[i]
 		r.Resources = formatRoom(r.cores, r.memMiB)
 		r.Since = pr.timeAt(r.Since.ms)
 		r.Link = pr.root() + pr.linkWith("executor", r.ID) + "#output"
 	}
+	return table
 }

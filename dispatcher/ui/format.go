@@ -130,6 +130,9 @@ var (
 // restyle rewrites the durations and the amounts of memory in a sentence that the pages share with the command line, so
 // that they have the formats of the pages. It must not be applied to a task's own output. The amounts stay exact if
 // rounding would hide the difference between two of them.
+//
+// restyle has to parse the text, because most of these sentences arrive without their numbers: all releases up to 0.9.0
+// store them, or send them from the leader, as plain strings. Only the format depends on a match, never the meaning.
 func restyle(text string) string {
 	text = durationPattern.ReplaceAllStringFunc(text, func(match string) string {
 		d, err := time.ParseDuration(match[1:])

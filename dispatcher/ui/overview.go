@@ -71,13 +71,12 @@ func (pr *pageRequest) overviewPage() (any, error) {
 			}
 			return len(top) < overviewRows
 		})
-		return pr.section(id, heading, withCommas(max(total, len(top))), top, more) // total may be out of date
+		return pr.section(id, heading, max(total, len(top)), false, top, more) // total may be out of date
 	}
-	formatTotal := func(n int) string { return formatCount(n, problems.Truncated) }
 	counts := pr.shownCounts()
 	groups, ungrouped := pr.causeGroups(query.GroupByCause(problems.Failing, query.FailureCause), problems.Truncated)
 	numResubmitted := countResubmitted(problems.Failing)
-	failing := pr.section("failing", "Failing Drivers", formatTotal(len(problems.Failing)-numResubmitted),
+	failing := pr.section("failing", "Failing Drivers", len(problems.Failing)-numResubmitted, problems.Truncated,
 		ungrouped[:min(len(ungrouped), failingRows)], listLinkForStates(isFailure))
 	if numResubmitted > 0 {
 		failing.About += " The total leaves out " + withCommas(numResubmitted) + " already resubmitted."
@@ -86,8 +85,8 @@ func (pr *pageRequest) overviewPage() (any, error) {
 	failing.Complete = len(groups) <= failingGroups && len(ungrouped) <= failingRows && !problems.Truncated
 	body := overviewBody{Framework: pr.view.Framework(), Sections: []section{
 		failing,
-		pr.section("stuck", "Stuck Drivers", formatTotal(len(problems.Stuck)), problems.Stuck[:min(len(problems.Stuck), overviewRows)],
-			"drivers?stuck=true"),
+		pr.section("stuck", "Stuck Drivers", len(problems.Stuck), problems.Truncated,
+			problems.Stuck[:min(len(problems.Stuck), overviewRows)], "drivers?stuck=true"),
 		firstRows("launched", "Launched Drivers", counts.Active, pr.view.Active, listLinkForStates(fsm.DriverState.Active)).
 			withStuckNote(len(stuck) - stuckInQueue),
 		firstRows("queued", "Queued Drivers", counts.Waiting, pr.view.Waiting, "drivers?state=QUEUED").withStuckNote(stuckInQueue),
@@ -112,12 +111,12 @@ var sectionDescriptions = map[string]string{
 		"For a kill, that minute follows the grace period.",
 }
 
-// section returns a section that lists drivers. count is the formatted total, and more is the link to the complete
-// list.
-func (pr *pageRequest) section(id, heading, count string, drivers []*fsm.Driver, more string) section {
+// section returns a section that lists drivers. truncated means that total is only a lower bound, and more is the
+// link to the complete list.
+func (pr *pageRequest) section(id, heading string, total int, truncated bool, drivers []*fsm.Driver, more string) section {
 	rows := pr.driverTable(drivers)
 	rows.Of = id
-	complete := count == withCommas(len(drivers))
+	count, complete := formatCount(total, truncated), !truncated && total == len(drivers)
 	if !complete {
 		rows.Partial = moreMatch
 	}

@@ -33,7 +33,8 @@ type pageRequest struct {
 	view        *fsm.View // as the visitor may see it; nil if the state could not be read
 	cluster     api.Cluster
 
-	// Set while the body is built.
+	// Set while the body is built, and read by layoutData. They are not results of the page's method, because an error page
+	// keeps the subject and the refresh rate of the page that has failed, and all tables of a page share tagHeads.
 	title        string
 	search       string    // content of the search field
 	subject      string    // if set, only changes to this driver or application refresh the page

@@ -88,15 +88,21 @@ func scaleFor(s *fsm.Schedule, times []api.TimeOutcome) gridScale {
 	return gridScales[slices.IndexFunc(gridScales, func(s gridScale) bool { return median >= s.minGap })]
 }
 
-// timeGrid is one page of a schedule's times.
+// timeGrid is the grid on a schedule's page.
 type timeGrid struct {
+	gridPage
+	Until  string // the date that was asked for
+	Latest string // link to the latest times
+	Error  string // why the times cannot be read
+}
+
+// gridPage is one page of a schedule's times.
+type gridPage struct {
 	gridScale
-	Groups          []gridGroup   // latest first
-	Legend          []outcomeIcon // with counts as labels
-	From, To        string        // the period shown, as a backfill takes it
-	Until           string        // the date that was asked for
-	Earlier, Latest string        // links
-	Error           string        // why the times cannot be read
+	Groups   []gridGroup   // latest first
+	Legend   []outcomeIcon // with counts as labels
+	From, To string        // the period shown, as a backfill takes it
+	Earlier  string        // link to the previous page
 }
 
 // gridGroup holds the times of one minute, hour, day, month or year, oldest first.
@@ -130,22 +136,22 @@ func (pr *pageRequest) timeGrid(s *fsm.Schedule, zone *time.Location) (g timeGri
 	if readErr != nil { // the rest of the page is still useful
 		g.Error = readErr.Error()
 	} else if len(page.Times) > 0 {
-		g.gridScale = scaleFor(s, page.Times)
-		pr.fillGrid(&g, page)
+		g.gridPage = pr.gridPage(scaleFor(s, page.Times), page)
 	}
 	return g, nil
 }
 
-// fillGrid adds groups to g, starting with the latest times, until the page is full. page.Times must be oldest first
-// and not empty. The link to the earlier page ends at the latest time that did not fit.
-func (pr *pageRequest) fillGrid(g *timeGrid, page api.ScheduleOutcomes) {
+// gridPage groups the times of page, starting with the latest times, until the grid is full. page.Times must be
+// oldest first and not empty. The link to the earlier page ends at the latest time that did not fit.
+func (pr *pageRequest) gridPage(scale gridScale, page api.ScheduleOutcomes) gridPage {
+	g := gridPage{gridScale: scale}
 	times, start := page.Times, len(page.Times)
 	for start > 0 && len(g.Groups) < g.maxGroups {
 		end, heading := start, times[start-1].Time.Format(g.groupLayout)
 		for start > 0 && times[start-1].Time.Format(g.groupLayout) == heading {
 			start--
 		}
-		g.Groups = append(g.Groups, pr.gridGroup(g.gridScale, times[start:end]))
+		g.Groups = append(g.Groups, pr.gridGroup(scale, times[start:end]))
 	}
 	if start > 0 {
 		page.Earlier, times = &times[start-1].Time, times[start:]
@@ -159,6 +165,7 @@ func (pr *pageRequest) fillGrid(g *timeGrid, page api.ScheduleOutcomes) {
 	}
 	g.From, g.To = times[0].Time.Format(layout), times[len(times)-1].Time.Format(layout)
 	g.Legend = legendOf(times)
+	return g
 }
 
 // gridGroup lays out times, which all have the same heading, as a list or as the calendar of their month.

@@ -28,8 +28,7 @@ func TestThePagesOfAGridShowEachTimeOnce(t *testing.T) {
 			want = append(want, v.outcomeIcon(times[i], ""))
 		}
 		for len(times) > 0 {
-			g := timeGrid{gridScale: scaleFor(&fsm.Schedule{Cron: "@every " + gap.String()}, times)}
-			v.fillGrid(&g, api.ScheduleOutcomes{Times: times})
+			g := v.gridPage(scaleFor(&fsm.Schedule{Cron: "@every " + gap.String()}, times), api.ScheduleOutcomes{Times: times})
 			for _, group := range g.Groups {
 				for _, day := range group.Days {
 					group.Marks = append(group.Marks, day.Marks...)

@@ -102,7 +102,8 @@ func (pr *pageRequest) scheduleRow(s *fsm.Schedule) scheduleRow {
 	if pr.isUnnamedCommand(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec}) {
 		r.AppName = ""
 	}
-	// Restyle only the reason for a timeout. Any other cause may be a task's own text.
+	// Problems are the API's sentences, which quote the run's reason. Restyle that quotation only for a timeout, because
+	// any other reason may be a task's own text.
 	if run, found := pr.view.Driver(info.FailedRun); found && run.TimedOut {
 		for i, text := range r.Problems {
 			r.Problems[i] = strings.Replace(text, run.Reason, restyle(run.Reason), 1)
@@ -190,7 +191,7 @@ func (pr *pageRequest) schedulePage() (any, error) {
 		body.Failed = pr.root() + "driver?id=" + url.QueryEscape(body.FailedRun)
 	}
 	body.Fields = pr.scheduleFields(s, &body.Schedule, zone)
-	pr.fillSubmission(body, s)
+	body.Submission, body.Env, body.Conf, body.Undecoded = pr.submissionFields(s)
 	if pr.mayActFor(s.Driver.User) {
 		body.Actions = scheduleActions(s, zone)
 		body.MayBackfill = true
@@ -236,25 +237,24 @@ func (pr *pageRequest) scheduleFields(s *fsm.Schedule, info *api.Schedule, zone 
 	}...)
 }
 
-// fillSubmission adds what each run submits to body. It makes up a driver from the schedule's template, so that it can
-// reuse the decoding and the redaction of a driver's page.
-func (pr *pageRequest) fillSubmission(body *scheduleBody, s *fsm.Schedule) {
+// submissionFields returns the tables of what each run submits, and why they are incomplete if they are. It makes up a
+// driver from the schedule's template, so that it can reuse the decoding and the redaction of a driver's page.
+func (pr *pageRequest) submissionFields(s *fsm.Schedule) (fields, env, conf []field, undecoded string) {
 	spec := s.Driver
 	d := query.RedactedDriver(&fsm.Driver{
 		ID: s.Name, Name: spec.Name, MainClass: spec.MainClass, Queue: spec.Queue, MaxRetries: spec.MaxRetries, Spec: spec.Spec,
 	})
 	var shown driverBody
 	if desc, err := pr.source.Description(d); err != nil {
-		body.Undecoded = err.Error()
+		undecoded = err.Error()
 	} else {
 		pr.fillCommand(&shown, d, desc)
 	}
-	body.Env, body.Conf = shown.Environment, shown.Scheduler
 	if !pr.isUnnamedCommand(d) {
-		body.Submission = []field{{Name: "Application", Value: d.Name}}
+		fields = []field{{Name: "Application", Value: d.Name}}
 	}
 	// The Java options would only repeat the properties.
-	body.Submission = slices.Concat(body.Submission,
+	fields = slices.Concat(fields,
 		slices.DeleteFunc(shown.Command, func(p field) bool { return p.Value == "" || p.Name == javaOptionsField }), []field{
 			{Name: "Cores", Value: formatNumber(spec.Cores)}, {Name: "Memory", Value: formatMemory(float64(spec.MemMib))},
 			{Name: "Queue", Value: query.Queue(d), Link: pr.driversLink("queue", query.Queue(d))},
@@ -263,8 +263,9 @@ func (pr *pageRequest) fillSubmission(body *scheduleBody, s *fsm.Schedule) {
 			{Name: "Supervise", Value: strconv.FormatBool(spec.Supervise)},
 		})
 	if spec.Supervise {
-		body.Submission = append(body.Submission, field{Name: "Retry limit", Value: pr.retryLimit(d)})
+		fields = append(fields, field{Name: "Retry limit", Value: pr.retryLimit(d)})
 	}
+	return fields, shown.Environment, shown.Scheduler, undecoded
 }
 
 // scheduleActions returns the buttons of a schedule: one that starts a run, one that pauses or resumes it, and others
