@@ -37,7 +37,7 @@ const (
 // solve, or ErrUnavailable if no server was reachable for Config.RetryFor.
 func (c *Client) Events(ctx context.Context, since uint64) iter.Seq2[api.Event, error] {
 	return func(yield func(api.Event, error) bool) {
-		r := &eventReader[api.Event]{c: c, path: "/v1/events", lastID: since}
+		r := &eventReader[api.Event]{c: c, path: "/v1/events", clusterWide: true, lastID: since}
 		r.yield = func(e api.Event) bool { return yield(e, nil) }
 		if err := r.run(ctx); err != nil {
 			yield(api.Event{}, err)
@@ -49,6 +49,9 @@ func (c *Client) Events(ctx context.Context, since uint64) iter.Seq2[api.Event, 
 type eventReader[T any] struct {
 	c    *Client
 	path string
+	// clusterWide is false for an application's stream, which starts with a snapshot that must be read completely before
+	// the stream can be resumed.
+	clusterWide bool
 	// lastID is the id of the last event, after which a new connection resumes, or FromNow. Events without an id belong
 	// to a group that must be read again together.
 	lastID        uint64
@@ -107,10 +110,9 @@ func (r *eventReader[T]) follow(ctx context.Context, server string) (served bool
 		watchdog.Reset(eventIdleTimeout)
 		line := lines.Text()
 		switch name, value, _ := strings.Cut(line, ": "); {
-		case strings.HasPrefix(line, ": changes from "):
-			if r.recordStart(strings.TrimPrefix(line, ": changes from ")) {
-				r.c.discoverMembers(ctx, server)
-			}
+		case r.clusterWide && strings.HasPrefix(line, ": changes from "):
+			r.recordStart(strings.TrimPrefix(line, ": changes from "))
+			r.c.discoverMembers(ctx, server)
 		case line == ":": // by the first heartbeat, the server has had time to catch up
 			r.serversBehind = 0
 		case name == "id":
@@ -140,16 +142,11 @@ func (r *eventReader[T]) follow(ctx context.Context, server string) (served bool
 }
 
 // recordStart records the number of the first change, which the server announces, so that the stream can be resumed
-// even if it breaks before its first event. It does nothing and returns false for an application's stream, which starts
-// with a snapshot that must be read completely first.
-func (r *eventReader[T]) recordStart(first string) (isClusterStream bool) {
-	if _, isClusterStream = any(r).(*eventReader[api.Event]); !isClusterStream {
-		return false
-	}
+// even if it breaks before its first event.
+func (r *eventReader[T]) recordStart(first string) {
 	if n, err := strconv.ParseUint(first, 10, 64); err == nil && n > 0 && r.lastID == FromNow {
 		r.lastID = n - 1
 	}
-	return true
 }
 
 // shouldTryAnotherServer counts a server that has sent a reset, because it does not have the changes after lastID yet

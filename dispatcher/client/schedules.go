@@ -47,33 +47,31 @@ func (c *Client) SetSchedule(ctx context.Context, name string, s api.NewSchedule
 	if err != nil {
 		return nil, err
 	}
-	out := new(api.ScheduleChange)
-	return out, c.changeSchedule(ctx, &request{method: http.MethodPut, path: schedulePath(name, ""), ifMatch: revision}, body, out)
+	r := &request{method: http.MethodPut, path: schedulePath(name, ""), ifMatch: revision}
+	return changeSchedule[api.ScheduleChange](ctx, c, r, body)
 }
 
 // PauseSchedule stops a schedule from starting runs.
 func (c *Client) PauseSchedule(ctx context.Context, name, note string) (*api.ScheduleChange, error) {
-	out := new(api.ScheduleChange)
 	r := &request{method: http.MethodPost, path: schedulePath(name, "pause")}
-	return out, c.changeSchedule(ctx, r, api.SchedulePause{Note: note}, out)
+	return changeSchedule[api.ScheduleChange](ctx, c, r, api.SchedulePause{Note: note})
 }
 
 // ResumeSchedule lets a schedule start runs again, from its next scheduled time.
 func (c *Client) ResumeSchedule(ctx context.Context, name string) (*api.ScheduleChange, error) {
-	out := new(api.ScheduleChange)
-	return out, c.changeSchedule(ctx, &request{method: http.MethodPost, path: schedulePath(name, "resume")}, nil, out)
+	return changeSchedule[api.ScheduleChange](ctx, c, &request{method: http.MethodPost, path: schedulePath(name, "resume")}, nil)
 }
 
 // RunSchedule starts a run now, if the schedule's overlap rule allows. If a restore has left uncertain times, the
 // run is for the latest of them, which the result has in Times.
 func (c *Client) RunSchedule(ctx context.Context, name string) (*api.ScheduledRuns, error) {
-	out := new(api.ScheduledRuns)
-	return out, c.changeSchedule(ctx, &request{method: http.MethodPost, path: schedulePath(name, "run")}, nil, out)
+	return changeSchedule[api.ScheduledRuns](ctx, c, &request{method: http.MethodPost, path: schedulePath(name, "run")}, nil)
 }
 
 // DeleteSchedule deletes a schedule. Its runs are kept.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
-	return c.changeSchedule(ctx, &request{method: http.MethodDelete, path: schedulePath(name, "")}, nil, new(api.DeletedSchedule))
+	_, err := changeSchedule[api.DeletedSchedule](ctx, c, &request{method: http.MethodDelete, path: schedulePath(name, "")}, nil)
+	return err
 }
 
 // ScheduleDefinition returns a schedule in the form that SetSchedule takes. Its secrets are redacted; SetSchedule
@@ -89,41 +87,36 @@ func (c *Client) DiffSchedule(ctx context.Context, name string, s api.NewSchedul
 	if err != nil {
 		return nil, err
 	}
-	out := new(api.ScheduleDiff)
-	return out, c.changeSchedule(ctx, &request{method: http.MethodPost, path: schedulePath(name, "diff")}, body, out)
+	return changeSchedule[api.ScheduleDiff](ctx, c, &request{method: http.MethodPost, path: schedulePath(name, "diff")}, body)
 }
 
 // UpdateSchedule changes parts of a schedule. Concurrent changes to other parts are kept.
 func (c *Client) UpdateSchedule(ctx context.Context, name string, u api.ScheduleUpdate) (*api.ScheduleChange, error) {
-	out := new(api.ScheduleChange)
-	return out, c.changeSchedule(ctx, &request{method: http.MethodPost, path: schedulePath(name, "update")}, u, out)
+	return changeSchedule[api.ScheduleChange](ctx, c, &request{method: http.MethodPost, path: schedulePath(name, "update")}, u)
 }
 
 // GiveSchedule makes a schedule, and the runs that it starts from now on, belong to a user.
 func (c *Client) GiveSchedule(ctx context.Context, name, user string) (*api.ScheduleChange, error) {
-	out := new(api.ScheduleChange)
 	r := &request{method: http.MethodPost, path: schedulePath(name, "give")}
-	return out, c.changeSchedule(ctx, r, api.ScheduleOwner{User: user}, out)
+	return changeSchedule[api.ScheduleChange](ctx, c, r, api.ScheduleOwner{User: user})
 }
 
 // Backfill starts a run for each scheduled time in a period, in order.
 func (c *Client) Backfill(ctx context.Context, name string, period api.ScheduleBackfill) (*api.ScheduledRuns, error) {
-	out := new(api.ScheduledRuns)
-	a, err := c.doScheduleChange(ctx, &request{method: http.MethodPost, path: schedulePath(name, "backfill")}, period, out)
-	out.Retried = err == nil && a.maybeExecuted && !period.DryRun
+	r := &request{method: http.MethodPost, path: schedulePath(name, "backfill")}
+	out, retried, err := doScheduleChange[api.ScheduledRuns](ctx, c, r, period)
+	out.Retried = err == nil && retried && !period.DryRun
 	return out, err
 }
 
 // RunScheduleNow is like RunSchedule, but the run is for the current time even if the schedule has uncertain times.
 func (c *Client) RunScheduleNow(ctx context.Context, name string) (*api.ScheduledRuns, error) {
-	out := new(api.ScheduledRuns)
-	return out, c.changeSchedule(ctx, &request{method: http.MethodPost, path: schedulePath(name, "run") + "?now=true"}, nil, out)
+	return changeSchedule[api.ScheduledRuns](ctx, c, &request{method: http.MethodPost, path: schedulePath(name, "run") + "?now=true"}, nil)
 }
 
 // CancelBackfill drops the runs of a schedule's backfill that have not been launched. The others continue.
 func (c *Client) CancelBackfill(ctx context.Context, name string) (*api.ScheduleChange, error) {
-	out := new(api.ScheduleChange)
-	return out, c.changeSchedule(ctx, &request{method: http.MethodPost, path: schedulePath(name, "cancel-backfill")}, nil, out)
+	return changeSchedule[api.ScheduleChange](ctx, c, &request{method: http.MethodPost, path: schedulePath(name, "cancel-backfill")}, nil)
 }
 
 // ScheduleOutcomes returns the latest times of a period with their outcomes, up to limit, or 1,000 if that is 0.
@@ -143,25 +136,27 @@ func (c *Client) ScheduleOutcomes(ctx context.Context, name string, from, to tim
 	return out, c.get(ctx, schedulePath(name, "outcomes")+"?"+params.Encode(), out)
 }
 
-// changeSchedule sends r with a new idempotency key, and with body as JSON unless it is nil. It decodes the response
-// into out.
-func (c *Client) changeSchedule(ctx context.Context, r *request, body, out any) error {
-	_, err := c.doScheduleChange(ctx, r, body, out)
-	return err
+// changeSchedule sends r with a new idempotency key, and with body as JSON unless it is nil. It returns the decoded
+// response, which is not nil even after an error.
+func changeSchedule[T any](ctx context.Context, c *Client, r *request, body any) (*T, error) {
+	out, _, err := doScheduleChange[T](ctx, c, r, body)
+	return out, err
 }
 
-// doScheduleChange is like changeSchedule, and also returns the successful attempt.
-func (c *Client) doScheduleChange(ctx context.Context, r *request, body, out any) (a *attempt, err error) {
+// doScheduleChange is like changeSchedule, and also reports whether an earlier attempt may have been executed.
+func doScheduleChange[T any](ctx context.Context, c *Client, r *request, body any) (out *T, retried bool, err error) {
+	out = new(T)
 	if body != nil {
 		if r.body, err = json.Marshal(body); err != nil {
-			return nil, fmt.Errorf("client: %w", err)
+			return out, false, fmt.Errorf("client: %w", err)
 		}
 	}
 	r.key = NewKey()
-	if a, err = c.do(ctx, r); err != nil {
-		return nil, err
+	a, err := c.do(ctx, r)
+	if err != nil {
+		return out, false, err
 	}
-	return a, a.decode(out)
+	return out, a.maybeExecuted, a.decode(out)
 }
 
 // scheduleBody returns the body of a request that sets a schedule, or compares it with the stored one.

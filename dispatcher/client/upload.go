@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -194,16 +193,8 @@ func (c *Client) missingFiles(ctx context.Context, files ...*local.File) ([]*loc
 			distinct = append(distinct, f)
 		}
 	}
-	body, err := json.Marshal(check)
+	reply, err := post[api.MissingFiles](ctx, c, &request{path: "/v1/files/check", readOnly: true}, check)
 	if err != nil {
-		return nil, fmt.Errorf("client: %w", err)
-	}
-	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/files/check", body: body, readOnly: true})
-	if err != nil {
-		return nil, err
-	}
-	var reply api.MissingFiles
-	if err := a.decode(&reply); err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(distinct, func(f *local.File) bool { return !slices.Contains(reply.Missing, f.SHA256) }), nil
