@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -43,9 +44,7 @@ It starts nothing and does not read the node's data. So it cannot tell whether t
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			f.configFile = args[0]
-			f.out = c.ErrOrStderr()
-			f.version = c.Root().Version
-			return f.check(c.Flags())
+			return f.check(c.Flags(), c.Root().Version, c.ErrOrStderr())
 		},
 	}
 	// The command accepts all flags of 'serve', but its help does not repeat them.
@@ -56,26 +55,26 @@ It starts nothing and does not read the node's data. So it cannot tell whether t
 }
 
 // check builds the configuration as 'serve' would, and then checks the files and directories that it names, without
-// starting a node. Warnings go to f.out, and don't make the check fail.
-func (f *serveFlags) check(flags *pflag.FlagSet) error {
+// starting a node. Warnings go to out, and don't make the check fail.
+func (f *serveFlags) check(flags *pflag.FlagSet, version string, out io.Writer) error {
 	file, err := f.applyConfigFile(flags)
 	if err != nil {
 		return err
 	}
-	cfg, err := f.config()
+	cfg, err := f.config(version, out)
 	if err != nil {
 		return withPositions(file, err)
 	}
-	cfg.Logger = slog.New(slog.NewTextHandler(f.out, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	cfg.Logger = slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	err = cli.JoinErrors(cfg.Check(), checkDataDir(cfg.DataDir), checkBackupDir(cfg.Backup), checkCertificates(cfg))
 	if err != nil {
 		return withPositions(file, err)
 	}
 	for _, w := range cfg.Exposed() {
-		fmt.Fprintln(f.out, "warning:", w)
+		fmt.Fprintln(out, "warning:", w)
 	}
 	if err := checkRaftTrust(cfg); err != nil {
-		fmt.Fprintln(f.out, "warning:", err)
+		fmt.Fprintln(out, "warning:", err)
 	}
 	fmt.Println(f.configFile + ": ok")
 	return nil

@@ -58,9 +58,7 @@ For three nodes on three hosts, give each its own --node-id, and all of them the
 			}
 			log := openLog(c, f.verbose, f.logFormat)
 			defer log.Flush()
-			f.out = log
-			f.version = c.Root().Version
-			cfg, err := f.config()
+			cfg, err := f.config(c.Root().Version, log)
 			if err != nil {
 				return withPositions(file, err)
 			}
@@ -87,7 +85,7 @@ func (f *serveFlags) run(ctx context.Context, cfg node.Config) error {
 		return f.withAdvice(err)
 	}
 	cfg.Logger.Info("serving", "rest", n.RESTURL(), "spark", n.SparkURL(), "webui", n.WebURL(), "pprof", n.PprofURL(),
-		"raft", cfg.RaftAddr, "version", f.version)
+		"raft", cfg.RaftAddr, "version", cfg.Version)
 	if f.readyFile != "" {
 		if err := writeReady(f.readyFile, n); err != nil {
 			return errors.Join(err, n.Close(context.Background()))

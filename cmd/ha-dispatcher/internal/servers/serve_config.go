@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -45,7 +47,8 @@ func withPositions(file *configfile.File, err error) error {
 }
 
 // config returns the node's configuration without a logger, or an error that lists what is wrong with the flags.
-func (f *serveFlags) config() (node.Config, error) {
+// With --verbose, it prints the settings to out.
+func (f *serveFlags) config(version string, out io.Writer) (node.Config, error) {
 	errs := []error{f.checkMaster()}
 	host, err := bareHost(f.host)
 	if err != nil {
@@ -66,12 +69,13 @@ func (f *serveFlags) config() (node.Config, error) {
 	sparkConf, propertiesPath, err := f.properties.Load()
 	errs = append(errs, err)
 	cfg := node.Config{
-		ID: f.nodeID, DataDir: f.dataDir, RaftAddr: f.raftAddr, RaftAdvertise: f.raftAdvertise,
+		ID: f.nodeID, DataDir: f.dataDir, EncryptionKeyFile: f.encryptionKeyFile,
+		LogStore: raftstore.LogStore(f.logStore), SnapshotInterval: f.snapshotInterval, WebTLS: f.webTLS,
 		RESTAddr:   net.JoinHostPort(host, strconv.Itoa(f.port)),
 		WebUIAddr:  net.JoinHostPort(host, strconv.Itoa(f.webuiPort)),
 		PublicHost: public,
 		Master:     strings.TrimPrefix(f.master, "mesos://"),
-		Name:       f.name, Spark: sparkConf, Version: f.version, Backends: f.backends,
+		Name:       f.name, Spark: sparkConf, Version: version, Backends: f.backends,
 	}
 	// --pprof is either a boolean, which serves profiles on the port of the web UI, or an address of its own.
 	if onWebPort, err := strconv.ParseBool(f.pprof); err == nil {
@@ -79,12 +83,31 @@ func (f *serveFlags) config() (node.Config, error) {
 	} else {
 		cfg.PprofAddr = f.pprof
 	}
-	errs = append(errs, f.applyReplication(&cfg, host), f.applyAccess(&cfg), f.backups.apply(&cfg))
+	if f.snapshotEntriesFlag.Changed { // otherwise, the threshold grows with the state
+		cfg.SnapshotEntries = f.snapshotEntries
+	}
+	cfg.REST.TLS = f.restTLS
+	if f.webTLS.CertFile != "" { // over HTTPS, the web UI accepts the same client certificates as the REST port
+		cfg.WebTLS.ClientCAFile = f.restTLS.ClientCAFile
+	}
+	if f.sparkPort != -1 { // -1 disables the port
+		cfg.SparkAddr = net.JoinHostPort(host, strconv.Itoa(f.sparkPort))
+	}
+	var profileErr, addrErr, tlsErr, authErr, backupErr error
+	if cfg.Profile, err = raftstore.ParseProfile(f.profile); err != nil {
+		profileErr = cli.UsageError("%v", err)
+	}
+	cfg.RaftAddr, cfg.RaftAdvertise, cfg.Peers, addrErr = f.raftAddresses(host, public)
+	cfg.RaftTLS, tlsErr = f.raftSecurity(cfg.RaftAddr, public)
+	cfg.REST.Auth, authErr = f.restAuth()
+	cfg.Backup, backupErr = f.backups.options(f.dataDir)
+	// Of the mistakes in the flags for Raft and its storage, only the first is reported.
+	errs = append(errs, cmp.Or(profileErr, f.checkStorage(), addrErr, tlsErr), authErr, f.checkAccess(), backupErr)
 	if err := cli.JoinErrors(errs...); err != nil {
 		return cfg, err
 	}
 	if f.verbose {
-		f.printSettings(sparkConf, propertiesPath)
+		f.printSettings(out, sparkConf, propertiesPath)
 	}
 	return cfg, nil
 }
@@ -105,110 +128,98 @@ func (f *serveFlags) checkMaster() error {
 
 // printSettings prints the settings for --verbose in the format of Spark's dispatcher, with secrets redacted.
 // propertiesPath is the file that conf was read from, if any.
-func (f *serveFlags) printSettings(conf sparkconf.Conf, propertiesPath string) {
-	fmt.Fprintf(f.out, "Using host: %s\nUsing port: %d\nUsing webUiPort: %d\nFramework Name: %s\nUsing properties file: %s\nSpark Config properties set:\n",
+func (f *serveFlags) printSettings(out io.Writer, conf sparkconf.Conf, propertiesPath string) {
+	fmt.Fprintf(out, "Using host: %s\nUsing port: %d\nUsing webUiPort: %d\nFramework Name: %s\nUsing properties file: %s\nSpark Config properties set:\n",
 		f.host, f.port, f.webuiPort, f.name, propertiesPath)
 	redaction, err := sparkconf.Redaction(conf)
 	if err != nil { // the node will reject the invalid pattern at startup
 		redaction = redact.DefaultPattern
 	}
 	for k, v := range conf.All() {
-		fmt.Fprintf(f.out, "(%s,%s)\n", k, redact.Value(redaction, k, v))
+		fmt.Fprintf(out, "(%s,%s)\n", k, redact.Value(redaction, k, v))
 	}
 }
 
-// applyReplication sets the fields of cfg that concern Raft and its storage, and returns the first mistake in their
-// flags. host is the value of --host without brackets. cfg.PublicHost must be set.
-func (f *serveFlags) applyReplication(cfg *node.Config, host string) (err error) {
-	if cfg.Profile, err = raftstore.ParseProfile(f.profile); err != nil {
-		return cli.UsageError("%v", err)
-	}
+// checkStorage returns the first mistake in the flags for the log and its snapshots.
+func (f *serveFlags) checkStorage() error {
 	if f.snapshotEntries < 1 || f.snapshotInterval < time.Second {
 		return cli.UsageError("--snapshot-entries must be at least 1, and --snapshot-interval at least 1s")
 	}
-	cfg.SnapshotInterval = f.snapshotInterval
-	if f.snapshotEntriesFlag.Changed { // otherwise, the threshold grows with the state
-		cfg.SnapshotEntries = f.snapshotEntries
-	}
-	cfg.EncryptionKeyFile = f.encryptionKeyFile
-	cfg.LogStore = raftstore.LogStore(f.logStore)
-	if cfg.LogStore != raftstore.WAL && cfg.LogStore != raftstore.Bolt {
+	if store := raftstore.LogStore(f.logStore); store != raftstore.WAL && store != raftstore.Bolt {
 		return cli.UsageError("--log-store %q: must be wal or bolt", f.logStore)
 	}
-	if cfg.Peers, err = cli.ParsePeers(f.peers); err != nil {
-		return err
-	}
+	return nil
+}
 
+// raftAddresses returns the addresses that the node listens on and advertises for Raft, and the members of a new cluster.
+// host is the value of --host without brackets, and public is the host name to advertise.
+func (f *serveFlags) raftAddresses(host, public string) (listen, advertise string, peers []node.Peer, err error) {
+	if peers, err = cli.ParsePeers(f.peers); err != nil {
+		return "", "", nil, err
+	}
 	// The Raft address is --raft-addr, or else this node's entry in --peers, or else the REST port plus 100.
-	selfListed := len(cfg.Peers) == 0
-	for _, p := range cfg.Peers {
-		if p.ID == f.nodeID {
-			selfListed = true
-			cfg.RaftAddr = cmp.Or(cfg.RaftAddr, p.Raft)
-		}
+	listen, advertise = f.raftAddr, f.raftAdvertise
+	if i := slices.IndexFunc(peers, func(p node.Peer) bool { return p.ID == f.nodeID }); i >= 0 {
+		listen = cmp.Or(listen, peers[i].Raft)
+	} else if len(peers) > 0 {
+		return "", "", nil, cli.UsageError("--peers does not list this node, --node-id %s", f.nodeID)
 	}
-	if !selfListed {
-		return cli.UsageError("--peers does not list this node, --node-id %s", f.nodeID)
-	}
-	if cfg.RaftAddr == "" {
+	if listen == "" {
 		port := 0 // with --port 0, Raft picks a free port too
 		if f.port != 0 {
 			port = f.port + 100
 		}
 		if port > 65535 {
-			return cli.UsageError("--port %d: the default Raft port (--port plus 100) would exceed 65535; set --raft-addr", f.port)
+			return "", "", nil, cli.UsageError("--port %d: the default Raft port (--port plus 100) would exceed 65535; set --raft-addr", f.port)
 		}
-		cfg.RaftAddr = net.JoinHostPort(host, strconv.Itoa(port))
+		listen = net.JoinHostPort(host, strconv.Itoa(port))
 	}
-	raftHost, port, addrErr := net.SplitHostPort(cfg.RaftAddr)
-	wellFormed := addrErr == nil // if not, the steps that need raftHost are skipped
-	if wellFormed && len(cfg.Peers) == 0 && cfg.RaftAdvertise == "" && address.IsUnspecified(raftHost) && port != "0" {
-		cfg.RaftAdvertise = net.JoinHostPort(cfg.PublicHost, port) // nobody can connect to 0.0.0.0
+	raftHost, port, addrErr := net.SplitHostPort(listen)
+	if addrErr == nil && len(peers) == 0 && advertise == "" && address.IsUnspecified(raftHost) && port != "0" {
+		advertise = net.JoinHostPort(public, port) // nobody can connect to 0.0.0.0
 	}
 	// Without --peers, the node bootstraps a cluster of its own.
-	if len(cfg.Peers) == 0 && f.peers != cli.JoinLater {
-		cfg.Peers = []node.Peer{{ID: f.nodeID, Raft: cmp.Or(cfg.RaftAdvertise, cfg.RaftAddr)}}
+	if len(peers) == 0 && f.peers != cli.JoinLater {
+		peers = []node.Peer{{ID: f.nodeID, Raft: cmp.Or(advertise, listen)}}
 	}
+	return listen, advertise, peers, nil
+}
 
-	// Anyone who reaches the Raft port can write to the log, so beyond loopback it needs TLS or an explicit waiver.
-	exposed := wellFormed && !rest.IsLoopback(raftHost)
-	if exposed && f.peers != "" && rest.IsLoopback(cfg.PublicHost) {
-		return cli.UsageError("other machines cannot reach this node as %s: set --public-host to the name of this host", cfg.PublicHost)
+// raftSecurity returns the TLS files for the Raft address listen, or nil if there are none. Anyone who reaches that address
+// can write to the log, so beyond loopback it needs TLS or an explicit waiver.
+func (f *serveFlags) raftSecurity(listen, public string) (*raftstore.TLSConfig, error) {
+	raftHost, _, err := net.SplitHostPort(listen)
+	exposed := err == nil && !rest.IsLoopback(raftHost)
+	if exposed && f.peers != "" && rest.IsLoopback(public) {
+		return nil, cli.UsageError("other machines cannot reach this node as %s: set --public-host to the name of this host", public)
 	}
 	if files := f.raftTLS; files != (raftstore.TLSConfig{}) {
 		if files.CertFile == "" || files.KeyFile == "" || files.CAFile == "" {
-			return cli.UsageError("--raft-cert, --raft-key and --raft-ca must be set together")
+			return nil, cli.UsageError("--raft-cert, --raft-key and --raft-ca must be set together")
 		}
-		cfg.RaftTLS = &files
-		return nil
+		return &files, nil
 	}
 	if exposed && !f.auth.AllowUnauthenticated {
-		return cli.UsageError("--raft-addr %s can be reached from other machines, and anyone who can reach it can write to the log: "+
-			"use --raft-cert, --raft-key and --raft-ca, or --allow-unauthenticated", cfg.RaftAddr)
+		return nil, cli.UsageError("--raft-addr %s can be reached from other machines, and anyone who can reach it can write to the log: "+
+			"use --raft-cert, --raft-key and --raft-ca, or --allow-unauthenticated", listen)
 	}
-	return nil
+	return nil, nil
 }
 
-// applyAccess sets the fields of cfg that say who may use the REST port, the Spark port and the web UI, and returns the
-// mistakes in their flags. cfg.RESTAddr must be set.
-func (f *serveFlags) applyAccess(cfg *node.Config) error {
-	cfg.REST.TLS, cfg.WebTLS = f.restTLS, f.webTLS
-	if f.webTLS.CertFile != "" { // over HTTPS, the web UI accepts the same client certificates as the REST port
-		cfg.WebTLS.ClientCAFile = f.restTLS.ClientCAFile
-	}
-	cfg.REST.Auth = f.auth
-	errs := []error{f.applyNames(cfg)}
-	// parseOrRecord parses the networks of a flag, and adds any error to errs.
-	parseOrRecord := func(flag string, texts []string) []netip.Prefix {
-		list, err := parseNetworks(flag, texts)
-		errs = append(errs, err)
-		return list
-	}
-	cfg.REST.Auth.AllowedNetworks = parseOrRecord("--allow-from", f.allowFrom)
-	cfg.REST.Auth.TrustedNetworks = parseOrRecord("--trust-from", f.trustFrom)
-	if f.sparkPort != -1 { // -1 disables the port
-		host, _, _ := net.SplitHostPort(cfg.RESTAddr)
-		cfg.SparkAddr = net.JoinHostPort(host, strconv.Itoa(f.sparkPort))
+// restAuth returns who may use the REST port, the Spark port and the web UI, and the mistakes in those flags.
+func (f *serveFlags) restAuth() (rest.AuthConfig, error) {
+	auth := f.auth
+	var rolesErr, allowErr, trustErr error
+	auth.CertificateRoles, rolesErr = parseRoles(f.clientRoles)
+	auth.AllowedNetworks, allowErr = parseNetworks("--allow-from", f.allowFrom)
+	auth.TrustedNetworks, trustErr = parseNetworks("--trust-from", f.trustFrom)
+	return auth, cli.JoinErrors(cmp.Or(checkHostNames(auth.HostNames), rolesErr), allowErr, trustErr)
+}
+
+// checkAccess returns the mistakes in the flags for the Spark port, HTTPS and authentication that depend on each other.
+func (f *serveFlags) checkAccess() error {
+	var errs []error
+	if f.sparkPort != -1 {
 		errs = append(errs, checkPort("--spark-port", f.sparkPort))
 		if len(f.trustFrom) == 0 {
 			errs = append(errs, cli.UsageError("--spark-port needs --trust-from, the networks that may use it"))
@@ -229,23 +240,28 @@ func (f *serveFlags) applyAccess(cfg *node.Config) error {
 	return cli.JoinErrors(errs...)
 }
 
-// applyNames checks the host names that clients may use for the node, and sets the roles of client certificates.
-func (f *serveFlags) applyNames(cfg *node.Config) error {
-	for _, name := range f.auth.HostNames {
+// checkHostNames checks the values of --allow-host.
+func checkHostNames(names []string) error {
+	for _, name := range names {
 		if name == "" || strings.ContainsAny(name, ":/* ") {
 			return cli.UsageError("--allow-host %s: must be a host name without a port", name)
 		}
 	}
-	cfg.REST.Auth.CertificateRoles = make(map[string]fsm.Role)
-	for _, text := range f.clientRoles {
+	return nil
+}
+
+// parseRoles parses the values of --rest-client-role.
+func parseRoles(texts []string) (map[string]fsm.Role, error) {
+	roles := make(map[string]fsm.Role)
+	for _, text := range texts {
 		at := strings.LastIndex(text, "=") // the name may contain = itself
 		role, err := fsm.ParseRole(text[at+1:])
 		if at <= 0 || err != nil {
-			return cli.UsageError("--rest-client-role %s: must be NAME=read, NAME=submit or NAME=operate", text)
+			return nil, cli.UsageError("--rest-client-role %s: must be NAME=read, NAME=submit or NAME=operate", text)
 		}
-		cfg.REST.Auth.CertificateRoles[text[:at]] = role
+		roles[text[:at]] = role
 	}
-	return nil
+	return roles, nil
 }
 
 // bareHost validates text, the value of --host, and returns it without the brackets of an IPv6 address.

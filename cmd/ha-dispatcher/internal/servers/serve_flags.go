@@ -1,7 +1,6 @@
 package servers
 
 import (
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -10,7 +9,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -31,10 +29,6 @@ type serveFlags struct {
 	properties cli.PropertyFlags
 	backups    backupFlags
 	verbose    bool
-
-	// These are not flags. The command sets them before it calls config.
-	out     io.Writer // receives the settings with --verbose, and the warnings of 'config check'
-	version string    // the program's version
 
 	// Replication and storage.
 	nodeID, dataDir          string
@@ -160,10 +154,10 @@ func (f *backupFlags) register(fl *pflag.FlagSet) {
 	fl.BoolVar(&f.WithFiles, "backup-with-files", false, "include the uploaded files in each backup")
 }
 
-// apply validates the flags and sets cfg.Backup. cfg.DataDir must be set.
-func (f *backupFlags) apply(cfg *node.Config) (err error) {
-	if cfg.Backup, err = f.Resolve(cfg.DataDir, f.flags.Changed); err != nil {
-		return cli.WithExitCode(cli.ExitUsage, err)
+// options validates the flags, and returns the options of a node with this data directory.
+func (f *backupFlags) options(dataDir string) (o backup.Options, err error) {
+	if o, err = f.Resolve(dataDir, f.flags.Changed); err != nil {
+		return o, cli.WithExitCode(cli.ExitUsage, err)
 	}
-	return nil
+	return o, nil
 }

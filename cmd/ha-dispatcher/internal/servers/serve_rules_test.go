@@ -30,7 +30,7 @@ func cleanEnv(t *testing.T) {
 func serveConfig(t *testing.T, args ...string) (node.Config, string, error) {
 	t.Helper()
 	var out bytes.Buffer
-	f := &serveFlags{out: &out}
+	f := new(serveFlags)
 	c := newServe()
 	c.ResetFlags()
 	f.register(c)
@@ -38,7 +38,7 @@ func serveConfig(t *testing.T, args ...string) (node.Config, string, error) {
 	if _, err := f.applyConfigFile(c.Flags()); err != nil {
 		return node.Config{}, "", err
 	}
-	cfg, err := f.config()
+	cfg, err := f.config("", &out)
 	return cfg, out.String(), err
 }
 
