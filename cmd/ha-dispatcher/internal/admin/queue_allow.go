@@ -113,12 +113,8 @@ func (f *allowFlags) quotaChange(c *cobra.Command, queue string, users []string)
 	if len(f.remove) > 0 {
 		change.RemoveUsers = &f.remove
 	}
-	if c.Flags().Changed("private") {
-		change.Private = &f.private
-	}
-	if c.Flags().Changed("stand-in") {
-		change.StandIn = &f.standIn
-	}
+	change.Private = cli.IfGiven(c.Flags(), "private", f.private)
+	change.StandIn = cli.IfGiven(c.Flags(), "stand-in", f.standIn)
 	if f.taskUser == "none" { // not "", which an unset shell variable would give
 		change.TaskUser = new("")
 	} else if f.taskUser != "" {

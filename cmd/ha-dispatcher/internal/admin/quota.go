@@ -115,24 +115,14 @@ With spark.mesos.dispatcher.fairShares, busy queues of equal priority divide the
 // quotaChange returns a change with the limits that were given on the command line of c. The caller fills in the queue
 // or the user. It is a usage error to give no limit.
 func (f *limitFlags) quotaChange(c *cobra.Command) (q api.QuotaChange, err error) {
-	given := c.Flags().Changed
-	if given("running") {
-		q.Running = &f.running
-	}
-	if given("cores") {
-		q.Cores = &f.cores
-	}
-	if given("total-cores") {
-		q.TotalCores = &f.totalCores
-	}
-	if given("guaranteed-cores") {
-		q.GuaranteedCores = &f.guaranteedCores
-	}
-	if given("firm") {
-		q.Firm = &f.firm
-	}
-	if given("weight") {
-		q.Weight = &f.weight
+	fl := c.Flags()
+	q = api.QuotaChange{
+		Running:         cli.IfGiven(fl, "running", f.running),
+		Cores:           cli.IfGiven(fl, "cores", f.cores),
+		TotalCores:      cli.IfGiven(fl, "total-cores", f.totalCores),
+		GuaranteedCores: cli.IfGiven(fl, "guaranteed-cores", f.guaranteedCores),
+		Firm:            cli.IfGiven(fl, "firm", f.firm),
+		Weight:          cli.IfGiven(fl, "weight", f.weight),
 	}
 	if f.weight < 0 {
 		return q, cli.UsageError("--weight %g: must be a number such as 3 or 0.5; 0 restores the default", f.weight)

@@ -86,6 +86,14 @@ func normalizeDays(text string) (string, error) {
 	return strconv.Itoa(int(d / units.Day)), nil
 }
 
+// IfGiven returns a pointer to value if the flag with the given name was set, and otherwise nil.
+func IfGiven[T any](fl *pflag.FlagSet, name string, value T) *T {
+	if !fl.Changed(name) {
+		return nil
+	}
+	return &value
+}
+
 // Age is the value of a flag that takes a positive duration, such as --since. It is zero if the flag is not set.
 type Age time.Duration
 

@@ -48,8 +48,7 @@ The exit code is 1 if an acknowledged submission is missing, or if no request su
 			if c.Flags().Changed("status-share") && f.cfg.Mode != loadgen.Mixed {
 				c.PrintErrln("warning: --status-share has no effect without --mode mixed")
 			}
-			f.stderr = c.ErrOrStderr()
-			return f.run(c.Context())
+			return f.run(c.Context(), c.ErrOrStderr())
 		},
 	}
 
@@ -91,83 +90,79 @@ The exit code is 1 if an acknowledged submission is missing, or if no request su
 // benchFlags holds the flags of 'bench'. Most of them set a field of cfg directly.
 type benchFlags struct {
 	cfg            loadgen.Config
-	conf           []string // --conf, which completeConfig turns into cfg.Extra
+	conf           []string // --conf, which config turns into cfg.Extra
 	credentials    cli.Credentials
 	noVerify, json bool
-	stderr         io.Writer
 }
 
 // numStatusDrivers is how many drivers --mode status submits first, in order to have something to query.
 const numStatusDrivers = 200
 
 // run runs the benchmark, verifies that the acknowledged submissions exist, and prints the report.
-func (f *benchFlags) run(ctx context.Context) error {
-	if err := f.completeConfig(); err != nil {
+func (f *benchFlags) run(ctx context.Context, stderr io.Writer) error {
+	cfg, err := f.config()
+	if err != nil {
 		return err
 	}
-	if f.cfg.Mode == loadgen.Status {
-		setup := f.cfg
+	if cfg.Mode == loadgen.Status {
+		setup := cfg
 		setup.Mode, setup.Count = loadgen.Submit, numStatusDrivers
 		setup.Rate, setup.Duration = 0, 0 // as fast as possible, and without a time limit
 		r, err := loadgen.Run(ctx, setup)
 		if err != nil {
 			return cli.UsageError("%v", err)
 		}
-		f.cfg.IDs = r.IDs
+		cfg.IDs = r.IDs
 		if len(r.IDs) == 0 {
 			return fmt.Errorf("no driver could be submitted for the status queries: %s", r.Submit.FirstError)
 		}
 	}
-	r, err := loadgen.Run(ctx, f.cfg)
+	r, err := loadgen.Run(ctx, cfg)
 	if err != nil {
 		return cli.UsageError("%v", err)
 	}
 	switch {
 	case f.noVerify || len(r.IDs) == 0: // nothing to verify
 	case ctx.Err() != nil:
-		fmt.Fprintln(f.stderr, "warning: interrupted, so the acknowledged submissions were not checked")
+		fmt.Fprintln(stderr, "warning: interrupted, so the acknowledged submissions were not checked")
 	default:
-		if r.Verified, err = loadgen.Verify(ctx, f.cfg, r.IDs); err != nil {
+		if r.Verified, err = loadgen.Verify(ctx, cfg, r.IDs); err != nil {
 			return err
 		}
 	}
 	if err := f.print(r); err != nil {
 		return err
 	}
-	return f.checkReport(r)
+	return checkReport(r, stderr)
 }
 
-// completeConfig fills in the fields of f.cfg that no flag sets directly, and the default number of requests.
-func (f *benchFlags) completeConfig() error {
-	if f.cfg.Count == 0 && f.cfg.Duration == 0 {
-		f.cfg.Count = 2000
+// config returns f.cfg with the fields that no flag sets directly, the default number of requests, and each server as a URL.
+func (f *benchFlags) config() (cfg loadgen.Config, err error) {
+	cfg = f.cfg
+	if cfg.Count == 0 && cfg.Duration == 0 {
+		cfg.Count = 2000
 	}
-	f.cfg.Extra = make(map[string]string)
+	cfg.Extra = make(map[string]string)
 	for _, kv := range f.conf {
 		k, v, found := strings.Cut(kv, "=")
 		if !found {
-			return cli.UsageError("--conf %s: must be KEY=VALUE", kv)
+			return cfg, cli.UsageError("--conf %s: must be KEY=VALUE", kv)
 		}
-		f.cfg.Extra[k] = v
+		cfg.Extra[k] = v
 	}
-	return f.configureConnection()
-}
-
-// configureConnection loads the credentials, and turns each server of the form host:port into a URL.
-func (f *benchFlags) configureConnection() (err error) {
-	if f.cfg.Token, f.cfg.TLS, err = f.credentials.Load(); err != nil {
-		return err
+	if cfg.Token, cfg.TLS, err = f.credentials.Load(); err != nil {
+		return cfg, err
 	}
 	scheme := "http://"
-	if f.cfg.TLS != nil {
+	if cfg.TLS != nil {
 		scheme = "https://"
 	}
-	for i, server := range f.cfg.Servers {
+	for i, server := range cfg.Servers {
 		if _, _, err := net.SplitHostPort(server); err == nil && !strings.Contains(server, "/") {
-			f.cfg.Servers[i] = scheme + server
+			cfg.Servers[i] = scheme + server
 		}
 	}
-	return nil
+	return cfg, nil
 }
 
 // print writes the report to standard output, as a table or, with --json, as JSON.
@@ -180,7 +175,7 @@ func (f *benchFlags) print(r *loadgen.Report) error {
 
 // checkReport returns an error if an acknowledged submission is missing, or if no request has succeeded. A full queue
 // only gets a warning.
-func (f *benchFlags) checkReport(r *loadgen.Report) error {
+func checkReport(r *loadgen.Report, stderr io.Writer) error {
 	succeeded := 0
 	var firstError string
 	for _, s := range []*loadgen.Stats{r.Submit, r.Status} {
@@ -199,8 +194,8 @@ func (f *benchFlags) checkReport(r *loadgen.Report) error {
 	case succeeded == 0:
 		return fmt.Errorf("no request succeeded: %s",
 			cmp.Or(firstError, "the benchmark ended before any was sent; raise --rate or --duration"))
-	case refusal.QueueFull.Matches("", firstError):
-		fmt.Fprintf(f.stderr, "warning: the queue was full; raise the server's %s\n", sparkconf.MaxDrivers.Name)
+	case refusal.QueueFull.Matches("", firstError): // Spark's protocol has no codes
+		fmt.Fprintf(stderr, "warning: the queue was full; raise the server's %s\n", sparkconf.MaxDrivers.Name)
 	}
 	return nil
 }

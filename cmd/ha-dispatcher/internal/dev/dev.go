@@ -17,9 +17,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// noBackends is the argument of 'serve' that keeps a node from running executors for applications.
-const noBackends = "--backends=false"
-
 // newDev returns the 'dev' command, which runs a cluster and a small Mesos as child processes.
 func newDev() *cobra.Command {
 	var options devcluster.Options
@@ -44,7 +41,7 @@ Spark drivers get their executors from the nodes, unless you set spark.mesos.dis
 			// master is the Spark master of the submitted drivers. Without backends, they run their tasks themselves.
 			master := "spark+mesos://"
 			if !backends {
-				options.NodeArgs = append(options.NodeArgs, noBackends)
+				options.NodeArgs = append(options.NodeArgs, "--backends=false")
 				master = "local[2]"
 			}
 			// Use the longer timeouts. All nodes share one disk, so replacing a slow leader would gain nothing.
@@ -54,8 +51,7 @@ Spark drivers get their executors from the nodes, unless you set spark.mesos.dis
 			if options.MesosURL == "" && options.PropertiesFile == "" {
 				options.Conf = append([]string{sparkconf.DriverMaster.Name + "=" + master}, options.Conf...)
 			}
-			temporary := options.DataDir == ""
-			if temporary {
+			if options.DataDir == "" {
 				dir, err := os.MkdirTemp("", "ha-dispatcher-dev-")
 				if err != nil {
 					return err
@@ -63,7 +59,7 @@ Spark drivers get their executors from the nodes, unless you set spark.mesos.dis
 				defer os.RemoveAll(dir)
 				options.DataDir = dir
 			}
-			return runDev(c.Context(), options)
+			return runDev(c.Context(), options, backends)
 		},
 	}
 
@@ -94,8 +90,8 @@ func serverList(nodes []devcluster.NodeInfo) string {
 	return strings.Join(hosts, ",")
 }
 
-// runDev starts the cluster, prints its addresses, and runs it until ctx is done.
-func runDev(ctx context.Context, o devcluster.Options) error {
+// runDev starts the cluster, prints its addresses, and runs it until ctx is done. backends is the value of --backends.
+func runDev(ctx context.Context, o devcluster.Options, backends bool) error {
 	fmt.Fprintln(os.Stderr, "starting a cluster on this machine …")
 	startCtx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -109,7 +105,7 @@ func runDev(ctx context.Context, o devcluster.Options) error {
 	for _, n := range info.Nodes {
 		fmt.Printf("node %-5s rest %s  pages %s  pid %d\n", n.ID, n.REST, n.WebUI, n.PID)
 	}
-	if !slices.Contains(o.NodeArgs, noBackends) {
+	if backends {
 		fmt.Printf("for a shell with executors, run: %s spark --server %s pyspark\n", os.Args[0], serverList(info.Nodes))
 	}
 	fmt.Println("ready")

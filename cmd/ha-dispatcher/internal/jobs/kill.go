@@ -42,9 +42,17 @@ With --json, it prints one line for each driver that was killed.`,
 				return err
 			}
 			return cli.WithClient(&cf, func(cl *client.Client) error {
-				isActive := func(d api.Summary) bool { return d.FinishedAt == nil }
+				if len(words) == 0 {
+					active, err := sel.matching(c.Context(), cl, "kill", func(d api.Summary) bool { return d.FinishedAt == nil })
+					if err != nil {
+						return err
+					}
+					if words, err = sel.confirm(c.Context(), "kill", active); err != nil {
+						return err
+					}
+				}
 				var killed []string
-				err := sel.forEach(c.Context(), cl, words, "kill", isActive, func(id string) error {
+				err := sel.forEach(c.Context(), cl, words, func(id string) error {
 					reply, err := cl.Kill(c.Context(), id, client.NewKey())
 					// With --wait, the user only wants the driver to be gone, so it may have ended already.
 					if err != nil && (!wait || !endedBeforeKill(c.Context(), cl, id, err)) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,13 +22,18 @@ import (
 // previous one. When filters select the drivers, the command follows these links, so that repeating it does not run a
 // job twice. Any record in a chain may already have been deleted from the history.
 
+// resubmitFlags holds the flags of 'resubmit'.
+type resubmitFlags struct {
+	sel     selection
+	waiting waitFlags
+	key     string // --idempotency-key
+	again   bool
+}
+
 // newResubmit returns the 'resubmit' command.
 func newResubmit() *cobra.Command {
 	var cf cli.ClientFlags
-	sel := selection{oldestFirst: true}
-	var wf waitFlags
-	var key string // --idempotency-key
-	var again bool
+	var f resubmitFlags
 	c := &cobra.Command{
 		Use:   "resubmit [DRIVER-ID…]",
 		Short: "Submit drivers again with their original settings",
@@ -56,76 +62,22 @@ and B, only B is resubmitted.
   ha-dispatcher resubmit --failed --since 12h --cause 'no space left on device'`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, words []string) error {
-			if err := errors.Join(sel.check(c, words), wf.check(&cf)); err != nil {
+			if err := errors.Join(f.sel.check(c, words), f.waiting.check(&cf)); err != nil {
 				return err
 			}
-			if wf.follow && len(words) != 1 {
+			if f.waiting.follow && len(words) != 1 {
 				return cli.UsageError("--follow prints the output of one driver: name it, or use --wait")
 			}
-			return cli.WithClient(&cf, func(cl *client.Client) error {
-				// With filters, the server also skips drivers that a concurrent command has just resubmitted.
-				resubmit := cl.Resubmit
-				if len(words) == 0 && !again {
-					resubmit = cl.ResubmitOnce
-				}
-				var skipped []string // the IDs of the selected drivers whose job had been resubmitted already
-				sel.narrow = func(drivers []api.Summary) (pending []api.Summary, err error) {
-					if again {
-						return latestPerJob(c.Context(), cl, drivers)
-					}
-					pending, skipped, err = sel.splitRepeats(c.Context(), cl, drivers, key != "")
-					return pending, err
-				}
-				started := map[string]bool{} // the IDs of the new drivers
-				key := cmp.Or(key, client.NewKey())
-				var reports []func() error // these wait for a driver, so they run only after all are submitted
-				isEnded := func(d api.Summary) bool { return d.FinishedAt != nil }
-				err := sel.forEach(c.Context(), cl, words, "resubmit", isEnded, func(id string) error {
-					// Each resubmission is a request of its own, and needs its own idempotency key.
-					driverKey := key
-					if len(words) != 1 {
-						driverKey += "-" + id
-					}
-					reply, err := resubmit(c.Context(), id, driverKey)
-					if err != nil {
-						return withRetryHint(err, key)
-					}
-					if reply.Skipped {
-						skipped = append(skipped, id)
-						return nil
-					}
-					started[reply.ID] = true
-					rcpt := receipt{
-						id: reply.ID, warnings: reply.Warnings, reply: reply, Repeated: reply.Repeated,
-					}
-					report := func() error { return wf.report(c.Context(), cl, &cf, rcpt) }
-					if wf.wait || wf.follow {
-						reports = append(reports, report)
-						return nil
-					}
-					return report()
-				})
-				if len(skipped) > 0 {
-					fmt.Fprintf(c.ErrOrStderr(), "skipped %s whose job had been resubmitted already; 'ha-dispatcher status %s' shows more, and --again overrides this\n",
-						wording.Count(float64(len(skipped)), "driver"), skipped[0])
-				}
-				for _, report := range reports {
-					err = errors.Join(err, report())
-				}
-				if wf.wait {
-					err = errors.Join(err, awaitSkipped(c.Context(), cl, &cf, skipped, started))
-				}
-				return err
-			})
+			return cli.WithClient(&cf, func(cl *client.Client) error { return f.run(c, cl, &cf, words) })
 		},
 	}
 
 	cf.Register(c)
-	sel.register(c)
-	c.Flags().BoolVar(&sel.failed, "failed", false, failedUsage)
-	c.Flags().BoolVar(&again, "again", false, "also select drivers that have been resubmitted already; this can run a job twice")
-	wf.register(c.Flags())
-	c.Flags().StringVar(&key, "idempotency-key", "", keyUsage)
+	f.sel.register(c)
+	c.Flags().BoolVar(&f.sel.failed, "failed", false, failedUsage)
+	c.Flags().BoolVar(&f.again, "again", false, "also select drivers that have been resubmitted already; this can run a job twice")
+	f.waiting.register(c.Flags())
+	c.Flags().StringVar(&f.key, "idempotency-key", "", keyUsage)
 	cli.Optional(c.Flags(), "--idempotency-key")
 	cli.NeverAValue(c.Flags(), "--failed", "--idempotency-key")
 	cli.NotARequiredValue(c.Flags(), "--again")
@@ -133,6 +85,75 @@ and B, only B is resubmitted.
 	cli.GroupFlags(c, "Resubmitting", "latest", "again", "yes", "idempotency-key")
 	cli.GroupFlags(c, "Waiting and output", "wait", "follow", "stderr", "json")
 	return c
+}
+
+// run resubmits the drivers that names identifies, or else those that the filters select, and reports the results.
+func (f *resubmitFlags) run(c *cobra.Command, cl *client.Client, cf *cli.ClientFlags, names []string) (err error) {
+	ctx, words, resubmit := c.Context(), names, cl.Resubmit
+	var skipped []string // the IDs of the selected drivers whose job had been resubmitted already
+	if len(names) == 0 {
+		words, skipped, err = f.selectByFilter(ctx, cl) // after an error, the skipped drivers are still reported
+		if !f.again {
+			resubmit = cl.ResubmitOnce // also skips drivers that a concurrent command has just resubmitted
+		}
+	}
+	started := map[string]bool{} // the IDs of the new drivers
+	key := cmp.Or(f.key, client.NewKey())
+	var toAwait []receipt // reported only after all drivers are submitted
+	submitErr := f.sel.forEach(ctx, cl, words, func(id string) error {
+		// Each resubmission is a request of its own, and needs its own idempotency key.
+		driverKey := key
+		if len(names) != 1 {
+			driverKey += "-" + id
+		}
+		reply, err := resubmit(ctx, id, driverKey)
+		if err != nil {
+			return withRetryHint(err, key)
+		}
+		if reply.Skipped {
+			skipped = append(skipped, id)
+			return nil
+		}
+		started[reply.ID] = true
+		rcpt := receipt{id: reply.ID, warnings: reply.Warnings, reply: reply, Repeated: reply.Repeated}
+		if f.waiting.wait || f.waiting.follow {
+			toAwait = append(toAwait, rcpt)
+			return nil
+		}
+		return f.waiting.report(ctx, cl, cf, rcpt)
+	})
+	err = cmp.Or(err, submitErr)
+	if len(skipped) > 0 {
+		fmt.Fprintf(c.ErrOrStderr(), "skipped %s whose job had been resubmitted already; 'ha-dispatcher status %s' shows more, "+
+			"and --again overrides this\n", wording.Count(float64(len(skipped)), "driver"), skipped[0])
+	}
+	for _, rcpt := range toAwait {
+		err = errors.Join(err, f.waiting.report(ctx, cl, cf, rcpt))
+	}
+	if f.waiting.wait {
+		err = errors.Join(err, awaitSkipped(ctx, cl, cf, skipped, started))
+	}
+	return err
+}
+
+// selectByFilter returns the IDs of the drivers to resubmit, oldest first, once the user has confirmed them. skipped has
+// the matching drivers whose job had been resubmitted already.
+func (f *resubmitFlags) selectByFilter(ctx context.Context, cl *client.Client) (ids, skipped []string, err error) {
+	drivers, err := f.sel.matching(ctx, cl, "resubmit", func(d api.Summary) bool { return d.FinishedAt != nil })
+	if err != nil {
+		return nil, nil, err
+	}
+	if f.again {
+		drivers, err = latestPerJob(ctx, cl, drivers)
+	} else {
+		drivers, skipped, err = f.sel.splitRepeats(ctx, cl, drivers, f.key != "")
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	ids, err = f.sel.confirm(ctx, "resubmit", drivers)
+	slices.Reverse(ids)
+	return ids, skipped, err
 }
 
 // awaitSkipped follows each skipped driver to its latest resubmission, and waits for that one. awaited has the drivers

@@ -21,10 +21,7 @@ import (
 type selection struct {
 	filter
 	finder
-	yes         bool // --yes: skip the confirmation
-	oldestFirst bool // process the drivers that the flags select in the order of their submission
-	// narrow, if set, receives the drivers that the flags select, and returns those that still need the change.
-	narrow func([]api.Summary) ([]api.Summary, error)
+	yes bool // --yes: skip the confirmation
 }
 
 // register declares the filter flags, --latest and --yes on c.
@@ -49,25 +46,17 @@ func (s *selection) check(c *cobra.Command, words []string) error {
 	return nil
 }
 
-// forEach calls do for each driver that words name. If words is empty, it instead uses the eligible drivers that match
-// the flags, once the user has confirmed them. verb names the action in messages, such as "kill".
+// forEach calls do for each driver that words name. With filters, words are the IDs from confirm, which need no lookup.
 //
 // A failure for one driver does not stop the others, and forEach returns all errors together.
-func (s *selection) forEach(ctx context.Context, cl *client.Client, words []string, verb string,
-	eligible func(api.Summary) bool, do func(id string) error) error {
-	find := s.resolve
-	if len(words) == 0 {
-		var err error
-		if words, err = s.selectByFilter(ctx, cl, verb, eligible); err != nil {
-			return err
-		}
-		// words are complete IDs, which need no lookup.
-		find = func(_ context.Context, _ *client.Client, id string) (string, error) { return id, nil }
-	}
+func (s *selection) forEach(ctx context.Context, cl *client.Client, words []string, do func(id string) error) error {
 	var errs []error
 	anyChanged := false
-	for _, word := range words {
-		id, err := find(ctx, cl, word)
+	for _, id := range words {
+		var err error
+		if s.isEmpty() {
+			id, err = s.resolve(ctx, cl, id)
+		}
 		if err == nil {
 			if err = do(id); err == nil {
 				anyChanged = true
@@ -88,11 +77,9 @@ func (s *selection) forEach(ctx context.Context, cl *client.Client, words []stri
 // maxDriversInPrompt is how many drivers the confirmation prompt shows.
 const maxDriversInPrompt = 30
 
-// selectByFilter returns the IDs of the eligible drivers that match the flags. Unless --yes is set, it lists the
-// drivers on standard error and asks for confirmation. It is an error if no driver is eligible, but not if narrow
-// removes them all.
-func (s *selection) selectByFilter(ctx context.Context, cl *client.Client, verb string,
-	eligible func(api.Summary) bool) (ids []string, err error) {
+// matching returns the eligible drivers that match the flags, latest first. It is an error if there are none. verb names
+// the action in messages, such as "kill".
+func (s *selection) matching(ctx context.Context, cl *client.Client, verb string, eligible func(api.Summary) bool) ([]api.Summary, error) {
 	all, err := s.listDrivers(ctx, cl, 0)
 	if err != nil {
 		return nil, err
@@ -105,16 +92,14 @@ func (s *selection) selectByFilter(ctx context.Context, cl *client.Client, verb 
 	if len(drivers) == 0 {
 		return nil, fmt.Errorf("no driver to %s among the %d that these flags select", verb, matching)
 	}
-	if s.narrow != nil {
-		if drivers, err = s.narrow(drivers); err != nil {
-			return nil, err
-		}
-	}
+	return drivers, nil
+}
+
+// confirm returns the IDs of drivers. Unless --yes is set, it first lists the drivers on standard error and asks for
+// confirmation.
+func (s *selection) confirm(ctx context.Context, verb string, drivers []api.Summary) (ids []string, err error) {
 	for _, d := range drivers {
 		ids = append(ids, d.ID)
-	}
-	if s.oldestFirst {
-		slices.Reverse(ids)
 	}
 	if s.yes || len(ids) == 0 {
 		return ids, nil

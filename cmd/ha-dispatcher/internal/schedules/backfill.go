@@ -160,7 +160,7 @@ func (f *backfillFlags) start(ctx context.Context, cl *client.Client, name strin
 	// Print this last. Otherwise, the times of a dry run would seem to continue the list of those left out.
 	defer reportLeftOut(out, name)
 	if !f.dryRun && len(out.Times) > 0 {
-		return showRuns(out, nil, name, asJSON)
+		return showRuns(out, name, asJSON)
 	}
 	return cli.Show(asJSON, out, func(w io.Writer) {
 		for _, t := range out.Times {

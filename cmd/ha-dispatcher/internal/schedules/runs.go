@@ -54,14 +54,16 @@ func newScheduleRun() *cobra.Command {
 				run = cl.RunScheduleNow
 			}
 			out, err := run(ctx, args[0])
-			// The response lists a time if the run stands in for an uncertain one, instead of running for the current
-			// time.
-			if err == nil && len(out.Times) > 0 {
+			if err != nil {
+				return err
+			}
+			// The response lists a time if the run stands in for an uncertain one, instead of running for the current time.
+			if len(out.Times) > 0 {
 				fmt.Fprintf(os.Stderr,
 					"this run is for %s, the latest time that was uncertain after a restore; --now runs for the current time\n",
 					out.Times[0].Format(time.RFC3339))
 			}
-			return showRuns(out, err, args[0], asJSON)
+			return showRuns(out, args[0], asJSON)
 		})
 	c.Long = `Starts a run for the current time, even if the schedule is paused.
 
@@ -74,11 +76,8 @@ runs the latest of those times instead, unless you add --now.`
 }
 
 // showRuns prints the response to a request for runs of the named schedule: the ID of the driver that has started, or
-// else that the run has to wait. If the request has failed with err, showRuns just returns err.
-func showRuns(out *api.ScheduledRuns, err error, name string, asJSON bool) error {
-	if err != nil {
-		return err
-	}
+// else that the run has to wait.
+func showRuns(out *api.ScheduledRuns, name string, asJSON bool) error {
 	return cli.Show(asJSON, out, func(w io.Writer) {
 		if out.DriverID != "" {
 			fmt.Fprintln(w, out.DriverID)

@@ -36,8 +36,7 @@ func newScheduleSet() *cobra.Command {
 			if s.Overlap == "" {
 				c.PrintErrln("warning: --overlap is empty, so the schedule uses forbid. Is a variable unset?")
 			}
-			catchUpMs := catchUp.Milliseconds()
-			s.CatchUpMs, s.JitterMs = &catchUpMs, jitter.Milliseconds()
+			s.CatchUpMs, s.JitterMs = new(catchUp.Milliseconds()), jitter.Milliseconds()
 			if s.Submission, err = driverFlags.WithUploads(ctx, c, cl, s.Submission, false); err != nil {
 				return err
 			}

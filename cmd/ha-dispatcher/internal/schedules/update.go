@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/jobs"
@@ -148,15 +147,15 @@ func (f *updateFlags) buildUpdate(c *cobra.Command, words []string) (u api.Sched
 		return u, cli.UsageError("specify the application and its arguments only once")
 	}
 	u = api.ScheduleUpdate{
-		Cron:        ifGiven(fl, "cron", f.cron),
-		Timezone:    ifGiven(fl, "timezone", f.timezone),
-		Overlap:     ifGiven(fl, "overlap", f.overlap),
-		CatchUpMs:   ifGiven(fl, "catch-up", f.catchUp.Milliseconds()),
-		JitterMs:    ifGiven(fl, "jitter", f.jitter.Milliseconds()),
-		Keep:        ifGiven(fl, "keep", f.keep),
-		AppResource: ifGiven(fl, "resource", f.resource),
-		MainClass:   ifGiven(fl, "class", f.Class),
-		AppArgs:     ifGiven(fl, "arg", f.args),
+		Cron:        cli.IfGiven(fl, "cron", f.cron),
+		Timezone:    cli.IfGiven(fl, "timezone", f.timezone),
+		Overlap:     cli.IfGiven(fl, "overlap", f.overlap),
+		CatchUpMs:   cli.IfGiven(fl, "catch-up", f.catchUp.Milliseconds()),
+		JitterMs:    cli.IfGiven(fl, "jitter", f.jitter.Milliseconds()),
+		Keep:        cli.IfGiven(fl, "keep", f.keep),
+		AppResource: cli.IfGiven(fl, "resource", f.resource),
+		MainClass:   cli.IfGiven(fl, "class", f.Class),
+		AppArgs:     cli.IfGiven(fl, "arg", f.args),
 	}
 	if len(words) > 0 {
 		u.AppResource = &words[0]
@@ -259,12 +258,4 @@ func printEarlierUploads(c *cobra.Command, before, after []scheduleUpload, reque
 	if len(removed) > 0 {
 		c.PrintErrf("removed from the schedule: %s\n", strings.Join(removed, ", "))
 	}
-}
-
-// ifGiven returns a pointer to value if the flag with the given name was set, and otherwise nil.
-func ifGiven[T any](fl *pflag.FlagSet, name string, value T) *T {
-	if !fl.Changed(name) {
-		return nil
-	}
-	return &value
 }

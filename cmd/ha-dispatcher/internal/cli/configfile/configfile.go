@@ -158,7 +158,8 @@ func unquote(text string) (plain string, ok bool) {
 var flagPattern = regexp.MustCompile(`--([a-z-]+)`)
 
 // Annotate prefixes each line of an error message with the position in the file of the flag or path that the line
-// mentions. Other lines stay unchanged.
+// mentions. Other lines stay unchanged. It searches the text, because many of these errors come from packages that know
+// nothing of flags or files. Only the prefix depends on a match.
 func (f *File) Annotate(message string) string {
 	lines := strings.Split(message, "\n")
 	for i, text := range lines {
