@@ -129,7 +129,8 @@ func (f *serveFlags) checkMaster() error {
 // printSettings prints the settings for --verbose in the format of Spark's dispatcher, with secrets redacted.
 // propertiesPath is the file that conf was read from, if any.
 func (f *serveFlags) printSettings(out io.Writer, conf sparkconf.Conf, propertiesPath string) {
-	fmt.Fprintf(out, "Using host: %s\nUsing port: %d\nUsing webUiPort: %d\nFramework Name: %s\nUsing properties file: %s\nSpark Config properties set:\n",
+	fmt.Fprintf(out, "Using host: %s\nUsing port: %d\nUsing webUiPort: %d\nFramework Name: %s\n"+
+		"Using properties file: %s\nSpark Config properties set:\n",
 		f.host, f.port, f.webuiPort, f.name, propertiesPath)
 	redaction, err := sparkconf.Redaction(conf)
 	if err != nil { // the node will reject the invalid pattern at startup
