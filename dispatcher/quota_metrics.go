@@ -35,7 +35,8 @@ func newQuotaMetrics(state *fsm.State) *quotaMetrics {
 	const mib = 1 << 20
 	m := &quotaMetrics{state: state, driversLeft: prometheus.NewDesc("ha_dispatcher_queue_room",
 		"How many more drivers the cluster accepts before it reaches spark.mesos.maxDrivers. "+
-			"Drivers that are held back by a limit or a pause do not use up this room. With fair shares, the fullest queue counts.", nil, nil)}
+			"Drivers that are held back by a limit or a pause do not use up this room. "+
+			"With fair shares, each queue has its own room, and this is the smallest.", nil, nil)}
 	add := func(name, help string, value func(*api.Usage) float64) {
 		desc := prometheus.NewDesc("ha_dispatcher_quota_"+name, help, []string{"kind", "name"}, nil)
 		m.gauges = append(m.gauges, quotaGauge{desc, value})

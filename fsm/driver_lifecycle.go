@@ -196,7 +196,8 @@ func (t *txn) fireDriverWith(d, next *Driver, e driverEvent) *fsmpb.Result {
 	return nil
 }
 
-// checkLaunch allows only the next attempt of a driver that nothing holds back, within the limits of its user and its queue.
+// checkLaunch allows only the next attempt of a driver, and only if the driver is not held back
+// and fits the limits of its user and its queue.
 func checkLaunch(_ Driver, e driverEvent) error {
 	// The leader has planned the launch on an earlier state. The attempt number also makes a repeated intent harmless.
 	d, l := e.stored, e.launch
@@ -236,7 +237,7 @@ func attemptOfTask(driverID, taskID string) (number uint32, ok bool) {
 	return uint32(n), err == nil && TaskID(driverID, uint32(n)) == taskID && n <= maxImportedAttempt
 }
 
-// stopWaiting ends the wait, and any hold.
+// stopWaiting clears the start of the wait, and the flags that held the driver back for its schedule or for a driver that it replaces.
 func stopWaiting(d *Driver, _ driverEvent) {
 	d.WaitingMs = 0
 	d.Run.Held, d.Replacing = false, false
@@ -290,7 +291,7 @@ const (
 	dropWaitMaxMs = 10_000
 )
 
-// recordDrop marks the attempt as dropped, and delays any next one a little. That does not count as a retry.
+// recordDrop marks the attempt as dropped, and briefly delays the next attempt. That does not count as a retry.
 func recordDrop(d *Driver, e driverEvent) {
 	const maxDoublings = 10 // keeps the shift from overflowing
 	waitMs := int64(dropWaitMs) << min(d.Drops, maxDoublings)
@@ -302,7 +303,7 @@ func recordDrop(d *Driver, e driverEvent) {
 }
 
 // backOff counts the failure, and delays the next attempt: by 1 s, and then twice as long each time, up to the policy's limit.
-// If the policy says so, a long healthy run resets the series.
+// If the policy says so, a long healthy run resets the count and the delay.
 func backOff(d *Driver, e driverEvent) {
 	if e.t.ranLongEnough(e.stored.Current()) {
 		d.Retries, d.WaitSeconds = 0, 0
@@ -364,7 +365,8 @@ func announceDriver(d *Driver, e driverEvent) {
 	}
 }
 
-// endDriver moves the driver to the history, which frees its share of the limits. Then its schedule, or its replacement, may go on.
+// endDriver moves the driver to the history, which frees its share of the limits.
+// The next run of its schedule, or the driver that replaces it, may then start.
 func endDriver(d *Driver, e driverEvent) {
 	t := e.t
 	t.makeRoomInHistory(d)

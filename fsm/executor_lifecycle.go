@@ -156,8 +156,8 @@ func announceExecutor(x *Executor, e executorEvent) {
 	e.t.emitExecutorChange(x, e.name, e.stored.State)
 }
 
-// endExecutor explains the end, adds the executor's cost to its application, frees its share of the limits, and announces it.
-// A dropped launch, or an end that nobody asked for, may count against the agent and delay the next launch.
+// endExecutor records why the executor ended, adds its cost to its application, frees its share of the limits, and announces the end.
+// A dropped launch, or an unrequested end, may count as a failure of the agent and delay the next launch.
 func endExecutor(x *Executor, e executorEvent) {
 	t := e.t
 	if x.Reason == "" && e.status != nil {

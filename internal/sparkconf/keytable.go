@@ -36,7 +36,7 @@ var (
 	AppQueue = text(Key{Name: "spark.mesos.dispatcher.app.queue", Since: "ext", Readers: Dispatcher | Application,
 		Doc: "queue whose limits and guarantee apply to an application in client mode. On the nodes, it is the default for " +
 			"new applications that name none, and is ignored with a warning unless that queue is declared. " +
-			"If neither sets it, the application belongs to no queue. In cluster mode, the driver's queue applies instead"})
+			"If it is set in neither place, the application belongs to no queue. In cluster mode, the driver's queue applies instead"})
 
 	AppUsers = list(Key{Name: "spark.mesos.dispatcher.app.users", Since: "ext", Readers: Dispatcher,
 		Doc: "users that the nodes may run executors as, in addition to the drivers' user; * allows any user"})
@@ -75,7 +75,9 @@ var (
 		Doc: "ports that an agent must offer to run the driver"})
 
 	DriverDefaults = family(Key{Name: "spark.mesos.dispatcher.driverDefault.", Type: TypeText, Since: "2.1.0", Readers: Dispatcher,
-		Doc: "default value of the property named after the prefix, for drivers that do not set it. This includes the time limits, the retry limit and the queue. A node warns at startup about a default that has no effect, such as the size, constraints or environment of drivers"})
+		Doc: "default value of the property named after the prefix, for drivers that do not set it. " +
+			"This includes the time limits, the retry limit and the queue. A node warns at startup about a default that has " +
+			"no effect, such as one for the size, constraints or environment of drivers"})
 
 	DriverMaster = text(Key{Name: "spark.mesos.dispatcher.driverMaster", Since: "ext", Readers: Submission | Dispatcher,
 		Doc: "--master for drivers, instead of the dispatcher's own Mesos master. spark+mesos:// without hosts means the dispatcher's nodes, and does not need libmesos"})
@@ -85,7 +87,7 @@ var (
 
 	FairShares = boolean(Key{Name: "spark.mesos.dispatcher.fairShares", Default: "false", Since: "ext", Readers: Dispatcher,
 		Doc: "serves queues of equal priority by their weighted shares of the cluster, " +
-			"and the users of a queue by theirs, instead of the oldest job first"})
+			"and the users within a queue by their own shares, instead of serving the oldest job first"})
 
 	HistoryServerURL = text(Key{Name: "spark.mesos.dispatcher.historyServer.url", Since: "2.1.0", Readers: Dispatcher | WebUI,
 		Doc: "base URL of a Spark history server, for links to applications that have ended"})
@@ -95,13 +97,14 @@ var (
 
 	HoldCommandSet = integer(Key{Name: "spark.mesos.dispatcher.holdCommandSet", Min: atLeast(7), Since: "ext", Readers: Dispatcher,
 		Doc: "keeps the cluster from moving beyond this command set, so that an upgrade can be rolled back even after the last node. " +
-			"Newer features stay off until no member has it. [Upgrade](../runbooks.md#upgrade) lists the values"})
+			"Newer features stay off while any member has this setting. [Upgrade](../runbooks.md#upgrade) lists the values"})
 
 	HoldFor = duration(Key{Name: "spark.mesos.dispatcher.holdFor", Unit: "s", Default: "60s", Since: "ext", Readers: Dispatcher,
-		Doc: "minimum time for which a claim waits for later work to end, and maximum time for which its agent is kept from other frameworks"})
+		Doc: "how long the leader keeps the offers of a claimed agent from other frameworks at a time. It is also the minimum time " +
+			"for which a job that claims room waits for work that started after it"})
 
 	PreemptAfter = duration(Key{Name: "spark.mesos.dispatcher.preemptAfter", Unit: "s", Default: "30s", Since: "ext", Readers: Dispatcher,
-		Doc: "how long a job waits within its queue's guarantee before executors are preempted for it"})
+		Doc: "how long a job that fits its queue's guarantee waits before executors are preempted for it"})
 
 	PreemptGrace = duration(Key{Name: "spark.mesos.dispatcher.preemptGrace", Unit: "s", Default: "30s", Since: "ext", Readers: Dispatcher,
 		Doc: "how long a preempted executor has to decommission before it is killed; at most 30s"})
@@ -125,7 +128,10 @@ var (
 		Doc: "how often to ask Mesos for the state of all drivers"})
 
 	RequestsKept = integer(Key{Name: "spark.mesos.dispatcher.requestsKept", Default: "65536", Min: atLeast(1), Max: 10_000_000, Since: "ext", Readers: Dispatcher,
-		Doc: "how many requests to remember, so that a retry gets the original response; defaults to {default}. Requests with and without an `Idempotency-Key` are counted separately. Those with a key are kept for at least a day, up to four times this number. A request that created a driver or application does not count, and is remembered for as long as that record exists"})
+		Doc: "how many requests to remember, so that a retry gets the original response; defaults to {default}. " +
+			"Requests with and without an `Idempotency-Key` are counted separately. Those with a key are kept for at least a day, " +
+			"unless there are more than four times this number. A request that created a driver or application does not count, " +
+			"and is remembered for as long as that record exists"})
 
 	MaxRetries = integer(Key{Name: "spark.mesos.dispatcher.supervise.maxRetries", Default: "0", Min: atLeast(0), Max: 1_000_000, Since: "ext", Readers: Dispatcher,
 		Doc: "maximum number of restarts of a supervised driver; 0 means no limit"})
@@ -137,8 +143,8 @@ var (
 		Doc: "task states after which a supervised driver is restarted; by default, TASK_FAILED and the states of a lost task"})
 
 	TaskUser = text(Key{Name: "spark.mesos.dispatcher.taskUser", Since: "ext", Readers: Dispatcher,
-		Doc: "Unix user that drivers and executors run as. It must exist on all agents. With it, the nodes refuse their own user, root " +
-			"and the Docker containerizer. By default, jobs run as the nodes' user"})
+		Doc: "Unix user that drivers and executors run as. It must exist on all agents. If it is set, the nodes refuse to run jobs " +
+			"as root, as their own user, or with the Docker containerizer. By default, jobs run as the nodes' user"})
 
 	Unreachable = text(Key{Name: "spark.mesos.dispatcher.unreachable", Choices: []string{"relaunch", "wait"}, Default: "relaunch", Since: "ext", Readers: Dispatcher,
 		Doc: "what to do with a driver on an unreachable agent. With relaunch, a supervised driver starts again elsewhere, and " +
@@ -151,7 +157,9 @@ var (
 		Doc: "attributes that an agent must have to run the driver: attribute:value,value;attribute:value"})
 
 	DriverFailoverTimeout = double(Key{Name: "spark.mesos.driver.failoverTimeout", Unit: "s", Default: "0.0", Min: atLeast(0), Since: "2.3.0", Readers: Application,
-		Doc: "how long an application's executors are kept while its driver is disconnected. If it is not set, the Spark plug-in uses 2 minutes. For other clients of the nodes, or if it is 0, spark.mesos.dispatcher.app.failoverTimeout is the default"})
+		Doc: "how long an application's executors are kept while its driver is disconnected. " +
+			"If it is not set, the Spark plug-in uses 2 minutes, and other clients get spark.mesos.dispatcher.app.failoverTimeout. " +
+			"A value of 0 also selects that setting"})
 
 	FrameworkID = text(Key{Name: "spark.mesos.driver.frameworkId", Since: "2.1.0", Readers: Application,
 		Doc: "framework id that the application registers with; set by the dispatcher"})
@@ -203,13 +211,13 @@ var (
 		Doc: "volumes to mount: [host_path:]container_path[:ro|:rw]; requires an image"})
 
 	ExecutorHome = text(Key{Name: "spark.mesos.executor.home", Since: "1.1.1", Readers: Dispatcher | Application | Submission,
-		Doc: "Spark's directory on the agents. On the nodes, it is only the default for the executors of applications that " +
+		Doc: "Spark's directory on the agents. If set on the nodes, it applies only to the executors of applications that " +
 			"name no directory"})
 
 	MesosExecutorOverhead = integer(Key{Name: "spark.mesos.executor.memoryOverhead", Unit: "MiB", Min: atLeast(0), Since: "1.1.1", Readers: Application,
 		Doc: "memory for an executor's container on top of the heap; defaults to the heap times " +
-			"spark.executor.memoryOverheadFactor, but at least 384 MiB. For that default, the Spark plug-in prefers " +
-			"spark.executor.memoryOverhead, and adds off-heap memory and Python's memory"})
+			"spark.executor.memoryOverheadFactor, but at least 384 MiB. If this key is not set, the Spark plug-in tries " +
+			"spark.executor.memoryOverhead first, and adds off-heap memory and Python's memory"})
 
 	ExecutorSecretEnvKeys = list(Key{Name: "spark.mesos.executor.secret.envkeys", Since: "2.3.0", Readers: Application,
 		Doc: "environment variables that receive the executors' secrets"})
@@ -236,8 +244,8 @@ var (
 
 	MaxDrivers = integer(Key{Name: "spark.mesos.maxDrivers", Default: "200", Min: atLeast(1), Max: 10_000_000, Since: "1.4.0", Readers: Dispatcher,
 		Doc: "maximum number of drivers that wait for agents; further submissions are rejected. " +
-			"Each queue and user can also have this many that its limits hold back. " +
-			"A queue with a guarantee, or any queue with fair shares, can have this many of its own. " +
+			"Drivers that a limit holds back count separately, up to this many for each queue and user. " +
+			"A queue with a guarantee, or any queue with fair shares, also has its own count. " +
 			"Spark counts launched drivers instead; see spark.mesos.dispatcher.maxDrivers.countLaunched"})
 
 	MesosExecutorCores = double(Key{Name: "spark.mesos.mesosExecutor.cores", Default: "1.0", Min: atLeast(0), Since: "1.4.0", Readers: Application,
@@ -273,7 +281,7 @@ var (
 			"kept separately"})
 
 	Role = text(Key{Name: "spark.mesos.role", Default: "*", Since: "1.5.0", Readers: Dispatcher | Application,
-		Doc: "Mesos role of the framework; an application that gets its executors from the nodes has their role by default"})
+		Doc: "Mesos role of the framework; an application that gets its executors from the nodes has the nodes' role by default"})
 
 	MesosSecret = text(Key{Name: "spark.mesos.secret", Since: "1.5.0", Readers: Dispatcher | Application,
 		Doc: "secret that the framework uses to authenticate with Mesos"})

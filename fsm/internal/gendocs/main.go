@@ -51,7 +51,8 @@ new attempt. Terminal states are final.
 Most events come from a status of Mesos: "finished" from TASK_FINISHED, "ended" from
 TASK_KILLED, and "dropped" if the task never started. A failure or a loss becomes
 "retry" if the driver is supervised, has retries left, and is not being killed. The
-[setting](configuration.md) spark.mesos.dispatcher.supervise.retryOn can name other ends.
+[setting](configuration.md) spark.mesos.dispatcher.supervise.retryOn changes which task
+states lead to "retry".
 
 When you kill a driver:
 
@@ -59,9 +60,9 @@ When you kill a driver:
 2. A launched driver becomes KILLING, and the leader
    [sends KILL](../../internal/framework/calls.go) until Mesos reports the end of its task.
    With spark.mesos.dispatcher.unreachable=wait, the kill waits for an unreachable agent.
-   It may also wait for [one that Mesos does not know](../operations.md#mesos).
-3. It then becomes KILLED, even if it is supervised. Only a task that succeeds all the
-   same makes it FINISHED.
+   It may also wait for [an agent that Mesos does not know](../operations.md#mesos).
+3. It then becomes KILLED, even if it is supervised. It becomes FINISHED only if its
+   task succeeds before the kill takes effect.
 4. If the nodes launch its executors, the leader then
    [stops its applications](../../backend/host/drivers.go), whose
    executors go through DRAINING. Executors that Spark launches itself end with the
@@ -71,7 +72,7 @@ When you kill a driver:
 The framework is the cluster's registration with Mesos. Its ID is committed before
 the first SUBSCRIBE, so repeating that call is harmless. An operator must reset
 a TORN_DOWN or REMOVED framework, because a new ID would orphan any drivers still
-running under the old one. The leader resets only a framework that was never used.
+running under the old one. The leader resets it automatically only if it was never used.
 Each application has its own framework, with the same lifecycle.
 `,
 	"executor": `

@@ -58,15 +58,16 @@ var metricSubjects = []metricsdoc.Subject{
 		Title: "Guarantees and preemption", Prefixes: []string{"guarantee_", "preemption_", "claims"},
 		Intro: "Every node reports the `guarantee_` gauges, so use `max`. Only the leader counts preemptions, so use `sum` for those.\n\n" +
 			"- The gauges cover the 100 guaranteed queues with the longest waits. The others are combined under the empty name.\n" +
-			"- The longest wait ignores a job whose room is already free, whose driver is still starting, or that exceeds the whole guarantee.\n" +
-			"- A blocked job is counted whether or not it claims room.\n" +
-			"- For lost executors, the empty name stands for applications outside the declared queues.\n" +
+			"- `longest_wait_seconds` ignores a job if its room is already free, its driver is still starting, " +
+			"or it needs more than the whole guarantee.\n" +
+			"- `blocked_jobs` counts a job whether or not it claims room.\n" +
+			"- In `executors_lost_total`, the empty name stands for applications outside the declared queues.\n" +
 			"- The `stage` of a [claim](../sharing.md#who-waits-for-whom) is `guaranteed`, `running`, `queued` or `growing`.",
 	},
 	{
 		Title: "Schedules", Prefixes: []string{"schedule_"},
 		Intro: "All nodes report the same values, so use `max`. A timestamp has no series until its event has happened.\n" +
-			"With more than 1,000 schedules, only the counters of missed and skipped runs keep their series while they are 0.",
+			"With more than 1,000 schedules, series whose value is 0 are left out, except for the counters of missed and skipped runs.",
 	},
 	{
 		Title: "Applications", Prefixes: []string{"host_", "backend_"},
@@ -74,7 +75,8 @@ var metricSubjects = []metricsdoc.Subject{
 			"The `backend_` metrics appear once the node has run an application as the leader.",
 	},
 	{
-		Title: "Mesos", Intro: "Only the leader subscribes to Mesos. Metrics without `mesos_` in their name cover only drivers.",
+		Title: "Mesos", Intro: "Only the leader subscribes to Mesos. In this table, metrics without `mesos_` in their name count only\n" +
+			"drivers; for executors, see [Applications](#applications).",
 		Prefixes: []string{"mesos_", "offers_", "kills_", "reconciled_", "statuses_", "status_", "launches_", "intent_"},
 	},
 	{

@@ -23,7 +23,8 @@ func newJoin() *cobra.Command {
 	nonVoter := false
 	c := changeCommand("join NODE-ID RAFT-ADDRESS", "Add a node to the cluster",
 		`Adds a node to the cluster. First start that node with its own --node-id, an empty data directory,
-and --peers with the members and itself, last. With '--peers none', it would join any cluster that calls it.
+and a --peers that lists the current members and then the new node. With '--peers none', the node would join any cluster that
+contacts it.
 The command returns when the node has caught up.
 
 If a member has moved, use this command to tell the cluster its new address. A non-voter then stays a non-voter.
@@ -65,20 +66,23 @@ first. It is also refused if the node has the only copy of an uploaded file.`,
 func newReinstate() *cobra.Command {
 	yes := false
 	c := changeCommand("reinstate --yes", "Take the framework back from another cluster, or after 'migrate --rollback'",
-		`Puts a cluster back to work that has yielded its framework to a copy of itself, or that 'migrate --rollback' has retired.
+		`Puts a retired cluster back to work. A cluster is retired by 'migrate --rollback', or when it yields its Mesos framework to
+a copy of itself, such as a restored backup.
 The cluster connects to Mesos again, and continues where it stopped. It kills the drivers that it does not know.
 
-If it has yielded, follow 'Choose between two clusters' in docs/runbooks.md. This also ends a drill.
+If the cluster has yielded, follow 'Choose between two clusters' in docs/runbooks.md. The command also connects a cluster
+that was restored or recovered with --drill.
 
-If Mesos is too slow to say which cluster owns the framework, this confirms that it is this one; see 'Confirm the owner'.
+If Mesos is too slow to say which cluster owns the framework, the command confirms that this cluster owns it;
+see 'Confirm the owner'.
 
 After a rollback, use this only if Spark's dispatcher has not run since. If it has, migrate again, as docs/migration.md
-describes. Otherwise, the cluster also repeats the drivers that you submitted there.`,
+describes. If you reinstate instead, the cluster also repeats the drivers that you submitted to Spark's dispatcher.`,
 		cobra.NoArgs,
 		func(ctx context.Context, c *client.Client, _ []string) (*api.Cluster, error) {
 			return c.Reinstate(ctx)
 		})
-	c.Flags().BoolVar(&yes, "yes", false, "confirm that this cluster is to have the framework")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm that this cluster should own the framework")
 	cli.NeverAValue(c.Flags(), "--yes")
 	// Check --yes before connecting, because a usage error means that no request was sent.
 	c.PreRunE = func(*cobra.Command, []string) error {

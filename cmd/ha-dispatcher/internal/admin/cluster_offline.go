@@ -114,7 +114,7 @@ cluster's nodes, and take its framework.`,
 	c.Flags().StringVar(&dataDir, "offline", "", "data directory of the stopped node")
 	c.Flags().StringVar(&peers, "peers", "", "the new members: id=raftaddr,…")
 	c.Flags().BoolVar(&yes, "yes", false, "confirm that you want to replace the membership")
-	c.Flags().BoolVar(&drill, "drill", false, "only rehearse, on a copy that then stays away from Mesos and the old addresses")
+	c.Flags().BoolVar(&drill, "drill", false, "only rehearse, on a copy that then contacts neither Mesos nor the old addresses")
 	cli.Optional(c.Flags(), "--offline")
 	cli.NeverAValue(c.Flags(), "--offline", "--peers")
 	cli.NotARequiredValue(c.Flags(), "--yes")
@@ -130,10 +130,10 @@ func newRevive() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "revive --offline DIR --yes",
 		Short: "Let a node start again after a mistaken recovery has replaced its cluster",
-		Long: `Lets a node start again that has stopped because another member was recovered. Its old cluster then goes on, without
-whatever the recovered cluster has done since.
+		Long: `Undoes a mistaken 'cluster recover'. The other nodes of the old cluster stop when they learn of a recovery, and this
+command lets such a node start again. The old cluster then continues without the recovered cluster's changes.
 
-First stop the recovered cluster for good, or both will serve. Follow 'Undo a recovery' in docs/runbooks.md.`,
+First stop the recovered cluster for good, or both clusters will accept requests. Follow 'Undo a recovery' in docs/runbooks.md.`,
 		Example: `  # On the host of each old node; then start it as usual
   ha-dispatcher cluster revive --offline /var/lib/ha-dispatcher --yes`,
 		Args: cobra.NoArgs,

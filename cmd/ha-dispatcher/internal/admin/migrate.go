@@ -43,9 +43,10 @@ func newMigrate() *cobra.Command {
 dispatcher keeps in ZooKeeper (spark.deploy.recoveryMode=ZOOKEEPER), and changes nothing there.
 
 First start the nodes with --conf spark.mesos.dispatcher.awaitMigration=true, and stop the old dispatcher. You can safely
-run the command again: it fails if the old dispatcher has been at work since.
+repeat the command. It fails if the old dispatcher has changed its drivers in ZooKeeper since they were imported.
 
-To go back with --rollback, follow the steps in docs/migration.md. That retires the cluster.`,
+To go back with --rollback, follow the steps in docs/migration.md. A rollback retires this cluster: it refuses
+submissions and stays disconnected from Mesos.`,
 		Example: `  # See what would be copied
   ha-dispatcher migrate --dry-run --from-zookeeper zk://zk1:2181,zk2:2181 \
     --mesos zk://zk1,zk2/mesos --server http://node1:7077
@@ -67,7 +68,7 @@ To go back with --rollback, follow the steps in docs/migration.md. That retires 
 		"skip drivers that cannot be migrated, and save them to this file (JSON; may contain secrets)")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "change nothing")
 	fl.BoolVar(&f.rollback, "rollback", false,
-		"print the deletions for zkCli.sh that let the old dispatcher resume, and name what it won't know")
+		"print the deletions for zkCli.sh that let the old dispatcher resume, and list the drivers that it won't know")
 	fl.BoolVar(&f.force, "force", false, "continue even if the old dispatcher seems to be running")
 	fl.BoolVar(&f.retire, "retire", false, "with --rollback, retire the cluster even if it is connected to Mesos")
 	fl.StringVar(&f.submissionsDir, "save-submissions", "", "with --rollback, save the submissions that must be repeated in this directory")

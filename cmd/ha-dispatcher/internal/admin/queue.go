@@ -74,7 +74,8 @@ priority, and then in the order in which they were submitted. HELD counts the dr
 paused or has reached a limit.
 
 With spark.mesos.dispatcher.fairShares, queues of equal priority take turns instead. --shares shows how much of the
-cluster each holds. The one with the lowest share per weight is served first, give or take half a job.
+cluster each holds. The queue with the lowest share per weight is served first. If two queues differ by less than half a
+job, either may go first.
 
 Applications can also run outside any queue. Their resources are printed on standard error, or with --json, as
 "outsideQueues" of the default queue.`

@@ -58,15 +58,16 @@ func newQueueAllow() *cobra.Command {
 	cli.GroupFlags(c, "Settings of the queue", "private", "task-user", "stand-in")
 	cli.GroupFlags(c, "Checking and output", "dry-run", "yes", "json")
 	c.Long = `Lets only these users submit to a queue. That also covers resubmissions, schedules and applications. The list replaces
-the previous one, and applies to operators too. Clients without credentials cannot use a restricted queue. To change
-single users of a restricted queue, use --add or --remove instead of a list. 'ha-dispatcher user list' shows who is allowed.
+the previous one, and applies to operators too. Clients without credentials cannot use a restricted queue. To add or remove
+individual users, use --add or --remove instead of a list. 'ha-dispatcher user list' shows who is allowed.
 
-Other users' schedules skip their runs. Their drivers and applications continue, but if the queue has a Unix user, their
-drivers fail at the next launch. The command warns of these jobs, and --dry-run shows them beforehand. With --remove, it
-asks first.
+If a user is no longer allowed, that user's schedules in the queue skip their runs. Existing drivers and applications
+continue, but if the queue has a --task-user, the drivers fail at their next launch. The command warns of these jobs, and
+--dry-run shows them beforehand. With --remove, it asks first.
 
 --private and --task-user separate the queue's jobs from those of other teams. --stand-in lets its users act for each
-other, and needs no list. All three stay in force until you change them, and a queue that has any cannot be opened.`
+other, and can be set without repeating the list. All three stay in force until you change them. While any is set, you
+cannot open the queue to everybody with '*'.`
 	c.Example = `  ha-dispatcher queue allow urgent airflow ann
 
   # Hide the jobs from other users, and run them as the Unix user spark-finance

@@ -80,11 +80,11 @@ the default limits apply to them.`
 	if kind == "queue" {
 		c.Long += `
 
-A guarantee is room that the queue can claim, counted like the total limits. Others may borrow what the queue
-doesn't use, and lose executors when it needs that room back.
+A guarantee is cores and memory that the queue can claim for its drivers, executors and tasks together. Others may borrow what the queue
+doesn't use, and lose executors when it needs them back.
 
 Drivers and the last executor of an application are never taken away, so they can block a guarantee. --firm prevents
-that: other queues may then borrow the room only for additional executors. To turn it off, use --firm=false, or remove the
+that: other queues may then borrow guaranteed resources only for additional executors. To turn it off, use --firm=false, or remove the
 whole guarantee.
 
 With spark.mesos.dispatcher.fairShares, busy queues of equal priority divide the cluster in the ratio of their weights.`
@@ -98,7 +98,7 @@ With spark.mesos.dispatcher.fairShares, busy queues of equal priority divide the
 		fl.StringVar(&f.guaranteedMemory, "guaranteed-memory", "",
 			"memory that the queue can take back from others, such as 64g; 0 removes the guarantee")
 		fl.BoolVar(&f.firm, "firm", false,
-			"keep other queues' drivers and first executors out of the guarantee; --firm=false turns that off")
+			"lend nothing guaranteed to other queues' drivers and first executors; --firm=false turns that off")
 		fl.Float64Var(&f.weight, "weight", 0, "weight of the queue when queues take turns; 0 restores the default, which is 1")
 		cli.GroupFlags(c, "Fair shares", "weight")
 	}

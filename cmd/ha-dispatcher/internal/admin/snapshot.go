@@ -36,8 +36,8 @@ func newSnapshotSave() *cobra.Command {
 		Long: `Saves a backup of the cluster's state. Keep the file safe, because it contains the secrets of submissions. It is encrypted
 if the leader runs with --encryption-key-file.
 
-If FILE exists, it must be a backup. The command overwrites an earlier backup of the same cluster. It renames one that may
-have data which the new one lacks, and prints that name.`,
+If FILE exists, it must be a backup. The command overwrites an earlier backup of the same cluster. If the existing backup
+may have data that the new one lacks, the command renames it instead, and prints the new name.`,
 		Example: "  ha-dispatcher cluster snapshot save backup.snap --with-files",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -114,13 +114,13 @@ func newSnapshotRestore() *cobra.Command {
 later are killed. Afterward, follow 'After going back in time' in docs/runbooks.md.
 
 The command first saves the present state in a hidden file beside FILE, and prints its name. That copy lacks uploaded
-files. An empty cluster gets no copy.
+files. If the cluster is empty, nothing is saved.
 
 Without --yes or --drill, the command only shows what the file contains. If the file is encrypted and the leader does not have the
 key, add --encryption-key-file. A cluster that has drivers or applications refuses a backup from another cluster.
 
-If the backup's cluster is still connected to Mesos, the restored one stays away, and 'cluster health' says so.
-To prove a backup, follow 'Test a backup' in docs/runbooks.md.`,
+If the cluster that the backup came from is still connected to Mesos, the restored cluster does not connect, and 'cluster health' says so.
+To check that a backup works, follow 'Test a backup' in docs/runbooks.md.`,
 		Example: `  # Check the backup's cluster and time, and then restore it
   ha-dispatcher cluster snapshot inspect backup.snap
   ha-dispatcher cluster snapshot restore backup.snap --yes`,
@@ -165,7 +165,7 @@ To prove a backup, follow 'Test a backup' in docs/runbooks.md.`,
 
 	cf.RegisterWithoutJSON(c)
 	c.Flags().BoolVar(&yes, "yes", false, "confirm that you want to replace the state")
-	c.Flags().BoolVar(&drill, "drill", false, "only test the backup, on a spare node that then stays away from Mesos")
+	c.Flags().BoolVar(&drill, "drill", false, "only test the backup, on a spare node that then does not connect to Mesos")
 	c.Flags().BoolVar(&discard, nodeadmin.DiscardFlag, false, nodeadmin.DiscardHelp)
 	cli.NotARequiredValue(c.Flags(), "--yes")
 	registerKeyFile(c, &keyFile)

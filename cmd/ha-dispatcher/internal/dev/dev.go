@@ -30,8 +30,8 @@ Press Ctrl-C to stop everything.
 
 Try killing a node: the others keep running, and this command prints how to restart it.
 
-Spark drivers get their executors from the nodes, unless you set spark.mesos.dispatcher.driverMaster. If you use --mesos or
---properties-file and want the same, set that property to spark+mesos://.`,
+Spark drivers get their executors from the nodes, unless you set spark.mesos.dispatcher.driverMaster. With --mesos or
+--properties-file, they do so only if you set that property to spark+mesos://.`,
 		Example: `  ha-dispatcher dev
 
   # Have more room, and keep the data for the next time

@@ -35,7 +35,7 @@ const maxPageSize = 1000
 var failedStates = []string{"FAILED", "LOST", "ERROR"}
 
 // failedUsage is the help text of --failed.
-const failedUsage = "only drivers that have failed: FAILED, LOST or ERROR. --state picks among these, or adds other states"
+const failedUsage = "only FAILED, LOST or ERROR drivers; a --state with only such states narrows this, and any other --state adds to it"
 
 // register declares the filter flags in fl, except for --failed, --run-name and --stuck.
 func (f *filter) register(fl *pflag.FlagSet) {

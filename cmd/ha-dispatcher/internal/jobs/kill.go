@@ -75,7 +75,7 @@ With --json, it prints one line for each driver that was killed.`,
 
 	cf.Register(c)
 	sel.register(c)
-	c.Flags().BoolVar(&wait, "wait", false, "wait until the drivers have ended; it is no error if a named one already has")
+	c.Flags().BoolVar(&wait, "wait", false, "wait until the drivers have ended; a named driver that had already ended is not an error")
 	cli.GroupFlags(c, "Filters", "state", "user", "queue", "label", "search", "since", "cause")
 	cli.GroupFlags(c, "Killing", "latest", "yes", "wait", "json")
 	return c

@@ -84,7 +84,7 @@ func newList() *cobra.Command {
 	f.register(fl)
 	fl.BoolVar(&f.failed, "failed", false, failedUsage)
 	fl.BoolVar(&f.Stuck, "stuck", false,
-		"only drivers that are too big for every agent or for a limit, overdue to launch, start or end, or on an unknown agent")
+		"only drivers that fit no agent or limit, take too long to launch, start or stop, or are on an agent that Mesos does not know")
 	fl.StringVar(&f.RunName, "run-name", "", "only drivers that were submitted with this --run-name")
 	fl.IntVar(&limit, "limit", 100, "maximum number to list; 0 lists all")
 	fl.BoolVarP(&quiet, "quiet", "q", false, "print only ids")

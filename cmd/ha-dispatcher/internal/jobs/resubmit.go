@@ -37,10 +37,10 @@ func newResubmit() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "resubmit [DRIVER-ID…]",
 		Short: "Submit drivers again with their original settings",
-		Long: `Submits drivers again with their original settings, and prints the new ids. If you stand in for a teammate, the new
-drivers belong to that teammate. Otherwise, they belong to you.
+		Long: `Submits drivers again with their original settings, and prints the new ids. The new drivers belong to you, unless
+you act for a teammate under 'queue allow --stand-in'; then they belong to that teammate.
 
-Name the drivers, or select them with filters. A driver that you name is resubmitted even if it has been before.
+Name the drivers, or select them with filters. A driver that you name is resubmitted even if it was resubmitted before.
 Filters select only drivers
 that have ended, and the command asks before it resubmits them.
 
@@ -89,7 +89,8 @@ and B, only B is resubmitted.
 
 // run resubmits the drivers that names identifies, or else those that the filters select, and reports the results.
 func (f *resubmitFlags) run(c *cobra.Command, cl *client.Client, cf *cli.ClientFlags, names []string) (err error) {
-	ctx, words, resubmit := c.Context(), names, cl.Resubmit
+	ctx := c.Context()
+	words, resubmit := names, cl.Resubmit
 	var skipped []string // the IDs of the selected drivers whose job had been resubmitted already
 	if len(names) == 0 {
 		words, skipped, err = f.selectByFilter(ctx, cl) // after an error, the skipped drivers are still reported

@@ -35,9 +35,9 @@ the application. If your files are on this machine, add --upload. Otherwise, the
 
 If the connection fails, the command retries. A retry never submits the driver twice.
 
-With --run-name, you can repeat the whole command, as a workflow scheduler does. It attaches to the run's driver while
-that is live, reports its success, and starts a new driver if it has failed. It warns if it starts nothing although your
-job differs from that of the driver.`,
+With --run-name, you can repeat the whole command, as a workflow scheduler does. If the run's driver is live, the
+command attaches to it. If that driver has succeeded, the command reports that. In both cases, it warns if you submitted a
+different job. If that driver has failed, the command starts a new one.`,
 		Example: `  # Upload a PySpark job from this machine, and watch its output
   ha-dispatcher submit --upload --py-files mypackage --follow main.py
 
@@ -111,9 +111,9 @@ func (f *submitFlags) register(fl *pflag.FlagSet) {
 	f.waitFlags.register(fl)
 	fl.StringVar(&f.key, "idempotency-key", "", keyUsage)
 	fl.BoolVar(&f.run.Replace, "replace", false, "kill your drivers that have the same --name, and start this one once they have ended")
-	fl.StringVar(&f.run.Name, "run-name", "", "any text that identifies this work; no driver starts if one for it is live or has succeeded")
+	fl.StringVar(&f.run.Name, "run-name", "", "any text that identifies this run; nothing starts if its driver is live or has succeeded")
 	fl.StringVar(&f.run.Generation, "run-generation", "", "any text; change it to repeat a run that has succeeded")
-	fl.BoolVar(&f.run.Supersede, "supersede", false, "if the run's live driver is of another generation, kill it and start a new one")
+	fl.BoolVar(&f.run.Supersede, "supersede", false, "if the run's live driver has another --run-generation, replace it with a new one")
 	fl.BoolVar(&f.run.RequireSameJob, "require-same-job", false, "exit with 2 if the run is live or has succeeded with a different job")
 	fl.BoolVar(&f.killOnSignal, "kill-on-signal", false, "on SIGTERM, SIGINT or SIGHUP, kill the driver and wait for its end")
 }

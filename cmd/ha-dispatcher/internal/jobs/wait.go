@@ -37,7 +37,7 @@ func (f *waitFlags) register(fl *pflag.FlagSet) {
 }
 
 // waitUsage is the help text of --wait.
-const waitUsage = "wait until the driver has ended, through any outage unless you set --timeout; the exit code is 1 unless it is FINISHED"
+const waitUsage = "wait until the driver has ended, and exit with 1 unless it is FINISHED; without --timeout, also wait through outages"
 
 // check returns a usage error for flags that cannot be combined.
 func (f *waitFlags) check(cf *cli.ClientFlags) error {

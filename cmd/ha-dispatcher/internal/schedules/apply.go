@@ -57,7 +57,8 @@ func newScheduleExport() *cobra.Command {
 	c.Long = `Prints the named schedules, or all of them, as JSON that you can keep in version control. The file says when each schedule
 runs and what it submits. It leaves out the owner, the runs, and whether the schedule is paused.
 
-Secrets are hidden, so the file alone cannot recreate a schedule that has any. 'schedule apply' keeps those that are stored.`
+Secrets are hidden, so the file alone cannot recreate a schedule that has any. If the schedule still exists,
+'schedule apply' keeps its stored secrets.`
 	c.Example = "  ha-dispatcher schedule export > schedules.json"
 	return cli.Lenient(c)
 }

@@ -82,8 +82,8 @@ To reuse the earlier values, add --failed or --missing, or give one exact time a
 		"rerun only the times that failed, in backfills or in recent regular runs; --from and --to are optional")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "print the times, and start nothing")
 	fl.BoolVar(&f.ignorePause, "ignore-pause", false,
-		"run the backfill, including times requested earlier, even while the schedule is paused")
-	fl.BoolVar(&f.cancel, "cancel", false, "drop the runs that have not been launched; if the backfill has ended, dismiss its failed times")
+		"run this backfill, and any earlier one that is waiting, even while the schedule is paused")
+	fl.BoolVar(&f.cancel, "cancel", false, "drop the runs that have not been launched; if the backfill has ended, forget its failed times")
 	cli.NeverAValue(fl, "--missing", "--failed", "--dry-run", "--cancel")
 	cli.GroupFlags(c, "Which times to run", "from", "to", "missing", "failed")
 	cli.GroupFlags(c, "Starting and stopping", "dry-run", "ignore-pause", "cancel", "json")

@@ -71,8 +71,8 @@ func newScheduleUpdate() *cobra.Command {
 			return cli.Show(asJSON, out, func(w io.Writer) { fmt.Fprintf(w, "%s is updated\n", out.Name) })
 		})
 	cli.PassesArguments(c)
-	c.Long = `Changes the settings of a schedule that you name, and keeps all others, including its secrets. It does not overwrite other
-changes that somebody makes at the same time. A change never starts a run by itself.
+	c.Long = `Changes only the settings that you give. The schedule keeps its other settings, including its secrets, and changes
+that somebody else makes to them at the same time. A change never starts a run by itself.
 
 The flags that describe the driver work before or after --. To remove an optional setting that is a text or a list, give its flag an
 empty value, as in --queue ''. For other properties, use --unset. --cron takes

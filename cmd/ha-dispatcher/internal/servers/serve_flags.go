@@ -79,10 +79,10 @@ func (f *serveFlags) register(c *cobra.Command) {
 		"how to store the log: wal or bolt; you can change it when you restart the node")
 	fl.StringVar(&f.profile, "profile", "lan", "timeouts for detecting failed nodes: lan or wan; must be the same on all nodes")
 	fl.Uint64Var(&f.snapshotEntries, "snapshot-entries", 8192,
-		"write a snapshot after this many commands or 64 MiB of log; if not set, both grow with the state")
+		"write a snapshot after this many commands or 64 MiB of log; if not set, both thresholds grow with the state")
 	f.snapshotEntriesFlag = fl.Lookup("snapshot-entries")
 	fl.DurationVar(&f.snapshotInterval, "snapshot-interval", 30*time.Second,
-		"how often to check whether a snapshot is due, at least 1s; it can take up to twice as long")
+		"how often to check whether a snapshot is due, at least 1s; each wait is random, up to twice this value")
 	fl.StringVar(&f.raftTLS.CertFile, "raft-cert", "", "certificate that this node presents to the other nodes (PEM)")
 	fl.StringVar(&f.raftTLS.KeyFile, "raft-key", "", "private key for --raft-cert")
 	fl.StringVar(&f.raftTLS.CAFile, "raft-ca", "", "CA of the other nodes' certificates (PEM)")

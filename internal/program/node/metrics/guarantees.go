@@ -25,7 +25,7 @@ var (
 	guaranteedCores  = guaranteeDesc("cores", "The --guaranteed-cores of the queue; 0 if only memory is guaranteed.", "queue")
 	guaranteedMemory = guaranteeDesc("memory_bytes", "The --guaranteed-memory of the queue; 0 if only cores are guaranteed.", "queue")
 	claimingJobs     = guaranteeDesc("claiming_jobs", "Jobs that claim room under the queue's guarantee.", "queue")
-	blockedJobs      = guaranteeDesc("blocked_jobs", "Waiting jobs that the queue's guarantee cannot help; 'queue list' says why.", "queue")
+	blockedJobs      = guaranteeDesc("blocked_jobs", "Waiting jobs for which the guarantee cannot free room; 'queue list' says why.", "queue")
 	longestWait      = guaranteeDesc("longest_wait_seconds", "The longest current wait of a job for room within the guarantee.", "queue")
 	preemptionDelay  = guaranteeDesc("delay_seconds", "How long it takes to free room by preemption: preemptAfter plus preemptGrace.")
 )
@@ -126,7 +126,7 @@ func capQueues(all []guaranteedQueue) []guaranteedQueue {
 
 var claims = prometheus.NewDesc("ha_dispatcher_claims",
 	"Jobs for which resources are being set aside: under a guarantee, for the first executor of a running job, or for a queued driver. "+
-		"With fair shares, also for the further executors of a growing job. Only the leader has any.",
+		"With fair shares, also for additional executors of a running job. Only the leader has claims.",
 	[]string{"stage"}, nil)
 
 // Claims is a collector that counts the claims of the board's latest plan, by stage. Only the leader has any.

@@ -31,7 +31,8 @@ var (
 	memberHealthy = prometheus.NewDesc("ha_dispatcher_cluster_member_healthy",
 		"1 if this node finds the member healthy. A node without a leader reports only on itself.", []string{"member"}, nil)
 	memberCannotLead = prometheus.NewDesc("ha_dispatcher_cluster_member_cannot_lead",
-		"1 if the member is healthy, but could not take over. A node without a leader reports only on itself.", []string{"member"}, nil)
+		"1 if the member is healthy, but could not take over as the leader. A node without a leader reports only on itself.",
+		[]string{"member"}, nil)
 	memberWarning = prometheus.NewDesc("ha_dispatcher_cluster_member_warning",
 		"1 if this node has a warning about the member. A node without a leader reports only on itself.", []string{"member"}, nil)
 )
