@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
@@ -28,8 +29,8 @@ const (
 func (c *Client) Cluster(ctx context.Context) (*api.Cluster, error) {
 	var out *api.Cluster
 	for range c.servers {
-		next := new(api.Cluster)
-		if err := c.get(ctx, "/v1/cluster", next); err != nil {
+		next, err := fetch[api.Cluster](ctx, c, "/v1/cluster")
+		if err != nil {
 			return nil, err
 		}
 		// Keep the earlier response only if its node has no problem, and this one knows no leader either.
@@ -46,8 +47,7 @@ func (c *Client) Cluster(ctx context.Context) (*api.Cluster, error) {
 
 // Journal returns the cluster's recent events, latest first. It works without a leader.
 func (c *Client) Journal(ctx context.Context) (*api.Journal, error) {
-	out := new(api.Journal)
-	return out, c.get(ctx, "/v1/cluster/events", out)
+	return fetch[api.Journal](ctx, c, "/v1/cluster/events")
 }
 
 // Join adds a node to the cluster, and returns once the node has caught up. It
@@ -125,24 +125,17 @@ func (c *Client) Agents(ctx context.Context, o AgentOptions) (*api.AgentList, er
 	if o.Limit != 0 {
 		q.Set("limit", strconv.Itoa(o.Limit))
 	}
-	path := "/v1/agents"
-	if len(q.Encode()) > 0 {
-		path += "?" + q.Encode()
-	}
-	out := new(api.AgentList)
-	return out, c.get(ctx, path, out)
+	return fetch[api.AgentList](ctx, c, strings.TrimSuffix("/v1/agents?"+q.Encode(), "?"))
 }
 
 // Queues returns the queues with the numbers of their drivers.
 func (c *Client) Queues(ctx context.Context) (*api.QueueList, error) {
-	out := new(api.QueueList)
-	return out, c.get(ctx, "/v1/queues", out)
+	return fetch[api.QueueList](ctx, c, "/v1/queues")
 }
 
 // Quotas returns the quotas of queues and users, and what they hold.
 func (c *Client) Quotas(ctx context.Context) (*api.QuotaList, error) {
-	out := new(api.QuotaList)
-	return out, c.get(ctx, "/v1/quotas", out)
+	return fetch[api.QuotaList](ctx, c, "/v1/quotas")
 }
 
 // SetQuota changes a quota and returns all quotas, with a warning if the queue is not declared.
@@ -156,8 +149,7 @@ func (c *Client) SetQuota(ctx context.Context, q api.QuotaChange) (*api.QuotaLis
 
 // Tokens returns the tokens of the cluster, without their secrets.
 func (c *Client) Tokens(ctx context.Context) (*api.TokenList, error) {
-	out := new(api.TokenList)
-	return out, c.get(ctx, "/v1/tokens", out)
+	return fetch[api.TokenList](ctx, c, "/v1/tokens")
 }
 
 // CreateToken creates a token and returns its secret, which cannot be read again. After
@@ -193,8 +185,7 @@ func (c *Client) Import(ctx context.Context, r api.ImportRequest) (*api.ImportRe
 // ImportRecord returns what the other dispatcher had stored when its drivers were imported. For a node that is too
 // old to know, the record is empty and not Supported.
 func (c *Client) ImportRecord(ctx context.Context) (*api.ImportRecord, error) {
-	out := new(api.ImportRecord)
-	err := c.get(ctx, "/v1/admin/import/record", out)
+	out, err := fetch[api.ImportRecord](ctx, c, "/v1/admin/import/record")
 	// A node without this route, or without a record, responds with one of these statuses.
 	if refused := new(APIError); errors.As(err, &refused) {
 		switch refused.Status {

@@ -68,22 +68,19 @@ func (c *Client) ForApp(a *api.AppRegistration) *Client {
 
 // Apps returns the registered applications and the latest stopped ones.
 func (c *Client) Apps(ctx context.Context) (*api.AppList, error) {
-	out := new(api.AppList)
-	return out, c.get(ctx, "/v1/apps", out)
+	return fetch[api.AppList](ctx, c, "/v1/apps")
 }
 
 // App returns the status of an application. Errors: ErrNotFound (as *APIError);
 // *APIError; ErrNotOffered; ErrUnavailable.
 func (c *Client) App(ctx context.Context, id string) (*api.AppStatus, error) {
-	out := new(api.AppStatus)
-	return out, c.get(ctx, appPath(id, ""), out)
+	return fetch[api.AppStatus](ctx, c, appPath(id, ""))
 }
 
 // AppExecutors returns the live executors of an application and the latest
 // ended ones. Errors as for App.
 func (c *Client) AppExecutors(ctx context.Context, id string) (*api.AppExecutors, error) {
-	out := new(api.AppExecutors)
-	return out, c.get(ctx, appPath(id, "/executors"), out)
+	return fetch[api.AppExecutors](ctx, c, appPath(id, "/executors"))
 }
 
 // SetAppTotals sets the total number of executors that an application wants, and the hosts that its driver excludes.

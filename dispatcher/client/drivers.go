@@ -194,10 +194,7 @@ type ListOptions struct {
 
 // query returns the options as the query of a URL, including its question mark, or "" if none is set.
 func (o ListOptions) query() string {
-	q := url.Values{}
-	for _, s := range o.States {
-		q.Add("state", s)
-	}
+	q := url.Values{"state": o.States}
 	for _, l := range o.Labels {
 		q.Add("label", strings.ReplaceAll(l, ",", `\,`)) // an unescaped comma would separate two labels
 	}
@@ -221,10 +218,7 @@ func (o ListOptions) query() string {
 			q.Set(name, "true")
 		}
 	}
-	if len(q) == 0 {
-		return ""
-	}
-	return "?" + q.Encode()
+	return strings.TrimSuffix("?"+q.Encode(), "?")
 }
 
 // List returns one page of drivers, latest first.

@@ -18,26 +18,22 @@ import (
 
 // Schedules returns the schedules, sorted by name.
 func (c *Client) Schedules(ctx context.Context) (*api.ScheduleList, error) {
-	out := new(api.ScheduleList)
-	return out, c.get(ctx, "/v1/schedules", out)
+	return fetch[api.ScheduleList](ctx, c, "/v1/schedules")
 }
 
 // Schedule returns a schedule. Errors: ErrNotFound (as *APIError).
 func (c *Client) Schedule(ctx context.Context, name string) (*api.Schedule, error) {
-	out := new(api.Schedule)
-	return out, c.get(ctx, schedulePath(name, ""), out)
+	return fetch[api.Schedule](ctx, c, schedulePath(name, ""))
 }
 
 // ScheduleRuns returns the runs of a schedule that are retained or in progress, latest first.
 func (c *Client) ScheduleRuns(ctx context.Context, name string) (*api.DriverList, error) {
-	out := new(api.DriverList)
-	return out, c.get(ctx, schedulePath(name, "runs"), out)
+	return fetch[api.DriverList](ctx, c, schedulePath(name, "runs"))
 }
 
 // ScheduleTimes returns the next run times of a schedule, up to 100.
 func (c *Client) ScheduleTimes(ctx context.Context, name string, limit int) (*api.ScheduledRuns, error) {
-	out := new(api.ScheduledRuns)
-	return out, c.get(ctx, schedulePath(name, "times")+"?limit="+strconv.Itoa(limit), out)
+	return fetch[api.ScheduledRuns](ctx, c, schedulePath(name, "times")+"?limit="+strconv.Itoa(limit))
 }
 
 // SetSchedule creates a schedule or, with the revision that Schedule returned, changes it. Errors:
@@ -77,8 +73,7 @@ func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 // ScheduleDefinition returns a schedule in the form that SetSchedule takes. Its secrets are redacted; SetSchedule
 // keeps the stored ones. Errors: ErrNotFound (as *APIError).
 func (c *Client) ScheduleDefinition(ctx context.Context, name string) (*api.NewSchedule, error) {
-	out := new(api.NewSchedule)
-	return out, c.get(ctx, schedulePath(name, "definition"), out)
+	return fetch[api.NewSchedule](ctx, c, schedulePath(name, "definition"))
 }
 
 // DiffSchedule validates a schedule and returns what SetSchedule would change.
@@ -132,8 +127,7 @@ func (c *Client) ScheduleOutcomes(ctx context.Context, name string, from, to tim
 	if limit != 0 {
 		params.Set("limit", strconv.Itoa(limit))
 	}
-	out := new(api.ScheduleOutcomes)
-	return out, c.get(ctx, schedulePath(name, "outcomes")+"?"+params.Encode(), out)
+	return fetch[api.ScheduleOutcomes](ctx, c, schedulePath(name, "outcomes")+"?"+params.Encode())
 }
 
 // changeSchedule sends r with a new idempotency key, and with body as JSON unless it is nil. It returns the decoded

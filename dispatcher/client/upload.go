@@ -131,8 +131,7 @@ func addArchives(stored map[string]string, directories string) (string, error) {
 
 // Files lists the files that the caller has uploaded.
 func (c *Client) Files(ctx context.Context) (*api.FileList, error) {
-	out := new(api.FileList)
-	return out, c.get(ctx, "/v1/files", out)
+	return fetch[api.FileList](ctx, c, "/v1/files")
 }
 
 // PruneFiles deletes the caller's uploaded files, except those of schedules and unfinished drivers.

@@ -100,13 +100,13 @@ func (pr *pageRequest) driversPage() (any, error) {
 	}
 	pr.finishTable(&body.Lines, "drivers", body.Lines.Partial != "")
 	if q.Before > 0 || q.After > 0 {
-		body.First = pr.pagerLink("", 0)
+		body.First = listLinkAt(pr.req.URL.Query(), "", 0)
 	}
 	if page.Newer > 0 {
-		body.Newer = pr.pagerLink("after", page.Newer)
+		body.Newer = listLinkAt(pr.req.URL.Query(), "after", page.Newer)
 	}
 	if page.Older > 0 {
-		body.Older = pr.pagerLink("before", page.Older)
+		body.Older = listLinkAt(pr.req.URL.Query(), "before", page.Older)
 	}
 	if pr.view.Len() == 0 {
 		body.Welcome = pr.welcome()
@@ -170,12 +170,6 @@ func (pr *pageRequest) findDrivers(q query.DriverQuery) query.Page {
 		}
 	}
 	return q.Page(pr.view)
-}
-
-// pagerLink returns the link to another page of the list, with the same filters. direction and cursor are as for
-// listLinkAt.
-func (pr *pageRequest) pagerLink(direction string, cursor uint64) string {
-	return listLinkAt(pr.req.URL.Query(), direction, cursor)
 }
 
 // listLinkWith returns the link to the first page of a list with one parameter changed.

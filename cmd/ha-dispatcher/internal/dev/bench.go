@@ -130,7 +130,12 @@ func (f *benchFlags) run(ctx context.Context, stderr io.Writer) error {
 			return err
 		}
 	}
-	if err := f.print(r); err != nil {
+	if f.json {
+		err = cli.PrintJSON(os.Stdout, r)
+	} else {
+		err = r.WriteTable(os.Stdout)
+	}
+	if err != nil {
 		return err
 	}
 	return checkReport(r, stderr)
@@ -163,14 +168,6 @@ func (f *benchFlags) config() (cfg loadgen.Config, err error) {
 		}
 	}
 	return cfg, nil
-}
-
-// print writes the report to standard output, as a table or, with --json, as JSON.
-func (f *benchFlags) print(r *loadgen.Report) error {
-	if f.json {
-		return cli.PrintJSON(os.Stdout, r)
-	}
-	return r.WriteTable(os.Stdout)
 }
 
 // checkReport returns an error if an acknowledged submission is missing, or if no request has succeeded. A full queue
