@@ -32,6 +32,7 @@ type application struct {
 	// These fields are set before Start, and do not change afterward.
 	cfg            Config
 	settings       *Settings
+	build          executorBuilders
 	metrics        *framework.Metrics
 	created        time.Time
 	engine         *framework.Engine
@@ -45,8 +46,7 @@ type application struct {
 	// duty is nil before Start, and if the log cannot hand leadership over.
 	duty atomic.Pointer[duty]
 
-	customMesos bool        // Config.NewMesos is set
-	program     programInfo // zero without Replicate
+	program programInfo // zero without Replicate
 
 	// atStart is what Start found once this node had caught up with the log; see isOutdatedRemoval.
 	atStart struct {
@@ -72,15 +72,20 @@ type application struct {
 	work   sync.WaitGroup     // the goroutines that Close waits for
 }
 
-// init completes an application. cfg must have its defaults. newPolicy creates the mode's policy for each session of
-// the engine.
-func (app *application) init(cfg Config, settings *Settings, newPolicy func(*framework.Session) framework.Policy) error {
+// init validates cfg for a mode, and completes the application with it. newPolicy creates the mode's policy for each
+// session of the engine.
+func (app *application) init(cfg Config, m mode, newPolicy func(*framework.Session) framework.Policy) error {
+	cfg, settings, build, err := cfg.withDefaults(m)
+	if err != nil {
+		return err
+	}
 	metrics, err := framework.NewMetrics(cfg.Registerer, "backend")
 	if err != nil {
 		return err
 	}
 	app.cfg = cfg
 	app.settings = settings
+	app.build = build
 	app.metrics = metrics
 	app.created = cfg.Clock()
 	app.declineCounts = make(map[Reason]uint64)

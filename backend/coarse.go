@@ -28,12 +28,7 @@ var _ SchedulerBackend = (*Coarse)(nil)
 // Start. The error joins one *InvalidError for each invalid property.
 func New(cfg Config) (*Coarse, error) {
 	c := &Coarse{registeredCores: make(map[string]int64)}
-	c.customMesos = cfg.NewMesos != nil
-	cfg, settings, err := cfg.withDefaults(coarseGrained)
-	if err != nil {
-		return nil, err
-	}
-	err = c.init(cfg, settings, func(s *framework.Session) framework.Policy { return newCoarsePolicy(&c.application, s) })
+	err := c.init(cfg, coarseGrained, func(s *framework.Session) framework.Policy { return newCoarsePolicy(&c.application, s) })
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +135,7 @@ func (c *Coarse) Shortage() *Shortage {
 	}
 	required := c.settings.need(profile)
 	out := &Shortage{
-		Profile: profile.Profile, Paused: a.Excluded(AnyHost, AnyHost, now.UnixMilli()), Agents: make(map[Reason]int),
+		Profile: profile.Profile, Paused: a.Excluded(AnyHost, AnyHost, now.UnixMilli()),
 		Needs:    Room{float64(required.cores), float64(required.memMiB), float64(required.gpus)},
 		MaxCores: d.cores+max(required.cores, 1) > c.settings.MaxCores,
 		MaxGPUs:  required.gpus > 0 && c.settings.MaxGPUs > 0 && d.gpus+required.gpus > c.settings.MaxGPUs,
@@ -152,7 +147,7 @@ func (c *Coarse) Shortage() *Shortage {
 		out.Resources += fmt.Sprintf(";%s:%d", r.name, r.quantity)
 	}
 	out.Resources = strings.TrimPrefix(out.Resources, ";")
-	c.countAgents(out, a, now)
+	out.Agents, out.Largest, out.Partial = c.countAgents(a, out.Needs, now)
 	return out
 }
 

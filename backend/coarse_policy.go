@@ -330,7 +330,7 @@ func (p *coarsePolicy) buildTasks(a *fsm.App, plan Plan) ([][]mesos.TaskInfo, er
 	out := make([][]mesos.TaskInfo, len(plan.Accepts))
 	for i, acc := range plan.Accepts {
 		for n := range acc.Launches {
-			t, err := p.app.settings.taskInfo(&acc.Launches[n], &acc, &a.Framework, p.app.cfg.Command)
+			t, err := p.app.settings.taskInfo(&acc.Launches[n], &acc, &a.Framework, p.app.build.command)
 			if err == nil {
 				err = checkStartable(&t)
 			}

@@ -157,40 +157,38 @@ const (
 	FailKillCommitted   = framework.FailKillCommitted
 )
 
-// withDefaults validates c for a mode. It returns a copy with all defaults filled in, and the parsed properties.
-func (c Config) withDefaults(m mode) (_ Config, _ *Settings, err error) {
+// withDefaults validates c for a mode. It returns a copy with the defaults filled in, the parsed properties, and the
+// builders to use. NewMesos, Command and Executor stay as the program has given them.
+func (c Config) withDefaults(m mode) (_ Config, _ *Settings, build executorBuilders, err error) {
 	if c.Context.User, err = userOrDefault(c.Context.User); err != nil {
-		return c, nil, err
+		return c, nil, build, err
 	}
 	settings, err := c.parse(m)
 	if err != nil {
-		return c, nil, err
+		return c, nil, build, err
 	}
-	command, executor, err := c.builders(settings)
-	if err != nil {
-		return c, nil, err
+	if build, err = c.builders(settings); err != nil {
+		return c, nil, build, err
 	}
 	c.AppID = cmp.Or(c.AppID, settings.AppName)
 	if err := c.validate(settings); err != nil {
-		return c, nil, err
+		return c, nil, build, err
 	}
 	c.Logger = timedlog.New(cmp.Or(c.Logger, slog.Default())).With("app", c.AppID)
 	c.logWarnings(settings, m)
 	if err := c.checkDriverAddress(settings, m); err != nil {
-		return c, nil, err
+		return c, nil, build, err
 	}
 	if c.NewMesos == nil {
 		if c.Credentials == nil {
 			if c.Credentials, err = mesosutil.CredentialsFrom(settings.conf.Lookup, os.LookupEnv); err != nil {
-				return c, nil, err
+				return c, nil, build, err
 			}
 		}
 		if _, err := mesosutil.ParseMaster(c.Master); err != nil {
-			return c, nil, err
+			return c, nil, build, err
 		}
-		c.NewMesos = c.newClient
 	}
-	c.Command, c.Executor = command, executor
 	c.RequestWait = cmp.Or(c.RequestWait, 10*time.Second)
 	c.Timing = framework.TimingWithDefaults(c.Timing)
 	c.LossWait = cmp.Or(c.LossWait, 5*time.Second)
@@ -203,7 +201,7 @@ func (c Config) withDefaults(m mode) (_ Config, _ *Settings, err error) {
 	if c.Feed == nil {
 		c.Feed = c.State.Feed()
 	}
-	return c, settings, nil
+	return c, settings, build, nil
 }
 
 // userOrDefault returns name, or else the default of Context.User.
@@ -218,7 +216,7 @@ func userOrDefault(name string) (string, error) {
 	return current.Username, nil
 }
 
-// runsSpark reports whether the executors are Spark's own. c must be as the program has given it.
+// runsSpark reports whether the executors are Spark's own.
 func (c *Config) runsSpark(m mode) bool {
 	return c.Worker == nil && ((m == coarseGrained && c.Command == nil) || (m == fineGrained && c.Executor == nil))
 }
@@ -241,27 +239,33 @@ func (c *Config) parse(m mode) (*Settings, error) {
 	return readSettings(sc, m)
 }
 
-// builders returns the functions that describe an executor to Mesos: the Worker's, the program's, or else Spark's.
-func (c *Config) builders(settings *Settings) (command CommandBuilder, executor ExecutorBuilder, err error) {
-	command, executor = c.Command, c.Executor
+// executorBuilders are the functions that describe an executor to Mesos, one for each mode.
+type executorBuilders struct {
+	command  CommandBuilder
+	executor ExecutorBuilder
+}
+
+// builders returns the Worker's builders, the program's, or else Spark's.
+func (c *Config) builders(settings *Settings) (b executorBuilders, err error) {
+	b = executorBuilders{c.Command, c.Executor}
 	if c.Worker != nil {
-		if command, executor, err = c.Worker.builders(settings); err != nil {
-			return nil, nil, err
+		if b.command, b.executor, err = c.Worker.builders(settings); err != nil {
+			return b, err
 		}
 	}
-	if command == nil {
-		command = settings.Command
+	if b.command == nil {
+		b.command = settings.Command
 	}
-	if executor == nil {
-		executor = settings.AgentExecutor
+	if b.executor == nil {
+		b.executor = settings.AgentExecutor
 	}
-	if build, tune := command, c.TuneExecutor; tune != nil {
-		command = func(e ExecutorSpec) (*mesos.CommandInfo, error) {
+	if build, tune := b.command, c.TuneExecutor; tune != nil {
+		b.command = func(e ExecutorSpec) (*mesos.CommandInfo, error) {
 			tune(&e)
 			return build(e)
 		}
 	}
-	return command, executor, nil
+	return b, nil
 }
 
 // validate checks the required fields, and the container of a new application.
@@ -301,8 +305,11 @@ func (c *Config) checkDriverAddress(settings *Settings, m mode) error {
 	return nil
 }
 
-// newClient is the default of Config.NewMesos.
+// newClient creates a scheduler client, with Config.NewMesos if that is set.
 func (c *Config) newClient(fw scheduler.Framework, gate func(context.Context) error) (Mesos, error) {
+	if c.NewMesos != nil {
+		return c.NewMesos(fw, gate)
+	}
 	clientCfg, err := c.clientConfig(fw, gate)
 	if err != nil {
 		return nil, err

@@ -74,10 +74,9 @@ func TestHostedApplicationsRememberABoundedNumberOfAgents(t *testing.T) {
 	first, last := &apps[0], &apps[len(apps)-1]
 	knows := func(c *application, agents int) {
 		t.Helper()
-		s := Shortage{Agents: make(map[Reason]int)}
-		c.countAgents(&s, new(fsm.App), time.UnixMilli(1))
-		assert.Equal(t, "agents", s.Agents[ReasonCores], agents)
-		assert.Equal(t, "partial", s.Partial, agents < maxAgents)
+		counts, _, partial := c.countAgents(new(fsm.App), Room{}, time.UnixMilli(1))
+		assert.Equal(t, "agents", counts[ReasonCores], agents)
+		assert.Equal(t, "partial", partial, agents < maxAgents)
 	}
 	knows(first, maxAgents)
 	knows(last, maxAgentsWhenIdle)

@@ -35,8 +35,6 @@ type Fine struct {
 	// next step.
 	unresponsive    inbox[string]
 	reviveRequested atomic.Bool
-
-	customExecutor bool // Config.Executor is set
 }
 
 var _ SchedulerBackend = (*Fine)(nil)
@@ -53,18 +51,13 @@ func newFine(cfg Config, maxResultBytes int) (*Fine, error) {
 	if !ok {
 		return nil, ErrNoFineScheduler
 	}
-	f := &Fine{scheduler: ts, customExecutor: cfg.Executor != nil}
-	f.customMesos = cfg.NewMesos != nil
-	cfg, settings, err := cfg.withDefaults(fineGrained)
-	if err != nil {
-		return nil, err
-	}
+	f := &Fine{scheduler: ts}
 	f.maxResultBytes = maxResultBytes
 	f.taskLogLevel = slog.LevelDebug // there can be hundreds of tasks per second
 	f.async, _ = ts.(AsyncScheduler)
 	f.reporter = newReporter(&f.application, ts, f.async)
 	f.onRemoved = f.reporter.onFrameworkRemoved
-	err = f.init(cfg, settings, func(s *framework.Session) framework.Policy { return newFinePolicy(f, s) })
+	err := f.init(cfg, fineGrained, func(s *framework.Session) framework.Policy { return newFinePolicy(f, s) })
 	if err != nil {
 		return nil, err
 	}
@@ -166,14 +159,14 @@ func (f *Fine) Shortage() *Shortage {
 	}
 	now := f.cfg.LogTime()
 	out := &Shortage{
-		Paused: a.Excluded(AnyHost, AnyHost, now.UnixMilli()), Agents: make(map[Reason]int),
-		Needs: Room{Cores: float64(f.settings.TaskCPUs), MemMiB: float64(f.settings.MemoryMiB)},
+		Paused: a.Excluded(AnyHost, AnyHost, now.UnixMilli()),
+		Needs:  Room{Cores: float64(f.settings.TaskCPUs), MemMiB: float64(f.settings.MemoryMiB)},
 	}
 	needsExecutor, limited := f.agentsWithoutExecutor(a)
 	if needsExecutor {
 		out.Needs.Cores += f.settings.AgentExecutorCores
 	}
-	f.countAgents(out, a, now)
+	out.Agents, out.Largest, out.Partial = f.countAgents(a, out.Needs, now)
 	allowed := f.member.Load().Allowance(a)
 	if size := f.settings.taskSize(len(a.AgentExecutors) == 0); !allowed.Allows(size) {
 		out.OverLimit = size

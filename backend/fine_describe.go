@@ -76,7 +76,7 @@ func (f *finePolicy) describeExecutors(a *fsm.App, plan *finePlan) (descriptions
 			return true
 		}
 		descriptions[ao.agentID] = desc
-		if !f.fine.customExecutor {
+		if f.fine.cfg.Executor == nil {
 			if len(f.checked) >= maxAgents {
 				clear(f.checked)
 			}
@@ -110,7 +110,7 @@ func (f *finePolicy) describeAgent(a *fsm.App, ao *agentOffers) (desc executorDe
 		}
 	}
 	spec := AgentExecutorSpec{a.Framework.ID, ao.agentID, ao.host}
-	desc.info, desc.fingerprint, err = f.fine.settings.agentExecutor(f.fine.cfg.Executor, spec, resources)
+	desc.info, desc.fingerprint, err = f.fine.settings.agentExecutor(f.fine.build.executor, spec, resources)
 	if err != nil {
 		return desc, err
 	}

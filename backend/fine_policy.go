@@ -204,7 +204,7 @@ func (f *finePolicy) useOffers(ctx context.Context, offers []mesos.Offer, now ti
 	f.followRelease(a)
 	descriptions, executorErr := f.describeExecutors(a, &plan)
 	problem := cmp.Or(versionErr, executorErr)
-	if problem == nil && (f.fine.customExecutor || f.fine.cfg.Worker != nil) { // Spark's users get this from the Shortage
+	if problem == nil && (f.fine.cfg.Executor != nil || f.fine.cfg.Worker != nil) { // Spark's users get this from the Shortage
 		problem = plan.checkRoom(a, f.fine.settings)
 	}
 	f.fine.setProblem(problem)

@@ -109,10 +109,10 @@ func (d *duty) reach(ctx context.Context) (err error) {
 	app.mu.Lock()
 	client := app.client
 	app.mu.Unlock()
-	if client == nil && !app.customMesos {
+	if client == nil && app.cfg.NewMesos == nil {
 		fw := app.settings.Framework
 		fw.ID = a.Framework.ID
-		if client, err = app.cfg.NewMesos(fw, app.cfg.Log.VerifyLeader); err != nil {
+		if client, err = app.cfg.newClient(fw, app.cfg.Log.VerifyLeader); err != nil {
 			return err
 		}
 	}
@@ -164,7 +164,7 @@ func (d *duty) problem() error {
 // alone knows the master and the credentials.
 func (app *application) newEligibility(topic string) *framework.Eligibility {
 	peers, ok := app.cfg.Log.(framework.Peers)
-	if !ok || app.customMesos {
+	if !ok || app.cfg.NewMesos != nil {
 		return nil
 	}
 	committedFramework := func() (fw fsm.Framework) {

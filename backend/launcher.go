@@ -56,17 +56,17 @@ func launcherState(a *fsm.App) LauncherState {
 	return LauncherSubmitted
 }
 
-// launcherReport is what was last reported to the Launcher. Only the goroutine of followChanges uses it.
+// launcherReport is what was last reported to the Launcher.
 type launcherReport struct {
 	state LauncherState
 	id    string
 }
 
-// notifyLauncher tells the Launcher, if there is one, how the application differs from last, and updates last. a may be
-// nil.
-func (app *application) notifyLauncher(last *launcherReport, a *fsm.App) {
+// notifyLauncher tells the Launcher, if there is one, how the application differs from last, and returns what it has
+// now been told. a may be nil.
+func (app *application) notifyLauncher(last launcherReport, a *fsm.App) launcherReport {
 	if app.cfg.Launcher == nil {
-		return
+		return last
 	}
 	if a != nil && a.Framework.ID != "" && a.Framework.ID != last.id {
 		last.id = a.Framework.ID
@@ -76,4 +76,5 @@ func (app *application) notifyLauncher(last *launcherReport, a *fsm.App) {
 		last.state = s
 		app.cfg.Launcher.SetState(s)
 	}
+	return last
 }

@@ -90,7 +90,7 @@ func (app *application) newSessionClient(id string, gate func(context.Context) e
 	fw := app.settings.Framework
 	fw.ID, fw.Checkpoint = id, app.recordedCheckpoint()
 	fw.GPUs = fw.GPUs || app.wantsGPUs()
-	client, err := app.cfg.NewMesos(fw, app.gate(gate))
+	client, err := app.cfg.newClient(fw, app.gate(gate))
 	if err != nil {
 		return nil, err
 	}

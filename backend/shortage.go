@@ -110,22 +110,22 @@ func (app *application) trimAgents() {
 	}
 }
 
-// countAgents fills in out.Agents, out.Largest and out.Partial. out.Needs must be set. An agent's latest offer may be
-// old, so its reason is corrected with what the state and the board know by now.
-func (app *application) countAgents(out *Shortage, a *fsm.App, now time.Time) {
+// countAgents returns Shortage.Agents, Largest and Partial for an executor with these needs. An agent's latest offer may
+// be old, so its reason is corrected with what the state and the board know by now.
+func (app *application) countAgents(a *fsm.App, needs Room, now time.Time) (counts map[Reason]int, largest Room, partial bool) {
 	claimed := app.member.Load().BlockingClaims()
 	app.mu.Lock()
 	defer app.mu.Unlock()
-	out.Partial = app.agentsPartial
+	counts = make(map[Reason]int)
 	for id, agent := range app.agents {
 		if exclusionOf(a, id, agent.host, now.UnixMilli()) != nil { // perhaps since its last offer
-			out.Agents[ReasonExcluded]++
+			counts[ReasonExcluded]++
 			continue
 		}
 		switch agent.reason {
 		case ReasonStopping, ReasonPaused, ReasonLimit, ReasonExcluded, ReasonMaxCores, ReasonMaxGPUs, ReasonBatch, ReasonNoTask,
 			reasonOverLimit, reasonFirm: // these reasons say nothing about the agent's room
-			agent = app.refreshAgent(id, agent, out.Needs)
+			agent = app.refreshAgent(id, agent, needs)
 			if claimed[id] != nil {
 				agent.reason, agent.free = reasonClaimed, Room{}
 			}
@@ -136,11 +136,12 @@ func (app *application) countAgents(out *Shortage, a *fsm.App, now time.Time) {
 				agent.reason, agent.free = ReasonCores, Room{}
 			}
 		}
-		out.Agents[agent.reason]++
-		if agent.free.isLargerThan(out.Largest, out.Needs) {
-			out.Largest = agent.free
+		counts[agent.reason]++
+		if agent.free.isLargerThan(largest, needs) {
+			largest = agent.free
 		}
 	}
+	return counts, largest, app.agentsPartial
 }
 
 // isLargerThan ranks two amounts for an executor with these needs: by GPUs if it needs any, then by cores, and then by

@@ -53,10 +53,9 @@ func TestOnlyARegisteredApplicationThatRunsHasAShortage(t *testing.T) {
 
 func TestAnAgentIsNoLongerReportedAsClaimedOnceTheClaimIsMet(t *testing.T) {
 	app := &application{agents: map[string]agentSummary{"s1": {reason: reasonClaimed, free: Room{Cores: 4}}}}
-	out := Shortage{Agents: make(map[Reason]int)}
-	app.countAgents(&out, new(fsm.App), time.Now())
-	assert.Equal(t, "full agents", out.Agents[ReasonCores], 1)
-	assert.Equal(t, "the largest room", out.Largest, Room{})
+	counts, largest, _ := app.countAgents(new(fsm.App), Room{}, time.Now())
+	assert.Equal(t, "full agents", counts[ReasonCores], 1)
+	assert.Equal(t, "the largest room", largest, Room{})
 }
 
 func TestThePlannerCountsOnlyAgentsWithAnExecutorsCustomResources(t *testing.T) {

@@ -63,9 +63,8 @@ func (app *application) Watch(ctx context.Context, visit func(ExecutorEvent) err
 // framework.
 func (app *application) followChanges(ctx context.Context, from *fsm.View, notify func(*fsm.Change)) {
 	feed, next := app.cfg.Feed, from.NextChange()
-	var lastReport launcherReport
 	a, _ := from.App(app.cfg.AppID)
-	app.notifyLauncher(&lastReport, a)
+	lastReport := app.notifyLauncher(launcherReport{}, a)
 	var notifiedRemoval string // ID of the latest framework whose removal needs no further notification
 	if a != nil && isRemoved(a) {
 		notifiedRemoval = a.Framework.ID
@@ -85,7 +84,7 @@ func (app *application) followChanges(ctx context.Context, from *fsm.View, notif
 				if isRemoved(a) {
 					notifiedRemoval = a.Framework.ID
 				}
-				app.notifyLauncher(&lastReport, a)
+				lastReport = app.notifyLauncher(lastReport, a)
 			}
 		}
 		switch {
@@ -98,7 +97,7 @@ func (app *application) followChanges(ctx context.Context, from *fsm.View, notif
 				notifiedRemoval = a.Framework.ID
 				notify(&fsm.Change{Kind: fsm.ChangeApp, ID: a.ID, Event: fsm.FrameworkRemove, Reason: a.Framework.Message, App: a})
 			}
-			app.notifyLauncher(&lastReport, a)
+			lastReport = app.notifyLauncher(lastReport, a)
 			continue
 		case len(changes) > 0:
 			continue
