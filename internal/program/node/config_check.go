@@ -21,9 +21,9 @@ import (
 // Check returns every error for which Start would reject the configuration. It reads the files that the
 // configuration names, but does not open any port or the data directory.
 func (c Config) Check() error {
-	dc, err := c.check()
+	_, err := c.check()
 	// The Mesos settings can only be checked if complete has succeeded, which sets masterDetector.
-	if completed := c.masterDetector != nil; completed && dc.NewMesos == nil {
+	if c.masterDetector != nil {
 		err = errors.Join(err, checkMesosSettings(c.mesosFactory("")))
 	}
 	if err != nil { // stop here, because the checks below could report the same properties again

@@ -76,9 +76,9 @@ type Node struct {
 	workers     sync.WaitGroup     // the background goroutines that run starts
 	servers     errgroup.Group     // the goroutines of the HTTP servers
 	handover    framework.Handover
-	eligibility *framework.Eligibility // nil without Config.Master
-	closing     atomic.Bool            // Close or Crash has been called
-	closed      chan struct{}          // closed when the node has stopped
+	eligibility *framework.Eligibility
+	closing     atomic.Bool   // Close or Crash has been called
+	closed      chan struct{} // closed when the node has stopped
 }
 
 // Start starts a node, and returns once it is serving. ctx applies only to the start. Use Ready to find out whether the
@@ -112,11 +112,9 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if dispatcherCfg.NewMesos == nil {
-		dispatcherCfg.NewMesos = cfg.mesosFactory(n.WebURL())
-		if err := checkMesosSettings(dispatcherCfg.NewMesos); err != nil {
-			return nil, err
-		}
+	dispatcherCfg.NewMesos = cfg.mesosFactory(n.WebURL())
+	if err := checkMesosSettings(dispatcherCfg.NewMesos); err != nil {
+		return nil, err
 	}
 
 	// Open the store. From then on, it may call answerQuery and checkEligibility, which wait for n.assembled.
@@ -156,7 +154,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	}
 
 	// Load the certificates, and open the uploaded files and the backups. All of these need the store.
-	if err := n.loadCertificates(&cfg, webTLS); err != nil {
+	if n.tlsFiles, err = loadCertificates(cfg, n.store); err != nil {
 		return nil, err
 	}
 	if err := n.openUploads(raftCfg.DataDir, dispatcherCfg.Clock); err != nil {

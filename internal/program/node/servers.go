@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/tlsfiles"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // This file sets up the node's HTTP servers, with their ports and certificates, and reports their URLs.
@@ -62,22 +63,11 @@ func (c *Config) listen(addr, flag string) (ln net.Listener, err error) {
 	return ln, nil
 }
 
-// loadCertificates loads the TLS files, and makes cfg.REST and webTLS take their certificates from them. The store must
-// be open.
-func (n *Node) loadCertificates(cfg *Config, webTLS *tls.Config) (err error) {
-	n.tlsFiles, err = tlsfiles.Load(tlsfiles.Config{
-		REST: cfg.REST.TLS, Web: cfg.WebTLS, Raft: cfg.RaftTLS, Store: n.store, PublicHost: cfg.PublicHost, Logger: cfg.Logger,
+// loadCertificates loads the TLS files that cfg names.
+func loadCertificates(cfg Config, store *raftstore.Store) (*tlsfiles.Set, error) {
+	return tlsfiles.Load(tlsfiles.Config{
+		REST: cfg.REST.TLS, Web: cfg.WebTLS, Raft: cfg.RaftTLS, Store: store, PublicHost: cfg.PublicHost, Logger: cfg.Logger,
 	})
-	if err != nil {
-		return err
-	}
-	if n.tlsFiles.REST != nil && cfg.REST.GetCertificate == nil {
-		cfg.REST.GetCertificate = n.tlsFiles.REST.GetCertificate
-	}
-	if n.tlsFiles.Web != nil {
-		webTLS.GetCertificate = n.tlsFiles.Web.GetCertificate
-	}
-	return nil
 }
 
 // openServers creates the HTTP servers, which run starts later. webTLS is nil if the web UI uses plain HTTP.
@@ -90,6 +80,9 @@ func (n *Node) openServers(restCfg rest.Config, conf *launch.DispatcherConf, web
 	restCfg.KeysByUser = func() bool { return n.commandSet() >= commandset.KeysByUserSince }
 	restCfg.HistoryServerURL = sparkconf.HistoryServerURL.Get(n.cfg.Spark)
 	restCfg.FileModified = n.sandboxes.Modified
+	if n.tlsFiles.REST != nil && restCfg.GetCertificate == nil {
+		restCfg.GetCertificate = n.tlsFiles.REST.GetCertificate
+	}
 	if n.rest, err = rest.New(restCfg, restDispatcher{n.reporting(), n.store}, n.cfg.Logger, n.cfg.Registry); err != nil {
 		return err
 	}
@@ -98,7 +91,10 @@ func (n *Node) openServers(restCfg rest.Config, conf *launch.DispatcherConf, web
 		return err
 	}
 	n.web = n.rest.Port(n.webHandler(pages))
-	n.web.TLSConfig = webTLS
+	n.web.TLSConfig = webTLS.Clone()
+	if n.tlsFiles.Web != nil {
+		n.web.TLSConfig.GetCertificate = n.tlsFiles.Web.GetCertificate
+	}
 	n.web.RegisterOnShutdown(pages.Stop)
 	n.pprof = n.rest.Port(n.pprofHandler())
 	return nil

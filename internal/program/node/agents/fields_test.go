@@ -95,7 +95,7 @@ func busyState(t *testing.T) *fsm.State {
 
 func TestEveryFieldOfWhatRunsOnAnAgentIsShown(t *testing.T) {
 	var a api.Agent
-	usageByAgent(busyState(t).View())["S0"].fill(&a)
+	a.Drivers, a.Executors = usageByAgent(busyState(t).View())["S0"].tasks()
 	if len(a.Drivers) != 1 || len(a.Executors) != 2 {
 		t.Fatalf("agent = %+v, want 1 driver and 2 executors", a)
 	}

@@ -233,9 +233,10 @@ func (l *List) Agents(ctx context.Context, params url.Values) (api.AgentList, er
 		failing[a.ID] = &a
 	}
 	for i := range out.Agents {
-		out.Agents[i].Failing = failing[out.Agents[i].ID]
-		usages[out.Agents[i].ID].fill(&out.Agents[i])
-		hidePrivateText(&out.Agents[i], seen)
+		a := &out.Agents[i]
+		a.Failing = failing[a.ID]
+		a.Drivers, a.Executors = usages[a.ID].tasks()
+		hidePrivateText(a, seen)
 	}
 	normalize(out.Resources)
 	return out, nil

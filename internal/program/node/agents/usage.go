@@ -75,16 +75,16 @@ func usageOfAgents(v *fsm.View, isWanted func(agent string) bool) map[string]*us
 	return all
 }
 
-// fill lists the drivers and executors of u in a. u may be nil.
-func (u *usage) fill(a *api.Agent) {
+// tasks lists the drivers and executors of u. u may be nil.
+func (u *usage) tasks() (drivers, executors []api.AgentTask) {
 	if u == nil {
-		return
+		return nil, nil
 	}
 	for _, d := range u.drivers {
 		task := api.AgentTask{ID: d.ID, Name: query.Redact(d.Name), State: string(d.State), Cores: d.Cores, MemMiB: d.MemMiB}
-		a.Drivers = append(a.Drivers, task)
+		drivers = append(drivers, task)
 	}
-	a.Executors = u.executors
+	return drivers, u.executors
 }
 
 // hidePrivateText leaves only the IDs, states and amounts of the jobs on a that the view seen hides.
