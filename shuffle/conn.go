@@ -40,7 +40,6 @@ type conn struct {
 	failedHandshakes int             // limited by maxHandshakes
 
 	frameMemory  memoryAccount // for unfinished requests, and for large responses
-	replyBytes   int64         // the part of frameMemory held by the response being sent
 	streamMemory memoryAccount // for open streams
 
 	streams    map[int64]*stream // the open streams, by ID

@@ -1,6 +1,7 @@
 package shuffle
 
 import (
+	"encoding/base64"
 	"fmt"
 	"math"
 	"net"
@@ -47,9 +48,22 @@ func FromProperties(props map[string]string) (Config, error) {
 	}
 	c.ReceiveBuffer = int(quantityOrOff(p, sparkconf.ShuffleReceiveBuffer, 0, 0))
 	c.SendBuffer = int(quantityOrOff(p, sparkconf.ShuffleSendBuffer, 0, 0))
-	p.readExtensions(&c)
+
+	// Spark's own service does not have these properties.
+	c.OrphanTimeout = quantity(p, sparkconf.ShuffleOrphanTimeout)
+	c.OrphanUnregistered = p.bool(sparkconf.ShuffleOrphanUnregistered)
+	c.AllowedDirs = sparkconf.ShuffleAllowedDirs.Get(p.conf)
+	c.OpenFiles = int(p.int(sparkconf.ShuffleOpenFiles))
+	c.SendfileBytes = quantity(p, sparkconf.ShuffleSendfileMinSize)
+	c.MaxConnections = int(p.int(sparkconf.ShuffleMaxConnections))
+	c.MaxRequestBytes = quantity(p, sparkconf.ShuffleMaxRequestSize)
+	c.MaxOpenChunks = p.int(sparkconf.ShuffleMaxOpenChunks)
+	c.MemoryBytes = quantity(p, sparkconf.ShuffleRequestMemory)
+	c.RegistrationBytes = quantity(p, sparkconf.ShuffleRegistrationsSize)
+	c.AccessLogEvery = int(p.int(sparkconf.ShuffleAccessLogEvery))
+
 	c.Auth = p.readAuth()
-	p.readTLS(&c, props)
+	c.TLS, c.TLSRequired = p.readTLS(props)
 	for _, m := range sparkconf.ShuffleMisspellings(p.conf) {
 		if m.Meant == "" {
 			p.warn("unknown property %s; check the spelling", m.Name)
@@ -63,21 +77,6 @@ func FromProperties(props map[string]string) (Config, error) {
 		return c, fmt.Errorf("%w: %s", ErrConfig, strings.Join(p.problems, "; "))
 	}
 	return c, nil
-}
-
-// readExtensions sets the fields of c for the properties that Spark's own service does not have.
-func (p *properties) readExtensions(c *Config) {
-	c.OrphanTimeout = quantity(p, sparkconf.ShuffleOrphanTimeout)
-	c.OrphanUnregistered = p.bool(sparkconf.ShuffleOrphanUnregistered)
-	c.AllowedDirs = sparkconf.ShuffleAllowedDirs.Get(p.conf)
-	c.OpenFiles = int(p.int(sparkconf.ShuffleOpenFiles))
-	c.SendfileBytes = quantity(p, sparkconf.ShuffleSendfileMinSize)
-	c.MaxConnections = int(p.int(sparkconf.ShuffleMaxConnections))
-	c.MaxRequestBytes = quantity(p, sparkconf.ShuffleMaxRequestSize)
-	c.MaxOpenChunks = p.int(sparkconf.ShuffleMaxOpenChunks)
-	c.MemoryBytes = quantity(p, sparkconf.ShuffleRequestMemory)
-	c.RegistrationBytes = quantity(p, sparkconf.ShuffleRegistrationsSize)
-	c.AccessLogEvery = int(p.int(sparkconf.ShuffleAccessLogEvery))
 }
 
 // readAuth returns the settings for authentication, or nil if spark.authenticate is off.
@@ -120,7 +119,7 @@ func (p *properties) readSecrets() (auth.Secrets, error) {
 		if err != nil {
 			return nil, fmt.Errorf("spark.authenticate.secret.file: %w", err)
 		}
-		shared = sparkFileSecret(raw)
+		shared = base64.StdEncoding.EncodeToString(raw) // as in Spark
 	}
 	file := sparkconf.ShuffleSecretsFile.Get(p.conf)
 	switch {

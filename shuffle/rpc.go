@@ -43,7 +43,7 @@ func (c *conn) handleRPC(f wire.Frame) error {
 	if _, ok := m.(wire.RegisterDriver); ok {
 		resume = c.s.clock.suspend()
 	}
-	reply, err := c.handleMessage(m)
+	reply, acquired, err := c.handleMessage(m)
 	kind := m.Tag().String()
 	c.s.metrics.observeRPC(kind, time.Since(start), err)
 	c.s.accessLog.logRPC(c, m, time.Since(start), err)
@@ -56,14 +56,8 @@ func (c *conn) handleRPC(f wire.Frame) error {
 	if reply != nil {
 		body = wire.AppendMessage(nil, reply)
 	}
-	defer c.releaseReply() // writeFrame flushes a large response before it returns
+	defer c.frameMemory.Release(acquired) // writeFrame flushes a large response before it returns
 	return c.out.writeFrame(wire.Frame{Type: wire.RPCResponse, RequestID: f.RequestID, Body: body})
-}
-
-// releaseReply releases the memory that handleMessage has acquired for a large reply, if any.
-func (c *conn) releaseReply() {
-	c.frameMemory.Release(c.replyBytes)
-	c.replyBytes = 0
 }
 
 // handleOneWay executes a message that has no response. Errors other than a hangUpError are only logged and counted.
@@ -72,8 +66,9 @@ func (c *conn) handleOneWay(body []byte) error {
 	kind := "undecodable"
 	if err == nil {
 		kind = m.Tag().String()
-		_, err = c.handleMessage(m)
-		c.releaseReply()
+		var acquired int64
+		_, acquired, err = c.handleMessage(m)
+		c.frameMemory.Release(acquired)
 	}
 	if err != nil {
 		c.s.recordRequestFailure(c, kind, err)
@@ -89,34 +84,41 @@ func onlyHangUp(err error) error {
 	return nil
 }
 
-// handleMessage passes m to its handler, and returns the reply. A nil reply means an empty response. The caller must
-// call releaseReply when it is done with the reply.
-func (c *conn) handleMessage(m wire.Message) (wire.Message, error) {
+// handleMessage passes m to its handler, and returns the reply. A nil reply means an empty response. acquired is the
+// part of c.frameMemory that a large reply holds, which the caller must release when it is done with the reply.
+func (c *conn) handleMessage(m wire.Message) (reply wire.Message, acquired int64, err error) {
 	switch m := m.(type) {
 	case wire.OpenBlocks:
-		return c.openBlocks(m)
+		reply, err = c.openBlocks(m)
 	case wire.FetchShuffleBlocks:
-		return c.fetchShuffleBlocks(m)
+		reply, err = c.fetchShuffleBlocks(m)
 	case wire.RegisterExecutor:
-		return nil, c.registerExecutor(m)
+		err = c.registerExecutor(m)
 	case wire.RegisterDriver:
-		return nil, c.registerDriver(m)
+		err = c.registerDriver(m)
 	case wire.Heartbeat:
-		return nil, c.heartbeat(m)
+		err = c.heartbeat(m)
 	case wire.RemoveBlocks:
-		return c.removeBlocks(m)
+		reply, err = c.removeBlocks(m)
 	case wire.GetLocalDirs:
 		return c.getLocalDirs(m)
 	case wire.DiagnoseCorruption:
-		return c.diagnoseCorruption(m)
+		reply, err = c.diagnoseCorruption(m)
+	default:
+		err = unsupportedMessageError(m.Tag())
 	}
-	switch m.Tag() {
+	return reply, 0, err
+}
+
+// unsupportedMessageError returns the error for a message that has no handler, in Spark's words.
+func unsupportedMessageError(tag wire.Tag) error {
+	switch tag {
 	case wire.TagFinalizeShuffleMerge, wire.TagFetchShuffleBlockChunks, wire.TagPushBlockStream:
-		return nil, unsupportedError("Cannot handle shuffle block merge")
+		return unsupportedError("Cannot handle shuffle block merge")
 	case wire.TagRemoveShuffleMerge:
-		return nil, unsupportedError("Cannot handle merged shuffle remove")
+		return unsupportedError("Cannot handle merged shuffle remove")
 	}
-	return nil, unsupportedError("Unexpected message: " + m.Tag().String())
+	return unsupportedError("Unexpected message: " + tag.String())
 }
 
 // authorize returns an error if the connection has authenticated as an application other than app. Unlike Spark's
@@ -233,13 +235,13 @@ func (c *conn) removeBlocks(m wire.RemoveBlocks) (wire.Message, error) {
 }
 
 // getLocalDirs replies with the local directories of the given executors. The reply can be far larger than the request,
-// so its size is limited, and a large one is charged to c.frameMemory until releaseReply.
-func (c *conn) getLocalDirs(m wire.GetLocalDirs) (wire.Message, error) {
+// so its size is limited, and a large one is charged to c.frameMemory; see handleMessage.
+func (c *conn) getLocalDirs(m wire.GetLocalDirs) (_ wire.Message, acquired int64, _ error) {
 	if err := c.authorize(m.AppID); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	if len(m.ExecIDs) > maxExecutorsPerRequest {
-		return nil, fmt.Errorf("java.lang.IllegalArgumentException: at most %d executors can be asked for at a time",
+		return nil, 0, fmt.Errorf("java.lang.IllegalArgumentException: at most %d executors can be asked for at a time",
 			maxExecutorsPerRequest)
 	}
 	reply := wire.LocalDirs{ExecIDs: m.ExecIDs}
@@ -247,24 +249,24 @@ func (c *conn) getLocalDirs(m wire.GetLocalDirs) (wire.Message, error) {
 	for _, id := range m.ExecIDs {
 		e, err := c.lookupExecutor(m.AppID, id)
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		for _, d := range e.Location.Dirs {
 			size += int64(len(d)) + 4 // each string has a 4-byte length
 		}
 		if size > c.s.cfg.MaxRequestBytes { // one executor may be listed many times
-			return nil, fmt.Errorf("java.lang.IllegalArgumentException: the response would exceed %d bytes; ask for fewer executors",
+			return nil, 0, fmt.Errorf("java.lang.IllegalArgumentException: the response would exceed %d bytes; ask for fewer executors",
 				c.s.cfg.MaxRequestBytes)
 		}
 		reply.Dirs = append(reply.Dirs, e.Location.Dirs)
 	}
 	if size > writeBufferSize {
-		if !c.frameMemory.Acquire(3 * size) { // the reply is copied into a message, and then into a frame
-			return nil, fmt.Errorf("java.lang.IllegalStateException: %w", wire.ErrNoMemory)
+		acquired = 3 * size // the reply is copied into a message, and then into a frame
+		if !c.frameMemory.Acquire(acquired) {
+			return nil, 0, fmt.Errorf("java.lang.IllegalStateException: %w", wire.ErrNoMemory)
 		}
-		c.replyBytes = 3 * size
 	}
-	return reply, nil
+	return reply, acquired, nil
 }
 
 // maxExecutorsPerRequest is how many executors one GetLocalDirs may name. Spark asks only about the executors on one

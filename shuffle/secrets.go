@@ -1,7 +1,6 @@
 package shuffle
 
 import (
-	"encoding/base64"
 	"fmt"
 	"os"
 	"strings"
@@ -10,10 +9,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 )
-
-// sparkFileSecret returns the secret that Spark derives from the contents of spark.authenticate.secret.file: their
-// Base64 encoding.
-func sparkFileSecret(raw []byte) string { return base64.StdEncoding.EncodeToString(raw) }
 
 // secretsFile provides the secrets in spark.shuffle.service.secretsFile, which has one "<application id> <secret>" per
 // line. The file is read again when it changes, so secrets of new applications need no restart. A secretsFile is safe

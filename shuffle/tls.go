@@ -2,6 +2,7 @@ package shuffle
 
 import (
 	"bytes"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -15,35 +16,35 @@ import (
 // The service accepts clients with and without TLS on the same port, because Spark 3 has no TLS. This file reads the
 // settings for TLS, and tells the two kinds of client apart by the first byte that they send.
 
-// readTLS sets c.TLS and c.TLSRequired from spark.ssl.rpc.* in props. Unless TLS is required, unusable settings cause
+// readTLS returns Config.TLS and TLSRequired from spark.ssl.rpc.* in props. Unless TLS is required, unusable settings cause
 // only a warning: the properties file may be shared with applications, and clients without TLS can still be served.
-func (p *properties) readTLS(c *Config, props map[string]string) {
+func (p *properties) readTLS(props map[string]string) (cfg *tls.Config, required bool) {
 	settings, err := rpctls.Read(props)
 	if err != nil {
 		p.addProblem("%v", err)
-		return
+		return nil, false
 	}
-	c.TLSRequired = settings.Required
-	c.TLS, err = settings.Server()
+	cfg, err = settings.Server()
 	switch {
-	case err != nil && c.TLSRequired:
+	case err != nil && settings.Required:
 		p.addProblem("%v", err)
 	case err != nil:
 		p.warn("TLS is off, so only clients without TLS can connect: %v", err)
-	case c.TLS != nil && !c.TLSRequired:
+	case cfg != nil && !settings.Required:
 		p.warn("clients can also connect without TLS; to refuse them, set %s=true", sparkconf.ShuffleTLSRequired.Name)
 	}
-	if c.TLS == nil {
-		return
+	if cfg == nil {
+		return nil, settings.Required
 	}
 	if settings.NeedClientAuth() {
 		p.warn("%s has no effect, as in Spark; to authenticate clients, set %s=true",
 			sparkconf.SSLNeedClientAuth.Name, sparkconf.Authenticate.Name)
 	}
-	if leaf, now := c.TLS.Certificates[0].Leaf, time.Now(); now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
+	if leaf, now := cfg.Certificates[0].Leaf, time.Now(); now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
 		p.warn("clients may reject the TLS certificate, which has expired or is not valid yet: it is for %v to %v",
 			leaf.NotBefore, leaf.NotAfter)
 	}
+	return cfg, settings.Required
 }
 
 // negotiateTLS reads the first byte of the connection. If that begins a TLS handshake, it completes the handshake and

@@ -128,11 +128,5 @@ func nonNegativeHash(s string) int {
 	for _, r := range utf16.Encode([]rune(s)) { // Java hashes UTF-16 code units
 		h = 31*h + int32(r)
 	}
-	if h == -1<<31 {
-		return 0
-	}
-	if h < 0 {
-		h = -h
-	}
-	return int(h)
+	return int(max(h, -h, 0)) // the negation of MIN_VALUE is MIN_VALUE
 }

@@ -149,7 +149,8 @@ func (r *Registrar) dial(ctx context.Context, addr string, handshake *auth.Clien
 // classifyError wraps the error of a handshake or a registration in ErrConnect if the connection has failed, and in
 // ErrRefused otherwise.
 func classifyError(addr string, err error) error {
-	if errors.As(err, new(net.Error)) || isConnClosed(err) {
+	closed := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed)
+	if closed || errors.As(err, new(net.Error)) {
 		return fmt.Errorf("%w: %s: %w", ErrConnect, addr, err)
 	}
 	return fmt.Errorf("%w: %s: %w", ErrRefused, addr, err)
@@ -195,9 +196,4 @@ func (r *Registrar) heartbeatLoop(ctx context.Context, c *peer.Client, appID str
 			return <-readErr
 		}
 	}
-}
-
-// isConnClosed reports whether err means that the connection has ended.
-func isConnClosed(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed)
 }

@@ -39,7 +39,7 @@ func New(nc net.Conn, bufferSize int, maxFrameSize int64) *Client {
 // Authenticate performs the handshake, and turns on encryption if the handshake negotiates it. It must precede all
 // other requests on the connection.
 func (c *Client) Authenticate(handshake *auth.Client) error {
-	channel, err := handshake.Run(func(body []byte) ([]byte, error) { return c.Call(body) })
+	channel, err := handshake.Run(c.Call)
 	if err != nil {
 		return err
 	}
