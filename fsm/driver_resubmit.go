@@ -34,9 +34,11 @@ func (t *txn) resubmit(c *fsmpb.SubmitDriver) *fsmpb.Result {
 	case c.Once && old.ResubmittedAs != "":
 		return &fsmpb.Result{Code: uint32(CodeUnchanged), DriverId: old.ResubmittedAs}
 	case found && old.NamedRun != nil:
-		if r := t.continueRun(c, old); r != nil {
-			return r
+		run, refusal := t.continueRun(old)
+		if refusal != nil {
+			return refusal
 		}
+		c.NamedRun = run
 	}
 	switch {
 	case found && old.Exclusive:
@@ -363,17 +365,17 @@ func (t *txn) joinRun(c *fsmpb.SubmitDriver) *fsmpb.Result {
 	return &fsmpb.Result{Code: uint32(CodeAttached), DriverId: d.ID, Message: differences}
 }
 
-// continueRun puts the resubmission c into the named run of old, the driver that it repeats, so that the client finds
-// it when it asks for the run again. It returns a refusal if that run has a live driver.
-func (t *txn) continueRun(c *fsmpb.SubmitDriver, old *Driver) *fsmpb.Result {
+// continueRun returns the named run for a resubmission of old, so that the client finds the new driver when it asks for
+// the run again. It returns a refusal if that run has a live driver.
+func (t *txn) continueRun(old *Driver) (*fsmpb.NamedRun, *fsmpb.Result) {
 	latest := t.records.latestOfRun(old.NamedRun)
 	if !latest.State.Terminal() {
-		return refuse(CodeConflict, "a named run has one driver at a time, and %s has not ended; "+
+		return nil, refuse(CodeConflict, "a named run has one driver at a time, and %s has not ended; "+
 			"wait for it with 'status --wait', or stop it with 'kill --wait'", latest.ID)
 	}
-	c.NamedRun = proto.CloneOf(latest.NamedRun)
-	c.NamedRun.Job, c.NamedRun.Generation = old.NamedRun.Job, old.NamedRun.Generation // the latest driver may have had others
-	return nil
+	run := proto.CloneOf(latest.NamedRun)
+	run.Job, run.Generation = old.NamedRun.Job, old.NamedRun.Generation // the latest driver may have had others
+	return run, nil
 }
 
 // markRetried marks the previous driver of d's named run as resubmitted, so that a selection of failed drivers does not

@@ -117,15 +117,8 @@ func (t *txn) victimsFor(refs []*fsmpb.ExecutorRef, c *Claim, kept keptByQueue) 
 	checked := make(map[string]bool) // queues whose guarantee allows the preemption
 	for _, e := range victims {
 		a, _ := t.records.apps.Get(e.AppID)
-		// Look for an executor that the application keeps. One that has been told of maintenance is no substitute for a
-		// victim that would have stayed.
-		keepsNone := true
-		t.records.liveOf(a.ID)(func(other *Executor) bool {
-			keepsNone = isVictim[other] || !other.Preemptible() || (e.Staying() && !other.Staying())
-			return keepsNone
-		})
 		queue := a.Owner.GetQueue()
-		if keepsNone || !a.Hosted() || a.FineGrained {
+		if !t.keepsAnother(e, isVictim) || !a.Hosted() || a.FineGrained {
 			return nil
 		}
 		if !checked[queue] && !t.outranks(c.Queue, queue) && !t.keepsGuarantee(queue, victims, kept) {
@@ -134,6 +127,17 @@ func (t *txn) victimsFor(refs []*fsmpb.ExecutorRef, c *Claim, kept keptByQueue) 
 		checked[queue] = true
 	}
 	return victims
+}
+
+// keepsAnother reports whether the application of the victim e has an executor that is no victim. One that has been told
+// of maintenance is no substitute for a victim that would have stayed.
+func (t *txn) keepsAnother(e *Executor, isVictim map[*Executor]bool) bool {
+	for other := range t.records.liveOf(e.AppID) {
+		if !isVictim[other] && other.Preemptible() && (!e.Staying() || other.Staying()) {
+			return true
+		}
+	}
+	return false
 }
 
 // outranks reports whether queue may take executors that are within the guarantee of other. That is so if only queue's

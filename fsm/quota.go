@@ -87,37 +87,16 @@ func (t *trees) quotaOf(a Account) *Quota {
 // applySetQuota sets the quota of a queue or a user, or deletes it if it would have no effect. Lowering a limit kills
 // nothing; it only stops further launches.
 func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
-	// Clear the fields that the entry's command set lacks. A node of that set drops them as unknown, and all nodes must
-	// store the same record.
 	q := c.Quota
-	if q != nil && t.set < commandset.SharingSince {
-		q.TotalCores, q.TotalMemMib, c.Keep = 0, 0, nil
-	}
-	if q != nil && t.set < commandset.GuaranteesSince {
-		q.GuaranteedCores, q.GuaranteedMemMib = 0, 0
-	}
-	if q != nil && t.set < commandset.QueueAccessSince {
-		q.AllowedUsers = nil
-	}
-	if q != nil && t.set < commandset.FirmSince {
-		q.Firm, c.ClearFirm = false, false
-	}
-	if q != nil && t.set < commandset.FairSharesSince {
-		q.Weight, c.ClearWeight = 0, false
-	}
-	if q != nil && t.set < commandset.SeparateQueuesSince {
-		q.Private, q.TaskUser = false, ""
-	}
-	if q != nil && t.set < commandset.QueueMembersSince {
-		q.StandIn = false
-		c.AddUsers, c.RemoveUsers = nil, nil
+	if q != nil {
+		clearLaterFields(c, t.set)
 	}
 	if reason := cmp.Or(validateQuota(q), validateUserEdits(c)); reason != "" {
 		return refuse(CodeMalformed, "%s", reason)
 	}
 	key := quotaKey(q.Queue, q.User)
 	old, found := t.records.quotas.Get(key)
-	q.AllowedUsers = slices.Compact(slices.Sorted(slices.Values(q.AllowedUsers)))
+	q.AllowedUsers = sortedSet(q.AllowedUsers)
 	keepFields(c, old)
 	if r := editUsers(c); r != nil {
 		return r
@@ -150,6 +129,34 @@ func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
 	t.appendEvent(&ClusterEvent{What: JournalQuotaSet, Subject: key, User: q.ChangedBy, Message: q.Note, Change: quotaChange(old, q)})
 	t.emit(Change{Kind: ChangeQuota, ID: key, Event: "set"})
 	return ok()
+}
+
+// clearLaterFields clears the fields of c and of its quota that a command set lacks. A node of that set drops them as
+// unknown, and all nodes must store the same record.
+func clearLaterFields(c *fsmpb.SetQuota, set uint32) {
+	q := c.Quota
+	if set < commandset.SharingSince {
+		q.TotalCores, q.TotalMemMib, c.Keep = 0, 0, nil
+	}
+	if set < commandset.GuaranteesSince {
+		q.GuaranteedCores, q.GuaranteedMemMib = 0, 0
+	}
+	if set < commandset.QueueAccessSince {
+		q.AllowedUsers = nil
+	}
+	if set < commandset.FirmSince {
+		q.Firm, c.ClearFirm = false, false
+	}
+	if set < commandset.FairSharesSince {
+		q.Weight, c.ClearWeight = 0, false
+	}
+	if set < commandset.SeparateQueuesSince {
+		q.Private, q.TaskUser = false, ""
+	}
+	if set < commandset.QueueMembersSince {
+		q.StandIn = false
+		c.AddUsers, c.RemoveUsers = nil, nil
+	}
 }
 
 // PreviewQuota returns the state as it would be after c under the latest command set, or a *RefusedError. It changes nothing

@@ -22,11 +22,8 @@ func (v *View) TaskUserOf(d *Driver) (string, error) {
 }
 
 // QueuesWithTaskUser returns the quotas of the queues that have a Unix user, sorted by name.
-func (v *View) QueuesWithTaskUser() []*Quota { return v.records.queuesWithTaskUser() }
-
-// queuesWithTaskUser implements View.QueuesWithTaskUser.
-func (t *trees) queuesWithTaskUser() []*Quota {
-	return valuesWhere(t.quotas, func(q *Quota) bool { return q.TaskUser != "" })
+func (v *View) QueuesWithTaskUser() []*Quota {
+	return valuesWhere(v.records.quotas, func(q *Quota) bool { return q.TaskUser != "" })
 }
 
 // taskUserOf returns the Unix user of a queue, or "". An empty queue is the default one.
@@ -86,8 +83,8 @@ func (t *trees) taskUserOfApp(c *fsmpb.HostApp) (user string, refusal *fsmpb.Res
 	case user != "":
 		return user, nil
 	}
-	for _, q := range t.queuesWithTaskUser() {
-		if q.TaskUser == c.App.User {
+	for _, q := range t.quotas.Scan {
+		if q.TaskUser != "" && q.TaskUser == c.App.User {
 			return "", refuse(CodeConflict, "the Unix user %s belongs to %s; leave 'user' out, and run no node as that user",
 				q.TaskUser, Account{Queue: q.Queue})
 		}

@@ -102,9 +102,9 @@ func (s *State) forgetNodeStorage() {
 // older archive.
 func (s *State) markDriversUnconfirmed() {
 	t := &txn{State: s}
-	s.View().After(0, func(d *Driver) bool {
+	for _, d := range s.View().records.bySeq.Scan {
 		if d.State.Terminal() {
-			return true
+			continue
 		}
 		next := *d
 		next.Unconfirmed, next.Run.Uncertain = true, d.scheduled()
@@ -114,8 +114,7 @@ func (s *State) markDriversUnconfirmed() {
 			next.Attempts = d.withAttempt(len(d.Attempts)-1, &a)
 		}
 		t.updateSilently(d, &next)
-		return true
-	})
+	}
 }
 
 // continueFrom copies into s, the state from an archive, what must survive from the state before it. This cannot be
@@ -213,10 +212,9 @@ func (s *State) ageAt(now Present) uint64 {
 func (s *State) markSchedulesRestored(now Present) {
 	t, v := &txn{State: s}, s.View()
 	var lastChangeMs int64 // the archive is no older than this
-	v.After(0, func(d *Driver) bool {
+	for _, d := range v.records.bySeq.Scan {
 		lastChangeMs = max(lastChangeMs, d.ChangedMs)
-		return true
-	})
+	}
 	for _, old := range v.allSchedules() {
 		next, pending := *old, old.PendingMs()
 		next.Restored, next.Blocked = true, false

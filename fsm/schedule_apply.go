@@ -306,11 +306,8 @@ func (t *txn) flagSchedulesOf(k *Token) {
 		return
 	}
 	user := cmp.Or(k.User, k.Name)
-	revoked := true
-	t.records.tokens.Scan(func(_ string, other *Token) bool {
-		revoked = cmp.Or(other.User, other.Name) != user || Expired(other, t.logMs())
-		return revoked
-	})
+	isValid := func(other *Token) bool { return cmp.Or(other.User, other.Name) == user && !Expired(other, t.logMs()) }
+	revoked := len(valuesWhere(t.records.tokens, isValid)) == 0
 	outdated := func(s *Schedule) bool { return s.Driver.User == user && s.OwnerRevoked != revoked }
 	for _, s := range valuesWhere(t.records.schedules, outdated) {
 		next := *s

@@ -175,7 +175,7 @@ func applyCancelBackfill(t *txn, c *fsmpb.CancelBackfill) *fsmpb.Result {
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
 	}
 	t.setSchedule(&next)
-	for _, d := range t.backfillRunsIn(s, DriverQueued, DriverRetrying) {
+	for _, d := range t.records.runsWhere(s, (*Driver).awaitsBackfillLaunch) {
 		applyKillDriver(t, &fsmpb.KillDriver{DriverId: d.ID, Reason: cancelledReason, User: c.User})
 	}
 	t.startRuns(s.Name)
@@ -189,22 +189,15 @@ func (t *txn) holdBackfill(s *Schedule) {
 	if !s.HoldsBackfill() {
 		return
 	}
-	for _, d := range t.backfillRunsIn(s, DriverQueued, DriverRetrying) {
+	for _, d := range t.records.runsWhere(s, (*Driver).awaitsBackfillLaunch) {
 		if t.canGiveWay(d) && !d.Run.Held {
 			t.setHeld(d, true)
 		}
 	}
 }
 
-// backfillRunsIn returns the schedule's runs of the kind RunBackfill that are in one of the states.
-func (t *txn) backfillRunsIn(s *Schedule, states ...DriverState) (runs []*Driver) {
-	for _, id := range s.Runs {
-		if d, found := t.records.driver(id); found && d.Run.Kind == RunBackfill && slices.Contains(states, d.State) {
-			runs = append(runs, d)
-		}
-	}
-	return runs
-}
+// awaitsBackfillLaunch reports whether d is a run of a backfill that is queued or between two attempts.
+func (d *Driver) awaitsBackfillLaunch() bool { return d.Run.Kind == RunBackfill && d.awaitsLaunch() }
 
 // BackfillRule is the expression and the zone with which some waiting times of a backfill will run, instead of those in
 // Schedule.Outcomes. Outcomes changes only when such a run ends, so that cancelling the run loses nothing.

@@ -64,13 +64,8 @@ func (t *trees) outcomes(s *Schedule, nowMs int64) *scheduleoutcome.Record {
 		r.Pause = s.pauseFrom(firstMs)
 	}
 	// Replay the ends of the retained runs in their order.
-	var ended []*Driver
-	for _, id := range s.Runs {
-		if d, found := t.driver(id); found && d.State.Terminal() {
-			ended = append(ended, d)
-		}
-	}
-	slices.SortFunc(ended, func(a, b *Driver) int { return cmp.Compare(a.FinishSeq, b.FinishSeq) })
+	ended := t.runsWhere(s, func(d *Driver) bool { return d.State.Terminal() })
+	slices.SortFunc(ended, byFinishSeq)
 	for i, d := range ended {
 		if i < len(ended)-int(s.Keep) && d.ResubmittedAs != "" { // it may have outlasted the run that made up for it
 			r.Put(d.Run.TimeMs, d.Run.rule())

@@ -27,6 +27,16 @@ import (
 // here store their copy of a schedule before they kill a run, and several take the schedule's name in order to read the
 // current version.
 
+// runsWhere returns the retained runs of s that match, oldest first.
+func (t *trees) runsWhere(s *Schedule, match func(*Driver) bool) (runs []*Driver) {
+	for _, id := range s.Runs {
+		if d, found := t.driver(id); found && match(d) {
+			runs = append(runs, d)
+		}
+	}
+	return runs
+}
+
 // liveRuns describes a schedule's runs that have not ended.
 type liveRuns struct {
 	regular int       // the number of runs of the kind RunRegular
@@ -389,12 +399,7 @@ const failuresKept = 10
 // forgetRuns deletes the finished runs beyond Keep, oldest first, except for the latest failures.
 func (t *txn) forgetRuns(name string) {
 	s, _ := t.records.schedules.Get(name)
-	var ended []*Driver
-	for _, id := range s.Runs {
-		if d, found := t.records.driver(id); found && d.State.Terminal() {
-			ended = append(ended, d)
-		}
-	}
+	ended := t.records.runsWhere(s, func(d *Driver) bool { return d.State.Terminal() })
 	if len(ended) <= int(s.Keep) {
 		return
 	}

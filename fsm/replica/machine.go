@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -92,9 +93,7 @@ func (m Machine) PrepareRestore(a raftstore.ArchiveMeta, cluster string, state i
 	if err != nil {
 		return nil, err
 	}
-	// The cluster has work of its own if it has any driver or application.
-	hasWork := current.Len() > 0
-	current.Apps(func(*fsm.App) bool { hasWork = true; return false })
+	hasWork := current.Len() > 0 || len(slices.Collect(current.Apps)) > 0
 	if hasWork && a.Cluster != cluster && restored.Framework().ID != current.Framework().ID {
 		return nil, fmt.Errorf("%w: the archive is from cluster %s, but this one has drivers or applications of its own; "+
 			"restore it into a new cluster. Before you empty this one's data directories, kill its drivers and stop its applications, "+
