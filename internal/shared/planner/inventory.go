@@ -109,6 +109,14 @@ func (inv *Inventory) FeasibleAgents(n *Need, among index.Set) iter.Seq[*Agent] 
 	}
 }
 
+// HasFeasibleAgent reports whether any schedulable agent could run a need once everything on it has ended.
+func (inv *Inventory) HasFeasibleAgent(n *Need) bool {
+	for range inv.FeasibleAgents(n, inv.Schedulable) {
+		return true
+	}
+	return false
+}
+
 // NotWithheld returns the agents of a set that Mesos is not known to withhold.
 func (inv *Inventory) NotWithheld(among index.Set) index.Set {
 	return among.Where(func(i int) bool { return !inv.withheld.Has(i) })
@@ -129,12 +137,7 @@ func (inv *Inventory) CountWithheld(n *Need) (count int) {
 // mayFit reports whether some agent may be able to run a need one day. An unseen agent may have any size and
 // attributes, so the result is true while there is one.
 func (inv *Inventory) mayFit(n *Need) bool {
-	fits := func() bool {
-		for range inv.FeasibleAgents(n, inv.Schedulable) {
-			return true
-		}
-		return false
-	}
+	fits := func() bool { return inv.HasFeasibleAgent(n) }
 	if n.EquivalenceKey == "" {
 		return inv.NumUnseen > 0 || fits()
 	}

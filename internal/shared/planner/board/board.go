@@ -72,7 +72,7 @@ type Board struct {
 	stop     context.CancelFunc
 	work     sync.WaitGroup // the background loop
 
-	masterRequests sync.WaitGroup // the goroutines of fetchMaster
+	masterRequests sync.WaitGroup // the goroutines of pollMaster
 
 	// stepMu is held during a step, and guards budgetZeroAt; see decide.go.
 	stepMu       sync.Mutex
@@ -104,7 +104,7 @@ type leadership struct {
 	stale          bool          // a new plan is due
 	roundDeadline  time.Time     // until then, the launches of a round may not be in the state yet
 	committedIndex uint64        // only a plan as of this index or a later one may be committed; see commit
-	connectedSince time.Time     // since when some framework has been subscribed; zero if none is
+	connectedSince time.Time     // since when some framework has been subscribed; zero if none is; see setConnected
 
 	// What has been decided, and may not be in the state yet.
 	grants       map[string]planner.Grant // by application

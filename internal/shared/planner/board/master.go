@@ -126,26 +126,29 @@ func (b *Board) pollMaster() {
 		poll.waitUntil = now.Add(masterWaitTimeout)
 	}
 	done := make(chan struct{})
-	before := b.baseSnapshot(b.State.View())
+	before := b.withMembers(b.baseSnapshot(b.State.View()))
 	poll.requestedAt, poll.inFlight = now, done
-	// isListed counts only a list that was requested no earlier than connectedSince.
-	if b.connectedSince.IsZero() {
-		b.connectedSince = now
-	}
+	b.setConnected(true, now) // isListed counts only a list that was requested no earlier than connectedSince
 	b.masterRequests.Go(func() {
 		defer close(done)
-		b.fetchMaster(b.runCtx, &before, withAgents, done)
+		b.recordMaster(b.runCtx, done, withAgents, b.fetchMaster(b.runCtx, &before, withAgents))
 	})
 }
 
-// fetchMaster makes one request to the master, and records the response. before is a snapshot from before the request,
-// and request is the value of masterPoll.inFlight that identifies it. It must be called without mu.
-func (b *Board) fetchMaster(ctx context.Context, before *planner.Snapshot, withAgents bool, request chan struct{}) {
+// masterResult is the result of one request to the master.
+type masterResult struct {
+	planner.MasterResponse
+	state               *planner.MasterState
+	rolesErr, agentsErr error
+}
+
+// fetchMaster makes one request to the master. before is a snapshot from before the request. It must be called without mu.
+func (b *Board) fetchMaster(ctx context.Context, before *planner.Snapshot, withAgents bool) masterResult {
 	client := b.Master()
 	resp := planner.MasterResponse{Before: before}
-	var err, agentsErr error
-	if resp.Roles, err = client.Roles(ctx); errors.Is(err, operator.ErrNotFound) {
-		err = nil
+	var rolesErr, agentsErr error
+	if resp.Roles, rolesErr = client.Roles(ctx); errors.Is(rolesErr, operator.ErrNotFound) {
+		rolesErr = nil
 	}
 	cutsOffers := func(r operator.Role) bool { return (r.Name == b.Role && len(r.Limit) > 0) || len(r.Guarantee) > 0 }
 	if withAgents || slices.ContainsFunc(resp.Roles, cutsOffers) {
@@ -158,8 +161,11 @@ func (b *Board) fetchMaster(ctx context.Context, before *planner.Snapshot, withA
 	after.View = b.State.View()
 	resp.After = &after
 	resp.Changes, _, _ = b.State.Feed().Since(before.View.NextChange(), 0)
-	state := planner.NewMasterState(b.Role, resp)
+	return masterResult{resp, planner.NewMasterState(b.Role, resp), rolesErr, agentsErr}
+}
 
+// recordMaster ends a request, which is identified by its value of masterPoll.inFlight, and records its result. It takes mu.
+func (b *Board) recordMaster(ctx context.Context, request chan struct{}, withAgents bool, r masterResult) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	poll, now := &b.master, b.LogTime()
@@ -173,22 +179,21 @@ func (b *Board) fetchMaster(ctx context.Context, before *planner.Snapshot, withA
 		}
 	}
 	poll.inFlight = nil
-	poll.listFailed = withAgents && !resp.Listed
-	forSize, forLatency := pausePerAgent*time.Duration(len(resp.Agents)), pauseFactor*now.Sub(poll.requestedAt)
+	poll.listFailed = withAgents && !r.Listed
+	forSize, forLatency := pausePerAgent*time.Duration(len(r.Agents)), pauseFactor*now.Sub(poll.requestedAt)
 	poll.minPause = min(max(forSize, forLatency), maxPause)
+	err := r.rolesErr
 	if err == nil || poll.latest == nil {
-		poll.latest = state
+		poll.latest = r.state
 	}
-	if resp.Listed {
-		s := b.baseSnapshot(b.syncedView())
-		s.App = nil // describe would take mu again, and roles don't matter here
+	if r.Listed {
 		// The list counts for three polling intervals, so that it does not expire while the next one is on its way.
 		poll.listedAt, poll.listedUntil = poll.requestedAt, now.Add(3*max(agentsTTL, poll.minPause))
-		b.agents.ObserveMaster(state, &s, poll.listedUntil)
+		b.agents.ObserveMaster(r.state, new(b.baseSnapshot(b.syncedView())), poll.listedUntil)
 		b.stale = b.stale || withAgents
 		b.signal()
 	} else {
-		err = errors.Join(err, agentsErr)
+		err = errors.Join(err, r.agentsErr)
 	}
 	if err != nil && ctx.Err() == nil && !poll.warned {
 		poll.warned = true
@@ -200,7 +205,7 @@ func (b *Board) fetchMaster(ctx context.Context, before *planner.Snapshot, withA
 // listed any agents. It needs Config.Master, blocks until the master has responded, and has no effect on plans.
 func (b *Board) FetchIdleCluster(ctx context.Context) (idle *planner.IdleCluster, listed bool) {
 	client := b.Master()
-	roles, _ := client.Roles(ctx) // fetchMaster warns if they cannot be read
+	roles, _ := client.Roles(ctx) // recordMaster warns if they cannot be read
 	agents, err := client.Agents(ctx)
 	b.mu.Lock()
 	s := b.snapshot()

@@ -57,7 +57,8 @@ type Response struct {
 // boardKey is the context key of NewContext.
 type boardKey struct{}
 
-// NewContext returns a context in which backends lead as members of b.
+// NewContext returns a context in which backends lead as members of b. The board travels in the context because the
+// host reaches a backend only through its public API, which cannot name an internal type.
 func NewContext(ctx context.Context, b *Board) context.Context {
 	return context.WithValue(ctx, boardKey{}, b)
 }
@@ -192,11 +193,7 @@ func (m *Member) KnowsAgentFor(n planner.Need) bool {
 		return false
 	}
 	n.OfferScope = planner.OfferScope{Role: m.app.Role, AcceptsGPUs: m.app.AcceptsGPUs || n.GPUs > 0}
-	agents := m.board.Agents().Inventory()
-	for range agents.FeasibleAgents(&n, agents.Schedulable) {
-		return true
-	}
-	return false
+	return m.board.Agents().Inventory().HasFeasibleAgent(&n)
 }
 
 // BlockingClaims returns the agents on which the member lacks room only because of another job's claim, each with one

@@ -1,6 +1,7 @@
 package board
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -75,9 +76,9 @@ func (b *Board) signal() {
 }
 
 // snapshot returns the input for a plan, and updates connectedSince. It must be called with mu held, and the result
-// must be used without; see baseSnapshot.
+// must be used without; see withMembers.
 func (b *Board) snapshot() planner.Snapshot {
-	s := b.baseSnapshot(b.syncedView())
+	s := b.withMembers(b.baseSnapshot(b.syncedView()))
 	b.agents.EndMaintenance(s.WallTime)
 	s.Agents = b.agents.Snapshot()
 	s.Master = b.master.latest
@@ -86,22 +87,26 @@ func (b *Board) snapshot() planner.Snapshot {
 	if b.UnreconciledSeq != nil {
 		s.UnreconciledSeq = b.UnreconciledSeq()
 	}
-	if !isConnected(s.View) {
-		b.connectedSince, s.ConnectedSince = time.Time{}, s.Now
-		return s
-	}
-	if b.connectedSince.IsZero() {
-		b.connectedSince = s.Now
-	}
-	s.ConnectedSince = b.connectedSince
+	connected := isConnected(s.View)
+	b.setConnected(connected, s.Now)
+	s.ConnectedSince = cmp.Or(b.connectedSince, s.Now)
 	// Without the master's list, the agents count as known once their offers have had time to arrive.
 	offersOnly := b.Master == nil || b.master.listFailed
-	s.AgentsKnown = b.isListed() || (offersOnly && s.Now.Sub(b.connectedSince) >= planner.OfferTTL)
+	s.AgentsKnown = connected && (b.isListed() || (offersOnly && s.Now.Sub(b.connectedSince) >= planner.OfferTTL))
 	return s
 }
 
-// baseSnapshot returns the part of a snapshot that says who holds and claims what. It must be called with mu held. The
-// result must be used without mu unless its App is cleared, because that is Board.describe, which takes mu.
+// setConnected records whether any framework is subscribed at the log time now. It must be called with mu held.
+func (b *Board) setConnected(connected bool, now time.Time) {
+	if !connected {
+		b.connectedSince = time.Time{}
+	} else if b.connectedSince.IsZero() {
+		b.connectedSince = now
+	}
+}
+
+// baseSnapshot returns the part of a snapshot that says who holds and claims what, but not in which roles the members do.
+// It must be called with mu held, and the result may be used with or without mu.
 func (b *Board) baseSnapshot(v *fsm.View) planner.Snapshot {
 	s := planner.Snapshot{
 		Rules: b.Rules, View: v, Now: b.LogTime(), WallTime: b.Clock(), Driver: b.Driver,
@@ -109,6 +114,12 @@ func (b *Board) baseSnapshot(v *fsm.View) planner.Snapshot {
 	if b.plan != nil {
 		s.PreviousJobs, s.LastHeld = b.plan.Jobs, b.plan.LastHeld
 	}
+	return s
+}
+
+// withMembers adds the descriptions of the members to a snapshot. It must be called with mu held. The result must be used
+// without mu, because Board.describe takes it.
+func (b *Board) withMembers(s planner.Snapshot) planner.Snapshot {
 	if b.isHosting() {
 		s.App = b.describe
 	}
