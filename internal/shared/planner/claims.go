@@ -147,7 +147,7 @@ func (p *planning) growElastic(j *job, pl *placement) {
 // narrower limits, which would fill up in the meantime.
 func (p *planning) tryClaimLimit(j *job, exceeded *limit) bool {
 	j.freeSinceMs = 0
-	if !p.wouldFitLimits(j) {
+	if !p.wouldFitLimits(j, j.SinceMs) {
 		return false
 	}
 	// Offers may be old, because a job that a limit holds back gets few. A search that fails proves nothing if some

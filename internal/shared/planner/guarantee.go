@@ -322,15 +322,12 @@ func (e *enforcement) queueForGuarantee(j *job) {
 	if user := e.limitOf(fsm.Account{User: j.user}); (user != nil && user.isExceededBy(needs) != "") || e.isWithinGuarantee(j, needs) {
 		return // the job waits for a limit, not for the guarantee
 	}
-	// Which work is recent depends on the job's whole wait, but SinceMs is the start of its delay before preemption.
-	delayStartMs := j.SinceMs
-	j.SinceMs = j.waitStartMs
 	queue := e.limitOf(fsm.Account{Queue: j.queue})
-	if e.wouldFitLimits(j) && e.wouldFitLimit(queue, g.AsLimit().Quota(), j, needs) {
+	// Which work is recent depends on the job's whole wait, but SinceMs is the start of its delay before preemption.
+	if e.wouldFitLimits(j, j.waitStartMs) && e.wouldFitLimit(queue, g.AsLimit().Quota(), j, j.waitStartMs, needs) {
 		g.nextInLine = needs
 		e.guarantees[j.queue] = g
 	}
-	j.SinceMs = delayStartMs
 }
 
 // claim claims room for launches that a job needs together, or sets the job's problem. It reports whether the job may
@@ -415,21 +412,28 @@ func (e *enforcement) awaitsOffer(j *job, launches []launch) bool {
 // WithheldOffersAdvice is the advice for a job whose room Mesos does not offer.
 const WithheldOffersAdvice = "check Mesos' whitelist and regions, and whether another framework holds the offers"
 
-// The values of Claim.problem, which say why nothing is preempted for a job. They are committed, and shown to users.
+// claimProblem says why nothing is preempted for a job. It is empty if nothing stands in the way.
+type claimProblem string
+
+// problemOf returns the problem of a committed claim. The claims of releases 0.5.0 to 0.8.0, and of this one, have only
+// the text that users are shown, so the values of the constants below are stored, and must not change.
+func problemOf(c *fsm.Claim) claimProblem { return claimProblem(c.Problem) }
+
+// The problems of a claim.
 const (
-	problemTooLarge = "it needs more than the whole guarantee"
-	problemNoAgent  = "no agent or Mesos quota is large enough for it and meets its constraints"
-	problemBlocked  = "the room that it needs is held by work that cannot be preempted (drivers, last executors, fine-grained sessions, " +
-		"other guarantees, other roles or other frameworks)"
-	problemFirm   = "it does not fit outside the firm guarantees of other queues"
-	problemLost   = "room that was freed for its queue went to another framework"
-	problemUnused = "it has not used the room that was free for it; check its ports and custom resources, " +
+	problemTooLarge claimProblem = "it needs more than the whole guarantee"
+	problemNoAgent  claimProblem = "no agent or Mesos quota is large enough for it and meets its constraints"
+	problemBlocked  claimProblem = "the room that it needs is held by work that cannot be preempted (drivers, last executors, " +
+		"fine-grained sessions, other guarantees, other roles or other frameworks)"
+	problemFirm   claimProblem = "it does not fit outside the firm guarantees of other queues"
+	problemLost   claimProblem = "room that was freed for its queue went to another framework"
+	problemUnused claimProblem = "it has not used the room that was free for it; check its ports and custom resources, " +
 		"and whether another framework holds the offers"
-	problemNotOffered = "Mesos does not offer the room that is free for it; " + WithheldOffersAdvice
+	problemNotOffered claimProblem = "Mesos does not offer the room that is free for it; " + WithheldOffersAdvice
 )
 
 // blockedReason returns the problem of a job for whose launches no preemption can make room.
-func (e *enforcement) blockedReason(launches []launch) string {
+func (e *enforcement) blockedReason(launches []launch) claimProblem {
 	for i := range launches {
 		l := &launches[i]
 		tooSmall := func(led *ledger) bool { return !led.quota.leftover && !led.quota.limit.Contains(l.Size) }

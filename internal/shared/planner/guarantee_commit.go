@@ -56,7 +56,7 @@ func (e *enforcement) readCommitted(running []*job) {
 	for i, r := range e.View.Claims() {
 		c := &Claim{
 			Driver: r.DriverId, App: r.AppId, Queue: r.Queue, SinceMs: r.SinceMs, numLaunched: r.Launches,
-			freeSinceMs: r.FreeMs, problem: r.Problem, foreign: r.Others, lostMs: r.LostMs,
+			freeSinceMs: r.FreeMs, problem: problemOf(r), foreign: r.Others, lostMs: r.LostMs,
 		}
 		for _, stored := range r.Rooms {
 			c.Rooms = append(c.Rooms, Room{sizeOfRoom(stored), stored.AgentId, e.RoleOf(stored.Role), stored.Driver})
@@ -191,7 +191,7 @@ func (e *enforcement) claimRooms(j *job, rooms []Room) {
 func (e *enforcement) toCommit(j *job, withRooms bool) *fsm.Claim {
 	c := &fsm.Claim{
 		Queue: j.queue, DriverId: j.Driver, AppId: j.App, SinceMs: j.SinceMs, Launches: j.numLaunched,
-		FreeMs: j.freeSinceMs, Problem: j.problem, LostMs: j.lostMs,
+		FreeMs: j.freeSinceMs, Problem: string(j.problem), LostMs: j.lostMs,
 	}
 	agents := make(map[string]bool)
 	for _, r := range j.Rooms {

@@ -328,11 +328,11 @@ func TestACommittedClaimStaysWhileThePlannerCannotDecideIt(t *testing.T) {
 
 func TestANewLeaderKeepsOnlyATimerOfUnusedRoomThatHasExpired(t *testing.T) {
 	now := time.Unix(1e6, 0)
-	for problem, want := range map[string]bool{"": false, problemUnused: true} {
+	for problem, want := range map[claimProblem]bool{"": false, problemUnused: true} {
 		p := &planning{Snapshot: &Snapshot{ConnectedSince: now}, nowMs: now.UnixMilli()}
 		j := &job{Claim: new(Claim), requesting: true}
 		p.beginClaim(j, StageGuaranteed, &Claim{freeSinceMs: now.Add(-2 * claimBackoff).UnixMilli(), problem: problem})
-		assert.Equal(t, "forfeited with the problem "+problem, p.hasForfeitedClaim(j), want)
+		assert.Equal(t, "forfeited with the problem "+string(problem), p.hasForfeitedClaim(j), want)
 	}
 }
 

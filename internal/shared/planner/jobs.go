@@ -109,7 +109,8 @@ func (p *planning) queuedJob(d *fsm.Driver, n *DriverNeeds) *job {
 
 // firstExecutor returns the launch of a driver's first executor, whose framework does not exist yet and so has had no
 // offers. Without the master's list, only the room that the drivers are offered is known. That says nothing about
-// another role if the role may have room of its own, or if a quota cuts down the drivers' offers.
+// another role if the role may have room of its own, or if a quota cuts down the drivers' offers. firstExecutor sets
+// Plan.WantsAgents if the launch depends on that list.
 func (p *planning) firstExecutor(n *Need) launch {
 	l := launch{Need: *n}
 	listed := p.Now.Before(p.Agents.listedUntil)

@@ -78,7 +78,7 @@ func (p *planning) renewQueuedClaims() {
 		j := p.queuedJob(d, &DriverNeeds{Driver: Need{Size: room.OfUsage(p.NextInLine[d.ID])}})
 		j.required[0].driver = false // another planner counts the drivers and finds their agents, so claim only the size
 		p.beginClaim(j, StageQueued, nil)
-		if p.wouldFitLimits(j) {
+		if p.wouldFitLimits(j, j.SinceMs) {
 			p.claimUnder(j, usageOf(j.required...), nil)
 		}
 	}
@@ -354,7 +354,7 @@ func (p *planning) claimBusyRoom(j *job, exceeded *limit) {
 	case exceeded != nil:
 		j.byShare = p.overtakesTurn(j, exceeded, nil)
 		exceeded.hasQueuedClaim = p.tryClaimLimit(j, exceeded)
-	case p.wouldFitLimits(j):
+	case p.wouldFitLimits(j, j.SinceMs):
 		o := (&search{planning: p, job: j, level: reclaimRecent}).find(wanted)
 		if o == nil && p.RotateHolds && j.queued != nil {
 			o = p.rotateHold(j)

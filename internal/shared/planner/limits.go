@@ -140,22 +140,22 @@ func (p *planning) exceededLimitForLaunch(j *job) (*limit, fsm.Usage) {
 }
 
 // wouldFitLimits reports whether all limits of a job would have room for its next launches, once the work has ended
-// that the job expects to end.
-func (p *planning) wouldFitLimits(j *job) bool {
+// that the job expects to end after waiting since sinceMs.
+func (p *planning) wouldFitLimits(j *job, sinceMs int64) bool {
 	return !slices.ContainsFunc(p.limitsOf(j.owner), func(l *limit) bool {
-		return !p.wouldFitLimit(l, l.quota, j, p.usageUnder(l, j, usageOf(j.next()...)))
+		return !p.wouldFitLimit(l, l.quota, j, sinceMs, p.usageUnder(l, j, usageOf(j.next()...)))
 	})
 }
 
 // wouldFitLimit is wouldFitLimits for one limit. It compares with quota instead of l.quota, so that a caller can pass a
 // guarantee.
-func (p *planning) wouldFitLimit(l *limit, quota *fsm.Quota, j *job, needs fsm.Usage) bool {
-	s, used := search{planning: p, job: j, level: reclaimRecent}, l.used.Plus(l.claimed)
+func (p *planning) wouldFitLimit(l *limit, quota *fsm.Quota, j *job, sinceMs int64, needs fsm.Usage) bool {
+	used := l.used.Plus(l.claimed)
 	if used.Exceeds(quota, needs) == "" {
 		return true
 	}
 	for _, h := range p.holdingsUnder(l) {
-		if s.expectsEnd(h) {
+		if p.expectsEnd(j, sinceMs, h) {
 			used = subtractUsage(used, h.usage())
 		}
 	}

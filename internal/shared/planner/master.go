@@ -286,6 +286,7 @@ func (t *AgentTracker) ObserveMaster(master *MasterState, s *Snapshot, until tim
 		a.inheritUnoffered(old, ours[a.ID], s.Now)
 		t.put(&a)
 	}
+	t.dispatcherID = s.View.Framework().ID
 	t.findWithheld(master, s, ours)
 	t.listedUntil = until
 	t.snapshot = nil

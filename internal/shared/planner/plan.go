@@ -55,7 +55,7 @@ type Claim struct {
 	numLaunched uint64 // the application's NextNumber, which tells whether it has launched anything since
 
 	// These are committed with the claim of a guarantee; see fsm.Claim.
-	problem string        // why nothing is preempted for the job; one of the problem constants, or empty
+	problem claimProblem  // why nothing is preempted for the job
 	foreign []*fsmpb.Room // what other frameworks held where executors were preempted for it
 	lostMs  int64         // when another framework took the freed room, or 0
 }

@@ -375,7 +375,7 @@ func (p *planning) scheduleHolder(b *backlog, next string, needs fsm.Usage) bool
 // isOutOfTurn reports whether a backlog would go before the executor of a holder even if it had all the room that the holder waits for. So
 // the backlog's earlier turn does not come from the claim. That happens if the claim began while the backlog was empty.
 func (p *planning) isOutOfTurn(holder *job, b *backlog) bool {
-	if holder.queued != nil || holder.priority != b.priority || (len(holder.required) > 0 && p.isOverdue(holder)) {
+	if holder.queued != nil || holder.priority != b.priority || (len(holder.required) > 0 && p.isStarving(holder)) {
 		return false
 	}
 	s := p.shares
@@ -386,8 +386,8 @@ func (p *planning) isOutOfTurn(holder *job, b *backlog) bool {
 	return b.parent.held.Plus(claimed).ShareOf(s.total)/b.parent.weight < own.parent.held.ShareOf(s.total)/own.parent.weight
 }
 
-// isOverdue reports whether a job has waited so long that keeping it from starving matters more than exact shares.
-func (p *planning) isOverdue(j *job) bool { return p.since(j.waitStartMs) >= 4*p.HoldAfter }
+// isStarving reports whether a job has waited so long that keeping it from starving matters more than exact shares.
+func (p *planning) isStarving(j *job) bool { return p.since(j.waitStartMs) >= 4*p.HoldAfter }
 
 // claimInTurn is for a queued job that has room under its limits, but none on an offer. It lets the job claim free
 // room if applications with later turns would take that, and reports whether it did.
@@ -448,7 +448,7 @@ func (p *planning) overtakesTurn(j *job, exceeded *limit, placements []placement
 		// A strictly larger job cannot be overtaken, because the room would not be enough for it. A job of other proportions may never get
 		// its room, so it counts only for a while.
 		earlier := room.OfUsage(usageOf(t.launches...))
-		return t.owner != j.owner && samePlace && (claimed.Contains(earlier) || (!earlier.Contains(claimed) && !p.isOverdue(j)))
+		return t.owner != j.owner && samePlace && (claimed.Contains(earlier) || (!earlier.Contains(claimed) && !p.isStarving(j)))
 	})
 }
 

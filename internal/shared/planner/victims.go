@@ -26,7 +26,7 @@ func (s *search) canReclaim(h *holding, scope OfferScope) bool {
 	if !sameRole && h.onReservation {
 		return false // Mesos would not offer its room to this role
 	}
-	if s.level == reclaimAll || (s.level == reclaimRecent && s.expectsEnd(h)) {
+	if s.level == reclaimAll || (s.level == reclaimRecent && s.expectsEnd(s.job, s.job.SinceMs, h)) {
 		return true
 	}
 	// The rest is the right of a guarantee. Only a firm one reaches into other roles.
@@ -47,13 +47,14 @@ func (s *search) canReclaim(h *holding, scope OfferScope) bool {
 	return false
 }
 
-// expectsEnd reports whether the job expects a holding to end by itself, because the holding is recent. A job that has
-// no room for its first executor cannot end, and a claim on its room would be in that executor's way.
-func (s *search) expectsEnd(h *holding) bool {
-	if j := s.executorless[h.job]; h.job == s.job.Name() || (j != nil && len(j.placements) == 0) {
+// expectsEnd reports whether a job that has waited since sinceMs expects a holding to end by itself, because the holding
+// is recent. A job that has no room for its first executor cannot end, and a claim on its room would be in that
+// executor's way.
+func (p *planning) expectsEnd(j *job, sinceMs int64, h *holding) bool {
+	if holder := p.executorless[h.job]; h.job == j.Name() || (holder != nil && len(holder.placements) == 0) {
 		return false
 	}
-	return s.since(h.sinceMs) <= maxRecentAge(s.since(s.job.SinceMs), s.HoldFor)
+	return p.since(h.sinceMs) <= maxRecentAge(p.since(sinceMs), p.HoldFor)
 }
 
 // isBorrowed reports whether a holding is on borrowed room: its queue has no guarantee, or still has its whole

@@ -68,7 +68,6 @@ func (t *AgentTracker) observeRequest(frameworkID string, scope OfferScope) {
 // takeRequests returns the requests for which Mesos has had time to make offers. They are the pending ones that are old
 // enough, which it removes, and those implied by claims whose room has long been free.
 func (t *AgentTracker) takeRequests(s *Snapshot) (due []offerRequest) {
-	t.dispatcherID = s.View.Framework().ID
 	if t.pending == nil || s.Now.After(t.listedUntil) { // nobody knows what was free in the meantime
 		t.pending = make(map[OfferScope]offerRequest)
 	}

@@ -264,9 +264,9 @@ func (w *world) wantLive(app string, want int) {
 	}
 }
 
-func (w *world) wantProblem(want string) {
+func (w *world) wantProblem(want claimProblem) {
 	w.t.Helper()
-	if all := w.state.View().Claims(); len(all) == 0 || all[0].Problem != want || len(all[0].Rooms) > 0 {
+	if all := w.state.View().Claims(); len(all) == 0 || problemOf(all[0]) != want || len(all[0].Rooms) > 0 {
 		w.t.Fatalf("claims = %v, want one without rooms, because %s", all, want)
 	}
 }

@@ -167,7 +167,7 @@ func (col *column) matching(c mesosutil.Constraint) (out Set) {
 		if len(col.sets[v]) < len(rarest) {
 			rarest = col.sets[v]
 		}
-		col.addRangesWith(v, &out)
+		out = col.addRangesWith(out, v)
 	}
 	for _, set := range rarest {
 		if single.Match(set.attribute) {
@@ -182,10 +182,11 @@ func (col *column) matching(c mesosutil.Constraint) (out Set) {
 	return out
 }
 
-// addRangesWith adds the agents to a set that have a range which includes value, if that is a number.
-func (col *column) addRangesWith(value string, to *Set) {
+// addRangesWith adds the agents to a set that have a range which includes value, if that is a number. Like append, it
+// returns the set.
+func (col *column) addRangesWith(to Set, value string) Set {
 	if len(col.ranges) == 0 {
-		return
+		return to
 	}
 	if n, err := strconv.ParseUint(value, 10, 64); err == nil {
 		for _, r := range col.ranges {
@@ -194,4 +195,5 @@ func (col *column) addRangesWith(value string, to *Set) {
 			}
 		}
 	}
+	return to
 }
