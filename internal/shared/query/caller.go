@@ -65,7 +65,8 @@ func (c Caller) actsFor(owner string) bool {
 // callerKey is the context key of WithCaller.
 type callerKey struct{}
 
-// WithCaller returns a context that carries c.
+// WithCaller returns a context that carries c. The caller travels in the context, because the exported interfaces between
+// the HTTP handlers and the services cannot change.
 func WithCaller(ctx context.Context, c Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, c)
 }

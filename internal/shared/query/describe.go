@@ -132,7 +132,7 @@ func LaunchedBy(a *fsm.Attempt, current string) string {
 }
 
 // Queue returns the queue of d, which is "default" if the submission named none.
-func Queue(d *fsm.Driver) string { return cmp.Or(d.Queue, "default") }
+func Queue(d *fsm.Driver) string { return cmp.Or(d.Queue, defaultQueue) }
 
 // Time converts a timestamp from the state, in Unix milliseconds, to a time in UTC.
 func Time(ms int64) time.Time { return time.UnixMilli(ms).UTC() }

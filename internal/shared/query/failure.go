@@ -35,12 +35,19 @@ func Reason(d *fsm.Driver) string {
 	if !isEndReported(a) || !failed {
 		return Redact(d.Reason)
 	}
-	// If the stored reason ends with Mesos' message, replace that part with the fuller explanation.
-	before, found := strings.CutSuffix(d.Reason, a.Last.Message)
-	if !found && d.Reason != "" {
+	before, fromMesos := cutMesosMessage(d, a) // the fuller explanation replaces Mesos' message
+	if !fromMesos {
 		return Redact(d.Reason)
 	}
 	return Redact(before + describeEnd(a) + otherLaunchErrors(d))
+}
+
+// cutMesosMessage returns d.Reason without Mesos' last message about the attempt a, and reports whether the reason comes
+// from that message rather than from the cluster, as after a time limit. An empty reason counts as Mesos'. The records
+// of all releases, 0.1.0 to this one, have only the text to tell that by; see explainEnd in package fsm.
+func cutMesosMessage(d *fsm.Driver, a *fsm.Attempt) (before string, fromMesos bool) {
+	before, found := strings.CutSuffix(d.Reason, a.Last.Message)
+	return before, found || d.Reason == ""
 }
 
 // otherLaunchErrors lists the errors of the earlier launches that differ from that of a driver's last launch, which has
@@ -151,8 +158,10 @@ func lastFailure(d *fsm.Driver) (string, *fsm.Attempt) {
 	endedInFailure := d.State.Terminal() && d.State != fsm.DriverFinished && d.State != fsm.DriverKilled
 	switch {
 	case d.State == fsm.DriverRetrying, endedInFailure:
-		if a := d.Current(); isEndReported(a) && (d.Reason == "" || strings.HasSuffix(d.Reason, a.Last.Message)) {
-			return AttemptFailure(a), a
+		if a := d.Current(); isEndReported(a) {
+			if _, fromMesos := cutMesosMessage(d, a); fromMesos {
+				return AttemptFailure(a), a
+			}
 		}
 		return Redact(d.Reason), &fsm.Attempt{}
 	case d.State.Active() && d.Retries > 0:

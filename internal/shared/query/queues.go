@@ -11,9 +11,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-// defaultQueue is the name of the queue for drivers that name none. It always exists, and is never declared. The
-// name is obtained by passing such a driver to Queue, so that only Queue spells it out.
-var defaultQueue = Queue(&fsm.Driver{})
+// defaultQueue is the name of the queue for drivers that name none. It always exists, and is never declared.
+const defaultQueue = "default"
 
 // isDeclared reports whether drivers can be submitted to the queue name. declared maps the configured queues to their
 // priorities.
@@ -103,10 +102,7 @@ func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.Que
 
 // launchesBefore reports whether a precedes b in launch order: by descending priority, and then in order of acceptance.
 func launchesBefore(a, b *fsm.Driver) bool {
-	if byPriority := cmp.Compare(a.Priority, b.Priority); byPriority != 0 {
-		return byPriority > 0
-	}
-	return a.Seq < b.Seq
+	return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Seq, b.Seq)) < 0
 }
 
 // SharesAreOff is the warning for somebody who sets or looks at weights that have no effect.
