@@ -117,18 +117,8 @@ func assessHealth(files []fsm.File, nodes inventories) *health {
 	return h
 }
 
-// withCountLock calls do while no other count is under way. If ctx is done first, do is not called.
-func (s *Store) withCountLock(ctx context.Context, do func()) {
-	select {
-	case s.counting <- struct{}{}:
-		defer func() { <-s.counting }()
-		do()
-	case <-ctx.Done():
-	}
-}
-
 // countCopies surveys the members, and stores the result in s.health. It returns the records that it has counted and
-// the inventories, or nothing if ctx is done. Call it through withCountLock.
+// the inventories, or nothing if ctx is done. The caller must hold s.countMu.
 func (s *Store) countCopies(ctx context.Context) (files []fsm.File, nodes inventories) {
 	basis := s.countBasis()
 	// Take the records before the survey. A file is stored before its record is committed, so the survey then sees all
@@ -177,13 +167,12 @@ func (s *Store) MissingByMember(ctx context.Context) map[string]int {
 	if ctx.Err() != nil {
 		return s.health.Load().missing
 	}
-	if requested := s.countBasis(); s.health.Load().basis != requested {
-		s.withCountLock(ctx, func() {
-			// Another caller may have counted while this one was waiting for the lock.
-			if counted := s.health.Load().basis; counted != requested && counted != s.countBasis() {
-				s.countCopies(ctx)
-			}
-		})
+	if requested := s.countBasis(); s.health.Load().basis != requested && s.countMu.Acquire(ctx) == nil {
+		defer s.countMu.Unlock()
+		// Another caller may have counted while this one was waiting for the lock.
+		if counted := s.health.Load().basis; counted != requested && counted != s.countBasis() {
+			s.countCopies(ctx)
+		}
 	}
 	return s.health.Load().missing
 }

@@ -129,9 +129,12 @@ func TestACallerDoesNotWaitForACountBeyondItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		s := &Store{counting: make(chan struct{}, 1)}
-		s.counting <- struct{}{}
-		s.withCountLock(ctx, func() { t.Error("two counts run at once") })
+		s := &Store{cfg: Config{State: fsm.New()}}
+		outdated := &health{basis: "outdated"}
+		s.health.Store(outdated)
+		s.countMu.Lock()
+		s.MissingByMember(ctx)
+		assert.Equal(t, "the count is still the old one", s.health.Load() == outdated, true)
 	})
 }
 

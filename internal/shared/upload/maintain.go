@@ -28,23 +28,29 @@ const (
 // record. While there are no files, it contacts no other node.
 func (s *Store) Run(ctx context.Context) {
 	var wg sync.WaitGroup
-	var restarted <-chan struct{} // used only by the goroutine of sweep
-	sweep := func(ctx context.Context) (err error) {
-		restarted, err = s.sweep(ctx, restarted)
-		return err
-	}
-	for _, pass := range []func(context.Context) error{s.repair, s.scrub, s.audit, sweep} {
+	for _, pass := range []func(context.Context) error{s.repair, s.scrub, s.audit} {
 		wg.Go(func() {
 			for ctx.Err() == nil {
-				if err := pass(ctx); err != nil && ctx.Err() == nil {
-					s.cfg.Logger.Debug("the maintenance of uploaded files will be retried", "error", err)
-				}
-				// A pass looks at every file, so the pause grows with their number.
-				retry.Sleep(ctx, retry.UntilTick(time.Second)+time.Duration(s.health.Load().files)*2*time.Millisecond)
+				s.endPass(ctx, pass(ctx))
 			}
 		})
 	}
+	var restarted <-chan struct{}
+	for ctx.Err() == nil {
+		var err error
+		restarted, err = s.sweep(ctx, restarted)
+		s.endPass(ctx, err)
+	}
 	wg.Wait()
+}
+
+// endPass logs the error of a pass, if any, and waits until the next pass is due.
+func (s *Store) endPass(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil {
+		s.cfg.Logger.Debug("the maintenance of uploaded files will be retried", "error", err)
+	}
+	// A pass looks at every file, so the pause grows with their number.
+	retry.Sleep(ctx, retry.UntilTick(time.Second)+time.Duration(s.health.Load().files)*2*time.Millisecond)
 }
 
 // repair fetches the files that this node lacks or cannot read, and rewrites those that are not encrypted with the
@@ -132,9 +138,11 @@ func (s *Store) sweep(ctx context.Context, lastRestarted <-chan struct{}) (resta
 // lost if no member has it, or as offline if a member that has not responded may have it. It clears those marks when a
 // copy turns up.
 func (s *Store) audit(ctx context.Context) error {
-	var files []fsm.File
-	var nodes inventories
-	s.withCountLock(ctx, func() { files, nodes = s.countCopies(ctx) })
+	if err := s.countMu.Acquire(ctx); err != nil {
+		return err
+	}
+	files, nodes := s.countCopies(ctx)
+	s.countMu.Unlock()
 	if !s.cfg.Log.IsLeader() {
 		return nil
 	}

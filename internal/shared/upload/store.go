@@ -21,6 +21,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/hold"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
@@ -55,19 +56,19 @@ type Config struct {
 // Store is one node's access to the cluster's uploaded files. It is safe for concurrent use. It does no authorization:
 // its callers decide who may read a file.
 type Store struct {
-	cfg      Config
-	sidecar  raftstore.Sidecar // connections to the other members, and the keys for encryption
-	disk     *disk
-	pending  pendingUploads
-	health   atomic.Pointer[health] // the result of the latest countCopies; never nil
-	counting chan struct{}          // a semaphore that serializes countCopies; see withCountLock
+	cfg     Config
+	sidecar raftstore.Sidecar // connections to the other members, and the keys for encryption
+	disk    *disk
+	pending pendingUploads
+	health  atomic.Pointer[health] // the result of the latest countCopies; never nil
+	countMu longlock.Mutex         // serializes countCopies
 	// repairErr points to the first error of the latest repair pass, which is nil if the pass has succeeded.
 	repairErr atomic.Pointer[error]
 }
 
 // New opens the directory, and begins to serve the requests of other members. The caller must then call Run.
 func New(cfg Config) (*Store, error) {
-	s := &Store{cfg: cfg, sidecar: cfg.Log.Sidecar(), counting: make(chan struct{}, 1)}
+	s := &Store{cfg: cfg, sidecar: cfg.Log.Sidecar()}
 	var err error
 	if s.disk, err = openDisk(cfg, s.sidecar); err != nil {
 		return nil, fmt.Errorf("uploaded files: %w", err)
@@ -181,11 +182,7 @@ func (s *Store) propose(ctx context.Context, n fsm.Number, body proto.Message) e
 
 // distinctFiles returns one record for each file that is not lost. Several users can have a record of the same file,
 // and those records are adjacent, because v.Files is ordered by hash.
-func distinctFiles(v *fsm.View) (files []fsm.File) {
-	for f := range v.Files {
-		if !f.Lost && (len(files) == 0 || files[len(files)-1].SHA256 != f.SHA256) {
-			files = append(files, f)
-		}
-	}
-	return files
+func distinctFiles(v *fsm.View) []fsm.File {
+	files := slices.DeleteFunc(slices.Collect(v.Files), func(f fsm.File) bool { return f.Lost })
+	return slices.CompactFunc(files, func(a, b fsm.File) bool { return a.SHA256 == b.SHA256 })
 }
