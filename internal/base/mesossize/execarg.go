@@ -3,6 +3,7 @@ package mesossize
 import (
 	"encoding/base64"
 	"fmt"
+	"strconv"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
@@ -222,12 +223,7 @@ func commandLine(c *mesos.CommandInfo) Part {
 
 // uriSize returns the size of u in a JSON list. Mesos writes the fields that are set or have a default.
 func uriSize(u *mesos.CommandInfo_URI) int {
-	flagSize := func(name string, value bool) int {
-		if value {
-			return len(name) + len(`"":true,`)
-		}
-		return len(name) + len(`"":false,`)
-	}
+	flagSize := func(name string, value bool) int { return len(name) + len(`"":,`) + len(strconv.FormatBool(value)) }
 	n := len(`{"value":""},`) + escapedLen(u.Value, 1) + flagSize("extract", u.GetExtract())
 	if u.Cache != nil {
 		n += flagSize("cache", *u.Cache)

@@ -124,10 +124,7 @@ func (s *shape) matches(text string, bytes byteSet) [][]int {
 	}
 	var matches [][]int
 	for from := 0; from < len(text); {
-		field := text[from:]
-		if end := strings.IndexAny(field, blanks); end >= 0 {
-			field = field[:end]
-		}
+		field := beforeAny(text[from:], blanks)
 		if s.hasMarker(field, bytes) {
 			for _, m := range s.re.FindAllStringSubmatchIndex(field, -1) {
 				matches = append(matches, []int{from + m[0], from + m[1], from + m[2], from + m[3]})
@@ -235,10 +232,7 @@ func findInURLs(text string, bytes byteSet) (secrets []span) {
 		}
 		i += at + len("://")
 		if stop < i { // all URLs in a list have the same stop
-			stop = len(text)
-			if at := strings.IndexAny(text[i:], " \t\r\n\x00\"'<>`"); at >= 0 {
-				stop = i + at
-			}
+			stop = i + len(beforeAny(text[i:], " \t\r\n\x00\"'<>`"))
 			lastAt = i + strings.LastIndexByte(text[i:stop], '@')
 		}
 		if lastAt < i {
@@ -278,10 +272,7 @@ func findInParameters(text string) (secrets []span) {
 // if there are none, or only a user name that doesn't look like a token. It also handles passwords that should have
 // been percent-encoded, such as pa/ss.
 func userinfoLen(rest string) int {
-	host := rest
-	if end := strings.IndexAny(rest, "/?#"); end >= 0 {
-		host = rest[:end]
-	}
+	host := beforeAny(rest, "/?#")
 	if at := strings.LastIndexByte(host, '@'); at >= 0 {
 		if strings.Contains(host[:at], ":") || strings.Contains(strings.ToUpper(host[:at]), "%3A") || tokenAsUser.MatchString(host[:at]) {
 			return at
@@ -295,6 +286,14 @@ func userinfoLen(rest string) int {
 		return 0
 	}
 	return max(0, strings.IndexByte(rest, '@'))
+}
+
+// beforeAny returns text up to the first of chars, or all of text if it has none.
+func beforeAny(text, chars string) string {
+	if end := strings.IndexAny(text, chars); end >= 0 {
+		return text[:end]
+	}
+	return text
 }
 
 // blanks is the same as [\s\x00].

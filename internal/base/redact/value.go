@@ -214,10 +214,7 @@ func (s *scanner) unclosedString(i int, words bool) span {
 	if words {
 		ends = wordEnd
 	}
-	s.unclosedEnd = len(text)
-	if length := strings.IndexAny(text[i:], ends); length >= 0 {
-		s.unclosedEnd = i + length
-	}
+	s.unclosedEnd = i + len(beforeAny(text[i:], ends))
 	return span{i, s.unclosedEnd}
 }
 
