@@ -213,11 +213,7 @@ func (e *enforcement) claimRequired(j *job) bool {
 		}
 	}
 	j.mayPreempt = j.requesting && e.since(j.SinceMs) >= e.PreemptAfter
-	if len(j.required) == 0 {
-		e.entitled = append(e.entitled, j)
-		return true
-	}
-	if j.queued != nil && len(j.prevRooms) == 0 && e.isCovered(j, j.required) && e.tryLaunch(j) {
+	if len(j.required) == 0 || (j.queued != nil && len(j.prevRooms) == 0 && e.isCovered(j, j.required) && e.tryLaunch(j)) {
 		e.entitled = append(e.entitled, j)
 		return true
 	}

@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"slices"
@@ -23,13 +24,7 @@ func Check(c mesosutil.Container, secrets mesosutil.SecretSettings) error {
 	if docker == nil {
 		return nil
 	}
-	if err := checkParameters(docker); err != nil {
-		return err
-	}
-	if err := checkPorts(c.PortMappings, docker); err != nil {
-		return err
-	}
-	return checkDockerSecrets(secrets)
+	return cmp.Or(checkParameters(docker), checkPorts(c.PortMappings, docker), checkDockerSecrets(secrets))
 }
 
 // checkVolumes rejects a volume whose container path is unusable, or the same as that of an earlier volume.
