@@ -71,10 +71,7 @@ type attemptRow struct {
 
 // driverPage builds the page of the driver whose ID is in the path or in the parameter "id".
 func (pr *pageRequest) driverPage() (any, error) {
-	id := pr.req.PathValue("id")
-	if id == "" {
-		id = pr.req.URL.Query().Get("id")
-	}
+	id := cmp.Or(pr.req.PathValue("id"), pr.req.URL.Query().Get("id"))
 	if id == "" {
 		return nil, &pageError{Status: http.StatusBadRequest, Text: "Missing id parameter",
 			Hint: "The address of a driver's page is driver?id=SUBMISSION-ID.", Link: "./", LinkTo: "Back to Drivers"}
@@ -120,11 +117,15 @@ func (pr *pageRequest) driverPage() (any, error) {
 		body.WebUIURL = ""
 	}
 	body.Wait, body.Needs = pr.describeWait(d, desc)
-	pr.fillAttempts(body, d)
+	attempts, allLink := pr.shownAttempts(d)
+	body.Attempts, body.AllAttempts = pr.attemptRows(d, attempts), allLink
+	body.Stderr = latestStderr(attempts)
 	body.Launched, body.LastStatus = pr.launchedFields(d)
 	body.Retry, body.RetryStatus = pr.retryFields(d)
 	body.Properties = pr.propertyFields(d, desc)
-	pr.fillCommand(body, d, desc)
+	if body.Undecoded == "" {
+		body.Command, body.Environment, body.Scheduler = pr.commandFields(d, desc)
+	}
 	return body, nil
 }
 
@@ -174,16 +175,29 @@ func (pr *pageRequest) describeWait(d *fsm.Driver, desc *launch.Description) (re
 	return restyle(p.Reason), needs + "."
 }
 
-// fillAttempts adds the driver's attempts to body, latest first. Their bars share one time axis, from the launch of the
-// oldest attempt shown to the driver's end, or to now.
-func (pr *pageRequest) fillAttempts(body *driverBody, d *fsm.Driver) {
-	shown := d.Attempts
-	if len(shown) > defaultAttempts && pr.req.URL.Query().Get("attempts") != "all" {
-		shown = shown[len(shown)-defaultAttempts:]
-		body.AllAttempts = pr.linkWith("attempts", "all")
+// shownAttempts returns the attempts that the page shows, oldest first, and a link to all attempts if some are left out.
+func (pr *pageRequest) shownAttempts(d *fsm.Driver) (shown []*fsm.Attempt, allLink string) {
+	if len(d.Attempts) > defaultAttempts && pr.req.URL.Query().Get("attempts") != "all" {
+		return d.Attempts[len(d.Attempts)-defaultAttempts:], pr.linkWith("attempts", "all")
 	}
+	return d.Attempts, ""
+}
+
+// latestStderr returns the redacted excerpt of the latest failure that has one.
+func latestStderr(attempts []*fsm.Attempt) (stderr string) {
+	for _, a := range slices.Backward(attempts) {
+		if a.Failure != nil {
+			stderr = cmp.Or(stderr, query.Redact(a.Failure.Stderr))
+		}
+	}
+	return stderr
+}
+
+// attemptRows returns the rows for the shown attempts of d, latest first. Their bars share one time axis, from the launch of the
+// oldest attempt shown to the driver's end, or to now.
+func (pr *pageRequest) attemptRows(d *fsm.Driver, shown []*fsm.Attempt) (rows []attemptRow) {
 	if len(shown) == 0 {
-		return
+		return nil
 	}
 	now := pr.cfg.Clock().UnixMilli()
 	begin, end := shown[0].LaunchedMs, cmp.Or(d.FinishedMs, now)
@@ -213,11 +227,9 @@ func (pr *pageRequest) fillAttempts(body *driverBody, d *fsm.Driver) {
 		}
 		row.Staged = barFor(a.LaunchedMs, cmp.Or(a.StartedMs, until))
 		row.Ran = barFor(a.StartedMs, until)
-		if a.Failure != nil {
-			body.Stderr = cmp.Or(body.Stderr, query.Redact(a.Failure.Stderr))
-		}
-		body.Attempts = append(body.Attempts, row)
+		rows = append(rows, row)
 	}
+	return rows
 }
 
 // attemptRow returns the parts of a row that depend only on the attempt itself.
@@ -331,25 +343,19 @@ func (pr *pageRequest) propertyFields(d *fsm.Driver, desc *launch.Description) [
 
 // retryLimit formats the driver's own limit of retries, or the cluster's if the driver sets none.
 func (pr *pageRequest) retryLimit(d *fsm.Driver) string {
-	limit := d.MaxRetries
-	if limit == 0 {
-		limit = pr.view.Policy().MaxRetries
-	}
+	limit := cmp.Or(d.MaxRetries, pr.view.Policy().MaxRetries)
 	if limit <= 0 {
 		return "none"
 	}
 	return strconv.Itoa(int(limit))
 }
 
-// fillCommand adds the driver's command, environment and Spark properties, with their secrets redacted.
-func (pr *pageRequest) fillCommand(body *driverBody, d *fsm.Driver, desc *launch.Description) {
-	if body.Undecoded != "" {
-		return
-	}
+// commandFields returns the tables of the driver's command, environment and Spark properties, with their secrets redacted.
+func (pr *pageRequest) commandFields(d *fsm.Driver, desc *launch.Description) (command, env, conf []field) {
 	shown := desc.Display(pr.source.Redaction())
 	add := func(name, value string, present bool) {
 		if present {
-			body.Command = append(body.Command, field{Name: name, Value: value})
+			command = append(command, field{Name: name, Value: value})
 		}
 	}
 	add("Main class", d.MainClass, true)
@@ -359,7 +365,7 @@ func (pr *pageRequest) fillCommand(body *driverBody, d *fsm.Driver, desc *launch
 	add("Class path entries", strings.Join(shown.ClassPath, " "), true)
 	add(javaOptionsField, strings.Join(shown.JavaOptions, " "), true)
 	add("Library path entries", strings.Join(shown.LibraryPath, " "), true)
-	body.Environment, body.Scheduler = toFields(shown.Environment), toFields(shown.Properties)
+	return command, toFields(shown.Environment), toFields(shown.Properties)
 }
 
 // javaOptionsField names the row that the page of a schedule leaves out.

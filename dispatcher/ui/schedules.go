@@ -244,18 +244,18 @@ func (pr *pageRequest) submissionFields(s *fsm.Schedule) (fields, env, conf []fi
 	d := query.RedactedDriver(&fsm.Driver{
 		ID: s.Name, Name: spec.Name, MainClass: spec.MainClass, Queue: spec.Queue, MaxRetries: spec.MaxRetries, Spec: spec.Spec,
 	})
-	var shown driverBody
+	var command []field
 	if desc, err := pr.source.Description(d); err != nil {
 		undecoded = err.Error()
 	} else {
-		pr.fillCommand(&shown, d, desc)
+		command, env, conf = pr.commandFields(d, desc)
 	}
 	if !pr.isUnnamedCommand(d) {
 		fields = []field{{Name: "Application", Value: d.Name}}
 	}
 	// The Java options would only repeat the properties.
 	fields = slices.Concat(fields,
-		slices.DeleteFunc(shown.Command, func(p field) bool { return p.Value == "" || p.Name == javaOptionsField }), []field{
+		slices.DeleteFunc(command, func(p field) bool { return p.Value == "" || p.Name == javaOptionsField }), []field{
 			{Name: "Cores", Value: formatNumber(spec.Cores)}, {Name: "Memory", Value: formatMemory(float64(spec.MemMib))},
 			{Name: "Queue", Value: query.Queue(d), Link: pr.driversLink("queue", query.Queue(d))},
 			{Name: "Run time limit", Value: formatMillisIfSet(spec.TimeLimits.GetRunMs())},
@@ -265,7 +265,7 @@ func (pr *pageRequest) submissionFields(s *fsm.Schedule) (fields, env, conf []fi
 	if spec.Supervise {
 		fields = append(fields, field{Name: "Retry limit", Value: pr.retryLimit(d)})
 	}
-	return fields, shown.Environment, shown.Scheduler, undecoded
+	return fields, env, conf, undecoded
 }
 
 // scheduleActions returns the buttons of a schedule: one that starts a run, one that pauses or resumes it, and others
