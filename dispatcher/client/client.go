@@ -92,12 +92,6 @@ func New(cfg Config) (*Client, error) {
 // Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// fetch requests path and returns the decoded response, which is not nil even after an error.
-func fetch[T any](ctx context.Context, c *Client, path string) (*T, error) {
-	out := new(T)
-	return out, c.get(ctx, path, out)
-}
-
 // NewKey creates an idempotency key for one request.
 func NewKey() string { return uuid.NewString() }
 

@@ -54,8 +54,12 @@ func (c *Client) SubmitRun(ctx context.Context, r api.CreateRequest, run api.Nam
 	}
 	// A cluster with a node that refuses the parameter has no fingerprints, so every node would accept any job.
 	req := &request{method: http.MethodPost, path: path + "&requireSameJob=true", olderPath: path, body: body, key: key}
-	reply, err := c.doSparkChange(ctx, req)
-	if err == nil && req.path == path {
+	a, err := c.do(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	reply, err := a.decodeSparkChange(req)
+	if err == nil && a.path == req.olderPath {
 		reply.Warnings = append(reply.Warnings, "this run accepts any job: the node is too old for comparing jobs; upgrade all nodes first")
 	}
 	return reply, err
@@ -127,10 +131,14 @@ func (c *Client) doSparkChange(ctx context.Context, r *request) (*api.Submission
 	if err != nil {
 		return nil, err
 	}
+	return a.decodeSparkChange(r)
+}
+
+// decodeSparkChange returns the results of doSparkChange for the response to r.
+func (a *attempt) decodeSparkChange(r *request) (*api.SubmissionResponse, error) {
 	reply := new(api.SubmissionResponse)
 	if err := a.decode(reply); err != nil {
-		// The HTTP status means success, so the request was most likely
-		// executed.
+		// The HTTP status means success, so the request was most likely executed.
 		return nil, fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 	}
 	if !reply.Success {

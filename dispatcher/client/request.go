@@ -28,7 +28,7 @@ type request struct {
 	path   string // including the query
 	body   []byte
 	key    string // idempotency key
-	// olderPath, if set, replaces path once a node has refused an unknown parameter.
+	// olderPath, if set, is requested instead of path once a node has refused an unknown parameter.
 	olderPath string
 	// stream is sent instead of body if size is above 0. It can be sent only once.
 	stream io.Reader
@@ -52,6 +52,7 @@ func (r *request) isIdempotent() bool { return r.isRead() || r.key != "" }
 // attempt is the result of one request to one server.
 type attempt struct {
 	server        string // the base URL that was used
+	path          string // the path that was requested; see request.olderPath
 	node          string // the id of the node that responded
 	status        int    // the HTTP status; 0 if there was no response
 	body          []byte // the body of the response
@@ -83,7 +84,9 @@ func (c *Client) do(ctx context.Context, r *request) (*attempt, error) {
 			return nil, a.err // a replayed refusal shows that the original request was refused too
 		}
 		if r.olderPath != "" && a.status == http.StatusBadRequest && errors.Is(a.err, refusal.UnknownParameter) {
-			r.path, r.olderPath = r.olderPath, ""
+			older := *r
+			older.path, older.olderPath = r.olderPath, ""
+			r = &older
 			continue
 		}
 		if !a.retry {
@@ -110,7 +113,7 @@ func withOutcome(err error, maybeExecuted bool) error {
 func (c *Client) attempt(ctx context.Context, r *request, server string) *attempt {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.AttemptTimeout+r.extraTimeout)
 	defer cancel()
-	a := &attempt{server: server}
+	a := &attempt{server: server, path: r.path}
 	ctx, progress := traceProgress(ctx)
 	resp, err := c.send(ctx, r, server, "")
 	if err == nil {
@@ -216,6 +219,12 @@ func (c *Client) get(ctx context.Context, path string, out any) error {
 		return err
 	}
 	return a.decode(out)
+}
+
+// fetch requests path and returns the decoded response, which is not nil even after an error.
+func fetch[T any](ctx context.Context, c *Client, path string) (*T, error) {
+	out := new(T)
+	return out, c.get(ctx, path, out)
 }
 
 // call sends r as do does, and returns the decoded response.
