@@ -64,7 +64,7 @@ func (m *Monitor) recordEligibility(ctx context.Context, before *Member, asked t
 	if r.Fitness != nil {
 		next.committed = r.Fitness.Committed
 	} else {
-		m.trackLegacyCatchUp(ctx, before, r.Index, &next.catchUp)
+		next.catchUp = m.legacyCatchUp(ctx, before, r.Index)
 		next.ineligibleReason = next.catchUp.Problem()
 		next.committed = r.Index
 	}
@@ -77,11 +77,11 @@ func (m *Monitor) recordEligibility(ctx context.Context, before *Member, asked t
 	}
 }
 
-// trackLegacyCatchUp updates catchUp for a member of an earlier release, whose log ends at the index stored. Only such
+// legacyCatchUp returns the updated tracker of a member of an earlier release, whose log ends at the index stored. Only such
 // a member's hello says what it has applied, and a fresh hello takes a new connection. So once the member has caught
 // up, the end of its log stands in for its applied index.
-func (m *Monitor) trackLegacyCatchUp(ctx context.Context, member *Member, stored uint64, catchUp *CatchUpTracker) {
-	committed := m.node.Raft.CommitIndex()
+func (m *Monitor) legacyCatchUp(ctx context.Context, member *Member, stored uint64) CatchUpTracker {
+	catchUp, committed := member.report.catchUp, m.node.Raft.CommitIndex()
 	switch {
 	case committed == 0: // this node has just started itself
 	case catchUp.CaughtUp():
@@ -93,6 +93,7 @@ func (m *Monitor) trackLegacyCatchUp(ctx context.Context, member *Member, stored
 			catchUp.Observe(h.Applied, committed)
 		}
 	}
+	return catchUp
 }
 
 // CatchUpTracker tells whether a node keeps up with the log. Under load, no node has applied everything that is

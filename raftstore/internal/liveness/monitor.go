@@ -270,28 +270,7 @@ func (m *Monitor) sendEchoes(ctx context.Context, member *Member, conn net.Conn)
 		m.peers.Connect(ctx, member.peer) // so that the calls after a leader's crash need not dial
 		m.RefreshEligibility(ctx, member.peer.ID)
 	})
-	wg.Go(func() {
-		tick := time.After(retry.UntilTick(EchoInterval))
-		committed := uint64(0) // the commit index after the previous poll
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick:
-				tick = time.After(retry.UntilTick(EchoInterval)) // before the poll, which may take that long
-				m.mu.Lock()
-				member.echoes.recordSent()
-				m.mu.Unlock()
-				conn.SetWriteDeadline(time.Now().Add(SilenceTimeout))
-				if _, err := conn.Write([]byte{0}); err != nil {
-					conn.Close()
-					return
-				}
-				m.pollPosition(ctx, member, committed)
-				committed = m.node.Raft.CommitIndex()
-			}
-		}
-	})
+	wg.Go(func() { m.echoAndPoll(ctx, member, conn) })
 	var b [1]byte
 	for {
 		// The first echo may be due in less than an EchoInterval. It gets no longer than the others, or its retransmission could
@@ -314,6 +293,30 @@ func (m *Monitor) sendEchoes(ctx context.Context, member *Member, conn net.Conn)
 	conn.Close()
 	wg.Wait()
 	return err
+}
+
+// echoAndPoll sends an echo and then polls the member, once per EchoInterval, until ctx ends. If a write fails, it closes conn.
+func (m *Monitor) echoAndPoll(ctx context.Context, member *Member, conn net.Conn) {
+	tick := time.After(retry.UntilTick(EchoInterval))
+	committed := uint64(0) // the commit index after the previous poll
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+			tick = time.After(retry.UntilTick(EchoInterval)) // before the poll, which may take that long
+			m.mu.Lock()
+			member.echoes.recordSent()
+			m.mu.Unlock()
+			conn.SetWriteDeadline(time.Now().Add(SilenceTimeout))
+			if _, err := conn.Write([]byte{0}); err != nil {
+				conn.Close()
+				return
+			}
+			m.pollPosition(ctx, member, committed)
+			committed = m.node.Raft.CommitIndex()
+		}
+	}
 }
 
 // recordIncoming records that a member can connect to this node.

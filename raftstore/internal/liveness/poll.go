@@ -90,9 +90,7 @@ type LogPositions struct {
 func (l *LogPositions) Record(id string, p format.Position) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.logs[id].Before(p) {
-		l.logs[id] = p
-	}
+	l.logs[id] = l.logs[id].Max(p)
 }
 
 // Of returns a node's position, or zero if none is known.

@@ -92,10 +92,7 @@ type bootstrapParams struct{ version, dataFormat uint32 }
 // is empty, and expects this node to bootstrap the cluster.
 func (m *Manager) probeInitialPeers(ctx context.Context) (bootstrapParams, error) {
 	lowest := bootstrapParams{m.cfg.Version, bootstrapFormat(m.cfg.Formats)}
-	for _, p := range m.cfg.Peers {
-		if p.ID == m.node.ID {
-			continue
-		}
+	for _, p := range m.otherPeers() {
 		h, err := m.monitor.Probe(ctx, p)
 		switch {
 		case errors.Is(err, errs.ErrRefused):
@@ -157,12 +154,10 @@ func (m *Manager) bootstrap(ctx context.Context, params bootstrapParams) error {
 	// be admitted right away. The leader admits any node that misses this call. The call names only command set 1,
 	// and each node learns the real one from the metadata.
 	var calls sync.WaitGroup
-	for _, p := range m.cfg.Peers {
-		if p.ID != m.node.ID {
-			calls.Go(func() {
-				_, _ = m.peers.Call(ctx, p, "Admit", wire.Request{Cluster: m.dir.Info().Cluster, Version: 1, DataFormat: m.DataFormat()})
-			})
-		}
+	for _, p := range m.otherPeers() {
+		calls.Go(func() {
+			_, _ = m.peers.Call(ctx, p, "Admit", wire.Request{Cluster: m.dir.Info().Cluster, Version: 1, DataFormat: m.DataFormat()})
+		})
 	}
 	calls.Wait()
 	m.participate()

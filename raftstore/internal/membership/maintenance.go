@@ -170,11 +170,8 @@ func (m *maintainer) updateMetadata(ctx context.Context) error {
 func (m *maintainer) nextMetadata(current *format.Metadata) (*format.Metadata, bool) {
 	// version is the highest command set that all members support, provided that all of them have reported theirs.
 	version, allKnown := m.cfg.Version, true
-	for _, srv := range m.node.Servers() {
-		if string(srv.ID) == m.node.ID {
-			continue
-		}
-		state, _ := m.monitor.Member(string(srv.ID))
+	for _, p := range m.otherMembers() {
+		state, _ := m.monitor.Member(p.ID)
 		if state.Hello.Protocol < network.ProtocolVersion {
 			allKnown = false
 			continue

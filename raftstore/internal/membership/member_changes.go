@@ -50,8 +50,7 @@ func (m *Manager) Join(ctx context.Context, p raftnode.Peer, voter bool) error {
 				return m.node.ClassifyProposeError(err)
 			}
 		}
-		addr := raft.ServerAddress(p.Addr)
-		if srv, known := m.node.Server(p.ID); known && srv.Address == addr {
+		if srv, known := m.node.Server(p.ID); known && string(srv.Address) == p.Addr {
 			return nil
 		}
 		return m.node.AddNonvoter(ctx, p)

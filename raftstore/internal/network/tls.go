@@ -50,15 +50,13 @@ type TLSFiles struct {
 // checks it in a single-node cluster. A reloaded certificate must name this node.
 func NewTLSFiles(cfg TLSPaths, id string) (*TLSFiles, error) {
 	f := &TLSFiles{
-		cfg: cfg, host: func() string { return "" }, files: filewatch.Files{Paths: []string{cfg.CertFile, cfg.KeyFile, cfg.CAFile}},
+		cfg: cfg, id: id, host: func() string { return "" }, files: filewatch.Files{Paths: []string{cfg.CertFile, cfg.KeyFile, cfg.CAFile}},
 	}
 	contents, err := f.files.Changed()
 	if err != nil {
 		return nil, fmt.Errorf("raftstore: TLS file: %w", err)
 	}
-	err = f.load(contents, nil)
-	f.id = id
-	return f, err
+	return f, f.load(contents, nil)
 }
 
 // CheckUsable returns an error with the remedy if other nodes would reject the certificate in use, whichever CAs they trust.

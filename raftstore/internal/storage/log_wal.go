@@ -193,7 +193,8 @@ type walSteps struct {
 	retrier *Retrier
 	failed  atomic.Pointer[error] // the error of a step that was given up; never reset
 	// sealing is set while a write to a segment is a step that seals it, as during DeleteRange. At other times, such a
-	// write is an append, which is allowed to fail. Only the log's writer uses this field.
+	// write is an append, which is allowed to fail. It cannot be a parameter, because raft-wal makes the call to
+	// segmentFile.WriteAt. Only the log's writer uses this field.
 	sealing  bool
 	sealNext atomic.Bool // see LogFiles.SealAfterNextAppend
 

@@ -46,6 +46,7 @@ type SnapshotStore struct {
 	staleKeyIDs []string // the IDs of the snapshots that are not encrypted with the primary key; set by check
 
 	// ReplaceAll means that the next snapshot replaces all others, even those at later positions; see workaround.Inbox.Install.
+	// It cannot be a parameter, because raft creates and closes the sink.
 	ReplaceAll atomic.Bool
 	retrier    *Retrier
 
@@ -76,10 +77,8 @@ func (d *Dir) OpenSnapshots(cfg Config) (*SnapshotStore, error) {
 	_ = os.Chmod(filepath.Join(d.Path, snapshotsDir), 0o700)
 	s := &SnapshotStore{
 		SnapshotStore: fss, dir: filepath.Join(d.Path, snapshotsDir), hook: cfg.Hook, keys: d.Keys,
-		retrier: &d.Retrier, retain: cfg.SnapshotRetain, log: cfg.Logger,
+		retrier: &d.Retrier, retain: cfg.SnapshotRetain, log: cfg.Logger, prepareDir: d.prepareForSnapshot, Unreadable: make(chan error),
 	}
-	s.prepareDir = d.prepareForSnapshot
-	s.Unreadable = make(chan error)
 	s.refreshLatest()
 	return s, s.check()
 }
@@ -201,7 +200,7 @@ func (s *SnapshotStore) PeekHeader(id string) (format.SnapshotHeader, error) {
 }
 
 // reencrypt ensures that all snapshots are encrypted with the primary key. It rewrites the latest one if necessary, and
-// then removes those that check has listed. It runs at startup, before raft.
+// then removes those that check has listed, which spares reading each snapshot again. It runs at startup, before raft.
 func (s *SnapshotStore) reencrypt(log *slog.Logger) error {
 	if len(s.staleKeyIDs) == 0 {
 		return nil
