@@ -450,8 +450,8 @@ func (a *applier) Restore(rc io.ReadCloser) error {
 	a.trackReplacement(header.Index)
 	a.restoreChunks.Store(nil)
 	a.restores.Add(1)
-	if a.latestSnapshot != nil {
-		a.abortedSnapshots.Add(a.latestSnapshot.AbortOrWait())
+	if a.latestSnapshot != nil && a.latestSnapshot.AbortOrWait() {
+		a.abortedSnapshots.Add(1)
 	}
 	a.advance(header.Term, header.Index)
 	if lastCommand > header.Metadata.Offset().From && a.typed != nil && a.typed.changes != nil {

@@ -183,7 +183,8 @@ func (svc *service) Position(req *wire.Request, reply *wire.Reply) error {
 	reply.Harmless = reply.Detail != "" && svc.store.reporter.obstacle() == ""
 	reply.Reach = svc.store.voters.reachable()
 	reply.ClockMs = svc.store.cfg.Clock().UnixMilli()
-	svc.store.election.FillReply(reply)
+	reply.SyncTime = svc.store.storage.Log.Syncs.Expected()
+	reply.Stage, reply.LedTerm = svc.store.election.Report()
 	reply.Warning = svc.store.reporter.warning()
 	reply.CannotLead = svc.store.checker.ineligibleReason()
 	// req.Data is padding, with which the caller tests whether large messages get through in both directions.

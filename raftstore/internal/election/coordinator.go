@@ -10,7 +10,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // A node makes an attempt to campaign when the crash detector fires, or when raft asks for pre-votes. Before it may
@@ -33,7 +32,7 @@ const (
 	stageBidding                      // it will campaign unless another node has a better bid
 	stageSaving                       // it is campaigning, and is writing its term and its vote
 	stageRequestingVotes              // it is waiting for votes, and can still win
-	stageLeading                      // it is the leader; only reported by FillReply, and never stored
+	stageLeading                      // it is the leader; only reported by Report, and never stored
 )
 
 // Config connects a Coordinator to the rest of the node.
@@ -52,7 +51,7 @@ type Coordinator struct {
 	peers *peerrpc.Client
 	cfg   Config
 
-	// mu guards the fields below. It is never held during a write or a call to another node, so that FillReply can
+	// mu guards the fields below. It is never held during a write or a call to another node, so that Report can
 	// respond while the disk hangs.
 	mu           sync.Mutex
 	stage        stage
@@ -170,14 +169,12 @@ func (c *Coordinator) advance(a *attempt, to stage) bool {
 	return true
 }
 
-// FillReply adds this node's stage and sync time to its response to the Position call.
-func (c *Coordinator) FillReply(r *wire.Reply) {
-	r.SyncTime = c.cfg.SyncTime()
+// Report returns this node's stage and the term of the latest leader that it knows, for its response to the Position call.
+func (c *Coordinator) Report() (stage int, ledTerm uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r.Stage = int(c.stage)
-	r.LedTerm = c.ledTerm
 	if c.node.IsLeader() {
-		r.Stage = int(stageLeading)
+		return int(stageLeading), c.ledTerm
 	}
+	return int(c.stage), c.ledTerm
 }

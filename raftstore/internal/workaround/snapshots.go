@@ -154,15 +154,15 @@ func (s *Snapshot) Release() {
 var errSuperseded = errors.New("raftstore: another state was restored in the meantime")
 
 // AbortOrWait must be called when the state machine restores another snapshot. It makes an unfinished Persist fail and
-// returns 1, or waits until raft has recorded a finished one and returns 0.
+// returns true, or waits until raft has recorded a finished one and returns false.
 //
 // Once raft has persisted a snapshot, it treats it as the latest, even if it has just restored a newer one
 // (https://github.com/hashicorp/raft/issues/248). As the leader, it would then look for log entries that are gone, and
 // resend the same snapshot endlessly.
-func (s *Snapshot) AbortOrWait() uint64 {
+func (s *Snapshot) AbortOrWait() (aborted bool) {
 	if s.finished.CompareAndSwap(false, true) {
-		return 1
+		return true
 	}
 	<-s.released
-	return 0
+	return false
 }

@@ -21,8 +21,8 @@ func TestALaterSnapshotWaitsUntilRaftHasRecordedAFinishedOne(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.AfterFunc(time.Second, s.Release)
-		if failed := s.AbortOrWait(); failed != 0 || time.Since(began) != time.Second {
-			t.Errorf("%d snapshots have failed after %v, want none after 1s", failed, time.Since(began))
+		if aborted := s.AbortOrWait(); aborted || time.Since(began) != time.Second {
+			t.Errorf("AbortOrWait has returned %t after %v, want false after 1s", aborted, time.Since(began))
 		}
 	})
 }
