@@ -48,36 +48,37 @@ func (m *Machine) Apply(at EntryInfo, data []byte) ([]byte, error) {
 
 // applyJSON is Apply for an entry that is not a batch. isCommand reports whether the AfterApply hook is due.
 func (m *Machine) applyJSON(at EntryInfo, data []byte) (out []byte, isCommand bool, err error) {
-	var resp Response
 	// A command in format 1 that is committed after the switch is not executed, because its types would have to be
 	// guessed. The response makes its sender repeat it in a batch.
 	if m.usesFormat2.Load() && isFormat1Command(data) {
-		resp = schemaRequired
+		resp := schemaRequired
 		resp.Index = at.Index
 		return resp.encode(), false, nil
 	}
-	switch c, err := m.decode(data); {
-	case errors.Is(err, errs.ErrDataLoss):
+	c, err := m.decode(data)
+	if errors.Is(err, errs.ErrDataLoss) {
 		return nil, false, fmt.Errorf("log entry %d: %w", at.Index, err)
-	case err != nil:
-		// The entry is malformed, which every node finds alike, so it is safe to skip.
-		resp = errorResponse(err)
-	case m.checkInit(at.Index, c.stamp) != nil:
-		return nil, false, m.checkInit(at.Index, c.stamp)
-	case c.embedded != nil:
-		return m.applyEmbedded(at, c)
-	default:
-		resp, isCommand = m.applyEntry(at, data, c), true
-		resp.Index = at.Index
 	}
-	return resp.encode(), isCommand, nil
+	if err != nil { // the entry is malformed, which every node finds alike, so it is safe to skip
+		resp := errorResponse(err)
+		return resp.encode(), false, nil
+	}
+	if err := m.checkInit(at.Index, c.stamp); err != nil {
+		return nil, false, err
+	}
+	if c.embedded != nil {
+		return m.applyEmbedded(at, c)
+	}
+	resp := m.applyEntry(at, data, c)
+	resp.Index = at.Index
+	return resp.encode(), true, nil
 }
 
 // applyEntry applies a decoded JSON entry in one step. data is its encoded form.
 func (m *Machine) applyEntry(at EntryInfo, data []byte, c logEntry) Response {
 	m.mu.Lock()
 	defer m.endStep()
-	now := m.beginStep(at, &c)
+	step := m.beginStep(at, &c)
 	switch {
 	case c.fire: // beginStep has fired the timers
 		return Response{}
@@ -87,7 +88,7 @@ func (m *Machine) applyEntry(at EntryInfo, data []byte, c logEntry) Response {
 		}
 		return Response{}
 	}
-	e := execution{EntryInfo: at, now: now, from: commandSource{entry: data}}
+	e := execution{stepInputs: step, from: commandSource{entry: data}}
 	return m.applyCommand(m.touchSession(c.SessionID, &e), &c, &e)
 }
 
@@ -166,7 +167,7 @@ func (m *Machine) applyStep(run *batchRun) {
 	m.mu.Lock()
 	defer m.endStep()
 	c := logEntry{EntryHead: run.EntryHead}
-	e := execution{EntryInfo: run.at, now: m.beginStep(run.at, &c), from: commandSource{batch: run.batch}}
+	e := execution{stepInputs: m.beginStep(run.at, &c), from: commandSource{batch: run.batch}}
 	session := m.touchSession(run.SessionID, &e)
 	for {
 		m.applyNext(run, session, &c, &e)
@@ -174,7 +175,7 @@ func (m *Machine) applyStep(run *batchRun) {
 			return
 		}
 		if run.Timers { // the command may have set a timer that is already due
-			m.fireTimers(run.at, e.now)
+			m.fireTimers(e.stepInputs)
 		}
 	}
 }
@@ -214,18 +215,19 @@ func (m *Machine) checkInit(index uint64, s stamp) error {
 	return nil
 }
 
-// beginStep advances the log time to the stamp of c, fires the timers that are then due, and returns the times for the
-// entry's commands. The caller has locked mu, and must call endStep.
-func (m *Machine) beginStep(at EntryInfo, c *logEntry) Times {
+// beginStep advances the log time to the stamp of c, fires the timers that are then due, and returns the inputs that the
+// step's commands share. The caller has locked mu, and must call endStep.
+func (m *Machine) beginStep(at EntryInfo, c *logEntry) stepInputs {
 	m.step = stopwatch{began: time.Now()}
-	m.origin = Origin{SessionID: cmp.Or(c.SessionID, c.nonce), Sequence: c.Sequence, Index: at.Index}
-	s := c.stamp
-	now := Times{Log: m.advanceLogTime(s.TimeMs), Wall: timeOfStamp(s.WallMs)}
-	if s.Timers {
-		m.markInUse(FeatureTimers)
-		m.fireTimers(at, now)
+	step := stepInputs{
+		EntryInfo: at, now: Times{Log: m.advanceLogTime(c.TimeMs), Wall: timeOfStamp(c.WallMs)},
+		origin: Origin{SessionID: cmp.Or(c.SessionID, c.nonce), Sequence: c.Sequence, Index: at.Index},
 	}
-	return now
+	if c.Timers {
+		m.markInUse(FeatureTimers)
+		m.fireTimers(step)
+	}
+	return step
 }
 
 // advanceLogTime moves the log time forward to stampMs, and returns the new log time. The log time never goes back,

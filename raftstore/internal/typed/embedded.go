@@ -49,7 +49,7 @@ func (m *Machine) checkEmbedded(version uint32) error {
 func (m *Machine) applyEmbedded(at EntryInfo, c logEntry) (out []byte, executed bool, err error) {
 	m.mu.Lock()
 	defer m.endStep()
-	now := m.beginStep(at, &c)
+	step := m.beginStep(at, &c)
 	m.markInUse(featureEmbedded)
 	// The command set never decreases, even if an entry has a lower stamp than an earlier one.
 	m.EmbeddedVersion = max(m.EmbeddedVersion, c.EmbeddedVersion)
@@ -57,7 +57,7 @@ func (m *Machine) applyEmbedded(at EntryInfo, c logEntry) (out []byte, executed 
 	e := embedded.Entry{Index: at.Index, TimeMs: m.TimeMs, Version: m.EmbeddedVersion, Command: c.embedded}
 	out, err = m.program.Embedded.Apply(e, func(command any) error {
 		executed = true
-		return m.executeEmbedded(at, command, now)
+		return m.executeEmbedded(step, command)
 	})
 	if err != nil {
 		return nil, false, fmt.Errorf("%w: log entry %d: %w", errs.ErrTooOld, at.Index, err)
@@ -67,8 +67,8 @@ func (m *Machine) applyEmbedded(at EntryInfo, c logEntry) (out []byte, executed 
 
 // executeEmbedded executes a command of the program on behalf of the embedded machine, and returns the error of apply.
 // The result is not used, so a failure to encode it is not an error.
-func (m *Machine) executeEmbedded(at EntryInfo, command any, now Times) error {
-	e := execution{EntryInfo: at, now: now, from: commandSource{entry: m.entryOf(command)}, command: command}
+func (m *Machine) executeEmbedded(step stepInputs, command any) error {
+	e := execution{stepInputs: step, from: commandSource{entry: m.entryOf(command)}, command: command}
 	if resp := m.execute(&e); resp.fromError {
 		return errors.New(*resp.Error)
 	}

@@ -24,16 +24,29 @@ type entryEffects struct {
 	executed bool           // at least one command was executed
 	sum      uint64         // the checksum of the results, in order
 	commands []feed.Command // for Config.Feed
-	replaced bool           // the state was replaced by Restore
+	replaced bool           // Restore or Adopt has replaced the state with another
+}
+
+// stepInputs holds the inputs that all commands of a step share.
+type stepInputs struct {
+	EntryInfo
+	now    Times
+	origin Origin
 }
 
 // execution holds the inputs of one command.
 type execution struct {
-	EntryInfo
-	now     Times
+	stepInputs
 	from    commandSource
 	command any
 	timer   *dueTimer // the timer that the command comes from, or nil
+}
+
+// removeTimer removes the timer that the command of e comes from, if any, from a state.
+func (m *Machine) removeTimer(state any, e *execution) {
+	if e.timer != nil {
+		m.program.Timers(state).remove(e.timer.name)
+	}
 }
 
 // execute executes e.command, through Config.Inspect if that is set. The caller holds mu.
@@ -53,10 +66,7 @@ func (m *Machine) execute(e *execution) Response {
 
 // run executes e.command, and records the outcome in m.current. It returns the response, and what apply has returned.
 func (m *Machine) run(e *execution) (resp Response, result any, err error) {
-	// The timer is removed first, so that its command can set it again.
-	if e.timer != nil {
-		m.program.Timers(m.value).remove(e.timer.name)
-	}
+	m.removeTimer(m.value, e) // first, so that the command can set the timer again
 	m.program.setTime(e.command, e.now)
 	// apply may change the command, so its topics are copied beforehand.
 	topics, topicsKnown := m.topicsOf(m.Commands.argument(e.command), e.Index)
@@ -139,9 +149,8 @@ func (m *Machine) callApply(e *execution) (any, error) {
 			m.explainPanic(e.Index, e.timer)
 		}
 	}()
-	result, done, err := m.applyAndAssignIDs(m.value, e.command, e.now, e.VersionInForce)
+	result, done, err := m.applyAndAssignIDs(m.value, e.command, e)
 	returned = true
-	done.Timer = e.timer != nil
 	m.Outcomes.Add(done)
 	return result, err
 }

@@ -49,7 +49,7 @@ func (r Release) Scope() fingerprint.Scope { return fingerprint.Scope{Marshaled:
 
 // inspect hands the execution of a command to Config.Inspect, and returns the response.
 func (m *Machine) inspect(e execution) Response {
-	entry, timer := e.from.asEntry(), e.timer
+	entry := e.from.asEntry()
 	resp := errorResponse(errors.New("apply panicked")) // run replaces it if apply returns
 	types := [3]reflect.Type{m.program.State, m.program.Command, m.program.Result}
 	m.cfg.Inspect(ApplyCall{
@@ -57,12 +57,8 @@ func (m *Machine) inspect(e execution) Response {
 			m.cfg.Version, types, m.Commands.TypeHash(), m.program.applyID, len(m.cfg.Conversions), m.cfg.VerifyMarshaled,
 		},
 		Index: e.Index, Entry: entry, Now: e.now.Log, State: m.value, Reload: m.reload,
-		DryRun: func() (any, any, error) { return m.dryRun(entry, e.now, e.VersionInForce, timer) },
-		RemoveTimer: func() {
-			if timer != nil {
-				m.program.Timers(m.value).remove(timer.name)
-			}
-		},
+		DryRun:      func() (any, any, error) { return m.dryRun(entry, &e) },
+		RemoveTimer: func() { m.removeTimer(m.value, &e) },
 		Apply: func() (result any, err error) {
 			resp, result, err = m.run(&e)
 			return reflect.ValueOf(result).Elem().Interface(), err
@@ -71,30 +67,36 @@ func (m *Machine) inspect(e execution) Response {
 	return resp
 }
 
-// dryRun implements ApplyCall.DryRun.
-func (m *Machine) dryRun(entry []byte, now Times, version uint32, timer *dueTimer) (applied, restarted any, err error) {
-	defer func(live any) { m.value = live }(m.value) // restore the real state, which reload replaces
-	copied, decodeErr := m.decode(entry)             // apply may change its command, so it gets a copy
-	applied, reloadErr := m.reload()
-	if decodeErr == nil && reloadErr == nil { // otherwise, this call of apply is not to blame
-		if timer != nil {
-			m.program.Timers(applied).remove(timer.name)
-		}
-		m.program.setTime(copied.Command, now)
-		_, _, _ = m.applyAndAssignIDs(applied, copied.Command, now, version) // caches must also be right after an error
-		restarted, err = m.reload()
-		return applied, restarted, err
+// dryRun implements ApplyCall.DryRun. entry is e.command as a JSON entry.
+func (m *Machine) dryRun(entry []byte, e *execution) (applied, restarted any, err error) {
+	copied, decodeErr := m.decode(entry) // apply may change its command, so it gets a copy
+	applied, copyErr := m.roundTrip(m.value)
+	if decodeErr != nil || copyErr != nil { // this call of apply is not to blame
+		return nil, nil, nil
 	}
-	return nil, nil, nil
+	m.removeTimer(applied, e)
+	m.program.setTime(copied.Command, e.now)
+	_, _, _ = m.applyAndAssignIDs(applied, copied.Command, e) // caches must also be right after an error
+	restarted, err = m.roundTrip(applied)
+	return applied, restarted, err
 }
 
-// reload implements ApplyCall.Reload. It encodes and decodes the program's state, but not the bookkeeping.
+// reload implements ApplyCall.Reload.
 func (m *Machine) reload() (any, error) {
-	if err := m.checkTimers(); err != nil {
+	value, err := m.roundTrip(m.value)
+	if err == nil {
+		m.value = value
+	}
+	return value, err
+}
+
+// roundTrip returns what a restart from a snapshot would make of a state of the program. It leaves out the bookkeeping.
+func (m *Machine) roundTrip(state any) (any, error) {
+	if err := m.checkTimers(state); err != nil {
 		return nil, err
 	}
 	var b roundtrip.Buffer
-	notes, err := m.stateCodec().WriteState(&b, m.value)
+	notes, err := m.stateCodec().WriteState(&b, state)
 	if err != nil {
 		return nil, err
 	}
@@ -102,6 +104,5 @@ func (m *Machine) reload() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.value = m.initialized(value)
-	return value, nil
+	return m.initialized(value), nil
 }

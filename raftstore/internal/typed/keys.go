@@ -173,13 +173,6 @@ func (m *Machine) LatestKeyMark() (KeyMark, bool) {
 	return *m.latestKeyMark.Load(), m.usesFormat2.Load()
 }
 
-// publishKeyMark updates what LatestKeyMark returns. The caller holds mu.
-func (m *Machine) publishKeyMark() {
-	if last := m.latestKeyMark.Load(); last == nil || *last != m.KeyMark {
-		m.latestKeyMark.Store(new(m.KeyMark))
-	}
-}
-
 // warnInterval is the minimum time between two warnings about dropped keys.
 const warnInterval = time.Minute
 

@@ -241,14 +241,14 @@ func (m *Machine) bindTimers(state any, typeHash string) error {
 	})
 }
 
-// checkTimers returns an error if a snapshot could not store the command of a timer. The codec of the state cannot
-// tell, because it only sees the encoded arguments.
-func (m *Machine) checkTimers() error {
+// checkTimers returns an error if a snapshot could not store the command of a timer in state. The codec of the state
+// cannot tell, because it only sees the encoded arguments.
+func (m *Machine) checkTimers(state any) error {
 	b, ok := m.Commands.(*byKind)
 	if !ok || m.program.Timers == nil {
 		return nil
 	}
-	for name, command := range m.program.Timers(m.value).all {
+	for name, command := range m.program.Timers(state).all {
 		if _, err := b.formatOf(contentOf(command)); err != nil {
 			return fmt.Errorf("%w: in the timer %q, %w", errs.ErrDataLoss, name, err)
 		}

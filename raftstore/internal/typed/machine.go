@@ -45,8 +45,7 @@ type Machine struct {
 
 	// These belong to the apply goroutine.
 	current entryEffects
-	batch   batch  // the batch that is being applied; its slices are reused
-	origin  Origin // the origin of the entry that is being applied
+	batch   batch // the batch that is being applied; its slices are reused
 	step    stopwatch
 	rescue  *Rescue // nil except offline
 
@@ -129,7 +128,6 @@ func NewMachine(cfg Config, program Program) *Machine {
 		m.stateFormat.Codec = m.stateFormat.WithNestedTypes(m.Commands.TypeHash())
 	}
 	m.install(m.initialized(m.stateFormat.New()), bookkeeping{})
-	m.current = entryEffects{} // the initial state does not count as a restore
 	return m
 }
 
@@ -165,7 +163,6 @@ func (m *Machine) install(value any, b bookkeeping) {
 		b.Sessions = make(map[string]*clientSession)
 	}
 	m.value, m.bookkeeping = value, b
-	m.current.replaced = true
 	m.Outcomes.Reset()
 	m.inUse.Store(new(b.UsedFeatures))
 	m.embeddedInUse.Store(b.EmbeddedVersion)
@@ -212,7 +209,9 @@ type Stats struct {
 
 // publishKeyStats makes the key mark and the statistics of the keys visible to other goroutines. The caller holds mu.
 func (m *Machine) publishKeyStats() {
-	m.publishKeyMark()
+	if last := m.latestKeyMark.Load(); last == nil || *last != m.KeyMark {
+		m.latestKeyMark.Store(new(m.KeyMark))
+	}
 	oldest := int64(0)
 	if len(m.Keys) > 0 {
 		oldest = m.Keys[0].TimeMs

@@ -50,22 +50,22 @@ func (p *Program) CheckNoNewMessages(state any) (err error) {
 }
 
 // applyAndAssignIDs calls the program's apply function, and gives IDs to the messages that it has added to outboxes,
-// even if it returns an error. It also returns the outcome, without Timer. version is the version in force.
-func (m *Machine) applyAndAssignIDs(state, command any, now Times, version uint32) (result any, done outcome.Command, err error) {
+// even if it returns an error. It also returns the outcome. state and command are the live ones, or copies in a dry run of e.
+func (m *Machine) applyAndAssignIDs(state, command any, e *execution) (result any, done outcome.Command, err error) {
 	if err := m.program.CheckNoNewMessages(state); err != nil {
 		m.cfg.Logger.Error("raftstore: dropped messages that were never replicated", "error", err)
 	}
 	if len(m.program.Kinds) > 0 {
 		c := contentOf(command)
-		c.version = version
+		c.version = e.VersionInForce
 		if c.kind != nil {
 			done.Kind = c.kind.hash
 		}
 	}
 	result, err = m.program.apply(state, command)
-	done.Refused = err != nil
+	done.Timer, done.Refused = e.timer != nil, err != nil
 	for _, o := range m.program.Outboxes {
-		done.Messages = done.Messages.With(o.Name, o.AssignIDs(state, m.origin, now.Log))
+		done.Messages = done.Messages.With(o.Name, o.AssignIDs(state, e.origin, e.now.Log))
 	}
 	return result, done, err
 }

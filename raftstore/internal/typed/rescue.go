@@ -65,9 +65,7 @@ func (r *Rescue) add(e *execution) {
 // from, because that would cause the command again. It adds no outcome, so an entry whose outcomes are recorded is refused: a client
 // may have seen those.
 func (m *Machine) skip(e *execution) {
-	if e.timer != nil {
-		m.program.Timers(m.value).remove(e.timer.name)
-	}
+	m.removeTimer(m.value, e)
 	if kind := m.kindOf(e.command); kind != nil && kind.Outbox != nil {
 		message := kind.Outbox.RemoveDelivered(m.value, contentOf(e.command).arguments())
 		m.rescue.Skipped[m.rescue.latestSkipped()].Message, _ = json.Marshal(message) // if that fails, its ID is still in the command

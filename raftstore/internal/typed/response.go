@@ -47,11 +47,6 @@ func (r *Response) Decode(data []byte) error {
 	if r.decodeResult(data) {
 		return nil
 	}
-	return r.decodeJSON(data)
-}
-
-// decodeJSON decodes a response that is a JSON object.
-func (r *Response) decodeJSON(data []byte) error {
 	if scanned, ok := scanResponse(data); ok {
 		*r = scanned
 		return nil

@@ -52,15 +52,15 @@ func TestACommandIsForgottenExactlyIfItMayHaveBeenExecuted(t *testing.T) {
 func TestTheSessionThatWasActiveLongestAgoIsEvicted(t *testing.T) {
 	m := newTally(nil)
 	for i := range uint64(maxSessions) {
-		m.touchSession(strconv.FormatUint(i, 10), &execution{EntryInfo: EntryInfo{Index: i + 1}})
+		m.touchSession(strconv.FormatUint(i, 10), &execution{stepInputs: stepInputs{EntryInfo: EntryInfo{Index: i + 1}}})
 	}
-	m.touchSession("0", &execution{EntryInfo: EntryInfo{Index: maxSessions + 1}})
+	m.touchSession("0", &execution{stepInputs: stepInputs{EntryInfo: EntryInfo{Index: maxSessions + 1}}})
 	assert.Equal(t, "sessions at the limit", len(m.Sessions), maxSessions)
-	further := m.touchSession("new", &execution{EntryInfo: EntryInfo{Index: maxSessions + 2}})
+	further := m.touchSession("new", &execution{stepInputs: stepInputs{EntryInfo: EntryInfo{Index: maxSessions + 2}}})
 	assert.Equal(t, "the watermark of a further session", further.EvictionWatermark, 2)
 	assert.Equal(t, "sessions afterward", len(m.Sessions), maxSessions)
 	assert.Equal(t, "the idle one is evicted", m.Sessions["1"] == nil, true)
-	earlier := m.touchSession("0", &execution{EntryInfo: EntryInfo{Index: maxSessions + 3}})
+	earlier := m.touchSession("0", &execution{stepInputs: stepInputs{EntryInfo: EntryInfo{Index: maxSessions + 3}}})
 	assert.Equal(t, "the watermark of an earlier session", earlier.EvictionWatermark, 0)
 }
 

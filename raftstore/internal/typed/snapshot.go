@@ -54,7 +54,7 @@ func (m *Machine) Snapshot() ([]byte, error) {
 func (m *Machine) WriteSnapshot(to io.Writer) (int64, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if err := m.checkTimers(); err != nil {
+	if err := m.checkTimers(m.value); err != nil {
 		return 0, err
 	}
 	w := &countingWriter{to: to, steps: &m.Stats.ApplySteps}
@@ -74,6 +74,15 @@ func (m *Machine) WriteSnapshot(to io.Writer) (int64, error) {
 // decodes and converts the snapshot before it locks the state, so readers are not held up, and a snapshot that cannot
 // be read changes nothing.
 func (m *Machine) Restore(from io.Reader) error {
+	if err := m.restore(from); err != nil {
+		return err
+	}
+	m.current.replaced = true
+	return nil
+}
+
+// restore is the common part of Restore and Adopt. They differ in whether FinishIndex then ends all watches.
+func (m *Machine) restore(from io.Reader) error {
 	stored, value, err := m.loadSnapshot(from)
 	if err == nil {
 		err = m.types.learnFrom(stored)
@@ -110,7 +119,7 @@ func (m *Machine) Restore(from io.Reader) error {
 func (m *Machine) Adopt(from io.Reader) error {
 	scope, hadDifference := fingerprint.Scope{Marshaled: true}, m.Outcomes.Differs()
 	before, _ := m.Checksum(scope, math.MaxInt)
-	if err := m.Restore(from); err != nil {
+	if err := m.restore(from); err != nil {
 		return err
 	}
 	after, _ := m.Checksum(scope, math.MaxInt)

@@ -195,7 +195,7 @@ func (m *Machine) setAlarm() {
 }
 
 // fireTimers executes the commands of the timers that are due at the log time, earliest first. The caller holds mu.
-func (m *Machine) fireTimers(at EntryInfo, now Times) {
+func (m *Machine) fireTimers(step stepInputs) {
 	for range maxFiredTimers {
 		due := m.earliestTimer()
 		if due.atMs > m.TimeMs || m.Outcomes.Differs() {
@@ -209,7 +209,7 @@ func (m *Machine) fireTimers(at EntryInfo, now Times) {
 		if stored, err := m.decode(entry); err == nil {
 			command = stored.Command
 		}
-		e := execution{EntryInfo: at, now: now, from: commandSource{entry: entry}, command: command, timer: new(due)}
+		e := execution{stepInputs: step, from: commandSource{entry: entry}, command: command, timer: new(due)}
 		if resp := m.execute(&e); resp.Error != nil && m.cfg.TimerFailed != nil {
 			m.cfg.TimerFailed(due.name, *resp.Error)
 		}
