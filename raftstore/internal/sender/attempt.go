@@ -65,15 +65,16 @@ func (d *delivery) try(ctx context.Context) error {
 	a := d.begin()
 	isLeader := s.cfg.IsLeader()
 	results, err := s.cfg.Propose(ctx, a, isLeader)
+	lacksIndex := false
 	// There are no results if all commands were withdrawn before Take.
 	if err = cmp.Or(a.sizeErr, err); err == nil && len(results) > 0 {
-		results, err = a.decodeResponses(results)
+		results, lacksIndex, err = a.decodeResponses(results)
 	}
-	waits := a.end(results, err)
+	waits := a.end(results, lacksIndex, err)
 	if !needsReencoding(err) {
 		s.cfg.ObserveAttempt(isLeader, err, waits...)
 	}
-	if a.lacksIndex {
+	if lacksIndex {
 		s.cfg.OnResponseWithoutIndex(ctx)
 	}
 	return err
@@ -135,10 +136,10 @@ func (d *delivery) Size() proposal.Size {
 // attempt is one try of a delivery. It implements proposal.MultiCallerGroup.
 type attempt struct {
 	*delivery
-	startedAt  time.Duration // see Sender.now
-	finished   chan struct{} // closed by end
-	final      bool          // the attempt has settled the whole batch, whose callers are woken at once
-	lacksIndex bool          // the responses have no log index; see Config.OnResponseWithoutIndex
+	startedAt time.Duration // see Sender.now
+	finished  chan struct{} // closed by end
+	final     bool          // the attempt has settled the whole batch, whose callers are woken at once
+
 	// The remaining fields are set by Take.
 	spans      []span // the commands that were sent; each span is encoded in one envelope
 	count      int    // number of commands in spans
@@ -166,7 +167,7 @@ func (a *attempt) Take() (entries [][]byte) {
 	a.seal()
 	a.format1 = s.usesFormat1()
 	a.withSchema = !a.format1 && !s.schemaAnnounced.Load()
-	a.findSpans()
+	a.spans, a.count = a.findSpans()
 	for i, part := range a.spans {
 		entry := a.encode(part, a.withSchema && i == 0)
 		// Each command has passed the size check on its own, but the envelope adds to it.
@@ -187,17 +188,17 @@ func (a *attempt) Take() (entries [][]byte) {
 // findSpans groups the unsettled commands into runs of consecutive positions. An envelope has only its first sequence
 // number, so each gap that a withdrawn command has left begins a new span. In data format 1, every command needs its own
 // envelope.
-func (a *attempt) findSpans() {
-	a.spans, a.count = nil, 0
+func (a *attempt) findSpans() (spans []span, count int) {
 	end := -1 // the position that would continue the last span; none does at first
 	for i := range a.pending {
 		if i != end || a.format1 {
-			a.spans = append(a.spans, span{start: i})
+			spans = append(spans, span{start: i})
 		}
-		a.spans[len(a.spans)-1].count++
-		a.count++
+		spans[len(spans)-1].count++
+		count++
 		end = i + 1
 	}
+	return spans, count
 }
 
 // encode returns the envelope for a span. A command's sequence number is that of the batch plus its position.
@@ -212,15 +213,15 @@ func (a *attempt) encode(part span, withSchema bool) []byte {
 }
 
 // decodeResponses turns the results of Config.Propose, one for each span, into one response for each command. It also
-// reports their log index to Config.OnResponse.
-func (a *attempt) decodeResponses(results [][]byte) (responses [][]byte, err error) {
+// reports their log index to Config.OnResponse. For lacksIndex, see Config.OnResponseWithoutIndex.
+func (a *attempt) decodeResponses(results [][]byte) (responses [][]byte, lacksIndex bool, err error) {
 	s := a.sender
 	var index uint64
 	if responses = results; !a.format1 {
 		responses = make([][]byte, 0, a.count)
 		for i, part := range a.spans {
 			if responses, index, err = s.cfg.Machine.AppendResponses(responses, results[i], part.count); err != nil {
-				return nil, errs.OutcomeUnknown(err)
+				return nil, false, errs.OutcomeUnknown(err)
 			}
 		}
 	}
@@ -228,26 +229,25 @@ func (a *attempt) decodeResponses(results [][]byte) (responses [][]byte, err err
 	// caller of that command finds out and reports it.
 	first, _ := typed.DecodeResponse(responses[0])
 	if first.NeedsSchema {
-		return nil, errNeedsSchema
+		return nil, false, errNeedsSchema
 	}
 	index = max(index, first.Index)
 	s.cfg.OnResponse(index)
-	a.lacksIndex = index == 0
 	if a.withSchema {
 		s.schemaAnnounced.Store(true)
 	}
-	return responses, nil
+	return responses, index == 0, nil
 }
 
 // end records the outcome of the attempt, and settles its commands if err is nil. It returns how long each command has
 // waited for this attempt. After an unknown outcome, the commands that were in flight stay marked as MaybeExecuted,
 // whatever happens to later attempts.
-func (a *attempt) end(responses [][]byte, err error) (waits []time.Duration) {
+func (a *attempt) end(responses [][]byte, lacksIndex bool, err error) (waits []time.Duration) {
 	s := a.sender
 	now, unknown := s.now(), errors.Is(err, errs.ErrOutcomeUnknown)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a.final = err == nil && a.part.count == 0 && !a.lacksIndex
+	a.final = err == nil && a.part.count == 0 && !lacksIndex
 	close(a.finished)
 	a.betweenAttempts = true
 	// If the attempt failed before Take, the batch is still open. A later caller must not inherit this attempt's error.
