@@ -71,11 +71,7 @@ func (c *cursor) take() document {
 	for i, depth := 0, 0; ; i++ {
 		switch d[i] {
 		case '"':
-			for i++; d[i] != '"'; i++ {
-				if d[i] == '\\' {
-					i++
-				}
-			}
+			i = endOfString(d, i)
 		case '{', '[':
 			depth++
 		case '}', ']', ',', ':':

@@ -152,7 +152,7 @@ func (s *search) member(t reflect.Type, key string, stored, again map[string]any
 	fieldIsAbsent := !found && inner != nil && !isMap
 	lostAsAWhole := len(l.at) == len(s.at) // as opposed to a part of the member
 	switch {
-	case fieldIsAbsent && s.isOmitted(inner, stored[key]):
+	case fieldIsAbsent && sameJSON(reflect.New(inner).Interface(), stored[key]): // a zero value, which a tag may have left out
 		return nil
 	case lostAsAWhole && !isRounded(stored[key], value) && s.isConverted(name, stored, key):
 		return nil
@@ -263,11 +263,6 @@ func (s *search) isZero(name string, stored any) bool {
 		return sameNumber(v, "0")
 	}
 	return stored == "" || stored == false || stored == "0001-01-01T00:00:00Z"
-}
-
-// isOmitted reports whether stored is the JSON of t's zero value, which a tag may have left out of the new JSON.
-func (s *search) isOmitted(t reflect.Type, stored any) bool {
-	return sameJSON(reflect.New(t).Interface(), stored)
 }
 
 // maxProbes limits the work of isConverted. If decoders use this many distinct members that match

@@ -47,13 +47,14 @@ type stateScanner struct {
 
 const valuesPerWrite = 512
 
-func newStateScanner() *stateScanner { return &stateScanner{empty: map[string]Empty{}} }
+func newStateScanner(to io.Writer) *stateScanner {
+	return &stateScanner{to: to, empty: map[string]Empty{}}
+}
 
 // scanState reports whether the state that the pointer state refers to survives JSON without links. If so, it also
 // returns the names for findEmpty. It gives up if an empty write to to fails.
 func scanState(state reflect.Value, to io.Writer) (empty map[string]Empty, ok bool) {
-	s := newStateScanner()
-	s.to = to
+	s := newStateScanner(to)
 	s.recordSpan(state)
 	if !s.value(state.Elem(), infoOf(state.Type().Elem()), viaPointer) {
 		return nil, false
@@ -181,7 +182,7 @@ func keySurvives(key reflect.Value, info *typeInfo) bool {
 	alone := reflect.New(reflect.MapOf(key.Type(), reflect.TypeFor[bool]())).Elem()
 	alone.Set(reflect.MakeMap(alone.Type()))
 	alone.SetMapIndex(key, reflect.ValueOf(true))
-	return newStateScanner().roundTripPart(alone, viaPointer) // the spans of the temporary map must not count
+	return newStateScanner(nil).roundTripPart(alone, viaPointer) // the spans of the temporary map must not count
 }
 
 // roundTripPart encodes and decodes the addressable value v on its own, and reports whether the copy is exact without

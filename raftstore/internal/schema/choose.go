@@ -50,7 +50,7 @@ func (p *planner) chooseAll() {
 // other usable conversions.
 func (p *planner) choose(c *choice) {
 	for _, n := range c.all {
-		n.measure(c)
+		n.fit = n.measure(c)
 	}
 	own := c.unconverted()
 	others := slices.DeleteFunc(slices.Clone(c.all[1:]), func(n *candidate) bool { return !p.mayUse(c, n) })
@@ -60,6 +60,7 @@ func (p *planner) choose(c *choice) {
 		ahead++
 	}
 	c.candidates = slices.Insert(others, ahead, own)
+	c.ambiguity = nil // that of the previous round
 	c.checkIndistinguishable()
 	c.checkOtherUnit()
 	p.checkUnknownScalar(c)
@@ -79,20 +80,20 @@ func (c *choice) compareFit(a, b *candidate) int {
 	return cmp.Or(a.misplaced-b.misplaced, a.outdated-b.outdated, a.retyped-b.retyped, a.foreign-b.foreign, age)
 }
 
-// measure computes n.fit, from the candidates that are currently the best ones within n. c is the choice that n belongs
-// to.
-func (n *candidate) measure(c *choice) {
-	n.fit = fit{keeps: map[*Member]bool{}}
+// measure returns the fit of n, given the candidates that are currently the best ones within n. n belongs to the choice c.
+func (n *candidate) measure(c *choice) fit {
+	f := fit{keeps: map[*Member]bool{}}
 	counted := map[[2]*Type]bool{}
 	n.walk(c, func(inner *choice, p *pair) {
 		if inner != nil && inner.best().conversion != nil {
-			n.conversions++
+			f.conversions++
 		}
 		if types := [2]*Type{p.stored, p.own}; !counted[types] {
 			counted[types] = true
-			n.add(p)
+			f.add(p)
 		}
 	})
+	return f
 }
 
 // add counts the differences in p itself, but not those in its parts.

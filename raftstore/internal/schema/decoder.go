@@ -169,13 +169,6 @@ func (p *pair) mayLeaveUnset() bool {
 	return mayBeUnset
 }
 
-// recordUnset remembers a field of p that was not stored, for ReadResult.
-func (d *decoder) recordUnset(p *pair) {
-	if d.lenient && len(p.ownOnly) > 0 {
-		d.unset = p.ownOnly[0]
-	}
-}
-
 // pointer decodes a value that is behind a pointer in the stored type, in the reader's type, or in both.
 func (d *decoder) pointer(p *pair, v value, into reflect.Value) error {
 	if isNull(v.data) && (v.data != nil || !p.converts) {
@@ -341,7 +334,9 @@ func (o object) lacks(m *Member) bool { return m.Optional && o.embedded(m.Via) =
 // object decodes a struct. Unless d is lenient, a stored member without a field must be zero.
 func (d *decoder) object(p *pair, v value, into reflect.Value) error {
 	o := objectOf(p.stored, v)
-	d.recordUnset(p)
+	if d.lenient && len(p.ownOnly) > 0 {
+		d.unset = p.ownOnly[0]
+	}
 	for _, m := range p.storedOnly {
 		part := o.member(m)
 		if !d.lenient && !part.isZero(m.Type.Type) {

@@ -34,15 +34,13 @@ func (t *Type) hashLayout() string {
 				text = append(text, hash(part.Type, depth+1)...)
 			}
 		}
-		for _, m := range sortedByName(slices.Concat(t.Members, t.Hidden)) {
+		members := slices.Concat(t.Members, t.Hidden)
+		slices.SortStableFunc(members, func(a, b *Member) int { return strings.Compare(a.Name, b.Name) })
+		for _, m := range members {
 			text = fmt.Appendf(text, ",%q %v %s", m.Name, m.Quoted, hash(m.Type.Type, depth+1))
 		}
 		known[key{t, depth}] = hashOf(text)
 		return known[key{t, depth}]
 	}
 	return hash(t, 0)
-}
-
-func sortedByName(members []*Member) []*Member {
-	return slices.SortedStableFunc(slices.Values(members), func(a, b *Member) int { return strings.Compare(a.Name, b.Name) })
 }

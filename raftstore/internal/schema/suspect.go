@@ -96,9 +96,8 @@ func (n *candidate) suspect(c *choice, reason string, matters func(m *Member, re
 }
 
 // checkIndistinguishable sets c.ambiguity if a conversion has lost only because its old type cannot be told from the
-// winner. It is the first check in each round, so it also clears the ambiguity of the previous round.
+// winner.
 func (c *choice) checkIndistinguishable() {
-	c.ambiguity = nil
 	best := c.best()
 	for _, n := range c.candidates[1:] {
 		remedy := ""

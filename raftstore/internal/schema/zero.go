@@ -74,16 +74,12 @@ func isPartOf(object []byte, name string, data []byte) bool {
 	return false
 }
 
-// unquote returns the JSON that m would have without the tag option "string".
+// unquote returns the JSON that m would have without the tag option "string". Anything but a string with valid JSON in it
+// stays as it is.
 func (m *Member) unquote(data []byte) []byte {
 	if !m.Quoted {
 		return data
 	}
-	return unquoted(data)
-}
-
-// unquoted returns the content of data if that is a string with valid JSON in it, and otherwise data.
-func unquoted(data []byte) []byte {
 	var text string
 	if json.Unmarshal(data, &text) != nil || !json.Valid([]byte(text)) {
 		return data
