@@ -61,13 +61,13 @@ func (x *exchange) run() (err error) {
 	if server := serverOf(x.r.Context()); x.r.ContentLength != 0 && (server == nil || server.ReadTimeout <= 0) {
 		_ = http.NewResponseController(x.w).SetReadDeadline(time.Now().Add(httpwire.TransferTimeout))
 	}
-	if err := x.setDeadline(); err != nil {
+	if x.deadline, err = deadlineOf(x.r); err != nil {
 		return err
 	}
 	if x.caller, err = x.identify(); err != nil {
 		return err
 	}
-	if err := x.findRoute(); err != nil {
+	if x.route, err = x.findRoute(); err != nil {
 		return err
 	}
 	if x.route.typ == httpwire.RouteKind && x.r.Method == http.MethodGet && x.r.URL.Query().Has(httpwire.NewKeyParameter) {
@@ -76,9 +76,11 @@ func (x *exchange) run() (err error) {
 	if err := x.checkMethodAndURL(); err != nil {
 		return err
 	}
-	if err := x.readBody(); err != nil {
+	began := time.Now()
+	if x.body, err = x.readBody(); err != nil {
 		return err
 	}
+	x.deadline = x.deadline.Add(time.Since(began)) // a slow upload does not shorten the wait for the cluster
 	if x.describesTypes() {
 		return x.serveTypes()
 	}
@@ -97,14 +99,13 @@ func serverOf(ctx context.Context) *http.Server {
 	return server
 }
 
-// setDeadline sets x.deadline from the request's timeout header.
-func (x *exchange) setDeadline() error {
-	wait, err := time.ParseDuration(cmp.Or(x.r.Header.Get(httpwire.TimeoutHeader), defaultWaitTimeout.String()))
+// deadlineOf returns until when a request may wait for the cluster, according to its timeout header.
+func deadlineOf(r *http.Request) (time.Time, error) {
+	wait, err := time.ParseDuration(cmp.Or(r.Header.Get(httpwire.TimeoutHeader), defaultWaitTimeout.String()))
 	if err != nil || wait <= 0 {
-		return httpwire.InvalidRequest.Errorf("the header %s must be a duration, such as 5s", httpwire.TimeoutHeader)
+		return time.Time{}, httpwire.InvalidRequest.Errorf("the header %s must be a duration, such as 5s", httpwire.TimeoutHeader)
 	}
-	x.deadline = time.Now().Add(min(wait, maxWaitTimeout))
-	return nil
+	return time.Now().Add(min(wait, maxWaitTimeout)), nil
 }
 
 // clusterContext returns the context in which to wait for the cluster. It ends with the request, or at x.deadline.
@@ -121,18 +122,18 @@ func (x *exchange) identify() (string, error) {
 	return caller, nil
 }
 
-// findRoute sets x.route from the request's path. If the client says which type of route it expects, that must match.
-func (x *exchange) findRoute() error {
+// findRoute returns the route for the request's path. If the client says which type of route it expects, that must match.
+func (x *exchange) findRoute() (*Route, error) {
 	name := strings.TrimPrefix(x.r.URL.Path, "/")
-	x.route = x.routes[name]
+	route := x.routes[name]
 	switch expected := x.r.Header.Get(httpwire.RouteHeader); {
 	// A name with escapes is not served, because middleware that guards paths may not have recognized it.
-	case x.route == nil || x.r.URL.RawPath != "":
-		return httpwire.NotFound.Errorf("there is no route %.200q", x.r.URL.EscapedPath())
-	case expected != "" && expected != x.route.typ:
-		return httpwire.InvalidRequest.Errorf("%q is a %s, not a %.20s", name, x.route.typ, expected)
+	case route == nil || x.r.URL.RawPath != "":
+		return nil, httpwire.NotFound.Errorf("there is no route %.200q", x.r.URL.EscapedPath())
+	case expected != "" && expected != route.typ:
+		return nil, httpwire.InvalidRequest.Errorf("%q is a %s, not a %.20s", name, route.typ, expected)
 	}
-	return nil
+	return route, nil
 }
 
 // checkMethodAndURL requires a POST without query parameters, except for those of the protocol. So arguments that a
@@ -157,31 +158,29 @@ func (x *exchange) checkMethodAndURL() error {
 	return nil
 }
 
-// readBody reads the body into x.body, without a byte order mark. An empty body counts as {}.
-func (x *exchange) readBody() error {
+// readBody returns the request's body, without a byte order mark. An empty body counts as {}.
+func (x *exchange) readBody() ([]byte, error) {
 	limit := x.MaxBodyBytes
 	if x.describesTypes() { // the service's limit is meant for arguments
 		limit = defaultMaxBodyBytes
 	}
 	tooLargeError := func(limit int64) error { return httpwire.TooLarge.Errorf("the body must have at most %d bytes", limit) }
 	if x.r.ContentLength > limit {
-		return tooLargeError(limit)
+		return nil, tooLargeError(limit)
 	}
-	began := time.Now()
 	body, err := io.ReadAll(http.MaxBytesReader(x.w, x.r.Body, limit))
 	if e, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return tooLargeError(e.Limit)
+		return nil, tooLargeError(e.Limit)
 	}
 	if err != nil {
-		return httpwire.RequestTimeout.Errorf("the body did not arrive: %v", err)
+		return nil, httpwire.RequestTimeout.Errorf("the body did not arrive: %v", err)
 	}
 	_ = http.NewResponseController(x.w).SetReadDeadline(time.Time{}) // the read deadline would end a watch
-	x.deadline = x.deadline.Add(time.Since(began))                   // a slow upload does not shorten the wait for the cluster
-	x.body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff")))
-	if len(x.body) == 0 {
-		x.body = []byte("{}")
+	body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff")))
+	if len(body) == 0 {
+		return []byte("{}"), nil
 	}
-	return nil
+	return body, nil
 }
 
 // checkedArgs decodes the arguments from x.body, passes them to the route's checks, and returns a pointer to them.

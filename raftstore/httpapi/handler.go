@@ -137,7 +137,7 @@ func (h *handler) add(r *Route) error {
 	if r.typ != httpwire.RouteKind && hasTimestamps(r.argsType) {
 		return errors.New("only commands get Timed or Dated, so a client could set them here; call time.Now or the node's Now instead")
 	}
-	h.describeTypes(r)
+	r.types, r.acceptedTypes = h.describeTypes(r.argsType, r.resultType)
 	h.routes[r.name] = r
 	return r.validate(h)
 }

@@ -120,12 +120,14 @@ func (h *handler) awaitKeyMarks(ctx context.Context) error {
 	return nil
 }
 
-// sendKeyMark sets the header with the node's latest key mark, if it has one. The client uses it for its next key,
-// which saves it a request.
-func (x *exchange) sendKeyMark() {
+// sendKeyMark sets the header with the node's latest key mark, if it has one, and returns that mark. The client uses it
+// for its next key, which saves it a request.
+func (x *exchange) sendKeyMark() (text string) {
 	if mark, ok := x.node.LatestKeyMark(); ok {
-		x.w.Header().Set(httpwire.KeyMarkHeader, position{x.lineage(), mark.Generation, mark.KeyCount}.String())
+		text = position{x.lineage(), mark.Generation, mark.KeyCount}.String()
+		x.w.Header().Set(httpwire.KeyMarkHeader, text)
 	}
+	return text
 }
 
 // serveNewKey serves GET /NAME?new-key, with a random key that has a current mark.
@@ -135,7 +137,7 @@ func (x *exchange) serveNewKey() error {
 	if err := x.awaitKeyMarks(ctx); err != nil {
 		return err
 	}
-	x.sendKeyMark()
-	x.succeed(fmt.Appendf(nil, `{"key":%q}`, rand.Text()+httpwire.KeyMarkSeparator+x.w.Header().Get(httpwire.KeyMarkHeader)))
+	mark := x.sendKeyMark()
+	x.succeed(fmt.Appendf(nil, `{"key":%q}`, rand.Text()+httpwire.KeyMarkSeparator+mark))
 	return nil
 }

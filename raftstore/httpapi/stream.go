@@ -39,11 +39,11 @@ type stream struct {
 }
 
 // run streams events until the client leaves, the server shuts down, or the watch fails. It always returns an error.
-func (s *stream) run() error {
+func (s *stream) run() (err error) {
 	if !canFlush(s.w) {
 		return httpwire.Unsupported.Errorf("the service's middleware cannot stream; give its ResponseWriter a Flush method")
 	}
-	if err := s.findStart(); err != nil {
+	if s.at, err = s.findStart(); err != nil {
 		return err
 	}
 	ctx, cancel := s.untilShutdown(s.r.Context())
@@ -62,29 +62,26 @@ func (s *stream) run() error {
 	}
 }
 
-// findStart sets s.at to the request's cursor, or without one to the current end of the log. Either way, it first makes
+// findStart returns the request's cursor, or without one the current end of the log. Either way, it first makes
 // a linearizable read, so that a node which lags or is cut off does not accept the watch.
-func (s *stream) findStart() (err error) {
+func (s *stream) findStart() (cursor, error) {
 	parameters := s.r.URL.Query()
 	requested, hasCursor := parsePosition(parameters.Get(httpwire.AfterParameter))
 	if !hasCursor && parameters.Has(httpwire.AfterParameter) {
-		return httpwire.InvalidRequest.Errorf("the cursor is not valid; use one from a watch, or a query's header %s", httpwire.CursorHeader)
+		return cursor{}, httpwire.InvalidRequest.Errorf("the cursor is not valid; use one from a watch, or a query's header %s",
+			httpwire.CursorHeader)
 	}
 	ctx, cancel := s.clusterContext()
 	defer cancel()
-	if s.at.after, err = s.read(ctx, func(any) {}); err != nil {
-		return err
-	}
-	if !hasCursor {
-		return nil
+	if index, err := s.read(ctx, func(any) {}); err != nil || !hasCursor {
+		return cursor{after: index}, err
 	}
 	cluster, checksum, _ := strings.Cut(requested.cluster, checksumSeparator)
 	if cluster != s.node.Cluster() {
-		return httpwire.TooFarBehind.Errorf("the cursor is from cluster %.64q, but this is %q; %s",
+		return cursor{}, httpwire.TooFarBehind.Errorf("the cursor is from cluster %.64q, but this is %q; %s",
 			cluster, s.node.Cluster(), readAgainAdvice)
 	}
-	s.at = cursor{after: requested.major, events: requested.minor, checksum: checksum}
-	return nil
+	return cursor{after: requested.major, events: requested.minor, checksum: checksum}, nil
 }
 
 // readAgainAdvice ends the errors after which a watch cannot continue from its cursor.

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -12,14 +13,15 @@ import (
 // This file keeps a Go client from using a route with types from before a conversion. httpwire.TypesHeader describes the
 // protocol.
 
-// describeTypes sets r.acceptedTypes and r.types, if the route's types have conversions or may be views of types that do.
-func (h *handler) describeTypes(r *Route) {
+// describeTypes returns Route.types and Route.acceptedTypes, which are nil unless the route's types have conversions or may be
+// views of types that do.
+func (h *handler) describeTypes(args, result reflect.Type) (types *schema.Schema, accepted []string) {
 	// Even a conversion for certain kinds counts, because what it converts reaches other routes through the state.
-	conversions := schema.WithInnerConversions(h.node.Conversions)
-	if types := schema.DescribeRoute(r.argsType, r.resultType, conversions); types.HasConversions() {
-		r.types = types
-		r.acceptedTypes = []string{types.ID, schema.DescribeRoute(r.argsType, r.resultType, nil).ID}
+	types = schema.DescribeRoute(args, result, schema.WithInnerConversions(h.node.Conversions))
+	if !types.HasConversions() {
+		return nil, nil
 	}
+	return types, []string{types.ID, schema.DescribeRoute(args, result, nil).ID}
 }
 
 // checkTypes returns an error if the client has yet to show that its types fit the route. Only the Go client names its types.

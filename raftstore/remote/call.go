@@ -33,7 +33,7 @@ type call struct {
 	types       *routeTypes // the client's types for the route
 
 	uncertain  bool   // an attempt may have executed the command
-	readCursor Cursor // the cursor in the latest response
+	readCursor Cursor // the cursor in the latest response, which a query returns even if that or a later attempt fails
 }
 
 // prepare checks the route's name, and encodes the arguments to which args points. result points to a value of the type of

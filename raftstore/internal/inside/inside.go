@@ -57,7 +57,8 @@ type Node struct {
 // routeKey is the context key of WithRoute.
 type routeKey struct{}
 
-// WithRoute returns a context that names the route for which the state is read.
+// WithRoute returns a context that names the route for which the state is read. The name appears in the warning about a
+// slow read. It travels in the context, because httpapi reads through public methods, which have no parameter for it.
 func WithRoute(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, routeKey{}, name)
 }
