@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -22,26 +23,22 @@ func (inv *invocation) recover(set *flag.FlagSet) action {
 	skipPanics := skipPanicsFlag(set)
 	yes := set.Bool("yes", false, "confirm that the other nodes are lost for good, or stopped")
 	return inv.offlineAction(set, func(node *nodeadmin.Stopped) error {
-		var peers []raftstore.Peer
-		var err error
-		advice := "and whatever only other nodes have will be lost; use the survivor with the highest term and entry, and add -yes"
-		if *skipPanics && *peerList == "" {
-			advice = "and nothing has changed; stop all nodes, and add -yes on every voter"
-			err = node.Inspect(func(info raftstore.Info) error { peers, *peerList = votersOf(info); return nil })
-		} else if err = checkRequired("peers", *peerList); err == nil {
-			peers, err = parsePeers(*peerList)
-		}
-		if err == nil && *skipPanics {
-			var found bool
-			if found, err = skipPanickingCommands(node, inv.out); err == nil && !found {
-				err = errNothingToSkip
-			}
-		}
+		keepVoters := *skipPanics && *peerList == ""
+		peers, list, err := newMembers(node, *peerList, keepVoters)
 		if err != nil {
 			return err
 		}
+		if *skipPanics {
+			if found, err := skipPanickingCommands(node, inv.out); err != nil || !found {
+				return cmp.Or(err, errNothingToSkip)
+			}
+		}
 		fmt.Fprintln(inv.messages, repeatedEffectsWarning)
 		if !*yes {
+			advice := "and whatever only other nodes have will be lost; use the survivor with the highest term and entry, and add -yes"
+			if keepVoters {
+				advice = "and nothing has changed; stop all nodes, and add -yes on every voter"
+			}
 			return node.Inspect(func(info raftstore.Info) error {
 				return nodeadmin.Usagef("the log of %s ends at entry %d of term %d, %s",
 					info.NodeID, max(info.LastIndex, info.SnapshotIndex), info.LastTerm, advice)
@@ -50,7 +47,7 @@ func (inv *invocation) recover(set *flag.FlagSet) action {
 		if err := node.Recover(peers); err != nil {
 			return err
 		}
-		fmt.Fprintf(inv.out, "%s: the members are now %s\n", node.DataDir, *peerList)
+		fmt.Fprintf(inv.out, "%s: the members are now %s\n", node.DataDir, list)
 		return nil
 	})
 }
@@ -59,6 +56,16 @@ func (inv *invocation) recover(set *flag.FlagSet) action {
 var errNothingToSkip = errors.New("no command in this node's log makes this release panic, so nothing was changed. " +
 	"If you have rescued the node already, start it. If its log lacks the command, rescue and start the other voters; " +
 	"only once they serve, move this node's data directory away, and start it empty")
+
+// newMembers returns the members after a recovery, also in the form of -peers: the node's voters, or those in peerList.
+func newMembers(node *nodeadmin.Stopped, peerList string, keepVoters bool) (peers []raftstore.Peer, list string, err error) {
+	if keepVoters {
+		err = node.Inspect(func(info raftstore.Info) error { peers, list = votersOf(info); return nil })
+		return peers, list, err
+	}
+	peers, err = parsePeers(peerList)
+	return peers, peerList, cmp.Or(checkRequired("peers", peerList), err)
+}
 
 // votersOf returns the voters that a stopped node knows, also in the form of -peers.
 func votersOf(info raftstore.Info) (voters []raftstore.Peer, list string) {

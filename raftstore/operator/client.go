@@ -162,7 +162,7 @@ func (c *client) save(ctx context.Context, w io.Writer) error {
 // call sends a request to a node that can serve it. It retries only if the request was certainly not executed, and if
 // no part of a response has been passed to req.read, which could not take that back.
 func (c *client) call(ctx context.Context, req request) error {
-	cutOff := false
+	cutOff := false // only for the response to req; a status that is cut off can be fetched again
 	isTransient := func(err error) bool { return exitCode(err) == exitUnavailable && !cutOff }
 	return c.retryWhile(ctx, isTransient, func() error {
 		best, err := c.chooseServer(ctx)

@@ -108,9 +108,16 @@ func (f *Flags) Config(base raftstore.Config) (raftstore.Config, error) {
 	if cfg.Registerer == nil {
 		cfg.Registerer = prometheus.NewRegistry()
 	}
-	problems := []error{checkRequired("node-id", cfg.NodeID), checkRequired("data-dir", cfg.DataDir), f.setProfile(&cfg), f.setTLS(&cfg)}
-	problems = append(problems, f.setAddresses(&cfg), f.checkAccess(cfg), f.setBackups(cfg), checkNotEmpty(f.set, f.isOwn))
-	err := errors.Join(problems...)
+	var profileErr, tlsErr, addressErr, backupsErr error
+	if f.profile != "" {
+		cfg.Profile, profileErr = raftstore.ParseProfile(f.profile)
+	}
+	cfg.TLS, tlsErr = f.tlsOr(cfg.TLS)
+	cfg, addressErr = f.withAddresses(cfg)
+	f.hasPeers = f.peers != "" || len(base.Peers) > 0
+	f.backups, backupsErr = f.backupOptions(cfg.DataDir)
+	err := errors.Join(checkRequired("node-id", cfg.NodeID), checkRequired("data-dir", cfg.DataDir), profileErr, tlsErr, addressErr,
+		f.checkAccess(cfg), backupsErr, checkNotEmpty(f.set, f.isOwn))
 	if err == nil {
 		err = cmp.Or(f.checkExposure(cfg), cfg.Check())
 	}
@@ -132,54 +139,44 @@ func checkRequired(name, value string) error {
 	return nil
 }
 
-// setProfile sets cfg.Profile if -profile was given.
-func (f *Flags) setProfile(cfg *raftstore.Config) (err error) {
-	if f.profile != "" {
-		cfg.Profile, err = raftstore.ParseProfile(f.profile)
-	}
-	return err
-}
-
-// setTLS sets cfg.TLS from the three TLS flags, which must be given together or not at all.
-func (f *Flags) setTLS(cfg *raftstore.Config) error {
+// tlsOr returns the settings of the three TLS flags, which must be given together, or base if none is given.
+func (f *Flags) tlsOr(base *raftstore.TLSConfig) (*raftstore.TLSConfig, error) {
 	switch {
 	case f.tls == raftstore.TLSConfig{}:
+		return base, nil
 	case f.tls.CertFile == "" || f.tls.KeyFile == "" || f.tls.CAFile == "":
-		return errors.New("-tls-cert, -tls-key and -tls-ca must be set together")
-	default:
-		cfg.TLS = new(f.tls)
+		return base, errors.New("-tls-cert, -tls-key and -tls-ca must be set together")
 	}
-	return nil
+	return new(f.tls), nil
 }
 
-// setAddresses sets cfg's Peers, BindAddr and AdvertiseAddr. Each address defaults to the node's entry in the peers,
+// withAddresses returns cfg with its Peers, BindAddr and AdvertiseAddr. Each address defaults to the node's entry in the peers,
 // and then to the other address.
-func (f *Flags) setAddresses(cfg *raftstore.Config) (err error) {
+func (f *Flags) withAddresses(cfg raftstore.Config) (_ raftstore.Config, err error) {
 	if f.peers != "" {
 		if cfg.Peers, err = parsePeers(f.peers); err != nil {
-			return err
+			return cfg, err
 		}
 	}
-	f.hasPeers = len(cfg.Peers) > 0
 	listed := "" // this node's address in the peers
 	if i := slices.IndexFunc(cfg.Peers, func(p raftstore.Peer) bool { return p.ID == cfg.NodeID }); i >= 0 {
 		listed = cfg.Peers[i].Addr
 	} else if f.join != "" {
 		cfg.Peers = nil // only the listed nodes found a cluster
 	} else if len(cfg.Peers) > 0 && cfg.NodeID != "" {
-		return fmt.Errorf("-peers does not list this node, %s; to add it to a running cluster, use -join", cfg.NodeID)
+		return cfg, fmt.Errorf("-peers does not list this node, %s; to add it to a running cluster, use -join", cfg.NodeID)
 	}
 	cfg.BindAddr = cmp.Or(f.raftAddr, cfg.BindAddr, listed, f.raftAdvertise, cfg.AdvertiseAddr)
 	cfg.AdvertiseAddr = cmp.Or(f.raftAdvertise, cfg.AdvertiseAddr, listed, cfg.BindAddr)
 	switch {
 	case cfg.BindAddr == "":
-		return errors.New("-peers is required for a new cluster, and -raft-addr with -join for a new member")
+		return cfg, errors.New("-peers is required for a new cluster, and -raft-addr with -join for a new member")
 	case !address.HasPort(cfg.BindAddr):
-		return fmt.Errorf("-raft-addr %s: must be host:port", cfg.BindAddr)
+		return cfg, fmt.Errorf("-raft-addr %s: must be host:port", cfg.BindAddr)
 	case !isDialableAddr(cfg.AdvertiseAddr):
-		return fmt.Errorf("the other nodes cannot connect to %s; set -raft-advertise to this node's host:port", cfg.AdvertiseAddr)
+		return cfg, fmt.Errorf("the other nodes cannot connect to %s; set -raft-advertise to this node's host:port", cfg.AdvertiseAddr)
 	}
-	return nil
+	return cfg, nil
 }
 
 // parsePeers parses a list of the form id=host:port,... as in -peers.
@@ -239,10 +236,10 @@ func (f *Flags) WithBackups() *Flags {
 	return f
 }
 
-// setBackups resolves and checks the flags of WithBackups. It ignores a flag of the program that has the same name.
-func (f *Flags) setBackups(cfg raftstore.Config) (err error) {
-	f.backups, err = f.backupFlags.Resolve(cfg.DataDir, func(name string) bool { return f.isOwn(name) && isSet(f.set, name) })
-	return errors.Join(err, f.backups.CheckLocal())
+// backupOptions resolves and checks the flags of WithBackups. It ignores a flag of the program that has the same name.
+func (f *Flags) backupOptions(dataDir string) (backup.Options, error) {
+	opts, err := f.backupFlags.Resolve(dataDir, func(name string) bool { return f.isOwn(name) && isSet(f.set, name) })
+	return opts, errors.Join(err, opts.CheckLocal())
 }
 
 // WithDataFormat also defines -data-format, which overrides Config.DataFormat. It returns f.

@@ -139,19 +139,27 @@ func (s *status) addExpiry(node *raftstore.Store) {
 }
 
 // addProblemOf merges in what another node's status says about that node itself, such as that it cannot read its token
-// file. If one of the two warnings contains the other, only the longer is kept.
+// file.
 func (s *status) addProblemOf(other *status) {
 	reported := other.self()
 	i := slices.IndexFunc(s.Members, func(m member) bool { return m.ID == other.Node })
 	if reported != nil && i >= 0 {
 		m := &s.Members[i]
 		m.Problem = cmp.Or(m.Problem, reported.Problem)
-		if strings.Contains(reported.Warning, m.Warning) {
-			m.Warning = reported.Warning
-		} else if !strings.Contains(m.Warning, reported.Warning) {
-			m.Warning = nodeadmin.JoinWarnings(m.Warning, reported.Warning)
-		}
+		m.Warning = mergeWarnings(m.Warning, reported.Warning)
 	}
+}
+
+// mergeWarnings joins two nodes' warnings about one member, or returns the longer if it contains the other. It compares the
+// texts, because that is all that the statuses of releases 0.7.0 and 0.8.0 have.
+func mergeWarnings(a, b string) string {
+	switch {
+	case strings.Contains(b, a):
+		return b
+	case strings.Contains(a, b):
+		return a
+	}
+	return nodeadmin.JoinWarnings(a, b)
 }
 
 // self returns the entry of the node whose view this is, or nil if that node is not a member.
