@@ -21,9 +21,9 @@ type metrics struct {
 // newMetrics returns the metrics of w. They have labels for the node and the outbox, so that several workers can share
 // a registry.
 func newMetrics(w *worker) *metrics {
-	opts := func(opts, help string) prometheus.Opts {
+	opts := func(name, help string) prometheus.Opts {
 		labels := prometheus.Labels{"node": w.node.ID, "outbox": w.kind.Name}
-		return prometheus.Opts{Name: "ha_dispatcher_raftstore_outbox_" + opts, Help: help, ConstLabels: labels}
+		return prometheus.Opts{Name: "ha_dispatcher_raftstore_outbox_" + name, Help: help, ConstLabels: labels}
 	}
 	gauge := func(n, help string) prometheus.Gauge { return prometheus.NewGauge(prometheus.GaugeOpts(opts(n, help))) }
 	counter := func(n, help string) prometheus.Counter {

@@ -68,10 +68,8 @@ type execution struct {
 func (c *Cluster[T]) newInspector(node string, number int) *inspector {
 	in := &inspector{
 		node: node, history: &c.history, advice: applyAdvice, fail: func(message string) { c.check.fail(c.t, message) },
+		opts: &c.opts, claim: c.check.claim, reloads: c.opts.RestartFromSnapshots && (number%2 == 0 || c.opts.Nodes == 1),
 	}
-	in.opts = &c.opts
-	in.claim = c.check.claim
-	in.reloads = c.opts.RestartFromSnapshots && (number%2 == 0 || c.opts.Nodes == 1)
 	if c.opts.RestartFromSnapshots {
 		in.advice += "; also, " + cacheAdvice
 	}

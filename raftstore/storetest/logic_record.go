@@ -48,7 +48,8 @@ func (p replayer) record(file string, logs [][]recordedEntry) (gaps []string, er
 			log = log[:maxRecordedEntries]
 			gaps = []string{"Worker or timers add so many commands that a log was cut off; let Worker send fewer"}
 		}
-		if err := p.addResults(log); err != nil {
+		log, err := p.withResults(log)
+		if err != nil {
 			return nil, err
 		}
 		for _, e := range log {
@@ -78,8 +79,9 @@ func (p replayer) record(file string, logs [][]recordedEntry) (gaps []string, er
 	return gaps, writeRecording(file, r)
 }
 
-// addResults applies a log with this release, and fills in the outcomes and the snapshots of its entries.
-func (p replayer) addResults(log []recordedEntry) (err error) {
+// withResults applies a log with this release, and returns a copy whose entries have their outcomes and snapshots.
+func (p replayer) withResults(log []recordedEntry) (_ []recordedEntry, err error) {
+	log = slices.Clone(log)
 	machine := p.newMachine()
 	next := 0 // the position from which the next snapshot is due
 	for i := range log {
@@ -89,13 +91,13 @@ func (p replayer) addResults(log []recordedEntry) (err error) {
 			e.Snapshot, err = typedOf(machine).Snapshot()
 		}
 		if err != nil {
-			return fmt.Errorf("a log cannot be recorded, at %s: %w; Simulate says more", describeRecorded(typedOf(machine), *e), err)
+			return nil, fmt.Errorf("a log cannot be recorded, at %s: %w; Simulate says more", describeRecorded(typedOf(machine), *e), err)
 		}
 		if len(e.Snapshot) > smallSnapshot {
 			next = i + len(e.Snapshot)/bytesPerEntry
 		}
 	}
-	return nil
+	return log, nil
 }
 
 // recordLog runs the program on a node in virtual time, and returns the entries that its machine has got. It ends the test

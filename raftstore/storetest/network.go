@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -119,12 +121,7 @@ func (n *Network) awaitOpen(ctx context.Context, out link) error {
 // conn.Close needs.
 func (n *Network) closeWhere(match func(*conn) bool) {
 	n.mu.Lock()
-	var matched []*conn
-	for c := range n.conns {
-		if match(c) {
-			matched = append(matched, c)
-		}
-	}
+	matched := slices.DeleteFunc(slices.Collect(maps.Keys(n.conns)), func(c *conn) bool { return !match(c) })
 	n.mu.Unlock()
 	for _, c := range matched {
 		c.Close()
