@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/auditlog"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/secret"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload/fetch"
@@ -25,13 +26,6 @@ import (
 // change, whatever its outcome, and rate-limited lines for downloads and rejected tokens. The journal is part of the
 // replicated state, and gets an event for the administrative actions that succeed. The rate limits of the audit
 // log are at the end of this file.
-
-// The log messages of audit lines. Scripts take every line with changeMessage for a change or a snapshot, so all other
-// lines use accessMessage. If the log of 'serve' is blocked, it makes only the lines with changeMessage wait.
-const (
-	changeMessage = "audit"
-	accessMessage = "access"
-)
 
 // audit logs who requested a change or was denied a download, from where, and with what outcome. For a change, it also
 // records the journal event. It logs only the ids in the request, because anything else may be secret. Only the first
@@ -48,7 +42,7 @@ func (x *exchange) audit() {
 		}
 		x.srv.auditBacklog.add(1)
 		defer x.srv.auditBacklog.add(-1)
-		x.writeAudit(changeMessage, x.r.Method+" "+x.route.path, x.auditTarget(), x.auditOutcome(), x.status)
+		x.writeAudit(auditlog.Change, x.r.Method+" "+x.route.path, x.auditTarget(), x.auditOutcome(), x.status)
 	case x.isDownload(): // a download that has begun was logged by auditDownload
 		x.audited = true
 		x.auditAccess(x.srv.access.refusedDownloads, notExecuted, x.status)
@@ -210,7 +204,7 @@ func (x *exchange) auditAccess(limiter *auditLimiter, outcome api.Outcome, statu
 	if x.route.download && (uploadref.ValidSHA256(x.target) || x.target == fetch.BundleID) {
 		target = x.target
 	}
-	x.writeAudit(accessMessage, methodLabel(x.r.Method)+" "+path, target, outcome, status, slog.String("kind", limiter.kind))
+	x.writeAudit(auditlog.Access, methodLabel(x.r.Method)+" "+path, target, outcome, status, slog.String("kind", limiter.kind))
 }
 
 // accessAudit holds the rate limiters for the audit lines of requests that change nothing. Each kind of line has its
@@ -276,7 +270,7 @@ func (l *auditLimiter) summarize() {
 		l.summary = nil
 	}
 	if l.omitted > 0 {
-		l.log.Info(accessMessage, "kind", "omitted", "of", l.kind, "lines", l.omitted)
+		l.log.Info(auditlog.Access, "kind", "omitted", "of", l.kind, "lines", l.omitted)
 		l.omitted = 0
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/auditlog"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 )
@@ -269,7 +270,7 @@ type blockedAuditLog struct {
 }
 
 func (l blockedAuditLog) Handle(ctx context.Context, r slog.Record) error {
-	if r.Message == changeMessage {
+	if r.Message == auditlog.Change {
 		<-l.resumed
 	}
 	return l.Handler.Handle(ctx, r)

@@ -124,7 +124,7 @@ func (pr *pageRequest) driverPage() (any, error) {
 	body.Retry, body.RetryStatus = pr.retryFields(d)
 	body.Properties = pr.propertyFields(d, desc)
 	if body.Undecoded == "" {
-		body.Command, body.Environment, body.Scheduler = pr.commandFields(d, desc)
+		body.Command, body.Environment, body.Scheduler = pr.commandFields(d, desc, true /* withJavaOptions */)
 	}
 	return body, nil
 }
@@ -351,7 +351,7 @@ func (pr *pageRequest) retryLimit(d *fsm.Driver) string {
 }
 
 // commandFields returns the tables of the driver's command, environment and Spark properties, with their secrets redacted.
-func (pr *pageRequest) commandFields(d *fsm.Driver, desc *launch.Description) (command, env, conf []field) {
+func (pr *pageRequest) commandFields(d *fsm.Driver, desc *launch.Description, withJavaOptions bool) (command, env, conf []field) {
 	shown := desc.Display(pr.source.Redaction())
 	add := func(name, value string, present bool) {
 		if present {
@@ -363,13 +363,10 @@ func (pr *pageRequest) commandFields(d *fsm.Driver, desc *launch.Description) (c
 	add("Application resource", shown.AppResource, desc.AppResource != "")
 	add("Arguments", strings.Join(shown.Args, " "), true)
 	add("Class path entries", strings.Join(shown.ClassPath, " "), true)
-	add(javaOptionsField, strings.Join(shown.JavaOptions, " "), true)
+	add("Java options", strings.Join(shown.JavaOptions, " "), withJavaOptions)
 	add("Library path entries", strings.Join(shown.LibraryPath, " "), true)
 	return command, toFields(shown.Environment), toFields(shown.Properties)
 }
-
-// javaOptionsField names the row that the page of a schedule leaves out.
-const javaOptionsField = "Java options"
 
 // toFields converts environment variables or Spark properties to the rows of a table.
 func toFields(in []launch.KV) []field {
@@ -385,41 +382,44 @@ func toFields(in []launch.KV) []field {
 // date.
 func (p *Pages) stateText(st *fsm.Status) string {
 	var parts []string
-	for _, f := range p.statusFields(st) {
-		switch f.Name {
-		case "State", "Message", "Healthy", "Source", "Reason", "Time":
-			parts = append(parts, f.Name+": "+f.Value+f.At.Text)
-		}
+	for _, f := range p.sparkStatusFields(st) {
+		parts = append(parts, f.Name+": "+f.Value+f.At.Text)
 	}
 	return strings.Join(parts, ", ")
 }
 
-// statusFields returns all fields of a status, in Spark's order.
-func (p *Pages) statusFields(st *fsm.Status) []field {
+// sparkStatusFields returns the fields of a status that Spark shows, in its order.
+func (p *Pages) sparkStatusFields(st *fsm.Status) []field {
 	if st == nil {
 		return nil
 	}
 	shown := query.Status(st)
-	fields := []field{{Name: "State", Value: shown.State}}
-	add := func(name, value string) {
-		if value != "" {
-			fields = append(fields, field{Name: name, Value: value})
-		}
-	}
-	add("Message", shown.Message)
+	fields := appendIfSet([]field{{Name: "State", Value: shown.State}}, "Message", shown.Message)
 	if st.HasHealthy {
-		add("Healthy", strconv.FormatBool(st.Healthy))
+		fields = appendIfSet(fields, "Healthy", strconv.FormatBool(st.Healthy))
 	}
-	add("Source", shown.Source)
-	add("Reason", shown.Reason)
+	fields = appendIfSet(fields, "Source", shown.Source)
+	fields = appendIfSet(fields, "Reason", shown.Reason)
 	if shown.At != nil {
 		fields = append(fields, field{Name: "Time", At: p.timeAt(shown.At.UnixMilli())})
 	}
-	add("Task ID", st.TaskId)
-	add("Agent ID", st.AgentId)
-	add("Executor ID", st.ExecutorId)
-	add("UUID", hex.EncodeToString(st.Uuid))
 	return fields
+}
+
+// statusFields returns all fields of a status, which may be nil.
+func (p *Pages) statusFields(st *fsm.Status) []field {
+	fields := appendIfSet(p.sparkStatusFields(st), "Task ID", st.GetTaskId())
+	fields = appendIfSet(fields, "Agent ID", st.GetAgentId())
+	fields = appendIfSet(fields, "Executor ID", st.GetExecutorId())
+	return appendIfSet(fields, "UUID", hex.EncodeToString(st.GetUuid()))
+}
+
+// appendIfSet appends a field unless its value is empty.
+func appendIfSet(fields []field, name, value string) []field {
+	if value == "" {
+		return fields
+	}
+	return append(fields, field{Name: name, Value: value})
 }
 
 // stateMeanings describes each state of a driver in one sentence.

@@ -82,7 +82,8 @@ func (pr *pageRequest) driversPage() (any, error) {
 	ungrouped := page.Drivers
 	switch {
 	case grouped:
-		causes := groupPageByCause(&page)
+		var causes []query.Group[*fsm.Driver]
+		causes, page = groupPageByCause(page)
 		body.Groups, ungrouped = pr.causeGroups(causes, page.Older > 0)
 		if len(body.Groups) > 0 {
 			body.Regroup = listLinkWith(params, "group", "none")
@@ -255,11 +256,11 @@ func (pr *pageRequest) causeGroups(causes []query.Group[*fsm.Driver], truncated 
 }
 
 // groupPageByCause groups the failures on a page. If they have more than maxGroups causes, it ends the page just before
-// the first driver with a further cause, and moves page.Older so that the next page begins with that driver.
-func groupPageByCause(page *query.Page) []query.Group[*fsm.Driver] {
+// the first driver with a further cause, and returns a page whose Older makes the next one begin with that driver.
+func groupPageByCause(page query.Page) ([]query.Group[*fsm.Driver], query.Page) {
 	causes := query.GroupByCause(page.Drivers, query.FailureCause)
 	if len(causes) <= maxGroups {
-		return causes
+		return causes, page
 	}
 	end := causes[maxGroups].Drivers[0].Seq
 	page.Older, page.Truncated = end+1, false
@@ -267,7 +268,7 @@ func groupPageByCause(page *query.Page) []query.Group[*fsm.Driver] {
 	for i := range causes {
 		causes[i].Drivers = slices.DeleteFunc(causes[i].Drivers, func(d *fsm.Driver) bool { return d.Seq <= end })
 	}
-	return causes
+	return causes, page
 }
 
 // selectsOnlyFailures reports whether a query selects only drivers that have failed, and does not already filter by

@@ -248,14 +248,13 @@ func (pr *pageRequest) submissionFields(s *fsm.Schedule) (fields, env, conf []fi
 	if desc, err := pr.source.Description(d); err != nil {
 		undecoded = err.Error()
 	} else {
-		command, env, conf = pr.commandFields(d, desc)
+		command, env, conf = pr.commandFields(d, desc, false /* withJavaOptions */) // those would only repeat the properties
 	}
 	if !pr.isUnnamedCommand(d) {
 		fields = []field{{Name: "Application", Value: d.Name}}
 	}
-	// The Java options would only repeat the properties.
 	fields = slices.Concat(fields,
-		slices.DeleteFunc(command, func(p field) bool { return p.Value == "" || p.Name == javaOptionsField }), []field{
+		slices.DeleteFunc(command, func(p field) bool { return p.Value == "" }), []field{
 			{Name: "Cores", Value: formatNumber(spec.Cores)}, {Name: "Memory", Value: formatMemory(float64(spec.MemMib))},
 			{Name: "Queue", Value: query.Queue(d), Link: pr.driversLink("queue", query.Queue(d))},
 			{Name: "Run time limit", Value: formatMillisIfSet(spec.TimeLimits.GetRunMs())},

@@ -145,7 +145,9 @@ type attempt struct {
 	count      int    // number of commands in spans
 	format1    bool   // they were encoded in data format 1
 	withSchema bool   // the first envelope includes the schema
-	sizeErr    error  // if set, an envelope exceeded the size limit, and nothing was sent
+	// sizeErr is set if an envelope exceeded the size limit. It does not go through the queue, which may have sent the other groups
+	// of its batch, and so would report an unknown outcome although none of these commands was sent.
+	sizeErr error
 }
 
 // begin starts an attempt.

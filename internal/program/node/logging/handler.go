@@ -14,12 +14,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/auditlog"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 )
-
-// auditMessage is the message with which package rest logs a change. Such a line is never dropped for lack of room.
-// Package rest limits how many of them can wait.
-const auditMessage = "audit"
 
 // dropWarningPeriod is how long Warning reports a dropped line. It is long enough for the alert on warnings to fire.
 const dropWarningPeriod = 10 * time.Minute
@@ -83,7 +80,7 @@ func (h *Handler) WithGroup(name string) slog.Handler {
 
 // Handle implements slog.Handler.
 func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
-	audit := r.Message == auditMessage
+	audit := r.Message == auditlog.Change // package rest limits how many of these can wait
 	if !audit && !h.out.admit() {
 		return nil
 	}

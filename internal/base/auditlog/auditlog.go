@@ -1,0 +1,10 @@
+// Package auditlog has what the REST API and the node's log must agree on about audit lines.
+package auditlog
+
+// The log messages of audit lines. They are codes: scripts select the lines by them, so they never change.
+const (
+	// Change marks a change or a snapshot. A blocked log makes such a line wait, and never drops it.
+	Change = "audit"
+	// Access marks all other lines, such as those for downloads and rejected tokens.
+	Access = "access"
+)
