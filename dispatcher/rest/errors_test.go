@@ -99,6 +99,25 @@ func TestRefusalsThatClientsActOnHaveCodes(t *testing.T) {
 	assert.Equal(t, "the code without a leader", errorOf(t, do(s, "GET", "/v1/drivers", "").Body.Bytes()).Code, "no_leader")
 }
 
+func TestOnlyAMissingTokenHasTheCodeNoCredentials(t *testing.T) {
+	cfg := testConfig()
+	cfg.Auth.TokenFile = tokenFile(t, "ann:"+annsToken)
+	s := newServer(t, cfg, newNode())
+	for header, code := range map[string]string{"": "no_credentials", "Bearer " + bobsToken: ""} {
+		w := do(s, "POST", "/v1/submissions/create", minimal, "Authorization", header)
+		assert.Equal(t, fmt.Sprintf("the status with %q", header), w.Code, 401)
+		assert.Equal(t, fmt.Sprintf("the code with %q", header), errorOf(t, w.Body.Bytes()).Code, code)
+	}
+}
+
+func TestOnlyAnUnknownMemberHasTheCodeUnknownMember(t *testing.T) {
+	for err, code := range map[error]string{raftstore.ErrUnknownMember: "unknown_member", raftstore.ErrWrongNode: ""} {
+		n := &adminNode{node: newNode(), err: fmt.Errorf("n9: %w", err)}
+		w := do(newServer(t, testConfig(), n), "POST", "/v1/cluster/remove", `{"id":"n9"}`)
+		assert.Equal(t, "the code for "+err.Error(), errorOf(t, w.Body.Bytes()).Code, code)
+	}
+}
+
 func TestRefusalsHaveStatus200WhereSparksDo(t *testing.T) {
 	n := newNode()
 	s := newServer(t, testConfig(), n)
