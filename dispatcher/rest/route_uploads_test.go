@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -125,6 +126,27 @@ type withUploads struct {
 }
 
 func (n withUploads) Uploads() *upload.Store { return n.store }
+
+// A client gives up on file_too_large before it has hashed a file. The other limits don't apply to a file that is already stored.
+func TestOnlyTheLimitForOneFileHasTheCodeFileTooLarge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := storetest.New(t, func() replica.Machine { return replica.Machine{State: fsm.New()} }, storetest.Options{Nodes: 1}).Leader()
+		store := assert.Must(upload.New(upload.Config{
+			NodeID: log.Config().NodeID, Dir: t.TempDir(), Limits: upload.Limits{File: 9, User: 5, Cluster: 5}, Log: log.Store(),
+			State: log.Inside().State, Logger: slog.New(slog.DiscardHandler), Clock: time.Now, LogTime: time.Now,
+		}))
+		s := newServer(t, testConfig(), withUploads{withProperties: withProperties{node: newNode()}, store: store})
+		for size, code := range map[int]string{10: "file_too_large", 9: ""} {
+			for request, w := range map[string]*httptest.ResponseRecorder{
+				"a check":   do(s, "POST", "/v1/files/check", fmt.Sprintf(`{"files":[{"sha256":%q,"size":%d}]}`, listedFile, size)),
+				"an upload": do(s, "PUT", "/v1/files/"+listedFile, strings.Repeat("x", size)),
+			} {
+				assert.Equal(t, fmt.Sprintf("the status of %s of %d bytes", request, size), w.Code, 413)
+				assert.Equal(t, fmt.Sprintf("the code for %s of %d bytes", request, size), errorOf(t, w.Body.Bytes()).Code, code)
+			}
+		}
+	})
+}
 
 func TestADownloadThatFailsHalfwayIsAborted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
