@@ -188,3 +188,19 @@ func TestAFeatureThatTheClusterLacksIsNotBlamedOnMissingServers(t *testing.T) {
 		}
 	}
 }
+
+// A full queue has room again as soon as a driver is launched, but a limit or a pause may last for days.
+func TestAFullQueueIsTriedAgainUnlessALimitHoldsItsDriversBack(t *testing.T) {
+	const resubmit, queueIsFull = "/v1/drivers/d-1/resubmit", "Already reached maximum submission size"
+	t.Run("full", func(t *testing.T) {
+		c, _ := scripted(t, Config{},
+			refuses("POST a"+resubmit, 503, queueIsFull), step{request: "POST b" + resubmit, status: 200, body: "{}"})
+		_, err := c.Resubmit(t.Context(), "d-1", "key")
+		assert.NoError(t, err)
+	})
+	t.Run("held back", func(t *testing.T) {
+		c, _ := scripted(t, Config{}, refuses("POST a"+resubmit, 503, queueIsFull+": the pause of queue 'etl' holds back 2 drivers"))
+		_, err := c.Resubmit(t.Context(), "d-1", "key")
+		assert.ErrorContains(t, err, "the pause of queue 'etl'")
+	})
+}
