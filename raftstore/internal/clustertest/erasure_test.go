@@ -208,6 +208,23 @@ func TestAPurgeDeletesNothingUnlessEveryMemberCanDoWithoutItsHistory(t *testing.
 	}
 }
 
+func TestAPurgeNamesTheCopiesThatEachMemberStillHas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startEcho(t, func(*raftstore.Config) {})
+		assert.Must(c.Leader().Inside().Do(c.Ctx(), "a secret"))
+		copies := make(map[string]string)
+		for _, n := range c.Nodes {
+			copies[n.ID] = filepath.Join(n.Dir, "set-aside-1") // as after a repair
+			assert.NoError(t, os.Mkdir(copies[n.ID], 0o700))
+		}
+		purged := assert.Must(c.Leader().Store().Purge(c.Ctx()))
+		assert.Equal(t, "the members", len(purged), len(c.Nodes))
+		for _, member := range purged {
+			assert.Elements(t, "the copies of "+member.ID, member.Copies, []string{copies[member.ID]})
+		}
+	})
+}
+
 func TestAPurgeRefusesALogThatKeepsDeletedData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startEcho(t, func(cfg *raftstore.Config) { cfg.LogStore = raftstore.Bolt })
