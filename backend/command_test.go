@@ -308,3 +308,19 @@ func TestAnExecutorsSetupFollowsItsProperties(t *testing.T) {
 	links := settingsOf(t, nil, "spark.mesos.proxy.baseURL", "http://ui").logLinks(sandbox.File{AgentID: "s1"}, nil)
 	assert.Contains(t, links["sandbox"], "http://ui", "s1")
 }
+
+func TestTuneExecutorAdjustsWhicheverCommandIsUsed(t *testing.T) {
+	own := func(e ExecutorSpec) (*mesos.CommandInfo, error) {
+		return &mesos.CommandInfo{Value: new(fmt.Sprint("work --cores ", e.Cores))}, nil
+	}
+	for name, command := range map[string]CommandBuilder{"Spark's": nil, "the program's": own} {
+		t.Run(name, func(t *testing.T) {
+			s := suiteWith(t, func(c *Config) {
+				c.Command = command
+				c.TuneExecutor = func(e *ExecutorSpec) { e.Cores = 77 }
+			})
+			s.offer(offerOf("1", execMem, 1))
+			assert.Contains(t, commandOf(s.launched("o1")[0]), "--cores 77")
+		})
+	}
+}
