@@ -277,6 +277,18 @@ func TestLogicChangesOnAllNodesOnceAllHaveTheRelease(t *testing.T) {
 	})
 }
 
+func TestATimerThatFiresDuringAnUpgradeGetsTheLogicInForce(t *testing.T) {
+	InBothFormats(t, func(t *testing.T, f DataFormat) {
+		c := newStores(t, storetest.Options{Tune: f.Set})
+		c.rollOut(rightRelease, c.Nodes[1])
+		c.buy(c.Nodes[0], purchase{Number: 1, After: time.Second})
+		time.Sleep(2 * time.Second)
+		for _, n := range c.Nodes {
+			assert.Elements(t, "the notes of "+n.ID, c.notes(n), []string{"bought paid"})
+		}
+	})
+}
+
 func TestOldFunctionsStayUntilEveryMemberHasASnapshot(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		lagging := true
