@@ -90,3 +90,15 @@ func TestACandidateWaitsWhileAnotherCollectsVotes(t *testing.T) {
 		g.awaitOffice()
 	})
 }
+
+// Another node may be the cause, so an operator must not be told to replace this one.
+func TestAVoterInFailingElectionsReportsThemButStaysHealthy(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		for range 3 {
+			g.must(g.n2.getsVote(g.node.Raft.CurrentTerm()+1), "got no vote for n2, want one")
+		}
+		self := g.statusOf("n1")
+		g.wantText("its problem", self.Problem, "elections have found no leader")
+		g.must(self.Healthy, "got an unhealthy node with the problem %q, want a healthy one", self.Problem)
+	})
+}
