@@ -95,7 +95,7 @@ func TestRefusalsThatClientsActOnHaveCodes(t *testing.T) {
 	} {
 		assert.Equal(t, "the code for "+path, errorOf(t, do(s, "GET", path, "").Body.Bytes()).Code, code)
 	}
-	h.node.fail(raftstore.ErrNoLeader)
+	h.fail(raftstore.ErrNoLeader)
 	assert.Equal(t, "the code without a leader", errorOf(t, do(s, "GET", "/v1/drivers", "").Body.Bytes()).Code, "no_leader")
 }
 
