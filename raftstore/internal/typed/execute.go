@@ -77,7 +77,7 @@ func (m *Machine) run(e *execution) (resp Response, result any, err error) {
 	} else {
 		droppedTimer = m.withoutTimers(apply)
 	}
-	resp, value := m.responseTo(e.command, result, err)
+	value := m.encodeResponse(&resp, e.command, result, err)
 	// The checksum is computed from the value, because equal results may have different JSON.
 	sum, _ := fingerprint.Scope{Flat: m.usesFormat2.Load()}.SumUpTo(value, math.MaxInt)
 	if droppedTimer {
@@ -178,18 +178,21 @@ func (m *Machine) kindOf(command any) *Kind {
 	return contentOf(command).kind
 }
 
-// responseTo returns the response for what apply has returned, and the value that nodes compare. That value is nil for every
-// error, because error texts may differ between nodes.
-func (m *Machine) responseTo(command, result any, err error) (resp Response, value any) {
+// encodeResponse encodes what apply has returned into resp, which is too large to copy for each command. It returns the value that
+// nodes compare. That value is nil for every error, because error texts may differ between nodes.
+func (m *Machine) encodeResponse(resp *Response, command, result any, err error) (value any) {
 	if err != nil {
-		return errorResponse(err), nil
+		*resp = errorResponse(err)
+		return nil
 	}
 	value, ok := m.Commands.result(command, result)
 	if !ok {
 		lost := "apply has returned a result of another type than that of the command's kind"
-		return Response{LostReason: lost, Error: &lost}, result
+		*resp = Response{LostReason: lost, Error: &lost}
+		return result
 	}
-	return m.Commands.resultsOf(command).encode(value, m.usesFormat2.Load()), value
+	m.Commands.resultsOf(command).encode(resp, value, m.usesFormat2.Load())
+	return value
 }
 
 // FinishIndex is called when the state has reached a log index, either through all commands of that entry or through

@@ -111,11 +111,11 @@ func newResultFormat(t reflect.Type, kind string, cfg Config, types *catalog) *r
 	return f
 }
 
-// encode returns the response for the value that result points to. A result that does not survive JSON is no
+// encode sets resp to the response for the value that result points to. A result that does not survive JSON is no
 // reason to stop, because the command has been executed. The response reports it in LostReason.
-func (f *resultFormat) encode(result any, format2 bool) Response {
+func (f *resultFormat) encode(resp *Response, result any, format2 bool) {
 	data, err := f.EncodeMessage(result)
-	resp := Response{Result: data}
+	*resp = Response{Result: data}
 	if format2 {
 		resp.TypeHash, resp.Hints = f.types.ID, f.types.JSON
 	} else {
@@ -127,7 +127,6 @@ func (f *resultFormat) encode(result any, format2 bool) Response {
 	if data == nil {
 		resp.Error = new(resp.LostReason) // for releases that don't know LostReason
 	}
-	return resp
 }
 
 // decode decodes the result in resp, which any release may have written, into the zero value that into points to.

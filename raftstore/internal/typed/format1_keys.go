@@ -34,7 +34,7 @@ func (m *Machine) upgradeKeys(b *bookkeeping) {
 		resp := b.fromCached(*used.CachedResponse)
 		if f := m.resultFormatFor(command, resp.TypeHash); f != nil && resp.Error == nil && resp.LostReason == "" {
 			if result := f.New(); f.decode(&resp, result) == nil {
-				resp = f.encode(result, true)
+				f.encode(&resp, result, true)
 				used.CachedResponse = new(b.toCached(resp))
 			}
 		}
