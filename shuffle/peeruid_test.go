@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/rpctls"
@@ -183,6 +184,7 @@ type unlisted struct{ *net.TCPConn }
 func (unlisted) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1} }
 
 func TestAnUnlistedPeerOnThisHostIsExemptOnlyIfItAnswers(t *testing.T) {
+	slow.Require(t)
 	t.Parallel()
 	client, server := connected(t, "IPv4")
 	assert.Equal(t, "the user", assert.Must(shuffle.PeerUID(unlisted{server})), -1)

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -68,6 +69,7 @@ func runAsDaemon(t *testing.T, stderr io.Writer) {
 }
 
 func TestADaemonWithABlockedLogStartsAndExits(t *testing.T) {
+	slow.Require(t)
 	runAsDaemon(t, os.Stderr)
 	t.Parallel()
 	for _, c := range []struct {
