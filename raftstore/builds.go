@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,7 +15,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // Only the build in force acts as the leader of a Replicated, and only with an exact state. This file tells whether a node meets that
@@ -99,11 +99,21 @@ func polled(peer *liveness.Member) *build.Standing {
 func (g *buildGuard) ask(ctx context.Context, p raftnode.Peer) *build.Standing {
 	ctx, cancel := context.WithTimeout(ctx, 2*g.election.Timeout())
 	defer cancel()
-	reply, err := g.peers.Call(ctx, p, "Position", wire.Request{Fitness: true})
+	reply, err := g.peers.AskFitness(ctx, p)
 	if err != nil || reply.Fitness == nil {
 		return nil
 	}
 	return reply.Fitness.Standing
+}
+
+// recheckVoters renews the reports of votersThatMayAct, because any of them may have restarted as another build since its last
+// poll. It takes at most liveness.EchoInterval.
+func (g *buildGuard) recheckVoters(ctx context.Context) {
+	var calls sync.WaitGroup
+	for _, id := range g.votersThatMayAct() {
+		calls.Go(func() { g.liveness.RefreshEligibility(ctx, id) })
+	}
+	calls.Wait()
 }
 
 // firstElection returns the time of its first call, which comes when the node first knows of a leader. So if the leadership moves

@@ -30,6 +30,9 @@ func (st *stopper) handOverBeforeStop(ctx context.Context) {
 		return
 	}
 	st.switcher.switching.Unlock() // a switch that was running has ended
+	if st.builds.mayAct() {
+		st.builds.recheckVoters(ctx)
+	}
 	isNeeded := func() bool {
 		return st.builds.mayAct() && !st.IsLeader() && len(st.builds.votersThatMayAct()) == 0 && st.voters.othersMakeMajority()
 	}

@@ -95,9 +95,6 @@ func (sw *switcher) handOverWithState(to raftnode.Peer, transfer func() error) e
 	defer sw.switching.Unlock()
 	ctx := sw.node.Gate.Ctx // a node that has begun to close can no longer switch, and takes a snapshot instead
 	began, s := time.Now(), sw.builds.ask(ctx, to)
-	if s == nil { // the connection may have been to the voter's previous process, and the next one may run another build
-		s = sw.builds.ask(ctx, to)
-	}
 	if s == nil || (s.IsExact() && s.Build == sw.builds.own()) {
 		return transfer()
 	}

@@ -52,7 +52,7 @@ func (m *Monitor) RefreshEligibility(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(ctx, EchoInterval)
 	defer cancel()
 	asked := time.Now()
-	if r, err := m.peers.Call(ctx, member.peer, "Position", wire.Request{Fitness: true}); err == nil {
+	if r, err := m.peers.AskFitness(ctx, member.peer); err == nil {
 		m.recordEligibility(ctx, &member, asked, r)
 	}
 }
