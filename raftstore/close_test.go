@@ -88,3 +88,15 @@ func TestCrashSilencesANodeBeforeItsCallsHaveEnded(t *testing.T) {
 		g.must(errOnly(g.n2.monitor.Probe(g.ctx(), realNode)) != nil, "it still answers")
 	})
 }
+
+func TestANodeWaitsUntilASlowFollowerHasLearnedOfItsStop(t *testing.T) {
+	asFollower(t, func(g *rig) {
+		var learned atomic.Bool
+		g.n3.play(script{calls: replies{"Stopping": func(*wire.Request, *wire.Reply) {
+			time.Sleep(LAN.Heartbeat / 2)
+			learned.Store(true)
+		}}})
+		g.stopper.announceStop(g.ctx())
+		g.must(learned.Load(), "the node has given up, although n3 was about to respond")
+	})
+}

@@ -223,6 +223,9 @@ func (v standInService) ReadIndex(q *wire.Request, r *wire.Reply) error {
 	return v.answer("ReadIndex", q, r)
 }
 func (v standInService) Remove(q *wire.Request, r *wire.Reply) error { return v.answer("Remove", q, r) }
+func (v standInService) Stopping(q *wire.Request, r *wire.Reply) error {
+	return v.answer("Stopping", q, r)
+}
 func (v standInService) Transfer(q *wire.Request, r *wire.Reply) error {
 	return v.answer("Transfer", q, r)
 }
