@@ -290,7 +290,7 @@ class HaDispatcherSubmitOperator(BaseOperator):
 
     def _wait(self, driver_id: str) -> Outcome:
         def log_progress(line: str) -> None:
-            if not line.startswith("Error: "):  # the task's exception says how it has ended
+            if not _is_error_line(line):  # the task's exception says how it has ended
                 self.log.info("%s", line)
 
         # Only without --json does the command say what the driver is waiting for.
@@ -335,6 +335,11 @@ class HaDispatcherSubmitOperator(BaseOperator):
         # After SIGTERM, Airflow calls on_kill and lets execute go on.
         if self._stopped:
             raise AirflowException("Airflow has stopped the task")
+
+
+def _is_error_line(line: str) -> bool:
+    """Return whether a line of stderr is the command's final error. Releases up to 0.9.0 mark that only with a prefix."""
+    return line.startswith("Error: ")
 
 
 def _is_last_try(context: Context) -> bool:

@@ -10,6 +10,14 @@ class RefusedException extends IOException {
     super(message);
   }
 
+  /**
+   * Returns whether the nodes have refused the application's id. Releases 0.8.0 and 0.9.0 say that
+   * only in the message, which is a result of the state machine and therefore cannot change.
+   */
+  boolean isAboutId() {
+    return getMessage().contains("'id': ");
+  }
+
   /** The request does not fit what the nodes know. */
   static final class Conflict extends RefusedException {
     private static final long serialVersionUID = 1L;

@@ -113,7 +113,7 @@ final class Registration {
     try {
       id = next.register();
     } catch (RefusedException e) {
-      if (!e.getMessage().contains("'id': ")) {
+      if (!e.isAboutId()) {
         throw e;
       }
       // Everybody sees ids, so a private queue refuses one with the name. Nothing has been registered.
