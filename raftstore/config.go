@@ -183,7 +183,7 @@ type Config struct {
 	SnapshotRetain int
 	// VerifyInterval is the time between the leader's calls of Store.Verify, if the machine is Deterministic, or a
 	// Replicated with BackgroundSnapshots.
-	// For a large state, it grows to 20 times the duration of a call. Default 1 minute; negative means never.
+	// For a large state, it grows to 20 times what the leader's checksum takes. Default 1 minute; negative means never.
 	VerifyInterval time.Duration
 	// VerifyMarshaled makes Store.Verify and package storetest also compare types with their own JSON or text methods, such as
 	// decimals. Set it on all nodes of a Replicated, and only if those methods always write equal values alike.

@@ -243,7 +243,7 @@ func (g *logicGuard) compareRecord(r outcome.Record, leader string) {
 		g.node.Background.Go(func() {
 			ctx, cancel := context.WithTimeout(g.node.Gate.Ctx, verifyTimeout)
 			defer cancel()
-			_, _ = g.verifier.verify(ctx, onRequest) // the next difference tries again
+			_, _, _ = g.verifier.verify(ctx, onRequest) // the next difference tries again
 		})
 	}
 }

@@ -199,8 +199,9 @@ func errOnly[T any](_ T, err error) error { return err }
 
 // tape is a machine whose state is all of its commands in a row. It does not know the command "?".
 type tape struct {
-	text    atomic.Value
-	onStamp func()
+	text         atomic.Value
+	onStamp      func()
+	checksumTime atomic.Int64 // a time.Duration
 }
 
 func (m *tape) String() string {
@@ -230,7 +231,11 @@ func (m *tape) Stamp(data []byte, _ uint32) []byte {
 func (m *tape) Snapshot() (Snapshot, error) {
 	return transcriptCopy{bytes.NewReader([]byte(m.String()))}, nil
 }
-func (m *tape) DeterministicSnapshot() (Snapshot, error) { return m.Snapshot() }
+
+func (m *tape) DeterministicSnapshot() (Snapshot, error) {
+	time.Sleep(time.Duration(m.checksumTime.Load()))
+	return m.Snapshot()
+}
 
 func (m *tape) Restore(r io.Reader) error {
 	text, err := io.ReadAll(r)

@@ -76,8 +76,8 @@ const (
 	verifyTimeout = 10 * time.Minute
 	// reverifyInterval is the longest interval between comparisons until all members are known to agree.
 	reverifyInterval = 10 * time.Second
-	// verifyRestFactor limits the share of time spent on comparisons: the leader waits this many times as long as the last
-	// one took.
+	// verifyRestFactor limits the share of time spent on comparisons: the leader waits this many times as long as its own part
+	// in the last one took. The wait for a member that is slow to respond costs nothing, so it does not count.
 	verifyRestFactor = 20
 )
 
@@ -111,20 +111,21 @@ var (
 //
 // Errors: errors.ErrUnsupported unless the machine is Deterministic or a Replicated, and those of Linearize.
 func (s *Store) Verify(ctx context.Context) (Verification, error) {
-	return s.verifier.verify(ctx, onRequest)
+	v, _, err := s.verifier.verify(ctx, onRequest)
+	return v, err
 }
 
 // onRequest names the value false of the argument routine of verifier.verify.
 const onRequest = false
 
 // verify implements Verify. If routine is true, the nodes of a large Replicated hash rebuilt copies instead of their live
-// states, so that no command is held up.
-func (vf *verifier) verify(ctx context.Context, routine bool) (Verification, error) {
+// states, so that no command is held up. cost is the time that this node's own checksums have taken.
+func (vf *verifier) verify(ctx context.Context, routine bool) (_ Verification, cost time.Duration, _ error) {
 	if _, ok := vf.applier.machine.(Deterministic); !ok {
-		return Verification{}, errNotDeterministic
+		return Verification{}, 0, errNotDeterministic
 	}
 	if !vf.node.Gate.Enter() {
-		return Verification{}, ErrClosed
+		return Verification{}, 0, ErrClosed
 	}
 	defer vf.node.Gate.Leave()
 	ctx, cancel := vf.node.Gate.WhileOpen(ctx)
@@ -133,27 +134,28 @@ func (vf *verifier) verify(ctx context.Context, routine bool) (Verification, err
 	for ahead := uint64(0); ctx.Err() == nil; {
 		at, err := vf.reader.joinRound(ctx, mayForward)
 		if err != nil && ctx.Err() == nil { // if ctx has ended, compareAt fails too, and the loop ends with the cause
-			return Verification{}, err
+			return Verification{}, cost, err
 		}
-		v, err := vf.compareAt(ctx, format.Position{Term: at.Term, Index: at.Index + ahead}, routine)
+		v, took, err := vf.compareAt(ctx, format.Position{Term: at.Term, Index: at.Index + ahead}, routine)
+		cost += took
 		switch {
 		case err == nil:
 			v.markDiffering()
 			vf.announce(ctx, v)
 			v.Index = vf.applier.externalIndex(v.Index)
-			return v, nil
+			return v, cost, nil
 		case errors.Is(err, errIndexPassed):
 			ahead = 2*ahead + 1
 		default:
 			ahead = 0
 		}
 	}
-	return Verification{}, context.Cause(ctx)
+	return Verification{}, cost, context.Cause(ctx)
 }
 
 // compareAt collects the members' checksums of the state at a position. It fails with errIndexPassed or errIndexNotReached,
-// or because ctx has ended. A member that cannot take part is only marked as skipped.
-func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine bool) (Verification, error) {
+// or because ctx has ended. A member that cannot take part is only marked as skipped. cost is as in verify.
+func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine bool) (_ Verification, cost time.Duration, _ error) {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	members := vf.node.Servers()
@@ -169,7 +171,7 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 	} else {
 		v.SkippedFields = opaque
 	}
-	replies := make([]wire.Reply, len(members))
+	replies, began := make([]wire.Reply, len(members)), time.Now()
 	for i, srv := range members {
 		m := &v.Members[i]
 		m.ID = string(srv.ID)
@@ -183,6 +185,9 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 			default:
 				m.Checksum, replies[i] = hex.EncodeToString(reply.Data), reply
 			}
+			if m.ID == vf.node.ID {
+				cost = time.Since(began)
+			}
 		})
 	}
 	// If the cluster has gone quiet, the log may never reach an index that lies ahead.
@@ -195,7 +200,7 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 	})
 	wg.Wait()
 	v.markOtherBuilds(replies)
-	return v, context.Cause(ctx)
+	return v, cost, context.Cause(ctx)
 }
 
 // markOtherBuilds sets OtherBuild for the foreign members that agree with no other kind of member. It skips one whose state has
@@ -339,7 +344,7 @@ func (svc *service) Verified(req *wire.Request, reply *wire.Reply) error {
 // only compared while a difference is known, because that holds up its commands.
 func (vf *verifier) verifyRegularly(ctx context.Context, _ uint64) error {
 	var lastEndedAt time.Time
-	var took time.Duration
+	var cost time.Duration
 	for retry.Sleep(ctx, min(vf.cfg.VerifyInterval, time.Second)) {
 		routine := !vf.findings.anyDiffers() // only the live states can show that a difference is gone
 		if routine && vf.applier.typed != nil && !vf.cfg.BackgroundSnapshots {
@@ -349,11 +354,11 @@ func (vf *verifier) verifyRegularly(ctx context.Context, _ uint64) error {
 		if !vf.findings.allAgree() { // so that a repair shows soon, and restarted nodes learn of a difference
 			interval = min(interval, reverifyInterval)
 		}
-		if began := time.Now(); began.Sub(lastEndedAt) >= max(interval, verifyRestFactor*took) {
+		if time.Since(lastEndedAt) >= max(interval, verifyRestFactor*cost) {
 			roundCtx, cancel := context.WithTimeout(ctx, verifyTimeout)
-			_, _ = vf.verify(roundCtx, routine) // a metric shows if it keeps failing
+			_, cost, _ = vf.verify(roundCtx, routine) // a metric shows if it keeps failing
 			cancel()
-			lastEndedAt, took = time.Now(), time.Since(began)
+			lastEndedAt = time.Now()
 		}
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
@@ -81,6 +82,29 @@ func TestALeaderThatDiffersHandsOverOnlyToANodeThatIsAble(t *testing.T) {
 		g.open()
 		g.until("a handover", func() bool { return g.successors() != "" })
 		g.must(g.successors() == "n3", "it has handed over to %s, want n3", g.successors())
+	})
+}
+
+func TestOnlyTheLeadersOwnChecksumDelaysTheNextComparison(t *testing.T) {
+	const slow = 4 * time.Second
+	eachCase(t, withRig, map[string]bool{"a slow leader": true, "a slow follower": false}, func(g *rig, leaderIsSlow bool) {
+		g.config.VerifyInterval = reverifyInterval
+		skipped := script{calls: replies{"Checksum": failsWith(errs.ErrNotAdmitted)}}
+		g.n2.play(skipped)
+		g.n3.play(skipped)
+		g.open()
+		g.awaitOffice()
+		if leaderIsSlow {
+			g.machine.checksumTime.Store(int64(slow))
+		} else {
+			g.n2.play(script{calls: replies{"Checksum": func(_ *wire.Request, r *wire.Reply) {
+				time.Sleep(slow)
+				r.Data = []byte("sum")
+			}}})
+		}
+		time.Sleep(verifyRestFactor * slow)
+		comparisons := g.n3.count("Checksum")
+		g.must((comparisons == 1) == leaderIsSlow, "got %d comparisons", comparisons)
 	})
 }
 
