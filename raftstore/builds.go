@@ -106,12 +106,14 @@ func (g *buildGuard) ask(ctx context.Context, p raftnode.Peer) *build.Standing {
 	return reply.Fitness.Standing
 }
 
-// recheckVoters renews the reports of votersThatMayAct, because any of them may have restarted as another build since its last
-// poll. It takes at most liveness.EchoInterval.
+// recheckVoters polls each of votersThatMayAct again, because it may have lost power, or restarted as another build. One that does
+// not respond within an election timeout no longer counts.
 func (g *buildGuard) recheckVoters(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, g.election.Timeout())
+	defer cancel()
 	var calls sync.WaitGroup
 	for _, id := range g.votersThatMayAct() {
-		calls.Go(func() { g.liveness.RefreshEligibility(ctx, id) })
+		calls.Go(func() { g.liveness.ConfirmEligibility(ctx, id) })
 	}
 	calls.Wait()
 }

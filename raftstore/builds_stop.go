@@ -26,13 +26,16 @@ import (
 // handOverBeforeStop begins a shutdown, while the node can still commit a switch. The last voter that may act must not leave with
 // the only exact state. So if no leader is acting, it waits a moment to be handed the leadership.
 func (st *stopper) handOverBeforeStop(ctx context.Context) {
-	if !st.builds.inEffect() || !st.node.IsVoter(st.cfg.NodeID) || st.exit.crashed.Load() || st.switcher.switching.Acquire(ctx) != nil {
+	if !st.builds.inEffect() || !st.node.IsVoter(st.cfg.NodeID) || st.exit.crashed.Load() {
 		return
 	}
-	st.switcher.switching.Unlock() // a switch that was running has ended
 	if st.builds.mayAct() {
 		st.builds.recheckVoters(ctx)
 	}
+	if st.switcher.switching.Acquire(ctx) != nil {
+		return
+	}
+	st.switcher.switching.Unlock() // a switch that was running has ended
 	isNeeded := func() bool {
 		return st.builds.mayAct() && !st.IsLeader() && len(st.builds.votersThatMayAct()) == 0 && st.voters.othersMakeMajority()
 	}

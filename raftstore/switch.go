@@ -95,6 +95,9 @@ func (sw *switcher) handOverWithState(to raftnode.Peer, transfer func() error) e
 	defer sw.switching.Unlock()
 	ctx := sw.node.Gate.Ctx // a node that has begun to close can no longer switch, and takes a snapshot instead
 	began, s := time.Now(), sw.builds.ask(ctx, to)
+	if s == nil { // the voter may only be slow, and would get the leadership without the state
+		s = sw.builds.ask(ctx, to)
+	}
 	if s == nil || (s.IsExact() && s.Build == sw.builds.own()) {
 		return transfer()
 	}

@@ -57,6 +57,17 @@ func (m *Monitor) RefreshEligibility(ctx context.Context, id string) {
 	}
 }
 
+// ConfirmEligibility is like RefreshEligibility, but discards the member's previous report if no new one arrives.
+func (m *Monitor) ConfirmEligibility(ctx context.Context, id string) {
+	began := time.Now()
+	m.RefreshEligibility(ctx, id)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if member := m.members[id]; member != nil && member.report.askedAt.Before(began) {
+		member.report = eligibilityReport{}
+	}
+}
+
 // recordEligibility records the eligibility in the response r. asked is when the request was sent, and before is a copy
 // of the member from that time.
 func (m *Monitor) recordEligibility(ctx context.Context, before *Member, asked time.Time, r wire.Reply) {

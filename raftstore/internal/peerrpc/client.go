@@ -80,8 +80,8 @@ func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, req w
 	return wire.Reply{}, fmt.Errorf("%w: connection to %s at %s keeps breaking", errs.ErrNoLeader, p.ID, p.Addr)
 }
 
-// AskFitness returns p's response to a poll. It tries twice, because a power failure closes no connection: the first call may go
-// to p's previous process.
+// AskFitness returns p's response to a poll. It tries again if the connection breaks, because after a power failure, that
+// connection may have been to p's previous process.
 func (c *Client) AskFitness(ctx context.Context, p raftnode.Peer) (wire.Reply, error) {
 	r, err := c.Call(ctx, p, "Position", wire.Request{Fitness: true})
 	if errors.Is(err, errs.ErrOutcomeUnknown) && ctx.Err() == nil {

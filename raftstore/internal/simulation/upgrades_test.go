@@ -9,11 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 )
 
 // TestUpgrades lets a seed invent releases of a billing service, with and without mistakes, and ways to deploy them. No
@@ -41,27 +39,6 @@ func TestUpgrades(t *testing.T) {
 				operator{b, rng.Fork(), rng.OneIn(3)}.upgradeOnce()
 			}
 		})
-	})
-}
-
-// A power failure closes no connection. So until its next poll, the leader has the followers' reports from before the upgrade.
-func TestALeaderThatStopsPassesItsStateToNodesThatWereUpgradedSinceItsLastPoll(t *testing.T) {
-	var b *billing
-	program := func(w *sim.World) sim.Program {
-		b = newBilling(w)
-		return b
-	}
-	sim.Run(t, 1, sim.DefaultHardware, program, func(w *sim.World) {
-		b.rest()
-		next := b.invent(w.NewRNG("upgrades"), b.latest(), wish{careful: true, reversible: true})
-		leader := b.LeadingHost()
-		b.Sleep(retry.UntilTick(liveness.EchoInterval) + 20*time.Millisecond) // until just after a poll
-		for _, host := range b.Others(leader) {
-			b.install(next, sim.PowerLoss, host)
-			b.CheckServing(afterOverlappingFaults, host)
-		}
-		b.install(next, sim.Shutdown, leader)
-		b.endUpgrade()
 	})
 }
 

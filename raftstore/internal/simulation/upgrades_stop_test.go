@@ -1,0 +1,115 @@
+package simulation
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+)
+
+// In these scenarios, a node stops cleanly just after a fault of another node, which its last poll could not show.
+
+// idleBilling has no clients, so a node without power does not fall behind.
+type idleBilling struct{ *billing }
+
+func (idleBilling) RunWorkload(context.Context) {}
+
+// stopScenario is a cluster that is about to get the release next.
+type stopScenario struct {
+	*billing
+	next      *release
+	leader    *sim.Host
+	followers []*sim.Host
+}
+
+// runStopScenario calls script, and then finishes the upgrade. No node may force a switch.
+func runStopScenario(t *testing.T, script func(s stopScenario)) {
+	var b *billing
+	program := func(w *sim.World) sim.Program {
+		b = newBilling(w)
+		return idleBilling{b}
+	}
+	sim.Run(t, 1, sim.DefaultHardware, program, func(w *sim.World) {
+		b.rest()
+		leader := b.LeadingHost()
+		s := stopScenario{b, b.invent(w.NewRNG("upgrades"), b.latest(), wish{careful: true, reversible: true}), leader, b.Others(leader)}
+		script(s)
+		b.rest()
+		for _, host := range b.Hosts() {
+			if b.releaseOf(host) != s.next {
+				b.install(s.next, sim.Shutdown, host)
+				b.rest()
+			}
+		}
+		b.endUpgrade()
+	})
+}
+
+// awaitPoll sleeps until the nodes have just polled each other.
+func (s stopScenario) awaitPoll() {
+	s.Sleep(retry.UntilTick(liveness.EchoInterval) + 20*time.Millisecond)
+}
+
+// upgradeAfter restarts hosts with the next release, one at a time. Each then applies a purchase, which makes its state foreign.
+func (s stopScenario) upgradeAfter(mode sim.StopMode, hosts ...*sim.Host) {
+	for _, host := range hosts {
+		s.install(s.next, mode, host)
+		s.CheckServing(afterOverlappingFaults, host)
+	}
+}
+
+// stopLeaderForLong stops the leader, and starts it with the next release once the others no longer wait for it.
+func (s stopScenario) stopLeaderForLong() {
+	restart := s.Stop(sim.Shutdown, s.leader)
+	s.assign(s.next, s.leader)
+	s.Sleep(12 * time.Second)
+	restart()
+}
+
+func TestALeaderThatStopsPassesItsStateToNodesThatWereUpgradedSinceItsLastPoll(t *testing.T) {
+	runStopScenario(t, func(s stopScenario) {
+		s.awaitPoll()
+		s.upgradeAfter(sim.PowerLoss, s.followers...)
+		s.stopLeaderForLong()
+	})
+}
+
+func TestALeaderThatStopsDoesNotRelyOnANodeThatHasJustLostPower(t *testing.T) {
+	runStopScenario(t, func(s stopScenario) {
+		s.upgradeAfter(sim.Shutdown, s.followers[0])
+		s.Sleep(20 * time.Second) // until the timers and messages of the purchases have ended
+		s.awaitPoll()
+		restart := s.Stop(sim.PowerLoss, s.followers[1])
+		s.assign(s.next, s.followers[1])
+		time.AfterFunc(2500*time.Millisecond, restart)
+		s.stopLeaderForLong()
+	})
+}
+
+func TestALeaderThatStopsPassesItsStateToASuccessorThatPauses(t *testing.T) {
+	runStopScenario(t, func(s stopScenario) {
+		s.awaitPoll()
+		s.upgradeAfter(sim.Kill, s.followers...)
+		s.Sleep(150 * time.Millisecond)
+		go s.Inject("freeze", s.followers[0], 500*time.Millisecond)
+		s.Sleep(time.Millisecond)
+		s.stopLeaderForLong()
+	})
+}
+
+func TestANodeThatHasJustLostPowerHardlyDelaysAStop(t *testing.T) {
+	runStopScenario(t, func(s stopScenario) {
+		s.awaitPoll()
+		restart := s.Stop(sim.PowerLoss, s.followers[1])
+		began := time.Now()
+		restartLeader := s.Stop(sim.Shutdown, s.leader)
+		if took := time.Since(began); took > liveness.EchoInterval/2 {
+			s.Failf("the stop has taken %v", took)
+		}
+		restart()
+		restartLeader()
+	})
+}
