@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,6 +37,47 @@ type campaigner struct {
 
 	steppedDownAt atomic.Pointer[time.Time] // when this node last stepped down because of a stall
 	diskErrors    telemetry.RecentMessages  // limits how often onDiskFailure logs an error
+	handovers     handoverSeries
+}
+
+// handoverSeries records a series of handovers to this node. The series ends when the node hands over itself, or after maxHandoverGap.
+type handoverSeries struct {
+	mu            sync.Mutex
+	first, latest time.Time
+}
+
+// maxHandoverGap is the longest time between two handovers of one series.
+const maxHandoverGap = 10 * time.Second
+
+// record notes a handover to this node.
+func (h *handoverSeries) record() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	now := time.Now()
+	if now.Sub(h.latest) > maxHandoverGap {
+		h.first = now
+	}
+	h.latest = now
+}
+
+// end ends the series.
+func (h *handoverSeries) end() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.latest = time.Time{}
+}
+
+// isTooLong reports whether a series has several handovers, and has lasted for handoverPatience.
+func (h *handoverSeries) isTooLong() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.latest.After(h.first) && time.Since(h.latest) <= maxHandoverGap && time.Since(h.first) > handoverPatience
+}
+
+// keepsLosingLeadership reports whether this node has lost the leadership after each of several handovers. A node with very slow links
+// would otherwise be handed the leadership for ever because of its state, and nobody would be served.
+func (c *campaigner) keepsLosingLeadership() bool {
+	return c.handovers.isTooLong() && c.node.Raft.State() == raft.Follower
 }
 
 // deferral returns why this node should let others campaign first, or nil. It would probably stall as the leader if it is stuck, if
@@ -64,13 +106,16 @@ var (
 )
 
 // electionObjection returns why this node rejects another node's request for a vote or to campaign, or nil. The Inbox calls
-// it before raft sees the request.
+// it before raft sees the request. It also records each handover that it accepts.
 func (c *campaigner) electionObjection(request any) error {
 	if c.membership.Replaying() {
 		return errAbstains
 	}
 	if _, isTimeoutNow := request.(*raft.TimeoutNowRequest); isTimeoutNow {
-		return c.deferral()
+		if err := c.deferral(); err != nil {
+			return err
+		}
+		c.handovers.record()
 	}
 	return nil
 }

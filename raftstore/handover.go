@@ -353,6 +353,7 @@ func (su *succession) transferTo(to raft.Server) error {
 		// because they may also be waiting for a state machine that hangs.
 		drained := su.proposer.entriesInFlight.Load() == 0 || time.Since(began) > timeout/2
 		if drained && su.liveness.HasLog(string(to.ID), format.Position{Term: term, Index: su.node.Raft.LastIndex()}) {
+			su.campaigner.handovers.end()
 			return su.awaitElection(raftnode.PeerOf(to), term, timeout)
 		}
 		if time.Since(began) > timeout {

@@ -116,7 +116,8 @@ func (g *logicGuard) standing() *build.Standing {
 	s.Builds = a.builds() // after Applied, which it must include
 	s.HasAllRecords = g.hasAllRecords
 	s.Compared = g.caughtUpAt.Load() != 0
-	s.Unable = g.node.Gate.Ctx.Err() != nil || g.storage.Problem() != "" || g.builds.differs() || g.campaigner.deferral() != nil
+	s.Unable = g.node.Gate.Ctx.Err() != nil || g.storage.Problem() != "" || g.builds.differs() || g.campaigner.deferral() != nil ||
+		g.campaigner.keepsLosingLeadership()
 	if m := a.mismatch(); m != nil {
 		s.Mismatch, s.MismatchAt = m.text, m.index
 	}

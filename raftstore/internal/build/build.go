@@ -46,7 +46,8 @@ type Standing struct {
 	HasAllRecords bool
 	// Compared means that the node has caught up since its start, and that its outcomes have matched the leader's.
 	Compared bool
-	// Unable means that the node is stopping, stuck or cannot write, or that its state is known to differ from the majority's.
+	// Unable means that the node is stopping, is stuck, cannot write or keeps losing the leadership, or that its state is known to
+	// differ from the majority's.
 	Unable bool
 	// Mismatch says why the node's build contradicts the recorded outcomes of the entry MismatchAt, or is empty.
 	Mismatch   string

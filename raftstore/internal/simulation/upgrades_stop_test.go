@@ -7,10 +7,11 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 )
 
-// In these scenarios, a node stops cleanly just after a fault of another node, which its last poll could not show.
+// In these scenarios, the leader stops during an upgrade, while another node has a fault that no poll has shown.
 
 // idleBilling has no clients, so a node without power does not fall behind.
 type idleBilling struct{ *billing }
@@ -25,7 +26,7 @@ type stopScenario struct {
 	followers []*sim.Host
 }
 
-// runStopScenario calls script, and then finishes the upgrade. No node may force a switch.
+// runStopScenario calls script, and then finishes the upgrade. Unless the script calls takeOut, no node may force a switch.
 func runStopScenario(t *testing.T, script func(s stopScenario)) {
 	var b *billing
 	program := func(w *sim.World) sim.Program {
@@ -111,5 +112,23 @@ func TestANodeThatHasJustLostPowerHardlyDelaysAStop(t *testing.T) {
 		}
 		restart()
 		restartLeader()
+	})
+}
+
+func TestTheClusterServesAlthoughTheBestStateIsOnANodeThatKeepsLosingTheLeadership(t *testing.T) {
+	runStopScenario(t, func(s stopScenario) {
+		slow := s.followers[0]
+		setJitter := func(d time.Duration) {
+			for _, host := range s.Others(slow) {
+				s.Net.UpdateLink(host.ID, slow.ID, func(l *simnet.Link) { l.Jitter = d })
+				s.Net.UpdateLink(slow.ID, host.ID, func(l *simnet.Link) { l.Jitter = d })
+			}
+		}
+		s.upgradeAfter(sim.Shutdown, s.followers[1])
+		defer s.takeOut(slow)()
+		setJitter(400 * time.Millisecond)
+		s.install(s.next, sim.Kill, s.leader)
+		s.CheckServing(2*afterOverlappingFaults, s.Others(slow)...)
+		setJitter(0)
 	})
 }
