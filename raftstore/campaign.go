@@ -40,14 +40,19 @@ type campaigner struct {
 	handovers     handoverSeries
 }
 
-// handoverSeries records a series of handovers to this node. The series ends when the node hands over itself, or after maxHandoverGap.
+// handoverSeries records a series of handovers to this node. The series ends when the node has served for lastingTenure, when it
+// hands over itself, or after maxHandoverGap.
 type handoverSeries struct {
 	mu            sync.Mutex
 	first, latest time.Time
 }
 
-// maxHandoverGap is the longest time between two handovers of one series.
-const maxHandoverGap = 10 * time.Second
+const (
+	// maxHandoverGap is the longest time between two handovers of one series.
+	maxHandoverGap = 10 * time.Second
+	// lastingTenure is how long a node must serve as the leader to show that it can.
+	lastingTenure = 2 * time.Second
+)
 
 // record notes a handover to this node.
 func (h *handoverSeries) record() {
@@ -74,7 +79,14 @@ func (h *handoverSeries) isTooLong() bool {
 	return h.latest.After(h.first) && time.Since(h.latest) <= maxHandoverGap && time.Since(h.first) > handoverPatience
 }
 
-// keepsLosingLeadership reports whether this node has lost the leadership after each of several handovers. A node with very slow links
+// watchTenure ends the series of handovers if a confirmed epoch lasts. It returns after lastingTenure, or when the epoch ends.
+func (c *campaigner) watchTenure(ep *raftnode.Epoch) {
+	if retry.Sleep(ep.Ctx, lastingTenure) {
+		c.handovers.end()
+	}
+}
+
+// keepsLosingLeadership reports whether this node has soon lost the leadership after several handovers. A node with very slow links
 // would otherwise be handed the leadership for ever because of its state, and nobody would be served.
 func (c *campaigner) keepsLosingLeadership() bool {
 	return c.handovers.isTooLong() && c.node.Raft.State() == raft.Follower

@@ -8,18 +8,21 @@ import (
 )
 
 func TestANodeKeepsLosingTheLeadershipOnlyAfterSeveralHandoversThatDidNotLast(t *testing.T) {
+	const brief, lasting = lastingTenure / 2, lastingTenure * 3 / 2
 	type series struct {
 		tenures     []time.Duration // for each handover, how long the node leads
+		pause       time.Duration   // after each tenure
 		handsBack   bool            // the node ends each tenure itself
 		keepsLosing bool
 	}
 	eachCase(t, asFollower, map[string]series{
-		"one handover":            {tenures: []time.Duration{5 * time.Second}},
-		"two in quick succession": {tenures: []time.Duration{time.Second, time.Second}},
-		"two that do not last":    {tenures: []time.Duration{2 * time.Second, 2 * time.Second}, keepsLosing: true},
-		"the first one lasts":     {tenures: []time.Duration{maxHandoverGap + time.Second, 4 * time.Second}},
-		"the second one lasts":    {tenures: []time.Duration{4 * time.Second, maxHandoverGap + time.Second}},
-		"it hands over itself":    {tenures: []time.Duration{2 * time.Second, 2 * time.Second}, handsBack: true},
+		"one handover":            {tenures: []time.Duration{brief}, pause: 5 * time.Second},
+		"two in quick succession": {tenures: []time.Duration{brief, brief}},
+		"two that do not last":    {tenures: []time.Duration{brief, brief}, pause: time.Second, keepsLosing: true},
+		"two far apart":           {tenures: []time.Duration{brief, brief}, pause: maxHandoverGap},
+		"the first one lasts":     {tenures: []time.Duration{lasting, brief}, pause: time.Second},
+		"the second one lasts":    {tenures: []time.Duration{brief, lasting}, pause: time.Second},
+		"it hands over itself":    {tenures: []time.Duration{brief, brief}, pause: time.Second, handsBack: true},
 	}, func(g *rig, s series) {
 		for _, tenure := range s.tenures {
 			request := &raft.TimeoutNowRequest{RPCHeader: g.n2.header()}
@@ -33,6 +36,7 @@ func TestANodeKeepsLosingTheLeadershipOnlyAfterSeveralHandoversThatDidNotLast(t 
 				g.until("the transfer", func() bool { return g.n2.count("TimeoutNow") > before })
 			}
 			g.n2.lead()
+			time.Sleep(s.pause)
 		}
 		g.must(g.campaigner.keepsLosingLeadership() == s.keepsLosing, "want keepsLosingLeadership to be %v", s.keepsLosing)
 	})

@@ -34,6 +34,7 @@ type epochRunner struct {
 	membership *membership.Manager
 	metrics    *metrics
 	leader     *leaderState
+	campaigner *campaigner
 	switcher   *switcher
 	reporter   *reporter
 	succession *succession
@@ -217,6 +218,7 @@ func (er *epochRunner) confirmLeadership(ep *raftnode.Epoch) {
 				er.switcher.nameFirstBuild(ep.Ctx)
 				er.node.Logger.Info("raftstore: leading", "term", term)
 				er.node.Leadership.Confirm(ep)
+				er.campaigner.watchTenure(ep)
 			}
 			return
 		}

@@ -99,7 +99,7 @@ func (o *opener) connectParts() {
 	o.epochs = epochRunner{
 		cfg: &o.cfg, node: o.node, transport: o.transport, liveness: o.liveness, election: o.election, membership: o.membership,
 		metrics: o.metrics, leader: &o.leader, switcher: &o.switcher, reporter: &o.reporter, succession: &o.succession,
-		restorer: &o.restorer, takeover: &o.takeover,
+		restorer: &o.restorer, takeover: &o.takeover, campaigner: &o.campaigner,
 	}
 	if o.applier.typed == nil {
 		return

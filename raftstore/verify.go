@@ -77,7 +77,7 @@ const (
 	// reverifyInterval is the longest interval between comparisons until all members are known to agree.
 	reverifyInterval = 10 * time.Second
 	// verifyRestFactor limits the share of time spent on comparisons: the leader waits this many times as long as its own part
-	// in the last one took. The wait for a member that is slow to respond costs nothing, so it does not count.
+	// in the last one took. The other members' times don't count, because one that is silent or lags would delay the next.
 	verifyRestFactor = 20
 )
 

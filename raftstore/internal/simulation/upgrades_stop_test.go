@@ -2,12 +2,14 @@ package simulation
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 )
 
@@ -27,13 +29,13 @@ type stopScenario struct {
 }
 
 // runStopScenario calls script, and then finishes the upgrade. Unless the script calls takeOut, no node may force a switch.
-func runStopScenario(t *testing.T, script func(s stopScenario)) {
+func runStopScenario(t *testing.T, seed uint64, script func(s stopScenario)) {
 	var b *billing
 	program := func(w *sim.World) sim.Program {
 		b = newBilling(w)
 		return idleBilling{b}
 	}
-	sim.Run(t, 1, sim.DefaultHardware, program, func(w *sim.World) {
+	sim.Run(t, seed, sim.DefaultHardware, program, func(w *sim.World) {
 		b.rest()
 		leader := b.LeadingHost()
 		s := stopScenario{b, b.invent(w.NewRNG("upgrades"), b.latest(), wish{careful: true, reversible: true}), leader, b.Others(leader)}
@@ -71,7 +73,7 @@ func (s stopScenario) stopLeaderForLong() {
 }
 
 func TestALeaderThatStopsPassesItsStateToNodesThatWereUpgradedSinceItsLastPoll(t *testing.T) {
-	runStopScenario(t, func(s stopScenario) {
+	runStopScenario(t, 1, func(s stopScenario) {
 		s.awaitPoll()
 		s.upgradeAfter(sim.PowerLoss, s.followers...)
 		s.stopLeaderForLong()
@@ -79,7 +81,7 @@ func TestALeaderThatStopsPassesItsStateToNodesThatWereUpgradedSinceItsLastPoll(t
 }
 
 func TestALeaderThatStopsDoesNotRelyOnANodeThatHasJustLostPower(t *testing.T) {
-	runStopScenario(t, func(s stopScenario) {
+	runStopScenario(t, 1, func(s stopScenario) {
 		s.upgradeAfter(sim.Shutdown, s.followers[0])
 		s.Sleep(20 * time.Second) // until the timers and messages of the purchases have ended
 		s.awaitPoll()
@@ -91,7 +93,7 @@ func TestALeaderThatStopsDoesNotRelyOnANodeThatHasJustLostPower(t *testing.T) {
 }
 
 func TestALeaderThatStopsPassesItsStateToASuccessorThatPauses(t *testing.T) {
-	runStopScenario(t, func(s stopScenario) {
+	runStopScenario(t, 1, func(s stopScenario) {
 		s.awaitPoll()
 		s.upgradeAfter(sim.Kill, s.followers...)
 		s.Sleep(150 * time.Millisecond)
@@ -102,7 +104,7 @@ func TestALeaderThatStopsPassesItsStateToASuccessorThatPauses(t *testing.T) {
 }
 
 func TestANodeThatHasJustLostPowerHardlyDelaysAStop(t *testing.T) {
-	runStopScenario(t, func(s stopScenario) {
+	runStopScenario(t, 1, func(s stopScenario) {
 		s.awaitPoll()
 		restart := s.Stop(sim.PowerLoss, s.followers[1])
 		began := time.Now()
@@ -116,19 +118,22 @@ func TestANodeThatHasJustLostPowerHardlyDelaysAStop(t *testing.T) {
 }
 
 func TestTheClusterServesAlthoughTheBestStateIsOnANodeThatKeepsLosingTheLeadership(t *testing.T) {
-	runStopScenario(t, func(s stopScenario) {
-		slow := s.followers[0]
+	script := func(s stopScenario) {
+		jittery := s.followers[0]
 		setJitter := func(d time.Duration) {
-			for _, host := range s.Others(slow) {
-				s.Net.UpdateLink(host.ID, slow.ID, func(l *simnet.Link) { l.Jitter = d })
-				s.Net.UpdateLink(slow.ID, host.ID, func(l *simnet.Link) { l.Jitter = d })
+			for _, host := range s.Others(jittery) {
+				s.Net.UpdateLink(host.ID, jittery.ID, func(l *simnet.Link) { l.Jitter = d })
+				s.Net.UpdateLink(jittery.ID, host.ID, func(l *simnet.Link) { l.Jitter = d })
 			}
 		}
 		s.upgradeAfter(sim.Shutdown, s.followers[1])
-		defer s.takeOut(slow)()
+		defer s.takeOut(jittery)()
 		setJitter(400 * time.Millisecond)
 		s.install(s.next, sim.Kill, s.leader)
-		s.CheckServing(2*afterOverlappingFaults, s.Others(slow)...)
+		s.CheckServing(2*afterOverlappingFaults, s.Others(jittery)...)
 		setJitter(0)
-	})
+	}
+	for seed := range uint64(slow.Sample(2, 6)) { // by luck, the node sometimes does keep the leadership
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runStopScenario(t, seed, script) })
+	}
 }
