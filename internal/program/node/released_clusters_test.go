@@ -19,6 +19,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 func TestReleasedRecoveredClusterGoesOn(t *testing.T) {
@@ -40,11 +41,16 @@ func TestReleasedRecoveredClusterKeepsALostNodeOut(t *testing.T) {
 		assert.NoError(t, os.RemoveAll(n1))
 		assert.NoError(t, os.Rename(d.file("lost-n1"), n1))
 		nodes := d.open()
-		wait.Until(t, "n1 to be reported as a stranger", func() bool {
-			return slices.ContainsFunc(answer[api.Cluster](t, nodes[1], "/v1/cluster").Nodes, func(n api.ClusterNode) bool {
-				return n.ID == "n1" && !n.Healthy && strings.Contains(n.Problem, "another cluster")
+		if d.Commit == "f0d0a8a" { // the data of release 0.6.0 does not make n1 stop
+			wait.Until(t, "n1 to be reported as a stranger", func() bool {
+				return slices.ContainsFunc(answer[api.Cluster](t, nodes[1], "/v1/cluster").Nodes, func(n api.ClusterNode) bool {
+					return n.ID == "n1" && !n.Healthy && strings.Contains(n.Problem, "another cluster")
+				})
 			})
-		})
+		} else {
+			wait.Until(t, "n1 to stop", func() bool { return nodes[0].Store().Err() != nil })
+			assert.ErrorIs(t, "its reason", nodes[0].Store().Err(), raftstore.ErrReplaced)
+		}
 		for _, n := range nodes[1:] {
 			d.checkDrivers(n)
 		}
