@@ -50,6 +50,9 @@ func TestReleasedRecoveredClusterKeepsALostNodeOut(t *testing.T) {
 		} else {
 			wait.Until(t, "n1 to stop", func() bool { return nodes[0].Store().Err() != nil })
 			assert.ErrorIs(t, "its reason", nodes[0].Store().Err(), raftstore.ErrReplaced)
+			isUnhealthy := func(n api.ClusterNode) bool { return n.ID == "n1" && !n.Healthy }
+			members := answer[api.Cluster](t, nodes[1], "/v1/cluster").Nodes
+			assert.Equal(t, "n1 is reported as unhealthy", slices.ContainsFunc(members, isUnhealthy), true)
 		}
 		for _, n := range nodes[1:] {
 			d.checkDrivers(n)
