@@ -57,10 +57,10 @@ func submitter(t *testing.T, name, driverMaster string) func() {
 func TestASubmissionStaysWithinItsAllocationBudget(t *testing.T) {
 	for _, c := range []struct {
 		name, master string
-		most         uint64 // also with the race detector, which adds about ten
+		most         uint64
 	}{
-		{"job", "local[1]", 168},
-		{"nightly-report", "spark+mesos://", 274},
+		{"job", "local[1]", 158 + raceAllocations},
+		{"nightly-report", "spark+mesos://", 250 + raceAllocations},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			submit, fewest := submitter(t, c.name, c.master), uint64(math.MaxUint64)
