@@ -37,7 +37,7 @@ type Host struct {
 	intact     bool
 	dataLostAt time.Time // when the node last lost its data
 
-	expectedErr error // an error with which the node may stop; see ExpectStop
+	expectedErrs []error // the errors with which the node may stop; see ExpectStop
 }
 
 // Process is one run of a host's node.

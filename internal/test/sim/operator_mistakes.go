@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -17,12 +18,14 @@ var operatorMistakes = []Fault{
 	{Name: "sole-founder", Procedure: true, Exclusive: true, Inject: restartAsSoleVoter},
 }
 
-// ExpectStop allows the host's node to stop with err. A nil err withdraws the permission.
-func (h *Host) ExpectStop(err error) { h.withLock(func() { h.expectedErr = err }) }
+// ExpectStop allows the host's node to stop with any of errs. A call without errors withdraws the permission.
+func (h *Host) ExpectStop(errs ...error) { h.withLock(func() { h.expectedErrs = errs }) }
 
 // isExpectedError reports whether ExpectStop has allowed err.
 func (h *Host) isExpectedError(err error) (expected bool) {
-	h.withLock(func() { expected = errors.Is(err, h.expectedErr) })
+	h.withLock(func() {
+		expected = slices.ContainsFunc(h.expectedErrs, func(e error) bool { return errors.Is(err, e) })
+	})
 	return expected
 }
 
@@ -36,7 +39,7 @@ func deleteFiles(inj Injection) {
 	h.withLock(func() { h.stopCount++ })
 	defer h.withLock(func() { h.stopCount-- })
 	h.ExpectStop(raftstore.ErrDataDirGone)
-	defer h.ExpectStop(nil)
+	defer h.ExpectStop()
 	h.recordDataLoss()
 	name := Pick(inj.RNG, "", "", "votes.db", "node.json")
 	inj.whileQuiescent(func() { inj.must(os.RemoveAll(filepath.Join(h.DataDir(), name))) })
@@ -65,7 +68,7 @@ func returnOldNodes(inj Injection) {
 	inj.CheckServing(healthyTimeout, inj.Victim)
 	for _, h := range old {
 		h.ExpectStop(raftstore.ErrReplaced)
-		defer h.ExpectStop(nil)
+		defer h.ExpectStop()
 	}
 	restartOld()
 	inj.Sleep(2 * time.Second)

@@ -36,6 +36,7 @@ type billing struct {
 // upgrade is what the checks know about the upgrade that is under way.
 type upgrade struct {
 	careless bool // one of its releases is
+	diverges bool // one of its releases makes another state from the same log, which a comparison may rightly report
 	// exposed means that the simulation has taken out all nodes that were sure to have the leader's state.
 	exposed    bool
 	forced     bool   // a node has warned of a forced switch
@@ -68,6 +69,7 @@ func (b *billing) invent(rng sim.RNG, from *release, w wish) *release {
 	b.Logf("%s", description)
 	b.releases = append(b.releases, next)
 	b.upgrade.careless = b.upgrade.careless || next.careless
+	b.upgrade.diverges = b.upgrade.diverges || next.careless || w.fillsNote
 	return next
 }
 
@@ -125,7 +127,7 @@ func (b *billing) followRemedy(p *sim.Process, err error) {
 	case errors.Is(err, raftstore.ErrLogicChanged):
 		b.upgrade.refused = true
 		b.installed[p.Host] = b.inForce
-	case errors.Is(err, raftstore.ErrDataLoss):
+	case errors.Is(err, raftstore.ErrDataLoss), errors.Is(err, raftstore.ErrTooOld) && b.upgrade.unreadable:
 		b.upgrade.unreadable = true
 		b.installed[p.Host] = b.releases[len(b.releases)-1]
 	default:
@@ -227,10 +229,10 @@ func (b *billing) unsettle(hosts ...*sim.Host) {
 // restTime is enough for a cluster that serves to finish the switches that are due.
 const restTime = 1500 * time.Millisecond
 
-// rest waits until all nodes serve, and then for restTime. Only a careless release may keep them from being healthy.
+// rest waits until all nodes serve, and then for restTime. Only a release that diverges may keep them from being healthy.
 func (b *billing) rest() {
 	b.CheckServing(afterOverlappingFaults, b.Hosts()...)
-	if !b.currentUpgrade().careless {
+	if !b.currentUpgrade().diverges {
 		b.AwaitHealthy()
 	}
 	settled := map[*sim.Host]*release{}
@@ -267,12 +269,12 @@ func (b *billing) endUpgrade() {
 		b.Failf("no node has warned, but %s", u.rewrite)
 	}
 	b.locked(func() { b.upgrade = upgrade{} })
-	b.expectStops(nil)
+	b.expectStops()
 }
 
-func (b *billing) expectStops(err error) {
+func (b *billing) expectStops(errs ...error) {
 	for _, host := range b.Hosts() {
-		host.ExpectStop(err)
+		host.ExpectStop(errs...)
 	}
 }
 
@@ -283,7 +285,7 @@ func (b *billing) RunWorkload(ctx context.Context) {
 	clients.Go(func() { b.customers.RunWorkload(ctx) })
 	for retry.Sleep(ctx, 500*time.Millisecond) {
 		leader := b.Leader()
-		if leader == nil || b.currentUpgrade().careless {
+		if leader == nil || b.currentUpgrade().diverges {
 			continue
 		}
 		for _, m := range leader.Store.Status().Members {

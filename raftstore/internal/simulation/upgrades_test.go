@@ -106,8 +106,10 @@ func (o operator) rollOut(_, base *release) {
 func (o operator) rollBack(old, base *release) {
 	fillsNote := base.layout == inDollars && o.rng.OneIn(2)
 	next := o.announce(base, wish{reversible: true, fillsNote: fillsNote})
-	if fillsNote { // the old release must go on with its own state, and stops at a snapshot that has the field
-		o.expectStops(raftstore.ErrDataLoss)
+	if fillsNote {
+		// The old release must go on with its own state. It stops at a snapshot that has the field, and is then upgraded.
+		// If that happens to the last old node, the new version comes into force, and the rollback is too late.
+		o.expectStops(raftstore.ErrDataLoss, raftstore.ErrTooOld)
 		o.locked(func() { o.upgrade.exposed = true })
 	}
 	o.Logf("a rolling upgrade, and a rollback")
@@ -161,7 +163,7 @@ func (o operator) restartAll(r *release) {
 		o.Sleep(pause)
 	}
 	stops.Wait()
-	o.expectStops(nil)
+	o.expectStops()
 	var exposedBefore bool
 	o.locked(func() {
 		exposedBefore = o.upgrade.exposed
@@ -328,7 +330,7 @@ type mixedBuilds struct {
 func newMixedBuilds(w *sim.World) sim.Program {
 	rng := w.NewRNG("builds")
 	m := mixedBuilds{billing: newBilling(w), wish: wish{careful: true, reversible: true}, founders: map[string]*release{}}
-	if rng.OneIn(3) { // a trial needs all nodes to stay healthy, so none may be refused
+	if rng.OneIn(3) { // a trial needs all nodes to stay healthy, so none may be refused, or be reported by a regular comparison
 		m.wish = wish{unrecorded: true, reversible: true}
 	}
 	m.upgrade.exposed = true // any fault may hit any node
@@ -343,6 +345,9 @@ func newMixedBuilds(w *sim.World) sim.Program {
 
 func (m mixedBuilds) Start(p *sim.Process, cfg raftstore.Config) (sim.Node, error) {
 	m.locked(func() { m.installed[p.Host] = cmp.Or(m.installed[p.Host], m.founders[p.Host.ID]) })
+	if m.wish.unrecorded {
+		cfg.VerifyInterval = -1
+	}
 	return m.billing.Start(p, cfg)
 }
 
