@@ -140,5 +140,5 @@ func moveFiles(from, to string) error {
 	for _, e := range entries {
 		err = errors.Join(err, os.Rename(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())))
 	}
-	return errors.Join(err, os.Remove(from))
+	return errors.Join(err, os.RemoveAll(from)) // a rename leaves both names of a hard link, which a repair makes on a full disk
 }

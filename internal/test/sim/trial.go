@@ -69,6 +69,8 @@ type Trial struct {
 	PersistentRounds int       // the number of further rounds, in which a minority stays faulty
 	FinalFaults      []string  // the names of faults to inject at the end, each in a round of its own
 	NoDataLoss       bool      // leave out the faults that lose acknowledged commands
+	// AfterCleanStop is the time after a clean stop in which another fault counts as closely following it; optional.
+	AfterCleanStop time.Duration
 	// Report, if set, receives the failure, which then neither fails the test nor prints the trace.
 	Report func(failure string)
 }
@@ -147,12 +149,18 @@ func (w *World) transientRound(rng RNG) {
 	if concurrentFaults == 0 && rng.OneIn(3) { // long enough for any backoff to reach its limit
 		inj.Duration = rng.LogUniform(10*time.Second, 40*time.Second)
 	}
-	w.withConcurrentFaults(rng, concurrentFaults, func() { inj.run(fault.Name) })
 	timeout := ServeTimeout
-	if concurrentFaults > 0 {
+	if concurrentFaults > 0 || w.followsCleanStop() {
 		timeout = compoundServeTimeout
 	}
+	w.withConcurrentFaults(rng, concurrentFaults, func() { inj.run(fault.Name) })
 	w.CheckServing(max(timeout, time.Duration(w.serveTimeout.Swap(0))), slices.DeleteFunc(w.Hosts(), (*Host).Leaving)...)
+}
+
+// followsCleanStop reports whether a node has stopped cleanly within Trial.AfterCleanStop.
+func (w *World) followsCleanStop() bool {
+	at := w.cleanStopAt.Load()
+	return at != nil && time.Since(*at) < w.trial.AfterCleanStop
 }
 
 // SetServeTimeout gives the nodes longer to serve at the end of the current round. It is for a fault after which a
@@ -233,5 +241,9 @@ func (w *World) loseMinority(rng RNG) {
 		faults.Go(func() { inj.run(name) })
 	}
 	w.Sleep(time.Millisecond)
-	w.CheckServing(time.Duration(len(victims))*ServeTimeout, w.Others(victims...)...)
+	timeout := time.Duration(len(victims)) * ServeTimeout
+	if w.followsCleanStop() {
+		timeout = compoundServeTimeout
+	}
+	w.CheckServing(timeout, w.Others(victims...)...)
 }

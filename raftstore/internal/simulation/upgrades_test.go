@@ -20,7 +20,10 @@ import (
 func TestUpgrades(t *testing.T) {
 	sim.ForSeeds(t, slow.Sample(2, 10), func(t *testing.T, seed uint64) {
 		if seed%4 == 0 {
-			sim.Trial{Seed: seed, Rounds: slow.Sample(2, 5), PersistentRounds: slow.Sample(2, 4), NoDataLoss: true}.Run(t, newMixedBuilds)
+			sim.Trial{
+				Seed: seed, Rounds: slow.Sample(2, 5), PersistentRounds: slow.Sample(2, 4), NoDataLoss: true,
+				AfterCleanStop: 8 * time.Second, // for so long, a winner of another build waits for absent voters
+			}.Run(t, newMixedBuilds)
 			return
 		}
 		hardware := sim.DefaultHardware
