@@ -89,7 +89,7 @@ func (c *campaigner) watchTenure(ep *raftnode.Epoch) {
 // keepsLosingLeadership reports whether this node has soon lost the leadership after several handovers. A node with very slow links
 // would otherwise be handed the leadership for ever because of its state, and nobody would be served.
 func (c *campaigner) keepsLosingLeadership() bool {
-	return c.handovers.isTooLong() && c.node.Raft.State() == raft.Follower
+	return c.handovers.isTooLong() && c.node.Raft.State() != raft.Leader
 }
 
 // deferral returns why this node should let others campaign first, or nil. It would probably stall as the leader if it is stuck, if

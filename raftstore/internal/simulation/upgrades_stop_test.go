@@ -130,7 +130,7 @@ func TestTheClusterServesAlthoughTheBestStateIsOnANodeThatKeepsLosingTheLeadersh
 		defer s.takeOut(jittery)()
 		setJitter(400 * time.Millisecond)
 		s.install(s.next, sim.Kill, s.leader)
-		s.CheckServing(2*afterOverlappingFaults, s.Others(jittery)...)
+		s.CheckServing(afterOverlappingFaults, s.Others(jittery)...)
 		setJitter(0)
 	}
 	for seed := range uint64(slow.Sample(2, 6)) { // by luck, the node sometimes does keep the leadership
