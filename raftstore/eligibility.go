@@ -43,6 +43,7 @@ type eligibilityChecker struct {
 	logic      *logicGuard
 	replay     *replayStart
 	converter  *converter
+	findings   *findings
 
 	settings []wire.Setting // hashes of the settings that should be equal on all nodes
 	state    eligibilityState
@@ -275,7 +276,7 @@ func (ec *eligibilityChecker) report() *wire.Fitness {
 		AppliedTerm: ec.applier.appliedTerm.get(), Applied: ec.applier.applied.get(), Offset: ec.applier.metadata.Load().Offset().Add,
 		Committed: ec.node.Raft.CommitIndex(), Duties: duties.names, Settings: slices.Concat(ec.settings, duties.settings),
 		Notes: ec.notes.all(), Check: ec.describeCheck(), Converted: ec.converter.conversion.completedAt.Load(),
-		ReplaysFrom: ec.replay.version.Load(), Standing: standing,
+		ReplaysFrom: ec.replay.version.Load(), Standing: standing, KnowsDifference: ec.findings.anyDiffers(),
 	}
 }
 

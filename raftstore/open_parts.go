@@ -64,7 +64,7 @@ func (o *opener) connectParts() {
 	o.checker = eligibilityChecker{
 		cfg: &o.cfg, node: o.node, peers: o.peers, liveness: o.liveness, applier: o.applier, stalls: &o.stalls, duties: &o.duties,
 		notes: &o.notes, exit: &o.exit, campaigner: &o.campaigner, logic: &o.logic, replay: &o.replay, converter: &o.converter,
-		settings: settingsOf(o.cfg),
+		findings: &o.findings, settings: settingsOf(o.cfg),
 	}
 	o.reporter = reporter{
 		cfg: &o.cfg, node: o.node, storage: o.storage, liveness: o.liveness, election: o.election, membership: o.membership,

@@ -346,12 +346,12 @@ func (vf *verifier) verifyRegularly(ctx context.Context, _ uint64) error {
 	var lastEndedAt time.Time
 	var cost time.Duration
 	for retry.Sleep(ctx, min(vf.cfg.VerifyInterval, time.Second)) {
-		routine := !vf.findings.anyDiffers() // only the live states can show that a difference is gone
+		routine := !vf.isDifferenceKnown() // only the live states can show that a difference is gone
 		if routine && vf.applier.typed != nil && !vf.cfg.BackgroundSnapshots {
 			continue
 		}
 		interval := vf.cfg.VerifyInterval
-		if !vf.findings.allAgree() { // so that a repair shows soon, and restarted nodes learn of a difference
+		if !routine || !vf.findings.allAgree() { // so that a repair shows soon, and restarted nodes learn of a difference
 			interval = min(interval, reverifyInterval)
 		}
 		if time.Since(lastEndedAt) >= max(interval, verifyRestFactor*cost) {
@@ -362,6 +362,15 @@ func (vf *verifier) verifyRegularly(ctx context.Context, _ uint64) error {
 		}
 	}
 	return nil
+}
+
+// isDifferenceKnown reports whether this node or another member knows of a state that differs. A leader that has restarted since the
+// last comparison knows of none, but must still find out whether the other members' findings hold.
+func (vf *verifier) isDifferenceKnown() bool {
+	return vf.findings.anyDiffers() || slices.ContainsFunc(vf.node.Servers(), func(srv raft.Server) bool {
+		m, _ := vf.liveness.Member(string(srv.ID))
+		return m.Up && m.Eligibility != nil && m.Eligibility.KnowsDifference
+	})
 }
 
 // opaqueFields returns the stored fields of the state that are only compared with Config.VerifyMarshaled.

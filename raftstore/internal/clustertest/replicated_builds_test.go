@@ -316,6 +316,27 @@ func TestBetweenBuildsVerifyAndBackupsTrustTheOneInForce(t *testing.T) {
 	})
 }
 
+func TestALeaderThatHasMissedAFindingStillEndsIt(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		c := newStores(t, storetest.Options{})
+		witness, forgetful, upgraded := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		problem := func(n *storeNode) string { return n.Store().Status().Members[2].Problem }
+		c.upgrade(renamedRelease, upgraded)
+		witness.Lead()
+		c.buy(witness, paidPurchase(1))
+		assert.Must(witness.Store().Verify(c.Ctx()))
+		time.Sleep(2 * time.Second) // past the leader's own comparison, so that the next one is not due before the handover
+		c.upgrade(firstRelease, forgetful)
+		forgetful.Lead()
+		time.Sleep(3 * time.Second)
+		assert.Contains(t, problem(forgetful), "roll this node back")
+
+		c.upgrade(firstRelease, upgraded)
+		time.Sleep(15 * time.Second)
+		assert.Equal(t, "the problems after the rollback", problem(witness)+problem(forgetful), "")
+	})
+}
+
 func TestAWinnerThatIsKnownToDifferHandsOverBeforeItActs(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		c := newStores(t, storetest.Options{})

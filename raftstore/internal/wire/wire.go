@@ -123,6 +123,8 @@ type Fitness struct {
 	ReplaysFrom uint32
 	// Standing is set by a Replicated, since release 0.9.0.
 	Standing *build.Standing
+	// KnowsDifference means that a comparison has shown the node that some member's state differs. It is set since release 0.9.0.
+	KnowsDifference bool
 }
 
 // Check is the result of the program's own eligibility checks. It is zero if there are none, or if one has failed
