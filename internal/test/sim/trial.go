@@ -233,17 +233,18 @@ func (w *World) loseMinority(rng RNG) {
 	var victims []*Host
 	var faults sync.WaitGroup
 	defer faults.Wait()
-	for range (len(w.Hosts()) - len(w.nonVoters()) - 1) / 2 {
+	count := (len(w.Hosts()) - len(w.nonVoters()) - 1) / 2
+	timeout, duration := time.Duration(count)*ServeTimeout, 2*ServeTimeout
+	if w.followsCleanStop() {
+		timeout, duration = compoundServeTimeout, compoundServeTimeout+ServeTimeout
+	}
+	for range count {
 		inj := w.randomInjection(rng.Fork())
-		inj.Duration = 2 * ServeTimeout
+		inj.Duration = duration
 		name := Pick(rng, "kill", "power", "freeze", "isolate", "deaf", "mute", "hung-disk", "full-disk")
 		victims = append(victims, inj.Victim)
 		faults.Go(func() { inj.run(name) })
 	}
 	w.Sleep(time.Millisecond)
-	timeout := time.Duration(len(victims)) * ServeTimeout
-	if w.followsCleanStop() {
-		timeout = compoundServeTimeout
-	}
 	w.CheckServing(timeout, w.Others(victims...)...)
 }
