@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,10 +42,11 @@ type campaigner struct {
 }
 
 // handoverSeries records a series of handovers to this node. The series ends when the node has served for lastingTenure, when it
-// hands over itself, or after maxHandoverGap.
+// hands over itself, or after maxHandoverGap. It also ends when too many other voters restart, because they are then the cause.
 type handoverSeries struct {
 	mu            sync.Mutex
 	first, latest time.Time
+	processes     []string // the incarnations of the other voters at the latest handover
 }
 
 const (
@@ -54,15 +56,27 @@ const (
 	lastingTenure = 2 * time.Second
 )
 
-// record notes a handover to this node.
-func (h *handoverSeries) record() {
+// record notes a handover to this node. processes are the incarnations of the other voters that are up.
+func (h *handoverSeries) record(processes []string, quorum int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := time.Now()
-	if now.Sub(h.latest) > maxHandoverGap {
+	if !h.continues(processes, quorum) {
 		h.first = now
 	}
 	h.latest = now
+	h.processes = processes
+}
+
+// continues reports whether the latest handover is recent, and a quorum of other voters has run since. h.mu must be held.
+func (h *handoverSeries) continues(processes []string, quorum int) bool {
+	survivors := 0
+	for _, p := range processes {
+		if slices.Contains(h.processes, p) {
+			survivors++
+		}
+	}
+	return survivors >= quorum && time.Since(h.latest) <= maxHandoverGap
 }
 
 // end ends the series.
@@ -73,10 +87,10 @@ func (h *handoverSeries) end() {
 }
 
 // isTooLong reports whether a series has several handovers, and has lasted for handoverPatience.
-func (h *handoverSeries) isTooLong() bool {
+func (h *handoverSeries) isTooLong(processes []string, quorum int) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.latest.After(h.first) && time.Since(h.latest) <= maxHandoverGap && time.Since(h.first) > handoverPatience
+	return h.latest.After(h.first) && h.continues(processes, quorum) && time.Since(h.first) > handoverPatience
 }
 
 // watchTenure ends the series of handovers if a confirmed epoch lasts. It returns after lastingTenure, or when the epoch ends.
@@ -89,7 +103,7 @@ func (c *campaigner) watchTenure(ep *raftnode.Epoch) {
 // keepsLosingLeadership reports whether this node has soon lost the leadership after several handovers. A node with very slow links
 // would otherwise be handed the leadership for ever because of its state, and nobody would be served.
 func (c *campaigner) keepsLosingLeadership() bool {
-	return c.handovers.isTooLong() && c.node.Raft.State() != raft.Leader
+	return c.handovers.isTooLong(c.voters.processes(), c.node.Quorum()) && c.node.Raft.State() != raft.Leader
 }
 
 // deferral returns why this node should let others campaign first, or nil. It would probably stall as the leader if it is stuck, if
@@ -127,7 +141,7 @@ func (c *campaigner) electionObjection(request any) error {
 		if err := c.deferral(); err != nil {
 			return err
 		}
-		c.handovers.record()
+		c.handovers.record(c.voters.processes(), c.node.Quorum())
 	}
 	return nil
 }

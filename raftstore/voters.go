@@ -26,6 +26,16 @@ func (v *voterView) where(matches func(*liveness.Member) bool) (ids []string) {
 	return ids
 }
 
+// processes returns the incarnations of the other voters that are up.
+func (v *voterView) processes() (incarnations []string) {
+	for _, srv := range v.node.Voters() {
+		if peer, _ := v.liveness.Member(string(srv.ID)); peer.Up {
+			incarnations = append(incarnations, peer.Hello.Incarnation)
+		}
+	}
+	return incarnations
+}
+
 // reachable returns how many voters this node could serve as the leader, including itself.
 func (v *voterView) reachable() int {
 	n := len(v.where((*liveness.Member).FullyConnected))

@@ -316,24 +316,24 @@ func TestBetweenBuildsVerifyAndBackupsTrustTheOneInForce(t *testing.T) {
 	})
 }
 
-func TestALeaderThatHasMissedAFindingStillEndsIt(t *testing.T) {
+func TestANodeIsNotPassedOverBecauseTheOthersKeepCrashing(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		c := newStores(t, storetest.Options{})
-		witness, forgetful, upgraded := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-		problem := func(n *storeNode) string { return n.Store().Status().Members[2].Problem }
-		c.upgrade(renamedRelease, upgraded)
-		witness.Lead()
-		c.buy(witness, paidPurchase(1))
-		assert.Must(witness.Store().Verify(c.Ctx()))
-		time.Sleep(2 * time.Second) // past the leader's own comparison, so that the next one is not due before the handover
-		c.upgrade(firstRelease, forgetful)
-		forgetful.Lead()
+		sound, upgraded := c.Nodes[0], c.Nodes[1:]
+		c.upgrade(renamedRelease, upgraded...)
+		sound.Lead()
 		time.Sleep(3 * time.Second)
-		assert.Contains(t, problem(forgetful), "roll this node back")
-
-		c.upgrade(firstRelease, upgraded)
-		time.Sleep(15 * time.Second)
-		assert.Equal(t, "the problems after the rollback", problem(witness)+problem(forgetful), "")
+		c.buy(sound, paidPurchase(1))
+		for range 3 { // the sound node is handed the leadership each time, and soon loses its quorum
+			for _, n := range upgraded {
+				n.Crash()
+			}
+			time.Sleep(time.Second)
+			c.start(renamedRelease, upgraded...)
+			time.Sleep(1800 * time.Millisecond)
+		}
+		time.Sleep(10 * time.Second)
+		c.want("bought paid")
 	})
 }
 
