@@ -39,6 +39,7 @@ type logicGuard struct {
 	builds     *buildGuard
 	proposer   *proposer
 	verifier   *verifier
+	findings   *findings
 
 	outcomes    *outcome.Log // the records; nil unless the node is a Replicated
 	provisional *outcome.Log // this node's outcomes that nobody has seen, until they are compared with the leader's
@@ -82,6 +83,9 @@ func (g *logicGuard) open() error {
 	g.replayEnd = min(last, outcomes.LastIndex())
 	g.applier.compareOutcomes(outcomes, g.replayEnd, g)
 	g.accepted.Store(outcomes.Accepted())
+	if outcomes.Differs() {
+		g.findings.suspectSelf()
+	}
 	if g.hasAllRecords, err = outcomes.Unseal(); err != nil {
 		return fmt.Errorf("raftstore: %w", err)
 	}
@@ -135,9 +139,13 @@ func (g *logicGuard) start() {
 	g.node.Background.Go(g.maintain)
 }
 
-// maintain syncs and trims the records until the node closes.
+// maintain syncs and trims the records, and keeps the marks beside them up to date, until the node closes.
 func (g *logicGuard) maintain() {
+	marked := g.outcomes.Differs()
 	for retry.Tick(g.node.Gate.Ctx, outcomesInterval) {
+		if differs := g.findings.selfMayDiffer(); differs != marked && g.outcomes.MarkDiffering(differs) == nil {
+			marked = differs
+		}
 		g.outcomes.Sync()
 		g.dropCompacted()
 		if g.accepted.Load() && !g.isUpgrading() && g.builds.mayAct() && g.outcomes.EndAcceptance() == nil {

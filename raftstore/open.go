@@ -71,6 +71,7 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 		return nil, err
 	}
 	s.findings.metrics = s.metrics
+	s.findings.self = s.cfg.NodeID
 	undo = append(undo, func() { s.metrics.unregister() })
 	if err = o.openNetwork(); err != nil {
 		return nil, err

@@ -38,7 +38,7 @@ func (o *opener) connectParts() {
 	o.logic = logicGuard{
 		cfg: &o.cfg, node: o.node, storage: o.storage, peers: o.peers, liveness: o.liveness, membership: o.membership,
 		applier: o.applier, forwarder: &o.forwarder, reader: &o.reader, campaigner: &o.campaigner, builds: &o.builds,
-		proposer: &o.proposer, verifier: &o.verifier,
+		proposer: &o.proposer, verifier: &o.verifier, findings: &o.findings,
 	}
 	o.switcher = switcher{
 		cfg: &o.cfg, node: o.node, liveness: o.liveness, membership: o.membership, applier: o.applier, leader: &o.leader,

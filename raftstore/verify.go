@@ -141,7 +141,7 @@ func (vf *verifier) verify(ctx context.Context, routine bool) (_ Verification, c
 		switch {
 		case err == nil:
 			v.markDiffering()
-			vf.announce(ctx, v)
+			vf.announce(ctx, v, routine && vf.applier.rebuilder != nil)
 			v.Index = vf.applier.externalIndex(v.Index)
 			return v, cost, nil
 		case errors.Is(err, errIndexPassed):
@@ -310,19 +310,19 @@ func (vf *verifier) checksum(ctx context.Context, req *wire.Request) ([]byte, er
 	return sum.Sum(nil), nil
 }
 
-// announce records the result of a comparison, and sends it to the members that took part, so that every node reports the
-// same findings. A member that misses it learns the next one.
-func (vf *verifier) announce(ctx context.Context, v Verification) {
-	vf.findings.record(ctx, v, vf.applier.externalIndex(v.Index), vf.node.Logger)
+// announce records the result of a comparison, and sends it to the members that respond, so that every node reports the
+// same findings. A member that misses it learns the next one. rebuilt is as in findings.record.
+func (vf *verifier) announce(ctx context.Context, v Verification, rebuilt bool) {
+	vf.findings.record(ctx, v, rebuilt, vf.applier.externalIndex(v.Index), vf.node.Logger)
 	data, _ := json.Marshal(v) // can't fail: strings and numbers
 	ctx, cancel := context.WithTimeout(ctx, liveness.SilenceTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, m := range v.Members {
-		if m.ID != vf.node.ID && m.Skipped == "" {
-			wg.Go(func() {
-				_, _ = vf.peers.Call(ctx, raftnode.Peer{ID: m.ID, Addr: vf.node.AddrOf(m.ID)}, "Verified", wire.Request{Data: data})
-			})
+		peer, _ := vf.liveness.Member(m.ID)
+		if m.ID != vf.node.ID && (m.Skipped == "" || (peer.Up && peer.PollIsFresh())) {
+			to := raftnode.Peer{ID: m.ID, Addr: vf.node.AddrOf(m.ID)}
+			wg.Go(func() { _, _ = vf.peers.Call(ctx, to, "Verified", wire.Request{Data: data, Routine: rebuilt}) })
 		}
 	}
 	wg.Wait()
@@ -335,7 +335,7 @@ func (svc *service) Verified(req *wire.Request, reply *wire.Reply) error {
 		if err := json.Unmarshal(req.Data, &result); err != nil {
 			return err
 		}
-		svc.store.findings.record(ctx, result, svc.store.applier.externalIndex(result.Index), svc.store.log)
+		svc.store.findings.record(ctx, result, req.Routine, svc.store.applier.externalIndex(result.Index), svc.store.log)
 		return nil
 	})
 }

@@ -8,22 +8,26 @@ import (
 )
 
 // findings is what a node knows from comparisons. A finding stands until its member agrees with a majority or leaves the
-// cluster, so skipping a member does not clear it. Findings are kept only in memory.
+// cluster, so skipping a member does not clear it. Findings are kept only in memory, but a Replicated leaves a mark while its own
+// state differs, because its leader may make no regular comparisons.
 type findings struct {
-	mu       sync.Mutex        // guards the fields below, except metrics
+	mu       sync.Mutex        // guards the fields below, except self and metrics
 	index    uint64            // raft's index of the latest comparison
 	problems map[string]string // the description of each finding, by member
 	agreeing []string          // the majority in the latest comparison
 	complete bool              // that comparison included all members
+	suspect  bool              // this node's state differed before its start, and has not been compared since
+	self     string            // this node's ID
 	metrics  *metrics
 }
 
 // record updates the findings, the log and the metrics with a comparison, unless a later one is already recorded. v.Index
-// is raft's index, and externalIndex is the one for messages.
-func (f *findings) record(ctx context.Context, v Verification, externalIndex uint64, log *slog.Logger) {
+// is raft's index, and externalIndex is the one for messages. rebuilt means that the nodes may have hashed rebuilt copies.
+// Those say nothing about the live states, so such a comparison ends no finding.
+func (f *findings) record(ctx context.Context, v Verification, rebuilt bool, externalIndex uint64, log *slog.Logger) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if v.Index < f.index {
+	if v.Index < f.index || (rebuilt && len(f.problems) > 0) {
 		return
 	}
 	agreed, _ := v.majority()
@@ -51,6 +55,9 @@ func (f *findings) record(ctx context.Context, v Verification, externalIndex uin
 			f.agreeing = append(f.agreeing, m.ID)
 		}
 		f.complete = f.complete && m.Checksum != ""
+		if m.ID == f.self && !rebuilt && (m.Differs || (agreed != "" && m.Checksum == agreed)) {
+			f.suspect = false
+		}
 	}
 	for id := range f.problems {
 		if problems[id] == "" {
@@ -63,7 +70,10 @@ func (f *findings) record(ctx context.Context, v Verification, externalIndex uin
 			gauge.Set(1)
 		}
 	}
-	f.index, f.problems = v.Index, problems
+	f.problems = problems
+	if !rebuilt || len(problems) > 0 { // otherwise, an earlier comparison of the live states still counts
+		f.index = v.Index
+	}
 	if f.complete {
 		f.metrics.verified.SetToCurrentTime()
 	}
@@ -91,11 +101,25 @@ func (f *findings) problemOf(id string) string {
 	return f.problems[id]
 }
 
-// anyDiffers reports whether any member is known to differ.
+// suspectSelf notes that this node's state differed before its start.
+func (f *findings) suspectSelf() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.suspect = true
+}
+
+// selfMayDiffer reports whether this node's state is known or suspected to differ.
+func (f *findings) selfMayDiffer() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.suspect || f.problems[f.self] != ""
+}
+
+// anyDiffers reports whether any member is known or suspected to differ.
 func (f *findings) anyDiffers() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(f.problems) > 0
+	return f.suspect || len(f.problems) > 0
 }
 
 // allAgree reports whether the latest comparison included all members, and no member is known to differ.

@@ -68,7 +68,7 @@ func TestAFindingStandsUntilALaterComparisonClearsIt(t *testing.T) {
 				v.Members = append(v.Members, MemberChecksum{ID: fmt.Sprint("n", i+1), Voter: true, Checksum: sum})
 			}
 			v.markDiffering()
-			g.findings.record(g.ctx(), v, v.Index, g.log)
+			g.findings.record(g.ctx(), v, false /* rebuilt */, v.Index, g.log)
 			g.must(g.statusOf("n1").Differs == step.differs, "after %+v, n1 is %+v", v, g.statusOf("n1"))
 		}
 	})

@@ -46,7 +46,7 @@ func wantVerified(t *testing.T, c *Cluster, n *Node, want string) {
 }
 
 // differing returns the members that a node reports as different.
-func differing(n *Node) string {
+func differing[T any](n *storetest.Node[T]) string {
 	var ids []string
 	for _, m := range n.Store().Status().Members {
 		if m.Differs && strings.Contains(m.Problem, "differ") {

@@ -29,6 +29,8 @@ const (
 	segmentPrefix = "outcomes-" // followed by a number; a later segment overrides earlier ones
 	// acceptedFile exists while an operator has turned off the comparison with other members; see Forget.
 	acceptedFile = "new-logic-accepted"
+	// differsFile exists while the node's state may differ from the other members'; see MarkDiffering.
+	differsFile = "state-differs"
 	// sealFile exists from a clean stop until the next start; see Seal.
 	sealFile = "stopped-cleanly"
 	// segmentSize is the size in bytes after which Sync starts the next segment.
@@ -357,6 +359,24 @@ func Forget(dir string) error {
 // Accepted reports whether the directory has the mark of Forget.
 func (l *Log) Accepted() bool {
 	_, err := os.Stat(filepath.Join(l.dir, acceptedFile))
+	return err == nil
+}
+
+// MarkDiffering leaves or removes the mark that Differs reports.
+func (l *Log) MarkDiffering(differs bool) error {
+	path := filepath.Join(l.dir, differsFile)
+	if differs {
+		return durable.WriteFile(path, nil, 0o600)
+	}
+	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// Differs reports whether the directory has the mark of a state that differs.
+func (l *Log) Differs() bool {
+	_, err := os.Stat(filepath.Join(l.dir, differsFile))
 	return err == nil
 }
 

@@ -49,7 +49,7 @@ type Request struct {
 	// Checksum: the callee must have applied an entry of this term first. Admit: the term of the leader's last entry.
 	Term uint64
 
-	Routine  bool     // Checksum: this is a periodic check, which must not hold up commands
+	Routine  bool     // Checksum: a periodic check, which must not hold up commands; Verified: it may have hashed rebuilt copies
 	Duties   []string // Able: what the callee would have to do as the leader
 	Embedded uint32   // Checksum: the command set of the embedded machine
 

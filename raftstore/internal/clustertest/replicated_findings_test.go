@@ -1,0 +1,142 @@
+package clustertest
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+// These tests check that a Replicated is reported as differing until it is repaired, and no longer.
+
+// damage changes a node's state behind the back of apply, and lets a comparison find that.
+func (c *stores) damage(n *storeNode) {
+	c.buy(c.Nodes[0], paidPurchase(1))
+	c.Applied()
+	assert.NoError(c.t, n.Inside().Read(c.Ctx(), func(s *store) { s.Notes.Set(99, "damage") }))
+	assert.Must(c.Nodes[0].Store().Verify(c.Ctx()))
+	assert.Equal(c.t, "the differing nodes", differing(c.Nodes[0]), n.ID)
+}
+
+// restartAll stops all nodes cleanly, and then starts them.
+func (c *stores) restartAll() {
+	for _, n := range c.Nodes {
+		n.Stop()
+	}
+	c.start(firstRelease, c.Nodes...)
+}
+
+func TestALeaderThatHasMissedAFindingStillEndsIt(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		c := newStores(t, storetest.Options{})
+		witness, forgetful, upgraded := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		problem := func(n *storeNode) string { return n.Store().Status().Members[2].Problem }
+		c.upgrade(renamedRelease, upgraded)
+		witness.Lead()
+		c.buy(witness, paidPurchase(1))
+		assert.Must(witness.Store().Verify(c.Ctx()))
+		time.Sleep(2 * time.Second) // past the leader's own comparison, so that the next one is not due before the handover
+		c.upgrade(firstRelease, forgetful)
+		forgetful.Lead()
+		time.Sleep(3 * time.Second)
+		assert.Contains(t, problem(forgetful), "roll this node back")
+
+		c.upgrade(firstRelease, upgraded)
+		time.Sleep(15 * time.Second)
+		assert.Equal(t, "the problems after the rollback", problem(witness)+problem(forgetful), "")
+	})
+}
+
+func TestAFindingOutlastsRestartsOfAllNodesUntilARepair(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		meters := Meters{}
+		c := newStores(t, storetest.Options{Tune: meters.Attach})
+		damaged := c.Nodes[2]
+		c.damage(damaged)
+		time.Sleep(2 * time.Second)
+		for range 2 {
+			c.restartAll()
+			time.Sleep(15 * time.Second)
+			assert.Equal(t, "the differing nodes after the restarts", differing(c.Leader()), damaged.ID)
+		}
+
+		damaged.Stop()
+		assert.NoError(t, raftstore.Repair(damaged.Dir, damaged.ID))
+		damaged.Start()
+		time.Sleep(15 * time.Second)
+		assert.Equal(t, "the differing nodes after the repair", differing(c.Leader()), "")
+		c.restartAll()
+		time.Sleep(2 * time.Minute)
+		assert.Equal(t, "the time of a needless comparison", meters.Sum(t, "ha_dispatcher_raftstore_verified_timestamp_seconds"), 0)
+	})
+}
+
+func TestAMemberOfAnotherVersionLearnsOfARepair(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		c := newStores(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			cfg.MaxSwitchPause = time.Millisecond // so that the switch copies no state, and ends no finding
+			cfg.Hooks.Disk = func(_ raftstore.DiskOp, write func() error) error {
+				time.Sleep(2 * time.Millisecond)
+				return write()
+			}
+		}})
+		witness, leader, damaged := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		c.damage(damaged)
+		damaged.Stop()
+		assert.NoError(t, raftstore.Repair(damaged.Dir, damaged.ID))
+		c.start(rightRelease, damaged)
+		time.Sleep(3 * time.Second)
+		c.upgrade(rightRelease, leader)
+		leader.Lead()
+		time.Sleep(15 * time.Second)
+		assert.Equal(t, "the nodes that the older one reports", differing(witness), "")
+	})
+}
+
+func TestAComparisonOfRebuiltCopiesEndsNoFinding(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		type large struct{ Values []string }
+		type node = *raftstore.Replicated[large, int, int]
+		var filled atomic.Bool
+		var rebuilds atomic.Int32
+		apply := func(s *large, n int) (int, error) {
+			if filled.Load() {
+				rebuilds.Add(1)
+				time.Sleep(2 * time.Second)
+			}
+			s.Values = make([]string, n)
+			return n, nil
+		}
+		c := storetest.Start(t, func(ctx context.Context, cfg raftstore.Config) (p storetest.Process[node], err error) {
+			cfg.Hooks.Inspect = nil // it would report the damage
+			cfg.BackgroundSnapshots = true
+			cfg.SnapshotInterval = time.Hour
+			if p.Inside, err = raftstore.Replicate(ctx, cfg, apply); err == nil {
+				p.Store = p.Inside.Store
+			}
+			return p, err
+		}, LAN(storetest.Options{}))
+		leader, damaged := c.Nodes[0], c.Nodes[2]
+		leader.Lead()
+		assert.Must(leader.Inside().Do(c.Ctx(), 300_000))
+		c.Applied()
+		time.Sleep(5 * time.Second)
+		filled.Store(true)
+		defer filled.Store(false)
+		assert.NoError(t, damaged.Inside().Read(c.Ctx(), func(s *large) { s.Values[7] = "damage" }))
+		for began := time.Now(); rebuilds.Load() < 3; time.Sleep(100 * time.Millisecond) {
+			if time.Since(began) > 2*time.Minute {
+				t.Fatal("no regular comparison has begun")
+			}
+		}
+		assert.Must(leader.Store().Verify(c.Ctx()))
+		time.Sleep(3 * time.Second) // until the regular comparison has ended
+		for _, n := range c.Nodes {
+			assert.Equal(t, "the nodes that "+n.ID+" reports", differing(n), damaged.ID)
+		}
+	})
+}
