@@ -56,7 +56,7 @@ const (
 	lastingTenure = 2 * time.Second
 )
 
-// record notes a handover to this node. processes are the incarnations of the other voters that are up.
+// record notes a handover to this node. processes are the incarnations of the other voters.
 func (h *handoverSeries) record(processes []string, quorum int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -39,5 +39,7 @@ func TestANodeKeepsLosingTheLeadershipOnlyAfterSeveralHandoversThatDidNotLast(t 
 			time.Sleep(s.pause)
 		}
 		g.must(g.campaigner.keepsLosingLeadership() == s.keepsLosing, "want keepsLosingLeadership to be %v", s.keepsLosing)
+		time.Sleep(maxHandoverGap)
+		g.must(!g.campaigner.keepsLosingLeadership(), "the series has not expired")
 	})
 }

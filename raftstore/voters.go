@@ -26,11 +26,12 @@ func (v *voterView) where(matches func(*liveness.Member) bool) (ids []string) {
 	return ids
 }
 
-// processes returns the incarnations of the other voters that are up.
+// processes returns the incarnations of the other voters, except those that are known to be dead. A silent one counts, because this
+// node's own links may be the cause.
 func (v *voterView) processes() (incarnations []string) {
 	for _, srv := range v.node.Voters() {
-		if peer, _ := v.liveness.Member(string(srv.ID)); peer.Up {
-			incarnations = append(incarnations, peer.Hello.Incarnation)
+		if peer, _ := v.liveness.Member(string(srv.ID)); peer.LiveIncarnation() != "" {
+			incarnations = append(incarnations, peer.LiveIncarnation())
 		}
 	}
 	return incarnations

@@ -118,22 +118,30 @@ func TestANodeThatHasJustLostPowerHardlyDelaysAStop(t *testing.T) {
 }
 
 func TestTheClusterServesAlthoughTheBestStateIsOnANodeThatKeepsLosingTheLeadership(t *testing.T) {
-	script := func(s stopScenario) {
+	script := func(s stopScenario, isCutFromLeader bool) {
 		jittery := s.followers[0]
-		setJitter := func(d time.Duration) {
+		setLinks := func(jitter time.Duration, cuts int) {
 			for _, host := range s.Others(jittery) {
-				s.Net.UpdateLink(host.ID, jittery.ID, func(l *simnet.Link) { l.Jitter = d })
-				s.Net.UpdateLink(jittery.ID, host.ID, func(l *simnet.Link) { l.Jitter = d })
+				change := func(l *simnet.Link) {
+					l.Jitter = jitter
+					if isCutFromLeader && host == s.leader {
+						l.Cuts = cuts
+					}
+				}
+				s.Net.UpdateLink(host.ID, jittery.ID, change)
+				s.Net.UpdateLink(jittery.ID, host.ID, change)
 			}
 		}
 		s.upgradeAfter(sim.Shutdown, s.followers[1])
 		defer s.takeOut(jittery)()
-		setJitter(400 * time.Millisecond)
+		setLinks(400*time.Millisecond, 1)
 		s.install(s.next, sim.Kill, s.leader)
 		s.CheckServing(afterOverlappingFaults, s.Others(jittery)...)
-		setJitter(0)
+		setLinks(0, 0)
 	}
-	for seed := range uint64(slow.Sample(2, 6)) { // by luck, the node sometimes does keep the leadership
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runStopScenario(t, seed, script) })
+	for seed := range uint64(slow.Sample(2, 8)) { // by luck, the node sometimes does keep the leadership
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			runStopScenario(t, seed, func(s stopScenario) { script(s, seed%2 == 1) })
+		})
 	}
 }
