@@ -214,6 +214,23 @@ func TestTheLastNodeOfABuildHandsItsStateOnWhenItStops(t *testing.T) {
 	})
 }
 
+func TestAFollowerThatStopsDoesNotRelyOnALeaderThatHasJustLostPower(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		c := newStores(t, storetest.Options{Nodes: 5})
+		leader, follower, upgraded := c.Nodes[0], c.Nodes[1], c.Nodes[2:]
+		c.upgrade(renamedRelease, upgraded...)
+		leader.Lead()
+		time.Sleep(3 * time.Second)
+		c.buy(leader, paidPurchase(1))
+		c.Network.Isolate(leader.Addr)
+		follower.Stop()
+		time.Sleep(10 * time.Second)
+		for _, n := range upgraded {
+			assert.Elements(t, "the notes of "+n.ID, c.notes(n), []string{"bought paid"})
+		}
+	})
+}
+
 func TestANodeThatIsRolledBackOntoAForeignSnapshotGetsTheLeadersState(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		c := newStores(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.SnapshotThreshold, cfg.SnapshotInterval = 1, time.Second }})
