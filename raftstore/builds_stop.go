@@ -90,6 +90,7 @@ func (st *stopper) snapshotAtStop(ctx context.Context) {
 			done <- cmp.Or(ctx.Err(), errors.New(obstacle))
 			return
 		}
+		st.logic.updateMark()
 		// This node answers no later entry, so their records must not refuse the next release.
 		if st.logic.hasAllRecords || st.logic.caughtUpAt.Load() != 0 { // otherwise, an earlier power failure may have cost it some
 			_ = a.outcomes.Seal() // a failure can only cause a needless warning

@@ -50,6 +50,7 @@ type logicGuard struct {
 	// withholds is set, for the same reason, while the node announces the version in force instead of its own.
 	withholds  atomic.Bool
 	accepted   atomic.Bool   // an operator has called AcceptNewLogic, and this node's build is not in force yet
+	marked     atomic.Bool   // the data directory has the mark of a state that differs
 	caughtUpAt atomic.Uint64 // the index at which the node had matched all that was committed before its start, or 0
 	outdatedAt atomic.Uint64 // the index of a switch after which this node's outcomes have differed from the leader's
 
@@ -77,15 +78,15 @@ func (g *logicGuard) open() error {
 	}
 	if last == 0 && g.storage.Snapshots.LatestIndex() == 0 { // a repair has set aside the data that the records belong to
 		outcomes.DropBefore(math.MaxUint64)
+	} else if outcomes.Differs() {
+		g.findings.suspectSelf()
 	}
 	g.outcomes, g.provisional = outcomes, outcome.InMemory()
 	g.dropCompacted()
 	g.replayEnd = min(last, outcomes.LastIndex())
 	g.applier.compareOutcomes(outcomes, g.replayEnd, g)
 	g.accepted.Store(outcomes.Accepted())
-	if outcomes.Differs() {
-		g.findings.suspectSelf()
-	}
+	g.marked.Store(outcomes.Differs())
 	if g.hasAllRecords, err = outcomes.Unseal(); err != nil {
 		return fmt.Errorf("raftstore: %w", err)
 	}
@@ -141,16 +142,20 @@ func (g *logicGuard) start() {
 
 // maintain syncs and trims the records, and keeps the marks beside them up to date, until the node closes.
 func (g *logicGuard) maintain() {
-	marked := g.outcomes.Differs()
 	for retry.Tick(g.node.Gate.Ctx, outcomesInterval) {
-		if differs := g.findings.selfMayDiffer(); differs != marked && g.outcomes.MarkDiffering(differs) == nil {
-			marked = differs
-		}
+		g.updateMark()
 		g.outcomes.Sync()
 		g.dropCompacted()
 		if g.accepted.Load() && !g.isUpgrading() && g.builds.mayAct() && g.outcomes.EndAcceptance() == nil {
 			g.accepted.Store(false)
 		}
+	}
+}
+
+// updateMark leaves a mark in the data directory while this node's state may differ. The next call repeats a failed change.
+func (g *logicGuard) updateMark() {
+	if differs := g.findings.selfMayDiffer(); differs != g.marked.Load() && g.outcomes.MarkDiffering(differs) == nil {
+		g.marked.Store(differs)
 	}
 }
 
@@ -293,6 +298,8 @@ func (g *logicGuard) warning() string {
 		return "an operator has accepted its new logic, so its state may differ; finish the upgrade, and then verify the cluster"
 	case since != 0 && since == g.outdatedAt.Load():
 		return "its release handles commands differently than the one in force, so its reads may differ; upgrade it"
+	case g.findings.selfMayDiffer() && g.findings.problemOf(g.node.ID) == "":
+		return "its state differed from the others' before its restart, and has not been compared since; verify the cluster"
 	}
 	return ""
 }

@@ -481,8 +481,12 @@ func (vf *verifier) compareResultsWith(ctx context.Context, p raftnode.Peer, com
 	if err != nil {
 		return // the next round asks again
 	}
-	compared.index = max(compared.index, min(reply.Index, vf.applier.applied.get()))
-	differ := slices.DeleteFunc(vf.applier.typed.ResultLog().Compare(reply.Data), func(index uint64) bool { return index > compared.index })
+	end := min(reply.Index, vf.applier.applied.get())
+	differ := slices.DeleteFunc(vf.applier.typed.ResultLog().Compare(reply.Data), func(index uint64) bool { return index > end })
+	if !vf.builds.mayAct() || vf.applier.resultsCountAfter() > compared.index { // a switch has come during the call
+		return
+	}
+	compared.index = max(compared.index, end)
 	vf.metrics.mismatches.WithLabelValues(p.ID).Add(float64(len(differ)))
 	if len(differ) > 0 && time.Since(compared.warnedAt) >= mismatchWarnInterval {
 		compared.warnedAt = time.Now()
@@ -495,11 +499,15 @@ func (vf *verifier) compareResultsWith(ctx context.Context, p raftnode.Peer, com
 // are complete.
 func (svc *service) Results(req *wire.Request, reply *wire.Reply) error {
 	return svc.run(req, reply, func(context.Context) error {
-		if svc.store.applier.typed == nil || req.Version != svc.store.cfg.Version || !svc.store.builds.mayAct() {
+		if svc.store.applier.typed == nil || req.Version != svc.store.cfg.Version {
 			return errOtherRelease
 		}
+		mayAct := svc.store.builds.mayAct()
 		reply.Index = svc.store.applier.applied.get()
 		reply.Data = svc.store.applier.typed.ResultLog().Encode(max(req.Index, svc.store.applier.resultsCountAfter()))
+		if !mayAct || !svc.store.builds.mayAct() { // a switch may come in between
+			return errOtherRelease
+		}
 		return nil
 	})
 }

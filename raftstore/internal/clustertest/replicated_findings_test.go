@@ -1,12 +1,18 @@
 package clustertest
 
 import (
+	"bytes"
 	"context"
+	"log/slog"
+	"net"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -57,7 +63,6 @@ func TestAFindingOutlastsRestartsOfAllNodesUntilARepair(t *testing.T) {
 		c := newStores(t, storetest.Options{Tune: meters.Attach})
 		damaged := c.Nodes[2]
 		c.damage(damaged)
-		time.Sleep(2 * time.Second)
 		for range 2 {
 			c.restartAll()
 			time.Sleep(15 * time.Second)
@@ -138,5 +143,97 @@ func TestAComparisonOfRebuiltCopiesEndsNoFinding(t *testing.T) {
 		for _, n := range c.Nodes {
 			assert.Equal(t, "the nodes that "+n.ID+" reports", differing(n), damaged.ID)
 		}
+	})
+}
+
+func TestANodeThatDifferedBeforeACrashWarnsUntilItIsCompared(t *testing.T) {
+	for name, repaired := range map[string]bool{"restarted": false, "repaired": true} {
+		t.Run(name, func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T) {
+				c := newStores(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.VerifyInterval = -1 }})
+				damaged := c.Nodes[2]
+				c.damage(damaged)
+				time.Sleep(2 * time.Second)
+				damaged.Crash() // the damage is only in memory
+				if repaired {
+					assert.NoError(t, raftstore.Repair(damaged.Dir, damaged.ID))
+				}
+				damaged.Start()
+				time.Sleep(5 * time.Second)
+				if !repaired {
+					assert.Contains(t, c.warnings(damaged), "verify the cluster")
+					assert.Must(damaged.Store().Verify(c.Ctx()))
+				}
+				assert.Equal(t, "the node asks for a comparison", strings.Contains(c.warnings(damaged), "verify the cluster"), false)
+			})
+		})
+	}
+}
+
+// slowResults is a transport that holds up each call of Results to one address for two seconds, and counts the calls that it is holding.
+type slowResults struct {
+	raftstore.Transport
+	addr string
+	held *atomic.Int32
+}
+
+func (s slowResults) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := s.Transport.Dial(ctx, addr)
+	if err != nil || addr != s.addr {
+		return conn, err
+	}
+	return &slowResultsConn{Conn: conn, held: s.held}, nil
+}
+
+type slowResultsConn struct {
+	net.Conn
+	held *atomic.Int32
+
+	mu      sync.Mutex
+	waiting []byte // what has been written since the call that is being held
+}
+
+// Write must not sleep, because its caller holds a mutex, which would stop virtual time.
+func (c *slowResultsConn) Write(p []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.waiting == nil {
+		if !bytes.Contains(p, []byte("Store.Results")) {
+			return c.Conn.Write(p)
+		}
+		c.held.Add(1)
+		time.AfterFunc(2*time.Second, c.release)
+	}
+	c.waiting = append(c.waiting, p...)
+	return len(p), nil
+}
+
+func (c *slowResultsConn) release() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, _ = c.Conn.Write(c.waiting) // the next read reports a broken connection
+	c.waiting = nil
+	c.held.Add(-1)
+}
+
+func TestASwitchDuringAComparisonOfResultsRaisesNoAlarm(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		var held atomic.Int32
+		var log logbuffer.Buffer
+		c := newStores(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			if cfg.NodeID == "n1" {
+				cfg.Transport = slowResults{cfg.Transport, "n3", &held}
+				cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			}
+		}})
+		old, upgraded := c.Nodes[0], c.Nodes[1]
+		c.upgrade(func() *storeRelease { return releaseOf(2, storeLogic{offset: 1}) }, c.Nodes[1:]...)
+		old.Lead()
+		c.buy(old, paidPurchase(1))
+		c.Until("the old build to ask for results", func() bool { return held.Load() == 1 })
+		assert.NoError(t, old.Store().Transfer(c.Ctx(), upgraded.ID))
+		c.buy(upgraded, paidPurchase(2))
+		time.Sleep(5 * time.Second)
+		assert.Equal(t, "the warnings", strings.Count(log.String(), "different results"), 0)
 	})
 }

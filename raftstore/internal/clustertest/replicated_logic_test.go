@@ -40,6 +40,7 @@ type storeLogic struct {
 	skipFree   bool   // a free purchase is not charged
 	refuseFree bool
 	delay      time.Duration // is added to After
+	offset     int           // is added to the result
 }
 
 type storeRelease struct {
@@ -63,7 +64,7 @@ func (r *storeRelease) buyWith(l storeLogic) func(*store, purchase) (int, error)
 			s.Notes.Set(p.Number, "bought"+l.name)
 			s.Charges.Add(fmt.Sprint(p.Number), p)
 		}
-		return p.Number, nil
+		return p.Number + l.offset, nil
 	}
 }
 
