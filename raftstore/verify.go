@@ -499,13 +499,13 @@ func (vf *verifier) compareResultsWith(ctx context.Context, p raftnode.Peer, com
 // are complete.
 func (svc *service) Results(req *wire.Request, reply *wire.Reply) error {
 	return svc.run(req, reply, func(context.Context) error {
-		if svc.store.applier.typed == nil || req.Version != svc.store.cfg.Version {
+		if svc.store.applier.typed == nil || req.Version != svc.store.cfg.Version || !svc.store.builds.mayAct() {
 			return errOtherRelease
 		}
-		mayAct := svc.store.builds.mayAct()
 		reply.Index = svc.store.applier.applied.get()
 		reply.Data = svc.store.applier.typed.ResultLog().Encode(max(req.Index, svc.store.applier.resultsCountAfter()))
-		if !mayAct || !svc.store.builds.mayAct() { // a switch may come in between
+		if !svc.store.builds.mayAct() { // a switch may come in between
+			reply.Data = nil
 			return errOtherRelease
 		}
 		return nil

@@ -17,7 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-// These tests check that a Replicated is reported as differing until it is repaired, and no longer.
+// These tests check that a Replicated is reported as differing until it is repaired, and no longer, and that mixed builds raise no false alarm.
 
 // damage changes a node's state behind the back of apply, and lets a comparison find that.
 func (c *stores) damage(n *storeNode) {
@@ -235,5 +235,52 @@ func TestASwitchDuringAComparisonOfResultsRaisesNoAlarm(t *testing.T) {
 		c.buy(upgraded, paidPurchase(2))
 		time.Sleep(5 * time.Second)
 		assert.Equal(t, "the warnings", strings.Count(log.String(), "different results"), 0)
+	})
+}
+
+// countingTransport counts the bytes that a node receives on the connections that it has opened.
+type countingTransport struct {
+	raftstore.Transport
+	received *atomic.Int64
+}
+
+func (c countingTransport) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := c.Transport.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return readCounter{conn, c.received}, nil
+}
+
+type readCounter struct {
+	net.Conn
+	received *atomic.Int64
+}
+
+func (c readCounter) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.received.Add(int64(n))
+	return n, err
+}
+
+func TestANodeOfAnotherBuildSendsNoResults(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		var received atomic.Int64
+		c := newStores(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.Transport = countingTransport{cfg.Transport, &received} }})
+		c.upgrade(otherPlatform, c.Nodes[2])
+		c.Nodes[0].Lead()
+		idleTraffic := func() int64 {
+			time.Sleep(5 * time.Second)
+			start := received.Load()
+			time.Sleep(5 * time.Second)
+			return received.Load() - start
+		}
+		before := idleTraffic()
+		for i := range 200 {
+			Do(t, c.Nodes[0].Inside(), firstRelease().buy.Command(paidPurchase(i+1)))
+		}
+		if after := idleTraffic(); after > before*3/2 {
+			t.Errorf("the idle traffic has grown from %d to %d bytes", before, after)
+		}
 	})
 }

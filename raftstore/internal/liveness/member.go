@@ -45,9 +45,6 @@ type Member struct {
 	report         eligibilityReport
 }
 
-// LiveIncarnation identifies the member's process. It is "" if that has not been seen, or is known to be dead.
-func (m *Member) LiveIncarnation() string { return m.liveIncarnation }
-
 // InboundActive reports whether the member can connect to this node.
 func (m *Member) InboundActive() bool { return time.Since(m.lastInbound) < SilenceTimeout }
 
