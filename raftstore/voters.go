@@ -26,12 +26,12 @@ func (v *voterView) where(matches func(*liveness.Member) bool) (ids []string) {
 	return ids
 }
 
-// processes returns the incarnations of the other voters, except those that are known to be dead. A silent one counts, because this
-// node's own links may be the cause.
+// processes returns the latest known incarnations of the other voters. One that seems down counts too, because this node's own
+// links may be the cause.
 func (v *voterView) processes() (incarnations []string) {
 	for _, srv := range v.node.Voters() {
-		if peer, _ := v.liveness.Member(string(srv.ID)); peer.LiveIncarnation() != "" {
-			incarnations = append(incarnations, peer.LiveIncarnation())
+		if peer, other := v.liveness.Member(string(srv.ID)); other {
+			incarnations = append(incarnations, peer.Hello.Incarnation)
 		}
 	}
 	return incarnations

@@ -134,8 +134,16 @@ func TestTheClusterServesAlthoughTheBestStateIsOnANodeThatKeepsLosingTheLeadersh
 		}
 		s.upgradeAfter(sim.Shutdown, s.followers[1])
 		defer s.takeOut(jittery)()
-		setLinks(400*time.Millisecond, 1)
-		s.install(s.next, sim.Kill, s.leader)
+		setLinks(400*time.Millisecond, 0)
+		putBack := s.takeOut(s.leader)
+		restart := s.Stop(sim.Kill, s.leader)
+		s.assign(s.next, s.leader)
+		if isCutFromLeader {
+			s.Sleep(time.Second) // the node sees the leader die, but never sees its next process
+			setLinks(400*time.Millisecond, 1)
+		}
+		restart()
+		putBack()
 		s.CheckServing(afterOverlappingFaults, s.Others(jittery)...)
 		setLinks(0, 0)
 	}
