@@ -97,8 +97,11 @@ func (c Sidecar) Encrypts(id string) bool {
 }
 
 // StateIsEmpty reports whether the node is a Replicated whose state is known to hold no data.
-func (c Sidecar) StateIsEmpty() bool {
-	return c.s.applier.typed != nil && c.s.applier.typed.IsEmpty()
+func (c Sidecar) StateIsEmpty() bool { return c.stateIsEmpty(context.Background()) }
+
+// stateIsEmpty is StateIsEmpty with a context.
+func (c Sidecar) stateIsEmpty(ctx context.Context) bool {
+	return c.s.applier.typed != nil && c.s.applier.typed.IsEmpty(ctx)
 }
 
 // Warn sets a function whose result, unless it is empty, is added to this node's Member.Warning. It must not block.
@@ -110,7 +113,7 @@ func (c Sidecar) ListCopies(list func() ([]string, error)) { c.s.sidecar.copies.
 // SaveSnapshot is Store.SaveSnapshot with a trailer, which may be nil.
 func (c Sidecar) SaveSnapshot(ctx context.Context, w io.Writer, trailer TrailerWriter) error {
 	return c.SaveDescribed(ctx, w, func(fetched []byte) (ArchiveContents, TrailerWriter, error) {
-		return ArchiveContents{Empty: fetched == nil && trailer == nil && c.StateIsEmpty()}, trailer, nil
+		return ArchiveContents{Empty: fetched == nil && trailer == nil && c.stateIsEmpty(ctx)}, trailer, nil
 	})
 }
 

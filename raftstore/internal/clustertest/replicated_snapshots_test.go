@@ -1,6 +1,7 @@
 package clustertest
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -218,4 +219,33 @@ func TestTheStatusWarnsOfASnapshotThatHasHeldUpCommandsForASecond(t *testing.T) 
 			})
 		})
 	}
+}
+
+func TestSaveSnapshotEndsWithItsContextAlthoughTheStateIsLocked(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		var n *storeNode
+		var isArmed atomic.Bool
+		release := make(chan struct{})
+		c := newStores(t, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) {
+			cfg.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {
+				if op.Kind == "snapshot" && isArmed.Swap(false) { // a command arrives during the snapshot, and waits for a reader
+					go func() { _ = n.Inside().Read(t.Context(), func(*store) { <-release }) }()
+					time.Sleep(100 * time.Millisecond)
+					go func() { _, _ = n.Inside().Do(t.Context(), firstRelease().buy.Command(paidPurchase(2))) }()
+					time.Sleep(100 * time.Millisecond)
+				}
+				return write()
+			}
+		}})
+		n = c.Nodes[0]
+		c.buy(n, paidPurchase(1))
+		isArmed.Store(true)
+		time.AfterFunc(3*time.Second, func() { close(release) })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		began := time.Now()
+		assert.ErrorIs(t, "the backup", n.Store().SaveSnapshot(ctx, io.Discard), context.DeadlineExceeded)
+		assert.Equal(t, "the time that it has taken", time.Since(began), time.Second)
+		<-release
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -128,10 +129,12 @@ func (m *Machine) Adopt(from io.Reader) error {
 }
 
 // IsEmpty reports whether the state has only zero values and empty collections. A program with an embedded machine is
-// never empty.
-func (m *Machine) IsEmpty() bool {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
+// never empty. The result is false if ctx ends while the state is locked.
+func (m *Machine) IsEmpty(ctx context.Context) bool {
+	if m.mu.Acquire(ctx, shared) != nil {
+		return false
+	}
+	defer m.mu.Release(shared)
 	return m.program.Embedded == nil && m.stateFormat.IsEmpty(m.value)
 }
 
