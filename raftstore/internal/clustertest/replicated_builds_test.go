@@ -217,7 +217,8 @@ func TestTheLastNodeOfABuildHandsItsStateOnWhenItStops(t *testing.T) {
 func TestAFollowerThatStopsDoesNotRelyOnALeaderThatHasJustLostPower(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		c := newStores(t, storetest.Options{Nodes: 5})
-		leader, follower, upgraded := c.Nodes[0], c.Nodes[1], c.Nodes[2:]
+		leader, follower := c.Nodes[0], c.Nodes[1]
+		upgraded := c.Nodes[2:]
 		c.upgrade(renamedRelease, upgraded...)
 		leader.Lead()
 		time.Sleep(3 * time.Second)

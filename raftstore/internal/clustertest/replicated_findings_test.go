@@ -39,7 +39,8 @@ func (c *stores) restartAll() {
 func TestALeaderThatHasMissedAFindingStillEndsIt(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		c := newStores(t, storetest.Options{})
-		witness, forgetful, upgraded := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		witness, forgetful := c.Nodes[0], c.Nodes[1]
+		upgraded := c.Nodes[2]
 		problem := func(n *storeNode) string { return n.Store().Status().Members[2].Problem }
 		c.upgrade(renamedRelease, upgraded)
 		witness.Lead()
@@ -89,7 +90,8 @@ func TestAMemberOfAnotherVersionLearnsOfARepair(t *testing.T) {
 				return write()
 			}
 		}})
-		witness, leader, damaged := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		witness, leader := c.Nodes[0], c.Nodes[1]
+		damaged := c.Nodes[2]
 		c.damage(damaged)
 		damaged.Stop()
 		assert.NoError(t, raftstore.Repair(damaged.Dir, damaged.ID))
