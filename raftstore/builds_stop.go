@@ -61,7 +61,7 @@ func (st *stopper) announceStop(ctx context.Context) {
 	defer cancel()
 	var calls sync.WaitGroup
 	mayAct := st.builds.votersThatMayAct()
-	for _, id := range st.voters.where(func(peer *liveness.Member) bool { return peer.Up }) {
+	for _, id := range st.voters.where(func(*liveness.Member) bool { return true }) { // one that seems down may just have returned
 		if p := (raftnode.Peer{ID: id, Addr: st.node.AddrOf(id)}); !slices.Contains(mayAct, id) {
 			calls.Go(func() { _, _ = st.peers.Call(ctx, p, "Stopping", wire.Request{}) }) // the stop goes on in any case
 		}

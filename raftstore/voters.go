@@ -84,9 +84,9 @@ func (v *voterView) quorumLinksStalled() bool {
 	return len(v.where((*liveness.Member).OutboundStalled)) > 0 && len(v.node.Voters())-len(lost) < v.node.Quorum()
 }
 
-// othersMakeMajority reports whether enough other voters are up for this node to have a majority.
+// othersMakeMajority reports whether enough other voters may be up for this node to have a majority.
 func (v *voterView) othersMakeMajority() bool {
-	return len(v.where(func(peer *liveness.Member) bool { return peer.Up }))+1 >= v.node.Quorum()
+	return len(v.where((*liveness.Member).MayBeUp))+1 >= v.node.Quorum()
 }
 
 // snapshotAllowance returns how long a snapshot counts as progress although it shows none: twice as long as the voters' latest

@@ -45,6 +45,9 @@ type Member struct {
 	report         eligibilityReport
 }
 
+// MayBeUp reports whether the member is up, or this node has only just lost its connection and is dialing again.
+func (m *Member) MayBeUp() bool { return m.Up || (m.Hello.ID != "" && !m.dialFailed) }
+
 // InboundActive reports whether the member can connect to this node.
 func (m *Member) InboundActive() bool { return time.Since(m.lastInbound) < SilenceTimeout }
 

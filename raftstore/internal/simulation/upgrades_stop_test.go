@@ -80,6 +80,16 @@ func TestALeaderThatStopsPassesItsStateToNodesThatWereUpgradedSinceItsLastPoll(t
 	})
 }
 
+func TestALeaderThatStopsPassesItsStateToNodesThatItIsReconnectingTo(t *testing.T) {
+	runStopScenario(t, 1, func(s stopScenario) {
+		s.awaitPoll()
+		s.upgradeAfter(sim.Kill, s.followers...)
+		s.Net.Reset(s.leader.ID)
+		s.Sleep(sim.DefaultHardware.Latency * 3 / 2) // the leader has noticed, but has no new connections yet
+		s.stopLeaderForLong()
+	})
+}
+
 func TestALeaderThatStopsDoesNotRelyOnANodeThatHasJustLostPower(t *testing.T) {
 	runStopScenario(t, 1, func(s stopScenario) {
 		s.upgradeAfter(sim.Shutdown, s.followers[0])
