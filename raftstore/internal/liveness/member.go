@@ -45,7 +45,7 @@ type Member struct {
 	report         eligibilityReport
 }
 
-// MayBeUp reports whether the member is up, or this node has only just lost its connection and is dialing again.
+// MayBeUp reports whether the member is up, or this node has lost its connection, and no new dial has failed yet.
 func (m *Member) MayBeUp() bool { return m.Up || (m.Hello.ID != "" && !m.dialFailed) }
 
 // InboundActive reports whether the member can connect to this node.
