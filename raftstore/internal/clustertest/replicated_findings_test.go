@@ -17,7 +17,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-// These tests check that a Replicated is reported as differing until it is repaired, and no longer, and that mixed builds raise no false alarm.
+// These tests check that a Replicated is reported as differing until it is repaired, and no longer, and that mixed builds raise no
+// false alarm.
 
 // damage changes a node's state behind the back of apply, and lets a comparison find that.
 func (c *stores) damage(n *storeNode) {
