@@ -357,32 +357,31 @@ func Forget(dir string) error {
 }
 
 // Accepted reports whether the directory has the mark of Forget.
-func (l *Log) Accepted() bool {
-	_, err := os.Stat(filepath.Join(l.dir, acceptedFile))
-	return err == nil
-}
+func (l *Log) Accepted() bool { return l.hasMark(acceptedFile) }
+
+// EndAcceptance removes the mark of Forget.
+func (l *Log) EndAcceptance() error { return l.removeMark(acceptedFile) }
 
 // MarkDiffering leaves or removes the mark that Differs reports.
 func (l *Log) MarkDiffering(differs bool) error {
-	path := filepath.Join(l.dir, differsFile)
-	if differs {
-		return durable.WriteFile(path, nil, 0o600)
+	if !differs {
+		return l.removeMark(differsFile)
 	}
-	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return durable.WriteFile(filepath.Join(l.dir, differsFile), nil, 0o600)
 }
 
 // Differs reports whether the directory has the mark of a state that differs.
-func (l *Log) Differs() bool {
-	_, err := os.Stat(filepath.Join(l.dir, differsFile))
+func (l *Log) Differs() bool { return l.hasMark(differsFile) }
+
+// hasMark reports whether the directory has a file with this name.
+func (l *Log) hasMark(name string) bool {
+	_, err := os.Stat(filepath.Join(l.dir, name))
 	return err == nil
 }
 
-// EndAcceptance removes the mark of Forget.
-func (l *Log) EndAcceptance() error {
-	if err := os.Remove(filepath.Join(l.dir, acceptedFile)); !errors.Is(err, fs.ErrNotExist) {
+// removeMark removes the file with this name, if there is one.
+func (l *Log) removeMark(name string) error {
+	if err := os.Remove(filepath.Join(l.dir, name)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil

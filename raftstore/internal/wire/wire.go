@@ -123,7 +123,7 @@ type Fitness struct {
 	ReplaysFrom uint32
 	// Standing is set by a Replicated, since release 0.9.0.
 	Standing *build.Standing
-	// KnowsDifference means that a comparison has shown the node that some member's state differs. It is set since release 0.9.0.
+	// KnowsDifference means that the node knows or suspects that some member's state differs. It is set since release 0.9.0.
 	KnowsDifference bool
 }
 
