@@ -32,11 +32,13 @@ type breakable struct {
 	errors sync.Map // by host
 }
 
-func newBreakable(t *testing.T, conf map[string]string) *breakable {
+// oneNode is for tests that let minutes pass without a failover: most of their time would go to heartbeats.
+var oneNode = testcluster.Options{Nodes: 1}
+
+func newBreakable(t *testing.T, opts testcluster.Options) *breakable {
 	agents := []localmesos.AgentOptions{{Hostname: "a", Attributes: "host:a"}, {Hostname: "b", Attributes: "host:b"}}
-	c := &breakable{hosting: newHosting(t, testcluster.Options{
-		Conf: conf, Mesos: localmesos.Options{Resources: "cpus:0.2;mem:65536", AgentOptions: agents},
-	})}
+	opts.Mesos = localmesos.Options{Resources: "cpus:0.2;mem:65536", AgentOptions: agents}
+	c := &breakable{hosting: newHosting(t, opts)}
 	c.Mesos.SetFaults(localmesos.Faults{Launch: c.onLaunch})
 	c.WaitReady()
 	return c
@@ -87,7 +89,7 @@ func TestABrokenAgentFailsNoDriverAndIsNamed(t *testing.T) {
 	for _, hold := range []string{"11", "12"} {
 		t.Run("command set "+hold, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
-				c := newBreakable(t, map[string]string{sparkconf.HoldCommandSet.Name: hold})
+				c := newBreakable(t, testcluster.Options{Conf: map[string]string{sparkconf.HoldCommandSet.Name: hold}})
 				c.errors.Store("a", "a warning\n"+dockerIsDown)
 				var ids []string
 				for i := range 20 {
@@ -137,7 +139,7 @@ func TestABrokenAgentFailsNoDriverAndIsNamed(t *testing.T) {
 
 func TestAfterAFailedLaunchADriverWaitsForABusyAgent(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newBreakable(t, nil)
+		c := newBreakable(t, testcluster.Options{})
 		c.fill("b")
 		c.errors.Store("a", "discarded")
 		id := c.submitWith("d", nil)
@@ -167,7 +169,7 @@ func TestAfterAFailedLaunchADriverWaitsForABusyAgent(t *testing.T) {
 
 func TestADriverThatWaitsTooLongForAnotherAgentSaysWhy(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newBreakable(t, nil)
+		c := newBreakable(t, testcluster.Options{})
 		c.fill("b")
 		c.errors.Store("a", noSuchImage)
 		id := c.submitWith("d", map[string]string{"spark.mesos.dispatcher.driver.maxQueueTime": "5s"})
@@ -183,7 +185,7 @@ func TestAShortAbsenceOfTheOtherAgentFailsNoDriver(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
-				c := newBreakable(t, nil)
+				c := newBreakable(t, testcluster.Options{})
 				c.fill("b")
 				c.errors.Store("a", dockerIsDown)
 				id := c.submitWith("d", nil)
@@ -202,7 +204,7 @@ func TestAShortAbsenceOfTheOtherAgentFailsNoDriver(t *testing.T) {
 
 func TestADriverWaitsForALostAgentAfterAQuietTimeAndAFailover(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newBreakable(t, nil)
+		c := newBreakable(t, testcluster.Options{})
 		c.errors.Store("a", dockerIsDown)
 		time.Sleep(12 * time.Minute)
 		c.Must(c.Mesos.LoseAgent(c.agentID("b")))
@@ -220,7 +222,7 @@ func TestADriverWaitsForALostAgentAfterAQuietTimeAndAFailover(t *testing.T) {
 
 func TestADriverTriesTheSameAgentAgainIfNoOtherEverHasRoom(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newBreakable(t, nil)
+		c := newBreakable(t, oneNode)
 		c.fill("b")
 		c.errors.Store("a", dockerIsDown)
 		id := c.submitWith("d", nil)
@@ -245,7 +247,7 @@ func TestAWrongImageFailsSoonWithTheWordsOfTheRegistry(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
-				c := newBreakable(t, nil)
+				c := newBreakable(t, testcluster.Options{})
 				c.errors.Store("a", noSuchImage)
 				c.errors.Store("b", test.errorOnB)
 				id := c.submitWith("d", map[string]string{sparkconf.DriverConstraints.Name: test.constraints})
@@ -266,7 +268,7 @@ func TestAWrongImageFailsSoonWithTheWordsOfTheRegistry(t *testing.T) {
 // The next leader first hears of the failure from the master, which does not say why the task has failed.
 func TestAFailedLaunchIsRecognizedAfterAFailover(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newBreakable(t, nil)
+		c := newBreakable(t, testcluster.Options{})
 		c.errors.Store("a", dockerIsDown)
 		c.Mesos.SetFaults(localmesos.Faults{Launch: c.onLaunch, Event: func(_ string, e *scheduler.Event) localmesos.Action {
 			if e.Update != nil && e.Update.Status.GetReason() == mesos.REASON_CONTAINER_LAUNCH_FAILED {
@@ -307,7 +309,7 @@ func (c *breakable) loseRegistry() (plain, supervised string) {
 
 func TestDriversOutliveTheRegistryOfTheMasters(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newBreakable(t, nil)
+		c := newBreakable(t, oneNode)
 		plain, supervised := c.loseRegistry()
 		time.Sleep(9 * time.Minute)
 		assert.Contains(t, c.driver(plain).Reason, "Mesos does not know its agent "+c.agentID("a"))
@@ -337,7 +339,7 @@ func TestDriversOutliveTheRegistryOfTheMasters(t *testing.T) {
 
 func TestADriverWhoseAgentStaysUnknownIsLostAfterTenMinutes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newBreakable(t, nil)
+		c := newBreakable(t, testcluster.Options{})
 		plain, supervised := c.loseRegistry()
 		time.Sleep(5 * time.Minute)
 		c.WaitReady().Crash()
@@ -358,7 +360,7 @@ func TestADriverWhoseAgentStaysUnknownIsLostAfterTenMinutes(t *testing.T) {
 
 func TestAKillDoesNotWaitForAnUnknownAgent(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newBreakable(t, nil)
+		c := newBreakable(t, testcluster.Options{})
 		plain, _ := c.loseRegistry()
 		c.Kill(c.WaitReady(), plain)
 		time.Sleep(time.Second)
@@ -368,7 +370,7 @@ func TestAKillDoesNotWaitForAnUnknownAgent(t *testing.T) {
 
 func TestDuringAHoldAnUnknownTaskIsLostAsInTheOldRelease(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newBreakable(t, map[string]string{sparkconf.HoldCommandSet.Name: "11"})
+		c := newBreakable(t, testcluster.Options{Conf: map[string]string{sparkconf.HoldCommandSet.Name: "11"}})
 		plain, _ := c.loseRegistry()
 		time.Sleep(time.Second)
 		assert.Equal(t, "the state", c.driver(plain).State, "LOST")

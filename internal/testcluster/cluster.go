@@ -23,6 +23,8 @@ import (
 
 // Options configure a cluster. The zero value starts three nodes and a Mesos with two agents, all with the default timers.
 type Options struct {
+	// Nodes is the number of nodes, at most three. Default: three.
+	Nodes int
 	// BeforeNodesStart is called after Mesos has started and before the first node does.
 	BeforeNodesStart func(*Cluster)
 
@@ -78,7 +80,7 @@ func New(t storetest.TB, opts Options) *Cluster {
 	c := &Cluster{
 		t: t, opts: opts, Journal: NewJournal(), Loopback: raftstore.TCP{},
 	}
-	master, network := opts.Master, storetest.Options{TCP: true}
+	master, network := opts.Master, storetest.Options{Nodes: opts.Nodes, TCP: true}
 	if master == "" {
 		c.startMesos()
 		master, network.Loopback = c.Mesos.Addr(), c.Loopback
