@@ -20,8 +20,9 @@ type persistentFault struct {
 	inject func(Injection) (heal func())
 }
 
-// maxDiskLatency is the most latency that a persistent fault adds to a disk. A sync then takes up to 2.8 s.
-const maxDiskLatency = 1400 * time.Millisecond
+// The latency that a persistent fault adds to a disk. A sync then takes up to twice as long. checkServingAtFullSpeed expects
+// the leader to give way, which is promised only while its syncs take over 200 ms.
+const minDiskLatency, maxDiskLatency = 210 * time.Millisecond, 1400 * time.Millisecond
 
 // mtuBlackhole is the impairment that drops packets larger than simnet.MTU.
 var mtuBlackhole = simnet.Link{MTUBlackholes: 1}
@@ -44,7 +45,7 @@ var persistentFaults = []persistentFault{
 	{"on a disk that has room only for votes", func(inj Injection) func() { return inj.Victim.fillLog() }},
 	{"on a flaky disk", func(inj Injection) func() { return inj.Victim.breakDisk(setFlaky) }},
 	{"on a slow disk", func(inj Injection) func() {
-		return inj.Victim.slowDown(inj.RNG.LogUniform(maxDiskLatency/10, maxDiskLatency))
+		return inj.Victim.slowDown(inj.RNG.LogUniform(minDiskLatency, maxDiskLatency))
 	}},
 	{"on a disk that gets ever slower", degradeDisk},
 	{"on a frozen file system", freezeFiles},
