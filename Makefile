@@ -114,8 +114,8 @@ endef
 # packages_with lists the packages with a test whose name starts with Test and a pattern, so that the others are not compiled.
 packages_with = $$(grep -rlE '^func Test$(1)' --include='*_test.go' . | xargs -n1 dirname | sort -u)
 
-# These packages start first, so that the others compile while their tests wait.
-FIRST := ./raftstore/internal/clustertest ./shuffle
+# These packages start first, so that the others compile while their tests wait, and so that none of them runs alone at the end.
+FIRST := ./raftstore/internal/clustertest ./shuffle ./internal/test/lint ./raftstore/operator
 # With the slow tests, these take longest. If they started late, they would run alone at the end.
 LONGEST := ./raftstore/internal/simulation ./raftstore/internal/storage ./internal/test/e2e
 # Slow tests run with SLOW=1, or if RUN selects them. They are those that call slow.Require, those

@@ -21,6 +21,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -199,6 +200,7 @@ func each(ids []string, do func(id string)) {
 // kills one of its executors while the leader dies. Every acknowledged request
 // takes effect, and all other executors keep running.
 func TestManyApplicationsOutliveTheLeader(t *testing.T) {
+	slow.Require(t)
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
 		leader := h.WaitReady()

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -179,6 +180,7 @@ func TestADriverThatWaitsTooLongForAnotherAgentSaysWhy(t *testing.T) {
 }
 
 func TestAShortAbsenceOfTheOtherAgentFailsNoDriver(t *testing.T) {
+	slow.Require(t)
 	for name, leave := range map[string]func(*localmesos.Mesos){
 		"it is disconnected":    func(*localmesos.Mesos) {},
 		"the registry is empty": (*localmesos.Mesos).LoseRegistry,
@@ -203,6 +205,7 @@ func TestAShortAbsenceOfTheOtherAgentFailsNoDriver(t *testing.T) {
 }
 
 func TestADriverWaitsForALostAgentAfterAQuietTimeAndAFailover(t *testing.T) {
+	slow.Require(t)
 	inVirtualTime(t, func(t *testing.T) {
 		c := newBreakable(t, testcluster.Options{})
 		c.errors.Store("a", dockerIsDown)
@@ -338,6 +341,7 @@ func TestDriversOutliveTheRegistryOfTheMasters(t *testing.T) {
 }
 
 func TestADriverWhoseAgentStaysUnknownIsLostAfterTenMinutes(t *testing.T) {
+	slow.Require(t)
 	inVirtualTime(t, func(t *testing.T) {
 		c := newBreakable(t, testcluster.Options{})
 		plain, supervised := c.loseRegistry()

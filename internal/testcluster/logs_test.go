@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -95,6 +96,7 @@ func (silentAgent) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestASilentAgentDoesNotLookLikeADeadCluster(t *testing.T) {
+	slow.Require(t)
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{Tune: func(d *dispatcher.Config, _ *raftstore.Config) {
 			d.ReadFile = (&sandbox.Reader{Master: func() string { return "http://m" }, Client: &http.Client{Transport: silentAgent{}}}).Read

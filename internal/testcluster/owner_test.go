@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 
@@ -109,6 +110,7 @@ func (h *hosting) id() string { return h.Leader().Store().Status().Cluster }
 var heldAt9 = map[string]string{sparkconf.HoldCommandSet.Name: "9"}
 
 func TestARestoredCopyStaysAwayWhileProductionRestarts(t *testing.T) {
+	slow.Require(t)
 	for name, conf := range map[string]map[string]string{"upgraded": nil, "held": heldAt9} {
 		subtest(t, name, func(t *testing.T) {
 			production := newSite(t, conf)

@@ -148,6 +148,7 @@ func TestAQueueGetsNoUnixUserThatSeparatesNothing(t *testing.T) {
 }
 
 func TestAMisconfiguredNodeLaunchesNothingWhileAQueueHasAUnixUser(t *testing.T) {
+	slow.Require(t)
 	withTaskUser := func(name string) func(*node.Config) {
 		return func(cfg *node.Config) {
 			conf := cfg.Spark.Map()

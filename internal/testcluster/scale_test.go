@@ -66,6 +66,7 @@ func crowd(t *testing.T, d scale.Drivers, agents, driversPerAgent int) (*testclu
 // is complete after a crash, after a snapshot was sent to a node, and in the
 // lists.
 func TestALargeStateSurvivesCrashesAndSnapshots(t *testing.T) {
+	slow.Require(t)
 	t.Parallel()
 	t.Run("small", func(t *testing.T) { largeStateSurvives(t, scale.Drivers{Finished: 2_000, Queued: 600}, 60) })
 	t.Run("large", func(t *testing.T) {

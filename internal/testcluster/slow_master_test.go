@@ -88,6 +88,7 @@ func TestAFailoverTakesOneAnswerOfASlowMaster(t *testing.T) {
 }
 
 func TestAnUnansweredHeirKillsNoUnknownTaskUntilItIsConfirmed(t *testing.T) {
+	slow.Require(t)
 	inVirtualTime(t, func(t *testing.T) {
 		s := newSite(t, nil)
 		s.halt()
@@ -127,6 +128,7 @@ func TestAnOperatorEndsTheWaitForASlowMaster(t *testing.T) {
 }
 
 func TestProductionTakesItsFrameworkBackFromAnUnansweredCopy(t *testing.T) {
+	slow.Require(t)
 	inVirtualTime(t, func(t *testing.T) {
 		s := newSite(t, nil)
 		undisturbed := s.keepsTasks()
@@ -141,6 +143,7 @@ func TestProductionTakesItsFrameworkBackFromAnUnansweredCopy(t *testing.T) {
 }
 
 func TestAReplacedClusterThatIsNotAnsweredSparesItsHeirsTasks(t *testing.T) {
+	slow.Require(t)
 	held := map[string]string{sparkconf.HoldCommandSet.Name: "10"}
 	for name, conf := range map[string]map[string]string{"upgraded": nil, "held": held} {
 		subtest(t, name, func(t *testing.T) {
@@ -235,6 +238,7 @@ func TestAnApplicationWithAnotherClustersFrameworkKillsNothingWithoutAnAnswer(t 
 }
 
 func TestAHeldCopyKeepsWaitingForTheAnswer(t *testing.T) {
+	slow.Require(t)
 	inVirtualTime(t, func(t *testing.T) {
 		s := newSite(t, map[string]string{sparkconf.HoldCommandSet.Name: "10"})
 		undisturbed := s.keepsTasks()
@@ -289,6 +293,7 @@ func TestALeaderSubscribesAlthoughItsQuestionBlocksTheMaster(t *testing.T) {
 }
 
 func TestOutputIsFollowedToItsEndAlthoughTheMasterIsSlow(t *testing.T) {
+	slow.Require(t)
 	for _, delay := range []time.Duration{7 * time.Second, 50 * time.Second} {
 		t.Run(delay.String(), func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
@@ -312,6 +317,7 @@ func TestOutputIsFollowedToItsEndAlthoughTheMasterIsSlow(t *testing.T) {
 }
 
 func TestAgentsAreListedFromTheLogWhileTheMasterHangs(t *testing.T) {
+	slow.Require(t)
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
 		h.WaitReady()

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -143,6 +144,7 @@ func TestARepeatedTeardownSparesAnApplicationThatRegistersMeanwhile(t *testing.T
 }
 
 func TestATeardownThatKeepsFailingDelaysNoOther(t *testing.T) {
+	slow.Require(t)
 	inVirtualTime(t, func(t *testing.T) {
 		var revoked atomic.Bool
 		h := newHosting(t, intercepting(func(app string, gate func(context.Context) error, connect connectFunc) (backend.Mesos, error) {
@@ -163,6 +165,7 @@ func TestATeardownThatKeepsFailingDelaysNoOther(t *testing.T) {
 }
 
 func TestARepeatedTeardownWaitsLongerForASlowMaster(t *testing.T) {
+	slow.Require(t)
 	inVirtualTime(t, func(t *testing.T) {
 		var slow atomic.Bool
 		h := newHosting(t, intercepting(func(_ string, gate func(context.Context) error, connect connectFunc) (backend.Mesos, error) {

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -75,10 +76,11 @@ func TestReleasedRetiredClusterStaysRetiredUntilItIsReinstated(t *testing.T) {
 	})
 }
 
-// withReleasedCluster runs a test on a copy of a folder, for each release whose data has it.
+// withReleasedCluster runs a test on a copy of a folder, for each release whose data has it. The quick tests take only the latest.
 func withReleasedCluster(t *testing.T, folder string, test func(*testing.T, releasedData)) {
 	t.Parallel()
-	for _, r := range released.With(t, folder) {
+	releases := released.With(t, folder)
+	for _, r := range slow.Sample(releases[len(releases)-1:], releases) {
 		t.Run(r.Commit, func(t *testing.T) {
 			d := releasedData{Release: r, t: t, dir: released.Folder(t, r.Commit, folder), master: port.Addr(t)}
 			var about struct{ Stopped time.Time }

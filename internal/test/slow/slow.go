@@ -4,7 +4,8 @@ package slow
 
 import "testing"
 
-// Require skips a test under -short. Call it first in a test that needs more than a few seconds.
+// Require skips a test under -short. Call it first in a test that needs more than a few seconds, or that runs a cluster
+// for minutes of virtual time.
 func Require(t *testing.T) {
 	t.Helper()
 	if testing.Short() {

@@ -58,8 +58,9 @@ func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
 
 // A fault hits a random agent, and the drivers may all be on another, so each is injected several times.
 func TestDriversSurviveBrokenAgentsAndEmptyRegistries(t *testing.T) {
+	slow.Require(t)
 	// A fault matters only if its agent has a driver, which is so for about half of the seeds.
-	sim.ForSeeds(t, slow.Sample(1, 6), func(t *testing.T, seed uint64) {
+	sim.ForSeeds(t, 6, func(t *testing.T, seed uint64) {
 		sim.Run(t, seed, sim.DefaultHardware, newProgram, func(w *sim.World) {
 			for _, fault := range slices.Repeat([]string{"broken-agent", "empty-registry"}, 3) {
 				w.AwaitHealthy()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -204,6 +205,7 @@ func TestAReplacedNodeStaysStoppedUntilItIsRevived(t *testing.T) {
 }
 
 func TestAMistakenRecoveryStopsNoOtherNode(t *testing.T) {
+	slow.Require(t)
 	for name, slip := range map[string]func(*site){
 		"of the leader": func(s *site) {
 			s.n2.Lead()
@@ -508,6 +510,7 @@ type drilledList struct {
 func (l *drilledList) StartDrill() { l.started = true }
 
 func TestADrillOnCopiesDoesNotStopTheOriginal(t *testing.T) {
+	slow.Require(t)
 	const realFirst, oneForgotten = "after a real recovery of the copies", "with a real recovery of one copy"
 	for _, name := range []string{"as intended", realFirst, oneForgotten} {
 		t.Run(name, func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -60,6 +61,7 @@ func TestALeaderThatHasMissedAFindingStillEndsIt(t *testing.T) {
 }
 
 func TestAFindingOutlastsRestartsOfAllNodesUntilARepair(t *testing.T) {
+	slow.Require(t)
 	InVirtualTime(t, func(t *testing.T) {
 		meters := Meters{}
 		c := newStores(t, storetest.Options{Tune: meters.Attach})

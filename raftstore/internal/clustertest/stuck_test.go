@@ -304,6 +304,7 @@ func TestANodeThatHasJustSteppedDownLetsTheOthersWin(t *testing.T) {
 }
 
 func TestACommandThatIsSlowOnEveryNodeMovesNoLeadership(t *testing.T) {
+	slow.Require(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ leader, followers time.Duration }{
 		"equally":                         {30 * time.Second, 30 * time.Second},

@@ -29,7 +29,8 @@ func scenario(t *testing.T, name string, script func(w *sim.World)) {
 
 // The faults last long enough for the kernel's and raft's pauses to grow to ten seconds or more.
 func TestAllNodesServeSoonAfterALongFault(t *testing.T) {
-	for _, fault := range []string{"switch", "power", "full-disk", "new-disk"} {
+	faults := []string{"switch", "power", "full-disk", "new-disk"}
+	for _, fault := range slow.Sample(faults[:2], faults) {
 		scenario(t, fault, func(w *sim.World) {
 			w.Inject(fault, w.Follower(), 27*time.Second)
 			w.CheckServing(sim.ServeTimeout, w.Hosts()...)

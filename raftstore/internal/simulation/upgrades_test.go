@@ -18,7 +18,7 @@ import (
 // acknowledged command may change, no effect may get a second ID, and all nodes must end with one state. Every fourth seed
 // instead runs several builds side by side, under all faults of the simulator.
 func TestUpgrades(t *testing.T) {
-	sim.ForSeeds(t, slow.Sample(2, 10), func(t *testing.T, seed uint64) {
+	sim.ForSeeds(t, slow.Sample(1, 10), func(t *testing.T, seed uint64) {
 		if seed%4 == 0 {
 			sim.Trial{
 				Seed: seed, Rounds: slow.Sample(2, 5), PersistentRounds: slow.Sample(2, 4), NoDataLoss: true,

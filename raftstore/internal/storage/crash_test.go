@@ -126,7 +126,7 @@ func atEachSync(t *testing.T, sample int, test func(c *crashingNode, arm func(),
 	}
 }
 
-func TestAFaultAtAnySyncLosesNothing(t *testing.T) { sampleAndAll(t, 19, interruptLife) }
+func TestAFaultAtAnySyncLosesNothing(t *testing.T) { sampleAndAll(t, 37, interruptLife) }
 
 func interruptLife(t *testing.T, sample int) {
 	var after []string // each step

@@ -109,7 +109,7 @@ func (r *trial) try(path string, h harm, allowed ...string) {
 	}
 }
 
-func TestDamageAtAnyPositionIsNoticedOrHarmless(t *testing.T) { sampleAndAll(t, 127, damageFiles) }
+func TestDamageAtAnyPositionIsNoticedOrHarmless(t *testing.T) { sampleAndAll(t, 251, damageFiles) }
 
 func damageFiles(t *testing.T, sample int) {
 	for i := range 8 {
