@@ -7,14 +7,12 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
 // Two drivers take an agent each, and leave too little for an executor. Every node says so, also under the next
 // leader, and the remedy works.
 func TestADeadlockIsReportedUntilItIsResolved(t *testing.T) {
-	slow.Require(t)
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
 		leader := h.WaitReady()

@@ -69,10 +69,7 @@ func TestALargeStateSurvivesCrashesAndSnapshots(t *testing.T) {
 	slow.Require(t)
 	t.Parallel()
 	t.Run("small", func(t *testing.T) { largeStateSurvives(t, scale.Drivers{Finished: 2_000, Queued: 600}, 60) })
-	t.Run("large", func(t *testing.T) {
-		slow.Require(t)
-		largeStateSurvives(t, scale.Drivers{Finished: 20_000, Queued: 4_000}, 400)
-	})
+	t.Run("large", func(t *testing.T) { largeStateSurvives(t, scale.Drivers{Finished: 20_000, Queued: 4_000}, 400) })
 }
 
 func largeStateSurvives(t *testing.T, d scale.Drivers, agents int) {

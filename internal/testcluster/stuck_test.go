@@ -7,12 +7,10 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
 func TestAKilledDriverIsStuckOnlyAfterItsGracePeriod(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	const key = "spark.mesos.dispatcher.driver.killGracePeriod"
 	for name, tc := range map[string]struct{ nodes, driver map[string]string }{

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
@@ -250,7 +249,6 @@ func paidPurchase(number int) purchase { return purchase{Number: number, Cents: 
 const oneChargeLess = `the number of messages that a command of the kind "buy" adds to the outbox "charges" was 1, but is now 0`
 
 func TestLogicChangesOnAllNodesOnceAllHaveTheRelease(t *testing.T) {
-	slow.Require(t)
 	InBothFormats(t, func(t *testing.T, f DataFormat) {
 		c := newStores(t, storetest.Options{Tune: f.Set})
 		first := c.Nodes[0]
