@@ -112,6 +112,7 @@ func TestCheckLogicNamesTheFirstCommandThatIsHandledDifferently(t *testing.T) {
 
 // The file was written by release 0.8.0 of this package, for the first release of inn.
 func TestCheckLogicAcceptsRightChanges(t *testing.T) {
+	slow.Require(t)
 	const dir = "testdata/logs"
 	assert.Equal(t, "the number of files", len(assert.Must(os.ReadDir(dir))), 1)
 	changed := innRules{refuseFree: true, surcharge: 100}

@@ -8,11 +8,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // TestCompatibilityTableNamesCodeThatRuns checks that no rule is only covered by tests of code that
 // the program never calls. Rules that only hold for Go programs have to mention the library.
 func TestCompatibilityTableNamesCodeThatRuns(t *testing.T) {
+	slow.Require(t)
 	uses := usesOfModule(t)
 	raw, err := os.ReadFile(filepath.Join(moduleRoot(t), rulesDoc))
 	if err != nil {

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strconv"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // linuxOnly matches paths, addresses and commands that compile for macOS, but do not work there.
@@ -29,6 +31,7 @@ var needLinux = map[string]string{
 }
 
 func TestFilesForMacOSUseNothingThatOnlyLinuxHas(t *testing.T) {
+	slow.Require(t)
 	macOS := build.Default
 	macOS.GOOS = "darwin"
 	root := moduleRoot(t)

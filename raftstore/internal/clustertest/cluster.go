@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -122,10 +123,11 @@ func VirtualCluster(t *testing.T, opts storetest.Options) *Cluster {
 func LAN(opts storetest.Options) storetest.Options { return withProfile(raftstore.LAN, opts) }
 
 // InBothFormats runs test within InVirtualTime once for each data format. The test must configure its clusters with f.
+// Under -short, only format 2 is run.
 func InBothFormats(t *testing.T, test func(t *testing.T, f DataFormat)) {
 	t.Helper()
 	t.Parallel()
-	for _, f := range []DataFormat{1, 2} {
+	for _, f := range slow.Sample([]DataFormat{2}, []DataFormat{1, 2}) {
 		t.Run(fmt.Sprint("format=", f), func(t *testing.T) {
 			InVirtualTime(t, func(t *testing.T) { test(t, f) })
 		})
