@@ -127,6 +127,7 @@ func TestARescueLeavesOutNoCommandThatWasAcknowledged(t *testing.T) {
 		leader := c.Leader()
 		assert.Must(p.write.Do(c.Ctx(), leader.Inside(), "bad only in the next release"))
 		leader.Crash()
+		c.Applied() // The other nodes run the same code, and would panic if they had yet to apply the command.
 		p.panics.Store(true)
 		out := run(t, cli, 1, "was executed, but now is not", "recover", "-data-dir", leader.Dir, "-skip-panics", "-yes")
 		assert.Equal(t, "the output", out, "")
