@@ -4,6 +4,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"os/signal"
 	"strings"
 	"syscall"
 	"testing"
@@ -140,6 +141,11 @@ func TestWhichCommandsInDockerStayItsFirstProcess(t *testing.T) {
 }
 
 func TestADriverInDockerGetsItsStopSignalOnceAndKeepsItsExitStatus(t *testing.T) {
+	// A script's background jobs, such as `make test &`, ignore SIGINT. The driver's shell would inherit that, and could not
+	// trap the signal. If this process handles the signal, its children get the default action instead.
+	if signal.Ignored(syscall.SIGINT) {
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGINT)
+	}
 	const job = `trap 'echo got >>signals' TERM INT; : >ready; until [ -e signals ]; do sleep 0.05; done; sleep 0.5; exit 5`
 	for name, c := range map[string]struct {
 		script string
