@@ -40,7 +40,12 @@ type opener struct {
 //
 // Errors: ErrLocked, ErrWrongNode, ErrWrongVersion, ErrTooOld, ErrAddrInUse, ErrReplaced, ErrLogicChanged,
 // *KeyError, *DamagedError, or a description of what is wrong with cfg.
-func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
+func Open(ctx context.Context, cfg Config, m Machine) (*Store, error) {
+	return openWithTasks(ctx, cfg, m, func(*Store) {})
+}
+
+// openWithTasks implements Open. Its last step is startTasks, in which the caller may add goroutines to the node's Background.
+func openWithTasks(ctx context.Context, cfg Config, m Machine, startTasks func(*Store)) (_ *Store, err error) {
 	defer exportError(&err)
 	if v, ok := m.(Versioner); ok && cfg.Version == 0 {
 		cfg.Version = v.CommandVersion()
@@ -88,13 +93,20 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 	if err = cmp.Or(o.allowRollback(), s.replay.check(), s.logic.open()); err != nil {
 		return nil, err
 	}
+	// Once raft runs, the node can stop by itself, for example during the replay. The rest of the start counts as background work,
+	// so that such a shutdown also waits for the goroutines that have yet to be launched.
+	s.node.Background.Add(1)
 	if err = o.openRaft(); err != nil {
 		return nil, err
 	}
 	o.start()
 	// From here on, goroutines are running, so only a full shutdown can release everything.
 	undo = nil
-	if err := s.membership.Start(ctx); err != nil {
+	if err = s.membership.Start(ctx); err == nil {
+		startTasks(s)
+	}
+	s.node.Background.Done()
+	if err != nil {
 		s.Crash()
 		return nil, err
 	}

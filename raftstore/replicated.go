@@ -109,11 +109,17 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	if r.machine.build, err = buildOf(resolved); err != nil {
 		return nil, err
 	}
-	// Open gets the raw cfg, because it applies the defaults itself and must see what was left unset: only a zero
+	// openWithTasks gets the raw cfg, because it applies the defaults itself and must see what was left unset: only a zero
 	// DiskDeadline makes the deadline adaptive.
-	if r.Store, err = Open(ctx, cfg, r.machine); err != nil {
+	if _, err := openWithTasks(ctx, cfg, r.machine, func(s *Store) { r.start(s, program) }); err != nil {
 		return nil, err
 	}
+	return r, nil
+}
+
+// start connects r to its store, and launches the background goroutines that the program needs.
+func (r *replicated) start(s *Store, program typed.Program) {
+	r.Store = s
 	r.sender = r.newSender()
 	r.maintainServing()
 	r.node.Background.Go(func() { r.sender.Run(r.node.Closing) })
@@ -127,7 +133,6 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	if len(program.Kinds) > 0 {
 		r.epochs.startTask(r.recordKinds)
 	}
-	return r, nil
 }
 
 // maintainServing sets r.serving, and starts a goroutine that ends that context when the node is removed or closes.
