@@ -24,6 +24,7 @@ func TestANodeKeepsLosingTheLeadershipOnlyAfterSeveralHandoversThatDidNotLast(t 
 		"the second one lasts":    {tenures: []time.Duration{brief, lasting}, pause: time.Second},
 		"it hands over itself":    {tenures: []time.Duration{brief, brief}, pause: time.Second, handsBack: true},
 	}, func(g *rig, s series) {
+		var fallSilent func()
 		for _, tenure := range s.tenures {
 			request := &raft.TimeoutNowRequest{RPCHeader: g.n2.header()}
 			g.want("the handover", g.n2.trans.TimeoutNow("n1", "n1", request, new(raft.TimeoutNowResponse)), nil)
@@ -35,10 +36,16 @@ func TestANodeKeepsLosingTheLeadershipOnlyAfterSeveralHandoversThatDidNotLast(t 
 				g.begin(func() error { return g.Transfer(g.ctx(), "n2") })
 				g.until("the transfer", func() bool { return g.n2.count("TimeoutNow") > before })
 			}
-			g.n2.lead()
+			fallSilent = g.n2.lead()
 			time.Sleep(s.pause)
 		}
 		g.must(g.campaigner.keepsLosingLeadership() == s.keepsLosing, "want keepsLosingLeadership to be %v", s.keepsLosing)
+		if s.keepsLosing { // a node with slow links spends much of its time asking for pre-votes
+			g.play(script{abstains: true})
+			fallSilent()
+			g.until("the node to campaign", func() bool { return g.node.Raft.State() == raft.Candidate })
+			g.must(g.campaigner.keepsLosingLeadership(), "the node wants the leadership again while it campaigns")
+		}
 		time.Sleep(maxHandoverGap)
 		g.must(!g.campaigner.keepsLosingLeadership(), "the series has not expired")
 	})

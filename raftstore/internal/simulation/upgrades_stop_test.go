@@ -154,7 +154,8 @@ func TestTheClusterServesAlthoughTheBestStateIsOnANodeThatKeepsLosingTheLeadersh
 		}
 		restart()
 		putBack()
-		s.CheckServing(afterOverlappingFaults, s.Others(jittery)...)
+		// docs/promises.md allows more than the usual time for this fault. The time depends on the random delays.
+		s.CheckServing(2*afterOverlappingFaults, s.Others(jittery)...)
 		setLinks(0, 0)
 	}
 	for seed := range uint64(slow.Sample(2, 8)) { // by luck, the node sometimes does keep the leadership
