@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
 // stopper shuts the node down, on request or after a failure.
@@ -72,8 +74,9 @@ func (st *stopper) shutdown(ctx context.Context) error {
 	// 1. Reject new calls, and let the running ones finish while raft can still complete them. A switch of builds is such a
 	// call, so a handover that may need one comes first.
 	st.handOverBeforeStop(ctx)
+	st.node.LeaderTasks.Close()
 	st.node.Gate.Close()
-	st.waitIdle(ctx)
+	waitIdle(ctx, &st.node.Gate)
 
 	// 2. Hand leadership over, so that the others need neither a timer nor the crash
 	// detector. Calls that still wait after that give up.
@@ -86,10 +89,10 @@ func (st *stopper) shutdown(ctx context.Context) error {
 
 	// 3. Cancel the leader tasks and wait for them. Anything they still call returns ErrClosed.
 	st.node.Leadership.Close()
-	waitFor(ctx, shutdownTimeout, &st.leader.tasks)
+	waitIdle(ctx, &st.node.LeaderTasks)
 
 	// 4. Wait for the calls that have just given up. After them, nothing more is passed to raft, and nothing is answered.
-	st.waitIdle(context.Background())
+	waitIdle(context.Background(), &st.node.Gate)
 	st.snapshotAtStop(ctx)
 	go func() {
 		<-st.node.Gate.Idle
@@ -118,15 +121,16 @@ func (st *stopper) shutdown(ctx context.Context) error {
 		return ErrDiskStalled
 	}
 	st.mux.Wait()
-	waitFor(context.Background(), shutdownTimeout, &st.node.Background)
+	st.node.Background.Close()
+	waitIdle(context.Background(), &st.node.Background)
 	st.metrics.unregister()
 	return errors.Join(err, st.storage.Close(shutdownTimeout))
 }
 
-// waitIdle waits until the running calls have left the gate, for at most shutdownTimeout or until ctx ends.
-func (st *stopper) waitIdle(ctx context.Context) {
+// waitIdle waits until the running calls have left a closed gate, for at most shutdownTimeout or until ctx ends.
+func waitIdle(ctx context.Context, gate *raftnode.Gate) {
 	select {
-	case <-st.node.Gate.Idle:
+	case <-gate.Idle:
 	case <-ctx.Done():
 	case <-time.After(shutdownTimeout):
 	}
@@ -161,17 +165,4 @@ func (st *stopper) failAndExit(err error) {
 		st.fail(err)
 	}
 	runtime.Goexit()
-}
-
-// waitFor waits for wg, and returns false if ctx ends or the timeout passes first.
-func waitFor(ctx context.Context, timeout time.Duration, wg *sync.WaitGroup) bool {
-	done := make(chan struct{})
-	go func() { wg.Wait(); close(done) }()
-	select {
-	case <-done:
-		return true
-	case <-ctx.Done():
-	case <-time.After(timeout):
-	}
-	return false
 }

@@ -100,3 +100,18 @@ func TestANodeWaitsUntilASlowFollowerHasLearnedOfItsStop(t *testing.T) {
 		g.must(learned.Load(), "the node has given up, although n3 was about to respond")
 	})
 }
+
+func TestRunWhileLeaderIsRefusedAsSoonAsCloseHasBegun(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.play(storesAfter(func() { time.Sleep(time.Second) }))
+		command := g.begin(func() error { return g.do("x") })
+		closing := g.begin(func() error { return g.Close(g.ctx()) })
+		err := g.RunWhileLeader(g.ctx(), func(context.Context, uint64) error {
+			g.t.Error("a task has started during Close")
+			return nil
+		})
+		g.want("RunWhileLeader", err, ErrClosed)
+		g.want("the command", command(), nil)
+		g.want("Close", closing(), nil)
+	})
+}

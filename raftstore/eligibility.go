@@ -105,7 +105,13 @@ func (ec *eligibilityChecker) checkMembers(ctx context.Context) {
 	if ec.node.Gate.Ctx.Err() == nil {
 		wg.Go(func() { ec.checkSelf(checkCtx, maxCheckAge, maxCheckAge) })
 	}
-	waitFor(ctx, shutdownTimeout, &wg) // the program's functions may ignore their context
+	done := make(chan struct{})
+	go func() { wg.Wait(); close(done) }()
+	select {
+	case <-done:
+	case <-ctx.Done():
+	case <-time.After(shutdownTimeout): // the program's functions may ignore their context
+	}
 }
 
 // Able serves a leader's question whether this node could lead with req.Duties, and fails if it could not. With

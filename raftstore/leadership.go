@@ -3,7 +3,6 @@ package raftstore
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -44,8 +43,7 @@ type epochRunner struct {
 
 // leaderState is what a node keeps for the times when it leads.
 type leaderState struct {
-	tasks        sync.WaitGroup // the running calls of RunWhileLeader, for Close
-	watchedTasks progress.Tasks // the work within those calls that must keep moving
+	watchedTasks progress.Tasks // the work within calls of RunWhileLeader that must keep moving
 	restoreLock  longlock.Mutex // held during a restore, and by whatever must not disturb one
 	fence        stampFence     // closed while a restore replaces the state
 }
@@ -97,14 +95,10 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 
 // runWhileLeader implements RunWhileLeader.
 func (er *epochRunner) runWhileLeader(ctx context.Context, lead func(ctx context.Context, term uint64) error) error {
-	if !er.node.Gate.Enter() {
+	if !er.node.LeaderTasks.Enter() {
 		return ErrClosed
 	}
-	// Register inside the gate, so that Close waits for this call. But don't stay inside, because Close waits for the gate
-	// before it ends the leadership.
-	er.leader.tasks.Add(1)
-	er.node.Gate.Leave()
-	defer er.leader.tasks.Done()
+	defer er.node.LeaderTasks.Leave()
 	backoff := retry.Exponential{Min: minTaskPause, Max: maxTaskPause}
 	for {
 		ep, term, changed := er.node.Leadership.Watch()

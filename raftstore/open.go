@@ -95,7 +95,7 @@ func openWithTasks(ctx context.Context, cfg Config, m Machine, startTasks func(*
 	}
 	// Once raft runs, the node can stop by itself, for example during the replay. The rest of the start counts as background work,
 	// so that such a shutdown also waits for the goroutines that have yet to be launched.
-	s.node.Background.Add(1)
+	s.node.Background.Enter() // cannot fail, because no shutdown has begun
 	if err = o.openRaft(); err != nil {
 		return nil, err
 	}
@@ -105,7 +105,7 @@ func openWithTasks(ctx context.Context, cfg Config, m Machine, startTasks func(*
 	if err = s.membership.Start(ctx); err == nil {
 		startTasks(s)
 	}
-	s.node.Background.Done()
+	s.node.Background.Leave()
 	if err != nil {
 		s.Crash()
 		return nil, err

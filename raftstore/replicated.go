@@ -44,6 +44,7 @@ type replicated struct {
 	backlog backlog
 	sender  *sender.Sender // this node's client session
 	feed    feed.Feed      // the latest commands, for Watch
+	handle  nodeHandle
 	// observedIndex is a committed log index that covers every command that was acknowledged before this node started, or
 	// by its Do. It is 0 until the node has heard from a leader.
 	observedIndex watermark
@@ -84,7 +85,7 @@ func Replicate[S, C, R any](ctx context.Context, cfg Config, apply func(*S, C) (
 	if err != nil {
 		return nil, err
 	}
-	return &Replicated[S, C, R]{Store: r.Store, inner: r, nodeHandle: r.handle()}, nil
+	return &Replicated[S, C, R]{Store: r.Store, inner: r, nodeHandle: r.handle}, nil
 }
 
 // replicate is Replicate without type parameters. timers is the type of Timers for the program's commands.
@@ -133,6 +134,7 @@ func (r *replicated) start(s *Store, program typed.Program) {
 	if len(program.Kinds) > 0 {
 		r.epochs.startTask(r.recordKinds)
 	}
+	r.handle = r.newHandle()
 }
 
 // maintainServing sets r.serving, and starts a goroutine that ends that context when the node is removed or closes.
@@ -184,8 +186,8 @@ type (
 	kindHandle = inside.Handle[typed.Kind]
 )
 
-// handle returns this node's nodeHandle, and starts to watch over the outboxes that use it. It must be called only once.
-func (r *replicated) handle() nodeHandle {
+// newHandle returns this node's nodeHandle, and starts to watch over the outboxes that use it. It must be called only once.
+func (r *replicated) newHandle() nodeHandle {
 	conversions, _ := conversionsFor(r.machine.program, r.cfg.Conversions) // replicate has reported the error
 	node := &inside.Node{
 		Conversions: conversions,

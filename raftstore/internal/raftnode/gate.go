@@ -51,6 +51,22 @@ func (g *Gate) Reenter() {
 	g.running++
 }
 
+// Go runs f in a new goroutine, which counts as a call unless Idle is closed already. It may be called at any time, whereas a
+// sync.WaitGroup must not grow from zero while someone waits for it.
+func (g *Gate) Go(f func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.closed && g.running == 0 {
+		go f()
+		return
+	}
+	g.running++
+	go func() {
+		defer g.Leave()
+		f()
+	}()
+}
+
 // Leave ends a call that Enter or Reenter has registered.
 func (g *Gate) Leave() {
 	g.mu.Lock()

@@ -20,11 +20,12 @@ type Node struct {
 	// NewNotLeaderError creates a raftstore.NotLeaderError, which this package cannot import.
 	NewNotLeaderError func(leader Peer) error
 
-	// A shutdown goes through these in order: it closes Gate, Closing and Stopped, and then waits for Background.
-	Gate       Gate           // counts the calls in progress
-	Closing    chan struct{}  // when closed, calls that are still waiting give up
-	Stopped    chan struct{}  // when closed, background goroutines return
-	Background sync.WaitGroup // counts those goroutines
+	// A shutdown closes these in order. It waits for Gate, then for LeaderTasks, and finally for Background.
+	LeaderTasks Gate          // counts the calls of RunWhileLeader, which can outlast the other calls
+	Gate        Gate          // counts the other calls in progress
+	Closing     chan struct{} // when closed, calls that are still waiting give up
+	Stopped     chan struct{} // when closed, background goroutines return
+	Background  Gate          // counts those goroutines
 
 	futures      chan queuedFuture            // from Enqueue to RunFutureLoop
 	pendingWrite atomic.Pointer[PendingWrite] // nil if raft's whole log is durable
@@ -43,6 +44,8 @@ func New(id string, log *slog.Logger, newNotLeaderError func(leader Peer) error)
 	}
 	n.position.Store(new(positions))
 	n.Gate.init()
+	n.LeaderTasks.init()
+	n.Background.init()
 	n.Leadership.init()
 	return n
 }
