@@ -44,7 +44,7 @@ func TestANodeKeepsLosingTheLeadershipOnlyAfterSeveralHandoversThatDidNotLast(t 
 			g.play(script{abstains: true})
 			fallSilent()
 			g.until("the node to campaign", func() bool { return g.node.Raft.State() == raft.Candidate })
-			g.must(g.campaigner.keepsLosingLeadership(), "the node wants the leadership again while it campaigns")
+			g.must(g.logic.standing().Unable, "the node tells the winners of elections that it can take over")
 		}
 		time.Sleep(maxHandoverGap)
 		g.must(!g.campaigner.keepsLosingLeadership(), "the series has not expired")

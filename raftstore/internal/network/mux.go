@@ -123,9 +123,13 @@ func (m *Mux) SetHandlers(h Handlers) {
 	}
 }
 
-// Start begins to accept connections.
+// Start begins to accept connections. It does nothing after Close, when Wait may already be running.
 func (m *Mux) Start() {
-	m.wg.Go(m.acceptLoop)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.conns != nil {
+		m.wg.Go(m.acceptLoop)
+	}
 }
 
 // acceptLoop accepts connections until the Mux is closed, and serves each on a goroutine of its own.

@@ -67,7 +67,7 @@ func (g *Gate) Go(f func()) {
 	}()
 }
 
-// Leave ends a call that Enter or Reenter has registered.
+// Leave ends a call that Enter, Reenter or Go has registered.
 func (g *Gate) Leave() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
