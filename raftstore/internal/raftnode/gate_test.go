@@ -20,7 +20,9 @@ func TestAClosedGateCountsNewGoroutinesUntilItIsIdle(t *testing.T) {
 				return false
 			}
 		}
-		first, second, late := make(chan struct{}), make(chan struct{}), make(chan struct{})
+		first := make(chan struct{})
+		second := make(chan struct{})
+		late := make(chan struct{})
 		g.Go(func() { <-first })
 		g.Close()
 		g.Go(func() { <-second })
