@@ -9,9 +9,9 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/board"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 

@@ -11,11 +11,11 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload/fetch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesossize"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/planner"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/fetch"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 

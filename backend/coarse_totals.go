@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // This file has the request for a number of executors of each resource profile, and converts it to the form that the

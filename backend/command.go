@@ -11,9 +11,9 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/taskuser"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/taskuser"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 

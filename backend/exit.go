@@ -8,7 +8,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/taskfault"
 )
 
 // Exit describes how an executor exited on its own.

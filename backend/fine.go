@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // This file has the API of fine-grained mode. The leader's side starts in fine_policy.go, which follows a task from the

@@ -6,7 +6,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesossize"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 

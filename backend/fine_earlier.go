@@ -8,7 +8,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/taskuser"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/taskuser"
 )
 
 // Executors outlive an upgrade of the nodes, and Mesos gives them only tasks that describe them as they were started.

@@ -5,8 +5,8 @@ import (
 	"math"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/container"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/taskfault"
 )
 
 // This file finds Status.Problem, the most specific reason why no executor starts. It combines what the leader has

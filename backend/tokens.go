@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
 // Tokens are the delegation tokens of an application, in the form that its

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // App is an application in client mode: a framework of its own, with executors.

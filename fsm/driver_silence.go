@@ -1,8 +1,8 @@
 package fsm
 
 import (
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // This file decides what becomes of a driver whose agent is silent. Mesos then reports its task as TASK_UNREACHABLE, or

@@ -1,7 +1,7 @@
 package fsm
 
 import (
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 )
 
 // This file stores drivers. It keeps their indexes consistent, and limits the number of finished drivers.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // silentFields lists the fields of a driver that a command may change without an event. The leader wakes up only

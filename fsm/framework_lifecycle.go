@@ -3,8 +3,8 @@ package fsm
 import (
 	"cmp"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/lifecycle"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // Framework is a registration with Mesos: the dispatcher's own, or that of an application.

@@ -3,9 +3,9 @@ package fsm
 import (
 	"cmp"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/frameworkid"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // A restored or recovered cluster has the same framework ids as its original, and Mesos gives a framework to whoever

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // A queue that is below its guarantee may take room from the executors of other queues. The leader's planner chooses

@@ -7,7 +7,7 @@ import (
 	"github.com/tidwall/btree"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 )
 
 // This file decides which record is deleted when too many jobs have ended. Each restricted queue is one group, and all other

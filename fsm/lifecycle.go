@@ -4,8 +4,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/lifecycle"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // Lifecycle is one of this package's own tables, with strings for its states and

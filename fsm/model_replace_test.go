@@ -3,7 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // unended returns the drivers that have not ended, other than runs, oldest first.

@@ -3,8 +3,8 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // A cluster is paused by going back in time (see goBack), or by an operator. Until an operator resumes it, the leader

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // This file restricts a queue to the users in its Quota.AllowedUsers. A queue with an empty list is open to everybody.

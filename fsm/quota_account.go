@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/frameworkid"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // This file maintains the usage of each account, which quotas are applied to. Usage is not part of a snapshot. Apply

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // This file indexes the queued drivers by group. The index is not part of a snapshot. Apply updates it step by step,

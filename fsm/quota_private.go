@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"regexp"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // This file decides who sees the drivers, applications and schedules of a private queue. View.SeenBy returns a view that

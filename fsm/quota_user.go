@@ -3,7 +3,7 @@ package fsm
 import (
 	"cmp"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // This file keeps the Unix user of a queue (Quota.TaskUser) to the jobs of that queue's allowed users. A driver gets the user

@@ -3,7 +3,7 @@ package fsm
 import (
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 

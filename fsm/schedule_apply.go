@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule/scheduleoutcome"
 )
 
 // This file applies the commands that change schedules. Apply never evaluates a cron expression, because the nodes may

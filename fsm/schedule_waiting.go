@@ -3,7 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // This file maintains Schedule.Waiting. The list is shared with earlier versions of the schedule, so the methods that

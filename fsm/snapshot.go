@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/encoding/protodelim"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // A snapshot is an fsmpb.Header, followed by as many fsmpb.Records as the header counts, and a checksum. The header and

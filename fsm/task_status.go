@@ -1,7 +1,7 @@
 package fsm
 
 import (
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/fsmpb"
 )
 
 // This file defines the states that Mesos reports for the tasks of drivers and executors, and what a status proves.

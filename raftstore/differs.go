@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
 // A node of a Replicated that is known to differ gives no answer from its own state; see "Comparing states" in DESIGN.md.

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/build"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"

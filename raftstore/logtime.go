@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/stamps"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )

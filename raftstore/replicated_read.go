@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
 // Read calls read with the state, which contains everything that was acknowledged on any node

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registry"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/registry"
 )
 
 // An application is cleaned up in two steps, each on its own goroutine. runCleaner removes an expired application from

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/address"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/address"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/auth"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
 )
 
 // Config configures a [Service]. Start from [DefaultConfig] or [FromProperties]: [New] rejects a limit of zero

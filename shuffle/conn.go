@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/auth"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/auth"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/rpctls"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/auth"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/peeruser"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/peeruser"
 )
 
 // errConnectionEnded means that the peer's user can no longer be found.

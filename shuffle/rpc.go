@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/peeruser"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/peeruser"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registry"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/registry"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 

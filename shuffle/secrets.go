@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
 )
 
 // secretsFile provides the secrets in spark.shuffle.service.secretsFile, which has one "<application id> <secret>" per

@@ -18,9 +18,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registry"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/registry"
 )
 
 // This file has the life cycle of a Service and its two listeners: one accepts Spark's clients, whose connections

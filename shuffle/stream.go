@@ -9,7 +9,7 @@ import (
 	"unsafe"
 
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registry"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/registry"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
 

@@ -14,7 +14,7 @@ import (
 	execproto "github.com/mesos/mesos-go/api/v1/lib/executor"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/executor"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/tasks"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"

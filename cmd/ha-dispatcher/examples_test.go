@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/schedule"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/units"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/schedule"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units/units"
 )
 
 func TestEveryCommandHasAValidExample(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
 )
 
 func TestAHugeFileIsRefusedWithTheLimit(t *testing.T) {

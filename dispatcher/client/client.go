@@ -15,7 +15,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/httpclient"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient"
 )
 
 // Config configures a Client.

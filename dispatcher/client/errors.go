@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/httpclient"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/refusal"
 )
 
 // The errors that calls return. Test for them with errors.Is.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 

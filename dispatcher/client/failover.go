@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/httpclient"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/refusal"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
 // This file decides which server a call tries next, and when the call gives up. It also keeps the list of servers

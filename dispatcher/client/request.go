@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/checksummed"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/httpclient"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient/checksummed"
 )
 
 // This file sends requests. Client.do makes attempts at one server after another, in the order that a failover chooses.

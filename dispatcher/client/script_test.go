@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/httpclient"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 

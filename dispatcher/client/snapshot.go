@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/checksummed"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient/checksummed"
 )
 
 // This file saves and restores snapshots. They are streamed, and go to the leader's own address. Behind a proxy, a request

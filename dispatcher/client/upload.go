@@ -14,12 +14,12 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload/local"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/refusal"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/local"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/uploadref"
 )
 
 // This file uploads a submission's local files. Files are identified by their SHA-256, so the client first asks which

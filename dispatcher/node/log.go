@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/logging"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/logging"
 )
 
 // redactingHandler is a slog.Handler that removes secrets from records before the embedding program's own handler gets

@@ -21,8 +21,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 

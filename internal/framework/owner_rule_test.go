@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 

@@ -1,6 +1,6 @@
 package sparkconf
 
-import "github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+import "github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
 
 // This file declares the properties that start with MesosPrefix: those of Spark 3.5.1, and this project's extensions,
 // whose Since is "ext". Each declaration calls the constructor for its type in typed.go, which also adds the key to

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 )
 
 // This file parses the values of properties in Spark's syntax.

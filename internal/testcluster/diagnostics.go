@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 )
 
 // This file keeps the end of the nodes' log, and prints it with the state of the cluster when a test fails.

@@ -14,8 +14,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
 )
 
 // This file derives the client's TLS configuration from the LIBPROCESS_SSL_* variables in the executor's environment.

@@ -14,8 +14,8 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler/calls"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesossize"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/internal/wire"
 )

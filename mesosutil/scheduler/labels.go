@@ -12,7 +12,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosapi/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/internal/wire"
 )
 

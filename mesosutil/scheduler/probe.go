@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesostls"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/certs/mesostls"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/dial"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/internal/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesossize"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/httplimit"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httplimit"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"

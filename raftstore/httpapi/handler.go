@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/httplimit"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httplimit"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/inside"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 

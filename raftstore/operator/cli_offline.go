@@ -6,7 +6,7 @@ import (
 	"flag"
 	"fmt"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
 )
 
 // This file has the subcommands that need no running cluster. Package nodeadmin does their work, which they share with

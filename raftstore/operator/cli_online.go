@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/console"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
 )
 
 // This file has the subcommands that work on a running cluster, through the routes of NewHandler. Each method defines

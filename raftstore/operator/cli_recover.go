@@ -9,8 +9,8 @@ import (
 	"io"
 	"strings"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/console"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )

@@ -13,11 +13,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/address"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/console"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/tokenfile"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/address"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/tokenfile"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 

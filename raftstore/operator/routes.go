@@ -1,6 +1,6 @@
 package operator
 
-import "github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+import "github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
 
 // routes has the method and the path of each operation, for both the handler and the client. The request is the JSON of a
 // nodeadmin.Request, unless the path has its ID, or the body is an archive.

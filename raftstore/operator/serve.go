@@ -17,9 +17,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/filewatch"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/httplimit"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httplimit"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/filewatch"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 

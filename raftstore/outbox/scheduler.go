@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
 // maxBatch limits how many messages are scanned, and how many lanes are started, in one read of the state. Commands

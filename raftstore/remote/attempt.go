@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/httpclient"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
 )
 

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/httpclient"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient"
 )
 
 // Config has the settings of a Client. Only Servers is required.

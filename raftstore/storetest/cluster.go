@@ -10,7 +10,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 

@@ -10,7 +10,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/auth"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/peer"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )

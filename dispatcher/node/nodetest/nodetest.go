@@ -29,7 +29,7 @@ import (
 	"sync"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/node"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/mesosproxy"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/loadgen"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/loadgen"
 )
 
 // Rates vary from one second to the next, so many short turns give a steadier median than a few long ones.

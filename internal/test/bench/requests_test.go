@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/loadgen"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/loadgen"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
 // restartDelay is the kubelet's first delay. The stand-in does not double it.

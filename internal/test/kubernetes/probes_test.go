@@ -9,7 +9,7 @@ import (
 	"iter"
 	"net/http"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
 // probeClient is like the kubelet's: it does not verify certificates, and makes a new connection each time.

@@ -16,8 +16,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/child"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/child"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
 )
 
 // DefaultResources are the default resources of an agent.

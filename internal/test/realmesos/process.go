@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"syscall"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/child"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/child"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
 )
 
 // process is a program of Mesos that can be killed and restarted with the same

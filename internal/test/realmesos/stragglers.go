@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
 // Executors and tasks outlive the processes of Mesos that have started them. This file finds them by their environment.

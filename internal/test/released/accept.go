@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
 // Accepter is a node of a Replicated.

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
 // This file has the trace of a simulation, the log handler that feeds it with the nodes' messages, and the watchdog that

@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/child"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster/child"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 

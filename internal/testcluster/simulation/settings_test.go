@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )

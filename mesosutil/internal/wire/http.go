@@ -17,9 +17,9 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/encoding"
 	"github.com/mesos/mesos-go/api/v1/lib/encoding/codecs"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesostls"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/certs/mesostls"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesossize"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/dial"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 

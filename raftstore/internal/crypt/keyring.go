@@ -10,7 +10,7 @@ import (
 	"encoding/hex"
 	"fmt"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 

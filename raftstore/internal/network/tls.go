@@ -10,8 +10,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/filewatch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/filewatch"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 

@@ -11,8 +11,8 @@ import (
 	"io"
 	"strings"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/filewatch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/filewatch"
 )
 
 // An operator may replace the certificates and CAs of the nodes in any order. A node that switched too early would be

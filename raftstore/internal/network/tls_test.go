@@ -12,10 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/filewatch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/filewatch"
 )
 
 func newAuthority(t *testing.T) *certs.Authority {

@@ -15,8 +15,8 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 

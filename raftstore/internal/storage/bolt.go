@@ -9,8 +9,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/boltcheck"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/durable/boltcheck"
 )
 
 // bbolt holds three things: the stable store, the log if its kind is Bolt, and raft-wal's list of segments. This file

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/longlock"
 )
 
 // This file stores the periods in which a node's cluster was serving. Package membership compares them with the time of

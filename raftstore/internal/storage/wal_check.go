@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/boltcheck"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/durable/boltcheck"
 )
 
 // When raft-wal finds an invalid write in the tail, it assumes that a crash has torn it, and drops it with all that

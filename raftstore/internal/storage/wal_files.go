@@ -13,7 +13,7 @@ import (
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
 )
 
 // zeroStep is how many bytes of zeros are written ahead of a segment's data at a time; see segmentFile.zeroAhead.

@@ -12,7 +12,7 @@ import (
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 

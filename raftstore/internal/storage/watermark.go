@@ -6,7 +6,7 @@ import (
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/boltcheck"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/durable/boltcheck"
 )
 
 // A log that has lost its end still looks complete, and checksums cannot reveal the loss. So each log has a watermark:

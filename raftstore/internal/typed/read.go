@@ -11,7 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/progress"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/syncutil/progress"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 )

@@ -8,7 +8,7 @@ import (
 	gometrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/hashicorp/raft"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
 // confirmations lets a leader prove that it still leads, for linearizable reads. It replaces raft's VerifyLeader, which

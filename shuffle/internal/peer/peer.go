@@ -9,7 +9,7 @@ import (
 	"io"
 	"net"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/auth"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/rpctls"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )

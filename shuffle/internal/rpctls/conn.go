@@ -8,7 +8,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/ha-dispatcher/ha-dispatcher/shuffle/auth"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/auth"
 )
 
 // HandshakeRecordType begins every TLS connection: it is the type of a handshake record. Without TLS, the first byte is the most

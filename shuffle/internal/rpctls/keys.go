@@ -17,8 +17,8 @@ import (
 	"github.com/youmark/pkcs8"
 	"software.sslmate.com/src/go-pkcs12"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
 )
 
 // This file loads the keys and certificates that Settings names, from PEM files and PKCS#12 stores. Its functions pass

@@ -12,10 +12,10 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/httpclient"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/httpclient"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
 // newPause returns the 'cluster pause' command.

@@ -13,7 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkmigrate"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkmigrate"
 )
 
 // 'migrate' takes over the framework and the drivers of Spark's own dispatcher, or prepares the way back with

@@ -16,11 +16,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesostls"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/percent"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/tlsfiles"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkmaster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkmigrate"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/certs/mesostls"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/node/tlsfiles"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkmaster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkmigrate"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/planner/room"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/query"
 )
 
 // newQueue returns the 'queue' command. Its subcommands that change a queue all set a part of the queue's quota; see

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin"
 )
 
 // newTLS returns the 'tls' command with its only subcommand, 'create', which needs no server.

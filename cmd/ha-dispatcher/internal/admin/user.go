@@ -13,7 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )
 
 // This file has the 'user' command, and the table cells for usage, which 'user list' shares with 'queue list'.

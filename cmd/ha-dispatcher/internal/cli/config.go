@@ -15,9 +15,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/configfile"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/setting"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console/setting"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
 )
 
 // This file reads the two kinds of configuration files: those with a command's flags, and those with Spark properties.

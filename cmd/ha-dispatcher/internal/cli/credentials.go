@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/tokenfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/tokenfile"
 )
 
 // Credentials name the files with which a client authenticates itself and the servers. All are optional.

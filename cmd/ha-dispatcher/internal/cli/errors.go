@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/console"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/refusal"
 )
 
 // The exit codes of the program, which package console describes.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/mattn/go-isatty"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/console"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 )
 
 // IsTerminal reports whether f is a terminal.

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/console"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console"
 )
 
 // This file guards against unset shell variables. If U is unset, --user "$U" has an empty value, and --user $U --yes

@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/address"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/period"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/units"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/address"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units/period"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units/units"
 )
 
 // This file defines the syntax of flag values that pflag does not know, or that is wider or narrower here: durations in

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/refusal"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/loadgen"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/loadgen"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/refusal"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 

@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/address"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/netutil/address"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/rest"
 )
 
 // newMesos returns the 'mesos' command, which runs the small Mesos of package localmesos. That Mesos runs tasks without

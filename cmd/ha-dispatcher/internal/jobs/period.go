@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/period"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units/period"
 )
 
 // periodFlags holds --since and --until. With either, the nodes also search their history.

@@ -15,8 +15,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/namedrun"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/namedrun"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )
 
 // newSubmit returns the 'submit' command. DriverFlags builds the request, and submitFlags sends it and reports the

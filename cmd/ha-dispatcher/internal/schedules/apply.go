@@ -19,8 +19,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/schedules/schedulefile"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/uploadref"
 )
 
 // 'schedule export' and 'schedule apply' let users keep their schedules in a file, whose format is in package

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/period"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units/period"
 )
 
 // periodFlags holds --from and --to, which select a period of a schedule's times. Each is a date or a time.

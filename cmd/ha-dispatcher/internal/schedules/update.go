@@ -18,9 +18,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/jobs"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload/fetch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/fetch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/uploadref"
 )
 
 // This file has 'schedule update': it turns the flags into an api.ScheduleUpdate and, with --upload, tells the user

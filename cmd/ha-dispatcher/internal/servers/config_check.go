@@ -19,12 +19,12 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/configfile"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/setting"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/certs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/console/setting"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/nodeadmin/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
 )
 
 // newConfig returns the 'config' command with its only subcommand, 'check'.

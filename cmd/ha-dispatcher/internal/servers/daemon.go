@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/logging"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/logging"
 )
 
 // This file has the process-wide settings of long-running servers: how they log, how they crash, and how often they

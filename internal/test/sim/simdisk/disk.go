@@ -17,7 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
 )
 
 // Condition says how well a disk works. The zero value is a perfect disk.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
 )
 
 // mount is the disk as one process sees it. It implements durable.Device. Once that process is dead, all writes and

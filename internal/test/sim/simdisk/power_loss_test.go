@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/durable"
 )
 
 func TestOutcomesKeepSyncedDataAndAtMostOneUnsyncedName(t *testing.T) {

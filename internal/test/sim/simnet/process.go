@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/retry"
 )
 
 // Process is the network as one process sees it. It implements raftstore.Transport. Network.mu guards its fields.

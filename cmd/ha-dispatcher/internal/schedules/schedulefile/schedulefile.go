@@ -15,11 +15,11 @@ import (
 	"unicode/utf8"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/units"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/textfile/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/units/units"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/wording"
 )
 
 // Schedule is a named schedule in a file.

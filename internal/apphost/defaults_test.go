@@ -1,0 +1,76 @@
+package host
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+func TestOnlyANewerCommandSetThanTheOldestWaitsForAllMembers(t *testing.T) {
+	f := newFixture(t, nil)
+	assert.NoError(t, f.cfg.requireCommandSet(fsm.CommandVersion, "a feature"))
+	f.log.Version.Store(commandset.Oldest)
+	err := f.cfg.requireCommandSet(fsm.CommandVersion, "a feature")
+	assert.ErrorContains(t, err, "too old for a feature")
+	assert.Equal(t, "the code", code(err), fsm.CodeNotReady)
+	f.log.Version.Store(commandset.Oldest - 1) // as for a moment after old data is opened; the log then delays all commands
+	a, _ := f.register(app("a"))
+	assert.Equal(t, "the application has a secret", a.Secret != "", true)
+}
+
+func TestAnInvalidConfigurationIsRefused(t *testing.T) {
+	for _, c := range []struct {
+		field  string
+		change func(*Config)
+	}{
+		{"State", func(c *Config) { c.State = nil }},
+		{"Log", func(c *Config) { c.Log = nil }},
+		{"User", func(c *Config) { c.User = "" }},
+		{"Master", func(c *Config) { c.NewMesos = nil }},
+		{"FailoverTimeout", func(c *Config) { c.FailoverTimeout = MinFailoverTimeout - 1 }},
+		{"FailoverTimeout", func(c *Config) { c.FailoverTimeout = MaxFailoverTimeout + 1 }},
+		{"MaxApplications", func(c *Config) { c.MaxApplications = -1 }},
+	} {
+		cfg := newFixture(t, nil).cfg
+		c.change(&cfg)
+		_, err := New(cfg)
+		assert.ErrorContains(t, err, "Config."+c.field)
+	}
+}
+
+func TestTheDefaultClientHasTheApplicationsCredentialsAndGate(t *testing.T) {
+	calls := make(chan string, 1)
+	master := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		principal, secret, _ := r.BasicAuth()
+		select {
+		case calls <- principal + ":" + secret:
+		default:
+		}
+		w.WriteHeader(http.StatusUnauthorized)
+	}))
+	defer master.Close()
+	f := newFixture(t, func(c *Config) { c.NewMesos, c.Master = nil, master.URL })
+	for _, gateErr := range []error{raftstore.ErrNotLeader, nil} {
+		ctx, cancel := context.WithCancel(t.Context())
+		client, err := f.cfg.NewMesos(scheduler.Framework{Name: "a", User: "u"}, assert.Must(mesosutil.NewCredentials("ann", "s")),
+			func(context.Context) error {
+				if gateErr != nil {
+					cancel()
+				}
+				return gateErr
+			})
+		assert.NoError(t, err)
+		_ = client.Run(ctx) // ends at the gate, or at the master's refusal
+		cancel()
+		assert.Equal(t, "the master was called", len(calls) > 0, gateErr == nil)
+	}
+	assert.Equal(t, "the credentials", <-calls, "ann:s")
+}

@@ -1,0 +1,17 @@
+package zkconn_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkconn"
+)
+
+// If no server responds, Dial returns an error in time.
+func ExampleDial() {
+	_, err := zkconn.Dial(context.Background(), zkconn.Config{Servers: []string{"127.0.0.1:1"}, DialTimeout: 50 * time.Millisecond})
+	fmt.Println(errors.Is(err, zkconn.ErrUnreachable))
+	// Output: true
+}
